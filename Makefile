@@ -358,6 +358,7 @@ soak-fs: dfs deps-soak
 soak-s3-clients: dfs deps-soak
 	@python3 tests/s3/soak_clients.py
 	@python3 tests/s3/soak_applications.py
+	@python3 tests/s3/soak_credentials.py
 
 soak-s3-minio: dfs
 	@python3 tests/s3/conformance/minio_go.py

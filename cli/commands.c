@@ -15,6 +15,7 @@
 #include "cli/s3/check.h"
 #include "cli/s3/s3_commands.h"
 #include "cli/s3/s3_ls.h"
+#include "cli/s3/s3_roles.h"
 #include "cli/s3/s3_undo.h"
 #include "cli/undo/undo.h"
 #include "cli/version.h"
@@ -31,6 +32,8 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_DELETE] = tool_delete,
     [CMD_S3_KEY] = tool_s3_key,
     [CMD_S3_ALLOW] = tool_s3_allow,
+    [CMD_S3_POLICY] = tool_s3_policy,
+    [CMD_S3_ROLE] = tool_s3_role,
     [CMD_S3_BUCKET] = tool_s3_bucket,
     [CMD_NODE_LS] = tool_node_ls,
     [CMD_DISK_LS] = tool_disk_ls,

@@ -776,6 +776,19 @@ const struct option option_table[] = {
      "Give the new key every right to every bucket.", NULL},
     {"create", NULL, IN(S3_KEY), OPTION_BOOL, TOOL(may_create), 0, 0, 0, NULL, "false", NULL,
      "Let the new key create buckets, which it then owns.", NULL},
+    {"trust", NULL, IN(S3_ROLE), OPTION_TEXT, TOOL(trust), 0, 0, 0, NULL, NULL, "key",
+     "Name of the key that may assume the role with AssumeRole.", NULL},
+    {"issuer", NULL, IN(S3_ROLE), OPTION_TEXT, TOOL(issuer), 0, 0, 0, NULL, NULL, "URL",
+     "OIDC issuer whose tokens may assume the role, exactly as in their claim iss.", NULL},
+    {"audience", NULL, IN(S3_ROLE), OPTION_TEXT, TOOL(audience), 0, 0, 0, NULL, NULL, "text",
+     "Value that the claim aud of a token must have or contain.", NULL},
+    {"subject", NULL, IN(S3_ROLE), OPTION_TEXT, TOOL(subject), 0, 0, 0, NULL, NULL, "pattern",
+     "Pattern that the whole claim sub of a token must match. * stands for any text, and ? for one character.", NULL},
+    {"jwks", NULL, IN(S3_ROLE), OPTION_TEXT, TOOL(jwks), 0, 0, 0, NULL, NULL, "file",
+     "The issuer's public keys as a JSON Web Key Set, which the command stores. Without it, gateways fetch them from the issuer.",
+     NULL},
+    {"ca", NULL, IN(S3_ROLE), OPTION_TEXT, TOOL(issuer_ca), 0, 0, 0, NULL, NULL, "file",
+     "PEM certificates that verify the issuer in place of the system's. The command stores them.", NULL},
     {"public", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(is_public), 0, 0, 0, NULL, "false", NULL,
      "Let everybody get the bucket's objects, but not list them; -public=false ends that. If omitted, the setting is kept.", NULL},
     {"quota", NULL, IN(S3_BUCKET), OPTION_BYTES, TOOL(quota_bytes), 0, 0, 0, NULL, "0", "size",
@@ -1004,6 +1017,8 @@ const struct command command_table[CMD_COUNT] = {
                 "commands for keys and buckets, each with its own options (dfs s3 key -h):\n"
                 "  dfs s3 key new NAME | import NAME ID | list | remove NAME\n"
                 "  dfs s3 allow NAME BUCKET read|write|own|none\n"
+                "  dfs s3 policy NAME [FILE | none]\n"
+                "  dfs s3 role new NAME | set NAME | list | remove NAME\n"
                 "  dfs s3 bucket [BUCKET] [-public] [-quota SIZE]\n"
                 "  dfs s3 bucket remove BUCKET\n"
                 "  dfs s3 check [-repair]\n"
@@ -1075,6 +1090,10 @@ const struct command command_table[CMD_COUNT] = {
                     "dfs s3 key new backup -create", true},
     [CMD_S3_ALLOW] = {"s3 allow", "NAME BUCKET read|write|own|none", "set the right of an access key to a bucket",
                       "dfs s3 allow backup photos read", true},
+    [CMD_S3_POLICY] = {"s3 policy", "NAME [FILE | none]", "set, remove or show the policy of an access key or a role",
+                       "dfs s3 policy backup policy.json", true},
+    [CMD_S3_ROLE] = {"s3 role", "new NAME | set NAME | list | remove NAME", "manage the roles that give temporary S3 credentials",
+                     "dfs s3 role new tables -trust catalog", true},
     [CMD_S3_BUCKET] = {"s3 bucket", "[BUCKET | remove BUCKET]", "create, change, show or remove a bucket, or list all buckets",
                        "dfs s3 bucket photos -quota 100g", true},
     [CMD_S3_CHECK] = {"s3 check", NULL, "verify that the names and the data of S3 objects match",

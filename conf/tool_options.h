@@ -31,6 +31,7 @@ struct tool_options {
     bool reconnects;                 /* nbd resize */
     const char *backup_time;         /* nbd restore: -at, or "" */
     bool is_admin, may_create;       /* s3 key new */
+    const char *trust, *issuer, *audience, *subject, *jwks, *issuer_ca; /* s3 role; "" if not given */
     bool is_public, sets_public, sets_quota; /* s3 bucket */
     uint64_t quota_bytes;                    /* s3 bucket; fs create, fs set */
     uint64_t quota_files;                    /* fs create, fs set */

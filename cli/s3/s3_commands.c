@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/s3/holder_call.h"
+#include "cli/s3/command_run.h"
 #include "cli/s3/policy_warnings.h"
 #include "conf/option.h"
 #include "gateway/s3/base/bucket_name.h"
@@ -21,79 +21,19 @@
 #include "net/text/reporter.h"
 
 #define CREATE_ATTEMPTS 3u
-#define FIRST_START_MS 10000u
-#define POLL_MS 100u
 #define BUCKET_ROW "%-*s  %13s  %10s  %10s  %10s  %-6s  %s\n"
 
-static const char *const right_names[] = {
-    [S3__RIGHT__NO_RIGHT] = "none", [S3__RIGHT__READ] = "read", [S3__RIGHT__WRITE] = "write", [S3__RIGHT__OWN] = "own",
-};
-
-/* A step returns 0, or a code with one line in client.admin.error. */
-struct command_run {
-    const struct tool_options *options;
-    const char *key_name, *bucket_name;
-    const char *key_id, *secret; /* of a key that is to be stored */
-    S3__Right right;
-    struct partition_client client;
-    struct arena arena; /* has the results */
-    struct jsonw json;
-    uint32_t waited_ms;
-    bool has_changed; /* something that gateways may have cached */
-    bool may_lack_name; /* bucket_name is also a subcommand */
-    bool is_usage_error;
-};
-
-#define fail(run, rc, ...) (journal_admin_fail(&(run)->client.admin, rc, __VA_ARGS__), (rc))
-
 /* ---- calls ---- */
-
-/* A script may run a command right after it has started the first gateway.  Returns false once it has waited long enough. */
-static bool wait_for_first_start(struct command_run *run)
-{
-    if (run->waited_ms >= min_u64(run->options->timeout_ms, FIRST_START_MS))
-        return false;
-    clock_sleep_ms(POLL_MS);
-    run->waited_ms += POLL_MS;
-    return true;
-}
-
-/* bucket: the one that is called, or NULL for the first partition.  DFS_ENOTFOUND: no such key or bucket. */
-static int call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out)
-{
-    int rc;
-
-    do
-        rc = holder_call(&run->client, &run->arena, bucket, request, out);
-    while (rc == DFS_ENOTFOUND && wait_for_first_start(run));
-    if (rc <= 0)
-        return rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc;
-    if (rc == S3_INVALID_ACCESS_KEY_ID)
-        return fail(run, DFS_ENOTFOUND, "there is no key '%s'", run->key_name != NULL ? run->key_name : "admin");
-    if (rc == S3_NO_SUCH_BUCKET)
-        return fail(run, DFS_ENOTFOUND, "there is no bucket '%s'", run->bucket_name != NULL ? run->bucket_name : "");
-    if (rc == S3_BUCKET_NOT_EMPTY)
-        return fail(run, DFS_EBUSY, "the bucket '%s' is not empty: delete its objects and all their versions with an S3 client",
-                    run->bucket_name);
-    if (rc == S3_ENTITY_ALREADY_EXISTS)
-        return fail(run, DFS_EEXIST, "the key '%s' already exists", run->key_name);
-    return DFS_EINVAL;
-}
-
-static int incomplete(struct command_run *run)
-{
-    return fail(run, DFS_EPROTO, "the gateway's response is incomplete");
-}
 
 static int call_for_entry(struct command_run *run, S3__Call *request, S3__BucketEntry **out)
 {
     S3__Result *result = NULL;
-    int rc = call(run, NULL, request, &result);
+    int rc = command_call(run, NULL, request, &result);
 
     if (rc != 0)
         return rc;
     if (result->n_entries != 1)
-        return incomplete(run);
+        return command_incomplete(run);
     *out = result->entries[0];
     return 0;
 }
@@ -102,13 +42,13 @@ static int call_for_entry(struct command_run *run, S3__Call *request, S3__Bucket
 static int read_bucket(struct command_run *run, const S3__BucketEntry *entry, S3__Result **out)
 {
     static S3__Usage no_usage = S3__USAGE__INIT;
-    int rc = call(run, entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), out);
+    int rc = command_call(run, entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), out);
 
     if (rc != 0)
         return rc;
     if ((*out)->usage == NULL)
         (*out)->usage = &no_usage;
-    return (*out)->bucket != NULL && (*out)->bucket->entry != NULL ? 0 : incomplete(run);
+    return (*out)->bucket != NULL && (*out)->bucket->entry != NULL ? 0 : command_incomplete(run);
 }
 
 static int find_bucket(struct command_run *run, S3__BucketEntry **entry)
@@ -123,7 +63,7 @@ static int find_bucket(struct command_run *run, S3__BucketEntry **entry)
 
 static int list_keys(struct command_run *run, S3__Result **out)
 {
-    return call(run, NULL, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), out);
+    return command_call(run, NULL, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), out);
 }
 
 static int list_entries(struct command_run *run, S3__Result **out)
@@ -131,34 +71,7 @@ static int list_entries(struct command_run *run, S3__Result **out)
     S3__ListBuckets list = S3__LIST_BUCKETS__INIT;
 
     list.limit = S3_BUCKETS_MAX;
-    return call(run, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &list), out);
-}
-
-/* With -json, the step adds the members of one object. */
-static int run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run))
-{
-    const struct tool_options *o = run->options;
-    struct bytes text;
-
-    if (partition_client_open(&run->client, "s3", tool, o->server, o->timeout_ms) != 0)
-        return tool_complain(tool, "%s", run->client.admin.error);
-    jsonw_init(&run->json, true);
-    jsonw_object(&run->json);
-    int rc = step(run);
-    if (run->has_changed)
-        clock_sleep_ms(S3_CATALOG_SETTLE_MS);
-    if (rc == 0 && o->json) {
-        jsonw_object_end(&run->json);
-        if (jsonw_done(&run->json, &text) == 0)
-            printf("%.*s\n", (int)text.n, text.p);
-        else
-            rc = fail(run, DFS_ENOMEM, "out of memory");
-    }
-    int status = rc == 0 ? 0 : tool_complain(tool, "%s", run->client.admin.error);
-    jsonw_release(&run->json);
-    arena_release(&run->arena);
-    partition_client_close(&run->client);
-    return run->is_usage_error ? 2 : status;
+    return command_call(run, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &list), out);
 }
 
 /* ---- dfs s3 key ---- */
@@ -188,20 +101,20 @@ static int store_key(struct command_run *run)
     key.may_create = run->options->is_admin || run->options->may_create;
     key.created_s = clock_wall_s();
     put.key = &key;
-    int rc = call(run, NULL, S3_CALL(PUT_KEY, put_key, &put), &result);
+    int rc = command_call(run, NULL, S3_CALL(PUT_KEY, put_key, &put), &result);
     if (rc == 0)
         put_key(&run->json, &key);
     if (rc != DFS_EEXIST)
         return rc;
-    rc = call(run, NULL, S3_CALL(GET_KEY, get_key, &get), &result);
+    rc = command_call(run, NULL, S3_CALL(GET_KEY, get_key, &get), &result);
     if (rc != 0)
-        return rc == DFS_ENOTFOUND ? fail(run, DFS_EEXIST, "the key '%s' already exists", key.name) : rc;
+        return rc == DFS_ENOTFOUND ? command_fail(run, DFS_EEXIST, "the key '%s' already exists", key.name) : rc;
     if (result->access_key == NULL)
-        return incomplete(run);
+        return command_incomplete(run);
     if (strcmp(result->access_key->name, key.name) != 0)
-        return fail(run, DFS_EEXIST, "the key '%s' already has this id", result->access_key->name);
+        return command_fail(run, DFS_EEXIST, "the key '%s' already has this id", result->access_key->name);
     if (!s3_is_same_key(result->access_key, &key))
-        return fail(run, DFS_EEXIST, "the key '%s' already exists, with another secret or other options", key.name);
+        return command_fail(run, DFS_EEXIST, "the key '%s' already exists, with another secret or other options", key.name);
     put_key(&run->json, result->access_key);
     return 0;
 }
@@ -248,7 +161,7 @@ static int remove_key(struct command_run *run)
     S3__Result *result;
 
     name.name = (char *)run->key_name;
-    int rc = call(run, NULL, S3_CALL(REMOVE_KEY, remove_key, &name), &result);
+    int rc = command_call(run, NULL, S3_CALL(REMOVE_KEY, remove_key, &name), &result);
     if (rc != 0)
         return rc;
     run->has_changed = true;
@@ -269,7 +182,7 @@ static const char *right_to(const S3__AccessKey *key, uint64_t bucket)
 
     if (at == key->n_permits || key->permits[at]->bucket != bucket)
         return NULL;
-    return (size_t)key->permits[at]->right < ARRAY_LEN(right_names) ? right_names[key->permits[at]->right] : "unknown";
+    return s3_right_name(key->permits[at]->right);
 }
 
 static void show_key(struct command_run *run, const S3__AccessKey *key, const S3__Result *buckets, int width)
@@ -279,9 +192,16 @@ static void show_key(struct command_run *run, const S3__AccessKey *key, const S3
 
     jsonw_object(&run->json);
     put_key(&run->json, key);
+    jsonw_put_bool(&run->json, "IsRole", key->trust != NULL);
+    jsonw_put_bool(&run->json, "HasPolicy", key->has_policy);
     jsonw_put_object(&run->json, "Rights");
     if (as_text)
-        printf("%-*s  %-20s %s", width, key->name, key->id, key->admin ? " admin" : key->may_create ? " create" : "");
+        printf("%-*s  %-20s %s%s", width, key->name, key->id,
+               key->trust != NULL ? " role"
+               : key->admin       ? " admin"
+               : key->may_create  ? " create"
+                                  : "",
+               key->has_policy ? " policy" : "");
     for (size_t i = 0; i < buckets->n_entries && !key->admin; i++) {
         if ((right = right_to(key, buckets->entries[i]->id)) == NULL)
             continue;
@@ -327,7 +247,7 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
     if (!is_new && !is_import && (o->is_admin || o->may_create))
         return tool_usage(tool, "-admin and -create apply only to `dfs s3 key new` and `dfs s3 key import`");
     if (argc == 1 && strcmp(argv[0], "list") == 0)
-        return run_step(tool, &run, show_keys);
+        return command_run_step(tool, &run, show_keys);
     if (!is_new && !is_import && (argc != 2 || strcmp(argv[0], "remove") != 0))
         return tool_usage(tool, "expected `new NAME`, `import NAME ID`, `list` or `remove NAME`");
     if (!s3_is_key_name(run.key_name))
@@ -336,16 +256,16 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
         s3_credentials_generate(&generated);
         run.key_id = generated.id;
         run.secret = generated.secret;
-        return run_step(tool, &run, create_key);
+        return command_run_step(tool, &run, create_key);
     }
     if (!is_import)
-        return run_step(tool, &run, remove_key);
+        return command_run_step(tool, &run, remove_key);
     run.key_id = argv[2];
     run.secret = secret;
     if (!s3_is_key_id(run.key_id))
         return tool_usage(tool, "the id of a key has " S3_KEY_ID_RULE);
     const char *fault = read_secret(secret);
-    return fault != NULL ? tool_usagef(tool, "the secret on standard input %s", fault) : run_step(tool, &run, import_key);
+    return fault != NULL ? tool_usagef(tool, "the secret on standard input %s", fault) : command_run_step(tool, &run, import_key);
 }
 
 /* ---- dfs s3 allow ---- */
@@ -368,21 +288,21 @@ static int set_right(struct command_run *run)
         return rc;
     for (size_t i = 0; i < result->n_access_keys; i++)
         if (result->access_keys[i]->admin && strcmp(result->access_keys[i]->name, run->key_name) == 0)
-            return fail(run, DFS_EINVAL, "'%s' is an admin key, which always has every right", run->key_name);
+            return command_fail(run, DFS_EINVAL, "'%s' is an admin key, which always has every right", run->key_name);
     permit.bucket = entry->id;
     permit.right = run->right;
     set.key_name = (char *)run->key_name;
     set.permit = &permit;
-    rc = call(run, NULL, S3_CALL(SET_PERMIT, set_permit, &set), &result);
+    rc = command_call(run, NULL, S3_CALL(SET_PERMIT, set_permit, &set), &result);
     if (rc != 0)
         return rc;
     run->has_changed = true;
     jsonw_put_str(&run->json, "Key", run->key_name);
     jsonw_put_str(&run->json, "Bucket", run->bucket_name);
-    jsonw_put_str(&run->json, "Right", right_names[run->right]);
+    jsonw_put_str(&run->json, "Right", s3_right_name(run->right));
     if (!run->options->json)
         printf("the right of the key '%s' to the bucket '%s' is now '%s'\n", run->key_name, run->bucket_name,
-               right_names[run->right]);
+               s3_right_name(run->right));
     return 0;
 }
 
@@ -390,8 +310,8 @@ int tool_s3_allow(const struct tool_options *o, int argc, char **argv)
 {
     static const char tool[] = "s3 allow";
 
-    for (size_t right = 0; argc == 3 && right < ARRAY_LEN(right_names); right++) {
-        if (strcmp(argv[2], right_names[right]) != 0)
+    for (size_t right = 0; argc == 3 && s3_right_names[right] != NULL; right++) {
+        if (strcmp(argv[2], s3_right_names[right]) != 0)
             continue;
         struct command_run run = {
             .options = o, .key_name = argv[0], .bucket_name = bucket_of_argument(argv[1]), .right = (S3__Right)right};
@@ -401,7 +321,7 @@ int tool_s3_allow(const struct tool_options *o, int argc, char **argv)
             return tool_usage(tool, "a right applies to one whole bucket: give only its name, or use a bucket policy for a prefix");
         if (!s3_is_bucket_name(run.bucket_name))
             return tool_usage(tool, "the name of a bucket has " S3_BUCKET_NAME_RULE);
-        return run_step(tool, &run, set_right);
+        return command_run_step(tool, &run, set_right);
     }
     return tool_usage(tool, "expected the name of a key, a bucket, and one of read, write, own and none");
 }
@@ -427,8 +347,8 @@ static int choose_owner(struct command_run *run, char **key_id)
 
         if (rc != 0 || (*key_id = id_of_an_admin(keys)) != NULL)
             return rc;
-    } while (wait_for_first_start(run));
-    return fail(run, DFS_ENOTFOUND, "there is no admin key that could own the bucket: run `dfs s3 key new admin -admin`");
+    } while (command_wait_for_start(run));
+    return command_fail(run, DFS_ENOTFOUND, "there is no admin key that could own the bucket: run `dfs s3 key new admin -admin`");
 }
 
 /* The steps are those of gateway/s3/api/buckets.c.  A new bucket has its quota from the start. */
@@ -447,12 +367,12 @@ static int create_bucket(struct command_run *run, S3__BucketEntry **entry)
         if (rc != 0)
             return rc;
         bucket.entry = *entry;
-        rc = call(run, *entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);
+        rc = command_call(run, *entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);
         if (rc != DFS_ENOTFOUND)
             return rc;
-        rc = call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, *entry), &result); /* that of a deleted bucket */
+        rc = command_call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, *entry), &result); /* that of a deleted bucket */
     }
-    return rc != 0 ? rc : fail(run, DFS_EBUSY, "somebody keeps deleting the bucket '%s'", run->bucket_name);
+    return rc != 0 ? rc : command_fail(run, DFS_EBUSY, "somebody keeps deleting the bucket '%s'", run->bucket_name);
 }
 
 static int change_setting(struct command_run *run, const S3__BucketEntry *entry, S3__Setting setting)
@@ -466,7 +386,7 @@ static int change_setting(struct command_run *run, const S3__BucketEntry *entry,
     set.setting = setting;
     set.values = &values;
     run->has_changed |= setting == S3__SETTING__PUBLIC; /* the holder enforces a quota itself */
-    return call(run, entry, S3_CALL(SET_BUCKET, set_bucket, &set), &result);
+    return command_call(run, entry, S3_CALL(SET_BUCKET, set_bucket, &set), &result);
 }
 
 static const char *versioning_of(const S3__Bucket *b)
@@ -583,7 +503,8 @@ static int apply_to_bucket(struct command_run *run)
     bool is_new = rc == DFS_ENOTFOUND;
     run->is_usage_error = is_new && run->may_lack_name;
     if (run->is_usage_error)
-        return fail(run, DFS_EINVAL, "`remove` needs the name of a bucket; to create a bucket called 'remove', write s3://remove");
+        return command_fail(run, DFS_EINVAL,
+                            "`remove` needs the name of a bucket; to create a bucket called 'remove', write s3://remove");
     if (is_new)
         rc = create_bucket(run, &entry);
     if (rc == 0 && run->options->sets_quota)
@@ -611,13 +532,13 @@ static int remove_bucket(struct command_run *run)
     if (bucket.entry == NULL)
         return rc;
     if (rc == DFS_ENOTFOUND)
-        rc = call(run, bucket.entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);
+        rc = command_call(run, bucket.entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);
     if (rc == 0)
-        rc = call(run, bucket.entry, S3_CALL(DELETE_BUCKET, delete_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+        rc = command_call(run, bucket.entry, S3_CALL(DELETE_BUCKET, delete_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
     if (rc != 0 && rc != DFS_ENOTFOUND) /* if the bucket was deleted before, only its entry is left */
         return rc;
     run->has_changed = true;
-    if ((rc = call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, bucket.entry), &result)) != 0)
+    if ((rc = command_call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, bucket.entry), &result)) != 0)
         return rc;
     jsonw_put_str(&run->json, "Removed", run->bucket_name);
     if (!run->options->json)
@@ -686,5 +607,5 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
     if (argc > 0 && !s3_is_bucket_name(run.bucket_name))
         return tool_usage(tool, "the name of a bucket has " S3_BUCKET_NAME_RULE);
     run.may_lack_name = argc == 1 && strcmp(argv[0], "remove") == 0;
-    return run_step(tool, &run, argc == 0 ? list_buckets : removes ? remove_bucket : apply_to_bucket);
+    return command_run_step(tool, &run, argc == 0 ? list_buckets : removes ? remove_bucket : apply_to_bucket);
 }

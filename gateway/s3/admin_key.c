@@ -173,7 +173,7 @@ static void on_key(struct background_call *call, struct background_outcome *outc
 
     if (outcome->rc != 0)
         retry(a, outcome->error);
-    else if (key != NULL && key->admin && strcmp(key->secret, a->options->admin_secret) == 0)
+    else if (key != NULL && key->admin && bytes_eq(s3_key_secret(key), bytes_str(a->options->admin_secret)))
         finish(a);
     else
         store(a, a->options->admin_id, a->options->admin_secret);

@@ -7,6 +7,7 @@
 #include "gateway/s3/auth/payload.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/catalog.h"
+#include "gateway/s3/base/credentials.h"
 #include "gateway/s3/base/object_key.h"
 #include "gateway/s3/data/data.h"
 #include "gateway/s3/health.h"
@@ -87,7 +88,7 @@ static bool has_shown_right(const struct s3_request *r)
     const struct s3_operation *op = r->operation;
 
     if (op->target == S3_ON_SERVICE)
-        return r->signer->admin || r->signer->n_permits != 0;
+        return s3_key_has_rights(r->signer);
     return !(op->flags & S3_SELF_AUTHORIZED) || (op->flags & S3_TAKES_DOCUMENT);
 }
 
@@ -122,13 +123,8 @@ static void run(struct s3_request *r, const S3__Bucket *bucket)
         r->operation->run(r);
 }
 
-static void on_current_key(struct s3_request *r, const S3__AccessKey *key)
+static void on_current_signer(struct s3_request *r)
 {
-    if (key == NULL || strcmp(key->secret, r->signer->secret) != 0) {
-        s3_fail(r, S3_INVALID_ACCESS_KEY_ID);
-        return;
-    }
-    r->signer = key;
     find_bucket(r, run);
 }
 
@@ -136,10 +132,7 @@ static void on_current_key(struct s3_request *r, const S3__AccessKey *key)
  * delete objects or to store a policy long after it has lost its rights. */
 static void on_document(struct s3_request *r)
 {
-    if (r->signer != NULL)
-        s3_find_key(r, r->signer->id, on_current_key);
-    else
-        find_bucket(r, run);
+    s3_authenticate_again(r, on_current_signer);
 }
 
 static void receive_document(struct s3_request *r, const S3__Bucket *bucket)
@@ -165,7 +158,7 @@ static void on_sender(struct s3_request *r)
 static void on_cors_rules(struct s3_request *r, const S3__Bucket *bucket)
 {
     r->bucket = bucket;
-    if (r->http->head.method == HTTP_OPTIONS)
+    if (r->http->head.method == HTTP_OPTIONS || (r->operation->flags & S3_IS_STS) != 0)
         r->operation->run(r);
     else
         s3_authenticate(r, on_sender);

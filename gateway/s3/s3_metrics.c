@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <xxhash.h>
 
+#include "gateway/s3/auth/session.h"
 #include "needle/err.h"
 #include "net/http/access_log.h"
 #include "net/metrics.h"
@@ -106,11 +107,13 @@ static struct row *row_of(struct s3_metrics *m, const char *operation, int statu
 
 static void log_request(struct s3_request *r, const char *operation, const char *bucket)
 {
-    char more[192], client[SENDER_TEXT_MAX];
+    char more[192], client[SENDER_TEXT_MAX], user[S3_CREDENTIAL_MAX + SESSION_NAME_MAX + 2];
 
+    snprintf(user, sizeof user, "%s%s%s", r->signer != NULL ? r->signer->name : "-", r->session != NULL ? "/" : "",
+             r->session != NULL ? r->session->content->name : "");
     snprintf(more, sizeof more, "s3 %s %s %s", operation, bucket[0] != '\0' ? bucket : "-",
              r->error != S3_OK ? s3_error_info(r->error)->code : "-");
-    http_log_access_by(r->http, sender_format(&r->sender, client), r->signer != NULL ? r->signer->name : "-", more);
+    http_log_access_by(r->http, sender_format(&r->sender, client), user, more);
 }
 
 void s3_metrics_record(struct s3_request *r)

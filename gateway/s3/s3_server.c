@@ -8,6 +8,7 @@
 #include "gateway/core/gateway_core.h"
 #include "gateway/s3/admin_key.h"
 #include "gateway/s3/auth/auth.h"
+#include "gateway/s3/auth/issuers.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/data/data.h"
@@ -233,6 +234,8 @@ static int create_parts(struct s3_server *s)
     if (rc == 0)
         rc = s3_auth_new(&g->auth);
     if (rc == 0)
+        rc = s3_issuers_new(g->loop, &g->issuers);
+    if (rc == 0)
         rc = s3_data_new(g, &g->data);
     if (rc == 0)
         rc = s3_health_new(g, &g->health);
@@ -287,6 +290,7 @@ void s3_server_free(struct s3_server *s)
     s3_health_free(s->gateway.health);
     s3_catalog_free(s->gateway.catalog);
     s3_auth_free(s->gateway.auth);
+    s3_issuers_free(s->gateway.issuers);
     s3_data_free(s->gateway.data);
     partitions_free(s->gateway.partitions);
     s3_metrics_free(s->gateway.metrics);

@@ -250,6 +250,83 @@ def uploads(c):
     expect(c, 'tbody', 'empty\t3 B')
 
 
+def pick(selector, value):
+    b.value(f'document.querySelector({json.dumps(selector)}).value = {json.dumps(value)}')
+    b.value(f'document.querySelector({json.dumps(selector)}).dispatchEvent(new Event("change"))')
+
+
+def keys(c):
+    """A name cannot contain markup, but an id and the claims of a role can."""
+    marked_id, secret_file = MARKUP.replace(' ', '/'), pathlib.Path(temp_dir(), 'secret')
+    secret_file.write_text('an imported secret')
+    s3.create_bucket('shared')
+    run(['sh', '-c', '"$0" s3 key import imported "$1" -master="$2" <"$3"', o.dfs, marked_id, server.masters, secret_file])
+    server.must('s3', 'role', 'new', 'pods', '-issuer=http://127.0.0.1/<b>x</b>', '-audience=dfs', '-subject=' + MARKUP)
+    sign_in()
+    wait_for_list(lambda: enter('#to-keys'))
+    expect(c, 'tbody', marked_id, f'Role for {MARKUP} of http://127.0.0.1/<b>x</b>')
+    enter('#new-key input', MARKUP)
+    expect(c, '#error', 'Cannot create the key ' + MARKUP, '1 to 64')
+    c.equal('no markup has become an element', b.each('img, b'), [])
+    for text in ('Its secret is shown only once', 'The name is taken'):
+        b.value('document.querySelector("#new-key").reset()')
+        enter('#new-key input', 'app')
+        expect(c, 'main', text)
+        if shown := b.each('#done code', 'textContent'):
+            app = s3.with_key(Key(*(x.partition('=')[2] for x in shown[0].splitlines())))
+            expect(c, 'tbody', app.key.id)
+            b.look(c, 's3-keys')
+    c.equal('the new key signs, and has no rights', (app.get('').status, app.get('shared').status, app.put('new').status), (200, 403, 403))
+    for right, statuses in (('write', (200, 200)), ('read', (200, 403)), ('none', (403, 403))):
+        click('Rights of app')
+        pick('#rights [name=bucket]', 'shared')
+        pick('#rights [name=right]', right)
+        if right == 'write':
+            b.look(c, 's3-rights')
+        enter('#rights .primary')
+        expect(c, '#done', f'The right of app to shared is now {right}')
+        c.equal('and it applies at once', (app.get('shared').status, app.put('shared', 'k').status), statuses)
+    click('Remove app')
+    enter('#delete')
+    expect(c, '#done', 'Removed the key app')
+    c.equal('it is gone at once', ('app' in b.each(NAMES), app.get('').code), (False, 'InvalidAccessKeyId'))
+    c.ok('the admin cannot remove itself', 'Remove admin' not in b.each('button', 'ariaLabel'))
+
+    sign_in(server.new_key('owner', '-create', shared='own'))
+    c.equal('another key is offered none of this', (b.each('#to-keys', 'hidden'), 'Settings' in b.text('tbody')), ([True], False))
+    b.value('location.hash = "keys="')
+    expect(c, '#error', 'Cannot list the keys', 'does not have the right')
+
+
+def settings_of_a_bucket(c):
+    def save(quota, toggles=False):
+        click('Settings of tuned')
+        server.wait('the dialog', lambda: b.each('#editor[open]', 'id'))
+        before = b.each('#settings [name=quota]', 'value')[0]
+        if toggles:
+            b.value('document.querySelector("#settings [name=open]").click()')
+        pick('#settings [name=quota]', quota)
+        enter('#settings [name=quota]')
+        return before
+
+    def state():
+        return s3.head('tuned', '', {'x-dfs-usage': 'true'}).headers['x-dfs-quota-bytes'], s3.with_key(None).get('tuned', 'k').status
+
+    s3.put(s3.create_bucket('tuned'), 'k').must()
+    sign_in()
+    save(MARKUP, True)
+    expect(c, '#fault', 'The quota is a size')
+    b.look(c, 's3-settings')
+    c.equal('a wrong quota changes nothing', state(), ('0', 403))
+    enter('#settings [type=button]')
+    save('1.5 GiB', True)
+    expect(c, 'main', 'Saved the settings of tuned', '0% of 1.5 GiB', 'public')
+    c.equal('both are set', state(), (str(1536 * MIB), 200))
+    c.equal('the form shows the exact quota', save('', True), '1536m')
+    expect(c, '#done', 'Saved')
+    c.equal('both are removed', state(), ('0', 403))
+
+
 def a_stored_page(c):
     """Browsers apply the opener policy only over HTTPS and on loopback addresses."""
     s3.create_bucket('site')
@@ -281,7 +358,7 @@ server = S3Server(o.dfs, ['-s3.partitions=2', f'-s3.domain={HOST}'], {'AWS_ACCES
 with server.start(), server.client(ADMIN) as s3, Browser(RESOLVER) as b:
     server.wait('readiness', lambda: ask(server.s3, '/-/ready')[0] == 200)
     b.call('Browser.setDownloadBehavior', behavior='allowAndName', downloadPath=downloads)
-    run_cases(checks, [routes, signing_in, buckets, names, pages, uploads])
+    run_cases(checks, [routes, signing_in, buckets, names, pages, uploads, keys, settings_of_a_bucket])
     complaints = [x['entry']['text'] for x in b.reported('Log.entryAdded') if 'Content Security Policy' in x['entry']['text']]
     checks.equal('the page breaks none of its own rules', complaints, [])
     run_cases(checks, [a_stored_page, the_gateway_is_down])

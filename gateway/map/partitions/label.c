@@ -1,6 +1,7 @@
 /* Reads the label of partition 0, which has the number of partitions and the secret.  The first gateway creates it. */
 #include "gateway/map/partitions/state.h"
 
+#include <sodium.h>
 #include <stdio.h>
 
 #include "needle/err.h"
@@ -41,6 +42,12 @@ int partitions_read_label(struct bytes manifest, uint32_t *count, uint8_t *secre
     if (secret != NULL)
         memcpy(secret, label.p + 4, PEER_SECRET_BYTES);
     return 0;
+}
+
+bool partitions_key_for(const struct partitions *p, const char *purpose, uint8_t out[PARTITIONS_KEY_BYTES])
+{
+    return p->count != 0 && crypto_generichash(out, PARTITIONS_KEY_BYTES, (const uint8_t *)purpose, strlen(purpose), p->secret,
+                                               sizeof p->secret) == 0;
 }
 
 static int adopt(struct partitions *p, const struct root_read *r)

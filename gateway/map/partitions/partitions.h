@@ -99,6 +99,11 @@ struct partitions_view partitions_view(const struct partitions *p);
  * after a takeover of that partition, and after an older gateway has stopped. */
 bool partitions_all_have_revision(const struct partitions *p, uint8_t revision);
 
+/* Derives a key from the secret that all gateways of the service share, and that a restore keeps.  Each purpose gives another key.
+ * False: the secret is not known until a call has succeeded. */
+#define PARTITIONS_KEY_BYTES 32u
+bool partitions_key_for(const struct partitions *p, const char *purpose, uint8_t out[PARTITIONS_KEY_BYTES]);
+
 /* Sets the secret of the key with that index and id.  It needs a call that has succeeded without a key. */
 void partitions_derive_key(const struct partitions *p, struct partition_key *key);
 

@@ -37,6 +37,7 @@ static void send_head(struct s3_request *r, S3__Result *result)
         s3_put_number(r, "x-dfs-bytes", u->bytes);
         s3_put_number(r, "x-dfs-used-bytes", u->bytes + u->old_bytes + u->upload_bytes);
         s3_put_number(r, "x-dfs-quota-bytes", result->bucket->quota_bytes);
+        s3_put_number(r, "x-dfs-public", result->bucket->public_get);
         s3_put_number(r, "x-dfs-trash-objects", u->trash_objects);
         s3_put_number(r, "x-dfs-trash-bytes", u->trash_bytes);
     }
@@ -70,6 +71,8 @@ static void on_buckets(struct s3_request *r, S3__Result *result)
     struct xml_writer w;
 
     s3_begin(r, 200);
+    if (s3_signer_is_operator(r)) /* for the web UI */
+        s3_put_number(r, "x-dfs-admin", 1);
     xml_begin(&w, "ListAllMyBucketsResult");
     xml_owner(&w, "Owner", r->signer->name);
     xml_open(&w, "Buckets");
@@ -100,7 +103,7 @@ void s3_list_buckets(struct s3_request *r)
         s3_failf(r, S3_NOT_IMPLEMENTED, "This server cannot list buckets by region.");
         return;
     }
-    list.key_id = r->signer->admin ? NULL : r->signer->id;
+    list.key_id = s3_sees_all_buckets(r) ? NULL : r->signer->id;
     list.prefix = (char *)s3_param(r, "prefix");
     list.after = (char *)s3_param(r, "continuation-token");
     list.limit = (uint32_t)limit;
@@ -284,7 +287,7 @@ void s3_create_bucket(struct s3_request *r)
 {
     struct bucket_change *c = begin_change(r);
 
-    if (c == NULL || !read_creation(r, &c->wanted))
+    if (c == NULL || !read_creation(r, &c->wanted) || !s3_authorize_new_bucket(r, &c->wanted))
         return;
     if (r->bucket == NULL && s3_acls_are_disabled(&c->wanted))
         s3_require_upgraded_gateways(r, begin_creation);

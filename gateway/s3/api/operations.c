@@ -1,7 +1,9 @@
 #include "gateway/s3/api/operations.h"
 
+#include "gateway/s3/api/admin.h"
 #include "gateway/s3/api/bucket_handlers.h"
 #include "gateway/s3/api/handlers.h"
+#include "gateway/s3/api/sts.h"
 #include "gateway/s3/base/names.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
@@ -162,8 +164,8 @@ static bool has_header(const struct s3_request *r, const char *name)
 
 static const struct s3_operation *find(const struct s3_request *r, enum s3_target target, const char *subresource)
 {
-    for (size_t i = 0; i < ARRAY_LEN(s3_operations); i++) {
-        const struct s3_operation *op = &s3_operations[i];
+    for (size_t i = 0; i < s3_operation_count + s3_admin_operation_count; i++) {
+        const struct s3_operation *op = i < s3_operation_count ? &s3_operations[i] : &s3_admin_operations[i - s3_operation_count];
 
         if (op->method != r->http->head.method || op->target != target || (op->subresource == NULL) != (subresource == NULL))
             continue;
@@ -196,6 +198,8 @@ bool s3_choose_operation(struct s3_request *r)
         r->operation = find(r, S3_ON_SERVICE, NULL);
         return true;
     }
+    if (target == S3_ON_SERVICE && (r->operation = s3_sts_operation(r)) != NULL)
+        return true;
     for (uint32_t i = 0; i < r->params.count; i++) {
         const struct http_param *p = &r->params.v[i];
 

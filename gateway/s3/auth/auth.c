@@ -9,6 +9,9 @@
 #include "gateway/s3/auth/originals.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/checksum.h"
+#include "gateway/s3/base/credentials.h"
+#include "needle/check.h"
+#include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
@@ -21,12 +24,74 @@ struct s3_authentication {
     struct sigv4_signer signer;
     struct form *form;
     uint8_t content_sha256[SHA256_DIGEST_LENGTH];
+    struct bytes token, secret;
+    struct s3_session *session; /* that the token has opened; it is referenced until `cleanup` runs */
+    struct s3_cleanup cleanup;
+    void (*with_key)(struct s3_request *r, const S3__AccessKey *key);
     s3_step *next;
 };
 
+/* ---- the session ---- */
+
+static void release_session(struct s3_cleanup *cleanup)
+{
+    session_release(CONTAINER_OF(cleanup, struct s3_authentication, cleanup)->session);
+}
+
+static bool check_expiry(struct s3_request *r, const struct s3_session *session)
+{
+    return loop_wall_s(r->gateway->loop) < session->content->expires_s || s3_fail(r, S3_EXPIRED_TOKEN);
+}
+
+static void find_parent(struct s3_request *r, struct s3_session *session)
+{
+    struct s3_authentication *a = r->authentication;
+
+    a->session = session_hold(session);
+    a->cleanup.run = release_session;
+    s3_add_cleanup(r, &a->cleanup);
+    if (!bytes_eq(a->signature.key_id, bytes_str(session->content->id)))
+        s3_fail(r, S3_INVALID_TOKEN);
+    else if (check_expiry(r, session))
+        s3_find_key(r, session->content->parent_id, a->with_key);
+}
+
+static void open_session(struct s3_request *r, const S3__AccessKey *unused)
+{
+    uint8_t key[PARTITIONS_KEY_BYTES];
+    struct s3_session *session = NULL;
+    int rc = DFS_EUNAVAILABLE;
+
+    (void)unused;
+    if (partitions_key_for(r->gateway->partitions, SESSION_KEY_PURPOSE, key))
+        rc = session_open(key, r->authentication->token, &session);
+    sodium_memzero(key, sizeof key);
+    if (rc != 0) {
+        s3_fail(r, rc == DFS_EINVAL ? S3_INVALID_TOKEN : s3_error_of(rc));
+        return;
+    }
+    s3_auth_keep_session(r->gateway->auth, session);
+    find_parent(r, session);
+}
+
+/* A gateway that has just started does not know the partitions' secret.  Any lookup waits until it does. */
+static void find_session(struct s3_request *r)
+{
+    struct s3_authentication *a = r->authentication;
+    struct s3_session *session = s3_auth_find_session(r->gateway->auth, a->signature.key_id, a->token);
+
+    if (session != NULL)
+        find_parent(r, session);
+    else if (partitions_view(r->gateway->partitions).count == 0)
+        s3_find_key(r, "", open_session);
+    else
+        open_session(r, NULL);
+}
+
 /* ---- the key ---- */
 
-static void find_signer(struct s3_request *r, void (*next)(struct s3_request *r, const S3__AccessKey *key))
+/* With a session token, `next` gets the session's parent. */
+static void find_signer(struct s3_request *r, struct bytes token, void (*next)(struct s3_request *r, const S3__AccessKey *key))
 {
     const struct signature *s = &r->authentication->signature;
     if (s->kind == SIGNATURE_NONE) {
@@ -39,6 +104,12 @@ static void find_signer(struct s3_request *r, void (*next)(struct s3_request *r,
                  "The authorization mechanism you have provided is not supported. Please use " SIGV4_ALGORITHM ".");
         return;
     }
+    if (token.n > 0) {
+        r->authentication->token = token;
+        r->authentication->with_key = next;
+        find_session(r);
+        return;
+    }
     const char *id = arena_text(&r->arena, s->key_id);
     if (id == NULL)
         s3_accept(r, OUT_OF_MEMORY);
@@ -47,19 +118,22 @@ static void find_signer(struct s3_request *r, void (*next)(struct s3_request *r,
 }
 
 /* Checks that the key of a signed request exists, and prepares the signer for it. */
-static bool use_key(struct s3_request *r, const S3__AccessKey *key, struct bytes session_token)
+static bool use_key(struct s3_request *r, const S3__AccessKey *key)
 {
     struct s3_authentication *a = r->authentication;
+    if (key != NULL && (a->session != NULL ? key->number != a->session->content->parent_number : key->trust != NULL))
+        key = NULL; /* the parent has been removed, and its id reused; or it is a role, which cannot sign */
     s3_auth_note_key(r->gateway->auth, a->signature.key_id, key);
+    if (key == NULL && a->session != NULL)
+        return s3_failf(r, S3_INVALID_ACCESS_KEY_ID, "The key or role of this session has been removed.");
     if (key == NULL)
         return s3_fail(r, S3_INVALID_ACCESS_KEY_ID);
-    if (session_token.n > 0)
-        return s3_fail(r, S3_INVALID_TOKEN);
+    a->secret = a->session != NULL ? session_secret(a->session, s3_key_secret(key)) : s3_key_secret(key);
     if (a->signature.kind != SIGNATURE_V4)
         return true;
     a->signer.scope = a->signature.scope;
     memcpy(a->signer.time, a->signature.time, sizeof a->signer.time);
-    return s3_auth_signing_key(r->gateway->auth, key, a->signer.scope, &a->signer.key) == 0 ||
+    return s3_auth_signing_key(r->gateway->auth, a->signature.key_id, a->secret, a->signer.scope, &a->signer.key) == 0 ||
            s3_failf(r, S3_SIGNATURE_DOES_NOT_MATCH, "The secret key is longer than 1,024 bytes.");
 }
 
@@ -69,14 +143,15 @@ static bool verify_form(struct s3_request *r, const S3__AccessKey *key)
 {
     struct s3_authentication *a = r->authentication;
     struct bytes policy = form_field(a->form, BYTES_LIT("policy"));
-    if (!use_key(r, key, form_field(a->form, BYTES_LIT("x-amz-security-token"))))
+    if (!use_key(r, key))
         return false;
     if (a->signature.kind == SIGNATURE_V4)
         sigv4_sign_policy(&a->signer, policy);
     if (a->signature.kind == SIGNATURE_V4 ? !sigv4_matches(&a->signer, a->signature.value)
-                                          : !signature_v2_matches(bytes_str(key->secret), policy, a->signature.value))
+                                          : !signature_v2_matches(a->secret, policy, a->signature.value))
         return s3_fail(r, S3_SIGNATURE_DOES_NOT_MATCH);
     r->signer = key;
+    r->session = a->session;
     return s3_accept(r, form_check_policy(a->form, r->bucket_name, clock_wall_s()));
 }
 
@@ -99,16 +174,16 @@ static void on_form_fields(struct s3_request *r, struct form *form)
         s3_failf(r, S3_INVALID_ARGUMENT, "The form needs a field named \"key\" before its file.");
     } else if (s3_accept(r, form_signature(form, &a->signature))) {
         r->key = (char *)key.p; /* it is in the request's arena */
-        find_signer(r, on_form_key);
+        find_signer(r, form_field(form, BYTES_LIT("x-amz-security-token")), on_form_key);
     }
 }
 
 /* ---- headers and links ---- */
 
-static bool signs(struct s3_authentication *a, const S3__AccessKey *key, struct bytes text)
+static bool signs(struct s3_authentication *a, struct bytes text)
 {
     if (a->signature.kind == SIGNATURE_V2)
-        return signature_v2_matches(bytes_str(key->secret), text, a->signature.value);
+        return signature_v2_matches(a->secret, text, a->signature.value);
     sigv4_sign_request(&a->signer, text);
     return sigv4_matches(&a->signer, a->signature.value);
 }
@@ -127,6 +202,7 @@ static struct bytes signed_text(struct s3_request *r, const struct http_head *he
 static bool adopt_original(struct s3_request *r, const S3__AccessKey *key, const struct http_head *original)
 {
     r->signer = key;
+    r->session = r->authentication->session;
     if (r->authentication->signature.kind == SIGNATURE_V4) {
         r->sender.host = http_header_get(original, "host");
         r->sender.port = 0; /* the signed host has the port that the client has used */
@@ -151,7 +227,7 @@ static bool signs_other_text(struct s3_request *r, const S3__AccessKey *key)
             struct bytes text = signed_text(r, &original, form);
             if (text.p == NULL)
                 return false;
-            if (signs(a, key, text))
+            if (signs(a, text))
                 return adopt_original(r, key, &original);
         }
     }
@@ -163,11 +239,11 @@ static bool verify_request(struct s3_request *r, const S3__AccessKey *key)
     struct s3_authentication *a = r->authentication;
     const struct http_head *head = &r->http->head;
     struct bytes text;
-    if (!use_key(r, key, s3_header(r, "x-amz-security-token")))
+    if (!use_key(r, key))
         return false;
     if ((text = signed_text(r, head, SIGNED_USUALLY)).p == NULL)
         return false;
-    if (signs(a, key, text))
+    if (signs(a, text))
         return adopt_original(r, key, head);
     if (signs_other_text(r, key))
         return true;
@@ -238,6 +314,19 @@ static void on_key(struct s3_request *r, const S3__AccessKey *key)
         a->next(r);
 }
 
+/* The clients of STS do not send the digest that they have signed. */
+static bool hash_document(struct s3_request *r, struct bytes *out)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+    char *hex = s3_alloc(r, SIGV4_HEX_BYTES + 1);
+
+    if (hex == NULL)
+        return false;
+    crypto_hash_sha256(digest, (const uint8_t *)r->document.p, r->document.n);
+    *out = bytes_str(sodium_bin2hex(hex, SIGV4_HEX_BYTES + 1, digest, sizeof digest));
+    return true;
+}
+
 static bool read_signature(struct s3_request *r)
 {
     struct s3_authentication *a = r->authentication;
@@ -253,6 +342,8 @@ static bool read_signature(struct s3_request *r)
         .host_bucket = r->is_host_style ? r->bucket_name : NULL,
         .subresource = r->operation->subresource,
     };
+    if ((r->operation->flags & S3_IS_STS) != 0 && !hash_document(r, &a->request.body_sha256))
+        return false;
     return s3_accept(r, signature_parse(&a->request, clock_wall_s(), &a->signature));
 }
 
@@ -264,5 +355,24 @@ void s3_authenticate(struct s3_request *r, s3_step *next)
     if (r->is_form)
         s3_receive_form(r, on_form_fields);
     else if (read_signature(r))
-        find_signer(r, on_key);
+        find_signer(r, s3_header(r, "x-amz-security-token"), on_key);
+}
+
+static void on_current_key(struct s3_request *r, const S3__AccessKey *key)
+{
+    if (key == NULL || key->number != r->signer->number || !bytes_eq(s3_key_secret(key), s3_key_secret(r->signer))) {
+        s3_fail(r, S3_INVALID_ACCESS_KEY_ID);
+    } else if (r->session == NULL || check_expiry(r, r->session)) {
+        r->signer = key;
+        r->authentication->next(r);
+    }
+}
+
+void s3_authenticate_again(struct s3_request *r, s3_step *next)
+{
+    r->authentication->next = next;
+    if (r->signer != NULL)
+        s3_find_key(r, r->signer->id, on_current_key);
+    else
+        next(r);
 }

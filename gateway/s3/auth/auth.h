@@ -12,14 +12,17 @@ void s3_auth_free(struct s3_auth *a);
  * is in the body.  The rank proves nothing, and only decides which request is read first. */
 enum head_rank s3_auth_rank_head(const struct s3_auth *a, struct bytes head);
 
-/* Verifies the signature of a header, a link or a form, and sets signer, extra_headers, content_length and content_sha256.  For a
- * form (is_form), it receives the fields before the file, checks the policy, and sets `key`. */
+/* Verifies the signature of a header, a link or a form, and sets signer, session, extra_headers, content_length and content_sha256.
+ * For a form (is_form), it receives the fields before the file, checks the policy, and sets `key`.  A request to STS must have its
+ * document already. */
 void s3_authenticate(struct s3_request *r, s3_step *next);
+/* Looks up the signer again, if there is one, and rejects the request if its credentials have become invalid. */
+void s3_authenticate_again(struct s3_request *r, s3_step *next);
 
 struct s3_access {
     const char *action;        /* "s3:GetObject", also for a version */
     S3__Right right;
-    const S3__Bucket *bucket;
+    const S3__Bucket *bucket;  /* NULL only inside rights.c: the request's bucket does not exist, or it names none */
     const char *key;           /* "" for the bucket itself; NULL for whichever object the sender may choose */
     const char *version;       /* the versionId, or NULL */
     const S3__Object *object;  /* the version that is read or changed, for its ACL and tags; NULL if there is none */
@@ -28,10 +31,14 @@ struct s3_access {
     bool is_preliminary;       /* `object` and `written` are not known yet, so conditions on tags and locks favour the sender */
 };
 
-/* Judges by the signer's rights, the canned ACLs and the bucket's policy. */
+/* Judges by the signer's rights, the canned ACLs, and the policies of the bucket, the key and the session. */
 bool s3_allows(const struct s3_request *r, const struct s3_access *access);
-/* Whether the signer's key has the right to the request's bucket, whatever the ACLs and the policy say.  Does not respond. */
+/* Whether the signer's key has a policy, or the right to the request's bucket, whatever else applies.  Does not respond. */
 bool s3_signer_has_right(const struct s3_request *r, S3__Right right);
+/* For ListBuckets: whether the signer sees all buckets, and not only those to which it has a right.  Does not respond. */
+bool s3_sees_all_buckets(const struct s3_request *r);
+/* Whether the signer may manage keys: see S3_FOR_ADMINS.  Does not respond. */
+bool s3_signer_is_operator(const struct s3_request *r);
 
 /* The following judge the request's own operation, bucket, key and versionId, and respond with AccessDenied. */
 
@@ -42,6 +49,8 @@ bool s3_preauthorize(struct s3_request *r);
 bool s3_authorize(struct s3_request *r, const S3__Object *object, const S3__Object *written);
 /* For a new object or upload, whose ACL, tags and locks also need their own actions. */
 bool s3_authorize_new_object(struct s3_request *r, const S3__Object *object);
+/* For a new bucket, whose settings need their own actions in the session's policy, and must not be denied by the key's. */
+bool s3_authorize_new_bucket(struct s3_request *r, const S3__Bucket *settings);
 /* Whether the decision may depend on the tags that the object has.  Does not respond. */
 bool s3_needs_existing_tags(const struct s3_request *r);
 

@@ -5,12 +5,14 @@
 #include <xxhash.h>
 
 #include "gateway/s3/auth/auth.h"
+#include "gateway/s3/base/credentials.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 
-#define KEY_SLOTS 256u
+#define KEY_SLOTS         1024u
+#define SESSION_SLOTS     1024u
 #define POLICY_SLOTS 1024u
 #define ID_SLOTS          8192u
 #define CACHED_SECRET_MAX 128u
@@ -23,7 +25,7 @@ struct cached_key {
 };
 
 struct cached_policy {
-    uint64_t bucket;
+    uint64_t owner; /* the id of a bucket, or the number of a key */
     char *text; /* NULL: the slot is empty */
     struct policy *policy;
 };
@@ -35,7 +37,8 @@ struct used_key {
 
 struct s3_auth {
     struct cached_key keys[KEY_SLOTS];
-    struct cached_policy policies[POLICY_SLOTS];
+    struct cached_policy policies[POLICY_SLOTS], key_policies[POLICY_SLOTS];
+    struct s3_session *sessions[SESSION_SLOTS];
     struct used_key used_keys[ID_SLOTS];
     struct text_buffer scratch;
 };
@@ -57,17 +60,20 @@ void s3_auth_free(struct s3_auth *a)
 {
     if (a == NULL)
         return;
-    for (size_t i = 0; i < POLICY_SLOTS; i++)
+    for (size_t i = 0; i < POLICY_SLOTS; i++) {
         clear_policy(&a->policies[i]);
+        clear_policy(&a->key_policies[i]);
+    }
+    for (size_t i = 0; i < SESSION_SLOTS; i++)
+        session_release(a->sessions[i]);
     text_release(&a->scratch);
     explicit_bzero(a->keys, sizeof a->keys);
     free(a);
 }
 
-int s3_auth_signing_key(struct s3_auth *a, const S3__AccessKey *key, struct bytes scope, struct hmac_key *out)
+int s3_auth_signing_key(struct s3_auth *a, struct bytes id, struct bytes secret, struct bytes scope, struct hmac_key *out)
 {
-    struct bytes secret = bytes_str(key->secret);
-    struct cached_key *c = &a->keys[XXH3_64bits_withSeed(key->id, strlen(key->id), XXH3_64bits(scope.p, scope.n)) % KEY_SLOTS];
+    struct cached_key *c = &a->keys[XXH3_64bits_withSeed(id.p, id.n, XXH3_64bits(scope.p, scope.n)) % KEY_SLOTS];
     if (bytes_eq(bytes_of(c->scope, c->scope_bytes), scope) && bytes_eq(bytes_of(c->secret, c->secret_bytes), secret)) {
         *out = c->key;
         return 0;
@@ -75,27 +81,60 @@ int s3_auth_signing_key(struct s3_auth *a, const S3__AccessKey *key, struct byte
     int rc = sigv4_derive_key(out, secret, scope);
     if (rc == 0 && secret.n <= sizeof c->secret) {
         *c = (struct cached_key){.key = *out, .secret_bytes = secret.n, .scope_bytes = scope.n};
-        memcpy(c->secret, key->secret, secret.n);
+        memcpy(c->secret, secret.p, secret.n);
         memcpy(c->scope, scope.p, scope.n);
     }
     return rc;
 }
 
-const struct policy *s3_auth_policy(struct s3_auth *a, const S3__Bucket *bucket)
+static const struct policy *policy_of(struct cached_policy *table, uint64_t owner, const char *name, bool is_bucket,
+                                      const char *text)
 {
     static struct log_gate gate;
-    struct cached_policy *c = &a->policies[bucket->entry->id % POLICY_SLOTS];
+    struct cached_policy *c = &table[owner % POLICY_SLOTS];
     char why[POLICY_WHY_MAX];
     uint64_t more;
-    if (c->text != NULL && c->bucket == bucket->entry->id && strcmp(c->text, bucket->policy) == 0)
+    if (c->text != NULL && c->owner == owner && strcmp(c->text, text) == 0)
         return c->policy;
     clear_policy(c);
-    int rc = policy_parse_stored(bytes_str(bucket->policy), bucket->entry->name, &c->policy, why);
+    int rc = policy_parse_stored(bytes_str(text), is_bucket ? name : NULL, &c->policy, why);
     if (rc == DFS_EINVAL && log_every(&gate, LOG_INTERVAL_MS, &more))
-        log_warning("all requests to the bucket '%s' are denied until an admin replaces its policy: %s", bucket->entry->name, why);
-    c->bucket = bucket->entry->id;
-    c->text = rc != DFS_ENOMEM ? strdup(bucket->policy) : NULL;
+        log_warning("all requests %s '%s' are denied until an admin replaces its policy: %s",
+                    is_bucket ? "to the bucket" : "of the key", name, why);
+    c->owner = owner;
+    c->text = rc != DFS_ENOMEM ? strdup(text) : NULL;
     return c->policy;
+}
+
+const struct policy *s3_auth_policy(struct s3_auth *a, const S3__Bucket *bucket)
+{
+    return policy_of(a->policies, bucket->entry->id, bucket->entry->name, true, bucket->policy);
+}
+
+const struct policy *s3_auth_key_policy(struct s3_auth *a, const S3__AccessKey *key)
+{
+    return policy_of(a->key_policies, key->number, key->name, false, key->policy);
+}
+
+static struct s3_session **session_slot(struct s3_auth *a, struct bytes id)
+{
+    return &a->sessions[XXH3_64bits(id.p, id.n) % SESSION_SLOTS];
+}
+
+/* The comparison need not take constant time, because a token without its secret grants nothing. */
+struct s3_session *s3_auth_find_session(struct s3_auth *a, struct bytes id, struct bytes token)
+{
+    struct s3_session *s = *session_slot(a, id);
+
+    return s != NULL && bytes_eq(s->token, token) ? s : NULL;
+}
+
+void s3_auth_keep_session(struct s3_auth *a, struct s3_session *session)
+{
+    struct s3_session **slot = session_slot(a, bytes_str(session->content->id));
+
+    session_release(*slot);
+    *slot = session;
 }
 
 /* The id ends at the first character that may follow it in a header or a link, of either signature version. */
@@ -112,7 +151,7 @@ void s3_auth_note_key(struct s3_auth *a, struct bytes id, const S3__AccessKey *k
     uint64_t hash = hash_of_id(id);
     struct used_key *slot = &a->used_keys[hash % ID_SLOTS];
     if (key != NULL)
-        *slot = (struct used_key){hash, key->admin || key->n_permits != 0 ? HEAD_PROMISING : HEAD_DOUBTFUL};
+        *slot = (struct used_key){hash, s3_key_has_rights(key) ? HEAD_PROMISING : HEAD_DOUBTFUL};
     else if (slot->id_hash == hash)
         slot->rank = HEAD_DOUBTFUL;
 }

@@ -14,6 +14,7 @@
 #define PRINCIPAL_PREFIX "arn:aws:iam::"
 #define WRONG_KIND "The action %.64s does not apply to any resource in its statement. It needs " RESOURCE_PREFIX "%s%s."
 #define NO_KIND "The action %.64s applies to neither a bucket nor an object, so a bucket policy cannot deny it."
+#define NOT_ALL          "The action %.64s applies only to the resource *."
 #define RESOURCE_MAX 2048u /* more than a bucket's name, a slash and a key */
 #define VALUE_MAX 4096u    /* of a condition key in a request; it limits the time that patterns take */
 
@@ -78,6 +79,10 @@ static bool parse_principals(struct policy_parser *p, json_t *value, struct stat
 {
     struct strings all;
 
+    if (p->bucket == NULL) {
+        s->names_everybody = true;
+        return value == NULL || policy_reject(p, "The policy of a key or a session cannot have a Principal.");
+    }
     if (s->excludes_principals && !s->denies)
         return policy_reject(p, "NotPrincipal needs the Effect Deny.");
     if (json_object_size(value) == 1 && json_object_get(value, "AWS") != NULL)
@@ -117,7 +122,7 @@ static bool parse_resource(struct policy_parser *p, char **resource, unsigned *k
     const char *bucket = arena_text(p->arena, bytes_of(*resource, (size_t)(slash - *resource)));
     if (bucket == NULL)
         return false;
-    if (!pattern_matches(bucket, bytes_str(p->bucket), false, NULL))
+    if (p->bucket != NULL && !pattern_matches(bucket, bytes_str(p->bucket), false, NULL))
         return policy_reject(p, "The resource \"%s\" is not in this bucket.", shown);
     *kinds |= *slash != '\0' ? RESOURCE_OBJECT : pattern_has_star(bucket) ? RESOURCE_BUCKET | RESOURCE_OBJECT : RESOURCE_BUCKET;
     return true;
@@ -179,6 +184,16 @@ static void warn_of_absent_keys(struct policy *policy, const struct statement *s
     }
 }
 
+/* The list of buckets is the resource with an empty name, which only the policy of a key or a session can cover. */
+static bool covers_bucket_list(const struct policy_parser *p, const struct statement *s)
+{
+    bool is_named = false;
+
+    for (size_t i = 0; i < s->resources.count; i++)
+        is_named |= pattern_matches(s->resources.v[i], BYTES_LIT(""), false, NULL);
+    return p->bucket == NULL && is_named != s->excludes_resources;
+}
+
 /* Adds the actions of one entry.  As in AWS, a resource and each condition key of the statement must apply to one of them.  An
  * Allow on the wrong kind of resource exposes nothing and Ceph accepts it, so that is only a warning. */
 static void add_actions(struct policy_parser *p, struct policy *policy, struct statement *s, const struct action_set *set,
@@ -196,19 +211,19 @@ static void add_actions(struct policy_parser *p, struct policy *policy, struct s
     }
     uint64_t wrong_keys = s->conditions.keys & ~keys;
     bool has_wrong_kind = kinds != RESOURCE_OTHER && (kinds & s->resource_kinds) == 0;
-    bool denies_bucket_list = s->denies && action_named(name) == action_named("s3:ListAllMyBuckets");
-    const char *objects = kinds == RESOURCE_OBJECT ? "/*" : "";
+    bool denies_bucket_list = s->denies && action_named(name) == action_named("s3:ListAllMyBuckets") && !covers_bucket_list(p, s);
+    const char *bucket = p->bucket != NULL ? p->bucket : "BUCKET", *objects = kinds == RESOURCE_OBJECT ? "/*" : "";
 
     if (has_wrong_kind && s->denies)
-        policy_reject(p, WRONG_KIND, name, p->bucket, objects);
+        policy_reject(p, WRONG_KIND, name, bucket, objects);
     else if (denies_bucket_list)
-        policy_reject(p, NO_KIND, name);
+        policy_reject(p, p->bucket != NULL ? NO_KIND : NOT_ALL, name);
     else if (wrong_keys != 0)
         policy_reject(p, "The condition key %s does not apply to %.64s on the resources of its statement.",
                       condition_keys[__builtin_ctzll(wrong_keys)].name, name);
     else if (has_wrong_kind && policy->warning[0] == '\0')
-        snprintf(policy->warning, sizeof policy->warning, WRONG_KIND, name, p->bucket, objects);
-    else if (kinds == RESOURCE_OTHER && s->denies && policy->warning[0] == '\0')
+        snprintf(policy->warning, sizeof policy->warning, WRONG_KIND, name, bucket, objects);
+    else if (kinds == RESOURCE_OTHER && s->denies && p->bucket != NULL && policy->warning[0] == '\0')
         snprintf(policy->warning, sizeof policy->warning, NO_KIND, name);
     else
         warn_of_absent_keys(policy, s, set, name);
@@ -278,6 +293,15 @@ static bool find_either(struct policy_parser *p, json_t *object, const char *neg
            policy_reject(p, "A statement cannot have both %s and %s.", name, negation);
 }
 
+/* Catalogs of tables add such a statement to the policy of a session.  There is no KMS, so it allows nothing. */
+static bool is_only_for_kms(json_t *actions)
+{
+    for (size_t i = 0; i < element_count(actions); i++)
+        if (!bytes_has_iprefix(bytes_str(json_string_value(element_at(actions, i))), BYTES_LIT("kms:")))
+            return false;
+    return element_count(actions) != 0;
+}
+
 static bool parse_statement(struct policy_parser *p, json_t *object, struct policy *policy, struct statement *s)
 {
     const json_t *effect = json_object_get(object, "Effect");
@@ -287,6 +311,8 @@ static bool parse_statement(struct policy_parser *p, json_t *object, struct poli
     s->denies = is_text(effect, "Deny");
     if (!s->denies && !is_text(effect, "Allow"))
         return policy_reject(p, "A statement must be an object whose Effect is Allow or Deny.");
+    if (p->bucket == NULL && !s->denies && is_only_for_kms(json_object_get(object, "Action")))
+        return true;
     return has_only(p, object, NAMES("Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource",
                                      "Condition")) &&
            find_either(p, object, "NotPrincipal", &value, &s->excludes_principals) && parse_principals(p, value, s) &&
@@ -420,7 +446,8 @@ static bool covers_unknown_object(const struct statement *s, const struct policy
     for (size_t i = 0; i < s->resources.count; i++) {
         const char *pattern = s->resources.v[i];
 
-        names_some |= (strchr(pattern, '/') != NULL || pattern_has_star(pattern)) && pattern_can_match(pattern, q);
+        names_some |= (strchr(pattern, '/') != NULL || pattern_has_star(pattern)) && pattern_can_match(pattern, q) &&
+                      pattern_fits_prefix(pattern, resource);
         names_all |= pattern_ends_with_star(pattern) && pattern_matches(pattern, resource, false, q);
     }
     if (s->excludes_resources)

@@ -1,4 +1,4 @@
-/* Bucket policies.  A policy that could not be enforced exactly as written is rejected.  Pure; any thread. */
+/* The policies of buckets, keys and sessions.  One that could not be enforced exactly as written is rejected.  Pure; any thread. */
 #ifndef DFS_GATEWAY_S3_AUTH_POLICY_H
 #define DFS_GATEWAY_S3_AUTH_POLICY_H
 
@@ -13,7 +13,8 @@
 
 struct policy;
 
-/* Parses a new policy of a bucket.  With out == NULL, it only validates it.  A valid text is UTF-8 without NUL.
+/* Parses a new policy of a bucket, or with bucket == NULL that of a key or a session, which has no principals and may name any
+ * bucket.  With out == NULL, it only validates it.  A valid text is UTF-8 without NUL.
  * DFS_EINVAL: `why` is a sentence for the client; DFS_ENOMEM. */
 int policy_parse(struct bytes text, const char *bucket, struct policy **out, char why[POLICY_WHY_MAX]);
 /* The same, but it also accepts what release 0.2.0 did: actions to which the resources or the conditions of their statement do not
@@ -40,7 +41,7 @@ struct policy_tags {
 struct policy_request {
     const char *principal, *principal_id; /* the name and the id of the signer's key; NULL if the request is anonymous */
     const char *action;                   /* "s3:GetObject" */
-    const char *bucket;
+    const char *bucket;                   /* "" for the list of buckets */
     const char *key;               /* "" for the bucket itself; NULL for an object that is not known yet */
     const struct sockaddr *source; /* aws:SourceIp, or NULL */
     struct policy_tags existing_tags, request_tags;

@@ -87,7 +87,7 @@ static struct bytes value_of(struct policy_context *c, const struct s3_request *
     case CONDITION_USERID:
         return bytes_str(r->signer != NULL ? r->signer->id : ANONYMOUS_ID);
     case CONDITION_PRINCIPAL_TYPE:
-        return bytes_str(r->signer != NULL ? "User" : "Anonymous");
+        return bytes_str(r->signer == NULL ? "Anonymous" : r->signer->trust != NULL ? "AssumedRole" : "User");
     case CONDITION_CURRENT_TIME:
     case CONDITION_EPOCH_TIME:
         return number_text(c->now, clock_wall_s());
@@ -148,7 +148,7 @@ void policy_context_init(struct policy_context *c, const struct s3_request *r, c
     *q = (struct policy_request){
         .principal = r->signer != NULL ? r->signer->name : NULL,
         .principal_id = r->signer != NULL ? r->signer->id : NULL,
-        .bucket = a->bucket->entry->name,
+        .bucket = a->bucket != NULL ? a->bucket->entry->name : r->bucket_name,
         .key = a->key,
         .unknown_keys = (a->is_preliminary ? HANDLER_KEYS : 0) | (a->key == NULL ? KEY(VERSION_ID) : 0),
     };

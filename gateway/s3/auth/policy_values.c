@@ -224,6 +224,11 @@ bool pattern_can_match(const char *pattern, const struct policy_request *q)
     return strpbrk(pattern, VARIABLES) == NULL || expand(pattern, q, expanded);
 }
 
+bool pattern_fits_prefix(const char *pattern, struct bytes prefix)
+{
+    return memcmp(pattern, prefix.p, min_u64(strcspn(pattern, MARKS), prefix.n)) == 0;
+}
+
 bool pattern_matches(const char *pattern, struct bytes text, bool ignores_case, const struct policy_request *q)
 {
     char expanded[EXPANDED_MAX];

@@ -10,7 +10,7 @@
 /* A function that takes a parser and returns false has either set `why` or found the arena exhausted. */
 struct policy_parser {
     struct arena *arena;
-    const char *bucket;
+    const char *bucket; /* NULL for the policy of a key or a session */
     char *why;          /* POLICY_WHY_MAX bytes */
     bool has_variables; /* the policy's version does */
     size_t scans;       /* how often all patterns so far may read a text */
@@ -37,6 +37,8 @@ bool pattern_has_star(const char *pattern);
 bool pattern_ends_with_star(const char *pattern);
 /* Whether each of its variables has a value in `q`. */
 bool pattern_can_match(const char *pattern, const struct policy_request *q);
+/* False if the text before the pattern's first wildcard or variable rules out everything that begins with `prefix`. */
+bool pattern_fits_prefix(const char *pattern, struct bytes prefix);
 /* The variables get their values from `q`.  A pattern with a variable that has no value, or with any if q is NULL, matches
  * nothing. */
 bool pattern_matches(const char *pattern, struct bytes text, bool ignores_case, const struct policy_request *q);

@@ -4,6 +4,7 @@
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/auth/cache.h"
 #include "gateway/s3/auth/policy_context.h"
+#include "gateway/s3/auth/session.h"
 #include "gateway/s3/base/names.h"
 #include "gateway/s3/base/public_access.h"
 #include "needle/check.h"
@@ -41,7 +42,7 @@ static const char *action_for_version(const char *action, const char *version)
  * is that of the objects, and AWS takes any delete for that of a version too. */
 static void add_action(struct action_list *list, const struct s3_access *a, const char *action)
 {
-    S3__Versioning versioning = a->bucket->versioning;
+    S3__Versioning versioning = a->bucket != NULL ? a->bucket->versioning : S3__VERSIONING__OFF;
 
     list->must_be_allowed[list->count] = true;
     list->v[list->count++] = action_for_version(action, a->version);
@@ -102,22 +103,18 @@ static bool acl_allows(const struct s3_request *r, const struct s3_access *a, co
     return IS_ONE_OF(action, "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts");
 }
 
-/* If forwarded headers name several addresses, the client has written all but one of them, so each must be allowed. */
-static enum policy_effect effect_of_policy(const struct s3_request *r, const struct s3_access *a, const struct action_list *actions)
+/* `policy` is NULL if it cannot be parsed.  If forwarded headers name several addresses, the client has written all but one of
+ * them, so each must be allowed. */
+static enum policy_effect effect_of(const struct policy *policy, bool must_be_named, const struct s3_request *r,
+                                    const struct s3_access *a, const struct action_list *actions)
 {
     struct policy_context context;
     enum policy_effect effect = POLICY_ALLOW;
 
-    if (a->bucket->policy[0] == '\0')
-        return POLICY_SILENT;
-    if (r->signer != NULL && r->signer->admin &&
-        IS_ONE_OF(a->action, "s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"))
-        return POLICY_ALLOW;
-    const struct policy *policy = s3_auth_policy(r->gateway->auth, a->bucket);
     if (policy == NULL || r->sender.address_count == 0)
         return POLICY_DENY;
     policy_context_init(&context, r, a, policy_keys(policy));
-    context.request.must_be_named = s3_public_block(a->bucket).restricts_policy && policy_is_public(policy);
+    context.request.must_be_named = must_be_named;
     for (uint32_t k = 0; k < r->sender.address_count; k++) {
         context.request.source = &r->sender.addresses[k].any;
         for (size_t i = 0; i < actions->count; i++) {
@@ -132,17 +129,72 @@ static enum policy_effect effect_of_policy(const struct s3_request *r, const str
     return effect;
 }
 
+static enum policy_effect effect_of_bucket(const struct s3_request *r, const struct s3_access *a, const struct action_list *actions)
+{
+    if (a->bucket->policy[0] == '\0')
+        return POLICY_SILENT;
+    if (r->signer != NULL && r->signer->admin &&
+        IS_ONE_OF(a->action, "s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"))
+        return POLICY_ALLOW;
+    const struct policy *policy = s3_auth_policy(r->gateway->auth, a->bucket);
+    return effect_of(policy, policy != NULL && s3_public_block(a->bucket).restricts_policy && policy_is_public(policy), r, a,
+                     actions);
+}
+
+static bool has_key_policy(const struct s3_request *r)
+{
+    return r->signer != NULL && r->signer->policy[0] != '\0';
+}
+
+static enum policy_effect effect_of_key(const struct s3_request *r, const struct s3_access *a, const struct action_list *actions)
+{
+    return has_key_policy(r) ? effect_of(s3_auth_key_policy(r->gateway->auth, r->signer), false, r, a, actions) : POLICY_SILENT;
+}
+
+static bool session_allows(const struct s3_request *r, const struct s3_access *a, const struct action_list *actions)
+{
+    return r->session == NULL || r->session->policy == NULL || effect_of(r->session->policy, false, r, a, actions) == POLICY_ALLOW;
+}
+
+static bool parent_allows(const struct s3_request *r, const struct s3_access *a, const struct action_list *actions)
+{
+    enum policy_effect of_key = effect_of_key(r, a, actions), of_bucket = effect_of_bucket(r, a, actions);
+
+    if (of_key == POLICY_DENY || of_bucket == POLICY_DENY)
+        return false;
+    return of_key == POLICY_ALLOW || of_bucket == POLICY_ALLOW || key_allows(r->signer, a) || acl_allows(r, a, actions->v[0]);
+}
+
 bool s3_allows(const struct s3_request *r, const struct s3_access *access)
 {
     struct action_list actions = actions_of(access);
-    enum policy_effect effect = effect_of_policy(r, access, &actions);
-    return effect == POLICY_ALLOW ||
-           (effect == POLICY_SILENT && (key_allows(r->signer, access) || acl_allows(r, access, actions.v[0])));
+
+    return session_allows(r, access, &actions) && parent_allows(r, access, &actions);
+}
+
+/* For what no bucket can decide: the effect of the key's policy, or a Deny if the session's policy does not allow the action. */
+static enum policy_effect effect_without_bucket(const struct s3_request *r, const char *action)
+{
+    const struct s3_access access = {.action = action, .key = ""};
+    struct action_list actions = actions_of(&access);
+
+    return r->signer != NULL && session_allows(r, &access, &actions) ? effect_of_key(r, &access, &actions) : POLICY_DENY;
+}
+
+bool s3_sees_all_buckets(const struct s3_request *r)
+{
+    return r->signer->admin || effect_without_bucket(r, "s3:ListAllMyBuckets") == POLICY_ALLOW;
+}
+
+/* Otherwise a key could escape its policy, and a session its expiry, by creating another key. */
+bool s3_signer_is_operator(const struct s3_request *r)
+{
+    return r->signer != NULL && r->signer->admin && !has_key_policy(r) && r->session == NULL;
 }
 
 bool s3_signer_has_right(const struct s3_request *r, S3__Right right)
 {
-    return key_allows(r->signer, &(struct s3_access){.right = right, .bucket = r->bucket});
+    return has_key_policy(r) || key_allows(r->signer, &(struct s3_access){.right = right, .bucket = r->bucket});
 }
 
 /* ---- the request's own operation ---- */
@@ -162,13 +214,16 @@ static bool require(struct s3_request *r, const struct s3_access *access)
 static bool authorize_creation(struct s3_request *r)
 {
     const struct s3_access writing = {.action = "s3:PutObject", .right = S3__RIGHT__WRITE, .bucket = r->bucket, .key = ""};
+    struct action_list actions = actions_of(&writing);
+    enum policy_effect effect = effect_without_bucket(r, "s3:CreateBucket");
 
-    if (r->signer == NULL)
+    if (effect == POLICY_DENY)
         return s3_fail(r, S3_ACCESS_DENIED);
     if (r->bucket != NULL)
-        return s3_allows(r, &writing) || s3_fail(r, S3_BUCKET_ALREADY_EXISTS);
-    return r->signer->admin || r->signer->may_create ||
-           s3_failf(r, S3_ACCESS_DENIED, "Only a key that was made with -create or -admin may create buckets.");
+        return parent_allows(r, &writing, &actions) || s3_fail(r, S3_BUCKET_ALREADY_EXISTS);
+    return r->signer->admin || r->signer->may_create || effect == POLICY_ALLOW ||
+           s3_failf(r, S3_ACCESS_DENIED,
+                    "Only a key that was made with -create or -admin, or whose policy allows it, may create buckets.");
 }
 
 /* The document will name the keys, each with a version or without. */
@@ -187,8 +242,10 @@ bool s3_preauthorize(struct s3_request *r)
     struct s3_access access = access_of(r);
 
     access.is_preliminary = true;
+    if ((op->flags & S3_FOR_ADMINS) != 0)
+        return s3_signer_is_operator(r) || s3_fail(r, S3_ACCESS_DENIED);
     if (op->target == S3_ON_SERVICE)
-        return r->signer != NULL || s3_fail(r, S3_ACCESS_DENIED);
+        return effect_without_bucket(r, op->action) != POLICY_DENY || s3_fail(r, S3_ACCESS_DENIED);
     if (strcmp(op->action, "s3:CreateBucket") == 0)
         return authorize_creation(r);
     if (op->target == S3_ON_BUCKET && strcmp(op->action, "s3:DeleteObject") == 0)
@@ -222,10 +279,33 @@ bool s3_authorize_new_object(struct s3_request *r, const S3__Object *object)
     return true;
 }
 
+bool s3_authorize_new_bucket(struct s3_request *r, const S3__Bucket *settings)
+{
+    const char *const actions[] = {
+        settings->acl != S3__ACL__PRIVATE ? "s3:PutBucketAcl" : NULL,
+        settings->n_tags != 0 ? "s3:PutBucketTagging" : NULL,
+        settings->lock_enabled ? "s3:PutBucketObjectLockConfiguration" : NULL,
+        settings->lock_enabled ? "s3:PutBucketVersioning" : NULL,
+        settings->ownership != S3__OWNERSHIP__OWNERSHIP_UNSET ? "s3:PutBucketOwnershipControls" : NULL,
+    };
+
+    for (size_t i = 0; i < ARRAY_LEN(actions); i++)
+        if (actions[i] != NULL && effect_without_bucket(r, actions[i]) == POLICY_DENY)
+            return s3_failf(r, S3_ACCESS_DENIED, "The settings of the new bucket need the action %s.", actions[i]);
+    return true;
+}
+
 bool s3_needs_existing_tags(const struct s3_request *r)
 {
-    const struct policy *policy = r->bucket->policy[0] != '\0' ? s3_auth_policy(r->gateway->auth, r->bucket) : NULL;
+    const struct policy *const policies[] = {
+        r->bucket->policy[0] != '\0' ? s3_auth_policy(r->gateway->auth, r->bucket) : NULL,
+        has_key_policy(r) ? s3_auth_key_policy(r->gateway->auth, r->signer) : NULL,
+        r->session != NULL ? r->session->policy : NULL,
+    };
     const struct action *action = action_named(r->operation->action);
+    uint64_t keys = 0;
 
-    return policy != NULL && action != NULL && (policy_keys(policy) & action->keys & KEY(EXISTING_TAG)) != 0;
+    for (size_t i = 0; i < ARRAY_LEN(policies); i++)
+        keys |= policies[i] != NULL ? policy_keys(policies[i]) : 0;
+    return action != NULL && (keys & action->keys & KEY(EXISTING_TAG)) != 0;
 }

@@ -11,6 +11,7 @@
 
 #define AMZ_PREFIX BYTES_LIT("x-amz-")
 #define SCOPE_SUFFIX BYTES_LIT("/s3/aws4_request")
+#define STS_SCOPE_SUFFIX   BYTES_LIT("/sts/aws4_request")
 #define CONTENT_SHA256 "x-amz-content-sha256"
 #define REPEATED_PARAMETER REJECTED(S3_INVALID_ARGUMENT, "A query parameter is given twice.")
 #define NO_DATE REJECTED(S3_ACCESS_DENIED, "A signed request needs a valid x-amz-date or Date header.")
@@ -128,15 +129,21 @@ struct verdict signature_query_headers(struct arena *a, const struct http_head *
 
 /* ---- reading a signature ---- */
 
+static bool ends_with(struct bytes text, struct bytes suffix)
+{
+    return text.n >= suffix.n && bytes_eq(bytes_of(text.p + text.n - suffix.n, suffix.n), suffix);
+}
+
 bool signature_parse_credential(struct bytes credential, struct signature *s)
 {
+    struct bytes service = s->is_for_sts && ends_with(credential, STS_SCOPE_SUFFIX) ? STS_SCOPE_SUFFIX : SCOPE_SUFFIX;
+
     /* From the end, because the id of a key may contain slashes. */
-    if (credential.n < SCOPE_SUFFIX.n)
+    if (!ends_with(credential, service))
         return false;
-    const char *end = credential.p + credential.n, *suffix = end - SCOPE_SUFFIX.n;
+    const char *end = credential.p + credential.n, *suffix = end - service.n;
     const char *region = memrchr(credential.p, '/', (size_t)(suffix - credential.p));
-    if (!bytes_eq(bytes_of(suffix, SCOPE_SUFFIX.n), SCOPE_SUFFIX) || region == NULL ||
-        (size_t)(region - credential.p) < 1 + SIGV4_DAY_BYTES)
+    if (region == NULL || (size_t)(region - credential.p) < 1 + SIGV4_DAY_BYTES)
         return false;
     const char *day = region - SIGV4_DAY_BYTES;
     uint64_t number;
@@ -317,7 +324,10 @@ struct verdict signature_parse(const struct signed_request *q, uint64_t now_s, s
     bool has_v4_link = http_params_get(q->params, "X-Amz-Algorithm").p != NULL ||
                        http_params_get(q->params, "X-Amz-Credential").p != NULL ||
                        http_params_get(q->params, "X-Amz-Signature").p != NULL;
-    *s = (struct signature){.payload_hash = header_of(q, CONTENT_SHA256)};
+    bool is_for_sts = q->body_sha256.p != NULL;
+    *s = (struct signature){.payload_hash = is_for_sts ? q->body_sha256 : header_of(q, CONTENT_SHA256), .is_for_sts = is_for_sts};
+    if (is_for_sts && !bytes_has_iprefix(authorization, BYTES_LIT(SIGV4_ALGORITHM " ")))
+        return REJECTED(S3_ACCESS_DENIED, "This action needs an Authorization header with " SIGV4_ALGORITHM ".");
     if (has_header + has_v4_link + has_v2_link > 1)
         return REJECTED(S3_INVALID_ARGUMENT, "A request may have only one signature, in the Authorization header or in the query.");
     if (has_header)

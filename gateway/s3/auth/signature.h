@@ -27,6 +27,9 @@ struct signed_request {
     uint32_t query_header_count;
     const char *host_bucket; /* the bucket that the Host header names, or NULL */
     const char *subresource; /* the parameter that has selected the operation, or NULL */
+    /* Only of a request to STS: the SHA-256 of its body, in hex.  Its signature must be of Version 4, in the header, and cover
+     * that. */
+    struct bytes body_sha256;
 };
 
 enum signature_kind { SIGNATURE_NONE, SIGNATURE_V4, SIGNATURE_V2 };
@@ -37,6 +40,7 @@ struct signature {
     struct bytes key_id, value;
     struct bytes payload_hash; /* x-amz-content-sha256, or what stands for it if there is none */
     bool is_link;
+    bool is_for_sts; /* the scope may have the service "sts" */
     /* Version 4 */
     struct bytes scope, signed_headers;
     char time[SIGV4_TIME_BYTES + 1];

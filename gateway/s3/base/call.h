@@ -23,6 +23,7 @@ static inline bool s3_call_changes(const S3__Call *call)
 {
     switch (call->op_case) {
     case S3__CALL__OP_GET_KEY:
+    case S3__CALL__OP_GET_NAMED_KEY:
     case S3__CALL__OP_HAS_KEY:
     case S3__CALL__OP_LIST_KEYS:
     case S3__CALL__OP_GET_ENTRY:

@@ -24,9 +24,30 @@ void s3_credentials_generate(struct s3_credentials *out)
     fill(out->secret, S3_SECRET_CHARS, UPPER_AND_DIGITS LOWER);
 }
 
+struct bytes s3_key_secret(const S3__AccessKey *key)
+{
+    struct bytes secret = bytes_str(key->secret);
+
+    if (key->policy[0] != '\0' && secret.n > S3_GUARD_BYTES && secret.p[secret.n - S3_GUARD_BYTES] == '\n')
+        secret.n -= S3_GUARD_BYTES;
+    return secret;
+}
+
+bool s3_key_has_rights(const S3__AccessKey *key)
+{
+    return key->admin || key->n_permits != 0 || key->policy[0] != '\0';
+}
+
+const char *const s3_right_names[] = {"none", "read", "write", "own", NULL};
+
+const char *s3_right_name(S3__Right right)
+{
+    return (unsigned)right <= S3__RIGHT__OWN ? s3_right_names[right] : "unknown";
+}
+
 bool s3_is_same_key(const S3__AccessKey *a, const S3__AccessKey *b)
 {
-    return strcmp(a->name, b->name) == 0 && strcmp(a->id, b->id) == 0 && strcmp(a->secret, b->secret) == 0 &&
+    return strcmp(a->name, b->name) == 0 && strcmp(a->id, b->id) == 0 && bytes_eq(s3_key_secret(a), s3_key_secret(b)) &&
            a->admin == b->admin && a->may_create == b->may_create;
 }
 

@@ -22,6 +22,19 @@ struct s3_credentials {
 /* Generates a random id and secret. */
 void s3_credentials_generate(struct s3_credentials *out);
 
+/* Release 0.2.0 ignores the policy of a key.  The stored secret of a key with a policy therefore ends with a *guard*: a line break
+ * and S3_SECRET_CHARS random characters.  That release takes them for a part of the secret, and so rejects every signature. */
+#define S3_GUARD_BYTES (1u + S3_SECRET_CHARS)
+/* The secret without its guard, as a view into the key. */
+struct bytes s3_key_secret(const S3__AccessKey *key);
+/* Whether the key is an admin's, or has a right or a policy. */
+bool s3_key_has_rights(const S3__AccessKey *key);
+
+/* "none", "read", "write" and "own", in the order of S3__Right, and NULL. */
+extern const char *const s3_right_names[];
+/* One of those, or "unknown". */
+const char *s3_right_name(S3__Right right);
+
 /* Whether storing one key in place of the other would change nothing. */
 bool s3_is_same_key(const S3__AccessKey *a, const S3__AccessKey *b);
 

@@ -34,6 +34,7 @@ struct s3_gateway {
     struct partitions *partitions;
     struct s3_catalog *catalog; /* gateway/s3/base/catalog.h */
     struct s3_auth *auth;       /* gateway/s3/auth/auth.h */
+    struct s3_issuers *issuers; /* gateway/s3/auth/issuers.h */
     struct s3_data *data;       /* gateway/s3/data/data.h */
     struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h */
     struct s3_health *health;   /* gateway/s3/health.h */

@@ -23,10 +23,12 @@ typedef void s3_step(struct s3_request *r);
 enum s3_target { S3_ON_SERVICE, S3_ON_BUCKET, S3_ON_OBJECT };
 
 enum s3_operation_flag {
-    S3_TAKES_DOCUMENT = 1 << 0, /* the body is received and verified before run(), into `document` */
-    S3_TAKES_CONTENT = 1 << 1,  /* run() receives the body itself */
+    S3_TAKES_DOCUMENT = 1 << 0,  /* the body is received and verified before run(), into `document` */
+    S3_TAKES_CONTENT = 1 << 1,   /* run() receives the body itself */
     S3_SELF_AUTHORIZED = 1 << 2, /* run() calls s3_authorize() itself, because that needs the object or the document */
     S3_MAY_LACK_BUCKET = 1 << 3, /* it also runs if the bucket does not exist, and `bucket` is then NULL */
+    S3_IS_STS = 1 << 4,          /* run() receives the body, authenticates and authorizes; errors have the format of STS */
+    S3_FOR_ADMINS = 1 << 5,      /* only for an admin key that has no policy, and not for its sessions */
 };
 
 struct s3_operation {
@@ -71,7 +73,8 @@ struct s3_request {
     bool is_host_style;
     struct sender sender;
 
-    const S3__AccessKey *signer; /* NULL: the request is anonymous */
+    const S3__AccessKey *signer;      /* NULL: the request is anonymous.  Of a session, it is the parent */
+    const struct s3_session *session; /* gateway/s3/auth/session.h; NULL unless the credentials are temporary */
     const S3__Bucket *bucket;    /* may be a second old; the holder judges versioning, locks and quotas itself */
     /* Headers from a link's query or a form's fields, with names in lower case.  A form's replace those of the HTTP request. */
     struct http_header *extra_headers;

@@ -161,6 +161,20 @@ static void begin_error(struct xml_writer *w, const char *code, struct bytes mes
     xml_bytes(w, "RequestId", request_id);
 }
 
+static void send_sts_error(struct s3_request *r, const struct s3_error_info *info, const char *message)
+{
+    struct xml_writer w;
+
+    xml_begin_sts(&w, "ErrorResponse");
+    xml_open(&w, "Error");
+    xml_text(&w, "Type", info->status >= 500 ? "Receiver" : "Sender");
+    xml_text(&w, "Code", info->code);
+    xml_text(&w, "Message", message != NULL ? message : info->text);
+    xml_close(&w, "Error");
+    xml_bytes(&w, "RequestId", http_req_id(r->http));
+    xml_send(r, &w);
+}
+
 bool s3_fail_begun(struct s3_request *r, enum s3_error error, const char *message)
 {
     const struct s3_error_info *info = s3_error_info(error);
@@ -169,6 +183,10 @@ bool s3_fail_begun(struct s3_request *r, enum s3_error error, const char *messag
     if (s3_has_ended(r))
         return false;
     r->error = error;
+    if (r->operation != NULL && (r->operation->flags & S3_IS_STS) != 0) {
+        send_sts_error(r, info, message);
+        return false;
+    }
     begin_error(&w, info->code, bytes_str(message != NULL ? message : info->text), http_req_id(r->http));
     if (r->bucket_name[0] != '\0')
         xml_echo(&w, "BucketName", r->bucket_name);

@@ -41,6 +41,8 @@ struct xml_writer {
 
 /* Initialises the writer with the declaration and the root's opening tag, which has S3's namespace. */
 void xml_begin(struct xml_writer *w, const char *root);
+/* The same with the namespace of STS. */
+void xml_begin_sts(struct xml_writer *w, const char *root);
 
 /* Markup, or text that needs no escape.  It is inline, so that a literal is copied without a call. */
 static inline void xml_raw(struct xml_writer *w, struct bytes more)

@@ -12,12 +12,22 @@
 #define LAST_SECOND UINT64_C(253402300799) /* of the year 9999 */
 #define PLAIN_STEP_BYTES 16u
 
-void xml_begin(struct xml_writer *w, const char *root)
+static void begin(struct xml_writer *w, const char *root, struct bytes after_name)
 {
     *w = (struct xml_writer){.root = root};
     xml_raw(w, BYTES_LIT(XML_DECLARATION "<"));
     xml_raw(w, bytes_str(root));
-    xml_raw(w, BYTES_LIT(" xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">"));
+    xml_raw(w, after_name);
+}
+
+void xml_begin(struct xml_writer *w, const char *root)
+{
+    begin(w, root, BYTES_LIT(" xmlns=\"http://s3.amazonaws.com/doc/2006-03-01/\">"));
+}
+
+void xml_begin_sts(struct xml_writer *w, const char *root)
+{
+    begin(w, root, BYTES_LIT(" xmlns=\"https://sts.amazonaws.com/doc/2011-06-15/\">"));
 }
 
 void xml_reserve(struct xml_writer *w, size_t bytes)

@@ -50,7 +50,8 @@ static int create_entry(struct s3_txn *t, const S3__AddEntry *add, const S3__Acc
     S3__BucketEntry *entry = arena_message(&t->arena, &s3__bucket_entry__descriptor);
     S3__Catalog *catalog = NULL;
 
-    if (creator != NULL && !creator->admin && !creator->may_create)
+    if (creator != NULL && !creator->admin && !creator->may_create &&
+        creator->policy[0] == '\0') /* the sender has judged a policy */
         return S3_ACCESS_DENIED;
     if (map_is_full(t->map))
         return S3_INSUFFICIENT_STORAGE;

@@ -2,7 +2,10 @@
 
 #include <stdlib.h>
 
+#include "gateway/s3/auth/policy.h"
+#include "gateway/s3/base/call.h"
 #include "gateway/s3/base/credentials.h"
+#include "gateway/s3/store/buckets.h"
 #include "needle/order.h"
 
 #define LISTED_PERMITS_MAX 100000u /* a list of keys omits further permits, and says that it is truncated */
@@ -128,6 +131,26 @@ int s3_serve_has_key(struct s3_txn *t, const S3__Call *call)
     return rc == S3_INVALID_ACCESS_KEY_ID ? access_key_find(t, call->has_key->name, &key) : rc;
 }
 
+int s3_serve_get_named_key(struct s3_txn *t, const S3__Call *call)
+{
+    return find_named(t, call->get_named_key->name, &t->result.access_key);
+}
+
+/* Writes the key's own row with this secret, which gets a guard if the key has a policy. */
+static int save_key(struct s3_txn *t, S3__AccessKey *key, struct bytes secret)
+{
+    struct s3_credentials guard;
+    struct row_key k;
+
+    if (key->policy[0] != '\0') {
+        s3_credentials_generate(&guard);
+        key->secret = arena_printf(&t->arena, "%.*s\n%s", (int)secret.n, secret.p, guard.secret);
+    } else {
+        key->secret = arena_text(&t->arena, secret);
+    }
+    return key->secret != NULL ? s3_txn_put(t, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)), &key->base) : DFS_ENOMEM;
+}
+
 static int count_new_key(struct s3_txn *t, S3__AccessKey **out)
 {
     S3__Catalog *catalog = NULL;
@@ -162,13 +185,13 @@ static int check_ambiguity(struct s3_txn *t, const S3__AccessKey *wanted, const 
     return rc < 0 ? rc : 0;
 }
 
-int s3_serve_put_key(struct s3_txn *t, const S3__Call *call)
+/* A key that is replaced keeps its rights and its policy.  A role is never replaced. */
+static int put_key(struct s3_txn *t, const S3__AccessKey *wanted, bool replaces)
 {
-    const S3__AccessKey *wanted = call->put_key->key;
     S3__AccessKey *key = NULL, *same_id = NULL;
     struct row_key k;
 
-    if (wanted == NULL || !is_text(wanted->id, S3_CREDENTIAL_MAX) || !is_text(wanted->name, S3_KEY_NAME_MAX) ||
+    if (!is_text(wanted->id, S3_CREDENTIAL_MAX) || !is_text(wanted->name, S3_KEY_NAME_MAX) ||
         !is_text(wanted->secret, S3_CREDENTIAL_MAX) || wanted->n_permits != 0)
         return S3_INVALID_ARGUMENT;
     int rc = access_key_find(t, wanted->id, &same_id);
@@ -176,7 +199,9 @@ int s3_serve_put_key(struct s3_txn *t, const S3__Call *call)
         rc = find_named(t, wanted->name, &key);
     if (rc < 0)
         return rc;
-    if (key != NULL && !call->put_key->replaces)
+    if (key != NULL && key->trust != NULL)
+        return s3_txn_reject(t, S3_ENTITY_ALREADY_EXISTS, "A role has this name.");
+    if (key != NULL && !replaces)
         return S3_ENTITY_ALREADY_EXISTS;
     if (same_id != NULL && strcmp(same_id->name, wanted->name) != 0)
         return s3_txn_reject(t, S3_ENTITY_ALREADY_EXISTS, "Another access key has this id.");
@@ -188,14 +213,73 @@ int s3_serve_put_key(struct s3_txn *t, const S3__Call *call)
     else if ((rc = count_new_key(t, &key)) != 0)
         return rc;
     key->id = wanted->id;
-    key->secret = wanted->secret;
     key->name = wanted->name;
     key->admin = wanted->admin;
     key->may_create = wanted->may_create;
+    key->trust = wanted->trust;
     t->result.access_key = key;
     map_put(t->map, row_of_text(&k, ROW_KEY_NAME, bytes_str(key->name)), bytes_str(key->id));
     map_put(t->map, row_of_number(&k, ROW_KEY_NUMBER, key->number), bytes_str(key->id));
-    return s3_txn_put(t, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)), &key->base);
+    return save_key(t, key, bytes_str(wanted->secret));
+}
+
+int s3_serve_put_key(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__AccessKey *wanted = call->put_key->key;
+
+    return wanted != NULL && wanted->trust == NULL ? put_key(t, wanted, call->put_key->replaces) : S3_INVALID_ARGUMENT;
+}
+
+static int require_upgrade(struct s3_txn *t, const S3__Call *call)
+{
+    return s3_serve_check_gateways(t, call) == 0 ? 0 : s3_txn_reject(t, S3_NOT_IMPLEMENTED, S3_NOT_UPGRADED);
+}
+
+static int resolve_trust(struct s3_txn *t, S3__Trust *trust)
+{
+    S3__AccessKey *trusted = NULL;
+
+    trust->key = 0;
+    if (trust->key_name[0] == '\0')
+        return trust->issuer[0] != '\0' && trust->audience[0] != '\0' && trust->subject[0] != '\0' ? 0 : S3_INVALID_ARGUMENT;
+    int rc = find_named(t, trust->key_name, &trusted);
+    if (rc != 0)
+        return rc > 0 ? s3_txn_reject(t, S3_INVALID_REQUEST, "The key that the role is to trust does not exist.") : rc;
+    trust->key = trusted->number;
+    return trusted->trust == NULL ? 0 : s3_txn_reject(t, S3_INVALID_REQUEST, "A role cannot trust another role.");
+}
+
+int s3_serve_put_role(struct s3_txn *t, const S3__Call *call)
+{
+    S3__AccessKey *wanted = call->put_role->key, *role = NULL;
+
+    if (wanted == NULL || wanted->trust == NULL || wanted->admin || strcmp(wanted->name, S3_ADMIN_NAME) == 0)
+        return S3_INVALID_ARGUMENT;
+    int rc = require_upgrade(t, call);
+    if (rc != 0 || (rc = resolve_trust(t, wanted->trust)) != 0)
+        return rc;
+    if (!call->put_role->replaces)
+        return put_key(t, wanted, false);
+    if ((rc = find_named(t, wanted->name, &role)) != 0)
+        return rc;
+    if (role->trust == NULL)
+        return s3_txn_reject(t, S3_INVALID_REQUEST, "This is the name of a key, and not of a role.");
+    role->trust = wanted->trust;
+    t->result.access_key = role;
+    return save_key(t, role, s3_key_secret(role));
+}
+
+int s3_serve_set_key_policy(struct s3_txn *t, const S3__Call *call)
+{
+    char *policy = call->set_key_policy->policy;
+    S3__AccessKey *key = NULL;
+    int rc = strlen(policy) > POLICY_TEXT_MAX ? S3_MALFORMED_POLICY : policy[0] != '\0' ? require_upgrade(t, call) : 0;
+
+    if (rc != 0 || (rc = find_named(t, call->set_key_policy->key_name, &key)) != 0)
+        return rc;
+    struct bytes secret = s3_key_secret(key);
+    key->policy = policy;
+    return save_key(t, key, secret);
 }
 
 int s3_serve_remove_key(struct s3_txn *t, const S3__Call *call)
@@ -248,6 +332,29 @@ static int distribute_permits(struct s3_txn *t)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+/* Decodes a key without its secret and its large fields, which one arena could not hold for all keys. */
+static int decode_listed(struct s3_txn *t, struct bytes value, S3__AccessKey **out)
+{
+    struct arena scratch = {0};
+    S3__AccessKey *key = arena_unpack(&scratch, &s3__access_key__descriptor, value);
+    struct bytes packed = BYTES_NONE;
+
+    if (key != NULL) {
+        key->has_policy = key->policy[0] != '\0';
+        key->secret = key->policy = (char *)protobuf_c_empty_string;
+        if (key->trust != NULL) {
+            key->trust->n_public_keys = 0;
+            key->trust->ca = (char *)protobuf_c_empty_string;
+        }
+        packed = arena_pack(&scratch, &key->base);
+    }
+    int rc = packed.p != NULL ? s3_txn_decode(t, packed, &s3__access_key__descriptor, out)
+             : scratch.failed ? DFS_ENOMEM
+                              : DFS_ECORRUPT;
+    arena_release(&scratch);
+    return rc;
+}
+
 int s3_serve_list_keys(struct s3_txn *t, const S3__Call *call)
 {
     S3__Result *result = &t->result;
@@ -260,9 +367,8 @@ int s3_serve_list_keys(struct s3_txn *t, const S3__Call *call)
     while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
         S3__AccessKey *key = NULL;
 
-        if ((rc = s3_txn_decode(t, value, &s3__access_key__descriptor, &key)) != 0)
+        if ((rc = decode_listed(t, value, &key)) != 0)
             return rc;
-        key->secret = (char *)protobuf_c_empty_string;
         rc = s3_txn_append(t, &result->access_keys, &result->n_access_keys, key);
     }
     if (rc != DFS_ENOTFOUND || result->n_access_keys == 0)

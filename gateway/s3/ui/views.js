@@ -1,18 +1,22 @@
-// Signing in, and the lists of buckets and objects.  The URL's fragment says which list is shown: #bucket=B&prefix=P&page=TOKEN.
+// Signing in, and the lists of buckets and objects.  The URL's fragment says which list is shown: #bucket=B&prefix=P&page=TOKEN,
+// or #keys= for the list of admin.js.
 const PAGE_ROWS = 100;
 const uploads = new Uploads(() => showList());
 const previousPages = new Map(); // by the link of a page; S3 lists only forwards
 let client; // undefined until the user has signed in
+let signer, isAdmin;                 // the name of the user's key, and whether it may manage keys
 let listing = new AbortController(); // of the requests for the list that is shown
 
 // `directory` is the prefix up to its last slash.
 function currentPlace() {
   const params = new URLSearchParams(location.hash.slice(1)), prefix = params.get('prefix') ?? '';
   const directory = prefix.slice(0, prefix.lastIndexOf('/') + 1);
-  return {bucket: params.get('bucket') || undefined, prefix, directory, page: params.get('page') ?? undefined};
+  const keys = params.has('keys'), bucket = !keys && params.get('bucket') || undefined;
+  return {keys, bucket, prefix, directory, page : params.get('page') ?? undefined};
 }
 
-const linkTo = ({bucket, prefix, page}) => '#' + queryOf({bucket, prefix: prefix || undefined, page});
+const linkTo = ({keys, bucket, prefix, page}) =>
+    '#' + queryOf({keys : keys ? '' : undefined, bucket, prefix : prefix || undefined, page});
 const placeElement = (name, place) => element('a', {href: linkTo(place)}, nameElement(name));
 
 // ---- messages ----
@@ -33,21 +37,32 @@ async function attempt(failure, action) {
 
 // ---- actions ----
 
+// Runs `action` if the user confirms with the button `verb`.
+function ask(question, remedy, verb, action)
+{
+    clearMessages();
+    $('#question').replaceChildren(...question);
+    $('#remedy').replaceChildren(...remedy);
+    $('#delete').textContent = verb;
+    $('#delete').onclick = () => {
+        $('#confirmation').close();
+        action();
+    };
+    $('#confirmation').showModal();
+}
+
 // Asks whether to delete an object, or without a key the bucket.
 function remove(bucket, key) {
   const subject = () => key === undefined ? ['the bucket ', nameElement(bucket)] : [nameElement(key)];
   const command = 'dfs undo ' + shellWord(key === undefined ? `s3://${bucket}` : `s3://${bucket}/${key}`);
-  clearMessages();
-  $('#question').replaceChildren('Delete ', ...subject(), '?');
-  $('#undo').textContent = command;
-  $('dialog').showModal();
-  $('#delete').onclick = () => attempt(['Cannot delete ', ...subject()], async () => {
-    $('dialog').close();
-    await client.request('DELETE', {bucket, key});
-    await showList();
-    $('#done').replaceChildren('Deleted ', ...subject(), '. To restore it: ', element('code', {className: 'name'}, command));
-    $('#path').focus();
-  });
+  const remedy = [ 'It goes to the trash. While it is there, this command restores it: ', element('code', {}, command) ];
+  ask([ 'Delete ', ...subject(), '?' ], remedy, 'Delete',
+      () => attempt([ 'Cannot delete ', ...subject() ], async () => {
+          await client.request('DELETE', {bucket, key});
+          await showList();
+          $('#done').replaceChildren('Deleted ', ...subject(), '. To restore it: ', element('code', {className : 'name'}, command));
+          $('#path').focus();
+      }));
 }
 
 // HEAD comes first, because the page does not learn why a download has failed.
@@ -71,35 +86,42 @@ function createBucket(field) {
 
 // ---- lists: each resolves to {columns, rows, next, empty, hint}, where a row is the contents of its cells ----
 
-async function fillUsage(bucket, [objects, size, quota, trash], signal) {
-  try {
-    const {header} = await client.request('HEAD', {bucket, headers: {'x-dfs-usage': 'true'}, signal});
-    const number = name => Number(header('x-dfs-' + name)), other = number('used-bytes') - number('bytes');
-    objects.append(countText(number('objects')));
-    size.append(sizeText(number('bytes')));
-    if (other > 0)
-      size.append(element('small', {}, `+ ${sizeText(other)} in old versions and open uploads`));
-    const deleted = number('trash-objects');
-    trash.append(deleted > 0 ? `${countText(deleted)} (${sizeText(number('trash-bytes'))})` : 'empty');
-    if (number('quota-bytes') === 0) {
-      quota.append('none');
-      return;
+async function fillUsage(bucket, [ objects, size, quota, trash ], badge, signal)
+{
+    try {
+        const {header} = await client.request('HEAD', {bucket, headers : {'x-dfs-usage' : 'true'}, signal});
+        const number = name => Number(header('x-dfs-' + name)), other = number('used-bytes') - number('bytes');
+        objects.append(countText(number('objects')));
+        size.append(sizeText(number('bytes')));
+        if (other > 0)
+            size.append(element('small', {}, `+ ${sizeText(other)} in old versions and open uploads`));
+        if (number('public'))
+            badge.append('public');
+        const deleted = number('trash-objects');
+        trash.append(deleted > 0 ? `${countText(deleted)} (${sizeText(number('trash-bytes'))})` : 'empty');
+        if (number('quota-bytes') === 0) {
+            quota.append('none');
+            return;
+        }
+        const percent = Math.floor(100 * number('used-bytes') / number('quota-bytes')), bar = element('span');
+        bar.style.width = `${Math.min(percent, 100)}%`;
+        quota.append(`${percent}% of ${sizeText(number('quota-bytes'))}`, element('span', {className : 'bar'}, bar));
+        quota.parentElement?.classList.toggle('risk', percent >= 90);
+    } catch (error) {
+        objects.append(element('span', {title : error.message}, 'not known'));
     }
-    const percent = Math.floor(100 * number('used-bytes') / number('quota-bytes')), bar = element('span');
-    bar.style.width = `${Math.min(percent, 100)}%`;
-    quota.append(`${percent}% of ${sizeText(number('quota-bytes'))}`, element('span', {className: 'bar'}, bar));
-    quota.parentElement?.classList.toggle('risk', percent >= 90);
-  } catch (error) {
-    objects.append(element('span', {title: error.message}, 'not known'));
-  }
 }
 
 async function listBuckets({page}, signal) {
   const {xml} = await client.request('GET', {query: {'max-buckets': PAGE_ROWS, 'continuation-token': page}, signal});
-  const rows = Array.from(xml.querySelectorAll('Bucket > Name'), ({textContent: bucket}) => {
-    const usage = Array.from({length: 4}, () => element('span'));
-    fillUsage(bucket, usage, signal);
-    return [[placeElement(bucket, {bucket})], ...usage.map(x => [x]), [button('Delete', bucket, () => remove(bucket))]];
+  const rows = Array.from(xml.querySelectorAll('Bucket > Name'), ({textContent : bucket}) => {
+      const usage = Array.from({length : 4}, () => element('span')), badge = element('span', {className : 'badge'});
+      const settings = isAdmin ? [ button('Settings', `of ${bucket}`, () => editBucket(bucket)) ] : [];
+      fillUsage(bucket, usage, badge, signal);
+      return [
+          [ placeElement(bucket, {bucket}) ], ...usage.map(x => [x]),
+          [ badge, ...settings, button('Delete', bucket, () => remove(bucket)) ]
+      ];
   });
   return {
     columns: ['Name', 'Objects', 'Size', 'Quota', 'Trash', ''], rows, next: textOf(xml, 'ContinuationToken'),
@@ -130,16 +152,17 @@ async function listObjects({bucket, prefix, directory, page}, signal) {
   };
 }
 
-function showPath({bucket, directory}) {
-  const steps = [placeElement('Buckets', {})];
-  let prefix = '';
-  if (bucket)
-    steps.push(placeElement(bucket, {bucket}));
-  for (const name of directory.match(/[^/]*\//g) ?? [])
-    steps.push(placeElement(name, {bucket, prefix: prefix += name}));
-  steps.push(steps.pop().firstChild); // the last step is no link
-  $('#path').replaceChildren(...steps);
-  document.title = `${bucket ?? 'Buckets'} \u00b7 dfs S3 ${location.host}`;
+function showPath({keys, bucket, directory})
+{
+    const root = keys ? 'Keys' : 'Buckets', steps = [ placeElement(root, {}) ];
+    let prefix = '';
+    if (bucket)
+        steps.push(placeElement(bucket, {bucket}));
+    for (const name of directory.match(/[^/]*\//g) ?? [])
+        steps.push(placeElement(name, {bucket, prefix : prefix += name}));
+    steps.push(steps.pop().firstChild); // the last step is no link
+    $('#path').replaceChildren(...steps);
+    document.title = `${bucket ?? root} \u00b7 dfs S3 ${location.host}`;
 }
 
 function showTable(place, {columns = [], rows = [], next, empty = '', hint = ''}) {
@@ -150,6 +173,7 @@ function showTable(place, {columns = [], rows = [], next, empty = '', hint = ''}
   };
   $('thead').replaceChildren(element('tr', {}, ...columns.map((title, i) => cell('th', i, title))));
   $('tbody').replaceChildren(...rows.map(row => element('tr', {}, ...row.map((children, i) => cell('td', i, ...children)))));
+  $('table').classList.toggle('keys', Boolean(place.keys));
   $('table').hidden = rows.length === 0;
   $('#empty').textContent = rows.length > 0 ? '' : place.page && empty ? 'There is nothing more.' : empty;
   $('#hint').textContent = hint;
@@ -167,20 +191,25 @@ async function showList() {
   listing.abort();
   const place = currentPlace(), {signal} = listing = new AbortController();
   $('#browser').ariaBusy = true;
-  const list = await (place.bucket ? listObjects : listBuckets)(place, signal).catch(error => ({error}));
+  const list = await (place.keys ? listKeys : place.bucket ? listObjects : listBuckets)(place, signal).catch(error => ({error}));
   if (signal.aborted)
     return;
   showTable(place, list);
   if (list.error)
-    $('#error').replaceChildren(`Cannot list the ${place.bucket ? 'objects' : 'buckets'}. ${list.error.message}`);
+      $('#error').replaceChildren(`Cannot list the ${
+          place.keys     ? 'keys'
+          : place.bucket ? 'objects'
+                         : 'buckets'}. ${list.error.message}`);
   $('#browser').ariaBusy = false;
 }
 
 function showPlace() {
   const place = currentPlace();
   clearMessages();
-  $('dialog').close();
-  $('#create').hidden = Boolean(place.bucket);
+  $('#confirmation').close();
+  $('#editor').close();
+  $('#create').hidden = Boolean(place.bucket) || place.keys;
+  $('#new-key').hidden = !place.keys || !isAdmin;
   $('#find').hidden = !place.bucket;
   $('#find input').value = place.prefix.slice(place.directory.length);
   showPath(place);
@@ -198,10 +227,13 @@ function signIn() {
   return attempt(['Cannot sign in'], async () => {
     if (/[^!-~]/.test(id)) // it could not be sent in a header
       throw new Error(ERROR_TEXTS.InvalidAccessKeyId);
-    const {xml} = await candidate.request('GET', {query: {'max-buckets': 1}});
+    const {xml, header} = await candidate.request('GET', {query : {'max-buckets' : 1}});
     client = candidate;
     $('#sign-in').remove();
-    $('#signer').textContent = `Signed in as ${textOf(xml, 'Owner > ID')}`;
+    signer = textOf(xml, 'Owner > ID');
+    isAdmin = header('x-dfs-admin') === '1';
+    $('#signer').textContent = `Signed in as ${signer}`;
+    $('#to-buckets').hidden = $('#to-keys').hidden = !isAdmin;
     $('#account').hidden = $('#browser').hidden = false;
     showPlace();
   });
@@ -245,6 +277,7 @@ function onDrop(event) {
 
 onSubmit('#sign-in form', signIn);
 onSubmit('#create', createBucket);
+onSubmit('#new-key', createKey);
 onSubmit('#find', field => {
   const {bucket, directory} = currentPlace(), link = linkTo({bucket, prefix: directory + field.value});
   if (link === location.hash)
@@ -258,7 +291,7 @@ $('#files').onchange = ({target}) => {
   target.value = '';
 };
 $('#choose').onclick = () => $('#files').click();
-$('#keep').onclick = () => $('dialog').close();
+$('#keep').onclick = () => $('#confirmation').close();
 $('#sign-out').onclick = () => location.replace(location.pathname);
 addEventListener('dragover', onDrag);
 addEventListener('dragleave', onDrag);

@@ -28,6 +28,7 @@ from kit.client import NoResponse
 from kit.wait import PATIENCE_S
 
 Key = collections.namedtuple('Key', 'id secret')
+Session = collections.namedtuple('Session', 'id secret token')  # serves wherever a Key does
 ADMIN = Key('DFSTESTADMIN00000001', 'a-secret-that-only-tests-use-00000000001')
 ALGORITHM = 'AWS4-HMAC-SHA256'
 UNSIGNED = 'UNSIGNED-PAYLOAD'
@@ -125,7 +126,7 @@ class Response:
         """The code of an error document, which may also follow the status 200; otherwise None."""
         if 'xml' in self.headers.get('content-type', '') and b'<Error' in self.body:
             with contextlib.suppress(ElementTree.ParseError):
-                return self.text('Code') if self.xml.tag == 'Error' else None
+                return {'Error': self.text('Code'), 'ErrorResponse': self.text('Error/Code')}.get(self.xml.tag)
         return None
 
     @property
@@ -169,7 +170,7 @@ class Client:
 
     def __init__(self, address, key=ADMIN, tls=None, region='us-east-1', timeout=PATIENCE_S):
         self.address, self.key, self.tls, self.region, self.timeout = address, key, tls, region, timeout
-        self.socket = None
+        self.socket, self.service = None, 's3'
 
     def __enter__(self):
         return self
@@ -189,7 +190,10 @@ class Client:
     # ---- signatures ----
 
     def scope(self, date):
-        return f'{date[:8]}/{self.region}/s3/aws4_request'
+        return f'{date[:8]}/{self.region}/{self.service}/aws4_request'
+
+    def token_as(self, name):
+        return {name: self.key.token} if isinstance(self.key, Session) else {}
 
     def sign(self, date, text):
         """The signature of a string to sign, in hex."""
@@ -220,12 +224,14 @@ class Client:
         all_headers = {'host': self.address, 'content-length': len(body) if body or method in ('PUT', 'POST') else None}
         if self.key:
             all_headers.update({'x-amz-date': date, 'x-amz-content-sha256': hashlib.sha256(body).hexdigest()})
+            all_headers.update(self.token_as('x-amz-security-token'))
         all_headers.update({name.lower(): value for name, value in (headers or {}).items()})
         q = Request(method, path + '?' * bool(query) + query, {n: v for n, v in all_headers.items() if v is not None}, body)
         if self.key:
             signed = {n: v for n, v in q.headers.items() if n not in ('content-length', 'expect', 'transfer-encoding')}
             q.date, q.scope = date, self.scope(date)
-            q.signature = self.signature(method, path, query, signed, signed.get('x-amz-content-sha256', UNSIGNED), date)
+            payload = signed.get('x-amz-content-sha256', UNSIGNED) if self.service == 's3' else hashlib.sha256(body).hexdigest()
+            q.signature = self.signature(method, path, query, signed, payload, date)
             q.headers['authorization'] = (f'{ALGORITHM} Credential={self.key.id}/{q.scope}, SignedHeaders={";".join(sorted(signed))}, '
                                           f'Signature={q.signature}')
         return q
@@ -234,7 +240,8 @@ class Client:
         """The path and query of a presigned URL, for follow().  `headers` are signed, so they must be sent with it."""
         path, date, signed = self.path(bucket, key), self.date(now), {'host': self.address, **(headers or {})}
         text = encode_query({**(query or {}), 'X-Amz-Algorithm': ALGORITHM, 'X-Amz-Credential': f'{self.key.id}/{self.scope(date)}',
-                             'X-Amz-Date': date, 'X-Amz-Expires': expires_s, 'X-Amz-SignedHeaders': ';'.join(sorted(signed))})
+                             'X-Amz-Date': date, 'X-Amz-Expires': expires_s, 'X-Amz-SignedHeaders': ';'.join(sorted(signed)),
+                             **self.token_as('X-Amz-Security-Token')})
         return f'{path}?{text}&X-Amz-Signature={self.signature(method, path, text, signed, UNSIGNED, date)}'
 
     def form_signature(self, conditions, version=4, expires_s=3600, **members):
@@ -243,12 +250,14 @@ class Client:
             return {}
         date = self.date()
         v4_fields = {'x-amz-algorithm': ALGORITHM, 'x-amz-credential': f'{self.key.id}/{self.scope(date)}', 'x-amz-date': date}
+        token = self.token_as('x-amz-security-token')
+        conditions = [*conditions, token] if token else conditions
         policy = {'expiration': time.strftime('%Y-%m-%dT%H:%M:%S.000Z', time.gmtime(time.time() + expires_s)),
                   'conditions': [*conditions, *({name: value} for name, value in v4_fields.items() if version == 4)], **members}
         policy = base64.b64encode(json.dumps(policy).encode()).decode()
         if version == 4:
-            return {**v4_fields, 'policy': policy, 'x-amz-signature': self.sign(date, policy)}
-        return {'AWSAccessKeyId': self.key.id, 'policy': policy, 'signature': self.sign_v2(policy)}
+            return {**v4_fields, **token, 'policy': policy, 'x-amz-signature': self.sign(date, policy)}
+        return {'AWSAccessKeyId': self.key.id, **token, 'policy': policy, 'signature': self.sign_v2(policy)}
 
     def sign_v2(self, text):
         return base64.b64encode(hmac.digest(self.key.secret.encode(), text.encode(), 'sha1')).decode()

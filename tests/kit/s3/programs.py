@@ -108,6 +108,13 @@ def javascript_directory():
                            'npm install --silent --no-audit @aws-sdk/client-s3 @aws-sdk/lib-storage @aws-sdk/s3-request-presigner')
 
 
+def issuer_directory():
+    """The directory of `issuer`, which is a certified OIDC provider."""
+    return built_directory('issuer',
+                           {'issuer': '#!/usr/bin/env node\n' + (SOURCES / 'issuer.mjs').read_text(), 'package.json': '{"type": "module"}'},
+                           'npm install --silent --no-audit oidc-provider@9.13.3')
+
+
 def iceberg_directory():
     """The directory of a `python3` that has PyIceberg, with both of its S3 clients and a catalog in SQLite."""
     return venv_with('iceberg', 'pyiceberg[pyarrow,s3fs,sql-sqlite]', '0.12.0', pip_options=['--no-compile']) + '/bin'

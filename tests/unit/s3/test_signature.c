@@ -348,7 +348,7 @@ static void a_head_is_ranked_by_its_key(void **state)
 {
     (void)state;
     const struct bytes id = BYTES_LIT("AKIAIOSFODNN7EXAMPLE");
-    const S3__AccessKey with_right = {.n_permits = 1}, without = {0}, *const changes[] = {&without, NULL};
+    const S3__AccessKey with_right = {.n_permits = 1}, without = S3__ACCESS_KEY__INIT, *const changes[] = {&without, NULL};
     const char *const heads[] = {get_range, "GET /k?X-Amz-Credential=AKIAIOSFODNN7EXAMPLE%2F20130524",
                                  "POST /k HTTP/1.1\r\nAuthorization: AWS AKIAIOSFODNN7EXAMPLE:abc",
                                  "GET /k?AWSAccessKeyId=AKIAIOSFODNN7EXAMPLE&Expires=1"};

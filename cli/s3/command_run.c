@@ -1,0 +1,73 @@
+#include "cli/s3/command_run.h"
+
+#include <stdio.h>
+
+#include "cli/admin/tool_run.h"
+#include "gateway/s3/base/catalog.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+
+#define FIRST_START_MS 10000u
+#define POLL_MS        100u
+
+bool command_wait_for_start(struct command_run *run)
+{
+    if (run->waited_ms >= min_u64(run->options->timeout_ms, FIRST_START_MS))
+        return false;
+    clock_sleep_ms(POLL_MS);
+    run->waited_ms += POLL_MS;
+    return true;
+}
+
+int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out)
+{
+    int rc;
+
+    do
+        rc = holder_call(&run->client, &run->arena, bucket, request, out);
+    while (rc == DFS_ENOTFOUND && command_wait_for_start(run));
+    if (rc <= 0)
+        return rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc;
+    if (rc == S3_INVALID_ACCESS_KEY_ID)
+        return command_fail(run, DFS_ENOTFOUND, "there is no key '%s'", run->key_name != NULL ? run->key_name : "admin");
+    if (rc == S3_NO_SUCH_BUCKET)
+        return command_fail(run, DFS_ENOTFOUND, "there is no bucket '%s'", run->bucket_name != NULL ? run->bucket_name : "");
+    if (rc == S3_BUCKET_NOT_EMPTY)
+        return command_fail(run, DFS_EBUSY,
+                            "the bucket '%s' is not empty: delete its objects and all their versions with an S3 client",
+                            run->bucket_name);
+    if (rc == S3_ENTITY_ALREADY_EXISTS)
+        return command_fail(run, DFS_EEXIST, "the key '%s' already exists", run->key_name);
+    return DFS_EINVAL;
+}
+
+int command_incomplete(struct command_run *run)
+{
+    return command_fail(run, DFS_EPROTO, "the gateway's response is incomplete");
+}
+
+int command_run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run))
+{
+    const struct tool_options *o = run->options;
+    struct bytes text;
+
+    if (partition_client_open(&run->client, "s3", tool, o->server, o->timeout_ms) != 0)
+        return tool_complain(tool, "%s", run->client.admin.error);
+    jsonw_init(&run->json, true);
+    jsonw_object(&run->json);
+    int rc = step(run);
+    if (run->has_changed)
+        clock_sleep_ms(S3_CATALOG_SETTLE_MS);
+    if (rc == 0 && o->json) {
+        jsonw_object_end(&run->json);
+        if (jsonw_done(&run->json, &text) == 0)
+            printf("%.*s\n", (int)text.n, text.p);
+        else
+            rc = command_fail(run, DFS_ENOMEM, "out of memory");
+    }
+    int status = rc == 0 ? 0 : tool_complain(tool, "%s", run->client.admin.error);
+    jsonw_release(&run->json);
+    arena_release(&run->arena);
+    partition_client_close(&run->client);
+    return run->is_usage_error ? 2 : status;
+}

@@ -1,0 +1,36 @@
+/* What the commands for keys, roles and buckets share: one run, with its calls and its output.  They block, on the main thread. */
+#ifndef DFS_CLI_S3_COMMAND_RUN_H
+#define DFS_CLI_S3_COMMAND_RUN_H
+
+#include "cli/s3/holder_call.h"
+#include "conf/tool_options.h"
+#include "net/text/jsonw.h"
+
+/* A step returns 0, or a code with one line in client.admin.error. */
+struct command_run {
+    const struct tool_options *options;
+    const char *key_name, *bucket_name;
+    const char *key_id, *secret; /* of a key that is to be stored */
+    const char *file;            /* with a policy */
+    S3__Right right;
+    struct partition_client client;
+    struct arena arena; /* has the results */
+    struct jsonw json;
+    uint32_t waited_ms;
+    bool has_changed;   /* something that gateways may have cached */
+    bool may_lack_name; /* bucket_name is also a subcommand */
+    bool is_usage_error;
+};
+
+#define command_fail(run, rc, ...) (journal_admin_fail(&(run)->client.admin, rc, __VA_ARGS__), (rc))
+
+/* Opens the client, runs the step, and returns the exit status.  With -json, the step adds the members of one object. */
+int command_run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run));
+/* bucket: the one that is called, or NULL for the first partition.  DFS_ENOTFOUND: no such key or bucket. */
+int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out);
+/* A script may run a command right after it has started the first gateway.  Returns false once it has waited long enough. */
+bool command_wait_for_start(struct command_run *run);
+/* Fails the step because a response lacks something. */
+int command_incomplete(struct command_run *run);
+
+#endif

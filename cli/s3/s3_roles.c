@@ -1,0 +1,310 @@
+#include "cli/s3/s3_roles.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/admin/tool_run.h"
+#include "cli/s3/command_run.h"
+#include "gateway/s3/auth/policy.h"
+#include "gateway/s3/auth/web_token.h"
+#include "gateway/s3/base/call.h"
+#include "gateway/s3/base/credentials.h"
+#include "gateway/s3/base/s3_options.h"
+#include "needle/err.h"
+#include "needle/utf8.h"
+#include "net/http/http_foreign.h"
+#include "net/sys/disk.h"
+#include "net/text/ascii.h"
+
+#define CLAIM_MAX  512u
+#define CA_MAX     (256u << 10)
+#define ARN_PREFIX "arn:aws:iam::000000000000:role/"
+
+/* The text is in the run's arena. */
+static int read_file(struct command_run *run, const char *path, size_t max, struct bytes *out)
+{
+    char *content = NULL;
+    size_t n = 0;
+    int rc = disk_read_file(path, max, &content, &n);
+
+    if (rc == DFS_ETOOBIG)
+        return command_fail(run, rc, "'%s' is larger than %zu KiB", path, max >> 10);
+    if (rc != 0)
+        return command_fail(run, rc, "cannot read '%s': %s", path, rc == DFS_EINVAL ? "it is not a regular file" : strerror(errno));
+    *out = bytes_skip_bom(bytes_of(content, n));
+    out->p = arena_text(&run->arena, *out);
+    free(content);
+    return out->p != NULL ? 0 : command_fail(run, DFS_ENOMEM, "out of memory");
+}
+
+static int require_upgrade(struct command_run *run)
+{
+    S3__Result *unused;
+
+    run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
+    int rc = command_call(run, NULL, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), &unused);
+    return rc != 0 ? rc : holder_require_upgraded_gateways(&run->client, &run->arena);
+}
+
+static int get_key(struct command_run *run, const S3__AccessKey **out)
+{
+    S3__Name name = S3__NAME__INIT;
+    S3__Result *result = NULL;
+
+    name.name = (char *)run->key_name;
+    int rc = command_call(run, NULL, S3_CALL(GET_NAMED_KEY, get_named_key, &name), &result);
+    if (rc != 0)
+        return rc;
+    *out = result->access_key;
+    return *out != NULL ? 0 : command_incomplete(run);
+}
+
+/* ---- dfs s3 policy ---- */
+
+static int show_policy(struct command_run *run)
+{
+    const S3__AccessKey *key = NULL;
+    int rc = get_key(run, &key);
+
+    if (rc != 0)
+        return rc;
+    size_t n = strlen(key->policy);
+    jsonw_put_str(&run->json, "Key", key->name);
+    jsonw_put_str(&run->json, "Policy", key->policy);
+    if (!run->options->json)
+        printf("%s%s", n != 0 ? key->policy : "none", n != 0 && key->policy[n - 1] == '\n' ? "" : "\n");
+    return 0;
+}
+
+static int read_policy(struct command_run *run, struct bytes *text)
+{
+    struct policy *policy = NULL;
+    char why[POLICY_WHY_MAX] = "The memory has run out.";
+    int rc = read_file(run, run->file, POLICY_TEXT_MAX, text);
+
+    if (rc != 0)
+        return rc;
+    if ((rc = policy_parse(*text, NULL, &policy, why)) != 0)
+        return command_fail(run, rc, "the policy in '%s' is rejected. %s", run->file, why);
+    if (policy_warning(policy) != NULL)
+        tool_complain("s3 policy", "warning: %s", policy_warning(policy));
+    policy_free(policy);
+    return 0;
+}
+
+static int set_policy(struct command_run *run)
+{
+    S3__SetKeyPolicy set = S3__SET_KEY_POLICY__INIT;
+    struct bytes text = BYTES_LIT("");
+    S3__Result *result;
+    int rc;
+
+    if (strcmp(run->file, "none") != 0 && ((rc = read_policy(run, &text)) != 0 || (rc = require_upgrade(run)) != 0))
+        return rc;
+    set.key_name = (char *)run->key_name;
+    set.policy = (char *)text.p;
+    if ((rc = command_call(run, NULL, S3_CALL(SET_KEY_POLICY, set_key_policy, &set), &result)) != 0)
+        return rc;
+    run->has_changed = true;
+    jsonw_put_str(&run->json, "Key", run->key_name);
+    jsonw_put_str(&run->json, "Policy", text.p);
+    if (!run->options->json)
+        printf("'%s' now has %s policy\n", run->key_name, text.n != 0 ? "this" : "no");
+    return 0;
+}
+
+int tool_s3_policy(const struct tool_options *o, int argc, char **argv)
+{
+    static const char tool[] = "s3 policy";
+
+    if (argc != 1 && argc != 2)
+        return tool_usage(tool, "expected the name of a key or role, and a file with its policy or `none`");
+    struct command_run run = {.options = o, .key_name = argv[0], .file = argc == 2 ? argv[1] : NULL};
+    if (!s3_is_key_name(run.key_name))
+        return tool_usage(tool, "the name of a key has " S3_KEY_NAME_RULE);
+    return command_run_step(tool, &run, argc == 2 ? set_policy : show_policy);
+}
+
+/* ---- dfs s3 role ---- */
+
+static void report_role(struct command_run *run, const S3__AccessKey *role, bool trusts_removed_key)
+{
+    const S3__Trust *trust = role->trust;
+    char arn[sizeof ARN_PREFIX + S3_CREDENTIAL_MAX];
+
+    snprintf(arn, sizeof arn, ARN_PREFIX "%s", role->name);
+    jsonw_put_str(&run->json, "Name", role->name);
+    jsonw_put_str(&run->json, "Arn", arn);
+    jsonw_put_str(&run->json, "Trust", trust->key_name);
+    jsonw_put_bool(&run->json, "TrustsRemovedKey", trusts_removed_key);
+    jsonw_put_str(&run->json, "Issuer", trust->issuer);
+    jsonw_put_str(&run->json, "Audience", trust->audience);
+    jsonw_put_str(&run->json, "Subject", trust->subject);
+    if (run->options->json)
+        return;
+    if (trust->key_name[0] != '\0')
+        printf("%s trusts the key '%s'%s\n", arn, trust->key_name, trusts_removed_key ? ", which has been removed" : "");
+    else
+        printf("%s trusts the issuer %s for the audience '%s' and the subject '%s'\n", arn, trust->issuer, trust->audience,
+               trust->subject);
+}
+
+static int read_trust(struct command_run *run, S3__Trust *trust)
+{
+    const struct tool_options *o = run->options;
+    struct key_set keys = {0};
+    struct bytes text = BYTES_LIT("");
+    const char *path = o->jwks[0] != '\0' ? o->jwks : o->issuer_ca, *fault = NULL;
+    int rc = path[0] != '\0' ? read_file(run, path, path == o->jwks ? KEY_SET_TEXT_MAX : CA_MAX, &text) : 0;
+
+    if (rc != 0)
+        return rc;
+    if (o->jwks[0] != '\0' && (fault = key_set_parse(&run->arena, text, &keys)) != NULL)
+        return command_fail(run, DFS_EINVAL, "'%s' %s", path, fault);
+    if (o->issuer_ca[0] != '\0' && (fault = foreign_ca_error(text.p)) != NULL)
+        return command_fail(run, DFS_EINVAL, "cannot use the certificates in '%s': %s", path, fault);
+    trust->key_name = (char *)o->trust;
+    trust->issuer = (char *)o->issuer;
+    trust->audience = (char *)o->audience;
+    trust->subject = (char *)o->subject;
+    trust->public_keys = keys.v;
+    trust->n_public_keys = keys.count;
+    if (o->issuer_ca[0] != '\0')
+        trust->ca = (char *)text.p;
+    return 0;
+}
+
+static int put_role(struct command_run *run, bool replaces)
+{
+    S3__AccessKey role = S3__ACCESS_KEY__INIT;
+    S3__Trust trust = S3__TRUST__INIT;
+    S3__PutKey put = S3__PUT_KEY__INIT;
+    struct s3_credentials generated;
+    S3__Result *result;
+    int rc = read_trust(run, &trust);
+
+    if (rc != 0 || (rc = require_upgrade(run)) != 0)
+        return rc;
+    s3_credentials_generate(&generated);
+    role.name = (char *)run->key_name;
+    role.id = generated.id;
+    role.secret = generated.secret;
+    role.trust = &trust;
+    put.key = &role;
+    put.replaces = replaces;
+    rc = command_call(run, NULL, S3_CALL(PUT_ROLE, put_role, &put), &result);
+    if (rc == DFS_EEXIST)
+        return command_fail(run, rc, "a key or role '%s' already exists; `dfs s3 role set` changes whom a role trusts", role.name);
+    if (rc == 0)
+        report_role(run, &role, false);
+    return rc;
+}
+
+static int create_role(struct command_run *run)
+{
+    return put_role(run, false);
+}
+
+static int change_role(struct command_run *run)
+{
+    return put_role(run, true);
+}
+
+static int remove_role(struct command_run *run)
+{
+    S3__Name name = S3__NAME__INIT;
+    const S3__AccessKey *role = NULL;
+    S3__Result *result;
+    int rc = get_key(run, &role);
+
+    if (rc == DFS_ENOTFOUND || (rc == 0 && role->trust == NULL))
+        return command_fail(run, DFS_ENOTFOUND, "there is no role '%s'", run->key_name);
+    name.name = (char *)run->key_name;
+    if (rc != 0 || (rc = command_call(run, NULL, S3_CALL(REMOVE_KEY, remove_key, &name), &result)) != 0)
+        return rc;
+    run->has_changed = true;
+    jsonw_put_str(&run->json, "Removed", run->key_name);
+    if (!run->options->json)
+        printf("removed the role '%s', and ended its sessions\n", run->key_name);
+    return 0;
+}
+
+static bool has_number(const S3__Result *keys, uint64_t number)
+{
+    for (size_t i = 0; i < keys->n_access_keys; i++)
+        if (keys->access_keys[i]->number == number)
+            return true;
+    return false;
+}
+
+static int list_roles(struct command_run *run)
+{
+    S3__Result *keys = NULL;
+    int rc = command_call(run, NULL, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), &keys);
+
+    if (rc != 0)
+        return rc;
+    jsonw_put_array(&run->json, "Roles");
+    for (size_t i = 0; i < keys->n_access_keys; i++) {
+        const S3__Trust *trust = keys->access_keys[i]->trust;
+
+        if (trust == NULL)
+            continue;
+        jsonw_object(&run->json);
+        report_role(run, keys->access_keys[i], trust->key_name[0] != '\0' && !has_number(keys, trust->key));
+        jsonw_object_end(&run->json);
+    }
+    jsonw_array_end(&run->json);
+    return 0;
+}
+
+static bool is_claim(const char *text)
+{
+    const unsigned char *p = (const unsigned char *)text;
+    size_t bytes = strlen(text);
+
+    for (size_t at = 0, n = 0; at < bytes; at += n)
+        if (ascii_is_control(text[at]) || (n = utf8_length(p + at, bytes - at)) == 0)
+            return false;
+    return bytes > 0 && bytes <= CLAIM_MAX;
+}
+
+static bool has_web_options(const struct tool_options *o)
+{
+    return o->issuer[0] != '\0' || o->audience[0] != '\0' || o->subject[0] != '\0' || o->jwks[0] != '\0' || o->issuer_ca[0] != '\0';
+}
+
+/* Returns 0, or 2 after a message.  With -jwks the issuer is only a name, as in old clusters of Kubernetes. */
+static int check_trust(const char *tool, const struct tool_options *o)
+{
+    if ((o->trust[0] != '\0') == has_web_options(o))
+        return tool_usage(tool, "a role needs either -trust KEY, or -issuer, -audience and -subject");
+    if (o->trust[0] != '\0')
+        return s3_is_key_name(o->trust) ? 0 : tool_usage(tool, "-trust takes the name of a key, which has " S3_KEY_NAME_RULE);
+    if (!is_claim(o->issuer) || !is_claim(o->audience) || !is_claim(o->subject))
+        return tool_usage(tool, "each of -issuer, -audience and -subject needs 1 to 512 bytes of UTF-8 without control characters");
+    if (o->issuer_ca[0] != '\0' && (o->jwks[0] != '\0' || !bytes_has_iprefix(bytes_str(o->issuer), BYTES_LIT("https:"))))
+        return tool_usage(tool, "-ca applies only to keys that are fetched over HTTPS");
+    const char *fault = strchr(o->issuer, '?') != NULL ? "it must not have a query" : foreign_url_error(o->issuer);
+    return o->jwks[0] != '\0' || fault == NULL ? 0 : tool_usagef(tool, "cannot fetch keys from this -issuer: %s", fault);
+}
+
+int tool_s3_role(const struct tool_options *o, int argc, char **argv)
+{
+    static const char tool[] = "s3 role";
+    struct command_run run = {.options = o, .key_name = argc == 2 ? argv[1] : NULL};
+    bool is_new = argc == 2 && strcmp(argv[0], "new") == 0, is_set = argc == 2 && strcmp(argv[0], "set") == 0;
+    bool lists = argc == 1 && strcmp(argv[0], "list") == 0, removes = argc == 2 && strcmp(argv[0], "remove") == 0;
+
+    if (!is_new && !is_set && !lists && !removes)
+        return tool_usage(tool, "expected `new NAME`, `set NAME`, `list` or `remove NAME`");
+    if (!lists && (!s3_is_key_name(run.key_name) || strcmp(run.key_name, S3_ADMIN_NAME) == 0))
+        return tool_usage(tool, "the name of a role has " S3_KEY_NAME_RULE ", and is not '" S3_ADMIN_NAME "'");
+    if ((lists || removes) && (o->trust[0] != '\0' || has_web_options(o)))
+        return tool_usage(tool, "these options apply only to `dfs s3 role new` and `dfs s3 role set`");
+    if (lists || removes)
+        return command_run_step(tool, &run, lists ? list_roles : remove_role);
+    int status = check_trust(tool, o);
+    return status != 0 ? status : command_run_step(tool, &run, is_new ? create_role : change_role);
+}

@@ -1,0 +1,340 @@
+/* The action and its parameters are in the body or the query, and the signature covers the body.  So a request is received first,
+ * and then authenticated. */
+#include "gateway/s3/api/sts.h"
+
+#include <sodium.h>
+
+#include "gateway/s3/api/arguments.h"
+#include "gateway/s3/api/bucket_handlers.h"
+#include "gateway/s3/auth/auth.h"
+#include "gateway/s3/auth/framing.h"
+#include "gateway/s3/auth/issuers.h"
+#include "gateway/s3/auth/session.h"
+#include "gateway/s3/base/call.h"
+#include "gateway/s3/base/xml.h"
+#include "gateway/s3/data/data.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/text/ascii.h"
+
+#define BODY_MAX           (32u << 10)
+#define DURATION_MIN_S     900u
+#define DURATION_DEFAULT_S 3600u
+#define DURATION_MAX_S     43200u
+#define ACCOUNT            "000000000000"
+#define ID_PREFIX          "ASIA" /* of temporary keys in AWS */
+#define NOT_TRUSTED        "The role does not exist, or does not trust the caller."
+
+_Static_assert(SESSION_KEY_BYTES == PARTITIONS_KEY_BYTES, "tokens are sealed with a derived key");
+
+enum parameter { ACTION, VERSION, ROLE_ARN, SESSION_NAME, DURATION, POLICY, WEB_TOKEN, PARAMETERS };
+static const char *const parameter_names[PARAMETERS] = {
+    "Action", "Version", "RoleArn", "RoleSessionName", "DurationSeconds", "Policy", "WebIdentityToken",
+};
+
+struct sts_request {
+    char *values[PARAMETERS]; /* NULL if absent */
+    uint64_t duration_s;
+    const S3__AccessKey *parent; /* of the new session */
+    struct web_token token;
+};
+
+/* ---- parameters ---- */
+
+/* These could only matter to conditions that no policy here may have.  SDKs send an empty list as an empty value. */
+static bool has_no_effect(const struct http_param *p)
+{
+    return p->value.n == 0 || is_one_of(p->name, NAMES("ExternalId", "SourceIdentity")) ||
+           bytes_has_iprefix(p->name, BYTES_LIT("Tags.")) || bytes_has_iprefix(p->name, BYTES_LIT("TransitiveTagKeys."));
+}
+
+static bool read_parameters(struct s3_request *r, const struct http_params *params)
+{
+    struct sts_request *q = r->state;
+
+    for (const struct http_param *p = params->v; p != NULL && p < params->v + params->count; p++) {
+        enum parameter i = 0;
+
+        while (i < PARAMETERS && strcmp(p->name.p, parameter_names[i]) != 0)
+            i++;
+        if (i == PARAMETERS && has_no_effect(p))
+            continue;
+        if (bytes_has_iprefix(p->name, BYTES_LIT("PolicyArns")))
+            return s3_failf(r, S3_MALFORMED_POLICY_DOCUMENT, "This server has no managed policies. Use the parameter Policy.");
+        if (i == PARAMETERS)
+            return s3_failf(r, S3_NOT_IMPLEMENTED, "This server does not implement the parameter '%.100s'.", p->name.p);
+        if (q->values[i] != NULL)
+            return s3_failf(r, S3_VALIDATION_ERROR, "The parameter %s is given twice.", parameter_names[i]);
+        if ((q->values[i] = s3_new_text(r, p->value)) == NULL)
+            return false;
+    }
+    return true;
+}
+
+static bool read_body(struct s3_request *r)
+{
+    struct http_params params;
+
+    if (r->document.n > BODY_MAX)
+        return s3_fail(r, S3_MAX_MESSAGE_LENGTH_EXCEEDED);
+    http_params_init(&params);
+    int rc = http_params_parse(&params, r->document);
+    bool is_read = rc == 0 ? read_parameters(r, &params) : s3_fail(r, rc == DFS_ENOMEM ? S3_SLOW_DOWN : S3_VALIDATION_ERROR);
+    http_params_release(&params);
+    return is_read;
+}
+
+static bool is_session_name(struct bytes name)
+{
+    for (size_t i = 0; i < name.n; i++)
+        if (!ascii_is_alnum(name.p[i]) && strchr("_+=,.@-", name.p[i]) == NULL)
+            return false;
+    return name.n <= SESSION_NAME_MAX;
+}
+
+/* An empty policy is an error, because its sender has meant to restrict the session. */
+static bool check_policy(struct s3_request *r, struct bytes policy)
+{
+    char why[POLICY_WHY_MAX];
+
+    if (policy.n > SESSION_POLICY_MAX)
+        return s3_failf(r, S3_MALFORMED_POLICY_DOCUMENT, "The session's policy is longer than 2,048 bytes.");
+    int rc = policy_parse(policy, NULL, NULL, why);
+    return rc == 0 || (rc == DFS_EINVAL ? s3_failf(r, S3_MALFORMED_POLICY_DOCUMENT, "%s", why) : s3_fail(r, S3_SLOW_DOWN));
+}
+
+static bool check_session(struct s3_request *r)
+{
+    struct sts_request *q = r->state;
+
+    q->duration_s = DURATION_DEFAULT_S;
+    if (q->values[DURATION] != NULL && (!bytes_u64(bytes_str(q->values[DURATION]), &q->duration_s) ||
+                                        q->duration_s < DURATION_MIN_S || q->duration_s > DURATION_MAX_S))
+        return s3_failf(r, S3_VALIDATION_ERROR, "DurationSeconds must be from %u to %u.", DURATION_MIN_S, DURATION_MAX_S);
+    if (!is_session_name(bytes_str(q->values[SESSION_NAME])))
+        return s3_failf(r, S3_VALIDATION_ERROR, "RoleSessionName has at most 64 letters, digits and characters of _+=,.@-.");
+    return q->values[POLICY] == NULL || check_policy(r, bytes_str(q->values[POLICY]));
+}
+
+/* The last element of "arn:aws:iam::ACCOUNT:role/[PATH/]NAME", or NULL if the ARN names no role. */
+static char *role_name_of(char *arn)
+{
+    return arn != NULL && strstr(arn, "role/") != NULL ? strrchr(arn, '/') + 1 : NULL;
+}
+
+/* ---- responses ---- */
+
+static void send_result(struct s3_request *r, struct xml_writer *w, const char *result)
+{
+    xml_close(w, result);
+    xml_open(w, "ResponseMetadata");
+    xml_bytes(w, "RequestId", http_req_id(r->http));
+    xml_close(w, "ResponseMetadata");
+    s3_begin(r, 200);
+    http_reply_header(r->http, "Cache-Control", BYTES_LIT("no-store"));
+    xml_send(r, w);
+}
+
+/* `session` is the name of one, or NULL for the key itself. */
+static void put_identity(struct xml_writer *w, const char *id_element, const S3__AccessKey *key, const char *session)
+{
+    xml_open(w, "Arn");
+    xml_raw(w, bytes_str(session != NULL ? "arn:aws:sts::" ACCOUNT ":assumed-role/" : "arn:aws:iam::" ACCOUNT ":user/"));
+    xml_content(w, bytes_str(key->name));
+    xml_raw(w, bytes_str(session != NULL ? "/" : ""));
+    xml_content(w, bytes_str(session));
+    xml_close(w, "Arn");
+    xml_open(w, id_element);
+    xml_content(w, bytes_str(key->id));
+    xml_raw(w, bytes_str(session != NULL ? ":" : ""));
+    xml_content(w, bytes_str(session));
+    xml_close(w, id_element);
+}
+
+static void send_session(struct s3_request *r, const S3__Session *session, const char *token)
+{
+    const struct sts_request *q = r->state;
+    bool is_web = q->token.issuer != NULL;
+    const char *result = is_web ? "AssumeRoleWithWebIdentityResult" : "AssumeRoleResult";
+    char secret[S3_SECRET_CHARS + 1];
+    struct xml_writer w;
+
+    session_derive_secret(bytes_str(token), s3_key_secret(q->parent), secret);
+    xml_begin_sts(&w, is_web ? "AssumeRoleWithWebIdentityResponse" : "AssumeRoleResponse");
+    xml_open(&w, result);
+    xml_open(&w, "Credentials");
+    xml_text(&w, "AccessKeyId", session->id);
+    xml_text(&w, "SecretAccessKey", secret);
+    xml_text(&w, "SessionToken", token);
+    xml_time(&w, "Expiration", session->expires_s * 1000);
+    xml_close(&w, "Credentials");
+    xml_open(&w, "AssumedRoleUser");
+    put_identity(&w, "AssumedRoleId", q->parent, session->name);
+    xml_close(&w, "AssumedRoleUser");
+    if (is_web) {
+        xml_text(&w, "SubjectFromWebIdentityToken", q->token.subject);
+        xml_text(&w, "Provider", q->token.issuer);
+        xml_text(&w, "Audience", q->parent->trust->audience);
+    }
+    send_result(r, &w, result);
+}
+
+static void create_session(struct s3_request *r)
+{
+    const struct sts_request *q = r->state;
+    S3__Session session = S3__SESSION__INIT;
+    struct s3_credentials generated;
+    uint8_t key[SESSION_KEY_BYTES];
+    const char *token = NULL;
+
+    s3_credentials_generate(&generated);
+    session.id = memcpy(generated.id, ID_PREFIX, sizeof ID_PREFIX - 1);
+    session.parent_id = q->parent->id;
+    session.parent_number = q->parent->number;
+    session.expires_s = clock_wall_s() + q->duration_s;
+    session.name = bytes_str(q->values[SESSION_NAME]).n != 0 ? q->values[SESSION_NAME] : session.id;
+    if (q->values[POLICY] != NULL)
+        session.policy = q->values[POLICY];
+    if (partitions_key_for(r->gateway->partitions, SESSION_KEY_PURPOSE, key))
+        token = session_seal(&r->arena, key, &session);
+    sodium_memzero(key, sizeof key);
+    if (token != NULL)
+        send_session(r, &session, token);
+    else
+        s3_fail(r, S3_SLOW_DOWN);
+}
+
+/* A gateway of release 0.2.0 would reject the session's requests. */
+static void grant(struct s3_request *r)
+{
+    const struct sts_request *q = r->state;
+
+    r->http->is_authorized = q->parent->trust != NULL || s3_key_has_rights(q->parent);
+    s3_require_upgraded_gateways(r, create_session);
+}
+
+/* ---- the actions ---- */
+
+static void on_keys(struct s3_request *r, struct key_set keys)
+{
+    const struct sts_request *q = r->state;
+
+    if (s3_accept(r, web_token_verify(&q->token, keys, q->parent->trust, clock_wall_s())))
+        grant(r);
+}
+
+static void on_role(struct s3_request *r, S3__Result *result)
+{
+    struct sts_request *q = r->state;
+    const S3__Trust *trust = result->access_key != NULL ? result->access_key->trust : NULL;
+    bool is_web = q->token.issuer != NULL;
+
+    q->parent = result->access_key;
+    if (result->error == S3_NOT_IMPLEMENTED)
+        s3_failf(r, S3_NOT_IMPLEMENTED, S3_NOT_UPGRADED);
+    else if (result->error != S3_OK && result->error != S3_INVALID_ACCESS_KEY_ID)
+        s3_fail_with(r, result);
+    else if (trust == NULL || (is_web ? trust->issuer[0] == '\0' : trust->key_name[0] == '\0' || trust->key != r->signer->number))
+        s3_failf(r, S3_ACCESS_DENIED, NOT_TRUSTED);
+    else if (!is_web)
+        grant(r);
+    else if (trust->n_public_keys != 0 || strcmp(q->token.issuer, trust->issuer) != 0) /* another issuer is not worth a fetch */
+        on_keys(r, (struct key_set){trust->public_keys, trust->n_public_keys});
+    else
+        s3_find_issuer_keys(r, trust, q->token.key_id, on_keys);
+}
+
+static void find_role(struct s3_request *r)
+{
+    const struct sts_request *q = r->state;
+    S3__Name name = S3__NAME__INIT;
+
+    name.name = role_name_of(q->values[ROLE_ARN]);
+    if (name.name != NULL && s3_is_key_name(name.name))
+        s3_try_call(r, NULL, S3_CALL(GET_NAMED_KEY, get_named_key, &name), on_role);
+    else
+        s3_failf(r, S3_ACCESS_DENIED, NOT_TRUSTED);
+}
+
+static void assume_role(struct s3_request *r)
+{
+    struct sts_request *q = r->state;
+
+    if (r->session != NULL) {
+        s3_failf(r, S3_ACCESS_DENIED, "A session cannot assume a role, or create another session.");
+    } else if (check_session(r)) {
+        q->parent = r->signer;
+        (role_name_of(q->values[ROLE_ARN]) != NULL ? find_role : grant)(r);
+    }
+}
+
+static void assume_role_with_web_identity(struct s3_request *r)
+{
+    struct sts_request *q = r->state;
+
+    if (s3_accept(r, web_token_parse(&r->arena, bytes_str(q->values[WEB_TOKEN]), &q->token)) && check_session(r))
+        find_role(r);
+}
+
+static void get_caller_identity(struct s3_request *r)
+{
+    struct xml_writer w;
+
+    xml_begin_sts(&w, "GetCallerIdentityResponse");
+    xml_open(&w, "GetCallerIdentityResult");
+    put_identity(&w, "UserId", r->signer, r->session != NULL ? r->session->content->name : NULL);
+    xml_text(&w, "Account", ACCOUNT);
+    send_result(r, &w, "GetCallerIdentityResult");
+}
+
+/* ---- choosing one ---- */
+
+#define STS_OPERATION(operation, step)                                                                                             \
+    {                                                                                                                              \
+        .name = (operation), .method = HTTP_POST, .action = "", .flags = S3_IS_STS, .run = (step)                                  \
+    }
+
+static void on_body(struct s3_request *r)
+{
+    static const struct s3_operation actions[] = {
+        STS_OPERATION("AssumeRole", assume_role),
+        STS_OPERATION("AssumeRoleWithWebIdentity", assume_role_with_web_identity),
+        STS_OPERATION("GetCallerIdentity", get_caller_identity),
+    };
+    struct sts_request *q = s3_new_state(r, sizeof *q);
+
+    if (q == NULL || !read_parameters(r, &r->params) || !read_body(r))
+        return;
+    for (const struct s3_operation *op = actions; op < actions + ARRAY_LEN(actions); op++) {
+        if (!bytes_eq(bytes_str(q->values[ACTION]), bytes_str(op->name)))
+            continue;
+        r->operation = op;
+        if (op->run == assume_role_with_web_identity)
+            op->run(r);
+        else
+            s3_authenticate(r, op->run);
+        return;
+    }
+    s3_fail(r, S3_INVALID_ACTION);
+}
+
+static void receive_body(struct s3_request *r)
+{
+    r->content_length = r->http->head.chunked ? S3_LENGTH_UNKNOWN : r->http->head.content_length;
+    if (r->content_length != S3_LENGTH_UNKNOWN && r->content_length > BODY_MAX)
+        s3_fail(r, S3_MAX_MESSAGE_LENGTH_EXCEEDED);
+    else
+        s3_receive_document(r, on_body);
+}
+
+const struct s3_operation *s3_sts_operation(const struct s3_request *r)
+{
+    static const struct s3_operation undecided = STS_OPERATION("Sts", receive_body);
+    const struct http_head *head = &r->http->head;
+
+    if (head->method != HTTP_POST)
+        return NULL;
+    bool is_form = bytes_has_iprefix(http_header_get(head, "content-type"), BYTES_LIT("application/x-www-form-urlencoded"));
+    return is_form || s3_param(r, "Action") != NULL ? &undecided : NULL;
+}

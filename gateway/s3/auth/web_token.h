@@ -1,0 +1,40 @@
+/* The tokens of OIDC issuers (RFC 7519), and the sets of keys that verify them (RFC 7517).  Pure; any thread. */
+#ifndef DFS_GATEWAY_S3_AUTH_WEB_TOKEN_H
+#define DFS_GATEWAY_S3_AUTH_WEB_TOKEN_H
+
+#include "gateway/s3/auth/verdict.h"
+#include "gateway/service/arena.h"
+#include "net/pb/s3.pb-c.h"
+
+#define WEB_TOKEN_MAX    20000u
+#define KEY_SET_TEXT_MAX (256u << 10)
+#define KEY_SET_KEYS_MAX 100u
+
+struct key_set {
+    S3__PublicKey **v;
+    size_t count;
+};
+
+/* Reads the public keys for RS256 and ES256 into the arena, and skips all others.  Returns NULL if there is at least one, and
+ * otherwise a static text that continues a sentence about the set, such as "is not JSON". */
+const char *key_set_parse(struct arena *a, struct bytes text, struct key_set *out);
+/* Whether a key has this id. */
+bool key_set_has(struct key_set keys, const char *id);
+
+/* What a token claims.  Everything points into the token or the arena. */
+struct web_token {
+    struct bytes signed_text, signature;
+    bool is_elliptic;   /* ES256, and otherwise RS256 */
+    const char *key_id; /* or "" */
+    const char *issuer, *subject;
+    const char **audiences;
+    size_t audience_count;
+    double begins_s, expires_s;
+};
+
+/* Reads a token without verifying it.  Addresses and keys in its header are ignored. */
+struct verdict web_token_parse(struct arena *a, struct bytes text, struct web_token *out);
+/* Checks that one of the keys has signed the token, that it is valid now, and that the role trusts its claims. */
+struct verdict web_token_verify(const struct web_token *t, struct key_set keys, const S3__Trust *trust, uint64_t now_s);
+
+#endif
