@@ -306,7 +306,9 @@ static bool broken(const void *state)
 static void begin(void *state, int chosen, bool wide)
 {
     mistake = chosen;
-    *(struct state *)state = (struct state){.quota = 1 + wide, .undos_left = 2, .purges_left = 1, .takeovers_left = 1};
+    uint8_t quota = wide && mistake != UNDO_IGNORES_QUOTA ? NAMES : 1; /* that mistake needs a free name */
+
+    *(struct state *)state = (struct state){.quota = quota, .undos_left = 2, .purges_left = 1, .takeovers_left = 1};
 }
 
 int main(int argc, char **argv)
