@@ -12,7 +12,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import ReplicaCluster
 from kit.nbd import BLOCK, Disks, Gateway, Rejected
 from kit.vdisk.history import journal_command, journal_needles, leaked_needles, wait_readable
-from kit.vdisk.interruption import run_until_response
+from kit.vdisk.interruption import run_through_proxy, run_until_response
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -207,9 +207,48 @@ def killed_commands_leave_the_old_state_or_the_new_one(c, command):
         r.nothing_is_left(c)
 
 
+def a_killed_purge_keeps_all_or_nothing(c):
+    with rig() as r:
+        for count in itertools.count(1):
+            r.disks.create('vm', SIZE)
+            content = r.change('vm')
+            r.disks.snapshot('vm@s')
+            r.disks.must('rm', '-snapshots', 'vm')
+            was_killed = run_until_response(o.dfs, r.s.leader(), ('purge', 'nbd://vm'), count)
+            if r.undo('vm')[0] == 0:
+                c.ok(f'response {count}: the disk is whole', was_killed and r.read('vm') == r.read('vm@s') == content)
+                r.disks.must('rm', '-snapshots', 'vm')
+            r.disks.purge('vm')
+            c.equal(f'response {count}: a second purge ends it', r.disks.ls(), NOTHING)
+            if not was_killed:
+                break
+        r.nothing_is_left(c)
+
+
+def a_name_that_is_taken_at_the_last_moment_is_rejected(c, words, name):
+    with rig() as r:
+        def create_before_commit(data):
+            if b'op=rename' in data and b'root=' in data and name not in r.names():
+                r.disks.create(name, SIZE)
+            return False
+
+        *_, last = r.disk_with_history('vm')
+        if name == 'vm':
+            r.disks.must('rm', '-snapshots', 'vm')
+        c.equal('the command fails', run_through_proxy(o.dfs, r.s.leader(), words, create_before_commit), 1)
+        wait_readable(r.s)
+        journal_command(o.dfs, r.s.masters, 'rebuild', '-force', '-now')
+        c.equal('a rebuild does not take its root', r.names(), sorted({name, 'vm'}))
+        r.disks.must('rename', name, 'other')
+        c.ok('the disk is intact', (name != 'vm' or r.undo('vm')[0] == 0) and r.read('vm') == last)
+        r.nothing_is_left(c)
+
+
 checks = Checks()
 run_cases(checks, [a_rollback_keeps_all_snapshots_and_can_be_undone, a_removed_disk_comes_back, the_trash_expires,
-                   a_damaged_disk_can_be_rolled_back,
+                   a_damaged_disk_can_be_rolled_back, a_killed_purge_keeps_all_or_nothing,
+                   (a_name_that_is_taken_at_the_last_moment_is_rejected, ('nbd', 'rename', 'vm', 'new'), 'new'),
+                   (a_name_that_is_taken_at_the_last_moment_is_rejected, ('undo', 'nbd://vm'), 'vm'),
                    *((the_guest_of_a_dead_gateway_is_protected, *x) for x in (
                        (('rollback', 'vm@a'), 'vm'), (('rename', 'vm', 'new'), 'new'), (('undo', 'nbd://vm'), 'vm'))),
                    *((killed_commands_leave_the_old_state_or_the_new_one, x) for x in ('rollback', 'rename', 'rm', 'undo'))], at_once=7)
