@@ -16,6 +16,7 @@
 #include "cli/s3/s3_commands.h"
 #include "cli/s3/s3_ls.h"
 #include "cli/s3/s3_roles.h"
+#include "cli/s3/s3_targets.h"
 #include "cli/s3/s3_undo.h"
 #include "cli/undo/undo.h"
 #include "cli/version.h"
@@ -35,6 +36,7 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_S3_POLICY] = tool_s3_policy,
     [CMD_S3_ROLE] = tool_s3_role,
     [CMD_S3_BUCKET] = tool_s3_bucket,
+    [CMD_S3_TARGET] = tool_s3_target,
     [CMD_NODE_LS] = tool_node_ls,
     [CMD_DISK_LS] = tool_disk_ls,
     [CMD_VOLUME_LS] = tool_volume_ls,

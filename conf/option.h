@@ -76,6 +76,7 @@ enum command_id {
     CMD_S3_POLICY,
     CMD_S3_ROLE,
     CMD_S3_BUCKET,
+    CMD_S3_TARGET,
     CMD_S3_CHECK,
     CMD_FS_CREATE,
     CMD_FS_LS,
@@ -155,7 +156,7 @@ typedef __uint128_t option_scope;
 #define IN_DISKS                                                                                                                   \
     (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) |               \
      IN(NBD_CLONE) | IN(NBD_ROLLBACK) | IN(NBD_RENAME) | IN(NBD_MIGRATE) | IN_DISK_COPIES)
-#define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_POLICY) | IN(S3_ROLE) | IN(S3_BUCKET) | IN(S3_CHECK))
+#define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_POLICY) | IN(S3_ROLE) | IN(S3_BUCKET) | IN(S3_TARGET) | IN(S3_CHECK))
 #define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_KEY) | IN(FS_CHECK))
 #define IN_FS_TOOLS   (IN_FS_REPORTS | IN(FS_RM) | IN(FS_EVICT) | IN(FS_SNAPSHOT) | IN(MOUNT))
 #define IN_JOURNALS                                                                                                                \

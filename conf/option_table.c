@@ -794,6 +794,16 @@ const struct option option_table[] = {
     {"quota", NULL, IN(S3_BUCKET), OPTION_BYTES, TOOL(quota_bytes), 0, 0, 0, NULL, "0", "size",
      "Limit for the bucket's objects, old versions and open uploads, such as 100g; 0 removes it. If omitted, the limit is kept.",
      NULL},
+    {"webhook", NULL, IN(S3_TARGET), OPTION_TEXT, TOOL(webhook), 0, 0, 0, NULL, NULL, "url",
+     "The http:// or https:// address to which the gateways post events.", NULL},
+    {"buckets", NULL, IN(S3_TARGET), OPTION_TEXT, TOOL(buckets), 0, 0, 0, NULL, NULL, "pattern",
+     "The buckets that may use the target, with the wildcards of a shell, such as 'logs-*'.", NULL},
+    {"token", NULL, IN(S3_TARGET), OPTION_TEXT, TOOL(token_file), 0, 0, 0, NULL, NULL, "file",
+     "File with a bearer token for the webhook. If it contains a space, it is the whole Authorization header.", NULL},
+    {"ca", NULL, IN(S3_TARGET), OPTION_TEXT, TOOL(ca_file), 0, 0, 0, NULL, NULL, "file",
+     "PEM certificates that verify the webhook, in place of the CAs of each gateway's system.", NULL},
+    {"force", NULL, IN(S3_TARGET), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
+     "With new, replace the settings of a target, which keeps its events. With remove, drop the events that are queued.", NULL},
     {"quota", NULL, IN(FS_CREATE) | IN(FS_SET), OPTION_BYTES, TOOL(quota_bytes), 0, 0, 0, NULL, "0", "size",
      "Limit for the contents of the files, without holes and the trash, such as 1t; 0 means none. If omitted, the limit is kept.",
      NULL},
@@ -1021,6 +1031,7 @@ const struct command command_table[CMD_COUNT] = {
                 "  dfs s3 role new NAME | set NAME | list | remove NAME\n"
                 "  dfs s3 bucket [BUCKET] [-public] [-quota SIZE]\n"
                 "  dfs s3 bucket remove BUCKET\n"
+                "  dfs s3 target new NAME -webhook URL -buckets PATTERN | list | remove NAME\n"
                 "  dfs s3 check [-repair]\n"
                 "  dfs ls s3://[BUCKET[/PREFIX]]\n"
                 "  dfs undo|purge s3://BUCKET[/KEY]\n\n"
@@ -1096,6 +1107,8 @@ const struct command command_table[CMD_COUNT] = {
                      "dfs s3 role new tables -trust catalog", true},
     [CMD_S3_BUCKET] = {"s3 bucket", "[BUCKET | remove BUCKET]", "create, change, show or remove a bucket, or list all buckets",
                        "dfs s3 bucket photos -quota 100g", true},
+    [CMD_S3_TARGET] = {"s3 target", "new NAME | list | remove NAME", "create, list or remove webhooks for the events of buckets",
+                       "dfs s3 target new indexer -webhook http://127.0.0.1:9000/events -buckets 'photos*'", true},
     [CMD_S3_CHECK] = {"s3 check", NULL, "verify that the names and the data of S3 objects match",
                       "dfs s3 check -master 127.0.0.1:9333", true},
     [CMD_FS_CREATE] = {"fs create", "NAME", "create a file system", "dfs fs create home -quota 1t", true},

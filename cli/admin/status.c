@@ -161,6 +161,10 @@ static void print_s3(const struct s3_summary *s)
                 printf(" %u", partition);
         putchar('\n');
     }
+    for (const struct s3_queue *q = s->queue_list; q < s->queue_list + s->queues_listed; q++)
+        printf("  bucket %s to target %s: %s\n", q->bucket, q->target, s3_queue_describe(q, words));
+    if (s->queues > s->queues_listed)
+        printf("  `dfs s3 target list` lists the other %s.\n", phrase_count(s->queues - s->queues_listed, "queue", "queues").text);
 }
 
 static void print_file_systems(const struct fs_summary *s)

@@ -260,6 +260,9 @@ static int take_row(struct audit *a, struct row *r)
     case ROW_REMOVED_ENTRY:
     case ROW_NULL_VERSION:
     case ROW_PART:
+    case ROW_TARGET:
+    case ROW_QUEUE:
+    case ROW_EVENT:
     case ROW_LIFECYCLE:
         return 0;
     }

@@ -73,6 +73,15 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} buckets have used nearly all of their quota."}
+      - alert: DfsS3EventsLate
+        expr: max by (job) (dfs_cluster_s3_events_lag_seconds) > 300 or max by (job) (dfs_cluster_s3_events_rejected) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "A webhook does not accept the events of a bucket."}
+      - alert: DfsS3EventsLost
+        expr: max by (job) (dfs_cluster_s3_events_lost) > max by (job) (dfs_cluster_s3_events_lost offset 1h)
+        labels: {severity: warning}
+        annotations: {summary: "Events of a bucket were lost in the last hour."}
       - alert: DfsFileSystemWaiting
         expr: max by (job) (dfs_cluster_fs_partitions_waiting) > 0
         for: 30s

@@ -16,6 +16,8 @@ enum journal_bug_kind {
     JOURNAL_BUG_IGNORES_FENCE,        /* a gateway takes a disk for a new client without regard to its attachment */
     JOURNAL_BUG_WRITES_UNCLAIMED,     /* the target of a migration writes without fencing the source */
     JOURNAL_BUG_RESUMES_BLINDLY,      /* a gateway retakes a disk for the clients that it has, although it has lost its role */
+    JOURNAL_BUG_REMOVE_WHEN_SENT,     /* the row of an S3 event is removed whatever the target responds */
+    JOURNAL_BUG_LOSS_NOT_COUNTED,     /* an event for which its queue has no room is not counted */
 };
 
 extern enum journal_bug_kind journal_bug;

@@ -46,6 +46,10 @@ static void add_partition(struct s3_summary *s, const struct partition_status *p
     s->configured = (uint32_t)max_u64(s->configured, report->partitions);
     /* The gateways send their heartbeats to the holder of partition 0, which thus also knows those that hold nothing. */
     s->gateways = (uint32_t)max_u64(max_u64(s->gateways, s->listed), p->index == 0 ? report->gateways : 0);
+    s->queues += report->queues.count;
+    s3_queue_add(&s->queue_total, &report->queues.total);
+    for (uint32_t i = 0; i < report->queues.listed; i++)
+        s3_queue_offer(s->queue_list, &s->queues_listed, S3_SUMMARY_QUEUES_MAX, &report->queues.list[i]);
     s->totals.buckets += report->totals.buckets;
     s->totals.objects += report->totals.objects;
     s->totals.bytes += report->totals.bytes;
@@ -151,6 +155,25 @@ static void report_invalid_policies(const struct cluster_check *e, const struct 
     findings_add(e->out, &f);
 }
 
+/* It is a note, because no object is at risk. */
+static void report_queues(const struct cluster_check *e)
+{
+    const struct s3_summary *s = &e->out->s3;
+    const struct s3_queue *q = &s->queue_list[0];
+    struct finding f = finding_of(FINDING_S3_EVENTS, SEVERITY_FINE, "");
+    char words[S3_SUMMARY_TEXT_MAX];
+
+    finding_say(f.what, "Events of the bucket '%s' do not reach the target '%s': %s.", q->bucket, q->target,
+                s3_queue_describe(q, words));
+    if (s->queues_listed > 1 && s3_queue_is_in_trouble(&q[1]))
+        finding_say(f.what, "Other queues are affected too.");
+    finding_say(f.doing, "Queued events are sent again. Events that a full queue, a full store or a missing target has lost are "
+                         "reported to the target as dfs:EventsLost.");
+    finding_say(f.advice, "Check the webhook and its settings: %s",
+                advice_command("dfs s3 target -master %s list", e->master->self).text);
+    findings_add(e->out, &f);
+}
+
 static void report_unprovisioned(const struct cluster_check *e, const struct partition_status *p)
 {
     const char *what = p->view.report.s3.unprovisioned;
@@ -226,12 +249,39 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
         report_full_buckets(e);
     if (invalid.count > 0)
         report_invalid_policies(e, &invalid);
+    if (s->queues_listed > 0 && s3_queue_is_in_trouble(&s->queue_list[0]))
+        report_queues(e);
     if (unprovisioned.is_held)
         report_unprovisioned(e, &unprovisioned);
     check_ports(e);
 }
 
 /* ---- metrics ---- */
+
+static void put_queue_metrics(const struct s3_summary *s, struct text_buffer *out)
+{
+    const struct s3_queue *q, *end = s->queue_list + s->queues_listed;
+    struct metric_family f;
+
+    metric_put_gauge(out, "dfs_cluster_s3_events_queued", "S3 events that wait for their delivery.", s->queue_total.length);
+    metric_put_gauge(out, "dfs_cluster_s3_events_rejected", "Queued S3 events that their target has rejected.",
+                     s->queue_total.rejected);
+    metric_put_gauge(out, "dfs_cluster_s3_events_lag_seconds", "The longest lag of a queue of S3 events.",
+                     s->queue_total.lag_ms / 1000);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_s3_queue_length", "S3 events in a queue.");
+    for (q = s->queue_list; q < end; q++)
+        metric_put(f, LABELS("bucket", q->bucket, "target", q->target), q->length);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_s3_queue_lag_seconds", "The age of the oldest S3 event in a queue.");
+    for (q = s->queue_list; q < end; q++)
+        metric_put(f, LABELS("bucket", q->bucket, "target", q->target), q->lag_ms / 1000);
+    f = metric_family(out, METRIC_COUNTER, "dfs_cluster_s3_queue_lost_total", "S3 events that a queue has lost.");
+    for (q = s->queue_list; q < end; q++)
+        metric_put(f, LABELS("bucket", q->bucket, "target", q->target), q->lost);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_s3_queue_error", "1 if the last attempt to send an S3 event has failed.");
+    for (q = s->queue_list; q < end; q++)
+        if (q->error[0] != '\0')
+            metric_put(f, LABELS("bucket", q->bucket, "target", q->target, "error", q->error), 1);
+}
 
 void s3_cluster_metrics(const struct master_server *m, struct text_buffer *out)
 {
@@ -251,8 +301,10 @@ void s3_cluster_metrics(const struct master_server *m, struct text_buffer *out)
     metric_put_gauge(out, "dfs_cluster_s3_sweeps_overdue", "S3 partitions whose sweep is over an hour behind.", s->overdue);
     metric_put_gauge(out, "dfs_cluster_s3_buckets_full", "Buckets that have used nearly all of their quota.",
                      s->totals.full_buckets);
+    put_queue_metrics(s, out);
     if (s->counted < s->partitions) /* a partial sum would look like a loss of objects */
         return;
+    metric_put_gauge(out, "dfs_cluster_s3_events_lost", "S3 events that the present queues have lost.", s->queue_total.lost);
     metric_put_gauge(out, "dfs_cluster_s3_buckets", "S3 buckets.", s->totals.buckets);
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_s3_objects", "S3 objects, including old versions.");
     metric_put(f, LABELS("kind", "live"), s->totals.objects);
@@ -287,6 +339,13 @@ static void write_gateways(const struct s3_summary *s, struct text_buffer *out)
         }
         text_printf(out, "</p>");
     }
+    for (const struct s3_queue *q = s->queue_list; q < s->queue_list + s->queues_listed; q++) {
+        html_text(out, "<p>The bucket ", q->bucket, " sends events to ");
+        html_text(out, "", q->target, ": ");
+        html_text(out, "", s3_queue_describe(q, words), ".</p>");
+    }
+    if (s->queues > s->queues_listed)
+        text_printf(out, "<p><code>dfs s3 target list</code> lists all %u queues.</p>", s->queues);
     text_printf(out, "</div></section>\n");
 }
 

@@ -92,6 +92,11 @@ static const struct field report_fields[] = {
     FIELD(journal_report, s3.invalid_policies.count, "invalidPolicies", U64),
     FIELD(journal_report, s3.invalid_policies.bucket, "invalidPolicyBucket", TEXT),
     FIELD(journal_report, s3.unprovisioned, "unprovisioned", TEXT),
+    FIELD(journal_report, s3.queues.count, "queues", U32),
+    FIELD(journal_report, s3.queues.total.length, "queuedEvents", U64),
+    FIELD(journal_report, s3.queues.total.lag_ms, "eventLagMs", U64),
+    FIELD(journal_report, s3.queues.total.rejected, "rejectedEvents", U64),
+    FIELD(journal_report, s3.queues.total.lost, "lostEvents", U64),
     FIELD(journal_report, fs.is_counted, "fsCounted", FLAG),
     FIELD(journal_report, fs.is_removed, "fsRemoved", FLAG),
     FIELD(journal_report, fs.name, "fsName", TEXT),
@@ -103,6 +108,19 @@ static const struct field report_fields[] = {
     FIELD(journal_report, fs.trash_files, "fsTrashFiles", U64),
     FIELD(journal_report, fs.mounts, "fsMounts", U32),
     FIELD(journal_report, fs.lost_partition, "fsLostPartition", U32),
+    {0},
+};
+
+/* Only in requests, after "report.queueN.". */
+static const struct field queue_fields[] = {
+    FIELD(s3_queue, bucket, "bucket", TEXT),
+    FIELD(s3_queue, target, "target", TEXT),
+    FIELD(s3_queue, error, "error", TEXT),
+    FIELD(s3_queue, length, "length", U64),
+    FIELD(s3_queue, lag_ms, "lagMs", U64),
+    FIELD(s3_queue, rejected, "rejected", U64),
+    FIELD(s3_queue, lost, "lost", U64),
+    FIELD(s3_queue, unreported, "unreported", U64),
     {0},
 };
 
@@ -305,13 +323,23 @@ static void put_form(struct text_buffer *out, const char *prefix, const struct f
     }
 }
 
+static const char *queue_prefix(uint32_t index, char out[FIELD_NAME_MAX])
+{
+    snprintf(out, FIELD_NAME_MAX, "report.queue%u.", index);
+    return out;
+}
+
 void journal_request_encode(const struct journal_message *m, struct text_buffer *out)
 {
+    char prefix[FIELD_NAME_MAX];
+
     CHECK((size_t)m->op < ARRAY_LEN(op_names));
     text_printf(out, "op=%s", op_names[m->op]);
     put_form(out, "", request_fields, m);
     put_form(out, "", register_fields, &m->reg);
     put_form(out, "report.", report_fields, &m->report);
+    for (uint32_t i = 0; i < m->report.s3.queues.listed; i++)
+        put_form(out, queue_prefix(i, prefix), queue_fields, &m->report.s3.queues.list[i]);
     put_form(out, "request.", tool_request_fields, &m->requests[0]);
     put_form(out, "collections.", collection_fields, &m->collections);
 }
@@ -331,6 +359,19 @@ static bool get_form(const struct http_params *form, const char *prefix, const s
     return true;
 }
 
+static bool get_queues(const struct http_params *form, struct s3_queues *out, char error[REGISTER_ERROR_MAX])
+{
+    char prefix[FIELD_NAME_MAX];
+
+    for (; out->listed < out->count && out->listed < S3_QUEUES_LISTED_MAX; out->listed++) {
+        if (!get_form(form, queue_prefix(out->listed, prefix), queue_fields, &out->list[out->listed], error))
+            return false;
+        if (out->list[out->listed].target[0] == '\0')
+            break;
+    }
+    return true;
+}
+
 int journal_request_decode(const struct http_params *form, struct journal_message *out)
 {
     struct bytes name = http_params_get(form, "op");
@@ -346,6 +387,7 @@ int journal_request_decode(const struct http_params *form, struct journal_messag
     out->op = (enum register_op)op;
     if (!get_form(form, "", request_fields, out, out->error) || !get_form(form, "", register_fields, &out->reg, out->error) ||
         !get_form(form, "report.", report_fields, &out->report, out->error) ||
+        !get_queues(form, &out->report.s3.queues, out->error) ||
         !get_form(form, "request.", tool_request_fields, &out->requests[0], out->error) ||
         !get_form(form, "collections.", collection_fields, &out->collections, out->error))
         return DFS_EINVAL;

@@ -132,6 +132,24 @@ struct s3_invalid_policies {
     char bucket[64]; /* the name of one of them, or "" */
 };
 
+/* The events of one bucket for one target. */
+struct s3_queue {
+    char bucket[64], target[65];
+    char error[95];          /* why the last attempt has failed; "" if it has not */
+    uint64_t length, lag_ms; /* the lag is the age of the oldest event that the target has not rejected */
+    uint64_t rejected;       /* of those in the queue; they are sent again later */
+    uint64_t lost;           /* ever */
+    uint64_t unreported;     /* losses of which the target has not been told */
+};
+
+#define S3_QUEUES_LISTED_MAX 8u
+
+struct s3_queues {
+    uint32_t count, listed;
+    struct s3_queue total;                      /* of all; it has the longest lag, and no texts */
+    struct s3_queue list[S3_QUEUES_LISTED_MAX]; /* those that most need attention */
+};
+
 /* Zero for a disk.  A partition of `fs` also sets partitions, gateways, overdue_ms and unreadable_tables. */
 struct s3_report {
     uint32_t partitions, gateways;  /* of the whole service, as the holder knows them */
@@ -141,6 +159,7 @@ struct s3_report {
     bool is_counted;                /* `totals` is known */
     struct s3_totals totals;
     struct s3_invalid_policies invalid_policies;
+    struct s3_queues queues;
     char unprovisioned[S3_UNPROVISIONED_MAX]; /* "the key 'app': why", if the holder cannot apply one of its declarations */
 };
 

@@ -62,6 +62,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(S3_SWEEP, "s3_sweep", "the sweep of the S3 trash is overdue") \
     X(S3_QUOTA, "s3_quota", "a bucket has reached its quota") \
     X(S3_POLICY, "s3_policy", "the policy of a bucket is invalid") \
+    X(S3_EVENTS, "s3_events", "the events of a bucket do not reach their target") \
     X(FS_SWEEP, "fs_sweep", "the sweep of a file system's trash is overdue") \
     X(FS_QUOTA, "fs_quota", "a file system has nearly used its quota") \
     X(VERSIONS, "versions", "the nodes run different versions") \

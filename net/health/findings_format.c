@@ -75,6 +75,18 @@ static void put_vdisks(const struct vdisk_summary *s, struct jsonw *w)
     jsonw_object_end(w);
 }
 
+static void put_queues(const struct s3_summary *s, struct jsonw *w)
+{
+    jsonw_put_u64(w, "QueueCount", s->queues);
+    jsonw_put_array(w, "Queues");
+    for (const struct s3_queue *q = s->queue_list; q < s->queue_list + s->queues_listed; q++) {
+        jsonw_object(w);
+        s3_queue_put_members(q, w);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+}
+
 static void put_s3(const struct s3_summary *s, struct jsonw *w)
 {
     jsonw_put_object(w, "S3");
@@ -96,6 +108,7 @@ static void put_s3(const struct s3_summary *s, struct jsonw *w)
     jsonw_put_u64(w, "UploadBytes", min_u64(s->totals.upload_bytes, INT64_MAX));
     jsonw_put_u64(w, "ObjectLockBytes", min_u64(s->totals.lock_bytes, INT64_MAX));
     jsonw_put_u64(w, "Pinned", s->pinned);
+    put_queues(s, w);
     jsonw_put_array(w, "Holders");
     for (uint32_t i = 0; i < s->listed; i++) {
         jsonw_object(w);
@@ -261,6 +274,25 @@ static void take_vdisks(const json_t *object, struct vdisk_summary *out)
     }
 }
 
+static void take_queues(const json_t *object, struct s3_summary *out)
+{
+    const json_t *list = json_object_get(object, "Queues");
+
+    out->queues = (uint32_t)number_at(object, "QueueCount");
+    for (; out->queues_listed < json_array_size(list) && out->queues_listed < S3_SUMMARY_QUEUES_MAX; out->queues_listed++) {
+        const json_t *item = json_array_get(list, out->queues_listed);
+        struct s3_queue *q = &out->queue_list[out->queues_listed];
+
+        take_text(item, "Bucket", q->bucket, sizeof q->bucket);
+        take_text(item, "Target", q->target, sizeof q->target);
+        take_text(item, "LastError", q->error, sizeof q->error);
+        q->length = number_at(item, "Length");
+        q->lag_ms = number_at(item, "LagMs");
+        q->rejected = number_at(item, "Rejected");
+        q->lost = number_at(item, "Lost");
+    }
+}
+
 static void take_s3(const json_t *object, struct s3_summary *out)
 {
     const json_t *list = json_object_get(object, "Holders");
@@ -283,6 +315,7 @@ static void take_s3(const json_t *object, struct s3_summary *out)
     out->totals.upload_bytes = number_at(object, "UploadBytes");
     out->totals.lock_bytes = number_at(object, "ObjectLockBytes");
     out->pinned = (uint32_t)number_at(object, "Pinned");
+    take_queues(object, out);
     for (; out->listed < json_array_size(list) && out->listed < S3_HOLDERS_LISTED_MAX; out->listed++) {
         const json_t *item = json_array_get(list, out->listed), *partitions = json_object_get(item, "Partitions");
         struct s3_holder_status *holder = &out->holders[out->listed];

@@ -48,6 +48,7 @@ struct foreign_call {
     bool has_ended;
 };
 
+/* Every failure is reported by done(). */
 void foreign_start(struct foreign_host *h, struct foreign_call *call);
 /* Ends the call without done().  Does nothing if it is not running. */
 void foreign_cancel(struct foreign_call *call);

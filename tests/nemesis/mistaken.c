@@ -53,6 +53,8 @@ __attribute__((constructor)) static void choose_mistake(void)
         [JOURNAL_BUG_IGNORES_FENCE] = "ignores_fence",
         [JOURNAL_BUG_WRITES_UNCLAIMED] = "writes_unclaimed",
         [JOURNAL_BUG_RESUMES_BLINDLY] = "resumes_blindly",
+        [JOURNAL_BUG_REMOVE_WHEN_SENT] = "remove_when_sent",
+        [JOURNAL_BUG_LOSS_NOT_COUNTED] = "loss_not_counted",
     };
     static const char *const fs_names[] = {
         [FS_BUG_NONE] = "none",

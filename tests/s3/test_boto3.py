@@ -8,6 +8,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.manual import commands
 from kit.s3 import programs
+from kit.s3.events import Webhook
 from kit.s3.servers import S3Server
 from kit.system import FIXTURES, run, temp_dir
 from kit.tls import Site
@@ -30,7 +31,10 @@ def a_session(c, scheme):
         status, output = run([*python, '-c', commands('docs/s3.md', 'boto3')], PATIENCE_S, home)
         c.ok("the manual's recipe prints a link", status == 0 and output.startswith(f'{scheme}://{server.s3}/photos/a.jpg?'), output)
         c.equal('and has stored the file without its framing', s3.get('photos', 'a.jpg').body, b'a photo')
+        webhook = Webhook()
+        server.must('s3', 'target', 'new', 'hook', '-webhook=' + webhook.url, '-buckets=boto')
         c.add_runner(f'boto3 over {scheme}', [*python, os.path.join(FIXTURES, 'clients/boto3_test.py')], 5 * PATIENCE_S)
+        c.equal('its rule has caused an event', webhook.wait('boto', 1)[0]['s3']['object']['key'], 'two++words')
 
 
 checks = Checks()

@@ -33,7 +33,7 @@ POLICY = {'GetBucketPolicy', 'PutBucketPolicy', 'DeleteBucketPolicy'}
 OWN = POLICY | {'PutObjectLegalHold', 'DeleteBucket', 'PutBucketAcl', 'PutBucketTagging', 'DeleteBucketTagging', 'PutBucketVersioning',
                 'PutBucketCors', 'DeleteBucketCors', 'PutBucketLifecycle', 'DeleteBucketLifecycle', 'PutObjectLockConfiguration',
                 'PutBucketEncryption', 'DeleteBucketEncryption', 'PutBucketOwnershipControls', 'DeleteBucketOwnershipControls',
-                'PutPublicAccessBlock', 'DeletePublicAccessBlock'}
+                'PutPublicAccessBlock', 'DeletePublicAccessBlock', 'PutBucketNotification'}
 ALL = ANYBODY | ANY_KEY | READ | WRITE | OWN
 
 # From AWS's API reference: the action of each operation that does not have the action's own name.

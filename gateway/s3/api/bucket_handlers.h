@@ -15,6 +15,8 @@ s3_step s3_get_ownership, s3_put_ownership, s3_delete_ownership;
 s3_step s3_get_public_block, s3_put_public_block, s3_delete_public_block, s3_get_policy_status;
 /* bucket_cors.c */
 s3_step s3_get_cors, s3_put_cors, s3_delete_cors, s3_preflight;
+/* bucket_notification.c */
+s3_step s3_get_notification, s3_put_notification;
 /* bucket_lifecycle.c */
 s3_step s3_get_lifecycle, s3_put_lifecycle, s3_delete_lifecycle;
 /* Adds x-amz-transition-default-minimum-object-size to a response about the lifecycle rules. */

@@ -349,7 +349,6 @@ static const struct unset_feature {
 } unset_features[] = {
     {"accelerate", .root = "AccelerateConfiguration"},
     {"logging", .root = "BucketLoggingStatus"},
-    {"notification", .root = "NotificationConfiguration"},
     {"requestPayment", .root = "RequestPaymentConfiguration", "Payer", "BucketOwner"},
     {"replication", .error = S3_REPLICATION_CONFIGURATION_NOT_FOUND},
     {"website", .error = S3_NO_SUCH_WEBSITE_CONFIGURATION},

@@ -36,6 +36,9 @@ static inline bool s3_call_changes(const S3__Call *call)
     case S3__CALL__OP_LOCATE:
     case S3__CALL__OP_LIST_DELETED:
     case S3__CALL__OP_CHECK_GATEWAYS:
+    case S3__CALL__OP_GET_TARGET:
+    case S3__CALL__OP_LIST_TARGETS:
+    case S3__CALL__OP_LIST_QUEUES:
         return false;
     case S3__CALL__OP_UNDO:
         return !call->undo->is_dry;

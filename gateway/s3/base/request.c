@@ -186,6 +186,21 @@ static void on_call_done(struct partition_call *call, int rc, struct bytes respo
     s3_leave(r);
 }
 
+static bool add_requester(struct s3_request *r, S3__Call *call)
+{
+    S3__Requester *who = arena_message(&r->arena, &s3__requester__descriptor);
+    char *address = arena_alloc(&r->arena, SENDER_TEXT_MAX), *id = arena_text(&r->arena, http_req_id(r->http));
+
+    if (who == NULL || address == NULL || id == NULL)
+        return false;
+    who->principal = r->signer != NULL ? r->signer->name : (char *)"Anonymous";
+    who->address = (char *)sender_format(&r->sender, address);
+    who->request_id = id;
+    who->operation = (char *)r->operation->name;
+    call->requester = who;
+    return true;
+}
+
 static void start_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call *call, struct request_call how)
 {
     struct request_call *c = s3_alloc(r, sizeof *c);
@@ -193,6 +208,10 @@ static void start_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call 
     if (c == NULL)
         return;
     call->bucket = bucket != NULL ? bucket->entry->id : 0;
+    if (bucket != NULL && bucket->n_notifications != 0 && s3_call_changes(call) && !add_requester(r, call)) {
+        s3_fail(r, S3_INTERNAL_ERROR);
+        return;
+    }
     *c = how;
     c->cleanup.run = cancel_call;
     c->request = r;

@@ -283,7 +283,8 @@ static bool is_expected(const struct xml_node *node, const char *const *names)
 bool xml_has_only(struct s3_request *r, const struct xml_node *parent, const char *const *names)
 {
     static const char *const lacking[] = {
-        "DefaultEventHold", "EventHold", "EventHoldDuration", "NoncurrentVersionTransition", "Transition", NULL,
+        "CloudFunctionConfiguration", "DefaultEventHold", "EventBridgeConfiguration", "EventHold", "EventHoldDuration",
+        "NoncurrentVersionTransition", "TopicConfiguration", "Transition", NULL,
     };
 
     if (parent != NULL && parent->text[strspn(parent->text, " \t\r\n")] != '\0')

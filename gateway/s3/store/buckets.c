@@ -3,6 +3,7 @@
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/public_access.h"
+#include "gateway/s3/store/events.h"
 
 #define SETTINGS_MAX (448u << 10) /* of an encoded Bucket, which a transaction writes twice: as a row and as its response */
 #define RETENTION_YEARS_MAX 100u
@@ -66,7 +67,8 @@ int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call)
     } else if (bucket->lock_enabled) {
         bucket->versioning = S3__VERSIONING__ENABLED;
     }
-    return write_bucket(t, bucket);
+    rc = write_bucket(t, bucket);
+    return rc == 0 && bucket->n_notifications != 0 ? events_update_queues(t) : rc;
 }
 
 int s3_serve_get_usage(struct s3_txn *t, const S3__Call *call)
@@ -144,10 +146,15 @@ int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
     case S3__SETTING__PUBLIC_BLOCK:
         b->public_block = values->public_block;
         break;
+    case S3__SETTING__NOTIFICATIONS:
+        b->notifications = values->notifications;
+        b->n_notifications = values->n_notifications;
+        break;
     default:
         return S3_NOT_IMPLEMENTED;
     }
-    return write_bucket(t, b);
+    int rc = write_bucket(t, b);
+    return rc == 0 && call->set_bucket->setting == S3__SETTING__NOTIFICATIONS ? events_update_queues(t) : rc;
 }
 
 int s3_serve_check_gateways(struct s3_txn *t, const S3__Call *call)
@@ -205,7 +212,10 @@ int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *call)
     if (rc != 0)
         return rc;
     map_delete(t->map, row_of_number(&k, ROW_BUCKET, t->bucket_id));
+    bool has_rules = t->bucket->n_notifications != 0;
     t->bucket = NULL;
+    if (has_rules && (rc = events_update_queues(t)) != 0)
+        return rc;
     garbage.kind = S3__GARBAGE__KIND__UPLOADS;
     garbage.bucket = t->bucket_id;
     return t->usage->uploads != 0 ? s3_txn_queue(t, (struct trash_stamp){.number = map_unique(t->map)}, &garbage) : 0;

@@ -4,6 +4,7 @@
 
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/store/bodies.h"
+#include "gateway/s3/store/event_queue.h"
 #include "gateway/s3/store/uploads.h"
 #include "gateway/s3/store/versions.h"
 #include "needle/check.h"
@@ -265,6 +266,8 @@ int garbage_queue_step(struct s3_txn *t, struct sweep_step *step)
         }
         struct entry e = {.stamp = {be64_get(row.p + 1), be64_get(row.p + ROW_HEAD_BYTES)},
                           .grace_ms = s3_read_grace_ms(step->day_s)};
+        if (visited < step->limit && event_is_sentinel(e.stamp))
+            continue;
         uint64_t due_in_ms = wait_ms(t, step, e.stamp.time_ms);
         if (due_in_ms != 0) {
             step->wait_ms = min_u64(max_u64(due_in_ms, clock_interval_ms(PAUSE_MS)), clock_interval_ms(SWEEP_POLL_MS));

@@ -4,6 +4,7 @@
 #include "gateway/s3/base/etag.h"
 #include "gateway/s3/base/object_key.h"
 #include "gateway/s3/store/bodies.h"
+#include "gateway/s3/store/events.h"
 #include "gateway/s3/store/keys.h"
 #include "gateway/s3/store/versions.h"
 
@@ -231,6 +232,11 @@ int s3_serve_set_object(struct s3_txn *t, const S3__Call *call)
     }
     if (rc == 0)
         rc = version_rewrite(t, bytes_str(set->key), v);
+    if (rc == 0 && set->attribute == S3__ATTRIBUTE__OBJECT_TAGS) {
+        bool puts = v.object->n_tags != 0 || events_operation_is(t, "PutObjectTagging");
+
+        rc = events_add(t, puts ? S3__EVENT_TYPE__TAGGING_PUT : S3__EVENT_TYPE__TAGGING_DELETE, bytes_str(set->key), v.object);
+    }
     object_respond(t, v.object);
     return rc;
 }

@@ -20,6 +20,7 @@ enum row_type {
     ROW_ENTRY = 'E',         /* name                   BucketEntry */
     ROW_ENTRY_ID = 'I',      /* B                      the bucket's name, as text */
     ROW_REMOVED_ENTRY = 'R', /* 0 name 0 ~time ~number RemovedEntry; the first 0 has 8 bytes, so the key has a trash row's form */
+    ROW_TARGET = 'T',        /* name                   Target */
     /* In a bucket's partition. */
     ROW_BUCKET = 'b',         /* B                     Bucket */
     ROW_DELETED_BUCKET = 'd', /* B                     Bucket, as it was when it was deleted */
@@ -33,6 +34,8 @@ enum row_type {
     ROW_PART_LIST = 'm',      /* B body                see struct part_list */
     ROW_REFERENCES = 'r',     /* B body                the number of object, version and trash rows with this body, if above 1 */
     ROW_TRASH = 't',          /* B key 0 ~time ~number Trash */
+    ROW_QUEUE = 'f',          /* B target              Queue */
+    ROW_EVENT = 'e',          /* B target 0 time number Event; the time is 0, or when a rejected event is sent again */
     /* In any partition. */
     ROW_GARBAGE = 'g',   /* time number  Garbage; the time is 0 if nothing can be undone, so that the entry is due at once */
     ROW_GRANT = 'i',     /* id           Grant; see gateway/service/grants.h */

@@ -5,6 +5,8 @@
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/buckets.h"
 #include "gateway/s3/store/entries.h"
+#include "gateway/s3/store/event_sender.h"
+#include "gateway/s3/store/events.h"
 #include "gateway/s3/store/expiry.h"
 #include "gateway/s3/store/garbage_queue.h"
 #include "gateway/s3/store/grants.h"
@@ -13,6 +15,7 @@
 #include "gateway/s3/store/objects.h"
 #include "gateway/s3/store/repair.h"
 #include "gateway/s3/store/sweep.h"
+#include "gateway/s3/store/targets.h"
 #include "gateway/s3/store/totals.h"
 #include "gateway/s3/store/undo.h"
 #include "gateway/s3/store/uploads.h"
@@ -51,6 +54,10 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_PURGE_ENTRY] = {s3_serve_purge_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_RELIST_ENTRY] = {s3_serve_relist_entry, FIRST_PARTITION, false},
     [S3__CALL__OP_CHECK_GATEWAYS] = {s3_serve_check_gateways, FIRST_PARTITION, false},
+    [S3__CALL__OP_PUT_TARGET] = {s3_serve_put_target, FIRST_PARTITION, false},
+    [S3__CALL__OP_GET_TARGET] = {s3_serve_get_target, FIRST_PARTITION, false},
+    [S3__CALL__OP_REMOVE_TARGET] = {s3_serve_remove_target, FIRST_PARTITION, false},
+    [S3__CALL__OP_LIST_TARGETS] = {s3_serve_list_targets, FIRST_PARTITION, false},
     [S3__CALL__OP_CREATE_BUCKET] = {s3_serve_create_bucket, BUCKET_ID, false},
     [S3__CALL__OP_GET_BUCKET] = {s3_serve_get_bucket, BUCKET, false},
     [S3__CALL__OP_GET_USAGE] = {s3_serve_get_usage, OBJECTS, false},
@@ -72,6 +79,7 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_REPAIR] = {s3_serve_repair, BUCKET_ID, false},
     [S3__CALL__OP_OPEN_GRANT] = {s3_serve_open_grant, ANY_PARTITION, false},
     [S3__CALL__OP_UPDATE_GRANTS] = {s3_serve_update_grants, ANY_PARTITION, false},
+    [S3__CALL__OP_LIST_QUEUES] = {s3_serve_list_queues, ANY_PARTITION, false},
 };
 
 static const struct sweep_job_type sweep_jobs[SWEEP_JOBS] = {
@@ -140,6 +148,7 @@ static int serve(void *state, struct map_txn *map, struct bytes request)
     const S3__Call *call = arena_unpack(&t.arena, &s3__call__descriptor, request);
     if (call == NULL)
         return s3_txn_end(&t, t.arena.failed ? DFS_ENOMEM : DFS_EPROTO);
+    t.requester = call->requester;
     int rc = run_call(&t, call);
     if (rc > 0)
         reject(&t, rc);
@@ -156,8 +165,9 @@ static void *held(void *arg, uint32_t index, struct map *map)
     if (h == NULL)
         return NULL;
     *h = (struct s3_holder){.gateway = arg, .index = index, .map = map};
-    if (s3_sweep_start(h, sweep_jobs) == 0)
+    if (s3_sweep_start(h, sweep_jobs) == 0 && event_sender_new(h, &h->sender) == 0)
         return h;
+    sweep_free(h->sweep);
     free(h);
     return NULL;
 }
@@ -169,6 +179,7 @@ static void report(void *state, struct journal_report *out)
     memcpy(out->s3.endpoint, h->gateway->endpoint, sizeof out->s3.endpoint);
     memcpy(out->s3.unprovisioned, h->gateway->unprovisioned, sizeof out->s3.unprovisioned);
     sweep_report(h, &out->s3);
+    event_sender_report(h->sender, &out->s3.queues);
 }
 
 static void releasing(void *state)
@@ -176,6 +187,7 @@ static void releasing(void *state)
     struct s3_holder *h = state;
 
     sweep_stop(h->sweep);
+    event_sender_stop(h->sender);
 }
 
 static void released(void *state)
@@ -183,6 +195,7 @@ static void released(void *state)
     struct s3_holder *h = state;
 
     sweep_free(h->sweep);
+    event_sender_free(h->sender);
     free(h);
 }
 

@@ -25,6 +25,7 @@ struct s3_holder {
     struct map *map;
     struct sweep *sweep;                     /* NULL in a command */
     const struct sweep_job_type *sweep_jobs; /* sweep.h */
+    struct event_sender *sender;             /* event_sender.h; NULL in a command */
     struct s3_sums sums;               /* of the last complete passes */
     bool has_totals;
     uint64_t reserve_bytes; /* of the rows that deletions have added since the store became full */
@@ -39,6 +40,8 @@ struct s3_txn {
     uint64_t reserve_bytes; /* what this transaction adds to the holder's */
     S3__Result result;
     bool has_responded; /* the call has used map_respond() itself, and `result` is not sent */
+    S3__Requester *requester; /* of the call, for events; or NULL */
+    bool is_expiry;           /* a lifecycle rule makes the changes */
 
     /* The bucket that s3_txn_enter() has selected. */
     uint64_t bucket_id;

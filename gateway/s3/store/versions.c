@@ -2,6 +2,7 @@
 
 #include "gateway/s3/base/etag.h"
 #include "gateway/s3/base/public_access.h"
+#include "gateway/s3/store/events.h"
 #include "gateway/s3/store/garbage_queue.h"
 #include "needle/check.h"
 
@@ -288,6 +289,17 @@ static int readmit(struct s3_txn *t, struct bytes key, struct version v)
 
 /* ---- operations ---- */
 
+static S3__EventType type_of_addition(const struct s3_txn *t, const S3__Object *object, enum version_origin origin)
+{
+    if (object->is_marker)
+        return t->is_expiry ? S3__EVENT_TYPE__EXPIRED_MARKER_CREATED : S3__EVENT_TYPE__REMOVED_MARKER_CREATED;
+    if (origin == FROM_PARTS)
+        return S3__EVENT_TYPE__CREATED_MULTIPART;
+    if (origin != FROM_REQUEST || events_operation_is(t, "CopyObject"))
+        return S3__EVENT_TYPE__CREATED_COPY;
+    return events_operation_is(t, "PostObject") ? S3__EVENT_TYPE__CREATED_POST : S3__EVENT_TYPE__CREATED_PUT;
+}
+
 int version_add(struct s3_txn *t, struct bytes key, S3__Object *object, enum version_origin origin)
 {
     struct version visible;
@@ -296,7 +308,9 @@ int version_add(struct s3_txn *t, struct bytes key, S3__Object *object, enum ver
     object->is_null = t->bucket->versioning != S3__VERSIONING__ENABLED;
     object->time_s = t->now_s;
     int rc = admit(t, key, object, origin, &visible);
-    return rc == 0 ? link_newest(t, key, visible, object) : rc;
+    if (rc == 0)
+        rc = link_newest(t, key, visible, object);
+    return rc == 0 ? events_add(t, type_of_addition(t, object, origin), key, object) : rc;
 }
 
 static bool exceeds_reserve(const struct s3_txn *t, uint64_t limit_bytes)
@@ -312,6 +326,9 @@ static void count_rows(struct s3_txn *t, struct bytes key, const S3__Object *obj
 static int remove_version(struct s3_txn *t, struct bytes key, struct version v)
 {
     CHECK(v.object->is_marker || !version_is_locked(t, v.object, true));
+    int rc = events_add(t, t->is_expiry ? S3__EVENT_TYPE__EXPIRED : S3__EVENT_TYPE__REMOVED, key, v.object);
+    if (rc != 0)
+        return rc;
     if (v.object->size < SMALL_VERSION_BYTES && exceeds_reserve(t, RESERVE_TRASH_BYTES)) {
         unlink_version(t, key, v);
         return v.object->body != 0 ? garbage_queue_drop_reference(t, v.object) : 0;
@@ -408,6 +425,8 @@ int version_restore(struct s3_txn *t, struct bytes key, struct trash_stamp stamp
     rc = object != NULL ? admit(t, key, object, FROM_TRASH, &visible) : DFS_ECORRUPT;
     if (rc == 0)
         rc = reveal_newest(t, key, &newest);
+    if (rc == 0)
+        rc = events_add(t, type_of_addition(t, object, FROM_TRASH), key, object);
     if (rc != 0)
         return rc;
     map_delete(t->map, row);

@@ -1,12 +1,13 @@
 /* The versions of a key: which row holds each, and how they move between the rows of objects, versions and the trash.  These
- * functions keep the counters exact.  They work on the bucket that s3_txn_enter() has selected, which must exist. */
+ * functions keep the counters exact, and write the events of creations and removals.  They work on the bucket that s3_txn_enter()
+ * has selected, which must exist. */
 #ifndef DFS_GATEWAY_S3_STORE_VERSIONS_H
 #define DFS_GATEWAY_S3_STORE_VERSIONS_H
 
 #include "gateway/s3/store/txn.h"
 
 /* The most that version_delete(), version_restore() or upload_abort() writes.  Check map_room() before each. */
-#define VERSION_STEP_BYTES (160u << 10)
+#define VERSION_STEP_BYTES (176u << 10)
 /* Of an encoded Object. */
 #define VERSION_ROW_MAX (32u << 10)
 

@@ -1,0 +1,224 @@
+#include "cli/s3/s3_targets.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/admin/tool_run.h"
+#include "cli/s3/command_run.h"
+#include "gateway/s3/base/credentials.h"
+#include "gateway/s3/base/event.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/health/s3_summary.h"
+#include "net/http/http_foreign.h"
+#include "net/sys/disk.h"
+#include "net/text/ascii.h"
+#include "net/text/reporter.h"
+
+static const char tool[] = "s3 target";
+
+struct target_run {
+    struct command_run run;
+    S3__Target target;
+    S3__Result *targets;
+    S3__Result *queues[PARTITIONS_MAX]; /* by partition; NULL after the last */
+};
+
+static void put_target(struct jsonw *w, const S3__Target *target)
+{
+    jsonw_put_str(w, "Name", target->name);
+    jsonw_put_printf(w, "Arn", S3_TARGET_ARN_PREFIX "%s", target->name);
+    jsonw_put_str(w, "Webhook", target->url);
+    jsonw_put_str(w, "Buckets", target->buckets);
+}
+
+/* Buckets are assigned to the partitions in turn.  Asking any other partition would create it. */
+static int read_queues(struct target_run *t)
+{
+    struct command_run *run = &t->run;
+    S3__BucketEntry where = S3__BUCKET_ENTRY__INIT;
+    S3__Name name = S3__NAME__INIT;
+    int rc = command_call(run, NULL, S3_CALL(LIST_TARGETS, list_targets, &(S3__Empty)S3__EMPTY__INIT), &t->targets);
+
+    name.name = t->target.name;
+    for (; rc == 0 && where.partition < min_u64(t->targets->id, partitions_view(run->client.partitions).count); where.partition++)
+        rc = command_call(run, &where, S3_CALL(LIST_QUEUES, list_queues, &name), &t->queues[where.partition]);
+    return rc;
+}
+
+/* ---- new ---- */
+
+static int store_target(struct command_run *run)
+{
+    struct target_run *t = CONTAINER_OF(run, struct target_run, run);
+    S3__PutTarget put = S3__PUT_TARGET__INIT;
+    S3__Result *result = NULL;
+    int rc;
+
+    run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
+    do
+        rc = holder_require_upgraded_gateways(&run->client, &run->arena);
+    while (rc == DFS_ENOTFOUND && command_wait_for_start(run));
+    put.target = &t->target;
+    put.replaces = run->options->force;
+    if (rc == 0)
+        rc = holder_call(&run->client, &run->arena, NULL, S3_CALL(PUT_TARGET, put_target, &put), &result);
+    if (rc == S3_ENTITY_ALREADY_EXISTS)
+        return command_fail(run, DFS_EEXIST, "the target '%s' already exists with other settings; -force replaces them",
+                            t->target.name);
+    if (rc != 0)
+        return rc;
+    run->has_changed = true;
+    put_target(&run->json, &t->target);
+    if (!run->options->json)
+        printf("%s the target '%s'; notification rules name it as " S3_TARGET_ARN_PREFIX "%s\n",
+               result->existed ? "stored" : "created", t->target.name, t->target.name);
+    return 0;
+}
+
+/* Leaves *out alone if the path is empty.  Returns 0, or 2 after a message. */
+static int read_text(const char *option, const char *path, char **out)
+{
+    size_t n;
+
+    if (path[0] == '\0')
+        return 0;
+    int rc = disk_read_file(path, S3_TARGET_CA_MAX, out, &n);
+    if (rc != 0)
+        return tool_usagef(tool, "cannot read %s '%s': %s", option, path, rc == DFS_EINVAL ? "it is no file" : dfs_err_text(rc));
+    while (n > 0 && ((*out)[n - 1] == '\n' || (*out)[n - 1] == '\r'))
+        (*out)[--n] = '\0';
+    return n != 0 && strlen(*out) == n ? 0 : tool_usagef(tool, "%s '%s' is empty, or is not text", option, path);
+}
+
+static int check_and_store(struct target_run *t)
+{
+    const S3__Target *target = &t->target;
+    const char *why;
+
+    if ((why = foreign_url_error(target->url)) != NULL)
+        return tool_usagef(tool, "-webhook is not valid: %s", why);
+    if ((why = s3_target_fault(target)) != NULL)
+        return tool_usage(tool, why);
+    if (target->ca[0] != '\0' && !bytes_has_iprefix(bytes_str(target->url), BYTES_LIT("https:")))
+        return tool_usage(tool, "-ca needs an https:// webhook");
+    if (strstr(target->ca, "PRIVATE KEY-----") != NULL)
+        return tool_usage(tool, "-ca contains a private key; give only certificates");
+    if (target->ca[0] != '\0' && (why = foreign_ca_error(target->ca)) != NULL)
+        return tool_usagef(tool, "-ca is not valid: %s", why);
+    return command_run_step(tool, &t->run, store_target);
+}
+
+static int create_target(struct target_run *t)
+{
+    const struct tool_options *o = t->run.options;
+    char *token = NULL, *ca = NULL;
+
+    if (o->webhook[0] == '\0' || o->buckets[0] == '\0')
+        return tool_usage(tool, "`new` needs -webhook URL and -buckets PATTERN");
+    int status = read_text("-token", o->token_file, &token);
+    if (status == 0)
+        status = read_text("-ca", o->ca_file, &ca);
+    t->target.url = (char *)o->webhook;
+    t->target.buckets = (char *)o->buckets;
+    t->target.token = token != NULL ? token : t->target.token;
+    t->target.ca = ca != NULL ? ca : t->target.ca;
+    if (status == 0)
+        status = check_and_store(t);
+    free(token);
+    free(ca);
+    return status;
+}
+
+/* ---- remove ---- */
+
+static int remove_target(struct command_run *run)
+{
+    struct target_run *t = CONTAINER_OF(run, struct target_run, run);
+    S3__Name name = S3__NAME__INIT;
+    S3__Result *result = NULL;
+    uint64_t queued = 0;
+    int rc = run->options->force ? 0 : read_queues(t);
+
+    for (size_t p = 0; rc == 0 && p < PARTITIONS_MAX && t->queues[p] != NULL; p++)
+        for (size_t i = 0; i < t->queues[p]->n_queues; i++)
+            queued += t->queues[p]->queues[i]->queue != NULL ? t->queues[p]->queues[i]->queue->length : 0;
+    name.name = t->target.name;
+    if (queued != 0)
+        return command_fail(run, DFS_EBUSY, "the target '%s' has %s queued; -force removes it and drops them", name.name,
+                            phrase_count(queued, "event", "events").text);
+    if (rc != 0 || (rc = command_call(run, NULL, S3_CALL(REMOVE_TARGET, remove_target, &name), &result)) != 0)
+        return rc;
+    if (!result->existed)
+        return command_fail(run, DFS_ENOTFOUND, "there is no target '%s'", name.name);
+    run->has_changed = true;
+    jsonw_put_str(&run->json, "Removed", name.name);
+    if (!run->options->json)
+        printf("removed the target '%s'; the events of rules that still name it count as lost\n", name.name);
+    return 0;
+}
+
+/* ---- list ---- */
+
+static void show_queue(struct command_run *run, const S3__QueueStatus *status)
+{
+    const S3__Queue *stored = status->queue;
+    struct s3_queue q = {.length = stored->length, .lag_ms = status->lag_ms, .rejected = stored->rejected, .lost = stored->lost};
+    char words[S3_SUMMARY_TEXT_MAX];
+
+    snprintf(q.bucket, sizeof q.bucket, "%s", stored->bucket);
+    snprintf(q.target, sizeof q.target, "%s", status->target);
+    snprintf(q.error, sizeof q.error, "%s", status->error);
+    jsonw_object(&run->json);
+    s3_queue_put_members(&q, &run->json);
+    jsonw_object_end(&run->json);
+    if (!run->options->json)
+        printf("bucket %s to target %s: %s\n", q.bucket, q.target, s3_queue_describe(&q, words));
+}
+
+static int list_targets(struct command_run *run)
+{
+    struct target_run *t = CONTAINER_OF(run, struct target_run, run);
+    int rc = read_queues(t);
+
+    if (rc != 0)
+        return rc;
+    jsonw_put_array(&run->json, "Targets");
+    for (size_t i = 0; i < t->targets->n_targets; i++) {
+        const S3__Target *target = t->targets->targets[i];
+
+        jsonw_object(&run->json);
+        put_target(&run->json, target);
+        jsonw_object_end(&run->json);
+        if (!run->options->json)
+            printf("target %s (" S3_TARGET_ARN_PREFIX "%s) for the buckets %s: %s\n", target->name, target->name, target->buckets,
+                   target->url);
+    }
+    jsonw_array_end(&run->json);
+    if (t->targets->n_targets == 0 && !run->options->json)
+        puts("There are no targets.");
+    jsonw_put_array(&run->json, "Queues");
+    for (size_t p = 0; p < PARTITIONS_MAX && t->queues[p] != NULL; p++)
+        for (size_t i = 0; i < t->queues[p]->n_queues; i++)
+            if (t->queues[p]->queues[i]->queue != NULL)
+                show_queue(run, t->queues[p]->queues[i]);
+    jsonw_array_end(&run->json);
+    return 0;
+}
+
+int tool_s3_target(const struct tool_options *o, int argc, char **argv)
+{
+    struct target_run t = {.run.options = o, .target = S3__TARGET__INIT};
+    bool is_new = argc == 2 && strcmp(argv[0], "new") == 0, is_list = argc == 1 && strcmp(argv[0], "list") == 0;
+
+    if (!is_new && !is_list && (argc != 2 || strcmp(argv[0], "remove") != 0))
+        return tool_usage(tool, "expected `new NAME`, `list` or `remove NAME`");
+    if (!is_new && (o->webhook[0] != '\0' || o->buckets[0] != '\0' || o->token_file[0] != '\0' || o->ca_file[0] != '\0'))
+        return tool_usage(tool, "-webhook, -buckets, -token and -ca apply only to `dfs s3 target new`");
+    if (is_list)
+        return command_run_step(tool, &t.run, list_targets);
+    if (!s3_is_key_name(argv[1]))
+        return tool_usage(tool, "the name of a target has " S3_KEY_NAME_RULE);
+    t.target.name = argv[1];
+    return is_new ? create_target(&t) : command_run_step(tool, &t.run, remove_target);
+}
