@@ -280,6 +280,19 @@ static int preview_accept(struct journal_admin *a, const char *name)
     return 0;
 }
 
+/* A guest must not go on without writes that it believes are stored.  Its gateway may be stalled, so -force does not wait for it.
+ */
+static int exclude_guest(struct journal_admin *a, struct journal_open_options *options)
+{
+    struct register_call found;
+
+    if (journal_is_partition(options->name))
+        return 0;
+    options->attachment = options->force ? ATTACHMENT_REVOKE : ATTACHMENT_EXCLUDE;
+    int rc = journal_admin_get(a, 0, options->name, &found);
+    return rc != 0 || options->force ? rc : journal_admin_require_detached(a, found.reg.id, false);
+}
+
 int tool_journal_accept(const struct tool_options *o, int argc, char **argv)
 {
     struct journal_admin a;
@@ -295,7 +308,9 @@ int tool_journal_accept(const struct tool_options *o, int argc, char **argv)
         return status;
     }
     struct journal_open_options options = {.name = argv[0], .force = o->force, .accept_loss = true};
-    int rc = journal_admin_hold(&a, &options, NULL, 0);
+    int rc = exclude_guest(&a, &options);
+    if (rc == 0)
+        rc = journal_admin_hold(&a, &options, NULL, 0);
     bool is_missing = rc == DFS_ENOTFOUND && journal_is_partition(argv[0]);
     bool is_fs = strncmp(argv[0], "fs/", 3) == 0;
     if (is_missing)

@@ -153,8 +153,11 @@ def accept_goes_on_without_a_lost_volume(c):
         status, text = journal(s, 'accept', '-dryRun', 'vm')
         c.ok('a dry run says what it would do', status == 0 and 'Would take' in text, text)
         status, text = journal(s, 'accept', 'vm')
+        c.ok('it names the gateway whose guest may return', status == 1 and gateway.label in text and '-force' in text, text)
+        status, text = journal(s, 'accept', '-force', 'vm')
         c.ok('it succeeds', status == 0, text)
-        c.equal('the disk has the writes before the lost one', vm.prefix_of(read(gateway.start(), 'vm')), 10)
+        disks.admit('vm', gateway.start())
+        c.equal('the disk has the writes before the lost one', vm.prefix_of(read(gateway, 'vm')), 10)
 
 
 def accept_goes_on_before_a_corrupt_record(c):
@@ -169,8 +172,10 @@ def accept_goes_on_before_a_corrupt_record(c):
         status, text = disks.run('snapshot', 'vm@now')
         c.ok('opening the disk advises the command', status == 1 and 'dfs journal accept' in text, text)
         c.equal('a snapshot is no disk', journal(s, 'accept', 'vm@now')[0], 2)
-        c.equal('it succeeds', journal(s, 'accept', 'vm')[0], 0)
-        c.equal('the disk has the writes before the corrupt one', vm.prefix_of(read(gateway.start(), 'vm')), 6)
+        c.equal('it succeeds', journal(s, 'accept', '-force', 'vm')[0], 0)
+        c.ok('the old guest is fenced', 'has taken the disk' in gateway.start().rejection('vm'))
+        disks.admit('vm', gateway)
+        c.equal('the disk has the writes before the corrupt one', vm.prefix_of(read(gateway, 'vm')), 6)
 
 
 def check_finds_missing_needles(c):

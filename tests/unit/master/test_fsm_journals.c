@@ -259,6 +259,46 @@ static void a_rebuild_that_finds_nothing_gives_the_collections_back(void **state
     assert_true(fsm_journals_enabled(&a.journals) && !fsm_journals_need_rebuild(&a.journals));
 }
 
+/* The bytes are those of the first release with attachments. */
+static void an_attachment_follows_its_serial(void **state)
+{
+    static const char stored[] = "\0\0\0\0\0\0\0\2"
+                                 "\0\0\0\0\0\0\0\5\0\1a\0"
+                                 "\0\0\0\0\0\0\0\6\0\1b\0\1"
+                                 "\0\0\0\1\0\0\0\0\0\0\0\4\0\1c\0\0\0\11\0\1";
+    struct journal_register reg = {.id = 7, .holder = 1, .lease_ms = 2000};
+    const struct attachment first = {
+        1, {5, "a"}, .target = {6, "b"}, .has_arrived = true, .fences = {{{4, "c"}, 9, .ends_with_clients = true}}};
+
+    (void)state;
+    CHANGE(APPLIED, JOURNAL_CREATE, .reg = {.id = 7, .name = "vm", .kind = JOURNAL_KIND_DISK});
+    reg.attachment = first;
+    CHANGE(APPLIED, JOURNAL_TAKE, .reg = reg);
+    reg.attachment.serial = 2;
+    CHANGE(DFS_ESTALE, JOURNAL_ATTACH, .reg = reg);
+    reg.epoch = 1;
+    CHANGE(APPLIED, JOURNAL_ATTACH, .reg = reg);
+    CHANGE(DFS_ESTALE, JOURNAL_ATTACH, .reg = reg);
+    CHANGE(DFS_ESTALE, JOURNAL_TAKE, .reg = reg);
+    reg.attachment.serial = 0;
+    CHANGE(APPLIED, JOURNAL_TAKE, .reg = reg);
+    CHANGE(APPLIED, JOURNAL_REBUILD_BEGIN);
+    CHANGE(APPLIED, JOURNAL_REBUILD_PUT, .reg = reg);
+
+    struct fsm_journal kept = {.reg = *fsm_journals_find(&a.journals, 7)}, bare = kept, read = {0};
+    struct codec with = {0}, without = {0};
+    bare.reg.attachment.serial = 0;
+    fsm_journal_code(&with, &kept);
+    fsm_journal_code(&without, &bare);
+    assert_int_equal(with.n - without.n, sizeof stored - 1);
+    assert_memory_equal(with.out + without.n, stored, sizeof stored - 1);
+    struct codec in = codec_reader(codec_written(&with));
+    fsm_journal_code(&in, &read);
+    assert_true(in.rc == 0 && read.reg.attachment.has_arrived && read.reg.attachment.fences[0].ends_with_clients);
+    codec_release(&with);
+    codec_release(&without);
+}
+
 #define TEST(f) cmocka_unit_test_teardown(f, teardown)
 #define TEST_ENABLED(f) cmocka_unit_test_setup_teardown(f, enable, teardown)
 
@@ -271,6 +311,7 @@ int main(void)
         TEST_ENABLED(the_s3_collection_is_named_once_or_by_a_rebuild),
         TEST_ENABLED(each_service_names_only_its_own_collection),
         TEST(the_content_collections_end_an_entry),
+        TEST_ENABLED(an_attachment_follows_its_serial),
         TEST_ENABLED(a_removed_journal_stays_removed),
         TEST_ENABLED(their_number_is_limited),
         TEST_ENABLED(outdated_registers_wait_for_a_rebuild),
