@@ -190,7 +190,7 @@ void attachments_announce(struct journal_call *call)
     gateway_list_add(&call->master->journals.gateways, g, now_ms);
     for (const struct fsm_journal *disk = j->all; disk < j->all + j->count; disk++) {
         const struct attachment *a = &disk->reg.attachment;
-        bool is_migrating = a->has_arrived && attachment_role(a, g) != ROLE_NONE; /* it may be without the lease for long */
+        bool is_migrating = a->has_arrived && attachment_role(a, g) == ROLE_ATTACHED; /* it may be without the lease for long */
         bool has_started = call->request.force && a->gateway.id == g->id;
         struct lease *lease = has_started || is_migrating ? registry_lease(call->master, &disk->reg) : NULL;
 

@@ -94,8 +94,9 @@ def a_failure_leaves_the_source_running(c):
             disks.must('migrate', m.name, '-cancel')
             c.equal('a cancelled target cannot write', target.request(nbd.WRITE, 0, data=b'bad').error, nbd.EPERM)
             target.close()
-        for n, (what, fail) in enumerate([('the target ends', lambda target: target.close()), ('it is cancelled', cancel),
-                                          ('its gateway crashes', lambda _: m.b.restart()), ('the master restarts', lambda _: server.restart())]):
+        failures = [('the target ends', lambda target: target.close()), ('it is cancelled', cancel),
+                    ('its gateway crashes', lambda _: m.b.restart()), ('the master restarts', lambda _: server.restart())]
+        for n, (what, fail) in enumerate(failures):
             target = m.begin(m.b)
             target.read(0, 3)
             fail(target)
@@ -106,6 +107,16 @@ def a_failure_leaves_the_source_running(c):
         m.connect(m.a).write(0, b'end')
         target.write(3, b'!')
         c.equal('a migration outlasts a crash of the source gateway', target.read(0, 4), b'end!')
+
+
+def an_abandoned_migration_does_not_prevent_a_failover(c):
+    with Migration('abandoned') as m:
+        m.begin(m.b)
+        m.b.restart()
+        m.source.write(0, b'001')
+        m.a.kill()
+        with m.c.attach(m.name) as disk:
+            c.equal('both gateways are fenced', (disk.read(0, 3), m.state()), (b'001', ('c', '', ['b', 'a'])))
 
 
 def bad_input_changes_nothing(c):
@@ -129,6 +140,6 @@ checks = Checks()
 server = Server(o.dfs)
 disks = Disks(o.dfs, server.master)
 run_cases(checks, [the_first_write_fences_the_source, the_source_ends_before_the_target_writes, an_old_source_stays_out,
-                   a_failure_leaves_the_source_running, bad_input_changes_nothing])
+                   a_failure_leaves_the_source_running, an_abandoned_migration_does_not_prevent_a_failover, bad_input_changes_nothing])
 checks.equal('the server stops cleanly', server.end(), 0)
 checks.done()
