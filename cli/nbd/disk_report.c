@@ -56,6 +56,19 @@ static int compare_names(const void *left, const void *right)
     return strcmp(label_of(a).text, label_of(b).text);
 }
 
+struct fenced_name {
+    char text[GATEWAY_NAME_MAX + 32];
+};
+
+/* The gateway that now has the text may be another one, which is not fenced. */
+static struct fenced_name name_of_fenced(const struct attachment_fence *fence)
+{
+    struct fenced_name out;
+
+    snprintf(out.text, sizeof out.text, "%s%s", fence->is_only_for_id ? "an earlier gateway named " : "", fence->gateway.text);
+    return out;
+}
+
 static void put_register(struct jsonw *w, const struct journal_register *reg)
 {
     const struct attachment *a = &reg->attachment;
@@ -73,7 +86,7 @@ static void put_register(struct jsonw *w, const struct journal_register *reg)
     jsonw_put_str(w, "MigrationTarget", a->target.text);
     jsonw_put_array(w, "Fenced");
     for (uint32_t i = 0; i < ATTACHMENT_FENCES_MAX && a->fences[i].gateway.text[0] != '\0'; i++)
-        jsonw_string(w, bytes_str(a->fences[i].gateway.text));
+        jsonw_string(w, bytes_str(name_of_fenced(&a->fences[i]).text));
     jsonw_array_end(w);
 }
 
@@ -85,7 +98,7 @@ static void print_attachment(const struct attachment *a, const char *subject)
     if (a->target.text[0] != '\0')
         printf("%s %s %s\n", subject, a->has_arrived ? "migrating to" : "admits", a->target.text);
     for (uint32_t i = 0; i < ATTACHMENT_FENCES_MAX && a->fences[i].gateway.text[0] != '\0'; i++)
-        printf("%s fences %s until %s`dfs nbd migrate` admits it\n", subject, a->fences[i].gateway.text,
+        printf("%s fences %s until %s`dfs nbd migrate` admits it\n", subject, name_of_fenced(&a->fences[i]).text,
                a->fences[i].ends_with_clients ? "its clients disconnect or " : "");
 }
 

@@ -12,6 +12,7 @@ enum attachment_role {
     ROLE_TARGET,   /* of a migration, and its guest has connected; it may read, and must be attached before it writes */
 };
 
+/* A gateway has a role only under the id and the text with which it got it. */
 enum attachment_role attachment_role(const struct attachment *a, const struct gateway_name *gateway);
 /* Whether a guest has the disk. */
 bool attachment_is_active(const struct attachment *a);

@@ -36,7 +36,7 @@ def boot(gateway):
     pid = gateway.start(wait=False).p.pid
     wait_for('its namespace', lambda: os.readlink(f'/proc/{pid}/ns/net') != os.readlink('/proc/self/ns/net'))
     shell(f'ip link add cable type veth peer name eth0 address 02:00:00:00:00:02 netns {pid}; ip link set cable master br0 up')
-    gateway.wait('its start', lambda: 'serving disks' in gateway.last_log_text())
+    gateway.wait('its address', lambda: run(['nsenter', '-t', str(pid), '-n', 'ip', 'route', 'get', HOST])[0] == 0)
     gateway.wait('its port', gateway.accepts)
 
 

@@ -271,7 +271,6 @@ static void an_attachment_follows_its_serial(void **state)
         1, {5, "a"}, .target = {6, "b"}, .has_arrived = true, .fences = {{{4, "c"}, 9, .ends_with_clients = true}}};
 
     (void)state;
-    CHANGE(APPLIED, JOURNAL_CREATE, .reg = {.id = 7, .name = "vm", .kind = JOURNAL_KIND_DISK});
     reg.attachment = first;
     CHANGE(APPLIED, JOURNAL_TAKE, .reg = reg);
     reg.attachment.serial = 2;
