@@ -5,11 +5,13 @@ tier: quick"""
 import itertools
 import os
 import sys
+import types
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.vdisk import checker as rules
 from kit.vdisk.checker import GARBAGE, SECTOR, ZEROS, DiskChecker, stamped, versions_in
+from kit.vdisk.writer import write_as_old_guest
 
 arguments(__doc__)
 c = Checks()
@@ -201,6 +203,11 @@ def a_request_fails(h):
 @breaks(rules.IO_ERROR)
 def a_request_times_out(h):
     h.a.failure, h.a.may_disconnect = 'timeout', True
+
+
+@breaks(rules.OLD_GUEST)
+def the_write_of_an_old_guest_succeeds(h):
+    write_as_old_guest(types.SimpleNamespace(write=lambda offset, data: None), h.checker, 'a guest')
 
 
 @breaks(rules.DISCONNECTED)
