@@ -110,6 +110,7 @@ def every_change_has_its_event(c):
         ('ObjectCreated:CompleteMultipartUpload', 'parts'), ('ObjectTagging:Put', 'put'), ('ObjectTagging:Delete', 'put'),
         ('ObjectRemoved:Delete', 'form'), ('ObjectCreated:Copy', 'form'), ('ObjectRemoved:DeleteMarkerCreated', 'put'),
         ('ObjectRemoved:Delete', 'put'), ('LifecycleExpiration:DeleteMarkerCreated', 'across'), ('LifecycleExpiration:Delete', 'across')])
+    c.equal('an undo has an address that strict parsers accept', records[8]['requestParameters'], {'sourceIPAddress': 's3.amazonaws.com'})
     c.equal('version ids', [records[i]['s3']['object'].get('versionId') for i in (0, 9, 10, 12)], [None, marker, marker, 'null'])
     c.equal('an empty object has a size, and a removal has none', [records[i]['s3']['object'].get('size') for i in (0, 7)], [0, None])
 
@@ -270,6 +271,7 @@ def the_target_is_checked_when_sending(c):
     wait_for('the losses', lambda: wait_error(server, 'moves', 'does not exist')['Lost'] == 2)
     server.must(*create, '-webhook=' + new.url, '-buckets=mov*')
     c.equal('it learns of them', (losses(new.wait('moves', 2)), len(new.requests), old.accepted), ([{'count': 2, 'isExact': True}], 2, {}))
+    c.equal('with the fields that strict parsers demand', set(new.records('moves')[1]['s3']['object']), {'key', 'size', 'eTag', 'sequencer'})
 
 
 def a_deleted_bucket_keeps_its_events(c):

@@ -273,6 +273,18 @@ bool partitions_all_have_revision(const struct partitions *p, uint8_t revision)
     return true;
 }
 
+/* Nor does another partition. */
+int partition_start(struct partitions *p, struct partition_call *call)
+{
+    (void)p, (void)call;
+    return DFS_EINVAL;
+}
+
+void partition_cancel(struct partition_call *call)
+{
+    (void)call;
+}
+
 void *map_respond(struct map_txn *t, size_t bytes)
 {
     (void)t;

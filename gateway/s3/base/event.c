@@ -12,6 +12,7 @@
 
 #define PATTERN_MAX 255u
 #define ARN_FIELDS  6u
+#define SERVICE     "s3.amazonaws.com"
 
 static const char *const event_names[] = {
     [S3__EVENT_TYPE__EVENTS_LOST] = "dfs:EventsLost",
@@ -123,6 +124,9 @@ static void put_object(struct jsonw *w, const S3__Event *e, uint64_t number)
     if (e->md5.len != 0) {
         jsonw_put_u64(w, "size", e->size);
         jsonw_put_string(w, "eTag", s3_etag_unquote(s3_etag_format(e->md5, e->parts, etag)));
+    } else if (e->type == S3__EVENT_TYPE__EVENTS_LOST) { /* AWS's parsers demand these of all but removals */
+        jsonw_put_u64(w, "size", 0);
+        jsonw_put_str(w, "eTag", "");
     }
     if (e->is_versioned && e->version != 0)
         jsonw_put_printf(w, "versionId", "%016" PRIx64, e->version);
@@ -132,13 +136,17 @@ static void put_object(struct jsonw *w, const S3__Event *e, uint64_t number)
     jsonw_object_end(w);
 }
 
+/* AWS's parsers accept only one address, or the name of its service. */
 static void put_requester(struct jsonw *w, const S3__Event *e)
 {
     const S3__Requester *who = e->requester;
-    const char *service = e->type >= S3__EVENT_TYPE__EXPIRED ? "s3.amazonaws.com" : "dfs"; /* programs compare AWS's name */
+    struct bytes address = who != NULL ? bytes_of(who->address, strcspn(who->address, ",")) : BYTES_NONE;
 
-    put_pair(w, "userIdentity", "principalId", who != NULL ? who->principal : service);
-    put_pair(w, "requestParameters", "sourceIPAddress", who != NULL ? who->address : service);
+    put_pair(w, "userIdentity", "principalId", who != NULL ? who->principal : e->type >= S3__EVENT_TYPE__EXPIRED ? SERVICE : "dfs");
+    jsonw_put_object(w, "requestParameters");
+    jsonw_put_string(w, "sourceIPAddress",
+                     address.n == 0 || bytes_eq(address, BYTES_LIT("unknown")) ? BYTES_LIT(SERVICE) : address);
+    jsonw_object_end(w);
     jsonw_put_object(w, "responseElements");
     jsonw_put_str(w, "x-amz-request-id", who != NULL ? who->request_id : "");
     jsonw_put_str(w, "x-amz-id-2", "");
