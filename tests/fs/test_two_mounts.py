@@ -104,6 +104,18 @@ def an_open_and_a_lock_raise_the_size_of_the_kernel(c):
                 c.equal('a lock', kernels_size(fd), size + 1)
 
 
+def raising_the_size_changes_no_page(c):
+    """Where root may map it, `setarch -Z` gives the mount a readable page at address 0."""
+    reader = Mount(server, 'home')
+    reader.wrap = ['setarch', '-Z']
+    with reader, opened(directories(c)[0] / 'f') as writer, opened(reader / c.name / 'f', os.O_RDONLY) as earlier:
+        os.write(writer, b'x' * 4097)  # a store of the last byte would complete its page
+        for _ in range(3):
+            os.fchmod(writer, 0o600)
+            os.fsync(writer)
+            c.equal('the last bytes', ((reader / c.name / 'f').read_bytes()[-2:], os.pread(earlier, 9, 4095)), (b'xx', b'xx'))
+
+
 def an_open_sees_an_append_that_another_has_overtaken(c):
     a, b = directories(c)
     for name in 'fgh':
@@ -370,7 +382,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
         run_cases(checks, [
             a_tree_is_the_same_on_both, an_open_sees_the_last_close, a_file_has_grown_elsewhere, an_open_sees_a_rename_over_its_name,
             an_open_and_a_lock_raise_the_size_of_the_kernel, an_open_sees_an_append_that_another_has_overtaken,
-            sqlite_in_wal_mode_has_one_mount_at_a_time, absence_is_not_cached, one_create_wins,
+            sqlite_in_wal_mode_has_one_mount_at_a_time, raising_the_size_changes_no_page, absence_is_not_cached, one_create_wins,
             an_open_file_follows, a_thread_without_an_id_sees_no_estale,
             capabilities_are_dropped_by_a_write, appends_in_turn_keep_their_order, (appends_at_once_are_whole, 20, 15, True),
             (appends_at_once_are_whole, 100, 300, False), (appends_at_once_are_whole, 512 << 10, 4, False),

@@ -4,10 +4,12 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <linux/fuse.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
@@ -126,14 +128,27 @@ bool kernel_thread_is_killed(uint32_t thread)
     return (pending & ~harmless) != 0;
 }
 
+/* ---- sizes ---- */
+
+/* Not NULL: a process can have a page there, for example under `setarch -Z`. */
+static void *unreadable;
+
+static void map_unreadable(void)
+{
+    unreadable = mmap(NULL, 1, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+}
+
 /* The kernel raises the size for a store before it copies the bytes, but only if there are any.  So this announces one byte that
  * cannot be copied, and always ends with EFAULT. */
 void kernel_raise_size(int fd, uint64_t node, uint64_t size)
 {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    pthread_once(&once, map_unreadable);
     struct fuse_notify_store_out store = {.nodeid = node, .offset = size - 1, .size = 1};
     struct fuse_out_header header = {.len = sizeof header + sizeof store + 1, .error = FUSE_NOTIFY_STORE};
-    const struct iovec parts[] = {{&header, sizeof header}, {&store, sizeof store}, {NULL, 1}};
+    const struct iovec parts[] = {{&header, sizeof header}, {&store, sizeof store}, {unreadable, 1}};
 
-    if (size != 0)
+    if (size != 0 && unreadable != MAP_FAILED)
         (void)!writev(fd, parts, 3);
 }
