@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Mounts that have only the key of one file system, in a cluster with a cluster key, tokens, an allowlist and mutual TLS."""
+import concurrent.futures
 import contextlib
 import errno
 import fcntl
@@ -29,7 +30,7 @@ rng = random.Random(seed_of('keys'))
 secrets = temp_dir()
 SECURITY = '-security=' + write_toml(secrets, {**KEYS, **cluster_key(secrets), **certificates(secrets, https=True)})
 ROOT = 1 << 24
-EINVAL, EREADONLY, EDENIED, EUNSUPPORTED, EPROTO = -1, -8, -24, -21, -20  # needle/err.h
+EINVAL, EREADONLY, EDENIED, EUNSUPPORTED, EPROTO, ESTALE = -1, -8, -24, -21, -20, -22  # needle/err.h
 
 
 class Gateway(FsGateway):
@@ -225,6 +226,27 @@ def a_key_reaches_nothing_else(c):
     c.equal('after its removal it does nothing', [left.open_session(), left.read(own)[0], left.task(snapshot)[0]], [EDENIED] * 3)
 
 
+def few_calls_of_keys_wait_at_a_holder(c):
+    """Each would keep its response in memory.  The last of nine full requests finds no room."""
+    client, volume_server = Raw(site.new_key(site.admin.create('busy'), '-readOnly')), site.volume_nodes[0]
+    register = peer.message({1: client.header[1], 10: {}})
+    with concurrent.futures.ThreadPoolExecutor(9) as pool:
+        volume_server.freeze()
+        requests = [pool.submit(client.send, peer.CALL, register, copies=64) for _ in range(9)]
+        first = next(concurrent.futures.as_completed(requests))
+        volume_server.thaw()
+    c.equal('it must be sent again', first.result()[:2], (peer.RESULT, ESTALE))
+    c.ok('later there is room', eventually(lambda: client.send(peer.CALL, register)[1] == 0))
+
+
+def a_quota_applies_to_a_key(c):
+    with site.mount('small', site.new_key(site.admin.create('small', '-quota=1m'))) as m:
+        data = rng.randbytes(600000)
+        c.equal('the second file', [error_of((m / x).write_bytes, data) for x in 'ab'], [0, errno.EDQUOT])
+        (m / 'a').unlink()
+        c.ok('fits after a removal', eventually(lambda: error_of((m / 'b').write_bytes, data) == 0) and (m / 'b').read_bytes() == data)
+
+
 def a_mount_follows_the_holder_and_the_volumes(c):
     with Site(servers=2).up() as s:
         key = s.new_key(s.admin.create('home'))
@@ -290,6 +312,7 @@ def keys_survive_a_restore(c):
 
 with Site().up() as site:
     run_cases(checks, [a_key_is_enough_to_mount, a_read_only_key_and_a_snapshot, a_wrong_key_fails_with_one_line,
-                       removing_a_key_evicts_its_mounts, a_key_reaches_nothing_else, a_mount_follows_the_holder_and_the_volumes,
+                       removing_a_key_evicts_its_mounts, a_key_reaches_nothing_else, few_calls_of_keys_wait_at_a_holder,
+                       a_quota_applies_to_a_key, a_mount_follows_the_holder_and_the_volumes,
                        a_mount_leaves_a_holder_that_is_cut_off_from_the_masters, keys_survive_a_restore])
 checks.done()

@@ -14,7 +14,7 @@ from kit.erasure.cluster import CodedCluster
 from kit.fs import trees
 from kit.fs.mounts import Mount, error_of, isolate, mount_point, mounted
 from kit.fs.servers import FsGateway, FsServer
-from kit.system import run, small_disk
+from kit.system import run, small_disk, temp_dir
 from kit.tls import Site
 
 o = arguments(__doc__)
@@ -67,11 +67,13 @@ def repaired_replicas_have_all_files(c):
             c.equal('the check', gateway.fs('check')[0], 0)
 
 
-def a_full_store_gives_enospc_and_can_be_emptied(c):
+def a_full_store_gives_enospc_and_can_be_emptied(c, has_key):
     data = rng.randbytes(2 << 20)
     with small_disk('128m') as disk, FsServer(o.dfs) as server:
         server.data = os.path.join(disk, 'data')
-        with Mount(server.up(), server.create('home')) as m:
+        key = '-keyFile=' + os.path.join(temp_dir(), 'key')
+        server.up().must('key', 'new', server.create('home'), key)
+        with Mount(server, 'home', [key] * has_key) as m:
             errors = (error_of((m / str(i)).write_bytes, data) for i in range(200))
             count = len(list(itertools.takewhile(lambda error: error == 0, errors)))
             c.equal('the next write, at the latest when it is closed', error_of((m / str(count)).write_bytes, data), errno.ENOSPC)
@@ -96,6 +98,6 @@ def a_mount_uses_tls(c):
         c.ok('without a certificate it fails with one line', status == 1 and text.count('\n') == 1, text)
 
 
-run_cases(checks, [coded_files_outlast_a_server, repaired_replicas_have_all_files, a_full_store_gives_enospc_and_can_be_emptied,
-                   a_mount_uses_tls])
+run_cases(checks, [coded_files_outlast_a_server, repaired_replicas_have_all_files,
+                   *((a_full_store_gives_enospc_and_can_be_emptied, has_key) for has_key in (False, True)), a_mount_uses_tls])
 checks.done()

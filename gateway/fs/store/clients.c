@@ -270,8 +270,14 @@ int fs_serve_register(struct fs_txn *t)
     return rc == 0 ? fs_node_respond(t, root) : rc;
 }
 
+/* Its entry goes at once, or a sender could add entries as fast as it can register. */
 int fs_serve_unregister(struct fs_txn *t)
 {
+    struct fs_hearing *h = &t->holder->hearing;
+    struct fs_heard *heard = find_heard(h, t->client);
+
+    if (heard != NULL)
+        memmove(heard, heard + 1, (size_t)(h->clients + --h->count - heard) * sizeof *heard);
     return t->client != 0 ? fs_client_remove(t, t->client) : EINVAL;
 }
 

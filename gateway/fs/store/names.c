@@ -140,7 +140,9 @@ int fs_serve_lookup(struct fs_txn *t)
     return (rc = load_directory(t, lookup->directory, &n)) != 0 ? rc : ENOENT;
 }
 
-static int list_entry(struct fs_txn *t, struct bytes key, struct bytes value)
+#define LIST_TARGET_BYTES (128u << 10) /* a page ends once its symbolic links have so many */
+
+static int list_entry(struct fs_txn *t, struct bytes key, struct bytes value, size_t *target_bytes)
 {
     Fs__DirectoryEntry *entry = FS_NEW(t, directory_entry);
     struct fs_name name;
@@ -154,6 +156,7 @@ static int list_entry(struct fs_txn *t, struct bytes key, struct bytes value)
     entry->type = name.type;
     if (t->call->list->wants_inodes && (rc = fs_node_follow(t, name.id, &n)) == 0 && (entry->inode = fs_node_export(t, n)) == NULL)
         return DFS_ENOMEM;
+    *target_bytes += entry->inode != NULL ? entry->inode->target.len : 0;
     rc = fs_txn_defer(t, rc);
     return rc == 0 ? txn_append(&t->rows, &t->result.entries, &t->result.n_entries, entry) : rc;
 }
@@ -166,6 +169,7 @@ int fs_serve_list(struct fs_txn *t)
     struct fs_node *directory;
     struct map_cursor *cursor;
     struct bytes key, value;
+    size_t target_bytes = 0;
 
     if (list->after.len > FS_NAME_MAX)
         return ENAMETOOLONG;
@@ -176,9 +180,9 @@ int fs_serve_list(struct fs_txn *t)
     rc = map_scan(t->rows.map, row_add_byte(&from, 0), row_after(&to, row_of_number(&prefix, FS_ROW_NAME, list->directory)),
                   &cursor);
     while (rc == 0 && (rc = map_next(cursor, &key, &value)) == 0) {
-        if ((t->result.has_more = t->result.n_entries == limit))
+        if ((t->result.has_more = t->result.n_entries == limit || target_bytes >= LIST_TARGET_BYTES))
             break;
-        rc = list_entry(t, key, value);
+        rc = list_entry(t, key, value, &target_bytes);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }

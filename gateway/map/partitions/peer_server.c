@@ -14,6 +14,8 @@
 /* Requests with a key carry the contents of files, so they have a limit of their own.  Its last quarter is for small requests. */
 #define KEY_BYTES_MAX     (256u << 20)
 #define SMALL_BYTES       (256u << 10)
+/* Of one partition.  Each keeps blocks or a response in the map while it waits, which those limits do not count. */
+#define KEY_TRANSACTIONS_MAX 512u
 #define WANTED_MS 300u
 
 struct served_call {
@@ -119,14 +121,21 @@ static void on_call_done(struct map_call *call, int rc, struct bytes response)
 {
     struct served_call *c = CONTAINER_OF(call, struct served_call, call);
 
+    c->request->part->key_transactions -= has_key(c->request);
     add_result(c->request, c->position, rc, response);
 }
 
 static void start_transaction(struct served_call *c, struct map_call call)
 {
+    struct served_request *q = c->request;
+
     c->call = call;
-    if (map_start(c->request->part->map, &c->call) != 0) /* an earlier attempt may have run, so the sender must repeat this one */
-        add_response(c->request, (struct peer_entry){.kind = PEER_NO_ROOM, .position = c->position});
+    if (has_key(q) && q->part->key_transactions == KEY_TRANSACTIONS_MAX)
+        add_result(q, c->position, DFS_ESTALE, BYTES_NONE);
+    else if (map_start(q->part->map, &c->call) != 0) /* an earlier attempt may have run, so the sender must repeat this one */
+        add_response(q, (struct peer_entry){.kind = PEER_NO_ROOM, .position = c->position});
+    else
+        q->part->key_transactions += has_key(q);
 }
 
 bool partition_task_reserve(struct partition_task *task, size_t bytes)
@@ -159,6 +168,7 @@ static void on_admitted(struct map_call *call, int rc, struct bytes permit)
     struct served_request *q = c->request;
     const struct partitions_options *o = &q->partitions->options;
 
+    q->part->key_transactions--;
     c->task = (struct partition_task){q->part->index, c->payload};
     if (rc != 0 || q->part->tenure != TENURE_HELD)
         add_result(q, c->position, rc != 0 ? rc : DFS_ESTALE, BYTES_NONE);

@@ -95,6 +95,7 @@ struct partition {
     struct map *map;
     void *state; /* of the service */
     uint64_t challenge;
+    uint32_t key_transactions; /* under way in the map */
 };
 
 struct known_member {
@@ -159,6 +160,7 @@ struct partitions {
     struct map_cache *cache;
     struct placement placement;
     struct locator locator;
+    uint64_t unreachable_holder; /* the last to which calls could not be sent for lack of a connection */
     uint64_t company_ms; /* until then another gateway may use a result that it has cached */
 
     struct http_client *http;

@@ -69,9 +69,9 @@ class KeyClient:
         sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(out, None, text, size(len(text)), header, size(len(header)), None, nonce, self.secret)
         return out.raw
 
-    def send(self, kind, payload=b'', counter=0):
-        """(kind, code, counter, payload) of the response to one entry, or the HTTP status if that is not 200."""
-        entry = ENTRY.pack(kind, 0, 0, 0, len(payload), 0, counter) + payload
+    def send(self, kind, payload=b'', counter=0, copies=1):
+        """(kind, code, counter, payload) of the response's first entry, or the HTTP status if that is not 200."""
+        entry = b''.join(ENTRY.pack(kind, 0, i, 0, len(payload), 0, counter) + payload for i in range(copies))
         header = struct.pack('>HHIQ', self.version, self.partition, len(entry), self.id) + os.urandom(24)
         request = header + self.seal(b'', header, header[16:]) + self.seal(entry, header, body_nonce(header))
         status, _, body = ask(self.address, '/partitions', 'POST', request)

@@ -146,6 +146,19 @@ static void the_cost_of_a_name_does_not_depend_on_its_directory(void **state)
     assert_true(r->n_entries == 11 && !r->has_more && memory_map.reads < 20);
 }
 
+static void a_page_has_few_long_links(void **state)
+{
+    uint8_t target[FS_TARGET_MAX];
+
+    (void)state;
+    memset(target, 'x', sizeof target);
+    for (uint32_t i = 0; i < 40; i++)
+        RIG_CALL(CREATE, Create, create, .directory = FS_ROOT_ID, .name = {1, &(uint8_t){'A' + i}}, .mode = S_IFLNK,
+                 .target = {sizeof target, target});
+    const Fs__Result *r = RIG_CALL(LIST, List, list, .directory = FS_ROOT_ID, .wants_inodes = true);
+    assert_true(r->has_more && r->n_entries == 33);
+}
+
 static void a_damaged_row_is_never_an_absence(void **state)
 {
     struct row_key k;
@@ -378,6 +391,7 @@ int main(void)
         TEST(times_versions_and_groups_follow_posix),
         TEST(only_files_have_a_limit_of_links),
         TEST(the_cost_of_a_name_does_not_depend_on_its_directory),
+        TEST(a_page_has_few_long_links),
         TEST(a_damaged_row_is_never_an_absence),
         TEST(xattrs_have_limits),
         TEST(invalid_extents_are_rejected),

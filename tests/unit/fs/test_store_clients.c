@@ -163,6 +163,17 @@ static void the_number_of_clients_is_limited(void **state)
     assert_int_not_equal(rig_register(false), 0);
 }
 
+static void a_client_that_has_left_takes_no_memory(void **state)
+{
+    (void)state;
+    assert_int_equal(lock_as(second, FS__LOCK_TYPE__EXCLUSIVE, 0, 9), 0);
+    pass_time(FS_CLIENT_SILENT_MS);
+    rig.client = first;
+    assert_int_equal(rig_call(FS_CALL(UNREGISTER_CLIENT, unregister_client, RIG_NEW(unregister)))->error, 0);
+    assert_int_equal(rig.holder.hearing.count, 1);
+    assert_int_equal(lock_as(rig_register(false), FS__LOCK_TYPE__EXCLUSIVE, 0, 9), EAGAIN);
+}
+
 /* ---- the feed ---- */
 
 static const Fs__Feed *follow(uint64_t client)
@@ -235,6 +246,7 @@ int main(void)
         TEST(leaving_and_eviction_release_locks),
         TEST(ranges_are_joined_and_limited),
         TEST(the_number_of_clients_is_limited),
+        TEST(a_client_that_has_left_takes_no_memory),
         TEST(the_feed_has_the_changes_of_others),
         TEST(a_reader_that_is_far_behind_is_reset),
     };
