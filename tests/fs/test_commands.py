@@ -195,6 +195,20 @@ def the_list_goes_on_after_a_silent_file_system(c):
         node.kill()
 
 
+def a_command_waits_for_a_slow_gateway_but_not_for_a_dead_one(c):
+    node = Server(o.dfs, options=['-volume.max=20', '-volume.minFreeSpace=0'])
+    with FsGateway(o.dfs, node.full).up() as gateway:
+        gateway.freeze()
+        with subprocess.Popen([o.dfs, 'fs', 'create', 'late', '-master=' + node.full]) as p:
+            time.sleep(12)  # the lease, and the time for which a command accepts no holder
+            gateway.thaw()
+        c.equal('the command', p.returncode, 0)
+        gateway.kill()
+        status, text = gateway.fs('info', 'late')
+        c.ok('after a kill', status == 1 and 'no gateway is running' in text and 'is unavailable' not in text, text)
+        node.kill()
+
+
 def open_ports_are_logged(c):
     with FsServer(o.dfs, ['-ip.bind=0.0.0.0']).up() as public:
         c.equal('only of a public server', ['delete every file system' in x.log_text() for x in (public, server)], [True, False])
@@ -244,6 +258,7 @@ with FsServer(o.dfs, [f'-metricsPort={metrics_port}']).up() as server:
     run_cases(checks, [file_systems_are_created_and_changed, mistakes_get_one_line, a_removal_is_undone_or_purged,
                        *((a_killed_command_is_run_again, what) for what in ('create', 'rm', 'undo')), gateways_share_and_hand_over,
                        the_list_goes_on_after_a_silent_file_system, open_ports_are_logged,
+                       a_command_waits_for_a_slow_gateway_but_not_for_a_dead_one,
                        a_cluster_with_a_key_needs_it, the_limit_is_255, options_come_from_every_source])
     checks.equal('the server stops cleanly', server.end(), 0)
 checks.done()

@@ -372,6 +372,8 @@ static void on_batch_response(struct peer_call *peer, int rc, const struct peer_
 
     unlink_batch(b);
     partition_wake(part, 0);
+    if (rc == DFS_EUNAVAILABLE)
+        part->set->unreachable_holder = b->holder;
     if (rc != 0) {
         fail_batch(b, rc, rc != DFS_EUNAVAILABLE);
         return;

@@ -256,8 +256,9 @@ static void note_vacancy(struct partition *part)
         part->vacant_since_ms = now_ms;
     if (is_gateway(p))
         return;
-    if (first->holder != 0 && !part->exists)
-        partition_set_trouble(part, "it has no register; see the log of the gateway at %s", first->address);
+    if (first->holder != 0)
+        partition_set_trouble(part, "it has no %s; see the log of the gateway at %s", part->exists ? "holder" : "register",
+                              first->address);
     else
         partition_set_trouble(part, "no gateway is running: start `dfs %s` or `dfs server -%s`", p->name, p->name);
     if (part != first) { /* its holder then gets the calls */
@@ -284,10 +285,25 @@ static void found_nothing(struct partition *part)
     }
 }
 
-static void found_holder(struct partition *part, const struct journal_register *reg, bool is_new_epoch)
+/* The address of a command that changes pins is a sentence. */
+static bool names_gateway(const struct journal_register *reg)
 {
     struct addr parsed;
 
+    return reg->holder != 0 && strchr(reg->address, ' ') == NULL && addr_parse(bytes_str(reg->address), &parsed) == 0;
+}
+
+/* A lease also ends while its holder or the leader is slow, so a command gives up on a holder only when it cannot connect. */
+static bool awaits_last_holder(const struct partition *part, const struct journal_register *reg)
+{
+    const struct partitions *p = part->set;
+
+    return !is_gateway(p) && !p->options.waits_out_outages && part->index == 0 && names_gateway(reg) &&
+           reg->holder != p->unreachable_holder;
+}
+
+static void found_holder(struct partition *part, const struct journal_register *reg, bool is_new_epoch)
+{
     part->has_had_holder = true;
     part->may_be_own = part->is_unclaimed = false;
     part->vacant_since_ms = 0;
@@ -295,8 +311,7 @@ static void found_holder(struct partition *part, const struct journal_register *
         holder_give_up(part);
     if (is_new_epoch)
         partition_set_trouble(part, "its holder, %s, does not respond", reg->address);
-    /* The address of a command that changes pins is a sentence. */
-    if (strchr(reg->address, ' ') == NULL && addr_parse(bytes_str(reg->address), &parsed) == 0)
+    if (names_gateway(reg))
         calls_route(part, reg->holder, reg->address);
     else
         calls_route(part, 0, "");
@@ -336,11 +351,13 @@ static void found_register(struct partition *part, const struct register_call *l
     part->epoch = reg->epoch;
     if (is_new_epoch)
         part->vacant_since_ms = 0;
-    if (reg->holder == 0 || reg->holder == part->set->options.client->holder || lookup->lease_left_ms == 0) {
+    if (reg->holder == 0 || reg->holder == part->set->options.client->holder ||
+        (lookup->lease_left_ms == 0 && !awaits_last_holder(part, reg))) {
         found_no_holder(part, reg);
         return;
     }
-    part->next_lookup_ms = min_u64(part->next_lookup_ms, partition_now_ms(part) + lookup->lease_left_ms);
+    if (lookup->lease_left_ms != 0)
+        part->next_lookup_ms = min_u64(part->next_lookup_ms, partition_now_ms(part) + lookup->lease_left_ms);
     found_holder(part, reg, is_new_epoch);
 }
 
