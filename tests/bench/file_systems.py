@@ -31,11 +31,12 @@ from slowdisk import Unavailable
 HEADING = 'Shared file systems'
 METHOD = """{machine} Each system has one server with one replica, and default options. The same client runs on each in turn. **dfs flushes
 every change of a name, and every `close` and `fsync`, to its disk before it responds. SeaweedFS and MooseFS leave that to the kernel, even
-after `fsync`.** Reads go through another mount than the writes did, and the servers' data files first leave the page cache."""
+after `fsync`.** Reads go through another mount than the writes did, and the servers' data files first leave the page cache. dfs
+stores a file of 4 KiB with its metadata, so the gateway's own cache may still have it."""
 SMALL_FILES = 'Operations a second, as medians of {rounds} round(s). A ratio is the median of the rounds\' ratios to the better peer.'
 CUBEFS = """CubeFS's fio lines (`psync`, `direct=1`, one file for each process) run once, on {mib} MiB in all. Sequential loads pass over
-them once, random ones take a second, and writes end with `fsync`. Each cell has the IOPS of dfs with 1, 4, 16 and 64 processes on each
-mount, and the ratio to the better peer."""
+them once, random ones stop after one pass or a second, and writes end with `fsync`. The processes are threads of one fio. Each cell has
+the IOPS of dfs with so many of them on each mount, and the ratio to the better peer."""
 IOZONE = """The iozone lines of Quobyte and BeeGFS (32 KiB, `-I`, with `-e` for a final `fsync`) run once, on {mib} MiB in all. iozone reads
 on the mount that has written. The published figures come from other hardware and other years, so they only describe the workload."""
 FLOORS = """On the disk itself, the cheapest durable write takes {flush_ms:.2f} ms. So one process that waits for its flushes cannot exceed
@@ -110,12 +111,14 @@ def small_file_table(o, systems):
     loads = ((0.5, lambda s: names(o, s, 1, 1)), (0.5, lambda s: untar(s, archive, entries)), (1, lambda s: names(o, s, 16, 1)),
              (1, lambda s: names(o, s, 16, 8)), (1, lambda s: contents(o, s)), (0.5, flushed_overwrites))
     rows = []
-    for target, load in loads:
+    for index, (target, load) in enumerate(loads):
         rounds = [in_turn(systems, load) for _ in range(o.rounds)]
         for what in rounds[0][0]:
             figures = [[x[what] for x in results] for results in rounds]
             ratio = statistics.median(map(ratio_of, figures)) if len(systems) > 1 else None
             verdict = ', **missed**' * (ratio is not None and ratio < target)
+            if index < 2 and ratio is not None:  # these must also match `weed mount`
+                verdict += '; 1 against `weed mount`' + ', **missed**' * (statistics.median(ratio_of(x[:2]) for x in figures) < 1)
             rows.append((what, *map(statistics.median, zip(*figures)), ratio, f'{target:g}{verdict}'))
     return [report.paragraph(SMALL_FILES.format(rounds=o.rounds)), '', *table(('load', *(s.name for s in systems), 'ratio', 'target'), rows)]
 
@@ -167,13 +170,14 @@ def iozone_table(o, systems):
 
 def large_directory(o, setup):
     """The small directories are in a file system of their own.  The kernel admits one create in a directory at a time, so 16 mounts fill
-    the large one.  Each operation is measured on a mount that has not seen the files."""
+    the large one.  Each operation is measured on a mount that has not seen the files.  The lookups are of the first mount's share of the
+    filling, because the newest names are still in the holder's memory."""
     files = max(2000, round(62500 * o.scale)) * 16
 
-    def costs(system, directory, entries, step):
+    def costs(system, directory, lookups, entries, step):
         paths = [os.path.join(point, directory) for point in system.points[3 * step:]]
         return [1 / small_files(o, operation, count, [path])
-                for operation, count, path in zip(('create', 'stat', 'list'), (1000 + step, 1000 + step, entries), paths)]
+                for operation, count, path in zip(('create', 'stat', 'list'), (1000 + step, lookups, entries), paths)]
     with contextlib.ExitStack() as stack:
         shared_mounts.start_dfs(stack, setup)
         small, large = (shared_mounts.dfs(stack, setup, 16, name) for name in ('small', 'large'))
@@ -181,7 +185,7 @@ def large_directory(o, setup):
         rounds = []
         for step in range(5):
             os.mkdir(os.path.join(small.points[0], str(step)))
-            rounds.append(list(zip(costs(small, str(step), 1000, step), costs(large, '.', files, step))))
+            rounds.append(list(zip(costs(small, str(step), 1000 + step, 1000, step), costs(large, '.', files // 16, files, step))))
         output_of('find', large.points[-1], '-size', '+1000G')
         memory = Row("a mount's most memory while `find` examines those files", MEMORY_MIB, large.mounts[-1].rss_mb(), unit=' MiB', digits=0)
     return [Row('creates a second while 16 mounts fill one directory', None, rate, digits=0),
