@@ -79,9 +79,9 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "A webhook does not accept the events of a bucket."}
       - alert: DfsS3EventsLost
-        expr: max by (job) (dfs_cluster_s3_events_lost) > max by (job) (dfs_cluster_s3_events_lost offset 1h)
+        expr: max by (job) (delta(dfs_cluster_s3_events_lost[15m])) > 0
         labels: {severity: warning}
-        annotations: {summary: "Events of a bucket were lost in the last hour."}
+        annotations: {summary: "Events of a bucket were lost in the last 15 minutes."}
       - alert: DfsFileSystemWaiting
         expr: max by (job) (dfs_cluster_fs_partitions_waiting) > 0
         for: 30s
