@@ -8,6 +8,7 @@
 #include "cli/fs/fs_undo.h"
 #include "cli/fs/mount_command.h"
 #include "cli/journal/journal_tool.h"
+#include "cli/mirror/mirror_command.h"
 #include "cli/nbd/disk_commands.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/probe.h"
@@ -157,7 +158,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_JOURNAL_REBUILD:
         return tool_journal_rebuild(&c->tool, s3_check_after_restore);
     case CMD_BACKUP:
-        return tool_backup(&c->files, argc, argv);
+        return mirror_is_wanted(&c->files, argc, argv) ? tool_mirror(&c->files, argc, argv) : tool_backup(&c->files, argc, argv);
     case CMD_RESTORE:
         return tool_restore(&c->files, argc, argv);
     case CMD_CHECK:

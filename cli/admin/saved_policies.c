@@ -2,6 +2,7 @@
 #include "cli/admin/saved_policies.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
@@ -111,12 +112,29 @@ int saved_policies_update(const char *masters, const char *backup_dir, bool mast
     return status;
 }
 
-int saved_policies_load(const char *backup_dir, struct fsm_policies *out)
+int saved_policies_fetch(const char *masters, struct bytes *out)
 {
-    int rc = policy_file_read(backup_dir, POLICY_FILE_IN_BACKUP, out);
+    struct fsm_policies policies = {0};
+    int status = fetch_policies(masters, &policies);
 
+    *out = BYTES_NONE;
+    if (status == 0 && policies.count > 0 && policy_file_encode(&policies, out) != 0)
+        status = tool_complain("backup", "out of memory");
+    fsm_policies_release(&policies);
+    return status;
+}
+
+int saved_policies_load(const struct restore_source *source, struct fsm_policies *out)
+{
+    struct bytes content = BYTES_NONE;
+    int rc = restore_source_saved(source, SAVED_POLICIES, &content);
+
+    rc = rc == 0 ? policy_file_decode(content, out) : rc == DFS_ENOTFOUND ? 0 : rc;
+    free((void *)(uintptr_t)content.p);
     if (rc != 0)
-        tool_complain("restore", "cannot read '%s/" POLICY_FILE_IN_BACKUP "': %s. If you move that file away, the restore goes on "
-                                 "without the collections' policies", backup_dir, dfs_err_text(rc));
+        tool_complain("restore",
+                      "cannot read '%s/" POLICY_FILE_IN_BACKUP "': %s. If you move that file away, the restore goes on "
+                      "without the collections' policies",
+                      source->dir, dfs_err_text(rc));
     return rc;
 }

@@ -5,8 +5,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/admin/backup_report.h"
 #include "cli/admin/saved_policies.h"
 #include "cli/admin/tool_run.h"
+#include "cli/journal/backup_pins.h"
 #include "cli/journal/check.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/needles.h"
@@ -17,37 +19,20 @@
 #include "net/sys/rand.h"
 #include "net/text/reporter.h"
 
-#define PIN_PREFIX      "backup:"
-#define ID_CHARS        8u /* a pin is named backup:ID:RUN */
-#define READ_TRIES      5u
 #define TIMEOUT_MS      60000u
 #define JOURNALS        "the virtual disks, S3 buckets and file systems"
-#define PARTITION_RUNS_MAX (4u << 20) /* dead runs of all partitions together; they fill less than half of the file */
 
 struct journal_backup {
     const char *masters;
     struct journal_admin admin;
     bool is_open;
     char path[PATH_MAX];
-    char id[ID_CHARS + 1];
+    char id[BACKUP_ID_CHARS + 1];
     char pin[JOURNAL_NAME_MAX]; /* of this run */
     struct journal_collections collections;
     struct saved_journals previous, next;
     uint32_t partition_runs; /* in `next` */
 };
-
-/* The id of the backup directory that owns the pin; not NUL-terminated.  NULL for other pins. */
-static const char *owner_of(const struct journal_pin *pin)
-{
-    size_t prefix = strlen(PIN_PREFIX);
-
-    return strncmp(pin->name, PIN_PREFIX, prefix) == 0 && strlen(pin->name) > prefix + ID_CHARS ? pin->name + prefix : NULL;
-}
-
-static bool belongs_to(const struct journal_pin *pin, const char *id)
-{
-    return owner_of(pin) != NULL && strncmp(owner_of(pin), id, ID_CHARS) == 0;
-}
 
 /* ---- dropping pins ---- */
 
@@ -60,7 +45,7 @@ static int unpin_journal(struct journal_admin *a, uint64_t journal_id, const cha
     for (uint32_t i = 0; i < read.root.pins.count && rc == 0; i++) {
         const struct journal_pin *pin = &read.root.pins.v[i];
 
-        if (belongs_to(pin, id) && (saved == NULL || journal_pins_find(&saved->pins, pin->name) == NULL)) {
+        if (backup_pin_belongs_to(pin, id) && (saved == NULL || journal_pins_find(&saved->pins, pin->name) == NULL)) {
             rc = journal_admin_unpin(a, journal_id, pin->name);
             *dropped += rc == 0;
         }
@@ -102,45 +87,6 @@ static int write_saved(const struct journal_backup *b, struct saved_journals *s)
 
 /* ---- before the volumes are copied ---- */
 
-/* Reads a root together with its dead lists, which the holder may replace meanwhile.  A list that is missing from an unchanged root
- * is lost, which only leaves garbage behind. */
-static int read_whole(struct journal_admin *a, uint64_t id, struct root_read *read)
-{
-    uint64_t version = UINT64_MAX;
-
-    for (unsigned i = 0; i < READ_TRIES; i++) {
-        root_read_release(read);
-        *read = (struct root_read){.id = id};
-        int rc = journal_admin_read(a, read);
-        if (rc != 0)
-            return rc;
-        rc = root_load_dead_lists(a, &read->root);
-        if (rc != DFS_ENOTFOUND || read->reg.version == version)
-            return rc == DFS_ENOTFOUND ? 0 : rc;
-        version = read->reg.version;
-    }
-    return journal_admin_fail(a, DFS_EBUSY, "its root changes faster than it can be read");
-}
-
-static int save_root(struct journal_backup *b, struct journal_root *root)
-{
-    for (uint32_t i = root->pins.count; i-- > 0;)
-        if (owner_of(&root->pins.v[i]) != NULL && (root->is_removed || strcmp(root->pins.v[i].name, b->pin) != 0))
-            root_drop_pin(root, i);
-    const struct journal_pin *pin = journal_pins_find(&root->pins, b->pin);
-    if (pin == NULL && !root->is_removed)
-        return journal_admin_fail(&b->admin, DFS_ESTALE, "its pin is missing");
-    for (uint32_t i = 0; pin != NULL && i < root->pins.count; i++) /* the root lacks the runs that a rollback has revived */
-        if (journal_pin_is_undo(root->pins.v[i].name) && root->pins.v[i].checkpoint >= pin->checkpoint && !root->is_removed)
-            return journal_admin_fail(&b->admin, DFS_ESTALE, "it was rolled back just now");
-    root_roll_back(root, pin);
-    if (journal_kind_is_map(root->kind)) { /* each deleted needle may be a run; the service's check finds those that are left out */
-        root->dead.count = (uint32_t)min_u64(root->dead.count, PARTITION_RUNS_MAX - b->partition_runs);
-        b->partition_runs += root->dead.count;
-    }
-    return saved_journals_add(&b->next, root);
-}
-
 /* A removed journal is saved for the sake of its clones.  It gets no pin, or its space would never be freed. */
 static int pin_and_save(struct journal_backup *b, const struct journal_register *reg)
 {
@@ -150,13 +96,13 @@ static int pin_and_save(struct journal_backup *b, const struct journal_register 
     memcpy(request.name, b->pin, sizeof request.name);
     int rc = reg->name[0] != '\0' ? journal_admin_apply(&b->admin, reg->id, &request) : 0;
     if (rc == 0 || rc == DFS_ENOTFOUND)
-        rc = read_whole(&b->admin, reg->id, &read);
+        rc = backup_pin_read_root(&b->admin, reg->id, &read);
     /* The backup keeps a volume that the cluster has lost, so the state of the last run is still whole. */
     if (rc == 0 && !read.root.is_removed && saved_journals_find(&b->previous, reg->id) != NULL &&
         journal_check_volumes(&b->admin, reg->id, b->pin) != 0)
         rc = journal_admin_fail(&b->admin, DFS_ECORRUPT, "%s; see `dfs journal check`", b->admin.error);
-    if (rc == 0)
-        rc = save_root(b, &read.root);
+    if (rc == 0 && (rc = backup_pin_trim_root(&b->admin, &read.root, b->pin, &b->partition_runs)) == 0)
+        rc = saved_journals_add(&b->next, &read.root);
     root_read_release(&read);
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
@@ -182,7 +128,7 @@ static int pin_all(struct journal_backup *b, bool *is_usable)
     int status = 0;
 
     rand_bytes(&run, sizeof run);
-    snprintf(b->pin, sizeof b->pin, PIN_PREFIX "%s:%08" PRIx32, b->id, run);
+    snprintf(b->pin, sizeof b->pin, BACKUP_PIN_PREFIX "%s:%08" PRIx32, b->id, run);
     if (journal_admin_list(&b->admin, &regs, &count) != 0)
         return tool_complain("backup", "cannot list the journals: %s", b->admin.error);
     move_to_end(regs, count, "fs/0");
@@ -229,7 +175,7 @@ static int on_begin(void *arg, const char *dir, const char *id, bool masters_hav
     struct journal_backup *b = arg;
 
     snprintf(b->path, sizeof b->path, "%s/" SAVED_JOURNALS_NAME, dir);
-    snprintf(b->id, sizeof b->id, "%.*s", (int)ID_CHARS, id);
+    snprintf(b->id, sizeof b->id, "%.*s", (int)BACKUP_ID_CHARS, id);
     int rc = saved_journals_read(b->path, &b->previous);
     if (rc == DFS_ENOTFOUND && !masters_have_journals)
         return 0;
@@ -281,20 +227,6 @@ static int verify_pins(struct journal_backup *b, const struct journal_root *save
     return status;
 }
 
-/* A restore leaves such a clone out, because nothing would keep the blocks that it inherits. */
-static int report_orphans(const struct saved_journals *s)
-{
-    int status = 0;
-
-    for (const struct journal_root *root = s->roots; root < s->roots + s->count; root++)
-        if (!root->is_removed && saved_journals_lack_parent(s, root))
-            status = tool_complain("backup",
-                                   "disk '%s' cannot be restored without the disk that it was cloned from. If that disk is lost, "
-                                   "copy '%s' to a new disk with nbdcopy, and remove it",
-                                   root->name, root->name);
-    return status;
-}
-
 static int on_end(void *arg, bool is_copied)
 {
     struct journal_backup *b = arg;
@@ -313,7 +245,7 @@ static int on_end(void *arg, bool is_copied)
     else if (journal_counts_sum(counts) > 0)
         printf("The backup has %s. The cluster keeps their data until the next run, under the backup id %s.\n",
                journal_phrase(counts).text, b->id);
-    status |= report_orphans(&b->next);
+    status |= backup_report_orphans(&b->next);
     return status | unpin_unsaved(b);
 }
 
@@ -352,9 +284,9 @@ static int list_pins(struct journal_admin *a)
                 printf("`dfs %s check` has pinned %s since %s. The next check drops that pin, or a gateway does after a day.\n",
                        journal_service(regs[i].kind), journal_label(regs[i].name, regs[i].id).text,
                        phrase_time(pin->created_s).text);
-            if (owner_of(pin) == NULL)
+            if (backup_pin_owner(pin) == NULL)
                 continue;
-            printf("Backup %.*s has pinned %s since %s.\n", (int)ID_CHARS, owner_of(pin),
+            printf("Backup %.*s has pinned %s since %s.\n", (int)BACKUP_ID_CHARS, backup_pin_owner(pin),
                    journal_label(regs[i].name, regs[i].id).text, phrase_time(pin->created_s).text);
             listed++;
         }
@@ -371,13 +303,16 @@ int tool_journal_unpin(const struct tool_options *o, int argc, char **argv)
     struct journal_admin a;
     uint64_t dropped = 0;
 
-    if (argc > 1 || (argc == 1 && (strlen(argv[0]) != ID_CHARS || strspn(argv[0], "0123456789abcdef") != ID_CHARS)))
+    if (argc > 1 || (argc == 1 && (strlen(argv[0]) != BACKUP_ID_CHARS || strspn(argv[0], "0123456789abcdef") != BACKUP_ID_CHARS)))
         return tool_usage("journal unpin", "give one backup id of 8 hexadecimal digits, or none to list them");
     if (journal_admin_open(&a, "journal unpin", o->server, o->timeout_ms) != 0)
         return tool_complain("journal unpin", "%s", a.error);
+    bool had_report = argc == 1 && backup_report_send(o->server, &(struct backup_report){.id = argv[0], .forgets = true}) == 0;
     int status = argc == 0 ? list_pins(&a) : unpin_all(&a, "journal unpin", argv[0], &(struct saved_journals){0}, &dropped);
     if (dropped > 0)
         printf("Dropped %s of backup %s.\n", phrase_count(dropped, "pin", "pins").text, argv[0]);
+    else if (had_report && status == 0)
+        printf("Backup %s has no pins. `dfs status` no longer shows it.\n", argv[0]);
     else if (argc == 1 && status == 0)
         status = tool_complain("journal unpin", "backup %s has no pins; this command lists them: %s", argv[0],
                                advice_command("dfs journal unpin -master %s", o->server).text);

@@ -9,10 +9,12 @@
 #include "cli/admin/tool_run.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/new_roots.h"
+#include "cli/undo/since.h"
 #include "master/restore/seed.h"
 #include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/text/reporter.h"
 
 #define TOOL     "restore"
@@ -123,16 +125,21 @@ static int on_prepare(void *restore, struct restore_source *source, struct resto
 
     r->source = source;
     snprintf(path, sizeof path, "%s/" SAVED_JOURNALS_NAME, source->dir);
-    int rc = saved_journals_read(path, &r->saved);
+    int rc = saved_journals_load(source, &r->saved);
     if (rc == DFS_ENOTFOUND)
         return 0;
     bool lacks_volumes = rc == 0 && r->saved.count > 0 && volume_for_roots(r) == NULL;
-    if (rc != 0 || lacks_volumes || (rc = register_all(r)) != 0)
+    if (rc == 0 && !lacks_volumes)
+        rc = register_all(r);
+    const char *why = lacks_volumes ? "the backup has no volume of the log collection" : dfs_err_text(rc);
+    if ((rc != 0 || lacks_volumes) && backup_has_points(source->dir))
+        return tool_complain(TOOL, "cannot use the journals of this recovery point: %s. Choose another with -at", why);
+    if (rc != 0 || lacks_volumes)
         return tool_complain(TOOL,
                              "cannot use '%s': %s. If you move that file away, the restore goes on, but virtual disks, S3 "
                              "buckets and file systems need `dfs journal rebuild`, and may be damaged if they were in use during "
                              "the backup",
-                             path, lacks_volumes ? "the backup has no volume of the log collection" : dfs_err_text(rc));
+                             path, why);
     *changes = (struct restore_changes){r->saved.collection, is_obsolete, r->needles, r->count};
     return 0;
 }
@@ -143,7 +150,7 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
 {
     struct journal_restore *r = restore;
     struct fsm *state = &r->state;
-    int rc = saved_policies_load(source->dir, &state->policies);
+    int rc = saved_policies_load(source, &state->policies);
 
     state->ids = (struct fsm_ids){.key_high_water = source->key_ceiling + r->count, .max_volume_id = source->max_volume_id};
     snprintf(state->ids.cluster_id, sizeof state->ids.cluster_id, "%s", source->cluster_id);
@@ -165,7 +172,18 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
 int tool_restore(const struct file_tool_options *o, int argc, char **argv)
 {
     struct journal_restore r = {0};
-    int status = restore_main(o, &(struct restore_hooks){&r, on_prepare, on_seed}, argc, argv);
+    const struct restore_hooks hooks = {&r, on_prepare, on_seed};
+    struct file_tool_options options = *o;
+    time_t at = 0;
+
+    if (o->at[0] != '\0' && since_parse(o->at, (time_t)clock_wall_s(), &at) != 0)
+        return tool_usage(TOOL, "-at " SINCE_FORMS);
+    if (o->in_place && o->at[0] != '\0')
+        return tool_usage(TOOL, "-inPlace takes the newest recovery point and removes all others: use -at with -dir");
+    if (o->in_place && (argc != 1 || o->dirs[0] != '\0' || o->volumes[0] != '\0'))
+        return tool_usage(TOOL, "with -inPlace, specify the backup directory, and neither -dir nor -volumes");
+    options.at_s = o->at[0] != '\0' ? max_u64((uint64_t)at, 1) : 0;
+    int status = o->in_place ? promote_main(o, &hooks, argv[0]) : restore_main(&options, &hooks, argc, argv);
 
     for (size_t i = 0; i < r.count; i++)
         needle_bytes_free(&r.needles[i].content);

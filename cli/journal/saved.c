@@ -205,6 +205,17 @@ int saved_journals_read(const char *path, struct saved_journals *out)
     return rc;
 }
 
+int saved_journals_load(const struct restore_source *source, struct saved_journals *out)
+{
+    struct bytes content = BYTES_NONE;
+    int rc = restore_source_saved(source, SAVED_JOURNALS, &content);
+
+    if (rc == 0)
+        rc = saved_journals_decode(content, out);
+    free((void *)(uintptr_t)content.p);
+    return rc;
+}
+
 /* ---- rolling back ---- */
 
 void root_drop_pin(struct journal_root *root, uint32_t index)

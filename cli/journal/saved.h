@@ -10,11 +10,12 @@
  *             bytes, and a length of 0 ends the dead lists
  *    end    4 CRC-32C of all bytes before
  *
- * Any thread.  Only saved_journals_read() blocks. */
+ * Any thread.  Only reading and loading block. */
 #ifndef DFS_CLI_JOURNAL_SAVED_H
 #define DFS_CLI_JOURNAL_SAVED_H
 
 #include "gateway/journal/root.h"
+#include "volume/engine/tools/tools.h"
 
 #define SAVED_JOURNALS_NAME      "dfs.journals"
 #define SAVED_JOURNALS_BYTES_MAX (480u << 20)
@@ -34,6 +35,8 @@ int saved_journals_encode(const struct saved_journals *s, struct bytes *out);
 int saved_journals_decode(struct bytes in, struct saved_journals *out);
 /* The same for a file, with the errors of disk_read_file(). */
 int saved_journals_read(const char *path, struct saved_journals *out);
+/* The same for a backup that is being restored, or for its selected recovery point. */
+int saved_journals_load(const struct restore_source *source, struct saved_journals *out);
 /* Frees the roots, and leaves the set empty. */
 void saved_journals_release(struct saved_journals *s);
 

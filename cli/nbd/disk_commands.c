@@ -10,6 +10,7 @@
 #include "cli/nbd/disk_copy.h"
 #include "cli/nbd/disk_report.h"
 #include "cli/nbd/disk_undo.h"
+#include "cli/undo/since.h"
 #include "conf/size.h"
 #include "gateway/nbd/disk_names.h"
 #include "gateway/nbd/vdisk/vdisk.h"
@@ -366,7 +367,11 @@ static int restore_from(void *arg, struct restore_source *backup)
 /* A backup that cannot be opened prints its own line. */
 static int restore_disk(struct invocation *v)
 {
-    return restore_source_use(v->tool, v->path, restore_from, v);
+    time_t at = 0;
+
+    if (v->options->since[0] != '\0' && since_parse(v->options->since, (time_t)clock_wall_s(), &at) != 0)
+        return tool_usage(v->tool, "-at " SINCE_FORMS);
+    return restore_source_use(v->tool, v->path, (uint64_t)at, restore_from, v);
 }
 
 static int remove_snapshot(struct invocation *v)

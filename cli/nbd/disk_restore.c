@@ -210,12 +210,10 @@ int disk_restore(struct disk_copy *c, struct restore_source *backup, const struc
 {
     struct saved_journals saved = {0};
     const struct journal_root *found = NULL;
-    char path[PATH_MAX];
+    int rc = saved_journals_load(backup, &saved);
 
-    snprintf(path, sizeof path, "%s/" SAVED_JOURNALS_NAME, backup->dir);
-    int rc = saved_journals_read(path, &saved);
     if (rc != 0 && rc != DFS_ENOTFOUND)
-        return journal_admin_fail(c->admin, rc, "cannot read '%s': %s", path, dfs_err_text(rc));
+        return journal_admin_fail(c->admin, rc, "cannot read the journals in '%s': %s", backup->dir, dfs_err_text(rc));
     for (uint32_t i = 0; i < saved.count; i++)
         if (!saved.roots[i].is_removed && strcmp(saved.roots[i].name, source->disk) == 0)
             found = &saved.roots[i];

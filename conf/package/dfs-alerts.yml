@@ -167,6 +167,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "A certificate of {{ $labels.instance }} is near the end of its lifetime."}
+      - alert: DfsMirrorLags
+        expr: dfs_backup_complete_lag_seconds >= 4 * (dfs_backup_interval_seconds > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The mirror {{ $labels.backup }} is {{ $value | humanizeDuration }} behind."}
       - alert: DfsAtRisk
         expr: max by (job) (dfs_cluster_health) > 0
         for: 1h

@@ -29,6 +29,9 @@ for daemon in master volume server s3 fs; do
         echo "dfs: $unit is still running the old version: correct dfs.ini, then restart it" >&2
     fi
 done
+if systemctl --quiet is-active dfs-mirror.service; then
+    deb-systemd-invoke restart dfs-mirror.service
+fi
 # Clients that do not reconnect would get I/O errors from a restart, so the operator chooses its time.
 if systemctl --quiet is-active dfs-nbd.service; then
     echo "dfs: dfs-nbd.service is still running the old version: restart it when its clients can reconnect; see dfs-nbd(8)" >&2

@@ -2,7 +2,7 @@
 # During an upgrade, the daemons keep running until the new binary is installed.
 set -eu
 if [ "$1" = remove ] && [ -d /run/systemd/system ]; then
-    for name in nbd fs s3 weed-s3 filer server volume master; do
+    for name in mirror nbd fs s3 weed-s3 filer server volume master; do
         [ -f "/etc/systemd/system/dfs-$name.service" ] || deb-systemd-invoke stop "dfs-$name.service"
     done
 fi

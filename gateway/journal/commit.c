@@ -17,10 +17,10 @@ static void committed(struct journal *j)
     j->reg.root = c->call.request.reg.root;
     j->reg.usage = c->call.request.reg.usage;
     if (c->has_pins) {
+        garbage_review_lists(j, &c->pins);
         free(j->root.pins.v);
         j->root.pins = c->pins;
         c->pins = (struct journal_pins){0};
-        garbage_review_lists(j);
     }
     if (c->has_name) {
         memcpy(j->reg.name, j->root.name, sizeof j->reg.name);
@@ -103,7 +103,7 @@ static void write_root(struct journal *j)
     struct commit *c = &j->commit;
 
     if (c->has_pins)
-        garbage_review_lists(j);
+        garbage_review_lists(j, &c->pins);
     c->has_name = c->new_name[0] != '\0' && !j->root.is_removed;
     if (c->has_name)
         memcpy(j->root.name, c->new_name, sizeof j->root.name);

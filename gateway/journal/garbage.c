@@ -198,6 +198,7 @@ static void start_deleting(struct journal *j)
 
 static void summarize(const struct journal *j, const struct dead_run *run, struct dead_list *list)
 {
+    list->died_before = max_u64(list->died_before, run->died + (run->died != UINT64_MAX));
     if (journal_pins_keep(&j->root.pins, run))
         list->pinned_bytes += run->bytes;
     else
@@ -345,10 +346,29 @@ void garbage_step(struct journal *j)
         start_reading(j);
 }
 
-void garbage_review_lists(struct journal *j)
+/* The oldest checkpoint that a pin names now and none will name; UINT64_MAX if there is none. */
+static uint64_t oldest_unpinned(const struct journal_pins *now, const struct journal_pins *next)
 {
-    for (uint32_t i = 0; i < j->root.lists.count; i++)
-        j->root.lists.v[i].due_s = 0;
+    for (uint32_t i = 0, k = 0; i < now->count; i++) {
+        while (k < next->count && next->v[k].checkpoint < now->v[i].checkpoint)
+            k++;
+        if (k == next->count || next->v[k].checkpoint != now->v[i].checkpoint)
+            return now->v[i].checkpoint;
+    }
+    return UINT64_MAX;
+}
+
+/* A mirror drops a recent pin every few seconds, which must not cause the lists of old snapshots to be read. */
+void garbage_review_lists(struct journal *j, const struct journal_pins *next)
+{
+    uint64_t checkpoint = oldest_unpinned(&j->root.pins, next);
+
+    for (uint32_t i = 0; i < j->root.lists.count && checkpoint != UINT64_MAX; i++) {
+        struct dead_list *list = &j->root.lists.v[i];
+
+        if (list->died_before == 0 || checkpoint < list->died_before - 1)
+            list->due_s = 0;
+    }
 }
 
 uint64_t garbage_pinned_bytes(const struct journal *j)

@@ -18,6 +18,7 @@ enum journal_bug_kind {
     JOURNAL_BUG_RESUMES_BLINDLY,      /* a gateway retakes a disk for the clients that it has, although it has lost its role */
     JOURNAL_BUG_REMOVE_WHEN_SENT,     /* the row of an S3 event is removed whatever the target responds */
     JOURNAL_BUG_LOSS_NOT_COUNTED,     /* an event for which its queue has no room is not counted */
+    JOURNAL_BUG_REUSE_ANY_PIN,        /* a mirror uses its last pin again although the journal has a tail */
 };
 
 extern enum journal_bug_kind journal_bug;

@@ -57,8 +57,8 @@ static void progress_step(struct journal *j)
 static void run_steps(void *arg)
 {
     /* closing_step() comes last: it concludes from idle parts that their work is done. */
-    static void (*const steps[])(struct journal *j) = {
-        lease_step,      replay_step, open_step,   append_step,  space_step,  progress_step,
+    static void (*const steps[])(struct journal * j) = {
+        lease_step,      replay_step, open_step,   append_step,  space_step,  progress_step, pins_step,
         checkpoint_step, ranges_step, commit_step, garbage_step, report_step, closing_step,
     };
     struct journal *j = arg;

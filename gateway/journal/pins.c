@@ -13,6 +13,9 @@
 
 #define REQUESTS_MAX (2u * JOURNAL_PINS_MAX)
 #define UNDO_PINS_MAX (JOURNAL_PINS_MAX / 4) /* so that frequent rollbacks leave room for snapshots and backups */
+#define REVIEW_MS     1000u
+#define MIRROR_PIN_S  86400u
+#define SUPERSEDED_MS 600000u /* a mirror may use an old pin again, and needs time to replace it after the next write */
 
 uint32_t journal_pin_count(const struct journal *j)
 {
@@ -68,19 +71,45 @@ void pins_request(struct journal *j, const struct journal_request *request)
     journal_wake(j);
 }
 
-void journal_expire_pins(struct journal *j, const char *prefix, uint64_t age_s)
+static void expire_pin(struct journal *j, const struct journal_pin *pin, uint64_t age_s)
 {
+    struct journal_request request = {.kind = JOURNAL_REQUEST_UNPIN};
     uint64_t now_s = clock_wall_s();
 
-    for (uint32_t i = 0; i < j->root.pins.count; i++) {
-        const struct journal_pin *pin = &j->root.pins.v[i];
-        struct journal_request request = {.kind = JOURNAL_REQUEST_UNPIN};
+    memcpy(request.name, pin->name, sizeof request.name);
+    if (now_s - min_u64(now_s, pin->created_s) < age_s || is_repeated(&j->pin_requests, &request))
+        return;
+    log_info("journal '%s': dropping the expired pin '%s'", j->root.name, pin->name);
+    pins_request(j, &request);
+}
 
-        if (strncmp(pin->name, prefix, strlen(prefix)) != 0 || now_s - min_u64(now_s, pin->created_s) < age_s)
+void journal_expire_pins(struct journal *j, const char *prefix, uint64_t age_s)
+{
+    for (uint32_t i = 0; i < j->root.pins.count; i++)
+        if (strncmp(j->root.pins.v[i].name, prefix, strlen(prefix)) == 0)
+            expire_pin(j, &j->root.pins.v[i], age_s);
+}
+
+/* A pin of the current checkpoint keeps nothing, so it stays. */
+void pins_step(struct journal *j)
+{
+    struct pin_requests *state = &j->pin_requests;
+    uint64_t now_ms = journal_now_ms(j), since_ms = state->superseded_since_ms != 0 ? state->superseded_since_ms : now_ms;
+
+    if (!journal_may_commit(j) || j->commit.has_pins || now_ms < state->next_review_ms)
+        return;
+    state->next_review_ms = now_ms + REVIEW_MS;
+    state->superseded_since_ms = 0;
+    for (uint32_t i = 0; i < j->root.pins.count && j->root.pins.v[i].checkpoint < j->checkpoint.committed; i++) {
+        const struct journal_pin *pin = &j->root.pins.v[i];
+
+        if (!journal_pin_has_suffix(pin, PIN_SUFFIX_MIRROR) && !journal_pin_has_suffix(pin, PIN_SUFFIX_POINTS))
             continue;
-        log_info("journal '%s': dropping the expired pin '%s'", j->root.name, pin->name);
-        memcpy(request.name, pin->name, sizeof request.name);
-        pins_request(j, &request);
+        state->superseded_since_ms = since_ms;
+        if (journal_room_bytes(j) == 0)
+            expire_pin(j, pin, 0);
+        else if (now_ms - since_ms >= clock_interval_ms(SUPERSEDED_MS))
+            expire_pin(j, pin, MIRROR_PIN_S);
     }
 }
 

@@ -87,6 +87,8 @@ void report_fill(struct journal *j, struct journal_report *out)
     if (j->phase > PHASE_LOADING) {
         out->usage.pins = j->root.pins.count;
         out->usage.pinned_bytes = garbage_pinned_bytes(j);
+        for (uint32_t i = 0; i < j->root.pins.count; i++)
+            out->has_mirror_pin |= journal_pin_has_suffix(&j->root.pins.v[i], PIN_SUFFIX_MIRROR);
     }
     /* The removal of a clone waits for its parent, and that may wait for its own. */
     for (const struct journal *k = j; k != NULL; k = k->closing.parent.journal)

@@ -322,6 +322,13 @@ static int is_after_pin(const void *checkpoint, const void *pin)
     return *(const uint64_t *)checkpoint > ((const struct journal_pin *)pin)->checkpoint;
 }
 
+bool journal_pin_has_suffix(const struct journal_pin *pin, const char *suffix)
+{
+    const char *last = strrchr(pin->name, suffix[0]);
+
+    return last != NULL && strcmp(last, suffix) == 0;
+}
+
 bool journal_pins_keep(const struct journal_pins *pins, const struct dead_run *run)
 {
     size_t i = lower_bound(&run->born, pins->v, pins->count, sizeof *pins->v, is_after_pin);

@@ -18,6 +18,10 @@
 #define DEAD_LIST_RUNS_MAX 16384u
 #define DEAD_NEVER UINT64_MAX
 #define JOURNAL_UNDO_PREFIX "undo:" /* and the number of the checkpoint */
+/* The pin of a backup with recovery points ends in one of these: the first with -every, the second without.  No point depends on
+ * such a pin, so the holder may drop it. */
+#define PIN_SUFFIX_MIRROR   ":mirror"
+#define PIN_SUFFIX_POINTS   ":points"
 
 /* The values are stored. */
 enum range_kind { RANGE_SMALL_RECORDS, RANGE_LARGE_RECORDS, RANGE_BLOBS, RANGE_KINDS };
@@ -54,6 +58,7 @@ struct dead_list {
     uint64_t due_s;        /* when the first run may be deleted; DEAD_NEVER while pins keep all */
     uint64_t pinned_bytes; /* as of the last time that the list was read or written */
     uint64_t version;      /* not stored; as in a run */
+    uint64_t died_before;  /* not stored: more than `died` of each run; 0 until the list has been read or written */
 };
 
 struct dead_lists {
@@ -122,6 +127,8 @@ bool journal_pin_is_undo(const char *name);
 const struct journal_pin *journal_removal_pin(const struct journal_root *root, const struct journal_pins *pins);
 /* Drops the pins that go with that one: all undo pins, and the snapshots, which are the pins without a colon in their names. */
 void journal_pins_drop_trash(struct journal_pins *pins);
+/* Whether the pin's name ends in that text. */
+bool journal_pin_has_suffix(const struct journal_pin *pin, const char *suffix);
 /* Whether a pin keeps the run. */
 bool journal_pins_keep(const struct journal_pins *pins, const struct dead_run *run);
 

@@ -122,6 +122,8 @@ struct pin_requests {
         uint64_t last_record; /* that a new pin must cover */
     } *v;
     uint32_t count, cap;
+    uint64_t next_review_ms;      /* of the mirrors' pins */
+    uint64_t superseded_since_ms; /* since when one of those is older than the checkpoint; 0: none is */
 };
 
 struct commit {
@@ -318,6 +320,8 @@ void checkpoint_stop(struct journal *j);
 
 /* Queues a request about a pin. */
 void pins_request(struct journal *j, const struct journal_request *request);
+/* Drops the pins of mirrors that keep garbage for too long, or in a full store. */
+void pins_step(struct journal *j);
 /* Whether the oldest request needs a checkpoint first. */
 bool pins_need_checkpoint(const struct journal *j);
 /* Prepares the undo pin, if one is wanted, just before a checkpoint replaces that of j->root. */
@@ -336,8 +340,8 @@ void commit_stop(struct journal *j);
 
 /* Deletes what is due, and moves runs between the root and dead lists. */
 void garbage_step(struct journal *j);
-/* Makes all dead lists due, because a pin may have gone. */
-void garbage_review_lists(struct journal *j);
+/* Makes the dead lists due that may have a run which one of the committed pins keeps, and `next` lacks that pin. */
+void garbage_review_lists(struct journal *j, const struct journal_pins *next);
 /* The bytes that only pins keep. */
 uint64_t garbage_pinned_bytes(const struct journal *j);
 /* Cancels the work in progress. */

@@ -11,6 +11,7 @@
 #include "master/assign/assign_error.h"
 #include "master/health/cluster_status.h"
 #include "master/health/health.h"
+#include "master/health/mirror_health.h"
 #include "master/health/page.h"
 #include "master/inventory/inventory.h"
 #include "master/lookup.h"
@@ -396,6 +397,18 @@ static void run_collection_delete(struct master_req *q)
     http_req_drop(q->http);
 }
 
+static void run_mirror_report(struct master_req *q)
+{
+    int rc = mirror_reports_take(health_mirrors(q->master), &q->params, loop_now_ms(q->master->loop));
+
+    if (rc == 0)
+        http_reply_empty(q->http, 204);
+    else if (rc == DFS_ENOTFOUND)
+        http_reply_error(q->http, 409, "no mirror with that id has reported");
+    else
+        http_reply_error(q->http, 400, "a report needs an id of 8 hexadecimal digits, and its times must be numbers");
+}
+
 /* ---- routes ---- */
 
 static const struct master_route routes[] = {
@@ -420,6 +433,7 @@ static const struct master_route routes[] = {
     {"/disk/drain", PERM_ADMIN, 0, BY_LEADER, master_disk_drain},
     {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, master_accept},
     {"/journal", PERM_ADMIN, 0, BY_LEADER, master_journal},
+    {"/backup/report", PERM_ADMIN, 0, BY_LEADER, run_mirror_report},
     {"/col/policy", PERM_ADMIN, 0, BY_LEADER, master_policy},
     {"/ec/status", PERM_STATUS, 0, BY_LEADER, master_coding_status},
     {"/ec/encode", PERM_ADMIN, 0, BY_LEADER, master_coding_encode},

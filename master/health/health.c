@@ -8,6 +8,7 @@
 #include "master/health/coding_health.h"
 #include "master/health/fs_health.h"
 #include "master/health/min_replicas_status.h"
+#include "master/health/mirror_health.h"
 #include "master/health/node_health.h"
 #include "master/health/policy_health.h"
 #include "master/health/raft_findings.h"
@@ -54,6 +55,7 @@ struct health {
 
     /* on the leader */
     struct probes probes;
+    struct mirror_reports mirrors;
     uint64_t changed_ms;
     uint64_t reported_ms; /* since when all servers have reported after that change; 0 = they have not */
     bool settled;         /* and their replicas have been counted and verified since */
@@ -211,10 +213,13 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_vdisks(&e);
         check_s3(&e, &h->shown.s3);
         check_file_systems(&e, &h->shown.fs);
+        check_mirrors(&e, &h->mirrors);
         check_weak_replication(&e);
         check_reclaimable(&e);
         check_settling(h, &e);
         check_slots(&e);
+    } else {
+        mirror_reports_clear(&h->mirrors);
     }
     if (known && e.out->verdict != SEVERITY_UNREADABLE)
         file_count_say(e.files, &m->topology, e.out, c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0,
@@ -442,4 +447,11 @@ void health_metrics(const struct master_server *m, struct text_buffer *out)
     metric_put(f, LABELS("copies", "any"), c->all.needles);
     metric_put(f, LABELS("copies", "one"), c->sole_needles);
     metric_put(f, LABELS("copies", "too_few"), c->under_replicated.needles);
+    mirror_metrics(m, &m->health->mirrors, out);
+}
+
+struct mirror_reports *health_mirrors(const struct master_server *m)
+{
+    m->health->reuse_until_ms = 0;
+    return &m->health->mirrors;
 }

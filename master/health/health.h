@@ -11,6 +11,7 @@ struct cluster_check;
 struct health;
 struct http_req;
 struct master_server;
+struct mirror_reports;
 struct text_buffer;
 
 /* Call after the planner exists.  DFS_ENOMEM. */
@@ -26,6 +27,8 @@ void health_metrics(const struct master_server *m, struct text_buffer *out);
 const struct findings *health_findings(const struct master_server *m);
 /* Reports the findings of one check of cluster_findings.h, as this master sees them now.  /cluster/status is built from this. */
 void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s);
+/* The reports of the mirrors, for a caller that changes them. */
+struct mirror_reports *health_mirrors(const struct master_server *m);
 /* A volume server has joined or left, or the leader has changed: earlier reports no longer count. */
 void health_invalidate(struct master_server *m);
 /* For a request that shows the findings: calls serve(r), at once or later, unless the client has gone.  A follower first fetches

@@ -62,14 +62,10 @@ int policy_file_read(const char *dir, const char *name, struct fsm_policies *out
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-int policy_file_write(const char *dir, const char *name, const struct fsm_policies *p)
+int policy_file_encode(const struct fsm_policies *p, struct bytes *out)
 {
     struct codec c = {0};
-    char path[PATH_MAX];
-    int rc = path_of(dir, name, path);
 
-    if (rc != 0 || p->count == 0)
-        return rc != 0 ? rc : disk_unlink(path);
     code_header(&c);
     for (uint32_t i = 0; i < p->count; i++) {
         struct policy_change change = policy_as_change(&p->all[i]);
@@ -77,7 +73,25 @@ int policy_file_write(const char *dir, const char *name, const struct fsm_polici
         policy_change_code(&c, &change);
     }
     codec_u32(&c, &(uint32_t){crc32c(0, c.out, c.n)});
-    rc = c.rc != 0 ? c.rc : disk_replace_file(path, c.out, c.n);
-    codec_release(&c);
+    int rc = c.rc;
+
+    if (rc == 0)
+        *out = bytes_of(c.out, c.n);
+    else
+        codec_release(&c);
+    return rc;
+}
+
+int policy_file_write(const char *dir, const char *name, const struct fsm_policies *p)
+{
+    struct bytes content = BYTES_NONE;
+    char path[PATH_MAX];
+    int rc = path_of(dir, name, path);
+
+    if (rc != 0 || p->count == 0)
+        return rc != 0 ? rc : disk_unlink(path);
+    if ((rc = policy_file_encode(p, &content)) == 0)
+        rc = disk_replace_file(path, content.p, content.n);
+    free((void *)(uintptr_t)content.p);
     return rc;
 }

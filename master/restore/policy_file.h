@@ -20,6 +20,8 @@
 int policy_file_decode(struct bytes in, struct fsm_policies *out);
 /* The same for a file, with the errors of disk_read_file().  A missing file has no policies. */
 int policy_file_read(const char *dir, const char *name, struct fsm_policies *out);
+/* The caller frees out->p.  DFS_ENOMEM. */
+int policy_file_encode(const struct fsm_policies *p, struct bytes *out);
 /* Replaces the file atomically, or removes it if there are no policies. */
 int policy_file_write(const char *dir, const char *name, const struct fsm_policies *p);
 

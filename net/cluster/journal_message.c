@@ -73,6 +73,7 @@ static const struct field report_fields[] = {
     FIELD(journal_report, clients, "clients", U32),
     FIELD(journal_report, waiting_ms, "waitingMs", U64),
     FIELD(journal_report, waiting, "waiting", TEXT),
+    FIELD(journal_report, has_mirror_pin, "mirrorPin", FLAG),
     FIELD(journal_report, s3.partitions, "partitions", U32),
     FIELD(journal_report, s3.gateways, "gateways", U32),
     FIELD(journal_report, s3.endpoint, "endpoint", TEXT),

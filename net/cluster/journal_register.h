@@ -183,6 +183,7 @@ struct journal_report {
     uint32_t clients;
     uint64_t waiting_ms;                 /* how long the oldest stalled request has waited; 0: none is stalled */
     char waiting[JOURNAL_WAIT_TEXT_MAX]; /* why, in one sentence */
+    bool has_mirror_pin;                 /* a `dfs backup -every` has pinned the journal */
     struct s3_report s3;
     struct fs_report fs;
 };

@@ -47,6 +47,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(FS_LOST, "fs_lost", "the partition of a file system is lost") \
     X(FS_UNSERVED, "fs_unserved", "no gateway holds a file system") \
     X(FS_WAITING, "fs_waiting", "a file system is stalled") \
+    X(MIRROR, "mirror", "a mirror lags or needs an operator") \
     X(MASTERS, "masters", "a master is down or degraded") \
     X(SLOW, "slow", "a disk is slow") \
     X(SPACE, "space", "disk space is running out") \

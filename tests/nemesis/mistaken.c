@@ -7,6 +7,7 @@
 #include "gateway/journal/injected_bugs.h"
 #include "master/topology/injected_bugs.h"
 #include "volume/engine/injected_bugs.h"
+#include "volume/engine/tools/point_bugs.h"
 
 /* The index of MISTAKE among the names, or 0. */
 static size_t chosen(const char *const *names, size_t count)
@@ -55,6 +56,7 @@ __attribute__((constructor)) static void choose_mistake(void)
         [JOURNAL_BUG_RESUMES_BLINDLY] = "resumes_blindly",
         [JOURNAL_BUG_REMOVE_WHEN_SENT] = "remove_when_sent",
         [JOURNAL_BUG_LOSS_NOT_COUNTED] = "loss_not_counted",
+        [JOURNAL_BUG_REUSE_ANY_PIN] = "reuse_any_pin",
     };
     static const char *const fs_names[] = {
         [FS_BUG_NONE] = "none",
@@ -64,7 +66,14 @@ __attribute__((constructor)) static void choose_mistake(void)
         [FS_BUG_APPENDS_AT_OWN_SIZE] = "appends_at_own_size",
         [FS_BUG_NO_FENCE] = "no_fence",
     };
+    static const char *const point_names[] = {
+        [POINT_BUG_NONE] = "none",
+        [POINT_BUG_COPY_BEFORE_PIN] = "copy_before_pin",
+        [POINT_BUG_NO_TOMBSTONES] = "no_tombstones",
+        [POINT_BUG_COMPACT_TO_NEWEST] = "compact_to_newest",
+    };
 
+    point_bug = (enum point_bug_kind)chosen(point_names, sizeof point_names / sizeof *point_names);
     injected_bug = (enum injected_bug_kind)chosen(names, sizeof names / sizeof *names);
     master_bug = (enum master_bug_kind)chosen(master_names, sizeof master_names / sizeof *master_names);
     journal_bug = (enum journal_bug_kind)chosen(journal_names, sizeof journal_names / sizeof *journal_names);

@@ -65,6 +65,14 @@ int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
     }
 }
 
+bool access_is_current(struct rpc *c, uint32_t volume_id)
+{
+    struct set_view set;
+
+    sets_view(deps_of(c)->sets, volume_id, &set);
+    return set.role == SET_UNMANAGED ? set.count == 0 : why_not_whole(&set) == NULL;
+}
+
 int access_read(struct rpc *c, uint32_t volume_id, int (*use)(struct rpc *c, struct raw_volume *r, void *arg), void *arg)
 {
     struct raw_volume *r = NULL;

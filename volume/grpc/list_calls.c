@@ -1,8 +1,10 @@
-/* Serves the call behind `dfs ls`: net/pb/files.proto. */
+/* Serves the calls of net/pb/files.proto, for `dfs ls` and for mirrors. */
 #include <stdlib.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/pb/files.pb-c.h"
+#include "net/sys/clock.h"
 #include "volume/base/budget.h"
 #include "volume/engine/replica/file_listing.h"
 #include "volume/grpc/access.h"
@@ -10,6 +12,7 @@
 
 #define PAGE_FILES 512u
 #define KEYS_PER_SCAN (1u << 19)
+#define UNREADABLE    (VOLUME_LOADING | VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_MOVING)
 
 struct page {
     size_t count;
@@ -95,8 +98,58 @@ static int run_list(struct rpc *c)
     return access_failed(c, q->volume_id, rc);
 }
 
-/* The response contains cookies, so the allowlist applies as it does to a call that reads needles. */
+static uint64_t stamp_of(const struct volume_info *v)
+{
+    const uint64_t parts[] = {v->dat_bytes,
+                              v->last_append_ns,
+                              v->compact_revision,
+                              v->shard_set,
+                              v->live_count,
+                              v->file_bytes,
+                              replica_placement_to_byte(v->placement),
+                              v->no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)};
+    uint64_t stamp = 0;
+
+    for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
+        stamp = (stamp ^ parts[i]) * UINT64_C(0x9e3779b97f4a7c15);
+        stamp ^= stamp >> 32;
+    }
+    return max_u64(stamp >> 1, 1);
+}
+
+/* A replica must be current before its figures are read.  Otherwise they might be those of a backfill that has ended since. */
+static int run_stamps(struct rpc *c)
+{
+    DfsPb__StampsResponse m = DFS_PB__STAMPS_RESPONSE__INIT;
+    struct volume_info *all = NULL;
+    uint32_t count = 0;
+    int rc = store_snapshot(deps_of(c)->store, &all, &count);
+
+    m.volume_ids = calloc(count + 1, sizeof *m.volume_ids);
+    m.stamps = calloc(count + 1, sizeof *m.stamps);
+    if (rc == 0 && (m.volume_ids == NULL || m.stamps == NULL))
+        rc = DFS_ENOMEM;
+    for (uint32_t i = 0; i < count && rc == 0; i++) {
+        struct volume_info now;
+
+        if (access_is_current(c, all[i].id) && store_volume_info(deps_of(c)->store, all[i].id, &now) &&
+            (now.no_write & UNREADABLE) == 0) {
+            m.volume_ids[m.n_volume_ids++] = now.id;
+            m.stamps[m.n_stamps++] = stamp_of(&now);
+        }
+    }
+    m.now_s = clock_wall_s();
+    if (rc == 0)
+        rc = rpc_send(c, &m.base);
+    free(m.volume_ids);
+    free(m.stamps);
+    free(all);
+    return rc;
+}
+
+/* The response of List contains cookies, so the allowlist applies as it does to a call that reads needles. */
 const struct rpc_method list_calls[] = {
     {"/dfs_pb.Files/List", PERM_ADMIN_ALLOWLISTED, RPC_LOOKS, RPC_ON_THREAD, &dfs_pb__file_list_request__descriptor, run_list, 0},
+    {"/dfs_pb.Files/Stamps", PERM_ADMIN, RPC_LOOKS, RPC_ON_THREAD, &dfs_pb__stamps_request__descriptor, run_stamps, 0},
     {0},
 };

@@ -64,7 +64,8 @@ void raw_close(struct raw_volume *r)
 {
     if (r == NULL)
         return;
-    atomic_store(&reader_of(r)->view.volume->raw_read_ms, clock_mono_ms() | 1); /* see PUNCH_PAUSE_AFTER_RAW_MS */
+    if (!r->tolerates_holes)
+        atomic_store(&reader_of(r)->view.volume->raw_read_ms, clock_mono_ms() | 1); /* see PUNCH_PAUSE_AFTER_RAW_MS */
     expanded_dat_close(reader_of(r)->expanded);
     replica_view_close(&reader_of(r)->view);
     free(reader_of(r)->buf);

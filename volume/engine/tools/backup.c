@@ -129,18 +129,11 @@ static int write_info(struct backup *b)
 /* Runs before any volume is copied, so that the ids in dfs.backup cover everything in the directory. */
 static int claim_backup_dir(struct backup *b)
 {
-    const struct backup_info *now = &b->catalog.ids;
-    struct backup_info *l = &b->backup_dir.info;
-
-    if (l->restored_id[0] == '\0')
-        uuid_new(l->restored_id);
-    else if (strcmp(now->cluster_id, l->cluster_id) != 0 && !uuid_succeeds(now->cluster_id, l->cluster_id))
-        return console_error(&b->console, "'%s' is the backup of another cluster (%s): use a new directory for this one (%s)",
-                             b->backup_dir.dir, l->cluster_id, now->cluster_id);
-    memcpy(l->cluster_id, now->cluster_id, sizeof l->cluster_id);
-    l->key_ceiling = now->key_ceiling > l->key_ceiling ? now->key_ceiling : l->key_ceiling;
-    l->max_volume_id = now->max_volume_id > l->max_volume_id ? now->max_volume_id : l->max_volume_id;
-    l->volumes = b->backup_dir.count;
+    if (b->backup_dir.info.has_points != 0)
+        return console_error(&b->console, "'%s' has recovery points, so each run needs -keep", b->backup_dir.dir);
+    if (backup_info_claim(&b->backup_dir.info, &b->catalog.ids, b->backup_dir.dir, &b->console) != 0)
+        return 1;
+    b->backup_dir.info.volumes = b->backup_dir.count;
     return write_info(b);
 }
 

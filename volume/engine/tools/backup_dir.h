@@ -3,6 +3,7 @@
  *   dfs.backup           the cluster that was backed up, and its highest ids
  *   dfs.journals         the saved journals, if the cluster has any; it belongs to struct backup_hooks
  *   dfs.policies         the collections' policies, if there are any; it belongs to those hooks too
+ *   dfs.points/          the recovery points (point_file.h), if it has any; each has its own journals and policies
  *   B.dat, B.idx, B.vif  a volume, copied from one of its replicas
  *   B.backup             its metadata: the verified lengths and the source.  Without this file the volume does not exist
  *   B.next-dat, ...      replacement files, which are valid as soon as B.backup says "Swapping"
@@ -17,8 +18,16 @@
 #include "net/cluster/uuid.h"
 #include "volume/engine/store_raw.h"
 #include "volume/engine/tools/console.h"
+#include "volume/engine/tools/point_file.h"
 
-#define BACKUP_INFO_NAME "dfs.backup"
+#define BACKUP_INFO_NAME   "dfs.backup"
+#define BACKUP_META_SUFFIX ".backup"
+/* Of every index in a directory with points, because its volumes may outgrow those of the source. */
+#define POINT_OFFSET_WIDTH 5u
+#define POINT_ROW_BYTES    IDX_ROW_BYTES_5
+
+/* The values are stored. */
+enum promotion_stage { PROMOTION_NONE, PROMOTION_CUTTING, PROMOTION_CLEANING };
 
 struct backup_info {
     char cluster_id[UUID_BYTES + 1];
@@ -26,6 +35,19 @@ struct backup_info {
     uint64_t key_ceiling, max_volume_id;
     uint64_t complete_s; /* start time of the last complete run; 0 = none */
     uint64_t volumes;    /* the backup holds at least this many */
+    /* With points or a promotion, dfs.backup has format 2, which earlier releases reject. */
+    uint64_t has_points, keep_s;
+    uint64_t promotion;
+};
+
+/* What a directory with points knows about a volume, whose files are then only appended to. */
+struct volume_history {
+    uint64_t file_id;                     /* random; it tells these files from earlier ones of the same volume */
+    uint64_t dropped_rows, dropped_bytes; /* by compactions, from the start of the files */
+    uint64_t live_bytes;
+    /* How far the replica on `server` has been followed; zeros if it must be compared. */
+    uint64_t source_bytes[ARRIVAL_VIF], source_revision, source_width, source_tail_crc;
+    uint64_t stamp; /* of that replica (net/pb/files.proto), or 0 */
 };
 
 struct backup_volume {
@@ -39,22 +61,58 @@ struct backup_volume {
     uint64_t revision, offset_width;
     uint64_t corrupt; /* files that were intact on no replica */
     uint64_t swapping;
+    struct volume_history history;
+
+    /* not stored */
+    uint64_t stored_bytes[ARRIVAL_VIF];                          /* as `bytes`, which backup_dir_select() shortens */
+    uint64_t last_point;                                         /* the number of the newest point that lists it */
+    enum { VOLUME_CURRENT, VOLUME_OUTDATED, VOLUME_GONE } state; /* after the last run */
+    bool cannot_compact;
 };
 
 struct backup_dir {
     const char *dir;
     int lock_fd;
+    int points_lock_fd; /* valid if `locks_points` */
+    bool locks_points;
     struct backup_info info;
     struct backup_volume *volumes; /* as found at opening, sorted by id; bytes is zero if the metadata is unreadable */
     size_t count;
+    /* After backup_dir_select(). */
+    struct point point;
+    size_t unused_count; /* volumes that the point does not list; they follow the others */
 };
 
 extern const char *const backup_suffixes[ARRIVAL_FILES], *const backup_next_suffixes[ARRIVAL_FILES];
+extern const char *const backup_saved_names[SAVED_PARTS];
 
 /* Locks and reads the directory, which to_write creates if needed. Returns 1 after printing an error. Always close it. */
 int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct console *c);
+/* The same to read. A directory with points appears as it was at the last one up to at_s, or at the newest if that is 0. A mirror
+ * may go on appending meanwhile. */
+int backup_dir_open_at(struct backup_dir *s, const char *dir, uint64_t at_s, struct console *c);
+/* The same with both locks, also if a promotion has begun. No point is selected. */
+int backup_dir_open_to_promote(struct backup_dir *s, const char *dir, struct console *c);
+/* Makes an open directory appear as it was at a point, which it chooses as above. Returns 1 after printing an error. */
+int backup_dir_select(struct backup_dir *s, uint64_t at_s, struct console *c);
 void backup_dir_close(struct backup_dir *s);
+
+/* Reads or writes dfs.backup. Reading takes no lock. DFS_ENOTFOUND, DFS_ECORRUPT, DFS_EVERSION. */
+int backup_dir_read_info(const char *dir, struct backup_info *out);
 int backup_dir_write_info(const struct backup_dir *s);
+/* Takes over the id and the highest ids of the cluster. Returns 1 after printing an error if the backup is of another one. */
+int backup_info_claim(struct backup_info *info, const struct backup_info *cluster, const char *dir, struct console *c);
+/* As restore_source_saved(). */
+int backup_dir_read_saved(const struct backup_dir *s, enum saved_part part, struct bytes *out);
+
+/* Adds the volumes of a sorted list that the directory lacks, without files. DFS_ENOMEM. */
+int backup_dir_add_missing(struct backup_dir *s, const struct backup_volume *listed, size_t count);
+/* The volume of a point's entry, or NULL. */
+struct backup_volume *backup_dir_find(const struct backup_dir *s, const struct point_volume *entry);
+/* Sets the lengths that the volume's files have in that entry. Returns false if they do not have that prefix. */
+bool backup_volume_prefix(const struct backup_volume *n, const struct point_volume *entry, uint64_t bytes[ARRIVAL_VIF]);
+/* Computes the CRC-32C of the start of a file, from the disk. */
+int backup_file_crc(int fd, uint64_t bytes, uint64_t *crc);
 /* Compares struct backup_volume, for qsort() and bsearch(). */
 int backup_volume_compare(const void *a, const void *b);
 
@@ -64,6 +122,8 @@ const char *backup_dir_path(const struct backup_dir *s, const struct backup_volu
 int backup_dir_read_file(const struct backup_dir *s, const struct backup_volume *n, enum arrival_file file, int *fd);
 /* Commits the metadata and any replacement files, which must have been flushed. */
 int backup_dir_commit(const struct backup_dir *s, struct backup_volume *n);
+/* The same if the files have only been appended to. */
+int backup_dir_commit_appended(const struct backup_dir *s, struct backup_volume *n);
 /* Rereads the metadata of n. Finishes an interrupted commit, or discards what was written after the last one. */
 int backup_dir_recover(const struct backup_dir *s, struct backup_volume *n);
 int backup_dir_remove(const struct backup_dir *s, const struct backup_volume *n);

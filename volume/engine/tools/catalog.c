@@ -4,7 +4,9 @@
 #include <jansson.h>
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/health/findings.h"
 #include "net/sys/clock.h"
 #include "net/tls/tls.h"
@@ -57,9 +59,16 @@ static int take_disk(struct catalog *k, const MasterPb__DiskInfo *disk)
 static int take_server(void *arg, const MasterPb__DataNodeInfo *node)
 {
     struct catalog *k = arg;
+    struct addr at;
     int rc = 0;
 
     k->servers++;
+    if (!ARRAY_RESERVE(k->server_addrs, k->server_cap, k->server_count + 1))
+        return DFS_ENOMEM;
+    if (addr_parse(bytes_str(node->address[0] != '\0' ? node->address : node->id), &at) == 0) {
+        at.grpc_port = node->grpc_port != 0 ? (uint16_t)node->grpc_port : at.grpc_port;
+        k->server_addrs[k->server_count++] = at;
+    }
     for (size_t d = 0; d < node->n_disk_infos && rc == 0; d++)
         rc = node->disk_infos[d]->info != NULL ? take_disk(k, node->disk_infos[d]->info) : 0;
     return rc;
@@ -147,15 +156,24 @@ static void find_unlisted(struct catalog *k)
         json_t *page = sync_get_json(k->client, &k->leader.addr, target, NULL);
         const json_t *volumes = json_object_get(page, "Volumes");
 
-        for (size_t i = 0; i < json_array_size(volumes) && !k->has_loss; i++) {
+        for (size_t i = 0; i < json_array_size(volumes); i++) {
             uint32_t id = (uint32_t)json_integer_value(json_object_get(json_array_get(volumes, i), "Id"));
 
-            k->has_loss = k->count == 0 || bsearch(&id, k->volumes, k->count, sizeof *k->volumes, compare_ids) == NULL;
+            if (k->count > 0 && bsearch(&id, k->volumes, k->count, sizeof *k->volumes, compare_ids) != NULL)
+                continue;
+            k->has_loss = true;
+            if (ARRAY_RESERVE(k->unlisted, k->unlisted_cap, k->unlisted_count + 1))
+                k->unlisted[k->unlisted_count++] = id;
         }
         uint32_t next = (uint32_t)strtoul(survey_text(page, "Next"), NULL, 10);
         json_decref(page);
         after = next > after ? next : 0;
-    } while (after != 0 && !k->has_loss);
+    } while (after != 0);
+}
+
+bool catalog_is_unavailable(const struct catalog *k, uint32_t volume_id)
+{
+    return k->unlisted_count > 0 && bsearch(&volume_id, k->unlisted, k->unlisted_count, sizeof *k->unlisted, order_by_u32) != NULL;
 }
 
 void catalog_recheck_loss(struct catalog *k)
@@ -199,6 +217,8 @@ void catalog_close(struct catalog *k)
     sync_client_free(k->client);
     json_decref(k->leader.status);
     free(k->volumes);
+    free(k->server_addrs);
+    free(k->unlisted);
 }
 
 int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_REPLICAS_MAX], size_t *count)

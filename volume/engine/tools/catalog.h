@@ -19,6 +19,10 @@ struct catalog {
     struct backup_volume *volumes; /* id, collection and length of the .dat; by id */
     size_t count;
     uint64_t servers;
+    struct addr *server_addrs; /* of those servers; a name is not looked up yet */
+    size_t server_count, server_cap;
+    uint32_t *unlisted; /* the ids that the Raft log has and the list lacks, in ascending order */
+    size_t unlisted_count, unlisted_cap;
     uint64_t unavailable; /* volumes without an up-to-date replica online */
     bool starting;        /* the list may lack volumes that are not reported yet */
     bool has_loss;        /* `dfs status` reports volumes that the list may lack */
@@ -31,6 +35,8 @@ void catalog_recheck_loss(struct catalog *k);
 /* `masters` is borrowed.  Call catalog_close() in any case. */
 int catalog_open(struct catalog *k, const char *masters);
 void catalog_close(struct catalog *k);
+/* Whether the volume is among the unlisted ones. */
+bool catalog_is_unavailable(const struct catalog *k, uint32_t volume_id);
 /* Looks up the servers that have an up-to-date replica now.  DFS_EUNAVAILABLE: all are offline; DFS_ENOTFOUND: no such volume. */
 int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_REPLICAS_MAX], size_t *count);
 /* The same, for the result code only. */

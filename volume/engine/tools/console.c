@@ -60,6 +60,10 @@ int console_error(struct console *c, const char *fmt, ...)
     vfprintf(stderr, fmt, ap);
     va_end(ap);
     fputc('\n', stderr);
+    va_start(ap, fmt);
+    if (c->status == 0)
+        vsnprintf(c->first_error, sizeof c->first_error, fmt, ap);
+    va_end(ap);
     return c->status = 1;
 }
 

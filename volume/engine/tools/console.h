@@ -3,6 +3,7 @@
 #define DFS_VOLUME_ENGINE_TOOLS_CONSOLE_H
 
 #include "net/text/progress.h"
+#include "volume/engine/tools/tools.h"
 
 #define EXIT_USAGE 2
 
@@ -10,6 +11,7 @@ struct console {
     const char *tool;
     uint64_t total_bytes, done_bytes; /* of all volumes; of those that are finished */
     int status;                       /* 1 after an error */
+    char first_error[FIRST_ERROR_MAX]; /* the one that has set the status */
 
     /* private */
     struct progress bar;
@@ -24,8 +26,6 @@ void console_progress(struct console *c, uint64_t bytes);
 int console_clear(struct console *c);
 /* Prints a line on standard output. */
 void console_say(struct console *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* Prints a line on standard error, and returns 1. */
-int console_error(struct console *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /* Prints a usage error, and returns EXIT_USAGE. */
 int console_usage(const char *tool, const char *why);
 

@@ -247,21 +247,10 @@ static void release_old(struct build *b)
 static bool trusts_old(const struct build *b)
 {
     const struct mirror *m = b->update->mirror;
-    char piece[COPIED_AT_ONCE];
-    uint64_t end = m->volume.bytes[ARRIVAL_DAT];
-    uint32_t crc = 0;
-    int rc = 0;
+    uint64_t crc;
 
-    if (m->volume.has_crc == 0 || m->takes_corrupt)
-        return true;
-    disk_drop_cache(b->old.fd, 0, end);
-    for (uint64_t at = 0; at < end && rc == 0; at += sizeof piece) {
-        size_t n = (size_t)min_u64(end - at, sizeof piece);
-
-        rc = disk_read(b->old.fd, piece, n, at, NULL);
-        crc = rc == 0 ? crc32c(crc, piece, n) : 0;
-    }
-    if (rc == 0 && crc == m->volume.crc[ARRIVAL_DAT])
+    if (m->volume.has_crc == 0 || m->takes_corrupt ||
+        (backup_file_crc(b->old.fd, m->volume.bytes[ARRIVAL_DAT], &crc) == 0 && crc == m->volume.crc[ARRIVAL_DAT]))
         return true;
     console_say(m->console, "Volume %u has changed in the backup and is fetched again: check the backup disk.", m->volume.id);
     return false;

@@ -16,9 +16,7 @@
 #include "volume/engine/tools/restore_source.h"
 #include "volume/engine/tools/tools.h"
 
-#define SLOTS       1000000u /* only free space limits a restore */
-#define MARKER_NAME "dfs.restoring"
-#define MARKER_TEXT "`dfs restore` has not finished in this directory. Run it again.\n"
+#define SLOTS 1000000u /* only free space limits a restore */
 
 struct restore {
     const struct file_tool_options *options;
@@ -35,35 +33,21 @@ struct restore {
 
 /* ---- the marker ---- */
 
-static const char *marker_path(const char *dir, char out[PATH_MAX])
-{
-    snprintf(out, PATH_MAX, "%s/" MARKER_NAME, dir);
-    return out;
-}
-
 bool restore_is_unfinished(const char *dir)
 {
     char path[PATH_MAX];
+    struct backup_info info;
     struct stat st;
 
-    if (disk_stat(marker_path(dir, path), &st) != 0)
+    if (backup_dir_read_info(dir, &info) == 0 && info.has_points != 0 && info.promotion != PROMOTION_CLEANING) {
+        log_error("'%s' is a backup with recovery points: `dfs restore -inPlace` turns it into a data directory", dir);
+        return true;
+    }
+    if (disk_stat(restore_marker_path(dir, path), &st) != 0)
         return false;
     log_error("`dfs restore` has not finished in '%s': run it again.  To start without the volumes that it cannot restore, remove "
               "'%s'", dir, path);
     return true;
-}
-
-static int set_marker(struct restore *r, const char *dir, bool is_set)
-{
-    char path[PATH_MAX];
-
-    marker_path(dir, path);
-    int rc = is_set ? disk_replace_file(path, MARKER_TEXT, strlen(MARKER_TEXT)) : disk_unlink(path);
-    if (rc == 0 && !is_set)
-        rc = disk_sync_folder(dir);
-    if (rc != 0)
-        console_error(&r->console, "cannot %s '%s': %s", is_set ? "write" : "remove", path, dfs_err_text(rc));
-    return rc;
 }
 
 static int set_markers(struct restore *r, bool is_set)
@@ -74,14 +58,14 @@ static int set_markers(struct restore *r, bool is_set)
         struct location_info location;
 
         store_location_info(r->store, i, &location);
-        rc = set_marker(r, location.dir_as_given, is_set);
+        rc = restore_set_marker(location.dir_as_given, is_set, &r->console);
     }
     return rc;
 }
 
 /* ---- volumes ---- */
 
-/* Sets *changed if the file differs from what the backup wrote. */
+/* Sets *changed if the file differs from what the backup wrote.  Its CRC also covers what follows the recovery point. */
 static int copy_file(struct restore *r, const struct backup_volume *n, struct arrival *a, enum arrival_file file, bool *changed)
 {
     uint32_t crc = 0;
@@ -103,6 +87,12 @@ static int copy_file(struct restore *r, const struct backup_volume *n, struct ar
         crc = crc32c(crc, r->piece, bytes);
         rc = arrival_append(a, file, bytes_of(r->piece, bytes));
         console_progress(&r->console, a->bytes[ARRIVAL_DAT]);
+    }
+    for (uint64_t at = end; rc == 0 && file != ARRIVAL_VIF && at < n->stored_bytes[file]; at += RAW_PIECE_BYTES) {
+        size_t bytes = (size_t)min_u64(n->stored_bytes[file] - at, RAW_PIECE_BYTES);
+
+        if (disk_read(fd, r->piece, bytes, at, NULL) == 0)
+            crc = crc32c(crc, r->piece, bytes);
     }
     disk_close(&fd);
     *changed |= file != ARRIVAL_VIF && n->has_crc != 0 && crc != n->crc[file];
@@ -211,16 +201,13 @@ static void restore_all(struct restore *r)
     for (size_t i = 0; i < s->count; i++)
         if (volume_choice_has(r->options->volumes, s->volumes[i].id))
             restore_volume(r, &s->volumes[i]);
-    if (c->total_bytes == 0)
+    if (c->total_bytes == 0 && (s->point.number == 0 || s->point.count > 0 || r->options->volumes[0] != '\0'))
         console_error(c, "the backup has none of the requested volumes");
     if (s->count < s->info.volumes)
         console_error(c, "%s missing from the backup", phrase_count(s->info.volumes - s->count, "volume is", "volumes are").text);
     console_say(c, "%s restored, with %s.", phrase_count(r->volumes, "volume is", "volumes are").text,
                 phrase_count(r->files, "file", "files").text);
-    if (s->info.complete_s == 0)
-        console_error(c, "no run of this backup was complete: files may be missing");
-    else
-        console_say(c, "The last complete backup began at %s.", phrase_time(s->info.complete_s).text);
+    restore_say_time(s, c);
 }
 
 /* ---- directories ---- */
@@ -262,7 +249,7 @@ static int populate_store(struct restore *r, const char *master_dir)
     restore_all(r);
     if (r->left_out)
         console_say(&r->console, "Fix the errors and run this command again before you start a server there. If space is short, "
-                                 "add a directory to -dir. To do without the missing volumes, remove the file " MARKER_NAME
+                                 "add a directory to -dir. To do without the missing volumes, remove the file " RESTORE_MARKER_NAME
                                  " from each directory.");
     else if (set_markers(r, false) == 0 && master_dir[0] != '\0') /* dfs.ini would select the ports and peers of the original */
         console_say(&r->console, "If the service uses these directories, start it now. To test the restore instead, run: %s",
@@ -294,12 +281,12 @@ static int restore_into(struct restore *r, char *dirs)
     return rc;
 }
 
-int restore_source_use(const char *tool, const char *dir, int (*use)(void *arg, struct restore_source *s), void *arg)
+int restore_source_use(const char *tool, const char *dir, uint64_t at_s, int (*use)(void *arg, struct restore_source *s), void *arg)
 {
     struct console console = {.tool = tool};
     struct restore_source source = {0};
     struct backup_dir backup_dir;
-    int status = backup_dir_open(&backup_dir, dir, false, &console);
+    int status = backup_dir_open_at(&backup_dir, dir, at_s, &console);
 
     if (status == 0)
         status = restore_source_init(&source, &backup_dir) == 0 ? use(arg, &source) : console_error(&console, "out of memory");
@@ -319,7 +306,7 @@ int restore_main(const struct file_tool_options *o, const struct restore_hooks *
         return 1;
     char *dirs = strdup(o->dirs);
     r.piece = malloc(RAW_PIECE_BYTES);
-    if (backup_dir_open(&r.backup_dir, argv[0], false, &r.console) == 0)
+    if (backup_dir_open_at(&r.backup_dir, argv[0], o->at_s, &r.console) == 0)
         rc = dirs != NULL && r.piece != NULL ? restore_source_init(&r.source, &r.backup_dir) : DFS_ENOMEM;
     if (rc == 0 && r.console.status == 0)
         r.console.status = hooks->prepare(hooks->arg, &r.source, &r.changes);

@@ -10,9 +10,11 @@
 #include "needle/order.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
+#include "net/text/reporter.h"
 #include "volume/engine/volume_vif.h"
 
 #define SOON_S     86400u /* the servers of a restored cluster are expected to start within this time */
+#define MARKER_TEXT "`dfs restore` has not finished in this directory. Run it again.\n"
 #define DATA_START (NEEDLE_HEADER_BYTES + 4u)
 
 struct index_entry {
@@ -211,6 +213,46 @@ void restore_source_release(struct restore_source *s)
     free(s->indexes);
     free(s->volumes);
     *s = (struct restore_source){0};
+}
+
+int restore_source_saved(const struct restore_source *s, enum saved_part part, struct bytes *out)
+{
+    return backup_dir_read_saved(s->backup_dir, part, out);
+}
+
+void restore_say_time(const struct backup_dir *s, struct console *c)
+{
+    const struct point *p = &s->point;
+
+    if (p->number != 0)
+        console_say(c, "This is the recovery point of %s.", phrase_time(p->time_s).text);
+    if (p->number != 0 ? p->complete_s == 0 : s->info.complete_s == 0)
+        console_error(c, "no run of this backup was complete: files may be missing");
+    else if (p->number == 0)
+        console_say(c, "The last complete backup began at %s.", phrase_time(s->info.complete_s).text);
+    else if (p->complete_s != p->time_s)
+        console_say(c, "It is incomplete: some volumes, disks or partitions may be as old as %s.", phrase_time(p->complete_s).text);
+}
+
+/* ---- the marker ---- */
+
+const char *restore_marker_path(const char *dir, char out[PATH_MAX])
+{
+    snprintf(out, PATH_MAX, "%s/" RESTORE_MARKER_NAME, dir);
+    return out;
+}
+
+int restore_set_marker(const char *dir, bool is_set, struct console *c)
+{
+    char path[PATH_MAX];
+
+    restore_marker_path(dir, path);
+    int rc = is_set ? disk_replace_file(path, MARKER_TEXT, strlen(MARKER_TEXT)) : disk_unlink(path);
+    if (rc == 0 && !is_set)
+        rc = disk_sync_folder(dir);
+    if (rc != 0)
+        console_error(c, "cannot %s '%s': %s", is_set ? "write" : "remove", path, dfs_err_text(rc));
+    return rc;
 }
 
 /* ---- changes ---- */

@@ -15,11 +15,19 @@ struct file_tool_options {
     const char *masters;
     const char *dirs, *master_dir; /* for restore: a comma-separated list, and one directory or "" */
     const char *volumes;           /* "3,7-12"; "" = all */
-    bool verify, prune, rows;
+    const char *keep, *every, *seeds, *at; /* as on the command line; "" = not given */
+    uint64_t at_s;                         /* `at` in Unix seconds; 0 = the newest recovery point */
+    uint64_t keep_s, every_s;              /* parsed; 0 = not given */
+    uint32_t metrics_port;
+    const char *metrics_ip;
+    bool verify, prune, rows, list, accept, in_place;
 };
 
 /* Returns NULL if the text is a valid list of volumes, or else the reason why not. */
 const char *volume_choice_check(const char *text);
+
+/* The masters' state that a backup keeps beside its volumes. */
+enum saved_part { SAVED_JOURNALS, SAVED_POLICIES, SAVED_PARTS };
 
 /* How a backup includes journals, whose needles change while the volumes are copied.  Each hook runs while the backup directory is
  * locked, prints its own errors, and returns an exit status. */
@@ -33,6 +41,49 @@ struct backup_hooks {
     int (*end)(void *arg, bool is_copied);
     /* Runs before the volumes are copied, and saves the collections' policies. */
     int (*save_policies)(const char *masters, const char *dir, bool masters_have_policies);
+};
+
+#define BACKUP_ID_CHARS 8u
+#define FIRST_ERROR_MAX 320u
+
+struct console;
+/* Prints a line on standard error, sets the exit status, and returns 1. */
+int console_error(struct console *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+
+/* Which state a journal gets in a recovery point. */
+struct pin_terms {
+    bool holds_back; /* a volume that the journals need is outdated, so they keep their previous states */
+    bool is_overdue; /* a state that may be damaged is better than no point at all */
+};
+
+struct mirror_figures {
+    char id[BACKUP_ID_CHARS + 1]; /* "" until the cluster has been recognized; the leader gets no report until then */
+    bool has_point, is_expiry_stopped;
+    /* On the monotonic clock, and negative for a time before its start: when the runs of the newest and of the newest complete
+     * point began, or else when the mirror started. */
+    int64_t point_ms, complete_ms;
+    uint64_t runs, failed_runs, fetched_bytes, last_run_ms;
+    char trouble[FIRST_ERROR_MAX];
+};
+
+/* The same for a backup with recovery points.  cli/mirror/pin_set.h describes the first four.  An error on the console makes the
+ * point incomplete. */
+struct point_hooks {
+    void *arg;
+    int (*begin)(void *arg, struct console *c, const char *id, struct bytes previous, bool masters_have_journals);
+    bool (*needs)(void *arg, const char *collection);
+    int (*save)(void *arg, struct pin_terms terms, struct bytes *out);
+    void (*end)(void *arg, bool has_new_point);
+    /* Prints what the last save() has saved. */
+    void (*describe)(void *arg);
+    /* Receives the figures whenever they change. */
+    void (*publish)(void *arg, const struct mirror_figures *f);
+    /* Runs once, with -every.  Returns 0 if the mirror can go on. */
+    int (*start_reports)(void *arg);
+    /* The live bytes of the virtual disks in saved journals. */
+    uint64_t (*disk_bytes)(struct bytes journals);
+    /* The caller frees out->p.  Returns the exit status. */
+    int (*fetch_policies)(const char *masters, struct bytes *out);
 };
 
 /* A volume of the backup that is being restored. */
@@ -64,7 +115,12 @@ int restore_source_find(struct restore_source *s, const struct fid *fid);
 int restore_source_read_needle(struct restore_source *s, const struct fid *fid, uint32_t max_bytes, struct bytes *out);
 
 /* Opens a backup directory as a restore does, and returns what use() returns for it.  Returns 1 after printing an error. */
-int restore_source_use(const char *tool, const char *dir, int (*use)(void *arg, struct restore_source *s), void *arg);
+int restore_source_use(const char *tool, const char *dir, uint64_t at_s, int (*use)(void *arg, struct restore_source *s),
+                       void *arg);
+
+/* Reads the saved journals or policies, from their file or from the recovery point.  The caller frees out->p.  DFS_ENOTFOUND if the
+ * backup has none, or another error of disk_read_file(). */
+int restore_source_saved(const struct restore_source *s, enum saved_part part, struct bytes *out);
 
 struct restore_needle {
     struct fid fid;
@@ -91,12 +147,19 @@ struct restore_hooks {
     int (*seed)(void *arg, const struct restore_source *source, const char *master_dir);
 };
 
-/* Whether a restore has begun in that data or state directory and has not finished; logs it as an error if so. */
+/* Whether a restore has begun in that data or state directory and has not finished, or the directory has recovery points and has
+ * not been promoted; logs it as an error if so. */
 bool restore_is_unfinished(const char *dir);
 
 /* argv: the backup directory. */
 int backup_main(const struct file_tool_options *o, const struct backup_hooks *hooks, int argc, char **argv);
 int restore_main(const struct file_tool_options *o, const struct restore_hooks *hooks, int argc, char **argv);
+/* dfs restore -inPlace.  If it is interrupted, no server and no backup can use the directory until it has run again. */
+int promote_main(const struct file_tool_options *o, const struct restore_hooks *hooks, const char *dir);
+/* dfs backup with recovery points, whose options have been checked.  With -every, only a signal or a failed start ends it. */
+int points_main(const struct file_tool_options *o, const struct point_hooks *hooks, const char *dir);
+/* Whether the directory is a backup with recovery points. */
+bool backup_has_points(const char *dir);
 
 #define COLLECTION_SCAN_WHY_MAX 800u
 

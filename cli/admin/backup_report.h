@@ -1,0 +1,19 @@
+/* Tells the leader how far a backup with recovery points lags, for `dfs status` and the metrics. */
+#ifndef DFS_CLI_ADMIN_BACKUP_REPORT_H
+#define DFS_CLI_ADMIN_BACKUP_REPORT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct backup_report {
+    const char *id;
+    bool forgets; /* drop the last report instead */
+    bool has_point, is_expiry_stopped;
+    uint64_t every_s, lag_s, complete_lag_s;
+    const char *trouble; /* the first error of the last run; may be NULL */
+};
+
+/* Tries once, and prints nothing.  Returns 0 if the leader has taken it.  Blocks for some seconds at most; any thread. */
+int backup_report_send(const char *masters, const struct backup_report *r);
+
+#endif

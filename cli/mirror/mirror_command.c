@@ -1,0 +1,136 @@
+/* Checks the options, and gives points_main() its hooks for the journals, the policies and the reports. */
+#include "cli/mirror/mirror_command.h"
+
+#include <stdlib.h>
+
+#include "cli/admin/saved_policies.h"
+#include "cli/admin/tool_run.h"
+#include "cli/mirror/lag_reporter.h"
+#include "cli/mirror/pin_set.h"
+#include "conf/duration.h"
+
+#define EVERY_MIN_S 5u
+#define SPAN_MAX_S  (100u * 366u * 86400u)
+
+struct mirror_command {
+    struct file_tool_options options;
+    struct pin_set pins;
+    struct lag_reporter reporter;
+};
+
+/* ---- hooks ---- */
+
+static uint64_t disk_bytes(struct bytes journals)
+{
+    struct saved_journals saved = {0};
+    uint64_t bytes = 0;
+
+    if (journals.n > 0 && saved_journals_decode(journals, &saved) == 0)
+        for (const struct journal_root *root = saved.roots; root < saved.roots + saved.count; root++)
+            bytes += !root->is_removed && !journal_kind_is_map(root->kind) ? root->usage.live_bytes : 0;
+    saved_journals_release(&saved);
+    return bytes;
+}
+
+static int on_begin(void *arg, struct console *c, const char *id, struct bytes previous, bool masters_have_journals)
+{
+    struct mirror_command *m = arg;
+
+    m->pins.console = c;
+    snprintf(m->pins.id, sizeof m->pins.id, "%s", id);
+    return pin_set_begin(&m->pins, previous, masters_have_journals);
+}
+
+static bool on_needs(void *arg, const char *collection)
+{
+    return pin_set_needs(&((struct mirror_command *)arg)->pins, collection);
+}
+
+static int on_save(void *arg, struct pin_terms terms, struct bytes *out)
+{
+    return pin_set_save(&((struct mirror_command *)arg)->pins, terms, out);
+}
+
+static void on_end(void *arg, bool has_new_point)
+{
+    pin_set_end(&((struct mirror_command *)arg)->pins, has_new_point);
+}
+
+static void on_describe(void *arg)
+{
+    const struct pin_set *pins = &((struct mirror_command *)arg)->pins;
+
+    if (journal_counts_sum(pins->counts) > 0)
+        printf("The backup has %s. The cluster keeps their data until the next run, under the backup id %s.\n",
+               journal_phrase(pins->counts).text, pins->id);
+}
+
+static void on_publish(void *arg, const struct mirror_figures *f)
+{
+    lag_reporter_update(&((struct mirror_command *)arg)->reporter, f);
+}
+
+static int on_start_reports(void *arg)
+{
+    struct mirror_command *m = arg;
+
+    return lag_reporter_start(&m->reporter, m->options.metrics_ip, m->options.metrics_port);
+}
+
+/* ---- the command line ---- */
+
+/* As duration_parse_ms(), and whole days.  "" gives 0. */
+static bool parse_span(const char *text, uint64_t *out_s)
+{
+    size_t digits = strspn(text, "0123456789");
+    double ms = 0;
+
+    if (digits > 0 && strcmp(text + digits, "d") == 0)
+        ms = strtod(text, NULL) * 86400e3;
+    else if (text[0] != '\0' && (text[digits] == '\0' || !duration_parse_ms(text, &ms)))
+        return false;
+    *out_s = ms >= 1e3 && ms <= SPAN_MAX_S * 1e3 ? (uint64_t)(ms / 1e3) : 0;
+    return *out_s != 0 || text[0] == '\0';
+}
+
+static const char *check_options(struct file_tool_options *o, int argc)
+{
+    if (argc != 1)
+        return "specify one directory for the backup";
+    if (!parse_span(o->keep, &o->keep_s))
+        return "-keep takes a time with its unit, such as 12h or 7d";
+    if (!parse_span(o->every, &o->every_s) || (o->every_s != 0 && o->every_s < EVERY_MIN_S))
+        return "-every takes a time of at least 5s, such as 15s or 10m";
+    if (o->every_s != 0 && o->keep_s == 0)
+        return "-every needs -keep, because a mirror also copies every mistake at once";
+    if (o->metrics_port != 0 && o->every_s == 0)
+        return "-metricsPort needs -every";
+    if (o->prune)
+        return "-prune does not go with recovery points: a volume is removed when the last point that has it expires";
+    if (o->list && (o->keep_s != 0 || o->seeds[0] != '\0' || o->accept || o->verify))
+        return "-list starts no run, so it takes no options of one";
+    return NULL;
+}
+
+bool mirror_is_wanted(const struct file_tool_options *o, int argc, char **argv)
+{
+    return o->keep[0] != '\0' || o->every[0] != '\0' || o->seeds[0] != '\0' || o->list || o->accept || o->metrics_port != 0 ||
+           (argc == 1 && backup_has_points(argv[0]));
+}
+
+int tool_mirror(const struct file_tool_options *o, int argc, char **argv)
+{
+    struct mirror_command m = {.options = *o};
+    const struct point_hooks hooks = {&m,          on_begin,   on_needs,         on_save,    on_end,
+                                      on_describe, on_publish, on_start_reports, disk_bytes, saved_policies_fetch};
+    const char *why = check_options(&m.options, argc);
+
+    if (why != NULL)
+        return tool_usage("backup", why);
+    m.pins = (struct pin_set){.masters = o->masters, .suffix = m.options.every_s != 0 ? PIN_SUFFIX_MIRROR : PIN_SUFFIX_POINTS};
+    m.reporter = (struct lag_reporter){.masters = o->masters, .every_s = m.options.every_s, .lock = PTHREAD_MUTEX_INITIALIZER};
+    int status = points_main(&m.options, &hooks, argv[0]);
+    lag_reporter_send(&m.reporter, &m.reporter.figures);
+    pin_set_release(&m.pins);
+    return status;
+}

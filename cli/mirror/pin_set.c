@@ -1,0 +1,313 @@
+/* Keeps one pin in each journal for the newest point, and a second one while a run lasts. */
+#include "cli/mirror/pin_set.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "needle/array.h"
+#include "needle/err.h"
+#include "net/sys/rand.h"
+
+#define TIMEOUT_MS 20000u
+
+struct pinned_journal {
+    struct journal_root root; /* as it would be saved; valid if is_pinned */
+    bool is_pinned, is_gone;
+    bool has_previous_pin; /* as far as is known */
+    bool is_new_chosen;
+    uint64_t version;
+};
+
+struct cached_list {
+    struct fid fid;
+    struct dead_runs runs;
+    bool is_used; /* in this run */
+};
+
+static void complain(struct pin_set *s, const struct pin_job *j, const char *why)
+{
+    console_error(s->console, "%s is not up to date: %s", journal_label(j->reg.name, j->reg.id).text, why);
+}
+
+/* ---- dead lists ---- */
+
+static int find_list(struct pin_set *s, const struct journal_root *root, const struct fid *fid, struct cached_list **out)
+{
+    struct bytes needle;
+
+    for (*out = s->lists; *out < s->lists + s->list_count; ++*out)
+        if (fid_equal(&(*out)->fid, fid))
+            return 0;
+    if (!ARRAY_RESERVE(s->lists, s->list_cap, s->list_count + 1))
+        return DFS_ENOMEM;
+    *out = &s->lists[s->list_count];
+    **out = (struct cached_list){.fid = *fid};
+    int rc = needle_fetch(&s->admin, fid, &needle);
+    if (rc == 0)
+        rc = dead_list_decode(root, needle, &(*out)->runs);
+    needle_bytes_free(&needle);
+    s->list_count += rc == 0;
+    return rc;
+}
+
+static int load_lists(struct pin_set *s, struct journal_root *root)
+{
+    int rc = 0;
+
+    for (; root->lists.count > 0 && rc == 0; root->lists.count--) {
+        struct cached_list *list;
+
+        if ((rc = find_list(s, root, &root->lists.v[root->lists.count - 1].fid, &list)) != 0)
+            break;
+        list->is_used = true;
+        for (uint32_t i = 0; i < list->runs.count && rc == 0; i++)
+            rc = dead_runs_add(&root->dead, &list->runs.v[i]);
+    }
+    return rc;
+}
+
+static void drop_unused_lists(struct pin_set *s)
+{
+    uint32_t kept = 0;
+
+    for (struct cached_list *list = s->lists; list < s->lists + s->list_count; list++) {
+        if (list->is_used)
+            s->lists[kept++] = (struct cached_list){.fid = list->fid, .runs = list->runs};
+        else
+            free(list->runs.v);
+    }
+    s->list_count = kept;
+}
+
+/* ---- before the volumes are copied ---- */
+
+static void note_pins(struct pinned_journal *p, const struct pin_job *j)
+{
+    p->is_gone = j->rc == DFS_ENOTFOUND;
+    if (j->rc != 0)
+        return;
+    p->version = j->read.reg.version;
+    p->has_previous_pin = journal_pins_find(&j->read.root.pins, j->kept) != NULL;
+}
+
+static void take_root(struct pin_set *s, uint32_t index, uint32_t *partition_runs)
+{
+    struct pinned_journal *p = &s->journals[index];
+    struct pin_job *j = &s->jobs[index];
+    const char *why = j->error;
+
+    if (j->rc == 0 && load_lists(s, &j->read.root) != 0) { /* the holder has probably replaced a list */
+        j->rc = backup_pin_read_root(&s->admin, j->reg.id, &j->read);
+        why = s->admin.error;
+    }
+    note_pins(p, j);
+    if (j->rc == 0 && (j->rc = backup_pin_trim_root(&s->admin, &j->read.root, j->wanted, partition_runs)) != 0)
+        why = s->admin.error;
+    if (j->rc != 0 && !p->is_gone)
+        complain(s, j, why);
+    p->is_pinned = j->rc == 0;
+    p->root = j->read.root;
+    j->read.root = (struct journal_root){0};
+}
+
+static void prepare_job(struct pin_set *s, uint32_t index, const struct journal_register *reg, uint32_t run)
+{
+    const struct journal_root *previous = saved_journals_find(&s->previous, reg->id);
+    struct pin_job *j = &s->jobs[index];
+
+    j->reg = *reg;
+    snprintf(j->wanted, sizeof j->wanted, BACKUP_PIN_PREFIX "%s:%08" PRIx32 "%s", s->id, run, s->suffix);
+    for (uint32_t i = 0; previous != NULL && i < previous->pins.count; i++) {
+        if (!backup_pin_belongs_to(&previous->pins.v[i], s->id))
+            continue;
+        memcpy(j->kept, previous->pins.v[i].name, sizeof j->kept);
+        j->may_reuse = journal_pin_has_suffix(&previous->pins.v[i], s->suffix);
+    }
+    s->journals[index].has_previous_pin = reg->usage.pins > 0;
+}
+
+/* The first partition of a service lists its buckets or file systems.  Pinned last, it knows all those of the others. */
+static bool is_pinned_last(const struct journal_register *reg)
+{
+    return strcmp(reg->name, "s3/0") == 0 || strcmp(reg->name, "fs/0") == 0;
+}
+
+static int pin_all(struct pin_set *s)
+{
+    struct journal_register *regs;
+    uint32_t count, run, partition_runs = 0;
+
+    if (journal_admin_list(&s->admin, &regs, &count) != 0)
+        return console_error(s->console, "cannot list the journals: %s", s->admin.error);
+    s->jobs = calloc(count + 1, sizeof *s->jobs);
+    s->journals = calloc(count + 1, sizeof *s->journals);
+    s->count = s->jobs != NULL && s->journals != NULL ? count : 0;
+    rand_bytes(&run, sizeof run);
+    for (uint32_t i = 0; i < s->count; i++)
+        prepare_job(s, i, &regs[i], run);
+    free(regs);
+    if (s->count != count)
+        return console_error(s->console, "out of memory");
+    for (unsigned wave = 0; wave < 2; wave++) {
+        for (uint32_t i = 0; i < count; i++)
+            s->jobs[i].task = is_pinned_last(&s->jobs[i].reg) == (wave == 1) ? PIN_TASK_PIN : PIN_TASK_NONE;
+        pin_jobs_run(&s->admin, s->id, s->jobs, count);
+    }
+    for (uint32_t i = 0; i < count; i++)
+        take_root(s, i, &partition_runs);
+    drop_unused_lists(s);
+    return 0;
+}
+
+int pin_set_begin(struct pin_set *s, struct bytes previous, bool masters_have_journals)
+{
+    int rc = previous.n > 0 ? saved_journals_decode(previous, &s->previous) : 0;
+
+    s->collections = (struct journal_collections){0};
+    s->counts = (struct journal_counts){0};
+    if (rc != 0)
+        return console_error(s->console, "cannot read the journals of the newest recovery point: %s", dfs_err_text(rc));
+    if (s->previous.count == 0 && !masters_have_journals)
+        return 0;
+    rc = journal_admin_open(&s->admin, "backup", s->masters, TIMEOUT_MS);
+    s->is_open = rc == 0;
+    if (rc == 0)
+        rc = journal_collections_get(&s->admin, &s->collections);
+    if (rc != 0 && rc != DFS_EUNSUPPORTED)
+        return console_error(s->console, "cannot list the journals: %s", s->admin.error);
+    if (s->collections.log[0] == '\0' && s->previous.count > 0)
+        return console_error(s->console, "the masters know none of the journals in this backup: see `dfs journal rebuild`");
+    return s->collections.log[0] != '\0' ? pin_all(s) : 0;
+}
+
+bool pin_set_needs(const struct pin_set *s, const char *collection)
+{
+    for (const struct pin_job *j = s->jobs; j < s->jobs + s->count; j++)
+        if (journal_kind_is_map(j->reg.kind) && strcmp(collection, JOURNAL_CONTENT_COLLECTION(s->collections, j->reg.kind)) == 0)
+            return true;
+    return s->count > 0 && (strcmp(collection, s->collections.log) == 0 || strcmp(collection, s->collections.data) == 0);
+}
+
+/* ---- after the volumes are copied ---- */
+
+static int order_by_id(const void *a, const void *b)
+{
+    uint64_t x = ((const struct journal_register *)a)->id, y = ((const struct journal_register *)b)->id;
+
+    return (x > y) - (x < y);
+}
+
+/* A holder, `dfs journal unpin` or a rebuild may have dropped a pin during the run.  That would have changed the version. */
+static int verify_pins(struct pin_set *s)
+{
+    struct journal_register *regs;
+    uint32_t count;
+
+    if (journal_admin_list(&s->admin, &regs, &count) != 0)
+        return console_error(s->console, "cannot list the journals: %s", s->admin.error);
+    for (uint32_t i = 0; i < s->count; i++) {
+        const struct journal_register *reg = bsearch(&s->jobs[i].reg, regs, count, sizeof *regs, order_by_id);
+
+        root_read_release(&s->jobs[i].read);
+        s->jobs[i].read.reg.id = 0;
+        s->jobs[i].rc = 0;
+        if (!s->journals[i].is_gone && (reg == NULL || reg->version != s->journals[i].version))
+            s->jobs[i].task = PIN_TASK_READ;
+    }
+    free(regs);
+    pin_jobs_run(&s->admin, s->id, s->jobs, s->count);
+    for (uint32_t i = 0; i < s->count; i++) {
+        struct pinned_journal *p = &s->journals[i];
+        const struct pin_job *j = &s->jobs[i];
+
+        if (j->rc == 0 && j->read.reg.id == 0) /* it was not read */
+            continue;
+        note_pins(p, j);
+        if (!p->is_pinned || p->is_gone ||
+            (j->rc == 0 && (p->root.is_removed || journal_pins_find(&j->read.root.pins, j->wanted) != NULL)))
+            continue;
+        complain(s, j, j->rc != 0 ? j->error : "its pin was dropped during the run");
+        p->is_pinned = false;
+    }
+    return 0;
+}
+
+/* Returns 0 if a point may follow. */
+static int choose_state(struct pin_set *s, uint32_t index, struct pin_terms terms)
+{
+    struct pinned_journal *p = &s->journals[index];
+    struct journal_root *previous = saved_journals_find(&s->previous, s->jobs[index].reg.id);
+    bool is_previous_whole = previous == NULL || previous->is_removed || p->has_previous_pin;
+
+    if (p->is_gone)
+        return 0;
+    p->is_new_chosen = p->is_pinned && (!terms.holds_back || !is_previous_whole);
+    if (!is_previous_whole && (!p->is_pinned || terms.holds_back) && !terms.is_overdue)
+        return console_error(s->console, "%s has lost the pin of the newest recovery point, so there is no new point",
+                             journal_label(s->jobs[index].reg.name, s->jobs[index].reg.id).text);
+    struct journal_root *chosen = p->is_new_chosen ? &p->root : previous;
+    if (chosen != NULL && !chosen->is_removed)
+        journal_counts_add(&s->counts, chosen->kind);
+    return chosen == NULL || saved_journals_add(&s->next, chosen) == 0 ? 0 : console_error(s->console, "out of memory");
+}
+
+int pin_set_save(struct pin_set *s, struct pin_terms terms, struct bytes *out)
+{
+    *out = BYTES_NONE;
+    if (s->collections.log[0] == '\0')
+        return 0;
+    int status = verify_pins(s);
+    for (uint32_t i = 0; i < s->count && status == 0; i++)
+        status = choose_state(s, i, terms);
+    if (status != 0)
+        return status;
+    if (terms.holds_back)
+        console_error(s->console, "virtual disks, S3 buckets and file systems keep their state of the last recovery point");
+    if (backup_report_orphans(&s->next) != 0)
+        console_error(s->console, "a clone cannot be restored");
+    memcpy(s->next.collection, s->collections.log, sizeof s->next.collection);
+    int rc = saved_journals_encode(&s->next, out);
+    return rc == 0 ? 0 : console_error(s->console, "cannot save the journals: %s", dfs_err_text(rc));
+}
+
+void pin_set_end(struct pin_set *s, bool has_new_point)
+{
+    for (uint32_t i = 0; i < s->count; i++) {
+        const struct pinned_journal *p = &s->journals[i];
+        const struct journal_root *saved =
+            has_new_point && p->is_new_chosen ? saved_journals_find(&s->next, s->jobs[i].reg.id) : NULL;
+        struct pin_job *j = &s->jobs[i];
+        bool is_reused = strcmp(j->wanted, j->kept) == 0;
+
+        if (!p->is_gone && (saved != NULL ? p->has_previous_pin && !is_reused : !is_reused && j->reg.name[0] != '\0'))
+            j->task = PIN_TASK_UNPIN;
+        if (saved != NULL)
+            memcpy(j->kept, j->wanted, sizeof j->kept);
+        j->rc = 0;
+    }
+    pin_jobs_run(&s->admin, s->id, s->jobs, s->count);
+    for (uint32_t i = 0; i < s->count; i++) {
+        struct pin_job *j = &s->jobs[i];
+
+        if (j->rc != 0 && j->rc != DFS_ENOTFOUND)
+            console_error(s->console, "cannot drop a pin of %s: %s", journal_label(j->reg.name, j->reg.id).text, j->error);
+        root_read_release(&j->read);
+        journal_root_release(&s->journals[i].root);
+    }
+    free(s->jobs);
+    free(s->journals);
+    s->jobs = NULL;
+    s->journals = NULL;
+    s->count = 0;
+    saved_journals_release(&s->previous);
+    saved_journals_release(&s->next);
+    if (s->is_open)
+        journal_admin_close(&s->admin);
+    s->is_open = false;
+}
+
+void pin_set_release(struct pin_set *s)
+{
+    drop_unused_lists(s);
+    free(s->lists);
+}

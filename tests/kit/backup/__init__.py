@@ -1,0 +1,1 @@
+"""Backups with recovery points."""

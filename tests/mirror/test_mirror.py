@@ -1,0 +1,189 @@
+"""`dfs backup -every`: idle runs, pins, the lag in the status and the metrics, a wrong clock, and a kill before each step on disk.
+sim: yes"""
+import os
+import pathlib
+import re
+import shutil
+import struct
+import sys
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask, vacuum
+from kit.cluster import ReplicaCluster
+from kit.erasure.steps import LINE_BYTES
+from kit.backup.mirror import Mirror, files_of
+from kit.nbd import Disks, Gateway
+from kit.process import Process
+from kit.s3.servers import S3Gateway
+from kit.system import free_port, preload, run, temp_dir
+from kit.vdisk.history import Busy, History, journal_command, stamps_of, until_killed, wait_readable
+from kit.wait import wait_for
+
+o = arguments(__doc__)
+
+
+def cluster():
+    return ReplicaCluster(o.dfs, servers=1, server_options=['-undoDays=0']).up(0)
+
+
+def status_of(s):
+    return ' '.join(run([o.dfs, 'status', f'-master={s.masters}'])[1].split())
+
+
+def lag_at(address):
+    found = re.search(rb'^dfs_backup_lag_seconds\S* (\d+)', ask(address, '/metrics')[2], re.M)
+    return found and int(found[1])
+
+
+def pin_count(s):
+    return journal_command(o.dfs, s.masters, 'unpin')[1].count('has pinned')
+
+
+def source_bytes(s):
+    return sum(x.stat().st_size for x in pathlib.Path(s.volume_nodes[0].data).glob('*.dat'))
+
+
+def stopping_at(nth, pattern):
+    """(environment, file): the process stops before its nth such call, and with 0 the file is a trace."""
+    path = pathlib.Path(temp_dir(), 'stop-at')
+    path.write_text(f'{nth} {pattern}\n'.ljust(LINE_BYTES))
+    return {'LD_PRELOAD': preload('stop_at'), 'STOP_AT': str(path)}, path
+
+
+def calls_in(path):
+    return path.stat().st_size // LINE_BYTES - 1
+
+
+def is_killed_before(nth, argv):
+    """Runs the command until its nth rename or unlink, and kills it there.  False: it has ended before."""
+    env, trace = stopping_at(nth, '*; [ru][en][nl]*')
+    p = Process(argv, temp_dir(), 'tool', env)
+    wait_for('the step', lambda: calls_in(trace) >= nth or p.p.poll() is not None)
+    p.abort()
+    return calls_in(trace) >= nth
+
+
+def an_idle_run_writes_only_its_point(c):
+    env, trace = stopping_at(0, '*; flush *')
+    with cluster() as s, Gateway(o.dfs, s.masters).start() as gateway, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as s3, \
+            Mirror(o.dfs, s.masters, env=env) as m:
+        disks, vm = Disks(o.dfs, s.masters), History(256)
+        s3.client().create_bucket('pail')
+        for name in ('vm', 'detached'):
+            disks.create(name, '1m')
+        with gateway.attach('vm') as disk:
+            vm.write(disk, 5)
+            m.start('-keep=1h', '-every=5s')
+            for _ in range(6):  # the holders delete their garbage meanwhile
+                m.next_point()
+            time.sleep(2)
+            size, flushes = source_bytes(s), calls_in(trace)
+            m.next_point()
+            time.sleep(2)
+            c.equal('it writes no needle', source_bytes(s), size)
+            c.ok('it makes at most 5 flushes', 0 < calls_in(trace) - flushes <= 5, calls_in(trace) - flushes)
+            c.equal('each journal has one pin', pin_count(s), 3)
+            vm.write(disk, 1, 1)
+            at = m.next_point()
+        with m.restored(at) as r, Gateway(o.dfs, r.masters).start() as other, other.attach('vm') as disk:
+            c.ok('one more write is in the next point', stamps_of(disk) == vm.state())
+
+
+def the_lag_is_reported(c):
+    with cluster() as s, Mirror(o.dfs, s.masters) as m:
+        Disks(o.dfs, s.masters).create('vm', '1m')
+        m.start('-keep=1h', '-every=5s', f'-metricsPort={(port := free_port())}').next_point()
+        s.wait('the report', lambda: 'has a lag of' in status_of(s))
+        c.ok('the status shows it without a warning', 'AT RISK' not in status_of(s), status_of(s))
+        c.ok('the leader and the mirror export it', max(lag_at(s[0].master), lag_at(f'127.0.0.1:{port}')) <= 10)
+        s[0].kill()
+        m.wait('the lag to grow while the cluster is down', lambda: lag_at(f'127.0.0.1:{port}') > 20)
+        s.up(0)
+        m.next_point()
+        c.equal('SIGTERM ends the mirror with status 0', m.end(), 0)
+        s.wait('the report, or the pin', lambda: 'mirror' in status_of(s))
+        s.wait('a warning', lambda: 'AT RISK' in (text := status_of(s)) and 'journal unpin' in text, 100)
+        status, text = journal_command(o.dfs, s.masters, 'unpin', re.search(r'backup id (\w+)', m.output())[1])
+        s.wait('the warning to end', lambda: 'mirror' not in status_of(s))
+        c.ok('`dfs journal unpin` ends the warning', status == 0 and 'Dropped' in text, text)
+
+
+def a_busy_disk_keeps_its_guest_and_little_garbage(c):
+    with cluster() as s, Gateway(o.dfs, s.masters).start() as gateway, Mirror(o.dfs, s.masters) as m:
+        disks, vm = Disks(o.dfs, s.masters), History(128)
+        disks.create('vm', '512k')
+        with gateway.attach('vm') as disk, Busy(vm, disk):
+            m.start('-keep=10s', '-every=5s')
+            for _ in range(4):
+                m.next_point()
+        c.ok('the source keeps at most two pins', pin_count(s) <= 2)
+        with until_killed(gateway, 'vm') as (disk,):
+            m.end()
+            vm.write(disk, 3)
+        m.add_point('10s')
+        with m.restored() as r, Gateway(o.dfs, r.masters).start() as other, other.attach('vm') as disk:
+            c.ok('the tail of a crashed gateway is in the next point', stamps_of(disk) == vm.state())
+
+
+def a_clock_that_is_a_year_ahead_expires_nothing(c):
+    with cluster() as s:
+        m, shift = Mirror(o.dfs, s.masters), pathlib.Path(temp_dir(), 'shift')
+        s.put(b'file', '000')
+        first = m.add_point('7d')
+        shift.write_bytes(struct.pack('q', 365 * 86400))
+        status, text = m.command('-keep=7d', env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift)})
+        c.ok('the run says so, and keeps the points', status == 0 and 'ahead' in text and m.points()[0] == first, text)
+        fid = s.put(b'later', '000')
+        m.add_point('7d')
+        with m.restored() as r:
+            c.equal('the newest point is that of the last run', files_of(r, [fid]), {fid: b'later'})
+
+
+def a_kill_before_each_step_loses_nothing(c):
+    """The run compares after a vacuum, appends, and compacts."""
+    with cluster() as s:
+        m, contents = Mirror(o.dfs, s.masters), [bytes([i]) * 5000 for i in range(10)]
+        files = dict(zip(fids := s.put_together(contents, '000'), contents))
+        Disks(o.dfs, s.masters).create('vm', '1m')
+        m.add_point('1h')
+        run([o.dfs, 'rm', f'-master={s.masters}', *fids[:4]])
+        kept = m.add_point('1h')
+        run([o.dfs, 'rm', f'-master={s.masters}', fids[4]])
+        vacuum(s[0].master)
+        m.point_files()[0].unlink()  # as if it had expired
+        nth, want = 0, {fid: files[fid] for fid in fids[5:]}
+        while True:
+            copy = Mirror(o.dfs, s.masters)
+            shutil.copytree(m.path, copy.path)
+            if not is_killed_before(nth := nth + 1, copy.command_line('-keep=1h')):
+                break
+            with copy.restored(kept) as r:
+                c.ok(f'run, step {nth}: the old point is whole', files_of(r, fids) == {**want, fids[4]: files[fids[4]]})
+            copy.add_point()
+            with copy.restored() as r:
+                c.ok(f'run, step {nth}: the next point is whole', files_of(r, fids) == want)
+        c.ok('the run has compacted', nth > 5 and copy.stored_bytes() < m.stored_bytes() - 15_000, nth)
+        s.put(b'after the point', '000')
+        c.ok('a run is killed before its point', is_killed_before(2, copy.command_line('-keep=1h')))
+        for nth in range(1, 100):
+            with ReplicaCluster(o.dfs, servers=1) as r:
+                shutil.copytree(copy.path, data := r.volume_nodes[0].data, dirs_exist_ok=True)
+                promote = [o.dfs, 'restore', '-inPlace', f'-mdir={r[0].mdir}', data]
+                if was_killed := is_killed_before(nth, promote):
+                    status, text = run(promote)
+                    c.ok(f'promotion, step {nth}: it can be repeated', status == 0, text)
+                wait_readable(r.up(0))
+                c.ok(f'promotion, step {nth}: the cluster has the point',
+                     files_of(r, fids) == want and Disks(o.dfs, r.masters).ls()['Disks'][0]['Name'] == 'vm')
+            if not was_killed:
+                break
+        status, text = Mirror(o.dfs, s.masters, data).command('-keep=1h')
+        c.ok('a promoted directory is no backup any more', status == 1, text)
+
+
+checks = Checks()
+run_cases(checks, [an_idle_run_writes_only_its_point, the_lag_is_reported, a_busy_disk_keeps_its_guest_and_little_garbage,
+                   a_clock_that_is_a_year_ahead_expires_nothing, a_kill_before_each_step_loses_nothing])
+checks.done()

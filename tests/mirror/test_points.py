@@ -1,0 +1,216 @@
+"""Recovery points: `dfs backup -keep`, `-list` and `-accept`, `dfs restore -at`, expiry, compaction, and bad input.
+sim: yes"""
+import json
+import os
+import pathlib
+import random
+import shutil
+import sys
+import time
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit.checks import Checks, arguments, run_cases
+from kit.client import vacuum
+from kit.cluster import ReplicaCluster
+from kit.backup.mirror import Mirror, fetched_bytes, files_of, time_text
+from kit.nbd import Disks, Gateway
+from kit.s3.servers import S3Gateway
+from kit.system import ROOT, free_port, run, temp_dir
+from kit.vdisk.history import History, journal_command, stamps_of
+
+o = arguments(__doc__)
+FILE_BYTES = 20_000
+
+
+def cluster(servers=1):
+    return ReplicaCluster(o.dfs, servers=servers, server_options=['-undoDays=0']).up(2 if servers > 1 else 0)
+
+
+def put_files(s, count, seed=1, replication='000', query=''):
+    rng = random.Random(seed)
+    contents = [rng.randbytes(FILE_BYTES) for _ in range(count)]
+    return dict(zip(s.put_together(contents, replication, query), contents))
+
+
+def tool(s, *words):
+    status, text = run([o.dfs, words[0], f'-master={s.masters}', *words[1:]])
+    if status != 0:
+        raise RuntimeError(text)
+
+
+def delete(s, files, fids):
+    tool(s, 'rm', *fids)
+    return {fid: data for fid, data in files.items() if fid not in fids}
+
+
+def has_files(c, what, m, at, fids, want):
+    with m.restored(at) as r:
+        c.ok(what, files_of(r, fids) == want, r.said)
+
+
+def each_point_keeps_its_state_through_vacuums(c):
+    with cluster() as s:
+        m, first = Mirror(o.dfs, s.masters), put_files(s, 20)
+        m.must()
+        time.sleep(1)
+        second = delete(s, first, list(first)[:3])
+        second[fid := list(first)[5]] = b'new'
+        s.volume_nodes[0].write(fid, b'new')
+        m.add_point()
+        c.equal('the plain backup has become the first point', len(m.points()), 2)
+        third = delete(s, second, list(first)[6:9])
+        third[fid := list(first)[10]] = bytes(FILE_BYTES)
+        s.volume_nodes[0].write(fid, third[fid])
+        vacuum(s[0].master)
+        before = m.stored_bytes()
+        text = m.must('-keep=1h')
+        c.ok('only the change is fetched and stored', max(fetched_bytes(text), m.stored_bytes() - before) < FILE_BYTES + 2000, text)
+        c.equal('an idle run fetches nothing', fetched_bytes(m.must('-keep=1h')), 0)
+        c.ok('-verify finds nothing to store', m.must('-keep=1h', '-verify') and m.stored_bytes() - before < FILE_BYTES + 2000)
+        for at, want in zip(m.points(), (first, second, third)):
+            has_files(c, f'the point with {len(want)} files is restored', m, at, first, want)
+        text = m.must('-list')
+        c.ok('the list has every point', all(time_text(at) in text for at in m.points()) and 'incomplete' not in text, text)
+        status, text = run([o.dfs, 'check', str(m.path)])
+        c.ok('`dfs check` reads the directory', status == 0, text)
+
+
+def expiry_frees_space(c):
+    with cluster() as s:
+        m, files = Mirror(o.dfs, s.masters), put_files(s, 50)
+        put_files(s, 2, query='collection=gone')
+        m.add_point('20s')
+        kept = delete(s, files, list(files)[:20])
+        s[0].get('/col/delete?collection=gone')
+        time.sleep(12)
+        second = m.add_point('20s')
+        last = delete(s, kept, list(kept)[:2])
+        c.ok('nothing is freed while a point needs it', m.stored_bytes() > 52 * FILE_BYTES)
+        time.sleep(12)
+        third = m.add_point('20s')
+        c.equal('the first point has expired', m.points(), [second, third])
+        c.ok('its files and its volume are freed', m.stored_bytes() < 31 * FILE_BYTES and not list(m.path.glob('gone_*')), m.listing())
+        has_files(c, 'the oldest point is whole', m, second, files, kept)
+        last.update(put_files(s, 1, 2))
+        c.ok('the next run goes on where it was', fetched_bytes(m.must('-keep=20s')) < FILE_BYTES + 2000)
+        has_files(c, 'the newest point is whole', m, None, {**files, **last}, last)
+
+
+def everything_is_deleted_and_purged(c):
+    """What an intruder with all keys of the source can do."""
+    with cluster() as s, Gateway(o.dfs, s.masters).start() as nbd, S3Gateway(o.dfs, s.masters, ['-partitions=2']).up() as s3:
+        m, files, vm, disks = Mirror(o.dfs, s.masters), put_files(s, 20), History(256), Disks(o.dfs, s.masters)
+        client = s3.client()
+        client.put(client.create_bucket('pail'), 'key', b'object' * 50_000).must()
+        disks.create('vm', '1m')
+        with nbd.attach('vm') as disk:
+            vm.write(disk, 30)
+        before = m.add_point('10s')
+        journal_command(o.dfs, s.masters, 'unpin', m.must('-keep=10s').split('backup id ')[1][:8])
+        client.delete('pail', 'key').must()
+        s3.must('purge', 's3://pail/key')
+        disks.must('rm', 'vm')
+        tool(s, 'purge', 'nbd://vm')
+        delete(s, files, list(files))
+        nbd.end()
+        s[0].get('/col/delete?collection=s3')
+        tool(s, 'purge', '-all')
+        for _ in range(3):
+            text = m.command('-keep=10s')[1]
+            time.sleep(11)
+        c.ok('expiry has stopped, and the run says so', before in m.points() and '-accept' in text, text)
+        c.ok('the status says so too', '-accept' in (text := run([o.dfs, 'status', f'-master={s.masters}'])[1]), text)
+        with m.restored(before) as r, Gateway(o.dfs, r.masters).start() as nbd2, S3Gateway(o.dfs, r.masters).up() as s32:
+            with nbd2.attach('vm') as disk:
+                c.ok('the point before has the disk', stamps_of(disk) == vm.state())
+            c.ok('and the files', files_of(r, files) == files)
+            c.ok('and the object', s32.client().get('pail', 'key').body == b'object' * 50_000)
+        disks.must('restore', f'-at={time_text(before)}', str(m.path), 'vm')
+        with nbd.start().attach('vm') as disk:
+            c.ok('`dfs nbd restore -at` brings the disk back', stamps_of(disk) == vm.state())
+        m.must('-accept')
+        m.command('-keep=10s')
+        c.ok('after -accept the points expire', before not in m.points(), m.points())
+
+
+def bad_input_changes_nothing(c):
+    with cluster() as s, cluster() as other:
+        m, new = Mirror(o.dfs, s.masters), temp_dir()
+        put_files(s, 2)
+        first, before = m.add_point('7d'), m.listing()
+
+        def rejects(status, words, result):
+            c.ok(f'status {status}: {words}', result[0] == status and words in result[1] and m.listing() == before, result)
+
+        def restore(*options):
+            return run([o.dfs, 'restore', *options, str(m.path)])
+
+        rejects(2, 'at least 5s', m.command('-keep=7d', '-every=4s'))
+        rejects(2, '-every needs -keep', m.command('-every=15s'))
+        for keep in ('7', '0s', '-1h', 'soon', '9' * 30 + 'd'):
+            rejects(2, '-keep takes', m.command(f'-keep={keep}'))
+        rejects(2, '-prune', m.command('-keep=7d', '-prune'))
+        rejects(2, '-metricsPort needs', m.command('-keep=7d', '-metricsPort=1'))
+        rejects(2, '-list', m.command('-keep=7d', '-list'))
+        rejects(1, 'needs -keep', m.command())
+        rejects(1, 'add -accept', m.command('-keep=1d'))
+        rejects(1, 'cluster', Mirror(o.dfs, other.masters, m.path).command('-keep=7d'))
+        rejects(1, 'cluster', Mirror(o.dfs, other.masters, m.path).command('-keep=7d', '-every=5s'))
+        rejects(1, 'in use', m.command('-keep=7d', f'-seed={other.volume_nodes[0].data}'))
+        rejects(2, '-inPlace', restore('-inPlace', '-at=1h'))
+        rejects(2, '-inPlace', restore('-inPlace', f'-dir={new}'))
+        rejects(2, '-at takes', restore(f'-dir={new}', '-at=soon'))
+        rejects(1, time_text(first), restore(f'-dir={new}', '-at=1h'))
+        rejects(1, '-inPlace', run([o.dfs, 'volume', f'-dir={m.path}', f'-master={other.masters}', f'-port={free_port()}']))
+        with m.start('-keep=7d', '-every=1h'):
+            m.wait('a point', lambda: len(m.points()) == 2)
+            c.ok('a second run and a promotion are rejected', m.command('-keep=7d')[0] == 1 == restore('-inPlace')[0])
+            c.equal('a restore is not', restore(f'-dir={new}')[0], 0)
+        c.equal('-accept allows a shorter time', m.command('-keep=1d', '-accept')[0], 0)
+
+
+def a_corrupt_point_is_skipped(c):
+    with cluster() as s:
+        m, files = Mirror(o.dfs, s.masters), put_files(s, 5)
+        m.add_point()
+        later = delete(s, files, list(files)[:1])
+        m.add_point()
+        path = m.point_files()[-1]
+        path.write_bytes(path.read_bytes()[:-1])
+        status, text = m.command('-list')
+        c.ok('the list names it', status == 1 and path.name in text, text)
+        with m.restored() as r:
+            c.ok('a restore names it, and takes the one before', path.name in r.said and files_of(r, files) == files, r.said)
+        m.add_point()
+        has_files(c, 'the next point is whole', m, None, files, later)
+
+
+def a_lost_volume_keeps_its_last_state(c):
+    with cluster(2) as s:
+        m, files = Mirror(o.dfs, s.masters), put_files(s, 3)
+        m.add_point('5s')
+        holder = s.full(int(next(iter(files)).split(',')[0]))[0]
+        holder.kill()
+        s.wait('the server to be offline', lambda: run([o.dfs, 'status', f'-master={s.masters}'])[0] != 0)
+        files.update(put_files(s, 1, 2, query='collection=new'))
+        for _ in range(2):
+            time.sleep(6)
+            status, text = m.command('-keep=5s')
+        c.ok('the run reports it', status == 1 and 'not up to date' in text and 'incomplete' in m.must('-list'), text)
+        has_files(c, 'the point has it, and the other volumes are up to date', m, None, files, files)
+
+
+def the_stored_format_is_read(c):
+    fixture, m = pathlib.Path(ROOT, 'tests/fixtures/released/points'), Mirror(o.dfs, '')
+    shutil.copytree(fixture / 'backup', m.path)
+    expected = json.loads((fixture / 'expected.json').read_text())
+    for at, files in expected['points'].items():
+        with m.restored(int(at)) as r:
+            c.equal('the files', files_of(r, expected['fids']), {fid: text.encode() for fid, text in files.items()})
+            c.equal('the disk', [d['Name'] for d in Disks(o.dfs, r.masters).ls()['Disks']], ['vm'])
+
+
+checks = Checks()
+run_cases(checks, [each_point_keeps_its_state_through_vacuums, expiry_frees_space, everything_is_deleted_and_purged, bad_input_changes_nothing,
+                   a_corrupt_point_is_skipped, a_lost_volume_keeps_its_last_state, the_stored_format_is_read])
+checks.done()

@@ -1,0 +1,96 @@
+/* The file of a recovery point, and the rules by which points expire. */
+#include <stdlib.h>
+
+#include "needle/crc.h"
+#include "needle/err.h"
+#include "tests/unit/engine/unit.h"
+#include "volume/engine/tools/point_expiry.h"
+
+#define HOUR_S 3600u
+#define DAY_S  86400u
+#define NOW_S  (1000u * DAY_S)
+#define COUNT  (3u * 24u * 6u)
+
+static void a_damaged_file_is_rejected(void **state)
+{
+    struct point_volume volumes[] = {{1, 7, 2, 100, 40}, {5, 9, 0, 8, 0}};
+    struct point in = {.number = 3, .time_s = 9, .complete_s = 9, .volumes = volumes, .count = 2}, out;
+    struct bytes file;
+
+    (void)state;
+    in.saved[SAVED_POLICIES] = BYTES_LIT("policies");
+    assert_int_equal(point_encode(&in, &file), 0);
+    assert_int_equal(point_decode(file, &out), 0);
+    assert_memory_equal(out.volumes, volumes, sizeof volumes);
+    assert_true(out.number == 3 && out.saved[SAVED_JOURNALS].n == 0 && bytes_eq(out.saved[SAVED_POLICIES], BYTES_LIT("policies")));
+    point_release(&out);
+    char *p = (char *)(uintptr_t)file.p;
+    for (size_t i = 0; i < file.n; i++) {
+        assert_int_not_equal(point_decode(bytes_of(p, i), &out), 0);
+        p[i] ^= 0x40;
+        assert_int_not_equal(point_decode(file, &out), 0);
+        uint32_t crc = be32_get(p + file.n - 4);
+        be32_put(p + file.n - 4, crc32c(0, p, file.n - 4)); /* the lengths must be checked as well */
+        if (point_decode(file, &out) == 0)
+            point_release(&out);
+        be32_put(p + file.n - 4, crc);
+        p[i] ^= 0x40;
+    }
+    free(p);
+}
+
+/* Six points an hour for three days, up to now. */
+static struct point_list three_days(void)
+{
+    static struct point v[COUNT];
+
+    for (uint32_t i = 0; i < COUNT; i++)
+        v[i] = (struct point){.number = i + 1, .time_s = NOW_S - (COUNT - 1 - i) * 600u, .live_bytes = 1000};
+    return (struct point_list){v, COUNT, COUNT};
+}
+
+static unsigned count_kept(const struct point_list *list, struct point_terms terms)
+{
+    bool is_expired[COUNT];
+    unsigned kept = 0;
+
+    points_mark_expired(list, &terms, is_expired);
+    for (size_t i = 0; i < COUNT; i++)
+        kept += !is_expired[i];
+    assert_false(is_expired[COUNT - 1]);
+    return kept;
+}
+
+static void all_points_of_the_last_hour_stay_and_one_of_each_earlier_hour(void **state)
+{
+    struct point_list list = three_days();
+
+    (void)state;
+    assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, NOW_S, NOW_S, 0}), 7 + 23);
+    assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, 2 * NOW_S, 2 * NOW_S, 0}), 1);
+    assert_int_equal(count_kept(&list, (struct point_terms){0, NOW_S, NOW_S, 0}), 1);
+}
+
+static void a_mass_delete_stops_expiry_until_it_is_accepted(void **state)
+{
+    struct point_list list = three_days();
+
+    (void)state;
+    list.v[COUNT - 1].live_bytes = 500;
+    assert_int_equal(points_find_halved(&list, 0), COUNT);
+    list.v[COUNT - 1].live_bytes = 499;
+    assert_int_equal(points_find_halved(&list, 0), COUNT - 1);
+    assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, 2 * NOW_S, 2 * NOW_S, 0}), COUNT);
+    assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, NOW_S, NOW_S, COUNT}), 7 + 23);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_damaged_file_is_rejected),
+        cmocka_unit_test(all_points_of_the_last_hour_stay_and_one_of_each_earlier_hour),
+        cmocka_unit_test(a_mass_delete_stops_expiry_until_it_is_accepted),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,43 @@
+/* A backup directory that gets recovery points: its conversion, new points, their expiry, and compaction.  Main thread; all calls
+ * block.  Those that return an int print their errors, and return the exit status. */
+#ifndef DFS_VOLUME_ENGINE_TOOLS_POINT_DIR_H
+#define DFS_VOLUME_ENGINE_TOOLS_POINT_DIR_H
+
+#include "net/sys/clock_guard.h"
+#include "volume/engine/tools/backup_dir.h"
+
+struct point_dir {
+    /* The caller sets these before the opening. */
+    struct console *console;
+    uint64_t keep_s; /* 0: only the newest point is kept */
+    bool accepts;    /* -accept */
+    /* The live bytes of the virtual disks in saved journals.  Their volumes are not counted, because much in them is about to die.
+     */
+    uint64_t (*disk_bytes)(struct bytes journals);
+
+    struct backup_dir backup_dir;
+    struct point_list points;
+    struct point newest; /* of the intact ones; its number is 0 if there is none */
+    struct clock_guard clock;
+    bool is_expiry_stopped;
+};
+
+/* Locks and reads the directory, which it creates if needed.  Always close it. */
+int point_dir_open(struct point_dir *d, const char *dir);
+void point_dir_close(struct point_dir *d);
+/* Records the cluster and its ids, and first converts a backup that has no points.  *is_foreign: it is of another cluster. */
+int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, bool *is_foreign);
+/* The time for a run that begins now.  It waits for the next second if the newest point has this one. */
+uint64_t point_dir_time(struct point_dir *d);
+/* Stores a point with the volumes that are not gone, and takes *p.  The caller has set its time, outage, key ceiling and saved
+ * parts. */
+int point_dir_add(struct point_dir *d, struct point *p, bool is_complete);
+/* Removes the expired points and the volumes that no point lists, and compacts volumes; it begins no second compaction after
+ * until_ms.  source_s is the time at the source, or 0.  It does nothing while a restore reads the directory. */
+void point_dir_tidy(struct point_dir *d, uint64_t source_s, uint64_t until_ms);
+
+/* `dfs backup -list` and `dfs backup -accept`.  Neither needs the lock, so a mirror may be running. */
+int point_dir_print(const char *dir, struct console *c);
+int point_dir_accept(const char *dir, struct console *c);
+
+#endif
