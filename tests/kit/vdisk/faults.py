@@ -43,6 +43,7 @@ class DiskNemesis(GatewayNemesis):
         self.load, self.deposed = Load(rig.gateways[0], DISK, rig.checker, seed), None
         self.afterwards, self.snapshots = [], []
         self.when_healthy, self.old_guest, self.target = [], None, None
+        self.is_standby_fenced = False
         self.tools = concurrent.futures.ThreadPoolExecutor(1)
 
     def wait(self, what, test):
@@ -62,6 +63,7 @@ class DiskNemesis(GatewayNemesis):
         """Starts the next writer.  The last one goes on for as long as its connection lasts."""
         self.counts['(restarts of the holder)' if gateway is self.load.gateway else '(takeovers by the other gateway)'] += 1
         self.load.log.may_disconnect = True
+        self.is_standby_fenced |= gateway is not self.load.gateway
         self.deposed, self.load = self.load, Load(gateway, DISK, self.checker, self.seed)
 
     def is_served(self):
@@ -77,7 +79,7 @@ class DiskNemesis(GatewayNemesis):
         """Starts a gateway that has died, and gives the disk to either one."""
         self.load.join()
         gateway.start()
-        self.move_to(gateway if self.old_guest else self.rng.choice(self.rig.gateways))
+        self.move_to(gateway if self.is_standby_fenced else self.rng.choice(self.rig.gateways))
 
     def kill_holder(self):
         self.load.log.may_disconnect = True
@@ -183,6 +185,7 @@ class DiskNemesis(GatewayNemesis):
                 self.counts['(attempts of old guests)'] += self.old_guest.rejections
                 self.old_guest = None
             self.command('migrate', DISK, f'-to={self.standby().label}')
+            self.is_standby_fenced = False
             if names & {'migrate', 'fail_to_migrate'}:
                 self.target = self.standby().attach(DISK)
                 self.target.read(0, SECTOR)
@@ -227,7 +230,7 @@ class DiskNemesis(GatewayNemesis):
             self.checker.report(OLD_GUEST, 'a rollback has ignored the attachment')
         self.rig.disks.must('rollback', f'{DISK}@good', '-force')
         self.rig.disks.must('rm', f'{DISK}@good')
-        self.old_guest = OldGuest(gateway, DISK, self.checker)
+        self.old_guest, self.is_standby_fenced = OldGuest(gateway, DISK, self.checker), True
         self.old_guest.try_twice()
         self.load = Load(self.standby(), DISK, self.checker, self.seed)
 
