@@ -13,6 +13,7 @@ from kit import simulation
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.full_store import Objects, SmallStore, use_private_mounts
 from kit.s3.client import MIB, UNSIGNED, document
+from kit.s3.sts import allow, assume, file_with, policy
 from kit.wait import eventually
 
 DATA = random.Random(4).randbytes(2 * MIB)
@@ -46,6 +47,18 @@ def has_room_for(s3, count):
 
 def put_objects(s3, bucket):
     return [s3.put(bucket, str(i), DATA, UNHASHED).must().version for i in range(COUNT)]
+
+
+def rights_are_granted_and_revoked(c):
+    with small_store('192m') as (s, s3):
+        s3.put('kept', 'k', b'data').must()
+        fill(s, s3)
+        s.must('s3', 'role', 'new', 'cleaner', '-trust=admin')
+        s.must('s3', 'policy', 'cleaner', file_with(policy(allow('s3:DeleteObject'))))
+        session = assume(s3, 'cleaner')
+        c.equal('a new role can free space', session.delete('kept', 'k').status, 204)
+        s.must('s3', 'role', 'remove', 'cleaner')
+        c.equal('and can be removed', session.delete('kept', 'k').status, 403)
 
 
 def every_way_to_free_space(c):
@@ -161,6 +174,7 @@ o = arguments(__doc__)
 checks = Checks()
 if not simulation.ACTIVE and not use_private_mounts():
     checks.skip_all('file systems on loop devices need root')
-run_cases(checks, [every_way_to_free_space, old_trash_and_expired_objects_go_without_a_purge, names_alone_can_be_deleted,
+run_cases(checks, [rights_are_granted_and_revoked,
+                   every_way_to_free_space, old_trash_and_expired_objects_go_without_a_purge, names_alone_can_be_deleted,
                    the_last_of_the_reserve_is_enough, a_bucket_is_created_or_rejected], 4)
 checks.done()

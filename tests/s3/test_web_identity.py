@@ -82,7 +82,10 @@ def roles(c):
                                                         ('abc.x', 'aéc.x.x', 'ac.x', 'abc.xy', 'abcax', 'Abc.x')],
                                                         [200, 200, 400, 400, 400, 400])
         server.must('s3', 'role', 'set', 'exact', *issuer.options())
-        c.equal('`role set` changes it', web_identity(s3, 'exact', issuer.token()).outcome, GRANTED)
+        c.equal('a policy is parsed only for a valid token',
+                [web_identity(s3, 'exact', issuer.token(aud=x), Policy='{').code for x in ('other', AUDIENCE)],
+                ['InvalidIdentityToken', 'MalformedPolicyDocument'])
+        c.equal('`role set` changes the pattern', web_identity(s3, 'exact', issuer.token()).outcome, GRANTED)
 
 
 def keys_rotate(c):

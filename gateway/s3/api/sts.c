@@ -112,9 +112,8 @@ static bool check_session(struct s3_request *r)
     if (q->values[DURATION] != NULL && (!bytes_u64(bytes_str(q->values[DURATION]), &q->duration_s) ||
                                         q->duration_s < DURATION_MIN_S || q->duration_s > DURATION_MAX_S))
         return s3_failf(r, S3_VALIDATION_ERROR, "DurationSeconds must be from %u to %u.", DURATION_MIN_S, DURATION_MAX_S);
-    if (!is_session_name(bytes_str(q->values[SESSION_NAME])))
-        return s3_failf(r, S3_VALIDATION_ERROR, "RoleSessionName has at most 64 letters, digits and characters of _+=,.@-.");
-    return q->values[POLICY] == NULL || check_policy(r, bytes_str(q->values[POLICY]));
+    return is_session_name(bytes_str(q->values[SESSION_NAME])) ||
+           s3_failf(r, S3_VALIDATION_ERROR, "RoleSessionName has at most 64 letters, digits and characters of _+=,.@-.");
 }
 
 /* The last element of "arn:aws:iam::ACCOUNT:role/[PATH/]NAME", or NULL if the ARN names no role. */
@@ -205,13 +204,15 @@ static void create_session(struct s3_request *r)
         s3_fail(r, S3_SLOW_DOWN);
 }
 
-/* A gateway of release 0.2.0 would reject the session's requests. */
+/* The policy is parsed only now, because its patterns take time, and anybody can send one.  A gateway of release 0.2.0 would reject
+ * the session's requests. */
 static void grant(struct s3_request *r)
 {
     const struct sts_request *q = r->state;
 
     r->http->is_authorized = q->parent->trust != NULL || s3_key_has_rights(q->parent);
-    s3_require_upgraded_gateways(r, create_session);
+    if (q->values[POLICY] == NULL || check_policy(r, bytes_str(q->values[POLICY])))
+        s3_require_upgraded_gateways(r, create_session);
 }
 
 /* ---- the actions ---- */
