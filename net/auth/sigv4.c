@@ -92,8 +92,10 @@ void sigv4_append_header(struct text_buffer *t, struct bytes name, struct bytes 
 {
     text_append(t, name);
     text_append(t, BYTES_LIT(":"));
+    /* A session token has kilobytes, and no blank. */
+    bool is_one_word = value.n > 0 && memchr(value.p, ' ', value.n) == NULL && memchr(value.p, '\t', value.n) == NULL;
     while (value.n > 0) {
-        size_t word = 0;
+        size_t word = is_one_word ? value.n : 0;
         while (word < value.n && !ascii_is_blank(value.p[word]))
             word++;
         text_append(t, bytes_of(value.p, word));

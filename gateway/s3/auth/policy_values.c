@@ -229,9 +229,21 @@ bool pattern_fits_prefix(const char *pattern, struct bytes prefix)
     return memcmp(pattern, prefix.p, min_u64(strcspn(pattern, MARKS), prefix.n)) == 0;
 }
 
+/* Most resources of a long policy differ from the request before their first mark.  The marks are the highest bytes. */
+static bool differs_early(const char *pattern, struct bytes text)
+{
+    size_t i = 0;
+
+    while (i < text.n && pattern[i] == text.p[i] && pattern[i] != '\0' && (uint8_t)pattern[i] < (uint8_t)USERID[0])
+        i++;
+    return i < text.n && (uint8_t)pattern[i] < (uint8_t)USERID[0];
+}
+
 bool pattern_matches(const char *pattern, struct bytes text, bool ignores_case, const struct policy_request *q)
 {
     char expanded[EXPANDED_MAX];
+    if (!ignores_case && differs_early(pattern, text))
+        return false;
     if (strpbrk(pattern, VARIABLES) != NULL) {
         if (!expand(pattern, q, expanded))
             return false;
