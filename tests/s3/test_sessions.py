@@ -189,8 +189,8 @@ def sessions_expire(c):
 
         s3 = gateway.start().client(key)
         c.equal('a gateway that is starting accepts it', gateway.wait('a response', first_response).outcome, (200, None))
-        link, slow = s3.link('GET', B, 'k', expires_s=86400),
-        s3.prepare('PUT', B, 'k', tagging({}), {'expect': '100-continue'}, {'tagging': ''})
+        link = s3.link('GET', B, 'k', expires_s=86400)
+        slow = s3.prepare('PUT', B, 'k', tagging({}), {'expect': '100-continue'}, {'tagging': ''})
         shift(600)
         c.equal('before its end', s3.follow('GET', link).status, 200)
         with s3.connect() as connection:
