@@ -226,6 +226,8 @@ static struct outcome outcome_of(struct session *s, int rc)
 
     if (kind == SSL_ERROR_WANT_READ || kind == SSL_ERROR_WANT_WRITE)
         return (struct outcome){EAGAIN, kind == SSL_ERROR_WANT_READ ? IN : OUT};
+    if (s->wire.outage_errno != 0 && kind == SSL_ERROR_SYSCALL)
+        return (struct outcome){.error = s->wire.outage_errno};
     bool rejected = kind == SSL_ERROR_SSL && !s->wire.ended;
     if (rejected)
         log_failure(s, ERR_GET_REASON(ERR_peek_last_error()));

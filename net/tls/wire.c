@@ -9,6 +9,13 @@
 
 static BIO_METHOD *method;
 
+/* The socket reports an error only once, to whichever call comes first. */
+static void note_error(struct tls_wire *w)
+{
+    if (errno == ETIMEDOUT || errno == EHOSTUNREACH || errno == ENETUNREACH)
+        w->outage_errno = errno;
+}
+
 static int wire_read(BIO *bio, char *buf, int n)
 {
     struct tls_wire *w = BIO_get_data(bio);
@@ -18,6 +25,10 @@ static int wire_read(BIO *bio, char *buf, int n)
         ssize_t got = sock_recv(&w->sock, buf, (size_t)n);
         w->receives_left = got == n ? w->receives_left - 1 : 0;
         w->ended = got == 0;
+        if (got == -1)
+            note_error(w);
+        if (got == 0 && w->outage_errno != 0)
+            return -1;
         if (got != -1 || errno != EAGAIN)
             return (int)got;
     }
@@ -37,6 +48,7 @@ static size_t put(struct tls_wire *w, const char *p, size_t n)
         return (size_t)sent;
     if (errno == EAGAIN)
         return 0;
+    note_error(w);
     w->send_errno = errno;
     return n;
 }

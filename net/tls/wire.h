@@ -16,6 +16,7 @@ struct tls_wire {
     bool ended; /* the peer has shut down sending */
     /* Hidden from OpenSSL, which allows no reads after an error: a response may have arrived before the peer closed. */
     int send_errno;
+    int outage_errno; /* the connection has ended because the peer could not be reached; 0: it has not */
     /* Private.  Records that are not in the socket: on the stack while they are gathered, afterwards on the heap. */
     char *records;
     size_t records_sent, records_bytes;
