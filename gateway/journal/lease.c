@@ -12,6 +12,7 @@
 #define EAGER_MS 1000u
 #define RETRY_MS 100u
 #define DRIFT_PERCENT 2u
+#define TARGET_STALL_MS    5000u /* for which the target of a migration may make the source wait without progress */
 
 bool journal_has_lease(const struct journal *j)
 {
@@ -43,6 +44,22 @@ static bool accepts(const struct journal *j, const struct journal_request *reque
     return j->phase == PHASE_SERVING && j->goal == GOAL_SERVE;
 }
 
+/* A stalled journal cannot close, so a target that reaches only the masters would keep the disk from the running guest for good.
+ * A failed opening returns the lease at once.  Later the lease must end, and the user repeats its requests as after a takeover. */
+static void give_up_if_stalled_target(struct journal *j)
+{
+    const struct attachment *a = &j->reg.attachment;
+    bool is_for_guest = j->takeover.attachment == ATTACHMENT_OPEN || j->takeover.attachment == ATTACHMENT_RESUME;
+    struct journal_report report;
+
+    if (!is_for_guest || !attachment_is_active(a) || attachment_role(a, &j->client->gateway) == ROLE_ATTACHED)
+        return;
+    report_fill(j, &report);
+    if (report.waiting_ms >= TARGET_STALL_MS)
+        journal_fail(j, j->phase < PHASE_SERVING ? DFS_EDENIED : DFS_ESTALE, "%s needs the disk, and here %s", a->gateway.text,
+                     report.waiting);
+}
+
 static void renewed(struct journal *j, const struct register_call *call)
 {
     struct lease *l = &j->lease;
@@ -56,9 +73,12 @@ static void renewed(struct journal *j, const struct register_call *call)
     if (call->request_count > 0 || attachment_is_shared(&j->reg.attachment))
         l->eager_until_ms = now_ms + EAGER_MS;
     l->next_ms = l->sent_ms + (now_ms < l->eager_until_ms ? EAGER_RENEW_MS : min_u64(RENEW_MS, lease_ms / RENEWALS_PER_LEASE));
-    for (uint32_t i = 0; i < call->request_count && !j->is_ending; i++)
-        if (accepts(j, &call->requests[i]))
-            journal_apply_request(j, &call->requests[i]);
+    for (const struct journal_request *r = call->requests; r < call->requests + call->request_count && !j->is_ending; r++) {
+        if (accepts(j, r))
+            journal_apply_request(j, r);
+        if (r->kind == JOURNAL_REQUEST_RELEASE && r->value != 0 && !j->is_ending) /* by a gateway with a role */
+            give_up_if_stalled_target(j);
+    }
 }
 
 static void on_response(struct register_call *call, int rc)
