@@ -143,12 +143,21 @@ static void join(struct export *e, struct export_user *u)
         admit(u);
 }
 
+/* An admission may have ended again before a client came, so it also counts that the export's fence is gone. */
+static bool is_readmitted(const struct export *e, const struct attachment *now)
+{
+    const struct gateway_name *own = &e->exports->client->gateway;
+
+    return attachment_admits(now, own) || (attachment_find_fence(&e->attachment, own) != NULL &&
+                                           now->serial > e->attachment.serial && attachment_find_fence(now, own) == NULL);
+}
+
 /* Whether the gateway remembers the loss of the disk.  The masters may not, if they could not record its attachment. */
 static bool is_deposed(struct exports *x, const struct export_name *name, const struct catalog_entry *found)
 {
     struct export *e = find_among(LIST_FIRST(&x->deposed), name, found);
 
-    if (e == NULL || !attachment_admits(found->attachment, &x->client->gateway))
+    if (e == NULL || !is_readmitted(e, found->attachment))
         return e != NULL;
     LIST_REMOVE(e, entry);
     x->metrics->deposed_disks--;

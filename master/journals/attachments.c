@@ -63,7 +63,8 @@ static int explain(struct journal_call *call, const struct journal_register *reg
     if (rc == DFS_EDENIED && g->text[0] != '\0' && attachment_find_fence(a, g) != NULL)
         return reject_fenced(call, reg, g);
     if (rc == DFS_EBUSY && a->has_arrived)
-        snprintf(error, REGISTER_ERROR_MAX, "it is being migrated from %s to %s; `dfs nbd migrate %.100s -cancel` ends that",
+        snprintf(error, REGISTER_ERROR_MAX,
+                 "it is being migrated from %s to %s; if the guest still runs on the former, use `dfs nbd migrate %.100s -cancel`",
                  a->gateway.text, a->target.text, reg->name);
     else if (rc != 0 && a->gateway.text[0] != '\0')
         snprintf(error, REGISTER_ERROR_MAX, "it is attached to the gateway %s", a->gateway.text);
