@@ -133,6 +133,19 @@ def rules_filter_and_are_read_back(c):
     c.equal('and nothing is sent', (len(webhook.records('filters')), s3.get('filters', notification='').texts('QueueConfiguration')), (2, []))
 
 
+def a_filter_may_be_encoded(c):
+    """AWS demands that, and MinIO does not."""
+    webhook, s3 = feed(server, 'encoded')
+    put_rules(s3, 'encoded', rule('encoded', name='aws', prefix='day%3D1/', suffix='a+b'),
+              rule('encoded', name='plain', prefix='day=1/', suffix='100%')).must()
+    for key in ('day=1/ab', 'day=1/a b', 'day=1/a+b', 'day=1/100%'):
+        s3.put('encoded', key).must()
+    wait_for('the last event', lambda: 'day=1/100%' in map(key_of, webhook.records('encoded')))
+    wait_for('an empty queue', lambda: queues(server, 'encoded')[0]['Length'] == 0)
+    c.equal('what matches', [(key_of(r), r['s3']['configurationId']) for r in webhook.records('encoded')],
+            [('day=1/a b', 'aws'), ('day=1/a+b', 'aws'), ('day=1/100%', 'plain')])
+
+
 def bad_rules(c):
     webhook, s3 = feed(server, 'bad')
     s3.create_bucket('stranger')
@@ -217,6 +230,17 @@ def one_event_does_not_block_the_others(c, status):
     c.ok('and the queue is empty', eventually(lambda: [(q['Length'], q['Rejected'], q['Lost']) for q in queues(server, bucket)] == [(0, 0, 0)]))
 
 
+def rejected_events_return_after_the_new_ones(c):
+    """The webhook needs longer for the queue than a rejected event waits."""
+    webhook, s3 = feed(server, 'retries', lambda record, _: time.sleep(0.15) or (400 if key_of(record) == 'bad' else 200))
+    s3.set_versioning('retries')
+    s3.delete_many('retries', ['bad'] * 600).must()
+    s3.put('retries', 'good').must()
+    webhook.wait('retries', 1, seconds=300)
+    webhook.respond = None
+    c.ok('each was tried once before', (tried := [key_of(r) for _, _, r in webhook.requests].index('good')) <= 600, tried)
+
+
 def the_events_of_a_key_are_sent_in_order(c):
     def slowly(record, _):
         overlaps.append(key_of(record) in running)
@@ -231,6 +255,19 @@ def the_events_of_a_key_are_sent_in_order(c):
     webhook.wait('order', 40)
     c.equal('one at a time', (any(overlaps), [r['s3']['object']['size'] for _, _, r in webhook.requests if key_of(r) == 'a']),
             (False, list(range(0, 40, 2))))
+
+
+def the_queues_of_a_target_share_its_memory(c):
+    """Together they have more rows than the holder reads for one target."""
+    webhook, s3 = Webhook(lambda *_: 503), server.client()
+    server.must('s3', 'target', 'new', 'shared', '-webhook=' + webhook.url, '-buckets=shared-*')
+    for i in range(36):
+        put_rules(s3, bucket := s3.create_bucket(f'shared-{i}'), *[rule('shared')] * 8).must()
+        s3.set_versioning(bucket)
+        s3.delete_many(bucket, list(map(str, range(32)))).must()
+    server.must('s3', 'target', 'remove', 'shared', '-force')
+    c.ok('each is read to its end', eventually(lambda: [256] * 36 == [
+        q['Lost'] for q in json.loads(target(server, 'list', '-json')[1])['Queues'] if q['Target'] == 'shared'], 60))
 
 
 def a_full_queue_counts_its_losses(c):
@@ -335,6 +372,10 @@ def a_full_store_counts_its_losses(c):
         s.wait('the holder to know it', lambda: s3.put('full', str(next(numbers))).status == 507)
         keys = s3.keys('full')
         s3.delete_many('full', keys[:5]).must()
+        webhook.respond = lambda *_: 400
+        wait_for('rejections', lambda: '400' in queues(s[0], 'full')[0]['LastError'], 120)
+        time.sleep(3)
+        c.equal('a rejected event is not written again', queues(s[0], 'full')[0]['Rejected'], 0)
         webhook.respond = None
         records = webhook.wait('full', len(keys) + 1, seconds=120)
         c.equal('the queue is sent, and the deletions are counted', (sorted(map(key_of, records[:-1])), losses(records)),
@@ -405,11 +446,12 @@ checks = Checks()
 if not simulation.ACTIVE and not use_private_mounts():
     checks.skip_all('file systems on loop devices need root')
 with S3Server(o.dfs, ['-s3.partitions=2', '-s3.undoDays=3650'], ENVIRONMENT).up() as server:
-    run_cases(checks, [the_format_is_that_of_aws, every_change_has_its_event, rules_filter_and_are_read_back, bad_rules, bad_commands,
-                       webhooks_that_misbehave_delay_nothing_else, (one_event_does_not_block_the_others, 400),
-                       (one_event_does_not_block_the_others, 500), the_events_of_a_key_are_sent_in_order, a_full_queue_counts_its_losses,
+    run_cases(checks, [the_format_is_that_of_aws, every_change_has_its_event, rules_filter_and_are_read_back, a_filter_may_be_encoded,
+                       bad_rules, bad_commands, webhooks_that_misbehave_delay_nothing_else, (one_event_does_not_block_the_others, 400),
+                       (one_event_does_not_block_the_others, 500), rejected_events_return_after_the_new_ones,
+                       the_events_of_a_key_are_sent_in_order, a_full_queue_counts_its_losses,
                        the_target_is_checked_when_sending, a_deleted_bucket_keeps_its_events,
-                       the_queues_of_two_buckets_with_one_name_are_one_series])
+                       the_queues_of_two_buckets_with_one_name_are_one_series, the_queues_of_a_target_share_its_memory])
 run_cases(checks, [https_and_the_secrets_of_the_cluster, a_full_store_counts_its_losses, a_restore_has_targets_rules_and_queues,
                    the_first_format_is_read, an_old_gateway])
 checks.done()

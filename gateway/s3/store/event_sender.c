@@ -20,7 +20,7 @@
 
 #define TICK_MS         250u
 #define READ_AHEAD_ROWS 256u
-#define DOUBTFUL_ROWS   4096u /* that the queues of a target read together, while it is not known to work */
+#define TARGET_ROWS     4096u /* once the queues of a target have read so many, each reads only two ahead */
 #define SETTLE_ROWS     256u  /* so many settled rows, or */
 #define SETTLE_MS       1000u /* one of this age, are worth a record */
 #define LOSS_QUIET_MS   2000u /* losses are reported once they have stopped for this long, or */
@@ -56,6 +56,7 @@ struct destination {
     char name[S3_TARGET_NAME_MAX + 1];
     struct webhook webhook;
     uint32_t queue_count;
+    uint32_t row_count;        /* that are read or waiting */
     TAILQ_HEAD(, queue) turns; /* the queues with waiting rows */
 };
 
@@ -63,7 +64,7 @@ struct destination {
 struct view {
     struct s3_queue counters;
     char owner[S3_TARGET_NAME_MAX + 1];
-    bool exists, is_unused, has_uncounted;
+    bool exists, is_unused, has_uncounted, is_store_full;
     bool has_more;                          /* rows that were not read */
     struct event_place last, last_rejected; /* that were read */
     uint64_t rejected_due_ms;               /* of the first rejected row that was not read; Unix time, or UINT64_MAX */
@@ -119,13 +120,17 @@ static void keep_ticking(struct event_sender *s)
         loop_timer_set(&s->timer, TICK_MS);
 }
 
-static void free_rows(struct rows *rows, uint32_t count)
+/* Frees the first rows, and returns their number. */
+static uint32_t free_rows(struct rows *rows, uint32_t max)
 {
-    for (struct row *row = TAILQ_FIRST(rows), *next; row != NULL && count-- > 0; row = next) {
+    uint32_t count = 0;
+
+    for (struct row *row = TAILQ_FIRST(rows), *next; row != NULL && count < max; row = next, count++) {
         next = TAILQ_NEXT(row, link);
         TAILQ_REMOVE(rows, row, link);
         free(row);
     }
+    return count;
 }
 
 /* NULL if the queue may use its target, as the last lookup has found it. */
@@ -157,10 +162,7 @@ static bool may_report_loss(const struct queue *q)
 
 static uint32_t rows_wanted(const struct queue *q)
 {
-    const struct webhook *w = &q->to->webhook;
-    bool is_doubtful = w->target != NULL ? (w->failures != 0 || w->successes == 0) && refusal(q) == NULL : w->valid_ms == 0;
-
-    return is_doubtful ? (uint32_t)min_u64(DOUBTFUL_ROWS / q->to->queue_count + 2, WEBHOOK_REQUESTS_MAX) : READ_AHEAD_ROWS;
+    return q->to->row_count < TARGET_ROWS ? READ_AHEAD_ROWS : 2;
 }
 
 /* ---- the exchange ---- */
@@ -225,6 +227,7 @@ static int read_row(struct s3_txn *t, struct queue *q, struct event_place place,
     if (row == NULL)
         return DFS_ENOMEM;
     TAILQ_INSERT_TAIL(&q->read, row, link);
+    q->to->row_count++;
     row->place = place;
     row->value_bytes = value.n;
     memcpy(row->value, value.p, value.n);
@@ -301,9 +304,11 @@ static int exchange(struct s3_txn *t, struct queue *q)
         map_delete(t->map, row_of_queue(&k, &q->id));
     else if (rc == 0 && (q->removed != 0 || reports))
         rc = s3_txn_put(t, row_of_queue(&k, &q->id), &queue->base);
-    if (rc == 0 && queue->rejected != 0)
+    if (rc == 0 && queue->length != 0)
+        rc = read_rows(t, q, &q->next.last, 0, &room);
+    if (rc == 0 && queue->rejected != 0) /* last, because there may be more of them than the target takes in an hour */
         rc = read_rows(t, q, &q->next.last_rejected, drops ? UINT64_MAX : t->now_ms, &room);
-    return rc == 0 && queue->length != 0 ? read_rows(t, q, &q->next.last, 0, &room) : rc;
+    return rc;
 }
 
 static int run_exchange(struct map_call *call, struct map_txn *map)
@@ -313,11 +318,12 @@ static int run_exchange(struct map_call *call, struct map_txn *map)
 
     if (q->sender->is_stopped)
         return DFS_ECANCELLED;
-    free_rows(&q->read, UINT32_MAX);
+    q->to->row_count -= free_rows(&q->read, UINT32_MAX);
     q->removed = 0;
     q->is_dirty = false;
     q->next = q->view;
     q->next.has_more = false;
+    q->next.is_store_full = map_is_full(map);
     q->next.rejected_due_ms = UINT64_MAX;
     s3_txn_init(&t, q->sender->holder, map);
     return s3_txn_end(&t, exchange(&t, q));
@@ -397,12 +403,14 @@ static void settle(struct queue *q, struct row *row, enum outcome outcome)
     row->outcome = outcome;
     TAILQ_REMOVE(&q->waiting, row, link);
     TAILQ_INSERT_TAIL(&q->settled, row, link);
+    q->to->row_count--;
     if (q->settled_count++ == 0)
         q->settle_ms = now_ms(q->sender) + SETTLE_MS;
     if (--q->waiting_count == 0)
         TAILQ_REMOVE(&q->to->turns, q, turn);
 }
 
+/* Moving a rejected row takes space.  On a full store it stays in its place, and an exchange checks whether there is room again. */
 static void on_posted(struct webhook_post *post, enum webhook_verdict verdict)
 {
     struct request *request = CONTAINER_OF(post, struct request, post);
@@ -412,11 +420,14 @@ static void on_posted(struct webhook_post *post, enum webhook_verdict verdict)
 
     free(request);
     row->request = NULL;
+    row->strikes += successes != row->successes;
+    bool is_rejected = verdict == WEBHOOK_REJECTED || row->strikes > STRIKES_MAX;
     if (verdict == WEBHOOK_ACCEPTED || journal_bug == JOURNAL_BUG_REMOVE_WHEN_SENT) {
         settle(q, row, DELIVERED);
-    } else if (verdict == WEBHOOK_REJECTED || (row->strikes += successes != row->successes) > STRIKES_MAX) {
+    } else if (is_rejected && !q->view.is_store_full) {
         settle(q, row, REJECTED);
     } else {
+        q->is_dirty |= is_rejected;
         row->successes = successes;
         row->retry_ms = now_ms(q->sender) + backoff_ms(WEBHOOK_BACKOFF, row->strikes + 1);
         row->failures++;
@@ -596,9 +607,8 @@ static void free_queue(struct queue *q)
     cancel_requests(q);
     if (q->waiting_count != 0)
         TAILQ_REMOVE(&q->to->turns, q, turn);
-    free_rows(&q->waiting, UINT32_MAX);
+    q->to->row_count -= free_rows(&q->waiting, UINT32_MAX) + free_rows(&q->read, UINT32_MAX);
     free_rows(&q->settled, UINT32_MAX);
-    free_rows(&q->read, UINT32_MAX);
     if (--q->to->queue_count == 0) {
         webhook_release(&q->to->webhook);
         LIST_REMOVE(q->to, link);
@@ -721,7 +731,7 @@ static const char *last_error(const struct queue *q)
         return q->error;
     if (w->valid_ms != 0 && refusal(q) != NULL)
         return refusal(q);
-    bool is_failing = (w->failures != 0 || w->has_failed_lookup) && q->view.counters.length != 0;
+    bool is_failing = (w->failures != 0 || w->has_failed_lookup || q->view.is_store_full) && q->view.counters.length != 0;
     return is_failing || q->view.counters.rejected != 0 ? w->error : "";
 }
 

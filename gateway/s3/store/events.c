@@ -3,6 +3,7 @@
 #include "gateway/journal/injected_bugs.h"
 #include "gateway/s3/store/event_queue.h"
 #include "gateway/s3/store/event_sender.h"
+#include "net/http/http_util.h"
 #include "net/text/ascii.h"
 
 #define REQUESTER_BYTES_MAX 384u
@@ -133,16 +134,30 @@ bool events_operation_is(const struct s3_txn *t, const char *name)
     return t->requester != NULL && strcmp(t->requester->operation, name) == 0;
 }
 
+static bool has_part(struct bytes key, struct bytes part, bool is_prefix)
+{
+    return part.n <= key.n && bytes_eq(part, bytes_of(is_prefix ? key.p : key.p + key.n - part.n, part.n));
+}
+
+/* Rules for AWS encode the value like a field of a form, and rules for MinIO do not. */
+static bool passes(const S3__Pair *filter, struct bytes key)
+{
+    struct bytes value = bytes_str(filter->value);
+    bool is_prefix = bytes_ieq(bytes_str(filter->name), BYTES_LIT("prefix"));
+    char decoded[S3_KEY_MAX];
+    size_t n;
+
+    return has_part(key, value, is_prefix) || (value.n <= sizeof decoded && http_percent_decode(value, true, decoded, &n) == 0 &&
+                                               has_part(key, bytes_of(decoded, n), is_prefix));
+}
+
 static bool matches(const S3__NotificationRule *rule, S3__EventType type, struct bytes key)
 {
-    for (size_t i = 0; i < rule->n_filters; i++) {
-        struct bytes part = bytes_str(rule->filters[i]->value);
-        bool is_prefix = bytes_ieq(bytes_str(rule->filters[i]->name), BYTES_LIT("prefix"));
+    bool is_match = (rule->types >> type & 1) != 0;
 
-        if (part.n > key.n || !bytes_eq(part, bytes_of(is_prefix ? key.p : key.p + key.n - part.n, part.n)))
-            return false;
-    }
-    return (rule->types >> type & 1) != 0;
+    for (size_t i = 0; is_match && i < rule->n_filters; i++)
+        is_match = passes(rule->filters[i], key);
+    return is_match;
 }
 
 static int add_for_rule(struct s3_txn *t, const S3__NotificationRule *rule, S3__Event *event)
