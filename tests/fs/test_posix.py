@@ -188,6 +188,33 @@ def a_shared_mapping_is_written(c):
         c.equal('a file that was opened to append cannot be mapped', error_of(mmap.mmap, fd, 20000), errno.ENODEV)
 
 
+def data_ranges(path):
+    found = [(0, 0)]
+    with opened(path, os.O_RDONLY) as fd:
+        while error_of(os.lseek, fd, found[-1][1], os.SEEK_DATA) != errno.ENXIO:
+            start = os.lseek(fd, found[-1][1], os.SEEK_DATA)
+            found.append((start, os.lseek(fd, start, os.SEEK_HOLE)))
+    return found[1:]
+
+
+def holes_are_found(c):
+    path, block, tib = directory(c) / 'f', 4096, 1 << 40
+    with opened(path) as fd:
+        for offset in (*range(block, 3 * block, 10), 1 << 30, tib):  # more extents than one call lists
+            os.pwrite(fd, b'x', offset + 1)
+    c.equal('in whole blocks', data_ranges(path), [(block, 3 * block), (1 << 30, (1 << 30) + block), (tib, tib + 2)])
+    os.truncate(path, 1 << 20)
+    with opened(path, os.O_RDONLY) as fd:
+        c.equal('from within', [os.lseek(fd, block + 5, os.SEEK_DATA), os.lseek(fd, 5, os.SEEK_HOLE)], [block + 5, 5])
+        c.equal('outside of the file', {error_of(os.lseek, fd, x, os.SEEK_HOLE) for x in (-1, 1 << 20, 1 << 60)}, {errno.ENXIO})
+    with opened(path, os.O_WRONLY | os.O_APPEND) as fd:
+        os.write(fd, b'x')
+        c.equal('with a buffered append', data_ranges(path), [(block, 3 * block), (1 << 20, (1 << 20) + 1)])
+    with opened(path) as fd, mmap.mmap(fd, 0) as mapping:
+        mapping[9 * block] = 1
+        c.equal('a mapping may have filled any hole', data_ranges(path), [(0, (1 << 20) + 1)])
+
+
 def a_program_runs(c):
     program = directory(c) / 'echo'
     run(['cp', '/bin/echo', program])
@@ -219,6 +246,6 @@ with FsServer(o.dfs).up() as server, Mount(server, server.create('home')) as mou
         the_mount_has_safe_defaults, a_copy_of_a_tree_is_identical, names_fail_with_the_right_errors, every_byte_is_allowed_in_a_name,
         offsets_end_at_16_tib, random_changes_match_a_model, a_removed_file_stays_usable, times_follow_changes,
         xattrs_have_sizes_and_namespaces, permissions_are_checked, a_shared_mapping_is_written, a_program_runs, locks_exclude_each_other,
-        a_directory_can_be_flushed])
+        a_directory_can_be_flushed, holes_are_found])
     checks.equal('the mount logs no warning, except of slow calls', [x for x in mount.warnings() if ' is unavailable: ' not in x], [])
 checks.done()

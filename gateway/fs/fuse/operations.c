@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/file.h>
+#include <unistd.h>
 
 #include "gateway/fs/fuse/request.h"
 #include "needle/check.h"
@@ -386,6 +387,21 @@ static void on_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t offset, 
         mount_read(r->channel->mount, &r->core, handle_of(file), (uint64_t)offset, (uint32_t)size);
 }
 
+static int respond_offset(struct fuse_request *r)
+{
+    return libfuse.reply_lseek(r->req, (off_t)r->core.offset);
+}
+
+/* The kernel sends only SEEK_DATA and SEEK_HOLE. */
+static void on_lseek(fuse_req_t req, fuse_ino_t node, off_t offset, int whence, struct fuse_file_info *file)
+{
+    struct fuse_request *r = request_new(req, respond_offset, 0);
+
+    (void)node;
+    if (r != NULL)
+        mount_seek(r->channel->mount, &r->core, handle_of(file), (uint64_t)offset, whence == SEEK_DATA);
+}
+
 static int respond_written(struct fuse_request *r)
 {
     return libfuse.reply_write(r->req, r->size);
@@ -519,6 +535,7 @@ const struct fuse_lowlevel_ops fuse_server_operations = {
     .readdirplus = on_readdirplus,
     .fsyncdir = on_fsyncdir,
     .read = on_read,
+    .lseek = on_lseek,
     .write = on_write,
     .fallocate = on_fallocate,
     .fsync = on_fsync,

@@ -87,6 +87,7 @@ struct mount_request {
     struct bytes data;   /* valid during done() */
     struct mount_lock conflict;
     struct statvfs space;
+    uint64_t offset;
 
     /* private */
     struct lock_attempt *attempt;
@@ -162,6 +163,9 @@ void mount_read(struct mount *m, struct mount_request *r, struct mount_handle *h
 /* Writes all of `data`, or fails.  `flags` are those that the file has now, or 0 for the pages of a mapping: O_APPEND and O_DSYNC
  * count. */
 void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags);
+/* offset: that of the next data or hole, as for SEEK_DATA and SEEK_HOLE.  ENXIO.  While a handle may be mapped for writing, the
+ * whole file counts as data. */
+void mount_seek(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, bool wants_data);
 /* `mode` is that of fallocate(). */
 void mount_allocate(struct mount *m, struct mount_request *r, struct mount_handle *h, int mode, uint64_t offset, uint64_t length);
 /* For fsync(): ends when all earlier writes to the file are durable. */
