@@ -429,7 +429,7 @@ static int set_s3_option(struct config *c, const struct option *o, const char *n
 static int set_row(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
                    const char *where, bool in_ini)
 {
-    char bare[4096], why_buf[256];
+    char bare[4096], joined[4096], why_buf[256];
 
     if (!in_ini && is_s3_option(cmd, name) && o->type != OPTION_IGNORED)
         return set_s3_option(c, o, name, value, where);
@@ -447,6 +447,11 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
         return 0;
     }
     value = option_unquote(value, bare, sizeof bare);
+    if (o->offset == offsetof(struct config, tool.mount_options) && c->tool.mount_options[0] != '\0') { /* as in mount(8) */
+        if (snprintf(joined, sizeof joined, "%s,%s", c->tool.mount_options, value) >= (int)sizeof joined)
+            return config_error(command_table[cmd].name, where, "the values of option '-%s' are too long", name);
+        value = joined;
+    }
     if ((o->scope & WAS_IGNORED) != 0 || (!in_ini && option_is_lenient(o))) {
         const char *why;
 

@@ -143,7 +143,7 @@ def a_lazy_unmount_spares_the_next_mount(c):
 
 
 def options_reach_the_kernel(c):
-    with Mount(server, 'home//dir/', ['-o', 'ro,suid,dev,noexec,noallow_other,defaults,_netdev,x-systemd.automount']) as m:
+    with Mount(server, 'home//dir/', ['-o', 'ro,suid', '-o', 'dev,noexec,noallow_other,defaults,_netdev,x-systemd.automount']) as m:
         options = table_entry(m.path)['options']
         c.ok('in the table', {'ro', 'noexec', 'default_permissions'} <= options and not {'nosuid', 'nodev', 'allow_other'} & options, options)
         c.equal('a directory, read-only', (os.listdir(m), error_of((m / 'new').touch)), (['inside'], errno.EROFS))
