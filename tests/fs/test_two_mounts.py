@@ -158,6 +158,18 @@ def an_open_sees_a_rename_over_its_name(c):
     c.equal('a removed name', error_of((b / 'd/f').read_text), errno.ENOENT)
 
 
+def a_mount_without_a_name_cache_sees_every_replacement(c):
+    a = directories(c)[0]
+    with Mount(server, 'home/' + c.name, ['-o', 'lookupcache=none']) as b:
+        seen = [replace(a, 'x' * i) or (b / 'f').stat().st_size for i in range(5)]
+        c.equal('of a file', seen, list(range(5)))
+        for i in range(3):
+            (a / 'd').mkdir()
+            (b / 'd/inner').mkdir()
+            os.rename(a / 'd', a / f'old{i}')
+        c.equal('of a directory above', [os.listdir(a / f'old{i}') for i in range(3)], [['inner']] * 3)
+
+
 def absence_is_not_cached(c):
     a, b = directories(c)
     c.ok('before', not (b / 'f').exists())
@@ -383,7 +395,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
             a_tree_is_the_same_on_both, an_open_sees_the_last_close, a_file_has_grown_elsewhere, an_open_sees_a_rename_over_its_name,
             an_open_and_a_lock_raise_the_size_of_the_kernel, an_open_sees_an_append_that_another_has_overtaken,
             sqlite_in_wal_mode_has_one_mount_at_a_time, raising_the_size_changes_no_page, absence_is_not_cached, one_create_wins,
-            an_open_file_follows, a_thread_without_an_id_sees_no_estale,
+            an_open_file_follows, a_thread_without_an_id_sees_no_estale, a_mount_without_a_name_cache_sees_every_replacement,
             capabilities_are_dropped_by_a_write, appends_in_turn_keep_their_order, (appends_at_once_are_whole, 20, 15, True),
             (appends_at_once_are_whole, 100, 300, False), (appends_at_once_are_whole, 512 << 10, 4, False),
             appends_that_the_kernel_splits_lose_nothing, writers_of_different_bytes_share_a_page, overlapping_writes_leave_a_whole_file,

@@ -9,8 +9,13 @@ static const struct {
     unsigned flag;
     const char *on, *off;
 } switches[] = {
-    {MOUNT_READ_ONLY, "ro", "rw"},    {MOUNT_SUID, "suid", "nosuid"}, {MOUNT_DEV, "dev", "nodev"},
-    {MOUNT_NOEXEC, "noexec", "exec"}, {MOUNT_SYNC, "sync", "async"},  {MOUNT_ALLOW_OTHER, "allow_other", "noallow_other"},
+    {MOUNT_READ_ONLY, "ro", "rw"},
+    {MOUNT_SUID, "suid", "nosuid"},
+    {MOUNT_DEV, "dev", "nodev"},
+    {MOUNT_NOEXEC, "noexec", "exec"},
+    {MOUNT_SYNC, "sync", "async"},
+    {MOUNT_ALLOW_OTHER, "allow_other", "noallow_other"},
+    {MOUNT_NO_NAME_CACHE, "lookupcache=none", "lookupcache=positive"},
 };
 
 /* Reads never change the atime, changes of directories are always synchronous, and permissions are always checked. */
@@ -52,6 +57,6 @@ void mount_flags_format(unsigned flags, char out[MOUNT_FLAGS_TEXT_MAX])
 {
     snprintf(out, MOUNT_FLAGS_TEXT_MAX, "subtype=dfs,default_permissions,noatime");
     for (size_t i = 0; i < ARRAY_LEN(switches); i++)
-        if ((flags & switches[i].flag) != 0)
+        if ((flags & switches[i].flag) != 0 && switches[i].flag != MOUNT_NO_NAME_CACHE)
             snprintf(out + strlen(out), MOUNT_FLAGS_TEXT_MAX - strlen(out), ",%s", switches[i].on);
 }

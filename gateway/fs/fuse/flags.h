@@ -14,6 +14,7 @@ enum mount_flag {
     MOUNT_NOEXEC = 8,
     MOUNT_SYNC = 16,
     MOUNT_ALLOW_OTHER = 32,
+    MOUNT_NO_NAME_CACHE = 64,
 };
 
 #define MOUNT_FLAGS_TEXT_MAX 128u

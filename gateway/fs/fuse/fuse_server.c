@@ -157,6 +157,7 @@ int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, cha
 
     s->channel.mount = m;
     s->channel.root = root;
+    s->channel.caches_names = (s->options.flags & MOUNT_NO_NAME_CACHE) == 0;
     if (open_session_quietly(s, why, sizeof why)) {
         s->connection = kernel_connection_at(s->options.mount_point);
         rc = start_serving(s);

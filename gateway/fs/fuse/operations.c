@@ -35,9 +35,9 @@ static struct mount_handle *handle_of(const struct fuse_file_info *file)
 
 static struct fuse_entry_param entry_for_kernel(const struct fuse_request *r, const struct mount_entry *e)
 {
-    double timeout_s = e->timeout_ms / 1000.0;
+    double timeout_s = e->timeout_ms / 1000.0, name_timeout_s = r->channel->caches_names ? timeout_s : 0;
 
-    return (struct fuse_entry_param){channel_node(r->channel, e->id), e->generation, e->attributes, timeout_s, timeout_s};
+    return (struct fuse_entry_param){channel_node(r->channel, e->id), e->generation, e->attributes, timeout_s, name_timeout_s};
 }
 
 static struct fuse_file_info file_for_kernel(const struct mount_request *core)

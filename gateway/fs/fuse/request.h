@@ -15,6 +15,7 @@ struct fuse_channel {
     struct fuse_session *session;
     struct mount *mount; /* NULL once the unmount has begun */
     uint64_t root;       /* the id that the kernel calls FUSE_ROOT_ID */
+    bool caches_names;   /* the kernel may */
     bool is_stopping;
     LIST_HEAD(, fuse_request) requests;
     struct loop_timer kill_timer;
