@@ -96,6 +96,10 @@ def single_files_are_restored_and_purged(c):
         for name in ('truncated', 'replaced'):
             status, text = dfs('undo', 'fs://files/' + name)
             c.equal(name, (status, f'it was {name} at' in text, (m / name).read_text()), (0, True, name))
+        os.truncate(m / 'truncated', 0)
+        os.rename(m / 'truncated', m / 'renamed')
+        c.equal('a renamed file', (dfs('undo', 'fs://files/truncated')[1].split(';')[0], (m / 'renamed').read_text()),
+                ('fs://files/renamed is restored', 'truncated'))
     c.ok('a dry purge', 'fs://files/purged, which was removed' in dfs('purge', 'fs://files/purged', '-dryRun')[1])
     c.ok('the purge', '1 file with' in dfs('purge', 'fs://files/purged')[1])
     c.equal('nothing is left to restore', dfs('undo', 'fs://files/purged')[0], 1)

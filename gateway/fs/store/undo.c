@@ -389,7 +389,9 @@ static int restore_content(struct walk *w, const struct fs_garbage *g, struct by
         return rc;
     if (!S_ISREG(n->inode->mode) || g->row->truncated->inode->size > FS_FILE_BYTES_MAX)
         return DFS_ECORRUPT;
-    if (n->inode->links != 0)
+    /* The file may have been renamed since then. */
+    struct fs_garbage present = {.row = FS_MESSAGE(Garbage, garbage, .directory = n->row->directory, .name = n->row->name)};
+    if (n->inode->links != 0 && (rc = find_path(w, &present, &path)) == 0)
         rc = report(w, g, path, g->row->truncated, n->inode->live_bytes != 0, 0);
     if (rc != 0 || w->is_dry || (rc = fs_trash_take(t, g)) != 0 || (rc = fs_trash_content(t, n)) != 0)
         return rc;
