@@ -50,8 +50,11 @@ static bool take_line(struct bytes line, struct partition_key *out, bool *has_se
         return fs_key_id_parse(line, &out->id);
     if (bytes_eq(name, BYTES_LIT("secret")))
         return *has_secret = parse_hex(line, out->secret, sizeof out->secret);
-    if (bytes_eq(name, BYTES_LIT("gateways")))
-        return parse_gateways(line, out->gateways);
+    if (bytes_eq(name, BYTES_LIT("gateways"))) {
+        if (!parse_gateways(line, out->gateways))
+            out->gateways[0] = '\0';
+        return out->gateways[0] != '\0';
+    }
     if (!bytes_eq(name, BYTES_LIT("partition")) || !bytes_u64(line, &index) || index >= PARTITIONS_MAX)
         return false;
     out->index = (uint32_t)index;
@@ -78,7 +81,12 @@ int fs_key_file_read(const char *path, struct partition_key *out, char why[KEY_F
     int rc = key_file_load(path, text, sizeof text, &bytes, why);
 
     if (rc == 0 && !fs_key_file_parse(bytes_skip_bom(bytes_of(text, bytes)), out)) {
-        snprintf(why, KEY_FILE_WHY_MAX, "'%s' is damaged, or was not written by `dfs fs key new`", path);
+        bool has_key = out->id != 0 && out->index != 0 && !sodium_is_zero(out->secret, sizeof out->secret);
+
+        snprintf(why, KEY_FILE_WHY_MAX, "'%s' %s", path,
+                 has_key && out->gateways[0] == '\0'
+                     ? "needs one line `gateways = HOST:PORT,HOST:PORT`, without quotes or a comment"
+                     : "is damaged, or was not written by `dfs fs key new`");
         rc = DFS_EINVAL;
     }
     sodium_memzero(text, sizeof text);

@@ -88,6 +88,9 @@ static int parse(struct mount_command *c, int argc, char **argv)
         return tool_usagef(TOOL, "'%.200s' does not name a file system: write [HOSTS:/]NAME[@SNAP][/DIR]", c->text);
     if (c->source.masters.n != 0 && (o->server = config_keep(c->config, c->source.masters.p, c->source.masters.n)) == NULL)
         return tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
+    if (c->source.masters.n != 0 && strchr(o->server, ':') == NULL && o->key_file[0] == '\0')
+        return tool_complain(TOOL, "'%.200s' has no port: write a master as HOST:PORT, as in n1:9333:/%s", o->server,
+                             c->source.name);
     int status = parse_flags(o->mount_options, &c->flags);
     if (c->source.snapshot[0] != '\0')
         c->flags |= MOUNT_READ_ONLY;

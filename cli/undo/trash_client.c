@@ -339,7 +339,7 @@ bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs
         return false;
     }
     if (add_fids(&a->named, argv, (size_t)argc) == DFS_EINVAL) {
-        (void)snprintf(a->why, sizeof a->why, "'%.100s' is not a file id, nor an address such as s3://BUCKET/KEY",
+        (void)snprintf(a->why, sizeof a->why, "'%.100s' is not a file id, nor an address such as s3://BUCKET/KEY or fs://NAME/PATH",
                        argv[a->named.count]);
         a->status = tool_usage(a->tool, a->why);
         return false;

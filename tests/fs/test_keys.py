@@ -155,6 +155,7 @@ def a_wrong_key_fails_with_one_line(c):
                                 ('mine', edited(key, r'partition = \d+', 'partition = 200'), 'reject the key'),
                                 ('mine', edited(key, r'gateways = .*', 'gateways = 127.0.0.1:1'), 'cannot reach'),
                                 ('mine', edited(key, 'secret = ', 'secret = x'), 'damaged'), ('mine', f'{secrets}/cluster.key', 'damaged'),
+                                ('mine', edited(key, r'gateways = .*', 'gateways = 127.0.0.1:1,n2'), 'gateways = HOST:PORT'),
                                 ('mine', public, 'chmod 600'), ('mine', key + '.none', 'cannot open')):
         status, text = run([o.dfs, 'mount', '-keyFile=' + file, source, mount_point()], PATIENCE_S)
         c.ok(words, status == 1 and words in text and text.count('\n') == 1, text)

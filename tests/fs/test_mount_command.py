@@ -76,7 +76,7 @@ def a_bad_command_line_fails_with_one_line(c):
             (['home', ''], 1, 'No such file'), (['home', path.parent / 'file'], 1, 'Not a directory'),
             (['other', path], 1, "there is no file system 'other'"), (['home@never', path], 1, "there is no snapshot 'home@never'"),
             (['home/none', path], 1, 'No such file'), (['home/hello', path], 1, 'Not a directory'),
-            (['home/' + 'n' * 256, path], 1, 'too long'), (['nonsense:/home', path], 1, 'nonsense'),
+            (['home/' + 'n' * 256, path], 1, 'too long'), (['nonsense:/home', path], 1, "'nonsense' has no port"),
             ([f'127.0.0.1:{free_port()}:/home', path], 1, '127.0.0.1')):
         fails(c, ' '.join(map(str, words))[:60], dfs_mount(*words), status, text)
     c.ok('nothing is left', is_gone(path) and str(path) not in server.must('clients', 'home'))
