@@ -17,6 +17,7 @@
 #include "net/text/reporter.h"
 
 static const struct check_service service = {
+    .name = "fs",
     .tool = "fs check",
     .container = {"file system", "file systems", "FileSystem", "FileSystems"},
     .item = {"file", "files", "Path", "Files"},

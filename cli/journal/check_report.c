@@ -110,6 +110,6 @@ int check_report_end(struct check_report *r)
         printf("%" PRIu64 " %s. The check leaves such files alone, and lists them with -json.\n", r->file_count,
                r->file_count == 1 ? s->other_one : s->other_many);
     if (repairable != 0 && !r->options->apply && !r->withholds_advice)
-        printf("To %s, run: %s\n", s->repairs, advice_command("dfs %s -master %s -repair", s->tool, r->options->server).text);
+        printf("To %s, run: %s\n", s->repairs, advice_command("dfs %s check -master %s -repair", s->name, r->options->server).text);
     return found != repaired;
 }

@@ -27,6 +27,7 @@ struct check_noun {
 
 /* How the checks of the services differ.  A container is a bucket or a file system, and an item is an object or a file. */
 struct check_service {
+    const char *name; /* "s3" */
     const char *tool; /* "s3 check" */
     struct check_noun container, item;
     const char *json_list;              /* the name of FAULT_LIST */

@@ -167,7 +167,7 @@ static void report_orphans(struct content_check *c, const struct fid_list *orpha
         printf("%s to no restored %s, as is usual if clients were writing during the backup. To free that space, start a "
                "gateway and run: %s\n",
                phrase_count(orphans->count, "needle belongs", "needles belong").text, s->item.one,
-               advice_command("dfs %s -master %s -repair", s->tool, c->report->options->server).text);
+               advice_command("dfs %s check -master %s -repair", s->name, c->report->options->server).text);
     for (size_t i = 0; i < orphans->count && !c->is_restore; i++)
         report_orphan(c, &orphans->v[i], c->report->options->apply && (is_garbage || c->report->options->force));
     if (c->report->repaired[FAULT_ORPHAN] > 0 && !c->report->options->json)

@@ -17,6 +17,7 @@
 #include "net/text/reporter.h"
 
 static const struct check_service service = {
+    .name = "s3",
     .tool = "s3 check",
     .container = {"bucket", "buckets", "Bucket", "Buckets"},
     .item = {"object", "objects", "Key", "Objects"},

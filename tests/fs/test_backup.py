@@ -133,6 +133,7 @@ def the_check_finds_lost_and_stray_needles(c):
         c.equal("and takes a user's blob for no orphan", report['OtherFids'], [blob])
         c.equal('a name limits it to that file system', kinds(check(gateway, 'other')), ['Orphans'])
         c.equal('an unknown name is an error', gateway.fs('check', 'none')[0], 1)
+        c.ok('the advice can be run', 'run: dfs fs check -master' in (text := gateway.fs('check')[1]), text)
         stored = needles(s)
         gateway.fs('check', '-repair', '-dryRun')
         c.equal('a dry run deletes nothing', needles(s), stored)
