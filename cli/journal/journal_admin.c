@@ -797,15 +797,15 @@ int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapsho
     return rc == DFS_ENOTFOUND ? 0 : rc; /* the register went with the last pin, or another command was faster */
 }
 
-/* An import that is running keeps its lease, so taking its journal fails. */
-static int finish_one(struct journal_admin *a, const struct journal_register *reg)
+/* An import that is running keeps its lease, so taking its journal fails.  But it may finish meanwhile, and then has a new name. */
+int journal_admin_remove_import(struct journal_admin *a, uint64_t id)
 {
     struct register_call now;
-    int rc = journal_admin_finish_removal(a, reg->id);
+    int rc = journal_admin_finish_removal(a, id);
 
-    if (rc == 0 && reg->name[0] != '\0' && (rc = journal_admin_get(a, reg->id, NULL, &now)) == 0 && disk_is_import(now.reg.name))
-        rc = take_and_remove(a, &(struct journal_open_options){.id = reg->id, .next_epoch = now.reg.epoch + 1}, true);
-    return lost_race(rc) || rc == DFS_ENOTFOUND ? 0 : rc;
+    if (rc == 0 && (rc = journal_admin_get(a, id, NULL, &now)) == 0 && disk_is_import(now.reg.name))
+        rc = take_and_remove(a, &(struct journal_open_options){now.reg.name, id, .next_epoch = now.reg.epoch + 1}, true);
+    return rc == DFS_ENOTFOUND ? 0 : lost_race(rc) ? DFS_EBUSY : rc;
 }
 
 int journal_admin_finish_removals(struct journal_admin *a)
@@ -816,9 +816,13 @@ int journal_admin_finish_removals(struct journal_admin *a)
 
     if (rc != 0)
         return rc == DFS_EUNSUPPORTED ? 0 : rc;
-    for (uint32_t i = 0; i < count && rc == 0; i++)
-        if ((all[i].name[0] == '\0' && all[i].usage.pins == 0) || disk_is_import(all[i].name))
-            rc = finish_one(a, &all[i]);
+    for (uint32_t i = 0; i < count && rc == 0; i++) {
+        if (disk_is_import(all[i].name))
+            rc = journal_admin_remove_import(a, all[i].id);
+        else if (all[i].name[0] == '\0' && all[i].usage.pins == 0)
+            rc = journal_admin_finish_removal(a, all[i].id);
+        rc = lost_race(rc) ? 0 : rc;
+    }
     free(all);
     return rc;
 }

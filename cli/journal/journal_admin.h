@@ -90,7 +90,9 @@ int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapsho
 /* Takes a journal without its disk, deletes its garbage, and releases it.  This completes an interrupted removal as far as the
  * journal's pins allow.  It is no error if the journal is gone.  DFS_EBUSY: a live process holds it. */
 int journal_admin_finish_removal(struct journal_admin *a, uint64_t id);
-/* Does that for all removed disks without pins, and removes the imports whose commands were killed. */
+/* Permanently removes a disk if it is an unfinished import.  DFS_EBUSY: its command is still running. */
+int journal_admin_remove_import(struct journal_admin *a, uint64_t id);
+/* Does these two for all removed disks without pins, and for all imports whose commands were killed. */
 int journal_admin_finish_removals(struct journal_admin *a);
 
 /* Whether the register's holder is a process like this one, and not a gateway. */

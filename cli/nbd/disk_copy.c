@@ -41,21 +41,15 @@ void disk_copy_show(struct disk_copy *c, uint64_t done_bytes)
 
 /* ---- a new disk ---- */
 
-static int remove_unfinished(struct journal_admin *a, uint64_t id)
-{
-    a->skips_trash = true;
-    return journal_admin_remove(a, id, true);
-}
-
-/* The tool that holds a register does not release it on request, so only a lease that ends shows that the tool was killed. */
+/* The command that fills it may finish while this one waits, and the name is then in use. */
 static int remove_predecessor(struct journal_admin *a, const char *unfinished_name)
 {
     struct register_call found;
     int rc = journal_admin_get(a, 0, unfinished_name, &found);
 
-    if (rc == 0 && (rc = journal_admin_finish_removal(a, found.reg.id)) == DFS_EBUSY)
+    if (rc == 0 && (rc = journal_admin_remove_import(a, found.reg.id)) == DFS_EBUSY)
         return journal_admin_fail(a, rc, "another command is creating that disk: %s", found.reg.address);
-    return rc == 0 ? remove_unfinished(a, found.reg.id) : rc == DFS_ENOTFOUND ? 0 : rc;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 static int fill_and_rename(struct journal_admin *a, uint64_t id, const char *name, int (*fill)(void *arg, struct open_disk *d),
@@ -81,9 +75,9 @@ int disk_create_filled(struct disk_copy *c, const char *name, int (*fill)(void *
 
     snprintf(unfinished_name, sizeof unfinished_name, "%s" IMPORT_SUFFIX, name);
     a->first_contact_ms = a->timeout_ms; /* the cluster may have been started just before this command */
-    int rc = journal_admin_prepare_name(a, name);
+    int rc = remove_predecessor(a, unfinished_name);
     if (rc == 0)
-        rc = remove_predecessor(a, unfinished_name);
+        rc = journal_admin_prepare_name(a, name);
     if (rc == 0 && (rc = vdisk_manifest_empty(c->size_bytes, &create.manifest)) != 0)
         journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
     if (rc == 0)
@@ -97,9 +91,7 @@ int disk_create_filled(struct disk_copy *c, const char *name, int (*fill)(void *
         return rc;
     if (strcmp(now.reg.name, name) == 0) /* only the release has failed */
         return 0;
-    if (journal_admin_finish_removal(&cleaner, create.id) == 0 && journal_admin_get(&cleaner, create.id, NULL, &now) == 0 &&
-        disk_is_import(now.reg.name))
-        (void)remove_unfinished(&cleaner, create.id);
+    (void)journal_admin_remove_import(&cleaner, create.id);
     return rc;
 }
 

@@ -95,6 +95,8 @@ int journal_open(const struct journal_client *client, const struct journal_open_
     j->undo.is_wanted = options->sets_undo_pin;
     j->takeover.next_epoch = options->next_epoch;
     j->takeover.attachment = options->attachment;
+    if (options->next_epoch != 0 && options->name != NULL)
+        snprintf(j->takeover.name, sizeof j->takeover.name, "%s", options->name);
     j->reg.id = options->id;
     snprintf(j->reg.name, sizeof j->reg.name, "%s", name);
     TAILQ_INIT(&j->reads);

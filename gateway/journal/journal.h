@@ -78,7 +78,7 @@ struct journal_open_options {
     bool accept_loss; /* a corrupt or unavailable record ends the tail, and a removal skips what it cannot delete */
     bool skips_manifest; /* only for a removal: load() gets an empty manifest, because the real one may be lost */
     /* If not 0, one more than the epoch that the caller saw.  The opening fails with DFS_EBUSY if anyone has taken the journal
-     * since, so it can depose no other holder than the one that the caller knows of. */
+     * since, so it can depose no other holder than the one that the caller knows of; and if it no longer has a given `name`. */
     uint64_t next_epoch;
     /* Only for a removal: its commit also sets an undo pin on the checkpoint before it (root.h).  The opening fails with DFS_EAGAIN
      * if the journal may have a tail, and with DFS_ETOOBIG if it has JOURNAL_PINS_MAX pins. */

@@ -71,6 +71,7 @@ struct takeover {
     struct repeated_call call;
     uint64_t next_epoch;   /* as in struct journal_open_options */
     enum attachment_event attachment; /* the same */
+    char name[JOURNAL_NAME_MAX];      /* that the journal must still have, or "" */
     uint64_t lease_end_ms; /* of the present holder, at the latest */
     uint32_t renewals;     /* by the present holder, seen while waiting */
     struct root_read read;

@@ -46,6 +46,8 @@ static void on_root(struct root_read *r, int rc)
         journal_fail(j, rc, "%s", r->error);
     else if (r->root.is_removed && !accepts_removed(j))
         journal_fail(j, DFS_ENOTFOUND, "it has been removed");
+    else if (j->takeover.name[0] != '\0' && strcmp(j->takeover.name, j->reg.name) != 0)
+        journal_fail(j, DFS_EBUSY, "its holder has renamed '%s'", j->takeover.name);
     else if (j->undo.is_wanted && journal_root_may_have_tail(&r->root))
         journal_fail(j, DFS_EAGAIN, "it was not closed cleanly, and must be recovered first");
     else if (j->undo.is_wanted && r->root.pins.count == JOURNAL_PINS_MAX && !r->root.is_removed)

@@ -94,8 +94,8 @@ static void on_import_removed(void *arg, int rc, const char *error)
 
 static int start_release(struct trash_sweeper *s, const struct entry *e)
 {
-    const struct vdisk_options removal = {&s->client, .journal = {.id = e->id, .next_epoch = e->import_epoch}, .removes = true,
-                                          .arg = s, .closed = on_import_removed};
+    const struct vdisk_options removal = {&s->client, .journal = {.name = e->disk, .id = e->id, .next_epoch = e->import_epoch},
+                                          .removes = true, .arg = s, .closed = on_import_removed};
 
     if (e->import_epoch != 0)
         return vdisk_open(&removal, &s->import);

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """One disk in and out: import, export and restore, with bad input and with commands that are killed.
 sim: yes"""
+import concurrent.futures
 import contextlib
 import glob
 import itertools
@@ -9,6 +10,7 @@ import pathlib
 import random
 import struct
 import sys
+import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
@@ -16,7 +18,7 @@ from kit.cluster import ReplicaCluster
 from kit.nbd import BLOCK, Disks, Gateway
 from kit.system import run, temp_dir
 from kit.vdisk.history import journal_command, leaked_needles
-from kit.vdisk.interruption import run_until_response
+from kit.vdisk.interruption import run_through_proxy, run_until_response
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
@@ -133,19 +135,24 @@ def one_disk_is_restored_into_a_running_cluster(c):
         nothing_is_left(c, other, other_disks)
 
 
-def a_killed_import_leaves_no_disk_or_all_of_it(c):
+def a_killed_copy_leaves_no_disk_or_all_of_it(c, command):
     content = random.Random(SEED).randbytes(MIB // 2)
     with cluster() as (s, disks, gateway, folder):
         (folder / 'in').write_bytes(content)
+        words = (command, f'{folder}/in' if command == 'import' else temp_dir(), 'vm')
+        if command == 'restore':
+            with cluster() as (saved, saved_disks, _, _):
+                saved_disks.must('import', f'{folder}/in', 'vm')
+                c.equal('the backup succeeds', run([o.dfs, 'backup', f'-master={saved.masters}', words[1]], PATIENCE_S)[0], 0)
         for count in itertools.count(1):
-            was_killed = run_until_response(o.dfs, s.leader(), ('nbd', 'import', f'{folder}/in', 'vm'), count)
+            was_killed = run_until_response(o.dfs, s.leader(), ('nbd', *words), count)
             if not disks.ls()['Disks']:
                 with gateway.connect() as client:
                     c.ok(f'response {count}: nothing is exported', was_killed and not client.greet().exports())
                 if count % 2 == 0:
                     c.ok('the check removes the rest', journal_command(o.dfs, s.masters, 'check')[0] == 0 and not disks.ls()['Removed'])
                     continue
-                disks.must('import', f'{folder}/in', 'vm')
+                disks.must(*words)
             c.ok(f'response {count}: the disk is whole', read(gateway, 'vm') == content and not disks.ls()['Removed'])
             disks.remove('vm')
             if not was_killed:
@@ -163,6 +170,25 @@ def a_gateway_removes_a_killed_import(c):
         c.ok('it goes', eventually(lambda: disks.ls() == {'Disks': [], 'Removed': []}), disks.ls())
 
 
+def a_second_import_does_not_remove_the_first(c):
+    """The first one finishes while the second waits to learn whether it is alive."""
+    with cluster() as (s, disks, gateway, folder), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        second, is_waiting = [], threading.Event()
+
+        def run_import(mark, on_piece):
+            (folder / mark).write_text(mark * BLOCK)
+            return run_through_proxy(o.dfs, s.leader(), ('nbd', 'import', f'{folder}/{mark}', 'vm'), on_piece)
+
+        def start_second_before_rename(data):
+            if b'op=rename' in data and b'root=' in data and not second:
+                second.append(pool.submit(run_import, '2', lambda data: b'op=take' in data and is_waiting.set()))
+                is_waiting.wait(PATIENCE_S)
+
+        c.equal('only the first succeeds', (run_import('1', start_second_before_rename), second[0].result()), (0, 1))
+        c.ok('and keeps its disk', read(gateway, 'vm') == b'1' * BLOCK)
+        nothing_is_left(c, s, disks)
+
+
 def a_killed_export_leaves_no_file(c):
     with cluster() as (s, disks, gateway, folder):
         disks.create('vm', MIB)
@@ -178,5 +204,6 @@ def a_killed_export_leaves_no_file(c):
 
 checks = Checks()
 run_cases(checks, [a_sparse_image_stays_sparse, bad_input_changes_nothing, one_disk_is_restored_into_a_running_cluster,
-                   a_killed_import_leaves_no_disk_or_all_of_it, a_gateway_removes_a_killed_import, a_killed_export_leaves_no_file], at_once=6)
+                   *((a_killed_copy_leaves_no_disk_or_all_of_it, x) for x in ('import', 'restore')),
+                   a_second_import_does_not_remove_the_first, a_gateway_removes_a_killed_import, a_killed_export_leaves_no_file], at_once=6)
 checks.done()

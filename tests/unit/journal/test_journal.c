@@ -865,6 +865,19 @@ static void an_opening_for_one_epoch_deposes_no_later_holder(void **state)
     RUN_UNTIL(u->is_open);
 }
 
+static void an_opening_for_one_epoch_fails_after_a_rename(void **state)
+{
+    (void)state;
+    begin(13, 1);
+    struct user *u = open_as(0, 1);
+    journal_rename(u->j, "two");
+    end(u, journal_close, 0);
+    u = start_opening(1, (struct journal_open_options){"one", 1, .next_epoch = 2});
+    RUN_UNTIL(u->j == NULL || u->is_open);
+    assert_int_equal(u->rc, DFS_EBUSY);
+    assert_int_equal(fake_register(1, "")->holder, 0);
+}
+
 /* Lets each batch of deletes take longer than the pause before a failed one is repeated. */
 static bool has_closed_with_slow_deletes(const struct user *u)
 {
@@ -1068,6 +1081,7 @@ int main(void)
         cmocka_unit_test_teardown(the_last_clone_takes_its_removed_ancestors_with_it, teardown),
         cmocka_unit_test_teardown(a_takeover_in_parts_may_crash_at_every_step, teardown),
         cmocka_unit_test_teardown(an_opening_for_one_epoch_deposes_no_later_holder, teardown),
+        cmocka_unit_test_teardown(an_opening_for_one_epoch_fails_after_a_rename, teardown),
         cmocka_unit_test_teardown(deletes_that_fail_slowly_do_not_prevent_the_closing, teardown),
         cmocka_unit_test_teardown(crashes_and_failures_lose_nothing, teardown),
         cmocka_unit_test_teardown(rollbacks_keep_every_pin_and_leak_nothing, teardown),
