@@ -65,6 +65,13 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_JOURNAL_UNPIN] = tool_journal_unpin,
 };
 
+static int undo_volumes(const struct tool_options *o, int argc, char **argv)
+{
+    int status = tool_undo(o, argc, argv);
+
+    return status == 0 && argc == 0 && o->collection[0] == '\0' ? tool_disk_undo(o, 0, argv) : status;
+}
+
 /* With -all, the trash of the disks goes first, because that deletes needles. */
 static int purge_volumes(const struct tool_options *o, int argc, char **argv)
 {
@@ -142,7 +149,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
             return tool_disk_undo(&c->tool, argc, argv);
         if (fs_is_named(argc, argv))
             return tool_fs_undo(&c->tool, argc, argv);
-        return s3_is_named(argc, argv) ? tool_s3_undo(&c->tool, argc, argv) : tool_undo(&c->tool, argc, argv);
+        return s3_is_named(argc, argv) ? tool_s3_undo(&c->tool, argc, argv) : undo_volumes(&c->tool, argc, argv);
     case CMD_PURGE:
         if (disk_is_named(argc, argv))
             return tool_disk_purge(&c->tool, argc, argv);

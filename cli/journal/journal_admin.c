@@ -709,17 +709,21 @@ static int advise_damaged(struct journal_admin *a, int rc)
     return journal_admin_fail(a, rc, "it needs -damaged if this is permanent: %s", a->error);
 }
 
+bool journal_admin_uses_trash(const struct journal_admin *a, const struct register_call *now)
+{
+    return !a->removes_damaged && !a->skips_trash && !trash_lacks_space(&now->space) &&
+           strncmp(now->report.waiting, JOURNAL_WAIT_FULL, strlen(JOURNAL_WAIT_FULL)) != 0;
+}
+
 /* A gateway that still holds the disk is stalled in its last checkpoint, which the removal does not need.  A map that cannot be
  * read now may become readable again, so only the user can give it up.  The trash keeps a checkpoint, so a tail is recovered
  * first; the result is then DFS_ESTALE, and the removal starts over. */
 static int remove_unused_disk(struct journal_admin *a, const struct register_call *now, bool with_snapshots)
 {
     struct journal_open_options options = {.id = now->reg.id, .force = now->lease_left_ms != 0, .accept_loss = a->removes_damaged};
-    bool is_full =
-        trash_lacks_space(&now->space) || strncmp(now->report.waiting, JOURNAL_WAIT_FULL, strlen(JOURNAL_WAIT_FULL)) == 0;
 
     options.attachment = ATTACHMENT_EXCLUDE;
-    options.sets_undo_pin = !a->removes_damaged && !a->skips_trash && !is_full;
+    options.sets_undo_pin = journal_admin_uses_trash(a, now);
     int rc = take_and_remove(a, &options, with_snapshots);
     if (rc == DFS_EAGAIN && (rc = journal_admin_hold(a, &(struct journal_open_options){.id = options.id}, NULL, 0)) == 0)
         return DFS_ESTALE;

@@ -85,6 +85,8 @@ int journal_admin_prepare_name(struct journal_admin *a, const char *name);
 int journal_admin_rename(struct journal_admin *a, uint64_t id, const char *name);
 /* Runs the rollback, and sets its `done` and `arg`.  DFS_ESTALE: another process has taken the journal, so start over. */
 int journal_admin_roll_back(struct journal_admin *a, struct journal_rollback *r);
+/* Whether the removal of the disk that *now shows could be undone. */
+bool journal_admin_uses_trash(const struct journal_admin *a, const struct register_call *now);
 /* Moves a disk to the trash.  DFS_EBUSY: it has clients.  DFS_EEXIST: it has snapshots, and with_snapshots is not set. */
 int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapshots);
 /* Takes a journal without its disk, deletes its garbage, and releases it.  This completes an interrupted removal as far as the

@@ -388,6 +388,11 @@ static int remove_snapshot(struct invocation *v)
     return cannot(v, journal_admin_apply(&v->admin, id, &request), "remove");
 }
 
+static const char *permanently(const struct invocation *v)
+{
+    return v->options->is_damaged ? " permanently" : " permanently, because the cluster is low on space";
+}
+
 static int remove_disk(struct invocation *v)
 {
     struct register_call found;
@@ -401,9 +406,7 @@ static int remove_disk(struct invocation *v)
     if (rc == 0 && journal_removal_pin(&r.root, &r.root.pins) != NULL)
         printf("removed '%s'; `dfs undo " DISK_SCHEME "%s` restores it for -undoDays\n", v->subject, v->subject);
     else
-        printf("removed '%s'%s\n", v->subject,
-               v->options->is_damaged || (rc != 0 && rc != DFS_ENOTFOUND) ? ""
-                                                                          : " permanently, because the cluster is low on space");
+        printf("removed '%s'%s\n", v->subject, rc == 0 || rc == DFS_ENOTFOUND ? permanently(v) : "");
     root_read_release(&r);
     return 0;
 }
@@ -432,6 +435,7 @@ static void finish_interrupted_removals(struct invocation *v)
 static int preview_removal(struct invocation *v)
 {
     struct root_read r = {0};
+    struct register_call now;
     struct journal_pin pin;
     uint32_t snapshots = 0;
     int rc = v->name.snapshot[0] != '\0' ? find_snapshot(v, &r.id, &pin) : read_disk(v, &r);
@@ -439,7 +443,7 @@ static int preview_removal(struct invocation *v)
     for (uint32_t i = 0; rc == 0 && i < r.root.pins.count; i++)
         snapshots += pin_is_snapshot(r.root.pins.v[i].name);
     if (rc == 0 && !v->options->force && attachment_is_active(&r.reg.attachment) && v->name.snapshot[0] == '\0')
-        rc = cannot(v, journal_admin_await_detached(&v->admin, r.id, &(struct register_call){0}), "remove");
+        rc = cannot(v, journal_admin_await_detached(&v->admin, r.id, &now), "remove");
     if (snapshots > 0 && !v->options->with_snapshots)
         rc = journal_admin_fail(&v->admin, DFS_EEXIST, "cannot remove '%s': it has snapshots; -snapshots removes them too",
                                 v->subject);
@@ -448,6 +452,8 @@ static int preview_removal(struct invocation *v)
     else if (rc == 0)
         printf("would remove '%s', with %s of data and %s%s\n", v->subject, phrase_bytes(r.reg.usage.live_bytes).text,
                phrase_count(snapshots, "snapshot", "snapshots").text, r.reg.holder != 0 ? ", unless it has clients" : "");
+    if (rc == 0 && v->name.snapshot[0] == '\0' && find_disk(v, &now) == 0 && !journal_admin_uses_trash(&v->admin, &now))
+        printf("it would be removed%s\n", permanently(v));
     root_read_release(&r);
     return rc;
 }
@@ -457,9 +463,9 @@ static int remove_subject(struct invocation *v)
     char why[sizeof v->admin.error];
     int rc;
 
+    v->admin.removes_damaged = v->options->is_damaged;
     if (v->options->dry_run)
         return preview_removal(v);
-    v->admin.removes_damaged = v->options->is_damaged;
     rc = v->name.snapshot[0] != '\0' ? remove_snapshot(v) : remove_disk(v);
     memcpy(why, v->admin.error, sizeof why);
     if (rc == 0 && v->name.snapshot[0] != '\0')

@@ -99,6 +99,7 @@ struct trash_entry {
     char name[JOURNAL_NAME_MAX];
     struct journal_pin pin;
     bool is_removal, is_of_removed;
+    bool can_undo; /* not after a permanent removal */
 };
 
 struct command {
@@ -106,6 +107,7 @@ struct command {
     const struct tool_options *o;
     struct journal_admin admin;
     uint64_t since_s;
+    bool is_quiet;               /* about a trash that it cannot list */
     struct trash_entry *entries; /* those of one disk are in the order of their checkpoints */
     uint32_t count, cap;
     int status;
@@ -115,6 +117,8 @@ struct command {
 
 static void add_entries(struct command *c, const struct journal_root *root)
 {
+    const struct journal_pin *removal = journal_removal_pin(root, &root->pins);
+
     for (uint32_t i = 0; i < root->pins.count; i++) {
         const struct journal_pin *pin = &root->pins.v[i];
 
@@ -125,14 +129,13 @@ static void add_entries(struct command *c, const struct journal_root *root)
             return;
         }
         struct trash_entry *e = &c->entries[c->count++];
-        *e = (struct trash_entry){root->id, "", *pin, pin == journal_removal_pin(root, &root->pins), root->is_removed};
+        *e = (struct trash_entry){root->id, "", *pin, pin == removal, root->is_removed, !root->is_removed || removal != NULL};
         memcpy(e->name, root->name, sizeof e->name);
     }
 }
 
 /* Lists the trash of the disks that have or had this name, or of all if it is NULL.  Only its root has the name of a removed disk.
- * Returns false if the masters give no list.
- */
+ * Returns false if the masters give no list. */
 static bool list_trash(struct command *c, const char *name)
 {
     struct journal_register *all;
@@ -140,6 +143,8 @@ static bool list_trash(struct command *c, const char *name)
     int rc = journal_admin_list(&c->admin, &all, &count);
 
     c->count = 0;
+    if (rc != 0 && c->is_quiet)
+        return false;
     if (rc == DFS_EDENIED && name == NULL) /* a purge of volumes needs only gRPC, and the cluster may have no disks */
         tool_complain(c->tool, "virtual disks are left out: %s", c->admin.error);
     else if (rc != 0 && (name != NULL || rc != DFS_EUNSUPPORTED))
@@ -155,7 +160,7 @@ static bool list_trash(struct command *c, const char *name)
         rc = journal_admin_read(&c->admin, &r);
         if (rc == 0 && (name == NULL || strcmp(r.root.name, name) == 0))
             add_entries(c, &r.root);
-        else if (rc != 0 && rc != DFS_ENOTFOUND)
+        else if (rc != 0 && rc != DFS_ENOTFOUND && !c->is_quiet)
             FAIL(c, "cannot search a disk's trash: %s", c->admin.error);
         root_read_release(&r);
     }
@@ -163,17 +168,17 @@ static bool list_trash(struct command *c, const char *name)
     return true;
 }
 
-/* Without a time, the last change; otherwise the first one since then.  A removed disk must come back before its rollbacks can be
- * undone.  Within one second, the change of a disk that exists is the later one. */
+/* Without a time, the last change; otherwise the first one since then.  Within one second, the change of a disk that exists is
+ * the later one. */
 static const struct trash_entry *choose(const struct command *c)
 {
     const struct trash_entry *best = NULL;
 
     for (const struct trash_entry *e = c->entries; e < c->entries + c->count; e++) {
-        if ((e->is_of_removed && !e->is_removal) || e->pin.created_s < c->since_s)
+        if (!e->can_undo || e->pin.created_s < c->since_s)
             continue;
         bool is_later = best != NULL && (e->id == best->id || e->pin.created_s > best->pin.created_s ||
-                                         (e->pin.created_s == best->pin.created_s && !e->is_removal));
+                                         (e->pin.created_s == best->pin.created_s && !e->is_of_removed));
         if (best == NULL || is_later == (c->since_s == 0))
             best = e;
     }
@@ -200,6 +205,21 @@ static void undo_disk(struct command *c, const char *name)
     else
         printf("The disk '%s' %s as it was before its %s at %s.\n", name, c->o->dry_run ? "would be restored" : "is restored",
                e->is_removal ? "removal" : "rollback", phrase_time(e->pin.created_s).text);
+}
+
+/* Only a command that names a disk replaces its data. */
+static void mention_disks(struct command *c, const char *name)
+{
+    const struct trash_entry *last = NULL;
+
+    list_trash(c, name);
+    for (const struct trash_entry *e = c->entries; e < c->entries + c->count; e++) {
+        if (!e->can_undo || e->pin.created_s < c->since_s || (last != NULL && last->id == e->id))
+            continue;
+        last = e;
+        printf("The disk '%s' was %s since then. To restore it too, run this command with " DISK_SCHEME "%s.\n", e->name,
+               e->is_of_removed ? "removed" : "rolled back", e->name);
+    }
 }
 
 /* The other undo pins of a removed disk go with that of its removal. */
@@ -263,7 +283,8 @@ int tool_disk_undo(const struct tool_options *o, int argc, char **argv)
 
     if (o->since[0] != '\0' && since_parse(o->since, (time_t)clock_wall_s(), &since) != 0)
         return tool_usage("undo", SINCE_USAGE);
-    return run(&(struct command){"undo", o, .since_s = (uint64_t)since}, undo_disk, argc, argv);
+    struct command c = {"undo", o, .since_s = (uint64_t)since, .is_quiet = argc == 0};
+    return run(&c, argc != 0 ? undo_disk : mention_disks, argc, argv);
 }
 
 int tool_disk_purge(const struct tool_options *o, int argc, char **argv)

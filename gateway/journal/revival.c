@@ -18,25 +18,32 @@ static int compare_needles(const void *left, const void *right)
     return (a->key > b->key) - (a->key < b->key);
 }
 
-void revival_start(struct journal *j, struct journal_rollback *r)
-{
-    j->rollback.request = r;
-    if (r->target.count > 0)
-        qsort(r->target.v, r->target.count, sizeof *r->target.v, compare_needles);
-}
-
-bool revival_includes(const struct journal_rollback *r, const struct fid *fid)
+static bool is_in_target(const struct journal_rollback *r, const struct fid *fid)
 {
     const struct journal_needle key = {.fid = *fid};
 
     return r->target.count > 0 && bsearch(&key, r->target.v, r->target.count, sizeof key, compare_needles) != NULL;
 }
 
+/* This takes seconds for the largest disks, so it is done before there is a lease to renew. */
+void revival_start(struct journal *j, struct journal_rollback *r)
+{
+    size_t kept = 0;
+
+    j->rollback.request = r;
+    if (r->target.count > 0)
+        qsort(r->target.v, r->target.count, sizeof *r->target.v, compare_needles);
+    for (size_t i = 0; i < r->current.count; i++)
+        if (!is_in_target(r, &r->current.v[i].fid))
+            r->current.v[kept++] = r->current.v[i];
+    r->current.count = kept;
+}
+
 /* journal_retire() makes a run of each needle.  `born` and `died` cannot decide this, because after an earlier rollback they also
  * enclose checkpoints that do not use the needle. */
 static bool is_revived(const struct journal *j, const struct dead_run *run)
 {
-    return run->count == 1 && revival_includes(j->rollback.request, &run->first);
+    return run->count == 1 && is_in_target(j->rollback.request, &run->first);
 }
 
 /* The other runs of the list join those of the checkpoint, and so does the list's own needle. */
@@ -79,6 +86,7 @@ bool revival_reads_lists(struct journal *j)
 void revival_apply(struct journal *j)
 {
     const struct journal_rollback *r = j->rollback.request;
+    const struct journal_pin *removal = journal_removal_pin(&j->root, &j->root.pins);
     struct dead_runs *dead = &j->root.dead;
     uint32_t kept = 0;
 
@@ -92,7 +100,7 @@ void revival_apply(struct journal *j)
     if (j->root.is_removed)
         journal_rename(j, j->root.name);
     j->rollback.request = NULL;
-    if (journal_pin_is_undo(r->pin)) {
+    if (removal != NULL && strcmp(removal->name, r->pin) == 0) {
         struct journal_request unpin = {.kind = JOURNAL_REQUEST_UNPIN};
 
         snprintf(unpin.name, sizeof unpin.name, "%s", r->pin);

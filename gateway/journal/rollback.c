@@ -28,8 +28,7 @@ static void on_checkpoint(void *arg)
     int rc = 0;
 
     for (size_t i = 0; i < r->current.count && rc == 0; i++)
-        if (!revival_includes(r, &r->current.v[i].fid))
-            rc = journal_retire(r->journal, &r->current.v[i]);
+        rc = journal_retire(r->journal, &r->current.v[i]);
     journal_allocated(r->journal, rc != 0 ? rc : journal_checkpoint_finish(r->journal, r->manifest));
 }
 

@@ -79,9 +79,9 @@ struct needle_set {
 struct journal_rollback {
     uint64_t journal_id;
     uint64_t next_epoch;      /* one more than that of the released register from which the following fields were read */
-    const char *pin;          /* an undo pin is dropped by the same commit */
+    const char *pin;          /* the undo pin of the journal's removal is dropped by the same commit */
     struct bytes manifest;    /* of the pin */
-    struct needle_set target; /* of the pin; it is sorted in place */
+    struct needle_set target; /* of the pin; both sets are changed in place */
     struct needle_set current;
     void *arg;
     /* DFS_EAGAIN: the journal may have a tail.  DFS_ETOOBIG: there is no room for the undo pin.

@@ -348,10 +348,9 @@ uint64_t garbage_pinned_bytes(const struct journal *j);
 /* Cancels the work in progress. */
 void garbage_stop(struct journal *j);
 
-/* Makes the first checkpoint of a journal that is opening that of the rollback. */
+/* Makes the first checkpoint of a journal that is opening that of the rollback.  Leaves in r->current only the needles that the
+ * pin does not use. */
 void revival_start(struct journal *j, struct journal_rollback *r);
-/* Whether the rollback's pin uses the needle. */
-bool revival_includes(const struct journal_rollback *r, const struct fid *fid);
 /* Reads the next dead list for the checkpoint of a rollback.  Returns false if there is no rollback, or all are read. */
 bool revival_reads_lists(struct journal *j);
 /* Revives the needles of a rollback's pin, just before its checkpoint moves into j->root. */

@@ -22,6 +22,7 @@
 #define WASTE_MIN_BYTES (2u << 20)
 #define SKIP_AFTER_ERROR_MS 30000u
 #define SKIP_MS 600000u
+#define SHORTAGE_MS         15000u /* the masters' estimate omits a server that restarts, so the trash gives way to it only after this */
 
 /* A disk whose last visit found nothing to clean, as when snapshots keep its segments. */
 struct skipped_disk {
@@ -41,6 +42,7 @@ struct idle_cleaner {
     uint32_t next;    /* in the page */
     uint64_t last_id; /* of the registers that this round has passed */
     bool is_page_last, has_cleaned;
+    uint64_t short_since_ms; /* since when the masters have reported too little space; otherwise 0 */
 
     struct vdisk *disk;
     bool is_open, is_closing;
@@ -172,9 +174,13 @@ static void on_page(struct register_call *call, int rc)
 {
     struct idle_cleaner *ic = call->arg;
 
+    if (rc != 0 || !trash_lacks_space(&call->space))
+        ic->short_since_ms = 0;
+    else if (ic->short_since_ms == 0)
+        ic->short_since_ms = now_ms(ic);
     if (rc != 0)
         call->page_count = 0;
-    else if (trash_lacks_space(&call->space) || exports_are_full(ic->exports))
+    else if ((ic->short_since_ms != 0 && now_ms(ic) >= ic->short_since_ms + SHORTAGE_MS) || exports_are_full(ic->exports))
         trash_sweeper_make_room(ic->sweeper);
     ic->is_page_last = call->page_count < REGISTER_PAGE_MAX;
     loop_timer_set(&ic->timer, 0);

@@ -6,6 +6,7 @@ import itertools
 import os
 import random
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
@@ -13,7 +14,7 @@ from kit.cluster import ReplicaCluster
 from kit.nbd import BLOCK, Disks, Gateway, Rejected
 from kit.vdisk.history import journal_command, journal_needles, leaked_needles, wait_readable
 from kit.vdisk.interruption import run_through_proxy, run_until_response
-from kit.wait import eventually
+from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 SEED = seed_of('undo')
@@ -95,7 +96,8 @@ def a_rollback_keeps_all_snapshots_and_can_be_undone(c):
         c.ok('and can be undone', r.undo('vm')[0] == 0 and r.read('vm') == branch)
         r.disks.must('rollback', 'vm@b')
         c.ok('a later snapshot is a target too', r.read('vm') == b)
-        c.ok('-since chooses the oldest state', r.undo('vm', '-since=1h')[0] == 0 and r.read('vm') == last)
+        for run in 'first', 'second':
+            c.ok(f'the {run} run with -since gives the oldest state', r.undo('vm', '-since=1h')[0] == 0 and r.read('vm') == last)
         r.disks.must('rollback', 'vm@a')
         r.disks.purge('vm')
         fails(c, r.undo('vm'), 'no removal or rollback')
@@ -137,6 +139,42 @@ def a_removed_disk_comes_back(c):
         r.disks.remove('vm', '-snapshots')
         fails(c, r.undo('vm'), 'no removal or rollback')
         r.nothing_is_left(c)
+
+
+def an_undo_since_a_time_reverts_a_rollback_and_a_removal(c):
+    with rig() as r:
+        a, _, last = r.disk_with_history('vm')
+        r.disks.must('rollback', 'vm@a')
+        branch = r.change('vm')
+        r.disks.must('rm', '-snapshots', 'vm')
+        status, text = r.disks.trash('undo', '-since=1h')
+        c.ok('without a name it only says how', (status, text.count('nbd://vm'), r.names()) == (0, 1, []), text)
+        c.ok('the disk has its oldest state', r.undo('vm', '-since=1h')[0] == 0 and (r.read('vm'), r.read('vm@a')) == (last, a))
+        c.ok('and that can be undone', r.undo('vm')[0] == 0 and r.read('vm') == branch)
+        r.disks.purge('vm')
+        c.equal('no needle is missing', journal_command(o.dfs, r.s.masters, 'check')[0], 0)
+        r.nothing_is_left(c)
+
+
+def a_restart_is_no_shortage(c):
+    """The server that restarts is the only one with space."""
+    s = ReplicaCluster(o.dfs, servers=2)
+    roomy, full = s.volume_nodes
+    full.options = [*full.options, '-minFreeSpace=100']
+    with s.up(feature_version=0), Gateway(o.dfs, s.masters) as gateway:
+        disks = Disks(o.dfs, s.masters)
+        disks.create('vm', SIZE)
+        disks.must('rm', 'vm')
+        roomy.end()
+        gateway.start()
+        time.sleep(10)
+        roomy.start()
+        c.ok('the trash stays', s.holds(lambda: disks.ls()['Removed'], 10))
+        disks.create('other', SIZE)
+        roomy.restart('-minFreeSpace=100')
+        s.wait('a preview that warns', lambda: 'permanently' in disks.must('rm', '-dryRun', 'other'))
+        c.ok('a shortage that lasts releases it', eventually(lambda: not disks.ls()['Removed'], 2 * PATIENCE_S))
+        c.ok('rm says that it is permanent', 'permanently, because the cluster is low on space' in disks.must('rm', 'other'))
 
 
 def the_guest_of_a_dead_gateway_is_protected(c, words, name):
@@ -246,6 +284,7 @@ def a_name_that_is_taken_at_the_last_moment_is_rejected(c, words, name):
 
 checks = Checks()
 run_cases(checks, [a_rollback_keeps_all_snapshots_and_can_be_undone, a_removed_disk_comes_back, the_trash_expires,
+                   an_undo_since_a_time_reverts_a_rollback_and_a_removal, a_restart_is_no_shortage,
                    a_damaged_disk_can_be_rolled_back, a_killed_purge_keeps_all_or_nothing,
                    (a_name_that_is_taken_at_the_last_moment_is_rejected, ('nbd', 'rename', 'vm', 'new'), 'new'),
                    (a_name_that_is_taken_at_the_last_moment_is_rejected, ('undo', 'nbd://vm'), 'vm'),

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Gateways and masters of 0961982d, which has no attachments, work with those of this version.
+"""Gateways and masters of 0961982d, which has no attachments and no trash, work with those of this version.
 scale: full"""
 import os
 import sys
@@ -9,6 +9,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.nbd import Disks, Gateway
 from kit.node import Server
 from kit.release import released_program
+from kit.vdisk.history import journal_command
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -59,5 +60,37 @@ def an_old_gateway_fails_over(c):
     server.end()
 
 
-run_cases(checks, [the_masters_are_upgraded_last, an_old_gateway_fails_over], 2)
+def old_programs_keep_the_trash(c):
+    server = Server(OLD)
+    disks, old_disks = Disks(o.dfs, server.master), Disks(OLD, server.master)
+
+    def exchange(data):
+        with gateway(OLD, server) as old, old.connect('vm') as guest:
+            before = guest.read(0, 3)
+            guest.write(0, data)
+        return before
+
+    old_disks.create('vm')
+    exchange(b'one')
+    old_disks.snapshot('vm@s')
+    exchange(b'two')
+    disks.must('rollback', 'vm@s')
+    c.equal('an old gateway serves a disk that was rolled back', exchange(b'new'), b'one')
+    c.equal('the rollback can be undone', (disks.trash('undo', 'nbd://vm')[0], exchange(b'end')), (0, b'two'))
+    status, text = disks.run('rename', 'vm', 'other')
+    c.ok('an old master cannot rename', status == 1 and 'upgrade all masters' in text, text)
+    disks.must('rm', '-snapshots', 'vm')
+    status, text = disks.trash('undo', 'nbd://vm')
+    c.ok('nor undo a removal', status == 1 and 'upgrade all masters' in text, text)
+    for command in ('check', '-force'), ('rebuild', '-force', '-now'):
+        c.equal(f'an old {command[0]} succeeds', journal_command(OLD, server.master, *command)[0], 0)
+    server.end()
+    server.dfs = o.dfs
+    server.start().wait_ready()
+    c.equal('after the upgrade the disk comes back', (disks.trash('undo', 'nbd://vm')[0], exchange(b'end')), (0, b'end'))
+    c.equal('no needle is missing', journal_command(o.dfs, server.master, 'check')[0], 0)
+    server.end()
+
+
+run_cases(checks, [the_masters_are_upgraded_last, an_old_gateway_fails_over, old_programs_keep_the_trash], 3)
 checks.done()

@@ -983,7 +983,7 @@ static void roll_back(struct root_read *r, struct journal_pin pin)
     load_manifest(&r->root.manifest, &after);
     assert_memory_equal(&after, is_done ? &target : &before, manifest_bytes());
     assert_string_equal(r->reg.name, r->root.is_removed ? "" : "one");
-    assert_int_equal(journal_pins_find(&r->root.pins, pin.name) == NULL, is_done && journal_pin_is_undo(pin.name));
+    assert_int_equal(journal_pins_find(&r->root.pins, pin.name) == NULL, is_done && was_removed);
     if (is_done && !was_removed)
         assert_int_equal(r->root.pins.v[r->root.pins.count - 1].checkpoint, checkpoint);
     acknowledged = r->root.is_removed ? acknowledged : after.records;
@@ -1062,6 +1062,35 @@ static void rollbacks_keep_every_pin_and_leak_nothing(void **state)
     roll_back_at_random(2 * rounds, 1100, 12); /* with dead lists */
 }
 
+static void only_the_newest_undo_pins_are_kept(void **state)
+{
+    const uint32_t limit = JOURNAL_PINS_MAX / 4;
+    struct root_read r = {0};
+
+    (void)state;
+    begin(3, 1);
+    fake.lease_is_over = true;
+    struct user *u = open_as(0, 1);
+    append(u, 1);
+    end(u, journal_close, 0);
+    assert_int_equal(change(1, request_for(JOURNAL_REQUEST_PIN, 1, 0)), 0);
+    u = open_as(0, 1);
+    for (uint32_t i = 1; i < limit; i++) { /* as many rollbacks would take too long */
+        struct journal_request request = {.kind = JOURNAL_REQUEST_PIN};
+
+        snprintf(request.name, sizeof request.name, JOURNAL_UNDO_PREFIX "old%u", i);
+        journal_apply_request(u->j, &request);
+    }
+    end(u, journal_close, 0);
+    read_root(&r);
+    for (const uint64_t last = r.root.checkpoint + 3; r.root.checkpoint < last;)
+        roll_back(&r, r.root.pins.v[0]);
+    assert_int_equal(r.root.pins.count, 1 + limit);
+    assert_false(journal_pin_is_undo(r.root.pins.v[0].name));
+    assert_string_equal(r.root.pins.v[1].name, JOURNAL_UNDO_PREFIX "old3");
+    root_read_release(&r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -1085,6 +1114,7 @@ int main(void)
         cmocka_unit_test_teardown(deletes_that_fail_slowly_do_not_prevent_the_closing, teardown),
         cmocka_unit_test_teardown(crashes_and_failures_lose_nothing, teardown),
         cmocka_unit_test_teardown(rollbacks_keep_every_pin_and_leak_nothing, teardown),
+        cmocka_unit_test_teardown(only_the_newest_undo_pins_are_kept, teardown),
     };
 
     clock_set_ops(&(const struct clock_ops){.wall_ns = wall_ns, .mono_ns = mono_ns});
