@@ -57,12 +57,14 @@ static void on_done(struct vdisk_request *r, int rc)
     sync_finish(&d->event, 0);
 }
 
+/* A large block map may take longer to load than the timeout. */
 static void await_event(struct open_disk *d)
 {
+    uint32_t blobs = vdisk_loaded_blobs(d->disk);
     struct register_call now;
 
     d->event = (struct sync_wait){0};
-    if (sync_wait_for(d->admin->sync, &d->event, d->admin->timeout_ms))
+    if (sync_wait_for(d->admin->sync, &d->event, d->admin->timeout_ms) || vdisk_loaded_blobs(d->disk) != blobs)
         return;
     bool has_reason = d->id != 0 && journal_admin_get(d->admin, d->id, NULL, &now) == 0 && now.report.waiting[0] != '\0';
     fail(d, DFS_ETIMEOUT, has_reason ? now.report.waiting : "timed out; see `dfs status`, or raise -timeout");

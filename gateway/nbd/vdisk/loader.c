@@ -83,6 +83,11 @@ void map_loader_free(struct map_loader *ld)
     free(ld);
 }
 
+uint32_t map_loader_applied(const struct map_loader *ld)
+{
+    return ld->applied;
+}
+
 static void on_read(struct journal_read *read, int rc)
 {
     struct blob_read *r = CONTAINER_OF(read, struct blob_read, read);

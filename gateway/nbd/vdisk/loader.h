@@ -11,6 +11,8 @@ struct map_loader;
 int map_loader_new(struct vdisk_context *context, struct bytes manifest, bool skips_damage, struct map_loader **out);
 /* Returns 0 when the map is complete.  DFS_EAGAIN: a step follows.  Any other code is final, and has one line in `error`. */
 int map_loader_step(struct map_loader *ld, char error[JOURNAL_ERROR_MAX]);
+/* The blobs that are in the map so far. */
+uint32_t map_loader_applied(const struct map_loader *ld);
 /* Cancels the reads.  NULL is allowed. */
 void map_loader_free(struct map_loader *ld);
 

@@ -505,6 +505,11 @@ bool vdisk_has_cleaned(const struct vdisk *d)
     return d->checkpoint.cleaner.has_cleaned;
 }
 
+uint32_t vdisk_loaded_blobs(const struct vdisk *d)
+{
+    return d->loader != NULL ? map_loader_applied(d->loader) : 0;
+}
+
 void vdisk_set_clients(struct vdisk *d, uint32_t clients)
 {
     d->clients = clients;

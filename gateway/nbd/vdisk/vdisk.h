@@ -54,6 +54,8 @@ struct journal *vdisk_journal(struct vdisk *d);
 bool vdisk_is_cleaning(const struct vdisk *d);
 /* Whether the cleaner has moved blocks since the disk was opened.  Also valid inside closed(). */
 bool vdisk_has_cleaned(const struct vdisk *d);
+/* The blobs of the block map that an opening has loaded so far; 0 before and after the loading. */
+uint32_t vdisk_loaded_blobs(const struct vdisk *d);
 
 /* VDISK_SYNC completes once the lease is known to be valid; vdisk_extent() is current inside its done(). */
 enum vdisk_op { VDISK_READ, VDISK_WRITE, VDISK_ZERO, VDISK_SYNC };
