@@ -114,6 +114,15 @@ def known_keys_outlast_an_outage(c):
         c.equal('only an unknown key fails', (outcome(), outcome(), outcome(EllipticKey('unknown'))), (GRANTED, GRANTED, UNREACHABLE))
 
 
+def the_last_key_is_withdrawn(c):
+    with Issuer() as issuer:
+        outcome, (old,) = new_role('emptied', issuer), issuer.keys
+        outcome()
+        issuer.keys = []
+        outcome(EllipticKey('unknown'))
+        c.equal('a set without a usable key is no outage', (outcome(old), outcome(old, {'kid': None})), (UNREACHABLE, INVALID))
+
+
 def hangs(h):
     h.server.closing.wait()
 
@@ -192,6 +201,7 @@ with S3Server(o.dfs, ['-s3.partitions=1', '-stopTimeout=1']).up() as server:
     s3 = server.client()
     s3.put(s3.create_bucket('photos'), 'k').must()
     run_cases(checks, [keys_rotate, known_keys_outlast_an_outage, (tokens, 'file'), (tokens, 'issuer'), roles, an_issuer_with_https,
+                       the_last_key_is_withdrawn,
                        *((an_issuer_fails, x, y) for x in FAULTS for y in (DISCOVERY, '/keys'))], 3)
     run_cases(checks, [the_gateway_stops_during_a_fetch])
 checks.done()

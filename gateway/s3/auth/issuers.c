@@ -144,13 +144,14 @@ static void on_key_set(struct foreign_call *call, int rc, int status, struct byt
     static const char subject[] = "its set of keys ";
     struct issuer *s = CONTAINER_OF(call, struct issuer, call);
     struct arena arena = {0};
-    struct key_set keys;
+    struct key_set keys = {0};
 
     if (!check_response(s, subject, rc, status))
         return;
     const char *fault = key_set_parse(&arena, response, &keys);
-    arena_release(fault == NULL ? &s->arena : &arena);
-    if (fault == NULL) {
+    bool is_set = keys.v != NULL && !arena.failed; /* one without a usable key still withdraws the known ones */
+    arena_release(is_set ? &s->arena : &arena);
+    if (is_set) {
         s->arena = arena;
         s->keys = keys;
     }

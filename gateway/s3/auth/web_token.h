@@ -16,7 +16,8 @@ struct key_set {
 };
 
 /* Reads the public keys for RS256 and ES256 into the arena, and skips all others.  Returns NULL if there is at least one, and
- * otherwise a static text that continues a sentence about the set, such as "is not JSON". */
+ * otherwise a static text that continues a sentence about the set, such as "is not JSON".  *out is also set if the only fault is
+ * that no key is usable. */
 const char *key_set_parse(struct arena *a, struct bytes text, struct key_set *out);
 /* Whether a key has this id. */
 bool key_set_has(struct key_set keys, const char *id);
