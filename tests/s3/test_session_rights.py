@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.s3.client import document, tagging
 from kit.s3.servers import S3Server
-from kit.s3.sts import allow, assume, deny, file_with, policy, set_policy
+from kit.s3.sts import allow, arn, assume, deny, file_with, policy, set_policy, sts
 from kit.system import ROOT
 
 o = arguments(__doc__)
@@ -170,6 +170,19 @@ def the_policy_of_the_bucket_applies_to_a_role(c):
     c.equal("a Deny of the bucket outweighs the role's Allow", [s3.put(bucket, x).status for x in ('a', 'a.exe')], [200, 403])
 
 
+def a_role_is_no_way_around_a_deny_of_everything(c):
+    s3 = server.client(server.new_key('barred'))
+    server.must('s3', 'role', 'new', 'way-out', '-trust', 'barred')
+    for statement, status in (
+            (deny('*'), 403), (deny(None, NotAction='s3:GetObject'), 403),
+            ({'Effect': 'Deny', 'Action': '*', 'NotResource': 'arn:aws:s3:::open'}, 403),
+            (deny('*', Condition={'NotIpAddress': {'aws:SourceIp': '192.0.2.0/24'}}), 403),
+            (deny('*', Condition={'IpAddress': {'aws:SourceIp': '192.0.2.0/24'}}), 200),
+            (deny('s3:*'), 200), ({'Effect': 'Deny', 'Action': '*', 'Resource': 'arn:aws:s3:::*'}, 200), (allow('*'), 200)):
+        set_policy(server, 'barred', statement)
+        c.equal(str(statement), sts(s3, 'AssumeRole', RoleArn=arn('way-out')).status, status)
+
+
 def the_command_rejects_bad_policies(c):
     set_policy(server, 'nobody', deny('s3:DeleteBucket'))
     for text, words in (('', 'not JSON'), (policy(allow('s3:*', Principal='*')), 'Principal'), (policy(allow('s3:Misspelled')), 'not one of'),
@@ -194,5 +207,6 @@ with S3Server(o.dfs, ['-s3.partitions=2']).up() as server:
         ('owner', {'closed': 'own', 'open': 'own'}), ('reader', {'closed': 'read'}), ('nobody', {}))}}
     run_cases(checks, [the_table_is_complete, *((every_operation, x, 'closed') for x in PARENTS), (every_operation, 'nobody', 'open'),
                        every_action_in_the_policy_of_a_key, only_an_unrestricted_admin_manages_keys, further_actions_of_a_request,
-                       buckets_are_created_and_listed, the_policy_of_the_bucket_applies_to_a_role, the_command_rejects_bad_policies])
+                       buckets_are_created_and_listed, the_policy_of_the_bucket_applies_to_a_role,
+                       a_role_is_no_way_around_a_deny_of_everything, the_command_rejects_bad_policies])
 checks.done()

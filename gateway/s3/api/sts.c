@@ -264,6 +264,8 @@ static void assume_role(struct s3_request *r)
 
     if (r->session != NULL) {
         s3_failf(r, S3_ACCESS_DENIED, "A session cannot assume a role, or create another session.");
+    } else if (role_name_of(q->values[ROLE_ARN]) != NULL && !s3_may_assume_roles(r)) {
+        s3_failf(r, S3_ACCESS_DENIED, "The policy of the key denies all actions, or all but some of S3, and so also AssumeRole.");
     } else if (check_session(r)) {
         q->parent = r->signer;
         (role_name_of(q->values[ROLE_ARN]) != NULL ? find_role : grant)(r);

@@ -37,6 +37,8 @@ bool s3_allows(const struct s3_request *r, const struct s3_access *access);
 bool s3_signer_has_right(const struct s3_request *r, S3__Right right);
 /* For ListBuckets: whether the signer sees all buckets, and not only those to which it has a right.  Does not respond. */
 bool s3_sees_all_buckets(const struct s3_request *r);
+/* False if the policy of the signer denies it every role, whomever that trusts.  Does not respond. */
+bool s3_may_assume_roles(const struct s3_request *r);
 /* Whether the signer may manage keys: see S3_FOR_ADMINS.  Does not respond. */
 bool s3_signer_is_operator(const struct s3_request *r);
 

@@ -27,6 +27,7 @@ struct statement {
     bool denies;
     bool excludes_principals, excludes_resources; /* NotPrincipal, NotResource */
     bool names_everybody;
+    bool covers_other_actions, covers_other_resources; /* than those of S3 */
     struct strings principals; /* names or ids of keys */
     struct action_set actions;
     struct strings resources; /* patterns without RESOURCE_PREFIX */
@@ -56,6 +57,14 @@ static void set_add(struct action_set *set, size_t action)
 static size_t index_of(const char *action)
 {
     return (size_t)(action_named(action) - s3_actions);
+}
+
+static bool has_lone_star(const struct strings *texts)
+{
+    for (size_t i = 0; i < texts->count; i++)
+        if (strcmp(texts->v[i], "*") == 0)
+            return true;
+    return false;
 }
 
 /* ---- principals and resources ---- */
@@ -132,6 +141,7 @@ static bool parse_resources(struct policy_parser *p, json_t *value, struct state
 {
     if (!strings_parse(p, value, "Resource", &s->resources))
         return false;
+    s->covers_other_resources = has_lone_star(&s->resources) != s->excludes_resources;
     for (size_t i = 0; i < s->resources.count; i++)
         if (!parse_resource(p, &s->resources.v[i], &s->resource_kinds))
             return false;
@@ -248,6 +258,7 @@ static bool parse_actions(struct policy_parser *p, json_t *value, bool excludes,
 
     if (!strings_parse(p, value, "Action", &names))
         return false;
+    s->covers_other_actions = has_lone_star(&names) != excludes;
     for (size_t i = 0; i < names.count; i++) {
         if (!find_actions(p, names.v[i], &set))
             return false;
@@ -467,6 +478,15 @@ static bool applies(const struct statement *s, const struct policy_request *q, c
     return conditions_hold(&s->conditions, q, keys, s->denies);
 }
 
+static bool denies_roles(const struct policy *p, const struct policy_request *q)
+{
+    for (const struct statement *s = p->statements; s < p->statements + p->count; s++)
+        if (s->denies && s->covers_other_actions && s->covers_other_resources &&
+            conditions_hold(&s->conditions, q, GLOBAL_KEYS, true))
+            return true;
+    return false;
+}
+
 enum policy_effect policy_evaluate(const struct policy *p, const struct policy_request *q)
 {
     const struct action *action = action_named(q->action);
@@ -475,11 +495,13 @@ enum policy_effect policy_evaluate(const struct policy *p, const struct policy_r
     int n = snprintf(resource, sizeof resource, "%s%s%s", q->bucket, q->key == NULL || q->key[0] != '\0' ? "/" : "",
                      q->key != NULL ? q->key : "");
 
-    if (action == NULL || n < 0 || (size_t)n >= sizeof resource)
+    if (n < 0 || (size_t)n >= sizeof resource)
         return POLICY_DENY;
     for (size_t i = 0; i < CONDITION_KEYS; i++)
         if (q->values[i].n > VALUE_MAX)
             return POLICY_DENY;
+    if (action == NULL)
+        return strcmp(q->action, POLICY_ASSUME_ROLE) != 0 || denies_roles(p, q) ? POLICY_DENY : POLICY_SILENT;
     for (size_t i = 0; i < p->count && effect != POLICY_DENY; i++) {
         const struct statement *s = &p->statements[i];
         if ((s->denies || effect == POLICY_SILENT) && applies(s, q, action, bytes_of(resource, (size_t)n)))

@@ -9,6 +9,7 @@
 
 #define POLICY_TEXT_MAX (20u * 1024u)
 #define POLICY_WHY_MAX 256u
+#define POLICY_ASSUME_ROLE "sts:AssumeRole"
 #define ANONYMOUS_ID "anonymous" /* aws:userid of a request without a signature */
 
 struct policy;
@@ -57,7 +58,8 @@ struct policy_request {
 enum policy_effect { POLICY_SILENT, POLICY_ALLOW, POLICY_DENY };
 
 /* A statement that denies outweighs all that allow.  Whatever is not known yet counts in the sender's favour, so such a request
- * must be evaluated again.  An action that S3 does not define is denied. */
+ * must be evaluated again.  POLICY_ASSUME_ROLE is never allowed, and is denied by a statement that reaches beyond S3 in
+ * both its actions and its resources.  Any other action that S3 does not define is denied. */
 enum policy_effect policy_evaluate(const struct policy *p, const struct policy_request *request);
 
 #endif

@@ -186,6 +186,11 @@ bool s3_sees_all_buckets(const struct s3_request *r)
     return r->signer->admin || effect_without_bucket(r, "s3:ListAllMyBuckets") == POLICY_ALLOW;
 }
 
+bool s3_may_assume_roles(const struct s3_request *r)
+{
+    return effect_without_bucket(r, POLICY_ASSUME_ROLE) != POLICY_DENY;
+}
+
 /* Otherwise a key could escape its policy, and a session its expiry, by creating another key. */
 bool s3_signer_is_operator(const struct s3_request *r)
 {
