@@ -267,6 +267,9 @@ def with_keys_and_tls(c):
         command = [o.dfs, 'backup', '-verify', '-master=' + s.full, directory]
         wait_for('a backup', lambda command=command, cwd=cwd: (r := run(command, cwd=cwd))[0] == 0 and ' 0 volumes' not in r[1])
         c.equal('none without the settings', run(command, cwd=directory)[0], 1)
+        points = [o.dfs, 'backup', '-keep=1h', '-master=' + s.full, temp_dir()]
+        says(c, 'a recovery point is made', run(points, cwd=cwd), 0, 'is complete')
+        wait_for('its report', lambda s=s, cwd=cwd: 'mirror' in run([o.dfs, 'status', '-master=' + s.full], cwd=cwd)[1])
         s.end()
     says(c, 'the file is there', run([o.dfs, 'show', directory, path]), 0, 'live')
 

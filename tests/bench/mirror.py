@@ -20,6 +20,7 @@ import threading
 import time
 
 sys.path.insert(0, os.path.dirname(sys.path[0]))
+from kit import dat
 from kit.backup.mirror import Mirror
 from kit.client import ask
 from kit.erasure.steps import LINE_BYTES
@@ -69,11 +70,12 @@ def forward(source, sink, counter, offset):
             with contextlib.suppress(OSError):
                 os.write(sink, packet)
     threading.Thread(target=deliver, daemon=True).start()
-    while packet := os.read(source, MTU):
-        free_at = max(free_at, time.monotonic()) + len(packet) * 8 / (o.mbit * 1e6)
-        struct.pack_into('Q', counter, offset, total := total + len(packet))
-        queue.append((free_at + DELAY_S, packet))
-        waiting.release()
+    with contextlib.suppress(OSError):  # the device goes with its namespace
+        while packet := os.read(source, MTU):
+            free_at = max(free_at, time.monotonic()) + len(packet) * 8 / (o.mbit * 1e6)
+            struct.pack_into('Q', counter, offset, total := total + len(packet))
+            queue.append((free_at + DELAY_S, packet))
+            waiting.release()
 
 
 class Link:
@@ -83,12 +85,12 @@ class Link:
         if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS | CLONE_NEWNET) != 0:
             raise OSError(ctypes.get_errno(), 'unshare')
         sh('mount', '--make-rprivate', '/')
-        self.handle, self.counter, ends = pathlib.Path(temp_dir(), 'b'), mmap.mmap(-1, 16), [open_tun('a'), open_tun('b')]
+        self.handle, self.counter, ends = pathlib.Path(temp_dir(), 'b'), mmap.mmap(-1, 16), [open_tun('tun0'), open_tun('tun1')]
         self.handle.touch()
         sh('unshare', f'--net={self.handle}', 'true')
         self.wrap = ['nsenter', f'--net={self.handle}']
-        sh('ip', 'link', 'set', 'b', 'netns', str(self.handle))
-        for wrap, name, host in ([], 'a', HOST_A), (self.wrap, 'b', HOST_B):
+        sh('ip', 'link', 'set', 'tun1', 'netns', str(self.handle))
+        for wrap, name, host in ([], 'tun0', HOST_A), (self.wrap, 'tun1', HOST_B):
             sh(*wrap, 'ip', '-batch', '-', script=f'link set lo up\naddress add {host}/24 dev {name}\nlink set {name} mtu {MTU} up\n')
         stop, self.keep_alive = os.pipe()
         if os.fork() == 0:
@@ -159,8 +161,9 @@ def add_buckets(s, count):
             s3.put(s3.create_bucket(f'pail{i}'), 'key', b'object' * (1 if i else 100_000)).must()
 
 
-def source_bytes(s):
-    return sum(x.stat().st_size for x in pathlib.Path(s.data).glob('*.dat'))
+def records_since(s, time_ns):
+    """Needles and tombstones.  The sizes of the files would also show vacuums."""
+    return sum(r.time_ns >= time_ns for x in pathlib.Path(s.data).glob('*.dat') if x.stat().st_size > 8 for r in dat.records(x))
 
 
 # ---- the measurements ----
@@ -176,18 +179,18 @@ def measure_idle_runs():
             s.get(f'/vol/grow?collection=c{i}&count=100', LONG_S)
         m.must('-keep=1d')
         m.run_every(5)
-        m.await_runs(3)
-        wait_for('the end of the garbage', lambda: (size := source_bytes(s)) and not m.await_runs(1) and source_bytes(s) == size, 120)
-        size, flushes, seconds = source_bytes(s), trace.stat().st_size, []
+        m.await_runs(2)
+        wait_for('the end of the garbage', lambda: (now := time.time_ns()) and not m.await_runs(1) and not records_since(s, now), 120)
+        began_ns, flushes, seconds = time.time_ns(), trace.stat().st_size, []
         for _ in range(3):
             m.await_runs(1)
             seconds.append(m.metric('last_run_seconds'))
-        flushes, size = (trace.stat().st_size - flushes) / LINE_BYTES / 3, source_bytes(s) - size
+        flushes, records = (trace.stat().st_size - flushes) / LINE_BYTES / 3, records_since(s, began_ns)
         what = f'{len(list(m.path.glob("*.dat")))} volumes'
         report(f'an idle run with {what}, {re.search(r"The backup has (.*?)[.]", m.output())[1]}', f'at most {max(seconds)} s', '3 s',
                max(seconds) <= 3 and m.metric('failed_runs_total') == 0)
         report('its flushes', f'{flushes:.1f}', '5', flushes <= 5)
-        report('the bytes that it writes in the cluster', size, 'none', size == 0)
+        report('the needles that it writes in the cluster', records, 'none', records == 0)
         m.end()
         s.abort()
         promoted(m, f'{what} and {m.stored_bytes() / 1e6:.0f} MB').abort()
@@ -209,7 +212,7 @@ def measure_lag(s, m):
 
 
 def measure_throughput(s, m):
-    """Each period has one run, and the mirror is frozen in every other one."""
+    """The mirror is frozen in the first and the last of four periods. In the others it also fetches what was written in the first."""
     count, rates = max(1000, int(write_files(s, 20_000, 1024) * 7)), {True: [], False: []}
     for is_running in (False, True, True, False):
         m.thaw() if is_running else m.freeze()

@@ -38,7 +38,7 @@ def lag_at(address):
 
 
 def pin_count(s):
-    return journal_command(o.dfs, s.masters, 'unpin')[1].count('has pinned')
+    return len(re.findall('^Backup', journal_command(o.dfs, s.masters, 'unpin')[1], re.M))
 
 
 def source_bytes(s):
@@ -127,6 +127,29 @@ def a_busy_disk_keeps_its_guest_and_little_garbage(c):
             c.ok('the tail of a crashed gateway is in the next point', stamps_of(disk) == vm.state())
 
 
+def a_gateway_drops_the_pin_of_a_dead_mirror(c):
+    shift = pathlib.Path(temp_dir(), 'shift')
+    shift.write_bytes(struct.pack('q', 0))
+    env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift), 'DFS_TEST_TIMER_FACTOR': '100'}
+    with cluster() as s, Gateway(o.dfs, s.masters, env=env).start() as gateway:
+        m, disks, vm = Mirror(o.dfs, s.masters), Disks(o.dfs, s.masters), History(128)
+        disks.create('vm', '512k')
+        with gateway.attach('vm') as disk:
+            first = vm.write(disk, 20).state()
+            at = m.add_point()
+            vm.write(disk, 20)
+            disks.snapshot('vm@later')
+            time.sleep(10)
+            c.equal('a young pin stays', pin_count(s), 1)
+            shift.write_bytes(struct.pack('q', 2 * 86400))
+            s.wait('the pin to go', lambda: pin_count(s) == 0)
+            vm.write(disk, 5)
+            m.add_point()
+        for time_s, want in (at, first), (None, vm.state()):
+            with m.restored(time_s) as r, Gateway(o.dfs, r.masters).start() as other, other.attach('vm') as disk:
+                c.ok('the points before and after are whole', stamps_of(disk) == want)
+
+
 def a_clock_that_is_a_year_ahead_expires_nothing(c):
     with cluster() as s:
         m, shift = Mirror(o.dfs, s.masters), pathlib.Path(temp_dir(), 'shift')
@@ -185,5 +208,6 @@ def a_kill_before_each_step_loses_nothing(c):
 
 checks = Checks()
 run_cases(checks, [an_idle_run_writes_only_its_point, the_lag_is_reported, a_busy_disk_keeps_its_guest_and_little_garbage,
-                   a_clock_that_is_a_year_ahead_expires_nothing, a_kill_before_each_step_loses_nothing])
+                   a_gateway_drops_the_pin_of_a_dead_mirror, a_clock_that_is_a_year_ahead_expires_nothing,
+                   a_kill_before_each_step_loses_nothing])
 checks.done()

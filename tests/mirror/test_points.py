@@ -9,13 +9,15 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit import dat
 from kit.checks import Checks, arguments, run_cases
 from kit.client import vacuum
 from kit.cluster import ReplicaCluster
 from kit.backup.mirror import Mirror, fetched_bytes, files_of, time_text
+from kit.erasure.cluster import CodedCluster
 from kit.nbd import Disks, Gateway
 from kit.s3.servers import S3Gateway
-from kit.system import ROOT, free_port, run, temp_dir
+from kit.system import ROOT, free_port, run, small_disk, temp_dir
 from kit.vdisk.history import History, journal_command, stamps_of
 
 o = arguments(__doc__)
@@ -200,6 +202,69 @@ def a_lost_volume_keeps_its_last_state(c):
         has_files(c, 'the point has it, and the other volumes are up to date', m, None, files, files)
 
 
+def moves_restarts_and_encoding_store_nothing_again(c):
+    with CodedCluster(o.dfs, server_options=['-undoDays=0']).up() as s:
+        m, files = Mirror(o.dfs, s.masters), put_files(s, 20, replication='001', query='collection=cold')
+        fids, volume_id = list(files), dat.volume_of(next(iter(files)))
+        m.add_point()
+
+        def restart():
+            for v in s.volume_nodes:
+                v.restart()
+                s.repair_now()
+
+        def move():
+            for holder in s.full(volume_id):
+                s.must('volume', 'move', volume_id, holder.volume, next(v.volume for v in s.volume_nodes if v not in s.full(volume_id)))
+                s.wait('the move', lambda holder=holder: holder not in s.full(volume_id))
+                s.converge()
+
+        def encode():
+            s.set_code('2+1', collection='cold')
+            s.encode(volume_id)
+            s.wait('small replicas', lambda: all(x.stat().st_size < 5 * FILE_BYTES for v in s.volume_nodes
+                                                 for x in pathlib.Path(v.data).glob('cold_*.dat')))
+
+        for change in (restart, move, encode):
+            files, before = delete(s, files, [next(iter(files))]), m.stored_bytes()
+            change()
+            text = s.wait('a complete run', lambda: (result := m.command('-keep=1h'))[0] == 0 and result[1])
+            c.ok(f'{change.__name__}: no file is fetched or stored', max(fetched_bytes(text), m.stored_bytes() - before) < 2000, text)
+            has_files(c, f'{change.__name__}: no deleted file returns', m, None, fids, files)
+
+
+def corruption_at_either_site_loses_nothing(c):
+    with cluster() as s:
+        m, files = Mirror(o.dfs, s.masters), put_files(s, 3)
+        m.add_point()
+        path, = m.path.glob('*.dat')
+        dat.flip_bit(path, next(dat.records(path)))
+        status, text = m.command('-keep=1h', '-verify')
+        c.ok('-verify reports a change in the backup', 'volume 1' in text, text)
+        has_files(c, 'and fetches the volume again', m, None, files, files)
+        fid, source = list(files)[1], pathlib.Path(s.volume_nodes[0].data, path.name)
+        s.volume_nodes[0].write(fid, bytes(FILE_BYTES))
+        dat.flip_bit(source, list(dat.records(source))[-1])
+        files.update(put_files(s, 1, 2))
+        status, text = m.command('-keep=1h')
+        c.ok('a corrupt file at the source is reported', status == 1 and 'intact' in text, text)
+        has_files(c, 'it keeps its earlier version, and the others are up to date', m, None, files, files)
+
+
+def a_full_disk_keeps_the_points(c):
+    with cluster() as s, small_disk('1m') as disk:
+        m, files = Mirror(o.dfs, s.masters, f'{disk}/backup'), put_files(s, 5)
+        first, ballast = m.add_point(), pathlib.Path(disk, 'ballast')
+        ballast.write_bytes(bytes(700_000))
+        more = put_files(s, 20, 2)
+        status, text = m.command('-keep=1h')
+        c.ok('the run fails without a point', status == 1 and 'space' in text and m.points() == [first], text)
+        has_files(c, 'the last point is whole', m, None, files | more, files)
+        ballast.unlink()
+        m.add_point()
+        has_files(c, 'with space the next run succeeds', m, None, files | more, files | more)
+
+
 def the_stored_format_is_read(c):
     fixture, m = pathlib.Path(ROOT, 'tests/fixtures/released/points'), Mirror(o.dfs, '')
     shutil.copytree(fixture / 'backup', m.path)
@@ -212,5 +277,6 @@ def the_stored_format_is_read(c):
 
 checks = Checks()
 run_cases(checks, [each_point_keeps_its_state_through_vacuums, expiry_frees_space, everything_is_deleted_and_purged, bad_input_changes_nothing,
-                   a_corrupt_point_is_skipped, a_lost_volume_keeps_its_last_state, the_stored_format_is_read])
+                   a_corrupt_point_is_skipped, a_lost_volume_keeps_its_last_state, moves_restarts_and_encoding_store_nothing_again,
+                   corruption_at_either_site_loses_nothing, a_full_disk_keeps_the_points, the_stored_format_is_read])
 checks.done()
