@@ -356,7 +356,7 @@ bool disk_is_hole(int fd, uint64_t pos, uint64_t n)
 {
     off_t data_pos = lseek(fd, (off_t)pos, SEEK_DATA);
 
-    return data_pos != -1 && (uint64_t)data_pos >= pos + n;
+    return data_pos != -1 ? (uint64_t)data_pos >= pos + n : errno == ENXIO; /* no data follows */
 }
 
 int disk_extend(int fd, uint64_t pos, uint64_t n)

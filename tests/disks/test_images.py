@@ -70,6 +70,9 @@ def a_sparse_image_stays_sparse(c):
             c.ok('the export has the data', all(os.pread(f.fileno(), len(data), at) == data for at, data in pieces.items()))
             stat = os.fstat(f.fileno())
         c.ok('and the holes', stat.st_size == size and stat.st_blocks * 512 < 3 * MIB, stat)
+        os.truncate(folder / 'out', 1 << 40)
+        disks.must('import', f'{folder}/out', 'large')
+        c.equal('a hole at the end is not read', disks.info('large')['LiveBytes'], info['LiveBytes'])
         nothing_is_left(c, s, disks)
 
 
