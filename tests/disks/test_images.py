@@ -4,7 +4,9 @@ sim: yes"""
 import concurrent.futures
 import contextlib
 import glob
+import gzip
 import itertools
+import lzma
 import os
 import pathlib
 import random
@@ -83,6 +85,8 @@ def bad_input_changes_nothing(c):
     with cluster() as (s, disks, _, folder):
         image = folder / 'image'
         for content, phrase in ((b'', 'is empty'), (b'x' * 5000, 'truncated'), (b'QFI\xfb'.ljust(BLOCK), 'not a raw image'),
+                                (gzip.compress(b'x' * MIB), 'is compressed'), (lzma.compress(b'x' * MIB), 'is compressed'),
+                                *((x.ljust(BLOCK), 'not a raw image') for x in (b'conectix', bytes(64) + b'\x7f\x10\xda\xbe')),
                                 *((x.ljust(MIB, b'\0'), 'is truncated') for x in (mbr, gpt, ext4))):
             image.write_bytes(content)
             fails(c, disks.run('import', str(image), 'vm'), phrase)
