@@ -51,7 +51,7 @@ static int revoke(struct journal_admin *a, uint64_t id)
 
         if (rc != 0)
             return rc;
-        if (attachment_is_shared(&now.reg.attachment) && now.reg.holder == 0)
+        if (attachment_is_shared(&now.reg.attachment)) /* the gateway without the lease may be alive, and have the guest */
             return refuse(a, &now);
         rc = journal_admin_take_register(a, &now, ATTACHMENT_REVOKE, &release.reg);
         if (rc == 0)

@@ -622,10 +622,13 @@ static int supersede_if_rejected(struct journal_admin *a, uint64_t id, int rc)
 int journal_admin_rename(struct journal_admin *a, uint64_t id, const char *name)
 {
     static const struct journal_ops ops = {.opened = close_when_opened, .closed = on_closed};
+    uint64_t next_epoch;
     int rc = journal_admin_prepare_name(a, name);
 
     if (rc == 0)
         rc = journal_admin_require_detached(a, id, a->overrides_attachment);
+    if (rc == 0 && a->overrides_attachment) /* a gateway that was only suspended could still append to an unrecovered tail */
+        rc = journal_admin_settle(a, id, &next_epoch);
     while (rc == 0) {
         struct hold h = {.admin = a, .id = id};
         struct register_call now;

@@ -301,6 +301,8 @@ static int roll_back_disk(struct invocation *v)
     int rc = find_snapshot(v, &id, &pin);
 
     v->admin.removes_damaged = v->options->is_damaged;
+    if (rc == 0 && v->options->dry_run && !v->options->force)
+        rc = cannot(v, journal_admin_await_detached(&v->admin, id, &(struct register_call){0}), "roll back to");
     if (rc == 0 && v->options->dry_run)
         printf("would roll '%s' back to its state of %s, unless it is in use\n", v->name.disk, phrase_time(pin.created_s).text);
     else if (rc == 0 && (rc = cannot(v, disk_roll_back(&v->admin, id, pin.name), "roll back to")) == 0)

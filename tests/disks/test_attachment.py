@@ -139,7 +139,21 @@ def a_removal_that_fails_changes_nothing(c):
         s.disks.snapshot('vm@one')
         s.a.kill()
         c.equal('it has snapshots', (s.disks.run('rm', 'vm', '-force')[0], s.state()), (1, ('a', '', [])))
-        c.ok('a dry run names the gateway', s.a.label in s.disks.run('rm', 'vm', '-snapshots', '-dryRun')[1])
+        for words in ('rm', 'vm', '-snapshots'), ('rollback', 'vm@one'):
+            c.ok(f'a dry run of {words[0]} names the gateway', s.a.label in s.disks.run(*words, '-dryRun')[1])
+
+
+def a_suspended_gateway_adds_nothing_after_force(c, words, name, content):
+    with Site() as s:
+        s.disks.snapshot('vm@one')
+        s.guest.write(0, b'two')
+        s.a.freeze()
+        s.disks.must(*words, '-force')
+        s.guest.submit(nbd.WRITE, 0, data=b'bad')
+        s.a.thaw()
+        c.equal('its write is not answered', s.guest.read_until_closed(), b'')
+        with s.b.attach(name) as disk:
+            c.equal('and not stored', disk.read(0, 3), content)
 
 
 def a_release_ends_the_attachment(c):
@@ -161,6 +175,8 @@ o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [a_failover_fences_the_old_gateway, a_gateway_that_lost_its_directory, a_guest_that_has_ended_leaves_no_fence,
                    tools_never_cost_a_guest_its_disk, a_restarted_gateway_comes_first, a_removal_that_fails_changes_nothing,
+                   (a_suspended_gateway_adds_nothing_after_force, ['rename', 'vm', 'other'], 'other', b'two'),
+                   (a_suspended_gateway_adds_nothing_after_force, ['rollback', 'vm@one'], 'vm', b'old'),
                    a_release_ends_the_attachment, (destructive_commands_refuse, ['rm', 'vm', '-snapshots']),
                    (destructive_commands_refuse, ['rollback', 'vm@one']), (destructive_commands_refuse, ['rename', 'vm', 'other'])], at_once=4)
 checks.done()

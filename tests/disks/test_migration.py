@@ -119,6 +119,14 @@ def an_abandoned_migration_does_not_prevent_a_failover(c):
             c.equal('both gateways are fenced', (disk.read(0, 3), m.state()), (b'001', ('c', '', ['b', 'a'])))
 
 
+def force_spares_the_source_when_the_target_has_crashed(c):
+    with Migration('crashed') as m:
+        m.begin(m.b).read(0, 3)
+        m.b.kill()
+        c.equal('the removal fails', disks.run('rm', m.name, '-force')[0], 1)
+        c.equal('the guest goes on', m.source.read(0, 3), b'000')
+
+
 def bad_input_changes_nothing(c):
     with Migration('input') as m:
         def fails(what, status, says, *words):
@@ -140,6 +148,7 @@ checks = Checks()
 server = Server(o.dfs)
 disks = Disks(o.dfs, server.master)
 run_cases(checks, [the_first_write_fences_the_source, the_source_ends_before_the_target_writes, an_old_source_stays_out,
-                   a_failure_leaves_the_source_running, an_abandoned_migration_does_not_prevent_a_failover, bad_input_changes_nothing])
+                   a_failure_leaves_the_source_running, an_abandoned_migration_does_not_prevent_a_failover,
+                   force_spares_the_source_when_the_target_has_crashed, bad_input_changes_nothing])
 checks.equal('the server stops cleanly', server.end(), 0)
 checks.done()
