@@ -7,8 +7,8 @@
 
 static const uint8_t secret[PEER_SECRET_BYTES] = {1}, other_secret[PEER_SECRET_BYTES] = {2};
 static const struct peer_entry sent[] = {
-    {PEER_CALL, 0, 0, {UINT64_MAX - 1, 255, 77}, {"a request", 9}},
-    {PEER_RESULT, DFS_ECHANGED, PEER_ENTRIES_MAX - 1, {0}, {NULL, 0}},
+    {PEER_CALL, 0, 0, {UINT64_MAX - 1, 255, 77}, {"a request", 9}, {NULL, 0}},
+    {PEER_RESULT, DFS_ECHANGED, PEER_ENTRIES_MAX - 1, {0}, {NULL, 0}, {NULL, 0}},
 };
 
 static struct text_buffer seal(struct peer_header *header, const struct peer_header *request)
