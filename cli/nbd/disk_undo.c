@@ -67,8 +67,8 @@ static int try_rollback(struct journal_admin *a, uint64_t id, const char *pin)
 
     if (rc == 0)
         rc = list_needles(a, &target, &r.target);
-    if (rc == 0 && target.root.is_removed)
-        rc = journal_admin_prepare_name(a, target.root.name);
+    if (rc == 0 && target.root.is_removed) /* only an undo brings a disk back */
+        rc = journal_pin_is_undo(pin) ? journal_admin_prepare_name(a, target.root.name) : DFS_ENOTFOUND;
     if (rc == 0 && !target.root.is_removed)
         rc = list_current(a, id, &r.current);
     r.manifest = target.manifest;

@@ -263,6 +263,20 @@ def a_killed_purge_keeps_all_or_nothing(c):
         r.nothing_is_left(c)
 
 
+def a_rollback_does_not_revive_a_disk_that_is_removed_meanwhile(c):
+    with rig() as r:
+        removals = []
+
+        def remove_before_take(data):
+            if b'op=take' in data and not removals:
+                removals.append(r.disks.must('rm', '-snapshots', 'vm'))
+            return False
+
+        *_, last = r.disk_with_history('vm')
+        c.equal('it fails', (run_through_proxy(o.dfs, r.s.leader(), ('nbd', 'rollback', 'vm@a'), remove_before_take), r.names()), (1, []))
+        c.ok('the removal can be undone', r.undo('vm')[0] == 0 and r.read('vm') == last)
+
+
 def a_name_that_is_taken_at_the_last_moment_is_rejected(c, words, name):
     with rig() as r:
         def create_before_commit(data):
@@ -286,6 +300,7 @@ checks = Checks()
 run_cases(checks, [a_rollback_keeps_all_snapshots_and_can_be_undone, a_removed_disk_comes_back, the_trash_expires,
                    an_undo_since_a_time_reverts_a_rollback_and_a_removal, a_restart_is_no_shortage,
                    a_damaged_disk_can_be_rolled_back, a_killed_purge_keeps_all_or_nothing,
+                   a_rollback_does_not_revive_a_disk_that_is_removed_meanwhile,
                    (a_name_that_is_taken_at_the_last_moment_is_rejected, ('nbd', 'rename', 'vm', 'new'), 'new'),
                    (a_name_that_is_taken_at_the_last_moment_is_rejected, ('undo', 'nbd://vm'), 'vm'),
                    *((the_guest_of_a_dead_gateway_is_protected, *x) for x in (
