@@ -49,8 +49,8 @@ MODELS = {'bootstrap': 'quick', 'alone': 'quick', 'replicas': 'quick', 'lease': 
           **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
 
 # The directories of the scripts, simplest first.
-SUBJECTS = ('sim', 'http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'erasure', 'disks', 's3', 'fs', 'security',
-            'monitoring', 'admin', 'seaweedfs', 'upgrade', 'nemesis')
+SUBJECTS = ('sim', 'http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'erasure', 'disks', 's3', 'fs', 'mirror',
+            'security', 'monitoring', 'admin', 'seaweedfs', 'upgrade', 'nemesis')
 
 
 def binary_steps(root, build, prefix, env, folder):

@@ -28,7 +28,6 @@ from kit.nbd import Disks
 from kit.network import CLONE_NEWNET, CLONE_NEWNS, sh
 from kit.s3.servers import S3Server
 from kit.system import ROOT, free_port, preload, run, temp_dir
-from kit.wait import wait_for
 
 HOST_A, HOST_B, DELAY_S, MTU = '192.0.2.1', '192.0.2.2', 0.015, 65000
 TUNSETIFF, IFF_TUN_NO_PI = 0x400454ca, 0x1001
@@ -180,12 +179,14 @@ def measure_idle_runs():
         m.must('-keep=1d')
         m.run_every(5)
         m.await_runs(2)
-        wait_for('the end of the garbage', lambda: (now := time.time_ns()) and not m.await_runs(1) and not records_since(s, now), 120)
-        began_ns, flushes, seconds = time.time_ns(), trace.stat().st_size, []
-        for _ in range(3):
-            m.await_runs(1)
-            seconds.append(m.metric('last_run_seconds'))
-        flushes, records = (trace.stat().st_size - flushes) / LINE_BYTES / 3, records_since(s, began_ns)
+        for _ in range(20):  # the S3 gateway writes once a minute, until it has swept each new bucket
+            began_ns, fetched, flushes, seconds = time.time_ns(), m.metric('fetched_bytes_total'), trace.stat().st_size, []
+            while len(seconds) < 3 and m.metric('fetched_bytes_total') == fetched:
+                m.await_runs(1)
+                seconds.append(m.metric('last_run_seconds'))
+            flushes, records = (trace.stat().st_size - flushes) / LINE_BYTES / len(seconds), records_since(s, began_ns)
+            if records == 0 and m.metric('fetched_bytes_total') == fetched:
+                break
         what = f'{len(list(m.path.glob("*.dat")))} volumes'
         report(f'an idle run with {what}, {re.search(r"The backup has (.*?)[.]", m.output())[1]}', f'at most {max(seconds)} s', '3 s',
                max(seconds) <= 3 and m.metric('failed_runs_total') == 0)

@@ -26,14 +26,16 @@ PROMETHEUS = f'{ROOT}/build/prometheus/usr/bin/prometheus'  # `make test` unpack
 def prometheus_responds(c):
     with ReplicaCluster(o.dfs) as s, contextlib.ExitStack() as stack:
         site, at = with_tls(s, 10), f'127.0.0.1:{free_port()}'
-        # The series of S3 and of file systems come from a cluster of their own, which the faults below do not affect.
+        # The series of S3, file systems and backups come from a cluster of their own, which the faults below do not affect.
         s3_port, fs_port = free_port(), free_port()
         fs = ['-fs', f'-fs.port.peer={free_port()}', f'-fs.metricsPort={fs_port}']
         s3 = stack.enter_context(S3Server(o.dfs, ['-s3.partitions=1', f'-s3.metricsPort={s3_port}', *fs])).up()
         s3.wait('a file system', lambda: run([o.dfs, 'fs', 'create', 'home', '-master=' + s3.full])[0] == 0)
+        s3.wait('a recovery point', lambda: run([o.dfs, 'backup', '-keep=1h', '-master=' + s3.full, site.path('backup')])[0] == 0)
         targets = [s3.master, f'127.0.0.1:{s3_port}', f'127.0.0.1:{fs_port}']
         s3_job = {'job_name': 's3', 'static_configs': [{'targets': targets, 'labels': {'job': 'dfs'}}],
-                  'metric_relabel_configs': [{'source_labels': ['__name__'], 'regex': 'dfs_(cluster_)?(s3|fs|file)_.*', 'action': 'keep'}]}
+                  'metric_relabel_configs': [{'source_labels': ['__name__'], 'regex': 'dfs_(cluster_)?(s3|fs|file|backup)_.*',
+                                              'action': 'keep'}]}
         pathlib.Path(site.path('prometheus.yml')).write_text(json.dumps({
             'global': {'scrape_interval': '1s', 'evaluation_interval': '1s'}, 'rule_files': [str(CONF / 'dfs-alerts.yml')],
             'scrape_configs': [{'job_name': 'dfs', 'scheme': 'https', 'tls_config': {'ca_file': 'certs/ca.crt'},
