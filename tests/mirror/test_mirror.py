@@ -204,6 +204,7 @@ def a_kill_before_each_step_loses_nothing(c):
                 break
         status, text = Mirror(o.dfs, s.masters, data).command('-keep=1h')
         c.ok('a promoted directory is no backup any more', status == 1, text)
+        c.ok('a second promotion says that the first is complete', 'is complete' in (text := run(promote)[1]), text)
 
 
 checks = Checks()

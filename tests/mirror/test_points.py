@@ -1,5 +1,6 @@
 """Recovery points: `dfs backup -keep`, `-list` and `-accept`, `dfs restore -at`, expiry, compaction, and bad input.
 sim: yes"""
+import itertools
 import json
 import os
 import pathlib
@@ -251,6 +252,37 @@ def corruption_at_either_site_loses_nothing(c):
         has_files(c, 'it keeps its earlier version, and the others are up to date', m, None, files, files)
 
 
+def no_point_is_complete_while_a_file_of_the_backup_is_lost(c):
+    with cluster() as s:
+        m, files = Mirror(o.dfs, s.masters), put_files(s, 3)
+        m.add_point()
+
+        def copy_with(suffix, damage):
+            copy = Mirror(o.dfs, s.masters)
+            shutil.copytree(m.path, copy.path)
+            damage(copy.path / f'1.{suffix}')
+            return copy
+
+        def truncate(path):
+            os.truncate(path, path.stat().st_size - 20)
+
+        for suffix, damage in itertools.product(('dat', 'idx'), (truncate, os.unlink)):
+            with copy_with(suffix, damage).start('-keep=1h', '-every=5s') as copy:
+                copy.wait('two more points', lambda: len(copy.points()) >= 3)
+                c.equal(f'{damage.__name__} .{suffix}: only the first point is complete', copy.must('-list').count(' complete'), 1)
+        (copy := copy_with('vif', os.unlink)).add_point()
+        has_files(c, 'a .vif is fetched again', copy, None, files, files)
+        (copy := copy_with('backup', os.unlink)).command('-keep=1h')
+        status, text = run([o.dfs, 'restore', f'-dir={temp_dir()}', str(copy.path)])
+        c.ok('a restore of a later point reports a volume without metadata', status == 1 and 'missing' in text, text)
+        files.update(put_files(s, 1, 2))
+        status, text = (copy := copy_with('dat', truncate)).command('-keep=1h')
+        c.ok('nothing is appended to a truncated file', status == 1 and '-verify' in text, text)
+        copy.command('-keep=1h', '-verify')
+        copy.add_point()
+        has_files(c, '-verify fetches the volume again', copy, None, files, files)
+
+
 def a_full_disk_keeps_the_points(c):
     with cluster() as s, small_disk('1m') as disk:
         m, files = Mirror(o.dfs, s.masters, f'{disk}/backup'), put_files(s, 5)
@@ -278,5 +310,6 @@ def the_stored_format_is_read(c):
 checks = Checks()
 run_cases(checks, [each_point_keeps_its_state_through_vacuums, expiry_frees_space, everything_is_deleted_and_purged, bad_input_changes_nothing,
                    a_corrupt_point_is_skipped, a_lost_volume_keeps_its_last_state, moves_restarts_and_encoding_store_nothing_again,
-                   corruption_at_either_site_loses_nothing, a_full_disk_keeps_the_points, the_stored_format_is_read])
+                   corruption_at_either_site_loses_nothing, no_point_is_complete_while_a_file_of_the_backup_is_lost,
+                   a_full_disk_keeps_the_points, the_stored_format_is_read])
 checks.done()

@@ -281,6 +281,8 @@ static int open_for(struct backup_dir *s, const char *dir, enum use use, struct 
     if (has_points && lock_points(s, use == TO_READ, c) != 0)
         return 1;
     rc = backup_dir_read_info(dir, &s->info);
+    if (rc == DFS_ENOTFOUND && use == TO_PROMOTE && disk_stat(path_of(s, LOCATION_UUID_NAME, path), &(struct stat){0}) == 0)
+        return console_error(c, "'%s' is a data directory, not a backup: if it was a backup, its promotion is complete", dir);
     if (rc != 0 && (rc != DFS_ENOTFOUND || !to_write))
         return console_error(c, "cannot read '%s', which every backup has: %s", path_of(s, BACKUP_INFO_NAME, path),
                              rc == DFS_EREADONLY ? "no permission" : dfs_err_text(rc));

@@ -132,16 +132,34 @@ static const struct server *choose_server(const struct copy *c, const struct bac
 
 /* ---- jobs ---- */
 
-/* Without its metadata, the files of a volume fit no point any more.  They are not overwritten. */
-static int prepare_volume(const struct backup_dir *s, struct backup_volume *n)
+/* DFS_ENOTFOUND; DFS_ESHORT: the file is shorter than the metadata says. */
+static int check_file(const struct backup_dir *s, const struct backup_volume *n, enum arrival_file file)
 {
     char path[PATH_MAX];
     struct stat st;
-    int rc = backup_dir_recover(s, n);
+    int rc = disk_stat(backup_dir_path(s, n, backup_suffixes[file], path), &st);
 
-    if (rc != 0 || n->bytes[ARRIVAL_DAT] != 0)
+    return rc == 0 && file != ARRIVAL_VIF && (uint64_t)st.st_size < n->bytes[file] ? DFS_ESHORT : rc;
+}
+
+static int check_lengths(const struct backup_dir *s, const struct backup_volume *n)
+{
+    int rc = check_file(s, n, ARRIVAL_DAT);
+
+    return rc != 0 ? rc : check_file(s, n, ARRIVAL_IDX);
+}
+
+/* Without its metadata, the files of a volume fit no point any more.  They are not overwritten.  An append to a truncated file
+ * would hide the loss. */
+static int prepare_volume(const struct follow *f)
+{
+    int rc = backup_dir_recover(f->backup_dir, f->volume);
+
+    if (rc != 0)
         return rc;
-    return disk_stat(backup_dir_path(s, n, backup_suffixes[ARRIVAL_DAT], path), &st) == DFS_ENOTFOUND ? 0 : DFS_EEXIST;
+    if (f->volume->bytes[ARRIVAL_DAT] != 0)
+        return f->verifies ? 0 : check_lengths(f->backup_dir, f->volume);
+    return check_file(f->backup_dir, f->volume, ARRIVAL_DAT) == DFS_ENOTFOUND ? 0 : DFS_EEXIST;
 }
 
 static void run_job(struct copy *c, size_t index)
@@ -152,7 +170,7 @@ static void run_job(struct copy *c, size_t index)
     for (size_t i = 0; i < j->count && j->rc != 0 && !atomic_load(&c->is_full); i++) {
         addr_format(&j->replicas[i], j->asked);
         j->follow.why[0] = '\0';
-        if ((j->rc = prepare_volume(j->follow.backup_dir, n)) == 0)
+        if ((j->rc = prepare_volume(&j->follow)) == 0)
             j->rc = follow_replica(&j->follow, &j->replicas[i], stamp_at(c, j->asked, n->id));
         j->has_met_corrupt |= j->rc == DFS_ECORRUPT;
         if (j->rc == DFS_ENOSPC && j->follow.why[0] == '\0')
@@ -180,15 +198,23 @@ static int set_replicas(struct job *j, const struct addr *replicas, size_t count
     return 0;
 }
 
+static bool seems_whole(const struct point_copy *k, const struct backup_volume *n)
+{
+    const struct backup_dir *s = &k->dir->backup_dir;
+
+    return n->bytes[ARRIVAL_DAT] != 0 && n->state != VOLUME_OUTDATED &&
+           (!k->retries_corrupt || (check_lengths(s, n) == 0 && check_file(s, n, ARRIVAL_VIF) == 0));
+}
+
 static int plan_volume(struct copy *c, struct backup_volume *n, bool is_listed)
 {
     const struct point_copy *k = c->result;
     const struct server *s = is_listed ? choose_server(c, n) : NULL;
-    bool compares = n->corrupt != 0 && k->retries_corrupt;
+    bool compares = n->corrupt != 0 && k->retries_corrupt, is_whole = seems_whole(k, n);
 
     n->state = VOLUME_CURRENT;
-    if (s != NULL && n->bytes[ARRIVAL_DAT] != 0 && strcmp(s->name, n->server) == 0 && stamp_of(s, n->id) == n->history.stamp &&
-        !compares && !k->verifies)
+    if (s != NULL && is_whole && strcmp(s->name, n->server) == 0 && stamp_of(s, n->id) == n->history.stamp && !compares &&
+        !k->verifies)
         return 0;
     if (!ARRAY_RESERVE(c->jobs, c->job_cap, c->job_count + 1))
         return DFS_ENOMEM;
@@ -282,6 +308,8 @@ static void report_job(struct point_copy *k, const struct job *j)
         return;
     if (j->follow.why[0] != '\0')
         console_error(c, "volume %u is not up to date: %s%s%s", n->id, j->asked, j->asked[0] != '\0' ? ": " : "", j->follow.why);
+    else if (j->rc == DFS_ESHORT && !k->verifies)
+        console_error(c, "volume %u is truncated in the backup: check the backup disk, and run once with -verify", n->id);
     else
         console_error(
             c,

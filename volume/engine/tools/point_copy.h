@@ -13,7 +13,7 @@ struct point_copy {
     struct catalog *catalog;
     const struct seed_dirs *seeds;
     bool verifies;
-    bool retries_corrupt; /* fetch the files again that had no intact replica */
+    bool retries_corrupt; /* fetch the files again that had no intact replica, and look for missing and truncated ones here */
 
     uint64_t source_s;          /* the time at the source when the call ended; 0 if no server has told it */
     uint64_t outdated, corrupt; /* volumes that keep their earlier state; volumes with a file that has no intact replica */

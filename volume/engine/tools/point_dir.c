@@ -6,6 +6,7 @@
 
 #include "needle/array.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
@@ -201,6 +202,11 @@ static bool holds_journals(const struct backup_volume *n, const struct point *p)
            (strncmp(n->collection, "dfs-log", 7) == 0 || strncmp(n->collection, "dfs-data", 8) == 0);
 }
 
+static const struct point_volume *find_entry(const struct point *p, uint32_t volume_id)
+{
+    return p->count > 0 ? bsearch(&volume_id, p->volumes, p->count, sizeof *p->volumes, order_by_u32) : NULL;
+}
+
 static int list_volumes(const struct point_dir *d, struct point *p)
 {
     const struct backup_dir *s = &d->backup_dir;
@@ -211,13 +217,15 @@ static int list_volumes(const struct point_dir *d, struct point *p)
     p->live_bytes = d->disk_bytes(p->saved[SAVED_JOURNALS]);
     for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
         const struct volume_history *h = &n->history;
+        const struct point_volume stored = {n->id, (uint32_t)h->file_id, h->dropped_rows + n->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES,
+                                            h->dropped_bytes + n->bytes[ARRIVAL_DAT], h->live_bytes};
+        /* A volume that has lost its metadata stays listed, so that a restore reports it. */
+        const struct point_volume *entry = n->bytes[ARRIVAL_DAT] != 0 ? &stored : find_entry(&d->newest, n->id);
 
-        if (n->state == VOLUME_GONE || n->bytes[ARRIVAL_DAT] == 0 || (p->count > 0 && p->volumes[p->count - 1].id == n->id))
+        if (n->state == VOLUME_GONE || entry == NULL || (p->count > 0 && p->volumes[p->count - 1].id == n->id))
             continue;
-        p->volumes[p->count++] =
-            (struct point_volume){n->id, (uint32_t)h->file_id, h->dropped_rows + n->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES,
-                                  h->dropped_bytes + n->bytes[ARRIVAL_DAT], h->live_bytes};
-        p->live_bytes += holds_journals(n, p) ? 0 : h->live_bytes;
+        p->volumes[p->count++] = *entry;
+        p->live_bytes += holds_journals(n, p) ? 0 : entry->live_bytes;
     }
     return 0;
 }
