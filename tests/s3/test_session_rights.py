@@ -183,9 +183,28 @@ def a_role_is_no_way_around_a_deny_of_everything(c):
         c.equal(str(statement), sts(s3, 'AssumeRole', RoleArn=arn('way-out')).status, status)
 
 
+def policies_written_for_aws_and_minio(c):
+    s3, in_prefix = server.client(server.new_key('moved')), {'StringLike': {'s3:prefix': 'table/*'}}
+    partial = allow(['s3:ListBucket', 's3:GetBucketLocation', 's3:GetObject'], ['closed', 'closed/*'], Condition=in_prefix)
+    c.ok('a key that fits only some actions is a warning',
+         'does not allow that action' in server.must('s3', 'policy', 'moved', file_with(policy(partial))))
+    for client in (s3, assume(admin, Policy=policy(partial))):
+        c.equal('and only those are allowed', [x.status for x in (
+            client.get('closed', prefix='table/'), client.get('closed'), client.get('closed', 'source', prefix='table/'))], [200, 403, 403])
+    unfit = allow('s3:GetObject', Condition=in_prefix)
+    c.equal('one that fits no action, or is in a Deny, is rejected',
+            [server.command('s3', 'policy', 'moved', file_with(policy(*x)))[0]
+             for x in ([unfit], [unfit, partial], [partial, unfit], [{**partial, 'Effect': 'Deny'}])], [1] * 4)
+    for effect, actions, status in (('Allow', ['admin:*'], 0), ('Deny', ['admin:CreateUser'], 0), ('Deny', ['admin:*', 's3:GetObject'], 1)):
+        got, output = server.command('s3', 'policy', 'moved', file_with(policy({'Effect': effect, 'Action': actions}, allow('s3:GetObject'))))
+        c.equal(f'{effect} of {actions}', (got, 'allow nothing' in output, s3.get('closed', 'source').status, s3.get('closed').status),
+                (status, effect == 'Allow', 200, 403))
+
+
 def the_command_rejects_bad_policies(c):
     set_policy(server, 'nobody', deny('s3:DeleteBucket'))
-    for text, words in (('', 'not JSON'), (policy(allow('s3:*', Principal='*')), 'Principal'), (policy(allow('s3:Misspelled')), 'not one of'),
+    for text, words in (('', 'is empty'), ('{', 'not JSON'), ('{\0}\0', 'UTF-16'),
+                        (policy(allow('s3:*', Principal='*')), 'Principal'), (policy(allow('s3:Misspelled')), 'not one of'),
                         (policy(deny('s3:ListAllMyBuckets', 'closed')), 'only to the resource'), (' ' * 30000, 'larger')):
         status, output = server.command('s3', 'policy', 'nobody', file_with(text))
         c.ok(words, status == 1 and words in output, output)
@@ -207,6 +226,6 @@ with S3Server(o.dfs, ['-s3.partitions=2']).up() as server:
         ('owner', {'closed': 'own', 'open': 'own'}), ('reader', {'closed': 'read'}), ('nobody', {}))}}
     run_cases(checks, [the_table_is_complete, *((every_operation, x, 'closed') for x in PARENTS), (every_operation, 'nobody', 'open'),
                        every_action_in_the_policy_of_a_key, only_an_unrestricted_admin_manages_keys, further_actions_of_a_request,
-                       buckets_are_created_and_listed, the_policy_of_the_bucket_applies_to_a_role,
+                       buckets_are_created_and_listed, the_policy_of_the_bucket_applies_to_a_role, policies_written_for_aws_and_minio,
                        a_role_is_no_way_around_a_deny_of_everything, the_command_rejects_bad_policies])
 checks.done()

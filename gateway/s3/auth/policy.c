@@ -251,6 +251,18 @@ static void add_implied_actions(struct action_set *set)
         set_add(set, index_of("s3:GetObjectVersionAttributes"));
 }
 
+/* AWS checks the condition keys only in the policies of buckets, so an Allow of a user often has s3:prefix both for ListBucket and
+ * for another action.  It grants the actions that have the keys, and needs one of these. */
+static bool accept_partial_allow(const struct policy_parser *p, struct policy *policy, const struct statement *s)
+{
+    if (s->denies || memcmp(&s->actions, &(struct action_set){0}, sizeof s->actions) == 0)
+        return false;
+    if (policy->warning[0] == '\0')
+        snprintf(policy->warning, sizeof policy->warning, "%.200s The statement does not allow that action.", p->why);
+    policy->has_inapplicable = false;
+    return true;
+}
+
 static bool parse_actions(struct policy_parser *p, json_t *value, bool excludes, struct policy *policy, struct statement *s)
 {
     struct action_set set = {0};
@@ -273,7 +285,7 @@ static bool parse_actions(struct policy_parser *p, json_t *value, bool excludes,
         add_actions(p, policy, s, &set, "NotAction");
     else if (!s->denies)
         add_implied_actions(&s->actions);
-    return true;
+    return p->bucket != NULL || !policy->has_inapplicable || accept_partial_allow(p, policy, s);
 }
 
 /* ---- the document ---- */
@@ -304,13 +316,25 @@ static bool find_either(struct policy_parser *p, json_t *object, const char *neg
            policy_reject(p, "A statement cannot have both %s and %s.", name, negation);
 }
 
-/* Catalogs of tables add such a statement to the policy of a session.  There is no KMS, so it allows nothing. */
-static bool is_only_for_kms(json_t *actions)
+static bool is_only_for(const char *service, json_t *statement)
 {
+    json_t *actions = json_object_get(statement, "Action");
+
     for (size_t i = 0; i < element_count(actions); i++)
-        if (!bytes_has_iprefix(bytes_str(json_string_value(element_at(actions, i))), BYTES_LIT("kms:")))
+        if (!bytes_has_iprefix(bytes_str(json_string_value(element_at(actions, i))), bytes_str(service)))
             return false;
-    return element_count(actions) != 0;
+    return element_count(actions) != 0 && json_object_get(statement, "NotAction") == NULL;
+}
+
+/* Catalogs of tables allow actions of KMS, and MinIO's built-in policies allow or deny those of its admin API.  Neither exists, and
+ * whoever has a policy cannot manage keys. */
+static bool has_no_effect(json_t *object, struct policy *policy, const struct statement *s)
+{
+    if (!is_only_for("admin:", object))
+        return !s->denies && is_only_for("kms:", object);
+    if (!s->denies && policy->warning[0] == '\0')
+        snprintf(policy->warning, sizeof policy->warning, "The actions of MinIO's admin API do not exist, so they allow nothing.");
+    return true;
 }
 
 static bool parse_statement(struct policy_parser *p, json_t *object, struct policy *policy, struct statement *s)
@@ -322,7 +346,7 @@ static bool parse_statement(struct policy_parser *p, json_t *object, struct poli
     s->denies = is_text(effect, "Deny");
     if (!s->denies && !is_text(effect, "Allow"))
         return policy_reject(p, "A statement must be an object whose Effect is Allow or Deny.");
-    if (p->bucket == NULL && !s->denies && is_only_for_kms(json_object_get(object, "Action")))
+    if (p->bucket == NULL && has_no_effect(object, policy, s))
         return true;
     return has_only(p, object, NAMES("Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource",
                                      "Condition")) &&
