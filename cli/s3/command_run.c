@@ -1,11 +1,15 @@
 #include "cli/s3/command_run.h"
 
+#include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
 #include "gateway/s3/base/catalog.h"
+#include "gateway/s3/base/credentials.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/disk.h"
 
 #define FIRST_START_MS 10000u
 #define POLL_MS        100u
@@ -44,6 +48,26 @@ int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Cal
 int command_incomplete(struct command_run *run)
 {
     return command_fail(run, DFS_EPROTO, "the gateway's response is incomplete");
+}
+
+int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out)
+{
+    char *content = NULL;
+    size_t n = 0;
+    int rc = disk_read_file(path, max, &content, &n);
+
+    if (rc == DFS_ETOOBIG)
+        return command_fail(run, rc, "'%s' is larger than %zu KiB", path, max >> 10);
+    if (rc != 0)
+        return command_fail(run, rc, "cannot read '%s': %s", path, rc == DFS_EINVAL ? "it is not a regular file" : strerror(errno));
+    *out = s3_file_content(bytes_of(content, n));
+    out->p = arena_text(&run->arena, *out);
+    free(content);
+    if (out->p == NULL)
+        return command_fail(run, DFS_ENOMEM, "out of memory");
+    if (strlen(out->p) != out->n)
+        return command_fail(run, DFS_EINVAL, "'%s' is UTF-16 or binary data: save it as text in UTF-8", path);
+    return out->n != 0 ? 0 : command_fail(run, DFS_EINVAL, "'%s' is empty", path);
 }
 
 int command_run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run))

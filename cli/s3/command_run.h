@@ -30,6 +30,9 @@ int command_run_step(const char *tool, struct command_run *run, int (*step)(stru
 int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out);
 /* A script may run a command right after it has started the first gateway.  Returns false once it has waited long enough. */
 bool command_wait_for_start(struct command_run *run);
+/* Reads a text file of up to `max` bytes into the run's arena, as s3_file_content() with a final NUL.  An empty one is an error. It
+ * needs no open client. */
+int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out);
 /* Fails the step because a response lacks something. */
 int command_incomplete(struct command_run *run);
 

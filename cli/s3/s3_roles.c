@@ -1,8 +1,6 @@
 #include "cli/s3/s3_roles.h"
 
-#include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
 #include "cli/s3/command_run.h"
@@ -14,29 +12,11 @@
 #include "needle/err.h"
 #include "needle/utf8.h"
 #include "net/http/http_foreign.h"
-#include "net/sys/disk.h"
 #include "net/text/ascii.h"
 
 #define CLAIM_MAX  512u
 #define CA_MAX     (256u << 10)
 #define ARN_PREFIX "arn:aws:iam::000000000000:role/"
-
-/* The text is in the run's arena. */
-static int read_file(struct command_run *run, const char *path, size_t max, struct bytes *out)
-{
-    char *content = NULL;
-    size_t n = 0;
-    int rc = disk_read_file(path, max, &content, &n);
-
-    if (rc == DFS_ETOOBIG)
-        return command_fail(run, rc, "'%s' is larger than %zu KiB", path, max >> 10);
-    if (rc != 0)
-        return command_fail(run, rc, "cannot read '%s': %s", path, rc == DFS_EINVAL ? "it is not a regular file" : strerror(errno));
-    *out = bytes_skip_bom(bytes_of(content, n));
-    out->p = arena_text(&run->arena, *out);
-    free(content);
-    return out->p != NULL ? 0 : command_fail(run, DFS_ENOMEM, "out of memory");
-}
 
 static int require_upgrade(struct command_run *run)
 {
@@ -69,11 +49,10 @@ static int show_policy(struct command_run *run)
 
     if (rc != 0)
         return rc;
-    size_t n = strlen(key->policy);
     jsonw_put_str(&run->json, "Key", key->name);
     jsonw_put_str(&run->json, "Policy", key->policy);
     if (!run->options->json)
-        printf("%s%s", n != 0 ? key->policy : "none", n != 0 && key->policy[n - 1] == '\n' ? "" : "\n");
+        puts(key->policy[0] != '\0' ? key->policy : "none");
     return 0;
 }
 
@@ -81,7 +60,7 @@ static int read_policy(struct command_run *run, struct bytes *text)
 {
     struct policy *policy = NULL;
     char why[POLICY_WHY_MAX] = "The memory has run out.";
-    int rc = read_file(run, run->file, POLICY_TEXT_MAX, text);
+    int rc = command_read_file(run, run->file, POLICY_TEXT_MAX, text);
 
     if (rc != 0)
         return rc;
@@ -156,7 +135,7 @@ static int read_trust(struct command_run *run, S3__Trust *trust)
     struct key_set keys = {0};
     struct bytes text = BYTES_LIT("");
     const char *path = o->jwks[0] != '\0' ? o->jwks : o->issuer_ca, *fault = NULL;
-    int rc = path[0] != '\0' ? read_file(run, path, path == o->jwks ? KEY_SET_TEXT_MAX : CA_MAX, &text) : 0;
+    int rc = path[0] != '\0' ? command_read_file(run, path, path == o->jwks ? KEY_SET_TEXT_MAX : CA_MAX, &text) : 0;
 
     if (rc != 0)
         return rc;

@@ -1,7 +1,6 @@
 #include "cli/s3/s3_targets.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
 #include "cli/s3/command_run.h"
@@ -11,7 +10,6 @@
 #include "needle/err.h"
 #include "net/health/s3_summary.h"
 #include "net/http/http_foreign.h"
-#include "net/sys/disk.h"
 #include "net/text/ascii.h"
 #include "net/text/reporter.h"
 
@@ -77,18 +75,16 @@ static int store_target(struct command_run *run)
 }
 
 /* Leaves *out alone if the path is empty.  Returns 0, or 2 after a message. */
-static int read_text(const char *option, const char *path, char **out)
+static int read_text(struct command_run *run, const char *path, char **out)
 {
-    size_t n;
+    struct bytes text;
 
     if (path[0] == '\0')
         return 0;
-    int rc = disk_read_file(path, S3_TARGET_CA_MAX, out, &n);
-    if (rc != 0)
-        return tool_usagef(tool, "cannot read %s '%s': %s", option, path, rc == DFS_EINVAL ? "it is no file" : dfs_err_text(rc));
-    while (n > 0 && ((*out)[n - 1] == '\n' || (*out)[n - 1] == '\r'))
-        (*out)[--n] = '\0';
-    return n != 0 && strlen(*out) == n ? 0 : tool_usagef(tool, "%s '%s' is empty, or is not text", option, path);
+    if (command_read_file(run, path, S3_TARGET_CA_MAX, &text) != 0)
+        return tool_usage(tool, run->client.admin.error);
+    *out = (char *)text.p;
+    return 0;
 }
 
 static int check_and_store(struct target_run *t)
@@ -102,8 +98,6 @@ static int check_and_store(struct target_run *t)
         return tool_usage(tool, why);
     if (target->ca[0] != '\0' && !bytes_has_iprefix(bytes_str(target->url), BYTES_LIT("https:")))
         return tool_usage(tool, "-ca needs an https:// webhook");
-    if (strstr(target->ca, "PRIVATE KEY-----") != NULL)
-        return tool_usage(tool, "-ca contains a private key; give only certificates");
     if (target->ca[0] != '\0' && (why = foreign_ca_error(target->ca)) != NULL)
         return tool_usagef(tool, "-ca is not valid: %s", why);
     return command_run_step(tool, &t->run, store_target);
@@ -112,21 +106,17 @@ static int check_and_store(struct target_run *t)
 static int create_target(struct target_run *t)
 {
     const struct tool_options *o = t->run.options;
-    char *token = NULL, *ca = NULL;
 
     if (o->webhook[0] == '\0' || o->buckets[0] == '\0')
         return tool_usage(tool, "`new` needs -webhook URL and -buckets PATTERN");
-    int status = read_text("-token", o->token_file, &token);
-    if (status == 0)
-        status = read_text("-ca", o->ca_file, &ca);
     t->target.url = (char *)o->webhook;
     t->target.buckets = (char *)o->buckets;
-    t->target.token = token != NULL ? token : t->target.token;
-    t->target.ca = ca != NULL ? ca : t->target.ca;
+    int status = read_text(&t->run, o->token_file, &t->target.token);
+    if (status == 0)
+        status = read_text(&t->run, o->ca_file, &t->target.ca);
     if (status == 0)
         status = check_and_store(t);
-    free(token);
-    free(ca);
+    arena_release(&t->run.arena);
     return status;
 }
 

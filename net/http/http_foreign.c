@@ -83,6 +83,8 @@ const char *foreign_url_error(const char *url)
 
 const char *foreign_ca_error(const char *ca)
 {
+    if (strstr(ca, "PRIVATE KEY-----") != NULL)
+        return "it contains a private key; give only certificates";
     const char *why = ca[0] != '\0' ? openssl_init() : "it is empty";
     struct tls_context *context = why == NULL ? tls_context_new_foreign(ca) : NULL;
 

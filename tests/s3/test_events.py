@@ -67,7 +67,8 @@ def wait_error(endpoint, bucket, words):
 
 
 def the_format_is_that_of_aws(c):
-    webhook, s3 = feed(server, 'format', None, f'-token={file_with("secret" + chr(10))}')
+    token = file_with('\ufeffsecret \r\n')  # as `echo secret >FILE` and editors write it on Windows
+    webhook, s3 = feed(server, 'format', None, f'-token={token}')
     response = s3.put('format', 'a dir/ü+"&.txt', b'data').must()
     record, = webhook.wait('format', 1)
     c.ok('the time', re.fullmatch(r'\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z', record['eventTime']), record)

@@ -5,6 +5,7 @@ import concurrent.futures
 import hmac
 import json
 import os
+import pathlib
 import ssl
 import sys
 import time
@@ -40,7 +41,7 @@ def tokens(c, source):
         foreign.keys = [EllipticKey('first', 5)]
         outcome = new_role(source, issuer, *(['-jwks', file_with(json.dumps(issuer.key_set()))] if source == 'file' else []))
         server.must('s3', 'allow', source, 'photos', 'write')
-        response = web_identity(s3, source, issuer.token(rsa) + '\n', Policy=policy(allow('s3:GetObject')))
+        response = web_identity(s3, source, f'\ufeff {issuer.token(rsa)} \r\n', Policy=policy(allow('s3:GetObject')))
         session = s3.with_key(session_of(response))
         c.equal('RS256 gives a session', (response.text('*/SubjectFromWebIdentityToken'), session.get('photos', 'k').status,
                                           session.put('photos', 'k').status), (SUBJECT, 200, 403))
@@ -183,6 +184,8 @@ def an_issuer_with_https(c):
     ca = '-ca=' + site.path('certs/ca.crt')
     with Issuer(context) as issuer, Issuer(context) as downgrading, Issuer() as plain:
         c.equal('it needs its CA', (new_role('with-ca', issuer, ca)(), new_role('without-ca', issuer)()), (GRANTED, UNREACHABLE))
+        with_key = file_with(''.join(pathlib.Path(site.path(x)).read_text() for x in ('tls/node.crt', 'tls/node.key')))
+        c.ok('a private key is not stored', 'private key' in server.command('s3', 'role', 'new', 'leak', *issuer.options(), '-ca', with_key)[1])
         downgrading.overrides[DISCOVERY] = lambda h: h.reply({'issuer': downgrading.url, 'jwks_uri': plain.url + '/keys'})
         c.equal('its keys need HTTPS too', (new_role('downgrading', downgrading, ca)(), plain.requests), (UNREACHABLE, []))
 

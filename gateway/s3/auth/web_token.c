@@ -8,6 +8,7 @@
 #include <openssl/param_build.h>
 #include <sodium.h>
 
+#include "gateway/s3/base/credentials.h"
 #include "net/text/ascii.h"
 
 #define MODULUS_MIN        256u /* bytes */
@@ -181,8 +182,7 @@ struct verdict web_token_parse(struct arena *a, struct bytes text, struct web_to
 {
     struct bytes header_text, claims_text;
 
-    while (text.n > 0 && (text.p[text.n - 1] == '\n' || text.p[text.n - 1] == '\r')) /* SDKs send a file as it is */
-        text.n--;
+    text = s3_file_content(text); /* SDKs send a file as it is */
     if (text.n > WEB_TOKEN_MAX)
         return BAD_TOKEN("The token is longer than 20,000 bytes.");
     if (!bytes_split(&text, '.', &header_text) || !bytes_split(&text, '.', &claims_text))

@@ -89,3 +89,18 @@ const char *s3_secret_file_fault(struct bytes *content)
         content->n--;
     return bytes_trim(*content).n != content->n ? "begins or ends with a space" : s3_secret_fault(*content);
 }
+
+static bool is_space(char c)
+{
+    return ascii_is_blank(c) || c == '\r' || c == '\n';
+}
+
+struct bytes s3_file_content(struct bytes text)
+{
+    text = bytes_skip_bom(text);
+    while (text.n > 0 && is_space(text.p[0]))
+        text = bytes_of(text.p + 1, text.n - 1);
+    while (text.n > 0 && is_space(text.p[text.n - 1]))
+        text.n--;
+    return text;
+}
