@@ -23,13 +23,19 @@ bool command_wait_for_start(struct command_run *run)
     return true;
 }
 
+/* A holder that has just taken over cannot tell for a few seconds that all gateways are upgraded. */
+static bool is_temporary(const struct command_run *run, int rc)
+{
+    return rc == DFS_ENOTFOUND || (rc == S3_NOT_IMPLEMENTED && run->is_upgraded);
+}
+
 int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out)
 {
     int rc;
 
     do
         rc = holder_call(&run->client, &run->arena, bucket, request, out);
-    while (rc == DFS_ENOTFOUND && command_wait_for_start(run));
+    while (is_temporary(run, rc) && command_wait_for_start(run));
     if (rc <= 0)
         return rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc;
     if (rc == S3_INVALID_ACCESS_KEY_ID)

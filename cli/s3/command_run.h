@@ -18,6 +18,7 @@ struct command_run {
     struct jsonw json;
     uint32_t waited_ms;
     bool has_changed;   /* something that gateways may have cached */
+    bool is_upgraded;   /* every gateway was, earlier in this run */
     bool may_lack_name; /* bucket_name is also a subcommand */
     bool is_usage_error;
 };

@@ -24,7 +24,10 @@ static int require_upgrade(struct command_run *run)
 
     run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     int rc = command_call(run, NULL, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), &unused);
-    return rc != 0 ? rc : holder_require_upgraded_gateways(&run->client, &run->arena);
+    if (rc == 0)
+        rc = holder_require_upgraded_gateways(&run->client, &run->arena);
+    run->is_upgraded = rc == 0;
+    return rc;
 }
 
 static int get_key(struct command_run *run, const S3__AccessKey **out)

@@ -7,7 +7,9 @@ import json
 import os
 import pathlib
 import shutil
+import signal
 import struct
+import subprocess
 import sys
 import time
 
@@ -15,6 +17,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import NoResponse
 from kit.cluster import ReplicaCluster
+from kit.erasure.steps import LINE_BYTES
 from kit.release import released_program
 from kit.s3.client import Key, Session, encode_query, read_response, tagging
 from kit.s3.servers import S3Gateway
@@ -205,6 +208,29 @@ def sessions_expire(c):
         gateway.end()
 
 
+def the_holder_is_killed_during_a_command(c):
+    """The command stops before its last request, when it has already seen that all gateways are upgraded."""
+    def start(nth, *words):
+        trace.write_text(f'{nth} *; send *\n'.ljust(LINE_BYTES))
+        return subprocess.Popen([o.dfs, 's3', *words, '-master=' + s.masters], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                env={**os.environ, 'LD_PRELOAD': preload('stop_at'), 'STOP_AT': str(trace)})
+
+    def requests():
+        return trace.stat().st_size // LINE_BYTES - 1
+
+    trace = pathlib.Path(temp_dir(), 'stop-at')
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
+        gateway.must('s3', 'role', 'new', 'role', '-trust=admin')
+        for words in (('role', 'set', 'role', '-trust=admin'), ('policy', 'role', file_with(READ))):
+            start(0, *words).communicate()
+            command = start(last := requests(), *words)
+            s.wait('the command to stop', lambda x=command, last=last: requests() >= last or x.poll() is not None)
+            gateway.kill().up()
+            s.wait('it to end', lambda x=command: x.send_signal(signal.SIGCONT) or x.poll() is not None)
+            output = command.communicate()[0]
+            c.ok(f'`{words[0]}` succeeds', command.returncode == 0, output)
+
+
 @contextlib.contextmanager
 def restored(backup):
     with ReplicaCluster(o.dfs, servers=1) as s:
@@ -290,5 +316,5 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, \
     admin.put(admin.create_bucket(B), 'k', b'data').must()
     run_cases(checks, [identities, links_and_forms, bad_tokens, bad_requests, the_role_command, sessions_end_with_their_parent, a_restore,
                        sessions_expire])
-run_cases(checks, [the_first_format_opens, a_rolling_upgrade])
+run_cases(checks, [the_holder_is_killed_during_a_command, the_first_format_opens, a_rolling_upgrade])
 checks.done()
