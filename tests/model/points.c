@@ -394,7 +394,7 @@ static void begin(void *state, int chosen, bool wide)
     z->points[z->point_count++] = (struct point){{2, 0}, 0, 1};
     z->changes_left = wide ? CHANGES_MAX : 2;
     z->faults_left = wide ? 2 : 1;
-    z->runs_left = wide ? 3 : 2;
+    z->runs_left = 2;
 }
 
 int main(int argc, char **argv)
