@@ -83,7 +83,7 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
     if (r->trouble[0] != '\0')
         finding_say(f.what, "Its last run reported: %s.", r->trouble);
     if (r->is_expiry_stopped) {
-        finding_say(f.what, "More than half of the data was deleted within a day, so its recovery points do not expire.");
+        finding_say(f.what, "More than half of the data was deleted, so its recovery points do not expire.");
         finding_say(f.advice, "If that was intended, run `dfs backup -accept` there. Otherwise restore an earlier point.");
     }
     if (is_silent) {

@@ -84,12 +84,33 @@ static void a_mass_delete_stops_expiry_until_it_is_accepted(void **state)
     assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, NOW_S, NOW_S, COUNT}), 7 + 23);
 }
 
+static void so_does_a_delete_that_is_spread_over_days(void **state)
+{
+    struct point_list list = three_days();
+
+    (void)state;
+    for (uint32_t i = COUNT / 3; i < COUNT; i++)
+        list.v[i].live_bytes = i < 2 * COUNT / 3 ? 600 : 360;
+    assert_int_equal(points_find_halved(&list, 0), 2 * COUNT / 3);
+}
+
+static void the_newest_complete_point_is_not_thinned_out(void **state)
+{
+    struct point_list list = three_days();
+
+    (void)state;
+    list.v[COUNT - 1].complete_s = NOW_S - 5 * HOUR_S + 600;
+    assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, NOW_S, NOW_S, 0}), 7 + 23 + 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_damaged_file_is_rejected),
         cmocka_unit_test(all_points_of_the_last_hour_stay_and_one_of_each_earlier_hour),
         cmocka_unit_test(a_mass_delete_stops_expiry_until_it_is_accepted),
+        cmocka_unit_test(so_does_a_delete_that_is_spread_over_days),
+        cmocka_unit_test(the_newest_complete_point_is_not_thinned_out),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

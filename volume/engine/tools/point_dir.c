@@ -249,7 +249,8 @@ int point_dir_add(struct point_dir *d, struct point *p, bool is_complete)
     note_listed(d, p);
     point_release(&d->newest);
     d->newest = *p;
-    list->v[list->count++] = (struct point){.number = p->number, .time_s = p->time_s, .live_bytes = p->live_bytes};
+    list->v[list->count++] =
+        (struct point){.number = p->number, .time_s = p->time_s, .complete_s = p->complete_s, .live_bytes = p->live_bytes};
     *p = (struct point){0};
     return 0;
 }

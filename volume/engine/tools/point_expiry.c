@@ -2,19 +2,16 @@
 #include "volume/engine/tools/point_expiry.h"
 
 #define HOUR_S 3600u
-#define DAY_S  86400u
 
 size_t points_find_halved(const struct point_list *list, uint64_t accepted)
 {
-    const struct point *v = list->v, *day_before = NULL;
+    const struct point *v = list->v;
     uint64_t most_bytes = 0;
 
-    for (size_t i = 0, next = 0; i < list->count; i++) {
+    for (size_t i = 0; i < list->count; i++) {
         if (v[i].is_corrupt || v[i].number < accepted)
             continue;
-        for (; next < i && v[next].time_s + DAY_S <= v[i].time_s; next++)
-            day_before = v[next].is_corrupt || v[next].number < accepted ? day_before : &v[next];
-        if (v[i].live_bytes < (day_before != NULL ? day_before->live_bytes : most_bytes) / 2)
+        if (v[i].live_bytes < most_bytes / 2)
             return i;
         most_bytes = max_u64(most_bytes, v[i].live_bytes);
     }
@@ -29,7 +26,8 @@ static uint64_t time_of(const struct point_list *list, size_t i, const struct po
     return i < list->count ? min_u64(list->v[i].time_s, terms->now_s) : terms->now_s;
 }
 
-/* After a mass delete, only the points that follow it are still thinned out. */
+/* After a mass delete, only the points that follow it are still thinned out.  The newest complete point never is, because the later
+ * ones may have damaged disks. */
 void points_mark_expired(const struct point_list *list, const struct point_terms *terms, bool *is_expired)
 {
     size_t halved = terms->keep_s != 0 ? points_find_halved(list, terms->accepted) : list->count, newest = list->count;
@@ -39,7 +37,7 @@ void points_mark_expired(const struct point_list *list, const struct point_terms
         continue;
     for (size_t i = 0; i < list->count; i++) {
         uint64_t time_s = time_of(list, i, terms), age_s = terms->now_s - time_s;
-        bool is_surplus = age_s > HOUR_S && time_s / HOUR_S == kept_hour;
+        bool is_surplus = age_s > HOUR_S && time_s / HOUR_S == kept_hour && list->v[i].time_s != list->v[newest].complete_s;
 
         if (halved < list->count)
             is_expired[i] = i > halved && i != newest && is_surplus;

@@ -11,8 +11,7 @@ struct point_terms {
     uint64_t accepted; /* the number of a point; the earlier ones are not compared with later ones */
 };
 
-/* The index of the first point that has less than half the live bytes of the one a day earlier, or the count if none has.  Where
- * the points do not reach back a day, the largest earlier one counts. */
+/* The index of the first point that has less than half the live bytes of an earlier one, or the count if none has. */
 size_t points_find_halved(const struct point_list *list, uint64_t accepted);
 /* Sets is_expired[i] for each point. */
 void points_mark_expired(const struct point_list *list, const struct point_terms *terms, bool *is_expired);
