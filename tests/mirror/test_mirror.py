@@ -152,16 +152,52 @@ def a_gateway_drops_the_pin_of_a_dead_mirror(c):
 
 def a_clock_that_is_a_year_ahead_expires_nothing(c):
     with cluster() as s:
-        m, shift = Mirror(o.dfs, s.masters), pathlib.Path(temp_dir(), 'shift')
+        m = Mirror(o.dfs, s.masters)
         s.put(b'file', '000')
         first = m.add_point('7d')
-        shift.write_bytes(struct.pack('q', 365 * 86400))
-        status, text = m.command('-keep=7d', env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift)})
+        status, text = m.command('-keep=7d', env=clock_ahead(365 * 86400))
         c.ok('the run says so, and keeps the points', status == 0 and 'ahead' in text and m.points()[0] == first, text)
         fid = s.put(b'later', '000')
         m.add_point('7d')
         with m.restored() as r:
             c.equal('the newest point is that of the last run', files_of(r, [fid]), {fid: b'later'})
+
+
+def clock_ahead(seconds):
+    """The environment of a process whose clock is wrong."""
+    shift = pathlib.Path(temp_dir(), 'shift')
+    shift.write_bytes(struct.pack('q', seconds))
+    return {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift)}
+
+
+def a_clock_that_is_a_year_behind_loses_no_point(c):
+    with cluster() as s:
+        m = Mirror(o.dfs, s.masters)
+        s.put(b'file', '000')
+        first, fid = m.add_point('7d'), s.put(b'later', '000')
+        m.command('-keep=7d', env=clock_ahead(-365 * 86400))
+        with m.restored(first) as r:
+            c.equal('-at does not take the later point', files_of(r, [fid]), {})
+        m.add_point('7d')
+        c.equal('that point stays when the clock is right again', len(m.points()), 3)
+
+
+def a_passing_fault_after_a_pause_makes_no_damaged_point(c):
+    """The pin of the newest point is gone, as after a day, and a volume of the disk cannot be updated."""
+    with cluster() as s, Gateway(o.dfs, s.masters).start() as gateway:
+        m, vm = Mirror(o.dfs, s.masters), History(128)
+        Disks(o.dfs, s.masters).create('vm', '512k')
+        with gateway.attach('vm') as disk:
+            vm.write(disk, 20)
+            journal_command(o.dfs, s.masters, 'unpin', re.search(r'backup id (\w+)', m.must('-keep=7d'))[1])
+            vm.write(disk, 20)
+            before = m.points()
+            for path in m.path.glob('dfs-*.idx'):
+                path.unlink()
+            status, text = m.command('-keep=7d', env=clock_ahead(86400))
+            c.ok('the run fails without a point', status == 1 and 'lost the pin' in text and m.points() == before, text)
+            text = m.command('-keep=7d', env=clock_ahead(86400 + 700))[1]
+            c.ok('a fault that lasts does not stop the points', len(m.points()) == 2 and 'NOT complete' in text, text)
 
 
 def a_kill_before_each_step_loses_nothing(c):
@@ -210,5 +246,6 @@ def a_kill_before_each_step_loses_nothing(c):
 checks = Checks()
 run_cases(checks, [an_idle_run_writes_only_its_point, the_lag_is_reported, a_busy_disk_keeps_its_guest_and_little_garbage,
                    a_gateway_drops_the_pin_of_a_dead_mirror, a_clock_that_is_a_year_ahead_expires_nothing,
+                   a_clock_that_is_a_year_behind_loses_no_point, a_passing_fault_after_a_pause_makes_no_damaged_point,
                    a_kill_before_each_step_loses_nothing])
 checks.done()

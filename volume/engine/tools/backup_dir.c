@@ -50,6 +50,7 @@ static const struct field info_fields[] = {
     NEW_FIELD("Points", backup_info, has_points),
     NEW_FIELD("KeepSeconds", backup_info, keep_s),
     NEW_FIELD("Promotion", backup_info, promotion),
+    NEW_FIELD("RefusedSecond", backup_info, refused_s),
     {0},
 };
 

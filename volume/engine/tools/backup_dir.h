@@ -38,6 +38,7 @@ struct backup_info {
     /* With points or a promotion, dfs.backup has format 2, which earlier releases reject. */
     uint64_t has_points, keep_s;
     uint64_t promotion;
+    uint64_t refused_s; /* when the journals first prevented a point, since the last complete one; 0: they have not */
 };
 
 /* What a directory with points knows about a volume, whose files are then only appended to. */

@@ -15,8 +15,7 @@
 #include "volume/engine/tools/point_expiry.h"
 #include "volume/engine/tools/point_volume.h"
 
-#define DEAD_PERCENT    30u
-#define CLOCKS_DIFFER_S 3600u
+#define DEAD_PERCENT 30u
 
 enum point_bug_kind point_bug;
 

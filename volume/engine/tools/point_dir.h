@@ -6,6 +6,8 @@
 #include "net/sys/clock_guard.h"
 #include "volume/engine/tools/backup_dir.h"
 
+#define CLOCKS_DIFFER_S 3600u /* beyond this, the clock of one site is wrong */
+
 struct point_dir {
     /* The caller sets these before the opening. */
     struct console *console;

@@ -113,18 +113,47 @@ static bool lacks_journal_volume(const struct point_runs *m, const struct run *r
     return r->copy.may_lack_volumes && r->catalog.has_journals;
 }
 
+/* A point with too early a time would expire early, and `-at` would take it for an older one.  The source's clock replaces ours
+ * only if the newest point shows that ours has gone back. */
+static void correct_time(const struct point_runs *m, struct run *r)
+{
+    uint64_t newest_s = m->dir.newest.time_s, source_s = r->copy.source_s;
+    uint64_t began_s = source_s - min_u64(source_s, (clock_mono_ms() - r->began_ms) / 1000 + 1);
+
+    if (r->point.time_s < newest_s && source_s >= newest_s && r->point.time_s + CLOCKS_DIFFER_S < began_s)
+        r->point.time_s = max_u64(began_s, newest_s + 1);
+}
+
+/* It is stored because each run may be a process of its own.  If that fails, the wait only takes longer. */
+static void set_refused(struct point_runs *m, uint64_t time_s)
+{
+    struct backup_dir *s = &m->dir.backup_dir;
+
+    if (s->info.refused_s == time_s)
+        return;
+    s->info.refused_s = time_s;
+    (void)backup_dir_write_info(s);
+}
+
 static int add_point(struct point_runs *m, struct run *r)
 {
     const struct point *newest = &m->dir.newest;
     struct point *p = &r->point;
 
+    correct_time(m, r);
+    uint64_t refused_s = m->dir.backup_dir.info.refused_s;
+    refused_s = refused_s != 0 ? min_u64(refused_s, p->time_s) : p->time_s;
     if (lacks_journal_volume(m, r))
         p->outage_s = newest->outage_s != 0 ? min_u64(newest->outage_s, p->time_s) : p->time_s;
     struct pin_terms terms = {.holds_back = p->outage_s != 0 && p->time_s - p->outage_s < OUTAGE_S,
-                              .is_overdue = p->time_s >= newest->time_s + OUTAGE_S};
-    if (m->hooks->save(m->hooks->arg, terms, &p->saved[SAVED_JOURNALS]) != 0)
+                              .is_overdue = p->time_s - refused_s >= OUTAGE_S};
+    if (m->hooks->save(m->hooks->arg, terms, &p->saved[SAVED_JOURNALS]) != 0) {
+        set_refused(m, refused_s);
         return 1;
+    }
     bool is_complete = m->console.status == 0;
+    if (is_complete)
+        set_refused(m, 0);
     p->key_ceiling = max_u64(max_u64(r->catalog.ids.key_ceiling, newest->key_ceiling), m->dir.backup_dir.info.key_ceiling);
     if (point_dir_add(&m->dir, p, is_complete) != 0)
         return 1;

@@ -231,7 +231,8 @@ void restore_say_time(const struct backup_dir *s, struct console *c)
     else if (p->number == 0)
         console_say(c, "The last complete backup began at %s.", phrase_time(s->info.complete_s).text);
     else if (p->complete_s != p->time_s)
-        console_say(c, "It is incomplete: some volumes, disks or partitions may be as old as %s.", phrase_time(p->complete_s).text);
+        console_say(c, "It is incomplete: some volumes, disks or partitions may be damaged, or as old as %s.",
+                    phrase_time(p->complete_s).text);
 }
 
 /* ---- the marker ---- */
