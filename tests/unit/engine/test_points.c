@@ -4,6 +4,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "tests/unit/engine/unit.h"
+#include "volume/engine/tools/backup_dir.h"
 #include "volume/engine/tools/point_expiry.h"
 
 #define HOUR_S 3600u
@@ -37,6 +38,16 @@ static void a_damaged_file_is_rejected(void **state)
         p[i] ^= 0x40;
     }
     free(p);
+}
+
+/* Otherwise the volume would count as listed by no point, and be removed early. */
+static void a_volume_is_found_beside_an_empty_one_with_its_id(void **state)
+{
+    struct backup_volume v[] = {{.id = 1, .collection = "a"}, {.id = 1, .collection = "b", .bytes = {8}, .history.file_id = 7}};
+
+    (void)state;
+    assert_ptr_equal(backup_dir_find(&(struct backup_dir){.volumes = v, .count = 2}, &(struct point_volume){.id = 1, .file_id = 7}),
+                     &v[1]);
 }
 
 /* Six points an hour for three days, up to now. */
@@ -107,6 +118,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_damaged_file_is_rejected),
+        cmocka_unit_test(a_volume_is_found_beside_an_empty_one_with_its_id),
         cmocka_unit_test(all_points_of_the_last_hour_stay_and_one_of_each_earlier_hour),
         cmocka_unit_test(a_mass_delete_stops_expiry_until_it_is_accepted),
         cmocka_unit_test(so_does_a_delete_that_is_spread_over_days),

@@ -395,11 +395,13 @@ int backup_dir_add_missing(struct backup_dir *s, const struct backup_volume *lis
 
 struct backup_volume *backup_dir_find(const struct backup_dir *s, const struct point_volume *entry)
 {
+    struct backup_volume *found = NULL;
+
     for (size_t i = lower_bound_u32(s->volumes, sizeof *s->volumes, (uint32_t)s->count, entry->id);
          i < s->count && s->volumes[i].id == entry->id; i++)
-        if (s->volumes[i].history.file_id == entry->file_id || s->volumes[i].bytes[ARRIVAL_DAT] == 0)
-            return &s->volumes[i];
-    return NULL;
+        if (s->volumes[i].history.file_id == entry->file_id || (found == NULL && s->volumes[i].bytes[ARRIVAL_DAT] == 0))
+            found = &s->volumes[i];
+    return found;
 }
 
 /* ---- a volume ---- */

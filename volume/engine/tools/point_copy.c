@@ -310,12 +310,13 @@ static void report_job(struct point_copy *k, const struct job *j)
         console_error(c, "volume %u is not up to date: %s%s%s", n->id, j->asked, j->asked[0] != '\0' ? ": " : "", j->follow.why);
     else if (j->rc == DFS_ESHORT && !k->verifies)
         console_error(c, "volume %u is truncated in the backup: check the backup disk, and run once with -verify", n->id);
+    else if (j->rc != DFS_EEXIST && j->rc != DFS_ENOTFOUND && j->rc != DFS_ECORRUPT && j->rc != DFS_ESHORT)
+        console_error(c, "volume %u is not up to date, because of an error on this machine: %s", n->id, dfs_err_text(j->rc));
     else
-        console_error(
-            c,
-            "volume %u is not up to date, because its files in the backup cannot be used (%s): move them away to fetch it "
-            "again",
-            n->id, j->rc == DFS_EEXIST ? "its .backup cannot be read" : dfs_err_text(j->rc));
+        console_error(c,
+                      "volume %u is not up to date, because its files in the backup cannot be used (%s). If you move them away, "
+                      "it is fetched again, but the earlier points lose it",
+                      n->id, j->rc == DFS_EEXIST ? "its .backup cannot be read" : dfs_err_text(j->rc));
 }
 
 static void report_all(struct copy *c)
