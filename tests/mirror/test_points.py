@@ -283,6 +283,22 @@ def no_point_is_complete_while_a_file_of_the_backup_is_lost(c):
         has_files(c, '-verify fetches the volume again', copy, None, files, files)
 
 
+def an_interrupted_restore_continues_with_its_point(c):
+    with cluster() as s:
+        m, files = Mirror(o.dfs, s.masters), put_files(s, 3)
+        put_files(s, 1, query='collection=late')
+        for options in [], ['-at=0s']:
+            at, (path,) = m.add_point(), m.path.glob('late_*.dat')
+            restore = [o.dfs, 'restore', f'-dir={temp_dir()},{temp_dir()}', *options, str(m.path)]
+            hidden = path.rename(path.with_name('hidden'))
+            c.equal('the first attempt leaves a volume out', run(restore)[0], 1)
+            hidden.rename(path)
+            files = delete(s, files, list(files)[:1])
+            m.add_point()
+            status, text = run(restore)
+            c.ok(f'{options}: the second one finishes', status == 0 and f'This is the recovery point of {time_text(at)}' in text, text)
+
+
 def a_full_disk_keeps_the_points(c):
     with cluster() as s, small_disk('1m') as disk:
         m, files = Mirror(o.dfs, s.masters, f'{disk}/backup'), put_files(s, 5)
@@ -311,5 +327,5 @@ checks = Checks()
 run_cases(checks, [each_point_keeps_its_state_through_vacuums, expiry_frees_space, everything_is_deleted_and_purged, bad_input_changes_nothing,
                    a_corrupt_point_is_skipped, a_lost_volume_keeps_its_last_state, moves_restarts_and_encoding_store_nothing_again,
                    corruption_at_either_site_loses_nothing, no_point_is_complete_while_a_file_of_the_backup_is_lost,
-                   a_full_disk_keeps_the_points, the_stored_format_is_read])
+                   an_interrupted_restore_continues_with_its_point, a_full_disk_keeps_the_points, the_stored_format_is_read])
 checks.done()

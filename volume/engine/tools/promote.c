@@ -104,7 +104,7 @@ static int promote_volumes(struct promotion *p)
     if (rc == 0)
         rc = p->hooks->seed(p->hooks->arg, &p->source, p->master_dir);
     if (rc == 0)
-        rc = restore_set_marker(s->dir, true, &p->console);
+        rc = restore_set_marker(s->dir, "", &p->console);
     if (rc == 0)
         rc = set_stage(p, PROMOTION_CUTTING);
     for (size_t i = 0; i < s->count && rc == 0; i++)
@@ -145,7 +145,7 @@ static int clean_up(struct promotion *p)
     if (rc == 0)
         rc = points_remove_all(dir);
     if (rc == 0)
-        rc = restore_set_marker(dir, false, &p->console);
+        rc = restore_set_marker(dir, NULL, &p->console);
     snprintf(path, sizeof path, "%s/" BACKUP_INFO_NAME, dir);
     if (rc == 0)
         rc = disk_unlink(path);

@@ -2,6 +2,7 @@
  *
  * The result is a new cluster with its own id, so a test restore cannot mix with the original cluster.  Each directory has
  * a marker file from before its first volume until the restore is complete, and no server starts on a directory with that file. */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "needle/crc.h"
@@ -17,6 +18,7 @@
 #include "volume/engine/tools/tools.h"
 
 #define SLOTS 1000000u /* only free space limits a restore */
+#define POINT_NOTE "With -at '%.100s', it has chosen the recovery point of second "
 
 struct restore {
     const struct file_tool_options *options;
@@ -52,15 +54,55 @@ bool restore_is_unfinished(const char *dir)
 
 static int set_markers(struct restore *r, bool is_set)
 {
+    char note[RESTORE_MARKER_BYTES_MAX / 4] = "";
     int rc = 0;
 
+    if (r->backup_dir.point.number != 0)
+        snprintf(note, sizeof note, POINT_NOTE "%" PRIu64 ".\n", r->options->at, r->backup_dir.point.time_s);
     for (uint32_t i = 0; i < store_location_count(r->store) && rc == 0; i++) {
         struct location_info location;
 
         store_location_info(r->store, i, &location);
-        rc = restore_set_marker(location.dir_as_given, is_set, &r->console);
+        rc = restore_set_marker(location.dir_as_given, is_set ? note : NULL, &r->console);
     }
     return rc;
+}
+
+/* The time of the point that an unfinished restore with the same -at has chosen, or 0. */
+static uint64_t noted_time(const struct file_tool_options *o)
+{
+    char dir[PATH_MAX - NAME_MAX], path[PATH_MAX], note[RESTORE_MARKER_BYTES_MAX / 4];
+    uint64_t time_s = 0;
+
+    snprintf(note, sizeof note, POINT_NOTE, o->at);
+    for (const char *rest = o->dirs; *rest != '\0' && time_s == 0; rest += strspn(rest, ",")) {
+        size_t length = strcspn(rest, ","), n;
+        char *text = NULL;
+
+        snprintf(dir, sizeof dir, "%.*s", (int)length, rest);
+        rest += length;
+        const char *found =
+            disk_read_file(restore_marker_path(dir, path), RESTORE_MARKER_BYTES_MAX, &text, &n) == 0 ? strstr(text, note) : NULL;
+        time_s = found != NULL ? strtoull(found + strlen(note), NULL, 10) : 0;
+        free(text);
+    }
+    return time_s;
+}
+
+/* A mirror adds points and an age such as "30m" moves on, but the volumes that are restored already fit only their own point. */
+static uint64_t time_to_restore(struct restore *r, const char *backup)
+{
+    struct point_list list = {0};
+    uint64_t time_s = noted_time(r->options);
+    bool exists = false;
+
+    if (time_s != 0 && point_list_read(backup, &list) == 0)
+        for (size_t i = 0; i < list.count; i++)
+            exists |= list.v[i].time_s == time_s;
+    free(list.v);
+    if (exists)
+        console_say(&r->console, "This continues the restore of the recovery point of %s.", phrase_time(time_s).text);
+    return exists ? time_s : r->options->at_s;
 }
 
 /* ---- volumes ---- */
@@ -306,7 +348,7 @@ int restore_main(const struct file_tool_options *o, const struct restore_hooks *
         return 1;
     char *dirs = strdup(o->dirs);
     r.piece = malloc(RAW_PIECE_BYTES);
-    if (backup_dir_open_at(&r.backup_dir, argv[0], o->at_s, &r.console) == 0)
+    if (backup_dir_open_at(&r.backup_dir, argv[0], time_to_restore(&r, argv[0]), &r.console) == 0)
         rc = dirs != NULL && r.piece != NULL ? restore_source_init(&r.source, &r.backup_dir) : DFS_ENOMEM;
     if (rc == 0 && r.console.status == 0)
         r.console.status = hooks->prepare(hooks->arg, &r.source, &r.changes);

@@ -243,12 +243,14 @@ const char *restore_marker_path(const char *dir, char out[PATH_MAX])
     return out;
 }
 
-int restore_set_marker(const char *dir, bool is_set, struct console *c)
+int restore_set_marker(const char *dir, const char *note, struct console *c)
 {
-    char path[PATH_MAX];
+    char path[PATH_MAX], text[RESTORE_MARKER_BYTES_MAX];
+    bool is_set = note != NULL;
 
     restore_marker_path(dir, path);
-    int rc = is_set ? disk_replace_file(path, MARKER_TEXT, strlen(MARKER_TEXT)) : disk_unlink(path);
+    snprintf(text, sizeof text, MARKER_TEXT "%s", is_set ? note : "");
+    int rc = is_set ? disk_replace_file(path, text, strlen(text)) : disk_unlink(path);
     if (rc == 0 && !is_set)
         rc = disk_sync_folder(dir);
     if (rc != 0)
