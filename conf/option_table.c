@@ -437,7 +437,8 @@ const struct option option_table[] = {
      "Port for other gateways and the `dfs s3` commands; 0 means the S3 port plus 10000.", NULL},
     {"dir", NULL, IN(S3), OPTION_TEXT, S3(core.dir), 0, 0, 0, NULL, "", "dir",
      "Directory for the gateway's lock file and a generated admin key. If empty, ./s3 is used, or in `dfs server` dfs.s3 in the "
-     "first directory of -dir.", NULL},
+     "first directory of -dir.",
+     NULL},
     {"domain", "domainName", IN(S3), OPTION_TEXT, S3(service.domain), 0, 0, 0, NULL, "", "name",
      "Domain for virtual-hosted requests, which name their bucket as BUCKET.domain. If empty, only the path names the bucket.",
      check_domain},
@@ -459,13 +460,16 @@ const struct option option_table[] = {
      "Accept Signature Version 2 in headers, links and forms. It does not sign the body.", NULL},
     {"undoDays", NULL, IN(S3), OPTION_DOUBLE, S3(service.undo_days), 0, 0, 3650, NULL, "7", "days",
      "How long deleted or overwritten objects stay in the trash for `dfs undo`, if space allows. In `dfs server` the default is "
-     "the volume server's value.", NULL},
+     "the volume server's value.",
+     NULL},
     {"poolMB", NULL, IN(S3), OPTION_U64, S3(service.pool_bytes), MB, 16, 1048576, NULL, "256", "MB",
      "Total memory for the content of S3 requests in progress; further requests wait. At most a quarter of the memory that is "
-     "available at the start is used.", NULL},
+     "available at the start is used.",
+     NULL},
     {"requestMB", NULL, IN(S3), OPTION_U64, S3(service.request_bytes), MB, 32, 1048576, NULL, "256", "MB",
      "Total memory for XML requests, for XML responses that are not read yet, and for the connections of clients that have shown "
-     "no right. Beyond it, those that have stalled for the longest time are rejected or closed.", NULL},
+     "no right. Beyond it, those that have stalled for the longest time are rejected or closed.",
+     NULL},
     {"cacheMB", NULL, IN(S3), OPTION_U64, S3(cache_bytes), MB, 1, 1048576, NULL, "24", "MB",
      "Memory for caching the index of object names.", NULL},
     {"partitions", NULL, IN(S3), OPTION_U32, S3(partitions), 0, 1, PARTITIONS_MAX, NULL, "16", NULL,
@@ -493,7 +497,8 @@ const struct option option_table[] = {
      NULL},
     {"undoDays", NULL, IN(FS), OPTION_DOUBLE, FS(undo_days), 0, 0, 3650, NULL, "7", "days",
      "How long removed files stay in the trash for `dfs undo`, if space allows. In `dfs server` the default is the volume "
-     "server's value.", NULL},
+     "server's value.",
+     NULL},
     {"cacheMB", NULL, IN(FS), OPTION_U64, FS(cache_bytes), MB, 1, 1048576, NULL, "64", "MB",
      "Memory for caching the index of directories, inodes and extents.", NULL},
     {"lease", NULL, IN(FS), OPTION_DURATION, FS(core.lease_ms), 0, 0, 0, NULL, "3s", NULL,
@@ -948,6 +953,8 @@ const struct option option_table[] = {
      "Begin a run at this interval, at least 5s, until the command is stopped. It needs -keep.", NULL},
     {"list", NULL, IN(BACKUP), OPTION_BOOL, FILES(list), 0, 0, 0, NULL, "false", NULL,
      "List the recovery points, and do nothing else.", NULL},
+    {"accept", NULL, IN(RESTORE), OPTION_BOOL, FILES(accept), 0, 0, 0, NULL, "false", NULL,
+     "With -inPlace, promote the newest point even if it may be damaged.", NULL},
     {"accept", NULL, IN(BACKUP), OPTION_BOOL, FILES(accept), 0, 0, 0, NULL, "false", NULL,
      "Let recovery points expire again after most of the data was deleted. With -keep, also allow a shorter time than before.",
      NULL},

@@ -198,6 +198,11 @@ def a_passing_fault_after_a_pause_makes_no_damaged_point(c):
             c.ok('the run fails without a point', status == 1 and 'lost the pin' in text and m.points() == before, text)
             text = m.command('-keep=7d', env=clock_ahead(86400 + 700))[1]
             c.ok('a fault that lasts does not stop the points', len(m.points()) == 2 and 'NOT complete' in text, text)
+            listing, promote = m.listing(), [o.dfs, 'restore', '-inPlace', m.path]
+            status, text = run(promote)
+            c.ok('a promotion does not erase the complete point unasked', status == 1 and '-accept' in text and m.listing() == listing, text)
+            text = run([*promote, '-accept'])[1]
+            c.ok('with -accept it does', m.points() == [], text)
 
 
 def a_kill_before_each_step_loses_nothing(c):

@@ -11,7 +11,6 @@
 #include "volume/engine/tools/point_copy.h"
 #include "volume/engine/tools/tools.h"
 
-#define OUTAGE_S 600u     /* journals wait so long for an outdated volume, which may never return */
 #define RETRY_MS 3600000u /* for files without an intact replica */
 #define SAY_MS   3600000u /* between two lines about runs that went well */
 
@@ -145,8 +144,8 @@ static int add_point(struct point_runs *m, struct run *r)
     refused_s = refused_s != 0 ? min_u64(refused_s, p->time_s) : p->time_s;
     if (lacks_journal_volume(m, r))
         p->outage_s = newest->outage_s != 0 ? min_u64(newest->outage_s, p->time_s) : p->time_s;
-    struct pin_terms terms = {.holds_back = p->outage_s != 0 && p->time_s - p->outage_s < OUTAGE_S,
-                              .is_overdue = p->time_s - refused_s >= OUTAGE_S};
+    struct pin_terms terms = {.holds_back = p->outage_s != 0 && p->time_s - p->outage_s < POINT_OUTAGE_S,
+                              .is_overdue = p->time_s - refused_s >= POINT_OUTAGE_S};
     if (m->hooks->save(m->hooks->arg, terms, &p->saved[SAVED_JOURNALS]) != 0) {
         set_refused(m, refused_s);
         return 1;

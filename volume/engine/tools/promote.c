@@ -14,6 +14,7 @@
 struct promotion {
     const struct restore_hooks *hooks;
     const char *master_dir;
+    bool accepts_damage;
     struct console console;
     struct backup_dir backup_dir;
     struct backup_info stored_info; /* without the figures of the point */
@@ -152,6 +153,13 @@ static int clean_up(struct promotion *p)
     return rc != 0 ? rc : disk_sync_folder(dir);
 }
 
+/* The journals of an incomplete point are whole unless they had to stop waiting for a volume. */
+static bool may_lose_better_point(const struct backup_dir *s)
+{
+    return s->info.promotion == PROMOTION_NONE && s->point.complete_s != 0 &&
+           s->point.time_s >= s->point.complete_s + POINT_OUTAGE_S;
+}
+
 static int promote(struct promotion *p)
 {
     struct backup_dir *s = &p->backup_dir;
@@ -166,6 +174,12 @@ static int promote(struct promotion *p)
         rc = backup_dir_recover(s, &s->volumes[i]);
     if (rc == 0 && s->info.has_points != 0 && backup_dir_select(s, 0, &p->console) != 0)
         return 1;
+    if (rc == 0 && !p->accepts_damage && may_lose_better_point(s))
+        return console_error(
+            &p->console,
+            "the newest point is incomplete and may have damaged disks or buckets, and a promotion removes all others: "
+            "add -accept, or restore the complete one of %s with -dir and -at",
+            phrase_time(s->point.complete_s).text);
     if (rc == 0 && (rc = promote_volumes(p)) == 0)
         restore_say_time(s, &p->console);
     return rc != 0 ? rc : clean_up(p);
@@ -173,15 +187,18 @@ static int promote(struct promotion *p)
 
 int promote_main(const struct file_tool_options *o, const struct restore_hooks *hooks, const char *dir)
 {
-    struct promotion p = {.hooks = hooks, .master_dir = o->master_dir[0] != '\0' ? o->master_dir : dir};
+    struct promotion p = {
+        .hooks = hooks, .master_dir = o->master_dir[0] != '\0' ? o->master_dir : dir, .accepts_damage = o->accept};
 
     if (console_start(&p.console, "restore") != 0)
         return 1;
     int rc = backup_dir_open_to_promote(&p.backup_dir, dir, &p.console) == 0 ? promote(&p) : 1;
     if (rc == 0)
         console_say(
-            &p.console, "'%s' is now the data directory of a new cluster. To serve it from this host alone, run: %s", dir,
-            advice_command("dfs server -conf /dev/null -dir %s -master.dir %s -master.minReplicas 1", dir, p.master_dir).text);
+            &p.console,
+            "'%s' is now the data directory of a new cluster. To serve it from this host alone, run this, with -s3, -nbd or -fs if "
+            "you use them: %s",
+            dir, advice_command("dfs server -conf /dev/null -dir %s -master.dir %s -master.minReplicas 1", dir, p.master_dir).text);
     else if (rc < 0)
         console_error(&p.console, "'%s' is not promoted: %s", dir, dfs_err_text(rc));
     restore_source_release(&p.source);
