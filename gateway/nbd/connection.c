@@ -633,7 +633,7 @@ static void take_request(struct connection *c)
         return;
     }
     if (wire.command == NBD_CMD_DISC) {
-        c->has_disconnect = c->export.has_disconnected = true;
+        c->has_disconnect = c->export.has_disconnected = c->export.has_sent_disconnect = true;
         finish(c);
         return;
     }

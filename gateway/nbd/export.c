@@ -61,12 +61,21 @@ void export_join(struct export *e, struct export_user *u)
     users_changed(e);
 }
 
+/* The end of a probe does not show that the guest has ended.  The guest of a failed migration looks the same at the target, and
+ * must use up its admission. */
+static bool was_probe(const struct export_user *u)
+{
+    return u->has_sent_disconnect && !u->has_written && u->export->role != ROLE_TARGET;
+}
+
 void export_leave(struct export_user *u)
 {
     struct export *e = u->export;
 
-    if (u->is_connection)
+    if (u->is_connection && !was_probe(u)) {
         e->expects_client = !u->has_disconnected;
+        e->takeover_serial = 0;
+    }
     u->export = NULL;
     u->disk = NULL;
     LIST_REMOVE(u, entry);
@@ -144,6 +153,7 @@ void export_submit(struct export_user *u, struct export_request *r)
 {
     struct export *e = u->export;
 
+    u->has_written |= changes_data(r);
     r->user = u;
     r->io.done = on_request_done;
     r->is_waiting = r->is_cancelled = false;
@@ -287,6 +297,15 @@ static bool must_detach(const struct export *e)
     bool has_role = recorded_role(e) != ROLE_NONE && !e->has_moved;
 
     return e->user_count == 0 && !e->expects_client && (has_role || has_own_fence_to_lift(e));
+}
+
+/* For an export without users.  The serial shows that nothing but its takeover has happened. */
+static bool must_return(const struct export *e)
+{
+    const struct attachment *a = &e->attachment;
+
+    return must_detach(e) && recorded_role(e) == ROLE_ATTACHED && a->serial == e->takeover_serial &&
+           a->fences[0].gateway.id == e->previous_gateway_id;
 }
 
 /* ---- the disk ---- */
@@ -452,8 +471,8 @@ static void step_open(struct export *e)
     if (journal_bug == JOURNAL_BUG_IGNORES_FENCE || journal_bug == JOURNAL_BUG_RESUMES_BLINDLY)
         has_other = false;
     if (e->user_count == 0) {
-        /* In a migration the attachment passes to the target, so the disk must be closed to new users before. */
-        if (is_idle(e) || is_release_wanted || has_other || attachment_is_shared(a))
+        /* Before the attachment passes to a target or returns to another gateway, the disk must be closed to new users. */
+        if (is_idle(e) || is_release_wanted || has_other || attachment_is_shared(a) || must_return(e))
             close_disk(e);
         else if (must_detach(e))
             call_masters(e, ATTACHMENT_DETACH);
@@ -491,7 +510,7 @@ static void step_detaching(struct export *e)
     if (e->expects_client || (e->has_register && !must_detach(e)))
         e->state = EXPORT_ENDED;
     else
-        call_masters(e, must_detach(e) ? ATTACHMENT_DETACH : ATTACHMENT_KEEP);
+        call_masters(e, must_return(e) ? ATTACHMENT_RETURN : must_detach(e) ? ATTACHMENT_DETACH : ATTACHMENT_KEEP);
 }
 
 static void free_export(struct export *e)
@@ -545,6 +564,12 @@ int export_open(struct exports *x, const struct export_name *name, const struct 
     if (found->attachment != NULL)
         e->attachment = *found->attachment;
     e->expects_client = recorded_role(e) != ROLE_NONE || has_own_fence_to_lift(e);
+    if (attachment_is_active(&e->attachment) && e->attachment.gateway.id == own_name(e)->id) {
+        e->expects_client = true; /* also if the gateway had another address */
+    } else if (attachment_is_active(&e->attachment) && !e->attachment.has_arrived) {
+        e->previous_gateway_id = e->attachment.gateway.id;
+        e->takeover_serial = e->attachment.serial + 1;
+    }
     int rc = open_disk(e, found->epoch, found->holder != 0 && holder_is_cleaner(found->holder_address));
     if (rc != 0) {
         free(e);

@@ -36,6 +36,8 @@ struct export
     bool has_served, has_moved, is_deposed, is_aborted;
     bool is_release_wanted, is_yield_wanted; /* by anybody; by the other gateway of a migration */
     bool expects_client; /* the last connection broke without the client's doing, or was one of an earlier process */
+    /* The gateway from which this export takes the disk, and the serial after that; 0 once a client was more than a probe. */
+    uint64_t previous_gateway_id, takeover_serial;
 
     struct register_call call;
     bool is_calling;

@@ -44,13 +44,14 @@ struct export_user {
     struct vdisk *disk; /* NULL with info_only, and while another process has borrowed it; valid inside a request's done() */
     /* A connection sets it if its client has ended it.  Otherwise the client may return, and the disk stays attached. */
     bool has_disconnected;
+    bool has_sent_disconnect; /* it has ended it with NBD_CMD_DISC */
 
     /* private */
     struct exports *exports;
     struct export *export;
     LIST_ENTRY(export_user) entry;
     struct export_attempt *attempt; /* until attached() */
-    bool is_connection;
+    bool is_connection, has_written;
 };
 
 /* The caller owns it, sets the operation in `io` and done(), and keeps it until done(). */

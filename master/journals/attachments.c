@@ -33,12 +33,12 @@ static struct gateway_name name_of_address(const char *address)
 bool attachments_request_is_valid(const struct journal_message *request)
 {
     uint32_t event = request->attachment;
-    bool needs_id =
-        event == ATTACHMENT_OPEN || event == ATTACHMENT_RESUME || event == ATTACHMENT_CLAIM || event == ATTACHMENT_DETACH;
+    bool needs_id = event == ATTACHMENT_OPEN || event == ATTACHMENT_RESUME || event == ATTACHMENT_CLAIM ||
+                    event == ATTACHMENT_DETACH || event == ATTACHMENT_RETURN;
 
     if ((needs_id && request->gateway.id == 0) || ((needs_id || event == ATTACHMENT_ADMIT) && request->gateway.text[0] == '\0'))
         return false;
-    return request->op == REGISTER_TAKE ? event < ATTACHMENT_CLAIM : event >= ATTACHMENT_CLAIM && event <= ATTACHMENT_RELEASE;
+    return request->op == REGISTER_TAKE ? event < ATTACHMENT_CLAIM : event >= ATTACHMENT_CLAIM && event <= ATTACHMENT_RETURN;
 }
 
 /* ---- rejections ---- */
@@ -146,6 +146,7 @@ int attachments_next_change(struct journal_call *call, const struct journal_regi
 {
     const struct journal_message *request = &call->request;
     const struct journal_register *namesake = NULL;
+    struct lease *lease;
     struct gateway_name g = request->gateway;
     struct attachment a = reg->attachment;
     int rc = 0;
@@ -167,6 +168,8 @@ int attachments_next_change(struct journal_call *call, const struct journal_regi
         change->attachment.serial++;
         return 0;
     }
+    if (request->attachment == ATTACHMENT_RETURN && (lease = registry_lease(call->master, reg)) != NULL)
+        lease->reserved_until_ms = 0; /* it was for the gateway that returns the disk, and would only delay a failover */
     *change = (struct journal_register){.id = reg->id, .epoch = reg->epoch, .attachment = a};
     call->attachment = a;
     return 0;

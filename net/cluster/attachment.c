@@ -166,6 +166,16 @@ static void detach(struct attachment *a, const struct gateway_name *g)
     }
 }
 
+/* The newest fence is the one that the takeover has made. */
+static int undo_takeover(struct attachment *a, const struct gateway_name *g)
+{
+    if (attachment_role(a, g) != ROLE_ATTACHED || is_set(&a->target) || !is_set(&a->fences[0].gateway))
+        return DFS_EDENIED;
+    set_gateway(a, a->fences[0].gateway);
+    remove_fence(a, 0);
+    return 0;
+}
+
 static int admit(struct attachment *a, const struct gateway_name *g)
 {
     if (attachment_role(a, g) == ROLE_ATTACHED || (a->has_arrived && !attachment_admits(a, g)))
@@ -221,6 +231,8 @@ static int apply_event(struct attachment *a, enum attachment_event event, const 
         return 0;
     case ATTACHMENT_RELEASE:
         return release(a);
+    case ATTACHMENT_RETURN:
+        return undo_takeover(a, g);
     }
     return DFS_EDENIED;
 }

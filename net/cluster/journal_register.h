@@ -81,6 +81,7 @@ enum attachment_event {
     ATTACHMENT_ADMIT,   /* an operator names the target, and lifts its fence */
     ATTACHMENT_CANCEL,  /* an operator withdraws that */
     ATTACHMENT_RELEASE, /* an operator declares that the guest has ended */
+    ATTACHMENT_RETURN,  /* the gateway undoes its takeover, which was the last event, because it has had only probes */
 };
 
 struct journal_register {

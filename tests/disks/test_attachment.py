@@ -115,6 +115,58 @@ def a_restarted_gateway_comes_first(c):
             c.equal('after a crash, another guest only waits for it', (disk.read(0, 3), s.state()), (b'old', ('b', '', ['a'])))
 
 
+def a_probe_returns_the_disk(c):
+    with Site() as s:
+        s.a.restart()
+        for which in 'a probe', 'another one':
+            c.equal(f'{which} at another gateway reads', s.b.probe('vm'), b'old')
+            c.ok('and leaves the attachment as it was', eventually(lambda: s.state() == ('a', '', [])), s.state())
+        guest = s.enter_context(s.a.connect('vm'))
+        guest.write(0, b'two')
+        s.a.freeze()
+        other = s.b.attach('vm')
+        s.a.thaw()
+        c.equal('a gateway that notices the takeover closes its connections', guest.read_until_closed(), b'')
+        s.b.probe('vm')
+        c.ok('and is fenced while a client remains', 'has taken the disk' in s.a.rejection('vm'))
+        other.disconnect()
+        with s.a.attach('vm') as disk:
+            c.equal('but no longer', (disk.read(0, 3), s.state()), (b'two', ('a', '', [])))
+
+
+def a_probe_keeps_the_fence(c, event):
+    with Site() as s:
+        s.a.kill()
+        new = s.enter_context(s.b.connect('vm'))
+        if event == 'restart':
+            s.b.restart()
+        elif event == 'reconnect':
+            s.disks.must('resize', 'vm', '128m', '-reconnect')
+            new.read_until_closed()
+        else:
+            other = s.b.connect('vm')
+            other.submit(getattr(nbd, event), 0, 4096, **({'data': bytes(4096)} if event == 'WRITE' else {}))
+            other.disconnect()
+            new.disconnect()
+        s.b.probe('vm')
+        s.b.end()
+        c.equal('of a guest that has written or may return', s.state(), ('' if event.isupper() else 'b', '', ['a']))
+
+
+def a_probe_keeps_the_attachment(c):
+    with Site() as s:
+        for what, act in ('a restart', s.a.restart), ('a restart with another address', lambda: s.a.kill().move().start()):
+            act()
+            s.a.probe('vm')
+            c.equal(f'after {what}', (s.disks.run('rm', 'vm')[0], s.state()), (1, ('a', '', [])))
+        guest = s.a.connect('vm')
+        guest.write(0, b'end')
+        guest.disconnect()
+        c.ok('the end of the guest detaches the disk', eventually(lambda: s.state() == ('', '', [])))
+        s.a.probe('vm')
+        c.ok('and a probe does not leave it attached', eventually(lambda: s.state() == ('', '', [])))
+
+
 def destructive_commands_refuse(c, words):
     with Site() as s:
         s.disks.snapshot('vm@one')
@@ -177,6 +229,8 @@ run_cases(checks, [a_failover_fences_the_old_gateway, a_gateway_that_lost_its_di
                    tools_never_cost_a_guest_its_disk, a_restarted_gateway_comes_first, a_removal_that_fails_changes_nothing,
                    (a_suspended_gateway_adds_nothing_after_force, ['rename', 'vm', 'other'], 'other', b'two'),
                    (a_suspended_gateway_adds_nothing_after_force, ['rollback', 'vm@one'], 'vm', b'old'),
+                   a_probe_returns_the_disk, a_probe_keeps_the_attachment,
+                   *((a_probe_keeps_the_fence, event) for event in ('WRITE', 'TRIM', 'restart', 'reconnect')),
                    a_release_ends_the_attachment, (destructive_commands_refuse, ['rm', 'vm', '-snapshots']),
                    (destructive_commands_refuse, ['rollback', 'vm@one']), (destructive_commands_refuse, ['rename', 'vm', 'other'])], at_once=4)
 checks.done()

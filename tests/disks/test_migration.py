@@ -109,6 +109,16 @@ def a_failure_leaves_the_source_running(c):
         c.equal('a migration outlasts a crash of the source gateway', target.read(0, 4), b'end!')
 
 
+def a_probe_at_the_target_counts_as_a_failed_migration(c):
+    with Migration('probed') as m:
+        disks.admit(m.name, m.b)
+        m.b.probe(m.name)
+        m.source.write(0, b'001')
+        c.ok('no later guest can take the disk there', m.becomes('a', '', []) and m.b.rejection(m.name) != '')
+        m.begin(m.b).write(0, b'new')
+        c.equal('until it is admitted again', m.state(), ('b', '', ['a']))
+
+
 def an_abandoned_migration_does_not_prevent_a_failover(c):
     with Migration('abandoned') as m:
         m.begin(m.b)
@@ -149,6 +159,7 @@ server = Server(o.dfs)
 disks = Disks(o.dfs, server.master)
 run_cases(checks, [the_first_write_fences_the_source, the_source_ends_before_the_target_writes, an_old_source_stays_out,
                    a_failure_leaves_the_source_running, an_abandoned_migration_does_not_prevent_a_failover,
-                   force_spares_the_source_when_the_target_has_crashed, bad_input_changes_nothing])
+                   force_spares_the_source_when_the_target_has_crashed, bad_input_changes_nothing,
+                   a_probe_at_the_target_counts_as_a_failed_migration])
 checks.equal('the server stops cleanly', server.end(), 0)
 checks.done()

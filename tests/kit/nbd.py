@@ -97,6 +97,12 @@ class Client:
         """Sends no NBD_CMD_DISC."""
         self.socket.close()
 
+    def disconnect(self):
+        """Ends as QEMU and libnbd do, and waits until the gateway has closed the connection."""
+        self.submit(DISC)
+        self.read_until_closed()
+        self.close()
+
     # ---- bytes ----
 
     def poll(self, events, timeout):
@@ -339,6 +345,13 @@ class Gateway(Process):
         except Rejected as e:
             return e.message
         return ''
+
+    def probe(self, export):
+        """Reads the first bytes and disconnects, as `qemu-img info` does."""
+        client = self.attach(export)
+        data = client.read(0, 3)
+        client.disconnect()
+        return data
 
     def attach(self, export, **how):
         """Repeats connect() while the gateway rejects the export, as it does while another gateway holds the disk."""

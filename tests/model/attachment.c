@@ -3,7 +3,7 @@
  *
  * Claims: a guest is never served after another one, or a command, has changed the disk behind its back.  No read returns an
  * outdated block.  A command without -force never destroys the data of a guest that the operator has not declared ended.  A guest
- * loses its disk only to another guest or to the operator. */
+ * loses its disk only to another guest or to the operator, and gets it back from a probe: a client that ends without a write. */
 #include <stdint.h>
 
 #include "tests/model/explore.h"
@@ -23,6 +23,10 @@ enum mistake {
     RELEASE_FORGETS,
     DETACH_IS_UNCONDITIONAL,
     DESTROYS_UNHELD,
+    PROBE_DETACHES,
+    PROBE_KEEPS_DISK,
+    RETURNS_AFTER_WRITE,
+    RETURNS_AFTER_BREAK,
 };
 static const struct trial trials[] = {
     [NONE] = {.name = "the rules", .holds = true},
@@ -37,6 +41,10 @@ static const struct trial trials[] = {
     [RELEASE_FORGETS] = {.name = "release_forgets"},                 /* a released gateway is not fenced by the next takeover */
     [DETACH_IS_UNCONDITIONAL] = {.name = "detach_is_unconditional"}, /* a delayed DETACH applies whatever the serial is */
     [DESTROYS_UNHELD] = {.name = "destroys_unheld"},                 /* a command looks only for a holder */
+    [PROBE_DETACHES] = {.name = "probe_detaches"},                   /* at a gateway that waits for its guest */
+    [PROBE_KEEPS_DISK] = {.name = "probe_keeps_disk"},               /* the fence of its takeover stays */
+    [RETURNS_AFTER_WRITE] = {.name = "returns_after_write"},
+    [RETURNS_AFTER_BREAK] = {.name = "returns_after_break"}, /* although the new guest may reconnect */
     {0},
 };
 static enum mistake mistake;
@@ -49,6 +57,7 @@ struct state {
     uint8_t holder, attached, is_released, target, is_admitted, has_arrived, fence[GATEWAYS];
     uint8_t guest[GATEWAYS], is_connected[GATEWAYS], is_target[GATEWAYS], has_old_map[GATEWAYS], detach[GATEWAYS];
     uint8_t is_displaced[GATEWAYS]; /* by another guest or by the operator */
+    uint8_t returns_to;             /* the gateway that the last event has fenced, while the taker has had only a probe */
     uint8_t is_broken;
 };
 
@@ -74,6 +83,7 @@ static bool increment_serial(struct state *z)
     for (int g = 0; g < GATEWAYS; g++)
         if (z->detach[g] == DELAYED && mistake != DETACH_IS_UNCONDITIONAL)
             z->detach[g] = NO_DETACH;
+    z->returns_to = NOBODY;
     return true;
 }
 
@@ -119,6 +129,7 @@ static void change_data(struct state *z, int writer)
 static bool connect_guest(void *state, int g, int way)
 {
     struct state *z = state;
+    uint8_t loser = is_active(z) && !z->has_arrived && z->attached != g + 1 && z->target != g + 1 ? z->attached : NOBODY;
 
     (void)way;
     if (z->is_connected[g] || z->fence[g] != UNFENCED)
@@ -135,6 +146,21 @@ static bool connect_guest(void *state, int g, int way)
     z->is_displaced[g] = false;
     z->guest[g] = z->guest[g] == NO_GUEST ? CURRENT : z->guest[g];
     z->detach[g] = z->detach[g] == DUE ? DELAYED : z->detach[g];
+    increment_serial(z);
+    z->returns_to = loser;
+    return true;
+}
+
+/* At another gateway, a probe is a guest that connects and ends. */
+static bool probe(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (z->is_connected[g] || !is_attached(z, g) || z->detach[g] != NO_DETACH)
+        return false;
+    z->holder = NOBODY;
+    z->detach[g] = mistake == PROBE_DETACHES ? DUE : NO_DETACH;
     return increment_serial(z);
 }
 
@@ -172,6 +198,8 @@ static bool write_block(void *state, int g, int way)
         return false;
     z->is_broken = z->guest[g] == OUTDATED;
     change_data(z, g);
+    if (mistake != RETURNS_AFTER_WRITE)
+        z->returns_to = NOBODY;
     return true;
 }
 
@@ -202,17 +230,24 @@ static bool lose_connection(void *state, int g, int way)
     z->is_connected[g] = z->is_target[g] = z->has_old_map[g] = false;
     z->holder = z->holder == g + 1 ? NOBODY : z->holder;
     z->detach[g] = mistake == STOP_DETACHES ? DUE : z->detach[g];
+    if (z->attached == g + 1 && z->returns_to != NOBODY && mistake == RETURNS_AFTER_BREAK)
+        z->detach[g] = DUE;
+    else if (z->attached == g + 1)
+        z->returns_to = NOBODY;
     return true;
 }
 
-static bool end_guest(void *state, int g, int way)
+static bool end_guest(void *state, int g, int is_orderly)
 {
     struct state *z = state;
+    uint8_t returns_to = z->returns_to;
 
     if (z->guest[g] == NO_GUEST)
         return false;
-    if (lose_connection(z, g, way))
+    if (lose_connection(z, g, 0))
         z->detach[g] = DUE;
+    if (is_orderly)
+        z->returns_to = returns_to;
     z->guest[g] = NO_GUEST;
     z->is_displaced[g] = false;
     return true;
@@ -226,7 +261,11 @@ static bool detach(void *state, int g, int way)
     if (z->detach[g] == NO_DETACH)
         return false;
     z->detach[g] = NO_DETACH;
-    if (z->attached == g + 1) {
+    if (z->attached == g + 1 && z->returns_to != NOBODY) {
+        z->is_displaced[z->returns_to - 1] = false;
+        z->attached = mistake == PROBE_KEEPS_DISK ? NOBODY : z->returns_to;
+        z->fence[z->returns_to - 1] = mistake == PROBE_KEEPS_DISK ? FENCED : UNFENCED;
+    } else if (z->attached == g + 1) {
         z->attached = z->has_arrived ? z->target : NOBODY;
         z->is_released = false;
         end_migration(z);
@@ -326,7 +365,8 @@ int main(int argc, char **argv)
         {"serves a write", 1, write_block},
         {"claims the disk", 1, claim},
         {"loses its connection", 1, lose_connection},
-        {"has its guest end", 1, end_guest},
+        {"has its guest end; 1 with NBD_CMD_DISC:", 2, end_guest},
+        {"serves a probe while it waits for its guest", 1, probe},
         {"detaches", 1, detach},
         {"is admitted", 1, admit},
         {"has its admission cancelled", 1, cancel},
