@@ -207,6 +207,26 @@ static void on_listed(void *arg, int rc, const char *error)
     advance(h);
 }
 
+/* A dirty bitmap is named SNAPSHOT, for one of the export's own disk, or DISK@SNAPSHOT. */
+static bool parse_base(const struct export_name *export, struct bytes bitmap, struct export_name *out)
+{
+    char text[2 * EXPORT_NAME_MAX];
+
+    if (!export_name_parse(bitmap, out))
+        return false;
+    snprintf(text, sizeof text, "%s@%s", export->parts.disk, out->text);
+    return out->parts.snapshot[0] != '\0' || export_name_parse(bytes_str(text), out);
+}
+
+static void on_listed_base(void *arg, const char *name)
+{
+    struct handshake *h = arg;
+    struct export_name export, base;
+
+    if (export_name_parse(h->option.name, &export) && parse_base(&export, h->option.bitmap, &base) && strcmp(base.text, name) == 0)
+        nbd_put_bitmap_context(&h->output, h->option.type, h->option.bitmap);
+}
+
 static void on_listed_snapshot(void *arg, const char *name)
 {
     struct handshake *h = arg;
@@ -215,10 +235,10 @@ static void on_listed_snapshot(void *arg, const char *name)
         nbd_put_bitmap_context(&h->output, h->option.type, bytes_str(strchr(name, '@') + 1));
 }
 
-/* Lists all exports, or the snapshots of one disk as dirty bitmaps. */
-static void start_listing(struct handshake *h, const char *disk)
+/* Lists all exports, or the snapshots of one disk. */
+static void start_listing(struct handshake *h, const char *disk, void (*each)(void *arg, const char *name))
 {
-    h->listing = catalog_list(h->set->exports->client, disk, disk != NULL ? on_listed_snapshot : on_listed_name, on_listed, h);
+    h->listing = catalog_list(h->set->exports->client, disk, each, on_listed, h);
     if (h->listing != NULL)
         begin_wait(h);
     else
@@ -237,17 +257,6 @@ static void start_tls(struct handshake *h)
     }
 }
 
-/* A dirty bitmap is named SNAPSHOT, for one of the export's own disk, or DISK@SNAPSHOT. */
-static bool parse_base(const struct export_name *export, struct bytes bitmap, struct export_name *out)
-{
-    char text[2 * EXPORT_NAME_MAX];
-
-    if (!export_name_parse(bitmap, out))
-        return false;
-    snprintf(text, sizeof text, "%s@%s", export->parts.disk, out->text);
-    return out->parts.snapshot[0] != '\0' || export_name_parse(bytes_str(text), out);
-}
-
 /* A selection looks up no name; a snapshot that does not exist fails the opening.  The bitmaps of a disk are listed only on
  * request, because a disk that the gateway holds is served while the masters are down. */
 static void reply_meta_context(struct handshake *h)
@@ -263,11 +272,15 @@ static void reply_meta_context(struct handshake *h)
     if (o->asks_allocation && (!selects || export_name_parse(o->name, &h->allocation_of)))
         nbd_put_allocation_context(&h->output, o->type);
     if (is_name && (o->lists_bitmaps || (o->lists_all && name.parts.snapshot[0] != '\0'))) {
-        start_listing(h, name.parts.disk);
+        start_listing(h, name.parts.disk, on_listed_snapshot);
         return;
     }
-    if (is_name && parse_base(&name, o->bitmap, selects ? &h->base_name : &base)) {
-        h->bitmap_of = selects ? name : h->bitmap_of;
+    if (is_name && !selects && parse_base(&name, o->bitmap, &base)) {
+        start_listing(h, base.parts.disk, on_listed_base);
+        return;
+    }
+    if (is_name && selects && parse_base(&name, o->bitmap, &h->base_name)) {
+        h->bitmap_of = name;
         nbd_put_bitmap_context(&h->output, o->type, o->bitmap);
     }
     nbd_put_ack(&h->output, o->type);
@@ -295,7 +308,7 @@ static void handle_option(struct handshake *h)
         choose_export(h);
         break;
     case NBD_OPT_LIST:
-        start_listing(h, NULL);
+        start_listing(h, NULL, on_listed_name);
         break;
     case NBD_OPT_STARTTLS:
         start_tls(h);

@@ -116,6 +116,7 @@ def the_contexts_are_listed_and_combined(c):
         client.greet().option(OPT_STRUCTURED_REPLY)
         c.equal('a snapshot lists the others', ask_contexts(client, OPT_LIST_META_CONTEXT, 'vm@b'), ['base:allocation', PREFIX + 'a'])
         c.equal('a disk lists them on request', ask_contexts(client, OPT_LIST_META_CONTEXT, 'vm', 'qemu:'), [PREFIX + 'a', PREFIX + 'b'])
+        c.equal('a bitmap is listed by its name', ask_contexts(client, OPT_LIST_META_CONTEXT, 'vm', PREFIX + 'a'), [PREFIX + 'a'])
         c.equal('an unknown disk has none', ask_contexts(client, OPT_LIST_META_CONTEXT, 'no', PREFIX), [])
         c.equal('an invalid name selects nothing', ask_contexts(client, OPT_SET_META_CONTEXT, 'vm@b', PREFIX + 'clone:1'), [])
         for export, base, missing in ('vm@b', 'no', 'vm@no'), ('vm@none', 'a', 'vm@none'):
