@@ -13,6 +13,11 @@
 #define OPEN_MS        2500u /* a batch is sealed at this age, so that it is committed within 5 s */
 #define OVERHEAD_BYTES 4096u /* that a batch counts for, beside its data */
 
+/* Many writers fill their batches at the same time, and the volume servers would be idle until then. */
+#define EARLY_OPEN_BYTES   (2 * FS_NEEDLE_BYTES)
+#define EARLY_BATCH_BYTES  (512u << 10)
+#define EARLY_WRITES_BYTES (16u << 20)
+
 struct batch {
     struct vnode *vnode;
     uint64_t number;
@@ -218,6 +223,14 @@ static size_t add_to_batch(struct mount *m, struct batch *b, uint64_t offset, st
     return data.n;
 }
 
+static bool is_due(const struct mount *m, const struct batch *b)
+{
+    uint32_t used = b->write.data.used;
+
+    return used == FS_NEEDLE_BYTES || (used >= EARLY_BATCH_BYTES && m->open_bytes - b->charged_bytes > EARLY_OPEN_BYTES &&
+                                       m->running_write_bytes < EARLY_WRITES_BYTES);
+}
+
 int commits_add_data(struct mount *m, struct vnode *v, uint64_t offset, struct bytes data, bool appends)
 {
     while (data.n > 0) {
@@ -226,7 +239,7 @@ int commits_add_data(struct mount *m, struct vnode *v, uint64_t offset, struct b
 
         if (b == NULL || (accepts(b, data.n, appends) && (added = add_to_batch(m, b, offset, data, appends)) == 0))
             return DFS_ENOMEM;
-        if (added == 0 || b->write.data.used == FS_NEEDLE_BYTES)
+        if (added == 0 || is_due(m, b))
             commits_flush(m, v);
         offset += added;
         data = bytes_of(data.p + added, data.n - added);
