@@ -67,7 +67,7 @@ DIFFERENCES = [
     (r'master page /(node|disk|vol|col)/ls', '200', 'the lists of dfs; for the white list, as /vol/status is'),
     (r'(master page /cluster|volume page )/health$', '200', 'the findings of dfs; for the white list, as /status is'),
     (r'master page /(vol/(repair|balance|drain|move|accept)|disk/drain)', '409', 'the same; a lone node has none yet'),
-    (r'master page /(vol/(seal|vacuum/run)|col/rm)', '400', 'administrative pages of dfs, and the request names nothing'),
+    (r'master page /(vol/(seal|vacuum/run)|col/rm|backup/report)', '400', 'administrative pages of dfs, and the request names nothing'),
     (r'master page /ec/(status|discard)', '409', 'erasure coding of dfs, which a lone node does not plan'),
     (r'master page /ec/encode', '400', 'the same, and the request names no volume'),
     (r'master page /ec/adopt', '200', 'an administrative page of dfs, which has nothing to adopt'),
