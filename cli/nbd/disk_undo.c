@@ -266,7 +266,7 @@ static int run(struct command *c, void (*act)(struct command *c, const char *nam
             c->o->collection[0] != '\0' || c->o->purge_all || c->o->is_prefix)
             return tool_usage(c->tool, "name disks as " DISK_SCHEME "vm1, without a host, a snapshot or any other subject");
     if (journal_admin_open(&c->admin, c->tool, c->o->server, c->o->timeout_ms) != 0)
-        return tool_complain(c->tool, "%s", c->admin.error);
+        return c->is_quiet ? 0 : tool_complain(c->tool, "%s", c->admin.error);
     c->admin.overrides_attachment = c->o->force;
     if (argc == 0)
         act(c, NULL);

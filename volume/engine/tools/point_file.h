@@ -24,8 +24,9 @@
 #define POINTS_LOCK_NAME     "lock"
 #define POINTS_ACCEPTED_NAME "accepted"
 
-/* A prefix of a volume's files.  The lengths include what compactions have dropped, so they stay valid. */
 #define POINT_OUTAGE_S 600u /* journals wait so long for an outdated volume, which may never return */
+
+/* A prefix of a volume's files.  The lengths include what compactions have dropped, so they stay valid. */
 struct point_volume {
     uint32_t id, file_id;
     uint64_t rows, dat_bytes;

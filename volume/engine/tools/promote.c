@@ -156,8 +156,10 @@ static int clean_up(struct promotion *p)
 /* The journals of an incomplete point are whole unless they had to stop waiting for a volume. */
 static bool may_lose_better_point(const struct backup_dir *s)
 {
-    return s->info.promotion == PROMOTION_NONE && s->point.complete_s != 0 &&
-           s->point.time_s >= s->point.complete_s + POINT_OUTAGE_S;
+    const struct point *p = &s->point;
+    uint64_t since_s = p->complete_s != 0 ? p->complete_s : p->outage_s != 0 ? p->outage_s : s->info.refused_s;
+
+    return s->info.promotion == PROMOTION_NONE && since_s != 0 && p->time_s >= since_s + POINT_OUTAGE_S;
 }
 
 static int promote(struct promotion *p)
@@ -178,8 +180,7 @@ static int promote(struct promotion *p)
         return console_error(
             &p->console,
             "the newest point is incomplete and may have damaged disks or buckets, and a promotion removes all others: "
-            "add -accept, or restore the complete one of %s with -dir and -at",
-            phrase_time(s->point.complete_s).text);
+            "add -accept, or restore an earlier one of `dfs backup -list` with -dir and -at");
     if (rc == 0 && (rc = promote_volumes(p)) == 0)
         restore_say_time(s, &p->console);
     return rc != 0 ? rc : clean_up(p);
