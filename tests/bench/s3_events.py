@@ -17,7 +17,7 @@ from kit.s3.servers import ADMIN_ENVIRONMENT, S3Server
 from kit.system import temp_dir
 
 parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument('--dfs', required=True)
+parser.add_argument('--dfs', required=True, type=os.path.abspath)
 parser.add_argument('--puts', type=int, default=5000, help='in each round')
 parser.add_argument('--rounds', type=int, default=5)
 parser.add_argument('--clients', type=int, nargs='+', default=[1, 16])

@@ -43,7 +43,7 @@ def cpu_us_of_a_get(gateway, s3, connections, count):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('--dfs', default=os.path.join(ROOT, 'dfs'))
+    parser.add_argument('--dfs', default=os.path.join(ROOT, 'dfs'), type=os.path.abspath)
     parser.add_argument('--rounds', type=int, default=40)
     parser.add_argument('--requests', type=int, default=1600, help='of each kind in a round')
     o = parser.parse_args()
