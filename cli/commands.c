@@ -1,6 +1,8 @@
 /* Maps each command to the function that runs it. */
 #include "cli/commands.h"
 
+#include <string.h>
+
 #include "cli/admin/tool.h"
 #include "cli/cert.h"
 #include "cli/dfs_server.h"
@@ -64,6 +66,15 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_JOURNAL_ACCEPT] = tool_journal_accept,
     [CMD_JOURNAL_UNPIN] = tool_journal_unpin,
 };
+
+/* Whether any argument is an address with this scheme. */
+static bool names_scheme(const char *scheme, int argc, char **argv)
+{
+    for (int i = 0; i < argc; i++)
+        if (strncmp(argv[i], scheme, strlen(scheme)) == 0)
+            return true;
+    return false;
+}
 
 static int undo_volumes(const struct tool_options *o, int argc, char **argv)
 {
@@ -145,17 +156,17 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_LS:
         return argc != 0 ? tool_s3_ls(&c->tool, argc, argv) : tool_ls(&c->tool, argc, argv);
     case CMD_UNDO:
-        if (disk_is_named(argc, argv))
+        if (names_scheme(DISK_SCHEME, argc, argv))
             return tool_disk_undo(&c->tool, argc, argv);
-        if (fs_is_named(argc, argv))
+        if (names_scheme(FS_SCHEME, argc, argv))
             return tool_fs_undo(&c->tool, argc, argv);
-        return s3_is_named(argc, argv) ? tool_s3_undo(&c->tool, argc, argv) : undo_volumes(&c->tool, argc, argv);
+        return names_scheme(S3_SCHEME, argc, argv) ? tool_s3_undo(&c->tool, argc, argv) : undo_volumes(&c->tool, argc, argv);
     case CMD_PURGE:
-        if (disk_is_named(argc, argv))
+        if (names_scheme(DISK_SCHEME, argc, argv))
             return tool_disk_purge(&c->tool, argc, argv);
-        if (fs_is_named(argc, argv))
+        if (names_scheme(FS_SCHEME, argc, argv))
             return tool_fs_purge(&c->tool, argc, argv);
-        return s3_is_named(argc, argv) ? tool_s3_purge(&c->tool, argc, argv) : purge_volumes(&c->tool, argc, argv);
+        return names_scheme(S3_SCHEME, argc, argv) ? tool_s3_purge(&c->tool, argc, argv) : purge_volumes(&c->tool, argc, argv);
     case CMD_KEY:
         return key_command(c->common.key_file, argc, argv);
     case CMD_STATUS:

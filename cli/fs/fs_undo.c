@@ -12,7 +12,6 @@
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
 
-#define SCHEME          "fs://"
 #define CENSUS_PAUSE_MS 200u
 
 struct target {
@@ -39,15 +38,7 @@ struct command {
 
 static bool has_scheme(const char *word)
 {
-    return strncmp(word, SCHEME, strlen(SCHEME)) == 0;
-}
-
-bool fs_is_named(int argc, char **argv)
-{
-    for (int i = 0; i < argc; i++)
-        if (has_scheme(argv[i]))
-            return true;
-    return false;
+    return strncmp(word, FS_SCHEME, strlen(FS_SCHEME)) == 0;
 }
 
 /* Returns NULL, or a constant text that says why the argument is invalid. */
@@ -55,7 +46,7 @@ static const char *parse_target(const char *url, struct target *out)
 {
     if (!has_scheme(url))
         return "an fs:// address cannot be combined with file ids or s3:// addresses";
-    const char *p = url + strlen(SCHEME);
+    const char *p = url + strlen(FS_SCHEME);
     size_t n = strcspn(p, "/"), length = 0;
 
     *out = (struct target){0};
@@ -90,7 +81,7 @@ struct shown_address {
 static struct shown_address shown(const struct command *c, ProtobufCBinaryData path)
 {
     struct shown_address out;
-    size_t n = (size_t)snprintf(out.text, sizeof out.text, SCHEME "%s%s", c->target.name, path.len != 0 ? "/" : "");
+    size_t n = (size_t)snprintf(out.text, sizeof out.text, FS_SCHEME "%s%s", c->target.name, path.len != 0 ? "/" : "");
 
     label_text(bytes_of(path.data, path.len), out.text + n, sizeof out.text - n);
     return out;

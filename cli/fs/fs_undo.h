@@ -4,8 +4,8 @@
 
 #include "conf/tool_options.h"
 
-/* Whether any argument begins with fs://, so that the command is about file systems. */
-bool fs_is_named(int argc, char **argv);
+#define FS_SCHEME "fs://"
+
 /* They behave as the commands of cli/admin/tool.h do. */
 int tool_fs_undo(const struct tool_options *o, int argc, char **argv);
 int tool_fs_purge(const struct tool_options *o, int argc, char **argv);

@@ -249,14 +249,6 @@ static bool has_scheme(const char *word)
     return strncmp(word, DISK_SCHEME, strlen(DISK_SCHEME)) == 0;
 }
 
-bool disk_is_named(int argc, char **argv)
-{
-    for (int i = 0; i < argc; i++)
-        if (has_scheme(argv[i]))
-            return true;
-    return false;
-}
-
 static int run(struct command *c, void (*act)(struct command *c, const char *name), int argc, char **argv)
 {
     struct disk_name name;

@@ -11,8 +11,6 @@
  * in the admin's `error`.  DFS_EBUSY: the disk is in use.  DFS_ENOTFOUND: there is no such pin.  DFS_EEXIST: the name is in use. */
 int disk_roll_back(struct journal_admin *a, uint64_t id, const char *pin);
 
-/* Whether one of the words is an address such as nbd://vm1. */
-bool disk_is_named(int argc, char **argv);
 /* The commands for such addresses.  Without any, the purge acts on all disks, and the undo only names those that it could restore.
  * They return the exit status. */
 int tool_disk_undo(const struct tool_options *o, int argc, char **argv);

@@ -3,14 +3,6 @@
 
 #include <string.h>
 
-bool s3_is_named(int argc, char **argv)
-{
-    for (int i = 0; i < argc; i++)
-        if (strncmp(argv[i], S3_SCHEME, strlen(S3_SCHEME)) == 0)
-            return true;
-    return false;
-}
-
 const char *s3_address_parse(const char *url, bool has_prefix_option, struct s3_address *out)
 {
     if (strncmp(url, S3_SCHEME, strlen(S3_SCHEME)) != 0)

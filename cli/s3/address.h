@@ -16,8 +16,6 @@ struct s3_address {
     bool is_prefix; /* the key is empty, or the command has -prefix */
 };
 
-/* Whether any argument begins with s3://, so that the command is about S3 objects. */
-bool s3_is_named(int argc, char **argv);
 /* Returns NULL, or a constant text that says why the argument is invalid. */
 const char *s3_address_parse(const char *url, bool has_prefix_option, struct s3_address *out);
 
