@@ -22,7 +22,7 @@
 #define WASTE_MIN_BYTES (2u << 20)
 #define SKIP_AFTER_ERROR_MS 30000u
 #define SKIP_MS 600000u
-#define SHORTAGE_MS         15000u /* before the trash gives way, because the masters' estimate omits a server that restarts */
+#define SHORTAGE_MS         15000u /* before the trash is purged, because the masters' estimate omits a server that restarts */
 
 /* A disk whose last visit found nothing to clean, as when snapshots keep its segments. */
 struct skipped_disk {

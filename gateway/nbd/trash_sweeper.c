@@ -23,7 +23,7 @@
 #define FIRST_PAUSE_MS 60000u
 #define LEASE_MS       5000u
 #define PATIENCE_MS    3600000u /* for one release */
-#define REGISTERS_MANY 6144u    /* three quarters of what the masters accept; the trash gives way beyond them */
+#define REGISTERS_MANY 6144u    /* three quarters of what the masters accept; the trash is purged beyond them */
 
 /* An undo pin, or with the time 0 the leftover of a command. */
 struct entry {

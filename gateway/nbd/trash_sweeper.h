@@ -5,7 +5,7 @@
 
 #include "gateway/journal/journal.h"
 
-/* Whether the trash must give way.  That begins before the store is full, where the cleaners of the disks write the most. */
+/* Whether the trash must be purged.  That begins before the store is full, where the cleaners of the disks write the most. */
 static inline bool trash_lacks_space(const struct journal_space *space)
 {
     return space->room_bytes < min_u64(space->smallest_disk_bytes / 32, 1u << 30);

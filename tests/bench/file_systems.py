@@ -245,10 +245,10 @@ def failover(o, setup):
 
 
 def floors(o, systems):
-    folder = temp_dir('dfs-bench-')
-    flush_ms = statistics.median(fio.flush_ms(folder) for _ in range(3))
+    directory = temp_dir('dfs-bench-')
+    flush_ms = statistics.median(fio.flush_ms(directory) for _ in range(3))
     size = f'--size={round(256 * o.scale)}m'
-    jobs = [fio.job_of(folder, f'--filename={i}', '--rw=write', '--bs=128k', size, '--end_fsync=1') for i in range(3)]
+    jobs = [fio.job_of(directory, f'--filename={i}', '--rw=write', '--bs=128k', size, '--end_fsync=1') for i in range(3)]
     rate = statistics.median(job['write']['iops'] for job in jobs)
     return [report.paragraph(FLOORS.format(flush_ms=flush_ms, changes=1000 / flush_ms, files=500 / flush_ms, rate=rate))]
 

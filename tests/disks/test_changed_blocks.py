@@ -59,7 +59,7 @@ def change(name, content, rng):
 
 
 def an_export_and_the_changed_blocks_give_the_later_snapshot(c, seed):
-    rng, folder, name = random.Random(seed), pathlib.Path(temp_dir()), f'h{seed}'
+    rng, directory, name = random.Random(seed), pathlib.Path(temp_dir()), f'h{seed}'
     heads, snapshots, clean_bytes = {name: bytearray(SIZE)}, {}, 0
     disks.create(name, SIZE)
     for step in range(10):
@@ -81,9 +81,9 @@ def an_export_and_the_changed_blocks_give_the_later_snapshot(c, seed):
         snapshots[f'{name}@s{step}'] = bytes(heads[name])
     wrong = []
     for base in snapshots:
-        disks.must('export', base, f'{folder}/full')
-        full = (folder / 'full').read_bytes()
-        (folder / 'full').unlink()
+        disks.must('export', base, f'{directory}/full')
+        full = (directory / 'full').read_bytes()
+        (directory / 'full').unlink()
         for later in rng.sample([*snapshots, *heads], 4):
             is_same_disk = later.split('@')[0] == base.split('@')[0]
             with connect(later, PREFIX + (base.split('@')[1] if is_same_disk else base)) as client:

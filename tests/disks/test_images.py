@@ -57,23 +57,23 @@ def nothing_is_left(c, s, disks):
 def a_sparse_image_stays_sparse(c):
     rng, size = random.Random(SEED), (300 << 30) + BLOCK
     pieces = {0: rng.randbytes(100), 5 * MIB - 7: rng.randbytes(2 * MIB), 9 * MIB: bytes(2 * MIB), size - 3: b'end'}
-    with cluster() as (s, disks, gateway, folder):
-        with open(folder / 'in', 'wb') as f:
+    with cluster() as (s, disks, gateway, directory):
+        with open(directory / 'in', 'wb') as f:
             for at, data in pieces.items():
                 os.pwrite(f.fileno(), data, at)
-        disks.must('import', f'{folder}/in', 'vm')
+        disks.must('import', f'{directory}/in', 'vm')
         info = disks.info('vm')
         c.equal('only data is stored', (info['SizeBytes'], info['LiveBytes']), (size, 2 * MIB + 3 * BLOCK))
         with gateway.attach('vm') as disk:
             c.ok('a client reads it', all(disk.read(at, len(data)) == data for at, data in pieces.items()))
-            fails(c, disks.run('export', 'vm', f'{folder}/out'), 'export a snapshot')
-        disks.must('export', 'vm', f'{folder}/out')
-        with open(folder / 'out', 'rb') as f:
+            fails(c, disks.run('export', 'vm', f'{directory}/out'), 'export a snapshot')
+        disks.must('export', 'vm', f'{directory}/out')
+        with open(directory / 'out', 'rb') as f:
             c.ok('the export has the data', all(os.pread(f.fileno(), len(data), at) == data for at, data in pieces.items()))
             stat = os.fstat(f.fileno())
         c.ok('and the holes', stat.st_size == size and stat.st_blocks * 512 < 3 * MIB, stat)
-        os.truncate(folder / 'out', 1 << 40)
-        disks.must('import', f'{folder}/out', 'large')
+        os.truncate(directory / 'out', 1 << 40)
+        disks.must('import', f'{directory}/out', 'large')
         c.equal('a hole at the end is not read', disks.info('large')['LiveBytes'], info['LiveBytes'])
         nothing_is_left(c, s, disks)
 
@@ -82,26 +82,26 @@ def bad_input_changes_nothing(c):
     mbr = bytes(446) + struct.pack('<4xB3xII', 0x83, 2048, 4096).ljust(64, b'\0') + b'\x55\xaa'
     gpt = bytes(512) + b'EFI PART' + struct.pack('<24xQ', 4095)
     ext4 = bytes(1024) + struct.pack('<4xI16xI28xH', 512, 2, 0xef53)
-    with cluster() as (s, disks, _, folder):
-        image = folder / 'image'
+    with cluster() as (s, disks, _, directory):
+        image = directory / 'image'
         for content, phrase in ((b'', 'is empty'), (b'x' * 5000, 'truncated'), (b'QFI\xfb'.ljust(BLOCK), 'not a raw image'),
                                 (gzip.compress(b'x' * MIB), 'is compressed'), (lzma.compress(b'x' * MIB), 'is compressed'),
                                 *((x.ljust(BLOCK), 'not a raw image') for x in (b'conectix', bytes(64) + b'\x7f\x10\xda\xbe')),
                                 *((x.ljust(MIB, b'\0'), 'is truncated') for x in (mbr, gpt, ext4))):
             image.write_bytes(content)
             fails(c, disks.run('import', str(image), 'vm'), phrase)
-        fails(c, disks.run('import', f'{folder}/none', 'vm'), 'No such file')
-        fails(c, disks.run('import', str(folder), 'vm'), 'not a regular file')
+        fails(c, disks.run('import', f'{directory}/none', 'vm'), 'No such file')
+        fails(c, disks.run('import', str(directory), 'vm'), 'not a regular file')
         c.equal('no disk was created', disks.ls(), {'Disks': [], 'Removed': []})
         image.write_bytes(mbr.ljust(3 * MIB, b'\0'))
         disks.must('import', str(image), 'vm')
         fails(c, disks.run('import', str(image), 'vm'), 'already exists')
         fails(c, disks.run('export', 'vm', str(image)), 'already exists')
-        fails(c, disks.run('export', 'vm@no', f'{folder}/out'), 'no snapshot')
-        fails(c, disks.run('export', 'no', f'{folder}/out'), 'no disk')
-        fails(c, disks.run('export', 'vm', f'{folder}/no/out'), 'No such file')
-        fails(c, disks.run('restore', str(folder), 'vm', 'new'), str(folder))
-        c.equal('no file was created', os.listdir(folder), ['image'])
+        fails(c, disks.run('export', 'vm@no', f'{directory}/out'), 'no snapshot')
+        fails(c, disks.run('export', 'no', f'{directory}/out'), 'no disk')
+        fails(c, disks.run('export', 'vm', f'{directory}/no/out'), 'No such file')
+        fails(c, disks.run('restore', str(directory), 'vm', 'new'), str(directory))
+        c.equal('no file was created', os.listdir(directory), ['image'])
         nothing_is_left(c, s, disks)
 
 
@@ -144,12 +144,12 @@ def one_disk_is_restored_into_a_running_cluster(c):
 
 def a_killed_copy_leaves_no_disk_or_all_of_it(c, command):
     content = random.Random(SEED).randbytes(MIB // 2)
-    with cluster() as (s, disks, gateway, folder):
-        (folder / 'in').write_bytes(content)
-        words = (command, f'{folder}/in' if command == 'import' else temp_dir(), 'vm')
+    with cluster() as (s, disks, gateway, directory):
+        (directory / 'in').write_bytes(content)
+        words = (command, f'{directory}/in' if command == 'import' else temp_dir(), 'vm')
         if command == 'restore':
             with cluster() as (saved, saved_disks, _, _):
-                saved_disks.must('import', f'{folder}/in', 'vm')
+                saved_disks.must('import', f'{directory}/in', 'vm')
                 c.equal('the backup succeeds', run([o.dfs, 'backup', f'-master={saved.masters}', words[1]], PATIENCE_S)[0], 0)
         for count in itertools.count(1):
             was_killed = run_until_response(o.dfs, s.leader(), ('nbd', *words), count)
@@ -168,10 +168,10 @@ def a_killed_copy_leaves_no_disk_or_all_of_it(c, command):
 
 
 def a_gateway_removes_a_killed_import(c):
-    with cluster('-undoDays=0') as (s, disks, _, folder):
-        (folder / 'in').write_bytes(b'x' * MIB)
+    with cluster('-undoDays=0') as (s, disks, _, directory):
+        (directory / 'in').write_bytes(b'x' * MIB)
         for count in itertools.count(1):
-            run_until_response(o.dfs, s.leader(), ('nbd', 'import', f'{folder}/in', 'vm'), count)
+            run_until_response(o.dfs, s.leader(), ('nbd', 'import', f'{directory}/in', 'vm'), count)
             if any(x['Holder'] for x in disks.ls()['Removed']):
                 break
         c.ok('it goes', eventually(lambda: disks.ls() == {'Disks': [], 'Removed': []}), disks.ls())
@@ -179,12 +179,12 @@ def a_gateway_removes_a_killed_import(c):
 
 def a_second_import_does_not_remove_the_first(c):
     """The first one finishes while the second waits to learn whether it is alive."""
-    with cluster() as (s, disks, gateway, folder), concurrent.futures.ThreadPoolExecutor(1) as pool:
+    with cluster() as (s, disks, gateway, directory), concurrent.futures.ThreadPoolExecutor(1) as pool:
         second, is_waiting = [], threading.Event()
 
         def run_import(mark, on_piece):
-            (folder / mark).write_text(mark * BLOCK)
-            return run_through_proxy(o.dfs, s.leader(), ('nbd', 'import', f'{folder}/{mark}', 'vm'), on_piece)
+            (directory / mark).write_text(mark * BLOCK)
+            return run_through_proxy(o.dfs, s.leader(), ('nbd', 'import', f'{directory}/{mark}', 'vm'), on_piece)
 
         def start_second_before_rename(data):
             if b'op=rename' in data and b'root=' in data and not second:
@@ -197,16 +197,16 @@ def a_second_import_does_not_remove_the_first(c):
 
 
 def a_killed_export_leaves_no_file(c):
-    with cluster() as (s, disks, gateway, folder):
+    with cluster() as (s, disks, gateway, directory):
         disks.create('vm', MIB)
         with gateway.attach('vm') as disk:
             disk.write(0, b'x' * MIB)
         disks.snapshot('vm@s')
         for count in itertools.count(1):
-            if not run_until_response(o.dfs, s.leader(), ('nbd', 'export', 'vm@s', f'{folder}/out'), count):
+            if not run_until_response(o.dfs, s.leader(), ('nbd', 'export', 'vm@s', f'{directory}/out'), count):
                 break
-            c.equal(f'response {count}', (os.listdir(folder), disks.info('vm')['Pins']), ([], 1))
-        c.ok('the last run is complete', (folder / 'out').read_bytes() == b'x' * MIB)
+            c.equal(f'response {count}', (os.listdir(directory), disks.info('vm')['Pins']), ([], 1))
+        c.ok('the last run is complete', (directory / 'out').read_bytes() == b'x' * MIB)
 
 
 checks = Checks()
