@@ -153,13 +153,21 @@ static int clean_up(struct promotion *p)
     return rc != 0 ? rc : disk_sync_folder(dir);
 }
 
+static bool is_overdue(const struct point *p, uint64_t since_s)
+{
+    return since_s != 0 && p->time_s >= since_s + POINT_OUTAGE_S;
+}
+
 /* The journals of an incomplete point are whole unless they had to stop waiting for a volume. */
 static bool may_lose_better_point(const struct backup_dir *s)
 {
     const struct point *p = &s->point;
-    uint64_t since_s = p->complete_s != 0 ? p->complete_s : p->outage_s != 0 ? p->outage_s : s->info.refused_s;
 
-    return s->info.promotion == PROMOTION_NONE && since_s != 0 && p->time_s >= since_s + POINT_OUTAGE_S;
+    if (s->info.promotion != PROMOTION_NONE)
+        return false;
+    if (p->complete_s != 0)
+        return is_overdue(p, p->complete_s);
+    return is_overdue(p, p->outage_s) || is_overdue(p, s->info.refused_s);
 }
 
 static int promote(struct promotion *p)
