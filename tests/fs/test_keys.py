@@ -104,6 +104,7 @@ def a_key_is_enough_to_mount(c):
     c.equal('its file is private', os.stat(key).st_mode & 0o777, 0o600)
     with site.mount('home', key) as a, site.mount('home') as b:
         trees.build(a / 'top', rng, large_bytes=9000000)
+        c.ok('the root is updated', eventually(lambda: os.stat(b).st_nlink == 3))  # The kernel caches its attributes for a second.
         same(c, "a mount with the cluster's keys reads its files", b, trees.describe(a))
         trees.build(b / 'other', rng, large_bytes=5000000)
         c.ok('and the reverse', eventually(lambda: not trees.differences(a, trees.describe(b), ignored=())))
