@@ -11,6 +11,7 @@
 #include "needle/bytes.h"
 
 #define MOUNT "/sys/fs/cgroup"
+#define DEFAULT_LOOPS_MAX 8u
 
 static FILE *open_in(const char *dir, const char *name)
 {
@@ -137,4 +138,9 @@ uint32_t cgroup_usable_cpus(void)
     int cpus = sched_getaffinity(getpid(), sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : get_nprocs();
 
     return (uint32_t)min_u64(cpus > 0 ? (uint32_t)cpus : 1, cgroup_cpu_quota(""));
+}
+
+uint32_t cgroup_default_loops(void)
+{
+    return (uint32_t)min_u64(max_u64(cgroup_usable_cpus() / 2, 1), DEFAULT_LOOPS_MAX);
 }
