@@ -44,7 +44,9 @@ SANITIZED_SCRIPTS = (
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
-MODELS = {'bootstrap': 'quick', 'alone': 'quick', 'replicas': 'quick', 'lease': 'quick', 'pins': 'quick', 'clones': 'full',
+# These take ten seconds of CPU time or more each, which `make test` does not have.
+SLOW_C_TESTS = ('fault/test_crash', 'fault/test_order', 'unit/engine/test_damaged_dat', 'unit/engine/test_volume_load')
+MODELS = {'bootstrap': 'quick', 'alone': 'quick', 'replicas': 'slow', 'lease': 'quick', 'pins': 'quick', 'clones': 'full',
           'tickets': 'quick', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
           **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
 
@@ -58,7 +60,7 @@ def binary_steps(root, build, prefix, env, folder):
     out = []
     for src in sorted(glob.glob(os.path.join(root, 'tests', folder, '**', 'test_*.c'), recursive=True)):
         name = os.path.relpath(src, os.path.join(root, 'tests'))[:-2]
-        out.append(Step(prefix + name, [os.path.join(root, build, 'tests', name)], env))
+        out.append(Step(prefix + name, [os.path.join(root, build, 'tests', name)], env, 'slow' if name in SLOW_C_TESTS else 'quick'))
     return out
 
 

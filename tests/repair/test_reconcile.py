@@ -2,8 +2,7 @@
 """Peers compare, repair and backfill their replicas: under writes, after a restore from a backup, with bit rot or garbage, and with either
 end killed at each step.
 scale: every
-sim: yes
-tier: quick"""
+sim: yes"""
 import contextlib
 import os
 import pathlib
