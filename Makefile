@@ -403,7 +403,7 @@ $(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< $(LIBDFS) $(LIBS)
 
 # bench/RESULTS.md comes from one run: it is replaced only when every section has been measured.
-BENCH_SECTIONS := writes replicas security masters undelete erasure disks s3 reference disk_reference file_systems
+BENCH_SECTIONS := writes replicas security masters undelete erasure disks s3 s3_large_bucket reference disk_reference file_systems
 bench: deps-reference ## compare dfs with SeaweedFS and others, and write bench/RESULTS.md (run nothing else meanwhile)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@python3 tests/bench/bench.py --build $(B) --results build/bench/RESULTS.md --plot build/bench/cliff.svg

@@ -8,7 +8,6 @@ import contextlib
 import json
 import os
 import socket
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -24,7 +23,7 @@ import warm
 from block_devices import GIB, MIB
 from kit.client import NoResponse
 from kit.s3.client import ADMIN, UNSIGNED, Client, read_response
-from kit.s3.servers import S3Cluster, S3Gateway
+from kit.s3.servers import S3Cluster
 from kit.system import temp_dir
 from s3_servers import KEY
 from slowdisk import Unavailable
@@ -32,8 +31,6 @@ from slowdisk import Unavailable
 PHASE_S = 3
 LARGE_OBJECTS = 192
 LISTED_OBJECTS = 5000
-LIST_SAMPLES = 40
-DELETED_OBJECTS = 10 ** 6
 OUTAGE_S = 14
 OUTAGE_BUCKETS = 16
 
@@ -145,57 +142,6 @@ def upload(o):
         yield record('upload', 'dfs', 0, {'mib': server.rss_mb() - before_mib, 'mib_per_s': count / (time.monotonic() - started)})
 
 
-def first_pages(s3):
-    """The median time of a list of the first 1,000 keys, in the large bucket and in a small one."""
-    samples = {'many': [], 'few': []}
-    for _ in range(LIST_SAMPLES):
-        for bucket, seconds in samples.items():
-            started = time.monotonic()
-            s3.get(bucket).must()
-            seconds.append(time.monotonic() - started)
-    return {'ratio': statistics.median(samples['many']) / statistics.median(samples['few']), 'first_ms': 1000 * samples['many'][0]}
-
-
-def cold_start(o, server, keys):
-    """Stops the server's own gateway, and times another from its start to its first list and GET.  That one is then killed."""
-    master, master_grpc = (next(x.split('=')[1] for x in server.process.argv if x.startswith(f'-master.{name}='))
-                           for name in ('port', 'port.grpc'))
-    server.process.end()
-    server.process.spawn([x for x in server.process.argv if not x.startswith('-s3')])
-    with S3Gateway(o.dfs, f'{servers.IP}:{master}.{master_grpc}', env=s3_servers.ENVIRONMENT) as gateway:
-        for number, key in enumerate([keys[0], *keys]):  # the first start also waits for the volume server
-            started = time.monotonic()
-            gateway.start().wait('the S3 port', lambda: gateway.listens(gateway.s3_port))
-            with gateway.client(KEY) as s3:
-                s3.get('many', key).must()
-                s3.get('many').must()
-                if number > 0:
-                    yield record('cold', 'dfs', number, {'seconds': time.monotonic() - started})
-            benchmark(o, servers.Running('dfs', gateway, gateway.s3), 'put', 'many', '-t=64', f'-prefix=cold{number}-', '-runtime=1s')
-            gateway.kill()
-
-
-def many_objects(o):
-    """Fills a bucket with ten million objects, and then deletes the million whose keys come first."""
-    count = max(20000, round(o.objects * o.scale))
-    deleted = min(DELETED_OBJECTS, count // 3)
-    with s3_servers.running('dfs', o.dfs) as server, Client(server.url, KEY) as s3:
-        benchmark(o, server, 'put', 'few', '-t=64', '-size=1', '-prefix=k-', f'-n={LISTED_OBJECTS}')
-        benchmark(o, server, 'put', 'many', '-t=256', '-size=1', '-prefix=a-', f'-n={deleted}')
-        filled = benchmark(o, server, 'put', 'many', '-t=256', '-size=1', '-prefix=k-', f'-n={count - deleted}')
-        yield record('fill', 'dfs', 0, {**filled, 'objects': count, 'deleted': deleted, 'mib': server.rss_mb()})
-        for number in range(o.rounds):  # each new key falls between old ones
-            for bucket in (f'empty{number}', 'many')[::-1 if number % 2 else 1]:
-                figures = benchmark(o, server, 'put', bucket, '-t=64', '-prefix=k-', f'-first={(number + 1) * 10 ** 9}')
-                yield record('put-into', bucket.rstrip('0123456789'), number, figures)
-            for bucket, listed in (('few', LISTED_OBJECTS), ('many', count - deleted)):
-                yield record('list-in', bucket, number, benchmark(o, server, 'list', bucket, '-t=1', '-prefix=k-', f'-n={listed}'))
-        while keys := s3.get('many', prefix='a-').must().texts('Contents/Key'):
-            s3.delete_many('many', keys, quiet=True).must()
-        yield record('list-after-deletes', 'dfs', 0, first_pages(s3))
-        yield from cold_start(o, server, s3.get('many').texts('Contents/Key')[:o.rounds])
-
-
 def probe(endpoint, bucket, stop):
     """Writes and reads until `stop` is set.  Returns the longest time without a success, and the number of failures."""
     last, longest_s, failures = time.monotonic(), 0, 0
@@ -228,7 +174,7 @@ def outages(o):
             victim.up()
 
 
-PARTS = comparison, upload, many_objects, outages
+PARTS = comparison, upload, outages
 
 
 def main():
@@ -236,7 +182,6 @@ def main():
     a.add_argument('--build', default=os.path.join(servers.ROOT, 'build/release'), type=os.path.abspath)
     a.add_argument('--only', default='', help='the parts with one of these words in their names: ' + ','.join(p.__name__ for p in PARTS))
     a.add_argument('--rounds', type=int, default=3)
-    a.add_argument('--objects', type=int, default=10 ** 7, help='in the large bucket')
     a.add_argument('--scale', type=float, default=1, help='shorten the runs by this factor, to check that they work')
     a.add_argument('--results', default='')
     o = a.parse_args()

@@ -2,7 +2,7 @@
 import os
 
 import report
-from report import Row, cell, quotient
+from report import Row, cell
 
 METHOD = """{machine} `dfs benchmark s3` is the client of all four servers, with signed headers and unsigned payloads, and shares the cores with
 them. Each server is one process with one replica and its default settings, and starts empty in every round. dfs flushes the bytes and the
@@ -70,24 +70,12 @@ def worst(r, test, name):
 
 
 def own_rows(r):
-    objects, deleted = (cell(r.figure('fill', 'dfs', name), 0) for name in ('objects', 'deleted'))
     failures = sum(x for _, x in r.values('outage', 'dfs', 'figures', 'failures'))
     return [
         Row('memory of the whole `dfs server -s3` under the small loads, in the worst round', 64, worst(r, 'memory', 'mib'), unit=' MiB',
             digits=0),
         Row('memory that one PUT of 5 GiB adds', 32, r.figure('upload', 'dfs', 'mib'), unit=' MiB', digits=0,
             detail=f"at {cell(r.figure('upload', 'dfs', 'mib_per_s'), 0)} MiB/s"),
-        Row(f'PUT 4 KiB into a bucket of {objects} objects, against an empty one: rate', 0.7,
-            r.ratio(('put-into', 'many', 'figures', 'rate'), ('put-into', 'empty', 'figures', 'rate')), at_most=False, unit=' x',
-            detail=f"the bucket was filled with objects of one byte at {cell(r.figure('fill', 'dfs', 'rate'), 0)} a second, and the server "
-                   f"then had {cell(r.figure('fill', 'dfs', 'mib'), 0)} MiB"),
-        Row('a list of 1,000 from a random key of that bucket, against a bucket of 5,000: time', 2,
-            quotient(1, r.ratio(('list-in', 'many', 'figures', 'rate'), ('list-in', 'few', 'figures', 'rate'))), unit=' x'),
-        Row(f'its first 1,000 keys after the {deleted} before them were deleted, against the same: time', 2,
-            r.figure('list-after-deletes', 'dfs', 'ratio'), unit=' x',
-            detail=f"the first such list took {cell(r.figure('list-after-deletes', 'dfs', 'first_ms'), 0)} ms"),
-        Row('from the restart of a killed gateway to a GET and a list in that bucket, in the worst round', 3, worst(r, 'cold', 'seconds'),
-            unit=' s'),
         Row('the longest pause in any of 16 buckets when each of three nodes is killed in turn', 8, worst(r, 'outage', 'seconds'), unit=' s',
             detail=f"{failures} requests to the other nodes failed, without retries"),
     ]
