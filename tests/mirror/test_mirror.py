@@ -9,6 +9,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit import dat
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, vacuum
 from kit.cluster import ReplicaCluster
@@ -205,6 +206,33 @@ def a_passing_fault_after_a_pause_makes_no_damaged_point(c):
             c.ok('with -accept it does', m.points() == [], text)
 
 
+def a_mirror_that_was_never_complete_is_not_promoted_after_a_wait(c, loses_pin):
+    """A corrupt file keeps every point incomplete.  The journals wait for a volume, or, without their pin, prevent the points."""
+    with cluster() as s, Gateway(o.dfs, s.masters).start() as gateway:
+        m, vm = Mirror(o.dfs, s.masters), History(128)
+        s.put(bytes(100), '000', 'collection=corrupt')
+        path, = (x for x in pathlib.Path(s.volume_nodes[0].data).glob('corrupt_*.dat') if list(dat.records(x)))
+        dat.flip_bit(path, next(dat.records(path)))
+        Disks(o.dfs, s.masters).create('vm', '512k')
+        with gateway.attach('vm') as disk:
+            vm.write(disk, 20)
+            backup_id = re.search(r'backup id (\w+)', m.command('-keep=7d')[1])[1]
+            if loses_pin:
+                journal_command(o.dfs, s.masters, 'unpin', backup_id)
+            vm.write(disk, 20)
+            for path in m.path.glob('dfs-*.idx'):
+                path.unlink()
+            m.command('-keep=7d', env=clock_ahead(86400))
+            shutil.copytree(m.path, (copy := Mirror(o.dfs, '')).path)
+            text = run([o.dfs, 'restore', '-inPlace', copy.path])[1]
+            c.ok('while they wait, it is promoted', copy.points() == [], text)
+            m.command('-keep=7d', env=clock_ahead(86400 + 700))
+        c.equal('no point is complete', m.must('-list').count('incomplete'), 2 if loses_pin else 3)
+        listing = m.listing()
+        status, text = run([o.dfs, 'restore', '-inPlace', m.path])
+        c.ok('afterwards it needs -accept', status == 1 and 'incomplete and may' in text and m.listing() == listing, text)
+
+
 def a_kill_before_each_step_loses_nothing(c):
     """The run compares after a vacuum, appends, and compacts."""
     with cluster() as s:
@@ -252,5 +280,6 @@ checks = Checks()
 run_cases(checks, [an_idle_run_writes_only_its_point, the_lag_is_reported, a_busy_disk_keeps_its_guest_and_little_garbage,
                    a_gateway_drops_the_pin_of_a_dead_mirror, a_clock_that_is_a_year_ahead_expires_nothing,
                    a_clock_that_is_a_year_behind_loses_no_point, a_passing_fault_after_a_pause_makes_no_damaged_point,
+                   *((a_mirror_that_was_never_complete_is_not_promoted_after_a_wait, x) for x in (True, False)),
                    a_kill_before_each_step_loses_nothing])
 checks.done()
