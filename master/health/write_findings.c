@@ -71,6 +71,14 @@ static bool is_idle(const struct dry_run *d, const struct volume_layout *l)
     return l != d->default_layout && l->used_s != 0 && l->used_s + IDLE_S < loop_wall_s(d->master->loop);
 }
 
+/* After a restore, the gateways' volumes may have another replication than the default, with which the gateways write now. */
+static bool is_left_by_gateways(const struct dry_run *d, const struct volume_layout *l)
+{
+    return topology_collection_role(l->topology, l->collection) != COLLECTION_USER && !l->replication_requested &&
+           replica_placement_to_byte(l->placement) != replica_placement_to_byte(d->master->default_placement) &&
+           !policy_sets(policy_find(d->master, l->collection), POLICY_REPLICATION);
+}
+
 static int check_layout(struct volume_layout *l, void *arg)
 {
     struct dry_run *d = arg;
@@ -82,7 +90,7 @@ static int check_layout(struct volume_layout *l, void *arg)
     out->pairs.same_rack |= l->placement.same_rack;
     out->pairs.other_racks |= l->placement.other_racks;
     out->pairs.other_data_centers |= l->placement.other_data_centers;
-    if (l->writable_count > 0 || is_idle(d, l) || !policy_admits(d->master, l))
+    if (l->writable_count > 0 || is_idle(d, l) || !policy_admits(d->master, l) || is_left_by_gateways(d, l))
         return 0;
     rc = check_growth(d, l);
     if (rc == DFS_ENOSPC && falls_back(d, l))

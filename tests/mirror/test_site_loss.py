@@ -62,6 +62,10 @@ def verify(what, node):
         gateway.end()
 
 
+def status_of(node):
+    return ' '.join(node.command('status')[1].split())
+
+
 def wait_for_first_read(node):
     node.wait_serving()
     with node.client() as s3:
@@ -96,6 +100,9 @@ with S3Cluster(o.dfs, ['-s3.partitions=2']) as a, Mirror(o.dfs, '') as m, S3Serv
         wait_for_first_read(b)
     verify('site B', b)
     write(b, 'c', 3)
+    c.ok('its status does not say that writes are rejected', 'rejected' not in (text := status_of(b)), text)
+    b.assign('collection=s3&replication=002')
+    b.wait('a warning once a writer names the old replication', lambda: "'s3' with replication 002 are rejected" in status_of(b))
     b.client().delete('pail', 'a0').must()
     del objects['a0']
 
