@@ -954,7 +954,7 @@ const struct option option_table[] = {
     {"list", NULL, IN(BACKUP), OPTION_BOOL, FILES(list), 0, 0, 0, NULL, "false", NULL,
      "List the recovery points, and do nothing else.", NULL},
     {"accept", NULL, IN(RESTORE), OPTION_BOOL, FILES(accept), 0, 0, 0, NULL, "false", NULL,
-     "With -inPlace, promote the newest point even if it may be damaged.", NULL},
+     "With -inPlace, promote the newest point even if it may be damaged, or most of the data was deleted before it.", NULL},
     {"accept", NULL, IN(BACKUP), OPTION_BOOL, FILES(accept), 0, 0, 0, NULL, "false", NULL,
      "Let recovery points expire again after most of the data was deleted. With -keep, also allow a shorter time than before.",
      NULL},

@@ -136,6 +136,20 @@ def everything_is_deleted_and_purged(c):
         c.ok('after -accept the points expire', before not in m.points(), m.points())
 
 
+def a_promotion_after_a_mass_delete_needs_accept(c):
+    with cluster() as s:
+        m, files = Mirror(o.dfs, s.masters), put_files(s, 5)
+        m.add_point()
+        delete(s, files, list(files)[:3])
+        at, listing = m.add_point(), m.listing()
+        status, text = run([o.dfs, 'restore', '-inPlace', m.path])
+        c.ok('it names the point, and changes nothing', status == 1 and time_text(at) in text and m.listing() == listing, text)
+        shutil.copytree(m.path, (copy := Mirror(o.dfs, '')).path)
+        c.equal('with -accept it goes on', run([o.dfs, 'restore', '-inPlace', '-accept', copy.path])[0], 0)
+        m.must('-accept')
+        c.equal('as it does after `dfs backup -accept`', run([o.dfs, 'restore', '-inPlace', m.path])[0], 0)
+
+
 def bad_input_changes_nothing(c):
     with cluster() as s, cluster() as other:
         m, new = Mirror(o.dfs, s.masters), temp_dir()
@@ -325,6 +339,7 @@ def the_stored_format_is_read(c):
 
 checks = Checks()
 run_cases(checks, [each_point_keeps_its_state_through_vacuums, expiry_frees_space, everything_is_deleted_and_purged, bad_input_changes_nothing,
+                   a_promotion_after_a_mass_delete_needs_accept,
                    a_corrupt_point_is_skipped, a_lost_volume_keeps_its_last_state, moves_restarts_and_encoding_store_nothing_again,
                    corruption_at_either_site_loses_nothing, no_point_is_complete_while_a_file_of_the_backup_is_lost,
                    an_interrupted_restore_continues_with_its_point, a_full_disk_keeps_the_points, the_stored_format_is_read])

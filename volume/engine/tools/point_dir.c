@@ -83,6 +83,26 @@ static void say_halved(const char *dir, const struct point *p, struct console *c
         phrase_time(p->time_s).text, advice_command("dfs backup -accept %s", dir).text);
 }
 
+int point_dir_find_halved(const char *dir, uint64_t *time_s, struct console *c)
+{
+    struct backup_info info;
+    struct point_list list;
+    struct point p;
+    int status = list_unlocked(dir, &info, &list, c);
+
+    for (size_t i = 0; i < list.count && status == 0; i++) {
+        int rc = point_read(dir, &list.v[i], &p, c);
+
+        if (rc != 0 && !list.v[i].is_corrupt)
+            status = console_error(c, "cannot read the recovery points of '%s': %s", dir, dfs_err_text(rc));
+        point_release(&p);
+    }
+    size_t halved = status == 0 && info.keep_s != 0 ? points_find_halved(&list, read_accepted(dir)) : list.count;
+    *time_s = halved < list.count ? list.v[halved].time_s : 0;
+    free(list.v);
+    return status;
+}
+
 int point_dir_print(const char *dir, struct console *c)
 {
     struct backup_info info;

@@ -8,6 +8,7 @@
 #include "net/text/reporter.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store.h"
+#include "volume/engine/tools/point_dir.h"
 #include "volume/engine/tools/restore_source.h"
 #include "volume/engine/tools/tools.h"
 
@@ -163,11 +164,25 @@ static bool may_lose_better_point(const struct backup_dir *s)
 {
     const struct point *p = &s->point;
 
-    if (s->info.promotion != PROMOTION_NONE)
-        return false;
     if (p->complete_s != 0)
         return is_overdue(p, p->complete_s);
     return is_overdue(p, p->outage_s) || is_overdue(p, s->info.refused_s);
+}
+
+/* Returns 1 after printing why an earlier point may be the one that is wanted. */
+static int protect_earlier_points(const struct backup_dir *s, struct console *c)
+{
+    static const char advice[] =
+        "and a promotion removes all others: add -accept, or restore an earlier one of `dfs backup -list` with -dir and -at";
+    uint64_t halved_s;
+
+    if (may_lose_better_point(s))
+        return console_error(c, "the newest point is incomplete and may have damaged disks or buckets, %s", advice);
+    if (point_dir_find_halved(s->dir, &halved_s, c) != 0)
+        return 1;
+    return halved_s == 0 ? 0
+                         : console_error(c, "the newest point follows the loss of more than half of the data by %s, %s",
+                                         phrase_time(halved_s).text, advice);
 }
 
 static int promote(struct promotion *p)
@@ -184,11 +199,9 @@ static int promote(struct promotion *p)
         rc = backup_dir_recover(s, &s->volumes[i]);
     if (rc == 0 && s->info.has_points != 0 && backup_dir_select(s, 0, &p->console) != 0)
         return 1;
-    if (rc == 0 && !p->accepts_damage && may_lose_better_point(s))
-        return console_error(
-            &p->console,
-            "the newest point is incomplete and may have damaged disks or buckets, and a promotion removes all others: "
-            "add -accept, or restore an earlier one of `dfs backup -list` with -dir and -at");
+    if (rc == 0 && s->info.has_points != 0 && s->info.promotion == PROMOTION_NONE && !p->accepts_damage &&
+        protect_earlier_points(s, &p->console) != 0)
+        return 1;
     if (rc == 0 && (rc = promote_volumes(p)) == 0)
         restore_say_time(s, &p->console);
     return rc != 0 ? rc : clean_up(p);
