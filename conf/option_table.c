@@ -768,6 +768,8 @@ const struct option option_table[] = {
      "For a virtual disk, override the attachment of a gateway that is dead, as `dfs nbd rollback -force` does.", NULL},
     {"force", NULL, IN(NBD_RM) | IN(NBD_ROLLBACK) | IN(NBD_RENAME), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Override the attachment of a gateway that is dead, or whose guest has not reconnected. That gateway is fenced.", NULL},
+    {"force", NULL, IN(NBD_MIGRATE), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
+     "With -cancel, fence the target even if no guest is connected to the source, as after a crash of that gateway.", NULL},
     {"to", NULL, IN(NBD_MIGRATE), OPTION_TEXT, TOOL(gateway), 0, 0, 0, NULL, "", "gateway",
      "The gateway that may take the disk over: its host name, its address or its socket.", NULL},
     {"cancel", NULL, IN(NBD_MIGRATE), OPTION_BOOL, TOOL(cancel), 0, 0, 0, NULL, "false", NULL,

@@ -92,7 +92,8 @@ int journal_admin_change_attachment(struct journal_admin *a, uint64_t id, enum a
         rc = journal_admin_get(a, id, NULL, &call);
         if (rc != 0)
             return rc;
-        call = (struct register_call){.op = REGISTER_ATTACH, .reg = call.reg, .attachment = event};
+        call =
+            (struct register_call){.op = REGISTER_ATTACH, .reg = call.reg, .force = a->overrides_attachment, .attachment = event};
         snprintf(call.gateway.text, sizeof call.gateway.text, "%s", gateway);
         rc = journal_admin_call(a, &call);
     } while (rc == DFS_ESTALE);

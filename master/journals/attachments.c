@@ -10,6 +10,7 @@
 
 #define RESTART_MS   10000u /* for a gateway that has stopped to start again */
 #define RECONNECT_MS 20000u /* for the guests of a gateway that has started; QEMU pauses for up to 16 s between attempts */
+#define SOURCE_MS    1000u  /* for which a call of a migration's source shows its guest; the command repeats a CANCEL */
 
 static const struct fsm_journals *registers_of(const struct journal_call *call)
 {
@@ -142,6 +143,34 @@ int attachments_check_take(struct journal_call *call, const struct journal_regis
 
 /* ---- the other events ---- */
 
+/* A gateway reads the register or takes the disk only for its clients. */
+void attachments_note_source(struct journal_call *call, const struct journal_register *reg)
+{
+    const struct journal_message *request = &call->request;
+
+    if (!attachment_is_shared(&reg->attachment))
+        return;
+    bool has_guest = request->op == REGISTER_RENEW ? request->report.clients != 0 && strcmp(name_of_address(reg->address).text,
+                                                                                            reg->attachment.gateway.text) == 0
+                                                   : attachment_role(&reg->attachment, &request->gateway) == ROLE_ATTACHED;
+    struct lease *lease = has_guest ? registry_lease(call->master, reg) : NULL;
+    if (lease != NULL)
+        lease->source_until_ms = clock_mono_ms() + SOURCE_MS;
+}
+
+/* A source that has crashed cannot report the end of its guest, so the target's guest may be the only one. */
+static int check_cancel(struct journal_call *call, const struct journal_register *reg)
+{
+    const struct attachment *a = &reg->attachment;
+    const struct lease *lease = registry_lease(call->master, reg);
+
+    if (!attachment_is_shared(a) || call->request.force || (lease != NULL && clock_mono_ms() < lease->source_until_ms))
+        return 0;
+    snprintf(call->response.error, sizeof call->response.error,
+             "no guest is connected to %s, so it may have moved to %s; if it has not, add -force", a->gateway.text, a->target.text);
+    return DFS_EBUSY;
+}
+
 int attachments_next_change(struct journal_call *call, const struct journal_register *reg, struct journal_register *change)
 {
     const struct journal_message *request = &call->request;
@@ -158,6 +187,8 @@ int attachments_next_change(struct journal_call *call, const struct journal_regi
     if (request->attachment == ATTACHMENT_ADMIT)
         rc = gateway_list_find(&call->master->journals.gateways, request->gateway.text, &a, clock_mono_ms(), &g,
                                call->response.error);
+    else if (request->attachment == ATTACHMENT_CANCEL)
+        rc = check_cancel(call, reg);
     if (rc != 0)
         return rc;
     if ((rc = attachment_apply(&a, request->attachment, &g, reg->name)) != 0)

@@ -466,6 +466,7 @@ static int run_renew(struct journal_call *call)
     rc = grant_lease(call, reg, lease);
     if (rc != 0)
         return rc;
+    attachments_note_source(call, reg);
     lease->report = call->request.report;
     lease->report_ms = clock_mono_ms();
     lease->report_version = reg->version;
@@ -510,6 +511,7 @@ static int run_take(struct journal_call *call)
         return out_of_memory(call);
     if (rc == 0)
         return grant_lease(call, reg, lease);
+    attachments_note_source(call, reg);
     if (call->request.attachment == ATTACHMENT_OPEN && (rc = await_attachments(call)) != 0)
         return rc;
     if (records_attachments(call) && (rc = attachments_check_take(call, reg, lease, &change.reg.attachment)) != 0)
@@ -584,6 +586,7 @@ static int run_get(struct journal_call *call)
         return DFS_EUNSUPPORTED;
     if (register_of(call) == NULL) /* a rebuild may yet find it */
         return reject(call, registers_of(call)->rebuilding ? DFS_ELOADING : DFS_ENOTFOUND);
+    attachments_note_source(call, register_of(call));
     return is_current(call) ? 0 : await_barrier(call);
 }
 

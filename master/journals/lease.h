@@ -20,6 +20,7 @@ struct lease {
     uint64_t epoch;           /* to which the fields below belong */
     uint64_t until_ms;        /* the holder may believe in the lease until then */
     uint64_t forced_until_ms; /* no renewal is granted until then */
+    uint64_t source_until_ms; /* the source of a migration counts as having its guest until then */
     /* These two outlast the epoch.  No gateway takes the disk from the attached one before the first.  Until the second, one that
      * tries is rejected instead of being told to wait. */
     uint64_t reserved_until_ms, expected_until_ms;

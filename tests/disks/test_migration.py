@@ -4,6 +4,7 @@ sim: yes"""
 import contextlib
 import os
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import nbd
@@ -109,6 +110,36 @@ def a_failure_leaves_the_source_running(c):
         c.equal('a migration outlasts a crash of the source gateway', target.read(0, 4), b'end!')
 
 
+def a_cancel_spares_a_guest_that_may_have_moved(c):
+    with Migration('moved') as m:
+        target = m.begin(m.b)
+        m.a.kill()
+        time.sleep(1.5)
+        for when, act in ('the source gateway is down', lambda: None), ('it has started again', m.a.start):
+            act()
+            status, text = disks.run('migrate', m.name, '-cancel')
+            c.ok(when, status == 1 and '-force' in text and m.state() == ('a', 'b', []), text)
+        target.write(0, b'new')
+        c.equal('the guest goes on', m.state(), ('b', '', ['a']))
+        m.begin(m.c)
+        m.b.kill()
+        time.sleep(1.5)
+        disks.must('migrate', m.name, '-cancel', '-force')
+        c.equal('-force fences the target', m.state()[:2], ('b', ''))
+
+
+def a_cancel_needs_no_force_while_the_source_has_its_guest(c, is_idle, crashes):
+    with Migration(f'kept-{is_idle}-{crashes}'.lower()) as m:
+        m.begin(m.b).read(0, 3)
+        if crashes:
+            m.b.kill()
+        if not is_idle:
+            m.source.write(0, b'001')
+        time.sleep(3)
+        disks.must('migrate', m.name, '-cancel')
+        c.equal('the target is fenced', m.state(), ('a', '', ['b']))
+
+
 def a_probe_at_the_target_counts_as_a_failed_migration(c):
     with Migration('probed') as m:
         disks.admit(m.name, m.b)
@@ -160,6 +191,7 @@ disks = Disks(o.dfs, server.master)
 run_cases(checks, [the_first_write_fences_the_source, the_source_ends_before_the_target_writes, an_old_source_stays_out,
                    a_failure_leaves_the_source_running, an_abandoned_migration_does_not_prevent_a_failover,
                    force_spares_the_source_when_the_target_has_crashed, bad_input_changes_nothing,
-                   a_probe_at_the_target_counts_as_a_failed_migration])
+                   a_probe_at_the_target_counts_as_a_failed_migration, a_cancel_spares_a_guest_that_may_have_moved,
+                   *((a_cancel_needs_no_force_while_the_source_has_its_guest, x, y) for x in (True, False) for y in (True, False))])
 checks.equal('the server stops cleanly', server.end(), 0)
 checks.done()

@@ -215,7 +215,7 @@ class DiskNemesis(GatewayNemesis):
 
     def forget_target(self):
         for option in '-cancel', f'-to={self.standby().label}', '-cancel':
-            self.command('migrate', DISK, option)
+            self.command('migrate', DISK, option, '-force')
 
     @fault('all', harms=False)
     def roll_back(self):
