@@ -231,6 +231,16 @@ def one_event_does_not_block_the_others(c, status):
     c.ok('and the queue is empty', eventually(lambda: [(q['Length'], q['Rejected'], q['Lost']) for q in queues(server, bucket)] == [(0, 0, 0)]))
 
 
+def many_events_do_not_block_the_others(c, count):
+    webhook, s3 = feed(server, bucket := f'poisons{count}', lambda record, _: 500 if key_of(record).startswith('bad') else 200)
+    s3.set_versioning(bucket)
+    for keys in [f'bad{i}' for i in range(count)], [f'good{i}' for i in range(100)]:
+        s3.delete_many(bucket, keys).must()
+    c.ok('the later ones arrive', eventually(lambda: len(webhook.records(bucket)) == 100, 300), len(webhook.records(bucket)))
+    webhook.respond = None
+    webhook.wait(bucket, count + 100, seconds=300)
+
+
 def rejected_events_return_after_the_new_ones(c):
     """The webhook needs longer for the queue than a rejected event waits."""
     webhook, s3 = feed(server, 'retries', lambda record, _: time.sleep(0.15) or (400 if key_of(record) == 'bad' else 200))
@@ -450,6 +460,7 @@ with S3Server(o.dfs, ['-s3.partitions=2', '-s3.undoDays=3650'], ENVIRONMENT).up(
     run_cases(checks, [the_format_is_that_of_aws, every_change_has_its_event, rules_filter_and_are_read_back, a_filter_may_be_encoded,
                        bad_rules, bad_commands, webhooks_that_misbehave_delay_nothing_else, (one_event_does_not_block_the_others, 400),
                        (one_event_does_not_block_the_others, 500), rejected_events_return_after_the_new_ones,
+                       (many_events_do_not_block_the_others, 64), (many_events_do_not_block_the_others, 600),
                        the_events_of_a_key_are_sent_in_order, a_full_queue_counts_its_losses,
                        the_target_is_checked_when_sending, a_deleted_bucket_keeps_its_events,
                        the_queues_of_two_buckets_with_one_name_are_one_series, the_queues_of_a_target_share_its_memory])

@@ -2,7 +2,7 @@
  * are durable when it completes.  A change of the queue starts it from within its own transaction, so the two share a record, and
  * removing rows costs no flush.  Only a backlog, or a queue that has become idle, writes records of its own.
  *
- *   rows in the map --exchange--> `waiting`, of which the first 64 may be posted --response--> `settled` --exchange--> removed
+ *   rows in the map --exchange--> `waiting`, of which 64 may be posted --response--> `settled` --exchange--> removed
  *
  * A response or an exchange moves things on at once.  Whatever waits for a time is polled by one timer. */
 #include "gateway/s3/store/event_sender.h"
@@ -82,6 +82,7 @@ struct queue {
     uint64_t first_loss_ms, report_ms; /* of the unreported losses */
     const char *error;                 /* of the last exchange, or NULL */
     uint64_t retry_ms;
+    bool reads_further; /* the next exchange reads more rows, however many are waiting */
     bool is_dirty; /* it may have changed since the last exchange has run */
 
     /* The exchange. */
@@ -162,7 +163,7 @@ static bool may_report_loss(const struct queue *q)
 
 static uint32_t rows_wanted(const struct queue *q)
 {
-    return q->to->row_count < TARGET_ROWS ? READ_AHEAD_ROWS : 2;
+    return q->to->row_count < TARGET_ROWS ? READ_AHEAD_ROWS + (q->reads_further ? q->waiting_count : 0) : 2;
 }
 
 /* ---- the exchange ---- */
@@ -340,6 +341,7 @@ static void complete_exchange(struct queue *q)
     if (q->next.counters.unreported != q->view.counters.unreported)
         q->report_ms = min_u64(now + LOSS_QUIET_MS, q->first_loss_ms + LOSS_REPORT_MS);
     q->view = q->next;
+    q->reads_further = false;
     free_rows(&q->settled, q->removed);
     q->settled_count -= q->removed;
     if (q->removed != 0)
@@ -389,7 +391,7 @@ static void consider_exchange(struct queue *q)
 {
     const struct view *v = &q->view;
     bool has_rejected = v->rejected_due_ms != UINT64_MAX && (v->rejected_due_ms <= clock_wall_ns() / NS_PER_MS || is_refused(q));
-    bool wants_rows = (v->has_more || has_rejected) && q->waiting_count <= rows_wanted(q) / 2;
+    bool wants_rows = (v->has_more || has_rejected) && (q->reads_further || q->waiting_count <= rows_wanted(q) / 2);
     bool is_obsolete = v->is_unused && v->counters.length == 0 && is_refused(q);
 
     if (q->is_dirty || (v->exists && (wants_rows || is_worth_a_record(q) || may_report_loss(q) || is_obsolete)))
@@ -479,15 +481,35 @@ static bool is_first_of_key(const struct queue *q, const struct row *row)
     return earlier == row;
 }
 
-/* The first row that may be sent now, or NULL.  While the target fails, the rows take turns, because the cause may be one of them.
- */
-static struct row *choose_row(const struct queue *q)
+static bool may_post(const struct queue *q, const struct row *row)
 {
-    struct row *row = TAILQ_FIRST(&q->waiting), *chosen = NULL;
+    return row->request == NULL && row->retry_ms <= now_ms(q->sender) && is_first_of_key(q, row);
+}
 
-    for (uint32_t i = 0; row != NULL && i < WEBHOOK_REQUESTS_MAX; row = TAILQ_NEXT(row, link), i++) {
-        if (row->request != NULL || row->retry_ms > now_ms(q->sender) || (chosen != NULL && row->failures >= chosen->failures) ||
-            !is_first_of_key(q, row))
+/* Of the rows that may be sent now, the last one with the fewest failures, or NULL. */
+static struct row *choose_last_row(struct queue *q)
+{
+    struct row *row, *chosen = NULL;
+
+    q->reads_further = q->view.has_more && q->to->row_count + READ_AHEAD_ROWS <= TARGET_ROWS / 2;
+    TAILQ_FOREACH_REVERSE(row, &q->waiting, rows, link)
+    if ((chosen == NULL || row->failures < chosen->failures) && may_post(q, row))
+        chosen = row;
+    return chosen;
+}
+
+/* The first row that may be sent now, or NULL.  While the target fails, the cause may be any number of the first rows.  So they
+ * take turns, and every second attempt is made with the last row. */
+static struct row *choose_row(struct queue *q)
+{
+    bool tries_last = q->to->webhook.failures % 2 == 1 && (q->waiting_count > WEBHOOK_REQUESTS_MAX || q->view.has_more);
+    struct row *row = TAILQ_FIRST(&q->waiting), *chosen = tries_last ? choose_last_row(q) : NULL;
+
+    if (chosen != NULL)
+        return chosen;
+    for (uint32_t i = 0; row != NULL && i < WEBHOOK_REQUESTS_MAX; row = TAILQ_NEXT(row, link)) {
+        i += row->retry_ms <= now_ms(q->sender);
+        if ((chosen != NULL && row->failures >= chosen->failures) || !may_post(q, row))
             continue;
         chosen = row;
         if (q->to->webhook.failures == 0)
