@@ -149,22 +149,37 @@ static int lock_directory(struct gateway_core *core)
     return rc;
 }
 
-int gateway_core_init(struct gateway_core *core, const struct gateway_kind *kind, const struct gateway_options *o)
+static int create_loop(struct gateway_core *core, const char *name)
 {
-    *core = (struct gateway_core){
-        .kind = kind, .options = o, .lock_fd = -1, .journals = {.objects = &core->objects, .lease_ms = o->lease_ms},
-    };
-    int rc = lock_directory(core);
-    if (rc == 0)
-        rc = loop_new(kind->thread_name, &core->loop);
-    if (rc != 0) {
-        disk_close(&core->lock_fd);
+    int rc = loop_new(name, &core->loop);
+
+    if (rc != 0)
         return rc;
-    }
     core->objects = (struct object_client){.loop = core->loop, .timeout_ms = REQUEST_TIMEOUT_MS, .retries = 1};
+    core->journals.objects = &core->objects;
     loop_timer_init(&core->resolve, core->loop, open_client, core);
     loop_timer_set(&core->resolve, 0);
     return 0;
+}
+
+int gateway_core_init(struct gateway_core *core, const struct gateway_kind *kind, const struct gateway_options *o)
+{
+    *core = (struct gateway_core){.kind = kind, .options = o, .lock_fd = -1, .journals.lease_ms = o->lease_ms};
+    int rc = lock_directory(core);
+    if (rc == 0)
+        rc = create_loop(core, kind->thread_name);
+    if (rc != 0)
+        disk_close(&core->lock_fd);
+    return rc;
+}
+
+int gateway_core_init_further(struct gateway_core *core, const struct gateway_core *first, uint32_t index)
+{
+    char name[LOOP_NAME_BYTES];
+
+    *core = (struct gateway_core){.kind = first->kind, .options = first->options, .lock_fd = -1, .journals = first->journals};
+    snprintf(name, sizeof name, "%.11s-%u", first->kind->thread_name, index % 100);
+    return create_loop(core, name);
 }
 
 int gateway_core_start(struct gateway_core *core)

@@ -38,6 +38,9 @@ struct gateway_core {
 
 /* Creates the loop and locks the directory.  Blocks.  After an error, whose cause it logs, there is nothing to release. */
 int gateway_core_init(struct gateway_core *core, const struct gateway_kind *kind, const struct gateway_options *o);
+/* The same for a further loop of the gateway, with its own client of the cluster and a copy of first->journals.  It has no lock and
+ * no metrics port, so loop_start() starts it, and the gateway itself tells it to stop.  index: for the thread's name. */
+int gateway_core_init_further(struct gateway_core *core, const struct gateway_core *first, uint32_t index);
 /* Opens the metrics port and starts the loop.  DFS_ENOTHREAD. */
 int gateway_core_start(struct gateway_core *core);
 /* Has kind->stop() called.  `stopped` is posted to `loop` when the gateway has stopped. */
