@@ -482,6 +482,8 @@ const struct option option_table[] = {
      "Time after which an S3 connection that makes no progress is closed.", NULL},
     {"maxConnections", NULL, IN(S3), OPTION_U32, S3(max_connections), 0, 16, 1000000, NULL, "16384", NULL,
      "Maximum number of S3 connections, at most a quarter of the limit of open files; further connections get HTTP 503.", NULL},
+    {"loops", NULL, IN(S3), OPTION_U32, S3(loops), 0, 0, S3_LOOPS_MAX, NULL, "0", NULL,
+     "Number of threads that serve S3 requests; 0 means half of the CPUs that the process may use, up to 8.", NULL},
     {"metricsPort", NULL, IN(S3), OPTION_U16, S3(core.metrics_port), 0, 0, 65535, NULL, "0", "port",
      "Port for the gateway's /metrics; 0 opens no port. In `dfs server` with a master, -metricsPort has these metrics too.", NULL},
     {"metricsIp", NULL, IN(S3), OPTION_TEXT, S3(core.metrics_ip), 0, 0, 0, NULL, "127.0.0.1", "address",

@@ -14,7 +14,6 @@
 #define ASAN_UNPOISON_MEMORY_REGION(p, n) ((void)0)
 #endif
 
-#define POOLED_MIN_BYTES (64u << 10)
 #define PERIOD_MS 1000u
 
 struct spare_buffer {

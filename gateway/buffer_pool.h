@@ -10,6 +10,7 @@
 #include "net/sys/loop.h"
 
 #define BUFFER_BYTES_MAX (32u << 20)
+#define POOLED_MIN_BYTES (64u << 10) /* a smaller buffer comes from malloc(), and does not touch the pool */
 #define BUFFER_CLASSES 37u /* four sizes for each power of two, from 64 KiB to BUFFER_BYTES_MAX */
 
 /* A zeroed pool is empty, has no limit, and leaves the periods to its owner. */

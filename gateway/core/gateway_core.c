@@ -16,6 +16,7 @@
 #define REQUEST_TIMEOUT_MS 10000u
 #define METRICS_CONNECTIONS 64u
 #define RESOLVE_RETRY_MS 1000u
+#define AWAIT_POLL_MS           5u
 #define RESOLVE_LOG_INTERVAL_MS 30000u
 
 /* ---- the masters ---- */
@@ -56,6 +57,10 @@ static void open_client(void *arg)
     char error[OBJECT_ERROR_MAX] = "most of their names do not resolve";
     uint64_t more;
 
+    if (core->awaited_clients != 0) {
+        loop_timer_set(&core->resolve, AWAIT_POLL_MS);
+        return;
+    }
     text_release(&core->masters);
     core->listed_masters = core->resolved_masters = 0;
     addr_list_each(bytes_str(listed), add_if_resolvable, core);
@@ -65,6 +70,8 @@ static void open_client(void *arg)
         object_client_open(&core->objects, core->masters.data, false, &http, error) == 0) {
         use_own_admin_port(core);
         master_client_set_polling(core->objects.masters);
+        if (core->awaited_by != NULL)
+            core->awaited_by->awaited_clients--;
         if (core->resolved_masters < core->listed_masters)
             log_warning("some of the masters %s do not resolve; the gateway uses them only after a restart", listed);
         return;
@@ -72,6 +79,12 @@ static void open_client(void *arg)
     if (log_every(&gate, RESOLVE_LOG_INTERVAL_MS, &more))
         log_warning("the %s gateway waits for the masters %s: %s", core->kind->name, listed, error);
     loop_timer_set(&core->resolve, RESOLVE_RETRY_MS);
+}
+
+void gateway_core_open_before(struct gateway_core *core, struct gateway_core *first)
+{
+    core->awaited_by = first;
+    first->awaited_clients++;
 }
 
 /* ---- the metrics port ---- */

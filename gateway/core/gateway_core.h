@@ -34,6 +34,8 @@ struct gateway_core {
     struct http_server *metrics_port;
     struct loop_msg stop, *stopped;
     struct loop *owner_loop;
+    struct gateway_core *awaited_by;
+    _Atomic uint32_t awaited_clients;
 };
 
 /* Creates the loop and locks the directory.  Blocks.  After an error, whose cause it logs, there is nothing to release. */
@@ -43,6 +45,8 @@ int gateway_core_init(struct gateway_core *core, const struct gateway_kind *kind
 int gateway_core_init_further(struct gateway_core *core, const struct gateway_core *first, uint32_t index);
 /* Opens the metrics port and starts the loop.  DFS_ENOTHREAD. */
 int gateway_core_start(struct gateway_core *core);
+/* Makes `first` open its client only after this further loop has, so that what `first` reads can be used here.  Before both run. */
+void gateway_core_open_before(struct gateway_core *core, struct gateway_core *first);
 /* Has kind->stop() called.  `stopped` is posted to `loop` when the gateway has stopped. */
 void gateway_core_stop(struct gateway_core *core, struct loop *loop, struct loop_msg *stopped);
 /* Reports that.  The gateway's loop. */

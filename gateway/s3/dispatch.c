@@ -14,6 +14,7 @@
 #include "gateway/s3/s3_metrics.h"
 #include "gateway/s3/ui/ui.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
 /* ---- the target ---- */
@@ -179,9 +180,15 @@ static void begin(struct s3_request *r)
 
 static void on_request(struct http_req *http)
 {
+    struct s3_gateway *g = http->server_arg;
+
+    if (g->per_loop != NULL)
+        g = &g->per_loop[loop_index(http->loop)];
+    if (g->test_sleep_ms != 0)
+        clock_sleep_ms(g->test_sleep_ms);
     if (bucket_of_host(http).n == 0 && (s3_serve_health(http) || s3_serve_ui(http)))
         return;
-    struct s3_request *r = s3_request_new(http->server_arg, http);
+    struct s3_request *r = s3_request_new(g, http);
     if (r == NULL) {
         http_reply_error(http, 503, "out of memory");
         return;

@@ -1,11 +1,13 @@
 /* A probe needs no signature, so it gets its response from memory: the gateway calls the first partition at a fixed rate. */
 #include "gateway/s3/health.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 
 #include "gateway/s3/base/background_call.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 
 #define CALL_INTERVAL_MS 2000u
 /* Longer than a failover, which would otherwise take all gateways out of their load balancer at once. */
@@ -15,7 +17,8 @@ struct s3_health {
     struct s3_gateway *gateway;
     struct background_call call;
     struct loop_timer timer;
-    uint64_t ready_until_ms;
+    _Atomic uint64_t ready_until_ms;
+    atomic_bool is_cut_off; /* when the main loop last looked */
 };
 
 /* "-" is not a valid bucket name, but "minio" is. */
@@ -83,9 +86,11 @@ void s3_health_stop(struct s3_health *h)
     loop_timer_cancel(&h->timer);
 }
 
-bool s3_is_ready(const struct s3_health *h)
+bool s3_is_ready(struct s3_health *h)
 {
-    return loop_now_ms(h->gateway->loop) < h->ready_until_ms && !partitions_view(h->gateway->partitions).is_cut_off;
+    if (loop_is_current(h->gateway->loop))
+        h->is_cut_off = partitions_view(h->gateway->partitions).is_cut_off;
+    return clock_mono_ms() < h->ready_until_ms && !h->is_cut_off;
 }
 
 /* A signature shows that the client means an object of the bucket "minio". */

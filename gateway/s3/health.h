@@ -1,4 +1,4 @@
-/* The routes of the S3 port that load balancers and container runtimes probe.  The gateway's loop. */
+/* The routes of the S3 port that load balancers and container runtimes probe.  The main loop, unless a function says otherwise. */
 #ifndef DFS_GATEWAY_S3_HEALTH_H
 #define DFS_GATEWAY_S3_HEALTH_H
 
@@ -13,10 +13,11 @@ void s3_health_free(struct s3_health *h);
  * running gateway that holds a partition. */
 void s3_health_start(struct s3_health *h);
 void s3_health_stop(struct s3_health *h);
-bool s3_is_ready(const struct s3_health *h);
+/* Any loop.  The others learn that a gateway is unreachable from the calls on the main loop, which makes one every second. */
+bool s3_is_ready(struct s3_health *h);
 
 /* Responds and returns true if the request is such a probe.  Its host must name no bucket, and the `arg` of its server is the
- * struct s3_gateway. */
+ * main struct s3_gateway.  Any loop. */
 bool s3_serve_health(struct http_req *req);
 
 #endif

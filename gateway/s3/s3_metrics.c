@@ -1,5 +1,5 @@
-/* Only the gateway's loop counts, and any thread may read.  Rows are never removed, and a row's labels do not change once it is
- * published, so a scrape needs no lock on them.  Only buckets that exist become labels, and the number of rows is limited. */
+/* Every request loop counts, and any thread may read.  Rows are never removed, and a row's labels do not change once it is
+ * published, so only adding a row needs a lock.  Only buckets that exist become labels, and the number of rows is limited. */
 #include "gateway/s3/s3_metrics.h"
 
 #include <pthread.h>
@@ -38,10 +38,10 @@ struct row {
 };
 
 struct s3_metrics {
-    pthread_mutex_t gauges_lock;
+    pthread_mutex_t gauges_lock, rows_lock;
     struct s3_gauges gauges;
     _Atomic uint32_t row_count, latency_count;
-    uint16_t slots[SLOTS]; /* open addressing; a row's index plus 1, or 0 */
+    _Atomic uint16_t slots[SLOTS]; /* open addressing; a row's index plus 1, or 0 */
     struct row rows[ROWS_MAX];
     struct latency latencies[OPERATIONS_MAX];
 };
@@ -53,20 +53,23 @@ int s3_metrics_new(struct s3_metrics **out)
     if (m == NULL)
         return DFS_ENOMEM;
     pthread_mutex_init(&m->gauges_lock, NULL);
+    pthread_mutex_init(&m->rows_lock, NULL);
     *out = m;
     return 0;
 }
 
 void s3_metrics_free(struct s3_metrics *m)
 {
-    if (m != NULL)
-        pthread_mutex_destroy(&m->gauges_lock);
+    if (m == NULL)
+        return;
+    pthread_mutex_destroy(&m->gauges_lock);
+    pthread_mutex_destroy(&m->rows_lock);
     free(m);
 }
 
 /* ---- counting ---- */
 
-static struct latency *latency_of(struct s3_metrics *m, const char *operation)
+static struct latency *latency_of_locked(struct s3_metrics *m, const char *operation)
 {
     uint32_t count = m->latency_count;
 
@@ -80,28 +83,39 @@ static struct latency *latency_of(struct s3_metrics *m, const char *operation)
     return &m->latencies[count];
 }
 
+/* Searches from *slot on.  Without a result, *slot is the first empty one. */
+static struct row *find_row(struct s3_metrics *m, const char *operation, int status, const char *bucket, uint32_t *slot)
+{
+    for (uint16_t number; (number = m->slots[*slot]) != 0; *slot = (*slot + 1) % SLOTS) {
+        struct row *row = &m->rows[number - 1];
+
+        if (row->status == status && strcmp(row->operation, operation) == 0 && strcmp(row->bucket, bucket) == 0)
+            return row;
+    }
+    return NULL;
+}
+
 /* NULL if the row is new, and there are `limit` rows already. */
 static struct row *row_of(struct s3_metrics *m, const char *operation, int status, const char *bucket, uint32_t limit)
 {
     uint64_t seed = XXH3_64bits(operation, strlen(operation)) + (unsigned)status;
     uint32_t slot = XXH3_64bits_withSeed(bucket, strlen(bucket), seed) % SLOTS;
-    uint32_t count = m->row_count;
-    struct row *row;
+    struct row *row = find_row(m, operation, status, bucket, &slot);
 
-    for (; m->slots[slot] != 0; slot = (slot + 1) % SLOTS) {
-        row = &m->rows[m->slots[slot] - 1];
-        if (row->status == status && strcmp(row->operation, operation) == 0 && strcmp(row->bucket, bucket) == 0)
-            return row;
+    if (row != NULL)
+        return row;
+    pthread_mutex_lock(&m->rows_lock);
+    uint32_t count = m->row_count;
+    if ((row = find_row(m, operation, status, bucket, &slot)) == NULL && count < limit) {
+        row = &m->rows[count];
+        row->operation = operation;
+        row->status = status;
+        row->latency = latency_of_locked(m, operation);
+        snprintf(row->bucket, sizeof row->bucket, "%s", bucket);
+        m->slots[slot] = (uint16_t)(count + 1);
+        m->row_count = count + 1;
     }
-    if (count >= limit)
-        return NULL;
-    row = &m->rows[count];
-    row->operation = operation;
-    row->status = status;
-    row->latency = latency_of(m, operation);
-    snprintf(row->bucket, sizeof row->bucket, "%s", bucket);
-    m->slots[slot] = (uint16_t)(count + 1);
-    m->row_count = count + 1;
+    pthread_mutex_unlock(&m->rows_lock);
     return row;
 }
 

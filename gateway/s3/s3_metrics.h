@@ -1,4 +1,4 @@
-/* The metrics and the access log of the S3 gateway.  The gateway's loop. */
+/* The metrics and the access log of the S3 gateway.  Any of its loops. */
 #ifndef DFS_GATEWAY_S3_S3_METRICS_H
 #define DFS_GATEWAY_S3_S3_METRICS_H
 

@@ -1,4 +1,4 @@
-/* The S3 gateway as a daemon.  It is only a client of the cluster, and runs on one loop of its own.  gateway/s3/DESIGN.md describes
+/* The S3 gateway as a daemon.  It is only a client of the cluster, and runs on loops of its own.  gateway/s3/DESIGN.md describes
  * its parts.  These functions belong to the main thread. */
 #ifndef DFS_GATEWAY_S3_S3_SERVER_H
 #define DFS_GATEWAY_S3_S3_SERVER_H

@@ -6,6 +6,8 @@
 #include "gateway/s3/base/s3_options.h"
 #include "gateway/s3/declarations.h"
 
+#define S3_LOOPS_MAX 64u
+
 struct s3_server_options {
     struct gateway_options core;
     struct s3_options service;
@@ -18,6 +20,7 @@ struct s3_server_options {
     struct s3_declarations declared;      /* in that file and in the environment */
     uint16_t port, peer_port;
     uint32_t partitions;
+    uint32_t loops; /* for requests; 0: by the number of CPUs */
     uint32_t idle_timeout_s, max_connections;
     uint64_t cache_bytes;
 };

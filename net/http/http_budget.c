@@ -23,7 +23,7 @@ void budget_forget(struct http_conn *c)
         return;
     TAILQ_REMOVE(&a->conns, c, account_link);
     a->bytes -= c->charged_bytes;
-    a->count--;
+    __atomic_store_n(&a->count, a->count - 1, __ATOMIC_RELAXED);
     c->account = ACCOUNT_NONE;
 }
 
@@ -34,7 +34,7 @@ static void enter_account(struct http_conn *c, enum account_kind kind, uint64_t 
     c->account = (uint8_t)kind;
     c->charged_bytes = bytes;
     a->bytes += bytes;
-    a->count++;
+    __atomic_store_n(&a->count, a->count + 1, __ATOMIC_RELAXED);
     TAILQ_INSERT_TAIL(&a->conns, c, account_link);
 }
 

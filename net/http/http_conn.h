@@ -29,6 +29,7 @@
 #include "net/http/http_server.h"
 #include "net/listener.h"
 #include "net/mux.h"
+#include "net/sys/loop_signal.h"
 #include "net/sys/sock.h"
 
 #define READ_BUFFER_BYTES 16384u
@@ -95,7 +96,7 @@ enum account_kind {
 struct account {
     TAILQ_HEAD(, http_conn) conns;
     uint64_t bytes;
-    uint32_t count;
+    uint32_t count; /* written by its lane, read by any: relaxed atomic */
 };
 
 struct lane_stats {
@@ -126,6 +127,8 @@ struct http_lane {
     uint32_t big_heads;
     uint64_t kept_bytes;
     struct account accounts[ACCOUNTS];
+    uint32_t owed_evictions; /* denied connections in whose place other lanes have admitted new ones; atomic */
+    struct loop_signal evict;
 
     uint64_t date_s;
     uint32_t date_len;

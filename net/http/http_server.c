@@ -30,16 +30,46 @@ static struct http_lane *lane_of(struct http_server *s, const struct loop *loop)
     return NULL;
 }
 
-/* Connections that were refused at the limit count as denied.  Closing one in vain would take the 503 from a client that is
- * still sending, so nothing is closed if there are fewer than `count`. */
-static bool evict_denied(struct http_lane *lane, uint32_t count)
+static void evict_owed(void *arg)
 {
+    struct http_lane *lane = arg;
     struct account *denied = &lane->accounts[ACCOUNT_DENIED];
 
-    if (denied->count < count)
-        return false;
-    while (count-- > 0)
+    for (uint32_t n = __atomic_exchange_n(&lane->owed_evictions, 0, __ATOMIC_RELAXED); n > 0 && denied->count > 0; n--)
         conn_evict(TAILQ_FIRST(&denied->conns));
+}
+
+static uint32_t denied_in(const struct http_lane *lane)
+{
+    return __atomic_load_n(&lane->accounts[ACCOUNT_DENIED].count, __ATOMIC_RELAXED);
+}
+
+/* Connections that were refused at the limit count as denied.  Closing one in vain would take the 503 from a client that is
+ * still sending, so nothing is closed if there are fewer than `count`.  Other lanes close theirs a moment later, and those that
+ * they still owe are part of `count`. */
+static bool evict_denied(struct http_lane *own, uint32_t count)
+{
+    struct http_server *s = own->server;
+    uint32_t denied = 0, owed = 0;
+
+    for (const struct http_lane *lane = s->lanes; lane < s->lanes + s->lane_count; lane++) {
+        denied += denied_in(lane);
+        owed += __atomic_load_n(&lane->owed_evictions, __ATOMIC_RELAXED);
+    }
+    if (denied < count)
+        return false;
+    for (uint32_t i = 0; i < s->lane_count && owed < count; i++) {
+        struct http_lane *lane = &s->lanes[((uint32_t)(own - s->lanes) + i) % s->lane_count];
+        uint32_t has = denied_in(lane), owes = __atomic_load_n(&lane->owed_evictions, __ATOMIC_RELAXED);
+        uint32_t share = has > owes ? (uint32_t)min_u64(has - owes, count - owed) : 0;
+
+        owed += share;
+        __atomic_add_fetch(&lane->owed_evictions, share, __ATOMIC_RELAXED);
+        if (lane == own)
+            evict_owed(lane);
+        else if (share != 0)
+            loop_signal_raise(&lane->evict);
+    }
     return true;
 }
 
@@ -84,8 +114,10 @@ int http_server_new(const struct http_server_options *o, struct http_server **ou
     ip_quota_init(&s->ip_quota, o->connections_per_ip);
     s->lanes = lanes;
     s->lane_count = o->loop_count;
-    for (uint32_t i = 0; i < o->loop_count; i++)
+    for (uint32_t i = 0; i < o->loop_count; i++) {
         lane_init(&lanes[i], s, o->loops[i]);
+        loop_signal_init(&lanes[i].evict, o->loops[i], evict_owed, &lanes[i]);
+    }
 
     struct listener_options lo = {
         .accept_loop = o->accept_loop,
@@ -156,6 +188,8 @@ void http_server_free(struct http_server *s)
         loop_run_posted(s->lanes[i].loop); /* sockets on their way, results of work elsewhere */
         all &= lane_release(&s->lanes[i]);
     }
+    for (uint32_t i = 0; i < s->lane_count; i++)
+        loop_signal_release(&s->lanes[i].evict);
     if (!all) {
         log_error("the HTTP server was freed with requests in progress: their memory is not released");
         return;

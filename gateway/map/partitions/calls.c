@@ -156,6 +156,8 @@ void partition_cancel(struct partition_call *call)
 {
     struct partition_exchange *x = call->exchange;
 
+    if (call->envelope != NULL)
+        proxy_cancel(call);
     if (x == NULL)
         return;
     call->exchange = NULL;

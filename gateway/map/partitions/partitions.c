@@ -48,6 +48,8 @@ int partition_start(struct partitions *p, struct partition_call *call)
         return DFS_ETOOBIG;
     if (p->is_freeing)
         return DFS_ECANCELLED;
+    if (p->proxy != NULL)
+        return proxy_start(p->proxy, call);
     if (p->count == 0)
         label_want(p);
     struct partition *part = partition_get(p, call->index);
@@ -62,6 +64,8 @@ void partitions_derive_key(const struct partitions *p, struct partition_key *key
 
 struct partitions_view partitions_view(const struct partitions *p)
 {
+    if (p->proxy != NULL)
+        return proxy_view(p->proxy);
     bool has_company = loop_now_ms(p->loop) < p->company_ms;
 
     return (struct partitions_view){
@@ -105,10 +109,8 @@ void partitions_stop(struct partitions *p, void (*stopped)(void *arg), void *arg
     loop_timer_set(&p->stop_timer, 0);
 }
 
-void partitions_free(struct partitions *p)
+static void release_owner(struct partitions *p)
 {
-    if (p == NULL)
-        return;
     p->is_stopping = p->is_freeing = true;
     label_release(p);
     placement_stop(p);
@@ -130,6 +132,16 @@ void partitions_free(struct partitions *p)
     calls_free_spares(p);
     map_cache_free(p->cache);
     loop_timer_release(&p->stop_timer);
+}
+
+void partitions_free(struct partitions *p)
+{
+    if (p == NULL)
+        return;
+    if (p->proxy != NULL)
+        proxy_release(p->proxy);
+    else
+        release_owner(p);
     sodium_memzero(p->secret, sizeof p->secret);
     free(p);
 }

@@ -1,6 +1,6 @@
 /* A set of maps, the partitions, that the gateways of one service share.  Each partition is held by one gateway, which runs its
  * transactions; the others send their requests there.  The partitions spread evenly over the running gateways, and those of a lost
- * gateway move to the others.  Everything here runs on the loop of the journal client. */
+ * gateway move to the others.  Everything here runs on the loop of the journal client, or on that of a proxy. */
 #ifndef DFS_GATEWAY_MAP_PARTITIONS_PARTITIONS_H
 #define DFS_GATEWAY_MAP_PARTITIONS_PARTITIONS_H
 
@@ -82,6 +82,11 @@ void partitions_stop(struct partitions *p, void (*stopped)(void *arg), void *arg
 /* Ends what is left as in a crash; calls get no done().  Also allowed after the loop has ended.  NULL is allowed. */
 void partitions_free(struct partitions *p);
 
+/* Lets another loop call the partitions of `owner`.  The proxy serves partition_start() for transactions, partitions_key_for() and
+ * partitions_view(), which gives the owner's view at the end of the proxy's latest call.  It is created before both loops run.  It
+ * is freed after both have ended and its calls have been cancelled, and before the owner.  DFS_ENOMEM, DFS_ENOSPC. */
+int partitions_new_proxy(struct partitions *owner, struct loop *loop, struct partitions **out);
+
 /* What is known once any call has succeeded.
  *
  * `gateways` lets a gateway skip the wait for the caches of others.  Suppose that every gateway uses the result of a call for at
@@ -131,6 +136,7 @@ struct partition_call {
 
     /* private */
     struct partition_exchange *exchange;
+    struct partition_envelope *envelope; /* instead, at a proxy */
 };
 
 /* Returns 0 if done() will be called.  DFS_ENOMEM, DFS_ETOOBIG, DFS_EINVAL. */

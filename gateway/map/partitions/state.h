@@ -171,6 +171,9 @@ struct partitions {
     size_t key_bytes;     /* the same for requests with a key, with their tasks and responses */
     struct log_gate rejection_gate;
 
+    LIST_HEAD(, partition_proxy) proxies;
+    struct partition_proxy *proxy; /* if this is a proxy, which has nothing else but `loop` and the label */
+
     bool is_stopping, is_freeing;
     struct loop_timer stop_timer;
     void (*stopped)(void *arg);
@@ -256,6 +259,15 @@ void calls_fail(struct partition *part, int rc);
 /* Ends all calls without done(). */
 void calls_release(struct partition *part);
 void calls_free_spares(struct partitions *p);
+
+/* ---- proxy.c ---- */
+
+/* In place of partition_start(), partition_cancel() and partitions_view(). */
+int proxy_start(struct partition_proxy *x, struct partition_call *call);
+void proxy_cancel(struct partition_call *call);
+struct partitions_view proxy_view(const struct partition_proxy *x);
+/* Runs the messages of both loops, which frees the cancelled calls, and frees x. */
+void proxy_release(struct partition_proxy *x);
 
 /* ---- peer_client.c ---- */
 

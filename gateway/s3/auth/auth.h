@@ -4,12 +4,12 @@
 
 #include "gateway/s3/base/request.h"
 
-/* The gateway's caches of signing keys and parsed policies.  DFS_ENOMEM. */
-int s3_auth_new(struct s3_auth **out);
+/* A loop's caches of signing keys and parsed policies.  The ranks of keys are those of `main`, if given.  DFS_ENOMEM. */
+int s3_auth_new(struct s3_auth *main, struct s3_auth **out);
 /* NULL is allowed. */
 void s3_auth_free(struct s3_auth *a);
 /* Ranks an unparsed head by whether the key that it names had a right when it was last used.  A form is doubtful, because its key
- * is in the body.  The rank proves nothing, and only decides which request is read first. */
+ * is in the body.  The rank proves nothing, and only decides which request is read first.  Any loop. */
 enum head_rank s3_auth_rank_head(const struct s3_auth *a, struct bytes head);
 
 /* Verifies the signature of a header, a link or a form, and sets signer, session, extra_headers, content_length and content_sha256.

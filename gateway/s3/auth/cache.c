@@ -1,6 +1,7 @@
 /* All tables are direct-mapped: a new entry replaces the one in its slot. */
 #include "gateway/s3/auth/cache.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <xxhash.h>
 
@@ -15,6 +16,7 @@
 #define SESSION_SLOTS     1024u
 #define POLICY_SLOTS 1024u
 #define ID_SLOTS          8192u
+#define RANK_MASK         UINT64_C(3)
 #define CACHED_SECRET_MAX 128u
 #define LOG_INTERVAL_MS 60000u
 
@@ -30,23 +32,23 @@ struct cached_policy {
     struct policy *policy;
 };
 
-struct used_key {
-    uint64_t id_hash;
-    enum head_rank rank;
-};
-
 struct s3_auth {
     struct cached_key keys[KEY_SLOTS];
     struct cached_policy policies[POLICY_SLOTS], key_policies[POLICY_SLOTS];
     struct s3_session *sessions[SESSION_SLOTS];
-    struct used_key used_keys[ID_SLOTS];
+    _Atomic uint64_t *used_keys, own_used_keys[ID_SLOTS]; /* the hash of an id, with its rank in the lowest bits */
     struct text_buffer scratch;
 };
 
-int s3_auth_new(struct s3_auth **out)
+int s3_auth_new(struct s3_auth *main, struct s3_auth **out)
 {
-    *out = calloc(1, sizeof **out);
-    return *out != NULL ? 0 : DFS_ENOMEM;
+    struct s3_auth *a = calloc(1, sizeof *a);
+
+    if (a == NULL)
+        return DFS_ENOMEM;
+    a->used_keys = main != NULL ? main->used_keys : a->own_used_keys;
+    *out = a;
+    return 0;
 }
 
 static void clear_policy(struct cached_policy *c)
@@ -149,11 +151,10 @@ static uint64_t hash_of_id(struct bytes text)
 void s3_auth_note_key(struct s3_auth *a, struct bytes id, const S3__AccessKey *key)
 {
     uint64_t hash = hash_of_id(id);
-    struct used_key *slot = &a->used_keys[hash % ID_SLOTS];
-    if (key != NULL)
-        *slot = (struct used_key){hash, s3_key_has_rights(key) ? HEAD_PROMISING : HEAD_DOUBTFUL};
-    else if (slot->id_hash == hash)
-        slot->rank = HEAD_DOUBTFUL;
+    _Atomic uint64_t *slot = &a->used_keys[hash % ID_SLOTS];
+    uint64_t known = *slot, noted = (hash & ~RANK_MASK) | (key != NULL && s3_key_has_rights(key) ? HEAD_PROMISING : HEAD_DOUBTFUL);
+    if (noted != known && (key != NULL || (known ^ hash) <= RANK_MASK))
+        *slot = noted;
 }
 
 enum head_rank s3_auth_rank_head(const struct s3_auth *a, struct bytes head)
@@ -165,8 +166,8 @@ enum head_rank s3_auth_rank_head(const struct s3_auth *a, struct bytes head)
             continue;
         id += strlen(before_id[i]);
         uint64_t hash = hash_of_id(bytes_of(id, (size_t)(head.p + head.n - id)));
-        const struct used_key *slot = &a->used_keys[hash % ID_SLOTS];
-        return slot->id_hash == hash ? slot->rank : HEAD_UNKNOWN;
+        uint64_t known = a->used_keys[hash % ID_SLOTS];
+        return (known ^ hash) <= RANK_MASK ? (enum head_rank)(known & RANK_MASK) : HEAD_UNKNOWN;
     }
     return bytes_has_iprefix(head, BYTES_LIT("POST ")) ? HEAD_DOUBTFUL : HEAD_UNKNOWN;
 }

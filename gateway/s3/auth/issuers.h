@@ -1,12 +1,13 @@
-/* Fetches and caches the public keys of the OIDC issuers that roles name.  DESIGN.md says when.  The gateway's loop. */
+/* Fetches and caches the public keys of the OIDC issuers that roles name.  DESIGN.md says when.  All loops share the keys,
+ * and each has a struct s3_issuers. */
 #ifndef DFS_GATEWAY_S3_AUTH_ISSUERS_H
 #define DFS_GATEWAY_S3_AUTH_ISSUERS_H
 
 #include "gateway/s3/auth/web_token.h"
 #include "gateway/s3/base/request.h"
 
-/* DFS_ENOMEM. */
-int s3_issuers_new(struct loop *loop, struct s3_issuers **out);
+/* `main` is NULL, or those of the main loop, which are freed last.  Before the loops run.  DFS_ENOMEM. */
+int s3_issuers_new(struct loop *loop, struct s3_issuers *main, struct s3_issuers **out);
 /* After all requests have ended.  NULL is allowed. */
 void s3_issuers_free(struct s3_issuers *all);
 

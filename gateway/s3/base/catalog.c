@@ -1,8 +1,12 @@
 /* A request never sees a value that was replaced more than S3_CATALOG_TTL_MS before it arrived, and is never told that something
  * is missing that existed when it arrived.  So a value ages from the sending of the call that fetched it, and a request that joins
- * a call in flight does not accept every outcome of that call: it may have to wait for the next one. */
+ * a call in flight does not accept every outcome of that call: it may have to wait for the next one.
+ *
+ * The catalogs of all loops share a count of the changes for each chain.  An entry compares it before it is used, so a change takes
+ * effect on every loop at once, without a message. */
 #include "gateway/s3/base/catalog.h"
 
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/queue.h>
 #include <xxhash.h>
@@ -18,7 +22,9 @@
 #define EVICT_INTERVAL_MS 1000u
 #define LOG_INTERVAL_MS 10000u
 #define CHAINS 4096u
-#define CACHED_BYTES_MAX (16u << 20) /* beyond it, a value serves only the requests that have waited for it */
+/* For all loops together, but each may have the minimum.  Beyond it, a value serves only the requests that have waited for it. */
+#define CACHED_BYTES_MAX  (16u << 20)
+#define CACHED_BYTES_MIN  (2u << 20)
 
 enum kind { KEY, BUCKET };
 
@@ -54,6 +60,7 @@ struct entry {
     enum { IDLE, FETCHING_ENTRY, FETCHING_VALUE, REFRESHING_BUCKET } state;
     bool is_outdated; /* this gateway has made a change since the call was sent */
     uint64_t sent_ms;
+    uint32_t chain, seen_changes;
 
     enum kind kind;
     char name[];
@@ -62,12 +69,17 @@ LIST_HEAD(chain, entry);
 
 struct s3_catalog {
     struct s3_gateway *gateway;
+    struct s3_catalog *main; /* this one, or that of the main loop */
     bool is_open;
-    bool lacks_servers; /* why it is not open */
-    uint64_t seed, cached_bytes;
+    uint64_t cached_bytes, cached_bytes_max;
     uint32_t entry_count;
     struct loop_timer evict;
     struct chain chains[CHAINS];
+
+    /* Used only in the main one, by all loops. */
+    uint64_t seed;
+    atomic_bool lacks_servers; /* why the catalogs are not open */
+    _Atomic uint32_t changes[CHAINS];
 };
 
 /* ---- entries and values ---- */
@@ -88,16 +100,27 @@ static void drop_value(struct entry *e)
     e->value = NULL;
 }
 
-static struct chain *chain_of(struct s3_catalog *c, const char *name)
+static uint32_t chain_of(const struct s3_catalog *c, const char *name)
 {
-    return &c->chains[XXH3_64bits_withSeed(name, strlen(name), c->seed) % CHAINS];
+    return XXH3_64bits_withSeed(name, strlen(name), c->main->seed) % CHAINS;
+}
+
+static void notice_changes(struct entry *e)
+{
+    uint32_t changes = e->catalog->main->changes[e->chain];
+
+    if (changes != e->seen_changes) {
+        e->seen_changes = changes;
+        drop_value(e);
+        e->is_outdated = true;
+    }
 }
 
 static struct entry *find_entry(struct s3_catalog *c, enum kind kind, const char *name)
 {
     struct entry *e;
 
-    LIST_FOREACH(e, chain_of(c, name), link)
+    LIST_FOREACH (e, &c->chains[chain_of(c, name)], link)
         if (e->kind == kind && strcmp(e->name, name) == 0)
             break;
     return e;
@@ -116,7 +139,8 @@ static struct entry *add_entry(struct s3_catalog *c, enum kind kind, const char 
     e->kind = kind;
     e->call.done = on_response;
     memcpy(e->name, name, bytes);
-    LIST_INSERT_HEAD(chain_of(c, name), e, link);
+    e->chain = chain_of(c, name);
+    LIST_INSERT_HEAD(&c->chains[e->chain], e, link);
     if (c->entry_count++ == 0)
         loop_timer_set(&c->evict, EVICT_INTERVAL_MS);
     return e;
@@ -232,10 +256,11 @@ static void finish_fetch(struct entry *e, struct value *v, enum s3_error error)
 {
     struct s3_catalog *c = e->catalog;
     struct lookups resumed = LIST_HEAD_INITIALIZER(resumed);
-    uint64_t expires_ms = v != NULL && !e->is_outdated ? e->sent_ms + S3_CATALOG_TTL_MS : 0;
 
+    notice_changes(e);
+    uint64_t expires_ms = v != NULL && !e->is_outdated ? e->sent_ms + S3_CATALOG_TTL_MS : 0;
     drop_value(e);
-    if (expires_ms != 0 && c->cached_bytes + v->arena.total <= CACHED_BYTES_MAX) {
+    if (expires_ms != 0 && c->cached_bytes + v->arena.total <= c->cached_bytes_max) {
         e->value = v;
         e->expires_ms = expires_ms;
         v->references++;
@@ -323,7 +348,10 @@ static void find(struct s3_request *r, enum kind kind, const char *name, const s
     struct entry *e = find_entry(c, kind, name);
     if (e == NULL && (e = add_entry(c, kind, name)) == NULL) {
         s3_fail(r, S3_SLOW_DOWN);
-    } else if (e->value == NULL || l->arrived_ms >= e->expires_ms) {
+        return;
+    }
+    notice_changes(e);
+    if (e->value == NULL || l->arrived_ms >= e->expires_ms) {
         wait_in(&e->waiting, l);
         fetch(e);
     } else {
@@ -345,23 +373,18 @@ void s3_find_bucket(struct s3_request *r, const char *name, void (*next)(struct 
 
 /* ---- changes ---- */
 
-static void invalidate(struct s3_catalog *c, enum kind kind, const char *name)
+static void invalidate(struct s3_catalog *c, const char *name)
 {
-    struct entry *e = find_entry(c, kind, name);
-
-    if (e != NULL) {
-        drop_value(e);
-        e->is_outdated = true;
-    }
+    c->main->changes[chain_of(c, name)]++;
 }
 
 void s3_catalog_changed(struct s3_request *r, s3_step *next)
 {
     struct s3_gateway *g = r->gateway;
 
-    invalidate(g->catalog, BUCKET, r->bucket_name);
+    invalidate(g->catalog, r->bucket_name);
     if (r->signer != NULL)
-        invalidate(g->catalog, KEY, r->signer->id);
+        invalidate(g->catalog, r->signer->id);
     if (partitions_view(g->partitions).gateways == 1)
         next(r);
     else
@@ -395,7 +418,7 @@ static void on_evict(void *arg)
     }
     if (c->entry_count > 0)
         loop_timer_set(&c->evict, EVICT_INTERVAL_MS);
-    resume_all(&overdue, NULL, !c->is_open && c->lacks_servers ? S3_TOO_FEW_SERVERS : S3_SERVICE_UNAVAILABLE);
+    resume_all(&overdue, NULL, !c->is_open && c->main->lacks_servers ? S3_TOO_FEW_SERVERS : S3_SERVICE_UNAVAILABLE);
 }
 
 int s3_catalog_new(struct s3_gateway *g, struct s3_catalog **out)
@@ -405,6 +428,8 @@ int s3_catalog_new(struct s3_gateway *g, struct s3_catalog **out)
     if (c == NULL)
         return DFS_ENOMEM;
     c->gateway = g;
+    c->main = g->main != NULL ? g->main->catalog : c;
+    c->cached_bytes_max = max_u64(CACHED_BYTES_MAX / max_u64(g->loop_count, 1), CACHED_BYTES_MIN);
     c->seed = rand_u64();
     loop_timer_init(&c->evict, g->loop, on_evict, c);
     *out = c;
@@ -413,7 +438,7 @@ int s3_catalog_new(struct s3_gateway *g, struct s3_catalog **out)
 
 void s3_catalog_explain_wait(struct s3_catalog *c, const char *why)
 {
-    c->lacks_servers = s3_error_of_cause(DFS_EUNAVAILABLE, why) == S3_TOO_FEW_SERVERS;
+    c->main->lacks_servers = s3_error_of_cause(DFS_EUNAVAILABLE, why) == S3_TOO_FEW_SERVERS;
 }
 
 void s3_catalog_open(struct s3_catalog *c)

@@ -1,4 +1,4 @@
-/* Finds access keys and buckets, and caches them for a second.  What does not exist is not cached.  The gateway's loop. */
+/* Finds access keys and buckets, and caches them for a second.  What does not exist is not cached.  Each loop has a catalog. */
 #ifndef DFS_GATEWAY_S3_BASE_CATALOG_H
 #define DFS_GATEWAY_S3_BASE_CATALOG_H
 
@@ -8,11 +8,11 @@
 /* This long after a change has been acknowledged, no gateway uses the previous value.  The margin is for clocks that drift. */
 #define S3_CATALOG_SETTLE_MS (S3_CATALOG_TTL_MS + 20u)
 
-/* DFS_ENOMEM. */
+/* The catalog of g->main, if there is one, must outlive this one.  DFS_ENOMEM. */
 int s3_catalog_new(struct s3_gateway *g, struct s3_catalog **out);
 /* Lookups of keys wait for this call, so that none of them misses the admin key that the gateway stores at its start. */
 void s3_catalog_open(struct s3_catalog *c);
-/* Until then, lookups that have waited too long fail with the error for this cause. */
+/* Until then, lookups on all loops that have waited too long fail with the error for this cause. */
 void s3_catalog_explain_wait(struct s3_catalog *c, const char *why);
 /* After all requests have ended.  NULL is allowed. */
 void s3_catalog_free(struct s3_catalog *c);

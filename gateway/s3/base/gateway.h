@@ -1,4 +1,6 @@
-/* What all requests of an S3 gateway share.  gateway/s3/s3_server.c creates it.  It belongs to the gateway's loop. */
+/* What the requests on one loop of an S3 gateway share.  gateway/s3/s3_server.c creates it.  It belongs to that loop, which the
+ * other headers call the gateway's loop.  The loop of the partitions has the main one, which serves the requests too if there is no
+ * other. */
 #ifndef DFS_GATEWAY_S3_BASE_GATEWAY_H
 #define DFS_GATEWAY_S3_BASE_GATEWAY_H
 
@@ -25,6 +27,10 @@
 
 struct s3_gateway {
     const struct s3_options *options;
+    struct s3_gateway *main;        /* NULL in the main one, whose parts own what all loops share */
+    struct s3_gateway *per_loop;    /* in the main one: those of the request loops by loop_index(), or NULL */
+    uint32_t loop_count;            /* that serve requests */
+    uint32_t test_sleep_ms;         /* DFS_TEST_S3_SLEEP_MS: each request blocks its loop for so long */
     char endpoint[S3_ENDPOINT_MAX]; /* of the S3 port, for the status */
     char unprovisioned[S3_UNPROVISIONED_MAX]; /* for the status too: see struct s3_report */
     uint16_t port;
@@ -36,8 +42,8 @@ struct s3_gateway {
     struct s3_auth *auth;       /* gateway/s3/auth/auth.h */
     struct s3_issuers *issuers; /* gateway/s3/auth/issuers.h */
     struct s3_data *data;       /* gateway/s3/data/data.h */
-    struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h */
-    struct s3_health *health;   /* gateway/s3/health.h */
+    struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h; one for all loops */
+    struct s3_health *health;   /* gateway/s3/health.h; one for all loops */
     struct clock_guard clock;   /* of the sweeps */
     LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */
 };

@@ -1,11 +1,13 @@
 /* Divides -poolMB among the requests.  Each kind of buffer has its own share and its own queue, so that no kind waits behind
- * another.  Private to this directory; the gateway's loop. */
+ * another.  All loops share one budget, and each uses it through a struct chunk_memory of its own.  Private to this directory. */
 #ifndef DFS_GATEWAY_S3_DATA_CHUNK_MEMORY_H
 #define DFS_GATEWAY_S3_DATA_CHUNK_MEMORY_H
 
+#include <pthread.h>
 #include <sys/queue.h>
 
 #include "gateway/buffer_pool.h"
+#include "net/sys/loop_signal.h"
 
 enum memory_share {
     SHARE_SMALL, /* uploads of small bodies */
@@ -19,7 +21,8 @@ enum memory_share {
 struct memory_lease {
     enum memory_share share;
     uint32_t bytes;
-    /* The wait has ended.  `buffer` is NULL if memory has run out.  Never called inside a function of this header. */
+    /* The wait has ended.  `buffer` is NULL if memory has run out.  Never called inside a function of this header.
+     * A lease without it never waits, so it may exceed the share if another loop has just taken the room that its owner saw. */
     void (*granted)(struct memory_lease *l);
     /* May be NULL.  Others are waiting, and the owner is still filling the buffer at deadline_ms.  It must stop, and release the
      * buffer soon. */
@@ -30,23 +33,45 @@ struct memory_lease {
 
     /* private */
     enum { LEASE_IDLE, LEASE_WAITING, LEASE_FILLING, LEASE_HELD } state;
+    struct chunk_memory *memory; /* of the loop on which it waits */
     TAILQ_ENTRY(memory_lease) link;
 };
 
-struct chunk_memory {
-    struct buffer_pool pool;
+TAILQ_HEAD(memory_lease_list, memory_lease);
+
+struct memory_budget {
+    pthread_mutex_t lock; /* for the members of the queues that are not atomic */
     struct memory_queue {
-        uint64_t limit_bytes, used_bytes;
-        TAILQ_HEAD(memory_lease_list, memory_lease) waiting, filling;
+        uint64_t limit_bytes;
+        _Atomic uint64_t used_bytes;
+        _Atomic uint32_t waiting_count;
+        struct memory_lease_list waiting;
         uint64_t stalls_until_ms; /* until then, the queue is assumed to have clients that have stalled */
         bool served_newest;
-    } queues[SHARE_NONE + 1];
-    struct loop_timer timer;
+    } queues[SHARE_NONE];
+    struct chunk_memory *users; /* fixed while the loops run */
+
+    pthread_mutex_t pool_lock;
+    struct buffer_pool pool;
+    uint64_t period_end_ms;
+};
+
+struct chunk_memory {
+    struct memory_budget *budget;
+    struct chunk_memory *next_user;
+    struct memory_lease_list filling[SHARE_NONE + 1];
+    struct loop_timer timer, shrink;
+    struct loop_signal wake;
 };
 
 /* Allocates nothing yet. */
-void chunk_memory_init(struct chunk_memory *m, struct loop *loop, uint64_t limit_bytes);
-/* After all leases have ended. */
+void memory_budget_init(struct memory_budget *b, uint64_t limit_bytes);
+/* After its users have been released. */
+void memory_budget_release(struct memory_budget *b);
+
+/* Before the loops run. */
+void chunk_memory_init(struct chunk_memory *m, struct memory_budget *b, struct loop *loop);
+/* After the loops have ended, and the requests on all of them. */
 void chunk_memory_release(struct chunk_memory *m);
 
 /* Whether a lease would be granted at once. */

@@ -1,4 +1,4 @@
-/* What the transfers of one gateway share.  Private to this directory; the gateway's loop. */
+/* What the transfers on one loop share.  Private to this directory; the gateway's loop. */
 #ifndef DFS_GATEWAY_S3_DATA_CONTEXT_H
 #define DFS_GATEWAY_S3_DATA_CONTEXT_H
 
@@ -10,20 +10,37 @@
 
 #define TROUBLE_LOG_MS 10000u /* between two messages about the same kind of failure */
 
+TAILQ_HEAD(document_list, document_receiver);
+
 /* The large documents of anonymous or of signed requests. */
 struct document_budget {
     size_t used_bytes;
-    TAILQ_HEAD(, document_receiver) incomplete; /* the first has been silent for the longest time */
+    struct document_list incomplete; /* the first has been silent for the longest time */
+};
+
+/* What all loops share.  The data of the main loop owns it. */
+struct data_budgets {
+    struct memory_budget chunks;
+    pthread_mutex_t documents_lock;      /* also for each loop's list of evicted documents */
+    struct document_budget documents[2]; /* anonymous, signed */
+    struct hash_threads hashing;
 };
 
 struct s3_data {
     struct s3_gateway *gateway;
+    struct data_budgets *budgets;
     struct writer writer;
     struct grant_pool grants;
     struct chunk_memory memory;
-    struct document_budget documents[2]; /* anonymous, signed */
+    struct document_list evicted; /* documents that have lost their room, and that this loop has yet to reject */
+    struct loop_signal has_evicted;
     struct hash_pool hashes;
-    struct master_keys keys;
+    struct master_keys keys; /* those of the main loop, which releases them */
+
+    struct data_budgets own_budgets; /* used only on the main loop */
 };
+
+/* Rejects the documents in `evicted` of a struct s3_data. */
+void documents_reject_evicted(void *data);
 
 #endif

@@ -54,6 +54,22 @@ static uint64_t pool_limit_bytes(const struct s3_options *o)
     return limit_bytes;
 }
 
+static int init_shared(struct s3_data *d)
+{
+    const struct s3_gateway *g = d->gateway;
+    struct data_budgets *b = d->budgets = &d->own_budgets;
+
+    memory_budget_init(&b->chunks, pool_limit_bytes(g->options));
+    pthread_mutex_init(&b->documents_lock, NULL);
+    for (size_t i = 0; i < ARRAY_LEN(b->documents); i++)
+        TAILQ_INIT(&b->documents[i].incomplete);
+
+    int rc = g->options->key_file[0] != '\0' ? master_keys_read(&d->keys, g->options->key_file) : 0;
+    if (rc == 0 && (rc = hash_threads_init(&b->hashing, g->loop_count)) != 0)
+        log_error("cannot start the S3 gateway: %s", dfs_err_text(rc));
+    return rc;
+}
+
 int s3_data_new(struct s3_gateway *g, struct s3_data **out)
 {
     const char *why = openssl_init();
@@ -70,13 +86,15 @@ int s3_data_new(struct s3_gateway *g, struct s3_data **out)
     d->gateway = g;
     d->writer.client = g->objects;
     grant_pool_init(&d->grants, &d->writer, &g->partitions, &grant_service, g);
-    chunk_memory_init(&d->memory, g->loop, pool_limit_bytes(g->options));
-    for (size_t i = 0; i < ARRAY_LEN(d->documents); i++)
-        TAILQ_INIT(&d->documents[i].incomplete);
-
-    int rc = g->options->key_file[0] != '\0' ? master_keys_read(&d->keys, g->options->key_file) : 0;
-    if (rc == 0 && (rc = hash_pool_init(&d->hashes, g->loop)) != 0)
-        log_error("cannot start the S3 gateway: %s", dfs_err_text(rc));
+    if (g->main != NULL) {
+        d->budgets = g->main->data->budgets;
+        d->keys = g->main->data->keys;
+    }
+    int rc = g->main == NULL ? init_shared(d) : 0;
+    chunk_memory_init(&d->memory, &d->budgets->chunks, g->loop);
+    TAILQ_INIT(&d->evicted);
+    loop_signal_init(&d->has_evicted, g->loop, documents_reject_evicted, d);
+    hash_pool_init(&d->hashes, &d->budgets->hashing, g->loop);
     if (rc != 0) {
         s3_data_free(d);
         return rc;
@@ -97,6 +115,11 @@ void s3_data_free(struct s3_data *d)
     hash_pool_release(&d->hashes); /* first: an upload keeps its buffers until its last job has returned */
     chunk_memory_release(&d->memory);
     grant_pool_release(&d->grants);
-    master_keys_release(&d->keys);
+    loop_signal_release(&d->has_evicted);
+    if (d->budgets == &d->own_budgets) {
+        memory_budget_release(&d->budgets->chunks);
+        pthread_mutex_destroy(&d->budgets->documents_lock);
+        master_keys_release(&d->keys);
+    }
     free(d);
 }

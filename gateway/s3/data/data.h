@@ -6,11 +6,12 @@
 
 #include "gateway/s3/base/request.h"
 
-/* Reads the key file, and starts the threads.  Blocks.  Logs the cause of an error. */
+/* Reads the key file and starts the threads, or shares those and the memory with g->main, whose data is freed last.  Blocks.  Logs
+ * the cause of an error. */
 int s3_data_new(struct s3_gateway *g, struct s3_data **out);
 /* Returns the grants that no request uses, and then calls stopped(). */
 void s3_data_stop(struct s3_data *d, void (*stopped)(void *arg), void *arg);
-/* After all requests have ended, and before the partitions are freed.  NULL is allowed. */
+/* After the requests on all loops have ended, and before the partitions are freed.  NULL is allowed. */
 void s3_data_free(struct s3_data *d);
 
 /* ---- encryption ---- */

@@ -2,7 +2,9 @@
  *
  * The large documents of all requests share a budget.  A document counts until its request ends, and once it is complete, so does
  * the tree that it will be parsed into.  A bucket may be open to anybody, so anonymous requests have a budget of their own.  When a
- * budget is used up, the incomplete documents that have been silent for the longest time are rejected to make room. */
+ * budget is used up, the incomplete documents that have been silent for the longest time are rejected to make room.
+ *
+ * The budgets are those of the process.  Any loop may evict an incomplete document, and its own loop then rejects it. */
 #include <stdlib.h>
 
 #include "gateway/s3/auth/payload.h"
@@ -24,26 +26,47 @@ struct document_receiver {
     size_t bytes, capacity;
     struct s3_request *request;
     struct document_budget *budget;
-    size_t counted; /* in the budget */
-    bool is_listed; /* as incomplete */
+    struct s3_data *data;
+    size_t counted;             /* in the budget; under the lock while the document is listed */
+    struct document_list *list; /* the budget's incomplete ones, the loop's evicted ones, or NULL; under the lock */
     TAILQ_ENTRY(document_receiver) link;
     s3_step *next;
 };
 
-static void unlist(struct document_receiver *d)
+static void lock(struct s3_data *data)
 {
-    if (d->is_listed)
-        TAILQ_REMOVE(&d->budget->incomplete, d, link);
-    d->is_listed = false;
+    pthread_mutex_lock(&data->budgets->documents_lock);
+}
+
+static void unlock(struct s3_data *data)
+{
+    pthread_mutex_unlock(&data->budgets->documents_lock);
+}
+
+static void move_locked(struct document_receiver *d, struct document_list *to)
+{
+    if (d->list != NULL)
+        TAILQ_REMOVE(d->list, d, link);
+    d->list = to;
+    if (to != NULL)
+        TAILQ_INSERT_TAIL(to, d, link);
+}
+
+static void uncount_locked(struct document_receiver *d, struct document_list *to)
+{
+    move_locked(d, to);
+    d->budget->used_bytes -= d->counted;
+    d->counted = 0;
 }
 
 static void release_buffer(struct document_receiver *d)
 {
-    unlist(d);
-    d->budget->used_bytes -= d->counted;
+    lock(d->data);
+    uncount_locked(d, NULL);
+    unlock(d->data);
     free(d->buffer);
     d->buffer = NULL;
-    d->bytes = d->capacity = d->counted = 0;
+    d->bytes = d->capacity = 0;
 }
 
 static void release_receiver(struct s3_cleanup *cleanup)
@@ -65,6 +88,32 @@ static void reject(struct document_receiver *d)
     s3_leave(r);
 }
 
+void documents_reject_evicted(void *arg)
+{
+    struct s3_data *data = arg;
+
+    for (;;) {
+        lock(data);
+        struct document_receiver *d = TAILQ_FIRST(&data->evicted);
+        unlock(data);
+        if (d == NULL)
+            return;
+        reject(d);
+    }
+}
+
+/* Keeps the document from being evicted, or rejects it if that has happened. */
+static bool unlist(struct document_receiver *d)
+{
+    lock(d->data);
+    bool is_evicted = d->list == &d->data->evicted;
+    move_locked(d, NULL);
+    unlock(d->data);
+    if (is_evicted)
+        reject(d);
+    return !is_evicted;
+}
+
 /* Raises what the document counts to `bytes`, or rejects it.  One that is alone always fits.  It is not listed meanwhile. */
 static bool reserve(struct s3_request *r, struct document_receiver *d, size_t bytes)
 {
@@ -74,15 +123,24 @@ static bool reserve(struct s3_request *r, struct document_receiver *d, size_t by
 
     if (added == 0)
         return true;
-    while (budget->used_bytes + added > limit && !TAILQ_EMPTY(&budget->incomplete))
-        reject(TAILQ_FIRST(&budget->incomplete));
-    if (budget->used_bytes + added > limit && budget->used_bytes != d->counted) {
-        reject(d);
-        return false;
+    lock(d->data);
+    while (budget->used_bytes + added > limit && !TAILQ_EMPTY(&budget->incomplete)) {
+        struct document_receiver *silent = TAILQ_FIRST(&budget->incomplete);
+
+        uncount_locked(silent, &silent->data->evicted);
+        if (silent->data != d->data)
+            loop_signal_raise(&silent->data->has_evicted);
     }
-    d->counted += added;
-    budget->used_bytes += added;
-    return true;
+    bool fits = budget->used_bytes + added <= limit || budget->used_bytes == d->counted;
+    if (fits) {
+        d->counted += added;
+        budget->used_bytes += added;
+    }
+    unlock(d->data);
+    documents_reject_evicted(d->data);
+    if (!fits)
+        reject(d);
+    return fits;
 }
 
 static bool grow(struct s3_request *r, struct document_receiver *d, size_t needed)
@@ -121,12 +179,13 @@ static size_t take_document(struct s3_request *r, struct bytes in)
     }
     if (in.n == 0)
         return 0;
-    unlist(d);
-    if (d->bytes + in.n > d->capacity && !grow(r, d, d->bytes + in.n))
+    if (!unlist(d) || (d->bytes + in.n > d->capacity && !grow(r, d, d->bytes + in.n)))
         return 0;
-    d->is_listed = d->counted != 0;
-    if (d->is_listed)
-        TAILQ_INSERT_TAIL(&d->budget->incomplete, d, link);
+    if (d->counted != 0) {
+        lock(d->data);
+        move_locked(d, &d->budget->incomplete);
+        unlock(d->data);
+    }
     memcpy(d->buffer + d->bytes, in.p, in.n);
     d->bytes += in.n;
     digests_update(&d->digests, in);
@@ -137,7 +196,8 @@ static void end_document(struct s3_request *r)
 {
     struct document_receiver *d = r->receiver;
 
-    unlist(d);
+    if (!unlist(d))
+        return;
     r->document = bytes_of(d->buffer != NULL ? d->buffer : "", d->bytes);
     if (digests_verify(&d->digests, r) && reserve(r, d, d->capacity + tree_bytes(r->document)))
         d->next(r);
@@ -157,7 +217,8 @@ void s3_receive_document(struct s3_request *r, s3_step *next)
         return;
     d->cleanup.run = release_receiver;
     d->request = r;
-    d->budget = &r->gateway->data->documents[r->signer != NULL];
+    d->data = r->gateway->data;
+    d->budget = &d->data->budgets->documents[r->signer != NULL];
     d->next = next;
     r->receiver = d;
     s3_add_cleanup(r, &d->cleanup);

@@ -37,25 +37,36 @@ static void on_batch_done(struct work *w)
         b->jobs[i]->done(b->jobs[i], b->bytes);
     p->is_reporting = false;
     b->count = 0;
-    p->idle_threads++;
+    p->batch_count--;
+    p->threads->batch_count--;
     dispatch(p);
 }
 
-/* Lanes make each stream slower, so they are used only if the jobs would otherwise wait for a thread. */
-static uint32_t batch_size(const struct hash_pool *p)
+/* A loop may always queue one batch, because the end of another loop's batch does not wake it. */
+static uint32_t idle_threads(const struct hash_pool *p)
 {
-    uint32_t each = (p->job_count + p->idle_threads - 1) / p->idle_threads;
+    uint32_t idle = p->threads->count - (uint32_t)min_u64(p->threads->batch_count, p->threads->count);
+
+    return (uint32_t)min_u64(max_u64(idle, p->batch_count == 0), HASH_THREADS_MAX - p->batch_count);
+}
+
+/* Lanes make each stream slower, so they are used only if the jobs would otherwise wait for a thread. */
+static uint32_t batch_size(const struct hash_pool *p, uint32_t idle)
+{
+    uint32_t each = (p->job_count + idle - 1) / idle;
 
     return each >= MD5_LANES_MIN && md5_has_lanes() ? (uint32_t)min_u64(each, MD5_LANES) : 1;
 }
 
 static void dispatch(struct hash_pool *p)
 {
-    for (struct hash_batch *b = p->batches; p->job_count > 0 && p->idle_threads > 0 && p->threads != NULL; b++) {
+    uint32_t idle;
+
+    for (struct hash_batch *b = p->batches; p->job_count > 0 && p->threads->pool != NULL && (idle = idle_threads(p)) > 0; b++) {
         if (b->count != 0)
             continue;
         *b = (struct hash_batch){
-            .work = {.run = run_batch, .done = on_batch_done}, .pool = p, .count = batch_size(p), .bytes = BATCH_BYTES_MAX};
+            .work = {.run = run_batch, .done = on_batch_done}, .pool = p, .count = batch_size(p, idle), .bytes = BATCH_BYTES_MAX};
         for (uint32_t i = 0; i < b->count; i++) {
             struct hash_job *j = b->jobs[i] = STAILQ_FIRST(&p->jobs);
 
@@ -64,7 +75,8 @@ static void dispatch(struct hash_pool *p)
             b->bytes = min_u64(b->bytes, j->in.n);
         }
         p->job_count -= b->count;
-        p->idle_threads--;
+        p->batch_count++;
+        p->threads->batch_count++;
         hash_pool_run(p, &b->work);
     }
 }
@@ -81,14 +93,19 @@ void hash_pool_run(struct hash_pool *p, struct work *w)
 {
     w->loop = p->loop;
     w->privileged = true; /* no thread is to be kept for other work */
-    work_submit(p->threads, w);
+    work_submit(p->threads->pool, w);
 }
 
-int hash_pool_init(struct hash_pool *p, struct loop *loop)
+int hash_threads_init(struct hash_threads *t, uint32_t loops)
 {
-    *p = (struct hash_pool){.loop = loop, .idle_threads = (uint32_t)min_u64((cgroup_usable_cpus() + 1) / 2, HASH_THREADS_MAX)};
+    *t = (struct hash_threads){.count = (uint32_t)min_u64((cgroup_usable_cpus() + 1) / 2, (uint64_t)loops * HASH_THREADS_MAX)};
+    return work_pool_new("s3-hash", t->count, &t->pool);
+}
+
+void hash_pool_init(struct hash_pool *p, struct hash_threads *t, struct loop *loop)
+{
+    *p = (struct hash_pool){.loop = loop, .threads = t};
     STAILQ_INIT(&p->jobs);
-    return work_pool_new("s3-hash", p->idle_threads, &p->threads);
 }
 
 /* All requests have ended, so the jobs that have not begun need no result. */
@@ -96,10 +113,9 @@ void hash_pool_release(struct hash_pool *p)
 {
     struct hash_job *j;
 
-    if (p->threads == NULL)
-        return;
-    work_pool_free(p->threads);
-    p->threads = NULL;
+    if (p->threads->pool != NULL)
+        work_pool_free(p->threads->pool);
+    p->threads->pool = NULL;
     loop_run_posted(p->loop);
     while ((j = STAILQ_FIRST(&p->jobs)) != NULL) {
         STAILQ_REMOVE_HEAD(&p->jobs, link);

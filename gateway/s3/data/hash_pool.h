@@ -9,7 +9,7 @@
 #include "gateway/s3/data/md5_lanes.h"
 #include "net/sys/work.h"
 
-#define HASH_THREADS_MAX 8u
+#define HASH_THREADS_MAX 8u /* that one loop uses at a time */
 
 /* A job cannot be cancelled: its owner keeps it, the digests and the input until done(). */
 struct hash_job {
@@ -21,11 +21,18 @@ struct hash_job {
     STAILQ_ENTRY(hash_job) link; /* private */
 };
 
+/* The threads, which all loops share. */
+struct hash_threads {
+    struct work_pool *pool;
+    uint32_t count;
+    _Atomic uint32_t batch_count;
+};
+
 struct hash_pool {
     struct loop *loop;
-    struct work_pool *threads;
+    struct hash_threads *threads;
     STAILQ_HEAD(, hash_job) jobs;
-    uint32_t job_count, idle_threads;
+    uint32_t job_count, batch_count;
     bool is_reporting; /* jobs that are submitted meanwhile wait for each other, so that they stay together */
     struct hash_batch {
         struct work work;
@@ -37,9 +44,11 @@ struct hash_pool {
     } batches[HASH_THREADS_MAX];
 };
 
-/* DFS_ENOMEM, DFS_ENOTHREAD. */
-int hash_pool_init(struct hash_pool *p, struct loop *loop);
-/* After the loop and all requests have ended: calls done() of all jobs, and joins the threads.  Allowed for a zeroed pool. */
+/* Starts the threads for so many loops.  DFS_ENOMEM, DFS_ENOTHREAD. */
+int hash_threads_init(struct hash_threads *t, uint32_t loops);
+/* Gives one loop the use of them. */
+void hash_pool_init(struct hash_pool *p, struct hash_threads *t, struct loop *loop);
+/* After all loops and requests have ended: joins the threads, unless that is done, and calls done() of this loop's jobs. */
 void hash_pool_release(struct hash_pool *p);
 
 /* Never calls done() itself. */

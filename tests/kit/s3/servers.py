@@ -8,7 +8,7 @@
         with S3Gateway(o.dfs, s.masters).up() as gateway:
             s3 = gateway.client()
 
-The admin key is kit.s3.client.ADMIN."""
+The admin key is kit.s3.client.ADMIN.  With DFS_S3_LOOPS=4 in the environment, every gateway of a script has four request loops."""
 import json
 
 from kit.client import NoResponse

@@ -353,7 +353,7 @@ static void a_head_is_ranked_by_its_key(void **state)
                                  "POST /k HTTP/1.1\r\nAuthorization: AWS AKIAIOSFODNN7EXAMPLE:abc",
                                  "GET /k?AWSAccessKeyId=AKIAIOSFODNN7EXAMPLE&Expires=1"};
     struct s3_auth *a;
-    assert_int_equal(s3_auth_new(&a), 0);
+    assert_int_equal(s3_auth_new(NULL, &a), 0);
     for (size_t h = 0; h < ARRAY_LEN(heads); h++)
         assert_int_equal(s3_auth_rank_head(a, bytes_str(heads[h])), HEAD_UNKNOWN);
     for (size_t i = 0; i < ARRAY_LEN(changes) * ARRAY_LEN(heads); i++) {
