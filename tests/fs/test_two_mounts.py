@@ -71,6 +71,24 @@ def an_open_sees_the_last_close(c):
         (b / 'f').stat()
 
 
+def a_file_has_shrunk_elsewhere(c):
+    """The kernel still has the old size, and the read itself makes the mount learn of the new one."""
+    a, b = directories(c)
+    sizes = [(9000, 100), (9000, 8500), (60000, 20000), (60000, 0), (1000000, 20000), (1000000, 300000)] * 4
+    with contextlib.ExitStack() as stack:
+        fds = []
+        for i, (old, _) in enumerate(sizes):
+            (a / str(i)).write_bytes(b'x' * old)
+            fds.append(stack.enter_context(opened(b / str(i), os.O_RDONLY)))
+        for i, (_, new) in enumerate(sizes):
+            os.truncate(a / str(i), new)
+        (a / 'last').touch()
+        (b / 'last').read_bytes()  # its calls bring the feed
+        time.sleep(1)  # for the invalidations that the feed has caused
+        c.equal('no read ends with zeros', [(old, new, len(data)) for fd, (old, new) in zip(fds, sizes)
+                                            if (data := os.pread(fd, old, 0)) != b'x' * new], [])
+
+
 def a_file_has_grown_elsewhere(c):
     a, b = directories(c)
     (a / 'f').write_bytes(b'x' * 100)
@@ -393,7 +411,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
     with mounted(server, server.create('home'), 2) as mounts:
         run_cases(checks, [
             a_tree_is_the_same_on_both, an_open_sees_the_last_close, a_file_has_grown_elsewhere, an_open_sees_a_rename_over_its_name,
-            an_open_and_a_lock_raise_the_size_of_the_kernel, an_open_sees_an_append_that_another_has_overtaken,
+            a_file_has_shrunk_elsewhere, an_open_and_a_lock_raise_the_size_of_the_kernel, an_open_sees_an_append_that_another_has_overtaken,
             sqlite_in_wal_mode_has_one_mount_at_a_time, raising_the_size_changes_no_page, absence_is_not_cached, one_create_wins,
             an_open_file_follows, a_thread_without_an_id_sees_no_estale, a_mount_without_a_name_cache_sees_every_replacement,
             capabilities_are_dropped_by_a_write, appends_in_turn_keep_their_order, (appends_at_once_are_whole, 20, 15, True),

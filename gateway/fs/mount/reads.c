@@ -10,15 +10,15 @@
 
 #define EXTENTS_PER_CALL 256u
 #define ATTEMPTS_MAX     8u /* each of which has found another needle gone */
-#define RESTARTS_MAX     8u /* each because the file has grown meanwhile */
+#define RESTARTS_MAX     8u /* each because the file's size has changed meanwhile */
 
 struct file_read {
     struct operation op;
+    struct running_read running;
     struct assembly assembly;
     uint32_t length;
     uint64_t position;       /* up to which the assembly has its extents */
     uint64_t committed_size; /* as of the last layout */
-    bool is_locating;
     uint32_t attempts; /* that have failed; a later one does not trust the cache */
     struct fid missing;
     uint32_t restarts;
@@ -31,25 +31,57 @@ struct file_read {
 static void locate(struct file_read *r);
 static void start_read(struct file_read *r);
 
+static void release_buffers(struct file_read *r)
+{
+    assembly_reset(&r->assembly);
+    buffer_pool_put(&r->op.mount->buffers, r->assembly.buffer, r->length);
+    free(r->dirty);
+    r->assembly.buffer = r->dirty = NULL;
+}
+
 static void release_read(struct operation *op)
 {
     struct file_read *r = CONTAINER_OF(op, struct file_read, op);
+    struct open_file *f = op->vnode->file;
 
-    assembly_reset(&r->assembly);
-    buffer_pool_put(&op->mount->buffers, r->assembly.buffer, r->length);
-    free(r->dirty);
+    release_buffers(r);
+    LIST_REMOVE(&r->running, link);
+    if (op->mount->is_freeing)
+        return;
+    f->has_shrunk &= r->running.end <= op->vnode->size;
+    operations_resume(&f->short_reads, 0);
+    vnode_start_invalidation(op->mount, op->vnode);
+}
+
+/* Of the reads that are under way together, only the first short one lowers the kernel's size, and to its own end. */
+static bool follows_short_read(const struct file_read *r, uint64_t size)
+{
+    const struct running_read *other;
+
+    if (size >= r->running.offset)
+        return false;
+    LIST_FOREACH (other, &r->op.vnode->file->reads, link)
+        if (other->offset < r->running.offset && other->end > size)
+            return true;
+    return false;
 }
 
 /* After a short read the kernel fills the page with zeros, and returns them up to any greater size that it has got meanwhile. */
-static void respond(struct file_read *r)
+static void respond(struct operation *op)
 {
+    struct file_read *r = CONTAINER_OF(op, struct file_read, op);
     uint64_t size = max_u64(r->committed_size, r->dirty_end);
     uint64_t present_size = (uint64_t)vnode_entry(r->op.mount, r->op.vnode).attributes.st_size;
+    bool has_grown = size < min_u64(present_size, r->running.end);
+    bool has_lost_dirty = size > r->committed_size && present_size < min_u64(size, r->running.end); /* to a truncation */
 
-    if (size < min_u64(present_size, r->assembly.offset + r->length) && r->restarts++ < RESTARTS_MAX) {
-        release_read(&r->op);
-        r->assembly.buffer = r->dirty = NULL;
+    if ((has_grown || has_lost_dirty) && r->restarts++ < RESTARTS_MAX) {
+        release_buffers(r);
         start_read(r);
+        return;
+    }
+    if (follows_short_read(r, size)) {
+        operation_wait(op, &op->vnode->file->short_reads, 0, respond);
         return;
     }
     for (uint32_t i = 0; r->dirty != NULL && i < r->length; i++)
@@ -65,10 +97,10 @@ static void on_assembled(struct assembly *a)
     struct file_read *r = CONTAINER_OF(a, struct file_read, assembly);
     char name[FID_TEXT_MAX];
 
-    if (r->is_locating)
+    if (r->running.is_locating)
         return;
     if (a->rc == 0) {
-        respond(r);
+        respond(&r->op);
         return;
     }
     if (a->rc == DFS_ENOTFOUND && a->failed.key != r->missing.key && ++r->attempts < ATTEMPTS_MAX) {
@@ -124,14 +156,15 @@ static void locate(struct file_read *r)
     while (r->position < end && r->attempts == 0 && vnode_is_fresh(m, v) &&
            (l = layout_cache_find(&v->file->layouts, r->position)) != NULL)
         use_layout(r, l, v->size);
-    r->is_locating = r->position < end;
-    if (r->is_locating) {
+    r->running.is_locating = r->position < end;
+    if (r->running.is_locating) {
         Fs__GetInode *get =
             FS_MESSAGE(GetInode, get_inode, .inode = v->id, .offset = r->position, .extent_limit = EXTENTS_PER_CALL);
 
         operation_call(&r->op, FS_CALL(GET_INODE, get_inode, get), on_located);
         return;
     }
+    vnode_start_invalidation(m, v);
     if (!r->op.handle->is_released)
         read_ahead_extend(m, &r->op.handle->read_ahead, &v->file->layouts);
     if (LIST_EMPTY(&r->assembly.pieces))
@@ -157,7 +190,7 @@ static void begin_read(struct operation *op)
         commits_copy(op->vnode, offset, r->length, r->dirty, r->is_dirty);
     }
     if (has_dirty && memchr(r->is_dirty, 0, r->length) == NULL)
-        respond(r);
+        respond(op);
     else
         locate(r);
 }
@@ -186,5 +219,8 @@ void mount_read(struct mount *m, struct mount_request *request, struct mount_han
     r->op.release = release_read;
     r->assembly = (struct assembly){.offset = offset, .done = on_assembled};
     r->length = (uint32_t)min_u64(length, FS_FILE_BYTES_MAX - offset);
+    r->running = (struct running_read){
+        .offset = offset, .end = offset + r->length, .wanted_invalidation = h->vnode->file->wanted_invalidation};
+    LIST_INSERT_HEAD(&h->vnode->file->reads, &r->running, link);
     start_read(r);
 }

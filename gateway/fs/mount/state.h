@@ -45,6 +45,14 @@ struct vnode {
     struct open_file *file; /* NULL unless it is open or an operation needs it */
 };
 
+/* A read that has no response yet. */
+struct running_read {
+    LIST_ENTRY(running_read) link;
+    uint64_t offset, end;
+    uint64_t wanted_invalidation; /* of its file, when it arrived */
+    bool is_locating;
+};
+
 /* The part of a vnode that only open files need.  It exists while the vnode has references. */
 struct open_file {
     struct vnode *vnode;
@@ -57,6 +65,10 @@ struct open_file {
     uint64_t wanted_invalidation, running_invalidation, done_invalidation;
     struct operation_queue invalidation_waiters;
     _Atomic uint64_t least_size; /* that has been committed since the running one began */
+
+    LIST_HEAD(, running_read) reads;
+    struct operation_queue short_reads; /* that wait for one at a lower offset */
+    bool has_shrunk;                    /* and no read has reached its end since */
 
     /* The writes that are not committed, oldest first.  Batches are numbered too. */
     TAILQ_HEAD(batch_queue, batch) batches;

@@ -85,6 +85,7 @@ int vnode_ref(struct mount *m, struct vnode *v)
             return DFS_ENOMEM;
         f->vnode = v;
         TAILQ_INIT(&f->invalidation_waiters);
+        TAILQ_INIT(&f->short_reads);
         TAILQ_INIT(&f->batches);
         TAILQ_INIT(&f->flush_waiters);
         TAILQ_INIT(&f->lock_waiters);
@@ -129,10 +130,27 @@ void vnodes_release(struct mount *m)
 
 /* ---- invalidations ---- */
 
-static void start_invalidation(struct mount *m, struct vnode *v)
+/* A short read lowers the kernel's size only if no invalidation overtakes it.  Otherwise the kernel returns zeros up to its old
+ * size. Later reads that are still locating do not count, because there might always be one. */
+static bool may_overtake_short_read(const struct vnode *v)
 {
-    v->file->running_invalidation = v->file->wanted_invalidation;
-    v->file->least_size = S_ISREG(v->mode) ? v->size : 0;
+    const struct open_file *f = v->file;
+    const struct running_read *r;
+
+    LIST_FOREACH (r, &f->reads, link)
+        if ((r->is_locating && r->wanted_invalidation <= f->done_invalidation) || (f->has_shrunk && r->end > v->size))
+            return true;
+    return false;
+}
+
+void vnode_start_invalidation(struct mount *m, struct vnode *v)
+{
+    struct open_file *f = v->file;
+
+    if (f->running_invalidation != 0 || f->wanted_invalidation == f->done_invalidation || may_overtake_short_read(v))
+        return;
+    f->running_invalidation = f->wanted_invalidation;
+    f->least_size = S_ISREG(v->mode) ? v->size : 0;
     v->references++;
     m->options.invalidate(m->options.arg, v->id);
 }
@@ -143,8 +161,7 @@ void vnode_refresh_kernel(struct mount *m, struct vnode *v)
         return;
     v->is_stale_in_kernel = false;
     v->file->wanted_invalidation++;
-    if (v->file->running_invalidation == 0)
-        start_invalidation(m, v);
+    vnode_start_invalidation(m, v);
 }
 
 const _Atomic uint64_t *mount_least_size(struct mount *m, uint64_t id)
@@ -159,8 +176,7 @@ void vnode_invalidated(struct mount *m, struct vnode *v)
     CHECK(f->running_invalidation != 0);
     f->done_invalidation = f->running_invalidation;
     f->running_invalidation = 0;
-    if (f->wanted_invalidation > f->done_invalidation)
-        start_invalidation(m, v);
+    vnode_start_invalidation(m, v);
 }
 
 void vnode_drop_layouts(struct mount *m, struct vnode *v)
@@ -323,6 +339,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
             vnode_outdate(m, v);
         if (v->file != NULL && v->links != 0 && inode->links == 0)
             m->reported_ms = 0;
+        if (v->file != NULL && inode->size < v->size)
+            v->file->has_shrunk = true;
         copy_inode(v, inode);
         if (v->file != NULL && v->file->running_invalidation != 0 && v->size < v->file->least_size) {
             v->file->least_size = v->size;

@@ -35,6 +35,8 @@ void vnode_drop_layouts(struct mount *m, struct vnode *v);
 void vnode_outdate(struct mount *m, struct vnode *v);
 /* Asks for the invalidation that a referenced vnode is owed, if any. */
 void vnode_refresh_kernel(struct mount *m, struct vnode *v);
+/* Starts the invalidation that is wanted, unless it must wait.  Call it when a read has its extents, and after its response. */
+void vnode_start_invalidation(struct mount *m, struct vnode *v);
 /* Notes that the running invalidation has ended.  The caller drops its reference afterwards. */
 void vnode_invalidated(struct mount *m, struct vnode *v);
 
