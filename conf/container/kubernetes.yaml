@@ -62,7 +62,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: dfs
-          image: dfs:0.2.0 # replace it with the name under which you have pushed the image
+          image: dfs:0.3.0 # replace it with the name under which you have pushed the image
           envFrom:
             - secretRef: {name: dfs}
           env:

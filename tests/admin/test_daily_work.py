@@ -126,6 +126,7 @@ def is_healthy_and_serving():
 
 
 def upgrade_node_by_node():
+    release = subprocess.check_output([o.dfs, 'version'], text=True).split()[1]
     for i, node in enumerate(s.nodes):
         node.end()
         node.dfs = o.dfs
@@ -134,10 +135,10 @@ def upgrade_node_by_node():
             kill_leader()
         is_healthy_and_serving()
         if i == 0:
-            s.wait('a note about the versions', lambda: '0.1.0' in (text := dfs('status')[1]) and '0.2.0' in text)
+            s.wait('a note about the versions', lambda: '0.1.0' in (text := dfs('status')[1]) and release in text)
             status, _, errors = dfs('collection', 'set', 'photos', '-quota', '1t')
             c.ok('a policy needs all masters upgraded', status == 1 and errors.count('\n') == 1 and 'pgrade' in errors, errors)
-    s.wait('one release', lambda: [n.get('Release') for n in listed('node')] == ['0.2.0'] * 6, explain=lambda: listed('node'))
+    s.wait('one release', lambda: [n.get('Release') for n in listed('node')] == [release] * 6, explain=lambda: listed('node'))
     s.wait('the end of the note', lambda: '0.1.0' not in dfs('status')[1])
 
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""docs/deployment.md, typed into three containers with systemd: the package is installed, reloaded, upgraded under load and purged.
-With DFS_TEST_WHOLE=1 also a replaced node, the filer of docs/seaweedfs.md, the watchdog, and the way from the units of the last release.
+"""docs/deployment.md, typed into four containers with systemd.  All interfaces are served, the package is reloaded and upgraded under load,
+a node is replaced, the backup is restored, and the package is purged.
+With DFS_TEST_WHOLE=1 also the filer of docs/seaweedfs.md, the watchdog, and the way from units that were installed by hand.
 scale: full
 it waits"""
 import concurrent.futures
@@ -8,7 +9,6 @@ import os
 import random
 import re
 import shutil
-import ssl
 import sys
 import threading
 import time
@@ -17,53 +17,24 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, json_of
 from kit.manual import commands
-from kit.network import Namespaces
 from kit.release import BEFORE_SETS, released_program
 from kit.s3 import programs
 from kit.system import ROOT, run, temp_dir, weed_binary
 from kit.systemd.container import Container, output
+from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, read, trust, write
 from kit.wait import PATIENCE_S, eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
-if os.geteuid() != 0:
-    c.skip_all('containers with systemd need root')
+if os.geteuid() != 0 or not os.path.exists('/dev/fuse'):
+    c.skip_all('containers with systemd need root, and the mount needs FUSE')
 seed = seed_of('deploy')
 WHOLE = bool(os.environ.get('DFS_TEST_WHOLE'))
 WEED, RELEASE = (weed_binary(), released_program(BEFORE_SETS)) if WHOLE else (None, None)
-INI = '/etc/dfs/dfs.ini'
 INSTALL = commands('docs/deployment.md', '4. Install the package')
-AWS = programs.boto3_directory()
-trust = {}  # the SSLContext for each host that serves HTTPS
-
-
-class Hosts(Namespaces):
-    NET, hosts = '10.0.0.', 10
-
-
-def bring(node, package):
-    node.type('rm -f dfs_*.deb')
-    shutil.copy(package.result(), node.path('/srv'))
-
-
-def call(address, *request):
-    return ask(address, *request, tls=trust.get(address.partition(':')[0]))
-
-
-def token_in(headers):
-    return {name: value for name, value in headers.items() if name == 'authorization'}
-
-
-def write(master, data):
-    _, headers, body = call(f'{master.host}:9333', '/dir/assign')
-    a = json_of(body)
-    return 'fid' in a and call(a['url'], '/' + a['fid'], 'PUT', data, token_in(headers))[0] == 201 and a['fid']
-
-
-def read(master, fid, data):
-    _, headers, body = call(f'{master.host}:9333', f'/dir/lookup?volumeId={fid}&fileId={fid}&read=yes')
-    places = json_of(body).get('locations')
-    return places and call(places[data[0] % len(places)]['url'], '/' + fid, 'GET', None, token_in(headers))[2] == data
+AWS, home = programs.boto3_directory(), temp_dir()
+KEYS = commands('docs/deployment.md', '5. Generate keys and certificates', 1)
+CONFIGURE = commands('docs/deployment.md', '6. Configure and start')
 
 
 class Load:
@@ -104,19 +75,14 @@ class Load:
 
 def configure(node):
     """The rest of step 5, which begins with files that the reader copies, and step 6."""
-    if node is not first:
-        for name in 'cluster.key', 'security.toml':
-            shutil.copy(first.path('/etc/dfs/' + name), node.path('/etc/dfs'))
-        shutil.copytree(first.path('/etc/dfs/certs/' + node.host), node.path('/etc/dfs/tls'))
-    trust[node.host] = ssl.create_default_context(cafile=first.path('/etc/dfs/certs/ca.crt'))
-    node.type(commands('docs/deployment.md', '5. Generate keys and certificates', 1))
-    node.type(commands('docs/deployment.md', '6. Configure and start').replace('IP=10.0.0.11', f'IP={node.host}'))
+    copy_keys(first, node)
+    node.type(KEYS + CONFIGURE.replace('IP=10.0.0.11', f'IP={node.host}'))
     c.equal('started means listening', [call(f'{node.host}:{port}', '/healthz')[0] for port in (8080, 9333)], [200, 200])
 
 
 def install(node):
     node.add_disk('/dev/md0', '200G')
-    bring(node, packages[0])
+    bring(node, packages[0].result())
     node.type(commands('docs/deployment.md', '3. Create the file system') + INSTALL)
     c.equal('nothing runs before it has its options', node.show('ActiveState'), 'inactive')
 
@@ -125,7 +91,7 @@ def three_nodes():
     list(pool.map(install, nodes))
     first.type(commands('docs/deployment.md', '5. Generate keys and certificates'))
     list(pool.map(configure, nodes))
-    first.type(commands('docs/deployment.md', '7. Test the cluster'))
+    first.type(commands('docs/deployment.md', '7. Store a file by id'))
     c.equal('the options are not for everybody', first.type(f'stat -c "%a %U %G" {INI}'), '640 root dfs')
     c.equal('nor are the keys', {node.type('cd /etc/dfs; stat -c "%a %U" cluster.key security.toml tls/node.key | uniq') for node in nodes},
             {'600 dfs'})
@@ -138,7 +104,6 @@ def three_nodes():
 
 def an_s3_client(c):
     first.type(commands('docs/deployment.md', '8. Connect an S3 client'))
-    home = temp_dir()
     for path in '/srv/app.env', '/etc/dfs/certs/ca.crt':
         shutil.copy(first.path(path), home)
     script = commands('docs/deployment.md', '8. Connect an S3 client', 1)
@@ -146,19 +111,39 @@ def an_s3_client(c):
     c.equal('one node has the admin key', sum(node.path('/data/dfs/dfs.s3/admin.env').exists() for node in nodes), 1)
 
 
+def a_mount(c):
+    """The fourth host is a client here, and gets the cluster's keys only later."""
+    first.type(commands('docs/deployment.md', '9. Mount a file system'))
+    bring(fourth, packages[0].result())
+    fourth.type(INSTALL)
+    shutil.copy(first.path('/srv/team.key'), fourth.path('/etc/dfs'))
+    fourth.type(commands('docs/deployment.md', '9. Mount a file system', 1))
+    c.equal('a second mount has the file', fourth.type('umount /mnt/team; mount /mnt/team; cat /mnt/team/h.txt'), 'hello')
+
+
 def a_virtual_disk(c):
-    text = first.type(commands('docs/deployment.md', '9. Serve a virtual disk'))
+    text = first.type(commands('docs/deployment.md', '10. Serve a virtual disk'))
     c.ok('the gateway exports it', f'export-size: {10 << 30}' in text, text)
 
 
 def the_metrics(c):
-    *targets, nbd = re.findall(r"'([\d.]+:\d+)'", commands('docs/deployment.md', '10. Monitor and back up'))
+    *targets, nbd = re.findall(r"'([\d.]+:\d+)'", commands('docs/deployment.md', '11. Monitor'))
     c.equal('every node is a target', [target.partition(':')[0] for target in targets], [node.host for node in nodes])
     for target in targets:
         text = call(target, '/metrics')[2].decode()
-        c.ok(f'{target} has those of master, volume server and S3', all(f'\ndfs_{x}_' in text for x in ('master', 'volume', 's3')), text[:300])
+        c.ok(f'{target} has those of every daemon', all(f'\ndfs_{x}_' in text for x in ('master', 'volume', 's3', 'fs')), text[:300])
     c.ok('the NBD gateway serves its own over plain HTTP', b'\ndfs_nbd_connections ' in ask(nbd, '/metrics')[2])
     c.ok('the rules are installed', first.path('/usr/share/doc/dfs/dfs-alerts.yml').exists())
+
+
+def points():
+    return fourth.type('dfs backup /backup/dfs -list').splitlines()
+
+
+def a_mirror(c):
+    copy_keys(first, fourth)
+    fourth.type(KEYS + commands('docs/deployment.md', '12. Back up to a mirror'))
+    c.equal('the service runs', fourth.show('ActiveState', 'dfs-mirror'), 'active')
 
 
 def reload(c):
@@ -178,7 +163,7 @@ def upgrade(c):
     try:
         for node in nodes if WHOLE else [first]:
             pid, options = node.show('MainPID'), node.path(INI).read_text()
-            bring(node, packages[1])
+            bring(node, packages[1].result())
             load.goes_on()
             load.victim = node
             node.type(script)
@@ -211,10 +196,39 @@ def the_s3_unit(c):
 def a_node_is_replaced(c):
     node, data = nodes[2], b'written before the replacement'
     wait_for('a write', lambda: write(first, data))
-    node.type('systemctl stop dfs-server; rm -r /data/dfs/* /var/lib/dfs/* /etc/dfs/*')
+    node.type('systemctl kill -s KILL dfs-server; systemctl stop dfs-server; rm -r /data/dfs/* /var/lib/dfs/* /etc/dfs/*')
+    c.equal('the mount works meanwhile', fourth.type('echo again >>/mnt/team/h.txt; cat /mnt/team/h.txt'), 'hello\nagain')
     configure(node)
     first.type('until dfs status; do sleep 1; done')
     c.ok('it has the data again', any(data in path.read_bytes() for path in node.path('/data/dfs').glob('*.dat')))
+
+
+def the_backup_is_restored(c):
+    """Only the mirror can have what is written here."""
+    data = b'written before the restore'
+    fid = wait_for('a write', lambda: write(first, data))
+    first.type('echo "a disk" >block; nbdcopy block nbd://127.0.0.1/vm1')
+    fourth.type('echo last >/mnt/team/last.txt; umount /mnt/team')
+    before = len(points())
+    wait_for('a point that began after the writes', lambda: len(points()) >= before + 2, explain=points)
+    fourth.type('systemctl stop dfs-mirror')
+    for node in nodes:
+        node.type('systemctl stop dfs-nbd dfs-server; rm -rf /data/dfs/* /var/lib/dfs/* /disk2/*')
+    first.type('mkdir /backup')
+    output('cp', '-a', fourth.path('/backup/dfs'), first.path('/backup'))
+    first.type(commands('docs/deployment.md', 'Restore the backup'))
+    list(pool.map(lambda node: node.type(commands('docs/deployment.md', 'Restore the backup', 1)), nodes))
+    c.ok('the file', eventually(lambda: read(nodes[1], fid, data)))
+    c.ok('every node has it', all(any(data in path.read_bytes() for directory in ('/data/dfs', '/disk2')
+                                      for path in node.path(directory).glob('*.dat')) for node in nodes))
+    get = '. ./app.env; AWS_CA_BUNDLE=ca.crt aws --region us-east-1 --endpoint-url https://10.0.0.13:8333 s3 cp s3://photos/h.txt -'
+    c.equal('the object, with the old key', run([*programs.isolated(AWS, home), 'bash', '-ec', get], PATIENCE_S, home), (0, 'hello\n'))
+    c.equal('the file system, with the old key', fourth.type('mount /mnt/team; cat /mnt/team/last.txt'), 'last')
+    c.ok('the disk', '|a disk.' in first.type('systemctl start dfs-nbd; nbddump -n 16 nbd://127.0.0.1/vm1'))
+    fourth.type('mv /backup/dfs /backup/old\n' + commands('docs/deployment.md', '12. Back up to a mirror') + 'systemctl stop dfs-mirror')
+    nodes[1].type('systemctl stop dfs-server')
+    c.equal('writes continue without a node', fourth.type('echo new >/mnt/team/new.txt; cat /mnt/team/new.txt; umount /mnt/team'), 'new')
+    nodes[1].type('systemctl start dfs-server')
 
 
 def s3(c):
@@ -223,7 +237,7 @@ def s3(c):
     def has_objects():
         return first.attempt(rclone + 'cat dfs:first/by-s3cmd | cmp - sample')[0] == 0
     for node in nodes:  # the page assumes a cluster without keys, TLS or the gateway of dfs
-        node.type(f'systemctl stop dfs-nbd dfs-server; rm /etc/dfs/security.toml; sed -i "/^s3 = true/d" {INI}')
+        node.type(f'systemctl stop dfs-nbd dfs-server; rm /etc/dfs/security.toml; sed -i "/^\\(s3\\|fs\\) = true/d" {INI}')
     for node in nodes:
         node.type('systemctl start dfs-server')
     trust.clear()
@@ -279,7 +293,7 @@ def from_released_units(units, ignored):
     node.type(f'systemctl daemon-reload; systemctl enable --now {units}')
     wait_for('a write', lambda: write(node, b'first'))
     fid, before = write(node, b'old'), places()
-    bring(node, packages[0])
+    bring(node, packages[0].result())
     c.ok('the package names what hides it', 'hides the unit' in node.type(INSTALL))
     node.type(f'cp --remove-destination /usr/bin/dfs /usr/local/bin; systemctl restart {units}')
     wait_for('the file under the old units', lambda: read(node, fid, b'old'))
@@ -301,7 +315,8 @@ with Hosts() as network:
     pool = concurrent.futures.ThreadPoolExecutor(4)
     packages = [pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_dir(), version, cwd=ROOT) for version in '12']
     first, *_ = nodes = [Container(network) for _ in range(3)]
+    fourth = Container(network)
     three_nodes()
-    run_cases(c, [an_s3_client, a_virtual_disk, the_metrics, the_s3_unit, reload, upgrade,
-                  *([a_node_is_replaced, s3, watchdog, from_the_last_release] if WHOLE else []), purge])
+    run_cases(c, [an_s3_client, a_mount, a_virtual_disk, the_metrics, a_mirror, the_s3_unit, reload, upgrade, a_node_is_replaced,
+                  the_backup_is_restored, *([s3, watchdog, from_the_last_release] if WHOLE else []), purge])
 c.done()

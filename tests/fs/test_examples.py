@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The commands for file systems in the README and docs/file-system.md, as a reader types them.  Needs root and FUSE."""
+"""The commands for file systems in the README, docs/getting-started.md and docs/file-system.md, as a reader types them.
+Needs root and FUSE."""
 import os
 import sys
 
@@ -26,6 +27,12 @@ def the_readme_mounts_a_file_system(c):
     c.ok('the file is in the file system', '\nhello\n' in text and 'the script has ended' in text, text)
 
 
+def a_new_user_mounts_with_a_key(c):
+    text = follow('echo hello >h.txt\n' + commands('docs/getting-started.md', 'Start a server') +
+                  commands('docs/getting-started.md', 'Mount a file system') + 'test ! -e mnt/h.txt')
+    c.ok('the file is in the file system', '\nhello\n' in text and 'the script has ended' in text, text)
+
+
 def the_manual_shares_and_restores_a_file(c):
     text = follow(commands('docs/file-system.md', 'Create and mount') + commands('docs/file-system.md', 'Undo') + 'umount a b')
     c.ok('the other mount reads it twice', text.count('\nhello\n') == 2 and 'the script has ended' in text, text)
@@ -33,5 +40,5 @@ def the_manual_shares_and_restores_a_file(c):
 
 checks = Checks()
 isolate(checks)
-run_cases(checks, [the_readme_mounts_a_file_system, the_manual_shares_and_restores_a_file])
+run_cases(checks, [the_readme_mounts_a_file_system, a_new_user_mounts_with_a_key, the_manual_shares_and_restores_a_file])
 checks.done()

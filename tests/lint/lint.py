@@ -172,6 +172,7 @@ NEEDLE_HEADERS = {'assert.h', 'ctype.h', 'endian.h', 'errno.h', 'inttypes.h', 'i
 LINE_MAX = 132
 LINE_MAX_TESTS = 144  # tables of cases
 MAN_EXAMPLE_MAX = 67  # what man leaves of 80 columns
+GUIDE_WORDS_MAX = 30000
 FILE_LINES_MAX = 1200
 FUNCTION_LINES_MAX = 200
 FUNCTION_LINES_TOLD = 100
@@ -519,6 +520,19 @@ def check_manual(t):
     pages = ['README.md', *glob.glob('docs/*.md', root_dir=ROOT)]
     yield from examples.wrong_captions(ROOT, pages)
     yield from examples.unknown_words(ROOT, pages + options.pages(), t.dfs())
+
+
+def check_guides(t):
+    """the guides have at most GUIDE_WORDS_MAX words; only the one on upgrading names releases, and it and dfs(1) name this one"""
+    release = re.search(r'define DFS_VERSION "(.*)"', t.text['net/version.h'])[1]
+    guides = {path: options.read(path) for path in glob.glob('docs/*.md', root_dir=ROOT)}
+    if (words := sum(len(text.split()) for text in guides.values())) > GUIDE_WORDS_MAX:
+        yield f'docs/*.md: {words} words'
+    for path, words in ('docs/upgrading.md', f'This is release {release}.'), ('docs/man/dfs.1', f'version {release} '):
+        if words not in options.read(path):
+            yield f'{path}: does not say "{words}"'
+    for path in guides.keys() - {'docs/upgrading.md'}:
+        yield from (f'{path}: names the release {name}' for name in re.findall(r'(?<![\d.])0\.\d+\.\d+(?!\.?\d)', guides[path]))
 
 
 def check_s3_calls(t):

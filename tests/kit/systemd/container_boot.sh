@@ -25,6 +25,7 @@ mkdir dev/pts dev/shm
 mount -t devpts -o newinstance,ptmxmode=666 none dev/pts
 ln -s pts/ptmx dev/ptmx
 cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty dev
+[ ! -e /dev/fuse ] || cp -a /dev/fuse dev
 
 cp /lib/systemd/system/systemd-journald.service /lib/systemd/system/systemd-journald.socket lib/systemd/system
 for target in sysinit basic multi-user; do

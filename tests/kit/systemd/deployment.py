@@ -1,0 +1,66 @@
+"""The cluster of docs/deployment.md in containers: its network, its packages, the files that the reader copies, and a client for file ids."""
+import shutil
+import ssl
+import subprocess
+
+from kit.client import ask, json_of
+from kit.network import Namespaces
+from kit.release import released_program
+from kit.system import ROOT, temp_dir
+from kit.systemd.container import output
+
+INI = '/etc/dfs/dfs.ini'
+trust = {}  # the SSLContext for each host that serves HTTPS
+
+
+class Hosts(Namespaces):
+    NET, hosts = '10.0.0.', 10
+
+
+def released_package(commit, version):
+    """The path of a release's package, built by that release's own script."""
+    tree = temp_dir()
+    sources = subprocess.check_output(['git', 'archive', commit], cwd=ROOT)
+    subprocess.run(['tar', '-x', '-C', tree], input=sources, check=True)
+    return output('conf/package/build-deb.sh', released_program(commit), temp_dir(), version, cwd=tree)
+
+
+def bring(node, package):
+    """Makes it the only package in the directory in which the node's commands run."""
+    node.type('rm -f dfs_*.deb')
+    shutil.copy(package, node.path('/srv'))
+
+
+def copy_keys(first, node):
+    """Gives a host the keys and the certificate that the first node has generated."""
+    if node is not first:
+        for name in 'cluster.key', 'security.toml':
+            shutil.copy(first.path('/etc/dfs/' + name), node.path('/etc/dfs'))
+        shutil.copytree(first.path('/etc/dfs/certs/' + node.host), node.path('/etc/dfs/tls'))
+    trust[node.host] = ssl.create_default_context(cafile=first.path('/etc/dfs/certs/ca.crt'))
+
+
+def call(address, *request):
+    return ask(address, *request, tls=trust.get(address.partition(':')[0]))
+
+
+def token_in(headers):
+    return {name: value for name, value in headers.items() if name == 'authorization'}
+
+
+def write(master, data):
+    """The id of the new file, or False."""
+    _, headers, body = call(f'{master.host}:9333', '/dir/assign')
+    a = json_of(body)
+    return 'fid' in a and call(a['url'], '/' + a['fid'], 'PUT', data, token_in(headers))[0] == 201 and a['fid']
+
+
+def fetch(master, fid, replica):
+    """(status, headers, body) from one of the file's servers, which `replica` chooses.  The status is 0 if the lookup fails."""
+    _, headers, body = call(f'{master.host}:9333', f'/dir/lookup?volumeId={fid}&fileId={fid}&read=yes')
+    places = json_of(body).get('locations')
+    return call(places[replica % len(places)]['url'], '/' + fid, 'GET', None, token_in(headers)) if places else (0, {}, b'')
+
+
+def read(master, fid, data):
+    return fetch(master, fid, data[0])[2] == data

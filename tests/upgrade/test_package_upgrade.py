@@ -1,0 +1,237 @@
+#!/usr/bin/env python3
+"""Three nodes with the installed package of release 0.2.0, keys and TLS follow docs/upgrading.md, while clients write and read files,
+S3 objects and a virtual disk.  The first node is also downgraded once.  No acknowledged write is lost, and the new features work afterwards.
+it waits"""
+import concurrent.futures
+import json
+import os
+import random
+import re
+import sys
+import threading
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import nbd
+from kit.checks import Checks, arguments, seed_of
+from kit.client import NoResponse, json_of
+from kit.manual import commands
+from kit.release import released_program
+from kit.s3 import client as s3
+from kit.system import ROOT, temp_dir
+from kit.systemd.container import Container, output
+from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, fetch, released_package, trust, write
+from kit.wait import wait_for
+
+OLD_COMMIT, OLD = '0961982d', '0.2.0'
+SOCKET = '/run/dfs-nbd/socket'
+BLOCK, BLOCKS = 4096, 4096
+
+o = arguments(__doc__)
+c = Checks()
+if os.geteuid() != 0 or not os.path.exists('/dev/fuse'):
+    c.skip_all('containers with systemd need root, and the mount needs FUSE')
+try:
+    released_program(OLD_COMMIT)
+except LookupError as why:
+    c.skip_all(why)
+seed = seed_of('package upgrade')
+NEW = output(o.dfs, 'version').split()[1]
+
+
+class Client:
+    """Writes, and reads an earlier write, in turn.  It repeats a request that may fail during a restart, and notes any wrong response.
+
+    A subclass has put(data), which returns the name of what it wrote, and get(name, data).  Both return None to be repeated."""
+
+    def __init__(self):
+        self.rng, self.written, self.wrong, self.over = random.Random(f'{seed} {type(self).__name__}'), {}, [], threading.Event()
+        self.writes = self.repeats = self.longest_s = 0
+        self.running = pool.submit(self.run)
+
+    def insist(self, request, *words):
+        def once():
+            result = request(*words)
+            self.repeats += result is None
+            return result
+        began = time.monotonic()
+        result = wait_for(f'{request.__name__} of {type(self).__name__}', once)
+        self.longest_s = max(self.longest_s, time.monotonic() - began)
+        return result
+
+    def run(self):
+        while not self.over.wait(0.05):
+            data = self.rng.randbytes(self.size())
+            self.written[self.insist(self.put, data)] = data
+            self.writes += 1
+            self.insist(self.get, *self.rng.choice(list(self.written.items())))
+
+    def size(self):
+        return self.rng.randint(1, self.rng.choice([2000, 20000, 200000]))
+
+    def judge(self, name, is_right, response):
+        if not is_right:
+            self.wrong.append((name, repr(response)[:200]))
+        return True
+
+    def goes_on(self):
+        before = self.writes
+        wait_for(f'more writes of {type(self).__name__}', lambda: self.writes >= before + 10 or self.running.done())
+        if self.running.done():
+            self.running.result()
+
+    def verify(self):
+        self.running.result()
+        for item in self.written.items():
+            self.insist(self.get, *item)
+        name = type(self).__name__
+        print(f'{name}: {self.writes} writes, {self.repeats} requests repeated, longest wait {self.longest_s:.1f} s')
+        c.equal(f'{name}: every read returned the last acknowledged write', self.wrong, [])
+
+
+class Files(Client):
+    def put(self, data):
+        return write(self.rng.choice(nodes), data) or None
+
+    def get(self, fid, data):
+        status, headers, body = fetch(self.rng.choice(nodes), fid, self.rng.randrange(3))
+        if status == 0 or status >= 500 or headers.get('x-dfs-reason') == 'volume':
+            return None
+        return self.judge(fid, (status, body) == (200, data), (status, body))
+
+
+class Objects(Client):
+    """A write is repeated under a new name, because the failed one may take effect later."""
+
+    def request(self, method, name, body=b''):
+        try:
+            response = self.rng.choice(gateways).request(method, 'photos', name, body)
+        except NoResponse:
+            return None
+        return None if response.status == 503 else response
+
+    def put(self, data):
+        name = self.rng.randbytes(8).hex()
+        return (response := self.request('PUT', name, data)) and response.must() and name
+
+    def get(self, name, data):
+        return (response := self.request('GET', name)) and self.judge(name, (response.status, response.body) == (200, data), response)
+
+
+class Disk(Client):
+    """Like QEMU, it reconnects and repeats its request.  An I/O error ends it."""
+    connection, export, block = None, 'vm1', None
+
+    def size(self):
+        self.block = self.rng.randrange(1, BLOCKS)
+        return BLOCK
+
+    def request(self, *request, **more):
+        try:
+            self.connection = self.connection or nbd.Client(str(first.path(SOCKET)), self.export)
+            return self.connection.must(*request, **more) or True
+        except (ConnectionError, FileNotFoundError, nbd.Rejected):
+            if self.connection:
+                self.connection.close()
+            self.connection = None
+            return None
+
+    def put(self, data):
+        return self.request(nbd.WRITE, self.block * BLOCK, data=data) and self.block
+
+    def get(self, block, data):
+        return (found := self.request(nbd.READ, block * BLOCK, BLOCK)) and self.judge(block, found == data, found)
+
+
+def running(node, unit='dfs-server'):
+    return node.type(f'/proc/{node.show("MainPID", unit)}/exe version').split()[1]
+
+
+def level():
+    return wait_for('the feature version', lambda: json_of(call(f'{first.host}:9333', '/vol/sets')[2]).get('Level'))
+
+
+def install(node):
+    bring(node, old_package.result())
+    node.type(commands('docs/deployment.md', '4. Install the package'))
+
+
+def configure(node):
+    """As in the guide, without the file systems that the old release lacks, and with a socket for this script."""
+    copy_keys(first, node)
+    start = commands('docs/deployment.md', '6. Configure and start').replace('IP=10.0.0.11', f'IP={node.host}')
+    node.type(commands('docs/deployment.md', '5. Generate keys and certificates', 1) +
+              start.replace('fs = true\n', '').replace('[nbd]\n', f'[nbd]\nunix = {SOCKET}\n'))
+
+
+def set_up():
+    """Returns the key of the S3 client."""
+    list(pool.map(install, nodes))
+    first.type(commands('docs/deployment.md', '5. Generate keys and certificates'))
+    list(pool.map(configure, nodes))
+    first.type('until dfs status; do sleep 1; done\n' + commands('docs/deployment.md', '8. Connect an S3 client') +
+               commands('docs/deployment.md', '10. Serve a virtual disk').partition('nbdinfo')[0])
+    c.equal('the old release runs', [running(node) for node in nodes], [OLD] * 3)
+    return s3.Key(*first.type('. ./app.env; echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY').split())
+
+
+def under_load(node, script):
+    node.type(script)
+    for client in clients:
+        client.goes_on()
+
+
+def change_package(node, package, script, release):
+    options = node.path(INI).read_text()
+    bring(node, package.result())
+    under_load(node, script)
+    c.equal(f'{node.host} runs {release}, with its dfs.ini and intact files',
+            (running(node), node.path(INI).read_text(), node.type('dpkg --verify dfs')), (release, options, ''))
+
+
+def upgrade():
+    script = commands('docs/upgrading.md', 'Upgrade a cluster')
+    under_load(first, 'true')
+    change_package(first, new_package, script, NEW)
+    change_package(first, old_package, commands('docs/upgrading.md', 'Downgrade'), OLD)
+    for node in nodes:
+        change_package(node, new_package, script, NEW)
+    c.equal('the NBD gateway is still the old one', running(first, 'dfs-nbd'), OLD)
+    c.ok('so a downgrade is still possible', level() <= 6, level())
+    under_load(first, commands('docs/upgrading.md', 'Upgrade a cluster', 1))
+    c.equal('the new NBD gateway raises the feature version', (running(first, 'dfs-nbd'), level()), (NEW, 7))
+    for node in nodes:
+        under_load(node, commands('docs/upgrading.md', 'From 0.2.0'))
+
+
+def new_features():
+    c.equal('one release', re.findall(r'"Release": ?"(.*?)"', first.type('dfs node ls -json')), [NEW] * 6)
+    status = json.loads(first.type('until dfs status >/dev/null; do sleep 1; done; dfs status -json'))
+    c.equal('no note about versions', [f for f in status['Findings'] if f['Kind'] == 'versions'], [])
+    first.type(commands('docs/deployment.md', '9. Mount a file system') + 'mv team.key /etc/dfs\n' +
+               commands('docs/deployment.md', '9. Mount a file system', 1))
+    c.equal('a mount with a key', first.type('umount /mnt/team; mount /mnt/team; cat /mnt/team/h.txt; umount /mnt/team'), 'hello')
+    first.type('dfs s3 role new tables -trust app; dfs backup backup -keep 1d; dfs s3 check')
+    disk.connection.disconnect()
+    first.type('dfs nbd release vm1; dfs nbd rename vm1 web1; dfs nbd rm web1; dfs undo nbd://web1')
+    disk.connection, disk.export = None, 'web1'
+
+
+with Hosts() as network:
+    pool = concurrent.futures.ThreadPoolExecutor(5)
+    old_package = pool.submit(released_package, OLD_COMMIT, OLD + '+99991231.235959')
+    new_package = pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_dir(), cwd=ROOT)
+    first, *_ = nodes = [Container(network) for _ in range(3)]
+    key = set_up()
+    gateways = [s3.Client(f'{node.host}:8333', key, trust[node.host]) for node in nodes]
+    *_, disk = clients = [Files(), Objects(), Disk()]
+    try:
+        upgrade()
+    finally:
+        for client in clients:
+            client.over.set()
+    concurrent.futures.wait([client.running for client in clients])
+    new_features()
+    for client in clients:
+        client.verify()
+c.done()
