@@ -294,7 +294,7 @@ def from_released_units(units, ignored):
     wait_for('a write', lambda: write(node, b'first'))
     fid, before = write(node, b'old'), places()
     bring(node, packages[0].result())
-    c.ok('the package names what hides it', 'hides the unit' in node.type(INSTALL))
+    c.ok('the package names what overrides it', 'overrides the unit' in node.type(INSTALL))
     node.type(f'cp --remove-destination /usr/bin/dfs /usr/local/bin; systemctl restart {units}')
     wait_for('the file under the old units', lambda: read(node, fid, b'old'))
     c.equal('old units, new program: the same directories and ports', places(), before)
