@@ -6,11 +6,14 @@
  * - A full cache admits a run only when it is offered a second time.  A scan therefore evicts nothing, and a cache that is too
  *   small for its load spends little on entries that would never be read.
  *
- * Every read compares the keys in the slots.  That catches collisions in the index and batches whose write has failed. */
+ * Every read compares the keys in the slots.  That catches collisions in the index and batches whose write has failed.
+ *
+ * One lock guards the index, the batches in memory and the jobs.  It is not held during a read of the file, or a callback. */
 #include "gateway/journal/read_cache.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,6 +36,8 @@
 #define READER_THREADS 16u
 #define JOBS_MAX 64u              /* further reads go to the cluster, instead of queueing for the cache disk */
 #define WARNING_INTERVAL_MS 600000u
+
+_Static_assert(INLINE_BYTES <= LOOP_SCRATCH_BYTES, "an inline read uses the scratch of its loop");
 
 /* The file does not outlive the process, so this is in the host's byte order. */
 struct slot_key {
@@ -64,7 +69,7 @@ struct read_job {
     struct read_cache *cache;  /* NULL once that is freed */
     struct cache_read *read;   /* NULL once it has timed out */
     struct read_job *next, **link;
-    uint64_t started_ms;
+    struct loop_timer timeout;
     struct placement placement;
     int rc;
     char slots[];
@@ -75,9 +80,9 @@ struct read_cache {
     int fd;
     uint32_t entry_bytes, slot_bytes, batch_slots;
     uint64_t batch_count;
-
-    struct loop *loop;
     struct work_pool *readers, *writer;
+
+    pthread_mutex_t lock;
     struct cache_index index;
     uint8_t *offered;         /* by hash, a byte of the hash of a run that was offered and not admitted */
     uint64_t reinsert_credit; /* slots; admissions earn it, so that reinsertions alone never turn the log */
@@ -85,9 +90,7 @@ struct read_cache {
     struct batch_buffer buffers[BUFFERS_MAX];
     struct read_job *jobs;
     uint32_t job_count, overdue_count;
-    struct loop_timer timer;
     struct read_cache_stats stats;
-    char inline_slots[INLINE_BYTES];
 };
 
 static uint64_t capacity_slots(const struct read_cache *c)
@@ -218,7 +221,7 @@ static bool is_second_offer(struct read_cache *c, const struct cache_run *run)
     return is_known;
 }
 
-void read_cache_fill(struct read_cache *c, const struct cache_run *run, const void *entries)
+static void fill_locked(struct read_cache *c, const struct cache_run *run, const void *entries)
 {
     struct placement placement;
     uint32_t dropped;
@@ -231,17 +234,29 @@ void read_cache_fill(struct read_cache *c, const struct cache_run *run, const vo
         c->reinsert_credit = min_u64(c->reinsert_credit + run->count - dropped, capacity_slots(c) / 4);
 }
 
-void read_cache_drop(struct read_cache *c, const struct cache_run *run)
+void read_cache_fill(struct read_cache *c, const struct cache_run *run, const void *entries)
+{
+    pthread_mutex_lock(&c->lock);
+    fill_locked(c, run, entries);
+    pthread_mutex_unlock(&c->lock);
+}
+
+static void drop_locked(struct read_cache *c, const struct cache_run *run)
 {
     for (uint32_t i = 0; i < run->count; i++)
         cache_index_remove(&c->index, hash_of(c, run, i));
 }
 
-/* Copies the entries from the slots to the user's buffer.  DFS_ESTALE if the slots hold other entries. */
-static int unpack(const struct read_cache *c, const struct cache_read *r, const struct placement *placement, const char *slots)
+void read_cache_drop(struct read_cache *c, const struct cache_run *run)
 {
-    if (placement->oldest < c->index.start) /* a newer batch may have overwritten a part of a slot during the read */
-        return DFS_ESTALE;
+    pthread_mutex_lock(&c->lock);
+    drop_locked(c, run);
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* Copies the entries from the slots to the user's buffer.  DFS_ESTALE if the slots hold other entries. */
+static int unpack(const struct read_cache *c, const struct cache_read *r, const char *slots)
+{
     for (uint32_t i = 0; i < r->run.count; i++, slots += c->slot_bytes) {
         struct slot_key key = key_of(c, &r->run, i);
 
@@ -257,35 +272,46 @@ static int finish_read(struct read_cache *c, const struct cache_read *r, const s
                        int rc)
 {
     if (rc == 0)
-        rc = unpack(c, r, placement, slots);
+        rc = unpack(c, r, slots);
+    pthread_mutex_lock(&c->lock);
+    if (rc == 0 && placement->oldest < c->index.start) /* a newer batch may have overwritten a part of a slot during the read */
+        rc = DFS_ESTALE;
     if (rc != 0) {
         c->stats.misses += r->run.count;
-        read_cache_drop(c, &r->run);
-        return rc;
+        drop_locked(c, &r->run);
+    } else {
+        c->stats.hits += r->run.count;
+        if (c->reinsert_credit >= r->run.count && placement->oldest - c->index.start < capacity_slots(c) / 4)
+            c->reinsert_credit -= r->run.count - append(c, &r->run, r->buffer);
     }
-    c->stats.hits += r->run.count;
-    if (c->reinsert_credit >= r->run.count && placement->oldest - c->index.start < capacity_slots(c) / 4)
-        c->reinsert_credit -= r->run.count - append(c, &r->run, r->buffer);
-    return 0;
+    pthread_mutex_unlock(&c->lock);
+    return rc;
 }
 
-/* Reads the pieces that are in memory, and with try_file those that are in the page cache.  Returns whether that was all. */
-static bool read_without_waiting(struct read_cache *c, struct placement *placement, char *slots, bool try_file)
+/* The pieces that are in memory may not be in the file yet. */
+static void read_from_memory_locked(struct read_cache *c, struct placement *placement, char *slots)
 {
-    bool is_complete = true;
-
     for (struct piece *p = placement->pieces; p < placement->pieces + placement->count; p++) {
         size_t bytes = (size_t)p->slots * c->slot_bytes;
 
         p->is_read = is_in_memory(c, p->position);
         if (p->is_read)
             memcpy(slots, slot_in_memory(c, p->position), bytes);
-        else if (try_file)
-            p->is_read = disk_read_cached(c->fd, slots, bytes, file_offset_of(c, p->position)) == 0;
-        is_complete &= p->is_read;
         slots += bytes;
     }
-    return is_complete;
+}
+
+/* Whether all pieces have been read, if necessary and allowed from the page cache. */
+static bool complete_without_waiting(const struct read_cache *c, const struct placement *placement, char *slots, bool tries_file)
+{
+    for (const struct piece *p = placement->pieces; p < placement->pieces + placement->count; p++) {
+        size_t bytes = (size_t)p->slots * c->slot_bytes;
+
+        if (!p->is_read && (!tries_file || disk_read_cached(c->fd, slots, bytes, file_offset_of(c, p->position)) != 0))
+            return false;
+        slots += bytes;
+    }
+    return true;
 }
 
 /* On a reader thread. */
@@ -313,45 +339,37 @@ static void on_job_done(struct work *w)
     struct read_cache *c = job->cache;
     struct cache_read *r = job->read;
 
+    loop_timer_release(&job->timeout);
     if (c != NULL) {
+        pthread_mutex_lock(&c->lock);
         *job->link = job->next;
         if (job->next != NULL)
             job->next->link = job->link;
         c->job_count--;
-        if (r == NULL)
-            c->overdue_count--;
-        else
+        c->overdue_count -= r == NULL;
+        pthread_mutex_unlock(&c->lock);
+        if (r != NULL)
             r->done(r, finish_read(c, r, &job->placement, job->slots, job->rc));
     }
     free(job);
 }
 
-/* Ends one overdue read at a time, because its callback may free the cache. */
-static void on_timer(void *arg)
+static void on_timeout(void *arg)
 {
-    struct read_cache *c = arg;
-    struct read_job *oldest = NULL;
-    struct cache_read *r;
-    uint64_t age_ms;
+    struct read_job *job = arg;
+    struct read_cache *c = job->cache;
+    struct cache_read *r = job->read;
 
-    for (struct read_job *job = c->jobs; job != NULL; job = job->next)
-        if (job->read != NULL)
-            oldest = job;
-    if (oldest == NULL)
-        return;
-    age_ms = loop_now_ms(c->loop) - oldest->started_ms;
-    loop_timer_set(&c->timer, age_ms < READ_CACHE_TIMEOUT_MS ? READ_CACHE_TIMEOUT_MS - age_ms : 0);
-    if (age_ms < READ_CACHE_TIMEOUT_MS)
-        return;
     warn("read", "its disk does not respond");
-    r = oldest->read;
-    oldest->read = NULL;
+    job->read = NULL;
+    pthread_mutex_lock(&c->lock);
     c->overdue_count++;
     c->stats.misses += r->run.count;
+    pthread_mutex_unlock(&c->lock);
     r->done(r, DFS_ETIMEOUT);
 }
 
-static int start_job(struct read_cache *c, struct cache_read *r, const struct placement *placement)
+static int start_job_locked(struct read_cache *c, struct cache_read *r, const struct placement *placement)
 {
     struct read_job *job;
 
@@ -360,20 +378,19 @@ static int start_job(struct read_cache *c, struct cache_read *r, const struct pl
     job = malloc(sizeof *job + (size_t)r->run.count * c->slot_bytes);
     if (job == NULL)
         return DFS_ENOMEM;
-    *job = (struct read_job){.work = {.loop = c->loop, .privileged = true, .run = run_job, .done = on_job_done},
+    *job = (struct read_job){.work = {.loop = r->loop, .privileged = true, .run = run_job, .done = on_job_done},
                              .cache = c,
                              .read = r,
                              .next = c->jobs,
                              .link = &c->jobs,
-                             .started_ms = loop_now_ms(c->loop),
                              .placement = *placement};
     if (job->next != NULL)
         job->next->link = &job->next;
     c->jobs = job;
     c->job_count++;
-    (void)read_without_waiting(c, &job->placement, job->slots, false);
-    if (!loop_timer_pending(&c->timer))
-        loop_timer_set(&c->timer, READ_CACHE_TIMEOUT_MS);
+    read_from_memory_locked(c, &job->placement, job->slots);
+    loop_timer_init(&job->timeout, r->loop, on_timeout, job);
+    loop_timer_set(&job->timeout, READ_CACHE_TIMEOUT_MS);
     work_submit(c->readers, &job->work);
     return 0;
 }
@@ -385,33 +402,43 @@ static void on_inline_read(struct loop_msg *msg)
     r->done(r, 0);
 }
 
-int read_cache_read(struct read_cache *c, struct cache_read *r)
+static int end_inline_read(struct read_cache *c, struct cache_read *r, const struct placement *placement, const char *slots)
 {
-    struct placement placement;
-    int rc;
+    int rc = finish_read(c, r, placement, slots, 0);
 
-    if (!locate(c, &r->run, &placement)) {
-        rc = DFS_ENOTFOUND;
-    } else if (r->run.count * c->slot_bytes <= INLINE_BYTES &&
-               read_without_waiting(c, &placement, c->inline_slots, c->overdue_count == 0)) {
-        rc = finish_read(c, r, &placement, c->inline_slots, 0);
-        r->msg.run = on_inline_read;
-        if (rc == 0)
-            loop_post(c->loop, &r->msg);
-        return rc;
-    } else {
-        rc = start_job(c, r, &placement);
-    }
-    if (rc != 0)
-        c->stats.misses += r->run.count;
+    r->msg.run = on_inline_read;
+    if (rc == 0)
+        loop_post(r->loop, &r->msg);
     return rc;
 }
 
-struct read_cache_stats read_cache_stats(const struct read_cache *c)
+int read_cache_read(struct read_cache *c, struct cache_read *r)
 {
-    struct read_cache_stats stats = c->stats;
+    struct placement placement;
+    char *slots = loop_scratch(r->loop);
 
+    pthread_mutex_lock(&c->lock);
+    bool is_found = locate(c, &r->run, &placement), tries_file = c->overdue_count == 0;
+    if (is_found && r->run.count * c->slot_bytes <= INLINE_BYTES) {
+        read_from_memory_locked(c, &placement, slots);
+        pthread_mutex_unlock(&c->lock);
+        if (complete_without_waiting(c, &placement, slots, tries_file))
+            return end_inline_read(c, r, &placement, slots);
+        pthread_mutex_lock(&c->lock);
+    }
+    int rc = is_found ? start_job_locked(c, r, &placement) : DFS_ENOTFOUND;
+    if (rc != 0)
+        c->stats.misses += r->run.count;
+    pthread_mutex_unlock(&c->lock);
+    return rc;
+}
+
+struct read_cache_stats read_cache_stats(struct read_cache *c)
+{
+    pthread_mutex_lock(&c->lock);
+    struct read_cache_stats stats = c->stats;
     stats.used_bytes = (c->index.end - c->index.start) * c->slot_bytes;
+    pthread_mutex_unlock(&c->lock);
     stats.capacity_bytes = c->batch_count * BATCH_BYTES;
     return stats;
 }
@@ -447,7 +474,7 @@ static int allocate(struct read_cache *c)
     return rc != 0 ? rc : work_pool_new("cache-write", 1, &c->writer);
 }
 
-int read_cache_new(struct loop *loop, const char *dir, uint64_t capacity_bytes, uint32_t entry_bytes, struct read_cache **out,
+int read_cache_new(const char *dir, uint64_t capacity_bytes, uint32_t entry_bytes, struct read_cache **out,
                    char error[READ_CACHE_ERROR_MAX])
 {
     struct read_cache *c = calloc(1, sizeof *c);
@@ -458,14 +485,13 @@ int read_cache_new(struct loop *loop, const char *dir, uint64_t capacity_bytes, 
     if (c == NULL)
         goto failed;
     c->fd = -1;
-    c->loop = loop;
+    pthread_mutex_init(&c->lock, NULL);
     c->entry_bytes = entry_bytes;
     c->slot_bytes = (uint32_t)sizeof(struct slot_key) + entry_bytes;
     c->batch_slots = BATCH_BYTES / c->slot_bytes;
     c->batch_count = max_u64(limit_to_free_space(dir, capacity_bytes) / BATCH_BYTES, BATCHES_MIN);
     c->batch_count = min_u64(c->batch_count, CACHE_INDEX_ENTRIES_MAX / c->batch_slots);
     c->buffer_count = (uint32_t)min_u64(c->batch_count, BUFFERS_MAX);
-    loop_timer_init(&c->timer, loop, on_timer, c);
     rc = disk_open_unnamed(dir, &c->fd);
     if (rc != 0) {
         cause = strerror(errno);
@@ -493,7 +519,7 @@ void read_cache_free(struct read_cache *c)
     work_pool_free(c->writer);
     for (struct read_job *job = c->jobs; job != NULL; job = job->next)
         job->cache = NULL; /* it frees itself when the loop runs its message */
-    loop_timer_release(&c->timer);
+    pthread_mutex_destroy(&c->lock);
     cache_index_release(&c->index);
     for (uint32_t i = 0; i < c->buffer_count; i++)
         free(c->buffers[i].slots);

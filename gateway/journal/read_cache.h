@@ -1,6 +1,6 @@
 /* A cache of parts of needles in one local file, for reads only.  Needles never change, so nothing is invalidated.  The cache
  * starts empty, and its user checks what it returns against a checksum of its own.  A cache disk that is full, fails or hangs only
- * costs hits.  The index takes 11 bytes of memory for each entry.  One loop; other threads wait for the disk. */
+ * costs hits.  The index takes 11 bytes of memory for each entry.  Any loop; other threads wait for the disk. */
 #ifndef DFS_GATEWAY_JOURNAL_READ_CACHE_H
 #define DFS_GATEWAY_JOURNAL_READ_CACHE_H
 
@@ -19,9 +19,9 @@ struct read_cache;
 
 /* Creates a file without a name in `dir`, which grows to at most capacity_bytes, or to nine tenths of the free space if that is
  * less.  The capacity is at least 1 MiB.  Every entry has entry_bytes.  Blocks.  Returns 0, or a code with one line in `error`. */
-int read_cache_new(struct loop *loop, const char *dir, uint64_t capacity_bytes, uint32_t entry_bytes, struct read_cache **out,
+int read_cache_new(const char *dir, uint64_t capacity_bytes, uint32_t entry_bytes, struct read_cache **out,
                    char error[READ_CACHE_ERROR_MAX]);
-/* After all reads have ended.  Waits for the cache's threads.  NULL is allowed. */
+/* After all reads have ended, and before their loops are freed.  Waits for the cache's threads.  NULL is allowed. */
 void read_cache_free(struct read_cache *c);
 
 /* `count` consecutive entries of a needle; the first is at `offset` of its payload. */
@@ -32,6 +32,7 @@ struct cache_run {
 
 /* The caller owns it and the buffer, and keeps both until done(). */
 struct cache_read {
+    struct loop *loop; /* the caller's; the start uses its scratch */
     struct cache_run run;
     void *buffer;
     void *arg;
@@ -55,6 +56,6 @@ struct read_cache_stats {
     uint64_t hits, misses, dropped_fills; /* entries */
     uint64_t used_bytes, capacity_bytes;
 };
-struct read_cache_stats read_cache_stats(const struct read_cache *c);
+struct read_cache_stats read_cache_stats(struct read_cache *c);
 
 #endif

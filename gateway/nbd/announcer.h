@@ -1,5 +1,5 @@
 /* Tells the masters that this gateway is running, so that an operator can name it, and that it has started, so that its disks are
- * reserved for its guests.  The gateway's loop only. */
+ * reserved for its guests.  The first loop only. */
 #ifndef DFS_GATEWAY_NBD_ANNOUNCER_H
 #define DFS_GATEWAY_NBD_ANNOUNCER_H
 

@@ -1,5 +1,5 @@
 /* Finds and lists disks and snapshots without taking any, so that a holder is never disturbed.  A query waits out an outage of the
- * masters until it is freed.  The gateway's loop only; no callback runs inside a call of the user. */
+ * masters until it is freed.  The client's loop only; no callback runs inside a call of the user. */
 #ifndef DFS_GATEWAY_NBD_CATALOG_H
 #define DFS_GATEWAY_NBD_CATALOG_H
 

@@ -19,8 +19,6 @@
 #define INPUT_BYTES (64u << 10)
 #define REQUESTS_MAX 1024u
 #define CONNECTION_BUFFER_MAX (2 * NBD_PAYLOAD_MAX)
-/* A connection may always use this much, so that a stalled disk cannot stop the small requests of all others. */
-#define CONNECTION_BUFFER_MIN (256u << 10)
 #define STEP_BYTES_MAX (1u << 20) /* that a connection receives, or sends, before the others get their turn */
 #define SEND_PIECES_MAX 256u
 #define EXTENTS_MAX           1024u /* of one context in a reply */
@@ -60,9 +58,8 @@ enum connection_state {
 struct connection {
     struct connections *set;
     LIST_ENTRY(connection) entry;
-    TAILQ_ENTRY(connection) waiting_entry;
     enum connection_state state;
-    bool is_waiting, is_scheduled;
+    bool is_scheduled;
     struct sock sock;
     struct nbd_session session;
     struct export_user export;
@@ -72,13 +69,10 @@ struct connection {
     uint64_t progress_ms; /* when the client last made progress, or began to be waited for */
     size_t moved_bytes;   /* since then */
     bool seems_stalled;   /* a check has found no progress since then */
-    bool is_proven;       /* the client has completed a request that needed the gateway's memory */
-    uint32_t wanted_bytes; /* of the request that waits for that memory, */
-    uint64_t waiting_ms;   /* and since when */
     char client[SOCK_ADDRESS_TEXT_MAX];
 
     uint32_t request_count;
-    uint64_t buffer_bytes;
+    struct payload_account memory;
     struct request *receiving; /* a write whose payload is incomplete */
     uint32_t received_bytes;
     struct request_list submitted, replies;
@@ -119,115 +113,30 @@ static void note_transfer(struct connection *c, size_t bytes)
 
 /* ---- memory ---- */
 
-static void wake_next_waiter(struct connections *set)
+static bool holds_shared_memory(const struct connection *c)
 {
-    if (!TAILQ_EMPTY(&set->waiting))
-        schedule(TAILQ_FIRST(&set->waiting));
+    return c->memory.bytes > PAYLOAD_GUARANTEED_BYTES;
 }
 
-/* Proven clients take turns in the order of their arrival.  The others follow, the smallest request first and then the
- * newest: a client that is about to stall cannot be told from any other, and delays all behind it until it is dropped. */
-static void enqueue(struct connection *c)
+/* DFS_EAGAIN: the connection or the gateway is at its limit.  DFS_ENOMEM. */
+static int request_new(struct connection *c, uint32_t capacity, struct request **out)
 {
-    struct connections *set = c->set;
-    struct connection *other;
-    bool keeps_turn = c->is_proven || c == set->promoted;
+    char *data;
 
-    TAILQ_FOREACH(other, &set->waiting, waiting_entry) {
-        if (!other->is_proven && other != set->promoted && (keeps_turn || c->wanted_bytes <= other->wanted_bytes)) {
-            TAILQ_INSERT_BEFORE(other, c, waiting_entry);
-            return;
-        }
-    }
-    TAILQ_INSERT_TAIL(&set->waiting, c, waiting_entry);
-}
-
-/* That order alone could starve a client, so the one that has waited longest is queued like a proven one, one at a time. */
-static void promote_oldest(struct connections *set)
-{
-    struct connection *c;
-
-    TAILQ_FOREACH(c, &set->waiting, waiting_entry)
-        if (!c->is_proven && (set->promoted == NULL || c->waiting_ms <= set->promoted->waiting_ms))
-            set->promoted = c;
-    if (set->promoted == NULL)
-        return;
-    TAILQ_REMOVE(&set->waiting, set->promoted, waiting_entry);
-    enqueue(set->promoted);
-}
-
-static void set_waiting(struct connection *c, bool is_waiting)
-{
-    struct connections *set = c->set;
-
-    if (c->is_waiting == is_waiting)
-        return;
-    c->is_waiting = is_waiting;
-    if (is_waiting) {
-        c->waiting_ms = loop_now_ms(set->loop);
-        enqueue(c);
-        set->metrics->waiting_connections++;
-    } else {
-        TAILQ_REMOVE(&set->waiting, c, waiting_entry);
-        set->metrics->waiting_connections--;
-        if (set->promoted == c)
-            set->promoted = NULL;
-        else if (set->promoted == NULL)
-            promote_oldest(set);
-        wake_next_waiter(set);
-    }
-}
-
-/* Whether another request may start.  Connections get the gateway's memory in turn, so a large request is not starved.  One that
- * already holds memory takes no turn and leaves a quarter free, because its disk may be stalled and never return what it takes.
- * A client that is not proven leaves an eighth free for those that are. */
-static bool has_room(struct connection *c, uint32_t capacity)
-{
-    const struct connections *set = c->set;
-
-    if (c->request_count == REQUESTS_MAX || c->buffer_bytes + capacity > (uint64_t)CONNECTION_BUFFER_MAX)
-        return false;
-    if (capacity == 0 || c->buffer_bytes + capacity <= CONNECTION_BUFFER_MIN) {
-        set_waiting(c, false);
-        return true;
-    }
-    bool holds_memory = c->buffer_bytes > CONNECTION_BUFFER_MIN;
-    uint64_t limit_bytes = set->buffer_limit_bytes / 8 * (holds_memory ? 6 : c->is_proven ? 8 : 7);
-    const struct connection *first = TAILQ_FIRST(&set->waiting);
-    bool has_turn = first == NULL || first == c || (!c->is_waiting && !first->is_proven && c->is_proven);
-    bool fits = has_turn && (set->shared_bytes == 0 || set->shared_bytes + capacity <= limit_bytes);
-
-    c->wanted_bytes = capacity;
-    set_waiting(c, !fits && !holds_memory);
-    if (!fits && TAILQ_FIRST(&set->waiting) == c && !has_turn)
-        schedule(c);
-    return fits;
-}
-
-static void set_buffer_bytes(struct connection *c, uint64_t bytes)
-{
-    struct connections *set = c->set;
-
-    set->shared_bytes -= c->buffer_bytes > CONNECTION_BUFFER_MIN ? c->buffer_bytes : 0;
-    set->shared_bytes += bytes > CONNECTION_BUFFER_MIN ? bytes : 0;
-    set->metrics->buffer_bytes += bytes - c->buffer_bytes;
-    c->buffer_bytes = bytes;
-}
-
-static struct request *request_new(struct connection *c, uint32_t capacity)
-{
+    if (c->request_count == REQUESTS_MAX || c->memory.bytes + capacity > (uint64_t)CONNECTION_BUFFER_MAX)
+        return DFS_EAGAIN;
+    int rc = payload_get(c->set->budget, &c->memory, capacity, &data);
+    if (rc != 0)
+        return rc;
     struct request *r = malloc(sizeof *r);
-
-    if (r == NULL)
-        return NULL;
-    *r = (struct request){.connection = c, .capacity = capacity, .start_ns = clock_mono_ns()};
-    if (capacity != 0 && (r->data = buffer_pool_get(&c->set->pool, capacity)) == NULL) {
-        free(r);
-        return NULL;
+    if (r == NULL) {
+        payload_put(c->set->budget, &c->memory, data, capacity);
+        return DFS_ENOMEM;
     }
+    *r = (struct request){.connection = c, .data = data, .capacity = capacity, .start_ns = clock_mono_ns()};
     c->request_count++;
-    set_buffer_bytes(c, c->buffer_bytes + capacity);
-    return r;
+    *out = r;
+    return 0;
 }
 
 static void request_free(struct request *r)
@@ -235,12 +144,17 @@ static void request_free(struct request *r)
     struct connection *c = r->connection;
 
     c->request_count--;
-    set_buffer_bytes(c, c->buffer_bytes - r->capacity);
-    if (r->data != NULL) {
-        buffer_pool_put(&c->set->pool, r->data, r->capacity);
-        wake_next_waiter(c->set);
-    }
+    payload_put(c->set->budget, &c->memory, r->data, r->capacity);
     free(r);
+}
+
+static void on_turn(void *arg)
+{
+    struct connections *set = arg;
+    struct payload_account *first = payload_first_waiting(set->budget, &set->member);
+
+    if (first != NULL)
+        schedule(CONTAINER_OF(first, struct connection, memory));
 }
 
 /* ---- ending ---- */
@@ -248,7 +162,7 @@ static void request_free(struct request *r)
 static void stop_reading(struct connection *c, enum connection_state next)
 {
     c->state = next;
-    set_waiting(c, false);
+    payload_stop_waiting(c->set->budget, &c->memory);
     if (c->receiving != NULL)
         request_free(c->receiving);
     c->receiving = NULL;
@@ -416,9 +330,9 @@ static void count_success(struct nbd_metrics *m, const struct request *r)
 {
     metric_observe_ns(&m->latency[r->wire.command], clock_mono_ns() - r->start_ns);
     if (r->wire.command == NBD_CMD_READ)
-        m->read_bytes += r->wire.length;
+        metric_add(&m->read_bytes, r->wire.length);
     else if (r->wire.command == NBD_CMD_WRITE)
-        m->written_bytes += r->wire.length;
+        metric_add(&m->written_bytes, r->wire.length);
 }
 
 static void queue_reply(struct request *r)
@@ -454,7 +368,8 @@ static void free_sent_replies(struct connection *c, size_t sent)
     for (; r != NULL && c->sent_bytes >= r->reply_header_bytes + r->reply_data_bytes; r = next) {
         next = TAILQ_NEXT(r, entry);
         c->sent_bytes -= r->reply_header_bytes + r->reply_data_bytes;
-        c->is_proven |= c->buffer_bytes > CONNECTION_BUFFER_MIN;
+        if (holds_shared_memory(c) && !c->memory.is_proven)
+            c->memory.is_proven = true;
         TAILQ_REMOVE(&c->replies, r, entry);
         request_free(r);
     }
@@ -578,7 +493,8 @@ static void execute(struct request *r)
     struct connection *c = r->connection;
 
     if (r->error != NBD_OK || r->wire.command == NBD_CMD_FLUSH) {
-        c->set->metrics->invalid_requests += r->error != NBD_OK;
+        if (r->error != NBD_OK)
+            c->set->metrics->invalid_requests++;
         queue_reply(r);
         return;
     }
@@ -638,13 +554,13 @@ static void take_request(struct connection *c)
         return;
     }
     enum nbd_error error = nbd_request_check(&wire, &c->session);
-    uint32_t capacity = error == NBD_OK ? capacity_for(&wire) : 0;
-    if (!has_room(c, capacity)) {
+    struct request *r;
+    int rc = request_new(c, error == NBD_OK ? capacity_for(&wire) : 0, &r);
+    if (rc == DFS_EAGAIN) {
         c->state = CONNECTION_PAUSED;
         return;
     }
-    struct request *r = request_new(c, capacity);
-    if (r == NULL) {
+    if (rc != 0) {
         drop(c, NBD_DROP_LIMIT, "out of memory");
         return;
     }
@@ -767,12 +683,13 @@ static void run_step(struct loop_msg *msg)
 }
 
 /* It takes two checks, because the gateway itself may have been held up before the first. */
-static void drop_stalled_clients(struct connections *set)
+static void drop_stalled_clients(void *arg)
 {
+    struct connections *set = arg;
     struct connection *c;
 
     LIST_FOREACH(c, &set->all, entry) {
-        if (c->buffer_bytes <= CONNECTION_BUFFER_MIN || (c->receiving == NULL && TAILQ_EMPTY(&c->replies)) ||
+        if (!holds_shared_memory(c) || (c->receiving == NULL && TAILQ_EMPTY(&c->replies)) ||
             loop_now_ms(set->loop) - c->progress_ms < STALLED_CLIENT_MS)
             continue;
         if (c->seems_stalled)
@@ -785,8 +702,8 @@ static void on_watch(void *arg)
 {
     struct connection *c = arg;
 
-    if (c == TAILQ_FIRST(&c->set->waiting))
-        drop_stalled_clients(c->set);
+    if (payload_first_waiting(c->set->budget, &c->set->member) == &c->memory)
+        payload_budget_report_shortage(c->set->budget);
     if (c->state == CONNECTION_PAUSED)
         schedule(c);
     else if (c->state == CONNECTION_LINGERING)
@@ -810,6 +727,7 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
 
     memset(c, 0, offsetof(struct connection, input));
     c->set = set;
+    c->memory.member = &set->member;
     c->session = *session;
     c->step.run = run_step;
     c->export.lost = on_export_lost;
@@ -835,18 +753,12 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
     return 0;
 }
 
-void connections_init(struct connections *set, struct loop *loop, struct nbd_metrics *metrics, uint64_t buffer_limit_bytes)
+void connections_init(struct connections *set, struct loop *loop, struct nbd_metrics *metrics, struct payload_budget *budget)
 {
-    CHECK(buffer_limit_bytes >= NBD_PAYLOAD_MAX);
-    *set = (struct connections){.loop = loop, .metrics = metrics, .buffer_limit_bytes = buffer_limit_bytes};
-    TAILQ_INIT(&set->waiting);
-    buffer_pool_init(&set->pool, loop, buffer_limit_bytes);
-}
-
-void connections_release(struct connections *set)
-{
-    CHECK(LIST_EMPTY(&set->all));
-    buffer_pool_release(&set->pool);
+    *set = (struct connections){.loop = loop, .metrics = metrics, .budget = budget};
+    loop_signal_init(&set->member.has_turn, loop, on_turn, set);
+    loop_signal_init(&set->member.is_short, loop, drop_stalled_clients, set);
+    payload_budget_add_member(budget, &set->member);
 }
 
 void connections_stop(struct connections *set)

@@ -218,6 +218,7 @@ static void lose_role(struct export *e)
                  attachment_is_active(&e->attachment) ? e->attachment.gateway.text : "others");
         e->state = EXPORT_MOVED;
         e->has_moved = true;
+        e->claim.disk_id = 0;
         dismiss_users(e, true, DFS_ESTALE, "");
         return;
     }
@@ -521,19 +522,23 @@ static void free_export(struct export *e)
     register_call_cancel(&e->call);
     loop_timer_release(&e->step);
     LIST_REMOVE(e, entry);
-    x->metrics->exports--;
     if (e->is_deposed) {
+        e->claim.disk_id = 0;
         LIST_INSERT_HEAD(&x->deposed, e, entry);
         x->metrics->deposed_disks++;
     } else {
+        disk_loops_unclaim(x->loops, &e->claim);
         free(e);
     }
+    x->metrics->exports--;
 }
 
 static void step(void *arg)
 {
     struct export *e = arg;
+    const struct journal *journal = e->disk != NULL ? vdisk_journal(e->disk) : NULL;
 
+    e->claim.is_full = journal != NULL && journal_is_full(journal);
     loop_timer_set(&e->step, e->next_call_ms > now_ms(e) ? min_u64(e->next_call_ms - now_ms(e), STEP_MS) : STEP_MS);
     if (e->state == EXPORT_OPEN)
         step_open(e);
@@ -570,8 +575,11 @@ int export_open(struct exports *x, const struct export_name *name, const struct 
         e->previous_gateway_id = e->attachment.gateway.id;
         e->takeover_serial = e->attachment.serial + 1;
     }
+    e->claim.disk_id = is_snapshot(e) ? 0 : e->id;
+    disk_loops_claim(x->loops, &e->claim, e->name.text, x->index);
     int rc = open_disk(e, found->epoch, found->holder != 0 && holder_is_cleaner(found->holder_address));
     if (rc != 0) {
+        disk_loops_unclaim(x->loops, &e->claim);
         free(e);
         return rc;
     }

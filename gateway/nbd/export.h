@@ -1,5 +1,5 @@
 /* One export: a disk or snapshot with its users.  Private to export.c, which runs its life, and exports.c, which finds it for a
- * user.  The gateway's loop only. */
+ * user.  The export's loop only. */
 #ifndef DFS_GATEWAY_NBD_EXPORT_H
 #define DFS_GATEWAY_NBD_EXPORT_H
 
@@ -22,6 +22,7 @@ struct export
     struct exports *exports;
     LIST_ENTRY(export) entry;
     struct export_name name;
+    struct loop_claim claim;
     uint64_t id, checkpoint;
     enum export_state state;
     struct vdisk *disk; /* NULL from closed() until the next opening */

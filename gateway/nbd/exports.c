@@ -101,26 +101,6 @@ static struct export *find_among(struct export *first, const struct export_name 
     return NULL;
 }
 
-bool exports_have_disk(const struct exports *x, uint64_t id)
-{
-    const struct export *e;
-
-    LIST_FOREACH(e, &x->open, entry)
-        if (e->id == id && !is_snapshot(&e->name) && !e->has_moved)
-            return true;
-    return false;
-}
-
-bool exports_are_full(const struct exports *x)
-{
-    const struct export *e;
-
-    LIST_FOREACH (e, &x->open, entry)
-        if (e->disk != NULL && vdisk_journal(e->disk) != NULL && journal_is_full(vdisk_journal(e->disk)))
-            return true;
-    return false;
-}
-
 static bool stays_busy(const struct export_user *u, const struct catalog_entry *found)
 {
     uint64_t since_ms = u->attempt->busy_since_ms;
@@ -152,6 +132,14 @@ static bool is_readmitted(const struct export *e, const struct attachment *now)
                                            now->serial > e->attachment.serial && attachment_find_fence(now, own) == NULL);
 }
 
+static void forget_deposed(struct export *e)
+{
+    LIST_REMOVE(e, entry);
+    disk_loops_unclaim(e->exports->loops, &e->claim);
+    e->exports->metrics->deposed_disks--;
+    free(e);
+}
+
 /* Whether the gateway remembers the loss of the disk.  The masters may not, if they could not record its attachment. */
 static bool is_deposed(struct exports *x, const struct export_name *name, const struct catalog_entry *found)
 {
@@ -159,9 +147,7 @@ static bool is_deposed(struct exports *x, const struct export_name *name, const 
 
     if (e == NULL || !is_readmitted(e, found->attachment))
         return e != NULL;
-    LIST_REMOVE(e, entry);
-    x->metrics->deposed_disks--;
-    free(e);
+    forget_deposed(e);
     return false;
 }
 
@@ -295,7 +281,6 @@ void exports_release(struct exports *x)
     CHECK(LIST_EMPTY(&x->open));
     for (struct export *e = LIST_FIRST(&x->deposed), *next; e != NULL; e = next) {
         next = LIST_NEXT(e, entry);
-        free(e);
+        forget_deposed(e);
     }
-    LIST_INIT(&x->deposed);
 }

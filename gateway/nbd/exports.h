@@ -1,10 +1,10 @@
-/* The export table: the disks and snapshots that the gateway has open, each shared by all its connections.
+/* The export table: the disks and snapshots that one loop has open, each shared by all its connections.
  *
  * The gateway takes a disk for its first user and releases it EXPORT_IDLE_MS after the last, or sooner if a tool asks.  A snapshot
  * needs no lease.  A disk that was taken from the gateway is rejected until an operator admits it again, because a client that
  * reconnects would apply its outdated caches to what others have written.
  *
- * The gateway's loop only.  No callback runs inside a call of the user. */
+ * That loop only.  No callback runs inside a call of the user. */
 #ifndef DFS_GATEWAY_NBD_EXPORTS_H
 #define DFS_GATEWAY_NBD_EXPORTS_H
 
@@ -13,6 +13,7 @@
 #include <sys/queue.h>
 
 #include "gateway/nbd/catalog.h"
+#include "gateway/nbd/disk_loops.h"
 #include "gateway/nbd/nbd_metrics.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 
@@ -24,6 +25,8 @@ struct exports {
     const struct journal_client *client;
     struct read_cache *cache; /* or NULL */
     struct nbd_metrics *metrics;
+    struct disk_loops *loops;
+    uint32_t index; /* of `loop` among them */
 
     LIST_HEAD(, export) open, deposed;
     bool stopping;
@@ -66,8 +69,8 @@ struct export_request {
     bool is_waiting, is_cancelled;
 };
 
-/* Finds the export, and waits out outages until the user detaches.  With info_only, nothing is opened.  Returns 0 if attached()
- * will be called; DFS_ENOMEM. */
+/* Finds the export, and waits out outages until the user detaches.  With info_only, nothing is opened.  For a disk, the
+ * caller keeps a claim on this loop meanwhile (disk_loops.h).  Returns 0 if attached() will be called; DFS_ENOMEM. */
 int export_attach(struct exports *x, struct export_user *u, const struct export_name *name, bool info_only);
 /* Attaches a second user to the open export of the first, without a call of attached(). */
 void export_share(struct export_user *u, const struct export_user *first);
@@ -78,12 +81,6 @@ void export_submit(struct export_user *u, struct export_request *r);
 void export_cancel(struct export_request *r);
 /* All requests of the user must have ended.  No callback follows. */
 void export_detach(struct export_user *u);
-
-/* Whether the journal with this id is an export, in any state. */
-bool exports_have_disk(const struct exports *x, uint64_t id);
-
-/* Whether the writes of a disk wait for space. */
-bool exports_are_full(const struct exports *x);
 
 /* Closes each export as soon as it has no user. */
 void exports_stop(struct exports *x);

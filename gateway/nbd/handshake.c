@@ -18,6 +18,7 @@ enum handshake_state {
     HANDSHAKE_READ_FLAGS,
     HANDSHAKE_READ_HEADER,
     HANDSHAKE_READ_DATA,
+    HANDSHAKE_ATTACH,
     HANDSHAKE_WAIT, /* for the export table or the catalog */
     HANDSHAKE_LIST_MORE,
     HANDSHAKE_START_TLS,
@@ -28,6 +29,9 @@ enum handshake_state {
 struct handshake {
     struct handshakes *set;
     TAILQ_ENTRY(handshake) entry;
+    uint32_t loop; /* the index of the one on which it must continue */
+    struct loop_claim claim;
+    struct loop_msg arrival;
     enum handshake_state state;
     struct sock sock;
     struct loop_timer timer;
@@ -36,6 +40,7 @@ struct handshake {
 
     bool needs_tls, has_tls, no_zeroes;
     struct nbd_session session;
+    struct export_name name;          /* to which it is attaching */
     struct export_name allocation_of; /* the export for which base:allocation was selected; "" for none */
     struct export_name bitmap_of;     /* the same for a dirty bitmap, */
     struct export_name base_name;     /* and the snapshot with which that compares the export */
@@ -61,6 +66,7 @@ static void handshake_free(struct handshake *h)
     sock_close(&h->sock, false);
     export_detach(&h->export);
     export_detach(&h->base);
+    disk_loops_unclaim(h->set->exports->loops, &h->claim);
     catalog_query_free(h->listing);
     text_release(&h->output);
     loop_timer_release(&h->timer);
@@ -84,11 +90,16 @@ static void begin_wait(struct handshake *h)
     loop_timer_set(&h->timer, WATCH_MS);
 }
 
+static void watch_deadline(struct handshake *h)
+{
+    loop_timer_set(&h->timer, h->deadline_ms - min_u64(h->deadline_ms, now_ms(h)));
+}
+
 static void end_wait(struct handshake *h, enum handshake_state next)
 {
     h->state = next;
     h->deadline_ms += now_ms(h) - h->wait_start_ms;
-    loop_timer_set(&h->timer, h->deadline_ms - min_u64(h->deadline_ms, now_ms(h)));
+    watch_deadline(h);
 }
 
 static void on_timer(void *arg)
@@ -102,6 +113,38 @@ static void on_timer(void *arg)
         return;
     }
     handshake_free(h);
+}
+
+/* ---- changing loops ---- */
+
+static void enter_set(struct handshake *h)
+{
+    TAILQ_INSERT_TAIL(&h->set->all, h, entry);
+    loop_timer_init(&h->timer, h->set->exports->loop, on_timer, h);
+    watch_deadline(h);
+}
+
+static void on_arrival(struct loop_msg *msg)
+{
+    struct handshake *h = CONTAINER_OF(msg, struct handshake, arrival);
+
+    enter_set(h);
+    if (h->set->exports->stopping)
+        handshake_free(h);
+    else
+        advance(h);
+}
+
+/* The handshake belongs to the other loop when this returns. */
+static void move(struct handshake *h)
+{
+    CHECK(h->listing == NULL && h->export.export == NULL && h->base.export == NULL);
+    loop_timer_release(&h->timer);
+    TAILQ_REMOVE(&h->set->all, h, entry);
+    h->set = &h->set->sets[h->loop];
+    sock_change_base(&h->sock, loop_base(h->set->exports->loop));
+    h->arrival.run = on_arrival;
+    loop_post(h->set->exports->loop, &h->arrival);
 }
 
 /* ---- options ---- */
@@ -138,6 +181,9 @@ static void end_attaching(struct handshake *h, int rc, const char *error)
         accept_export(h);
     else
         reject(h, rc == DFS_ENOTFOUND ? NBD_REP_ERR_UNKNOWN : NBD_REP_ERR_POLICY, error);
+    disk_loops_unclaim(h->set->exports->loops, &h->claim);
+    if (h->state == HANDSHAKE_READ_HEADER)
+        h->loop = 0;
     advance(h);
 }
 
@@ -152,7 +198,7 @@ static void on_base_attached(struct export_user *u, int rc, const char *error)
 
     if (rc != 0)
         end_attaching(h, rc, error);
-    else if ((rc = export_attach(h->set->exports, &h->export, &h->bitmap_of, false)) != 0)
+    else if ((rc = export_attach(h->set->exports, &h->export, &h->name, false)) != 0)
         end_attaching(h, rc, dfs_err_text(rc));
 }
 
@@ -168,20 +214,27 @@ static void on_export_lost(struct export_user *u)
 
 static void choose_export(struct handshake *h)
 {
-    struct export_name name;
-
-    if (!export_name_parse(h->option.name, &name)) {
+    if (!export_name_parse(h->option.name, &h->name)) {
         reject(h, NBD_REP_ERR_UNKNOWN, "the export name must be DISK or DISK@SNAPSHOT; `dfs nbd ls` lists the disks");
         return;
     }
-    h->session.allocation = strcmp(h->allocation_of.text, name.text) == 0;
-    h->session.bitmap = strcmp(h->bitmap_of.text, name.text) == 0 && h->option.type != NBD_OPT_INFO;
+    h->session.allocation = strcmp(h->allocation_of.text, h->name.text) == 0;
+    h->session.bitmap = strcmp(h->bitmap_of.text, h->name.text) == 0 && h->option.type != NBD_OPT_INFO;
+    h->loop = disk_loops_choose(h->set->exports->loops, &h->claim, h->name.text);
+    h->state = HANDSHAKE_ATTACH;
+}
+
+/* The base of a dirty bitmap is opened on the export's loop, also if another loop has it.  False if out of memory. */
+static bool attach(struct handshake *h)
+{
     int rc = h->session.bitmap ? export_attach(h->set->exports, &h->base, &h->base_name, false)
-                               : export_attach(h->set->exports, &h->export, &name, h->option.type == NBD_OPT_INFO);
+                               : export_attach(h->set->exports, &h->export, &h->name, h->option.type == NBD_OPT_INFO);
+
     if (rc == 0)
         begin_wait(h);
     else
         drop(h, NBD_DROP_LIMIT, "out of memory");
+    return rc == 0;
 }
 
 static void on_listed_name(void *arg, const char *name)
@@ -393,6 +446,8 @@ static bool send_output(struct handshake *h)
 static bool follow_output(struct handshake *h)
 {
     switch (h->state) {
+    case HANDSHAKE_ATTACH:
+        return attach(h);
     case HANDSHAKE_LIST_MORE:
         catalog_list_more(h->listing);
         begin_wait(h);
@@ -412,9 +467,13 @@ static bool follow_output(struct handshake *h)
     }
 }
 
-/* Ends every event, and may free the handshake. */
+/* Ends every event, and may free the handshake or give it to another loop. */
 static void advance(struct handshake *h)
 {
+    if (h->loop != h->set->exports->index) {
+        move(h);
+        return;
+    }
     bool goes_on = send_output(h), has_output = h->output.len != 0;
 
     if (!goes_on || (!has_output && !follow_output(h)) || !sock_wait_send(&h->sock, has_output) ||
@@ -435,9 +494,11 @@ static void on_socket(evutil_socket_t fd, short what, void *arg)
 
 /* ---- the set ---- */
 
-void handshakes_init(struct handshakes *set, struct exports *exports, struct connections *connections)
+void handshakes_init(struct handshakes *sets, struct exports *exports, struct connections *connections)
 {
-    *set = (struct handshakes){.exports = exports, .connections = connections};
+    struct handshakes *set = &sets[exports->index];
+
+    *set = (struct handshakes){.exports = exports, .connections = connections, .sets = sets};
     TAILQ_INIT(&set->all);
 }
 
@@ -460,9 +521,7 @@ void handshake_start(struct handshakes *set, int fd, const char *client, bool ne
     h->deadline_ms = now_ms(h) + HANDSHAKE_TIMEOUT_MS;
     snprintf(h->client, sizeof h->client, "%s", client);
     sock_init(&h->sock, loop_base(set->exports->loop), fd, on_socket, on_socket, h);
-    loop_timer_init(&h->timer, set->exports->loop, on_timer, h);
-    loop_timer_set(&h->timer, HANDSHAKE_TIMEOUT_MS);
-    TAILQ_INSERT_TAIL(&set->all, h, entry);
+    enter_set(h);
     set->exports->metrics->connections++;
     nbd_put_greeting(&h->output);
     advance(h);

@@ -64,7 +64,7 @@ static uint64_t now_ms(const struct idle_cleaner *ic)
  * The page may be old, so start_visit() takes the disk only if nobody has taken it since. */
 static bool is_unused(const struct idle_cleaner *ic, const struct journal_register *reg)
 {
-    return !exports_have_disk(ic->exports, reg->id) &&
+    return !disk_loops_have_disk(ic->exports->loops, reg->id) &&
            (reg->holder == 0 || reg->holder == ic->exports->client->holder || holder_is_cleaner(reg->address));
 }
 
@@ -162,7 +162,7 @@ static void continue_visit(struct idle_cleaner *ic)
 
     if (ic->is_open && !ic->is_closing)
         ic->is_finished = !vdisk_is_cleaning(ic->disk);
-    if (!ic->is_closing && (ic->is_finished || (ic->is_open && is_late) || exports_have_disk(ic->exports, ic->last_id)))
+    if (!ic->is_closing && (ic->is_finished || (ic->is_open && is_late) || disk_loops_have_disk(ic->exports->loops, ic->last_id)))
         end_visit(ic);
     else if (is_late)
         vdisk_abort(ic->disk);
@@ -180,7 +180,7 @@ static void on_page(struct register_call *call, int rc)
         ic->short_since_ms = now_ms(ic);
     if (rc != 0)
         call->page_count = 0;
-    else if ((ic->short_since_ms != 0 && now_ms(ic) >= ic->short_since_ms + SHORTAGE_MS) || exports_are_full(ic->exports))
+    else if ((ic->short_since_ms != 0 && now_ms(ic) >= ic->short_since_ms + SHORTAGE_MS) || disk_loops_are_full(ic->exports->loops))
         trash_sweeper_make_room(ic->sweeper);
     ic->is_page_last = call->page_count < REGISTER_PAGE_MAX;
     loop_timer_set(&ic->timer, 0);

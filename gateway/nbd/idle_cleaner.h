@@ -1,7 +1,7 @@
 /* Cleans the disks that no gateway has open, when the cluster runs low on space.  An open disk cleans itself.
  *
  * It holds one disk at a time, for a few seconds, and in the way a tool does: under a holder id of its own, so that it never
- * deposes an export, and with an address by which any gateway knows that it may depose the cleaner.  The gateway's loop only. */
+ * deposes an export, and with an address by which any gateway knows that it may depose the cleaner.  The first loop only. */
 #ifndef DFS_GATEWAY_NBD_IDLE_CLEANER_H
 #define DFS_GATEWAY_NBD_IDLE_CLEANER_H
 

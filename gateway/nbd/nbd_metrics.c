@@ -33,8 +33,8 @@ static void put_requests(struct text_buffer *out, const struct nbd_metrics *m)
     for (int i = 0; i < NBD_COMMANDS; i++)
         if (commands[i] != NULL)
             metric_put_histogram(f, LABELS("command", commands[i]), &m->latency[i]);
-    metric_put_counter(out, "dfs_nbd_read_bytes_total", "Bytes of successful reads.", m->read_bytes);
-    metric_put_counter(out, "dfs_nbd_written_bytes_total", "Bytes of successful writes.", m->written_bytes);
+    metric_put_counter(out, "dfs_nbd_read_bytes_total", "Bytes of successful reads.", metric_value(&m->read_bytes));
+    metric_put_counter(out, "dfs_nbd_written_bytes_total", "Bytes of successful writes.", metric_value(&m->written_bytes));
     metric_put_counter(out, "dfs_nbd_invalid_requests_total", "Requests that were rejected as invalid.", m->invalid_requests);
     metric_put_counter(out, "dfs_nbd_io_errors_total", "Requests that failed because a block is corrupt or missing.", m->io_errors);
 }
@@ -49,13 +49,13 @@ static void put_connections(struct text_buffer *out, const struct nbd_metrics *m
         metric_put(f, LABELS("reason", reasons[i]), m->dropped[i]);
     metric_put_gauge(out, "dfs_nbd_connections", "Open NBD connections.", m->connections);
     metric_put_gauge(out, "dfs_nbd_waiting_connections", "Connections that wait for memory of -bufferMB.", m->waiting_connections);
-    metric_put_gauge(out, "dfs_nbd_buffer_bytes", "Memory for the data of requests in progress.", m->buffer_bytes);
+    metric_put_gauge(out, "dfs_nbd_buffer_bytes", "Memory for the data of requests in progress.", metric_value(&m->buffer_bytes));
     metric_put_gauge(out, "dfs_nbd_exports", "Disks and snapshots that are open, or being opened or closed.", m->exports);
     metric_put_gauge(out, "dfs_nbd_deposed_disks", "Disks that another holder took, and that are rejected until a restart.",
                      m->deposed_disks);
 }
 
-static void put_cache(struct text_buffer *out, const struct read_cache *cache)
+static void put_cache(struct text_buffer *out, struct read_cache *cache)
 {
     struct read_cache_stats s = read_cache_stats(cache);
 

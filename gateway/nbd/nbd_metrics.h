@@ -1,7 +1,8 @@
-/* What the NBD gateway counts.  The gateway's loop only. */
+/* What the NBD gateway counts.  Any loop. */
 #ifndef DFS_GATEWAY_NBD_NBD_METRICS_H
 #define DFS_GATEWAY_NBD_NBD_METRICS_H
 
+#include <stdatomic.h>
 #include <stdint.h>
 
 #include "gateway/nbd/protocol.h"
@@ -14,14 +15,14 @@ enum nbd_drop { NBD_DROP_ALLOWLIST, NBD_DROP_LIMIT, NBD_DROP_PROTOCOL, NBD_DROP_
 
 struct nbd_metrics {
     struct metric_histogram latency[NBD_COMMANDS]; /* of successful requests */
-    uint64_t read_bytes, written_bytes;
-    uint64_t invalid_requests, io_errors;
-    uint64_t dropped[NBD_DROPS];
-    uint64_t buffer_bytes;
-    uint32_t connections; /* in any phase */
-    uint32_t waiting_connections;
-    uint32_t exports, deposed_disks;
-    const struct read_cache *cache; /* or NULL */
+    struct metric_counter read_bytes, written_bytes;
+    struct metric_counter buffer_bytes; /* a gauge: each loop subtracts what it has added */
+    _Atomic uint64_t invalid_requests, io_errors;
+    _Atomic uint64_t dropped[NBD_DROPS];
+    atomic_uint connections; /* in any phase, and also between two loops */
+    atomic_uint waiting_connections;
+    atomic_uint exports, deposed_disks;
+    struct read_cache *cache; /* or NULL */
 };
 
 /* Counts a closed connection, and logs the reason at a limited rate. */

@@ -13,6 +13,7 @@ struct nbd_options {
     uint64_t cache_bytes;        /* 0: no read cache */
     uint64_t buffer_bytes;       /* for the payloads of all connections */
     uint32_t max_connections;
+    uint32_t loops;   /* 0: cgroup_default_loops() */
     double undo_days; /* for which removed disks and the states before rollbacks are kept */
 };
 

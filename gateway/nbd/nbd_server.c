@@ -15,6 +15,7 @@
 #include "needle/err.h"
 #include "net/auth/whitelist.h"
 #include "net/listener.h"
+#include "net/sys/cgroup.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/version.h"
@@ -24,30 +25,42 @@
 #define LOCAL_SEND_BUFFER_BYTES (1 << 20) /* the default takes a read of 1 MiB in five sends */
 #define STOP_POLL_MS 10u
 
+/* What each loop has.  The first also accepts connections, and does all work that belongs to no disk. */
+struct nbd_loop {
+    struct gateway_core core;
+    struct nbd_server *server;
+    struct exports exports;
+    struct connections connections;
+    struct loop_msg stop, abort;
+};
+
 struct nbd_server {
     struct nbd_metrics metrics;
     const struct nbd_options *options;
-    struct gateway_core core;
+    struct disk_loops disk_loops;
+    struct payload_budget budget;
+    struct read_cache *cache; /* or NULL */
+    struct handshakes handshakes[DISK_LOOPS_MAX];
 
     struct announcer announcer;
-    struct exports exports;
     struct trash_sweeper *trash_sweeper;
     struct idle_cleaner *idle_cleaner;
-    struct connections connections;
-    struct handshakes handshakes;
     struct whitelist allowlist;
     struct listener *tcp, *local;
 
     struct loop_timer stop_poll;
     uint64_t abort_ms;
+
+    uint32_t loop_count;
+    struct nbd_loop loops[];
 };
 
 /* ---- new connections ---- */
 
 static void admit(struct nbd_server *s, int fd, const char *client, bool needs_tls)
 {
-    if (s->metrics.connections < s->options->max_connections || handshakes_evict(&s->handshakes)) {
-        handshake_start(&s->handshakes, fd, client, needs_tls);
+    if (s->metrics.connections < s->options->max_connections || handshakes_evict(&s->handshakes[0])) {
+        handshake_start(&s->handshakes[0], fd, client, needs_tls);
         return;
     }
     nbd_metrics_drop(&s->metrics, NBD_DROP_LIMIT, client, "-maxConnections is reached");
@@ -82,19 +95,37 @@ static void on_local_client(void *arg, struct loop *loop, int fd, const struct s
 
 /* ---- stopping ---- */
 
+static void stop_loop(struct loop_msg *msg)
+{
+    struct nbd_loop *l = CONTAINER_OF(msg, struct nbd_loop, stop);
+
+    handshakes_close(&l->server->handshakes[l->exports.index]);
+    connections_stop(&l->connections);
+    exports_stop(&l->exports);
+}
+
+static void abort_loop(struct loop_msg *msg)
+{
+    struct nbd_loop *l = CONTAINER_OF(msg, struct nbd_loop, abort);
+
+    connections_abort(&l->connections);
+    exports_abort(&l->exports);
+}
+
+/* The connections are counted first, because no export is opened without one. */
 static void on_stop_poll(void *arg)
 {
     struct nbd_server *s = arg;
 
     if (s->metrics.connections == 0 && s->metrics.exports == 0 && !idle_cleaner_is_busy(s->idle_cleaner) &&
         !trash_sweeper_is_busy(s->trash_sweeper)) {
-        gateway_core_stopped(&s->core);
+        gateway_core_stopped(&s->loops[0].core);
         return;
     }
-    if (loop_now_ms(s->core.loop) >= s->abort_ms) {
+    if (loop_now_ms(s->loops[0].core.loop) >= s->abort_ms) {
         s->abort_ms = UINT64_MAX;
-        connections_abort(&s->connections);
-        exports_abort(&s->exports);
+        for (struct nbd_loop *l = s->loops; l < s->loops + s->loop_count; l++)
+            loop_post(l->core.loop, &l->abort);
         idle_cleaner_stop(s->idle_cleaner, true);
     }
     loop_timer_set(&s->stop_poll, STOP_POLL_MS);
@@ -111,14 +142,14 @@ static void close_listeners(struct nbd_server *s)
 
 static void on_stop(struct gateway_core *core)
 {
-    struct nbd_server *s = CONTAINER_OF(core, struct nbd_server, core);
+    struct nbd_server *s = CONTAINER_OF(core, struct nbd_loop, core)->server;
 
-    s->abort_ms = loop_now_ms(s->core.loop) + UINT64_C(1000) * s->options->core.stop_timeout_s;
+    s->abort_ms = loop_now_ms(s->loops[0].core.loop) + UINT64_C(1000) * s->options->core.stop_timeout_s;
     announcer_stop(&s->announcer);
     close_listeners(s);
-    handshakes_close(&s->handshakes);
-    connections_stop(&s->connections);
-    exports_stop(&s->exports);
+    stop_loop(&s->loops[0].stop);
+    for (struct nbd_loop *l = s->loops + 1; l < s->loops + s->loop_count; l++)
+        loop_post(l->core.loop, &l->stop);
     idle_cleaner_stop(s->idle_cleaner, false);
     trash_sweeper_stop(s->trash_sweeper);
     on_stop_poll(s);
@@ -126,7 +157,7 @@ static void on_stop(struct gateway_core *core)
 
 void nbd_server_stop(struct nbd_server *s, struct loop *loop, struct loop_msg *stopped)
 {
-    gateway_core_stop(&s->core, loop, stopped);
+    gateway_core_stop(&s->loops[0].core, loop, stopped);
 }
 
 /* ---- starting ---- */
@@ -138,17 +169,22 @@ static int create_cache(struct nbd_server *s)
 
     if (o->cache_bytes == 0)
         return 0;
-    int rc = read_cache_new(s->core.loop, o->core.dir, o->cache_bytes, VDISK_CACHE_ENTRY_BYTES, &s->exports.cache, error);
+    int rc = read_cache_new(o->core.dir, o->cache_bytes, VDISK_CACHE_ENTRY_BYTES, &s->cache, error);
     if (rc != 0)
         log_error("%s", error);
-    s->metrics.cache = s->exports.cache;
+    s->metrics.cache = s->cache;
     return rc;
 }
 
 static int listen_on_tcp(struct nbd_server *s)
 {
+    struct loop **loop = &s->loops[0].core.loop;
     struct listener_options l = {
-        .accept_loop = s->core.loop, .loops = &s->core.loop, .loop_count = 1, .on_accept = on_tcp_client, .arg = s,
+        .accept_loop = *loop,
+        .loops = loop,
+        .loop_count = 1,
+        .on_accept = on_tcp_client,
+        .arg = s,
     };
     struct addr a;
 
@@ -170,8 +206,13 @@ static int listen_on_tcp(struct nbd_server *s)
 static int listen_on_unix_socket(struct nbd_server *s)
 {
     const char *path = s->options->unix_path;
+    struct loop **loop = &s->loops[0].core.loop;
     const struct listener_options l = {
-        .accept_loop = s->core.loop, .loops = &s->core.loop, .loop_count = 1, .unix_path = path, .on_accept = on_local_client,
+        .accept_loop = *loop,
+        .loops = loop,
+        .loop_count = 1,
+        .unix_path = path,
+        .on_accept = on_local_client,
         .arg = s,
     };
     int rc = path[0] != '\0' ? listener_new(&l, &s->local) : 0;
@@ -183,7 +224,18 @@ static int listen_on_unix_socket(struct nbd_server *s)
 
 static void write_metrics(struct gateway_core *core, struct text_buffer *out)
 {
-    nbd_metrics_write(&CONTAINER_OF(core, struct nbd_server, core)->metrics, out);
+    nbd_metrics_write(&CONTAINER_OF(core, struct nbd_loop, core)->server->metrics, out);
+}
+
+/* Its core exists. */
+static void init_loop(struct nbd_server *s, struct nbd_loop *l)
+{
+    l->server = s;
+    l->stop.run = stop_loop;
+    l->abort.run = abort_loop;
+    l->exports = (struct exports){l->core.loop, &l->core.journals, s->cache, &s->metrics, &s->disk_loops, .index = s->loop_count++};
+    connections_init(&l->connections, l->core.loop, &s->metrics, &s->budget);
+    handshakes_init(s->handshakes, &l->exports, &l->connections);
 }
 
 int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
@@ -191,28 +243,33 @@ int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
     static const struct gateway_kind kind = {
         "NBD", "dfs-nbd", "nbd.lock", "dfs NBD " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop,
     };
-    struct nbd_server *s = calloc(1, sizeof *s);
-    int rc = s != NULL ? gateway_core_init(&s->core, &kind, &o->core) : DFS_ENOMEM;
+    uint32_t loop_count = o->loops != 0 ? o->loops : cgroup_default_loops();
+    struct nbd_server *s = calloc(1, sizeof *s + loop_count * sizeof *s->loops);
+    int rc = s != NULL ? gateway_core_init(&s->loops[0].core, &kind, &o->core) : DFS_ENOMEM;
 
     if (rc != 0) {
         free(s);
         return rc;
     }
+    struct gateway_core *first = &s->loops[0].core;
     s->options = o;
-    client_hints_address(o, s->core.journals.address);
-    announcer_load_name(o->core.dir, s->core.journals.address, &s->core.journals.gateway);
-    announcer_start(&s->announcer, &s->core.journals);
-    s->exports = (struct exports){.loop = s->core.loop, .client = &s->core.journals, .metrics = &s->metrics};
-    connections_init(&s->connections, s->core.loop, &s->metrics, o->buffer_bytes);
-    handshakes_init(&s->handshakes, &s->exports, &s->connections);
+    client_hints_address(o, first->journals.address);
+    announcer_load_name(o->core.dir, first->journals.address, &first->journals.gateway);
+    announcer_start(&s->announcer, &first->journals);
+    disk_loops_init(&s->disk_loops, loop_count);
+    payload_budget_init(&s->budget, first->loop, &s->metrics, o->buffer_bytes);
     whitelist_init(&s->allowlist);
-    loop_timer_init(&s->stop_poll, s->core.loop, on_stop_poll, s);
+    loop_timer_init(&s->stop_poll, first->loop, on_stop_poll, s);
 
-    rc = trash_sweeper_new(&s->core.journals, o->undo_days, &s->trash_sweeper);
+    rc = create_cache(s);
+    init_loop(s, &s->loops[0]);
+    for (uint32_t i = 1; i < loop_count && rc == 0; i++)
+        if ((rc = gateway_core_init_further(&s->loops[i].core, first, i)) == 0)
+            init_loop(s, &s->loops[i]);
     if (rc == 0)
-        rc = idle_cleaner_new(&s->exports, s->trash_sweeper, &s->idle_cleaner);
+        rc = trash_sweeper_new(&first->journals, o->undo_days, &s->trash_sweeper);
     if (rc == 0)
-        rc = create_cache(s);
+        rc = idle_cleaner_new(&s->loops[0].exports, s->trash_sweeper, &s->idle_cleaner);
     if (rc == 0)
         rc = listen_on_tcp(s);
     if (rc == 0)
@@ -227,24 +284,32 @@ int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
 
 int nbd_server_start(struct nbd_server *s)
 {
+    int rc = 0;
+
     client_hints_log(s->options);
-    return gateway_core_start(&s->core);
+    for (uint32_t i = 1; i < s->loop_count && rc == 0; i++)
+        rc = loop_start(s->loops[i].core.loop);
+    return rc != 0 ? rc : gateway_core_start(&s->loops[0].core);
 }
 
 void nbd_server_free(struct nbd_server *s)
 {
     if (s == NULL)
         return;
-    gateway_core_join(&s->core);
+    for (uint32_t i = 0; i < s->loop_count; i++)
+        gateway_core_join(&s->loops[i].core);
     announcer_stop(&s->announcer);
     close_listeners(s);
-    connections_release(&s->connections);
+    payload_budget_release(&s->budget);
     idle_cleaner_free(s->idle_cleaner);
     trash_sweeper_free(s->trash_sweeper);
-    exports_release(&s->exports);
-    read_cache_free(s->exports.cache);
+    read_cache_free(s->cache);
     whitelist_release(&s->allowlist);
     loop_timer_release(&s->stop_poll);
-    gateway_core_release(&s->core);
+    for (uint32_t i = s->loop_count; i-- > 0;) {
+        exports_release(&s->loops[i].exports);
+        gateway_core_release(&s->loops[i].core);
+    }
+    disk_loops_release(&s->disk_loops);
     free(s);
 }

@@ -1,5 +1,5 @@
 /* The NBD gateway: serves the cluster's virtual disks on a TCP port, a Unix socket or both.  It is only a client of the cluster,
- * and runs on one thread of its own.  gateway/nbd/DESIGN.md describes its parts.  These functions belong to the main thread. */
+ * and runs on threads of its own.  gateway/nbd/DESIGN.md describes its parts.  These functions belong to the main thread. */
 #ifndef DFS_GATEWAY_NBD_NBD_SERVER_H
 #define DFS_GATEWAY_NBD_NBD_SERVER_H
 

@@ -1,5 +1,5 @@
 /* Drops the undo pins of disks when they have expired, or the oldest ones while the cluster is low on space.  It also deletes what
- * an interrupted purge or import has left.  The gateway's loop only. */
+ * an interrupted purge or import has left.  The first loop only. */
 #ifndef DFS_GATEWAY_NBD_TRASH_SWEEPER_H
 #define DFS_GATEWAY_NBD_TRASH_SWEEPER_H
 

@@ -196,6 +196,19 @@ void sock_move(struct sock *to, struct sock *from, event_callback_fn on_recv, ev
     from->waits_recv = from->waits_send = false;
 }
 
+void sock_change_base(struct sock *s, struct event_base *base)
+{
+    struct sock_layer *layer = s->layer;
+
+    event_del(&s->recv_event);
+    event_del(&s->send_event);
+    sock_init(s, base, s->fd, event_get_callback(&s->recv_event), event_get_callback(&s->send_event),
+              event_get_callback_arg(&s->recv_event));
+    s->layer = layer;
+    if (layer != NULL)
+        layer->ops->change_base(layer, base);
+}
+
 void sock_close(struct sock *s, bool reset)
 {
     if (s->fd == -1)

@@ -90,6 +90,7 @@ struct sock_layer_ops {
     int (*end_sending)(struct sock_layer *l);        /* called before the descriptor's shutdown */
     void (*close)(struct sock_layer *l, bool reset); /* closes the descriptor and frees the layer */
     void (*moved)(struct sock_layer *l, struct sock *to);
+    void (*change_base)(struct sock_layer *l, struct event_base *base); /* NULL if the layer cannot */
 };
 
 /* The fd of an open sock whose layer does all its work (net/mux.h).  System calls reject it. */
@@ -106,6 +107,9 @@ struct sock {
 void sock_init(struct sock *s, struct event_base *base, int fd, event_callback_fn on_recv, event_callback_fn on_send, void *arg);
 /* Gives the descriptor and its layer to a new owner, which waits for nothing yet.  `from` is closed afterwards. */
 void sock_move(struct sock *to, struct sock *from, event_callback_fn on_recv, event_callback_fn on_send, void *arg);
+/* Ends all waits, and gives the socket to the thread of another base, to which the owner then posts.  Its TLS handshake, if it has
+ * one, must be over. */
+void sock_change_base(struct sock *s, struct event_base *base);
 /* Accepts a closed socket.  reset: the peer sees a reset, and so knows that its data is incomplete.  No callback follows. */
 void sock_close(struct sock *s, bool reset);
 

@@ -581,10 +581,20 @@ static void session_moved(struct sock_layer *layer, struct sock *to)
     session_of(layer)->owner = to;
 }
 
+static void session_change_base(struct sock_layer *layer, struct event_base *base)
+{
+    struct session *s = session_of(layer);
+
+    CHECK(s->phase >= OPEN && !s->step_submitted && s->use != TLS_NEVER);
+    event_del(&s->timer);
+    event_assign(&s->timer, base, -1, 0, on_timer, s);
+    sock_change_base(&s->wire.sock, base);
+}
+
 static bool session_new(struct sock *owner, enum tls_use use, bool server, const char *host)
 {
-    static const struct sock_layer_ops ops = {set_waits,         connect_error, session_recv, session_sendv,
-                                              send_close_notify, session_close, session_moved};
+    static const struct sock_layer_ops ops = {set_waits,         connect_error, session_recv,  session_sendv,
+                                              send_close_notify, session_close, session_moved, session_change_base};
     struct event_base *base = event_get_base(&owner->recv_event);
     size_t host_bytes = strlen(host) + 1;
     struct session *s = malloc(sizeof *s + host_bytes);

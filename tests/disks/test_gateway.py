@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
-"""The NBD gateway as a daemon: its options, sockets and limits, when it takes and releases disks, and how it stops.
+"""The NBD gateway as a daemon: its options, sockets and limits, when it takes and releases disks, and how it stops.  All gateways
+have four loops; most other scripts leave the default.
 
 scale: every
 sim: yes"""
+import concurrent.futures
+import contextlib
 import glob
 import os
 import pathlib
@@ -14,10 +17,17 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import nbd
 from kit.checks import Checks, arguments, run_cases
 from kit.client import metric
-from kit.nbd import BLOCK, Client, Disks, Gateway, ask_registers, with_length
+from kit.nbd import BLOCK, Client, Disks, ask_registers, with_length
 from kit.node import Server
 from kit.system import free_port, run, temp_dir
 from kit.wait import eventually
+
+MIB = 1 << 20
+
+
+class Gateway(nbd.Gateway):
+    def start(self, *options, wait=True):
+        return super().start('-loops=4', *options, wait=wait)
 
 
 def is_greeted(gateway):
@@ -43,7 +53,7 @@ def options_are_checked(c):
                         ('nbd -listen=0.0.0.0:10809 -whiteList=,', 'is not a list'), ('nbd -whiteList=nobody', 'is not a list'),
                         ('server -nbd -nbd.listen=0.0.0.0:10809 -whiteList=127.0.0.1', '-nbd.whiteList'),
                         ('nbd -listen=10809', 'host:port'), ('nbd -lease=1s', '2s to 5m'), ('nbd -tls=none', 'none/'),
-                        ('server -lease=5s', 'did you mean -nbd.lease')]:
+                        ('nbd -loops=65', '64'), ('server -lease=5s', 'did you mean -nbd.lease')]:
         status, text = run([o.dfs, 'config', 'check', *words.split()], cwd=directory)
         c.ok(words, status == 2 and says in text, text)
     pathlib.Path(directory, 'dfs.ini').write_text('[common]\ndir = data\nmetricsPort = 9\n[nbd]\nunix = disks.sock\ncacheMB = 5\n'
@@ -94,6 +104,54 @@ def the_connection_limit(c):
         c.ok('the slot is free again', eventually(lambda: is_greeted(gateway)))
         with gateway.connect() as silent, gateway.wait('a connection', connect):
             c.ok('a silent client does not keep the slot', len(silent.read_until_closed()) <= 18)
+
+
+def a_handshake_returns_from_the_loops_of_disks(c):
+    disks.create('asked')
+    disks.create('chosen')
+    with Gateway(o.dfs, server.master, ['-maxConnections=3']).start() as gateway, gateway.connect('asked'):
+        def greeted():
+            client = gateway.connect()
+            with contextlib.suppress(ConnectionError):
+                return client.greet()
+            return client.close()
+        with gateway.wait('a connection', greeted) as silent, gateway.wait('a connection', greeted) as client:
+            for x in silent, client:
+                x.option(nbd.OPT_INFO, with_length('asked') + bytes(2))
+                with contextlib.suppress(nbd.Rejected):
+                    x.go('absent')
+            client.go('chosen')
+            c.equal('it can choose another disk', client.read(0, 1), b'\0')
+            c.ok('or lose its slot', eventually(lambda: is_greeted(gateway)) and silent.read_until_closed() == b'')
+
+
+def the_loops_share_memory_and_cache(c):
+    names, content, port = [f'clone{i}' for i in range(4)], os.urandom(MIB), free_port()
+    disks.create('golden', 32 * MIB)
+    with Gateway(o.dfs, server.master, ['-bufferMB=64', '-cacheMB=8', f'-metricsPort={port}']).start() as gateway:
+        def value(name):
+            return metric(f'127.0.0.1:{port}', 'dfs_nbd_' + name)
+
+        def use(name):
+            with gateway.connect(name) as first, gateway.connect(name) as second:
+                first.write(MIB, name.encode())
+                return second.read(0, MIB + len(name)) == content + name.encode()
+
+        with gateway.connect('golden') as disk:
+            disk.write(0, content)
+        disks.snapshot('golden@base')
+        for name in names:
+            disks.run('clone', 'golden@base', name)
+        c.ok('the first clone is read', use(names[0]))
+        with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+            c.ok('all are read from the cache', all(pool.map(use, names)) and value('cache_hits_total') >= len(names) * MIB // BLOCK)
+        with gateway.connect(names[0]) as stalled, gateway.connect(names[1]) as waiting:
+            stalled.submit(nbd.WRITE, 0, 32 * MIB)
+            gateway.wait('its buffer', lambda: value('buffer_bytes') == 32 * MIB)
+            waiting.submit(nbd.READ, 0, 32 * MIB)
+            c.ok('a client on another loop gets the memory of a stalled one', waiting.has_input(waiting.timeout))
+            c.ok('which is closed', stalled.read_until_closed() == b'' and gateway.says('the client has stalled'))
+        c.equal('a stop releases the disks of all loops', (gateway.end(), {disks.info(x)['Holder'] for x in names}), (0, {''}))
 
 
 def a_silent_handshake_times_out(c):
@@ -184,7 +242,7 @@ def a_deposed_gateway_rejects_the_disk(c):
 
 def a_server_with_a_gateway(c):
     address = '127.0.0.1', free_port()
-    node = Server(o.dfs, options=['-nbd', '-nbd.listen={}:{}'.format(*address), '-nbd.cacheMB=4', '-stopTimeout=100'])
+    node = Server(o.dfs, options=['-nbd', '-nbd.listen={}:{}'.format(*address), '-nbd.cacheMB=4', '-nbd.loops=4', '-stopTimeout=100'])
     own_disks = Disks(o.dfs, node.master)
     own_disks.create('vm')
     c.ok('the URI is printed', node.says('nbd://{}:{}/NAME'.format(*address)))
@@ -228,6 +286,7 @@ server = Server(o.dfs)
 disks = Disks(o.dfs, server.master)
 run_cases(checks, [a_silent_handshake_times_out, a_client_waits_for_a_tool, a_disk_has_one_holder, a_snapshot_waits_for_its_volume,
                    a_disk_is_not_taken_for_a_client_that_left, options_are_checked, the_unix_socket_and_the_lock, the_allowlist,
-                   the_connection_limit, a_deposed_gateway_rejects_the_disk, a_server_with_a_gateway, the_cluster_is_down], at_once=6)
+                   the_connection_limit, a_deposed_gateway_rejects_the_disk, a_server_with_a_gateway, the_cluster_is_down,
+                   a_handshake_returns_from_the_loops_of_disks, the_loops_share_memory_and_cache], at_once=6)
 checks.equal('the server stops cleanly', server.end(), 0)
 checks.done()

@@ -69,7 +69,8 @@ class Store(contextlib.ExitStack):
         self.directory = s.volume_nodes[0].data = self.enter_context(small_disk(f'{store_mb}m'))
         self.enter_context(s).up(0)
         self.disks = Disks(dfs, s.masters)
-        self.gateway = self.enter_context(Gateway(dfs, s.masters, ['-lease=3s']).start())
+        loops = ['-loops=2'] if dfs == o.dfs else []
+        self.gateway = self.enter_context(Gateway(dfs, s.masters, ['-lease=3s', *loops]).start())
         return self
 
     def release(self, guest):

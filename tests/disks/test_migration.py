@@ -21,7 +21,8 @@ class Migration(contextlib.ExitStack):
         super().__init__()
         self.name = name
         disks.create(name)
-        self.a, self.b, self.c = (self.enter_context(Gateway(o.dfs, server.master, ['-lease=2s'], unix=x == 'b').start()) for x in 'abc')
+        self.a, self.b, self.c = (self.enter_context(Gateway(o.dfs, server.master, ['-lease=2s', f'-loops={loops}'], unix=loops == 4).start())
+                                  for loops in (1, 4, 2))
         self.source = self.connect(self.a)
         self.source.write(0, b'000')
 

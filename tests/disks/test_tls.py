@@ -100,7 +100,7 @@ disks = Disks(o.dfs, server.master, [security])
 server.wait('the server', lambda: run([o.dfs, 'status', security, f'-master={server.master}'])[0] == 0)
 disks.create('vm')
 disks.create('small', '2m')
-with Gateway(o.dfs, server.master, [security, f'-tls={own}/tls']).start() as gateway:
+with Gateway(o.dfs, server.master, [security, f'-tls={own}/tls', '-loops=2']).start() as gateway:
     run_cases(checks, [a_certified_client_is_served, nothing_works_without_tls, other_certificates_are_rejected, qemu_and_libnbd])
     gateway.hang_up()
     with gateway.connect('small', tls=context(client_files)):

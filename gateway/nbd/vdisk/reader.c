@@ -243,7 +243,8 @@ static bool start_from_cache(struct fetch *f)
 {
     struct read_cache *cache = f->reader->context->cache;
 
-    f->read.cache = (struct cache_read){.run = f->run, .buffer = f->buffer, .arg = f, .done = on_cache_read};
+    f->read.cache =
+        (struct cache_read){f->reader->context->loop, .run = f->run, .buffer = f->buffer, .arg = f, .done = on_cache_read};
     return cache != NULL && read_cache_read(cache, &f->read.cache) == 0;
 }
 

@@ -23,13 +23,14 @@ FLOOD_BYTES = 72 << 20  # more than the tail at which a checkpoint begins
 
 
 class Rig(GatewayRig):
-    """Two gateways and an empty disk."""
+    """Two gateways and an empty disk.  The first has several loops, and the second a read cache."""
 
     def __init__(self, dfs, network, replication, masters=3, servers=3, size_bytes=DISK_BYTES, gateway_dfs=None, gateway_env=None):
         super().__init__(dfs, network, masters, servers)
         with self.closed_on_error():
-            self.add_gateways(Gateway(gateway_dfs or dfs, self.s.masters, [f'-lease={LEASE_S}s', f'-cacheMB={cache_mb}'], gateway_env, name,
-                                      unix=True, host=network.new_host()) for name, cache_mb in (('g1', 0), ('g2', 8)))
+            self.add_gateways(Gateway(gateway_dfs or dfs, self.s.masters, [f'-lease={LEASE_S}s', *options], gateway_env, name,
+                                      unix=True, host=network.new_host())
+                              for name, options in (('g1', ['-loops=4', '-cacheMB=0']), ('g2', ['-loops=1', '-cacheMB=8'])))
             self.disks, self.checker = Disks(dfs, self.s.masters), DiskChecker(size_bytes)
             self.disks.create(DISK, size_bytes, replication)
 

@@ -15,7 +15,9 @@
 #define SUBMITTED_MAX 2048u
 
 static struct loop *loop;
-static struct connections set;
+static struct connections sets[2]; /* clients alternate between them, as if they were on two loops */
+static struct payload_budget budget;
+static uint32_t client_count;
 static struct nbd_metrics metrics;
 static struct vdisk_request *submitted[SUBMITTED_MAX];
 static uint32_t submit_count, cancel_count;
@@ -101,22 +103,25 @@ static int setup(void **state)
     (void)state;
     clock_set_ops(&clock);
     memset(&metrics, 0, sizeof metrics);
-    submit_count = cancel_count = 0;
+    submit_count = cancel_count = client_count = 0;
     assert_int_equal(loop_new("test", &loop), 0);
-    connections_init(&set, loop, &metrics, (uint64_t)64 * MIB);
+    payload_budget_init(&budget, loop, &metrics, (uint64_t)64 * MIB);
+    for (size_t i = 0; i < ARRAY_LEN(sets); i++)
+        connections_init(&sets[i], loop, &metrics, &budget);
     return 0;
 }
 
 static int teardown(void **state)
 {
     (void)state;
-    connections_abort(&set);
+    for (size_t i = 0; i < ARRAY_LEN(sets); i++)
+        connections_abort(&sets[i]);
     for (uint32_t i = 0; i < submit_count; i++)
         if (submitted[i] != NULL)
             complete(i, DFS_ECANCELLED);
     settle();
-    assert_int_equal(metrics.connections + metrics.waiting_connections + metrics.buffer_bytes, 0);
-    connections_release(&set);
+    assert_int_equal(metrics.connections + metrics.waiting_connections + metric_value(&metrics.buffer_bytes), 0);
+    payload_budget_release(&budget);
     loop_free(loop);
     clock_set_ops(NULL);
     return 0;
@@ -138,7 +143,7 @@ static int connect_client(void)
 
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
     sock_init(&sock, loop_base(loop), ends[1], ignore_event, ignore_event, NULL);
-    assert_int_equal(connection_start(&set, &sock, "test", &session, &(struct export_user){0}, NULL), 0);
+    assert_int_equal(connection_start(&sets[client_count++ % 2], &sock, "test", &session, &(struct export_user){0}, NULL), 0);
     return ends[0];
 }
 
@@ -256,6 +261,7 @@ static void test_unread_requests_of_a_broken_connection_are_dropped(void **state
     settle();
     assert_int_equal(submit_count, 1025);
     close(fd);
+    client_count = 0; /* a disk has one loop */
     fd = connect_client();
     assert_int_equal(cancel_count, 1024); /* before the successor can write */
     complete(1, 0);
@@ -308,7 +314,7 @@ static void test_a_stalled_disk_leaves_memory_for_others(void **state)
 
 static void test_a_stalled_client_gives_up_its_memory(void **state)
 {
-    int stalled = connect_client(), slow_disk = connect_client(), waiting = connect_client();
+    int stalled = connect_client(), waiting = connect_client(), slow_disk = connect_client();
     char in[1];
 
     (void)state;
@@ -336,7 +342,7 @@ static void test_a_stop_completes_what_was_begun(void **state)
 
     (void)state;
     send_request(fd, NBD_CMD_TRIM, 0, 7, 4096);
-    connections_stop(&set);
+    connections_stop(&sets[0]);
     send_request(fd, NBD_CMD_TRIM, 0, 8, 4096);
     assert_true(receive(fd, in, sizeof in) == -1 && errno == EAGAIN);
     complete(0, 0);

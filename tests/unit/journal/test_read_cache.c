@@ -53,7 +53,7 @@ static void open_cache(uint64_t capacity_bytes)
 {
     char error[READ_CACHE_ERROR_MAX];
 
-    assert_int_equal(read_cache_new(loop, dir, capacity_bytes, ENTRY, &cache, error), 0);
+    assert_int_equal(read_cache_new(dir, capacity_bytes, ENTRY, &cache, error), 0);
 }
 
 /* Also puts the run's contents into `expected`. */
@@ -94,7 +94,7 @@ static void on_read(struct cache_read *r, int rc)
 
 static int read_once(struct cache_run run)
 {
-    struct cache_read r = {.run = run, .buffer = got, .done = on_read};
+    struct cache_read r = {.loop = loop, .run = run, .buffer = got, .done = on_read};
     int rc;
 
     result = DFS_EAGAIN;
@@ -263,7 +263,7 @@ static void a_missing_directory_is_named(void **state)
     char error[READ_CACHE_ERROR_MAX], *missing = tmpdir_path(dir, "missing");
 
     (void)state;
-    assert_int_equal(read_cache_new(loop, missing, MIB, ENTRY, &cache, error), DFS_ENOTFOUND);
+    assert_int_equal(read_cache_new(missing, MIB, ENTRY, &cache, error), DFS_ENOTFOUND);
     assert_non_null(strstr(error, missing));
     free(missing);
 }
