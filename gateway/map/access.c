@@ -152,6 +152,11 @@ int map_scan(struct map_txn *t, struct bytes from, struct bytes to, struct map_c
     return lsm_scan(t, is_user_key(from) ? from : BYTES_LIT("\1"), to, out);
 }
 
+void map_expect(struct map_cursor *c, uint32_t count)
+{
+    lsm_merge_expect(c->merge, count);
+}
+
 /* An attempt that stops for a page leaves its gap too, so the next attempt needs none of the blocks that this one has passed. */
 static void remember_gap(struct map_txn *t, struct tombstones *row)
 {

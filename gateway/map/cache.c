@@ -202,6 +202,18 @@ void lsm_holds_release(struct lsm_holds *h)
     *h = (struct lsm_holds){0};
 }
 
+/* A page goes right behind the one that precedes it in its table, so that they share a read. */
+static void enqueue(struct lsm_fetcher *f, struct lsm_page *page)
+{
+    struct lsm_page *before = page->slot > LSM_SLOT_DATA ? page->table->pages[page->slot - 1] : NULL;
+
+    page->is_queued = true;
+    if (before != NULL && before->is_queued)
+        TAILQ_INSERT_AFTER(&f->queue, before, page, link);
+    else
+        TAILQ_INSERT_TAIL(&f->queue, page, link);
+}
+
 static int hold(struct lsm_holds *h, struct lsm_table *table, uint32_t slot, struct lsm_part part, struct lsm_page **out)
 {
     struct lsm_fetcher *f = h->fetcher;
@@ -218,7 +230,7 @@ static int hold(struct lsm_holds *h, struct lsm_table *table, uint32_t slot, str
             page = new_page(f->cache, table, slot, part);
             if (page == NULL)
                 return DFS_ENOMEM;
-            TAILQ_INSERT_TAIL(&f->queue, page, link);
+            enqueue(f, page);
         }
         if (page->holds++ == 0)
             leave_idle_list(idle_list_of(f->cache, page), page);
@@ -250,6 +262,7 @@ int lsm_hold_block(struct lsm_holds *h, const struct lsm_page *index, uint32_t b
 static void end_fetch(struct lsm_fetcher *f, struct lsm_pages *from, struct lsm_page *page, int rc)
 {
     TAILQ_REMOVE(from, page, link);
+    page->is_queued = false;
     page->rc = rc;
     drop_hold(f->cache, page);
 }
@@ -297,7 +310,7 @@ static void on_read(struct journal_read *read, int read_rc)
         } else {
             page->needs_verify = true;
             TAILQ_REMOVE(&r->pages, page, link);
-            TAILQ_INSERT_TAIL(&f->queue, page, link);
+            enqueue(f, page);
         }
     }
     free_read(r);
@@ -339,6 +352,7 @@ static int start_read(struct lsm_fetcher *f, struct lsm_page *first)
 
         TAILQ_REMOVE(&f->queue, page, link);
         TAILQ_INSERT_TAIL(&r->pages, page, link);
+        page->is_queued = false;
         bytes -= page->part.bytes;
     }
     LIST_INSERT_HEAD(&f->reads, r, link);

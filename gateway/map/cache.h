@@ -17,6 +17,7 @@ struct lsm_page {
     uint32_t slot, holds;
     struct lsm_part part;
     int rc;                 /* DFS_EAGAIN while it is being fetched.  A page with an error is freed with its last hold */
+    bool is_queued;         /* it is being fetched, and its read has not begun */
     bool needs_verify;      /* the first read has failed */
     bool is_spent;          /* a compaction has passed it, so it is freed with its last hold */
     uint64_t stamp;         /* of the set that took the last hold */

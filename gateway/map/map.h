@@ -40,6 +40,8 @@ int map_get(struct map_txn *t, struct bytes key, struct bytes *value);
  * copied.  DFS_ENOMEM. */
 struct map_cursor;
 int map_scan(struct map_txn *t, struct bytes from, struct bytes to, struct map_cursor **out);
+/* Says that about `count` keys will be read, so that the blocks which have them are fetched together.  It changes no result. */
+void map_expect(struct map_cursor *c, uint32_t count);
 /* DFS_ENOTFOUND: there is no further key.  The time does not grow with the number of deleted keys on the way. */
 int map_next(struct map_cursor *c, struct bytes *key, struct bytes *value);
 /* Skips the keys before `key`.  Never moves back. */

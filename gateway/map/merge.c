@@ -24,6 +24,7 @@ struct source {
     uint32_t table, block, position; /* of the entry */
     struct lsm_page *index, *page;   /* of that table and block, or NULL */
     uint32_t blocks_used;
+    bool is_ahead; /* read_expected() has moved it to this block, so all of the block's entries are still to come */
 };
 
 struct lsm_merge {
@@ -34,6 +35,7 @@ struct lsm_merge {
     struct bytes last;
     size_t group_bytes;   /* the last repeated seek skipped the keys with a common prefix of this length; 0: there was none */
     uint32_t since_seek;  /* entries returned since then */
+    uint32_t expected;    /* entries that the caller is still likely to take; 0: unknown */
     struct lsm_bound target, to;
     struct source **order; /* those that are at an entry: by key, and the newest first */
     uint32_t count, cap, order_count;
@@ -94,21 +96,22 @@ static int enter_block(struct lsm_merge *m, struct source *s, uint32_t block)
     return rc;
 }
 
+static int enter_next_block(struct lsm_merge *m, struct source *s)
+{
+    if (s->block + 1 < s->index->block.count)
+        return enter_block(m, s, s->block + 1);
+    int rc = enter_table(m, s, s->table + 1);
+    return s->state == SOURCE_AT_ENTRY ? enter_block(m, s, 0) : rc;
+}
+
 /* Reads the entry at s->position, or the first of the next block. */
 static int settle(struct lsm_merge *m, struct source *s)
 {
     int rc = 0;
 
     if (s->position == s->page->block.count) {
-        uint32_t block = s->block + 1;
-
         s->page->is_spent |= m->streams;
-        if (block == s->index->block.count) {
-            rc = enter_table(m, s, s->table + 1);
-            block = 0;
-        }
-        if (s->state == SOURCE_AT_ENTRY)
-            rc = enter_block(m, s, block);
+        rc = enter_next_block(m, s);
     }
     if (s->state == SOURCE_AT_ENTRY)
         lsm_block_entry(&s->page->block, s->position, &s->entry);
@@ -185,16 +188,57 @@ static void read_ahead(struct lsm_merge *m, const struct source *s)
     }
 }
 
-/* The sources that have failed come first, so that the page that each lacks and those after it share a read. */
+/* A key that no key of the source's block exceeds. */
+static struct bytes block_end(const struct source *s)
+{
+    return s->block + 1 < s->index->block.count ? lsm_block_key(&s->index->block, s->block + 1) : s->tables[s->table]->last;
+}
+
+/* The source whose block ends first.  NULL if all have ended, or if one lacks its index. */
+static struct source *first_to_end(struct lsm_merge *m)
+{
+    struct source *first = NULL;
+
+    for (struct source *s = m->sources; s < m->sources + m->count; s++) {
+        if (s->memtable != NULL || s->state == SOURCE_ENDED)
+            continue;
+        if (s->index == NULL)
+            return NULL;
+        if (first == NULL || lsm_compare(block_end(s), block_end(first)) < 0)
+            first = s;
+    }
+    return first;
+}
+
+/* Asks for the blocks of all sources in the order in which the merge would reach them, until they have the expected entries.  A
+ * sparse level thus reads no further than a dense one.  Large or shadowed entries make the estimate too high, so it asks for at
+ * least half as many blocks as were used.  It moves the sources, which a merge that has failed no longer needs. */
+static void read_expected(struct lsm_merge *m)
+{
+    uint64_t entries = 0, blocks_used = 0;
+    struct source *s;
+
+    for (s = m->sources; s < m->sources + m->count; s++)
+        blocks_used += s->blocks_used - (s->blocks_used > 0); /* without the block in which it began */
+    for (uint32_t i = 0; i < READAHEAD_BLOCKS_MAX && (s = first_to_end(m)) != NULL; i++) {
+        entries += s->is_ahead ? s->tables[s->table]->entries / s->tables[s->table]->blocks : 0;
+        if (entries >= m->expected && i >= blocks_used / 2)
+            return;
+        s->is_ahead = true;
+        (void)enter_next_block(m, s);
+    }
+}
+
 static int fail(struct lsm_merge *m, int rc)
 {
-    for (uint32_t i = 0; i < m->count && rc == DFS_EAGAIN; i++)
-        if (m->sources[i].state == SOURCE_FAILED)
-            read_ahead(m, &m->sources[i]);
-    for (uint32_t i = 0; i < m->count && rc == DFS_EAGAIN && !m->streams; i++)
-        if (m->sources[i].state == SOURCE_AT_ENTRY)
-            read_ahead(m, &m->sources[i]);
     m->rc = rc;
+    if (rc == DFS_EAGAIN && m->expected > 0) {
+        read_expected(m);
+        return rc;
+    }
+    for (struct source *s = m->sources; s < m->sources + m->count && rc == DFS_EAGAIN; s++)
+        if (s->state == SOURCE_FAILED || (s->state == SOURCE_AT_ENTRY && !m->streams))
+            read_ahead(m, s);
     return rc;
 }
 
@@ -229,6 +273,11 @@ void lsm_merge_add_tables(struct lsm_merge *m, struct lsm_table *const *tables, 
     CHECK(m->count < m->cap);
     if (count > 0)
         m->sources[m->count++] = (struct source){.tables = tables, .table_count = count};
+}
+
+void lsm_merge_expect(struct lsm_merge *m, uint32_t entries)
+{
+    m->expected = entries;
 }
 
 /* Moves order[at] to its place among the later ones, which are in order. */
@@ -298,6 +347,7 @@ int lsm_merge_next(struct lsm_merge *m, const struct lsm_entry **out)
     *out = &m->order[0]->entry;
     m->last = (*out)->key;
     m->since_seek++;
+    m->expected -= m->expected > 0;
     return 0;
 }
 
@@ -309,6 +359,7 @@ void lsm_merge_seek(struct lsm_merge *m, struct bytes key, bool repeats)
         m->group_bytes = lsm_shared_bytes(m->last, key);
         m->since_seek = 0;
     }
+    m->expected = 0;
     set_bound(&m->target, key);
     m->is_seeking = true;
 }

@@ -116,7 +116,7 @@ def time_start(gateway):
     gateway.start().wait('the S3 port', lambda: gateway.listens(gateway.s3_port))
     with gateway.client(KEY) as s3:
         s3.get('many', s3.get('many').must().texts('Contents/Key')[0]).must()
-    return {'seconds': time.monotonic() - started}
+    return {'seconds': time.monotonic() - started, 'mib': gateway.rss_mb()}
 
 
 def starts(o, store):
@@ -180,7 +180,8 @@ def rows(o, r):
             r.figure('deletes', 'dfs', 'ratio'), unit=' x',
             detail=f"the first such list took {cell(r.figure('deletes', 'dfs', 'first_ms'), 0)} ms"),
         Row('from the restart of a killed gateway to a list and a GET in that bucket, in the worst round', 3,
-            worst('start', 'restart after a kill', 'seconds'), unit=' s'),
+            worst('start', 'restart after a kill', 'seconds'), unit=' s',
+            detail=f"the gateway then has {cell(worst('start', 'restart after a kill', 'mib'), 0)} MiB"),
         Row('the same for a new gateway without local files, after the old one was stopped', 3, worst('start', 'new after a stop', 'seconds'),
             unit=' s'),
         Row('the same after the old one was killed', None, worst('start', 'new after a kill', 'seconds'), unit=' s',

@@ -179,6 +179,11 @@ int map_next(struct map_cursor *c, struct bytes *key, struct bytes *value)
     return 0;
 }
 
+void map_expect(struct map_cursor *c, uint32_t count)
+{
+    (void)c, (void)count;
+}
+
 int map_seek(struct map_cursor *c, struct bytes key)
 {
     struct memory_row *old = c->range;

@@ -27,7 +27,7 @@ struct listing {
     struct source sources[2]; /* objects or uploads; for a list of versions also the hidden ones */
     uint64_t newest_of_after; /* the newest version of the key `after` */
     struct item *items;
-    uint32_t count;
+    uint32_t count, limit;
 };
 
 /* ---- the wire format ---- */
@@ -172,7 +172,10 @@ static int open_source(struct listing *l, struct source *s, enum row_type type, 
     if (compare_bytes(from, end) >= 0)
         return 0;
     int rc = map_scan(l->txn->map, compare_bytes(from, first) > 0 ? from : first, end, &s->cursor);
-    return rc == 0 ? advance(l, s) : rc;
+    if (rc != 0)
+        return rc;
+    map_expect(s->cursor, l->limit + 1); /* one more row shows whether the page is truncated */
+    return advance(l, s);
 }
 
 /* Where the previous page has ended inside the versions or uploads of the key `after`. */
@@ -290,15 +293,15 @@ int s3_serve_list(struct s3_txn *t, const S3__Call *call)
 {
     const S3__List *list = call->list;
     struct listing l = {.txn = t, .call = list, .prefix = bytes_str(list->prefix), .delimiter = bytes_str(list->delimiter)};
-    uint64_t limit = min_u64(list->limit, S3_PAGE_MAX);
     struct source *s = NULL;
 
-    if (limit == 0 || l.prefix.n > S3_KEY_MAX)
+    l.limit = (uint32_t)min_u64(list->limit, S3_PAGE_MAX);
+    if (l.limit == 0 || l.prefix.n > S3_KEY_MAX)
         return 0;
     l.after = bytes_of(list->after_key, strnlen(list->after_key, S3_KEY_MAX)); /* the same keys follow a longer text */
-    l.items = arena_array(&t->arena, limit, sizeof *l.items);
+    l.items = arena_array(&t->arena, l.limit, sizeof *l.items);
     int rc = l.items != NULL ? open_sources(&l) : DFS_ENOMEM;
-    while (rc == 0 && (s = next_source(&l)) != NULL && l.count < limit)
+    while (rc == 0 && (s = next_source(&l)) != NULL && l.count < l.limit)
         rc = add_item(&l, s);
     t->result.is_truncated = s != NULL;
     return rc == 0 && l.count != 0 ? respond(&l) : rc;

@@ -96,6 +96,8 @@ static int scan(struct store *s, uint64_t *random, uint32_t first, uint32_t coun
     bool skips = count < KEYS && next_random(random) % 3 == 0;
     int rc = s->txn != NULL ? map_scan(s->txn, start, to, &s->cursor) : 0;
 
+    if (s->txn != NULL && rc == 0)
+        map_expect(s->cursor, first % 3 * count / 2); /* unknown, too low or right */
     if (s->txn == NULL) {
         s->iterator = leveldb_create_iterator(db, read_options);
         leveldb_iter_seek(s->iterator, start.p, start.n);

@@ -116,7 +116,7 @@ static void put_objects(const char *what, uint64_t count)
 /* ---- reading ---- */
 
 struct listing {
-    bool deletes, jumps;
+    bool deletes, jumps, expects;
     char from[KEY_BYTES];
     uint32_t count;
 };
@@ -128,6 +128,8 @@ static int list(struct map_txn *t, void *arg)
     struct bytes key, value;
     int rc = map_scan(t, bytes_of(l->from, KEY_BYTES), BYTES_LIT("p"), &c);
 
+    if (rc == 0 && l->expects)
+        map_expect(c, PAGE);
     for (l->count = 0; rc == 0 && l->count < PAGE && (rc = map_next(c, &key, &value)) == 0; l->count++) {
         char after[14];
 
@@ -179,6 +181,36 @@ static void reopen(void)
     RUN_UNTIL(is_quiet(holder.map));
 }
 
+static void fetch_all_indexes(struct map *m)
+{
+    struct lsm_holds holds = {0};
+    struct lsm_page *page;
+
+    lsm_holds_begin(&holds, &m->fetcher, UINT64_MAX);
+    for (const struct lsm_level *level = m->tree.levels; level < m->tree.levels + LSM_LEVELS; level++)
+        for (uint32_t i = 0; i < level->count; i++)
+            (void)lsm_hold_index(&holds, level->v[i], &page);
+    lsm_wake(m);
+    RUN_UNTIL(lsm_holds_are_ready(&holds));
+    lsm_holds_release(&holds);
+}
+
+/* It takes one round of reads, with one read for each table on its way. */
+static void scan_expected_rows(void)
+{
+    struct listing l = {.expects = true};
+    uint64_t page_bytes = (uint64_t)PAGE * (KEY_BYTES + VALUE_BYTES);
+
+    key_of(l.from, 'o', DIRECTORIES / 2);
+    reopen();
+    fetch_all_indexes(holder.map);
+    struct meter from = meter_now();
+    assert_int_equal(list_pages("scan of 1,000 expected rows, cold blocks", l, 1), 2);
+    assert_in_range(fake.read_bytes - from.read_bytes, 1, page_bytes * 5 / 4 + (uint64_t)LSM_LEVELS * cache->sizes.block_bytes);
+    assert_in_range(fake.reads - from.reads, 1,
+                    holder.map->tree.levels[0].count + LSM_LEVELS + page_bytes / cache->sizes.table_bytes);
+}
+
 static void costs_do_not_grow_with_the_map(void **state)
 {
     const struct listing first = {.from = "o"};
@@ -212,6 +244,7 @@ static void costs_do_not_grow_with_the_map(void **state)
     reopen();
     assert_in_range(list_pages("scan of 1,000, cold", first, 1), 2, 50);
     list_pages("scan of 1,000, large map", first, 20);
+    scan_expected_rows();
     reopen();
     assert_in_range(list_pages("1,000 seeks, cold", (struct listing){.jumps = true, .from = "o"}, 1), 2, 100);
     list_pages("1,000 seeks, again", (struct listing){.jumps = true, .from = "o"}, 1);
