@@ -210,7 +210,7 @@ def a_mirror_that_was_never_complete_is_not_promoted_after_a_wait(c, loses_pin):
     """A corrupt file keeps every point incomplete.  The journals wait for a volume, or, without their pin, prevent the points."""
     with cluster() as s, Gateway(o.dfs, s.masters).start() as gateway:
         m, vm = Mirror(o.dfs, s.masters), History(128)
-        s.put(bytes(100), '000', 'collection=corrupt')
+        fid = s.put(bytes(100), '000', 'collection=corrupt')
         path, = (x for x in pathlib.Path(s.volume_nodes[0].data).glob('corrupt_*.dat') if list(dat.records(x)))
         dat.flip_bit(path, next(dat.records(path)))
         Disks(o.dfs, s.masters).create('vm', '512k')
@@ -220,8 +220,7 @@ def a_mirror_that_was_never_complete_is_not_promoted_after_a_wait(c, loses_pin):
             if loses_pin:
                 journal_command(o.dfs, s.masters, 'unpin', backup_id)
             vm.write(disk, 20)
-            for path in m.path.glob('dfs-*.idx'):
-                path.unlink()
+            hidden = [x.rename(x.with_suffix('.hidden')) for x in list(m.path.glob('dfs-*.idx'))]
             m.command('-keep=7d', env=clock_ahead(86400))
             shutil.copytree(m.path, (copy := Mirror(o.dfs, '')).path)
             text = run([o.dfs, 'restore', '-inPlace', copy.path])[1]
@@ -231,6 +230,17 @@ def a_mirror_that_was_never_complete_is_not_promoted_after_a_wait(c, loses_pin):
         listing = m.listing()
         status, text = run([o.dfs, 'restore', '-inPlace', m.path])
         c.ok('afterwards it needs -accept', status == 1 and 'incomplete and may' in text and m.listing() == listing, text)
+        for path in hidden:
+            path.rename(path.with_suffix('.idx'))
+        s.volume_nodes[0].write(fid, b'intact')
+        for nth in range(1, 100):
+            shutil.copytree(m.path, (copy := Mirror(o.dfs, s.masters)).path)
+            was_killed = is_killed_before(nth, copy.command_line('-keep=7d'))
+            is_complete = ' complete' in copy.must('-list')
+            text = run([o.dfs, 'restore', '-inPlace', copy.path])[1]
+            c.ok(f'step {nth} of a complete run: only its point ends that', (copy.points() == []) == (is_complete or not was_killed), text)
+            if not was_killed:
+                break
 
 
 def a_kill_before_each_step_loses_nothing(c):

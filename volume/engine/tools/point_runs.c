@@ -141,7 +141,7 @@ static int add_point(struct point_runs *m, struct run *r)
 
     correct_time(m, r);
     uint64_t refused_s = m->dir.backup_dir.info.refused_s;
-    refused_s = refused_s != 0 ? min_u64(refused_s, p->time_s) : p->time_s;
+    refused_s = refused_s > newest->complete_s ? min_u64(refused_s, p->time_s) : p->time_s;
     if (lacks_journal_volume(m, r))
         p->outage_s = newest->outage_s != 0 ? min_u64(newest->outage_s, p->time_s) : p->time_s;
     struct pin_terms terms = {.holds_back = p->outage_s != 0 && p->time_s - p->outage_s < POINT_OUTAGE_S,
@@ -151,15 +151,15 @@ static int add_point(struct point_runs *m, struct run *r)
         return 1;
     }
     bool is_complete = m->console.status == 0;
-    if (is_complete)
-        set_refused(m, 0);
     p->key_ceiling = max_u64(max_u64(r->catalog.ids.key_ceiling, newest->key_ceiling), m->dir.backup_dir.info.key_ceiling);
     if (point_dir_add(&m->dir, p, is_complete) != 0)
         return 1;
     m->figures.has_point = true;
     m->figures.point_ms = (int64_t)r->began_ms;
-    if (is_complete)
+    if (is_complete) {
         m->figures.complete_ms = (int64_t)r->began_ms;
+        set_refused(m, 0); /* not before the point exists, because a promotion judges the previous one by it */
+    }
     publish_figures(m);
     return 0;
 }
