@@ -56,6 +56,19 @@ int command_incomplete(struct command_run *run)
     return command_fail(run, DFS_EPROTO, "the gateway's response is incomplete");
 }
 
+int command_remove_key(struct command_run *run)
+{
+    S3__Name name = S3__NAME__INIT;
+    S3__Result *result;
+
+    name.name = (char *)run->key_name;
+    int rc = command_call(run, NULL, S3_CALL(REMOVE_KEY, remove_key, &name), &result);
+    run->has_changed = rc == 0;
+    if (rc == 0)
+        jsonw_put_str(&run->json, "Removed", run->key_name);
+    return rc;
+}
+
 int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out)
 {
     char *content = NULL;

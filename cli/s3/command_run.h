@@ -29,6 +29,8 @@ struct command_run {
 int command_run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run));
 /* bucket: the one that is called, or NULL for the first partition.  DFS_ENOTFOUND: no such key or bucket. */
 int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out);
+/* Removes the key or role run->key_name.  The caller prints the line for people. */
+int command_remove_key(struct command_run *run);
 /* A script may run a command right after it has started the first gateway.  Returns false once it has waited long enough. */
 bool command_wait_for_start(struct command_run *run);
 /* Reads a text file of up to `max` bytes into the run's arena, as s3_file_content() with a final NUL.  An empty one is an error. It

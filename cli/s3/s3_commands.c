@@ -157,18 +157,11 @@ static const char *read_secret(char out[S3_SECRET_FILE_MAX])
 
 static int remove_key(struct command_run *run)
 {
-    S3__Name name = S3__NAME__INIT;
-    S3__Result *result;
+    int rc = command_remove_key(run);
 
-    name.name = (char *)run->key_name;
-    int rc = command_call(run, NULL, S3_CALL(REMOVE_KEY, remove_key, &name), &result);
-    if (rc != 0)
-        return rc;
-    run->has_changed = true;
-    jsonw_put_str(&run->json, "Removed", run->key_name);
-    if (!run->options->json)
+    if (rc == 0 && !run->options->json)
         printf("removed the key '%s'\n", run->key_name);
-    return 0;
+    return rc;
 }
 
 static int compare_with_permit(const void *bucket, const void *permit)

@@ -195,21 +195,14 @@ static int change_role(struct command_run *run)
 
 static int remove_role(struct command_run *run)
 {
-    S3__Name name = S3__NAME__INIT;
     const S3__AccessKey *role = NULL;
-    S3__Result *result;
     int rc = get_key(run, &role);
 
     if (rc == DFS_ENOTFOUND || (rc == 0 && role->trust == NULL))
         return command_fail(run, DFS_ENOTFOUND, "there is no role '%s'", run->key_name);
-    name.name = (char *)run->key_name;
-    if (rc != 0 || (rc = command_call(run, NULL, S3_CALL(REMOVE_KEY, remove_key, &name), &result)) != 0)
-        return rc;
-    run->has_changed = true;
-    jsonw_put_str(&run->json, "Removed", run->key_name);
-    if (!run->options->json)
+    if (rc == 0 && (rc = command_remove_key(run)) == 0 && !run->options->json)
         printf("removed the role '%s', and ended its sessions\n", run->key_name);
-    return 0;
+    return rc;
 }
 
 static bool has_number(const S3__Result *keys, uint64_t number)
