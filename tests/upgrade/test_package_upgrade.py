@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Three nodes with the installed package of release 0.2.0, keys and TLS follow docs/upgrading.md, while clients write and read files,
 S3 objects and a virtual disk.  The first node is also downgraded once.  No acknowledged write is lost, and the new features work afterwards.
+tier: full
 it waits"""
 import concurrent.futures
 import json
