@@ -402,23 +402,38 @@ $(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< $(LIBDFS) $(LIBS)
 
-# bench/RESULTS.md comes from one run: it is replaced only when every section has been measured.
-BENCH_SECTIONS := writes replicas security masters undelete erasure disks s3 s3_large_bucket reference disk_reference file_systems
-bench: deps-reference ## compare dfs with SeaweedFS and others, and write bench/RESULTS.md (run nothing else meanwhile)
+COMPARE = python3 tests/bench/results.py --build $(B)
+bench-results: deps-reference ## compare dfs with other systems, and write bench/RESULTS.md (20 minutes; run nothing else meanwhile)
+	@$(SUBMAKE) dfs $(BENCH_BIN)
+	@$(COMPARE) $(ONLY:%=--only %)
+
+# The first scripts append their sections to the scorecard, and the others only print their figures.
+SCORECARD := build/bench/SCORECARD.md
+BENCH_SECTIONS := writes replicas security masters undelete disks s3 disk_reference file_systems s3_large_bucket
+BENCH_PRINTERS := "s3_sessions.py --dfs dfs" "s3_events.py --dfs dfs" "s3_loops.py --build $(B)" "mirror.py --dfs dfs"
+bench: deps-reference ## do that, then measure all other targets, and write build/bench/SCORECARD.md (hours)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
-	@python3 tests/bench/bench.py --build $(B) --results build/bench/RESULTS.md --plot build/bench/cliff.svg
-	@for s in $(BENCH_SECTIONS); do python3 tests/bench/$$s.py --build $(B) --results build/bench/RESULTS.md || exit 1; done
-	@cp build/bench/RESULTS.md bench/ && { test ! -e build/bench/cliff.svg || mv build/bench/cliff.svg bench/; }
+	@rm -f build/bench/TARGETS.md; failed=; $(COMPARE) --whole --minutes 60 || failed=" results"; cp build/bench/TARGETS.md $(SCORECARD); \
+	timed() { began=$$(date +%s); python3 tests/bench/$$1 || failed="$$failed $${1%%.py*}"; \
+		echo "== $${1%%.py*}: $$(($$(date +%s) - began)) s" >&2; }; \
+	for s in bench $(BENCH_SECTIONS); do timed "$$s.py --build $(B) --results $(SCORECARD)"; done; \
+	for s in $(BENCH_PRINTERS); do printf '\n## %s\n\n```text\n' "$${s%% *}"; timed "$$s"; echo '```'; done >>$(SCORECARD); \
+	test -z "$$failed" || { printf '\nThese sections failed:%s\n' "$$failed" | tee -a $(SCORECARD); exit 1; }
 
 bench-quick: deps-bench ## run one round of the main comparison; BASELINE=COMMIT compares with that commit, and ROUNDS=N repeats
 	@$(SUBMAKE) dfs $(BENCH_BIN)
 	@python3 tests/bench/bench.py --build $(B) --quick $(BASELINE:%=--baseline %) $(ROUNDS:%=--rounds %)
 
-BENCH_PARTS := $(BENCH_SECTIONS:%=bench-%) bench-large
+# A subject may have sections in results.py, a script of its own, or both.
+BENCH_SCRIPTS := $(BENCH_SECTIONS) s3_loops large
+BENCH_PARTS := $(addprefix bench-,$(BENCH_SCRIPTS) erasure reference)
 bench-disks bench-s3 bench-reference bench-disk_reference bench-file_systems: deps-reference
+bench-disks bench-s3 bench-erasure bench-reference: COMPARED = $*
+bench-file_systems: COMPARED = mounts
 $(BENCH_PARTS): bench-%: deps-bench
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
-	@python3 tests/bench/$*.py --build $(B)
+	@$(if $(COMPARED),$(COMPARE) --whole --minutes 60 --dir build/bench/$* --only $(COMPARED))
+	@$(if $(filter $*,$(BENCH_SCRIPTS)),python3 tests/bench/$*.py --build $(B))
 
 bench-fleet:
 	@$(SUBMAKE) dfs $(FLEET)
@@ -480,7 +495,7 @@ clean: ## remove everything that was built
 help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .PHONY: FORCE simulator install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d)

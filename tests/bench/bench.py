@@ -262,7 +262,6 @@ def main():
     a.add_argument('--port', type=int, default=26100)
     a.add_argument('--records', default='')
     a.add_argument('--results', default='')
-    a.add_argument('--plot', default='')
     a.add_argument('--report-only', action='store_true', help='only write the report of --records again')
     o = a.parse_args()
     o.build = os.path.abspath(o.build)
@@ -281,14 +280,7 @@ def main():
         sizes.rounds = o.rounds or sizes.rounds
         setup.folder()
         bad = run(o, setup, sizes)
-    text, plot = report.make(o.records)
-    print(text)
-    if o.results:
-        with open(o.results, 'w') as f:
-            f.write(text)
-    if o.plot and plot:
-        with open(o.plot, 'w') as f:
-            f.write(plot)
+    report.publish_run(o.records, o.results)
     print(f'records: {o.records}', file=sys.stderr)
     sys.exit(1 if bad else 0)
 

@@ -78,14 +78,15 @@ class Device:
 
 
 class NbdDevice(Device):
-    def __init__(self, directory, socket_path, export=''):
-        self.directory, self.uri = directory, f'nbd+unix:///{export}?socket={socket_path}'
+    def __init__(self, directory, socket_path, export='', port=None):
+        self.directory = directory
+        self.uri = f'nbd://{servers.IP}:{port}/{export}' if port else f'nbd+unix:///{export}?socket={socket_path}'
         self.engine = ['--ioengine=nbd', f'--uri={self.uri}']
 
 
 class VirtualDisk(NbdDevice):
-    def __init__(self, gateway, name):
-        super().__init__(gateway.setup.data, gateway.socket_path, name)
+    def __init__(self, gateway, name, port=None):
+        super().__init__(gateway.setup.data, gateway.socket_path, name, port)
         self.gateway, self.processes = gateway, {'nbd': gateway}
 
     def make_cold(self):
@@ -94,14 +95,15 @@ class VirtualDisk(NbdDevice):
 
 
 @contextlib.contextmanager
-def nbdkit_with(directory, *plugin):
+def nbdkit_with(directory, *plugin, port=None):
     require('nbdkit', 'fio')
     socket_path = os.path.join(directory, 'nbdkit.sock')
-    process = Process(['nbdkit', '--foreground', '--unix', socket_path, *plugin], directory, 'nbdkit')
+    address = ['--ipaddr', servers.IP, '--port', str(port)] if port else ['--unix', socket_path]
+    process = Process(['nbdkit', '--foreground', *address, *plugin], directory, 'nbdkit')
     commands.note(process.argv, directory)
     try:
-        wait_for('the socket of nbdkit', lambda: os.path.exists(socket_path))
-        device = NbdDevice(directory, socket_path)
+        wait_for('the socket of nbdkit', lambda: process.listens(port) if port else os.path.exists(socket_path))
+        device = NbdDevice(directory, socket_path, port=port)
         device.processes = {'nbd': servers.Running('nbdkit', process, '')}
         yield device
     finally:
@@ -136,13 +138,13 @@ class RbdImage(Device):
 
 
 class Gateway(servers.Running):
-    """`dfs nbd` on a Unix socket, for the store of `setup`.  It is a context manager."""
+    """`dfs nbd` on a Unix socket and on `port`, for the store of `setup`.  It is a context manager."""
 
     def __init__(self, setup, name='gateway', cache_bytes=0):
         self.setup, self.socket_path = setup, os.path.join(setup.data, name + '.sock')
-        self.metrics_port = free_port()
+        self.port, self.metrics_port = free_port(), free_port()
         argv = [setup.dfs, 'nbd', '-master', setup.master, '-unix', self.socket_path, '-dir', os.path.join(setup.data, name),
-                '-cacheMB', str(cache_bytes // MIB), '-metricsPort', str(self.metrics_port)]
+                '-listen', f'{servers.IP}:{self.port}', '-cacheMB', str(cache_bytes // MIB), '-metricsPort', str(self.metrics_port)]
         commands.note(argv, setup.data)
         super().__init__('dfs', Process(None, setup.data, name), '')
         self.argv = argv
@@ -152,8 +154,8 @@ class Gateway(servers.Running):
         self.process.spawn(self.argv)
         wait_for('the gateway', lambda: self.process.must_live() or 'nbd+unix://' in self.process.last_log_text())
 
-    def disk(self, name):
-        return VirtualDisk(self, name)
+    def disk(self, name, port=None):
+        return VirtualDisk(self, name, port)
 
     def restart(self):
         """A clean stop also moves the blocks that are in memory into segments."""
@@ -200,7 +202,7 @@ def fuse_mount(argv, mount_point, is_ready):
         yield process
     finally:
         subprocess.run(['umount', '--lazy', mount_point], capture_output=True, check=False)
-        process.end()
+        process.kill()
 
 
 @contextlib.contextmanager

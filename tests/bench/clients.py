@@ -4,11 +4,13 @@ A result has requests_per_s, n, failed, p50, p99, p999, max (ms; None when the c
 (CPU time a request), and for benchmarks series (completed requests in each second).
 """
 import json
+import math
 import os
 import pty
 import re
 import select
 import shutil
+import signal
 import subprocess
 import time
 
@@ -16,6 +18,7 @@ import commands
 from servers import HERE
 
 LIMIT_S = 240
+SHORTEST_S = 0.3
 
 
 def machine_busy_s():
@@ -29,8 +32,9 @@ def machine_busy_s():
 other_shares = []
 
 
-def run_measured(argv, server, folder, env=None, use_pty=False, limit_s=LIMIT_S):
-    """(output, seconds, server's CPU s, client's CPU s) of a client run to its end."""
+def run_measured(argv, server, folder, env=None, use_pty=False, stop_s=math.inf):
+    """(output, seconds, server's CPU s, client's CPU s) of a client run to its end.  It gets SIGINT stop_s after its first output,
+    with which it begins the load."""
     log = os.path.join(folder, 'client.log')
     commands.note(argv, folder)
     before, busy_before, start = server.cpu_s(), machine_busy_s(), time.monotonic()
@@ -40,9 +44,12 @@ def run_measured(argv, server, folder, env=None, use_pty=False, limit_s=LIMIT_S)
         reader, writer = os.pipe()
     p = subprocess.Popen(argv, stdout=writer, stderr=writer, stdin=subprocess.DEVNULL, cwd=folder, env={**os.environ, **(env or {})})
     os.close(writer)
-    text = b''
-    while time.monotonic() < start + limit_s:
-        if not select.select([reader], [], [], 1)[0]:
+    text, stop_at = b'', math.inf
+    while time.monotonic() < start + LIMIT_S:
+        if time.monotonic() >= stop_at:
+            os.kill(p.pid, signal.SIGINT)
+            stop_at = math.inf
+        if not select.select([reader], [], [], max(0, min(1, stop_at - time.monotonic())))[0]:
             continue
         try:
             piece = os.read(reader, 65536)
@@ -50,6 +57,8 @@ def run_measured(argv, server, folder, env=None, use_pty=False, limit_s=LIMIT_S)
             break
         if not piece:
             break
+        if not text:
+            stop_at = time.monotonic() + stop_s
         text += piece
     else:
         p.kill()
@@ -77,7 +86,7 @@ def of_phase(r):
             'series': [s['completed'] / s['seconds'] for s in r['series']], 'seconds': r['seconds'], 'error': r['first_error']}
 
 
-def dfs_benchmark(setup, server, phase, size, n, c, options=()):
+def dfs_benchmark(setup, server, phase, size, n, c, options=(), stop_s=math.inf):
     """One phase of `dfs benchmark`: 'write' or 'read'."""
     folder = setup.data
     report = os.path.join(folder, 'report.json')
@@ -85,11 +94,20 @@ def dfs_benchmark(setup, server, phase, size, n, c, options=()):
             os.path.join(folder, 'list.txt'), '-json', report, '-read=false' if phase == 'write' else '-write=false', *options]
     if server.kind == 'weed-fsync':
         argv.append('-fsync')
-    _, _, server_s, client_s = run_measured(argv, server, folder)
+    _, _, server_s, client_s = run_measured(argv, server, folder, stop_s=stop_s)
     with open(report) as f:
         r = of_phase(json.load(f)['phases'][0])
     os.unlink(report)
     return {**r, 'server_us': per_request_us(server_s, r['n']), 'client_us': per_request_us(client_s, r['n'])}
+
+
+def timed_benchmark(setup, server, phase, size, c, seconds, options=()):
+    return dfs_benchmark(setup, server, phase, size, 300000, c, options, max(SHORTEST_S, seconds))
+
+
+def rate_of(result):
+    """The figures of a result for results.py."""
+    return {'rate': result['requests_per_s'], **{name: result[name] for name in ('n', 'failed', 'p99', 'server_us', 'client_us')}}
 
 
 def weed_benchmark(setup, server, phase, size, n, c):
@@ -112,7 +130,7 @@ def weed_benchmark(setup, server, phase, size, n, c):
 
 
 def wrk_argv(script, url, connections, seconds, arguments, threads=2):
-    return ['wrk', f'-t{min(threads, connections)}', f'-c{connections}', f'-d{seconds}s', '--timeout', '10s', '-s',
+    return ['wrk', f'-t{min(threads, connections)}', f'-c{connections}', f'-d{math.ceil(seconds)}s', '--timeout', '10s', '-s',
             os.path.join(HERE, script), url, '--', *map(str, arguments)]
 
 
@@ -124,14 +142,14 @@ def wrk_result(env):
     with open(env['BENCH_RESULT']) as f:
         r = json.load(f)
     failed = r['status'] + r['connect'] + r['read'] + r['write'] + r['timeout']
-    return {'requests_per_s': r['n'] / r['seconds'], 'bytes_per_s': r['bytes'] / r['seconds'], 'n': r['n'], 'failed': failed,
-            'p50': r['p50'], 'p99': r['p99'], 'p999': r['p999'], 'max': r['max']}
+    return {'requests_per_s': (r['n'] - r['status']) / r['seconds'], 'bytes_per_s': r['bytes'] / r['seconds'], 'n': r['n'],
+            'failed': failed, 'p50': r['p50'], 'p99': r['p99'], 'p999': r['p999'], 'max': r['max']}
 
 
 def wrk(setup, server, script, connections, seconds, arguments, url=None):
     env = wrk_env(setup.data)
     text, _, server_s, client_s = run_measured(wrk_argv(script, url or server.url, connections, seconds, arguments), server,
-                                               setup.data, env)
+                                               setup.data, env, seconds < 1, max(SHORTEST_S, seconds) if seconds < 1 else math.inf)
     try:
         r = wrk_result(env)
     except (OSError, ValueError):

@@ -21,11 +21,11 @@ import report
 import servers
 from block_devices import GIB, MIB, Gateway
 from kit.system import temp_dir
-from reference import text_of
+from report import text_of
 from slowdisk import Unavailable
 
-HEADING = 'Reference workloads on a virtual disk'
-METHOD = """{machine} These workloads run with their original tools and options, but with smaller files, for seconds, and once; each cell runs
+HEADING = 'All reference workloads on a virtual disk'
+METHOD = """These workloads run with their original tools and options, but with smaller files, for seconds, and once; each cell runs
 on both systems in turn. The published figures come from other hardware and other years, so they only describe the workload. Neither tool
 flushes. dfs flushes every write before it responds, while nbdkit leaves that to the kernel."""
 ON_EXT4 = """The first table is for one host: ext4 on a loop device on `nbdfuse`, over a dfs disk with one replica and no read cache, or over
@@ -75,9 +75,13 @@ def in_turn(targets, function):
     return results
 
 
+def random_options(rw, depth, scale=1):
+    return f'--rw={rw}', '--rwmixread=80', '--bs=4k', '--ioengine=libaio', f'--iodepth={depth}', f'--runtime={round(2000 * scale)}ms'
+
+
 def sheepdog(targets, total_bytes):
     for (rw, depth), figure in published.SHEEPDOG_RANDOM.items():
-        options = [f'--rw={rw}', '--rwmixread=80', '--bs=4k', '--ioengine=libaio', f'--iodepth={depth}', f'--runtime={2 * CELL_S}']
+        options = random_options(rw, depth)
         yield ('Sheepdog', f"{'random read' if rw == 'randread' else 'four reads per write'}, 4 KiB, depth {depth}", 'IOPS', figure,
                *in_turn(targets, lambda t, options=options: t.fio(2 * total_bytes, 1, *options)))
     for record, figure in published.SHEEPDOG_SEQUENTIAL.items():
@@ -100,23 +104,38 @@ def quobyte_and_beegfs(targets, total_bytes, threads):
         yield ('Quobyte / BeeGFS', f"{op}, 32 KiB, 1 client, {threads} thread{'s' * (threads > 1)}", 'ops/s', figure, *(x[op] for x in results))
 
 
-def table(names, rows):
-    out = [f"| system | workload | unit | published | {' | '.join(names)} |", '| --- ' * 6 + '|']
-    return out + [f"| {' | '.join(x if isinstance(x, str) else text_of(x) for x in row)} |" for row in rows]
-
-
-def on_ext4(setup, total_bytes):
+@contextlib.contextmanager
+def ext4_targets(setup):
+    """Yields the Targets on dfs and on nbdkit."""
     with contextlib.ExitStack() as stack:
         stack.enter_context(block_devices.store(setup))
         other = temp_dir('dfs-bench-')
         os.mkdir(image := os.path.join(other, 'image'))
         devices = stack.enter_context(Gateway(setup)).create('ext4', DISK_BYTES), stack.enter_context(block_devices.nbdkit(image, DISK_BYTES))
         devices[1].directory = other
-        targets = [Target(stack.enter_context(block_devices.ext4_on(device)), files)
-                   for device, files in zip(devices, (os.path.join(setup.data, 'v'), image))]
+        yield [Target(stack.enter_context(block_devices.ext4_on(device)), files)
+               for device, files in zip(devices, (os.path.join(setup.data, 'v'), image))]
+
+
+def on_ext4(setup, total_bytes):
+    with ext4_targets(setup) as targets:
         rows = [*sheepdog(targets, total_bytes), *cubefs(targets, total_bytes),
                 *(row for threads in (1, 15) for row in quobyte_and_beegfs(targets, total_bytes, threads))]
-    return [report.paragraph(ON_EXT4), '', *table(('dfs', 'nbdkit'), rows)]
+    return [report.paragraph(ON_EXT4), '', *report.table(('system', 'workload', 'unit', 'published', 'dfs', 'nbdkit'), rows)]
+
+
+def comparison(o):
+    """The section of results.py."""
+    total_bytes = round(256 * o.scale) * MIB
+
+    def turn(kind):
+        target = targets[kind == 'nbdkit']
+        for rw in 'randread', 'randrw':
+            yield rw, kind, {'rate': target.fio(total_bytes, 1, *random_options(rw, 10, o.scale))}
+        for op, rate in zip(('write', 'read'), target.run(iozone.sequential, '512k', total_bytes // 2)):
+            yield op, kind, {'rate': rate}
+    with ext4_targets(o.setup) as targets:
+        yield from report.in_rounds(1, ['dfs', 'nbdkit'], turn)
 
 
 def hit_ratio_curve(setup, total_bytes):
@@ -152,7 +171,7 @@ def main():
     o = a.parse_args()
     setup, failed = servers.Setup(os.path.join(o.build, 'dfs'), o.build, o.port), False
     block_devices.shorten_waits(o.scale)
-    lines = [f'**This run was shortened by a factor of {o.scale:g}, so its figures mean nothing.**', ''] if o.scale != 1 else []
+    lines = []
     for part in (p for p in PARTS if o.only in p.__name__):
         try:
             lines += [*part(setup, max(16, round(128 * o.scale)) * MIB), '']
@@ -160,7 +179,7 @@ def main():
             failed |= not isinstance(e, Unavailable)
             lines += [f"The part `{part.__name__}` was not measured: {e} {getattr(e, 'stderr', '')}", '']
     lines += ['The first command of each kind:', '', '```text', *(x for x in commands.of('') if x.startswith(('fio', 'iozone'))), '```']
-    report.publish(o.results, HEADING, METHOD.format(machine=report.machine_text(report.machine(setup.data))), lines)
+    report.publish(o.results, HEADING, report.shortened(o.scale) + METHOD, lines)
     sys.exit(failed)
 
 

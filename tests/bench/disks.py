@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Measures a virtual disk against nbdkit and Ceph RBD, in alternating rounds.  It needs 30 GB of disk.
+"""Measures the restart, the memory and the write amplification of a virtual disk.  It needs 30 GB of disk.  results.py runs its comparison
+with nbdkit and Ceph RBD.
 
 The exit status says only whether everything could be measured."""
 import argparse
@@ -9,32 +10,31 @@ import os
 import pathlib
 import shutil
 import statistics
-import sys
 import time
 
 import block_devices
 import clients
-import disks_report
 import rados
 import report
 import servers
 from block_devices import GIB, MIB, Gateway
 from kit.nbd import Client
 from kit.process import Process
-from kit.system import temp_dir
+from kit.system import free_port, temp_dir
+from report import Row, cell, quotient
 from slowdisk import Unavailable, sh
 
 IDLE_DISKS = 32
 OPENINGS = 5
-CEPH_OVERWRITE_S = 20
+COMPARED_BYTES, OVERWRITE_S = 512 * MIB, 15
 SAMPLE_S = 0.25
 
 
 class Sizes:
-    def __init__(self, scale):
+    def __init__(self, scale, disk_bytes=GIB):
         def scaled(size_bytes):
             return max(16, round(size_bytes * scale / MIB)) * MIB
-        self.disk, self.large_disk = scaled(GIB), scaled(10 * GIB)
+        self.disk, self.large_disk = scaled(disk_bytes), scaled(10 * GIB)
         self.run_ms = max(200, round(1500 * scale))
 
 
@@ -70,16 +70,18 @@ def random_read_with_cache(device, sizes, depth=32):
 
 
 def overwrite_each_block(device, sizes):
-    """Returns the share of the blocks that were overwritten.  Ceph would take minutes, so it has a time limit."""
-    limit_s = CEPH_OVERWRITE_S if isinstance(device, block_devices.RbdImage) else 0
-    job = device.fio('--rw=randwrite', '--bs=4k', '--iodepth=32', f'--size={sizes.disk}', f'--runtime={limit_s}', '--end_fsync=1')
+    """Returns the share of the blocks that were overwritten in the time allowed."""
+    job = device.fio('--rw=randwrite', '--bs=4k', '--iodepth=32', f'--size={sizes.disk}', f'--runtime={OVERWRITE_S}', '--end_fsync=1')
     return {'share': job['write']['io_bytes'] / sizes.disk}
+
+
+def sequential_write(device, sizes):
+    return figures(device.fill(sizes.disk))
 
 
 # A round runs these in this order: each needs the disk as the one before leaves it.
 LOADS = {
-    'write-1m': lambda device, sizes: figures(device.fill(sizes.disk)),
-    'read-1m': sequential_read,
+    'write-1m-tcp': sequential_write, 'read-1m-tcp': sequential_read, 'write-1m': sequential_write, 'read-1m': sequential_read,
     'read-4k': random_read,
     'write-4k-1': lambda device, sizes: random_io(device, sizes, 'randwrite', 1, '--fsync=1'),
     'write-4k-32': lambda device, sizes: random_io(device, sizes, 'randwrite', 32, '--fsync=32'),
@@ -94,69 +96,94 @@ def needle_write(setup, sizes, server):
     return {'iops': clients.wrk(setup, server, 'post.lua', 1, max(1, round(sizes.run_ms / 1000)), [path, 4096])['requests_per_s']}
 
 
-def write_to_nowhere(sizes):
-    """What NBD adds to that: the round trips of the write and the flush, to a server that does nothing."""
-    with block_devices.nbdkit_with(temp_dir('dfs-bench-'), '--threads=1', 'null', str(sizes.disk)) as device:
-        return LOADS['write-4k-1'](device, sizes)
-
-
 def warm_cache(device, sizes):
     for _ in range(2):  # a busy cache drops fills
         device.fio('--rw=read', '--bs=128k', '--iodepth=2', f'--size={sizes.disk}')
 
 
-def start_devices(setup, sizes, stack):
-    """Returns the devices by kind, and the records of those that are unavailable."""
-    def directory():
-        path = temp_dir('dfs-bench-')
-        stack.callback(shutil.rmtree, path, ignore_errors=True)
-        return path
-    starts = {'dfs': lambda: stack.enter_context(Gateway(setup)).create('bench', sizes.disk),
-              'nbdkit': lambda: stack.enter_context(block_devices.nbdkit(directory(), sizes.disk)),
-              'ceph': lambda: block_devices.RbdImage(stack.enter_context(rados.Ceph(directory(), setup.other + 10)), sizes.disk)}
-    devices, skipped = {}, []
-    for kind, start in starts.items():
-        try:
-            devices[kind] = start()
-        except Unavailable as e:
-            skipped.append({'test': 'speed', 'kind': kind, 'skipped': str(e)})
-    return devices, skipped
-
-
 def record(test, kind, number, function, *arguments):
     block_devices.wait_until_quiet()
-    result = function(*arguments)
-    print(f"{time.strftime('%H:%M:%S')} {test} {kind} {number}: {result}", file=sys.stderr, flush=True)
-    return {'test': test, 'kind': kind, 'round': number, 'figures': result}
+    return report.record(test, kind, number, function(*arguments))
 
 
-def speed(setup, sizes, rounds):
+def comparison(o):
+    """The section of results.py."""
+    setup, sizes, unix, tcp = o.setup, Sizes(o.scale, COMPARED_BYTES), {}, {}
+
+    def start(kind):
+        directory = temp_dir('dfs-bench-')
+        if kind == 'dfs':
+            gateway = stack.enter_context(Gateway(setup))
+            unix[kind], tcp[kind] = gateway.create('bench', sizes.disk), gateway.disk('bench', gateway.port)
+            unix[kind].processes['server'] = tcp[kind].processes['server'] = server
+        elif kind == 'ceph':
+            unix[kind] = block_devices.RbdImage(stack.enter_context(rados.Ceph(directory, setup.other + 10)), sizes.disk)
+        elif kind == 'nbdkit':
+            unix[kind] = stack.enter_context(block_devices.nbdkit(directory, sizes.disk))
+            tcp[kind] = stack.enter_context(block_devices.nbdkit_with(directory, 'file', 'nbdkit.img', 'cache=none', port=free_port()))
+        else:
+            for devices, port in (unix, None), (tcp, free_port()):
+                devices[kind] = stack.enter_context(block_devices.nbdkit_with(directory, 'null', str(sizes.disk), port=port))
+        unix[kind].fill(sizes.disk)
+        return ()
+
+    def in_turn(test, number, load, devices, without=()):
+        def turn(kind):
+            block_devices.wait_until_quiet()
+            if load is sequential_write and kind != 'null':
+                servers.pause(o.scale)
+            yield test, kind, load(devices[kind], sizes)
+        return report.in_turn(number, [kind for kind in devices if kind not in without], turn)
+
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(block_devices.store(setup))
-        devices, skipped = start_devices(setup, sizes, stack)
-        yield from skipped
-        cached = stack.enter_context(Gateway(setup, 'cached', sizes.disk * 5 // 4)).create('cached', sizes.disk)
-        devices['dfs'].processes['server'] = cached.processes['server'] = server
-        for device in (*devices.values(), cached):
-            device.fill(sizes.disk)
-        warm_cache(cached, sizes)
-
-        def in_turn(test, number, load):
-            return (record(test, kind, number, load, devices[kind], sizes) for kind in list(devices)[::-1 if number % 2 else 1])
-
-        for number in range(rounds):
+        yield from report.in_turn(0, ['ceph', 'dfs', 'nbdkit', 'null'], start)
+        if o.whole:
+            cached = stack.enter_context(Gateway(setup, 'cached', sizes.disk * 5 // 4)).create('cached', sizes.disk)
+            cached.processes['server'] = server
+            cached.fill(sizes.disk)
+            warm_cache(cached, sizes)
+        for number in range(o.rounds):
             for test, load in LOADS.items():
-                yield from in_turn(test, number, load)
-                if test == 'read-4k':
+                if o.whole or test != 'write-4k-unflushed':
+                    has_floor = '1m' in test or o.whole and test == 'write-4k-1'
+                    yield from in_turn(test, number, load, tcp if 'tcp' in test else unix, ['null'] * (not has_floor))
+                if o.whole and test == 'read-4k':
                     yield record(test, 'dfs-cached', number, random_read_with_cache, cached, sizes)
-                if test == 'write-4k-1':
+                if o.whole and test == 'write-4k-1':
                     yield record(test, 'needle', number, needle_write, setup, sizes, server)
-                    if 'nbdkit' in devices:
-                        yield record(test, 'null', number, write_to_nowhere, sizes)
-        yield from in_turn('overwrite', 0, overwrite_each_block)
-        devices['dfs'].gateway.restart()
-        for number in range(rounds):
-            yield from in_turn('read-1m-overwritten', number, sequential_read)
+        yield from in_turn('overwrite', 0, overwrite_each_block, unix, ['null', 'ceph'])  # Ceph would take minutes
+        unix['dfs'].gateway.restart()
+        for number in range(o.rounds):
+            yield from in_turn('read-1m-overwritten', number, sequential_read, unix, ['null', 'ceph'])
+
+
+CPU = """The next table has the CPU time for one request, in microseconds. dfs moves each byte through two sockets, and nbdkit through one.
+The CPU floor is the ratio that dfs would reach if its two processes and fio kept all cores busy, and nothing else needed one. A load that
+uses few cores waits for the disk. The read cache's file leaves the page cache too, and its row is compared with the cold reads of nbdkit."""
+
+
+def details(r):
+    """What the scorecard adds to the comparison."""
+    def iops(test, kind):
+        return test, kind, 'figures', 'iops'
+    cpu = []
+    for test in (*LOADS, 'read-1m-overwritten'):
+        ours = [r.figure(test, 'dfs', name + '_us') for name in ('nbd', 'server', 'fio')]
+        theirs = [r.figure(test, 'nbdkit', name + '_us') for name in ('nbd', 'fio')]
+        if None not in ours + theirs:
+            cpu.append([test, ours, theirs, r.figure(test, 'dfs', 'iops') * sum(ours) / 1e6,
+                        os.cpu_count() * 1e6 / sum(ours) / r.figure(test, 'nbdkit', 'iops')])
+    needle = iops('write-4k-1', 'needle')
+    round_trips = r.ratio(needle, iops('write-4k-1', 'null'))
+    rows = [Row('time of a 4 KiB write and flush : a durable needle write', 1.3, r.ratio(needle, iops('write-4k-1', 'dfs')),
+                detail=f"floor {cell(round_trips and 1 + round_trips)}: a needle write, plus a write and a flush to nbdkit's null plugin"),
+            Row('random write 4 KiB without flushes, dfs : Ceph', 2, r.ratio(*(iops('write-4k-unflushed', x) for x in ('dfs', 'ceph'))), False),
+            Row('random read 4 KiB from the read cache, dfs : nbdkit', 0.8, r.ratio(iops('read-4k', 'dfs-cached'), iops('read-4k', 'nbdkit')),
+                False, detail=f"hit ratio {cell(r.figure('read-4k', 'dfs-cached', 'hit_ratio'))}"),
+            *(Row(f'share of the blocks that {x} had overwritten', None, r.figure('overwrite', x, 'share')) for x in ('dfs', 'nbdkit'))]
+    head = 'load', 'dfs: gateway / volume server / fio', 'nbdkit / fio', 'cores that dfs uses', 'CPU floor of dfs : nbdkit'
+    return [report.paragraph(CPU), '', *report.table(head, cpu), '', *report.table_of(row for row in rows if row.value is not None)]
 
 
 @contextlib.contextmanager
@@ -254,7 +281,32 @@ def amplification(setup, sizes, _rounds):
         yield {'test': 'amplification', 'kind': 'The write amplification', 'skipped': str(e)}
 
 
-PARTS = speed, footprint, amplification
+def tenfold_row(r, what, field, unit):
+    large, small = (r.figure('open', kind, field) for kind in ('large', 'small'))
+    return Row(f'{what} a disk of 10 GiB : one of 1 GiB', 10, quotient(large, small), digits=1,
+               detail=f'{cell(large)} : {cell(small)} {unit}; both full, with scattered overwrites')
+
+
+def other_rows(r):
+    def amplification(field):
+        return r.figure('amplification', 'dfs', field)
+
+    return [
+        Row('from the restart after `kill -9` to the first read of a busy disk of 10 GiB, in the worst round', 3,
+            max((x for _, x in r.values('restart', 'dfs', 'figures', 'seconds')), default=None), unit=' s',
+            detail=f"median {cell(r.figure('restart', 'dfs', 'seconds'))} s"),
+        Row("gateway's memory for an idle disk with one connection", 1, r.figure('idle', 'dfs', 'mib'), unit=' MiB'),
+        tenfold_row(r, "gateway's memory for", 'mib', 'MiB'),
+        tenfold_row(r, 'time to open', 'ms', 'ms'),
+        Row("bytes written to the replica's device per byte, under endless random overwrites of 4 KiB", 3.5, amplification('written'),
+            detail="the disk is overwritten 1.5 times before the measurement and 1.5 times during it, at "
+                   f"{cell(amplification('iops'), 0)} requests per second; ext4 on a loop device, whose own writes count"),
+        Row('the most space that the store takes meanwhile, per live byte', 2, amplification('space_max'),
+            detail=f"mean {cell(amplification('space_mean'))}"),
+    ]
+
+
+PARTS = footprint, amplification
 
 
 def main():
@@ -269,7 +321,9 @@ def main():
     setup, sizes = servers.Setup(os.path.join(o.build, 'dfs'), o.build, o.port), Sizes(o.scale)
     block_devices.shorten_waits(o.scale)
     rows = [row for part in PARTS if o.only in part.__name__ for row in part(setup, sizes, o.rounds)]
-    disks_report.publish(o.results, report.Records([{'rounds': o.rounds, 'scale': o.scale, 'machine': report.machine(setup.folder())}, *rows]))
+    r = report.Records([{}, *rows])
+    report.publish(o.results, 'Restart and footprint of a virtual disk', report.shortened(o.scale) + 'The disk has one replica.',
+                   [*report.table_of(other_rows(r)), '', *report.not_measured(r)])
 
 
 if __name__ == '__main__':

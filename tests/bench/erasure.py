@@ -1,25 +1,17 @@
-#!/usr/bin/env python3
-"""Measures erasure coding at 10+4 against SeaweedFS, in alternating rounds.  It needs 3 GB of disk.
-
-The exit status says only whether everything could be measured, and whether every response was right."""
-import argparse
+"""Measures erasure coding at 10+4 against SeaweedFS.  It needs 3 GB of disk."""
 import hashlib
+import math
 import os
 import pathlib
 import shutil
-import statistics
-import sys
 import time
 import types
 
 import clients
 import report
 import servers
-import warm
 from bench import KB, MB
-from masters import spread
-from report import NAMES, Row
-from servers import ROOT, Running
+from servers import Running
 from kit.client import nodes_of
 from kit.cluster import Cluster
 from kit.erasure.files import Shard, shards_of
@@ -33,22 +25,21 @@ VOLUMES = {'small': (4 * KB, 8000), 'medium': (64 * KB, 8000), 'large': (MB, 60)
 # They are written to the small volume as well.  More would make dfs encode it again.
 DELETED_FILES = 2000
 CHECKED_FILES = 500  # of the medium volume, which no measurement reads
-# A faster system gets more requests, so that each run takes a few seconds.
-READS = {('small', 'dfs'): 20000, ('small', 'weed'): 2500, ('large', 'dfs'): 800, ('large', 'weed'): 250}
+READ_S = 2
 
 
 class Store(Running):
     """A master and one volume server for each shard.  Subclasses have the commands that differ between the systems."""
 
-    def __init__(self, kind, program, dfs, master_options=(), server_options=()):
+    def __init__(self, kind, program, o, master_options=(), server_options=()):
         super().__init__(kind, None, '')
         self.cluster = Cluster(program, 1, options=['-volumeSizeLimitMB=2048', '-defaultReplication=001', *master_options],
                                server_options=server_options)
         self.master, self.servers = self.cluster[0], self.cluster.volume_nodes
         for i in range(SHARDS):
             self.cluster.add_server(host=f'127.0.0.{11 + i}')
-        self.setup = types.SimpleNamespace(dfs=dfs, data=temp_dir(), master=self.master.master)
-        self.volume_ids = {}
+        self.setup = types.SimpleNamespace(dfs=o.dfs, data=temp_dir(), master=self.master.master)
+        self.volume_ids, self.scale = {}, o.scale
 
     def __enter__(self):
         return self
@@ -73,17 +64,20 @@ class Store(Running):
     def list_of(self, name):
         return os.path.join(self.setup.data, name + '.txt')
 
-    def benchmark(self, phase, collection, n, *options, name=None):
+    def scaled(self, files):
+        return round(files * self.scale)
+
+    def benchmark(self, phase, collection, n, name=None, stop_s=math.inf):
         """`dfs benchmark` checks every byte that it reads."""
         r = clients.dfs_benchmark(self.setup, self, phase, VOLUMES[collection][0], n, CLIENTS,
-                                  ['-collection', collection, '-list', self.list_of(name or collection), *options])
+                                  ['-collection', collection, '-list', self.list_of(name or collection)], stop_s)
         if r['failed']:
             raise RuntimeError(f"{self.kind}: {r['failed']} of {r['n']} requests to {phase} {collection} files failed: {r['error']}")
         return r
 
     def fill(self, collection):
         self.cluster.wait('a volume', lambda: self.master.get(f'/vol/grow?collection={collection}&count=1').get('count'))
-        self.benchmark('write', collection, VOLUMES[collection][1])
+        self.benchmark('write', collection, self.scaled(VOLUMES[collection][1]))
         with open(self.list_of(collection)) as f:
             self.volume_ids[collection], = {int(fid.split(',')[0]) for fid in f}
 
@@ -101,8 +95,8 @@ class Store(Running):
 class Dfs(Store):
     shards_of = staticmethod(shards_of)
 
-    def __init__(self, dfs):
-        super().__init__('dfs', dfs, dfs, ['-growth.copy2=1'], [f'-backgroundMBps={BACKGROUND_MBPS}'])
+    def __init__(self, o):
+        super().__init__('dfs', o.dfs, o, ['-growth.copy2=1'], [f'-backgroundMBps={BACKGROUND_MBPS}'])
 
     def command(self, *words):
         status, said = run([self.setup.dfs, *words, '-master=' + self.master.full])
@@ -131,9 +125,9 @@ class Dfs(Store):
 
 
 class Weed(Store):
-    def __init__(self, dfs):
+    def __init__(self, o):
         # By default, SeaweedFS does not copy shards from a loopback address.
-        super().__init__('weed', weed_binary(), dfs, ['-peers=none', '-telemetry=false'], ['-volume.allowUntrustedRemoteEndpoints'])
+        super().__init__('weed', weed_binary(), o, ['-peers=none', '-telemetry=false'], ['-volume.allowUntrustedRemoteEndpoints'])
 
     def shell(self, command):
         status, said = run(['sh', '-c', 'printf "lock\\n%s\\nunlock\\n" "$2" | "$0" shell -master="$1"', self.cluster.dfs, self.master.full,
@@ -164,7 +158,7 @@ def measure_encode(store):
     """The volume's disk space is the growth of the data directories."""
     empty_bytes = store.disk_bytes()
     store.fill('medium')
-    servers.settle()
+    servers.pause(store.scale)
     before_s, began = store.cpu_s(), time.monotonic()
     store.encode('medium')
     figures = {'encode_s': time.monotonic() - began, 'encode_cpu_s': store.cpu_s() - before_s}
@@ -175,8 +169,8 @@ def measure_encode(store):
 def measure_reads(store, state):
     figures = {}
     for collection in 'small', 'large':
-        store.benchmark('read', collection, READS[collection, store.kind] // 5)
-        r = store.benchmark('read', collection, READS[collection, store.kind])
+        for seconds in 0, READ_S * store.scale:  # the first run opens the connections
+            r = store.benchmark('read', collection, 300000, stop_s=max(clients.SHORTEST_S, seconds))
         figures |= {f'{state}_{collection}': r['requests_per_s'], f'{state}_{collection}_us': r['server_us']}
     return figures
 
@@ -184,9 +178,9 @@ def measure_reads(store, state):
 def measure_deletes(store):
     said, seconds, _, _ = clients.run_measured([store.setup.dfs, 'benchmark', 'cleanup', '-master', store.master.master, '-t', str(CLIENTS),
                                                 '-list', store.list_of('deleted')], store, store.setup.data)
-    if f'Removed {DELETED_FILES} objects' not in said:
+    if f'Removed {store.scaled(DELETED_FILES)} objects' not in said:
         raise RuntimeError(f'{store.kind}: {said}')
-    return {'deletes': DELETED_FILES / seconds}
+    return {'deletes': store.scaled(DELETED_FILES) / seconds}
 
 
 def measure_stall(store, holder):
@@ -196,8 +190,9 @@ def measure_stall(store, holder):
     holder.freeze()
     pathlib.Path(f'/proc/{reader.pid}/clear_refs').write_text('5')  # resets the peak
     before_mb = reader.rss_mb()
-    r = clients.wrk(store.setup, store, 'get.lua', STALLED_CLIENTS, STALL_S, [store.list_of('large')], url=f'http://{reader.volume}')
-    return {'stall_mb': reader.rss_mb(), 'before_stall_mb': before_mb, 'stall_reads': (r['n'] - r['failed']) / STALL_S}
+    r = clients.wrk(store.setup, store, 'get.lua', STALLED_CLIENTS, STALL_S * store.scale, [store.list_of('large')],
+                    url=f'http://{reader.volume}')
+    return {'stall_mb': reader.rss_mb(), 'before_stall_mb': before_mb, 'stall_reads': r['requests_per_s']}
 
 
 def digest_of(path):
@@ -216,9 +211,9 @@ def one_round(store):
     """Yields the figures of each measurement."""
     store.start()
     yield measure_encode(store)
-    store.benchmark('read', 'medium', CHECKED_FILES)
+    store.benchmark('read', 'medium', store.scaled(CHECKED_FILES))
     store.fill('small')
-    store.benchmark('write', 'small', DELETED_FILES, name='deleted')
+    store.benchmark('write', 'small', store.scaled(DELETED_FILES), name='deleted')
     store.fill('large')
     store.encode('small')
     store.encode('large')
@@ -237,59 +232,8 @@ def one_round(store):
     yield measure_rebuild(store, digests)
 
 
-# ---- the report ----
-
-METHOD = """
-Each system has a master and {SHARDS} volume servers on one disk, and codes three volumes with replication 001 at 10+4: {volumes}.
-The systems take turns, with a new cluster in each of {rounds} round(s). Results are medians of the rounds' ratios, dfs : SeaweedFS. dfs
-runs with `-backgroundMBps={BACKGROUND_MBPS}`, because SeaweedFS does not limit this work, and with `-growth.copy2=1`. SeaweedFS needs
-`-volume.allowUntrustedRemoteEndpoints` to copy shards over loopback. Both have `-volumeSizeLimitMB=2048`. While
-clients ran, kernel threads, other processes and the host took a median of {others:.0%} of the CPUs.
-[DESIGN.md](DESIGN.md#erasure-coding) says what each measurement includes, and who flushes."""
-
-# (figure, what, target, whether smaller is better, unit, digits)
-ROWS = [('encode_s', 'time to encode the volume of 64 KB files', 1, True, 's', 1),
-        ('encode_cpu_s', 'CPU time of the servers for that', None, True, 's', 1),
-        ('disk_mb', 'disk space of that volume afterwards', 1.01, True, 'MB', 1),
-        ('rebuild_s', f'time to rebuild the shards of {LOST_SERVERS} servers', 0.5, True, 's', 1),
-        ('healthy_small', 'reads of 4 KB', 2, False, '/s', 0),
-        ('healthy_large', 'reads of 1 MB', 2, False, '/s', 0),
-        ('degraded_small', f'reads of 4 KB without {LOST_SERVERS} data shards', 2, False, '/s', 0),
-        ('degraded_large', f'reads of 1 MB without {LOST_SERVERS} data shards', 2, False, '/s', 0),
-        ('deletes', 'deletes', 1, False, '/s', 0),
-        ('stall_mb', f'peak memory of a server with {STALLED_CLIENTS} readers of 1 MB while a holder is stopped', 0.25, True, 'MiB', 0),
-        ('stall_reads', 'reads that it completes meanwhile', None, False, '/s', 0)]
-
-
-def rows_of(rounds):
-    for figure, what, target, at_most, unit, digits in ROWS:
-        a, b = ([x[figure] for x in rounds[kind]] for kind in ('dfs', 'weed'))
-        yield Row(what, target, statistics.median(x / y for x, y in zip(a, b)) if all(b) else None, at_most,
-                  detail=f'{spread(a, unit, digits)} : {spread(b, unit, digits)}', digits=3 if figure == 'disk_mb' else 2)
-
-
-def main():
-    a = argparse.ArgumentParser(description=__doc__)
-    a.add_argument('--build', default=os.path.join(ROOT, 'build/release'), type=os.path.abspath)
-    a.add_argument('--rounds', type=int, default=3)
-    a.add_argument('--only', choices=SYSTEMS, help='print the figures of one system, and no table')
-    a.add_argument('--results', default='')
-    o = a.parse_args()
-    rounds = {kind: [] for kind in SYSTEMS if o.only in (None, kind)}
-    warm.memory(quick=True)
-    for number in range(o.rounds):
-        for kind in list(rounds)[::-1 if number % 2 else 1]:
-            rounds[kind].append({})
-            with SYSTEMS[kind](os.path.join(o.build, 'dfs')) as store:
-                for figures in one_round(store):
-                    rounds[kind][-1] |= figures
-                    print(time.strftime('%H:%M:%S'), NAMES[kind], *(f'{k}={v:.2f}' for k, v in figures.items()), file=sys.stderr, flush=True)
-    if not o.only:
-        volumes = ', '.join(f"{count:,} files of {'1 MB' if size == MB else f'{size // KB} KB'}" for size, count in VOLUMES.values())
-        method = METHOD.format(SHARDS=SHARDS, BACKGROUND_MBPS=BACKGROUND_MBPS, volumes=volumes, rounds=o.rounds,
-                               others=statistics.median(clients.other_shares))
-        report.publish(o.results, 'Erasure coding', method.strip(), report.table_of(rows_of(rounds)))
-
-
-if __name__ == '__main__':
-    main()
+def comparison(o):
+    def turn(kind):
+        with SYSTEMS[kind](o) as store:
+            yield from (('coded', kind, figures) for figures in one_round(store))
+    return report.in_rounds(o.rounds if o.whole else 1, SYSTEMS, turn)

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Compares `dfs mount` with `weed mount` and MooseFS, and measures it at scale.  It needs root and FUSE.
+"""Runs the reference workloads on `dfs mount`, `weed mount` and MooseFS, and measures dfs at scale.  It needs root and FUSE.  results.py runs
+the comparison of small files.
 
 The exit status says only whether everything could be measured."""
 import argparse
@@ -24,16 +25,11 @@ from kit.client import get_json
 from kit.fs.mounts import Mount
 from kit.fs.servers import FsCluster
 from kit.system import temp_dir, weed_binary
-from reference import text_of
-from report import Row
+from report import Row, table, text_of
 from slowdisk import Unavailable
 
-HEADING = 'Shared file systems'
-METHOD = """{machine} Each system has one server with one replica, and default options. The same client runs on each in turn. **dfs flushes
-every change of a name, and every `close` and `fsync`, to its disk before it responds. SeaweedFS and MooseFS leave that to the kernel, even
-after `fsync`.** Reads go through another mount than the writes did, and the servers' data files first leave the page cache. dfs
-stores a file of 4 KiB with its metadata, so the gateway's own cache may still have it."""
-SMALL_FILES = 'Operations a second, as medians of {rounds} round(s). A ratio is the median of the rounds\' ratios to the better peer.'
+HEADING = 'All reference workloads on a mount, and large file systems'
+METHOD = 'The systems and the method are those of [Shared file systems](#shared-file-systems).'
 CUBEFS = """CubeFS's fio lines (`psync`, `direct=1`, one file for each process) run once, on {mib} MiB in all. Sequential loads pass over
 them once, random ones stop after one pass or a second, and writes end with `fsync`. The processes are threads of one fio. Each cell has
 the IOPS of dfs with so many of them on each mount, and the ratio to the better peer."""
@@ -43,6 +39,7 @@ FLOORS = """On the disk itself, the cheapest durable write takes {flush_ms:.2f} 
 {changes:,.0f} changes of a name a second, or {files:,.0f} new files with content. fio writes a new file there at {rate:,.0f} times 128 KiB
 a second, with a final `fsync`."""
 RETIRE_S = 15  # replaced needles are deleted after the next checkpoint
+KINDS = 'dfs', '`weed mount`', 'MooseFS'
 MOUNT_COUNTS = 1, 2, 4, 8
 PATTERNS = ('write', '128k'), ('read', '128k'), ('randread', '4k'), ('randwrite', '4k')
 MEMORY_MIB = 256 + 128  # the default buffer, and the rest
@@ -70,21 +67,50 @@ def ratio_of(figures):
     return report.quotient(figures[0], max(figures[1:], default=None))
 
 
-def table(head, rows):
-    return [f"| {' | '.join(x if isinstance(x, str) else text_of(x) for x in row)} |" for row in (head, ['---'] * len(head), *rows)]
+def start_systems(stack, setup, count, kinds=KINDS):
+    """Returns the systems by name, each with so many mounts, and the records of those that did not start."""
+    def start(kind):
+        if kind == 'dfs':
+            shared_mounts.start_dfs(stack, setup)
+            systems[kind] = shared_mounts.dfs(stack, setup, count)
+        elif kind == 'MooseFS':
+            systems[kind] = shared_mounts.moosefs(stack, count)
+        else:
+            systems[kind] = shared_mounts.seaweedfs(stack, servers.Setup(setup.dfs, setup.build, setup.mport + 20), count)
+        return ()
+    systems = {}
+    return systems, list(report.in_turn(0, kinds, start))
+
+
+def compare(o, mounts, rounds, loads):
+    """Yields the records of loads that take a system and return rates by test."""
+    with contextlib.ExitStack() as stack:
+        systems, problems = start_systems(stack, o.setup, mounts)
+        yield from problems
+        for number in range(rounds):
+            for load in loads:
+                def turn(kind):
+                    block_devices.wait_until_quiet()
+                    return ((test, kind, {'rate': rate}) for test, rate in load(systems[kind]).items())
+                yield from report.in_turn(number, systems, turn)
 
 
 # ---- small files ----
 
+def files_for(o, system, count):
+    """A slower system gets fewer files, so that its runs take about as long."""
+    return max(1, round(o.scale * count / (4 if system.name == '`weed mount`' else 1)))
+
+
 def names(o, system, processes, mounts):
-    files = max(1, round(o.scale * 2000 / processes))
+    files = files_for(o, system, 1000 if processes == 1 else 4000 / processes)
     who = f"{processes} process{'es' * (processes > 1)}" + f' on {mounts} mounts' * (mounts > 1)
     with system.directories(processes, mounts) as paths:
         return {f'{operation}, {who}': small_files(o, operation, files, paths()) for operation in ('create', 'unlink')}
 
 
 def contents(o, system):
-    files = max(1, round(o.scale * 500))
+    files = files_for(o, system, 500)
     with system.directories(1) as paths:
         out = {'create, write 4 KiB, `fsync`, close': small_files(o, 'write', files, paths())}
         system.make_cold()
@@ -95,41 +121,35 @@ def untar(system, archive, entries):
     with system.directories(1) as paths:
         start = time.monotonic()
         output_of('tar', '-xf', archive, '-C', *paths())
-        return {'untar the source of `gateway/`, entries': entries / (time.monotonic() - start)}
+        return {'untar, entries': entries / (time.monotonic() - start)}
 
 
-def flushed_overwrites(system):
+def flushed_overwrites(o, system):
     with system.directories(1) as paths:
         fio.job_of(*paths(), '--rw=write', '--bs=1m', '--size=16m', '--end_fsync=1')
-        job = fio.job_of(*paths(), '--rw=randwrite', '--bs=4k', '--size=16m', '--direct=1', '--fsync=1', '--runtime=1')
-        return {'4 KiB random write with an `fsync` each': job['write']['iops']}
+        job = fio.job_of(*paths(), '--rw=randwrite', '--bs=4k', '--size=16m', '--direct=1', '--fsync=1', f'--runtime={round(1000 * o.scale)}ms')
+        return {'random write 4 KiB and `fsync`': job['write']['iops']}
 
 
-def small_file_table(o, systems):
+def comparison(o):
+    """The section of results.py."""
     archive = os.path.join(temp_dir('dfs-bench-'), 'source.tar')
-    entries = len(output_of('tar', '-cvf', archive, '-C', servers.ROOT, 'gateway').splitlines())
-    loads = ((0.5, lambda s: names(o, s, 1, 1)), (0.5, lambda s: untar(s, archive, entries)), (1, lambda s: names(o, s, 16, 1)),
-             (1, lambda s: names(o, s, 16, 8)), (1, lambda s: contents(o, s)), (0.5, flushed_overwrites))
-    rows = []
-    for index, (target, load) in enumerate(loads):
-        rounds = [in_turn(systems, load) for _ in range(o.rounds)]
-        for what in rounds[0][0]:
-            figures = [[x[what] for x in results] for results in rounds]
-            ratio = statistics.median(map(ratio_of, figures)) if len(systems) > 1 else None
-            verdict = ', **missed**' * (ratio is not None and ratio < target)
-            if index < 2 and ratio is not None:  # these must also match `weed mount`
-                verdict += '; 1 against `weed mount`' + ', **missed**' * (statistics.median(ratio_of(x[:2]) for x in figures) < 1)
-            rows.append((what, *map(statistics.median, zip(*figures)), ratio, f'{target:g}{verdict}'))
-    return [report.paragraph(SMALL_FILES.format(rounds=o.rounds)), '', *table(('load', *(s.name for s in systems), 'ratio', 'target'), rows)]
+    entries = len(output_of('tar', '-cvf', archive, '-C', servers.ROOT, 'gateway' if o.scale == 1 else 'gateway/map').splitlines())
+
+    def sequential(system):
+        servers.pause(o.scale)
+        return cubefs_patterns(system, round(256 * o.scale) * MIB, 1, 1, PATTERNS[:2])
+    return compare(o, 8, o.rounds, [lambda s: names(o, s, 1, 1), lambda s: names(o, s, 16, 1), sequential, lambda s: names(o, s, 16, 8),
+                                    lambda s: untar(s, archive, entries), lambda s: contents(o, s), lambda s: flushed_overwrites(o, s)])
 
 
 # ---- the reference workloads ----
 
-def cubefs_patterns(system, total_bytes, mounts, processes):
+def cubefs_patterns(system, total_bytes, mounts, processes, patterns=PATTERNS):
     """One fio serves all mounts.  It gives its jobs the directories in turn."""
     out, jobs = {}, mounts * processes
     with system.directories(mounts, mounts) as paths:
-        for step, (rw, block) in enumerate(PATTERNS):
+        for step, (rw, block) in enumerate(patterns):
             if 'read' in rw:
                 system.make_cold()
             job = fio.job_of(':'.join(paths(step)), f'--rw={rw}', f'--bs={block}', '--ioengine=psync', '--direct=1', '--fallocate=none',
@@ -150,9 +170,10 @@ def cubefs_table(o, systems):
     return [report.paragraph(CUBEFS.format(mib=total_bytes // MIB)), '', *table(('load; target 1', 'mounts', *map(str, o.processes)), rows)]
 
 
-def iozone_lines(system, total_bytes, mounts, threads):
+def iozone_lines(system, total_bytes, mounts, threads, random=True):
+    file_bytes = max(MIB, total_bytes // mounts // threads)
     with system.directories(mounts, mounts) as paths, concurrent.futures.ThreadPoolExecutor(mounts) as pool:
-        results = list(pool.map(lambda d: iozone.operations(d, '32k', threads, max(MIB, total_bytes // mounts // threads), '-e'), paths()))
+        results = list(pool.map(lambda d: iozone.operations(d, '32k', threads, file_bytes, '-e', random=random), paths()))
     return {operation: sum(x[operation] for x in results) for operation in results[0]}
 
 
@@ -164,6 +185,15 @@ def iozone_table(o, systems):
                  for operation, figure in figures.items()]
     head = 'ops/s; target 1', 'mounts x threads', 'Quobyte / BeeGFS, published', *(s.name for s in systems), 'ratio'
     return [report.paragraph(IOZONE.format(mib=total_bytes // MIB)), '', *table(head, rows)]
+
+
+def reference(o):
+    """The section of results.py, with a few cells of the two tables."""
+    def lines(system, mib, mounts, threads):
+        rates = iozone_lines(system, round(mib * o.scale) * MIB, mounts, threads, threads == 1)
+        return {f'{operation} {mounts}': rate for operation, rate in rates.items()}
+    return compare(o, 3, 1, [lambda s: cubefs_patterns(s, round(128 * o.scale) * MIB, 1, 16), lambda s: lines(s, 32, 1, 1),
+                             lambda s: lines(s, 180, 3, 15)])
 
 
 # ---- dfs alone ----
@@ -253,7 +283,7 @@ def floors(o, systems):
     return [report.paragraph(FLOORS.format(flush_ms=flush_ms, changes=1000 / flush_ms, files=500 / flush_ms, rate=rate))]
 
 
-COMPARISONS = floors, small_file_table, cubefs_table, iozone_table
+COMPARISONS = floors, cubefs_table, iozone_table
 ALONE = large_directory, large_file, overwriting, failover
 
 
@@ -266,14 +296,11 @@ def measure(o, setup):
     shared_mounts.isolate()
     if chosen(COMPARISONS):
         with contextlib.ExitStack() as stack:
-            count = max(MOUNT_COUNTS)
-            shared_mounts.start_dfs(stack, setup)
-            systems = [shared_mounts.dfs(stack, setup, count)]
-            if o.peers:
-                systems += [shared_mounts.seaweedfs(stack, servers.Setup(setup.dfs, setup.build, setup.mport + 20), count),
-                            shared_mounts.moosefs(stack, count)]
+            systems, problems = start_systems(stack, setup, max(MOUNT_COUNTS), KINDS if o.peers else KINDS[:1])
+            if problems:
+                raise Unavailable(str(problems))
             for part in chosen(COMPARISONS):
-                lines += [*part(o, systems), '']
+                lines += [*part(o, list(systems.values())), '']
     rows = [row for part in chosen(ALONE) for row in part(o, setup)]
     return lines + (report.table_of(rows) if rows else [])
 
@@ -288,19 +315,17 @@ def main():
     a.add_argument('--no-peers', dest='peers', action='store_false', help='measure only dfs')
     a.add_argument('--mounts', type=numbers, default=MOUNT_COUNTS, help="of CubeFS's lines")
     a.add_argument('--processes', type=numbers, default=published.CUBEFS_PROCS, help="of CubeFS's lines")
-    a.add_argument('--rounds', type=int, default=5)
     a.add_argument('--scale', type=float, default=1, help='shrink the files by this factor, to check that the run works')
     a.add_argument('--port', type=int, default=26900)
     a.add_argument('--results', default='')
     o = a.parse_args()
     setup = servers.Setup(os.path.join(o.build, 'dfs'), o.build, o.port)
     block_devices.shorten_waits(o.scale)
-    lines = [f'**This run was shortened by a factor of {o.scale:g}, so its figures mean nothing.**', ''] if o.scale != 1 else []
     try:
-        lines += measure(o, setup)
+        lines = measure(o, setup)
     except Unavailable as e:
-        lines += [f'File systems were not measured: {e}.']
-    report.publish(o.results, HEADING, METHOD.format(machine=report.machine_text(report.machine(setup.folder()))), lines)
+        lines = [f'File systems were not measured: {e}.']
+    report.publish(o.results, HEADING, report.shortened(o.scale) + METHOD, lines)
 
 
 if __name__ == '__main__':

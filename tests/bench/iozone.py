@@ -27,9 +27,10 @@ def run(directory, threads, *options):
     return {NAMES[what]: float(n) for what, n in re.findall(r'Children see throughput for +\d+ ([a-z -]+?)\s*=\s*([\d.]+) ', text)}
 
 
-def operations(directory, record, threads, file_bytes, *options):
+def operations(directory, record, threads, file_bytes, *options, random=True):
     """Returns {'write': operations a second, ...}."""
-    return run(directory, threads, '-r', record, '-s', f'{file_bytes >> 20}m', '-i', '0', '-i', '1', '-i', '2', '-i', '8', '-O', *options)
+    return run(directory, threads, '-r', record, '-s', f'{file_bytes >> 20}m', '-i', '0', '-i', '1', *['-i', '2', '-i', '8'] * random, '-O',
+               *options)
 
 
 def sequential(directory, record, file_bytes):

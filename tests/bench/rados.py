@@ -9,7 +9,7 @@ import uuid
 import commands
 import servers  # noqa: F401 (puts tests/ on the path)
 from kit.process import Process
-from special import Unavailable
+from slowdisk import Unavailable
 
 POOL = 'bench'
 OSD_PORTS = 40
@@ -90,7 +90,7 @@ class Ceph:
 
     def __exit__(self, *_):
         for p in reversed(self.running):
-            p.end()
+            p.kill()
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def bench(self, mode, t, seconds, keep):
@@ -100,22 +100,3 @@ class Ceph:
         commands.note(argv)
         text = self.do(*argv, limit=seconds + 120)
         return float(re.search(r'Bandwidth \(MB/sec\):\s+([\d.]+)', text).group(1))
-
-
-def version():
-    m = re.search(r'version (\S+)', subprocess.run(['rados', '--version'], capture_output=True, text=True, check=False).stdout)
-    return m.group(1) if m else '?'
-
-
-def bench(folder, port, runs, seconds):
-    """{(mode, requests under way): MiB/s, or what went wrong}; writes with 16 under way are kept for the reads behind them."""
-    out = {}
-    with Ceph(folder, port) as ceph:
-        for mode, t in runs:
-            try:
-                if mode == 'write':
-                    ceph.do('rados', '-p', POOL, 'cleanup', limit=120)
-                out[mode, t] = ceph.bench(mode, t, seconds, mode == 'write' and t == 16)
-            except (RuntimeError, subprocess.TimeoutExpired) as e:
-                out[mode, t] = e
-    return out

@@ -1,17 +1,17 @@
-"""Turns the records of a run into the table of targets, the table of figures, and the plot of the cliff test."""
+"""Turns the records of a run into the table of targets and the table of figures."""
 import json
 import os
 import platform
 import re
 import statistics
 import subprocess
+import sys
 import textwrap
 import time
+import traceback
 
-import plot
 from servers import ROOT
-
-from kit.system import WEED_VERSION
+from slowdisk import Unavailable
 
 
 def first(path, pattern):
@@ -55,8 +55,32 @@ def nginx_version():
 
 
 NAMES = {'dfs': 'dfs', 'dfs-off': 'dfs `-writeCache off`', 'dfs-none': 'dfs `-durability none`', 'weed': 'SeaweedFS',
-         'weed-fsync': 'SeaweedFS `fsync=true`', 'nginx': 'nginx', 'floor': 'minimal server', 'baseline': 'baseline'}
+         'weed-fsync': 'SeaweedFS `fsync=true`', 'nginx': 'nginx', 'floor': 'minimal server', 'baseline': 'baseline',
+         'ceph': 'Ceph'}
 OPERATIONS = ('write', 'read', 'assign', 'lookup')
+
+
+def record(test, kind, number, figures):
+    print(f"{time.strftime('%H:%M:%S')} {test} {kind} {number}: {figures}", file=sys.stderr, flush=True)
+    return {'test': test, 'kind': kind, 'round': number, 'figures': figures}
+
+
+def in_turn(number, kinds, turn):
+    """Yields the records of one round.  turn(kind) yields (test, kind, figures), and a failure ends only that turn.  Every other round takes
+    the kinds backwards, so that none always follows the same one."""
+    for kind in list(kinds)[::-1 if number % 2 else 1]:
+        try:
+            yield from (record(test, measured, number, figures) for test, measured, figures in turn(kind))
+        except Unavailable as e:
+            yield {'test': '', 'kind': kind, 'skipped': str(e)}
+        except Exception as e:
+            traceback.print_exc()
+            yield {'test': '', 'kind': kind, 'error': repr(e)}
+
+
+def in_rounds(rounds, kinds, turn):
+    for number in range(rounds):
+        yield from in_turn(number, kinds, turn)
 
 
 class Records:
@@ -247,11 +271,23 @@ def target_table(r):
 
 
 def table_of(rows):
-    return ['| measurement | target | result | | details |', '| --- | --- | --- | --- | --- |'] + [x.cells() for x in rows]
+    return table(['measurement', 'target', 'result', '', 'details'], []) + [x.cells() for x in rows]
 
 
 def cell(v, digits=2):
     return '-' if v is None else f'{v:,.{digits}f}'
+
+
+def text_of(v):
+    if v is None or isinstance(v, str):
+        return '-' if v is None else v
+    if isinstance(v, (tuple, list)):
+        return ' / '.join(map(text_of, v))
+    return f'{v:,.0f}' if abs(v) >= 100 else f'{v:.3g}'
+
+
+def table(head, rows):
+    return [f"| {' | '.join(map(text_of, row))} |" for row in (head, ['---'] * len(head), *rows)]
 
 
 def figure_table(r):
@@ -286,22 +322,6 @@ def call_table(r):
     return out and ['| request | concurrency | server | calls per request | calls |', '| --- | --- | --- | --- | --- |'] + out
 
 
-COMPARISONS = (('write 1 KB, 100 connections', '1k100', 'write'), ('write 1 KB with known ids, 64 connections', 'post64', 'write'),
-               ('write 1 MB, 100 connections', '1m100', 'write'),
-               ('read 1 KB from memory, 64 connections', 'get64', 'read'), ('read 1 MB from memory, 16 connections', 'get1m16', 'read'))
-
-
-def comparison_table(r):
-    kinds = 'dfs', 'dfs-none', 'weed', 'weed-fsync'
-    out = ['| workload, requests per second | client | dfs (flushes) | dfs `-durability none` | SeaweedFS (does not flush) | '
-           'SeaweedFS `fsync=true` | dfs : SeaweedFS | dfs : SeaweedFS `fsync=true` |', '| --- ' * 8 + '|']
-    for what, test, op in COMPARISONS:
-        ratios = (cell(r.ratio(*((test, kind, op, 'requests_per_s') for kind in ('dfs', other)))) for other in kinds[2:])
-        client = '`dfs benchmark`' if test[0] == '1' else 'wrk'
-        out.append(f"| {' | '.join([what, client, *(rate(r, test, kind, op) for kind in kinds), *ratios])} |")
-    return out
-
-
 def baseline_table(r):
     out = ['| test | operation | requests/s, dfs : baseline (min .. max) | server CPU, dfs : baseline (min .. max) |', '| --- ' * 4 + '|']
     for test, op in dict.fromkeys((x['test'], op) for x in r.rows for op in OPERATIONS if op in x):
@@ -321,9 +341,9 @@ assign. `get64`, `get1m16` and `post64` run wrk against the volume server, and `
 slow-disk test below. nginx serves static files, and the minimal server is a bare epoll loop with a constant response. CPU times are
 microseconds per request, summed over all threads."""
 
-SLOW_DISK = """`dfs benchmark` writes 1 MB files to a disk that is throttled to 120 MB/s, with at most 1 GiB of dirty pages. Each server
-has 3 GiB for itself and its page cache. A server that does not flush starts fast and then stalls. dfs runs once in each round. The
-throttle itself is uneven, so fio's flushed direct writes to the same disk give the floor."""
+SLOW_DISK = """In the slow-disk test, `dfs benchmark` writes 1 MB files to a disk that is throttled to 120 MB/s, with at most 1 GiB of dirty
+pages. Each server has 3 GiB for itself and its page cache. dfs runs once in each round. The throttle itself is uneven, so fio's flushed
+direct writes to the same disk give the floor."""
 
 
 def disturbance(r):
@@ -340,8 +360,12 @@ def not_measured(r):
     return notes and ['Not measured:', '', *dict.fromkeys(notes), '']
 
 
-def paragraph(text):
-    return textwrap.fill(text, 132, break_on_hyphens=False)
+def paragraph(text, indent=''):
+    return textwrap.fill(' '.join(text.split()), 132, break_on_hyphens=False, subsequent_indent=indent)
+
+
+def shortened(scale):
+    return f'**This run was shortened by a factor of {scale:g}, so its figures mean nothing.** ' if scale != 1 else ''
 
 
 def publish(results, heading, method, table):
@@ -353,25 +377,16 @@ def publish(results, heading, method, table):
             f.write(text)
 
 
-def make(path):
-    """Returns the first sections of RESULTS.md and the SVG of the slow-disk test, or None, for a file of records."""
+def publish_run(path, results):
+    """Publishes a file of bench.py's records."""
     r = read_records(path)
-    text = ['# Benchmark results', '', f"{machine_text(r.head['machine'])} SeaweedFS {WEED_VERSION}, nginx {r.head['machine']['nginx']}.", '',
-            f"One run of `make {'bench-quick' if r.head['quick'] else 'bench'}` generated this page. "
-            '[Benchmarks](../docs/benchmarks.md) explains how to repeat it and how to read it.', '',
-            METHOD.format(rounds=r.head['rounds']), '', disturbance(r), '']
+    text = [disturbance(r), '']
     if r.head['baseline']:
-        text += [f"## Compared with {r.head['baseline']}", '', *baseline_table(r), '']
+        text += [f"### Compared with {r.head['baseline']}", '', *baseline_table(r), '']
     else:
-        text += ['## Compared with SeaweedFS', '', 'The workloads with 16 connections of `dfs benchmark` are under [Writes](#writes).', '',
-                 *comparison_table(r), '', '## Targets', '', *target_table(r), '']
-    text += [*not_measured(r), '## All figures', '', LEGEND, '', *figure_table(r), '']
+        text += ['### Targets', '', *target_table(r), '', SLOW_DISK, '']
+    text += [*not_measured(r), '### All figures', '', LEGEND, '', *figure_table(r)]
     if calls := call_table(r):
-        text += ['## System calls', '', 'They are counted by `strace -c`, which slows the server and so makes its batches larger.', '',
-                 *calls, '']
-    series = [(NAMES[k], x) for k in ('dfs', 'weed') for _, x in r.values('cliff', k, 'write', 'series')[:1]]
-    chart = None
-    if series:
-        chart = plot.line_chart('Writing 1 MB files to a disk of 120 MB/s', 'seconds', 'files per second', series)
-        text += ['## Sustained writes to a slow disk', '', SLOW_DISK, '', '![Files written per second over time](cliff.svg)', '']
-    return '\n'.join(text), chart
+        text += ['', '### System calls', '', 'They are counted by `strace -c`, which slows the server and so makes its batches larger.', '',
+                 *calls]
+    publish(results, 'One volume server', f"{machine_text(r.head['machine'])} {METHOD.format(rounds=r.head['rounds'])}", text)

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Measures the S3 gateway against SeaweedFS, MinIO and Garage, in alternating rounds.  It needs 20 GB of disk.
+"""Measures a large upload to the S3 gateway, and the loss of a node.  It needs 6 GB of disk.  results.py runs the comparison with SeaweedFS,
+MinIO and Garage.
 
 The exit status says only whether everything could be measured."""
 import argparse
@@ -7,37 +8,31 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import pathlib
 import socket
 import subprocess
-import sys
-import tempfile
 import threading
 import time
 
 import block_devices
+import clients
 import report
-import s3_report
 import s3_servers
 import servers
-import warm
 from block_devices import GIB, MIB
 from kit.client import NoResponse
 from kit.s3.client import ADMIN, UNSIGNED, Client, read_response
 from kit.s3.servers import S3Cluster
 from kit.system import temp_dir
+from report import Row, cell, record
 from s3_servers import KEY
-from slowdisk import Unavailable
 
 PHASE_S = 3
-LARGE_OBJECTS = 192
+SMALL, LARGE = 4096, 4 * MIB
+READ_OBJECTS, WRITTEN_OBJECTS = {SMALL: 1000, LARGE: 48}, {SMALL: 60000, LARGE: 4000}
 LISTED_OBJECTS = 5000
 OUTAGE_S = 14
 OUTAGE_BUCKETS = 16
-
-
-def record(test, kind, number, figures):
-    print(f"{time.strftime('%H:%M:%S')} {test} {kind} {number}: {figures}", file=sys.stderr, flush=True)
-    return {'test': test, 'kind': kind, 'round': number, 'figures': figures}
 
 
 def benchmark(o, server, phase, bucket, *options):
@@ -56,76 +51,73 @@ def benchmark(o, server, phase, bucket, *options):
             'client_ms': 1000 * (result['resources']['cpu_user_s'] + result['resources']['cpu_system_s']) / done['completed']}
 
 
-def flushed_rate(o):
-    """Writes of 4 MiB a second that the disk takes when each is flushed, and the CPU time of one."""
-    path, block = os.path.join(temp_dir('dfs-bench-'), 'file'), os.urandom(4 * MIB)
-    count, started, cpu_s = max(8, round(LARGE_OBJECTS * o.scale)), time.monotonic(), time.thread_time()
-    with open(path, 'wb', buffering=0) as f:
-        for _ in range(count):
-            f.write(block)
-            os.fdatasync(f.fileno())
-    figures = {'rate': count / (time.monotonic() - started), 'cpu_ms': 1000 * (time.thread_time() - cpu_s) / count}
-    os.unlink(path)
-    return figures
-
-
-def socket_costs(o, send, algorithm=None):
-    """The CPU time, in ms, for which send(socket) moves 4 MiB to a local socket, and for which the other end receives them."""
-    count, window = max(8, round(LARGE_OBJECTS * o.scale)), bytearray(MIB // 2)
-
-    def timed(work):
-        cpu_s = time.thread_time()
-        work()
-        return 1000 * (time.thread_time() - cpu_s) / count
-
-    with socket.socket() as listening, concurrent.futures.ThreadPoolExecutor(1) as pool:
-        if algorithm:
-            listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_CONGESTION, algorithm)
-        listening.bind((servers.IP, 0))
-        listening.listen()
-        with socket.create_connection(listening.getsockname()) as receiver:
-            received = pool.submit(timed, lambda: sum(iter(lambda: receiver.recv_into(window), 0)))
-            with listening.accept()[0] as sender:
-                send_ms = timed(lambda: [send(sender) for _ in range(count)])
-            return send_ms, received.result()
-
-
-def relay_floor(o):
-    """What the kernel alone takes for 4 MiB on their way from a volume server's page cache, through a gateway, to a client."""
-    block = os.urandom(4 * MIB)
-    with tempfile.TemporaryFile(buffering=0, dir=temp_dir('dfs-bench-')) as f:
-        f.write(block)
-        sendfile_ms, receive_ms = socket_costs(o, lambda s: s.sendfile(f, 0, len(block)), b'reno')
-    return {'sendfile_ms': sendfile_ms, 'receive_ms': receive_ms, 'send_ms': socket_costs(o, lambda s: s.sendall(block))[0]}
-
-
-def loads(o, server):
-    written = benchmark(o, server, 'put', 'small', '-t=64')
-    yield 'put-4k', written
-    yield 'get-4k', benchmark(o, server, 'get', 'small', '-t=64', f"-n={written['requests']}")
-    listed = f'-n={max(100, round(LISTED_OBJECTS * o.scale))}'
-    benchmark(o, server, 'put', 'listed', '-t=64', '-size=1', listed)
-    yield 'list', benchmark(o, server, 'list', 'listed', '-t=4', listed)
-    yield 'memory', {'mib': server.rss_mb()}
-    large = '-t=8', '-size=4m', f'-n={max(8, round(LARGE_OBJECTS * o.scale))}'
-    warm.memory(quick=True)
-    yield 'put-4m', benchmark(o, server, 'put', 'large', *large)
-    yield 'get-4m', benchmark(o, server, 'get', 'large', *large)
-
-
 def comparison(o):
-    kinds = list(s3_servers.STARTS)
+    """The section of results.py.  All servers use one port, so that the requests need to be signed only once."""
+    address, heads = f'{servers.IP}:{o.setup.other}', pathlib.Path(temp_dir('dfs-bench-'))
+
+    def keys(count):
+        return [f'{i * 0x9e3779b1 % 2 ** 32:08x}' for i in range(max(8, round(count * o.scale)))]
+
+    def sign(test, method, bucket, names, size=None, query=None):
+        s3, headers = Client(address, KEY), {'content-length': size, 'x-amz-content-sha256': UNSIGNED}
+        (heads / test).write_bytes(b''.join(s3.prepare(method, bucket, name, headers=headers, query=query).head() for name in names))
+
+    def fill(size):
+        def put(names):
+            with Client(address, KEY) as s3:
+                for name in names:
+                    s3.put(f'read{size}', name, os.urandom(size), {'x-amz-content-sha256': UNSIGNED}).must()
+        names = keys(READ_OBJECTS[size])
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            list(pool.map(put, (names[i::8] for i in range(8))))
+        os.sync()
+
+    def load(server, test, connections, seconds, body_bytes=0, response_bytes=0):
+        block_devices.wait_until_quiet()
+        before_s, before_bytes = server.cpu_s(), server.disk_read_bytes()
+        r = clients.wrk(o.setup, server, 's3.lua', connections, seconds * o.scale, [heads / test, body_bytes], f'http://{address}')
+        block_devices.wait_until_quiet()
+        if not r['requests_per_s'] or r['bytes_per_s'] < response_bytes * r['requests_per_s']:
+            raise RuntimeError(f'{test} has not succeeded: {r}')
+        return test, server.kind, {**clients.rate_of(r), 'cpu_ms': 1000 * (server.cpu_s() - before_s) / r['n'],
+                                   'disk_bytes': server.disk_read_bytes() - before_bytes}
+
+    def turn(kind):
+        with contextlib.ExitStack() as stack:
+            if is_floor := kind == 'nginx':
+                server = servers.start_nginx(o.setup, 0, 0)
+                stack.callback(o.setup.folder)
+                stack.callback(server.stop)
+            else:
+                server = stack.enter_context(s3_servers.running(kind, o.dfs, o.setup.other))
+                with Client(address, KEY) as s3:
+                    for bucket in f'read{SMALL}', f'read{LARGE}', f'written{SMALL}', f'written{LARGE}':
+                        s3.put(bucket).must()
+            fill(SMALL)
+            yield load(server, 'get-4k', 64, 2, 0, SMALL)
+            if not is_floor:
+                yield load(server, 'list', 4, 1, 0, 100 * READ_OBJECTS[SMALL] * o.scale)
+            yield load(server, 'put-4k', 64, 2, SMALL)
+            if not is_floor:
+                yield 'memory', kind, {'mib': server.rss_mb()}
+            fill(LARGE)
+            yield load(server, 'get-4m', 8, 2, 0, LARGE)
+            servers.pause(o.scale)
+            yield load(server, 'put-4m', 8, 3, LARGE)
+
     for number in range(o.rounds):
-        for kind in kinds[::-1 if number % 2 else 1]:
-            try:
-                with s3_servers.running(kind, o.dfs) as server:
-                    yield from (record(test, kind, number, figures) for test, figures in loads(o, server))
-            except Unavailable as e:
-                kinds.remove(kind)
-                yield {'test': 'comparison', 'kind': kind, 'skipped': str(e)}
-        warm.memory(quick=True)
-        yield record('put-4m', 'disk', number, flushed_rate(o))
-        yield record('get-4m', 'sockets', number, relay_floor(o))
+        if number % 3 == 0:  # a signature is valid for 15 minutes
+            sign('list', 'GET', f'read{SMALL}', [''], query={'list-type': 2})
+            for name, size in ('4k', SMALL), ('4m', LARGE):
+                sign('get-' + name, 'GET', f'read{size}', keys(READ_OBJECTS[size]))
+                sign('put-' + name, 'PUT', f'written{size}', keys(WRITTEN_OBJECTS[size]), size)
+        yield from report.in_turn(number, [*s3_servers.STARTS, 'nginx'], turn)
+
+
+def details(r):
+    """What the scorecard adds to the comparison."""
+    worst = max((x for _, x in r.values('memory', 'dfs', 'figures', 'mib')), default=None)
+    return report.table_of([Row('memory of `dfs server -s3` under the small loads, in the worst round', 64, worst, unit=' MiB', digits=0)])
 
 
 def upload(o):
@@ -174,21 +166,26 @@ def outages(o):
             victim.up()
 
 
-PARTS = comparison, upload, outages
+PARTS = upload, outages
 
 
 def main():
     a = argparse.ArgumentParser(description=__doc__)
     a.add_argument('--build', default=os.path.join(servers.ROOT, 'build/release'), type=os.path.abspath)
     a.add_argument('--only', default='', help='the parts with one of these words in their names: ' + ','.join(p.__name__ for p in PARTS))
-    a.add_argument('--rounds', type=int, default=3)
     a.add_argument('--scale', type=float, default=1, help='shorten the runs by this factor, to check that they work')
     a.add_argument('--results', default='')
     o = a.parse_args()
     o.dfs = os.path.join(o.build, 'dfs')
     block_devices.shorten_waits(o.scale)
     rows = [row for part in PARTS if any(word in part.__name__ for word in o.only.split(',')) for row in part(o)]
-    s3_report.publish(o.results, report.Records([{'rounds': o.rounds, 'scale': o.scale, 'machine': report.machine(temp_dir())}, *rows]))
+    r = report.Records([{}, *rows])
+    pauses, failures = ([x for _, x in r.values('outage', 'dfs', 'figures', name)] for name in ('seconds', 'failures'))
+    report.publish(o.results, 'A large upload and the loss of a node', report.shortened(o.scale) + 'The clients use S3.', report.table_of([
+        Row('memory that one PUT of 5 GiB adds', 32, r.figure('upload', 'dfs', 'mib'), unit=' MiB', digits=0,
+            detail=f"at {cell(r.figure('upload', 'dfs', 'mib_per_s'), 0)} MiB/s"),
+        Row('the longest pause in any of 16 buckets when each of three nodes is killed in turn', 8, max(pauses, default=None), unit=' s',
+            detail=f'{sum(failures)} requests to the other nodes failed, without retries')]))
 
 
 if __name__ == '__main__':

@@ -82,9 +82,9 @@ def stores(address):
 
 
 @contextlib.contextmanager
-def running(kind, dfs):
+def running(kind, dfs, port=None):
     """Yields a servers.Running whose `url` is the host and port of its S3 service."""
-    directory, port = temp_dir('dfs-bench-'), free_port()
+    directory, port = temp_dir('dfs-bench-'), port or free_port()
     process = STARTS[kind](dfs, directory, port)
     try:
         process.wait(kind, lambda: stores(f'{IP}:{port}'))

@@ -148,7 +148,7 @@ def start_store(setup, kind, extra=()):
     shared = ['server', '-dir', data, '-master.dir', mdir, '-ip', IP, '-ip.bind', IP, '-volume.max=60',
               f'-master.volumeSizeLimitMB={VOLUME_LIMIT_MB}', *ports]
     if kind.startswith('weed'):
-        process = Process([setup.weed, '-logdir', folder, *shared], folder, kind)
+        process = Process([setup.weed, '-logdir', folder, *shared, '-master.peers=none', '-master.telemetry=false'], folder, kind)
     elif kind == 'baseline':
         process = Process([setup.baseline, *shared, *extra], folder, kind)
     else:
@@ -170,7 +170,7 @@ http {{
     access_log off; sendfile on; tcp_nopush on; tcp_nodelay on; keepalive_requests 100000000; default_type application/octet-stream;
     open_file_cache max=100000 inactive=600s; open_file_cache_valid 600s; open_file_cache_min_uses 1;
     client_body_temp_path {folder}/body; proxy_temp_path {folder}/p; fastcgi_temp_path {folder}/f; uwsgi_temp_path {folder}/u;
-    scgi_temp_path {folder}/s;
+    scgi_temp_path {folder}/s; dav_methods PUT; create_full_put_path on; client_max_body_size 0; client_body_buffer_size 1m;
     server {{ listen 127.0.0.1:{port} reuseport{tls}; root {folder}/www; }}
 }}
 '''
@@ -239,6 +239,12 @@ def ranges(setup, path, wanted=7):
 
 def status(setup):
     return json.loads(get(f'http://{setup.volume}/status')[2] or b'{}')
+
+
+def pause(scale):
+    """A virtual machine's host takes freed pages back after 2 s.  Without a pause, a run would get cheap pages from the one before."""
+    os.sync()
+    time.sleep(3 * min(1, scale))
 
 
 def settle():

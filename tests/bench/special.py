@@ -1,4 +1,5 @@
 """Tests that are not a plain benchmark run: slow disks, cold reads, idle connections, start-up."""
+import math
 import os
 import re
 import socket
@@ -9,6 +10,7 @@ import time
 
 import clients
 import fio
+import report
 import servers
 from kit.client import get
 from kit.process import Process
@@ -20,7 +22,7 @@ COLD_OBJECTS, COLD_READS_PER_S, HOT_CONNECTIONS, COLD_CONNECTIONS = 60000, 400, 
 IDLE_CONNECTIONS, BURST_CONNECTIONS = 10000, 8000
 START_UP_NEEDLES = 4000000
 CLIFF_MEMORY_MB = 3072
-CLIFF_FIO_S = 15
+CLIFF_FIO_S, CLIFF_PLOT_S = 15, 25
 
 
 class on_disk:
@@ -81,7 +83,7 @@ def steadiness(series, least_s=4):
             'seconds_at_zero': sum(v == 0 for v in series)}
 
 
-def cliff(setup, _sizes, kind, raid10=False, objects=CLIFF_OBJECTS):
+def cliff(setup, _sizes, kind, raid10=False, objects=CLIFF_OBJECTS, stop_s=math.inf):
     """Objects of 1 MB by 16 clients (`dfs benchmark` for both servers) until far more was written than pages may be dirty."""
     with on_disk(setup, dirty_mb=CLIFF_DIRTY_MB, write_mb_s=CLIFF_MB_S, raid10=raid10):
         if kind == 'fio':
@@ -89,10 +91,17 @@ def cliff(setup, _sizes, kind, raid10=False, objects=CLIFF_OBJECTS):
         server = servers.start_store(setup, kind)
         with bounded_memory(server.process.p.pid, CLIFF_MEMORY_MB):
             try:
-                w = clients.dfs_benchmark(setup, server, 'write', CLIFF_OBJECT_BYTES, objects, 16)
+                w = clients.dfs_benchmark(setup, server, 'write', CLIFF_OBJECT_BYTES, objects, 16, stop_s=stop_s)
                 return {'write': w, 'figures': steadiness(w['series']), 'rss_mb': server.rss_mb()}
             finally:
                 server.stop()
+
+
+def comparison(o):
+    def turn(kind):
+        r = cliff(o.setup, None, kind, objects=2 * CLIFF_OBJECTS, stop_s=max(5, CLIFF_PLOT_S * o.scale))
+        yield 'cliff', kind, {**clients.rate_of(r['write']), **r['figures'], 'max_ms': r['write']['max'], 'series': r['write']['series']}
+    return report.in_rounds(1, ['dfs', 'weed'], turn)
 
 
 def cliff_raid10(setup, sizes, kind):

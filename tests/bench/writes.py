@@ -5,12 +5,13 @@ The exit status says only whether everything could be measured."""
 import argparse
 import contextlib
 import os
+import pathlib
 import shutil
 import sys
-import time
 import types
 
 import bench
+import block_devices
 import clients
 import fio
 import report
@@ -39,8 +40,7 @@ class Sizes:
         self.small_replicated = {kind: scaled(n) for kind, n in zip(STORES, (12000, 12000, 4000, 2000))}
         self.large, self.large_replicated, self.counted = scaled(1200), scaled(400), scaled(6000)
         self.wrk_s = max(1, round(2 * scale))
-        # A virtual machine's host takes freed pages back after 2 s.  Without a pause, a run would get cheap pages from the one before.
-        self.reclaim_s = 3 * min(1, scale)
+        self.scale = scale
 
 
 # ---- one replica ----
@@ -54,21 +54,20 @@ def small_files(setup, sizes, kind, phases=('write', 'read'), options=()):
         server.stop()
 
 
-def large_files_by_fio(setup, sizes, kind):
-    total = sizes.large * MB
+def fio_rate(directory, kind, total_bytes):
+    """MB a second."""
     if kind == 'fio-cached':
         jobs = os.cpu_count()
-        job = fio.job_of(setup.data, '--rw=write', '--bs=1m', f'--numjobs={jobs}', f'--size={total // jobs}', '--end_fsync=1',
+        job = fio.job_of(directory, '--rw=write', '--bs=1m', f'--numjobs={jobs}', f'--size={total_bytes // jobs}', '--end_fsync=1',
                          '--group_reporting')
-        return {'figures': {'files_per_s': job['write']['bw_bytes'] / MB}}
-    rate = fio.large_writes(setup.data, total, CLIENTS, ['--direct=1', f'--fdatasync={CLIENTS}'], huge_pages=True)
-    return {'figures': {'files_per_s': rate / MB, 'flush_ms': fio.flush_ms(setup.data)}}
+        return job['write']['bw_bytes'] / MB
+    return fio.large_writes(directory, total_bytes, CLIENTS, ['--direct=1', f'--fdatasync={CLIENTS}'], huge_pages=True) / MB
 
 
 def large_files(setup, sizes, kind):
-    time.sleep(sizes.reclaim_s)
+    servers.pause(sizes.scale)
     if kind.startswith('fio'):
-        return large_files_by_fio(setup, sizes, kind)
+        return {'figures': {'files_per_s': fio_rate(setup.data, kind, sizes.large * MB), 'flush_ms': fio.flush_ms(setup.data)}}
     server = servers.start_store(setup, kind)
     try:
         write = clients.dfs_benchmark(setup, server, 'write', MB, sizes.large, CLIENTS)
@@ -107,7 +106,7 @@ class Pair(Running):
             stack.callback(self.processes[-1].kill)
         wait_for('an id', lambda: len(master.nodes()) == 2 and 'fid' in master.assign('collection=benchmark'))
         self.setup = types.SimpleNamespace(dfs=setup.dfs, data=directory, master=master.master)
-        self.write(kind, KB, 1000)
+        self.write(kind, KB, 500)
 
     def pids(self):
         return [p.pid for p in self.processes]
@@ -122,6 +121,53 @@ def two_replicas(setup, stack):
     pairs['weed-fsync'] = pairs['weed']
     return [('1k-pair', STORES, lambda _, sizes, kind: pairs[kind].write(kind, KB, sizes.small_replicated[kind])),
             ('1m-pair', STORES, lambda _, sizes, kind: pairs[kind].write(kind, MB, sizes.large_replicated))]
+
+
+def comparison(o):
+    """The section of results.py: each load runs for 2 s, on servers that start empty in every round."""
+    seconds, setup = 2 * o.scale, o.setup
+
+    def write(test, server, setup, kind):
+        if test.startswith('1m'):
+            servers.pause(o.scale)
+        server.kind = kind
+        return test, kind, clients.rate_of(clients.timed_benchmark(setup, server, 'write', MB if '1m' in test else KB, CLIENTS, seconds))
+
+    def read(test, server, connections):
+        path = pathlib.Path(setup.data, 'list.txt')
+        path.write_text(''.join(path.read_text().splitlines(True)[:5000]))
+        servers.settle()
+        before = server.disk_read_bytes()
+        figures = clients.rate_of(clients.wrk(setup, server, 'get.lua', connections, seconds, [path]))
+        return test, server.kind, {**figures, 'disk_bytes': server.disk_read_bytes() - before}
+
+    def one(kind):
+        with block_devices.store(setup, kind) as server:
+            if kind == 'weed':
+                yield write('1k', server, setup, 'weed-fsync')
+            yield write('1k', server, setup, kind)
+            yield read('read-1k', server, MANY_CLIENTS)
+            yield write('1m', server, setup, kind)
+            yield read('read-1m', server, CLIENTS)
+        setup.folder()
+
+    def two(kind):
+        if kind.startswith('fio'):
+            servers.pause(o.scale)
+            rate = fio_rate(setup.data, kind, round(800 * o.scale) * MB)
+            setup.folder()
+            yield from (('1m', kind, {'rate': rate}), ('1m-pair', kind, {'rate': rate / 2}))
+            return
+        with contextlib.ExitStack() as stack:
+            pair = Pair(setup, kind, stack)
+            yield write('1k-pair', pair, pair.setup, kind)
+            if kind == 'weed':
+                yield write('1k-pair', pair, pair.setup, 'weed-fsync')
+            if kind != 'dfs-none':
+                yield write('1m-pair', pair, pair.setup, kind)
+    for number in range(o.rounds):
+        yield from report.in_turn(number, ['dfs', 'weed'], one)
+        yield from report.in_turn(number, ['dfs-none', 'weed', 'dfs', 'fio', 'fio-cached'], two)
 
 
 def counts(setup, stack):

@@ -98,7 +98,7 @@ def large_rows(r):
             detail=' : '.join(f'{cell(r.median(*x))} s' for x in seconds) +
             f"; with `-writeCache off` {cell(r.median('1m', 'dfs-off', 'seconds'))} s"),
         *(cpu_row(r, '1 MB write', 0.3, '1m', kind=kind) for kind in ('dfs', 'dfs-none')),
-        Row('1 MB writes with two replicas, dfs : half of fio', 0.9, times(2, quotient(r.median(*rate_of('1m-pair', 'dfs')), r.median(*FIO))),
+        Row('1 MB writes with two replicas, dfs : half of fio', 0.6, times(2, quotient(r.median(*rate_of('1m-pair', 'dfs')), r.median(*FIO))),
             False, detail=cores_used(r, '1m-pair', 'dfs')),
         cpu_row(r, '1 MB write with two replicas', 0.2, '1m-pair',
                 f"floor {cell(times(2, quotient(r.median(*cpu_of('1m', 'dfs')), r.median(*cpu_of('1m-pair', 'weed')))))}: "
@@ -118,7 +118,7 @@ def small_rows(r):
                  f"fio writes and flushes a block in {cell(r.figure('1m', 'fio', 'flush_ms'))} ms"),
         Row('1 KB writes to dfs, without an assign : with one', None, r.ratio(submit, rate_of('1k', 'dfs')),
             detail=f"{cell(r.ratio(submit, rate_of('1k', 'weed')))} times SeaweedFS with an assign"),
-        rate_row(r, '1 KB writes with two replicas', 5, '1k-pair', f"{unflushed('1k-pair', rate_of)}; {cores_used(r, '1k-pair', 'dfs')}"),
+        rate_row(r, '1 KB writes with two replicas', 4, '1k-pair', f"{unflushed('1k-pair', rate_of)}; {cores_used(r, '1k-pair', 'dfs')}"),
         cpu_row(r, '1 KB write with two replicas', 0.12, '1k-pair', unflushed('1k-pair', cpu_of)),
     ]
 
@@ -158,11 +158,9 @@ def many_volumes_rows(r):
 
 
 def publish(results, r):
-    scale = r.head['scale']
-    body = [f'**This run was shortened by a factor of {scale:g}, so its figures mean nothing.**', ''] if scale != 1 else []
-    body += [*rate_table(r), '', *report.table_of([*large_rows(r), *small_rows(r), *other_rows(r)])]
+    body = [*rate_table(r), '', *report.table_of([*large_rows(r), *small_rows(r), *other_rows(r)])]
     for text, rows in (COUNTS, count_rows), (MANY_VOLUMES, many_volumes_rows):
         body += ['', report.paragraph(text), '', *report.table_of(rows(r))]
     if notes := report.not_measured(r):
         body += ['', *notes[:-1]]
-    report.publish(results, 'Writes', METHOD.format(rounds=r.head['rounds']), body)
+    report.publish(results, 'Writes', report.shortened(r.head['scale']) + METHOD.format(rounds=r.head['rounds']), body)

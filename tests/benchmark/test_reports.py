@@ -17,7 +17,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, seed_of
 from kit.client import get, metric
 from kit.node import Server
-from kit.system import HERE, free_port
+from kit.system import free_port
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -395,24 +395,6 @@ def seeded():
     c.ok('-seed: another order for another one', len({first('-seed', str(i))[0] for i in range(1, 6)} - {None}) > 1)
 
 
-def bench_page():
-    """`make bench` replaces its whole page, and takes each ratio within a round."""
-    machine = dict.fromkeys(('model', 'cores', 'memory_gib', 'kernel', 'filesystem', 'nginx', 'date', 'commit'), 1)
-    rates = {'dfs': (100, 900, 400), 'weed': (50, 300, 400), 'weed-fsync': (10, 90, 40)}
-    records = [{'machine': machine, 'quick': True, 'rounds': 3, 'warmed': {'gib': 1}, 'baseline': None}]
-    records += [{'test': '1k100', 'kind': kind, 'round': i, 'write': {'requests_per_s': rate}}
-                for kind in rates for i, rate in enumerate(rates[kind])]
-    with open(path('records.jsonl'), 'w') as f, open(path('page.md'), 'w') as page:
-        f.writelines(json.dumps(record) + '\n' for record in records)
-        page.write('## From another run\n')
-    argv = ['python3', os.path.join(HERE, '../bench/bench.py'), '--report-only', '--records', 'records.jsonl', '--results', 'page.md']
-    subprocess.run(argv, check=True, capture_output=True, timeout=60, cwd=s.directory)
-    with open(path('page.md')) as f:
-        page = f.read()
-    c.ok('make bench: nothing of an earlier run stays', 'another run' not in page, page)
-    c.ok('make bench: medians, and the median of the ratios', '`dfs benchmark` | 400 | - | 300 | 40 | 2.00 | 10.00 |' in page, page)
-
-
 docs = every_mode()
 plots(docs)
 refused()
@@ -422,7 +404,6 @@ plain_interrupted()
 same_name()
 seeded()
 bar()
-bench_page()
 c.equal('nothing is left in lists', os.listdir(lists), [])
 if o.scale == 'full':
     store_dies()  # gives up after ten seconds, twice

@@ -1,0 +1,57 @@
+#!/usr/bin/env python3
+"""The pages that `make bench-results` makes from saved figures."""
+import json
+import os
+import pathlib
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+sys.path.insert(1, os.path.join(sys.path[1], 'bench'))
+from kit.checks import Checks, arguments
+from kit.system import ROOT, run, temp_dir
+from results_page import TABLES
+
+arguments(__doc__)
+c = Checks()
+directory = pathlib.Path(temp_dir())
+MACHINE = dict.fromkeys(('model', 'cores', 'memory_gib', 'kernel', 'filesystem', 'nginx', 'date', 'commit'), 'x')
+
+
+def save(table, rounds_of, *more, program='one'):
+    """rounds_of(kind, line) returns the figure of each round."""
+    rows = [{'test': line.test or line.what, 'kind': kind, 'round': i, 'figures': {line.field or table.field: x, 'series': [x]}}
+            for line in table.lines for kind in ('dfs', *table.peers, *table.floors) for i, x in enumerate(rounds_of(kind, line))]
+    head = {'machine': MACHINE, 'peers': {}, 'program': program, 'scale': 1, 'began': 0, 'seconds': 1}
+    (directory / f'{table.section}.json').write_text(json.dumps([head, *rows, *more]))
+
+
+def render():
+    """Returns the exit status, the results and the README."""
+    status, _ = run([sys.executable, f'{ROOT}/tests/bench/results.py', '--render', '--dir', directory])
+    return status, (directory / 'RESULTS.md').read_text(), (directory / 'README.md').read_text()
+
+
+def without_table(readme):
+    return [line for line in readme.splitlines() if not line.startswith('|')]
+
+
+for table in TABLES:
+    save(table, lambda kind, line: [100, 900, 400] if (kind == 'dfs') != line.less else [50, 300, 200])
+status, page, readme = render()
+c.equal('a complete run succeeds', status, 0)
+c.ok('medians, their ratio and the range', '| PUT 4 KiB, 64 clients | 400 | 200 | 200 | 200 | 2.00 (2.00-3.00) |' in page, page)
+c.ok('no loss is listed or bold', '\n- ' not in page and '| **' not in page, page)
+c.ok('a floor that dfs exceeds says so', 'nginx 200, which dfs exceeds' in page, page)
+c.equal('only a table of the README changes', without_table(readme), without_table(pathlib.Path(ROOT, 'README.md').read_text()))
+
+s3 = TABLES[0]
+save(s3, lambda kind, _: {'dfs': [400, 1], 'MinIO': [800]}.get(kind, [200]), {'test': '', 'kind': '', 'error': 'the section was stopped'})
+status, page, readme = render()
+c.ok('a stopped section is reported', status == 1 and '**Incomplete:** the section was stopped.' in page, page)
+c.ok('its complete rounds stay, and the winner is bold', '| GET 4 MiB, 8 clients | 400 | 200 | **800** | 200 | 0.50 |' in page, page)
+c.ok('a lower rate and more CPU lose', '- **S3:** PUT 4 KiB, 64 clients (0.50 x MinIO); PUT 4 KiB, CPU ms (2.00 x SeaweedFS);' in page, page)
+c.ok('the README shows the loss', '| S3 GET 4 MiB, 8 clients | memory | 400 | **MinIO 800**; SeaweedFS 200; Garage 200 |' in readme, readme)
+
+save(s3, lambda *_: [1], program='another')
+c.equal('figures of two programs are refused', render(), (1, page, readme))
+c.done()
