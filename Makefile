@@ -404,7 +404,7 @@ $(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 
 COMPARE = python3 tests/bench/results.py --build $(B)
 bench-results: deps-reference ## compare dfs with other systems, and write bench/RESULTS.md (20 minutes; run nothing else meanwhile)
-	@$(SUBMAKE) dfs $(BENCH_BIN)
+	@$(SUBMAKE) dfs $(B)/tests/bench/small_files
 	@$(COMPARE) $(ONLY:%=--only %)
 
 # The first scripts append their sections to the scorecard, and the others only print their figures.

@@ -338,7 +338,7 @@ round(s), and a ratio is the median of the rounds' ratios. KB means 1,024 bytes 
 
 LEGEND = """`1k100` and `1m100` run `dfs benchmark` with files of 1 KB or 1 MB and 100 connections; a write includes its
 assign. `get64`, `get1m16` and `post64` run wrk against the volume server, and `assign16` and `lookup16` against the master. `cliff` is the
-slow-disk test below. nginx serves static files, and the minimal server is a bare epoll loop with a constant response. CPU times are
+slow-disk test above. nginx serves static files, and the minimal server is a bare epoll loop with a constant response. CPU times are
 microseconds per request, summed over all threads."""
 
 SLOW_DISK = """In the slow-disk test, `dfs benchmark` writes 1 MB files to a disk that is throttled to 120 MB/s, with at most 1 GiB of dirty

@@ -35,7 +35,7 @@ ROOT = pathlib.Path(servers.ROOT)
 # name: (function that yields the records, seconds that it takes on two cores)
 SECTIONS = {
     's3': (s3.comparison, 305), 'blobs': (writes.comparison, 190), 'disks': (disks.comparison, 200), 'mounts': (file_systems.comparison, 155),
-    'slow_disk': (special.comparison, 70), 'erasure': (erasure.comparison, 110), 'reference': (reference.comparison, 70),
+    'slow_disk': (special.comparison, 70), 'erasure': (erasure.comparison, 90), 'reference': (reference.comparison, 70),
     'disk_reference': (disk_reference.comparison, 30), 'mount_reference': (file_systems.reference, 90),
 }
 MINUTES, STOP_S, SMOKE_SCALE = 23, 15, 0.05

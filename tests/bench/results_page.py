@@ -1,6 +1,7 @@
 """Turns the saved records of results.py into bench/RESULTS.md, the README's table, and the targets of the comparisons."""
 import collections
 import contextlib
+import pathlib
 import re
 import statistics
 
@@ -10,7 +11,7 @@ import published
 import report
 import s3
 import s3_servers
-from kit.system import WEED_VERSION
+from kit.system import ROOT, WEED_VERSION
 from report import NAMES, Row, text_of
 from shared_mounts import MOOSEFS
 from slowdisk import Unavailable
@@ -69,8 +70,8 @@ TABLES = [
            Line('read 1 MiB after random overwrites', 'read-1m-overwritten', {'nbdkit': 0.1})], {'null': 'null'}, 'iops'),
     Table('Blobs', 'blobs',
           """`dfs benchmark` writes with 16 connections, and a write includes its assign. wrk reads from memory. SeaweedFS flushes only with
-          `fsync=true`. Two replicas share the disk, so fio's rate is halved for them. fio flushes, and writes either directly or, as both
-          servers do here, through the page cache.""",
+          `fsync=true`. Two replicas share the disk, so fio's rate is halved for them. fio flushes, and writes either directly
+          or through the page cache.""",
           'requests/s', ('weed', 'weed-fsync'),
           [Line('write 1 KB', '1k', {'weed': 3}, headline=('file by id, write 1 KB, 16 connections', '')),
            Line('write 1 KB, two replicas', '1k-pair', {'weed': 4}), Line('write 1 MB', '1m', {'weed': 1.1}),
@@ -134,6 +135,8 @@ def peer_versions():
         with contextlib.suppress(Unavailable):
             if version := re.search(r'\d{4}-\d\d-\d\d|\d+\.\d+\.\d+', report.output(s3_servers.program(program), option)):
                 found[name] = version[0]
+    for path in pathlib.Path(ROOT).glob('build/s3-servers/conda-meta/garage-*.json'):  # that build does not know its version
+        found['Garage'] = path.name.split('-')[1]
     return found
 
 
@@ -195,11 +198,12 @@ def section(table, saved):
 
 
 def losses(saved):
+    lines = []
     for table in TABLES:
-        lost = [f'{x.line.what} ({report.cell(x.ratio(x.peers[0]))} x {name_of(x.peers[0])})'
-                for x in results_of(table, saved) if x.peers and x.beats_dfs(x.peers[0])]
-        if lost:
-            yield report.paragraph(f"- **{table.heading}:** {'; '.join(lost)}.", '  ')
+        lost = [x for x in results_of(table, saved) if x.peers and x.beats_dfs(x.peers[0])]
+        lines += [['' if i else table.heading, x.line.what, x.figure('dfs'), f'{name_of(x.peers[0])} {text_of(x.medians[x.peers[0]])}',
+                   report.cell(x.ratio(x.peers[0]))] for i, x in enumerate(lost)]
+    return report.table(['section', 'load', 'dfs', 'best peer', 'ratio'], lines)
 
 
 def origin(saved):
@@ -211,7 +215,7 @@ def origin(saved):
 
 def results(saved):
     return '\n'.join(['# Benchmark results', '', origin(saved), '', report.paragraph('`make bench-results` generated this page. ' + METHOD), '',
-                      '## Where dfs loses', '', 'These are all rows below in which a peer beats dfs, with their ratios.', '', *losses(saved),
+                      '## Where dfs loses', '', 'These are all rows below in which a peer beats dfs.', '', *losses(saved),
                       *(line for table in TABLES for line in section(table, saved)), ''])
 
 
@@ -242,7 +246,8 @@ def scorecard(saved):
 
 def with_headlines(readme, saved):
     """Replaces the README's table whose first column is "workload"."""
-    rows = [[*x.line.headline, x.figure('dfs'), '; '.join(x.figure(kind, name_of(kind) + ' ') for kind in x.peers)]
+    names = {kind: name_of(kind) for table in TABLES for kind in table.peers} | {'nbdkit': 'nbdkit on a local file', 'ceph': 'Ceph RBD'}
+    rows = [[*x.line.headline, x.figure('dfs'), '; '.join(x.figure(kind, names[kind] + ' ') for kind in x.peers)]
             for table in TABLES for x in results_of(table, saved) if x.line.headline]
     text = '\n'.join(report.table(['workload', 'reads come from', 'dfs, requests per second', 'others'], rows))
     readme, count = re.subn(r'^\| workload \|.*(\n\|.*)+', lambda _: text, readme, count=1, flags=re.M)

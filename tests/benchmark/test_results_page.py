@@ -40,7 +40,7 @@ for table in TABLES:
 status, page, readme = render()
 c.equal('a complete run succeeds', status, 0)
 c.ok('medians, their ratio and the range', '| PUT 4 KiB, 64 clients | 400 | 200 | 200 | 200 | 2.00 (2.00-3.00) |' in page, page)
-c.ok('no loss is listed or bold', '\n- ' not in page and '| **' not in page, page)
+c.ok('no loss is listed or bold', '| ratio |\n| --- | --- | --- | --- | --- |\n\n## S3' in page and '| **' not in page, page)
 c.ok('a floor that dfs exceeds says so', 'nginx 200, which dfs exceeds' in page, page)
 c.equal('only a table of the README changes', without_table(readme), without_table(pathlib.Path(ROOT, 'README.md').read_text()))
 
@@ -49,7 +49,8 @@ save(s3, lambda kind, _: {'dfs': [400, 1], 'MinIO': [800]}.get(kind, [200]), {'t
 status, page, readme = render()
 c.ok('a stopped section is reported', status == 1 and '**Incomplete:** the section was stopped.' in page, page)
 c.ok('its complete rounds stay, and the winner is bold', '| GET 4 MiB, 8 clients | 400 | 200 | **800** | 200 | 0.50 |' in page, page)
-c.ok('a lower rate and more CPU lose', '- **S3:** PUT 4 KiB, 64 clients (0.50 x MinIO); PUT 4 KiB, CPU ms (2.00 x SeaweedFS);' in page, page)
+c.ok('a lower rate is a loss', '| S3 | PUT 4 KiB, 64 clients | 400 | MinIO 800 | 0.50 |' in page, page)
+c.ok('so is more CPU time', '|  | PUT 4 KiB, CPU ms | 400 | SeaweedFS 200 | 2.00 |' in page, page)
 c.ok('the README shows the loss', '| S3 GET 4 MiB, 8 clients | memory | 400 | **MinIO 800**; SeaweedFS 200; Garage 200 |' in readme, readme)
 
 save(s3, lambda *_: [1], program='another')
