@@ -36,8 +36,18 @@ static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
     struct fetch *f = op->req.arg;
     char *to = f->req.buffer != NULL ? f->req.buffer : (char *)(uintptr_t)f->needle.p;
 
-    memcpy(to + at, in.p, in.n);
+    if (in.p != to + at)
+        memmove(to + at, in.p, in.n);
     return 0;
+}
+
+/* The rest of a range is received in place.  Its first bytes are not, because they arrive together with the headers. */
+static size_t offer_room(struct object_op *op, void **p)
+{
+    struct fetch *f = op->req.arg;
+
+    *p = (char *)f->req.buffer + op->got_bytes;
+    return op->got_bytes != 0 ? f->req.length - op->got_bytes : 0;
 }
 
 static void on_read(struct object_op *op, int rc)
@@ -65,6 +75,7 @@ void journal_fetch_start(const struct object_client *c, struct fetch *f)
         .unchecked = f->req.buffer != NULL,
         .head = f->req.buffer == NULL ? on_head : NULL,
         .take = on_bytes,
+        .room = f->req.buffer != NULL ? offer_room : NULL,
         .done = on_read,
         .arg = f,
     };

@@ -184,6 +184,7 @@ static int listen_on_tcp(struct nbd_server *s)
         .loops = loop,
         .loop_count = 1,
         .on_accept = on_tcp_client,
+        .unpaced_local = true,
         .arg = s,
     };
     struct addr a;

@@ -15,6 +15,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/direct_buffer.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/store.h"
 #include "volume/engine/trash/segment.h"
@@ -406,7 +407,7 @@ int needle_read_start(struct needle_read *r)
 void needle_read_release(struct needle_read *r)
 {
     needle_read_large_release(r);
-    free(r->buf);
+    direct_buffer_free(r->buf);
     r->buf = NULL;
     read_section_leave(&r->section);
     if (r->gen != NULL)

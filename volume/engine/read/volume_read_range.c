@@ -6,6 +6,7 @@
 
 #include "needle/err.h"
 #include "net/sys/memory.h"
+#include "volume/engine/read/direct_buffer.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
 
@@ -43,21 +44,20 @@ static bool read_direct(struct needle_read *r, const struct volume_gen *g, uint6
 {
     size_t page_bytes = memory_page_bytes(), skip = (size_t)(pos % page_bytes), got = 0;
     size_t aligned_bytes = (skip + n + page_bytes - 1) / page_bytes * page_bytes;
-    char *buf = malloc(aligned_bytes + page_bytes), *aligned;
+    char *buf = direct_buffer_new(aligned_bytes);
     int fd = -1;
 
     if (buf == NULL)
         return false;
-    aligned = buf + -(uintptr_t)buf % page_bytes;
     if (!deferred_covers(g->deferred, pos) && volume_gen_open_direct(g, O_RDONLY, &fd) == 0)
-        (void)disk_read_direct(fd, aligned, aligned_bytes, pos - skip, &got);
+        (void)disk_read_direct(fd, buf, aligned_bytes, pos - skip, &got);
     disk_close(&fd);
     if (got < skip + n) {
-        free(buf);
+        direct_buffer_free(buf);
         return false;
     }
     r->buf = buf;
-    r->data = bytes_of(aligned + skip, n);
+    r->data = bytes_of(buf + skip, n);
     return true;
 }
 
