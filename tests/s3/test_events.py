@@ -241,6 +241,19 @@ def many_events_do_not_block_the_others(c, count):
     webhook.wait(bucket, count + 100, seconds=300)
 
 
+def many_events_do_not_block_one_of_two_queues(c, bucket):
+    """The queues of a partition alternate, so one of them makes all even attempts."""
+    with S3Server(o.dfs, ['-s3.partitions=1'], ENVIRONMENT).up() as s:
+        webhook, s3 = Webhook(lambda record, _: 500 if key_of(record).startswith('bad') else 200), s.client()
+        s.must('s3', 'target', 'new', 'pair', '-webhook=' + webhook.url, '-buckets=pair-*')
+        for name in 'pair-a', 'pair-b':
+            put_rules(s3, s3.create_bucket(name), rule('pair')).must()
+            s3.set_versioning(name)
+            s3.delete_many(name, [f'bad{i}' for i in range(100)]).must()
+        s3.put(bucket, 'good', b'').must()
+        c.ok('the later event arrives', eventually(lambda: webhook.records(bucket)))
+
+
 def rejected_events_return_after_the_new_ones(c):
     """The webhook needs longer for the queue than a rejected event waits."""
     webhook, s3 = feed(server, 'retries', lambda record, _: time.sleep(0.15) or (400 if key_of(record) == 'bad' else 200))
@@ -461,6 +474,7 @@ with S3Server(o.dfs, ['-s3.partitions=2', '-s3.undoDays=3650'], ENVIRONMENT).up(
                        bad_rules, bad_commands, webhooks_that_misbehave_delay_nothing_else, (one_event_does_not_block_the_others, 400),
                        (one_event_does_not_block_the_others, 500), rejected_events_return_after_the_new_ones,
                        (many_events_do_not_block_the_others, 64), (many_events_do_not_block_the_others, 600),
+                       *((many_events_do_not_block_one_of_two_queues, x) for x in ('pair-a', 'pair-b')),
                        the_events_of_a_key_are_sent_in_order, a_full_queue_counts_its_losses,
                        the_target_is_checked_when_sending, a_deleted_bucket_keeps_its_events,
                        the_queues_of_two_buckets_with_one_name_are_one_series, the_queues_of_a_target_share_its_memory])

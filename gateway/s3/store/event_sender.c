@@ -82,8 +82,9 @@ struct queue {
     uint64_t first_loss_ms, report_ms; /* of the unreported losses */
     const char *error;                 /* of the last exchange, or NULL */
     uint64_t retry_ms;
+    bool tries_last;    /* in its latest attempt */
     bool reads_further; /* the next exchange reads more rows, however many are waiting */
-    bool is_dirty; /* it may have changed since the last exchange has run */
+    bool is_dirty;      /* it may have changed since the last exchange has run */
 
     /* The exchange. */
     struct map_call call;
@@ -499,11 +500,11 @@ static struct row *choose_last_row(struct queue *q)
 }
 
 /* The first row that may be sent now, or NULL.  While the target fails, the cause may be any number of the first rows.  So they
- * take turns, and every second attempt is made with the last row. */
+ * take turns, and every second attempt of the queue is made with the last row. */
 static struct row *choose_row(struct queue *q)
 {
-    bool tries_last = q->to->webhook.failures % 2 == 1 && (q->waiting_count > WEBHOOK_REQUESTS_MAX || q->view.has_more);
-    struct row *row = TAILQ_FIRST(&q->waiting), *chosen = tries_last ? choose_last_row(q) : NULL;
+    q->tries_last = !q->tries_last && q->to->webhook.failures != 0 && (q->waiting_count > WEBHOOK_REQUESTS_MAX || q->view.has_more);
+    struct row *row = TAILQ_FIRST(&q->waiting), *chosen = q->tries_last ? choose_last_row(q) : NULL;
 
     if (chosen != NULL)
         return chosen;
