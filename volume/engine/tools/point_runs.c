@@ -141,7 +141,8 @@ static int add_point(struct point_runs *m, struct run *r)
 
     correct_time(m, r);
     uint64_t refused_s = m->dir.backup_dir.info.refused_s;
-    refused_s = refused_s > newest->complete_s ? min_u64(refused_s, p->time_s) : p->time_s;
+    uint64_t complete_s = newest->complete_s <= p->time_s ? newest->complete_s : 0; /* the clock may have been ahead */
+    refused_s = refused_s > complete_s ? min_u64(refused_s, p->time_s) : p->time_s;
     if (lacks_journal_volume(m, r))
         p->outage_s = newest->outage_s != 0 ? min_u64(newest->outage_s, p->time_s) : p->time_s;
     struct pin_terms terms = {.holds_back = p->outage_s != 0 && p->time_s - p->outage_s < POINT_OUTAGE_S,

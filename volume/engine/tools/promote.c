@@ -164,7 +164,7 @@ static bool may_lose_better_point(const struct backup_dir *s)
 {
     const struct point *p = &s->point;
 
-    if (p->complete_s != 0)
+    if (p->complete_s != 0 && p->complete_s <= p->time_s) /* the clock may have been ahead */
         return is_overdue(p, p->complete_s);
     return is_overdue(p, p->outage_s) || is_overdue(p, s->info.refused_s);
 }
