@@ -40,7 +40,11 @@ SANITIZED_SCRIPTS = (
     'asan/monitoring/test_metrics', 'asan/admin/test_backup', 'asan/benchmark/test_records', 'asan/seaweedfs/test_volume_grpc',
     'asan/nemesis/test_masters',
     'tsan/storage/test_vacuum_under_load', 'tsan/masters/test_followers', 'tsan/replication/test_early_send', 'tsan/repair/test_scrub',
-    'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/s3/test_content_memory')
+    'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/s3/test_content_memory', 'tsan/s3/test_loops',
+    *('tsan/loops/s3/test_' + x for x in ('objects', 'multipart', 'content_memory', 'sessions', 'events')))
+# The scripts for S3 are repeated with four request loops.  `make test-slow` has those that measure the memory of the process.
+FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}
+SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_content_memory')
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
@@ -91,6 +95,13 @@ def integration_steps(root, dfs, prefix, env, scale):
     return waiting + out
 
 
+def steps_with_loops(root, dfs, prefix, env, scale):
+    steps = integration_steps(root, dfs, prefix + 'loops/', {**env, **FOUR_LOOPS}, 'full')
+    for step in steps:
+        step.argv[-1], step.tier = scale, 'slow' if step.name in SLOW_WITH_LOOPS else 'full'
+    return [x for x in steps if '/s3/' in x.name and not x.name.endswith('/test_loops')]
+
+
 def sanitizer_steps(root, asan, tsan):
     s = []
     if asan:
@@ -105,6 +116,7 @@ def sanitizer_steps(root, asan, tsan):
         in_c += binary_steps(root, tsan, 'tsan/', {**TSAN_ENV, **FEWER_CRASHES}, 'fault')
         s += [x for x in in_c if not any(name in x.name for name in ONE_THREAD)]
         s += integration_steps(root, os.path.join(root, tsan, 'dfs'), 'tsan/', TSAN_ENV, 'tsan')
+        s += [x for x in steps_with_loops(root, os.path.join(root, tsan, 'dfs'), 'tsan/', TSAN_ENV, 'tsan') if x.name in always]
     if asan and tsan and (missing := always - {step.name for step in s}):
         raise LookupError(f'SANITIZED_SCRIPTS names steps that do not exist: {sorted(missing)}')
     for step in s:
@@ -122,5 +134,6 @@ def all_steps(root, build, asan, tsan):
     s += fuzz_steps(root, build, '', {})
     s += binary_steps(root, build, '', {}, 'fault')
     s += integration_steps(root, dfs, '', {}, 'full')
+    s += steps_with_loops(root, dfs, '', {}, 'full')
     s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name.removeprefix('nemesis/test_') in NEMESES]
     return s + sanitizer_steps(root, asan, tsan)

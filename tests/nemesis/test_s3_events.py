@@ -16,7 +16,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import NoResponse
 from kit.network import make_network
 from kit.s3.events import COMPLETE, LOST, TRUTHFUL, Webhook, check_events, put_rules, queues, rule, versions_of
-from kit.s3.faults import REQUEST_TIMEOUT_S, SHORT_INTERVALS, S3Nemesis, S3Rig
+from kit.s3.faults import REQUEST_TIMEOUT_S, SHORT_INTERVALS, S3Nemesis, S3Rig, loops_of
 from kit.system import ROOT
 from kit.wait import eventually, wait_for
 
@@ -77,9 +77,11 @@ class EventNemesis(S3Nemesis):
 
 
 def nemesis(c):
-    with make_network(namespaces=False) as network, S3Rig(o.dfs, network, '002', gateway_env={**SHORT_INTERVALS, **SHORT_QUEUE}) as rig:
+    seed = seed_of('nemesis')
+    with make_network(namespaces=False) as network, \
+            S3Rig(o.dfs, network, '002', gateway_env={**SHORT_INTERVALS, **SHORT_QUEUE}, loops=loops_of(seed)) as rig:
         feed = Feed(rig)
-        EventNemesis(rig, seed_of('nemesis')).run_with(c, feed)
+        EventNemesis(rig, seed).run_with(c, feed)
         c.equal('the events', feed.check(), {})
         print(f'# {len(feed.acknowledged)} changes were acknowledged, the webhook has got {len(feed.webhook.requests)} requests and has '
               f'accepted {len(feed.webhook.accepted)} events, and {sum(r["eventsLostData"]["count"] for r in feed.lost())} are counted as lost')

@@ -1,6 +1,8 @@
 """The faults for S3.  Three gateways serve the same buckets, while trash expires and grants close within seconds."""
 import contextlib
+import itertools
 import json
+import random
 
 from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
 from kit.gateways.service_faults import ServiceNemesis
@@ -17,11 +19,13 @@ REQUEST_TIMEOUT_S = 8  # some faults last longer, so that a client also gives up
 
 
 class S3Rig(GatewayRig):
-    """Gateways and empty buckets."""
+    """Gateways and empty buckets.  The gateways take their numbers of request loops from `loops`, in turn."""
 
-    def __init__(self, dfs, network, replication, masters=3, servers=3, gateways=3, gateway_dfs=None, gateway_env=None, buckets=BUCKETS):
+    def __init__(self, dfs, network, replication, masters=3, servers=3, gateways=3, gateway_dfs=None, gateway_env=None, buckets=BUCKETS,
+                 loops=(1,)):
         super().__init__(dfs, network, masters, servers, [f'-defaultReplication={replication}'])
         self.gateway_dfs, self.gateway_env, self.checker = gateway_dfs or dfs, gateway_env, S3Checker()
+        self.loops = itertools.cycle(loops)
         with self.closed_on_error():
             for _ in range(gateways):
                 self.add_gateway()
@@ -30,7 +34,8 @@ class S3Rig(GatewayRig):
                     s3.create_bucket(bucket)
 
     def add_gateway(self):
-        self.add_gateways([S3Gateway(self.gateway_dfs, self.s.masters, GATEWAY_OPTIONS, self.gateway_env, f'g{len(self.gateways) + 1}',
+        options = [*GATEWAY_OPTIONS, f'-loops={next(self.loops)}']
+        self.add_gateways([S3Gateway(self.gateway_dfs, self.s.masters, options, self.gateway_env, f'g{len(self.gateways) + 1}',
                                      self.network.new_host())])
         return self.gateways[-1]
 
@@ -90,6 +95,11 @@ class S3Nemesis(ServiceNemesis):
             self.checker.violate(NO_ORPHANS, output[:3000])
 
 
+def loops_of(seed):
+    """Every run has a gateway with one loop, and two with several."""
+    return random.Random(seed).sample([1, 2, 4], 3)
+
+
 def run_s3_nemesis(c, dfs, network, seed, rounds, replication, faults=None, evidence=None, intervals=SHORT_INTERVALS):
-    with S3Rig(dfs, network, replication, gateway_env=intervals) as rig:
+    with S3Rig(dfs, network, replication, gateway_env=intervals, loops=loops_of(seed)) as rig:
         S3Nemesis(rig, seed).report(c, faults, rounds, evidence)
