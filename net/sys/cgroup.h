@@ -21,8 +21,8 @@ uint32_t cgroup_cpu_quota(const char *root);
  * At least 1. */
 uint32_t cgroup_usable_cpus(void);
 
-/* Half of those CPUs, rounded down, from 1 to 8: the default number of a gateway's loops.  The other half is left to hashing, to the
- * kernel's network stack, and to a volume server on the same host. */
+/* Half of those CPUs, rounded down, from 1 to 8: the default number of a gateway's loops.  The other half is left to hashing, to
+ * the kernel's network stack, and to a volume server on the same host. */
 uint32_t cgroup_default_loops(void);
 
 /* The number after `key` in the file dir/name of /proc or /sys, or `otherwise`.  The key "" gives the first word. */
