@@ -152,12 +152,10 @@ static void issue_tickets(struct partition *part)
 
 /* ---- ending ---- */
 
-void partition_cancel(struct partition_call *call)
+void calls_cancel(struct partition_call *call)
 {
     struct partition_exchange *x = call->exchange;
 
-    if (call->envelope != NULL)
-        proxy_cancel(call);
     if (x == NULL)
         return;
     call->exchange = NULL;
@@ -173,7 +171,7 @@ static void finish(struct partition_exchange *x, int rc, struct bytes response, 
 {
     struct partition_call *call = x->call;
 
-    partition_cancel(call);
+    calls_cancel(call);
     call->error = error;
     call->done(call, rc, response);
 }
@@ -559,7 +557,7 @@ void calls_release(struct partition *part)
 {
     for (struct partition_exchange *x = LIST_FIRST(&part->calls.all), *next; x != NULL; x = next) {
         next = LIST_NEXT(x, link);
-        partition_cancel(x->call);
+        calls_cancel(x->call);
     }
     calls_redirect(part);
 }

@@ -57,6 +57,14 @@ int partition_start(struct partitions *p, struct partition_call *call)
     return part != NULL ? calls_start(part, call, kinds[call->kind]) : DFS_ENOMEM;
 }
 
+void partition_cancel(struct partition_call *call)
+{
+    if (call->envelope != NULL)
+        proxy_cancel(call);
+    else
+        calls_cancel(call);
+}
+
 void partitions_derive_key(const struct partitions *p, struct partition_key *key)
 {
     peer_key_derive(p->secret, key->index, key->id, key->secret);
@@ -64,17 +72,7 @@ void partitions_derive_key(const struct partitions *p, struct partition_key *key
 
 struct partitions_view partitions_view(const struct partitions *p)
 {
-    if (p->proxy != NULL)
-        return proxy_view(p->proxy);
-    bool has_company = loop_now_ms(p->loop) < p->company_ms;
-
-    return (struct partitions_view){
-        .count = p->count,
-        .gateways = 1 + (uint32_t)max_u64(p->placement.member_count, has_company),
-        .held = placement_load(p),
-        .is_cut_off = placement_is_cut_off(p),
-        .collections = &p->collections,
-    };
+    return p->proxy != NULL ? proxy_view(p->proxy) : placement_view(p);
 }
 
 /* ---- stopping ---- */

@@ -48,13 +48,33 @@ static bool has_tenure(const struct partitions *p, uint32_t index, enum tenure t
     return p->all[index] != NULL && p->all[index]->tenure == tenure;
 }
 
-uint32_t placement_load(const struct partitions *p)
+static uint32_t held_count(const struct partitions *p)
 {
     uint32_t load = 0;
 
     for (uint32_t i = 0; i < p->count; i++)
         load += has_tenure(p, i, TENURE_HELD);
     return load;
+}
+
+static bool is_cut_off(const struct partitions *p)
+{
+    const struct placement *s = &p->placement;
+
+    return s->ping_since_ms != 0 && loop_now_ms(p->loop) >= s->ping_since_ms + CUT_OFF_MS;
+}
+
+struct partitions_view placement_view(const struct partitions *p)
+{
+    bool has_company = loop_now_ms(p->loop) < p->company_ms;
+
+    return (struct partitions_view){
+        .count = p->count,
+        .gateways = 1 + (uint32_t)max_u64(p->placement.member_count, has_company),
+        .held = held_count(p),
+        .is_cut_off = is_cut_off(p),
+        .collections = &p->collections,
+    };
 }
 
 /* ---- members ---- */
@@ -179,7 +199,7 @@ static void make_offer(void *arg)
 {
     struct partitions *p = arg;
     struct placement *s = &p->placement;
-    uint32_t load = placement_load(p), index = p->count - 1;
+    uint32_t load = held_count(p), index = p->count - 1;
     const struct member *receiver = s->member_count > 0 ? choose_receiver(s, load) : NULL;
 
     if (receiver == NULL || loop_now_ms(p->loop) < s->settled_ms)
@@ -202,7 +222,7 @@ int placement_serve_offer(struct partition *part, const struct peer_entry *offer
     uint64_t now_ms = partition_now_ms(part);
 
     if (offer->ticket.session != p->options.client->holder || p->is_stopping || part->tenure != TENURE_NONE ||
-        now_ms < p->placement.declines_ms || placement_load(p) + 2 > offer->ticket.counter)
+        now_ms < p->placement.declines_ms || held_count(p) + 2 > offer->ticket.counter)
         return DFS_EBUSY;
     for (uint32_t i = 0; i < p->count; i++)
         if (has_tenure(p, i, TENURE_OPENING))
@@ -273,7 +293,7 @@ static void on_ping_response(struct peer_call *c, int rc, const struct peer_entr
     (void)entries, (void)count;
     if (rc == 0 && c->response.header.sender == s->pinged) {
         s->ping_since_ms = 0;
-    } else if (target != NULL && placement_is_cut_off(p) && log_every(&s->ping_gate, TROUBLE_LOG_MS, &suppressed)) {
+    } else if (target != NULL && is_cut_off(p) && log_every(&s->ping_gate, TROUBLE_LOG_MS, &suppressed)) {
         peer_call_explain(c, rc, target->member.address, why);
         log_warning("this gateway is not ready, because it cannot call all partitions: %s", why);
     }
@@ -311,13 +331,6 @@ static void send_ping(struct partitions *p)
     int rc = peer_call_start(p, &s->ping, target->address, 0);
     if (rc != 0)
         on_ping_response(&s->ping, rc, NULL, 0);
-}
-
-bool placement_is_cut_off(const struct partitions *p)
-{
-    const struct placement *s = &p->placement;
-
-    return s->ping_since_ms != 0 && loop_now_ms(p->loop) >= s->ping_since_ms + CUT_OFF_MS;
 }
 
 /* ---- heartbeats ---- */
@@ -428,7 +441,7 @@ void placement_stop(struct partitions *p)
 
     loop_timer_cancel(&s->heartbeat_timer);
     loop_timer_cancel(&s->offer_timer);
-    partition_cancel(&s->heartbeat);
+    calls_cancel(&s->heartbeat);
     peer_call_release(&s->offer);
     peer_call_release(&s->ping);
 }

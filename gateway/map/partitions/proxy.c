@@ -172,7 +172,7 @@ static void on_done(struct partition_call *call, int rc, struct bytes response)
     }
     if (counted_bytes(e) != 0)
         x->unread_bytes += counted_bytes(e);
-    e->view = partitions_view(x->owner);
+    e->view = placement_view(x->owner);
     e->collections = x->owner->collections;
     send_later(&x->results, &e->trip, on_result);
 }
@@ -211,7 +211,7 @@ static void on_cancel(struct message *m)
 
     if (e->state == PARKED)
         TAILQ_REMOVE(&e->proxy->parked, e, link);
-    partition_cancel(&e->call);
+    calls_cancel(&e->call);
     send_later(&e->proxy->results, &e->cancel, on_cancel_confirmed);
 }
 

@@ -248,6 +248,8 @@ void calls_init(struct partition *part);
 void calls_step(struct partition *part);
 /* Like partition_start(), for any kind of request. */
 int calls_start(struct partition *part, struct partition_call *call, enum peer_entry_kind kind);
+/* Like partition_cancel(), for a call that calls_start() has started. */
+void calls_cancel(struct partition_call *call);
 /* Whether calls wait, and their holder is unknown, has failed or is silent. */
 bool calls_need_lookup(struct partition *part);
 /* The holder has changed: what was sent to the previous one is sent again. */
@@ -303,9 +305,7 @@ int placement_serve_offer(struct partition *part, const struct peer_entry *offer
 void placement_looked_up(struct partition *part);
 void placement_opened(struct partition *part);
 void placement_open_failed(struct partition *part);
-/* See partitions_view. */
-bool placement_is_cut_off(const struct partitions *p);
-/* The number of partitions that this gateway holds. */
-uint32_t placement_load(const struct partitions *p);
+/* Like partitions_view(), but not for a proxy. */
+struct partitions_view placement_view(const struct partitions *p);
 
 #endif
