@@ -19,7 +19,7 @@ from kit.client import metric
 from kit.cluster import ReplicaCluster
 from kit.s3.client import MIB, PART_MIN, UNSIGNED, document, etag_of, read_response
 from kit.s3.servers import S3Gateway
-from kit.s3.sts import DISCOVERY, EllipticKey, Issuer, assume, deny, policy, web_identity
+from kit.s3.sts import DISCOVERY, FORM, EllipticKey, Issuer, assume, deny, policy, signer_for_sts, web_identity
 from kit.system import free_port, run
 from kit.wait import PATIENCE_S
 
@@ -228,9 +228,20 @@ def a_stop_completes_the_requests_of_all_loops(c):
         gateway.p.wait(PATIENCE_S)
 
 
+def a_stop_ends_a_backlog(c):
+    """The loops end while requests wait for their turn.  Those of STS are complete before their first lookup."""
+    for loops in 1, 2:
+        with new_gateway(f'-loops={loops}', '-stopTimeout=1', env={'DFS_TEST_S3_SLEEP_MS': '100'}) as gateway:
+            request = signer_for_sts(gateway.client()).prepare('POST', '', '', b'Action=AssumeRole&Version=2011-06-15', FORM)
+            for _ in range(200):
+                begin(gateway, request)
+        c.equal(f'errors with -loops={loops}', [x for x in gateway.warnings() if x.startswith('E')], [])
+
+
 checks = Checks()
 with ReplicaCluster(o.dfs, servers=1).up(0) as s:
     run_cases(checks, [the_option, changes_of_buckets_reach_all_loops, removed_credentials_end_on_all_loops, loops_share_the_keys_of_an_issuer,
                        uploads_share_the_pool, documents_share_their_budget, the_limit_of_connections, metrics_count_all_loops,
-                       large_results_wait_for_a_slow_loop, a_stop_completes_the_requests_of_all_loops, calls_are_cancelled])
+                       large_results_wait_for_a_slow_loop, a_stop_completes_the_requests_of_all_loops, a_stop_ends_a_backlog,
+                       calls_are_cancelled])
 checks.done()

@@ -65,8 +65,11 @@ struct s3_request *s3_request_new(struct s3_gateway *g, struct http_req *http)
     return r;
 }
 
+/* While the HTTP server is freed, it still gives turns to connections.  No response can come then, so it ends their requests. */
 void s3_request_await_response(struct s3_request *r)
 {
+    if (!loop_is_current(r->gateway->loop))
+        return;
     r->waits_for_response = true;
     LIST_INSERT_HEAD(&r->gateway->awaiting, r, awaiting);
     http_req_hold(r->http);
