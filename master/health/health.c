@@ -24,6 +24,7 @@
 
 #define EVERY_MS 500u
 #define BETWEEN_SLICES_MS 10u
+#define BETWEEN_PROBE_STEPS_MS 2u
 #define ASK_EVERY_MS 1000u
 /* How long a follower waits for the leader's list, and goes on showing the last one. */
 #define LEADER_MS 4000u
@@ -55,6 +56,7 @@ struct health {
 
     /* on the leader */
     struct probes probes;
+    struct loop_timer probe_timer;
     struct mirror_reports mirrors;
     uint64_t changed_ms;
     uint64_t reported_ms; /* since when all servers have reported after that change; 0 = they have not */
@@ -352,6 +354,14 @@ void health_serve(struct master_server *m, struct http_req *r, void (*serve)(str
 
 /* ---- lifecycle ---- */
 
+static void step_probes(void *arg)
+{
+    struct health *h = arg;
+
+    if (master_leads(h->master) && !h->master->draining && probes_step(h->master, &h->probes))
+        loop_timer_set(&h->probe_timer, BETWEEN_PROBE_STEPS_MS);
+}
+
 static void on_timer(void *arg)
 {
     struct health *h = arg;
@@ -375,8 +385,8 @@ static void on_timer(void *arg)
             h->rest_until_ms = h->reuse_until_ms;
             writes_retry_growth(m, &writes);
         }
-        if (master_leads(m) && !m->draining)
-            probes_run(m, &h->probes);
+        probes_begin_run(m, &h->probes);
+        step_probes(h);
     }
     if (may_ask(h) && !h->asking && now_ms >= h->ask_ms)
         ask_leader(h);
@@ -394,6 +404,7 @@ int health_new(struct master_server *m, struct health **out)
     findings_init(&h->shown, m->self, m->start_s);
     STAILQ_INIT(&h->waiters);
     loop_timer_init(&h->wait_timer, m->loop, on_wait_over, h);
+    loop_timer_init(&h->probe_timer, m->loop, step_probes, h);
     loop_timer_init(&h->timer, m->loop, on_timer, h);
     loop_timer_set(&h->timer, EVERY_MS);
     *out = h;
@@ -413,6 +424,7 @@ void health_free(struct health *h)
     if (h == NULL)
         return;
     loop_timer_release(&h->timer);
+    loop_timer_release(&h->probe_timer);
     loop_timer_release(&h->wait_timer);
     text_release(&h->response);
     free(h);

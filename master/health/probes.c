@@ -21,6 +21,7 @@
 /* No assign gives out this key (SEQUENCER_KEY_END), so the sample token opens no file. */
 #define SAMPLE_FILE "4294967295,fffffffffffffff000000001"
 #define NODES_PER_RUN 256u
+#define NODES_PER_STEP       16u
 /* Each HTTP probe opens a connection, so a larger cluster relies on the probes between its servers. */
 #define HTTP_PROBE_NODES_MAX 256u
 #define HTTP_PROBE_EVERY_MS 3500u
@@ -180,16 +181,22 @@ static void probe_node(struct master_server *m, const struct probes *all, struct
     ping(m, n);
 }
 
-void probes_run(struct master_server *m, struct probes *p)
+void probes_begin_run(const struct master_server *m, struct probes *p)
+{
+    p->left = (uint32_t)min_u64(m->topology.node_count, NODES_PER_RUN);
+}
+
+bool probes_step(struct master_server *m, struct probes *p)
 {
     const struct topology *t = &m->topology;
 
-    for (uint32_t i = 0; i < t->node_count && i < NODES_PER_RUN; i++) {
+    for (uint32_t i = 0; i < NODES_PER_STEP && p->left > 0; i++, p->left--) {
         struct data_node *n = t->node_array[p->cursor++ % t->node_count];
 
         if (n->up && node_health_of(n) != NULL)
             probe_node(m, p, n);
     }
+    return p->left > 0;
 }
 
 bool probes_are_current(const struct probes *p, const struct data_node *n)

@@ -36,10 +36,13 @@ struct probes {
     uint64_t epoch;                 /* incremented when a server joins or leaves, or the leader changes */
     struct replica_placement pairs; /* a digit is nonzero if a replication in use has replicas at that distance */
     uint32_t cursor;                /* into the topology's nodes */
+    uint32_t left;                  /* servers that the current run has yet to visit */
 };
 
-/* Starts the probes that are due, a bounded number per call.  Only on the leader. */
-void probes_run(struct master_server *m, struct probes *p);
+/* Begins a run over a bounded number of servers. */
+void probes_begin_run(const struct master_server *m, struct probes *p);
+/* Starts the due probes of the run's next few servers.  Returns whether more remain.  Only on the leader. */
+bool probes_step(struct master_server *m, struct probes *p);
 /* Whether all probes of the server, which is up and has a node_health, have a result for the current epoch. */
 bool probes_are_current(const struct probes *p, const struct data_node *n);
 

@@ -18,6 +18,7 @@
 #include "master/heartbeat/membership.h"
 #include "master/heartbeat/node_reach.h"
 #include "master/master.h"
+#include "master/repair/repair_nodes.h"
 #include "master/sets/controller.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/legacy_shards.h"
@@ -137,6 +138,8 @@ static void check_legacy_nodes(struct master_server *m, const struct grpc_call *
 static void take_uuids(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
+    if (!repair_nodes_follow_uuids(n))
+        topology_set_uuids(&m->topology, n, NULL, 0);
     for (struct node_uuid *u = n->uuids; u < n->uuids + n->uuid_count; u++) {
         u->placeholder = hb->n_disks > 0;
         for (size_t i = 0; i < hb->n_disks; i++)

@@ -389,7 +389,7 @@ static void record_unused_losses(struct repair *r, struct repair_node *d)
 
     if (!d->now.heard || !controller_sees_live(d->node))
         return;
-    for (uint32_t i = 0; i < DATA_NODE_UUIDS_MAX; i++) {
+    for (uint32_t i = 0; i < d->dir_count; i++) {
         uint32_t before = d->dirs[i].location;
         bool exists = i < d->node->uuid_count && !d->node->uuids[i].placeholder;
 

@@ -45,6 +45,8 @@ bool disk_drain_mark(struct repair *r, struct repair_node *d)
 
 static void tally(struct repair_node *d, uint32_t dir, const struct work_item *w, const struct condition *v, uint64_t done_bytes)
 {
+    if (dir >= d->dir_count) /* the report is from before the server released directories */
+        return;
     struct dir_tally *t = &d->dirs[dir].now;
 
     t->volumes++;

@@ -238,6 +238,7 @@ static void repair_verify(const struct repair *r)
         const struct repair_node *d = r->repair_nodes.all[i];
 
         CHECK(repair_nodes_find(&r->repair_nodes, d->url) == d && (d->node == NULL || d->node->repair_node == d));
+        CHECK(d->node == NULL || d->node->uuid_count <= d->dir_count);
         CHECK(d->trial.all.bytes == 0 && d->trial.all.slots == 0); /* a dry run leaves no reservation */
     }
 }
@@ -252,10 +253,10 @@ static void on_timer(void *arg)
         loop_timer_set(&r->timer, r->leader_epoch == 0 ? IDLE_MS : GATHER_POLL_MS);
         return;
     }
-    if (r->round.phase == ROUND_OVER)
-        begin_round(r);
     do {
-        if (r->round.phase == ROUND_COUNTING)
+        if (r->round.phase == ROUND_OVER)
+            begin_round(r);
+        else if (r->round.phase == ROUND_COUNTING)
             count_next(r);
         else
             act_next(r);

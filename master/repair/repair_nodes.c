@@ -42,13 +42,42 @@ struct repair_node *repair_nodes_at(struct repair_nodes *ds, const char *url)
     return d;
 }
 
+static bool reserve_dirs(struct repair_node *d, uint32_t count)
+{
+    if (count <= d->dir_count)
+        return true;
+    struct repair_dir *dirs = reallocarray(d->dirs, count, sizeof *dirs);
+
+    if (dirs == NULL)
+        return false;
+    memset(dirs + d->dir_count, 0, (count - d->dir_count) * sizeof *dirs);
+    d->dirs = dirs;
+    d->dir_count = count;
+    return true;
+}
+
 struct repair_node *repair_nodes_of(struct repair_nodes *ds, struct data_node *n)
 {
-    if (n->repair_node == NULL)
-        n->repair_node = repair_nodes_at(ds, n->url);
-    if (n->repair_node != NULL)
-        n->repair_node->node = n;
+    struct repair_node *d = n->repair_node == NULL ? repair_nodes_at(ds, n->url) : NULL;
+
+    if (d != NULL && reserve_dirs(d, n->uuid_count)) {
+        d->node = n;
+        n->repair_node = d;
+    }
     return n->repair_node;
+}
+
+bool repair_nodes_follow_uuids(const struct data_node *n)
+{
+    return n->repair_node == NULL || reserve_dirs(n->repair_node, n->uuid_count);
+}
+
+static void free_node(void *node)
+{
+    struct repair_node *d = node;
+
+    free(d->dirs);
+    free(d);
 }
 
 void repair_nodes_release(struct repair_nodes *ds)
@@ -56,7 +85,7 @@ void repair_nodes_release(struct repair_nodes *ds)
     for (uint32_t i = 0; i < ds->count; i++)
         if (ds->all[i]->node != NULL)
             ds->all[i]->node->repair_node = NULL;
-    tdestroy(ds->by_url, free);
+    tdestroy(ds->by_url, free_node);
     free(ds->all);
     free(ds->choice);
     *ds = (struct repair_nodes){0};
@@ -178,7 +207,7 @@ bool repair_node_dir_has_room(const struct repair_node *d, uint32_t dir, uint64_
 {
     const struct disk_report *disk = data_node_disk(d->node, dir);
 
-    return (disk == NULL || disk->free_slots > d->dirs[dir].trial.slots) &&
+    return dir < d->node->uuid_count && (disk == NULL || disk->free_slots > d->dirs[dir].trial.slots) &&
            spare_bytes(d, dir) > (double)bytes + (double)bytes / SPARE_PART;
 }
 

@@ -71,8 +71,9 @@ struct repair_node {
         bool away, drained;
         uint32_t lost_location;
         uint64_t went_s, corrupt, repaired;
-    } told;                                      /* already recorded in the history */
-    struct repair_dir dirs[DATA_NODE_UUIDS_MAX]; /* indexed like its uuids */
+    } told;                  /* already recorded in the history */
+    struct repair_dir *dirs; /* indexed like its uuids */
+    uint32_t dir_count;      /* the most uuids that it has had */
 };
 
 /* Zeroed, there are none. */
@@ -88,6 +89,8 @@ struct repair_node *repair_nodes_find(const struct repair_nodes *ds, const char 
 /* Find or create; NULL if out of memory. */
 struct repair_node *repair_nodes_at(struct repair_nodes *ds, const char *url);
 struct repair_node *repair_nodes_of(struct repair_nodes *ds, struct data_node *n);
+/* Call it when the server's uuids have changed.  False if out of memory; it must then give them up. */
+bool repair_nodes_follow_uuids(const struct data_node *n);
 /* Before the topology is released. */
 void repair_nodes_release(struct repair_nodes *ds);
 /* Sorts `all`: those whose disks of that type are emptiest first. */

@@ -167,20 +167,27 @@ static void a_drained_replica_gets_the_best_other_directory(void **state)
                                   {.number = 1, .device = 0, .free_slots = 1},
                                   {.number = 2, .device = 2, .free_slots = 2},
                                   {.number = 3, .device = 3, .free_slots = 1}};
-    struct repair_node d = {.node = &nodes[0]};
+    struct repair_nodes ds = {0};
+    struct repair_node *d;
 
     (void)state;
-    nodes[0] = (struct data_node){.up = true, .uuids = dirs, .uuid_count = 4, .disks = disks, .disk_count = 4};
-    assert_int_equal(repair_node_other_dir(&d, 0, DISK_TYPE_HDD, 800), 2); /* the first device may be failing */
-    assert_int_equal(repair_node_other_dir(&d, 0, DISK_TYPE_HDD, 990), 1);
-    assert_int_equal(repair_node_other_dir(&d, 0, DISK_TYPE_ANY, 800), 3);
-    d.dirs[0].trial = (struct promise){4500, 1}; /* the second directory shares that space */
-    assert_int_equal(repair_node_other_dir(&d, 2, DISK_TYPE_HDD, 800), DIR_NONE);
-    assert_int_equal(repair_node_other_dir(&d, 2, DISK_TYPE_HDD, 8), 1);
+    nodes[0] = (struct data_node){.up = true, .uuids = dirs, .uuid_count = 1, .disks = disks, .disk_count = 4};
+    assert_non_null(d = repair_nodes_of(&ds, &nodes[0]));
+    d->dirs[0].shards = 7;
+    nodes[0].uuid_count = 4;
+    assert_true(repair_nodes_follow_uuids(&nodes[0]) && d->dir_count == 4 && d->dirs[0].shards == 7 && d->dirs[3].shards == 0);
+    assert_false(repair_node_dir_has_room(d, 4, 0));
+    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_HDD, 800), 2); /* the first device may be failing */
+    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_HDD, 990), 1);
+    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_ANY, 800), 3);
+    d->dirs[0].trial = (struct promise){4500, 1}; /* the second directory shares that space */
+    assert_int_equal(repair_node_other_dir(d, 2, DISK_TYPE_HDD, 800), DIR_NONE);
+    assert_int_equal(repair_node_other_dir(d, 2, DISK_TYPE_HDD, 8), 1);
     dirs[1].draining = true;
-    assert_int_equal(repair_node_other_dir(&d, 2, DISK_TYPE_HDD, 8), DIR_NONE);
-    d.now.local_bytes = 9000;
-    assert_int_equal(repair_node_other_dir(&d, 0, DISK_TYPE_ANY, 8), DIR_NONE);
+    assert_int_equal(repair_node_other_dir(d, 2, DISK_TYPE_HDD, 8), DIR_NONE);
+    d->now.local_bytes = 9000;
+    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_ANY, 8), DIR_NONE);
+    repair_nodes_release(&ds);
 }
 
 static void the_replica_that_an_operator_moves_is_the_one_that_leaves(void **state)
