@@ -130,10 +130,16 @@ static void merge_report(const struct cluster_check *e, const struct data_node *
         merge_finding(e, h->list[i]);
 }
 
+/* A firewall may hide thousands of servers.  Those that the list has no room for are only counted, so they get no text. */
 static void report_unreachable(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
+    const struct finding *last = &e->out->list[FINDINGS_MAX - 1];
 
+    if (e->out->count == FINDINGS_MAX && last->kind == f.kind && last->severity == f.severity) {
+        findings_add(e->out, &f);
+        return;
+    }
     finding_say(f.what, "The master %s cannot reach the volume server %s at its gRPC port %u: no volume can be created there.",
                 e->master->self, n->url, n->addr.grpc_port);
     finding_say(f.doing, "The master retries every few seconds. The last error: %s.", n->health->probe.error);

@@ -413,7 +413,7 @@ void fsm_sets_mark_unconfirmed(struct fsm_sets *s)
 
 uint32_t fsm_sets_in_collection(const struct fsm_sets *s, uint64_t collection)
 {
-    if (fsm_sets_count(s, collection) == 0) /* health checks ask every second for collections that do not exist */
+    if (fsm_sets_count(s, collection) == 0) /* the leader often asks for collections that do not exist */
         return 0;
     ROWS_EACH(row, s)
         if (row->collection == collection && !(row->flags & SET_IS_DELETED))

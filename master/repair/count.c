@@ -16,6 +16,27 @@
 #define OUT_OF_SHAPE                                                                                                               \
     (TRAIT(UNDER_REPLICATED) | TRAIT(BACKFILLING) | TRAIT(OVER_REPLICATED) | TRAIT(MISPLACED) | TRAIT(MOVING) | TRAIT(CHANGING))
 
+/* Returns the i-th server of a walk.  Without prefetching, a walk over thousands waits for memory for several milliseconds. */
+static struct repair_node *walk_to(const struct repair_nodes *ds, uint32_t i)
+{
+    if (i + 2 * TOPOLOGY_NODES_AHEAD < ds->count) {
+        const struct repair_node *far = ds->all[i + 2 * TOPOLOGY_NODES_AHEAD], *d = ds->all[i + TOPOLOGY_NODES_AHEAD];
+        const struct data_node *near = ds->all[i + TOPOLOGY_NODES_AHEAD / 2]->node;
+
+        __builtin_prefetch(&far->node);
+        __builtin_prefetch(&far->now.heard);
+        __builtin_prefetch(&far->last.heard);
+        __builtin_prefetch(&far->dirs);
+        __builtin_prefetch(d->dirs);
+        data_node_prefetch(d->node);
+        if (near != NULL) {
+            __builtin_prefetch(near->uuids);
+            controller_prefetch(near);
+        }
+    }
+    return ds->all[i];
+}
+
 bool count_begin(struct repair *r)
 {
     const char *host = NULL;
@@ -24,7 +45,7 @@ bool count_begin(struct repair *r)
     TOPOLOGY_FOREACH_NODE (n, &r->master->topology)
         repair_nodes_of(&r->repair_nodes, n);
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
-        struct repair_node *d = r->repair_nodes.all[i];
+        struct repair_node *d = walk_to(&r->repair_nodes, i);
 
         d->now = (struct node_tally){.heard = repair_node_is_up(d) && (!d->node->keeps_sets || controller_sees_live(d->node))};
         if (d->now.heard)
@@ -32,7 +53,7 @@ bool count_begin(struct repair *r)
     }
     drain_mark(r);
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
-        struct repair_node *d = r->repair_nodes.all[i];
+        struct repair_node *d = walk_to(&r->repair_nodes, i);
 
         d->now.open = d->now.heard && repair_node_is_open(d);
         changed |= (d->now.open && !d->last.open) || (d->now.draining && !d->last.draining);
@@ -470,7 +491,7 @@ void count_end(struct repair *r)
     uint64_t last_went_ms = 0;
 
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
-        struct repair_node *d = r->repair_nodes.all[i];
+        struct repair_node *d = walk_to(&r->repair_nodes, i);
 
         if (d->now.in == 0 || d->now.in != d->last.in || d->now.done_bytes != d->last.done_bytes)
             d->progress_ms = planner_now_ms(r);

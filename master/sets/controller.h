@@ -58,6 +58,8 @@ bool controller_is_idle(const struct controller *k);
 uint32_t controller_location(struct controller *k, const struct data_node *n, uint32_t dir);
 /* Whether the server has a live Attend stream, so that it can receive a replica. */
 bool controller_sees_live(const struct data_node *n);
+/* Begins to load what controller_sees_live() and controller_location() read. */
+void controller_prefetch(const struct data_node *n);
 /* The bandwidth that its disks allow for background work; 0 = not reported. */
 uint64_t controller_background_bytes_per_s(const struct data_node *n);
 

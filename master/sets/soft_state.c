@@ -276,6 +276,14 @@ bool controller_sees_live(const struct data_node *n)
            a->controller->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS;
 }
 
+void controller_prefetch(const struct data_node *n)
+{
+    if (n->session == NULL)
+        return;
+    __builtin_prefetch(n->session->locations);
+    __builtin_prefetch(&n->session->stream);
+}
+
 static bool is_fenced(const struct controller *k, const struct location_note *p)
 {
     const struct session *a = p->owner;

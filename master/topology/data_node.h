@@ -195,6 +195,19 @@ void data_node_set_unnamed(struct data_node *n, char *const *collections, size_t
 /* Whether it may still report a volume of this collection. */
 bool data_node_may_name(const struct data_node *n, const char *collection);
 
+/* Begins to load the fields that walks over all servers read.  NULL is allowed. */
+static inline __attribute__((always_inline)) void data_node_prefetch(const struct data_node *n)
+{
+    if (n == NULL)
+        return;
+    __builtin_prefetch(&n->uuids);
+    __builtin_prefetch(&n->up);
+    __builtin_prefetch(&n->named_all);
+    __builtin_prefetch(&n->maintenance);
+    __builtin_prefetch(&n->health);
+    __builtin_prefetch(&n->ping_fails);
+}
+
 /* Whether its version protects the volumes of a collection with that role. */
 static inline bool data_node_supports(const struct data_node *n, enum collection_role role)
 {

@@ -32,7 +32,8 @@ int topology_init(struct topology *t, uint64_t size_limit_bytes)
     t->bucket_count = FIRST_BUCKETS;
     t->buckets = calloc(t->bucket_count, sizeof *t->buckets);
     t->layouts = calloc(TOPOLOGY_LAYOUT_BUCKETS, sizeof *t->layouts);
-    t->node_array = calloc(TOPOLOGY_NODES_MAX + 1, sizeof *t->node_array); /* pages that stay untouched cost nothing */
+    /* Pages that stay untouched cost nothing. */
+    t->node_array = calloc(TOPOLOGY_NODES_MAX + 1 + TOPOLOGY_NODES_AHEAD, sizeof *t->node_array);
     if (t->buckets == NULL || t->layouts == NULL || t->node_array == NULL) {
         topology_release(t);
         return DFS_ENOMEM;

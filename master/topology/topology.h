@@ -138,8 +138,12 @@ struct topology {
     struct topology_sets sets;
 };
 
+/* A walk prefetches the server that is this far ahead, so node_array ends with as many more NULLs. */
+#define TOPOLOGY_NODES_AHEAD 8u
 /* For frequent walks whose order does not matter: several times faster than the list, where each step waits for memory. */
-#define TOPOLOGY_FOREACH_NODE(n, t) for (struct data_node **n##_at = (t)->node_array, *(n); ((n) = *n##_at) != NULL; n##_at++)
+#define TOPOLOGY_FOREACH_NODE(n, t)                                                                                                \
+    for (struct data_node **n##_at = (t)->node_array, *(n); ((n) = *n##_at) != NULL;                                               \
+         data_node_prefetch(n##_at++[TOPOLOGY_NODES_AHEAD]))
 
 #define TOPOLOGY_LAYOUT_BUCKETS 1024u
 /* Limits on the memory that heartbeats can make us use. */

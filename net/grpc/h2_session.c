@@ -1,8 +1,10 @@
 /* HTTP/2 connections: settings and callbacks of the nghttp2 session, keepalive, draining, floods. */
 #include <stdlib.h>
+#include <sys/mman.h>
 
 #include "needle/err.h"
 #include "net/grpc/h2_internal.h"
+#include "net/sys/memory.h"
 
 /* Settings entries and unsent answers to PING and SETTINGS that a peer may cause; beyond, nghttp2 gives up on it. */
 #define SETTINGS_ENTRIES_MAX 32
@@ -10,6 +12,8 @@
 /* Streams that a client may reset at once, and per second for long; a burst of all that it may have open is honest. */
 #define RESETS_BURST 4096
 #define RESETS_PER_S 200
+/* The payload of a frame, and the least that nghttp2 allocates to send one. */
+#define FRAME_BYTES          16384u
 
 /* Returned once the connection is over, so that nghttp2 stops reading what is left. */
 static int stop_or(const struct h2 *h, int rv)
@@ -164,8 +168,42 @@ static int submit_settings(struct h2 *h, uint32_t streams_max)
     return 0;
 }
 
+/* ---- memory ---- */
+
+static void *on_malloc(size_t n, void *user_data)
+{
+    (void)user_data;
+    return malloc(n);
+}
+
+static void on_free(void *p, void *user_data)
+{
+    (void)user_data;
+    free(p);
+}
+
+static void *on_calloc(size_t count, size_t n, void *user_data)
+{
+    (void)user_data;
+    return calloc(count, n);
+}
+
+/* Each session has a buffer for a whole frame, of which heartbeats use a few hundred bytes.  The heap supplies pages that were in
+ * use before, so those inside a new buffer are returned to the kernel.  This saves a master 7 KB for each server. */
+static void *on_realloc(void *old, size_t n, void *user_data)
+{
+    (void)user_data;
+    bool is_new_frame = old == NULL && n >= FRAME_BYTES;
+    char *p = realloc(old, n);
+    size_t page = memory_page_bytes(), before = -(uintptr_t)p % page;
+    if (p != NULL && is_new_frame && n >= before + page)
+        (void)madvise(p + before, (n - before) / page * page, MADV_DONTNEED);
+    return p;
+}
+
 int h2_session_new(struct h2 *h, uint32_t streams_max)
 {
+    nghttp2_mem mem = {.malloc = on_malloc, .free = on_free, .calloc = on_calloc, .realloc = on_realloc};
     int rc = DFS_ENOMEM;
     nghttp2_option *option = NULL;
     nghttp2_session_callbacks *cb = callbacks_new();
@@ -176,8 +214,8 @@ int h2_session_new(struct h2 *h, uint32_t streams_max)
     nghttp2_option_set_max_settings(option, SETTINGS_ENTRIES_MAX);
     nghttp2_option_set_max_outbound_ack(option, ACKS_QUEUED_MAX);
     nghttp2_option_set_stream_reset_rate_limit(option, RESETS_BURST, RESETS_PER_S);
-    int rv = h->server ? nghttp2_session_server_new2(&h->session, cb, h, option)
-                       : nghttp2_session_client_new2(&h->session, cb, h, option);
+    int rv = h->server ? nghttp2_session_server_new3(&h->session, cb, h, option, &mem)
+                       : nghttp2_session_client_new3(&h->session, cb, h, option, &mem);
     if (rv != 0)
         goto done;
     rc = submit_settings(h, streams_max);

@@ -85,6 +85,11 @@ static void a_drop_voids_what_was_on_its_way(void **state)
     fsm_sets_mark_unconfirmed(&a.sets);
     assert_true(found(UINT32_MAX).flags == (SET_IS_DELETED | SET_IS_DROPPED) && found(UINT32_MAX).count == 2);
     assert_true(found(2).flags == SET_IS_UNCONFIRMED && !fsm_sets_in_collection(&a.sets, 1));
+
+    struct fsm_sets without_rows = a.sets; /* a collection that has no volume is not searched for */
+
+    without_rows.rows.pages = NULL;
+    assert_true(fsm_sets_in_collection(&a.sets, 0) != 0 && fsm_sets_in_collection(&without_rows, 1) == 0);
 }
 
 static void its_bytes_stay(void **state)
