@@ -118,7 +118,7 @@ DIRECTORY_MAY_INCLUDE = {
     'master/health': {'master', 'master/coding', 'master/inventory', 'master/policy/raise.h', 'master/raft', 'master/repair', 'master/sets',
                       'master/topology'},
     'master/heartbeat': {'master', 'master/api', 'master/assign', 'master/raft', 'master/health', 'master/sets', 'master/topology',
-                         'master/vacuum'},
+                         'master/vacuum', 'master/repair/repair_nodes.h'},
     'master/repair': {'master', 'master/sets', 'master/topology'},
     'master/sets': {'master', 'master/assign', 'master/raft', 'master/raft/shards', 'master/heartbeat', 'master/topology'},
     'master/topology': set(),
