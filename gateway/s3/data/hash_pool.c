@@ -58,11 +58,26 @@ static uint32_t batch_size(const struct hash_pool *p, uint32_t idle)
     return each >= MD5_LANES_MIN && md5_has_lanes() ? (uint32_t)min_u64(each, MD5_LANES) : 1;
 }
 
+/* Eight lanes cost as much as three.  So if there are enough uploads to fill them, jobs wait for each other while they can. */
+static bool should_wait(const struct hash_pool *p)
+{
+    const struct hash_job *j;
+
+    if (p->job_count >= MD5_LANES || p->upload_count < MD5_LANES * p->threads->count || !md5_has_lanes())
+        return false;
+    STAILQ_FOREACH(j, &p->jobs, link)
+    if (!j->may_wait)
+        return false;
+    return true;
+}
+
 static void dispatch(struct hash_pool *p)
 {
     uint32_t idle;
 
     for (struct hash_batch *b = p->batches; p->job_count > 0 && p->threads->pool != NULL && (idle = idle_threads(p)) > 0; b++) {
+        if (should_wait(p))
+            return;
         if (b->count != 0)
             continue;
         *b = (struct hash_batch){
@@ -86,6 +101,15 @@ void hash_pool_submit(struct hash_pool *p, struct hash_job *j)
     STAILQ_INSERT_TAIL(&p->jobs, j, link);
     p->job_count++;
     if (!p->is_reporting)
+        dispatch(p);
+}
+
+void hash_pool_hurry(struct hash_pool *p, struct hash_job *j)
+{
+    bool might_wait = j->may_wait;
+
+    j->may_wait = false;
+    if (might_wait && !p->is_reporting)
         dispatch(p);
 }
 

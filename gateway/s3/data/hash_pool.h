@@ -15,6 +15,7 @@
 struct hash_job {
     struct digests *digests; /* with an MD5 */
     struct bytes in;         /* not empty; the owner may extend it while the job runs */
+    bool may_wait;           /* for other jobs, because its owner waits for something else too; see hash_pool_hurry() */
     /* The first `bytes` of the input have been hashed, which is at least one.  The owner submits the rest again. */
     void (*done)(struct hash_job *j, size_t bytes);
 
@@ -33,6 +34,7 @@ struct hash_pool {
     struct hash_threads *threads;
     STAILQ_HEAD(, hash_job) jobs;
     uint32_t job_count, batch_count;
+    uint32_t upload_count; /* that may submit jobs; they count themselves */
     bool is_reporting; /* jobs that are submitted meanwhile wait for each other, so that they stay together */
     struct hash_batch {
         struct work work;
@@ -53,6 +55,8 @@ void hash_pool_release(struct hash_pool *p);
 
 /* Never calls done() itself. */
 void hash_pool_submit(struct hash_pool *p, struct hash_job *j);
+/* Clears may_wait.  The job need not have been submitted. */
+void hash_pool_hurry(struct hash_pool *p, struct hash_job *j);
 /* Runs other work on the same threads.  The caller sets run() and done(). */
 void hash_pool_run(struct hash_pool *p, struct work *w);
 

@@ -104,7 +104,10 @@ static uint32_t needle_bytes(const struct upload *u, uint32_t content_bytes)
 /* Releases all that the request no longer needs and no thread uses. */
 static void stop(struct upload *u)
 {
+    if (!u->has_stopped && u->bytes_max > INLINE_BYTES_MAX)
+        u->data->hashes.upload_count--;
     u->has_stopped = true;
+    hash_pool_hurry(&u->data->hashes, &u->hash);
     for (struct slot *s = u->slots; s < u->slots + SLOTS; s++) {
         chunk_put_cancel(&s->put);
         memory_lease_end(&u->data->memory, &s->larger->lease);
@@ -403,6 +406,10 @@ static void advance_hashing(struct upload *u)
         if (!is_closed && (s->state != SLOT_FILLING || s->buffer->room < s->capacity))
             return;
         u->hash.in = bytes_of(s->buffer->lease.buffer + s->hashed, s->filled - s->hashed);
+        if (s->state == SLOT_FILLED || s->state == SLOT_WRITTEN)
+            hash_pool_hurry(&u->data->hashes, &u->hash);
+        else
+            u->hash.may_wait = true;
         if (u->is_hashing || (!is_closed && u->hash.in.n < HASH_BYTES_MIN))
             return;
         if (u->hash.in.n != 0 && u->bytes > INLINE_BYTES_MAX) {
@@ -609,6 +616,7 @@ static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const
         u->next_nonce = rand_u64();
     }
     s3_add_cleanup(r, &u->cleanup);
+    u->data->hashes.upload_count += bytes_max > INLINE_BYTES_MAX;
     if (bytes_max != 0)
         grant_pool_prepare(&u->data->grants, r->bucket->entry->partition);
     return u;
