@@ -336,7 +336,7 @@ const struct option option_table[] = {
      "Maximum data per directory that may be waiting for writeback.", NULL},
     {"writeCache", NULL, IN(VOLUME) | WAS_IGNORED, OPTION_CHOICE, VOLUME(write_cache), 0, 0, 0, "auto|on|off", "auto", NULL,
      "Whether files of 256 KB or more are written through the page cache. With auto, they are while memory is free or while they "
-     "are read back soon.",
+     "are read back soon. Bulk uploads to S3 are cached only if they are read back soon.",
      NULL},
     {"zeroAheadMB", NULL, IN(VOLUME), OPTION_U64, VOLUME(zero_ahead_bytes), MB, 0, 64, NULL, "1", "MB",
      "Maximum size of the area that is zeroed ahead of a volume's data, to speed up small flushed writes; 0 disables this.", NULL},

@@ -33,6 +33,7 @@ struct load {
     uint64_t pause_ms;
     uint64_t read_each, read_after; /* every n-th is read ten times, so many writes later; 0: none is */
     uint64_t readers_until;         /* 0: they stay */
+    bool needs_credit;
 };
 
 /* How many of the last 1,000 of 4,000 go through the cache. */
@@ -43,7 +44,7 @@ static uint64_t cached(const struct fixture *f, struct load l)
 
     write_cache_init(c, f->dir);
     for (uint64_t key = 1; key <= 4000; key++) {
-        bool takes = write_cache_takes(c, MB, key * l.pause_ms);
+        bool takes = write_cache_takes(c, MB, l.needs_credit, key * l.pause_ms);
         bool reads = l.read_each != 0 && key % l.read_each == 0 && (l.readers_until == 0 || key < l.readers_until);
 
         assert_true(takes || key > BURST);
@@ -63,6 +64,13 @@ static void only_a_heavy_load_on_memory_in_use_goes_past(void **state)
     set_file(*state, "proc/meminfo", IN_USE);
     assert_int_equal(cached(*state, (struct load){.pause_ms = 100}), 1000);
     assert_int_equal(cached(*state, (struct load){.pause_ms = 2}), 0);
+}
+
+static void some_records_need_credit_while_memory_is_unused(void **state)
+{
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .needs_credit = true}), 0);
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 100, .needs_credit = true}), 1000);
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .read_each = 3, .read_after = 1000, .needs_credit = true}), 1000);
 }
 
 /* No time passes, so the kernel's figures are read only once. A quarter of the available memory stays free. */
@@ -136,7 +144,7 @@ static void the_engine_follows_its_readers(void **state)
     if (disk_direct_block(volume_gen_peek(store_find(f->e.store, VOLUME))->fd, &(uint32_t){0}) != 0)
         skip(); /* temporary files are in memory here */
     /* All credit is spent in a far future, so that the time which this test takes earns none. */
-    assert_true(write_cache_takes(c, WRITE_CACHE_BURST_BYTES, (uint64_t)1 << 44));
+    assert_true(write_cache_takes(c, WRITE_CACHE_BURST_BYTES, false, (uint64_t)1 << 44));
     assert_true(put_goes_direct(f, 2));
     assert_true(put_goes_direct(f, 3));
     assert_int_equal(engine_check(&f->e, fid_of(2), f->data, MB), 0);
@@ -147,6 +155,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(only_a_heavy_load_on_memory_in_use_goes_past, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(some_records_need_credit_while_memory_is_unused, setup, fixture_free),
         cmocka_unit_test_setup_teardown(a_burst_takes_no_more_than_the_unused_memory, setup, fixture_free),
         cmocka_unit_test_setup_teardown(readers_bring_the_cache_back, setup, fixture_free),
         cmocka_unit_test_setup_teardown(control_groups_limit_memory, setup, fixture_free),

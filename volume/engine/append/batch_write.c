@@ -142,14 +142,15 @@ static bool is_mostly_large(const struct append_batch *b)
 static bool goes_direct(const struct append_batch *b)
 {
     struct store_shared *s = b->volume->shared;
+    bool needs_credit = volume_role(b->volume) == COLLECTION_S3;
 
     if (!is_mostly_large(b) || s->options.write_cache == WRITE_CACHE_ON)
         return false;
     if (s->options.write_cache == WRITE_CACHE_OFF)
         return true;
     /* A write that is acknowledged before its flush must not wait for the disk. */
-    return b->sync &&
-           (volume_avoids_page_cache(b->volume) || !write_cache_takes(&s->write_cache, b->large_bytes, clock_mono_ms()));
+    return b->sync && (volume_avoids_page_cache(b->volume) ||
+                       !write_cache_takes(&s->write_cache, b->large_bytes, needs_credit, clock_mono_ms()));
 }
 
 void append_batch_end_run(struct append_batch *b)

@@ -41,7 +41,7 @@ static bool fits_unused_memory_locked(const struct write_cache *c, uint64_t byte
     return c->memory.free_bytes >= c->memory.available_bytes / RESERVE_PART + bytes;
 }
 
-bool write_cache_takes(struct write_cache *c, uint64_t bytes, uint64_t now_ms)
+bool write_cache_takes(struct write_cache *c, uint64_t bytes, bool needs_credit, uint64_t now_ms)
 {
     pthread_mutex_lock(&c->lock);
     look_at_memory_locked(c, now_ms);
@@ -50,7 +50,8 @@ bool write_cache_takes(struct write_cache *c, uint64_t bytes, uint64_t now_ms)
         c->credit_at_ms = now_ms;
     }
     earn_locked(c, READ_EARNS * atomic_exchange(&c->asked_bytes, 0), READ_BURSTS * WRITE_CACHE_BURST_BYTES);
-    bool takes = fits_unused_memory_locked(c, bytes) || c->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES);
+    bool takes =
+        c->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES) || (!needs_credit && fits_unused_memory_locked(c, bytes));
     if (takes) /* until the kernel is asked again */
         c->memory.free_bytes -= min_u64(c->memory.free_bytes, bytes);
     c->credit_bytes -= min_u64(c->credit_bytes, bytes);

@@ -4,7 +4,8 @@
  * its length, whichever way it goes.  Credit comes from
  *   time      a light load, and the start of a burst, stay in memory
  *   readers   a record that is read while memory could still hold it earns four times its length, once
- * So a heavy load bypasses the cache when memory is in use, unless a quarter of it is read again soon.
+ * So a heavy load bypasses the cache when memory is in use, unless a quarter of it is read again soon.  The chunks of S3
+ * always need credit: bulk uploads are common there, and filling unused memory can cost more than all their other work.
  *
  * One per store, since its directories share the memory.  Any thread; nothing here waits for a disk.  Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_WRITE_CACHE_H
@@ -38,8 +39,9 @@ struct write_cache {
 void write_cache_init(struct write_cache *c, const char *root);
 void write_cache_release(struct write_cache *c);
 
-/* Returns whether `bytes` of large records should go through the cache. now_ms is monotonic. */
-bool write_cache_takes(struct write_cache *c, uint64_t bytes, uint64_t now_ms);
+/* Returns whether `bytes` of large records should go through the cache. needs_credit: even while memory is unused. now_ms is
+ * monotonic. */
+bool write_cache_takes(struct write_cache *c, uint64_t bytes, bool needs_credit, uint64_t now_ms);
 /* Reports that a large record was stored, by either path. */
 void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key);
 /* Reports a client's read of a large record. Takes no lock, and writes shared memory only for the record's first read. */
