@@ -20,6 +20,7 @@
 #include "net/addr.h"
 #include "net/health/process_metrics.h"
 #include "net/keyring.h"
+#include "net/local_store.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/tls/handshake_slots.h"
@@ -217,6 +218,8 @@ static int start_volume(struct process *p)
         rc = volume_server_start(p->volume);
     if (rc == 0)
         show_metrics(p, true);
+    if (config_runs_gateway(c, c->cmd, CMD_S3) && strcmp(config_gateway(c, CMD_S3)->masters, o.masters) != 0)
+        local_store_set(NULL); /* the gateway may serve another cluster, in which the same ids name other needles */
     return rc;
 }
 

@@ -38,6 +38,7 @@
 #include "volume/maintenance/scrub.h"
 #include "volume/read/handlers_read.h"
 #include "volume/read/image_response.h"
+#include "volume/read/local_reads.h"
 #include "volume/read/relay.h"
 #include "volume/repair/fetch.h"
 #include "volume/repair/peer_calls.h"
@@ -82,6 +83,7 @@ struct volume_server {
     struct shard_client *shard_client;
     struct shard_content shard_content;
     struct data_path data;
+    struct local_reads local_reads;
     struct legacy_watch *legacy;
     struct legacy_shards *legacy_shards;
     struct scrub *scrub;
@@ -365,6 +367,8 @@ static int new_health(struct volume_server *s)
 
 static void connect_data_path(struct volume_server *s)
 {
+    local_reads_init(&s->local_reads, &s->data);
+    local_store_set(&s->local_reads.store);
     s->data.node = &s->node;
     s->data.store = s->store;
     s->data.sets = s->sets;
@@ -794,6 +798,7 @@ void volume_server_free(struct volume_server *s)
 {
     if (s == NULL)
         return;
+    local_store_set(NULL);
     atomic_store(&s->node.stopping, true);
     disks_stop(s->disks);
     budget_stop(s->budget);

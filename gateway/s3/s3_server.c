@@ -251,6 +251,7 @@ static int listen_for_clients(struct s3_server *s)
     h.host = o->ip_bind;
     h.port = o->port;
     h.tls = TLS_S3;
+    h.unpaced_local = true;
     h.arg = &s->gateway;
     h.server_header = SERVER_HEADER;
     h.max_connections = connection_limit(o);

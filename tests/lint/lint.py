@@ -56,6 +56,7 @@ ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_health',
+    'read/cached_read',
     'location/store_directories',
     'trash/trash',
     'store_quarantine',

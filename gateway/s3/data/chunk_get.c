@@ -157,8 +157,82 @@ static void on_stall(void *arg)
 {
     struct chunk_get *g = arg;
 
-    if (g->is_paused)
+    if (g->is_local && g->local.offered != 0)
+        loop_timer_set(&g->stall, PAUSE_MAX_MS);
+    else if (g->is_local)
+        local_get_end(&g->local);
+    else if (g->is_paused)
         object_cancel(&g->op);
+}
+
+static void start_receiving(struct chunk_get *g)
+{
+    struct chunk_memory *m = &g->data->memory;
+    bool is_tight = !chunk_memory_has_room(m, SHARE_READ, WINDOW_BYTES);
+    uint32_t most = is_tight ? WINDOW_BYTES_MIN : chunk_memory_is_ample(m, SHARE_READ) ? WINDOW_BYTES_MAX : WINDOW_BYTES;
+
+    g->window.share = is_tight ? SHARE_NONE : SHARE_READ;
+    g->window.bytes = (uint32_t)min_u64(g->to - g->at, most);
+    g->rc = memory_lease_start(m, &g->window);
+    if (g->rc == 0)
+        read_rest(g);
+}
+
+/* ---- sending from a file ---- */
+
+/* What fits into a window is received, because it is then verified before any of it is sent. */
+static bool start_local(struct chunk_get *g)
+{
+    if (!g->takes_files || g->key != NULL || g->left <= WINDOW_BYTES_MAX ||
+        !local_get_start(&g->local, &g->fid, g->needle_bytes, g->from, g->to))
+        return false;
+    g->window.share = SHARE_NONE;
+    g->window.bytes = LOCAL_TAIL_BYTES;
+    g->rc = memory_lease_start(&g->data->memory, &g->window);
+    loop_timer_set(&g->stall, PAUSE_MAX_MS);
+    return true;
+}
+
+static void continue_by_http(struct chunk_get *g)
+{
+    const struct local_get *l = &g->local;
+
+    g->is_local = false;
+    g->offset = g->at = l->at;
+    g->left = g->to - g->at;
+    g->has_handed = g->at != g->from;
+    g->has_promise = l->is_whole;
+    g->crc = l->crc;
+    g->promised_crc = l->stored_crc;
+    loop_timer_cancel(&g->stall);
+    memory_lease_end(&g->data->memory, &g->window);
+    start_receiving(g);
+}
+
+static int next_local_piece(struct chunk_get *g, struct http_piece *out)
+{
+    const struct local_get *l = &g->local;
+    int rc = local_get_next(&g->local, g->window.buffer, out);
+
+    if (rc == DFS_EUNAVAILABLE) {
+        continue_by_http(g);
+        g->is_awaited = true;
+        return g->rc != 0 ? g->rc : DFS_EAGAIN;
+    }
+    if (rc != 0)
+        record_failure(g, rc, dfs_err_text(rc));
+    else if (out->is_file)
+        loop_timer_set(&g->stall, PAUSE_MAX_MS);
+    else if (l->is_whole && l->crc != l->stored_crc)
+        record_failure(g, DFS_ECORRUPT, "its cached pages do not match the checksum that the volume server has stored");
+    else
+        g->left = 0;
+    return g->rc;
+}
+
+void chunk_get_unsent(struct chunk_get *g, uint64_t bytes, int err)
+{
+    local_get_unsent(&g->local, (uint32_t)bytes, err);
 }
 
 /* ---- the owner's side ---- */
@@ -187,14 +261,9 @@ void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *ch
     g->handed = g->released = g->filled = g->crc = g->mismatches = 0;
     g->has_promise = g->has_handed = g->is_paused = g->is_awaited = false;
     loop_timer_init(&g->stall, d->gateway->loop, on_stall, g);
-
-    bool is_tight = !chunk_memory_has_room(&d->memory, SHARE_READ, WINDOW_BYTES);
-    uint32_t most = is_tight ? WINDOW_BYTES_MIN : chunk_memory_is_ample(&d->memory, SHARE_READ) ? WINDOW_BYTES_MAX : WINDOW_BYTES;
-    g->window.share = is_tight ? SHARE_NONE : SHARE_READ;
-    g->window.bytes = (uint32_t)min_u64(g->to - g->from, most);
-    g->rc = memory_lease_start(&d->memory, &g->window);
-    if (g->rc == 0)
-        read_rest(g);
+    g->is_local = start_local(g);
+    if (!g->is_local)
+        start_receiving(g);
 }
 
 /* The owner has used all that it has had, so what is left in the window moves to its front. */
@@ -213,10 +282,12 @@ static void make_room(struct chunk_get *g)
         object_resume(&g->op);
 }
 
-int chunk_get_next(struct chunk_get *g, struct bytes *out)
+int chunk_get_next(struct chunk_get *g, struct http_piece *out)
 {
     if (g->rc != 0 || g->left == 0)
         return g->rc != 0 ? g->rc : 1;
+    if (g->is_local)
+        return next_local_piece(g, out);
 
     uint32_t available = g->released - g->handed, frame = g->offset / FRAME_BYTES;
     uint32_t n = g->key != NULL ? cipher_frame_bytes(g->size, frame) : available;
@@ -226,7 +297,7 @@ int chunk_get_next(struct chunk_get *g, struct bytes *out)
         return DFS_EAGAIN;
     }
     char *piece = g->window.buffer + g->handed;
-    *out = bytes_of(piece, n);
+    *out = (struct http_piece){.mem = bytes_of(piece, n)};
     if (g->key != NULL) {
         int rc = cipher_decrypt_frame(g->key, g->nonce, g->size, frame, piece);
         uint32_t skipped = g->offset % FRAME_BYTES;
@@ -235,12 +306,12 @@ int chunk_get_next(struct chunk_get *g, struct bytes *out)
             record_failure(g, rc, rc == DFS_ECORRUPT ? "an encrypted frame is not authentic" : dfs_err_text(rc));
             return rc;
         }
-        *out = bytes_of(piece + skipped, min_u64(n - CIPHER_TAG_BYTES - skipped, g->left));
+        out->mem = bytes_of(piece + skipped, min_u64(n - CIPHER_TAG_BYTES - skipped, g->left));
     }
     g->has_handed = true;
     g->handed += n;
-    g->offset += (uint32_t)out->n;
-    g->left -= (uint32_t)out->n;
+    g->offset += (uint32_t)out->mem.n;
+    g->left -= (uint32_t)out->mem.n;
     return 0;
 }
 
@@ -249,6 +320,7 @@ void chunk_get_end(struct chunk_get *g)
     if (g->data == NULL)
         return;
     object_cancel(&g->op);
+    local_get_end(&g->local);
     loop_timer_release(&g->stall);
     memory_lease_end(&g->data->memory, &g->window);
     g->data = NULL;

@@ -1,13 +1,16 @@
 /* Streams a range of one chunk through a small buffer, decrypts it, and waits out outages.  If a replica fails, the read continues
- * at another where it has stopped.  Private to this directory; the gateway's loop. */
+ * at another where it has stopped.  It begins with the file of this process's volume server, if local_get.h can use that.
+ * Private to this directory; the gateway's loop. */
 #ifndef DFS_GATEWAY_S3_DATA_CHUNK_GET_H
 #define DFS_GATEWAY_S3_DATA_CHUNK_GET_H
 
 #include "gateway/s3/data/context.h"
+#include "gateway/s3/data/local_get.h"
 
 /* Its owner zeroes it once. */
 struct chunk_get {
     const struct s3_body_key *key; /* borrowed */
+    bool takes_files;              /* the owner accepts pieces that are ranges of a file */
     /* After DFS_EAGAIN, chunk_get_next() may now return something else.  The owner may end the read in here. */
     void (*ready)(void *arg);
     void *arg;
@@ -24,7 +27,8 @@ struct chunk_get {
     uint32_t crc, promised_crc;
     uint32_t mismatches;
     int rc;
-    bool has_promise, has_handed, is_paused, is_awaited;
+    bool has_promise, has_handed, is_paused, is_awaited, is_local;
+    struct local_get local;
     struct object_op op;
     struct loop_timer stall;
 };
@@ -36,7 +40,9 @@ void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *ch
 /* 0: *out is the next piece, which is valid until the next call.  The last piece comes only after the checksum has been verified.
  * 1: the range has ended.  DFS_EAGAIN: ready() will be called.  DFS_ENOTFOUND: no replica has the chunk.  DFS_EUNAVAILABLE:
  * there was no progress for S3_OUTAGE_MS.  DFS_ECORRUPT, DFS_EDENIED, DFS_ENOMEM. */
-int chunk_get_next(struct chunk_get *g, struct bytes *out);
+int chunk_get_next(struct chunk_get *g, struct http_piece *out);
+/* The last `bytes` of the latest piece, which was in a file, were not sent: see unsent() of struct http_source. */
+void chunk_get_unsent(struct chunk_get *g, uint64_t bytes, int err);
 /* Ends the read in any state.  It may then be started again. */
 void chunk_get_end(struct chunk_get *g);
 

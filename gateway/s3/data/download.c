@@ -1,11 +1,12 @@
 /* Sends an extent as the body of a response.  The status is sent only when the first piece has been read. */
 #include "gateway/s3/data/body_reader.h"
 #include "gateway/s3/data/data.h"
+#include "gateway/s3/data/local_get.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
 /* The kernel copies what is sent into pages of its own.  With few of them queued, they are reused while the CPU has them cached,
- * and a slow client does not hold megabytes. */
+ * and a slow client does not hold megabytes.  Pieces of a file are not copied, and are cheaper without this limit. */
 #define UNSENT_BYTES_MAX (128u << 10)
 
 struct download {
@@ -14,8 +15,8 @@ struct download {
     struct body_reader *reader;
     uint64_t length;
     s3_step *begin;
-    struct bytes first; /* until the HTTP server has taken it */
-    bool has_begun;
+    struct http_piece first; /* until the HTTP server has taken it */
+    bool has_begun, is_bounded;
 };
 
 /* After an error, the HTTP server closes the connection before the announced length is reached. */
@@ -23,9 +24,20 @@ static int next_piece(struct http_source *source, struct http_piece *out)
 {
     struct download *d = CONTAINER_OF(source, struct download, source);
 
-    *out = (struct http_piece){.mem = d->first};
-    d->first = BYTES_NONE;
-    return out->mem.n != 0 ? 0 : body_reader_next(d->reader, &out->mem);
+    *out = d->first;
+    d->first = (struct http_piece){0};
+
+    int rc = http_piece_bytes(out) != 0 ? 0 : body_reader_next(d->reader, out);
+    if (rc == 0 && out->mem.n > LOCAL_TAIL_BYTES && !d->is_bounded) {
+        d->is_bounded = true;
+        http_req_bound_unsent(d->request->http, UNSENT_BYTES_MAX);
+    }
+    return rc;
+}
+
+static void on_unsent(struct http_source *source, uint64_t bytes, int err)
+{
+    body_reader_unsent(CONTAINER_OF(source, struct download, source)->reader, bytes, err);
 }
 
 static void end_source(struct http_source *source)
@@ -44,14 +56,13 @@ static void begin_response(struct download *d)
         s3_fail(r, body_reader_error(d->reader));
     else if (!s3_has_ended(r))
         d->begin(r);
-    if (!s3_has_ended(r) && d->first.n != d->length) {
+    if (!s3_has_ended(r) && d->first.mem.n != d->length) {
         d->has_begun = true;
-        http_req_bound_unsent(r->http, UNSENT_BYTES_MAX);
         http_reply_source(r->http, &d->source, d->length);
         return;
     }
     if (!s3_has_ended(r))
-        http_reply_bytes(r->http, d->first);
+        http_reply_bytes(r->http, d->first.mem);
     body_reader_end(d->reader);
 }
 
@@ -75,8 +86,8 @@ void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step
     if (d == NULL)
         return;
     *d = (struct download){.request = r, .length = from->length, .begin = begin};
-    d->source = (struct http_source){.next = next_piece, .free = end_source};
-    d->reader = body_reader_start(r, from, on_ready, d);
+    d->source = (struct http_source){.next = next_piece, .free = end_source, .unsent = on_unsent};
+    d->reader = body_reader_start(r, from, !http_req_is_tls(r->http), on_ready, d);
     if (d->reader != NULL)
         begin_response(d);
 }

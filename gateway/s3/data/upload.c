@@ -68,7 +68,7 @@ struct upload {
     struct s3_data *data;
     s3_part_step *next;
     struct body_reader *source; /* of a copy */
-    struct bytes unused;        /* of the source's last piece */
+    struct http_piece unused;   /* of the source's last piece */
     uint64_t bytes, bytes_max;
     uint32_t chunk_count; /* that have been filled */
     uint32_t hashed_chunks;
@@ -517,14 +517,14 @@ static void advance(struct upload *u)
 static void read_source(struct upload *u)
 {
     while (!u->has_stopped && !u->is_blocked && !u->has_all) {
-        int rc = u->unused.n != 0 ? 0 : body_reader_next(u->source, &u->unused);
+        int rc = u->unused.mem.n != 0 ? 0 : body_reader_next(u->source, &u->unused);
 
         if (rc == DFS_EAGAIN)
             break;
         if (rc == 0) {
-            size_t n = fill(u, u->unused);
+            size_t n = fill(u, u->unused.mem);
 
-            u->unused = bytes_of(u->unused.p + n, u->unused.n - n);
+            u->unused.mem = bytes_of(u->unused.mem.p + n, u->unused.mem.n - n);
         } else if (rc == 1) {
             end_content(u);
         } else {
@@ -641,7 +641,7 @@ void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__Che
 
     if (u == NULL || !digests_begin(&u->digests, r, true, checksum))
         return;
-    u->source = body_reader_start(r, from, on_source_ready, u);
+    u->source = body_reader_start(r, from, false, on_source_ready, u);
     if (u->source != NULL)
         read_source(u);
 }

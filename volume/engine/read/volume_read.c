@@ -15,9 +15,11 @@
 #include "net/sys/log.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/cached_read.h"
 #include "volume/engine/read/direct_buffer.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/store.h"
+#include "volume/engine/store_internal.h"
 #include "volume/engine/trash/segment.h"
 
 /* A HEAD reads records up to this whole: that is as cheap as two calls, and tells the CRC for the ETag whatever form is stored. */
@@ -402,6 +404,28 @@ int needle_read_start(struct needle_read *r)
     if (rc != 0 && rc != DFS_EAGAIN)
         needle_read_release(r);
     return rc;
+}
+
+static bool locate_large(struct needle_read *r)
+{
+    r->volume = store_find(r->store, r->fid.volume_id);
+    if (r->volume == NULL || !collection_holds_content(volume_role(r->volume)))
+        return false;
+    r->gen = volume_gen_ref(r->volume);
+    return refusal(r->volume, r->gen) == 0 && !needle_map_may_block(r->gen->map) && locate(r, r->gen) == 0 &&
+           needle_read_is_large(r->record_bytes);
+}
+
+bool cached_read_open(struct needle_read *r, struct http_piece *data)
+{
+    struct epoch *epoch = r->store->shared.epoch;
+    struct epoch_slot *slot;
+
+    if (epoch_register(epoch, &slot) != 0)
+        return false;
+    bool is_found = locate_large(r);
+    epoch_unregister(epoch, slot);
+    return is_found && needle_read_open_known(r, data);
 }
 
 void needle_read_release(struct needle_read *r)

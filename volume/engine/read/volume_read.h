@@ -38,6 +38,8 @@ int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached);
 int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s);
 /* After needle_read_ends(), on a loop: 0 when the data may be sent as it lies in the page cache; DFS_EAGAIN: the pool checks. */
 int needle_read_large_ready(struct needle_read *r);
+/* The rest of cached_read_open(), once the record is located. */
+bool needle_read_open_known(struct needle_read *r, struct http_piece *data);
 /* Pool: the next part of the check; sets r->step to NEEDLE_READ_READY when it is through, and r->rc. */
 void needle_read_check_part(struct needle_read *r);
 /* On the loop, when r has come back from the pool for good: reads that have followed its check go on. */

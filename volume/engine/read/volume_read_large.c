@@ -17,6 +17,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/cached_read.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
 
@@ -402,6 +403,32 @@ int needle_read_fill(const struct needle_read *r, const struct http_piece *p, vo
     int rc = volume_gen_read(r->gen, buf, n, p->file_pos);
 
     return rc != 0 ? needle_read_failed(r, r->gen, rc) : 0;
+}
+
+bool needle_read_open_known(struct needle_read *r, struct http_piece *data)
+{
+    if (!known_records_has(&r->gen->known, r->pos) || needle_read_ends(r, r->gen, true, clock_wall_s()) != 0 ||
+        !known_and_resident(r))
+        return false;
+    write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
+    file_piece(r, 0, r->needle.data_bytes, data);
+    return true;
+}
+
+/* As in needle_read_piece(), the mark is looked at last. */
+bool cached_read_is_valid(const struct needle_read *r, uint64_t off, uint64_t bytes)
+{
+    return disk_resident(r->gen->residency, r->large->data_pos + off, bytes) && known_records_has(&r->gen->known, r->pos);
+}
+
+int cached_read_copy(const struct needle_read *r, uint64_t off, void *buf, size_t bytes)
+{
+    uint64_t pos = r->large->data_pos + off;
+
+    if (disk_read_cached(r->gen->fd, buf, bytes, pos) == 0)
+        return 0;
+    known_records_forget(&r->gen->known, r->pos);
+    return needle_read_fill(r, &(struct http_piece){.file_pos = pos}, buf, bytes);
 }
 
 void needle_read_unsent(struct needle_read *r, int err)

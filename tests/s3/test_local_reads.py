@@ -1,0 +1,168 @@
+"""A gateway sends large chunks from the files of the volume server in its own process, and continues by HTTP when it cannot.  The
+cases depend on the real page cache."""
+import contextlib
+import http.client
+import os
+import pathlib
+import random
+import socket
+import sys
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit import dat
+from kit.checks import Checks, arguments, run_cases
+from kit.client import NoResponse, ask, metric
+from kit.s3.client import MIB
+from kit.s3.servers import S3Cluster, S3Server
+from kit.system import temp_dir
+from kit.wait import eventually
+
+o = arguments(__doc__)
+B, CHUNK = 'local', 4 * MIB
+OPTIONS = ['-volume.writeCache=on', '-accessLog=access.log']
+DATA = random.Random(5).randbytes(4 * CHUNK)  # more than the sockets of a stalled client hold
+LAST = DATA[-CHUNK:]
+
+
+@contextlib.contextmanager
+def serving(*options):
+    with S3Server(o.dfs, [*OPTIONS, *options]).up() as server, server.client() as s3:
+        s3.create_bucket(B)
+        s3.put(B, 'key', DATA).must()
+        yield server, s3
+
+
+def outcome_of_get(s3):
+    try:
+        r = s3.get(B, 'key')
+    except NoResponse:
+        return 'incomplete'
+    return r.outcome if r.status != 200 else 'right' if r.body == DATA else 'WRONG'
+
+
+@contextlib.contextmanager
+def stalled_get(s3):
+    """Yields a function that reads the rest of the response."""
+    def finish():
+        try:
+            return 'right' if response.read() == DATA else 'WRONG'
+        except (http.client.IncompleteRead, ConnectionError):
+            return 'incomplete'
+
+    with s3.connect() as connection, http.client.HTTPResponse(connection) as response:
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 256 << 10)
+        connection.sendall(s3.prepare('GET', B, 'key').head())
+        response.begin()
+        yield finish
+
+
+def http_reads(server):
+    """How many large responses the volume server has sent."""
+    lines = [x.split() for x in pathlib.Path(server.directory, 'access.log').read_text().splitlines()]
+    return sum(x[-1] == 'volume' and x[5] == '"GET' and int(x[9]) > MIB // 4 for x in lines)
+
+
+def open_bytes(server):
+    return metric(server.volume, 'SeaweedFS_volumeServer_in_flight_download_size')
+
+
+def corrupt(server, content):
+    for path in server.dats().values():
+        for record in dat.records(path):
+            if record.data == content:
+                dat.flip_bit(path, record)
+
+
+def evict(server):
+    for path in server.dats().values():
+        with open(path, 'rb') as f:
+            os.fdatasync(f.fileno())
+            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def cached_chunks_need_no_request(c):
+    with serving() as (server, s3):
+        c.equal('a GET', outcome_of_get(s3), 'right')
+        for first, last in ((1, CHUNK - 2), (CHUNK - MIB + 3, 2 * CHUNK + MIB), (len(DATA) - MIB, len(DATA) - 1)):
+            c.ok(f'the range {first}-{last}', s3.get(B, 'key', {'Range': f'bytes={first}-{last}'}).body == DATA[first:last + 1])
+        with stalled_get(s3):
+            c.ok('a download counts as in flight', open_bytes(server) > 0)
+        c.ok('until its client disconnects', eventually(lambda: open_bytes(server) == 0))
+        c.equal('the exit status', server.end(), 0)
+        c.equal('requests to the volume server', http_reads(server), 0)
+
+
+def a_check_of_every_read_is_not_bypassed(c):
+    with serving('-volume.readCheck=always') as (server, s3):
+        corrupt(server, DATA[:CHUNK])
+        c.equal('a GET', outcome_of_get(s3), (500, 'InternalError'))
+
+
+def a_changed_page_never_completes_a_response(c):
+    with serving() as (server, s3):
+        corrupt(server, LAST)
+        c.equal('in the last chunk', outcome_of_get(s3), 'incomplete')
+        corrupt(server, DATA[:CHUNK])
+        c.equal('in the first chunk', outcome_of_get(s3), 'incomplete')
+        c.equal('the volume server then verifies the chunk', outcome_of_get(s3), (500, 'InternalError'))
+
+
+def a_read_outlasts_the_cache(c):
+    with serving() as (server, s3):
+        with stalled_get(s3) as finish:
+            evict(server)
+            c.equal('the pages are evicted during a GET', finish(), 'right')
+        c.equal('the next one', outcome_of_get(s3), 'right')
+        with stalled_get(s3) as finish:
+            corrupt(server, LAST)
+            evict(server)
+            c.equal('they are also corrupt on disk', finish(), 'incomplete')
+
+
+def a_stalled_client_holds_no_file(c):
+    with serving() as (server, s3):
+        with stalled_get(s3) as finish:
+            c.ok('the chunks are closed', eventually(lambda: open_bytes(server) == 0))
+            c.equal('the response', finish(), 'right')
+        c.ok('it has continued by HTTP', eventually(lambda: http_reads(server) > 0))
+
+
+def a_read_outlasts_a_vacuum(c):
+    with serving() as (server, s3), stalled_get(s3) as finish:
+        for volume_id, path in server.dats().items():
+            if (before := path.stat()).st_size > CHUNK:
+                garbage = f'{volume_id},0fffffff12345678'
+                c.equal('some garbage', (ask(server.volume, '/' + garbage, 'PUT', b'x')[0], server.delete(garbage)), (201, 202))
+                server.must('vacuum', str(volume_id))
+                c.ok('a file is replaced', path.stat().st_ino != before.st_ino)
+        c.equal('the response', finish(), 'right')
+
+
+def other_replicas_take_over(c):
+    with S3Cluster(o.dfs, OPTIONS).up() as cluster, cluster[0].client() as s3:
+        s3.create_bucket(B)
+        s3.put(B, 'key', DATA).must()
+        with stalled_get(s3) as finish:
+            corrupt(cluster[0], LAST)
+            evict(cluster[0])
+            c.equal('the local replica is corrupt on disk', finish(), 'right')
+        with stalled_get(s3) as finish:
+            cluster[0].kill()
+            c.equal('the process is killed', finish(), 'incomplete')
+        with cluster[1].client() as other:
+            c.equal('another gateway', outcome_of_get(other), 'right')
+
+
+def reads_without_waiting():
+    with open(os.path.join(temp_dir(), 'probe'), 'w+b', buffering=0) as f, contextlib.suppress(OSError):
+        f.write(b'x')
+        return os.preadv(f.fileno(), [bytearray(1)], 0, os.RWF_NOWAIT) == 1
+    return False
+
+
+checks = Checks()
+if not reads_without_waiting():
+    checks.skip_all('the file system of temporary files lacks RWF_NOWAIT')
+run_cases(checks, [cached_chunks_need_no_request, a_check_of_every_read_is_not_bypassed, a_changed_page_never_completes_a_response,
+                   a_read_outlasts_the_cache, a_stalled_client_holds_no_file, a_read_outlasts_a_vacuum, other_replicas_take_over])
+checks.done()

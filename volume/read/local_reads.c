@@ -1,0 +1,83 @@
+/* Applies to a local read what applies to a GET: the eligibility of the replica, the limit of downloads, and the metrics. */
+#include "volume/read/local_reads.h"
+
+#include <stdlib.h>
+
+#include "needle/check.h"
+#include "net/sys/clock.h"
+#include "volume/engine/read/cached_read.h"
+#include "volume/http/handlers.h"
+#include "volume/read/read_eligibility.h"
+
+/* The data of such a needle is not what a GET returns. */
+#define TRANSFORMED (NEEDLE_COMPRESSED | NEEDLE_CHUNK_MANIFEST)
+
+struct local_read {
+    struct local_needle needle;
+    struct data_path *data;
+    struct needle_read read;
+    uint64_t start_ns;
+    uint32_t counted_bytes;
+};
+
+static struct local_read *read_of(struct local_needle *n)
+{
+    return CONTAINER_OF(n, struct local_read, needle);
+}
+
+static struct local_needle *open_needle(struct local_store *s, const struct fid *fid, uint32_t bytes)
+{
+    struct data_path *data = CONTAINER_OF(s, struct local_reads, store)->data;
+    struct local_read *l = read_eligible_at_once(data->sets, fid->volume_id) ? calloc(1, sizeof *l) : NULL;
+    struct http_piece file;
+
+    if (l == NULL)
+        return NULL;
+    l->read.store = data->store;
+    l->read.fid = *fid;
+    if (!cached_read_open(&l->read, &file) || (l->read.needle.flags & TRANSFORMED) != 0 ||
+        !in_flight_try(&data->downloads, bytes)) {
+        needle_read_release(&l->read);
+        free(l);
+        return NULL;
+    }
+    l->needle = (struct local_needle){file.fd, file.file_pos, l->read.needle.data_bytes, l->read.data_crc};
+    l->data = data;
+    l->start_ns = clock_mono_ns();
+    l->counted_bytes = bytes;
+    server_metrics_file_begun(&data->metrics, HTTP_GET);
+    return &l->needle;
+}
+
+static bool may_send(struct local_needle *n, uint32_t offset, uint32_t bytes)
+{
+    const struct needle_read *r = &read_of(n)->read;
+
+    return !needle_read_withholds_space(r) && cached_read_is_valid(r, offset, bytes);
+}
+
+static int copy_part(struct local_needle *n, uint32_t offset, void *buf, uint32_t bytes)
+{
+    return cached_read_copy(&read_of(n)->read, offset, buf, bytes);
+}
+
+static void close_needle(struct local_needle *n, uint32_t sent_bytes, bool is_suspect)
+{
+    struct local_read *l = read_of(n);
+    struct server_metrics *m = &l->data->metrics;
+    int status = l->counted_bytes == n->data_bytes ? 200 : 206;
+
+    if (is_suspect)
+        needle_read_doubt(&l->read);
+    server_metrics_request(m, HTTP_GET, status, clock_mono_ns() - l->start_ns);
+    server_metrics_file_ended(m, HTTP_GET, status);
+    metric_add(&m->bytes_out, sent_bytes);
+    in_flight_give(&l->data->downloads, l->counted_bytes);
+    needle_read_release(&l->read);
+    free(l);
+}
+
+void local_reads_init(struct local_reads *l, struct data_path *data)
+{
+    *l = (struct local_reads){{open_needle, may_send, copy_part, close_needle}, data};
+}
