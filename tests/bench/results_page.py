@@ -182,7 +182,9 @@ def results_of(table, saved):
 def problems(r):
     notes = [' '.join(f"{name_of(x['kind'])} {x.get('skipped') or x['error']}".split())[:100] for x in r.rows if 'figures' not in x]
     notes += [f"requests to {name_of(x['kind'])} failed in `{x['test']}`" for x in r.rows if x.get('figures', {}).get('failed')]
-    return ['', report.paragraph(f"**Incomplete:** {'; '.join(dict.fromkeys(notes))}.")] if notes else []
+    notes += [f"{name_of(x['kind'])} read over 5 % of `{x['test']}` from the disk in a round" for x in r.rows
+              if x['test'] in ('get-4m', 'read-1m') and x['figures'].get('disk_share', 0) > 0.05]
+    return ['', report.paragraph(f"**Caution:** {'; '.join(dict.fromkeys(notes))}.")] if notes else []
 
 
 def section(table, saved):

@@ -75,12 +75,12 @@ def comparison(o):
     def load(server, test, connections, seconds, body_bytes=0, response_bytes=0):
         block_devices.wait_until_quiet()
         before_s, before_bytes = server.cpu_s(), server.disk_read_bytes()
-        r = clients.wrk(o.setup, server, 's3.lua', connections, seconds * o.scale, [heads / test, body_bytes], f'http://{address}')
+        r = clients.wrk(o.setup, server, 's3.lua', connections, seconds, [heads / test, body_bytes], f'http://{address}')
         block_devices.wait_until_quiet()
         if not r['requests_per_s'] or r['bytes_per_s'] < response_bytes * r['requests_per_s']:
             raise RuntimeError(f'{test} has not succeeded: {r}')
         return test, server.kind, {**clients.rate_of(r), 'cpu_ms': 1000 * (server.cpu_s() - before_s) / r['n'],
-                                   'disk_bytes': server.disk_read_bytes() - before_bytes}
+                                   'disk_share': response_bytes and (server.disk_read_bytes() - before_bytes) / r['n'] / response_bytes}
 
     def turn(kind):
         with contextlib.ExitStack() as stack:
@@ -94,16 +94,16 @@ def comparison(o):
                     for bucket in f'read{SMALL}', f'read{LARGE}', f'written{SMALL}', f'written{LARGE}':
                         s3.put(bucket).must()
             fill(SMALL)
-            yield load(server, 'get-4k', 64, 2, 0, SMALL)
+            yield load(server, 'get-4k', 64, 2 * o.scale, 0, SMALL)
             if not is_floor:
-                yield load(server, 'list', 4, 1, 0, 100 * READ_OBJECTS[SMALL] * o.scale)
-            yield load(server, 'put-4k', 64, 2, SMALL)
+                yield load(server, 'list', 4, o.scale, 0, 100 * READ_OBJECTS[SMALL] * o.scale)
+            yield load(server, 'put-4k', 64, 2 * o.scale, SMALL)
             if not is_floor:
                 yield 'memory', kind, {'mib': server.rss_mb()}
             fill(LARGE)
-            yield load(server, 'get-4m', 8, 2, 0, LARGE)
+            yield load(server, 'get-4m', 8, 2 * o.scale, 0, LARGE)
             servers.pause(o.scale)
-            yield load(server, 'put-4m', 8, 3, LARGE)
+            yield load(server, 'put-4m', 8, max(2, round(3 * o.scale)), LARGE)
 
     for number in range(o.rounds):
         if number % 3 == 0:  # a signature is valid for 15 minutes

@@ -133,22 +133,24 @@ def comparison(o):
         server.kind = kind
         return test, kind, clients.rate_of(clients.timed_benchmark(setup, server, 'write', MB if '1m' in test else KB, CLIENTS, seconds))
 
-    def read(test, server, connections):
+    def read(test, server, size, connections):
+        servers.settle()
+        if size == MB:  # a file may have left the page cache, or never have been in it
+            clients.dfs_benchmark(setup, server, 'read', size, 1, CLIENTS, ['-readSequentially'])
         path = pathlib.Path(setup.data, 'list.txt')
         path.write_text(''.join(path.read_text().splitlines(True)[:5000]))
-        servers.settle()
         before = server.disk_read_bytes()
         figures = clients.rate_of(clients.wrk(setup, server, 'get.lua', connections, seconds, [path]))
-        return test, server.kind, {**figures, 'disk_bytes': server.disk_read_bytes() - before}
+        return test, server.kind, {**figures, 'disk_share': (server.disk_read_bytes() - before) / (figures['n'] * size)}
 
     def one(kind):
         with block_devices.store(setup, kind) as server:
             if kind == 'weed':
                 yield write('1k', server, setup, 'weed-fsync')
             yield write('1k', server, setup, kind)
-            yield read('read-1k', server, MANY_CLIENTS)
+            yield read('read-1k', server, KB, MANY_CLIENTS)
             yield write('1m', server, setup, kind)
-            yield read('read-1m', server, CLIENTS)
+            yield read('read-1m', server, MB, CLIENTS)
         setup.folder()
 
     def two(kind):

@@ -47,7 +47,7 @@ c.equal('only a table of the README changes', without_table(readme), without_tab
 s3 = TABLES[0]
 save(s3, lambda kind, _: {'dfs': [400, 1], 'MinIO': [800]}.get(kind, [200]), {'test': '', 'kind': '', 'error': 'the section was stopped'})
 status, page, readme = render()
-c.ok('a stopped section is reported', status == 1 and '**Incomplete:** the section was stopped.' in page, page)
+c.ok('a stopped section is reported', status == 1 and '**Caution:** the section was stopped.' in page, page)
 c.ok('its complete rounds stay, and the winner is bold', '| GET 4 MiB, 8 clients | 400 | 200 | **800** | 200 | 0.50 |' in page, page)
 c.ok('a lower rate is a loss', '| S3 | PUT 4 KiB, 64 clients | 400 | MinIO 800 | 0.50 |' in page, page)
 c.ok('so is more CPU time', '|  | PUT 4 KiB, CPU ms | 400 | SeaweedFS 200 | 2.00 |' in page, page)
