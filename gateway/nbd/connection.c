@@ -742,7 +742,6 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
         export_share(&c->base, base);
     sock_move(&c->sock, sock, on_recv, on_send, c);
     LIST_INSERT_HEAD(&set->all, c, entry);
-    set->metrics->connections++;
     c->has_predecessor = true;
     if (awaits_predecessor(c)) {
         c->state = CONNECTION_PAUSED;

@@ -27,7 +27,8 @@ struct connections {
 void connections_init(struct connections *set, struct loop *loop, struct nbd_metrics *metrics, struct payload_budget *budget);
 
 /* Takes the socket of a finished handshake, and shares its export, and the base of its dirty bitmap if the session has one. client:
- * a name for the log; copied.  DFS_ENOMEM, and then the socket is untouched. */
+ * a name for the log; copied.  The connection takes over the handshake's place in metrics->connections, so that the first loop
+ * never finds it counted twice.  DFS_ENOMEM, and then the socket is untouched. */
 int connection_start(struct connections *set, struct sock *sock, const char *client, const struct nbd_session *session,
                      const struct export_user *export, const struct export_user *base);
 

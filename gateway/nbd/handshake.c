@@ -63,6 +63,8 @@ static uint64_t now_ms(const struct handshake *h)
 
 static void handshake_free(struct handshake *h)
 {
+    bool is_counted = h->sock.fd != -1; /* otherwise it has become a connection */
+
     sock_close(&h->sock, false);
     export_detach(&h->export);
     export_detach(&h->base);
@@ -71,7 +73,8 @@ static void handshake_free(struct handshake *h)
     text_release(&h->output);
     loop_timer_release(&h->timer);
     TAILQ_REMOVE(&h->set->all, h, entry);
-    h->set->exports->metrics->connections--;
+    if (is_counted)
+        h->set->exports->metrics->connections--;
     free(h);
 }
 

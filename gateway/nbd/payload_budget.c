@@ -7,8 +7,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-#define POOLED_MIN_BYTES (64u << 10) /* the pool would pass a smaller buffer to malloc() */
-#define PERIOD_MS        1000u
+#define PERIOD_MS 1000u
 
 void payload_budget_report_shortage(struct payload_budget *b)
 {

@@ -143,7 +143,9 @@ static int connect_client(void)
 
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
     sock_init(&sock, loop_base(loop), ends[1], ignore_event, ignore_event, NULL);
+    unsigned counted = ++metrics.connections; /* as its handshake does */
     assert_int_equal(connection_start(&sets[client_count++ % 2], &sock, "test", &session, &(struct export_user){0}, NULL), 0);
+    assert_int_equal(metrics.connections, counted); /* the first loop may compare it with the limit at any moment */
     return ends[0];
 }
 
