@@ -206,13 +206,13 @@ def a_passing_fault_after_a_pause_makes_no_damaged_point(c):
             c.ok('with -accept it does', m.points() == [], text)
 
 
-def a_point_from_the_future_does_not_prolong_the_wait(c):
+def a_point_from_the_future_does_not_prolong_the_wait(c, is_reached):
     with cluster() as s, Gateway(o.dfs, s.masters).start() as gateway:
         m, vm = Mirror(o.dfs, s.masters), History(128)
         Disks(o.dfs, s.masters).create('vm', '512k')
         with gateway.attach('vm') as disk:
             vm.write(disk, 20)
-            text = m.command('-keep=7d', env=clock_ahead(365 * 86400))[1]
+            text = m.command('-keep=7d', env=clock_ahead(3600 if is_reached else 365 * 86400))[1]
             journal_command(o.dfs, s.masters, 'unpin', re.search(r'backup id (\w+)', text)[1])
             vm.write(disk, 20)
             for path in m.path.glob('dfs-*.idx'):
@@ -220,6 +220,9 @@ def a_point_from_the_future_does_not_prolong_the_wait(c):
             c.ok('the run fails without a point', 'lost the pin' in (text := m.command('-keep=7d')[1]), text)
             text = m.command('-keep=7d', env=clock_ahead(700))[1]
             c.ok('a fault that lasts does not stop the points', len(m.points()) == 2, text)
+            if is_reached:
+                text = m.command('-keep=7d', env=clock_ahead(3700))[1]
+                c.ok('nor when the clock has passed that point', len(m.points()) == 3, text)
         status, text = run([o.dfs, 'restore', '-inPlace', m.path])
         c.ok('and its promotion needs -accept', status == 1 and 'incomplete and may' in text, text)
 
@@ -308,7 +311,7 @@ checks = Checks()
 run_cases(checks, [an_idle_run_writes_only_its_point, the_lag_is_reported, a_busy_disk_keeps_its_guest_and_little_garbage,
                    a_gateway_drops_the_pin_of_a_dead_mirror, a_clock_that_is_a_year_ahead_expires_nothing,
                    a_clock_that_is_a_year_behind_loses_no_point, a_passing_fault_after_a_pause_makes_no_damaged_point,
-                   a_point_from_the_future_does_not_prolong_the_wait,
+                   *((a_point_from_the_future_does_not_prolong_the_wait, x) for x in (True, False)),
                    *((a_mirror_that_was_never_complete_is_not_promoted_after_a_wait, x) for x in (True, False)),
                    a_kill_before_each_step_loses_nothing])
 checks.done()

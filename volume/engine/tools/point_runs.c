@@ -134,15 +134,25 @@ static void set_refused(struct point_runs *m, uint64_t time_s)
     (void)backup_dir_write_info(s);
 }
 
+/* Since when the journals have prevented points, if they prevent the one at now_s.  A kill may have left the stored time from
+ * before the newest, complete point.  That point shows nothing if its clock was ahead. */
+static uint64_t refused_since(struct point_runs *m, uint64_t now_s)
+{
+    const struct point *newest = &m->dir.newest;
+    const struct backup_info *info = &m->dir.backup_dir.info;
+
+    if (newest->complete_s == newest->time_s && info->refused_s <= newest->time_s && newest->time_s <= now_s)
+        set_refused(m, 0);
+    return info->refused_s != 0 ? min_u64(info->refused_s, now_s) : now_s;
+}
+
 static int add_point(struct point_runs *m, struct run *r)
 {
     const struct point *newest = &m->dir.newest;
     struct point *p = &r->point;
 
     correct_time(m, r);
-    uint64_t refused_s = m->dir.backup_dir.info.refused_s;
-    uint64_t complete_s = newest->complete_s <= p->time_s ? newest->complete_s : 0; /* the clock may have been ahead */
-    refused_s = refused_s > complete_s ? min_u64(refused_s, p->time_s) : p->time_s;
+    uint64_t refused_s = refused_since(m, p->time_s);
     if (lacks_journal_volume(m, r))
         p->outage_s = newest->outage_s != 0 ? min_u64(newest->outage_s, p->time_s) : p->time_s;
     struct pin_terms terms = {.holds_back = p->outage_s != 0 && p->time_s - p->outage_s < POINT_OUTAGE_S,

@@ -164,9 +164,10 @@ static bool may_lose_better_point(const struct backup_dir *s)
 {
     const struct point *p = &s->point;
 
-    if (p->complete_s != 0 && p->complete_s <= p->time_s) /* the clock may have been ahead */
-        return is_overdue(p, p->complete_s);
-    return is_overdue(p, p->outage_s) || is_overdue(p, s->info.refused_s);
+    if (p->complete_s == p->time_s)
+        return false;
+    /* There may be no complete point, or its clock may have been ahead. */
+    return is_overdue(p, p->complete_s) || is_overdue(p, p->outage_s) || is_overdue(p, s->info.refused_s);
 }
 
 /* Returns 1 after printing why an earlier point may be the one that is wanted. */
