@@ -185,14 +185,18 @@ def metrics_count_all_loops(c):
         c.equal('every loop is ready', {x.follow('GET', '/-/ready').status for x in on_all_loops(gateway)}, {200})
 
 
-def large_results_wait_for_a_slow_loop(c):
+def many_large_results_at_once(c):
     """The partitions list faster than the request loops take the results, so some lists are repeated."""
-    with new_gateway('-loops=2', env={'DFS_TEST_S3_SLEEP_MS': '1'}) as gateway:
+    with new_gateway() as gateway:
         clients = on_all_loops(gateway)
         at_once(lambda i: [clients[i].put(B, f'list/{i}/{n}' + 'k' * 1000).must() for n in range(25)], range(CONNECTIONS))
+        connections = [begin(gateway, clients[0].prepare('GET', B, 'k')) for _ in range(64)]
+        for connection in connections:
+            read_response(connection).must()
         gateway.freeze()
         try:
-            connections = [begin(gateway, clients[0].prepare('GET', B, query={'prefix': 'list/'})) for _ in range(64)]
+            for connection in connections:
+                connection.sendall(clients[0].prepare('GET', B, query={'prefix': 'list/'}).head())
         finally:
             gateway.thaw()
         c.equal('all lists are complete', {read_response(x).body.count(b'<Key>') for x in connections}, {25 * CONNECTIONS})
@@ -242,6 +246,6 @@ checks = Checks()
 with ReplicaCluster(o.dfs, servers=1).up(0) as s:
     run_cases(checks, [the_option, changes_of_buckets_reach_all_loops, removed_credentials_end_on_all_loops, loops_share_the_keys_of_an_issuer,
                        uploads_share_the_pool, documents_share_their_budget, the_limit_of_connections, metrics_count_all_loops,
-                       large_results_wait_for_a_slow_loop, a_stop_completes_the_requests_of_all_loops, a_stop_ends_a_backlog,
+                       many_large_results_at_once, a_stop_completes_the_requests_of_all_loops, a_stop_ends_a_backlog,
                        calls_are_cancelled])
 checks.done()
