@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a bucket of ten million objects against a small one.  The fill takes about 20 minutes of CPU time and 5 GB of disk.
+"""Measures a bucket of ten million objects against a small one.  The fill takes about 20 minutes of CPU time and 3 GB of disk.
 
 With --dir the store is kept, and a later run puts only the objects that are missing.  The part `deletes` removes a million of them.
 The exit status says only whether everything could be measured."""
@@ -19,8 +19,8 @@ from kit.process import Process
 from kit.s3.client import Client
 from kit.s3.servers import S3Gateway
 from kit.system import free_port, run, temp_dir
-from report import Row, cell, quotient
-from s3 import LISTED_OBJECTS, benchmark, record
+from report import Row, cell, quotient, record
+from s3 import LISTED_OBJECTS, benchmark
 from s3_servers import ENVIRONMENT, IP, KEY
 
 DELETED_OBJECTS = 10 ** 6
@@ -207,9 +207,8 @@ def main():
     store = Store(o)
     parts = [fill, *(part for part in PARTS if any(word in part.__name__ for word in o.only.split(',')))]
     records = report.Records([{}, *(row for part in parts for row in part(o, store))])
-    lines = [f'**This run was shortened by a factor of {o.scale:g}, so its figures mean nothing.**', ''] if o.scale != 1 else []
     method = METHOD.format(machine=report.machine_text(report.machine(o.dir)), objects=o.objects, rounds=o.rounds)
-    report.publish(o.results, 'A large bucket', method, [*lines, *report.table_of(rows(o, records))])
+    report.publish(o.results, 'A large bucket', report.shortened(o.scale) + method, report.table_of(rows(o, records)))
 
 
 if __name__ == '__main__':
