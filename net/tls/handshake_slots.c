@@ -84,7 +84,8 @@ void handshake_slot_init(struct handshake_slot *s, const struct sockaddr_storage
 {
     pthread_mutex_lock(&lock);
     struct handshake_source *from = &sources[ip_bucket(client, secret)];
-    *s = (struct handshake_slot){.source = from, .step = step, .over_quota = count_handshake_locked(from)};
+    bool over_quota = count_handshake_locked(from) && !ip_quota_is_exempt(client);
+    *s = (struct handshake_slot){.source = from, .step = step, .over_quota = over_quota};
     pthread_mutex_unlock(&lock);
 }
 

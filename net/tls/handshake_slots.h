@@ -1,8 +1,8 @@
 /* A handshake costs up to 256 KB and a millisecond of CPU before the client is authenticated.  So a process has a limited number
  * of handshake slots, shares them by client address, and runs handshakes on threads that serve no requests.
  *
- * An address that exceeds its quota cannot take the last slots, and its handshakes run on low-priority threads.  A slot that
- * becomes free goes to the waiting address that holds the fewest.
+ * An address that exceeds its quota cannot take the last slots, and its handshakes run on low-priority threads unless it is
+ * exempt (net/ip_quota.h).  A slot that becomes free goes to the waiting address that holds the fewest.
  *
  * Any loop; a slot belongs to the loop of its connection. */
 #ifndef DFS_NET_TLS_HANDSHAKE_SLOTS_H

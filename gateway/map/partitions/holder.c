@@ -17,6 +17,9 @@
 #define CREATE_RETRY_MS 200u
 #define MARK_TIMEOUT_MS 30000u
 #define OPEN_BACKOFF     ((struct backoff){.first_ms = 100, .limit_ms = 10000})
+/* Lookups for which nobody waits start only while fewer than this many are running.  Each takes a connection, and with TLS a
+ * master cannot complete the handshakes of all partitions before they time out and are repeated. */
+#define BACKGROUND_LOOKUPS_MAX 4u
 
 struct creation {
     struct journal_create create;
@@ -361,6 +364,31 @@ static void found_register(struct partition *part, const struct register_call *l
     found_holder(part, reg, is_new_epoch);
 }
 
+static bool has_room_for_lookup(const struct partitions *p)
+{
+    uint32_t running = 0;
+
+    for (uint32_t i = 0; i < p->count && running < BACKGROUND_LOOKUPS_MAX; i++)
+        running += p->all[i] != NULL && p->all[i]->lookup.exchange != NULL;
+    return running < BACKGROUND_LOOKUPS_MAX;
+}
+
+/* The partitions take turns in the order of their indexes. */
+static void pass_turn(const struct partition *part)
+{
+    const struct partitions *p = part->set;
+
+    for (uint32_t i = 1; i < p->count; i++) {
+        struct partition *next = p->all[(part->index + i) % p->count];
+
+        if (next != NULL && next->awaits_turn) {
+            next->awaits_turn = false;
+            partition_wake(next, 0);
+            return;
+        }
+    }
+}
+
 static void on_lookup(struct register_call *lookup, int rc)
 {
     struct partition *part = lookup->arg;
@@ -377,22 +405,33 @@ static void on_lookup(struct register_call *lookup, int rc)
         found_nothing(part);
     else
         partition_set_trouble(part, "cannot find its holder: %s", lookup->error);
+    pass_turn(part);
     partition_wake(part, 0);
+}
+
+static bool is_lookup_awaited(struct partition *part)
+{
+    uint64_t now_ms = partition_now_ms(part);
+
+    return now_ms < part->wanted_ms || now_ms < part->offered_ms || calls_need_lookup(part);
 }
 
 static bool needs_lookup(struct partition *part)
 {
-    uint64_t now_ms = partition_now_ms(part);
-
-    return part->may_be_own || part->is_unclaimed || now_ms < part->wanted_ms || now_ms < part->offered_ms ||
-           calls_need_lookup(part);
+    return part->may_be_own || part->is_unclaimed || is_lookup_awaited(part);
 }
 
 void holder_step(struct partition *part)
 {
+    part->awaits_turn = false;
     if (part->index >= part->set->count || (part->tenure != TENURE_NONE && part->tenure != TENURE_OPENING) ||
         part->lookup.exchange != NULL || !needs_lookup(part) || !partition_time_has_come(part, part->next_lookup_ms))
         return;
+    if (!is_lookup_awaited(part) && !has_room_for_lookup(part->set)) {
+        part->awaits_turn = true;
+        partition_wake(part, partition_now_ms(part) + PARTITION_BACKOFF.limit_ms); /* a cancelled lookup passes on no turn */
+        return;
+    }
     part->existed_at_lookup = part->exists;
     part->lookup = (struct register_call){.op = REGISTER_GET, .arg = part, .done = on_lookup};
     memcpy(part->lookup.reg.name, part->name, sizeof part->name);

@@ -71,6 +71,7 @@ struct partition {
     struct register_call lookup;
     uint32_t lookups; /* since the holder last responded */
     uint64_t next_lookup_ms, looked_up_ms;
+    bool awaits_turn; /* its lookup is due, but too many others are running */
     bool exists, has_had_holder, is_lost;
     bool existed_at_lookup; /* when the last lookup was sent, so a missing register is a lost one */
     uint64_t epoch;

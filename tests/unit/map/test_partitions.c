@@ -113,14 +113,15 @@ struct gateway {
 };
 
 static struct object_client objects;
+static uint32_t partition_count;
 static struct gateway gateways[3], tool;
 static struct gateway *const a = &gateways[0], *const b = &gateways[1], *const c = &gateways[2];
 
 static void start(struct gateway *g, uint64_t holder)
 {
     static const struct partition_service service = {.held = held, .serve = serve, .releasing = releasing, .released = released};
-    struct partitions_options o = {&g->client, "s3", PARTITIONS, g != &tool ? &service : NULL, .peer_host = "127.0.0.1",
-                                   .cache_bytes = 1u << 20};
+    struct partitions_options o = {
+        &g->client, "s3", partition_count, g != &tool ? &service : NULL, .peer_host = "127.0.0.1", .cache_bytes = 1u << 20};
 
     *g = (struct gateway){.client = {&objects, holder, "127.0.0.1:1", .lease_ms = JOURNAL_LEASE_MAX_MS}};
     assert_int_equal(partitions_new(&o, &g->p), 0);
@@ -229,6 +230,7 @@ static int set_up(void **state)
     fake_start(loop, 1);
     calls = calloc(CALLS_MAX, sizeof *calls);
     call_count = takeovers = 0;
+    partition_count = PARTITIONS;
     return 0;
 }
 
@@ -476,6 +478,29 @@ static void partitions_that_do_not_exist_are_looked_up_in_turn(void **state)
     assert_true(clock_mono_ms() - since_ms >= 4000 * (PARTITIONS - 3));
 }
 
+static uint32_t most_lookups;
+
+static bool has_looked_up_all(const struct gateway *g)
+{
+    uint32_t running = 0, done = 0;
+
+    for (uint32_t i = 1; i < g->p->count; i++) {
+        running += g->p->all[i]->lookup.exchange != NULL;
+        done += g->p->all[i]->looked_up_ms != 0;
+    }
+    most_lookups = (uint32_t)max_u64(most_lookups, running);
+    return done == PARTITIONS_MAX - 1;
+}
+
+static void a_gateway_starts_with_few_lookups_at_a_time(void **state)
+{
+    (void)state;
+    partition_count = PARTITIONS_MAX;
+    start(a, 1);
+    RUN_UNTIL(has_looked_up_all(a));
+    assert_in_range(most_lookups, 0, 4);
+}
+
 static void a_successor_finds_the_partitions_that_are_newer_than_itself(void **state)
 {
     (void)state;
@@ -607,6 +632,7 @@ int main(void)
         TEST(a_lost_first_partition_is_not_replaced_either),
         TEST(a_gateway_knows_without_calls_that_it_cannot_reach_a_holder),
         TEST(partitions_that_do_not_exist_are_looked_up_in_turn),
+        TEST(a_gateway_starts_with_few_lookups_at_a_time),
         TEST(a_successor_finds_the_partitions_that_are_newer_than_itself),
         TEST(a_tool_needs_a_gateway_and_holds_nothing),
         TEST(a_tool_that_waits_out_outages_outlasts_all_gateways),

@@ -4,6 +4,7 @@
 #include <string.h>
 #include "tests/unit/net/unit.h"
 
+#include "net/ip_quota.h"
 #include "net/sys/rand.h"
 #include "net/tls/handshake_slots.h"
 
@@ -80,6 +81,18 @@ static void test_a_client_over_its_limit_leaves_room(void **state)
     assert_string_equal(other->thread, "tls-hello");
 }
 
+static void test_a_peer_keeps_its_priority(void **state)
+{
+    struct sockaddr_storage peer = {.ss_family = AF_INET};
+
+    (void)state;
+    assert_int_equal(inet_pton(AF_INET, "198.51.100.1", &((struct sockaddr_in *)&peer)->sin_addr), 1);
+    ip_quota_exempt(&peer);
+    struct client *last = come("198.51.100.1", 2 * HANDSHAKE_QUOTA);
+    handshake_slots_stop();
+    assert_string_equal(last->thread, "tls-hello");
+}
+
 static void test_who_is_next(void **state)
 {
     (void)state;
@@ -113,6 +126,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_a_client_over_its_limit_leaves_room, start, all_leave),
+        cmocka_unit_test_setup_teardown(test_a_peer_keeps_its_priority, start, all_leave),
         cmocka_unit_test_setup_teardown(test_who_is_next, start, all_leave),
         cmocka_unit_test_setup_teardown(test_many_addresses_and_no_threads, start, all_leave),
     };
