@@ -43,7 +43,7 @@ static struct {
     uint64_t random, next_key;
     struct fake_needle *needles[FAKE_BUCKETS];
     struct fake_event events[FAKE_EVENTS_MAX];
-    uint32_t event_count;
+    uint32_t event_count, most_events;
     struct journal_register registers[FAKE_REGISTERS_MAX];
     struct journal_request request; /* for the next renewal */
     struct journal_report report;   /* of the last renewal */
@@ -305,6 +305,7 @@ static inline void fake_next_event(void *arg)
         fake_respond_assign(&e);
     if (e.owner != NULL && e.kind == FAKE_REGISTER) {
         snprintf(e.call->error, sizeof e.call->error, "%s", dfs_err_text(e.rc));
+        e.call->exchange = NULL;
         *(struct register_call *)e.owner = *e.call;
         e.call->done(e.owner, fake_fails() ? DFS_ETIMEOUT : e.rc);
     }
@@ -323,6 +324,7 @@ static inline void fake_add(struct fake_event e)
 {
     assert_true(fake.event_count < FAKE_EVENTS_MAX);
     fake.events[fake.event_count++] = e;
+    fake.most_events = (uint32_t)max_u64(fake.most_events, fake.event_count);
     loop_timer_set(&fake.timer, 0);
 }
 
@@ -459,11 +461,13 @@ int register_call_start(const struct object_client *c, struct register_call *cal
 {
     (void)c;
     fake_add((struct fake_event){FAKE_REGISTER, call, .call = memcpy(malloc(sizeof *call), call, sizeof *call)});
+    call->exchange = (struct register_exchange *)&fake; /* marks the call as running */
     return 0;
 }
 
 void register_call_cancel(struct register_call *call)
 {
+    call->exchange = NULL;
     fake_cancel(call);
 }
 

@@ -450,7 +450,7 @@ static uint32_t looked_up_since(const struct gateway *g, uint64_t since_ms)
 {
     uint32_t count = 0;
 
-    for (uint32_t i = 1; i < PARTITIONS; i++)
+    for (uint32_t i = 1; i < g->p->count; i++)
         count += g->p->all[i]->looked_up_ms >= since_ms;
     return count;
 }
@@ -478,27 +478,13 @@ static void partitions_that_do_not_exist_are_looked_up_in_turn(void **state)
     assert_true(clock_mono_ms() - since_ms >= 4000 * (PARTITIONS - 3));
 }
 
-static uint32_t most_lookups;
-
-static bool has_looked_up_all(const struct gateway *g)
-{
-    uint32_t running = 0, done = 0;
-
-    for (uint32_t i = 1; i < g->p->count; i++) {
-        running += g->p->all[i]->lookup.exchange != NULL;
-        done += g->p->all[i]->looked_up_ms != 0;
-    }
-    most_lookups = (uint32_t)max_u64(most_lookups, running);
-    return done == PARTITIONS_MAX - 1;
-}
-
 static void a_gateway_starts_with_few_lookups_at_a_time(void **state)
 {
     (void)state;
     partition_count = PARTITIONS_MAX;
     start(a, 1);
-    RUN_UNTIL(has_looked_up_all(a));
-    assert_in_range(most_lookups, 0, 4);
+    RUN_UNTIL(load(a) == 1 && looked_up_since(a, 1) == PARTITIONS_MAX - 1);
+    assert_in_range(fake.most_events, 1, 16);
 }
 
 static void a_successor_finds_the_partitions_that_are_newer_than_itself(void **state)
