@@ -51,6 +51,10 @@ def a_certified_client_is_served(c):
     with gateway.connect().greet() as client:
         client.start_tls(context(client_files))
         c.equal('a second STARTTLS', rejection(client, nbd.OPT_STARTTLS), nbd.REP_INVALID)
+        options = [(nbd.OPT_INFO, with_length('vm') + bytes(2))] * 2 + [(nbd.OPT_EXPORT_NAME, b'vm')]
+        client.send(b''.join(nbd.OPTION_MAGIC + struct.pack('>II', kind, len(data)) + data for kind, data in options) +
+                    b''.join(struct.pack('>IHHQQI', nbd.REQUEST_MAGIC, 0, *x) for x in [(nbd.READ, 1, 1, 64), (nbd.DISC, 2, 0, 0)]))
+        c.ok('the rest of a TLS record follows the client from loop to loop', client.read_until_closed().endswith(DATA[:64]))
 
 
 def nothing_works_without_tls(c):
