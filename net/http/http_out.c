@@ -299,6 +299,8 @@ static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
         enum sent s = send_memory(c, x, &budget);
         if (s == SENT_ALL && o->has_piece && o->piece.is_file)
             s = send_file(c, x, &budget);
+        else if (s == SENT_PART && o->has_piece && o->piece.is_file)
+            give_back(o, 0);
         if (s == SENT_FAILED)
             return FLUSH_FAILED;
         if (s == SENT_PART)

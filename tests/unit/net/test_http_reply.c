@@ -1,11 +1,14 @@
 /* Replies: heads, bodies of every size and kind, sources from memory and files, slow readers, sources that wait or fail. */
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sendfile.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -336,6 +339,45 @@ static void test_files_are_given_back(void **state)
     }
 }
 
+static atomic_bool is_full;
+
+static ssize_t send_unless_full(int fd, const void *buf, size_t n, int flags)
+{
+    if ((flags & MSG_MORE) == 0 || !atomic_exchange(&is_full, false))
+        return send(fd, buf, n, flags);
+    errno = EAGAIN;
+    return -1;
+}
+
+static int plain_accept(int fd, struct sockaddr *peer, socklen_t *peer_len, int flags)
+{
+    return accept4(fd, peer, peer_len, flags);
+}
+
+/* After a pipelined response, the socket may have no room even for the headers. */
+static void test_a_file_behind_unsent_headers_is_given_back(void **state)
+{
+    static const struct sock_ops ops = {.accept4 = plain_accept,
+                                        .getsockopt = getsockopt,
+                                        .recv = recv,
+                                        .send = send_unless_full,
+                                        .sendmsg = sendmsg,
+                                        .sendfile = sendfile,
+                                        .close = close};
+
+    sock_set_ops(&ops);
+    setup(state);
+    is_full = true;
+    uint64_t before = rig_count(&rig_given_back);
+    int fd = rig_connect(&rig);
+    rig_send(fd, "GET /source?len=900&file=1&back=1" H "\r\n");
+    expect_pattern(fd, 900);
+    rig_close(fd);
+    teardown(state);
+    sock_set_ops(NULL);
+    assert_int_equal(rig_count(&rig_given_back), before + 1);
+}
+
 static void test_reader_leaves(void **state)
 {
     (void)state;
@@ -422,6 +464,7 @@ int main(void)
         T(test_the_end_of_a_file_is_not_held_back),
         T(test_the_same_in_a_crowd),
         T(test_files_are_given_back),
+        cmocka_unit_test(test_a_file_behind_unsent_headers_is_given_back),
         T(test_reader_leaves),
         T(test_readers_side_by_side),
         cmocka_unit_test(test_status_table),
