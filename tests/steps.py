@@ -40,7 +40,7 @@ SANITIZED_SCRIPTS = (
     'asan/monitoring/test_metrics', 'asan/admin/test_backup', 'asan/benchmark/test_records', 'asan/seaweedfs/test_volume_grpc',
     'asan/nemesis/test_masters',
     'tsan/storage/test_vacuum_under_load', 'tsan/masters/test_followers', 'tsan/replication/test_early_send', 'tsan/repair/test_scrub',
-    'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/http/test_s3_loops',
+    'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/http/test_s3_loops', 'tsan/s3/test_local_reads',
     *('tsan/loops/s3/test_' + x for x in ('objects', 'multipart', 'content_memory', 'sessions', 'events')))
 # The scripts for S3 are repeated with four request loops.  `make test-slow` has those that measure the memory of the process.
 FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}

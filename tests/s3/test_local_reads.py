@@ -1,5 +1,7 @@
 """A gateway sends large chunks from the files of the volume server in its own process, and continues by HTTP when it cannot.  The
-cases depend on the real page cache."""
+cases depend on the real page cache.
+scale: every"""
+import concurrent.futures
 import contextlib
 import http.client
 import os
@@ -127,15 +129,44 @@ def a_stalled_client_holds_no_file(c):
         c.ok('it has continued by HTTP', eventually(lambda: http_reads(server) > 0))
 
 
+def vacuum(c, server):
+    for volume_id, path in server.dats().items():
+        if (before := path.stat()).st_size > CHUNK:
+            garbage = f'{volume_id},0fffffff12345678'
+            c.equal('some garbage', (ask(server.volume, '/' + garbage, 'PUT', b'x')[0], server.delete(garbage)), (201, 202))
+            server.must('vacuum', str(volume_id))
+            c.ok('a file is replaced', path.stat().st_ino != before.st_ino)
+
+
 def a_read_outlasts_a_vacuum(c):
     with serving() as (server, s3), stalled_get(s3) as finish:
-        for volume_id, path in server.dats().items():
-            if (before := path.stat()).st_size > CHUNK:
-                garbage = f'{volume_id},0fffffff12345678'
-                c.equal('some garbage', (ask(server.volume, '/' + garbage, 'PUT', b'x')[0], server.delete(garbage)), (201, 202))
-                server.must('vacuum', str(volume_id))
-                c.ok('a file is replaced', path.stat().st_ino != before.st_ino)
+        vacuum(c, server)
         c.equal('the response', finish(), 'right')
+
+
+def several_loops_read_during_changes(c):
+    def read():
+        with server.client() as s3:
+            outcomes = {outcome_of_get(s3)}
+            while not changes.done():
+                outcomes.add(outcome_of_get(s3))
+            return outcomes | {outcome_of_get(s3)}
+
+    def change():
+        s3.put(B, 'key', DATA).must()
+        vacuum(c, server)
+
+    with serving('-s3.loops=4', '-stopTimeout=1') as (server, s3), contextlib.ExitStack() as stalled:
+        with concurrent.futures.ThreadPoolExecutor(5) as pool:
+            changes = pool.submit(change)
+            readers = [pool.submit(read) for _ in range(4)]
+        changes.result()
+        c.equal('the responses', [x.result() for x in readers], [{'right'}] * 4)
+        s3.put(B, 'key', DATA).must()
+        for _ in range(4):
+            stalled.enter_context(stalled_get(s3))
+        c.ok('stalled clients hold files', open_bytes(server) > 0)
+        c.equal('the exit status of a stop', server.end(), 0)
 
 
 def other_replicas_take_over(c):
@@ -163,6 +194,8 @@ def reads_without_waiting():
 checks = Checks()
 if not reads_without_waiting():
     checks.skip_all('the file system of temporary files lacks RWF_NOWAIT')
-run_cases(checks, [cached_chunks_need_no_request, a_check_of_every_read_is_not_bypassed, a_changed_page_never_completes_a_response,
-                   a_read_outlasts_the_cache, a_stalled_client_holds_no_file, a_read_outlasts_a_vacuum, other_replicas_take_over])
+run_cases(checks, [several_loops_read_during_changes, a_read_outlasts_the_cache])
+if o.scale == 'full':
+    run_cases(checks, [cached_chunks_need_no_request, a_check_of_every_read_is_not_bypassed, a_changed_page_never_completes_a_response,
+                       a_stalled_client_holds_no_file, a_read_outlasts_a_vacuum, other_replicas_take_over])
 checks.done()
