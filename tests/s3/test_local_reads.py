@@ -100,6 +100,13 @@ def a_check_of_every_read_is_not_bypassed(c):
         c.equal('a GET', outcome_of_get(s3), (500, 'InternalError'))
 
 
+def no_chunk_overtakes_another_under_a_limit_of_downloads(c):
+    with serving('-volume.concurrentDownloadLimitMB=64') as (server, s3):
+        c.equal('a GET', outcome_of_get(s3), 'right')
+        c.equal('the exit status', server.end(), 0)
+        c.ok('all chunks are requested', http_reads(server) >= len(DATA) // CHUNK)
+
+
 def a_changed_page_never_completes_a_response(c):
     with serving() as (server, s3):
         corrupt(server, LAST)
@@ -197,5 +204,6 @@ if not reads_without_waiting():
 run_cases(checks, [several_loops_read_during_changes, a_read_outlasts_the_cache])
 if o.scale == 'full':
     run_cases(checks, [cached_chunks_need_no_request, a_check_of_every_read_is_not_bypassed, a_changed_page_never_completes_a_response,
-                       a_stalled_client_holds_no_file, a_read_outlasts_a_vacuum, other_replicas_take_over])
+                       a_stalled_client_holds_no_file, a_read_outlasts_a_vacuum, other_replicas_take_over,
+                       no_chunk_overtakes_another_under_a_limit_of_downloads])
 checks.done()

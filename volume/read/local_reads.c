@@ -1,4 +1,4 @@
-/* Applies to a local read what applies to a GET: the eligibility of the replica, the limit of downloads, and the metrics. */
+/* Applies to a local read what applies to a GET: the eligibility of the replica, and the metrics. */
 #include "volume/read/local_reads.h"
 
 #include <stdlib.h>
@@ -25,22 +25,29 @@ static struct local_read *read_of(struct local_needle *n)
     return CONTAINER_OF(n, struct local_read, needle);
 }
 
+/* A local read would overtake the gateway's request for the preceding chunk.  Under a limit of downloads, that request would then
+ * wait for a read that cannot begin before it. */
+static bool may_open(struct data_path *data, const struct fid *fid)
+{
+    return data->downloads.limit_bytes == 0 && read_eligible_at_once(data->sets, fid->volume_id);
+}
+
 static struct local_needle *open_needle(struct local_store *s, const struct fid *fid, uint32_t bytes)
 {
     struct data_path *data = CONTAINER_OF(s, struct local_reads, store)->data;
-    struct local_read *l = read_eligible_at_once(data->sets, fid->volume_id) ? calloc(1, sizeof *l) : NULL;
+    struct local_read *l = may_open(data, fid) ? calloc(1, sizeof *l) : NULL;
     struct http_piece file;
 
     if (l == NULL)
         return NULL;
     l->read.store = data->store;
     l->read.fid = *fid;
-    if (!cached_read_open(&l->read, &file) || (l->read.needle.flags & TRANSFORMED) != 0 ||
-        !in_flight_try(&data->downloads, bytes)) {
+    if (!cached_read_open(&l->read, &file) || (l->read.needle.flags & TRANSFORMED) != 0) {
         needle_read_release(&l->read);
         free(l);
         return NULL;
     }
+    in_flight_add(&data->downloads, bytes);
     l->needle = (struct local_needle){file.fd, file.file_pos, l->read.needle.data_bytes, l->read.data_crc};
     l->data = data;
     l->start_ns = clock_mono_ns();
