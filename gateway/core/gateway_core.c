@@ -3,14 +3,17 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
+#include <sys/resource.h>
 
 #include "gateway/journal/holder_id.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_server.h"
 #include "net/listener.h"
+#include "net/sys/cgroup.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "net/sys/process.h"
 #include "net/tls/setup.h"
 
 #define REQUEST_TIMEOUT_MS 10000u
@@ -18,6 +21,9 @@
 #define RESOLVE_RETRY_MS 1000u
 #define AWAIT_POLL_MS           5u
 #define RESOLVE_LOG_INTERVAL_MS 30000u
+/* Each loop keeps connections of its own, and `dfs server` has both of their ends.  With one loop it can need the whole reserve. */
+#define RESERVED_FILES          1024u
+#define FILES_PER_LOOP          128u
 
 /* ---- the masters ---- */
 
@@ -173,6 +179,18 @@ static int create_loop(struct gateway_core *core, const char *name)
     loop_timer_init(&core->resolve, core->loop, open_client, core);
     loop_timer_set(&core->resolve, 0);
     return 0;
+}
+
+uint32_t gateway_core_loop_count(const struct gateway_kind *kind, uint32_t option)
+{
+    uint64_t files = process_limit(RLIMIT_NOFILE);
+    uint32_t wanted = option != 0 ? option : cgroup_default_loops();
+    uint32_t count = (uint32_t)min_u64(wanted, max_u64((files - min_u64(files, RESERVED_FILES)) / FILES_PER_LOOP, 1));
+
+    if (count < wanted)
+        log_warning("the %s gateway runs %u of its %u loops, because the limit of open files is %llu", kind->name, count, wanted,
+                    (unsigned long long)files);
+    return count;
 }
 
 int gateway_core_init(struct gateway_core *core, const struct gateway_kind *kind, const struct gateway_options *o)

@@ -38,6 +38,8 @@ struct gateway_core {
     _Atomic uint32_t awaited_clients;
 };
 
+/* The number of loops for that value of -loops: at least 1, and no more than the limit of open files allows.  Logs a reduction. */
+uint32_t gateway_core_loop_count(const struct gateway_kind *kind, uint32_t option);
 /* Creates the loop and locks the directory.  Blocks.  After an error, whose cause it logs, there is nothing to release. */
 int gateway_core_init(struct gateway_core *core, const struct gateway_kind *kind, const struct gateway_options *o);
 /* The same for a further loop of the gateway, with its own client of the cluster and a copy of first->journals.  It has no lock and

@@ -15,7 +15,6 @@
 #include "needle/err.h"
 #include "net/auth/whitelist.h"
 #include "net/listener.h"
-#include "net/sys/cgroup.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/version.h"
@@ -244,7 +243,7 @@ int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
     static const struct gateway_kind kind = {
         "NBD", "dfs-nbd", "nbd.lock", "dfs NBD " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop,
     };
-    uint32_t loop_count = o->loops != 0 ? o->loops : cgroup_default_loops();
+    uint32_t loop_count = gateway_core_loop_count(&kind, o->loops);
     struct nbd_server *s = calloc(1, sizeof *s + loop_count * sizeof *s->loops);
     int rc = s != NULL ? gateway_core_init(&s->loops[0].core, &kind, &o->core) : DFS_ENOMEM;
 

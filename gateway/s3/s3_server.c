@@ -22,7 +22,6 @@
 #include "needle/err.h"
 #include "net/health/process_metrics.h"
 #include "net/listener.h"
-#include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/loop_signal.h"
@@ -377,7 +376,7 @@ int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
     }
     s->options = o;
     s->gateway = (struct s3_gateway){.options = &o->service, .loop = s->core.loop, .objects = &s->core.objects};
-    s->gateway.loop_count = o->loops != 0 ? o->loops : cgroup_default_loops();
+    s->gateway.loop_count = gateway_core_loop_count(&kind, o->loops);
     s->gateway.test_sleep_ms = sleep_ms != NULL ? (uint32_t)strtoul(sleep_ms, NULL, 10) : 0;
     set_endpoint(s);
     clock_guard_set(&s->gateway.clock, clock_wall_ns());

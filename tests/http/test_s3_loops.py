@@ -8,6 +8,7 @@ import contextlib
 import os
 import pathlib
 import random
+import resource
 import select
 import sys
 import time
@@ -74,7 +75,8 @@ def the_option(c):
     for value in '65', '-1', 'many':
         status, output = run([o.dfs, 's3', '-master=' + s.masters, '-loops=' + value])
         c.ok(f'-loops={value} is rejected', status != 0 and '-loops' in output, output)
-    for loops, threads in (1, 0), (64, 64):
+    most = min(64, (resource.getrlimit(resource.RLIMIT_NOFILE)[1] - 1024) // 128)
+    for loops, threads in (1, 0), (64, most if most > 1 else 0):
         with new_gateway(f'-loops={loops}', '-poolMB=16', '-requestMB=32') as gateway:
             clients = on_all_loops(gateway, count=loops)
             names = [x.read_text() for x in pathlib.Path(f'/proc/{gateway.pid}/task').glob('*/comm')]

@@ -89,10 +89,11 @@ def abandoned_uploads_release_their_buffers(c):
 
 
 def idle_clients_do_not_take_all_descriptors(c):
-    with S3Gateway(o.dfs, s.masters, name='limited') as limited, contextlib.ExitStack() as stack:
+    with S3Gateway(o.dfs, s.masters, ['-loops=64'], name='limited') as limited, contextlib.ExitStack() as stack:
         limited.wrap = ['prlimit', '--nofile=512:512']
         client = stack.enter_context(limited.up().client())
         client.head(B).must()
+        c.ok('the loops are reduced', limited.says('runs 1 of its 64 loops'))
         for _ in range(128):
             stack.enter_context(client.connect())
         with limited.client() as late:
