@@ -1,6 +1,7 @@
 /* Tells the masters and the log how much space a journal uses, and why it waits. */
 #include "gateway/journal/state.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "net/sys/log.h"
@@ -111,6 +112,9 @@ void report_step(struct journal *j)
     if (report.waiting[0] == '\0')
         return;
     j->logged_ms = journal_now_ms(j);
-    log_warning("journal '%s' has waited for %llu s: %s", j->reg.name[0] != '\0' ? j->reg.name : j->root.name,
-                (unsigned long long)(report.waiting_ms / 1000), report.waiting);
+    const char *name = j->reg.name[0] != '\0' ? j->reg.name : j->root.name;
+    if (name[0] == '\0') /* it was opened by its id, and the masters have not responded yet */
+        log_warning("journal %" PRIu64 " has waited for %" PRIu64 " s: %s", j->reg.id, report.waiting_ms / 1000, report.waiting);
+    else
+        log_warning("journal '%s' has waited for %" PRIu64 " s: %s", name, report.waiting_ms / 1000, report.waiting);
 }
