@@ -29,8 +29,8 @@ def cpu_s(node):
     return total / 1e9
 
 
-def peak_mb(group):
-    return max(n.rss_mb() for n in group.awake()) * 2**20 / 1e6
+def peak_mb(group, choose=max):
+    return choose(n.rss_mb() for n in group.awake()) * 2**20 / 1e6
 
 
 def until_served(group, fleet):
@@ -138,14 +138,15 @@ def fleet_rows(build, servers, volumes, masters=3, seconds=2 * PULSE_S, more=Fal
             until_served(group, fleet)
             group.wait('servers that belong to the cluster', lambda: fleet()['members'] == servers)
             until_quiet(group)
-            first_mb = peak_mb(group)
+            first_mb, first_follower_mb = peak_mb(group), peak_mb(group, min)
             out = [cold_start(group, fleet), at_rest(group, fleet, seconds), assigns(group, fleet, seconds)]
             if more:
                 out.append(assigns(group, fleet, PULSE_S, ', one data center', 'dataCenter=dc1'))
                 group.wait('a first volume', lambda: 'fid' in group.leader().assign('collection=new'))
                 out.append(assigns(group, fleet, PULSE_S, ', a collection that grows', 'collection=new'))
+            floor = f'floor {max(first_follower_mb, peak_mb(group, min)):.0f} MB: a follower, which has no probes and plans no repairs'
             out.append(Row('peak memory of a master', MEMORY_MB.get((servers, volumes)), max(first_mb, peak_mb(group)), unit=' MB',
-                           digits=0, detail=f'{masters} masters' if masters > 1 else 'one master'))
+                           digits=0, detail=f'{masters} masters; {floor}' if masters > 1 else 'one master'))
             if more:
                 out += [*lists(group, fleet), *long_responses(group, fleet)]
     for row in out:
