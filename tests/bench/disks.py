@@ -14,6 +14,7 @@ import time
 
 import block_devices
 import clients
+import fio
 import rados
 import report
 import servers
@@ -135,6 +136,13 @@ def comparison(o):
             yield test, kind, load(devices[kind], sizes)
         return report.in_turn(number, [kind for kind in devices if kind not in without], turn)
 
+    def new_file(kind):
+        """The files stay, so that no later run gets their blocks."""
+        block_devices.wait_until_quiet()
+        servers.settle()
+        rate = fio.large_writes(temp_dir('dfs-bench-'), sizes.disk, 8, ['--direct=1', '--fdatasync=8'], huge_pages=True)
+        return ((test, kind, {'iops': rate / MIB}) for test in ('write-1m', 'write-1m-tcp'))
+
     with contextlib.ExitStack() as stack:
         server = stack.enter_context(block_devices.store(setup))
         yield from report.in_turn(0, ['ceph', 'dfs', 'nbdkit', 'null'], start)
@@ -146,8 +154,10 @@ def comparison(o):
         for number in range(o.rounds):
             for test, load in LOADS.items():
                 if o.whole or test != 'write-4k-unflushed':
-                    has_floor = '1m' in test or o.whole and test == 'write-4k-1'
+                    has_floor = 'read-1m' in test or o.whole and test == 'write-4k-1'
                     yield from in_turn(test, number, load, tcp if 'tcp' in test else unix, ['null'] * (not has_floor))
+                if test == 'read-1m-tcp':  # between the two loads whose floor it is
+                    yield from report.in_turn(number, ['fio'], new_file)
                 if o.whole and test == 'read-4k':
                     yield record(test, 'dfs-cached', number, random_read_with_cache, cached, sizes)
                 if o.whole and test == 'write-4k-1':

@@ -35,8 +35,9 @@ def s3_lines(what, test, clients, rate, cpu, source=''):
 
 TABLES = [
     Table('S3', 's3',
-          """wrk sends signed requests with unsigned payloads. Each server is one process, and starts empty in every round. Only dfs was asked
-          to flush. Reads come from memory. CPU is the server's time for one request, with what it still does afterwards, and less is better.
+          """wrk sends signed requests with unsigned payloads. Each server is one process, and starts empty in every round. MinIO flushes
+          too; SeaweedFS and Garage do not. Reads come from memory, and large objects are first read once.
+          CPU is the server's time for one request, with what it still does afterwards, and less is better.
           The floor is the same client against nginx, which checks no signature, computes no hash and does not flush.""",
           'requests/s', ('SeaweedFS', 'MinIO', 'Garage'),
           [*s3_lines('PUT 4 KiB', 'put-4k', 64, 4.3, 0.2), *s3_lines('GET 4 KiB', 'get-4k', 64, 8.1, 0.15, 'memory'),
@@ -58,7 +59,8 @@ TABLES = [
     Table('Virtual disks', 'disks',
           """fio uses a disk of 512 MiB over a Unix socket or TCP, and Ceph (one OSD) through librbd without its cache. nbdkit serves a local
           file with `cache=none`, and flushes only when fio asks; Ceph flushes every write. Reads come from the disk. Requests of 1 MiB are
-          sequential at depth 8, with a flush after 8 writes. The floor is nbdkit's null plugin, which stores nothing.""",
+          sequential at depth 8, with a flush after 8 writes. nbdkit overwrites blocks, but dfs appends, which is slower on this disk. So the
+          floor of writes is fio's flushed direct writes to a new file. That of reads is nbdkit's null plugin, which stores nothing.""",
           'requests/s', ('nbdkit', 'ceph'),
           [Line('write and flush 4 KiB, depth 1', 'write-4k-1', {'nbdkit': 0.6, 'ceph': 1.5},
                 headline=('virtual disk, write and flush 4 KiB, depth 1', '')),
@@ -67,18 +69,19 @@ TABLES = [
                 headline=('virtual disk, random read 4 KiB, depth 32', 'disk')),
            Line('write 1 MiB', 'write-1m', {'nbdkit': 0.8, 'ceph': 1}), Line('write 1 MiB, TCP', 'write-1m-tcp', {'nbdkit': 0.8}),
            Line('read 1 MiB', 'read-1m', {'nbdkit': 1, 'ceph': 1}), Line('read 1 MiB, TCP', 'read-1m-tcp', {'nbdkit': 1}),
-           Line('read 1 MiB after random overwrites', 'read-1m-overwritten', {'nbdkit': 0.1})], {'null': 'null'}, 'iops'),
+           Line('read 1 MiB after random overwrites', 'read-1m-overwritten', {'nbdkit': 0.1})],
+          {'fio': 'fio', 'null': 'null'}, 'iops'),
     Table('Blobs', 'blobs',
           """`dfs benchmark` writes with 16 connections, and a write includes its assign. wrk reads from memory. SeaweedFS flushes only with
-          `fsync=true`. Two replicas share the disk, so fio's rate is halved for them. fio flushes, and writes either directly
-          or through the page cache.""",
+          `fsync=true`. Two replicas share the disk, so fio's rate is halved for them. fio writes a new file in each round, directly
+          or through the page cache, and flushes.""",
           'requests/s', ('weed', 'weed-fsync'),
           [Line('write 1 KB', '1k', {'weed': 3}, headline=('file by id, write 1 KB, 16 connections', '')),
            Line('write 1 KB, two replicas', '1k-pair', {'weed': 4}), Line('write 1 MB', '1m', {'weed': 1.1}),
            Line('write 1 MB, two replicas', '1m-pair', {'weed': 1, 'fio': 0.6}),
            Line('read 1 KB, 64 connections', 'read-1k', headline=('file by id, read 1 KB, 64 connections', 'memory')),
            Line('read 1 MB, 16 connections', 'read-1m', {'weed': 3})],
-          {'dfs-none': 'dfs without flushes', 'fio': 'fio direct', 'fio-cached': 'fio cached'}),
+          {'dfs-none': '`-durability none`', 'fio': 'fio direct', 'fio-cached': 'fio cached'}),
     Table('Sustained writes to a slow disk', 'slow_disk',
           """`dfs benchmark` writes files of 1 MB for 25 s to a disk that is throttled to 120 MB/s, with at most 1 GiB of dirty pages.
           SeaweedFS does not flush, so its average includes files that are not on the disk yet.""",
@@ -97,7 +100,8 @@ TABLES = [
     Table('Reference workloads on blobs', 'reference',
           """This table and the next two repeat, for seconds and with small files, workloads whose figures were published for other systems.
           Those figures come from other hardware and years, so they only describe the workload: SeaweedFS 0.76 ran on a RAID10 of six disks.
-          `dfs benchmark` imitates Ceph's `rados bench`, which itself runs on one OSD that flushes. dfs reads from memory.""",
+          `dfs benchmark` imitates Ceph's `rados bench`, which itself runs on one OSD that flushes. dfs reads from memory, whereas
+          Ceph does not cache what it writes.""",
           'load', ('ceph',),
           [*(Line(f"SeaweedFS: {op} {'1 KB' if size == 1024 else '1 MB'}, {c} clients, files/s", f'{op}-{size}-{c}', published=figure)
              for (size, c, op), figure in published.BLOBS.items()),
@@ -151,6 +155,7 @@ class Result:
         shared = set.intersection(*compared) if compared else set()
         self.rounds = {kind: {n: x for n, x in values.items() if n in shared} or values for kind, values in found.items()}
         self.medians = {kind: statistics.median(values.values()) for kind, values in self.rounds.items()}
+        self.busy = r.figure(line.test, 'dfs', 'busy')
         self.peers = sorted((kind for kind in table.peers if kind in found), key=self.medians.get, reverse=not line.less)  # the best first
 
     def ratio(self, kind, of='dfs'):
@@ -171,8 +176,9 @@ class Result:
         return f'{ratio:.2f}' + (f' ({min(ratios):.2f}-{max(ratios):.2f})' if len(ratios) > 1 else '')
 
     def floors(self):
-        return '; '.join(f'{name} {text_of(self.medians[kind])}' + ', which dfs exceeds' * (not self.beats_dfs(kind))
-                         for kind, name in self.table.floors.items() if kind in self.medians)
+        notes = [f'{name} {text_of(self.medians[kind])}' + ', which dfs exceeds' * ('dfs' in self.medians and not self.beats_dfs(kind))
+                 for kind, name in self.table.floors.items() if kind in self.medians]
+        return '; '.join(notes + ([f'dfs keeps the disk {100 * self.busy:.0f} % busy'] if self.busy else []))
 
 
 def results_of(table, saved):

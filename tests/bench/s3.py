@@ -82,6 +82,17 @@ def comparison(o):
         return test, server.kind, {**clients.rate_of(r), 'cpu_ms': 1000 * (server.cpu_s() - before_s) / r['n'],
                                    'disk_share': response_bytes and (server.disk_read_bytes() - before_bytes) / r['n'] / response_bytes}
 
+    def put_large(server):
+        servers.pause(o.scale)
+        return load(server, 'put-4m', 8, max(2, round(3 * o.scale)), LARGE)
+
+    def get_large(server):
+        fill(LARGE)
+        with Client(address, KEY) as s3:  # a server may have written them past the page cache
+            for name in keys(READ_OBJECTS[LARGE]):
+                s3.get(f'read{LARGE}', name).must()
+        return load(server, 'get-4m', 8, 2 * o.scale, 0, LARGE)
+
     def turn(kind):
         with contextlib.ExitStack() as stack:
             if is_floor := kind == 'nginx':
@@ -100,10 +111,9 @@ def comparison(o):
             yield load(server, 'put-4k', 64, 2 * o.scale, SMALL)
             if not is_floor:
                 yield 'memory', kind, {'mib': server.rss_mb()}
-            fill(LARGE)
-            yield load(server, 'get-4m', 8, 2 * o.scale, 0, LARGE)
-            servers.pause(o.scale)
-            yield load(server, 'put-4m', 8, max(2, round(3 * o.scale)), LARGE)
+            # After GETs, dfs would expect the uploads to be read too, and cache them.  nginx ends with PUTs, which then need no flush.
+            for large_load in (get_large, put_large) if is_floor else (put_large, get_large):
+                yield large_load(server)
 
     for number in range(o.rounds):
         if number % 3 == 0:  # a signature is valid for 15 minutes

@@ -19,11 +19,23 @@ CALLS = ['fdatasync', 'futex', 'epoll_wait', 'recvfrom', 'sendto', 'sendmsg', 'w
 EVENTS = {**TOTALS, **{name: f'syscalls:sys_enter_{name}' for name in CALLS}}
 
 
-def device_flushes(directory):
-    """The flushes that the directory's block device has completed, for all processes."""
+def device_counter(directory, index):
     device = os.stat(directory).st_dev
     with open(f'/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat') as f:
-        return int(f.read().split()[15])
+        return int(f.read().split()[index])
+
+
+def device_flushes(directory):
+    """The flushes that the directory's block device has completed, for all processes."""
+    return device_counter(directory, 15)
+
+
+def device_busy_s(directory):
+    """The time during which that device has had requests.  It is 0 if the file system has no device."""
+    try:
+        return device_counter(directory, 9) / 1000
+    except FileNotFoundError:
+        return 0
 
 
 class Nodes(Cluster):

@@ -4,10 +4,12 @@
 The exit status says only whether everything could be measured."""
 import argparse
 import contextlib
+import copy
 import os
 import pathlib
 import shutil
 import sys
+import tempfile
 import types
 
 import bench
@@ -87,14 +89,19 @@ def one_replica(_setup, _stack):
 
 # ---- two replicas ----
 
+def in_new_directory(setup, parent):
+    other = copy.copy(setup)
+    other.data = tempfile.mkdtemp(dir=parent)
+    return other
+
+
 class Pair(Running):
-    """A master and two volume servers with replication 001, which run until `stack` is closed."""
+    """A master and two volume servers with replication 001, which run until `stack` is closed.  Their files stay in setup.data."""
 
     def __init__(self, setup, kind, stack):
         super().__init__(kind, None, '')
         program, more = (setup.weed, ['-peers=none', '-telemetry=false']) if kind == 'weed' else (setup.dfs, [])
-        directory = temp_dir()
-        stack.callback(shutil.rmtree, directory)
+        directory = setup.data
         master = Master(program, directory, ['-volumeSizeLimitMB=2048', '-defaultReplication=001', *more])
         stack.callback(master.kill)
         self.processes = [master]
@@ -117,23 +124,27 @@ class Pair(Running):
 
 
 def two_replicas(setup, stack):
-    pairs = {kind: Pair(setup, kind, stack) for kind in ('dfs', 'dfs-none', 'weed')}
+    stack.callback(shutil.rmtree, directory := temp_dir())
+    pairs = {kind: Pair(in_new_directory(setup, directory), kind, stack) for kind in ('dfs', 'dfs-none', 'weed')}
     pairs['weed-fsync'] = pairs['weed']
     return [('1k-pair', STORES, lambda _, sizes, kind: pairs[kind].write(kind, KB, sizes.small_replicated[kind])),
             ('1m-pair', STORES, lambda _, sizes, kind: pairs[kind].write(kind, MB, sizes.large_replicated))]
 
 
 def comparison(o):
-    """The section of results.py: each load runs for 2 s, on servers that start empty in every round."""
-    seconds, setup = 2 * o.scale, o.setup
+    """The section of results.py: each load runs for 2 s, on servers that start empty in every round.  Nothing is deleted within a round,
+    because a virtual disk overwrites blocks faster than it writes new ones."""
+    seconds = 2 * o.scale
 
     def write(test, server, setup, kind):
-        if test.startswith('1m'):
-            servers.pause(o.scale)
-        server.kind = kind
-        return test, kind, clients.rate_of(clients.timed_benchmark(setup, server, 'write', MB if '1m' in test else KB, CLIENTS, seconds))
+        is_large = test.startswith('1m')
+        servers.pause(o.scale * is_large)
+        server.kind, before_s = kind, write_cost.device_busy_s(setup.data)
+        result = clients.timed_benchmark(setup, server, 'write', MB if is_large else KB, CLIENTS, seconds)
+        busy = min(1, (write_cost.device_busy_s(setup.data) - before_s) / result['seconds'])
+        return test, kind, {**clients.rate_of(result), 'busy': busy if is_large and busy else None}
 
-    def read(test, server, size, connections):
+    def read(test, server, setup, size, connections):
         servers.settle()
         if size == MB:  # a file may have left the page cache, or never have been in it
             clients.dfs_benchmark(setup, server, 'read', size, 1, CLIENTS, ['-readSequentially'])
@@ -144,20 +155,20 @@ def comparison(o):
         return test, server.kind, {**figures, 'disk_share': (server.disk_read_bytes() - before) / (figures['n'] * size)}
 
     def one(kind):
+        setup = in_new_directory(o.setup, o.setup.data)
         with block_devices.store(setup, kind) as server:
             if kind == 'weed':
                 yield write('1k', server, setup, 'weed-fsync')
             yield write('1k', server, setup, kind)
-            yield read('read-1k', server, KB, MANY_CLIENTS)
+            yield read('read-1k', server, setup, KB, MANY_CLIENTS)
             yield write('1m', server, setup, kind)
-            yield read('read-1m', server, MB, CLIENTS)
-        setup.folder()
+            yield read('read-1m', server, setup, MB, CLIENTS)
 
     def two(kind):
+        setup = in_new_directory(o.setup, o.setup.data)
         if kind.startswith('fio'):
             servers.pause(o.scale)
             rate = fio_rate(setup.data, kind, round(800 * o.scale) * MB)
-            setup.folder()
             yield from (('1m', kind, {'rate': rate}), ('1m-pair', kind, {'rate': rate / 2}))
             return
         with contextlib.ExitStack() as stack:
@@ -170,6 +181,7 @@ def comparison(o):
     for number in range(o.rounds):
         yield from report.in_turn(number, ['dfs', 'weed'], one)
         yield from report.in_turn(number, ['dfs-none', 'weed', 'dfs', 'fio', 'fio-cached'], two)
+        o.setup.folder()
 
 
 def counts(setup, stack):

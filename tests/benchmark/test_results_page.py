@@ -19,7 +19,7 @@ MACHINE = dict.fromkeys(('model', 'cores', 'memory_gib', 'kernel', 'filesystem',
 
 def save(table, rounds_of, *more, program='one'):
     """rounds_of(kind, line) returns the figure of each round."""
-    rows = [{'test': line.test or line.what, 'kind': kind, 'round': i, 'figures': {line.field or table.field: x, 'series': [x]}}
+    rows = [{'test': line.test or line.what, 'kind': kind, 'round': i, 'figures': {line.field or table.field: x, 'series': [x], 'busy': 0.85}}
             for line in table.lines for kind in ('dfs', *table.peers, *table.floors) for i, x in enumerate(rounds_of(kind, line))]
     head = {'machine': MACHINE, 'peers': {}, 'program': program, 'scale': 1, 'began': 0, 'seconds': 1}
     (directory / f'{table.section}.json').write_text(json.dumps([head, *rows, *more]))
@@ -42,6 +42,7 @@ c.equal('a complete run succeeds', status, 0)
 c.ok('medians, their ratio and the range', '| PUT 4 KiB, 64 clients | 400 | 200 | 200 | 200 | 2.00 (2.00-3.00) |' in page, page)
 c.ok('no loss is listed or bold', '| ratio |\n| --- | --- | --- | --- | --- |\n\n## S3' in page and '| **' not in page, page)
 c.ok('a floor that dfs exceeds says so', 'nginx 200, which dfs exceeds' in page, page)
+c.ok('the busy share of the disk is shown', 'dfs keeps the disk 85 % busy |' in page, page)
 c.equal('only a table of the README changes', without_table(readme), without_table(pathlib.Path(ROOT, 'README.md').read_text()))
 
 s3 = TABLES[0]
