@@ -135,5 +135,7 @@ def all_steps(root, build, asan, tsan):
     s += binary_steps(root, build, '', {}, 'fault')
     s += integration_steps(root, dfs, '', {}, 'full')
     s += steps_with_loops(root, dfs, '', {}, 'full')
+    # Without seeds, the search only checks that it can start, and that it knows every injected bug.
+    s += [Step('nemesis/soak_sim', ['python3', os.path.join(root, 'tests/nemesis/soak_sim.py'), '--dfs', dfs, '--seeds', '0'])]
     s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name.removeprefix('nemesis/test_') in NEMESES]
     return s + sanitizer_steps(root, asan, tsan)

@@ -79,6 +79,9 @@ MISTAKES = {mistake: name for name, mistakes in {
     'disks': 'ack_before_stored no_lease_check skip_last_record error_is_absent no_fsync',
     's3': 'reads_unacknowledged no_conditions',
     'fs': 'close_does_not_wait no_invalidation opens_old_name appends_at_own_size no_fence new_ticket'}.items() for mistake in mistakes.split()}
+# The search leaves these bugs to test_injected_journal_bugs.py, test_s3_events.py and test_mirror.py.
+UNSEARCHED_MISTAKES = ('ignores_fence', 'writes_unclaimed', 'resumes_blindly', 'remove_when_sent', 'loss_not_counted', 'copy_before_pin',
+                       'reuse_any_pin', 'no_tombstones', 'compact_to_newest')
 
 
 def run_one(name):
@@ -165,7 +168,8 @@ a.add_argument('--keep', type=pathlib.Path, default=os.path.join(ROOT, 'build', 
 a.add_argument('--one', choices=NEMESES, help='run only this nemesis, with SEED and SIM_STALLS from the environment')
 o = a.parse_args()
 o.dfs = o.dfs or (MISTAKEN if o.mistake else os.path.join(ROOT, 'dfs'))
-if unmatched := {'none', *MISTAKES} ^ set(re.findall(r'] = "(\w+)"', pathlib.Path(ROOT, 'tests', 'nemesis', 'mistaken.c').read_text())):
+built_mistakes = re.findall(r'] = "(\w+)"', pathlib.Path(ROOT, 'tests', 'nemesis', 'mistaken.c').read_text())
+if unmatched := {'none', *MISTAKES, *UNSEARCHED_MISTAKES} ^ set(built_mistakes):
     a.error(f'MISTAKES and mistaken.c differ in {unmatched}')
 if o.one:
     run_one(o.one)
