@@ -178,6 +178,7 @@ FILE_LINES_MAX = 1200
 FUNCTION_LINES_MAX = 200
 FUNCTION_LINES_TOLD = 100
 FOLDER_FILES_MAX = 45
+RESULTS_BYTES_MAX = 15000
 # Files that call one another can only be understood together.
 KNOT_FILES_MAX = 5
 # Two state machines that are spread over several files: a read, and a connection.  To be made smaller, never larger.
@@ -484,6 +485,12 @@ def check_sizes(t):
         for item in t.items_of(path):
             if item.body and item.lines > FUNCTION_LINES_MAX:
                 yield f'{path}:{item.line}: {item.name}() has {item.lines} lines'
+
+
+def check_results(_t):
+    """bench/RESULTS.md has at most RESULTS_BYTES_MAX bytes"""
+    if (size := os.path.getsize(os.path.join(ROOT, 'bench/RESULTS.md'))) > RESULTS_BYTES_MAX:
+        yield f'bench/RESULTS.md: {size} bytes'
 
 
 def check_hygiene(t):
