@@ -3,61 +3,17 @@
  * acknowledged ones, every pin must still have its cells, and a removal must leave no needle. */
 #include "tests/unit/journal/fake_cluster.h"
 
-#include <time.h>
-
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/state.h"
-#include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "net/sys/rand.h"
+#include "tests/unit/journal/virtual_time.h"
 
 #define CELLS_MAX 2500u
 #define RECORDS_MAX 40000u
-#define WINDOW 10u
-#define PATIENCE_S 120u
+#define WINDOW      10u
 
-/* ---- time ---- */
-
-static struct loop *loop;
-static struct loop_timer poll_timer;
-static uint64_t skipped_s;
-
-static uint64_t read_clock(clockid_t clock)
-{
-    struct timespec now;
-
-    clock_gettime(clock, &now);
-    return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
-}
-
-static uint64_t wall_ns(void *arg)
-{
-    (void)arg;
-    return read_clock(CLOCK_REALTIME) + skipped_s * NS_PER_S;
-}
-
-static uint64_t mono_ns(void *arg)
-{
-    (void)arg;
-    return read_clock(CLOCK_MONOTONIC) + skipped_s * NS_PER_S;
-}
-
-static void stop_loop(void *arg)
-{
-    loop_stop(arg);
-}
-
-static void turn(uint64_t pause_ms)
-{
-    loop_timer_set(&poll_timer, pause_ms);
-    loop_run(loop);
-}
-
-#define RUN_UNTIL(condition)                                                                      \
-    for (uint64_t start_ = read_clock(CLOCK_MONOTONIC); !(condition); turn(fake.event_count == 0)) \
-        if (read_clock(CLOCK_MONOTONIC) - start_ > PATIENCE_S * NS_PER_S)                         \
-    fail_msg("timed out waiting for %s", #condition)
+#define RUN_UNTIL(condition) REPEAT_UNTIL(condition, run_loop_for(fake.event_count == 0))
 
 /* ---- the user ---- */
 
@@ -461,7 +417,7 @@ static void nothing_is_acknowledged_without_a_lease(void **state)
     assert_int_equal(new->rc, DFS_EBUSY);
 
     fake.holds_renewals = fake.lease_is_over = true;
-    skipped_s += JOURNAL_LEASE_MAX_MS / 1000;
+    skipped_ms += JOURNAL_LEASE_MAX_MS;
     start_appending(old, 2);
     RUN_UNTIL(fake.stored[JOURNAL_RECORD] == 7 && fake.event_count == 1);
     assert_false(journal_has_lease(old->j));
@@ -488,7 +444,7 @@ static void a_late_write_is_deleted_a_day_later(void **state)
     fake_set(late, data);
     end(open_as(0, 1), journal_close, 0);
     assert_non_null(late->data);
-    skipped_s += 86401;
+    skipped_ms += 86401000;
     end(open_as(0, 1), journal_close, 0);
     assert_null(late->data);
 }
@@ -738,7 +694,7 @@ static void the_last_clone_takes_its_removed_ancestors_with_it(void **state)
 static void run_a_while(const struct user *u)
 {
     for (uint32_t turns = fake_below(150); turns > 0 && u->j != NULL; turns--)
-        turn(0);
+        run_loop_for(0);
 }
 
 static void act_at_random(struct user *u)
@@ -781,7 +737,7 @@ static void crash_at_random(uint64_t seed)
     }
     fake.failure_percent = 0;
     fake.lease_is_over = true;
-    skipped_s += 86401;
+    skipped_ms += 86401000;
     u = open_as(0, 1);
     u->is_removing = true;
     journal_remove(u->j);
@@ -826,7 +782,7 @@ static bool crash_in_takeover(uint32_t steps)
     RUN_UNTIL(fake.event_count == 0);
 
     fake.failure_percent = 0;
-    skipped_s += 11; /* deletes that have failed are due again */
+    skipped_ms += 11000; /* deletes that have failed are due again */
     u = steps % 5 != 0 ? open_as(0, 1) : start_opening(0, (struct journal_open_options){.id = 1});
     if (u->is_open) { /* the records of the new epoch must be found too */
         append(u, 3);
@@ -882,7 +838,7 @@ static void an_opening_for_one_epoch_fails_after_a_rename(void **state)
 static bool has_closed_with_slow_deletes(const struct user *u)
 {
     if (u->j != NULL && u->j->garbage.state == GARBAGE_DELETING)
-        skipped_s += 11;
+        skipped_ms += 11000;
     return u->j == NULL;
 }
 
@@ -903,7 +859,7 @@ static void deletes_that_fail_slowly_do_not_prevent_the_closing(void **state)
     RUN_UNTIL(has_closed_with_slow_deletes(u));
     assert_int_equal(u->rc, 0);
     fake.fails_deletes = false;
-    skipped_s += 11;
+    skipped_ms += 11000;
     end(open_as(0, 1), journal_remove, 0);
     expect_nothing_left();
 }
@@ -951,6 +907,8 @@ static void on_rolled_back(struct journal_rollback *r, int rc)
     outcome = rc;
 }
 
+static bool has_crashed_with_garbage_jobs; /* these may have rewritten a dead list, which no range lists */
+
 /* It may crash at any step, and the journal then has the old state or the new one. */
 static void roll_back(struct root_read *r, struct journal_pin pin)
 {
@@ -969,8 +927,10 @@ static void roll_back(struct root_read *r, struct journal_pin pin)
     fake.changes_left = fake_below(2) == 0 ? 1 + fake_below(8) : 0;
     assert_int_equal(journal_rollback_start(&client, &request), 0);
     RUN_UNTIL(outcome != 1 || fake.is_paused);
-    if (outcome == 1)
+    if (outcome == 1) {
+        has_crashed_with_garbage_jobs |= request.journal->rollback.request == NULL;
         journal_abort(request.journal);
+    }
     RUN_UNTIL(outcome != 1);
     bool has_succeeded = outcome == 0;
     assert_true(has_succeeded || outcome == DFS_ECANCELLED);
@@ -1013,6 +973,7 @@ static void roll_back_at_random(uint64_t seed, uint32_t cells, unsigned steps)
 
     begin(seed, cells);
     fake.lease_is_over = true;
+    has_crashed_with_garbage_jobs = false;
     large_percent = cells < 100 ? 10 : 0;
     for (unsigned step = 0; step < steps || r.root.is_removed; step++) {
         const struct journal_pins *pins = &r.root.pins;
@@ -1047,7 +1008,8 @@ static void roll_back_at_random(uint64_t seed, uint32_t cells, unsigned steps)
     unpin(journal_removal_pin(&r.root, &r.root.pins)); /* the snapshots go with it */
     root_read_release(&r);
     assert_null(fake_register(1, ""));
-    assert_int_equal(fake.stored[0], fake.stored[JOURNAL_ROOT] + fake.stored[JOURNAL_PIN_TABLE]);
+    assert_true(has_crashed_with_garbage_jobs || fake.stored[JOURNAL_DEAD_LIST] == 0);
+    assert_int_equal(fake.stored[0], fake.stored[JOURNAL_ROOT] + fake.stored[JOURNAL_PIN_TABLE] + fake.stored[JOURNAL_DEAD_LIST]);
 }
 
 static void rollbacks_keep_every_pin_and_leak_nothing(void **state)
@@ -1117,13 +1079,10 @@ int main(void)
         cmocka_unit_test_teardown(only_the_newest_undo_pins_are_kept, teardown),
     };
 
-    clock_set_ops(&(const struct clock_ops){.wall_ns = wall_ns, .mono_ns = mono_ns});
-    CHECK(rand_init() == 0 && loop_new("test", &loop) == 0);
+    virtual_loop_new();
     log_threshold = LOG_ERROR;
     objects = (struct object_client){.loop = loop, .timeout_ms = PATIENCE_S * 1000};
-    loop_timer_init(&poll_timer, loop, stop_loop, loop);
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
-    loop_timer_release(&poll_timer);
-    loop_free(loop);
+    virtual_loop_free();
     return failed;
 }

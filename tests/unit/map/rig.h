@@ -1,66 +1,30 @@
-/* What the tests of the map share: a clock that can jump, the cluster in memory, and holders of one map with a tiny tree. */
+/* What the tests of the map share: virtual time, the cluster in memory, and holders of one map with a tiny tree. */
 #ifndef DFS_TESTS_UNIT_MAP_RIG_H
 #define DFS_TESTS_UNIT_MAP_RIG_H
 
 #include "tests/unit/journal/fake_cluster.h"
 
-#include <time.h>
-
 #include "gateway/journal/root_ops.h"
 #include "gateway/map/state.h"
-#include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "net/sys/rand.h"
+#include "tests/unit/journal/virtual_time.h"
 
-#define PATIENCE_S 300u
 #define PENDING 1 /* in place of a code */
 
-static struct loop *loop;
-static struct loop_timer poll_timer;
 static struct object_client objects;
 static struct map_cache *cache;
-static uint64_t skipped_ms;
 
 /* ---- time ---- */
-
-static inline uint64_t read_clock(clockid_t clock)
-{
-    struct timespec now;
-
-    clock_gettime(clock, &now);
-    return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
-}
-
-static inline uint64_t wall_ns(void *arg)
-{
-    (void)arg;
-    return read_clock(CLOCK_REALTIME) + skipped_ms * NS_PER_MS;
-}
-
-static inline uint64_t mono_ns(void *arg)
-{
-    (void)arg;
-    return read_clock(CLOCK_MONOTONIC) + skipped_ms * NS_PER_MS;
-}
-
-static inline void stop_loop(void *arg)
-{
-    loop_stop(arg);
-}
 
 static inline void turn(void)
 {
     static uint32_t idle_turns;
 
     idle_turns = fake.event_count == 0 ? idle_turns + 1 : 0;
-    loop_timer_set(&poll_timer, idle_turns > 200);
-    loop_run(loop);
+    run_loop_for(idle_turns > 200);
 }
 
-#define RUN_UNTIL(condition)                                                  \
-    for (uint64_t start_ = read_clock(CLOCK_MONOTONIC); !(condition); turn()) \
-        if (read_clock(CLOCK_MONOTONIC) - start_ > PATIENCE_S * NS_PER_S)     \
-    fail_msg("timed out waiting for %s", #condition)
+#define RUN_UNTIL(condition) REPEAT_UNTIL(condition, turn())
 
 /* ---- holders ---- */
 
@@ -222,19 +186,14 @@ static inline void tear_down(void)
 
 static inline void rig_start(void)
 {
-    static const struct clock_ops clock = {.wall_ns = wall_ns, .mono_ns = mono_ns};
-
-    clock_set_ops(&clock);
-    CHECK(rand_init() == 0 && loop_new("test", &loop) == 0);
+    virtual_loop_new();
     log_threshold = LOG_ERROR;
     objects = (struct object_client){.loop = loop, .timeout_ms = PATIENCE_S * 1000};
-    loop_timer_init(&poll_timer, loop, stop_loop, loop);
 }
 
 static inline void rig_stop(void)
 {
-    loop_timer_release(&poll_timer);
-    loop_free(loop);
+    virtual_loop_free();
 }
 
 #endif
