@@ -26,6 +26,7 @@ from kit.wait import eventually
 
 o = arguments(__doc__)
 WHOLE = os.environ.get('DFS_TEST_WHOLE') == '1'
+LOOPS = int(os.environ.get('DFS_S3_LOOPS', '1'))
 B, PUBLIC, LIMIT_MB, REQUEST_MB, DELAY_MAX_S = 'private', 'public', 192, 32, 0.1
 GROWTH_MAX_MB, SOCKETS_MAX_MB = 1.5 * REQUEST_MB, LIMIT_MB / 2  # malloc keeps some of what the earlier cases have freed
 CONNECTIONS, ROUNDS = (4000, 6) if WHOLE else (500, 2)
@@ -198,23 +199,35 @@ def a_key_without_rights(c):
             c.ok(f'{name}: its delay', max(old_s, new_s, anonymous_s) <= DELAY_MAX_S)
 
 
+def body_bytes(connection):
+    """The size of a response's body, or 0 if the gateway has closed the connection before its end."""
+    try:
+        return len(read_response(connection).must().body)
+    except (ConnectionResetError, http.client.IncompleteRead):
+        return 0
+
+
 def unread_lists_give_way(c):
+    """Each loop closes its own oldest connection, and then gets the next one, because it has the fewest.  Another may never be full."""
+    window_bytes = 64 * 1024
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda i: server.client().put(B, f'list/{i}' + '>' * 1000).must(), range(128)))
-    for count, first_status in (16, 200), (400 if WHOLE else 64, None):  # 16 need more than their quarter of -s3.requestMB
+    for count in 16, 400 if WHOLE else 64:  # 16 need more than their quarter of -s3.requestMB
         with contextlib.ExitStack() as stack:
             connections = [stack.enter_context(socket.socket()) for _ in range(count)]
             for connection in connections:
-                connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 32768)
+                connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, window_bytes // 2)  # the kernel doubles it
                 connection.settimeout(s3.timeout)
                 connection.connect((server.host, server.s3_port))
                 connection.sendall(s3.prepare('GET', B, query={'prefix': 'list/'}).head())
                 connection.recv(1, socket.MSG_PEEK)
             c.equal(f'the last of {count} can be read', len(read_response(connections[-1]).texts('Contents/Key')), 128)
-            first = None
-            with contextlib.suppress(ConnectionResetError, http.client.IncompleteRead):
-                first = read_response(connections[0]).status
-            c.equal(f'the first of {count}', first, first_status)
+            sizes = [body_bytes(x) for x in connections[:-1]]
+            c.equal(f'some of {count} are closed', 0 in sizes, count > 16)
+            held_bytes = sum(x - window_bytes for x in sizes if x)
+            c.ok(f'the rest of {count} fit in the budget', held_bytes <= REQUEST_MB * MIB * 3 / 4, held_bytes)
+            if LOOPS == 1:
+                c.equal(f'the oldest of {count} are closed first', sizes, sorted(sizes))
     c.ok('the closed connections are counted', eventually(lambda: metric(METRICS, 'dfs_s3_evicted_connections_total')))
 
 
@@ -244,7 +257,8 @@ def documents_count_with_their_trees(c):
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 checks = Checks()
 with Cgroups(LIMIT_MB * MIB, None) as limits, \
-        S3Server(o.dfs, ['-s3.metricsPort=' + METRICS.split(':')[1], *[f'-s3.requestMB={REQUEST_MB}'] * (not limits.mounts)]) as server:
+        S3Server(o.dfs, ['-s3.metricsPort=' + METRICS.split(':')[1], f'-s3.loops={LOOPS}',
+                         *[f'-s3.requestMB={REQUEST_MB}'] * (not limits.mounts)]) as server:
     counts_sockets = WHOLE and limits.mounts and (limits.memory / 'memory.kmem.tcp.limit_in_bytes').exists()
     if counts_sockets:  # version 2 charges sockets like other memory; version 1 counts them apart, and only if they have a limit
         (limits.memory / 'memory.kmem.tcp.limit_in_bytes').write_text('2G')
