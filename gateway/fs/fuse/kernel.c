@@ -149,6 +149,6 @@ void kernel_raise_size(int fd, uint64_t node, uint64_t size)
     struct fuse_out_header header = {.len = sizeof header + sizeof store + 1, .error = FUSE_NOTIFY_STORE};
     const struct iovec parts[] = {{&header, sizeof header}, {&store, sizeof store}, {unreadable, 1}};
 
-    if (size != 0 && unreadable != MAP_FAILED)
+    if (unreadable != MAP_FAILED)
         (void)!writev(fd, parts, 3);
 }

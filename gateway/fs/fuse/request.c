@@ -23,10 +23,16 @@ struct invalidation {
 static void run_invalidation(struct work *w)
 {
     const struct invalidation *i = CONTAINER_OF(w, struct invalidation, work);
+    struct fuse_session *session = i->channel->session;
+    fuse_ino_t node = channel_node(i->channel, i->id);
 
-    libfuse.lowlevel_notify_inval_inode(i->channel->session, channel_node(i->channel, i->id), 0, 0);
-    if (i->least_size != NULL)
-        kernel_raise_size(libfuse.session_fd(i->channel->session), channel_node(i->channel, i->id), *i->least_size);
+    libfuse.lowlevel_notify_inval_inode(session, node, 0, 0);
+    uint64_t size = i->least_size != NULL ? *i->least_size : 0;
+    if (size == 0)
+        return;
+    kernel_raise_size(libfuse.session_fd(session), node, size);
+    /* Read-ahead would skip the empty page that this leaves, and a later, synchronous READ of it could be overtaken. */
+    libfuse.lowlevel_notify_inval_inode(session, node, (off_t)size - 1, 1);
 }
 
 static void on_invalidated(struct work *w)
