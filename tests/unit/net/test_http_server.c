@@ -13,6 +13,7 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/loop_call.h"
 #include "tests/support/http_rig.h"
 
 #include <fcntl.h>
@@ -346,6 +347,12 @@ static void run_drain(struct loop_msg *msg)
     http_server_drain(rig.server);
 }
 
+static void end_call(struct loop_call *call, void *arg)
+{
+    (void)arg;
+    loop_call_end(call, 0);
+}
+
 static void drain(void)
 {
     drain_msg.run = run_drain;
@@ -376,6 +383,8 @@ static void test_drain(void **state)
     drain();
     for (int i = 0; i < 4; i++)
         rig_expect_closed(idle[i], false);
+    for (int i = 0; i < 2; i++) /* a loop without an idle connection may not have begun to drain yet */
+        assert_int_equal(loop_call(rig.loops[i], end_call, NULL), 0);
     rig_let_go();
     for (int i = 0; i < 4; i++) {
         rig_read(busy[i], false, &a);
