@@ -33,7 +33,7 @@ def the_masters_are_upgraded_last(c):
         c.equal('an old master records nothing, and the guest runs', (disks.attachment('vm'), guest.read(0, 3)), (('', '', []), b'old'))
         server.end()
         server.dfs = o.dfs
-        server.start()
+        server.start().wait_ready()
         c.ok('after its upgrade the disk becomes attached', eventually(lambda: disks.attachment('vm', new=new)[0] == 'new'))
         c.equal('and the guest goes on', guest.read(0, 3), b'old')
     server.end()
