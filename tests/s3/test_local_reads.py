@@ -3,7 +3,9 @@ cases depend on the real page cache.
 scale: every"""
 import concurrent.futures
 import contextlib
+import ctypes
 import http.client
+import mmap
 import os
 import pathlib
 import random
@@ -82,8 +84,22 @@ def evict(server):
             os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
+@contextlib.contextmanager
+def kept_in_cache(server, s3):
+    """A machine may reclaim clean pages at any moment, so this locks them, which needs root.  If a chunk has already lost its mark, the
+    read of a byte verifies it again."""
+    with contextlib.ExitStack() as stack:
+        for path in server.made_dats().values():
+            with open(path, 'r+b') as f:
+                pages = stack.enter_context(mmap.mmap(f.fileno(), 0))
+            ctypes.CDLL(None).mlock(ctypes.byref(ctypes.c_char.from_buffer(pages)), ctypes.c_size_t(len(pages)))
+        for at in range(0, len(DATA), CHUNK):
+            s3.get(B, 'key', {'Range': f'bytes={at}-{at}'}).must()
+        yield
+
+
 def cached_chunks_need_no_request(c):
-    with serving() as (server, s3):
+    with serving() as (server, s3), kept_in_cache(server, s3):
         c.equal('a GET', outcome_of_get(s3), 'right')
         for first, last in ((1, CHUNK - 2), (CHUNK - MIB + 3, 2 * CHUNK + MIB), (len(DATA) - MIB, len(DATA) - 1)):
             c.ok(f'the range {first}-{last}', s3.get(B, 'key', {'Range': f'bytes={first}-{last}'}).body == DATA[first:last + 1])
@@ -108,7 +124,7 @@ def no_chunk_overtakes_another_under_a_limit_of_downloads(c):
 
 
 def a_changed_page_never_completes_a_response(c):
-    with serving() as (server, s3):
+    with serving() as (server, s3), kept_in_cache(server, s3):
         corrupt(server, LAST)
         c.equal('in the last chunk', outcome_of_get(s3), 'incomplete')
         corrupt(server, DATA[:CHUNK])
