@@ -15,6 +15,7 @@ from kit.s3.servers import S3Gateway
 
 o = arguments(__doc__)
 B, POOL_MB = 'memory', 32
+OVERHEAD_MB = 28 + 4 * int(os.environ.get('DFS_S3_LOOPS', '1'))  # each loop may keep LANE_KEPT_BYTES_MAX of the bodies that wait
 NOISE = random.Random(2).randbytes(PART_MIN + 128)
 UNHASHED = {'x-amz-content-sha256': UNSIGNED}
 
@@ -46,7 +47,7 @@ def many_parts_wait_for_memory(c):
         c.equal('128 parts at once get 200 and the right ETag', set(pool.map(put_part, range(1, 129))), {(200, True)})
     if not is_sanitized():
         grown = gateway.rss_mb() - before
-        c.ok('they add little more than the pool', grown < POOL_MB + 32, f'{grown} MB')
+        c.ok('they add little more than the pool', grown < POOL_MB + OVERHEAD_MB, f'{grown} MB')
         gateway.wait('the memory to be returned', lambda: gateway.rss_mb('VmRSS') < gateway.rss_mb() - POOL_MB / 4)
     s3.delete(B, 'parts', uploadId=upload).must()
 
