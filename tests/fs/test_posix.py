@@ -247,5 +247,6 @@ with FsServer(o.dfs).up() as server, Mount(server, server.create('home')) as mou
         offsets_end_at_16_tib, random_changes_match_a_model, a_removed_file_stays_usable, times_follow_changes,
         xattrs_have_sizes_and_namespaces, permissions_are_checked, a_shared_mapping_is_written, a_program_runs, locks_exclude_each_other,
         a_directory_can_be_flushed, holes_are_found])
-    checks.equal('the mount logs no warning, except of slow calls', [x for x in mount.warnings() if ' is unavailable: ' not in x], [])
+    checks.equal('the mount logs no warning, except of slow calls',
+                 [x for x in mount.warnings() if ' is unavailable: ' not in x and not x.endswith(': timed out')], [])
 checks.done()
