@@ -14,6 +14,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import BINARY, ask, vacuum
 from kit.cluster import ReplicaCluster
+from kit.dat import key_of
 from kit.fs import trees
 from kit.fs.mounts import Mount, error_of, isolate
 from kit.fs.servers import FsGateway
@@ -96,8 +97,9 @@ def a_snapshot_keeps_its_tree(c):
         c.equal('it is listed', [x['Name'] for x in json.loads(gateway.must('info', 'home', '-json'))['Snapshots']], ['monday'])
         status, text = gateway.fs('rm', 'home')
         c.ok('its file system is not removed', status == 1 and 'dfs fs rm home@monday' in text, text)
+        kept &= needles(s)  # the needle of a write that timed out has been deleted by now
         gateway.must('rm', 'home@monday', '-dryRun')
-        c.ok('a dry run keeps it', 'home@monday' in gateway.must('info', 'home') and kept <= needles(s))
+        c.ok('a dry run keeps it', 'home@monday' in gateway.must('info', 'home') and kept and kept <= needles(s))
         gateway.must('rm', 'home@monday')
         c.equal('it is removed once', gateway.fs('rm', 'home@monday')[0], 1)
         s.wait('the deletion of its needles', lambda: not kept & needles(s))
@@ -112,7 +114,7 @@ def the_check_finds_lost_and_stray_needles(c):
         with Mount(gateway, gateway.create('home')) as mount:
             (mount / 'd').mkdir()
             (mount / 'd/victim').write_bytes(rng.randbytes(50000))
-            victim, = needles(s) - earlier
+            victim = max(needles(s) - earlier, key=key_of)  # a write that times out is repeated under a later id
             trees.build(mount / 'top', rng, large_bytes=300000)
             with open(mount / 'top/a/300000', 'r+b') as f:
                 os.pwrite(f.fileno(), b'x' * 9000, 100000)
