@@ -241,6 +241,8 @@ def the_limit_of_connections(c):
         first.sendall(wire(clients[0].prepare('PUT', B, 'k', bytes(16 * MIB), UNHASHED)))
         c.equal('a rejected client can finish sending and read why', read_response(first).status, 503)
         clients[0].get('none', 'k')
+        for client in clients[1:]:  # a loop counts a connection as denied only after it has sent the response
+            client.request('GET').must()
         c.equal('a connection without a right makes room', stack.enter_context(small.client()).request('GET').status, 200)
 
 
