@@ -223,9 +223,17 @@ static int stop_core(struct mount_command *c)
 
     fuse_server_stop(c->server);
     mount_stop(c->mount, begin(&c->stopping));
-    while (!sync_wait_for(c->source.fs.client.admin.sync, &c->stopping.outcome, STOP_STEP_MS) && mount_dirty_bytes(c->mount) != 0)
-        log_warning("waiting to commit %" PRIu64 " bytes; they are lost if this process is killed or gets a second SIGTERM",
-                    mount_dirty_bytes(c->mount));
+    bool was_dirty = mount_dirty_bytes(c->mount) != 0;
+    while (!sync_wait_for(c->source.fs.client.admin.sync, &c->stopping.outcome, STOP_STEP_MS)) {
+        uint64_t bytes = mount_dirty_bytes(c->mount);
+
+        if (bytes != 0)
+            log_warning("waiting to commit %" PRIu64 " bytes; they are lost if this process is killed or gets a second SIGTERM",
+                        bytes);
+        else if (!was_dirty) /* it has had a whole step to unregister */
+            break;
+        was_dirty = bytes != 0;
+    }
     if (mount_dirty_bytes(c->mount) != 0) {
         log_error("giving up: %" PRIu64 " bytes were written, but may not be committed", mount_dirty_bytes(c->mount));
         return 1;
