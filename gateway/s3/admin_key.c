@@ -78,6 +78,8 @@ static void finish(struct admin_key *a)
         log_info("  . '%s' && aws --endpoint-url %s s3 mb s3://first", a->path, a->url);
     } else {
         log_info("serving S3 at %s with the keys of the cluster; `dfs s3 key new NAME` creates another", a->url);
+        if (a->older_id[0] != '\0')
+            log_warning("the cluster does not have the key in '%s'; remove that file", a->path);
     }
     log_info("the web UI for S3 is at %s" S3_UI_PATH, a->url);
     sodium_memzero(&a->generated, sizeof a->generated);

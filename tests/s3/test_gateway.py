@@ -69,6 +69,7 @@ def first_start_and_restart(c):
         c.equal('another key in the environment does not become admin', server.client(app).get('first', 'small').status, 403)
         server.env.update(NO_KEY)
         c.ok('an outdated file is not recommended', server.restart().says('with the keys of the cluster'))
+        c.ok('but reported', server.says(f"does not have the key in '{path}'"))
         c.ok('these secrets are not logged either', not re.search(f'{ADMIN.secret}|another-secret', server.log_text()))
 
 
