@@ -174,6 +174,7 @@ class Blobs(Load):
         if self.s.is_low():
             return 0
         ids = self.directory / 'written'
+        ids.write_text('')  # the signal may come before the benchmark has opened it
         writer = Process([self.s.dfs, 'benchmark', '-master=' + self.s.masters, f'-list={ids}', f'-size={self.size}', f'-n={count}',
                           f'-collection={self.COLLECTION}', f'-c={self.WRITERS}', '-assignBatch=100', '-writeOnly'],
                          str(self.directory), 'write')

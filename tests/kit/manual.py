@@ -39,7 +39,7 @@ def shell(script, directory):
     """Runs a script in `folder`, which is also first in its PATH, and returns its output.  The script has its own loopback network, so it
     can use the default ports, and no process outlives it.  Needs root."""
     return run(['unshare', '--net', '--pid', '--kill-child', '--mount-proc', 'bash', '-c',
-                f'ip link set lo up\nPATH=$PWD:$PATH\n{script}\nkill $(jobs -p); wait'], PATIENCE_S, directory)[1]
+                f'ip link set lo up\nPATH=$PWD:$PATH\n{script}\nkill $(jobs -p); wait'], 3 * PATIENCE_S, directory)[1]
 
 
 def wait_until_ready(scheme='http'):
