@@ -11,6 +11,7 @@ from kit.fs.servers import FsGateway
 from kit.nbd import ask_registers
 from kit.release import released_program
 from kit.system import run, temp_dir
+from kit.wait import eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -76,7 +77,8 @@ def old_commands_do_not_leave_file_systems_out(c):
         for words in (['backup', os.path.join(temp_dir(), 'backup')], ['journal', 'check'], ['s3', 'check']):
             status, text = run([OLD, *words, '-master=' + s.masters])
             c.ok(f'dfs {words[0]} fails', status != 0, text)
-        c.equal('the old status works', run([OLD, 'status', '-master=' + s.masters])[0], 0)
+        # After slow flushes, the disk is reported as slow until it has been idle for some seconds.
+        c.ok('the old status works', eventually(lambda: run([OLD, 'status', '-master=' + s.masters])[0] == 0))
         c.ok('the file system is unharmed', 'home' in gateway.must('ls'))
 
 
