@@ -23,7 +23,7 @@ from kit.fs import trees
 from kit.fs.mounts import Mount, c_call, error_of, isolate, mounted, opened
 from kit.fs.servers import FsServer
 from kit.system import free_port, run
-from kit.wait import eventually
+from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -87,6 +87,22 @@ def a_file_has_shrunk_elsewhere(c):
         time.sleep(1)  # for the invalidations that the feed has caused
         c.equal('no read ends with zeros', [(old, new, len(data)) for fd, (old, new) in zip(fds, sizes)
                                             if (data := os.pread(fd, old, 0)) != b'x' * new], [])
+
+
+def a_file_shrinks_while_it_is_read(c):
+    """Only with DFS_TEST_WHOLE=1, because a stall at the wrong moment hits the gap that gateway/fs/fuse/DESIGN.md describes."""
+    a, b = directories(c)
+    wrong = []
+    for i, (old, new) in enumerate([(1000000, 100), (9000, 8500)] * 50):
+        (a / str(i)).write_bytes(b'x' * old)
+        with opened(b / str(i), os.O_RDONLY) as fd, concurrent.futures.ThreadPoolExecutor(1) as pool:
+            data, end = os.pread(fd, old, 0), time.monotonic() + PATIENCE_S
+            pool.submit(os.truncate, a / str(i), new)
+            while len(data) > new and b'\0' not in data and time.monotonic() < end:
+                time.sleep(0.0001)
+                data = os.pread(fd, old, 0)
+        wrong += [(old, new, len(data))] * (data != b'x' * new)
+    c.equal('no read ends with zeros', wrong, [])
 
 
 def a_file_has_grown_elsewhere(c):
@@ -418,6 +434,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
             (appends_at_once_are_whole, 100, 300, False), (appends_at_once_are_whole, 512 << 10, 4, False),
             appends_that_the_kernel_splits_lose_nothing, writers_of_different_bytes_share_a_page, overlapping_writes_leave_a_whole_file,
             directories_cannot_be_moved_into_each_other, a_listing_survives_changes,
+            *[a_file_shrinks_while_it_is_read] * (os.environ.get('DFS_TEST_WHOLE') == '1'),
             *((case, kind) for case in (a_lock_guards_a_counter, a_close_releases_a_lock) for kind in ('flock', 'lockf'))])
     status, output = server.fs('check')
     checks.ok('no extent names a deleted needle', status == 0, output)

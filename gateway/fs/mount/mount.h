@@ -106,8 +106,8 @@ void mount_stop(struct mount *m, struct mount_request *r);
  * after the map of a snapshot is.  Also allowed after the loop has ended.  NULL is allowed. */
 void mount_free(struct mount *m);
 /* The size to which the caller raises its own when it has dropped the pages of an inode.  It covers all that the waiting opens and
- * locks must see, and no page that was read meanwhile ends before it.  Any thread may read it, from invalidate() until
- * mount_invalidated(). */
+ * locks must see, and no page that was read meanwhile ends before it.  It is 0 if the size needs no raising.  Any thread may read
+ * it, from invalidate() until mount_invalidated(). */
 const _Atomic uint64_t *mount_least_size(struct mount *m, uint64_t id);
 /* See mount_options.invalidate(). */
 void mount_invalidated(struct mount *m, uint64_t id);

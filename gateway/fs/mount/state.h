@@ -39,6 +39,7 @@ struct vnode {
     /* What the kernel has. */
     bool has_known_pages;    /* a read or write has shown that an open has dropped those from before this vnode */
     bool is_stale_in_kernel; /* and no invalidation has been asked for */
+    bool must_raise_size;    /* in the next invalidation */
     uint32_t name_hash;      /* of the name under which the kernel last got it */
     uint64_t named_until_ms; /* an open that arrives before then may have come by a cached name */
 

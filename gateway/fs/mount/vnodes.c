@@ -150,7 +150,8 @@ void vnode_start_invalidation(struct mount *m, struct vnode *v)
     if (f->running_invalidation != 0 || f->wanted_invalidation == f->done_invalidation || may_overtake_short_read(v))
         return;
     f->running_invalidation = f->wanted_invalidation;
-    f->least_size = S_ISREG(v->mode) ? v->size : 0;
+    f->least_size = S_ISREG(v->mode) && v->must_raise_size ? v->size : 0;
+    v->must_raise_size = false;
     v->references++;
     m->options.invalidate(m->options.arg, v->id);
 }
@@ -188,12 +189,18 @@ void vnode_drop_layouts(struct mount *m, struct vnode *v)
 }
 
 /* The extents go first, or a read could fill a dropped page from them again. */
-void vnode_outdate(struct mount *m, struct vnode *v)
+static void outdate_content(struct mount *m, struct vnode *v)
 {
     vnode_drop_layouts(m, v);
     v->is_stale_in_kernel = true;
     if (v->file != NULL && v->file->paged_handles > 0)
         vnode_refresh_kernel(m, v);
+}
+
+void vnode_outdate(struct mount *m, struct vnode *v)
+{
+    v->must_raise_size = true;
+    outdate_content(m, v);
 }
 
 /* ---- the feed ---- */
@@ -214,7 +221,7 @@ static void apply_entries(struct mount *m, const uint64_t *ids, size_t count, bo
         if (v == NULL)
             continue;
         v->is_current = false;
-        vnode_outdate(m, v);
+        outdate_content(m, v); /* the feed has no sizes, and the file may have shrunk */
         if (have_lost_names)
             m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
         if (have_lost_names && v->file != NULL) /* in case a purge cannot reach the mount */
@@ -233,7 +240,7 @@ void vnodes_reset(struct mount *m)
             v->is_from_old_feed = true;
             m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
             if (v->file != NULL)
-                vnode_outdate(m, v);
+                outdate_content(m, v);
         }
     }
     memset(m->changed_at, 0, sizeof m->changed_at);
