@@ -9,6 +9,7 @@ import fcntl
 import mmap
 import os
 import random
+import re
 import stat
 import struct
 import sys
@@ -248,5 +249,5 @@ with FsServer(o.dfs).up() as server, Mount(server, server.create('home')) as mou
         xattrs_have_sizes_and_namespaces, permissions_are_checked, a_shared_mapping_is_written, a_program_runs, locks_exclude_each_other,
         a_directory_can_be_flushed, holes_are_found])
     checks.equal('the mount logs no warning, except of slow calls',
-                 [x for x in mount.warnings() if ' is unavailable: ' not in x and not x.endswith(': timed out')], [])
+                 [x for x in mount.warnings() if ' is unavailable: ' not in x and not re.search('a write of .*: timed out$', x)], [])
 checks.done()
