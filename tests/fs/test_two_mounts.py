@@ -138,6 +138,22 @@ def an_open_and_a_lock_raise_the_size_of_the_kernel(c):
                 c.equal('a lock', kernels_size(fd), size + 1)
 
 
+def a_lock_raises_the_size_after_a_commit_or_the_feed(c):
+    a, b = directories(c)
+    append(a / 'f', b'x')
+    with opened(b / 'f') as fd:
+        append(a / 'f', b'x')
+        os.pwrite(fd, b'x', 0)
+        os.fsync(fd)
+        fcntl.flock(fd, fcntl.LOCK_SH)
+        c.equal('from its own commit', kernels_size(fd), 2)
+        append(a / 'f', b'x')
+        os.statvfs(b)
+        time.sleep(0.1)  # the invalidation that the feed has caused ends before the lock learns the size
+        fcntl.flock(fd, fcntl.LOCK_EX)
+        c.equal('after the feed', kernels_size(fd), 3)
+
+
 def raising_the_size_changes_no_page(c):
     """Where root may map it, `setarch -Z` gives the mount a readable page at address 0."""
     reader = Mount(server, 'home')
@@ -428,6 +444,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
         run_cases(checks, [
             a_tree_is_the_same_on_both, an_open_sees_the_last_close, a_file_has_grown_elsewhere, an_open_sees_a_rename_over_its_name,
             a_file_has_shrunk_elsewhere, an_open_and_a_lock_raise_the_size_of_the_kernel, an_open_sees_an_append_that_another_has_overtaken,
+            a_lock_raises_the_size_after_a_commit_or_the_feed,
             sqlite_in_wal_mode_has_one_mount_at_a_time, raising_the_size_changes_no_page, absence_is_not_cached, one_create_wins,
             an_open_file_follows, a_thread_without_an_id_sees_no_estale, a_mount_without_a_name_cache_sees_every_replacement,
             capabilities_are_dropped_by_a_write, appends_in_turn_keep_their_order, (appends_at_once_are_whole, 20, 15, True),

@@ -340,10 +340,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
     bool is_latest = vnode_is_as_in_result(m, v, feed), may_go_back = v->is_from_old_feed && is_latest;
 
     if (v->version == 0 || inode->version > v->version || (may_go_back && inode->version != v->version)) {
-        if (v->version == 0 || (is_change && inode->previous_version == v->version))
-            vnode_drop_layouts(m, v);
-        else
-            vnode_outdate(m, v);
+        bool keeps_pages = v->version == 0 || (is_change && inode->previous_version == v->version);
+
         if (v->file != NULL && v->links != 0 && inode->links == 0)
             m->reported_ms = 0;
         if (v->file != NULL && inode->size < v->size)
@@ -351,8 +349,12 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
         copy_inode(v, inode);
         if (v->file != NULL && v->file->running_invalidation != 0 && v->size < v->file->least_size) {
             v->file->least_size = v->size;
-            vnode_outdate(m, v); /* the caller may have taken the greater size already */
+            keeps_pages = false; /* the caller may have taken the greater size already */
         }
+        if (keeps_pages)
+            vnode_drop_layouts(m, v);
+        else
+            vnode_outdate(m, v); /* only now, because the invalidation may start at once, and needs the new size */
         v->is_current = false;
         if (is_change && v->file != NULL && is_later(v->ctime, v->file->changed)) /* the next commit must not set it back */
             v->file->changed = v->ctime;
