@@ -29,6 +29,8 @@ o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 rng = random.Random(seed_of('two mounts'))
+# Adds the cases that a stall at the wrong moment can fail, through the gaps that gateway/fs/fuse/DESIGN.md describes.
+WHOLE = os.environ.get('DFS_TEST_WHOLE') == '1'
 APPEND = os.O_WRONLY | os.O_CREAT | os.O_APPEND
 
 
@@ -90,7 +92,6 @@ def a_file_has_shrunk_elsewhere(c):
 
 
 def a_file_shrinks_while_it_is_read(c):
-    """Only with DFS_TEST_WHOLE=1, because a stall at the wrong moment hits the gap that gateway/fs/fuse/DESIGN.md describes."""
     a, b = directories(c)
     wrong = []
     for i, (old, new) in enumerate([(1000000, 100), (9000, 8500)] * 50):
@@ -103,6 +104,26 @@ def a_file_shrinks_while_it_is_read(c):
                 data = os.pread(fd, old, 0)
         wrong += [(old, new, len(data))] * (data != b'x' * new)
     c.equal('no read ends with zeros', wrong, [])
+
+
+def a_file_shrinks_between_locks_while_it_is_read(c):
+    a, b = directories(c)
+    wrong, has_ended = [], threading.Event()
+
+    def read_without_a_lock():
+        while not has_ended.wait(0.0001):
+            os.pread(fd, 8192, 0)
+    with opened(a / 'f') as writer, opened(b / 'f') as fd, contextlib.ExitStack() as stack:
+        pool = stack.enter_context(concurrent.futures.ThreadPoolExecutor(1))
+        stack.callback(has_ended.set)
+        pool.submit(read_without_a_lock)
+        for size in [9000, 100] * 1000:
+            os.pwrite(writer, b'x' * size, 0)
+            os.ftruncate(writer, size)
+            fcntl.flock(fd, fcntl.LOCK_SH)
+            wrong += [size] * (os.pread(fd, size + 10, 0) != b'x' * size)
+            fcntl.flock(fd, fcntl.LOCK_UN)
+    c.equal('every read under a lock is right', wrong, [])
 
 
 def a_file_has_grown_elsewhere(c):
@@ -451,7 +472,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
             (appends_at_once_are_whole, 100, 300, False), (appends_at_once_are_whole, 512 << 10, 4, False),
             appends_that_the_kernel_splits_lose_nothing, writers_of_different_bytes_share_a_page, overlapping_writes_leave_a_whole_file,
             directories_cannot_be_moved_into_each_other, a_listing_survives_changes,
-            *[a_file_shrinks_while_it_is_read] * (os.environ.get('DFS_TEST_WHOLE') == '1'),
+            *[a_file_shrinks_while_it_is_read, a_file_shrinks_between_locks_while_it_is_read] * WHOLE,
             *((case, kind) for case in (a_lock_guards_a_counter, a_close_releases_a_lock) for kind in ('flock', 'lockf'))])
     status, output = server.fs('check')
     checks.ok('no extent names a deleted needle', status == 0, output)

@@ -32,7 +32,7 @@ static void run_invalidation(struct work *w)
         return;
     kernel_raise_size(libfuse.session_fd(session), node, size);
     /* Read-ahead would skip the empty page that this leaves, and a later, synchronous READ of it could be overtaken. */
-    libfuse.lowlevel_notify_inval_inode(session, node, (off_t)size - 1, 1);
+    libfuse.lowlevel_notify_inval_inode(session, node, (off_t)size - 1, 0);
 }
 
 static void on_invalidated(struct work *w)

@@ -188,7 +188,7 @@ void vnode_drop_layouts(struct mount *m, struct vnode *v)
     layout_cache_release(&v->file->layouts);
 }
 
-/* The extents go first, or a read could fill a dropped page from them again. */
+/* This does not raise the kernel's size.  The extents go first, or a read could fill a dropped page from them again. */
 static void outdate_content(struct mount *m, struct vnode *v)
 {
     vnode_drop_layouts(m, v);
@@ -341,10 +341,11 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
 
     if (v->version == 0 || inode->version > v->version || (may_go_back && inode->version != v->version)) {
         bool keeps_pages = v->version == 0 || (is_change && inode->previous_version == v->version);
+        bool has_shrunk = inode->size < v->size;
 
         if (v->file != NULL && v->links != 0 && inode->links == 0)
             m->reported_ms = 0;
-        if (v->file != NULL && inode->size < v->size)
+        if (v->file != NULL && has_shrunk)
             v->file->has_shrunk = true;
         copy_inode(v, inode);
         if (v->file != NULL && v->file->running_invalidation != 0 && v->size < v->file->least_size) {
@@ -353,6 +354,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
         }
         if (keeps_pages)
             vnode_drop_layouts(m, v);
+        else if (has_shrunk)
+            outdate_content(m, v);
         else
             vnode_outdate(m, v); /* only now, because the invalidation may start at once, and needs the new size */
         v->is_current = false;

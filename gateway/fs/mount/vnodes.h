@@ -31,7 +31,8 @@ bool vnode_is_fresh(const struct mount *m, const struct vnode *v);
 void vnode_keep_layout(struct mount *m, struct vnode *v, uint64_t version, const Fs__Feed *feed, struct file_layout *layout);
 /* Forgets the extents. */
 void vnode_drop_layouts(struct mount *m, struct vnode *v);
-/* Forgets the extents, and has the kernel drop its pages: at once if the file is open, and otherwise at the next open. */
+/* Forgets the extents, and has the kernel drop its pages and raise its size: at once if the file is open, and otherwise at the next
+ * open. */
 void vnode_outdate(struct mount *m, struct vnode *v);
 /* Asks for the invalidation that a referenced vnode is owed, if any. */
 void vnode_refresh_kernel(struct mount *m, struct vnode *v);
