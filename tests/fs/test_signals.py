@@ -14,7 +14,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
-from kit.fs.mounts import Mount, error_of, isolate, mounted, opened, processes_of
+from kit.fs.mounts import Mount, error_of, isolate, kernels_size, mounted, opened, processes_of
 from kit.fs.servers import FsGateway
 from kit.process import Process
 from kit.system import run, temp_dir
@@ -89,6 +89,20 @@ def a_killed_thread_is_released(c, number):
             c.ok('it ends during the outage', has_ended(user) and user.status() == -number)
     with Mount(gateway, 'home') as m:
         c.equal('its change goes on', (m / name).read_text(), 'kept!')
+
+
+def a_lock_sees_the_size_that_a_killed_thread_has_set(c):
+    with mounted(gateway, 'home', 2) as (a, b), opened(a / 'grown') as fd:
+        user = User(a / 'grown', 'fd = os.open(path, os.O_RDWR); stop(); os.ftruncate(fd, 9000)')
+        with frozen(volume_server):
+            user.thaw()
+            a.wait_blocked()
+            user.p.kill()
+            c.ok('it ends during the outage', has_ended(user))
+        (a / 'later').touch()
+        size = len((b / 'grown').read_bytes())  # 0 in the rare case that the signal has ended an earlier request of that call
+        fcntl.flock(fd, fcntl.LOCK_SH)
+        c.ok("the kernel's size", kernels_size(fd) >= size, size)
 
 
 def an_open_is_killed_after_a_harmless_signal(c, number):
@@ -225,5 +239,5 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
     run_cases(checks, [
         only_a_lock_wait_is_interrupted, *((case, number) for case in fatal for number in (signal.SIGKILL, signal.SIGTERM)),
         (the_mount_ends_during_an_invalidation, signal.SIGKILL, False), sigterm_commits_and_unmounts, sigterm_waits_for_the_cluster,
-        a_second_signal_gives_up, sighup_reloads_the_keys, a_failed_commit_is_reported])
+        a_second_signal_gives_up, sighup_reloads_the_keys, a_failed_commit_is_reported, a_lock_sees_the_size_that_a_killed_thread_has_set])
 checks.done()

@@ -20,7 +20,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import metric
 from kit.fs import trees
-from kit.fs.mounts import Mount, c_call, error_of, isolate, mounted, opened
+from kit.fs.mounts import Mount, c_call, error_of, isolate, kernels_size, mounted, opened
 from kit.fs.servers import FsServer
 from kit.system import free_port, run
 from kit.wait import PATIENCE_S, eventually
@@ -136,13 +136,6 @@ def a_file_has_grown_elsewhere(c):
             append(a / 'f', b'x' * 5000)
             with opened(b / 'f', os.O_RDONLY) as fd, mmap.mmap(fd, 0, prot=mmap.PROT_READ) as mapping:
                 c.ok(f'a new open maps {size} bytes', mapping[:] == b'x' * size, len(mapping))
-
-
-def kernels_size(fd):
-    """The size at which a read ends if the kernel discards the response to its GETATTR."""
-    at_empty_path, at_statx_dont_sync, statx = 0x1000, 0x4000, ctypes.create_string_buffer(256)
-    c_call('statx', fd, '', at_empty_path | at_statx_dont_sync, 0, statx)
-    return struct.unpack_from('Q', statx, 40)[0]
 
 
 def an_open_and_a_lock_raise_the_size_of_the_kernel(c):

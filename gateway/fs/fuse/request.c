@@ -93,8 +93,11 @@ static void on_done(struct mount_request *core, int error)
     bool is_delivered = r->req != NULL && (error != 0 ? libfuse.reply_err(r->req, error) : r->respond(r)) == 0;
 
     LIST_REMOVE(r, link);
-    if (!is_delivered && r->changes != 0) /* the kernel believes that nothing has changed */
+    if (!is_delivered && r->changes != 0) { /* the kernel believes that nothing has changed */
         (void)channel_invalidate(r->channel, r->changes, false);
+        if (!r->channel->is_stopping)
+            mount_outdate(r->channel->mount, r->changes); /* for the size, which the next open or lock must see */
+    }
     if (is_delivered || error != 0 || core->handle == NULL) {
         free(r);
         return;

@@ -109,6 +109,8 @@ void mount_free(struct mount *m);
  * locks must see, and no page that was read meanwhile ends before it.  It is 0 if the size needs no raising.  Any thread may read
  * it, from invalidate() until mount_invalidated(). */
 const _Atomic uint64_t *mount_least_size(struct mount *m, uint64_t id);
+/* Says that the caller has missed a change of this inode, which is therefore invalidated by its next open or lock. */
+void mount_outdate(struct mount *m, uint64_t id);
 /* See mount_options.invalidate(). */
 void mount_invalidated(struct mount *m, uint64_t id);
 /* The bytes that were written and are not committed. */

@@ -203,6 +203,14 @@ void vnode_outdate(struct mount *m, struct vnode *v)
     outdate_content(m, v);
 }
 
+void mount_outdate(struct mount *m, uint64_t id)
+{
+    struct vnode *v = vnode_find(m, id);
+
+    if (v != NULL)
+        vnode_outdate(m, v);
+}
+
 /* ---- the feed ---- */
 
 static void note_change(struct mount *m, uint64_t id, uint64_t position)

@@ -18,6 +18,7 @@ import itertools
 import os
 import pathlib
 import signal
+import struct
 import subprocess
 
 from kit.process import Process
@@ -171,6 +172,13 @@ def c_call(name, *arguments):
     if result == -1:
         raise OSError(ctypes.get_errno(), name)
     return result
+
+
+def kernels_size(fd):
+    """The size at which a read ends if the kernel discards the response to its GETATTR."""
+    at_empty_path, at_statx_dont_sync, statx = 0x1000, 0x4000, ctypes.create_string_buffer(256)
+    c_call('statx', fd, '', at_empty_path | at_statx_dont_sync, 0, statx)
+    return struct.unpack_from('Q', statx, 40)[0]
 
 
 @contextlib.contextmanager
