@@ -50,9 +50,10 @@ def copies_of_a_tree(checks):
     local = pathlib.Path(temp_dir())
     trees.build(local / 'tree', random.Random(SEED))
     with two_mounts(checks) as (a, b):
-        shell(checks, 'rsync copies in and out', f'rsync -aHX tree/ {a}/tree/; rsync -aHX {b}/tree/ rsync/', local)
+        rsync = 'rsync -aHX --modify-window=-1'  # otherwise it does not set a time that is right to the second
+        shell(checks, 'rsync copies in and out', f'{rsync} tree/ {a}/tree/; {rsync} {b}/tree/ rsync/', local)
         checks.equal('the tree is the same', trees.differences(local / 'rsync', local / 'tree'), [])
-        checks.equal('a second run has nothing to do', shell(checks, 'rsync compares', f'rsync -aHXci tree/ {b}/tree/', local), '')
+        checks.equal('a second run has nothing to do', shell(checks, 'rsync compares', f'{rsync} -ci tree/ {b}/tree/', local), '')
         (local / 'tree/socket').unlink()  # tar skips sockets
         copy = 'mkdir {1}; tar --xattrs --format=pax -C {0} -c . | tar --xattrs -C {1} -xp'.format
         shell(checks, 'tar copies in and out', f"{copy('tree', a / 'tar')}; {copy(b / 'tar', 'tar')}", local)
