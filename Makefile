@@ -354,6 +354,7 @@ soak-disks soak-s3: soak-%: dfs
 
 soak-fs: dfs deps-soak
 	@python3 tests/fs/soak_programs.py
+	@DFS_TEST_WHOLE=1 python3 tests/fs/test_two_mounts.py
 
 soak-s3-clients: dfs deps-soak
 	@python3 tests/s3/soak_clients.py
