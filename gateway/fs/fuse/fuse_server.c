@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "gateway/fs/fuse/flags.h"
+#include "gateway/fs/fuse/invalidation.h"
 #include "gateway/fs/fuse/kernel.h"
 #include "gateway/fs/fuse/operations.h"
 #include "gateway/fs/fuse/request.h"

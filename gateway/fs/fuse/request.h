@@ -1,5 +1,5 @@
-/* The life of a request of the kernel: its operation in the core, its response, and its interruption.  Also the invalidations,
- * which go the other way.  Private to this directory; on the loop. */
+/* The life of a request of the kernel: its operation in the core, its response, and its interruption.  Private to this
+ * directory; on the loop. */
 #ifndef DFS_GATEWAY_FS_FUSE_REQUEST_H
 #define DFS_GATEWAY_FS_FUSE_REQUEST_H
 
@@ -50,8 +50,6 @@ static inline fuse_ino_t channel_node(const struct fuse_channel *c, uint64_t id)
 
 /* For zeroed memory. */
 void channel_init(struct fuse_channel *c, struct loop *loop);
-/* Has the kernel drop the attributes and pages of an inode, and then calls mount_invalidated() if `is_for_core`.  DFS_ENOMEM. */
-int channel_invalidate(struct fuse_channel *c, uint64_t id, bool is_for_core);
 /* Responds with ENOTCONN to the requests that are running.  Their operations go on. */
 void channel_fail_requests(struct fuse_channel *c);
 /* After mount_free(). */
