@@ -19,10 +19,13 @@ static int load(struct fs_txn *t, struct list *list)
     int rc = txn_scan(&t->rows, row_begin(&k, FS_ROW_ENTRY), &cursor);
 
     *list = (struct list){0};
-    while (rc == 0 && (rc = map_next(cursor, &key, &value)) == 0) {
+    while (rc == 0) {
+        rc = map_next(cursor, &key, &value);
+        if (rc != 0)
+            break;
         Fs__Entry *entry;
-
-        if ((rc = txn_decode(&t->rows, value, &fs__entry__descriptor, &entry)) != 0)
+        rc = txn_decode(&t->rows, value, &fs__entry__descriptor, &entry);
+        if (rc != 0)
             return rc;
         if (!fs_is_valid_entry(entry) || !bytes_eq(key, row_of_number(&k, FS_ROW_ENTRY, entry->partition)))
             return DFS_ECORRUPT;
@@ -34,11 +37,14 @@ static int load(struct fs_txn *t, struct list *list)
 /* *out is the entry that the partition of `wanted` has, if that has this id, and otherwise NULL. */
 static int load_with(struct fs_txn *t, const Fs__Entry *wanted, uint64_t id, struct list *list, Fs__Entry **out)
 {
-    int rc = fs_is_valid_entry(wanted) ? load(t, list) : EINVAL;
-
-    if (rc == 0)
-        *out = list->of[wanted->partition] != NULL && list->of[wanted->partition]->id == id ? list->of[wanted->partition] : NULL;
-    return rc;
+    if (!fs_is_valid_entry(wanted))
+        return EINVAL;
+    int rc = load(t, list);
+    if (rc != 0)
+        return rc;
+    Fs__Entry *entry = list->of[wanted->partition];
+    *out = entry != NULL && entry->id == id ? entry : NULL;
+    return 0;
 }
 
 static Fs__Entry *find_name(const struct list *list, const char *name)
@@ -84,11 +90,14 @@ int fs_serve_add_entry(struct fs_txn *t)
     struct list list;
     char *name = t->call->add_entry->name;
     uint32_t partition = 1;
-    int rc = fs_is_valid_name(name) ? load(t, &list) : EINVAL;
 
+    if (!fs_is_valid_name(name))
+        return EINVAL;
+    int rc = load(t, &list);
     if (rc != 0)
         return rc;
-    if ((t->result.entry = find_name(&list, name)) != NULL)
+    t->result.entry = find_name(&list, name);
+    if (t->result.entry != NULL)
         return EEXIST;
     while (partition < PARTITIONS_MAX && list.of[partition] != NULL)
         partition++;
@@ -111,10 +120,14 @@ int fs_serve_remove_entry(struct fs_txn *t)
     struct list list;
     struct row_key k;
     Fs__Entry *entry;
-    int rc = remove->entry != NULL ? load_with(t, remove->entry, remove->entry->id, &list, &entry) : EINVAL;
 
-    if (rc != 0 || entry == NULL || entry->generation != remove->entry->generation)
+    if (remove->entry == NULL)
+        return EINVAL;
+    int rc = load_with(t, remove->entry, remove->entry->id, &list, &entry);
+    if (rc != 0)
         return rc;
+    if (entry == NULL || entry->generation != remove->entry->generation)
+        return 0;
     if (remove->frees_partition) {
         map_delete(t->rows.map, row_of_number(&k, FS_ROW_ENTRY, entry->partition));
         return 0;
@@ -129,10 +142,14 @@ int fs_serve_restore_entry(struct fs_txn *t)
     const Fs__Entry *wanted = t->call->restore_entry->entry;
     struct list list;
     Fs__Entry *entry;
-    int rc = wanted != NULL ? load_with(t, wanted, wanted->id, &list, &entry) : EINVAL;
 
-    if (rc != 0 || entry == NULL)
-        return rc != 0 ? rc : ENOENT;
+    if (wanted == NULL)
+        return EINVAL;
+    int rc = load_with(t, wanted, wanted->id, &list, &entry);
+    if (rc != 0)
+        return rc;
+    if (entry == NULL)
+        return ENOENT;
     if (entry->removed_ms != 0 && find_name(&list, entry->name) != NULL)
         return EEXIST;
     entry->removed_ms = 0;
@@ -147,10 +164,12 @@ int fs_serve_relist_entry(struct fs_txn *t)
     Fs__Entry *replaced;
     int rc = load_with(t, relist->entry, relist->replaced_id, &list, &replaced);
 
-    if (rc == 0 && relist->replaced_id == 0 && list.of[relist->entry->partition] == NULL)
-        replaced = relist->entry;
-    if (rc != 0 || replaced == NULL)
+    if (rc != 0)
         return rc;
+    if (relist->replaced_id == 0 && list.of[relist->entry->partition] == NULL)
+        replaced = relist->entry;
+    if (replaced == NULL)
+        return 0;
     list.of[replaced->partition] = NULL;
     if (relist->entry->removed_ms == 0 && find_name(&list, relist->entry->name) != NULL)
         relist->entry->removed_ms = t->rows.now_ms;

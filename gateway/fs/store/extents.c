@@ -19,9 +19,12 @@ static int next(struct fs_txn *t, struct map_cursor *cursor, uint64_t end, struc
     struct bytes key, value;
     int rc = map_next(cursor, &key, &value);
 
-    if (rc == 0)
-        rc = fs_extent_decode(&t->arena, key, value, out);
-    return rc == 0 && out->start >= end ? DFS_ENOTFOUND : rc;
+    if (rc != 0)
+        return rc;
+    rc = fs_extent_decode(&t->arena, key, value, out);
+    if (rc != 0)
+        return rc;
+    return out->start >= end ? DFS_ENOTFOUND : 0;
 }
 
 static uint64_t content_number(struct fs_content *c)
@@ -41,7 +44,7 @@ static int put_part(struct fs_content *c, const struct fs_extent *e, uint64_t st
     if (row.needle != NULL)
         row.needle_offset += (uint32_t)(start - e->start);
     else
-        row.data = (ProtobufCBinaryData){row.length, row.data.data + (start - e->start)};
+        row.data = (ProtobufCBinaryData){.len = row.length, .data = row.data.data + (start - e->start)};
     return txn_put(&c->txn->rows, row_of_pair(&k, FS_ROW_EXTENT, content_number(c), end), &row.base);
 }
 
@@ -87,11 +90,17 @@ static int release_needle(struct fs_content *c, struct fid fid, uint32_t bytes)
     struct bytes key = fs_needle_key(&k, c->node->row->content, &fid), value;
     int rc = map_get(t->rows.map, key, &value);
 
-    if (rc != 0 || (rc = fs_needle_decode(&t->arena, key, value, &needle)) != 0)
-        return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : fs_txn_defer(t, rc);
+    if (rc == DFS_ENOTFOUND)
+        return DFS_ECORRUPT;
+    if (rc != 0)
+        return fs_txn_defer(t, rc);
+    rc = fs_needle_decode(&t->arena, key, value, &needle);
+    if (rc != 0)
+        return rc;
     if (needle.row->live_bytes < bytes)
         return DFS_ECORRUPT;
-    if ((needle.row->live_bytes -= bytes) != 0)
+    needle.row->live_bytes -= bytes;
+    if (needle.row->live_bytes != 0)
         return txn_put(&t->rows, key, &needle.row->base);
     c->node->row->needle_bytes -= needle.row->size;
     map_retire(t->rows.map, &needle.fid, 1, needle.row->born);
@@ -104,17 +113,25 @@ static int cut(struct fs_content *c, const struct fs_extent *e, uint64_t start, 
 {
     uint32_t bytes = (uint32_t)(min_u64(end, e->end) - max_u64(start, e->start));
     struct row_key k;
-    int rc = e->start < start ? put_part(c, e, e->start, start) : 0;
+    bool keeps_head = e->start < start;
+    bool keeps_tail = e->end > end;
+    int rc = 0;
 
-    if (e->end <= end)
-        map_delete(c->txn->rows.map, row_of_pair(&k, FS_ROW_EXTENT, e->content, e->end));
-    else if (rc == 0)
+    if (keeps_head)
+        rc = put_part(c, e, e->start, start);
+    if (rc == 0 && keeps_tail)
         rc = put_part(c, e, end, e->end);
-    c->node->row->new_extents += e->start < start && e->end > end;
+    if (rc != 0)
+        return rc;
+    if (!keeps_tail)
+        map_delete(c->txn->rows.map, row_of_pair(&k, FS_ROW_EXTENT, e->content, e->end));
+    if (keeps_head && keeps_tail)
+        c->node->row->new_extents++;
     c->node->inode->live_bytes -= bytes;
-    if (e->row->needle == NULL)
-        c->node->row->inline_bytes -= bytes;
-    return rc == 0 && e->row->needle != NULL ? release_needle(c, fs_needle_fid(e->row->needle), bytes) : rc;
+    if (e->row->needle != NULL)
+        return release_needle(c, fs_needle_fid(e->row->needle), bytes);
+    c->node->row->inline_bytes -= bytes;
+    return 0;
 }
 
 static bool has_room(const struct fs_content *c)
@@ -133,16 +150,25 @@ static int clear(struct fs_content *c, uint64_t start, uint64_t end, bool checks
     if (c->node->row->content == 0 || start >= c->node->inode->size)
         return 0;
     int rc = scan(c->txn, c->node->row->content, start, &cursor);
-    for (; rc == 0 && (rc = next(c->txn, cursor, end, &e)) == 0; c->visited++)
-        rc = !checks_room || has_room(c) ? cut(c, &e, start, end) : E2BIG;
+    while (rc == 0) {
+        rc = next(c->txn, cursor, end, &e);
+        if (rc != 0)
+            break;
+        if (checks_room && !has_room(c))
+            return E2BIG;
+        rc = cut(c, &e, start, end);
+        c->visited++;
+    }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 int fs_content_write(struct fs_content *c, uint64_t offset, const Fs__Extent *extent, const Fs__Needle *needle)
 {
     uint64_t end = offset + extent->length;
-    int rc = fs_txn_has_room(c->txn) ? clear(c, offset, end, true) : E2BIG;
 
+    if (!fs_txn_has_room(c->txn))
+        return E2BIG;
+    int rc = clear(c, offset, end, true);
     if (rc != 0)
         return rc;
     c->node->row->new_extents++;
@@ -160,8 +186,12 @@ int fs_content_move(struct fs_content *c, const Fs__Extent *extent, const Fs__Ne
     if (c->node->row->content == 0 || !has_room(c))
         return 0;
     int rc = scan(c->txn, c->node->row->content, start, &cursor);
-    for (; rc == 0 && has_room(c) && (rc = next(c->txn, cursor, end, &e)) == 0; c->visited++) {
-        uint64_t from = max_u64(start, e.start), to = min_u64(end, e.end);
+    for (; rc == 0 && has_room(c); c->visited++) {
+        rc = next(c->txn, cursor, end, &e);
+        if (rc != 0)
+            break;
+        uint64_t from = max_u64(start, e.start);
+        uint64_t to = min_u64(end, e.end);
 
         if (e.row->version > version)
             continue;
@@ -176,7 +206,9 @@ int fs_content_move(struct fs_content *c, const Fs__Extent *extent, const Fs__Ne
     }
     if (rc != 0 && rc != DFS_ENOTFOUND)
         return rc;
-    return run_start != run_end ? put_new(c, extent, needle, start, version, run_start, run_end) : 0;
+    if (run_start == run_end)
+        return 0;
+    return put_new(c, extent, needle, start, version, run_start, run_end);
 }
 
 /* Counts the extents that end after `start` and before `end`, up to FS_REMOVED_EXTENTS_MAX.  One more may overlap the range. */
@@ -189,8 +221,12 @@ static int count_extents(struct fs_content *c, uint64_t start, uint64_t end, uin
     int rc = map_scan(c->txn->rows.map, row_of_pair(&from, FS_ROW_EXTENT, content, start + 1),
                       row_of_pair(&to, FS_ROW_EXTENT, content, end), &cursor);
 
-    for (*count = 0; rc == 0 && *count < FS_REMOVED_EXTENTS_MAX && (rc = map_next(cursor, &key, &value)) == 0;)
-        ++*count;
+    *count = 0;
+    while (rc == 0 && *count < FS_REMOVED_EXTENTS_MAX) {
+        rc = map_next(cursor, &key, &value);
+        if (rc == 0)
+            ++*count;
+    }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
@@ -205,13 +241,18 @@ int fs_content_punch(struct fs_content *c, uint64_t start, uint64_t end, uint64_
         return 0;
     int rc = count_extents(c, start, end, &count);
     while (rc == 0 && (count == FS_REMOVED_EXTENTS_MAX || (*reached != start && count < FS_REMOVED_EXTENTS_MAX / 2))) {
-        *(count == FS_REMOVED_EXTENTS_MAX ? &low : &high) = *reached;
+        if (count == FS_REMOVED_EXTENTS_MAX)
+            low = *reached;
+        else
+            high = *reached;
         if (high - low < 2) /* only malformed keys let the count change faster than the offset */
             return DFS_ECORRUPT;
         *reached = low + (high - low) / 2;
         rc = count_extents(c, *reached, end, &count);
     }
-    return rc == 0 ? clear(c, *reached, end, false) : rc;
+    if (rc != 0)
+        return rc;
+    return clear(c, *reached, end, false);
 }
 
 void fs_content_copy(Fs__InodeRow *to, const Fs__InodeRow *from)
@@ -238,12 +279,20 @@ static int list_needle(struct fs_txn *t, struct layout *l, Fs__Needle *needle, u
 {
     uint32_t i = (uint32_t)((needle->key * UINT64_C(0x9e3779b97f4a7c15) >> 32) + needle->volume) % l->slot_count;
 
-    if (l->slots == NULL && (l->slots = arena_array(&t->arena, l->slot_count, sizeof *l->slots)) == NULL)
+    if (l->slots == NULL)
+        l->slots = arena_array(&t->arena, l->slot_count, sizeof *l->slots);
+    if (l->slots == NULL)
         return DFS_ENOMEM;
-    for (; (*number = l->slots[i]) != 0; i = (i + 1) % l->slot_count)
-        if (l->message->needles[*number - 1]->key == needle->key && l->message->needles[*number - 1]->volume == needle->volume)
+    for (; l->slots[i] != 0; i = (i + 1) % l->slot_count) {
+        const Fs__Needle *listed = l->message->needles[l->slots[i] - 1];
+
+        if (listed->key == needle->key && listed->volume == needle->volume) {
+            *number = l->slots[i];
             return 0;
-    *number = l->slots[i] = (uint16_t)(l->message->n_needles + 1);
+        }
+    }
+    l->slots[i] = (uint16_t)(l->message->n_needles + 1);
+    *number = l->slots[i];
     return txn_append(&t->rows, &l->message->needles, &l->message->n_needles, needle);
 }
 
@@ -257,28 +306,39 @@ static int list_extent(struct fs_txn *t, struct layout *l, const struct fs_exten
     extent->length = e->row->length;
     extent->needle_offset = e->row->needle_offset;
     extent->data = e->row->data;
-    int rc = e->row->needle != NULL ? list_needle(t, l, e->row->needle, &extent->needle) : 0;
-    return rc == 0 ? txn_append(&t->rows, &l->message->extents, &l->message->n_extents, extent) : rc;
+    if (e->row->needle != NULL) {
+        int rc = list_needle(t, l, e->row->needle, &extent->needle);
+        if (rc != 0)
+            return rc;
+    }
+    return txn_append(&t->rows, &l->message->extents, &l->message->n_extents, extent);
 }
 
 int fs_content_layout(struct fs_txn *t, const struct fs_node *n, uint64_t offset, uint32_t limit, Fs__Layout **out)
 {
-    struct layout l = {.message = *out = FS_NEW(t, layout), .slot_count = 2 * limit};
+    struct layout l = {.message = FS_NEW(t, layout), .slot_count = 2 * limit};
     struct map_cursor *cursor;
     struct fs_extent e;
     size_t data_bytes = 0;
 
     if (l.message == NULL)
         return DFS_ENOMEM;
+    *out = l.message;
     l.message->start = offset;
     l.message->end = FS_FILE_BYTES_MAX;
     if (n->row->content == 0 || offset >= n->inode->size)
         return 0;
     int rc = scan(t, n->row->content, offset, &cursor);
-    for (uint64_t last_end = 0; rc == 0 && (rc = next(t, cursor, UINT64_MAX, &e)) == 0; last_end = e.end) {
+    uint64_t last_end = 0;
+    while (rc == 0) {
+        rc = next(t, cursor, UINT64_MAX, &e);
+        if (rc != 0)
+            break;
         if (e.start < last_end)
             return DFS_ECORRUPT;
-        if (l.message->n_extents == limit || (data_bytes += e.row->data.len) > FS_LAYOUT_DATA_MAX) {
+        last_end = e.end;
+        data_bytes += e.row->data.len;
+        if (l.message->n_extents == limit || data_bytes > FS_LAYOUT_DATA_MAX) {
             l.message->end = e.start;
             break;
         }

@@ -54,10 +54,12 @@ static int check_slices(struct fs_txn *t, const struct batch *b)
             return EINVAL;
         unused_bytes += b->needles[i]->size;
     }
-    for (size_t i = 0; i < b->extent_count; i++)
-        if (b->extents[i]->needle != 0)
-            slices[count++] =
-                (struct slice){(uint64_t)b->extents[i]->needle << 32 | b->extents[i]->needle_offset, b->extents[i]->length};
+    for (size_t i = 0; i < b->extent_count; i++) {
+        const Fs__Extent *e = b->extents[i];
+
+        if (e->needle != 0)
+            slices[count++] = (struct slice){.position = (uint64_t)e->needle << 32 | e->needle_offset, .length = e->length};
+    }
     qsort(slices, count, sizeof *slices, order_by_u64);
     for (size_t i = 0; i < count; i++) {
         if (i != 0 && slices[i].position < slices[i - 1].position + slices[i - 1].length)
@@ -71,9 +73,10 @@ static int check_batch(struct fs_txn *t, const struct batch *b)
 {
     uint64_t data_bytes = 0;
 
-    if (b->needle_count > (b->is_move ? 1 : FS_COMMIT_NEEDLES_MAX) ||
-        b->extent_count > (b->is_move ? FS_LAYOUT_EXTENTS_MAX : FS_COMMIT_EXTENTS_MAX))
-        return b->is_move ? EINVAL : E2BIG;
+    if (b->is_move && (b->needle_count > 1 || b->extent_count > FS_LAYOUT_EXTENTS_MAX))
+        return EINVAL;
+    if (!b->is_move && (b->needle_count > FS_COMMIT_NEEDLES_MAX || b->extent_count > FS_COMMIT_EXTENTS_MAX))
+        return E2BIG;
     for (size_t i = 0; i < b->extent_count; i++) {
         int rc = check_extent(b, b->extents[i]);
 
@@ -83,7 +86,9 @@ static int check_batch(struct fs_txn *t, const struct batch *b)
             return EINVAL;
         data_bytes += b->extents[i]->data.len;
     }
-    return data_bytes <= FS_COMMIT_DATA_MAX ? check_slices(t, b) : E2BIG;
+    if (data_bytes > FS_COMMIT_DATA_MAX)
+        return E2BIG;
+    return check_slices(t, b);
 }
 
 /* ---- what the changes share ---- */
@@ -94,7 +99,11 @@ static int load_file(struct fs_txn *t, uint64_t id, struct fs_content *out)
     *out = (struct fs_content){.txn = t};
     int rc = fs_node_load(t, id, &out->node);
 
-    return rc != 0 || S_ISREG(out->node->inode->mode) ? rc : S_ISDIR(out->node->inode->mode) ? EISDIR : EINVAL;
+    if (rc != 0)
+        return rc;
+    if (S_ISDIR(out->node->inode->mode))
+        return EISDIR;
+    return S_ISREG(out->node->inode->mode) ? 0 : EINVAL;
 }
 
 /* Validates the batch, reads the file, and takes the needles from their grants. */
@@ -106,10 +115,16 @@ static int begin_batch(struct fs_txn *t, uint64_t id, const struct batch *b, str
     if (rc != 0)
         return rc;
     for (size_t i = 0; i < b->needle_count; i++)
-        ids[i] = (struct grant_use){b->needles[i]->grant, fs_needle_fid(b->needles[i])};
+        ids[i] = (struct grant_use){.grant = b->needles[i]->grant, .fid = fs_needle_fid(b->needles[i])};
     rc = grants_mark_used(&t->rows, ids, b->needle_count);
-    rc = fs_both(load_file(t, id, out), rc == DFS_ENOTFOUND ? FS_GRANT_CLOSED : rc == DFS_EINVAL ? EINVAL : rc);
-    return rc == 0 && b->extent_count != 0 && map_is_full(t->rows.map) ? ENOSPC : rc;
+    if (rc == DFS_ENOTFOUND)
+        rc = FS_GRANT_CLOSED;
+    else if (rc == DFS_EINVAL)
+        rc = EINVAL;
+    rc = fs_both(load_file(t, id, out), rc);
+    if (rc != 0)
+        return rc;
+    return b->extent_count != 0 && map_is_full(t->rows.map) ? ENOSPC : 0;
 }
 
 static const Fs__Needle *needle_of(const struct batch *b, const Fs__Extent *e)
@@ -146,9 +161,12 @@ static int set_attributes(struct fs_txn *t, struct fs_node *n, const Fs__Attribu
 static Fs__Cleaning cleaning_of(const struct fs_node *n)
 {
     uint64_t dead_bytes = n->row->needle_bytes + n->row->inline_bytes - n->inode->live_bytes;
-    uint64_t waste = dead_bytes + n->row->new_extents * EXTENT_COST_BYTES, threshold = n->inode->live_bytes + FS_NEEDLE_BYTES;
+    uint64_t waste = dead_bytes + n->row->new_extents * EXTENT_COST_BYTES;
+    uint64_t threshold = n->inode->live_bytes + FS_NEEDLE_BYTES;
 
-    return waste > 2 * threshold ? FS__CLEANING__OVERDUE : waste > threshold ? FS__CLEANING__DUE : FS__CLEANING__NOT_DUE;
+    if (waste > 2 * threshold)
+        return FS__CLEANING__OVERDUE;
+    return waste > threshold ? FS__CLEANING__DUE : FS__CLEANING__NOT_DUE;
 }
 
 /* ---- calls ---- */
@@ -157,10 +175,17 @@ int fs_serve_get_inode(struct fs_txn *t)
 {
     const Fs__GetInode *get = t->call->get_inode;
     struct fs_node *n;
-    int rc = get->extent_limit == 0 || get->offset < FS_FILE_BYTES_MAX ? fs_node_load(t, get->inode, &n) : EINVAL;
 
-    if (rc != 0 || (rc = fs_node_respond(t, n)) != 0 || get->extent_limit == 0 || !S_ISREG(n->inode->mode))
+    if (get->extent_limit != 0 && get->offset >= FS_FILE_BYTES_MAX)
+        return EINVAL;
+    int rc = fs_node_load(t, get->inode, &n);
+    if (rc != 0)
         return rc;
+    rc = fs_node_respond(t, n);
+    if (rc != 0)
+        return rc;
+    if (get->extent_limit == 0 || !S_ISREG(n->inode->mode))
+        return 0;
     return fs_content_layout(t, n, get->offset, (uint32_t)min_u64(get->extent_limit, FS_LAYOUT_EXTENTS_MAX), &t->result.layout);
 }
 
@@ -174,10 +199,20 @@ static bool exceeds_quota_in_trash(const struct fs_txn *t, const Fs__Inode *inod
 int fs_serve_commit(struct fs_txn *t)
 {
     const Fs__Commit *commit = t->call->commit;
-    struct batch b = {commit->needles, commit->extents, commit->n_needles, commit->n_extents, false};
+    struct batch b = {.needles = commit->needles,
+                      .extents = commit->extents,
+                      .needle_count = commit->n_needles,
+                      .extent_count = commit->n_extents};
     struct fs_content c;
-    int rc = b.needle_count + b.extent_count != 0 ? begin_batch(t, commit->inode, &b, &c) : fs_node_load(t, commit->inode, &c.node);
-    uint64_t earlier_bytes = rc == 0 ? c.node->inode->live_bytes : 0;
+    int rc;
+
+    if (b.needle_count + b.extent_count != 0)
+        rc = begin_batch(t, commit->inode, &b, &c);
+    else
+        rc = fs_node_load(t, commit->inode, &c.node);
+    if (rc != 0)
+        return rc;
+    uint64_t earlier_bytes = c.node->inode->live_bytes;
 
     for (size_t i = 0; i < b.needle_count && rc == 0; i++)
         rc = fs_content_add_needle(&c, b.needles[i], b.needles[i]->size);
@@ -185,10 +220,15 @@ int fs_serve_commit(struct fs_txn *t)
         const Fs__Extent *e = b.extents[i];
         uint64_t offset = e->appends ? c.node->inode->size : e->offset;
 
-        rc = offset + e->length <= FS_FILE_BYTES_MAX ? fs_txn_defer(t, fs_content_write(&c, offset, e, needle_of(&b, e))) : EFBIG;
+        if (offset + e->length > FS_FILE_BYTES_MAX)
+            return EFBIG;
+        rc = fs_content_write(&c, offset, e, needle_of(&b, e));
+        rc = fs_txn_defer(t, rc);
     }
-    if (rc != 0 || exceeds_quota_in_trash(t, c.node->inode, earlier_bytes))
-        return rc != 0 ? rc : EDQUOT;
+    if (rc != 0)
+        return rc;
+    if (exceeds_quota_in_trash(t, c.node->inode, earlier_bytes))
+        return EDQUOT;
     t->result.cleaning = cleaning_of(c.node);
     return set_attributes(t, c.node, commit->attributes);
 }
@@ -196,9 +236,13 @@ int fs_serve_commit(struct fs_txn *t)
 int fs_serve_move(struct fs_txn *t)
 {
     const Fs__Move *move = t->call->move;
-    struct batch b = {move->needles, move->extents, move->n_needles, move->n_extents, true};
+    struct batch b = {.needles = move->needles,
+                      .extents = move->extents,
+                      .needle_count = move->n_needles,
+                      .extent_count = move->n_extents,
+                      .is_move = true};
     struct fs_content c;
-    uint32_t live_bytes = 0, inline_bytes = 0;
+    uint32_t live_bytes = 0;
     int rc = begin_batch(t, move->inode, &b, &c);
 
     if (rc != 0)
@@ -207,8 +251,12 @@ int fs_serve_move(struct fs_txn *t)
     bool has_read_content = move->version >= c.node->row->content_version && move->version <= c.node->inode->version;
     for (size_t i = 0; i < b.extent_count && has_read_content && rc == 0; i++) {
         const Fs__Extent *e = b.extents[i];
+        uint32_t moved_bytes = 0;
 
-        rc = fs_txn_defer(t, fs_content_move(&c, e, needle_of(&b, e), move->version, e->needle != 0 ? &live_bytes : &inline_bytes));
+        rc = fs_content_move(&c, e, needle_of(&b, e), move->version, &moved_bytes);
+        rc = fs_txn_defer(t, rc);
+        if (e->needle != 0)
+            live_bytes += moved_bytes;
     }
     if (rc == 0 && live_bytes != 0) {
         rc = fs_content_add_needle(&c, b.needles[0], live_bytes);
@@ -230,17 +278,25 @@ int fs_serve_resize(struct fs_txn *t)
     struct fs_content c;
     int rc = load_file(t, resize->inode, &c);
 
-    if (rc != 0 || resize->size > FS_FILE_BYTES_MAX)
-        return rc != 0 ? rc : EFBIG;
+    if (rc != 0)
+        return rc;
+    if (resize->size > FS_FILE_BYTES_MAX)
+        return EFBIG;
     Fs__Inode *inode = c.node->inode;
-    uint64_t size = resize->only_grows ? max_u64(resize->size, inode->size) : resize->size, reached = size;
+    uint64_t size = resize->only_grows ? max_u64(resize->size, inode->size) : resize->size;
+    uint64_t reached = size;
 
     if (size > inode->size && map_is_full(t->rows.map))
         return ENOSPC;
-    rc = size == 0 ? fs_trash_content(t, c.node) : fs_content_punch(&c, size, inode->size, &reached);
+    if (size == 0)
+        rc = fs_trash_content(t, c.node);
+    else
+        rc = fs_content_punch(&c, size, inode->size, &reached);
+    if (rc != 0)
+        return rc;
     inode->size = reached;
     t->result.has_more = reached != size;
-    return rc == 0 ? set_attributes(t, c.node, resize->attributes) : rc;
+    return set_attributes(t, c.node, resize->attributes);
 }
 
 int fs_serve_punch(struct fs_txn *t)
@@ -248,10 +304,15 @@ int fs_serve_punch(struct fs_txn *t)
     const Fs__Punch *punch = t->call->punch;
     struct fs_content c;
     uint64_t reached;
-    int rc = punch->length != 0 && punch->offset <= UINT64_MAX - punch->length ? load_file(t, punch->inode, &c) : EINVAL;
 
-    if (rc != 0 ||
-        (rc = fs_content_punch(&c, punch->offset, min_u64(punch->offset + punch->length, c.node->inode->size), &reached)) != 0)
+    if (punch->length == 0 || punch->offset > UINT64_MAX - punch->length)
+        return EINVAL;
+    int rc = load_file(t, punch->inode, &c);
+    if (rc != 0)
+        return rc;
+    uint64_t end = min_u64(punch->offset + punch->length, c.node->inode->size);
+    rc = fs_content_punch(&c, punch->offset, end, &reached);
+    if (rc != 0)
         return rc;
     t->result.remaining = reached - punch->offset;
     t->result.has_more = t->result.remaining != 0;

@@ -10,7 +10,9 @@ int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
 {
     *h = (struct fs_holder){.store = store, .index = index};
     fs_hearing_init(&h->hearing);
-    return index != 0 ? fs_feed_init(&h->feed) : 0;
+    if (index == 0)
+        return 0;
+    return fs_feed_init(&h->feed);
 }
 
 void fs_holder_release(struct fs_holder *h)
@@ -32,7 +34,9 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
     if (job == FS_JOB_CLIENTS)
         return fs_clients_sweep(t, step);
     t->rows.now_ms = sweep_trusted_time_ms(&store->clock, store->undo_days, "the trash and removed file systems");
-    return job == FS_JOB_GARBAGE ? fs_trash_sweep(t, step) : fs_system_sweep(t, step);
+    if (job == FS_JOB_GARBAGE)
+        return fs_trash_sweep(t, step);
+    return fs_system_sweep(t, step);
 }
 
 int fs_holder_step(void *holder, uint32_t job, struct map_txn *map, struct sweep_step *step)
@@ -40,7 +44,8 @@ int fs_holder_step(void *holder, uint32_t job, struct map_txn *map, struct sweep
     struct fs_txn t;
 
     fs_txn_init(&t, holder, map);
-    int rc = fs_txn_finish(&t, run_job(&t, job, step));
+    int rc = run_job(&t, job, step);
+    rc = fs_txn_finish(&t, rc);
     arena_release(&t.arena);
     return rc > 0 ? DFS_ECORRUPT : rc;
 }

@@ -9,7 +9,9 @@ static int decode(struct fs_txn *t, struct bytes value, Fs__Key **out)
 {
     int rc = txn_decode(&t->rows, value, &fs__key__descriptor, out);
 
-    return rc == 0 && ((*out)->id == 0 || (*out)->proof_secret.len != FS_PROOF_SECRET_BYTES) ? DFS_ECORRUPT : rc;
+    if (rc != 0)
+        return rc;
+    return (*out)->id == 0 || (*out)->proof_secret.len != FS_PROOF_SECRET_BYTES ? DFS_ECORRUPT : 0;
 }
 
 int fs_key_load(struct fs_txn *t, uint64_t id)
@@ -19,9 +21,13 @@ int fs_key_load(struct fs_txn *t, uint64_t id)
     Fs__Key *key;
     int rc = map_get(t->rows.map, row_of_number(&k, FS_ROW_KEY, id), &value);
 
-    if (rc == 0 && (rc = decode(t, value, &key)) == 0)
-        t->key = key;
-    return rc == DFS_ENOTFOUND ? DFS_EDENIED : rc;
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? DFS_EDENIED : rc;
+    rc = decode(t, value, &key);
+    if (rc != 0)
+        return rc;
+    t->key = key;
+    return 0;
 }
 
 /* ---- calls with a key ---- */
@@ -50,8 +56,9 @@ static int check_op(const Fs__Key *key, const Fs__Call *call)
     case FS__CALL__OP_TEST_LOCK:
         return 0;
     case FS__CALL__OP_SET_LOCK:
-        return call->set_lock->lock != NULL && call->set_lock->lock->type == FS__LOCK_TYPE__EXCLUSIVE ? check_change(key, NULL, 0)
-                                                                                                      : 0;
+        if (call->set_lock->lock != NULL && call->set_lock->lock->type == FS__LOCK_TYPE__EXCLUSIVE)
+            return check_change(key, NULL, 0);
+        return 0;
     case FS__CALL__OP_CREATE:
     case FS__CALL__OP_LINK:
     case FS__CALL__OP_UNLINK:
@@ -74,8 +81,10 @@ int fs_key_check_call(const struct fs_txn *t)
     const Fs__Call *call = t->call;
     int rc = check_op(t->key, call);
 
-    if (rc != 0 || call->file_system != t->key->file_system)
-        return rc != 0 ? rc : FS_REMOVED;
+    if (rc != 0)
+        return rc;
+    if (call->file_system != t->key->file_system)
+        return FS_REMOVED;
     if (t->holder->is_snapshot) /* it has no sweep to hold off */
         return call->op_case == FS__CALL__OP_POLL && call->poll->n_open_inodes != 0 ? EPERM : 0;
     return call->client != 0 || call->op_case == FS__CALL__OP_REGISTER_CLIENT ? 0 : EPERM;
@@ -106,7 +115,9 @@ int fs_key_admit(void *holder, struct map_txn *map, uint64_t id)
 
     fs_txn_init(&t, holder, map);
     int rc = fs_key_load(&t, id);
-    if (rc == 0 && (rc = fs_txn_load_system(&t)) == 0)
+    if (rc == 0)
+        rc = fs_txn_load_system(&t);
+    if (rc == 0)
         rc = respond_permit(&t);
     arena_release(&t.arena);
     return rc;
@@ -128,8 +139,15 @@ int fs_serve_list_keys(struct fs_txn *t)
     Fs__Key *key;
     int rc = txn_scan(&t->rows, row_begin(&k, FS_ROW_KEY), &cursor);
 
-    while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0 && (rc = decode(t, value, &key)) == 0)
+    while (rc == 0) {
+        rc = map_next(cursor, &row, &value);
+        if (rc != 0)
+            break;
+        rc = decode(t, value, &key);
+        if (rc != 0)
+            return rc;
         rc = respond_key(t, key);
+    }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
@@ -139,18 +157,24 @@ int fs_serve_add_key(struct fs_txn *t)
     uint8_t secret[FS_PROOF_SECRET_BYTES];
     struct row_key k;
     Fs__Key *key = FS_NEW(t, key);
-    int rc = key != NULL ? fs_serve_list_keys(t) : DFS_ENOMEM;
 
-    if (rc != 0 || t->result.n_keys >= FS_KEYS_MAX)
-        return rc != 0 ? rc : EMFILE;
+    if (key == NULL)
+        return DFS_ENOMEM;
+    int rc = fs_serve_list_keys(t);
+    if (rc != 0)
+        return rc;
+    if (t->result.n_keys >= FS_KEYS_MAX)
+        return EMFILE;
     t->result.keys = NULL;
     t->result.n_keys = 0;
     rand_bytes(secret, sizeof secret);
     *key = *FS_MESSAGE(Key, key, .id = rand_u64() | 1, .file_system = t->call->file_system,
                        .is_read_only = t->call->add_key->is_read_only, .created_ms = t->rows.now_ms,
-                       .proof_secret = {sizeof secret, secret});
+                       .proof_secret = {.len = sizeof secret, .data = secret});
     rc = txn_put(&t->rows, row_of_number(&k, FS_ROW_KEY, key->id), &key->base);
-    return rc == 0 ? respond_key(t, key) : rc;
+    if (rc != 0)
+        return rc;
+    return respond_key(t, key);
 }
 
 int fs_serve_remove_key(struct fs_txn *t)

@@ -27,9 +27,13 @@ int fs_name_read(struct fs_txn *t, uint64_t directory, struct bytes name, struct
     if (rc != 0)
         return rc;
     struct bytes key = row_of_key(&k, FS_ROW_NAME, directory, name);
-    if ((rc = map_get(t->rows.map, key, &value)) != 0)
+    rc = map_get(t->rows.map, key, &value);
+    if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    return (rc = fs_name_decode(key, value, entry)) == 0 ? fs_node_follow(t, entry->id, out) : rc;
+    rc = fs_name_decode(key, value, entry);
+    if (rc != 0)
+        return rc;
+    return fs_node_follow(t, entry->id, out);
 }
 
 int fs_name_find(struct fs_txn *t, uint64_t directory, struct bytes name, struct fs_node **out)
@@ -43,7 +47,9 @@ static int load_directory(struct fs_txn *t, uint64_t id, struct fs_node **out)
 {
     int rc = fs_node_load(t, id, out);
 
-    return rc == 0 && !is_directory(*out) ? ENOTDIR : rc;
+    if (rc != 0)
+        return rc;
+    return is_directory(*out) ? 0 : ENOTDIR;
 }
 
 /* ENOENT: the directory is in the trash. */
@@ -53,7 +59,9 @@ static int find_place(struct fs_txn *t, uint64_t directory, ProtobufCBinaryData 
 
     out->name = fs_bytes(name);
     rc = fs_both(rc, fs_name_find(t, directory, out->name, &out->node));
-    return rc == 0 && out->directory->inode->links == 0 ? ENOENT : rc;
+    if (rc != 0)
+        return rc;
+    return out->directory->inode->links == 0 ? ENOENT : 0;
 }
 
 /* ---- changing entries ---- */
@@ -63,7 +71,8 @@ static void change_directory(struct fs_txn *t, struct fs_node *directory)
     fs_node_change(t, directory);
     directory->inode->mtime_s = t->call->time_s;
     directory->inode->mtime_ns = t->call->time_ns;
-    directory->row->restored_ms = directory->row->restored_number = 0;
+    directory->row->restored_ms = 0;
+    directory->row->restored_number = 0;
 }
 
 /* These two leave the links of `n` alone. */
@@ -135,9 +144,14 @@ int fs_serve_lookup(struct fs_txn *t)
     struct fs_node *n;
     int rc = fs_name_find(t, lookup->directory, fs_bytes(lookup->name), &n);
 
-    if (rc != 0 || n != NULL)
-        return rc != 0 ? rc : fs_node_respond(t, n);
-    return (rc = load_directory(t, lookup->directory, &n)) != 0 ? rc : ENOENT;
+    if (rc != 0)
+        return rc;
+    if (n != NULL)
+        return fs_node_respond(t, n);
+    rc = load_directory(t, lookup->directory, &n);
+    if (rc != 0)
+        return rc;
+    return ENOENT;
 }
 
 #define LIST_TARGET_BYTES (128u << 10) /* a page ends once its symbolic links have so many */
@@ -147,18 +161,28 @@ static int list_entry(struct fs_txn *t, struct bytes key, struct bytes value, si
     Fs__DirectoryEntry *entry = FS_NEW(t, directory_entry);
     struct fs_name name;
     struct fs_node *n;
-    int rc = entry != NULL ? fs_name_decode(key, value, &name) : DFS_ENOMEM;
 
+    if (entry == NULL)
+        return DFS_ENOMEM;
+    int rc = fs_name_decode(key, value, &name);
     if (rc != 0)
         return rc;
     entry->name = fs_binary(name.name);
     entry->id = name.id;
     entry->type = name.type;
-    if (t->call->list->wants_inodes && (rc = fs_node_follow(t, name.id, &n)) == 0 && (entry->inode = fs_node_export(t, n)) == NULL)
-        return DFS_ENOMEM;
-    *target_bytes += entry->inode != NULL ? entry->inode->target.len : 0;
+    if (t->call->list->wants_inodes) {
+        rc = fs_node_follow(t, name.id, &n);
+        if (rc == 0) {
+            entry->inode = fs_node_export(t, n);
+            if (entry->inode == NULL)
+                return DFS_ENOMEM;
+            *target_bytes += entry->inode->target.len;
+        }
+    }
     rc = fs_txn_defer(t, rc);
-    return rc == 0 ? txn_append(&t->rows, &t->result.entries, &t->result.n_entries, entry) : rc;
+    if (rc != 0)
+        return rc;
+    return txn_append(&t->rows, &t->result.entries, &t->result.n_entries, entry);
 }
 
 int fs_serve_list(struct fs_txn *t)
@@ -174,13 +198,20 @@ int fs_serve_list(struct fs_txn *t)
     if (list->after.len > FS_NAME_MAX)
         return ENAMETOOLONG;
     int rc = load_directory(t, list->directory, &directory);
-    if ((rc = rc == 0 ? fs_node_respond(t, directory) : fs_txn_defer(t, rc)) != 0)
+    if (rc == 0)
+        rc = fs_node_respond(t, directory);
+    rc = fs_txn_defer(t, rc);
+    if (rc != 0)
         return rc;
     row_of_key(&from, FS_ROW_NAME, list->directory, fs_bytes(list->after));
     rc = map_scan(t->rows.map, row_add_byte(&from, 0), row_after(&to, row_of_number(&prefix, FS_ROW_NAME, list->directory)),
                   &cursor);
-    while (rc == 0 && (rc = map_next(cursor, &key, &value)) == 0) {
-        if ((t->result.has_more = t->result.n_entries == limit || target_bytes >= LIST_TARGET_BYTES))
+    while (rc == 0) {
+        rc = map_next(cursor, &key, &value);
+        if (rc != 0)
+            break;
+        t->result.has_more = t->result.n_entries == limit || target_bytes >= LIST_TARGET_BYTES;
+        if (t->result.has_more)
             break;
         rc = list_entry(t, key, value, &target_bytes);
     }
@@ -195,8 +226,10 @@ static int check_create(const Fs__Create *create)
         return EINVAL;
     if (!S_ISLNK(create->mode))
         return create->target.len == 0 ? 0 : EINVAL;
-    if (create->target.len == 0 || create->target.len > FS_TARGET_MAX)
-        return create->target.len == 0 ? ENOENT : ENAMETOOLONG;
+    if (create->target.len == 0)
+        return ENOENT;
+    if (create->target.len > FS_TARGET_MAX)
+        return ENAMETOOLONG;
     return memchr(create->target.data, '\0', create->target.len) == NULL ? 0 : EINVAL;
 }
 
@@ -207,16 +240,26 @@ int fs_serve_create(struct fs_txn *t)
     struct fs_node *n;
     int rc = check_create(create);
 
-    if (rc != 0 || (rc = find_place(t, create->directory, create->name, &p)) != 0)
+    if (rc != 0)
         return rc;
-    if (p.node != NULL)
-        return (rc = fs_node_respond(t, p.node)) != 0 ? rc : EEXIST;
+    rc = find_place(t, create->directory, create->name, &p);
+    if (rc != 0)
+        return rc;
+    if (p.node != NULL) {
+        rc = fs_node_respond(t, p.node);
+        return rc != 0 ? rc : EEXIST;
+    }
     if (map_is_full(t->rows.map) || t->counters->last_number >= fs_inode_number(UINT64_MAX))
         return ENOSPC;
 
     bool inherits = (p.directory->inode->mode & S_ISGID) != 0;
-    uint64_t id = ++t->counters->last_number << FS_TAG_BITS | (fs_txn_version(t) & TAG_MASK);
-    if ((rc = fs_node_create(t, id, create->mode | (inherits && S_ISDIR(create->mode) ? S_ISGID : 0), &n)) != 0)
+    uint32_t mode = create->mode;
+    if (inherits && S_ISDIR(mode))
+        mode |= S_ISGID;
+    t->counters->last_number++;
+    uint64_t id = t->counters->last_number << FS_TAG_BITS | (fs_txn_version(t) & TAG_MASK);
+    rc = fs_node_create(t, id, mode, &n);
+    if (rc != 0)
         return rc;
     n->inode->uid = create->uid;
     n->inode->gid = inherits ? p.directory->inode->gid : create->gid;
@@ -233,7 +276,8 @@ int fs_serve_link(struct fs_txn *t)
     struct fs_node *n;
     int rc = fs_node_load(t, link->inode, &n);
 
-    if ((rc = fs_both(rc, find_place(t, link->directory, link->name, &p))) != 0)
+    rc = fs_both(rc, find_place(t, link->directory, link->name, &p));
+    if (rc != 0)
         return rc;
     if (p.node != NULL)
         return EEXIST;
@@ -241,7 +285,9 @@ int fs_serve_link(struct fs_txn *t)
         return EPERM;
     if (n->inode->links == 0)
         return ENOENT;
-    return map_is_full(t->rows.map) ? ENOSPC : fs_name_add(t, p.directory, p.name, n);
+    if (map_is_full(t->rows.map))
+        return ENOSPC;
+    return fs_name_add(t, p.directory, p.name, n);
 }
 
 static int check_removal(const struct fs_node *n, bool must_be_directory)
@@ -257,9 +303,14 @@ int fs_serve_unlink(struct fs_txn *t)
     struct place p;
     int rc = find_place(t, unlink->directory, unlink->name, &p);
 
-    if (rc != 0 || p.node == NULL)
-        return rc != 0 ? rc : ENOENT;
-    return (rc = check_removal(p.node, unlink->is_directory)) != 0 ? rc : fs_name_remove(t, p.directory, p.name, p.node, false);
+    if (rc != 0)
+        return rc;
+    if (p.node == NULL)
+        return ENOENT;
+    rc = check_removal(p.node, unlink->is_directory);
+    if (rc != 0)
+        return rc;
+    return fs_name_remove(t, p.directory, p.name, p.node, false);
 }
 
 /* ---- renaming ---- */
@@ -272,8 +323,10 @@ static int check_not_above(struct fs_txn *t, const struct place *from, struct fs
     if (!is_directory(from->node))
         return 0;
     for (uint32_t depth = 0; rc == 0 && directory != from->directory && directory->id != FS_ROOT_ID; depth++) {
-        if (directory == from->node || depth == FS_DEPTH_MAX)
-            return directory == from->node ? EINVAL : ELOOP;
+        if (directory == from->node)
+            return EINVAL;
+        if (depth == FS_DEPTH_MAX)
+            return ELOOP;
         rc = fs_node_follow(t, directory->row->directory, &directory);
     }
     return rc;
@@ -288,9 +341,13 @@ static int check_rename(struct fs_txn *t, const struct place *from, const struct
     if (rename->no_replace && to->node != NULL)
         return EEXIST;
     int rc = check_not_above(t, from, to->directory);
-    if (rc != 0 || to->node == NULL || to->node == from->node)
+    if (rc != 0)
         return rc;
-    return rename->exchanges ? check_not_above(t, to, from->directory) : check_removal(to->node, is_directory(from->node));
+    if (to->node == NULL || to->node == from->node)
+        return 0;
+    if (rename->exchanges)
+        return check_not_above(t, to, from->directory);
+    return check_removal(to->node, is_directory(from->node));
 }
 
 int fs_serve_rename(struct fs_txn *t)
@@ -301,8 +358,11 @@ int fs_serve_rename(struct fs_txn *t)
     if (rename->no_replace && rename->exchanges)
         return EINVAL;
     int rc = find_place(t, rename->directory, rename->name, &from);
-    if ((rc = fs_both(rc, find_place(t, rename->new_directory, rename->new_name, &to))) != 0 ||
-        (rc = check_rename(t, &from, &to)) != 0)
+    rc = fs_both(rc, find_place(t, rename->new_directory, rename->new_name, &to));
+    if (rc != 0)
+        return rc;
+    rc = check_rename(t, &from, &to);
+    if (rc != 0)
         return rc;
     if (from.node == to.node)
         return fs_node_respond(t, from.node);
@@ -313,5 +373,7 @@ int fs_serve_rename(struct fs_txn *t)
     } else if (to.node != NULL) {
         rc = fs_name_remove(t, to.directory, to.name, to.node, true);
     }
-    return rc == 0 ? attach(t, to.directory, to.name, from.node) : rc;
+    if (rc != 0)
+        return rc;
+    return attach(t, to.directory, to.name, from.node);
 }

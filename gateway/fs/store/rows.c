@@ -38,20 +38,24 @@ struct bytes fs_name_value(char out[FS_NAME_VALUE_BYTES], uint64_t id, uint32_t 
 
 static int verdict(const struct arena *a, bool is_valid)
 {
-    return is_valid ? 0 : a->failed ? DFS_ENOMEM : DFS_ECORRUPT;
+    if (is_valid)
+        return 0;
+    return a->failed ? DFS_ENOMEM : DFS_ECORRUPT;
 }
 
 int fs_system_decode(struct arena *a, struct bytes value, Fs__FileSystem **out)
 {
-    Fs__FileSystem *s = *out = arena_unpack(a, &fs__file_system__descriptor, value);
+    Fs__FileSystem *s = arena_unpack(a, &fs__file_system__descriptor, value);
 
+    *out = s;
     return verdict(a, s != NULL && s->entry != NULL && s->state >= FS__STATE__ACTIVE && s->state <= FS__STATE__SWEPT);
 }
 
 int fs_inode_decode(struct arena *a, struct bytes value, Fs__InodeRow **out)
 {
-    Fs__InodeRow *r = *out = arena_unpack(a, &fs__inode_row__descriptor, value);
+    Fs__InodeRow *r = arena_unpack(a, &fs__inode_row__descriptor, value);
 
+    *out = r;
     return verdict(a, r != NULL && r->inode != NULL && fs_is_valid_mode(r->inode->mode) && r->inode->size <= FS_FILE_BYTES_MAX &&
                           r->inode->target.len <= FS_TARGET_MAX && r->name.len <= FS_NAME_MAX);
 }
@@ -111,8 +115,9 @@ int fs_locks_decode(struct arena *a, struct bytes key, struct bytes value, struc
 {
     if (key.n != FS_PAIR_KEY_BYTES)
         return DFS_ECORRUPT;
-    *out =
-        (struct fs_locks){be64_get(key.p + 1), be64_get(key.p + ROW_HEAD_BYTES), arena_unpack(a, &fs__lock_row__descriptor, value)};
+    *out = (struct fs_locks){.inode = be64_get(key.p + 1),
+                             .client = be64_get(key.p + ROW_HEAD_BYTES),
+                             .row = arena_unpack(a, &fs__lock_row__descriptor, value)};
     return verdict(a, out->row != NULL);
 }
 
@@ -135,7 +140,8 @@ int fs_garbage_decode(struct arena *a, struct bytes key, struct bytes value, str
 {
     if (key.n != FS_PAIR_KEY_BYTES)
         return DFS_ECORRUPT;
-    *out = (struct fs_garbage){be64_get(key.p + 1), be64_get(key.p + ROW_HEAD_BYTES),
-                               arena_unpack(a, &fs__garbage__descriptor, value)};
+    *out = (struct fs_garbage){.time_ms = be64_get(key.p + 1),
+                               .number = be64_get(key.p + ROW_HEAD_BYTES),
+                               .row = arena_unpack(a, &fs__garbage__descriptor, value)};
     return verdict(a, out->row != NULL && is_valid_garbage(out->row, out->time_ms));
 }

@@ -44,7 +44,7 @@ static inline struct bytes fs_bytes(ProtobufCBinaryData data)
 
 static inline ProtobufCBinaryData fs_binary(struct bytes b)
 {
-    return (ProtobufCBinaryData){b.n, (uint8_t *)b.p};
+    return (ProtobufCBinaryData){.len = b.n, .data = (uint8_t *)b.p};
 }
 
 static inline struct fid fs_needle_fid(const Fs__Needle *needle)

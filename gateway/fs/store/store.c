@@ -47,43 +47,43 @@ static int serve_update_grants(struct fs_txn *t)
 }
 
 static const struct call_type call_types[] = {
-    [FS__CALL__OP_REGISTER_CLIENT] = {fs_serve_register, SYSTEM},
-    [FS__CALL__OP_UNREGISTER_CLIENT] = {fs_serve_unregister, CLIENT},
-    [FS__CALL__OP_POLL] = {fs_serve_poll, CLIENT},
-    [FS__CALL__OP_LOOKUP] = {fs_serve_lookup, CLIENT},
-    [FS__CALL__OP_GET_INODE] = {fs_serve_get_inode, CLIENT},
-    [FS__CALL__OP_LIST] = {fs_serve_list, CLIENT},
-    [FS__CALL__OP_CREATE] = {fs_serve_create, TREE},
-    [FS__CALL__OP_LINK] = {fs_serve_link, TREE},
-    [FS__CALL__OP_UNLINK] = {fs_serve_unlink, TREE},
-    [FS__CALL__OP_RENAME] = {fs_serve_rename, TREE},
-    [FS__CALL__OP_COMMIT] = {fs_serve_commit, TREE},
-    [FS__CALL__OP_MOVE] = {fs_serve_move, TREE},
-    [FS__CALL__OP_RESIZE] = {fs_serve_resize, TREE},
-    [FS__CALL__OP_PUNCH] = {fs_serve_punch, TREE},
-    [FS__CALL__OP_GET_XATTR] = {fs_serve_get_xattr, CLIENT},
-    [FS__CALL__OP_SET_XATTR] = {fs_serve_set_xattr, TREE},
-    [FS__CALL__OP_TEST_LOCK] = {fs_serve_test_lock, CLIENT},
-    [FS__CALL__OP_SET_LOCK] = {fs_serve_set_lock, CLIENT},
-    [FS__CALL__OP_OPEN_GRANT] = {serve_open_grant, SYSTEM},
-    [FS__CALL__OP_UPDATE_GRANTS] = {serve_update_grants, SYSTEM},
-    [FS__CALL__OP_GET_ENTRY] = {fs_serve_get_entry, LIST},
-    [FS__CALL__OP_LIST_ENTRIES] = {fs_serve_list_entries, LIST},
-    [FS__CALL__OP_ADD_ENTRY] = {fs_serve_add_entry, LIST},
-    [FS__CALL__OP_REMOVE_ENTRY] = {fs_serve_remove_entry, LIST},
-    [FS__CALL__OP_RESTORE_ENTRY] = {fs_serve_restore_entry, LIST},
-    [FS__CALL__OP_RELIST_ENTRY] = {fs_serve_relist_entry, LIST},
-    [FS__CALL__OP_CREATE_FILE_SYSTEM] = {fs_serve_create_file_system, PARTITION},
-    [FS__CALL__OP_GET_FILE_SYSTEM] = {fs_serve_get_file_system, PARTITION},
-    [FS__CALL__OP_REMOVE_FILE_SYSTEM] = {fs_serve_remove_file_system, PARTITION},
-    [FS__CALL__OP_SET_QUOTA] = {fs_serve_set_quota, CLIENT},
-    [FS__CALL__OP_LIST_CLIENTS] = {fs_serve_list_clients, CLIENT},
-    [FS__CALL__OP_EVICT] = {fs_serve_evict, CLIENT},
-    [FS__CALL__OP_ADD_KEY] = {fs_serve_add_key, CLIENT},
-    [FS__CALL__OP_LIST_KEYS] = {fs_serve_list_keys, CLIENT},
-    [FS__CALL__OP_REMOVE_KEY] = {fs_serve_remove_key, CLIENT},
-    [FS__CALL__OP_UNDO] = {fs_serve_undo, CLIENT},
-    [FS__CALL__OP_PURGE] = {fs_serve_purge, CLIENT},
+    [FS__CALL__OP_REGISTER_CLIENT] = {.serve = fs_serve_register, .scope = SYSTEM},
+    [FS__CALL__OP_UNREGISTER_CLIENT] = {.serve = fs_serve_unregister, .scope = CLIENT},
+    [FS__CALL__OP_POLL] = {.serve = fs_serve_poll, .scope = CLIENT},
+    [FS__CALL__OP_LOOKUP] = {.serve = fs_serve_lookup, .scope = CLIENT},
+    [FS__CALL__OP_GET_INODE] = {.serve = fs_serve_get_inode, .scope = CLIENT},
+    [FS__CALL__OP_LIST] = {.serve = fs_serve_list, .scope = CLIENT},
+    [FS__CALL__OP_CREATE] = {.serve = fs_serve_create, .scope = TREE},
+    [FS__CALL__OP_LINK] = {.serve = fs_serve_link, .scope = TREE},
+    [FS__CALL__OP_UNLINK] = {.serve = fs_serve_unlink, .scope = TREE},
+    [FS__CALL__OP_RENAME] = {.serve = fs_serve_rename, .scope = TREE},
+    [FS__CALL__OP_COMMIT] = {.serve = fs_serve_commit, .scope = TREE},
+    [FS__CALL__OP_MOVE] = {.serve = fs_serve_move, .scope = TREE},
+    [FS__CALL__OP_RESIZE] = {.serve = fs_serve_resize, .scope = TREE},
+    [FS__CALL__OP_PUNCH] = {.serve = fs_serve_punch, .scope = TREE},
+    [FS__CALL__OP_GET_XATTR] = {.serve = fs_serve_get_xattr, .scope = CLIENT},
+    [FS__CALL__OP_SET_XATTR] = {.serve = fs_serve_set_xattr, .scope = TREE},
+    [FS__CALL__OP_TEST_LOCK] = {.serve = fs_serve_test_lock, .scope = CLIENT},
+    [FS__CALL__OP_SET_LOCK] = {.serve = fs_serve_set_lock, .scope = CLIENT},
+    [FS__CALL__OP_OPEN_GRANT] = {.serve = serve_open_grant, .scope = SYSTEM},
+    [FS__CALL__OP_UPDATE_GRANTS] = {.serve = serve_update_grants, .scope = SYSTEM},
+    [FS__CALL__OP_GET_ENTRY] = {.serve = fs_serve_get_entry, .scope = LIST},
+    [FS__CALL__OP_LIST_ENTRIES] = {.serve = fs_serve_list_entries, .scope = LIST},
+    [FS__CALL__OP_ADD_ENTRY] = {.serve = fs_serve_add_entry, .scope = LIST},
+    [FS__CALL__OP_REMOVE_ENTRY] = {.serve = fs_serve_remove_entry, .scope = LIST},
+    [FS__CALL__OP_RESTORE_ENTRY] = {.serve = fs_serve_restore_entry, .scope = LIST},
+    [FS__CALL__OP_RELIST_ENTRY] = {.serve = fs_serve_relist_entry, .scope = LIST},
+    [FS__CALL__OP_CREATE_FILE_SYSTEM] = {.serve = fs_serve_create_file_system, .scope = PARTITION},
+    [FS__CALL__OP_GET_FILE_SYSTEM] = {.serve = fs_serve_get_file_system, .scope = PARTITION},
+    [FS__CALL__OP_REMOVE_FILE_SYSTEM] = {.serve = fs_serve_remove_file_system, .scope = PARTITION},
+    [FS__CALL__OP_SET_QUOTA] = {.serve = fs_serve_set_quota, .scope = CLIENT},
+    [FS__CALL__OP_LIST_CLIENTS] = {.serve = fs_serve_list_clients, .scope = CLIENT},
+    [FS__CALL__OP_EVICT] = {.serve = fs_serve_evict, .scope = CLIENT},
+    [FS__CALL__OP_ADD_KEY] = {.serve = fs_serve_add_key, .scope = CLIENT},
+    [FS__CALL__OP_LIST_KEYS] = {.serve = fs_serve_list_keys, .scope = CLIENT},
+    [FS__CALL__OP_REMOVE_KEY] = {.serve = fs_serve_remove_key, .scope = CLIENT},
+    [FS__CALL__OP_UNDO] = {.serve = fs_serve_undo, .scope = CLIENT},
+    [FS__CALL__OP_PURGE] = {.serve = fs_serve_purge, .scope = CLIENT},
 };
 
 /* NULL: this release does not know the call. */
@@ -99,8 +99,10 @@ static int enter(struct fs_txn *t, enum scope scope)
 {
     const Fs__Call *call = t->call;
     Fs__Client *client = NULL;
-    int rc = t->key != NULL ? fs_key_check_call(t) : 0;
+    int rc = 0;
 
+    if (t->key != NULL)
+        rc = fs_key_check_call(t);
     if (rc != 0)
         return rc;
     if (t->holder->is_snapshot && fs_call_changes(call))
@@ -118,7 +120,9 @@ static int enter(struct fs_txn *t, enum scope scope)
         return FS_REMOVED;
     if (scope >= CLIENT && call->client != 0 && !t->holder->is_snapshot)
         rc = fs_client_enter(t, &client);
-    return rc == 0 && scope == TREE && client != NULL && client->is_read_only ? EROFS : rc;
+    if (rc != 0)
+        return rc;
+    return scope == TREE && client != NULL && client->is_read_only ? EROFS : 0;
 }
 
 /* A rejection is a result like any other, which the session stores.  It keeps none of the call's writes. */
@@ -145,31 +149,57 @@ static int complete_result(struct fs_txn *t, enum scope scope)
 
     if (scope == LIST || (changes && t->result.error != 0))
         return 0;
-    Fs__Feed *feed = t->result.feed = FS_NEW(t, feed);
+    Fs__Feed *feed = FS_NEW(t, feed);
     if (feed == NULL)
         return DFS_ENOMEM;
+    t->result.feed = feed;
     feed->id = t->holder->feed.id;
     feed->position = t->holder->feed.position;
     if (!changes)
         return fs_feed_read(&t->holder->feed, t->call, &t->arena, feed);
     int rc = fs_txn_respond_usage(t);
-    return rc == 0 && scope == TREE ? fs_txn_respond_changed(t) : rc;
+    if (rc == 0 && scope == TREE)
+        rc = fs_txn_respond_changed(t);
+    return rc;
+}
+
+static int dispatch(struct fs_txn *t, const struct call_type *type)
+{
+    if (type == NULL)
+        return ENOSYS;
+    int rc = enter(t, type->scope);
+    if (rc != 0)
+        return rc;
+    return type->serve(t);
+}
+
+static void count_call(struct fs_store *store, const Fs__Call *call)
+{
+    if (fs_call_changes(call))
+        store->changes++;
+    else
+        store->reads++;
 }
 
 static int run_call(struct fs_txn *t)
 {
     const struct call_type *type = type_of(t->call);
-    int rc = type != NULL ? enter(t, type->scope) : ENOSYS;
+    int rc = dispatch(t, type);
 
-    rc = fs_txn_finish(t, rc == 0 ? type->serve(t) : rc);
+    rc = fs_txn_finish(t, rc);
+    if (rc < 0)
+        return rc;
     if (rc > 0)
         reject(t, rc);
-    if (rc < 0 || (type != NULL && (rc = complete_result(t, type->scope)) != 0))
-        return rc;
+    if (type != NULL) {
+        rc = complete_result(t, type->scope);
+        if (rc != 0)
+            return rc;
+    }
     if (t->key != NULL && t->result.layout != NULL)
         fs_key_prove_layout(t->key, t->result.layout);
     if (!t->holder->is_snapshot)
-        ++*(fs_call_changes(t->call) ? &t->holder->store->changes : &t->holder->store->reads);
+        count_call(t->holder->store, t->call);
     uint8_t *p = map_respond(t->rows.map, fs__result__get_packed_size(&t->result));
     if (p != NULL) /* otherwise the map fails the transaction, and knows why */
         fs__result__pack(&t->result, p);
@@ -179,7 +209,9 @@ static int run_call(struct fs_txn *t)
 static int run_request(struct fs_txn *t, struct bytes request)
 {
     t->call = arena_unpack(&t->arena, &fs__call__descriptor, request);
-    return t->call != NULL ? run_call(t) : t->arena.failed ? DFS_ENOMEM : DFS_EPROTO;
+    if (t->call == NULL)
+        return t->arena.failed ? DFS_ENOMEM : DFS_EPROTO;
+    return run_call(t);
 }
 
 static int serve_with(struct fs_holder *holder, struct map_txn *map, const Fs__Key *key, struct bytes request)
@@ -225,10 +257,16 @@ static void *held(void *store, uint32_t index, struct map *map)
 {
     struct fs_holder *h = malloc(sizeof *h);
 
-    if (h == NULL || (fs_holder_init(h, store, index) == 0 && fs_holder_start(h, map) == 0))
-        return h;
-    released(h);
-    return NULL;
+    if (h == NULL)
+        return NULL;
+    int rc = fs_holder_init(h, store, index);
+    if (rc == 0)
+        rc = fs_holder_start(h, map);
+    if (rc != 0) {
+        released(h);
+        return NULL;
+    }
+    return h;
 }
 
 static void report(void *holder, struct journal_report *out)

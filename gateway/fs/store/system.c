@@ -28,18 +28,21 @@ static int find_state(struct fs_txn *t, Fs__State *out)
 
 static int find_state_of_entry(struct fs_txn *t, const Fs__Entry *entry, Fs__State *out)
 {
-    bool is_valid = fs_is_valid_entry(entry) && entry->id == t->call->file_system && entry->partition == t->holder->index;
-
-    return is_valid ? find_state(t, out) : EINVAL;
+    if (!fs_is_valid_entry(entry) || entry->id != t->call->file_system || entry->partition != t->holder->index)
+        return EINVAL;
+    return find_state(t, out);
 }
 
 /* Sets the result's file system to a new one, which has the call's id. */
 static int describe(struct fs_txn *t, Fs__State state)
 {
-    Fs__FileSystem *s = t->result.file_system = FS_NEW(t, file_system);
+    Fs__FileSystem *s = FS_NEW(t, file_system);
+    Fs__Entry *entry = FS_NEW(t, entry);
 
-    if (s == NULL || (s->entry = FS_NEW(t, entry)) == NULL)
+    if (s == NULL || entry == NULL)
         return DFS_ENOMEM;
+    t->result.file_system = s;
+    s->entry = entry;
     s->state = state;
     s->entry->id = t->call->file_system;
     s->entry->partition = t->holder->index;
@@ -65,8 +68,13 @@ static int create(struct fs_txn *t, const Fs__CreateFileSystem *wanted)
     struct fs_node *root;
     int rc = fs_txn_load_counters(t);
 
-    if (rc != 0 || (rc = adopt(t, wanted->entry, FS__STATE__ACTIVE)) != 0 ||
-        (rc = fs_node_create(t, FS_ROOT_ID, ROOT_MODE, &root)) != 0)
+    if (rc != 0)
+        return rc;
+    rc = adopt(t, wanted->entry, FS__STATE__ACTIVE);
+    if (rc != 0)
+        return rc;
+    rc = fs_node_create(t, FS_ROOT_ID, ROOT_MODE, &root);
+    if (rc != 0)
         return rc;
     root->inode->uid = wanted->uid;
     root->inode->gid = wanted->gid;
@@ -85,8 +93,10 @@ int fs_serve_create_file_system(struct fs_txn *t)
     Fs__State state;
     int rc = find_state_of_entry(t, wanted->entry, &state);
 
-    if (rc != 0 || state == FS__STATE__NOT_CREATED)
-        return rc != 0 ? rc : create(t, wanted);
+    if (rc != 0)
+        return rc;
+    if (state == FS__STATE__NOT_CREATED)
+        return create(t, wanted);
     if (state != FS__STATE__ACTIVE && (state != FS__STATE__REMOVED || wanted->entry->generation <= s->entry->generation))
         return FS_REMOVED;
     t->result.existed = state == FS__STATE__ACTIVE;
@@ -106,7 +116,9 @@ int fs_serve_get_file_system(struct fs_txn *t)
         return rc;
     if (t->system != NULL && t->system->entry->id == t->call->file_system)
         t->result.file_system = t->system;
-    else if ((rc = describe(t, state)) != 0)
+    else
+        rc = describe(t, state);
+    if (rc != 0)
         return rc;
     rc = fs_txn_respond_usage(t);
     t->result.counters = t->counters;
@@ -120,15 +132,24 @@ int fs_serve_remove_file_system(struct fs_txn *t)
     uint32_t mounts = 0;
     int rc = find_state_of_entry(t, remove->entry, &state);
 
-    if (rc != 0 || state == FS__STATE__SWEEPING || state == FS__STATE__SWEPT)
-        return rc != 0 ? rc : describe(t, state);
-    if (state == FS__STATE__NOT_CREATED)
-        return (rc = adopt(t, remove->entry, FS__STATE__SWEPT)) == 0 ? fs_txn_save_system(t) : rc;
+    if (rc != 0)
+        return rc;
+    if (state == FS__STATE__SWEEPING || state == FS__STATE__SWEPT)
+        return describe(t, state);
+    if (state == FS__STATE__NOT_CREATED) {
+        rc = adopt(t, remove->entry, FS__STATE__SWEPT);
+        if (rc != 0)
+            return rc;
+        return fs_txn_save_system(t);
+    }
 
-    Fs__FileSystem *s = t->result.file_system = t->system;
+    Fs__FileSystem *s = t->system;
+    t->result.file_system = s;
     if (remove->entry->generation < s->entry->generation)
         return EAGAIN;
-    if (state == FS__STATE__ACTIVE && !remove->is_forced && (rc = fs_clients_count_mounts(t, &mounts)) != 0)
+    if (state == FS__STATE__ACTIVE && !remove->is_forced)
+        rc = fs_clients_count_mounts(t, &mounts);
+    if (rc != 0)
         return rc;
     if (mounts != 0)
         return EBUSY;

@@ -31,9 +31,11 @@ static int delete_row(struct fs_txn *t, struct bytes key, struct bytes value)
         if (rc == 0)
             map_retire(t->rows.map, &needle.fid, 1, needle.row->born);
     }
-    if ((key.p[0] == FS_ROW_LOCKS || key.p[0] == FS_ROW_LOCK_INDEX) && key.n == FS_PAIR_KEY_BYTES)
-        map_delete(t->rows.map, row_of_pair(&k, key.p[0] == FS_ROW_LOCKS ? FS_ROW_LOCK_INDEX : FS_ROW_LOCKS,
-                                            be64_get(key.p + ROW_HEAD_BYTES), be64_get(key.p + 1)));
+    if ((key.p[0] == FS_ROW_LOCKS || key.p[0] == FS_ROW_LOCK_INDEX) && key.n == FS_PAIR_KEY_BYTES) {
+        enum fs_row_type other = key.p[0] == FS_ROW_LOCKS ? FS_ROW_LOCK_INDEX : FS_ROW_LOCKS;
+
+        map_delete(t->rows.map, row_of_pair(&k, other, be64_get(key.p + ROW_HEAD_BYTES), be64_get(key.p + 1)));
+    }
     map_delete(t->rows.map, key);
     return 0;
 }
@@ -44,13 +46,18 @@ int fs_rows_delete(struct fs_txn *t, struct bytes prefix, uint32_t *budget)
     struct bytes key, value;
     int rc = txn_scan(&t->rows, prefix, &cursor);
 
-    while (rc == 0 && (rc = map_next(cursor, &key, &value)) == 0) {
+    while (rc == 0) {
+        rc = map_next(cursor, &key, &value);
+        if (rc != 0)
+            break;
         if (*budget == 0 || !fs_txn_has_room(t))
             return FS_UNFINISHED;
         --*budget;
         rc = delete_row(t, key, value);
     }
-    return rc == DFS_ENOTFOUND ? 0 : fs_txn_defer(t, rc);
+    if (rc == DFS_ENOTFOUND)
+        return 0;
+    return fs_txn_defer(t, rc);
 }
 
 /* For REMAINS and LOCKS.  Extents go before their needles.  FS_UNFINISHED. */
@@ -59,11 +66,11 @@ static int delete_remains(struct fs_txn *t, const Fs__Garbage *g, uint32_t *budg
     const struct {
         enum fs_row_type type;
         uint64_t number;
-    } prefixes[] = {{FS_ROW_EXTENT, g->content},
-                    {FS_ROW_NEEDLE, g->content},
-                    {FS_ROW_XATTR, g->inode},
-                    {FS_ROW_LOCKS, g->inode},
-                    {FS_ROW_LOCK_INDEX, g->client}};
+    } prefixes[] = {{.type = FS_ROW_EXTENT, .number = g->content},
+                    {.type = FS_ROW_NEEDLE, .number = g->content},
+                    {.type = FS_ROW_XATTR, .number = g->inode},
+                    {.type = FS_ROW_LOCKS, .number = g->inode},
+                    {.type = FS_ROW_LOCK_INDEX, .number = g->client}};
     struct row_key k;
     int rc = 0;
 
@@ -78,7 +85,9 @@ static int discard(struct fs_txn *t, uint64_t inode, uint64_t content, uint32_t 
     const Fs__Garbage *g = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__REMAINS, .inode = inode, .content = content);
     int rc = delete_remains(t, g, budget);
 
-    return rc == FS_UNFINISHED ? fs_txn_queue(t, 0, g, NULL) : rc;
+    if (rc == FS_UNFINISHED)
+        return fs_txn_queue(t, 0, g, NULL);
+    return rc;
 }
 
 /* ---- entering and leaving the trash ---- */
@@ -105,8 +114,10 @@ int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
     uint32_t budget = FS_REMOVED_EXTENTS_MAX;
     bool bypasses = bypasses_trash(t, n, lost->name.len, n->inode->links == 0);
 
+    if (n->inode->links != 0 && bypasses)
+        return 0;
     if (n->inode->links != 0)
-        return bypasses ? 0 : fs_txn_queue(t, time_of_deletion(t), lost, NULL);
+        return fs_txn_queue(t, time_of_deletion(t), lost, NULL);
     if (bypasses) {
         fs_node_remove(t, n);
         return discard(t, n->id, n->row->content, &budget);
@@ -121,14 +132,18 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
 {
     Fs__InodeRow *old = FS_MESSAGE(InodeRow, inode_row, .inode = FS_MESSAGE(Inode, inode, .size = 0));
     Fs__Inode *empty = FS_MESSAGE(Inode, inode, .mtime_s = n->inode->mtime_s, .mtime_ns = n->inode->mtime_ns);
-    bool has_extents = n->inode->live_bytes != 0, bypasses = has_extents && bypasses_trash(t, n, n->row->name.len, true);
+    bool has_extents = n->inode->live_bytes != 0;
+    bool bypasses = has_extents && bypasses_trash(t, n, n->row->name.len, true);
     uint32_t budget = FS_REMOVED_EXTENTS_MAX;
 
     fs_content_copy(old, n->row);
     fs_content_copy(n->row, FS_MESSAGE(InodeRow, inode_row, .inode = empty));
-    if (!has_extents || bypasses)
-        return bypasses ? discard(t, 0, old->content, &budget) : 0;
-    n->row->restored_ms = n->row->restored_number = 0;
+    if (!has_extents)
+        return 0;
+    if (bypasses)
+        return discard(t, 0, old->content, &budget);
+    n->row->restored_ms = 0;
+    n->row->restored_number = 0;
     t->counters->trash_files++;
     t->counters->trash_bytes += old->inode->live_bytes;
     return fs_txn_queue(t, time_of_deletion(t),
@@ -154,7 +169,9 @@ int fs_trash_load_inode(struct fs_txn *t, const struct fs_garbage *g, struct fs_
 {
     int rc = fs_node_load(t, g->row->inode, out);
 
-    return rc == 0 && ((*out)->inode->links != 0 || (*out)->row->trash_number != g->number) ? ESTALE : rc;
+    if (rc != 0)
+        return rc;
+    return (*out)->inode->links != 0 || (*out)->row->trash_number != g->number ? ESTALE : 0;
 }
 
 int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budget)
@@ -162,12 +179,22 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
     struct fs_node *n;
     int rc;
 
-    if (g->row->kind == FS__GARBAGE__KIND__CONTENT)
-        return (rc = fs_trash_take(t, g)) == 0 ? discard(t, 0, g->row->truncated->content, budget) : rc;
-    if ((rc = fs_trash_load_inode(t, g, &n)) != 0)
-        return rc == ESTALE ? fs_trash_take(t, g) : rc;
+    if (g->row->kind == FS__GARBAGE__KIND__CONTENT) {
+        rc = fs_trash_take(t, g);
+        if (rc != 0)
+            return rc;
+        return discard(t, 0, g->row->truncated->content, budget);
+    }
+    rc = fs_trash_load_inode(t, g, &n);
+    if (rc == ESTALE)
+        return fs_trash_take(t, g);
+    if (rc != 0)
+        return rc;
     fs_node_remove(t, n);
-    return (rc = fs_trash_take(t, g)) == 0 ? discard(t, n->id, n->row->content, budget) : rc;
+    rc = fs_trash_take(t, g);
+    if (rc != 0)
+        return rc;
+    return discard(t, n->id, n->row->content, budget);
 }
 
 /* ---- the sweep ---- */
@@ -209,7 +236,9 @@ static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct f
         step->early_bytes += max_u64(bytes, EARLY_BYTES_MIN);
     else
         step->overdue_ms = max_u64(step->overdue_ms, t->rows.now_ms - due_ms);
-    return is_open ? 0 : fs_trash_purge(t, g, budget);
+    if (is_open)
+        return 0;
+    return fs_trash_purge(t, g, budget);
 }
 
 /* FS_UNFINISHED.  DFS_ENOTFOUND: it is not due, and so is no later one. */
@@ -220,8 +249,12 @@ static int sweep_entry(struct fs_txn *t, struct sweep_step *step, struct bytes k
 
     if (rc != 0)
         return rc;
-    if (g.time_ms == 0)
-        return (rc = delete_remains(t, g.row, budget)) == 0 ? fs_trash_take(t, &g) : rc;
+    if (g.time_ms == 0) {
+        rc = delete_remains(t, g.row, budget);
+        if (rc != 0)
+            return rc;
+        return fs_trash_take(t, &g);
+    }
     uint64_t wait_ms = fs_trash_wait_ms(t, step, g.time_ms);
     if (wait_ms == 0)
         return sweep_trash(t, step, &g, budget);
@@ -240,10 +273,14 @@ int fs_trash_sweep(struct fs_txn *t, struct sweep_step *step)
     if (!fs_txn_has_system(t))
         return 0;
     int rc = sweep_scan(t->rows.map, row_begin(&prefix, FS_ROW_GARBAGE), step, &cursor);
-    for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &key, &value)) == 0; visited++) {
-        bool fits = visited < step->limit && budget != 0 && fs_txn_has_room(t);
-
-        rc = fits ? fs_txn_defer(t, sweep_entry(t, step, key, value, &budget)) : FS_UNFINISHED;
+    for (uint32_t visited = 0; rc == 0; visited++) {
+        rc = map_next(cursor, &key, &value);
+        if (rc != 0)
+            break;
+        if (visited >= step->limit || budget == 0 || !fs_txn_has_room(t))
+            return sweep_continue_at(step, key);
+        rc = sweep_entry(t, step, key, value, &budget);
+        rc = fs_txn_defer(t, rc);
         if (rc == FS_UNFINISHED)
             return sweep_continue_at(step, key);
         if (rc == DFS_ECORRUPT)

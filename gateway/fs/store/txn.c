@@ -10,7 +10,9 @@
 
 void fs_txn_init(struct fs_txn *t, struct fs_holder *holder, struct map_txn *map)
 {
-    *t = (struct fs_txn){.rows = {map, &t->arena, clock_wall_ns() / NS_PER_MS}, .holder = holder, .result = FS__RESULT__INIT};
+    *t = (struct fs_txn){.rows = {.map = map, .arena = &t->arena, .now_ms = clock_wall_ns() / NS_PER_MS},
+                         .holder = holder,
+                         .result = FS__RESULT__INIT};
 }
 
 int fs_txn_defer(struct fs_txn *t, int rc)
@@ -56,7 +58,9 @@ int fs_txn_load_system(struct fs_txn *t)
     struct bytes value;
     int rc = map_get(t->rows.map, row_begin(&k, FS_ROW_SYSTEM), &value);
 
-    return rc == 0 ? fs_system_decode(&t->arena, value, &t->system) : rc == DFS_ENOTFOUND ? 0 : rc;
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    return fs_system_decode(&t->arena, value, &t->system);
 }
 
 int fs_txn_save_system(struct fs_txn *t)
@@ -76,7 +80,9 @@ int fs_txn_load_counters(struct fs_txn *t)
     int rc = txn_get(&t->rows, row_begin(&k, FS_ROW_COUNTERS), &fs__counters__descriptor, &t->counters);
     if (rc != 0)
         return rc;
-    if (t->counters == NULL && (t->counters = FS_NEW(t, counters)) == NULL)
+    if (t->counters == NULL)
+        t->counters = FS_NEW(t, counters);
+    if (t->counters == NULL)
         return DFS_ENOMEM;
     t->stored_counters = *t->counters;
     return 0;
@@ -89,11 +95,14 @@ bool fs_txn_has_system(const struct fs_txn *t)
 
 int fs_txn_respond_usage(struct fs_txn *t)
 {
-    Fs__Usage *usage = t->result.usage = FS_NEW(t, usage);
-    int rc = usage != NULL ? fs_txn_load_counters(t) : DFS_ENOMEM;
+    Fs__Usage *usage = FS_NEW(t, usage);
 
+    if (usage == NULL)
+        return DFS_ENOMEM;
+    int rc = fs_txn_load_counters(t);
     if (rc != 0)
         return rc;
+    t->result.usage = usage;
     usage->bytes = t->counters->bytes;
     usage->files = t->counters->files;
     usage->quota_bytes = t->system != NULL ? t->system->quota_bytes : 0;
@@ -131,7 +140,7 @@ static struct fs_node **bucket_of(struct fs_txn *t, uint64_t id)
 
 static int add_node(struct fs_txn *t, uint64_t id, Fs__InodeRow *row, struct fs_node **out)
 {
-    struct fs_node *n = *out = arena_alloc(&t->arena, sizeof *n);
+    struct fs_node *n = arena_alloc(&t->arena, sizeof *n);
 
     if (n == NULL)
         return DFS_ENOMEM;
@@ -141,6 +150,7 @@ static int add_node(struct fs_txn *t, uint64_t id, Fs__InodeRow *row, struct fs_
     n->stored_links = n->inode->links;
     *bucket_of(t, id) = n;
     t->node_count++;
+    *out = n;
     return 0;
 }
 
@@ -156,9 +166,14 @@ int fs_node_load(struct fs_txn *t, uint64_t id, struct fs_node **out)
     int rc = map_get(t->rows.map, row_of_number(&k, FS_ROW_INODE, id), &value);
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? ESTALE : rc;
-    if ((rc = fs_inode_decode(&t->arena, value, &row)) == 0 && (rc = add_node(t, id, row, out)) == 0)
-        (*out)->stored_bytes = (uint32_t)value.n;
-    return rc;
+    rc = fs_inode_decode(&t->arena, value, &row);
+    if (rc != 0)
+        return rc;
+    rc = add_node(t, id, row, out);
+    if (rc != 0)
+        return rc;
+    (*out)->stored_bytes = (uint32_t)value.n;
+    return 0;
 }
 
 int fs_node_follow(struct fs_txn *t, uint64_t id, struct fs_node **out)
@@ -171,13 +186,20 @@ int fs_node_follow(struct fs_txn *t, uint64_t id, struct fs_node **out)
 int fs_node_create(struct fs_txn *t, uint64_t id, uint32_t mode, struct fs_node **out)
 {
     Fs__InodeRow *row = FS_NEW(t, inode_row);
+    Fs__Inode *inode = FS_NEW(t, inode);
 
-    if (row == NULL || (row->inode = FS_NEW(t, inode)) == NULL || add_node(t, id, row, out) != 0)
+    if (row == NULL || inode == NULL)
         return DFS_ENOMEM;
-    row->inode->mode = mode;
-    row->inode->size = S_ISDIR(mode) ? FS_BLOCK_BYTES : 0;
-    row->inode->atime_s = row->inode->mtime_s = t->call->time_s;
-    row->inode->atime_ns = row->inode->mtime_ns = t->call->time_ns;
+    row->inode = inode;
+    int rc = add_node(t, id, row, out);
+    if (rc != 0)
+        return rc;
+    inode->mode = mode;
+    inode->size = S_ISDIR(mode) ? FS_BLOCK_BYTES : 0;
+    inode->atime_s = t->call->time_s;
+    inode->atime_ns = t->call->time_ns;
+    inode->mtime_s = t->call->time_s;
+    inode->mtime_ns = t->call->time_ns;
     (*out)->is_new = true;
     fs_node_change(t, *out);
     return 0;
@@ -188,7 +210,10 @@ void fs_node_save(struct fs_txn *t, struct fs_node *n)
     if (n->is_changed)
         return;
     n->is_changed = true;
-    *(t->last_changed != NULL ? &t->last_changed->next_changed : &t->first_changed) = n;
+    if (t->last_changed != NULL)
+        t->last_changed->next_changed = n;
+    else
+        t->first_changed = n;
     t->last_changed = n;
     t->unwritten_bytes += n->is_removed ? ROW_HEAD_BYTES + MAP_WRITE_OVERHEAD : n->stored_bytes + NODE_GROWTH_BYTES;
 }
@@ -226,7 +251,9 @@ int fs_node_respond(struct fs_txn *t, const struct fs_node *n)
 {
     Fs__Inode *inode = fs_node_export(t, n);
 
-    return inode != NULL ? txn_append(&t->rows, &t->result.inodes, &t->result.n_inodes, inode) : DFS_ENOMEM;
+    if (inode == NULL)
+        return DFS_ENOMEM;
+    return txn_append(&t->rows, &t->result.inodes, &t->result.n_inodes, inode);
 }
 
 int fs_txn_respond_changed(struct fs_txn *t)
@@ -243,8 +270,13 @@ int fs_txn_respond_changed(struct fs_txn *t)
 /* `times` is 1, or UINT64_MAX in order to subtract. */
 static void count(Fs__Counters *c, uint32_t links, uint64_t live_bytes, uint64_t times)
 {
-    *(links != 0 ? &c->files : &c->trash_files) += times;
-    *(links != 0 ? &c->bytes : &c->trash_bytes) += times * live_bytes;
+    if (links != 0) {
+        c->files += times;
+        c->bytes += times * live_bytes;
+    } else {
+        c->trash_files += times;
+        c->trash_bytes += times * live_bytes;
+    }
 }
 
 static int write_node(struct fs_txn *t, const struct fs_node *n)

@@ -40,11 +40,16 @@ struct walk {
 
 static bool is_valid_path(struct bytes path)
 {
-    for (size_t start = 0, end = 0; path.n != 0 && start <= path.n; start = ++end) {
-        while (end < path.n && path.p[end] != '/')
-            end++;
+    size_t start = 0;
+
+    if (path.n == 0)
+        return true;
+    for (size_t end = 0; end <= path.n; end++) {
+        if (end < path.n && path.p[end] != '/')
+            continue;
         if (fs_check_name(bytes_of(path.p + start, end - start)) != 0)
             return false;
+        start = end + 1;
     }
     return true;
 }
@@ -58,12 +63,17 @@ static int find_ancestry(struct walk *w, uint64_t directory)
 
     if (w->ancestry.path.p != NULL && w->ancestry.directory == directory)
         return 0;
-    while (!(a.is_rooted = directory == FS_ROOT_ID) && a.count < FS_DEPTH_MAX) {
+    while (directory != FS_ROOT_ID && a.count < FS_DEPTH_MAX) {
         int rc = fs_node_load(t, directory, &n);
 
         if (rc == ESTALE)
             break;
-        if (rc != 0 || (rc = S_ISDIR(n->inode->mode) ? txn_append(&t->rows, &a.nodes, &a.count, n) : DFS_ECORRUPT) != 0)
+        if (rc != 0)
+            return rc;
+        if (!S_ISDIR(n->inode->mode))
+            return DFS_ECORRUPT;
+        rc = txn_append(&t->rows, &a.nodes, &a.count, n);
+        if (rc != 0)
             return rc;
         bytes += n->row->name.len + 1;
         directory = n->row->directory;
@@ -71,10 +81,17 @@ static int find_ancestry(struct walk *w, uint64_t directory)
     char *text = arena_alloc(&t->arena, bytes + 2);
     if (text == NULL)
         return DFS_ENOMEM;
-    char *end = a.is_rooted ? text : mempcpy(text, "?/", 2);
-    for (size_t i = a.count; i-- > 0; *end++ = '/')
-        if (a.nodes[i]->row->name.len != 0)
-            end = mempcpy(end, a.nodes[i]->row->name.data, a.nodes[i]->row->name.len);
+    char *end = text;
+    a.is_rooted = directory == FS_ROOT_ID;
+    if (!a.is_rooted)
+        end = mempcpy(end, "?/", 2);
+    for (size_t i = a.count; i > 0; i--) {
+        ProtobufCBinaryData name = a.nodes[i - 1]->row->name;
+
+        if (name.len != 0)
+            end = mempcpy(end, name.data, name.len);
+        *end++ = '/';
+    }
     a.path = bytes_of(text, (size_t)(end - text));
     w->ancestry = a;
     return 0;
@@ -143,7 +160,11 @@ static int visit_if_wanted(struct walk *w, const struct fs_garbage *g)
     if (!may_be_wanted(w, fs_bytes(g->row->name)))
         return 0;
     int rc = find_path(w, g, &path);
-    return rc == 0 && is_wanted(w, path) ? w->visit(w, g, path) : rc;
+    if (rc != 0)
+        return rc;
+    if (!is_wanted(w, path))
+        return 0;
+    return w->visit(w, g, path);
 }
 
 /* FS_UNFINISHED: the position is at the entry with which the next call begins. */
@@ -160,8 +181,12 @@ static int walk_trash(struct walk *w)
         return 0;
     int rc = map_scan(t->rows.map, row_of_pair(&from, FS_ROW_GARBAGE, p->time_ms, p->number),
                       row_of_pair(&to, FS_ROW_GARBAGE, p->until_ms, UINT64_MAX), &cursor);
-    for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &key, &value)) == 0; visited++) {
-        if ((rc = fs_garbage_decode(&t->arena, key, value, &g)) != 0)
+    for (uint32_t visited = 0; rc == 0; visited++) {
+        rc = map_next(cursor, &key, &value);
+        if (rc != 0)
+            break;
+        rc = fs_garbage_decode(&t->arena, key, value, &g);
+        if (rc != 0)
             return rc;
         p->time_ms = g.time_ms;
         p->number = g.number;
@@ -174,10 +199,11 @@ static int walk_trash(struct walk *w)
 
 static int begin(struct walk *w, const Fs__Position *given)
 {
-    Fs__Position *p = w->position = FS_NEW(w->txn, position);
+    Fs__Position *p = FS_NEW(w->txn, position);
 
     if (p == NULL)
         return DFS_ENOMEM;
+    w->position = p;
     p->until_ms = min_u64(given != NULL ? given->until_ms : w->txn->rows.now_ms, INT64_MAX);
     p->time_ms = max_u64(given != NULL ? given->time_ms : w->since_ms, 1);
     if (given != NULL) {
@@ -217,14 +243,18 @@ static void mark_restored(struct fs_node *n, const struct fs_garbage *g)
 static int exchange_name(struct fs_txn *t, const struct fs_garbage *g, struct fs_node *directory, struct fs_node *n,
                          struct fs_node *present)
 {
-    int rc = present != NULL ? fs_name_remove(t, directory, fs_bytes(g->row->name), present, true) : 0;
-
-    n->row->trash_ms = n->row->trash_number = 0; /* if that is another entry, it stays as a name */
+    if (present != NULL) {
+        int rc = fs_name_remove(t, directory, fs_bytes(g->row->name), present, true);
+        if (rc != 0)
+            return rc;
+    }
+    n->row->trash_ms = 0;
+    n->row->trash_number = 0; /* if that is another entry, it stays as a name */
     if (S_ISDIR(n->inode->mode)) {
         mark_restored(n, g);
         n->inode->generation++;
     }
-    return rc == 0 ? fs_name_add(t, directory, fs_bytes(g->row->name), n) : rc;
+    return fs_name_add(t, directory, fs_bytes(g->row->name), n);
 }
 
 /* A directory that has come from the trash gets the mtime that it had before the oldest loss that is reverted.  Any other may have
@@ -232,12 +262,15 @@ static int exchange_name(struct fs_txn *t, const struct fs_garbage *g, struct fs
 static int put_back(struct fs_txn *t, const struct fs_garbage *g, struct fs_node *directory, struct fs_node *n,
                     struct fs_node *present)
 {
-    struct fs_garbage oldest = {directory->row->restored_ms, directory->row->restored_number,
-                                FS_MESSAGE(Garbage, garbage, .directory_mtime_s = directory->inode->mtime_s,
-                                           .directory_mtime_ns = directory->inode->mtime_ns)};
+    struct fs_garbage oldest = {.time_ms = directory->row->restored_ms,
+                                .number = directory->row->restored_number,
+                                .row = FS_MESSAGE(Garbage, garbage, .directory_mtime_s = directory->inode->mtime_s,
+                                                  .directory_mtime_ns = directory->inode->mtime_ns)};
     int rc = fs_trash_take(t, g);
 
-    if (rc != 0 || (present != n && (rc = exchange_name(t, g, directory, n, present)) != 0))
+    if (rc == 0 && present != n)
+        rc = exchange_name(t, g, directory, n, present);
+    if (rc != 0)
         return rc;
     fs_name_mark_restored(t, directory->id, n, g);
     if (oldest.time_ms == 0 || present == n)
@@ -255,22 +288,31 @@ static int load_entry(struct fs_txn *t, uint64_t time_ms, uint64_t number, struc
 {
     struct row_key k;
     struct bytes key = row_of_pair(&k, FS_ROW_GARBAGE, time_ms, number), value;
-    int rc = time_ms != 0 ? map_get(t->rows.map, key, &value) : DFS_ENOTFOUND;
 
-    return rc == 0 ? fs_garbage_decode(&t->arena, key, value, out) : rc;
+    if (time_ms == 0)
+        return DFS_ENOTFOUND;
+    int rc = map_get(t->rows.map, key, &value);
+    if (rc != 0)
+        return rc;
+    return fs_garbage_decode(&t->arena, key, value, out);
 }
 
 static int restore_ancestor(struct walk *w, struct fs_node *directory, struct fs_node *n, struct bytes path)
 {
     struct fs_garbage g;
-    int rc = has_room(w) ? load_entry(w->txn, n->row->trash_ms, n->row->trash_number, &g) : FS_UNFINISHED;
 
+    if (!has_room(w))
+        return FS_UNFINISHED;
+    int rc = load_entry(w->txn, n->row->trash_ms, n->row->trash_number, &g);
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
     if (g.row->kind != FS__GARBAGE__KIND__INODE || g.row->inode != n->id ||
         !bytes_eq(fs_bytes(g.row->name), fs_bytes(n->row->name)))
         return DFS_ECORRUPT;
-    return (rc = report(w, &g, path, n->row, false, 0)) == 0 ? put_back(w->txn, &g, directory, n, NULL) : rc;
+    rc = report(w, &g, path, n->row, false, 0);
+    if (rc != 0)
+        return rc;
+    return put_back(w->txn, &g, directory, n, NULL);
 }
 
 /* Finds the directory that has the path of the ancestry now, and restores those that are missing.  In a dry run it is NULL if any
@@ -279,18 +321,25 @@ static int restore_ancestors(struct walk *w, struct fs_node **out)
 {
     const struct ancestry *a = &w->ancestry;
     size_t path_bytes = 0;
-    int rc = a->is_rooted ? fs_node_follow(w->txn, FS_ROOT_ID, out) : ENOENT;
 
-    for (size_t i = a->count; i-- > 0 && rc == 0 && *out != NULL;) {
-        struct fs_node *n = a->nodes[i], *present = n;
+    if (!a->is_rooted)
+        return ENOENT;
+    int rc = fs_node_follow(w->txn, FS_ROOT_ID, out);
+    for (size_t i = a->count; i > 0 && rc == 0 && *out != NULL; i--) {
+        struct fs_node *n = a->nodes[i - 1];
+        struct fs_node *present = n;
 
         path_bytes += n->row->name.len + 1;
-        if (n->inode->links == 0 && (rc = fs_name_find(w->txn, (*out)->id, fs_bytes(n->row->name), &present)) != 0)
+        if (n->inode->links == 0)
+            rc = fs_name_find(w->txn, (*out)->id, fs_bytes(n->row->name), &present);
+        if (rc != 0)
             return rc > 0 ? DFS_ECORRUPT : rc;
         if (present != NULL && !S_ISDIR(present->inode->mode))
             return EEXIST;
-        if (present == NULL && !w->is_dry)
-            rc = restore_ancestor(w, *out, present = n, bytes_of(a->path.p, path_bytes - 1));
+        if (present == NULL && !w->is_dry) {
+            rc = restore_ancestor(w, *out, n, bytes_of(a->path.p, path_bytes - 1));
+            present = n;
+        }
         *out = present;
     }
     return rc;
@@ -323,10 +372,14 @@ static struct bytes database_of(const struct walk *w, const struct fs_garbage *g
 static int check_journal(struct fs_txn *t, const struct fs_node *directory, struct bytes database_name, const Fs__Inode *journal)
 {
     struct fs_node *n = NULL;
-    int rc = S_ISREG(journal->mode) && fs_check_name(database_name) == 0 ? fs_name_find(t, directory->id, database_name, &n) : 0;
 
-    if (rc != 0 || n == NULL || !S_ISREG(n->inode->mode))
+    if (!S_ISREG(journal->mode) || fs_check_name(database_name) != 0)
+        return 0;
+    int rc = fs_name_find(t, directory->id, database_name, &n);
+    if (rc != 0)
         return rc;
+    if (n == NULL || !S_ISREG(n->inode->mode))
+        return 0;
     bool is_older =
         journal->mtime_s != n->inode->mtime_s ? journal->mtime_s < n->inode->mtime_s : journal->mtime_ns < n->inode->mtime_ns;
     return is_older ? ECANCELED : 0;
@@ -337,41 +390,68 @@ static bool is_reported(int error)
     return error == ENOENT || error == EEXIST || error == EISDIR || error == EMLINK || error == EALREADY || error == ECANCELED;
 }
 
+struct destination {
+    struct fs_node *directory, *present;
+    struct fs_name name; /* of `present` */
+};
+
+/* Finds the directory to which the entry of `n` returns, and what has its name there now.  Both may stay NULL. */
+static int find_destination(struct walk *w, const struct fs_garbage *g, struct bytes path, const struct fs_node *n,
+                            struct destination *out)
+{
+    if (w->is_single && S_ISDIR(n->inode->mode))
+        return EISDIR;
+    int rc = restore_ancestors(w, &out->directory);
+    if (rc != 0)
+        return rc;
+    if (out->directory == NULL)
+        return 0;
+    rc = check_journal(w->txn, out->directory, database_of(w, g, path), n->inode);
+    if (rc != 0)
+        return rc;
+    return fs_name_read(w->txn, out->directory->id, fs_bytes(g->row->name), &out->name, &out->present);
+}
+
 static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes path)
 {
     struct fs_txn *t = w->txn;
-    struct fs_node *n, *directory = NULL, *present = NULL;
-    struct fs_name name;
+    struct fs_node *n;
+    struct destination to = {0};
     int rc = fs_node_load(t, g->row->inode, &n);
 
-    if (rc != 0 || (S_ISDIR(n->inode->mode) && n->row->trash_number != g->number)) /* the latter was restored as an ancestor */
+    if (rc != 0)
         return rc == ESTALE ? 0 : rc;
+    if (S_ISDIR(n->inode->mode) && n->row->trash_number != g->number) /* it was restored as an ancestor */
+        return 0;
     bool overwrites = may_overwrite(w, path);
     if (g->row->was_replaced && !overwrites)
         return report(w, g, path, n->row, false, EALREADY);
-    rc = w->is_single && S_ISDIR(n->inode->mode) ? EISDIR : restore_ancestors(w, &directory);
-    if (rc == 0 && directory != NULL)
-        rc = check_journal(t, directory, database_of(w, g, path), n->inode);
-    if (rc == 0 && directory != NULL)
-        rc = fs_name_read(t, directory->id, fs_bytes(g->row->name), &name, &present);
-    if (rc == 0 && present != NULL) {
-        bool yields = is_provisional(&name, present, g);
-
-        if ((overwrites && has_older_state(w, name.restored_ms, name.restored_number, g)) ||
-            (S_ISDIR(n->inode->mode) && S_ISDIR(present->inode->mode)))
+    rc = find_destination(w, g, path, n, &to);
+    if (rc == 0 && to.present != NULL) {
+        if (overwrites && has_older_state(w, to.name.restored_ms, to.name.restored_number, g))
             return 0;
-        if (present == n) /* it was linked there again */
-            return w->is_dry ? 0 : put_back(t, g, directory, n, n);
-        rc = S_ISDIR(n->inode->mode) || S_ISDIR(present->inode->mode) ? EEXIST : overwrites || yields ? 0 : EALREADY;
+        if (S_ISDIR(n->inode->mode) && S_ISDIR(to.present->inode->mode))
+            return 0;
+        if (to.present == n && w->is_dry)
+            return 0;
+        if (to.present == n) /* it was linked there again */
+            return put_back(t, g, to.directory, n, n);
+        if (S_ISDIR(n->inode->mode) || S_ISDIR(to.present->inode->mode))
+            rc = EEXIST;
+        else if (!overwrites && !is_provisional(&to.name, to.present, g))
+            rc = EALREADY;
     }
     if (rc == 0 && n->inode->links >= FS_LINKS_MAX)
         rc = EMLINK;
+    if (is_reported(rc))
+        return report(w, g, path, n->row, false, rc);
     if (rc != 0)
-        return is_reported(rc) ? report(w, g, path, n->row, false, rc) : rc;
-    if ((rc = report(w, g, path, n->row, present != NULL, 0)) != 0 || w->is_dry)
+        return rc;
+    rc = report(w, g, path, n->row, to.present != NULL, 0);
+    if (rc != 0 || w->is_dry)
         return rc;
     n->row->provisional_version = overwrites ? 0 : fs_txn_version(t);
-    return put_back(t, g, directory, n, present);
+    return put_back(t, g, to.directory, n, to.present);
 }
 
 /* A file that is in the trash gets its content too, but is reported only when it gets its name. */
@@ -380,8 +460,10 @@ static int restore_content(struct walk *w, const struct fs_garbage *g, struct by
     struct fs_txn *t = w->txn;
     struct fs_node *n;
 
-    if (!may_overwrite(w, path) || database_of(w, g, path).n != 0)
-        return report(w, g, path, g->row->truncated, false, may_overwrite(w, path) ? ECANCELED : EALREADY);
+    if (!may_overwrite(w, path))
+        return report(w, g, path, g->row->truncated, false, EALREADY);
+    if (database_of(w, g, path).n != 0)
+        return report(w, g, path, g->row->truncated, false, ECANCELED);
     int rc = fs_node_load(t, g->row->inode, &n);
     if (rc == ESTALE || (rc == 0 && w->is_single && n->inode->links == 0))
         return report(w, g, path, g->row->truncated, false, ENOENT);
@@ -391,9 +473,19 @@ static int restore_content(struct walk *w, const struct fs_garbage *g, struct by
         return DFS_ECORRUPT;
     /* The file may have been renamed since then. */
     struct fs_garbage present = {.row = FS_MESSAGE(Garbage, garbage, .directory = n->row->directory, .name = n->row->name)};
-    if (n->inode->links != 0 && (rc = find_path(w, &present, &path)) == 0)
+    if (n->inode->links != 0) {
+        rc = find_path(w, &present, &path);
+        if (rc != 0)
+            return rc;
         rc = report(w, g, path, g->row->truncated, n->inode->live_bytes != 0, 0);
-    if (rc != 0 || w->is_dry || (rc = fs_trash_take(t, g)) != 0 || (rc = fs_trash_content(t, n)) != 0)
+    }
+    if (rc != 0 || w->is_dry)
+        return rc;
+    rc = fs_trash_take(t, g);
+    if (rc != 0)
+        return rc;
+    rc = fs_trash_content(t, n);
+    if (rc != 0)
         return rc;
     fs_content_copy(n->row, g->row->truncated);
     fs_node_change(t, n);
@@ -410,7 +502,9 @@ static int restore(struct walk *w, const struct fs_garbage *g, struct bytes path
     w->position->has_journals |= is_journal;
     if (is_journal != w->position->is_at_journals)
         return 0;
-    return g->row->kind == FS__GARBAGE__KIND__CONTENT ? restore_content(w, g, path) : restore_name(w, g, path);
+    if (g->row->kind == FS__GARBAGE__KIND__CONTENT)
+        return restore_content(w, g, path);
+    return restore_name(w, g, path);
 }
 
 static int choose(struct walk *w, const struct fs_garbage *g, struct bytes path)
@@ -436,13 +530,19 @@ static int restore_choice(struct walk *w)
 int fs_serve_undo(struct fs_txn *t)
 {
     const Fs__Undo *undo = t->call->undo;
-    struct walk w = {
-        t, fs_bytes(undo->path), undo->since_ms, undo->is_dry, .is_single = undo->since_ms == 0, .overwrites = undo->overwrites};
+    struct walk w = {.txn = t,
+                     .path = fs_bytes(undo->path),
+                     .since_ms = undo->since_ms,
+                     .is_dry = undo->is_dry,
+                     .is_single = undo->since_ms == 0,
+                     .overwrites = undo->overwrites};
     int rc = begin(&w, undo->position);
 
     t->client = 0;
     w.visit = w.is_single ? choose : restore;
-    if (rc == 0 && (rc = walk_trash(&w)) == 0 && w.is_single)
+    if (rc == 0)
+        rc = walk_trash(&w);
+    if (rc == 0 && w.is_single)
         rc = restore_choice(&w);
     if (rc == 0 && w.position->has_journals && !w.position->is_at_journals) {
         w.position->is_at_journals = true;
@@ -459,32 +559,49 @@ static int purge(struct walk *w, const struct fs_garbage *g, struct bytes path)
 {
     struct fs_txn *t = w->txn;
     struct fs_node *n = NULL;
-    int rc = g->row->kind == FS__GARBAGE__KIND__INODE ? fs_trash_load_inode(t, g, &n) : 0;
+    int rc = 0;
 
+    if (g->row->kind == FS__GARBAGE__KIND__INODE)
+        rc = fs_trash_load_inode(t, g, &n);
+    if (rc == ESTALE && w->is_dry)
+        return 0;
     if (rc == ESTALE) /* only a name, which frees no data and is not reported */
-        return w->is_dry ? 0 : fs_trash_take(t, g);
+        return fs_trash_take(t, g);
     if (rc != 0)
         return rc;
     if (n != NULL && fs_census_may_be_open(t, w->census, n->id))
-        rc = EBUSY;
-    else if (!w->is_dry)
+        return report(w, g, path, n->row, false, EBUSY);
+    if (!w->is_dry)
         rc = fs_trash_purge(t, g, &w->budget);
-    return rc == 0 || rc == EBUSY ? report(w, g, path, n != NULL ? n->row : g->row->truncated, false, rc) : rc;
+    if (rc != 0)
+        return rc;
+    return report(w, g, path, n != NULL ? n->row : g->row->truncated, false, 0);
 }
 
 int fs_serve_purge(struct fs_txn *t)
 {
     const Fs__Purge *p = t->call->purge;
-    struct walk w = {t, fs_bytes(p->path), p->since_ms, p->is_dry, .visit = purge, .budget = PURGED_ROWS_MAX};
+    struct walk w = {.txn = t,
+                     .path = fs_bytes(p->path),
+                     .since_ms = p->since_ms,
+                     .is_dry = p->is_dry,
+                     .visit = purge,
+                     .budget = PURGED_ROWS_MAX};
     int rc = begin(&w, p->position);
 
-    if (rc == 0 && w.position->census_feed != t->holder->feed.id) {
+    if (rc != 0)
+        return rc;
+    if (w.position->census_feed != t->holder->feed.id) {
         fs_census_begin(t);
         w.position->census_feed = t->holder->feed.id;
     }
-    if (rc != 0 || (rc = fs_census_judge(t, &w.census)) != 0)
+    rc = fs_census_judge(t, &w.census);
+    if (rc != 0)
         return rc;
     t->client = 0;
     t->result.has_more = w.census == FS_CENSUS_RUNNING;
-    return end(&w, t->result.has_more ? FS_UNFINISHED : walk_trash(&w));
+    if (t->result.has_more)
+        return end(&w, FS_UNFINISHED);
+    rc = walk_trash(&w);
+    return end(&w, rc);
 }

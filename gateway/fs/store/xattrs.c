@@ -29,10 +29,14 @@ static int list_names(struct fs_txn *t, const struct fs_node *n)
 
     if (room == 0)
         return 0;
-    if ((list->data = arena_alloc(&t->arena, room)) == NULL)
+    list->data = arena_alloc(&t->arena, room);
+    if (list->data == NULL)
         return DFS_ENOMEM;
     int rc = txn_scan(&t->rows, row_of_number(&k, FS_ROW_XATTR, n->id), &cursor);
-    while (rc == 0 && (rc = map_next(cursor, &key, &value)) == 0) {
+    while (rc == 0) {
+        rc = map_next(cursor, &key, &value);
+        if (rc != 0)
+            break;
         size_t length = key.n - ROW_HEAD_BYTES;
 
         if (length >= room - list->len)
@@ -47,9 +51,16 @@ int fs_serve_get_xattr(struct fs_txn *t)
 {
     const Fs__GetXattr *get = t->call->get_xattr;
     struct xattr x;
-    int rc = get->name.len != 0 ? find(t, get->inode, fs_bytes(get->name), &x) : fs_node_load(t, get->inode, &x.node);
+    int rc;
 
-    if (rc != 0 || (rc = fs_node_respond(t, x.node)) != 0)
+    if (get->name.len != 0)
+        rc = find(t, get->inode, fs_bytes(get->name), &x);
+    else
+        rc = fs_node_load(t, get->inode, &x.node);
+    if (rc != 0)
+        return rc;
+    rc = fs_node_respond(t, x.node);
+    if (rc != 0)
         return rc;
     if (get->name.len == 0)
         return list_names(t, x.node);
@@ -63,12 +74,16 @@ int fs_serve_set_xattr(struct fs_txn *t)
 {
     const Fs__SetXattr *set = t->call->set_xattr;
     struct xattr x;
-    int rc = set->value.len <= FS_XATTR_BYTES_MAX ? find(t, set->inode, fs_bytes(set->name), &x) : E2BIG;
 
+    if (set->value.len > FS_XATTR_BYTES_MAX)
+        return E2BIG;
+    int rc = find(t, set->inode, fs_bytes(set->name), &x);
     if (rc != 0)
         return rc;
-    if (x.exists ? set->must_be_new : set->must_exist || set->removes)
-        return x.exists ? EEXIST : ENODATA;
+    if (x.exists && set->must_be_new)
+        return EEXIST;
+    if (!x.exists && (set->must_exist || set->removes))
+        return ENODATA;
 
     Fs__InodeRow *row = x.node->row;
     struct bytes key = bytes_of(x.key.p, x.key.n);
