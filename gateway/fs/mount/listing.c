@@ -4,14 +4,13 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/mount/name_log.h"
 #include "gateway/fs/mount/operation.h"
 #include "gateway/fs/mount/vnodes.h"
-#include "needle/array.h"
 #include "needle/check.h"
-#include "needle/order.h"
 
 #define PAGE_ENTRIES  512u
-#define LOG_BYTES_MAX (16u << 20) /* the older half is then dropped, and its offsets are invalid */
+#define LOG_BYTES_MAX (256u << 20) /* the older half is then dropped, and its offsets are invalid */
 
 enum { OFFSET_START, OFFSET_AFTER_DOT, OFFSET_AFTER_DOTS, OFFSET_LOG };
 
@@ -22,9 +21,7 @@ struct listed_entry {
 };
 
 struct directory_cursor {
-    char *log; /* names, each with a NUL */
-    size_t log_bytes, log_cap;
-    uint64_t dropped_bytes;
+    struct name_log log;
 
     /* The last page. */
     uint64_t page_offset, fetched_ms;
@@ -43,7 +40,7 @@ struct list_operation {
 void directory_cursor_free(struct directory_cursor *c)
 {
     if (c != NULL)
-        free(c->log);
+        name_log_release(&c->log);
     free(c);
 }
 
@@ -52,22 +49,19 @@ static const char *name_at(const struct directory_cursor *c, uint64_t offset)
 {
     if (offset < OFFSET_LOG)
         return "";
-    uint64_t position = offset - OFFSET_LOG;
-
-    return position >= c->dropped_bytes && position - c->dropped_bytes < c->log_bytes ? c->log + (position - c->dropped_bytes)
-                                                                                      : NULL;
+    return name_log_at(&c->log, offset - OFFSET_LOG);
 }
 
 static int add_to_page(struct directory_cursor *c, const Fs__DirectoryEntry *e)
 {
+    uint64_t position;
+
     if (e->name.len == 0 || e->name.len > FS_NAME_MAX || memchr(e->name.data, '\0', e->name.len) != NULL)
         return DFS_EPROTO;
-    if (!ARRAY_RESERVE(c->log, c->log_cap, c->log_bytes + e->name.len + 1))
-        return DFS_ENOMEM;
-    c->entries[c->count++] = (struct listed_entry){OFFSET_LOG + c->dropped_bytes + c->log_bytes, e->id, e->type & S_IFMT};
-    memcpy(c->log + c->log_bytes, e->name.data, e->name.len);
-    c->log_bytes += e->name.len;
-    c->log[c->log_bytes++] = '\0';
+    int rc = name_log_add(&c->log, bytes_of(e->name.data, e->name.len), &position);
+    if (rc != 0)
+        return rc;
+    c->entries[c->count++] = (struct listed_entry){.offset = OFFSET_LOG + position, .id = e->id, .type = e->type & S_IFMT};
     return 0;
 }
 
@@ -76,11 +70,7 @@ static int take_page(struct list_operation *l, const Fs__Result *result)
     struct directory_cursor *c = l->op.handle->cursor;
     int rc = result->n_entries <= PAGE_ENTRIES && (result->n_entries > 0 || !result->has_more) ? 0 : DFS_EPROTO;
 
-    if (c->log_bytes > LOG_BYTES_MAX) {
-        c->dropped_bytes += LOG_BYTES_MAX / 2;
-        c->log_bytes -= LOG_BYTES_MAX / 2;
-        memmove(c->log, c->log + LOG_BYTES_MAX / 2, c->log_bytes);
-    }
+    name_log_trim(&c->log, LOG_BYTES_MAX);
     c->count = 0;
     for (size_t i = 0; rc == 0 && i < result->n_entries; i++) {
         rc = add_to_page(c, result->entries[i]);
@@ -99,11 +89,11 @@ static int take_page(struct list_operation *l, const Fs__Result *result)
 /* Finds the index of the entry that follows the offset.  Returns false if the page cannot serve it. */
 static bool find_in_page(const struct directory_cursor *c, uint64_t offset, uint32_t *index)
 {
-    uint32_t i = lower_bound_u64(c->entries, sizeof *c->entries, c->count, offset);
-    bool is_at_start = max_u64(offset, OFFSET_AFTER_DOTS) == c->page_offset;
+    bool is_found = max_u64(offset, OFFSET_AFTER_DOTS) == c->page_offset;
 
-    *index = is_at_start ? 0 : i + 1;
-    return c->has_page && (is_at_start || (i < c->count && c->entries[i].offset == offset)) && (*index < c->count || !c->has_more);
+    for (*index = 0; !is_found && *index < c->count; ++*index)
+        is_found = c->entries[*index].offset == offset;
+    return c->has_page && is_found && (*index < c->count || !c->has_more);
 }
 
 static bool add_plain(struct mount_request *r, const char *name, uint64_t next_offset, uint64_t id, uint32_t type)
