@@ -10,10 +10,12 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_key_file.h"
+#include "cli/fs/mount_point.h"
 #include "cli/fs/mount_process.h"
 #include "cli/fs/mount_source.h"
 #include "cli/notify.h"
 #include "conf/security.h"
+#include "gateway/fs/fuse/credentials.h"
 #include "gateway/fs/fuse/flags.h"
 #include "gateway/fs/fuse/fuse_server.h"
 #include "needle/check.h"
@@ -54,9 +56,12 @@ struct mount_command {
 
 static int parse_flags(const char *text, unsigned *flags)
 {
-    *flags = geteuid() == 0 ? MOUNT_ALLOW_OTHER : 0;
     for (size_t n; *text != '\0'; text += n + (text[n] == ',')) {
         n = strcspn(text, ",");
+        const char *objection = mount_flags_objection(bytes_of(text, n));
+
+        if (objection != NULL)
+            return tool_usagef(TOOL, "the mount option '%.*s' is not supported: %s", (int)min_u64(n, 100), text, objection);
         if (!mount_flags_apply(flags, bytes_of(text, n)))
             return tool_usagef(TOOL, "unknown mount option '%.*s'; `man dfs-mount` lists them", (int)min_u64(n, 100), text);
     }
@@ -83,6 +88,12 @@ static int parse(struct mount_command *c, int argc, char **argv)
 
     if (argc != 2)
         return tool_usage(TOOL, "name a file system and a directory, as in `dfs mount home /mnt/home`");
+    c->flags = geteuid() == 0 ? MOUNT_ALLOW_OTHER : 0;
+    int status = parse_flags(o->mount_options, &c->flags);
+    if (status != 0)
+        return status;
+    if ((c->flags & MOUNT_REMOUNT) != 0) /* as for a disk, the source is ignored */
+        return resolve_mount_point(argv[1], c->mount_point);
     c->text = argv[0];
     if (!mount_source_parse(&c->source, c->text))
         return tool_usagef(TOOL, "'%.200s' does not name a file system: write [HOSTS:/]NAME[@SNAP][/DIR]", c->text);
@@ -91,12 +102,36 @@ static int parse(struct mount_command *c, int argc, char **argv)
     if (c->source.masters.n != 0 && strchr(o->server, ':') == NULL && o->key_file[0] == '\0')
         return tool_complain(TOOL, "'%.200s' has no port: write a master as HOST:PORT, as in n1:9333:/%s", o->server,
                              c->source.name);
-    int status = parse_flags(o->mount_options, &c->flags);
     if (c->source.snapshot[0] != '\0')
         c->flags |= MOUNT_READ_ONLY;
-    if (status == 0 && o->key_file[0] != '\0' && fs_key_file_read(o->key_file, &c->source.key, why) != 0)
+    if (o->key_file[0] != '\0' && fs_key_file_read(o->key_file, &c->source.key, why) != 0)
         return tool_complain(TOOL, "%s", why);
-    return status != 0 ? status : resolve_mount_point(argv[1], c->mount_point);
+    return resolve_mount_point(argv[1], c->mount_point);
+}
+
+/* ---- remounting ---- */
+
+/* Only the kernel enforces these flags, so the process of the mount takes no part.  Returns the exit status. */
+static int remount(struct mount_command *c)
+{
+    struct existing_mount existing;
+
+    if (!mount_point_find(c->mount_point, &existing))
+        return tool_complain(TOOL, "cannot remount '%.200s': no dfs file system is mounted there", c->mount_point);
+    /* mount(8) names all the other flags that are to stay. */
+    unsigned flags = existing.flags & (MOUNT_READ_ONLY | MOUNT_SUID | MOUNT_DEV | MOUNT_ALLOW_OTHER);
+
+    (void)parse_flags(c->config->tool.mount_options, &flags);
+    if (((flags ^ existing.flags) & MOUNT_ALLOW_OTHER) != 0)
+        return tool_complain(TOOL, "a remount cannot change allow_other; unmount '%.200s' first", c->mount_point);
+    if (mount_source_parse(&c->source, existing.source) && c->source.snapshot[0] != '\0')
+        flags |= MOUNT_READ_ONLY;
+    int error = mount_point_remount(c->mount_point, flags);
+    if (error != 0)
+        return tool_complain(TOOL, "cannot remount '%.200s': %s", c->mount_point,
+                             error == EBUSY ? "it is busy, because a file is open for writing or open and removed"
+                                            : strerror(error));
+    return 0;
 }
 
 /* ---- starting ---- */
@@ -148,6 +183,7 @@ static int start_core(struct mount_command *c)
         .mount_point = c->mount_point,
         .is_read_only = (c->flags & MOUNT_READ_ONLY) != 0,
         .buffer_bytes = o->buffer_bytes,
+        .inspect_caller = credentials_inspect,
         .invalidate = fuse_server_invalidate,
         .arg = c->server,
     };
@@ -157,7 +193,7 @@ static int start_core(struct mount_command *c)
     int rc = mount_source_open(&c->source, is_patient ? a->timeout_ms : 0, &options);
     if (rc != 0)
         return rc;
-    if (options.is_read_only)
+    if (options.rejects_changes)
         fuse_server_add_flags(c->server, MOUNT_READ_ONLY);
     if ((rc = mount_new(&options, &c->mount)) != 0)
         return journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
@@ -197,20 +233,45 @@ static void on_signal(void *arg, int number)
     }
 }
 
+static int check_not_mounted(struct mount_command *c)
+{
+    struct existing_mount existing;
+
+    if (!mount_point_find(c->mount_point, &existing))
+        return 0;
+    return fs_admin_fail(&c->source.fs, DFS_EBUSY, "'%.200s' is already mounted on '%.200s'", existing.source, c->mount_point);
+}
+
+/* Another command may have mounted while this one has waited for the cluster. */
+static int mount_once(struct mount_command *c)
+{
+    int lock = mount_point_lock(c->mount_point);
+    int rc = check_not_mounted(c);
+
+    if (rc == 0)
+        rc = fuse_server_mount(c->server, c->mount, c->starting.request.entry.id, c->source.fs.client.admin.error);
+    mount_point_unlock(lock);
+    return rc;
+}
+
 /* Returns 0, or a code with one line in the admin's `error`. */
 static int start(struct mount_command *c)
 {
     struct journal_admin *a = &c->source.fs.client.admin;
     const struct fuse_server_options options = {a->client.objects->loop, c->text, c->mount_point, c->flags, on_ended, c};
-    int rc = fuse_server_new(&options, &c->server, a->error);
+    int rc = check_not_mounted(c);
 
-    if (rc != 0 || (rc = start_core(c)) != 0)
+    if (rc == 0)
+        rc = fuse_server_new(&options, &c->server, a->error);
+    if (rc == 0)
+        rc = start_core(c);
+    if (rc != 0)
         return rc;
     c->process.signalled = on_signal;
     c->process.arg = c;
     if ((rc = mount_process_take_signals(&c->process, options.loop)) != 0)
         return journal_admin_fail(a, rc, "cannot handle signals: %s", dfs_err_text(rc));
-    return fuse_server_mount(c->server, c->mount, c->starting.request.entry.id, a->error);
+    return mount_once(c);
 }
 
 /* ---- stopping ---- */
@@ -277,6 +338,8 @@ int mount_command_run(struct config *config, int argc, char **argv)
 
     if (status != 0)
         return status;
+    if ((c.flags & MOUNT_REMOUNT) != 0)
+        return remount(&c);
     int rc = mount_process_start(&c.process, !o->is_foreground);
     if (rc != 0)
         return tool_complain(TOOL, "cannot start: %s", dfs_err_text(rc));

@@ -24,7 +24,7 @@ struct translation {
 
 bool mount_helper_is_named(const char *program)
 {
-    return strcmp(basename(program), "mount.dfs") == 0;
+    return strcmp(basename(program), "mount.dfs") == 0 || strcmp(basename(program), "mount.fuse.dfs") == 0;
 }
 
 /* As in `security=/etc/dfs/security.toml`. */

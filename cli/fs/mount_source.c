@@ -87,7 +87,7 @@ static int attach(struct mount_source *s, struct mount_options *o)
     o->snapshot_tag = key->snapshot_tag;
     o->partition = s->key.index;
     o->file_system = key->file_system;
-    o->is_read_only |= key->is_read_only;
+    o->rejects_changes = key->is_read_only;
     return 0;
 }
 

@@ -21,8 +21,8 @@ struct mount_source {
 
 /* Fills the first fields of zeroed memory.  Returns false if the text has not that form. */
 bool mount_source_parse(struct mount_source *s, const char *text);
-/* Sets the fields of `o` that name the file system, and `is_read_only` for such a key.  It tries for at least `patience_ms` if the
- * masters or the gateways are not running.  Returns 0, or a code with one line in fs.client.admin.error. */
+/* Sets the fields of `o` that name the file system, and `rejects_changes` for a read-only key.  It tries for at least `patience_ms`
+ * if the masters or the gateways are not running.  Returns 0, or a code with one line in fs.client.admin.error. */
 int mount_source_open(struct mount_source *s, uint32_t patience_ms, struct mount_options *o);
 /* Frees the mount, which may be NULL, and what mount_source_open() has opened. */
 void mount_source_close(struct mount_source *s, struct mount *m);

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""`dfs mount` and mount.dfs: bad command lines, the background, options, snapshots, an ordinary user, fstab, and a missing libfuse."""
+"""`dfs mount` and mount.dfs: bad command lines, the background, options, snapshots, an ordinary user, fstab, remounts,
+and a missing libfuse."""
+import concurrent.futures
 import contextlib
 import errno
 import os
@@ -196,6 +198,76 @@ def fstab_mounts(c):
     c.equal('-s ignores an unknown option', (run([helper, source, path, '-s', '-o', 'fast']), run(['umount', path])), ((0, ''), (0, '')))
 
 
+def new_key(*options):
+    path = os.path.join(temp_dir(), 'key')
+    server.must('key', 'new', 'home', '-keyFile=' + path, *options)
+    return path
+
+
+@contextlib.contextmanager
+def fstab_with(path, options):
+    """Yields a function that runs mount(8) with the helpers installed, and with one line in fstab."""
+    sbin = pathlib.Path(temp_dir())
+    for name in ('mount.dfs', 'mount.fuse.dfs'):
+        (sbin / name).symlink_to(o.dfs)
+    (sbin / 'fstab').write_text(f'{server.masters}:/home {path} dfs {options} 0 0\n')
+    with covered(os.path.realpath('/sbin'), '--bind', sbin):
+        yield lambda *words: run(['mount', '--no-mtab', '--fstab', sbin / 'fstab', *words])
+
+
+def a_remount_changes_the_flags(c, access):
+    path = mount_point()
+    with fstab_with(path, 'ro' + (f',keyFile={new_key()}' if access == 'with a key' else '')) as mount:
+        fails(c, 'not before the mount', mount('-o', 'remount', path), 32, 'no dfs file system is mounted')
+        c.equal('it begins read-only', (mount(path), error_of((path / 'new').touch)), ((0, ''), errno.EROFS))
+        c.equal('rw', (mount('-o', 'remount,rw', path), error_of((path / 'new').write_bytes, bytes(100000))), ((0, ''), 0))
+        c.ok('the list of clients shows that', re.search(rf'{path} .*\brw\b', server.must('clients', 'home')))
+        with open(path / 'new', 'a'):
+            fails(c, 'not ro while a file is written', mount('-o', 'remount,ro', path), 32, 'open for writing')
+        c.equal('ro', (mount('-o', 'remount,ro', path), error_of((path / 'new').unlink)), ((0, ''), errno.EROFS))
+        for words, want in (('noexec,sync', {'ro', 'noexec', 'sync'}), ('rw', {'noexec', 'sync'}), ('exec,async', set())):
+            result = mount('--options-source=mtab', '-o', 'remount,' + words, path)
+            flags = table_entry(path)['options'] & {'ro', 'noexec', 'sync', 'nosuid', 'nodev'}
+            c.equal(f'{words} without fstab', (result, flags), ((0, ''), want | {'nosuid', 'nodev'}))
+        c.equal('suid', (mount('-o', 'remount,rw,o=suid', path), 'nosuid' in table_entry(path)['options']), ((0, ''), False))
+        fails(c, 'allow_other is fixed', mount('-o', 'remount,noallow_other', path), 32, 'allow_other')
+    (path / 'new').unlink()
+    c.ok('one umount is enough', run(['umount', path])[0] == 0 and is_gone(path))
+
+
+def a_remount_gives_no_rights(c):
+    server.must('snapshot', 'home@fixed')
+    for what, source, options in (('a snapshot', 'home@fixed', []), ('a read-only key', 'home', ['-keyFile=' + new_key('-readOnly')])):
+        with Mount(server, source, options) as m:
+            c.equal('remount,rw', dfs_mount('home', m.path, '-o', 'remount,rw'), (0, ''))
+            errors = {error_of(os.open, m / 'hello', os.O_WRONLY), error_of(os.unlink, m / 'hello'), error_of(os.mkdir, m / 'new')}
+            c.equal(f'{what} stays read-only', errors, {errno.EROFS})
+
+
+def mounts_do_not_stack(c):
+    path = mount_point()
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        results = list(pool.map(lambda _: dfs_mount('home', path), range(4)))
+    c.equal('one of four simultaneous commands mounts', sorted(status for status, _ in results), [0, 1, 1, 1])
+    (path.parent / 'link').symlink_to(path)
+    for words in (['home', path], ['home/dir', path.parent / 'link'], ['home', f'{path}/', '-keyFile=' + new_key()]):
+        fails(c, 'a later one fails', dfs_mount(*words), 1, "'home' is already mounted")
+    with covered(path.parent, '-t', 'tmpfs', 'tmpfs'):
+        path.mkdir()
+        c.equal('a hidden mount does not count', (dfs_mount('home', path), run(['umount', path])), ((0, ''), (0, '')))
+    c.ok('one umount is enough', run(['umount', path])[0] == 0 and is_gone(path))
+    c.ok('no client is left', str(path) not in server.must('clients', 'home'))
+
+
+def harmless_options_of_nfs_are_accepted(c):
+    path = mount_point()
+    options = 'hard,intr,bg,nfsvers=4.1,proto=tcp,port=2049,rsize=1048576,timeo=600,actimeo=30,nolock,sec=sys,lookupcache=all,strictatime'
+    with fstab_with(path, options) as mount:
+        for word in ('soft', 'noac', 'actimeo=0', 'sec=krb5p'):
+            fails(c, f'{word} is not harmless', mount('-o', word, path), 1, f"'{word}' is not supported: ")
+        c.equal('the line mounts', (mount(path), run(['umount', path])), ((0, ''), (0, '')))
+
+
 def only_a_mount_needs_libfuse(c):
     with Mount(server, 'home') as m:
         library = re.search(r'/\S*libfuse3\S*', pathlib.Path(f'/proc/{m.pid}/maps').read_text())[0]
@@ -211,5 +283,7 @@ with FsServer(o.dfs).up() as server:
     run_cases(checks, [
         a_bad_command_line_fails_with_one_line, a_cluster_without_a_gateway_is_an_error, a_wrong_key_is_an_error,
         *((the_mount_goes_into_the_background, stop) for stop in ('umount', 'SIGTERM', 'SIGKILL')), a_lazy_unmount_spares_the_next_mount,
-        options_reach_the_kernel, a_snapshot_stays_as_it_was, an_ordinary_user_mounts, fstab_mounts, only_a_mount_needs_libfuse])
+        options_reach_the_kernel, a_snapshot_stays_as_it_was, an_ordinary_user_mounts, fstab_mounts, only_a_mount_needs_libfuse,
+        (a_remount_changes_the_flags, 'without a key'), (a_remount_changes_the_flags, 'with a key'), a_remount_gives_no_rights,
+        mounts_do_not_stack, harmless_options_of_nfs_are_accepted])
 checks.done()

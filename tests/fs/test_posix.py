@@ -17,7 +17,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import trees
-from kit.fs.mounts import Mount, as_user, c_call, error_of, isolate, opened, table_entry
+from kit.fs.mounts import NOBODY, Mount, as_user, c_call, error_of, isolate, opened, table_entry
 from kit.fs.servers import FsServer
 from kit.system import run, temp_dir
 
@@ -162,18 +162,62 @@ def permissions_are_checked(c):
     (d / 'open').mkdir()
     os.chown(d / 'open', 0, 77)
     (d / 'open').chmod(0o2777)
-    for name in ('written', 'appended', 'direct'):
-        (d / name).touch()
-        (d / name).chmod(0o6777)
     with as_user() as user:
         c.equal('the directory of root', error_of(os.mkdir, d / 'x'), errno.EACCES)
         (d / 'open/x').mkdir()
-        for name, flags in (('written', 0), ('appended', os.O_APPEND), ('direct', os.O_DIRECT)):
-            with opened(d / name, os.O_WRONLY | flags) as fd:
-                os.write(fd, b'x')
-            c.equal(f'a file that is {name} loses its set-id bits', oct((d / name).stat().st_mode), '0o100777')
     s = (d / 'open/x').stat()
     c.equal('a new directory inherits the group', (s.st_uid, s.st_gid, s.st_mode & stat.S_ISGID), (user, 77, stat.S_ISGID))
+
+
+def changes_drop_privileges(c):
+    path, group = directory(c) / 'f', 77
+    user = ['setpriv', f'--reuid={NOBODY}', f'--regid={NOBODY}']
+    outsider, member = [*user, '--clear-groups'], [*user, f'--groups=5,{group}']
+    capability = struct.pack('<5I', 0x2000000, 1 << 13, 0, 0, 0)
+    writes = ('echo x 1<>f', 'echo x >>f', 'echo x | dd of=f oflag=direct conv=notrunc bs=2 status=none', ': >f', 'truncate -s 1 f',
+              'fallocate -l 8k f', 'fallocate -p -l 2 f')
+
+    def after(caller, command, mode):
+        path.write_text('content')
+        os.chown(path, NOBODY, group)
+        path.chmod(mode)
+        os.setxattr(path, 'security.capability', capability)
+        output = run([*caller, 'sh', '-c', command + ' && stat -c %a f'], cwd=path.parent)[1]
+        return output.strip(), os.listxattr(path)
+    for name, caller, mode, want in (
+            ('root', [], 0o6777, '6777'), ('root without CAP_FSETID', ['setpriv', '--bounding-set=-fsetid'], 0o6666, '666'),
+            ('a member', member, 0o6666, '2666'), ('a member', member, 0o6777, '777'),
+            ('an outsider', outsider, 0o2666, '666'), ('an outsider', outsider, 0o6666, '666')):
+        c.equal(f'{name} writes to mode {mode:o}', {x: after(caller, x, mode) for x in writes}, {x: (want, []) for x in writes})
+    c.equal('chgrp', [after(x, f'chgrp {NOBODY} f', 0o6666) for x in ([], member, outsider)], [('2666', []), ('2666', []), ('666', [])])
+    c.equal('touch', after(outsider, 'touch f', 0o6666), ('6666', ['security.capability']))
+    c.equal('chmod', after(member, 'chmod u-s f', 0o6666), ('2666', ['security.capability']))
+
+
+def entry_at(fd, offset):
+    """(name, next offset) of the directory's entry at that offset, or None at the end."""
+    entry = ctypes.create_string_buffer(280)
+    os.lseek(fd, offset, os.SEEK_SET)
+    if c_call('getdents64', fd, entry, len(entry)) == 0:
+        return None
+    return entry.raw[19:].split(b'\0')[0].decode(), struct.unpack_from('q', entry, 8)[0]
+
+
+def directory_offsets_stay_valid(c):
+    d = directory(c)
+    for i in range(600):  # more than one call lists
+        os.mknod(d / f'{i:0250}')
+    with opened(d, os.O_RDONLY) as fd:
+        entries = [('', 0)]
+        while entry := entry_at(fd, entries[-1][1]):
+            entries.append(entry)
+        c.equal('all are listed', len(entries), 603)
+        picks = [rng.randrange(*x) for _ in range(20) for x in ((90,), (602,), (601, 602))]
+        c.equal('each seek finds the same name and offset', [i for i in picks if entry_at(fd, entries[i][1]) != entries[i + 1]], [])
+        for name, _ in entries[100:111]:
+            os.unlink(d / name)
+        entry_at(fd, 0)
+        c.equal('also after a name that was removed', entry_at(fd, entries[105][1]), entries[111])
 
 
 def a_shared_mapping_is_written(c):
@@ -247,7 +291,7 @@ with FsServer(o.dfs).up() as server, Mount(server, server.create('home')) as mou
         the_mount_has_safe_defaults, a_copy_of_a_tree_is_identical, names_fail_with_the_right_errors, every_byte_is_allowed_in_a_name,
         offsets_end_at_16_tib, random_changes_match_a_model, a_removed_file_stays_usable, times_follow_changes,
         xattrs_have_sizes_and_namespaces, permissions_are_checked, a_shared_mapping_is_written, a_program_runs, locks_exclude_each_other,
-        a_directory_can_be_flushed, holes_are_found])
+        a_directory_can_be_flushed, holes_are_found, changes_drop_privileges, directory_offsets_stay_valid])
     checks.equal('the mount logs no warning, except of slow calls',
                  [x for x in mount.warnings() if ' is unavailable: ' not in x and not re.search('a write of .*: timed out$', x)], [])
 checks.done()

@@ -235,6 +235,8 @@ DOORS = {
     'gateway/fs/fuse/kernel.c': (['statx', 'fopen', 'open', 'openat', 'write', 'writev', 'mmap', 'close'],
                                  'the mount point, /proc, /sys, the FUSE device, and memory without a file'),
     'gateway/fs/fuse/fuse_server.c': (['pread', 'close'], "a file in memory, for libfuse's messages"),
+    'gateway/fs/fuse/credentials.c': (['fopen', 'stat'], '/proc'),
+    'cli/fs/mount_point.c': (['statx', 'open', 'flock', 'close'], 'the mount point'),
     'cli/fs/mount_process.c': (['open', 'read', 'write', 'close'], 'signalfd, /dev/null, and the pipe to the parent'),
     'cli/dfs.c': (['open'], '/dev/null in place of standard files that are closed'),
     'conf/find_masters.c': (['access'], 'whether dfs.ini may be read'),

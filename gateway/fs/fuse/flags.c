@@ -5,6 +5,8 @@
 
 #include "needle/check.h"
 
+/* The lists of words in this file have spaces between their patterns.  A `*` at the end of a pattern stands for any text. */
+
 static const struct {
     unsigned flag;
     const char *on, *off;
@@ -15,41 +17,77 @@ static const struct {
     {MOUNT_NOEXEC, "noexec", "exec"},
     {MOUNT_SYNC, "sync", "async"},
     {MOUNT_ALLOW_OTHER, "allow_other", "noallow_other"},
-    {MOUNT_NO_NAME_CACHE, "lookupcache=none", "lookupcache=positive"},
+    {MOUNT_NO_NAME_CACHE, "lookupcache=none", "lookupcache=positive lookupcache=pos lookupcache=all"},
+    {MOUNT_REMOUNT, "remount", ""},
 };
 
-/* Reads never change the atime, changes of directories are always synchronous, and permissions are always checked. */
 static const char *const ignored_words[] = {
-    "",           "defaults", "auto",    "noauto",   "_netdev",    "nofail",     "user",
-    "users",      "nouser",   "owner",   "group",    "atime",      "noatime",    "relatime",
-    "norelatime", "diratime", "dirsync", "lazytime", "nolazytime", "nodiratime", "default_permissions",
+    /* For mount(8) and systemd. */
+    "defaults auto noauto _netdev nofail user users nouser owner group silent loud x-* X-* comment=* user=* helper=* uhelper=*",
+    /* Reads never change the atime, and changes of directories are always synchronous. */
+    "atime noatime relatime norelatime strictatime nostrictatime diratime nodiratime lazytime nolazytime dirsync",
+    "iversion noiversion nomand",
+    /* mount(8) copies these from the table of mounts for a remount. */
+    "default_permissions user_id=* group_id=* seclabel",
+    /* The transport of NFS. */
+    "bg fg tcp udp proto=* port=* vers=* nfsvers=* minorversion=* rsize=* wsize=* timeo=* retrans=* retry=* nconnect=* namlen=*",
+    "addr=* clientaddr=* mountaddr=* mounthost=* mountport=* mountproto=* mountvers=* resvport noresvport",
+    /* Options of NFS that promise no more than every mount does. */
+    "hard intr nointr ac cto nocto lock nolock local_lock=* sec=sys acl noacl fsc nofsc rdirplus nordirplus",
+    "sharecache nosharecache actimeo=* acregmin=* acregmax=* acdirmin=* acdirmax=*",
 };
-static const char *const ignored_prefixes[] = {"x-", "X-", "comment=", "user=", "helper=", "uhelper="};
 
-static bool begins_with(struct bytes word, const char *prefix)
+static const struct {
+    const char *words, *reason;
+} objections[] = {
+    {.words = "soft softerr", .reason = "operations always wait for the end of an outage"},
+    {.words = "noac actimeo=0 acregmax=0 acdirmax=0", .reason = "attributes are always cached for up to a second"},
+    {.words = "sec=krb5* xprtsec=*", .reason = "a key authenticates and encrypts instead; see keyFile in `man dfs-mount`"},
+};
+
+static bool matches(struct bytes word, struct bytes pattern)
 {
-    return word.n >= strlen(prefix) && memcmp(word.p, prefix, strlen(prefix)) == 0;
+    if (pattern.p[pattern.n - 1] != '*')
+        return bytes_eq(word, pattern);
+    return word.n >= pattern.n - 1 && memcmp(word.p, pattern.p, pattern.n - 1) == 0;
 }
 
-static bool is(struct bytes word, const char *text)
+static bool is_listed(struct bytes word, const char *list)
 {
-    return bytes_eq(word, bytes_str(text));
+    while (*list != '\0') {
+        size_t n = strcspn(list, " ");
+
+        if (matches(word, bytes_of(list, n)))
+            return true;
+        list += n + strspn(list + n, " ");
+    }
+    return false;
+}
+
+const char *mount_flags_objection(struct bytes word)
+{
+    for (size_t i = 0; i < ARRAY_LEN(objections); i++)
+        if (is_listed(word, objections[i].words))
+            return objections[i].reason;
+    return NULL;
 }
 
 bool mount_flags_apply(unsigned *flags, struct bytes word)
 {
-    for (size_t i = 0; i < ARRAY_LEN(switches); i++)
-        if (is(word, switches[i].on) || is(word, switches[i].off)) {
-            *flags = is(word, switches[i].on) ? *flags | switches[i].flag : *flags & ~switches[i].flag;
+    for (size_t i = 0; i < ARRAY_LEN(switches); i++) {
+        if (is_listed(word, switches[i].on)) {
+            *flags |= switches[i].flag;
             return true;
         }
+        if (is_listed(word, switches[i].off)) {
+            *flags &= ~switches[i].flag;
+            return true;
+        }
+    }
     for (size_t i = 0; i < ARRAY_LEN(ignored_words); i++)
-        if (is(word, ignored_words[i]))
-            return true;
-    for (size_t i = 0; i < ARRAY_LEN(ignored_prefixes); i++)
-        if (begins_with(word, ignored_prefixes[i]))
-            return true;
-    return false;
+        if (is_listed(word, ignored_words[i]))
+            return mount_flags_objection(word) == NULL;
+    return word.n == 0;
 }
 
 /* The defaults of libfuse are those of the set without flags. */

@@ -15,6 +15,7 @@ enum mount_flag {
     MOUNT_SYNC = 16,
     MOUNT_ALLOW_OTHER = 32,
     MOUNT_NO_NAME_CACHE = 64,
+    MOUNT_REMOUNT = 128,
 };
 
 #define MOUNT_FLAGS_TEXT_MAX 128u
@@ -22,6 +23,8 @@ enum mount_flag {
 /* Applies one word to a set of enum mount_flag.  Words that concern only mount(8), or have no effect here, are accepted.  Returns
  * false if the word is unknown. */
 bool mount_flags_apply(unsigned *flags, struct bytes word);
+/* For an unknown word that NFS has: why it cannot be ignored.  Otherwise NULL. */
+const char *mount_flags_objection(struct bytes word);
 /* Writes the options that libfuse needs for these flags, separated by commas. */
 void mount_flags_format(unsigned flags, char out[MOUNT_FLAGS_TEXT_MAX]);
 

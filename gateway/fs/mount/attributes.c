@@ -3,6 +3,7 @@
 #include <sys/xattr.h>
 
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 
@@ -98,6 +99,7 @@ void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id,
     if (op == NULL)
         return;
     struct mount_attributes a = with_time(*wanted, op->time);
+    privileges_adjust(m, r, v, &a);
     Fs__Attributes attributes = commits_encode_attributes(&a);
 
     if (a.handle != NULL && a.handle->is_fenced) {

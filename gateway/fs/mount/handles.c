@@ -146,7 +146,7 @@ static struct opening *begin_opening(struct mount *m, struct mount_request *r, i
     o->flags = flags;
     o->arrived_ms = mount_now_ms(m);
     o->may_be_repeated = is_first_attempt(m, r->thread, creates);
-    if ((creates || writes(flags)) && (m->options.is_read_only || m->is_snapshot)) {
+    if ((creates || writes(flags)) && (m->options.rejects_changes || m->is_snapshot)) {
         operation_end(&o->op, EROFS);
         return NULL;
     }

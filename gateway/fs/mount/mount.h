@@ -16,6 +16,13 @@
 
 struct mount;
 struct mount_handle; /* an open file or directory */
+struct mount_request;
+
+/* What decides whether a change clears the set-ID bits of a file. */
+struct mount_caller {
+    bool has_fsetid;  /* CAP_FSETID */
+    bool is_in_group; /* of the file */
+};
 
 struct mount_options {
     const struct object_client *objects;
@@ -29,7 +36,10 @@ struct mount_options {
     uint32_t partition;
     uint64_t file_system;           /* its id */
     const char *host, *mount_point; /* for the status */
-    bool is_read_only;
+    bool is_read_only;              /* the same; the caller enforces it, and may lift it */
+    bool rejects_changes;           /* the key is read-only */
+    /* Corrects what the ids of a request suggest about its thread.  May be NULL. */
+    void (*inspect_caller)(const struct mount_request *r, uint32_t group, struct mount_caller *caller);
     uint64_t buffer_bytes; /* of the writes that are not committed yet; further ones wait */
     /* The caller must drop the attributes and pages that it has of this inode, and then call mount_invalidated(), but not inside
      * this callback.  It goes on serving requests meanwhile. */

@@ -3,6 +3,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/vnodes.h"
 
 static void end_with_handle_error(struct operation *op)
@@ -22,21 +23,14 @@ static int check_space(const struct mount *m, const struct vnode *v, uint64_t si
     return growth > 0 && v->links > 0 && m->usage.quota_bytes != 0 && m->usage.bytes + growth > m->usage.quota_bytes ? EDQUOT : 0;
 }
 
-/* The kernel clears the set-ID bits itself, except for a write that bypasses its pages. */
-static int add_attributes(struct mount *m, const struct mount_request *r, const struct mount_handle *h, uint32_t mode)
+static int add_mtime(struct mount *m, const struct mount_handle *h)
 {
     struct mount_attributes a = {.mask = FS_SET_MTIME, .mtime = operation_clock()};
-    uint32_t set_id_bits = mode & ((mode & S_IXGRP) != 0 ? S_ISUID | S_ISGID : S_ISUID);
 
-    if (h->appends && r->uid != 0 && set_id_bits != 0) {
-        a.mask |= FS_SET_MODE;
-        a.mode = mode & ALLPERMS & ~set_id_bits;
-    }
     return commits_add_attributes(m, h->vnode, &a, a.mtime);
 }
 
-static int buffer_write(struct mount *m, const struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
-                        bool appends)
+static int buffer_write(struct mount *m, struct mount_handle *h, uint64_t offset, struct bytes data, bool appends)
 {
     struct stat st = vnode_entry(m, h->vnode).attributes;
     uint64_t size = (uint64_t)st.st_size, start = appends ? size : offset;
@@ -51,8 +45,7 @@ static int buffer_write(struct mount *m, const struct mount_request *r, struct m
 
     if (error != 0)
         return error;
-    if (add_attributes(m, r, h, st.st_mode) != 0 ||
-        commits_add_data(m, h->vnode, start, data, appends && fs_bug != FS_BUG_APPENDS_AT_OWN_SIZE) != 0)
+    if (add_mtime(m, h) != 0 || commits_add_data(m, h->vnode, start, data, appends && fs_bug != FS_BUG_APPENDS_AT_OWN_SIZE) != 0)
         return ENOMEM;
     if (h->appends) /* the write has bypassed the pages that other handles use */
         vnode_outdate(m, h->vnode);
@@ -69,12 +62,14 @@ static void await_pages(struct operation *op)
 
 void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags)
 {
+    if (h->appends && flags != 0 && privileges_defer_write(m, r, h, offset, data, flags))
+        return;
     struct operation *op = operation_on_handle(m, r, h, sizeof *op);
 
     if (op == NULL)
         return;
     h->vnode->has_known_pages |= !h->appends;
-    int error = buffer_write(m, r, h, offset, data, h->appends && (flags & O_APPEND) != 0);
+    int error = buffer_write(m, h, offset, data, h->appends && (flags & O_APPEND) != 0);
 
     if (error != 0)
         operation_end(op, error);

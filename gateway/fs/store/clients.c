@@ -105,6 +105,14 @@ int fs_client_enter(struct fs_txn *t, Fs__Client **out)
     return 0;
 }
 
+int fs_client_mark_writable(struct fs_txn *t, Fs__Client *client)
+{
+    struct row_key k;
+
+    client->is_read_only = false;
+    return txn_put(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->client), &client->base);
+}
+
 int fs_client_find(struct fs_txn *t, uint64_t id)
 {
     struct row_key k;

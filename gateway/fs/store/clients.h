@@ -15,6 +15,8 @@ void fs_hearing_release(struct fs_hearing *h);
 
 /* Reads the row of the call's client, and notes that it was heard.  FS_CLIENT_EXPIRED.  EPERM: it is not of the call's key. */
 int fs_client_enter(struct fs_txn *t, Fs__Client **out);
+/* Notes in that row that a read-only mount has sent a change, and so was remounted.  Only a key restricts a client. */
+int fs_client_mark_writable(struct fs_txn *t, Fs__Client *client);
 /* 0, or FS_CLIENT_EXPIRED if it has no row. */
 int fs_client_find(struct fs_txn *t, uint64_t id);
 bool fs_client_is_silent(struct fs_txn *t, uint64_t id);

@@ -24,7 +24,7 @@ enum scope {
     PARTITION, /* any other */
     SYSTEM,    /* the call's file system is active */
     CLIENT,    /* its client is registered, or is 0 */
-    TREE,      /* that client is not read-only, and the result lists the changed inodes */
+    TREE,      /* the result lists the changed inodes */
 };
 
 struct call_type {
@@ -122,7 +122,9 @@ static int enter(struct fs_txn *t, enum scope scope)
         rc = fs_client_enter(t, &client);
     if (rc != 0)
         return rc;
-    return scope == TREE && client != NULL && client->is_read_only ? EROFS : 0;
+    if (scope == TREE && client != NULL && client->is_read_only)
+        return fs_client_mark_writable(t, client);
+    return 0;
 }
 
 /* A rejection is a result like any other, which the session stores.  It keeps none of the call's writes. */

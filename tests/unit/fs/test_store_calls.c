@@ -241,8 +241,6 @@ static void a_closed_grant_and_an_expired_client_commit_nothing(void **state)
     assert_int_equal(commit_one(EXTENT(.length = 1, .needle = 1), needle), FS_GRANT_CLOSED);
     assert_int_equal(RIG_CALL(EVICT, Evict, evict, .client = rig.client)->error, 0);
     assert_int_equal(rig_write(file, 0, 1, 1, 0)->error, FS_CLIENT_EXPIRED);
-    rig.client = rig_register(true);
-    assert_int_equal(rig_write(file, 0, 1, 1, 0)->error, EROFS);
 }
 
 static void a_commit_that_replaces_too_much_is_rejected(void **state)

@@ -1,0 +1,24 @@
+/* What is mounted on a directory already, and its remounting.  Paths are absolute and without symbolic links.  The functions block.
+ * Main thread. */
+#ifndef DFS_CLI_FS_MOUNT_POINT_H
+#define DFS_CLI_FS_MOUNT_POINT_H
+
+#include <limits.h>
+#include <stdbool.h>
+
+struct existing_mount {
+    char source[PATH_MAX];
+    unsigned flags; /* enum mount_flag, as far as the kernel knows them */
+};
+
+/* Returns whether the uppermost mount on the directory is one of dfs. */
+bool mount_point_find(const char *path, struct existing_mount *out);
+/* Gives that mount these flags, as far as the kernel can change them.  Returns 0 or an errno. */
+int mount_point_remount(const char *path, unsigned flags);
+
+/* Keeps other commands from mounting on the directory.  Any user may hold that lock, so this gives up after a few seconds.  Returns
+ * the argument for mount_point_unlock(). */
+int mount_point_lock(const char *path);
+void mount_point_unlock(int lock);
+
+#endif
