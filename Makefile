@@ -158,8 +158,14 @@ $(B)/tests/model/replicas: $(B)/tests/model/replicas_fold.o
 
 MISTAKEN := $(B)/tests/nemesis/mistaken
 MOUNT_DRIVER := $(B)/tests/nemesis/mount_driver
-$(MISTAKEN): $(MISTAKEN).o $(B)/cli/dfs.o $(LIBDFS)
-$(MOUNT_DRIVER): $(MOUNT_DRIVER).o $(MISTAKEN).o $(LIBDFS)
+# These objects have the deliberate bugs.  They precede the library, so the linker takes them instead of its own.
+INJECTED_OBJ := $(patsubst %.c,$(B)/injected/%.o,$(shell grep -lw INJECTED $(SRC)))
+$(INJECTED_OBJ): $(B)/injected/%.o: %.c | $(PBC) raft-check
+	@echo "  CC    $< with injected bugs"
+	$(Q)mkdir -p $(@D)
+	$(Q)$(CC) $(CFLAGS_ALL) -Og -DDFS_INJECTED_BUGS -c -o $@ $<
+$(MISTAKEN): $(MISTAKEN).o $(B)/cli/dfs.o $(INJECTED_OBJ) $(LIBDFS)
+$(MOUNT_DRIVER): $(MOUNT_DRIVER).o $(MISTAKEN).o $(INJECTED_OBJ) $(LIBDFS)
 $(MISTAKEN) $(MOUNT_DRIVER):
 	@echo "  LD    $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
@@ -500,4 +506,4 @@ help: ## print this list
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .PHONY: FORCE simulator install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
--include $(C_SRC:%.c=$(B)/%.d)
+-include $(C_SRC:%.c=$(B)/%.d) $(INJECTED_OBJ:.o=.d)

@@ -134,7 +134,7 @@ static void pin_or_reuse(struct pin_job *j)
     bool is_current = kept != NULL && kept->checkpoint == root->checkpoint && kept->size_bytes == root->usage.size_bytes;
 
     if (is_current && (!journal_root_may_have_tail(root) || j->probed_version == j->read.reg.version + 1 ||
-                       journal_bug == JOURNAL_BUG_REUSE_ANY_PIN)) {
+                       INJECTED(JOURNAL_BUG_REUSE_ANY_PIN))) {
         memcpy(j->wanted, j->kept, sizeof j->wanted);
         finish(j, 0, "");
     } else if (is_current && j->probed_version == 0) {

@@ -1,10 +1,10 @@
-/* Known bugs of a journal and its users, which the tests inject to show that their checkers detect each one.  Nothing in `dfs`
- * enables one: only a test build does, before main(). */
+/* Known bugs of a journal and its users, which the tests inject to show that their checkers detect each one. */
 #ifndef DFS_GATEWAY_JOURNAL_INJECTED_BUGS_H
 #define DFS_GATEWAY_JOURNAL_INJECTED_BUGS_H
 
+#include "needle/injected.h"
+
 enum journal_bug_kind {
-    JOURNAL_BUG_NONE,
     JOURNAL_BUG_ACK_BEFORE_STORED,    /* a record is acknowledged although its write has failed or timed out */
     JOURNAL_BUG_NO_LEASE_CHECK,       /* a holder acknowledges records and serves reads after its lease has ended */
     JOURNAL_BUG_SKIP_LAST_RECORD,     /* a takeover does not replay the last record of the tail */
@@ -20,7 +20,5 @@ enum journal_bug_kind {
     JOURNAL_BUG_LOSS_NOT_COUNTED,     /* an event for which its queue has no room is not counted */
     JOURNAL_BUG_REUSE_ANY_PIN,        /* a mirror uses its last pin again although the journal has a tail */
 };
-
-extern enum journal_bug_kind journal_bug;
 
 #endif

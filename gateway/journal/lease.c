@@ -16,7 +16,7 @@
 
 bool journal_has_lease(const struct journal *j)
 {
-    return !j->is_ending && (clock_mono_ms() < j->lease.ends_ms || journal_bug == JOURNAL_BUG_NO_LEASE_CHECK);
+    return !j->is_ending && (clock_mono_ms() < j->lease.ends_ms || INJECTED(JOURNAL_BUG_NO_LEASE_CHECK));
 }
 
 void journal_apply_request(struct journal *j, const struct journal_request *request)

@@ -343,7 +343,7 @@ static void on_sent(struct writer_send *s, int rc)
 
     w->range = NULL;
     r->in_flight--;
-    if (rc == 0 || (journal_bug == JOURNAL_BUG_ACK_BEFORE_STORED && w->kind != RANGE_BLOBS && rc != DFS_EUNAVAILABLE)) {
+    if (rc == 0 || (INJECTED(JOURNAL_BUG_ACK_BEFORE_STORED) && w->kind != RANGE_BLOBS && rc != DFS_EUNAVAILABLE)) {
         r->last_stored = max_u64(r->last_stored, w->kind == RANGE_BLOBS ? 1 : w->number);
         w->is_stored = true;
         w->stored(w);

@@ -59,7 +59,7 @@ static void on_fetched(struct fetch *f, int rc);
 static void ask_next_range(struct search *s)
 {
     struct journal *j = s->journal;
-    bool gives_up = j->accept_loss || journal_bug == JOURNAL_BUG_ERROR_IS_ABSENT;
+    bool gives_up = j->accept_loss || INJECTED(JOURNAL_BUG_ERROR_IS_ABSENT);
 
     for (; s->ranges_left > 0; s->ranges_left--, s->range = (s->range + 1) % j->ranges.inherited_count) {
         const struct root_range *range = &j->ranges.inherited[s->range];
@@ -118,7 +118,7 @@ static void on_fetched(struct fetch *f, int rc)
         journal_fail(j, rc, "cannot read record %" PRIu64 " of '%s': %s", s->number, j->root.name,
                      rc == DFS_EDENIED ? f->op.error : dfs_err_text(rc));
     } else if (rc == DFS_EUNAVAILABLE) { /* without a lease, the masters may be what is unavailable */
-        CHECK(j->accept_loss || journal_bug == JOURNAL_BUG_ERROR_IS_ABSENT);
+        CHECK(j->accept_loss || INJECTED(JOURNAL_BUG_ERROR_IS_ABSENT));
         for (uint32_t i = 0; i < j->ranges.inherited_count && journal_has_lease(j); i++)
             j->replay->is_lost[i] |= j->ranges.inherited[i].first.volume_id == f->req.fid.volume_id;
         ask_next_range(s);
@@ -162,8 +162,8 @@ static void end_replay(struct journal *j, const struct search *absent)
     bool has_tail = j->appends.acked > j->appends.covered;
 
     /* All later records are given up, so every range must have been asked for the very next one. */
-    CHECK(absent->ranges_left == 0 && (absent->number == j->appends.acked + 1 || journal_bug == JOURNAL_BUG_SKIP_LAST_RECORD));
-    if (absent->damage != 0 && !j->accept_loss && journal_bug != JOURNAL_BUG_ERROR_IS_ABSENT) {
+    CHECK(absent->ranges_left == 0 && (absent->number == j->appends.acked + 1 || INJECTED(JOURNAL_BUG_SKIP_LAST_RECORD)));
+    if (absent->damage != 0 && !j->accept_loss && !INJECTED(JOURNAL_BUG_ERROR_IS_ABSENT)) {
         journal_fail(j, DFS_ECORRUPT, "record %" PRIu64 " of '%s' is corrupt; to give up that record and all later ones, run: "
                      "dfs journal accept %s", absent->number, j->root.name, j->root.name);
         return;
@@ -238,7 +238,7 @@ static struct search *next_search(const struct journal *j)
     struct search *next = &j->replay->searches[(j->appends.acked + 1) % SEARCHES];
     struct search *after = &j->replay->searches[(j->appends.acked + 2) % SEARCHES];
 
-    if (journal_bug == JOURNAL_BUG_SKIP_LAST_RECORD && next->state == SEARCH_FOUND && after->state != SEARCH_FOUND)
+    if (INJECTED(JOURNAL_BUG_SKIP_LAST_RECORD) && next->state == SEARCH_FOUND && after->state != SEARCH_FOUND)
         return after;
     return next;
 }

@@ -170,7 +170,7 @@ int writer_send_start(struct writer *w, struct writer_send *s, const struct fid 
         .fid = *fid,
         .addr = server,
         .once = true,
-        .query = journal_bug != JOURNAL_BUG_NO_FSYNC ? bytes_str(s->query) : BYTES_NONE,
+        .query = !INJECTED(JOURNAL_BUG_NO_FSYNC) ? bytes_str(s->query) : BYTES_NONE,
         .body = s->body,
         .body_count = s->body_count,
         .crc = s->crc,

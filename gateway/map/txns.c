@@ -174,7 +174,7 @@ static void complete(struct map *m)
         return;
     for (struct map_txn *t = TAILQ_FIRST(ended), *next; t != NULL && m->state != MAP_ENDING; t = next) {
         next = TAILQ_NEXT(t, link);
-        if (t->last_record <= m->log.acked || (journal_bug == JOURNAL_BUG_READS_UNACKNOWLEDGED && t->call->ticket.session == 0)) {
+        if (t->last_record <= m->log.acked || (INJECTED(JOURNAL_BUG_READS_UNACKNOWLEDGED) && t->call->ticket.session == 0)) {
             TAILQ_REMOVE(ended, t, link);
             finish(t, t->rc);
         }

@@ -129,7 +129,7 @@ static bool changes_data(const struct export_request *r)
 
 static bool may_submit(const struct export *e, const struct export_request *r)
 {
-    return e->state == EXPORT_OPEN && (e->role != ROLE_TARGET || !changes_data(r) || journal_bug == JOURNAL_BUG_WRITES_UNCLAIMED);
+    return e->state == EXPORT_OPEN && (e->role != ROLE_TARGET || !changes_data(r) || INJECTED(JOURNAL_BUG_WRITES_UNCLAIMED));
 }
 
 static void enqueue(struct export *e, struct export_request *r)
@@ -232,7 +232,7 @@ static void lose_role(struct export *e)
 /* A target's role may change to the other one, but no connection ever becomes a target's. */
 static bool keeps_role(const struct export *e)
 {
-    return recorded_role(e) == ROLE_ATTACHED || recorded_role(e) == e->role || journal_bug == JOURNAL_BUG_RESUMES_BLINDLY;
+    return recorded_role(e) == ROLE_ATTACHED || recorded_role(e) == e->role || INJECTED(JOURNAL_BUG_RESUMES_BLINDLY);
 }
 
 void export_learn(struct export *e, const struct attachment *attachment)
@@ -425,7 +425,8 @@ static int open_disk(struct export *e, uint64_t epoch, bool has_cleaner)
         .closed = on_closed,
     };
 
-    if (journal_bug != (e->has_served ? JOURNAL_BUG_RESUMES_BLINDLY : JOURNAL_BUG_IGNORES_FENCE))
+    bool ignores_attachment = e->has_served ? INJECTED(JOURNAL_BUG_RESUMES_BLINDLY) : INJECTED(JOURNAL_BUG_IGNORES_FENCE);
+    if (!ignores_attachment)
         options.journal.attachment = e->has_served ? ATTACHMENT_RESUME : ATTACHMENT_OPEN;
     int rc = vdisk_open(&options, &e->disk);
     if (rc == 0) {
@@ -469,7 +470,7 @@ static void step_open(struct export *e)
     bool is_claiming = e->role == ROLE_TARGET && !TAILQ_EMPTY(&e->waiting);
     bool is_idle_target = e->role == ROLE_TARGET && now_ms(e) >= e->active_ms + TARGET_IDLE_MS;
 
-    if (journal_bug == JOURNAL_BUG_IGNORES_FENCE || journal_bug == JOURNAL_BUG_RESUMES_BLINDLY)
+    if (INJECTED(JOURNAL_BUG_IGNORES_FENCE) || INJECTED(JOURNAL_BUG_RESUMES_BLINDLY))
         has_other = false;
     if (e->user_count == 0) {
         /* Before the attachment passes to a target or returns to another gateway, the disk must be closed to new users. */

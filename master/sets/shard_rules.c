@@ -19,7 +19,7 @@
 /* By a replica whose role is `last` or an earlier one. */
 static bool is_used(const struct set_view *s, uint64_t id, enum replica_role last)
 {
-    if (master_bug == MASTER_BUG_RETIRES_USED_SET)
+    if (INJECTED(MASTER_BUG_RETIRES_USED_SET))
         return false;
     FOREACH_REPLICA (c, s)
         if (c->role <= last && replica_report_uses(c->report, id))
@@ -39,14 +39,14 @@ static bool all_have_reported(const struct set_view *s)
 static bool all_have_compared(const struct set_view *s)
 {
     FOREACH_REPLICA (c, s)
-        if (c->role == ROLE_FULL && !c->report->compared && master_bug != MASTER_BUG_RETIRES_USED_SET)
+        if (c->role == ROLE_FULL && !c->report->compared && !INJECTED(MASTER_BUG_RETIRES_USED_SET))
             return false;
     return true;
 }
 
 bool shard_rules_is_unused(const struct set_view *s, uint64_t id)
 {
-    if ((s->set.flags & SET_IS_DELETED) || master_bug == MASTER_BUG_RETIRES_USED_SET)
+    if ((s->set.flags & SET_IS_DELETED) || INJECTED(MASTER_BUG_RETIRES_USED_SET))
         return true;
     return all_have_reported(s) && !s->undecodable && !is_used(s, id, ROLE_OUTSIDE);
 }

@@ -42,7 +42,7 @@ static bool (*const same_domain[FAILURE_DOMAINS])(const struct data_node *a, con
 
 static enum failure_domain heeded(enum failure_domain domain)
 {
-    return master_bug == MASTER_BUG_DOMAIN_IGNORED ? DOMAIN_HOST : domain;
+    return INJECTED(MASTER_BUG_DOMAIN_IGNORED) ? DOMAIN_HOST : domain;
 }
 
 bool placement_same_domain(enum failure_domain domain, const struct data_node *a, const struct data_node *b)

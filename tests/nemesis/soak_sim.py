@@ -70,7 +70,7 @@ def fs(c, network, seed, rng):
 
 
 NEMESES = {'masters': masters, 'replicas': replicas, 'operator': operator, 'erasure': coded, 'disks': disks, 's3': s3, 'fs': fs}
-# The nemesis that meets each bug of mistaken.c.
+# The nemesis that meets each injected bug.
 MISTAKES = {mistake: name for name, mistakes in {
     'replicas': 'no_generation_check no_spool returned_replica_serves vacuum_drops_tombstones rollbacks_forgotten digest_blind '
                 'too_few_replicas silent_peer_counts',
@@ -163,14 +163,15 @@ a.add_argument('--seconds', type=float, default=math.inf, help='begin no seed af
 a.add_argument('--seeds', type=int, default=math.inf, help='run at most so many seeds')
 a.add_argument('--stalls', type=int, nargs='+', default=STALLS, help='the values of SIM_STALLS from which each seed draws one')
 a.add_argument('--mistake', choices=[*MISTAKES, 'all'], metavar='NAME',
-               help='a name in mistaken.c, or all of them in turn; the search ends at the first failure, and fails if there is none')
+               help='an injected bug, or all of them in turn; the search ends at the first failure, and fails if there is none')
 a.add_argument('--keep', type=pathlib.Path, default=os.path.join(ROOT, 'build', 'soak'), help='where a failed seed leaves its output')
 a.add_argument('--one', choices=NEMESES, help='run only this nemesis, with SEED and SIM_STALLS from the environment')
 o = a.parse_args()
 o.dfs = o.dfs or (MISTAKEN if o.mistake else os.path.join(ROOT, 'dfs'))
-built_mistakes = re.findall(r'] = "(\w+)"', pathlib.Path(ROOT, 'tests', 'nemesis', 'mistaken.c').read_text())
-if unmatched := {'none', *MISTAKES, *UNSEARCHED_MISTAKES} ^ set(built_mistakes):
-    a.error(f'MISTAKES and mistaken.c differ in {unmatched}')
+headers = [path for module in ('gateway', 'master', 'volume') for path in pathlib.Path(ROOT, module).rglob('*_bugs.h')]
+built_mistakes = {name.lower() for path in headers for name in re.findall(r'^ +\w*BUG_(\w+),', path.read_text(), re.M)}
+if unmatched := {*MISTAKES, *UNSEARCHED_MISTAKES} ^ built_mistakes:
+    a.error(f'MISTAKES and the headers *_bugs.h differ in {unmatched}')
 if o.one:
     run_one(o.one)
 outcomes = [summarize(search(mistake), mistake) for mistake in (MISTAKES if o.mistake == 'all' else [o.mistake])]

@@ -252,7 +252,7 @@ static int run_verify(void *arg, struct shard_task *task)
     struct volume_info replica;
     int rc = store_volume_info(w.deps->store, task->volume_id, &replica) ? prepare_job(&w, &replica) : DFS_ENOVOLUME;
 
-    return end_job(&w, rc != 0 || injected_bug == BUG_NO_VERIFICATION ? rc : verifier_run(&w.job));
+    return end_job(&w, rc != 0 || INJECTED(BUG_NO_VERIFICATION) ? rc : verifier_run(&w.job));
 }
 
 void encoding_tasks_register(struct encoding_deps *deps)

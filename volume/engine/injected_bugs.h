@@ -1,10 +1,10 @@
-/* Known bugs of the volume server that the tests inject, to show that their checker detects each one. Nothing in `dfs` enables
- * one: only a test build does, before main(). */
+/* Known bugs of the volume server that the tests inject, to show that their checker detects each one. */
 #ifndef DFS_VOLUME_ENGINE_INJECTED_BUGS_H
 #define DFS_VOLUME_ENGINE_INJECTED_BUGS_H
 
+#include "needle/injected.h"
+
 enum injected_bug_kind {
-    BUG_NONE,
     BUG_NO_GENERATION_CHECK,     /* a replica accepts writes of older generations */
     BUG_NO_SPOOL,                /* a backfilling replica does not receive writes */
     BUG_RETURNED_REPLICA_SERVES, /* a replica that returns serves requests at once */
@@ -17,7 +17,5 @@ enum injected_bug_kind {
     BUG_STUBS_OLD_VERSION,       /* a conversion takes the catalog's stub for any version of a key, and ignores the digest */
     BUG_NO_VERIFICATION,         /* the verifier accepts a shard set without reading it */
 };
-
-extern enum injected_bug_kind injected_bug;
 
 #endif

@@ -22,14 +22,14 @@ bool read_eligible_at_once(struct sets *sets, uint32_t volume_id)
 {
     struct set_view v;
     sets_view(sets, volume_id, &v);
-    return may_serve(&v, 0) || injected_bug == BUG_RETURNED_REPLICA_SERVES;
+    return may_serve(&v, 0) || INJECTED(BUG_RETURNED_REPLICA_SERVES);
 }
 
 bool read_still_eligible(struct sets *sets, uint32_t volume_id)
 {
     struct set_view v;
     sets_view(sets, volume_id, &v);
-    return (v.role != SET_BACKFILLING && v.role != SET_UNKNOWN) || injected_bug == BUG_RETURNED_REPLICA_SERVES;
+    return (v.role != SET_BACKFILLING && v.role != SET_UNKNOWN) || INJECTED(BUG_RETURNED_REPLICA_SERVES);
 }
 
 static void on_waited(struct set_wait *w, int rc)

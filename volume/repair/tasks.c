@@ -115,7 +115,7 @@ static int reconcile_in_sync(struct pair *p)
     uint64_t stored = p->stored, given = p->given, began_ms = clock_mono_ms();
 
     CHECK(p->view.role == SET_IN_SYNC && p->peer < p->view.full);
-    if (injected_bug == BUG_ROLLBACKS_FORGOTTEN)
+    if (INJECTED(BUG_ROLLBACKS_FORGOTTEN))
         return 0;
     p->long_queue = QUEUE_CATCH_UP;
     int rc = reconcile_replicas(p, false);

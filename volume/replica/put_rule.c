@@ -23,7 +23,7 @@ enum put_decision put_rule_decide(const struct set_view *set, uint32_t wanted, u
 {
     uint32_t required = min_replicas_required(set->min_replicas, wanted), members = 1, in_sync = 1; /* the local replica */
 
-    if (injected_bug == BUG_TOO_FEW_REPLICAS)
+    if (INJECTED(BUG_TOO_FEW_REPLICAS))
         required = 1;
     for (uint32_t i = 0; i < set->count; i++) {
         bool reachable = (unreachable >> i & 1) == 0;

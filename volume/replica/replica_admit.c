@@ -31,7 +31,7 @@ static int judge(struct http_req *r, uint32_t volume_id, uint32_t generation)
     sets_view(vs_of(r)->sets, volume_id, &set);
     if (set.generation < generation || (generation != 0 && set.role == SET_UNKNOWN))
         return DFS_EAGAIN;
-    if (injected_bug == BUG_NO_GENERATION_CHECK)
+    if (INJECTED(BUG_NO_GENERATION_CHECK))
         return 0;
     if (generation == 0)
         return set.role == SET_UNMANAGED || set.role == SET_UNKNOWN ? 0 : DFS_EVERSION;

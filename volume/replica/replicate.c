@@ -473,7 +473,7 @@ static void judge(struct replicated_write *w)
     for (uint32_t i = 0; i < w->replica_count; i++) {
         const struct replica_call *t = &w->replicas[i];
         enum verdict v = t->rc != 0 && t->no_space && of_full != REJECTED ? of_full : replica_verdict(w, t);
-        if (v == AWAY && injected_bug == BUG_SILENT_PEER_COUNTS)
+        if (v == AWAY && INJECTED(BUG_SILENT_PEER_COUNTS))
             v = STORED;
         all = v > all ? v : all;
         away |= (uint32_t)(v == AWAY) << i % SET_MEMBERS_MAX;
@@ -668,7 +668,7 @@ static void choose_listed(struct replicated_write *w, const struct set_view *set
 /* ---- a managed set ---- */
 static void choose_members(struct replicated_write *w, const struct set_view *set)
 {
-    uint32_t count = injected_bug == BUG_NO_SPOOL ? set->full : set->count;
+    uint32_t count = INJECTED(BUG_NO_SPOOL) ? set->full : set->count;
     uint32_t duplicates = put_rule_duplicates(set, data_of(w)->node->self_url), unreachable = set->stopped | duplicates;
     enum put_decision decision = w->is_delete ? PUT_SEND : put_rule_decide(set, replicas_of_set(w, set), unreachable);
     if (decision != PUT_SEND) {

@@ -119,7 +119,7 @@ static void on_opened(struct operation *op, const struct outcome *outcome)
 {
     struct opening *o = CONTAINER_OF(op, struct opening, op);
     struct file_layout *layout;
-    bool is_outdated = op->mount->outdated_until_ms > o->arrived_ms && fs_bug != FS_BUG_OPENS_OLD_NAME;
+    bool is_outdated = op->mount->outdated_until_ms > o->arrived_ms && !INJECTED(FS_BUG_OPENS_OLD_NAME);
 
     if ((is_outdated || outcome->error == ESTALE) && ask_for_repetition(o))
         return;
@@ -131,7 +131,7 @@ static void on_opened(struct operation *op, const struct outcome *outcome)
     }
     if (file_layout_decode(outcome->result->layout, 0, &layout) == 0)
         vnode_keep_layout(op->mount, op->vnode, outcome->result->inodes[0]->version, outcome->result->feed, layout);
-    if (fs_bug == FS_BUG_NO_INVALIDATION)
+    if (INJECTED(FS_BUG_NO_INVALIDATION))
         end_opened(op);
     else
         operation_await_invalidation(op, end_opened);

@@ -308,7 +308,7 @@ void mount_close(struct mount *m, struct mount_request *r, struct mount_handle *
     const struct mount_lock all = {F_UNLCK, .owner = lock_owner, .last = INT64_MAX};
     struct lock_attempt *a;
 
-    if ((!h->is_writable || fs_bug == FS_BUG_CLOSE_DOES_NOT_WAIT) && find_owner(h->vnode, &all) == NULL &&
+    if ((!h->is_writable || INJECTED(FS_BUG_CLOSE_DOES_NOT_WAIT)) && find_owner(h->vnode, &all) == NULL &&
         !has_attempt(h->vnode->file, &all, false))
         r->done(r, 0);
     else if ((a = new_attempt(m, r, h, &all)) != NULL)

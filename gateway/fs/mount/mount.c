@@ -96,7 +96,7 @@ static void drop_writes(struct mount *m, struct vnode *v)
 /* Any write may have relied on a lock, also one to another file. */
 static void register_again(struct mount *m)
 {
-    if (m->lock_count > 0 && fs_bug != FS_BUG_NO_FENCE) {
+    if (m->lock_count > 0 && !INJECTED(FS_BUG_NO_FENCE)) {
         log_error(
             "this mount was evicted or has been silent for too long, and has lost its locks: its buffered writes are dropped, "
             "and files that are locked or open for writing give EIO until they are closed");

@@ -45,7 +45,7 @@ static int buffer_write(struct mount *m, struct mount_handle *h, uint64_t offset
 
     if (error != 0)
         return error;
-    if (add_mtime(m, h) != 0 || commits_add_data(m, h->vnode, start, data, appends && fs_bug != FS_BUG_APPENDS_AT_OWN_SIZE) != 0)
+    if (add_mtime(m, h) != 0 || commits_add_data(m, h->vnode, start, data, appends && !INJECTED(FS_BUG_APPENDS_AT_OWN_SIZE)) != 0)
         return ENOMEM;
     if (h->appends) /* the write has bypassed the pages that other handles use */
         vnode_outdate(m, h->vnode);

@@ -187,7 +187,7 @@ static void fail(struct partition_exchange *x, int rc, const char *why)
 static void repeat(struct partition_exchange *x, bool may_have_run)
 {
     x->may_have_run |= may_have_run;
-    if (journal_bug == JOURNAL_BUG_NEW_TICKET)
+    if (INJECTED(JOURNAL_BUG_NEW_TICKET))
         free_slot(x);
     enqueue(x);
 }

@@ -425,7 +425,7 @@ static void on_posted(struct webhook_post *post, enum webhook_verdict verdict)
     row->request = NULL;
     row->strikes += successes != row->successes;
     bool is_rejected = verdict == WEBHOOK_REJECTED || row->strikes > STRIKES_MAX;
-    if (verdict == WEBHOOK_ACCEPTED || journal_bug == JOURNAL_BUG_REMOVE_WHEN_SENT) {
+    if (verdict == WEBHOOK_ACCEPTED || INJECTED(JOURNAL_BUG_REMOVE_WHEN_SENT)) {
         settle(q, row, DELIVERED);
     } else if (is_rejected && !q->view.is_store_full) {
         settle(q, row, REJECTED);

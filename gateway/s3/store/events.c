@@ -171,7 +171,7 @@ static int add_for_rule(struct s3_txn *t, const S3__NotificationRule *rule, S3__
     event->rule = rule->id;
     if (queue->length < event_queue_limit() && !map_is_full(t->map)) {
         rc = event_queue_append(t, &id, queue, event);
-    } else if (journal_bug != JOURNAL_BUG_LOSS_NOT_COUNTED) {
+    } else if (!INJECTED(JOURNAL_BUG_LOSS_NOT_COUNTED)) {
         queue->lost++;
         queue->unreported++;
     }

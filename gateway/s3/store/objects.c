@@ -54,7 +54,7 @@ static int check_write_conditions(struct s3_txn *t, struct bytes key, const S3__
     struct row_key k;
     S3__Object *present = NULL;
 
-    if (!s3_has_conditions(c) || journal_bug == JOURNAL_BUG_NO_CONDITIONS)
+    if (!s3_has_conditions(c) || INJECTED(JOURNAL_BUG_NO_CONDITIONS))
         return 0;
     int rc = s3_txn_get(t, row_of_key(&k, ROW_OBJECT, t->bucket_id, key), &s3__object__descriptor, &present);
     return rc == 0 ? (int)s3_check_conditions(c, present) : rc;

@@ -34,7 +34,7 @@ static bool is_same_version(const struct vacuum *r, const struct version_id *id,
 {
     struct version_id other = version_id_of(NEEDLE_V3, n);
 
-    if (injected_bug == BUG_STUBS_OLD_VERSION)
+    if (INJECTED(BUG_STUBS_OLD_VERSION))
         return true;
     return id->key == other.key && id->cookie == other.cookie && id->checksum == other.checksum &&
            version_hash(id, r->inherited_ns) == version_hash(&other, r->inherited_ns);

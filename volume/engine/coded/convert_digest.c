@@ -52,7 +52,7 @@ int convert_digest_verify(const struct vacuum *r)
     const struct digest_persistent *kept = &r->volume->digest_state->kept;
     uint32_t differing = 0;
 
-    if (injected_bug == BUG_STUBS_OLD_VERSION)
+    if (INJECTED(BUG_STUBS_OLD_VERSION))
         return 0;
     if (!kept->summed || kept->inherited_ns != r->inherited_ns)
         return DFS_EBUSY;

@@ -255,7 +255,7 @@ static int open_target(struct move *m)
     volume_info_get(m->target, &target);
     if ((target.no_write & (VOLUME_BROKEN | VOLUME_FLUSH_FAILED | (VOLUME_DAMAGED & ~source.no_write))) != 0)
         return move_fail(&m->copy, DFS_ECORRUPT, "the copy cannot be used: %.200s", target.reason);
-    if (injected_bug == BUG_MOVE_DROPS_LAST_WRITES)
+    if (INJECTED(BUG_MOVE_DROPS_LAST_WRITES))
         return 0;
     if (target.live_count != source.live_count ||
         target.file_bytes - target.deleted_bytes != source.file_bytes - source.deleted_bytes ||
@@ -312,7 +312,7 @@ static int commit(struct move *m)
 
 static int switch_held(struct move *m)
 {
-    int rc = injected_bug == BUG_MOVE_DROPS_LAST_WRITES ? 0 : move_copy_round(&m->copy);
+    int rc = INJECTED(BUG_MOVE_DROPS_LAST_WRITES) ? 0 : move_copy_round(&m->copy);
 
     if (rc == 0)
         rc = move_copy_metadata(&m->copy);

@@ -301,7 +301,7 @@ void digest_state_agree(struct digest_state *l, uint64_t watermark_ns)
 
 uint64_t digest_state_keep_after(struct digest_state *l)
 {
-    if (digest_state_guard(l).generation == 0 || injected_bug == BUG_VACUUM_DROPS_TOMBSTONES)
+    if (digest_state_guard(l).generation == 0 || INJECTED(BUG_VACUUM_DROPS_TOMBSTONES))
         return UINT64_MAX;
     follow_guard(l);
     return l->kept.awaiting ? with_margin(l->kept.awaited_ns) : l->kept.agreed_ns;

@@ -161,7 +161,7 @@ int replica_rules_admit(const struct needle_write *w)
 {
     if (w->merged != NULL)
         return replica_rules_check_terms(w->volume, &w->merged->call->terms);
-    if (injected_bug == BUG_NO_GENERATION_CHECK)
+    if (INJECTED(BUG_NO_GENERATION_CHECK))
         return 0;
     return w->generation >= digest_state_guard(w->volume->digest_state).generation ? 0 : DFS_EVERSION;
 }
@@ -186,7 +186,7 @@ static uint64_t change_of_digest(const struct needle_write *w, const struct need
 
     if (w->is_delete)
         return -gone;
-    return version_hash(&new, inherited_ns) - (injected_bug != BUG_DIGEST_BLIND ? gone : 0);
+    return version_hash(&new, inherited_ns) - (!INJECTED(BUG_DIGEST_BLIND) ? gone : 0);
 }
 
 void replica_rules_stored(const struct needle_write *w, const struct needle *n, struct rollback_log *rollbacks)

@@ -309,7 +309,7 @@ static int delete_if_gone(uint64_t key, const struct needle_value *value, void *
     uint8_t tombstone[NEEDLE_TOMBSTONE_MAX];
 
     if (idx_row_deletes(&row) || find_live(r->theirs, key, &theirs) ||
-        (point_bug == POINT_BUG_NO_TOMBSTONES && needle_map_get(r->theirs, key, &listed) != 0))
+        (INJECTED(POINT_BUG_NO_TOMBSTONES) && needle_map_get(r->theirs, key, &listed) != 0))
         return 0;
     if (read_identity(u->fd[ARRIVAL_DAT], u->source.version, &row, &old) != 0)
         old = (struct needle){.cookie = NEEDLE_COOKIE_CATCH_UP};

@@ -17,8 +17,6 @@
 
 #define DEAD_PERCENT 30u
 
-enum point_bug_kind point_bug;
-
 static int cannot_write(const struct point_dir *d, int rc)
 {
     return console_error(d->console, "cannot write in '%s': %s", d->backup_dir.dir, dfs_err_text(rc));
@@ -419,7 +417,7 @@ static void compact_volumes(struct point_dir *d, uint64_t until_ms)
     struct point oldest;
     bool has_compacted = false;
 
-    if (point_read(d->backup_dir.dir, &d->points.v[point_bug == POINT_BUG_COMPACT_TO_NEWEST ? d->points.count - 1 : 0], &oldest,
+    if (point_read(d->backup_dir.dir, &d->points.v[INJECTED(POINT_BUG_COMPACT_TO_NEWEST) ? d->points.count - 1 : 0], &oldest,
                    d->console) != 0)
         return;
     for (uint32_t i = 0; i < oldest.count && (!has_compacted || clock_mono_ms() < until_ms); i++) {

@@ -94,12 +94,12 @@ static int pin_and_copy(struct point_runs *m, struct run *r)
 {
     bool has_journals = r->catalog.has_journals;
 
-    if (point_bug == POINT_BUG_COPY_BEFORE_PIN && copy_volumes(m, r) != 0)
+    if (INJECTED(POINT_BUG_COPY_BEFORE_PIN) && copy_volumes(m, r) != 0)
         return 1;
     if (m->hooks->begin(m->hooks->arg, &m->console, m->figures.id, m->dir.newest.saved[SAVED_JOURNALS], has_journals) != 0 ||
         (has_journals && open_catalog(m, r) != 0))
         return 1;
-    return point_bug == POINT_BUG_COPY_BEFORE_PIN ? 0 : copy_volumes(m, r);
+    return INJECTED(POINT_BUG_COPY_BEFORE_PIN) ? 0 : copy_volumes(m, r);
 }
 
 static bool lacks_journal_volume(const struct point_runs *m, const struct run *r)

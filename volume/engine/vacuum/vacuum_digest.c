@@ -55,7 +55,7 @@ int vacuum_digest_save(struct vacuum *r)
     if (rc != 0)
         return rc;
     l->kept.converted |= r->conversion != NULL;
-    if (injected_bug != BUG_VACUUM_DROPS_TOMBSTONES)
+    if (!INJECTED(BUG_VACUUM_DROPS_TOMBSTONES))
         l->kept.forgot_ns = max_u64(l->kept.forgot_ns, r->forgot_ns);
     digest_state_publish(l);
     return digest_state_guard(l).generation != 0 ? volume_index_save_digest(v, &successor) : 0;
