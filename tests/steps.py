@@ -40,7 +40,7 @@ SANITIZED_SCRIPTS = (
     'asan/monitoring/test_metrics', 'asan/admin/test_backup', 'asan/benchmark/test_records', 'asan/seaweedfs/test_volume_grpc',
     'asan/nemesis/test_masters',
     'tsan/storage/test_vacuum_under_load', 'tsan/masters/test_followers', 'tsan/replication/test_early_send', 'tsan/repair/test_scrub',
-    'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/http/test_s3_loops', 'tsan/s3/test_local_reads',
+    'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/s3/test_loops', 'tsan/s3/test_local_reads',
     *('tsan/loops/s3/test_' + x for x in ('objects', 'multipart', 'content_memory', 'sessions', 'events')))
 # The scripts for S3 are repeated with four request loops.  `make test-slow` has those that measure the memory of the process.
 FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}
@@ -99,7 +99,7 @@ def steps_with_loops(root, dfs, prefix, env, scale):
     steps = integration_steps(root, dfs, prefix + 'loops/', {**env, **FOUR_LOOPS}, 'full')
     for step in steps:
         step.argv[-1], step.tier = scale, 'slow' if step.name in SLOW_WITH_LOOPS else 'full'
-    return [x for x in steps if '/s3/' in x.name]
+    return [x for x in steps if '/s3/' in x.name and not x.name.endswith('/test_loops')]
 
 
 def sanitizer_steps(root, asan, tsan):

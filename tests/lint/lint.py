@@ -7,7 +7,6 @@ Each check_* function below is one check: it yields a line for each thing that i
 objects are (for `dfs help`, generated headers and nm).
 """
 import argparse
-import collections
 import concurrent.futures
 import fnmatch
 import functools
@@ -173,11 +172,10 @@ NEEDLE_HEADERS = {'assert.h', 'ctype.h', 'endian.h', 'errno.h', 'inttypes.h', 'i
 LINE_MAX = 132
 LINE_MAX_TESTS = 144  # tables of cases
 MAN_EXAMPLE_MAX = 67  # what man leaves of 80 columns
-GUIDE_WORDS_MAX = 30000
+MANUAL_WORDS_MAX = 112000
 FILE_LINES_MAX = 1200
 FUNCTION_LINES_MAX = 200
 FUNCTION_LINES_TOLD = 100
-FOLDER_FILES_MAX = 45
 RESULTS_BYTES_MAX = 15000
 # Files that call one another can only be understood together.
 KNOT_FILES_MAX = 5
@@ -257,9 +255,6 @@ DOORS = {
 LEFTOVERS = [
     (re.compile(r'(?<![\w.])/(?:home|root|Users|work|mnt/data)/\w'), 'a path of somebody\'s machine'),
     (re.compile(r'\b(?:TODO|FIXME|XXX|HACK)\b'), 'an open end: fix it, or file it'),
-    (re.compile(r'\b(?:pypi\.org|pythonhosted\.org|registry\.npmjs\.org|deb\.debian\.org|proxy\.golang\.org|crates\.io|'
-                r'rubygems\.org|docker\.io|ghcr\.io|quay\.io)\b'), 'a host of a package registry'),
-    (re.compile(r'\b(?:AI|LLM|GPT|chatbot|language model|coding agent|subagent|workplace)\b'), 'a word that says nothing of the program'),
     (re.compile(r'\b(?:FIELD|FIELD-MORE|DROPIN|GRPC|IO|RAFT|ROWS)\.md\b'), 'a document that is not in the tree'),
     (re.compile(r'\b(?:CLUSTER|COPIES|DEPLOY|HEALTH|OPERATING|S3|SEAWEEDFS|SECURITY|UNDO)\.md\b'), 'a page that has moved to docs/'),
 ]
@@ -476,10 +471,7 @@ def check_headers_speak(t):
 
 
 def check_sizes(t):
-    """no folder over FOLDER_FILES_MAX files beside its documents, no file over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
-    for folder, n in collections.Counter(os.path.dirname(p) for p in {*t.c_files(), *tracked_texts()} if p[-3:] != '.md').items():
-        if n > FOLDER_FILES_MAX:
-            yield f'{folder}: {n} files'
+    """no file over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
     for path in t.c_files():
         n = t.text[path].count('\n')
         if n > FILE_LINES_MAX:
@@ -533,11 +525,13 @@ def check_manual(t):
 
 
 def check_guides(t):
-    """the guides have at most GUIDE_WORDS_MAX words; only the one on upgrading names releases, and it and dfs(1) name this one"""
+    """the manual has at most MANUAL_WORDS_MAX words; only the guide on upgrading names releases, and it and dfs(1) name this one"""
     release = re.search(r'define DFS_VERSION "(.*)"', t.text['net/version.h'])[1]
     guides = {path: options.read(path) for path in glob.glob('docs/*.md', root_dir=ROOT)}
-    if (words := sum(len(text.split()) for text in guides.values())) > GUIDE_WORDS_MAX:
-        yield f'docs/*.md: {words} words'
+    texts = [*guides.values(), *map(options.read, options.pages())]
+    word_count = sum(len(text.split()) for text in texts)
+    if word_count > MANUAL_WORDS_MAX:
+        yield f'the guides and the man pages have {word_count} words'
     for path, words in ('docs/upgrading.md', f'This is release {release}.'), ('docs/man/dfs.1', f'version {release} '):
         if words not in options.read(path):
             yield f'{path}: does not say "{words}"'

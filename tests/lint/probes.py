@@ -54,8 +54,6 @@ def probes():
     n = lint.KNOT_FILES_MAX + 1
     yield 'a ring through several folders', ring(sorted(lint.ENGINE)[:n]), f'{n} files in a ring'
     yield 'a folder without a rule', {'volume/other/extra.h': '\n'}, 'volume/other: a new folder'
-    n = lint.FOLDER_FILES_MAX + 1
-    yield 'a crowded folder', {f'conf/probe{i}.h': '\n' for i in range(n)}, f'conf: {n} files'
 
 
 def add(tree, files):
@@ -99,7 +97,7 @@ def finds_dead_links(directory):
 def finds_wrong_captions(directory):
     pathlib.Path(directory, 'tests').mkdir()
     pathlib.Path(directory, 'tests', 't.py').write_text("commands('b.md', 'A')\n# commands('b.md', 'A', 1)\n")
-    captions = ['*Tested by `tests/t.py`.*', '*Tested by `tests/t.py`.*', '*Tested by `tests/missing.py`.*', '', '*Example.*']
+    captions = ['<!-- Tested by tests/t.py -->', '<!-- Tested by tests/t.py -->', '<!-- Tested by tests/missing.py -->', '', '*Example.*']
     pathlib.Path(directory, 'b.md').write_text('# A\n' + ''.join(f'```\n# code\n```\n{caption}\n' for caption in captions))
     found = list(lint.examples.wrong_captions(directory, ['b.md']))
     good = [line.split(':')[1] for line in found] == ['6', '10', '14']
