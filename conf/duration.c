@@ -7,6 +7,8 @@
 #include "needle/check.h"
 #include "net/text/ascii.h"
 
+#define DAY_MS 86400e3
+
 /* Consumes "1", "1.5", "1." or ".5"; false when there is no digit. */
 static bool take_number(const char **text, double *out)
 {
@@ -27,20 +29,32 @@ static bool take_number(const char **text, double *out)
     return has_digit;
 }
 
-/* Consumes a unit and returns its milliseconds; 0 when it is unknown. */
+/* Consumes a unit, which may follow a blank, and returns its milliseconds; 0 when it is unknown. */
 static double take_unit(const char **text)
 {
     static const struct {
-        const char *name;
+        const char *names;
         double ms;
-    } units[] = {{"ns", 1e-6}, {"us", 1e-3}, {"\u00b5s", 1e-3}, {"\u03bcs", 1e-3}, {"ms", 1},
-                 {"s", 1e3}, {"m", 60e3}, {"h", 3600e3}};
-    struct bytes name = bytes_of(*text, strcspn(*text, "0123456789."));
+    } units[] = {
+        {"ns", 1e-6},
+        {"us,\u00b5s,\u03bcs", 1e-3},
+        {"ms,millisecond,milliseconds", 1},
+        {"s,sec,second,seconds", 1e3},
+        {"m,min,minute,minutes", 60e3},
+        {"h,hour,hours", 3600e3},
+        {"d,day,days", DAY_MS},
+        {"w,week,weeks", 7 * DAY_MS},
+        {"y,year,years", 365 * DAY_MS},
+    };
 
-    *text += name.n;
+    if (**text == ' ')
+        (*text)++;
+    struct bytes unit = bytes_of(*text, strcspn(*text, "0123456789. "));
+    *text += unit.n;
     for (size_t i = 0; i < ARRAY_LEN(units); i++)
-        if (bytes_eq(name, bytes_str(units[i].name)))
-            return units[i].ms;
+        for (struct bytes rest = bytes_str(units[i].names), name; bytes_split(&rest, ',', &name);)
+            if (bytes_eq(unit, name))
+                return units[i].ms;
     return 0;
 }
 
@@ -53,6 +67,8 @@ bool duration_parse_ms(const char *text, double *ms)
         bool is_first = p == first;
         double number, unit_ms;
 
+        if (!is_first && *p == ' ')
+            p++;
         if (!take_number(&p, &number))
             return false;
         unit_ms = is_first && *p == '\0' ? 1e3 : take_unit(&p);
@@ -64,4 +80,12 @@ bool duration_parse_ms(const char *text, double *ms)
         return false;
     *ms = text[0] == '-' ? -sum : sum;
     return true;
+}
+
+bool duration_parse_span_ms(const char *text, double *ms)
+{
+    bool is_negative = text[0] == '-';
+    bool has_unit = text[strspn(text, "+0123456789.")] != '\0';
+
+    return !is_negative && has_unit && duration_parse_ms(text, ms);
 }

@@ -5,7 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Parses a whole number with an optional unit: "4m", "4MB" and "4MiB" are 4194304.  False for any other text, or on overflow. */
+/* Parses a number with an optional unit: "4m", "4MB", "4Mi" and "4.0 MiB" are 4194304.  A fraction needs a unit above bytes.  False
+ * for any other text, or on overflow. */
 bool size_parse_bytes(const char *text, uint64_t *out);
 
 #endif

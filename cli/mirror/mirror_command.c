@@ -79,18 +79,18 @@ static int on_start_reports(void *arg)
 
 /* ---- the command line ---- */
 
-/* As duration_parse_ms(), and whole days.  "" gives 0. */
+/* An empty text gives 0. */
 static bool parse_span(const char *text, uint64_t *out_s)
 {
-    size_t digits = strspn(text, "0123456789");
-    double ms = 0;
+    double ms;
 
-    if (digits > 0 && strcmp(text + digits, "d") == 0)
-        ms = strtod(text, NULL) * 86400e3;
-    else if (text[0] != '\0' && (text[digits] == '\0' || !duration_parse_ms(text, &ms)))
+    *out_s = 0;
+    if (text[0] == '\0')
+        return true;
+    if (!duration_parse_span_ms(text, &ms) || ms < 1e3 || ms > SPAN_MAX_S * 1e3)
         return false;
-    *out_s = ms >= 1e3 && ms <= SPAN_MAX_S * 1e3 ? (uint64_t)(ms / 1e3) : 0;
-    return *out_s != 0 || text[0] == '\0';
+    *out_s = (uint64_t)(ms / 1e3);
+    return true;
 }
 
 static const char *check_options(struct file_tool_options *o, int argc)

@@ -2,55 +2,166 @@
 #include "cli/undo/since.h"
 
 #include <stdbool.h>
-#include <stdlib.h>
 #include <string.h>
 
+#include "conf/duration.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/text/ascii.h"
 
-#define AGE_DIGITS_MAX 9u
+#define DIGITS           "0123456789"
+#define UNIX_TIME_DIGITS 10u
 
-/* These two return -1 if the text is not of their form. */
-static time_t of_age(const char *text, time_t now)
+/* The formats of strptime() for the text before and after the optional zone. */
+static const struct time_format {
+    const char *before, *after;
+    bool has_date;
+} formats[] = {
+    {"%R", "", false},
+    {"%T", "", false},
+    {"%F", "", true},
+    {"%F %R", "", true},
+    {"%F %T", "", true},
+    {"%FT%R", "", true},
+    {"%FT%T", "", true},
+    {"%a, %d %b %Y %T", "", true}, /* HTTP, `date -R` and `kubectl describe` */
+    {"%a %b %d %T", " %Y", true},  /* `date` in the English locales */
+    {"%a %b %d %r", " %Y", true},
+    {"%a %d %b %T", " %Y", true},
+    {"%a %d %b %Y %T", "", true},
+    {"%a %d %b %Y %r", "", true},
+    {"%a %F %T", "", true}, /* systemd */
+};
+
+struct zone {
+    bool has_offset;
+    long offset_s;     /* east of UTC */
+    struct bytes name; /* without an offset, it must be that of the local zone */
+};
+
+static const char *skip_fraction(const char *text)
 {
-    static const char units[] = "smhd";
-    static const time_t seconds[] = {1, 60, 3600, 86400};
-    size_t digits = strspn(text, "0123456789");
-    const char *unit = strchr(units, text[digits]);
-
-    if (digits == 0 || digits > AGE_DIGITS_MAX || strlen(text) != digits + 1 || unit == NULL)
-        return -1;
-    return now - strtol(text, NULL, 10) * seconds[unit - units];
+    if ((text[0] == '.' || text[0] == ',') && ascii_is_digit(text[1]))
+        return text + 1 + strspn(text + 1, DIGITS);
+    return text;
 }
 
-static time_t of_clock(const char *text, const char *format, bool utc, time_t now)
+/* Consumes an offset, a name, both as in Go's "+0100 CET", or nothing.  Returns the rest. */
+static const char *take_zone(const char *text, struct zone *out)
 {
-    time_t (*to_time)(struct tm *tm) = utc ? timegm : mktime;
-    struct tm tm;
+    struct tm tm = {0};
+    const char *after_offset = strptime(text, "%z", &tm);
 
-    if ((utc ? gmtime_r(&now, &tm) : localtime_r(&now, &tm)) == NULL)
+    *out = (struct zone){.has_offset = after_offset != NULL, .offset_s = tm.tm_gmtoff};
+    if (out->has_offset)
+        text = after_offset;
+    if (text[0] != ' ')
+        return text;
+    out->name = bytes_of(text + 1, strcspn(text + 1, " " DIGITS));
+    if (out->name.n == 0)
+        return text;
+    if (bytes_eq(out->name, BYTES_LIT("UTC")) || bytes_eq(out->name, BYTES_LIT("GMT")))
+        out->has_offset = true;
+    return out->name.p + out->name.n;
+}
+
+/* The functions below return -1 if the text is not of their form, or names no time. */
+
+static time_t of_fields(struct tm fields, const struct zone *zone)
+{
+    if (zone->has_offset)
+        return timegm(&fields) - zone->offset_s;
+    fields.tm_isdst = -1;
+    if (zone->name.n == 0)
+        return mktime(&fields);
+    /* The name tells the two hours apart that have one time when summer time ends. */
+    for (fields.tm_isdst = 0; fields.tm_isdst <= 1; fields.tm_isdst++) {
+        struct tm local = fields;
+        time_t then = mktime(&local);
+
+        if (then != -1 && local.tm_isdst == fields.tm_isdst && bytes_eq(zone->name, bytes_str(local.tm_zone)))
+            return then;
+    }
+    return -1;
+}
+
+/* The last time at which the clock showed this. */
+static time_t of_time_of_day(const struct tm *fields, const struct zone *zone, time_t now)
+{
+    time_t shifted = now + zone->offset_s;
+    struct tm day = {0};
+
+    if (zone->has_offset)
+        gmtime_r(&shifted, &day);
+    else
+        localtime_r(&now, &day);
+    day.tm_hour = fields->tm_hour;
+    day.tm_min = fields->tm_min;
+    day.tm_sec = fields->tm_sec;
+    time_t today = of_fields(day, zone);
+    if (today <= now)
+        return today;
+    day.tm_mday--;
+    return of_fields(day, zone);
+}
+
+static time_t of_format(const char *text, const struct time_format *format, time_t now)
+{
+    struct tm fields = {0};
+    struct zone zone;
+    const char *rest = strptime(text, format->before, &fields);
+
+    if (rest == NULL)
         return -1;
-    tm.tm_hour = tm.tm_min = tm.tm_sec = 0;
-    tm.tm_isdst = -1;
-    const char *rest = strptime(text, format, &tm);
-    if (rest == NULL || (utc ? strcmp(rest, "Z") != 0 && strcmp(rest, " UTC") != 0 : rest[0] != '\0'))
+    if (strstr(format->before, "%T") != NULL)
+        rest = skip_fraction(rest);
+    if (strcmp(format->before, "%F") == 0 && rest[0] == '-') /* "2026-12-24-14:00" has a time of day, and no offset */
         return -1;
-    struct tm said = tm;
-    time_t then = to_time(&tm);
-    if (tm.tm_mday != said.tm_mday) /* February 30 */
+    rest = take_zone(rest, &zone);
+    rest = strptime(rest, format->after, &fields);
+    if (rest == NULL || rest[0] != '\0')
         return -1;
-    said.tm_mday--;
-    return then > now && strchr(format, 'F') == NULL ? to_time(&said) : then;
+    if (!format->has_date && zone.offset_s < 0) /* "10:00-11:00" is more likely a range */
+        return -1;
+    if (!format->has_date)
+        return of_time_of_day(&fields, &zone, now);
+    struct tm normalized = fields;
+    if (timegm(&normalized) == -1 || normalized.tm_mday != fields.tm_mday) /* February 30 */
+        return -1;
+    return of_fields(fields, &zone);
+}
+
+static time_t of_age(const char *text, time_t now)
+{
+    double ms;
+
+    if (!duration_parse_span_ms(text, &ms) || ms / 1e3 >= (double)now)
+        return -1;
+    return now - (time_t)(ms / 1e3);
+}
+
+/* A shorter number is more likely an age that lacks its unit. */
+static time_t of_unix_time(const char *text)
+{
+    uint64_t seconds;
+
+    if (text[0] == '@')
+        text++;
+    struct bytes digits = bytes_of(text, strspn(text, DIGITS));
+    if (digits.n != UNIX_TIME_DIGITS || *skip_fraction(text + digits.n) != '\0' || !bytes_u64(digits, &seconds))
+        return -1;
+    return (time_t)seconds;
 }
 
 int since_parse(const char *text, time_t now, time_t *out)
 {
-    static const char *const formats[] = {"%R", "%T", "%F", "%F %R", "%F %T", "%FT%R", "%FT%T"};
     time_t then = of_age(text, now);
 
-    for (size_t i = 0; i < 2 * ARRAY_LEN(formats) && then == -1; i++)
-        then = of_clock(text, formats[i / 2], i % 2, now);
+    if (then == -1)
+        then = of_unix_time(text);
+    for (size_t i = 0; i < ARRAY_LEN(formats) && then == -1; i++)
+        then = of_format(text, &formats[i], now);
     if (then <= 0 || then > now)
         return DFS_EINVAL;
     *out = then;

@@ -101,13 +101,17 @@ struct phrase phrase_bytes(uint64_t bytes)
 {
     static const char *const units[] = {"KiB", "MiB", "GiB", "TiB", "PiB"};
     struct phrase out;
+    uint64_t unit_bytes = 1024;
     size_t unit = 0;
 
     if (bytes < 1024)
         return phrase_count(bytes, "byte", "bytes");
-    for (; bytes >= 1u << 20 && unit + 1 < ARRAY_LEN(units); unit++)
-        bytes /= 1024;
-    snprintf(out.text, sizeof out.text, "%" PRIu64 ".%" PRIu64 " %s", bytes / 1024, bytes % 1024 * 10 / 1024, units[unit]);
+    while (unit + 1 < ARRAY_LEN(units) && bytes / unit_bytes >= 1024) {
+        unit++;
+        unit_bytes *= 1024;
+    }
+    uint64_t tenths = bytes % unit_bytes * 10 / unit_bytes;
+    snprintf(out.text, sizeof out.text, "%" PRIu64 ".%" PRIu64 " %s", bytes / unit_bytes, tenths, units[unit]);
     return out;
 }
 

@@ -17,7 +17,8 @@ static void valid_ones_add_up(void **state)
         double ms;
     } rows[] = {{"0", 0},          {"5", 5000},        {"1.5", 1500},        {"1m30s", 90000}, {"1m0s", 60000}, {"1h2m3.5s", 3723500},
                 {".5s", 500},      {"5.s", 5000},      {"+3s", 3000},        {"-1m1s", -61000}, {"250us", 0.25}, {"250\u00b5s", 0.25},
-                {"250\u03bcs", 0.25}, {"1000000ns", 1}, {"1s1s1ms", 2001}};
+                {"250\u03bcs", 0.25}, {"1000000ns", 1}, {"1s1s1ms", 2001}, {"2d3h", 183600e3}, {"3 days", 259200e3},
+                {"5 min", 300e3}, {"1.5 hours", 5400e3}, {"1h 30m", 5400e3}};
     double ms;
 
     (void)state;
@@ -28,7 +29,7 @@ static void valid_ones_add_up(void **state)
 
 static void others_are_rejected(void **state)
 {
-    static const char *const rows[] = {"", "-", ".", "s", ".s", "1m30", "1d", "1 s", "1s ", "1,5s", "1.2.3s", "1m-1s", "1e3s", "--1s"};
+    static const char *const rows[] = {"", "-", ".", "s", ".s", "1m30", "1x", "1 ", "1s ", "1,5s", "1.2.3s", "1m-1s", "1e3s", "--1s"};
     double ms;
 
     (void)state;
