@@ -1,4 +1,4 @@
-# dfs: a distributed blob store.  `make help` lists the targets.
+# dfs: a distributed store for objects, file systems and disks.  `make help` lists the targets.
 prefix ?= /usr/local
 CC ?= gcc
 V ?= 0

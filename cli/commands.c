@@ -125,32 +125,6 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return mode_agent(&c->mode, argc, argv);
     case CMD_PLOT:
         return plot_main(&c->plot, argc, argv);
-    case CMD_NBD_CREATE:
-    case CMD_NBD_LS:
-    case CMD_NBD_INFO:
-    case CMD_NBD_RESIZE:
-    case CMD_NBD_RELEASE:
-    case CMD_NBD_MIGRATE:
-    case CMD_NBD_RM:
-    case CMD_NBD_SNAPSHOT:
-    case CMD_NBD_CLONE:
-    case CMD_NBD_ROLLBACK:
-    case CMD_NBD_RENAME:
-    case CMD_NBD_IMPORT:
-    case CMD_NBD_EXPORT:
-    case CMD_NBD_RESTORE:
-        return disk_command(cmd, &c->tool, argc, argv);
-    case CMD_FS_CREATE:
-    case CMD_FS_LS:
-    case CMD_FS_INFO:
-    case CMD_FS_SET:
-    case CMD_FS_RM:
-    case CMD_FS_CLIENTS:
-    case CMD_FS_EVICT:
-    case CMD_FS_KEY:
-    case CMD_FS_SNAPSHOT:
-    case CMD_FS_CHECK:
-        return fs_command(cmd, &c->tool, argc, argv);
     case CMD_MOUNT:
         return mount_command_run(c, argc, argv);
     case CMD_LS:
@@ -193,6 +167,10 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_S3_CHECK:
         return tool_s3_check(&c->tool);
     default:
+        if (command_table[cmd].group == GROUP_DISKS)
+            return disk_command(cmd, &c->tool, argc, argv);
+        if (command_table[cmd].group == GROUP_FILE_SYSTEMS)
+            return fs_command(cmd, &c->tool, argc, argv);
         CHECK(tools[cmd] != NULL);
         return tools[cmd](&c->tool, argc, argv);
     }

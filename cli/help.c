@@ -18,23 +18,19 @@ const char *version_text(void)
 #endif
 }
 
-/* A command is listed under the first heading that has it. */
-static const struct {
-    const char *title;
-    option_scope commands;
-} headings[] = {
-    {"run a daemon", IN(SERVER) | IN(MASTER) | IN(VOLUME) | IN_GATEWAYS},
-    {"look at the cluster", IN(STATUS) | IN_LISTS},
-    {"files", IN(LS) | IN(PUT) | IN(GET) | IN(RM) | IN(UPLOAD) | IN(DOWNLOAD) | IN(DELETE) | IN(UNDO) | IN(PURGE)},
-    {"collections and volumes", IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(SCRUB) | IN(VACUUM) | IN(SEAL) | IN(UNSEAL)},
-    {"erasure coding", IN_EC | IN(EC_JOIN)},
-    {"servers and their disks", IN(CLUSTER) | IN_MOVES | IN(DISK_REPLACE) | IN(DISK_CLEAR)},
-    {"S3", IN_S3_TOOLS},
-    {"virtual disks", IN_DISKS},
-    {"file systems", IN_FS_TOOLS},
-    {"backup and recovery", IN(BACKUP) | IN(RESTORE) | IN(ACCEPT) | IN_JOURNALS | IN(CHECK) | IN(FIX) | IN(EXPORT) | IN(SHOW)},
-    {"benchmarks", IN(BENCHMARK) | IN_MODES | IN(BENCHMARK_S3) | IN(PLOT)},
-    {"setup and help", ~(option_scope)0},
+static const char *const headings[] = {
+    [GROUP_DAEMONS] = "run a daemon",
+    [GROUP_REPORTS] = "look at the cluster",
+    [GROUP_FILES] = "files",
+    [GROUP_VOLUMES] = "collections and volumes",
+    [GROUP_ERASURE] = "erasure coding",
+    [GROUP_SERVERS] = "servers and their disks",
+    [GROUP_S3] = "S3",
+    [GROUP_DISKS] = "virtual disks",
+    [GROUP_FILE_SYSTEMS] = "file systems",
+    [GROUP_RECOVERY] = "backup and recovery",
+    [GROUP_BENCHMARKS] = "benchmarks",
+    [GROUP_SETUP] = "setup and help",
 };
 
 static void print_summary(FILE *out, const char *name, const char *summary)
@@ -44,15 +40,13 @@ static void print_summary(FILE *out, const char *name, const char *summary)
 
 void help_overview(FILE *out)
 {
-    option_scope listed = 0;
-
-    fprintf(out, "dfs %s: a distributed blob store\n\nusage: dfs COMMAND [OPTION ...] [ARGUMENT ...]\n", DFS_VERSION);
+    fprintf(out, "dfs %s: a distributed store for objects, file systems and disks\n\n", DFS_VERSION);
+    fputs("usage: dfs COMMAND [OPTION ...] [ARGUMENT ...]\n", out);
     for (size_t h = 0; h < ARRAY_LEN(headings); h++) {
-        fprintf(out, "\n%s:\n", headings[h].title);
+        fprintf(out, "\n%s:\n", headings[h]);
         for (int i = 0; i < CMD_COUNT; i++)
-            if (((headings[h].commands & ~listed) >> i & 1) != 0)
+            if (command_table[i].group == h)
                 print_summary(out, command_table[i].name, command_table[i].summary);
-        listed |= headings[h].commands;
     }
     print_summary(out, "version", "print the version");
     print_summary(out, "help", "print this list; `dfs help COMMAND` describes one command");
@@ -60,20 +54,23 @@ void help_overview(FILE *out)
                  "  dfs benchmark -server 127.0.0.1:9333 -n 10000\n");
 }
 
-bool help_group(FILE *out, const char *word)
+static void print_subcommands(FILE *out, const char *word)
 {
     size_t n = strlen(word);
-    bool is_group = false;
 
-    for (int i = 0; i < CMD_COUNT; i++) {
-        if (strncmp(command_table[i].name, word, n) != 0 || command_table[i].name[n] != ' ')
-            continue;
-        if (!is_group)
-            fprintf(out, "usage: dfs %s COMMAND [OPTION ...] [ARGUMENT ...]\n\ncommands, each with its own -h:\n", word);
-        is_group = true;
-        print_summary(out, command_table[i].name, command_table[i].summary);
-    }
-    return is_group;
+    fputs("\ncommands, each with its own -h:\n", out);
+    for (int i = 0; i < CMD_COUNT; i++)
+        if (strncmp(command_table[i].name, word, n) == 0 && command_table[i].name[n] == ' ')
+            print_summary(out, command_table[i].name, command_table[i].summary);
+}
+
+bool help_group(FILE *out, const char *word)
+{
+    if (!command_is_group(word))
+        return false;
+    fprintf(out, "usage: dfs %s COMMAND [OPTION ...] [ARGUMENT ...]\n", word);
+    print_subcommands(out, word);
+    return true;
 }
 
 static void print_default(FILE *out, const struct option *o)
@@ -88,8 +85,11 @@ void help_command(FILE *out, enum command_id cmd)
 {
     const struct command *c = &command_table[cmd];
 
-    fprintf(out, "usage: dfs %s [OPTION ...]%s%s\n%s\n\nfor example:\n  %s\n\noptions:\n", c->name,
+    fprintf(out, "usage: dfs %s [OPTION ...]%s%s\n%s\n\nfor example:\n  %s\n", c->name,
             c->args != NULL ? " " : "", c->args != NULL ? c->args : "", c->summary, c->example);
+    if (command_is_group(c->name))
+        print_subcommands(out, c->name);
+    fputs("\noptions:\n", out);
     for (size_t i = 0; i < option_count; i++) {
         const struct option *o = &option_table[i];
         char name[96], type[96];

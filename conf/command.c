@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "conf/option.h"
+#include "needle/check.h"
 
 #define ABBREVIATION_MIN 4u
 
@@ -35,27 +36,21 @@ unsigned name_distance(const char *a, const char *b)
     return row[nb];
 }
 
-int command_find(int argc, char *const *argv, int *words)
+static const char *shortest_synonym(const char *verb)
 {
-    int found = -1;
-    size_t n;
+    static const struct {
+        const char *verb, *shortest;
+    } synonyms[] = {{"list", "ls"}, {"remove", "rm"}, {"delete", "rm"}, {"create", "new"}};
 
-    *words = 0;
-    for (int i = 0; argc > 0 && i < CMD_COUNT; i++) {
-        const char *name = command_table[i].name;
+    for (size_t i = 0; i < ARRAY_LEN(synonyms); i++)
+        if (strcmp(verb, synonyms[i].verb) == 0)
+            return synonyms[i].shortest;
+    return verb;
+}
 
-        n = strcspn(name, " ");
-        if (strlen(argv[0]) != n || memcmp(argv[0], name, n) != 0)
-            continue;
-        if (name[n] == '\0' && found < 0) {
-            found = i;
-            *words = 1;
-        } else if (name[n] == ' ' && argc > 1 && strcmp(argv[1], name + n + 1) == 0) {
-            found = i;
-            *words = 2;
-        }
-    }
-    return found;
+bool command_is_verb(const char *word, const char *verb)
+{
+    return strcmp(shortest_synonym(word), shortest_synonym(verb)) == 0;
 }
 
 /* The words of a name behind those of `of`; NULL when it does not begin with them. */
@@ -66,6 +61,39 @@ static const char *behind(const char *name, const char *of)
     if (n == 0)
         return name;
     return strncmp(name, of, n) == 0 && name[n] == ' ' ? name + n + 1 : NULL;
+}
+
+static int find_subcommand(const char *of, const char *word)
+{
+    int synonym = -1;
+
+    for (int i = 0; i < CMD_COUNT; i++) {
+        const char *name = behind(command_table[i].name, of);
+
+        if (name == NULL || strchr(name, ' ') != NULL)
+            continue;
+        if (strcmp(word, name) == 0) /* `dfs delete` is not quite `dfs rm` */
+            return i;
+        if (synonym < 0 && command_is_verb(word, name))
+            synonym = i;
+    }
+    return synonym;
+}
+
+int command_find(int argc, char *const *argv, int *words)
+{
+    int found = -1;
+
+    if (argc > 1 && command_is_group(argv[0]))
+        found = find_subcommand(argv[0], argv[1]);
+    if (found >= 0) {
+        *words = 2;
+        return found;
+    }
+    if (argc > 0)
+        found = find_subcommand("", argv[0]);
+    *words = found >= 0 ? 1 : 0;
+    return found;
 }
 
 bool command_is_group(const char *word)
@@ -86,13 +114,13 @@ static int find_nearest(const char *of, const char *word)
         const char *name = behind(command_table[i].name, of);
         unsigned d = name != NULL ? name_distance(word, name) : UINT_MAX;
 
-        if (name != NULL && strcmp(word, "list") == 0 && strcmp(name, "ls") == 0)
+        if (name != NULL && command_is_verb(word, name))
             return i;
         if (name != NULL && strlen(word) >= ABBREVIATION_MIN && strncmp(name, word, strlen(word)) == 0)
             d = d > 0;
         if (name == NULL || d > best || d >= strlen(name))
             continue;
-        if (near < 0 || d < best || (command_is_destructive(near) && !command_is_destructive(i)))
+        if (near < 0 || d < best || (command_table[near].is_destructive && !command_table[i].is_destructive))
             near = i;
         best = d;
     }
@@ -101,9 +129,13 @@ static int find_nearest(const char *of, const char *word)
 
 const char *command_nearest(const char *of, const char *word)
 {
-    int near = find_nearest(of, word);
+    /* `dfs disk` manages data directories.  Its unknown verbs are probably meant for virtual disks. */
+    const char *disk_verb = of[0] == '\0' ? behind(word, "disk") : NULL;
+    int near = disk_verb != NULL ? find_subcommand("nbd", disk_verb) : -1;
 
-    if (near < 0 || (command_is_destructive(near) && strcmp(behind(command_table[near].name, of), word) != 0))
+    if (near < 0)
+        near = find_nearest(of, word);
+    if (near < 0 || (command_table[near].is_destructive && !command_is_verb(word, behind(command_table[near].name, of))))
         return NULL;
     return command_table[near].name;
 }

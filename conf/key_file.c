@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "conf/option.h"
 #include "conf/settings_file.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
@@ -231,7 +232,7 @@ static int rotate(const char *path, bool add, char why[KEY_FILE_WHY_MAX])
 int key_command(const char *path, int argc, char **argv)
 {
     const char *verb = argc == 1 ? argv[0] : "";
-    bool fresh = strcmp(verb, "new") == 0, add = strcmp(verb, "add") == 0;
+    bool fresh = command_is_verb(verb, "new"), add = strcmp(verb, "add") == 0;
     char why[KEY_FILE_WHY_MAX] = "no source of randomness";
 
     if (!fresh && !add && strcmp(verb, "drop") != 0) {

@@ -657,7 +657,7 @@ static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
     if (command_table[cmd].args != NULL)
         return check_no_late_option(cmd, argc, argv, rest);
     near = command_nearest(command, argv[rest]);
-    if (near != NULL && strcmp(near + strlen(command) + 1, argv[rest]) == 0)
+    if (near != NULL && command_is_verb(argv[rest], near + strlen(command) + 1))
         return config_error(command, NULL, "'%s' must come before the options: dfs %s [OPTION ...]", argv[rest], near);
     if (near != NULL)
         return config_error(command, NULL, "unknown mode '%s'; did you mean %s?", argv[rest], near);

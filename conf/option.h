@@ -32,7 +32,7 @@ enum option_type {
     OPTION_REFUSED, /* exit 2 with the help text as the reason */
 };
 
-/* `dfs help` keeps this order under each of its headings. */
+/* `dfs help` keeps this order under each of its headings, and IN_RANGE() relies on it. */
 enum command_id {
     CMD_SERVER,
     CMD_MASTER,
@@ -134,10 +134,12 @@ enum command_id {
 /* The scope of an option: a bit for each command that takes it, and flags.  `dfs server` also takes the options of all daemons. */
 typedef __uint128_t option_scope;
 #define IN(command) ((option_scope)1 << CMD_##command)
+#define IN_RANGE(first, last) (2 * IN(last) - IN(first))
 #define SCOPE_FLAG(n) ((option_scope)1 << (CMD_COUNT + (n)))
 #define SHARED SCOPE_FLAG(0)      /* an option of a daemon that has no prefix in `dfs server` */
 #define LIVE SCOPE_FLAG(1)        /* a change takes effect at SIGHUP, by master_server_tune() or volume_server_tune() */
 #define WAS_IGNORED SCOPE_FLAG(2) /* earlier releases accepted it with any value, or none; an invalid one still does nothing */
+#define TAKES_DASH SCOPE_FLAG(3)  /* it names a file, and - means standard input or output */
 
 #define IN_DAEMONS (IN(MASTER) | IN(VOLUME) | SHARED)
 #define IN_GATEWAYS (IN(NBD) | IN(S3) | IN(FS))
@@ -153,18 +155,16 @@ typedef __uint128_t option_scope;
     (IN_MOVES | IN(ACCEPT) | IN(SEAL) | IN(UNSEAL) | IN(VACUUM) | IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(DISK_REPLACE))
 #define IN_ADMIN (IN_CHANGES | IN_EC | IN_LISTS | IN(STATUS) | IN(CLUSTER) | IN(SCRUB) | IN(DISK_CLEAR))
 #define IN_DISK_COPIES (IN(NBD_IMPORT) | IN(NBD_EXPORT) | IN(NBD_RESTORE))
-#define IN_DISKS                                                                                                                   \
-    (IN(NBD_CREATE) | IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_RESIZE) | IN(NBD_RELEASE) | IN(NBD_RM) | IN(NBD_SNAPSHOT) |               \
-     IN(NBD_CLONE) | IN(NBD_ROLLBACK) | IN(NBD_RENAME) | IN(NBD_MIGRATE) | IN_DISK_COPIES)
-#define IN_S3_TOOLS (IN(S3_KEY) | IN(S3_ALLOW) | IN(S3_POLICY) | IN(S3_ROLE) | IN(S3_BUCKET) | IN(S3_TARGET) | IN(S3_CHECK))
+#define IN_DISKS IN_RANGE(NBD_CREATE, NBD_RESTORE)
+#define IN_S3_TOOLS IN_RANGE(S3_KEY, S3_CHECK)
 #define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_KEY) | IN(FS_CHECK))
-#define IN_FS_TOOLS   (IN_FS_REPORTS | IN(FS_RM) | IN(FS_EVICT) | IN(FS_SNAPSHOT) | IN(MOUNT))
+#define IN_FS_TOOLS IN_RANGE(FS_CREATE, MOUNT)
 #define IN_JOURNALS                                                                                                                \
     (IN_DISKS | IN_S3_TOOLS | IN_FS_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
-/* The commands that destroy or move data.  They have -dryRun, and are never suggested for a mistyped command. */
+/* The commands that have -dryRun. */
 #define IN_DRY_RUN                                                                                                                 \
     (IN_CHANGES | IN(EC_ADOPT) | IN(DELETE) | IN(UNDO) | IN(PURGE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) |    \
-     IN(FS_RM) | IN(FS_CHECK) | IN(NBD_ROLLBACK))
+     IN(FS_RM) | IN(FS_CHECK) | IN(NBD_ROLLBACK) | IN(S3_BUCKET))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
 #define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))
@@ -189,12 +189,30 @@ struct option {
 extern const struct option option_table[];
 extern const size_t option_count;
 
+/* The headings of `dfs help`, in their order. */
+enum command_group {
+    GROUP_DAEMONS,
+    GROUP_REPORTS,
+    GROUP_FILES,
+    GROUP_VOLUMES,
+    GROUP_ERASURE,
+    GROUP_SERVERS,
+    GROUP_S3,
+    GROUP_DISKS,
+    GROUP_FILE_SYSTEMS,
+    GROUP_RECOVERY,
+    GROUP_BENCHMARKS,
+    GROUP_SETUP,
+};
+
 struct command {
     const char *name;   /* one word, or two: "benchmark objects" */
     const char *args;   /* what follows the options, for usage; NULL = none */
     const char *summary;
     const char *example;
-    bool mixed;         /* options may stand behind its words too */
+    enum command_group group;
+    bool mixed;          /* options may stand behind its words too */
+    bool is_destructive; /* it can delete, overwrite or move data or keys, so it is never suggested for a mistyped command */
 };
 extern const struct command command_table[CMD_COUNT];
 
@@ -204,15 +222,6 @@ static inline option_scope command_scope(enum command_id cmd)
     option_scope older = cmd == CMD_PUT ? IN(UPLOAD) : cmd == CMD_GET ? IN(DOWNLOAD) : cmd == CMD_RM ? IN(DELETE) : 0;
 
     return (option_scope)1 << cmd | older | (cmd == CMD_SERVER ? IN(MASTER) | IN(VOLUME) | IN_GATEWAYS : 0);
-}
-
-/* Whether the command deletes, overwrites or moves data or keys, or can do so. */
-static inline bool command_is_destructive(int cmd)
-{
-    option_scope others =
-        IN(EC_DISCARD) | IN(NBD_RELEASE) | IN(FS_EVICT) | IN(CLEANUP) | IN(RESTORE) | IN(JOURNAL_REBUILD) | IN(JOURNAL_UNPIN);
-
-    return (command_scope((enum command_id)cmd) & (IN_DRY_RUN | others)) != 0;
 }
 
 static inline bool command_is_gateway(int cmd)
@@ -226,6 +235,8 @@ static inline bool command_is_daemon(int cmd)
     return cmd == CMD_SERVER || cmd == CMD_MASTER || cmd == CMD_VOLUME || command_is_gateway(cmd);
 }
 
+/* Whether the word is this verb or a synonym: ls and list; rm, remove and delete; new and create. */
+bool command_is_verb(const char *word, const char *verb);
 /* The command that argv begins with: of two words when there is one of that name.  *words is how many it took.  -1: none. */
 int command_find(int argc, char *const *argv, int *words);
 /* Whether the word is the first of some command of two words. */

@@ -4,6 +4,7 @@
 
 #include "cli/admin/survey.h"
 #include "cli/admin/tool_run.h"
+#include "conf/option.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
@@ -14,7 +15,7 @@
 #define CHANGE_TIMEOUT_MS 60000u
 #define TIME_BYTES (sizeof "2026-12-25 00:12:17" - 1)
 
-struct command {
+struct cluster_run {
     const struct tool_options *options;
     const struct survey *survey;
     const struct surveyed *best;
@@ -95,7 +96,7 @@ static void print_replicas(const struct survey *s, const json_t *replicas)
     json_decref(history);
 }
 
-static int run_status(struct command *o)
+static int run_status(struct cluster_run *o)
 {
     const char *health = survey_text(o->best->group, "Health");
     const json_t *replicas = json_object_get(o->best->status, "Copies");
@@ -122,7 +123,7 @@ static int run_status(struct command *o)
 
 /* ---- changes ---- */
 
-static void print_done(const struct command *o, const ProtobufCMessage *response)
+static void print_done(const struct cluster_run *o, const ProtobufCMessage *response)
 {
     bool removed = response->descriptor == &master_pb__raft_remove_server_response__descriptor;
 
@@ -146,7 +147,7 @@ static void print_done(const struct command *o, const ProtobufCMessage *response
 
 static void on_changed(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
-    struct command *o = arg;
+    struct cluster_run *o = arg;
 
     if (status == GRPC_OK)
         print_done(o, response);
@@ -156,7 +157,7 @@ static void on_changed(void *arg, enum grpc_status status, struct bytes message,
 }
 
 /* A follower forwards the call to the leader. */
-static int change(struct command *o, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *response)
+static int change(struct cluster_run *o, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *response)
 {
     struct addr at = survey_grpc_address(o->best);
     struct grpc_channel *ch = NULL;
@@ -171,7 +172,7 @@ static int change(struct command *o, const char *path, const ProtobufCMessage *r
     return rc == 0 ? o->status : tool_complain("cluster", "cannot call %s: %s", o->best->name, dfs_err_text(rc));
 }
 
-static int run_remove(struct command *o)
+static int run_remove(struct cluster_run *o)
 {
     MasterPb__RaftRemoveServerRequest req = MASTER_PB__RAFT_REMOVE_SERVER_REQUEST__INIT;
 
@@ -180,7 +181,7 @@ static int run_remove(struct command *o)
     return change(o, "/master_pb.Seaweed/RaftRemoveServer", &req.base, &master_pb__raft_remove_server_response__descriptor);
 }
 
-static int run_add(struct command *o)
+static int run_add(struct cluster_run *o)
 {
     MasterPb__RaftAddServerRequest req = MASTER_PB__RAFT_ADD_SERVER_REQUEST__INIT;
 
@@ -188,7 +189,7 @@ static int run_add(struct command *o)
     return change(o, "/master_pb.Seaweed/RaftAddServer", &req.base, &master_pb__raft_add_server_response__descriptor);
 }
 
-static int run_transfer(struct command *o)
+static int run_transfer(struct cluster_run *o)
 {
     MasterPb__RaftLeadershipTransferRequest req = MASTER_PB__RAFT_LEADERSHIP_TRANSFER_REQUEST__INIT;
 
@@ -199,7 +200,7 @@ static int run_transfer(struct command *o)
 
 /* ---- the command ---- */
 
-static int survey_and_run(struct command *o, int (*run)(struct command *o))
+static int survey_and_run(struct cluster_run *o, int (*run)(struct cluster_run *o))
 {
     struct survey *s;
     int status = survey_group("cluster", o->options, &s);
@@ -218,7 +219,7 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv)
     static const struct {
         const char *name;
         int words_min, words_max;
-        int (*run)(struct command *o);
+        int (*run)(struct cluster_run *o);
     } verbs[] = {
         {"status", 1, 1, run_status}, {"remove", 2, 2, run_remove}, {"add", 2, 2, run_add}, {"transfer", 1, 2, run_transfer}};
 
@@ -229,10 +230,10 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv)
     if (argc > 0 && strcmp(argv[0], "clear-disk") == 0)
         return tool_disk_clear(o, argc - 1, argv + 1);
     for (size_t i = 0; i < ARRAY_LEN(verbs); i++) {
-        struct command command = {.options = o, .verb = verbs[i].name, .master = argc > 1 ? argv[1] : ""};
+        struct cluster_run command = {.options = o, .verb = verbs[i].name, .master = argc > 1 ? argv[1] : ""};
         struct addr a;
 
-        if (argc < verbs[i].words_min || argc > verbs[i].words_max || strcmp(argv[0], verbs[i].name) != 0)
+        if (argc < verbs[i].words_min || argc > verbs[i].words_max || !command_is_verb(argv[0], verbs[i].name))
             continue;
         if (argc > 1 && addr_parse(bytes_str(command.master), &a) != 0)
             return tool_usage("cluster", "name the master as host:port, as `dfs cluster status` does");

@@ -6,6 +6,7 @@
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_admin.h"
+#include "conf/option.h"
 #include "gateway/fs/base/format.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -157,12 +158,15 @@ static int run_step(struct key_run *run, const char *name, int (*step)(struct ke
 int tool_fs_key(const struct tool_options *o, int argc, char **argv)
 {
     struct key_run run = {.options = o};
-    int (*step)(struct key_run * run) = argc == 2 && strcmp(argv[0], "new") == 0  ? create_key
-                                        : argc == 2 && strcmp(argv[0], "ls") == 0 ? list_keys
-                                        : argc == 3 && strcmp(argv[0], "rm") == 0 ? remove_key
-                                                                                  : NULL;
+    int (*step)(struct key_run * run);
 
-    if (step == NULL)
+    if (argc == 2 && command_is_verb(argv[0], "new"))
+        step = create_key;
+    else if (argc == 2 && command_is_verb(argv[0], "ls"))
+        step = list_keys;
+    else if (argc == 3 && command_is_verb(argv[0], "rm"))
+        step = remove_key;
+    else
         return tool_usage(TOOL, "expected new NAME, ls NAME or rm NAME ID, where NAME is a file system");
     if (!fs_is_valid_name(argv[1]))
         return tool_usage(TOOL, "the name of a file system has " FS_SYSTEM_NAME_RULE);

@@ -231,7 +231,7 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
 {
     static const char tool[] = "s3 key";
     struct command_run run = {.options = o, .key_name = argc >= 2 ? argv[1] : NULL};
-    bool is_new = argc == 2 && strcmp(argv[0], "new") == 0, is_import = argc > 0 && strcmp(argv[0], "import") == 0;
+    bool is_new = argc == 2 && command_is_verb(argv[0], "new"), is_import = argc > 0 && strcmp(argv[0], "import") == 0;
     struct s3_credentials generated;
     char secret[S3_SECRET_FILE_MAX];
 
@@ -239,9 +239,9 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, "expected `import NAME ID`, with the secret on standard input");
     if (!is_new && !is_import && (o->is_admin || o->may_create))
         return tool_usage(tool, "-admin and -create apply only to `dfs s3 key new` and `dfs s3 key import`");
-    if (argc == 1 && strcmp(argv[0], "list") == 0)
+    if (argc == 1 && command_is_verb(argv[0], "list"))
         return command_run_step(tool, &run, show_keys);
-    if (!is_new && !is_import && (argc != 2 || strcmp(argv[0], "remove") != 0))
+    if (!is_new && !is_import && (argc != 2 || !command_is_verb(argv[0], "remove")))
         return tool_usage(tool, "expected `new NAME`, `import NAME ID`, `list` or `remove NAME`");
     if (!s3_is_key_name(run.key_name))
         return tool_usage(tool, "the name of a key has " S3_KEY_NAME_RULE);
@@ -539,6 +539,25 @@ static int remove_bucket(struct command_run *run)
     return 0;
 }
 
+static int rehearse_removal(struct command_run *run)
+{
+    S3__BucketEntry *entry = NULL;
+    S3__Result *result = NULL;
+    int rc = find_bucket(run, &entry);
+
+    if (rc != 0)
+        return rc;
+    rc = read_bucket(run, entry, &result);
+    if (rc != 0)
+        return rc;
+    if (result->usage->objects != 0 || result->usage->old_bytes != 0)
+        return command_fail(run, DFS_EINVAL, "the bucket '%s' is not empty", run->bucket_name);
+    jsonw_put_str(&run->json, "WouldRemove", run->bucket_name);
+    if (!run->options->json)
+        printf("would remove the bucket '%s', unless it has delete markers or empty old versions\n", run->bucket_name);
+    return 0;
+}
+
 static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, int width)
 {
     struct arena kept = run->arena;
@@ -586,19 +605,27 @@ static int list_buckets(struct command_run *run)
 int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
 {
     static const char tool[] = "s3 bucket";
-    struct command_run run = {.options = o, .bucket_name = argc > 0 ? bucket_of_argument(argv[argc - 1]) : NULL};
-    bool removes = argc == 2 && (strcmp(argv[0], "remove") == 0 || strcmp(argv[0], "rm") == 0);
+    struct command_run run = {.options = o};
+    bool lists = argc == 0 || (argc == 1 && command_is_verb(argv[0], "list"));
+    bool creates = argc == 2 && command_is_verb(argv[0], "new");
+    bool removes = argc == 2 && command_is_verb(argv[0], "remove");
+    bool has_settings = o->sets_public || o->sets_quota;
 
-    if (argc > 1 && !removes)
+    if (argc > 1 && !creates && !removes)
         return tool_usage(tool, "expected `BUCKET`, `remove BUCKET`, or no name to list all");
-    if (removes && (o->sets_public || o->sets_quota))
+    if (removes && has_settings)
         return tool_usage(tool, "-public and -quota do not apply to `remove`");
-    if (argc == 0 && (o->sets_public || o->sets_quota))
-        return tool_usage(tool, "-public and -quota need the name of a bucket");
-    if (argc == 1 && strcmp(argv[0], "list") == 0) /* `dfs s3 key list` suggests this, and it would create a bucket */
-        return tool_usage(tool, "to list the buckets, give no name; for a bucket called 'list', write s3://list");
-    if (argc > 0 && !s3_is_bucket_name(run.bucket_name))
+    if (o->dry_run && !removes)
+        return tool_usage(tool, "-dryRun applies only to `remove`");
+    if (lists && has_settings)
+        return tool_usage(tool, "-public and -quota need the name of a bucket; for one called 'list', write s3://list");
+    if (lists)
+        return command_run_step(tool, &run, list_buckets);
+    run.bucket_name = bucket_of_argument(argv[argc - 1]);
+    if (!s3_is_bucket_name(run.bucket_name))
         return tool_usage(tool, "the name of a bucket has " S3_BUCKET_NAME_RULE);
+    if (removes)
+        return command_run_step(tool, &run, o->dry_run ? rehearse_removal : remove_bucket);
     run.may_lack_name = argc == 1 && strcmp(argv[0], "remove") == 0;
-    return command_run_step(tool, &run, argc == 0 ? list_buckets : removes ? remove_bucket : apply_to_bucket);
+    return command_run_step(tool, &run, apply_to_bucket);
 }

@@ -4,6 +4,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/s3/command_run.h"
+#include "conf/option.h"
 #include "gateway/s3/auth/policy.h"
 #include "gateway/s3/auth/web_token.h"
 #include "gateway/s3/base/call.h"
@@ -269,8 +270,8 @@ int tool_s3_role(const struct tool_options *o, int argc, char **argv)
 {
     static const char tool[] = "s3 role";
     struct command_run run = {.options = o, .key_name = argc == 2 ? argv[1] : NULL};
-    bool is_new = argc == 2 && strcmp(argv[0], "new") == 0, is_set = argc == 2 && strcmp(argv[0], "set") == 0;
-    bool lists = argc == 1 && strcmp(argv[0], "list") == 0, removes = argc == 2 && strcmp(argv[0], "remove") == 0;
+    bool is_new = argc == 2 && command_is_verb(argv[0], "new"), is_set = argc == 2 && strcmp(argv[0], "set") == 0;
+    bool lists = argc == 1 && command_is_verb(argv[0], "list"), removes = argc == 2 && command_is_verb(argv[0], "remove");
 
     if (!is_new && !is_set && !lists && !removes)
         return tool_usage(tool, "expected `new NAME`, `set NAME`, `list` or `remove NAME`");

@@ -4,6 +4,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/s3/command_run.h"
+#include "conf/option.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/base/event.h"
 #include "needle/check.h"
@@ -199,9 +200,9 @@ static int list_targets(struct command_run *run)
 int tool_s3_target(const struct tool_options *o, int argc, char **argv)
 {
     struct target_run t = {.run.options = o, .target = S3__TARGET__INIT};
-    bool is_new = argc == 2 && strcmp(argv[0], "new") == 0, is_list = argc == 1 && strcmp(argv[0], "list") == 0;
+    bool is_new = argc == 2 && command_is_verb(argv[0], "new"), is_list = argc == 1 && command_is_verb(argv[0], "list");
 
-    if (!is_new && !is_list && (argc != 2 || strcmp(argv[0], "remove") != 0))
+    if (!is_new && !is_list && (argc != 2 || !command_is_verb(argv[0], "remove")))
         return tool_usage(tool, "expected `new NAME`, `list` or `remove NAME`");
     if (!is_new && (o->webhook[0] != '\0' || o->buckets[0] != '\0' || o->token_file[0] != '\0' || o->ca_file[0] != '\0'))
         return tool_usage(tool, "-webhook, -buckets, -token and -ca apply only to `dfs s3 target new`");

@@ -53,7 +53,7 @@ Depends: ${libraries#shlibs:Depends=}, passwd, procps
 Recommends: fuse3, libgd3
 Section: net
 Priority: optional
-Description: distributed blob store
+Description: distributed store for objects, file systems and disks
  Keeps files in append-only volumes on several servers, with replicas that are
  verified and repaired. It implements the protocols of SeaweedFS.
 END

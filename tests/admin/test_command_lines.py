@@ -144,7 +144,7 @@ for words, says in (
         (['ec', 'rebuild'], 'cluster repair -now'),
         (['benchmark', 'xyzzyxyzzy'], "'xyzzyxyzzy' is not an option"),
         (['nbd', 'snap', 'create'], 'did you mean nbd snapshot'),
-        (['nbd', 'list'], 'did you mean nbd ls'),
+        (['disk', 'create'], 'did you mean nbd create'),
         (['nbd', 'xyzzy'], "unknown command 'xyzzy'; `dfs nbd -h` lists the commands"),
         (['nbd', '-master=127.0.0.1:1', 'ls'], "'ls' must come before the options: dfs nbd ls"),
         (['server', '-volume.indx=memory'], "unknown option '-volume.indx'; did you mean -volume.index"),

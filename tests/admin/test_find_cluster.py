@@ -77,7 +77,7 @@ def typos_are_not_pointed_to_destructive_commands(c):
         meant = re.search(r'did you mean ([a-z0-9 ]+)\?', text)
         c.ok(typo, status == 2 and text.count('\n') == 1 and not (meant and meant[1] in DESTRUCTIVE), text)
     for typo, meant in (('stauts', 'status'), ('colection ls', 'collection ls'), ('collection lss', 'collection ls'),
-                        ('volume lss', 'volume ls'), ('volume list', 'volume ls'), ('list', 'ls')):
+                        ('volume lss', 'volume ls')):
         text = dfs(directory, *typo.split())[1]
         c.ok(f'{typo} is pointed to {meant}', f'did you mean {meant}?' in text, text)
     c.equal('an unknown command stays text', dfs(directory, 'a\033[2J\nb')[1].partition(';')[0], r"dfs: unknown command 'a\x1b[2J\x0ab'")
