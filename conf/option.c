@@ -357,12 +357,22 @@ static const char *check_quotes(const char *value)
     return NULL;
 }
 
+/* A daemon must go on starting with every value that an earlier release accepted. */
+static bool rejects_dash(const struct option *o, enum command_id cmd)
+{
+    bool names_file = o->unit != NULL && strcmp(o->unit, "file") == 0;
+
+    return names_file && (o->scope & TAKES_DASH) == 0 && !command_is_daemon(cmd);
+}
+
 static int take_value(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
                       const char *where)
 {
     const char *why = where != NULL && !option_is_secret(o) ? check_quotes(value) : NULL;
     char why_buf[256];
 
+    if (strcmp(value, "-") == 0 && rejects_dash(o, cmd))
+        why = "must be a file, not standard input or output; for a file of that name, write ./-";
     if (why == NULL)
         why = store_value(c, o, value, why_buf, sizeof why_buf);
     if (why == NULL)

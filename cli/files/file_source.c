@@ -128,7 +128,7 @@ size_t file_source_take(struct file_source *s, struct named_file *out, size_t ca
     size_t n = 0;
 
     if (s->list_path[0] != '\0')
-        open_list(s, s->list_path);
+        open_list(s, strcmp(s->list_path, "-") == 0 ? NULL : s->list_path);
     s->list_path = "";
     while (n < cap && (s->is_reading ? n == 0 || id_list_is_ready(&s->list) : s->argc > 0))
         n += s->is_reading ? take_from_list(s, &out[n]) : take_word(s, &out[n]);

@@ -2,8 +2,10 @@
 #include "cli/files/stream.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
+#include <string.h>
 #include <unistd.h>
 
 static bool is_ready(int fd, short events, int timeout_ms)
@@ -29,6 +31,37 @@ ssize_t stream_read(int fd, void *out, size_t n)
     do
         got = read(fd, out, n);
     while (got == -1 && should_retry(fd, POLLIN));
+    return got;
+}
+
+static ssize_t read_to_end(int fd, char *out, size_t n)
+{
+    size_t filled = 0;
+
+    while (filled < n) {
+        ssize_t got = stream_read(fd, out + filled, n - filled);
+
+        if (got == -1)
+            return -1;
+        if (got == 0)
+            break;
+        filled += (size_t)got;
+    }
+    return (ssize_t)filled;
+}
+
+ssize_t stream_read_path(const char *path, char *out, size_t n)
+{
+    /* /dev/stdin cannot be opened if it is a socket, or a pipe of another user. */
+    if (strcmp(path, "-") == 0 || strcmp(path, "/dev/stdin") == 0)
+        return read_to_end(STDIN_FILENO, out, n);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd == -1)
+        return -1;
+    ssize_t got = read_to_end(fd, out, n);
+    int error = errno;
+    close(fd);
+    errno = error;
     return got;
 }
 

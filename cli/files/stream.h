@@ -11,6 +11,8 @@
 bool stream_is_readable(int fd, int timeout_ms);
 /* Waits for input, and reads at most n bytes.  Returns their number, 0 at the end, or -1 with errno. */
 ssize_t stream_read(int fd, void *out, size_t n);
+/* Reads a file or a pipe to its end, but at most n bytes.  The path - is standard input.  Returns as stream_read(). */
+ssize_t stream_read_path(const char *path, char *out, size_t n);
 /* Writes all bytes.  Returns 0, or -1 with errno. */
 int stream_write(int fd, struct bytes in);
 /* If the errno of a failed write says that the reader has closed the pipe, ends the process silently by SIGPIPE, as `cat` ends.

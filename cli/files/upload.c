@@ -31,6 +31,7 @@
 #define MODIFIED_S_MAX ((1ll << 40) - 1) /* what a needle can hold */
 #define FILE_BYTES_MAX (1ull << 31) /* without chunks */
 #define STREAM_BYTES (1u << 20)     /* of a file without chunks that are in memory */
+#define NOT_REGULAR "cannot read '%s': it is not a regular file; -dir stores a directory, and - a pipe"
 #define OVERLAP_CHUNK_MAX (64u << 20) /* up to this size, one chunk is read while another is written */
 #define GROWN_CHUNK_MAX (128u << 20)  /* of standard input; below the default limit of a volume server */
 #define DELETE_WINDOW 8u
@@ -368,7 +369,7 @@ static int store_file(struct upload *u, const char *path, uint64_t *size, struct
     if (fd == -1)
         return tool_complain(u->tool, "cannot read '%s': %s", path, strerror(errno));
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode)) {
-        status = tool_complain(u->tool, "cannot read '%s': it is not a regular file; -dir stores a directory, and - a pipe", path);
+        status = tool_complain(u->tool, NOT_REGULAR, path);
     } else if (st.st_size == 0 && pread(fd, &byte, 1, 0) != 0) {
         status = tool_complain(u->tool, "cannot store '%s', which is not empty but reports size 0: copy it first", path);
     } else {
@@ -571,7 +572,39 @@ int tool_upload(const struct tool_options *o, int argc, char **argv)
     return run("upload", o->name[0] != '\0' || access("-", F_OK) != 0, o, argc, argv);
 }
 
+/* Returns 0 if the word names something that can be stored, or 1 after a message. */
+static int check_word(const char *word)
+{
+    struct stat st;
+
+    if (strcmp(word, "-") == 0)
+        return 0;
+    if (access(word, R_OK) == 0 && stat(word, &st) == 0)
+        return S_ISREG(st.st_mode) ? 0 : tool_complain("put", NOT_REGULAR, word);
+    if (strstr(word, "://") != NULL)
+        return tool_complain("put", "'%s' is not a local file; to store under a name, use an S3 client or a mount", word);
+    return tool_complain("put", "cannot read '%s': %s", word, strerror(errno));
+}
+
+/* Prints the usual array, with the last complaint as the error of every file. */
+static int reject_all(const struct tool_options *o, int argc, char **argv)
+{
+    const struct upload u = {.tool = "put", .o = o};
+    struct jsonw w;
+
+    jsonw_init(&w, false);
+    jsonw_array(&w);
+    for (int i = 0; i < argc; i++)
+        put_result(&u, &w, argv[i], NULL, 1, 0, NULL);
+    (void)print_array(&u, &w);
+    return 1;
+}
+
 int tool_put(const struct tool_options *o, int argc, char **argv)
 {
+    /* Unlike upload, it stores nothing if a word is wrong: that word may be meant as the destination. */
+    for (int i = 0; i < argc; i++)
+        if (check_word(argv[i]) != 0)
+            return reject_all(o, argc, argv);
     return run("put", true, o, argc, argv);
 }

@@ -22,6 +22,7 @@
 
 #define TOOL_LEASE_MS 5000u /* others wait this long after a tool was killed */
 #define FIRST_CONTACT_MS 5000u
+#define QUIET_WAIT_MS    5000u
 #define STARTUP_MS 15000u /* until its volume servers have registered, a cluster seems to have no space */
 #define POLL_MS 200u
 #define RESEND_MS 1000u
@@ -98,11 +99,17 @@ static void pause_briefly(struct journal_admin *a)
     sync_wait_for(a->sync, &(struct sync_wait){0}, POLL_MS);
 }
 
-/* Tells a person at a terminal, once, why the command takes long. */
+/* Says once why the command takes long.  The log of a script gets that line only after a longer wait. */
 static void announce_wait(struct journal_admin *a, const char *why)
 {
-    if (!a->has_announced_wait && isatty(STDERR_FILENO))
-        fprintf(stderr, "dfs %s: waiting: %s\n", a->tool, why);
+    uint64_t now_ms = clock_mono_ms();
+
+    if (a->first_wait_ms == 0)
+        a->first_wait_ms = now_ms;
+    bool is_due = isatty(STDERR_FILENO) || now_ms - a->first_wait_ms >= QUIET_WAIT_MS;
+    if (a->has_announced_wait || !is_due)
+        return;
+    fprintf(stderr, "dfs %s: waiting: %s\n", a->tool, why);
     a->has_announced_wait = true;
 }
 

@@ -31,6 +31,7 @@ struct journal_admin {
     /* private */
     const char *tool, *masters;
     bool has_contact, has_announced_wait;
+    uint64_t first_wait_ms;
 };
 
 /* tool: such as "nbd rm".  It and `masters` are borrowed until the close.  After a failure there is nothing to close. */

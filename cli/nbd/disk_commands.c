@@ -546,6 +546,10 @@ static bool parse_words(struct invocation *v, enum command_id cmd, int argc, cha
     v->path = argv[path_is_first ? 0 : argc - 1];
     if (!parse_name(v, v->subject, v->options->with_snapshots ? A_DISK : verb->subjects, &v->name))
         return false;
+    if ((cmd == CMD_NBD_IMPORT || cmd == CMD_NBD_EXPORT) && strcmp(v->path, "-") == 0) {
+        tool_complain(v->tool, "the image must be a regular file; nbdcopy can copy between a pipe and a gateway");
+        return false;
+    }
     if (cmd == CMD_NBD_MIGRATE && v->options->cancel == (v->options->gateway[0] != '\0')) {
         tool_complain(v->tool, "give either -to or -cancel; for example: %s", command_table[cmd].example);
         return false;

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/files/stream.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/credentials.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "net/sys/disk.h"
 
 #define FIRST_START_MS 10000u
 #define POLL_MS        100u
@@ -71,17 +71,17 @@ int command_remove_key(struct command_run *run)
 
 int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out)
 {
-    char *content = NULL;
-    size_t n = 0;
-    int rc = disk_read_file(path, max, &content, &n);
+    char *content = arena_alloc(&run->arena, max + 1);
 
-    if (rc == DFS_ETOOBIG)
-        return command_fail(run, rc, "'%s' is larger than %zu KiB", path, max >> 10);
-    if (rc != 0)
-        return command_fail(run, rc, "cannot read '%s': %s", path, rc == DFS_EINVAL ? "it is not a regular file" : strerror(errno));
-    *out = s3_file_content(bytes_of(content, n));
+    if (content == NULL)
+        return command_fail(run, DFS_ENOMEM, "out of memory");
+    ssize_t n = stream_read_path(path, content, max + 1);
+    if (n == -1)
+        return command_fail(run, DFS_EIO, "cannot read '%s': %s", path, strerror(errno));
+    if ((size_t)n > max)
+        return command_fail(run, DFS_ETOOBIG, "'%s' is larger than %zu KiB", path, max >> 10);
+    *out = s3_file_content(bytes_of(content, (size_t)n));
     out->p = arena_text(&run->arena, *out);
-    free(content);
     if (out->p == NULL)
         return command_fail(run, DFS_ENOMEM, "out of memory");
     if (strlen(out->p) != out->n)

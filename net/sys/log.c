@@ -122,9 +122,16 @@ bool log_every(struct log_gate *gate, uint64_t interval_ms, uint64_t *suppressed
     return true;
 }
 
+static int open_log(const char *path)
+{
+    if (strcmp(path, "-") == 0)
+        return fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+    return open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640);
+}
+
 static int open_as(int *kept, const char *path)
 {
-    int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640);
+    int fd = open_log(path);
     if (fd == -1)
         return dfs_err_from_errno(errno);
     int current = __atomic_load_n(kept, __ATOMIC_RELAXED);

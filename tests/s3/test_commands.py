@@ -190,7 +190,7 @@ def errors(c):
             ('allow admin exists none', 1, 'always has every right'), ('key new a/b', 2, 'the name of a key'), ('key', 2, 'expected'),
             ('key list -admin', 2, 'apply only to'), ('allow admin exists all', 2, 'one of read'), ('bucket UPPER', 2, 'lowercase'),
             ('bucket -public', 2, 'need the name'), ('bucket exists -quota=lots', 2, 'must be a size'), ('buckets', 2, 's3 bucket'),
-            ('bucket list', 2, 'give no name'), ('allow admin s3://missing read', 1, "there is no bucket 'missing'"),
+            ('bucket list -public', 2, 's3://list'), ('allow admin s3://missing read', 1, "there is no bucket 'missing'"),
             ('allow admin exists/a read', 2, 'policy'), ('bucket remove missing', 1, "there is no bucket 'missing'"),
             ('bucket remove exists -public', 2, 'do not apply'), ('bucket drop exists', 2, 'remove BUCKET')):
         got = server.command('s3', *words.split())
