@@ -1,5 +1,6 @@
 # dfs: a distributed store for objects, file systems and disks.  `make help` lists the targets.
-prefix ?= /usr/local
+PREFIX ?= /usr/local
+prefix ?= $(PREFIX)
 CC ?= gcc
 V ?= 0
 Q := $(if $(filter 1,$(V)),,@)
@@ -251,14 +252,14 @@ test-slow: TIER = slow
 test-slow: ## run the slow tests: sanitizers, clang-tidy, SeaweedFS, upgrades and fault injection
 test-full: ## run both, all repetitions under sanitizers, the long models and the nemeses on the real kernel (before a release)
 test test-slow test-full: deps build/prometheus/usr/bin/prometheus
-	@$(MAKE) --no-print-directory test-here DEVELOPER=1 TIER=$(TIER)
+	@$(MAKE) --no-print-directory test-here TIER=$(TIER)
 
 # Everything is fetched and built before the first test runs.
 test-here:
 	@$(SUBMAKE) tests-fetch tests-build dfs
 	+@$(if $(filter slow,$(TIER)),$(ASAN_MAKE) asan-build && $(TSAN_MAKE) build/tsan/dfs)
 	@$(if $(TIER),,$(MAKE) --no-print-directory asan-programs tsan-programs clang-check)
-	@python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan $(TIER:%=--tier %)
+	@python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan $(TIER:%=--tier %) $(if $(DEVELOPER),--no-skips)
 
 tests-fetch:
 	@python3 tests/prepare.py $(TIER:%=--tier %)

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Runs the test suite and ends with one line: N passed, N failed, N skipped.
 
-usage: run.py [--build DIR] [--tier quick|slow] [--only WORD[,WORD ...]] [--list] [--asan DIR] [--tsan DIR]
+usage: run.py [--build DIR] [--tier quick|slow] [--only WORD[,WORD ...]] [--list] [--asan DIR] [--tsan DIR] [--no-skips]
 
 Every step is a command with a time limit.  Its output goes to <build>/test-logs/NAME.log.  The end of a failed step's output is shown,
 and the failures are repeated at the end of the run.  A step counts as the number of checks that it reports ("N passed, N failed", or
-cmocka's last line), or else as one.  Several steps run at a time, each with its own directories and ports, because most of them wait
+cmocka's last line).  A test script that reports none has failed, and any other such step counts as one.
+Several steps run at a time, each with its own directories and ports, because most of them wait
 for a disk, a timer or a server more than they compute.  Those that only compute, such as simulated scripts, use the remaining time of the
 processors at a lower priority.  No step may depend on the speed of the machine, and none is retried.
 The Makefile builds and fetches everything first.
@@ -30,6 +31,7 @@ COUNT = re.compile(r'^(?:\w+: )?(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$'
 CMOCKA_OK = re.compile(r'^\[  PASSED  \] (\d+) test', re.M)
 CMOCKA_BAD = re.compile(r'^\[  FAILED  \] .*?(\d+) test', re.M)
 CMOCKA_SKIP = re.compile(r'^\[  SKIPPED \] .*?(\d+) test', re.M)
+SKIPPED = re.compile(r'^(?:SKIP |\[  SKIPPED \] (?=\w+$))(.*)', re.M)
 LANES_ALWAYS = min(2, os.cpu_count() or 1) + 1
 LANES = 6  # while the processors have time; kit/system.py has ports for so many
 COMPUTING_NICE = 5
@@ -52,7 +54,7 @@ FRAME = re.compile(r' *File ".*?([^/]+)", line (\d+)')
 SLOWEST = 10
 
 
-def counts(text, status):
+def counts(step, text, status):
     """(passed, failed, skipped) of a step by its own words; a bad exit status is at least one failure."""
     passed = failed = skipped = 0
     for m in COUNT.finditer(text):
@@ -66,7 +68,8 @@ def counts(text, status):
     if status != 0 and failed == 0:
         failed = 1
     if passed + failed + skipped == 0:
-        passed = 1
+        is_test = os.path.basename(step.name).startswith('test_')
+        return (0, 1, 0) if is_test else (1, 0, 0)
     return passed, failed, skipped
 
 
@@ -160,6 +163,7 @@ class Report:
 
     def __init__(self, logs):
         self.logs, self.total, self.failures, self.times = logs, [0, 0, 0], {}, []
+        self.skips = set()
 
     def log_of(self, step):
         return os.path.join(self.logs, step.name.replace('/', '.') + '.log')
@@ -167,8 +171,9 @@ class Report:
     def add(self, step, outcome):
         status, text, seconds, cpu_s = outcome
         self.times.append((seconds, cpu_s, step.name))
-        n = counts(text, status)
+        n = counts(step, text, status)
         self.total = [x + y for x, y in zip(self.total, n)]
+        self.skips |= {f'{step.name}: {why}' for why in SKIPPED.findall(text)}
         good = status == 0 and n[1] == 0
         print(f"{'ok  ' if good else 'FAIL'} {step.name}: {n[0]} of {sum(n)} in {seconds:.1f} s, {cpu_s:.1f} s of CPU", flush=True)
         if not good:
@@ -181,6 +186,10 @@ class Report:
             print('all steps together took {:.0f} s and {:.0f} s of CPU; the slowest:'.format(*map(sum, list(zip(*self.times))[:2])))
             for seconds, _, name in sorted(self.times, reverse=True)[:SLOWEST]:
                 print(f'{seconds:8.1f} s  {name}')
+
+    def print_skips(self):
+        for line in sorted(self.skips):
+            print(f'skipped: {line}')
 
     def print_failures(self):
         for name, lines in self.failures.items():
@@ -228,6 +237,7 @@ def main():
     a.add_argument('--tier', choices=['quick', 'slow'], help='only the steps of that tier')
     a.add_argument('--only', default='')
     a.add_argument('--list', action='store_true')
+    a.add_argument('--no-skips', action='store_true', help='fail if this machine cannot run a test')
     o = a.parse_args()
     todo = [s for s in steps.all_steps(ROOT, o.build, o.asan, o.tsan) if o.tier in (None, s.tier)]
     words = [w for w in o.only.split(',') if w]
@@ -243,13 +253,14 @@ def main():
     report = Report(logs)
     report.run_all(todo)
     report.print_slowest()
+    report.print_skips()
     report.print_failures()
     if not todo:
         print('no such step')
         return 2
     passed, failed, skipped = report.total
     print(f'{passed} passed, {failed} failed, {skipped} skipped')
-    return 1 if failed or report.failures else 0
+    return 1 if failed or report.failures or (o.no_skips and skipped) else 0
 
 
 if __name__ == '__main__':

@@ -10,7 +10,7 @@ from pathlib import Path
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.node import Server
-from kit.system import free_port, run, temp_dir
+from kit.system import free_port, require_namespaces, run, temp_dir
 
 o = arguments(__doc__)
 TOOLS = (['status'], ['cluster', 'status'], ['upload', 'dfs.ini'], ['node', 'ls'], ['vacuum'], ['nbd', 'ls'], ['backup', 'saved'],
@@ -53,6 +53,7 @@ def tools_find_the_masters(c):
 
 
 def an_unreadable_configuration_is_named(c):
+    require_namespaces()
     directory = node_with('[volume]\nmaster = 127.0.0.1:1\n')
     os.chmod(directory, 0o755)
     os.chmod(directory + '/dfs.ini', 0o600)

@@ -22,7 +22,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.client import ask, form, raw
 from kit.node import Server
-from kit.system import temp_dir
+from kit.system import has_namespaces, temp_dir
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -230,6 +230,9 @@ c.ok('what they asked for is not made', worked() - before - one < 15 * one, (one
 c.equal('SIGTERM ends the server', s.end(), 0)
 
 # A server without the library, which a wrapper hides from it: pages go on to show their images.
+if not has_namespaces():
+    c.skip('without libgd', 'hiding the library needs root')
+    c.done()
 library = re.search(r'libgd\.so\.3 .*=> (\S+)', subprocess.run(['/sbin/ldconfig', '-p'], capture_output=True, text=True).stdout).group(1)
 wrapper = os.path.join(temp_dir(), 'dfs')
 with open(wrapper, 'w') as f:

@@ -20,7 +20,7 @@ import traceback
 
 from kit import simulation
 from kit.process import crashes
-from kit.system import ROOT
+from kit.system import ROOT, Unsupported
 
 
 class Checks:
@@ -69,6 +69,12 @@ class Checks:
             print('\n'.join('    ' + x for x in p.stdout.splitlines() if not x.startswith(('PASS', 'ok')))[-4000:], flush=True)
         return passed, failed
 
+    def skip(self, what, why):
+        """Counts something that this machine cannot run."""
+        with self.lock:
+            self.counts['skipped'] += 1
+            print(f'SKIP {what}: {why}', flush=True)
+
     def skip_all(self, why):
         """Ends the script, because this machine or checkout cannot run it."""
         print(f'SKIP {why}\n0 passed, 0 failed, 1 skipped')
@@ -78,9 +84,14 @@ class Checks:
         """Ends the script with the line that tests/run.py reads."""
         for name, description in crashes():
             self.ok(f'{name} has crashed:', False, description)
+        if os.environ.get('ONLY') and not self.counts['cases']:
+            self.ok('ONLY matches a case', False)
+        if not self.passed + self.failed + self.counts['skipped']:
+            self.ok('the script has a check', False)
         if simulation.ACTIVE:
             simulation.control.sim_end_schedule()
-        print(f'{self.passed} passed, {self.failed} failed')
+        skipped = f", {self.counts['skipped']} skipped" if self.counts['skipped'] else ''
+        print(f'{self.passed} passed, {self.failed} failed{skipped}')
         sys.exit(1 if self.failed else 0)
 
 
@@ -93,8 +104,12 @@ def run_cases(checks, cases, at_once=1):
         name, began = ' '.join([function.__name__, *map(str, more)]), time.monotonic()
         if os.environ.get('ONLY', '') not in name:
             return
+        with checks.lock:
+            checks.counts['cases'] += 1
         try:
             function(checks.named(name), *more)
+        except Unsupported as why:
+            checks.skip(name, why)
         except Exception:
             text = traceback.format_exc()
             checks.ok(name, False, text if len(text) <= 12000 else f'{text[:4000]}\n...\n{text[-8000:]}')

@@ -7,7 +7,7 @@ import pathlib
 import re
 import textwrap
 
-from kit.system import ROOT, run
+from kit.system import ROOT, require_namespaces, run
 from kit.wait import PATIENCE_S
 
 Block = collections.namedtuple('Block', 'heading position line text caption')
@@ -38,6 +38,7 @@ def commands(page, heading, position=0):
 def shell(script, directory):
     """Runs a script in `folder`, which is also first in its PATH, and returns its output.  The script has its own loopback network, so it
     can use the default ports, and no process outlives it.  Needs root."""
+    require_namespaces()
     return run(['unshare', '--net', '--pid', '--kill-child', '--mount-proc', 'bash', '-c',
                 f'ip link set lo up\nPATH=$PWD:$PATH\n{script}\nkill $(jobs -p); wait'], 3 * PATIENCE_S, directory)[1]
 

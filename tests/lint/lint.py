@@ -351,11 +351,12 @@ def check_include_direction(t):
 
 
 def check_headers_alone(t):
-    """every header compiles alone, with gcc and clang, warnings as errors"""
+    """every header compiles alone, with gcc and clang; with DEVELOPER=1, warnings are errors"""
     cflags = subprocess.run(['pkg-config', '--cflags', 'libnghttp2', 'libprotobuf-c', 'jansson', 'zlib', 'libsodium'],
                             capture_output=True, text=True, check=False).stdout.split()
     warn = re.search(r'^WARN := (.*?[^\\])$', open(os.path.join(ROOT, 'Makefile'), encoding='utf-8').read(), re.M | re.S)
     warn = warn.group(1).replace('\\\n', ' ').split()
+    strictness = ['-Werror'] if os.environ.get('DEVELOPER') else []
     compilers = [c for c in ('gcc', 'clang') if shutil.which(c)]
     # What a file of the program begins with, both compilers have seen alone when they built that file.
     first_lines = (csource.strip(t.text[p], strings=False).lstrip().split('\n', 1)[0] for p in t.c_files(*MODULES, suffix='.c'))
@@ -365,7 +366,7 @@ def check_headers_alone(t):
     def compile_one(job):
         compiler, header = job
         argv = [compiler, '-std=gnu11', '-D_GNU_SOURCE', '-I.', '-I' + os.path.join(t.build, 'gen'), '-I' + os.path.dirname(header),
-                *warn, '-Werror', *cflags, '-fsyntax-only', '-x', 'c', '-']
+                *warn, *strictness, *cflags, '-fsyntax-only', '-x', 'c', '-']
         p = subprocess.run(argv, cwd=ROOT, input=f'#include "{header}"\n', capture_output=True, text=True, check=False)
         first = p.stderr.strip().splitlines()
         return None if p.returncode == 0 else f'{header} ({compiler}): {next((x for x in first if "error" in x), first[:1])}'

@@ -22,7 +22,7 @@ from kit.grpc_client import MASTER, Code, Peer, message
 from kit.keys import Keys, keys_in, proof, write_private
 from kit.node import Master, Server
 from kit.process import Process
-from kit.system import ROOT, free_port, run, temp_dir
+from kit.system import ROOT, free_port, require_namespaces, run, temp_dir
 from kit.tls import Site
 from kit.wait import PATIENCE_S, wait_for
 
@@ -227,6 +227,7 @@ def passed_on_assigns(c):
 
 def warnings(c):
     """Servers that listen at every address do so in a network of their own."""
+    require_namespaces()
     for options, want in (([], ''), (['-ip.bind=0.0.0.0'], 'no cluster key'), (['-ip.bind=0.0.0.0', k.option], 'gets tokens'),
                           (['-ip.bind=0.0.0.0', k.option, '-whiteList=127.0.0.1'], ''),
                           (['-ip.bind=0.0.0.0', '-ip.bind.cluster=127.0.0.1', '-volume=false'], 'drop collections')):

@@ -10,10 +10,12 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.keys import write_private
 from kit.manual import commands, shell, wait_until_ready
-from kit.system import temp_dir
+from kit.system import has_namespaces, temp_dir
 
 o = arguments(__doc__)
 c = Checks()
+if not has_namespaces():
+    c.skip_all('a network of its own needs root')
 directory = temp_dir()
 os.symlink(o.dfs, directory + '/dfs')
 

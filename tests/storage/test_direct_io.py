@@ -20,7 +20,7 @@ from kit.client import ask, get_json, volumes_of
 from kit.cluster import ReplicaCluster
 from kit.expected import ExpectedFiles
 from kit.node import Server
-from kit.system import FIXTURES, free_port, run, small_disk, temp_dir, weed_binary
+from kit.system import FIXTURES, Unsupported, free_port, run, small_disk, temp_dir, weed_binary
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -116,14 +116,12 @@ class OneVolume(contextlib.AbstractContextManager):
 
 @contextlib.contextmanager
 def loop_disk(kind, *options):
-    """A directory on a new file system; None where this machine cannot make one."""
+    """A directory on a new file system."""
     image, directory = pathlib.Path(temp_dir(), 'image'), temp_dir()
     image.touch()
     os.truncate(image, 320 * MB)
     if not shutil.which(f'mkfs.{kind}') or run([f'mkfs.{kind}', '-q', *options, image])[0] or run(['mount', '-o', 'loop', image, directory])[0]:
-        print(f'SKIP no {kind} on a loop device')
-        yield None
-        return
+        raise Unsupported(f'it needs root, a loop device and {kind}')
     try:
         yield directory
     finally:
@@ -147,11 +145,9 @@ def this_disk(c):
 
 
 def on_loop_disk(kind, *options):
-    with loop_disk(kind, *options) as disk:
-        if disk:
-            with OneVolume(kind, disk) as v:
-                write_and_kill(v)
-                v.fill_disk()
+    with loop_disk(kind, *options) as disk, OneVolume(kind, disk) as v:
+        write_and_kill(v)
+        v.fill_disk()
 
 
 def xfs(c):
