@@ -42,9 +42,7 @@ FUZZ_SRC := $(wildcard tests/fuzz/fuzz_*.c tests/fuzz/*/fuzz_*.c)
 FUZZ_BIN := $(FUZZ_SRC:%.c=$(B)/%)
 SUPPORT_SRC := $(wildcard tests/support/*.c)
 LIBSUPPORT := $(B)/libsupport.a
-MODEL_BIN := $(addprefix $(B)/tests/model/,bootstrap alone replicas lease journal pins clones tickets moves expiry fs_trash) \
-             $(B)/tests/model/attachment $(B)/tests/model/points \
-             $(addprefix $(B)/tests/model/erasure_,coding holders replicas log trash purge adoption)
+MODEL_BIN := $(patsubst %.c,$(B)/%,$(shell grep -l '^int main' tests/model/*.c))
 TEST_BIN := $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(MODEL_BIN)
 C_SRC := $(SRC) $(wildcard tests/*/*.c tests/unit/*/*.c tests/fuzz/*/*.c)
 

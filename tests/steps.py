@@ -1,6 +1,7 @@
 """The steps of the suite, simplest first, so that the first failure is the one to read."""
 import glob
 import os
+import pathlib
 import re
 
 from kit import simulation
@@ -38,7 +39,7 @@ SANITIZED_SCRIPTS = (
     'asan/http/test_golden', 'asan/storage/test_disk_types', 'asan/masters/test_followers', 'asan/replication/test_writes',
     'asan/repair/test_scrub', 'asan/erasure/test_six_nodes', 'asan/disks/test_gateway', 'asan/s3/test_objects', 'asan/security/test_tls',
     'asan/monitoring/test_metrics', 'asan/admin/test_backup', 'asan/benchmark/test_records', 'asan/seaweedfs/test_volume_grpc',
-    'asan/nemesis/test_masters',
+    'asan/nemesis/test_masters', 'asan/fs/test_posix', 'asan/fs/test_keys', 'asan/mirror/test_points',
     'tsan/storage/test_vacuum_under_load', 'tsan/masters/test_followers', 'tsan/replication/test_early_send', 'tsan/repair/test_scrub',
     'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/s3/test_loops', 'tsan/s3/test_local_reads',
     *('tsan/loops/s3/test_' + x for x in ('objects', 'multipart', 'content_memory', 'sessions', 'events')))
@@ -50,9 +51,9 @@ FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program 
 
 # These take ten seconds of CPU time or more each, which `make test` does not have.
 SLOW_C_TESTS = ('fault/test_crash', 'fault/test_order', 'unit/engine/test_damaged_dat', 'unit/engine/test_volume_load')
-MODELS = {'bootstrap': 'quick', 'alone': 'quick', 'replicas': 'slow', 'lease': 'quick', 'pins': 'quick', 'clones': 'full',
-          'tickets': 'quick', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
-          **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
+# `make test` runs the other models.
+LONG_MODELS = {'replicas': 'slow', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
+               **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
 
 # The directories of the scripts, simplest first.
 SUBJECTS = ('sim', 'http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'erasure', 'disks', 's3', 'fs', 'mirror',
@@ -66,6 +67,11 @@ def binary_steps(root, build, prefix, env, folder):
         name = os.path.relpath(src, os.path.join(root, 'tests'))[:-2]
         out.append(Step(prefix + name, [os.path.join(root, build, 'tests', name)], env, 'slow' if name in SLOW_C_TESTS else 'quick'))
     return out
+
+
+def model_steps(root, build):
+    names = [path.stem for path in sorted(pathlib.Path(root, 'tests/model').glob('*.c')) if '\nint main' in path.read_text()]
+    return [Step('model/' + name, [os.path.join(root, build, 'tests/model', name)], {}, LONG_MODELS.get(name, 'quick'), True) for name in names]
 
 
 def fuzz_steps(root, build, prefix, env):
@@ -130,7 +136,7 @@ def all_steps(root, build, asan, tsan):
     s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')], tier='slow', only_computes=True)]
     s += [Step('lint/clang-tidy', ['make', '--no-print-directory', 'tidy-quick'], {'MAKEFLAGS': ''}, 'slow', True)]
     s += binary_steps(root, build, '', {}, 'unit')
-    s += [Step('model/' + name, [os.path.join(root, build, 'tests/model', name)], {}, tier, True) for name, tier in MODELS.items()]
+    s += model_steps(root, build)
     s += fuzz_steps(root, build, '', {})
     s += binary_steps(root, build, '', {}, 'fault')
     s += integration_steps(root, dfs, '', {}, 'full')

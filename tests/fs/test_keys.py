@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Mounts that have only the key of one file system, in a cluster with a cluster key, tokens, an allowlist and mutual TLS."""
+"""Mounts that have only the key of one file system, in a cluster with a cluster key, tokens, an allowlist and mutual TLS.
+scale: asan"""
 import concurrent.futures
 import contextlib
 import errno
