@@ -125,6 +125,8 @@ struct map_events {
 /* Takes the map's journal and recovers it.  Returns 0 if closed() will be called in the end; DFS_ENOMEM, DFS_EINVAL. */
 int map_open(const struct journal_client *client, const struct journal_open_options *options, struct map_cache *cache,
              const struct map_events *events, void *arg, struct map **out);
+/* Keeps idle sessions for 30 days instead of an hour, for senders that repeat a change throughout an outage. */
+void map_keep_sessions(struct map *m);
 /* Completes the transactions that have started, and releases the journal.  Allowed in every state. */
 void map_close(struct map *m);
 /* Stops at once, as a crash would.  Allowed in every state. */

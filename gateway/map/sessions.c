@@ -13,6 +13,9 @@
 #define TOUCH_S 300u /* the stored time of a session's last use may be older by this much */
 #define SESSIONS_PER_EXPIRY 16u
 
+#define KEPT_IDLE_S       (30u * 86400u)
+#define KEPT_SESSIONS_MAX 16384u /* further ones end after IDLE_S */
+
 enum { SESSION_KEY_BYTES = 10, SLOT_KEY_BYTES = 12, OUTCOME_HEADER_BYTES = 12 };
 
 static struct bytes session_key(char out[SESSION_KEY_BYTES], uint64_t session)
@@ -147,16 +150,25 @@ static int delete_slots(struct map_txn *t, uint64_t session)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+void map_keep_sessions(struct map *m)
+{
+    m->keeps_sessions = true;
+}
+
 int lsm_sessions_expire(struct map_txn *t, bool *has_more)
 {
     struct map_cursor *c;
     struct bytes key, row;
-    uint32_t count = 0;
+    uint32_t count = 0, kept = 0;
     int rc = lsm_scan(t, BYTES_LIT("\0s"), BYTES_LIT("\0t"), &c);
 
     while (rc == 0 && count < SESSIONS_PER_EXPIRY && (rc = map_next(c, &key, &row)) == 0) {
         if (key.n != SESSION_KEY_BYTES || idle_s(t, row) < IDLE_S + TOUCH_S)
             continue;
+        if (t->map->keeps_sessions && kept < KEPT_SESSIONS_MAX && idle_s(t, row) < KEPT_IDLE_S) {
+            kept++;
+            continue;
+        }
         lsm_delete(t, key);
         rc = delete_slots(t, be64_get(key.p + 2));
         count++;

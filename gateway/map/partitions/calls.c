@@ -24,6 +24,8 @@
 #define SPARES_MAX 1024u
 #define KEY_REMOVED             "the key has been removed"
 
+#define KEPT_SESSION_IDLE_MS (24u * 3600000u) /* instead of SESSION_IDLE_MS; see map_keep_sessions() */
+
 struct partition_exchange {
     struct partition *part;
     struct partition_call *call; /* NULL once the call has ended while the local map still has it */
@@ -90,8 +92,9 @@ static void recycle(struct partition_exchange *x)
 static bool has_session(struct partition *part)
 {
     struct calls *c = &part->calls;
+    uint32_t idle_ms = partitions_kind(part->set) == JOURNAL_KIND_FS ? KEPT_SESSION_IDLE_MS : SESSION_IDLE_MS;
 
-    if (partition_now_ms(part) >= c->session_used_ms + clock_interval_ms(SESSION_IDLE_MS))
+    if (partition_now_ms(part) >= c->session_used_ms + clock_interval_ms(idle_ms))
         c->session = 0;
     return c->session != 0;
 }

@@ -203,6 +203,8 @@ static void take(struct partition *part, uint64_t id)
                       &part->map);
 
     if (rc == 0) {
+        if (partitions_kind(p) == JOURNAL_KIND_FS)
+            map_keep_sessions(part->map);
         part->tenure = TENURE_OPENING;
         partition_set_trouble(part, "this gateway is still taking it over; see `dfs status`");
     } else {

@@ -328,6 +328,23 @@ static void an_idle_session_ends(void **state)
     assert_int_equal(idle.attempts, 0);
 }
 
+static void a_kept_session_ends_after_30_days(void **state)
+{
+    struct call idle = {.call.ticket = {.session = open_session(holder.map), .counter = 1}, .run = take_unique};
+    int count;
+
+    (void)state;
+    map_keep_sessions(holder.map);
+    assert_int_equal(complete(holder.map, &idle), 0);
+    for (int days = 7; days <= 35; days += 7) {
+        skipped_ms += 7 * 86400000ull;
+        assert_int_equal(transact(holder.map, count_own_keys, &count), 0);
+        RUN_UNTIL(!holder.map->expiry.is_running);
+        assert_int_equal(complete(holder.map, &idle), days < 30 ? 0 : DFS_ECHANGED);
+        assert_int_equal(idle.attempts, 0);
+    }
+}
+
 /* ---- retirements and pins ---- */
 
 static struct fid new_object(void)
@@ -824,6 +841,7 @@ int main(void)
         TEST(the_limits_hold_exactly),
         TEST(a_ticket_takes_effect_once),
         TEST(an_idle_session_ends),
+        TEST(a_kept_session_ends_after_30_days),
         TEST(a_pin_keeps_its_tables_and_the_needles_of_its_rows),
         TEST(many_retirements_leave_the_root_small),
         TEST(slow_deletes_delay_no_handover_and_leave_the_root_small),
