@@ -19,6 +19,7 @@ void fs_holder_release(struct fs_holder *h)
 {
     sweep_free(h->sweep);
     fs_feed_release(&h->feed);
+    fs_lock_queue_release(&h->lock_queue);
     fs_hearing_release(&h->hearing);
 }
 

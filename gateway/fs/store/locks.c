@@ -1,15 +1,25 @@
-/* Finds conflicts between locks, and splits and joins the ranges of an owner. */
+/* Finds conflicts between locks, decides whose turn it is, and splits and joins the ranges of an owner. */
 #include "gateway/fs/store/locks.h"
 
 #include "gateway/fs/store/clients.h"
+#include "net/sys/clock.h"
 
 #define SQLITE_WAL_USER_BYTE 128u
 
-/* What the locks of an inode mean for a wanted one. */
+struct client_locks {
+    struct fs_locks locks;
+    struct client_locks *next;
+};
+
+/* The locks of an inode. */
 struct survey {
+    struct fs_node *node;
+    struct client_locks *clients;
     Fs__LockRow *own; /* the row of the call's client, or NULL */
     size_t count;     /* of all ranges */
 };
+
+/* ---- conflicts ---- */
 
 static bool overlap(const Fs__Lock *a, const Fs__Lock *b)
 {
@@ -21,81 +31,168 @@ static bool have_same_owner(const Fs__Lock *a, const Fs__Lock *b)
     return a->is_flock == b->is_flock && a->owner == b->owner;
 }
 
-static Fs__Lock *find_conflict(const Fs__LockRow *row, bool is_own, const Fs__Lock *wanted)
+static bool has_owner(const Fs__LockRow *row, const Fs__Lock *lock)
 {
-    for (size_t i = 0; i < row->n_locks && wanted->type != FS__LOCK_TYPE__UNLOCKED; i++) {
-        Fs__Lock *held = row->locks[i];
-
-        if (held->is_flock == wanted->is_flock && !(is_own && held->owner == wanted->owner) && overlap(held, wanted) &&
-            (held->type == FS__LOCK_TYPE__EXCLUSIVE || wanted->type == FS__LOCK_TYPE__EXCLUSIVE))
-            return held;
-    }
-    return NULL;
-}
-
-/* Sets the result's conflict, unless that client is gone or silent.  A change removes a silent one; that is discarded if it then
- * finds another conflict. */
-static int judge(struct fs_txn *t, const struct fs_locks *locks, const Fs__Lock *wanted)
-{
-    Fs__Lock *conflict = find_conflict(locks->row, locks->client == t->client, wanted);
-    int rc = conflict != NULL ? fs_client_find(t, locks->client) : 0;
-
-    if (conflict == NULL || rc != 0)
-        return rc == FS_CLIENT_EXPIRED ? 0 : rc;
-    if (fs_client_is_silent(t, locks->client))
-        return fs_call_changes(t->call) ? fs_client_remove(t, locks->client) : 0;
-    conflict->client = locks->client;
-    t->result.conflict = conflict;
-    return 0;
+    for (size_t i = 0; row != NULL && i < row->n_locks; i++)
+        if (have_same_owner(row->locks[i], lock))
+            return true;
+    return false;
 }
 
 /* Each user of a database in WAL mode holds a shared lock on one byte of the file that they all map.  That mapping is not coherent
  * between mounts, so they must exclude each other. */
 static bool is_for_one_mount(const struct fs_node *n, const Fs__Lock *lock)
 {
-    return lock->type == FS__LOCK_TYPE__SHARED && lock->first == SQLITE_WAL_USER_BYTE && lock->last == SQLITE_WAL_USER_BYTE &&
+    return lock->first == SQLITE_WAL_USER_BYTE && lock->last == SQLITE_WAL_USER_BYTE &&
            fs_name_ends_with(fs_bytes(n->row->name), "-shm");
 }
 
-/* It stops at the first conflict. */
-static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct survey *out)
+static bool conflicts(const struct survey *s, const Fs__Lock *wanted, const Fs__Lock *other, bool is_same_client)
 {
+    if (wanted->type == FS__LOCK_TYPE__UNLOCKED || wanted->is_flock != other->is_flock || !overlap(wanted, other))
+        return false;
+    if (is_same_client && wanted->owner == other->owner)
+        return false;
+    if (wanted->type == FS__LOCK_TYPE__EXCLUSIVE || other->type == FS__LOCK_TYPE__EXCLUSIVE)
+        return true;
+    return !is_same_client && is_for_one_mount(s->node, wanted);
+}
+
+static Fs__Lock *conflict_in_row(const struct survey *s, const struct fs_locks *locks, uint64_t client, const Fs__Lock *wanted)
+{
+    for (size_t i = 0; i < locks->row->n_locks; i++)
+        if (conflicts(s, wanted, locks->row->locks[i], locks->client == client))
+            return locks->row->locks[i];
+    return NULL;
+}
+
+/* Sets *out to a held lock that is in the way, or to NULL.  Those of a client that is gone or silent do not count.  With `evicts`
+ * a silent one is removed; that is discarded if the call is then rejected. */
+static int find_conflict(struct fs_txn *t, const struct survey *s, uint64_t client, const Fs__Lock *wanted, bool evicts,
+                         Fs__Lock **out)
+{
+    *out = NULL;
+    for (const struct client_locks *c = s->clients; c != NULL; c = c->next) {
+        Fs__Lock *conflict = conflict_in_row(s, &c->locks, client, wanted);
+
+        if (conflict == NULL)
+            continue;
+        int rc = fs_client_find(t, c->locks.client);
+        if (rc == 0 && !fs_client_is_silent(t, c->locks.client)) {
+            conflict->client = c->locks.client;
+            *out = conflict;
+            return 0;
+        }
+        if (rc == 0 && evicts)
+            rc = fs_client_remove(t, c->locks.client);
+        if (rc != 0 && rc != FS_CLIENT_EXPIRED)
+            return rc;
+    }
+    return 0;
+}
+
+static int load_locks(struct fs_txn *t, uint64_t inode, struct survey *s)
+{
+    struct client_locks **end = &s->clients;
     struct row_key k;
-    struct fs_node *n = NULL;
     struct map_cursor *cursor;
     struct bytes key, value;
+    int rc = txn_scan(&t->rows, row_of_number(&k, FS_ROW_LOCKS, inode), &cursor);
 
+    if (rc != 0)
+        return rc;
+    for (;;) {
+        rc = map_next(cursor, &key, &value);
+        if (rc != 0)
+            return rc == DFS_ENOTFOUND ? 0 : rc;
+        struct client_locks *c = arena_alloc(&t->arena, sizeof *c);
+        if (c == NULL)
+            return DFS_ENOMEM;
+        rc = fs_locks_decode(&t->arena, key, value, &c->locks);
+        if (rc != 0)
+            return rc;
+        if (c->locks.client == t->client)
+            s->own = c->locks.row;
+        s->count += c->locks.row->n_locks;
+        c->next = NULL;
+        *end = c;
+        end = &c->next;
+    }
+}
+
+/* Validates the wanted lock, reads the inode's locks, and sets the result's conflict. */
+static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct survey *out)
+{
     if (wanted != NULL && wanted->is_flock) {
         wanted->first = 0;
         wanted->last = INT64_MAX;
     }
     if (wanted == NULL || wanted->first > wanted->last || wanted->last > INT64_MAX)
         return EINVAL;
-    int rc = fs_txn_defer(t, fs_node_load(t, inode, &n));
-    if (rc != 0 || t->holder->is_snapshot)
+    int rc = fs_node_load(t, inode, &out->node);
+    if (t->holder->is_snapshot)
         return rc;
-    Fs__Lock for_others = *wanted;
-    if (n != NULL && is_for_one_mount(n, wanted))
-        for_others.type = FS__LOCK_TYPE__EXCLUSIVE;
-    rc = txn_scan(&t->rows, row_of_number(&k, FS_ROW_LOCKS, inode), &cursor);
-    while (rc == 0 && t->result.conflict == NULL && (rc = map_next(cursor, &key, &value)) == 0) {
-        struct fs_locks locks;
-
-        if ((rc = fs_locks_decode(&t->arena, key, value, &locks)) != 0)
-            return rc;
-        if (locks.client == t->client)
-            out->own = locks.row;
-        out->count += locks.row->n_locks;
-        rc = judge(t, &locks, locks.client == t->client ? wanted : &for_others);
-    }
-    return rc == DFS_ENOTFOUND ? 0 : rc;
+    rc = fs_both(rc, load_locks(t, inode, out));
+    if (rc != 0)
+        return rc;
+    return find_conflict(t, out, t->client, wanted, fs_call_changes(t->call), &t->result.conflict);
 }
+
+/* ---- the order of waiters ---- */
+
+/* Queues the call's waiter, if it has one, and sets the result's conflict if it is the turn of an earlier one. */
+static int check_turn(struct fs_txn *t, const struct survey *s, const Fs__Lock *wanted, const Fs__Waiter *waiter)
+{
+    struct fs_lock_queue *q = &t->holder->lock_queue;
+    struct fs_waiter *own = NULL;
+    Fs__Lock *blocked = NULL;
+
+    if (wanted->type == FS__LOCK_TYPE__UNLOCKED)
+        return 0;
+    fs_lock_queue_expire(q);
+    if (waiter != NULL)
+        own = fs_lock_queue_enter(q, t->client, waiter, s->node->id, wanted);
+    for (uint32_t i = 0; i < q->count && &q->waiters[i] != own; i++) {
+        struct fs_waiter *earlier = &q->waiters[i];
+        Fs__Lock *obstacle;
+
+        if (earlier->inode != s->node->id || !conflicts(s, wanted, &earlier->lock, earlier->client == t->client))
+            continue;
+        t->result.remaining++;
+        if (t->result.conflict != NULL)
+            continue;
+        int rc = find_conflict(t, s, earlier->client, &earlier->lock, false, &obstacle);
+        if (rc != 0)
+            return rc;
+        if (obstacle == NULL)
+            t->result.conflict = &earlier->lock;
+        else
+            blocked = &earlier->lock;
+    }
+    if (own == NULL)
+        return 0;
+    if (t->result.conflict != NULL)
+        own->blocked_ms = clock_mono_ms();
+    else if (!has_owner(s->own, wanted) && clock_mono_ms() - own->blocked_ms < FS_WAITER_YIELD_MS)
+        t->result.conflict = blocked;
+    return 0;
+}
+
+/* ---- calls ---- */
 
 int fs_serve_test_lock(struct fs_txn *t)
 {
+    const Fs__TestLock *test = t->call->test_lock;
     struct survey s = {0};
 
-    return survey(t, t->call->test_lock->inode, t->call->test_lock->lock, &s);
+    if (test->waiter != NULL && test->waiter->gives_up) {
+        fs_lock_queue_leave(&t->holder->lock_queue, t->client, test->waiter->id);
+        return 0;
+    }
+    int rc = survey(t, test->inode, test->lock, &s);
+    if (rc != 0 || test->waiter == NULL || t->client == 0)
+        return rc;
+    return check_turn(t, &s, test->lock, test->waiter);
 }
 
 /* Adds a part of a lock to the row. */
@@ -133,7 +230,9 @@ static int apply(struct fs_txn *t, const Fs__LockRow *old, const Fs__Lock *wante
             rc = txn_append(&t->rows, &row->locks, &row->n_locks, held);
         }
     }
-    return rc == 0 && wanted->type != FS__LOCK_TYPE__UNLOCKED ? keep(t, row, wanted, first, last) : rc;
+    if (rc != 0 || wanted->type == FS__LOCK_TYPE__UNLOCKED)
+        return rc;
+    return keep(t, row, wanted, first, last);
 }
 
 int fs_serve_set_lock(struct fs_txn *t)
@@ -142,17 +241,25 @@ int fs_serve_set_lock(struct fs_txn *t)
     Fs__LockRow row = FS__LOCK_ROW__INIT;
     struct survey s = {0};
     struct row_key k, index;
-    int rc = t->client != 0 ? survey(t, set->inode, set->lock, &s) : EINVAL;
 
-    if (rc != 0 || t->result.conflict != NULL)
-        return rc != 0 ? rc : EAGAIN;
-    if ((rc = apply(t, s.own, set->lock, &row)) != 0)
+    if (t->client == 0)
+        return EINVAL;
+    int rc = survey(t, set->inode, set->lock, &s);
+    if (rc == 0)
+        rc = check_turn(t, &s, set->lock, set->waiter);
+    if (rc != 0)
+        return rc;
+    if (t->result.conflict != NULL)
+        return EAGAIN;
+    if (set->waiter != NULL)
+        fs_lock_queue_leave(&t->holder->lock_queue, t->client, set->waiter->id);
+    rc = apply(t, s.own, set->lock, &row);
+    if (rc != 0)
         return rc;
     size_t before = s.own != NULL ? s.own->n_locks : 0;
     if (row.n_locks > before && s.count - before + row.n_locks > FS_LOCKS_MAX)
         return ENOLCK;
-    for (size_t i = 0; i < row.n_locks; i++)
-        t->result.has_more |= have_same_owner(row.locks[i], set->lock);
+    t->result.has_more = has_owner(&row, set->lock);
 
     struct bytes key = row_of_pair(&k, FS_ROW_LOCKS, set->inode, t->client);
     struct bytes index_key = row_of_pair(&index, FS_ROW_LOCK_INDEX, t->client, set->inode);
@@ -162,5 +269,7 @@ int fs_serve_set_lock(struct fs_txn *t)
         map_delete(t->rows.map, index_key);
         map_delete(t->rows.map, key);
     }
-    return row.n_locks != 0 ? txn_put(&t->rows, key, &row.base) : 0;
+    if (row.n_locks == 0)
+        return 0;
+    return txn_put(&t->rows, key, &row.base);
 }

@@ -4,6 +4,10 @@
 
 #include "gateway/fs/store/txn.h"
 
+/* For so long a waiter leaves a free lock alone because of an earlier waiter that is still blocked.  Without a limit the order could
+ * cause a deadlock, because the owner that blocks the earlier one may be waiting for the later one. */
+#define FS_WAITER_YIELD_MS 2000u
+
 /* The calls of net/pb/fs.proto. */
 int fs_serve_test_lock(struct fs_txn *t);
 int fs_serve_set_lock(struct fs_txn *t);

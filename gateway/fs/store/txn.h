@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "gateway/fs/store/feed.h"
+#include "gateway/fs/store/lock_queue.h"
 #include "gateway/fs/store/rows.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/service/readers.h"
@@ -37,6 +38,7 @@ struct fs_holder {
     struct map *map;
     struct sweep *sweep;
     struct fs_feed feed;
+    struct fs_lock_queue lock_queue;
     struct fs_hearing hearing;
     uint64_t reserve_bytes;  /* of the rows that deletions have added since the store became full */
     struct fs_report report; /* of the last pass of FS_JOB_CLIENTS */

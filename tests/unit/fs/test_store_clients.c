@@ -2,6 +2,7 @@
 #include "tests/unit/bench/unit.h"
 
 #include "gateway/fs/store/clients.h"
+#include "gateway/fs/store/locks.h"
 #include "tests/support/fs_store_rig.h"
 
 static uint64_t first, second, file;
@@ -234,6 +235,84 @@ static void a_reader_that_is_far_behind_is_reset(void **state)
     assert_true(poll_as(first)->feed->is_reset);
 }
 
+/* ---- the order of waiters ----
+ * The owners belong to the two clients in turn, and each has its number as the id of its waiter. */
+
+#define UNLOCKED  FS__LOCK_TYPE__UNLOCKED
+#define SHARED    FS__LOCK_TYPE__SHARED
+#define EXCLUSIVE FS__LOCK_TYPE__EXCLUSIVE
+
+static uint32_t set_flock(uint64_t owner, Fs__LockType type, Fs__Waiter *waiter)
+{
+    Fs__Lock *lock = FS_MESSAGE(Lock, lock, .type = type, .is_flock = true, .owner = owner);
+
+    rig.client = owner % 2 != 0 ? first : second;
+    return RIG_CALL(SET_LOCK, SetLock, set_lock, .inode = file, .lock = lock, .waiter = waiter)->error;
+}
+
+static uint32_t wait_for_flock(uint64_t owner, Fs__LockType type, uint32_t waited_ms)
+{
+    return set_flock(owner, type, FS_MESSAGE(Waiter, waiter, .id = owner, .waited_ms = waited_ms));
+}
+
+static void waiters_are_served_in_the_order_in_which_they_began(void **state)
+{
+    (void)state;
+    assert_int_equal(wait_for_flock(1, EXCLUSIVE, 0), 0);
+    assert_int_equal(wait_for_flock(3, EXCLUSIVE, 0), EAGAIN);
+    assert_int_equal(wait_for_flock(4, EXCLUSIVE, 0), EAGAIN);
+    assert_int_equal(wait_for_flock(2, EXCLUSIVE, UINT32_MAX), EAGAIN); /* it has waited at an earlier holder */
+    for (uint64_t next = 2; next <= 4; next++) {
+        assert_int_equal(set_flock(next - 1, UNLOCKED, NULL), 0);
+        assert_int_equal(set_flock(1, SHARED, NULL), EAGAIN);
+        for (uint64_t later = next + 1; later <= 4; later++)
+            assert_int_equal(wait_for_flock(later, EXCLUSIVE, 0), EAGAIN);
+        assert_int_equal(wait_for_flock(next, EXCLUSIVE, 0), 0);
+    }
+    assert_int_equal(rig.holder.lock_queue.count, 0);
+}
+
+static void a_waiter_that_gives_up_or_falls_silent_loses_its_turn(void **state)
+{
+    (void)state;
+    assert_int_equal(set_flock(1, EXCLUSIVE, NULL), 0);
+    assert_int_equal(wait_for_flock(2, EXCLUSIVE, 0), EAGAIN);
+    RIG_CALL(TEST_LOCK, TestLock, test_lock, .waiter = FS_MESSAGE(Waiter, waiter, .id = 2, .gives_up = true));
+    assert_int_equal(set_flock(1, UNLOCKED, NULL), 0);
+    assert_int_equal(set_flock(1, EXCLUSIVE, NULL), 0);
+
+    assert_int_equal(wait_for_flock(2, EXCLUSIVE, 0), EAGAIN);
+    assert_int_equal(set_flock(1, UNLOCKED, NULL), 0);
+    pass_time(FS_WAITER_SILENT_MS - 1);
+    assert_int_equal(set_flock(1, EXCLUSIVE, NULL), EAGAIN);
+    pass_time(1);
+    assert_int_equal(set_flock(1, EXCLUSIVE, NULL), 0);
+}
+
+static void a_reader_yields_to_a_blocked_writer_for_a_limited_time(void **state)
+{
+    (void)state;
+    assert_int_equal(set_flock(1, SHARED, NULL), 0);
+    for (uint32_t ms = 0; ms < FS_WAITER_YIELD_MS; ms += 100) {
+        assert_int_equal(wait_for_flock(2, EXCLUSIVE, ms), EAGAIN);
+        assert_int_equal(wait_for_flock(3, SHARED, ms), EAGAIN);
+        assert_int_equal(wait_for_flock(1, EXCLUSIVE, 0), 0); /* an owner converts its lock at once */
+        assert_int_equal(wait_for_flock(1, SHARED, 0), 0);
+        pass_time(100);
+    }
+    assert_int_equal(wait_for_flock(3, SHARED, FS_WAITER_YIELD_MS), 0);
+    assert_int_equal(set_flock(4, SHARED, NULL), 0);
+}
+
+static void the_number_of_queued_waiters_is_limited(void **state)
+{
+    (void)state;
+    assert_int_equal(set_flock(0, EXCLUSIVE, NULL), 0);
+    for (uint64_t owner = 1; owner <= FS_WAITERS_MAX + 1; owner++)
+        assert_int_equal(wait_for_flock(owner, EXCLUSIVE, 0), EAGAIN);
+    assert_int_equal(rig.holder.lock_queue.count, FS_WAITERS_MAX);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -245,6 +324,10 @@ int main(void)
         TEST(a_takeover_and_a_stall_begin_the_times_again),
         TEST(leaving_and_eviction_release_locks),
         TEST(ranges_are_joined_and_limited),
+        TEST(waiters_are_served_in_the_order_in_which_they_began),
+        TEST(a_waiter_that_gives_up_or_falls_silent_loses_its_turn),
+        TEST(a_reader_yields_to_a_blocked_writer_for_a_limited_time),
+        TEST(the_number_of_queued_waiters_is_limited),
         TEST(the_number_of_clients_is_limited),
         TEST(a_client_that_has_left_takes_no_memory),
         TEST(the_feed_has_the_changes_of_others),
