@@ -15,6 +15,7 @@
 #include "cli/fs/mount_source.h"
 #include "cli/notify.h"
 #include "conf/security.h"
+#include "gateway/fs/fuse/callers.h"
 #include "gateway/fs/fuse/credentials.h"
 #include "gateway/fs/fuse/flags.h"
 #include "gateway/fs/fuse/fuse_server.h"
@@ -184,6 +185,7 @@ static int start_core(struct mount_command *c)
         .is_read_only = (c->flags & MOUNT_READ_ONLY) != 0,
         .buffer_bytes = o->buffer_bytes,
         .inspect_caller = credentials_inspect,
+        .callers = &fuse_callers,
         .invalidate = fuse_server_invalidate,
         .arg = c->server,
     };

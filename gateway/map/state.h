@@ -120,7 +120,7 @@ struct map {
     const struct map_events *events;
     void *arg;
     bool has_opened;
-    bool keeps_sessions; /* see map_keep_sessions() */
+    bool keeps_sessions;     /* see map_keep_sessions() */
     struct journal *journal; /* NULL for a checkpoint that is only read */
     struct map_cache *cache;
     struct loop *loop;

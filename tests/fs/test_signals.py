@@ -16,45 +16,13 @@ from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.fs.mounts import Mount, error_of, isolate, kernels_size, mounted, opened, processes_of
 from kit.fs.servers import FsGateway
-from kit.process import Process
-from kit.system import run, temp_dir
+from kit.fs.users import User, frozen, has_ended
+from kit.system import run
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
-# A user catches SIGUSR1 without SA_RESTART.  `libc` does not repeat a call after EINTR.
-USER = '''import ctypes, fcntl, os, signal, sys
-libc, path = ctypes.CDLL(None, use_errno=True), os.fsencode(sys.argv[1])
-signal.signal(signal.SIGUSR1, lambda *_: None)
-def stop(): os.kill(os.getpid(), signal.SIGSTOP)
-def end(result): os._exit(ctypes.get_errno() if result == -1 else 0)
-'''
-
-
-class User(Process):
-    """Runs Python code with `path`.  The constructor returns when the code has called stop(), and thaw() lets it go on."""
-
-    def __init__(self, path, code):
-        super().__init__([sys.executable, '-S', '-c', USER + code, path], temp_dir(), 'user')
-        os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
-        self.must_live()
-
-    def status(self):
-        return self.p.wait(PATIENCE_S)
-
-
-@contextlib.contextmanager
-def frozen(process):
-    process.freeze()
-    try:
-        yield
-    finally:
-        process.thaw()
-
-
-def has_ended(process):
-    return eventually(lambda: process.p.poll() is not None)
 
 
 # ---- signals to a user ----
@@ -118,6 +86,48 @@ def an_open_is_killed_after_a_harmless_signal(c, number):
             c.ok('it ends during the outage', has_ended(user))
         (b / 'opened').write_text('y')
         c.equal('the file is still usable', (a / 'opened').read_text(), 'y')
+
+
+def an_exiting_writer_ends_during_an_outage(c):
+    """The kernel discards the signals to a process that is exiting."""
+    write = 'fd = os.open(path, os.O_CREAT | os.O_WRONLY); stop(); os.write(fd, bytes(100000));'
+    with mounted(gateway, 'home', 2) as (a, b):
+        exiting, closing = User(a / 'exited', write + 'end(0)'), User(a / 'closed', write + 'end(libc.close(fd))')
+        with frozen(volume_server):
+            closing.thaw()
+            c.ok('it ends', has_ended(exiting.thaw()))
+            c.equal('a close goes on waiting', closing.p.poll(), None)
+        c.equal('and succeeds', closing.status(), 0)
+        c.ok('the writes arrive', eventually(lambda: (b / 'exited').stat().st_size == 100000))
+
+
+def a_direct_read_is_killed(c):
+    """The kernel sends no INTERRUPT for it."""
+    with Mount(gateway, 'home') as m:
+        (m / 'direct').write_bytes(bytes(4 << 20))
+        user = User(m / 'direct', 'fd = os.open(path, os.O_DIRECT); pages = mmap.mmap(-1, 4 << 20); stop(); os.readv(fd, [pages])')
+        with frozen(volume_server):
+            user.thaw()
+            m.wait_blocked()
+            user.p.kill()
+            c.ok('it ends during the outage', has_ended(user))
+
+
+def a_thread_outside_the_pid_namespace_is_killed(c):
+    m = Mount(gateway, 'home')
+    m.wrap = ['unshare', '--pid', '--kill-child']
+    with m:
+        writer = User(m / 'outside', 'fd = os.open(path, os.O_CREAT | os.O_WRONLY); os.write(fd, b"kept"); stop(); os.statvfs(path)')
+        patient = User(m.path, 'stop(); os.statvfs(path)')
+        with frozen(gateway):
+            writer.thaw()
+            patient.thaw()
+            m.wait_blocked(2)
+            writer.p.kill()
+            c.ok('it ends during the outage', has_ended(writer))
+        c.equal('one without a signal has waited', patient.status(), 0)
+    with Mount(gateway, 'home') as m:
+        c.equal('the write arrives', (m / 'outside').read_text(), 'kept')
 
 
 # ---- signals to the mount ----
@@ -239,5 +249,6 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
     run_cases(checks, [
         only_a_lock_wait_is_interrupted, *((case, number) for case in fatal for number in (signal.SIGKILL, signal.SIGTERM)),
         (the_mount_ends_during_an_invalidation, signal.SIGKILL, False), sigterm_commits_and_unmounts, sigterm_waits_for_the_cluster,
+        an_exiting_writer_ends_during_an_outage, a_direct_read_is_killed, a_thread_outside_the_pid_namespace_is_killed,
         a_second_signal_gives_up, sighup_reloads_the_keys, a_failed_commit_is_reported, a_lock_sees_the_size_that_a_killed_thread_has_set])
 checks.done()

@@ -94,40 +94,6 @@ int kernel_abort_at_exit(uint32_t connection)
     return error;
 }
 
-/* ---- killed threads ---- */
-
-#define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
-#define SIGNALS_THAT_DO_NOT_KILL                                                                                                   \
-    (SIGNAL_BIT(SIGCHLD) | SIGNAL_BIT(SIGCONT) | SIGNAL_BIT(SIGURG) | SIGNAL_BIT(SIGWINCH) | SIGNAL_BIT(SIGSTOP) |                 \
-     SIGNAL_BIT(SIGTSTP) | SIGNAL_BIT(SIGTTIN) | SIGNAL_BIT(SIGTTOU))
-
-/* The value of a line that begins with `field`, or 0. */
-static uint64_t value_of(const char *line, const char *field)
-{
-    return strncmp(line, field, strlen(field)) == 0 ? strtoull(line + strlen(field), NULL, 16) : 0;
-}
-
-/* A fatal signal does not show as SIGKILL if another signal was pending before it, or if the thread is already closing its files.
- * /proc/TID/stat must not be used: it waits for an exec(), which may be waiting for this mount. */
-bool kernel_thread_is_killed(uint32_t thread)
-{
-    char path[SHORT_PATH_MAX], line[128];
-    uint64_t pending = 0, harmless = SIGNALS_THAT_DO_NOT_KILL;
-
-    snprintf(path, sizeof path, "/proc/%" PRIu32 "/status", thread);
-    FILE *f = fopen(path, "re");
-    if (f == NULL)
-        return false;
-    while (fgets(line, sizeof line, f) != NULL) {
-        pending |= value_of(line, "SigPnd:") | value_of(line, "ShdPnd:");
-        harmless |= value_of(line, "SigBlk:") | value_of(line, "SigIgn:") | value_of(line, "SigCgt:");
-        if (value_of(line, "TracerPid:") != 0) /* a debugger may discard any other signal */
-            harmless |= ~SIGNAL_BIT(SIGKILL);
-    }
-    fclose(f);
-    return (pending & ~harmless) != 0;
-}
-
 /* ---- sizes ---- */
 
 /* Not NULL: a process can have a page there, for example under `setarch -Z`. */

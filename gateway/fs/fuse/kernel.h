@@ -13,8 +13,6 @@ uint32_t kernel_connection_at(const char *path);
 void kernel_set_read_ahead(uint32_t connection, uint32_t bytes);
 /* Starts a child process that aborts the connection when the calling thread has ended, and then exits.  Returns 0 or an errno. */
 int kernel_abort_at_exit(uint32_t connection);
-/* Whether a signal is ending this thread.  False if that cannot be told. */
-bool kernel_thread_is_killed(uint32_t thread);
 /* Raises the kernel's size of a file to `size` > 0, if it is lower, and changes no data.  `fd` is the device.  If the last page was
  * not cached, it is left there without content.  This waits for the lock of that page, so it must not run on the loop. */
 void kernel_raise_size(int fd, uint64_t node, uint64_t size);

@@ -3,11 +3,13 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "gateway/fs/fuse/callers.h"
 #include "gateway/fs/fuse/invalidation.h"
-#include "gateway/fs/fuse/kernel.h"
 #include "needle/check.h"
 
 #define KILL_POLL_MS 100u
+#define STALL_MS     1000u
+#define OUTAGE_MS    8000u /* longer than the takeover of a gateway */
 
 /* ---- responses ---- */
 
@@ -47,19 +49,48 @@ static void on_done(struct mount_request *core, int error)
 
 /* ---- interruptions ---- */
 
-/* The kernel reports only the first signal, and a fatal one may follow at any time. */
-static void release_killed_threads(void *arg)
+/* Whether the thread gets its response before the operation has ended.  DESIGN.md gives the reasons. */
+static bool must_release(const struct fuse_request *r, uint64_t stalled_ms)
+{
+    uint64_t waited_ms = loop_now_ms(r->channel->loop) - r->arrived_ms;
+    uint64_t longest_ms = max_u64(waited_ms, stalled_ms);
+
+    if (longest_ms < (r->is_interrupted ? KILL_POLL_MS : STALL_MS))
+        return false;
+    switch (caller_state_of(r->core.thread)) {
+    case CALLER_KILLED:
+        return !r->core.is_close || stalled_ms >= STALL_MS;
+    case CALLER_EXITING:
+        return r->core.is_close && stalled_ms >= OUTAGE_MS;
+    case CALLER_UNKNOWN:
+        return r->is_interrupted && longest_ms >= OUTAGE_MS;
+    default:
+        return false;
+    }
+}
+
+/* A thread that lives on would repeat its call after EINTR, so a change that may still take effect gets EIO. */
+static void release_caller(struct fuse_request *r)
+{
+    bool may_take_effect = mount_abandon(r->channel->mount, &r->core);
+
+    fail(r, may_take_effect || r->changes != 0 || r->core.is_close ? EIO : EINTR);
+}
+
+/* The kernel reports only the first signal, and none for an exiting thread or for asynchronous direct I/O. */
+static void release_callers(void *arg)
 {
     struct fuse_channel *c = arg;
+    struct fuse_request *r;
 
-    for (struct fuse_request *r = LIST_FIRST(&c->requests); r != NULL; r = LIST_NEXT(r, link)) {
-        if (!r->is_interrupted || r->req == NULL || r->core.thread == 0)
-            continue;
-        if (kernel_thread_is_killed(r->core.thread))
-            fail(r, EINTR);
-        else
-            loop_timer_set(&c->kill_timer, KILL_POLL_MS);
-    }
+    if (c->is_stopping || LIST_EMPTY(&c->requests))
+        return;
+    uint64_t stalled_ms = mount_stalled_ms(c->mount);
+
+    LIST_FOREACH (r, &c->requests, link)
+        if (r->req != NULL && must_release(r, stalled_ms))
+            release_caller(r);
+    loop_timer_set(&c->kill_timer, KILL_POLL_MS);
 }
 
 /* The loop reads one request at a time, so this comes after the operation has started. */
@@ -70,8 +101,6 @@ static void on_interrupt(fuse_req_t req, void *arg)
     (void)req;
     r->is_interrupted = true;
     mount_interrupt(&r->core);
-    if (!loop_timer_pending(&r->channel->kill_timer))
-        loop_timer_set(&r->channel->kill_timer, KILL_POLL_MS);
 }
 
 /* ---- beginning and ending ---- */
@@ -91,9 +120,12 @@ struct fuse_request *request_new(fuse_req_t req, int (*respond)(struct fuse_requ
         .channel = c,
         .req = req,
         .respond = respond,
+        .arrived_ms = loop_now_ms(c->loop),
         .size = buffer_bytes,
     };
     LIST_INSERT_HEAD(&c->requests, r, link);
+    if (!loop_timer_pending(&c->kill_timer))
+        loop_timer_set(&c->kill_timer, KILL_POLL_MS);
     libfuse.req_interrupt_func(req, on_interrupt, r);
     return r;
 }
@@ -101,7 +133,7 @@ struct fuse_request *request_new(fuse_req_t req, int (*respond)(struct fuse_requ
 void channel_init(struct fuse_channel *c, struct loop *loop)
 {
     c->loop = loop;
-    loop_timer_init(&c->kill_timer, loop, release_killed_threads, c);
+    loop_timer_init(&c->kill_timer, loop, release_callers, c);
 }
 
 void channel_fail_requests(struct fuse_channel *c)

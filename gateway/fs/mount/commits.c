@@ -20,7 +20,7 @@
 
 struct batch {
     struct vnode *vnode;
-    uint64_t number;
+    uint64_t number, serial; /* within its file, and within the mount */
     enum { BATCH_OPEN, BATCH_STORING, BATCH_READY } state;
     bool appends;
     uint64_t append_offset; /* at which the mount expects its first byte */
@@ -28,7 +28,7 @@ struct batch {
     uint64_t opened_ms;
     uint32_t charged_bytes, counted_bytes; /* its shares of mount.buffered_bytes and open_file.dirty_bytes */
     struct needle_write write;
-    TAILQ_ENTRY(batch) link, open_link;
+    TAILQ_ENTRY(batch) link, open_link, all_link;
 };
 
 struct commit {
@@ -68,7 +68,7 @@ static void on_stored(struct needle_write *w, int error)
     vnode_unref(m, v);
 }
 
-/* The caller puts it in the file's queue. */
+/* The caller puts it in the queues of its file and of the mount. */
 static struct batch *new_batch(struct mount *m, struct vnode *v, uint64_t number)
 {
     struct batch *b = calloc(1, sizeof *b);
@@ -99,6 +99,7 @@ static void free_batch(struct mount *m, struct batch *b)
     dirty_release(&b->write.data);
     account(m, b, 0);
     TAILQ_REMOVE(&b->vnode->file->batches, b, link);
+    TAILQ_REMOVE(&m->all_batches, b, all_link);
     vnode_unref(m, b->vnode);
     free(b);
 }
@@ -173,6 +174,18 @@ void commits_await_inode(struct operation *op, uint64_t id, operation_step *resu
     commits_await(op, resume);
 }
 
+void commits_await_all(struct operation *op, operation_step *resume)
+{
+    struct mount *m = op->mount;
+
+    while (!TAILQ_EMPTY(&m->open_batches))
+        flush_oldest(m);
+    if (TAILQ_EMPTY(&m->all_batches))
+        resume(op);
+    else
+        operation_wait(op, &m->flush_waiters, m->last_serial, resume);
+}
+
 /* ---- buffering ---- */
 
 static struct batch *open_batch(struct mount *m, struct vnode *v)
@@ -183,6 +196,8 @@ static struct batch *open_batch(struct mount *m, struct vnode *v)
     if (b == NULL && (b = new_batch(m, v, f->last_batch + 1)) != NULL) {
         f->last_batch++;
         TAILQ_INSERT_TAIL(&f->batches, b, link);
+        b->serial = ++m->last_serial;
+        TAILQ_INSERT_TAIL(&m->all_batches, b, all_link);
     }
     return b;
 }
@@ -301,6 +316,14 @@ uint64_t commits_end(const struct vnode *v)
 
 /* ---- the end of batches ---- */
 
+/* The serial number up to which all batches of the mount have ended. */
+static uint64_t done_serial(const struct mount *m)
+{
+    const struct batch *oldest = TAILQ_FIRST(&m->all_batches);
+
+    return oldest != NULL ? oldest->serial - 1 : m->last_serial;
+}
+
 static void finish_batches(struct mount *m, struct vnode *v, uint32_t count)
 {
     struct open_file *f = v->file;
@@ -314,6 +337,7 @@ static void finish_batches(struct mount *m, struct vnode *v, uint32_t count)
         f->commits_singly = false;
     }
     operations_resume(&f->flush_waiters, f->done_batch);
+    operations_resume(&m->flush_waiters, done_serial(m));
     if (m->buffered_bytes <= m->options.buffer_bytes)
         operations_resume(&m->throttled, 0);
 }
@@ -330,14 +354,29 @@ void commits_fail(struct mount *m, struct vnode *v, int error)
         log_error("cannot commit %" PRIu64 " bytes that were written to the inode %" PRIu64 ": %s", v->file->dirty_bytes,
                   fs_inode_number(v->id), strerror(error));
     m->last_commit_error = error;
-    v->file->failures++;
-    LIST_FOREACH (h, &v->file->handles, link)
+    v->unreported_error = error;
+    LIST_FOREACH (h, &v->file->handles, link) {
+        h->sync_error = error;
         if (h->is_writable && h->error == 0)
             h->error = error;
+    }
     if (v->file->commit != NULL)
         v->file->commit->batch_count = 0;
     vnode_outdate(m, v);
     finish_batches(m, v, UINT32_MAX);
+}
+
+int commits_take_error(struct mount_handle *h)
+{
+    int error = h->error;
+
+    if (error == 0)
+        error = h->sync_error;
+    if (error == 0)
+        error = h->vnode->unreported_error;
+    h->sync_error = 0;
+    h->vnode->unreported_error = 0;
+    return error;
 }
 
 void commits_drop(struct mount *m, struct vnode *v)
@@ -356,6 +395,8 @@ static int halve(struct mount *m, struct batch *b)
     if (second == NULL)
         return EIO;
     TAILQ_INSERT_AFTER(&b->vnode->file->batches, b, second, link);
+    second->serial = b->serial;
+    TAILQ_INSERT_AFTER(&m->all_batches, b, second, all_link);
     if (dirty_split(&b->write.data, &second->write.data) != 0)
         return ENOMEM;
     store(m, b);

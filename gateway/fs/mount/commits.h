@@ -29,6 +29,8 @@ void commits_flush(struct mount *m, struct vnode *v);
 void commits_await(struct operation *op, operation_step *resume);
 /* The same for any inode, to which the operation then refers if it has batches.  The operation has no vnode yet. */
 void commits_await_inode(struct operation *op, uint64_t id, operation_step *resume);
+/* The same for the batches of all files. */
+void commits_await_all(struct operation *op, operation_step *resume);
 /* Seals the batches that are old. */
 void commits_tick(struct mount *m);
 /* Sends the file's next commit, if it can. */
@@ -37,5 +39,8 @@ void commits_advance(struct mount *m, struct vnode *v);
 void commits_fail(struct mount *m, struct vnode *v, int error);
 /* Only drops them, after all operations were freed. */
 void commits_drop(struct mount *m, struct vnode *v);
+/* The errno for an fsync() whose commits have ended.  As in Linux, a failure reaches each handle that was open then, and a later
+ * one if no fsync() has reported it yet. */
+int commits_take_error(struct mount_handle *h);
 
 #endif

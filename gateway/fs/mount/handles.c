@@ -8,6 +8,7 @@
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/listing.h"
+#include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/locks.h"
 #include "gateway/fs/mount/needle_read.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -91,6 +92,8 @@ static bool uses_pages(const struct mount_handle *h)
 /* The operation has one reference to the handle, and its caller the other. */
 static int add_handle(struct opening *o, struct vnode *v)
 {
+    if (writes(o->flags) && lock_owners_fence(o->op.mount, o->op.request->thread))
+        return EIO;
     struct mount_handle *h = calloc(1, sizeof *h);
 
     if (h == NULL || vnode_ref(o->op.mount, v) != 0) {
@@ -99,6 +102,7 @@ static int add_handle(struct opening *o, struct vnode *v)
     }
     *h = (struct mount_handle){v, .references = 2, .is_writable = writes(o->flags)};
     h->appends = h->is_writable && (o->flags & O_APPEND) != 0;
+    h->may_be_mapped = (o->flags & O_ACCMODE) == O_RDWR;
     TAILQ_INIT(&h->read_ahead.ranges);
     LIST_INSERT_HEAD(&v->file->handles, h, link);
     v->file->paged_handles += uses_pages(h);

@@ -1,91 +1,66 @@
-/* Every change of a lock waits for the file's commits.  A lock that is granted is followed by a call that reads, and by the
- * invalidation that this calls for. */
+/* Every change of a lock waits for the file's commits, and one that weakens a lock also passes the write barrier.  A lock that is
+ * granted is followed by a call that reads, and by the invalidation that this calls for. */
 #include "gateway/fs/mount/locks.h"
 
 #include <fcntl.h>
 #include <stdlib.h>
 
 #include "gateway/fs/base/injected_bugs.h"
+#include "gateway/fs/mount/barrier.h"
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
-#include "net/sys/backoff.h"
 
-#define POLL_BACKOFF ((struct backoff){.first_ms = 10, .limit_ms = 200, .jitter = true})
-
-struct lock_owner {
-    uint64_t owner;
-    bool is_flock;
-    struct mount_handle *handle; /* referenced; the last through which it has locked */
-    LIST_ENTRY(lock_owner) link;
-};
+#define POLL_MAX_MS 100u
+#define POLL_SHARE  8u /* a waiter pauses for this fraction of the time for which its place in the queue has not changed */
 
 struct lock_attempt {
-    struct operation op;
+    union {
+        struct operation op;
+        struct barrier barrier;
+    };
     struct mount_lock lock;
+    uint32_t thread;
     bool waits, is_interrupted;
+    bool is_closing; /* it counts in open_file.releasing_locks */
+    bool has_passed_barrier;
     operation_result *on_set; /* while its SetLock is under way */
-    bool is_polling;          /* it has no call under way that could get the lock, so a signal may end it at once */
+    bool is_interruptible;    /* it waits, and has no call under way that could get the lock */
     struct lock_owner *spare; /* so that a lock that was granted can always be recorded */
-    uint32_t polls;
-    struct loop_timer timer;
     LIST_ENTRY(lock_attempt) link;
+
+    /* Its place in the holder's queue. */
+    uint64_t waiter_id; /* 0: it has none */
+    uint64_t waiters_ahead;
+    uint64_t began_ms, advanced_ms;
+    struct loop_timer timer;
 };
 
 static void send_lock(struct operation *op);
 
-/* ---- owners ---- */
-
-static struct lock_owner *find_owner(const struct vnode *v, const struct mount_lock *lock)
+static struct lock_owner *owner_of(const struct lock_attempt *a)
 {
-    struct lock_owner *o;
-
-    LIST_FOREACH (o, &v->file->lock_owners, link)
-        if (o->owner == lock->owner && o->is_flock == lock->is_flock)
-            break;
-    return o;
-}
-
-static void remove_owner(struct mount *m, struct lock_owner *o)
-{
-    if (o == NULL)
-        return;
-    LIST_REMOVE(o, link);
-    m->lock_count--;
-    handle_unref(m, o->handle);
-    free(o);
-}
-
-static void add_owner(struct lock_attempt *a)
-{
-    remove_owner(a->op.mount, find_owner(a->op.vnode, &a->lock));
-    *a->spare = (struct lock_owner){a->lock.owner, a->lock.is_flock, .handle = a->op.handle};
-    a->op.handle->references++;
-    a->op.mount->lock_count++;
-    LIST_INSERT_HEAD(&a->op.vnode->file->lock_owners, a->spare, link);
-    a->spare = NULL;
-}
-
-void locks_forget(struct mount *m, struct vnode *v)
-{
-    struct lock_owner *o;
-
-    while ((o = LIST_FIRST(&v->file->lock_owners)) != NULL) {
-        o->handle->is_fenced = true;
-        o->handle->error = EIO;
-        remove_owner(m, o);
-    }
+    return lock_owner_find(a->op.vnode, &a->lock);
 }
 
 /* ---- calls ---- */
 
 static Fs__Lock encode(const struct mount_lock *lock, short type)
 {
-    return *FS_MESSAGE(Lock, lock, .is_flock = lock->is_flock, .owner = lock->owner, .first = lock->first, .last = lock->last,
-                       .pid = lock->pid,
-                       .type = type == F_RDLCK   ? FS__LOCK_TYPE__SHARED
-                               : type == F_WRLCK ? FS__LOCK_TYPE__EXCLUSIVE
-                                                 : FS__LOCK_TYPE__UNLOCKED);
+    Fs__Lock encoded = *FS_MESSAGE(Lock, lock, .is_flock = lock->is_flock, .owner = lock->owner, .first = lock->first,
+                                   .last = lock->last, .pid = lock->pid);
+
+    if (type != F_UNLCK)
+        encoded.type = type == F_RDLCK ? FS__LOCK_TYPE__SHARED : FS__LOCK_TYPE__EXCLUSIVE;
+    return encoded;
+}
+
+static Fs__Waiter encode_waiter(const struct lock_attempt *a)
+{
+    uint64_t waited_ms = mount_now_ms(a->op.mount) - a->began_ms;
+
+    return *FS_MESSAGE(Waiter, waiter, .id = a->waiter_id, .waited_ms = (uint32_t)min_u64(waited_ms, UINT32_MAX));
 }
 
 static bool has_attempt(const struct open_file *f, const struct mount_lock *lock, bool only_setting)
@@ -116,23 +91,28 @@ static void on_set(struct operation *op, const struct outcome *outcome)
 static void call_set(struct lock_attempt *a, short type, operation_result *on_result)
 {
     Fs__Lock lock = encode(&a->lock, type);
+    Fs__Waiter waiter = encode_waiter(a);
+    Fs__SetLock *set = FS_MESSAGE(SetLock, set_lock, .inode = a->op.vnode->id, .lock = &lock);
 
+    if (a->waiter_id != 0 && type != F_UNLCK)
+        set->waiter = &waiter;
     a->on_set = on_result;
-    operation_call(&a->op, FS_CALL(SET_LOCK, set_lock, FS_MESSAGE(SetLock, set_lock, .inode = a->op.vnode->id, .lock = &lock)),
-                   on_set);
+    operation_call(&a->op, FS_CALL(SET_LOCK, set_lock, set), on_set);
 }
 
-static void call_test(struct operation *op, const struct mount_lock *wanted, operation_result *on_result)
+static void prepare_test(struct operation *op, const struct mount_lock *wanted, Fs__Waiter *waiter, operation_result *on_result)
 {
     Fs__Lock lock = encode(wanted, wanted->type);
+    Fs__TestLock *test = FS_MESSAGE(TestLock, test_lock, .inode = op->vnode->id, .lock = &lock, .waiter = waiter);
 
-    operation_call(op, FS_CALL(TEST_LOCK, test_lock, FS_MESSAGE(TestLock, test_lock, .inode = op->vnode->id, .lock = &lock)),
-                   on_result);
+    operation_prepare(op, FS_CALL(TEST_LOCK, test_lock, test), on_result);
 }
 
 static void begin_sending(struct operation *op)
 {
-    CONTAINER_OF(op, struct lock_attempt, op)->is_polling = false;
+    struct lock_attempt *a = CONTAINER_OF(op, struct lock_attempt, op);
+
+    a->has_passed_barrier = false;
     commits_await(op, send_lock);
 }
 
@@ -140,19 +120,26 @@ static void begin_sending(struct operation *op)
 
 static void pause_or_end(struct lock_attempt *a)
 {
+    uint64_t unchanged_ms = mount_now_ms(a->op.mount) - a->advanced_ms;
+
+    a->is_interruptible = true;
     if (a->is_interrupted || a->op.handle->is_released)
         operation_end(&a->op, EINTR);
     else
-        loop_timer_set(&a->timer, backoff_ms(POLL_BACKOFF, ++a->polls));
+        loop_timer_set(&a->timer, (uint32_t)min_u64(1 + a->waiters_ahead + unchanged_ms / POLL_SHARE, POLL_MAX_MS));
 }
 
 static void on_polled(struct operation *op, const struct outcome *outcome)
 {
     struct lock_attempt *a = CONTAINER_OF(op, struct lock_attempt, op);
 
+    if (outcome->result->remaining != a->waiters_ahead) {
+        a->waiters_ahead = outcome->result->remaining;
+        a->advanced_ms = mount_now_ms(op->mount);
+    }
     if (outcome->error != 0)
         operation_end(op, outcome->error);
-    else if (outcome->result->conflict != NULL || a->is_interrupted)
+    else if (outcome->result->conflict != NULL)
         pause_or_end(a);
     else
         begin_sending(op);
@@ -162,22 +149,45 @@ static void on_polled(struct operation *op, const struct outcome *outcome)
 static void poll_lock(void *arg)
 {
     struct lock_attempt *a = arg;
+    Fs__Waiter waiter = encode_waiter(a);
 
-    a->is_polling = true;
-    if (a->is_interrupted)
+    if (a->is_interrupted) {
         operation_end(&a->op, EINTR);
-    else
-        call_test(&a->op, &a->lock, on_polled);
+        return;
+    }
+    prepare_test(&a->op, &a->lock, &waiter, on_polled);
+    operation_send(&a->op);
+}
+
+/* After an unlock on this mount, the first waiters need not finish their pause. */
+static void wake_waiters(const struct open_file *f)
+{
+    struct lock_attempt *a;
+
+    LIST_FOREACH (a, &f->lock_attempts, link)
+        if (a->waiters_ahead == 0 && loop_timer_pending(&a->timer))
+            loop_timer_set(&a->timer, 0);
+}
+
+/* This only saves the next waiter a second, so it may fail. */
+static void leave_queue(struct mount *m, uint64_t waiter_id)
+{
+    Fs__Waiter *waiter = FS_MESSAGE(Waiter, waiter, .id = waiter_id, .gives_up = true);
+    Fs__TestLock *test = FS_MESSAGE(TestLock, test_lock, .waiter = waiter);
+    struct operation *op = operation_new(m, NULL, sizeof *op);
+
+    if (op != NULL)
+        operation_call(op, FS_CALL(TEST_LOCK, test_lock, test), operation_end_with_error);
 }
 
 void mount_interrupt(struct mount_request *r)
 {
     struct lock_attempt *a = r->attempt;
 
-    if (a == NULL)
+    if (a == NULL || !a->waits)
         return;
     a->is_interrupted = true;
-    if (a->is_polling || loop_timer_pending(&a->timer))
+    if (a->is_interruptible)
         loop_timer_set(&a->timer, 0);
 }
 
@@ -190,7 +200,7 @@ static void on_given_up(struct operation *op, const struct outcome *outcome)
         operation_end(op, outcome->error);
         return;
     }
-    remove_owner(op->mount, find_owner(op->vnode, &a->lock));
+    lock_owner_remove(op->mount, owner_of(a));
     pause_or_end(a);
 }
 
@@ -217,11 +227,13 @@ static void on_locked(struct operation *op, const struct outcome *outcome)
     if (outcome->error == 0 && op->client != op->mount->client) { /* it was granted to an id that has expired */
         send_lock(op);
     } else if (outcome->error == 0) {
-        add_owner(a);
+        lock_owner_add(op->mount, a->spare, op->handle, &a->lock, a->thread);
+        a->spare = NULL;
+        a->waiter_id = 0;
         operation_call(op, FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = op->vnode->id)), on_refreshed);
     } else if (outcome->error != EAGAIN || !a->waits) {
         operation_end(op, outcome->error);
-    } else if (a->lock.is_flock && find_owner(op->vnode, &a->lock) != NULL) {
+    } else if (a->lock.is_flock && owner_of(a) != NULL) {
         call_set(a, F_UNLCK, on_given_up);
     } else {
         pause_or_end(a);
@@ -234,42 +246,98 @@ static void end_unlocked(struct lock_attempt *a, int error)
     operation_end(&a->op, a->op.handle->error != 0 ? a->op.handle->error : error);
 }
 
+static bool covers(const struct mount_lock *lock, const struct lock_owner *o)
+{
+    return lock->first <= o->bound.first && lock->last >= o->bound.last;
+}
+
+static void unlock_lost(struct lock_attempt *a, struct lock_owner *o)
+{
+    if (covers(&a->lock, o))
+        lock_owner_remove(a->op.mount, o);
+    end_unlocked(a, EIO);
+}
+
 static void on_unlocked(struct operation *op, const struct outcome *outcome)
 {
     struct lock_attempt *a = CONTAINER_OF(op, struct lock_attempt, op);
+    struct lock_owner *o = owner_of(a);
 
+    CHECK(o != NULL);
+    o->is_leaving = false;
+    if (o->is_lost || o->client != op->client) {
+        unlock_lost(a, o);
+        return;
+    }
     if ((outcome->error == 0 && !outcome->result->has_more) || op->request == NULL)
-        remove_owner(op->mount, find_owner(op->vnode, &a->lock));
+        lock_owner_remove(op->mount, o);
+    wake_waiters(op->vnode->file);
     end_unlocked(a, outcome->error);
+}
+
+static void send_unlock(struct lock_attempt *a, struct lock_owner *o)
+{
+    if (o == NULL) {
+        end_unlocked(a, 0);
+    } else if (o->is_lost) {
+        unlock_lost(a, o);
+    } else {
+        o->is_leaving = covers(&a->lock, o);
+        call_set(a, F_UNLCK, on_unlocked);
+    }
+}
+
+static bool may_weaken(const struct mount_lock *lock, const struct lock_owner *o)
+{
+    if (o->is_lost) /* its job has been unable to write since then */
+        return false;
+    return lock->type == F_UNLCK || lock->is_flock || (lock->type == F_RDLCK && o->bound.type == F_WRLCK);
 }
 
 static void send_lock(struct operation *op)
 {
     struct lock_attempt *a = CONTAINER_OF(op, struct lock_attempt, op);
     struct open_file *f = op->vnode->file;
+    struct lock_owner *o = owner_of(a);
+    bool has_lost_caller = !a->is_closing && op->request->is_abandoned;
 
-    if ((op->request != NULL && f->releasing_locks > 0) || has_attempt(f, &a->lock, true))
+    if (has_lost_caller || (a->is_interrupted && a->is_interruptible)) {
+        operation_end(op, EINTR);
+        return;
+    }
+    a->is_interruptible = false;
+    if ((a->lock.type != F_UNLCK && f->releasing_locks > 0) || has_attempt(f, &a->lock, true)) {
+        a->is_interruptible = true;
         operation_wait(op, &f->lock_waiters, 0, send_lock);
-    else if (a->lock.type != F_UNLCK && op->handle->is_fenced)
+    } else if (o != NULL && may_weaken(&a->lock, o) && !a->has_passed_barrier) {
+        a->has_passed_barrier = true;
+        barrier_await(&a->barrier, a->thread, send_lock);
+    } else if (a->lock.type == F_UNLCK) {
+        send_unlock(a, o);
+    } else if (op->handle->is_fenced || (o != NULL && o->is_lost)) {
         operation_end(op, EIO);
-    else if (a->lock.type != F_UNLCK)
+    } else {
         call_set(a, a->lock.type, on_locked);
-    else if (find_owner(op->vnode, &a->lock) != NULL)
-        call_set(a, F_UNLCK, on_unlocked);
-    else
-        end_unlocked(a, 0);
+    }
 }
 
 static void release_attempt(struct operation *op)
 {
     struct lock_attempt *a = CONTAINER_OF(op, struct lock_attempt, op);
-    struct open_file *f = op->vnode->file;
+    struct open_file *f = op->handle->vnode->file;
 
+    barrier_release(&a->barrier);
     loop_timer_release(&a->timer);
     free(a->spare);
     LIST_REMOVE(a, link);
-    if (op->request == NULL && --f->releasing_locks == 0 && !op->mount->is_freeing)
+    if (op->mount->is_freeing)
+        return;
+    if (a->waiter_id != 0)
+        leave_queue(op->mount, a->waiter_id);
+    if (a->is_closing) {
+        f->releasing_locks--;
         operations_resume(&f->lock_waiters, 0);
+    }
 }
 
 static struct lock_attempt *new_attempt(struct mount *m, struct mount_request *r, struct mount_handle *h,
@@ -280,39 +348,66 @@ static struct lock_attempt *new_attempt(struct mount *m, struct mount_request *r
     if (a == NULL)
         return NULL;
     a->lock = *lock;
+    a->thread = r != NULL ? r->thread : h->closing_thread;
     a->op.release = release_attempt;
     loop_timer_init(&a->timer, m->loop, poll_lock, a);
     LIST_INSERT_HEAD(&h->vnode->file->lock_attempts, a, link);
-    h->vnode->file->releasing_locks += r == NULL;
+    if (r != NULL)
+        r->attempt = a;
     return a;
 }
 
 void mount_set_lock(struct mount *m, struct mount_request *r, struct mount_handle *h, const struct mount_lock *lock, bool waits)
 {
+    if (m->is_snapshot) { /* it has no writers to exclude */
+        r->done(r, 0);
+        return;
+    }
     struct lock_attempt *a = new_attempt(m, r, h, lock);
 
     if (a == NULL)
         return;
-    a->waits = waits;
-    r->attempt = waits ? a : NULL;
-    if (m->is_snapshot) /* it has no writers to exclude */
-        operation_end(&a->op, 0);
-    else if ((a->spare = malloc(sizeof *a->spare)) == NULL)
+    a->spare = malloc(sizeof *a->spare);
+    if (a->spare == NULL) {
         operation_end(&a->op, ENOLCK);
-    else
-        begin_sending(&a->op);
+        return;
+    }
+    if (waits && lock->type != F_UNLCK) {
+        a->waits = true;
+        a->waiter_id = ++m->last_waiter_id;
+        a->began_ms = mount_now_ms(m);
+        a->advanced_ms = a->began_ms;
+    }
+    begin_sending(&a->op);
+}
+
+/* ---- closing ---- */
+
+/* No new lock overtakes such an unlock.  It may outlast its process, and the kernel then gives the owner's id to another. */
+static void mark_closing(struct lock_attempt *a)
+{
+    a->is_closing = true;
+    a->op.vnode->file->releasing_locks++;
 }
 
 void mount_close(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t lock_owner)
 {
-    const struct mount_lock all = {F_UNLCK, .owner = lock_owner, .last = INT64_MAX};
-    struct lock_attempt *a;
+    const struct mount_lock all = {.type = F_UNLCK, .owner = lock_owner, .last = INT64_MAX};
+    bool may_have_locks = lock_owner_find(h->vnode, &all) != NULL || has_attempt(h->vnode->file, &all, false);
 
-    if ((!h->is_writable || INJECTED(FS_BUG_CLOSE_DOES_NOT_WAIT)) && find_owner(h->vnode, &all) == NULL &&
-        !has_attempt(h->vnode->file, &all, false))
+    r->is_close = true;
+    h->closing_thread = r->thread;
+    if (!may_have_locks && (!h->is_writable || INJECTED(FS_BUG_CLOSE_DOES_NOT_WAIT))) {
         r->done(r, 0);
-    else if ((a = new_attempt(m, r, h, &all)) != NULL)
-        begin_sending(&a->op);
+        return;
+    }
+    struct lock_attempt *a = new_attempt(m, r, h, &all);
+
+    if (a == NULL)
+        return;
+    if (may_have_locks)
+        mark_closing(a);
+    begin_sending(&a->op);
 }
 
 /* Those are flock() locks and the locks of open file descriptions; the others have ended with close(). */
@@ -322,14 +417,20 @@ void locks_end_handle(struct mount *m, struct mount_handle *h)
     const struct lock_owner *o;
 
     LIST_FOREACH (o, &h->vnode->file->lock_owners, link) {
-        const struct mount_lock all = {F_UNLCK, o->is_flock, o->owner, .last = INT64_MAX};
-        struct lock_attempt *a = o->handle == h ? new_attempt(m, NULL, h, &all) : NULL;
+        const struct mount_lock all = {.type = F_UNLCK, .is_flock = o->bound.is_flock, .owner = o->bound.owner, .last = INT64_MAX};
 
-        if (a != NULL)
-            operation_wait(&a->op, &unlocks, 0, begin_sending);
+        if (o->handle != h)
+            continue;
+        struct lock_attempt *a = new_attempt(m, NULL, h, &all);
+        if (a == NULL)
+            continue;
+        mark_closing(a);
+        operation_wait(&a->op, &unlocks, 0, begin_sending);
     }
     operations_resume(&unlocks, 0);
 }
+
+/* ---- testing ---- */
 
 static void on_tested(struct operation *op, const struct outcome *outcome)
 {
@@ -337,15 +438,31 @@ static void on_tested(struct operation *op, const struct outcome *outcome)
 
     op->request->conflict = (struct mount_lock){.type = F_UNLCK};
     if (lock != NULL)
-        op->request->conflict = (struct mount_lock){lock->type == FS__LOCK_TYPE__SHARED ? F_RDLCK : F_WRLCK, .first = lock->first,
-                                                    .last = lock->last, .pid = lock->client == op->client ? lock->pid : 0};
+        op->request->conflict = (struct mount_lock){
+            .type = lock->type == FS__LOCK_TYPE__SHARED ? F_RDLCK : F_WRLCK,
+            .first = lock->first,
+            .last = lock->last,
+            .pid = lock->client == op->client ? lock->pid : 0,
+        };
     operation_end(op, outcome->error);
+}
+
+static void send_test(struct operation *op)
+{
+    struct open_file *f = op->vnode->file;
+
+    if (f->releasing_locks > 0)
+        operation_wait(op, &f->lock_waiters, 0, send_test);
+    else
+        operation_send(op);
 }
 
 void mount_test_lock(struct mount *m, struct mount_request *r, struct mount_handle *h, const struct mount_lock *lock)
 {
     struct operation *op = operation_on_handle(m, r, h, sizeof *op);
 
-    if (op != NULL)
-        call_test(op, lock, on_tested);
+    if (op == NULL)
+        return;
+    prepare_test(op, lock, NULL, on_tested);
+    send_test(op);
 }

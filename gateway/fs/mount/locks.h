@@ -7,7 +7,5 @@
 
 /* Releases, in the background, the locks that were taken through a handle that is being released. */
 void locks_end_handle(struct mount *m, struct mount_handle *h);
-/* Forgets the file's locks, which the holder has dropped, and fences the handles through which they were taken. */
-void locks_forget(struct mount *m, struct vnode *v);
 
 #endif

@@ -6,13 +6,14 @@
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/handles.h"
-#include "gateway/fs/mount/locks.h"
+#include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/needle_read.h"
 #include "gateway/fs/mount/needle_write.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
+#include "net/sys/work.h"
 
 #define TICK_MS            500u
 #define IN_USE_MS          10000u /* after a request; so long the mount polls with each tick */
@@ -85,7 +86,7 @@ static void fence_handles(struct mount *m, struct vnode *v)
             h->error = EIO;
         }
     }
-    locks_forget(m, v);
+    lock_owners_lose(m, v);
 }
 
 static void drop_writes(struct mount *m, struct vnode *v)
@@ -96,10 +97,11 @@ static void drop_writes(struct mount *m, struct vnode *v)
 /* Any write may have relied on a lock, also one to another file. */
 static void register_again(struct mount *m)
 {
-    if (m->lock_count > 0 && !INJECTED(FS_BUG_NO_FENCE)) {
+    if (lock_owners_hold_any(m) && !INJECTED(FS_BUG_NO_FENCE)) {
         log_error(
             "this mount was evicted or has been silent for too long, and has lost its locks: its buffered writes are dropped, "
-            "and files that are locked or open for writing give EIO until they are closed");
+            "files that are locked or open for writing give EIO until they are closed, and so do all changes by the jobs that "
+            "held the locks, until they release them");
         m->lock_losses++;
         visit_files(m, fence_handles);
         visit_files(m, drop_writes);
@@ -272,7 +274,10 @@ int mount_new(const struct mount_options *o, struct mount **out)
                            m->snapshot_task_bytes, sizeof m->snapshot_task_bytes);
     TAILQ_INIT(&m->unregistered);
     TAILQ_INIT(&m->open_batches);
+    TAILQ_INIT(&m->all_batches);
     TAILQ_INIT(&m->throttled);
+    TAILQ_INIT(&m->flush_waiters);
+    TAILQ_INIT(&m->abandoned_waiters);
     for (size_t i = 0; i < READ_QUEUES; i++)
         TAILQ_INIT(&m->read_queues[i].waiting);
     loop_timer_init(&m->tick, m->loop, on_tick, m);
@@ -285,7 +290,8 @@ int mount_new(const struct mount_options *o, struct mount **out)
 
 static void free_handles(struct mount *m, struct vnode *v)
 {
-    locks_forget(m, v);
+    while (!LIST_EMPTY(&v->file->lock_owners))
+        lock_owner_remove(m, LIST_FIRST(&v->file->lock_owners));
     while (!LIST_EMPTY(&v->file->handles))
         handle_end(m, LIST_FIRST(&v->file->handles));
 }
@@ -297,6 +303,8 @@ void mount_free(struct mount *m)
     m->is_freeing = true;
     while (!LIST_EMPTY(&m->operations))
         operation_free(LIST_FIRST(&m->operations));
+    if (m->searchers != NULL)
+        work_pool_free(m->searchers);
     visit_files(m, commits_drop);
     visit_files(m, free_handles);
     needle_writes_release(m);

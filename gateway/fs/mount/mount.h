@@ -24,6 +24,22 @@ struct mount_caller {
     bool is_in_group; /* of the file */
 };
 
+/* The st_ino of some files, in an array from malloc(). */
+struct mount_mappings {
+    uint64_t *inode_numbers;
+    size_t count, cap;
+};
+
+/* What the core needs to know about the threads that use it.  A session is that of setsid(). */
+struct mount_callers {
+    /* 0: unknown. */
+    uint32_t (*session_of)(uint32_t thread);
+    /* False only if neither the thread nor one of its ancestors is in the session. */
+    bool (*may_descend_from)(uint32_t thread, uint32_t session);
+    /* Adds the files that the thread has mapped shared and writable, or returns false.  It may block, and runs on any thread. */
+    bool (*list_mappings)(uint32_t thread, struct mount_mappings *out);
+};
+
 struct mount_options {
     const struct object_client *objects;
     /* Either the partitions of the service, which must wait out outages, or the map of a snapshot.  A snapshot is read-only. */
@@ -40,6 +56,7 @@ struct mount_options {
     bool rejects_changes;           /* the key is read-only */
     /* Corrects what the ids of a request suggest about its thread.  May be NULL. */
     void (*inspect_caller)(const struct mount_request *r, uint32_t group, struct mount_caller *caller);
+    const struct mount_callers *callers; /* NULL: they map no files, and have no sessions */
     uint64_t buffer_bytes; /* of the writes that are not committed yet; further ones wait */
     /* The caller must drop the attributes and pages that it has of this inode, and then call mount_invalidated(), but not inside
      * this callback.  It goes on serving requests meanwhile. */
@@ -98,8 +115,10 @@ struct mount_request {
     struct mount_lock conflict;
     struct statvfs space;
     uint64_t offset;
+    bool is_close; /* from the start of mount_close() */
 
     /* private */
+    bool is_abandoned;
     struct lock_attempt *attempt;
 };
 
@@ -123,6 +142,11 @@ const _Atomic uint64_t *mount_least_size(struct mount *m, uint64_t id);
 void mount_outdate(struct mount *m, uint64_t id);
 /* See mount_options.invalidate(). */
 void mount_invalidated(struct mount *m, uint64_t id);
+/* Says that nobody waits for a running request any longer.  It still gets its done(), but not inside this function.  Returns
+ * whether it may yet change a file or a name, in which case no lock is released before it has ended. */
+bool mount_abandon(struct mount *m, struct mount_request *r);
+/* For how long a call to the holder has had no response, or no running write of a needle has ended. */
+uint64_t mount_stalled_ms(const struct mount *m);
 /* The bytes that were written and are not committed. */
 uint64_t mount_dirty_bytes(const struct mount *m);
 
@@ -180,7 +204,7 @@ void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *
 void mount_seek(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, bool wants_data);
 /* `mode` is that of fallocate(). */
 void mount_allocate(struct mount *m, struct mount_request *r, struct mount_handle *h, int mode, uint64_t offset, uint64_t length);
-/* For fsync(): ends when all earlier writes to the file are durable. */
+/* For fsync(): ends when all earlier writes to the file are durable.  It also reports a failed commit that no fsync() has. */
 void mount_sync(struct mount *m, struct mount_request *r, struct mount_handle *h);
 /* For close(): the same, and then releases the fcntl() locks that the owner has on the file. */
 void mount_close(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t lock_owner);

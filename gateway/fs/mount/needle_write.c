@@ -36,6 +36,8 @@ static void start_queued(struct mount *m)
            (w = TAILQ_FIRST(&m->queued_writes)) != NULL) {
         TAILQ_REMOVE(&m->queued_writes, w, link);
         w->state = WRITE_RUNNING;
+        if (m->running_writes == 0)
+            m->writes_advanced_ms = mount_now_ms(m);
         m->running_writes++;
         m->running_write_bytes += w->put.needle.n;
         if (m->options.has_key)
@@ -58,6 +60,7 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     struct needle_write *w = CONTAINER_OF(put, struct needle_write, put);
 
     w->id = id;
+    w->mount->writes_advanced_ms = mount_now_ms(w->mount);
     end_running(w);
     w->done(w, rc != 0 ? errno_of(rc) : 0);
 }

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/service/arena.h"
@@ -78,6 +79,13 @@ static void leave_queue(struct operation *op)
     op->queue = NULL;
 }
 
+static void end_abandoned_change(struct mount *m)
+{
+    m->abandoned_changes--;
+    if (m->abandoned_changes == 0 && !m->is_freeing)
+        operations_resume(&m->abandoned_waiters, 0);
+}
+
 void operation_free(struct operation *op)
 {
     partition_cancel(&op->call);
@@ -87,6 +95,8 @@ void operation_free(struct operation *op)
     handle_unref(op->mount, op->handle);
     vnode_unref(op->mount, op->vnode);
     LIST_REMOVE(op, link);
+    if (op->is_abandoned_change)
+        end_abandoned_change(op->mount);
     free(op->packed);
     free(op);
 }
@@ -157,6 +167,52 @@ void mount_invalidated(struct mount *m, uint64_t id)
     vnode_unref(m, v);
 }
 
+/* ---- callers that have gone ---- */
+
+/* An operation may prepare its change only after the file's commits. */
+static bool may_change_files(const struct operation *op)
+{
+    if (op->request->attempt != NULL)
+        return false;
+    return op->changes_files || (op->vnode != NULL && op->queue == &op->vnode->file->flush_waiters);
+}
+
+bool mount_abandon(struct mount *m, struct mount_request *r)
+{
+    struct operation *op;
+
+    CHECK(!r->is_abandoned);
+    r->is_abandoned = true;
+    LIST_FOREACH (op, &m->operations, link) {
+        if (op->request == r && may_change_files(op)) {
+            op->is_abandoned_change = true;
+            m->abandoned_changes++;
+            return true;
+        }
+    }
+    return false;
+}
+
+void operation_await_abandoned(struct operation *op, operation_step *resume)
+{
+    if (op->mount->abandoned_changes == 0)
+        resume(op);
+    else
+        operation_wait(op, &op->mount->abandoned_waiters, 0, resume);
+}
+
+uint64_t mount_stalled_ms(const struct mount *m)
+{
+    uint64_t now_ms = mount_now_ms(m);
+    uint64_t since_ms = m->running_writes > 0 ? m->writes_advanced_ms : now_ms;
+    const struct operation *op;
+
+    LIST_FOREACH (op, &m->operations, link)
+        if (op->is_calling)
+            since_ms = min_u64(since_ms, op->sent_ms);
+    return now_ms - since_ms;
+}
+
 /* ---- results ---- */
 
 static void fail_call(struct operation *op, int error)
@@ -215,6 +271,7 @@ static void take_response(struct operation *op, int rc, struct bytes response, c
     struct arena arena = {0};
     struct outcome outcome = {0};
 
+    op->is_calling = false;
     if (rc == 0 && (outcome.result = arena_unpack(&arena, &fs__result__descriptor, response)) == NULL)
         rc = arena.failed ? DFS_ENOMEM : DFS_EPROTO;
     if (rc == 0)
@@ -273,6 +330,8 @@ void operation_prepare(struct operation *op, const Fs__Call *call, operation_res
     op->changes = fs_call_changes(call);
     op->needs_inode = is_about_inode(call);
     op->is_registration = call->op_case == FS__CALL__OP_REGISTER_CLIENT;
+    op->changes_files = op->changes && !op->is_registration && call->op_case != FS__CALL__OP_UNREGISTER_CLIENT &&
+                        call->op_case != FS__CALL__OP_SET_LOCK;
     op->on_result = on_result;
 }
 
@@ -303,6 +362,13 @@ static int start_on_snapshot(struct operation *op)
     return partition_start(m->options.partitions, &op->call);
 }
 
+static bool may_rely_on_lost_lock(const struct operation *op)
+{
+    if (op->changes && !op->is_registration && op->lock_losses != op->mount->lock_losses)
+        return true;
+    return op->changes_files && op->request != NULL && lock_owners_fence(op->mount, op->request->thread);
+}
+
 void operation_send(struct operation *op)
 {
     struct mount *m = op->mount;
@@ -312,7 +378,7 @@ void operation_send(struct operation *op)
         fail_call(op, ENOMEM);
         return;
     }
-    if (op->changes && !op->is_registration && op->lock_losses != m->lock_losses) { /* it may have relied on a lock */
+    if (may_rely_on_lost_lock(op)) {
         fail_call(op, EIO);
         return;
     }
@@ -327,6 +393,7 @@ void operation_send(struct operation *op)
         rc = op->changes ? DFS_EREADONLY : start_on_snapshot(op);
     else
         rc = partition_start(m->options.partitions, &op->call);
+    op->is_calling = rc == 0;
     if (rc != 0)
         fail_call(op, errno_of(rc));
 }

@@ -38,6 +38,9 @@ struct operation {
     char *packed;
     size_t packed_bytes;
     bool changes, needs_inode, is_registration;
+    bool changes_files;       /* or names, unlike a call about locks or the session */
+    bool is_abandoned_change; /* it counts in mount.abandoned_changes */
+    bool is_calling;
     uint64_t sent_ms;
     struct partition_call call;
     struct map_call snapshot_call;
@@ -76,6 +79,8 @@ void operation_end_with_attributes(struct operation *op, const struct outcome *o
 void operation_wait(struct operation *op, struct operation_queue *queue, uint64_t awaited, operation_step *resume);
 /* Resumes those that wait for at most `reached`. */
 void operations_resume(struct operation_queue *queue, uint64_t reached);
+/* Resumes the operation, possibly at once, when no change is running whose caller has gone. */
+void operation_await_abandoned(struct operation *op, operation_step *resume);
 /* Resumes the operation, possibly at once, when the kernel has dropped all of its vnode that is known to be outdated. */
 void operation_await_invalidation(struct operation *op, operation_step *resume);
 

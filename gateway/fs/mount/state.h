@@ -43,6 +43,7 @@ struct vnode {
     uint32_t name_hash;      /* of the name under which the kernel last got it */
     uint64_t named_until_ms; /* an open that arrives before then may have come by a cached name */
 
+    int unreported_error;   /* of a commit, until an fsync() has returned it */
     struct open_file *file; /* NULL unless it is open or an operation needs it */
 };
 
@@ -76,7 +77,6 @@ struct open_file {
     uint64_t last_batch, last_append_batch, done_batch;
     struct operation_queue flush_waiters;
     struct commit *commit;
-    uint64_t failures;                       /* of commits */
     bool commits_singly;                     /* after a commit that was too large, until no batch is left */
     struct mount_attributes unsent, sending; /* the attributes that the next commit sets, and those of `commit` */
     struct timespec changed;                 /* the ctime that they give the file */
@@ -88,7 +88,7 @@ struct open_file {
 
     LIST_HEAD(, lock_owner) lock_owners;
     LIST_HEAD(, lock_attempt) lock_attempts;
-    uint32_t releasing_locks;            /* unlocks of released handles, which a new lock must not overtake */
+    uint32_t releasing_locks;            /* unlocks of closed handles, which a new lock must not overtake */
     struct operation_queue lock_waiters; /* for those, or for a call of their own owner */
 };
 
@@ -112,6 +112,10 @@ struct mount_handle {
     bool is_writable, appends, is_released;
     bool is_fenced; /* the mount has lost its locks, so reads fail too */
     int error;      /* of a commit that has failed while the handle was open */
+    int sync_error; /* the same also if it only reads, until its next fsync() */
+
+    bool may_be_mapped;      /* for writing */
+    uint32_t closing_thread; /* of the last close() */
     struct read_ahead read_ahead;
     struct directory_cursor *cursor;
 };
@@ -141,7 +145,6 @@ struct mount {
     /* The session with the holder. */
     uint64_t client; /* 0: not registered */
     struct operation_queue unregistered;
-    uint32_t lock_count;  /* owners that hold a lock */
     uint64_t lock_losses; /* expiries that have cost a lock */
     bool is_registering;
     uint32_t polls; /* under way */
@@ -149,6 +152,13 @@ struct mount {
     uint64_t census; /* the last for which the holder has asked */
     Fs__Usage usage;
     uint64_t usage_ms; /* when it has arrived */
+
+    /* Locks. */
+    LIST_HEAD(, lock_owner) lost_owners;
+    uint64_t last_waiter_id;
+    uint32_t abandoned_changes; /* see mount_abandon() */
+    struct operation_queue abandoned_waiters;
+    struct work_pool *searchers; /* for mappings; NULL until a barrier needs it */
 
     /* The cache. */
     uint64_t feed_id, feed_position;
@@ -171,10 +181,13 @@ struct mount {
     struct fs_id_source ids;
     TAILQ_HEAD(, batch) open_batches;    /* the oldest first */
     uint64_t buffered_bytes, open_bytes; /* the memory of all batches, and of the open ones */
-    struct operation_queue throttled;
+    TAILQ_HEAD(, batch) all_batches;     /* in the order of their serial numbers */
+    uint64_t last_serial;
+    struct operation_queue throttled, flush_waiters;
     TAILQ_HEAD(, needle_write) queued_writes;
     uint32_t running_writes;
     uint64_t running_write_bytes;
+    uint64_t writes_advanced_ms; /* when one has ended, or the first has begun */
     int last_commit_error;
     uint32_t cleaning_passes;
 

@@ -4,6 +4,7 @@
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/privileges.h"
+#include "gateway/fs/mount/quota.h"
 #include "gateway/fs/mount/vnodes.h"
 
 static void end_with_handle_error(struct operation *op)
@@ -12,15 +13,11 @@ static void end_with_handle_error(struct operation *op)
 }
 
 /* The holder decides at the commit.  This only spares the application from learning it late. */
-static int check_space(const struct mount *m, const struct vnode *v, uint64_t size, uint64_t end, size_t bytes)
+static int check_space(const struct mount *m)
 {
-    uint64_t growth = min_u64(bytes, end - min_u64(end, size));
-
     if (mount_now_ms(m) - m->usage_ms > CACHE_LEASE_MS) /* an idle mount has not heard that there is room again */
         return 0;
-    if (m->usage.is_full)
-        return ENOSPC;
-    return growth > 0 && v->links > 0 && m->usage.quota_bytes != 0 && m->usage.bytes + growth > m->usage.quota_bytes ? EDQUOT : 0;
+    return m->usage.is_full ? ENOSPC : 0;
 }
 
 static int add_mtime(struct mount *m, const struct mount_handle *h)
@@ -41,7 +38,7 @@ static int buffer_write(struct mount *m, struct mount_handle *h, uint64_t offset
         return h->error != 0 ? h->error : data.n != 0 ? EINVAL : 0;
     if (start > FS_FILE_BYTES_MAX - data.n)
         return EFBIG;
-    int error = check_space(m, h->vnode, size, start + data.n, data.n);
+    int error = check_space(m);
 
     if (error != 0)
         return error;
@@ -60,7 +57,8 @@ static void await_pages(struct operation *op)
         end_with_handle_error(op);
 }
 
-void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags)
+static void write_admitted(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
+                           int flags)
 {
     if (h->appends && flags != 0 && privileges_defer_write(m, r, h, offset, data, flags))
         return;
@@ -81,27 +79,25 @@ void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *
         await_pages(op);
 }
 
-/* A handle that only reads is told of no failure but one that it has waited for. */
-struct file_sync {
-    struct operation op;
-    uint64_t failures;
-};
+void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags)
+{
+    quota_admit(m, r, h, offset, data, flags, write_admitted);
+}
 
 static void end_sync(struct operation *op)
 {
-    const struct file_sync *s = (struct file_sync *)op;
-
-    operation_end(op, op->handle->error != 0 ? op->handle->error : op->vnode->file->failures != s->failures ? EIO : 0);
+    if (op->request->is_abandoned) /* the error is left to the next one */
+        operation_end(op, EINTR);
+    else
+        operation_end(op, commits_take_error(op->handle));
 }
 
 void mount_sync(struct mount *m, struct mount_request *r, struct mount_handle *h)
 {
-    struct file_sync *s = operation_on_handle(m, r, h, sizeof *s);
+    struct operation *op = operation_on_handle(m, r, h, sizeof *op);
 
-    if (s == NULL)
-        return;
-    s->failures = h->vnode->file->failures;
-    commits_await(&s->op, end_sync);
+    if (op != NULL)
+        commits_await(op, end_sync);
 }
 
 uint64_t mount_dirty_bytes(const struct mount *m)

@@ -26,7 +26,8 @@ struct fs_lock_queue {
 
 /* Drops the waiters that have fallen silent. */
 void fs_lock_queue_expire(struct fs_lock_queue *q);
-/* Notes that a waiter was heard, and adds it if it is new.  The result is valid until the queue changes.  NULL: there is no room. */
+/* Notes that a waiter was heard, and adds it if it is new.  The result is valid until the queue changes.  NULL: there is no room.
+ */
 struct fs_waiter *fs_lock_queue_enter(struct fs_lock_queue *q, uint64_t client, const Fs__Waiter *waiter, uint64_t inode,
                                       const Fs__Lock *lock);
 /* Does nothing if there is no such waiter. */

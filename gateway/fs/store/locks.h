@@ -4,8 +4,8 @@
 
 #include "gateway/fs/store/txn.h"
 
-/* For so long a waiter leaves a free lock alone because of an earlier waiter that is still blocked.  Without a limit the order could
- * cause a deadlock, because the owner that blocks the earlier one may be waiting for the later one. */
+/* For so long a waiter leaves a free lock alone because of an earlier waiter that is still blocked.  Without a limit the order
+ * could cause a deadlock, because the owner that blocks the earlier one may be waiting for the later one. */
 #define FS_WAITER_YIELD_MS 2000u
 
 /* The calls of net/pb/fs.proto. */

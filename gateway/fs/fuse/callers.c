@@ -1,0 +1,149 @@
+/* On the loop only /proc/TID/status may be read.  The other files wait for an exec() or a page fault, which may be waiting for this
+ * mount. */
+#include "gateway/fs/fuse/callers.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "needle/array.h"
+
+#define PROC_PATH_MAX 64u
+#define ANCESTORS_MAX 256u
+
+#define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
+#define SIGNALS_THAT_DO_NOT_KILL                                                                                                   \
+    (SIGNAL_BIT(SIGCHLD) | SIGNAL_BIT(SIGCONT) | SIGNAL_BIT(SIGURG) | SIGNAL_BIT(SIGWINCH) | SIGNAL_BIT(SIGSTOP) |                 \
+     SIGNAL_BIT(SIGTSTP) | SIGNAL_BIT(SIGTTIN) | SIGNAL_BIT(SIGTTOU))
+
+struct thread_status {
+    uint64_t pending_signals, harmless_signals;
+    uint32_t parent; /* 0: none in this PID namespace */
+    bool has_memory;
+};
+
+/* A /proc that was mounted for another PID namespace has other threads under the same ids. */
+static bool has_own_proc(void)
+{
+    char self[PROC_PATH_MAX] = "";
+
+    return readlink("/proc/self", self, sizeof self - 1) > 0 && strtol(self, NULL, 10) == getpid();
+}
+
+static FILE *open_of_thread(uint32_t thread, const char *name)
+{
+    char path[PROC_PATH_MAX];
+
+    if (thread == 0 || !has_own_proc())
+        return NULL;
+    snprintf(path, sizeof path, "/proc/%" PRIu32 "/%s", thread, name);
+    return fopen(path, "re");
+}
+
+/* The value of a line that begins with `field`, or 0. */
+static uint64_t value_of(const char *line, const char *field, int base)
+{
+    if (strncmp(line, field, strlen(field)) != 0)
+        return 0;
+    return strtoull(line + strlen(field), NULL, base);
+}
+
+static bool read_status(uint32_t thread, struct thread_status *out)
+{
+    char line[128];
+    FILE *f = open_of_thread(thread, "status");
+
+    if (f == NULL)
+        return false;
+    *out = (struct thread_status){.harmless_signals = SIGNALS_THAT_DO_NOT_KILL};
+    while (fgets(line, sizeof line, f) != NULL) {
+        out->pending_signals |= value_of(line, "SigPnd:", 16) | value_of(line, "ShdPnd:", 16);
+        out->harmless_signals |= value_of(line, "SigBlk:", 16) | value_of(line, "SigIgn:", 16) | value_of(line, "SigCgt:", 16);
+        if (value_of(line, "TracerPid:", 10) != 0) /* a debugger may discard any other signal */
+            out->harmless_signals |= ~SIGNAL_BIT(SIGKILL);
+        out->parent |= (uint32_t)value_of(line, "PPid:", 10);
+        out->has_memory |= value_of(line, "VmSize:", 10) != 0;
+    }
+    bool is_complete = ferror(f) == 0;
+    fclose(f);
+    return is_complete;
+}
+
+/* A fatal signal does not show as SIGKILL if another signal was pending before it, or if the thread is already closing its files.
+ * An exiting thread gives up its memory before it closes them. */
+enum caller_state caller_state_of(uint32_t thread)
+{
+    struct thread_status status;
+
+    if (!read_status(thread, &status))
+        return CALLER_UNKNOWN;
+    if ((status.pending_signals & ~status.harmless_signals) != 0)
+        return CALLER_KILLED;
+    return status.has_memory ? CALLER_RUNNING : CALLER_EXITING;
+}
+
+/* ---- sessions ---- */
+
+static uint32_t session_of(uint32_t thread)
+{
+    if (thread == 0)
+        return 0;
+    pid_t session = getsid((pid_t)thread);
+    return session > 0 ? (uint32_t)session : 0;
+}
+
+static bool may_descend_from(uint32_t thread, uint32_t session)
+{
+    for (uint32_t i = 0; i < ANCESTORS_MAX; i++) {
+        struct thread_status status;
+
+        if (session_of(thread) == session || !read_status(thread, &status))
+            return true;
+        if (status.parent == 0)
+            return false;
+        thread = status.parent;
+    }
+    return true;
+}
+
+/* ---- mappings ---- */
+
+/* A line has the addresses, the permissions, the offset, the device and the inode number.  A mount has the major number 0. */
+static bool add_mapping(const char *line, struct mount_mappings *out)
+{
+    char number[24];
+
+    if (sscanf(line, "%*s %*cw%*cs %*s 00:%*s %23s", number) != 1)
+        return true;
+    if (!ARRAY_RESERVE(out->inode_numbers, out->cap, out->count + 1))
+        return false;
+    out->inode_numbers[out->count++] = strtoull(number, NULL, 10);
+    return true;
+}
+
+static bool list_mappings(uint32_t thread, struct mount_mappings *out)
+{
+    FILE *f = open_of_thread(thread, "maps");
+    char *line = NULL;
+    size_t cap = 0;
+    bool is_complete = true;
+
+    if (f == NULL) /* the kernel has written the pages of a process that has ended */
+        return getsid((pid_t)thread) == -1 && errno == ESRCH;
+    while (is_complete && getline(&line, &cap, f) > 0)
+        is_complete = add_mapping(line, out);
+    is_complete &= feof(f) != 0;
+    free(line);
+    fclose(f);
+    return is_complete;
+}
+
+const struct mount_callers fuse_callers = {
+    .session_of = session_of,
+    .may_descend_from = may_descend_from,
+    .list_mappings = list_mappings,
+};

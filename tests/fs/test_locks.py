@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""What a lock protects, with and without a key: the writes before its release, a job that has lost it, and the order of its waiters."""
+import errno
+import fcntl
+import json
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.cluster import ReplicaCluster
+from kit.fs.mounts import Mount, error_of, isolate, opened
+from kit.fs.servers import FsGateway
+from kit.fs.users import User, frozen, has_ended
+from kit.system import temp_dir
+from kit.wait import eventually
+
+o = arguments(__doc__)
+checks = Checks()
+isolate(checks)
+RIVALS = {'flock': fcntl.flock, 'lockf': fcntl.lockf, 'ofd': fcntl.lockf}  # the call that conflicts with each kind of lock
+OPEN = 'os.chdir(path); lock = os.open("lock", os.O_RDWR | os.O_CREAT)\n'
+WRITES = {
+    'write': 'os.write(os.open("data", os.O_WRONLY), b"new")',
+    'mapping': 'pages = mmap.mmap(os.open("data", os.O_RDWR), 3); pages[:] = b"new"',
+}
+RELEASES = {'unlock': 'take(lock, fcntl.LOCK_UN)', 'downgrade': 'take(lock, fcntl.LOCK_SH)', 'close': 'os.close(lock)'}
+CHANGES = ['echo x >data', 'echo x >>data', 'echo x >new', 'mv data moved', 'rm data', 'mkdir made', 'ln data linked', 'chmod 600 data',
+           'setsid -w rm data']
+
+
+def job(mount, kind, code):
+    """It runs the code under an exclusive lock."""
+    (mount / 'data').write_text('old')
+    return User(mount.path, f'{OPEN}take = {kind}; take(lock, fcntl.LOCK_EX)\n{code}')
+
+
+def read_under_lock(kind):
+    with opened(other / 'lock') as fd:
+        RIVALS[kind](fd, fcntl.LOCK_SH)
+        return (other / 'data').read_bytes()
+
+
+def evict(mount):
+    clients = json.loads(gateway.must('clients', 'home', '-json'))['Clients']
+    gateway.must('evict', 'home', next(x['Id'] for x in clients if x['MountPoint'] == str(mount.path)))
+
+
+def a_release_commits_other_files(c, host, kind):
+    for write, write_code in WRITES.items():
+        for release, release_code in RELEASES.items():
+            user = job(hosts[host], kind, f'{write_code}; {release_code}; stop()')
+            c.equal(f'{write}, {release}', read_under_lock(kind), b'new')
+            user.kill()
+
+
+def a_killed_job_keeps_its_lock_until_its_changes_have_ended(c, host, kind):
+    """It is killed in a rename, which waits for the commit of its source."""
+    code = 'fd = os.open("next", os.O_WRONLY | os.O_CREAT); os.write(fd, bytes(3 << 20)); stop(); os.rename("next", "data")'
+    user = job(hosts[host], kind, code)
+    with frozen(volume_server):
+        user.thaw()
+        hosts[host].wait_blocked()
+        user.running = False
+        c.ok('it waits', cluster.holds(lambda: user.p.poll() is None, 0.2))
+        user.p.kill()
+        c.ok('it ends during the outage', has_ended(user))
+    with opened(other / 'lock') as fd:
+        RIVALS[kind](fd, fcntl.LOCK_EX)
+        sizes = {x.name: x.stat().st_size for x in os.scandir(other)}
+        c.equal('the next owner sees its writes', sizes.get('next', sizes['data']), 3 << 20)
+        (other / 'data').write_text('last')
+    (hosts[host] / 'later').touch()
+    c.equal('and keeps its own', read_under_lock(kind)[:10], b'last')
+
+
+def a_job_that_has_lost_its_lock_changes_nothing(c, host, kind):
+    mount = hosts[host]
+    user = job(mount, kind, f'''os.setsid()
+take(lock, fcntl.LOCK_EX); stop()
+print([x for x in {CHANGES} if os.system("exec 2>/dev/null; " + x) == 0], flush=True); stop()
+libc.close(lock); os._exit(os.system("printf again >data") != 0)''')
+    evict(mount)
+    user.thaw().wait_stopped()
+    c.equal('no command of it succeeds', user.output().strip(), '[]')
+    c.equal('the file is unchanged', read_under_lock(kind), b'old')
+    c.equal('another session goes on', error_of((mount / 'unrelated').write_text, 'x'), 0)
+    c.equal('so does the job after a close', (user.thaw().status(), read_under_lock(kind)), (0, b'again'))
+
+
+def a_lost_lock_that_was_passed_on_fences_every_process(c):
+    """As after `exec 9>lock; flock 9`, the process that took it has ended."""
+    mount = hosts['plain']
+    user = User(mount.path, OPEN + 'if os.fork() == 0: os.setsid(); end(libc.flock(lock, fcntl.LOCK_EX))\nos.wait(); stop()')
+    evict(mount)
+    os.listdir(mount)
+    c.equal('while the file is open', error_of(os.mkdir, mount / 'fenced'), errno.EIO)
+    user.kill()
+    c.ok('not afterwards', eventually(lambda: error_of(os.mkdir, mount / 'fenced') == 0))
+
+
+def waiters_are_served_in_order(c, kind):
+    """The third is killed while it waits, and the first owner asks again at once."""
+    mounts = [hosts['plain'], hosts['key'], hosts['key'], other, hosts['plain']]
+    note = 'os.write(os.open("data", os.O_WRONLY | os.O_APPEND), b"%d")'
+    first = job(other, kind, f'stop(); take(lock, fcntl.LOCK_UN); take(lock, fcntl.LOCK_EX); {note % 9}')
+    waiters = [User(x.path, f'{OPEN}stop(); {kind}(lock, fcntl.LOCK_EX); {note % i}') for i, x in enumerate(mounts)]
+    for i, mount in enumerate(mounts):
+        waiters[i].thaw()
+        mount.wait_blocked(mounts[:i + 1].count(mount))
+        (mount / 'later').touch()  # the holder gets this after the request for the lock
+    waiters.pop(2).kill()
+    c.equal('all get the lock', [x.status() for x in (first.thaw(), *waiters)], [0] * 5)
+    c.equal('in order', read_under_lock(kind), b'old01349')
+
+
+with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster.masters, ['-lease=5m']).up() as gateway:
+    volume_server = cluster.volume_nodes[0]
+    key = '-keyFile=' + os.path.join(temp_dir(), 'key')
+    gateway.must('key', 'new', gateway.create('home'), key)
+    with Mount(gateway, 'home') as plain, Mount(gateway, 'home', [key]) as keyed, Mount(gateway, 'home') as other:
+        hosts = {'plain': plain, 'key': keyed}
+        of_jobs = (a_release_commits_other_files, a_killed_job_keeps_its_lock_until_its_changes_have_ended,
+                   a_job_that_has_lost_its_lock_changes_nothing)
+        run_cases(checks, [*((case, host, kind) for case in of_jobs for host in hosts for kind in RIVALS),
+                           a_lost_lock_that_was_passed_on_fences_every_process, *((waiters_are_served_in_order, kind) for kind in RIVALS)])
+checks.done()
