@@ -214,6 +214,7 @@ def directory_offsets_stay_valid(c):
         c.equal('all are listed', len(entries), 603)
         picks = [rng.randrange(*x) for _ in range(20) for x in ((90,), (602,), (601, 602))]
         c.equal('each seek finds the same name and offset', [i for i in picks if entry_at(fd, entries[i][1]) != entries[i + 1]], [])
+        c.equal('other offsets are invalid', {error_of(entry_at, fd, x) for x in (entries[9][1] + 1, 1 << 30)}, {errno.EINVAL})
         for name, _ in entries[100:111]:
             os.unlink(d / name)
         entry_at(fd, 0)

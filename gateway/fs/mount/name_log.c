@@ -67,7 +67,9 @@ const char *name_log_at(const struct name_log *log, uint64_t position)
 {
     if (position < log->dropped_bytes || position - log->dropped_bytes >= log->bytes)
         return NULL;
-    return log->names + (position - log->dropped_bytes);
+    const char *name = log->names + (position - log->dropped_bytes);
+
+    return name == log->names || name[-1] == '\0' ? name : NULL;
 }
 
 void name_log_trim(struct name_log *log, uint32_t bytes_max)

@@ -16,7 +16,7 @@ struct name_log {
 
 /* Finds or adds a name, which contains no NUL.  DFS_ENOMEM. */
 int name_log_add(struct name_log *log, struct bytes name, uint64_t *position);
-/* Returns NULL if the position is not in the log.  The name is valid until the log changes. */
+/* Returns NULL if no name begins at the position.  The name is valid until the log changes. */
 const char *name_log_at(const struct name_log *log, uint64_t position);
 /* Drops the older half of a log that has more bytes than that. */
 void name_log_trim(struct name_log *log, uint32_t bytes_max);
