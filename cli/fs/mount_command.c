@@ -187,6 +187,8 @@ static int start_core(struct mount_command *c)
         .inspect_caller = credentials_inspect,
         .callers = &fuse_callers,
         .invalidate = fuse_server_invalidate,
+        .drop_attributes = fuse_server_drop_attributes,
+        .drop_pages = fuse_server_drop_pages,
         .arg = c->server,
     };
     bool is_patient = config_origin(c->config, "timeout", IN(MOUNT))->value != NULL;

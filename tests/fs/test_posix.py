@@ -230,8 +230,6 @@ def a_shared_mapping_is_written(c):
         mapping.flush()
     with opened(path, os.O_RDONLY | os.O_DIRECT) as fd:
         c.ok('in place, even if its file appends by now', os.read(fd, 30000) == bytes(12000) + b'paged' + bytes(7995))
-    with opened(path, os.O_RDWR | os.O_APPEND) as fd:
-        c.equal('a file that was opened to append cannot be mapped', error_of(mmap.mmap, fd, 20000), errno.ENODEV)
 
 
 def data_ranges(path):

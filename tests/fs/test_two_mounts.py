@@ -273,10 +273,9 @@ def a_thread_without_an_id_sees_no_estale(c):
     inner.wrap = ['unshare', '--pid', '--kill-child']
     with inner:
         seen = [replace(a, str(i)) or at_once(lambda _, path: path.read_text(), *[inner / 'f'] * 3) for i in range(10)]
-        c.ok('every open succeeds', all(int(x) <= i for i, texts in enumerate(seen) for x in texts), seen)
-        c.ok('and soon has the last file', eventually(lambda: (inner / 'f').read_text() == '9'))
+        c.equal('every open has the last file', seen, [[str(i)] * 3 for i in range(10)])
         errors = [at_once(lambda _, path: error_of(append, path, b'x'), a / f'y{i}', inner / f'y{i}') for i in range(10)]
-        c.equal('so does every create', errors, [[0, 0]] * 10)
+        c.equal('every create succeeds', errors, [[0, 0]] * 10)
 
 
 def capabilities_are_dropped_by_a_write(c):

@@ -199,6 +199,22 @@ static void invalidate(void *arg, uint64_t id)
     CHECK(event_base_once(base, -1, EV_TIMEOUT, on_invalidation_due, inode_of(id), &delay) == 0);
 }
 
+static void on_outdated_attributes(void *arg, uint64_t id)
+{
+    (void)arg;
+    drop_attributes(inode_of(id));
+}
+
+static void on_expired_pages(void *arg, uint64_t id, uint64_t offset, uint64_t end)
+{
+    struct inode *n = inode_of(id);
+
+    (void)arg;
+    drop_attributes(n);
+    for (uint64_t at = offset; at < min_u64(end, FILE_BYTES_MAX); at += PAGE_BYTES)
+        n->has_page[at / PAGE_BYTES] = false;
+}
+
 /* Linux keeps the size that it has if the inode was changed or invalidated during the request. */
 static struct inode *take_attributes(const struct thread *t)
 {
@@ -220,7 +236,7 @@ static struct inode *take_attributes(const struct thread *t)
 static void take_name(const struct thread *t, struct name *name)
 {
     name->inode = take_attributes(t);
-    name->valid_until_ms = rename_event > t->request_event ? 0 : clock_mono_ms() + t->request.entry.timeout_ms;
+    name->valid_until_ms = rename_event > t->request_event ? 0 : clock_mono_ms() + t->request.entry.name_timeout_ms;
 }
 
 static int resolve(struct thread *t, struct name *name, bool trusts_cache)
@@ -547,8 +563,12 @@ int main(int argc, char **argv)
 
     CHECK(argc == 5 && sodium_init() != -1 && mount_source_parse(&source, argv[2]));
     const struct tool_options tool = {.server = argv[1], .timeout_ms = REQUEST_TIMEOUT_MS};
-    struct mount_options options = {
-        .host = "driver", .mount_point = argv[3], .buffer_bytes = BUFFER_BYTES, .invalidate = invalidate};
+    struct mount_options options = {.host = "driver",
+                                    .mount_point = argv[3],
+                                    .buffer_bytes = BUFFER_BYTES,
+                                    .invalidate = invalidate,
+                                    .drop_attributes = on_outdated_attributes,
+                                    .drop_pages = on_expired_pages};
     struct mount_request starting = {.done = on_started};
 
     CHECK(fs_admin_open(&source.fs, "driver", &tool) == 0);

@@ -15,6 +15,7 @@
 #define FS_CLIENT_EXPIRED ENOTCONN /* of any call but those about grants, if it names a client that is not registered */
 #define FS_GRANT_CLOSED ECANCELED  /* the needles must be written again under other ids */
 #define FS_REMOVED ENODEV          /* the partition has no file system with the call's id */
+#define FS_LEASED         EINPROGRESS     /* another client has a lease, so the call must be sent again after `lease_wait_ms` */
 #define FS_OCCUPIED EADDRINUSE     /* only for commands: the partition has another file system than its entry says */
 
 /* A message that lives until the end of the block: FS_MESSAGE(Lookup, lookup, .directory = id). */

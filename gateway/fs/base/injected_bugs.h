@@ -7,7 +7,7 @@
 enum fs_bug_kind {
     FS_BUG_CLOSE_DOES_NOT_WAIT, /* close() returns before the file's commits */
     FS_BUG_NO_INVALIDATION,     /* an open leaves the kernel its outdated size and pages */
-    FS_BUG_OPENS_OLD_NAME,      /* an open by an outdated name gets no ESTALE */
+    FS_BUG_OPENS_OLD_NAME,      /* names are cached without a lease, and an open by an outdated one gets no ESTALE */
     FS_BUG_APPENDS_AT_OWN_SIZE, /* the mount chooses the offset of an append */
     FS_BUG_NO_FENCE,            /* a mount that has lost its locks keeps its writes */
 };

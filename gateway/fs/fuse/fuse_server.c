@@ -13,6 +13,7 @@
 #include "gateway/fs/fuse/flags.h"
 #include "gateway/fs/fuse/invalidation.h"
 #include "gateway/fs/fuse/kernel.h"
+#include "gateway/fs/fuse/negotiation.h"
 #include "gateway/fs/fuse/operations.h"
 #include "gateway/fs/fuse/request.h"
 #include "needle/err.h"
@@ -92,6 +93,20 @@ void fuse_server_invalidate(void *server, uint64_t id)
     end(s);
 }
 
+void fuse_server_drop_attributes(void *server, uint64_t id)
+{
+    struct fuse_server *s = server;
+
+    channel_drop_attributes(&s->channel, id);
+}
+
+void fuse_server_drop_pages(void *server, uint64_t id, uint64_t offset, uint64_t end)
+{
+    struct fuse_server *s = server;
+
+    channel_drop_pages(&s->channel, id, offset, end);
+}
+
 /* ---- mounting ---- */
 
 void fuse_server_add_flags(struct fuse_server *s, unsigned flags)
@@ -145,8 +160,9 @@ static int start_serving(struct fuse_server *s)
     int rc = work_pool_new("dfs-invalidate", INVALIDATION_THREADS, &s->channel.invalidators);
     if (rc != 0)
         return rc;
-    if (!serve_some(s)) /* INIT is waiting, and its response would lower the read-ahead again */
-        return DFS_EPROTO;
+    rc = negotiation_run(s->channel.session, &s->buffer); /* its response would lower the read-ahead again */
+    if (rc != 0)
+        return rc;
     kernel_set_read_ahead(s->connection, MOUNT_IO_BYTES_MAX);
     return 0;
 }

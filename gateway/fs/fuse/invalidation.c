@@ -10,6 +10,7 @@ struct invalidation {
     struct work work;
     struct fuse_channel *channel;
     uint64_t id;
+    off_t offset, length; /* a length of 0 reaches to the end of the file */
     bool is_for_core;
     const _Atomic uint64_t *least_size; /* only for the core */
 };
@@ -21,7 +22,7 @@ static void run_invalidation(struct work *w)
     struct fuse_session *session = i->channel->session;
     fuse_ino_t node = channel_node(i->channel, i->id);
 
-    libfuse.lowlevel_notify_inval_inode(session, node, 0, 0);
+    libfuse.lowlevel_notify_inval_inode(session, node, i->offset, i->length);
     uint64_t size = i->least_size != NULL ? *i->least_size : 0;
     if (size == 0)
         return;
@@ -45,16 +46,16 @@ static void on_nothing_to_invalidate(struct loop_msg *msg)
     on_invalidated(CONTAINER_OF(msg, struct work, msg));
 }
 
-int channel_invalidate(struct fuse_channel *c, uint64_t id, bool is_for_core)
+static int submit(const struct invalidation *wanted)
 {
+    struct fuse_channel *c = wanted->channel;
     struct invalidation *i = malloc(sizeof *i);
 
     if (i == NULL)
         return DFS_ENOMEM;
+    *i = *wanted;
     /* Every thread of a pool takes privileged work. */
-    *i = (struct invalidation){
-        {.loop = c->loop, .privileged = true, .run = run_invalidation, .done = on_invalidated}, c, id, is_for_core, NULL};
-    i->least_size = is_for_core && c->mount != NULL ? mount_least_size(c->mount, id) : NULL;
+    i->work = (struct work){.loop = c->loop, .privileged = true, .run = run_invalidation, .done = on_invalidated};
     c->invalidations++;
     if (c->invalidators != NULL) {
         work_submit(c->invalidators, &i->work);
@@ -63,4 +64,29 @@ int channel_invalidate(struct fuse_channel *c, uint64_t id, bool is_for_core)
         loop_post(c->loop, &i->work.msg);
     }
     return 0;
+}
+
+int channel_invalidate(struct fuse_channel *c, uint64_t id, bool is_for_core)
+{
+    struct invalidation wanted = {.channel = c, .id = id, .is_for_core = is_for_core};
+
+    if (is_for_core && c->mount != NULL)
+        wanted.least_size = mount_least_size(c->mount, id);
+    return submit(&wanted);
+}
+
+void channel_drop_pages(struct fuse_channel *c, uint64_t id, uint64_t offset, uint64_t end)
+{
+    const struct invalidation wanted = {.channel = c, .id = id, .offset = (off_t)offset, .length = (off_t)(end - offset)};
+
+    CHECK(offset < end);
+    (void)submit(&wanted);
+}
+
+void channel_drop_attributes(struct fuse_channel *c, uint64_t id)
+{
+    const off_t no_pages = -1;
+
+    if (c->invalidators != NULL)
+        libfuse.lowlevel_notify_inval_inode(c->session, channel_node(c, id), no_pages, 0);
 }

@@ -35,7 +35,8 @@ static struct mount_handle *handle_of(const struct fuse_file_info *file)
 
 static struct fuse_entry_param entry_for_kernel(const struct fuse_request *r, const struct mount_entry *e)
 {
-    double timeout_s = e->timeout_ms / 1000.0, name_timeout_s = r->channel->caches_names ? timeout_s : 0;
+    double timeout_s = e->timeout_ms / 1000.0;
+    double name_timeout_s = r->channel->caches_names ? e->name_timeout_ms / 1000.0 : 0;
 
     return (struct fuse_entry_param){channel_node(r->channel, e->id), e->generation, e->attributes, timeout_s, name_timeout_s};
 }
@@ -409,8 +410,12 @@ static int respond_written(struct fuse_request *r)
 
 static void on_write(fuse_req_t req, fuse_ino_t node, const char *data, size_t size, off_t offset, struct fuse_file_info *file)
 {
-    struct fuse_request *r = request_new(req, respond_written, 0);
+    struct fuse_request *r;
 
+    if (file->writepage)
+        r = request_new_writeback(req, respond_written);
+    else
+        r = request_new(req, respond_written, 0);
     if (r == NULL)
         return;
     r->size = size;

@@ -105,14 +105,14 @@ static void on_interrupt(fuse_req_t req, void *arg)
 
 /* ---- beginning and ending ---- */
 
-struct fuse_request *request_new(fuse_req_t req, int (*respond)(struct fuse_request *r), size_t buffer_bytes)
+static struct fuse_request *begin(fuse_req_t req, int (*respond)(struct fuse_request *r), size_t buffer_bytes, bool is_refused)
 {
     struct fuse_channel *c = libfuse.req_userdata(req);
     const struct fuse_ctx *caller = libfuse.req_ctx(req);
-    struct fuse_request *r = c->is_stopping ? NULL : malloc(sizeof *r + buffer_bytes);
+    struct fuse_request *r = is_refused ? NULL : malloc(sizeof *r + buffer_bytes);
 
     if (r == NULL) {
-        libfuse.reply_err(req, c->is_stopping ? ENOTCONN : ENOMEM);
+        libfuse.reply_err(req, is_refused ? ENOTCONN : ENOMEM);
         return NULL;
     }
     *r = (struct fuse_request){
@@ -128,6 +128,20 @@ struct fuse_request *request_new(fuse_req_t req, int (*respond)(struct fuse_requ
         loop_timer_set(&c->kill_timer, KILL_POLL_MS);
     libfuse.req_interrupt_func(req, on_interrupt, r);
     return r;
+}
+
+struct fuse_request *request_new(fuse_req_t req, int (*respond)(struct fuse_request *r), size_t buffer_bytes)
+{
+    const struct fuse_channel *c = libfuse.req_userdata(req);
+
+    return begin(req, respond, buffer_bytes, c->is_stopping);
+}
+
+struct fuse_request *request_new_writeback(fuse_req_t req, int (*respond)(struct fuse_request *r))
+{
+    const struct fuse_channel *c = libfuse.req_userdata(req);
+
+    return begin(req, respond, 0, c->mount == NULL);
 }
 
 void channel_init(struct fuse_channel *c, struct loop *loop)

@@ -58,5 +58,7 @@ void channel_release(struct fuse_channel *c);
 
 /* The caller must start an operation with `core`, whose end frees the request.  NULL: the request has got an error. */
 struct fuse_request *request_new(fuse_req_t req, int (*respond)(struct fuse_request *r), size_t buffer_bytes);
+/* The same for the write of a mapping's dirty pages, which is also served while the mount stops. */
+struct fuse_request *request_new_writeback(fuse_req_t req, int (*respond)(struct fuse_request *r));
 
 #endif

@@ -10,6 +10,7 @@
 #define SPACE_BLOCK_BYTES  4096u
 #define UNKNOWN_ROOM_BYTES (UINT64_C(1) << 50)
 #define FREE_INODES        (UINT64_C(1) << 31) /* without a quota */
+#define SETS_ACCESS        ((uint32_t)(FS_SET_MODE | FS_SET_UID | FS_SET_GID))
 
 static void get_inode(struct mount *m, struct mount_request *r, uint64_t id, operation_result *on_result)
 {
@@ -28,16 +29,24 @@ static struct vnode *find_fresh(struct mount *m, uint64_t id)
     return vnode_is_fresh(m, v) ? v : NULL;
 }
 
+static void end_with_cached(struct operation *op, struct vnode *v)
+{
+    op->request->entry = vnode_shown_entry(op->mount, v);
+    operation_end_with_entry(op, v);
+}
+
 void mount_get_attributes(struct mount *m, struct mount_request *r, uint64_t id)
 {
-    const struct vnode *v = find_fresh(m, id);
+    struct vnode *v = find_fresh(m, id);
 
     if (v == NULL) {
         get_inode(m, r, id, operation_end_with_attributes);
         return;
     }
-    r->entry = vnode_entry(m, v);
-    r->done(r, 0);
+    struct operation *op = operation_new(m, r, sizeof *op);
+
+    if (op != NULL)
+        end_with_cached(op, v);
 }
 
 static void end_with_target(struct operation *op, const struct outcome *outcome)
@@ -73,12 +82,16 @@ static struct mount_attributes with_time(struct mount_attributes a, struct times
     return a;
 }
 
+/* This must not wait for an invalidation, because the kernel holds the writes of dirty pages back during a truncation. */
 static void on_resized(struct operation *op, const struct outcome *outcome)
 {
-    if (outcome->error == 0 && outcome->result->has_more)
+    if (outcome->error == 0 && outcome->result->has_more) {
         operation_send(op);
-    else
-        operation_end_with_attributes(op, outcome);
+        return;
+    }
+    if (outcome->error == 0)
+        op->request->entry = vnode_shown_entry(op->mount, outcome->vnode);
+    operation_end(op, outcome->error);
 }
 
 static void prepare_resize(struct operation *op, uint64_t id, struct mount_attributes a, bool only_grows)
@@ -91,13 +104,83 @@ static void prepare_resize(struct operation *op, uint64_t id, struct mount_attri
     operation_prepare(op, FS_CALL(RESIZE, resize, resize), on_resized);
 }
 
+struct attribute_change {
+    struct operation op;
+    struct mount_attributes wanted;
+};
+
+static bool is_same_time(struct timespec a, struct timespec b)
+{
+    return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}
+
+/* The part of the mask in which the committed attributes differ from `a`. */
+static uint32_t differences(const struct vnode *v, const struct mount_attributes *a)
+{
+    uint32_t mask = 0;
+
+    if (a->mode != (v->mode & ALLPERMS))
+        mask |= FS_SET_MODE;
+    if (a->uid != v->uid)
+        mask |= FS_SET_UID;
+    if (a->gid != v->gid)
+        mask |= FS_SET_GID;
+    if (!is_same_time(a->atime, v->atime))
+        mask |= FS_SET_ATIME;
+    if (!is_same_time(a->mtime, v->mtime))
+        mask |= FS_SET_MTIME;
+    return mask & a->mask;
+}
+
+/* Programs such as tar set the times and the owner of each new file before they close it, which should not cost further commits.
+ * The times of an empty file count as part of its first content.  Under a lease, an equal mode or owner is no change. */
+static bool may_stay_buffered(const struct mount *m, const struct vnode *v, const struct mount_attributes *a)
+{
+    uint32_t uncommitted = v->file->unsent.mask | v->file->sending.mask;
+
+    if (v->size != 0)
+        return false;
+    if ((a->mask & SETS_ACCESS) == 0)
+        return true;
+    return vnode_lease_ms(m, v) > 0 && ((differences(v, a) | uncommitted) & SETS_ACCESS) == 0;
+}
+
+/* If the commit has failed, for example at the quota, the change gets a call of its own. */
+static void on_joined_commit(struct operation *op)
+{
+    const struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
+
+    if (differences(op->vnode, &c->wanted) != 0)
+        operation_send(op);
+    else
+        end_with_cached(op, op->vnode);
+}
+
+/* Has the next commit of a file with buffered writes make the change, whose call is prepared. */
+static void join_commit(struct attribute_change *c, struct vnode *v)
+{
+    struct operation *op = &c->op;
+    bool stays_buffered = may_stay_buffered(op->mount, v, &c->wanted);
+
+    operation_use_vnode(op, v);
+    if (stays_buffered)
+        c->wanted.mask &= ~SETS_ACCESS;
+    if (commits_add_attributes(op->mount, v, &c->wanted, op->time) != 0)
+        operation_end(op, ENOMEM);
+    else if (stays_buffered)
+        end_with_cached(op, v);
+    else
+        commits_await(op, on_joined_commit);
+}
+
 void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id, const struct mount_attributes *wanted)
 {
-    struct operation *op = operation_new(m, r, sizeof *op);
+    struct attribute_change *c = operation_new(m, r, sizeof *c);
     struct vnode *v = vnode_find(m, id);
 
-    if (op == NULL)
+    if (c == NULL)
         return;
+    struct operation *op = &c->op;
     struct mount_attributes a = with_time(*wanted, op->time);
     privileges_adjust(m, r, v, &a);
     Fs__Attributes attributes = commits_encode_attributes(&a);
@@ -106,17 +189,16 @@ void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id,
         operation_end(op, EIO);
         return;
     }
-    if (!a.sets_size && vnode_is_dirty(v) && commits_add_attributes(m, v, &a, op->time) == 0) {
-        r->entry = vnode_entry(m, v);
-        operation_end(op, 0);
-        return;
-    }
+    c->wanted = a;
     if (a.sets_size)
         prepare_resize(op, id, a, false);
     else
         operation_prepare(op, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = id, .attributes = &attributes)),
                           operation_end_with_attributes);
-    commits_await_inode(op, id, operation_send);
+    if (!a.sets_size && vnode_is_dirty(v))
+        join_commit(c, v);
+    else
+        commits_await_inode(op, id, operation_send);
 }
 
 struct allocation {

@@ -136,6 +136,16 @@ void commits_flush(struct mount *m, struct vnode *v)
     commits_advance(m, v);
 }
 
+void commits_make_room(struct mount *m, struct vnode *v)
+{
+    const struct batch *b = open_batch_of(v);
+
+    if (b == NULL)
+        return;
+    if (mount_now_ms(m) - b->opened_ms >= OPEN_MS / 2 || b->write.data.used + MOUNT_IO_BYTES_MAX >= FS_NEEDLE_BYTES)
+        commits_flush(m, v);
+}
+
 static void flush_oldest(struct mount *m)
 {
     struct vnode *v = TAILQ_FIRST(&m->open_batches)->vnode;

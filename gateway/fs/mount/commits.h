@@ -25,6 +25,8 @@ Fs__Attributes commits_encode_attributes(const struct mount_attributes *a);
 
 /* Seals the file's open batch, if it has one. */
 void commits_flush(struct mount *m, struct vnode *v);
+/* The same only if it could otherwise be sealed for its age or size within the next write of MOUNT_IO_BYTES_MAX. */
+void commits_make_room(struct mount *m, struct vnode *v);
 /* Resumes the operation, possibly at once, when the batches that its vnode has now are committed or have failed. */
 void commits_await(struct operation *op, operation_step *resume);
 /* The same for any inode, to which the operation then refers if it has batches.  The operation has no vnode yet. */

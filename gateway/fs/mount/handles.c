@@ -16,6 +16,8 @@
 #include "needle/check.h"
 
 #define FIRST_EXTENTS 64u
+#define ACCESS_RECHECK_MS 2000u /* after a change of permissions; by then the kernel's attributes have expired */
+#define OPEN_FOR_EXEC     0x20  /* the kernel's __FMODE_EXEC */
 
 struct opening {
     struct operation op;
@@ -84,9 +86,14 @@ static bool writes(int flags)
     return (flags & O_ACCMODE) != O_RDONLY;
 }
 
-static bool uses_pages(const struct mount_handle *h)
+static bool caches_io(const struct mount_handle *h)
 {
     return S_ISREG(h->vnode->mode) && !h->appends;
+}
+
+static bool uses_pages(const struct mount_handle *h)
+{
+    return caches_io(h) || h->may_be_mapped;
 }
 
 /* The operation has one reference to the handle, and its caller the other. */
@@ -106,8 +113,10 @@ static int add_handle(struct opening *o, struct vnode *v)
     TAILQ_INIT(&h->read_ahead.ranges);
     LIST_INSERT_HEAD(&v->file->handles, h, link);
     v->file->paged_handles += uses_pages(h);
+    v->file->cached_io_handles += caches_io(h);
     o->op.handle = h;
-    operation_use_vnode(&o->op, v);
+    if (o->op.vnode == NULL)
+        operation_use_vnode(&o->op, v);
     return 0;
 }
 
@@ -119,6 +128,37 @@ static void end_opened(struct operation *op)
     operation_end(op, 0);
 }
 
+/* A request has no supplementary groups, so the caller says whether to assume that the file's group is among them. */
+static bool may_open(const struct opening *o, const struct vnode *v, bool assumes_group)
+{
+    const struct mount_request *r = o->op.request;
+    uint32_t needed = 0;
+    uint32_t granted = v->mode;
+
+    if ((o->flags & OPEN_FOR_EXEC) != 0)
+        needed = S_IXOTH;
+    else if ((o->flags & O_ACCMODE) != O_WRONLY)
+        needed = S_IROTH;
+    if (writes(o->flags) || (o->flags & O_TRUNC) != 0)
+        needed |= S_IWOTH;
+    if (r->uid == v->uid)
+        granted = v->mode >> 6;
+    else if (r->gid == v->gid || assumes_group)
+        granted = v->mode >> 3;
+    return r->uid == 0 || (granted & needed) == needed;
+}
+
+/* The kernel may have checked old permissions: it discards the attributes of a response that a write or an invalidation has
+ * overtaken, and it looks no name up for a bind mount of a file, or for /proc/self/fd. */
+static bool has_just_lost_access(const struct opening *o, const struct vnode *v)
+{
+    uint64_t changed_ms = v->file != NULL ? v->file->access_changed_ms : 0;
+
+    if (changed_ms == 0 || o->arrived_ms >= changed_ms + ACCESS_RECHECK_MS)
+        return false;
+    return !may_open(o, v, true) && !may_open(o, v, false);
+}
+
 static void on_opened(struct operation *op, const struct outcome *outcome)
 {
     struct opening *o = CONTAINER_OF(op, struct opening, op);
@@ -127,8 +167,12 @@ static void on_opened(struct operation *op, const struct outcome *outcome)
 
     if ((is_outdated || outcome->error == ESTALE) && ask_for_repetition(o))
         return;
-    int error = outcome->error != 0 ? outcome->error : add_handle(o, outcome->vnode);
+    int error = outcome->error;
 
+    if (error == 0 && has_just_lost_access(o, outcome->vnode))
+        error = EACCES;
+    if (error == 0)
+        error = add_handle(o, outcome->vnode);
     if (error != 0) {
         operation_end(op, error);
         return;
@@ -163,8 +207,13 @@ void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags
     Fs__GetInode *get =
         FS_MESSAGE(GetInode, get_inode, .inode = id, .extent_limit = (flags & O_ACCMODE) != O_WRONLY ? FIRST_EXTENTS : 0);
 
-    if (o != NULL)
-        operation_call(&o->op, FS_CALL(GET_INODE, get_inode, get), on_opened);
+    if (o == NULL)
+        return;
+    struct vnode *v = vnode_find(m, id);
+
+    if (v != NULL && vnode_ref(m, v) == 0) /* so that a change of its permissions is noted */
+        o->op.vnode = v;
+    operation_call(&o->op, FS_CALL(GET_INODE, get_inode, get), on_opened);
 }
 
 /* ---- creating ---- */
@@ -189,23 +238,21 @@ static void on_taken_file_ready(struct operation *op, const struct outcome *outc
     }
 }
 
-/* The request has no supplementary groups, so this may deny more than the kernel would. */
-static bool may_open(const struct mount_request *r, const struct vnode *v, int flags)
+/* This may deny more than the kernel would. */
+static int add_taken_handle(struct opening *o, struct vnode *v)
 {
-    uint32_t needed = ((flags & O_ACCMODE) != O_WRONLY ? S_IROTH : 0) | (writes(flags) || (flags & O_TRUNC) != 0 ? S_IWOTH : 0);
-    uint32_t granted = r->uid == v->uid ? v->mode >> 6 : r->gid == v->gid ? v->mode >> 3 : v->mode & v->mode >> 3;
-
-    return r->uid == 0 || (granted & needed) == needed;
+    if (!S_ISREG(v->mode))
+        return S_ISDIR(v->mode) ? EISDIR : EEXIST;
+    if (!may_open(o, v, true) || !may_open(o, v, false))
+        return EACCES;
+    return add_handle(o, v);
 }
 
 /* Another host has created the file since the lookup, and the kernel would not try again.  It believes that the file is new, so it
  * neither checks the permissions nor truncates. */
 static void open_taken_file(struct opening *o, struct vnode *v)
 {
-    int error = S_ISDIR(v->mode)                        ? EISDIR
-                : !S_ISREG(v->mode)                     ? EEXIST
-                : !may_open(o->op.request, v, o->flags) ? EACCES
-                                                        : add_handle(o, v);
+    int error = add_taken_handle(o, v);
     Fs__Attributes attributes = commits_encode_attributes(&(struct mount_attributes){.mask = FS_SET_MTIME, .mtime = o->op.time});
     Fs__Resize *truncation = FS_MESSAGE(Resize, resize, .inode = v->id, .attributes = &attributes);
     Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = v->id);
@@ -262,6 +309,7 @@ void handle_end(struct mount *m, struct mount_handle *h)
     CHECK(!h->is_released);
     h->is_released = true;
     h->vnode->file->paged_handles -= uses_pages(h);
+    h->vnode->file->cached_io_handles -= caches_io(h);
     read_ahead_clear(m, &h->read_ahead);
     directory_cursor_free(h->cursor);
     h->cursor = NULL;

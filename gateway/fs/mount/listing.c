@@ -75,7 +75,7 @@ static int take_page(struct list_operation *l, const Fs__Result *result)
     for (size_t i = 0; rc == 0 && i < result->n_entries; i++) {
         rc = add_to_page(c, result->entries[i]);
         if (result->entries[i]->inode != NULL)
-            (void)vnode_learn(l->op.mount, result->entries[i]->inode, result->feed, false);
+            (void)vnode_learn(l->op.mount, result->entries[i]->inode, result->feed, l->op.sent_ms, false);
     }
     c->page_offset = max_u64(l->offset, OFFSET_AFTER_DOTS);
     c->fetched_ms = mount_now_ms(l->op.mount);
@@ -109,7 +109,7 @@ static bool add_listed(struct list_operation *l, const struct listed_entry *e)
     const char *name = name_at(c, e->offset);
     struct vnode *v = l->wants_attributes ? vnode_find(m, e->id) : NULL;
 
-    if (!vnode_is_fresh(m, v) || !vnode_is_as_in_result(m, v, &c->feed))
+    if (!vnode_is_fresh(m, v) || vnode_is_growing_in_kernel(v) || !vnode_is_as_in_result(m, v, &c->feed))
         return add_plain(l->op.request, name, e->offset, e->id, e->type);
     struct mount_entry entry = vnode_named_entry(m, v, &c->feed, vnode_name_hash(l->op.vnode->id, name));
 

@@ -9,6 +9,7 @@
 #include "gateway/fs/mount/barrier.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/lock_owners.h"
+#include "gateway/fs/mount/refresh.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 
@@ -217,7 +218,7 @@ static void on_refreshed(struct operation *op, const struct outcome *outcome)
 {
     if (outcome->error != 0)
         vnode_outdate(op->mount, op->vnode);
-    operation_await_invalidation(op, end_locked);
+    refresh_await_all(op, end_locked);
 }
 
 static void on_locked(struct operation *op, const struct outcome *outcome)
@@ -396,6 +397,7 @@ void mount_close(struct mount *m, struct mount_request *r, struct mount_handle *
     bool may_have_locks = lock_owner_find(h->vnode, &all) != NULL || has_attempt(h->vnode->file, &all, false);
 
     r->is_close = true;
+    h->was_closed = true;
     h->closing_thread = r->thread;
     if (!may_have_locks && (!h->is_writable || INJECTED(FS_BUG_CLOSE_DOES_NOT_WAIT))) {
         r->done(r, 0);

@@ -9,6 +9,7 @@
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/needle_read.h"
 #include "gateway/fs/mount/needle_write.h"
+#include "gateway/fs/mount/refresh.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -185,6 +186,7 @@ static void on_tick(void *arg)
     loop_timer_set(&m->tick, TICK_MS);
     if (m->streams > 0)
         visit_files(m, drop_idle_read_ahead);
+    refresh_tick(m);
     handles_forget_retries(m, mount_now_ms(m) - min_u64(mount_now_ms(m), RETRY_MEMORY_MS));
     if (m->is_snapshot || m->is_registering)
         return;
@@ -246,6 +248,13 @@ static void commit_next_file(struct operation *op)
         grant_pool_stop(&m->ids.pool, unregister, op);
 }
 
+static void commit_all_files(struct operation *op)
+{
+    op->mount->refuses_writes = true;
+    visit_files(op->mount, commits_flush);
+    commit_next_file(op);
+}
+
 void mount_stop(struct mount *m, struct mount_request *r)
 {
     struct operation *op = operation_new(m, r, sizeof *op);
@@ -254,8 +263,7 @@ void mount_stop(struct mount *m, struct mount_request *r)
         return;
     m->is_stopping = true;
     m->last_commit_error = 0;
-    visit_files(m, commits_flush);
-    commit_next_file(op);
+    refresh_await_mapped_writes(op, commit_all_files);
 }
 
 int mount_new(const struct mount_options *o, struct mount **out)
@@ -283,6 +291,7 @@ int mount_new(const struct mount_options *o, struct mount **out)
     loop_timer_init(&m->tick, m->loop, on_tick, m);
     buffer_pool_init(&m->buffers, m->loop, o->buffer_bytes + SPARE_BUFFER_BYTES);
     vnodes_init(m);
+    refresh_init(m);
     needle_writes_init(m);
     *out = m;
     return 0;

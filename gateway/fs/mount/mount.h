@@ -61,6 +61,10 @@ struct mount_options {
     /* The caller must drop the attributes and pages that it has of this inode, and then call mount_invalidated(), but not inside
      * this callback.  It goes on serving requests meanwhile. */
     void (*invalidate)(void *arg, uint64_t id);
+    /* The caller must drop only the attributes, before it returns. */
+    void (*drop_attributes)(void *arg, uint64_t id);
+    /* The caller must soon drop the pages from `offset` up to `end`, and does not report that. */
+    void (*drop_pages)(void *arg, uint64_t id, uint64_t offset, uint64_t end);
     void *arg;
 };
 
@@ -68,7 +72,7 @@ struct mount_options {
 struct mount_entry {
     uint64_t id;
     struct stat attributes;
-    uint32_t timeout_ms;
+    uint32_t timeout_ms, name_timeout_ms;
     uint32_t generation; /* see Inode in fs.proto */
 };
 
@@ -129,7 +133,8 @@ int mount_new(const struct mount_options *o, struct mount **out);
 /* Registers with the holder.  No other operation may start before this has succeeded.  entry: the root.  ENODEV: the file system is
  * removed.  EUSERS: it has FS_CLIENTS_MAX mounts. */
 void mount_start(struct mount *m, struct mount_request *r);
-/* Commits all writes, returns the grants and unregisters.  The error is that of a commit that has failed meanwhile. */
+/* Invalidates the files that may be mapped, so that the caller writes their dirty pages; it starts no other operation.  Then
+ * commits all writes, returns the grants and unregisters.  The error is that of a commit that has failed meanwhile. */
 void mount_stop(struct mount *m, struct mount_request *r);
 /* Ends what is left as in a crash, and frees the handles; requests get no done().  Call it before the partitions are freed, and
  * after the map of a snapshot is.  Also allowed after the loop has ended.  NULL is allowed. */

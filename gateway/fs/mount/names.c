@@ -31,11 +31,14 @@ static void end_with_entry(struct operation *op, const struct outcome *outcome)
 {
     const struct naming *n = CONTAINER_OF(op, struct naming, op);
 
-    if (outcome->error == 0)
-        op->request->entry = vnode_named_entry(op->mount, outcome->vnode, outcome->result->feed, n->name_hash);
     if (!op->changes && (outcome->error == 0 || outcome->error == ENOENT))
         handles_note_lookup(op->mount, op->request->thread, n->name_hash, outcome->error != 0);
-    operation_end(op, outcome->error);
+    if (outcome->error != 0) {
+        operation_end(op, outcome->error);
+        return;
+    }
+    op->request->entry = vnode_named_entry(op->mount, outcome->vnode, outcome->result->feed, n->name_hash);
+    operation_end_with_entry(op, outcome->vnode);
 }
 
 void mount_lookup(struct mount *m, struct mount_request *r, uint64_t directory, const char *name)

@@ -24,6 +24,13 @@ struct timespec operation_clock(void)
 
 /* ---- lifetime ---- */
 
+static void end_pause(void *arg)
+{
+    struct operation *op = arg;
+
+    op->resume(op);
+}
+
 void *operation_new(struct mount *m, struct mount_request *r, size_t bytes)
 {
     struct operation *op = calloc(1, bytes);
@@ -35,6 +42,7 @@ void *operation_new(struct mount *m, struct mount_request *r, size_t bytes)
     }
     op->mount = m;
     op->request = r;
+    loop_timer_init(&op->pause, m->loop, end_pause, op);
     op->time = operation_clock();
     op->lock_losses = m->lock_losses;
     LIST_INSERT_HEAD(&m->operations, op, link);
@@ -89,6 +97,7 @@ static void end_abandoned_change(struct mount *m)
 void operation_free(struct operation *op)
 {
     partition_cancel(&op->call);
+    loop_timer_release(&op->pause);
     leave_queue(op);
     if (op->release != NULL)
         op->release(op);
@@ -113,14 +122,43 @@ void operation_end_with_error(struct operation *op, const struct outcome *outcom
     operation_end(op, outcome->error);
 }
 
+static void end_with_success(struct operation *op)
+{
+    operation_end(op, 0);
+}
+
+/* The kernel adopts a greater size before it drops its pages, and another thread could read the zeros after the old end. */
+void operation_end_with_entry(struct operation *op, struct vnode *v)
+{
+    if (!vnode_is_growing_in_kernel(v)) {
+        operation_end(op, 0);
+        return;
+    }
+    op->request->entry.timeout_ms = 0;
+    op->request->entry.name_timeout_ms = 0;
+    if (op->vnode == NULL)
+        operation_use_vnode(op, v);
+    operation_await_invalidation(op, end_with_success);
+}
+
 void operation_end_with_attributes(struct operation *op, const struct outcome *outcome)
 {
-    if (outcome->error == 0)
-        op->request->entry = vnode_entry(op->mount, outcome->vnode);
-    operation_end(op, outcome->error);
+    if (outcome->error != 0) {
+        operation_end(op, outcome->error);
+        return;
+    }
+    op->request->entry = vnode_shown_entry(op->mount, outcome->vnode);
+    operation_end_with_entry(op, outcome->vnode);
 }
 
 /* ---- waiting ---- */
+
+void operation_pause(struct operation *op, uint32_t ms, operation_step *resume)
+{
+    CHECK(op->queue == NULL);
+    op->resume = resume;
+    loop_timer_set(&op->pause, ms);
+}
 
 void operation_wait(struct operation *op, struct operation_queue *queue, uint64_t awaited, operation_step *resume)
 {
@@ -227,6 +265,7 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
     struct mount *m = op->mount;
     bool has_changed = op->changes && result->error == 0;
 
+    m->holder_has_leases = result->has_leases;
     if (!op->changes || (op->is_registration && m->feed_id == 0))
         vnodes_follow_feed(m, result->feed, op->sent_ms);
     if (result->usage != NULL) {
@@ -235,7 +274,7 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
         m->usage.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&fs__usage__descriptor);
     }
     for (size_t i = result->n_inodes; i-- > 0;)
-        if ((*first = vnode_learn(m, result->inodes[i], result->feed, has_changed)) == NULL)
+        if ((*first = vnode_learn(m, result->inodes[i], result->feed, op->sent_ms, has_changed)) == NULL)
             return DFS_ENOMEM;
     return result->error == 0 && op->needs_inode && *first == NULL ? DFS_EPROTO : 0;
 }
@@ -280,6 +319,10 @@ static void take_response(struct operation *op, int rc, struct bytes response, c
         fail_unanswered(op, rc, why);
     } else if (outcome.result->error == FS_CLIENT_EXPIRED && op->client != 0 && !op->mount->is_unregistering) {
         take_expiry(op);
+    } else if (outcome.result->error == FS_LEASED) {
+        operation_pause(op, outcome.result->lease_wait_ms, operation_send);
+    } else if (outcome.result->error == ENOSYS && op->uses_leases && !outcome.result->has_leases) {
+        operation_send(op); /* a gateway of release 0.3.0 has taken over */
     } else {
         outcome.error = outcome.result->error == FS_REMOVED && !op->is_registration ? ESTALE : (int)outcome.result->error;
         op->on_result(op, &outcome);
@@ -338,9 +381,9 @@ void operation_prepare(struct operation *op, const Fs__Call *call, operation_res
 static struct bytes add_header(struct operation *op)
 {
     const struct mount *m = op->mount;
-    const Fs__Call *header =
-        FS_MESSAGE(Call, call, .file_system = m->options.file_system, .client = op->client, .time_s = op->time.tv_sec,
-                   .time_ns = (uint32_t)op->time.tv_nsec, .feed_id = m->feed_id, .feed_position = m->feed_position);
+    const Fs__Call *header = FS_MESSAGE(Call, call, .file_system = m->options.file_system, .client = op->client,
+                                        .time_s = op->time.tv_sec, .time_ns = (uint32_t)op->time.tv_nsec, .feed_id = m->feed_id,
+                                        .feed_position = m->feed_position, .uses_leases = op->uses_leases);
     size_t bytes = fs__call__get_packed_size(header);
 
     CHECK(bytes <= HEADER_BYTES_MAX);
@@ -387,6 +430,7 @@ void operation_send(struct operation *op)
         return;
     }
     op->client = m->client;
+    op->uses_leases = m->holder_has_leases;
     op->sent_ms = mount_now_ms(m);
     op->call = (struct partition_call){m->options.partition, add_header(op), op->changes, .done = on_holder_response};
     if (m->is_snapshot)

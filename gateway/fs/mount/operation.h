@@ -41,6 +41,8 @@ struct operation {
     bool changes_files;       /* or names, unlike a call about locks or the session */
     bool is_abandoned_change; /* it counts in mount.abandoned_changes */
     bool is_calling;
+    bool uses_leases;
+    struct loop_timer pause;
     uint64_t sent_ms;
     struct partition_call call;
     struct map_call snapshot_call;
@@ -57,7 +59,9 @@ void *operation_on_handle(struct mount *m, struct mount_request *r, struct mount
 void operation_use_vnode(struct operation *op, struct vnode *v);
 /* Ends the request, if there is one, and frees the operation. */
 void operation_end(struct operation *op, int error);
-/* Frees it without that. */
+/* Ends it with success once the kernel may learn the size in the request's entry, which is that of `v`. */
+void operation_end_with_entry(struct operation *op, struct vnode *v);
+/* Frees it without ending the request. */
 void operation_free(struct operation *op);
 /* Drops a reference to a handle.  The last one frees it. */
 void handle_unref(struct mount *m, struct mount_handle *h);
@@ -75,6 +79,8 @@ void operations_fail_unregistered(struct mount *m, int error);
 void operation_end_with_error(struct operation *op, const struct outcome *outcome);
 void operation_end_with_attributes(struct operation *op, const struct outcome *outcome);
 
+/* Resumes the operation after that time. */
+void operation_pause(struct operation *op, uint32_t ms, operation_step *resume);
 /* Waits until operations_resume() names that number or a higher one.  The numbers in a queue must not fall. */
 void operation_wait(struct operation *op, struct operation_queue *queue, uint64_t awaited, operation_step *resume);
 /* Resumes those that wait for at most `reached`. */

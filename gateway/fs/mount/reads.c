@@ -48,7 +48,9 @@ static void release_read(struct operation *op)
     LIST_REMOVE(&r->running, link);
     if (op->mount->is_freeing)
         return;
-    f->has_shrunk &= r->running.end <= op->vnode->size;
+    if (r->running.end > op->vnode->size && !r->running.is_overtaken)
+        f->has_shrunk = false;
+    op->mount->have_pages_expired = false;
     operations_resume(&f->short_reads, 0);
     vnode_start_invalidation(op->mount, op->vnode);
 }
@@ -78,6 +80,11 @@ static void respond(struct operation *op)
     if ((has_grown || has_lost_dirty) && r->restarts++ < RESTARTS_MAX) {
         release_buffers(r);
         start_read(r);
+        return;
+    }
+    /* The kernel would return zeros up to its old size.  After an error it repeats a read-ahead. */
+    if (r->running.is_overtaken && op->vnode->file->has_shrunk && size < r->running.end && !op->handle->appends) {
+        operation_end(op, EIO);
         return;
     }
     if (follows_short_read(r, size)) {

@@ -16,6 +16,7 @@
 #define VNODE_BUCKETS  (1u << 17)
 #define READ_QUEUES    251u
 #define CHANGE_SLOTS   (1u << 14)
+#define CHANGED_DIRECTORIES_MAX 256u
 
 TAILQ_HEAD(operation_queue, operation);
 
@@ -35,6 +36,7 @@ struct vnode {
     bool has_xattrs, has_capability;
     bool is_current;       /* as of the mount's position in the feed */
     bool is_from_old_feed; /* a restore may have taken the version back since */
+    uint64_t leased_until_ms; /* until then, no other mount takes a name from it or changes its mode or owner */
 
     /* What the kernel has. */
     bool has_known_pages;    /* a read or write has shown that an open has dropped those from before this vnode */
@@ -42,6 +44,7 @@ struct vnode {
     bool must_raise_size;    /* in the next invalidation */
     uint32_t name_hash;      /* of the name under which the kernel last got it */
     uint64_t named_until_ms; /* an open that arrives before then may have come by a cached name */
+    uint64_t shown_until_ms; /* it may use the attributes until then */
 
     int unreported_error;   /* of a commit, until an fsync() has returned it */
     struct open_file *file; /* NULL unless it is open or an operation needs it */
@@ -53,6 +56,7 @@ struct running_read {
     uint64_t offset, end;
     uint64_t wanted_invalidation; /* of its file, when it arrived */
     bool is_locating;
+    bool is_overtaken; /* by an invalidation, so that it cannot lower the kernel's size */
 };
 
 /* The part of a vnode that only open files need.  It exists while the vnode has references. */
@@ -60,7 +64,9 @@ struct open_file {
     struct vnode *vnode;
     LIST_ENTRY(open_file) link;
     LIST_HEAD(, mount_handle) handles;
-    uint32_t paged_handles; /* those that use the kernel's pages */
+    uint32_t paged_handles;     /* those through which the kernel may cache pages, if only for a mapping */
+    uint32_t cached_io_handles; /* those whose reads and writes use these pages too */
+    uint64_t access_changed_ms; /* when the mount has learned of another mode or owner, or 0 */
     struct layout_cache layouts;
 
     /* Invalidations are numbered.  One runs at a time, and covers all that were wanted before it began. */
@@ -116,6 +122,7 @@ struct mount_handle {
 
     bool may_be_mapped;      /* for writing */
     uint32_t closing_thread; /* of the last close() */
+    bool was_closed;         /* one of its descriptors; a mapping may be all that is left */
     struct read_ahead read_ahead;
     struct directory_cursor *cursor;
 };
@@ -147,6 +154,7 @@ struct mount {
     struct operation_queue unregistered;
     uint64_t lock_losses; /* expiries that have cost a lock */
     bool is_registering;
+    bool holder_has_leases;
     uint32_t polls; /* under way */
     uint64_t polled_ms, reported_ms, used_ms;
     uint64_t census; /* the last for which the holder has asked */
@@ -166,6 +174,12 @@ struct mount {
     struct feed_mark own_changes[2];   /* the mount's latest: in another feed than the one that it followed, and in that one */
     uint64_t changed_at[CHANGE_SLOTS]; /* by the hash of an id: a position that is after the inode's last known change */
     uint64_t fresh_until_ms;
+    bool have_pages_expired;                               /* and no read has ended since */
+    uint64_t changed_directories[CHANGED_DIRECTORIES_MAX]; /* whose old attributes the kernel may still have */
+    uint32_t changed_directory_count;
+    TAILQ_HEAD(, refresh) refreshes; /* in the order of their numbers */
+    uint64_t last_refresh;
+    struct operation_queue refresh_waiters;
     uint64_t outdated_until_ms; /* the highest named_until_ms of an inode that has lost a name */
     LIST_HEAD(, vnode) buckets[VNODE_BUCKETS];
     TAILQ_HEAD(, vnode) unused; /* the least recently used first */
@@ -189,6 +203,7 @@ struct mount {
     uint64_t running_write_bytes;
     uint64_t writes_advanced_ms; /* when one has ended, or the first has begun */
     int last_commit_error;
+    bool refuses_writes; /* it is stopping, and has the last pages of mappings */
     uint32_t cleaning_passes;
 
     /* Reading. */

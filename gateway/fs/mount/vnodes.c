@@ -3,8 +3,10 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/base/injected_bugs.h"
 #include "needle/check.h"
 #include "needle/crc.h"
+#include "net/sys/clock.h"
 
 #define UNUSED_MAX         131072u
 #define EVICTION_RETRY_MS  100u
@@ -147,7 +149,9 @@ void vnode_start_invalidation(struct mount *m, struct vnode *v)
 {
     struct open_file *f = v->file;
 
-    if (f->running_invalidation != 0 || f->wanted_invalidation == f->done_invalidation || may_overtake_short_read(v))
+    if (f->running_invalidation != 0 || f->wanted_invalidation == f->done_invalidation)
+        return;
+    if (!m->is_stopping && may_overtake_short_read(v))
         return;
     f->running_invalidation = f->wanted_invalidation;
     f->least_size = S_ISREG(v->mode) && v->must_raise_size ? v->size : 0;
@@ -188,8 +192,8 @@ void vnode_drop_layouts(struct mount *m, struct vnode *v)
     layout_cache_release(&v->file->layouts);
 }
 
-/* This does not raise the kernel's size.  The extents go first, or a read could fill a dropped page from them again. */
-static void outdate_content(struct mount *m, struct vnode *v)
+/* The extents go first, or a read could fill a dropped page from them again. */
+void vnode_outdate_content(struct mount *m, struct vnode *v)
 {
     vnode_drop_layouts(m, v);
     v->is_stale_in_kernel = true;
@@ -200,7 +204,7 @@ static void outdate_content(struct mount *m, struct vnode *v)
 void vnode_outdate(struct mount *m, struct vnode *v)
 {
     v->must_raise_size = true;
-    outdate_content(m, v);
+    vnode_outdate_content(m, v);
 }
 
 void mount_outdate(struct mount *m, uint64_t id)
@@ -209,6 +213,40 @@ void mount_outdate(struct mount *m, uint64_t id)
 
     if (v != NULL)
         vnode_outdate(m, v);
+}
+
+bool vnode_is_growing_in_kernel(const struct vnode *v)
+{
+    const struct open_file *f = v->file;
+
+    if (f == NULL || f->paged_handles == 0)
+        return false;
+    return v->must_raise_size || (f->running_invalidation != 0 && f->least_size != 0);
+}
+
+void vnodes_drop_changed_directories(struct mount *m)
+{
+    for (uint32_t i = 0; i < m->changed_directory_count; i++)
+        m->options.drop_attributes(m->options.arg, m->changed_directories[i]);
+    m->changed_directory_count = 0;
+}
+
+/* A directory keeps its attributes until the next lock.  Otherwise each path through a busy one would cost a call. */
+static void outdate_attributes(struct mount *m, struct vnode *v)
+{
+    bool is_in_kernel = v->shown_until_ms > mount_now_ms(m);
+
+    v->is_current = false;
+    v->shown_until_ms = 0;
+    if (!is_in_kernel || (v->file != NULL && v->file->paged_handles > 0)) /* they are dropped with the pages */
+        return;
+    if (!S_ISDIR(v->mode)) {
+        m->options.drop_attributes(m->options.arg, v->id);
+        return;
+    }
+    if (m->changed_directory_count == CHANGED_DIRECTORIES_MAX)
+        vnodes_drop_changed_directories(m);
+    m->changed_directories[m->changed_directory_count++] = v->id;
 }
 
 /* ---- the feed ---- */
@@ -228,8 +266,8 @@ static void apply_entries(struct mount *m, const uint64_t *ids, size_t count, bo
         note_change(m, ids[i], m->feed_position);
         if (v == NULL)
             continue;
-        v->is_current = false;
-        outdate_content(m, v); /* the feed has no sizes, and the file may have shrunk */
+        outdate_attributes(m, v);
+        vnode_outdate_content(m, v); /* the feed has no sizes, and the file may have shrunk */
         if (have_lost_names)
             m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
         if (have_lost_names && v->file != NULL) /* in case a purge cannot reach the mount */
@@ -244,11 +282,12 @@ void vnodes_reset(struct mount *m)
 
     for (size_t i = 0; i < VNODE_BUCKETS; i++) {
         LIST_FOREACH (v, &m->buckets[i], bucket_link) {
-            v->is_current = false;
+            outdate_attributes(m, v);
             v->is_from_old_feed = true;
+            v->leased_until_ms = 0;
             m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
             if (v->file != NULL)
-                outdate_content(m, v);
+                vnode_outdate_content(m, v);
         }
     }
     memset(m->changed_at, 0, sizeof m->changed_at);
@@ -299,16 +338,33 @@ bool vnode_is_as_in_result(const struct mount *m, const struct vnode *v, const F
     return m->is_snapshot || (is_of_present_feed(m, feed) && feed->position >= m->changed_at[hash_of(v->id) % CHANGE_SLOTS]);
 }
 
-static uint32_t lease_left_ms(const struct mount *m)
+static uint32_t freshness_ms(const struct mount *m)
 {
     if (m->is_snapshot)
         return CACHE_LEASE_MS;
     return (uint32_t)(m->fresh_until_ms - min_u64(m->fresh_until_ms, mount_now_ms(m)));
 }
 
+uint32_t vnode_lease_ms(const struct mount *m, const struct vnode *v)
+{
+    if (m->is_snapshot || INJECTED(FS_BUG_OPENS_OLD_NAME))
+        return CACHE_LEASE_MS;
+    return (uint32_t)(v->leased_until_ms - min_u64(v->leased_until_ms, clock_mono_ms()));
+}
+
+/* The lookup of a file's name brings its permissions, but a path may begin at a directory without any lookup. */
+static uint32_t attributes_timeout_ms(const struct mount *m, const struct vnode *v)
+{
+    if (!v->is_current)
+        return 0;
+    if (S_ISDIR(v->mode))
+        return (uint32_t)min_u64(freshness_ms(m), vnode_lease_ms(m, v));
+    return freshness_ms(m);
+}
+
 bool vnode_is_fresh(const struct mount *m, const struct vnode *v)
 {
-    return v != NULL && v->is_current && lease_left_ms(m) > 0;
+    return v != NULL && attributes_timeout_ms(m, v) > 0;
 }
 
 /* ---- results ---- */
@@ -337,7 +393,7 @@ static bool is_later(struct timespec a, struct timespec b)
     return a.tv_sec != b.tv_sec ? a.tv_sec > b.tv_sec : a.tv_nsec > b.tv_nsec;
 }
 
-struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Feed *feed, bool is_change)
+struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Feed *feed, uint64_t sent_ms, bool is_change)
 {
     if (is_change && feed != NULL)
         note_own_change(m, inode->id, feed);
@@ -351,6 +407,11 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
         bool keeps_pages = v->version == 0 || (is_change && inode->previous_version == v->version);
         bool has_shrunk = inode->size < v->size;
 
+        /* The feed has caused an invalidation already, and a second one could overtake a short read. */
+        if (!is_change && is_latest && !v->is_from_old_feed && inode->size <= v->size)
+            keeps_pages = true;
+        if (v->file != NULL && !is_change && (inode->mode != v->mode || inode->uid != v->uid || inode->gid != v->gid))
+            v->file->access_changed_ms = mount_now_ms(m);
         if (v->file != NULL && v->links != 0 && inode->links == 0)
             m->reported_ms = 0;
         if (v->file != NULL && has_shrunk)
@@ -363,7 +424,7 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
         if (keeps_pages)
             vnode_drop_layouts(m, v);
         else if (has_shrunk)
-            outdate_content(m, v);
+            vnode_outdate_content(m, v);
         else
             vnode_outdate(m, v); /* only now, because the invalidation may start at once, and needs the new size */
         v->is_current = false;
@@ -373,6 +434,7 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
     if (is_latest && inode->version == v->version) {
         v->is_current = true;
         v->is_from_old_feed = false;
+        v->leased_until_ms = max_u64(v->leased_until_ms, sent_ms + inode->lease_ms);
     }
     return v;
 }
@@ -435,17 +497,28 @@ struct mount_entry vnode_entry(const struct mount *m, const struct vnode *v)
         bytes = min_u64(bytes + f->dirty_bytes, (uint64_t)st.st_size);
     }
     st.st_blocks = (blkcnt_t)((bytes + S_BLKSIZE - 1) / S_BLKSIZE);
-    return (struct mount_entry){v->id, st, v->is_current ? lease_left_ms(m) : 0, v->generation};
+    return (struct mount_entry){
+        .id = v->id, .attributes = st, .timeout_ms = attributes_timeout_ms(m, v), .generation = v->generation};
+}
+
+struct mount_entry vnode_shown_entry(const struct mount *m, struct vnode *v)
+{
+    struct mount_entry entry = vnode_entry(m, v);
+
+    if (entry.timeout_ms > 0)
+        v->shown_until_ms = max_u64(v->shown_until_ms, mount_now_ms(m) + entry.timeout_ms + OPEN_DELAY_MS);
+    return entry;
 }
 
 struct mount_entry vnode_named_entry(struct mount *m, struct vnode *v, const Fs__Feed *feed, uint32_t name_hash)
 {
-    struct mount_entry entry = vnode_entry(m, v);
+    struct mount_entry entry = vnode_shown_entry(m, v);
 
     if (!vnode_is_as_in_result(m, v, feed))
         entry.timeout_ms = 0;
-    if (entry.timeout_ms > 0)
-        v->named_until_ms = max_u64(v->named_until_ms, mount_now_ms(m) + entry.timeout_ms + OPEN_DELAY_MS);
+    entry.name_timeout_ms = (uint32_t)min_u64(entry.timeout_ms, vnode_lease_ms(m, v));
+    if (entry.name_timeout_ms > 0)
+        v->named_until_ms = max_u64(v->named_until_ms, mount_now_ms(m) + entry.name_timeout_ms + OPEN_DELAY_MS);
     v->name_hash = name_hash;
     return entry;
 }

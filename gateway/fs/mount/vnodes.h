@@ -20,12 +20,14 @@ void vnode_unref(struct mount *m, struct vnode *v);
 void vnodes_follow_feed(struct mount *m, const Fs__Feed *feed, uint64_t sent_ms);
 /* Invalidates the whole cache, and makes the next result begin the feed again. */
 void vnodes_reset(struct mount *m);
-/* Takes an inode of a result into the cache, after its feed was applied.  NULL: out of memory. */
-struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Feed *feed, bool is_change);
+/* Takes an inode of a result into the cache, after its feed was applied.  Its lease counts from `sent_ms`.  NULL: out of memory. */
+struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Feed *feed, uint64_t sent_ms, bool is_change);
 /* Whether no change of the inode is known that is later than the result with this feed. */
 bool vnode_is_as_in_result(const struct mount *m, const struct vnode *v, const Fs__Feed *feed);
 /* Whether the cached attributes and layouts may be used without a call. */
 bool vnode_is_fresh(const struct mount *m, const struct vnode *v);
+/* For how long no other mount can change the inode's names, mode and owner; 0 if it has no lease. */
+uint32_t vnode_lease_ms(const struct mount *m, const struct vnode *v);
 
 /* Takes a layout of the result that has shown the inode with that version, and caches it if that is still current. */
 void vnode_keep_layout(struct mount *m, struct vnode *v, uint64_t version, const Fs__Feed *feed, struct file_layout *layout);
@@ -34,6 +36,12 @@ void vnode_drop_layouts(struct mount *m, struct vnode *v);
 /* Forgets the extents, and has the kernel drop its pages and raise its size: at once if the file is open, and otherwise at the next
  * open. */
 void vnode_outdate(struct mount *m, struct vnode *v);
+/* The same without raising the size. */
+void vnode_outdate_content(struct mount *m, struct vnode *v);
+/* Has the kernel drop the attributes of the directories that the feed has listed. */
+void vnodes_drop_changed_directories(struct mount *m);
+/* Whether the kernel may have a page with zeros after an earlier end of the file.  It must not be told the size then. */
+bool vnode_is_growing_in_kernel(const struct vnode *v);
 /* Asks for the invalidation that a referenced vnode is owed, if any. */
 void vnode_refresh_kernel(struct mount *m, struct vnode *v);
 /* Starts the invalidation that is wanted, unless it must wait.  Call it when a read has its extents, and after its response. */
@@ -43,6 +51,8 @@ void vnode_invalidated(struct mount *m, struct vnode *v);
 
 /* The attributes, with the changes that are not committed yet, and for how long the kernel may keep them. */
 struct mount_entry vnode_entry(const struct mount *m, const struct vnode *v);
+/* The same for the kernel to keep. */
+struct mount_entry vnode_shown_entry(const struct mount *m, struct vnode *v);
 /* The same for the kernel to keep under a name that the result with this feed has shown. */
 struct mount_entry vnode_named_entry(struct mount *m, struct vnode *v, const Fs__Feed *feed, uint32_t name_hash);
 /* The value for vnode.name_hash. */

@@ -7,6 +7,9 @@
 #include "gateway/fs/mount/quota.h"
 #include "gateway/fs/mount/vnodes.h"
 
+#define PAGE_BYTES_MIN  4096u
+#define MAPPED_PAUSE_MS 1u /* in which the other writes of a writeback arrive, which then share a commit */
+
 static void end_with_handle_error(struct operation *op)
 {
     operation_end(op, op->handle->error);
@@ -34,6 +37,8 @@ static int buffer_write(struct mount *m, struct mount_handle *h, uint64_t offset
 
     if (!h->is_writable)
         return EBADF;
+    if (m->refuses_writes)
+        return ENOTCONN;
     if (h->error != 0 || data.n == 0 || data.n > MOUNT_IO_BYTES_MAX)
         return h->error != 0 ? h->error : data.n != 0 ? EINVAL : 0;
     if (start > FS_FILE_BYTES_MAX - data.n)
@@ -44,14 +49,47 @@ static int buffer_write(struct mount *m, struct mount_handle *h, uint64_t offset
         return error;
     if (add_mtime(m, h) != 0 || commits_add_data(m, h->vnode, start, data, appends && !INJECTED(FS_BUG_APPENDS_AT_OWN_SIZE)) != 0)
         return ENOMEM;
-    if (h->appends) /* the write has bypassed the pages that other handles use */
-        vnode_outdate(m, h->vnode);
     return h->error;
 }
 
+/* The write has bypassed the pages, or the kernel has put it at the end of the file as it knows it. */
+static void outdate_pages(struct mount *m, struct vnode *v)
+{
+    if (v->file->cached_io_handles > 0)
+        vnode_outdate(m, v);
+    else
+        v->is_stale_in_kernel = true; /* the kernel takes care of the mappings of a handle that bypasses the pages */
+}
+
+/* If O_APPEND was set after the open, the kernel may split a write at the end of a page.  One batch should get all parts. */
+static bool may_be_first_part(const struct mount_handle *h, uint64_t offset, size_t bytes)
+{
+    return !h->appends && offset % PAGE_BYTES_MIN != 0 && (offset + bytes) % PAGE_BYTES_MIN == 0;
+}
+
+/* No close() may follow the last writes of a mapping whose descriptor is closed, but munmap() and exit() wait for them.  The kernel
+ * sends them through any handle.  During an invalidation it sends one page at a time, which must not cost a commit each. */
+static bool may_end_mapping(const struct open_file *f)
+{
+    const struct mount_handle *h;
+
+    if (f->running_invalidation != 0)
+        return false;
+    LIST_FOREACH (h, &f->handles, link)
+        if (h->may_be_mapped && h->was_closed)
+            return true;
+    return false;
+}
+
+static void await_commit(struct operation *op)
+{
+    commits_await(op, end_with_handle_error);
+}
+
+/* Only for a write that bypasses the pages.  Any other may hold a page for which the invalidation waits. */
 static void await_pages(struct operation *op)
 {
-    if (op->handle->appends && op->vnode->file->paged_handles > 0)
+    if (op->vnode->file->cached_io_handles > 0)
         operation_await_invalidation(op, end_with_handle_error);
     else
         end_with_handle_error(op);
@@ -67,16 +105,28 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
     if (op == NULL)
         return;
     h->vnode->has_known_pages |= !h->appends;
-    int error = buffer_write(m, h, offset, data, h->appends && (flags & O_APPEND) != 0);
+    bool is_mapped = flags == 0;
+    bool appends = (flags & O_APPEND) != 0;
+    bool bypasses_pages = h->appends && !is_mapped;
+    bool may_continue = appends && may_be_first_part(h, offset, data.n);
+    operation_step *finish = bypasses_pages ? await_pages : end_with_handle_error;
 
+    if (may_continue)
+        commits_make_room(m, h->vnode);
+    int error = buffer_write(m, h, offset, data, appends);
+
+    if (error == 0 && (appends || bypasses_pages))
+        outdate_pages(m, h->vnode);
     if (error != 0)
         operation_end(op, error);
-    else if ((flags & O_DSYNC) != 0)
-        commits_await(op, await_pages);
+    else if ((flags & O_DSYNC) != 0 && !may_continue) /* the kernel follows a write to its pages with an fsync() */
+        commits_await(op, finish);
+    else if (is_mapped && may_end_mapping(h->vnode->file))
+        operation_pause(op, MAPPED_PAUSE_MS, await_commit);
     else if (m->buffered_bytes > m->options.buffer_bytes)
-        operation_wait(op, &m->throttled, 0, await_pages);
+        operation_wait(op, &m->throttled, 0, finish);
     else
-        await_pages(op);
+        finish(op);
 }
 
 void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags)

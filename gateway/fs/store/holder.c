@@ -5,6 +5,7 @@
 #include "gateway/fs/store/system.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/grants.h"
+#include "net/sys/clock.h"
 
 int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
 {
@@ -12,6 +13,9 @@ int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
     fs_hearing_init(&h->hearing);
     if (index == 0)
         return 0;
+    int rc = fs_leases_init(&h->leases);
+    if (rc != 0)
+        return rc;
     return fs_feed_init(&h->feed);
 }
 
@@ -20,6 +24,7 @@ void fs_holder_release(struct fs_holder *h)
     sweep_free(h->sweep);
     fs_feed_release(&h->feed);
     fs_lock_queue_release(&h->lock_queue);
+    fs_leases_release(&h->leases);
     fs_hearing_release(&h->hearing);
 }
 
@@ -75,5 +80,6 @@ int fs_holder_start(struct fs_holder *h, struct map *map)
     };
 
     h->map = map;
+    h->leases.inherited_until_ms = clock_mono_ms() + FS_LEASE_MS + FS_LEASE_MARGIN_MS;
     return sweep_new(&o, &h->sweep);
 }

@@ -148,6 +148,10 @@ static int add_node(struct fs_txn *t, uint64_t id, Fs__InodeRow *row, struct fs_
     n->stored_version = n->inode->version;
     n->stored_live_bytes = n->inode->live_bytes;
     n->stored_links = n->inode->links;
+    n->stored_mode = n->inode->mode;
+    n->stored_uid = n->inode->uid;
+    n->stored_gid = n->inode->gid;
+    n->stored_directory = row->directory;
     *bucket_of(t, id) = n;
     t->node_count++;
     *out = n;
@@ -234,6 +238,23 @@ void fs_node_remove(struct fs_txn *t, struct fs_node *n)
     fs_node_change(t, n);
 }
 
+/* A mount needs a lease for a name that it is given, and for the permissions of a directory. */
+static uint32_t grant_lease(struct fs_txn *t, const struct fs_node *n)
+{
+    Fs__Call__OpCase op = t->call->op_case;
+    bool gives_name = op == FS__CALL__OP_LOOKUP || op == FS__CALL__OP_LIST || op == FS__CALL__OP_CREATE || op == FS__CALL__OP_LINK;
+    bool is_directory = S_ISDIR(n->inode->mode);
+
+    if (!t->call->uses_leases || t->client == 0 || (!gives_name && !is_directory))
+        return 0;
+    const struct fs_lease_request request = {
+        .inode = n->id, .directory = n->row->directory, .client = t->client, .now_ms = clock_mono_ms()};
+    /* An empty directory that is only looked up may serve as a lock, whose removal should not wait. */
+    bool is_on_paths = is_directory && (!gives_name || n->row->entries > 0);
+
+    return fs_leases_grant(&t->holder->leases, &request, is_on_paths ? FS_SHORT_LEASE_MS : 0);
+}
+
 Fs__Inode *fs_node_export(struct fs_txn *t, const struct fs_node *n)
 {
     Fs__Inode *inode = arena_alloc(&t->arena, sizeof *inode);
@@ -242,6 +263,7 @@ Fs__Inode *fs_node_export(struct fs_txn *t, const struct fs_node *n)
         return NULL;
     *inode = *n->inode;
     inode->id = n->id;
+    inode->lease_ms = grant_lease(t, n);
     inode->previous_version = fs_call_changes(t->call) ? n->stored_version : 0;
     inode->parent = S_ISDIR(inode->mode) ? n->row->directory : 0;
     return inode;
@@ -297,6 +319,40 @@ static int write_node(struct fs_txn *t, const struct fs_node *n)
     return 0;
 }
 
+static bool would_break_lease(const struct fs_node *n)
+{
+    const Fs__Inode *inode = n->inode;
+
+    if (n->is_new)
+        return false;
+    return n->has_lost_name || inode->mode != n->stored_mode || inode->uid != n->stored_uid || inode->gid != n->stored_gid;
+}
+
+/* FS_LEASED.  A sender that does not know that error gets DFS_ESTALE, after which it repeats all its calls with a backoff. */
+static int recall_leases(struct fs_txn *t)
+{
+    struct fs_leases *leases = &t->holder->leases;
+    uint64_t now_ms = clock_mono_ms();
+    uint64_t wait_ms = 0;
+
+    if (t->stored_counters.clients == 0) /* no mount is left of those that an earlier holder has served */
+        leases->inherited_until_ms = 0;
+    for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed) {
+        const struct fs_lease_request request = {
+            .inode = n->id, .directory = n->stored_directory, .client = t->client, .now_ms = now_ms};
+
+        if (!would_break_lease(n))
+            continue;
+        wait_ms = max_u64(wait_ms, fs_leases_recall(leases, &request));
+        if (now_ms < leases->inherited_until_ms)
+            wait_ms = max_u64(wait_ms, leases->inherited_until_ms - now_ms);
+    }
+    if (wait_ms == 0)
+        return 0;
+    t->result.lease_wait_ms = (uint32_t)wait_ms;
+    return t->call->uses_leases ? FS_LEASED : DFS_ESTALE;
+}
+
 int fs_txn_finish(struct fs_txn *t, int rc)
 {
     if (t->has_missed)
@@ -305,6 +361,8 @@ int fs_txn_finish(struct fs_txn *t, int rc)
         rc = write_node(t, n);
     if (rc == 0 && t->counters != NULL)
         rc = save_counters(t);
+    if (rc == 0 && t->counters != NULL && t->call != NULL && fs_call_changes(t->call))
+        rc = recall_leases(t);
     if (rc != 0)
         return rc;
     for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed)

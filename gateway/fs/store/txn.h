@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "gateway/fs/store/feed.h"
+#include "gateway/fs/store/leases.h"
 #include "gateway/fs/store/lock_queue.h"
 #include "gateway/fs/store/rows.h"
 #include "gateway/fs/store/store.h"
@@ -39,6 +40,7 @@ struct fs_holder {
     struct sweep *sweep;
     struct fs_feed feed;
     struct fs_lock_queue lock_queue;
+    struct fs_leases leases;
     struct fs_hearing hearing;
     uint64_t reserve_bytes;  /* of the rows that deletions have added since the store became full */
     struct fs_report report; /* of the last pass of FS_JOB_CLIENTS */
@@ -55,6 +57,8 @@ struct fs_node {
     bool is_new, is_changed, is_removed;
     uint64_t stored_version, stored_live_bytes;
     uint32_t stored_links, stored_bytes;
+    uint32_t stored_mode, stored_uid, stored_gid;
+    uint64_t stored_directory;
     struct fs_node *next_in_bucket, *next_changed;
 };
 
@@ -86,7 +90,7 @@ struct fs_txn {
 /* Begins a run of a transaction, and reads the clock. */
 void fs_txn_init(struct fs_txn *t, struct fs_holder *holder, struct map_txn *map);
 /* If rc is 0, writes the changed inodes and the counters, and adds to the feed.  Returns the outcome of the transaction so far,
- * which may be EDQUOT.  The caller releases the arena. */
+ * which may be EDQUOT or FS_LEASED.  The caller releases the arena. */
 int fs_txn_finish(struct fs_txn *t, int rc);
 /* Turns DFS_EAGAIN into 0, so that the caller goes on to ask for further blocks.  The transaction then ends with DFS_EAGAIN. */
 int fs_txn_defer(struct fs_txn *t, int rc);
@@ -125,7 +129,7 @@ void fs_node_remove(struct fs_txn *t, struct fs_node *n);
 int fs_node_respond(struct fs_txn *t, const struct fs_node *n);
 /* The same for all that were saved, in the order in which that happened first. */
 int fs_txn_respond_changed(struct fs_txn *t);
-/* The inode as a result has it; NULL if memory has run out. */
+/* The inode as a result has it, with a lease if the caller can use one; NULL if memory has run out. */
 Fs__Inode *fs_node_export(struct fs_txn *t, const struct fs_node *n);
 
 #endif

@@ -39,8 +39,8 @@ void partition_task_end(struct partition_task *task, int rc, struct bytes respon
 struct partition_service {
     /* This gateway has become the holder.  The service may start transactions of its own on `map`.  NULL: out of memory. */
     void *(*held)(void *arg, uint32_t index, struct map *map);
-    /* Runs a request as a transaction; see map_call.run().  The request is valid during the call.  DFS_ESTALE and
-     * DFS_ECHANGED are reserved for the map. */
+    /* Runs a request as a transaction; see map_call.run().  The request is valid during the call.  With DFS_ESTALE the sender
+     * pauses all its calls, and repeats this one.  DFS_ECHANGED is reserved for the map. */
     int (*serve)(void *state, struct map_txn *t, struct bytes request);
     /* The same for a request with a key.  DFS_EDENIED: the key does not exist.  NULL: the service has no keys. */
     int (*serve_key)(void *state, struct map_txn *t, uint64_t key, struct bytes request);

@@ -17,6 +17,7 @@ import glob
 import itertools
 import os
 import pathlib
+import re
 import signal
 import struct
 import subprocess
@@ -172,6 +173,11 @@ def c_call(name, *arguments):
     if result == -1:
         raise OSError(ctypes.get_errno(), name)
     return result
+
+
+def kernel_version():
+    """Such as (6, 1)."""
+    return tuple(int(x) for x in re.findall(r'\d+', os.uname().release)[:2])
 
 
 def kernels_size(fd):

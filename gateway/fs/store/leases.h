@@ -1,0 +1,39 @@
+/* The leases under which mounts cache names and permissions.  While a client has a lease on an inode, no other client takes a name
+ * from that inode, or changes its mode or owner.  Leases are only in the holder's memory, and end by time alone.  Times are those
+ * of clock_mono_ms().  One thread. */
+#ifndef DFS_GATEWAY_FS_STORE_LEASES_H
+#define DFS_GATEWAY_FS_STORE_LEASES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define FS_LEASE_MS        1000u
+#define FS_SHORT_LEASE_MS  100u /* on a directory whose parent is contended */
+/* The kernel rounds a timeout up to its ticks, and starts it only when the calling thread runs again. */
+#define FS_LEASE_MARGIN_MS 100u
+
+struct fs_leases {
+    struct fs_lease_slot *slots; /* inodes may share one, which only causes needless waits */
+    uint64_t inherited_until_ms; /* the end of the leases that an earlier holder may have granted */
+    uint64_t contended_until_ms; /* until then, every directory counts as contended */
+};
+
+/* An inode, and the client that wants to cache or to change it. */
+struct fs_lease_request {
+    uint64_t inode;
+    uint64_t directory; /* in which the inode got its last name */
+    uint64_t client;    /* 0 for a command */
+    uint64_t now_ms;
+};
+
+/* DFS_ENOMEM. */
+int fs_leases_init(struct fs_leases *l);
+/* Also allowed for zeroed memory. */
+void fs_leases_release(struct fs_leases *l);
+/* Grants a lease, and returns its length in milliseconds, which may be 0.  In a contended directory it is `contended_ms`. */
+uint32_t fs_leases_grant(struct fs_leases *l, const struct fs_lease_request *r, uint32_t contended_ms);
+/* Returns for how many milliseconds a change must wait for the leases that this holder has granted to other clients, or 0.  While
+ * it waits, the inode gets no further lease. */
+uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r);
+
+#endif
