@@ -7,7 +7,7 @@
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
 #include "volume/engine/tools/catalog.h"
-#include "volume/engine/tools/mirror.h"
+#include "volume/engine/tools/replica_copy.h"
 #include "volume/engine/tools/tools.h"
 
 #define TRIES    3 /* a vacuum or a move may interfere */
@@ -43,7 +43,7 @@ static uint64_t due_bytes(const struct backup *b, const struct backup_volume *li
 }
 
 /* Tries the replica of the last run first, because that is cheapest. `asked` names the server that failed. */
-static int try_replicas(struct backup *b, struct mirror *m, char asked[ADDR_TEXT_MAX])
+static int try_replicas(struct backup *b, struct replica_copy *m, char asked[ADDR_TEXT_MAX])
 {
     struct addr replicas[CATALOG_REPLICAS_MAX];
     size_t count = 0, first = 0;
@@ -58,7 +58,7 @@ static int try_replicas(struct backup *b, struct mirror *m, char asked[ADDR_TEXT
     }
     for (size_t i = 0; i < count && (i == 0 || rc != 0); i++) {
         addr_format(&replicas[(first + i) % count], asked);
-        rc = mirror_update(m, &replicas[(first + i) % count]);
+        rc = replica_copy_update(m, &replicas[(first + i) % count]);
         corrupt |= rc == DFS_ECORRUPT;
     }
     m->takes_corrupt = corrupt;
@@ -67,12 +67,12 @@ static int try_replicas(struct backup *b, struct mirror *m, char asked[ADDR_TEXT
 
 static void back_up_volume(struct backup *b, const struct backup_volume *listed)
 {
-    struct mirror m = {.backup_dir = &b->backup_dir,
-                       .console = &b->console,
-                       .caller = b->catalog.caller,
-                       .rebuilds = b->options->verify,
-                       .due_bytes = due_bytes(b, listed),
-                       .volume = *listed};
+    struct replica_copy m = {.backup_dir = &b->backup_dir,
+                             .console = &b->console,
+                             .caller = b->catalog.caller,
+                             .rebuilds = b->options->verify,
+                             .due_bytes = due_bytes(b, listed),
+                             .volume = *listed};
     char asked[ADDR_TEXT_MAX] = "this directory";
     int rc = DFS_EAGAIN;
 

@@ -1,15 +1,15 @@
-/* Updates one volume of a backup from one of its replicas.
+/* Updates one volume of a backup without recovery points from one of its replicas.
  *
  * If that replica has only grown, its new bytes are appended. After a vacuum, or for another replica, the files are rebuilt next
  * to the old ones, from the records already in the backup and from ranges fetched for the rest. What was written is read from
  * the disk and verified before it is committed. */
-#ifndef DFS_VOLUME_ENGINE_TOOLS_MIRROR_H
-#define DFS_VOLUME_ENGINE_TOOLS_MIRROR_H
+#ifndef DFS_VOLUME_ENGINE_TOOLS_REPLICA_COPY_H
+#define DFS_VOLUME_ENGINE_TOOLS_REPLICA_COPY_H
 
 #include "net/grpc/grpc_caller.h"
 #include "volume/engine/tools/backup_dir.h"
 
-struct mirror {
+struct replica_copy {
     /* in */
     const struct backup_dir *backup_dir;
     struct console *console;
@@ -26,6 +26,6 @@ struct mirror {
 };
 
 /* Blocks. After an error the volume is unchanged. DFS_ECORRUPT: a live file of the replica is corrupt. */
-int mirror_update(struct mirror *m, const struct addr *server);
+int replica_copy_update(struct replica_copy *m, const struct addr *server);
 
 #endif

@@ -1,5 +1,5 @@
 /* Fetches a volume into a backup directory, incrementally where possible, and verifies it. */
-#include "volume/engine/tools/mirror.h"
+#include "volume/engine/tools/replica_copy.h"
 
 #include <fcntl.h>
 
@@ -19,7 +19,7 @@
 #define HOLE_EDGES_BYTES 32768u /* disk_write_sparse() may write this much of a hole */
 
 struct update {
-    struct mirror *mirror;
+    struct replica_copy *copy;
     const struct addr *server;
     struct backup_volume next;
     uint32_t version;
@@ -33,10 +33,10 @@ struct update {
 /* Writing is the first half of the work, and verifying the second. */
 static void show_progress(const struct update *u, unsigned half, uint64_t pos)
 {
-    uint64_t from = u->appends ? u->mirror->volume.bytes[ARRIVAL_DAT] : 0;
+    uint64_t from = u->appends ? u->copy->volume.bytes[ARRIVAL_DAT] : 0;
     double share = (double)(pos - min_u64(pos, from)) / (double)(u->next.bytes[ARRIVAL_DAT] - from + 1);
 
-    console_progress(u->mirror->console, (uint64_t)((half + share) / 2 * (double)u->mirror->due_bytes));
+    console_progress(u->copy->console, (uint64_t)((half + share) / 2 * (double)u->copy->due_bytes));
 }
 
 /* ---- the server ---- */
@@ -44,7 +44,7 @@ static void show_progress(const struct update *u, unsigned half, uint64_t pos)
 static int failed(struct update *u, int rc, const char *why)
 {
     if (rc != 0)
-        snprintf(u->mirror->why, sizeof u->mirror->why, "%s", why);
+        snprintf(u->copy->why, sizeof u->copy->why, "%s", why);
     return rc;
 }
 
@@ -55,8 +55,8 @@ static bool is_mostly_dead(const struct update *u, const VolumeServerPb__ReadVol
     char path[PATH_MAX];
     struct stat st;
 
-    if (m->punched_bytes == 0 || u->mirror->takes_corrupt ||
-        disk_stat(backup_dir_path(u->mirror->backup_dir, &u->next, backup_suffixes[ARRIVAL_DAT], path), &st) != 0)
+    if (m->punched_bytes == 0 || u->copy->takes_corrupt ||
+        disk_stat(backup_dir_path(u->copy->backup_dir, &u->next, backup_suffixes[ARRIVAL_DAT], path), &st) != 0)
         return false;
     uint64_t stored_bytes = m->dat_file_size - min_u64(m->dat_file_size, m->punched_bytes);
     return (uint64_t)st.st_blocks * S_BLKSIZE > 2 * stored_bytes + m->file_count * HOLE_EDGES_BYTES;
@@ -72,7 +72,7 @@ static int ask_status(struct update *u)
     ProtobufCMessage *response;
 
     q.volume_id = u->next.id;
-    int rc = grpc_caller_call(u->mirror->caller, &ask, &response);
+    int rc = grpc_caller_call(u->copy->caller, &ask, &response);
     if (rc != 0)
         return failed(u, rc, ask.why);
     const VolumeServerPb__ReadVolumeFileStatusResponse *m = (const void *)response;
@@ -120,7 +120,7 @@ static int take_piece(void *arg, const ProtobufCMessage *message)
     else
         rc = write_piece(r->update, r->file, piece, r->pos);
     r->pos += piece.n;
-    r->update->mirror->fetched_bytes += piece.n;
+    r->update->copy->fetched_bytes += piece.n;
     if (r->memory == NULL && r->file == ARRIVAL_DAT)
         show_progress(r->update, 0, r->pos);
     return rc;
@@ -143,7 +143,7 @@ static int fetch(struct range r)
     q.start_offset = r.pos;
     q.stop_offset = r.end;
     q.ignore_source_file_not_found = is_vif;
-    int rc = r.pos < r.end ? grpc_caller_each(u->mirror->caller, &ask, take_piece, &r) : 0;
+    int rc = r.pos < r.end ? grpc_caller_each(u->copy->caller, &ask, take_piece, &r) : 0;
     return rc == 0 && r.pos < r.end && !is_vif ? failed(u, DFS_ESTALE, "a file has become shorter") : failed(u, rc, ask.why);
 }
 
@@ -159,7 +159,7 @@ static int open_file(struct update *u, enum arrival_file file, bool next)
     char path[PATH_MAX];
 
     disk_close(&u->fd[file]);
-    backup_dir_path(u->mirror->backup_dir, &u->next, (next ? backup_next_suffixes : backup_suffixes)[file], path);
+    backup_dir_path(u->copy->backup_dir, &u->next, (next ? backup_next_suffixes : backup_suffixes)[file], path);
     return disk_open(path, next ? O_RDWR | O_CREAT | O_TRUNC : O_RDWR, &u->fd[file]);
 }
 
@@ -171,13 +171,13 @@ static bool is_same_before(struct update *u, enum arrival_file file, uint64_t en
     if (disk_read(u->fd[file], ours, n, end - n, NULL) != 0)
         return false;
     if (!u->copies_parts) /* SeaweedFS: all or nothing */
-        return u->next.bytes[file] == u->mirror->volume.bytes[file];
+        return u->next.bytes[file] == u->copy->volume.bytes[file];
     return fetch((struct range){u, backup_suffixes[file], end - n, end, theirs, file}) == 0 && memcmp(ours, theirs, n) == 0;
 }
 
 static bool has_only_grown(struct update *u)
 {
-    const struct backup_volume *old = &u->mirror->volume;
+    const struct backup_volume *old = &u->copy->volume;
 
     if (old->bytes[ARRIVAL_DAT] == 0 || old->revision != u->next.revision || strcmp(old->server, u->next.server) != 0)
         return false;
@@ -192,7 +192,7 @@ static int append(struct update *u)
     int rc = 0;
 
     for (enum arrival_file f = ARRIVAL_DAT; f <= ARRIVAL_IDX && rc == 0; f++)
-        rc = fetch_to_file(u, f, u->mirror->volume.bytes[f], u->next.bytes[f]);
+        rc = fetch_to_file(u, f, u->copy->volume.bytes[f], u->next.bytes[f]);
     return rc;
 }
 
@@ -220,7 +220,7 @@ static int note_old_entry(void *arg, const struct idx_row *row)
 
 static int load_old(struct build *b, uint8_t version)
 {
-    const struct mirror *m = b->update->mirror;
+    const struct replica_copy *m = b->update->copy;
     unsigned width = m->volume.offset_width == 4 ? 4 : 5;
     int idx_fd = -1, rc = backup_dir_read_file(m->backup_dir, &m->volume, ARRIVAL_DAT, &b->old.fd);
 
@@ -246,7 +246,7 @@ static void release_old(struct build *b)
 /* A changed .dat may have wrong names or types. But if no replica is intact, it may hold the last intact records. */
 static bool trusts_old(const struct build *b)
 {
-    const struct mirror *m = b->update->mirror;
+    const struct replica_copy *m = b->update->copy;
     uint64_t crc;
 
     if (m->volume.has_crc == 0 || m->takes_corrupt ||
@@ -361,7 +361,7 @@ static int protect_intact_records(struct update *u)
     struct build b = {.update = u, .old.fd = -1};
     bool held = false;
 
-    if (!u->appends && u->mirror->volume.bytes[ARRIVAL_DAT] > 0 && load_old(&b, u->check.version) == 0)
+    if (!u->appends && u->copy->volume.bytes[ARRIVAL_DAT] > 0 && load_old(&b, u->check.version) == 0)
         for (uint32_t i = 0; i < u->check.bad_count && !held; i++)
             held = holds_intact(&b, u->check.bad_keys[i]);
     release_old(&b);
@@ -381,7 +381,7 @@ static int verify(struct update *u)
         .version = sb.version,
         .width = (unsigned)u->next.offset_width,
         .dat_bytes = u->next.bytes[ARRIVAL_DAT],
-        .idx_from = u->appends ? u->mirror->volume.bytes[ARRIVAL_IDX] : 0,
+        .idx_from = u->appends ? u->copy->volume.bytes[ARRIVAL_IDX] : 0,
         .idx_bytes = u->next.bytes[ARRIVAL_IDX],
         .cancelled = on_entry_checked,
         .arg = u,
@@ -389,7 +389,7 @@ static int verify(struct update *u)
     int rc = index_check_run(&u->check);
     u->next.corrupt = u->check.bad_count;
     /* A badly corrupted replica must not replace a good backup. */
-    bool takes = rc == DFS_ECORRUPT && u->mirror->takes_corrupt && u->next.corrupt > 0 && u->next.corrupt < BAD_KEYS_MAX;
+    bool takes = rc == DFS_ECORRUPT && u->copy->takes_corrupt && u->next.corrupt > 0 && u->next.corrupt < BAD_KEYS_MAX;
     return takes ? protect_intact_records(u) : rc;
 }
 
@@ -405,12 +405,12 @@ static int finish(struct update *u)
         disk_drop_cache(u->fd[i], 0, u->next.bytes[i]);
     if (rc == 0)
         rc = verify(u);
-    return rc != 0 ? rc : backup_dir_commit(u->mirror->backup_dir, &u->next);
+    return rc != 0 ? rc : backup_dir_commit(u->copy->backup_dir, &u->next);
 }
 
-int mirror_update(struct mirror *m, const struct addr *server)
+int replica_copy_update(struct replica_copy *m, const struct addr *server)
 {
-    struct update u = {.mirror = m, .server = server, .next = m->volume, .fd = {-1, -1, -1}};
+    struct update u = {.copy = m, .server = server, .next = m->volume, .fd = {-1, -1, -1}};
     int rc = ask_status(&u);
 
     if (rc != 0)
