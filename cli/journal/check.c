@@ -184,19 +184,14 @@ static int verify(struct journal_admin *a, const struct journal_register *reg)
     return status;
 }
 
-int journal_check_volumes(struct journal_admin *a, uint64_t id, const char *pin)
+int journal_list_checkpoint(struct journal_admin *a, uint64_t id, const char *pin, struct fid_list *out)
 {
     struct root_read read = {.id = id, .wants_manifest = true, .pin = pin};
-    struct fid_list needed = {0};
     int rc = journal_admin_read(a, &read);
 
     if (rc == 0)
-        rc = list_checkpoint(a, &read, &needed);
-    fid_list_sort(&needed);
-    for (size_t i = 0; i < needed.count && rc == 0; i++)
-        if (i + 1 == needed.count || needed.v[i + 1].volume_id != needed.v[i].volume_id)
-            rc = needle_probe(a, &needed.v[i]); /* the highest key is the likeliest to be missing from a stale replica */
-    free(needed.v);
+        rc = list_checkpoint(a, &read, out);
+    fid_list_sort(out);
     root_read_release(&read);
     return rc;
 }

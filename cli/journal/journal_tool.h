@@ -1,4 +1,4 @@
-/* The commands `dfs journal`, and the part of `dfs backup` and `dfs restore` that concerns journals.  DESIGN.md in this directory
+/* The commands `dfs journal`, and the part of `dfs restore` that concerns journals.  DESIGN.md in this directory
  * has the rules.  Used by cli only.
  *
  * Each command blocks, prints errors on standard error, and returns the exit status.  Each can be killed and run again. */
@@ -19,8 +19,6 @@ int tool_journal_accept(const struct tool_options *o, int argc, char **argv);
 /* argv: the id of a backup directory; without one, the command lists them. */
 int tool_journal_unpin(const struct tool_options *o, int argc, char **argv);
 
-/* backup_main() with the hooks that include journals. */
-int tool_backup(const struct file_tool_options *o, int argc, char **argv);
 /* restore_main() with the hooks that register the volumes, journals and policies of the backup with the new master. */
 int tool_restore(const struct file_tool_options *o, int argc, char **argv);
 

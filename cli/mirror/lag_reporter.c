@@ -37,6 +37,7 @@ void lag_reporter_send(const struct lag_reporter *r, const struct mirror_figures
                                    .every_s = r->every_s,
                                    .lag_s = seconds_since(f->point_ms),
                                    .complete_lag_s = seconds_since(f->complete_ms),
+                                   .held_s = f->held_s,
                                    .trouble = f->trouble};
 
     if (f->id[0] != '\0')

@@ -8,7 +8,9 @@
 #include "cli/mirror/lag_reporter.h"
 #include "cli/mirror/pin_set.h"
 #include "conf/duration.h"
+#include "needle/err.h"
 
+#define TIMEOUT_MS  20000u
 #define EVERY_MIN_S 5u
 #define SPAN_MAX_S  (100u * 366u * 86400u)
 
@@ -35,10 +37,16 @@ static uint64_t disk_bytes(struct bytes journals)
 static int on_begin(void *arg, struct console *c, const char *id, struct bytes previous, bool masters_have_journals)
 {
     struct mirror_command *m = arg;
+    struct saved_journals saved = {0};
 
+    if (previous.n > 0) {
+        int rc = saved_journals_decode(previous, &saved);
+        if (rc != 0)
+            return console_error(c, "cannot read the journals of the newest recovery point: %s", dfs_err_text(rc));
+    }
     m->pins.console = c;
     snprintf(m->pins.id, sizeof m->pins.id, "%s", id);
-    return pin_set_begin(&m->pins, previous, masters_have_journals);
+    return pin_set_begin(&m->pins, &saved, masters_have_journals);
 }
 
 static bool on_needs(void *arg, const char *collection)
@@ -46,7 +54,7 @@ static bool on_needs(void *arg, const char *collection)
     return pin_set_needs(&((struct mirror_command *)arg)->pins, collection);
 }
 
-static int on_save(void *arg, struct pin_terms terms, struct bytes *out)
+static int on_save(void *arg, const struct pin_terms *terms, struct pin_result *out)
 {
     return pin_set_save(&((struct mirror_command *)arg)->pins, terms, out);
 }
@@ -58,11 +66,7 @@ static void on_end(void *arg, bool has_new_point)
 
 static void on_describe(void *arg)
 {
-    const struct pin_set *pins = &((struct mirror_command *)arg)->pins;
-
-    if (journal_counts_sum(pins->counts) > 0)
-        printf("The backup has %s. The cluster keeps their data until the next run, under the backup id %s.\n",
-               journal_phrase(pins->counts).text, pins->id);
+    pin_set_describe(&((struct mirror_command *)arg)->pins);
 }
 
 static void on_publish(void *arg, const struct mirror_figures *f)
@@ -127,7 +131,8 @@ int tool_mirror(const struct file_tool_options *o, int argc, char **argv)
 
     if (why != NULL)
         return tool_usage("backup", why);
-    m.pins = (struct pin_set){.masters = o->masters, .suffix = m.options.every_s != 0 ? PIN_SUFFIX_MIRROR : PIN_SUFFIX_POINTS};
+    m.pins = (struct pin_set){
+        .masters = o->masters, .suffix = m.options.every_s != 0 ? PIN_SUFFIX_MIRROR : PIN_SUFFIX_POINTS, .timeout_ms = TIMEOUT_MS};
     m.reporter = (struct lag_reporter){.masters = o->masters, .every_s = m.options.every_s, .lock = PTHREAD_MUTEX_INITIALIZER};
     int status = points_main(&m.options, &hooks, argv[0]);
     lag_reporter_send(&m.reporter, &m.reporter.figures);

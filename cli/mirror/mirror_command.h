@@ -8,5 +8,7 @@
 bool mirror_is_wanted(const struct file_tool_options *o, int argc, char **argv);
 /* argv: the backup directory.  Returns the exit status.  With -every it runs until a signal ends the process. */
 int tool_mirror(const struct file_tool_options *o, int argc, char **argv);
+/* `dfs backup` without recovery points.  Blocks, and returns the exit status. */
+int tool_backup(const struct file_tool_options *o, int argc, char **argv);
 
 #endif

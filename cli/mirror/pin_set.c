@@ -2,19 +2,29 @@
 #include "cli/mirror/pin_set.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/mirror/pin_check.h"
+#include "cli/mirror/point_holds.h"
 #include "needle/array.h"
+#include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define TIMEOUT_MS 20000u
+/* A check reads all metadata of a journal.  After its first run, a mirror therefore checks for about CHECK_MS at a time, and then
+ * pauses for a multiple of the time that this took. */
+#define CHECK_MS      2000u
+#define CHECK_PAUSE   100u
+#define RECHECK_PAUSE 10u
 
 struct pinned_journal {
     struct journal_root root; /* as it would be saved; valid if is_pinned */
     bool is_pinned, is_gone;
     bool has_previous_pin; /* as far as is known */
-    bool is_new_chosen;
+    bool is_new_chosen, is_checked;
+    struct journal_holds holds;
     uint64_t version;
 };
 
@@ -23,6 +33,11 @@ struct cached_list {
     struct dead_runs runs;
     bool is_used; /* in this run */
 };
+
+static bool has_points(const struct pin_set *s)
+{
+    return s->suffix[0] != '\0';
+}
 
 static void complain(struct pin_set *s, const struct pin_job *j, const char *why)
 {
@@ -121,7 +136,7 @@ static void prepare_job(struct pin_set *s, uint32_t index, const struct journal_
         if (!backup_pin_belongs_to(&previous->pins.v[i], s->id))
             continue;
         memcpy(j->kept, previous->pins.v[i].name, sizeof j->kept);
-        j->may_reuse = journal_pin_has_suffix(&previous->pins.v[i], s->suffix);
+        j->may_reuse = has_points(s) && journal_pin_has_suffix(&previous->pins.v[i], s->suffix);
     }
     s->journals[index].has_previous_pin = reg->usage.pins > 0;
 }
@@ -159,17 +174,16 @@ static int pin_all(struct pin_set *s)
     return 0;
 }
 
-int pin_set_begin(struct pin_set *s, struct bytes previous, bool masters_have_journals)
+int pin_set_begin(struct pin_set *s, struct saved_journals *previous, bool masters_have_journals)
 {
-    int rc = previous.n > 0 ? saved_journals_decode(previous, &s->previous) : 0;
-
+    CHECK(!s->is_open && s->count == 0);
+    s->previous = *previous;
+    *previous = (struct saved_journals){0};
     s->collections = (struct journal_collections){0};
     s->counts = (struct journal_counts){0};
-    if (rc != 0)
-        return console_error(s->console, "cannot read the journals of the newest recovery point: %s", dfs_err_text(rc));
     if (s->previous.count == 0 && !masters_have_journals)
         return 0;
-    rc = journal_admin_open(&s->admin, "backup", s->masters, TIMEOUT_MS);
+    int rc = journal_admin_open(&s->admin, "backup", s->masters, s->timeout_ms);
     s->is_open = rc == 0;
     if (rc == 0)
         rc = journal_collections_get(&s->admin, &s->collections);
@@ -232,42 +246,150 @@ static int verify_pins(struct pin_set *s)
     return 0;
 }
 
-/* Returns 0 if a point may follow. */
-static int choose_state(struct pin_set *s, uint32_t index, struct pin_terms terms)
+static void report_loss(struct pin_set *s, uint32_t index, const char *why)
+{
+    const struct journal_register *reg = &s->jobs[index].reg;
+    bool is_unusable = journal_holds_lost(&s->journals[index].holds) == LOST_STATE;
+
+    console_error(s->console, "%s %s: %s; see `dfs %s check`", journal_label(reg->name, reg->id).text,
+                  is_unusable ? "is not up to date" : "has lost data", why,
+                  journal_kind_is_map(reg->kind) && !is_unusable ? journal_service(reg->kind) : "journal");
+}
+
+static bool can_check(const struct pinned_journal *p)
+{
+    return p->is_pinned && !p->is_gone && !p->root.is_removed && !p->is_checked;
+}
+
+static void check_journal(struct pin_set *s, uint32_t index, const struct pin_terms *terms)
+{
+    struct pinned_journal *p = &s->journals[index];
+
+    if (!can_check(p))
+        return;
+    uint32_t lost = pin_check(&s->admin, &p->root, s->jobs[index].wanted, terms->lookup);
+    journal_holds_add(&p->holds, (struct point_hold){.journal_id = p->root.id, .point = terms->next_point, .lost = lost});
+    p->is_checked = true;
+    if (lost != 0)
+        report_loss(s, index, s->admin.error);
+}
+
+static uint64_t end_of_pause(uint64_t began_ms, unsigned factor)
+{
+    return began_ms + (clock_mono_ms() - began_ms) * factor;
+}
+
+static void recheck_damaged(struct pin_set *s, const struct pin_terms *terms)
+{
+    uint64_t began_ms = clock_mono_ms();
+
+    for (uint32_t i = 0; i < s->count; i++)
+        if (journal_holds_lost(&s->journals[i].holds) != 0)
+            check_journal(s, i, terms);
+    s->next_recheck_ms = end_of_pause(began_ms, RECHECK_PAUSE);
+}
+
+static void check_in_turn(struct pin_set *s, const struct pin_terms *terms, uint64_t limit_ms)
+{
+    uint64_t began_ms = clock_mono_ms();
+
+    for (uint32_t i = 0; i < s->count && clock_mono_ms() - began_ms < limit_ms; i++) {
+        s->next_checked = (s->next_checked + 1) % s->count;
+        check_journal(s, s->next_checked, terms);
+    }
+    s->next_check_ms = end_of_pause(began_ms, CHECK_PAUSE);
+}
+
+/* Whether a journal is damaged, or cannot be checked. */
+static bool has_trouble(const struct pin_set *s)
+{
+    for (const struct pinned_journal *p = s->journals; p < s->journals + s->count; p++)
+        if (!p->is_gone && (!p->is_pinned || journal_holds_lost(&p->holds) != 0))
+            return true;
+    return false;
+}
+
+/* A volume that is gone leaves the points only after all journals have been found whole without it. */
+static void check_journals(struct pin_set *s, const struct pin_terms *terms)
+{
+    for (uint32_t i = 0; i < s->count; i++)
+        if (s->journals[i].holds.count == 0) /* no earlier point has it */
+            check_journal(s, i, terms);
+    if (clock_mono_ms() >= s->next_recheck_ms)
+        recheck_damaged(s, terms);
+    if (s->next_check_ms == 0 || (terms->has_gone_volume && !has_trouble(s)))
+        check_in_turn(s, terms, UINT64_MAX);
+    else if (clock_mono_ms() >= s->next_check_ms)
+        check_in_turn(s, terms, CHECK_MS);
+    for (uint32_t i = 0; i < s->count; i++)
+        if (can_check(&s->journals[i]) && journal_holds_lost(&s->journals[i].holds) != 0)
+            report_loss(s, i, "an earlier run has found it damaged");
+}
+
+static void inherit_holds(struct pin_set *s, const struct pin_terms *terms)
+{
+    for (uint32_t i = 0; i < s->count; i++) {
+        const struct journal_register *reg = &s->jobs[i].reg;
+
+        if (reg->name[0] != '\0' && !s->journals[i].is_gone && saved_journals_find(&s->previous, reg->id) != NULL)
+            s->journals[i].holds = journal_holds_inherit(&terms->previous_holds, terms->previous_point, reg->id);
+    }
+}
+
+/* Without points, an unusable state never replaces the only other one.  Returns 0 if a point may follow. */
+static int choose_state(struct pin_set *s, uint32_t index, const struct pin_terms *terms, struct point_holds *holds)
 {
     struct pinned_journal *p = &s->journals[index];
     struct journal_root *previous = saved_journals_find(&s->previous, s->jobs[index].reg.id);
     bool is_previous_whole = previous == NULL || previous->is_removed || p->has_previous_pin;
+    bool prefers_previous = terms->holds_back || (previous != NULL && journal_holds_lost(&p->holds) == LOST_STATE);
 
     if (p->is_gone)
         return 0;
-    p->is_new_chosen = p->is_pinned && (!terms.holds_back || !is_previous_whole);
-    if (!is_previous_whole && (!p->is_pinned || terms.holds_back) && !terms.is_overdue)
+    p->is_new_chosen = p->is_pinned && (!prefers_previous || (!is_previous_whole && has_points(s)));
+    if (!is_previous_whole && (!p->is_pinned || terms->holds_back) && !terms->is_overdue)
         return console_error(s->console, "%s has lost the pin of the newest recovery point, so there is no new point",
                              journal_label(s->jobs[index].reg.name, s->jobs[index].reg.id).text);
     struct journal_root *chosen = p->is_new_chosen ? &p->root : previous;
-    if (chosen != NULL && !chosen->is_removed)
+    if (chosen == NULL)
+        return 0;
+    if (!chosen->is_removed)
         journal_counts_add(&s->counts, chosen->kind);
-    return chosen == NULL || saved_journals_add(&s->next, chosen) == 0 ? 0 : console_error(s->console, "out of memory");
+    if (saved_journals_add(&s->next, chosen) != 0 || journal_holds_save(&p->holds, holds) != 0)
+        return console_error(s->console, "out of memory");
+    return 0;
 }
 
-int pin_set_save(struct pin_set *s, struct pin_terms terms, struct bytes *out)
+int pin_set_save(struct pin_set *s, const struct pin_terms *terms, struct pin_result *out)
 {
-    *out = BYTES_NONE;
+    *out = (struct pin_result){0};
     if (s->collections.log[0] == '\0')
         return 0;
-    int status = verify_pins(s);
-    for (uint32_t i = 0; i < s->count && status == 0; i++)
-        status = choose_state(s, i, terms);
-    if (status != 0)
-        return status;
-    if (terms.holds_back)
+    if (verify_pins(s) != 0)
+        return 1;
+    inherit_holds(s, terms);
+    if (!terms->holds_back)
+        check_journals(s, terms);
+    out->may_need_gone_volumes = terms->holds_back || has_trouble(s);
+    for (uint32_t i = 0; i < s->count; i++) {
+        out->may_need_gone_volumes |= can_check(&s->journals[i]);
+        if (choose_state(s, i, terms, &out->holds) != 0)
+            return 1;
+    }
+    if (terms->holds_back)
         console_error(s->console, "virtual disks, S3 buckets and file systems keep their state of the last recovery point");
     if (backup_report_orphans(&s->next) != 0)
         console_error(s->console, "a clone cannot be restored");
     memcpy(s->next.collection, s->collections.log, sizeof s->next.collection);
-    int rc = saved_journals_encode(&s->next, out);
+    int rc = saved_journals_encode(&s->next, &out->journals);
     return rc == 0 ? 0 : console_error(s->console, "cannot save the journals: %s", dfs_err_text(rc));
+}
+
+void pin_set_describe(const struct pin_set *s)
+{
+    if (journal_counts_sum(s->counts) > 0)
+        printf("The backup has %s. The cluster keeps their data until the next run, under the backup id %s.\n",
+               journal_phrase(s->counts).text, s->id);
 }
 
 void pin_set_end(struct pin_set *s, bool has_new_point)
@@ -279,7 +401,8 @@ void pin_set_end(struct pin_set *s, bool has_new_point)
         struct pin_job *j = &s->jobs[i];
         bool is_reused = strcmp(j->wanted, j->kept) == 0;
 
-        if (!p->is_gone && (saved != NULL ? p->has_previous_pin && !is_reused : !is_reused && j->reg.name[0] != '\0'))
+        if (!p->is_gone && !s->keeps_all_pins &&
+            (saved != NULL ? p->has_previous_pin && !is_reused : !is_reused && j->reg.name[0] != '\0'))
             j->task = PIN_TASK_UNPIN;
         if (saved != NULL)
             memcpy(j->kept, j->wanted, sizeof j->kept);
@@ -308,6 +431,7 @@ void pin_set_end(struct pin_set *s, bool has_new_point)
 
 void pin_set_release(struct pin_set *s)
 {
-    drop_unused_lists(s);
+    for (uint32_t i = 0; i < s->list_count; i++)
+        free(s->lists[i].runs.v);
     free(s->lists);
 }

@@ -42,7 +42,7 @@ int mirror_reports_take(struct mirror_reports *all, const struct http_params *pa
 
     if (id.n != MIRROR_ID_CHARS || strspn(memcpy(r.id, id.p, id.n), "0123456789abcdef") != id.n ||
         !take_seconds(params, "every", &r.every_s) || !take_seconds(params, "lag", &r.lag_s) ||
-        !take_seconds(params, "completeLag", &r.complete_lag_s))
+        !take_seconds(params, "completeLag", &r.complete_lag_s) || !take_seconds(params, "held", &r.held_s))
         return DFS_EINVAL;
     label_text(http_params_get(params, "host"), r.host, sizeof r.host);
     label_text(http_params_get(params, "trouble"), r.trouble, sizeof r.trouble);
@@ -72,7 +72,8 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
     uint64_t since_s = seconds_since(r, e->master), lag_s = r->lag_s + since_s, complete_lag_s = r->complete_lag_s + since_s;
     bool is_silent = r->every_s != 0 && since_s * 1000 >= SILENT_MS;
     bool lags = r->every_s != 0 && complete_lag_s >= LAG_INTERVALS * r->every_s;
-    struct finding f = finding_of(FINDING_MIRROR, lags || r->is_expiry_stopped ? SEVERITY_AT_RISK : SEVERITY_FINE, r->host);
+    bool is_at_risk = lags || r->is_expiry_stopped || r->held_s != 0;
+    struct finding f = finding_of(FINDING_MIRROR, is_at_risk ? SEVERITY_AT_RISK : SEVERITY_FINE, r->host);
 
     if (r->has_point)
         finding_say(f.what, "The mirror %s on %s has a lag of %s.", r->id, r->host, phrase_span(lag_s).text);
@@ -80,6 +81,11 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
         finding_say(f.what, "The mirror %s on %s has no recovery point yet, after %s.", r->id, r->host, phrase_span(lag_s).text);
     if (complete_lag_s > lag_s)
         finding_say(f.what, "Some of its volumes, disks or partitions have a lag of up to %s.", phrase_span(complete_lag_s).text);
+    if (r->held_s != 0) {
+        finding_say(f.what, "It keeps the recovery point of %s, because the later ones may lack data.",
+                    phrase_time(r->held_s).text);
+        finding_say(f.advice, "Restore what is damaged from that point, and then remove and purge the damaged original.");
+    }
     if (r->trouble[0] != '\0')
         finding_say(f.what, "Its last run reported: %s.", r->trouble);
     if (r->is_expiry_stopped) {
@@ -90,7 +96,7 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
         finding_say(f.what, "It has not reported for %s.", phrase_span(since_s).text);
         finding_say(f.advice, "Start it again. If it is no longer used: %s",
                     advice_command("dfs journal unpin -master %s %s", e->master->self, r->id).text);
-    } else if (lags) {
+    } else if (lags && r->held_s == 0) {
         finding_say(f.advice, "Read its log. It may lack space, or the link may be too slow for the writes.");
     }
     findings_add(e->out, &f);

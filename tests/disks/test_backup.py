@@ -3,12 +3,12 @@ scale: asan
 sim: yes"""
 import contextlib
 import os
-import pathlib
 import re
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit import dat
+from kit.backup.modes import POINTS, in_both_modes, journals_file, read_journals, write_journals
 from kit.checks import Checks, arguments, run_cases
 from kit.client import vacuum
 from kit.cluster import ReplicaCluster
@@ -22,13 +22,9 @@ o = arguments(__doc__)
 BLOCKS, SIZE = 1024, '4m'
 
 
-def back_up(s, directory):
-    return run([o.dfs, 'backup', f'-master={s.masters}', directory], PATIENCE_S)
-
-
-def backed_up(c, s, directory):
+def backed_up(c, mode, s, directory):
     """Runs a backup that must be complete, and returns its id."""
-    status, text = back_up(s, directory)
+    status, text = mode.back_up(o.dfs, s.masters, directory)
     c.ok('the backup is complete', status == 0, text)
     return (re.findall(r'backup id (\w+)', text) or [None])[0]
 
@@ -72,7 +68,7 @@ def read(gateway, export):
         return stamps_of(disk)
 
 
-def busy_disks_are_restored_crash_consistent(c):
+def busy_disks_are_restored_crash_consistent(c, mode):
     directory, vm = temp_dir(), History(BLOCKS)
     with cluster(2) as (s, disks, gateway):
         disks.create('vm', SIZE, '001')
@@ -82,9 +78,9 @@ def busy_disks_are_restored_crash_consistent(c):
             base, copy = vm.fork(2), vm.fork(3)
             disks.clone('vm@base', 'copy')
             with gateway.attach('copy') as clone, Busy(vm, disk), Busy(copy, clone):
-                backed_up(c, s, directory)
+                backed_up(c, mode, s, directory)
                 before = vm.acknowledged, copy.acknowledged
-                backup = backed_up(c, s, directory)
+                backup = backed_up(c, mode, s, directory)
         c.equal('each disk has the pin of the last run only', pins(s), [backup] * 2)
     with restored(c, directory, 2) as (s, disks, gateway, _):
         c.equal('both disks are back', names(disks), ['copy', 'vm'])
@@ -103,9 +99,8 @@ def busy_disks_are_restored_crash_consistent(c):
         c.ok('a second rebuild does not go back to the backup', status == 0 and read(gateway.start(), 'vm') == later.state(), text)
 
 
-def an_interrupted_run_leaves_the_previous_state(c):
+def an_interrupted_run_leaves_the_previous_state(c, mode):
     directory, vm, old = temp_dir(), History(BLOCKS), History(BLOCKS, 2)
-    saved = pathlib.Path(directory, 'dfs.journals')
     with cluster() as (s, disks, gateway):
         disks.create('vm', SIZE)
         disks.create('old', SIZE)
@@ -118,16 +113,16 @@ def an_interrupted_run_leaves_the_previous_state(c):
             vm.write(disk, count=BLOCKS)
             disks.snapshot('vm@gone')
             vm.write(disk, count=BLOCKS).write(disk, 20)
-            backed_up(c, s, directory)
-            first_run, writes = saved.read_bytes(), vm.acknowledged
+            backed_up(c, mode, s, directory)
+            first_run, writes = read_journals(directory), vm.acknowledged
             vm.write(disk, count=BLOCKS)
             disks.snapshot('vm@newer')
         disks.remove('vm@gone')
         disks.remove('child')
         disks.create('newer', SIZE)
         vacuum(s[0].master)
-        backed_up(c, s, directory)
-    saved.write_bytes(first_run)  # as if the second run had died after its last volume
+        backed_up(c, mode, s, directory)
+    write_journals(directory, first_run)  # as if the second run had saved only the volumes
     with restored(c, directory) as (s, disks, gateway, text):
         c.equal('the disks are those of the complete run', names(disks), ['child', 'vm'])
         c.ok('with its data', read(gateway, 'vm') == vm.state(writes))
@@ -140,7 +135,7 @@ def an_interrupted_run_leaves_the_previous_state(c):
         c.equal('a later rebuild finds no disk of the interrupted run', names(disks), ['vm'])
 
 
-def a_rolled_back_disk_is_restored_without_the_trash(c):
+def a_rolled_back_disk_is_restored_without_the_trash(c, mode):
     directory, vm = temp_dir(), History(BLOCKS)
     with cluster() as (s, disks, gateway):
         states = {}
@@ -154,7 +149,7 @@ def a_rolled_back_disk_is_restored_without_the_trash(c):
             vm.write(disk, count=BLOCKS)
         disks.must('rollback', 'vm@a')
         disks.must('rm', '-snapshots', 'gone')
-        backed_up(c, s, directory)
+        backed_up(c, mode, s, directory)
     with restored(c, directory) as (s, disks, gateway, _):
         c.ok('the disk and its snapshots are intact', [read(gateway, x) for x in ('vm', *states)] == [states['vm@a'], *states.values()])
         c.equal('nothing can be undone', [disks.trash('undo', f'nbd://{x}')[0] for x in ('vm', 'gone')], [1, 1])
@@ -167,21 +162,21 @@ def a_rolled_back_disk_is_restored_without_the_trash(c):
         c.equal('nothing is left', (disks.ls()['Removed'], live_needles(s.volume_nodes)), ([], {}))
 
 
-def a_broken_disk_keeps_its_previous_state(c):
+def a_broken_disk_keeps_its_previous_state(c, mode):
     directory, broken, intact = temp_dir(), History(BLOCKS), History(BLOCKS, 2)
     with cluster() as (s, disks, gateway):
         disks.create('broken', SIZE)
         disks.create('intact', SIZE)
         with gateway.attach('broken') as disk:
             broken.write(disk, 10)
-        backed_up(c, s, directory)
+        backed_up(c, mode, s, directory)
         with until_killed(gateway, 'broken', 'intact') as (one, other):
             broken.write(one, count=1)
             tail = journal_needles(s.volume_nodes, 'record')
             intact.write(other, 10)
         for record in tail:
             dat.flip_bit(record.path, record.record)
-        status, text = back_up(s, directory)
+        status, text = mode.back_up(o.dfs, s.masters, directory)
         c.ok('the run names the disk that it cannot pin', status == 1 and "disk 'broken' is not up to date" in text, text)
         c.equal('each disk has one pin', len(pins(s)), 2)
     with restored(c, directory, intact=False) as (_, _, gateway, _):
@@ -189,44 +184,44 @@ def a_broken_disk_keeps_its_previous_state(c):
         c.ok('the other is up to date', read(gateway, 'intact') == intact.state())
 
 
-def a_disk_that_has_lost_data_keeps_its_previous_state(c):
+def a_disk_that_has_lost_data_keeps_its_previous_state(c, mode):
     directory, vm = temp_dir(), History(BLOCKS)
     with cluster() as (s, disks, gateway):
         disks.create('vm', SIZE)
         with gateway.attach('vm') as disk:
             writes = vm.write(disk, 10).acknowledged
-            backed_up(c, s, directory)
+            backed_up(c, mode, s, directory)
             saved = {x.fid for x in journal_needles(s.volume_nodes)}
             vm.write(disk, count=BLOCKS)
         disks.must('release', 'vm')
         for needle in journal_needles(s.volume_nodes):  # as if a stale replica had been accepted
             if needle.fid not in saved and needle.kind in ('record', 'blob') and len(needle.data) > 800_000:
                 needle.server.delete(needle.fid)
-        status, text = back_up(s, directory)
+        status, text = mode.back_up(o.dfs, s.masters, directory)
         c.ok('the run names the disk', status == 1 and "disk 'vm' is not up to date" in text, text)
     with restored(c, directory, intact=False) as (_, _, gateway, _):
         c.ok('it is restored from the run before', read(gateway, 'vm') == vm.state(writes))
 
 
-def pins_belong_to_their_directory(c):
+def pins_belong_to_their_directory(c, mode):
     first, second, vm = temp_dir(), temp_dir(), History(BLOCKS)
     with cluster() as (s, disks, gateway):
         disks.create('vm', SIZE)
         with until_killed(gateway, 'vm') as (disk,):
             vm.write(disk, 20)
-        a, b = backed_up(c, s, first), backed_up(c, s, second)
+        a, b = backed_up(c, mode, s, first), backed_up(c, mode, s, second)
         c.equal('each directory has a pin', pins(s), sorted([a, b]))
 
-        killed = Process([o.dfs, 'backup', f'-master={s.masters}', first], temp_dir(), 'backup')
+        killed = Process(mode.command_line(o.dfs, s.masters, first), temp_dir(), 'backup')
         s.wait('the pin of the next run', lambda: disks.info('vm')['Pins'] > 2 or killed.p.poll() is not None)
         killed.abort()
-        backed_up(c, s, first)
+        backed_up(c, mode, s, first)
         c.equal('a run drops the older pins of its own directory only', pins(s), sorted([a, b]))
 
         disks.remove('vm', '-force')
-        backed_up(c, s, first)
+        backed_up(c, mode, s, first)
         c.ok('a removed disk stays for the other directory', pins(s) == [b] and live_needles(s.volume_nodes))
-        c.equal('an unknown id is an error', journal_command(o.dfs, s.masters, 'unpin', a)[0], 1)
+        c.equal('an unknown id is an error', journal_command(o.dfs, s.masters, 'unpin', '0' * 8)[0], 1)
         c.equal('an invalid id is a usage error', journal_command(o.dfs, s.masters, 'unpin', 'vm')[0], 2)
         c.equal('its pins can be dropped', journal_command(o.dfs, s.masters, 'unpin', b)[0], 0)
         c.equal('then the disk is gone', disks.ls(), {'Disks': [], 'Removed': []})
@@ -236,26 +231,26 @@ def pins_belong_to_their_directory(c):
         c.ok('a directory without pins is still restorable, with the tail of a killed gateway', read(gateway, 'vm') == vm.state())
 
 
-def a_removed_disk_is_freed_by_the_next_run(c):
+def a_removed_disk_is_freed_by_the_next_run(c, mode):
     directory = temp_dir()
     with cluster() as (s, disks, gateway):
         s.put(b'x', '000')
-        backed_up(c, s, directory)
+        backed_up(c, mode, s, directory)
         c.ok('a backup without disks has no file for them', 'dfs.journals' not in os.listdir(directory))
         disks.create('vm', SIZE)
         with gateway.attach('vm') as disk:
             History(BLOCKS).write(disk, 20)
-        backed_up(c, s, directory)
+        backed_up(c, mode, s, directory)
         disks.remove('vm')
         c.ok('the backup keeps a removed disk', live_needles(s.volume_nodes))
-        backed_up(c, s, directory)
+        backed_up(c, mode, s, directory)
         c.equal('until its next run', (disks.ls()['Removed'], live_needles(s.volume_nodes)), ([], {}))
 
-        saved = pathlib.Path(directory, 'dfs.journals')
+        saved = journals_file(directory)
         saved.write_bytes(saved.read_bytes()[:-1])
         status, text = run([o.dfs, 'restore', f'-dir={temp_dir()}', directory], PATIENCE_S)
-        c.ok('a restore rejects a damaged file', status == 1 and 'dfs.journals' in text, text)
-        backed_up(c, s, directory)
+        c.ok('a restore names a damaged file, and fails without an earlier point', saved.name in text and (status == 1 or mode is POINTS), text)
+        backed_up(c, mode, s, directory)
         c.equal('the next run replaces it', run([o.dfs, 'restore', f'-dir={temp_dir()}', directory], PATIENCE_S)[0], 0)
 
 
@@ -268,14 +263,14 @@ def needles_of_this_restore(directory):
 
 
 def needles_of_an_older_restore(directory):
-    return [pathlib.Path(directory, 'dfs.journals').read_bytes()]
+    return [read_journals(directory)]
 
 
-def a_restored_volume_rolls_back_no_disk_of_a_running_cluster(c, restored_needles):
+def a_restored_volume_rolls_back_no_disk_of_a_running_cluster(c, mode, restored_needles):
     directory, vm = temp_dir(), History(BLOCKS)
     with cluster() as (s, disks, gateway):
         disks.create('vm', SIZE)
-        backed_up(c, s, directory)
+        backed_up(c, mode, s, directory)
         disks.create('newer', SIZE)
         with gateway.attach('vm') as disk:
             vm.write(disk, 20)
@@ -288,9 +283,10 @@ def a_restored_volume_rolls_back_no_disk_of_a_running_cluster(c, restored_needle
 
 
 checks = Checks()
-run_cases(checks, [busy_disks_are_restored_crash_consistent, an_interrupted_run_leaves_the_previous_state,
-                   a_broken_disk_keeps_its_previous_state, pins_belong_to_their_directory, a_removed_disk_is_freed_by_the_next_run,
-                   a_disk_that_has_lost_data_keeps_its_previous_state, a_rolled_back_disk_is_restored_without_the_trash,
-                   (a_restored_volume_rolls_back_no_disk_of_a_running_cluster, needles_of_this_restore),
-                   (a_restored_volume_rolls_back_no_disk_of_a_running_cluster, needles_of_an_older_restore)], 2)
+run_cases(checks, in_both_modes(
+    busy_disks_are_restored_crash_consistent, an_interrupted_run_leaves_the_previous_state,
+    a_broken_disk_keeps_its_previous_state, pins_belong_to_their_directory, a_removed_disk_is_freed_by_the_next_run,
+    a_disk_that_has_lost_data_keeps_its_previous_state, a_rolled_back_disk_is_restored_without_the_trash,
+    (a_restored_volume_rolls_back_no_disk_of_a_running_cluster, needles_of_this_restore),
+    (a_restored_volume_rolls_back_no_disk_of_a_running_cluster, needles_of_an_older_restore)), 2)
 checks.done()

@@ -11,6 +11,8 @@ import sys
 import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.mirror import Mirror, lose_volumes
+from kit.backup.modes import in_both_modes
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import BINARY, ask, vacuum
 from kit.cluster import ReplicaCluster
@@ -167,7 +169,7 @@ class Writer:
         self.thread.join()
 
 
-def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c):
+def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c, mode):
     directory = temp_dir()
     with cluster() as (s, gateway):
         snapshot = fill(gateway, 'home')
@@ -179,7 +181,7 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c):
         with Mount(gateway, gateway.create('busy')) as mount, Writer(mount) as writer:
             least = writer.acknowledged
             c.ok('the check is clean during writes', (report := check(gateway))['Clean'], report)
-            status, text = run([o.dfs, 'backup', f'-master={s.masters}', directory], PATIENCE_S)
+            status, text = mode.back_up(o.dfs, s.masters, directory)
             c.ok('the backup counts the partitions', status == 0 and '3 file system partitions' in text, text)
     with ReplicaCluster(o.dfs, servers=1) as s:
         status, text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', directory], PATIENCE_S)
@@ -195,6 +197,19 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c):
                 c.ok('the busy file is as at one moment of the run', lines == lines[:1] * 10000 and int(lines[0]) >= least, lines[:2])
                 (mount / 'later').write_bytes(rng.randbytes(20000))
             c.ok('it stays clean after a write', (report := check(gateway))['Clean'], report)
+
+
+def a_lost_volume_is_restored(c, mode):
+    with cluster() as (s, gateway):
+        expected = fill(gateway, 'home')
+        m = Mirror(o.dfs, s.masters)
+        m.must(*mode.options)
+        gateway.end()
+        lose_volumes(s, 'fs')
+        status, text = m.command(*mode.options)
+        c.ok('the next run names the partition', status == 1 and "partition 'fs/1' has lost data" in text, text)
+    with m.restored() as r, FsGateway(o.dfs, r.masters).up() as gateway:
+        has_tree(c, 'the backup still has the tree', gateway, 'home', expected)
 
 
 def a_rebuild_keeps_every_closed_file(c):
@@ -240,6 +255,6 @@ def lost_partitions_can_be_given_up(c):
 
 
 run_cases(checks, [a_snapshot_keeps_its_tree, the_check_finds_lost_and_stray_needles,
-                   a_busy_cluster_is_restored_after_the_loss_of_all_nodes, a_rebuild_keeps_every_closed_file,
-                   lost_partitions_can_be_given_up])
+                   *in_both_modes(a_busy_cluster_is_restored_after_the_loss_of_all_nodes, a_lost_volume_is_restored),
+                   a_rebuild_keeps_every_closed_file, lost_partitions_can_be_given_up])
 checks.done()

@@ -158,7 +158,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/files': {'cli/admin', 'cli/undo/since.h'},
     'cli/fs': {'cli/admin', 'cli/journal', 'cli/notify.h', 'cli/undo'},
     'cli/journal': {'cli/admin', 'cli/undo/since.h'},
-    'cli/mirror': {'cli/admin', 'cli/journal'},
+    'cli/mirror': {'cli/admin', 'cli/journal', 'cli/s3'},
     'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/journal/saved.h', 'cli/undo/since.h'},
     'cli/s3': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/undo'},
     'cli/undo': {'cli/admin'},

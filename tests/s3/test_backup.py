@@ -12,6 +12,7 @@ import threading
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit import dat
+from kit.backup.modes import in_both_modes, read_journals, write_journals
 from kit.checks import Checks, arguments, run_cases
 from kit.client import vacuum
 from kit.cluster import ReplicaCluster
@@ -27,8 +28,8 @@ o = arguments(__doc__)
 SAVED_HEAD_BYTES = 144
 
 
-def backed_up(c, s, directory):
-    status, text = run([o.dfs, 'backup', f'-master={s.masters}', directory], PATIENCE_S)
+def backed_up(c, mode, s, directory):
+    status, text = mode.back_up(o.dfs, s.masters, directory)
     c.ok('the backup is complete, and counts the partitions', status == 0 and 'S3 partition' in text, text)
 
 
@@ -123,14 +124,14 @@ class Writer:
             raise self.error
 
 
-def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c):
+def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c, mode):
     directory, options = temp_dir(), ['-s3.partitions=2', '-s3.lease=60s']
     with S3Cluster(o.dfs, options).up() as s:
         writers = [Writer(s[i].client(), f'busy{i}') for i in range(2)]
         reader = s[2].new_key('reader', busy0='read')
         with writers[0], writers[1]:
             before = [w.acknowledged for w in writers]
-            backup = threading.Thread(target=backed_up, args=(c, s, directory))
+            backup = threading.Thread(target=backed_up, args=(c, mode, s, directory))
             backup.start()
             while backup.is_alive():
                 for w in writers:
@@ -161,7 +162,7 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c):
 
 def saved_journals(directory):
     """{name: its bytes in dfs.journals}; see cli/journal/saved.h."""
-    data, journals, start, at = pathlib.Path(directory, 'dfs.journals').read_bytes(), {}, SAVED_HEAD_BYTES, SAVED_HEAD_BYTES
+    data, journals, start, at = read_journals(directory), {}, SAVED_HEAD_BYTES, SAVED_HEAD_BYTES
     while at < len(data) - 4:
         length, = struct.unpack_from('>I', data, at)
         at += 4 + length
@@ -171,13 +172,12 @@ def saved_journals(directory):
 
 
 def save_journals(directory, journals):
-    path = pathlib.Path(directory, 'dfs.journals')
-    old = path.read_bytes()
+    old = read_journals(directory)
     data = old[:12] + struct.pack('>I', len(journals)) + old[16:SAVED_HEAD_BYTES] + b''.join(journals.values())
-    path.write_bytes(data + struct.pack('>I', crc32c(data)))
+    write_journals(directory, data + struct.pack('>I', crc32c(data)))
 
 
-def the_list_of_buckets_is_reconciled_with_the_partitions(c):
+def the_list_of_buckets_is_reconciled_with_the_partitions(c, mode):
     """The backup after a second run has the needles of both runs, so any mixture of their pins is one that a run could have left."""
     directory = temp_dir()
     with cluster(6) as (s, gateway, s3):
@@ -185,7 +185,7 @@ def the_list_of_buckets_is_reconciled_with_the_partitions(c):
             s3.put(s3.create_bucket(bucket), 'k', bucket.encode()).must()
         gateway.must('s3', 'bucket', 'reused', '-public')
         reader = gateway.new_key('reader', deleted='read')
-        backed_up(c, s, directory)
+        backed_up(c, mode, s, directory)
         earlier = saved_journals(directory)
         s3.put('deleted', 'new', b'new').must()  # under a grant that is open at the pin
         s3.delete('deleted', 'new').must()
@@ -196,7 +196,7 @@ def the_list_of_buckets_is_reconciled_with_the_partitions(c):
         for bucket in ('reused', 'created'):
             s3.put(s3.create_bucket(bucket), 'new', b'new').must()
         gateway.end()
-        backed_up(c, s, directory)
+        backed_up(c, mode, s, directory)
         later = saved_journals(directory)
 
     def renamed(found):
@@ -247,14 +247,14 @@ def content_needles(s):
             for record in dat.last_records(path).values() if not record.deletes]
 
 
-def a_backup_recovers_the_tail_of_a_killed_gateway(c):
+def a_backup_recovers_the_tail_of_a_killed_gateway(c, mode):
     directory = temp_dir()
     with cluster(2) as (s, gateway, s3):
         for bucket in ('first', 'second'):
             s3.put(s3.create_bucket(bucket), 'k', bucket.encode()).must()
         expected = everything(s3)
         gateway.kill()
-        backed_up(c, s, directory)
+        backed_up(c, mode, s, directory)
         pins = journal_command(o.dfs, s.masters, 'unpin')[1]
         c.ok('its pins are listed', "pinned partition 's3/1'" in pins, pins)
 
@@ -375,9 +375,9 @@ def a_lost_partition_is_replaced_only_on_request(c):
 
 
 checks = Checks()
-run_cases(checks, [a_busy_cluster_is_restored_after_the_loss_of_all_nodes,
-                   the_list_of_buckets_is_reconciled_with_the_partitions,
-                   a_backup_recovers_the_tail_of_a_killed_gateway, a_rebuild_keeps_every_acknowledged_object,
+run_cases(checks, [*in_both_modes(a_busy_cluster_is_restored_after_the_loss_of_all_nodes,
+                                  the_list_of_buckets_is_reconciled_with_the_partitions, a_backup_recovers_the_tail_of_a_killed_gateway),
+                   a_rebuild_keeps_every_acknowledged_object,
                    a_new_master_waits_for_offline_partitions, a_lost_record_can_be_accepted,
                    a_lost_partition_is_replaced_only_on_request, the_content_of_an_unknown_partition_is_kept], 2)
 checks.done()

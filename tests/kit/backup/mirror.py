@@ -33,6 +33,21 @@ def files_of(cluster, fids):
     return found
 
 
+def lose_volumes(cluster, collection):
+    """The only server of the cluster loses the volumes of a collection, and they are written off.  Returns the names of their .dat."""
+    server, = cluster.volume_nodes
+    server.end()
+    lost = sorted(pathlib.Path(server.data).glob(f'{collection}_*.dat'))
+    for path in list(pathlib.Path(server.data).glob(f'{collection}_*')):
+        path.unlink()
+    server.start()
+    for path in lost:
+        accept = [cluster.dfs, 'volume', 'accept', f'-master={cluster.masters}', path.stem.split('_')[-1], 'none']
+        cluster.wait('the write-off', lambda accept=accept: run(accept)[0] == 0)
+    wait_readable(cluster)
+    return [path.name for path in lost]
+
+
 class Mirror(Process):
     """The process is `dfs backup -every`, which is created stopped."""
 

@@ -16,12 +16,15 @@ static void a_damaged_file_is_rejected(void **state)
 {
     struct point_volume volumes[] = {{1, 7, 2, 100, 40}, {5, 9, 0, 8, 0}};
     struct point in = {.number = 3, .time_s = 9, .complete_s = 9, .volumes = volumes, .count = 2}, out;
+    struct point_hold hold = {.journal_id = 4, .point = 2, .lost = 1};
     struct bytes file;
 
     (void)state;
+    in.holds = (struct point_holds){.v = &hold, .count = 1};
     in.saved[SAVED_POLICIES] = BYTES_LIT("policies");
     assert_int_equal(point_encode(&in, &file), 0);
     assert_int_equal(point_decode(file, &out), 0);
+    assert_true(out.holds.count == 1 && out.holds.v[0].journal_id == 4 && out.holds.v[0].point == 2 && point_has_loss(&out));
     assert_memory_equal(out.volumes, volumes, sizeof volumes);
     assert_true(out.number == 3 && out.saved[SAVED_JOURNALS].n == 0 && bytes_eq(out.saved[SAVED_POLICIES], BYTES_LIT("policies")));
     point_release(&out);
@@ -60,6 +63,11 @@ static struct point_list three_days(void)
     return (struct point_list){v, COUNT, COUNT};
 }
 
+static struct point_terms terms_of(uint64_t keep_s, uint64_t now_s, uint64_t accepted)
+{
+    return (struct point_terms){.keep_s = keep_s, .now_s = now_s, .latest_s = now_s, .accepted = accepted};
+}
+
 static unsigned count_kept(const struct point_list *list, struct point_terms terms)
 {
     bool is_expired[COUNT];
@@ -77,9 +85,9 @@ static void all_points_of_the_last_hour_stay_and_one_of_each_earlier_hour(void *
     struct point_list list = three_days();
 
     (void)state;
-    assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, NOW_S, NOW_S, 0}), 7 + 23);
-    assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, 2 * NOW_S, 2 * NOW_S, 0}), 1);
-    assert_int_equal(count_kept(&list, (struct point_terms){0, NOW_S, NOW_S, 0}), 1);
+    assert_int_equal(count_kept(&list, terms_of(DAY_S, NOW_S, 0)), 7 + 23);
+    assert_int_equal(count_kept(&list, terms_of(DAY_S, 2 * NOW_S, 0)), 1);
+    assert_int_equal(count_kept(&list, terms_of(0, NOW_S, 0)), 1);
 }
 
 static void a_mass_delete_stops_expiry_until_it_is_accepted(void **state)
@@ -91,8 +99,8 @@ static void a_mass_delete_stops_expiry_until_it_is_accepted(void **state)
     assert_int_equal(points_find_halved(&list, 0), COUNT);
     list.v[COUNT - 1].live_bytes = 499;
     assert_int_equal(points_find_halved(&list, 0), COUNT - 1);
-    assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, 2 * NOW_S, 2 * NOW_S, 0}), COUNT);
-    assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, NOW_S, NOW_S, COUNT}), 7 + 23);
+    assert_int_equal(count_kept(&list, terms_of(DAY_S, 2 * NOW_S, 0)), COUNT);
+    assert_int_equal(count_kept(&list, terms_of(DAY_S, NOW_S, COUNT)), 7 + 23);
 }
 
 static void so_does_a_delete_that_is_spread_over_days(void **state)
@@ -105,13 +113,25 @@ static void so_does_a_delete_that_is_spread_over_days(void **state)
     assert_int_equal(points_find_halved(&list, 0), 2 * COUNT / 3);
 }
 
-static void the_newest_complete_point_is_not_thinned_out(void **state)
+static void the_newest_complete_point_never_expires(void **state)
 {
     struct point_list list = three_days();
 
     (void)state;
-    list.v[COUNT - 1].complete_s = NOW_S - 5 * HOUR_S + 600;
-    assert_int_equal(count_kept(&list, (struct point_terms){DAY_S, NOW_S, NOW_S, 0}), 7 + 23 + 1);
+    list.v[COUNT - 1].complete_s = list.v[COUNT - 30].complete_s = list.v[COUNT - 30].time_s;
+    assert_int_equal(count_kept(&list, terms_of(DAY_S, NOW_S, 0)), 7 + 23 + 1);
+    assert_int_equal(count_kept(&list, terms_of(DAY_S, 2 * NOW_S, 0)), 2);
+}
+
+static void a_held_point_never_expires(void **state)
+{
+    struct point_list list = three_days();
+    struct point_terms terms = terms_of(DAY_S, 2 * NOW_S, 0);
+    struct point_hold hold = {.journal_id = 1, .point = 5, .lost = 0};
+
+    (void)state;
+    terms.holds = (struct point_holds){.v = &hold, .count = 1};
+    assert_int_equal(count_kept(&list, terms), 2);
 }
 
 int main(void)
@@ -122,7 +142,8 @@ int main(void)
         cmocka_unit_test(all_points_of_the_last_hour_stay_and_one_of_each_earlier_hour),
         cmocka_unit_test(a_mass_delete_stops_expiry_until_it_is_accepted),
         cmocka_unit_test(so_does_a_delete_that_is_spread_over_days),
-        cmocka_unit_test(the_newest_complete_point_is_not_thinned_out),
+        cmocka_unit_test(the_newest_complete_point_never_expires),
+        cmocka_unit_test(a_held_point_never_expires),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

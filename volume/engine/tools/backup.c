@@ -2,10 +2,12 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
+#include "volume/engine/tools/backup_lookup.h"
 #include "volume/engine/tools/catalog.h"
 #include "volume/engine/tools/replica_copy.h"
 #include "volume/engine/tools/tools.h"
@@ -99,24 +101,61 @@ static void back_up_volume(struct backup *b, const struct backup_volume *listed)
     b->bytes += m.volume.bytes[ARRIVAL_DAT];
 }
 
+static void cannot_change(struct backup *b, const struct backup_volume *n, int rc)
+{
+    console_error(&b->console, "cannot change volume %u in '%s': %s", n->id, b->backup_dir.dir, dfs_err_text(rc));
+}
+
 /* Without replica sets, a lookup cannot distinguish a lost volume from a deleted one. */
-static void handle_unlisted(struct backup *b, struct backup_volume *n)
+static void judge_unlisted(struct backup *b, struct backup_volume *n)
 {
     int rc = backup_dir_recover(&b->backup_dir, n);
 
+    if (rc != 0)
+        cannot_change(b, n, rc);
     if (b->options->prune && b->console.status == 0)
         catalog_recheck_loss(&b->catalog);
     if (b->catalog.has_loss || catalog_look_up(&b->catalog, n->id) != DFS_ENOTFOUND) {
         console_error(&b->console, "volume %u is not up to date: no server serves it; see `dfs status`", n->id);
         note_outdated(b, n);
-    } else if (!b->options->prune || b->console.status != 0) {
-        console_say(&b->console, "The cluster no longer has volume %u. It is kept until a run with -prune succeeds.", n->id);
-    } else if (rc == 0 && (rc = backup_dir_remove(&b->backup_dir, n)) == 0) {
-        console_say(&b->console, "The cluster no longer has volume %u. It is removed.", n->id);
-        b->backup_dir.info.volumes--;
+    } else {
+        n->state = VOLUME_GONE;
     }
+}
+
+/* Runs after the journals are saved, because one that still needs the volume fails the run. */
+static void prune(struct backup *b, const struct backup_volume *n)
+{
+    CHECK(find(n, b->catalog.volumes, b->catalog.count) == NULL);
+    if (!b->options->prune || b->console.status != 0) {
+        console_say(&b->console, "The cluster no longer has volume %u. It is kept until a run with -prune succeeds.", n->id);
+        return;
+    }
+    int rc = backup_dir_remove(&b->backup_dir, n);
+    if (rc != 0) {
+        cannot_change(b, n, rc);
+        return;
+    }
+    console_say(&b->console, "The cluster no longer has volume %u. It is removed.", n->id);
+    b->backup_dir.info.volumes--;
+}
+
+static void save_journals(struct backup *b)
+{
+    const struct catalog *k = &b->catalog;
+    struct backup_dir *s = &b->backup_dir;
+    struct backup_lookup lookup = {.dir = s};
+    int rc = backup_dir_add_missing(s, k->volumes, k->count);
+
+    for (size_t i = 0; i < s->count && rc == 0; i++) /* the list has the lengths from before the run */
+        if (b->hooks->needs(b->hooks->arg, s->volumes[i].collection))
+            rc = backup_dir_recover(s, &s->volumes[i]);
     if (rc != 0)
-        console_error(&b->console, "cannot change volume %u in '%s': %s", n->id, b->backup_dir.dir, dfs_err_text(rc));
+        console_error(&b->console, "cannot read the volumes in '%s': %s", s->dir, dfs_err_text(rc));
+    console_clear(&b->console);
+    bool is_copied = rc == 0 && !b->lacks_journal_volume && k->unavailable == 0 && !k->has_loss && !k->starting;
+    b->hooks->end(b->hooks->arg, is_copied, &lookup);
+    backup_lookup_release(&lookup);
 }
 
 static int write_info(struct backup *b)
@@ -156,11 +195,12 @@ static void back_up_all(struct backup *b, uint64_t began_s)
         back_up_volume(b, &k->volumes[i]);
     for (size_t i = 0; i < b->backup_dir.count; i++)
         if (find(&b->backup_dir.volumes[i], k->volumes, k->count) == NULL)
-            handle_unlisted(b, &b->backup_dir.volumes[i]);
-    if (b->has_journals) {
-        console_clear(c);
-        c->status |= b->hooks->end(b->hooks->arg, !b->lacks_journal_volume && k->unavailable == 0 && !k->has_loss && !k->starting);
-    }
+            judge_unlisted(b, &b->backup_dir.volumes[i]);
+    if (b->has_journals)
+        save_journals(b);
+    for (size_t i = 0; i < b->backup_dir.count; i++)
+        if (b->backup_dir.volumes[i].state == VOLUME_GONE)
+            prune(b, &b->backup_dir.volumes[i]);
     if (c->status == 0)
         b->backup_dir.info.complete_s = began_s;
     write_info(b);
@@ -184,7 +224,7 @@ static int pin_journals(struct backup *b)
 {
     const struct backup_dir *s = &b->backup_dir;
 
-    b->console.status |= b->hooks->begin(b->hooks->arg, s->dir, s->info.restored_id, b->catalog.has_journals, &b->has_journals);
+    b->has_journals = b->hooks->begin(b->hooks->arg, &b->console, s->dir, s->info.restored_id, b->catalog.has_journals);
     if (!b->has_journals)
         return 0;
     catalog_close(&b->catalog);
@@ -205,6 +245,7 @@ int backup_main(const struct file_tool_options *o, const struct backup_hooks *ho
         b.console.status |= hooks->save_policies(o->masters, b.backup_dir.dir, b.catalog.has_policies);
         back_up_all(&b, began_s);
     }
+    hooks->close(hooks->arg);
     backup_dir_close(&b.backup_dir);
     catalog_close(&b.catalog);
     return b.console.status;

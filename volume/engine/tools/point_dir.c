@@ -101,11 +101,37 @@ int point_dir_find_halved(const char *dir, uint64_t *time_s, struct console *c)
     return status;
 }
 
+/* A passing fault, or a journal that waits for its next check, is not worth a message until its point is older than -keep. */
+static uint64_t say_held(const struct point_list *list, const struct point *newest, uint64_t keep_s, struct console *c)
+{
+    uint64_t oldest_s = 0;
+
+    if (newest->complete_s == newest->time_s)
+        return 0;
+    for (size_t i = 0; i < list->count && list->v[i].number < newest->number; i++) {
+        const struct point *p = &list->v[i];
+        bool is_notable = p->time_s + keep_s < newest->time_s || (oldest_s == 0 && point_has_loss(newest));
+
+        if (!is_notable || !point_is_held(p, newest, &newest->holds))
+            continue;
+        console_say(c, "The recovery point of %s is kept and does not expire, because the later ones may lack data that it has.",
+                    phrase_time(p->time_s).text);
+        if (oldest_s == 0)
+            oldest_s = p->time_s;
+    }
+    return oldest_s;
+}
+
+uint64_t point_dir_say_held(const struct point_dir *d)
+{
+    return say_held(&d->points, &d->newest, d->keep_s, d->console);
+}
+
 int point_dir_print(const char *dir, struct console *c)
 {
     struct backup_info info;
     struct point_list list;
-    struct point p;
+    struct point p, newest = {0};
 
     if (list_unlocked(dir, &info, &list, c) == 0)
         console_say(c, "%-23s  %7s  %10s  %s", "TIME", "VOLUMES", "LIVE", "STATE");
@@ -117,8 +143,13 @@ int point_dir_print(const char *dir, struct console *c)
                         p.complete_s == p.time_s ? "complete" : "incomplete");
         c->status |= rc != 0 && rc != DFS_ENOTFOUND;
         list.v[i].is_corrupt = rc != 0;
-        point_release(&p);
+        if (rc == 0) {
+            point_release(&newest);
+            newest = p;
+        }
     }
+    say_held(&list, &newest, info.keep_s, c);
+    point_release(&newest);
     size_t halved = points_find_halved(&list, read_accepted(dir));
     if (halved < list.count && info.keep_s != 0)
         say_halved(dir, &list.v[halved], c);
@@ -128,8 +159,21 @@ int point_dir_print(const char *dir, struct console *c)
 
 /* ---- opening ---- */
 
+/* A damaged disk is often removed before it is restored, so its last good point outlasts the hold. */
+static void note_losses(struct point_list *list, const struct point *p)
+{
+    for (size_t i = 0; i + 1 < p->holds.count; i++) {
+        const struct point_hold *hold = &p->holds.v[i];
+        struct point *held = bsearch(&hold->point, list->v, list->count, sizeof *list->v, order_by_u64);
+
+        if (held != NULL && hold[1].journal_id == hold->journal_id)
+            held->needed_s = p->time_s;
+    }
+}
+
 static void note_listed(struct point_dir *d, const struct point *p)
 {
+    note_losses(&d->points, p);
     for (uint32_t i = 0; i < p->count; i++) {
         struct backup_volume *n = backup_dir_find(&d->backup_dir, &p->volumes[i]);
 
@@ -247,12 +291,17 @@ static int list_volumes(const struct point_dir *d, struct point *p)
     return 0;
 }
 
+uint64_t point_dir_next_number(const struct point_dir *d)
+{
+    return d->points.count > 0 ? d->points.v[d->points.count - 1].number + 1 : 1;
+}
+
 int point_dir_add(struct point_dir *d, struct point *p, bool is_complete)
 {
     struct point_list *list = &d->points;
     int rc = ARRAY_RESERVE(list->v, list->cap, list->count + 1) ? list_volumes(d, p) : DFS_ENOMEM;
 
-    p->number = list->count > 0 ? list->v[list->count - 1].number + 1 : 1;
+    p->number = point_dir_next_number(d);
     p->complete_s = is_complete ? p->time_s : d->newest.complete_s;
     if (rc == 0 && (rc = point_write(d->backup_dir.dir, p)) != 0) { /* it may have its name although the last flush has failed */
         char path[PATH_MAX];
@@ -353,8 +402,11 @@ static int expire_points(struct point_dir *d, uint64_t source_s)
 {
     struct point_list *list = &d->points;
     uint64_t own_s = clock_guard_time_ns(&d->clock, max_u64(d->keep_s, CLOCKS_DIFFER_S) * NS_PER_S) / NS_PER_S;
-    struct point_terms terms = {d->keep_s, source_s != 0 ? min_u64(own_s, source_s) : own_s, max_u64(own_s, source_s),
-                                read_accepted(d->backup_dir.dir)};
+    struct point_terms terms = {.keep_s = d->keep_s,
+                                .now_s = source_s != 0 ? min_u64(own_s, source_s) : own_s,
+                                .latest_s = max_u64(own_s, source_s),
+                                .accepted = read_accepted(d->backup_dir.dir),
+                                .holds = d->newest.holds};
     size_t halved = d->keep_s != 0 ? points_find_halved(list, terms.accepted) : list->count, kept = 0;
     bool *is_expired = calloc(list->count + 1, sizeof *is_expired);
     char path[PATH_MAX];

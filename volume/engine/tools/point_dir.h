@@ -31,8 +31,12 @@ void point_dir_close(struct point_dir *d);
 int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, bool *is_foreign);
 /* The time for a run that begins now.  It waits for the next second if the newest point has this one. */
 uint64_t point_dir_time(struct point_dir *d);
-/* Stores a point with the volumes that are not gone, and takes *p.  The caller has set its time, outage, key ceiling and saved
- * parts. */
+/* The number that the next point gets. */
+uint64_t point_dir_next_number(const struct point_dir *d);
+/* Prints the points that are kept because the later ones lack data.  Returns the time of the oldest, or 0. */
+uint64_t point_dir_say_held(const struct point_dir *d);
+/* Stores a point with the volumes that are not gone, and takes *p.  The caller has set its time, outage, key ceiling, saved
+ * parts and holds. */
 int point_dir_add(struct point_dir *d, struct point *p, bool is_complete);
 /* Removes the expired points and the volumes that no point lists, and compacts volumes; it begins no second compaction after
  * until_ms.  source_s is the time at the source, or 0.  It does nothing while a restore reads the directory. */

@@ -14,6 +14,8 @@
 #define MAGIC          "DFSPOINT"
 #define MAGIC_BYTES    8u
 #define FORMAT         1u
+#define FORMAT_HOLDS   2u
+#define HOLD_BYTES     20u
 #define HEAD_BYTES     72u
 #define VOLUME_BYTES   32u
 #define CRC_BYTES      4u
@@ -28,13 +30,14 @@ static const size_t head_numbers[] = {offsetof(struct point, number),      offse
 
 int point_encode(const struct point *p, struct bytes *out)
 {
-    size_t n = HEAD_BYTES + (size_t)p->count * VOLUME_BYTES + p->saved[SAVED_JOURNALS].n + p->saved[SAVED_POLICIES].n;
+    size_t n = HEAD_BYTES + (size_t)p->count * VOLUME_BYTES + p->saved[SAVED_JOURNALS].n + p->saved[SAVED_POLICIES].n +
+               p->holds.count * HOLD_BYTES;
     char *start = malloc(n + CRC_BYTES), *at = start;
 
     if (start == NULL)
         return DFS_ENOMEM;
     memcpy(at, MAGIC, MAGIC_BYTES);
-    be32_put(at + 8, FORMAT);
+    be32_put(at + 8, p->holds.count > 0 ? FORMAT_HOLDS : FORMAT);
     be32_put(at + 12, p->count);
     at += 16;
     for (size_t i = 0; i < sizeof head_numbers / sizeof *head_numbers; i++, at += 8)
@@ -50,8 +53,24 @@ int point_encode(const struct point *p, struct bytes *out)
     }
     for (int i = 0; i < SAVED_PARTS; i++)
         at = p->saved[i].n > 0 ? mempcpy(at, p->saved[i].p, p->saved[i].n) : at;
+    for (size_t i = 0; i < p->holds.count; i++, at += HOLD_BYTES) {
+        be64_put(at, p->holds.v[i].journal_id);
+        be64_put(at + 8, p->holds.v[i].point);
+        be32_put(at + 16, p->holds.v[i].lost);
+    }
     be32_put(at, crc32c(0, start, n));
     *out = bytes_of(start, n + CRC_BYTES);
+    return 0;
+}
+
+static int decode_holds(const char *at, const char *end, struct point_holds *holds)
+{
+    for (; at < end; at += HOLD_BYTES) {
+        if (!ARRAY_RESERVE(holds->v, holds->cap, holds->count + 1))
+            return DFS_ENOMEM;
+        holds->v[holds->count++] =
+            (struct point_hold){.journal_id = be64_get(at), .point = be64_get(at + 8), .lost = be32_get(at + 16)};
+    }
     return 0;
 }
 
@@ -77,7 +96,7 @@ static int decode_body(struct bytes in, struct point *p)
         p->saved[i] = n > 0 ? bytes_of(memcpy(copy, at, n), n) : BYTES_NONE;
         at += n;
     }
-    return 0;
+    return decode_holds(at, in.p + in.n - CRC_BYTES, &p->holds);
 }
 
 int point_decode(struct bytes in, struct point *out)
@@ -86,9 +105,12 @@ int point_decode(struct bytes in, struct point *out)
     if (in.n < HEAD_BYTES + CRC_BYTES || memcmp(in.p, MAGIC, MAGIC_BYTES) != 0 ||
         be32_get(in.p + in.n - CRC_BYTES) != crc32c(0, in.p, in.n - CRC_BYTES))
         return DFS_ECORRUPT;
-    if (be32_get(in.p + 8) != FORMAT)
+    uint32_t format = be32_get(in.p + 8);
+    if (format != FORMAT && format != FORMAT_HOLDS)
         return DFS_EVERSION;
-    if (in.n != HEAD_BYTES + (uint64_t)be32_get(in.p + 12) * VOLUME_BYTES + be32_get(in.p + 64) + be32_get(in.p + 68) + CRC_BYTES)
+    uint64_t bytes =
+        HEAD_BYTES + (uint64_t)be32_get(in.p + 12) * VOLUME_BYTES + be32_get(in.p + 64) + be32_get(in.p + 68) + CRC_BYTES;
+    if (in.n < bytes || (in.n - bytes) % HOLD_BYTES != 0 || (in.n > bytes) != (format == FORMAT_HOLDS))
         return DFS_ECORRUPT;
     out->count = be32_get(in.p + 12);
     for (size_t i = 0; i < sizeof head_numbers / sizeof *head_numbers; i++)
@@ -105,10 +127,20 @@ void point_release(struct point *p)
 {
     free(p->volumes);
     p->volumes = NULL;
+    free(p->holds.v);
+    p->holds = (struct point_holds){0};
     for (int i = 0; i < SAVED_PARTS; i++) {
         free((void *)(uintptr_t)p->saved[i].p);
         p->saved[i] = BYTES_NONE;
     }
+}
+
+bool point_has_loss(const struct point *p)
+{
+    for (size_t i = 0; i < p->holds.count; i++)
+        if (p->holds.v[i].lost != 0)
+            return true;
+    return false;
 }
 
 /* ---- the files ---- */
@@ -167,8 +199,10 @@ int point_read(const char *dir, struct point *listed, struct point *out, struct 
     if (rc == 0 && (out->number != listed->number || out->time_s != listed->time_s))
         rc = DFS_ECORRUPT;
     if (rc == 0) {
+        out->needed_s = listed->needed_s;
         *listed = *out;
         listed->volumes = NULL;
+        listed->holds = (struct point_holds){0};
         listed->saved[SAVED_JOURNALS] = listed->saved[SAVED_POLICIES] = BYTES_NONE;
         return 0;
     }

@@ -2,11 +2,12 @@
  *
  * OFFSET SIZE MEANING (big endian)
  *      0    8 "DFSPOINT"
- *      8    4 format, 1
+ *      8    4 format: 2 if it has holds, or else 1
  *     12    4 the number of volumes
  *     16   48 number, time, complete time, outage time, key ceiling and live bytes, as in struct point
  *     64    8 the lengths of the saved journals and of the policies; 0 if there are none
- *     72      32 bytes for each volume, as in struct point_volume; the journals; the policies
+ *     72      32 bytes for each volume, as in struct point_volume; the journals; the policies;
+ *             20 bytes for each hold, as in struct point_hold
  *    end    4 CRC-32C of all bytes before
  *
  * All calls but the first two block. */
@@ -42,13 +43,15 @@ struct point {
     uint64_t key_ceiling;
     uint64_t live_bytes; /* of files, objects and disks */
     bool is_corrupt;     /* only number and time are known */
+    uint64_t needed_s;   /* not stored: the time of the last point that lacked data which this one has, or 0 */
 
     struct point_volume *volumes; /* by id */
     uint32_t count;
     struct bytes saved[SAVED_PARTS]; /* each is owned */
+    struct point_holds holds;
 };
 
-/* The points in the order of their numbers, without volumes and saved parts. */
+/* The points in the order of their numbers, without volumes, saved parts and holds. */
 struct point_list {
     struct point *v;
     size_t count, cap;
@@ -58,8 +61,10 @@ struct point_list {
 int point_encode(const struct point *p, struct bytes *out);
 /* Takes any bytes.  DFS_ECORRUPT, DFS_EVERSION, DFS_ENOMEM; *out is empty then. */
 int point_decode(struct bytes in, struct point *out);
-/* Frees the volumes and the saved parts, and keeps the rest. */
+/* Frees the volumes, the saved parts and the holds, and keeps the rest. */
 void point_release(struct point *p);
+/* Whether a disk or a partition is known to have lost data by this point.  Pure. */
+bool point_has_loss(const struct point *p);
 
 /* The path of a file in dfs.points, or of that directory if the name is "".  Both return out. */
 const char *points_path(const char *dir, const char *name, char out[PATH_MAX]);

@@ -7,6 +7,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
+#include "volume/engine/tools/backup_lookup.h"
 #include "volume/engine/tools/point_bugs.h"
 #include "volume/engine/tools/point_copy.h"
 #include "volume/engine/tools/tools.h"
@@ -146,6 +147,40 @@ static uint64_t refused_since(struct point_runs *m, uint64_t now_s)
     return info->refused_s != 0 ? min_u64(info->refused_s, now_s) : now_s;
 }
 
+static bool is_gone_journal_volume(const struct point_runs *m, const struct backup_volume *n)
+{
+    return n->state == VOLUME_GONE && n->last_point == m->dir.newest.number && m->hooks->needs(m->hooks->arg, n->collection);
+}
+
+/* A volume that the cluster has lost stays in the points for as long as a journal may need it. */
+static int save_journals(struct point_runs *m, struct point *p, uint64_t refused_s)
+{
+    struct backup_dir *s = &m->dir.backup_dir;
+    struct backup_lookup lookup = {.dir = s};
+    struct pin_result result;
+    struct pin_terms terms = {.holds_back = p->outage_s != 0 && p->time_s - p->outage_s < POINT_OUTAGE_S,
+                              .is_overdue = p->time_s - refused_s >= POINT_OUTAGE_S,
+                              .lookup = &lookup,
+                              .previous_point = m->dir.newest.number,
+                              .next_point = point_dir_next_number(&m->dir),
+                              .previous_holds = m->dir.newest.holds};
+
+    for (size_t i = 0; i < s->count; i++)
+        terms.has_gone_volume |= is_gone_journal_volume(m, &s->volumes[i]);
+    int status = m->hooks->save(m->hooks->arg, &terms, &result);
+    p->saved[SAVED_JOURNALS] = result.journals;
+    p->holds = result.holds;
+    for (size_t i = 0; i < s->count; i++) {
+        struct backup_volume *n = &s->volumes[i];
+        bool is_needed = backup_lookup_has_used(&lookup, i) || (result.may_need_gone_volumes && is_gone_journal_volume(m, n));
+
+        if (n->state == VOLUME_GONE && is_needed)
+            n->state = VOLUME_OUTDATED;
+    }
+    backup_lookup_release(&lookup);
+    return status;
+}
+
 static int add_point(struct point_runs *m, struct run *r)
 {
     const struct point *newest = &m->dir.newest;
@@ -155,9 +190,7 @@ static int add_point(struct point_runs *m, struct run *r)
     uint64_t refused_s = refused_since(m, p->time_s);
     if (lacks_journal_volume(m, r))
         p->outage_s = newest->outage_s != 0 ? min_u64(newest->outage_s, p->time_s) : p->time_s;
-    struct pin_terms terms = {.holds_back = p->outage_s != 0 && p->time_s - p->outage_s < POINT_OUTAGE_S,
-                              .is_overdue = p->time_s - refused_s >= POINT_OUTAGE_S};
-    if (m->hooks->save(m->hooks->arg, terms, &p->saved[SAVED_JOURNALS]) != 0) {
+    if (save_journals(m, p, refused_s) != 0) {
         set_refused(m, refused_s);
         return 1;
     }
@@ -211,6 +244,7 @@ static void run_once(struct point_runs *m)
     m->hooks->end(m->hooks->arg, r.has_point);
     if (r.copy.source_s != 0) /* also after a failure, because the disk may be full */
         point_dir_tidy(&m->dir, r.copy.source_s, m->every_s != 0 ? r.began_ms + m->every_s * 1000 : UINT64_MAX);
+    m->figures.held_s = point_dir_say_held(&m->dir);
     say_outcome(m, &r);
     m->figures.runs++;
     m->figures.failed_runs += c->status != 0;

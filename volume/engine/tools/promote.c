@@ -166,6 +166,8 @@ static bool may_lose_better_point(const struct backup_dir *s)
 
     if (p->complete_s == p->time_s)
         return false;
+    if (point_has_loss(p))
+        return true;
     /* There may be no complete point, or its clock may have been ahead. */
     return is_overdue(p, p->complete_s) || is_overdue(p, p->outage_s) || is_overdue(p, s->info.refused_s);
 }

@@ -29,31 +29,78 @@ const char *volume_choice_check(const char *text);
 /* The masters' state that a backup keeps beside its volumes. */
 enum saved_part { SAVED_JOURNALS, SAVED_POLICIES, SAVED_PARTS };
 
+struct key_run {
+    uint32_t volume_id, count;
+    uint64_t end_key; /* the first that is not in the run */
+};
+
+/* A set of needle ids.  Zeroed, it is empty.  The owner frees `v`. */
+struct key_runs {
+    struct key_run *v;
+    size_t count, cap;
+};
+
+/* Adds `count` ids with consecutive keys.  DFS_ENOMEM. */
+int key_runs_add(struct key_runs *runs, const struct fid *first, uint32_t count);
+/* Must precede key_runs_have(). */
+void key_runs_sort(struct key_runs *runs);
+/* Whether the set has the id.  It may miss one where runs overlap. */
+bool key_runs_have(const struct key_runs *runs, uint32_t volume_id, uint64_t key);
+
+struct console;
+struct backup_lookup;
+/* Returns 0 if the backup has a live needle with that volume and key.  DFS_ENOVOLUME: it has, but the cluster no longer has the
+ * volume.  DFS_ENOTFOUND, DFS_ENOMEM. */
+int backup_lookup_find(struct backup_lookup *l, const struct fid *fid);
+
 /* How a backup includes journals, whose needles change while the volumes are copied.  Each hook runs while the backup directory is
- * locked, prints its own errors, and returns an exit status. */
+ * locked, and prints its own errors. */
 struct backup_hooks {
     void *arg;
-    /* Runs before the volumes are listed.  `id` identifies the backup directory.  Sets *has_journals if end() must follow. */
-    int (*begin)(void *arg, const char *dir, const char *id, bool masters_have_journals, bool *has_journals);
+    /* Runs before the volumes are listed.  `id` identifies the backup directory.  Returns whether there are journals to save. */
+    bool (*begin)(void *arg, struct console *c, const char *dir, const char *id, bool masters_have_journals);
     /* Whether the journals need the volumes of this collection. */
     bool (*needs)(void *arg, const char *collection);
-    /* is_copied: every volume that they need is up to date in the backup. */
-    int (*end)(void *arg, bool is_copied);
-    /* Runs before the volumes are copied, and saves the collections' policies. */
+    /* Saves them.  is_copied: every volume that they need is up to date in the backup. */
+    void (*end)(void *arg, bool is_copied, struct backup_lookup *lookup);
+    /* Runs last, after any outcome. */
+    void (*close)(void *arg);
+    /* Runs before the volumes are copied, and saves the collections' policies.  Returns the exit status. */
     int (*save_policies)(const char *masters, const char *dir, bool masters_have_policies);
 };
 
 #define BACKUP_ID_CHARS 8u
 #define FIRST_ERROR_MAX 320u
 
-struct console;
 /* Prints a line on standard error, sets the exit status, and returns 1. */
 int console_error(struct console *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+
+/* A recovery point that must not expire, because no later one is known to have as much of a journal. */
+struct point_hold {
+    uint64_t journal_id, point;
+    uint32_t lost; /* how much the journal had lost at that point; 0: it is whole there */
+};
+
+struct point_holds {
+    struct point_hold *v;
+    size_t count, cap;
+};
 
 /* Which state a journal gets in a recovery point. */
 struct pin_terms {
     bool holds_back; /* a volume that the journals need is outdated, so they keep their previous states */
     bool is_overdue; /* a state that may be damaged is better than no point at all */
+    bool has_gone_volume; /* the previous point has a volume of the journals' collections that the cluster no longer has */
+    struct backup_lookup *lookup;
+    uint64_t previous_point, next_point; /* their numbers */
+    struct point_holds previous_holds;
+};
+
+/* The caller frees journals.p and holds.v after any outcome. */
+struct pin_result {
+    struct bytes journals; /* empty if the cluster has none */
+    struct point_holds holds;
+    bool may_need_gone_volumes;
 };
 
 struct mirror_figures {
@@ -62,6 +109,7 @@ struct mirror_figures {
     /* On the monotonic clock, and negative for a time before its start: when the runs of the newest and of the newest complete
      * point began, or else when the mirror started. */
     int64_t point_ms, complete_ms;
+    uint64_t held_s; /* the time of the oldest point that is kept because the later ones lack data, or 0 */
     uint64_t runs, failed_runs, fetched_bytes, last_run_ms;
     char trouble[FIRST_ERROR_MAX];
 };
@@ -72,7 +120,7 @@ struct point_hooks {
     void *arg;
     int (*begin)(void *arg, struct console *c, const char *id, struct bytes previous, bool masters_have_journals);
     bool (*needs)(void *arg, const char *collection);
-    int (*save)(void *arg, struct pin_terms terms, struct bytes *out);
+    int (*save)(void *arg, const struct pin_terms *terms, struct pin_result *out);
     void (*end)(void *arg, bool has_new_point);
     /* Prints what the last save() has saved. */
     void (*describe)(void *arg);
