@@ -21,6 +21,8 @@ static struct admin_target target_of(const struct backup_report *r)
     admin_target_number(&target, "lag", r->lag_s);
     admin_target_number(&target, "completeLag", r->complete_lag_s);
     admin_target_number(&target, "held", r->held_s);
+    admin_target_number(&target, "freeBytes", r->free_bytes);
+    admin_target_flag(&target, "spaceLow", r->is_space_low);
     admin_target_flag(&target, "hasPoint", r->has_point);
     admin_target_flag(&target, "expiryStopped", r->is_expiry_stopped);
     admin_target_flag(&target, "forget", r->forgets);

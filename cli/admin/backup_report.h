@@ -8,7 +8,8 @@
 struct backup_report {
     const char *id;
     bool forgets; /* drop the last report instead */
-    bool has_point, is_expiry_stopped;
+    bool has_point, is_expiry_stopped, is_space_low;
+    uint64_t free_bytes;
     uint64_t every_s, lag_s, complete_lag_s;
     uint64_t held_s;     /* the time of the oldest point that is kept because the later ones lack data, or 0 */
     const char *trouble; /* the first error of the last run; may be NULL */

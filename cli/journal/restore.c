@@ -23,6 +23,7 @@
 struct journal_restore {
     struct restore_source *source;
     struct saved_journals saved;
+    struct key_runs garbage;
     struct restore_needle *needles; /* the new roots and tables; their keys follow the backup's highest */
     size_t count, cap;
     struct fsm state; /* of the new master */
@@ -111,6 +112,8 @@ static int register_all(struct journal_restore *r)
     memcpy(registers->log_collection, r->saved.collection, sizeof registers->log_collection);
     snprintf(registers->data_collection, sizeof registers->data_collection, "dfs-data%.100s",
              r->saved.collection + strlen(LOG_NAME));
+    if (rc == 0)
+        rc = saved_journals_list_garbage(&r->saved, false, &r->garbage);
     new_roots_drop_orphans(&r->saved, true);
     new_roots_make_names_unique(&r->saved);
     for (uint32_t i = 0; i < r->saved.count && rc == 0; i++)
@@ -140,7 +143,11 @@ static int on_prepare(void *restore, struct restore_source *source, struct resto
                              "buckets and file systems need `dfs journal rebuild`, and may be damaged if they were in use during "
                              "the backup",
                              path, why);
-    *changes = (struct restore_changes){r->saved.collection, is_obsolete, r->needles, r->count};
+    *changes = (struct restore_changes){.collection = r->saved.collection,
+                                        .is_obsolete = is_obsolete,
+                                        .added = r->needles,
+                                        .added_count = r->count,
+                                        .garbage = &r->garbage};
     return 0;
 }
 
@@ -187,6 +194,7 @@ int tool_restore(const struct file_tool_options *o, int argc, char **argv)
 
     for (size_t i = 0; i < r.count; i++)
         needle_bytes_free(&r.needles[i].content);
+    free(r.garbage.v);
     free(r.needles);
     fsm_release(&r.state);
     saved_journals_release(&r.saved);

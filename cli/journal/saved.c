@@ -47,6 +47,35 @@ void saved_journals_release(struct saved_journals *s)
     *s = (struct saved_journals){0};
 }
 
+static int list_garbage(const struct journal_root *root, bool keeps_trash, struct key_runs *out)
+{
+    struct journal_pins pins = {.v = calloc(root->pins.count + 1u, sizeof *pins.v)};
+    int rc = 0;
+
+    if (pins.v == NULL)
+        return DFS_ENOMEM;
+    for (uint32_t i = 0; i < root->pins.count; i++)
+        if (keeps_trash || !journal_pin_is_undo(root->pins.v[i].name))
+            pins.v[pins.count++] = root->pins.v[i];
+    if (!keeps_trash && root->is_removed)
+        journal_pins_drop_trash(&pins);
+    for (uint32_t i = 0; i < root->dead.count && rc == 0; i++)
+        if (!journal_pins_keep(&pins, &root->dead.v[i]))
+            rc = key_runs_add(out, &root->dead.v[i].first, root->dead.v[i].count);
+    free(pins.v);
+    return rc;
+}
+
+int saved_journals_list_garbage(const struct saved_journals *s, bool keeps_trash, struct key_runs *out)
+{
+    int rc = 0;
+
+    for (uint32_t i = 0; i < s->count && rc == 0; i++)
+        rc = list_garbage(&s->roots[i], keeps_trash, out);
+    key_runs_sort(out);
+    return rc;
+}
+
 /* ---- encoding ---- */
 
 struct output {

@@ -46,6 +46,9 @@ int saved_journals_add(struct saved_journals *s, struct journal_root *root);
 struct journal_root *saved_journals_find(const struct saved_journals *s, uint64_t id);
 /* Whether the root is that of a clone, and the set lacks its parent or its pin there. */
 bool saved_journals_lack_parent(const struct saved_journals *s, const struct journal_root *root);
+/* Lists the dead needles that no pin keeps, sorted; the holders of restored journals would delete them.  The pins of the trash
+ * count only if `keeps_trash`.  The caller frees out->v.  DFS_ENOMEM. */
+int saved_journals_list_garbage(const struct saved_journals *s, bool keeps_trash, struct key_runs *out);
 
 /* Turns a root whose dead lists are loaded into what a restore needs: the checkpoint of `pin` becomes the current one, and the tail
  * and the newer pins are dropped.  `pin` is NULL for a removed journal, which has no checkpoint. */

@@ -38,6 +38,8 @@ void lag_reporter_send(const struct lag_reporter *r, const struct mirror_figures
                                    .lag_s = seconds_since(f->point_ms),
                                    .complete_lag_s = seconds_since(f->complete_ms),
                                    .held_s = f->held_s,
+                                   .is_space_low = f->is_space_low,
+                                   .free_bytes = f->free_bytes,
                                    .trouble = f->trouble};
 
     if (f->id[0] != '\0')

@@ -34,6 +34,17 @@ static uint64_t disk_bytes(struct bytes journals)
     return bytes;
 }
 
+static int list_garbage(struct bytes journals, struct key_runs *out)
+{
+    struct saved_journals saved;
+    int rc = saved_journals_decode(journals, &saved);
+
+    if (rc == 0)
+        rc = saved_journals_list_garbage(&saved, true, out);
+    saved_journals_release(&saved);
+    return rc;
+}
+
 static int on_begin(void *arg, struct console *c, const char *id, struct bytes previous, bool masters_have_journals)
 {
     struct mirror_command *m = arg;
@@ -125,8 +136,17 @@ bool mirror_is_wanted(const struct file_tool_options *o, int argc, char **argv)
 int tool_mirror(const struct file_tool_options *o, int argc, char **argv)
 {
     struct mirror_command m = {.options = *o};
-    const struct point_hooks hooks = {&m,          on_begin,   on_needs,         on_save,    on_end,
-                                      on_describe, on_publish, on_start_reports, disk_bytes, saved_policies_fetch};
+    const struct point_hooks hooks = {.arg = &m,
+                                      .begin = on_begin,
+                                      .needs = on_needs,
+                                      .save = on_save,
+                                      .end = on_end,
+                                      .describe = on_describe,
+                                      .publish = on_publish,
+                                      .start_reports = on_start_reports,
+                                      .disk_bytes = disk_bytes,
+                                      .list_garbage = list_garbage,
+                                      .fetch_policies = saved_policies_fetch};
     const char *why = check_options(&m.options, argc);
 
     if (why != NULL)

@@ -37,12 +37,14 @@ int mirror_reports_take(struct mirror_reports *all, const struct http_params *pa
 {
     struct mirror_report r = {.received_ms = now_ms,
                               .has_point = http_params_bool(params, "hasPoint", false),
+                              .is_space_low = http_params_bool(params, "spaceLow", false),
                               .is_expiry_stopped = http_params_bool(params, "expiryStopped", false)};
     struct bytes id = http_params_get(params, "id");
 
     if (id.n != MIRROR_ID_CHARS || strspn(memcpy(r.id, id.p, id.n), "0123456789abcdef") != id.n ||
         !take_seconds(params, "every", &r.every_s) || !take_seconds(params, "lag", &r.lag_s) ||
-        !take_seconds(params, "completeLag", &r.complete_lag_s) || !take_seconds(params, "held", &r.held_s))
+        !take_seconds(params, "completeLag", &r.complete_lag_s) || !take_seconds(params, "held", &r.held_s) ||
+        (r.is_space_low && http_params_u64(params, "freeBytes", 0, &r.free_bytes) != 0))
         return DFS_EINVAL;
     label_text(http_params_get(params, "host"), r.host, sizeof r.host);
     label_text(http_params_get(params, "trouble"), r.trouble, sizeof r.trouble);
@@ -72,7 +74,7 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
     uint64_t since_s = seconds_since(r, e->master), lag_s = r->lag_s + since_s, complete_lag_s = r->complete_lag_s + since_s;
     bool is_silent = r->every_s != 0 && since_s * 1000 >= SILENT_MS;
     bool lags = r->every_s != 0 && complete_lag_s >= LAG_INTERVALS * r->every_s;
-    bool is_at_risk = lags || r->is_expiry_stopped || r->held_s != 0;
+    bool is_at_risk = lags || r->is_expiry_stopped || r->held_s != 0 || r->is_space_low;
     struct finding f = finding_of(FINDING_MIRROR, is_at_risk ? SEVERITY_AT_RISK : SEVERITY_FINE, r->host);
 
     if (r->has_point)
@@ -85,6 +87,10 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
         finding_say(f.what, "It keeps the recovery point of %s, because the later ones may lack data.",
                     phrase_time(r->held_s).text);
         finding_say(f.advice, "Restore what is damaged from that point, and then remove and purge the damaged original.");
+    }
+    if (r->is_space_low) {
+        finding_say(f.what, "Its disk is nearly full, with %s free.", phrase_bytes(r->free_bytes).text);
+        finding_say(f.advice, "Add space there, or run it with a shorter -keep and -accept.");
     }
     if (r->trouble[0] != '\0')
         finding_say(f.what, "Its last run reported: %s.", r->trouble);

@@ -20,7 +20,8 @@ struct mirror_report {
     uint64_t lag_s;          /* the age of the newest point; without a point, the time since the mirror was started */
     uint64_t complete_lag_s; /* the same for the newest point in which everything was up to date */
     uint64_t held_s;         /* the Unix time of the oldest point that is kept because the later ones lack data, or 0 */
-    bool has_point, is_expiry_stopped;
+    uint64_t free_bytes;
+    bool has_point, is_expiry_stopped, is_space_low;
 };
 
 /* Zeroed, it is empty. */

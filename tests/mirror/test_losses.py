@@ -8,7 +8,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from kit.backup.mirror import Mirror, lose_volumes, time_text
+from kit.backup.mirror import Mirror, lose_volumes, status_of, time_text
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.nbd import Disks, Gateway
@@ -27,10 +27,6 @@ def cluster():
     with ReplicaCluster(o.dfs, servers=1).up(0) as s, Mirror(o.dfs, s.masters) as m:
         s.put(DATA * 8, '000')  # so that no loss is a mass delete, which would stop expiry
         yield s, m
-
-
-def status_of(s):
-    return ' '.join(run([o.dfs, 'status', f'-master={s.masters}'])[1].split())
 
 
 def import_disk(s):

@@ -13,24 +13,17 @@ from kit import dat
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, vacuum
 from kit.cluster import ReplicaCluster
-from kit.erasure.steps import LINE_BYTES
-from kit.backup.mirror import Mirror, files_of
+from kit.backup.mirror import Mirror, calls_in, files_of, is_killed_before, status_of, stopping_at
 from kit.nbd import Disks, Gateway
-from kit.process import Process
 from kit.s3.servers import S3Gateway
 from kit.system import free_port, preload, run, temp_dir
 from kit.vdisk.history import Busy, History, journal_command, stamps_of, until_killed, wait_readable
-from kit.wait import wait_for
 
 o = arguments(__doc__)
 
 
 def cluster():
     return ReplicaCluster(o.dfs, servers=1, server_options=['-undoDays=0']).up(0)
-
-
-def status_of(s):
-    return ' '.join(run([o.dfs, 'status', f'-master={s.masters}'])[1].split())
 
 
 def lag_at(address):
@@ -44,26 +37,6 @@ def pin_count(s):
 
 def source_bytes(s):
     return sum(x.stat().st_size for x in pathlib.Path(s.volume_nodes[0].data).glob('*.dat'))
-
-
-def stopping_at(nth, pattern):
-    """(environment, file): the process stops before its nth such call, and with 0 the file is a trace."""
-    path = pathlib.Path(temp_dir(), 'stop-at')
-    path.write_text(f'{nth} {pattern}\n'.ljust(LINE_BYTES))
-    return {'LD_PRELOAD': preload('stop_at'), 'STOP_AT': str(path)}, path
-
-
-def calls_in(path):
-    return path.stat().st_size // LINE_BYTES - 1
-
-
-def is_killed_before(nth, argv):
-    """Runs the command until its nth rename or unlink, and kills it there.  False: it has ended before."""
-    env, trace = stopping_at(nth, '*; [ru][en][nl]*')
-    p = Process(argv, temp_dir(), 'tool', env)
-    wait_for('the step', lambda: calls_in(trace) >= nth or p.p.poll() is not None)
-    p.abort()
-    return calls_in(trace) >= nth
 
 
 def an_idle_run_writes_only_its_point(c):

@@ -28,6 +28,10 @@ enum {
     FAILBACK_BY_LENGTH,
     FOLLOW_PUNCH,
     FIRST_PARTITION_FIRST,
+    COMPACT_TO_POINTS,
+    DROP_TOMBSTONES,
+    NO_LOSS_CHECK,
+    EXPIRE_LAST_WHOLE,
 };
 
 static const struct trial trials[] = {
@@ -48,6 +52,10 @@ static const struct trial trials[] = {
     [FAILBACK_BY_LENGTH] = {.name = "failback_by_length"}, /* failback continues the old site's files at their lengths */
     [FOLLOW_PUNCH] = {.name = "follow_punch"},             /* the mirror punches the records that the source has punched */
     [FIRST_PARTITION_FIRST] = {.name = "first_partition_first"}, /* the list of file systems is pinned before their partition */
+    [COMPACT_TO_POINTS] = {.name = "compact_to_points"},         /* compaction drops what a run without a point has appended */
+    [DROP_TOMBSTONES] = {.name = "drop_tombstones"},             /* or the tombstones of records that earlier points need */
+    [NO_LOSS_CHECK] = {.name = "no_loss_check"},                 /* a point counts as whole although the source has lost a needle */
+    [EXPIRE_LAST_WHOLE] = {.name = "expire_last_whole"},         /* the last point with the whole journal expires like any other */
     {0},
 };
 
@@ -61,19 +69,19 @@ struct cursor {
 };
 
 struct point {
-    uint8_t rows[VOLUMES], root, file;
+    uint8_t rows[VOLUMES], root, file, has_loss;
 };
 
 struct state {
     /* the source */
     struct log logs[VOLUMES], stale; /* a replica of volume 0, if it has rows */
-    uint8_t layout[VOLUMES], stale_layout, acked, checkpoint, pin;
+    uint8_t layout[VOLUMES], stale_layout, acked, checkpoint, pin, has_lost;
     uint8_t history[CHANGES_MAX + 1], newest; /* the values of the file */
     /* the mirror's directory */
     struct log copy[VOLUMES];
     struct cursor cursor[VOLUMES];
     struct point points[POINTS];
-    uint8_t dropped[VOLUMES], point_count;
+    uint8_t point_count;
     struct run {
         uint8_t step, acked, newest, root, listed;
         struct cursor lengths[VOLUMES];
@@ -142,7 +150,7 @@ static void punch(struct log *l, int key)
 
 static struct log at_point(const struct state *z, const struct point *p, int v)
 {
-    return prefix(&z->copy[v], p->rows[v] - z->dropped[v]);
+    return prefix(&z->copy[v], p->rows[v]);
 }
 
 /* ---- the source ---- */
@@ -224,6 +232,18 @@ static bool fail(void *state, int node, int way)
     return true;
 }
 
+static bool lose_needle(void *state, int node, int way)
+{
+    struct state *z = state;
+
+    (void)node, (void)way;
+    if (!spend(&z->faults_left))
+        return false;
+    append(&z->logs[z->checkpoint % 2], z->checkpoint, TOMBSTONE);
+    z->has_lost = true;
+    return true;
+}
+
 /* ---- the mirror ---- */
 
 static struct cursor replica(const struct state *z, int v, const struct log **out)
@@ -292,9 +312,10 @@ static void write_point(struct state *z)
     int since = mistake == TIME_OF_END ? z->newest : z->run.newest, acked = mistake == TIME_OF_END ? z->acked : z->run.acked;
     struct point *p = &z->points[z->point_count++];
 
-    *p = (struct point){{z->copy[0].count + z->dropped[0], z->copy[1].count + z->dropped[1]},
-                        z->run.root,
-                        (uint8_t)value_of(&z->copy[0], FILE_KEY)};
+    *p = (struct point){
+        .rows = {z->copy[0].count, z->copy[1].count}, .root = z->run.root, .file = (uint8_t)value_of(&z->copy[0], FILE_KEY)};
+    /* Without a loss at the source, a point must be whole without any check. */
+    p->has_loss = z->has_lost && value_of(&z->copy[p->root % 2], p->root) != 1 && mistake != NO_LOSS_CHECK;
     z->is_wrong =
         p->root < acked || z->run.listed < p->root || memchr(z->history + since, p->file, z->newest + 1u - (unsigned)since) == NULL;
     z->run = (struct run){0};
@@ -329,22 +350,63 @@ static bool take_step(void *state, int node, int way)
     return true;
 }
 
-static bool expire_and_compact(void *state, int node, int way)
+static bool is_last_of_key(const struct log *l, int row, int end)
+{
+    return row < end && memchr(l->key + row + 1, l->key[row], (size_t)(end - row - 1)) == NULL;
+}
+
+static bool is_needed(const struct state *z, int v, int row, const struct log *kept)
+{
+    const struct log *l = &z->copy[v];
+
+    if (l->value[row] == TOMBSTONE)
+        return value_of(kept, l->key[row]) != TOMBSTONE && mistake != DROP_TOMBSTONES;
+    for (int i = mistake == COMPACT_TO_NEWEST ? z->point_count - 1 : 0; i < z->point_count; i++)
+        if (is_last_of_key(l, row, z->points[i].rows[v]))
+            return true;
+    return is_last_of_key(l, row, l->count) && mistake != COMPACT_TO_POINTS;
+}
+
+static void compact(struct state *z, int v)
+{
+    struct log kept = {0};
+    uint8_t lengths[ROWS + 1] = {0};
+
+    for (int row = 0; row < z->copy[v].count; row++) {
+        if (is_needed(z, v, row, &kept))
+            append_rows(&kept, &z->copy[v], row, row + 1);
+        lengths[row + 1] = kept.count;
+    }
+    for (int i = 0; i < z->point_count; i++)
+        z->points[i].rows[v] = lengths[z->points[i].rows[v]];
+    z->copy[v] = kept;
+}
+
+/* Returns -1 if there is none. */
+static int last_whole_point(const struct state *z)
+{
+    int i = z->point_count - 1;
+
+    while (i >= 0 && z->points[i].has_loss)
+        i--;
+    return i;
+}
+
+/* The newest point stays, so with its index this only compacts. */
+static bool expire_and_compact(void *state, int node, int index)
 {
     struct state *z = state;
 
-    (void)node, (void)way;
-    if (z->run.step != BEGIN || z->point_count < 2)
+    (void)node;
+    if (z->run.step != BEGIN || index >= z->point_count)
         return false;
-    memmove(z->points, z->points + 1, sizeof z->points - sizeof *z->points);
-    z->points[--z->point_count] = (struct point){0};
-    for (int v = 0; v < VOLUMES; v++) {
-        struct log old = at_point(z, &z->points[mistake == COMPACT_TO_NEWEST ? z->point_count - 1 : 0], v), kept = live_rows(&old);
-
-        z->dropped[v] = (uint8_t)(z->dropped[v] + old.count - kept.count);
-        append_rows(&kept, &z->copy[v], old.count, ROWS);
-        z->copy[v] = kept;
+    if (index < z->point_count - 1 && (index != last_whole_point(z) || mistake == EXPIRE_LAST_WHOLE)) {
+        z->point_count--;
+        memmove(z->points + index, z->points + index + 1, (size_t)(z->point_count - index) * sizeof *z->points);
+        z->points[z->point_count] = (struct point){0};
     }
+    for (int v = 0; v < VOLUMES; v++)
+        compact(z, v);
     return true;
 }
 
@@ -374,10 +436,11 @@ static bool broken(const void *state)
     for (const struct point *p = z->points; p <= newest; p++) {
         struct log first = at_point(z, p, 0), of_root = at_point(z, p, p->root % 2);
 
-        if (value_of(&of_root, p->root) != 1 || value_of(&first, FILE_KEY) != p->file)
+        if ((!p->has_loss && value_of(&of_root, p->root) != 1) || value_of(&first, FILE_KEY) != p->file)
             return true;
     }
-    return z->is_wrong || (mistake == PROMOTE_WHOLE && value_of(&z->copy[newest->root % 2], newest->root) != 1) ||
+    return z->is_wrong || last_whole_point(z) < 0 ||
+           (mistake == PROMOTE_WHOLE && !z->has_lost && value_of(&z->copy[newest->root % 2], newest->root) != 1) ||
            differs_after_failback(z, at_point(z, newest, 0));
 }
 
@@ -391,7 +454,7 @@ static void begin(void *state, int chosen, bool wide)
     z->copy[0] = z->logs[0];
     memcpy(z->cursor, first_cursors, sizeof z->cursor);
     z->history[0] = 1;
-    z->points[z->point_count++] = (struct point){{2, 0}, 0, 1};
+    z->points[z->point_count++] = (struct point){.rows = {2, 0}, .root = 0, .file = 1};
     z->changes_left = wide ? CHANGES_MAX : 2;
     z->faults_left = wide ? 2 : 1;
     z->runs_left = 2;
@@ -406,7 +469,8 @@ int main(int argc, char **argv)
         {"vacuums volume", VOLUMES, vacuum},
         {"loses a replica of volume 0 (0), the pin (1), or the mirror's process (2):", 3, fail},
         {"takes the next step of a run", 1, take_step},
-        {"expires the oldest point, and compacts", 1, expire_and_compact},
+        {"loses the needle of its checkpoint", 1, lose_needle},
+        {"compacts after the expiry of point", POINTS, expire_and_compact},
         {0},
     };
 

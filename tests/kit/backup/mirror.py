@@ -7,10 +7,11 @@ import time
 
 from kit.client import ask
 from kit.cluster import ReplicaCluster
+from kit.erasure.steps import LINE_BYTES
 from kit.process import Process
-from kit.system import run, temp_dir
+from kit.system import preload, run, temp_dir
 from kit.vdisk.history import wait_readable
-from kit.wait import PATIENCE_S
+from kit.wait import PATIENCE_S, wait_for
 
 TIME_FORMAT = '%Y-%m-%d %H:%M:%S UTC'
 
@@ -31,6 +32,31 @@ def files_of(cluster, fids):
         if status != 404:
             found[fid] = body if status == 200 else status
     return found
+
+
+def status_of(cluster):
+    """The output of `dfs status`, on one line."""
+    return ' '.join(run([cluster.dfs, 'status', f'-master={cluster.masters}'])[1].split())
+
+
+def stopping_at(nth, pattern):
+    """(environment, file): the process stops before its nth such call, and with 0 the file is a trace."""
+    path = pathlib.Path(temp_dir(), 'stop-at')
+    path.write_text(f'{nth} {pattern}\n'.ljust(LINE_BYTES))
+    return {'LD_PRELOAD': preload('stop_at'), 'STOP_AT': str(path)}, path
+
+
+def calls_in(path):
+    return path.stat().st_size // LINE_BYTES - 1
+
+
+def is_killed_before(nth, argv):
+    """Runs the command until its nth rename or unlink, and kills it there.  False: it has ended before."""
+    env, trace = stopping_at(nth, '*; [ru][en][nl]*')
+    p = Process(argv, temp_dir(), 'tool', env)
+    wait_for('the step', lambda: calls_in(trace) >= nth or p.p.poll() is not None)
+    p.abort()
+    return calls_in(trace) >= nth
 
 
 def lose_volumes(cluster, collection):

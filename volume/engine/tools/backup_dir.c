@@ -13,9 +13,11 @@
 #include "net/text/jsonw.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/tools/point_lengths.h"
 
 #define FORMAT             1
 #define FORMAT_WITH_POINTS 2
+#define FORMAT_THINNED     3
 #define META_SUFFIX        BACKUP_META_SUFFIX
 #define JSON_BYTES_MAX     4096u
 #define SAVED_BYTES_MAX    (480u << 20)
@@ -49,6 +51,7 @@ static const struct field info_fields[] = {
     {"Volumes", offsetof(struct backup_info, volumes), 0, false, false},
     NEW_FIELD("Points", backup_info, has_points),
     NEW_FIELD("KeepSeconds", backup_info, keep_s),
+    NEW_FIELD("Thinned", backup_info, is_thinned),
     NEW_FIELD("Promotion", backup_info, promotion),
     NEW_FIELD("RefusedSecond", backup_info, refused_s),
     {0},
@@ -68,6 +71,9 @@ static const struct field volume_fields[] = {
     NEW_FIELD("FileId", backup_volume, history.file_id),
     NEW_FIELD("DroppedRows", backup_volume, history.dropped_rows),
     NEW_FIELD("DroppedBytes", backup_volume, history.dropped_bytes),
+    NEW_FIELD("Compactions", backup_volume, history.compactions),
+    NEW_FIELD("CompactedRows", backup_volume, history.compacted_rows),
+    NEW_FIELD("Holes", backup_volume, history.has_holes),
     NEW_FIELD("LiveBytes", backup_volume, history.live_bytes),
     NEW_FIELD("SourceDatBytes", backup_volume, history.source_bytes[ARRIVAL_DAT]),
     NEW_FIELD("SourceIdxBytes", backup_volume, history.source_bytes[ARRIVAL_IDX]),
@@ -98,7 +104,7 @@ static int read_fields(const char *path, const struct field *fields, void *out)
     if (rc != 0)
         return rc;
     json_t *root = json_loadb(text, n, 0, NULL);
-    if (json_integer_value(json_object_get(root, "Format")) > FORMAT_WITH_POINTS)
+    if (json_integer_value(json_object_get(root, "Format")) > FORMAT_THINNED)
         rc = DFS_EVERSION;
     for (const struct field *f = fields; f->key != NULL && rc == 0; f++)
         rc = read_field(json_object_get(root, f->key), f, (char *)out + f->offset);
@@ -156,8 +162,11 @@ int backup_dir_write_info(const struct backup_dir *s)
 {
     char path[PATH_MAX];
     bool is_plain = s->info.has_points == 0 && s->info.promotion == PROMOTION_NONE;
+    unsigned format = is_plain ? FORMAT : FORMAT_WITH_POINTS;
 
-    return write_fields(path_of(s, BACKUP_INFO_NAME, path), is_plain ? FORMAT : FORMAT_WITH_POINTS, info_fields, &s->info);
+    if (s->info.is_thinned != 0)
+        format = FORMAT_THINNED;
+    return write_fields(path_of(s, BACKUP_INFO_NAME, path), format, info_fields, &s->info);
 }
 
 int backup_info_claim(struct backup_info *info, const struct backup_info *cluster, const char *dir, struct console *c)
@@ -319,7 +328,7 @@ static void apply_point(struct backup_dir *s)
         const struct point_volume *entry = bsearch(&n.id, p->volumes, p->count, sizeof *p->volumes, order_by_u32);
         uint64_t bytes[ARRIVAL_VIF] = {0};
 
-        if (entry == NULL || (n.bytes[ARRIVAL_DAT] != 0 && !backup_volume_prefix(&n, entry, bytes)))
+        if (entry == NULL || (n.bytes[ARRIVAL_DAT] != 0 && !backup_volume_prefix(s, &n, entry, bytes)))
             continue;
         memcpy(n.bytes, bytes, sizeof bytes);
         s->volumes[i] = s->volumes[kept];
@@ -406,16 +415,23 @@ struct backup_volume *backup_dir_find(const struct backup_dir *s, const struct p
 
 /* ---- a volume ---- */
 
-bool backup_volume_prefix(const struct backup_volume *n, const struct point_volume *entry, uint64_t bytes[ARRIVAL_VIF])
+bool backup_volume_prefix(const struct backup_dir *s, const struct backup_volume *n, const struct point_volume *entry,
+                          uint64_t bytes[ARRIVAL_VIF])
 {
     const struct volume_history *h = &n->history;
+    /* A difference that wraps around is longer than the files. */
+    struct point_length length = {
+        .point_rows = entry->rows, .rows = entry->rows - h->dropped_rows, .dat_bytes = entry->dat_bytes - h->dropped_bytes};
 
-    if (entry->file_id != h->file_id || entry->rows < h->dropped_rows || entry->dat_bytes < h->dropped_bytes + SUPERBLOCK_BYTES ||
-        entry->rows - h->dropped_rows > n->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES ||
-        entry->dat_bytes - h->dropped_bytes > n->bytes[ARRIVAL_DAT])
+    if (entry->file_id != h->file_id)
         return false;
-    bytes[ARRIVAL_DAT] = entry->dat_bytes - h->dropped_bytes;
-    bytes[ARRIVAL_IDX] = (entry->rows - h->dropped_rows) * POINT_ROW_BYTES;
+    if (entry->rows < h->compacted_rows && point_lengths_find(s->dir, n, &length) != 0)
+        return false;
+    if (length.rows > n->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES || length.dat_bytes < SUPERBLOCK_BYTES ||
+        length.dat_bytes > n->bytes[ARRIVAL_DAT])
+        return false;
+    bytes[ARRIVAL_DAT] = length.dat_bytes;
+    bytes[ARRIVAL_IDX] = length.rows * POINT_ROW_BYTES;
     return true;
 }
 

@@ -37,6 +37,7 @@ struct backup_info {
     uint64_t volumes;    /* the backup holds at least this many */
     /* With points or a promotion, dfs.backup has format 2, which earlier releases reject. */
     uint64_t has_points, keep_s;
+    uint64_t is_thinned; /* records between two points may have been dropped; dfs.backup has format 3 then */
     uint64_t promotion;
     uint64_t refused_s; /* when the journals first prevented a point, since the last complete one; 0: they have not */
 };
@@ -44,7 +45,10 @@ struct backup_info {
 /* What a directory with points knows about a volume, whose files are then only appended to. */
 struct volume_history {
     uint64_t file_id;                     /* random; it tells these files from earlier ones of the same volume */
-    uint64_t dropped_rows, dropped_bytes; /* by compactions, from the start of the files */
+    uint64_t dropped_rows, dropped_bytes; /* by compactions */
+    uint64_t compactions;
+    uint64_t compacted_rows; /* the lengths of a point with fewer rows are in the table of point_lengths.h */
+    uint64_t has_holes;      /* records that no point needs may read as zeros */
     uint64_t live_bytes;
     /* How far the replica on `server` has been followed; zeros if it must be compared. */
     uint64_t source_bytes[ARRIVAL_VIF], source_revision, source_width, source_tail_crc;
@@ -111,7 +115,8 @@ int backup_dir_add_missing(struct backup_dir *s, const struct backup_volume *lis
 /* The volume of a point's entry, or NULL. */
 struct backup_volume *backup_dir_find(const struct backup_dir *s, const struct point_volume *entry);
 /* Sets the lengths that the volume's files have in that entry. Returns false if they do not have that prefix. */
-bool backup_volume_prefix(const struct backup_volume *n, const struct point_volume *entry, uint64_t bytes[ARRIVAL_VIF]);
+bool backup_volume_prefix(const struct backup_dir *s, const struct backup_volume *n, const struct point_volume *entry,
+                          uint64_t bytes[ARRIVAL_VIF]);
 /* Computes the CRC-32C of the start of a file, from the disk. */
 int backup_file_crc(int fd, uint64_t bytes, uint64_t *crc);
 /* Compares struct backup_volume, for qsort() and bsearch(). */

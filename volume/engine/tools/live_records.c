@@ -10,13 +10,18 @@
 #include "net/sys/disk.h"
 #include "volume/engine/coded/stub_table.h"
 
+/* A restore leaves the dead records out if they are more than both of these. */
+#define DEAD_PERCENT_MAX 5u
+#define DEAD_BYTES_MAX   (64u << 10)
+
 /* ---- the index ---- */
 
 static int decode_index(struct live_records *r, const uint8_t *raw, size_t raw_bytes)
 {
     const struct backup_volume *n = r->volume;
 
-    r->is_index_changed = n->has_crc != 0 && crc32c(0, raw, raw_bytes) != n->crc[ARRIVAL_IDX];
+    r->index_crc = crc32c(0, raw, raw_bytes);
+    r->is_index_changed = n->has_crc != 0 && r->index_crc != n->crc[ARRIVAL_IDX];
     r->offset_width = (unsigned)n->offset_width;
     if (r->offset_width != 4 && r->offset_width != 5) /* SeaweedFS has not reported it */
         r->offset_width = idx_guess_width(bytes_of(raw, raw_bytes), r->sb.version, n->bytes[ARRIVAL_DAT]) == 5 ? 5 : 4;
@@ -172,6 +177,42 @@ int live_records_list(const struct live_records *r, struct idx_row **out)
         end = needle_offset_bytes(rows[i].offset) + live_records_bytes(r, &rows[i]);
     }
     return end <= r->volume->bytes[ARRIVAL_DAT] ? 0 : DFS_ECORRUPT;
+}
+
+bool live_records_select(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n,
+                         const struct key_runs *garbage)
+{
+    struct idx_row *rows;
+
+    if (live_records_open(r, s, n) != 0 || r->is_index_changed || r->sb.table_bytes != 0)
+        return false;
+    if (live_records_mark(r, &(struct volume_state){.rows = r->count, .garbage = garbage}, 1) != 0)
+        return false;
+    int rc = live_records_list(r, &rows);
+    free(rows);
+    if (rc != 0)
+        return false;
+    uint64_t dead_bytes = n->bytes[ARRIVAL_DAT] - r->needed_bytes;
+    return n->history.has_holes != 0 || dead_bytes > max_u64(DEAD_BYTES_MAX, r->needed_bytes / 100 * DEAD_PERCENT_MAX);
+}
+
+bool live_records_have_newest(const struct live_records *r, uint64_t time_ns)
+{
+    uint64_t newest_ns = 0;
+
+    for (size_t i = r->count; i-- > 0 && r->sb.version == NEEDLE_V3;) {
+        uint64_t pos = needle_offset_bytes(r->rows[i].offset) + NEEDLE_HEADER_BYTES + r->rows[i].size + NEEDLE_CHECKSUM_BYTES;
+        uint8_t time[NEEDLE_TIME_BYTES];
+
+        if (!r->is_needed[i])
+            continue;
+        if (disk_read(r->dat_fd, time, sizeof time, pos, NULL) != 0)
+            return false;
+        newest_ns = max_u64(newest_ns, be64_get(time));
+        if (newest_ns >= time_ns)
+            return newest_ns == time_ns;
+    }
+    return newest_ns == 0;
 }
 
 /* ---- copying ---- */

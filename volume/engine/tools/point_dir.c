@@ -5,17 +5,16 @@
 #include <stdlib.h>
 
 #include "needle/array.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
-#include "volume/engine/tools/point_bugs.h"
 #include "volume/engine/tools/point_expiry.h"
+#include "volume/engine/tools/point_space.h"
 #include "volume/engine/tools/point_volume.h"
-
-#define DEAD_PERCENT 30u
 
 static int cannot_write(const struct point_dir *d, int rc)
 {
@@ -257,6 +256,7 @@ uint64_t point_dir_time(struct point_dir *d)
     return now_ns / NS_PER_S + 1;
 }
 
+/* Such a volume does not count as live data, because much in it is about to die. */
 static bool holds_journals(const struct backup_volume *n, const struct point *p)
 {
     return p->saved[SAVED_JOURNALS].n > 0 &&
@@ -275,7 +275,7 @@ static int list_volumes(const struct point_dir *d, struct point *p)
     p->volumes = calloc(s->count + 1, sizeof *p->volumes);
     if (p->volumes == NULL)
         return DFS_ENOMEM;
-    p->live_bytes = d->disk_bytes(p->saved[SAVED_JOURNALS]);
+    p->live_bytes = d->hooks->disk_bytes(p->saved[SAVED_JOURNALS]);
     for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
         const struct volume_history *h = &n->history;
         const struct point_volume stored = {n->id, (uint32_t)h->file_id, h->dropped_rows + n->bytes[ARRIVAL_IDX] / POINT_ROW_BYTES,
@@ -296,19 +296,46 @@ uint64_t point_dir_next_number(const struct point_dir *d)
     return d->points.count > 0 ? d->points.v[d->points.count - 1].number + 1 : 1;
 }
 
+/* A full disk may put this off until points have expired, but it precedes the next point. */
+static int save_claim(struct point_dir *d)
+{
+    int rc = 0;
+
+    if (d->accepts)
+        rc = write_accepted(d->backup_dir.dir, &d->points);
+    if (rc == 0 && d->is_info_unsaved)
+        rc = backup_dir_write_info(&d->backup_dir);
+    if (rc != 0)
+        return rc;
+    d->accepts = false;
+    d->is_info_unsaved = false;
+    return 0;
+}
+
+static int prepare_point(struct point_dir *d, struct point *p)
+{
+    if (!ARRAY_RESERVE(d->points.v, d->points.cap, d->points.count + 1))
+        return DFS_ENOMEM;
+    int rc = list_volumes(d, p);
+    if (rc == 0 && d->backup_dir.info.has_points != 0)
+        rc = save_claim(d);
+    return rc;
+}
+
 int point_dir_add(struct point_dir *d, struct point *p, bool is_complete)
 {
     struct point_list *list = &d->points;
-    int rc = ARRAY_RESERVE(list->v, list->cap, list->count + 1) ? list_volumes(d, p) : DFS_ENOMEM;
+    int rc = prepare_point(d, p);
 
     p->number = point_dir_next_number(d);
     p->complete_s = is_complete ? p->time_s : d->newest.complete_s;
-    if (rc == 0 && (rc = point_write(d->backup_dir.dir, p)) != 0) { /* it may have its name although the last flush has failed */
+    if (rc == 0)
+        rc = point_write(d->backup_dir.dir, p);
+    if (rc != 0) { /* it may have its name although the last flush has failed */
         char path[PATH_MAX];
 
         (void)disk_unlink(point_path(d->backup_dir.dir, p, path));
-    }
-    if (rc != 0) {
+        d->is_full |= rc == DFS_ENOSPC;
         point_release(p);
         return cannot_write(d, rc);
     }
@@ -379,15 +406,13 @@ int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, bool
     next.keep_s = d->keep_s;
     next.key_ceiling = before.has_points != 0 ? before.key_ceiling : next.key_ceiling; /* each point has its own */
     s->info = next;
-    int rc = d->accepts ? write_accepted(s->dir, &d->points) : 0;
-    if (rc == 0 && (before.has_points == 0 || before.keep_s != next.keep_s || before.max_volume_id != next.max_volume_id ||
-                    strcmp(before.cluster_id, next.cluster_id) != 0))
-        rc = backup_dir_write_info(s);
-    if (rc != 0) {
+    d->is_info_unsaved |= before.has_points == 0 || before.keep_s != next.keep_s || before.max_volume_id != next.max_volume_id ||
+                          strcmp(before.cluster_id, next.cluster_id) != 0;
+    int rc = save_claim(d);
+    if (rc != 0 && (rc != DFS_ENOSPC || before.has_points == 0)) {
         s->info = before;
         return cannot_write(d, rc);
     }
-    d->accepts = false;
     for (enum saved_part part = 0; part < SAVED_PARTS; part++) {
         snprintf(path, sizeof path, "%s/%s", s->dir, backup_saved_names[part]);
         (void)disk_unlink(path);
@@ -405,7 +430,7 @@ static int expire_points(struct point_dir *d, uint64_t source_s)
     struct point_terms terms = {.keep_s = d->keep_s,
                                 .now_s = source_s != 0 ? min_u64(own_s, source_s) : own_s,
                                 .latest_s = max_u64(own_s, source_s),
-                                .accepted = read_accepted(d->backup_dir.dir),
+                                .accepted = d->accepts ? d->newest.number : read_accepted(d->backup_dir.dir),
                                 .holds = d->newest.holds};
     size_t halved = d->keep_s != 0 ? points_find_halved(list, terms.accepted) : list->count, kept = 0;
     bool *is_expired = calloc(list->count + 1, sizeof *is_expired);
@@ -421,72 +446,19 @@ static int expire_points(struct point_dir *d, uint64_t source_s)
         say_halved(d->backup_dir.dir, &list->v[halved], d->console);
     d->is_expiry_stopped = halved < list->count;
     points_mark_expired(list, &terms, is_expired);
-    for (size_t i = 0; i < list->count; i++)
-        if (!is_expired[i] || rc != 0 || (rc = disk_unlink(point_path(d->backup_dir.dir, &list->v[i], path))) != 0)
-            list->v[kept++] = list->v[i];
+    for (size_t i = 0; i < list->count; i++) {
+        const struct point *p = &list->v[i];
+
+        if (is_expired[i] && rc == 0) {
+            CHECK(p->is_corrupt || p->number != d->newest.number);
+            rc = disk_unlink(point_path(d->backup_dir.dir, p, path));
+        }
+        if (!is_expired[i] || rc != 0)
+            list->v[kept++] = *p;
+    }
     list->count = kept;
     free(is_expired);
     return rc;
-}
-
-/* A point that returned after a power cut would lack what is dropped next. */
-static int sync_points(const struct point_dir *d)
-{
-    char path[PATH_MAX];
-
-    return disk_sync_folder(points_path(d->backup_dir.dir, "", path));
-}
-
-static int remove_unlisted(struct point_dir *d)
-{
-    struct backup_dir *s = &d->backup_dir;
-    size_t kept = 0;
-    int rc = 0;
-
-    for (size_t i = 0; i < s->count; i++) {
-        struct backup_volume *n = &s->volumes[i];
-
-        if (rc != 0 || n->state != VOLUME_GONE || n->bytes[ARRIVAL_DAT] == 0 || n->last_point >= d->points.v[0].number ||
-            (rc = sync_points(d)) != 0 || (rc = backup_dir_recover(s, n)) != 0 || (rc = backup_dir_remove(s, n)) != 0)
-            s->volumes[kept++] = *n;
-    }
-    s->count = kept;
-    return rc;
-}
-
-static bool is_worth_compacting(const struct backup_volume *n, const struct point_volume *prefix)
-{
-    uint64_t bytes[ARRIVAL_VIF];
-
-    if (n == NULL || n->cannot_compact || !backup_volume_prefix(n, prefix, bytes))
-        return false;
-    uint64_t dead_bytes = bytes[ARRIVAL_DAT] - min_u64(bytes[ARRIVAL_DAT], prefix->live_bytes + SUPERBLOCK_BYTES);
-    return dead_bytes * 100 >= n->bytes[ARRIVAL_DAT] * DEAD_PERCENT && prefix->rows > n->history.dropped_rows;
-}
-
-static void compact_volumes(struct point_dir *d, uint64_t until_ms)
-{
-    struct point oldest;
-    bool has_compacted = false;
-
-    if (point_read(d->backup_dir.dir, &d->points.v[INJECTED(POINT_BUG_COMPACT_TO_NEWEST) ? d->points.count - 1 : 0], &oldest,
-                   d->console) != 0)
-        return;
-    for (uint32_t i = 0; i < oldest.count && (!has_compacted || clock_mono_ms() < until_ms); i++) {
-        struct backup_volume *n = backup_dir_find(&d->backup_dir, &oldest.volumes[i]);
-
-        if (!is_worth_compacting(n, &oldest.volumes[i]))
-            continue;
-        int rc = sync_points(d);
-        if (rc == 0 && (rc = backup_dir_recover(&d->backup_dir, n)) == 0)
-            rc = point_volume_compact(&d->backup_dir, n, &oldest.volumes[i]);
-        has_compacted |= rc == 0;
-        n->cannot_compact = rc == DFS_ECORRUPT;
-        if (rc != 0)
-            console_error(d->console, "cannot compact volume %u: %s", n->id,
-                          rc == DFS_ECORRUPT ? "it has changed in the backup; check the disk, and run -verify" : dfs_err_text(rc));
-    }
-    point_release(&oldest);
 }
 
 void point_dir_tidy(struct point_dir *d, uint64_t source_s, uint64_t until_ms)
@@ -499,8 +471,8 @@ void point_dir_tidy(struct point_dir *d, uint64_t source_s, uint64_t until_ms)
         rc = expire_points(d, source_s);
     for (size_t i = 0; i < d->points.count; i++)
         has_corrupt |= d->points.v[i].is_corrupt;
-    if (rc == 0 && d->points.count > 0 && !has_corrupt && (rc = remove_unlisted(d)) == 0)
-        compact_volumes(d, until_ms);
+    if (rc == 0 && d->points.count > 0 && !has_corrupt)
+        point_space_reclaim(d, until_ms);
     if (rc != 0 && rc != DFS_EBUSY)
         cannot_write(d, rc);
     disk_close(&lock_fd);

@@ -13,15 +13,20 @@ struct point_dir {
     struct console *console;
     uint64_t keep_s; /* 0: only the newest point is kept */
     bool accepts;    /* -accept */
-    /* The live bytes of the virtual disks in saved journals.  Their volumes are not counted, because much in them is about to die.
-     */
-    uint64_t (*disk_bytes)(struct bytes journals);
+    const struct point_hooks *hooks;
+
+    /* The caller sets these for each run. */
+    bool is_full;          /* it has failed for lack of space; point_dir_add() sets it too */
+    uint64_t growth_bytes; /* what it has added to the previous point */
 
     struct backup_dir backup_dir;
     struct point_list points;
     struct point newest; /* of the intact ones; its number is 0 if there is none */
     struct clock_guard clock;
     bool is_expiry_stopped;
+    bool is_info_unsaved;
+    uint64_t next_search_ms; /* these two belong to point_space.h */
+    size_t next_compacted;
 };
 
 /* Locks and reads the directory, which it creates if needed.  Always close it. */
@@ -38,8 +43,8 @@ uint64_t point_dir_say_held(const struct point_dir *d);
 /* Stores a point with the volumes that are not gone, and takes *p.  The caller has set its time, outage, key ceiling, saved
  * parts and holds. */
 int point_dir_add(struct point_dir *d, struct point *p, bool is_complete);
-/* Removes the expired points and the volumes that no point lists, and compacts volumes; it begins no second compaction after
- * until_ms.  source_s is the time at the source, or 0.  It does nothing while a restore reads the directory. */
+/* Removes the expired points, and calls point_space_reclaim().  source_s is the time at the source, or 0.
+ * It does nothing while a restore reads the directory. */
 void point_dir_tidy(struct point_dir *d, uint64_t source_s, uint64_t until_ms);
 
 /* `dfs backup -list` and `dfs backup -accept`.  Neither needs the lock, so a mirror may be running. */

@@ -10,6 +10,7 @@
 #include "volume/engine/tools/backup_lookup.h"
 #include "volume/engine/tools/point_bugs.h"
 #include "volume/engine/tools/point_copy.h"
+#include "volume/engine/tools/point_space.h"
 #include "volume/engine/tools/tools.h"
 
 #define RETRY_MS 3600000u /* for files without an intact replica */
@@ -84,6 +85,9 @@ static int copy_volumes(struct point_runs *m, struct run *r)
                                   .retries_corrupt = clock_mono_ms() >= m->next_retry_ms};
     int rc = point_copy_run(&r->copy);
 
+    m->dir.is_full = rc == DFS_ENOSPC;
+    if (m->dir.newest.number != 0 && !r->copy.verifies)
+        m->dir.growth_bytes = r->copy.fetched_bytes;
     m->has_verified |= rc == 0 && r->copy.outdated == 0;
     if (r->copy.retries_corrupt)
         m->next_retry_ms = clock_mono_ms() + RETRY_MS;
@@ -228,7 +232,20 @@ static void say_outcome(struct point_runs *m, const struct run *r)
                 r->copy.fetched_bytes);
 }
 
-static void run_once(struct point_runs *m)
+static void watch_space(struct point_runs *m)
+{
+    bool was_low = m->figures.is_space_low;
+
+    m->figures.is_space_low = point_space_is_low(&m->dir);
+    m->figures.free_bytes = point_space_free_bytes(&m->dir);
+    if (m->figures.is_space_low && !was_low)
+        console_say(&m->console,
+                    "The backup's disk is nearly full, with %s free. Add space, or run with a shorter -keep and -accept.",
+                    phrase_bytes(m->figures.free_bytes).text);
+}
+
+/* Returns whether the run has failed for lack of space, and has then freed some. */
+static bool run_once(struct point_runs *m)
 {
     struct console *c = &m->console;
     struct run r = {.point.time_s = point_dir_time(&m->dir)};
@@ -237,13 +254,19 @@ static void run_once(struct point_runs *m)
     c->status = 0;
     c->first_error[0] = '\0';
     c->total_bytes = c->done_bytes = 0;
+    m->dir.is_full = false;
+    m->dir.growth_bytes = 0;
     r.has_point = open_catalog(m, &r) == 0 && save_policies(m, &r) == 0 && pin_and_copy(m, &r) == 0 && add_point(m, &r) == 0;
     if (r.has_point && c->status == 0)
         seed_dirs_close(&m->seeds);
     console_clear(c);
     m->hooks->end(m->hooks->arg, r.has_point);
+    uint64_t free_bytes = point_space_free_bytes(&m->dir);
     if (r.copy.source_s != 0) /* also after a failure, because the disk may be full */
         point_dir_tidy(&m->dir, r.copy.source_s, m->every_s != 0 ? r.began_ms + m->every_s * 1000 : UINT64_MAX);
+    bool has_made_room = m->dir.is_full && point_space_free_bytes(&m->dir) > free_bytes;
+    if (!has_made_room)
+        watch_space(m);
     m->figures.held_s = point_dir_say_held(&m->dir);
     say_outcome(m, &r);
     m->figures.runs++;
@@ -255,6 +278,7 @@ static void run_once(struct point_runs *m)
     publish_figures(m);
     point_release(&r.point);
     catalog_close(&r.catalog);
+    return has_made_room;
 }
 
 /* ---- the mirror ---- */
@@ -303,7 +327,10 @@ static int run_in(struct point_runs *m, const char *dir)
     publish_figures(m);
     if (m->every_s != 0)
         return run_forever(m);
-    run_once(m);
+    if (run_once(m)) {
+        console_say(&m->console, "Space has been freed, so the run is repeated.");
+        run_once(m);
+    }
     return m->console.status;
 }
 
@@ -325,7 +352,7 @@ int points_main(const struct file_tool_options *o, const struct point_hooks *hoo
         return point_dir_print(dir, &m.console);
     if (o->accept && o->keep_s == 0)
         return point_dir_accept(dir, &m.console);
-    m.dir = (struct point_dir){.console = &m.console, .keep_s = o->keep_s, .accepts = o->accept, .disk_bytes = hooks->disk_bytes};
+    m.dir = (struct point_dir){.console = &m.console, .keep_s = o->keep_s, .accepts = o->accept, .hooks = hooks};
     if (o->seeds[0] == '\0' || seed_dirs_open(&m.seeds, o->seeds, &m.console) == 0) {
         status = run_in(&m, dir);
         point_dir_close(&m.dir);

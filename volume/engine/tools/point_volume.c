@@ -4,25 +4,12 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
+#include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/disk.h"
 #include "net/sys/rand.h"
-#include "volume/engine/coded/stub_table.h"
-#include "volume/engine/map/needle_map.h"
 #include "volume/engine/volume_vif.h"
-
-struct rewrite {
-    const struct backup_dir *dir;
-    const struct backup_volume *old;
-    struct backup_volume next;
-    struct superblock sb;
-    int old_fd, new_fd; /* of the .dat */
-    struct idx_row *rows;
-    size_t count;
-    uint32_t old_crc[ARRIVAL_VIF]; /* of what has been read */
-    char *piece;
-};
 
 uint32_t point_volume_new_file_id(void)
 {
@@ -32,230 +19,162 @@ uint32_t point_volume_new_file_id(void)
     return id | 1;
 }
 
-/* ---- the index ---- */
-
-static int read_index(struct rewrite *w)
-{
-    size_t n = (size_t)w->old->bytes[ARRIVAL_IDX];
-    uint8_t *bytes = malloc(n + 1);
-    int fd = -1, rc = bytes != NULL ? backup_dir_read_file(w->dir, w->old, ARRIVAL_IDX, &fd) : DFS_ENOMEM;
-
-    if (rc == 0)
-        rc = disk_read(fd, bytes, n, 0, NULL);
-    if (rc == 0) {
-        unsigned width = (unsigned)w->old->offset_width;
-
-        if (width != 4 && width != 5) /* SeaweedFS has not told it */
-            width = idx_guess_width(bytes_of(bytes, n), w->sb.version, w->old->bytes[ARRIVAL_DAT]) == 5 ? 5 : 4;
-        w->old_crc[ARRIVAL_IDX] = crc32c(0, bytes, n);
-        w->count = n / idx_row_bytes(width);
-        w->rows = calloc(w->count + 1, sizeof *w->rows);
-        rc = w->rows != NULL ? 0 : DFS_ENOMEM;
-        for (size_t i = 0; i < w->count && rc == 0; i++)
-            idx_row_decode(width, bytes + i * idx_row_bytes(width), &w->rows[i]);
-    }
-    disk_close(&fd);
-    free(bytes);
-    return rc;
-}
-
-static int write_index(struct rewrite *w)
-{
-    char path[PATH_MAX];
-    size_t n = w->count * POINT_ROW_BYTES;
-    uint8_t *bytes = malloc(n + 1);
-
-    if (bytes == NULL)
-        return DFS_ENOMEM;
-    for (size_t i = 0; i < w->count; i++)
-        idx_row_encode(POINT_OFFSET_WIDTH, &w->rows[i], bytes + i * POINT_ROW_BYTES);
-    w->next.offset_width = POINT_OFFSET_WIDTH;
-    w->next.bytes[ARRIVAL_IDX] = n;
-    w->next.crc[ARRIVAL_IDX] = crc32c(0, bytes, n);
-    int rc = disk_replace_file(backup_dir_path(w->dir, w->old, backup_next_suffixes[ARRIVAL_IDX], path), bytes, n);
-    free(bytes);
-    return rc;
-}
-
-/* Moves the rows that are live after the first `count` to the front, in their order, and sets *live_count. */
-static int select_live(struct rewrite *w, size_t count, size_t *live_count)
-{
-    struct needle_map *map;
-    struct needle_value v;
-    int rc = needle_map_memory_new(NULL, POINT_OFFSET_WIDTH, 0, &map);
-
-    if (rc != 0)
-        return rc;
-    for (const struct idx_row *row = w->rows; row < w->rows + count && rc == 0; row++) {
-        if (idx_row_deletes(row))
-            (void)needle_map_delete(map, row->key, NULL);
-        else
-            rc = needle_map_put(map, row->key, row->offset, row->size, NULL, NULL);
-    }
-    *live_count = 0;
-    for (const struct idx_row *row = w->rows; row < w->rows + count && rc == 0; row++) {
-        if (!idx_row_deletes(row) && needle_map_get(map, row->key, &v) == 0 && !v.deleted &&
-            v.offset.units8 == row->offset.units8) {
-            (void)needle_map_delete(map, row->key, NULL); /* an index may have a row twice */
-            w->rows[(*live_count)++] = *row;
-        }
-    }
-    needle_map_free(map);
-    return rc;
-}
-
-/* ---- both kinds of rewrite ---- */
-
-static int begin(struct rewrite *w, const struct backup_dir *s, const struct backup_volume *n)
-{
-    *w = (struct rewrite){.dir = s, .old = n, .next = *n, .old_fd = -1, .new_fd = -1};
-    int rc = backup_dir_read_file(s, n, ARRIVAL_DAT, &w->old_fd);
-
-    if (rc == 0)
-        rc = superblock_read(w->old_fd, &w->sb);
-    return rc != 0 ? rc : read_index(w);
-}
-
-static int end(struct rewrite *w, struct backup_volume *n, int rc)
+/* Commits the replacement files if rc is 0, and otherwise removes them. */
+static int finish(const struct backup_dir *s, struct backup_volume *n, struct backup_volume *next, int rc)
 {
     if (rc == 0)
-        rc = backup_dir_commit(w->dir, &w->next);
-    disk_close(&w->old_fd);
-    disk_close(&w->new_fd);
-    free(w->rows);
-    free(w->piece);
-    int settled = backup_dir_recover(w->dir, n);
-    return rc != 0 ? rc : settled;
+        rc = backup_dir_commit(s, next);
+    int recovered = backup_dir_recover(s, n);
+    return rc != 0 ? rc : recovered;
 }
 
 /* ---- adoption ---- */
 
-static int widen(struct rewrite *w)
+static int write_wide_index(const struct backup_dir *s, struct backup_volume *next, const struct live_records *r)
+{
+    char path[PATH_MAX];
+    size_t n = r->count * POINT_ROW_BYTES;
+    uint8_t *bytes = malloc(n + 1);
+
+    if (bytes == NULL)
+        return DFS_ENOMEM;
+    for (size_t i = 0; i < r->count; i++)
+        idx_row_encode(POINT_OFFSET_WIDTH, &r->rows[i], bytes + i * POINT_ROW_BYTES);
+    next->offset_width = POINT_OFFSET_WIDTH;
+    next->bytes[ARRIVAL_IDX] = n;
+    next->crc[ARRIVAL_IDX] = crc32c(0, bytes, n);
+    int rc = disk_replace_file(backup_dir_path(s, next, backup_next_suffixes[ARRIVAL_IDX], path), bytes, n);
+    free(bytes);
+    return rc;
+}
+
+static int widen(const struct backup_dir *s, struct backup_volume *next, const struct live_records *r)
 {
     char path[PATH_MAX];
     struct volume_vif vif;
 
-    if (volume_vif_read(backup_dir_path(w->dir, w->old, backup_suffixes[ARRIVAL_VIF], path), &vif) != 0)
+    if (volume_vif_read(backup_dir_path(s, next, backup_suffixes[ARRIVAL_VIF], path), &vif) != 0)
         volume_vif_init(&vif);
-    vif.version = w->sb.version;
+    vif.version = r->sb.version;
     vif.offset_width = POINT_OFFSET_WIDTH;
-    int rc = volume_vif_write(backup_dir_path(w->dir, w->old, backup_next_suffixes[ARRIVAL_VIF], path), &vif);
-    return rc != 0 ? rc : write_index(w);
+    int rc = volume_vif_write(backup_dir_path(s, next, backup_next_suffixes[ARRIVAL_VIF], path), &vif);
+    if (rc != 0)
+        return rc;
+    return write_wide_index(s, next, r);
 }
 
 int point_volume_adopt(const struct backup_dir *s, struct backup_volume *n)
 {
-    struct rewrite w;
-    size_t live_count = 0;
-    int rc = begin(&w, s, n);
+    struct backup_volume next = *n;
+    struct live_records r;
+    int rc = live_records_open(&r, s, n);
 
+    if (rc == 0 && r.is_index_changed)
+        rc = DFS_ECORRUPT;
     if (rc == 0 && n->offset_width != POINT_OFFSET_WIDTH)
-        rc = widen(&w);
+        rc = widen(s, &next, &r);
     if (rc == 0)
-        rc = select_live(&w, w.count, &live_count);
-    w.next.history = (struct volume_history){.file_id = point_volume_new_file_id()};
-    for (size_t i = 0; i < live_count && rc == 0; i++)
-        w.next.history.live_bytes += needle_record_bytes(w.sb.version, w.rows[i].size);
-    return end(&w, n, rc);
+        rc = live_records_mark(&r, &(struct volume_state){.rows = r.count}, 1);
+    if (rc == 0)
+        next.history =
+            (struct volume_history){.file_id = point_volume_new_file_id(), .live_bytes = r.needed_bytes - superblock_end(&r.sb)};
+    live_records_close(&r);
+    return finish(s, n, &next, rc);
 }
 
 /* ---- compaction ---- */
 
-/* Reads the old .dat from `from` to `to`, and appends that to the new one if it is kept.  Dropped bytes are read for the CRC. */
-static int pass_range(struct rewrite *w, uint64_t from, uint64_t to, bool is_kept)
-{
-    int rc = from <= to ? 0 : DFS_ECORRUPT;
+struct new_files {
+    struct backup_volume next;
+    int fd[ARRIVAL_VIF];
+};
 
-    for (size_t n; from < to && rc == 0; from += n) {
-        n = (size_t)min_u64(to - from, RAW_PIECE_BYTES);
-        if ((rc = disk_read(w->old_fd, w->piece, n, from, NULL)) != 0)
-            break;
-        w->old_crc[ARRIVAL_DAT] = crc32c(w->old_crc[ARRIVAL_DAT], w->piece, n);
-        if (!is_kept)
-            continue;
-        rc = disk_write_sparse(w->new_fd, w->piece, n, w->next.bytes[ARRIVAL_DAT]);
-        w->next.crc[ARRIVAL_DAT] = crc32c((uint32_t)w->next.crc[ARRIVAL_DAT], w->piece, n);
-        w->next.bytes[ARRIVAL_DAT] += n;
+static int append(void *arg, enum arrival_file file, struct bytes piece)
+{
+    struct new_files *f = arg;
+    int rc = disk_write_sparse(f->fd[file], piece.p, piece.n, f->next.bytes[file]);
+
+    f->next.crc[file] = crc32c((uint32_t)f->next.crc[file], piece.p, piece.n);
+    f->next.bytes[file] += piece.n;
+    return rc;
+}
+
+static int flush_and_verify(const struct new_files *f, enum arrival_file file)
+{
+    uint64_t crc = 0;
+    int rc = disk_sync(f->fd[file]);
+
+    if (rc == 0)
+        rc = backup_file_crc(f->fd[file], f->next.bytes[file], &crc);
+    return rc == 0 && crc != f->next.crc[file] ? DFS_EIO : rc;
+}
+
+static int write_files(const struct backup_dir *s, struct new_files *f, const struct live_records *r)
+{
+    char path[PATH_MAX];
+    bool is_changed = false;
+    int rc = 0;
+
+    f->next.has_crc = 1;
+    for (enum arrival_file i = ARRIVAL_DAT; i <= ARRIVAL_IDX && rc == 0; i++) {
+        f->next.bytes[i] = 0;
+        f->next.crc[i] = 0;
+        rc = disk_open(backup_dir_path(s, &f->next, backup_next_suffixes[i], path), O_RDWR | O_CREAT | O_TRUNC, &f->fd[i]);
+    }
+    if (rc == 0)
+        rc = live_records_copy(r, append, f, &is_changed);
+    if (rc == 0 && is_changed)
+        rc = DFS_ECORRUPT;
+    for (enum arrival_file i = ARRIVAL_DAT; i <= ARRIVAL_IDX; i++) {
+        if (rc == 0)
+            rc = flush_and_verify(f, i);
+        disk_close(&f->fd[i]);
     }
     return rc;
 }
 
-static int by_offset(const void *a, const void *b)
+/* The copy is in the order of the .dat, so each record must lie between the same two points as its index entry.  DFS_ECORRUPT. */
+static int shorten_points(const struct live_records *r, struct point_length *lengths, size_t count)
 {
-    const struct idx_row *x = a, *y = b;
+    uint64_t rows = 0, dat_bytes = superblock_end(&r->sb), start = 0;
+    size_t i = 0;
 
-    return (x->offset.units8 > y->offset.units8) - (x->offset.units8 < y->offset.units8);
-}
+    for (struct point_length *length = lengths; length < lengths + count; length++) {
+        CHECK(i <= length->rows && length->rows <= r->count);
+        for (; i < length->rows; i++) {
+            uint64_t pos = needle_offset_bytes(r->rows[i].offset);
 
-/* Copies the superblock and the records of the first live_count rows, in runs of adjacent ones, and updates their offsets. */
-static int copy_live(struct rewrite *w, size_t live_count, uint64_t prefix_bytes)
-{
-    uint64_t run_start = 0, run_end = superblock_end(&w->sb);
-    int rc = 0;
-
-    qsort(w->rows, live_count, sizeof *w->rows, by_offset);
-    for (struct idx_row *row = w->rows; row < w->rows + live_count && rc == 0; row++) {
-        uint64_t pos = needle_offset_bytes(row->offset);
-
-        if (pos != run_end) {
-            if ((rc = pass_range(w, run_start, run_end, true)) == 0)
-                rc = pass_range(w, run_end, pos, false);
-            run_start = pos;
+            if (!r->is_needed[i])
+                continue;
+            if (pos < start || pos >= length->dat_bytes)
+                return DFS_ECORRUPT;
+            rows++;
+            dat_bytes += live_records_bytes(r, &r->rows[i]);
         }
-        row->offset = needle_offset_of(w->next.bytes[ARRIVAL_DAT] + pos - run_start);
-        run_end = pos + needle_record_bytes(w->sb.version, row->size);
+        start = length->dat_bytes;
+        length->rows = rows;
+        length->dat_bytes = dat_bytes;
     }
-    if (rc == 0)
-        rc = pass_range(w, run_start, run_end, true);
-    return rc != 0 ? rc : pass_range(w, run_end, prefix_bytes, false);
+    return 0;
 }
 
-static int write_compacted(struct rewrite *w, size_t prefix_rows, uint64_t prefix_bytes)
+int point_volume_compact(const struct backup_dir *s, struct backup_volume *n, const struct live_records *r,
+                         struct point_length *lengths, size_t count)
 {
-    size_t live_count = 0;
-    int rc = select_live(w, prefix_rows, &live_count);
+    struct new_files f = {.next = *n, .fd = {-1, -1}};
+    struct volume_history *h = &f.next.history;
 
+    CHECK(r->volume == n && n->swapping == 0 && s->info.is_thinned != 0);
+    CHECK(memcmp(n->bytes, n->stored_bytes, sizeof n->bytes) == 0);
+    h->compactions++;
+    h->compacted_rows = h->dropped_rows + r->count;
+    h->dropped_rows += r->count - r->needed_rows;
+    h->dropped_bytes += n->bytes[ARRIVAL_DAT] - r->needed_bytes;
+    h->has_holes = 0;
+    int rc = shorten_points(r, lengths, count);
     if (rc == 0)
-        rc = copy_live(w, live_count, prefix_bytes);
-    if (rc != 0)
-        return rc;
-    uint64_t dropped_bytes = prefix_bytes - w->next.bytes[ARRIVAL_DAT];
-    size_t count = live_count;
-
-    for (size_t i = prefix_rows; i < w->count; i++, count++) {
-        w->rows[count] = w->rows[i];
-        w->rows[count].offset = needle_offset_of(needle_offset_bytes(w->rows[i].offset) - dropped_bytes);
-    }
-    w->count = count;
-    w->next.history.dropped_rows += prefix_rows - live_count;
-    w->next.history.dropped_bytes += dropped_bytes;
-    return pass_range(w, prefix_bytes, w->old->bytes[ARRIVAL_DAT], true);
-}
-
-int point_volume_compact(const struct backup_dir *s, struct backup_volume *n, const struct point_volume *prefix)
-{
-    char path[PATH_MAX];
-    uint64_t bytes[ARRIVAL_VIF];
-    struct rewrite w;
-    int rc = begin(&w, s, n);
-
-    w.next.bytes[ARRIVAL_DAT] = w.next.crc[ARRIVAL_DAT] = 0;
-    w.next.has_crc = 1;
-    if (rc == 0 && (w.piece = malloc(RAW_PIECE_BYTES)) == NULL)
-        rc = DFS_ENOMEM;
+        rc = write_files(s, &f, r);
     if (rc == 0)
-        rc = backup_volume_prefix(n, prefix, bytes) ? 0 : DFS_ECORRUPT;
-    if (rc == 0)
-        rc = disk_open(backup_dir_path(s, n, backup_next_suffixes[ARRIVAL_DAT], path), O_RDWR | O_CREAT | O_TRUNC, &w.new_fd);
-    if (rc == 0)
-        rc = write_compacted(&w, (size_t)(bytes[ARRIVAL_IDX] / POINT_ROW_BYTES), bytes[ARRIVAL_DAT]);
-    if (rc == 0 && n->has_crc != 0 &&
-        (w.old_crc[ARRIVAL_DAT] != n->crc[ARRIVAL_DAT] || w.old_crc[ARRIVAL_IDX] != n->crc[ARRIVAL_IDX]))
-        rc = DFS_ECORRUPT;
-    if (rc == 0)
-        rc = disk_sync(w.new_fd);
-    uint64_t crc = 0;
-    if (rc == 0 && (rc = backup_file_crc(w.new_fd, w.next.bytes[ARRIVAL_DAT], &crc)) == 0)
-        rc = crc == w.next.crc[ARRIVAL_DAT] ? write_index(&w) : DFS_EIO;
-    return end(&w, n, rc == DFS_ESHORT ? DFS_ECORRUPT : rc);
+        rc = point_lengths_write(s->dir, &f.next, lengths, count);
+    return finish(s, n, &f.next, rc);
 }

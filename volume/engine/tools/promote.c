@@ -64,7 +64,7 @@ static int promote_volume(struct promotion *p, size_t index)
         v.is_changed |= bytes != v.bytes[i] || n->stored_bytes[i] != v.bytes[i];
     }
     if (rc == 0)
-        rc = restore_source_change(&p->source, index, &p->changes, append_to_file, &v);
+        rc = restore_source_change(&p->source, index, v.bytes[ARRIVAL_DAT], &p->changes, append_to_file, &v);
     for (int i = ARRIVAL_DAT; i <= ARRIVAL_IDX; i++) {
         rc = rc == 0 && v.is_changed ? disk_sync(v.fd[i]) : rc;
         disk_close(&v.fd[i]);

@@ -14,6 +14,7 @@
 #include "volume/engine/store.h"
 #include "volume/engine/tools/backup_dir.h"
 #include "volume/engine/tools/choice.h"
+#include "volume/engine/tools/live_records.h"
 #include "volume/engine/tools/restore_source.h"
 #include "volume/engine/tools/tools.h"
 
@@ -143,9 +144,9 @@ static int copy_file(struct restore *r, const struct backup_volume *n, struct ar
     return rc;
 }
 
-static int change_volume(struct restore *r, const struct backup_volume *n, restore_append_fn *append, void *arg)
+static int change_volume(struct restore *r, const struct backup_volume *n, uint64_t dat_bytes, restore_append_fn *append, void *arg)
 {
-    return restore_source_change(&r->source, (size_t)(n - r->backup_dir.volumes), &r->changes, append, arg);
+    return restore_source_change(&r->source, (size_t)(n - r->backup_dir.volumes), dat_bytes, &r->changes, append, arg);
 }
 
 static int append_to_arrival(void *arrival, enum arrival_file file, struct bytes piece)
@@ -159,11 +160,32 @@ static int count_dat_bytes(void *bytes, enum arrival_file file, struct bytes pie
     return 0;
 }
 
+static bool select_records(const struct restore *r, const struct backup_volume *n, struct live_records *out)
+{
+    return live_records_select(out, &r->backup_dir, n, r->changes.garbage);
+}
+
+/* Whether that is the length of a copy of dat_bytes with its changes. */
+static bool has_length(struct restore *r, const struct backup_volume *n, const struct volume_info *info, uint64_t dat_bytes)
+{
+    uint64_t added_bytes = 0;
+
+    return change_volume(r, n, dat_bytes, count_dat_bytes, &added_bytes) == 0 && info->dat_bytes == dat_bytes + added_bytes;
+}
+
+/* Two states may have live records of the same length, but one of them then has a newer record. */
 static bool is_restored(struct restore *r, const struct backup_volume *n, const struct volume_info *info)
 {
-    uint64_t bytes = n->bytes[ARRIVAL_DAT];
+    struct live_records live;
+    bool is_same;
 
-    return change_volume(r, n, count_dat_bytes, &bytes) == 0 && info->dat_bytes == bytes && info->compact_revision == n->revision;
+    if (select_records(r, n, &live))
+        is_same = has_length(r, n, info, live.needed_bytes) &&
+                  (info->dat_bytes > live.needed_bytes || live_records_have_newest(&live, info->last_append_ns));
+    else
+        is_same = has_length(r, n, info, n->bytes[ARRIVAL_DAT]);
+    live_records_close(&live);
+    return is_same && info->compact_revision == n->revision;
 }
 
 static bool never(void *arg)
@@ -186,17 +208,48 @@ static int begin_arrival(const struct restore *r, const struct backup_volume *n,
     return arrival_begin(a);
 }
 
+static int copy_whole(struct restore *r, const struct backup_volume *n, struct arrival *a, bool *changed)
+{
+    int rc = begin_arrival(r, n, a);
+
+    for (enum arrival_file f = ARRIVAL_DAT; f <= ARRIVAL_IDX && rc == 0; f++)
+        rc = copy_file(r, n, a, f, changed);
+    return rc;
+}
+
+static int copy_live(const struct live_records *live, struct arrival *a, bool *changed)
+{
+    a->expected_bytes = live->needed_bytes + live->needed_rows * idx_row_bytes(live->offset_width);
+    int rc = arrival_begin(a);
+    if (rc != 0)
+        return rc;
+    return live_records_copy(live, append_to_arrival, a, changed);
+}
+
+static int copy_volume(struct restore *r, const struct backup_volume *n, struct arrival *a, bool *changed)
+{
+    struct live_records live;
+    int rc;
+
+    if (select_records(r, n, &live))
+        rc = copy_live(&live, a, changed);
+    else
+        rc = copy_whole(r, n, a, changed);
+    live_records_close(&live);
+    if (rc != 0)
+        return rc;
+    return copy_file(r, n, a, ARRIVAL_VIF, changed);
+}
+
 static void bring(struct restore *r, const struct backup_volume *n)
 {
     struct arrival a = {.store = r->store, .volume_id = n->id, .collection = n->collection, .cancelled = never,
                         .expected_bytes = n->bytes[ARRIVAL_DAT] + n->bytes[ARRIVAL_IDX]};
     bool changed = false;
-    int rc = begin_arrival(r, n, &a);
+    int rc = copy_volume(r, n, &a, &changed);
 
-    for (enum arrival_file f = ARRIVAL_DAT; f < ARRIVAL_FILES && rc == 0; f++)
-        rc = copy_file(r, n, &a, f, &changed);
     if (rc == 0)
-        rc = change_volume(r, n, append_to_arrival, &a);
+        rc = change_volume(r, n, a.bytes[ARRIVAL_DAT], append_to_arrival, &a);
     if (rc == 0)
         rc = arrival_verify(&a);
     if (rc == DFS_ECORRUPT) /* this may be the last copy of the other files */

@@ -322,11 +322,15 @@ static void delete_if_obsolete(struct appender *a, int dat_fd, const struct idx_
     append_bytes(a, ARRIVAL_DAT, bytes_of(tombstone, n));
 }
 
-int restore_source_change(struct restore_source *s, size_t index, const struct restore_changes *changes, restore_append_fn *append,
-                          void *arg)
+int restore_source_change(struct restore_source *s, size_t index, uint64_t dat_bytes, const struct restore_changes *changes,
+                          restore_append_fn *append, void *arg)
 {
     const struct backup_volume *n = &s->backup_dir->volumes[index];
-    struct appender a = {append, arg, offset_width_of(n), n->bytes[ARRIVAL_DAT], s->backup_dir->info.complete_s * 1000000000, 0};
+    struct appender a = {.append = append,
+                         .arg = arg,
+                         .offset_width = offset_width_of(n),
+                         .dat_bytes = dat_bytes,
+                         .time_ns = s->backup_dir->info.complete_s * NS_PER_S};
     struct backup_index *x = &s->indexes[index];
     int fd = -1;
 

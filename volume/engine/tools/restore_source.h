@@ -23,9 +23,9 @@ int restore_set_marker(const char *dir, const char *note, struct console *c);
 
 /* Receives the next bytes for the end of the .dat or the .idx. */
 typedef int restore_append_fn(void *arg, enum arrival_file file, struct bytes piece);
-/* Passes on the tombstones, needles and index entries that carry out the changes in the volume with that index.  They are
- * the same in every run.  Fails as `append` does, or as the reads of the backup do. */
-int restore_source_change(struct restore_source *s, size_t index, const struct restore_changes *changes, restore_append_fn *append,
-                          void *arg);
+/* Passes on the tombstones, needles and index entries that carry out the changes in the volume with that index, whose
+ * .dat has dat_bytes.  They are the same in every run.  Fails as `append` does, or as the reads of the backup do. */
+int restore_source_change(struct restore_source *s, size_t index, uint64_t dat_bytes, const struct restore_changes *changes,
+                          restore_append_fn *append, void *arg);
 
 #endif

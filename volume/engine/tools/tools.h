@@ -105,7 +105,8 @@ struct pin_result {
 
 struct mirror_figures {
     char id[BACKUP_ID_CHARS + 1]; /* "" until the cluster has been recognized; the leader gets no report until then */
-    bool has_point, is_expiry_stopped;
+    bool has_point, is_expiry_stopped, is_space_low;
+    uint64_t free_bytes;
     /* On the monotonic clock, and negative for a time before its start: when the runs of the newest and of the newest complete
      * point began, or else when the mirror started. */
     int64_t point_ms, complete_ms;
@@ -130,6 +131,8 @@ struct point_hooks {
     int (*start_reports)(void *arg);
     /* The live bytes of the virtual disks in saved journals. */
     uint64_t (*disk_bytes)(struct bytes journals);
+    /* Lists the needles that saved journals are about to delete, sorted.  DFS_ENOMEM, DFS_ECORRUPT. */
+    int (*list_garbage)(struct bytes journals, struct key_runs *out);
     /* The caller frees out->p.  Returns the exit status. */
     int (*fetch_policies)(const char *masters, struct bytes *out);
 };
@@ -182,6 +185,7 @@ struct restore_changes {
     bool (*is_obsolete)(struct bytes start); /* by the first RESTORE_START_BYTES of its data; such a needle is deleted */
     const struct restore_needle *added;
     size_t added_count;
+    const struct key_runs *garbage; /* needles of any collection that may be left out; sorted, or NULL */
 };
 
 #define RESTORE_START_BYTES 64u
