@@ -16,7 +16,6 @@
 #include "cli/notify.h"
 #include "conf/security.h"
 #include "gateway/fs/fuse/callers.h"
-#include "gateway/fs/fuse/credentials.h"
 #include "gateway/fs/fuse/flags.h"
 #include "gateway/fs/fuse/fuse_server.h"
 #include "needle/check.h"
@@ -184,7 +183,6 @@ static int start_core(struct mount_command *c)
         .mount_point = c->mount_point,
         .is_read_only = (c->flags & MOUNT_READ_ONLY) != 0,
         .buffer_bytes = o->buffer_bytes,
-        .inspect_caller = credentials_inspect,
         .callers = &fuse_callers,
         .invalidate = fuse_server_invalidate,
         .drop_attributes = fuse_server_drop_attributes,

@@ -186,6 +186,7 @@ def changes_drop_privileges(c):
         return output.strip(), os.listxattr(path)
     for name, caller, mode, want in (
             ('root', [], 0o6777, '6777'), ('root without CAP_FSETID', ['setpriv', '--bounding-set=-fsetid'], 0o6666, '666'),
+            ('root of a user namespace', ['unshare', '--map-root-user'], 0o6777, '777'),
             ('a member', member, 0o6666, '2666'), ('a member', member, 0o6777, '777'),
             ('an outsider', outsider, 0o2666, '666'), ('an outsider', outsider, 0o6666, '666')):
         c.equal(f'{name} writes to mode {mode:o}', {x: after(caller, x, mode) for x in writes}, {x: (want, []) for x in writes})

@@ -234,7 +234,6 @@ DOORS = {
                                  'the mount point, /proc, /sys, the FUSE device, and memory without a file'),
     'gateway/fs/fuse/callers.c': (['fopen', 'readlink'], '/proc'),
     'gateway/fs/fuse/fuse_server.c': (['pread', 'close'], "a file in memory, for libfuse's messages"),
-    'gateway/fs/fuse/credentials.c': (['fopen', 'stat'], '/proc'),
     'cli/fs/mount_point.c': (['statx', 'open', 'flock', 'close'], 'the mount point'),
     'cli/fs/mount_process.c': (['open', 'read', 'write', 'close'], 'signalfd, /dev/null, and the pipe to the parent'),
     'cli/dfs.c': (['open'], '/dev/null in place of standard files that are closed'),

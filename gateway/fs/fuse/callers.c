@@ -1,9 +1,10 @@
-/* On the loop only /proc/TID/status may be read.  The other files wait for an exec() or a page fault, which may be waiting for this
- * mount. */
+/* On the loop only /proc/TID/status and uid_map may be read.  The other files wait for an exec() or a page fault, which may be
+ * waiting for this mount. */
 #include "gateway/fs/fuse/callers.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <linux/capability.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +14,7 @@
 #include "needle/array.h"
 
 #define PROC_PATH_MAX 64u
+#define UID_MAP_MAX   64u
 #define ANCESTORS_MAX 256u
 
 #define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
@@ -110,6 +112,64 @@ static bool may_descend_from(uint32_t thread, uint32_t session)
     return true;
 }
 
+/* ---- credentials ---- */
+
+static bool lists_group(const char *line, uint32_t group)
+{
+    static const char field[] = "Groups:";
+    char *end;
+
+    if (strncmp(line, field, strlen(field)) != 0)
+        return false;
+    for (const char *at = line + strlen(field);; at = end) {
+        unsigned long number = strtoul(at, &end, 10);
+
+        if (end == at)
+            return false;
+        if (number == group)
+            return true;
+    }
+}
+
+/* Its first line, or "". */
+static void read_uid_map(uint32_t thread, char out[UID_MAP_MAX])
+{
+    FILE *f = open_of_thread(thread, "uid_map");
+
+    if (f == NULL || fgets(out, UID_MAP_MAX, f) == NULL)
+        out[0] = '\0';
+    if (f != NULL)
+        fclose(f);
+}
+
+/* Any user can have all capabilities in a user namespace of their own, but cannot give that the mount's map. */
+static bool shares_user_namespace(uint32_t thread)
+{
+    char own[UID_MAP_MAX], other[UID_MAP_MAX];
+
+    read_uid_map((uint32_t)getpid(), own);
+    read_uid_map(thread, other);
+    return strcmp(own, other) == 0;
+}
+
+static void read_credentials(uint32_t thread, uint32_t group, struct mount_credentials *credentials)
+{
+    FILE *f = open_of_thread(thread, "status");
+    char *line = NULL;
+    size_t cap = 0;
+    uint64_t capabilities = 0;
+
+    if (f == NULL)
+        return;
+    while (getline(&line, &cap, f) > 0) {
+        credentials->is_in_group |= lists_group(line, group);
+        capabilities |= value_of(line, "CapEff:", 16);
+    }
+    free(line);
+    fclose(f);
+    credentials->has_fsetid = (capabilities & (UINT64_C(1) << CAP_FSETID)) != 0 && shares_user_namespace(thread);
+}
+
 /* ---- mappings ---- */
 
 /* A line has the addresses, the permissions, the offset, the device and the inode number.  A mount has the major number 0. */
@@ -146,4 +206,5 @@ const struct mount_callers fuse_callers = {
     .session_of = session_of,
     .may_descend_from = may_descend_from,
     .list_mappings = list_mappings,
+    .read_credentials = read_credentials,
 };

@@ -16,18 +16,17 @@
 
 struct mount;
 struct mount_handle; /* an open file or directory */
-struct mount_request;
-
-/* What decides whether a change clears the set-ID bits of a file. */
-struct mount_caller {
-    bool has_fsetid;  /* CAP_FSETID */
-    bool is_in_group; /* of the file */
-};
 
 /* The st_ino of some files, in an array from malloc(). */
 struct mount_mappings {
     uint64_t *inode_numbers;
     size_t count, cap;
+};
+
+/* What decides whether a change clears the set-ID bits of a file. */
+struct mount_credentials {
+    bool has_fsetid;  /* CAP_FSETID */
+    bool is_in_group; /* of the file */
 };
 
 /* What the core needs to know about the threads that use it.  A session is that of setsid(). */
@@ -38,6 +37,8 @@ struct mount_callers {
     bool (*may_descend_from)(uint32_t thread, uint32_t session);
     /* Adds the files that the thread has mapped shared and writable, or returns false.  It may block, and runs on any thread. */
     bool (*list_mappings)(uint32_t thread, struct mount_mappings *out);
+    /* Corrects what the ids of a request suggest about its thread, if that can be told. */
+    void (*read_credentials)(uint32_t thread, uint32_t group, struct mount_credentials *credentials);
 };
 
 struct mount_options {
@@ -54,8 +55,6 @@ struct mount_options {
     const char *host, *mount_point; /* for the status */
     bool is_read_only;              /* the same; the caller enforces it, and may lift it */
     bool rejects_changes;           /* the key is read-only */
-    /* Corrects what the ids of a request suggest about its thread.  May be NULL. */
-    void (*inspect_caller)(const struct mount_request *r, uint32_t group, struct mount_caller *caller);
     const struct mount_callers *callers; /* NULL: they map no files, and have no sessions */
     uint64_t buffer_bytes; /* of the writes that are not committed yet; further ones wait */
     /* The caller must drop the attributes and pages that it has of this inode, and then call mount_invalidated(), but not inside
