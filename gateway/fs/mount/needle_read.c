@@ -10,7 +10,8 @@
 #include "net/sys/log.h"
 
 #define RUNNING_MAX           32u         /* in one queue */
-#define RECENT_PIECES         16u         /* of an assembly, whose ranges a further piece may share */
+#define RECENT_PIECES         64u         /* of an assembly, whose ranges a further piece may share */
+#define GAP_BYTES_MAX         (16u << 10) /* that a range reads in vain, to include a further extent of its needle */
 #define AHEAD_BYTES_MAX       (32u << 20) /* of one handle */
 #define AHEAD_TOTAL_BYTES_MAX (48u << 20) /* of all */
 #define AHEAD_RANGE_BYTES     (1u << 20)
@@ -32,7 +33,7 @@ struct needle_range {
     uint32_t needle_bytes;
     uint64_t proof;
     LIST_HEAD(, assembly_piece) pieces;
-    uint64_t file_end; /* if it was read ahead */
+    uint64_t file_end; /* of the last byte for which it is read */
     TAILQ_ENTRY(needle_range) queue_link, ahead_link;
 };
 
@@ -205,6 +206,41 @@ static void on_fetched(struct fetch *f, int rc)
 
 /* ---- assemblies ---- */
 
+/* Random writes cut a needle into many extents.  Returns the last that one range should read together with `e`, or `e` itself. */
+static const struct file_extent *last_neighbor(const struct file_layout *l, const struct file_extent *e, uint64_t file_end)
+{
+    const struct file_extent *last = e;
+
+    for (const struct file_extent *next = file_layout_next(l, e); next != NULL && next - last <= RECENT_PIECES;
+         next = file_layout_next(l, next)) {
+        uint32_t end = last->needle_offset + last->length;
+
+        if (next->offset + next->length > file_end)
+            break;
+        if (next->data != NULL || !is_same_needle(&next->fid, &e->fid))
+            continue;
+        if (next->needle_offset < end || next->needle_offset - end > GAP_BYTES_MAX)
+            break;
+        last = next;
+    }
+    return last;
+}
+
+/* Begins to read the extent from the file's offset `from` on, and its neighbors, up to `file_end` at most. */
+static struct needle_range *read_extents(struct mount *m, const struct file_layout *l, const struct file_extent *e, uint64_t from,
+                                         uint64_t file_end)
+{
+    const struct file_extent *last = last_neighbor(l, e, file_end);
+    uint64_t to = min_u64(last->offset + last->length, file_end);
+    uint32_t start = e->needle_offset + (uint32_t)(from - e->offset);
+    uint32_t end = last->needle_offset + (uint32_t)(to - last->offset);
+    struct needle_range *r = new_range(m, e, start, end - start);
+
+    if (r != NULL)
+        r->file_end = to;
+    return r;
+}
+
 static bool has_byte(const struct needle_range *r, const struct fid *fid, uint32_t needle_offset)
 {
     return is_same_needle(&r->fid, fid) && r->start <= needle_offset && needle_offset < r->start + r->bytes;
@@ -214,7 +250,7 @@ static bool has_byte(const struct needle_range *r, const struct fid *fid, uint32
 static struct needle_range *find_range(const struct assembly *a, const struct read_ahead *ahead, const struct fid *fid,
                                        uint32_t needle_offset)
 {
-    const struct assembly_piece *p = LIST_FIRST(&a->pieces);
+    const struct assembly_piece *p = a != NULL ? LIST_FIRST(&a->pieces) : NULL;
     struct needle_range *r = NULL;
 
     for (uint32_t i = 0; p != NULL && i < RECENT_PIECES; i++, p = LIST_NEXT(p, assembly_link))
@@ -245,9 +281,11 @@ static void add_piece(struct assembly_piece piece)
     unref_range(piece.range);
 }
 
-static void add_extent(struct mount *m, struct assembly *a, const struct file_extent *e, uint64_t from, uint64_t to,
-                       const struct read_ahead *ahead)
+static void add_extent(struct mount *m, struct assembly *a, const struct file_layout *l, const struct file_extent *e, uint64_t from,
+                       uint64_t file_end, const struct read_ahead *ahead)
 {
+    uint64_t to = min_u64(e->offset + e->length, file_end);
+
     if (e->data != NULL) {
         memcpy(a->buffer + (from - a->offset), e->data + (from - e->offset), to - from);
         return;
@@ -258,7 +296,9 @@ static void add_extent(struct mount *m, struct assembly *a, const struct file_ex
 
         if (r != NULL)
             r->references++;
-        else if ((r = new_range(m, e, needle_offset, (uint32_t)(to - from))) == NULL) {
+        else
+            r = read_extents(m, l, e, from, file_end);
+        if (r == NULL) {
             fail_assembly(a, DFS_ENOMEM, &e->fid);
             return;
         }
@@ -278,7 +318,7 @@ void assembly_add(struct mount *m, struct assembly *a, const struct file_layout 
         uint64_t start = max_u64(e->offset, from), end = min_u64(e->offset + e->length, to);
 
         memset(a->buffer + (from - a->offset), 0, start - from);
-        add_extent(m, a, e, start, end, ahead);
+        add_extent(m, a, l, e, start, to, ahead);
         from = end;
     }
     memset(a->buffer + (from - a->offset), 0, to - from);
@@ -326,22 +366,31 @@ void read_ahead_note(struct mount *m, struct read_ahead *ahead, uint64_t offset,
         drop_first(m, ahead);
 }
 
-/* Reads the extent from `ahead_offset` on, or a part of it. */
-static bool add_ahead(struct mount *m, struct read_ahead *ahead, const struct file_extent *e, uint64_t window_bytes)
+/* Reads the extent from `ahead_offset` on, or a part of it, unless an earlier range has that. */
+static bool add_ahead(struct mount *m, struct read_ahead *ahead, const struct file_layout *l, const struct file_extent *e,
+                      uint64_t window_bytes)
 {
     uint64_t from = max_u64(ahead->ahead_offset, e->offset);
-    uint32_t length = (uint32_t)min_u64(e->offset + e->length - from, min_u64(window_bytes, AHEAD_RANGE_BYTES));
-    struct needle_range *r = NULL;
+    uint64_t end = e->offset + e->length;
+    uint32_t needle_offset = e->needle_offset + (uint32_t)(from - e->offset);
 
-    if (e->data == NULL && (r = new_range(m, e, e->needle_offset + (uint32_t)(from - e->offset), length)) == NULL)
-        return false;
-    ahead->ahead_offset = from + length;
-    if (r != NULL) {
-        r->file_end = ahead->ahead_offset;
+    if (e->data != NULL) {
+        ahead->ahead_offset = end;
+        return true;
+    }
+    struct needle_range *r = find_range(NULL, ahead, &e->fid, needle_offset);
+    if (r == NULL) {
+        r = read_extents(m, l, e, from, from + min_u64(window_bytes, AHEAD_RANGE_BYTES));
+        if (r == NULL)
+            return false;
         TAILQ_INSERT_TAIL(&ahead->ranges, r, ahead_link);
-        m->streams += ahead->range_count++ == 0;
+        if (ahead->range_count == 0)
+            m->streams++;
+        ahead->range_count++;
         m->read_ahead_bytes += r->bytes;
     }
+    ahead->ahead_offset = min_u64(end, from + (r->start + r->bytes - needle_offset));
+    r->file_end = max_u64(r->file_end, ahead->ahead_offset);
     return true;
 }
 
@@ -357,7 +406,7 @@ void read_ahead_extend(struct mount *m, struct read_ahead *ahead, const struct l
         const struct file_layout *l = layout_cache_find(layouts, ahead->ahead_offset);
         const struct file_extent *e = l != NULL ? file_layout_find(l, ahead->ahead_offset) : NULL;
 
-        if (e == NULL || e->offset >= end || !add_ahead(m, ahead, e, window_bytes))
+        if (e == NULL || e->offset >= end || !add_ahead(m, ahead, l, e, window_bytes))
             return;
     }
 }

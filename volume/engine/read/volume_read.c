@@ -379,7 +379,8 @@ static void apply_role(struct needle_read *r)
 
     CHECK(r->range.bytes <= NEEDLE_READ_RANGE_MAX);
     if (!collection_holds_journals(role)) {
-        r->range.bytes = 0;
+        if (role != COLLECTION_FS) /* its readers check a CRC in each block, as those of journals do */
+            r->range.bytes = 0;
         return;
     }
     r->read_deleted &= r->meta_only;

@@ -1,4 +1,4 @@
-/* Reads a range of a record's data without verifying it, for journals, whose readers check their own checksums.
+/* Reads a range of a record's data without verifying it, for journals and file systems, whose readers check their own checksums.
  *
  * Only the header and the range are read. The metadata after the data is not, so the bytes are returned as they are stored. */
 #include <fcntl.h>
