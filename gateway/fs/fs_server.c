@@ -6,6 +6,7 @@
 
 #include "gateway/core/gateway_core.h"
 #include "gateway/fs/base/call.h"
+#include "gateway/fs/fs_cleaner.h"
 #include "gateway/fs/relay/relay.h"
 #include "gateway/fs/store/store.h"
 #include "needle/check.h"
@@ -24,6 +25,7 @@ struct fs_server {
     struct fs_store store;
     struct partitions *partitions;
     struct fs_relay *relay;
+    struct fs_cleaner *cleaner;
     struct loop_timer publish, release_timeout;
     _Atomic uint32_t gateways, held_partitions;
 };
@@ -134,10 +136,14 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
     rc = fs_relay_new(&s->core.journals, &s->partitions, &s->relay);
     if (rc == 0)
         rc = create_partitions(s, o);
+    if (rc == 0)
+        rc = fs_cleaner_new(s->core.journals.objects, s->partitions, &s->cleaner);
     if (rc != 0) {
         fs_server_free(s);
         return rc;
     }
+    s->store.clean = fs_cleaner_wake;
+    s->store.clean_arg = s->cleaner;
     *out = s;
     return 0;
 }
@@ -154,6 +160,8 @@ void fs_server_free(struct fs_server *s)
     if (s == NULL)
         return;
     gateway_core_join(&s->core);
+    s->store.clean = NULL;
+    fs_cleaner_free(s->cleaner);
     fs_relay_free(s->relay);
     partitions_free(s->partitions);
     loop_timer_release(&s->publish);

@@ -115,6 +115,8 @@ bool journal_has_lease(const struct journal *j);
 bool journal_is_full(const struct journal *j);
 /* The estimated free space for new data: 0 while the store is full, and UINT64_MAX if the masters have not reported it. */
 uint64_t journal_room_bytes(const struct journal *j);
+/* With less room than this the store is nearly full, and volume servers vacuum early.  0 if the masters have not reported it. */
+uint64_t journal_margin_bytes(const struct journal *j);
 /* The size of the tail at which a checkpoint begins.  The reserve of a full store holds several times as much. */
 uint64_t journal_tail_limit_bytes(const struct journal *j);
 /* Whether the tail has twice that size.  Records with new data should then wait for progress(). */

@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/space_floor.h"
 
 /* The pause between probes is a fraction of the time for which the store has been full.  Cleaning often makes room in a moment. */
 #define PROBE_PAUSE_DIVISOR 8u
@@ -29,6 +30,11 @@ uint64_t journal_room_bytes(const struct journal *j)
     if (j->writer.is_full)
         return 0;
     return j->space.reported.smallest_disk_bytes != 0 ? j->space.reported.room_bytes : UINT64_MAX;
+}
+
+uint64_t journal_margin_bytes(const struct journal *j)
+{
+    return space_margin_bytes(j->space.reported.smallest_disk_bytes);
 }
 
 uint64_t journal_tail_limit_bytes(const struct journal *j)

@@ -11,6 +11,7 @@
 #define RETIREMENT_WEIGHT 256u   /* a retirement counts as so many bytes of the memtable, which bounds the time to sort them */
 #define PENDING_BYTES_MAX (2u << 20)
 #define RETIRE_MS 5000u          /* between checkpoints that only retirements call for */
+#define PRESSED_RETIRE_MS 1000u  /* the same while writers may be waiting for that space */
 #define RECHECK_MS 1000u
 #define OPEN_MS 1000u            /* a pin waits for the open checkpoint and for the next */
 
@@ -35,6 +36,13 @@ bool lsm_checkpoint_throttles(const struct map *m)
            m->log.pending_bytes >= PENDING_BYTES_MAX || lsm_compaction_lags(m);
 }
 
+static uint64_t retire_interval_ms(const struct map *m)
+{
+    bool is_pressed = m->log.retirement_count > 0 && journal_room_bytes(m->journal) < journal_margin_bytes(m->journal);
+
+    return clock_interval_ms(is_pressed ? PRESSED_RETIRE_MS : RETIRE_MS);
+}
+
 /* Whether records that the latest checkpoint does not cover call for another. */
 static bool is_flush_due(struct map *m)
 {
@@ -48,7 +56,7 @@ static bool is_flush_due(struct map *m)
         (void)lsm_time_has_come(m, loop_now_ms(m->loop) + RECHECK_MS);
     /* Only a checkpoint frees the space of retired needles, and brings tombstones to where a compaction finds them. */
     return (m->log.retirement_count > 0 || (journal_is_full(m->journal) && m->compaction.retry_ms[0] == 0)) &&
-           lsm_time_has_come(m, c->began_ms + clock_interval_ms(RETIRE_MS));
+           lsm_time_has_come(m, c->began_ms + retire_interval_ms(m));
 }
 
 bool lsm_checkpoint_is_urgent(const struct map *m)

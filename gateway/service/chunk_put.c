@@ -70,7 +70,7 @@ void chunk_put_start(struct grant_pool *pool, struct chunk_put *p)
         .is_borrowed = true,
         .crc = p->has_crc ? &p->crc : NULL,
         .date_s = p->date_s,
-        .avoids_reserve = true,
+        .avoids_reserve = !pool->uses_reserve,
         .patience_ms = p->patience_ms,
         .done = on_put,
         .order_id = order_id,

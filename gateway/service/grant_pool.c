@@ -268,7 +268,7 @@ static void replenish(struct grant_supply *s)
         .is_data = true,
         .count = GRANT_IDS,
         .data_bytes = expected_bytes(s),
-        .avoids_reserve = true,
+        .avoids_reserve = !s->pool->uses_reserve,
         .done = on_assigned,
     };
     s->opening = malloc(sizeof *s->opening);
@@ -494,6 +494,12 @@ void grant_pool_init(struct grant_pool *p, struct writer *w, struct partitions *
 {
     *p = (struct grant_pool){.writer = w, .loop = w->client->loop, .partitions = partitions, .service = service, .arg = arg};
     loop_timer_init(&p->stop_timer, p->loop, on_stop_timer, p);
+}
+
+void grant_pool_use_reserve(struct grant_pool *p)
+{
+    p->uses_reserve = true;
+    p->writer->is_full = true; /* it then asks for the reserve at once, and not after several rejections */
 }
 
 void grant_pool_stop(struct grant_pool *p, void (*stopped)(void *arg), void *arg)

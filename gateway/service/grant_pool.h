@@ -35,6 +35,7 @@ struct grant_service {
 
 struct grant_pool {
     struct writer *writer;
+    bool uses_reserve;
 
     /* private */
     struct loop *loop;
@@ -74,6 +75,8 @@ struct id_claim {
 /* Everything is borrowed.  The writer has its client.  *partitions may be set later, but before the first claim. */
 void grant_pool_init(struct grant_pool *p, struct writer *w, struct partitions *const *partitions,
                      const struct grant_service *service, void *arg);
+/* Lets the pool's needles take the reserve of a full store.  Only for a writer that frees more than it writes. */
+void grant_pool_use_reserve(struct grant_pool *p);
 /* Returns the grants that nobody holds, and calls stopped() within two seconds, never inside this call. */
 void grant_pool_stop(struct grant_pool *p, void (*stopped)(void *arg), void *arg);
 /* After all ids have been released.  The holders close the grants that are still open when they expire. */

@@ -158,12 +158,13 @@ int grants_update(struct txn *t, const Grants__UpdateGrants *update, uint64_t **
 
 /* ---- silent grants ---- */
 
-int grants_close_silent(struct txn *t, struct sweep_step *step)
+int grants_close_silent(struct txn *t, struct sweep_step *step, uint64_t limit_ms)
 {
     struct row_key prefix;
     struct map_cursor *cursor;
     struct bytes row, value;
-    uint64_t silence_ms = clock_interval_ms(SWEEP_SILENCE_MS);
+    uint64_t silence_ms = clock_interval_ms(limit_ms);
+    bool has_settled = step->settles_in_ms + silence_ms <= clock_interval_ms(SWEEP_SILENCE_MS);
     int rc = sweep_scan(t->map, row_begin(&prefix, GRANT_ROW), step, &cursor);
 
     for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; visited++) {
@@ -173,7 +174,7 @@ int grants_close_silent(struct txn *t, struct sweep_step *step)
             return sweep_continue_at(step, row);
         if ((rc = decode(t, value, &grant)) != 0)
             return sweep_fail_at(step, row, visited, rc);
-        if (step->settles_in_ms == 0 && (grant->renewed_s + 1) * 1000 + silence_ms <= t->now_ms)
+        if (has_settled && (grant->renewed_s + 1) * 1000 + silence_ms <= t->now_ms)
             close_grant(t, row, grant, grant->count);
         else
             step->wait_ms = silence_ms / 4;

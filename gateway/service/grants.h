@@ -25,8 +25,10 @@ int grants_mark_used(struct txn *t, const struct grant_use *ids, size_t count);
 int grants_open(struct txn *t, const Grants__OpenGrant *open, struct sweep *sweep, uint32_t job, uint64_t *id);
 /* *closed is in the arena. */
 int grants_update(struct txn *t, const Grants__UpdateGrants *update, uint64_t **closed, size_t *closed_count);
-/* A job of the sweep: closes the grants that have not been renewed. */
-int grants_close_silent(struct txn *t, struct sweep_step *step);
+/* The least silence after which a writer can be taken for dead.  A pool renews its grants every minute. */
+#define GRANT_SHORT_SILENCE_MS 90000u
+/* A job of the sweep: closes the grants that have not been renewed for `limit_ms`, which is at most SWEEP_SILENCE_MS. */
+int grants_close_silent(struct txn *t, struct sweep_step *step, uint64_t limit_ms);
 
 /* Whether a decoded grant has a plausible range of ids, and a bit for each. */
 bool grant_is_valid(const Grants__Grant *grant);

@@ -412,7 +412,7 @@ static bool needs_reserve(struct assign *a)
 {
     struct volume_layout *l = a->layout;
 
-    return a->uses_reserve && volume_layout_holds_journals(l) &&
+    return a->uses_reserve && (volume_layout_holds_journals(l) || volume_layout_role(l) == COLLECTION_FS) &&
            (a->rounds > 0 || !volume_growth_can_place(&a->master->grower, l->placement, l->disk_type, &a->filter));
 }
 

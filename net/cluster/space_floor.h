@@ -21,4 +21,13 @@ static inline uint64_t space_floor_bytes(uint64_t total_bytes)
     return max_u64(least, min_u64(SPACE_FLOOR_BYTES_MAX, total_bytes / SPACE_FLOOR_DISK_DIVISOR));
 }
 
+#define SPACE_MARGIN_DISK_DIVISOR 16u
+#define SPACE_MARGIN_BYTES_MAX    ((uint64_t)4 << 30)
+
+/* A disk of that size is nearly full within so many bytes of rejecting writes. */
+static inline uint64_t space_margin_bytes(uint64_t total_bytes)
+{
+    return min_u64(SPACE_MARGIN_BYTES_MAX, total_bytes / SPACE_MARGIN_DISK_DIVISOR);
+}
+
 #endif

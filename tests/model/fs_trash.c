@@ -4,7 +4,10 @@
  *
  * Claims: no needle is deleted that a name, an open file or the snapshot uses.  The counter is exact, and never rises above the
  * quota. An undo hides no file that the mount has written, and of the files that were removed from a name it leaves the last one
- * there. The mount is assumed to respond to a census in time.  pins.c has the rule by which the needles of a snapshot are known. */
+ * there. The mount is assumed to respond to a census in time.  pins.c has the rule by which the needles of a snapshot are known.
+ *
+ * While space is low, the sweep takes any entry that the mount cannot have open.  There the mount may fall silent at any time, and
+ * a report may arrive late or twice. */
 #include <stdint.h>
 
 #include "tests/model/explore.h"
@@ -24,6 +27,11 @@ enum mistake {
     RESTORES_REPLACED,
     UNDO_IGNORES_QUOTA,
     PURGE_SUBTRACTS,
+    LOW_SPACE, /* no mistake; the following ones have low space too */
+    TRUSTS_REPORTS_ALONE,
+    ONE_GENERATION,
+    REPORT_COUNTS_TWICE,
+    NEW_HOLDER_TRUSTS_SILENCE,
 };
 static const struct trial trials[] = {
     [NONE] = {.name = "the rules", .holds = true},
@@ -38,6 +46,11 @@ static const struct trial trials[] = {
     [RESTORES_REPLACED] = {.name = "restores_replaced"},           /* what has yielded counts as removed, so a second run swaps */
     [UNDO_IGNORES_QUOTA] = {.name = "undo_ignores_quota"},
     [PURGE_SUBTRACTS] = {.name = "purge_subtracts"}, /* a file is subtracted again when it leaves the trash */
+    [LOW_SPACE] = {.name = "low_space", .holds = true},
+    [TRUSTS_REPORTS_ALONE] = {.name = "trusts_reports_alone"}, /* the holder does not note an open */
+    [ONE_GENERATION] = {.name = "one_generation"},             /* a report replaces all that it has noted */
+    [REPORT_COUNTS_TWICE] = {.name = "report_counts_twice"},
+    [NEW_HOLDER_TRUSTS_SILENCE] = {.name = "new_holder_trusts_silence"},
     {0},
 };
 static enum mistake mistake;
@@ -62,6 +75,7 @@ struct state {
     bool is_reporting, report_is_for_census, has_reported;
     uint8_t report, reported;
     uint8_t undos_left, purges_left, takeovers_left;
+    uint8_t current, previous; /* the generations of the files that may be open */
     bool has_failed;
 };
 
@@ -148,6 +162,8 @@ static bool open_or_close(void *state, int node, int n)
     if (z->open != bit(n) && (z->open != 0 || z->files[n].place != NAMED))
         return false;
     z->open ^= bit(n);
+    if (mistake >= LOW_SPACE && mistake != TRUSTS_REPORTS_ALONE)
+        z->current |= z->open;
     return true;
 }
 
@@ -289,6 +305,63 @@ static bool delete_needle(void *state, int node, int n)
     return true;
 }
 
+/* ---- low space ---- */
+
+static bool answer_census(void *state, int node, int way)
+{
+    struct state *z = state;
+
+    (void)node, (void)way;
+    if (mistake < LOW_SPACE)
+        return false;
+    z->report = z->open;
+    z->report_is_for_census = true;
+    return true;
+}
+
+static bool take_answer(void *state, int node, int way)
+{
+    struct state *z = state;
+
+    (void)node, (void)way;
+    if (mistake < LOW_SPACE)
+        return false;
+    if (z->report_is_for_census) {
+        z->previous = mistake == ONE_GENERATION ? 0 : z->current;
+        z->current = 0;
+    }
+    z->current |= z->report;
+    z->report_is_for_census &= mistake == REPORT_COUNTS_TWICE;
+    return true;
+}
+
+static bool forget_open_files(void *state, int node, int way)
+{
+    struct state *z = state;
+
+    (void)node, (void)way;
+    if (mistake < LOW_SPACE)
+        return false;
+    z->current = 0;
+    z->previous = 0;
+    z->report_is_for_census = false;
+    for (int n = 0; n < FILES; n++)
+        if (z->files[n].place != UNUSED && mistake != NEW_HOLDER_TRUSTS_SILENCE)
+            z->current |= bit(n);
+    return true;
+}
+
+static bool sweep_early(void *state, int node, int n)
+{
+    struct state *z = state;
+
+    (void)node;
+    if (mistake < LOW_SPACE || z->files[n].place != IN_TRASH || ((z->current | z->previous) & bit(n)) != 0)
+        return false;
+    z->files[n] = (struct file){.place = PURGED};
+    return true;
+}
+
 static bool broken(const void *state)
 {
     const struct state *z = state;
@@ -308,7 +381,10 @@ static void begin(void *state, int chosen, bool wide)
     mistake = chosen;
     uint8_t quota = wide && mistake != UNDO_IGNORES_QUOTA ? NAMES : 1; /* that mistake needs a free name */
 
-    *(struct state *)state = (struct state){.quota = quota, .undos_left = 2, .purges_left = 1, .takeovers_left = 1};
+    if (mistake >= LOW_SPACE)
+        *(struct state *)state = (struct state){.quota = quota, .undos_left = 1};
+    else
+        *(struct state *)state = (struct state){.quota = quota, .undos_left = 2, .purges_left = 1, .takeovers_left = 1};
 }
 
 int main(int argc, char **argv)
@@ -325,6 +401,10 @@ int main(int argc, char **argv)
         {"begins an undo, or takes its next step", 1, step_undo},
         {"takes a snapshot", 1, take_snapshot},
         {"deletes the needle of file", FILES, delete_needle},
+        {"answers the sweep's census", 1, answer_census},
+        {"has that answer arrive", 1, take_answer},
+        {"gets a new holder while space is low", 1, forget_open_files},
+        {"makes room by sweeping file", FILES, sweep_early},
         {0},
     };
 

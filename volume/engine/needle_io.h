@@ -106,7 +106,7 @@ struct needle_undo {
     uint64_t before_ns; /* in a set: time of the live version that is put back, 0 = none; due only where the write replaced that */
 };
 
-/* What a write may take of a disk's reserve (location/location_reserve.c). Outside journals, only CLAIM_CODED gets any of it. */
+/* What a write may take of a disk's reserve (location/location_reserve.c). For blobs and S3, only CLAIM_CODED gets any of it. */
 struct reserve_claim {
     enum {
         CLAIM_NONE,

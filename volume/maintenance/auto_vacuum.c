@@ -9,6 +9,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/space_floor.h"
 #include "net/cluster/vacuum_backoff.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -28,10 +29,7 @@
 #define JOURNAL_INTERVAL_MS 30000u
 /* A failed vacuum is repeated this soon if writes may be waiting for the space. */
 #define URGENT_RETRY_MS 5000u
-/* A directory is nearly full within this many bytes, or this part of its disk, of rejecting writes. It counts as such for a while
- * longer, because the deletes that relieve it usually go on. */
-#define NEARLY_FULL_BYTES ((uint64_t)4 << 30)
-#define NEARLY_FULL_DISK_DIVISOR 16u
+/* A directory counts as nearly full for a while longer than it is, because the deletes that relieve it usually go on. */
 #define NEARLY_FULL_LASTS_MS 300000u
 /* For this long after a delete has found no space, any garbage is worth a vacuum. */
 #define REJECTED_DELETE_LASTS_MS 15000u
@@ -86,7 +84,7 @@ static void note_free_space(struct auto_vacuum *w, uint32_t dir)
     struct location_info l;
 
     store_location_info(w->deps.store, dir, &l);
-    uint64_t margin = min_u64(NEARLY_FULL_BYTES, l.total_bytes / NEARLY_FULL_DISK_DIVISOR);
+    uint64_t margin = space_margin_bytes(l.total_bytes);
 
     atomic_store(&w->delete_rejected_ms[dir], l.delete_rejected_ms);
     if (l.low_space || (l.total_bytes != 0 && l.free_bytes + l.trash_bytes < min_free_bytes(l.min_free, l.total_bytes) + margin))

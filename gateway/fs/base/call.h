@@ -38,6 +38,7 @@ static inline bool fs_call_changes(const Fs__Call *call)
     case FS__CALL__OP_GET_FILE_SYSTEM:
     case FS__CALL__OP_LIST_CLIENTS:
     case FS__CALL__OP_LIST_KEYS:
+    case FS__CALL__OP_PLAN_CLEANING:
         return false;
     case FS__CALL__OP_UNDO:
         return !call->undo->is_dry;

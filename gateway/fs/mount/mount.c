@@ -195,6 +195,7 @@ static void on_tick(void *arg)
     else if (m->polls == 0)
         poll_holder(m);
     commits_tick(m);
+    needle_writes_resume(m);
 }
 
 void mount_start(struct mount *m, struct mount_request *r)

@@ -6,6 +6,7 @@
 
 #define RUNNING_MAX       128u
 #define RUNNING_BYTES_MAX (32u << 20)
+#define NO_ROOM_MS        10000u /* within which the holder notices a full store */
 
 void needle_writes_init(struct mount *m)
 {
@@ -32,6 +33,8 @@ static void start_queued(struct mount *m)
 {
     struct needle_write *w;
 
+    if (m->are_writes_paused)
+        return;
     while (m->running_writes < RUNNING_MAX && m->running_write_bytes < RUNNING_BYTES_MAX && !m->is_freeing &&
            (w = TAILQ_FIRST(&m->queued_writes)) != NULL) {
         TAILQ_REMOVE(&m->queued_writes, w, link);
@@ -55,10 +58,36 @@ static void end_running(struct needle_write *w)
     start_queued(w->mount);
 }
 
+void needle_writes_resume(struct mount *m)
+{
+    m->are_writes_paused = false;
+    start_queued(m);
+}
+
+/* Queues a write again for which there was no space, and returns true, if some is expected. */
+static bool await_room(struct needle_write *w)
+{
+    struct mount *m = w->mount;
+
+    if (m->no_room_since_ms == 0 || m->usage.expects_room)
+        m->no_room_since_ms = mount_now_ms(m);
+    if (m->usage.is_full || mount_now_ms(m) - m->no_room_since_ms >= NO_ROOM_MS)
+        return false;
+    m->are_writes_paused = true;
+    end_running(w);
+    w->state = WRITE_QUEUED;
+    TAILQ_INSERT_HEAD(&m->queued_writes, w, link);
+    return true;
+}
+
 static void on_put(struct chunk_put *put, int rc, struct granted_id id)
 {
     struct needle_write *w = CONTAINER_OF(put, struct needle_write, put);
 
+    if (rc == DFS_ENOSPC && await_room(w))
+        return;
+    if (rc == 0)
+        w->mount->no_room_since_ms = 0;
     w->id = id;
     w->mount->writes_advanced_ms = mount_now_ms(w->mount);
     end_running(w);

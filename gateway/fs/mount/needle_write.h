@@ -35,6 +35,8 @@ struct extent_list {
 /* Both are for the whole mount.  The second comes after all writes have been reset. */
 void needle_writes_init(struct mount *m);
 void needle_writes_release(struct mount *m);
+/* Tries the writes again that wait for space. */
+void needle_writes_resume(struct mount *m);
 
 /* Starts the write of data that is not empty, or queues it. */
 void needle_write_begin(struct mount *m, struct needle_write *w);

@@ -14,6 +14,7 @@
 /* The fields of a Call other than its op change with each sending, and are encoded in front of it. */
 #define HEADER_BYTES_MAX    64u
 #define TROUBLE_INTERVAL_MS 10000u
+#define NO_ROOM_PAUSE_MS    500u
 
 struct timespec operation_clock(void)
 {
@@ -323,6 +324,8 @@ static void take_response(struct operation *op, int rc, struct bytes response, c
         operation_pause(op, outcome.result->lease_wait_ms, operation_send);
     } else if (outcome.result->error == ENOSYS && op->uses_leases && !outcome.result->has_leases) {
         operation_send(op); /* a gateway of release 0.3.0 has taken over */
+    } else if (outcome.result->awaits_room) {
+        operation_pause(op, NO_ROOM_PAUSE_MS, operation_send);
     } else {
         outcome.error = outcome.result->error == FS_REMOVED && !op->is_registration ? ESTALE : (int)outcome.result->error;
         op->on_result(op, &outcome);

@@ -206,6 +206,10 @@ struct mount {
     bool refuses_writes; /* it is stopping, and has the last pages of mappings */
     uint32_t cleaning_passes;
 
+    /* Waiting for space in a full store.  The next tick tries again. */
+    bool are_writes_paused;
+    uint64_t no_room_since_ms; /* 0: the last needle was stored */
+
     /* Reading. */
     struct read_queue read_queues[READ_QUEUES]; /* by the volume's id, so that one that is unavailable does not stall all reads */
     uint32_t streams; /* handles that have read ahead */

@@ -20,6 +20,7 @@
 #define PATIENCE_MS          30000u /* with an outage; then the mount sends the task again */
 #define TICK_MS              10000u
 #define HOLD_MS              60000u  /* after a write; a later commit may find the grant closed */
+#define FULL_HOLD_MS         3000u   /* the same in a full store */
 #define WRITER_IDLE_MS       600000u /* by then its pool has returned its grants */
 #define SNAPSHOT_IDLE_MS     60000u
 #define SNAPSHOT_CACHE_BYTES (32u << 20)
@@ -182,6 +183,8 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     struct relay_writer *w = t->relay->writers[put->partition];
 
     if (rc != 0) {
+        if (rc == DFS_ENOSPC) /* the grants may have needles whose commits have failed */
+            release_holds(w, loop_now_ms(t->relay->loop) + HOLD_MS - FULL_HOLD_MS);
         granted_id_release(&id);
         end_task(t, rc, BYTES_NONE);
         return;

@@ -2,6 +2,8 @@
  * a cursor is open, only keys up to its last one are written. */
 #include "gateway/fs/store/extents.h"
 
+#include "needle/check.h"
+
 /* ---- rows ---- */
 
 /* A cursor over the extents that end after `offset`. */
@@ -78,6 +80,7 @@ int fs_content_add_needle(struct fs_content *c, const Fs__Needle *needle, uint32
     const Fs__NeedleRow *row = FS_MESSAGE(NeedleRow, needle_row, .cookie = needle->cookie, .size = needle->size,
                                           .live_bytes = live_bytes, .born = map_born(c->txn->rows.map));
 
+    CHECK(live_bytes != 0 && live_bytes <= needle->size);
     c->node->row->needle_bytes += needle->size;
     return txn_put(&c->txn->rows, fs_needle_key(&k, content_number(c), &fid), &row->base);
 }
@@ -100,9 +103,11 @@ static int release_needle(struct fs_content *c, struct fid fid, uint32_t bytes)
     if (needle.row->live_bytes < bytes)
         return DFS_ECORRUPT;
     needle.row->live_bytes -= bytes;
+    t->dead_bytes += bytes;
     if (needle.row->live_bytes != 0)
         return txn_put(&t->rows, key, &needle.row->base);
     c->node->row->needle_bytes -= needle.row->size;
+    t->emptied_bytes += needle.row->size;
     map_retire(t->rows.map, &needle.fid, 1, needle.row->born);
     map_delete(t->rows.map, key);
     return 0;
@@ -117,6 +122,7 @@ static int cut(struct fs_content *c, const struct fs_extent *e, uint64_t start, 
     bool keeps_tail = e->end > end;
     int rc = 0;
 
+    CHECK(start < end && e->start < end);
     if (keeps_head)
         rc = put_part(c, e, e->start, start);
     if (rc == 0 && keeps_tail)

@@ -106,6 +106,17 @@ static int load_file(struct fs_txn *t, uint64_t id, struct fs_content *out)
     return S_ISREG(out->node->inode->mode) ? 0 : EINVAL;
 }
 
+/* A Move frees space.  Needles have taken theirs already, and writers that wait for room add few of them. */
+static bool may_use_reserve(const struct fs_txn *t, const struct batch *b)
+{
+    if (b->extent_count == 0)
+        return true;
+    for (size_t i = 0; i < b->extent_count; i++)
+        if (b->extents[i]->needle == 0)
+            return false;
+    return b->is_move || fs_space_is_expected(t);
+}
+
 /* Validates the batch, reads the file, and takes the needles from their grants. */
 static int begin_batch(struct fs_txn *t, uint64_t id, const struct batch *b, struct fs_content *out)
 {
@@ -124,7 +135,7 @@ static int begin_batch(struct fs_txn *t, uint64_t id, const struct batch *b, str
     rc = fs_both(load_file(t, id, out), rc);
     if (rc != 0)
         return rc;
-    return b->extent_count != 0 && map_is_full(t->rows.map) ? ENOSPC : 0;
+    return map_is_full(t->rows.map) && !may_use_reserve(t, b) ? ENOSPC : 0;
 }
 
 static const Fs__Needle *needle_of(const struct batch *b, const Fs__Extent *e)
@@ -158,12 +169,14 @@ static int set_attributes(struct fs_txn *t, struct fs_node *n, const Fs__Attribu
     return 0;
 }
 
-static Fs__Cleaning cleaning_of(const struct fs_node *n)
+/* A mount rewrites the whole file, and may need room for a second copy.  Without that, only the gateway cleans. */
+static Fs__Cleaning cleaning_of(const struct fs_txn *t, const struct fs_node *n)
 {
-    uint64_t dead_bytes = n->row->needle_bytes + n->row->inline_bytes - n->inode->live_bytes;
-    uint64_t waste = dead_bytes + n->row->new_extents * EXTENT_COST_BYTES;
+    uint64_t waste = fs_dead_bytes(n) + n->row->new_extents * EXTENT_COST_BYTES;
     uint64_t threshold = n->inode->live_bytes + FS_NEEDLE_BYTES;
 
+    if (t->holder->space.room_bytes < threshold)
+        return FS__CLEANING__NOT_DUE;
     if (waste > 2 * threshold)
         return FS__CLEANING__OVERDUE;
     return waste > threshold ? FS__CLEANING__DUE : FS__CLEANING__NOT_DUE;
@@ -186,6 +199,7 @@ int fs_serve_get_inode(struct fs_txn *t)
         return rc;
     if (get->extent_limit == 0 || !S_ISREG(n->inode->mode))
         return 0;
+    fs_cleaning_note_use(t, n);
     return fs_content_layout(t, n, get->offset, (uint32_t)min_u64(get->extent_limit, FS_LAYOUT_EXTENTS_MAX), &t->result.layout);
 }
 
@@ -229,8 +243,10 @@ int fs_serve_commit(struct fs_txn *t)
         return rc;
     if (exceeds_quota_in_trash(t, c.node->inode, earlier_bytes))
         return EDQUOT;
-    t->result.cleaning = cleaning_of(c.node);
-    return set_attributes(t, c.node, commit->attributes);
+    t->result.cleaning = cleaning_of(t, c.node);
+    rc = set_attributes(t, c.node, commit->attributes);
+    fs_cleaning_note_use(t, c.node);
+    return rc;
 }
 
 int fs_serve_move(struct fs_txn *t)
@@ -259,6 +275,7 @@ int fs_serve_move(struct fs_txn *t)
             live_bytes += moved_bytes;
     }
     if (rc == 0 && live_bytes != 0) {
+        t->dead_bytes += b.needles[0]->size - live_bytes;
         rc = fs_content_add_needle(&c, b.needles[0], live_bytes);
     } else if (rc == 0 && b.needle_count != 0) {
         struct fid unused = fs_needle_fid(b.needles[0]);
@@ -268,7 +285,7 @@ int fs_serve_move(struct fs_txn *t)
     if (move->ends_pass)
         c.node->row->new_extents = 0;
     fs_node_save(t, c.node);
-    t->result.cleaning = cleaning_of(c.node);
+    t->result.cleaning = cleaning_of(t, c.node);
     return rc;
 }
 

@@ -9,7 +9,7 @@
 
 int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
 {
-    *h = (struct fs_holder){.store = store, .index = index};
+    *h = (struct fs_holder){.store = store, .index = index, .space.room_bytes = UINT64_MAX};
     fs_hearing_init(&h->hearing);
     if (index == 0)
         return 0;
@@ -22,6 +22,7 @@ int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
 void fs_holder_release(struct fs_holder *h)
 {
     sweep_free(h->sweep);
+    fs_open_files_release(&h->open_files);
     fs_feed_release(&h->feed);
     fs_lock_queue_release(&h->lock_queue);
     fs_leases_release(&h->leases);
@@ -36,7 +37,9 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
     if (rc != 0)
         return rc;
     if (job == FS_JOB_GRANTS)
-        return grants_close_silent(&t->rows, step);
+        return grants_close_silent(&t->rows, step, fs_space_is_low(t) ? GRANT_SHORT_SILENCE_MS : SWEEP_SILENCE_MS);
+    if (job == FS_JOB_SPACE)
+        return fs_space_sweep(t, step);
     if (job == FS_JOB_CLIENTS)
         return fs_clients_sweep(t, step);
     t->rows.now_ms = sweep_trusted_time_ms(&store->clock, store->undo_days, "the trash and removed file systems");
@@ -72,7 +75,8 @@ int fs_holder_start(struct fs_holder *h, struct map *map)
         .jobs = {[FS_JOB_GRANTS] = "close silent grants",
                  [FS_JOB_GARBAGE] = "sweep the garbage queue",
                  [FS_JOB_CLIENTS] = "count the mounts",
-                 [FS_JOB_REMOVAL] = "delete the removed file system"},
+                 [FS_JOB_REMOVAL] = "delete the removed file system",
+                 [FS_JOB_SPACE] = "watch the free space"},
         .sums_bytes = sizeof(struct fs_report),
         .step = fs_holder_step,
         .completed = on_pass_completed,

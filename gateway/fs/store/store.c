@@ -83,6 +83,7 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_LIST_KEYS] = {.serve = fs_serve_list_keys, .scope = CLIENT},
     [FS__CALL__OP_REMOVE_KEY] = {.serve = fs_serve_remove_key, .scope = CLIENT},
     [FS__CALL__OP_UNDO] = {.serve = fs_serve_undo, .scope = CLIENT},
+    [FS__CALL__OP_PLAN_CLEANING] = {.serve = fs_serve_plan_cleaning, .scope = SYSTEM},
     [FS__CALL__OP_PURGE] = {.serve = fs_serve_purge, .scope = CLIENT},
 };
 
@@ -135,6 +136,7 @@ static void reject(struct fs_txn *t, int error)
     map_discard(t->rows.map);
     result.error = (uint32_t)error;
     result.lease_wait_ms = t->result.lease_wait_ms;
+    result.awaits_room = error == ENOSPC && map_is_full(t->rows.map) && fs_space_is_expected(t);
     result.conflict = t->result.conflict;
     result.entry = t->result.entry;
     result.file_system = t->result.file_system;
@@ -199,6 +201,7 @@ static int run_call(struct fs_txn *t)
         if (rc != 0)
             return rc;
     }
+    fs_open_files_note_call(t);
     if (t->key != NULL && t->result.layout != NULL)
         fs_key_prove_layout(t->key, t->result.layout);
     if (!t->holder->is_snapshot)

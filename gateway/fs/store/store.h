@@ -13,9 +13,13 @@ struct fs_store {
     struct loop *loop;
     double undo_days;                /* for which the trash and removed file systems are kept; at least an hour counts */
     _Atomic uint64_t reads, changes; /* the calls that have got a result; any thread may read them */
+    /* Called in a transaction, every second while PlanCleaning has work for that partition.  May be NULL. */
+    void (*clean)(void *arg, uint32_t partition, uint64_t file_system);
+    void *clean_arg;
 
     /* private */
     struct clock_guard clock;
+    uint64_t room_expected_until_ms; /* by clock_mono_ms() */
 };
 
 /* For partitions_options.service, with a `count` of PARTITIONS_MAX.  Its `arg` is the struct fs_store. */

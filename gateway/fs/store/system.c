@@ -7,7 +7,8 @@
 #include "gateway/fs/store/trash.h"
 #include "net/sys/clock.h"
 
-#define ROOT_MODE (S_IFDIR | 0755)
+#define LAST_RESORT_MS 10000u /* in a store that stays full so long, a removed file system goes before its time */
+#define ROOT_MODE      (S_IFDIR | 0755)
 
 /* The state of the file system that the call names.  FS_OCCUPIED. */
 static int find_state(struct fs_txn *t, Fs__State *out)
@@ -199,7 +200,7 @@ int fs_system_sweep(struct fs_txn *t, struct sweep_step *step)
     if (t->system == NULL || t->system->state != FS__STATE__REMOVED)
         return 0;
     uint64_t wait_ms = fs_trash_wait_ms(t, step, t->system->removed_ms);
-    if (wait_ms != 0) {
+    if (wait_ms != 0 && fs_space_full_ms(t) < LAST_RESORT_MS) {
         step->wait_ms = min_u64(wait_ms, clock_interval_ms(SWEEP_POLL_MS));
         return 0;
     }

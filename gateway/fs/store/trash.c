@@ -3,12 +3,14 @@
 #include "gateway/fs/store/trash.h"
 
 #include "gateway/fs/store/extents.h"
+#include "needle/check.h"
 #include "net/sys/clock.h"
 
 #define DAY_MS               86400000.0
-#define PAUSE_MS             1000u                /* the shortest between two passes, so that a steady flow is swept in batches */
-#define EARLY_BYTES_MAX      (UINT64_C(1) << 30)  /* in one pass on a full store; freed space shows only after a vacuum */
-#define EARLY_BYTES_MIN      (UINT64_C(64) << 10) /* that each entry counts as */
+#define PAUSE_MS             1000u        /* the shortest between two passes, so that a steady flow is swept in batches */
+#define EARLY_BYTES_MAX      (128u << 20) /* in one pass while space is low; freed space shows only after a vacuum */
+#define EARLY_BYTES_MIN      4096u        /* that each entry counts as */
+#define LAST_RESORT_MS       5000u        /* in a store that stays full so long, a small and recent trash goes too */
 /* On a full store, the rows that deletions add come out of the journal's reserve.  Beyond this size small files bypass the trash.
  */
 #define RESERVE_BYTES        (2u << 20)
@@ -28,8 +30,10 @@ static int delete_row(struct fs_txn *t, struct bytes key, struct bytes value)
 
         if (rc == DFS_ENOMEM)
             return rc;
-        if (rc == 0)
+        if (rc == 0) {
             map_retire(t->rows.map, &needle.fid, 1, needle.row->born);
+            fs_space_expect(t, needle.row->size);
+        }
     }
     if ((key.p[0] == FS_ROW_LOCKS || key.p[0] == FS_ROW_LOCK_INDEX) && key.n == FS_PAIR_KEY_BYTES) {
         enum fs_row_type other = key.p[0] == FS_ROW_LOCKS ? FS_ROW_LOCK_INDEX : FS_ROW_LOCKS;
@@ -44,8 +48,9 @@ int fs_rows_delete(struct fs_txn *t, struct bytes prefix, uint32_t *budget)
 {
     struct map_cursor *cursor;
     struct bytes key, value;
-    int rc = txn_scan(&t->rows, prefix, &cursor);
 
+    CHECK(prefix.n == ROW_HEAD_BYTES || t->system->state == FS__STATE__SWEEPING);
+    int rc = txn_scan(&t->rows, prefix, &cursor);
     while (rc == 0) {
         rc = map_next(cursor, &key, &value);
         if (rc != 0)
@@ -92,16 +97,30 @@ static int discard(struct fs_txn *t, uint64_t inode, uint64_t content, uint32_t 
 
 /* ---- entering and leaving the trash ---- */
 
-/* A directory never does, because the entries that it had could not be restored without it.  Nor does what an undo replaces. */
+/* A directory is not, because the entries that it had could not be restored without it. */
+static bool is_expendable(struct fs_txn *t, const struct fs_node *n)
+{
+    if (n->inode->live_bytes >= SMALL_FILE_BYTES || S_ISDIR(n->inode->mode))
+        return false;
+    if (n->inode->links != 0) /* it is only truncated */
+        return true;
+    int rc = fs_open_files_load(t);
+    if (rc != 0) {
+        (void)fs_txn_defer(t, rc);
+        return false;
+    }
+    return !fs_may_be_open(t, n->id);
+}
+
+/* What an undo replaces never does. */
 static bool bypasses_trash(struct fs_txn *t, const struct fs_node *n, size_t name_bytes, bool loses_data)
 {
-    bool is_expendable =
-        n->inode->live_bytes < SMALL_FILE_BYTES && !S_ISDIR(n->inode->mode) && !sweep_is_read(t->holder->sweep, n->id);
-    bool bypasses = map_is_full(t->rows.map) && t->holder->reserve_bytes + t->reserve_bytes >= RESERVE_BYTES &&
-                    t->call->op_case != FS__CALL__OP_UNDO && (!loses_data || is_expendable);
+    bool is_reserve_used = map_is_full(t->rows.map) && t->holder->reserve_bytes + t->reserve_bytes >= RESERVE_BYTES;
 
-    t->reserve_bytes += bypasses ? 0 : 2 * name_bytes + ENTRY_OVERHEAD_BYTES;
-    return bypasses;
+    if (is_reserve_used && t->call->op_case != FS__CALL__OP_UNDO && (!loses_data || is_expendable(t, n)))
+        return true;
+    t->reserve_bytes += 2 * name_bytes + ENTRY_OVERHEAD_BYTES;
+    return false;
 }
 
 static uint64_t time_of_deletion(const struct fs_txn *t)
@@ -179,6 +198,7 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
     struct fs_node *n;
     int rc;
 
+    CHECK(g->time_ms != 0);
     if (g->row->kind == FS__GARBAGE__KIND__CONTENT) {
         rc = fs_trash_take(t, g);
         if (rc != 0)
@@ -191,6 +211,7 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
     if (rc != 0)
         return rc;
     fs_node_remove(t, n);
+    t->purged_bytes += n->inode->live_bytes;
     rc = fs_trash_take(t, g);
     if (rc != 0)
         return rc;
@@ -204,40 +225,65 @@ static uint64_t retention_ms(const struct fs_txn *t)
     return max_u64((uint64_t)(t->holder->store->undo_days * DAY_MS), FS_TRASH_MIN_MS);
 }
 
-/* On a full store a new holder waits only a minute to hear which files are open, which suffices for the mounts that it reaches. */
 uint64_t fs_trash_wait_ms(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms)
 {
-    bool is_urgent = map_is_full(t->rows.map) && step->early_bytes < EARLY_BYTES_MAX;
-    uint64_t age_ms = t->rows.now_ms - min_u64(time_ms, t->rows.now_ms), kept_ms = is_urgent ? FS_TRASH_MIN_MS : retention_ms(t);
-    uint64_t skipped_ms = is_urgent ? clock_interval_ms(SWEEP_SILENCE_MS - SWEEP_POLL_MS) : 0;
+    uint64_t age_ms = t->rows.now_ms - min_u64(time_ms, t->rows.now_ms);
+    uint64_t kept_ms = retention_ms(t);
 
-    return max_u64(kept_ms - min_u64(age_ms, kept_ms), step->settles_in_ms - min_u64(skipped_ms, step->settles_in_ms));
+    return max_u64(kept_ms - min_u64(age_ms, kept_ms), step->settles_in_ms);
 }
 
-static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct fs_garbage *g, uint32_t *budget)
+static uint64_t trash_bytes_left(const struct fs_txn *t)
 {
-    uint64_t due_ms = g->time_ms + retention_ms(t), bytes = 0;
+    return t->counters->trash_bytes - min_u64(t->purged_bytes, t->counters->trash_bytes);
+}
+
+bool fs_trash_is_excessive(const struct fs_txn *t)
+{
+    uint64_t bytes = trash_bytes_left(t);
+
+    return t->system->quota_bytes != 0 && bytes / 2 > t->system->quota_bytes && bytes > t->holder->space.room_bytes;
+}
+
+/* Old trash and large trashes go first, so that the file system that fills the store does not cost the others their undo. */
+static bool must_make_room(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms)
+{
+    uint64_t margin_bytes = max_u64(t->holder->space.margin_bytes, FS_NEEDLE_BYTES);
+
+    if (fs_trash_is_excessive(t))
+        return true;
+    if (!fs_space_is_low(t) || step->early_bytes >= min_u64(margin_bytes, EARLY_BYTES_MAX))
+        return false;
+    return time_ms + FS_TRASH_MIN_MS <= t->rows.now_ms || trash_bytes_left(t) >= margin_bytes ||
+           fs_space_full_ms(t) >= LAST_RESORT_MS;
+}
+
+static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct fs_garbage *g, bool is_early, uint32_t *budget)
+{
+    uint64_t bytes = 0;
     struct fs_node *n;
     bool is_open = false;
 
     if (g->row->kind == FS__GARBAGE__KIND__CONTENT) {
-        bytes = g->row->truncated->inode->live_bytes;
+        bytes = g->row->truncated->needle_bytes;
     } else {
         int rc = fs_trash_load_inode(t, g, &n);
 
         if (rc < 0)
             return rc;
-        bytes = rc == 0 ? n->inode->live_bytes : 0;
-        is_open = rc == 0 && sweep_is_read(t->holder->sweep, n->id);
+        if (rc == 0) {
+            bytes = n->row->needle_bytes;
+            is_open = is_early ? fs_may_be_open(t, n->id) : sweep_is_read(t->holder->sweep, n->id);
+        }
     }
-    if (is_open)
+    if (is_open) {
         step->wait_ms = min_u64(step->wait_ms, clock_interval_ms(SWEEP_POLL_MS));
-    else if (due_ms > t->rows.now_ms)
+        return 0;
+    }
+    if (is_early)
         step->early_bytes += max_u64(bytes, EARLY_BYTES_MIN);
     else
-        step->overdue_ms = max_u64(step->overdue_ms, t->rows.now_ms - due_ms);
-    if (is_open)
-        return 0;
+        step->overdue_ms = max_u64(step->overdue_ms, t->rows.now_ms - g->time_ms - retention_ms(t));
     return fs_trash_purge(t, g, budget);
 }
 
@@ -256,8 +302,8 @@ static int sweep_entry(struct fs_txn *t, struct sweep_step *step, struct bytes k
         return fs_trash_take(t, &g);
     }
     uint64_t wait_ms = fs_trash_wait_ms(t, step, g.time_ms);
-    if (wait_ms == 0)
-        return sweep_trash(t, step, &g, budget);
+    if (wait_ms == 0 || must_make_room(t, step, g.time_ms))
+        return sweep_trash(t, step, &g, wait_ms != 0, budget);
     step->wait_ms = min_u64(max_u64(wait_ms, clock_interval_ms(PAUSE_MS)), clock_interval_ms(SWEEP_POLL_MS));
     return DFS_ENOTFOUND;
 }
@@ -272,7 +318,10 @@ int fs_trash_sweep(struct fs_txn *t, struct sweep_step *step)
 
     if (!fs_txn_has_system(t))
         return 0;
-    int rc = sweep_scan(t->rows.map, row_begin(&prefix, FS_ROW_GARBAGE), step, &cursor);
+    int rc = fs_open_files_load(t);
+    if (rc != 0)
+        return rc;
+    rc = sweep_scan(t->rows.map, row_begin(&prefix, FS_ROW_GARBAGE), step, &cursor);
     for (uint32_t visited = 0; rc == 0; visited++) {
         rc = map_next(cursor, &key, &value);
         if (rc != 0)

@@ -1,6 +1,7 @@
 /* Keeps the inodes and counters that a transaction has read, and writes those that it has changed. */
 #include "gateway/fs/store/txn.h"
 
+#include "needle/check.h"
 #include "net/sys/clock.h"
 
 #define REPORT_MS           2000u /* the report is brought up to date at most this often */
@@ -68,6 +69,7 @@ int fs_txn_save_system(struct fs_txn *t)
     struct row_key k;
 
     sweep_wake(t->holder->sweep, FS_JOB_CLIENTS, 0);
+    sweep_wake(t->holder->sweep, FS_JOB_SPACE, 0);
     return txn_put(&t->rows, row_begin(&k, FS_ROW_SYSTEM), &t->system->base);
 }
 
@@ -107,7 +109,8 @@ int fs_txn_respond_usage(struct fs_txn *t)
     usage->files = t->counters->files;
     usage->quota_bytes = t->system != NULL ? t->system->quota_bytes : 0;
     usage->quota_files = t->system != NULL ? t->system->quota_files : 0;
-    usage->is_full = map_is_full(t->rows.map);
+    usage->expects_room = fs_space_is_expected(t);
+    usage->is_full = map_is_full(t->rows.map) && !usage->expects_room;
     usage->room_bytes = t->holder->map != NULL ? journal_room_bytes(map_journal(t->holder->map)) : UINT64_MAX;
     return 0;
 }
@@ -234,6 +237,7 @@ void fs_node_change(struct fs_txn *t, struct fs_node *n)
 
 void fs_node_remove(struct fs_txn *t, struct fs_node *n)
 {
+    CHECK(!n->is_removed && n->inode->links == 0);
     n->is_removed = true;
     fs_node_change(t, n);
 }
@@ -353,6 +357,17 @@ static int recall_leases(struct fs_txn *t)
     return t->call->uses_leases ? FS_LEASED : DFS_ESTALE;
 }
 
+static void account_space(const struct fs_txn *t)
+{
+    struct fs_cleaning_plan *plan = &t->holder->cleaning;
+
+    plan->dead_bytes += t->dead_bytes;
+    plan->dead_bytes -= min_u64(plan->dead_bytes, t->emptied_bytes);
+    fs_space_expect(t, max_u64(t->dead_bytes, t->emptied_bytes));
+    if (t->counters != NULL && t->counters->trash_bytes > t->stored_counters.trash_bytes)
+        fs_space_expect(t, t->counters->trash_bytes - t->stored_counters.trash_bytes);
+}
+
 int fs_txn_finish(struct fs_txn *t, int rc)
 {
     if (t->has_missed)
@@ -368,6 +383,7 @@ int fs_txn_finish(struct fs_txn *t, int rc)
     for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed)
         if (!n->is_new && n->inode->version != n->stored_version) /* no mount has cached a new inode */
             fs_feed_add(&t->holder->feed, n->id, t->client, n->has_lost_name);
+    account_space(t);
     t->holder->reserve_bytes = map_is_full(t->rows.map) ? t->holder->reserve_bytes + t->reserve_bytes : 0;
     return 0;
 }

@@ -8,17 +8,20 @@
 
 #include <sys/stat.h>
 
+#include "gateway/fs/store/cleaning_plan.h"
 #include "gateway/fs/store/feed.h"
 #include "gateway/fs/store/leases.h"
 #include "gateway/fs/store/lock_queue.h"
+#include "gateway/fs/store/open_files.h"
 #include "gateway/fs/store/rows.h"
+#include "gateway/fs/store/space.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/service/readers.h"
 #include "gateway/service/sweep.h"
 #include "gateway/service/txn.h"
 #include "needle/err.h"
 
-enum fs_job { FS_JOB_GRANTS, FS_JOB_GARBAGE, FS_JOB_CLIENTS, FS_JOB_REMOVAL };
+enum fs_job { FS_JOB_GRANTS, FS_JOB_GARBAGE, FS_JOB_CLIENTS, FS_JOB_REMOVAL, FS_JOB_SPACE };
 
 /* When each client was heard last.  The times are those of clock_mono_ms(). */
 struct fs_hearing {
@@ -38,6 +41,9 @@ struct fs_holder {
     bool is_snapshot;
     struct map *map;
     struct sweep *sweep;
+    struct fs_space space;
+    struct fs_open_files open_files;
+    struct fs_cleaning_plan cleaning;
     struct fs_feed feed;
     struct fs_lock_queue lock_queue;
     struct fs_leases leases;
@@ -75,6 +81,10 @@ struct fs_txn {
     Fs__Counters *counters; /* after fs_txn_load_counters() */
     uint64_t client;        /* whose change this is, for the feed */
     uint64_t reserve_bytes; /* what this transaction adds to the holder's */
+    uint64_t dead_bytes;    /* of needles, that it has taken from their extents */
+    uint64_t emptied_bytes; /* the sizes of the needles that have lost their last extent in this way */
+    uint64_t purged_bytes;  /* of inodes in the trash, which the counters have until the end */
+    bool has_open_files;    /* after fs_open_files_load() */
     uint32_t node_count;
 
     /* private */

@@ -21,7 +21,7 @@ int grants_take(struct s3_txn *t, S3__Chunk *const *chunks, size_t count)
 
 int grants_step(struct s3_txn *t, struct sweep_step *step)
 {
-    return grants_close_silent(&t->rows, step);
+    return grants_close_silent(&t->rows, step, SWEEP_SILENCE_MS);
 }
 
 int s3_serve_open_grant(struct s3_txn *t, const S3__Call *call)

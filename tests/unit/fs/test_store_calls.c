@@ -330,6 +330,55 @@ static void shrinking_and_punching_work_in_steps_from_the_end(void **state)
     assert_true(length == 0 && r->inodes[0]->size == 6001);
 }
 
+/* Returns the bytes that the cleaner would be asked to rewrite now. */
+static uint64_t planned_bytes(void)
+{
+    const Fs__Result *r;
+    uint64_t bytes = 0;
+
+    rig_pass(FS_JOB_SPACE);
+    do {
+        r = rig_call(FS_CALL(PLAN_CLEANING, plan_cleaning, RIG_NEW(plan_cleaning)));
+        for (size_t i = 0; r->layout != NULL && i < r->layout->n_extents; i++)
+            bytes += r->layout->extents[i]->length;
+    } while (r->has_more);
+    return bytes;
+}
+
+static void the_cleaner_takes_fuller_needles_as_space_runs_out(void **state)
+{
+    const uint32_t eighth = FS_NEEDLE_BYTES / 8;
+
+    (void)state;
+    rig_write(file, 0, FS_NEEDLE_BYTES, 1, 0);
+    rig_write(file, FS_NEEDLE_BYTES, FS_NEEDLE_BYTES, 1, 0);
+    RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 2 * eighth, .length = 7 * eighth);
+    assert_int_equal(planned_bytes(), 0);
+    rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .newest_pin = UINT64_MAX};
+    assert_int_equal(planned_bytes(), 0);
+    rig.holder.space.newest_pin = 0;
+    assert_int_equal(planned_bytes(), 2 * eighth);
+    memory_map.is_full = true;
+    assert_int_equal(planned_bytes(), 0);
+    rig.now_ms += FS_FULL_GRACE_MS;
+    assert_int_equal(planned_bytes(), 2 * eighth);
+    rig.now_ms += FS_FULL_GRACE_MS;
+    assert_int_equal(planned_bytes(), 9 * eighth);
+}
+
+static void a_fragmented_file_is_rewritten_when_it_is_quiet(void **state)
+{
+    (void)state;
+    rig_write(file, 0, 100, 300, 100);
+    rig.now_ms += FS_QUIET_MS - 1;
+    rig_write(file, 1 << 20, 1, 1, 0);
+    rig.now_ms += FS_QUIET_MS - 1;
+    assert_int_equal(planned_bytes(), 0);
+    rig.now_ms++;
+    assert_int_equal(planned_bytes(), 30000);
+    assert_int_equal(planned_bytes(), 0);
+}
+
 static void a_full_store_accepts_only_what_frees_space_or_is_needed(void **state)
 {
     Fs__Lock *lock = FS_MESSAGE(Lock, lock, .type = FS__LOCK_TYPE__SHARED);
@@ -337,6 +386,11 @@ static void a_full_store_accepts_only_what_frees_space_or_is_needed(void **state
     (void)state;
     assert_int_equal(rig_write(file, 0, 100, 1, 0)->error, 0);
     memory_map.is_full = true;
+    rig_pass(FS_JOB_SPACE);
+    assert_true(rig_create(FS_ROOT_ID, "new", S_IFDIR)->awaits_room);
+    assert_true(rig_write(file, 0, 1, 1, 0)->usage->expects_room);
+    rig.now_ms += FS_FULL_GRACE_MS;
+    assert_false(rig_create(FS_ROOT_ID, "new", S_IFDIR)->awaits_room);
     assert_int_equal(rig_write(file, 0, 1, 1, 0)->error, ENOSPC);
     assert_int_equal(rig_create(FS_ROOT_ID, "new", S_IFDIR)->error, ENOSPC);
     assert_int_equal(rig_create(FS_ROOT_ID, "file", S_IFDIR)->error, EEXIST);
@@ -399,6 +453,8 @@ int main(void)
         TEST(a_move_of_one_layout_fits_and_a_larger_one_replaces_less),
         TEST(cleaning_is_due_by_dead_bytes_and_new_extents),
         TEST(shrinking_and_punching_work_in_steps_from_the_end),
+        TEST(the_cleaner_takes_fuller_needles_as_space_runs_out),
+        TEST(a_fragmented_file_is_rewritten_when_it_is_quiet),
         TEST(a_full_store_accepts_only_what_frees_space_or_is_needed),
         TEST(a_snapshot_serves_reads_without_a_holder),
     };

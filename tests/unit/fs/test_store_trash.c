@@ -109,23 +109,68 @@ static void an_open_file_is_neither_swept_nor_purged(void **state)
     loop_free(rig.store.loop);
 }
 
-static void a_full_store_gives_up_its_trash_after_an_hour(void **state)
+/* Answers the holder's census with no open file.  The answer arrives twice. */
+static void report_nothing(void)
 {
-    uint64_t id = make_file(FS_ROOT_ID, "file", 1);
+    rig_pass(FS_JOB_SPACE);
+    uint64_t census = RIG_CALL(POLL, Poll, poll, .census = 0)->census;
+    RIG_CALL(POLL, Poll, poll, .census = census);
+    RIG_CALL(POLL, Poll, poll, .census = census);
+}
 
+static size_t trash_after_sweep(void)
+{
+    rig_sweep();
+    return rig_count(rig_rows(FS_ROW_GARBAGE));
+}
+
+static void a_full_store_gives_up_the_trash_that_cannot_be_open(void **state)
+{
     (void)state;
+    report_nothing();
+    make_file(FS_ROOT_ID, "file", 1);
     remove_name(FS_ROOT_ID, "file", false);
     memory_map.is_full = true;
-    rig.now_ms += RIG_HOUR_MS - 1;
-    rig_sweep();
-    assert_non_null(rig_inode(id));
-    rig.now_ms++;
-    struct rig_step of_new_holder = {FS_JOB_GARBAGE, .before = {.limit = 512, .settles_in_ms = SWEEP_SILENCE_MS - 59000}};
-    assert_int_equal(memory_map_run(rig_run_step, &of_new_holder), 0);
-    assert_non_null(rig_inode(id));
-    of_new_holder.before.settles_in_ms -= 1000;
-    assert_int_equal(memory_map_run(rig_run_step, &of_new_holder), 0);
-    assert_null(rig_inode(id));
+    rig.now_ms += RIG_HOUR_MS;
+    assert_int_equal(trash_after_sweep(), 1);
+    rig_take_over();
+    assert_int_equal(trash_after_sweep(), 1);
+    report_nothing();
+    assert_int_equal(trash_after_sweep(), 1);
+    report_nothing();
+    assert_int_equal(trash_after_sweep(), 0);
+}
+
+static void a_trash_is_trimmed_to_the_room_or_twice_the_quota(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 6; i++) {
+        make_file(FS_ROOT_ID, "file", 100);
+        remove_name(FS_ROOT_ID, "file", false);
+    }
+    report_nothing();
+    report_nothing();
+    rig.holder.space.room_bytes = 400;
+    assert_int_equal(trash_after_sweep(), 6);
+    RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_bytes = true, .bytes = 100);
+    assert_int_equal(trash_after_sweep(), 4);
+    rig.holder.space.room_bytes = 1;
+    assert_int_equal(trash_after_sweep(), 2);
+}
+
+static void a_small_and_recent_trash_goes_last(void **state)
+{
+    uint64_t id = make_file(FS_ROOT_ID, "file", FS_NEEDLE_BYTES);
+
+    (void)state;
+    rewrite(id, 1);
+    rewrite(id, 2);
+    assert_int_equal(trash_after_sweep(), 2);
+    memory_map.is_full = true;
+    rig_pass(FS_JOB_SPACE);
+    assert_int_equal(trash_after_sweep(), 1);
+    rig.now_ms += FS_FULL_GRACE_MS / 2;
+    assert_int_equal(trash_after_sweep(), 0);
 }
 
 static void deletions_do_not_fill_the_reserve_of_a_full_store(void **state)
@@ -135,6 +180,9 @@ static void deletions_do_not_fill_the_reserve_of_a_full_store(void **state)
 
     (void)state;
     RIG_CALL(LINK, Link, link, .inode = large, .directory = FS_ROOT_ID, .name = rig_text("link"));
+    uint64_t opened = make_file(FS_ROOT_ID, "opened", 1);
+    report_nothing();
+    report_nothing();
     memory_map.is_full = true;
     rig.holder.reserve_bytes = (2u << 20) - 1;
     remove_name(FS_ROOT_ID, "early", false);
@@ -144,6 +192,9 @@ static void deletions_do_not_fill_the_reserve_of_a_full_store(void **state)
     remove_name(FS_ROOT_ID, "large", false);
     assert_int_equal(RIG_CALL(RESIZE, Resize, resize, .inode = truncated)->error, 0);
     assert_true(rig_inode(early) != NULL && rig_inode(small) == NULL && rig_inode(large) != NULL && memory_map.retired_count == 2);
+    rig_inode(opened);
+    remove_name(FS_ROOT_ID, "opened", false);
+    assert_non_null(rig_inode(opened));
 }
 
 /* ---- undo and purge ---- */
@@ -521,7 +572,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(trash_stays_for_its_time_and_goes_in_steps),
         TEST(an_open_file_is_neither_swept_nor_purged),
-        TEST(a_full_store_gives_up_its_trash_after_an_hour),
+        TEST(a_full_store_gives_up_the_trash_that_cannot_be_open),
+        TEST(a_trash_is_trimmed_to_the_room_or_twice_the_quota),
+        TEST(a_small_and_recent_trash_goes_last),
         TEST(deletions_do_not_fill_the_reserve_of_a_full_store),
         TEST(undo_without_a_time_reverts_the_last_loss_of_one_path),
         TEST(undo_keeps_to_its_path_and_time_and_uses_a_new_directory),

@@ -19,8 +19,10 @@ static inline bool needle_write_is_replica(const struct needle_write *w)
 /* Repair may use the reserve too, or a replica that missed a write to it could never be in sync again. */
 static inline bool needle_write_uses_reserve(const struct needle_write *w)
 {
+    enum collection_role role = volume_role(w->volume);
+
     return w->reserve.kind == CLAIM_CODED ||
-           ((w->reserve.kind != CLAIM_NONE || w->merged != NULL) && collection_holds_journals(volume_role(w->volume)));
+           ((w->reserve.kind != CLAIM_NONE || w->merged != NULL) && (collection_holds_journals(role) || role == COLLECTION_FS));
 }
 /* Reads what is needed of the old record at `value`: its cookie, checksum and time.  cached: DFS_EAGAIN rather than
  * wait for the disk.  DFS_ECORRUPT when another record (or none) stands there. */

@@ -77,6 +77,8 @@ static enum reserve_level level_of(enum collection_role role, uint64_t bytes, st
         return RESERVE_CODED;
     if (role == COLLECTION_USER)
         return RESERVE_BLOB;
+    if (claim.kind != CLAIM_NONE && role == COLLECTION_FS) /* cleaning and repair, which leave the rest to the journals */
+        return RESERVE_LARGE;
     if (claim.kind == CLAIM_NONE || !collection_holds_journals(role))
         return RESERVE_NONE;
     if (bytes <= SMALL_WRITE_BYTES)

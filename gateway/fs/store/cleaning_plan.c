@@ -1,0 +1,324 @@
+/* Each PlanCleaning takes one bounded step, and moves its position only if all its reads have succeeded. */
+#include "gateway/fs/store/cleaning_plan.h"
+
+#include "gateway/fs/store/extents.h"
+#include "net/sys/clock.h"
+
+#define STEP_ROWS     1024u
+#define USUAL_DIVISOR 2u
+#define SHORT_DIVISOR 3u     /* while a second copy of the file system would not fit */
+#define DIVISOR_MAX   32u    /* in a store that stays full; freeing a byte then costs 31 writes */
+#define ESCALATION_MS 2000u  /* for which a pass must have left the store full, before the next takes fuller needles */
+#define REPEAT_MS     60000u /* between passes while space is low, in case the cleaner has failed */
+#define GROUP_DIVISOR 8u /* a group's live bytes are stored twice for a while, so they get this part of the room or the margin */
+
+#define FRAGMENTS_MIN      256u
+#define FRAGMENT_BYTES     (32u << 10) /* a file is fragmented if it has got a new extent for each so many bytes */
+#define SMALL_EXTENT_BYTES (512u << 10)
+
+uint64_t fs_dead_bytes(const struct fs_node *n)
+{
+    return n->row->needle_bytes + n->row->inline_bytes - n->inode->live_bytes;
+}
+
+/* Makes the result of the chosen extents, as far as they fit in a needle.  The layout then ends where the next step begins. */
+static int respond(struct fs_txn *t, const struct fs_node *n, Fs__Layout *layout, const bool *is_chosen)
+{
+    uint32_t bytes = 0;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < layout->n_extents; i++) {
+        Fs__Extent *e = layout->extents[i];
+
+        if (!is_chosen[i])
+            continue;
+        bytes += e->length;
+        if (bytes > FS_NEEDLE_BYTES) {
+            layout->end = e->offset;
+            break;
+        }
+        layout->extents[kept++] = e;
+    }
+    layout->n_extents = kept;
+    t->result.layout = layout;
+    return fs_node_respond(t, n);
+}
+
+/* ---- dead bytes ---- */
+
+static bool is_victim(const struct fs_cleaning_pass *p, const Fs__NeedleRow *row)
+{
+    uint32_t dead_bytes = row->size - row->live_bytes;
+
+    return row->born > p->pin && dead_bytes >= FS_BLOCK_BYTES && dead_bytes >= row->size / p->divisor;
+}
+
+static bool precedes(const struct fid *a, const struct fid *b)
+{
+    return a->volume_id != b->volume_id ? a->volume_id < b->volume_id : a->key < b->key;
+}
+
+/* A file in the trash is not worth copying, unless it is still in use. */
+static int find_file(struct fs_txn *t, struct fs_cleaning_pass *p)
+{
+    struct row_key from, prefix, to;
+    struct map_cursor *cursor;
+    struct bytes key, value;
+
+    row_of_number(&from, FS_ROW_INODE, p->inode);
+    int rc = map_scan(t->rows.map, row_add_byte(&from, 0), row_after(&to, row_begin(&prefix, FS_ROW_INODE)), &cursor);
+    for (uint32_t visited = 0; rc == 0 && visited < STEP_ROWS && fs_txn_has_room(t); visited++) {
+        struct fs_node n = {0};
+
+        rc = map_next(cursor, &key, &value);
+        if (rc != 0)
+            break;
+        if (key.n != ROW_HEAD_BYTES)
+            return DFS_ECORRUPT;
+        p->inode = be64_get(key.p + 1);
+        if (fs_inode_decode(&t->arena, value, &n.row) != 0)
+            continue;
+        n.inode = n.row->inode;
+        if (fs_dead_bytes(&n) >= FS_BLOCK_BYTES && (n.inode->links != 0 || fs_may_be_open(t, p->inode))) {
+            p->phase = FS_PASS_AT_NEEDLES;
+            p->last = (struct fid){0};
+            return 0;
+        }
+    }
+    return rc;
+}
+
+/* DFS_ENOTFOUND: the file has no further victim. */
+static int find_group(struct fs_txn *t, struct fs_cleaning_pass *p, const struct fs_node *n)
+{
+    const struct fs_space *space = &t->holder->space;
+    uint64_t limit_bytes = max_u64(max_u64(space->room_bytes, space->margin_bytes) / GROUP_DIVISOR, FS_NEEDLE_BYTES);
+    uint64_t live_bytes = 0;
+    struct row_key from, prefix, to;
+    struct map_cursor *cursor;
+    struct bytes key, value;
+    struct fs_needle needle;
+
+    p->after = p->last;
+    fs_needle_key(&from, n->row->content, &p->after);
+    row_after(&to, row_of_number(&prefix, FS_ROW_NEEDLE, n->row->content));
+    int rc = map_scan(t->rows.map, row_add_byte(&from, 0), bytes_of(to.p, to.n), &cursor);
+    for (uint32_t visited = 0; rc == 0 && visited < 8 * STEP_ROWS && live_bytes < limit_bytes; visited++) {
+        rc = map_next(cursor, &key, &value);
+        if (rc == 0)
+            rc = fs_needle_decode(&t->arena, key, value, &needle);
+        if (rc != 0)
+            break;
+        p->last = needle.fid;
+        if (is_victim(p, needle.row))
+            live_bytes += needle.row->live_bytes;
+    }
+    if (live_bytes == 0 || (rc != 0 && rc != DFS_ENOTFOUND))
+        return rc;
+    p->phase = FS_PASS_AT_EXTENTS;
+    p->offset = 0;
+    return 0;
+}
+
+static int judge_needle(struct fs_txn *t, const struct fs_cleaning_pass *p, uint64_t content, struct fid fid, bool *is_chosen)
+{
+    struct row_key k;
+    struct fs_needle needle;
+    struct bytes value;
+
+    if (!precedes(&p->after, &fid) || precedes(&p->last, &fid))
+        return 0;
+    struct bytes key = fs_needle_key(&k, content, &fid);
+    int rc = map_get(t->rows.map, key, &value);
+    if (rc == 0)
+        rc = fs_needle_decode(&t->arena, key, value, &needle);
+    if (rc == 0)
+        *is_chosen = is_victim(p, needle.row);
+    return rc;
+}
+
+static int find_extents(struct fs_txn *t, struct fs_cleaning_pass *p, const struct fs_node *n)
+{
+    bool is_needle_chosen[1 + FS_LAYOUT_EXTENTS_MAX] = {false}; /* by Extent.needle */
+    bool is_chosen[FS_LAYOUT_EXTENTS_MAX] = {false};
+    Fs__Layout *layout;
+    int rc = fs_content_layout(t, n, p->offset, FS_LAYOUT_EXTENTS_MAX, &layout);
+
+    for (size_t i = 0; rc == 0 && i < layout->n_needles; i++)
+        rc = judge_needle(t, p, n->row->content, fs_needle_fid(layout->needles[i]), &is_needle_chosen[1 + i]);
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < layout->n_extents; i++)
+        is_chosen[i] = is_needle_chosen[layout->extents[i]->needle];
+    rc = respond(t, n, layout, is_chosen);
+    p->offset = layout->end;
+    if (p->offset >= n->inode->size)
+        p->phase = FS_PASS_AT_NEEDLES;
+    return rc;
+}
+
+/* Damaged rows must not stop the cleaning of other files.  `dfs fs check` reports them. */
+static bool has_ended(int rc)
+{
+    return rc == DFS_ENOTFOUND || rc == ESTALE || rc == DFS_ECORRUPT;
+}
+
+static int step_in_file(struct fs_txn *t, struct fs_cleaning_pass *p)
+{
+    struct fs_node *n;
+    int rc = fs_node_load(t, p->inode, &n);
+
+    if (rc == 0 && p->phase == FS_PASS_AT_NEEDLES)
+        rc = find_group(t, p, n);
+    if (rc == 0 && p->phase == FS_PASS_AT_EXTENTS)
+        rc = find_extents(t, p, n);
+    if (!has_ended(rc))
+        return rc;
+    p->phase = FS_PASS_AT_INODES;
+    return 0;
+}
+
+static int step_pass(struct fs_txn *t, struct fs_cleaning_pass *p)
+{
+    if (p->phase != FS_PASS_AT_INODES)
+        return step_in_file(t, p);
+    int rc = fs_open_files_load(t);
+    if (rc == 0)
+        rc = find_file(t, p);
+    if (!has_ended(rc))
+        return rc;
+    p->phase = FS_PASS_IDLE;
+    p->ended_ms = clock_mono_ms();
+    return 0;
+}
+
+/* Copying a needle that a pin keeps frees nothing yet.  With ample space that is accepted, or a mirror would stop all cleaning. */
+static void begin_pass_if_due(struct fs_txn *t, struct fs_cleaning_plan *plan)
+{
+    const struct fs_space *space = &t->holder->space;
+    const struct fs_cleaning_pass *last = &plan->pass;
+    uint64_t idle_ms = clock_mono_ms() - last->ended_ms;
+    uint64_t full_ms = fs_space_full_ms(t);
+    struct fs_cleaning_pass next = {.phase = FS_PASS_AT_INODES, .divisor = USUAL_DIVISOR};
+    bool is_due = plan->dead_bytes > min_u64(t->counters->bytes, space->room_bytes / 2) + FS_NEEDLE_BYTES;
+
+    if (fs_space_is_low(t) || space->room_bytes < t->counters->bytes) {
+        next.divisor = SHORT_DIVISOR;
+        next.pin = space->newest_pin;
+    }
+    if (full_ms >= ESCALATION_MS && idle_ms < ESCALATION_MS)
+        return;
+    if (full_ms >= ESCALATION_MS)
+        next.divisor = (uint32_t)min_u64(max_u64(2 * (uint64_t)last->divisor, SHORT_DIVISOR), DIVISOR_MAX);
+    if (fs_space_is_low(t))
+        is_due |= next.divisor > last->divisor || next.pin < last->pin || idle_ms >= REPEAT_MS;
+    if (!is_due)
+        return;
+    plan->pass = next;
+    plan->dead_bytes = 0;
+}
+
+/* ---- fragmented files ---- */
+
+static bool should_defragment(const struct fs_txn *t, const struct fs_node *n)
+{
+    uint64_t live_bytes = n->inode->live_bytes;
+
+    if (n->row->new_extents < max_u64(FRAGMENTS_MIN, live_bytes / FRAGMENT_BYTES) || n->inode->links == 0)
+        return false;
+    return !fs_space_is_low(t) && t->holder->space.room_bytes / 2 > live_bytes;
+}
+
+void fs_cleaning_note_use(struct fs_txn *t, const struct fs_node *n)
+{
+    struct fs_fragmented_file *files = t->holder->cleaning.fragmented;
+    struct fs_fragmented_file *slot = NULL;
+
+    if (t->holder->is_snapshot || !should_defragment(t, n))
+        return;
+    for (uint32_t i = 0; i < FS_FRAGMENTED_MAX; i++)
+        if (files[i].inode == n->id || (files[i].inode == 0 && slot == NULL))
+            slot = &files[i];
+    if (slot == NULL || slot->version == n->inode->version)
+        return;
+    slot->inode = n->id;
+    slot->version = n->inode->version;
+    slot->changed_ms = clock_mono_ms();
+}
+
+static struct fs_fragmented_file *find_quiet_file(struct fs_cleaning_plan *plan)
+{
+    for (struct fs_fragmented_file *f = plan->fragmented; f < plan->fragmented + FS_FRAGMENTED_MAX; f++)
+        if (f->inode != 0 && clock_mono_ms() - f->changed_ms >= FS_QUIET_MS)
+            return f;
+    return NULL;
+}
+
+static bool should_join(const Fs__Extent *a, const Fs__Extent *b)
+{
+    return a->needle != 0 && b->needle != 0 && a->offset + a->length == b->offset &&
+           max_u64(a->length, b->length) < SMALL_EXTENT_BYTES;
+}
+
+/* DFS_ENOTFOUND: there is no further step. */
+static int step_defragmenting(struct fs_txn *t, struct fs_fragmented_file *f)
+{
+    bool is_chosen[FS_LAYOUT_EXTENTS_MAX] = {false};
+    Fs__Layout *layout;
+    struct fs_node *n;
+    int rc = fs_node_load(t, f->inode, &n);
+
+    if (rc != 0)
+        return rc;
+    if (n->inode->links == 0 || fs_space_is_low(t))
+        return DFS_ENOTFOUND;
+    rc = fs_content_layout(t, n, f->offset, FS_LAYOUT_EXTENTS_MAX, &layout);
+    if (rc != 0)
+        return rc;
+    for (size_t i = 1; i < layout->n_extents; i++) {
+        if (should_join(layout->extents[i - 1], layout->extents[i])) {
+            is_chosen[i - 1] = true;
+            is_chosen[i] = true;
+        }
+    }
+    rc = respond(t, n, layout, is_chosen);
+    if (rc != 0)
+        return rc;
+    f->offset = layout->end;
+    t->result.ends_pass = f->offset >= n->inode->size;
+    return t->result.ends_pass ? DFS_ENOTFOUND : 0;
+}
+
+/* ---- the plan ---- */
+
+bool fs_cleaning_has_work(struct fs_txn *t)
+{
+    struct fs_cleaning_plan *plan = &t->holder->cleaning;
+
+    if (plan->pass.phase == FS_PASS_IDLE)
+        begin_pass_if_due(t, plan);
+    return plan->pass.phase != FS_PASS_IDLE || find_quiet_file(plan) != NULL;
+}
+
+int fs_serve_plan_cleaning(struct fs_txn *t)
+{
+    struct fs_cleaning_plan *plan = &t->holder->cleaning;
+    struct fs_fragmented_file *file = find_quiet_file(plan);
+    struct fs_cleaning_pass pass = plan->pass;
+    int rc;
+
+    t->result.has_more = file != NULL || pass.phase != FS_PASS_IDLE;
+    if (!t->result.has_more)
+        return 0;
+    if (file == NULL) {
+        rc = step_pass(t, &pass);
+        if (rc == 0)
+            plan->pass = pass;
+        return rc;
+    }
+    rc = step_defragmenting(t, file);
+    if (!has_ended(rc))
+        return rc;
+    *file = (struct fs_fragmented_file){0};
+    return 0;
+}

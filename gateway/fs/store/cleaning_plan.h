@@ -1,0 +1,49 @@
+/* Chooses the extents that the gateway's cleaner rewrites: those that keep needles with many dead bytes, and the small ones of a
+ * fragmented file.  All of its state is in memory, and only steers; a Move is safe whatever was chosen. */
+#ifndef DFS_GATEWAY_FS_STORE_CLEANING_PLAN_H
+#define DFS_GATEWAY_FS_STORE_CLEANING_PLAN_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "needle/fid.h"
+
+#define FS_FRAGMENTED_MAX 64u   /* files that wait to be defragmented */
+#define FS_QUIET_MS       3000u /* for which such a file must not change */
+
+struct fs_node;
+struct fs_txn;
+
+/* A pass over all files.  It takes the needles of a file in groups, and goes through the extents once for each group. */
+struct fs_cleaning_pass {
+    enum { FS_PASS_IDLE, FS_PASS_AT_INODES, FS_PASS_AT_NEEDLES, FS_PASS_AT_EXTENTS } phase;
+    uint32_t divisor; /* it empties the needles of which at least one part in so many is dead */
+    uint64_t pin;     /* except those that were born up to this checkpoint */
+    uint64_t inode, offset;
+    struct fid after, last; /* the group, in the order of the rows */
+    uint64_t ended_ms;      /* 0: there has been none */
+};
+
+struct fs_fragmented_file {
+    uint64_t inode; /* 0: the slot is free */
+    uint64_t version, changed_ms;
+    uint64_t offset; /* up to which it is done */
+};
+
+/* Zeroed, it has no work. */
+struct fs_cleaning_plan {
+    uint64_t dead_bytes; /* in needles that still exist, added since the last pass began */
+    struct fs_cleaning_pass pass;
+    struct fs_fragmented_file fragmented[FS_FRAGMENTED_MAX];
+};
+
+/* The bytes of a file's needles that no extent names. */
+uint64_t fs_dead_bytes(const struct fs_node *n);
+/* Queues a file that has been written or read, if it is fragmented. */
+void fs_cleaning_note_use(struct fs_txn *t, const struct fs_node *n);
+/* Begins a pass if one is due, and returns whether PlanCleaning has something to do.  The counters are loaded. */
+bool fs_cleaning_has_work(struct fs_txn *t);
+/* The call of net/pb/fs.proto. */
+int fs_serve_plan_cleaning(struct fs_txn *t);
+
+#endif

@@ -1,0 +1,31 @@
+/* What a holder knows about the store's free space, and whether writers should wait for more. */
+#ifndef DFS_GATEWAY_FS_STORE_SPACE_H
+#define DFS_GATEWAY_FS_STORE_SPACE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Writers wait at least this long in a store that has become full, because other holders may be freeing space. */
+#define FS_FULL_GRACE_MS 20000u
+
+struct fs_txn;
+struct sweep_step;
+
+/* As of the last fs_space_sweep().  The times are those of clock_mono_ms(). */
+struct fs_space {
+    uint64_t room_bytes, margin_bytes, newest_pin; /* of the journal */
+    uint64_t full_since_ms;                        /* 0: the store is not full */
+};
+
+/* Whether the store is full, or nearly so. */
+bool fs_space_is_low(const struct fs_txn *t);
+/* For how long the store has been full; 0 if it is not. */
+uint64_t fs_space_full_ms(const struct fs_txn *t);
+/* Whether a change for which there is no room should be repeated, and not fail. */
+bool fs_space_is_expected(const struct fs_txn *t);
+/* Notes that the transaction has brought so many bytes closer to their deletion. */
+void fs_space_expect(const struct fs_txn *t, uint64_t bytes);
+/* A job of the sweep: reads the free space, and wakes the work that frees some. */
+int fs_space_sweep(struct fs_txn *t, struct sweep_step *step);
+
+#endif

@@ -1,0 +1,96 @@
+#!/usr/bin/env python3
+"""A read fetches little more than it needs, in few requests, and never a damaged block.  Needs root and FUSE."""
+import os
+import pathlib
+import random
+import re
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import dat
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import metric
+from kit.fs.mounts import Mount, isolate, opened
+from kit.fs.servers import FsCluster, FsServer
+from kit.system import temp_dir
+from kit.wait import eventually
+
+o = arguments(__doc__)
+checks = Checks()
+isolate(checks)
+rng = random.Random(seed_of('read_costs'))
+
+MIB, BLOCK = 1 << 20, 4096
+
+
+def create_home(store, has_key, data):
+    """Creates the file system with the file `f`, and returns the options of its mounts."""
+    key = '-keyFile=' + os.path.join(temp_dir(), 'key')
+    store.must('key', 'new', store.create('home'), key)
+    with Mount(store, 'home') as m:
+        (m / 'f').write_bytes(data)
+    return [key] if has_key else []
+
+
+def requests_to(server):
+    return metric(server.volume, 'SeaweedFS_volumeServer_request_total', {'type': 'GET'}) or 0
+
+
+def bytes_read_by(process):
+    return int(re.search(r'rchar: (\d+)', pathlib.Path(f'/proc/{process.pid}/io').read_text())[1])
+
+
+def a_small_read_takes_only_its_blocks(c, has_key):
+    data = rng.randbytes(16 * MIB)
+    with FsServer(o.dfs, ['-volume.writeCache=off']).up() as server:
+        with Mount(server, 'home', create_home(server, has_key, data)) as m, opened(m / 'f', os.O_RDONLY | os.O_DIRECT) as fd:
+            before = bytes_read_by(server)
+            for at in range(MIB, len(data), 4 * MIB):
+                c.ok(f'the block at {at}', os.pread(fd, BLOCK, at) == data[at:at + BLOCK])
+            taken = bytes_read_by(server) - before
+            c.ok('the server has read no whole needle', taken < MIB, taken)
+
+
+def a_damaged_block_is_read_from_another_replica(c, has_key):
+    """Each needle is intact on one node only, and not all on the same."""
+    data = rng.randbytes(24 * MIB)
+    with FsCluster(o.dfs).up() as s:
+        options = create_home(s, has_key, data)
+        for number, node in enumerate(s.nodes):
+            needles = [(path, r) for path in node.dats().values() if path.name.startswith('fs_') for r in dat.records(path)]
+            needles.sort(key=lambda needle: needle[1].key)
+            c.ok(f'{node} has the needles', len(needles) >= 6, needles)
+            for i, (path, record) in enumerate(needles):
+                if i % 3 != number:
+                    dat.flip_bit(path, record)
+        with Mount(s, 'home', options) as m:
+            c.ok('the file', (m / 'f').read_bytes() == data)
+
+
+def random_writes_do_not_slow_later_reads(c, has_key):
+    data = bytearray(rng.randbytes(8 * MIB))
+    with FsServer(o.dfs).up() as server:
+        options = create_home(server, has_key, data)
+
+        def requests_of_a_read(source):
+            with Mount(server, source, options) as m:
+                before = requests_to(server)
+                assert (m / 'f').read_bytes() == data
+                return requests_to(server) - before
+        whole = requests_of_a_read('home')
+        with Mount(server, 'home', options) as m, opened(m / 'f') as fd:
+            for i in range(600):
+                at = rng.randrange(len(data) // BLOCK) * BLOCK
+                data[at:at + BLOCK] = rng.randbytes(BLOCK)
+                os.pwrite(fd, data[at:at + BLOCK], at)
+                if i % 64 == 0:
+                    os.fsync(fd)
+        server.must('snapshot', 'home@fragmented')
+        fragmented = requests_of_a_read('home@fragmented')
+        c.ok('about 900 extents share their requests', 0 < fragmented < 450, fragmented)
+        c.ok('the gateway defragments the file', eventually(lambda: requests_of_a_read('home') <= 2 * whole), whole)
+
+
+CASES = [a_small_read_takes_only_its_blocks, a_damaged_block_is_read_from_another_replica, random_writes_do_not_slow_later_reads]
+run_cases(checks, [(case, has_key) for case in CASES for has_key in (False, True)])
+checks.done()
