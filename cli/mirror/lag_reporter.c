@@ -119,7 +119,8 @@ static void do_nothing(struct http_req *req)
 
 static int listen_for_metrics(struct lag_reporter *r, const char *ip, uint32_t port)
 {
-    static const struct http_handler handler = {serve_metrics, skip_body, do_nothing, do_nothing};
+    static const struct http_handler handler = {
+        .on_request = serve_metrics, .on_body = skip_body, .on_end = do_nothing, .on_close = do_nothing};
     static struct http_server *server;
     struct http_server_options h;
     int rc = loop_new("metrics", &r->loop);
@@ -136,17 +137,23 @@ static int listen_for_metrics(struct lag_reporter *r, const char *ip, uint32_t p
     h.handler = &handler;
     h.arg = r;
     rc = http_server_new(&h, &server);
-    return rc == 0 ? loop_start(r->loop) : rc;
+    if (rc != 0)
+        return rc;
+    return loop_start(r->loop);
 }
 
 int lag_reporter_start(struct lag_reporter *r, const char *ip, uint32_t port)
 {
     pthread_t thread;
-    int rc = port != 0 ? listen_for_metrics(r, ip, port) : 0;
+    int rc = 0;
 
+    if (port != 0)
+        rc = listen_for_metrics(r, ip, port);
     if (rc != 0) /* as in the daemons, the port is not worth failing the start */
         tool_complain("backup", "cannot listen at %s:%u (-metricsPort): %s; continuing without it", ip, port,
                       listener_error_text(rc));
     rc = thread_start(&thread, keep_reporting, r);
-    return rc == 0 ? 0 : tool_complain("backup", "cannot start a thread: %s", dfs_err_text(rc));
+    if (rc != 0)
+        return tool_complain("backup", "cannot start a thread: %s", dfs_err_text(rc));
+    return 0;
 }

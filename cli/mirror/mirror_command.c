@@ -27,9 +27,11 @@ static uint64_t disk_bytes(struct bytes journals)
     struct saved_journals saved = {0};
     uint64_t bytes = 0;
 
-    if (journals.n > 0 && saved_journals_decode(journals, &saved) == 0)
-        for (const struct journal_root *root = saved.roots; root < saved.roots + saved.count; root++)
-            bytes += !root->is_removed && !journal_kind_is_map(root->kind) ? root->usage.live_bytes : 0;
+    if (journals.n == 0 || saved_journals_decode(journals, &saved) != 0)
+        return 0;
+    for (const struct journal_root *root = saved.roots; root < saved.roots + saved.count; root++)
+        if (!root->is_removed && !journal_kind_is_map(root->kind))
+            bytes += root->usage.live_bytes;
     saved_journals_release(&saved);
     return bytes;
 }

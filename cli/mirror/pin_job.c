@@ -88,6 +88,21 @@ static void on_probed(struct object_op *op, int rc)
     probe_next_range(j);
 }
 
+static void start_probe(struct pin_job *j, const struct root_range *r)
+{
+    j->probe = calloc(1, sizeof *j->probe);
+    if (j->probe == NULL) {
+        finish(j, DFS_ENOMEM, "");
+        return;
+    }
+    j->probe->req =
+        (struct object_request){.kind = OBJECT_HEAD, .fid = r->first, .trusts_absence = true, .arg = j, .done = on_probed};
+    j->probe->req.fid.key += j->read.root.last_record + 1 - r->first_number;
+    int rc = object_start(j->jobs->admin->client.objects, j->probe);
+    if (rc != 0)
+        finish(j, rc, "");
+}
+
 /* Records are acknowledged in order, so there is none after the checkpoint unless the first one exists.  A new checkpoint deletes
  * that record, so its absence counts only if the root is the same afterwards. */
 static void probe_next_range(struct pin_job *j)
@@ -100,17 +115,11 @@ static void probe_next_range(struct pin_job *j)
         change_pin(j, JOURNAL_REQUEST_PIN, j->wanted);
     } else if (j->next_range == root->range_count) {
         read_root(j);
-    } else if ((j->probe = calloc(1, sizeof *j->probe)) == NULL) {
-        finish(j, DFS_ENOMEM, "");
     } else {
-        const struct root_range *r = &root->ranges[j->next_range++];
+        const struct root_range *r = &root->ranges[j->next_range];
 
-        j->probe->req =
-            (struct object_request){.kind = OBJECT_HEAD, .fid = r->first, .trusts_absence = true, .arg = j, .done = on_probed};
-        j->probe->req.fid.key += root->last_record + 1 - r->first_number;
-        int rc = object_start(j->jobs->admin->client.objects, j->probe);
-        if (rc != 0)
-            finish(j, rc, "");
+        j->next_range++;
+        start_probe(j, r);
     }
 }
 
@@ -120,18 +129,23 @@ static const struct journal_pin *find_stray(const struct pin_job *j)
 {
     const struct journal_pins *pins = &j->read.root.pins;
 
-    for (const struct journal_pin *pin = pins->v; pin < pins->v + pins->count; pin++)
-        if (backup_pin_belongs_to(pin, j->jobs->backup_id) && strcmp(pin->name, j->kept) != 0 &&
-            (j->task == PIN_TASK_UNPIN || strcmp(pin->name, j->wanted) != 0))
+    if (j->task == PIN_TASK_READ)
+        return NULL;
+    for (const struct journal_pin *pin = pins->v; pin < pins->v + pins->count; pin++) {
+        bool is_wanted = j->task == PIN_TASK_PIN && strcmp(pin->name, j->wanted) == 0;
+
+        if (backup_pin_belongs_to(pin, j->jobs->backup_id) && strcmp(pin->name, j->kept) != 0 && !is_wanted)
             return pin;
+    }
     return NULL;
 }
 
 static void pin_or_reuse(struct pin_job *j)
 {
     const struct journal_root *root = &j->read.root;
-    const struct journal_pin *kept = j->may_reuse ? journal_pins_find(&root->pins, j->kept) : NULL;
-    bool is_current = kept != NULL && kept->checkpoint == root->checkpoint && kept->size_bytes == root->usage.size_bytes;
+    const struct journal_pin *kept = journal_pins_find(&root->pins, j->kept);
+    bool is_current =
+        j->may_reuse && kept != NULL && kept->checkpoint == root->checkpoint && kept->size_bytes == root->usage.size_bytes;
 
     if (is_current && (!journal_root_may_have_tail(root) || j->probed_version == j->read.reg.version + 1 ||
                        INJECTED(JOURNAL_BUG_REUSE_ANY_PIN))) {
@@ -149,11 +163,14 @@ static void pin_or_reuse(struct pin_job *j)
 static void on_read(struct root_read *r, int rc)
 {
     struct pin_job *j = r->arg;
-    const struct journal_pin *stray = rc == 0 && j->task != PIN_TASK_READ ? find_stray(j) : NULL;
 
-    if (rc != 0)
+    if (rc != 0) {
         finish(j, rc, r->error);
-    else if (++j->reads > READS_MAX)
+        return;
+    }
+    const struct journal_pin *stray = find_stray(j);
+    j->reads++;
+    if (j->reads > READS_MAX)
         finish(j, DFS_EBUSY, "its pin is dropped as soon as it is set; the cluster may be full");
     else if (stray != NULL)
         change_pin(j, JOURNAL_REQUEST_UNPIN, stray->name);
@@ -184,7 +201,8 @@ static void run_side_by_side(struct pin_jobs *all)
             if (j->task == PIN_TASK_NONE)
                 continue;
             j->jobs = all;
-            j->next_range = j->reads = 0;
+            j->next_range = 0;
+            j->reads = 0;
             j->probed_version = 0;
             all->running++;
             loop_timer_init(&j->timeout, all->admin->client.objects->loop, on_timeout, j);

@@ -48,21 +48,27 @@ static void complain(struct pin_set *s, const struct pin_job *j, const char *why
 
 static int find_list(struct pin_set *s, const struct journal_root *root, const struct fid *fid, struct cached_list **out)
 {
+    struct cached_list list = {.fid = *fid};
     struct bytes needle;
 
-    for (*out = s->lists; *out < s->lists + s->list_count; ++*out)
-        if (fid_equal(&(*out)->fid, fid))
+    for (uint32_t i = 0; i < s->list_count; i++) {
+        if (fid_equal(&s->lists[i].fid, fid)) {
+            *out = &s->lists[i];
             return 0;
+        }
+    }
     if (!ARRAY_RESERVE(s->lists, s->list_cap, s->list_count + 1))
         return DFS_ENOMEM;
-    *out = &s->lists[s->list_count];
-    **out = (struct cached_list){.fid = *fid};
     int rc = needle_fetch(&s->admin, fid, &needle);
     if (rc == 0)
-        rc = dead_list_decode(root, needle, &(*out)->runs);
+        rc = dead_list_decode(root, needle, &list.runs);
     needle_bytes_free(&needle);
-    s->list_count += rc == 0;
-    return rc;
+    if (rc != 0)
+        return rc;
+    s->lists[s->list_count] = list;
+    *out = &s->lists[s->list_count];
+    s->list_count++;
+    return 0;
 }
 
 static int load_lists(struct pin_set *s, struct journal_root *root)
@@ -72,8 +78,9 @@ static int load_lists(struct pin_set *s, struct journal_root *root)
     for (; root->lists.count > 0 && rc == 0; root->lists.count--) {
         struct cached_list *list;
 
-        if ((rc = find_list(s, root, &root->lists.v[root->lists.count - 1].fid, &list)) != 0)
-            break;
+        rc = find_list(s, root, &root->lists.v[root->lists.count - 1].fid, &list);
+        if (rc != 0)
+            return rc;
         list->is_used = true;
         for (uint32_t i = 0; i < list->runs.count && rc == 0; i++)
             rc = dead_runs_add(&root->dead, &list->runs.v[i]);
@@ -116,8 +123,10 @@ static void take_root(struct pin_set *s, uint32_t index, uint32_t *partition_run
         why = s->admin.error;
     }
     note_pins(p, j);
-    if (j->rc == 0 && (j->rc = backup_pin_trim_root(&s->admin, &j->read.root, j->wanted, partition_runs)) != 0)
+    if (j->rc == 0) {
+        j->rc = backup_pin_trim_root(&s->admin, &j->read.root, j->wanted, partition_runs);
         why = s->admin.error;
+    }
     if (j->rc != 0 && !p->is_gone)
         complain(s, j, why);
     p->is_pinned = j->rc == 0;
@@ -147,6 +156,14 @@ static bool is_pinned_last(const struct journal_register *reg)
     return strcmp(reg->name, "s3/0") == 0 || strcmp(reg->name, "fs/0") == 0;
 }
 
+static void pin_wave(struct pin_set *s, bool is_last)
+{
+    for (uint32_t i = 0; i < s->count; i++)
+        if (is_pinned_last(&s->jobs[i].reg) == is_last)
+            s->jobs[i].task = PIN_TASK_PIN;
+    pin_jobs_run(&s->admin, s->id, s->jobs, s->count);
+}
+
 static int pin_all(struct pin_set *s)
 {
     struct journal_register *regs;
@@ -156,18 +173,17 @@ static int pin_all(struct pin_set *s)
         return console_error(s->console, "cannot list the journals: %s", s->admin.error);
     s->jobs = calloc(count + 1, sizeof *s->jobs);
     s->journals = calloc(count + 1, sizeof *s->journals);
-    s->count = s->jobs != NULL && s->journals != NULL ? count : 0;
+    if (s->jobs == NULL || s->journals == NULL) {
+        free(regs);
+        return console_error(s->console, "out of memory");
+    }
+    s->count = count;
     rand_bytes(&run, sizeof run);
     for (uint32_t i = 0; i < s->count; i++)
         prepare_job(s, i, &regs[i], run);
     free(regs);
-    if (s->count != count)
-        return console_error(s->console, "out of memory");
-    for (unsigned wave = 0; wave < 2; wave++) {
-        for (uint32_t i = 0; i < count; i++)
-            s->jobs[i].task = is_pinned_last(&s->jobs[i].reg) == (wave == 1) ? PIN_TASK_PIN : PIN_TASK_NONE;
-        pin_jobs_run(&s->admin, s->id, s->jobs, count);
-    }
+    pin_wave(s, false);
+    pin_wave(s, true);
     for (uint32_t i = 0; i < count; i++)
         take_root(s, i, &partition_runs);
     drop_unused_lists(s);
@@ -191,7 +207,9 @@ int pin_set_begin(struct pin_set *s, struct saved_journals *previous, bool maste
         return console_error(s->console, "cannot list the journals: %s", s->admin.error);
     if (s->collections.log[0] == '\0' && s->previous.count > 0)
         return console_error(s->console, "the masters know none of the journals in this backup: see `dfs journal rebuild`");
-    return s->collections.log[0] != '\0' ? pin_all(s) : 0;
+    if (s->collections.log[0] == '\0')
+        return 0;
+    return pin_all(s);
 }
 
 bool pin_set_needs(const struct pin_set *s, const char *collection)
@@ -237,8 +255,9 @@ static int verify_pins(struct pin_set *s)
         if (j->rc == 0 && j->read.reg.id == 0) /* it was not read */
             continue;
         note_pins(p, j);
-        if (!p->is_pinned || p->is_gone ||
-            (j->rc == 0 && (p->root.is_removed || journal_pins_find(&j->read.root.pins, j->wanted) != NULL)))
+        if (!p->is_pinned || p->is_gone)
+            continue;
+        if (j->rc == 0 && (p->root.is_removed || journal_pins_find(&j->read.root.pins, j->wanted) != NULL))
             continue;
         complain(s, j, j->rc != 0 ? j->error : "its pin was dropped during the run");
         p->is_pinned = false;
@@ -382,7 +401,9 @@ int pin_set_save(struct pin_set *s, const struct pin_terms *terms, struct pin_re
         console_error(s->console, "a clone cannot be restored");
     memcpy(s->next.collection, s->collections.log, sizeof s->next.collection);
     int rc = saved_journals_encode(&s->next, &out->journals);
-    return rc == 0 ? 0 : console_error(s->console, "cannot save the journals: %s", dfs_err_text(rc));
+    if (rc != 0)
+        return console_error(s->console, "cannot save the journals: %s", dfs_err_text(rc));
+    return 0;
 }
 
 void pin_set_describe(const struct pin_set *s)
@@ -392,22 +413,28 @@ void pin_set_describe(const struct pin_set *s)
                journal_phrase(s->counts).text, s->id);
 }
 
+/* The pin of the state that the newest point has stays, and the other one goes. */
+static void plan_unpin(struct pin_set *s, uint32_t index, bool has_new_point)
+{
+    const struct pinned_journal *p = &s->journals[index];
+    struct pin_job *j = &s->jobs[index];
+    bool is_reused = strcmp(j->wanted, j->kept) == 0;
+    bool has_other_pin = j->reg.name[0] != '\0'; /* a removed journal has got no new pin */
+
+    if (has_new_point && p->is_new_chosen) {
+        CHECK(saved_journals_find(&s->next, j->reg.id) != NULL);
+        has_other_pin = p->has_previous_pin;
+        memcpy(j->kept, j->wanted, sizeof j->kept);
+    }
+    if (has_other_pin && !is_reused && !p->is_gone && !s->keeps_all_pins)
+        j->task = PIN_TASK_UNPIN;
+    j->rc = 0;
+}
+
 void pin_set_end(struct pin_set *s, bool has_new_point)
 {
-    for (uint32_t i = 0; i < s->count; i++) {
-        const struct pinned_journal *p = &s->journals[i];
-        const struct journal_root *saved =
-            has_new_point && p->is_new_chosen ? saved_journals_find(&s->next, s->jobs[i].reg.id) : NULL;
-        struct pin_job *j = &s->jobs[i];
-        bool is_reused = strcmp(j->wanted, j->kept) == 0;
-
-        if (!p->is_gone && !s->keeps_all_pins &&
-            (saved != NULL ? p->has_previous_pin && !is_reused : !is_reused && j->reg.name[0] != '\0'))
-            j->task = PIN_TASK_UNPIN;
-        if (saved != NULL)
-            memcpy(j->kept, j->wanted, sizeof j->kept);
-        j->rc = 0;
-    }
+    for (uint32_t i = 0; i < s->count; i++)
+        plan_unpin(s, i, has_new_point);
     pin_jobs_run(&s->admin, s->id, s->jobs, s->count);
     for (uint32_t i = 0; i < s->count; i++) {
         struct pin_job *j = &s->jobs[i];
