@@ -12,6 +12,9 @@
 #include "needle/err.h"
 #include "net/text/reporter.h"
 
+#define MAP_MS_PER_GIB 1000u /* a block map is read in one step, so its timeout grows with the disk */
+#define MAP_MS_MAX     3600000u
+
 struct losses {
     struct backup_lookup *lookup;
     uint64_t missing, only_in_backup;
@@ -108,8 +111,12 @@ static int check_structure(struct journal_admin *a, const struct journal_root *r
 {
     struct fid_list needles = {0};
     int rc = 0;
-    int listed = journal_list_checkpoint(a, root->id, pin, &needles);
+    uint32_t timeout_ms = a->timeout_ms;
 
+    if (!journal_kind_is_map(root->kind))
+        a->timeout_ms += (uint32_t)min_u64((root->usage.live_bytes >> 30) * MAP_MS_PER_GIB, MAP_MS_MAX);
+    int listed = journal_list_checkpoint(a, root->id, pin, &needles);
+    a->timeout_ms = timeout_ms;
     for (size_t i = 0; i < needles.count && rc == 0; i++)
         rc = look_up(l, &needles.v[i]);
     free(needles.v);
