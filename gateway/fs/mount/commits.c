@@ -172,6 +172,32 @@ void commits_await(struct operation *op, operation_step *resume)
         operation_wait(op, &f->flush_waiters, f->last_batch, resume);
 }
 
+bool commits_misjudge_size(const struct vnode *v)
+{
+    const struct open_file *f = v->file;
+    const struct batch *b;
+    uint64_t size = v->size;
+
+    if (f->last_append_batch <= f->done_batch)
+        return false;
+    if (!v->is_current)
+        return true;
+    TAILQ_FOREACH (b, &f->batches, link) {
+        uint64_t end = dirty_end(&b->write.data);
+
+        size = b->appends ? size + end : max_u64(size, end);
+    }
+    return size != max_u64(v->size, f->dirty_size);
+}
+
+void commits_await_size(struct operation *op, operation_step *resume)
+{
+    if (commits_misjudge_size(op->vnode))
+        commits_await(op, resume);
+    else
+        resume(op);
+}
+
 void commits_await_inode(struct operation *op, uint64_t id, operation_step *resume)
 {
     struct vnode *v = vnode_find(op->mount, id);

@@ -33,6 +33,10 @@ void commits_await(struct operation *op, operation_step *resume);
 void commits_await_inode(struct operation *op, uint64_t id, operation_step *resume);
 /* The same for the batches of all files. */
 void commits_await_all(struct operation *op, operation_step *resume);
+/* Whether another host may have moved the end of a file that has buffered appends.  Its size is then wrong until their commit. */
+bool commits_misjudge_size(const struct vnode *v);
+/* Resumes the operation, after that commit if there is need. */
+void commits_await_size(struct operation *op, operation_step *resume);
 /* Seals the batches that are old. */
 void commits_tick(struct mount *m);
 /* Sends the file's next commit, if it can. */

@@ -159,6 +159,11 @@ static bool has_just_lost_access(const struct opening *o, const struct vnode *v)
     return !may_open(o, v, true) && !may_open(o, v, false);
 }
 
+static void await_pages(struct operation *op)
+{
+    operation_await_invalidation(op, end_opened);
+}
+
 static void on_opened(struct operation *op, const struct outcome *outcome)
 {
     struct opening *o = CONTAINER_OF(op, struct opening, op);
@@ -182,7 +187,7 @@ static void on_opened(struct operation *op, const struct outcome *outcome)
     if (INJECTED(FS_BUG_NO_INVALIDATION))
         end_opened(op);
     else
-        operation_await_invalidation(op, end_opened);
+        commits_await_size(op, await_pages);
 }
 
 static struct opening *begin_opening(struct mount *m, struct mount_request *r, int flags, bool creates)

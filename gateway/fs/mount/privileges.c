@@ -77,8 +77,8 @@ static void resume_write(struct operation *op)
 {
     const struct deferred_write *w = CONTAINER_OF(op, struct deferred_write, op);
 
-    if (op->handle->is_released) { /* the writer was killed */
-        operation_end(op, EBADF);
+    if (op->request->is_abandoned) {
+        operation_end(op, EINTR);
         return;
     }
     mount_write(op->mount, op->request, op->handle, w->offset, bytes_of(w->data, w->length), w->flags);

@@ -2,6 +2,7 @@
  * feed has no sizes, and the kernel asks for none before a splice() or a page fault. */
 #include "gateway/fs/mount/refresh.h"
 
+#include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 
@@ -45,7 +46,7 @@ static void on_fetched(struct operation *op, const struct outcome *outcome)
     operation_await_invalidation(op, end_refresh);
 }
 
-static void run_refresh(struct operation *op)
+static void fetch_inode(struct operation *op)
 {
     Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = op->vnode->id);
 
@@ -53,6 +54,11 @@ static void run_refresh(struct operation *op)
         operation_await_invalidation(op, end_refresh);
     else
         operation_call(op, FS_CALL(GET_INODE, get_inode, get), on_fetched);
+}
+
+static void run_refresh(struct operation *op)
+{
+    commits_await_size(op, fetch_inode);
 }
 
 /* It begins in a later step of the loop, because its end may change the list of open files. */
@@ -94,7 +100,7 @@ void refresh_await_all(struct operation *op, operation_step *resume)
     vnodes_drop_changed_directories(m);
     vnode_refresh_kernel(m, op->vnode);
     LIST_FOREACH (f, &m->files, link)
-        if (may_have_old_size(f) || f->done_invalidation != f->wanted_invalidation)
+        if (may_have_old_size(f) || commits_misjudge_size(f->vnode) || f->done_invalidation != f->wanted_invalidation)
             add_refresh(m, f->vnode);
     await_refreshes(op, resume);
 }
