@@ -14,6 +14,7 @@
 #include "cli/nbd/disk_commands.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/probe.h"
+#include "cli/restore/restore_command.h"
 #include "cli/s3/address.h"
 #include "cli/s3/check.h"
 #include "cli/s3/s3_commands.h"
@@ -152,6 +153,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_BACKUP:
         return mirror_is_wanted(&c->files, argc, argv) ? tool_mirror(&c->files, argc, argv) : tool_backup(&c->files, argc, argv);
     case CMD_RESTORE:
+        if (restore_is_partial(c, argc))
+            return restore_partial(c, argc, argv);
         return tool_restore(&c->files, argc, argv);
     case CMD_CHECK:
     case CMD_FIX:

@@ -13,6 +13,7 @@
 #include "cli/config_check.h"
 #include "cli/fs/mount_helper.h"
 #include "cli/help.h"
+#include "cli/restore/restore_command.h"
 #include "cli/version.h"
 #include "conf/config.h"
 #include "conf/config_error.h"
@@ -38,6 +39,8 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         exit(0);
     if (rc == 0)
         rc = config_finish(c, cmd);
+    if (rc == 0 && cmd == CMD_RESTORE && !restore_calls_cluster(c, argc - *rest))
+        return 0; /* the settings may name keys that were lost with the cluster */
     if (rc == 0)
         rc = find_masters(c, cmd);
     if (rc == 0 && c->common.security_file[0] != '\0')

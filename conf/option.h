@@ -160,11 +160,12 @@ typedef __uint128_t option_scope;
 #define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_KEY) | IN(FS_CHECK))
 #define IN_FS_TOOLS IN_RANGE(FS_CREATE, MOUNT)
 #define IN_JOURNALS                                                                                                                \
-    (IN_DISKS | IN_S3_TOOLS | IN_FS_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN))
+    (IN_DISKS | IN_S3_TOOLS | IN_FS_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN) |     \
+     IN(RESTORE))
 /* The commands that have -dryRun. */
 #define IN_DRY_RUN                                                                                                                 \
     (IN_CHANGES | IN(EC_ADOPT) | IN(DELETE) | IN(UNDO) | IN(PURGE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) |    \
-     IN(FS_RM) | IN(FS_CHECK) | IN(NBD_ROLLBACK) | IN(S3_BUCKET))
+     IN(FS_RM) | IN(FS_CHECK) | IN(NBD_ROLLBACK) | IN(S3_BUCKET) | IN(RESTORE))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
 #define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))

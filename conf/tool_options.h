@@ -29,7 +29,8 @@ struct tool_options {
     bool force;              /* nbd release */
     bool with_snapshots, is_damaged; /* nbd rm */
     bool reconnects;                 /* nbd resize */
-    const char *backup_time;         /* nbd restore: -at, or "" */
+    const char *restore_to;          /* restore: -to, or "" */
+    bool lists_backup;               /* restore: -list */
     bool is_admin, may_create;       /* s3 key new */
     const char *trust, *issuer, *audience, *subject, *jwks, *issuer_ca; /* s3 role; "" if not given */
     bool is_public, sets_public, sets_quota; /* s3 bucket */

@@ -120,61 +120,69 @@ static int show_file_system(struct command_run *run)
 
 /* Lets new file systems use the partitions of removed ones that have been deleted completely.  One that does not respond must not
  * prevent the creation. */
-static int free_partitions(struct command_run *run)
+static int free_partitions(struct fs_admin *a)
 {
     Fs__Result *list, *found;
-    int rc = fs_admin_list_entries(&run->admin, &list);
+    int rc = fs_admin_list_entries(a, &list);
 
     for (size_t i = 0; rc == 0 && i < list->n_file_systems; i++) {
         Fs__RemoveEntry *remove = FS_MESSAGE(RemoveEntry, remove_entry, .entry = list->file_systems[i], .frees_partition = true);
 
-        if (remove->entry->removed_ms != 0 && fs_admin_get_file_system(&run->admin, remove->entry, &found) == 0 &&
-            found->file_system->state == FS__STATE__SWEPT && fs_snapshots_drop_stale(&run->admin, remove->entry) == 0)
-            rc = fs_admin_call(&run->admin, NULL, FS_CALL(REMOVE_ENTRY, remove_entry, remove), NULL);
+        if (remove->entry->removed_ms != 0 && fs_admin_get_file_system(a, remove->entry, &found) == 0 &&
+            found->file_system->state == FS__STATE__SWEPT && fs_snapshots_drop_stale(a, remove->entry) == 0)
+            rc = fs_admin_call(a, NULL, FS_CALL(REMOVE_ENTRY, remove_entry, remove), NULL);
     }
     return rc;
 }
 
 /* FS_REMOVED or FS_OCCUPIED: the list was outdated and is corrected, so another attempt may succeed. */
-static int try_to_create(struct command_run *run, Fs__Entry **out)
+static int try_to_create(struct fs_admin *a, const char *name, Fs__CreateFileSystem *create)
 {
-    Fs__AddEntry *add = FS_MESSAGE(AddEntry, add_entry, .name = (char *)run->name);
-    Fs__CreateFileSystem *create = FS_MESSAGE(CreateFileSystem, create_file_system, .uid = getuid(), .gid = getgid(),
-                                              .quota_bytes = run->options->quota_bytes, .quota_files = run->options->quota_files);
+    Fs__AddEntry *add = FS_MESSAGE(AddEntry, add_entry, .name = (char *)name);
     Fs__Result *result;
-    int rc = fs_admin_call(&run->admin, NULL, FS_CALL(ADD_ENTRY, add_entry, add), &result);
+    int rc = fs_admin_call(a, NULL, FS_CALL(ADD_ENTRY, add_entry, add), &result);
 
     if (rc == EMFILE)
-        return fs_admin_fail(&run->admin, rc,
+        return fs_admin_fail(a, rc,
                              "the cluster has %u file systems, which is the limit. Removed ones count until they "
                              "are deleted, which `dfs purge fs://NAME` begins at once",
                              PARTITIONS_MAX - 1);
     if (rc != 0 && rc != EEXIST)
         return rc;
-    *out = create->entry = result->entry;
-    rc = fs_admin_call(&run->admin, create->entry, FS_CALL(CREATE_FILE_SYSTEM, create_file_system, create), &result);
-    if (rc == FS_REMOVED && (rc = fs_admin_remove_entry(&run->admin, create->entry)) == 0)
+    create->entry = result->entry;
+    rc = fs_admin_call(a, create->entry, FS_CALL(CREATE_FILE_SYSTEM, create_file_system, create), &result);
+    if (rc == FS_REMOVED && (rc = fs_admin_remove_entry(a, create->entry)) == 0)
         return FS_REMOVED;
     if (rc == 0 && (result->existed || create->entry->generation != 0)) /* the latter has completed an interrupted undo */
-        return fs_admin_fail(&run->admin, EEXIST, "the file system '%s' already exists", run->name);
+        return fs_admin_fail(a, EEXIST, "the file system '%s' already exists", name);
+    return rc;
+}
+
+int fs_create(struct fs_admin *a, const char *name, Fs__CreateFileSystem *create)
+{
+    uint32_t attempts = 0;
+    int rc = free_partitions(a);
+
+    if (rc != 0)
+        return rc;
+    do
+        rc = try_to_create(a, name, create);
+    while ((rc == FS_REMOVED || rc == FS_OCCUPIED) && ++attempts < CREATE_ATTEMPTS + PARTITIONS_MAX * (rc == FS_OCCUPIED));
     return rc;
 }
 
 static int create_file_system(struct command_run *run)
 {
-    Fs__Entry *entry = NULL;
-    uint32_t attempts = 0;
+    Fs__CreateFileSystem *create = FS_MESSAGE(CreateFileSystem, create_file_system, .uid = getuid(), .gid = getgid(),
+                                              .quota_bytes = run->options->quota_bytes, .quota_files = run->options->quota_files);
 
     run->admin.client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     run->admin.first_start_ms = (uint32_t)min_u64(run->options->timeout_ms, FIRST_START_MS);
-    int rc = free_partitions(run);
+    int rc = fs_create(&run->admin, run->name, create);
     if (rc != 0)
         return rc;
-    do
-        rc = try_to_create(run, &entry);
-    while ((rc == FS_REMOVED || rc == FS_OCCUPIED) && ++attempts < CREATE_ATTEMPTS + PARTITIONS_MAX * (rc == FS_OCCUPIED));
-    if (rc != 0 || run->options->json)
-        return rc != 0 ? rc : describe(run, entry);
+    if (run->options->json)
+        return describe(run, create->entry);
     printf("created the file system '%s'; `dfs mount %s DIR` mounts it\n", run->name, run->name);
     return 0;
 }

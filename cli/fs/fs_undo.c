@@ -14,11 +14,6 @@
 
 #define CENSUS_PAUSE_MS 200u
 
-struct target {
-    char name[FS_SYSTEM_NAME_MAX + 1];
-    char path[FS_TARGET_MAX + 1]; /* with single slashes between its names, and none around them */
-};
-
 struct command {
     const char *tool;
     const struct tool_options *o;
@@ -27,7 +22,7 @@ struct command {
     int status;
 
     /* Of the present target. */
-    struct target target;
+    struct fs_address target;
     uint64_t done, failed, bytes;
     uint64_t versions, journals; /* that an undo has left in the trash */
 };
@@ -36,39 +31,7 @@ struct command {
 
 /* ---- addresses ---- */
 
-static bool has_scheme(const char *word)
-{
-    return strncmp(word, FS_SCHEME, strlen(FS_SCHEME)) == 0;
-}
-
-/* Returns NULL, or a constant text that says why the argument is invalid. */
-static const char *parse_target(const char *url, struct target *out)
-{
-    if (!has_scheme(url))
-        return "an fs:// address cannot be combined with file ids or s3:// addresses";
-    const char *p = url + strlen(FS_SCHEME);
-    size_t n = strcspn(p, "/"), length = 0;
-
-    *out = (struct target){0};
-    if (n < sizeof out->name)
-        memcpy(out->name, p, n);
-    if (!fs_is_valid_name(out->name))
-        return "an address is fs://NAME or fs://NAME/PATH, with the name of a file system";
-    for (p += n; *(p += strspn(p, "/")) != '\0'; p += n) {
-        n = strcspn(p, "/");
-        if (n <= 2 && strspn(p, ".") == n)
-            return "a path begins at the root of the file system, and has neither '.' nor '..'";
-        if (n > FS_NAME_MAX || length + (length != 0) + n > FS_TARGET_MAX)
-            return "a path has at most 4,095 bytes, and each of its names at most 255";
-        if (length != 0)
-            out->path[length++] = '/';
-        memcpy(out->path + length, p, n);
-        length += n;
-    }
-    return NULL;
-}
-
-static ProtobufCBinaryData path_of(struct target *t)
+static ProtobufCBinaryData path_of(struct fs_address *t)
 {
     return (ProtobufCBinaryData){strlen(t->path), (uint8_t *)t->path};
 }
@@ -336,7 +299,7 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     if (c->o->collection[0] != '\0' || c->o->purge_all || c->o->is_prefix)
         return tool_usage(c->tool, "an fs:// address cannot be combined with -collection, -all or -prefix");
     for (int i = 0; i < argc; i++) {
-        const char *why = parse_target(argv[i], &c->target);
+        const char *why = fs_address_parse(argv[i], &c->target);
 
         if (why != NULL)
             return tool_usage(c->tool, why);
@@ -346,7 +309,7 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     if (c->since_s != 0)
         printf("Looking for what was removed or replaced since %s.\n", phrase_time(c->since_s).text);
     for (int i = 0; i < argc; i++) {
-        (void)parse_target(argv[i], &c->target);
+        (void)fs_address_parse(argv[i], &c->target);
         c->done = c->failed = c->bytes = c->versions = c->journals = 0;
         if (work(c) != 0)
             FAIL(c, "%s: %s", shown(c, path_of(&c->target)).text, c->admin.client.admin.error);

@@ -2,9 +2,8 @@
 #ifndef DFS_CLI_FS_FS_UNDO_H
 #define DFS_CLI_FS_FS_UNDO_H
 
+#include "cli/fs/fs_address.h"
 #include "conf/tool_options.h"
-
-#define FS_SCHEME "fs://"
 
 /* They behave as the commands of cli/admin/tool.h do. */
 int tool_fs_undo(const struct tool_options *o, int argc, char **argv);

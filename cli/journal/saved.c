@@ -32,6 +32,15 @@ struct journal_root *saved_journals_find(const struct saved_journals *s, uint64_
     return NULL;
 }
 
+/* If a disk was replaced while the journals were pinned, two have its name, and the later one counts. */
+const struct journal_root *saved_journals_find_named(const struct saved_journals *s, const char *name)
+{
+    for (uint32_t i = s->count; i-- > 0;)
+        if (!s->roots[i].is_removed && strcmp(s->roots[i].name, name) == 0)
+            return &s->roots[i];
+    return NULL;
+}
+
 bool saved_journals_lack_parent(const struct saved_journals *s, const struct journal_root *root)
 {
     const struct journal_root *parent = saved_journals_find(s, root->parent_id);
@@ -243,6 +252,18 @@ int saved_journals_load(const struct restore_source *source, struct saved_journa
         rc = saved_journals_decode(content, out);
     free((void *)(uintptr_t)content.p);
     return rc;
+}
+
+int saved_journals_of_reader(const struct backup_reader *reader, struct saved_journals *out)
+{
+    struct bytes content = BYTES_NONE;
+    int rc = backup_reader_journals(reader, &content);
+
+    *out = (struct saved_journals){0};
+    if (rc == 0)
+        rc = saved_journals_decode(content, out);
+    free((void *)(uintptr_t)content.p);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 /* ---- rolling back ---- */

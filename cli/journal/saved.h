@@ -15,6 +15,7 @@
 #define DFS_CLI_JOURNAL_SAVED_H
 
 #include "gateway/journal/root.h"
+#include "volume/engine/tools/backup_reader.h"
 #include "volume/engine/tools/tools.h"
 
 #define SAVED_JOURNALS_NAME      "dfs.journals"
@@ -37,6 +38,8 @@ int saved_journals_decode(struct bytes in, struct saved_journals *out);
 int saved_journals_read(const char *path, struct saved_journals *out);
 /* The same for a backup that is being restored, or for its selected recovery point. */
 int saved_journals_load(const struct restore_source *source, struct saved_journals *out);
+/* The same for an open reader.  A backup without journals yields an empty set. */
+int saved_journals_of_reader(const struct backup_reader *reader, struct saved_journals *out);
 /* Frees the roots, and leaves the set empty. */
 void saved_journals_release(struct saved_journals *s);
 
@@ -44,6 +47,8 @@ void saved_journals_release(struct saved_journals *s);
 int saved_journals_add(struct saved_journals *s, struct journal_root *root);
 /* The root of that journal, or NULL; valid until the set changes. */
 struct journal_root *saved_journals_find(const struct saved_journals *s, uint64_t id);
+/* The same for the disk or partition that has this name. */
+const struct journal_root *saved_journals_find_named(const struct saved_journals *s, const char *name);
 /* Whether the root is that of a clone, and the set lacks its parent or its pin there. */
 bool saved_journals_lack_parent(const struct saved_journals *s, const struct journal_root *root);
 /* Lists the dead needles that no pin keeps, sorted; the holders of restored journals would delete them.  The pins of the trash

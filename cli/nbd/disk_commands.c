@@ -357,23 +357,21 @@ static int export_disk(struct invocation *v)
     return rc != 0 ? rc : end_copy(v, &c, disk_export(&c, found.reg.id, is_snapshot ? pin.name : NULL, v->path), "export", v->path);
 }
 
-static int restore_from(void *arg, struct restore_source *backup)
-{
-    struct invocation *v = arg;
-    const char *name = v->new_name.disk[0] != '\0' ? v->new_name.disk : v->name.disk;
-    struct disk_copy c = begin_copy(v);
-
-    return end_copy(v, &c, disk_restore(&c, backup, &v->name, name), "restore", name);
-}
-
 /* A backup that cannot be opened prints its own line. */
 static int restore_disk(struct invocation *v)
 {
+    const char *name = v->new_name.disk[0] != '\0' ? v->new_name.disk : v->name.disk;
+    struct backup_reader *backup;
     time_t at = 0;
 
     if (v->options->since[0] != '\0' && since_parse(v->options->since, (time_t)clock_wall_s(), &at) != 0)
         return tool_usage(v->tool, "-at " SINCE_FORMS);
-    return restore_source_use(v->tool, v->path, (uint64_t)at, restore_from, v);
+    if (backup_reader_open(v->tool, v->path, (uint64_t)at, &backup) != 0)
+        return 1;
+    struct disk_copy c = begin_copy(v);
+    int rc = disk_restore(&c, backup, &v->name, name);
+    backup_reader_close(backup);
+    return end_copy(v, &c, rc, "restore", name);
 }
 
 static int remove_snapshot(struct invocation *v)

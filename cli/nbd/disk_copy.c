@@ -52,15 +52,21 @@ static int remove_predecessor(struct journal_admin *a, const char *unfinished_na
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-static int fill_and_rename(struct journal_admin *a, uint64_t id, const char *name, int (*fill)(void *arg, struct open_disk *d),
+static int fill_and_rename(struct disk_copy *c, uint64_t id, const char *name, int (*fill)(void *arg, struct open_disk *d),
                            void *arg)
 {
-    struct open_disk d = {.admin = a};
+    struct open_disk d = {.admin = c->admin};
     int rc = open_disk_take(&d, id);
 
     if (rc == 0)
         rc = fill(arg, &d);
-    if (rc == 0 && (rc = open_disk_drain(&d)) == 0 && vdisk_journal(d.disk) != NULL)
+    if (rc == 0)
+        rc = open_disk_drain(&d);
+    if (rc == 0 && c->replaced_id != 0)
+        rc = journal_admin_remove(c->admin, c->replaced_id, false);
+    if (rc == 0) /* the disk may have closed during the removal */
+        rc = open_disk_poll(&d);
+    if (rc == 0 && vdisk_journal(d.disk) != NULL)
         journal_rename(vdisk_journal(d.disk), name);
     return open_disk_close(&d, rc);
 }
@@ -78,12 +84,14 @@ int disk_create_filled(struct disk_copy *c, const char *name, int (*fill)(void *
     int rc = remove_predecessor(a, unfinished_name);
     if (rc == 0)
         rc = journal_admin_prepare_name(a, name);
+    if (rc == DFS_EEXIST && c->replaced_id != 0)
+        rc = 0;
     if (rc == 0 && (rc = vdisk_manifest_empty(c->size_bytes, &create.manifest)) != 0)
         journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
     if (rc == 0)
         rc = journal_admin_create(a, &create);
     free((void *)create.manifest.p);
-    if (rc != 0 || (rc = fill_and_rename(a, create.id, name, fill, arg)) == 0)
+    if (rc != 0 || (rc = fill_and_rename(c, create.id, name, fill, arg)) == 0)
         return rc;
 
     struct journal_admin cleaner = *a; /* keeps the cause in `a` */

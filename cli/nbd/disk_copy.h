@@ -6,13 +6,14 @@
 #include "cli/nbd/open_disk.h"
 #include "gateway/nbd/disk_names.h"
 #include "net/text/progress.h"
-#include "volume/engine/tools/tools.h"
+#include "volume/engine/tools/backup_reader.h"
 
-/* The caller zeroes it, and sets the first three fields. */
+/* The caller zeroes it, and sets the first four fields. */
 struct disk_copy {
     struct journal_admin *admin;
     const char *replication; /* of a new disk; "" for the masters' default */
     struct progress bar;     /* initialized; the caller clears it in the end */
+    uint64_t replaced_id;    /* the disk that has the new one's name, and is removed once that is complete; or 0 */
 
     uint64_t size_bytes;
     uint64_t copied_bytes; /* without the holes */
@@ -25,7 +26,7 @@ int disk_import(struct disk_copy *c, const char *path, const char *name);
 /* `pin` is NULL for the current state of a disk, which must not be in use. */
 int disk_export(struct disk_copy *c, uint64_t id, const char *pin, const char *path);
 /* Creates the disk `name` from a disk or a snapshot in a backup.  It has no parent and no snapshots. */
-int disk_restore(struct disk_copy *c, struct restore_source *backup, const struct disk_name *source, const char *name);
+int disk_restore(struct disk_copy *c, struct backup_reader *backup, const struct disk_name *source, const char *name);
 
 /* Redraws the bar on a terminal, and otherwise prints a line every ten seconds.  Cheap. */
 void disk_copy_show(struct disk_copy *c, uint64_t done_bytes);

@@ -22,8 +22,8 @@ struct live_run {
 
 struct restoring {
     struct disk_copy *copy;
-    struct restore_source *backup;
-    struct bytes needle;  /* the one that was read last */
+    struct backup_reader *backup;
+    struct backup_record record; /* the one that was read last */
     struct block_map map; /* the slot of a location is one more than an index into `segments` */
     struct fid *segments; /* once for each blob that names it */
     uint32_t segment_count, segment_cap;
@@ -46,10 +46,12 @@ static int read_payload(struct restoring *r, const struct fid *fid, struct bytes
 {
     struct journal_header header;
 
-    free((void *)r->needle.p);
-    r->needle = BYTES_NONE;
-    int rc = restore_source_read_needle(r->backup, fid, JOURNAL_HEADER_BYTES + JOURNAL_BLOB_MAX, &r->needle);
-    return rc != 0 ? rc : journal_header_decode(r->needle, &header, out);
+    free(r->record.memory);
+    r->record.memory = NULL;
+    int rc = backup_reader_read(r->backup, fid, BACKUP_WRITTEN_ONCE, &r->record);
+    if (rc != 0)
+        return rc;
+    return journal_header_decode(r->record.data, &header, out);
 }
 
 /* ---- the block map ---- */
@@ -169,7 +171,7 @@ static int copy_runs(void *arg, struct open_disk *d)
     return rc;
 }
 
-static int restore_checkpoint(struct disk_copy *c, struct restore_source *backup, const struct fid *manifest, const char *name)
+static int restore_checkpoint(struct disk_copy *c, struct backup_reader *backup, const struct fid *manifest, const char *name)
 {
     struct restoring *r = calloc(1, sizeof *r);
 
@@ -183,7 +185,7 @@ static int restore_checkpoint(struct disk_copy *c, struct restore_source *backup
         continue;
     if (rc == 0)
         rc = disk_create_filled(c, name, copy_runs, r);
-    free((void *)r->needle.p);
+    free(r->record.memory);
     free(r->segments);
     free(r->runs);
     free(r);
@@ -192,7 +194,7 @@ static int restore_checkpoint(struct disk_copy *c, struct restore_source *backup
 
 /* ---- the saved root ---- */
 
-static int restore_root(struct disk_copy *c, struct restore_source *backup, const struct journal_root *root, const char *snapshot,
+static int restore_root(struct disk_copy *c, struct backup_reader *backup, const struct journal_root *root, const char *snapshot,
                         const char *name)
 {
     const struct journal_pin *pin = journal_pins_find(&root->pins, snapshot);
@@ -206,19 +208,18 @@ static int restore_root(struct disk_copy *c, struct restore_source *backup, cons
     return rc;
 }
 
-int disk_restore(struct disk_copy *c, struct restore_source *backup, const struct disk_name *source, const char *name)
+int disk_restore(struct disk_copy *c, struct backup_reader *backup, const struct disk_name *source, const char *name)
 {
     struct saved_journals saved = {0};
-    const struct journal_root *found = NULL;
-    int rc = saved_journals_load(backup, &saved);
+    int rc = saved_journals_of_reader(backup, &saved);
 
-    if (rc != 0 && rc != DFS_ENOTFOUND)
-        return journal_admin_fail(c->admin, rc, "cannot read the journals in '%s': %s", backup->dir, dfs_err_text(rc));
-    for (uint32_t i = 0; i < saved.count; i++)
-        if (!saved.roots[i].is_removed && strcmp(saved.roots[i].name, source->disk) == 0)
-            found = &saved.roots[i];
-    rc = found != NULL ? restore_root(c, backup, found, source->snapshot, name)
-                       : journal_admin_fail(c->admin, DFS_ENOTFOUND, "the backup has no such disk");
+    if (rc != 0)
+        return journal_admin_fail(c->admin, rc, "cannot read the journals in the backup: %s", dfs_err_text(rc));
+    const struct journal_root *found = saved_journals_find_named(&saved, source->disk);
+    if (found != NULL)
+        rc = restore_root(c, backup, found, source->snapshot, name);
+    else
+        rc = journal_admin_fail(c->admin, DFS_ENOTFOUND, "the backup has no such disk");
     saved_journals_release(&saved);
     return rc;
 }

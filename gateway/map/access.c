@@ -137,10 +137,7 @@ int lsm_scan(struct map_txn *t, struct bytes from, struct bytes to, struct map_c
     lsm_merge_add_memtable(merge, m->memtable);
     if (m->frozen != NULL)
         lsm_merge_add_memtable(merge, m->frozen);
-    for (uint32_t i = levels[0].count; i-- > 0;)
-        lsm_merge_add_tables(merge, &levels[0].v[i], 1);
-    for (uint32_t level = 1; level < LSM_LEVELS; level++)
-        lsm_merge_add_tables(merge, levels[level].v, levels[level].count);
+    lsm_merge_add_tree(merge, &m->tree);
     *c = (struct map_cursor){t, merge, m->attempt.writes, m->attempt.cursors};
     m->attempt.cursors = c;
     *out = c;
@@ -313,6 +310,15 @@ uint64_t map_unique(struct map_txn *t)
 {
     t->map->attempt.has_unique = t->map->journal != NULL;
     return ++t->map->tree.unique;
+}
+
+int map_unique_skip(struct map_txn *t, uint64_t number)
+{
+    if (number == 0 || number > INT64_MAX / 2)
+        return DFS_EINVAL;
+    t->map->attempt.has_unique = t->map->journal != NULL;
+    t->map->tree.unique = max_u64(t->map->tree.unique, number);
+    return 0;
 }
 
 uint64_t map_born(const struct map_txn *t)

@@ -373,6 +373,18 @@ void lsm_fetcher_step(struct lsm_fetcher *f)
     }
 }
 
+void lsm_fetcher_drain(struct lsm_fetcher *f, int (*fill)(void *arg, struct lsm_page *page), void *arg)
+{
+    for (struct lsm_page *page = TAILQ_FIRST(&f->queue), *next; page != NULL; page = next) {
+        int rc = fill(arg, page);
+
+        next = TAILQ_NEXT(page, link);
+        if (rc == 0)
+            rc = open_page(page);
+        end_fetch(f, &f->queue, page, rc);
+    }
+}
+
 void lsm_fetcher_stop(struct lsm_fetcher *f)
 {
     for (struct lsm_read *r = LIST_FIRST(&f->reads), *next; r != NULL; r = next) {

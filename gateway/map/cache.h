@@ -64,6 +64,8 @@ struct lsm_fetcher {
 
 /* Starts reads for the pages that were asked for.  Adjacent pages share a read. */
 void lsm_fetcher_step(struct lsm_fetcher *f);
+/* For tables that are not in a cluster: has fill() read the data of each page that was asked for, at once. */
+void lsm_fetcher_drain(struct lsm_fetcher *f, int (*fill)(void *arg, struct lsm_page *page), void *arg);
 /* Cancels all reads. */
 void lsm_fetcher_stop(struct lsm_fetcher *f);
 

@@ -58,6 +58,9 @@ uint32_t map_room(const struct map_txn *t);
 /* A number above 0 that is greater than any that a transaction of this map has been given and has committed.  It is also
  * greater than those of transactions that a restore or an accepted loss has dropped, if the clock is correct. */
 uint64_t map_unique(struct map_txn *t);
+/* Makes all later results of map_unique() greater than `number`, which another map may have given out.  DFS_EINVAL: none can have.
+ */
+int map_unique_skip(struct map_txn *t, uint64_t number);
 /* A row that begins to name a needle stores this number with it, for map_retire(). */
 uint64_t map_born(const struct map_txn *t);
 /* After this transaction no row names these `count` consecutive ids.  They are deleted once no pin keeps a checkpoint that does.

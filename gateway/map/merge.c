@@ -275,6 +275,14 @@ void lsm_merge_add_tables(struct lsm_merge *m, struct lsm_table *const *tables, 
         m->sources[m->count++] = (struct source){.tables = tables, .table_count = count};
 }
 
+void lsm_merge_add_tree(struct lsm_merge *m, const struct lsm_manifest *tree)
+{
+    for (uint32_t i = tree->levels[0].count; i-- > 0;)
+        lsm_merge_add_tables(m, &tree->levels[0].v[i], 1);
+    for (uint32_t level = 1; level < LSM_LEVELS; level++)
+        lsm_merge_add_tables(m, tree->levels[level].v, tree->levels[level].count);
+}
+
 void lsm_merge_expect(struct lsm_merge *m, uint32_t entries)
 {
     m->expected = entries;

@@ -31,6 +31,8 @@ struct lsm_merge *lsm_merge_new(struct lsm_holds *holds, uint32_t sources, struc
 /* Adds a source, which is older than those added before.  The tables are sorted and disjoint, and the array is borrowed. */
 void lsm_merge_add_memtable(struct lsm_merge *m, struct lsm_memtable *memtable);
 void lsm_merge_add_tables(struct lsm_merge *m, struct lsm_table *const *tables, uint32_t count);
+/* The same for all tables of a manifest: one source for each table of level 0, and one for each further level. */
+void lsm_merge_add_tree(struct lsm_merge *m, const struct lsm_manifest *tree);
 /* The caller is likely to take that many further entries, unless it seeks. */
 void lsm_merge_expect(struct lsm_merge *m, uint32_t entries);
 

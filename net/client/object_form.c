@@ -39,6 +39,14 @@ void object_form_init(struct object_form *f, const char *name, struct bytes mime
     f->pieces[2] = bytes_str(f->tail);
 }
 
+void object_form_set_gzip(struct object_form *f)
+{
+    size_t empty_line = f->pieces[0].n - 2;
+
+    snprintf(f->head + empty_line, sizeof f->head - empty_line, "Content-Encoding: gzip\r\n\r\n");
+    f->pieces[0] = bytes_str(f->head);
+}
+
 void object_form_attach(struct object_form *f, struct bytes content, struct object_request *req)
 {
     f->pieces[1] = content;

@@ -12,6 +12,8 @@ struct object_form {
 
 /* Draws a random boundary.  A name is truncated at about 1000 bytes, a type at 200.  The form must not be moved afterwards. */
 void object_form_init(struct object_form *f, const char *name, struct bytes mime);
+/* Declares that the content is compressed with gzip, and is to be stored so. */
+void object_form_set_gzip(struct object_form *f);
 /* Sets the headers and the body of the request, which borrows the form and the content. */
 void object_form_attach(struct object_form *f, struct bytes content, struct object_request *req);
 

@@ -3,8 +3,7 @@
 
 #include <stdlib.h>
 
-#include "gateway/s3/base/call.h"
-#include "gateway/s3/base/error.h"
+#include "gateway/s3/base/grant_service.h"
 #include "gateway/s3/data/context.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -13,34 +12,6 @@
 #include "net/tls/openssl.h"
 
 #define POOL_BYTES_MIN (UINT64_C(16) << 20)
-
-static const char *collection_of(void *arg)
-{
-    const struct s3_gateway *g = arg;
-
-    return partitions_view(g->partitions).collections->s3;
-}
-
-static struct bytes encode_grant_call(void *arg, Grants__OpenGrant *open, Grants__UpdateGrants *update, struct arena *a)
-{
-    const S3__Call *call = open != NULL ? S3_CALL(OPEN_GRANT, open_grant, open) : S3_CALL(UPDATE_GRANTS, update_grants, update);
-
-    (void)arg;
-    return arena_pack(a, &call->base);
-}
-
-static int decode_grant_result(void *arg, struct bytes response, struct arena *a, struct grant_result *out)
-{
-    const S3__Result *result = arena_unpack(a, &s3__result__descriptor, response);
-
-    (void)arg;
-    if (result == NULL)
-        return a->failed ? DFS_ENOMEM : DFS_EPROTO;
-    *out = (struct grant_result){result->id, result->closed_grants, result->n_closed_grants, s3_error_info(result->error)->text};
-    return result->error == S3_OK ? 0 : DFS_EUNAVAILABLE;
-}
-
-static const struct grant_service grant_service = {"S3", "an S3 chunk", collection_of, encode_grant_call, decode_grant_result};
 
 /* A burst of uploads fills the pool, so in a small container the default size would get the process killed. */
 static uint64_t pool_limit_bytes(const struct s3_options *o)
@@ -85,7 +56,7 @@ int s3_data_new(struct s3_gateway *g, struct s3_data **out)
     }
     d->gateway = g;
     d->writer.client = g->objects;
-    grant_pool_init(&d->grants, &d->writer, &g->partitions, &grant_service, g);
+    grant_pool_init(&d->grants, &d->writer, &g->partitions, &s3_grant_service, &g->partitions);
     if (g->main != NULL) {
         d->budgets = g->main->data->budgets;
         d->keys = g->main->data->keys;

@@ -14,6 +14,7 @@
 #include "gateway/s3/store/lists.h"
 #include "gateway/s3/store/objects.h"
 #include "gateway/s3/store/repair.h"
+#include "gateway/s3/store/restore.h"
 #include "gateway/s3/store/sweep.h"
 #include "gateway/s3/store/targets.h"
 #include "gateway/s3/store/totals.h"
@@ -77,6 +78,7 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_UNDO] = {s3_serve_undo, BUCKET_ID, false},
     [S3__CALL__OP_PURGE] = {s3_serve_purge, BUCKET_ID, false},
     [S3__CALL__OP_REPAIR] = {s3_serve_repair, BUCKET_ID, false},
+    [S3__CALL__OP_RESTORE_OBJECT] = {s3_serve_restore_object, OBJECTS, true},
     [S3__CALL__OP_OPEN_GRANT] = {s3_serve_open_grant, ANY_PARTITION, false},
     [S3__CALL__OP_UPDATE_GRANTS] = {s3_serve_update_grants, ANY_PARTITION, false},
     [S3__CALL__OP_LIST_QUEUES] = {s3_serve_list_queues, ANY_PARTITION, false},

@@ -139,6 +139,10 @@ static int restore_from_trash(struct undo *u, struct bytes key, struct trash_sta
 
     if (rc != 0 || is_same_write(replaced, object))
         return rc;
+    S3__Object *restored; /* from a backup, with the same number */
+    rc = version_find_number(u->t, key, object->version, &restored);
+    if (rc != 0 || restored != NULL)
+        return rc;
     change.version = object->is_null ? 0 : object->version;
     change.deleted_s = stamp.time_ms / 1000;
     change.replaced_s = replaced != NULL && !replaced->is_marker ? replaced->time_s : 0;

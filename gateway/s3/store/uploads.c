@@ -110,7 +110,7 @@ int s3_serve_put_part(struct s3_txn *t, const S3__Call *call)
         return rc;
     if (upload->checksum != NULL && (part->checksum == NULL || part->checksum->kind != upload->checksum->kind))
         return s3_txn_reject(t, S3_INVALID_REQUEST, "The part's checksum algorithm is not that of the upload.");
-    rc = encryption_check(t, upload, FROM_PARTS); /* the upload could not be completed */
+    rc = encryption_check(t, upload, put->is_restored ? FROM_BACKUP : FROM_PARTS); /* the upload could not be completed */
     if (rc == 0)
         rc = s3_txn_load_usage(t);
     if (rc == 0)
@@ -273,24 +273,41 @@ static int complete_again(struct s3_txn *t, const S3__CompleteUpload *c)
     return checksum_matches(c->checksum, v.object->checksum) ? 0 : S3_BAD_DIGEST;
 }
 
-int s3_serve_complete_upload(struct s3_txn *t, const S3__Call *call)
+int upload_complete(struct s3_txn *t, const S3__CompleteUpload *c, S3__Object **object)
 {
-    const S3__CompleteUpload *c = call->complete_upload;
     struct bytes key = bytes_str(c->key);
-    S3__Object *object = NULL;
+    S3__Object *upload = NULL;
 
     if (c->n_parts == 0 || c->n_parts > S3_PARTS_MAX)
         return S3_MALFORMED_XML;
-    int rc = find_upload(t, key, c->upload, &object);
+    int rc = find_upload(t, key, c->upload, &upload);
     if (rc != 0)
-        return rc == S3_NO_SUCH_UPLOAD ? complete_again(t, c) : rc;
+        return rc;
     S3__Part **parts = arena_array(&t->arena, c->n_parts, sizeof(S3__Part *));
-    rc = parts != NULL ? read_listed(t, c, parts) : DFS_ENOMEM;
+    if (parts == NULL)
+        return DFS_ENOMEM;
+    if (*object == NULL)
+        *object = upload;
+    (*object)->body = upload->body;
+    rc = read_listed(t, c, parts);
     if (rc == 0)
         rc = check_listed(c, parts);
     if (rc == 0)
-        rc = close_upload(t, key, object, c->n_parts);
+        rc = close_upload(t, key, upload, c->n_parts);
     if (rc == 0)
-        rc = assemble(t, c, parts, object);
-    return rc == 0 ? object_commit(t, key, object, FROM_PARTS, c->conditions) : rc;
+        rc = assemble(t, c, parts, *object);
+    return rc;
+}
+
+int s3_serve_complete_upload(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__CompleteUpload *c = call->complete_upload;
+    S3__Object *object = NULL;
+    int rc = upload_complete(t, c, &object);
+
+    if (rc == S3_NO_SUCH_UPLOAD)
+        return complete_again(t, c);
+    if (rc != 0)
+        return rc;
+    return object_commit(t, bytes_str(c->key), object, FROM_PARTS, c->conditions);
 }

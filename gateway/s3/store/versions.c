@@ -73,6 +73,21 @@ int version_find(struct s3_txn *t, struct bytes key, const S3__VersionId *id, st
     return find_hidden(t, key, id, out);
 }
 
+int version_find_number(struct s3_txn *t, struct bytes key, uint64_t number, S3__Object **out)
+{
+    struct version visible;
+    struct row_key k;
+    int rc = find_visible(t, key, &visible);
+
+    *out = visible.object;
+    if (rc != 0 || (visible.object != NULL && visible.object->version == number))
+        return rc;
+    *out = NULL;
+    if (is_unversioned(t))
+        return 0;
+    return s3_txn_get(t, row_of_version(&k, t->bucket_id, key, number), &s3__object__descriptor, out);
+}
+
 static struct bytes row_of(struct row_key *k, const struct s3_txn *t, struct bytes key, struct version v)
 {
     return v.is_visible ? row_of_key(k, ROW_OBJECT, t->bucket_id, key) : row_of_version(k, t->bucket_id, key, v.object->version);
@@ -120,7 +135,7 @@ int quota_check(const struct s3_txn *t, uint64_t added_bytes, uint64_t freed_byt
 
 int encryption_check(struct s3_txn *t, const S3__Object *object, enum version_origin origin)
 {
-    if (origin == FROM_TRASH)
+    if (origin == FROM_TRASH || origin == FROM_BACKUP)
         return 0;
     if (t->bucket->customer_keys == S3__CUSTOMER_KEYS__BLOCKED && object->cipher != NULL && object->cipher->is_customers)
         return s3_txn_reject(t, S3_ACCESS_DENIED, "The bucket has blocked SSE-C since this upload began.");
@@ -311,6 +326,19 @@ int version_add(struct s3_txn *t, struct bytes key, S3__Object *object, enum ver
     if (rc == 0)
         rc = link_newest(t, key, visible, object);
     return rc == 0 ? events_add(t, type_of_addition(t, object, origin), key, object) : rc;
+}
+
+int version_insert(struct s3_txn *t, struct bytes key, S3__Object *object, bool is_only)
+{
+    struct version inserted = {.object = object, .is_visible = is_only && !object->is_marker};
+    struct version visible;
+    int rc = admit(t, key, object, FROM_BACKUP, &visible);
+
+    if (rc == 0)
+        rc = link_version(t, key, inserted);
+    if (rc == 0 && inserted.is_visible)
+        rc = events_add(t, type_of_addition(t, object, FROM_BACKUP), key, object);
+    return rc;
 }
 
 static bool exceeds_reserve(const struct s3_txn *t, uint64_t limit_bytes)

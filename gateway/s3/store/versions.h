@@ -18,6 +18,8 @@ struct version {
 
 /* The version that `id` selects.  If id is NULL, it is the newest one, which may be a delete marker. */
 int version_find(struct s3_txn *t, struct bytes key, const S3__VersionId *id, struct version *out);
+/* The version with that number, even if it is the null version, or NULL. */
+int version_find_number(struct s3_txn *t, struct bytes key, uint64_t number, S3__Object **out);
 /* Writes a version whose tags, ACL or lock have changed. */
 int version_rewrite(struct s3_txn *t, struct bytes key, struct version v);
 /* Whether a retention period or legal hold forbids its deletion. */
@@ -26,14 +28,15 @@ bool version_is_locked(const struct s3_txn *t, const S3__Object *object, bool by
 bool version_is_retained(const struct s3_txn *t, const S3__Object *object, bool bypasses_governance);
 
 /* ---- the bucket's rules ----
- * A version enters a bucket only through version_add() or version_restore().  Both call version_check(), and give the version the
- * default retention unless it has one in force. */
+ * A version enters a bucket only through version_add(), version_insert() or version_restore().  All call version_check(), and give
+ * the version the default retention unless it has one in force. */
 
 enum version_origin {
     FROM_REQUEST,     /* a PUT, form, copy or DELETE */
     FROM_PARTS,       /* which have counted against the quota since they were uploaded */
     FROM_OLD_VERSION, /* an undo writes it again, or reverts an overwrite from the trash */
     FROM_TRASH,       /* it is not new, so the encryption settings do not apply */
+    FROM_BACKUP,      /* the same */
 };
 
 /* The bytes that count against a quota. */
@@ -54,6 +57,9 @@ uint64_t default_retention_ms(const struct s3_txn *t, const S3__Object *object);
 /* Makes `object` the newest version, as the bucket's versioning demands, and sets its version number, is_null and time.  A null
  * version that it replaces goes to the trash.  A positive result is that of version_check(), and has written no row. */
 int version_add(struct s3_txn *t, struct bytes key, S3__Object *object, enum version_origin origin);
+/* The same for a version from a backup, which keeps those three.  It is the only one of its key, or else older than the newest, and
+ * neither its number nor its id is in use. */
+int version_insert(struct s3_txn *t, struct bytes key, S3__Object *object, bool is_only);
 /* An ordinary DELETE, which sets out->object to the new delete marker or the removed version, if there is one.  A positive result,
  * such as S3_ACCESS_DENIED for a locked version, has written nothing.  `owner` is that of a new delete marker. */
 int version_delete(struct s3_txn *t, const S3__Deletion *deletion, const char *owner, S3__Item *out);

@@ -1,0 +1,18 @@
+/* The arguments of the form fs://NAME[/PATH] that `dfs undo`, `dfs purge` and `dfs restore` take.  Pure; any thread. */
+#ifndef DFS_CLI_FS_FS_ADDRESS_H
+#define DFS_CLI_FS_FS_ADDRESS_H
+
+#include "gateway/fs/base/call.h"
+#include "gateway/fs/base/format.h"
+
+#define FS_SCHEME "fs://"
+
+struct fs_address {
+    char name[FS_SYSTEM_NAME_MAX + 1];
+    char path[FS_TARGET_MAX + 1]; /* with single slashes between its names, and none around them */
+};
+
+/* Returns NULL, or a constant text that says why the argument is invalid. */
+const char *fs_address_parse(const char *url, struct fs_address *out);
+
+#endif

@@ -1,0 +1,538 @@
+/* Restores fs:// addresses in three jobs: the directories and the files with one name, then the files with several names, and then
+ * the times of the directories. */
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "cli/fs/fs_address.h"
+#include "cli/fs/fs_commands.h"
+#include "cli/restore/inode_copy.h"
+#include "cli/restore/kinds.h"
+#include "needle/array.h"
+#include "needle/err.h"
+#include "needle/order.h"
+#include "net/text/ascii.h"
+
+/* A directory of the target.  It does not change once it is in the list. */
+struct directory {
+    STAILQ_ENTRY(directory) link;
+    uint64_t saved_id, id;
+    bool is_selected;   /* false: it only lies above the address */
+    bool is_new;        /* so its names need no lookup */
+    bool is_unfinished; /* it is to get its saved times */
+    char address[];
+};
+
+/* A name that an inode of the backup is to have. */
+struct name {
+    uint64_t saved_id; /* first, for order_by_u64() */
+    const struct directory *parent;
+    char *text;
+
+    /* What has the name now. */
+    uint64_t present_id; /* 0: nothing */
+    bool is_same, is_directory;
+};
+
+struct tree_restore {
+    struct tree_copy copy;
+    struct fs_address from, to;
+
+    pthread_mutex_t lock; /* for the growth of the two lists */
+    STAILQ_HEAD(, directory) directories;
+    struct name *links; /* of the inodes that have several */
+    size_t link_count, link_cap;
+
+    /* The position of the present job. */
+    struct directory *visited;
+    struct saved_scan entries; /* of that directory */
+    bool has_entries;
+    size_t next_link;
+};
+
+static const char *parse(const char *address, const struct tool_options *o, struct fs_address *from, struct fs_address *to)
+{
+    const char *why = fs_address_parse(address, from);
+
+    if (why == NULL)
+        why = fs_address_parse(o->restore_to[0] != '\0' ? o->restore_to : address, to);
+    if (why == NULL && to->path[0] == '\0')
+        memcpy(to->path, from->path, sizeof to->path);
+    return why;
+}
+
+static const char *check(const char *address, const struct tool_options *o)
+{
+    struct fs_address from, to;
+
+    return parse(address, o, &from, &to);
+}
+
+static struct place place_of(const struct name *n)
+{
+    return (struct place){.directory = n->parent->id, .name = bytes_str(n->text)};
+}
+
+/* Makes it the worker's present item.  *out is NULL if the name is free, and otherwise valid until the next call. */
+static int look_up(struct worker *w, const struct tree_restore *t, const struct name *n, Fs__Inode **out)
+{
+    Fs__Lookup *lookup = FS_MESSAGE(Lookup, lookup, .directory = n->parent->id, .name = fs_binary(bytes_str(n->text)));
+
+    worker_set_name(w, "%s/%s", n->parent->address, n->text);
+    *out = NULL;
+    if (n->parent->is_new)
+        return 0;
+    int rc = tree_call_for_inode(w, &t->copy, FS_CALL(LOOKUP, lookup, lookup), ENOENT, out);
+    return rc == ENOENT ? 0 : rc;
+}
+
+/* ---- files ---- */
+
+static bool looks_the_same(const Fs__Inode *a, const Fs__Inode *b)
+{
+    return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid && a->size == b->size && a->mtime_s == b->mtime_s &&
+           a->mtime_ns == b->mtime_ns && a->device == b->device && a->xattrs == b->xattrs &&
+           bytes_eq(fs_bytes(a->target), fs_bytes(b->target));
+}
+
+static bool is_unchanged(const Fs__Inode *a, const Fs__Inode *b)
+{
+    return a->id == b->id && a->version == b->version && a->ctime_s == b->ctime_s && a->ctime_ns == b->ctime_ns;
+}
+
+static bool is_readable(struct worker *w, const struct tree_restore *t, const Fs__Inode *inode)
+{
+    Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = inode->id, .extent_limit = FS_LAYOUT_EXTENTS_MAX);
+
+    while (S_ISREG(inode->mode) && get->offset < inode->size) {
+        Fs__Result *result;
+
+        arena_release(&w->cluster.arena);
+        if (fs_admin_call(&w->cluster, &t->copy.target, FS_CALL(GET_INODE, get_inode, get), &result) != 0)
+            return false;
+        if (result->layout == NULL || result->layout->end <= get->offset)
+            return false;
+        for (size_t i = 0; i < result->layout->n_needles; i++) {
+            struct fid fid = fs_needle_fid(result->layout->needles[i]);
+
+            if (!worker_can_read(w, &fid))
+                return false;
+        }
+        get->offset = result->layout->end;
+    }
+    return true;
+}
+
+/* A program can change a file and set its mtime back, and a lost volume changes no metadata.  So -overwrite spares a file only if
+ * it is certain to be the same. */
+static int examine(struct worker *w, const struct tree_restore *t, const Fs__Inode *saved, struct name *n)
+{
+    Fs__Inode *present;
+    int rc = look_up(w, t, n, &present);
+
+    if (rc != 0 || present == NULL)
+        return rc;
+    n->present_id = present->id;
+    n->is_directory = S_ISDIR(present->mode);
+    n->is_same = looks_the_same(saved, present);
+    if (n->is_same && w->run->options->overwrite)
+        n->is_same = is_unchanged(saved, present) && is_readable(w, t, saved);
+    return 0;
+}
+
+/* *id is the inode in the target that equals the saved one, or 0 as long as there is none. */
+static int restore_name(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, const struct name *n,
+                        uint64_t *id)
+{
+    uint64_t bytes = *id == 0 ? saved->inode->live_bytes : 0;
+    int rc;
+
+    worker_set_name(w, "%s/%s", n->parent->address, n->text);
+    if (n->is_same) {
+        worker_count_present(w);
+        return 0;
+    }
+    if (n->is_directory)
+        return worker_reject(w, "it is a directory, but a file in the backup: rename it, or use -to with a new name");
+    if (n->present_id != 0 && !w->run->options->overwrite)
+        rc = EEXIST;
+    else if (*id != 0)
+        rc = inode_link(w, &t->copy, *id, place_of(n));
+    else
+        rc = inode_copy(w, &t->copy, saved, place_of(n), id);
+    if (rc == 0)
+        worker_count_restored(w, bytes);
+    if (rc == EEXIST)
+        worker_count_kept(w);
+    return rc == EEXIST ? 0 : rc;
+}
+
+/* Restores an inode that is no directory, with all its selected names. */
+static int restore_file(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, struct name *names, size_t count)
+{
+    uint64_t id = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        int rc = examine(w, t, saved->inode, &names[i]);
+
+        if (rc != 0)
+            return rc;
+        if (names[i].is_same)
+            id = names[i].present_id;
+    }
+    for (size_t i = 0; i < count; i++) {
+        int rc = restore_name(w, t, saved, &names[i], &id);
+
+        if (rc == DFS_ECANCELLED)
+            return rc;
+        worker_report(w, rc);
+    }
+    return 0;
+}
+
+/* ---- directories ---- */
+
+/* Adds a copy of `d` to the list, with the address of the worker's present item. */
+static int add_directory(struct worker *w, struct tree_restore *t, const struct directory *d, const struct directory **out)
+{
+    size_t address_bytes = strlen(w->name) + 1;
+    struct directory *copy = malloc(sizeof *copy + address_bytes);
+
+    if (copy == NULL)
+        return DFS_ENOMEM;
+    *copy = *d;
+    memcpy(copy->address, w->name, address_bytes);
+    pthread_mutex_lock(&t->lock);
+    STAILQ_INSERT_TAIL(&t->directories, copy, link);
+    pthread_mutex_unlock(&t->lock);
+    *out = copy;
+    return 0;
+}
+
+/* A directory that exists keeps its attributes, unless an interrupted restore has created it, or it is to be overwritten. */
+static int reuse_directory(struct worker *w, const struct tree_restore *t, const Fs__Inode *saved, struct directory *d)
+{
+    int rc = 0;
+
+    if (w->run->options->dry_run)
+        return 0;
+    if (d->is_selected && w->run->options->overwrite)
+        d->is_unfinished = true;
+    if (!d->is_unfinished)
+        rc = directory_is_unfinished(w, &t->copy, d->id, &d->is_unfinished);
+    if (rc == 0 && d->is_unfinished)
+        rc = directory_adopt(w, &t->copy, saved, d->id);
+    if (rc == 0 && d->is_selected)
+        rc = remove_temporary_names(w, &t->copy, (struct place){.directory = d->id, .name = BYTES_LIT("")});
+    return rc;
+}
+
+static int restore_directory(struct worker *w, struct tree_restore *t, const Fs__InodeRow *saved, const struct name *n,
+                             bool is_selected, const struct directory **out)
+{
+    struct directory d = {.saved_id = saved->inode->id, .is_selected = is_selected};
+    Fs__Inode *present;
+    int rc = look_up(w, t, n, &present);
+
+    if (rc != 0)
+        return rc;
+    if (present != NULL && !S_ISDIR(present->mode))
+        return worker_reject(w, "it is not a directory: rename it, or use -to with a new name");
+    if (present != NULL) {
+        d.id = present->id;
+        rc = reuse_directory(w, t, saved->inode, &d);
+    } else {
+        d.is_new = true;
+        d.is_unfinished = true;
+        rc = inode_copy(w, &t->copy, saved, place_of(n), &d.id);
+    }
+    if (rc == EEXIST)
+        return worker_reject(w, "another program has just created it: run the command again");
+    if (rc != 0)
+        return rc;
+    if (d.is_new)
+        worker_count_restored(w, 0);
+    return add_directory(w, t, &d, out);
+}
+
+/* ---- the jobs ---- */
+
+/* Moves t->visited on.  Returns false at the end of the list. */
+static bool visit_next_directory(struct tree_restore *t)
+{
+    pthread_mutex_lock(&t->lock);
+    struct directory *next = t->visited != NULL ? STAILQ_NEXT(t->visited, link) : STAILQ_FIRST(&t->directories);
+    pthread_mutex_unlock(&t->lock);
+    if (next != NULL)
+        t->visited = next;
+    return next != NULL;
+}
+
+struct entry {
+    const struct directory *parent;
+    struct saved_row row;
+};
+
+static int take_entry(void *arg, struct worker *w, void **item)
+{
+    struct tree_restore *t = arg;
+    struct entry *e = arena_alloc(&w->arena, sizeof *e);
+    struct row_key k;
+
+    if (e == NULL)
+        return DFS_ENOMEM;
+    *item = e;
+    for (;;) {
+        if (t->has_entries) {
+            int rc = saved_map_next(t->copy.source.rows, &t->entries, &w->arena, &e->row);
+
+            e->parent = t->visited;
+            worker_set_name(w, "%s", e->parent->address);
+            t->has_entries = rc == 0;
+            if (rc != DFS_ENOTFOUND)
+                return rc;
+        }
+        if (!visit_next_directory(t))
+            return DFS_ENOTFOUND;
+        saved_scan_begin(&t->entries, row_of_number(&k, FS_ROW_NAME, t->visited->saved_id));
+        t->has_entries = t->visited->is_selected;
+    }
+}
+
+static int defer_link(struct tree_restore *t, struct name n)
+{
+    n.text = strdup(n.text);
+    pthread_mutex_lock(&t->lock);
+    bool has_room = n.text != NULL && ARRAY_RESERVE(t->links, t->link_cap, t->link_count + 1);
+    if (has_room)
+        t->links[t->link_count++] = n;
+    else
+        free(n.text);
+    pthread_mutex_unlock(&t->lock);
+    return has_room ? 0 : DFS_ENOMEM;
+}
+
+static int restore_entry(void *arg, struct worker *w, void *item)
+{
+    struct tree_restore *t = arg;
+    const struct entry *e = item;
+    const struct directory *added;
+    struct fs_name decoded;
+    Fs__InodeRow *saved;
+    int rc = fs_name_decode(e->row.key, e->row.value, &decoded);
+
+    if (rc != 0 || is_temporary_name(decoded.name))
+        return rc;
+    struct name n = {.saved_id = decoded.id, .parent = e->parent, .text = (char *)decoded.name.p}; /* a NUL follows the key */
+    worker_set_name(w, "%s/%s", n.parent->address, n.text);
+    rc = saved_tree_follow(&t->copy.source, &decoded, &w->arena, &saved);
+    if (rc != 0)
+        return rc;
+    if (S_ISDIR(saved->inode->mode))
+        return restore_directory(w, t, saved, &n, true, &added);
+    if (saved->inode->links > 1)
+        return defer_link(t, n);
+    return restore_file(w, t, saved, &n, 1);
+}
+
+static size_t count_names(const struct tree_restore *t, const struct name *first)
+{
+    size_t count = 1;
+
+    while (first + count < t->links + t->link_count && first[count].saved_id == first->saved_id)
+        count++;
+    return count;
+}
+
+static int take_links(void *arg, struct worker *w, void **item)
+{
+    struct tree_restore *t = arg;
+
+    (void)w;
+    if (t->next_link == t->link_count)
+        return DFS_ENOTFOUND;
+    *item = &t->links[t->next_link];
+    t->next_link += count_names(t, *item);
+    return 0;
+}
+
+static int restore_links(void *arg, struct worker *w, void *item)
+{
+    const struct tree_restore *t = arg;
+    struct name *first = item;
+    Fs__InodeRow *saved;
+    int rc = saved_tree_inode(&t->copy.source, first->saved_id, &w->arena, &saved);
+
+    if (rc != 0)
+        return rc;
+    return restore_file(w, t, saved, first, count_names(t, first));
+}
+
+static int take_unfinished(void *arg, struct worker *w, void **item)
+{
+    struct tree_restore *t = arg;
+
+    (void)w;
+    while (visit_next_directory(t)) {
+        *item = t->visited;
+        if (t->visited->is_unfinished)
+            return 0;
+    }
+    return DFS_ENOTFOUND;
+}
+
+static int finish_directory(void *arg, struct worker *w, void *item)
+{
+    const struct tree_restore *t = arg;
+    const struct directory *d = item;
+    Fs__InodeRow *saved;
+    int rc = saved_tree_inode(&t->copy.source, d->saved_id, &w->arena, &saved);
+
+    worker_set_name(w, "%s", d->address);
+    if (rc != 0)
+        return rc;
+    return directory_finish(w, &t->copy, saved->inode, d->id);
+}
+
+static void run_jobs(struct restore_run *run, struct tree_restore *t)
+{
+    restore_run_job(run, &(struct restore_job){.service = FS_SERVICE, .arg = t, .take = take_entry, .restore = restore_entry});
+    if (t->link_count != 0) {
+        qsort(t->links, t->link_count, sizeof *t->links, order_by_u64);
+        restore_run_job(run, &(struct restore_job){.service = FS_SERVICE, .arg = t, .take = take_links, .restore = restore_links});
+    }
+    if (run->options->dry_run)
+        return;
+    t->visited = NULL;
+    restore_run_job(run,
+                    &(struct restore_job){.service = FS_SERVICE, .arg = t, .take = take_unfinished, .restore = finish_directory});
+}
+
+/* ---- the address ---- */
+
+/* Finds or creates the file system.  Its id stays 0 if a dry run has not created it. */
+static int open_target(struct worker *w, struct tree_restore *t, const Fs__Inode *root)
+{
+    const Fs__FileSystem *saved = t->copy.source.system;
+    Fs__CreateFileSystem *create = FS_MESSAGE(CreateFileSystem, create_file_system, .uid = root->uid, .gid = root->gid,
+                                              .quota_bytes = saved->quota_bytes, .quota_files = saved->quota_files);
+    Fs__Result *result;
+    int rc = fs_admin_get_entry(&w->cluster, t->to.name, &create->entry);
+
+    if (rc == 0)
+        rc = fs_admin_get_file_system(&w->cluster, create->entry, &result);
+    if (rc == ENOENT || (rc == 0 && result->file_system->state != FS__STATE__ACTIVE)) {
+        if (w->run->options->dry_run) {
+            printf("would create the file system '%s'\n", t->to.name);
+            return 0;
+        }
+        rc = fs_create(&w->cluster, t->to.name, create);
+        if (rc == 0)
+            printf("created the file system '%s'\n", t->to.name);
+    }
+    if (rc != 0)
+        return worker_call_failed(w);
+    t->copy.target = *FS_MESSAGE(Entry, entry, .name = t->to.name, .id = create->entry->id, .partition = create->entry->partition);
+    return 0;
+}
+
+/* Whether the root is as its creation has left it.  It then counts as one that this restore has created, as a killed one may have.
+ */
+static int root_is_unused(struct worker *w, const struct tree_restore *t, bool *out)
+{
+    Fs__Result *result;
+    int rc = tree_call(w, &t->copy, FS_CALL(LIST, list, FS_MESSAGE(List, list, .directory = FS_ROOT_ID, .limit = 1)), 0, &result);
+
+    if (rc != 0 || result->n_entries != 0 || result->n_inodes == 0)
+        return rc;
+    const Fs__Inode *root = result->inodes[0];
+    *out = root->ctime_s == root->atime_s && root->ctime_ns == root->atime_ns;
+    return 0;
+}
+
+static int restore_root(struct worker *w, struct tree_restore *t, const Fs__Inode *saved, const struct directory **out)
+{
+    struct directory d = {.saved_id = FS_ROOT_ID, .is_selected = t->to.path[0] == '\0'};
+    int rc = open_target(w, t, saved);
+
+    worker_set_name(w, FS_SCHEME "%s", t->to.name);
+    d.is_new = t->copy.target.id == 0;
+    d.id = d.is_new ? 0 : FS_ROOT_ID;
+    if (rc == 0 && !d.is_new)
+        rc = root_is_unused(w, t, &d.is_unfinished);
+    if (rc == 0)
+        rc = reuse_directory(w, t, saved, &d);
+    if (rc != 0)
+        return rc;
+    return add_directory(w, t, &d, out);
+}
+
+/* A missing directory above the address is restored without its other entries.  On another path than in the backup, it gets the
+ * attributes of the directory that had `top`. */
+static int restore_path(struct worker *w, struct tree_restore *t, const Fs__InodeRow *top)
+{
+    bool is_same_path = strcmp(t->from.path, t->to.path) == 0;
+    const char *last_slash = strrchr(t->from.path, '/');
+    struct bytes rest = bytes_str(t->to.path), component;
+    const struct directory *parent;
+    Fs__InodeRow *above;
+    int rc = saved_tree_inode(&t->copy.source, FS_ROOT_ID, &w->arena, &above);
+
+    if (rc == 0)
+        rc = restore_root(w, t, above->inode, &parent);
+    if (rc == 0 && !is_same_path && last_slash != NULL)
+        rc =
+            saved_tree_resolve(w, &t->copy.source, FS_ROOT_ID, bytes_of(t->from.path, (size_t)(last_slash - t->from.path)), &above);
+    while (rc == 0 && rest.n != 0 && bytes_split(&rest, '/', &component)) {
+        struct name n = {.parent = parent, .text = arena_text(&w->arena, component)};
+        bool is_top = rest.n == 0;
+
+        if (n.text == NULL)
+            return DFS_ENOMEM;
+        rc = remove_temporary_names(w, &t->copy, place_of(&n));
+        if (rc == 0 && is_top && !S_ISDIR(top->inode->mode))
+            return restore_file(w, t, top, &n, 1);
+        if (rc == 0 && is_same_path)
+            rc = saved_tree_resolve(w, &t->copy.source, parent->saved_id, component, &above);
+        if (rc == 0)
+            rc = restore_directory(w, t, is_top ? top : above, &n, is_top, &parent);
+    }
+    return rc;
+}
+
+static int restore(struct worker *w)
+{
+    struct tree_restore t = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    Fs__InodeRow *top;
+
+    STAILQ_INIT(&t.directories);
+    (void)parse(w->run->address, w->run->options, &t.from, &t.to);
+    int rc = saved_tree_open(w, t.from.name, &t.copy.source);
+    if (rc == 0)
+        rc = saved_tree_resolve(w, &t.copy.source, FS_ROOT_ID, bytes_str(t.from.path), &top);
+    if (rc == 0)
+        rc = restore_path(w, &t, top);
+    if (rc == 0)
+        run_jobs(w->run, &t);
+
+    for (struct directory *d = STAILQ_FIRST(&t.directories), *next; d != NULL; d = next) {
+        next = STAILQ_NEXT(d, link);
+        free(d);
+    }
+    for (size_t i = 0; i < t.link_count; i++)
+        free(t.links[i].text);
+    free(t.links);
+    saved_map_close(t.copy.source.rows);
+    pthread_mutex_destroy(&t.lock);
+    return rc;
+}
+
+const struct restore_kind restore_files = {
+    .scheme = FS_SCHEME,
+    .service = FS_SERVICE,
+    .one = "file",
+    .many = "files",
+    .check = check,
+    .restore = restore,
+    .list = saved_tree_list,
+    .list_all = saved_tree_list_all,
+};

@@ -1,0 +1,43 @@
+/* Copies single inodes from a file system in the backup to one in the cluster, with the calls that a mount uses.  An inode gets its
+ * name by a rename, once it is complete.  The functions block, and fail as run.h describes; any thread. */
+#ifndef DFS_CLI_RESTORE_INODE_COPY_H
+#define DFS_CLI_RESTORE_INODE_COPY_H
+
+#include "cli/restore/saved_tree.h"
+
+/* The workers only read it. */
+struct tree_copy {
+    struct saved_tree source;
+    Fs__Entry target;
+};
+
+/* A name in a directory of the target.  The directory is 0 if a dry run has not created it. */
+struct place {
+    uint64_t directory;
+    struct bytes name;
+};
+
+/* Calls the target.  `expected` is an errno that is returned without a cause, or 0.  The result is valid until the next call. */
+int tree_call(struct worker *w, const struct tree_copy *t, Fs__Call *call, int expected, Fs__Result **out);
+/* The same for a call whose result begins with an inode. */
+int tree_call_for_inode(struct worker *w, const struct tree_copy *t, Fs__Call *call, int expected, Fs__Inode **out);
+
+/* Copies an inode, and returns its new id.  A directory is empty and marked as unfinished.  With -overwrite any other inode
+ * replaces what has the name.  EEXIST, without a cause: the name is taken. */
+int inode_copy(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct place to, uint64_t *id);
+/* The same for a further name of an inode of the target. */
+int inode_link(struct worker *w, const struct tree_copy *t, uint64_t id, struct place to);
+
+/* Marks a directory of the target as unfinished, and gives it the saved attributes and xattrs. */
+int directory_adopt(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id);
+/* Whether a restore has marked it, and has yet to finish it. */
+int directory_is_unfinished(struct worker *w, const struct tree_copy *t, uint64_t id, bool *out);
+/* Sets its times again, which its new entries have changed, and removes the mark. */
+int directory_finish(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id);
+
+/* Whether a restore uses this name for an incomplete inode. */
+bool is_temporary_name(struct bytes name);
+/* Removes the incomplete inodes that earlier runs have left for this name, or for all names if it is empty. */
+int remove_temporary_names(struct worker *w, const struct tree_copy *t, struct place at);
+
+#endif

@@ -1,0 +1,22 @@
+/* The kinds of addresses that can be restored into a running cluster.  Main thread; all calls block. */
+#ifndef DFS_CLI_RESTORE_KINDS_H
+#define DFS_CLI_RESTORE_KINDS_H
+
+#include "cli/restore/run.h"
+
+struct restore_kind {
+    const char *scheme;
+    const char *service;    /* for worker_open() */
+    const char *one, *many; /* what the summary counts */
+    /* Returns NULL if the address and the options suit each other, or else a constant text that says why not. */
+    const char *(*check)(const char *address, const struct tool_options *o);
+    /* These work on w->run->address, which has passed the check.  The worker of a listing is not open. */
+    int (*restore)(struct worker *w);
+    int (*list)(struct worker *w);
+    /* Lists the buckets, file systems, disks or volumes. */
+    int (*list_all)(struct worker *w);
+};
+
+extern const struct restore_kind restore_objects, restore_files, restore_disks, restore_blobs;
+
+#endif

@@ -1,0 +1,281 @@
+/* Runs the workers of a restore, each on a thread with a loop and a client of its own, and prints what becomes of their items. */
+#include "cli/restore/run.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/admin/tool_run.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "needle/label.h"
+#include "net/sys/clock.h"
+#include "net/sys/thread.h"
+#include "net/text/reporter.h"
+
+#define WORKERS     8u
+#define IDLE_MS     10u
+#define PROGRESS_MS 10000u
+#define SHOWN_MAX   600u /* of an address in an error, so that the line has room for the cause */
+
+/* ---- one worker ---- */
+
+int worker_open(struct worker *w, struct restore_run *run, const char *service)
+{
+    *w = (struct worker){.run = run};
+    worker_set_name(w, "%s", run->address);
+    if (partition_client_open(&w->cluster.client, service, RESTORE_TOOL, run->options->server, run->options->timeout_ms) != 0)
+        return worker_call_failed(w);
+    return 0;
+}
+
+static void on_grants_returned(void *wait)
+{
+    sync_finish(wait, 0);
+}
+
+void worker_close(struct worker *w)
+{
+    struct sync_wait wait = {0};
+
+    if (w->grants != NULL) {
+        grant_pool_stop(w->grants, on_grants_returned, &wait);
+        sync_await(w->cluster.client.admin.sync, &wait, 0);
+        grant_pool_release(w->grants);
+    }
+    free(w->grants_owner);
+    arena_release(&w->arena);
+    if (w->cluster.client.partitions != NULL)
+        fs_admin_close(&w->cluster);
+}
+
+struct blocking_put {
+    struct chunk_put put;
+    struct sync_wait wait;
+    struct granted_id id;
+};
+
+static void on_put(struct chunk_put *put, int rc, struct granted_id id)
+{
+    struct blocking_put *b = CONTAINER_OF(put, struct blocking_put, put);
+
+    b->id = id;
+    sync_finish(&b->wait, rc);
+}
+
+int worker_put(struct worker *w, const struct chunk_put *put, struct granted_id *out)
+{
+    struct blocking_put b = {.put = *put};
+
+    b.put.patience_ms = w->run->options->timeout_ms;
+    b.put.done = on_put;
+    chunk_put_start(w->grants, &b.put);
+    int rc = sync_await(w->cluster.client.admin.sync, &b.wait, 0);
+    if (rc != 0)
+        return worker_fail(w, "the cluster does not store its content (%s): %s", dfs_err_text(rc), w->grants->writer->trouble);
+    *out = b.id;
+    return 0;
+}
+
+bool worker_can_read(struct worker *w, const struct fid *fid)
+{
+    struct object_op op = {.req = {.kind = OBJECT_READ, .fid = *fid, .length = 1}}; /* the server verifies the whole needle */
+
+    return sync_object(w->cluster.client.admin.sync, &op) == 0;
+}
+
+/* ---- the report ---- */
+
+void worker_set_name(struct worker *w, const char *fmt, ...)
+{
+    char raw[RESTORE_NAME_MAX];
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(raw, sizeof raw, fmt, ap);
+    va_end(ap);
+    label_text(bytes_str(raw), w->name, sizeof w->name);
+}
+
+void worker_set_cause(struct worker *w, const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(w->cause, sizeof w->cause, fmt, ap);
+    va_end(ap);
+}
+
+void worker_blame_needle(struct worker *w, const struct fid *fid, int rc)
+{
+    char text[FID_TEXT_MAX];
+
+    fid_format(fid, text);
+    if (rc == DFS_ENOVOLUME)
+        worker_set_cause(w, "the backup does not have volume %" PRIu32, fid->volume_id);
+    else if (rc == DFS_ENOTFOUND)
+        worker_set_cause(w, "the backup does not have %s", text);
+    else
+        worker_set_cause(w, "cannot read %s in the backup: %s", text, dfs_err_text(rc));
+}
+
+void worker_report(struct worker *w, int rc)
+{
+    struct restore_run *run = w->run;
+
+    if (rc == 0)
+        return;
+    if (w->cause[0] == '\0')
+        worker_set_cause(w, "cannot read its metadata in the backup: %s", dfs_err_text(rc));
+    pthread_mutex_lock(&run->lock);
+    if (!run->is_stopped)
+        tool_complain(RESTORE_TOOL, "%.*s: %s", SHOWN_MAX, w->name, w->cause);
+    run->failed++;
+    if (rc == DFS_ECANCELLED || rc == DFS_ENOMEM)
+        run->is_stopped = true;
+    pthread_mutex_unlock(&run->lock);
+    w->cause[0] = '\0';
+}
+
+static void show_progress_locked(struct restore_run *run)
+{
+    uint64_t now_ms = clock_mono_ms();
+
+    if (now_ms < run->shown_ms + PROGRESS_MS || run->options->dry_run)
+        return;
+    run->shown_ms = now_ms;
+    fprintf(stderr, "%s done so far, %s copied\n", phrase_number(run->restored + run->present).text, phrase_bytes(run->bytes).text);
+}
+
+void worker_count_restored(struct worker *w, uint64_t bytes)
+{
+    struct restore_run *run = w->run;
+
+    pthread_mutex_lock(&run->lock);
+    run->restored++;
+    run->bytes += bytes;
+    if (run->options->dry_run)
+        printf("would restore %s\n", w->name);
+    show_progress_locked(run);
+    pthread_mutex_unlock(&run->lock);
+}
+
+void worker_count_present(struct worker *w)
+{
+    pthread_mutex_lock(&w->run->lock);
+    w->run->present++;
+    show_progress_locked(w->run);
+    pthread_mutex_unlock(&w->run->lock);
+}
+
+void worker_count_kept(struct worker *w)
+{
+    pthread_mutex_lock(&w->run->lock);
+    w->run->kept++;
+    tool_complain(RESTORE_TOOL, "%.*s exists and differs from the backup: use -overwrite or -to", SHOWN_MAX, w->name);
+    pthread_mutex_unlock(&w->run->lock);
+}
+
+/* ---- listings ---- */
+
+int restore_each_entry(struct worker *w, const char *service, char type,
+                       int (*visit)(void *arg, struct arena *a, struct saved_row row), void *arg)
+{
+    struct saved_map *first;
+    int rc = saved_map_open(w->run->reader, w->run->journals, service, 0, &first);
+
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    rc = saved_map_each(first, bytes_of(&type, 1), visit, arg);
+    saved_map_close(first);
+    return rc;
+}
+
+void restore_print_entry(int64_t time_s, uint64_t bytes, const char *fmt, ...)
+{
+    char raw[RESTORE_NAME_MAX], shown[3 * RESTORE_NAME_MAX];
+    struct phrase time = {.text = "-"};
+    va_list ap;
+
+    va_start(ap, fmt);
+    vsnprintf(raw, sizeof raw, fmt, ap);
+    va_end(ap);
+    label_text(bytes_str(raw), shown, sizeof shown);
+    if (time_s > 0)
+        time = phrase_time((uint64_t)time_s);
+    printf("%-23s %14" PRIu64 "  %s\n", time.text, bytes, shown);
+}
+
+/* ---- several workers ---- */
+
+struct job_state {
+    struct restore_run *run;
+    const struct restore_job *job;
+    pthread_mutex_t lock; /* for take() and `busy`; it is taken before that of the run */
+    uint32_t busy;        /* workers that have an item */
+};
+
+static bool is_stopped(struct restore_run *run)
+{
+    pthread_mutex_lock(&run->lock);
+    bool result = run->is_stopped;
+    pthread_mutex_unlock(&run->lock);
+    return result;
+}
+
+/* Returns false if the job is done. */
+static bool work_once(struct job_state *s, struct worker *w)
+{
+    void *item = NULL;
+
+    arena_release(&w->arena);
+    worker_set_name(w, "%s", s->run->address);
+    pthread_mutex_lock(&s->lock);
+    int rc = s->job->take(s->job->arg, w, &item);
+    bool may_grow = s->busy != 0;
+    if (rc == 0)
+        s->busy++;
+    pthread_mutex_unlock(&s->lock);
+
+    if (rc == DFS_ENOTFOUND) {
+        if (may_grow) /* the loop runs meanwhile, and renews the grants */
+            sync_wait_for(w->cluster.client.admin.sync, &(struct sync_wait){0}, IDLE_MS);
+        return may_grow;
+    }
+    if (rc == 0) {
+        rc = s->job->restore(s->job->arg, w, item);
+        pthread_mutex_lock(&s->lock);
+        s->busy--;
+        pthread_mutex_unlock(&s->lock);
+    }
+    worker_report(w, rc);
+    return true;
+}
+
+static void *work(void *arg)
+{
+    struct job_state *s = arg;
+    struct worker w;
+
+    worker_report(&w, worker_open(&w, s->run, s->job->service));
+    while (!is_stopped(s->run) && work_once(s, &w))
+        continue;
+    worker_close(&w);
+    return NULL;
+}
+
+/* The calling thread is a worker too, so the job also gets done if no thread can be started. */
+void restore_run_job(struct restore_run *run, const struct restore_job *job)
+{
+    struct job_state s = {.run = run, .job = job, .lock = PTHREAD_MUTEX_INITIALIZER};
+    pthread_t threads[WORKERS - 1];
+    size_t count = 0;
+
+    while (count < ARRAY_LEN(threads) && thread_start(&threads[count], work, &s) == 0)
+        count++;
+    work(&s);
+    for (size_t i = 0; i < count; i++)
+        pthread_join(threads[i], NULL);
+    pthread_mutex_destroy(&s.lock);
+}

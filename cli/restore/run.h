@@ -1,0 +1,82 @@
+/* What the restores of all kinds of addresses share: the backup, the workers that write to the cluster, and the report. */
+#ifndef DFS_CLI_RESTORE_RUN_H
+#define DFS_CLI_RESTORE_RUN_H
+
+#include <pthread.h>
+
+#include "cli/fs/fs_admin.h"
+#include "cli/restore/saved_map.h"
+#include "gateway/service/chunk_put.h"
+
+#define RESTORE_TOOL     "restore"
+#define RESTORE_NAME_MAX 4200u /* of an address in a message */
+
+/* The restore or the listing of one address. */
+struct restore_run {
+    const struct tool_options *options;
+    struct backup_reader *reader;
+    const struct saved_journals *journals;
+    const char *address;
+
+    pthread_mutex_t lock; /* for the rest, and for the output */
+    uint64_t restored, bytes, present, kept, failed;
+    uint64_t shown_ms;
+    bool is_stopped; /* by an error that all further items would have too */
+};
+
+/* One thread's connection to the cluster.  A function that takes a worker returns 0, or a code; see worker_report(). */
+struct worker {
+    struct restore_run *run;
+    struct fs_admin cluster;   /* S3 and blobs use only its client and its arena, which has the result of the last call */
+    struct arena arena;        /* has the present item */
+    struct grant_pool *grants; /* NULL until the first needle is written; the worker stops it, and frees grants_owner */
+    void *grants_owner;
+    char name[RESTORE_NAME_MAX];         /* the address of the present item */
+    char cause[JOURNAL_ADMIN_ERROR_MAX]; /* "" unless worker_fail() has set it */
+};
+
+/* Sends nothing yet.  `service` is "s3" or "fs".  *w must not move.  Call worker_close() in any case. */
+int worker_open(struct worker *w, struct restore_run *run, const char *service);
+void worker_close(struct worker *w);
+/* Sets the address of the present item. */
+void worker_set_name(struct worker *w, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+
+/* Set the cause of an error, and yield a code for it.  After the first two, the restore goes on with other items. */
+#define worker_reject(w, ...)         (worker_set_cause(w, __VA_ARGS__), DFS_EEXIST)
+#define worker_unreadable(w, fid, rc) (worker_blame_needle(w, fid, rc), DFS_ECORRUPT)
+#define worker_fail(w, ...)           (worker_set_cause(w, __VA_ARGS__), DFS_ECANCELLED)
+/* The same with the error of the last call to the cluster. */
+#define worker_call_failed(w)         worker_fail(w, "%s", (w)->cluster.client.admin.error)
+void worker_set_cause(struct worker *w, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+void worker_blame_needle(struct worker *w, const struct fid *fid, int rc);
+/* Prints the error of the present item, unless rc is 0.  A code without a cause comes from the rows in the backup. */
+void worker_report(struct worker *w, int rc);
+
+/* Count the present item: it was restored, is already as in the backup, or differs and stays. */
+void worker_count_restored(struct worker *w, uint64_t bytes);
+void worker_count_present(struct worker *w);
+void worker_count_kept(struct worker *w);
+
+/* Writes a needle under an id of w->grants.  The caller has set what `put` says about the needle, and releases *out. */
+int worker_put(struct worker *w, const struct chunk_put *put, struct granted_id *out);
+/* Whether the cluster can serve the needle now. */
+bool worker_can_read(struct worker *w, const struct fid *fid);
+
+/* Work that several workers share, so that their writes share flushes. */
+struct restore_job {
+    const char *service;
+    void *arg;
+    /* Takes the next item, on one thread at a time.  DFS_ENOTFOUND: there is none, unless an item in progress adds one. */
+    int (*take)(void *arg, struct worker *w, void **item);
+    int (*restore)(void *arg, struct worker *w, void *item);
+};
+/* Returns when all items are done or reported, or the run has stopped. */
+void restore_run_job(struct restore_run *run, const struct restore_job *job);
+
+/* As saved_map_each() for the rows of that type in the first partition of a service, which the backup need not have. */
+int restore_each_entry(struct worker *w, const char *service, char type,
+                       int (*visit)(void *arg, struct arena *a, struct saved_row row), void *arg);
+/* Prints one line of a listing.  time_s is Unix time, or 0. */
+void restore_print_entry(int64_t time_s, uint64_t bytes, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+
+#endif
