@@ -153,13 +153,15 @@ static uint64_t free_bytes_of(const struct disk_location *loc)
     return disk_space(loc->dir, &space) == 0 ? space.free_bytes : 0;
 }
 
-/* A retired shard stays open for the downloads in progress, so its blocks are freed only if it is also truncated. */
+/* A retired shard stays open for the downloads in progress, and an unfinished segment for its writer.  Their blocks are freed only
+ * if they are also truncated. */
 static int remove_and_free(const char *path)
 {
+    const char *suffix = strrchr(path, '.');
     struct stat st;
     int fd = -1;
 
-    if (strncmp(strrchr(path, '.'), TRASH_SHARD_SUFFIX, strlen(TRASH_SHARD_SUFFIX)) == 0)
+    if (strncmp(suffix, TRASH_SHARD_SUFFIX, strlen(TRASH_SHARD_SUFFIX)) == 0 || strcmp(suffix, TRASH_TEMP_SUFFIX) == 0)
         (void)disk_open(path, O_WRONLY | O_NONBLOCK, &fd);
     int rc = disk_unlink(path);
     if (rc == 0 && fd >= 0 && disk_fstat(fd, &st) == 0 && st.st_nlink == 0)
