@@ -19,7 +19,7 @@
 #define HEADROOM_BYTES (1ull << 30)
 
 /* All data directories of the process, because several may share a disk. Eviction takes only the read lock, so that a slow disk
- * does not delay the others. Only a trash guard's lock is taken under it. */
+ * does not delay the others. Only a trash guard's lock and a names_lock are taken under it. */
 static pthread_rwlock_t attached_lock = PTHREAD_RWLOCK_INITIALIZER;
 static struct disk_location *attached;
 
@@ -116,6 +116,7 @@ int trash_dir_each(struct disk_location *loc, uint32_t volume_id, trash_file_fn 
 struct oldest {
     struct disk_location *loc;
     uint64_t time_ns;
+    bool is_content; /* it has left the trash of S3 or a file system, so it is not worth the risk of a mistaken guard */
     char path[TRASH_PATH_MAX];
 };
 
@@ -131,6 +132,16 @@ static bool is_needed_by_dat(const struct trash_file *f)
     return disk_stat(dat, &st) == 0;
 }
 
+/* A dropped volume with that name was a user's, because a content collection cannot be dropped. */
+static bool is_content_segment(const struct trash_file *f)
+{
+    pthread_mutex_lock(&f->loc->names_lock);
+    bool is_content = f->collection.n != 0 && (bytes_eq(f->collection, bytes_str(f->loc->s3_collection)) ||
+                                               bytes_eq(f->collection, bytes_str(f->loc->fs_collection)));
+    pthread_mutex_unlock(&f->loc->names_lock);
+    return is_content && strcmp(f->suffix, TRASH_SEGMENT_SUFFIX) == 0;
+}
+
 /* Rollback files are never evicted: they are tiny, and the writes that they name may still be in a .dat. */
 static int note_oldest(void *arg, const struct trash_file *f)
 {
@@ -141,6 +152,7 @@ static int note_oldest(void *arg, const struct trash_file *f)
     if (o->loc == NULL || f->time_ns < o->time_ns) {
         o->loc = f->loc;
         o->time_ns = f->time_ns;
+        o->is_content = is_content_segment(f);
         (void)snprintf(o->path, sizeof o->path, "%s", f->path);
     }
     return STOP;
@@ -182,12 +194,15 @@ static bool remove_oldest_locked(struct disk_location *first)
     if (o.loc == NULL || disk_stat(o.path, &st) != 0)
         return false;
     uint64_t before = free_bytes_of(o.loc);
-    if (!trash_guard_allow_removal(&first->trash_guard, before) || remove_and_free(o.path) != 0)
+    if (!trash_guard_allow_removal(&first->trash_guard, before) && !o.is_content)
+        return false;
+    if (remove_and_free(o.path) != 0)
         return false;
     uint64_t after = free_bytes_of(o.loc);
     (void)trash_dir_sync(o.loc); /* some file systems free the blocks only then */
     after = max_u64(after, free_bytes_of(o.loc));
-    trash_guard_note_removal(&first->trash_guard, (uint64_t)st.st_blocks * S_BLKSIZE, before, after);
+    if (!o.is_content)
+        trash_guard_note_removal(&first->trash_guard, (uint64_t)st.st_blocks * S_BLKSIZE, before, after);
     atomic_fetch_add(&o.loc->trash_losses, 1);
     log_warning("'%s' is removed from the trash before -undoDays has passed: its disk is low on space", o.path);
     if (!trash_guard_allow_removal(&first->trash_guard, after))
@@ -240,16 +255,6 @@ uint64_t trash_dir_capacity(struct disk_location *loc)
 uint64_t trash_dir_spare_bytes(struct disk_location *loc)
 {
     return room_with(loc, 0);
-}
-
-/* A dropped volume with that name was a user's, because a content collection cannot be dropped. */
-static bool is_content_segment(const struct trash_file *f)
-{
-    pthread_mutex_lock(&f->loc->names_lock);
-    bool is_content = f->collection.n != 0 && (bytes_eq(f->collection, bytes_str(f->loc->s3_collection)) ||
-                                               bytes_eq(f->collection, bytes_str(f->loc->fs_collection)));
-    pthread_mutex_unlock(&f->loc->names_lock);
-    return is_content && strcmp(f->suffix, TRASH_SEGMENT_SUFFIX) == 0;
 }
 
 static int count_or_remove(void *bytes, const struct trash_file *f)
