@@ -117,7 +117,7 @@ static int run_once(struct map_txn *t, int (*run)(struct map_call *call, struct 
         return be64_get(slot.p) == ticket->counter ? repeat_outcome(t, slot) : DFS_ECHANGED;
 
     rc = lsm_run(t, run);
-    if (rc == DFS_EAGAIN)
+    if (rc == DFS_EAGAIN || rc == DFS_ESTALE) /* neither is an outcome */
         return rc;
     if (idle_s(t, session) >= TOUCH_S)
         touch(t, ticket->session);

@@ -148,12 +148,21 @@ def a_frozen_mount_blocks_no_change(c):
     a, b = directories()
     fill(a / 'd', 'x')
     (b / 'd/f').stat()
-    others['plain'].freeze()
+    second.freeze()
     try:
         os.rename(a / 'd', a / 'old')
     finally:
-        others['plain'].thaw()
+        second.thaw()
     c.ok('and sees it afterwards', not (b / 'd/f').exists())
+
+
+def an_undo_replaces_a_cached_name(c):
+    with Mount(server, server.create('undone')) as mount:
+        (mount / 'f').write_text('first')
+        (mount / 'new').write_text('second')
+        os.rename(mount / 'new', mount / 'f')
+        status, _ = run([o.dfs, 'undo', 'fs://undone/f', '-master=' + server.masters], PATIENCE_S)
+        c.equal('at once', (status, (mount / 'f').stat().st_size), (0, len('first')))
 
 
 def names_that_nobody_changes_stay_cached(c):
@@ -295,6 +304,21 @@ def pages_expire_during_an_outage(c):
     c.equal('the reads end afterwards', {x.result() for x in reads}, {b'x'})
 
 
+def a_file_shrinks_while_a_read_waits_out_an_outage(c):
+    a, b = directories()
+    (a / 'f').write_bytes(b'x' * 60000)
+    with opened(b / 'f', os.O_RDONLY) as fd, concurrent.futures.ThreadPoolExecutor(1) as pool, contextlib.ExitStack() as stack:
+        second.freeze()
+        os.truncate(a / 'f', 20000)
+        server.freeze()
+        stack.callback(server.thaw)
+        second.thaw()
+        time.sleep(1)  # the extents expire
+        read = pool.submit(os.pread, fd, 60000, 0)
+        time.sleep(2)  # and then the pages
+    c.equal('it has no zeros', read.result().count(0), 0)
+
+
 metrics_address = f'127.0.0.1:{free_port()}'
 with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() as server:
     key_option = f'-keyFile={temp_dir()}/key'
@@ -308,5 +332,6 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
             a_change_of_a_busy_file_is_not_buffered, a_chmod_outlives_a_failed_commit, a_frozen_mount_blocks_no_change,
             names_that_nobody_changes_stay_cached, followers_read_only_what_was_written, sendfile_follows_a_file,
             appending_may_begin_after_the_open, *[a_file_that_appends_can_be_mapped] * (kernel_version() >= (6, 6)),
-            *[unmapping_commits_a_closed_file] * (kernel_version() >= (6, 16)), a_stop_commits_mapped_writes, pages_expire_during_an_outage])
+            *[unmapping_commits_a_closed_file] * (kernel_version() >= (6, 16)), a_stop_commits_mapped_writes, pages_expire_during_an_outage,
+            a_file_shrinks_while_a_read_waits_out_an_outage, an_undo_replaces_a_cached_name])
 checks.done()

@@ -354,7 +354,7 @@ static int read_once(struct thread *t, uint32_t *end)
         if (n->has_page[page]) {
             memcpy(t->data + *end, n->pages + *end, next - *end);
             *end = next;
-        } else if (fetch_pages(t, page, end) != 0) {
+        } else if (fetch_pages(t, page, end) != 0 && fetch_pages(t, page, end) != 0) { /* the first is the read-ahead */
             return t->error;
         }
     }

@@ -20,18 +20,6 @@ struct mapping_search {
     struct mount_mappings found;
 };
 
-static bool may_have_dirty_pages(const struct open_file *f)
-{
-    const struct mount_handle *h;
-
-    if (f->vnode->size == 0 && f->dirty_size == 0)
-        return false;
-    LIST_FOREACH (h, &f->handles, link)
-        if (h->may_be_mapped && !h->is_released)
-            return true;
-    return false;
-}
-
 static bool counts_as_mapped(const struct mapping_search *s, uint64_t id)
 {
     if (s == NULL || !s->has_succeeded)
@@ -51,7 +39,8 @@ static struct vnode *next_mapped(const struct barrier *b, uint64_t after)
     LIST_FOREACH (f, &b->op.mount->files, link) {
         uint64_t id = f->vnode->id;
 
-        if (id > after && (next == NULL || id < next->id) && may_have_dirty_pages(f) && counts_as_mapped(b->search, id))
+        if (id > after && (next == NULL || id < next->id) && vnode_may_have_dirty_pages(f->vnode) &&
+            counts_as_mapped(b->search, id))
             next = f->vnode;
     }
     return next;

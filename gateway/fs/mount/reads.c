@@ -22,6 +22,7 @@ struct file_read {
     uint32_t attempts; /* that have failed; a later one does not trust the cache */
     struct fid missing;
     uint32_t restarts;
+    bool is_refused; /* so that the kernel repeats it */
 
     /* The buffered bytes.  A commit may end before the read does, and the extents that the read has would not show it. */
     uint64_t dirty_end;
@@ -48,11 +49,12 @@ static void release_read(struct operation *op)
     LIST_REMOVE(&r->running, link);
     if (op->mount->is_freeing)
         return;
-    if (r->running.end > op->vnode->size && !r->running.is_overtaken)
+    if (r->running.end > op->vnode->size && !r->is_refused)
         f->has_shrunk = false;
     op->mount->have_pages_expired = false;
     operations_resume(&f->short_reads, 0);
-    vnode_start_invalidation(op->mount, op->vnode);
+    if (!r->is_refused) /* it would overtake the repetition */
+        vnode_start_invalidation(op->mount, op->vnode);
 }
 
 /* Of the reads that are under way together, only the first short one lowers the kernel's size, and to its own end. */
@@ -83,7 +85,8 @@ static void respond(struct operation *op)
         return;
     }
     /* The kernel would return zeros up to its old size.  After an error it repeats a read-ahead. */
-    if (r->running.is_overtaken && op->vnode->file->has_shrunk && size < r->running.end && !op->handle->appends) {
+    if (size < min_u64(r->running.overtaken_size, r->running.end) && !op->handle->appends) {
+        r->is_refused = true;
         operation_end(op, EIO);
         return;
     }

@@ -105,16 +105,6 @@ void refresh_await_all(struct operation *op, operation_step *resume)
     await_refreshes(op, resume);
 }
 
-static bool may_have_dirty_pages(const struct open_file *f)
-{
-    const struct mount_handle *h;
-
-    LIST_FOREACH (h, &f->handles, link)
-        if (h->may_be_mapped && !h->is_released)
-            return true;
-    return false;
-}
-
 /* The kernel writes a dirty page before it drops it. */
 void refresh_await_mapped_writes(struct operation *op, operation_step *resume)
 {
@@ -122,7 +112,7 @@ void refresh_await_mapped_writes(struct operation *op, operation_step *resume)
     const struct open_file *f;
 
     LIST_FOREACH (f, &m->files, link) {
-        if (may_have_dirty_pages(f)) {
+        if (vnode_may_have_dirty_pages(f->vnode)) {
             vnode_outdate_content(m, f->vnode);
             add_refresh(m, f->vnode);
         }
@@ -150,7 +140,7 @@ static void expire_pages(struct mount *m, struct open_file *f)
     struct running_read *overtaken;
 
     LIST_FOREACH (overtaken, &f->reads, link)
-        overtaken->is_overtaken = true;
+        overtaken->overtaken_size = max_u64(overtaken->overtaken_size, f->vnode->size);
     for (uint64_t offset = 0; offset < FS_FILE_BYTES_MAX;) {
         const struct running_read *r = next_read(f, offset);
         uint64_t end = r != NULL ? r->offset : FS_FILE_BYTES_MAX;
@@ -169,6 +159,8 @@ void refresh_tick(struct mount *m)
 
     if (m->is_snapshot)
         return;
+    LIST_FOREACH (f, &m->files, link) /* in case the kernel has not repeated a read that was refused */
+        vnode_start_invalidation(m, f->vnode);
     if (has_expired && !m->have_pages_expired) {
         LIST_FOREACH (f, &m->files, link)
             if (f->paged_handles > 0)

@@ -56,7 +56,7 @@ struct running_read {
     uint64_t offset, end;
     uint64_t wanted_invalidation; /* of its file, when it arrived */
     bool is_locating;
-    bool is_overtaken; /* by an invalidation, so that it cannot lower the kernel's size */
+    uint64_t overtaken_size; /* of the file when its pages expired during the read, or 0; the read cannot lower that size */
 };
 
 /* The part of a vnode that only open files need.  It exists while the vnode has references. */

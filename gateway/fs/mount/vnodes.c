@@ -224,6 +224,18 @@ bool vnode_is_growing_in_kernel(const struct vnode *v)
     return v->must_raise_size || (f->running_invalidation != 0 && f->least_size != 0);
 }
 
+bool vnode_may_have_dirty_pages(const struct vnode *v)
+{
+    const struct mount_handle *h;
+
+    if (v->size == 0 && v->file->dirty_size == 0)
+        return false;
+    LIST_FOREACH (h, &v->file->handles, link)
+        if (h->may_be_mapped && !h->is_released)
+            return true;
+    return false;
+}
+
 void vnodes_drop_changed_directories(struct mount *m)
 {
     for (uint32_t i = 0; i < m->changed_directory_count; i++)

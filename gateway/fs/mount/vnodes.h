@@ -42,6 +42,8 @@ void vnode_outdate_content(struct mount *m, struct vnode *v);
 void vnodes_drop_changed_directories(struct mount *m);
 /* Whether the kernel may have a page with zeros after an earlier end of the file.  It must not be told the size then. */
 bool vnode_is_growing_in_kernel(const struct vnode *v);
+/* Whether a referenced vnode may be mapped for writing. */
+bool vnode_may_have_dirty_pages(const struct vnode *v);
 /* Asks for the invalidation that a referenced vnode is owed, if any. */
 void vnode_refresh_kernel(struct mount *m, struct vnode *v);
 /* Starts the invalidation that is wanted, unless it must wait.  Call it when a read has its extents, and after its response. */
