@@ -21,7 +21,7 @@ isolate(checks)
 if not Namespaces.possible():
     checks.skip_all('it needs network namespaces, bridges and nftables')
 seed = seed_of('differential')
-STEPS, HISTORY = int(os.environ.get('STEPS', 100)), int(os.environ.get('HISTORY', 30))
+STEPS, HISTORY = int(os.environ.get('STEPS', '100')), int(os.environ.get('HISTORY', '30'))
 SLOW_LINK = ['root', 'tbf', 'rate', '100mbit', 'burst', '64k', 'latency', '50ms']
 # A sequence with few features combines them often, and one fault does not hide the others.
 MIXES = ('names+locks', 'names+modes', 'modes+privileges+appends', 'sizes+appends', 'sizes+mappings', 'locks+kills', 'all')

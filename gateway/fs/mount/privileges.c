@@ -6,6 +6,7 @@
 
 struct deferred_write {
     struct operation op;
+    quota_writer *retry;
     uint64_t offset;
     int flags;
     size_t length;
@@ -81,7 +82,7 @@ static void resume_write(struct operation *op)
         operation_end(op, EINTR);
         return;
     }
-    mount_write(op->mount, op->request, op->handle, w->offset, bytes_of(w->data, w->length), w->flags);
+    w->retry(op->mount, op->request, op->handle, w->offset, bytes_of(w->data, w->length), w->flags);
     operation_free(op);
 }
 
@@ -115,7 +116,7 @@ static void remove_next(struct operation *op, const struct outcome *outcome)
 }
 
 bool privileges_defer_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
-                            int flags)
+                            int flags, quota_writer *retry)
 {
     const struct stat st = vnode_entry(m, h->vnode).attributes;
 
@@ -126,6 +127,7 @@ bool privileges_defer_write(struct mount *m, struct mount_request *r, struct mou
 
     if (w == NULL)
         return true;
+    w->retry = retry;
     w->offset = offset;
     w->flags = flags;
     w->length = data.n;

@@ -98,7 +98,7 @@ static void await_pages(struct operation *op)
 static void write_admitted(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
                            int flags)
 {
-    if (h->appends && flags != 0 && privileges_defer_write(m, r, h, offset, data, flags))
+    if (h->appends && flags != 0 && privileges_defer_write(m, r, h, offset, data, flags, mount_write))
         return;
     struct operation *op = operation_on_handle(m, r, h, sizeof *op);
 
