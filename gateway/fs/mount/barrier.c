@@ -39,6 +39,8 @@ static struct vnode *next_mapped(const struct barrier *b, uint64_t after)
     LIST_FOREACH (f, &b->op.mount->files, link) {
         uint64_t id = f->vnode->id;
 
+        if (f->is_for_one_mount) /* no other host could miss its pages */
+            continue;
         if (id > after && (next == NULL || id < next->id) && vnode_may_have_dirty_pages(f->vnode) &&
             counts_as_mapped(b->search, id))
             next = f->vnode;

@@ -229,6 +229,7 @@ static void on_locked(struct operation *op, const struct outcome *outcome)
         send_lock(op);
     } else if (outcome->error == 0) {
         lock_owner_add(op->mount, a->spare, op->handle, &a->lock, a->thread);
+        op->vnode->file->is_for_one_mount |= outcome->result->is_for_one_mount;
         a->spare = NULL;
         a->waiter_id = 0;
         operation_call(op, FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = op->vnode->id)), on_refreshed);

@@ -260,6 +260,7 @@ int fs_serve_set_lock(struct fs_txn *t)
     if (row.n_locks > before && s.count - before + row.n_locks > FS_LOCKS_MAX)
         return ENOLCK;
     t->result.has_more = has_owner(&row, set->lock);
+    t->result.is_for_one_mount = is_for_one_mount(s.node, set->lock);
 
     struct bytes key = row_of_pair(&k, FS_ROW_LOCKS, set->inode, t->client);
     struct bytes index_key = row_of_pair(&index, FS_ROW_LOCK_INDEX, t->client, set->inode);
