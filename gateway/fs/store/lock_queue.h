@@ -3,6 +3,7 @@
 #ifndef DFS_GATEWAY_FS_STORE_LOCK_QUEUE_H
 #define DFS_GATEWAY_FS_STORE_LOCK_QUEUE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "net/pb/fs.pb-c.h"
@@ -16,6 +17,7 @@ struct fs_waiter {
     int64_t began_ms; /* negative if that was before this host has booted */
     uint64_t heard_ms;
     uint64_t blocked_ms; /* when a lock that is held, or about to be granted, was last in its way */
+    bool yields;         /* to an earlier waiter that is blocked, as of its last call */
 };
 
 /* Zero it. */

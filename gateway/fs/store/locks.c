@@ -164,7 +164,7 @@ static int check_turn(struct fs_txn *t, const struct survey *s, const Fs__Lock *
         int rc = find_conflict(t, s, earlier->client, &earlier->lock, false, &obstacle);
         if (rc != 0)
             return rc;
-        if (obstacle == NULL)
+        if (obstacle == NULL && !earlier->yields)
             t->result.conflict = &earlier->lock;
         else
             blocked = &earlier->lock;
@@ -175,6 +175,7 @@ static int check_turn(struct fs_txn *t, const struct survey *s, const Fs__Lock *
         own->blocked_ms = clock_mono_ms();
     else if (!has_owner(s->own, wanted) && clock_mono_ms() - own->blocked_ms < FS_WAITER_YIELD_MS)
         t->result.conflict = blocked;
+    own->yields = blocked != NULL && t->result.conflict == blocked;
     return 0;
 }
 
