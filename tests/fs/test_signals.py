@@ -93,12 +93,16 @@ def an_exiting_writer_ends_during_an_outage(c):
     write = 'fd = os.open(path, os.O_CREAT | os.O_WRONLY); stop(); os.write(fd, bytes(100000));'
     with mounted(gateway, 'home', 2) as (a, b):
         exiting, closing = User(a / 'exited', write + 'end(0)'), User(a / 'closed', write + 'end(libc.close(fd))')
+        (a / 'mapped').write_text('old')
+        mapping = User(a / 'mapped', 'fd = os.open(path, os.O_RDWR); pages = mmap.mmap(fd, 3); os.close(fd); pages[:] = b"new"; stop()')
         with frozen(volume_server):
             closing.thaw()
+            mapping.p.kill()
             c.ok('it ends', has_ended(exiting.thaw()))
+            c.ok('so does one with a mapping', has_ended(mapping))
             c.equal('a close goes on waiting', closing.p.poll(), None)
         c.equal('and succeeds', closing.status(), 0)
-        c.ok('the writes arrive', eventually(lambda: (b / 'exited').stat().st_size == 100000))
+        c.ok('the writes arrive', eventually(lambda: (b / 'exited').stat().st_size == 100000 and (b / 'mapped').read_text() == 'new'))
 
 
 def a_direct_read_is_killed(c):

@@ -9,7 +9,6 @@
 
 #define KILL_POLL_MS 100u
 #define STALL_MS     1000u
-#define OUTAGE_MS    8000u /* longer than the takeover of a gateway */
 
 /* ---- responses ---- */
 
@@ -61,9 +60,9 @@ static bool must_release(const struct fuse_request *r, uint64_t stalled_ms)
     case CALLER_KILLED:
         return !r->core.is_close || stalled_ms >= STALL_MS;
     case CALLER_EXITING:
-        return r->core.is_close && stalled_ms >= OUTAGE_MS;
+        return r->core.is_close && stalled_ms >= MOUNT_OUTAGE_MS;
     case CALLER_UNKNOWN:
-        return r->is_interrupted && longest_ms >= OUTAGE_MS;
+        return r->is_interrupted && longest_ms >= MOUNT_OUTAGE_MS;
     default:
         return false;
     }

@@ -3,6 +3,7 @@
 #include <sys/xattr.h>
 
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
@@ -195,7 +196,7 @@ void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id,
     else
         operation_prepare(op, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = id, .attributes = &attributes)),
                           operation_end_with_attributes);
-    if (!a.sets_size && vnode_is_dirty(v))
+    if (!a.sets_size && vnode_is_dirty(v) && !lock_owners_fence(m, r->thread))
         join_commit(c, v);
     else
         commits_await_inode(op, id, operation_send);

@@ -68,7 +68,7 @@ static void write_pages(struct barrier *b, uint64_t after)
 
     if (v != NULL) {
         switch_vnode(&b->op, v);
-        vnode_outdate(b->op.mount, v);
+        vnode_outdate_content(b->op.mount, v);
         operation_await_invalidation(&b->op, on_pages_written);
         return;
     }

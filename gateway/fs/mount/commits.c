@@ -198,6 +198,16 @@ void commits_await_size(struct operation *op, operation_step *resume)
         resume(op);
 }
 
+void commits_await_unless_stalled(struct operation *op, operation_step *resume)
+{
+    if (mount_stalled_ms(op->mount) >= MOUNT_OUTAGE_MS) {
+        resume(op);
+        return;
+    }
+    op->resumes_in_outage = true;
+    commits_await(op, resume);
+}
+
 void commits_await_inode(struct operation *op, uint64_t id, operation_step *resume)
 {
     struct vnode *v = vnode_find(op->mount, id);

@@ -29,9 +29,11 @@ void commits_flush(struct mount *m, struct vnode *v);
 void commits_make_room(struct mount *m, struct vnode *v);
 /* Resumes the operation, possibly at once, when the batches that its vnode has now are committed or have failed. */
 void commits_await(struct operation *op, operation_step *resume);
-/* The same for any inode, to which the operation then refers if it has batches.  The operation has no vnode yet. */
+/* The same, but an outage ends the wait too. */
+void commits_await_unless_stalled(struct operation *op, operation_step *resume);
+/* Like commits_await() for any inode, to which the operation then refers if it has batches.  The operation has no vnode yet. */
 void commits_await_inode(struct operation *op, uint64_t id, operation_step *resume);
-/* The same for the batches of all files. */
+/* Like commits_await() for the batches of all files. */
 void commits_await_all(struct operation *op, operation_step *resume);
 /* Whether another host may have moved the end of a file that has buffered appends.  Its size is then wrong until their commit. */
 bool commits_misjudge_size(const struct vnode *v);

@@ -186,6 +186,7 @@ static void on_tick(void *arg)
     loop_timer_set(&m->tick, TICK_MS);
     if (m->streams > 0)
         visit_files(m, drop_idle_read_ahead);
+    operations_resume_stalled(m);
     refresh_tick(m);
     handles_forget_retries(m, mount_now_ms(m) - min_u64(mount_now_ms(m), RETRY_MEMORY_MS));
     if (m->is_snapshot || m->is_registering)

@@ -13,6 +13,7 @@
 #include "gateway/map/partitions/partitions.h"
 
 #define MOUNT_IO_BYTES_MAX (1u << 20) /* of one read or write */
+#define MOUNT_OUTAGE_MS    8000u      /* of mount_stalled_ms(); longer than the takeover of a gateway */
 
 struct mount;
 struct mount_handle; /* an open file or directory */

@@ -240,6 +240,8 @@ void operation_await_abandoned(struct operation *op, operation_step *resume)
         operation_wait(op, &op->mount->abandoned_waiters, 0, resume);
 }
 
+/* ---- outages ---- */
+
 uint64_t mount_stalled_ms(const struct mount *m)
 {
     uint64_t now_ms = mount_now_ms(m);
@@ -250,6 +252,23 @@ uint64_t mount_stalled_ms(const struct mount *m)
         if (op->is_calling)
             since_ms = min_u64(since_ms, op->sent_ms);
     return now_ms - since_ms;
+}
+
+void operations_resume_stalled(struct mount *m)
+{
+    struct operation_queue due = TAILQ_HEAD_INITIALIZER(due);
+    struct operation *op;
+
+    if (mount_stalled_ms(m) < MOUNT_OUTAGE_MS)
+        return;
+    LIST_FOREACH (op, &m->operations, link) {
+        if (!op->resumes_in_outage || op->queue == NULL)
+            continue;
+        op->resumes_in_outage = false;
+        leave_queue(op);
+        operation_wait(op, &due, 0, op->resume);
+    }
+    operations_resume(&due, 0);
 }
 
 /* ---- results ---- */

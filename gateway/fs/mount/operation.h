@@ -25,6 +25,7 @@ struct operation {
     struct mount_handle *handle;   /* the same */
     struct timespec time;          /* for the inodes that its calls change */
     uint64_t client;               /* that its last call has named */
+    bool resumes_in_outage;        /* from its wait in a queue */
     operation_step *release;       /* frees its own state; may be NULL */
 
     /* private */
@@ -85,6 +86,8 @@ void operation_pause(struct operation *op, uint32_t ms, operation_step *resume);
 void operation_wait(struct operation *op, struct operation_queue *queue, uint64_t awaited, operation_step *resume);
 /* Resumes those that wait for at most `reached`. */
 void operations_resume(struct operation_queue *queue, uint64_t reached);
+/* If there is an outage, resumes those with `resumes_in_outage`. */
+void operations_resume_stalled(struct mount *m);
 /* Resumes the operation, possibly at once, when no change is running whose caller has gone. */
 void operation_await_abandoned(struct operation *op, operation_step *resume);
 /* Resumes the operation, possibly at once, when the kernel has dropped all of its vnode that is known to be outdated. */

@@ -9,7 +9,8 @@
 typedef void quota_writer(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
                           int flags);
 
-/* Passes a write on to admitted(), or fails the request with EDQUOT.  Near the quota that waits for commits and a call. */
+/* Passes a write on to admitted(), or fails the request with EDQUOT.  Near the quota that waits for commits and a call,
+ * and may add O_DSYNC to the flags. */
 void quota_admit(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags,
                  quota_writer *admitted);
 

@@ -81,9 +81,20 @@ static bool may_end_mapping(const struct open_file *f)
     return false;
 }
 
+static void await_room(struct operation *op)
+{
+    struct mount *m = op->mount;
+
+    if (m->buffered_bytes > m->options.buffer_bytes)
+        operation_wait(op, &m->throttled, 0, end_with_handle_error);
+    else
+        end_with_handle_error(op);
+}
+
+/* No signal ends the kernel's wait for such a write. */
 static void await_commit(struct operation *op)
 {
-    commits_await(op, end_with_handle_error);
+    commits_await_unless_stalled(op, await_room);
 }
 
 /* Only for a write that bypasses the pages.  Any other may hold a page for which the invalidation waits. */
@@ -105,7 +116,7 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
     if (op == NULL)
         return;
     h->vnode->has_known_pages |= !h->appends;
-    bool is_mapped = flags == 0;
+    bool is_mapped = (flags & ~O_DSYNC) == 0; /* see quota_admit() */
     bool appends = (flags & O_APPEND) != 0;
     bool bypasses_pages = h->appends && !is_mapped;
     bool may_continue = appends && may_be_first_part(h, offset, data.n);
