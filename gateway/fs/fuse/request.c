@@ -27,10 +27,20 @@ static void release_handle(struct loop_msg *msg)
     free(r);
 }
 
+/* Returns whether the kernel has taken the response. */
+static bool deliver(struct fuse_request *r, int error)
+{
+    if (r->req == NULL)
+        return false;
+    if (error != 0)
+        return libfuse.reply_err(r->req, error) == 0;
+    return r->respond(r) == 0;
+}
+
 static void on_done(struct mount_request *core, int error)
 {
     struct fuse_request *r = CONTAINER_OF(core, struct fuse_request, core);
-    bool is_delivered = r->req != NULL && (error != 0 ? libfuse.reply_err(r->req, error) : r->respond(r)) == 0;
+    bool is_delivered = deliver(r, error);
 
     LIST_REMOVE(r, link);
     if (!is_delivered && r->changes != 0) { /* the kernel believes that nothing has changed */

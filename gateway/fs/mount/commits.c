@@ -75,8 +75,13 @@ static struct batch *new_batch(struct mount *m, struct vnode *v, uint64_t number
 
     if (b == NULL)
         return NULL;
-    *b =
-        (struct batch){v, number, BATCH_OPEN, .opened_ms = mount_now_ms(m), .write = {.data.pool = &m->buffers, .done = on_stored}};
+    *b = (struct batch){
+        .vnode = v,
+        .number = number,
+        .state = BATCH_OPEN,
+        .opened_ms = mount_now_ms(m),
+        .write = {.data.pool = &m->buffers, .done = on_stored},
+    };
     v->references++;
     TAILQ_INSERT_TAIL(&m->open_batches, b, open_link);
     recharge(m, b);
@@ -239,12 +244,15 @@ static struct batch *open_batch(struct mount *m, struct vnode *v)
     struct open_file *f = v->file;
     struct batch *b = open_batch_of(v);
 
-    if (b == NULL && (b = new_batch(m, v, f->last_batch + 1)) != NULL) {
-        f->last_batch++;
-        TAILQ_INSERT_TAIL(&f->batches, b, link);
-        b->serial = ++m->last_serial;
-        TAILQ_INSERT_TAIL(&m->all_batches, b, all_link);
-    }
+    if (b != NULL)
+        return b;
+    b = new_batch(m, v, f->last_batch + 1);
+    if (b == NULL)
+        return NULL;
+    f->last_batch++;
+    TAILQ_INSERT_TAIL(&f->batches, b, link);
+    b->serial = ++m->last_serial;
+    TAILQ_INSERT_TAIL(&m->all_batches, b, all_link);
     return b;
 }
 
@@ -298,8 +306,13 @@ int commits_add_data(struct mount *m, struct vnode *v, uint64_t offset, struct b
         struct batch *b = open_batch(m, v);
         size_t added = 0;
 
-        if (b == NULL || (accepts(b, data.n, appends) && (added = add_to_batch(m, b, offset, data, appends)) == 0))
+        if (b == NULL)
             return DFS_ENOMEM;
+        if (accepts(b, data.n, appends)) {
+            added = add_to_batch(m, b, offset, data, appends);
+            if (added == 0)
+                return DFS_ENOMEM;
+        }
         if (added == 0 || is_due(m, b))
             commits_flush(m, v);
         offset += added;
@@ -379,7 +392,8 @@ static void finish_batches(struct mount *m, struct vnode *v, uint32_t count)
     f->done_batch = TAILQ_EMPTY(&f->batches) ? f->last_batch : TAILQ_FIRST(&f->batches)->number - 1;
     f->sending.mask = 0;
     if (TAILQ_EMPTY(&f->batches)) {
-        f->dirty_size = f->unsent.mask = 0;
+        f->dirty_size = 0;
+        f->unsent.mask = 0;
         f->commits_singly = false;
     }
     operations_resume(&f->flush_waiters, f->done_batch);
@@ -436,7 +450,9 @@ void commits_drop(struct mount *m, struct vnode *v)
 /* Both halves keep the number, so that nobody takes the first for the whole. */
 static int halve(struct mount *m, struct batch *b)
 {
-    struct batch *second = b->write.data.used > 1 && !b->appends ? new_batch(m, b->vnode, b->number) : NULL;
+    if (b->write.data.used <= 1 || b->appends)
+        return EIO;
+    struct batch *second = new_batch(m, b->vnode, b->number);
 
     if (second == NULL)
         return EIO;
@@ -462,7 +478,9 @@ static int prepare_retry(struct commit *c, int error)
     f->sending.mask = 0;
     if (error == E2BIG) {
         f->commits_singly = true;
-        return c->batch_count > 1 ? 0 : halve(m, b);
+        if (c->batch_count > 1)
+            return 0;
+        return halve(m, b);
     }
     if (error != FS_GRANT_CLOSED)
         return error;
@@ -489,7 +507,9 @@ static void on_committed(struct operation *op, const struct outcome *outcome)
         vnode_outdate(m, v);
     else if (outcome->error == 0)
         finish_batches(m, v, c->batch_count);
-    else if ((error = prepare_retry(c, outcome->error)) != 0)
+    else
+        error = prepare_retry(c, outcome->error);
+    if (error != 0)
         commits_fail(m, v, error);
     if (outcome->error == 0)
         cleaning_consider(m, v, outcome->result->cleaning);
@@ -513,11 +533,12 @@ static int prepare_commit(struct commit *c)
     int rc = 0;
 
     _Static_assert(FS_COMMIT_NEEDLES_MAX * FS_INLINE_BYTES <= FS_COMMIT_DATA_MAX, "the data of all batches must fit");
-    for (struct batch *b = TAILQ_FIRST(&f->batches); rc == 0 && c->batch_count < most; b = TAILQ_NEXT(b, link), c->batch_count++) {
+    for (struct batch *b = TAILQ_FIRST(&f->batches); rc == 0 && c->batch_count < most; b = TAILQ_NEXT(b, link)) {
         if (b == NULL || b->state != BATCH_READY || b->error != 0 ||
             list.extent_count + b->write.data.range_count > FS_COMMIT_EXTENTS_MAX)
             break;
         rc = needle_write_describe(&b->write, b->appends, &list);
+        c->batch_count++;
     }
     Fs__Attributes attributes = commits_encode_attributes(&f->unsent);
     Fs__Commit *commit =
@@ -530,6 +551,20 @@ static int prepare_commit(struct commit *c)
     return rc;
 }
 
+/* NULL: out of memory. */
+static struct commit *new_commit(struct mount *m, struct vnode *v)
+{
+    struct commit *c = operation_new(m, NULL, sizeof *c);
+
+    if (c == NULL)
+        return NULL;
+    operation_use_vnode(&c->op, v);
+    if (prepare_commit(c) == 0)
+        return c;
+    operation_free(&c->op);
+    return NULL;
+}
+
 void commits_advance(struct mount *m, struct vnode *v)
 {
     struct open_file *f = v->file;
@@ -538,14 +573,14 @@ void commits_advance(struct mount *m, struct vnode *v)
     if (f->commit != NULL || first == NULL || first->state != BATCH_READY ||
         (f->is_cleaning_overdue && !f->may_commit_while_overdue))
         return;
-    struct commit *c = first->error == 0 ? operation_new(m, NULL, sizeof *c) : NULL;
+    if (first->error != 0) {
+        commits_fail(m, v, first->error);
+        return;
+    }
+    struct commit *c = new_commit(m, v);
 
-    if (c != NULL)
-        operation_use_vnode(&c->op, v);
-    if (c == NULL || prepare_commit(c) != 0) {
-        if (c != NULL)
-            operation_free(&c->op);
-        commits_fail(m, v, first->error != 0 ? first->error : ENOMEM);
+    if (c == NULL) {
+        commits_fail(m, v, ENOMEM);
         return;
     }
     CHECK(c->batch_count > 0);

@@ -57,7 +57,7 @@ static void insert(struct dirty *d, uint32_t first, struct dirty_range added)
         const struct dirty_range *last = &d->ranges[after - 1];
         uint32_t cut = (uint32_t)(end_of(&added) - last->offset);
 
-        parts[count++] = (struct dirty_range){end_of(&added), last->length - cut, last->at + cut};
+        parts[count++] = (struct dirty_range){.offset = end_of(&added), .length = last->length - cut, .at = last->at + cut};
     }
     memmove(d->ranges + first + count, d->ranges + after, (d->range_count - after) * sizeof *parts);
     memcpy(d->ranges + first, parts, count * sizeof *parts);
@@ -77,10 +77,11 @@ int dirty_add(struct dirty *d, uint64_t offset, struct bytes data)
         return DFS_ENOMEM;
     fs_blocks_write(d->stored, d->used, data.p, length);
 
-    struct dirty_range added = {offset, length, d->used};
+    struct dirty_range added = {.offset = offset, .length = length, .at = d->used};
 
     if (i > 0 && end_of(&d->ranges[i - 1]) == offset && d->ranges[i - 1].at + d->ranges[i - 1].length == d->used) {
-        added = d->ranges[--i];
+        i--;
+        added = d->ranges[i];
         added.length += length;
     }
     insert(d, i, added);
@@ -119,14 +120,18 @@ static int slice(const struct dirty *d, uint32_t first, uint32_t end, struct dir
     uint32_t before = 0;
     int rc = dirty_reserve(out, end - first);
 
-    for (const struct dirty_range *r = d->ranges; r < d->ranges + d->range_count && before < end; before += r++->length) {
+    for (const struct dirty_range *r = d->ranges; r < d->ranges + d->range_count && before < end; r++) {
         uint32_t to = (uint32_t)min_u64(r->length, end - before);
+        uint32_t from = first > before ? first - before : 0;
 
-        for (uint32_t from = first > before ? first - before : 0, n; rc == 0 && from < to; from += n) {
-            n = (uint32_t)min_u64(to - from, sizeof block);
+        while (rc == 0 && from < to) {
+            uint32_t n = (uint32_t)min_u64(to - from, sizeof block);
+
             fs_blocks_read(d->stored, r->at + from, block, n);
             rc = dirty_add(out, r->offset + from, bytes_of(block, n));
+            from += n;
         }
+        before += r->length;
     }
     if (rc != 0)
         dirty_release(out);
@@ -150,16 +155,23 @@ int dirty_pack(struct dirty *d)
     uint32_t visible = 0;
     bool is_in_order = true;
 
-    for (uint32_t i = 0; i < d->range_count; visible += d->ranges[i++].length)
+    for (uint32_t i = 0; i < d->range_count; i++) {
         is_in_order &= d->ranges[i].at == visible;
-    return is_in_order && visible == d->used ? 0 : keep_first(d, visible);
+        visible += d->ranges[i].length;
+    }
+    if (is_in_order && visible == d->used)
+        return 0;
+    return keep_first(d, visible);
 }
 
 int dirty_split(struct dirty *d, struct dirty *second)
 {
     int rc = slice(d, d->used / 2, d->used, second);
 
-    if (rc == 0 && (rc = keep_first(d, d->used / 2)) != 0)
+    if (rc != 0)
+        return rc;
+    rc = keep_first(d, d->used / 2);
+    if (rc != 0)
         dirty_release(second);
     return rc;
 }

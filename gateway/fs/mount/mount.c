@@ -35,7 +35,8 @@ static void visit_files(struct mount *m, void (*visit)(struct mount *m, struct v
         struct vnode *v = f->vnode;
 
         visit(m, v);
-        if ((f = LIST_NEXT(f, link)) != NULL)
+        f = LIST_NEXT(f, link);
+        if (f != NULL)
             f->vnode->references++;
         vnode_unref(m, v);
     }
@@ -152,8 +153,9 @@ static void report_open_files(struct mount *m)
     m->reported_ms = mount_now_ms(m);
     if (all == 0)
         send_poll(m, NULL, 0, m->census);
-    for (size_t sent = 0, n; sent < count; sent += n) {
-        n = min_u64(count - sent, FS_POLL_INODES_MAX);
+    for (size_t sent = 0; sent < count; sent += FS_POLL_INODES_MAX) {
+        size_t n = min_u64(count - sent, FS_POLL_INODES_MAX);
+
         send_poll(m, ids + sent, n, n == all ? m->census : 0);
     }
     free(ids);

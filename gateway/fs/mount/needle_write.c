@@ -31,12 +31,12 @@ static void start_task(struct needle_write *w);
 
 static void start_queued(struct mount *m)
 {
-    struct needle_write *w;
-
     if (m->are_writes_paused)
         return;
     while (m->running_writes < RUNNING_MAX && m->running_write_bytes < RUNNING_BYTES_MAX && !m->is_freeing &&
-           (w = TAILQ_FIRST(&m->queued_writes)) != NULL) {
+           !TAILQ_EMPTY(&m->queued_writes)) {
+        struct needle_write *w = TAILQ_FIRST(&m->queued_writes);
+
         TAILQ_REMOVE(&m->queued_writes, w, link);
         w->state = WRITE_RUNNING;
         if (m->running_writes == 0)
@@ -98,9 +98,11 @@ static void on_task_done(struct partition_call *call, int rc, struct bytes respo
 {
     struct needle_write *w = CONTAINER_OF(call, struct needle_write, task.call);
     struct arena arena = {0};
-    const Fs__Needle *needle = rc == 0 ? arena_unpack(&arena, &fs__needle__descriptor, response) : NULL;
+    const Fs__Needle *needle = NULL;
     struct granted_id id = {0};
 
+    if (rc == 0)
+        needle = arena_unpack(&arena, &fs__needle__descriptor, response);
     if (needle != NULL && needle->grant != 0) {
         id = (struct granted_id){.grant_id = needle->grant,
                                  .fid = {.volume_id = needle->volume, .cookie = needle->cookie, .key = needle->key}};
@@ -181,8 +183,10 @@ int needle_write_describe(const struct needle_write *w, bool appends, struct ext
     for (uint32_t i = 0; i < w->data.range_count; i++) {
         const struct dirty_range *r = &w->data.ranges[i];
         Fs__Extent *e = arena_message(&list->arena, &fs__extent__descriptor);
-        char *data = is_stored ? NULL : arena_alloc(&list->arena, r->length);
+        char *data = NULL;
 
+        if (!is_stored)
+            data = arena_alloc(&list->arena, r->length);
         if (list->arena.failed)
             return DFS_ENOMEM;
         e->offset = r->offset;

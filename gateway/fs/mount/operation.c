@@ -20,7 +20,7 @@ struct timespec operation_clock(void)
 {
     uint64_t ns = clock_wall_ns();
 
-    return (struct timespec){(time_t)(ns / NS_PER_S), (long)(ns % NS_PER_S)};
+    return (struct timespec){.tv_sec = (time_t)(ns / NS_PER_S), .tv_nsec = (long)(ns % NS_PER_S)};
 }
 
 /* ---- lifetime ---- */
@@ -73,7 +73,10 @@ void *operation_on_handle(struct mount *m, struct mount_request *r, struct mount
 
 void handle_unref(struct mount *m, struct mount_handle *h)
 {
-    if (h == NULL || --h->references > 0)
+    if (h == NULL)
+        return;
+    h->references--;
+    if (h->references > 0)
         return;
     CHECK(TAILQ_EMPTY(&h->read_ahead.ranges) && h->cursor == NULL);
     LIST_REMOVE(h, link);
@@ -176,11 +179,13 @@ void operations_resume(struct operation_queue *queue, uint64_t reached)
     struct operation_queue due = TAILQ_HEAD_INITIALIZER(due);
     struct operation *op;
 
-    while ((op = TAILQ_FIRST(queue)) != NULL && op->awaited <= reached) {
+    while (!TAILQ_EMPTY(queue) && TAILQ_FIRST(queue)->awaited <= reached) {
+        op = TAILQ_FIRST(queue);
         leave_queue(op);
         operation_wait(op, &due, 0, op->resume);
     }
-    while ((op = TAILQ_FIRST(&due)) != NULL) {
+    while (!TAILQ_EMPTY(&due)) {
+        op = TAILQ_FIRST(&due);
         leave_queue(op);
         op->resume(op);
     }
@@ -277,7 +282,7 @@ static void fail_call(struct operation *op, int error)
 {
     static const Fs__Result nothing = FS__RESULT__INIT;
 
-    op->on_result(op, &(struct outcome){error, &nothing, NULL});
+    op->on_result(op, &(struct outcome){.error = error, .result = &nothing});
 }
 
 static int learn(struct operation *op, const Fs__Result *result, struct vnode **first)
@@ -293,9 +298,11 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
         m->usage_ms = mount_now_ms(m);
         m->usage.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&fs__usage__descriptor);
     }
-    for (size_t i = result->n_inodes; i-- > 0;)
-        if ((*first = vnode_learn(m, result->inodes[i], result->feed, op->sent_ms, has_changed)) == NULL)
+    for (size_t i = result->n_inodes; i > 0; i--) {
+        *first = vnode_learn(m, result->inodes[i - 1], result->feed, op->sent_ms, has_changed);
+        if (*first == NULL)
             return DFS_ENOMEM;
+    }
     return result->error == 0 && op->needs_inode && *first == NULL ? DFS_EPROTO : 0;
 }
 
@@ -325,16 +332,24 @@ static void take_expiry(struct operation *op)
     operation_send(op);
 }
 
+static int decode_result(struct arena *arena, struct bytes response, const Fs__Result **out)
+{
+    *out = arena_unpack(arena, &fs__result__descriptor, response);
+    if (*out == NULL)
+        return arena->failed ? DFS_ENOMEM : DFS_EPROTO;
+    return (*out)->error <= EHWPOISON ? 0 : DFS_EPROTO;
+}
+
 static void take_response(struct operation *op, int rc, struct bytes response, const char *why)
 {
     struct arena arena = {0};
     struct outcome outcome = {0};
 
     op->is_calling = false;
-    if (rc == 0 && (outcome.result = arena_unpack(&arena, &fs__result__descriptor, response)) == NULL)
-        rc = arena.failed ? DFS_ENOMEM : DFS_EPROTO;
     if (rc == 0)
-        rc = outcome.result->error <= EHWPOISON ? learn(op, outcome.result, &outcome.vnode) : DFS_EPROTO;
+        rc = decode_result(&arena, response, &outcome.result);
+    if (rc == 0)
+        rc = learn(op, outcome.result, &outcome.vnode);
     if (rc != 0) {
         fail_unanswered(op, rc, why);
     } else if (outcome.result->error == FS_CLIENT_EXPIRED && op->client != 0 && !op->mount->is_unregistering) {
@@ -417,6 +432,8 @@ static int start_on_snapshot(struct operation *op)
 {
     const struct mount *m = op->mount;
 
+    if (op->changes)
+        return DFS_EREADONLY;
     if (!m->options.has_key) {
         op->snapshot_call = (struct map_call){.run = run_on_snapshot, .done = on_snapshot_response};
         return map_start(m->options.snapshot, &op->snapshot_call);
@@ -454,9 +471,14 @@ void operation_send(struct operation *op)
     op->client = m->client;
     op->uses_leases = m->holder_has_leases;
     op->sent_ms = mount_now_ms(m);
-    op->call = (struct partition_call){m->options.partition, add_header(op), op->changes, .done = on_holder_response};
+    op->call = (struct partition_call){
+        .index = m->options.partition,
+        .request = add_header(op),
+        .changes = op->changes,
+        .done = on_holder_response,
+    };
     if (m->is_snapshot)
-        rc = op->changes ? DFS_EREADONLY : start_on_snapshot(op);
+        rc = start_on_snapshot(op);
     else
         rc = partition_start(m->options.partitions, &op->call);
     op->is_calling = rc == 0;
@@ -478,7 +500,8 @@ void operations_fail_unregistered(struct mount *m, int error)
     TAILQ_CONCAT(&failed, &m->unregistered, queue_link);
     TAILQ_FOREACH (op, &failed, queue_link)
         op->queue = &failed;
-    while ((op = TAILQ_FIRST(&failed)) != NULL) {
+    while (!TAILQ_EMPTY(&failed)) {
+        op = TAILQ_FIRST(&failed);
         leave_queue(op);
         fail_call(op, error);
     }

@@ -227,7 +227,11 @@ static inline int errno_of(int rc)
 {
     if (rc == DFS_EDENIED)
         return EACCES;
-    return rc == DFS_ENOMEM ? ENOMEM : rc == DFS_ENOSPC ? ENOSPC : rc == DFS_EREADONLY ? EROFS : EIO;
+    if (rc == DFS_ENOMEM)
+        return ENOMEM;
+    if (rc == DFS_ENOSPC)
+        return ENOSPC;
+    return rc == DFS_EREADONLY ? EROFS : EIO;
 }
 
 static inline ProtobufCBinaryData binary_of(struct bytes b)

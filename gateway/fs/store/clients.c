@@ -40,10 +40,11 @@ static void hear(struct fs_hearing *h, uint64_t client)
             h->since_ms = clock_mono_ms();
             return;
         }
-        memmove(h->clients + i + 1, h->clients + i, (h->count++ - i) * sizeof *h->clients);
+        memmove(h->clients + i + 1, h->clients + i, (h->count - i) * sizeof *h->clients);
+        h->count++;
         h->clients[i].census = 0;
     }
-    h->clients[i] = (struct fs_heard){client, clock_mono_ms(), h->clients[i].census, false};
+    h->clients[i] = (struct fs_heard){.client = client, .time_ms = clock_mono_ms(), .census = h->clients[i].census};
 }
 
 /* NULL: this holder has not heard it. */
@@ -96,8 +97,10 @@ int fs_client_enter(struct fs_txn *t, Fs__Client **out)
     struct row_key k;
     int rc = txn_get(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->call->client), &fs__client__descriptor, out);
 
-    if (rc != 0 || *out == NULL)
-        return rc != 0 ? rc : FS_CLIENT_EXPIRED;
+    if (rc != 0)
+        return rc;
+    if (*out == NULL)
+        return FS_CLIENT_EXPIRED;
     if (t->key != NULL && (*out)->key != t->key->id)
         return EPERM;
     hear(&t->holder->hearing, t->call->client);
@@ -142,8 +145,14 @@ static int visit_clients(struct fs_txn *t, int (*visit)(struct fs_txn *t, uint64
     struct bytes key, value;
     int rc = txn_scan(&t->rows, row_begin(&k, FS_ROW_CLIENT), &cursor);
 
-    while (rc == 0 && (rc = map_next(cursor, &key, &value)) == 0)
-        rc = key.n == ROW_HEAD_BYTES ? visit(t, be64_get(key.p + 1), value, arg) : DFS_ECORRUPT;
+    while (rc == 0) {
+        rc = map_next(cursor, &key, &value);
+        if (rc != 0)
+            break;
+        if (key.n != ROW_HEAD_BYTES)
+            return DFS_ECORRUPT;
+        rc = visit(t, be64_get(key.p + 1), value, arg);
+    }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
@@ -165,7 +174,9 @@ static int remove_if_of_key(struct fs_txn *t, uint64_t id, struct bytes value, v
     Fs__Client *client;
     int rc = txn_decode(&t->rows, value, &fs__client__descriptor, &client);
 
-    return rc == 0 && client->key == *(const uint64_t *)key ? fs_client_remove(t, id) : rc;
+    if (rc != 0 || client->key != *(const uint64_t *)key)
+        return rc;
+    return fs_client_remove(t, id);
 }
 
 int fs_clients_remove_of_key(struct fs_txn *t, uint64_t key)
@@ -275,7 +286,9 @@ int fs_serve_register(struct fs_txn *t)
                                           .is_read_only = r->is_read_only || (t->key != NULL && t->key->is_read_only),
                                           .registered_ms = t->rows.now_ms, .key = t->key != NULL ? t->key->id : 0);
     rc = txn_put(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->result.client), &client->base);
-    return rc == 0 ? fs_node_respond(t, root) : rc;
+    if (rc != 0)
+        return rc;
+    return fs_node_respond(t, root);
 }
 
 /* Its entry goes at once, or a sender could add entries as fast as it can register. */
@@ -284,9 +297,13 @@ int fs_serve_unregister(struct fs_txn *t)
     struct fs_hearing *h = &t->holder->hearing;
     struct fs_heard *heard = find_heard(h, t->client);
 
-    if (heard != NULL)
-        memmove(heard, heard + 1, (size_t)(h->clients + --h->count - heard) * sizeof *heard);
-    return t->client != 0 ? fs_client_remove(t, t->client) : EINVAL;
+    if (t->client == 0)
+        return EINVAL;
+    if (heard != NULL) {
+        h->count--;
+        memmove(heard, heard + 1, (size_t)(h->clients + h->count - heard) * sizeof *heard);
+    }
+    return fs_client_remove(t, t->client);
 }
 
 int fs_serve_poll(struct fs_txn *t)
@@ -311,9 +328,13 @@ static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *
     int rc = txn_decode(&t->rows, value, &fs__client__descriptor, &client);
 
     (void)arg;
-    if (rc != 0 || (rc = txn_scan(&t->rows, row_of_number(&k, FS_ROW_LOCK_INDEX, id), &cursor)) != 0)
+    if (rc != 0)
         return rc;
-    if ((rc = map_next(cursor, &key, &value)) != 0 && rc != DFS_ENOTFOUND)
+    rc = txn_scan(&t->rows, row_of_number(&k, FS_ROW_LOCK_INDEX, id), &cursor);
+    if (rc != 0)
+        return rc;
+    rc = map_next(cursor, &key, &value);
+    if (rc != 0 && rc != DFS_ENOTFOUND)
         return fs_txn_defer(t, rc);
     client->id = id;
     client->has_locks = rc == 0;
@@ -330,5 +351,9 @@ int fs_serve_evict(struct fs_txn *t)
 {
     int rc = fs_client_find(t, t->call->evict->client);
 
-    return rc == 0 ? fs_client_remove(t, t->call->evict->client) : rc == FS_CLIENT_EXPIRED ? ENOENT : rc;
+    if (rc == FS_CLIENT_EXPIRED)
+        return ENOENT;
+    if (rc != 0)
+        return rc;
+    return fs_client_remove(t, t->call->evict->client);
 }

@@ -70,7 +70,12 @@ static void enqueue(struct partition_exchange *x)
     struct calls *c = &x->part->calls;
 
     leave_place(x);
-    x->queue = x->kind == PEER_TASK ? &c->tasks : !x->call->changes ? &c->reads : x->has_slot ? &c->changes : &c->unticketed;
+    if (x->kind == PEER_TASK)
+        x->queue = &c->tasks;
+    else if (!x->call->changes)
+        x->queue = &c->reads;
+    else
+        x->queue = x->has_slot ? &c->changes : &c->unticketed;
     TAILQ_INSERT_TAIL(x->queue, x, queue_link);
     partition_wake(x->part, 0);
 }
@@ -105,7 +110,9 @@ static bool take_ticket(struct partition_exchange *x)
 
     if (!has_session(x->part) || c->free_slot_count == 0)
         return false;
-    x->local.ticket = (struct map_ticket){c->session, c->free_slots[--c->free_slot_count], ++c->counter};
+    c->free_slot_count--;
+    c->counter++;
+    x->local.ticket = (struct map_ticket){.session = c->session, .slot = c->free_slots[c->free_slot_count], .counter = c->counter};
     x->has_slot = true;
     return true;
 }
