@@ -68,7 +68,7 @@ static bool must_release(const struct fuse_request *r, uint64_t stalled_ms)
         return false;
     switch (caller_state_of(r->core.thread)) {
     case CALLER_KILLED:
-        return !r->core.is_close || stalled_ms >= STALL_MS;
+        return !r->core.is_close || stalled_ms >= STALL_MS || waited_ms >= MOUNT_OUTAGE_MS;
     case CALLER_EXITING:
         return r->core.is_close && stalled_ms >= MOUNT_OUTAGE_MS;
     case CALLER_UNKNOWN:
