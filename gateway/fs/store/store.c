@@ -32,6 +32,16 @@ struct call_type {
     enum scope scope;
 };
 
+/* The holder follows what the client opens from its first call on. */
+static int serve_register(struct fs_txn *t)
+{
+    int rc = fs_serve_register(t);
+
+    if (rc != 0)
+        return rc;
+    return fs_open_files_load(t);
+}
+
 static int serve_open_grant(struct fs_txn *t)
 {
     int rc = grants_open(&t->rows, t->call->open_grant, t->holder->sweep, FS_JOB_GRANTS, &t->result.grant);
@@ -47,7 +57,7 @@ static int serve_update_grants(struct fs_txn *t)
 }
 
 static const struct call_type call_types[] = {
-    [FS__CALL__OP_REGISTER_CLIENT] = {.serve = fs_serve_register, .scope = SYSTEM},
+    [FS__CALL__OP_REGISTER_CLIENT] = {.serve = serve_register, .scope = SYSTEM},
     [FS__CALL__OP_UNREGISTER_CLIENT] = {.serve = fs_serve_unregister, .scope = CLIENT},
     [FS__CALL__OP_POLL] = {.serve = fs_serve_poll, .scope = CLIENT},
     [FS__CALL__OP_LOOKUP] = {.serve = fs_serve_lookup, .scope = CLIENT},
