@@ -22,20 +22,31 @@ static uint64_t room_of(const struct disk_report *d)
 struct journal_space journal_free_space(const struct master_server *m)
 {
     uint64_t room_bytes = 0, smallest_bytes = JOURNAL_NUMBER_END, servers = 0;
+    uint64_t full_servers = 0;
+    uint32_t copies = replica_placement_copies(m->default_placement);
 
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
         if (!n->up || n->maintenance || n->draining)
             continue;
+        uint64_t earlier_bytes = room_bytes;
+        bool has_disk = false;
+
         servers++;
         for (uint32_t i = 0; i < n->disk_count; i++) {
             if (!is_in_service(&n->disks[i]))
                 continue;
             room_bytes += room_of(&n->disks[i]);
             smallest_bytes = min_u64(smallest_bytes, n->disks[i].total_bytes);
+            has_disk = true;
         }
+        if (has_disk && room_bytes == earlier_bytes)
+            full_servers++;
     }
     if (smallest_bytes == JOURNAL_NUMBER_END)
         return (struct journal_space){0};
-    room_bytes /= min_u64(replica_placement_copies(m->default_placement), servers);
+    room_bytes /= min_u64(copies, servers);
+    uint32_t required = min_replicas_required(raft_cluster_fsm(m->raft)->min_replicas, copies);
+    if (servers >= required && servers - full_servers < required) /* no write can use the room of the others */
+        room_bytes = 0;
     return (struct journal_space){min_u64(room_bytes, JOURNAL_NUMBER_END - 1), smallest_bytes};
 }
