@@ -241,7 +241,7 @@ const struct command command_table[CMD_COUNT] = {
                        .group = GROUP_S3,
                        .mixed = true},
     [CMD_S3_TARGET] = {.name = "s3 target",
-                       .args = "new NAME | list | remove NAME",
+                       .args = "new NAME | list | resume [NAME] | remove NAME",
                        .summary = "create, list or remove webhooks for the events of buckets",
                        .example = "dfs s3 target new indexer -webhook http://127.0.0.1:9000/events -buckets 'photos*'",
                        .group = GROUP_S3,

@@ -29,6 +29,8 @@ static void put_target(struct jsonw *w, const S3__Target *target)
     jsonw_put_printf(w, "Arn", S3_TARGET_ARN_PREFIX "%s", target->name);
     jsonw_put_str(w, "Webhook", target->url);
     jsonw_put_str(w, "Buckets", target->buckets);
+    if (target->is_held)
+        jsonw_put_bool(w, "Held", true);
 }
 
 /* Buckets are assigned to the partitions in turn.  Asking any other partition would create it. */
@@ -149,6 +151,54 @@ static int remove_target(struct command_run *run)
     return 0;
 }
 
+/* ---- resume ---- */
+
+static int resume_target(struct command_run *run, char *target)
+{
+    S3__Name name = S3__NAME__INIT;
+    S3__Result *result = NULL;
+
+    name.name = target;
+    int rc = command_call(run, NULL, S3_CALL(RESUME_TARGET, resume_target, &name), &result);
+    if (rc != 0)
+        return rc;
+    if (!result->existed)
+        return command_fail(run, DFS_ENOTFOUND, "there is no target '%s'", target);
+    run->has_changed = true;
+    jsonw_string(&run->json, bytes_str(target));
+    if (!run->options->json)
+        printf("the target '%s' gets its events\n", target);
+    return 0;
+}
+
+static int resume_all(struct command_run *run)
+{
+    S3__Result *list = NULL;
+    int rc = command_call(run, NULL, S3_CALL(LIST_TARGETS, list_targets, &(S3__Empty)S3__EMPTY__INIT), &list);
+
+    for (size_t i = 0; rc == 0 && i < list->n_targets; i++)
+        if (list->targets[i]->is_held)
+            rc = resume_target(run, list->targets[i]->name);
+    if (rc == 0 && !run->has_changed && !run->options->json)
+        puts("No target is held.");
+    return rc;
+}
+
+static int resume_targets(struct command_run *run)
+{
+    struct target_run *t = CONTAINER_OF(run, struct target_run, run);
+    int rc;
+
+    run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
+    jsonw_put_array(&run->json, "Resumed");
+    if (t->target.name[0] != '\0')
+        rc = resume_target(run, t->target.name);
+    else
+        rc = resume_all(run);
+    jsonw_array_end(&run->json);
+    return rc;
+}
+
 /* ---- list ---- */
 
 static void show_queue(struct command_run *run, const S3__QueueStatus *status)
@@ -182,8 +232,8 @@ static int list_targets(struct command_run *run)
         put_target(&run->json, target);
         jsonw_object_end(&run->json);
         if (!run->options->json)
-            printf("target %s (" S3_TARGET_ARN_PREFIX "%s) for the buckets %s: %s\n", target->name, target->name, target->buckets,
-                   target->url);
+            printf("target %s (" S3_TARGET_ARN_PREFIX "%s) for the buckets %s: %s%s\n", target->name, target->name, target->buckets,
+                   target->url, target->is_held ? " (" S3_QUEUE_HELD ")" : "");
     }
     jsonw_array_end(&run->json);
     if (t->targets->n_targets == 0 && !run->options->json)
@@ -201,15 +251,20 @@ int tool_s3_target(const struct tool_options *o, int argc, char **argv)
 {
     struct target_run t = {.run.options = o, .target = S3__TARGET__INIT};
     bool is_new = argc == 2 && command_is_verb(argv[0], "new"), is_list = argc == 1 && command_is_verb(argv[0], "list");
+    bool is_resume = (argc == 1 || argc == 2) && strcmp(argv[0], "resume") == 0;
 
-    if (!is_new && !is_list && (argc != 2 || !command_is_verb(argv[0], "remove")))
-        return tool_usage(tool, "expected `new NAME`, `list` or `remove NAME`");
+    if (!is_new && !is_list && !is_resume && (argc != 2 || !command_is_verb(argv[0], "remove")))
+        return tool_usage(tool, "expected `new NAME`, `list`, `resume [NAME]` or `remove NAME`");
     if (!is_new && (o->webhook[0] != '\0' || o->buckets[0] != '\0' || o->token_file[0] != '\0' || o->ca_file[0] != '\0'))
         return tool_usage(tool, "-webhook, -buckets, -token and -ca apply only to `dfs s3 target new`");
     if (is_list)
         return command_run_step(tool, &t.run, list_targets);
+    if (is_resume && argc == 1)
+        return command_run_step(tool, &t.run, resume_targets);
     if (!s3_is_key_name(argv[1]))
         return tool_usage(tool, "the name of a target has " S3_KEY_NAME_RULE);
     t.target.name = argv[1];
+    if (is_resume)
+        return command_run_step(tool, &t.run, resume_targets);
     return is_new ? create_target(&t) : command_run_step(tool, &t.run, remove_target);
 }

@@ -155,6 +155,17 @@ static void report_invalid_policies(const struct cluster_check *e, const struct 
     findings_add(e->out, &f);
 }
 
+static void report_held_events(const struct cluster_check *e, const struct s3_queue *q)
+{
+    struct finding f = finding_of(FINDING_S3_EVENTS, SEVERITY_FINE, "");
+
+    finding_say(f.what, "This cluster was restored from a backup, so it holds the events for the target '%s'.", q->target);
+    finding_say(f.doing, "They stay in their queues until those are full.");
+    finding_say(f.advice, "Leave it so in a test. If this cluster replaces the original: %s",
+                advice_command("dfs s3 target -master %s resume", e->master->self).text);
+    findings_add(e->out, &f);
+}
+
 /* It is a note, because no object is at risk. */
 static void report_queues(const struct cluster_check *e)
 {
@@ -249,7 +260,9 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
         report_full_buckets(e);
     if (invalid.count > 0)
         report_invalid_policies(e, &invalid);
-    if (s->queues_listed > 0 && s3_queue_is_in_trouble(&s->queue_list[0]))
+    if (s->queues_listed > 0 && strcmp(s->queue_list[0].error, S3_QUEUE_HELD) == 0)
+        report_held_events(e, &s->queue_list[0]);
+    else if (s->queues_listed > 0 && s3_queue_is_in_trouble(&s->queue_list[0]))
         report_queues(e);
     if (unprovisioned.is_held)
         report_unprovisioned(e, &unprovisioned);

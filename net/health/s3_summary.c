@@ -45,7 +45,7 @@ void s3_queue_add(struct s3_queue *total, const struct s3_queue *q)
 
 bool s3_queue_is_in_trouble(const struct s3_queue *q)
 {
-    return q->lag_ms >= S3_QUEUE_LATE_MS || q->rejected != 0 || q->unreported != 0;
+    return q->lag_ms >= S3_QUEUE_LATE_MS || q->rejected != 0 || q->unreported != 0 || strcmp(q->error, S3_QUEUE_HELD) == 0;
 }
 
 /* Healthy queues are ordered by name, so that the same ones stay in the list. */

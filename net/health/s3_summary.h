@@ -11,6 +11,7 @@
 #define S3_SUMMARY_TEXT_MAX 512u
 #define S3_SUMMARY_QUEUES_MAX    32u
 #define S3_QUEUE_LATE_MS         60000u /* a longer lag is a finding */
+#define S3_QUEUE_HELD            "held since the restore" /* the masters recognize this error, so it must not change */
 
 struct jsonw;
 

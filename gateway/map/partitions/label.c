@@ -1,4 +1,5 @@
 /* Reads the label of partition 0, which has the number of partitions and the secret.  The first gateway creates it. */
+#include "gateway/journal/generation.h"
 #include "gateway/map/partitions/state.h"
 
 #include <sodium.h>
@@ -50,13 +51,20 @@ bool partitions_key_for(const struct partitions *p, const char *purpose, uint8_t
                                                sizeof p->secret) == 0;
 }
 
+uint32_t partitions_generation(const struct partitions *p)
+{
+    return p->generation;
+}
+
 static int adopt(struct partitions *p, const struct root_read *r)
 {
     int rc = r->reg.kind == partitions_kind(p) ? partitions_read_label(r->manifest, &p->count, p->secret) : DFS_ECORRUPT;
 
-    if (rc == 0)
-        p->collections = r->collections;
-    return rc;
+    if (rc != 0)
+        return rc;
+    p->collections = r->collections;
+    p->generation = journal_generation(r->reg.epoch);
+    return 0;
 }
 
 static void fail_tool(struct partitions *p, int rc)

@@ -108,6 +108,8 @@ bool partitions_all_have_revision(const struct partitions *p, uint8_t revision);
  * False: the secret is not known until a call has succeeded. */
 #define PARTITIONS_KEY_BYTES 32u
 bool partitions_key_for(const struct partitions *p, const char *purpose, uint8_t out[PARTITIONS_KEY_BYTES]);
+/* The generation of the first partition (gateway/journal/generation.h).  It is known whenever the secret is. */
+uint32_t partitions_generation(const struct partitions *p);
 
 /* Sets the secret of the key with that index and id.  It needs a call that has succeeded without a key. */
 void partitions_derive_key(const struct partitions *p, struct partition_key *key);

@@ -120,8 +120,10 @@ static void adopt_view(struct partition_proxy *x, const struct partition_envelop
 {
     struct partitions *front = x->front;
 
-    if (front->count == 0 && e->view.count != 0)
+    if (front->count == 0 && e->view.count != 0) {
         memcpy(front->secret, x->owner->secret, sizeof front->secret);
+        front->generation = x->owner->generation;
+    }
     front->count = e->view.count;
     front->collections = e->collections;
     x->view = e->view;

@@ -148,6 +148,7 @@ struct partitions {
     /* The label of partition 0.  `count` is 0 until it has been read. */
     uint32_t count;
     uint8_t secret[PEER_SECRET_BYTES];
+    uint32_t generation; /* of its journal */
     struct journal_collections collections;
     struct root_read label_read;
     struct register_call second_lookup; /* of partition 1, before partition 0 is created */

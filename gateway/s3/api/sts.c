@@ -195,6 +195,7 @@ static void create_session(struct s3_request *r)
     session.name = bytes_str(q->values[SESSION_NAME]).n != 0 ? q->values[SESSION_NAME] : session.id;
     if (q->values[POLICY] != NULL)
         session.policy = q->values[POLICY];
+    session.generation = partitions_generation(r->gateway->partitions);
     if (partitions_key_for(r->gateway->partitions, SESSION_KEY_PURPOSE, key))
         token = session_seal(&r->arena, key, &session);
     sodium_memzero(key, sizeof key);

@@ -66,6 +66,10 @@ static void open_session(struct s3_request *r, const S3__AccessKey *unused)
     if (partitions_key_for(r->gateway->partitions, SESSION_KEY_PURPOSE, key))
         rc = session_open(key, r->authentication->token, &session);
     sodium_memzero(key, sizeof key);
+    if (rc == 0 && session->content->generation > partitions_generation(r->gateway->partitions)) { /* of a restored copy */
+        session_release(session);
+        rc = DFS_EINVAL;
+    }
     if (rc != 0) {
         s3_fail(r, rc == DFS_EINVAL ? S3_INVALID_TOKEN : s3_error_of(rc));
         return;

@@ -150,6 +150,11 @@ static bool is_refused(const struct queue *q)
     return q->view.exists && webhook_refresh(&q->to->webhook) && refusal(q) != NULL;
 }
 
+static bool is_held(const struct destination *d)
+{
+    return d->webhook.target != NULL && d->webhook.target->is_held;
+}
+
 static bool has_loss(const struct view *v)
 {
     return v->counters.unreported != 0 || v->has_uncounted;
@@ -159,7 +164,7 @@ static bool has_loss(const struct view *v)
 static bool may_report_loss(const struct queue *q)
 {
     return has_loss(&q->view) && now_ms(q->sender) >= q->report_ms && q->view.counters.length <= event_queue_limit() &&
-           webhook_refresh(&q->to->webhook) && refusal(q) == NULL && q->to->webhook.failures == 0;
+           webhook_refresh(&q->to->webhook) && refusal(q) == NULL && q->to->webhook.failures == 0 && !is_held(q->to);
 }
 
 static uint32_t rows_wanted(const struct queue *q)
@@ -535,7 +540,7 @@ static void send_rows(struct destination *d)
 {
     struct queue *q, *first_idle = NULL;
 
-    if (TAILQ_EMPTY(&d->turns) || !webhook_refresh(&d->webhook))
+    if (TAILQ_EMPTY(&d->turns) || !webhook_refresh(&d->webhook) || is_held(d))
         return;
     while ((q = TAILQ_FIRST(&d->turns)) != NULL && q != first_idle && webhook_has_room(&d->webhook)) {
         struct row *row = refusal(q) == NULL ? choose_row(q) : NULL;
@@ -715,6 +720,15 @@ static void on_loaded(struct map_call *call, int rc, struct bytes response)
 
 /* ---- the timer ---- */
 
+/* The status shows a held target even while its queues are empty. */
+static void watch_hold(struct event_sender *s, struct destination *d)
+{
+    if (s->holder->generation == 0 || (d->webhook.valid_ms != 0 && !is_held(d)))
+        return;
+    webhook_refresh(&d->webhook);
+    keep_ticking(s);
+}
+
 static void on_tick(void *arg)
 {
     struct event_sender *s = arg;
@@ -740,8 +754,10 @@ static void on_tick(void *arg)
             keep_ticking(s);
     }
     s->queue_count = kept;
-    LIST_FOREACH (d, &s->destinations, link)
+    LIST_FOREACH (d, &s->destinations, link) {
+        watch_hold(s, d);
         send_rows(d);
+    }
 }
 
 /* ---- the status ---- */
@@ -754,6 +770,8 @@ static const char *last_error(const struct queue *q)
         return q->error;
     if (w->valid_ms != 0 && refusal(q) != NULL)
         return refusal(q);
+    if (is_held(q->to))
+        return S3_QUEUE_HELD;
     bool is_failing = (w->failures != 0 || w->has_failed_lookup || q->view.is_store_full) && q->view.counters.length != 0;
     return is_failing || q->view.counters.rejected != 0 ? w->error : "";
 }

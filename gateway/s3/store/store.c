@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/journal/generation.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/buckets.h"
 #include "gateway/s3/store/entries.h"
@@ -58,6 +59,7 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_PUT_TARGET] = {s3_serve_put_target, FIRST_PARTITION, false},
     [S3__CALL__OP_GET_TARGET] = {s3_serve_get_target, FIRST_PARTITION, false},
     [S3__CALL__OP_REMOVE_TARGET] = {s3_serve_remove_target, FIRST_PARTITION, false},
+    [S3__CALL__OP_RESUME_TARGET] = {s3_serve_resume_target, FIRST_PARTITION, false},
     [S3__CALL__OP_LIST_TARGETS] = {s3_serve_list_targets, FIRST_PARTITION, false},
     [S3__CALL__OP_CREATE_BUCKET] = {s3_serve_create_bucket, BUCKET_ID, false},
     [S3__CALL__OP_GET_BUCKET] = {s3_serve_get_bucket, BUCKET, false},
@@ -166,7 +168,7 @@ static void *held(void *arg, uint32_t index, struct map *map)
 
     if (h == NULL)
         return NULL;
-    *h = (struct s3_holder){.gateway = arg, .index = index, .map = map};
+    *h = (struct s3_holder){.gateway = arg, .index = index, .generation = journal_generation(map_epoch(map)), .map = map};
     if (s3_sweep_start(h, sweep_jobs) == 0 && event_sender_new(h, &h->sender) == 0)
         return h;
     sweep_free(h->sweep);

@@ -3,6 +3,27 @@
 #include "gateway/s3/base/event.h"
 #include "gateway/s3/store/keys.h"
 
+static bool is_held(const struct s3_txn *t, const S3__Target *target)
+{
+    return target->generation < t->holder->generation;
+}
+
+static int store_target(struct s3_txn *t, S3__Target *target)
+{
+    struct row_key k;
+
+    target->number = map_unique(t->map);
+    target->generation = t->holder->generation;
+    target->is_held = false;
+    return s3_txn_put(t, row_of_text(&k, ROW_TARGET, bytes_str(target->name)), &target->base);
+}
+
+static int append_target(struct s3_txn *t, S3__Target *target)
+{
+    target->is_held = is_held(t, target);
+    return s3_txn_append(t, &t->result.targets, &t->result.n_targets, target);
+}
+
 static int find_target(struct s3_txn *t, const char *name, S3__Target **out)
 {
     struct row_key k;
@@ -36,7 +57,6 @@ int s3_serve_put_target(struct s3_txn *t, const S3__Call *call)
 {
     S3__Target *target = call->put_target->target, *present = NULL;
     const char *fault = target != NULL ? s3_target_fault(target) : "the target is missing";
-    struct row_key k;
 
     if (fault != NULL)
         return s3_txn_reject(t, S3_INVALID_ARGUMENT, fault);
@@ -48,8 +68,18 @@ int s3_serve_put_target(struct s3_txn *t, const S3__Call *call)
         return rc;
     if (present != NULL && !call->put_target->replaces)
         return S3_ENTITY_ALREADY_EXISTS;
-    target->number = map_unique(t->map);
-    return s3_txn_put(t, row_of_text(&k, ROW_TARGET, bytes_str(target->name)), &target->base);
+    return store_target(t, target);
+}
+
+int s3_serve_resume_target(struct s3_txn *t, const S3__Call *call)
+{
+    S3__Target *target = NULL;
+    int rc = find_target(t, call->resume_target->name, &target);
+
+    t->result.existed = target != NULL;
+    if (rc != 0 || target == NULL || !is_held(t, target))
+        return rc;
+    return store_target(t, target);
 }
 
 int s3_serve_get_target(struct s3_txn *t, const S3__Call *call)
@@ -57,7 +87,9 @@ int s3_serve_get_target(struct s3_txn *t, const S3__Call *call)
     S3__Target *target = NULL;
     int rc = find_target(t, call->get_target->name, &target);
 
-    return rc == 0 && target != NULL ? s3_txn_append(t, &t->result.targets, &t->result.n_targets, target) : rc;
+    if (rc != 0 || target == NULL)
+        return rc;
+    return append_target(t, target);
 }
 
 int s3_serve_remove_target(struct s3_txn *t, const S3__Call *call)
@@ -91,7 +123,7 @@ int s3_serve_list_targets(struct s3_txn *t, const S3__Call *call)
         if ((rc = s3_txn_decode(t, value, &s3__target__descriptor, &target)) != 0)
             break;
         target->token = target->ca = (char *)protobuf_c_empty_string;
-        rc = s3_txn_append(t, &t->result.targets, &t->result.n_targets, target);
+        rc = append_target(t, target);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }

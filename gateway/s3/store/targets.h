@@ -8,6 +8,7 @@
 int s3_serve_put_target(struct s3_txn *t, const S3__Call *call);
 int s3_serve_get_target(struct s3_txn *t, const S3__Call *call);
 int s3_serve_remove_target(struct s3_txn *t, const S3__Call *call);
+int s3_serve_resume_target(struct s3_txn *t, const S3__Call *call);
 int s3_serve_list_targets(struct s3_txn *t, const S3__Call *call);
 
 #endif

@@ -22,6 +22,7 @@ struct s3_sums {
 struct s3_holder {
     struct s3_gateway *gateway;
     uint32_t index;
+    uint32_t generation; /* gateway/journal/generation.h */
     struct map *map;
     struct sweep *sweep;                     /* NULL in a command */
     const struct sweep_job_type *sweep_jobs; /* sweep.h */
