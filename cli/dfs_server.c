@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "cli/daemon.h"
+#include "cli/journal/journal_tool.h"
 #include "cli/version.h"
 #include "gateway/fs/fs_server.h"
 #include "gateway/nbd/nbd_server.h"
@@ -279,12 +280,21 @@ static bool serves_tls(void)
 }
 
 /* A master that started in such a directory could bootstrap another cluster there, so this check comes before either server. */
-static bool has_unfinished_restore(const struct config *c, bool with_master, bool with_volume)
+static bool admit_restored_dirs(const struct config *c, bool with_master, bool with_volume)
 {
-    for (uint32_t i = 0; with_volume && i < c->volume.dir_count; i++)
+    uint32_t dir_count = with_volume ? c->volume.dir_count : 0;
+
+    for (uint32_t i = 0; i < dir_count; i++)
         if (restore_is_unfinished(c->volume.dirs[i]))
-            return true;
-    return with_master && restore_is_unfinished(c->master.dir);
+            return false;
+    if (with_master && restore_is_unfinished(c->master.dir))
+        return false;
+    for (uint32_t i = 0; with_master && i < dir_count; i++)
+        if (restore_lacks_its_master(c->volume.dirs[i], c->master.dir, restore_owner_of_state))
+            return false;
+    for (uint32_t i = 0; i < dir_count; i++)
+        restore_note_start(c->volume.dirs[i]);
+    return true;
 }
 
 int daemons_run(const struct config *c, bool with_master, bool with_volume)
@@ -301,7 +311,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     p.drain_volume.run = on_drain_volume;
     p.drain_master.run = on_drain_master;
     p.master_drained.run = on_master_drained_main;
-    if (daemon_prepare(c) != 0 || has_unfinished_restore(c, with_master, with_volume))
+    if (daemon_prepare(c) != 0 || !admit_restored_dirs(c, with_master, with_volume))
         return 1;
     rc = loop_new("dfs-main", &p.main_loop);
     if (rc == 0)

@@ -963,6 +963,8 @@ const struct option option_table[] = {
      "List the recovery points, and do nothing else.", NULL},
     {"accept", NULL, IN(RESTORE), OPTION_BOOL, FILES(accept), 0, 0, 0, NULL, "false", NULL,
      "With -inPlace, promote the newest point even if it may be damaged, or most of the data was deleted before it.", NULL},
+    {"acceptLoss", NULL, IN(RESTORE), OPTION_TEXT, FILES(accept_loss), 0, 0, 0, NULL, "", "name[,name]",
+     "Finish although these volumes, disks or partitions are missing or damaged. A failed restore prints the names.", NULL},
     {"accept", NULL, IN(BACKUP), OPTION_BOOL, FILES(accept), 0, 0, 0, NULL, "false", NULL,
      "Let recovery points expire again after most of the data was deleted. With -keep, also allow a shorter time than before.",
      NULL},

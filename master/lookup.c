@@ -95,6 +95,12 @@ static struct topo_volume *find_served(struct master_server *m, uint32_t volume_
     return v != NULL && topo_volume_named(v) > 0 ? v : NULL;
 }
 
+bool lookup_is_gone(struct master_server *m, uint32_t volume_id)
+{
+    return volume_id <= sequencer_max_volume_id(m->sequencer) && topology_find(&m->topology, volume_id) == NULL &&
+           why_not_served(m, volume_id, BYTES_NONE) == DFS_ENOTFOUND;
+}
+
 /* 0, or DFS_EUNAVAILABLE if none of the holders serves the shards now, or DFS_ENOTFOUND. */
 static int find_holders(struct master_server *m, uint32_t volume_id, struct bytes collection, struct lookup_servers *out)
 {

@@ -48,6 +48,9 @@ bool lookup_lacks_directory(const struct master_server *m);
 /* Whether a volume that has no replica set, and that no server lists, may be in such a directory, or is reported as broken. */
 bool lookup_may_exist_without_set(const struct master_server *m, uint32_t volume_id);
 
+/* Whether the cluster has assigned this id, and has since deleted the volume or given it up.  Only for the leader. */
+bool lookup_is_gone(struct master_server *m, uint32_t volume_id);
+
 /* The text of the answer in that case.  Its words make clients of SeaweedFS ask again. */
 #define LOOKUP_STARTING "the master has just started and may not know it yet: it is unavailable, try again"
 /* And with DFS_EUNAVAILABLE. */

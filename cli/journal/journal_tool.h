@@ -21,5 +21,7 @@ int tool_journal_unpin(const struct tool_options *o, int argc, char **argv);
 
 /* restore_main() with the hooks that register the volumes, journals and policies of the backup with the new master. */
 int tool_restore(const struct file_tool_options *o, int argc, char **argv);
+/* The dir_owner_fn of a restore, for the checks at a server's start. */
+struct dir_owner restore_owner_of_state(const char *dir);
 
 #endif

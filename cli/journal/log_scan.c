@@ -6,6 +6,7 @@
 #include "cli/journal/saved.h"
 #include "needle/array.h"
 #include "needle/err.h"
+#include "needle/order.h"
 
 /* A corrupt needle may have been the newest root, unless it still begins like a record. */
 static int take_needle(void *arg, const struct scanned_needle *n)
@@ -43,10 +44,29 @@ static int compare_needles(const void *a, const void *b)
     return (x->number < y->number) - (x->number > y->number);
 }
 
+static int take_volume(void *arg, uint32_t id)
+{
+    struct log_scan *scan = arg;
+
+    if (!ARRAY_RESERVE(scan->volumes, scan->volume_cap, scan->volume_count + 1))
+        return DFS_ENOMEM;
+    scan->volumes[scan->volume_count++] = id;
+    return 0;
+}
+
+bool log_scan_has_volume(const struct log_scan *scan, uint32_t id)
+{
+    return scan->volume_count > 0 && bsearch(&id, scan->volumes, scan->volume_count, sizeof id, order_by_u32) != NULL;
+}
+
 int log_scan_run(const char *masters, const char *collection, struct log_scan *out)
 {
-    struct collection_scan scan = {
-        .masters = masters, .collection = collection, .prefix_bytes = JOURNAL_HEADER_BYTES, .arg = out, .take = take_needle};
+    struct collection_scan scan = {.masters = masters,
+                                   .collection = collection,
+                                   .prefix_bytes = JOURNAL_HEADER_BYTES,
+                                   .arg = out,
+                                   .take_volume = take_volume,
+                                   .take = take_needle};
 
     *out = (struct log_scan){0};
     int rc = collection_scan_run(&scan);
@@ -58,6 +78,7 @@ int log_scan_run(const char *masters, const char *collection, struct log_scan *o
 
 void log_scan_release(struct log_scan *scan)
 {
+    free(scan->volumes);
     free(scan->needles);
     free(scan->saved.v);
     free(scan->records.v);

@@ -22,6 +22,8 @@ struct found_journal {
 struct log_scan {
     struct found_needle *needles;
     size_t count, cap;
+    uint32_t *volumes; /* the ids of those that are online, in ascending order */
+    size_t volume_count, volume_cap;
     struct fid_list saved;                    /* copies of the saved journals */
     struct fid_list records;                  /* of all journals */
     bool has_newer;                           /* a needle is in the format of a newer release */
@@ -31,6 +33,8 @@ struct log_scan {
 /* Errors as collection_scan_run().  Release the scan in any case. */
 int log_scan_run(const char *masters, const char *collection, struct log_scan *out);
 void log_scan_release(struct log_scan *scan);
+/* Whether the volume was online, as one of the log collection. */
+bool log_scan_has_volume(const struct log_scan *scan, uint32_t id);
 /* Iterates over the journals, starting with a zeroed *journal.  Returns false after the last. */
 bool log_scan_next(const struct log_scan *scan, struct found_journal *journal);
 /* The needles of one journal; there may be none. */

@@ -8,6 +8,7 @@
 #include "cli/journal/cleanup.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/log_scan.h"
+#include "cli/journal/lost_journals.h"
 #include "cli/journal/new_roots.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
@@ -30,6 +31,7 @@ struct rebuild {
     struct saved_journals chosen; /* the roots to register */
     struct fid_list foreign;      /* roots that a restore has written for another cluster */
     bool is_restore;
+    bool was_needed; /* the masters rejected calls before this rebuild began */
     bool has_gap; /* a volume that may matter is unavailable */
 };
 
@@ -46,8 +48,8 @@ static int reject_gap(struct rebuild *r)
         return 0;
     return journal_admin_fail(&r->admin, DFS_EUNAVAILABLE,
                               "nothing is rebuilt, because disks, S3 buckets, file systems or their latest writes could be "
-                              "lost. Start all volume servers and see `dfs status`. If those volumes are lost permanently or hold "
-                              "none of them, add -force");
+                              "lost. Start all volume servers and see `dfs status`. If those volumes are lost permanently, "
+                              "restore a backup. To go on without what they held, add -force");
 }
 
 /* ---- stopping the holders ---- */
@@ -117,6 +119,14 @@ static bool is_foreign(const struct rebuild *r, const struct journal_header *roo
     return false;
 }
 
+static bool is_registered(const struct rebuild *r, const struct fid *root)
+{
+    for (uint32_t i = 0; i < r->old_count; i++)
+        if (fid_equal(&r->old[i].root, root))
+            return true;
+    return false;
+}
+
 static int choose_highest(struct rebuild *r, const struct found_journal *found)
 {
     const struct found_needle *highest = found->needles, *end = found->needles + found->root_count;
@@ -128,6 +138,8 @@ static int choose_highest(struct rebuild *r, const struct found_journal *found)
     int rc = found_root_read(&r->admin, &highest->fid, &root);
     struct journal_label label = journal_label(root.name, found->id);
 
+    if (rc == DFS_ESTALE && !root.is_removed && is_registered(r, &highest->fid))
+        note_gap(r, label.text, "its checkpoint is lost");
     if (rc == DFS_ESTALE) {
         printf("Skipped a leftover root of %s, whose checkpoint no longer exists.\n", label.text);
         journal_root_release(&root);
@@ -227,6 +239,26 @@ static int prepare_chosen(struct rebuild *r)
     return rc;
 }
 
+static void on_lost_journal(void *rebuild, const char *subject, const char *why)
+{
+    note_gap(rebuild, subject, why);
+}
+
+static int find_lost(struct rebuild *r)
+{
+    const struct lost_journal_search search = {.admin = &r->admin,
+                                               .masters = r->options->server,
+                                               .collections = &r->collections,
+                                               .scan = &r->scan,
+                                               .registers = r->old,
+                                               .register_count = r->old_count,
+                                               .masters_need_rebuild = r->was_needed,
+                                               .arg = r,
+                                               .found = on_lost_journal};
+
+    return lost_journals_find(&search);
+}
+
 static int choose(struct rebuild *r)
 {
     int rc = log_scan_run(r->options->server, r->collections.log, &r->scan);
@@ -241,6 +273,8 @@ static int choose(struct rebuild *r)
     for (struct found_journal found = {0}; rc == 0 && !r->is_restore && log_scan_next(&r->scan, &found);)
         if (found.root_count > 0)
             rc = choose_highest(r, &found);
+    if (rc == 0 && !r->is_restore)
+        rc = find_lost(r);
     return rc != 0 ? rc : prepare_chosen(r);
 }
 
@@ -405,6 +439,7 @@ static int rebuild(struct rebuild *r)
 {
     if (!r->options->force && confirm_restore(r))
         return 0;
+    r->was_needed = journal_collections_get(&r->admin, &r->collections) == DFS_ELOADING;
     snprintf(r->admin.error, sizeof r->admin.error, "%s", dfs_err_text(DFS_ENOMEM)); /* every other failure writes its own */
     if (!r->options->force && look_before_stopping(r) != 0)
         return tool_complain(TOOL, "%s", r->admin.error);

@@ -1,15 +1,16 @@
 /* The masters' part of `dfs restore`: turns the saved journals into roots in the restored log volumes, and gives the new master
  * their registers, the list of all volumes, and the policies.  Roots and their ids follow from the backup alone, so the parts of a
  * restore that is split over several machines agree. */
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "cli/admin/saved_policies.h"
 #include "cli/admin/tool_run.h"
+#include "cli/journal/backup_pins.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/new_roots.h"
 #include "cli/undo/since.h"
+#include "gateway/journal/generation.h"
 #include "master/restore/seed.h"
 #include "needle/array.h"
 #include "needle/crc.h"
@@ -28,7 +29,6 @@ struct journal_restore {
     size_t count, cap;
     struct fsm state; /* of the new master */
     struct journal_counts counts;
-    int status;
 };
 
 /* ---- the journals ---- */
@@ -51,7 +51,7 @@ static const struct restore_volume *volume_for_roots(const struct journal_restor
     const struct restore_volume *best = NULL;
 
     for (const struct restore_volume *v = r->source->volumes; v < r->source->volumes + r->source->count; v++)
-        if (strcmp(v->collection, r->saved.collection) == 0 &&
+        if (!v->is_lost && strcmp(v->collection, r->saved.collection) == 0 &&
             (best == NULL || replica_placement_copies(v->placement) > replica_placement_copies(best->placement)))
             best = v;
     return best;
@@ -91,9 +91,10 @@ static int register_root(struct journal_restore *r, struct journal_root *root)
     struct fsm_journal journal = {0};
     int rc = new_root_restore(&r->saved, root, &access);
 
+    root->epoch = journal_next_generation(root->epoch);
     if (rc == 0 && !root->is_removed && restore_source_find(r->source, &root->manifest.fid) != 0)
-        r->status = tool_complain(TOOL, "%s cannot be opened, because the backup lacks its checkpoint in volume %u",
-                                  journal_label(root->name, root->id).text, root->manifest.fid.volume_id);
+        restore_note_loss(r->source, root->name, "%s cannot be opened, because the backup lacks its checkpoint in volume %u",
+                          journal_label(root->name, root->id).text, root->manifest.fid.volume_id);
     if (rc == 0)
         rc = new_root_store(root, true, &access, &journal.reg);
     if (journal_kind_is_map(root->kind))
@@ -114,6 +115,10 @@ static int register_all(struct journal_restore *r)
              r->saved.collection + strlen(LOG_NAME));
     if (rc == 0)
         rc = saved_journals_list_garbage(&r->saved, false, &r->garbage);
+    for (const struct journal_root *root = r->saved.roots; root < r->saved.roots + r->saved.count; root++)
+        if (!root->is_removed && saved_journals_lack_parent(&r->saved, root))
+            restore_note_loss(r->source, root->name, "%s and its clones are not restored, because the backup lacks its parent",
+                              journal_label(root->name, root->id).text);
     new_roots_drop_orphans(&r->saved, true);
     new_roots_make_names_unique(&r->saved);
     for (uint32_t i = 0; i < r->saved.count && rc == 0; i++)
@@ -121,28 +126,40 @@ static int register_all(struct journal_restore *r)
     return rc;
 }
 
+static bool is_saved_by_mirror(const struct saved_journals *saved, const char *backup_id)
+{
+    for (const struct journal_root *root = saved->roots; root < saved->roots + saved->count; root++)
+        for (const struct journal_pin *pin = root->pins.v; pin < root->pins.v + root->pins.count; pin++)
+            if (backup_pin_belongs_to(pin, backup_id) && journal_pin_has_suffix(pin, PIN_SUFFIX_MIRROR))
+                return true;
+    return false;
+}
+
+static void lose_journals(struct restore_source *source, const char *why)
+{
+    restore_note_loss(source, LOSS_JOURNALS,
+                      "cannot use %s: %s. Virtual disks, S3 buckets and file systems are lost, unless `dfs journal rebuild` finds "
+                      "them later, and may be damaged if they were in use during the backup",
+                      backup_has_points(source->dir) ? "the journals of this recovery point" : SAVED_JOURNALS_NAME, why);
+}
+
 static int on_prepare(void *restore, struct restore_source *source, struct restore_changes *changes)
 {
     struct journal_restore *r = restore;
-    char path[PATH_MAX];
+    int rc = saved_journals_load(source, &r->saved);
 
     r->source = source;
-    snprintf(path, sizeof path, "%s/" SAVED_JOURNALS_NAME, source->dir);
-    int rc = saved_journals_load(source, &r->saved);
+    source->may_be_mirror = rc != 0 || is_saved_by_mirror(&r->saved, source->backup_id);
     if (rc == DFS_ENOTFOUND)
         return 0;
-    bool lacks_volumes = rc == 0 && r->saved.count > 0 && volume_for_roots(r) == NULL;
-    if (rc == 0 && !lacks_volumes)
+    if (rc == DFS_ECORRUPT || (rc == 0 && r->saved.count > 0 && volume_for_roots(r) == NULL)) {
+        lose_journals(source, rc == 0 ? "the backup has no volume of the log collection" : dfs_err_text(rc));
+        return 0;
+    }
+    if (rc == 0)
         rc = register_all(r);
-    const char *why = lacks_volumes ? "the backup has no volume of the log collection" : dfs_err_text(rc);
-    if ((rc != 0 || lacks_volumes) && backup_has_points(source->dir))
-        return tool_complain(TOOL, "cannot use the journals of this recovery point: %s. Choose another with -at", why);
-    if (rc != 0 || lacks_volumes)
-        return tool_complain(TOOL,
-                             "cannot use '%s': %s. If you move that file away, the restore goes on, but virtual disks, S3 "
-                             "buckets and file systems need `dfs journal rebuild`, and may be damaged if they were in use during "
-                             "the backup",
-                             path, why);
+    if (rc != 0)
+        return tool_complain(TOOL, "cannot use the journals of '%s': %s", source->dir, dfs_err_text(rc));
     *changes = (struct restore_changes){.collection = r->saved.collection,
                                         .is_obsolete = is_obsolete,
                                         .added = r->needles,
@@ -163,40 +180,72 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
     snprintf(state->ids.cluster_id, sizeof state->ids.cluster_id, "%s", source->cluster_id);
     for (const struct restore_volume *v = source->volumes; v < source->volumes + source->count && rc == 0; v++) {
         state->ids.max_volume_id = (uint32_t)max_u64(state->ids.max_volume_id, v->id);
-        if (!v->expires_soon)
+        if (!v->expires_soon && !v->is_written_off)
             rc = seed_add_volume(state, v->id, v->collection, replica_placement_to_byte(v->placement));
     }
+    for (size_t i = 0; i < source->missing_count && rc == 0; i++)
+        rc = seed_add_volume(state, source->missing[i], "", 0);
     if (rc == 0)
         rc = seed_write(master_dir, state);
     if (rc == 0 && journal_counts_sum(r->counts) > 0)
         printf("The restored master has %s.\n", journal_phrase(r->counts).text);
+    if (rc == 0 && r->counts.s3_partitions > 0)
+        puts("It sends no S3 events until you run `dfs s3 target resume`. Do that unless this is a test.");
     if (rc == 0 && state->policies.count > 0)
         printf("The restored master has the policies of %s. A collection accepts new files once the cluster has the servers and "
                "disks that its policy asks for.\n", phrase_count(state->policies.count, "collection", "collections").text);
     return rc;
 }
 
-int tool_restore(const struct file_tool_options *o, int argc, char **argv)
+struct dir_owner restore_owner_of_state(const char *dir)
 {
-    struct journal_restore r = {0};
-    const struct restore_hooks hooks = {&r, on_prepare, on_seed};
-    struct file_tool_options options = *o;
+    struct dir_owner owner;
+
+    owner.is_used = seed_dir_is_used(dir, owner.cluster_id);
+    return owner;
+}
+
+/* ---- the command ---- */
+
+/* Sets o->at_s.  Returns what is wrong with the command line, or NULL. */
+static const char *check_options(struct file_tool_options *o, int argc)
+{
     time_t at = 0;
 
     if (o->at[0] != '\0' && since_parse(o->at, (time_t)clock_wall_s(), &at) != 0)
-        return tool_usage(TOOL, "-at " SINCE_FORMS);
+        return "-at " SINCE_FORMS;
     if (o->in_place && o->at[0] != '\0')
-        return tool_usage(TOOL, "-inPlace takes the newest recovery point and removes all others: use -at with -dir");
+        return "-inPlace takes the newest recovery point and removes all others: use -at with -dir";
     if (o->in_place && (argc != 1 || o->dirs[0] != '\0' || o->volumes[0] != '\0'))
-        return tool_usage(TOOL, "with -inPlace, specify the backup directory, and neither -dir nor -volumes");
-    options.at_s = o->at[0] != '\0' ? max_u64((uint64_t)at, 1) : 0;
-    int status = o->in_place ? promote_main(o, &hooks, argv[0]) : restore_main(&options, &hooks, argc, argv);
+        return "with -inPlace, specify the backup directory, and neither -dir nor -volumes";
+    if (!o->in_place && (argc != 1 || o->dirs[strspn(o->dirs, ",")] == '\0'))
+        return "specify the backup directory, and the new data directories with -dir";
+    o->at_s = o->at[0] != '\0' ? max_u64((uint64_t)at, 1) : 0;
+    return NULL;
+}
 
+int tool_restore(const struct file_tool_options *o, int argc, char **argv)
+{
+    struct journal_restore r = {0};
+    const struct restore_hooks hooks = {
+        .arg = &r, .prepare = on_prepare, .seed = on_seed, .owner_of_state = restore_owner_of_state};
+    struct file_tool_options options = *o;
+    const char *mistake = check_options(&options, argc);
+    int status;
+
+    if (mistake != NULL) {
+        restore_mark_failed(o, &hooks);
+        return tool_usage(TOOL, mistake);
+    }
+    if (o->in_place)
+        status = promote_main(&options, &hooks, argv[0]);
+    else
+        status = restore_main(&options, &hooks, argv[0]);
     for (size_t i = 0; i < r.count; i++)
         needle_bytes_free(&r.needles[i].content);
     free(r.garbage.v);
     free(r.needles);
     fsm_release(&r.state);
     saved_journals_release(&r.saved);
-    return status != 0 ? status : r.status;
+    return status;
 }

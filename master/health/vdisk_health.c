@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "master/health/health.h"
+#include "master/lookup.h"
 #include "master/master.h"
 #include "needle/check.h"
 #include "net/health/advice.h"
@@ -60,6 +61,35 @@ static void report_rebuild(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
+/* Nothing else reports a journal that no gateway is trying to open. */
+static void check_roots(const struct cluster_check *e)
+{
+    const struct fsm_journals *j = registers_of(e->master);
+    const struct journal_register *example = NULL;
+    struct finding f = finding_of(FINDING_VDISK_REBUILD, SEVERITY_UNREADABLE, "");
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < j->count; i++) {
+        const struct journal_register *reg = &j->all[i].reg;
+
+        if (reg->name[0] != '\0' && lookup_is_gone(e->master, reg->root.volume_id)) {
+            example = reg;
+            count++;
+        }
+    }
+    if (example == NULL)
+        return;
+    finding_say(f.what, "The %s '%s' cannot be opened, because its root was in volume %u, which is lost.",
+                example->kind == JOURNAL_KIND_DISK ? "virtual disk" : "partition", example->name, example->root.volume_id);
+    if (count > 1)
+        finding_say(f.what, "The same is true of %s.",
+                    phrase_count(count - 1, "other disk or partition", "other disks or partitions").text);
+    finding_say(f.advice,
+                "Bring the volume back, or restore a backup. To give up all that has lost its root, stop the gateways and run: %s",
+                advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
+    findings_add(e->out, &f);
+}
+
 /* The list begins with the disk that has waited longest. */
 static void report_waiting(const struct cluster_check *e)
 {
@@ -111,6 +141,7 @@ void check_vdisks(const struct cluster_check *e)
         report_rebuild(e);
         return;
     }
+    check_roots(e);
     if (s->waiting > 0)
         report_waiting(e);
     if (s->lease_ended > 0)

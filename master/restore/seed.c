@@ -1,11 +1,13 @@
 /* Writes a master's initial state for a restored cluster. */
 #include "master/restore/seed.h"
 
+#include <limits.h>
 #include <stdio.h>
 
 #include "master/raft/safety_margin.h"
 #include "master/raft/state_dir.h"
 #include "needle/err.h"
+#include "net/sys/disk.h"
 #include "net/sys/log.h"
 
 int seed_add_volume(struct fsm *state, uint32_t volume_id, const char *collection, uint8_t replication)
@@ -43,30 +45,62 @@ static int write_state(struct state_dir *f, struct fsm *state)
     return rc;
 }
 
-int seed_write(const char *dir, struct fsm *state)
+/* DFS_EEXIST: a master has run in the directory. */
+static int check_is_unused(struct state_dir *f, char cluster_id[UUID_BYTES + 1])
 {
     enum state_found found = STATE_NONE;
     struct raftlog log = {0};
     struct fsm had = {0};
     struct fsm_ids in_file = {0};
-    struct state_dir f;
     bool is_damaged = false;
+    int rc = state_dir_read_state(f, &found, &in_file);
+
+    if (rc == 0)
+        rc = state_dir_read_log(f, &log, &had, false, &is_damaged);
+    bool has_log = raftlog_last(&log) != 0;
+    bool is_unused = has_log ? state_dir_is_seed(&log) : found == STATE_NONE && !is_damaged;
+
+    memcpy(cluster_id, has_log ? had.ids.cluster_id : in_file.cluster_id, UUID_BYTES + 1);
+    fsm_release(&had);
+    raftlog_release(&log);
+    return rc == 0 && !is_unused ? DFS_EEXIST : rc;
+}
+
+static bool exists(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    snprintf(path, sizeof path, "%s/%s", dir, name);
+    return disk_stat(path, &st) == 0;
+}
+
+bool seed_dir_is_used(const char *dir, char cluster_id[UUID_BYTES + 1])
+{
+    struct state_dir f;
+
+    cluster_id[0] = '\0';
+    if (!exists(dir, "state") && !exists(dir, "raft") && !exists(dir, "state.lock"))
+        return false;
+    int rc = state_dir_open(&f, dir);
+    if (rc == 0)
+        rc = check_is_unused(&f, cluster_id);
+    state_dir_close(&f);
+    return rc != 0;
+}
+
+int seed_write(const char *dir, struct fsm *state)
+{
+    char cluster_id[UUID_BYTES + 1];
+    struct state_dir f;
     int rc = state_dir_open(&f, dir);
 
     if (rc == 0)
-        rc = state_dir_read_state(&f, &found, &in_file);
-    if (rc == 0)
-        rc = state_dir_read_log(&f, &log, &had, false, &is_damaged);
-    bool has_log = raftlog_last(&log) != 0, is_empty = found == STATE_NONE && !has_log && !is_damaged;
-
-    if (rc == 0 && !is_empty && strcmp(has_log ? had.ids.cluster_id : in_file.cluster_id, state->ids.cluster_id) != 0) {
+        rc = check_is_unused(&f, cluster_id);
+    if (rc == DFS_EEXIST)
         log_error("a master has already used '%s': name an empty directory with -mdir", dir);
-        rc = DFS_EEXIST;
-    } else if (rc == 0 && (!has_log || state_dir_is_seed(&log))) {
+    if (rc == 0)
         rc = write_state(&f, state);
-    }
-    fsm_release(&had);
-    raftlog_release(&log);
     state_dir_close(&f);
     return rc;
 }

@@ -10,6 +10,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit import dat
+from kit.backup.site import loss_option
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, vacuum
 from kit.cluster import ReplicaCluster
@@ -176,6 +177,7 @@ def a_passing_fault_after_a_pause_makes_no_damaged_point(c):
             status, text = run(promote)
             c.ok('a promotion does not erase the complete point unasked', status == 1 and '-accept' in text and m.listing() == listing, text)
             text = run([*promote, '-accept'])[1]
+            text += run([*promote, '-accept', loss_option(text)])[1]
             c.ok('with -accept it does', m.points() == [], text)
 
 
@@ -218,7 +220,8 @@ def a_mirror_that_was_never_complete_is_not_promoted_after_a_wait(c, loses_pin):
             m.command('-keep=7d', env=clock_ahead(86400))
             shutil.copytree(m.path, (copy := Mirror(o.dfs, '')).path)
             text = run([o.dfs, 'restore', '-inPlace', copy.path])[1]
-            c.ok('while they wait, it is promoted', copy.points() == [], text)
+            text += run([o.dfs, 'restore', '-inPlace', loss_option(text), copy.path])[1]
+            c.ok('while they wait, it needs no -accept', copy.points() == [], text)
             m.command('-keep=7d', env=clock_ahead(86400 + 700))
         c.equal('no point is complete', m.must('-list').count('incomplete'), 2 if loses_pin else 3)
         listing = m.listing()

@@ -426,6 +426,12 @@ def a_restore_has_targets_rules_and_queues(c):
     webhook.respond = None
     with restored(backup) as gateway:
         gateway.client().put('saved', 'later').must()
+        c.ok('the status names the command', eventually(lambda: ' resume' in gateway.command('status')[1]))
+        gateway.kill().up()
+        c.ok('the copy sends nothing', not eventually(lambda: webhook.records('saved'), 15))
+        c.equal('an unknown target is not resumed', gateway.command('s3', 'target', 'resume', 'unknown')[0], 1)
+        gateway.must('s3', 'target', 'resume')
+        c.ok('the finding ends', eventually(lambda: ' resume' not in gateway.command('status')[1]))
         c.equal('both events arrive', summary(webhook.wait('saved', 2)), [('ObjectCreated:Put', 'queued'), ('ObjectCreated:Put', 'later')])
         gateway.must('s3', 'check')
 
@@ -434,6 +440,7 @@ def the_first_format_is_read(c):
     """The fixture is a backup of the case before, with the webhook at this address."""
     webhook = Webhook(host='127.0.44.1', port=1044)
     with restored(shutil.copytree(os.path.join(FIXTURES, 'released', 's3_events'), os.path.join(temp_dir(), 'backup'))) as gateway:
+        gateway.must('s3', 'target', 'resume')
         gateway.client().put('saved', 'later').must()
         c.equal('both events arrive', list(map(key_of, webhook.wait('saved', 2))), ['queued', 'later'])
 

@@ -262,7 +262,9 @@ def a_restore(c):
         with restored(backup) as gateway:
             s3 = gateway.client(key)
             c.equal('a session has both policies', [x.status for x in (s3.get(B, 'k'), s3.delete(B, 'k'), s3.get(B))], [200, 403, 403])
-            c.equal('the role has its keys', gateway.client(session_of(web_identity(s3, 'saved', issuer.token()))).get(B).status, 200)
+            own = session_of(web_identity(s3, 'saved', issuer.token()))
+            c.equal('the role has its keys', gateway.client(own).get(B).status, 200)
+            c.equal('a session of the copy does not work in the original', first.client(own).get(B).code, 'InvalidToken')
             c.equal('the check finds nothing', gateway.command('s3', 'check')[0], 0)
 
 

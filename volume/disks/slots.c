@@ -7,6 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/loop_call.h"
 #include "net/sys/mounts.h"
@@ -43,6 +44,15 @@ static void tell_masters(struct disks *d)
 
 /* ---- adding ---- */
 
+static bool is_being_restored(const char *dir)
+{
+    char path[PATH_MAX + sizeof RESTORE_MARKER_NAME];
+    struct stat st;
+
+    snprintf(path, sizeof path, "%s/" RESTORE_MARKER_NAME, dir);
+    return disk_stat(path, &st) == 0;
+}
+
 int slots_open(struct disks *d, const struct dir_spec *specs, uint32_t count, struct disk_location **out, char why[DIR_WHY_MAX])
 {
     struct fencing_token known = fence_known(d->deps.fence);
@@ -52,6 +62,9 @@ int slots_open(struct disks *d, const struct dir_spec *specs, uint32_t count, st
         if (path_resolve(specs[i].path, resolved) && mount_is_missing(resolved, mount_point))
             return dir_fail(why, DFS_ENOTFOUND, "the disk of data directory '%s' is not mounted: " MOUNTS_CONFIGURED " lists '%s'",
                             specs[i].path, mount_point);
+    for (uint32_t i = 0; i < count; i++)
+        if (is_being_restored(specs[i].path))
+            return dir_fail(why, DFS_EBUSY, "`dfs restore` has not finished in '%s': run it again", specs[i].path);
     return store_dirs_open(d->deps.store, specs, count, known.cluster_id, out, why);
 }
 

@@ -75,9 +75,14 @@ int collection_scan_run(struct collection_scan *scan)
                  k.why[0] != '\0' ? k.why : dfs_err_text(rc));
     else
         describe_catalog(&k, scan->incomplete);
-    for (size_t i = 0; i < k.count && rc == 0 && scan->collection != NULL; i++)
-        if (strcmp(k.volumes[i].collection, scan->collection) == 0)
+    for (size_t i = 0; i < k.count && rc == 0 && scan->collection != NULL; i++) {
+        if (strcmp(k.volumes[i].collection, scan->collection) != 0)
+            continue;
+        if (scan->take_volume != NULL)
+            rc = scan->take_volume(scan->arg, k.volumes[i].id);
+        if (rc == 0)
             rc = scan_volume(scan, &k, k.volumes[i].id);
+    }
     catalog_close(&k);
     return rc;
 }

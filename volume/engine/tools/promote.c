@@ -7,20 +7,19 @@
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/location/store_directories.h"
 #include "volume/engine/store.h"
 #include "volume/engine/tools/point_dir.h"
 #include "volume/engine/tools/restore_source.h"
+#include "volume/engine/tools/restore_target.h"
 #include "volume/engine/tools/tools.h"
 
 struct promotion {
-    const struct restore_hooks *hooks;
-    const char *master_dir;
-    bool accepts_damage;
     struct console console;
     struct backup_dir backup_dir;
     struct backup_info stored_info; /* without the figures of the point */
-    struct restore_source source;
-    struct restore_changes changes;
+    struct restore_plan plan;
+    struct restore_target target;
 };
 
 static int set_stage(struct promotion *p, enum promotion_stage stage)
@@ -46,14 +45,26 @@ static int append_to_file(void *arg, enum arrival_file file, struct bytes piece)
     return disk_write(v->fd[file], piece.p, piece.n, v->bytes[file] - piece.n);
 }
 
-/* A file that is too short is left to the server, which reports what is lost. */
+/* A .dat stays as it is, because the server may still find files in it. */
+static int give_up_volume(const struct backup_dir *s, const struct backup_volume *n)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    if (disk_stat(backup_dir_path(s, n, backup_suffixes[ARRIVAL_DAT], path), &st) != DFS_ENOTFOUND)
+        return 0;
+    return backup_dir_remove(s, n);
+}
+
 static int promote_volume(struct promotion *p, size_t index)
 {
     const struct backup_volume *n = &p->backup_dir.volumes[index];
     struct open_volume v = {.fd = {-1, -1}, .bytes = {n->bytes[ARRIVAL_DAT], n->bytes[ARRIVAL_IDX]}};
     char path[PATH_MAX];
-    int rc = n->bytes[ARRIVAL_DAT] != 0 ? 0 : DFS_ECORRUPT;
+    int rc = 0;
 
+    if (p->plan.source.volumes[index].is_lost)
+        return give_up_volume(&p->backup_dir, n);
     for (int i = ARRIVAL_IDX; i >= ARRIVAL_DAT && rc == 0; i--) {
         uint64_t bytes = 0;
 
@@ -64,15 +75,12 @@ static int promote_volume(struct promotion *p, size_t index)
         v.is_changed |= bytes != v.bytes[i] || n->stored_bytes[i] != v.bytes[i];
     }
     if (rc == 0)
-        rc = restore_source_change(&p->source, index, v.bytes[ARRIVAL_DAT], &p->changes, append_to_file, &v);
+        rc = restore_source_change(&p->plan.source, index, v.bytes[ARRIVAL_DAT], &p->plan.changes, append_to_file, &v);
     for (int i = ARRIVAL_DAT; i <= ARRIVAL_IDX; i++) {
         rc = rc == 0 && v.is_changed ? disk_sync(v.fd[i]) : rc;
         disk_close(&v.fd[i]);
     }
-    if (rc != DFS_ECORRUPT && rc != DFS_ESHORT && rc != DFS_ENOTFOUND)
-        return rc;
-    console_error(&p->console, "volume %u is damaged, and stays as it is: `dfs check` lists what is lost", n->id);
-    return 0;
+    return rc;
 }
 
 static int join_new_cluster(struct promotion *p)
@@ -81,7 +89,7 @@ static int join_new_cluster(struct promotion *p)
     struct store_options o;
     struct store *store;
 
-    memcpy(mark.id, p->stored_info.restored_id, sizeof mark.id);
+    memcpy(mark.id, p->plan.cluster_id, sizeof mark.id);
     store_options_init(&o);
     store_options_min_free(&o, (struct min_free){0});
     o.dirs[o.dir_count++] = p->backup_dir.dir;
@@ -95,18 +103,18 @@ static int join_new_cluster(struct promotion *p)
     return rc;
 }
 
-/* The master's state comes first, because that step fails if its directory is in use, and the mirror can then go on. */
+/* The backup stays usable until the stage is set, so all that depends on the operator comes before that.  Returns 1 after printing
+ * an error, or an error code. */
 static int promote_volumes(struct promotion *p)
 {
+    const struct restore_hooks *hooks = p->plan.hooks;
     struct backup_dir *s = &p->backup_dir;
-    int rc = restore_source_init(&p->source, s);
 
-    if (rc == 0 && p->hooks->prepare(p->hooks->arg, &p->source, &p->changes) != 0)
-        rc = DFS_ECORRUPT;
-    if (rc == 0)
-        rc = p->hooks->seed(p->hooks->arg, &p->source, p->master_dir);
-    if (rc == 0)
-        rc = restore_set_marker(s->dir, "", &p->console);
+    if (restore_plan_make(&p->plan) != 0 || restore_plan_reject_losses(&p->plan) != 0)
+        return 1;
+    if (restore_target_claim(&p->target, &p->plan) != 0)
+        return 1;
+    int rc = hooks->seed(hooks->arg, &p->plan.source, p->target.master_dir);
     if (rc == 0)
         rc = set_stage(p, PROMOTION_CUTTING);
     for (size_t i = 0; i < s->count && rc == 0; i++)
@@ -115,9 +123,8 @@ static int promote_volumes(struct promotion *p)
         rc = backup_dir_remove(s, &s->volumes[i]);
     if (rc == 0)
         rc = join_new_cluster(p);
-    if (rc == 0 && s->count < s->info.volumes)
-        console_error(&p->console, "%s missing from the backup",
-                      phrase_count(s->info.volumes - s->count, "volume is", "volumes are").text);
+    if (rc == 0)
+        rc = restore_target_finish(&p->target);
     return rc != 0 ? rc : set_stage(p, PROMOTION_CLEANING);
 }
 
@@ -147,16 +154,11 @@ static int clean_up(struct promotion *p)
     if (rc == 0)
         rc = points_remove_all(dir);
     if (rc == 0)
-        rc = restore_set_marker(dir, NULL, &p->console);
+        rc = restore_target_unmark(dir, &p->console);
     snprintf(path, sizeof path, "%s/" BACKUP_INFO_NAME, dir);
     if (rc == 0)
         rc = disk_unlink(path);
     return rc != 0 ? rc : disk_sync_folder(dir);
-}
-
-static bool is_overdue(const struct point *p, uint64_t since_s)
-{
-    return since_s != 0 && p->time_s >= since_s + POINT_OUTAGE_S;
 }
 
 /* The journals of an incomplete point are whole unless they had to stop waiting for a volume. */
@@ -169,7 +171,7 @@ static bool may_lose_better_point(const struct backup_dir *s)
     if (point_has_loss(p))
         return true;
     /* There may be no complete point, or its clock may have been ahead. */
-    return is_overdue(p, p->complete_s) || is_overdue(p, p->outage_s) || is_overdue(p, s->info.refused_s);
+    return point_is_overdue(p, p->complete_s) || point_is_overdue(p, p->outage_s) || point_is_overdue(p, s->info.refused_s);
 }
 
 /* Returns 1 after printing why an earlier point may be the one that is wanted. */
@@ -202,7 +204,7 @@ static int promote(struct promotion *p)
         rc = backup_dir_recover(s, &s->volumes[i]);
     if (rc == 0 && s->info.has_points != 0 && backup_dir_select(s, 0, &p->console) != 0)
         return 1;
-    if (rc == 0 && s->info.has_points != 0 && s->info.promotion == PROMOTION_NONE && !p->accepts_damage &&
+    if (rc == 0 && s->info.has_points != 0 && s->info.promotion == PROMOTION_NONE && !p->plan.options->accept &&
         protect_earlier_points(s, &p->console) != 0)
         return 1;
     if (rc == 0 && (rc = promote_volumes(p)) == 0)
@@ -210,23 +212,43 @@ static int promote(struct promotion *p)
     return rc != 0 ? rc : clean_up(p);
 }
 
+static void advise_start(struct promotion *p)
+{
+    const char *dir = p->backup_dir.dir;
+
+    console_say(
+        &p->console,
+        "'%s' is now the data directory of a new cluster; docs/second-site.md configures the service for it. To serve it "
+        "by hand from this host alone, add -ip with this host's address, and -s3, -nbd or -fs with their certificates and "
+        "key files, to this: %s",
+        dir,
+        advice_command("dfs server -conf /dev/null -dir %s -master.dir %s -master.minReplicas 1", dir, p->target.master_dir).text);
+}
+
 int promote_main(const struct file_tool_options *o, const struct restore_hooks *hooks, const char *dir)
 {
-    struct promotion p = {
-        .hooks = hooks, .master_dir = o->master_dir[0] != '\0' ? o->master_dir : dir, .accepts_damage = o->accept};
+    struct promotion p = {.plan = {.options = o, .hooks = hooks, .console = &p.console, .backup = &p.backup_dir},
+                          .target = {.hooks = hooks,
+                                     .console = &p.console,
+                                     .dirs = {dir},
+                                     .dir_count = 1,
+                                     .master_dir = o->master_dir[0] != '\0' ? o->master_dir : dir,
+                                     .is_in_place = true}};
+    struct cluster_mark mark;
 
     if (console_start(&p.console, "restore") != 0)
         return 1;
-    int rc = backup_dir_open_to_promote(&p.backup_dir, dir, &p.console) == 0 ? promote(&p) : 1;
+    /* Once the directory has joined its cluster, the master's state has been written. */
+    if (!store_dir_read_cluster(dir, &mark) && restore_target_reserve(&p.target) != 0)
+        return 1;
+    int rc = backup_dir_open_to_promote(&p.backup_dir, dir, &p.console);
     if (rc == 0)
-        console_say(
-            &p.console,
-            "'%s' is now the data directory of a new cluster. To serve it from this host alone, run this, with -s3, -nbd or -fs if "
-            "you use them: %s",
-            dir, advice_command("dfs server -conf /dev/null -dir %s -master.dir %s -master.minReplicas 1", dir, p.master_dir).text);
+        rc = promote(&p);
+    if (rc == 0)
+        advise_start(&p);
     else if (rc < 0)
         console_error(&p.console, "'%s' is not promoted: %s", dir, dfs_err_text(rc));
-    restore_source_release(&p.source);
+    restore_plan_release(&p.plan);
     backup_dir_close(&p.backup_dir);
     return p.console.status;
 }

@@ -1,25 +1,22 @@
 /* dfs restore: imports the volumes of a backup into a store, in the same way as volumes from another server.
  *
- * The result is a new cluster with its own id, so a test restore cannot mix with the original cluster.  Each directory has
- * a marker file from before its first volume until the restore is complete, and no server starts on a directory with that file. */
-#include <inttypes.h>
+ * The result is a new cluster with its own id, so a test restore cannot mix with the original cluster. */
 #include <stdlib.h>
 
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/sys/disk.h"
-#include "net/sys/log.h"
 #include "net/text/reporter.h"
 #include "volume/engine/store.h"
 #include "volume/engine/tools/backup_dir.h"
 #include "volume/engine/tools/choice.h"
 #include "volume/engine/tools/live_records.h"
 #include "volume/engine/tools/restore_source.h"
+#include "volume/engine/tools/restore_target.h"
 #include "volume/engine/tools/tools.h"
 
 #define SLOTS 1000000u /* only free space limits a restore */
-#define POINT_NOTE "With -at '%.100s', it has chosen the recovery point of second "
 
 struct restore {
     const struct file_tool_options *options;
@@ -27,74 +24,18 @@ struct restore {
     struct console console;
     struct backup_dir backup_dir;
     struct store *store;
-    struct restore_source source;
-    struct restore_changes changes;
+    struct restore_plan plan;
+    struct restore_target target;
     char *piece; /* RAW_PIECE_BYTES */
     uint64_t volumes, files;
-    bool left_out;
+    bool left_out; /* a volume has failed for a reason that the operator can remove */
 };
-
-/* ---- the marker ---- */
-
-bool restore_is_unfinished(const char *dir)
-{
-    char path[PATH_MAX];
-    struct backup_info info;
-    struct stat st;
-
-    if (backup_dir_read_info(dir, &info) == 0 && info.has_points != 0 && info.promotion != PROMOTION_CLEANING) {
-        log_error("'%s' is a backup with recovery points: `dfs restore -inPlace` turns it into a data directory", dir);
-        return true;
-    }
-    if (disk_stat(restore_marker_path(dir, path), &st) != 0)
-        return false;
-    log_error("`dfs restore` has not finished in '%s': run it again.  To start without the volumes that it cannot restore, remove "
-              "'%s'", dir, path);
-    return true;
-}
-
-static int set_markers(struct restore *r, bool is_set)
-{
-    char note[RESTORE_MARKER_BYTES_MAX / 4] = "";
-    int rc = 0;
-
-    if (r->backup_dir.point.number != 0)
-        snprintf(note, sizeof note, POINT_NOTE "%" PRIu64 ".\n", r->options->at, r->backup_dir.point.time_s);
-    for (uint32_t i = 0; i < store_location_count(r->store) && rc == 0; i++) {
-        struct location_info location;
-
-        store_location_info(r->store, i, &location);
-        rc = restore_set_marker(location.dir_as_given, is_set ? note : NULL, &r->console);
-    }
-    return rc;
-}
-
-/* The time of the point that an unfinished restore with the same -at has chosen, or 0. */
-static uint64_t noted_time(const struct file_tool_options *o)
-{
-    char dir[PATH_MAX - NAME_MAX], path[PATH_MAX], note[RESTORE_MARKER_BYTES_MAX / 4];
-    uint64_t time_s = 0;
-
-    snprintf(note, sizeof note, POINT_NOTE, o->at);
-    for (const char *rest = o->dirs; *rest != '\0' && time_s == 0; rest += strspn(rest, ",")) {
-        size_t length = strcspn(rest, ","), n;
-        char *text = NULL;
-
-        snprintf(dir, sizeof dir, "%.*s", (int)length, rest);
-        rest += length;
-        const char *found =
-            disk_read_file(restore_marker_path(dir, path), RESTORE_MARKER_BYTES_MAX, &text, &n) == 0 ? strstr(text, note) : NULL;
-        time_s = found != NULL ? strtoull(found + strlen(note), NULL, 10) : 0;
-        free(text);
-    }
-    return time_s;
-}
 
 /* A mirror adds points and an age such as "30m" moves on, but the volumes that are restored already fit only their own point. */
 static uint64_t time_to_restore(struct restore *r, const char *backup)
 {
     struct point_list list = {0};
-    uint64_t time_s = noted_time(r->options);
+    uint64_t time_s = restore_target_noted_time(&r->target, r->options->at);
     bool exists = false;
 
     if (time_s != 0 && point_list_read(backup, &list) == 0)
@@ -146,7 +87,7 @@ static int copy_file(struct restore *r, const struct backup_volume *n, struct ar
 
 static int change_volume(struct restore *r, const struct backup_volume *n, uint64_t dat_bytes, restore_append_fn *append, void *arg)
 {
-    return restore_source_change(&r->source, (size_t)(n - r->backup_dir.volumes), dat_bytes, &r->changes, append, arg);
+    return restore_source_change(&r->plan.source, (size_t)(n - r->backup_dir.volumes), dat_bytes, &r->plan.changes, append, arg);
 }
 
 static int append_to_arrival(void *arrival, enum arrival_file file, struct bytes piece)
@@ -162,7 +103,7 @@ static int count_dat_bytes(void *bytes, enum arrival_file file, struct bytes pie
 
 static bool select_records(const struct restore *r, const struct backup_volume *n, struct live_records *out)
 {
-    return live_records_select(out, &r->backup_dir, n, r->changes.garbage);
+    return live_records_select(out, &r->backup_dir, n, r->plan.changes.garbage);
 }
 
 /* Whether that is the length of a copy of dat_bytes with its changes. */
@@ -241,6 +182,34 @@ static int copy_volume(struct restore *r, const struct backup_volume *n, struct 
     return copy_file(r, n, a, ARRIVAL_VIF, changed);
 }
 
+/* The backup may have the last copy of the volume's other files.  But a damaged volume is not mounted unless the operator accepts
+ * it, because the next attempt would take it for an intact one. */
+static bool may_mount(struct restore *r, uint32_t id, bool is_corrupt, bool is_changed)
+{
+    if (is_corrupt)
+        return restore_plan_lose_volume(&r->plan, id,
+                                        "is damaged, and can only be restored as it is: `dfs check` lists what is lost");
+    if (is_changed)
+        return restore_plan_lose_volume(&r->plan, id,
+                                        "has changed in the backup, and can only be restored as it is: the file contents are "
+                                        "intact, but an id, a name, a type or a deletion may be wrong");
+    return true;
+}
+
+/* The masters go on waiting for such a volume, and the status says how to write it off. */
+static void report_failure(struct restore *r, const struct arrival *a, int rc)
+{
+    char what[sizeof a->why + 32];
+
+    snprintf(what, sizeof what, "is not restored: %s", a->why[0] != '\0' ? a->why : dfs_err_text(rc));
+    if (rc == DFS_ENOSPC || rc == DFS_ENOMEM) {
+        console_error(&r->console, "volume %u %s", a->volume_id, what);
+        r->left_out = true;
+    } else {
+        restore_plan_lose_volume(&r->plan, a->volume_id, what);
+    }
+}
+
 static void bring(struct restore *r, const struct backup_volume *n)
 {
     struct arrival a = {.store = r->store, .volume_id = n->id, .collection = n->collection, .cancelled = never,
@@ -252,17 +221,13 @@ static void bring(struct restore *r, const struct backup_volume *n)
         rc = change_volume(r, n, a.bytes[ARRIVAL_DAT], append_to_arrival, &a);
     if (rc == 0)
         rc = arrival_verify(&a);
-    if (rc == DFS_ECORRUPT) /* this may be the last copy of the other files */
-        console_error(&r->console, "volume %u is damaged, and is restored as it is: `dfs check` lists what is lost", n->id);
-    else if (rc == 0 && changed)
-        console_error(&r->console,
-                      "volume %u has changed in the backup, and is restored as it is: the file contents are intact, "
-                      "but an id, a name, a type or a deletion may be wrong",
-                      n->id);
-    if (rc == 0 || rc == DFS_ECORRUPT)
+    bool is_corrupt = rc == DFS_ECORRUPT;
+    if (is_corrupt)
+        rc = 0;
+    if (rc == 0 && may_mount(r, n->id, is_corrupt, changed))
         rc = arrival_mount(&a);
     if (rc != 0)
-        console_error(&r->console, "volume %u is not restored: %s", n->id, a.why[0] != '\0' ? a.why : dfs_err_text(rc));
+        report_failure(r, &a, rc);
     arrival_release(&a);
 }
 
@@ -270,18 +235,18 @@ static void restore_volume(struct restore *r, const struct backup_volume *n)
 {
     struct volume_info info;
 
-    if (n->bytes[ARRIVAL_DAT] == 0)
-        console_error(&r->console, "volume %u is not restored: its .backup cannot be read; copy its files by hand", n->id);
-    else if (!store_volume_info(r->store, n->id, &info))
+    if (r->plan.source.volumes[n - r->backup_dir.volumes].is_lost)
+        return;
+    if (store_volume_info(r->store, n->id, &info) && !is_restored(r, n, &info) &&
+        (!r->target.was_unfinished || store_delete_volume(r->store, n->id, false) != 0)) {
+        console_error(&r->console, "volume %u of an earlier restore differs from the backup", n->id);
+        r->left_out = true;
+    }
+    if (!store_volume_info(r->store, n->id, &info))
         bring(r, n);
-    else if (!is_restored(r, n, &info))
-        r->left_out |= console_error(&r->console, "volume %u of an earlier restore differs from the backup: specify an empty "
-                                                  "directory", n->id) != 0;
     if (store_volume_info(r->store, n->id, &info)) {
         r->volumes++;
         r->files += info.live_count;
-    } else {
-        r->left_out = true;
     }
     r->console.done_bytes += n->bytes[ARRIVAL_DAT];
 }
@@ -296,10 +261,10 @@ static void restore_all(struct restore *r)
     for (size_t i = 0; i < s->count; i++)
         if (volume_choice_has(r->options->volumes, s->volumes[i].id))
             restore_volume(r, &s->volumes[i]);
-    if (c->total_bytes == 0 && (s->point.number == 0 || s->point.count > 0 || r->options->volumes[0] != '\0'))
+    if (c->total_bytes == 0 && (r->options->volumes[0] != '\0' || (s->point.number == 0 && s->info.volumes == 0))) {
         console_error(c, "the backup has none of the requested volumes");
-    if (s->count < s->info.volumes)
-        console_error(c, "%s missing from the backup", phrase_count(s->info.volumes - s->count, "volume is", "volumes are").text);
+        r->left_out = true;
+    }
     console_say(c, "%s restored, with %s.", phrase_count(r->volumes, "volume is", "volumes are").text,
                 phrase_count(r->files, "file", "files").text);
     restore_say_time(s, c);
@@ -307,33 +272,16 @@ static void restore_all(struct restore *r)
 
 /* ---- directories ---- */
 
-/* Each directory must be empty, or belong to an interrupted restore. */
-static int check_dirs(struct restore *r)
+/* The master's state is durable before the first volume is restored.  It names all volumes, so the status reports the missing ones
+ * even if somebody removes the markers. */
+static int populate_store(struct restore *r)
 {
-    for (uint32_t i = 0; i < store_location_count(r->store); i++) {
-        struct location_info location;
-        struct cluster_mark mark;
+    struct cluster_mark mark = {.volume_id = (uint32_t)r->backup_dir.info.max_volume_id};
+    int rc = 0;
 
-        store_location_info(r->store, i, &location);
-        store_cluster(r->store, i, &mark);
-        if (mark.id[0] != '\0' ? strcmp(mark.id, r->backup_dir.info.restored_id) != 0 || mark.term != 0 : location.volumes > 0)
-            return console_error(&r->console, "'%s' is already a server's data directory: restore into an empty directory",
-                                 location.dir_as_given);
-    }
-    return 0;
-}
-
-/* The master's state is durable before the first volume is restored.  It names all volumes, so a master may start at any time from
- * then on. */
-static int populate_store(struct restore *r, const char *master_dir)
-{
-    const struct backup_info *l = &r->backup_dir.info;
-    struct cluster_mark mark = {.volume_id = (uint32_t)l->max_volume_id};
-    int rc = set_markers(r, true);
-
-    memcpy(mark.id, l->restored_id, sizeof l->restored_id);
-    if (rc == 0 && master_dir[0] != '\0')
-        rc = r->hooks->seed(r->hooks->arg, &r->source, master_dir);
+    memcpy(mark.id, r->plan.cluster_id, sizeof mark.id);
+    if (r->target.master_dir[0] != '\0')
+        rc = r->hooks->seed(r->hooks->arg, &r->plan.source, r->target.master_dir);
     if (rc == 0)
         rc = store_join_cluster(r->store, &mark, true);
     if (rc == 0)
@@ -342,38 +290,92 @@ static int populate_store(struct restore *r, const char *master_dir)
         return rc;
     store_load_wait(r->store);
     restore_all(r);
-    if (r->left_out)
-        console_say(&r->console, "Fix the errors and run this command again before you start a server there. If space is short, "
-                                 "add a directory to -dir. To do without the missing volumes, remove the file " RESTORE_MARKER_NAME
-                                 " from each directory.");
-    else if (set_markers(r, false) == 0 && master_dir[0] != '\0') /* dfs.ini would select the ports and peers of the original */
-        console_say(&r->console, "If the service uses these directories, start it now. To test the restore instead, run: %s",
-                    advice_command("dfs server -conf /dev/null -dir %s -master.dir %s", r->options->dirs, master_dir).text);
     return 0;
 }
 
-static int restore_into(struct restore *r, char *dirs)
+static void finish(struct restore *r)
 {
-    const struct file_tool_options *o = r->options;
+    const char *master_dir = r->target.master_dir;
+
+    if (r->left_out)
+        console_say(&r->console, "Fix the errors and run this command again before you start a server there. If space is short, "
+                                 "add a directory to -dir.");
+    if (restore_plan_reject_losses(&r->plan) != 0 || r->left_out)
+        return;
+    if (restore_target_finish(&r->target) != 0 || master_dir[0] == '\0')
+        return;
+    /* dfs.ini would select the ports and peers of the original. */
+    console_say(
+        &r->console, "If the service uses these directories, start it now. To test the restore instead, run: %s",
+        advice_command("dfs server -conf /dev/null -dir %s -master.dir %s -master.minReplicas 1", r->options->dirs, master_dir)
+            .text);
+}
+
+static int restore_into_target(struct restore *r)
+{
     struct store_options so;
-    char *rest;
 
     store_options_init(&so);
     store_options_min_free(&so, (struct min_free){0});
-    for (char *dir = strtok_r(dirs, ",", &rest); dir != NULL; dir = strtok_r(NULL, ",", &rest)) {
-        if (so.dir_count == STORE_LOCATIONS_MAX)
-            return DFS_ETOOBIG;
+    for (; so.dir_count < r->target.dir_count; so.dir_count++) {
         so.max_volumes[so.dir_count] = SLOTS;
-        so.dirs[so.dir_count++] = dir;
+        so.dirs[so.dir_count] = r->target.dirs[so.dir_count];
     }
     int rc = store_open(&so, &r->store);
     if (rc != 0)
         return rc;
-    if (check_dirs(r) == 0)
-        rc = populate_store(r, o->master_dir[0] != '\0' || o->volumes[0] != '\0' ? o->master_dir : so.dirs[0]);
+    rc = populate_store(r);
+    if (rc == 0)
+        finish(r);
     store_stop(r->store);
     store_free(r->store);
     return rc;
+}
+
+/* `dirs` is a copy of -dir, or NULL if memory has run out.  The target points into it.  Returns the exit status. */
+static int reserve_target(struct restore *r, char *dirs)
+{
+    struct restore_target *t = &r->target;
+    char *rest;
+
+    *t = (struct restore_target){.hooks = r->hooks, .console = &r->console, .master_dir = r->options->master_dir};
+    if (dirs == NULL)
+        return console_error(&r->console, "out of memory");
+    for (char *dir = strtok_r(dirs, ",", &rest); dir != NULL; dir = strtok_r(NULL, ",", &rest)) {
+        if (t->dir_count == STORE_LOCATIONS_MAX)
+            return console_error(&r->console, "-dir names more than %u directories", STORE_LOCATIONS_MAX);
+        t->dirs[t->dir_count++] = dir;
+    }
+    if (t->master_dir[0] == '\0' && r->options->volumes[0] == '\0' && t->dir_count > 0)
+        t->master_dir = t->dirs[0];
+    return restore_target_reserve(t);
+}
+
+static void restore_backup(struct restore *r, const char *backup)
+{
+    int rc = 0;
+
+    r->plan = (struct restore_plan){.options = r->options, .hooks = r->hooks, .console = &r->console, .backup = &r->backup_dir};
+    int status = backup_dir_open_at(&r->backup_dir, backup, time_to_restore(r, backup), &r->console);
+    if (status == 0)
+        status = restore_plan_make(&r->plan);
+    if (status == 0)
+        status = restore_target_claim(&r->target, &r->plan);
+    if (status == 0)
+        rc = restore_into_target(r);
+    if (rc != 0)
+        console_error(&r->console, "nothing is restored: %s", dfs_err_text(rc));
+    restore_plan_release(&r->plan);
+    backup_dir_close(&r->backup_dir);
+}
+
+void restore_mark_failed(const struct file_tool_options *o, const struct restore_hooks *hooks)
+{
+    struct restore r = {.options = o, .hooks = hooks, .console = {.tool = "restore"}};
+    char *dirs = strdup(o->dirs);
+
+    reserve_target(&r, dirs);
+    free(dirs);
 }
 
 int restore_source_use(const char *tool, const char *dir, uint64_t at_s, int (*use)(void *arg, struct restore_source *s), void *arg)
@@ -390,27 +392,18 @@ int restore_source_use(const char *tool, const char *dir, uint64_t at_s, int (*u
     return status;
 }
 
-int restore_main(const struct file_tool_options *o, const struct restore_hooks *hooks, int argc, char **argv)
+int restore_main(const struct file_tool_options *o, const struct restore_hooks *hooks, const char *backup)
 {
     struct restore r = {.options = o, .hooks = hooks};
-    int rc = 0;
 
-    if (argc != 1 || o->dirs[0] == '\0')
-        return console_usage("restore", "specify the backup directory, and the new data directories with -dir");
     if (console_start(&r.console, "restore") != 0)
         return 1;
     char *dirs = strdup(o->dirs);
     r.piece = malloc(RAW_PIECE_BYTES);
-    if (backup_dir_open_at(&r.backup_dir, argv[0], time_to_restore(&r, argv[0]), &r.console) == 0)
-        rc = dirs != NULL && r.piece != NULL ? restore_source_init(&r.source, &r.backup_dir) : DFS_ENOMEM;
-    if (rc == 0 && r.console.status == 0)
-        r.console.status = hooks->prepare(hooks->arg, &r.source, &r.changes);
-    if (rc == 0 && r.console.status == 0)
-        rc = restore_into(&r, dirs);
-    if (rc != 0)
-        console_error(&r.console, "nothing is restored: %s", dfs_err_text(rc));
-    restore_source_release(&r.source);
-    backup_dir_close(&r.backup_dir);
+    if (r.piece == NULL)
+        console_error(&r.console, "out of memory");
+    else if (reserve_target(&r, dirs) == 0)
+        restore_backup(&r, backup);
     free(r.piece);
     free(dirs);
     return r.console.status;

@@ -14,7 +14,6 @@
 #include "volume/engine/volume_vif.h"
 
 #define SOON_S     86400u /* the servers of a restored cluster are expected to start within this time */
-#define MARKER_TEXT "`dfs restore` has not finished in this directory. Run it again.\n"
 #define DATA_START (NEEDLE_HEADER_BYTES + 4u)
 
 struct index_entry {
@@ -193,7 +192,6 @@ static void describe_volume(struct restore_source *s, size_t index)
 int restore_source_init(struct restore_source *s, const struct backup_dir *backup_dir)
 {
     *s = (struct restore_source){.dir = backup_dir->dir,
-                                 .cluster_id = backup_dir->info.restored_id,
                                  .key_ceiling = backup_dir->info.key_ceiling,
                                  .max_volume_id = (uint32_t)backup_dir->info.max_volume_id,
                                  .volumes = calloc(backup_dir->count + 1, sizeof *s->volumes),
@@ -227,35 +225,12 @@ void restore_say_time(const struct backup_dir *s, struct console *c)
     if (p->number != 0)
         console_say(c, "This is the recovery point of %s.", phrase_time(p->time_s).text);
     if (p->number != 0 ? p->complete_s == 0 : s->info.complete_s == 0)
-        console_error(c, "no run of this backup was complete: files may be missing");
-    else if (p->number == 0)
+        return;
+    if (p->number == 0)
         console_say(c, "The last complete backup began at %s.", phrase_time(s->info.complete_s).text);
     else if (p->complete_s != p->time_s)
         console_say(c, "It is incomplete: some volumes, disks or partitions may be damaged, or as old as %s.",
                     phrase_time(p->complete_s).text);
-}
-
-/* ---- the marker ---- */
-
-const char *restore_marker_path(const char *dir, char out[PATH_MAX])
-{
-    snprintf(out, PATH_MAX, "%s/" RESTORE_MARKER_NAME, dir);
-    return out;
-}
-
-int restore_set_marker(const char *dir, const char *note, struct console *c)
-{
-    char path[PATH_MAX], text[RESTORE_MARKER_BYTES_MAX];
-    bool is_set = note != NULL;
-
-    restore_marker_path(dir, path);
-    snprintf(text, sizeof text, MARKER_TEXT "%s", is_set ? note : "");
-    int rc = is_set ? disk_replace_file(path, text, strlen(text)) : disk_unlink(path);
-    if (rc == 0 && !is_set)
-        rc = disk_sync_folder(dir);
-    if (rc != 0)
-        console_error(c, "cannot %s '%s': %s", is_set ? "write" : "remove", path, dfs_err_text(rc));
-    return rc;
 }
 
 /* ---- changes ---- */

@@ -13,14 +13,6 @@ void restore_source_release(struct restore_source *s);
 /* Prints when the backup or its selected point was made, and whether it is complete. */
 void restore_say_time(const struct backup_dir *s, struct console *c);
 
-/* No server starts on a directory that has this file. */
-#define RESTORE_MARKER_NAME "dfs.restoring"
-#define RESTORE_MARKER_BYTES_MAX 1024u
-/* Returns out. */
-const char *restore_marker_path(const char *dir, char out[PATH_MAX]);
-/* Creates the file durably, with `note` at its end, or removes it if that is NULL.  Prints its error. */
-int restore_set_marker(const char *dir, const char *note, struct console *c);
-
 /* Receives the next bytes for the end of the .dat or the .idx. */
 typedef int restore_append_fn(void *arg, enum arrival_file file, struct bytes piece);
 /* Passes on the tombstones, needles and index entries that carry out the changes in the volume with that index, whose

@@ -10,6 +10,7 @@
 #include "needle/bytes.h"
 #include "needle/fid.h"
 #include "needle/superblock.h"
+#include "net/cluster/uuid.h"
 
 struct file_tool_options {
     const char *masters;
@@ -18,6 +19,7 @@ struct file_tool_options {
     const char *keep, *every, *seeds, *at; /* as on the command line; "" = not given */
     uint64_t at_s;                         /* `at` in Unix seconds; 0 = the newest recovery point */
     uint64_t keep_s, every_s;              /* parsed; 0 = not given */
+    const char *accept_loss;               /* for restore: names, separated by commas */
     uint32_t metrics_port;
     const char *metrics_ip;
     bool verify, prune, rows, list, accept, in_place;
@@ -143,15 +145,22 @@ struct restore_volume {
     const char *collection;
     struct replica_placement placement;
     bool expires_soon; /* by its TTL, so that its server may never report it */
+    bool is_lost;      /* one of its files is missing or truncated */
+    bool is_written_off; /* and the operator has accepted that */
 };
 
 /* The backup that is being restored, with all its volumes, whatever -volumes selects.  Valid during a hook. */
 struct restore_source {
-    const char *dir, *cluster_id;
+    const char *dir;
+    char backup_id[BACKUP_ID_CHARS + 1];
+    const char *cluster_id; /* of the new cluster; it is known after prepare() */
     uint64_t key_ceiling;
     uint32_t max_volume_id;
     struct restore_volume *volumes; /* by id */
     size_t count;
+    uint32_t *missing; /* the ids of the volumes that the backup should have too, and whose loss is not accepted */
+    size_t missing_count;
+    bool may_be_mirror; /* prepare() sets it unless the journals show that the last run had no -every */
 
     /* private */
     const struct backup_dir *backup_dir;
@@ -190,6 +199,23 @@ struct restore_changes {
 
 #define RESTORE_START_BYTES 64u
 
+/* The names of the losses that are neither one volume nor one journal. */
+#define LOSS_INCOMPLETE "incomplete"
+#define LOSS_JOURNALS   "journals"
+#define LOSS_VOLUMES    "volumes"
+
+/* For prepare(): prints what cannot be restored, and returns whether -acceptLoss has that name.  If not, the restore will fail. */
+bool restore_note_loss(struct restore_source *s, const char *name, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+
+/* Whose volumes, or whose master's state, a directory holds.  Zeroed, it holds none. */
+struct dir_owner {
+    char cluster_id[UUID_BYTES + 1]; /* "" if it is unknown */
+    bool is_used;                    /* it is anything but the result of a restore on which no server has run */
+};
+
+/* Reads the owner of the master's state in a directory, which need not exist. */
+typedef struct dir_owner dir_owner_fn(const char *dir);
+
 /* How a restore includes the masters' state.  Each hook prints its own errors. */
 struct restore_hooks {
     void *arg;
@@ -197,15 +223,23 @@ struct restore_hooks {
     int (*prepare)(void *arg, struct restore_source *source, struct restore_changes *changes);
     /* Creates a master's directory, before the first volume is restored.  Returns 0 or an error code. */
     int (*seed)(void *arg, const struct restore_source *source, const char *master_dir);
+    dir_owner_fn *owner_of_state;
 };
 
-/* Whether a restore has begun in that data or state directory and has not finished, or the directory has recovery points and has
- * not been promoted; logs it as an error if so. */
+/* Whether a restore has begun in that data or state directory and has not finished, or the directory is a backup; logs it as an
+ * error if so. */
 bool restore_is_unfinished(const char *dir);
+/* Whether the data directory is newly restored, and master_dir lacks the state of that restore; logs it as an error if so. */
+bool restore_lacks_its_master(const char *dir, const char *master_dir, dir_owner_fn *owner_of_state);
+/* A server starts on the data directory, so it no longer counts as newly restored. */
+void restore_note_start(const char *dir);
+/* For a restore with an invalid command line: keeps servers off those of its directories that are empty. */
+void restore_mark_failed(const struct file_tool_options *o, const struct restore_hooks *hooks);
 
 /* argv: the backup directory. */
 int backup_main(const struct file_tool_options *o, const struct backup_hooks *hooks, int argc, char **argv);
-int restore_main(const struct file_tool_options *o, const struct restore_hooks *hooks, int argc, char **argv);
+/* dfs restore -dir, whose options have been checked. */
+int restore_main(const struct file_tool_options *o, const struct restore_hooks *hooks, const char *backup);
 /* dfs restore -inPlace.  If it is interrupted, no server and no backup can use the directory until it has run again. */
 int promote_main(const struct file_tool_options *o, const struct restore_hooks *hooks, const char *dir);
 /* dfs backup with recovery points, whose options have been checked.  With -every, only a signal or a failed start ends it. */
@@ -232,6 +266,8 @@ struct collection_scan {
     void *arg;
     /* A needle may come more than once.  DFS_ECORRUPT: the volume is also read from another replica.  DFS_ENOMEM ends the scan. */
     int (*take)(void *arg, const struct scanned_needle *needle);
+    /* May be NULL.  Receives the id of each volume of the collection, in ascending order.  An error ends the scan. */
+    int (*take_volume)(void *arg, uint32_t id);
 
     /* Why a volume may have been missed, or "".  The masters do not report the collection of a volume that is offline. */
     char incomplete[COLLECTION_SCAN_WHY_MAX];
