@@ -127,11 +127,16 @@ void listing_judge(void *arg, struct topo_volume *v)
         judge_space(k, v, &set, members);
 }
 
+static bool is_backup(const struct fsm *a, const struct set_member *m)
+{
+    return fsm_location_is_backup(&a->locations[m->location - 1]);
+}
+
 static void put_members(const struct fsm *a, const struct set_record *set, enum replica_role role, const char *key, struct jsonw *w)
 {
     jsonw_put_array(w, key);
     for (uint32_t i = 0; i < set->count; i++)
-        if (set->members[i].role == role)
+        if (set->members[i].role == role && !is_backup(a, &set->members[i]))
             jsonw_string(w, bytes_str(a->locations[set->members[i].location - 1].server));
     jsonw_array_end(w);
 }
@@ -169,6 +174,8 @@ static void put_set(struct controller *k, const struct set_record *set, struct j
     jsonw_put_bool(w, "Loose", set->flags & SET_IS_UNMANAGED);
     if (set->flags & SET_IS_UNCONFIRMED)
         jsonw_put_bool(w, "Unsure", true);
+    if (set->count == 1 && is_backup(k->fsm, &set->members[0]))
+        jsonw_put_bool(w, "AwaitsRestore", true);
     jsonw_put_printf(w, "Replication", "%03u", set->replication);
     put_roles(k, set, w);
     jsonw_object_end(w);
@@ -187,7 +194,7 @@ static void put_servers(const struct fsm *a, struct jsonw *w)
             first = k >= i;
             drained &= a->locations[k].use != LOCATION_IN_USE;
         }
-        if (first)
+        if (first && !fsm_location_is_backup(&a->locations[i]))
             jsonw_put_bool(w, a->locations[i].server, drained);
     }
     jsonw_object_end(w);
@@ -204,7 +211,8 @@ static void put_others(struct controller *k, uint32_t volume_id, struct jsonw *w
         return;
     jsonw_put_array(w, "Leftover");
     for (uint32_t i = 0; i < set.count; i++)
-        if (!k->rules || !(soft_state_location_state(k, set.members[i].location) & LOCATION_GONE))
+        if (!is_backup(a, &set.members[i]) &&
+            (!k->rules || !(soft_state_location_state(k, set.members[i].location) & LOCATION_GONE)))
             jsonw_string(w, bytes_str(a->locations[set.members[i].location - 1].server));
     jsonw_array_end(w);
 }

@@ -226,7 +226,7 @@ class Cluster:
 
     def full(self, volume_id):
         """The servers whose replicas are in sync.  A restored volume has none until one reports it."""
-        return [self.at(url) for url in self.sets().get(volume_id, {}).get('Full') or [] if url != 'the backup']
+        return [self.at(url) for url in self.sets().get(volume_id, {}).get('Full') or []]
 
     def listed(self, volume_id):
         """The servers that a lookup names."""
