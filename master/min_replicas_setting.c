@@ -2,6 +2,7 @@
 #include "master/min_replicas_setting.h"
 
 #include "master/master.h"
+#include "master/restore/seed.h"
 #include "net/sys/log.h"
 
 struct min_replicas_decision min_replicas_decide(const struct raft_view *view, const struct fsm *state)
@@ -30,6 +31,8 @@ bool min_replicas_awaits_servers(const struct master_server *m, enum min_replica
     uint32_t missing = wanted == MIN_REPLICAS_MAJORITY ? 3 : 2;
 
     if (wanted == MIN_REPLICAS_ALL || raft_cluster_fsm(m->raft)->feature_version >= FEATURE_MIN_REPLICAS)
+        return false;
+    if (cluster_is_restored(raft_cluster_fsm(m->raft))) /* it has replicated volumes, however few servers it has */
         return false;
     /* A server that is still opening its volumes may yet show that the cluster is not new. */
     for (const struct data_node *n = m->topology.nodes; n != NULL && missing > 0; n = n->next)

@@ -8,6 +8,7 @@
 
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/restore/seed.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cookie.h"
@@ -139,6 +140,9 @@ int assign_layout(struct assign *a, struct volume_layout **out)
         rp = policy->replication;
     if (policy_shortens(m, policy, ttl))
         ttl = policy->ttl;
+    if (policy_sets(policy, POLICY_DISK) && cluster_is_restored(raft_cluster_fsm(m->raft)) &&
+        !disk_types_find(&m->topology.disk_types, disk, &disk_type))
+        disk = BYTES_NONE; /* only the original cluster had that type */
     if (disk.n == 0)
         disk_type = default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
     else if (!disk_types_find(&m->topology.disk_types, disk, &disk_type))

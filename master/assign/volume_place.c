@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "master/assign/volume_growth.h"
+#include "master/restore/seed.h"
 #include "master/topology/disk_report.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -227,6 +228,23 @@ static uint32_t count_unseen(const struct grower *g, uint32_t enough)
     return count;
 }
 
+static int has_volumes_of(struct volume_layout *l, void *replication)
+{
+    return l->volume_count > 0 && replica_placement_to_byte(l->placement) == *(uint8_t *)replication;
+}
+
+/* A restored cluster may have fewer servers than its original.  Its volumes show how many that one had, and the others count as
+ * absent. */
+static uint32_t count_lost_with_original(const struct grower *g, struct replica_placement rp)
+{
+    uint8_t replication = replica_placement_to_byte(rp);
+    uint32_t wanted = replica_placement_copies(rp), known = g->topology->nodes_up + g->topology->nodes_away;
+
+    if (known >= wanted || !cluster_is_restored(g->fsm) || volume_layout_each(g->topology, has_volumes_of, &replication) == 0)
+        return 0;
+    return wanted - known;
+}
+
 /* The absent servers take part in the choice, so that the planner can complete the volume when they return. */
 static bool choose_degraded(struct placing *p, struct replica_placement rp)
 {
@@ -235,7 +253,7 @@ static bool choose_degraded(struct placing *p, struct replica_placement rp)
     if (p->grower->fsm == NULL || wanted > GROWTH_REPLICAS_MAX)
         return false;
     p->absent_max = wanted - min_replicas_required(p->grower->fsm->min_replicas, wanted);
-    p->unseen_max = count_unseen(p->grower, p->absent_max);
+    p->unseen_max = (uint32_t)max_u64(count_unseen(p->grower, p->absent_max), count_lost_with_original(p->grower, rp));
     if (p->absent_max == 0 || !choose_all(p, rp))
         return false;
     for (uint32_t i = 0; i < p->count; i++)

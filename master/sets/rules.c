@@ -288,7 +288,7 @@ static bool may_manage(const struct set_view *s, const struct decision *v)
             return false;
         named += is_named(s, c);
     }
-    return named >= (v->set.flags & SET_WAS_MANAGED ? 1 : s->wanted);
+    return named >= ((v->set.flags & SET_WAS_MANAGED) || s->is_restored_alone ? 1 : s->wanted);
 }
 
 /* A replica that has been out of a managed set may have missed deletes.  An under-replicated unmanaged set accepts no deletes,

@@ -2,6 +2,7 @@
 #include "master/sets/set_view.h"
 
 #include "master/master.h"
+#include "master/restore/seed.h"
 #include "master/sets/member_history.h"
 #include "master/sets/soft_state.h"
 #include "master/topology/volume_layout.h"
@@ -260,6 +261,8 @@ bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out
     }
     out->wanted = set_coding_replicas(&out->set.coding, out->replication);
     out->required = min_replicas_required(k->fsm->min_replicas, out->wanted);
+    out->is_restored_alone =
+        cluster_is_restored(k->fsm) && out->required == 1 && k->topology->nodes_up + k->topology->nodes_away == 1;
     out->log_has_min_replicas = k->fsm->feature_version >= FEATURE_MIN_REPLICAS;
     out->log_may_lack_sets = k->fsm->may_lack_sets;
     if (!(out->set.flags & SET_IS_UNMANAGED))

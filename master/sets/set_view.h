@@ -89,6 +89,7 @@ struct set_view {
     bool log_may_lack_sets;     /* a deleted set must then stay in the log, to tell its volume from one that is not seen yet */
     bool changing;              /* a change of the set is in flight */
     bool awaits_restore;        /* no server has reported the volume since `dfs restore` */
+    bool is_restored_alone;     /* a restored cluster has one server, and -minReplicas lets one replica take writes */
     bool partial;               /* a replica is left out: its directory is not known yet */
     bool unverified;            /* no full member is known to be good (member_history.h): all may come from a backup */
     bool undecodable;           /* too few shards are found of its current shard set, or of one that a full member uses */

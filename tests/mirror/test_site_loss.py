@@ -1,16 +1,14 @@
-"""The steps of docs/second-site.md, with three nodes and replication 002.  Prints the time of each step and the bytes that it moves.
+"""A promotion and a failback, with three nodes and replication 002.  Prints the time of each step and the bytes that it moves.
 sim: yes"""
 import contextlib
 import os
 import pathlib
 import random
-import shlex
 import shutil
 import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-from kit.manual import commands
 from kit.checks import Checks, arguments
 from kit.backup.mirror import Mirror, fetched_bytes
 from kit.nbd import Disks, Gateway
@@ -21,7 +19,7 @@ from kit.vdisk.history import History, stamps_of
 o = arguments(__doc__)
 c = Checks()
 OBJECTS, OBJECT_BYTES = 40, 250_000
-rng, objects, vm, names = random.Random(1), {}, History(512), {}
+rng, objects, vm = random.Random(1), {}, History(512)
 
 
 @contextlib.contextmanager
@@ -31,14 +29,9 @@ def step(what):
     print(f'# {what} took {time.monotonic() - began:.1f} s, {", ".join(notes) or "0 bytes between the sites"}', flush=True)
 
 
-def lines(block):
-    """The commands as lists of words, with this test's addresses and directories."""
-    return [[str(names.get(word, word)) for word in shlex.split(line)] for line in block.splitlines()]
-
-
-def must(words):
-    status, text = run(words, env={'DFS_MASTER': a.masters})
-    c.ok(f'`dfs {words[1]}` succeeds', status == 0, text)
+def must(*words):
+    status, text = run([o.dfs, *words], env={'DFS_MASTER': a.masters})
+    c.ok(f'`dfs {words[0]}` succeeds', status == 0, text)
     return text
 
 
@@ -75,14 +68,13 @@ def wait_for_first_read(node):
 with S3Cluster(o.dfs, ['-s3.partitions=2']) as a, Mirror(o.dfs, '') as m, S3Server(o.dfs, name='b1') as b:
     a.up()
     b.data = b.mdir = str(m.path)
-    names.update({'dfs': o.dfs, '/backup/dfs': m.path, 'a1:9333,a2:9333,a3:9333': a.masters, 'b1:9333': b.masters, '/data/dfs': a[0].data,
-                  '/var/lib/dfs': a[0].mdir, '/data/new': pathlib.Path(temp_dir(), 'new')})
+    m.masters, new = a.masters, temp_dir()
     a[0].client().create_bucket('pail')
     Disks(o.dfs, a.masters).create('vm', '2m')
     write(a[0], 'a', OBJECTS)
 
     with step('the first run of the mirror') as notes:
-        m.spawn(*lines(commands('docs/second-site.md', 'Run a mirror')))
+        m.start('-keep=7d', '-every=15s')
         m.wait('the first point', lambda: 'fetched' in m.output())
         notes.append(f'{fetched_bytes(m.output()):,} bytes')
     write(a[1], 'b', 2)
@@ -92,43 +84,40 @@ with S3Cluster(o.dfs, ['-s3.partitions=2']) as a, Mirror(o.dfs, '') as m, S3Serv
         node.kill()
     c.equal('the mirror stops', m.end(), 0)
 
-    promote, serve = lines(commands('docs/second-site.md', 'When the site is lost'))
     with step('the promotion'):
-        must(promote)
+        must('restore', m.path, '-inPlace')
     with step('from the start of the server to the first S3 read'):
-        b.spawn([*b.command_line(), *serve[2:]])
+        b.start('-minReplicas=1')
         wait_for_first_read(b)
     verify('site B', b)
     write(b, 'c', 3)
     c.ok('its status does not say that writes are rejected', 'rejected' not in (text := status_of(b)), text)
-    b.assign('collection=s3&replication=002')
-    b.wait('a warning once a writer names the old replication', lambda: "'s3' with replication 002 are rejected" in status_of(b))
+    c.ok('a writer may name the old replication', 'fid' in b.assign('collection=s3&replication=002'))
     b.client().delete('pail', 'a0').must()
     del objects['a0']
 
-    fetch, = lines(commands('docs/second-site.md', 'Return to the first site'))
+    fetch = ['backup', new, '-keep=1d', f'-seed={a[0].data}', f'-master={b.masters}']
     with step('the seeded run') as notes:
-        notes.append(f'{(moved := fetched_bytes(must(fetch))):,} bytes')
+        notes.append(f'{(moved := fetched_bytes(must(*fetch))):,} bytes')
     c.ok('it fetches little more than what has changed', 3 * OBJECT_BYTES < moved < 3 * OBJECT_BYTES + 300_000, moved)
     write(b, 'd', 1)
     with step('the last run') as notes:
-        notes.append(f'{fetched_bytes(must(fetch)):,} bytes')
+        notes.append(f'{fetched_bytes(must(*fetch)):,} bytes')
     b.end()
     for node in a.nodes:
         shutil.rmtree(node.data)
         shutil.rmtree(node.mdir)
-    promote, move = lines(commands('docs/second-site.md', 'Return to the first site', 1))
     with step('the promotion at A'):
-        must(promote)
-        shutil.move(*move[1:])
+        must('restore', new, '-inPlace', f'-mdir={a[0].mdir}')
+        shutil.move(new, a[0].data)
     with step('from the start of the nodes to the first S3 read'):
         for node in a.nodes:
             os.makedirs(node.data, exist_ok=True)
         a.up()
         wait_for_first_read(a[2])
     with step('three replicas of everything'):
-        for words in lines(commands('docs/second-site.md', 'Return to the first site', 2)):
-            must(words)
+        must('cluster', 'repair', '-now')
+        must('collection', 'set', '-all')
         a.wait('three replicas', lambda: all(len(list(pathlib.Path(n.data).glob(x.name))) for n in a.nodes
                                              for x in pathlib.Path(a[0].data).glob('*.dat')))
         a.converge()
