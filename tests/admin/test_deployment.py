@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """docs/deployment.md, typed into four containers with systemd.  All interfaces are served, the package is reloaded and upgraded under load,
-a node is replaced, the backup is restored, and the package is purged.
+a node is replaced, the second site of docs/second-site.md takes over and hands back,
+the backup is restored, and the package is purged.
 With DFS_TEST_WHOLE=1 also the filer of docs/seaweedfs.md, the watchdog, and the way from units that were installed by hand.
 scale: full
 it waits"""
@@ -148,6 +149,49 @@ def a_mirror(c):
     c.equal('the service runs', fourth.show('ActiveState', 'dfs-mirror'), 'active')
 
 
+def aws(host, arguments):
+    """(exit status, output) of `aws s3` with the application's key."""
+    script = f'. ./app.env; AWS_CA_BUNDLE=ca.crt aws --region us-east-1 --endpoint-url https://{host.host}:8333 s3 {arguments}'
+    return run([*programs.isolated(AWS, home), 'bash', '-ec', script], PATIENCE_S, home)
+
+
+def wait_for_a_new_point():
+    before = len(points())
+    wait_for('a point that began after the writes', lambda: len(points()) >= before + 2, explain=points)
+
+
+def the_second_site_takes_over(c):
+    """The policies are those that an earlier failback leaves."""
+    first.type('for x in s3 fs dfs-log dfs-data; do dfs collection set $x -replication 002; done')
+    wait_for_a_new_point()
+    for node in nodes:
+        node.type('systemctl kill -s KILL dfs-server; systemctl stop dfs-nbd dfs-server')
+    fourth.type(commands('docs/second-site.md', 'When the site is lost'))
+    fourth.type(commands('docs/second-site.md', 'When the site is lost', 1))
+    fourth.type(commands('docs/second-site.md', 'When the site is lost', 2))
+    c.equal('an object is copied from another host', aws(fourth, 'cp --quiet s3://photos/h.txt s3://photos/b.txt'), (0, ''))
+    fourth.type('cp /mnt/team/h.txt /mnt/team/b.txt')
+    fourth.type('systemctl start dfs-nbd; echo "site B" >block; nbdcopy block nbd://127.0.0.1/vm1')
+    c.equal('the status', fourth.attempt('dfs status')[0], 1)
+
+
+def the_first_site_returns(c):
+    for node in nodes:
+        node.type(commands('docs/second-site.md', 'Return to the first site'))
+    fetch = commands('docs/second-site.md', 'Return to the first site', 1)
+    c.ok('the old files are used', 'from the old data directories' in first.type(fetch))
+    fid = wait_for('a write', lambda: write(fourth, b'site B'))
+    fourth.type('umount /mnt/team')
+    first.type(fetch + commands('docs/second-site.md', 'Return to the first site', 2))
+    fourth.type(commands('docs/second-site.md', 'Return to the first site', 3))
+    list(pool.map(lambda node: node.type(commands('docs/second-site.md', 'Return to the first site', 4)), nodes))
+    c.ok('the file', eventually(lambda: read(nodes[1], fid, b'site B')))
+    c.equal('the object', aws(nodes[2], 'cp s3://photos/b.txt -'), (0, 'hello\n'))
+    c.equal('the file system', fourth.type('mv /etc/dfs/team.key{.site-a,}; mount /mnt/team; cat /mnt/team/b.txt'), 'hello')
+    c.ok('the disk', '|site B.' in first.type('systemctl enable --now dfs-nbd; nbddump -n 16 nbd://127.0.0.1/vm1'))
+    fourth.type(commands('docs/deployment.md', '12. Back up to a mirror'))
+
+
 def reload(c):
     pid = first.show('MainPID')
     first.type(f'printf "[volume]\\nscrubDays = 3,5\\n" >>{INI}')
@@ -211,8 +255,7 @@ def the_backup_is_restored(c):
     fid = wait_for('a write', lambda: write(first, data))
     first.type('echo "a disk" >block; nbdcopy block nbd://127.0.0.1/vm1')
     fourth.type('echo last >/mnt/team/last.txt; umount /mnt/team')
-    before = len(points())
-    wait_for('a point that began after the writes', lambda: len(points()) >= before + 2, explain=points)
+    wait_for_a_new_point()
     fourth.type('systemctl stop dfs-mirror')
     for node in nodes:
         node.type('systemctl stop dfs-nbd dfs-server; rm -rf /data/dfs/* /var/lib/dfs/* /disk2/*')
@@ -223,8 +266,7 @@ def the_backup_is_restored(c):
     c.ok('the file', eventually(lambda: read(nodes[1], fid, data)))
     c.ok('every node has it', all(any(data in path.read_bytes() for directory in ('/data/dfs', '/disk2')
                                       for path in node.path(directory).glob('*.dat')) for node in nodes))
-    get = '. ./app.env; AWS_CA_BUNDLE=ca.crt aws --region us-east-1 --endpoint-url https://10.0.0.13:8333 s3 cp s3://photos/h.txt -'
-    c.equal('the object, with the old key', run([*programs.isolated(AWS, home), 'bash', '-ec', get], PATIENCE_S, home), (0, 'hello\n'))
+    c.equal('the object, with the old key', aws(nodes[2], 'cp s3://photos/h.txt -'), (0, 'hello\n'))
     c.equal('the file system, with the old key', fourth.type('mount /mnt/team; cat /mnt/team/last.txt'), 'last')
     c.ok('the disk', '|a disk.' in first.type('systemctl start dfs-nbd; nbddump -n 16 nbd://127.0.0.1/vm1'))
     fourth.type('mv /backup/dfs /backup/old\n' + commands('docs/deployment.md', '12. Back up to a mirror') + 'systemctl stop dfs-mirror')
@@ -319,6 +361,7 @@ with Hosts() as network:
     first, *_ = nodes = [Container(network) for _ in range(3)]
     fourth = Container(network)
     three_nodes()
-    run_cases(c, [an_s3_client, a_mount, a_virtual_disk, the_metrics, a_mirror, the_s3_unit, reload, upgrade, a_node_is_replaced,
+    run_cases(c, [an_s3_client, a_mount, a_virtual_disk, the_metrics, a_mirror, the_second_site_takes_over, the_first_site_returns,
+                  the_s3_unit, reload, upgrade, a_node_is_replaced,
                   the_backup_is_restored, *([s3, watchdog, from_the_last_release] if WHOLE else []), purge])
 c.done()

@@ -27,7 +27,6 @@ SUBSTITUTIONS = {
     'FILE ...': 'h.txt >upload.json',
     '3,01637037d6': '$FID',
     '1,02c8777a75': '$FID',
-    '-n 10000': '-n 100',
 }
 
 
@@ -58,11 +57,10 @@ def curl_session(c):
 
 def cluster(c):
     download = 'rm h.txt; dfs download $FID; cat h.txt\n'
-    all_joined = until('''test $(curl -s 127.0.0.1:9333/dir/status | grep -o '127.0.0.1:808[1-5]' | sort -u | wc -l) = 5''')
-    *start, upload = commands('docs/replication.md', 'Try it on one machine').splitlines(keepends=True)
+    start = commands('docs/replication.md', 'Try it on one machine')
     follow(
         c,
-        ('start', 'echo hello >h.txt\n' + ''.join(start) + all_joined + upload + f'FID=$(cat upload.json | {FIRST_ID})\n' + download,
+        ('start', 'echo hello >h.txt\n' + start + f'FID=$(cat upload.json | {FIRST_ID})\n' + download,
          '^hello$'),
         ('status', until('dfs status') + commands('docs/monitoring.md', 'Check that the data is safe'), 'Reported by'),
         ('the masters', commands('docs/masters.md', 'Check the masters'), 'has been the leader since'),
@@ -75,7 +73,7 @@ def cluster(c):
          download, 'gets no new data, and its replicas are being moved', 'is drained and may be stopped', '^hello$'),
         ('back up', commands('docs/backup.md', 'Back up')),
         ('purge', commands('docs/backup.md', 'Purge') + 'dfs undo $FID || true; dfs download $FID || echo erased', '^erased$'),
-        ('benchmark', commands('docs/benchmarks.md', 'Measure your cluster'), r'Complete requests: +100$'),
+        ('benchmark', commands('docs/benchmarks.md', 'Measure your cluster'), r'Complete requests: +1000$'),
         ('restore', 'kill -9 $(cat m?.pid v?.pid); wait\n' + commands('docs/backup.md', 'Restore').rstrip() + ' &\n' +
          wait_until_ready() + download, '^hello$'))
 
