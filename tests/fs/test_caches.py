@@ -111,6 +111,12 @@ def permissions_are_in_force_at_once(c, other):
             c.equal(what, seen, [errno.EACCES, 0, errno.EACCES, 0])
         os.chmod(a / 'd/f', 0o700)
         c.equal('a file that is opened without its name', error_of_reading(pathlib.Path(f'/proc/self/fd/{file}')), errno.EACCES)
+        if other == 'plain':  # the other mount cannot see its callers' groups
+            os.chown(a / 'd/f', 0, 77)
+            os.chmod(a / 'd/f', 0o755)
+            c.equal('while all may read it', error_of_reading(b / 'd/f'), 0)
+            os.chmod(a / 'd/f', 0o750)
+            c.equal('when only its group may', error_of_reading(pathlib.Path(f'/proc/self/fd/{file}')), errno.EACCES)
 
 
 def a_change_of_a_busy_file_is_not_buffered(c):

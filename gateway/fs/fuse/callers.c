@@ -161,6 +161,7 @@ static void read_credentials(uint32_t thread, uint32_t group, struct mount_crede
 
     if (f == NULL)
         return;
+    credentials->is_in_group = false;
     while (getline(&line, &cap, f) > 0) {
         credentials->is_in_group |= lists_group(line, group);
         capabilities |= value_of(line, "CapEff:", 16);

@@ -128,13 +128,17 @@ static void end_opened(struct operation *op)
     operation_end(op, 0);
 }
 
-/* A request has no supplementary groups, so the caller says whether to assume that the file's group is among them. */
+/* `assumes_group` says whether a thread whose supplementary groups are unknown counts as a member of the file's group. */
 static bool may_open(const struct opening *o, const struct vnode *v, bool assumes_group)
 {
     const struct mount_request *r = o->op.request;
+    const struct mount_callers *callers = o->op.mount->options.callers;
+    struct mount_credentials credentials = {.is_in_group = assumes_group};
     uint32_t needed = 0;
     uint32_t granted = v->mode;
 
+    if (callers != NULL)
+        callers->read_credentials(r->thread, v->gid, &credentials);
     if ((o->flags & OPEN_FOR_EXEC) != 0)
         needed = S_IXOTH;
     else if ((o->flags & O_ACCMODE) != O_WRONLY)
@@ -143,7 +147,7 @@ static bool may_open(const struct opening *o, const struct vnode *v, bool assume
         needed |= S_IWOTH;
     if (r->uid == v->uid)
         granted = v->mode >> 6;
-    else if (r->gid == v->gid || assumes_group)
+    else if (r->gid == v->gid || credentials.is_in_group)
         granted = v->mode >> 3;
     return r->uid == 0 || (granted & needed) == needed;
 }

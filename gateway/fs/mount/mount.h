@@ -24,10 +24,10 @@ struct mount_mappings {
     size_t count, cap;
 };
 
-/* What decides whether a change clears the set-ID bits of a file. */
+/* The credentials that a request does not carry. */
 struct mount_credentials {
     bool has_fsetid;  /* CAP_FSETID */
-    bool is_in_group; /* of the file */
+    bool is_in_group; /* the file's group is among the supplementary ones */
 };
 
 /* What the core needs to know about the threads that use it.  A session is that of setsid(). */
@@ -38,7 +38,7 @@ struct mount_callers {
     bool (*may_descend_from)(uint32_t thread, uint32_t session);
     /* Adds the files that the thread has mapped shared and writable, or returns false.  It may block, and runs on any thread. */
     bool (*list_mappings)(uint32_t thread, struct mount_mappings *out);
-    /* Corrects what the ids of a request suggest about its thread, if that can be told. */
+    /* Leaves the caller's guess in `credentials` if the thread is unknown. */
     void (*read_credentials)(uint32_t thread, uint32_t group, struct mount_credentials *credentials);
 };
 

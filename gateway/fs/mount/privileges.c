@@ -17,7 +17,7 @@ struct deferred_write {
 static uint32_t cleared_bits(const struct mount *m, const struct mount_request *r, const struct stat *st)
 {
     uint32_t bits = st->st_mode & (S_ISUID | S_ISGID);
-    struct mount_credentials caller = {.has_fsetid = r->uid == 0, .is_in_group = r->gid == st->st_gid};
+    struct mount_credentials caller = {.has_fsetid = r->uid == 0, .is_in_group = false};
 
     if (bits == 0)
         return 0;
@@ -25,7 +25,7 @@ static uint32_t cleared_bits(const struct mount *m, const struct mount_request *
         m->options.callers->read_credentials(r->thread, st->st_gid, &caller);
     if (caller.has_fsetid)
         return 0;
-    if (caller.is_in_group && (st->st_mode & S_IXGRP) == 0)
+    if ((r->gid == st->st_gid || caller.is_in_group) && (st->st_mode & S_IXGRP) == 0)
         return bits & S_ISUID;
     return bits;
 }
