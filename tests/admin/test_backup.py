@@ -14,6 +14,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
+from kit.backup.modes import PLAIN, in_both_modes
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import BINARY, Client, ask, json_of, metric
 from kit.cluster import ReplicaCluster
@@ -81,26 +82,26 @@ def ids_from_blocks(s, query):
     return fids
 
 
-def all_is_lost(c):
+def all_is_lost(c, mode):
     rng, directory = random.Random(seed), temp_dir() + '/backup'
     with ReplicaCluster(o.dfs, masters=3).up() as s:
         files = s.put_many(30, rng, most_bytes=20000, together=True)
         first, second, *_ = files
         volume_id = volume_of(first)
-        c.ok('the first run fetches all', backup(s, directory) > sum(map(len, files.values())))
+        c.ok('the first run fetches all', backup(s, directory, *mode.options) > sum(map(len, files.values())))
         files |= s.put_many(2, rng, query='collection=photos')
         delete(s, first)
         files[first] = 404
-        c.ok('the second what is new', backup(s, directory) < 15000)
+        c.ok('the second what is new', backup(s, directory, *mode.options) < 15000)
         vacuum(s, volume_id)
         files[second] = rng.randbytes(len(files[second]))
         s.wait('an overwrite', lambda: s.servers()[0].write(second, files[second]) in (201, 204))
-        c.ok('a vacuum costs little', backup(s, directory) < 35000)
+        c.ok('a vacuum costs little', backup(s, directory, *mode.options) < 35000)
         source = s.at(json.loads(pathlib.Path(directory, f'{volume_id}.backup').read_text())['Server'])
         c.equal('and gives the same records', dat.content(pathlib.Path(directory, f'{volume_id}.dat')), source.content(volume_id))
         files |= s.put_many(2, rng)
         source.end()
-        c.ok('so does another copy', backup(s, directory) < 15000)
+        c.ok('so does another copy', backup(s, directory, *mode.options) < 15000)
         lost = [s.assign('000', f'collection=late&count={n}')[0] for n in (50_000_000, 1)]
         lost += ids_from_blocks(s, 'collection=late&replication=000')
     with ReplicaCluster(o.dfs, masters=3) as s:
@@ -121,7 +122,7 @@ def all_is_lost(c):
         s.wait('second copies', lambda: s.ask_leader('/vol/repair') and all(len(s.full(v)) == 2 for v in set(map(volume_of, files))))
         for v in s.converge().servers():
             s.wait(f'all files at {v}', lambda v=v: all(v.read(fid) == data for fid, data in files.items()))
-        says(c, 'the new store does not spoil the old backup', try_backup(s, directory), 1, 'another cluster')
+        says(c, 'the new store does not spoil the old backup', try_backup(s, directory, *mode.options), 1, 'another cluster')
         s.end()
         says(c, 'nor a restore the new store', run(restore), 1, 'an empty directory')
 
@@ -223,7 +224,7 @@ def rot_that_no_record_shows(c):
             c.ok('which repairs it', path.read_bytes() == intact)
 
 
-def a_lone_server_hides_volumes(c):
+def a_lone_server_hides_volumes(c, mode):
     """Its master does not list them, and has no set by which to miss them."""
     directory, disk = temp_dir(), pathlib.Path(temp_dir(), 'disk')
     with ReplicaCluster(o.dfs, servers=1) as s:
@@ -232,7 +233,7 @@ def a_lone_server_hides_volumes(c):
         s.up(0)
         for n in range(4):
             s.put(b'x', '000', f'collection=c{n}')
-        backup(s, directory)
+        backup(s, directory, *mode.options)
         server.end()
         path = next(disk.glob('*.dat'))
         for kind, spoil in (('broken', lambda: path.write_bytes(b'\xff' * 200)), ('broken', path.unlink),
@@ -241,8 +242,9 @@ def a_lone_server_hides_volumes(c):
             s.wait('its absence', lambda: 'server_down' in s[0].get('/cluster/health').get('Kinds', ()))
             server.start()
             s.wait(kind, lambda kind=kind: set(s[0].get('/cluster/health').get('Kinds', ())) - {'slow'} == {kind})
-            says(c, f'{kind}: a first run', try_backup(s, temp_dir()), 1, 'of the cluster cannot be read')
-            c.ok('nothing is pruned', try_backup(s, directory, '-prune')[0] == 1 and pathlib.Path(directory, path.name).exists())
+            says(c, f'{kind}: a first run', try_backup(s, temp_dir(), *mode.options), 1, 'of the cluster cannot be read')
+            options = ['-prune'] if mode is PLAIN else mode.options
+            c.ok('nothing is pruned', try_backup(s, directory, *options)[0] == 1 and pathlib.Path(directory, path.name).exists())
             if spoil != path.unlink:  # which leaves no bytes to purge
                 c.equal('a purge is not complete either', run([o.dfs, 'purge', '-all', '-master=' + s.masters])[0], 1)
             server.end()
@@ -286,6 +288,7 @@ def from_seaweedfs(c):
         c.ok('what has not changed is not fetched', backup(s, directory) < 5000)
 
 
-run_cases(checks, [all_is_lost, a_kill_before_each_rename, rot_and_absence, rot_that_no_record_shows, with_keys_and_tls,
-                   a_lone_server_hides_volumes, from_seaweedfs], 7)
+# The other cases test the plain copier; tests/mirror has their counterparts for the copier of recovery points.
+run_cases(checks, [*in_both_modes(all_is_lost, a_lone_server_hides_volumes), with_keys_and_tls,
+                   a_kill_before_each_rename, rot_and_absence, rot_that_no_record_shows, from_seaweedfs], 9)
 checks.done()

@@ -10,6 +10,7 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.modes import PLAIN, POINTS, in_both_modes
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import ReplicaCluster
 from kit.erasure.steps import DAMAGES, LINE_BYTES, damage_unflushed
@@ -32,7 +33,7 @@ JOURNALS = ['s3/0', 'vm']
 class Backup:
     """A backup of a cluster that has a file, a policy, an object and a disk."""
 
-    def __init__(self, replication):
+    def __init__(self, replication, mode=PLAIN):
         self.directory, self.vm, self.servers = temp_dir(), History(BLOCKS), 1 + int(replication)
         self.options = ['-defaultReplication=' + replication]
         with self.cluster(1, self.servers).up(0) as s, gateways(s) as (s3, nbd):
@@ -43,7 +44,7 @@ class Backup:
             Disks(o.dfs, s.masters).create('vm', '1m', replication)
             with nbd.attach('vm') as disk:
                 self.vm.write(disk, 20)
-            s.wait('a backup', lambda: s3.command('backup', self.directory)[0] == 0)
+            s.wait('a backup', lambda: s3.command('backup', *mode.options, self.directory)[0] == 0)
 
     def cluster(self, masters, servers):
         return ReplicaCluster(o.dfs, masters, servers, self.options)
@@ -112,8 +113,9 @@ def a_rebuild_changes_nothing(c):
         c.ok('the registers and the volumes are unchanged', state() == before)
 
 
-def replicated_data_needs_no_command(c, restores):
+def replicated_data_needs_no_command(c, mode, restores):
     """One node or two have a whole restore, with a master's state."""
+    replicated = replicated_backups[mode]
     with replicated.cluster(3, 2) as s:
         for i in range(restores):
             replicated.must_restore(c, s.volume_nodes[i].data, '-mdir=' + s[i].mdir)
@@ -213,11 +215,12 @@ def chosen(count, name):
 o = arguments(__doc__)
 checks = Checks()
 LIBRARY = preload('stop_at')
-single, replicated = Backup('000'), Backup('001')
+single = Backup('000')
+replicated_backups = {mode: Backup('001', mode) for mode in (PLAIN, POINTS)}
 with single.cluster(1, 1) as counted:
     restore_steps, start_steps = interrupt_restore(counted, 0), interrupt_master(counted, 0)
 run_cases(checks, [the_restored_servers_start_last, a_rebuild_changes_nothing, a_full_disk_fails_the_restore,
-                   (replicated_data_needs_no_command, 1), (replicated_data_needs_no_command, 2),
+                   *in_both_modes((replicated_data_needs_no_command, 1), (replicated_data_needs_no_command, 2)),
                    *((an_interrupted_restore_is_repeated, *x) for x in chosen(restore_steps, 'restore')),
                    *((an_interrupted_first_start_is_repeated, *x, release) for release in (None, '0961982d')
                      for x in chosen(start_steps, f'start {release}'))], 3)

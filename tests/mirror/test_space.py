@@ -77,6 +77,24 @@ def a_restore_takes_the_live_data(c, mode):
     c.ok('and the disk', disk_at(m, None) == contents[-1])
 
 
+def another_point_of_the_same_size_does_not_pass_for_restored(c):
+    with cluster() as s, ReplicaCluster(o.dfs, servers=1) as r:
+        m, fids = Mirror(o.dfs, s.masters), s.put_together([b'x'], '000')
+        s.put(b'x', '000', 'collection=late')
+        for _ in range(3):
+            files = overwrite(s, fids, 100_000)
+            m.add_point()
+        restore = [o.dfs, 'restore', f'-dir={r.volume_nodes[0].data}', f'-mdir={r[0].mdir}', m.path]
+        path = next(m.path.glob('late_*.dat'))
+        intact = path.read_bytes()
+        path.write_bytes(intact[:8] + bytes(len(intact) - 8))
+        c.equal('the restore of an earlier point fails at its last volume', run([*restore, f'-at={time_text(m.points()[1])}'])[0], 1)
+        path.write_bytes(intact)
+        c.equal('that of the newest succeeds', run(restore)[0], 0)
+        wait_readable(r.up(0))
+        c.ok('with its own files', files_of(r, fids) == files)
+
+
 def thinning_frees_the_blocks_of_a_disk(c):
     with cluster() as s:
         m = Mirror(o.dfs, s.masters)
@@ -202,7 +220,7 @@ def a_punched_mirror_is_promoted(c):
 
 
 checks = Checks()
-run_cases(checks, [*in_both_modes(a_restore_takes_the_live_data),
+run_cases(checks, [*in_both_modes(a_restore_takes_the_live_data), another_point_of_the_same_size_does_not_pass_for_restored,
                    thinning_frees_the_blocks_of_a_disk, random_points_survive_repeated_compaction,
                    (a_full_mirror_warns_and_recovers, 2), (a_full_mirror_warns_and_recovers, 150),
                    a_kill_at_each_step_of_freeing_loses_nothing, a_punched_mirror_is_promoted])

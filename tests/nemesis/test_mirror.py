@@ -308,6 +308,7 @@ def every_point_has_a_state_that_existed(c):
     with Rig() as rig:
         found = rig.up(seed_of('mirror'), None).first_violation()
         c.ok('no point is wrong', found is None, f'{found}\n{rig.mirror.log_text()[-3000:]}')
+        c.equal('no run reports a loss', re.findall('.*(?:has lost data|missing, for example).*', rig.mirror.log_text()), [])
         c.ok('points have expired', min(rig.checked) < rig.mirror.points()[0])
         c.ok('a volume was encoded', any(os.listdir(path) for v in rig.s.volume_nodes if os.path.isdir(path := f'{v.data}/dfs.shards')))
         print('# ' + ', '.join(f'{n} {what}' for what, n in sorted(rig.counts.items())))
