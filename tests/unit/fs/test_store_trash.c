@@ -90,6 +90,7 @@ static void an_open_file_is_neither_swept_nor_purged(void **state)
     (void)state;
     assert_int_equal(loop_new("test", &rig.store.loop), 0);
     assert_int_equal(fs_holder_start(&rig.holder, NULL), 0);
+    rig.now_ms += FS_LEASE_MS + FS_LEASE_MARGIN_MS; /* the leases of an earlier holder */
     remove_name(FS_ROOT_ID, "open", false);
     remove_name(FS_ROOT_ID, "closed", false);
     rig.now_ms += RIG_DAY_MS;
