@@ -275,6 +275,8 @@ int fs_serve_move(struct fs_txn *t)
             live_bytes += moved_bytes;
     }
     if (rc == 0 && live_bytes != 0) {
+        if (live_bytes > b.needles[0]->size) /* stored extents overlap */
+            return DFS_ECORRUPT;
         t->dead_bytes += b.needles[0]->size - live_bytes;
         rc = fs_content_add_needle(&c, b.needles[0], live_bytes);
     } else if (rc == 0 && b.needle_count != 0) {
