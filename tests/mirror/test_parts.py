@@ -187,6 +187,29 @@ def versions_join_those_that_exist(c, mode):
         check_rows(c, server)
 
 
+def locks_return_where_a_bucket_has_them(c, mode):
+    with site(mode) as (_, s3, backup):
+        s3.create_bucket('locked', {'x-amz-bucket-object-lock-enabled': 'true'})
+        headers = {'x-amz-object-lock-legal-hold': 'ON', 'x-amz-checksum-crc32': checksum_of('crc32', b'held')}
+        version = s3.put('locked', 'a', b'held', headers).must().version
+        backup.take()
+        backup.must_restore('s3://locked', '-to=s3://second')
+        c.equal('a new bucket has the hold', s3.delete('second', 'a', versionId=version).status, 403)
+        backup.must_restore('s3://locked', '-to=s3://photos')
+        c.equal('a bucket without object lock takes the object', s3.get('photos', 'a').body, b'held')
+        c.equal('without its hold', s3.delete('photos', 'a').status, 204)
+
+
+def only_a_part_needs_the_security_settings(c):
+    with site('plain') as (_, _, backup):
+        restore, directory = [o.dfs, 'restore', str(backup.take().path)], temp_dir()
+        pathlib.Path(directory, 'security.toml').write_text(f'[cluster]\nkey_file = "{directory}/lost.key"\n')
+        c.equal('a list', run([*restore, '-list'], cwd=directory)[0], 0)
+        c.equal('a new cluster', run([*restore, '-dir=' + temp_dir()], cwd=directory)[0], 0)
+        status, text = run(backup.restore_line('s3://photos'), cwd=directory)
+        c.ok('a bucket', status == 2 and 'lost.key' in text, text)
+
+
 def an_earlier_point_is_chosen(c):
     with site('points') as (server, s3, backup):
         for data in (b'first', b'second', b'third'):
@@ -336,6 +359,7 @@ def bad_input_gets_one_line(c, mode):
 
 
 CASES = (a_bucket_returns_as_it_was, nothing_is_overwritten_unless_asked, versions_join_those_that_exist, a_killed_restore_is_finished,
-         blobs_return_by_id, a_disk_has_the_same_syntax, bad_input_gets_one_line)
-run_cases(checks, [an_earlier_point_is_chosen, *((case, mode) for case in CASES for mode in MODES)])
+         locks_return_where_a_bucket_has_them, blobs_return_by_id, a_disk_has_the_same_syntax, bad_input_gets_one_line)
+run_cases(checks, [an_earlier_point_is_chosen, only_a_part_needs_the_security_settings,
+                   *((case, mode) for case in CASES for mode in MODES)])
 checks.done()

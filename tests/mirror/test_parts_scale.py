@@ -36,7 +36,7 @@ def bytes_read_by(argv):
 
 
 def fill(server):
-    status, text = run([o.dfs, 'benchmark', 's3', f'-endpoint=http://{server.s3}', '-bucket=many', '-size=100', f'-n={OBJECTS}', '-t=100',
+    status, text = run([o.dfs, 'benchmark', 's3', f'-endpoint=http://{server.s3}', '-bucket=many', '-size=100', f'-n={OBJECTS}', '-t=500',
                         '-no-cleanup', 'put'], 30 * PATIENCE_S, env=ADMIN_ENVIRONMENT)
     assert status == 0, text
     server.must('fs', 'create', 'home')

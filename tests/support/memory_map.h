@@ -249,6 +249,15 @@ uint64_t map_unique(struct map_txn *t)
     return ++memory_map.unique;
 }
 
+int map_unique_skip(struct map_txn *t, uint64_t number)
+{
+    (void)t;
+    if (number == 0 || number > INT64_MAX / 2)
+        return DFS_EINVAL;
+    memory_map.unique = max_u64(memory_map.unique, number);
+    return 0;
+}
+
 uint64_t map_born(const struct map_txn *t)
 {
     (void)t;
