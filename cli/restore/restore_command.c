@@ -58,9 +58,10 @@ static int check_command_line(const struct config *c, int argc, char **argv)
     const struct file_tool_options *f = &c->files;
     const struct tool_options *o = &c->tool;
 
-    if (f->dirs[0] != '\0' || f->master_dir[0] != '\0' || f->volumes[0] != '\0' || f->in_place || f->accept)
+    if (f->dirs[0] != '\0' || f->master_dir[0] != '\0' || f->volumes[0] != '\0' || f->in_place || f->accept ||
+        f->accept_loss[0] != '\0')
         return tool_usage(RESTORE_TOOL,
-                          "-dir, -mdir, -volumes, -inPlace and -accept create a new cluster from one backup directory: "
+                          "-dir, -mdir, -volumes, -inPlace, -accept and -acceptLoss create a new cluster from one backup: "
                           "they take no address, and none of the options for addresses");
     if (argc == 0 || (argc == 1 && !o->lists_backup))
         return tool_usage(RESTORE_TOOL,

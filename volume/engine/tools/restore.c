@@ -378,20 +378,6 @@ void restore_mark_failed(const struct file_tool_options *o, const struct restore
     free(dirs);
 }
 
-int restore_source_use(const char *tool, const char *dir, uint64_t at_s, int (*use)(void *arg, struct restore_source *s), void *arg)
-{
-    struct console console = {.tool = tool};
-    struct restore_source source = {0};
-    struct backup_dir backup_dir;
-    int status = backup_dir_open_at(&backup_dir, dir, at_s, &console);
-
-    if (status == 0)
-        status = restore_source_init(&source, &backup_dir) == 0 ? use(arg, &source) : console_error(&console, "out of memory");
-    restore_source_release(&source);
-    backup_dir_close(&backup_dir);
-    return status;
-}
-
 int restore_main(const struct file_tool_options *o, const struct restore_hooks *hooks, const char *backup)
 {
     struct restore r = {.options = o, .hooks = hooks};

@@ -97,7 +97,7 @@ static void unload_index(struct backup_index *index)
     *index = (struct backup_index){0};
 }
 
-static int find_row(struct restore_source *s, const struct fid *fid, const struct backup_volume **volume, struct idx_row *row)
+int restore_source_find(struct restore_source *s, const struct fid *fid)
 {
     size_t index = lower_bound_u32(s->volumes, sizeof *s->volumes, (uint32_t)s->count, fid->volume_id);
     int rc = index < s->count && s->volumes[index].id == fid->volume_id ? load_index(s, index) : DFS_ENOTFOUND;
@@ -108,46 +108,7 @@ static int find_row(struct restore_source *s, const struct fid *fid, const struc
     size_t at = lower_bound_u64(x->v, sizeof *x->v, (uint32_t)x->count, fid->key);
     if (at == x->count || x->v[at].row.key != fid->key)
         return DFS_ENOTFOUND;
-    *volume = &s->backup_dir->volumes[index];
-    *row = x->v[at].row;
     return 0;
-}
-
-int restore_source_find(struct restore_source *s, const struct fid *fid)
-{
-    const struct backup_volume *volume;
-    struct idx_row row;
-
-    return find_row(s, fid, &volume, &row);
-}
-
-int restore_source_read_needle(struct restore_source *s, const struct fid *fid, uint32_t max_bytes, struct bytes *out)
-{
-    const struct backup_volume *volume;
-    struct idx_row row;
-    uint8_t start[DATA_START];
-    uint32_t bytes = 0;
-    char *data = NULL;
-    int fd = -1, rc = find_row(s, fid, &volume, &row);
-
-    if (rc != 0)
-        return rc;
-    if ((rc = backup_dir_read_file(s->backup_dir, volume, ARRIVAL_DAT, &fd)) == 0)
-        rc = disk_read(fd, start, sizeof start, needle_offset_bytes(row.offset), NULL);
-    if (rc == 0)
-        rc = needle_data_bytes(NEEDLE_V3, bytes_of(start, sizeof start), &bytes);
-    if (rc == 0 && (be32_get(start) != fid->cookie || be64_get(start + 4) != fid->key || bytes > max_bytes))
-        rc = DFS_ECORRUPT;
-    if (rc == 0 && (data = malloc(bytes + 1u)) == NULL)
-        rc = DFS_ENOMEM;
-    if (rc == 0)
-        rc = disk_read(fd, data, bytes, needle_offset_bytes(row.offset) + DATA_START, NULL);
-    disk_close(&fd);
-    if (rc == 0)
-        *out = bytes_of(data, bytes);
-    else
-        free(data);
-    return rc;
 }
 
 /* ---- the list of volumes ---- */

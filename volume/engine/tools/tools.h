@@ -170,14 +170,6 @@ struct restore_source {
 /* Returns 0 if the backup has a live needle with that volume and key, or else DFS_ENOTFOUND or the error of reading the index. */
 int restore_source_find(struct restore_source *s, const struct fid *fid);
 
-/* Reads the data of such a needle, of at most max_bytes, without verifying its checksum.  The caller frees out->p.  The errors are
- * also DFS_ECORRUPT and DFS_ENOMEM. */
-int restore_source_read_needle(struct restore_source *s, const struct fid *fid, uint32_t max_bytes, struct bytes *out);
-
-/* Opens a backup directory as a restore does, and returns what use() returns for it.  Returns 1 after printing an error. */
-int restore_source_use(const char *tool, const char *dir, uint64_t at_s, int (*use)(void *arg, struct restore_source *s),
-                       void *arg);
-
 /* Reads the saved journals or policies, from their file or from the recovery point.  The caller frees out->p.  DFS_ENOTFOUND if the
  * backup has none, or another error of disk_read_file(). */
 int restore_source_saved(const struct restore_source *s, enum saved_part part, struct bytes *out);
