@@ -249,6 +249,12 @@ uint64_t map_unique(struct map_txn *t)
     return ++memory_map.unique;
 }
 
+uint64_t map_epoch(const struct map *m)
+{
+    (void)m;
+    return 1;
+}
+
 int map_unique_skip(struct map_txn *t, uint64_t number)
 {
     (void)t;
