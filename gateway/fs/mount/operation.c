@@ -290,7 +290,6 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
     struct mount *m = op->mount;
     bool has_changed = op->changes && result->error == 0;
 
-    m->holder_has_leases = result->has_leases;
     if (!op->changes || (op->is_registration && m->feed_id == 0))
         vnodes_follow_feed(m, result->feed, op->sent_ms);
     if (result->usage != NULL) {
@@ -356,8 +355,6 @@ static void take_response(struct operation *op, int rc, struct bytes response, c
         take_expiry(op);
     } else if (outcome.result->error == FS_LEASED) {
         operation_pause(op, outcome.result->lease_wait_ms, operation_send);
-    } else if (outcome.result->error == ENOSYS && op->uses_leases && !outcome.result->has_leases) {
-        operation_send(op); /* a gateway of release 0.3.0 has taken over */
     } else if (outcome.result->awaits_room) {
         operation_pause(op, NO_ROOM_PAUSE_MS, operation_send);
     } else {
@@ -420,7 +417,7 @@ static struct bytes add_header(struct operation *op)
     const struct mount *m = op->mount;
     const Fs__Call *header = FS_MESSAGE(Call, call, .file_system = m->options.file_system, .client = op->client,
                                         .time_s = op->time.tv_sec, .time_ns = (uint32_t)op->time.tv_nsec, .feed_id = m->feed_id,
-                                        .feed_position = m->feed_position, .uses_leases = op->uses_leases);
+                                        .feed_position = m->feed_position, .uses_leases = true);
     size_t bytes = fs__call__get_packed_size(header);
 
     CHECK(bytes <= HEADER_BYTES_MAX);
@@ -469,7 +466,6 @@ void operation_send(struct operation *op)
         return;
     }
     op->client = m->client;
-    op->uses_leases = m->holder_has_leases;
     op->sent_ms = mount_now_ms(m);
     op->call = (struct partition_call){
         .index = m->options.partition,

@@ -42,7 +42,6 @@ struct operation {
     bool changes_files;       /* or names, unlike a call about locks or the session */
     bool is_abandoned_change; /* it counts in mount.abandoned_changes */
     bool is_calling;
-    bool uses_leases;
     struct loop_timer pause;
     uint64_t sent_ms;
     struct partition_call call;

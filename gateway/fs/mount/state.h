@@ -155,7 +155,6 @@ struct mount {
     struct operation_queue unregistered;
     uint64_t lock_losses; /* expiries that have cost a lock */
     bool is_registering;
-    bool holder_has_leases;
     uint32_t polls; /* under way */
     uint64_t polled_ms, reported_ms, used_ms;
     uint64_t census; /* the last for which the holder has asked */

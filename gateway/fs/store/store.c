@@ -216,7 +216,6 @@ static int run_call(struct fs_txn *t)
         fs_key_prove_layout(t->key, t->result.layout);
     if (!t->holder->is_snapshot)
         count_call(t->holder->store, t->call);
-    t->result.has_leases = true;
     uint8_t *p = map_respond(t->rows.map, fs__result__get_packed_size(&t->result));
     if (p != NULL) /* otherwise the map fails the transaction, and knows why */
         fs__result__pack(&t->result, p);
