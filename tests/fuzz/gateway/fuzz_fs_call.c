@@ -63,7 +63,10 @@ static void send_calls(const uint8_t *data, size_t size, enum sender sender)
 
         rig.holder.index = op >= FS__CALL__OP_GET_ENTRY && op <= FS__CALL__OP_RELIST_ENTRY ? 0 : 1; /* their rows differ */
         memory_map.miss_at = (uint32_t)(size % 16);
-        CHECK(rig_send(sender == SNAPSHOT_KEY ? serve_snapshot : rig_serve, request, &result) == (call != NULL ? 0 : DFS_EPROTO));
+        int rc = rig_send(sender == SNAPSHOT_KEY ? serve_snapshot : rig_serve, request, &result);
+        bool awaits_lease = rc == DFS_ESTALE && call != NULL && fs_call_changes(call) && !call->uses_leases;
+
+        CHECK(awaits_lease || rc == (call != NULL ? 0 : DFS_EPROTO));
         CHECK(memory_map.writes == 0 || (fs_call_changes(call) && sender != SNAPSHOT_KEY));
         CHECK(memory_map.writes == 0 || sender == ADMINISTRATOR || op <= FS__CALL__OP_SET_LOCK);
         CHECK(memory_map.writes == 0 || sender != READ_ONLY_KEY || op <= FS__CALL__OP_UNREGISTER_CLIENT ||
