@@ -13,7 +13,6 @@ from kit.fs.mounts import Mount, error_of, isolate, mounted, opened
 from kit.fs.servers import FsServer
 from kit.fs.users import User, frozen
 from kit.system import preload, temp_dir
-from kit.wait import eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -59,17 +58,18 @@ def a_commit_outlasts_an_outage_of_days(c):
     clock.write_bytes(bytes(8))
     env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(clock), 'DFS_TEST_TIMER_FACTOR': '100'}
     with FsServer(o.dfs, env=env).up() as late, Mount(late, late.create('home')) as m:
-        code = 'fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND); os.write(fd, b"once"); stop(); end(libc.fsync(fd))'
-        writer = User(m / 'log', code)
+        code = 'fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND); os.write(fd, b"once"); stop(); os.write(fd, b"!");'
+        writer = User(m / 'log', code + 'end(libc.fsync(fd))')
         late.freeze()
         writer.thaw()
-        eventually(lambda: writer.p.poll() is not None or 'is unavailable' in m.log_text())
+        m.wait_blocked()
+        time.sleep(3)  # any batch is sealed by then
         with frozen(m):
             late.kill()
             clock.write_bytes(struct.pack('q', 3 * 86400))
             late.up()
             time.sleep(8)  # the holder looks for idle sessions every 6 s
-        c.equal('the append arrives', (writer.status(), (m / 'log').read_text()), (0, 'once'))
+        c.equal('the append arrives', (writer.status(), (m / 'log').read_text()), (0, 'once!'))
 
 
 with FsServer(o.dfs).up() as server:
