@@ -65,7 +65,7 @@ static int check_command_line(const struct config *c, int argc, char **argv)
                           "they take no address, and none of the options for addresses");
     if (argc == 0 || (argc == 1 && !o->lists_backup))
         return tool_usage(RESTORE_TOOL,
-                          "specify the backup directory, and then what to restore, such as s3://photos or fs://home/ann");
+                          "specify the backup directory, and then what to restore, such as s3://photos or fs://team/docs");
     if (o->lists_backup && has_write_options(o))
         return tool_usage(RESTORE_TOOL, "-list restores nothing, so it takes none of -to, -overwrite, -replication and -dryRun");
     if (argc > 2 && o->restore_to[0] != '\0' && kind_of(o->restore_to) != &restore_blobs)

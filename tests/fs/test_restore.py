@@ -34,16 +34,16 @@ def tree_of(server, name, path='.', options=()):
 
 
 def fill(server, options=(), large_bytes=300000):
-    with Mount(server, 'home', options) as mount:
+    with Mount(server, 'team', options) as mount:
         trees.build(mount / 'top', rng, large_bytes)
         os.chmod(mount, 0o751)
-    return tree_of(server, 'home', options=options)
+    return tree_of(server, 'team', options=options)
 
 
 @contextlib.contextmanager
 def site(mode):
     with FsServer(o.dfs).up() as server:
-        server.create('home', '-quota=1g')
+        server.create('team', '-quota=1g')
         yield server, PartSource(o.dfs, server.masters, mode)
 
 
@@ -54,37 +54,37 @@ def check_rows(c, server):
 
 def a_tree_returns_as_it_was(c, mode):
     with site(mode) as (server, backup):
-        with Mount(server, 'home') as mount, open(mount / 'patched', 'wb', buffering=0) as f:
+        with Mount(server, 'team') as mount, open(mount / 'patched', 'wb', buffering=0) as f:
             f.write(rng.randbytes(200000))
             os.fsync(f.fileno())
             for i in range(300):
                 os.pwrite(f.fileno(), rng.randbytes(100), i * 20011)
         before = fill(server, large_bytes=(4 << 20) + 5000)
         files = backup.take().listing()
-        c.ok('the file system is listed', 'fs://home' in backup.names())
-        c.equal('and its files', len(backup.names('fs://home')), len(before))
-        c.ok('a dry run names them', 'would restore fs://copy/top/a/1\n' in backup.must_restore('fs://home', '-to=fs://copy', '-dryRun'))
+        c.ok('the file system is listed', 'fs://team' in backup.names())
+        c.equal('and its files', len(backup.names('fs://team')), len(before))
+        c.ok('a dry run names them', 'would restore fs://copy/top/a/1\n' in backup.must_restore('fs://team', '-to=fs://copy', '-dryRun'))
         c.ok('and creates nothing', 'copy' not in server.must('ls'))
-        with Mount(server, 'home') as mount:
+        with Mount(server, 'team') as mount:
             top, blocks = trees.describe(mount / 'top'), os.stat(mount / 'patched').st_blocks
             shutil.rmtree(mount / 'top')
-            backup.must_restore('fs://home/top/')
+            backup.must_restore('fs://team/top/')
             c.ok('a mount sees the directory again', eventually(lambda: os.path.exists(mount / 'top')))
             c.equal('with all its metadata', trees.differences(mount / 'top', top), [])
-        backup.must_restore('fs://home/top', '-to=fs://home/old/monday')
-        c.equal('under a new name', trees.differences(tree_of(server, 'home', 'old/monday'), top), [])
-        backup.must_restore('fs://home/top/a/b/second name', '-to=fs://one')
+        backup.must_restore('fs://team/top', '-to=fs://team/old/monday')
+        c.equal('under a new name', trees.differences(tree_of(server, 'team', 'old/monday'), top), [])
+        backup.must_restore('fs://team/top/a/b/second name', '-to=fs://one')
         one = tree_of(server, 'one')
         c.equal('one file brings its parents', sorted(one), ['.', 'top', 'top/a', 'top/a/b', 'top/a/b/second name'])
         c.equal('with their modes', one['top/a/b']['mode'], before['top/a/b']['mode'])
-        server.must('rm', 'home', '-force')
-        backup.must_restore('fs://home')
-        with Mount(server, 'home') as mount:
+        server.must('rm', 'team', '-force')
+        backup.must_restore('fs://team')
+        with Mount(server, 'team') as mount:
             c.equal('an access time', os.stat(mount / 'top/a/4095').st_atime_ns, 1)
             c.equal('a removed file system', trees.differences(mount, before), [])
             c.equal('holes stay holes', os.stat(mount / 'patched').st_blocks, blocks)
-        c.ok('the quota', 'of 1.0 GiB' in server.must('info', 'home'))
-        c.ok('a second run has nothing to do', 'restored 0 files' in backup.must_restore('fs://home'))
+        c.ok('the quota', 'of 1.0 GiB' in server.must('info', 'team'))
+        c.ok('a second run has nothing to do', 'restored 0 files' in backup.must_restore('fs://team'))
         check_rows(c, server)
         c.equal('the backup is untouched', backup.listing(), files)
 
@@ -93,29 +93,29 @@ def nothing_is_overwritten_unless_asked(c, mode):
     with site(mode) as (server, backup):
         before = fill(server)
         backup.take()
-        with Mount(server, 'home') as mount:
+        with Mount(server, 'team') as mount:
             (mount / 'top/a/4096').write_bytes(b'newer')
             (mount / 'top/a/4095').write_bytes(b'x' * 4095)
             os.utime(mount / 'top/a/4095', ns=(1, before['top/a/4095']['mtime']))
             os.unlink(mount / 'top/a/8193')
             os.chmod(mount / 'top/a', 0o700)
-        backup.fails(c, 1, '-overwrite', 'fs://home/top/a/4096')
-        backup.fails(c, 1, 'no such file', 'fs://home/top/none')
-        backup.fails(c, 1, 'is a directory', 'fs://home/top/a/1', '-to=fs://home/top', '-overwrite')
-        backup.fails(c, 1, 'not a directory', 'fs://home/top/a', '-to=fs://home/top/link', '-overwrite')
-        status, text = backup.restore('fs://home')
+        backup.fails(c, 1, '-overwrite', 'fs://team/top/a/4096')
+        backup.fails(c, 1, 'no such file', 'fs://team/top/none')
+        backup.fails(c, 1, 'is a directory', 'fs://team/top/a/1', '-to=fs://team/top', '-overwrite')
+        backup.fails(c, 1, 'not a directory', 'fs://team/top/a', '-to=fs://team/top/link', '-overwrite')
+        status, text = backup.restore('fs://team')
         c.ok('conflicts are counted', status == 1 and 'restored 1 file' in text and '2 differ' in text, text)
-        now = tree_of(server, 'home')
+        now = tree_of(server, 'team')
         c.equal('what has changed stays', (now['top/a/4096']['size'], now['top/a']['mode']), (5, 'drwx------'))
-        backup.must_restore('fs://home', '-overwrite')
-        now = tree_of(server, 'home')
+        backup.must_restore('fs://team', '-overwrite')
+        now = tree_of(server, 'team')
         c.equal('-overwrite restores all', trees.differences(now, before), [])
         c.equal('and spares an unchanged file', now['top/a/100000']['inode'], before['top/a/100000']['inode'])
 
-        with Mount(server, 'home') as mount:
+        with Mount(server, 'team') as mount:
             piece = (mount / 'top/a/100000').read_bytes()[50000:50016]
         backup.replace_bytes(piece, bytes(16))
-        status, text = backup.restore('fs://home', '-to=fs://copy')
+        status, text = backup.restore('fs://team', '-to=fs://copy')
         c.ok('a corrupt file is named', status == 1 and re.search('fs://copy/top/a/100000: .*corrupt', text), text)
         c.equal('and only it is missing', trees.differences(tree_of(server, 'copy'), before), ["'top/a/100000' is missing"])
         check_rows(c, server)
@@ -130,7 +130,7 @@ def a_killed_restore_is_finished(c, mode):
 
         def pause():
             time.sleep(pause_s)
-        while backup.restore_and_kill(pause, 'fs://home', '-to=fs://copy'):
+        while backup.restore_and_kill(pause, 'fs://team', '-to=fs://copy'):
             files = {name: x for name, x in tree_of(server, 'copy').items() if 'size' in x and name in before}
             wrong = trees.differences(files, {name: before[name] for name in files}, ignored=('ctime', 'inode', 'names', 'links'))
             c.equal(f'the {len(files)} files that have their names are whole', wrong, [])
@@ -149,11 +149,11 @@ def a_full_cluster_stops_it(c):
         filler.write_bytes(bytes(200 << 20))
         with target.up():
             backup.masters = target.masters
-            status, text = backup.restore('fs://home')
+            status, text = backup.restore('fs://team')
             c.ok('one line has the cause', status == 1 and text.count('dfs restore:') == 1 and re.search('space|full', text), text)
             filler.unlink()
-            target.wait('the same command', lambda: backup.restore('fs://home')[0] == 0)
-            c.equal('it finishes once there is room', trees.differences(tree_of(target, 'home'), before), [])
+            target.wait('the same command', lambda: backup.restore('fs://team')[0] == 0)
+            c.equal('it finishes once there is room', trees.differences(tree_of(target, 'team'), before), [])
 
 
 def serve_files(node):
@@ -174,14 +174,14 @@ def three_nodes_with_keys_and_tls(c):
         for node in s.nodes:
             serve_files(node).start()
         s3 = s[0].wait_serving().client()
-        s.wait('a file system', lambda: s[0].command('fs', 'create', 'home', security)[0] == 0)
+        s.wait('a file system', lambda: s[0].command('fs', 'create', 'team', security)[0] == 0)
         before = fill(s, [security])
         s3.create_bucket('photos')
         s3.put('photos', 'a', b'object').must()
         fid = re.search(r'\d+,[0-9a-f]{10,}', s[0].must('put', security, __file__))[0]
         for mode in MODES:
             backup = PartSource(o.dfs, s.masters, mode, [security]).take()
-            backup.must_restore('fs://home', f'-to=fs://{mode}')
+            backup.must_restore('fs://team', f'-to=fs://{mode}')
             c.equal('a file system', trees.differences(tree_of(s, mode, options=[security]), before), [])
             s3.delete('photos', 'a').must()
             s[0].must('rm', security, fid)
@@ -189,13 +189,13 @@ def three_nodes_with_keys_and_tls(c):
             c.equal('an object', s3.get('photos', 'a').body, b'object')
             c.ok('a blob', s[0].must('get', security, '-o=-', fid) == pathlib.Path(__file__).read_text())
         backup.options = []
-        backup.fails(c, 1, 'fs://home', 'fs://home', '-timeout=2s')
+        backup.fails(c, 1, 'fs://team', 'fs://team', '-timeout=2s')
 
 
 def backups_of_the_last_release_are_read(c):
     old = released_program('db243ccb')
     with serve_files(S3Server(old)).up() as server:
-        server.must('fs', 'create', 'home')
+        server.must('fs', 'create', 'team')
         before = fill(server)
         s3 = server.client()
         s3.create_bucket('photos')
@@ -205,7 +205,7 @@ def backups_of_the_last_release_are_read(c):
         points.take()
         plain.dfs = points.dfs = o.dfs
         plain.fails(c, 1, 'upgrade all gateways', 's3://photos/a')
-        plain.must_restore('fs://home', '-to=fs://early')
+        plain.must_restore('fs://team', '-to=fs://early')
         c.equal('files need no new gateway', trees.differences(tree_of(server, 'early'), before), [])
         server.end()
         server.dfs = o.dfs
@@ -213,7 +213,7 @@ def backups_of_the_last_release_are_read(c):
         for backup, at in ((plain, []), (points, [f'-at={time_text(points.points()[0])}'])):
             backup.must_restore('s3://photos', f'-to=s3://{backup.mode}', *at)
             c.equal('an object', s3.get(backup.mode, 'a').body, b'object')
-            backup.must_restore('fs://home', f'-to=fs://{backup.mode}', *at)
+            backup.must_restore('fs://team', f'-to=fs://{backup.mode}', *at)
             c.equal('a file system', trees.differences(tree_of(server, backup.mode), before), [])
 
 

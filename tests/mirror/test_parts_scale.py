@@ -23,7 +23,7 @@ o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 rng = random.Random(seed_of('scale'))
-OBJECTS = int(os.environ.get('OBJECTS', 1_000_000))
+OBJECTS = int(os.environ.get('OBJECTS', '1000000'))
 
 
 def bytes_read_by(argv):
@@ -39,8 +39,8 @@ def fill(server):
     status, text = run([o.dfs, 'benchmark', 's3', f'-endpoint=http://{server.s3}', '-bucket=many', '-size=100', f'-n={OBJECTS}', '-t=500',
                         '-no-cleanup', 'put'], 30 * PATIENCE_S, env=ADMIN_ENVIRONMENT)
     assert status == 0, text
-    server.must('fs', 'create', 'home')
-    with Mount(server, 'home') as mount:
+    server.must('fs', 'create', 'team')
+    with Mount(server, 'team') as mount:
         for directory in range(50):
             (mount / str(directory)).mkdir()
             for size in (10, 1000, 10000):
@@ -56,10 +56,10 @@ with S3Server(o.dfs, ['-fs', f'-fs.port.peer={free_port()}', '-master.volumeSize
         checks.equal('all objects are listed', len(addresses), OBJECTS)
         address, began = rng.choice(addresses), time.monotonic()
         read = bytes_read_by(backup.restore_line(address, f'-to=s3://{mode}/one'))
-        read += bytes_read_by(backup.restore_line('fs://home/25', f'-to=fs://home/{mode}'))
+        read += bytes_read_by(backup.restore_line('fs://team/25', f'-to=fs://team/{mode}'))
         print(f'{mode}: read {read:,} of {total:,} bytes ({read / total:.2%}) in {time.monotonic() - began:.1f} s')
         checks.ok('both together read less than 5 %', read < total / 20)
-        with server.client() as s3, Mount(server, 'home') as mount:
+        with server.client() as s3, Mount(server, 'team') as mount:
             checks.equal('the object', s3.get(mode, 'one').body, s3.get('many', address.split('/', 3)[3]).must().body)
             checks.equal('the directory', trees.differences(mount / mode, mount / '25'), [])
 checks.done()
