@@ -2,7 +2,7 @@
 #include "master/min_replicas_setting.h"
 
 #include "master/master.h"
-#include "master/restore/seed.h"
+#include "master/raft/fsm_origin.h"
 #include "net/sys/log.h"
 
 struct min_replicas_decision min_replicas_decide(const struct raft_view *view, const struct fsm *state)

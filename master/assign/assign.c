@@ -8,7 +8,7 @@
 
 #include "master/lookup.h"
 #include "master/master.h"
-#include "master/restore/seed.h"
+#include "master/raft/fsm_origin.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cookie.h"

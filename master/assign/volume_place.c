@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "master/assign/volume_growth.h"
-#include "master/restore/seed.h"
+#include "master/raft/fsm_origin.h"
 #include "master/topology/disk_report.h"
 #include "needle/check.h"
 #include "needle/err.h"

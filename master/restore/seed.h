@@ -5,12 +5,6 @@
 
 #include "master/raft/fsm.h"
 
-/* Whether the cluster has begun with such a state. */
-static inline bool cluster_is_restored(const struct fsm *state)
-{
-    return state->location_count > 0 && fsm_location_is_backup(&state->locations[0]);
-}
-
 /* Records a volume that some server will report.  `replication` is a replica_placement_to_byte().  DFS_ENOMEM. */
 int seed_add_volume(struct fsm *state, uint32_t volume_id, const char *collection, uint8_t replication);
 /* Writes the state, in which the caller has set the cluster id, the highest key and volume id, and any volumes, journals and

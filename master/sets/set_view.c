@@ -2,7 +2,7 @@
 #include "master/sets/set_view.h"
 
 #include "master/master.h"
-#include "master/restore/seed.h"
+#include "master/raft/fsm_origin.h"
 #include "master/sets/member_history.h"
 #include "master/sets/soft_state.h"
 #include "master/topology/volume_layout.h"

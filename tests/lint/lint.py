@@ -108,7 +108,7 @@ DIRECTORY_MAY_INCLUDE = {
                    'master/vacuum', 'master/inventory/inventory.h', 'master/policy', 'master/topology/collection_totals.h',
                    'master/topology/disk_name.h', 'master/topology/legacy_shards.h'},
     'master/adoption': {'master', 'master/sets/controller.h', 'master/topology'},
-    'master/assign': {'master', 'master/topology'},
+    'master/assign': {'master', 'master/raft/fsm_origin.h', 'master/topology'},
     'master/coding': {'master', 'master/policy', 'master/repair', 'master/sets', 'master/topology'},
     'master/inventory': {'master', 'master/coding', 'master/health', 'master/raft', 'master/repair', 'master/topology'},
     'master/journals': {'master', 'master/health/health.h', 'master/health/raft_findings.h', 'master/topology/disk_report.h'},

@@ -1,10 +1,10 @@
 /* Reads the label of partition 0, which has the number of partitions and the secret.  The first gateway creates it. */
-#include "gateway/journal/generation.h"
 #include "gateway/map/partitions/state.h"
 
 #include <sodium.h>
 #include <stdio.h>
 
+#include "gateway/journal/generation.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
