@@ -6,7 +6,6 @@
 
 #include "cli/admin/saved_policies.h"
 #include "cli/admin/tool_run.h"
-#include "cli/journal/backup_pins.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/new_roots.h"
 #include "cli/undo/since.h"
@@ -126,15 +125,6 @@ static int register_all(struct journal_restore *r)
     return rc;
 }
 
-static bool is_saved_by_mirror(const struct saved_journals *saved, const char *backup_id)
-{
-    for (const struct journal_root *root = saved->roots; root < saved->roots + saved->count; root++)
-        for (const struct journal_pin *pin = root->pins.v; pin < root->pins.v + root->pins.count; pin++)
-            if (backup_pin_belongs_to(pin, backup_id) && journal_pin_has_suffix(pin, PIN_SUFFIX_MIRROR))
-                return true;
-    return false;
-}
-
 static void lose_journals(struct restore_source *source, const char *why)
 {
     restore_note_loss(source, LOSS_JOURNALS,
@@ -149,7 +139,6 @@ static int on_prepare(void *restore, struct restore_source *source, struct resto
     int rc = saved_journals_load(source, &r->saved);
 
     r->source = source;
-    source->may_be_mirror = rc != 0 || is_saved_by_mirror(&r->saved, source->backup_id);
     if (rc == DFS_ENOTFOUND)
         return 0;
     if (rc == DFS_ECORRUPT || (rc == 0 && r->saved.count > 0 && volume_for_roots(r) == NULL)) {

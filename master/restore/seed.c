@@ -75,6 +75,18 @@ static bool exists(const char *dir, const char *name)
     return disk_stat(path, &st) == 0;
 }
 
+/* Unlike state_dir_open(), this logs nothing. */
+static bool is_locked(const char *dir)
+{
+    char path[PATH_MAX];
+    int fd = -1;
+
+    snprintf(path, sizeof path, "%s/state.lock", dir);
+    int rc = disk_lock_existing(path, &fd);
+    disk_close(&fd);
+    return rc == DFS_EBUSY;
+}
+
 bool seed_dir_is_used(const char *dir, char cluster_id[UUID_BYTES + 1])
 {
     struct state_dir f;
@@ -82,6 +94,8 @@ bool seed_dir_is_used(const char *dir, char cluster_id[UUID_BYTES + 1])
     cluster_id[0] = '\0';
     if (!exists(dir, "state") && !exists(dir, "raft") && !exists(dir, "state.lock"))
         return false;
+    if (is_locked(dir))
+        return true;
     int rc = state_dir_open(&f, dir);
     if (rc == 0)
         rc = check_is_unused(&f, cluster_id);

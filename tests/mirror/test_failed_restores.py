@@ -121,18 +121,18 @@ def the_masters_state_must_match(c, mode):
         refuses(c, s, "does not have the master's state")
 
 
-def an_incomplete_failback_is_not_promoted(c, was_complete):
+def an_incomplete_failback_is_not_promoted(c, mode, was_complete):
     backup = new_backup_path()
     with Site(o.dfs).begin() as b, Site(o.dfs) as a:
         if was_complete:
-            b.must('backup', backup, '-keep=1d')
+            b.must('backup', backup, *MODES[mode])
         wanted = b.create_all()
         with b.failing_backup(backup):
-            c.equal('the run is incomplete', b.run('backup', backup, '-keep=1d')[0], 1)
+            c.equal('the run is incomplete', b.run('backup', backup, *MODES[mode])[0], 1)
         status, text = a.promote(backup)
-        c.ok('the promotion fails', status == 1 and 'incomplete' in loss_option(text), text)
+        c.ok('the promotion fails', status == 1 and 'run of this backup was' in text, text)
         refuses(c, a, 'is a backup')
-        b.must('backup', backup, '-keep=1d')
+        b.must('backup', backup, *MODES[mode])
         serves(c, a, a.promote(backup), wanted)
 
 
@@ -197,6 +197,7 @@ run_cases(checks, [
     *((missing_volumes_are_accepted_by_name, x, command, pattern)
       for x in MODES for command in ('restore', 'promote') for pattern in ('s3_*', 's3_*.dat')),
     volumes_in_a_marked_directory_are_not_removed,
-    *((case, x) for case in (an_incomplete_failback_is_not_promoted, lost_roots_need_force) for x in (False, True)),
+    *((an_incomplete_failback_is_not_promoted, x, was_complete) for x in MODES for was_complete in (False, True)),
+    (lost_roots_need_force, False), (lost_roots_need_force, True),
     (a_promoted_mirror_accepts_writes, 'replication'), (a_promoted_mirror_accepts_writes, 'disk')])
 checks.done()

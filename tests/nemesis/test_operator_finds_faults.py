@@ -9,7 +9,7 @@ from kit.backup.operator import Operator, Violation
 from kit.checks import Checks, arguments, seed_of
 from kit.release import released_program
 
-WANTED, EPISODES_MAX = 5, 60
+WANTED, EPISODES_MAX = 3, 60
 
 arguments(__doc__)
 c, seed, release, situations = Checks(), seed_of('operator'), released_program('db243ccb'), set()

@@ -203,6 +203,7 @@ static void back_up_all(struct backup *b, uint64_t began_s)
             prune(b, &b->backup_dir.volumes[i]);
     if (c->status == 0)
         b->backup_dir.info.complete_s = began_s;
+    b->backup_dir.info.failed_run = c->status != 0;
     write_info(b);
     console_say(c, "The backup is %s: %s up to date, with %s. This run fetched %" PRIu64 " bytes.",
                 c->status == 0 ? "complete" : "NOT complete", phrase_count(b->volumes, "volume is", "volumes are").text,

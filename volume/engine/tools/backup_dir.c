@@ -54,6 +54,7 @@ static const struct field info_fields[] = {
     NEW_FIELD("Thinned", backup_info, is_thinned),
     NEW_FIELD("Promotion", backup_info, promotion),
     NEW_FIELD("RefusedSecond", backup_info, refused_s),
+    NEW_FIELD("FailedRun", backup_info, failed_run),
     {0},
 };
 

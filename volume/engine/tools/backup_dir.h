@@ -40,6 +40,8 @@ struct backup_info {
     uint64_t is_thinned; /* records between two points may have been dropped; dfs.backup has format 3 then */
     uint64_t promotion;
     uint64_t refused_s; /* when the journals first prevented a point, since the last complete one; 0: they have not */
+    /* Set when a run without -every ends incomplete: one more than the number of the newest point then, or 1 without points. */
+    uint64_t failed_run;
 };
 
 /* What a directory with points knows about a volume, whose files are then only appended to. */

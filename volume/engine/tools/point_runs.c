@@ -212,6 +212,18 @@ static int add_point(struct point_runs *m, struct run *r)
     return 0;
 }
 
+/* A promotion then asks for consent.  The run has already failed, so a full disk adds no error. */
+static void note_failed_run(struct point_runs *m, const struct run *r)
+{
+    struct backup_dir *s = &m->dir.backup_dir;
+    bool has_reached_cluster = m->figures.id[0] != '\0';
+
+    if (m->every_s != 0 || !has_reached_cluster || (r->has_point && m->dir.newest.complete_s == m->dir.newest.time_s))
+        return;
+    s->info.failed_run = m->dir.newest.number + 1;
+    (void)backup_dir_write_info(s);
+}
+
 /* A mirror says little while all goes well. */
 static void say_outcome(struct point_runs *m, const struct run *r)
 {
@@ -268,6 +280,7 @@ static bool run_once(struct point_runs *m)
     if (!has_made_room)
         watch_space(m);
     m->figures.held_s = point_dir_say_held(&m->dir);
+    note_failed_run(m, &r);
     say_outcome(m, &r);
     m->figures.runs++;
     m->figures.failed_runs += c->status != 0;

@@ -155,12 +155,12 @@ static const char *find_doubt(const struct restore_plan *p)
 
     if (complete_s == 0)
         return "no run of this backup was complete: files, disks, buckets or file systems may be missing";
+    if (p->options->in_place && s->info.failed_run == point->number + 1)
+        return "the last run of this backup was incomplete: files, disks, buckets or file systems may be missing or outdated";
     if (point->number == 0 || complete_s == point->time_s)
         return NULL;
     if (point_is_overdue(point, point->outage_s) || point_is_overdue(point, s->info.refused_s))
         return "the recovery point is incomplete, and may have damaged disks, buckets or file systems";
-    if (p->options->in_place && !p->source.may_be_mirror)
-        return "the last run of this backup was incomplete: files, disks, buckets or file systems may be missing or outdated";
     return NULL;
 }
 
@@ -198,7 +198,6 @@ int restore_plan_make(struct restore_plan *p)
 {
     if (restore_source_init(&p->source, p->backup) != 0 || find_missing(p) != 0)
         return console_error(p->console, "out of memory");
-    memcpy(p->source.backup_id, p->backup->info.restored_id, BACKUP_ID_CHARS);
     for (size_t i = 0; i < p->backup->count; i++)
         check_volume(p, &p->backup->volumes[i], &p->source.volumes[i]);
     if (p->hooks->prepare(p->hooks->arg, &p->source, &p->changes) != 0) {

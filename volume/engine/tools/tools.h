@@ -152,7 +152,6 @@ struct restore_volume {
 /* The backup that is being restored, with all its volumes, whatever -volumes selects.  Valid during a hook. */
 struct restore_source {
     const char *dir;
-    char backup_id[BACKUP_ID_CHARS + 1];
     const char *cluster_id; /* of the new cluster; it is known after prepare() */
     uint64_t key_ceiling;
     uint32_t max_volume_id;
@@ -160,7 +159,6 @@ struct restore_source {
     size_t count;
     uint32_t *missing; /* the ids of the volumes that the backup should have too, and whose loss is not accepted */
     size_t missing_count;
-    bool may_be_mirror; /* prepare() sets it unless the journals show that the last run had no -every */
 
     /* private */
     const struct backup_dir *backup_dir;
