@@ -31,6 +31,13 @@ static bool should_avoid(const struct writer *w, const struct master_assign *res
            (master_client_places(masters, volume_id, replicas) > 0 && master_client_is_silent(masters, replicas[0]));
 }
 
+/* On three nodes every volume has a replica on the silent server.  Another primary may still reach it, so that is asked for longer.
+ */
+static uint32_t skips_allowed(const struct writer *w, const struct master_assign *result)
+{
+    return master_client_is_silent(w->client->masters, result->addr) ? 3 * SKIPS_MAX : SKIPS_MAX;
+}
+
 static int assign_error(const struct master_assign *result, int rc)
 {
     switch (result->status) {
@@ -72,7 +79,7 @@ static void on_assigned(struct master_assign *result, int rc)
     struct writer_assign *a = CONTAINER_OF(result, struct writer_assign, result);
     struct writer *w = a->writer;
 
-    if (rc == 0 && should_avoid(w, result) && a->skipped++ < SKIPS_MAX && send_assign(a) == 0)
+    if (rc == 0 && should_avoid(w, result) && a->skipped++ < skips_allowed(w, result) && send_assign(a) == 0)
         return;
     if (rc == 0 && result->reply.count < a->count) {
         snprintf(result->reply.error, sizeof result->reply.error, "the master assigned fewer ids than requested");

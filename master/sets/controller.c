@@ -369,6 +369,7 @@ static void on_tick(void *arg)
     TOPOLOGY_FOREACH_NODE(n, k->topology)
         if (n->session != NULL)
             session_tick(n->session, paused_ms);
+    session_review_links(k);
     for (uint32_t location = 1; location <= k->fsm->location_count; location++) {
         struct location_note *p = soft_state_location(k, location);
 

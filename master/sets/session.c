@@ -6,6 +6,7 @@
 #include "master/assign/replica_calls.h"
 #include "master/master.h"
 #include "master/sets/changes.h"
+#include "master/sets/links.h"
 #include "master/sets/member_history.h"
 #include "master/sets/shard_notes.h"
 #include "master/sets/updates.h"
@@ -23,12 +24,19 @@ static struct controller *controller_of(struct grpc_call *call)
 
 /* ---- whether it gets new data ---- */
 
+static const char *why_avoided(const struct session *a)
+{
+    if (a->leaving && a->controller->rules)
+        return "on a server that stops";
+    if (a->pinged || a->silent)
+        return "on a silent server";
+    return a->exclusion != EXCLUSION_NONE ? "on a server that is cut off from a peer" : NULL;
+}
+
 static void review_server(struct session *a)
 {
     struct data_node *n = a->node;
-    const char *why = a->leaving && a->controller->rules ? "on a server that stops"
-                      : a->pinged || a->silent           ? "on a silent server"
-                                                         : NULL;
+    const char *why = why_avoided(a);
 
     for (uint32_t i = 0; a->stream != NULL && i < a->location_count; i++)
         soft_state_location(a->controller, a->locations[i])->left = a->leaving;
@@ -38,6 +46,11 @@ static void review_server(struct session *a)
     n->avoided = why;
     for (uint32_t i = 0; i < n->volume_count; i++)
         topology_relist(a->controller->topology, n->volumes[i]);
+}
+
+void session_review_links(struct controller *k)
+{
+    links_review(k, review_server);
 }
 
 static void on_pinged(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
@@ -54,6 +67,7 @@ static void on_pinged(void *arg, enum grpc_status status, struct bytes message, 
                silent ? "responds neither to a peer nor to this master" : "responds again");
     a->pinged = false;
     a->silent = silent;
+    session_review_links(a->controller);
     review_server(a);
     updates_wake(a);
 }
@@ -143,6 +157,7 @@ void session_reset(struct session *a, const char *why)
         soft_state_check_location(a->controller, a->locations[i]);
     }
     a->leaving = a->pinged = a->silent = false;
+    a->exclusion = EXCLUSION_NONE;
     review_server(a);
 }
 
@@ -268,6 +283,8 @@ static void take_report(struct session *a, const DfsPb__ReplicaReport *r)
 
 static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
 {
+    bool returns = a->was_unreachable && (a->heartbeat == 0 || !session_is_responsive(a));
+
     a->heartbeat = b->number;
     a->heartbeat_ms = loop_now_ms(a->controller->loop);
     a->background_bytes_per_s = b->background_bytes_per_s;
@@ -281,6 +298,9 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     a->overflowed |= !shard_notes_take(a, b);
     if (b->n_shards > 0) /* they must be reviewed, even if the log that knew them was lost */
         raft_cluster_want_sets(a->controller->raft);
+    links_take_report(a, b);
+    if (returns) /* before any of its replicas is backfilled */
+        session_review_links(a->controller);
     review_server(a);
     for (size_t i = 0; i < b->n_sets; i++)
         adopt(a, b, b->sets[i]);

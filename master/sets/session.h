@@ -6,6 +6,7 @@
 
 #define ATTEND_BYTES_MAX (64u << 20)
 
+struct controller;
 struct session;
 
 extern const struct grpc_call_ops attend_ops, get_sets_ops;
@@ -16,5 +17,7 @@ bool session_bind(struct session *a);
 void session_reset(struct session *a, const char *why);
 /* Call every CONTROLLER_TICK_MS.  paused_ms: how long this process has just been stalled. */
 void session_tick(struct session *a, uint64_t paused_ms);
+/* Excludes servers because of broken links, and readmits them (links.h). */
+void session_review_links(struct controller *k);
 
 #endif

@@ -39,6 +39,10 @@ struct replica_report {
  * no longer has the source. */
 enum move_state { MOVE_NONE, MOVE_RUNNING, MOVE_FAILED };
 
+/* Whether the leader does without a server because of a broken link (links.h).  An excluded server is not live, but keeps its
+ * lease. Its replicas leave their sets only once the exclusion is confirmed. */
+enum exclusion { EXCLUSION_NONE, EXCLUSION_TENTATIVE, EXCLUSION_CONFIRMED };
+
 struct replica_view {
     uint32_t location;
     enum replica_role role;
@@ -49,6 +53,7 @@ struct replica_view {
     const struct replica_report *report; /* never NULL; zeros if its server is offline or has not reported it */
     uint64_t away_ms;                    /* loop time since its server is not live, at the earliest when this leader took over; 0 =
                                           * live */
+    enum exclusion exclusion;
     enum move_state move;
     uint32_t move_to;                    /* the target location, unless MOVE_NONE */
     DfsPb__OrderKind move_order;         /* ORDER_MOVE or ORDER_CANCEL_MOVE, until its server has acknowledged it */

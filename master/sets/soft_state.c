@@ -268,12 +268,16 @@ struct location_note *soft_state_location(struct controller *k, uint32_t locatio
 }
 
 /* Silence is measured up to the last tick, which discounts any time that this process was stalled. */
+bool session_is_responsive(const struct session *a)
+{
+    return a->stream != NULL && !a->leaving && !a->silent && a->controller->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS;
+}
+
 bool controller_sees_live(const struct data_node *n)
 {
     const struct session *a = n->session;
 
-    return a != NULL && a->stream != NULL && a->listed && a->location_count > 0 && !a->leaving && !a->silent &&
-           a->controller->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS;
+    return a != NULL && session_is_responsive(a) && a->listed && a->location_count > 0 && a->exclusion == EXCLUSION_NONE;
 }
 
 void controller_prefetch(const struct data_node *n)

@@ -22,6 +22,19 @@ struct id_list {
     uint32_t count, cap;
 };
 
+#define UNREACHABLE_PEERS_MAX 32u
+
+/* Private to links.c. */
+struct server_links {
+    struct session *unreachable[UNREACHABLE_PEERS_MAX]; /* as of its last heartbeat */
+    uint32_t unreachable_count;
+    uint64_t excluded_ms;
+    /* During a review: */
+    uint32_t broken;                 /* its links to the servers that are not chosen */
+    const struct session *other_end; /* of one of those */
+    bool is_reported, is_chosen;
+};
+
 /* The state for one volume server, even one that never calls Attend.  Lives as long as the controller. */
 struct session {
     struct controller *controller;
@@ -40,6 +53,8 @@ struct session {
     bool reports_needs_out, supports_moves, supports_shards;
     bool shards_listed; /* it has reported all its shard files */
     bool pinged, silent;
+    bool was_unreachable; /* a peer has reported that at some time */
+    enum exclusion exclusion;
     bool dropping;    /* legacy server: a VolumeDelete is in flight */
     uint64_t drop_ms; /* no VolumeDelete before this time */
     LIST_HEAD(, replica_note) notes;
@@ -53,6 +68,7 @@ struct session {
     bool overflowed;                    /* something is missing from those, or from its notes */
     bool due;
     SLIST_ENTRY(session) next_due;
+    struct server_links links;
 };
 
 /* A server's report of one replica.  Freed when its stream ends. */
@@ -145,6 +161,9 @@ void id_list_tidy(struct id_list *l);
 /* The index of id in a tidied list, which must contain it. */
 uint32_t id_list_position(const struct id_list *l, uint32_t id);
 void id_list_release(struct id_list *l);
+
+/* Whether the server sends heartbeats, has failed no Ping, and is not stopping. */
+bool session_is_responsive(const struct session *a);
 
 /* Schedules k->work for the next step. */
 void soft_state_wake(struct controller *k);

@@ -32,6 +32,11 @@ bool replica_suspects_hold(struct replica_suspects *t, const char *url, uint64_t
     return true;
 }
 
+bool replica_suspects_has(const struct replica_suspects *t, const char *url)
+{
+    return find(t, url) < t->count;
+}
+
 static uint32_t longest(const struct replica_suspects *t)
 {
     uint32_t found = 0;

@@ -28,6 +28,8 @@ struct replica_suspects {
 /* Should a call to url not be made?  Then *silent_ms says how long it has not answered.  False also when the call is to find out;
  * the caller then makes it.  Times from clock_mono_ms(). */
 bool replica_suspects_hold(struct replica_suspects *t, const char *url, uint64_t now_ms, uint64_t *silent_ms);
+/* Whether the last call to url has timed out. */
+bool replica_suspects_has(const struct replica_suspects *t, const char *url);
 /* How a call to url that began at start_ms has ended now: DFS_ETIMEOUT makes it a suspect, all else clears it. */
 void replica_suspects_note(struct replica_suspects *t, const char *url, int rc, uint64_t start_ms, uint64_t now_ms);
 

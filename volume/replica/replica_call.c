@@ -212,6 +212,8 @@ static void call_ended(struct replica_call *s, int rc, int status)
         return;
     if (rc == DFS_EUNAVAILABLE && s->peer != NULL && s->owner != NULL)
         report_refusal(s);
+    if (rc != 0 && rc != DFS_ECANCELLED && s->peer != NULL)
+        sets_report_no_response(s->l->data->sets, s->peer);
     if (rc != 0) {
         s->error[0] = '\0';
         end(s, rc);

@@ -693,24 +693,29 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
 
 /* Returns NULL if no other dfs server is in sync. SeaweedFS would treat a forwarded write as a replicated one, and not pass it on.
  * A member with this server's address is a directory that it has lost; a write sent there would queue behind its own sender. */
-static const struct peer *relay_target(const struct set_view *set, const char *self_url, uint64_t turn)
+static const struct peer *relay_target(struct replicated_write *w, const struct set_view *set)
 {
-    const struct peer *stopped = NULL;
+    const char *self_url = data_of(w)->node->self_url;
+    uint64_t turn = w->fid.key + w->rounds;
+    const struct peer *stopped = NULL, *suspect = NULL;
     for (uint32_t i = 0; i < set->full; i++) {
         uint32_t at = (uint32_t)((turn + i) % set->full);
         if (set->peers[at]->is_legacy || strcmp(set->peers[at]->at.url, self_url) == 0)
             continue;
-        if ((set->stopped >> at & 1) == 0)
+        if ((set->stopped >> at & 1) != 0)
+            stopped = set->peers[at];
+        else if (w->rounds == 0 && replica_suspects_has(&w->l->suspects, set->peers[at]->at.url))
+            suspect = set->peers[at];
+        else
             return set->peers[at];
-        stopped = set->peers[at];
     }
-    return stopped;
+    return suspect != NULL ? suspect : stopped;
 }
 
 /* It does not matter what this replica has already stored of the write, because it will be backfilled or quarantined. */
 static void choose_relay(struct replicated_write *w, const struct set_view *set)
 {
-    const struct peer *to = relay_target(set, data_of(w)->node->self_url, w->fid.key + w->rounds);
+    const struct peer *to = relay_target(w, set);
     w->relaying = true;
     w->generation = 0;
     if (to == NULL || w->asked.relayed) {

@@ -31,6 +31,7 @@ struct set_heartbeat {
     uint64_t uses[REPORTS_MAX][2];
     DfsPb__ShardTaskReport tasks[REPORTS_MAX], *task_pointers[REPORTS_MAX];
     char *silent[LEADER_STREAM_SILENT_MAX];
+    char *unreachable[PROBED_PEERS_MAX];
     struct set_list sets;
 };
 
@@ -130,6 +131,8 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
         b->m.url = pb_text(a->deps.node->self_url);
     b->m.reports = b->pointers;
     b->m.silent = b->silent;
+    b->m.unreachable = b->unreachable;
+    b->m.n_unreachable = link_probes_list(a->probes, b->unreachable);
     b->m.more = a->listed_heartbeat == 0 && c != NULL;
     b->m.leaving = a->leaving;
     b->m.reports_needs_out = b->m.supports_degraded_writes = b->m.supports_moves = true;
@@ -145,6 +148,7 @@ static int send_heartbeat(struct leader_stream *a, const struct set_heartbeat *b
     a->heartbeat = b->m.number;
     a->sent_ms[a->heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] = clock_mono_ms();
     a->greeted = true;
+    a->probes_changed = false;
     if (a->listed_heartbeat == 0 && !b->m.more)
         a->listed_heartbeat = a->heartbeat;
     if (a->leaving && a->leaving_heartbeat == 0)
@@ -192,7 +196,7 @@ static void send_reports(struct leader_stream *a, bool even_empty)
         pthread_mutex_lock(&a->table->lock);
         more = fill_heartbeat_locked(a, b);
         b->m.background_bytes_per_s = rate;
-        if (even_empty || b->m.n_reports + b->m.n_silent + b->m.n_shards + b->m.n_shard_tasks > 0)
+        if (even_empty || a->probes_changed || b->m.n_reports + b->m.n_silent + b->m.n_shards + b->m.n_shard_tasks > 0)
             rc = send_heartbeat(a, b);
         pthread_mutex_unlock(&a->table->lock);
         set_list_release(&b->sets);
@@ -209,8 +213,16 @@ static void on_soon(void *arg)
 
 void leader_stream_wake(struct leader_stream *a)
 {
+    link_probes_wake(a->probes);
     if (a->call != NULL && !loop_timer_pending(&a->soon))
         loop_timer_set(&a->soon, GATHER_MS);
+}
+
+static void on_probes_changed(void *arg)
+{
+    struct leader_stream *a = arg;
+    a->probes_changed = true;
+    leader_stream_wake(a);
 }
 
 void leader_stream_report_silent(struct leader_stream *a, const char *url)
@@ -315,6 +327,7 @@ static void on_taken(void *arg, const struct set_update *n)
     a->updates_pending--;
     if (n->stream != a->stream)
         return;
+    link_probes_wake(a->probes);
     if (n->rc != 0)
         give_up(a, dfs_err_text(n->rc));
     else if (passes_fence(a))
@@ -412,8 +425,8 @@ void leader_stream_follow(struct leader_stream *a, struct grpc_channel *channel)
     loop_timer_set(&a->timer, 0);
 }
 
-void leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates,
-                        struct shard_tasks *shard_tasks)
+int leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates,
+                       struct shard_tasks *shard_tasks)
 {
     a->deps = *deps;
     a->table = set_updates->table;
@@ -424,6 +437,7 @@ void leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, s
     loop_timer_init(&a->timer, deps->control, on_timer, a);
     loop_timer_init(&a->soon, deps->control, on_soon, a);
     loop_timer_init(&a->leave_timer, deps->control, on_left, a);
+    return link_probes_new(deps->control, &a->table->member_locations, on_probes_changed, a, &a->probes);
 }
 
 void leader_stream_stop(struct leader_stream *a)
@@ -432,6 +446,8 @@ void leader_stream_stop(struct leader_stream *a)
     a->channel = NULL;
     a->stream++;
     shard_reports_reset(&a->shard_reports);
+    link_probes_free(a->probes);
+    a->probes = NULL;
     loop_timer_release(&a->timer);
     loop_timer_release(&a->soon);
     loop_timer_release(&a->leave_timer);

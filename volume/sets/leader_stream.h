@@ -3,6 +3,7 @@
 #define DFS_VOLUME_SETS_LEADER_STREAM_H
 
 #include "net/sys/log.h"
+#include "volume/sets/link_probes.h"
 #include "volume/sets/set_updates.h"
 #include "volume/sets/sets_lifecycle.h"
 #include "volume/sets/shard_reports.h"
@@ -35,6 +36,8 @@ struct leader_stream {
     uint64_t sent_ms[LEADER_STREAM_HEARTBEATS_KEPT];
     char silent[LEADER_STREAM_SILENT_MAX][ADDR_TEXT_MAX]; /* under the table's lock */
     uint32_t silent_count;
+    struct link_probes *probes;
+    bool probes_changed; /* since the last heartbeat */
 
     bool leaving;
     uint64_t leaving_heartbeat;
@@ -42,9 +45,9 @@ struct leader_stream {
     void *left_arg;
 };
 
-/* Call it before the loop runs. It registers for the updates that set_updates has installed. */
-void leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates,
-                        struct shard_tasks *shard_tasks);
+/* Call it before the loop runs. It registers for the updates that set_updates has installed. DFS_ENOMEM. */
+int leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, struct set_updates *set_updates,
+                       struct shard_tasks *shard_tasks);
 /* Call it after the loop has ended. The gRPC call is freed with its channel. */
 void leader_stream_stop(struct leader_stream *a);
 /* Sets the channel to the leader, which must stay valid until the next call. NULL: there is no leader that keeps sets. */

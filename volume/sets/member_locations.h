@@ -18,6 +18,7 @@ struct contact {
     struct peer peer;
     struct contact *next;
     atomic_bool silent;
+    atomic_bool has_failed; /* a write got no response; link_probes.c clears it */
     bool probing;
     uint64_t wanted_ms;
     struct grpc_channel *channel;

@@ -371,6 +371,14 @@ void sets_report_silent(struct sets *s, const char *url)
     leader_stream_report_silent(&s->leader_stream, url);
 }
 
+void sets_report_no_response(struct sets *s, const struct peer *peer)
+{
+    for (struct contact *c = s->table.member_locations.contacts; c != NULL; c = c->next)
+        if (&c->peer == peer)
+            c->has_failed = true;
+    on_table_change(&s->table);
+}
+
 static void on_deleted(void *arg, uint32_t volume_id)
 {
     struct sets *s = arg;
@@ -496,13 +504,13 @@ int sets_new(const struct sets_deps *deps, struct sets **out)
     int rc = set_updates_init(&s->set_updates, &s->table, s->control, self);
     shard_tasks_init(&s->shard_tasks, &s->table, &s->tasks);
     set_moves_init(&s->set_moves);
-    leader_stream_init(&s->leader_stream, deps, &s->set_updates, &s->shard_tasks);
+    int stream_rc = leader_stream_init(&s->leader_stream, deps, &s->set_updates, &s->shard_tasks);
     set_queries_init(&s->set_queries, &s->set_updates, s->control, deps->master, deps->master_arg);
     replica_table_scan(&s->table);
     store_on_delete(deps->store, on_deleted, s);
     set_tasks_init(&s->set_tasks, &s->table, &s->tasks, (uint64_t)(deps->node->o.quarantine_hours * HOUR_S),
                    !deps->node->o.is_quarantine_set);
-    return rc;
+    return rc != 0 ? rc : stream_rc;
 }
 
 void sets_start(struct sets *s)

@@ -114,5 +114,7 @@ void sets_report_rejected_put(struct sets *s, uint32_t volume_id, uint32_t gener
 void sets_report_local_change(struct sets *s, uint32_t volume_id);
 /* Reports that the server at "host:port" responded to neither a write nor a Ping, or has refused the connection for a write. */
 void sets_report_silent(struct sets *s, const char *url);
+/* Reports that a write to this peer of a set_view got no response. The peer is then probed until it responds. */
+void sets_report_no_response(struct sets *s, const struct peer *peer);
 
 #endif

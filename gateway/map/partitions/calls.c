@@ -397,7 +397,9 @@ static void on_batch_response(struct peer_call *peer, int rc, const struct peer_
         part->calls.failures = part->lookups = 0;
     } else {
         pause_sending(part);
-        if (peer->response.header.sender != b->holder && part->holder != 0)
+        if (peer->asks_to_forward)
+            peer_call_explain(peer, DFS_EUNAVAILABLE, part->address, part->trouble);
+        else if (peer->response.header.sender != b->holder && part->holder != 0)
             peer_call_explain(peer, 0, part->address, part->trouble);
     }
     for (uint32_t i = 0; i < count; i++)
@@ -432,7 +434,8 @@ static bool send_batch(struct partition *part, struct exchange_queue *queue, con
     b->peer.deadline_ms = is_task ? UINT32_MAX : 0;
     while (!TAILQ_EMPTY(queue) && b->count < (is_task ? 1 : PEER_ENTRIES_MAX) && b->peer.message.len < BATCH_BYTES)
         add_to_batch(b, TAILQ_FIRST(queue));
-    int rc = peer_call_start(part->set, &b->peer, route->address, part->index);
+    b->peer.asks_to_forward = is_forwarded(part);
+    int rc = peer_call_start(part->set, &b->peer, is_forwarded(part) ? part->forwarding.through : route->address, part->index);
     if (rc != 0) {
         fail_batch(b, rc, false);
         return false;
@@ -474,17 +477,21 @@ void calls_route(struct partition *part, uint64_t holder, const char *address)
         return;
     part->holder = holder;
     snprintf(part->address, sizeof part->address, "%s", address);
+    forwarding_end(part);
     calls_redirect(part);
 }
 
-bool calls_need_lookup(struct partition *part)
+bool calls_are_stalled(const struct partition *part)
 {
     const struct calls *c = &part->calls;
     const struct batch *oldest = TAILQ_FIRST(&c->batches);
 
-    if (LIST_EMPTY(&c->all))
-        return false;
-    return part->holder == 0 || c->failures > 0 || (oldest != NULL && partition_now_ms(part) >= oldest->sent_ms + SILENT_MS);
+    return c->failures > 0 || (oldest != NULL && partition_now_ms(part) >= oldest->sent_ms + SILENT_MS);
+}
+
+bool calls_need_lookup(struct partition *part)
+{
+    return !LIST_EMPTY(&part->calls.all) && (part->holder == 0 || is_forwarded(part) || calls_are_stalled(part));
 }
 
 /* ---- starting ---- */
@@ -505,6 +512,7 @@ void calls_step(struct partition *part)
     if (LIST_EMPTY(&c->all))
         return;
     partition_wake(part, c->expire_ms);
+    forwarding_step(part);
     if (!partition_time_has_come(part, c->resume_ms))
         return;
     issue_tickets(part);
@@ -569,6 +577,7 @@ void calls_release(struct partition *part)
         next = LIST_NEXT(x, link);
         calls_cancel(x->call);
     }
+    forwarding_end(part);
     calls_redirect(part);
 }
 

@@ -118,8 +118,10 @@ static void release_owner(struct partitions *p)
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
         if (p->all[i] != NULL)
             holder_abort(p->all[i]);
-    http_server_free(p->server);
     peer_call_release(&p->locator.call);
+    if (p->http != NULL) /* forwarded calls hold requests of the server */
+        http_client_stop(p->http);
+    http_server_free(p->server);
     peer_client_release(p);
     placement_release(p);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {

@@ -79,7 +79,7 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
     struct http_call_request request = {
         .addr = addr,
         .method = HTTP_POST,
-        .target = BYTES_LIT(PEER_ROUTE),
+        .target = c->asks_to_forward ? BYTES_LIT(PEER_ROUTE "?" FORWARD_QUERY) : BYTES_LIT(PEER_ROUTE),
         .body = &body,
         .body_count = 1,
         .deadline_ms = c->deadline_ms == UINT32_MAX ? 0

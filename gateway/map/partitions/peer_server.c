@@ -38,6 +38,7 @@ struct served_request {
     uint32_t unfinished;
     struct text_buffer response;
     size_t payload_bytes; /* in the response */
+    struct peer_call forwarded;
 };
 
 static bool has_key(const struct served_request *q)
@@ -256,6 +257,38 @@ static void run_entry(struct served_request *q, struct served_call *c, const str
     }
 }
 
+/* ---- forwarding ---- */
+
+/* The forwarded request does not ask for this again, so there is one hop at most. */
+static bool should_forward(const struct served_request *q)
+{
+    return bytes_eq(q->http->head.query, BYTES_LIT(FORWARD_QUERY)) && !has_key(q) && q->part->holder != 0;
+}
+
+static void on_forwarded(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
+{
+    struct served_request *q = CONTAINER_OF(c, struct served_request, forwarded);
+
+    for (uint32_t i = 0; rc == 0 && i < count; i++)
+        peer_message_add(&q->response, &entries[i]);
+    for (uint32_t i = 0; rc != 0 && i < q->unfinished; i++) /* they may have run, and the sender repeats them */
+        peer_message_add(&q->response, &(struct peer_entry){.kind = PEER_RESULT, .rc = DFS_ESTALE, .position = i});
+    peer_call_release(c);
+    respond(q);
+}
+
+/* The entries keep their tickets, so a change runs once by whichever way it arrives. */
+static void forward(struct served_request *q, const struct peer_entry *entries, uint32_t count)
+{
+    want(q->part);
+    q->forwarded.done = on_forwarded;
+    for (uint32_t i = 0; i < count; i++)
+        peer_message_add(&q->forwarded.message, &entries[i]);
+    int rc = peer_call_start(q->partitions, &q->forwarded, q->part->address, q->part->index);
+    if (rc != 0)
+        on_forwarded(&q->forwarded, rc, NULL, 0);
+}
+
 /* ---- HTTP ---- */
 
 static int reject(struct http_req *r, int rc)
@@ -320,6 +353,10 @@ static void on_end(struct http_req *r)
     }
     http_req_hold(r);
     q->unfinished = count;
+    if (should_forward(q)) {
+        forward(q, entries, count);
+        return;
+    }
     for (uint32_t i = 0; i < count; i++)
         run_entry(q, &q->calls[i], &entries[i]);
 }

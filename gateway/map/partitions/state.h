@@ -23,6 +23,7 @@ struct peer_call {
     /* Once, never inside the start.  The entries are valid until peer_call_release(), which done() may call. */
     void (*done)(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count);
     uint32_t deadline_ms; /* 0: the usual one.  UINT32_MAX: none, as long as bytes move */
+    bool asks_to_forward; /* a receiver that is not the holder passes the entries on */
 
     struct http_call *http;
     struct peer_header header;
@@ -55,6 +56,15 @@ struct mark_request {
     uint8_t sets; /* 1: sets the mark if it is missing */
 };
 
+/* How a gateway calls a holder that it cannot reach. */
+#define FORWARD_QUERY "forward"
+struct forwarding {
+    char through[ADDR_TEXT_MAX]; /* the gateway that forwards the calls; empty: they go to the holder */
+    struct peer_call ping;       /* to the holder */
+    uint64_t next_ping_ms;
+    uint32_t turns;
+};
+
 enum tenure { TENURE_NONE, TENURE_CREATING, TENURE_OPENING, TENURE_HELD, TENURE_CLOSING };
 
 struct partition {
@@ -66,6 +76,7 @@ struct partition {
     char trouble[TROUBLE_MAX]; /* why calls wait */
     struct log_gate trouble_gate;
     struct calls calls;
+    struct forwarding forwarding;
 
     /* What the register said. */
     struct register_call lookup;
@@ -192,6 +203,11 @@ static inline enum journal_kind partitions_kind(const struct partitions *p)
     return strcmp(p->name, "fs") == 0 ? JOURNAL_KIND_FS : JOURNAL_KIND_MAP;
 }
 
+static inline bool is_forwarded(const struct partition *part)
+{
+    return part->forwarding.through[0] != '\0';
+}
+
 static inline uint64_t partition_now_ms(const struct partition *part)
 {
     return loop_now_ms(part->set->loop);
@@ -252,6 +268,8 @@ void calls_step(struct partition *part);
 int calls_start(struct partition *part, struct partition_call *call, enum peer_entry_kind kind);
 /* Like partition_cancel(), for a call that calls_start() has started. */
 void calls_cancel(struct partition_call *call);
+/* Whether the last batch has failed, or a response is overdue. */
+bool calls_are_stalled(const struct partition *part);
 /* Whether calls wait, and their holder is unknown, has failed or is silent. */
 bool calls_need_lookup(struct partition *part);
 /* The holder has changed: what was sent to the previous one is sent again. */
@@ -263,6 +281,13 @@ void calls_fail(struct partition *part, int rc);
 /* Ends all calls without done(). */
 void calls_release(struct partition *part);
 void calls_free_spares(struct partitions *p);
+
+/* ---- forwarding.c ---- */
+
+/* Runs while calls wait. */
+void forwarding_step(struct partition *part);
+/* Further calls go to the holder itself. */
+void forwarding_end(struct partition *part);
 
 /* ---- proxy.c ---- */
 

@@ -1,0 +1,167 @@
+/* Covers the broken links greedily: it chooses the server that has most of them, and repeats that for the links that remain. */
+#include "master/sets/links.h"
+
+#include "master/topology/volume_layout.h"
+#include "needle/check.h"
+#include "net/sys/log.h"
+
+/* Within this time the other reports of the same fault arrive, and those about a server that has just returned are withdrawn. */
+#define CONFIRM_MS 1000u
+
+struct candidate {
+    struct session *session;
+    uint32_t stale_replicas;
+    uint32_t required; /* the most replicas that a put to one of its volumes needs */
+};
+
+void links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
+{
+    struct server_links *l = &a->links;
+
+    l->unreachable_count = 0;
+    for (size_t i = 0; i < b->n_unreachable && l->unreachable_count < ARRAY_LEN(l->unreachable); i++) {
+        const struct data_node *n = topology_node_at(a->controller->topology, bytes_str(b->unreachable[i]));
+
+        if (n == NULL || n->session == NULL || n->session == a)
+            continue;
+        n->session->was_unreachable = true;
+        l->unreachable[l->unreachable_count++] = n->session;
+    }
+}
+
+static bool remains(const struct session *a)
+{
+    return a != NULL && session_is_responsive(a) && !a->links.is_chosen;
+}
+
+static bool reports(const struct session *a, const struct session *peer)
+{
+    for (uint32_t i = 0; i < a->links.unreachable_count; i++)
+        if (a->links.unreachable[i] == peer)
+            return true;
+    return false;
+}
+
+static void count_reports_of(struct session *a)
+{
+    for (uint32_t i = 0; i < a->links.unreachable_count; i++) {
+        struct session *peer = a->links.unreachable[i];
+
+        if (!remains(peer))
+            continue;
+        a->links.other_end = peer;
+        a->links.broken++;
+        peer->links.other_end = a;
+        peer->links.broken += !reports(peer, a); /* a link counts once, even if both ends report it */
+        peer->links.is_reported = true;
+    }
+}
+
+/* Counts the broken links between the servers that remain, and returns the number of those servers. */
+static uint32_t count_links(struct controller *k)
+{
+    uint32_t servers = 0;
+
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+        if (!remains(n->session))
+            continue;
+        n->session->links.broken = 0;
+        n->session->links.is_reported = false;
+        servers++;
+    }
+    TOPOLOGY_FOREACH_NODE (n, k->topology)
+        if (remains(n->session))
+            count_reports_of(n->session);
+    return servers;
+}
+
+static struct candidate describe(struct session *a)
+{
+    struct candidate c = {.session = a};
+
+    for (uint32_t i = 0; i < a->node->volume_count; i++) {
+        struct topo_volume *v = a->node->volumes[i];
+        const struct replica *r = topo_volume_replica(v, a->node);
+        uint32_t wanted = replica_placement_copies(v->layout->placement);
+
+        c.stale_replicas += r != NULL && r->outside;
+        c.required = (uint32_t)max_u64(c.required, min_replicas_required(a->controller->fsm->min_replicas, wanted));
+    }
+    return c;
+}
+
+/* The stale replicas lead a new leader to the choice of its predecessor. */
+static bool goes_before(const struct candidate *a, const struct candidate *b)
+{
+    const struct session *x = a->session, *y = b->session;
+
+    if (x->links.broken != y->links.broken)
+        return x->links.broken > y->links.broken;
+    if (x->exclusion != y->exclusion)
+        return x->exclusion > y->exclusion;
+    if (a->stale_replicas != b->stale_replicas)
+        return a->stale_replicas > b->stale_replicas;
+    return x->links.is_reported && !y->links.is_reported;
+}
+
+/* Returns false if no link is broken, or if too few servers would remain for puts. */
+static bool choose_one(struct controller *k)
+{
+    uint32_t servers = count_links(k);
+    struct candidate best = {.session = NULL};
+
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+        if (!remains(n->session) || n->session->links.broken == 0)
+            continue;
+        if (best.session != NULL && n->session->links.broken < best.session->links.broken)
+            continue;
+        struct candidate c = describe(n->session);
+
+        if (best.session == NULL || goes_before(&c, &best))
+            best = c;
+    }
+    if (best.session == NULL || servers <= best.required)
+        return false;
+    best.session->links.is_chosen = true;
+    return true;
+}
+
+static enum exclusion next_exclusion(const struct session *a)
+{
+    if (!a->links.is_chosen)
+        return EXCLUSION_NONE;
+    if (a->exclusion == EXCLUSION_NONE || loop_now_ms(a->controller->loop) < a->links.excluded_ms + CONFIRM_MS)
+        return EXCLUSION_TENTATIVE;
+    return EXCLUSION_CONFIRMED;
+}
+
+static void set_exclusion(struct session *a, enum exclusion next)
+{
+    if (next == EXCLUSION_TENTATIVE)
+        a->links.excluded_ms = loop_now_ms(a->controller->loop);
+    else if (next == EXCLUSION_CONFIRMED)
+        log_warning("volume server %s is excluded from writes, because the network between it and %s has failed", a->node->url,
+                    a->links.other_end->node->url);
+    else if (a->exclusion == EXCLUSION_CONFIRMED && session_is_responsive(a))
+        log_info("volume server %s is no longer excluded from writes", a->node->url);
+    a->exclusion = next;
+}
+
+void links_review(struct controller *k, void (*changed)(struct session *a))
+{
+    while (k->rules && choose_one(k))
+        continue;
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+        struct session *a = n->session;
+
+        if (a == NULL)
+            continue;
+        enum exclusion next = next_exclusion(a);
+
+        a->links.is_chosen = false;
+        if (next != a->exclusion) {
+            set_exclusion(a, next);
+            changed(a);
+        }
+    }
+}
