@@ -219,8 +219,9 @@ static int start_volume(struct process *p)
         rc = volume_server_start(p->volume);
     if (rc == 0)
         show_metrics(p, true);
-    if (config_runs_gateway(c, c->cmd, CMD_S3) && strcmp(config_gateway(c, CMD_S3)->masters, o.masters) != 0)
-        local_store_set(NULL); /* the gateway may serve another cluster, in which the same ids name other needles */
+    for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)
+        if (config_runs_gateway(c, c->cmd, gateway) && strcmp(config_gateway(c, gateway)->masters, o.masters) != 0)
+            local_store_set(NULL); /* the gateway may serve another cluster, in which the same ids name other needles */
     return rc;
 }
 

@@ -1,5 +1,5 @@
-/* Lets a gateway send a cached needle straight from the file of the volume server in its own process, instead of fetching it over
- * HTTP.  The volume server implements this interface and registers it here, so neither includes the other.
+/* Lets a gateway prefer the volume server in its own process, and send a cached needle straight from that server's file.
+ * The volume server implements this interface and registers it here, so neither includes the other.
  *
  * Nothing here is needed for a read to succeed: whenever a call declines, the gateway reads by HTTP.  Any loop may call these
  * functions, and a needle belongs to the loop that has opened it. */
@@ -21,6 +21,9 @@ struct local_needle {
 };
 
 struct local_store {
+    /* The server's "host:port", if its replica of the volume is in sync and on a healthy disk; otherwise NULL.  This is only a
+     * hint, because the server checks every request as usual. */
+    const char *(*url_for)(struct local_store *s, uint32_t volume_id);
     /* Returns NULL unless this replica may serve reads now, and the needle is large, verified, and wholly in the page cache.  The
      * caller intends to send `bytes` of it.  Never waits for a disk. */
     struct local_needle *(*open)(struct local_store *s, const struct fid *fid, uint32_t bytes);

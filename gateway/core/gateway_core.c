@@ -14,6 +14,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/process.h"
+#include "net/tls/self_connections.h"
 #include "net/tls/setup.h"
 
 #define REQUEST_TIMEOUT_MS 10000u
@@ -215,6 +216,7 @@ int gateway_core_init_further(struct gateway_core *core, const struct gateway_co
 
 int gateway_core_start(struct gateway_core *core)
 {
+    self_connections_enable();
     listen_for_metrics(core);
     return loop_start(core->loop);
 }

@@ -160,6 +160,7 @@ static void on_sent(struct object_op *op, int rc)
 
 int writer_send_start(struct writer *w, struct writer_send *s, const struct fid *fid, const struct addr *server)
 {
+    const struct addr *local = master_client_local_replica(w->client->masters, fid->volume_id);
     bool uses_reserve = w->is_full && !s->avoids_reserve;
     int n = snprintf(s->query, sizeof s->query, "?fsync=true%s", uses_reserve ? "&reserve=true" : "");
     uint64_t bytes = 0;
@@ -175,7 +176,7 @@ int writer_send_start(struct writer *w, struct writer_send *s, const struct fid 
         .kind = OBJECT_OVERWRITE,
         .verb = "write",
         .fid = *fid,
-        .addr = server,
+        .addr = local != NULL ? local : server,
         .once = true,
         .query = !INJECTED(JOURNAL_BUG_NO_FSYNC) ? bytes_str(s->query) : BYTES_NONE,
         .body = s->body,

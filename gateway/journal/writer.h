@@ -45,7 +45,8 @@ struct writer_assign {
 int writer_assign_start(struct writer *w, struct writer_assign *a);
 void writer_assign_cancel(struct writer_assign *a);
 
-/* One durable write under a given id. */
+/* One durable write under a given id.  A replica in this process is the primary in place of the server that the assign has named.
+ */
 struct writer_send {
     struct bytes body[1 + JOURNAL_PIECES_MAX]; /* borrowed until done() */
     uint32_t body_count;

@@ -10,6 +10,7 @@
 #include "net/client/resolver.h"
 #include "net/health/quota_error.h"
 #include "net/http/http_retry.h"
+#include "net/local_store.h"
 #include "net/sys/backoff.h"
 #include "net/sys/rand.h"
 
@@ -425,6 +426,31 @@ bool master_client_is_silent(const struct master_client *m, const struct addr *s
     return false;
 }
 
+const struct addr *master_client_local_replica(struct master_client *m, uint32_t volume_id)
+{
+    struct local_store *store = local_store_get();
+    const char *url = store != NULL ? store->url_for(store, volume_id) : NULL;
+    struct addr *server;
+
+    if (url == NULL || resolver_get(m->resolver, bytes_str(url), ADDR_OF_VOLUME_SERVER, 0, &server) != 0)
+        return NULL;
+    return master_client_is_silent(m, server) ? NULL : server;
+}
+
+/* The last place is tried first.  A lookup from the time when the local replica was stale does not list it. */
+static uint32_t put_local_last(const struct places *p, const struct addr *out[MASTER_PLACES_MAX])
+{
+    const struct addr *local = master_client_local_replica(p->client, p->volume_id);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < p->count; i++)
+        if (out[i] != local)
+            out[count++] = out[i];
+    if (local != NULL && count < MASTER_PLACES_MAX)
+        out[count++] = local;
+    return count;
+}
+
 static uint32_t shuffle_places(const struct places *p, const struct addr *out[MASTER_PLACES_MAX])
 {
     memcpy(out, p->addrs, p->count * sizeof *out);
@@ -442,7 +468,7 @@ static uint32_t shuffle_places(const struct places *p, const struct addr *out[MA
             out[front++] = server;
         }
     }
-    return p->count;
+    return put_local_last(p, out);
 }
 
 uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX])

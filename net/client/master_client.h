@@ -58,6 +58,8 @@ void master_client_free(struct master_client *m);
 /* Makes the client poll masters that are starting or electing a leader, whatever their Retry-After says.  For a server, which has
  * few requests to the masters but many clients that wait for them. */
 void master_client_set_polling(struct master_client *m);
+/* The volume server in this process (net/local_store.h), if it has a usable replica of the volume and is not silent; else NULL. */
+const struct addr *master_client_local_replica(struct master_client *m, uint32_t volume_id);
 
 /* Whether there are several masters. */
 bool master_client_has_group(const struct master_client *m);

@@ -20,6 +20,7 @@
 #include "net/sys/rand.h"
 #include "net/tls/context.h"
 #include "net/tls/handshake_slots.h"
+#include "net/tls/self_connections.h"
 #include "net/tls/setup.h"
 #include "net/tls/wire.h"
 
@@ -60,6 +61,7 @@ struct session {
     struct tls_wire wire;
     struct event timer; /* before OPEN, the timeout; then it wakes the owner for buffered data */
     struct handshake_slot handshake_slot;
+    struct self_connection offer;
     struct work step;
     struct outcome outcome; /* of the step */
     atomic_bool cancelled;  /* skip the step if it has not begun */
@@ -73,6 +75,7 @@ struct session {
     enum direction handshake_needs, recv_needs, send_needs;
     int error;     /* BROKEN: the errno of every call */
     bool buffered; /* a receive may have a result although the socket is empty */
+    bool is_to_self; /* both ends are in this process, so nothing is encrypted after the handshake */
     bool server, step_submitted, certified, sent_close_notify;
     char host[]; /* for a client: the server's name */
 };
@@ -140,6 +143,7 @@ static void set_broken(struct session *s, int err)
 {
     if (s->phase == HANDSHAKING)
         tls_count_handshake(TLS_FAILED);
+    (void)self_connection_withdraw(&s->offer);
     s->phase = BROKEN;
     s->error = err;
     s->cancelled = true;
@@ -256,7 +260,11 @@ static bool make_ssl(struct session *s)
     if (s->context == NULL)
         s->context = tls_context_get(s->use);
     s->ssl = tls_context_session(s->context, s->server ? NULL : s->host);
-    return s->ssl != NULL && tls_wire_attach(&s->wire, s->ssl, s->use == TLS_HTTP_VOLUME && tls_kernel_has_it());
+    if (s->ssl == NULL)
+        return false;
+    if (s->is_to_self) /* the request may follow the last record of the handshake at once */
+        SSL_set_read_ahead(s->ssl, 0);
+    return tls_wire_attach(&s->wire, s->ssl, s->use == TLS_HTTP_VOLUME && !s->is_to_self && tls_kernel_has_it());
 }
 
 /* Any thread. */
@@ -279,6 +287,13 @@ static void set_open(struct session *s)
     event_del(&s->timer);
     s->phase = OPEN;
     s->certified = s->context->verifies && SSL_get0_peer_certificate(s->ssl) != NULL;
+    s->is_to_self |= self_connection_withdraw(&s->offer);
+    if (s->is_to_self) {
+        release_ssl(s);
+        s->layer.passes_sends = true;
+        tls_count_handshake(TLS_TO_SELF);
+        return;
+    }
     s->buffered = SSL_has_pending(s->ssl) == 1;
     s->layer.passes_sends = tls_wire_kernel_sends(s->ssl);
     tls_count_handshake(s->layer.passes_sends ? TLS_BY_KERNEL : TLS_BY_LIBRARY);
@@ -358,6 +373,10 @@ static void begin_handshake(struct session *s)
     s->step = (struct work){.loop = loop_current(), .run = run_step, .done = on_step_done};
     if (s->server)
         handshake_slot_init(&s->handshake_slot, &client, &s->step);
+    if (s->use == TLS_HTTP_CLIENT)
+        self_connection_offer(&s->offer, s->wire.sock.fd);
+    else if (s->use == TLS_HTTP_VOLUME)
+        s->is_to_self = self_connection_claim(s->wire.sock.fd);
     continue_handshake(s);
 }
 
@@ -432,9 +451,20 @@ static ssize_t __attribute__((noinline)) discard(struct session *s, size_t n)
     return decrypt(s, lost, n < sizeof lost ? n : sizeof lost, false);
 }
 
+static ssize_t recv_unencrypted(struct sock *wire, void *buf, size_t n, int flags)
+{
+    if (flags == MSG_TRUNC)
+        return sock_discard(wire, n);
+    if (flags == MSG_PEEK)
+        return sock_peek_bytes(wire, buf, n);
+    return sock_recv(wire, buf, n);
+}
+
 static ssize_t session_recv(struct sock_layer *layer, void *buf, size_t n, int flags)
 {
     struct session *s = session_of(layer);
+    if (s->phase == OPEN && s->is_to_self)
+        return recv_unencrypted(&s->wire.sock, buf, n, flags);
     return flags == MSG_TRUNC ? discard(s, n) : decrypt(s, buf, n, flags == MSG_PEEK);
 }
 
@@ -557,7 +587,7 @@ static int send_close_notify(struct sock_layer *layer)
 
     if (s->phase != OPEN)
         return fail(ENOTCONN);
-    if (!s->sent_close_notify && s->held == NULL && SSL_shutdown(s->ssl) < 0)
+    if (!s->is_to_self && !s->sent_close_notify && s->held == NULL && SSL_shutdown(s->ssl) < 0)
         ERR_clear_error();
     s->sent_close_notify = true;
     return 0;

@@ -168,7 +168,7 @@ void tls_status(struct jsonw *w)
 
 void tls_metrics(struct text_buffer *out)
 {
-    static const char *const outcomes[TLS_OUTCOMES] = {"library", "kernel", "failed"};
+    static const char *const outcomes[TLS_OUTCOMES] = {"library", "kernel", "failed", "self"};
     struct expiry all[TLS_USES];
     struct metric_family f;
     uint64_t soon = 0;

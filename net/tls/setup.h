@@ -34,7 +34,7 @@ void tls_context_put(struct tls_context *c);
 void tls_context_replace(enum tls_use use, struct tls_context *old, struct tls_context *next);
 /* Whether the kernel could encrypt when the process started. */
 bool tls_kernel_has_it(void);
-enum tls_outcome { TLS_BY_LIBRARY, TLS_BY_KERNEL, TLS_FAILED, TLS_OUTCOMES };
+enum tls_outcome { TLS_BY_LIBRARY, TLS_BY_KERNEL, TLS_FAILED, TLS_TO_SELF, TLS_OUTCOMES };
 void tls_count_handshake(enum tls_outcome outcome);
 
 #endif

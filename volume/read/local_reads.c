@@ -25,6 +25,21 @@ static struct local_read *read_of(struct local_needle *n)
     return CONTAINER_OF(n, struct local_read, needle);
 }
 
+/* In an unmanaged set only the masters know whether this replica counts. */
+static const char *url_for(struct local_store *s, uint32_t volume_id)
+{
+    struct data_path *data = CONTAINER_OF(s, struct local_reads, store)->data;
+    struct volume_facts v;
+    struct set_view set;
+
+    sets_view(data->sets, volume_id, &set);
+    if (set.role != SET_IN_SYNC || !set.checked || !set.leased)
+        return NULL;
+    if (!store_volume_facts(data->store, volume_id, &v) || (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0)
+        return NULL;
+    return data->node->self_url;
+}
+
 /* A local read would overtake the gateway's request for the preceding chunk.  Under a limit of downloads, that request would then
  * wait for a read that cannot begin before it. */
 static bool may_open(struct data_path *data, const struct fid *fid)
@@ -86,5 +101,8 @@ static void close_needle(struct local_needle *n, uint32_t sent_bytes, bool is_su
 
 void local_reads_init(struct local_reads *l, struct data_path *data)
 {
-    *l = (struct local_reads){{open_needle, may_send, copy_part, close_needle}, data};
+    *l = (struct local_reads){
+        .store = {.url_for = url_for, .open = open_needle, .may_send = may_send, .read = copy_part, .close = close_needle},
+        .data = data,
+    };
 }

@@ -451,6 +451,13 @@ void master_client_probe(struct master_client *m, const struct addr *server)
     (void)m, (void)server;
 }
 
+const struct addr *master_client_local_replica(struct master_client *m, uint32_t volume_id)
+{
+    (void)m;
+    (void)volume_id;
+    return NULL;
+}
+
 bool master_client_is_silent(const struct master_client *m, const struct addr *server)
 {
     (void)m, (void)server;
