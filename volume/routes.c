@@ -184,6 +184,14 @@ static bool names_journal_needle(struct data_path *s, struct bytes path)
     return fid_parse_path(path, &file) == 0 && store_volume_holds_journals(s->store, file.fid.volume_id);
 }
 
+static bool names_gateway_needle(struct data_path *s, struct bytes path)
+{
+    struct fid_path file;
+    struct volume_facts v;
+
+    return fid_parse_path(path, &file) == 0 && store_volume_facts(s->store, file.fid.volume_id, &v) && v.role != COLLECTION_USER;
+}
+
 /* Returns false after responding with an error. */
 static bool admitted(struct http_req *r, const struct route *route, struct bytes path)
 {
@@ -234,6 +242,8 @@ static void on_request(struct http_req *r)
     }
     if (!admitted(r, route, path))
         return;
+    if (r->head.multiplex && vs_port_of(r)->kind == PORT_MAIN && names_gateway_needle(vs_of(r), path))
+        http_req_allow_mux(r);
     if (route->run != NULL)
         route->run(r, routed_port_of(r)->health);
     else

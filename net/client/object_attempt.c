@@ -11,9 +11,11 @@
 #include "net/auth/tokens.h"
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
+#include "net/mux.h"
 #include "net/submit.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
+#include "net/tls/tls.h"
 
 #define RANGE_LINES_MAX (OBJECT_ETAG_MAX + 2 * NUMBER_TEXT_MAX + 32u)
 #define TARGET_MAX      (1 + FID_TEXT_MAX + OBJECT_QUERY_MAX + 1 + OBJECT_SUBMIT_QUERY_MAX)
@@ -335,6 +337,19 @@ static bool has_body(const struct object_request *r)
     return false;
 }
 
+/* With TLS, the small reads and writes of gateways share a connection.  The HTTP client checks the size of the request.  That of
+ * the response is only expected, so a repeated read has a connection of its own. */
+static bool should_multiplex(const struct object_op *op)
+{
+    const struct object_request *r = &op->req;
+
+    if (tls_use_towards(ADDR_OF_VOLUME_SERVER) == TLS_NEVER || op->resends > 0)
+        return false;
+    if (r->kind == OBJECT_READ)
+        return r->retry.bytes != 0 && r->retry.bytes <= MUX_MESSAGE_MAX / 2;
+    return r->kind == OBJECT_OVERWRITE && r->once;
+}
+
 static struct bytes format_target(const struct object_op *op, char out[TARGET_MAX])
 {
     struct bytes query = op->req.query, assign = op->req.assign_query;
@@ -376,6 +391,7 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         .deadline_ms = op->timeout_ms,
         /* The HTTP client repeats a request without a body if a kept connection closes. */
         .fresh_connection = r->once && !has_body(r),
+        .multiplex = should_multiplex(op),
         .patient = r->kind != OBJECT_WRITE && !r->once && is_last,
         .ops = ops,
         .arg = op,

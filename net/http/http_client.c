@@ -6,6 +6,10 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_retry.h"
+#include "net/tls/tls.h"
+
+#define OFFER_WAIT_MS  250u  /* the response that accepts an offer may wait for a disk */
+#define OFFER_EVERY_MS 5000u /* a server that is down, or does not multiplex, delays calls only this often */
 
 /* ---- lists of calls ---- */
 
@@ -84,6 +88,8 @@ static void call_free(struct http_call *call)
 void client_call_finish(struct http_call *call, int rc)
 {
     CHECK(call->conn == NULL);
+    if (call->peer->offer == call)
+        call->peer->offer = NULL;
     wheel_cancel(&call->client->wheel, &call->deadline);
     call->state = CALL_FREE; /* a cancel from inside on_done is a bug and found */
     call->ops->on_done(call->arg, call, rc, call->status);
@@ -199,10 +205,37 @@ static struct client_conn *find_idle(const struct http_call *call)
     return NULL;
 }
 
+static void on_offer_timeout(struct wheel_node *node)
+{
+    struct client_peer *peer = CONTAINER_OF(node, struct client_peer, offer_timeout);
+
+    peer->offer = NULL;
+    client_peer_dispatch(peer);
+}
+
+/* A burst of small calls would make a TLS handshake each, for connections that close as soon as one is multiplexed.  So the first
+ * call makes the offer, and the others wait for it.  Returns whether this one waits. */
+static bool await_offer(struct http_call *call)
+{
+    struct client_peer *peer = call->peer;
+    uint64_t now_ms = loop_now_ms(call->client->o.loop);
+
+    if (!call->multiplex || call->fresh || peer->mux != NULL || tls_use_towards(peer->addr.role) == TLS_NEVER)
+        return false;
+    if (now_ms >= peer->next_offer_ms) {
+        peer->offer = call;
+        peer->next_offer_ms = now_ms + OFFER_EVERY_MS;
+        wheel_set(&call->client->wheel, &peer->offer_timeout, OFFER_WAIT_MS);
+    }
+    return peer->offer != NULL && peer->offer != call;
+}
+
 static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
     struct client_conn *idle = call->fresh ? NULL : find_idle(call);
+    if (await_offer(call))
+        return false;
     if (idle != NULL) {
         client_conn_use(idle, call);
         return true;
@@ -331,6 +364,7 @@ static int peer_get(struct http_client *c, const struct addr *addr, struct clien
             if (peer == NULL)
                 return DFS_ENOMEM;
             peer->client = c;
+            peer->offer_timeout.fn = on_offer_timeout;
             TAILQ_INIT(&peer->line);
             peer->addr = *addr;
             peer->host_n = addr->role == ADDR_OF_S3 ? addr_join(bytes_str(addr_name(addr)), addr->port, peer->host_text)
@@ -415,6 +449,8 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
         *out = call;
     return 0;
 fail:
+    if (peer->offer == call)
+        peer->offer = NULL;
     call_free(call);
     return rc;
 }

@@ -147,7 +147,11 @@ static int give_run(struct client_conn *conn, struct bytes run)
 /* Returns false if the connection is of no further use.  One multiplexed connection to a peer makes the largest batches. */
 static bool conn_multiplex(struct client_conn *conn)
 {
-    return conn->peer->mux == NULL && mux_start_client(&conn->sock, conn->client->o.loop, &conn->peer->mux);
+    struct client_peer *peer = conn->peer;
+
+    if (peer->mux != NULL && peer->conns <= MUX_CHANNELS_MAX)
+        return false;
+    return mux_start_client(&conn->sock, conn->client->o.loop, peer->mux == NULL ? &peer->mux : &peer->surplus_mux);
 }
 
 /* The answer is complete; `leftover` bytes came behind it, which nobody asked for. */

@@ -8,8 +8,8 @@
  * A call is in exactly one place: on a conn, in its peer's line, in the client's list of calls that failed inside
  * http_call_start() and are told so from the loop, or in that of calls that wait for the time that a Retry-After named.
  *
- * Invariant: when control is with the loop, a peer with calls in line has all its connections open and busy, or a call in the
- * failed list whose end will look at the line again. */
+ * Invariant: when control is with the loop, a peer with calls in line has all its connections open and busy, an offer, or a call in
+ * the failed list whose end will look at the line again. */
 #ifndef DFS_NET_HTTP_HTTP_CLIENT_INTERNAL_H
 #define DFS_NET_HTTP_HTTP_CLIENT_INTERNAL_H
 
@@ -111,6 +111,10 @@ struct client_peer {
     struct addr_sockets to; /* none: a name that was not resolved */
     bool is_unreached;      /* no connection was established since the last attempt began */
     struct mux *mux;        /* the connection on which channels can be opened, or NULL */
+    struct mux *surplus_mux; /* the latest one for a call that found no free channel there; it keeps its single channel */
+    struct http_call *offer; /* the call for whose connection others wait, or NULL */
+    struct wheel_node offer_timeout;
+    uint64_t next_offer_ms;
     uint32_t conns;         /* a channel counts as one */
     LIST_HEAD(, client_conn) idle; /* most recently used first */
     TAILQ_HEAD(, http_call) line;
