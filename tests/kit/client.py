@@ -10,6 +10,7 @@ import urllib.request
 from kit.wait import PATIENCE_S, eventually
 
 BINARY = {'Content-Type': 'application/octet-stream'}
+cluster_tls = cluster_key = None  # set by kit.security.deployment: every request then uses HTTPS
 
 
 class NoResponse(Exception):
@@ -21,7 +22,7 @@ class Client:
     plain_connection = http.client.HTTPConnection
 
     def __init__(self, addr, timeout=PATIENCE_S, tls=None):
-        self.addr, self.timeout, self.tls, self.c = addr, timeout, tls, None
+        self.addr, self.timeout, self.tls, self.c = addr, timeout, tls or cluster_tls, None
 
     def close(self):
         if self.c is not None:
@@ -84,9 +85,11 @@ def raw(addr, data, seconds=PATIENCE_S, half_close=False):
 
 def get(url, timeout=PATIENCE_S, method='GET', data=None, headers=None):
     """(status, headers, body) of one request; status 0 when nothing responded."""
+    if cluster_tls:
+        url = url.replace('http:', 'https:', 1)
     r = urllib.request.Request(url, data=data, method=method, headers=headers or {})
     try:
-        with urllib.request.urlopen(r, timeout=timeout) as f:
+        with urllib.request.urlopen(r, timeout=timeout, context=cluster_tls) as f:
             return f.status, dict(f.headers), f.read()
     except urllib.error.HTTPError as e:
         return e.code, dict(e.headers), e.read()

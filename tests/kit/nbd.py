@@ -19,7 +19,9 @@ import ssl
 import struct
 import urllib.parse
 
+from kit import client as http
 from kit.client import ask, json_of
+from kit.keys import proof
 from kit.process import Process
 from kit.system import free_port, run, temp_dir
 from kit.wait import PATIENCE_S, wait_for
@@ -444,7 +446,8 @@ ROOT_ID = '3,01637037d6'  # the masters never read a root
 def ask_registers(master, op, **fields):
     """One request.  Write `report_clients` for the parameter report.clients.  Returns the JSON, or {}."""
     body = urllib.parse.urlencode({'op': op, **{k.replace('_', '.'): v for k, v in fields.items()}}).encode()
-    return json_of(ask(master, '/journal', 'POST', body, FORM)[2])
+    headers = proof(http.cluster_key, master, 'POST', '/journal', body=body, covered=True) if http.cluster_key else {}
+    return json_of(ask(master, '/journal', 'POST', body, {**FORM, **headers})[2])
 
 
 class Registers:

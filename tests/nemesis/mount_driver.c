@@ -2,6 +2,8 @@
  *
  * usage: mount_driver MASTERS FILE_SYSTEM MOUNT_POINT PORT
  *
+ * MOUNT_KEY_FILE in the environment has the effect of -keyFile.
+ *
  * Each connection to PORT is a thread of an application, with at most one open file.  It sends the system
  * calls of kit/fs/calls.py.  Like Linux, the driver caches names, sizes and pages for as long as the core allows.  The threads are
  * coroutines on the mount's loop. */
@@ -14,6 +16,7 @@
 #include <ucontext.h>
 #include <unistd.h>
 
+#include "cli/fs/fs_key_file.h"
 #include "cli/fs/mount_source.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -570,7 +573,10 @@ int main(int argc, char **argv)
                                     .drop_attributes = on_outdated_attributes,
                                     .drop_pages = on_expired_pages};
     struct mount_request starting = {.done = on_started};
+    const char *key_file = getenv("MOUNT_KEY_FILE");
+    char why[KEY_FILE_WHY_MAX];
 
+    CHECK(key_file == NULL || fs_key_file_read(key_file, &source.key, why) == 0);
     CHECK(fs_admin_open(&source.fs, "driver", &tool) == 0);
     master_client_set_polling(admin->client.objects->masters);
     if (mount_source_open(&source, START_PATIENCE_MS, &options) != 0) {

@@ -12,6 +12,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.faults import run_fs_nemesis
 from kit.fs.mounts import isolate
 from kit.network import make_network
+from kit.security.deployment import secured
 
 o = arguments(__doc__)
 checks = Checks()
@@ -23,6 +24,11 @@ def nemesis(c):
     run_fs_nemesis(c, o.dfs, network, seed_of('nemesis'), 0, '002')
 
 
+def with_keys_and_tls(c):
+    with secured(o.dfs, network):
+        nemesis(c)
+
+
 with make_network() as network:
-    run_cases(checks, [nemesis])
+    run_cases(checks, [nemesis, with_keys_and_tls])
 checks.done()

@@ -9,6 +9,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.network import make_network
 from kit.s3.faults import run_s3_nemesis
+from kit.security.deployment import secured
 
 o = arguments(__doc__)
 checks = Checks()
@@ -18,6 +19,11 @@ def nemesis(c):
     run_s3_nemesis(c, o.dfs, network, seed_of('nemesis'), 0, '002')
 
 
+def with_keys_and_tls(c):
+    with secured(o.dfs, network):
+        nemesis(c)
+
+
 with make_network() as network:
-    run_cases(checks, [nemesis])
+    run_cases(checks, [nemesis, with_keys_and_tls])
 checks.done()

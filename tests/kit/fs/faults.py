@@ -5,7 +5,7 @@ import os
 import socket
 import time
 
-from kit import pace, simulation
+from kit import client, pace, simulation
 from kit.fs.calls import Calls
 from kit.fs.checker import CLEAN, JUDGES, FsChecker
 from kit.fs.load import Actor, Load
@@ -58,12 +58,22 @@ class FsRig(GatewayRig):
                                          network.new_host()) for i in (1, 2)])
             self.gateways[0].wait_serving().create(NAME)
             for i in (1, 2, 3):
-                mount = (DrivenMount if simulation.ACTIVE else KernelMount)(self.s, NAME, env=SHORT_INTERVALS)
+                mount = self.new_mount()
                 mount.name, mount.host, mount.is_evicted = f'mount{i}', network.new_host(), False
                 self.mounts.append(mount)
                 self.s.extras.append(mount)
                 network.connect(mount)
                 mount.up()
+
+    def new_mount(self):
+        """In a secured cluster it has a key of its own, so its contents pass through the relay."""
+        if not client.cluster_key:
+            return (DrivenMount if simulation.ACTIVE else KernelMount)(self.s, NAME, env=SHORT_INTERVALS)
+        key_file = os.path.join(temp_dir(), 'mount.key')
+        self.gateways[0].must('key', 'new', NAME, f'-keyFile={key_file}')
+        if simulation.ACTIVE:
+            return DrivenMount(self.s, NAME, env={**SHORT_INTERVALS, 'MOUNT_KEY_FILE': key_file})
+        return KernelMount(self.s, NAME, [f'-keyFile={key_file}'], SHORT_INTERVALS)
 
     def everybody(self):
         return super().everybody() + self.mounts
