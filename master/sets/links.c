@@ -11,6 +11,7 @@
 struct candidate {
     struct session *session;
     uint32_t stale_replicas;
+    bool has_peers;    /* one of its volumes is replicated */
     uint32_t required; /* the most replicas that a put to one of its volumes needs */
 };
 
@@ -18,6 +19,8 @@ void links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
 {
     struct server_links *l = &a->links;
 
+    l->disks_are_slow = b->disks_are_slow != 0;
+    l->disks_are_fast = b->disks_are_fast != 0;
     l->unreachable_count = 0;
     for (size_t i = 0; i < b->n_unreachable && l->unreachable_count < ARRAY_LEN(l->unreachable); i++) {
         const struct data_node *n = topology_node_at(a->controller->topology, bytes_str(b->unreachable[i]));
@@ -84,6 +87,7 @@ static struct candidate describe(struct session *a)
         const struct replica *r = topo_volume_replica(v, a->node);
         uint32_t wanted = replica_placement_copies(v->layout->placement);
 
+        c.has_peers |= wanted > 1;
         c.stale_replicas += r != NULL && r->outside;
         c.required = (uint32_t)max_u64(c.required, min_replicas_required(a->controller->fsm->min_replicas, wanted));
     }
@@ -104,30 +108,76 @@ static bool goes_before(const struct candidate *a, const struct candidate *b)
     return x->links.is_reported && !y->links.is_reported;
 }
 
-/* Returns false if no link is broken, or if too few servers would remain for puts. */
+/* Returns false if no broken link carries replicated writes, or if too few servers would remain for puts. */
 static bool choose_one(struct controller *k)
 {
     uint32_t servers = count_links(k);
     struct candidate best = {.session = NULL};
+    bool has_peers = false;
 
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         if (!remains(n->session) || n->session->links.broken == 0)
             continue;
-        if (best.session != NULL && n->session->links.broken < best.session->links.broken)
+        if (has_peers && n->session->links.broken < best.session->links.broken)
             continue;
         struct candidate c = describe(n->session);
 
+        has_peers |= c.has_peers;
         if (best.session == NULL || goes_before(&c, &best))
             best = c;
     }
-    if (best.session == NULL || servers <= best.required)
+    if (!has_peers || servers <= best.required)
         return false;
     best.session->links.is_chosen = true;
     return true;
 }
 
+/* The in-sync replicas on servers that are faster than `slow`.  The demand is lower once that is excluded, to avoid flapping. */
+static uint32_t count_faster(const struct topo_volume *v, const struct session *slow)
+{
+    uint32_t count = 0;
+
+    for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++) {
+        const struct session *a = r->node->session;
+
+        if (!r->outside && remains(a))
+            count += slow->exclusion == EXCLUSION_SLOW ? !a->links.disks_are_slow : a->links.disks_are_fast;
+    }
+    return count;
+}
+
+/* Slow writes are better than none, so all its replicated volumes must accept puts without it.  A drain or a backfill may be what
+ * makes it slow, and must be able to finish. */
+static bool can_do_without(struct session *slow)
+{
+    struct candidate c = describe(slow);
+
+    if (!c.has_peers || slow->node->draining || (c.stale_replicas > 0 && slow->exclusion != EXCLUSION_SLOW))
+        return false;
+    for (uint32_t i = 0; i < slow->node->volume_count; i++) {
+        const struct topo_volume *v = slow->node->volumes[i];
+        uint32_t wanted = replica_placement_copies(v->layout->placement);
+
+        if (wanted > 1 && count_faster(v, slow) < min_replicas_required(slow->controller->fsm->min_replicas, wanted))
+            return false;
+    }
+    return true;
+}
+
+static void choose_slow(struct controller *k)
+{
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+        struct session *a = n->session;
+
+        if (remains(a) && a->links.disks_are_slow && can_do_without(a))
+            a->links.is_chosen = a->links.is_chosen_as_slow = true;
+    }
+}
+
 static enum exclusion next_exclusion(const struct session *a)
 {
+    if (a->links.is_chosen_as_slow)
+        return EXCLUSION_SLOW;
     if (!a->links.is_chosen)
         return EXCLUSION_NONE;
     if (a->exclusion == EXCLUSION_NONE || loop_now_ms(a->controller->loop) < a->links.excluded_ms + CONFIRM_MS)
@@ -142,15 +192,20 @@ static void set_exclusion(struct session *a, enum exclusion next)
     else if (next == EXCLUSION_CONFIRMED)
         log_warning("volume server %s is excluded from writes, because the network between it and %s has failed", a->node->url,
                     a->links.other_end->node->url);
-    else if (a->exclusion == EXCLUSION_CONFIRMED && session_is_responsive(a))
+    else if (next == EXCLUSION_SLOW)
+        log_warning("volume server %s is excluded from writes, because its disks are much slower than its peers'", a->node->url);
+    else if (a->exclusion != EXCLUSION_TENTATIVE && session_is_responsive(a))
         log_info("volume server %s is no longer excluded from writes", a->node->url);
     a->exclusion = next;
 }
 
 void links_review(struct controller *k, void (*changed)(struct session *a))
 {
-    while (k->rules && choose_one(k))
+    if (!k->rules)
+        return;
+    while (choose_one(k))
         continue;
+    choose_slow(k);
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         struct session *a = n->session;
 
@@ -158,7 +213,7 @@ void links_review(struct controller *k, void (*changed)(struct session *a))
             continue;
         enum exclusion next = next_exclusion(a);
 
-        a->links.is_chosen = false;
+        a->links.is_chosen = a->links.is_chosen_as_slow = false;
         if (next != a->exclusion) {
             set_exclusion(a, next);
             changed(a);

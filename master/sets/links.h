@@ -1,11 +1,12 @@
 /* Broken links between volume servers that both reach the leader.  The leader excludes one end of each, so that writes continue as
- * if that server were down (DESIGN.md, "Broken links").  Internal to this directory; runs on the master's loop. */
+ * if that server were down (DESIGN.md, "Partial failures").  It does the same with a server whose disks are very slow.
+ *  Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_LINKS_H
 #define DFS_MASTER_SETS_LINKS_H
 
 #include "master/sets/soft_state.h"
 
-/* Replaces the list of peers that the server cannot reach. */
+/* Replaces the list of peers that the server cannot reach, and the speed of its disks. */
 void links_take_report(struct session *a, const DfsPb__SetHeartbeat *b);
 /* Sets `exclusion` of every session from the present reports, and calls changed() for each whose value is new. */
 void links_review(struct controller *k, void (*changed)(struct session *a));

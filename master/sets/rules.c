@@ -536,7 +536,7 @@ static bool unmanage_for_legacy(const struct set_view *s, struct decision *v)
 static void take_out(const struct set_view *s, struct decision *v, const struct replica_view *c)
 {
     bool is_stand_in = c->role == ROLE_BACKFILLING && set_record_count(&s->set, ROLE_EXPECTED) > 0 && !s->unverified;
-    bool is_cut_off = c->role == ROLE_BACKFILLING && c->exclusion == EXCLUSION_CONFIRMED;
+    bool is_excluded = c->role == ROLE_BACKFILLING && c->exclusion > EXCLUSION_TENTATIVE;
 
     if (member_is_deleted(s, c))
         put(s, v, c, ROLE_OUTSIDE, CAUSE_DELETED);
@@ -546,7 +546,7 @@ static void take_out(const struct set_view *s, struct decision *v, const struct 
         put(s, v, c, ROLE_OUTSIDE, CAUSE_RETIRED);
     else if (has_stepped_down(s, c))
         put(s, v, c, ROLE_EXPECTED, c->retiring ? CAUSE_RETIRED : CAUSE_STEPPED_DOWN);
-    else if (c->fenced || is_cut_off || (c->legacy && (c->missing || c->role == ROLE_BACKFILLING)))
+    else if (c->fenced || is_excluded || (c->legacy && (c->missing || c->role == ROLE_BACKFILLING)))
         put(s, v, c, is_stand_in ? ROLE_OUTSIDE : ROLE_EXPECTED, CAUSE_LOST);
 }
 
@@ -636,12 +636,17 @@ static bool is_out_awaited(const struct set_view *s)
     return false;
 }
 
-/* An excluded server has a lease, so its full member must step down first.  Until that is needed, it misses no write. */
-static void order_excluded_out(const struct set_view *s, struct decision *v)
+/* An excluded server has a lease, so its full member must step down first.  Until that is needed, it misses no write.  No write
+ * asks for the OUT of a slow member, because that still responds. */
+static void order_excluded_out(const struct set_view *s, struct decision *v, uint32_t staying)
 {
+    bool has_enough = (s->set.flags & SET_MAY_DEGRADE) && staying >= s->required;
+
     FOREACH_REPLICA (c, s) {
         v->again |= c->exclusion == EXCLUSION_TENTATIVE;
-        if (c->exclusion == EXCLUSION_CONFIRMED && c->role == ROLE_FULL && is_out_awaited(s))
+        if (c->exclusion <= EXCLUSION_TENTATIVE || c->role != ROLE_FULL)
+            continue;
+        if (is_out_awaited(s) || (c->exclusion == EXCLUSION_SLOW && has_enough))
             v->orders[c - s->replicas] = ORDER(STEP_DOWN);
     }
 }
@@ -740,7 +745,7 @@ static void judge_managed(const struct set_view *s, struct decision *v)
     if (staying > 0) {
         judge_members(s, v, staying);
         order_full_disks_out(s, v);
-        order_excluded_out(s, v);
+        order_excluded_out(s, v, staying);
         return;
     }
     judge_no_live_member(s, v);

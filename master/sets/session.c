@@ -30,6 +30,8 @@ static const char *why_avoided(const struct session *a)
         return "on a server that stops";
     if (a->pinged || a->silent)
         return "on a silent server";
+    if (a->exclusion == EXCLUSION_SLOW)
+        return "on a server with slow disks";
     return a->exclusion != EXCLUSION_NONE ? "on a server that is cut off from a peer" : NULL;
 }
 

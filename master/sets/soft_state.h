@@ -28,11 +28,12 @@ struct id_list {
 struct server_links {
     struct session *unreachable[UNREACHABLE_PEERS_MAX]; /* as of its last heartbeat */
     uint32_t unreachable_count;
+    bool disks_are_slow, disks_are_fast;
     uint64_t excluded_ms;
     /* During a review: */
     uint32_t broken;                 /* its links to the servers that are not chosen */
     const struct session *other_end; /* of one of those */
-    bool is_reported, is_chosen;
+    bool is_reported, is_chosen, is_chosen_as_slow;
 };
 
 /* The state for one volume server, even one that never calls Attend.  Lives as long as the controller. */

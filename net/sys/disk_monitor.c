@@ -9,6 +9,7 @@
 
 #include "needle/err.h"
 #include "net/sys/disk.h"
+#include "net/sys/disk_speed.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/sys/thread.h"
@@ -37,6 +38,7 @@ struct disk_monitor {
     struct monitor_thread prober, judge;
     struct disk_sample sample; /* the prober keeps `probe` up to date */
     struct disk_health health;
+    struct disk_speed_history history;
     /* Every request reads these two without the lock, so they are kept away from the cache lines of the counters. */
     _Atomic enum disk_state state;
     atomic_bool hangs;
@@ -274,6 +276,7 @@ static void *monitor_main(void *arg)
     while (sleep_locked(m, &m->judge, DISK_TICK_MS)) {
         sample_locked(m);
         disk_health_tick(&m->health, &m->sample);
+        disk_speed_tick(&m->history, &m->health);
         publish_and_unlock(m);
         pthread_mutex_lock(&m->lock);
     }
@@ -289,6 +292,15 @@ struct disk_status disk_monitor_status(struct disk_monitor *m)
     pthread_mutex_unlock(&m->lock);
     s.create_error = m->create_error;
     return s;
+}
+
+enum disk_speed disk_monitor_speed(struct disk_monitor *m)
+{
+    pthread_mutex_lock(&m->lock);
+    enum disk_speed speed = m->history.speed;
+
+    pthread_mutex_unlock(&m->lock);
+    return speed;
 }
 
 enum disk_state disk_monitor_state(const struct disk_monitor *m)

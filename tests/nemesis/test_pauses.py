@@ -104,7 +104,7 @@ def write_file(calls, number):
 
 
 @contextlib.contextmanager
-def measured(c, nodes, pause_max_s=PAUSE_MAX_S, slow_total_max_s=SLOW_TOTAL_MAX_S):
+def measured(c, nodes, pause_max_s=PAUSE_MAX_S):
     """Encloses a fault.  The clients use the gateways of `nodes`."""
     writers = s.start_writers(nodes)
     try:
@@ -121,8 +121,7 @@ def measured(c, nodes, pause_max_s=PAUSE_MAX_S, slow_total_max_s=SLOW_TOTAL_MAX_
     total = {w.name: round(sum(x for x in w.durations if x > SLOW_S), 1) for w in writers}
     print('# the longest write, and all slow ones: ' + ', '.join(f'{name} {longest[name]}/{total[name]}' for name in longest))
     c.ok(f'no write takes more than {pause_max_s} s', max(longest.values()) <= pause_max_s)
-    if slow_total_max_s:
-        c.ok(f'the slow writes of a client take at most {slow_total_max_s} s in all', max(total.values()) <= slow_total_max_s)
+    c.ok(f'the slow writes of a client take at most {SLOW_TOTAL_MAX_S} s in all', max(total.values()) <= SLOW_TOTAL_MAX_S)
 
 
 def node_as(role):
@@ -147,7 +146,7 @@ def broken_link(c, sender, direction, receiver):
 
 
 def closed_port(c):
-    """A firewall rejects the replicated writes of one node to another."""
+    """A firewall drops the replicated writes of one node to another."""
     a, b = s.followers()
     with measured(c, s.nodes):
         network.cut(a, b, [b.vport])
@@ -167,14 +166,8 @@ def return_before_the_name(c):
         time.sleep(FAULT_S)
 
 
-def hanging_array(c):
-    with measured(c, s.nodes), node_as('follower').array.fault('hanging'):
-        time.sleep(FAULT_S)
-
-
-def slow_array(c):
-    """Each flush takes 1.2 s.  The replicas stay in sync, so every write is slow."""
-    with measured(c, s.nodes, slow_total_max_s=None), node_as('follower').array.fault('slow'):
+def bad_array(c, fault):
+    with measured(c, s.nodes), node_as('follower').array.fault(fault):
         time.sleep(FAULT_S)
 
 
@@ -182,6 +175,6 @@ LINKS = [('follower', 'and', 'other'), ('follower', 'to', 'other'), ('leader', '
          ('follower', 'to', 'leader')]
 with make_network() as network, Deployment(o.dfs, ['-fs', '-s3.partitions=4']) as s:
     s.up(3).add_clients()
-    run_cases(checks, [*((broken_link, *link) for link in LINKS), closed_port, return_before_the_name, hanging_array, slow_array,
-                       (dead_node, 'follower'), (dead_node, 'leader')])
+    run_cases(checks, [(bad_array, 'slow'), (bad_array, 'hanging'), *((broken_link, *link) for link in LINKS), closed_port,
+                       return_before_the_name, (dead_node, 'follower'), (dead_node, 'leader')])
 checks.done()

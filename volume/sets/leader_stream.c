@@ -14,6 +14,7 @@
 #include "volume/base/node.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_replica.h"
+#include "volume/engine/store_speed.h"
 #include "volume/sets/set_moves.h"
 
 #define REPORTS_MAX       512u /* in one heartbeat */
@@ -174,15 +175,26 @@ static void give_up(struct leader_stream *a, const char *why)
     hang_up(a);
 }
 
-static uint64_t background_rate(const struct sets_deps *s)
+struct disks_summary {
+    uint64_t background_bytes_per_s;
+    uint32_t count, slow, fast;
+};
+
+static struct disks_summary summarize_disks(const struct sets_deps *s)
 {
-    uint64_t rate = 0;
+    struct disks_summary sum = {.count = 0};
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
         struct location_info dir;
         store_location_info(s->store, i, &dir);
-        rate += dir.released ? 0 : budget_rate(s->budget, i);
+        if (dir.released)
+            continue;
+        enum disk_speed speed = store_disk_speed(s->store, i);
+        sum.background_bytes_per_s += budget_rate(s->budget, i);
+        sum.count++;
+        sum.slow += speed == DISK_SLOW && dir.disk.state != DISK_FAILED;
+        sum.fast += speed == DISK_FAST;
     }
-    return rate;
+    return sum;
 }
 
 static void send_reports(struct leader_stream *a, bool even_empty)
@@ -190,12 +202,14 @@ static void send_reports(struct leader_stream *a, bool even_empty)
     if (a->call == NULL || grpc_call_pending_bytes(a->call) > UNSENT_MAX)
         return;
     struct set_heartbeat *b = malloc(sizeof *b);
-    uint64_t rate = background_rate(&a->deps);
+    struct disks_summary disks = summarize_disks(&a->deps);
     int rc = b != NULL ? shard_reports_collect(&a->shard_reports, a->shard_tasks, even_empty) : DFS_ENOMEM;
     for (bool more = true; more && rc == 0;) {
         pthread_mutex_lock(&a->table->lock);
         more = fill_heartbeat_locked(a, b);
-        b->m.background_bytes_per_s = rate;
+        b->m.background_bytes_per_s = disks.background_bytes_per_s;
+        b->m.disks_are_slow = disks.count > 0 && disks.slow == disks.count;
+        b->m.disks_are_fast = disks.fast == disks.count;
         if (even_empty || a->probes_changed || b->m.n_reports + b->m.n_silent + b->m.n_shards + b->m.n_shard_tasks > 0)
             rc = send_heartbeat(a, b);
         pthread_mutex_unlock(&a->table->lock);

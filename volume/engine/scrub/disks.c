@@ -3,6 +3,7 @@
 
 #include "needle/check.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_speed.h"
 
 uint32_t store_disk_of(const struct store *s, uint32_t dir_index)
 {
@@ -55,6 +56,11 @@ int store_monitor_disks(struct store *s)
 int store_disk_error(struct store *s, uint32_t index)
 {
     return disk_monitor_status(s->locations[index]->monitor).error;
+}
+
+enum disk_speed store_disk_speed(struct store *s, uint32_t index)
+{
+    return disk_monitor_speed(s->locations[index]->monitor);
 }
 
 void store_clear_disk(struct store *s, uint32_t index)

@@ -1,0 +1,27 @@
+/* Tells a disk that works but is very slow, so that the leader can do without it while other servers are fast
+ * (master/sets/links.h).
+ *
+ * A tick is blocked if the probe, or all pending writes or flushes, have waited throughout it.  A disk becomes slow when half of
+ * the last 4 s were blocked, and the probe was affected: one large flush alone delays no client.  It stays slow until no tick has
+ * been blocked for 10 s. */
+#ifndef DFS_NET_SYS_DISK_SPEED_H
+#define DFS_NET_SYS_DISK_SPEED_H
+
+#include "net/sys/disk_health.h"
+
+struct disk_monitor;
+
+enum disk_speed { DISK_FAST, DISK_BUSY, DISK_SLOW }; /* busy: a tick of the last 4 s was blocked */
+
+/* Zeroed, it is a fast disk. */
+struct disk_speed_history {
+    enum disk_speed speed;
+    uint32_t blocked, probe_blocked; /* private: a bit for each tick, the latest one lowest */
+};
+
+/* Follows each disk_health_tick().  Pure. */
+void disk_speed_tick(struct disk_speed_history *s, const struct disk_health *h);
+/* The present speed of a monitored disk.  Any thread. */
+enum disk_speed disk_monitor_speed(struct disk_monitor *m);
+
+#endif
