@@ -29,7 +29,7 @@ int thread_start(pthread_t *out, void *(*main)(void *arg), void *arg)
 }
 
 /* Applies to the calling thread.  slice_ns 0: the default. */
-static void schedule_as(uint32_t policy, int nicer, uint64_t slice_ns)
+static void schedule_as(uint32_t policy, uint64_t slice_ns)
 {
     /* The kernel's struct sched_attr, which older C libraries lack. */
     struct {
@@ -40,19 +40,20 @@ static void schedule_as(uint32_t policy, int nicer, uint64_t slice_ns)
         uint64_t runtime_ns, deadline_ns, period_ns;
     } attr = {.size = sizeof attr, .policy = policy, .runtime_ns = slice_ns};
 
-    attr.nice = getpriority(PRIO_PROCESS, 0) + nicer; /* on Linux, per thread */
+    attr.nice = getpriority(PRIO_PROCESS, 0); /* on Linux, per thread */
     (void)syscall(SYS_sched_setattr, 0, &attr, 0);
 }
 
 void thread_lower_priority(void)
 {
-    schedule_as(SCHED_BATCH, LOW_PRIORITY_NICE, LOW_PRIORITY_SLICE_NS);
+    schedule_as(SCHED_BATCH, LOW_PRIORITY_SLICE_NS);
+    (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + LOW_PRIORITY_NICE);
 }
 
 void thread_set_preemptive(bool on)
 {
     if (sched_getscheduler(0) == SCHED_OTHER)
-        schedule_as(SCHED_OTHER, 0, on ? PREEMPTIVE_SLICE_NS : 0);
+        schedule_as(SCHED_OTHER, on ? PREEMPTIVE_SLICE_NS : 0);
 }
 
 struct timespec thread_deadline(uint64_t ms)

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/random.h>
+#include <sys/resource.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <sys/sysinfo.h>
@@ -50,6 +51,15 @@ EXPORT int get_nprocs(void)
 EXPORT long sysconf(int name)
 {
     return name == _SC_NPROCESSORS_ONLN ? CORES : REAL(sysconf)(name);
+}
+
+/* On a busy machine, a thread with a low priority would keep all others waiting for the end of its turn. */
+EXPORT int setpriority(__priority_which_t which, id_t who, int priority)
+{
+    (void)which;
+    (void)who;
+    (void)priority;
+    return 0;
 }
 
 EXPORT int sched_getaffinity(pid_t pid, size_t size, cpu_set_t *set)
