@@ -38,6 +38,16 @@ static uint32_t skips_allowed(const struct writer *w, const struct master_assign
     return master_client_is_silent(w->client->masters, result->addr) ? 3 * SKIPS_MAX : SKIPS_MAX;
 }
 
+/* A silent primary may only have waited for a peer, or its link may be back.  If all servers counted as silent, none were avoided.
+ */
+static void probe_primary(const struct writer *w, uint32_t volume_id, const struct addr *server)
+{
+    const struct addr *replicas[MASTER_PLACES_MAX];
+
+    if (master_client_places(w->client->masters, volume_id, replicas) != 1)
+        master_client_probe(w->client->masters, server);
+}
+
 static int assign_error(const struct master_assign *result, int rc)
 {
     switch (result->status) {
@@ -79,6 +89,8 @@ static void on_assigned(struct master_assign *result, int rc)
     struct writer_assign *a = CONTAINER_OF(result, struct writer_assign, result);
     struct writer *w = a->writer;
 
+    if (rc == 0 && a->skipped >= SKIPS_MAX && master_client_is_silent(w->client->masters, result->addr))
+        probe_primary(w, result->reply.fid.volume_id, result->addr);
     if (rc == 0 && should_avoid(w, result) && a->skipped++ < skips_allowed(w, result) && send_assign(a) == 0)
         return;
     if (rc == 0 && result->reply.count < a->count) {
@@ -125,16 +137,14 @@ void writer_assign_cancel(struct writer_assign *a)
 
 static void learn_from_failure(struct writer *w, const struct object_op *op)
 {
-    const struct addr *replicas[MASTER_PLACES_MAX];
-
     snprintf(w->trouble, sizeof w->trouble, "%s", op->error);
     log_debug("%s", w->trouble);
     w->avoided_volume = op->fid.volume_id;
     w->avoided_until_ms = loop_now_ms(w->client->loop) + MASTER_OUTAGE_MS;
     if (op->call_rc == DFS_ETIMEOUT || op->call_rc == DFS_EUNAVAILABLE)
         master_client_mark_silent(w->client->masters, op->addr);
-    if (op->call_rc == DFS_ETIMEOUT && master_client_places(w->client->masters, op->fid.volume_id, replicas) != 1)
-        master_client_probe(w->client->masters, op->addr);
+    if (op->call_rc == DFS_ETIMEOUT)
+        probe_primary(w, op->fid.volume_id, op->addr);
     if (op->status == 507 && ++w->rejected_for_space >= REJECTIONS_FULL)
         w->is_full = true;
 }

@@ -17,6 +17,7 @@
 #define PLACE_BUCKETS 1024u
 #define FORGET_MIN_MS 1000u
 #define SILENT_SERVERS_MAX 8u
+#define PROBE_MS           2000u /* a probe on a broken connection must not hold up the next one */
 
 /* What is known of one volume, or being asked. */
 struct places {
@@ -410,8 +411,7 @@ void master_client_probe(struct master_client *m, const struct addr *server)
 
     for (struct silent_server *s = m->silent; s < m->silent + SILENT_SERVERS_MAX; s++) {
         struct http_call_request request = {
-            .addr = server, .method = HTTP_HEAD, .target = BYTES_LIT("/healthz"), .deadline_ms = m->o.timeout_ms, .ops = &ops,
-            .arg = s};
+            .addr = server, .method = HTTP_HEAD, .target = BYTES_LIT("/healthz"), .deadline_ms = PROBE_MS, .ops = &ops, .arg = s};
 
         if (s->addr == server && s->probe == NULL && http_call_start(m->o.http, &request, &s->probe) != 0)
             s->probe = NULL;
