@@ -16,6 +16,7 @@
 #include "master/health/vdisk_health.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/sets/session.h"
 #include "needle/err.h"
 #include "net/health/certificate.h"
 #include "net/health/findings_format.h"
@@ -95,8 +96,8 @@ void health_invalidate(struct master_server *m)
 
 static bool has_reported(const struct health *h, const struct data_node *n)
 {
-    bool attends =
-        !n->keeps_sets || (node_health_is_current(n) && (!controller_is_active(h->master->controller) || controller_sees_live(n)));
+    bool is_heard = controller_sees_live(n) || session_why_excluded(n) != NULL;
+    bool attends = !n->keeps_sets || (node_health_is_current(n) && (!controller_is_active(h->master->controller) || is_heard));
 
     return n->health != NULL && n->named_all && attends && probes_are_current(&h->probes, n);
 }

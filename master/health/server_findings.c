@@ -3,6 +3,7 @@
 
 #include "master/health/node_health.h"
 #include "master/master.h"
+#include "master/sets/session.h"
 #include "master/topology/disk_report.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
@@ -167,6 +168,19 @@ static void report_token_rejected(const struct cluster_check *e, const struct da
     findings_add(e->out, &f);
 }
 
+static void check_exclusion(const struct cluster_check *e, const struct data_node *n)
+{
+    const char *why = session_why_excluded(n);
+
+    if (why == NULL)
+        return;
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
+
+    finding_say(f.what, "The volume server %s is excluded from writes, because %s.", n->url, why);
+    finding_say(f.advice, "Fix that fault; the server then catches up by itself.");
+    findings_add(e->out, &f);
+}
+
 static void check_probes(const struct cluster_check *e, const struct data_node *n)
 {
     if (n->ping_fails)
@@ -254,7 +268,7 @@ static bool is_responding(const struct master_server *m, const struct data_node 
     bool missed =
         planner_ready(m->repair) && n->repair_node != NULL && n->repair_node->last.absent > 0 && !n->repair_node->last.heard;
 
-    return !missed && node_health_is_heard(m, n);
+    return (!missed || session_why_excluded(n) != NULL) && node_health_is_heard(m, n);
 }
 
 bool update_presence(struct master_server *m)
@@ -280,6 +294,7 @@ static void check_server(const struct cluster_check *e, const struct data_node *
         e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
     if (n->health->down_s == 0) {
         merge_report(e, n);
+        check_exclusion(e, n);
         if (master_leads(e->master))
             check_probes(e, n);
         if (e->stats != NULL && n->repair_node != NULL && n->repair_node->last.lost > 0)

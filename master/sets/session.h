@@ -7,6 +7,7 @@
 #define ATTEND_BYTES_MAX (64u << 20)
 
 struct controller;
+struct data_node;
 struct session;
 
 extern const struct grpc_call_ops attend_ops, get_sets_ops;
@@ -19,5 +20,7 @@ void session_reset(struct session *a, const char *why);
 void session_tick(struct session *a, uint64_t paused_ms);
 /* Excludes servers because of broken links, and readmits them (links.h). */
 void session_review_links(struct controller *k);
+/* Why the server is excluded from writes, as a static clause; NULL if it is not. */
+const char *session_why_excluded(const struct data_node *n);
 
 #endif

@@ -42,6 +42,7 @@ class Nemesis:
         self.plan = random.Random(seed)
         self.rng = None  # each round has its own generator, because how often a fault draws from it depends on timing
         self.counts, self.struck, self.leader = collections.Counter(), [], None
+        self.longest_recovery_s = 0  # from the end of the faults to the end of their round
         self.repeating = False  # whether every fault has been injected once
         pace.economize()
         if simulation.ACTIVE:
@@ -111,6 +112,8 @@ class Nemesis:
                 if pace.is_search:
                     self.probe()
             self.network.heal()
+            healed = time.monotonic()
+        self.longest_recovery_s = max(self.longest_recovery_s, time.monotonic() - healed)
         self.linger(RESTS, REST_S)
 
     def run(self, faults, seconds):

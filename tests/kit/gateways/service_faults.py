@@ -2,11 +2,14 @@
 import tempfile
 import time
 
+from kit import pace, simulation
 from kit.gateways.faults import LEASE_S, GatewayNemesis
 from kit.nemesis import fault, say
 from kit.pace import RUSH_S
 
 DOOMED_S = 0.1
+EXCLUSION_S = 3  # the leader needs about this long to exclude one end of a broken link
+RECOVERY_MAX_S = 30
 
 
 class ServiceNemesis(GatewayNemesis):
@@ -74,6 +77,12 @@ class ServiceNemesis(GatewayNemesis):
         """Cut in one direction, a call may take effect although its response is lost."""
         self.partition(self.any_gateway(), self.rig.gateways, self.rng.choice([1, 1, 2]))
 
+    @fault('server')
+    def break_link_of_servers(self):
+        self.partition(self.any_server(), [self.any_server()], self.rng.choice([1, 2]))
+        self.load.rush(RUSH_S)
+        time.sleep(EXCLUSION_S)
+
     @fault('all')
     def cut_all_power(self):
         for node in self.rig.gateways + self.s.everybody():
@@ -95,6 +104,12 @@ class ServiceNemesis(GatewayNemesis):
         super().inject(f, lasting)
         say(f'round {self.rounds}: {f.__name__} {self.struck[taken:]}; the leader was {self.leader}')
         time.sleep(self.plan.choice([0, 0.3, LEASE_S]) * self.plan.random())
+
+    def report(self, c, faults, rounds, evidence):
+        super().report(c, faults, rounds, evidence)
+        say(f'the longest recovery took {self.longest_recovery_s:.1f} s')
+        if simulation.ACTIVE and not pace.is_search:  # a search also waits for locks to expire
+            c.ok(f'all clients are served within {RECOVERY_MAX_S} s after a fault', self.longest_recovery_s <= RECOVERY_MAX_S)
 
     def stop_load(self):
         if self.load:

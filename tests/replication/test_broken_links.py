@@ -1,0 +1,88 @@
+#!/usr/bin/env python3
+"""Whom the leader excludes when volume servers cannot reach each other, or have slow disks.
+sim: yes"""
+import contextlib
+import os
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.client import current
+from kit.cluster import ReplicaCluster
+from kit.dat import volume_of
+from kit.machines import make_machines
+from kit.network import make_network
+from kit.system import run
+
+o = arguments(__doc__)
+checks = Checks()
+
+
+@contextlib.contextmanager
+def three_replicas(min_replicas='majority'):
+    with make_machines(network) as machines, ReplicaCluster(o.dfs, 0, 0, [f'-minReplicas={min_replicas}']) as s:
+        machines.populate(s, 1, ['r1'] * 3)
+        fid = s.up().requires(min_replicas).put(b'old', '002')
+        yield s.converge(), fid, machines
+
+
+def separate(a, b):
+    network.cut(a, b)
+    network.cut(b, a)
+
+
+def in_sync(s, fid):
+    return set(s.full(volume_of(fid)))
+
+
+def one_end_leaves_until_it_is_needed(c):
+    with three_replicas() as (s, fid, _):
+        a, b, third = s.volume_nodes
+        separate(a, b)
+        c.equal('a write waits, and succeeds', a.write(fid, b'new'), 201)
+        c.equal('the other end is stale', in_sync(s, fid), {a, third})
+        c.ok('it does not serve the old version as current', current(b.volume, fid) in (b'new', None))
+        s[0].restart()
+        s.settled()
+        c.ok('a new leader keeps that choice', s.holds(lambda: in_sync(s, fid) == {a, third}, 8))
+        c.equal('a write through the stale replica succeeds', b.write(fid, b'newer'), 201)
+        status, output = run([o.dfs, 'status', '-master=' + s.masters])
+        c.ok('the status names it', status != 0 and f'{b.volume} is excluded from writes' in output, output)
+        a.kill()
+        s.wait('a write', lambda: third.write(fid, b'newest') in (201, 204))
+        c.equal('it returns when the first end dies', (in_sync(s, fid), b.read(fid)), ({b, third}, b'newest'))
+
+
+def a_server_that_reaches_no_peer_leaves_itself(c):
+    with three_replicas() as (s, fid, _):
+        alone, *others = s.volume_nodes
+        for other in others:
+            separate(alone, other)
+        alone.write(fid, b'lost')
+        s.wait('a write', lambda: others[0].write(fid, b'new') in (201, 204))
+        c.equal('its reports take no peer out', in_sync(s, fid), set(others))
+        network.heal()
+        c.equal('it catches up', (s.converge().differences(volume_of(fid)), alone.read(fid)), ({}, b'new'))
+
+
+def nobody_leaves_if_puts_need_all(c):
+    with three_replicas('all') as (s, fid, _):
+        a, b, third = s.volume_nodes
+        separate(a, b)
+        a.write(fid, b'lost')
+        time.sleep(4)
+        c.equal('the third server still writes', third.write(s.assign('002')[0], b'new'), 201)
+
+
+def nobody_leaves_if_two_are_slow(c):
+    with three_replicas() as (s, fid, machines):
+        a, b, _ = s.volume_nodes
+        with machines.flushes(a, 'slow'), machines.flushes(b, 'slow'):
+            c.ok('all stay in sync', s.holds(lambda: a.write(fid + '?fsync=true', os.urandom(8)) and len(in_sync(s, fid)) == 3, 15))
+
+
+with make_network() as network:
+    run_cases(checks, [one_end_leaves_until_it_is_needed, a_server_that_reaches_no_peer_leaves_itself, nobody_leaves_if_puts_need_all,
+                       nobody_leaves_if_two_are_slow])
+checks.done()
