@@ -37,7 +37,8 @@ class Site(Cluster):
     """One or three `dfs server -s3 -fs`, each with a replica of everything.  It is created stopped."""
 
     def __init__(self, dfs, count=1):
-        options = ['-s3.partitions=1', f'-master.defaultReplication=00{count - 1}', '-master.minReplicas=' + ('1' if count == 1 else 'majority')]
+        options = ['-s3.partitions=1', f'-master.defaultReplication=00{count - 1}',
+                   '-master.minReplicas=' + ('1' if count == 1 else 'majority')]
         super().__init__(dfs, count, 'server', options)
         self.ssd = None
 
