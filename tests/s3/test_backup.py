@@ -33,8 +33,8 @@ def backed_up(c, mode, s, directory):
     c.ok('the backup is complete, and counts the partitions', status == 0 and 'S3 partition' in text, text)
 
 
-def restore(c, directory, data, mdir):
-    status, text = run([o.dfs, 'restore', f'-dir={data}', f'-mdir={mdir}', directory], PATIENCE_S)
+def restore(c, directory, data, mdir, *options):
+    status, text = run([o.dfs, 'restore', f'-dir={data}', f'-mdir={mdir}', *options, directory], PATIENCE_S)
     c.ok('the restore counts the partitions', 'S3 partition' in text, text)
     return status
 
@@ -46,10 +46,10 @@ def cluster(partitions):
 
 
 @contextlib.contextmanager
-def restored(c, directory):
+def restored(c, directory, *options):
     """A new cluster from the backup, and its gateway."""
     with ReplicaCluster(o.dfs, servers=1) as s:
-        restore(c, directory, s.volume_nodes[0].data, s[0].mdir)
+        restore(c, directory, s.volume_nodes[0].data, s[0].mdir, *options)
         wait_readable(s.up(0))
         with S3Gateway(o.dfs, s.masters).up() as gateway:
             yield s, gateway
@@ -269,9 +269,10 @@ def a_backup_recovers_the_tail_of_a_killed_gateway(c, mode):
     with restored(c, directory) as (_, gateway):
         c.equal('every acknowledged object is restored', everything(gateway.client()), expected)
 
+    lost = [x.stem.partition('_')[2] for x in pathlib.Path(directory).glob('s3_*.dat')]
     for path in pathlib.Path(directory).glob('s3_*'):
         path.unlink()
-    with restored(c, directory) as (_, gateway):
+    with restored(c, directory, '-acceptLoss=' + ','.join(lost)) as (_, gateway):
         status, text = gateway.command('s3', 'check')
         c.ok('the check fails if the backup lacks a volume of content', status == 1 and 'unavailable' in text, text)
 
