@@ -3,6 +3,7 @@
 throughout each fault and the recovery from it.
 sim: yes"""
 import contextlib
+import functools
 import os
 import sys
 import threading
@@ -79,7 +80,7 @@ class Deployment(S3Cluster):
     def start_writers(self, nodes):
         writers = [Writer('blobs', self.write_blob)]
         for node in nodes:
-            writers.append(Writer(f'S3 at {node}', lambda i, s3=node.client(): write_object(s3, i)))
+            writers.append(Writer(f'S3 at {node}', functools.partial(write_object, node.client())))
             writers.append(Writer(f'disk at {node}', lambda i, disk=self.disks[node]: write_block(disk, i)))
         return writers + [Writer(f'mount {name}', lambda i, m=calls: write_file(m, i)) for name, calls in zip(BUCKETS, self.mounts)]
 
