@@ -21,7 +21,7 @@ subprocess.run(['sh', os.path.join(FIXTURES, 'clients', 'run.sh'), '--install', 
 for source in os.listdir(os.path.join(ROOT, 'tests/preload')):
     built_preload(source.removesuffix('.c'))
 if tier != 'quick':
-    for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d':
+    for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d', 'db243ccb':
         released_program(commit)
     boto3_directory()
     schema_tools()

@@ -157,7 +157,8 @@ static void on_changed(void *arg, enum grpc_status status, struct bytes message,
 }
 
 /* A follower forwards the call to the leader. */
-static int change(struct cluster_run *o, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *response)
+static int change(struct cluster_run *o, const char *path, const ProtobufCMessage *request,
+                  const ProtobufCMessageDescriptor *response)
 {
     struct addr at = survey_grpc_address(o->best);
     struct grpc_channel *ch = NULL;

@@ -15,7 +15,8 @@ struct id_source {
     struct writer writer;
 };
 
-int bucket_copy_call(struct worker *w, const struct bucket_copy *b, S3__Call *call, S3__Result **out)
+/* Calls the target as holder_call() does.  The result is valid until the worker's next call. */
+static int bucket_copy_call(struct worker *w, const struct bucket_copy *b, S3__Call *call, S3__Result **out)
 {
     arena_release(&w->cluster.arena);
     return holder_call(&w->cluster.client, &w->cluster.arena, b->target->entry, call, out);

@@ -22,8 +22,6 @@ static inline bool bucket_copy_renames(const struct bucket_copy *b)
 /* Finds the target, or creates it with the settings of the source.  It is in the worker's arena. */
 int bucket_copy_open_target(struct worker *w, struct bucket_copy *b);
 
-/* Calls the target as holder_call() does.  The result is valid until the worker's next call. */
-int bucket_copy_call(struct worker *w, const struct bucket_copy *b, S3__Call *call, S3__Result **out);
 /* Copies a version of the source with its content to that key.  S3_PRECONDITION_FAILED, without a cause: see RestoreObject in
  * net/pb/s3.proto. */
 int bucket_copy_version(struct worker *w, const struct bucket_copy *b, char *key, const S3__Object *version, bool is_current);

@@ -25,7 +25,8 @@ def released_program(commit=COMMIT, measured=False):
             if sources.returncode != 0:
                 raise LookupError(f'that release is commit {commit}: fetch the whole history, or name its program in {variable}')
             subprocess.run(['tar', '-x', '-C', directory], input=sources.stdout, check=True)
+            env = {**os.environ, 'MAKEFLAGS': '', 'DEVELOPER': ''}
             level = [] if measured else ['OPT=-Og']
-            subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *level, 'dfs'], cwd=directory, env={**os.environ, 'MAKEFLAGS': ''},
+            subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *level, 'dfs'], cwd=directory, env=env,
                            stdout=subprocess.DEVNULL, check=True)
     return os.path.abspath(program)

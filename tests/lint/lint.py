@@ -239,6 +239,7 @@ DOORS = {
     'gateway/fs/fuse/callers.c': (['fopen', 'readlink'], '/proc'),
     'gateway/fs/fuse/fuse_server.c': (['pread', 'close'], "a file in memory, for libfuse's messages"),
     'cli/fs/mount_point.c': (['statx', 'open', 'flock', 'close'], 'the mount point'),
+    'gateway/fs/fuse/negotiation.c': (['pread', 'write', 'close'], "the FUSE device, and a file in memory for libfuse's response"),
     'cli/fs/mount_process.c': (['open', 'read', 'write', 'close'], 'signalfd, /dev/null, and the pipe to the parent'),
     'cli/dfs.c': (['open'], '/dev/null in place of standard files that are closed'),
     'conf/find_masters.c': (['access'], 'whether dfs.ini may be read'),
