@@ -86,6 +86,8 @@ static int read_text(struct command_run *run, const char *path, char **out)
         return 0;
     if (command_read_file(run, path, S3_TARGET_CA_MAX, &text) != 0)
         return tool_usage(tool, run->client.admin.error);
+    if (text.n == 0 && strcmp(path, "-") == 0)
+        return tool_usage(tool, "standard input is empty; only one of -token and -ca can read it");
     *out = (char *)text.p;
     return 0;
 }

@@ -64,6 +64,9 @@ def files_may_be_pipes(c):
         must(f's3 policy app {name}', json.dumps(POLICY))
         c.equal(name, json.loads(must('s3 policy app')), POLICY)
     c.ok('endless input is rejected', 'is larger than' in dfs('s3 policy app /dev/zero').stderr)
+    target = 's3 target new hook -webhook=https://127.0.0.1:1/ -buckets=* -token -'
+    c.ok('an empty pipe is no token', 'is empty' in dfs(target).stderr)
+    c.ok('a pipe is read only once', 'is empty' in dfs(target + ' -ca -', 'secret').stderr)
     ids = must('put -', 'hello')
     c.equal('a list of ids', must('get -list - -o -', ids), 'hello')
 
