@@ -19,7 +19,8 @@ static int call(const struct creation *c, const S3__BucketEntry *bucket, S3__Cal
     return holder_call(&c->worker->cluster.client, &c->worker->arena, bucket, request, out);
 }
 
-/* A policy names its bucket, and a copy under another name must neither be public nor send events. */
+/* A policy names its bucket, and a copy under another name must neither be public nor send events.  Lifecycle rules
+ * may be what has deleted the objects, and would delete the copies, which have the same dates. */
 static S3__Bucket settings_of(const struct bucket_copy *b)
 {
     S3__Bucket settings = *b->source;
@@ -30,6 +31,7 @@ static S3__Bucket settings_of(const struct bucket_copy *b)
         settings.public_get = false;
         settings.policy = (char *)protobuf_c_empty_string;
         settings.n_notifications = 0;
+        settings.n_lifecycle = 0;
     }
     return settings;
 }

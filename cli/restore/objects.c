@@ -220,7 +220,7 @@ static int restore_current(struct key_restore *r, const S3__Object *saved, const
     return 0;
 }
 
-static int restore_old_version(const struct key_restore *r, struct arena *a, const S3__Object *saved)
+static int restore_old_version(const struct key_restore *r, struct arena *a, const S3__Object *saved, bool was_current)
 {
     struct selection *s = r->selection;
     S3__VersionId id = S3__VERSION_ID__INIT;
@@ -233,6 +233,9 @@ static int restore_old_version(const struct key_restore *r, struct arena *a, con
     id.is_null = saved->is_null;
     id.number = saved->is_null ? 0 : saved->version;
     int rc = find_in_target(r, &id, a, &present);
+    bool is_id_reused = present != NULL && saved->is_null && !is_same_object(saved, present);
+    if (is_id_reused && !saved->is_marker && !was_current)
+        s->omitted_versions++;
     if (rc != 0 || present != NULL)
         return rc;
     rc = S3_PRECONDITION_FAILED;
@@ -256,7 +259,7 @@ static int visit_old_version(void *arg, struct arena *a, struct saved_row row)
 
     if (rc != 0)
         return rc;
-    return restore_old_version(arg, a, saved);
+    return restore_old_version(arg, a, saved, false);
 }
 
 static int restore_key(void *arg, struct worker *w, void *item)
@@ -286,7 +289,7 @@ static int restore_key(void *arg, struct worker *w, void *item)
         return rc;
     /* Only a key without versions has got it under its own id. */
     if (saved != NULL && present != NULL && b->target->versioning != S3__VERSIONING__OFF)
-        rc = restore_old_version(&r, &w->arena, saved);
+        rc = restore_old_version(&r, &w->arena, saved, true);
     if (rc != 0)
         return rc;
     return saved_map_each(b->rows, row_of_key_prefix(&k, ROW_VERSION, b->source->entry->id, key), visit_old_version, &r);
@@ -307,7 +310,7 @@ static void print_notes(const struct restore_run *run, const struct selection *s
         printf("%s %s\n", run->options->dry_run ? "would restore" : "restored", phrase_versions(s->old_versions).text);
     if (s->omitted_versions != 0)
         printf("left out %s, because %s; -to with a new bucket restores all\n", phrase_versions(s->omitted_versions).text,
-               target->versioning == S3__VERSIONING__OFF ? "the bucket has no versioning" : "the current versions are older still");
+               target->versioning == S3__VERSIONING__OFF ? "the bucket has no versioning" : "other versions would be replaced");
     if (target->n_lifecycle != 0 && run->restored + s->old_versions != 0)
         printf("objects keep their dates, so the lifecycle rules of '%s' may soon delete them again\n", s->copy.to.bucket);
 }

@@ -52,6 +52,14 @@ static const char *check_address(const char *address, const struct tool_options 
     return kind->check(address, o);
 }
 
+/* An unset variable in a script must not select the original, or the newest point. */
+static bool is_given_empty(const struct config *c, const char *option)
+{
+    const char *value = config_origin(c, option, IN(RESTORE))->value;
+
+    return value != NULL && value[0] == '\0';
+}
+
 /* Returns the exit status. */
 static int check_command_line(const struct config *c, int argc, char **argv)
 {
@@ -66,6 +74,8 @@ static int check_command_line(const struct config *c, int argc, char **argv)
     if (argc == 0 || (argc == 1 && !o->lists_backup))
         return tool_usage(RESTORE_TOOL,
                           "specify the backup directory, and then what to restore, such as s3://photos or fs://team/docs");
+    if (is_given_empty(c, "to") || is_given_empty(c, "at"))
+        return tool_usage(RESTORE_TOOL, "-to and -at cannot be empty");
     if (o->lists_backup && has_write_options(o))
         return tool_usage(RESTORE_TOOL, "-list restores nothing, so it takes none of -to, -overwrite, -replication and -dryRun");
     if (argc > 2 && o->restore_to[0] != '\0' && kind_of(o->restore_to) != &restore_blobs)
@@ -96,6 +106,8 @@ static void print_summary(const struct restore_run *run, const struct restore_ki
         printf(" from an incomplete backup");
     if (run->present != 0)
         printf("; %s already there", phrase_count(run->present, "was", "were").text);
+    if (run->present != 0 && kind != &restore_blobs && !run->options->overwrite)
+        printf(" (only -overwrite looks for lost content)");
     if (run->kept != 0)
         printf("; %s", phrase_count(run->kept, "differs and was kept", "differ and were kept").text);
     if (run->is_stopped)

@@ -31,7 +31,7 @@ SSE_C = {'x-amz-server-side-encryption-customer-algorithm': 'AES256',
          'x-amz-server-side-encryption-customer-key': base64.b64encode(CUSTOMER_KEY).decode(),
          'x-amz-server-side-encryption-customer-key-md5': base64.b64encode(hashlib.md5(CUSTOMER_KEY).digest()).decode()}
 SSE_S3 = {'x-amz-server-side-encryption': 'AES256'}
-SETTINGS = ('versioning', 'tagging', 'encryption', 'policy')
+SETTINGS = ('versioning', 'tagging', 'encryption', 'policy', 'lifecycle')
 
 
 @contextlib.contextmanager
@@ -103,6 +103,8 @@ def a_bucket_returns_as_it_was(c, mode):
         s3.put('photos', body=document('ServerSideEncryptionConfiguration', rule), encryption='').must()
         statement = {'Effect': 'Allow', 'Principal': '*', 'Action': 's3:GetObject', 'Resource': 'arn:aws:s3:::photos/empty'}
         s3.put('photos', body=json.dumps({'Version': '2012-10-17', 'Statement': [statement]}).encode(), policy='').must()
+        expiry = {'Rule': {'ID': 'logs', 'Status': 'Enabled', 'Filter': {'Prefix': 'logs/'}, 'Expiration': {'Days': 1}}}
+        s3.put('photos', body=document('LifecycleConfiguration', expiry), lifecycle='').must()
         before, settings = versions_of(s3, 'photos'), [s3.get('photos', **{x: ''}).body for x in SETTINGS]
         files = backup.take().listing()
         remove_versions(s3, 'photos')
@@ -127,6 +129,7 @@ def a_bucket_returns_as_it_was(c, mode):
         backup.must_restore('s3://photos', '-to=s3://second')
         c.equal('under a new name', versions_of(s3, 'second'), before)
         c.equal('it has no policy', s3.get('second', policy='').status, 404)
+        c.equal('no lifecycle rules', s3.get('second', lifecycle='').status, 404)
         c.equal('and no rights', server.client(reader).get('second', 'a').status, 403)
         newer = s3.put('second', 'a', b'new').must().version
         c.equal('a later write is the newest version', s3.get('second', versions='', prefix='a').text('Version/VersionId'), newer)
@@ -159,6 +162,7 @@ def nothing_is_overwritten_unless_asked(c, mode):
         for fid in stored_needles(server, 's3'):
             ask(server.volume, '/' + fid, 'DELETE')
         c.equal('an object has lost its content', s3.get('photos', 'd/same').status, 500)
+        c.ok('the summary names the remedy', 'only -overwrite' in backup.must_restore('s3://photos/d/same'))
         backup.must_restore('s3://photos/d/same', '-overwrite')
         c.equal('-overwrite repairs it', s3.get('photos', 'd/same').body, b'd/same')
 
@@ -185,6 +189,19 @@ def versions_join_those_that_exist(c, mode):
         c.equal('an old version returns', s3.get('photos', 'a', versionId=ids[0]).body, b'1')
         c.equal('a restore deletes nothing', s3.get('photos', 'gone').body, b'old')
         check_rows(c, server)
+
+
+def a_replaced_null_version_is_reported(c, mode):
+    with site(mode) as (_, s3, backup):
+        s3.put('photos', 'a', b'first').must()
+        s3.set_versioning('photos')
+        s3.put('photos', 'a', b'second').must()
+        c.ok('nothing is missing yet', 'left out' not in backup.take().must_restore('s3://photos'))
+        s3.set_versioning('photos', 'Suspended')
+        s3.put('photos', 'a', b'second').must()
+        c.ok('it is left out', 'left out 1 older' in backup.must_restore('s3://photos'))
+        backup.must_restore('s3://photos', '-to=s3://second')
+        c.equal('a new bucket gets it', s3.get('second', 'a', versionId='null').body, b'first')
 
 
 def locks_return_where_a_bucket_has_them(c, mode):
@@ -334,7 +351,7 @@ def bad_input_gets_one_line(c, mode):
                 (2, '-at', 's3://photos', '-at=soon'), (2, 'file id', 'photos'), (2, 'bucket name', 's3://A_'), (2, "'..'", 'fs://a/../b'),
                 (2, 'same kind', 's3://photos', '-to=fs://home'), (2, 'one address', 's3://photos', 's3://more', '-to=s3://new'),
                 (2, 'new cluster', 's3://photos', '-dir=' + temp_dir()), (2, 'new cluster', '-inPlace', '-dryRun'),
-                (2, 'what to restore', '-overwrite')):
+                (2, 'what to restore', '-overwrite'), (2, 'empty', 's3://photos', '-to=', '-overwrite'), (2, 'empty', 's3://photos', '-at=')):
             backup.fails(c, status, cause, *words)
         status, text = run([o.dfs, 'restore', temp_dir(), 's3://photos', f'-master={server.masters}'])
         c.ok('a directory that is no backup', status == 1 and text.count('\n') == 1, text)
@@ -359,7 +376,8 @@ def bad_input_gets_one_line(c, mode):
 
 
 CASES = (a_bucket_returns_as_it_was, nothing_is_overwritten_unless_asked, versions_join_those_that_exist, a_killed_restore_is_finished,
-         locks_return_where_a_bucket_has_them, blobs_return_by_id, a_disk_has_the_same_syntax, bad_input_gets_one_line)
+         locks_return_where_a_bucket_has_them, blobs_return_by_id, a_disk_has_the_same_syntax, bad_input_gets_one_line,
+         a_replaced_null_version_is_reported)
 run_cases(checks, [an_earlier_point_is_chosen, only_a_part_needs_the_security_settings,
                    *((case, mode) for case in CASES for mode in MODES)])
 checks.done()
