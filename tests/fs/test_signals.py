@@ -10,6 +10,7 @@ import pathlib
 import re
 import signal
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -103,6 +104,20 @@ def an_exiting_writer_ends_during_an_outage(c):
             c.equal('a close goes on waiting', closing.p.poll(), None)
         c.equal('and succeeds', closing.status(), 0)
         c.ok('the writes arrive', eventually(lambda: (b / 'exited').stat().st_size == 100000 and (b / 'mapped').read_text() == 'new'))
+
+
+def the_mapped_pages_of_a_killed_process_arrive(c):
+    """Near the quota they wait for the gateway before they are buffered."""
+    with Mount(gateway, gateway.create('tight', '-quota=1m')) as m:
+        (m / 'f').write_bytes(bytes(1 << 20))
+        os.truncate(m / 'f', 2 << 20)
+        user = User(m / 'f', 'pages = mmap.mmap(os.open(path, os.O_RDWR), 3); pages[:] = b"new"; stop()')
+        with frozen(gateway):
+            user.p.kill()
+            time.sleep(2)  # the requests of a killed thread are given up after a second
+        c.ok('it ends', has_ended(user))
+        with opened(m / 'f', os.O_RDONLY | os.O_DIRECT) as fd:
+            c.equal('without a loss', (error_of(os.fsync, fd), os.read(fd, 3)), (0, b'new'))
 
 
 def a_direct_read_is_killed(c):
@@ -254,5 +269,6 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
         only_a_lock_wait_is_interrupted, *((case, number) for case in fatal for number in (signal.SIGKILL, signal.SIGTERM)),
         (the_mount_ends_during_an_invalidation, signal.SIGKILL, False), sigterm_commits_and_unmounts, sigterm_waits_for_the_cluster,
         an_exiting_writer_ends_during_an_outage, a_direct_read_is_killed, a_thread_outside_the_pid_namespace_is_killed,
+        the_mapped_pages_of_a_killed_process_arrive,
         a_second_signal_gives_up, sighup_reloads_the_keys, a_failed_commit_is_reported, a_lock_sees_the_size_that_a_killed_thread_has_set])
 checks.done()

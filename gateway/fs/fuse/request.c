@@ -146,11 +146,15 @@ struct fuse_request *request_new(fuse_req_t req, int (*respond)(struct fuse_requ
     return begin(req, respond, buffer_bytes, c->is_stopping);
 }
 
+/* Some kernels name the thread that has started the writeback.  Its death must not fail the write, because the pages are shared. */
 struct fuse_request *request_new_writeback(fuse_req_t req, int (*respond)(struct fuse_request *r))
 {
     const struct fuse_channel *c = libfuse.req_userdata(req);
+    struct fuse_request *r = begin(req, respond, 0, c->mount == NULL);
 
-    return begin(req, respond, 0, c->mount == NULL);
+    if (r != NULL)
+        r->core.thread = 0;
+    return r;
 }
 
 void channel_init(struct fuse_channel *c, struct loop *loop)

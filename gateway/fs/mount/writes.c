@@ -109,16 +109,17 @@ static void await_pages(struct operation *op)
 static void write_admitted(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
                            int flags)
 {
-    if (h->appends && flags != 0 && privileges_defer_write(m, r, h, offset, data, flags, mount_write))
+    bool is_mapped = (flags & ~O_DSYNC) == 0; /* see quota_admit() */
+    bool bypasses_pages = h->appends && !is_mapped;
+
+    if (bypasses_pages && privileges_defer_write(m, r, h, offset, data, flags, mount_write))
         return;
     struct operation *op = operation_on_handle(m, r, h, sizeof *op);
 
     if (op == NULL)
         return;
     h->vnode->has_known_pages |= !h->appends;
-    bool is_mapped = (flags & ~O_DSYNC) == 0; /* see quota_admit() */
     bool appends = (flags & O_APPEND) != 0;
-    bool bypasses_pages = h->appends && !is_mapped;
     bool may_continue = appends && may_be_first_part(h, offset, data.n);
     operation_step *finish = bypasses_pages ? await_pages : end_with_handle_error;
 
