@@ -77,6 +77,9 @@ uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r)
         note_contention(l, r);
     if (until_ms <= r->now_ms)
         return 0;
+    /* Even in a contended directory, an inode may share its slot with one of a tree that another client is scanning. */
+    if (until_ms - r->now_ms > FS_SHORT_LEASE_MS + FS_LEASE_MARGIN_MS)
+        l->contended_until_ms = r->now_ms + GENERAL_CONTENTION_MS;
     slot->recalled_until_ms = max_u64(slot->recalled_until_ms, until_ms + RECALL_MS);
     return (uint32_t)(until_ms - r->now_ms);
 }
