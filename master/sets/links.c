@@ -7,6 +7,10 @@
 
 /* Within this time the other reports of the same fault arrive, and those about a server that has just returned are withdrawn. */
 #define CONFIRM_MS 1000u
+/* Disks that were only busy are no longer reported as slow this long after their load has ended (net/sys/disk_speed.h). */
+#define RECOVERY_MS 15000u
+/* Such a server would be slow again as soon as it has caught up, so it is not excluded for this long. */
+#define BUSY_MS 600000u
 
 struct candidate {
     struct session *session;
@@ -108,8 +112,9 @@ static bool goes_before(const struct candidate *a, const struct candidate *b)
     return x->links.is_reported && !y->links.is_reported;
 }
 
-/* Returns false if no broken link carries replicated writes, or if too few servers would remain for puts. */
-static bool choose_one(struct controller *k)
+/* Returns false if no broken link carries replicated writes, or if too few servers would remain for puts.  At least half of
+ * them remain, because an overloaded network makes every link seem broken. */
+static bool choose_one(struct controller *k, uint32_t chosen)
 {
     uint32_t servers = count_links(k);
     struct candidate best = {.session = NULL};
@@ -126,7 +131,7 @@ static bool choose_one(struct controller *k)
         if (best.session == NULL || goes_before(&c, &best))
             best = c;
     }
-    if (!has_peers || servers <= best.required)
+    if (!has_peers || servers <= best.required || servers - 1 < chosen + 1)
         return false;
     best.session->links.is_chosen = true;
     return true;
@@ -146,8 +151,36 @@ static uint32_t count_faster(const struct topo_volume *v, const struct session *
     return count;
 }
 
-/* Slow writes are better than none, so all its replicated volumes must accept puts without it.  A drain or a backfill may be what
- * makes it slow, and must be able to finish. */
+/* As the source or the target.  Only the sets show this, because heartbeats do not list a partly backfilled replica. */
+static bool takes_part_in_backfill(const struct session *a)
+{
+    for (uint32_t dir = 0; dir < a->location_count; dir++) {
+        const struct id_list *volumes = &soft_state_location(a->controller, a->locations[dir])->volumes;
+        struct set_record set;
+
+        for (uint32_t i = 0; i < volumes->count; i++)
+            if (fsm_sets_find(&a->controller->fsm->sets, volumes->ids[i], &set) && set_record_count(&set, ROLE_BACKFILLING) > 0)
+                return true;
+    }
+    return false;
+}
+
+/* A backfill may be what makes a server slow, and must be able to finish.  A faulty disk stays slow without any writes. */
+static void note_load(struct session *a)
+{
+    struct server_links *l = &a->links;
+    uint64_t now_ms = loop_now_ms(a->controller->loop);
+
+    if (a->exclusion == EXCLUSION_SLOW) {
+        if (!l->disks_are_slow && now_ms < l->excluded_ms + RECOVERY_MS)
+            l->busy_until_ms = now_ms + BUSY_MS;
+    } else if (l->disks_are_slow && takes_part_in_backfill(a)) {
+        l->busy_until_ms = max_u64(l->busy_until_ms, now_ms + RECOVERY_MS);
+    }
+}
+
+/* Slow writes are better than none, so all its replicated volumes must accept puts without it.  A drain must be able to finish, and
+ * stale replicas to catch up. */
 static bool can_do_without(struct session *slow)
 {
     struct candidate c = describe(slow);
@@ -169,7 +202,10 @@ static void choose_slow(struct controller *k)
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         struct session *a = n->session;
 
-        if (remains(a) && a->links.disks_are_slow && can_do_without(a))
+        if (!remains(a))
+            continue;
+        note_load(a);
+        if (a->links.disks_are_slow && loop_now_ms(k->loop) >= a->links.busy_until_ms && can_do_without(a))
             a->links.is_chosen = a->links.is_chosen_as_slow = true;
     }
 }
@@ -187,24 +223,26 @@ static enum exclusion next_exclusion(const struct session *a)
 
 static void set_exclusion(struct session *a, enum exclusion next)
 {
-    if (next == EXCLUSION_TENTATIVE)
+    if (next == EXCLUSION_TENTATIVE || next == EXCLUSION_SLOW)
         a->links.excluded_ms = loop_now_ms(a->controller->loop);
-    else if (next == EXCLUSION_CONFIRMED)
+    if (next == EXCLUSION_CONFIRMED)
         log_warning("volume server %s is excluded from writes, because the network between it and %s has failed", a->node->url,
                     a->links.other_end->node->url);
     else if (next == EXCLUSION_SLOW)
         log_warning("volume server %s is excluded from writes, because its disks are much slower than its peers'", a->node->url);
-    else if (a->exclusion != EXCLUSION_TENTATIVE && session_is_responsive(a))
+    else if (next == EXCLUSION_NONE && a->exclusion != EXCLUSION_TENTATIVE && session_is_responsive(a))
         log_info("volume server %s is no longer excluded from writes", a->node->url);
     a->exclusion = next;
 }
 
 void links_review(struct controller *k, void (*changed)(struct session *a))
 {
+    uint32_t chosen = 0;
+
     if (!k->rules)
         return;
-    while (choose_one(k))
-        continue;
+    while (choose_one(k, chosen))
+        chosen++;
     choose_slow(k);
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         struct session *a = n->session;

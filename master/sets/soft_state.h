@@ -30,6 +30,7 @@ struct server_links {
     uint32_t unreachable_count;
     bool disks_are_slow, disks_are_fast;
     uint64_t excluded_ms;
+    uint64_t busy_until_ms; /* until then, its load explains why its disks are slow */
     /* During a review: */
     uint32_t broken;                 /* its links to the servers that are not chosen */
     const struct session *other_end; /* of one of those */

@@ -2,6 +2,7 @@
 """Whom the leader excludes when volume servers cannot reach each other, or have slow disks.
 sim: yes"""
 import contextlib
+import itertools
 import os
 import sys
 import time
@@ -82,7 +83,48 @@ def nobody_leaves_if_two_are_slow(c):
             c.ok('all stay in sync', s.holds(lambda: a.write(fid + '?fsync=true', os.urandom(8)) and len(in_sync(s, fid)) == 3, 15))
 
 
+def excluded(s):
+    return run([o.dfs, 'status', '-master=' + s.masters])[1].count('is excluded from writes')
+
+
+def most_servers_stay_if_all_links_fail(c):
+    with three_replicas('1') as (s, fid, _):
+        for a, b in itertools.combinations(s.volume_nodes, 2):
+            separate(a, b)
+        for node in s.volume_nodes:
+            node.write(fid, b'lost')
+        s.wait('an exclusion', lambda: excluded(s) > 0)
+        c.ok('two replicas stay in sync', s.holds(lambda: len(in_sync(s, fid)) >= 2, 5))
+
+
+def a_busy_server_leaves_only_once(c):
+    with three_replicas() as (s, fid, machines):
+        def all_take_a_write():
+            other.write(fid + '?fsync=true', os.urandom(8))
+            return len(in_sync(s, fid)) == 3
+        busy, other, _ = s.volume_nodes
+        with machines.flushes(busy, 'slow'):
+            s.wait('the exclusion', lambda: not all_take_a_write())
+        s.wait('its return', lambda: busy in in_sync(s, fid))
+        with machines.flushes(busy, 'slow'):
+            c.ok('it stays under the next load', s.holds(all_take_a_write, 15))
+
+
+def a_rebuild_finishes_on_a_slow_disk(c):
+    with three_replicas() as (s, fid, machines):
+        fids = [fid] + [s.put(b'old', '002', f'collection=c{i}') for i in range(6)]
+        node = s.converge().volume_nodes[0]
+        node.kill()
+        s.wait('the stale replicas', lambda: all(s.volume_nodes[1].write(x, b'new') in (201, 204) for x in fids))
+        machines.swap_disk(node.mdir)
+        with machines.flushes(node, 'slow'):
+            node.start()
+            s.wait('the rebuild', lambda: all(node in in_sync(s, x) for x in fids), 180)
+        c.ok('the server stays in sync', s.holds(lambda: node in in_sync(s, fid), 20))
+
+
 with make_network() as network:
     run_cases(checks, [one_end_leaves_until_it_is_needed, a_server_that_reaches_no_peer_leaves_itself, nobody_leaves_if_puts_need_all,
-                       nobody_leaves_if_two_are_slow])
+                       nobody_leaves_if_two_are_slow, most_servers_stay_if_all_links_fail, a_busy_server_leaves_only_once,
+                       a_rebuild_finishes_on_a_slow_disk])
 checks.done()
