@@ -15,6 +15,7 @@
 #include "cli/nbd/disk_undo.h"
 #include "cli/probe.h"
 #include "cli/restore/restore_command.h"
+#include "cli/restore/saved_check.h"
 #include "cli/s3/address.h"
 #include "cli/s3/check.h"
 #include "cli/s3/s3_commands.h"
@@ -155,7 +156,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_RESTORE:
         if (restore_is_partial(c, argc))
             return restore_partial(c, argc, argv);
-        return tool_restore(&c->files, argc, argv);
+        return tool_restore(&c->files, saved_check, argc, argv);
     case CMD_CHECK:
     case CMD_FIX:
         return check_main(&c->files, cmd == CMD_FIX && !c->tool.dry_run, argc, argv);

@@ -19,8 +19,11 @@ int tool_journal_accept(const struct tool_options *o, int argc, char **argv);
 /* argv: the id of a backup directory; without one, the command lists them. */
 int tool_journal_unpin(const struct tool_options *o, int argc, char **argv);
 
+struct journal_root;
+/* Returns 0 if the backup has all that the root's checkpoint names, or else DFS_ENOTFOUND or the error of a read. */
+typedef int saved_check_fn(struct restore_source *source, const struct journal_root *root);
 /* restore_main() with the hooks that register the volumes, journals and policies of the backup with the new master. */
-int tool_restore(const struct file_tool_options *o, int argc, char **argv);
+int tool_restore(const struct file_tool_options *o, saved_check_fn *check, int argc, char **argv);
 /* The dir_owner_fn of a restore, for the checks at a server's start. */
 struct dir_owner restore_owner_of_state(const char *dir);
 

@@ -21,6 +21,7 @@
 #define LOG_NAME "dfs-log" /* the data collection has the same suffix (master/journals/collection_names.h) */
 
 struct journal_restore {
+    saved_check_fn *check;
     struct restore_source *source;
     struct saved_journals saved;
     struct key_runs garbage;
@@ -83,6 +84,25 @@ static bool is_obsolete(struct bytes start)
            (journal_header_peek(start, &header) == 0 && header.kind != JOURNAL_BLOB && header.kind != JOURNAL_MANIFEST);
 }
 
+/* What the cluster had lost may still be in the backup, so only the backup can tell whether the journal is whole. */
+static void note_damage(struct journal_restore *r, const struct journal_root *root)
+{
+    struct journal_label label = journal_label(root->name, root->id);
+
+    if (restore_source_find(r->source, &root->manifest.fid) != 0) {
+        restore_note_loss(r->source, root->name, "%s cannot be opened, because the backup lacks its checkpoint in volume %u",
+                          label.text, root->manifest.fid.volume_id);
+        return;
+    }
+    if (!r->source->may_lack_needles)
+        return;
+    int rc = r->check(r->source, root);
+    if (rc == DFS_ENOTFOUND)
+        restore_note_loss(r->source, root->name, "%s is damaged, because the backup lacks some of its data", label.text);
+    else if (rc != 0)
+        restore_note_loss(r->source, root->name, "%s cannot be read from the backup: %s", label.text, dfs_err_text(rc));
+}
+
 static int register_root(struct journal_restore *r, struct journal_root *root)
 {
     const struct needle_access access = {r, probe_backup, add_needle};
@@ -91,9 +111,8 @@ static int register_root(struct journal_restore *r, struct journal_root *root)
     int rc = new_root_restore(&r->saved, root, &access);
 
     root->epoch = journal_next_generation(root->epoch);
-    if (rc == 0 && !root->is_removed && restore_source_find(r->source, &root->manifest.fid) != 0)
-        restore_note_loss(r->source, root->name, "%s cannot be opened, because the backup lacks its checkpoint in volume %u",
-                          journal_label(root->name, root->id).text, root->manifest.fid.volume_id);
+    if (rc == 0 && !root->is_removed)
+        note_damage(r, root);
     if (rc == 0)
         rc = new_root_store(root, true, &access, &journal.reg);
     if (journal_kind_is_map(root->kind))
@@ -213,9 +232,9 @@ static const char *check_options(struct file_tool_options *o, int argc)
     return NULL;
 }
 
-int tool_restore(const struct file_tool_options *o, int argc, char **argv)
+int tool_restore(const struct file_tool_options *o, saved_check_fn *check, int argc, char **argv)
 {
-    struct journal_restore r = {0};
+    struct journal_restore r = {.check = check};
     const struct restore_hooks hooks = {
         .arg = &r, .prepare = on_prepare, .seed = on_seed, .owner_of_state = restore_owner_of_state};
     struct file_tool_options options = *o;

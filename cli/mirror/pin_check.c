@@ -21,8 +21,9 @@ struct losses {
     uint32_t missing_volume, gone_volume; /* an example of each */
 };
 
-static int look_up(struct losses *l, const struct fid *fid)
+static int look_up(void *losses, const struct fid *fid)
 {
+    struct losses *l = losses;
     int rc = backup_lookup_find(l->lookup, fid);
 
     if (rc == DFS_ENOTFOUND) {
@@ -37,13 +38,13 @@ static int look_up(struct losses *l, const struct fid *fid)
 
 /* ---- content ---- */
 
-static int look_up_chunk(struct losses *l, const S3__Chunk *chunk)
+static int visit_chunk(const struct needle_visitor *v, const S3__Chunk *chunk)
 {
-    return look_up(l, &(struct fid){.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key});
+    return v->visit(v->arg, &(struct fid){.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key});
 }
 
 /* A row that cannot be decoded is left to the service's check, here and below. */
-static int take_s3_row(void *losses, struct bytes key, struct bytes value)
+int visit_s3_row(void *visitor, struct bytes key, struct bytes value)
 {
     struct arena arena = {0};
     int rc = 0;
@@ -54,25 +55,26 @@ static int take_s3_row(void *losses, struct bytes key, struct bytes value)
         const S3__Part *part = arena_unpack(&arena, &s3__part__descriptor, value);
 
         for (size_t i = 0; part != NULL && i < part->n_chunks && rc == 0; i++)
-            rc = look_up_chunk(losses, part->chunks[i]);
+            rc = visit_chunk(visitor, part->chunks[i]);
     } else {
         const S3__Object *object = audit_decode_object(&arena, key, value);
 
         if (object != NULL && object->chunk != NULL)
-            rc = look_up_chunk(losses, object->chunk);
+            rc = visit_chunk(visitor, object->chunk);
     }
     arena_release(&arena);
     return rc;
 }
 
-static int take_fs_row(void *losses, struct bytes key, struct bytes value)
+int visit_fs_row(void *visitor, struct bytes key, struct bytes value)
 {
+    const struct needle_visitor *v = visitor;
     struct arena arena = {0};
     struct fs_needle needle;
     int rc = 0;
 
     if (fs_needle_decode(&arena, key, value, &needle) == 0)
-        rc = look_up(losses, &needle.fid);
+        rc = v->visit(v->arg, &needle.fid);
     arena_release(&arena);
     return rc;
 }
@@ -81,11 +83,12 @@ static int check_content(struct journal_admin *a, const struct journal_root *roo
 {
     const char from = FS_ROW_NEEDLE, to = FS_ROW_NEEDLE + 1;
     struct pinned_map map = {.admin = a, .journal_id = root->id};
+    struct needle_visitor visitor = {.visit = look_up, .arg = l};
 
     snprintf(map.pin, sizeof map.pin, "%s", pin);
     if (root->kind == JOURNAL_KIND_FS)
-        return pinned_map_scan_range(&map, bytes_of(&from, 1), bytes_of(&to, 1), take_fs_row, l);
-    return pinned_map_scan(&map, take_s3_row, l);
+        return pinned_map_scan_range(&map, bytes_of(&from, 1), bytes_of(&to, 1), visit_fs_row, &visitor);
+    return pinned_map_scan(&map, visit_s3_row, &visitor);
 }
 
 /* ---- blocks, tables and snapshots ---- */

@@ -12,4 +12,14 @@
 /* Returns LOST_STATE, or the number of needles that the cluster has lost.  Unless that is 0, a->error has one line. */
 uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, const char *pin, struct backup_lookup *lookup);
 
+struct needle_visitor {
+    int (*visit)(void *arg, const struct fid *fid);
+    void *arg;
+};
+
+/* Passes the content that any row of S3 names to a struct needle_visitor, and stops with its first error. */
+int visit_s3_row(void *visitor, struct bytes key, struct bytes value);
+/* The same for a row of the type FS_ROW_NEEDLE. */
+int visit_fs_row(void *visitor, struct bytes key, struct bytes value);
+
 #endif

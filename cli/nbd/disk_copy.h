@@ -27,6 +27,10 @@ int disk_import(struct disk_copy *c, const char *path, const char *name);
 int disk_export(struct disk_copy *c, uint64_t id, const char *pin, const char *path);
 /* Creates the disk `name` from a disk or a snapshot in a backup.  It has no parent and no snapshots. */
 int disk_restore(struct disk_copy *c, struct backup_reader *backup, const struct disk_name *source, const char *name);
+/* Visits the segments with the live blocks of a checkpoint in a backup, each at least once.  It needs no cluster, and returns only
+ * the first error code of the reader or of visit(). */
+int disk_each_saved_segment(struct backup_reader *backup, const struct fid *manifest,
+                            int (*visit)(void *arg, const struct fid *fid), void *arg);
 
 /* Redraws the bar on a terminal, and otherwise prints a line every ten seconds.  Cheap. */
 void disk_copy_show(struct disk_copy *c, uint64_t done_bytes);

@@ -171,24 +171,57 @@ static int copy_runs(void *arg, struct open_disk *d)
     return rc;
 }
 
-static int restore_checkpoint(struct disk_copy *c, struct backup_reader *backup, const struct fid *manifest, const char *name)
+/* Call close_checkpoint() in any case. */
+static int open_checkpoint(struct disk_copy *c, struct backup_reader *backup, const struct fid *manifest, struct restoring **out)
 {
     struct restoring *r = calloc(1, sizeof *r);
 
-    if (r == NULL)
-        return journal_admin_fail(c->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    *out = r;
+    if (r == NULL) {
+        journal_admin_fail(c->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+        return DFS_ENOMEM;
+    }
     r->copy = c;
     r->backup = backup;
     block_map_init(&r->map, PAGE_BITS);
     int rc = load_map(r, manifest);
     while (!block_map_release_some(&r->map))
         continue;
-    if (rc == 0)
-        rc = disk_create_filled(c, name, copy_runs, r);
+    return rc;
+}
+
+static void close_checkpoint(struct restoring *r)
+{
+    if (r == NULL)
+        return;
     free(r->record.memory);
     free(r->segments);
     free(r->runs);
     free(r);
+}
+
+static int restore_checkpoint(struct disk_copy *c, struct backup_reader *backup, const struct fid *manifest, const char *name)
+{
+    struct restoring *r;
+    int rc = open_checkpoint(c, backup, manifest, &r);
+
+    if (rc == 0)
+        rc = disk_create_filled(c, name, copy_runs, r);
+    close_checkpoint(r);
+    return rc;
+}
+
+int disk_each_saved_segment(struct backup_reader *backup, const struct fid *manifest,
+                            int (*visit)(void *arg, const struct fid *fid), void *arg)
+{
+    struct journal_admin errors = {.error = ""};
+    struct disk_copy copy = {.admin = &errors};
+    struct restoring *r;
+    int rc = open_checkpoint(&copy, backup, manifest, &r);
+
+    for (size_t i = 0; rc == 0 && i < r->run_count; i++)
+        rc = visit(arg, &r->runs[i].segment);
+    close_checkpoint(r);
     return rc;
 }
 

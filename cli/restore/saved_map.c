@@ -48,7 +48,13 @@ int saved_map_open(struct backup_reader *reader, const struct saved_journals *jo
 
     if (root == NULL)
         return DFS_ENOTFOUND;
+    return saved_map_open_root(reader, root, out);
+}
+
+int saved_map_open_root(struct backup_reader *reader, const struct journal_root *root, struct saved_map **out)
+{
     struct saved_map *m = calloc(1, sizeof *m);
+
     if (m == NULL)
         return DFS_ENOMEM;
     m->reader = reader;
@@ -112,7 +118,9 @@ void saved_scan_begin(struct saved_scan *s, struct bytes prefix)
     struct row_key end;
 
     set_bound(&s->from, prefix);
-    set_bound(&s->to, row_after(&end, prefix));
+    s->to.n = 0;
+    if (prefix.n > 0)
+        set_bound(&s->to, row_after(&end, prefix));
 }
 
 /* DFS_EAGAIN: a page is missing.  The scan has then moved past the tombstones so far. */

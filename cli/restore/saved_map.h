@@ -14,6 +14,8 @@ struct saved_map;
 /* The reader is borrowed.  DFS_ENOTFOUND: the backup has no such partition.  DFS_EVERSION. */
 int saved_map_open(struct backup_reader *reader, const struct saved_journals *journals, const char *service, uint32_t partition,
                    struct saved_map **out);
+/* The same for the checkpoint of a saved root. */
+int saved_map_open_root(struct backup_reader *reader, const struct journal_root *root, struct saved_map **out);
 /* NULL is allowed. */
 void saved_map_close(struct saved_map *m);
 
@@ -27,7 +29,7 @@ struct saved_row {
     struct bytes key, value;
 };
 
-/* Begins a scan of the keys with that prefix, which is a struct row_key. */
+/* Begins a scan of the keys with that prefix, which is a struct row_key, or empty for all keys. */
 void saved_scan_begin(struct saved_scan *s, struct bytes prefix);
 /* Copies the next row into the arena.  DFS_ENOTFOUND: there is none. */
 int saved_map_next(struct saved_map *m, struct saved_scan *s, struct arena *a, struct saved_row *out);

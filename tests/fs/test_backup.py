@@ -212,6 +212,21 @@ def a_lost_volume_is_restored(c, mode):
         has_tree(c, 'the backup still has the tree', gateway, 'home', expected)
 
 
+def a_lost_needle_must_be_accepted(c, mode):
+    with cluster() as (s, gateway):
+        with Mount(gateway, gateway.create('home')) as mount:
+            (mount / 'file').write_bytes(rng.randbytes(300000))
+        m = Mirror(o.dfs, s.masters)
+        m.must(*mode.options)
+        for fid in needles(s):
+            s.volume_nodes[0].delete(fid)
+        c.equal('the next run fails', m.command(*mode.options)[0], 1)
+    restore = [o.dfs, 'restore', m.path, f'-dir={temp_dir()}']
+    status, text = run(restore)
+    c.ok('the restore names the partition', status == 1 and "partition 'fs/1' is damaged" in text, text)
+    c.equal('that name is enough', run([*restore, '-acceptLoss=fs/1'])[0], 0)
+
+
 def a_rebuild_keeps_every_closed_file(c):
     with cluster() as (s, gateway):
         expected = fill(gateway, 'home')
@@ -255,6 +270,7 @@ def lost_partitions_can_be_given_up(c):
 
 
 run_cases(checks, [a_snapshot_keeps_its_tree, the_check_finds_lost_and_stray_needles,
-                   *in_both_modes(a_busy_cluster_is_restored_after_the_loss_of_all_nodes, a_lost_volume_is_restored),
+                   *in_both_modes(a_busy_cluster_is_restored_after_the_loss_of_all_nodes, a_lost_volume_is_restored,
+                                  a_lost_needle_must_be_accepted),
                    a_rebuild_keeps_every_closed_file, lost_partitions_can_be_given_up])
 checks.done()

@@ -163,7 +163,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/journal': {'cli/admin', 'cli/undo/since.h'},
     'cli/mirror': {'cli/admin', 'cli/journal', 'cli/s3'},
     'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/journal/saved.h', 'cli/undo/since.h'},
-    'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/nbd', 'cli/s3', 'cli/undo/since.h'},
+    'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/mirror/pin_check.h', 'cli/nbd', 'cli/s3', 'cli/undo/since.h'},
     'cli/s3': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/undo'},
     'cli/undo': {'cli/admin'},
 }

@@ -13,7 +13,9 @@ from kit.backup.site import BUCKET, Site, loss_option, new_backup_path, remove_v
 from kit.checks import Checks, arguments, run_cases
 from kit.files import directory_digest
 from kit.node import empty_directory
+from kit.s3.needles import stored_needles
 from kit.system import temp_dir
+from kit.vdisk.history import journal_needles
 from kit.wait import eventually
 
 MODES = {'plain': [], 'points': ['-keep=1d']}
@@ -67,6 +69,27 @@ def missing_volumes_are_accepted_by_name(c, mode, command, pattern):
         c.equal('the backup is untouched', directory_digest(backup), before)
         refuses(c, s, 'dfs restore')
         serves(c, s, restore(backup, loss_option(text)), [x for x in names if x.kind != 'object'])
+
+
+def needles_that_the_cluster_had_lost_are_accepted_by_name(c, mode, kind):
+    backup = new_backup_path()
+    with Site(o.dfs).begin() as a:
+        wanted = a.create_all()
+        before = {x.fid for x in journal_needles([a[0]])}
+        damaged = a.create(kind, 9)
+        segments = {x.fid for x in journal_needles([a[0]]) if len(x.data) > len(damaged.content)} - before
+        lost = stored_needles(a[0], 's3') if kind == 'object' else segments
+        a.must('backup', backup, *MODES[mode])
+        for fid in lost:
+            a[0].delete(fid)
+        time.sleep(1)
+        c.equal('the backup notices the loss', a.run('backup', backup, *MODES[mode])[0], 1)
+    option = '-acceptLoss=' + ('s3/0' if kind == 'object' else damaged.text)
+    with Site(o.dfs) as s:
+        status, text = s.restore(backup)
+        c.ok('the restore names only what is damaged', (status, loss_option(text)) == (1, option) and 'is damaged' in text, text)
+        refuses(c, s, 'has not finished')
+        serves(c, s, s.restore(backup, option), [x for x in wanted if x.kind != kind])
 
 
 def the_masters_know_the_missing_volumes(c, mode):
@@ -157,6 +180,22 @@ def lost_roots_need_force(c, with_master):
         c.ok('until the loss is accepted', eventually(s.is_healthy), s.run('status'))
 
 
+def data_without_a_root_needs_force(c):
+    with Site(o.dfs).begin() as s:
+        disk = s.create('disk', 0)
+        journal, = {x.journal for x in journal_needles([s[0]]) if len(x.data) > len(disk.content)}
+        for root in journal_needles([s[0]], 'root'):
+            if root.journal == journal:
+                s[0].delete(root.fid)
+        s.stop()
+        empty_directory(s[0].mdir)
+        s.up(0)
+        time.sleep(40)
+        status, text = s.run('journal', 'rebuild', '-now')
+        c.ok('the rebuild names the journal', status == 1 and journal in text and text.count('its data, but no root') == 1, text)
+        s.must('journal', 'rebuild', '-now', '-force')
+
+
 def a_promoted_mirror_accepts_writes(c, policy):
     backup = new_backup_path()
     with Site(o.dfs, 3 if policy == 'replication' else 1).begin() as a:
@@ -196,8 +235,9 @@ run_cases(checks, [
                              another_state_replaces_a_failed_attempt, the_masters_state_must_match) for x in MODES),
     *((missing_volumes_are_accepted_by_name, x, command, pattern)
       for x in MODES for command in ('restore', 'promote') for pattern in ('s3_*', 's3_*.dat')),
+    *((needles_that_the_cluster_had_lost_are_accepted_by_name, x, kind) for x in MODES for kind in ('object', 'disk')),
     volumes_in_a_marked_directory_are_not_removed,
     *((an_incomplete_failback_is_not_promoted, x, was_complete) for x in MODES for was_complete in (False, True)),
-    (lost_roots_need_force, False), (lost_roots_need_force, True),
+    (lost_roots_need_force, False), (lost_roots_need_force, True), data_without_a_root_needs_force,
     (a_promoted_mirror_accepts_writes, 'replication'), (a_promoted_mirror_accepts_writes, 'disk')])
 checks.done()

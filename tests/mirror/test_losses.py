@@ -42,8 +42,8 @@ def later_runs_report(c, m, option, name):
         c.ok('the run names what is damaged', status == 1 and name in text and 'NOT complete' in text, text)
 
 
-def restored_object(m, bucket, at=None):
-    with m.restored(at) as r, S3Gateway(o.dfs, r.masters).up() as gateway:
+def restored_object(m, bucket, at=None, options=()):
+    with m.restored(at, options=options) as r, S3Gateway(o.dfs, r.masters).up() as gateway:
         return gateway.client().get(bucket, 'k').body
 
 
@@ -89,7 +89,8 @@ def each_loss_keeps_the_point_before_it(c):
             later_runs_report(c, m, KEEP, "partition 's3/0'")
         c.equal('only those points have not expired', m.points()[:-1], list(points.values()))
         for bucket, at in points.items():
-            c.ok(f'{bucket} is restored', restored_object(m, bucket, at) == DATA)
+            options = ['-acceptLoss=s3/0'] if bucket == 'second' else []
+            c.ok(f'{bucket} is restored', restored_object(m, bucket, at, options) == DATA)
             c.ok('the list says that its point is kept', f'{time_text(at)} is kept' in m.must('-list'))
         text = status_of(s)
         c.ok('the status warns, and names the point', 'AT RISK' in text and time_text(points['first']) in text, text)

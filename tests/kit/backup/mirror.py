@@ -129,10 +129,10 @@ class Mirror(Process):
         return {x: (x.stat().st_size, x.stat().st_mtime_ns) for x in self.path.rglob('*') if x.is_file()}
 
     @contextlib.contextmanager
-    def restored(self, at=None, dfs=None):
+    def restored(self, at=None, dfs=None, options=()):
         """A running cluster with one server, which accepts writes to volumes with more replicas.  Its `said` is the restore's output."""
         with ReplicaCluster(dfs or self.dfs, servers=1, master_options=['-minReplicas=1']) as s:
-            status, s.said = run([s.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}',
+            status, s.said = run([s.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', *options,
                                   *[f'-at={time_text(at)}'] * (at is not None), os.fspath(self.path)], PATIENCE_S)
             if status != 0:
                 raise RestoreFailed(s.said)

@@ -16,6 +16,7 @@
 
 struct backup_reader {
     struct backup_dir dir;
+    struct restore_source *source; /* the owner of `dir`, or NULL */
     pthread_mutex_t lock;       /* for the indexes */
     struct lazy_index *indexes; /* one for each volume */
 };
@@ -27,6 +28,20 @@ struct open_volume {
     uint64_t dat_bytes;
     struct superblock superblock;
 };
+
+static int create_indexes(struct backup_reader *r)
+{
+    r->indexes = calloc(r->dir.count + 1, sizeof *r->indexes);
+    if (r->indexes == NULL)
+        return DFS_ENOMEM;
+    for (size_t i = 0; i < r->dir.count; i++) {
+        struct lazy_index *x = &r->indexes[i];
+
+        x->offset_width = r->dir.volumes[i].offset_width == 4 ? 4 : 5;
+        x->rows = r->dir.volumes[i].bytes[ARRIVAL_IDX] / idx_row_bytes(x->offset_width);
+    }
+    return 0;
+}
 
 int backup_reader_open(const char *tool, const char *dir, uint64_t at_s, struct backup_reader **out)
 {
@@ -40,19 +55,29 @@ int backup_reader_open(const char *tool, const char *dir, uint64_t at_s, struct 
         backup_reader_close(r);
         return 1;
     }
-    r->indexes = calloc(r->dir.count + 1, sizeof *r->indexes);
-    if (r->indexes == NULL) {
+    if (create_indexes(r) != 0) {
         backup_reader_close(r);
         return console_error(&console, "out of memory");
     }
-    for (size_t i = 0; i < r->dir.count; i++) {
-        struct lazy_index *x = &r->indexes[i];
-
-        x->offset_width = r->dir.volumes[i].offset_width == 4 ? 4 : 5;
-        x->rows = r->dir.volumes[i].bytes[ARRIVAL_IDX] / idx_row_bytes(x->offset_width);
-    }
     *out = r;
     return 0;
+}
+
+int backup_reader_of_source(struct restore_source *source, struct backup_reader **out)
+{
+    struct backup_reader *r = calloc(1, sizeof *r);
+
+    if (r == NULL)
+        return DFS_ENOMEM;
+    pthread_mutex_init(&r->lock, NULL);
+    r->dir = *source->backup_dir;
+    r->source = source;
+    int rc = create_indexes(r);
+    if (rc == 0)
+        *out = r;
+    else
+        backup_reader_close(r);
+    return rc;
 }
 
 void backup_reader_close(struct backup_reader *r)
@@ -62,7 +87,8 @@ void backup_reader_close(struct backup_reader *r)
     for (size_t i = 0; r->indexes != NULL && i < r->dir.count; i++)
         lazy_index_release(&r->indexes[i]);
     free(r->indexes);
-    backup_dir_close(&r->dir);
+    if (r->source == NULL)
+        backup_dir_close(&r->dir);
     pthread_mutex_destroy(&r->lock);
     free(r);
 }
@@ -154,7 +180,9 @@ static int find_head(struct backup_reader *r, const struct open_volume *v, const
     int rc;
 
     pthread_mutex_lock(&r->lock);
-    if (lookup == BACKUP_NEWEST)
+    if (r->source != NULL && restore_source_find(r->source, fid) == DFS_ENOTFOUND)
+        rc = DFS_ENOTFOUND;
+    else if (lookup == BACKUP_NEWEST)
         rc = lazy_index_find_last(v->index, v->idx_fd, fid->key, &row);
     else
         rc = lazy_index_find_any(v->index, v->idx_fd, fid->key, &row);

@@ -7,10 +7,13 @@
 #include "needle/needle.h"
 
 struct backup_reader;
+struct restore_source;
 
 /* Locks the directory against expiry, and selects the last point up to at_s, or the newest if that is 0.  `tool` begins the error
  * messages, and `dir` is borrowed.  Returns 1 after printing an error. */
 int backup_reader_open(const char *tool, const char *dir, uint64_t at_s, struct backup_reader **out);
+/* Reads the backup that a restore has open, which is borrowed.  Like the restore, it finds no deleted needle.  DFS_ENOMEM. */
+int backup_reader_of_source(struct restore_source *source, struct backup_reader **out);
 /* NULL is allowed. */
 void backup_reader_close(struct backup_reader *r);
 

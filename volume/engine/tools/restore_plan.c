@@ -164,6 +164,14 @@ static const char *find_doubt(const struct restore_plan *p)
     return NULL;
 }
 
+/* A backup without points does not record why its last run has failed. */
+static bool may_have_found_damage(const struct backup_dir *s)
+{
+    if (s->point.number == 0)
+        return s->info.failed_run != 0;
+    return point_has_loss(&s->point);
+}
+
 /* ---- the plan ---- */
 
 static uint32_t add_to_crc(uint32_t crc, uint64_t number)
@@ -200,6 +208,7 @@ int restore_plan_make(struct restore_plan *p)
         return console_error(p->console, "out of memory");
     for (size_t i = 0; i < p->backup->count; i++)
         check_volume(p, &p->backup->volumes[i], &p->source.volumes[i]);
+    p->source.may_lack_needles = may_have_found_damage(p->backup) && !restore_plan_accepts(p, LOSS_INCOMPLETE);
     if (p->hooks->prepare(p->hooks->arg, &p->source, &p->changes) != 0) {
         p->console->status = 1;
         return 1;
