@@ -2,6 +2,7 @@
 #include "cli/restore/restore_command.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
 #include "cli/restore/kinds.h"
@@ -140,6 +141,7 @@ static int run_address(const struct restore_run *shared, const struct restore_ki
         print_summary(&run, kind);
     }
     worker_close(&w);
+    free(run.unavailable_volumes);
     pthread_mutex_destroy(&run.lock);
     return run.kept + run.failed != 0 ? 1 : 0;
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/label.h"
@@ -78,11 +79,37 @@ int worker_put(struct worker *w, const struct chunk_put *put, struct granted_id 
     return 0;
 }
 
+static bool is_unavailable(struct restore_run *run, uint32_t volume_id)
+{
+    bool is_listed = false;
+
+    pthread_mutex_lock(&run->lock);
+    for (size_t i = 0; i < run->unavailable_count && !is_listed; i++)
+        is_listed = run->unavailable_volumes[i] == volume_id;
+    pthread_mutex_unlock(&run->lock);
+    return is_listed;
+}
+
+static void note_unavailable(struct restore_run *run, uint32_t volume_id)
+{
+    pthread_mutex_lock(&run->lock);
+    if (ARRAY_RESERVE(run->unavailable_volumes, run->unavailable_cap, run->unavailable_count + 1))
+        run->unavailable_volumes[run->unavailable_count++] = volume_id;
+    pthread_mutex_unlock(&run->lock);
+}
+
+/* Each read from a lost volume waits many seconds for its return. */
 bool worker_can_read(struct worker *w, const struct fid *fid)
 {
     struct object_op op = {.req = {.kind = OBJECT_READ, .fid = *fid, .length = 1}}; /* the server verifies the whole needle */
 
-    return sync_object(w->cluster.client.admin.sync, &op) == 0;
+    if (is_unavailable(w->run, fid->volume_id))
+        return false;
+    int rc = sync_object(w->cluster.client.admin.sync, &op);
+    bool concerns_needle = rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT || op.status == 500;
+    if (rc != 0 && !concerns_needle)
+        note_unavailable(w->run, fid->volume_id);
+    return rc == 0;
 }
 
 /* ---- the report ---- */

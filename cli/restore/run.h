@@ -22,6 +22,9 @@ struct restore_run {
     uint64_t restored, bytes, present, kept, failed;
     uint64_t shown_ms;
     bool is_stopped; /* by an error that all further items would have too */
+
+    uint32_t *unavailable_volumes; /* of the cluster; owned */
+    size_t unavailable_count, unavailable_cap;
 };
 
 /* One thread's connection to the cluster.  A function that takes a worker returns 0, or a code; see worker_report(). */
@@ -59,7 +62,7 @@ void worker_count_kept(struct worker *w);
 
 /* Writes a needle under an id of w->grants.  The caller has set what `put` says about the needle, and releases *out. */
 int worker_put(struct worker *w, const struct chunk_put *put, struct granted_id *out);
-/* Whether the cluster can serve the needle now. */
+/* Whether the cluster can serve the needle.  A volume that was once unavailable is not asked again during the run. */
 bool worker_can_read(struct worker *w, const struct fid *fid);
 
 /* Work that several workers share, so that their writes share flushes. */

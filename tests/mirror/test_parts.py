@@ -14,6 +14,7 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
 from kit.backup.mirror import time_text
 from kit.backup.parts import MODES, PartSource
 from kit.checks import Checks, arguments, run_cases, seed_of
@@ -165,6 +166,24 @@ def nothing_is_overwritten_unless_asked(c, mode):
         c.ok('the summary names the remedy', 'only -overwrite' in backup.must_restore('s3://photos/d/same'))
         backup.must_restore('s3://photos/d/same', '-overwrite')
         c.equal('-overwrite repairs it', s3.get('photos', 'd/same').body, b'd/same')
+
+
+def a_lost_volume_is_awaited_only_once(c, mode):
+    with site(mode) as (server, s3, backup):
+        contents = {str(i): rng.randbytes(100) for i in range(100)}
+        for key, data in contents.items():
+            s3.put('photos', key, data).must()
+        backup.take()
+        server.end()
+        for path in pathlib.Path(server.data).glob('s3_*'):
+            path.unlink()
+        s3 = server.up().client()
+        began = time.monotonic()
+        c.ok('all objects are copied', 'restored 100 objects' in backup.must_restore('s3://photos', '-overwrite'))
+        elapsed_s = time.monotonic() - began
+        if simulation.ACTIVE:
+            c.ok('within a minute', elapsed_s < 60, elapsed_s)
+        c.equal('their content', {key: s3.get('photos', key).body for key in contents}, contents)
 
 
 def versions_join_those_that_exist(c, mode):
@@ -377,7 +396,7 @@ def bad_input_gets_one_line(c, mode):
 
 CASES = (a_bucket_returns_as_it_was, nothing_is_overwritten_unless_asked, versions_join_those_that_exist, a_killed_restore_is_finished,
          locks_return_where_a_bucket_has_them, blobs_return_by_id, a_disk_has_the_same_syntax, bad_input_gets_one_line,
-         a_replaced_null_version_is_reported)
+         a_replaced_null_version_is_reported, a_lost_volume_is_awaited_only_once)
 run_cases(checks, [an_earlier_point_is_chosen, only_a_part_needs_the_security_settings,
                    *((case, mode) for case in CASES for mode in MODES)])
 checks.done()
