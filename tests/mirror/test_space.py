@@ -136,6 +136,24 @@ def random_points_survive_repeated_compaction(c):
     has_files(c, 'the newest point does not need it', m, None, fids, files)
 
 
+def a_passing_read_error_does_not_stop_compaction(c):
+    with cluster() as s, Mirror(o.dfs, s.masters) as m:
+        fids = s.put_together([b'x'], '000')
+        m.start('-keep=1h', '-every=5s').next_point()
+        for _ in range(3):
+            overwrite(s, fids, 100_000)
+            m.next_point()
+        first = m.point_files()[0]
+        moved = first.rename(pathlib.Path(m.directory, 'point'))
+        first.mkdir()
+        m.wait('the error', lambda: 'no space is freed' in m.log_text())
+        first.rmdir()
+        moved.rename(first)
+        for path in m.point_files()[1:-1]:
+            path.unlink()
+        c.ok('the volume is compacted', m.wait('the compaction', lambda: m.stored_bytes() < 110_000))
+
+
 def fill_up(disk):
     with contextlib.suppress(OSError), open(f'{disk}/ballast', 'wb', buffering=0) as f:
         for _ in range(shutil.disk_usage(disk).total // 4096):
@@ -222,6 +240,7 @@ def a_punched_mirror_is_promoted(c):
 checks = Checks()
 run_cases(checks, [*in_both_modes(a_restore_takes_the_live_data), another_point_of_the_same_size_does_not_pass_for_restored,
                    thinning_frees_the_blocks_of_a_disk, random_points_survive_repeated_compaction,
+                   a_passing_read_error_does_not_stop_compaction,
                    (a_full_mirror_warns_and_recovers, 2), (a_full_mirror_warns_and_recovers, 150),
                    a_kill_at_each_step_of_freeing_loses_nothing, a_punched_mirror_is_promoted])
 checks.done()

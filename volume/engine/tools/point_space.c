@@ -79,6 +79,7 @@ static int load_point(struct point_dir *d, struct point *listed, struct kept_poi
     int rc = point_read(d->backup_dir.dir, listed, &out->point, d->console);
     struct bytes *journals = &out->point.saved[SAVED_JOURNALS];
 
+    listed->is_corrupt = rc == DFS_ECORRUPT; /* a read error may pass, and a corrupt point is not read again */
     if (rc == 0 && journals->n > 0 && listed->number != d->newest.number)
         rc = d->hooks->list_garbage(*journals, &out->garbage);
     free((void *)(uintptr_t)journals->p);
