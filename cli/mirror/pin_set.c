@@ -386,6 +386,9 @@ int pin_set_save(struct pin_set *s, const struct pin_terms *terms, struct pin_re
         return 0;
     if (verify_pins(s) != 0)
         return 1;
+    if (s->had_error && !terms->has_error) /* the checks may only have timed out, which also makes their pause long */
+        s->next_recheck_ms = 0;
+    s->had_error = terms->has_error;
     inherit_holds(s, terms);
     if (!terms->holds_back)
         check_journals(s, terms);
@@ -431,8 +434,19 @@ static void plan_unpin(struct pin_set *s, uint32_t index, bool has_new_point)
     j->rc = 0;
 }
 
+/* Only a point stores the result of a check, so the next run must find a new loss again. */
+static void note_missing_point(struct pin_set *s)
+{
+    s->had_error = true;
+    for (uint32_t i = 0; i < s->count; i++)
+        if (s->journals[i].is_checked && journal_holds_lost(&s->journals[i].holds) != 0)
+            s->next_check_ms = 0;
+}
+
 void pin_set_end(struct pin_set *s, bool has_new_point)
 {
+    if (!has_new_point)
+        note_missing_point(s);
     for (uint32_t i = 0; i < s->count; i++)
         plan_unpin(s, i, has_new_point);
     pin_jobs_run(&s->admin, s->id, s->jobs, s->count);

@@ -30,6 +30,7 @@ struct pin_set {
     uint32_t list_count, list_cap;
     uint64_t next_check_ms, next_recheck_ms; /* for the journals that were last found whole, and for the others */
     uint32_t next_checked;
+    bool had_error; /* the last run has failed to pin or copy something, or has made no point */
 };
 
 /* Begins a run, and takes the saved journals of the newest point.  Returns 0 if a point may follow. */

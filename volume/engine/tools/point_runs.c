@@ -164,6 +164,7 @@ static int save_journals(struct point_runs *m, struct point *p, uint64_t refused
     struct pin_result result;
     struct pin_terms terms = {.holds_back = p->outage_s != 0 && p->time_s - p->outage_s < POINT_OUTAGE_S,
                               .is_overdue = p->time_s - refused_s >= POINT_OUTAGE_S,
+                              .has_error = m->console.status != 0,
                               .lookup = &lookup,
                               .previous_point = m->dir.newest.number,
                               .next_point = point_dir_next_number(&m->dir),

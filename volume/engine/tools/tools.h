@@ -93,6 +93,7 @@ struct pin_terms {
     bool holds_back; /* a volume that the journals need is outdated, so they keep their previous states */
     bool is_overdue; /* a state that may be damaged is better than no point at all */
     bool has_gone_volume; /* the previous point has a volume of the journals' collections that the cluster no longer has */
+    bool has_error;       /* this run has failed to pin or copy something */
     struct backup_lookup *lookup;
     uint64_t previous_point, next_point; /* their numbers */
     struct point_holds previous_holds;
