@@ -26,10 +26,10 @@ def findings(s, kind):
     return [f for f in s.ask_leader('/cluster/health').get('Findings', []) if f['Kind'] == kind]
 
 
-def rebuild(r, *names):
+def rebuild(r, **roots):
     r.cluster.wait('the end of the leases', lambda: r.result('rebuildBegin', force='true') == 'ok')
-    for i, name in enumerate(names):
-        r.must('rebuildPut', id=f'a{i + 1}', name=name, kind=1, root=ROOT_ID, epoch=1024)
+    for i, (name, root) in enumerate(roots.items()):
+        r.must('rebuildPut', id=f'a{i + 1}', name=name, kind=1, root=root, epoch=1024)
     return r.must('rebuildEnd')['collections']
 
 
@@ -127,7 +127,7 @@ def a_users_collection_keeps_its_name(c, log_is_lost):
 def outdated_registers_are_not_served(c, how):
     with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
         r, backup = Registers(s), s[0].directory + '/backup'
-        s.put(b'x', '000', 'collection=dfs-log')
+        root = s.put(b'x', '000', 'collection=dfs-log')
         r.create('a1', 'vm1')
         s[0].end()
         shutil.copytree(s[0].mdir, backup)
@@ -148,7 +148,7 @@ def outdated_registers_are_not_served(c, how):
         c.ok('the status says why', 'dfs journal rebuild' in s.wait('it', lambda: findings(s, 'vdisk_rebuild'))[0]['Advice'])
         begun = r.call('rebuildBegin')
         c.ok('the rebuild waits for any possible lease', begun['result'] == 'held' and begun['leaseLeftMs'] > 3000, begun)
-        c.equal('and knows the collections', rebuild(r, 'vm1'), {'log': 'dfs-log-2', 'data': 'dfs-data-2'})
+        c.equal('and knows the collections', rebuild(r, vm1=root), {'log': 'dfs-log-2', 'data': 'dfs-data-2'})
         c.equal('afterwards', [r.result('renew', **A, epoch=1), r.result('take', **B, epoch=1024, leaseMs=2000)], ['changed', 'ok'])
         s.wait('the end of the finding', lambda: not findings(s, 'vdisk_rebuild'))
 
