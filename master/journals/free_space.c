@@ -1,6 +1,7 @@
 /* The estimate only steers background work.  Whether a write fits is decided by the volume server that receives it. */
 #include "master/journals/free_space.h"
 
+#include "master/lookup.h"
 #include "master/master.h"
 #include "master/topology/disk_report.h"
 #include "net/cluster/space_floor.h"
@@ -19,6 +20,14 @@ static uint64_t room_of(const struct disk_report *d)
     return free_bytes - min_u64(free_bytes, max_u64(d->reserve_bytes, space_floor_bytes(d->total_bytes)));
 }
 
+/* Holders delete their trash for lack of room, which a restart must not cause.  So the last report counts for a while. */
+static bool is_counted(const struct master_server *m, const struct data_node *n)
+{
+    if (n->maintenance || n->draining)
+        return false;
+    return n->up || (n->away && loop_now_ms(m->loop) < n->last_heartbeat_ms + MASTER_FORGET_SERVERS_MS);
+}
+
 struct journal_space journal_free_space(const struct master_server *m)
 {
     uint64_t room_bytes = 0, smallest_bytes = JOURNAL_NUMBER_END, servers = 0;
@@ -26,7 +35,7 @@ struct journal_space journal_free_space(const struct master_server *m)
     uint32_t copies = replica_placement_copies(m->default_placement);
 
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
-        if (!n->up || n->maintenance || n->draining)
+        if (!is_counted(m, n))
             continue;
         uint64_t earlier_bytes = room_bytes;
         bool has_disk = false;
@@ -42,7 +51,7 @@ struct journal_space journal_free_space(const struct master_server *m)
         if (has_disk && room_bytes == earlier_bytes)
             full_servers++;
     }
-    if (smallest_bytes == JOURNAL_NUMBER_END)
+    if (smallest_bytes == JOURNAL_NUMBER_END || lookup_starting(m))
         return (struct journal_space){0};
     room_bytes /= min_u64(copies, servers);
     uint32_t required = min_replicas_required(raft_cluster_fsm(m->raft)->min_replicas, copies);

@@ -11,8 +11,10 @@ from ctypes import c_long
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.cluster import ReplicaCluster
 from kit.fs.mounts import Mount, c_call, error_of, isolate, opened
 from kit.fs.servers import FsCluster, FsServer
+from kit.nbd import Registers
 from kit.system import small_disk, temp_dir
 
 o = arguments(__doc__)
@@ -152,8 +154,23 @@ def only_open_files_outlast_a_full_store(c):
             c.ok('on a mount that did not respond', os.read(remote, len(DATA)) == DATA)
 
 
+def a_server_that_restarts_does_not_make_space_low(c):
+    with small_disk('32m') as small, small_disk('256m') as large, ReplicaCluster(o.dfs) as s:
+        servers = s.volume_servers()
+        for server, disk in zip(servers, (small, large)):
+            server.data = os.path.join(disk, 'data')
+        registers = Registers(s.up())
+
+        def room_bytes():
+            return int(registers.call('list').get('roomBytes', 0))
+        s.wait('the room of both', lambda: room_bytes() > 128 * MIB)
+        servers[1].kill()
+        s.wait('the master to notice', lambda: len(s.leader().nodes()) == 1)
+        c.ok('its room still counts', room_bytes() > 128 * MIB, room_bytes())
+
+
 run_cases(checks, [(a_file_can_be_overwritten_at_random, 1, False), (a_file_can_be_overwritten_at_random, 3, True),
                    (the_trash_makes_room, 1, True), (the_trash_makes_room, 3, False), parts_of_files_make_room_without_a_mount,
                    a_removed_file_system_makes_room, (failed_commits_make_room, False), (failed_commits_make_room, True),
-                   only_open_files_outlast_a_full_store])
+                   only_open_files_outlast_a_full_store, a_server_that_restarts_does_not_make_space_low])
 checks.done()
