@@ -178,11 +178,22 @@ static int step_in_file(struct fs_txn *t, struct fs_cleaning_pass *p)
     return 0;
 }
 
+static bool lacks_room_for_copy(const struct fs_txn *t)
+{
+    return fs_space_is_low(t) || t->holder->space.room_bytes < t->counters->bytes;
+}
+
 static int step_pass(struct fs_txn *t, struct fs_cleaning_pass *p)
 {
+    int rc = fs_txn_load_counters(t);
+
+    if (rc != 0)
+        return rc;
+    if (lacks_room_for_copy(t)) /* the room and the pins may have changed since the pass began */
+        p->pin = max_u64(p->pin, t->holder->space.newest_pin);
     if (p->phase != FS_PASS_AT_INODES)
         return step_in_file(t, p);
-    int rc = fs_open_files_load(t);
+    rc = fs_open_files_load(t);
     if (rc == 0)
         rc = find_file(t, p);
     if (!has_ended(rc))
@@ -202,7 +213,7 @@ static void begin_pass_if_due(struct fs_txn *t, struct fs_cleaning_plan *plan)
     struct fs_cleaning_pass next = {.phase = FS_PASS_AT_INODES, .divisor = USUAL_DIVISOR};
     bool is_due = plan->dead_bytes > min_u64(t->counters->bytes, space->room_bytes / 2) + FS_NEEDLE_BYTES;
 
-    if (fs_space_is_low(t) || space->room_bytes < t->counters->bytes) {
+    if (lacks_room_for_copy(t)) {
         next.divisor = SHORT_DIVISOR;
         next.pin = space->newest_pin;
     }

@@ -366,6 +366,19 @@ static void the_cleaner_takes_fuller_needles_as_space_runs_out(void **state)
     assert_int_equal(planned_bytes(), 9 * eighth);
 }
 
+static void a_pass_leaves_what_is_pinned_after_it_has_begun(void **state)
+{
+    (void)state;
+    rig_write(file, 0, FS_NEEDLE_BYTES, 1, 0);
+    RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 0, .length = FS_NEEDLE_BYTES / 2);
+    rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2};
+    rig_pass(FS_JOB_SPACE);
+    rig.holder.space.newest_pin = UINT64_MAX;
+    assert_int_equal(planned_bytes(), 0);
+    rig.holder.space.newest_pin = 0;
+    assert_int_equal(planned_bytes(), FS_NEEDLE_BYTES / 2);
+}
+
 static void a_fragmented_file_is_rewritten_when_it_is_quiet(void **state)
 {
     (void)state;
@@ -454,6 +467,7 @@ int main(void)
         TEST(cleaning_is_due_by_dead_bytes_and_new_extents),
         TEST(shrinking_and_punching_work_in_steps_from_the_end),
         TEST(the_cleaner_takes_fuller_needles_as_space_runs_out),
+        TEST(a_pass_leaves_what_is_pinned_after_it_has_begun),
         TEST(a_fragmented_file_is_rewritten_when_it_is_quiet),
         TEST(a_full_store_accepts_only_what_frees_space_or_is_needed),
         TEST(a_snapshot_serves_reads_without_a_holder),
