@@ -11,12 +11,14 @@
 #include "gateway/service/chunk_put.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 
 #define READS_MAX     4u
 #define PATIENCE_MS   10000u /* with an outage */
 #define FULL_PAUSE_MS 250u   /* after the reserve has rejected a needle */
 #define FULL_TRIES    40u
+#define IDLE_MS       600000u /* after a write; by then the pool has returned its grants, if it can */
 
 /* A read of the blocks of one needle, from the first that the batch needs to the last. */
 struct source {
@@ -43,7 +45,8 @@ struct fs_cleaner {
     struct partitions *partitions;
     uint64_t wanted[PARTITIONS_MAX];          /* the id of a file system that has work, or 0 */
     struct fs_id_source *ids[PARTITIONS_MAX]; /* NULL until the first write */
-    struct loop_timer next, retry;
+    bool has_written[PARTITIONS_MAX];         /* since `idle` was set */
+    struct loop_timer next, retry, idle;
 
     uint32_t partition;
     uint64_t file_system; /* 0: no batch is running */
@@ -173,6 +176,30 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
         end_batch(c, rc);
 }
 
+static void free_ids(struct fs_cleaner *c, uint32_t partition)
+{
+    if (c->ids[partition] != NULL)
+        grant_pool_release(&c->ids[partition]->pool);
+    free(c->ids[partition]);
+    c->ids[partition] = NULL;
+}
+
+/* The pool of a removed file system would try for ever to return its grants. */
+static void free_idle_ids(void *arg)
+{
+    struct fs_cleaner *c = arg;
+
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        bool has_batch = c->file_system != 0 && c->partition == i;
+
+        if (c->has_written[i] || has_batch)
+            loop_timer_set(&c->idle, clock_interval_ms(IDLE_MS));
+        else
+            free_ids(c, i);
+        c->has_written[i] = false;
+    }
+}
+
 static void write_needle(void *arg)
 {
     struct fs_cleaner *c = arg;
@@ -191,6 +218,9 @@ static void write_needle(void *arg)
         c->ids[c->partition] = ids;
     }
     ids->file_system = c->file_system;
+    c->has_written[c->partition] = true;
+    if (!loop_timer_pending(&c->idle))
+        loop_timer_set(&c->idle, clock_interval_ms(IDLE_MS));
     granted_id_release(&b->id);
     b->tries++;
     b->put = (struct chunk_put){.partition = c->partition,
@@ -385,6 +415,7 @@ int fs_cleaner_new(const struct object_client *objects, struct partitions *parti
     c->partitions = partitions;
     loop_timer_init(&c->next, objects->loop, begin_batch, c);
     loop_timer_init(&c->retry, objects->loop, write_needle, c);
+    loop_timer_init(&c->idle, objects->loop, free_idle_ids, c);
     *out = c;
     return 0;
 }
@@ -394,11 +425,9 @@ void fs_cleaner_free(struct fs_cleaner *c)
     if (c == NULL)
         return;
     release_batch(&c->batch);
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        if (c->ids[i] != NULL)
-            grant_pool_release(&c->ids[i]->pool);
-        free(c->ids[i]);
-    }
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        free_ids(c, i);
+    loop_timer_release(&c->idle);
     loop_timer_release(&c->next);
     loop_timer_release(&c->retry);
     free(c);
