@@ -84,6 +84,8 @@ static void check_space(struct disk_location *loc)
     if (freed_bytes > 0)
         trimmed_to = space.free_bytes + freed_bytes; /* XFS may preallocate again at once */
     trash_dir_evict(loc, 0);
+    if (atomic_load(&loc->low_space)) /* a rejected write may have raised the threshold above what the trash leaves free */
+        (void)trash_dir_make_room(loc, low_below_bytes(loc, space.total_bytes));
     if (disk_location_ask_space(loc, &space) != 0)
         return;
     bool low = max_u64(space.free_bytes, trimmed_to) < low_below_bytes(loc, space.total_bytes);
