@@ -8,6 +8,7 @@
 #include "cli/restore/inode_copy.h"
 #include "cli/restore/kinds.h"
 #include "needle/array.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/text/ascii.h"
@@ -410,7 +411,7 @@ static void run_jobs(struct restore_run *run, struct tree_restore *t)
 /* ---- the address ---- */
 
 /* Finds or creates the file system.  Its id stays 0 if a dry run has not created it. */
-static int open_target(struct worker *w, struct tree_restore *t, const Fs__Inode *root)
+static int open_target(struct worker *w, struct tree_restore *t, const Fs__Inode *root, bool *is_created)
 {
     const Fs__FileSystem *saved = t->copy.source.system;
     Fs__CreateFileSystem *create = FS_MESSAGE(CreateFileSystem, create_file_system, .uid = root->uid, .gid = root->gid,
@@ -426,6 +427,7 @@ static int open_target(struct worker *w, struct tree_restore *t, const Fs__Inode
             return 0;
         }
         rc = fs_create(&w->cluster, t->to.name, create);
+        *is_created = rc == 0;
         if (rc == 0)
             printf("created the file system '%s'\n", t->to.name);
     }
@@ -435,8 +437,8 @@ static int open_target(struct worker *w, struct tree_restore *t, const Fs__Inode
     return 0;
 }
 
-/* Whether the root is as its creation has left it.  It then counts as one that this restore has created, as a killed one may have.
- */
+/* Whether the root is as its creation has left it.  A restore of the whole file system then treats it as its own, because a killed
+ * one may have created it. */
 static int root_is_unused(struct worker *w, const struct tree_restore *t, bool *out)
 {
     Fs__Result *result;
@@ -452,12 +454,12 @@ static int root_is_unused(struct worker *w, const struct tree_restore *t, bool *
 static int restore_root(struct worker *w, struct tree_restore *t, const Fs__Inode *saved, const struct directory **out)
 {
     struct directory d = {.saved_id = FS_ROOT_ID, .is_selected = t->to.path[0] == '\0'};
-    int rc = open_target(w, t, saved);
+    int rc = open_target(w, t, saved, &d.is_unfinished);
 
     worker_set_name(w, FS_SCHEME "%s", t->to.name);
     d.is_new = t->copy.target.id == 0;
     d.id = d.is_new ? 0 : FS_ROOT_ID;
-    if (rc == 0 && !d.is_new)
+    if (rc == 0 && d.is_selected && !d.is_new && !d.is_unfinished)
         rc = root_is_unused(w, t, &d.is_unfinished);
     if (rc == 0)
         rc = reuse_directory(w, t, saved, &d);
@@ -466,12 +468,39 @@ static int restore_root(struct worker *w, struct tree_restore *t, const Fs__Inod
     return add_directory(w, t, &d, out);
 }
 
+/* Orders directories by who may search them, and then by who may list them. */
+static unsigned access_rank(const Fs__Inode *directory)
+{
+    static const uint32_t bits[] = {S_IXOTH, S_IXGRP, S_IROTH, S_IRGRP};
+    unsigned rank = 0;
+
+    for (size_t i = 0; i < ARRAY_LEN(bits); i++)
+        rank = 2 * rank + ((directory->mode & bits[i]) != 0);
+    return rank;
+}
+
+/* Moves *strictest from the saved root to the most restrictive directory above the address, or the deepest of several. */
+static int find_strictest_ancestor(struct worker *w, const struct tree_restore *t, Fs__InodeRow **strictest)
+{
+    struct bytes rest = bytes_str(t->from.path), component;
+    Fs__InodeRow *ancestor = *strictest;
+
+    while (rest.n != 0 && bytes_split(&rest, '/', &component) && rest.n != 0) {
+        int rc = saved_tree_resolve(w, &t->copy.source, ancestor->inode->id, component, &ancestor);
+
+        if (rc != 0)
+            return rc;
+        if (access_rank(ancestor->inode) <= access_rank((*strictest)->inode))
+            *strictest = ancestor;
+    }
+    return 0;
+}
+
 /* A missing directory above the address is restored without its other entries.  On another path than in the backup, it gets the
- * attributes of the directory that had `top`. */
+ * attributes of the most restrictive directory above `top`, which may be all that has kept `top` private. */
 static int restore_path(struct worker *w, struct tree_restore *t, const Fs__InodeRow *top)
 {
     bool is_same_path = strcmp(t->from.path, t->to.path) == 0;
-    const char *last_slash = strrchr(t->from.path, '/');
     struct bytes rest = bytes_str(t->to.path), component;
     const struct directory *parent;
     Fs__InodeRow *above;
@@ -479,9 +508,8 @@ static int restore_path(struct worker *w, struct tree_restore *t, const Fs__Inod
 
     if (rc == 0)
         rc = restore_root(w, t, above->inode, &parent);
-    if (rc == 0 && !is_same_path && last_slash != NULL)
-        rc =
-            saved_tree_resolve(w, &t->copy.source, FS_ROOT_ID, bytes_of(t->from.path, (size_t)(last_slash - t->from.path)), &above);
+    if (rc == 0 && !is_same_path)
+        rc = find_strictest_ancestor(w, t, &above);
     while (rc == 0 && rest.n != 0 && bytes_split(&rest, '/', &component)) {
         struct name n = {.parent = parent, .text = arena_text(&w->arena, component)};
         bool is_top = rest.n == 0;

@@ -121,6 +121,28 @@ def nothing_is_overwritten_unless_asked(c, mode):
         check_rows(c, server)
 
 
+def directories_above_the_address_keep_their_protection(c):
+    def access(path):
+        found = os.stat(path)
+        return found.st_uid, found.st_mode & 0o777
+
+    with site('plain') as (server, backup), Mount(server, 'team') as mount:
+        (mount / 'private/open').mkdir(parents=True)
+        (mount / 'private/open/file').write_bytes(b'secret')
+        os.chmod(mount / 'private', 0o700)
+        os.chmod(mount, 0o751)
+        backup.take()
+        for top, rest in ('long', 'private/open/file'), ('short', 'file'):
+            backup.must_restore('fs://team/private/open/file', f'-to=fs://team/{top}/{rest}')
+            c.equal(f'a {top} new path is private', access(mount / top), access(mount / 'private'))
+        server.create('unused')
+        before = tree_of(server, 'unused')['.']['mode']
+        server.create('other')
+        for name, mode in ('other', before), ('new', 'drwxr-x--x'):
+            backup.must_restore('fs://team/private/open/file', f'-to=fs://{name}/file')
+            c.equal(f'the root of the {name} file system', tree_of(server, name)['.']['mode'], mode)
+
+
 def a_killed_restore_is_finished(c, mode):
     with site(mode) as (server, backup):
         before = fill(server, large_bytes=9 << 20)
@@ -219,5 +241,5 @@ def backups_of_the_last_release_are_read(c):
 
 CASES = (a_tree_returns_as_it_was, nothing_is_overwritten_unless_asked, a_killed_restore_is_finished)
 run_cases(checks, [*((case, mode) for case in CASES for mode in MODES), a_full_cluster_stops_it, three_nodes_with_keys_and_tls,
-                   backups_of_the_last_release_are_read])
+                   backups_of_the_last_release_are_read, directories_above_the_address_keep_their_protection])
 checks.done()
