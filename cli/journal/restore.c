@@ -152,12 +152,31 @@ static void lose_journals(struct restore_source *source, const char *why)
                       backup_has_points(source->dir) ? "the journals of this recovery point" : SAVED_JOURNALS_NAME, why);
 }
 
+/* A user's collection may have one of the two names, so only a pair counts. */
+static bool has_journal_volumes(const struct restore_source *source)
+{
+    const struct restore_volume *end = source->volumes + source->count;
+    char data_collection[JOURNAL_NAME_MAX];
+
+    for (const struct restore_volume *log = source->volumes; log < end; log++) {
+        if (strncmp(log->collection, LOG_NAME, strlen(LOG_NAME)) != 0)
+            continue;
+        snprintf(data_collection, sizeof data_collection, "dfs-data%.100s", log->collection + strlen(LOG_NAME));
+        for (const struct restore_volume *v = source->volumes; v < end; v++)
+            if (strcmp(v->collection, data_collection) == 0)
+                return true;
+    }
+    return false;
+}
+
 static int on_prepare(void *restore, struct restore_source *source, struct restore_changes *changes)
 {
     struct journal_restore *r = restore;
     int rc = saved_journals_load(source, &r->saved);
 
     r->source = source;
+    if (rc == DFS_ENOTFOUND && !backup_has_points(source->dir) && has_journal_volumes(source))
+        lose_journals(source, "it is missing, although the backup has volumes of journals");
     if (rc == DFS_ENOTFOUND)
         return 0;
     if (rc == DFS_ECORRUPT || (rc == 0 && r->saved.count > 0 && volume_for_roots(r) == NULL)) {
@@ -227,7 +246,8 @@ static const char *check_options(struct file_tool_options *o, int argc)
     if (o->in_place && (argc != 1 || o->dirs[0] != '\0' || o->volumes[0] != '\0'))
         return "with -inPlace, specify the backup directory, and neither -dir nor -volumes";
     if (!o->in_place && (argc != 1 || o->dirs[strspn(o->dirs, ",")] == '\0'))
-        return "specify the backup directory, and the new data directories with -dir";
+        return "specify the backup directory, and the new data directories with -dir, or addresses such as s3://photos to "
+               "restore into the running cluster; -list shows what the backup has";
     o->at_s = o->at[0] != '\0' ? max_u64((uint64_t)at, 1) : 0;
     return NULL;
 }

@@ -9,6 +9,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
+from kit.backup.modes import journals_file
 from kit.backup.site import BUCKET, Site, loss_option, new_backup_path, remove_volumes
 from kit.checks import Checks, arguments, run_cases
 from kit.files import directory_digest
@@ -159,6 +160,43 @@ def an_incomplete_failback_is_not_promoted(c, mode, was_complete):
         serves(c, a, a.promote(backup), wanted)
 
 
+def a_backup_with_a_corrupt_newest_point_is_not_promoted(c):
+    backup = copy_of(later['points'])
+    os.truncate(journals_file(backup), 20)
+    before = {x: x.read_bytes() for x in backup.glob('*.dat')}
+    with Site(o.dfs) as s:
+        status, text = s.promote(backup)
+        c.ok('the promotion fails', status == 1 and '-acceptLoss incomplete' in text, text)
+        c.ok('the volumes are untouched', before == {x: x.read_bytes() for x in backup.glob('*.dat')})
+        serves(c, s, s.promote(backup, loss_option(text)), names)
+
+
+def a_backup_without_its_journals_is_a_loss(c):
+    backup = copy_of(backups['plain'])
+    journals_file(backup).unlink()
+    for command in Site.restore, Site.promote:
+        with Site(o.dfs) as s:
+            status, text = command(s, backup)
+            c.ok('it fails', status == 1 and '-acceptLoss journals' in text, text)
+            c.equal('the loss can be accepted', command(s, backup, loss_option(text))[0], 0)
+
+
+def a_backup_in_the_wrong_command_gets_advice(c):
+    backup, link = copy_of(backups['plain']), pathlib.Path(temp_dir(), 'link')
+    (backup / 'empty').mkdir()
+    link.symlink_to(backup / 'empty')
+    before = sorted(backup.rglob('*'))
+    with Site(o.dfs) as s:
+        for words in [f'-dir={backup}/new/'], [f'-dir={link}'], [f'-dir={temp_dir()}', f'-mdir={link}/new']:
+            status, text = s.run('restore', backup, *words)
+            c.ok('a target in the backup is rejected', status == 1 and 'inside the backup' in text and text.count('\n') == 1, text)
+        c.equal('nothing is created there', sorted(backup.rglob('*')), before)
+        c.ok('a list of points', f'dfs restore {backup} -list' in s.run('backup', backup, '-list')[1])
+        c.ok('a restore without a target', '-list shows' in s.run('restore', backup)[1])
+        s[0].data = str(backup)
+        refuses(c, s, '-dir NEW')
+
+
 def lost_roots_need_force(c, with_master):
     with Site(o.dfs).begin() as s:
         s.create_all()
@@ -236,7 +274,8 @@ run_cases(checks, [
     *((missing_volumes_are_accepted_by_name, x, command, pattern)
       for x in MODES for command in ('restore', 'promote') for pattern in ('s3_*', 's3_*.dat')),
     *((needles_that_the_cluster_had_lost_are_accepted_by_name, x, kind) for x in MODES for kind in ('object', 'disk')),
-    volumes_in_a_marked_directory_are_not_removed,
+    volumes_in_a_marked_directory_are_not_removed, a_backup_with_a_corrupt_newest_point_is_not_promoted,
+    a_backup_without_its_journals_is_a_loss, a_backup_in_the_wrong_command_gets_advice,
     *((an_incomplete_failback_is_not_promoted, x, was_complete) for x in MODES for was_complete in (False, True)),
     (lost_roots_need_force, False), (lost_roots_need_force, True), data_without_a_root_needs_force,
     (a_promoted_mirror_accepts_writes, 'replication'), (a_promoted_mirror_accepts_writes, 'disk')])

@@ -51,7 +51,8 @@ static int list_unlocked(const char *dir, struct backup_info *info, struct point
     if (rc != 0)
         return console_error(c, "cannot read '%s/" BACKUP_INFO_NAME "', which every backup has: %s", dir, dfs_err_text(rc));
     if (info->has_points == 0)
-        return console_error(c, "'%s' has no recovery points, because no run has had -keep", dir);
+        return console_error(c, "'%s' has no recovery points, because no run has had -keep. To see what it has, run: %s", dir,
+                             advice_command("dfs restore %s -list", dir).text);
     rc = point_list_read(dir, out);
     return rc == 0 ? 0 : console_error(c, "cannot read the recovery points of '%s': %s", dir, dfs_err_text(rc));
 }

@@ -144,6 +144,16 @@ bool point_is_overdue(const struct point *p, uint64_t since_s)
     return since_s != 0 && p->time_s >= since_s + POINT_OUTAGE_S;
 }
 
+static bool is_at_newest_point(const struct backup_dir *s)
+{
+    struct point_list list;
+    int rc = point_list_read(s->dir, &list);
+    bool is_newest = rc == 0 && list.count > 0 && list.v[list.count - 1].number == s->point.number;
+
+    free(list.v);
+    return is_newest;
+}
+
 /* Why the state may lack something that its operator expects, or NULL.  An incomplete point has all that the last complete one had,
  * until the journals stop waiting for a volume.  A mirror usually ends with such a point when its source fails.  But a single run
  * that is promoted is the last step of a planned move, which must lose nothing. */
@@ -155,6 +165,8 @@ static const char *find_doubt(const struct restore_plan *p)
 
     if (complete_s == 0)
         return "no run of this backup was complete: files, disks, buckets or file systems may be missing";
+    if (p->options->in_place && point->number != 0 && !is_at_newest_point(s))
+        return "the newest recovery point cannot be read: the promotion of an earlier one removes all newer data";
     if (p->options->in_place && s->info.failed_run == point->number + 1)
         return "the last run of this backup was incomplete: files, disks, buckets or file systems may be missing or outdated";
     if (point->number == 0 || complete_s == point->time_s)

@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <stdlib.h>
 
 #include "needle/check.h"
@@ -142,17 +143,42 @@ static int create_marker(const char *dir)
     return rc;
 }
 
+/* Finds a backup above `dir`, which need not exist yet.  Another file system that is mounted in a backup is not part of it. */
+static bool find_enclosing_backup(const char *dir, char out[PATH_MAX])
+{
+    char copy[PATH_MAX];
+    struct stat first, st;
+
+    snprintf(copy, sizeof copy, "%s", dir);
+    if (!path_resolve(dir, out) && !path_resolve(dirname(copy), out))
+        return false;
+    if (has_file(dir, BACKUP_INFO_NAME) || disk_stat(out, &first) != 0)
+        return false;
+    while (out[0] == '/' && disk_stat(out, &st) == 0 && st.st_dev == first.st_dev) {
+        if (has_file(out, BACKUP_INFO_NAME))
+            return true;
+        *strrchr(out, '/') = '\0';
+    }
+    return false;
+}
+
 int restore_target_reserve(const struct restore_target *t)
 {
     int status = 0;
 
     for (uint32_t i = 0; nth_dir(t, i) != NULL; i++) {
         const char *dir = nth_dir(t, i);
+        char backup[PATH_MAX];
 
         if (strlen(dir) >= PATH_MAX - 2 * NAME_MAX)
             return console_error(t->console, "a directory name is too long");
         if (t->is_in_place && strcmp(dir, t->dirs[0]) == 0)
             continue;
+        if (!t->is_in_place && find_enclosing_backup(dir, backup)) {
+            if (status == 0)
+                status = console_error(t->console, "'%s' is inside the backup '%s': name a directory outside it", dir, backup);
+            continue;
+        }
         if (!is_nobody(owner_of_data(dir)) || !is_nobody(t->hooks->owner_of_state(dir)))
             continue;
         int rc = create_marker(dir);
@@ -311,7 +337,9 @@ bool restore_is_unfinished(const char *dir)
     }
     if (!has_file(dir, BACKUP_INFO_NAME) || has_file(dir, LOCATION_CLUSTER_NAME))
         return false;
-    log_error("'%s' is a backup: `dfs restore -inPlace` turns it into a data directory", dir);
+    log_error("'%s' is a backup: `dfs restore %s -dir NEW` copies it into a new data directory.  With -inPlace instead of -dir, "
+              "it becomes a data directory itself, and is no longer a backup",
+              dir, dir);
     return true;
 }
 
