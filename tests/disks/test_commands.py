@@ -47,7 +47,7 @@ def invalid_command_lines_are_rejected(c):
     for command in ('nbd', 'info'), ('journal', 'check'):
         status, text = run([o.dfs, *command, f'-master={server.master}', 'a\r\x1b'])
         c.ok(f'`{command[1]}` escapes control characters', status != 0 and "'a%0d%1b'" in text.lower(), text)
-    for size in ('0', '1ib', '1gi', '1000', '17t'):
+    for size in ('0', '1ib', '1gx', '1000', '17t'):
         fails(c, 2, 'size', 'create', f'-size={size}', 'bad')
     for command in (('create', '-size=1m'), ('info',), ('info', 'a', 'b'), ('resize', 'a'), ('resize', 'a', '1x'), ('resize', 'a', '-0'),
                     ('snapshot', 'a'), ('snapshot', 'a@'), ('snapshot', 'a@b@c'), ('rm', 'a@clone:1'), ('rm', '-snapshots', 'a@b'),
