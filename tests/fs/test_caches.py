@@ -119,6 +119,49 @@ def permissions_are_in_force_at_once(c, other):
             c.equal('when only its group may', error_of_reading(pathlib.Path(f'/proc/self/fd/{file}')), errno.EACCES)
 
 
+def a_former_owner_has_no_rights(c):
+    a, b = directories()
+    uses = ((errno.EPERM, os.chmod, 0o666), (errno.EPERM, os.chown, -1, NOBODY), (errno.EPERM, os.chown, NOBODY, -1),
+            (errno.EPERM, os.utime, (5, 5)), (errno.EACCES, os.utime), (errno.EACCES, os.truncate, 0),
+            (errno.EACCES, os.getxattr, 'user.a'), (errno.EACCES, os.setxattr, 'user.a', b'2'), (errno.EACCES, os.removexattr, 'user.a'))
+    for (error, use, *values), by_name in itertools.product(uses, (True, False)):
+        name = str(next(numbers))
+        (a / name).touch(0o600)
+        os.setxattr(a / name, 'user.a', b'1')
+        os.chown(a / name, NOBODY, 0)
+        with opened(b / name, os.O_PATH) as fd:
+            path = b / name if by_name else f'/proc/self/fd/{fd}'
+            os.chown(a / name, 0, 0)
+            with as_user():
+                c.equal(f'{use.__name__} {values} of {path}', error_of(use, path, *values), error)
+
+
+def rights_without_ownership_remain(c):
+    path = directories()[0] / 'f'
+    path.touch()
+    os.chown(path, 0, 77)
+    user = ['setpriv', f'--reuid={NOBODY}', f'--regid={NOBODY}', '--groups=77']
+    for script, mode in (('touch $0', 0o6770), ('echo 1<>$0', 0o770), (': >$0', 0o770)):
+        path.chmod(0o6770)
+        status, _ = run([*user, 'sh', '-c', script, path])
+        c.equal(f'a member of the group runs {script}', (status, path.stat().st_mode & 0o7777), (0, mode))
+    status, _ = run([*user, '--inh-caps=+fowner', '--ambient-caps=+fowner', 'chmod', '600', path])
+    c.equal('chmod with CAP_FOWNER', (status, mode_of(path)), (0, 0o600))
+    with opened(path) as fd, as_user():
+        c.equal('ftruncate of an open file', error_of(os.ftruncate, fd, 1), 0)
+
+
+def an_owner_needs_no_lease(c):
+    a, b = directories()
+    (a / 'f').touch()
+    os.chown(a / 'f', NOBODY, 0)
+    with opened(b / 'f') as fd, as_user():
+        for use, *values in ((os.chown, -1, NOBODY), (os.setxattr, 'user.a', b'1')):
+            time.sleep(1.2)  # the lease expires
+            use(fd, *values)
+        c.equal('both changes', (os.fstat(fd).st_gid, os.getxattr(fd, 'user.a')), (NOBODY, b'1'))
+
+
 def a_change_of_a_busy_file_is_not_buffered(c):
     a, b = directories()
     with opened(a / 'f', APPEND) as fd:
@@ -335,6 +378,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
         others = {'plain': second, 'contained': contained}
         run_cases(checks, [
             *itertools.product((a_lock_shows_the_changes_of_other_files, permissions_are_in_force_at_once, a_path_is_never_outdated), others),
+            a_former_owner_has_no_rights, rights_without_ownership_remain, an_owner_needs_no_lease,
             a_change_of_a_busy_file_is_not_buffered, a_chmod_outlives_a_failed_commit, a_frozen_mount_blocks_no_change,
             names_that_nobody_changes_stay_cached, followers_read_only_what_was_written, sendfile_follows_a_file,
             appending_may_begin_after_the_open, *[a_file_that_appends_can_be_mapped] * (kernel_version() >= (6, 6)),

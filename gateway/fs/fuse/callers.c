@@ -171,6 +171,45 @@ static void read_credentials(uint32_t thread, uint32_t group, struct mount_crede
     credentials->has_fsetid = (capabilities & (UINT64_C(1) << CAP_FSETID)) != 0 && shares_user_namespace(thread);
 }
 
+/* For a thread in another user namespace.  True if that is unknown. */
+static bool maps_user(uint32_t thread, uint32_t user)
+{
+    FILE *f = open_of_thread(thread, "uid_map");
+    char first[16], count[16];
+    bool is_mapped = false;
+
+    if (f == NULL)
+        return true;
+    while (!is_mapped && fscanf(f, "%*s %15s %15s", first, count) == 2) {
+        uint64_t start = strtoull(first, NULL, 10);
+
+        is_mapped = user >= start && user - start < strtoull(count, NULL, 10);
+    }
+    fclose(f);
+    return is_mapped;
+}
+
+/* In another user namespace, an overlay may act for the thread with capabilities that its status does not show. */
+static bool may_be_privileged(uint32_t thread, uint32_t owner)
+{
+    const uint64_t overriding = (1u << CAP_CHOWN) | (1u << CAP_DAC_OVERRIDE) | (1u << CAP_DAC_READ_SEARCH) | (1u << CAP_FOWNER);
+    uint64_t capabilities = 0;
+    char *line = NULL;
+    size_t cap = 0;
+
+    if (!shares_user_namespace(thread))
+        return maps_user(thread, owner);
+    FILE *f = open_of_thread(thread, "status");
+
+    if (f == NULL)
+        return true;
+    while (getline(&line, &cap, f) > 0)
+        capabilities |= value_of(line, "CapEff:", 16);
+    free(line);
+    fclose(f);
+    return (capabilities & overriding) != 0;
+}
+
 /* ---- mappings ---- */
 
 /* A line has the addresses, the permissions, the offset, the device and the inode number.  A mount has the major number 0. */
@@ -208,4 +247,5 @@ const struct mount_callers fuse_callers = {
     .may_descend_from = may_descend_from,
     .list_mappings = list_mappings,
     .read_credentials = read_credentials,
+    .may_be_privileged = may_be_privileged,
 };

@@ -70,6 +70,113 @@ void mount_read_link(struct mount *m, struct mount_request *r, uint64_t id)
     get_inode(m, r, id, end_with_target);
 }
 
+/* ---- permissions ---- */
+
+/* The kernel checks a request against the mode and owner that it has cached, which another host may have changed, so the mount
+ * checks again.  Where it cannot know the caller's rights, the kernel's decision stands. */
+static bool needs_check(const struct operation *op)
+{
+    return op->request->uid != 0 && op->request->thread != 0 && op->mount->options.callers != NULL;
+}
+
+static int deny_unless_privileged(const struct operation *op, const struct stat *st, int error)
+{
+    return op->mount->options.callers->may_be_privileged(op->request->thread, st->st_uid) ? 0 : error;
+}
+
+static bool is_in_group(const struct operation *op, uint32_t group)
+{
+    struct mount_credentials credentials = {.has_fsetid = false, .is_in_group = true};
+
+    if (op->request->gid != group)
+        op->mount->options.callers->read_credentials(op->request->thread, group, &credentials);
+    return credentials.is_in_group;
+}
+
+/* `needed` is S_IROTH or S_IWOTH.  Returns 0 or EACCES. */
+static int check_access(const struct operation *op, const struct vnode *v, uint32_t needed)
+{
+    const struct stat st = vnode_entry(op->mount, v).attributes;
+    uint32_t granted = st.st_mode;
+
+    if (op->request->uid == st.st_uid)
+        granted = st.st_mode >> 6;
+    else if (is_in_group(op, st.st_gid))
+        granted = st.st_mode >> 3;
+    return (granted & needed) != 0 ? 0 : deny_unless_privileged(op, &st, EACCES);
+}
+
+/* Before any user's write, the kernel may clear set-ID bits, or set nothing. */
+static bool only_clears_set_id(const struct stat *st, const struct mount_attributes *a)
+{
+    uint32_t set_id = st->st_mode & (S_ISUID | S_ISGID);
+
+    return a->mask == 0 || (a->mask == FS_SET_MODE && (a->mode | set_id) == (st->st_mode & ALLPERMS));
+}
+
+static bool owner_may_set(const struct operation *op, const struct stat *st, const struct mount_attributes *a)
+{
+    if ((a->mask & FS_SET_UID) != 0 && a->uid != st->st_uid)
+        return false;
+    return (a->mask & FS_SET_GID) == 0 || a->gid == st->st_gid || is_in_group(op, a->gid);
+}
+
+/* Returns 0, EACCES or EPERM. */
+static int check_change(const struct operation *op, const struct vnode *v, const struct mount_attributes *a)
+{
+    const struct stat st = vnode_entry(op->mount, v).attributes;
+    bool is_owner = op->request->uid == st.st_uid;
+    bool is_touch = a->mask == (FS_SET_ATIME | FS_SET_MTIME) && a->atime.tv_nsec == UTIME_NOW && a->mtime.tv_nsec == UTIME_NOW;
+
+    if (a->sets_size || (is_touch && !is_owner))
+        return check_access(op, v, S_IWOTH);
+    if (only_clears_set_id(&st, a) || (is_owner && owner_may_set(op, &st, a)))
+        return 0;
+    return deny_unless_privileged(op, &st, EPERM);
+}
+
+typedef void permission_step(struct operation *op, struct vnode *v);
+
+/* It is an operation of its own, because the one that waits for it may have prepared its call. */
+struct permission_query {
+    struct operation op;
+    struct operation *waiter;
+    permission_step *resume;
+};
+
+static void on_permissions(struct operation *op, const struct outcome *outcome)
+{
+    const struct permission_query *q = CONTAINER_OF(op, struct permission_query, op);
+
+    if (outcome->error != 0)
+        operation_end(q->waiter, outcome->error);
+    else if (q->waiter->request->is_abandoned)
+        operation_end(q->waiter, EINTR);
+    else
+        q->resume(q->waiter, outcome->vnode);
+    operation_free(op);
+}
+
+/* Resumes the operation with the current mode and owner, or fails it.  Under a lease, that takes no call. */
+static void await_permissions(struct operation *op, uint64_t id, permission_step *resume)
+{
+    struct vnode *v = vnode_find(op->mount, id);
+
+    if (v != NULL && vnode_lease_ms(op->mount, v) > 0) {
+        resume(op, v);
+        return;
+    }
+    struct permission_query *q = operation_new(op->mount, NULL, sizeof *q);
+
+    if (q == NULL) {
+        operation_end(op, ENOMEM);
+        return;
+    }
+    q->waiter = op;
+    q->resume = resume;
+    operation_call(&q->op, FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = id)), on_permissions);
+}
+
 /* ---- changes ---- */
 
 static struct mount_attributes with_time(struct mount_attributes a, struct timespec now)
@@ -174,15 +281,14 @@ static void join_commit(struct attribute_change *c, struct vnode *v)
         commits_await(op, on_joined_commit);
 }
 
-void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id, const struct mount_attributes *wanted)
+static void start_change(struct attribute_change *c, uint64_t id)
 {
-    struct attribute_change *c = operation_new(m, r, sizeof *c);
-    struct vnode *v = vnode_find(m, id);
-
-    if (c == NULL)
-        return;
     struct operation *op = &c->op;
-    struct mount_attributes a = with_time(*wanted, op->time);
+    struct mount *m = op->mount;
+    const struct mount_request *r = op->request;
+    struct vnode *v = vnode_find(m, id);
+    struct mount_attributes a = with_time(c->wanted, op->time);
+
     privileges_adjust(m, r, v, &a);
     Fs__Attributes attributes = commits_encode_attributes(&a);
 
@@ -200,6 +306,33 @@ void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id,
         join_commit(c, v);
     else
         commits_await_inode(op, id, operation_send);
+}
+
+static void change_if_permitted(struct operation *op, struct vnode *v)
+{
+    struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
+    int error = check_change(op, v, &c->wanted);
+
+    if (error != 0)
+        operation_end(op, error);
+    else
+        start_change(c, v->id);
+}
+
+void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id, const struct mount_attributes *wanted)
+{
+    struct attribute_change *c = operation_new(m, r, sizeof *c);
+    struct vnode *v = vnode_find(m, id);
+
+    if (c == NULL)
+        return;
+    c->wanted = *wanted;
+    if (wanted->handle != NULL || !needs_check(&c->op))
+        start_change(c, id);
+    else if (!wanted->sets_size && vnode_is_dirty(v) && may_stay_buffered(m, v, wanted))
+        change_if_permitted(&c->op, v);
+    else
+        await_permissions(&c->op, id, change_if_permitted);
 }
 
 struct allocation {
@@ -272,6 +405,22 @@ static void end_with_value(struct operation *op, const struct outcome *outcome)
     operation_end(op, outcome->error);
 }
 
+/* The mode governs only the xattrs of this namespace. */
+static bool xattr_needs_check(const struct operation *op, const char *name)
+{
+    static const char prefix[] = "user.";
+
+    return name != NULL && strncmp(name, prefix, strlen(prefix)) == 0 && needs_check(op);
+}
+
+static void end_if_readable(struct operation *op, const struct outcome *outcome)
+{
+    if (outcome->error == 0 && check_access(op, outcome->vnode, S_IROTH) != 0)
+        operation_end(op, EACCES);
+    else
+        end_with_value(op, outcome);
+}
+
 /* The kernel asks for security.capability before every write, so absence must not cost a call. */
 void mount_get_xattr(struct mount *m, struct mount_request *r, uint64_t id, const char *name)
 {
@@ -283,7 +432,15 @@ void mount_get_xattr(struct mount *m, struct mount_request *r, uint64_t id, cons
     if (v != NULL && !(name != NULL && strcmp(name, FS_CAPABILITY_XATTR) == 0 ? v->has_capability : v->has_xattrs))
         r->done(r, name != NULL ? ENODATA : 0);
     else if ((op = operation_new(m, r, sizeof *op)) != NULL)
-        operation_call(op, FS_CALL(GET_XATTR, get_xattr, get), end_with_value);
+        operation_call(op, FS_CALL(GET_XATTR, get_xattr, get), xattr_needs_check(op, name) ? end_if_readable : end_with_value);
+}
+
+static void send_if_writable(struct operation *op, struct vnode *v)
+{
+    if (check_access(op, v, S_IWOTH) != 0)
+        operation_end(op, EACCES);
+    else
+        commits_await_inode(op, v->id, operation_send);
 }
 
 void mount_set_xattr(struct mount *m, struct mount_request *r, uint64_t id, const char *name, const struct bytes *value, int flags)
@@ -296,7 +453,10 @@ void mount_set_xattr(struct mount *m, struct mount_request *r, uint64_t id, cons
     if (op == NULL)
         return;
     operation_prepare(op, FS_CALL(SET_XATTR, set_xattr, set), operation_end_with_error);
-    commits_await_inode(op, id, operation_send); /* a later commit would set the ctime back */
+    if (xattr_needs_check(op, name))
+        await_permissions(op, id, send_if_writable);
+    else
+        commits_await_inode(op, id, operation_send); /* a later commit would set the ctime back */
 }
 
 /* ---- space ---- */

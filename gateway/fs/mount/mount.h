@@ -40,6 +40,8 @@ struct mount_callers {
     bool (*list_mappings)(uint32_t thread, struct mount_mappings *out);
     /* Leaves the caller's guess in `credentials` if the thread is unknown. */
     void (*read_credentials)(uint32_t thread, uint32_t group, struct mount_credentials *credentials);
+    /* False only if no capability of the thread overrides the permissions of that owner's files. */
+    bool (*may_be_privileged)(uint32_t thread, uint32_t owner);
 };
 
 struct mount_options {
