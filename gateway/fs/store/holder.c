@@ -2,6 +2,7 @@
 #include "gateway/fs/store/holder.h"
 
 #include "gateway/fs/store/clients.h"
+#include "gateway/fs/store/space_sweep.h"
 #include "gateway/fs/store/system.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/grants.h"

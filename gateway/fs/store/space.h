@@ -9,7 +9,6 @@
 #define FS_FULL_GRACE_MS 20000u
 
 struct fs_txn;
-struct sweep_step;
 
 /* As of the last fs_space_sweep().  The times are those of clock_mono_ms(). */
 struct fs_space {
@@ -25,7 +24,5 @@ uint64_t fs_space_full_ms(const struct fs_txn *t);
 bool fs_space_is_expected(const struct fs_txn *t);
 /* Notes that the transaction has brought so many bytes closer to their deletion. */
 void fs_space_expect(const struct fs_txn *t, uint64_t bytes);
-/* A job of the sweep: reads the free space, and wakes the work that frees some. */
-int fs_space_sweep(struct fs_txn *t, struct sweep_step *step);
 
 #endif
