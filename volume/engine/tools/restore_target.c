@@ -22,7 +22,8 @@
 
 static const char *path_in(const char *dir, const char *name, char out[PATH_MAX])
 {
-    snprintf(out, PATH_MAX, "%s/%s", dir, name);
+    if (snprintf(out, PATH_MAX, "%s/%s", dir, name) >= PATH_MAX)
+        out[0] = '\0'; /* a truncated path could name another file */
     return out;
 }
 
