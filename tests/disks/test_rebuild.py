@@ -222,6 +222,7 @@ def check_finishes_interrupted_commands(c):
         with gateway.attach('vm') as disk:
             History(BLOCKS).write(disk, 20)
             disks.snapshot('vm@base')
+        s.wait('the end of the attachment', lambda: disks.attachment('vm')[0] == '')
         gateway.end()
         disks.clone('vm@base', 'clone')
         disks.create('new', SIZE)

@@ -24,9 +24,9 @@ SERVER_OPTIONS = ['-minFreeSpace=16MiB', '-undoDays=0']
 
 
 @contextlib.contextmanager
-def on_small_disks(*master_options, server_options=()):
+def on_small_disks(*master_options, server_options=(), size='128m'):
     with contextlib.ExitStack() as stack:
-        disks = [stack.enter_context(small_disk('128m')) for _ in range(3)]
+        disks = [stack.enter_context(small_disk(size)) for _ in range(3)]
         s = stack.enter_context(ReplicaCluster(o.dfs, 1, 3, [*MASTER_OPTIONS, *master_options], [*SERVER_OPTIONS, *server_options]))
         for server, disk in zip(s.volume_nodes, disks):
             server.data = disk
@@ -129,8 +129,10 @@ def a_purge_frees_stale_replicas(c):
 
 
 def only_large_files_do_not_fit(c):
-    """The server is not low on space, but a file and its staging file do not fit.  The next file does not fit by itself either."""
-    with on_small_disks('-minReplicas=majority', '-vacuumIntervalSeconds=0', server_options=['-stageMB=1', '-zeroAheadMB=0']) as s:
+    """The server is not low on space, but a file and its staging file do not fit.  The next file does not fit by itself either.
+    The other servers append a put again whenever its replica set changes, and nothing is vacuumed, so they need larger disks."""
+    options = ['-stageMB=1', '-zeroAheadMB=0']
+    with on_small_disks('-minReplicas=majority', '-vacuumIntervalSeconds=0', server_options=options, size='256m') as s:
         a, _, full = s.requires('majority').volume_nodes
         fid, rng = s.put(b'old', '002'), random.Random(4)
         s.converge()
