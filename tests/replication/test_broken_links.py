@@ -37,6 +37,11 @@ def in_sync(s, fid):
     return set(s.full(volume_of(fid)))
 
 
+def all_take_a_write(s, primary, fid):
+    status = primary.write(fid + '?fsync=true', os.urandom(8))
+    return status in (201, 204) and len(in_sync(s, fid)) == 3
+
+
 def one_end_leaves_until_it_is_needed(c):
     with three_replicas() as (s, fid, _):
         a, b, third = s.volume_nodes
@@ -80,7 +85,7 @@ def nobody_leaves_if_two_are_slow(c):
     with three_replicas() as (s, fid, machines):
         a, b, _ = s.volume_nodes
         with machines.flushes(a, 'slow'), machines.flushes(b, 'slow'):
-            c.ok('all stay in sync', s.holds(lambda: a.write(fid + '?fsync=true', os.urandom(8)) and len(in_sync(s, fid)) == 3, 15))
+            c.ok('all stay in sync', s.holds(lambda: all_take_a_write(s, a, fid), 15))
 
 
 def excluded(s):
@@ -99,15 +104,12 @@ def most_servers_stay_if_all_links_fail(c):
 
 def a_busy_server_leaves_only_once(c):
     with three_replicas() as (s, fid, machines):
-        def all_take_a_write():
-            other.write(fid + '?fsync=true', os.urandom(8))
-            return len(in_sync(s, fid)) == 3
         busy, other, _ = s.volume_nodes
         with machines.flushes(busy, 'slow'):
-            s.wait('the exclusion', lambda: not all_take_a_write())
+            s.wait('the exclusion', lambda: not all_take_a_write(s, other, fid) and busy not in in_sync(s, fid))
         s.wait('its return', lambda: busy in in_sync(s, fid))
         with machines.flushes(busy, 'slow'):
-            c.ok('it stays under the next load', s.holds(all_take_a_write, 15))
+            c.ok('it stays under the next load', s.holds(lambda: all_take_a_write(s, other, fid), 15))
 
 
 def a_rebuild_finishes_on_a_slow_disk(c):

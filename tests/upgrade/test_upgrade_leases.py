@@ -29,5 +29,5 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up
                 (old / 'd').mkdir()
                 (new / 'd/f').touch()
                 os.rename(old / 'd', old / f'{step}{i}')
-                checks.equal(f'{step}: the file is in its directory', os.listdir(new / f'{step}{i}'), ['f'])
+                checks.equal(f'{step}: the file is in its directory', os.listdir(old / f'{step}{i}'), ['f'])
 checks.done()
