@@ -146,7 +146,7 @@ def a_passing_read_error_does_not_stop_compaction(c):
         first = m.point_files()[0]
         moved = first.rename(pathlib.Path(m.directory, 'point'))
         first.mkdir()
-        m.wait('the error', lambda: 'no space is freed' in m.log_text())
+        c.ok('the error is reported', m.says('no space is freed'))
         first.rmdir()
         moved.rename(first)
         for path in m.point_files()[1:-1]:
