@@ -53,21 +53,18 @@ static inline char *ascii_put_percent(char *w, char c)
     return w;
 }
 
+enum { ASCII_BLOCK = 16 };
+
+/* Whether the `length` bytes at `a` and `b` are equal without regard to case.  It compares ASCII_BLOCK bytes at a time. */
+bool ascii_ieq_long(const char *a, const char *b, size_t length);
+
 static inline bool bytes_ieq(struct bytes a, struct bytes b)
 {
-    enum { BLOCK = 16 };
-    size_t i = 0;
     if (a.n != b.n)
         return false;
-    /* The compiler vectorizes the inner loop.  A client can make us compare each of a hundred long names with all the others. */
-    for (; a.n - i >= BLOCK; i += BLOCK) {
-        uint8_t differs = 0;
-        for (size_t k = 0; k < BLOCK; k++)
-            differs |= (uint8_t)(ascii_lower(a.p[i + k]) ^ ascii_lower(b.p[i + k]));
-        if (differs != 0)
-            return false;
-    }
-    for (; i < a.n; i++)
+    if (a.n >= ASCII_BLOCK)
+        return ascii_ieq_long(a.p, b.p, a.n);
+    for (size_t i = 0; i < a.n; i++)
         if (ascii_lower(a.p[i]) != ascii_lower(b.p[i]))
             return false;
     return true;
