@@ -14,11 +14,11 @@
 #include "net/sys/disk.h"
 #include "net/text/ascii.h"
 
-#define DECLARATIONS_MAX 10000u
-#define VALUE_MAX 8192u
-#define BLANKS " \t"
+#define DECLARATIONS_MAX    10000u
+#define VALUE_MAX           8192u
+#define BLANKS              " \t"
 #define VARIABLE_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_"
-#define AMBIGUOUS "a policy cannot tell the keys '%s' and '%s' apart, because the id of one is the name of the other"
+#define AMBIGUOUS           "a policy cannot tell the keys '%s' and '%s' apart, because the id of one is the name of the other"
 
 #define mistake(where, ...) config_error(NULL, where, __VA_ARGS__)
 

@@ -6,7 +6,7 @@
 #include "gateway/s3/s3_server_options.h"
 
 #define S3_PROVISION_TEXT "DFS_S3_PROVISION_TEXT"
-#define MINIO_BUCKETS "MINIO_DEFAULT_BUCKETS"
+#define MINIO_BUCKETS     "MINIO_DEFAULT_BUCKETS"
 
 /* Fills o->declared from o->provision_file and those two variables, after the admin key has been read.  Returns 0, or -1 after a
  * line for each mistake, which quotes no secret.  s3_declarations_release() follows either. */

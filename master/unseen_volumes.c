@@ -56,8 +56,8 @@ const struct fsm_location *unseen_volumes_next_location(const struct master_serv
         return NULL;
     /* A recovered log still has the directories that failed and were replaced long ago.  The stored number does not count them. */
     struct directory_claims claims = sum_claims(m);
-    bool all_have_reported = a->ids.unconfirmed && controller_is_active(m->controller) && claims.known > 0 &&
-                             claims.counted >= claims.known;
+    bool all_have_reported =
+        a->ids.unconfirmed && controller_is_active(m->controller) && claims.known > 0 && claims.counted >= claims.known;
 
     for (uint32_t i = after != NULL ? after->number : 0; i < a->location_count; i++)
         if (is_offline(m, &a->locations[i]) && (!all_have_reported || has_sets(m, &a->locations[i])))

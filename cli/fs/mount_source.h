@@ -13,7 +13,7 @@ struct mount_source {
     char snapshot[JOURNAL_NAME_MAX];
 
     struct partition_key key; /* the caller may set it; otherwise its id is 0 */
-    struct fs_admin fs; /* the caller opens and closes it */
+    struct fs_admin fs;       /* the caller opens and closes it */
     struct partitions *partitions;
     struct map_cache *cache;
     struct map *map; /* of a snapshot */

@@ -24,8 +24,8 @@ struct restoring {
     struct disk_copy *copy;
     struct backup_reader *backup;
     struct backup_record record; /* the one that was read last */
-    struct block_map map; /* the slot of a location is one more than an index into `segments` */
-    struct fid *segments; /* once for each blob that names it */
+    struct block_map map;        /* the slot of a location is one more than an index into `segments` */
+    struct fid *segments;        /* once for each blob that names it */
     uint32_t segment_count, segment_cap;
     struct live_run *runs;
     size_t run_count, run_cap;

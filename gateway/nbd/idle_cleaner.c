@@ -12,16 +12,16 @@
 #include "net/sys/log.h"
 
 /* A round costs a group of masters a write to their log, so the next one waits until fast writers could have filled the store. */
-#define ROUND_MS 3000u
-#define ROUND_MAX_MS 60000u
-#define FILL_BYTES_PER_MS (4u << 20)
-#define POLL_MS 100u
-#define PATIENCE_MS 60000u /* for the opening, and for the closing */
-#define VISIT_MS 4000u
-#define LEASE_MS 5000u /* the longest that a client waits for the disk */
-#define WASTE_MIN_BYTES (2u << 20)
+#define ROUND_MS            3000u
+#define ROUND_MAX_MS        60000u
+#define FILL_BYTES_PER_MS   (4u << 20)
+#define POLL_MS             100u
+#define PATIENCE_MS         60000u /* for the opening, and for the closing */
+#define VISIT_MS            4000u
+#define LEASE_MS            5000u /* the longest that a client waits for the disk */
+#define WASTE_MIN_BYTES     (2u << 20)
 #define SKIP_AFTER_ERROR_MS 30000u
-#define SKIP_MS 600000u
+#define SKIP_MS             600000u
 #define SHORTAGE_MS         15000u /* before the trash is purged, because the masters' estimate omits a server that restarts */
 
 /* A disk whose last visit found nothing to clean, as when snapshots keep its segments. */

@@ -45,7 +45,7 @@ struct trash_sweeper {
     struct register_call call;
     struct journal_register page[REGISTER_PAGE_MAX];
     uint32_t listed; /* registers */
-    uint32_t at; /* in the page, and then in the entries */
+    uint32_t at;     /* in the page, and then in the entries */
     struct root_read read;
     struct entry *entries;
     uint32_t count, cap;

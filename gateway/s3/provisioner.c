@@ -15,9 +15,9 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 
-#define RETRY_MS 5000u
+#define RETRY_MS        5000u
 #define LOG_INTERVAL_MS 60000u
-#define SUBJECT_MAX 200u
+#define SUBJECT_MAX     200u
 
 typedef void result_step(struct provisioner *p, const S3__Result *result);
 

@@ -7,7 +7,7 @@
 #include "master/repair/conversion_progress.h"
 
 /* Keeps a response below the size that the tools accept.  They ask again for the rest. */
-#define STEPS_LISTED_MAX 1000u
+#define STEPS_LISTED_MAX    1000u
 #define STEPS_DESCRIBED_MAX 50u
 
 static void describe_step(const struct master_server *m, const struct raise_step *step, const struct reporter *s)

@@ -8,15 +8,15 @@
 #include "needle/erasure/stub.h"
 
 /* Outside the reserve, a file needs its length plus 1/SPARE_PART of it, for its manifest and for concurrent writes. */
-#define SPARE_PART       8u
+#define SPARE_PART      8u
 /* Within the reserve there are no concurrent writes, so this part suffices for the manifest and the file system's metadata. */
-#define OVERHEAD_PART    512u
+#define OVERHEAD_PART   512u
 /* This part of a disk does not count as free when garbage is weighed against free space. */
-#define SHORT_PART       20u
+#define SHORT_PART      20u
 /* The most that one file takes in a replica that has just been converted. */
-#define CONVERTED_BYTES  (STUB_WHOLE_RECORD_MAX + CODED_FILE_DISK_BYTES - STUB_BYTES)
+#define CONVERTED_BYTES (STUB_WHOLE_RECORD_MAX + CODED_FILE_DISK_BYTES - STUB_BYTES)
 /* phrase_bytes() rounds down by less than this part, and the amount that is named must suffice. */
-#define ROUNDING_PART    10u
+#define ROUNDING_PART   10u
 
 static const struct disk_report *disk_of(const struct data_node *n, uint32_t dir)
 {
@@ -190,10 +190,10 @@ bool shard_room_explain(const struct coding *c, const struct shard_placement *p,
         uint64_t bytes = missing_at(c, p, h);
 
         if (bytes > 0 && n < cap)
-            n += (size_t)snprintf(out + n, cap - n, "%s %s in '%s' on %s",
-                                  n == 0 ? "its new shards do not fit beside the old ones, until you add or free" : ",",
-                                  phrase_bytes(bytes + bytes / ROUNDING_PART).text, disk_of(h->node, h->dir)->path_as_given,
-                                  h->url);
+            n +=
+                (size_t)snprintf(out + n, cap - n, "%s %s in '%s' on %s",
+                                 n == 0 ? "its new shards do not fit beside the old ones, until you add or free" : ",",
+                                 phrase_bytes(bytes + bytes / ROUNDING_PART).text, disk_of(h->node, h->dir)->path_as_given, h->url);
     }
     return true;
 }

@@ -174,8 +174,8 @@ void check_file_systems(const struct cluster_check *e, const struct fs_summary *
     struct partition_status p;
     struct survey v = {0};
 
-    PARTITIONS_EACH(e->master, &p)
-    add_partition(s, &v, &p);
+    PARTITIONS_EACH (e->master, &p)
+        add_partition(s, &v, &p);
     if (s->partitions == 0)
         return;
     memcpy(s->collection, raft_cluster_fsm(e->master->raft)->journals.fs_collection, sizeof s->collection);
@@ -204,8 +204,7 @@ static void put_each(const struct master_server *m, struct metric_family f, enum
     static const char *const kinds[] = {"live", "trash", "quota"};
     struct partition_status p;
 
-    PARTITIONS_EACH(m, &p)
-    {
+    PARTITIONS_EACH (m, &p) {
         const struct fs_report *r = &p.view.report.fs;
         const uint64_t values[][3] = {[FAMILY_BYTES] = {r->bytes, r->trash_bytes, r->quota_bytes},
                                       [FAMILY_FILES] = {r->files, r->trash_files, r->quota_files}};
@@ -280,8 +279,7 @@ void fs_cluster_page(const struct master_server *m, const struct view *view, str
     table_init(&table, &file_systems_spec, view);
     if (!master_leads(m))
         table.caveat = "Only the leader shows the names, sizes and mounts of file systems, waits and ended leases.";
-    PARTITIONS_EACH(m, &p)
-    {
+    PARTITIONS_EACH (m, &p) {
         const struct fs_report *r = &p.view.report.fs;
         char state[VDISK_STATE_MAX], quota[FS_SUMMARY_TEXT_MAX];
         struct table_row row = {

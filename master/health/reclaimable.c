@@ -95,7 +95,7 @@ static void say_stopped_vacuums(const struct cluster_check *e, struct finding *f
     if (e->master->options.garbage_threshold > VACUUM_LOWERED_THRESHOLD_MAX)
         finding_say(f->what, "With -garbageThreshold=%g, deleted files keep their space until they are that part of a volume.",
                     e->master->options.garbage_threshold);
-    TOPOLOGY_FOREACH_NODE(n, &e->master->topology)
+    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
         if (n->up && n->maintenance && count++ == 0)
             example = n;
     if (example == NULL)

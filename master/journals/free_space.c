@@ -34,7 +34,7 @@ struct journal_space journal_free_space(const struct master_server *m)
     uint64_t full_servers = 0;
     uint32_t copies = replica_placement_copies(m->default_placement);
 
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         if (!is_counted(m, n))
             continue;
         uint64_t earlier_bytes = room_bytes;

@@ -6,11 +6,11 @@
 #include "net/sys/log.h"
 
 /* Within this time the other reports of the same fault arrive, and those about a server that has just returned are withdrawn. */
-#define CONFIRM_MS 1000u
+#define CONFIRM_MS  1000u
 /* Disks that were only busy are no longer reported as slow this long after their load has ended (net/sys/disk_speed.h). */
 #define RECOVERY_MS 15000u
 /* Such a server would be slow again as soon as it has caught up, so it is not excluded for this long. */
-#define BUSY_MS 600000u
+#define BUSY_MS     600000u
 
 struct candidate {
     struct session *session;

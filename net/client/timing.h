@@ -4,7 +4,7 @@
 
 #include "net/sys/backoff.h"
 
-#define SILENCE_MS 1000u
+#define SILENCE_MS           1000u
 #define SLOWEST_BYTES_PER_MS 8192u
 
 /* The timeout of a request that moves so many bytes, after so many failures of the same operation. */

@@ -7,10 +7,10 @@
 #include "needle/bytes.h"
 
 /* A twentieth of a disk holds a tombstone and an index entry for each 1 KB blob on it. */
-#define SPACE_FLOOR_DISK_DIVISOR 20u
-#define SPACE_FLOOR_BYTES_MAX ((uint64_t)1 << 30)
+#define SPACE_FLOOR_DISK_DIVISOR     20u
+#define SPACE_FLOOR_BYTES_MAX        ((uint64_t)1 << 30)
 /* The tails of several journals need this much on any disk, but they get at most an eighth of it. */
-#define SPACE_FLOOR_BYTES_MIN ((uint64_t)64 << 20)
+#define SPACE_FLOOR_BYTES_MIN        ((uint64_t)64 << 20)
 #define SPACE_FLOOR_MIN_DISK_DIVISOR 8u
 
 /* Returns the floor for a file system of that size. */

@@ -4,7 +4,7 @@
 #include "net/http/http_conn.h"
 
 #define SOCKET_BYTES 5120u /* the kernel's structures, for which a cgroup is charged */
-#define TLS_BYTES 32768u
+#define TLS_BYTES    32768u
 /* While a large request waits for a turn, it fills the socket's receive buffer, for which cgroup v2 is charged too.  Only this part
  * of it counts, because a burst of uploads with a right looks the same. */
 #define WAITING_PART 3u

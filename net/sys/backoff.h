@@ -8,7 +8,7 @@
 struct backoff {
     uint32_t first_ms; /* the pause after the first failure; each further failure doubles it */
     uint32_t limit_ms; /* the longest pause */
-    bool jitter; /* each pause is shortened by a random amount of up to half, so that many callers do not retry together */
+    bool jitter;       /* each pause is shortened by a random amount of up to half, so that many callers do not retry together */
 };
 
 /* Returns the pause in milliseconds after `failures` failures in a row, or 0 if there were none. */

@@ -1,3 +1,4 @@
+/* The ASCII helpers that are not inlined. */
 #include "net/text/ascii.h"
 
 bool ascii_ieq_long(const char *a, const char *b, size_t length)

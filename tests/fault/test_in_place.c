@@ -15,10 +15,10 @@
 #include "volume/engine/trash/trash_dir.h"
 #include "volume/engine/vacuum/deferred.h"
 
-#define KEYS 200u
+#define KEYS        200u
 #define LARGE_BYTES (3u << 19) /* is sent with sendfile(), and copied in pieces */
-#define FREE_BYTES (3u << 20)
-#define DISK_BYTES (200u << 20)
+#define FREE_BYTES  (3u << 20)
+#define DISK_BYTES  (200u << 20)
 
 static char data[LARGE_BYTES + KEYS + 1];
 static char *root;

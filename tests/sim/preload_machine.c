@@ -77,8 +77,8 @@ EXPORT int getloadavg(double *loads, int count)
     return count;
 }
 
-/* Pages are resident by chance, but never beyond the end of their file.  Populating a page tells that, but adds it to the memory of the
- * process, so it is the last resort. */
+/* Pages are resident by chance, but never beyond the end of their file.  Populating a page tells that, but adds it to the memory of
+ * the process, so it is the last resort. */
 EXPORT int mincore(void *address, size_t n, unsigned char *resident)
 {
     size_t page_bytes = (size_t)getpagesize(), pages = (n + page_bytes - 1) / page_bytes;

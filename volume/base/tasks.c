@@ -16,17 +16,17 @@
 
 /* Not every reason to wait or to end is announced, so a queue is also reviewed this often: if it has a task, and if a task that is
  * due is not ready. */
-#define REVIEW_MS  1000u
-#define UNREADY_MS 250u
+#define REVIEW_MS      1000u
+#define UNREADY_MS     250u
 #define RETRY_FIRST_MS 1000u
 
 /* A task does not start while one of the kinds in `waits_for` is running on its volume.  If that one names a shard, only a task of
  * the same shard file waits. */
 static const struct {
     const char *name;
-    const char *thread;   /* NULL: it shares the queue of the kind before it */
-    int priority;         /* within the queue; the highest goes first */
-    uint32_t limit;       /* of tasks that run at once */
+    const char *thread;    /* NULL: it shares the queue of the kind before it */
+    int priority;          /* within the queue; the highest goes first */
+    uint32_t limit;        /* of tasks that run at once */
     uint32_t retry_max_ms; /* the longest pause after a failure; 0 = a failure is final */
     uint32_t waits_for;
 } kinds[TASK_KINDS] = {

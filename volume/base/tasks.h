@@ -52,7 +52,7 @@ struct task {
     void *arg; /* of its kind */
     enum task_state state;
     atomic_bool unreported; /* it has changed since its owner cleared this, and is not freed meanwhile */
-    atomic_bool cancelled; /* the present attempt is no longer wanted, or the server stops; any thread */
+    atomic_bool cancelled;  /* the present attempt is no longer wanted, or the server stops; any thread */
     uint32_t failures;
     uint64_t due_ms;        /* the earliest time of its next attempt; UINT64_MAX = never */
     char why[TASK_WHY_MAX]; /* the last failure */

@@ -8,18 +8,18 @@
 
 #include "net/pb/fs.pb-c.h"
 
-#define FS_SERVICE "fs" /* partitions_options.name */
+#define FS_SERVICE         "fs" /* partitions_options.name */
 #define FS_SYSTEM_NAME_MAX 63u
 
 /* The errors of a Result that concern the sender, and never reach an application. */
-#define FS_CLIENT_EXPIRED ENOTCONN /* of any call but those about grants, if it names a client that is not registered */
-#define FS_GRANT_CLOSED ECANCELED  /* the needles must be written again under other ids */
-#define FS_REMOVED ENODEV          /* the partition has no file system with the call's id */
-#define FS_LEASED         EINPROGRESS     /* another client has a lease, so the call must be sent again after `lease_wait_ms` */
-#define FS_OCCUPIED EADDRINUSE     /* only for commands: the partition has another file system than its entry says */
+#define FS_CLIENT_EXPIRED ENOTCONN    /* of any call but those about grants, if it names a client that is not registered */
+#define FS_GRANT_CLOSED   ECANCELED   /* the needles must be written again under other ids */
+#define FS_REMOVED        ENODEV      /* the partition has no file system with the call's id */
+#define FS_LEASED         EINPROGRESS /* another client has a lease, so the call must be sent again after `lease_wait_ms` */
+#define FS_OCCUPIED       EADDRINUSE  /* only for commands: the partition has another file system than its entry says */
 
 /* A message that lives until the end of the block: FS_MESSAGE(Lookup, lookup, .directory = id). */
-#define FS_MESSAGE(Type, type, ...) (&(Fs__##Type){.base = PROTOBUF_C_MESSAGE_INIT(&fs__##type##__descriptor), __VA_ARGS__})
+#define FS_MESSAGE(Type, type, ...)  (&(Fs__##Type){.base = PROTOBUF_C_MESSAGE_INIT(&fs__##type##__descriptor), __VA_ARGS__})
 /* The same for a call: FS_CALL(GET_INODE, get_inode, &get). */
 #define FS_CALL(CASE, member, value) FS_MESSAGE(Call, call, .op_case = FS__CALL__OP_##CASE, .member = (value))
 

@@ -15,7 +15,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 
-#define FIRST_EXTENTS 64u
+#define FIRST_EXTENTS     64u
 #define ACCESS_RECHECK_MS 2000u /* after a change of permissions; by then the kernel's attributes have expired */
 #define OPEN_FOR_EXEC     0x20  /* the kernel's __FMODE_EXEC */
 

@@ -54,12 +54,12 @@ struct mount_options {
     const char *snapshot_name;
     uint64_t snapshot_tag;
     uint32_t partition;
-    uint64_t file_system;           /* its id */
-    const char *host, *mount_point; /* for the status */
-    bool is_read_only;              /* the same; the caller enforces it, and may lift it */
-    bool rejects_changes;           /* the key is read-only */
+    uint64_t file_system;                /* its id */
+    const char *host, *mount_point;      /* for the status */
+    bool is_read_only;                   /* the same; the caller enforces it, and may lift it */
+    bool rejects_changes;                /* the key is read-only */
     const struct mount_callers *callers; /* NULL: they map no files, and have no sessions */
-    uint64_t buffer_bytes; /* of the writes that are not committed yet; further ones wait */
+    uint64_t buffer_bytes;               /* of the writes that are not committed yet; further ones wait */
     /* The caller must drop the attributes and pages that it has of this inode, and then call mount_invalidated(), but not inside
      * this callback.  It goes on serving requests meanwhile. */
     void (*invalidate)(void *arg, uint64_t id);

@@ -19,7 +19,7 @@ struct file_read {
     uint32_t length;
     uint64_t position;       /* up to which the assembly has its extents */
     uint64_t committed_size; /* as of the last layout */
-    uint32_t attempts; /* that have failed; a later one does not trust the cache */
+    uint32_t attempts;       /* that have failed; a later one does not trust the cache */
     struct fid missing;
     uint32_t restarts;
     bool is_refused; /* so that the kernel repeats it */

@@ -12,10 +12,10 @@
 #include "gateway/fs/mount/mount.h"
 #include "needle/err.h"
 
-#define CACHE_LEASE_MS 1000u /* the cache may be used for this long after a reading call was sent */
-#define VNODE_BUCKETS  (1u << 17)
-#define READ_QUEUES    251u
-#define CHANGE_SLOTS   (1u << 14)
+#define CACHE_LEASE_MS          1000u /* the cache may be used for this long after a reading call was sent */
+#define VNODE_BUCKETS           (1u << 17)
+#define READ_QUEUES             251u
+#define CHANGE_SLOTS            (1u << 14)
 #define CHANGED_DIRECTORIES_MAX 256u
 
 TAILQ_HEAD(operation_queue, operation);
@@ -34,8 +34,8 @@ struct vnode {
     uint32_t mode, uid, gid, links, device, generation;
     uint64_t parent;
     bool has_xattrs, has_capability;
-    bool is_current;       /* as of the mount's position in the feed */
-    bool is_from_old_feed; /* a restore may have taken the version back since */
+    bool is_current;          /* as of the mount's position in the feed */
+    bool is_from_old_feed;    /* a restore may have taken the version back since */
     uint64_t leased_until_ms; /* until then, no other mount takes a name from it or changes its mode or owner */
 
     /* What the kernel has. */
@@ -212,7 +212,7 @@ struct mount {
 
     /* Reading. */
     struct read_queue read_queues[READ_QUEUES]; /* by the volume's id, so that one that is unavailable does not stall all reads */
-    uint32_t streams; /* handles that have read ahead */
+    uint32_t streams;                           /* handles that have read ahead */
     uint64_t read_ahead_bytes;
 };
 

@@ -74,8 +74,14 @@ void originals_init(struct originals *o, struct s3_request *r, const struct sign
     const struct http_head *head = &r->http->head;
 
     *o = (struct originals){
-        .count = 1, .head = head, .hosts = {http_header_get(head, "host")}, .paths = {head->raw_path},
-        .host_count = 1, .path_count = 1, .header_sets = 1, .method_count = 1,
+        .count = 1,
+        .head = head,
+        .hosts = {http_header_get(head, "host")},
+        .paths = {head->raw_path},
+        .host_count = 1,
+        .path_count = 1,
+        .header_sets = 1,
+        .method_count = 1,
     };
     if (head->head_bytes > HEAD_BYTES_MAX)
         return;

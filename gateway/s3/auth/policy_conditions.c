@@ -10,19 +10,21 @@
 #include "net/auth/whitelist.h"
 #include "net/text/ascii.h"
 
-#define MAPPED_BITS 96u /* of ::ffff:0:0/96, in which a whitelist keeps IPv4 */
+#define MAPPED_BITS       96u /* of ::ffff:0:0/96, in which a whitelist keeps IPv4 */
 /* AWS takes a wider network for the public. */
 #define PRIVATE_IPV4_BITS 8u
 #define PRIVATE_IPV6_BITS 32u
 
 enum test { TEST_EQUALS, TEST_EQUALS_IGNORING_CASE, TEST_LIKE, TEST_SAME, TEST_LESS, TEST_GREATER, TEST_IN_NETWORK, TEST_NULL };
 
-static const struct operator {
+static const struct operator
+{
     const char *name;
     unsigned types; /* of the keys that it takes */
     enum test test;
     bool is_negated, accepts_same;
-} operators[] = {
+}
+operators[] = {
     {"StringEquals", TYPE_STRING, TEST_EQUALS, false, false},
     {"StringNotEquals", TYPE_STRING, TEST_EQUALS, true, false},
     {"StringEqualsIgnoreCase", TYPE_STRING, TEST_EQUALS_IGNORING_CASE, false, false},
@@ -53,7 +55,7 @@ union operand {
 };
 
 struct condition {
-    const struct operator *operator;
+    const struct operator* operator;
     bool needs_all; /* of the key's values to pass, which is true of none.  Otherwise one must pass */
     bool if_exists;
     enum condition_key key;
@@ -79,14 +81,14 @@ static bool parse_operator(struct policy_parser *p, const char *text, struct con
     bool for_all = take_prefix(&name, BYTES_LIT("ForAllValues:"));
     bool for_any = !for_all && take_prefix(&name, BYTES_LIT("ForAnyValue:"));
 
-    for (const struct operator *o = operators; o < operators + ARRAY_LEN(operators); o++) {
+    for (const struct operator* o = operators; o < operators + ARRAY_LEN(operators); o++) {
         struct bytes rest = name;
         if (!take_prefix(&rest, bytes_str(o->name)))
             continue;
         c->if_exists = take_prefix(&rest, BYTES_LIT("IfExists"));
         if (rest.n != 0 || (o->test == TEST_NULL && (for_all || for_any || c->if_exists)))
             continue;
-        c->operator = o;
+        c->operator= o;
         c->needs_all = for_all || (o->is_negated && !for_any);
         return true;
     }
@@ -160,13 +162,13 @@ static bool parse_operand(struct policy_parser *p, struct condition *c, size_t i
     }
 }
 
-static bool parse_condition(struct policy_parser *p, const char *operator, const char *key, json_t *value, struct conditions *all)
+static bool parse_condition(struct policy_parser *p, const char *operator, const char * key, json_t *value, struct conditions *all)
 {
     struct condition *c = arena_alloc(p->arena, sizeof *c);
 
     if (c == NULL || !parse_operator(p, operator, c) || !parse_key(p, key, c) || !strings_parse(p, value, key, &c->patterns))
         return false;
-    if (c->operator->types != TYPE_STRING && (c->operands = arena_array(p->arena, c->patterns.count, sizeof *c->operands)) == NULL)
+    if (c->operator->types != TYPE_STRING &&(c->operands = arena_array(p->arena, c->patterns.count, sizeof *c->operands)) == NULL)
         return false;
     for (size_t i = 0; i < c->patterns.count; i++)
         if (!parse_operand(p, c, i))
@@ -179,17 +181,16 @@ static bool parse_condition(struct policy_parser *p, const char *operator, const
 
 bool conditions_parse(struct policy_parser *p, json_t *element, struct conditions *out)
 {
-    const char *operator, *key;
+    const char *operator, * key;
     json_t *keys, *value;
 
     if (element != NULL && !json_is_object(element))
         return policy_reject(p, "Condition must be an object.");
-    json_object_foreach(element, operator, keys) {
+    json_object_foreach(element, operator, keys)
+    {
         if (json_object_size(keys) == 0)
             return policy_reject(p, "The condition %.40s must be an object with at least one key.", operator);
-        json_object_foreach(keys, key, value)
-            if (!parse_condition(p, operator, key, value, out))
-                return false;
+        json_object_foreach(keys, key, value) if (!parse_condition(p, operator, key, value, out)) return false;
     }
     return true;
 }
@@ -296,8 +297,8 @@ static bool is_private(const struct whitelist_entry *network)
 
 static bool limits_senders(const struct condition *c)
 {
-    if ((KEY_BIT(c->key) & (KEY(SOURCE_IP) | KEY(USERNAME) | KEY(USERID))) == 0 || c->operator->test == TEST_NULL ||
-        c->operator->is_negated || c->needs_all || c->if_exists)
+    if ((KEY_BIT(c->key) & (KEY(SOURCE_IP) | KEY(USERNAME) | KEY(USERID))) == 0 ||
+        c->operator->test == TEST_NULL || c->operator->is_negated || c->needs_all || c->if_exists)
         return false;
     for (size_t i = 0; i < c->patterns.count; i++)
         if (c->key == CONDITION_SOURCE_IP ? !is_private(&c->operands[i].network)

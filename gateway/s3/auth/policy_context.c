@@ -8,10 +8,10 @@
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
-#define MS_PER_DAY UINT64_C(86400000)
+#define MS_PER_DAY   UINT64_C(86400000)
 /* What only the handler knows, after it has looked up the object or parsed the request. */
 #define HANDLER_KEYS (KEY(EXISTING_TAG) | NEW_TAG_KEYS | LOCK_KEYS)
-#define CIPHER_KEYS (KEY(SSE) | KEY(SSE_CUSTOMER))
+#define CIPHER_KEYS  (KEY(SSE) | KEY(SSE_CUSTOMER))
 
 static struct bytes number_text(char out[CONTEXT_NUMBER_MAX], uint64_t number)
 {

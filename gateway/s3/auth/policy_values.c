@@ -9,17 +9,17 @@
 #include "needle/check.h"
 #include "net/text/ascii.h"
 
-#define ANY_TEXT "\xff"
+#define ANY_TEXT      "\xff"
 #define ANY_CHARACTER "\xfe"
-#define USERNAME "\xfd"
-#define USERID "\xfc"
-#define VARIABLES USERNAME USERID
-#define MARKS ANY_TEXT ANY_CHARACTER VARIABLES
+#define USERNAME      "\xfd"
+#define USERID        "\xfc"
+#define VARIABLES     USERNAME USERID
+#define MARKS         ANY_TEXT ANY_CHARACTER VARIABLES
 
 /* Of all patterns together.  Each scan may read every byte of a key or header, on the gateway's loop. */
-#define SCANS_MAX 512u
+#define SCANS_MAX          512u
 #define VARIABLE_BYTES_MAX S3_CREDENTIAL_MAX
-#define EXPANDED_MAX 4096u
+#define EXPANDED_MAX       4096u
 
 bool policy_reject(struct policy_parser *p, const char *fmt, ...)
 {

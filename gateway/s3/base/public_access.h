@@ -6,7 +6,7 @@
 
 #include "net/pb/s3.pb-c.h"
 
-#define S3_PUBLIC_ACL_BLOCKED "The bucket's public access block forbids public ACLs (BlockPublicAcls)."
+#define S3_PUBLIC_ACL_BLOCKED    "The bucket's public access block forbids public ACLs (BlockPublicAcls)."
 #define S3_PUBLIC_POLICY_BLOCKED "The bucket's public access block forbids making it public (BlockPublicPolicy)."
 
 /* The bucket's block.  If it has none, all switches are off. */

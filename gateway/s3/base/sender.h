@@ -12,7 +12,7 @@
 #include "net/http/http_parse.h"
 
 #define SENDER_ADDRESSES_MAX 3u
-#define SENDER_TEXT_MAX (SENDER_ADDRESSES_MAX * INET6_ADDRSTRLEN)
+#define SENDER_TEXT_MAX      (SENDER_ADDRESSES_MAX * INET6_ADDRSTRLEN)
 
 struct sender {
     union addr_socket addresses[SENDER_ADDRESSES_MAX]; /* distinct, without ports; an IPv4 address is never mapped to IPv6 */

@@ -8,13 +8,25 @@
 #include "net/sys/rand.h"
 #include "tests/unit/net/canned_server.h"
 
-#define TWO_PLACES "{\"locations\":[{\"url\":\"127.0.0.1:@\"},{\"url\":\"localhost:@\"}]}"
+#define TWO_PLACES   "{\"locations\":[{\"url\":\"127.0.0.1:@\"},{\"url\":\"localhost:@\"}]}"
 #define CRC_OF_HELLO "Server: dfs test\r\nETag: \"9a71bb4c\"\r\n"
-#define NO_NEEDLE {404, "X-Dfs-Reason: needle\r\n", ""}
-#define BROKEN {200, CRC_OF_HELLO "Content-Length: 5\r\n", "he"}
+#define NO_NEEDLE                                                                                                                  \
+    {                                                                                                                              \
+        404, "X-Dfs-Reason: needle\r\n", ""                                                                                        \
+    }
+#define BROKEN                                                                                                                     \
+    {                                                                                                                              \
+        200, CRC_OF_HELLO "Content-Length: 5\r\n", "he"                                                                            \
+    }
 #define REST "Content-Range: bytes 2-4/5\r\n"
-#define DAMAGED {500, "X-Dfs-Reason: corrupt\r\n", ""}
-#define BUSY {503, "", ""}
+#define DAMAGED                                                                                                                    \
+    {                                                                                                                              \
+        500, "X-Dfs-Reason: corrupt\r\n", ""                                                                                       \
+    }
+#define BUSY                                                                                                                       \
+    {                                                                                                                              \
+        503, "", ""                                                                                                                \
+    }
 #define START(...) start((struct canned_response[]){__VA_ARGS__}, ARRAY_LEN(((struct canned_response[]){__VA_ARGS__})))
 
 static struct canned_server server;
@@ -81,15 +93,14 @@ static int run_persistent(struct object_retry retry)
 {
     retry.is_persistent = true;
     retry.bytes = 1u << 30; /* a timeout of minutes */
-    return run((struct object_request){
-        .kind = OBJECT_READ, .fid = fid, .resume = OBJECT_RESUME_ONLY, .retry = retry, .take = take});
+    return run(
+        (struct object_request){.kind = OBJECT_READ, .fid = fid, .resume = OBJECT_RESUME_ONLY, .retry = retry, .take = take});
 }
 
 static void test_policy_waits_out_failures(void **state)
 {
     (void)state;
-    START({401, "", ""}, BUSY, BROKEN,
-          {206, CRC_OF_HELLO REST, "llo"});
+    START({401, "", ""}, BUSY, BROKEN, {206, CRC_OF_HELLO REST, "llo"});
     assert_int_equal(run_persistent((struct object_retry){0}), 0);
     assert_string_equal(got, "hello");
     end();
@@ -143,8 +154,7 @@ static void test_a_wrong_copy_does_not_speak_for_a_failed_replica(void **state)
     const struct object_request read = {
         .kind = OBJECT_READ, .fid = fid, .head = accept_five_bytes, .retry = {.is_persistent = true, .bytes = 1u << 30}};
     (void)state;
-    START(BUSY, {200, "", "he"}, BUSY, {200, "", "he"},
-          {200, "", "hello"});
+    START(BUSY, {200, "", "he"}, BUSY, {200, "", "he"}, {200, "", "hello"});
     assert_int_equal(run(read), 0);
     end();
     START({200, "", "he"}, NO_NEEDLE, {200, "", "he"}, NO_NEEDLE);

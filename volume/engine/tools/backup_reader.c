@@ -17,8 +17,8 @@
 struct backup_reader {
     struct backup_dir dir;
     struct restore_source *source; /* the owner of `dir`, or NULL */
-    pthread_mutex_t lock;       /* for the indexes */
-    struct lazy_index *indexes; /* one for each volume */
+    pthread_mutex_t lock;          /* for the indexes */
+    struct lazy_index *indexes;    /* one for each volume */
 };
 
 struct open_volume {

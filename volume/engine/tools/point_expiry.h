@@ -6,9 +6,9 @@
 
 struct point_terms {
     uint64_t keep_s;
-    uint64_t now_s;    /* by the earliest of the clocks that are known */
-    uint64_t latest_s; /* by the latest; a point from after this time was made while the clock was wrong */
-    uint64_t accepted; /* the number of a point; the earlier ones are not compared with later ones */
+    uint64_t now_s;           /* by the earliest of the clocks that are known */
+    uint64_t latest_s;        /* by the latest; a point from after this time was made while the clock was wrong */
+    uint64_t accepted;        /* the number of a point; the earlier ones are not compared with later ones */
     struct point_holds holds; /* of the newest intact point */
 };
 

@@ -144,8 +144,8 @@ static void describe_volume(struct restore_source *s, size_t index)
         uint64_t ttl_s = ttl_minutes(sb.ttl) * 60ull;
 
         out->placement = has_vif ? volume_vif_placement(&vif, sb.placement) : sb.placement;
-        out->expires_soon = ttl_s != 0 &&
-                            (sb.version != NEEDLE_V3 || newest_record_s(s, index, fd) + ttl_s < clock_wall_s() + SOON_S);
+        out->expires_soon =
+            ttl_s != 0 && (sb.version != NEEDLE_V3 || newest_record_s(s, index, fd) + ttl_s < clock_wall_s() + SOON_S);
     }
     disk_close(&fd);
 }
@@ -202,7 +202,7 @@ struct appender {
     unsigned offset_width;
     uint64_t dat_bytes;
     uint64_t time_ns; /* of the last record; no clock is read, so that replicas which are restored separately are equal */
-    int rc; /* nothing is appended after a failure */
+    int rc;           /* nothing is appended after a failure */
 };
 
 static void append_bytes(struct appender *a, enum arrival_file file, struct bytes piece)

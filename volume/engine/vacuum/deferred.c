@@ -10,9 +10,9 @@
 #include "needle/err.h"
 #include "net/sys/disk.h"
 
-#define MAGIC "DFSVMAP1"
+#define MAGIC            "DFSVMAP1"
 /* The extents that are written or read with one call. */
-#define BATCH_EXTENTS 4096u
+#define BATCH_EXTENTS    4096u
 /* A direct append rewrites the block in which the file ends, so the last bytes of the map are never copied after the swap. */
 #define UNDEFERRED_BYTES ((uint64_t)64 << 10)
 

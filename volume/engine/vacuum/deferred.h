@@ -23,9 +23,9 @@
 #include "needle/superblock.h"
 
 #define DEFERRED_SOURCE_SUFFIX ".cpo"
-#define DEFERRED_MAP_SUFFIX ".cpm"
-#define DEFERRED_FLAG 0x40u
-#define DEFERRED_EXTENT_BYTES 16u
+#define DEFERRED_MAP_SUFFIX    ".cpm"
+#define DEFERRED_FLAG          0x40u
+#define DEFERRED_EXTENT_BYTES  16u
 
 /* A run of adjacent records. It ends where the next one begins in the new file. */
 struct deferred_extent {
@@ -38,7 +38,7 @@ struct deferred {
     uint64_t count, cap;
     uint64_t new_end, old_end; /* of the last extent */
     int old_fd;
-    _Atomic uint64_t end; /* the new file is complete from here on; 0 once the flag is cleared */
+    _Atomic uint64_t end;  /* the new file is complete from here on; 0 once the flag is cleared */
     atomic_bool is_unread; /* no reader of an earlier generation is left */
     bool is_reopened;      /* it was loaded from B.cpm, after the swap had been made durable */
 };

@@ -19,16 +19,16 @@
 #include "volume/engine/store.h"
 #include "volume/engine/store_internal.h"
 
-#define BUF_BYTES ((size_t)1 << 20)
+#define BUF_BYTES         ((size_t)1 << 20)
 /* A step takes half of the free space, but no more than this. */
-#define STEP_BYTES_MAX ((uint64_t)32 << 20)
+#define STEP_BYTES_MAX    ((uint64_t)32 << 20)
 /* The unit of truncation if space has become scarcer than deferred_copy_room() during a restart, which closes the sockets. */
 #define SCARCE_UNIT_BYTES ((uint64_t)64 << 10)
-#define READERS_WAIT_MS 5000u
-#define READERS_POLL_MS 10u
-#define RESUME_LOG_MS 60000u
+#define READERS_WAIT_MS   5000u
+#define READERS_POLL_MS   10u
+#define RESUME_LOG_MS     60000u
 /* The files of a volume in one of these states must not be changed. */
-#define UNTOUCHABLE \
+#define UNTOUCHABLE                                                                                                                \
     (VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_OFFLINE | VOLUME_PROTECTED | VOLUME_FLUSH_FAILED)
 
 struct copy {
