@@ -43,6 +43,7 @@ struct tool_options {
     const char *key_file; /* mount, fs key new; "" if it is not given */
     bool is_read_only;    /* fs key new */
     uint64_t buffer_bytes;
+    const char *node_id, *state_dir, *cgroup_dir; /* csi node */
     const char *quota;       /* collection set: a size, "none", or "" if it is not given */
     const char *code;        /* collection set, ec policy: "K+M", "none", or "" if it is not given */
     const char *survive, *domain, *quiet; /* the details of that code, or "" */

@@ -76,6 +76,7 @@ struct grpc_server_options {
     struct loop *loop; /* accepts and serves */
     const char *host;
     uint16_t port;
+    const char *unix_path; /* instead of host and port, unless NULL; see struct listener_options */
     enum tls_use tls;
     const struct grpc_method *methods; /* borrowed for the server's life; unknown paths get UNIMPLEMENTED naming them */
     uint32_t method_count;

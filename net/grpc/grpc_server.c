@@ -374,6 +374,7 @@ int grpc_server_new(const struct grpc_server_options *o, struct grpc_server **ou
         .loop_count = 1,
         .host = o->host,
         .port = o->port,
+        .unix_path = o->unix_path,
         .on_accept = on_accept,
         .arg = s,
     };
