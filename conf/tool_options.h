@@ -38,6 +38,9 @@ struct tool_options {
     const char *webhook, *token_file, *ca_file, *buckets; /* s3 target new, or "" */
     uint64_t quota_files;                    /* fs create, fs set */
     bool sets_files;
+    uint32_t fs_format;        /* fs create, fs set; 0 if it is not given */
+    const char *owner, *mode;  /* fs create, and the first for fs key new; "" if not given */
+    int squash;                /* fs key new: an Fs__Squash */
     const char *mount_options; /* mount: the list of -o, or "" */
     bool is_foreground;
     const char *key_file; /* mount, fs key new; "" if it is not given */

@@ -6,6 +6,7 @@
 #include "net/sys/clock.h"
 
 #define POLL_MS 100u
+#define GATEWAYS_WAIT_MS 30000u
 
 int fs_admin_open(struct fs_admin *a, const char *tool, const struct tool_options *o)
 {
@@ -102,6 +103,8 @@ int fs_admin_call(struct fs_admin *a, const Fs__Entry *entry, Fs__Call *call, Fs
     if (rc == FS_REMOVED && entry != NULL)
         return fs_admin_fail(a, rc, "the file system '%s' is removed, or its creation was interrupted; see `dfs fs ls`",
                              entry->name);
+    if (rc == FS_OLD_FORMAT && entry != NULL)
+        return fs_admin_fail(a, rc, "this needs format 2: upgrade all gateways, and run `dfs fs set %s -format 2`", entry->name);
     return fs_admin_fail(a, rc, "%s", rc == ENOSPC ? "the cluster is full; see `dfs status`" : strerror(rc));
 }
 
@@ -128,6 +131,26 @@ int fs_admin_get_file_system(struct fs_admin *a, const Fs__Entry *entry, Fs__Res
     if (rc == 0 && (*out)->counters == NULL)
         (*out)->counters = &none;
     return rc;
+}
+
+int fs_admin_highest_format(struct fs_admin *a, uint32_t *out)
+{
+    Fs__Call *call = FS_CALL(CHECK_GATEWAYS, check_gateways, FS_MESSAGE(CheckGateways, check_gateways));
+    Fs__Result *result;
+
+    *out = FS_FORMAT_1;
+    for (uint32_t waited_ms = 0; waited_ms < GATEWAYS_WAIT_MS; waited_ms += POLL_MS) {
+        int rc = fs_admin_call(a, NULL, call, &result);
+
+        if (rc != 0)
+            return rc == ENOSYS ? 0 : rc;
+        if (!result->has_more) {
+            *out = (uint32_t)min_u64(result->format, FS_FORMAT_2);
+            return 0;
+        }
+        clock_sleep_ms(POLL_MS);
+    }
+    return fs_admin_fail(a, DFS_ETIMEOUT, "cannot tell which gateways are running; see `dfs status`");
 }
 
 int fs_admin_remove_entry(struct fs_admin *a, Fs__Entry *entry)

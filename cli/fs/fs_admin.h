@@ -33,6 +33,8 @@ int fs_admin_get_entry(struct fs_admin *a, const char *name, Fs__Entry **out);
 int fs_admin_list_entries(struct fs_admin *a, Fs__Result **out);
 /* The result has file_system, in any state, and counters. */
 int fs_admin_get_file_system(struct fs_admin *a, const Fs__Entry *entry, Fs__Result **out);
+/* The highest format that all running gateways can hold.  It takes a few seconds after a takeover of the list. */
+int fs_admin_highest_format(struct fs_admin *a, uint32_t *out);
 /* Frees the entry's name, after its partition has reported the file system as removed. */
 int fs_admin_remove_entry(struct fs_admin *a, Fs__Entry *entry);
 

@@ -62,6 +62,7 @@ static void put_file_system(struct jsonw *w, const Fs__Entry *entry, const Fs__F
     jsonw_put_str(w, "Name", entry->name);
     jsonw_put_str(w, "State", state_name(fs));
     jsonw_put_u64(w, "Partition", entry->partition);
+    jsonw_put_u64(w, "Format", max_u64(fs->format, FS_FORMAT_1));
     jsonw_put_u64(w, "Created", fs->created_ms / 1000);
     jsonw_put_u64(w, "Removed", fs->state != FS__STATE__ACTIVE ? fs->removed_ms / 1000 : 0);
     jsonw_put_u64(w, "QuotaBytes", fs->quota_bytes);
@@ -101,6 +102,7 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
     printf("file system '%s'\n", entry->name);
     printf("  %-10s %s\n", "created", phrase_time(fs->created_ms / 1000).text);
     printf("  %-10s " FS_SERVICE "/%" PRIu32 "\n", "partition", entry->partition);
+    printf("  %-10s %" PRIu64 "\n", "format", max_u64(fs->format, FS_FORMAT_1));
     print_limited("used", c->bytes, fs->quota_bytes, phrase_bytes);
     print_limited("files", c->files, fs->quota_files, phrase_number);
     printf("  %-10s %s (%s)\n", "trash", phrase_files(c->trash_files).text, phrase_bytes(c->trash_bytes).text);
@@ -158,11 +160,29 @@ static int try_to_create(struct fs_admin *a, const char *name, Fs__CreateFileSys
     return rc;
 }
 
+/* Checks that all gateways can hold the format, and replaces 0 by the highest that they can. */
+static int choose_format(struct fs_admin *a, uint32_t *format)
+{
+    uint32_t highest;
+    int rc = fs_admin_highest_format(a, &highest);
+
+    if (rc != 0)
+        return rc;
+    if (*format > highest)
+        return fs_admin_fail(a, ENOSYS,
+                             "a gateway of an older release is running: upgrade all of them before using format %" PRIu32, *format);
+    if (*format == 0)
+        *format = highest;
+    return 0;
+}
+
 int fs_create(struct fs_admin *a, const char *name, Fs__CreateFileSystem *create)
 {
     uint32_t attempts = 0;
     int rc = free_partitions(a);
 
+    if (rc == 0)
+        rc = choose_format(a, &create->format);
     if (rc != 0)
         return rc;
     do
@@ -173,8 +193,9 @@ int fs_create(struct fs_admin *a, const char *name, Fs__CreateFileSystem *create
 
 static int create_file_system(struct command_run *run)
 {
-    Fs__CreateFileSystem *create = FS_MESSAGE(CreateFileSystem, create_file_system, .uid = getuid(), .gid = getgid(),
-                                              .quota_bytes = run->options->quota_bytes, .quota_files = run->options->quota_files);
+    Fs__CreateFileSystem *create =
+        FS_MESSAGE(CreateFileSystem, create_file_system, .uid = getuid(), .gid = getgid(), .quota_bytes = run->options->quota_bytes,
+                   .quota_files = run->options->quota_files, .format = run->options->fs_format);
 
     run->admin.client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     run->admin.first_start_ms = (uint32_t)min_u64(run->options->timeout_ms, FIRST_START_MS);
@@ -262,13 +283,29 @@ static int list_file_systems(struct command_run *run)
 
 /* ---- dfs fs set and rm ---- */
 
-static int set_quotas(struct command_run *run)
+static int set_format(struct command_run *run)
+{
+    Fs__SetFormat *set = FS_MESSAGE(SetFormat, set_format, .format = run->options->fs_format);
+    int rc = choose_format(&run->admin, &set->format);
+
+    if (rc == 0)
+        rc = call_named(run, FS_CALL(SET_FORMAT, set_format, set), NULL);
+    if (rc == EINVAL)
+        return fs_admin_fail(&run->admin, rc, "the format of '%s' cannot be lowered", run->name);
+    return rc;
+}
+
+static int change_file_system(struct command_run *run)
 {
     const struct tool_options *o = run->options;
     Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .sets_bytes = o->sets_quota, .bytes = o->quota_bytes,
                                    .sets_files = o->sets_files, .files = o->quota_files);
-    int rc = call_named(run, FS_CALL(SET_QUOTA, set_quota, set), NULL);
+    int rc = 0;
 
+    if (o->fs_format != 0)
+        rc = set_format(run);
+    if (rc == 0)
+        rc = call_named(run, FS_CALL(SET_QUOTA, set_quota, set), NULL);
     return rc != 0 ? rc : show_file_system(run);
 }
 
@@ -388,7 +425,7 @@ static const struct subcommand {
     int (*run)(const struct tool_options *o, int argc, char **argv);
 } subcommands[CMD_COUNT] = {
     [CMD_FS_CREATE] = {1, create_file_system, NULL}, [CMD_FS_LS] = {0, list_file_systems, NULL},
-    [CMD_FS_INFO] = {1, show_file_system, NULL},     [CMD_FS_SET] = {1, set_quotas, NULL},
+    [CMD_FS_INFO] = {1, show_file_system, NULL},     [CMD_FS_SET] = {1, change_file_system, NULL},
     [CMD_FS_RM] = {1, remove_file_system, NULL},     [CMD_FS_CLIENTS] = {1, list_clients, NULL},
     [CMD_FS_EVICT] = {2, evict_client, NULL},        [CMD_FS_SNAPSHOT] = {0, NULL, tool_fs_snapshot},
     [CMD_FS_CHECK] = {0, NULL, tool_fs_check},       [CMD_FS_KEY] = {0, NULL, tool_fs_key},
@@ -434,7 +471,7 @@ int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char
         return tool_usage(tool, "the name of a file system has " FS_SYSTEM_NAME_RULE);
     if (argc > 1 && !bytes_u64(bytes_str(argv[1]), &run.client))
         return tool_usagef(tool, "'%.100s' is not a client: write the number that `dfs fs clients %s` shows", argv[1], run.name);
-    if (cmd == CMD_FS_SET && !o->sets_quota && !o->sets_files)
-        return tool_usage(tool, "there is nothing to set: give -quota or -files");
+    if (cmd == CMD_FS_SET && !o->sets_quota && !o->sets_files && o->fs_format == 0)
+        return tool_usage(tool, "there is nothing to set: give -quota, -files or -format");
     return run_step(tool, &run, sub->step);
 }

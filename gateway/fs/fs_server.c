@@ -109,6 +109,7 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .peer_host = o->peer_host,
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
+        .revision = FS_FORMAT_2,
         .start_task = fs_relay_start_task,
         .task_arg = s->relay,
     };
@@ -142,6 +143,7 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
         fs_server_free(s);
         return rc;
     }
+    s->store.partitions = s->partitions;
     s->store.clean = fs_cleaner_wake;
     s->store.clean_arg = s->cleaner;
     *out = s;

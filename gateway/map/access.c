@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 
 #define MARK_KEY_BYTES 4u
@@ -319,6 +320,13 @@ int map_unique_skip(struct map_txn *t, uint64_t number)
     t->map->attempt.has_unique = t->map->journal != NULL;
     t->map->tree.unique = max_u64(t->map->tree.unique, number);
     return 0;
+}
+
+void map_raise_version(struct map_txn *t, uint8_t version)
+{
+    CHECK(version <= MAP_VERSION_MAX);
+    if (version > t->map->tree.version)
+        t->map->tree.version = version;
 }
 
 uint64_t map_born(const struct map_txn *t)

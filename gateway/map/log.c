@@ -39,11 +39,14 @@ static int collect_retirements(struct lsm_log *log, struct bytes changes)
 int lsm_log_replay(struct map *m, struct bytes payload)
 {
     struct lsm_parser p = {.rest = payload};
+    uint8_t version;
     uint64_t unique;
-    int rc = lsm_record_take_header(&p, &unique);
+    int rc = lsm_record_take_header(&p, &version, &unique);
 
     if (rc != 0)
         return rc;
+    if (version > m->tree.version)
+        m->tree.version = version;
     m->tree.unique = max_u64(m->tree.unique, unique);
     rc = apply_entries(m, p.rest, 0);
     return rc != 0 ? rc : collect_retirements(&m->log, p.rest);
@@ -156,7 +159,7 @@ void lsm_log_step(struct map *m)
             continue;
         if (!journal_can_append(m->journal, (uint32_t)(sizeof r->header + r->changes.n)))
             return;
-        lsm_record_header(r->header, m->tree.unique);
+        lsm_record_header(r->header, m->tree.version, m->tree.unique);
         r->pieces[0] = bytes_of(r->header, sizeof r->header);
         r->pieces[1] = bytes_of(r->changes.p, r->changes.n);
         r->write = (struct journal_write){r->pieces, 2, .arg = r, .done = on_acknowledged};

@@ -6,7 +6,6 @@
 #include "needle/order.h"
 
 #define MAGIC "dfsM"
-#define VERSION 1u
 
 /* ---- levels ---- */
 
@@ -81,7 +80,7 @@ static void add_table(struct lsm_buffer *out, uint32_t level, const struct lsm_t
 int lsm_manifest_encode(const struct lsm_manifest *m, struct lsm_buffer *out)
 {
     lsm_buffer_add(out, BYTES_LIT(MAGIC));
-    lsm_buffer_add_number(out, VERSION, 4);
+    lsm_buffer_add_number(out, m->version, 4);
     add_text(out, bytes_of(m->label, m->label_bytes));
     lsm_buffer_add_number(out, m->unique, 8);
     for (uint32_t level = 0; level <= LSM_UNFINISHED; level++)
@@ -92,7 +91,7 @@ int lsm_manifest_encode(const struct lsm_manifest *m, struct lsm_buffer *out)
 
 int map_first_manifest(struct bytes label, char **out, size_t *bytes)
 {
-    struct lsm_manifest m = {.label_bytes = label.n};
+    struct lsm_manifest m = {.version = 1, .label_bytes = label.n};
     struct lsm_buffer encoded = {0};
 
     if (label.n > MAP_LABEL_MAX)
@@ -128,15 +127,16 @@ static struct bytes take_text(struct lsm_parser *p, size_t max)
     return lsm_take(p, bytes);
 }
 
-static int take_label(struct lsm_parser *p, struct bytes *label)
+static int take_head(struct lsm_parser *p, uint8_t *version, struct bytes *label)
 {
     bool has_magic = bytes_eq(lsm_take(p, strlen(MAGIC)), BYTES_LIT(MAGIC));
-    uint64_t version = lsm_take_number(p, 4);
+    uint64_t number = lsm_take_number(p, 4);
 
     if (!has_magic || p->has_failed)
         return DFS_ECORRUPT;
-    if (version != VERSION)
+    if (number == 0 || number > MAP_VERSION_MAX)
         return DFS_EVERSION;
+    *version = (uint8_t)number;
     *label = take_text(p, MAP_LABEL_MAX);
     return p->has_failed ? DFS_ECORRUPT : 0;
 }
@@ -185,7 +185,7 @@ int lsm_manifest_decode(struct bytes in, struct lsm_manifest *out)
     struct lsm_parser p = {.rest = in};
     struct lsm_manifest m = {0};
     struct bytes label;
-    int rc = take_label(&p, &label);
+    int rc = take_head(&p, &m.version, &label);
 
     if (rc != 0)
         return rc;
@@ -215,7 +215,9 @@ void lsm_manifest_release(struct lsm_manifest *m)
 
 int map_manifest_label(struct bytes manifest, struct bytes *label)
 {
-    return take_label(&(struct lsm_parser){.rest = manifest}, label);
+    uint8_t version;
+
+    return take_head(&(struct lsm_parser){.rest = manifest}, &version, label);
 }
 
 int map_manifest_needles(struct bytes manifest, int (*visit)(void *arg, const struct journal_needle *needle), void *arg)

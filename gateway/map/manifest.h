@@ -27,6 +27,7 @@ struct lsm_table *lsm_level_find(const struct lsm_level *level, struct bytes key
 
 /* It owns its tables. */
 struct lsm_manifest {
+    uint8_t version; /* from 1 to MAP_VERSION_MAX; they differ only in what the rows may mean */
     char label[MAP_LABEL_MAX];
     size_t label_bytes;
     uint64_t unique; /* at least the highest number that map_unique() has returned */

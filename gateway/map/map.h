@@ -21,6 +21,7 @@
 #define MAP_RESPONSE_MAX (16u << 20)
 #define MAP_SESSION_SLOTS 256u
 #define MAP_LABEL_MAX 256u
+#define MAP_VERSION_MAX      2u
 /* The holder drops a pin whose name begins like this after a day, so that a command that was killed does not keep space forever. */
 #define MAP_CHECK_PIN_PREFIX "check:"
 
@@ -72,6 +73,10 @@ void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint
 /* A mark is a numbered flag that is stored outside the user's keys, and is never cleared.  DFS_ENOTFOUND: it is not set. */
 int map_get_mark(struct map_txn *t, uint16_t number);
 void map_set_mark(struct map_txn *t, uint16_t number);
+
+/* Gives the record of this transaction, and all later records and manifests, at least that version, which is at most
+ * MAP_VERSION_MAX.  A release with a lower maximum then rejects the map.  It may take effect although the transaction fails. */
+void map_raise_version(struct map_txn *t, uint8_t version);
 
 /* Whether the store is out of space.  A transaction should then write only if that frees space. */
 bool map_is_full(const struct map_txn *t);

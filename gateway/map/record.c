@@ -4,16 +4,14 @@
 #include "gateway/map/manifest.h"
 #include "needle/err.h"
 
-#define VERSION 1u
-
 bool lsm_retirement_is_valid(const struct lsm_retirement *r)
 {
     return r->first.volume_id != 0 && r->count > 0 && r->count <= MAP_RETIRE_MAX && r->count <= UINT64_MAX - r->first.key;
 }
 
-void lsm_record_header(char out[LSM_RECORD_HEADER_BYTES], uint64_t unique)
+void lsm_record_header(char out[LSM_RECORD_HEADER_BYTES], uint8_t version, uint64_t unique)
 {
-    out[0] = VERSION;
+    out[0] = (char)version;
     be64_put(out + 1, unique);
 }
 
@@ -34,9 +32,10 @@ void lsm_record_add(struct lsm_buffer *out, const struct lsm_change *change)
     }
 }
 
-int lsm_record_take_header(struct lsm_parser *p, uint64_t *unique)
+int lsm_record_take_header(struct lsm_parser *p, uint8_t *version, uint64_t *unique)
 {
-    if (lsm_take_number(p, 1) != VERSION && !p->has_failed)
+    *version = (uint8_t)lsm_take_number(p, 1);
+    if ((*version == 0 || *version > MAP_VERSION_MAX) && !p->has_failed)
         return DFS_EVERSION;
     *unique = lsm_take_number(p, 8);
     return p->has_failed || *unique > INT64_MAX ? DFS_ECORRUPT : 0;

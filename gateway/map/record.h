@@ -24,12 +24,12 @@ struct lsm_change {
 bool lsm_retirement_is_valid(const struct lsm_retirement *r);
 
 /* `unique` is at least the highest number that map_unique() has returned. */
-void lsm_record_header(char out[LSM_RECORD_HEADER_BYTES], uint64_t unique);
+void lsm_record_header(char out[LSM_RECORD_HEADER_BYTES], uint8_t version, uint64_t unique);
 /* Appends a change. */
 void lsm_record_add(struct lsm_buffer *out, const struct lsm_change *change);
 
 /* Takes the header.  DFS_ECORRUPT, DFS_EVERSION. */
-int lsm_record_take_header(struct lsm_parser *p, uint64_t *unique);
+int lsm_record_take_header(struct lsm_parser *p, uint8_t *version, uint64_t *unique);
 /* Takes a change, whose key and value are views of the payload.  DFS_ECORRUPT. */
 int lsm_record_take(struct lsm_parser *p, struct lsm_change *out);
 

@@ -174,6 +174,7 @@ struct fs_report {
     uint64_t bytes, files;       /* what the quotas count */
     uint64_t quota_bytes, quota_files; /* 0: there is no quota */
     uint64_t trash_bytes, trash_files;
+    uint64_t subvolumes, full_subvolumes; /* the latter have FS_FULL_PERCENT of a quota */
     uint32_t mounts;
     uint32_t lost_partition; /* one above 0 that has existed and has no register, as far as the holder knows; or 0 */
 };

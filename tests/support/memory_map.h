@@ -264,6 +264,12 @@ int map_unique_skip(struct map_txn *t, uint64_t number)
     return 0;
 }
 
+void map_raise_version(struct map_txn *t, uint8_t version)
+{
+    (void)t;
+    (void)version;
+}
+
 uint64_t map_born(const struct map_txn *t)
 {
     (void)t;

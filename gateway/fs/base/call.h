@@ -10,6 +10,11 @@
 
 #define FS_SERVICE         "fs" /* partitions_options.name */
 #define FS_SYSTEM_NAME_MAX 63u
+#define FS_SUBVOLUME_NAME_MAX 128u
+
+/* Release 0.3.0 can hold only the first.  The highest that a gateway can hold is its partitions_options.revision. */
+#define FS_FORMAT_1 1u
+#define FS_FORMAT_2 2u
 
 /* The errors of a Result that concern the sender, and never reach an application. */
 #define FS_CLIENT_EXPIRED ENOTCONN    /* of any call but those about grants, if it names a client that is not registered */
@@ -17,6 +22,7 @@
 #define FS_REMOVED        ENODEV      /* the partition has no file system with the call's id */
 #define FS_LEASED         EINPROGRESS /* another client has a lease, so the call must be sent again after `lease_wait_ms` */
 #define FS_OCCUPIED       EADDRINUSE  /* only for commands: the partition has another file system than its entry says */
+#define FS_OLD_FORMAT     EMEDIUMTYPE /* the call needs a later format than the file system has */
 
 /* A message that lives until the end of the block: FS_MESSAGE(Lookup, lookup, .directory = id). */
 #define FS_MESSAGE(Type, type, ...)  (&(Fs__##Type){.base = PROTOBUF_C_MESSAGE_INIT(&fs__##type##__descriptor), __VA_ARGS__})
@@ -38,6 +44,9 @@ static inline bool fs_call_changes(const Fs__Call *call)
     case FS__CALL__OP_GET_FILE_SYSTEM:
     case FS__CALL__OP_LIST_CLIENTS:
     case FS__CALL__OP_LIST_KEYS:
+    case FS__CALL__OP_CHECK_GATEWAYS:
+    case FS__CALL__OP_GET_SUBVOLUME:
+    case FS__CALL__OP_LIST_SUBVOLUMES:
     case FS__CALL__OP_PLAN_CLEANING:
         return false;
     case FS__CALL__OP_UNDO:
@@ -49,12 +58,18 @@ static inline bool fs_call_changes(const Fs__Call *call)
     }
 }
 
-/* The name of a file system has 1 to FS_SYSTEM_NAME_MAX letters, digits, `.`, `_` and `-`, and begins with neither `.` nor `-`. */
-static inline bool fs_is_valid_name(const char *name)
+/* The name of a subvolume has 1 to FS_SUBVOLUME_NAME_MAX letters, digits, `.`, `_` and `-`, and begins with neither `.` nor `-`. */
+static inline bool fs_is_valid_subvolume_name(const char *name)
 {
     size_t n = strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
 
-    return n >= 1 && n <= FS_SYSTEM_NAME_MAX && name[n] == '\0' && name[0] != '.' && name[0] != '-';
+    return n >= 1 && n <= FS_SUBVOLUME_NAME_MAX && name[n] == '\0' && name[0] != '.' && name[0] != '-';
+}
+
+/* That of a file system is the same, but has at most FS_SYSTEM_NAME_MAX bytes. */
+static inline bool fs_is_valid_name(const char *name)
+{
+    return fs_is_valid_subvolume_name(name) && strlen(name) <= FS_SYSTEM_NAME_MAX;
 }
 
 #endif

@@ -280,6 +280,7 @@ int fs_serve_register(struct fs_txn *t)
     if (t->counters->clients >= FS_CLIENTS_MAX)
         return EUSERS;
     t->counters->clients++;
+    t->result.format = fs_has_format_2(t) ? FS_FORMAT_2 : FS_FORMAT_1;
     t->result.client = map_unique(t->rows.map);
     hear(&t->holder->hearing, t->result.client);
     const Fs__Client *client = FS_MESSAGE(Client, client, .host = r->host, .mount_point = r->mount_point,

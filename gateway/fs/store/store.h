@@ -16,6 +16,7 @@ struct fs_store {
     /* Called in a transaction, every second while PlanCleaning has work for that partition.  May be NULL. */
     void (*clean)(void *arg, uint32_t partition, uint64_t file_system);
     void *clean_arg;
+    const struct partitions *partitions; /* which it serves */
 
     /* private */
     struct clock_guard clock;

@@ -8,6 +8,7 @@
 #include "net/sys/clock.h"
 
 #define LAST_RESORT_MS 10000u /* in a store that stays full so long, a removed file system goes before its time */
+#define FORMAT_2_MAP_VERSION 2u
 #define ROOT_MODE      (S_IFDIR | 0755)
 
 /* The state of the file system that the call names.  FS_OCCUPIED. */
@@ -64,6 +65,13 @@ static int adopt(struct fs_txn *t, const Fs__Entry *entry, Fs__State state)
     return 0;
 }
 
+/* The record that has the new format is the first that an older holder rejects, so no crash can separate the two. */
+static void raise_format(struct fs_txn *t)
+{
+    t->system->format = FS_FORMAT_2;
+    map_raise_version(t->rows.map, FORMAT_2_MAP_VERSION);
+}
+
 static int create(struct fs_txn *t, const Fs__CreateFileSystem *wanted)
 {
     struct fs_node *root;
@@ -71,6 +79,8 @@ static int create(struct fs_txn *t, const Fs__CreateFileSystem *wanted)
 
     if (rc != 0)
         return rc;
+    if (wanted->format > FS_FORMAT_2)
+        return EINVAL;
     rc = adopt(t, wanted->entry, FS__STATE__ACTIVE);
     if (rc != 0)
         return rc;
@@ -84,6 +94,8 @@ static int create(struct fs_txn *t, const Fs__CreateFileSystem *wanted)
     t->counters->last_number = fs_inode_number(FS_ROOT_ID);
     t->system->quota_bytes = wanted->quota_bytes;
     t->system->quota_files = wanted->quota_files;
+    if (wanted->format == FS_FORMAT_2)
+        raise_format(t);
     return fs_txn_save_system(t);
 }
 
@@ -159,6 +171,31 @@ int fs_serve_remove_file_system(struct fs_txn *t)
     s->state = remove->purges ? FS__STATE__SWEEPING : FS__STATE__REMOVED;
     s->entry->generation = remove->entry->generation;
     sweep_wake(t->holder->sweep, FS_JOB_REMOVAL, 0);
+    return fs_txn_save_system(t);
+}
+
+/* Every gateway has at least the revision 0, so that test fails only while the list of gateways is incomplete. */
+int fs_serve_check_gateways(struct fs_txn *t)
+{
+    if (t->holder->is_snapshot)
+        return EINVAL;
+    const struct partitions *partitions = t->holder->store->partitions;
+
+    t->result.has_more = !partitions_all_have_revision(partitions, 0);
+    t->result.format = partitions_all_have_revision(partitions, FS_FORMAT_2) ? FS_FORMAT_2 : FS_FORMAT_1;
+    return 0;
+}
+
+int fs_serve_set_format(struct fs_txn *t)
+{
+    uint32_t wanted = t->call->set_format->format;
+
+    t->result.file_system = t->system;
+    if (wanted == max_u64(t->system->format, FS_FORMAT_1))
+        return 0;
+    if (wanted != FS_FORMAT_2)
+        return EINVAL;
+    raise_format(t);
     return fs_txn_save_system(t);
 }
 

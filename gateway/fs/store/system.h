@@ -11,6 +11,8 @@ int fs_system_sweep(struct fs_txn *t, struct sweep_step *step);
 int fs_serve_create_file_system(struct fs_txn *t);
 int fs_serve_get_file_system(struct fs_txn *t);
 int fs_serve_remove_file_system(struct fs_txn *t);
+int fs_serve_check_gateways(struct fs_txn *t);
+int fs_serve_set_format(struct fs_txn *t);
 int fs_serve_set_quota(struct fs_txn *t);
 
 #endif

@@ -95,6 +95,11 @@ bool fs_txn_has_system(const struct fs_txn *t)
     return t->system != NULL && (t->system->state == FS__STATE__ACTIVE || t->system->state == FS__STATE__REMOVED);
 }
 
+bool fs_has_format_2(const struct fs_txn *t)
+{
+    return t->system != NULL && t->system->format >= FS_FORMAT_2;
+}
+
 int fs_txn_respond_usage(struct fs_txn *t)
 {
     Fs__Usage *usage = FS_NEW(t, usage);

@@ -114,6 +114,8 @@ int fs_txn_load_system(struct fs_txn *t);
 int fs_txn_save_system(struct fs_txn *t);
 /* Whether `system` is active, or can be restored. */
 bool fs_txn_has_system(const struct fs_txn *t);
+/* Whether `system` may have rows and rules that release 0.3.0 does not know. */
+bool fs_has_format_2(const struct fs_txn *t);
 /* Sets the result's usage. */
 int fs_txn_respond_usage(struct fs_txn *t);
 /* Changes to the counters are written when the transaction ends.  Those for inodes are made then. */

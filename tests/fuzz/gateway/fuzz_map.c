@@ -28,7 +28,7 @@ static void try_record(struct bytes in)
     struct lsm_change change;
     uint64_t unique;
 
-    if (lsm_record_take_header(&p, &unique) != 0)
+    if (lsm_record_take_header(&p, &(uint8_t){0}, &unique) != 0)
         return;
     while (p.rest.n > 0 && lsm_record_take(&p, &change) == 0)
         lsm_record_add(&again, &change);

@@ -54,7 +54,7 @@ static void expect_bytes(const struct lsm_buffer *b, const char *hex)
 static void a_table_and_its_manifest_are_written_as_always(void **state)
 {
     struct lsm_builder b = {.block_bytes = 20};
-    struct lsm_manifest m = {.label = "hi", .label_bytes = 2, .unique = 9};
+    struct lsm_manifest m = {.version = 1, .label = "hi", .label_bytes = 2, .unique = 9};
     struct lsm_buffer out = {0};
     struct lsm_table *table;
 
@@ -115,9 +115,9 @@ static void a_record_is_written_and_read_as_always(void **state)
     uint64_t unique;
 
     (void)state;
-    assert_int_equal(lsm_record_take_header(&p, &unique), 0);
+    assert_int_equal(lsm_record_take_header(&p, &(uint8_t){0}, &unique), 0);
     assert_int_equal(unique, 9);
-    lsm_record_header(header, unique);
+    lsm_record_header(header, 1, unique);
     lsm_buffer_add(&out, bytes_of(header, sizeof header));
     for (const struct lsm_change *want = changes; want < changes + ARRAY_LEN(changes); want++) {
         struct lsm_change c;
@@ -140,9 +140,9 @@ static void a_later_version_is_told_from_damage(void **state)
     (void)state;
     assert_int_equal(lsm_manifest_decode(bytes_of(whole.p, whole.n - 1), &m), DFS_ECORRUPT);
     assert_int_equal(lsm_manifest_decode(BYTES_LIT("dfsD\0\0\0\1\0\0"), &m), DFS_ECORRUPT);
-    assert_int_equal(lsm_manifest_decode(BYTES_LIT("dfsM\0\0\0\2"), &m), DFS_EVERSION);
-    assert_int_equal(lsm_record_take_header(&(struct lsm_parser){.rest = BYTES_LIT("\1")}, &unique), DFS_ECORRUPT);
-    assert_int_equal(lsm_record_take_header(&(struct lsm_parser){.rest = BYTES_LIT("\2")}, &unique), DFS_EVERSION);
+    assert_int_equal(lsm_manifest_decode(BYTES_LIT("dfsM\0\0\0\3"), &m), DFS_EVERSION);
+    assert_int_equal(lsm_record_take_header(&(struct lsm_parser){.rest = BYTES_LIT("\1")}, &(uint8_t){0}, &unique), DFS_ECORRUPT);
+    assert_int_equal(lsm_record_take_header(&(struct lsm_parser){.rest = BYTES_LIT("\3")}, &(uint8_t){0}, &unique), DFS_EVERSION);
 }
 
 int main(void)
