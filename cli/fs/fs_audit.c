@@ -45,6 +45,10 @@ struct audit_content {
     uint64_t number, inode;
     uint64_t size, end;                              /* of the file, and of the last extent so far */
     uint64_t live_bytes, needle_bytes, inline_bytes; /* balances */
+    uint64_t deferred_bytes, queued_bytes;           /* balances of the deferred extents, and of their rows in the queue */
+    uint64_t queued_ends;                            /* the ends in those rows, less those of the extents */
+    uint64_t trash_ms, trash_number;                 /* of a truncation */
+    bool lacks_queue_row;
     enum { OF_FILE, OF_TRUNCATION, BEING_DELETED } use;
     bool has_wrong_extent; /* it overlaps another one, or contradicts the rows of the needles */
 };
@@ -136,16 +140,24 @@ static int set_name(struct fs_audit *a, struct audit_inode *n, struct bytes name
     return 0;
 }
 
-static int add_content(struct fs_audit *a, uint64_t inode, const Fs__InodeRow *row, bool is_truncated)
+/* `truncation` is NULL for the content that the inode has now. */
+static int add_content(struct fs_audit *a, uint64_t inode, const Fs__InodeRow *row, const struct fs_garbage *truncation)
 {
+    bool is_truncated = truncation != NULL;
     struct audit_content content = {.number = row->content,
                                     .inode = inode,
                                     .size = row->inode->size,
                                     .live_bytes = row->inode->live_bytes,
                                     .needle_bytes = row->needle_bytes,
                                     .inline_bytes = row->inline_bytes,
+                                    .deferred_bytes = row->deferred_bytes,
+                                    .queued_bytes = row->deferred_bytes,
+                                    .trash_ms = is_truncated ? truncation->time_ms : 0,
+                                    .trash_number = is_truncated ? truncation->number : 0,
+                                    .lacks_queue_row = row->deferred_bytes != 0,
                                     .use = is_truncated ? OF_TRUNCATION : OF_FILE};
 
+    a->counted.deferred_bytes += row->deferred_bytes;
     if (is_truncated || inode != FS_ROOT_ID) {
         bool is_trash = is_truncated || row->inode->links == 0;
 
@@ -175,7 +187,7 @@ static int take_inode(struct fs_audit *a, struct row *r)
     a->counted.last_number = fs_inode_number(n.id);
     if ((n.links == 0 && (rc = set_name(a, &n, fs_bytes(row->name))) != 0) || (rc = APPEND(a->inodes, n)) != 0)
         return rc;
-    return add_content(a, n.id, row, false);
+    return add_content(a, n.id, row, NULL);
 }
 
 static int take_garbage(struct fs_audit *a, struct row *r)
@@ -187,7 +199,7 @@ static int take_garbage(struct fs_audit *a, struct row *r)
         return rc;
     struct audit_inode *n = FIND(a->inodes, g.row->inode);
     if (g.row->kind == FS__GARBAGE__KIND__CONTENT)
-        return add_content(a, g.row->inode, g.row->truncated, true);
+        return add_content(a, g.row->inode, g.row->truncated, &g);
     if (g.row->kind == FS__GARBAGE__KIND__INODE && n != NULL && n->trash_number == g.number)
         n->trash_number = 0;
     if (g.row->kind != FS__GARBAGE__KIND__REMAINS)
@@ -299,6 +311,10 @@ static int take_extent(struct fs_audit *a, struct row *r)
     content->has_wrong_extent |= e.start < content->end;
     content->end = e.end;
     content->live_bytes -= e.row->length;
+    if (e.row->is_deferred) {
+        content->deferred_bytes -= e.row->length;
+        content->queued_ends -= e.end;
+    }
     if (e.row->needle == NULL) {
         content->inline_bytes -= e.row->length;
         return 0;
@@ -308,6 +324,46 @@ static int take_extent(struct fs_audit *a, struct row *r)
     content->has_wrong_extent |= needle == NULL || needle->fid.cookie != wanted.fid.cookie || needle->size != e.row->needle->size;
     if (needle != NULL)
         needle->live_bytes -= e.row->length;
+    return 0;
+}
+
+static int take_deferred_extent(struct fs_audit *a, const struct row *r)
+{
+    struct fs_deferred_extent e;
+    int rc = fs_deferred_extent_decode(r->key, r->value, &e);
+
+    if (rc != 0)
+        return rc;
+    struct audit_content *content = FIND(a->contents, e.content);
+    if (content != NULL) {
+        content->queued_bytes -= e.length;
+        content->queued_ends += e.end;
+    } else if (is_judged(a)) {
+        add_finding(a, FAULT_ROWS, 0, NULL, "has a deferred write to the content %" PRIu64 ", which no file has", e.content);
+    }
+    return 0;
+}
+
+static bool is_owner(const struct audit_content *c, const Fs__DeferredContent *owner)
+{
+    if (c->use == OF_TRUNCATION && (owner->trash_ms != c->trash_ms || owner->trash_number != c->trash_number))
+        return false;
+    return owner->inode == c->inode;
+}
+
+static int take_queue_row(struct fs_audit *a, struct row *r)
+{
+    const Fs__DeferredContent *owner = arena_unpack(&r->arena, &fs__deferred_content__descriptor, r->value);
+
+    if (r->key.n != ROW_HEAD_BYTES || owner == NULL)
+        return DFS_ECORRUPT;
+    uint64_t number = be64_get(r->key.p + 1);
+    struct audit_content *content = FIND(a->contents, number);
+
+    if (content != NULL && content->lacks_queue_row)
+        content->lacks_queue_row = !is_owner(content, owner);
+    else if (is_judged(a))
+        add_finding(a, FAULT_ROWS, 0, NULL, "has queued the content %" PRIu64 ", which has no deferred write", number);
     return 0;
 }
 
@@ -322,6 +378,10 @@ static int take_other_row(struct fs_audit *a, struct row *r)
         return take_needle(a, r);
     case FS_ROW_EXTENT:
         return take_extent(a, r);
+    case FS_ROW_DEFERRED:
+        return take_deferred_extent(a, r);
+    case FS_ROW_QUEUE:
+        return take_queue_row(a, r);
     case GRANT_ROW:
         return needle_inventory_mark_grant(a->inventory, &r->arena, r->value);
     case FS_ROW_COUNTERS:
@@ -414,8 +474,10 @@ static void judge_content(const struct fs_audit *a, const struct audit_content *
         return;
     else if (c->has_wrong_extent || c->end > c->size)
         add_finding(a, FAULT_ROWS, c->inode, NULL, "%s extents that contradict each other, its size or its needles", which);
-    else if (c->live_bytes != 0 || c->needle_bytes != 0 || c->inline_bytes != 0)
+    else if (c->live_bytes != 0 || c->needle_bytes != 0 || c->inline_bytes != 0 || c->deferred_bytes != 0)
         add_finding(a, FAULT_COUNTERS, c->inode, NULL, "%s a wrong count of the bytes in its extents or needles", which);
+    else if (c->queued_bytes != 0 || c->queued_ends != 0 || c->lacks_queue_row)
+        add_finding(a, FAULT_ROWS, c->inode, NULL, "%s deferred writes that differ from their queue", which);
 }
 
 struct counters_text {
@@ -441,6 +503,9 @@ static void judge_totals(const struct fs_audit *a)
     if (strcmp(describe(stored).text, describe(&a->counted).text) != 0)
         add_finding(a, FAULT_COUNTERS, 0, NULL, "has %s, but its counters say %s", describe(&a->counted).text,
                     describe(stored).text);
+    if (stored->deferred_bytes != a->counted.deferred_bytes)
+        add_finding(a, FAULT_COUNTERS, 0, NULL, "has %" PRIu64 " B of deferred writes, but its counters say %" PRIu64 " B",
+                    a->counted.deferred_bytes, stored->deferred_bytes);
     if (stored->last_number < a->counted.last_number)
         add_finding(a, FAULT_COUNTERS, 0, NULL, "would use the inode number %" PRIu64 " again", a->counted.last_number);
     if (a->lock_rows != a->lock_index_rows)

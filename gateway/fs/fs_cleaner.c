@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/base/id_source.h"
+#include "gateway/fs/base/rewrite.h"
 #include "gateway/fs/store/rows.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/service/chunk_put.h"
@@ -116,29 +117,6 @@ static void on_moved(struct partition_call *call, int rc, struct bytes response)
     end_batch(c, rc);
 }
 
-/* Turns the extents of the plan into those of the new needle. */
-static void join_extents(Fs__Layout *layout)
-{
-    Fs__Extent *last = NULL;
-    uint32_t at = 0;
-    size_t count = 0;
-
-    for (size_t i = 0; i < layout->n_extents; i++) {
-        Fs__Extent *e = layout->extents[i];
-
-        e->needle = 1;
-        e->needle_offset = at;
-        at += e->length;
-        if (last != NULL && last->offset + last->length == e->offset) {
-            last->length += e->length;
-        } else {
-            layout->extents[count++] = e;
-            last = e;
-        }
-    }
-    layout->n_extents = count;
-}
-
 static void send_move(struct fs_cleaner *c)
 {
     const struct batch *b = &c->batch;
@@ -147,7 +125,7 @@ static void send_move(struct fs_cleaner *c)
     Fs__Needle *needle = FS_MESSAGE(Needle, needle, .volume = b->id.fid.volume_id, .key = b->id.fid.key, .cookie = b->id.fid.cookie,
                                     .size = b->bytes, .grant = b->id.grant_id);
 
-    join_extents(layout);
+    layout->n_extents = fs_rewrite_extents(layout->extents, layout->n_extents);
     Fs__Move *move =
         FS_MESSAGE(Move, move, .inode = inode->id, .version = inode->version, .n_needles = b->bytes != 0, .needles = &needle,
                    .n_extents = layout->n_extents, .extents = layout->extents, .ends_pass = b->plan->ends_pass);

@@ -7,6 +7,7 @@
 #include "gateway/core/gateway_core.h"
 #include "gateway/fs/base/call.h"
 #include "gateway/fs/fs_cleaner.h"
+#include "gateway/fs/fs_drainer.h"
 #include "gateway/fs/relay/relay.h"
 #include "gateway/fs/store/store.h"
 #include "needle/check.h"
@@ -26,6 +27,7 @@ struct fs_server {
     struct partitions *partitions;
     struct fs_relay *relay;
     struct fs_cleaner *cleaner;
+    struct fs_drainer *drainer;
     struct loop_timer publish, release_timeout;
     _Atomic uint32_t gateways, held_partitions;
 };
@@ -48,6 +50,10 @@ void fs_server_metrics(struct fs_server *s, struct text_buffer *out)
 
     metric_put(calls, LABELS("kind", "change"), s->store.changes);
     metric_put(calls, LABELS("kind", "read"), s->store.reads);
+    metric_put_counter(out, "dfs_fs_deferred_commits_total", "Commits with deferred writes.", s->store.deferred_commits);
+    metric_put_gauge(out, "dfs_fs_deferred_bytes", "Bytes of deferred writes that are not in needles yet.",
+                     s->store.deferred_bytes);
+    fs_drainer_metrics(s->drainer, out);
     metric_put_gauge(out, "dfs_fs_gateways", "Running file system gateways of the cluster.", s->gateways);
     metric_put_gauge(out, "dfs_fs_held_partitions", "Partitions that this gateway holds: file systems, and the list of them.",
                      s->held_partitions);
@@ -82,7 +88,7 @@ static void on_release_timeout(void *arg)
     gateway_core_stopped(&s->core);
 }
 
-/* There is nothing to drain, because mounts repeat their calls at the next holder. */
+/* There is nothing to wait for, because mounts repeat their calls at the next holder. */
 static void on_stop(struct gateway_core *core)
 {
     struct fs_server *s = CONTAINER_OF(core, struct fs_server, core);
@@ -139,6 +145,8 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
         rc = create_partitions(s, o);
     if (rc == 0)
         rc = fs_cleaner_new(s->core.journals.objects, s->partitions, &s->cleaner);
+    if (rc == 0)
+        rc = fs_drainer_new(s->core.journals.objects, s->partitions, &s->drainer);
     if (rc != 0) {
         fs_server_free(s);
         return rc;
@@ -146,6 +154,8 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
     s->store.partitions = s->partitions;
     s->store.clean = fs_cleaner_wake;
     s->store.clean_arg = s->cleaner;
+    s->store.drain = fs_drainer_wake;
+    s->store.drain_arg = s->drainer;
     *out = s;
     return 0;
 }
@@ -163,7 +173,9 @@ void fs_server_free(struct fs_server *s)
         return;
     gateway_core_join(&s->core);
     s->store.clean = NULL;
+    s->store.drain = NULL;
     fs_cleaner_free(s->cleaner);
+    fs_drainer_free(s->drainer);
     fs_relay_free(s->relay);
     partitions_free(s->partitions);
     loop_timer_release(&s->publish);

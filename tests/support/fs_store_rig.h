@@ -355,7 +355,7 @@ static inline size_t rig_count(struct rig_rows rows)
 struct rig_audit {
     struct arena arena;
     uint64_t *named; /* the inode of each name, in order */
-    size_t name_count, content_rows, inode_rows;
+    size_t name_count, content_rows, inode_rows, queue_rows;
     Fs__Counters sums;
 };
 
@@ -366,6 +366,28 @@ static inline Fs__InodeRow *rig_inode_row(struct rig_audit *a, uint64_t id)
 
     CHECK(rig_count(rows) == 0 || fs_inode_decode(&a->arena, (*rows.first)->value, &row) == 0);
     return row;
+}
+
+static inline void rig_audit_deferred(struct rig_audit *a, const Fs__InodeRow *row)
+{
+    struct rig_rows extents = rig_rows_of(FS_ROW_EXTENT, row->content);
+    uint64_t bytes = 0;
+    struct fs_extent e;
+    struct row_key k;
+
+    ROWS_EACH (r, extents) {
+        CHECK(fs_extent_decode(&a->arena, (*r)->key, (*r)->value, &e) == 0);
+        if (!e.row->is_deferred)
+            continue;
+        const struct memory_row *queued = memory_map_row(row_of_pair(&k, FS_ROW_DEFERRED, e.content, e.end));
+
+        CHECK(queued != NULL && be64_get(queued->value.p) == e.row->length);
+        bytes += e.row->length;
+        a->queue_rows++;
+    }
+    CHECK(bytes == row->deferred_bytes && rig_count(rig_rows_of(FS_ROW_QUEUE, row->content)) == (bytes != 0));
+    a->queue_rows += bytes != 0;
+    a->sums.deferred_bytes += bytes;
 }
 
 static inline void rig_audit_content(struct rig_audit *a, const Fs__InodeRow *row)
@@ -397,6 +419,7 @@ static inline void rig_audit_content(struct rig_audit *a, const Fs__InodeRow *ro
     }
     CHECK(live_bytes == row->inode->live_bytes && inline_bytes == row->inline_bytes && needle_bytes == row->needle_bytes);
     a->content_rows += rig_count(extents) + rig_count(needles);
+    rig_audit_deferred(a, row);
 }
 
 static inline void rig_audit_directory(struct rig_audit *a, uint64_t id, const Fs__InodeRow *row)
@@ -459,6 +482,7 @@ static inline size_t rig_audit_garbage(struct rig_audit *a, const struct memory_
         a->sums.trash_bytes += g.row->truncated->inode->live_bytes;
     } else {
         CHECK(row == NULL && rig_count(rig_rows_of(FS_ROW_CLIENT, g.row->client)) == 0);
+        a->queue_rows += rig_count(rig_rows_of(FS_ROW_DEFERRED, g.row->content));
         a->content_rows +=
             rig_count(rig_rows_of(FS_ROW_EXTENT, g.row->content)) + rig_count(rig_rows_of(FS_ROW_NEEDLE, g.row->content));
         a->inode_rows += rig_count(rig_rows_of(FS_ROW_XATTR, g.row->inode)) + rig_count(rig_rows_of(FS_ROW_LOCKS, g.row->inode));
@@ -518,11 +542,13 @@ static inline void rig_audit_rows(void)
                   row_of_pair(&k, FS_ROW_LOCK_INDEX, be64_get((*r)->key.p + ROW_HEAD_BYTES), be64_get((*r)->key.p + 1))) != NULL);
     CHECK(index_rows == rig_count(locks) && index_rows == rig_count(rig_rows(FS_ROW_LOCK_INDEX)));
     CHECK(a.content_rows == rig_count(rig_rows(FS_ROW_EXTENT)) + rig_count(rig_rows(FS_ROW_NEEDLE)));
+    CHECK(a.queue_rows == rig_count(rig_rows(FS_ROW_QUEUE)) + rig_count(rig_rows(FS_ROW_DEFERRED)));
     CHECK(a.inode_rows == rig_count(names) + rig_count(rig_rows(FS_ROW_XATTR)) + rig_count(locks));
 
     const Fs__Counters *c =
         arena_unpack(&a.arena, &fs__counters__descriptor, rig_count(counters) != 0 ? (*counters.first)->value : BYTES_NONE);
     CHECK(c->bytes == a.sums.bytes && c->files == a.sums.files && c->clients == rig_count(clients));
+    CHECK(c->deferred_bytes == a.sums.deferred_bytes);
     CHECK(c->trash_bytes == a.sums.trash_bytes && c->trash_files == a.sums.trash_files && c->last_number >= a.sums.last_number);
     arena_release(&a.arena);
 }

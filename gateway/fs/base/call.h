@@ -19,6 +19,7 @@
 /* The errors of a Result that concern the sender, and never reach an application. */
 #define FS_CLIENT_EXPIRED ENOTCONN    /* of any call but those about grants, if it names a client that is not registered */
 #define FS_GRANT_CLOSED   ECANCELED   /* the needles must be written again under other ids */
+#define FS_NOT_DEFERRED   ENOBUFS     /* the data of a Commit that defers must be stored as needles */
 #define FS_REMOVED        ENODEV      /* the partition has no file system with the call's id */
 #define FS_LEASED         EINPROGRESS /* another client has a lease, so the call must be sent again after `lease_wait_ms` */
 #define FS_OCCUPIED       EADDRINUSE  /* only for commands: the partition has another file system than its entry says */
@@ -40,6 +41,7 @@ static inline bool fs_call_changes(const Fs__Call *call)
     case FS__CALL__OP_GET_XATTR:
     case FS__CALL__OP_TEST_LOCK:
     case FS__CALL__OP_GET_ENTRY:
+    case FS__CALL__OP_PLAN_DRAIN:
     case FS__CALL__OP_LIST_ENTRIES:
     case FS__CALL__OP_GET_FILE_SYSTEM:
     case FS__CALL__OP_LIST_CLIENTS:

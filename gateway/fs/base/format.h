@@ -23,9 +23,15 @@
 #define FS_COMMIT_NEEDLES_MAX 16u
 #define FS_COMMIT_DATA_MAX    (128u << 10)
 #define FS_POLL_INODES_MAX    65536u
+#define FS_DRAINS_MAX         64u
 
 /* An extent that ends within so many bytes is stored in its row.  So is a short append that was expected to. */
 #define FS_INLINE_BYTES 8192u
+
+/* A deferred write is stored in rows of up to that size at any offset, until the drain moves it to a needle. */
+#define FS_DEFERRABLE_BYTES   (64u << 10) /* of one batch */
+#define FS_DRAIN_DUE_BYTES    (1u << 20)  /* of a file system: the drain begins without its usual delay */
+#define FS_DEFERRED_BYTES_MAX (64u << 20) /* of a file system */
 
 /* The id of an inode is its number, followed by a tag of 24 bits that differs each time the number is used.  A mount that outlives
  * a restore therefore gets ESTALE and not another file, although it keeps nothing for the inodes that the kernel knows. */

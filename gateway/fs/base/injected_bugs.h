@@ -1,15 +1,16 @@
-/* Known bugs of a mount, which the tests inject to show that their checker detects each one. */
+/* Known bugs of a mount or a gateway, which the tests inject to show that their checker detects each one. */
 #ifndef DFS_GATEWAY_FS_BASE_INJECTED_BUGS_H
 #define DFS_GATEWAY_FS_BASE_INJECTED_BUGS_H
 
 #include "needle/injected.h"
 
 enum fs_bug_kind {
-    FS_BUG_CLOSE_DOES_NOT_WAIT, /* close() returns before the file's commits */
-    FS_BUG_NO_INVALIDATION,     /* an open leaves the kernel its outdated size and pages */
-    FS_BUG_OPENS_OLD_NAME,      /* names are cached without a lease, and an open by an outdated one gets no ESTALE */
-    FS_BUG_APPENDS_AT_OWN_SIZE, /* the mount chooses the offset of an append */
-    FS_BUG_NO_FENCE,            /* a mount that has lost its locks keeps its writes */
+    FS_BUG_CLOSE_DOES_NOT_WAIT,  /* close() returns before the file's commits */
+    FS_BUG_NO_INVALIDATION,      /* an open leaves the kernel its outdated size and pages */
+    FS_BUG_OPENS_OLD_NAME,       /* names are cached without a lease, and an open by an outdated one gets no ESTALE */
+    FS_BUG_APPENDS_AT_OWN_SIZE,  /* the mount chooses the offset of an append */
+    FS_BUG_NO_FENCE,             /* a mount that has lost its locks keeps its writes */
+    FS_BUG_DRAIN_REPLACES_NEWER, /* a drain also replaces what was written after its plan */
 };
 
 #endif

@@ -23,6 +23,7 @@ struct batch {
     uint64_t number, serial; /* within its file, and within the mount */
     enum { BATCH_OPEN, BATCH_STORING, BATCH_READY } state;
     bool appends;
+    bool is_deferred;       /* its bytes go into the commit, although they end beyond FS_INLINE_BYTES */
     uint64_t append_offset; /* at which the mount expects its first byte */
     int error;              /* of storing it */
     uint64_t opened_ms;
@@ -109,15 +110,25 @@ static void free_batch(struct mount *m, struct batch *b)
     free(b);
 }
 
-/* Stores the batch unless its bytes fit in their rows. */
+static bool may_defer(const struct mount *m, const struct batch *b)
+{
+    return b->write.data.used <= min_u64(m->usage.deferrable_bytes, FS_COMMIT_DATA_MAX) &&
+           needle_write_extent_count(&b->write) <= FS_COMMIT_EXTENTS_MAX;
+}
+
+/* Stores the batch unless its bytes can go into its commit. */
 static void store(struct mount *m, struct batch *b)
 {
     end_opening(m, b);
     needle_write_reset(&b->write);
     b->state = BATCH_READY;
-    if (dirty_pack(&b->write.data) != 0) {
+    int rc = dirty_pack(&b->write.data);
+    bool needs_needle = b->write.data.used > 0 && b->append_offset + dirty_end(&b->write.data) > FS_INLINE_BYTES;
+
+    b->is_deferred = rc == 0 && needs_needle && may_defer(m, b);
+    if (rc != 0) {
         b->error = ENOMEM;
-    } else if (b->write.data.used > 0 && b->append_offset + dirty_end(&b->write.data) > FS_INLINE_BYTES) {
+    } else if (needs_needle && !b->is_deferred) {
         b->state = BATCH_STORING;
         needle_write_begin(m, &b->write);
     }
@@ -466,6 +477,22 @@ static int halve(struct mount *m, struct batch *b)
     return 0;
 }
 
+/* A later result announces the holder's limit again.  EIO: no batch was deferred. */
+static int store_deferred(struct mount *m, struct open_file *f)
+{
+    struct batch *b;
+    int error = EIO;
+
+    m->usage.deferrable_bytes = 0;
+    TAILQ_FOREACH (b, &f->batches, link) {
+        if (b->is_deferred) {
+            store(m, b);
+            error = 0;
+        }
+    }
+    return error;
+}
+
 /* Returns 0 if the batches will be committed again. */
 static int prepare_retry(struct commit *c, int error)
 {
@@ -482,6 +509,8 @@ static int prepare_retry(struct commit *c, int error)
             return 0;
         return halve(m, b);
     }
+    if (error == FS_NOT_DEFERRED)
+        return store_deferred(m, f);
     if (error != FS_GRANT_CLOSED)
         return error;
     for (uint32_t i = 0; i < c->batch_count; i++, b = TAILQ_NEXT(b, link)) {
@@ -524,26 +553,34 @@ Fs__Attributes commits_encode_attributes(const struct mount_attributes *a)
                        .mtime_ns = (uint32_t)a->mtime.tv_nsec);
 }
 
+static bool fits_in_commit(const struct batch *b, const struct extent_list *list)
+{
+    uint32_t data_bytes = b->write.id.grant_id == 0 ? b->write.data.used : 0;
+
+    return list->extent_count + needle_write_extent_count(&b->write) <= FS_COMMIT_EXTENTS_MAX &&
+           list->data_bytes + data_bytes <= FS_COMMIT_DATA_MAX;
+}
+
 /* Takes as many batches as are ready and fit in one call. */
 static int prepare_commit(struct commit *c)
 {
     struct open_file *f = c->op.vnode->file;
     uint32_t most = f->commits_singly || f->is_cleaning_overdue ? 1 : FS_COMMIT_NEEDLES_MAX;
     struct extent_list list = {0};
+    bool defers = false;
     int rc = 0;
 
-    _Static_assert(FS_COMMIT_NEEDLES_MAX * FS_INLINE_BYTES <= FS_COMMIT_DATA_MAX, "the data of all batches must fit");
     for (struct batch *b = TAILQ_FIRST(&f->batches); rc == 0 && c->batch_count < most; b = TAILQ_NEXT(b, link)) {
-        if (b == NULL || b->state != BATCH_READY || b->error != 0 ||
-            list.extent_count + b->write.data.range_count > FS_COMMIT_EXTENTS_MAX)
+        if (b == NULL || b->state != BATCH_READY || b->error != 0 || !fits_in_commit(b, &list))
             break;
         rc = needle_write_describe(&b->write, b->appends, &list);
+        defers |= b->is_deferred;
         c->batch_count++;
     }
     Fs__Attributes attributes = commits_encode_attributes(&f->unsent);
     Fs__Commit *commit =
         FS_MESSAGE(Commit, commit, .inode = c->op.vnode->id, .n_needles = list.needle_count, .needles = list.needles,
-                   .n_extents = list.extent_count, .extents = list.extents, .attributes = &attributes);
+                   .n_extents = list.extent_count, .extents = list.extents, .attributes = &attributes, .defers = defers);
 
     if (rc == 0)
         operation_prepare(&c->op, FS_CALL(COMMIT, commit, commit), on_committed);

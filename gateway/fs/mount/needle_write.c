@@ -173,33 +173,71 @@ static int describe_needle(const struct needle_write *w, struct extent_list *lis
     return 0;
 }
 
+/* NULL: out of memory. */
+static Fs__Extent *add_extent(struct extent_list *list, uint64_t offset, uint32_t length, bool appends)
+{
+    Fs__Extent *e = arena_message(&list->arena, &fs__extent__descriptor);
+
+    CHECK(list->extent_count < ARRAY_LEN(list->extents));
+    if (e == NULL)
+        return NULL;
+    e->offset = offset;
+    e->length = length;
+    e->appends = appends;
+    list->extents[list->extent_count++] = e;
+    return e;
+}
+
+static int describe_stored_range(const struct dirty_range *r, bool appends, struct extent_list *list)
+{
+    Fs__Extent *e = add_extent(list, r->offset, r->length, appends);
+
+    if (e == NULL)
+        return DFS_ENOMEM;
+    e->needle = (uint32_t)list->needle_count;
+    e->needle_offset = r->at;
+    return 0;
+}
+
+static int describe_inline_range(const struct dirty *d, const struct dirty_range *r, bool appends, struct extent_list *list)
+{
+    for (uint32_t done = 0; done < r->length; done += FS_INLINE_BYTES) {
+        uint32_t length = (uint32_t)min_u64(r->length - done, FS_INLINE_BYTES);
+        Fs__Extent *e = add_extent(list, r->offset + done, length, appends);
+        char *data = arena_alloc(&list->arena, length);
+
+        if (e == NULL || data == NULL)
+            return DFS_ENOMEM;
+        fs_blocks_read(d->stored, r->at + done, data, length);
+        e->data = binary_of(bytes_of(data, length));
+        list->data_bytes += length;
+    }
+    return 0;
+}
+
 int needle_write_describe(const struct needle_write *w, bool appends, struct extent_list *list)
 {
     bool is_stored = w->id.grant_id != 0;
+    int rc = 0;
 
-    CHECK(w->data.range_count <= ARRAY_LEN(list->extents) - list->extent_count);
-    if (is_stored && describe_needle(w, list) != 0)
-        return DFS_ENOMEM;
-    for (uint32_t i = 0; i < w->data.range_count; i++) {
-        const struct dirty_range *r = &w->data.ranges[i];
-        Fs__Extent *e = arena_message(&list->arena, &fs__extent__descriptor);
-        char *data = NULL;
-
-        if (!is_stored)
-            data = arena_alloc(&list->arena, r->length);
-        if (list->arena.failed)
-            return DFS_ENOMEM;
-        e->offset = r->offset;
-        e->length = r->length;
-        e->appends = appends;
-        if (is_stored) {
-            e->needle = (uint32_t)list->needle_count;
-            e->needle_offset = r->at;
-        } else {
-            fs_blocks_read(w->data.stored, r->at, data, r->length);
-            e->data = binary_of(bytes_of(data, r->length));
-        }
-        list->extents[list->extent_count++] = e;
+    if (is_stored)
+        rc = describe_needle(w, list);
+    for (uint32_t i = 0; i < w->data.range_count && rc == 0; i++) {
+        if (is_stored)
+            rc = describe_stored_range(&w->data.ranges[i], appends, list);
+        else
+            rc = describe_inline_range(&w->data, &w->data.ranges[i], appends, list);
     }
-    return 0;
+    return rc;
+}
+
+uint32_t needle_write_extent_count(const struct needle_write *w)
+{
+    uint32_t count = w->data.range_count;
+
+    if (w->id.grant_id != 0)
+        return count;
+    for (uint32_t i = 0; i < w->data.range_count; i++)
+        count += (w->data.ranges[i].length - 1) / FS_INLINE_BYTES;
+    return count;
 }

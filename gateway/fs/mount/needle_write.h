@@ -30,6 +30,7 @@ struct extent_list {
     Fs__Needle *needles[FS_COMMIT_NEEDLES_MAX];
     Fs__Extent *extents[FS_LAYOUT_EXTENTS_MAX];
     size_t needle_count, extent_count;
+    size_t data_bytes; /* of the extents without a needle */
 };
 
 /* Both are for the whole mount.  The second comes after all writes have been reset. */
@@ -47,5 +48,7 @@ void needle_write_note_closed(const struct needle_write *w);
 /* Adds the ranges to the list, which must have room: as extents of the needle, or with their bytes if it was not stored.
  * DFS_ENOMEM. */
 int needle_write_describe(const struct needle_write *w, bool appends, struct extent_list *list);
+/* How many extents that would add now. */
+uint32_t needle_write_extent_count(const struct needle_write *w);
 
 #endif

@@ -2,6 +2,7 @@
  * a cursor is open, only keys up to its last one are written. */
 #include "gateway/fs/store/extents.h"
 
+#include "gateway/fs/store/deferred.h"
 #include "needle/check.h"
 
 /* ---- rows ---- */
@@ -47,6 +48,8 @@ static int put_part(struct fs_content *c, const struct fs_extent *e, uint64_t st
         row.needle_offset += (uint32_t)(start - e->start);
     else
         row.data = (ProtobufCBinaryData){.len = row.length, .data = row.data.data + (start - e->start)};
+    if (row.is_deferred)
+        txn_put_number(&c->txn->rows, row_of_pair(&k, FS_ROW_DEFERRED, content_number(c), end), row.length);
     return txn_put(&c->txn->rows, row_of_pair(&k, FS_ROW_EXTENT, content_number(c), end), &row.base);
 }
 
@@ -67,10 +70,14 @@ static int put_new(struct fs_content *c, const Fs__Extent *extent, const Fs__Nee
         row.needle_offset = extent->needle_offset;
     } else {
         row.data = extent->data;
+        row.is_deferred = c->defers;
         c->node->row->inline_bytes += end - start;
     }
     c->node->inode->live_bytes += end - start;
-    return put_part(c, &(struct fs_extent){.start = offset, .row = &row}, start, end);
+    int rc = put_part(c, &(struct fs_extent){.start = offset, .row = &row}, start, end);
+    if (rc != 0 || !row.is_deferred)
+        return rc;
+    return fs_deferred_add(c->txn, c->node, (uint32_t)(end - start));
 }
 
 int fs_content_add_needle(struct fs_content *c, const Fs__Needle *needle, uint32_t live_bytes)
@@ -131,12 +138,16 @@ static int cut(struct fs_content *c, const struct fs_extent *e, uint64_t start, 
         return rc;
     if (!keeps_tail)
         map_delete(c->txn->rows.map, row_of_pair(&k, FS_ROW_EXTENT, e->content, e->end));
+    if (!keeps_tail && e->row->is_deferred)
+        map_delete(c->txn->rows.map, row_of_pair(&k, FS_ROW_DEFERRED, e->content, e->end));
     if (keeps_head && keeps_tail)
         c->node->row->new_extents++;
     c->node->inode->live_bytes -= bytes;
     if (e->row->needle != NULL)
         return release_needle(c, fs_needle_fid(e->row->needle), bytes);
     c->node->row->inline_bytes -= bytes;
+    if (e->row->is_deferred)
+        fs_deferred_subtract(c->txn, c->node->row, bytes);
     return 0;
 }
 
@@ -270,6 +281,7 @@ void fs_content_copy(Fs__InodeRow *to, const Fs__InodeRow *from)
     to->content = from->content;
     to->needle_bytes = from->needle_bytes;
     to->inline_bytes = from->inline_bytes;
+    to->deferred_bytes = from->deferred_bytes;
     to->new_extents = from->new_extents;
 }
 

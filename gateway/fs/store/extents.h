@@ -14,6 +14,7 @@ struct fs_content {
     struct fs_txn *txn;
     struct fs_node *node;
     uint32_t visited; /* extents */
+    bool defers;      /* new extents with data join the queue of deferred writes */
 };
 
 /* Stores the row of a needle of which extents are about to name, or have just named, so many bytes. */

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "gateway/fs/store/extents.h"
+#include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/grants.h"
 #include "needle/order.h"
@@ -16,7 +16,7 @@ struct batch {
     Fs__Needle *const *needles;
     Fs__Extent *const *extents;
     size_t needle_count, extent_count;
-    bool is_move;
+    bool is_move, defers;
 };
 
 /* A part of a needle. */
@@ -33,7 +33,7 @@ static int check_extent(const struct batch *b, const Fs__Extent *e)
         return EINVAL;
     if (!e->appends && e->offset > UINT64_MAX - e->length)
         return EINVAL;
-    if (e->needle == 0 && (e->data.len != e->length || (e->appends ? 0 : e->offset) + e->length > FS_INLINE_BYTES))
+    if (e->needle == 0 && (e->data.len != e->length || (e->appends || b->defers ? 0 : e->offset) + e->length > FS_INLINE_BYTES))
         return EINVAL;
     if (e->needle != 0 && (e->data.len != 0 || (uint64_t)e->needle_offset + e->length > b->needles[e->needle - 1]->size))
         return EINVAL;
@@ -117,8 +117,8 @@ static bool may_use_reserve(const struct fs_txn *t, const struct batch *b)
     return b->is_move || fs_space_is_expected(t);
 }
 
-/* Validates the batch, reads the file, and takes the needles from their grants. */
-static int begin_batch(struct fs_txn *t, uint64_t id, const struct batch *b, struct fs_content *out)
+/* Validates the batch, and takes the needles from their grants. */
+static int admit_batch(struct fs_txn *t, const struct batch *b)
 {
     struct grant_use ids[FS_COMMIT_NEEDLES_MAX];
     int rc = check_batch(t, b);
@@ -129,12 +129,11 @@ static int begin_batch(struct fs_txn *t, uint64_t id, const struct batch *b, str
         ids[i] = (struct grant_use){.grant = b->needles[i]->grant, .fid = fs_needle_fid(b->needles[i])};
     rc = grants_mark_used(&t->rows, ids, b->needle_count);
     if (rc == DFS_ENOTFOUND)
-        rc = FS_GRANT_CLOSED;
-    else if (rc == DFS_EINVAL)
-        rc = EINVAL;
-    rc = fs_both(load_file(t, id, out), rc);
+        return FS_GRANT_CLOSED;
     if (rc != 0)
-        return rc;
+        return rc == DFS_EINVAL ? EINVAL : rc;
+    if (b->defers && fs_space_deferrable_bytes(t) == 0)
+        return FS_NOT_DEFERRED;
     return map_is_full(t->rows.map) && !may_use_reserve(t, b) ? ENOSPC : 0;
 }
 
@@ -216,14 +215,18 @@ int fs_serve_commit(struct fs_txn *t)
     struct batch b = {.needles = commit->needles,
                       .extents = commit->extents,
                       .needle_count = commit->n_needles,
-                      .extent_count = commit->n_extents};
+                      .extent_count = commit->n_extents,
+                      .defers = commit->defers};
     struct fs_content c;
     int rc;
 
-    if (b.needle_count + b.extent_count != 0)
-        rc = begin_batch(t, commit->inode, &b, &c);
-    else
+    if (b.needle_count + b.extent_count != 0) {
+        rc = load_file(t, commit->inode, &c);
+        rc = fs_both(rc, admit_batch(t, &b));
+        c.defers = b.defers;
+    } else {
         rc = fs_node_load(t, commit->inode, &c.node);
+    }
     if (rc != 0)
         return rc;
     uint64_t earlier_bytes = c.node->inode->live_bytes;
@@ -246,49 +249,65 @@ int fs_serve_commit(struct fs_txn *t)
     t->result.cleaning = cleaning_of(t, c.node);
     rc = set_attributes(t, c.node, commit->attributes);
     fs_cleaning_note_use(t, c.node);
+    fs_deferred_wake_drain(t, FS_DRAIN_DUE_BYTES);
     return rc;
 }
 
-int fs_serve_move(struct fs_txn *t)
+int fs_file_move(struct fs_content *c, const Fs__Move *move)
 {
-    const Fs__Move *move = t->call->move;
+    struct fs_txn *t = c->txn;
     struct batch b = {.needles = move->needles,
                       .extents = move->extents,
                       .needle_count = move->n_needles,
                       .extent_count = move->n_extents,
                       .is_move = true};
-    struct fs_content c;
     uint32_t live_bytes = 0;
-    int rc = begin_batch(t, move->inode, &b, &c);
+    int rc = admit_batch(t, &b);
 
-    if (rc != 0)
-        return rc;
-    /* An undo brings back extents that are older than what was read, and a restore takes back the version itself. */
-    bool has_read_content = move->version >= c.node->row->content_version && move->version <= c.node->inode->version;
-    for (size_t i = 0; i < b.extent_count && has_read_content && rc == 0; i++) {
+    for (size_t i = 0; i < b.extent_count && c->node != NULL && rc == 0; i++) {
         const Fs__Extent *e = b.extents[i];
         uint32_t moved_bytes = 0;
 
-        rc = fs_content_move(&c, e, needle_of(&b, e), move->version, &moved_bytes);
+        rc = fs_content_move(c, e, needle_of(&b, e), move->version, &moved_bytes);
         rc = fs_txn_defer(t, rc);
         if (e->needle != 0)
             live_bytes += moved_bytes;
     }
-    if (rc == 0 && live_bytes != 0) {
-        if (live_bytes > b.needles[0]->size) /* stored extents overlap */
-            return DFS_ECORRUPT;
-        t->dead_bytes += b.needles[0]->size - live_bytes;
-        rc = fs_content_add_needle(&c, b.needles[0], live_bytes);
-    } else if (rc == 0 && b.needle_count != 0) {
+    if (rc != 0 || b.needle_count == 0)
+        return rc;
+    if (live_bytes == 0) {
         struct fid unused = fs_needle_fid(b.needles[0]);
 
         map_retire(t->rows.map, &unused, 1, 0);
+        return 0;
     }
+    if (live_bytes > b.needles[0]->size) /* stored extents overlap */
+        return DFS_ECORRUPT;
+    t->dead_bytes += b.needles[0]->size - live_bytes;
+    return fs_content_add_needle(c, b.needles[0], live_bytes);
+}
+
+int fs_serve_move(struct fs_txn *t)
+{
+    const Fs__Move *move = t->call->move;
+    struct fs_content c;
+    int rc = load_file(t, move->inode, &c);
+
+    if (rc != 0)
+        return rc;
+    struct fs_node *n = c.node;
+
+    /* An undo brings back extents that are older than what was read, and a restore takes back the version itself. */
+    if (move->version < n->row->content_version || move->version > n->inode->version)
+        c.node = NULL;
+    rc = fs_file_move(&c, move);
+    if (rc != 0)
+        return rc;
     if (move->ends_pass)
-        c.node->row->new_extents = 0;
-    fs_node_save(t, c.node);
-    t->result.cleaning = cleaning_of(t, c.node);
-    return rc;
+        n->row->new_extents = 0;
+    fs_node_save(t, n);
+    t->result.cleaning = cleaning_of(t, n);
+    return 0;
 }
 
 int fs_serve_resize(struct fs_txn *t)

@@ -2,7 +2,7 @@
 #ifndef DFS_GATEWAY_FS_STORE_FILES_H
 #define DFS_GATEWAY_FS_STORE_FILES_H
 
-#include "gateway/fs/store/txn.h"
+#include "gateway/fs/store/extents.h"
 
 /* The calls of net/pb/fs.proto. */
 int fs_serve_get_inode(struct fs_txn *t);
@@ -10,5 +10,9 @@ int fs_serve_commit(struct fs_txn *t);
 int fs_serve_move(struct fs_txn *t);
 int fs_serve_resize(struct fs_txn *t);
 int fs_serve_punch(struct fs_txn *t);
+
+/* Validates a Move and applies it to that content, whatever inode it names.  Without a node it only retires the needle.  The caller
+ * saves the content's owner. */
+int fs_file_move(struct fs_content *c, const Fs__Move *move);
 
 #endif

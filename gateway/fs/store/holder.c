@@ -22,6 +22,7 @@ int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
 
 void fs_holder_release(struct fs_holder *h)
 {
+    h->store->deferred_bytes -= h->space.deferred_bytes;
     sweep_free(h->sweep);
     fs_open_files_release(&h->open_files);
     fs_feed_release(&h->feed);

@@ -81,6 +81,8 @@ static bool is_valid_extent(const Fs__ExtentRow *r, uint64_t end)
         return false;
     if (r->needle == NULL)
         return r->data.len == r->length && r->length <= FS_INLINE_BYTES;
+    if (r->is_deferred)
+        return false;
     return r->data.len == 0 && r->needle->size <= FS_NEEDLE_BYTES && (uint64_t)r->needle_offset + r->length <= r->needle->size;
 }
 
@@ -95,6 +97,16 @@ int fs_extent_decode(struct arena *a, struct bytes key, struct bytes value, stru
         return verdict(a, false);
     *out = (struct fs_extent){.content = be64_get(key.p + 1), .start = end - r->length, .end = end, .row = r};
     return 0;
+}
+
+int fs_deferred_extent_decode(struct bytes key, struct bytes value, struct fs_deferred_extent *out)
+{
+    if (key.n != FS_PAIR_KEY_BYTES || value.n != sizeof out->length)
+        return DFS_ECORRUPT;
+    out->content = be64_get(key.p + 1);
+    out->end = be64_get(key.p + ROW_HEAD_BYTES);
+    out->length = be64_get(value.p);
+    return out->length != 0 && out->length <= FS_INLINE_BYTES ? 0 : DFS_ECORRUPT;
 }
 
 int fs_needle_decode(struct arena *a, struct bytes key, struct bytes value, struct fs_needle *out)

@@ -23,6 +23,8 @@ enum fs_row_type {
     FS_ROW_XATTR = 'a',      /* inode name          the value */
     FS_ROW_EXTENT = 'x',     /* content end         ExtentRow */
     FS_ROW_NEEDLE = 'd',     /* content volume key  NeedleRow */
+    FS_ROW_QUEUE = 'q',      /* content             DeferredContent */
+    FS_ROW_DEFERRED = 'p',   /* content end         the length (8) of that extent, which is deferred */
     FS_ROW_CLIENT = 'c',     /* client              Client */
     FS_ROW_KEY = 'y',        /* id                  Key */
     FS_ROW_LOCKS = 'l',      /* inode client        LockRow */
@@ -92,6 +94,12 @@ struct fs_extent {
 };
 /* The extent is not empty, and lies within its needle or has its data. */
 int fs_extent_decode(struct arena *a, struct bytes key, struct bytes value, struct fs_extent *out);
+
+struct fs_deferred_extent {
+    uint64_t content, end, length;
+};
+/* For an FS_ROW_DEFERRED.  The length is from 1 to FS_INLINE_BYTES. */
+int fs_deferred_extent_decode(struct bytes key, struct bytes value, struct fs_deferred_extent *out);
 
 struct fs_needle {
     uint64_t content;

@@ -30,6 +30,14 @@ bool fs_space_is_expected(const struct fs_txn *t)
     return clock_mono_ms() < t->holder->store->room_expected_until_ms;
 }
 
+/* A store that is nearly full could not drain the queue, whose rows would then take the reserve of the journal. */
+uint32_t fs_space_deferrable_bytes(const struct fs_txn *t)
+{
+    if (!fs_has_format_2(t) || !t->holder->space.is_on_ssd || fs_space_is_low(t))
+        return 0;
+    return t->counters->deferred_bytes <= FS_DEFERRED_BYTES_MAX - FS_COMMIT_DATA_MAX ? FS_DEFERRABLE_BYTES : 0;
+}
+
 void fs_space_expect(const struct fs_txn *t, uint64_t bytes)
 {
     struct fs_store *store = t->holder->store;

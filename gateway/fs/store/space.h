@@ -14,6 +14,8 @@ struct fs_txn;
 struct fs_space {
     uint64_t room_bytes, margin_bytes, newest_pin; /* of the journal */
     uint64_t full_since_ms;                        /* 0: the store is not full */
+    uint64_t deferred_bytes;                       /* its share of fs_store.deferred_bytes */
+    bool is_on_ssd;                                /* the small records of the journal are */
 };
 
 /* Whether the store is full, or nearly so. */
@@ -22,6 +24,8 @@ bool fs_space_is_low(const struct fs_txn *t);
 uint64_t fs_space_full_ms(const struct fs_txn *t);
 /* Whether a change for which there is no room should be repeated, and not fail. */
 bool fs_space_is_expected(const struct fs_txn *t);
+/* Usage.deferrable_bytes.  The counters are loaded. */
+uint32_t fs_space_deferrable_bytes(const struct fs_txn *t);
 /* Notes that the transaction has brought so many bytes closer to their deletion. */
 void fs_space_expect(const struct fs_txn *t, uint64_t bytes);
 

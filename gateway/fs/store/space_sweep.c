@@ -1,6 +1,7 @@
 /* Samples the free space once a second. */
 #include "gateway/fs/store/space_sweep.h"
 
+#include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/trash.h"
 #include "net/sys/clock.h"
 
@@ -23,13 +24,21 @@ static void sample(struct fs_txn *t)
     space->newest_pin = journal_newest_pin(journal);
 }
 
+static void publish_deferred_bytes(struct fs_holder *h, uint64_t bytes)
+{
+    h->store->deferred_bytes += bytes - h->space.deferred_bytes;
+    h->space.deferred_bytes = bytes;
+}
+
 int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
 {
     struct fs_holder *h = t->holder;
 
     sample(t);
-    if (!fs_txn_has_system(t))
+    if (!fs_txn_has_system(t)) {
+        publish_deferred_bytes(h, 0);
         return 0;
+    }
     step->wait_ms = PERIOD_MS;
     int rc = fs_open_files_load(t);
     if (rc != 0)
@@ -40,6 +49,9 @@ int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
         sweep_wake(h->sweep, FS_JOB_REMOVAL, 0);
         sweep_wake(h->sweep, FS_JOB_GRANTS, 0);
     }
+    publish_deferred_bytes(h, t->counters->deferred_bytes);
+    if (t->system->state == FS__STATE__ACTIVE)
+        fs_deferred_wake_drain(t, 1);
     if (t->system->state == FS__STATE__ACTIVE && fs_cleaning_has_work(t) && h->store->clean != NULL)
         h->store->clean(h->store->clean_arg, h->index, t->system->entry->id);
     return 0;

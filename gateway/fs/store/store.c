@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/store/clients.h"
+#include "gateway/fs/store/drain.h"
 #include "gateway/fs/store/entries.h"
 #include "gateway/fs/store/files.h"
 #include "gateway/fs/store/holder.h"
@@ -95,6 +96,8 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_LIST_KEYS] = {.serve = fs_serve_list_keys, .scope = CLIENT},
     [FS__CALL__OP_REMOVE_KEY] = {.serve = fs_serve_remove_key, .scope = CLIENT},
     [FS__CALL__OP_UNDO] = {.serve = fs_serve_undo, .scope = CLIENT},
+    [FS__CALL__OP_PLAN_DRAIN] = {.serve = fs_serve_plan_drain, .scope = SYSTEM},
+    [FS__CALL__OP_DRAIN] = {.serve = fs_serve_drain, .scope = SYSTEM},
     [FS__CALL__OP_PLAN_CLEANING] = {.serve = fs_serve_plan_cleaning, .scope = SYSTEM},
     [FS__CALL__OP_PURGE] = {.serve = fs_serve_purge, .scope = CLIENT},
 };
@@ -190,8 +193,10 @@ static int dispatch(struct fs_txn *t, const struct call_type *type)
     return type->serve(t);
 }
 
-static void count_call(struct fs_store *store, const Fs__Call *call)
+static void count_call(struct fs_store *store, const Fs__Call *call, const Fs__Result *result)
 {
+    if (call->op_case == FS__CALL__OP_COMMIT && call->commit->defers && result->error == 0)
+        store->deferred_commits++;
     if (fs_call_changes(call))
         store->changes++;
     else
@@ -217,7 +222,7 @@ static int run_call(struct fs_txn *t)
     if (t->key != NULL && t->result.layout != NULL)
         fs_key_prove_layout(t->key, t->result.layout);
     if (!t->holder->is_snapshot)
-        count_call(t->holder->store, t->call);
+        count_call(t->holder->store, t->call, &t->result);
     uint8_t *p = map_respond(t->rows.map, fs__result__get_packed_size(&t->result));
     if (p != NULL) /* otherwise the map fails the transaction, and knows why */
         fs__result__pack(&t->result, p);

@@ -16,6 +16,11 @@ struct fs_store {
     /* Called in a transaction, every second while PlanCleaning has work for that partition.  May be NULL. */
     void (*clean)(void *arg, uint32_t partition, uint64_t file_system);
     void *clean_arg;
+    /* The same for PlanDrain, and also as soon as a pass is due. */
+    void (*drain)(void *arg, uint32_t partition, uint64_t file_system);
+    void *drain_arg;
+    _Atomic uint64_t deferred_commits;   /* any thread may read these two */
+    _Atomic uint64_t deferred_bytes;     /* of all partitions, as of their last fs_space_sweep() */
     const struct partitions *partitions; /* which it serves */
 
     /* private */

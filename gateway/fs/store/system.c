@@ -214,9 +214,9 @@ int fs_serve_set_quota(struct fs_txn *t)
 /* Grants stay until they fall silent, because a mount may still be writing under them. */
 static int delete_rows(struct fs_txn *t, struct sweep_step *step)
 {
-    static const enum fs_row_type types[] = {FS_ROW_NEEDLE,  FS_ROW_EXTENT,   FS_ROW_INODE,      FS_ROW_NAME,
-                                             FS_ROW_XATTR,   FS_ROW_LOCKS,    FS_ROW_LOCK_INDEX, FS_ROW_CLIENT,
-                                             FS_ROW_GARBAGE, FS_ROW_COUNTERS, FS_ROW_KEY};
+    static const enum fs_row_type types[] = {FS_ROW_NEEDLE, FS_ROW_EXTENT,     FS_ROW_INODE,   FS_ROW_NAME,    FS_ROW_XATTR,
+                                             FS_ROW_LOCKS,  FS_ROW_LOCK_INDEX, FS_ROW_CLIENT,  FS_ROW_GARBAGE, FS_ROW_COUNTERS,
+                                             FS_ROW_KEY,    FS_ROW_QUEUE,      FS_ROW_DEFERRED};
     struct row_key k;
     uint32_t budget = step->limit;
     int rc = 0;

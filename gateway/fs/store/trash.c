@@ -2,6 +2,7 @@
  */
 #include "gateway/fs/store/trash.h"
 
+#include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/extents.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
@@ -71,11 +72,9 @@ static int delete_remains(struct fs_txn *t, const Fs__Garbage *g, uint32_t *budg
     const struct {
         enum fs_row_type type;
         uint64_t number;
-    } prefixes[] = {{.type = FS_ROW_EXTENT, .number = g->content},
-                    {.type = FS_ROW_NEEDLE, .number = g->content},
-                    {.type = FS_ROW_XATTR, .number = g->inode},
-                    {.type = FS_ROW_LOCKS, .number = g->inode},
-                    {.type = FS_ROW_LOCK_INDEX, .number = g->client}};
+    } prefixes[] = {{.type = FS_ROW_EXTENT, .number = g->content}, {.type = FS_ROW_DEFERRED, .number = g->content},
+                    {.type = FS_ROW_NEEDLE, .number = g->content}, {.type = FS_ROW_XATTR, .number = g->inode},
+                    {.type = FS_ROW_LOCKS, .number = g->inode},    {.type = FS_ROW_LOCK_INDEX, .number = g->client}};
     struct row_key k;
     int rc = 0;
 
@@ -85,11 +84,13 @@ static int delete_remains(struct fs_txn *t, const Fs__Garbage *g, uint32_t *budg
     return rc;
 }
 
-static int discard(struct fs_txn *t, uint64_t inode, uint64_t content, uint32_t *budget)
+static int discard(struct fs_txn *t, uint64_t inode, Fs__InodeRow *row, uint32_t *budget)
 {
-    const Fs__Garbage *g = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__REMAINS, .inode = inode, .content = content);
-    int rc = delete_remains(t, g, budget);
+    const Fs__Garbage *g =
+        FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__REMAINS, .inode = inode, .content = row->content);
 
+    fs_deferred_subtract(t, row, row->deferred_bytes);
+    int rc = delete_remains(t, g, budget);
     if (rc == FS_UNFINISHED)
         return fs_txn_queue(t, 0, g, NULL);
     return rc;
@@ -139,7 +140,7 @@ int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
         return fs_txn_queue(t, time_of_deletion(t), lost, NULL);
     if (bypasses) {
         fs_node_remove(t, n);
-        return discard(t, n->id, n->row->content, &budget);
+        return discard(t, n->id, n->row, &budget);
     }
     n->row->directory = lost->directory;
     n->row->name = lost->name;
@@ -160,15 +161,19 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
     if (!has_extents)
         return 0;
     if (bypasses)
-        return discard(t, 0, old->content, &budget);
+        return discard(t, 0, old, &budget);
     n->row->restored_ms = 0;
     n->row->restored_number = 0;
     t->counters->trash_files++;
     t->counters->trash_bytes += old->inode->live_bytes;
-    return fs_txn_queue(t, time_of_deletion(t),
-                        FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__CONTENT, .inode = n->id,
-                                   .directory = n->row->directory, .name = n->row->name, .truncated = old),
-                        NULL);
+    struct fs_garbage g = {.time_ms = time_of_deletion(t),
+                           .row = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__CONTENT, .inode = n->id,
+                                             .directory = n->row->directory, .name = n->row->name, .truncated = old)};
+    int rc = fs_txn_queue(t, g.time_ms, g.row, &g.number);
+
+    if (rc != 0)
+        return rc;
+    return fs_deferred_note_trash(t, &g);
 }
 
 int fs_trash_take(struct fs_txn *t, const struct fs_garbage *g)
@@ -203,7 +208,7 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
         rc = fs_trash_take(t, g);
         if (rc != 0)
             return rc;
-        return discard(t, 0, g->row->truncated->content, budget);
+        return discard(t, 0, g->row->truncated, budget);
     }
     rc = fs_trash_load_inode(t, g, &n);
     if (rc == ESTALE)
@@ -215,7 +220,7 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
     rc = fs_trash_take(t, g);
     if (rc != 0)
         return rc;
-    return discard(t, n->id, n->row->content, budget);
+    return discard(t, n->id, n->row, budget);
 }
 
 /* ---- the sweep ---- */

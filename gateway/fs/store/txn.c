@@ -115,6 +115,7 @@ int fs_txn_respond_usage(struct fs_txn *t)
     usage->quota_bytes = t->system != NULL ? t->system->quota_bytes : 0;
     usage->quota_files = t->system != NULL ? t->system->quota_files : 0;
     usage->expects_room = fs_space_is_expected(t);
+    usage->deferrable_bytes = fs_space_deferrable_bytes(t);
     usage->is_full = map_is_full(t->rows.map) && !usage->expects_room;
     usage->room_bytes = t->holder->map != NULL ? journal_room_bytes(map_journal(t->holder->map)) : UINT64_MAX;
     return 0;
@@ -131,7 +132,8 @@ static int save_counters(struct fs_txn *t)
     struct row_key k;
 
     if (now->bytes == before->bytes && now->files == before->files && now->trash_bytes == before->trash_bytes &&
-        now->trash_files == before->trash_files && now->clients == before->clients && now->last_number == before->last_number)
+        now->trash_files == before->trash_files && now->clients == before->clients && now->last_number == before->last_number &&
+        now->deferred_bytes == before->deferred_bytes)
         return 0;
     if (exceeds(t->system->quota_bytes, before->bytes, now->bytes) || exceeds(t->system->quota_files, before->files, now->files))
         return EDQUOT;
