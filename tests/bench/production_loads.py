@@ -1,0 +1,247 @@
+"""The loads of production.py.  Each function prepares a System, and returns the function that is measured.  That returns a rate, or a
+dict of figures with the key `rate`.  A load that is not timed has an amount of data in proportion to `seconds`."""
+import io
+import json
+import os
+import random
+import shutil
+import statistics
+import tarfile
+import time
+
+import clients
+from production_site import KIB, MIB, at_once, command, fio
+from production_systems import BUCKET
+from kit.s3.client import UNSIGNED
+
+# For each second of a load:
+SMALL_BLOBS, LARGE_BLOBS = 700, 130
+OBJECTS_READ, OBJECTS_WRITTEN = 24, 2000
+TREE_FILES = 70
+FILE_MIB = 128
+
+REBUILD_STEPS = 4
+
+
+def rate_of(count, function, *arguments):
+    began = time.monotonic()
+    function(*arguments)
+    return count / (time.monotonic() - began)
+
+
+# ---- blobs ----
+
+def benchmark_s(system, size, count, *options):
+    """The duration of one phase of `dfs benchmark`, without the client's start."""
+    system.command(system.options.dfs, 'benchmark', f'-server={system.masters}', f'-n={count}', f'-size={size}', f'-list=ids-{size}',
+                   '-replication=002', '-json=report.json', *options)
+    return json.loads((system.home / 'report.json').read_text())['phases'][0]['seconds']
+
+
+def blob_count(size, seconds):
+    return seconds * (SMALL_BLOBS if size <= KIB else LARGE_BLOBS)
+
+
+def blob_write(system, seconds, size):
+    def load():
+        writing_s = benchmark_s(system, size, blob_count(size, seconds), '-writeOnly')
+        written_at = time.monotonic()
+        system.site.sync()
+        system.prepared.add(('blobs', size))
+        return blob_count(size, seconds) / (writing_s + time.monotonic() - written_at)
+    benchmark_s(system, 100, 100, '-writeOnly')  # creates the volumes
+    return load
+
+
+def blob_read(system, seconds, size):
+    count = blob_count(size, seconds)
+    if ('blobs', size) not in system.prepared:
+        blob_write(system, seconds, size)()
+    system.site.evict()
+    return lambda: count / benchmark_s(system, size, count, '-readOnly', '-readSequentially')
+
+
+# ---- S3 ----
+
+def object_names(prefix, count):
+    return [f'{prefix}-{i * 0x9e3779b1 % 2 ** 32:08x}' for i in range(count)]
+
+
+def curl(system, method, names, *options):
+    """Sends one request for each name, over 16 connections."""
+    argv = ['curl', '--silent', '--show-error', '--fail', '--fail-early', '--http1.1', '--parallel', '--parallel-immediate',
+            '--parallel-max', 16, '--cacert', 'tls/ca.crt', '--capath', 'tls']
+    s3 = system.s3_client()
+    for name in names:
+        argv += [*options, '--output', os.devnull, system.s3_url + s3.link(method, BUCKET, name)]
+    return lambda: system.command(*argv)
+
+
+def wrk(system, seconds, method, names, size, connections):
+    s3 = system.s3_client()
+    headers = {'content-length': size or None, 'x-amz-content-sha256': UNSIGNED}
+    heads = system.home / f'{names[0]}.heads'
+    # One thread of s3.lua sends every second request.
+    heads.write_bytes(b''.join(2 * s3.prepare(method, BUCKET, name, headers=headers).head() for name in names))
+    argv = clients.wrk_argv('s3.lua', system.s3_url, connections, seconds, [heads, size], threads=1)
+    env = clients.wrk_env(system.home, f'{names[0]}.json')
+
+    def load():
+        command(*argv, env=env)
+        result = clients.wrk_result(env)
+        if result['failed']:
+            raise RuntimeError(f'requests have failed: {result}')
+        return result['requests_per_s']
+    return load
+
+
+def stored_objects(system, seconds, size):
+    names = object_names(f'read{size}', OBJECTS_READ * seconds)
+    if ('objects', size) not in system.prepared:
+        (system.home / 'body').write_bytes(os.urandom(size))
+        curl(system, 'PUT', names, '--upload-file', 'body')()
+        system.prepared.add(('objects', size))
+    return names
+
+
+def s3_get_cold(system, seconds, size):
+    names = stored_objects(system, seconds, size)
+    download = curl(system, 'GET', names)
+    system.site.evict()
+    return lambda: rate_of(len(names), download)
+
+
+def s3_get_repeated(system, seconds, size, connections):
+    names = stored_objects(system, seconds, size)[:32]
+    curl(system, 'GET', names)()
+    return wrk(system, seconds, 'GET', names, 0, connections)
+
+
+def s3_put(system, seconds, size, connections):
+    if connections > 16:  # the handshakes are part of the load
+        seconds *= 2
+    return wrk(system, seconds, 'PUT', object_names(os.urandom(4).hex(), seconds * OBJECTS_WRITTEN), size, connections)
+
+
+# ---- mounts ----
+
+def untar(system, seconds):
+    count, chance = TREE_FILES * seconds, random.Random(1)
+    with tarfile.open(system.home / 'tree.tar', 'w') as tar:
+        for i in range(count):
+            entry = tarfile.TarInfo(f'tree/d{i // 20}/f{i}')
+            entry.size = int(2 ** chance.uniform(8, 16))
+            tar.addfile(entry, io.BytesIO(chance.randbytes(entry.size)))
+    point = system.mounts[0]
+    return lambda: rate_of(count, system.command, 'tar', 'xf', 'tree.tar', '-C', point)
+
+
+def stored_tree(system, seconds):
+    tree = system.mounts[0] / 'tree'
+    if not tree.exists():
+        untar(system, seconds)()
+    return tree
+
+
+def read_tree(system, seconds):
+    stored_tree(system, seconds)
+    system.site.evict()
+    return lambda: rate_of(TREE_FILES * seconds, system.command, 'tar', 'df', 'tree.tar', '-C', system.mounts[1])
+
+
+def remove_tree(system, seconds):
+    tree = stored_tree(system, seconds)
+    return lambda: rate_of(TREE_FILES * seconds, system.command, 'rm', '-r', tree)
+
+
+def file_write(system, seconds):
+    path = system.mounts[0] / 'large'
+    return lambda: fio(f'--filename={path}', f'--size={FILE_MIB * seconds}m', '--rw=write', '--bs=1m', '--end_fsync=1')
+
+
+def cold_file(system, seconds):
+    """The large file, on the mount that has not written it."""
+    if not (system.mounts[0] / 'large').exists():
+        file_write(system, seconds)()
+    system.site.evict()
+    return system.mounts[1] / 'large'
+
+
+def file_read(system, seconds):
+    path = cold_file(system, seconds)
+    return lambda: fio(f'--filename={path}', '--rw=read', '--bs=1m')
+
+
+def file_read_random(system, seconds, processes=16):
+    path = cold_file(system, seconds)
+    return lambda: fio(f'--filename={path}', '--rw=randread', '--bs=4k', '--direct=1', '--randrepeat=0', f'--numjobs={processes}',
+                       f'--runtime={seconds}')
+
+
+def flushed_writes(seconds, *target):
+    return lambda: fio(*target, '--size=64m', '--rw=randwrite', '--bs=4k', '--fsync=1', '--time_based', f'--runtime={seconds}')
+
+
+def file_fsync(system, seconds):
+    path = system.mounts[0] / 'database'
+    path.write_bytes(os.urandom(MIB) * 64)
+    return flushed_writes(seconds, f'--filename={path}')
+
+
+# ---- virtual disks ----
+
+def disk_of(system):
+    return '--ioengine=nbd', f'--uri={system.disk_url}'
+
+
+def disk_write(system, seconds):
+    disk = disk_of(system)
+    system.prepared.add('disk')
+    return lambda: fio(*disk, f'--size={FILE_MIB * seconds}m', '--rw=write', '--bs=1m', '--iodepth=8', '--end_fsync=1')
+
+
+def disk_read(system, seconds):
+    if 'disk' not in system.prepared:
+        disk_write(system, seconds)()
+    system.site.evict()
+    return lambda: fio(*disk_of(system), f'--size={FILE_MIB * seconds}m', '--rw=read', '--bs=1m', '--iodepth=8')
+
+
+def disk_flush(system, seconds):
+    return flushed_writes(seconds, *disk_of(system))
+
+
+# ---- several at once ----
+
+def mixed(system, seconds):
+    parts = {'put': s3_put(system, seconds, 256 * KIB, 8), 'flush': disk_flush(system, seconds),
+             'read': file_read_random(system, seconds, 4)}
+
+    def load():
+        rates = at_once(lambda part: part(), parts.values())
+        return {'rate': sum(rates), **dict(zip(parts, rates))}
+    return load
+
+
+def rebuild(system, seconds):
+    """The mixed load, while the last node fills a new array.  The figures are the means of at most REBUILD_STEPS runs of it."""
+    first, last = system.site.machines[0], system.site.machines[-1]
+
+    def missing_mib():
+        return (shutil.disk_usage(first.data).used - shutil.disk_usage(last.data).used) / MIB
+
+    def load():
+        began, missing_before = time.monotonic(), missing_mib()
+        steps = [step()]
+        while len(steps) < REBUILD_STEPS and not system.is_healthy():
+            for machine in system.site.machines:
+                machine.evict()
+            steps.append(step())
+        figures = {name: statistics.mean(x[name] for x in steps) for name in steps[0]}
+        return {**figures, 'rebuilt_mib': (missing_before - missing_mib()) / (time.monotonic() - began)}
+
+    step = mixed(system, seconds)
+    system.replace_array(last)
+    system.wait('the start of the rebuild', lambda: any(last.data.glob('*.dat*')))
+    system.wait('the S3 service', system.stores_objects)
+    return load

@@ -1,0 +1,129 @@
+"""The three machines of production.py.  Each has a network namespace, XFS on a modelled array, and a directory on this machine's own disk
+as its SSD.  The clients run in the script's namespace, which has no route to the outside."""
+import concurrent.futures
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+
+import servers  # noqa: F401 (it puts the kit on the path)
+from kit.network import Namespaces
+from kit.process import Process
+from kit.system import run, temp_dir
+from kit.wait import wait_for
+
+KIB, MIB = 1 << 10, 1 << 20
+NODES = 3
+ARRAY_GIB = 500
+ARRAY_COUNTERS = 'flushes', 'seeks', 'read', 'written'
+QUEUE_SETTINGS = {'rotational': '1', 'scheduler': 'mq-deadline', 'read_ahead_kb': '1024'}  # as in docs/deployment.md
+COMMAND_S = 600
+
+
+def command(*argv, cwd=None, env=None):
+    """Returns the output, or raises RuntimeError with it."""
+    status, output = run([str(x) for x in argv], COMMAND_S, cwd, env)
+    if status != 0:
+        raise RuntimeError(f'{argv[0]} {argv[1]} exited with {status}: {output[-900:]}')
+    return output
+
+
+def at_once(function, items):
+    with concurrent.futures.ThreadPoolExecutor(len(items)) as pool:
+        return list(pool.map(function, items))
+
+
+def fio(*options):
+    """Returns the requests a second."""
+    output = command('fio', '--name=job', '--output-format=json', '--group_reporting', '--fallocate=none', *options)
+    job = json.loads(output[output.index('{'):])['jobs'][0]
+    return job['read']['iops'] + job['write']['iops']
+
+
+def cpu_s(processes):
+    ticks = 0
+    for process in processes:
+        fields = pathlib.Path(f'/proc/{process.pid}/stat').read_text().rpartition(')')[2].split()
+        ticks += int(fields[11]) + int(fields[12])
+    return ticks / os.sysconf('SC_CLK_TCK')
+
+
+class Machine:
+    """`wrap` is the prefix of a command that runs on it."""
+
+    def __init__(self, network, raid10, resident_mib):
+        self.host = network.new_host()
+        network.connect(self)
+        home = pathlib.Path(temp_dir('dfs-bench-'))
+        self.data, self.ssd, self.array = home / 'data', home / 'ssd', home / 'array'
+        self.array.mkdir()
+        self.model = Process([raid10, self.array, str(ARRAY_GIB), str(resident_mib)], home, 'raid10')
+        self.device = None
+
+    def attach_array(self, stack):
+        self.model.wait('the array', (self.array / 'disk').exists)
+        stack.callback(run, ['umount', '--lazy', self.array])
+        self.device = command('losetup', '--direct-io=on', '--show', '--find', self.array / 'disk').strip()
+        stack.callback(run, ['losetup', '--detach', self.device])
+        for name, value in QUEUE_SETTINGS.items():  # they would outlast the attachment
+            path = pathlib.Path('/sys/block', os.path.basename(self.device), 'queue', name)
+            selected = path.read_text().rpartition('[')[2].partition(']')[0]
+            stack.callback(path.write_text, selected)
+            path.write_text(value)
+        stack.callback(self.unmount)
+
+    def unmount(self):
+        if self.data.is_mount():
+            wait_for(f'the unmount of {self.data}', lambda: run(['umount', self.data])[0] == 0)
+
+    def format_array(self):
+        self.unmount()
+        os.truncate(self.array / 'disk', ARRAY_GIB << 30)
+        command('mkfs.xfs', '-q', '-f', '-K', '-d', 'su=512k,sw=2', '-l', 'su=32k,size=64m', self.device)
+        command('mount', '-o', 'noatime', self.device, self.data)
+
+    def erase(self, uses_array):
+        self.unmount()
+        for directory in self.data, self.ssd:
+            shutil.rmtree(directory, ignore_errors=True)
+            directory.mkdir()
+        if uses_array:
+            self.format_array()
+
+    def evict(self):
+        for path in self.data.rglob('*'):
+            with contextlib.suppress(OSError), open(path, 'rb') as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def connections_opened(self):
+        counters = command(*self.wrap, 'grep', '^Tcp: [0-9]', '/proc/self/net/snmp').split()
+        return int(counters[5])
+
+
+class Site:
+    def __init__(self, stack, raid10, resident_mib):
+        network = stack.enter_context(Namespaces())
+        self.client_host, self.subnet = network.NET + '1', network.NET + '0/24'
+        self.machines = [Machine(network, raid10, resident_mib) for _ in range(NODES)]
+        for machine in self.machines:
+            machine.attach_array(stack)
+
+    def erase(self, uses_arrays=True):
+        at_once(lambda machine: machine.erase(uses_arrays), self.machines)
+
+    def sync(self):
+        at_once(lambda machine: command('sync', '--file-system', machine.data), self.machines)
+
+    def evict(self):
+        """Afterwards the nodes' files are read from their disks."""
+        self.sync()
+        for machine in self.machines:
+            machine.evict()
+
+    def counters(self):
+        """The sums over all machines."""
+        counts = {name: sum((m.array / name).stat().st_size for m in self.machines) for name in ARRAY_COUNTERS}
+        counts['connections'] = sum(m.connections_opened() for m in self.machines)
+        counts['arrays_cpu_s'] = cpu_s(m.model for m in self.machines)
+        return counts

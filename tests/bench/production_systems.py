@@ -1,0 +1,237 @@
+"""The systems that production.py compares, each on the three machines of a Site.  None of them calls home."""
+import contextlib
+import functools
+import os
+import pathlib
+import shutil
+import ssl
+
+from production_site import MIB, NODES, command
+from kit.client import NoResponse
+from kit.process import Process
+from kit.s3.client import Client
+from kit.system import run, temp_dir, weed_binary
+from kit.wait import wait_for
+from s3_servers import ENVIRONMENT, KEY, program
+from shared_mounts import MOOSEFS
+
+S3_PORT = 8333
+BUCKET = 'bench'
+START_S = 60
+
+
+class System(contextlib.ExitStack):
+    """A subclass provides start(), and mount_command() if it has a file system.  Leaving the context ends all its processes."""
+    has_tls = False
+    uses_arrays = True
+
+    def __init__(self, site, options):
+        super().__init__()
+        self.site, self.options, self.dfs = site, options, options.dfs
+        self.home = pathlib.Path(temp_dir('dfs-bench-'))
+        self.hosts = [machine.host for machine in site.machines]
+        self.masters = ','.join(f'{host}:9333' for host in self.hosts)
+        self.env = {**ENVIRONMENT, 'DFS_MASTER': self.masters, 'AWS_EC2_METADATA_DISABLED': 'true', 'HOME': str(self.home)}
+        self.servers = {machine: [] for machine in site.machines}
+        self.clients = []  # mounts and NBD gateways
+        self.prepared = set()  # the data that loads have stored for each other
+
+    def command(self, *argv):
+        return command(*argv, cwd=self.home, env=self.env)
+
+    def succeeds(self, *argv):
+        return run(argv, START_S, self.home, self.env)[0] == 0
+
+    def spawn(self, name, argv):
+        process = Process([str(x) for x in argv], self.home, name, self.env)
+        self.callback(process.abort)
+        return process
+
+    def serve(self, machine, *argv):
+        self.servers[machine].append(self.spawn(machine.host, [*machine.wrap, *argv]))
+
+    def server_processes(self):
+        return [process for processes in self.servers.values() for process in processes]
+
+    def wait(self, what, test):
+        def is_ready():
+            for process in self.server_processes() + self.clients:
+                process.must_live()
+            return test()
+        wait_for(what, is_ready, START_S, lambda: self.server_processes()[0].last_log_text()[-2000:])
+
+    def peak_mib(self):
+        """The peak resident memory of the node that has needed most."""
+        return max(sum(process.rss_mb() for process in processes) for processes in self.servers.values())
+
+    def create_certificates(self):
+        self.command(self.dfs, 'cert', ','.join([*self.hosts, self.site.client_host]))
+
+    def s3_client(self):
+        tls = ssl.create_default_context(cafile=self.home / 'tls/ca.crt') if self.has_tls else None
+        return Client(f'{self.hosts[0]}:{S3_PORT}', KEY, tls)
+
+    def stores_objects(self):
+        with contextlib.suppress(NoResponse, OSError), self.s3_client() as s3:
+            return s3.put(BUCKET).status in (200, 409) and s3.put(BUCKET, 'first', bytes(200000)).status == 200
+        return False
+
+    @functools.cached_property
+    def s3_url(self):
+        self.wait('the S3 service', self.stores_objects)
+        return f'{"https" if self.has_tls else "http"}://{self.hosts[0]}:{S3_PORT}'
+
+    @functools.cached_property
+    def mounts(self):
+        """Two mount points of one file system."""
+        argv = self.mount_command()
+        points = self.home / 'a', self.home / 'b'
+        for point in points:
+            point.mkdir()
+            self.callback(run, ['umount', '--lazy', point])
+            self.clients.append(self.spawn('mount-' + point.name, [*argv, point]))
+            self.wait('the mount', point.is_mount)
+        self.write_first_file(points[0])
+        return points
+
+    def write_first_file(self, point):
+        (point / 'first').write_bytes(os.urandom(8 * MIB))
+
+
+class Dfs(System):
+    """As docs/deployment.md sets it up, but without -volume.journalDir."""
+    has_tls = True
+
+    def node_options(self, _machine):
+        return self.options.server_option
+
+    def start_node(self, machine):
+        tls = ['-s3.cert.file=tls/node.crt', '-s3.key.file=tls/node.key'] if self.has_tls else []
+        self.serve(machine, self.dfs, 'server', f'-ip={machine.host}', f'-ip.bind={machine.host}', f'-dir={machine.data}',
+                   f'-whiteList={self.site.subnet}', f'-master.dir={machine.ssd}/master', f'-master.peers={self.masters}',
+                   '-master.defaultReplication=002', '-master.minReplicas=majority', '-s3', f'-s3.port={S3_PORT}', '-fs', *tls,
+                   *self.node_options(machine))
+
+    def is_healthy(self):
+        return self.succeeds(self.dfs, 'status')
+
+    def start(self):
+        if self.has_tls:
+            self.command(self.dfs, 'key', 'new')
+            self.create_certificates()
+        for machine in self.site.machines:
+            (machine.ssd / 'master').mkdir()
+            self.start_node(machine)
+        self.wait('the cluster', lambda: self.is_healthy() and self.command(self.dfs, 'node', 'ls').count(':8080') >= NODES)
+
+    def replace_array(self, machine):
+        self.servers[machine].pop().end()
+        machine.format_array()
+        self.start_node(machine)
+
+    def mount_command(self):
+        argv = [self.dfs, 'mount', '-foreground', *self.options.mount_option]
+        self.command(self.dfs, 'fs', 'create', 'team')
+        if self.has_tls:
+            self.command(self.dfs, 'fs', 'key', 'new', 'team')
+            argv.append('-keyFile=team.key')
+        return [*argv, 'team']
+
+    @functools.cached_property
+    def disk_url(self):
+        url = 'nbd://127.0.0.1/vm'
+        self.command(self.dfs, 'nbd', 'create', 'vm', '-size=64g')
+        self.clients.append(self.spawn('nbd', [self.dfs, 'nbd', f'-master={self.masters}', '-dir=gateway']))
+        self.wait('the disk', lambda: self.succeeds('nbdinfo', url))
+        return url
+
+
+class DfsPlain(Dfs):
+    has_tls = False
+
+
+class DfsFast(Dfs):
+    uses_arrays = False
+
+
+class DfsJournal(Dfs):
+    def node_options(self, machine):
+        directory = machine.ssd / 'journal'
+        directory.mkdir(exist_ok=True)
+        return [f'-volume.journalDir={directory}', *super().node_options(machine)]
+
+
+class Baseline(Dfs):
+    def __init__(self, site, options):
+        super().__init__(site, options)
+        self.dfs = options.baseline
+
+    def node_options(self, _machine):
+        return []
+
+
+class Minio(System):
+    has_tls = True
+
+    def start(self):
+        self.create_certificates()
+        (self.home / 'certs/CAs').mkdir(parents=True)
+        for ours, theirs in ('ca.crt', 'CAs/ca.crt'), ('node.crt', 'public.crt'), ('node.key', 'private.key'):
+            shutil.copy(self.home / 'tls' / ours, self.home / 'certs' / theirs)
+        self.env.update(MINIO_ROOT_USER=KEY.id, MINIO_ROOT_PASSWORD=KEY.secret, MINIO_UPDATE='off', MINIO_CALLHOME_ENABLE='off',
+                        MINIO_BROWSER='off', MINIO_CI_CD='1')
+        drives = [f'https://{machine.host}:{S3_PORT}{machine.data}' for machine in self.site.machines]
+        for machine in self.site.machines:
+            self.serve(machine, program('minio'), 'server', '--quiet', '--certs-dir=certs', f'--address={machine.host}:{S3_PORT}', *drives)
+        self.wait('all drives', self.writes_to_all_drives)
+
+    def writes_to_all_drives(self):
+        return self.stores_objects() and all((machine.data / BUCKET / 'first').exists() for machine in self.site.machines)
+
+
+class Seaweedfs(System):
+    def start(self):
+        # The nodes share /tmp, where SeaweedFS names its Unix sockets after their ports.
+        self.masters = ','.join(f'{host}:{9333 + i}' for i, host in enumerate(self.hosts))
+        for i, machine in enumerate(self.site.machines):
+            s3 = ['-s3', '-s3.port.iceberg=0', '-s3.port.lance=0'] if i == 0 else []
+            self.serve(machine, weed_binary(), f'-logdir={machine.ssd}', 'server', f'-ip={machine.host}', f'-ip.bind={machine.host}',
+                       f'-dir={machine.data}', f'-master.dir={machine.ssd}', f'-master.peers={self.masters}',
+                       '-master.defaultReplication=002', '-master.telemetry=false', '-master.electionTimeout=2s', '-volume.max=100',
+                       '-master.volumeSizeLimitMB=1024', f'-master.port={9333 + i}', f'-volume.port={8080 + i}', *s3)
+        self.wait('the cluster', lambda: '"fid"' in run(['curl', '-sm2', f'http://{self.hosts[0]}:9333/dir/assign'])[1])
+
+
+class Moosefs(System):
+    def start_daemon(self, machine, name, **settings):
+        settings.update(WORKING_USER='root', WORKING_GROUP='root', NICE_LEVEL=0, DATA_PATH=machine.ssd)
+        path = machine.ssd / f'{name}.cfg'
+        path.write_text(''.join(f'{key} = {value}\n' for key, value in settings.items()))
+        self.serve(machine, program(MOOSEFS / 'sbin' / name), '-f', '-c', path, 'start')
+
+    def start(self):
+        first = self.site.machines[0]
+        (first.ssd / 'metadata.mfs').write_text('MFSM NEW')
+        (first.ssd / 'exports').write_text('* / rw,alldirs,admin,maproot=0:0\n')
+        self.start_daemon(first, 'mfsmaster', EXPORTS_FILENAME=first.ssd / 'exports')
+        self.wait('the master', lambda: self.servers[first][0].listens(9421))
+        for machine in self.site.machines:
+            (machine.ssd / 'disks').write_text(f'{machine.data}\n')
+            self.start_daemon(machine, 'mfschunkserver', MASTER_HOST=first.host, BIND_HOST=machine.host, CSSERV_LISTEN_HOST=machine.host,
+                              HDD_CONF_FILENAME=machine.ssd / 'disks')
+
+    def mount_command(self):
+        return [MOOSEFS / 'bin/mfsmount', '-f', '-H', self.hosts[0], '-o', 'mfsnice=0']
+
+    def write_first_file(self, point):
+        def has_all_replicas():
+            (point / 'first').unlink(missing_ok=True)
+            (point / 'first').write_bytes(bytes(MIB))
+            return f'copy {NODES}:' in self.command(MOOSEFS / 'bin/mfsfileinfo', point / 'first')
+        self.command(MOOSEFS / 'bin/mfssetgoal', NODES, point)
+        self.wait('free space', lambda: os.statvfs(point).f_bavail > 0)
+        self.wait('all chunk servers', has_all_replicas)
+
+
+SYSTEMS = {'dfs': Dfs, 'baseline': Baseline, 'minio': Minio, 'dfs-journal': DfsJournal, 'moosefs': Moosefs, 'dfs-fast': DfsFast,
+           'seaweedfs': Seaweedfs, 'dfs-plain': DfsPlain}
