@@ -6,6 +6,7 @@
 #include "cli/s3/command_run.h"
 #include "conf/option.h"
 #include "gateway/s3/auth/policy.h"
+#include "gateway/s3/auth/role_arn.h"
 #include "gateway/s3/auth/web_token.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/credentials.h"
@@ -17,7 +18,6 @@
 
 #define CLAIM_MAX  512u
 #define CA_MAX     (256u << 10)
-#define ARN_PREFIX "arn:aws:iam::000000000000:role/"
 
 static int require_upgrade(struct command_run *run)
 {
@@ -114,9 +114,9 @@ int tool_s3_policy(const struct tool_options *o, int argc, char **argv)
 static void report_role(struct command_run *run, const S3__AccessKey *role, bool trusts_removed_key)
 {
     const S3__Trust *trust = role->trust;
-    char arn[sizeof ARN_PREFIX + S3_CREDENTIAL_MAX];
+    char arn[sizeof ARN_OF_ROLE + S3_CREDENTIAL_MAX];
 
-    snprintf(arn, sizeof arn, ARN_PREFIX "%s", role->name);
+    snprintf(arn, sizeof arn, ARN_OF_ROLE "%s", role->name);
     jsonw_put_str(&run->json, "Name", role->name);
     jsonw_put_str(&run->json, "Arn", arn);
     jsonw_put_str(&run->json, "Trust", trust->key_name);

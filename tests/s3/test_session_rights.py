@@ -170,6 +170,34 @@ def the_policy_of_the_bucket_applies_to_a_role(c):
     c.equal("a Deny of the bucket outweighs the role's Allow", [s3.put(bucket, x).status for x in ('a', 'a.exe')], [200, 403])
 
 
+def a_role_has_the_values_of_aws(c):
+    bucket = admin.create_bucket('values')
+    server.must('s3', 'role', 'new', 'crew', '-trust', 'nobody')
+    s3 = assume(PARENTS['nobody'], 'crew')
+    userid = sts(s3, 'GetCallerIdentity').text('*/UserId')
+    role_id = userid.removesuffix(':test')
+
+    def permits(*statements, key='k', client=s3):
+        admin.put(bucket, '', policy(*statements).encode(), policy='').must()
+        return client.put(bucket, key).status == 200
+
+    def rule(effect=allow, resource='values/*', principal='*', **more):
+        return effect('s3:PutObject', resource, Principal={'AWS': principal}, **more)
+    session = 'arn:aws:sts::1:assumed-role/crew/'
+    for principal, expected in ((arn('path/crew'), True), (arn('other'), False), (session + 'test', True), (session + 'other', False)):
+        c.equal(principal, permits(rule(principal=principal)), expected)
+    c.ok('the ARN of a role names no key', not permits(rule(principal=arn('nobody')), client=PARENTS['nobody']))
+    c.equal('${aws:userid}', [permits(rule(resource='values/${aws:userid}'), key=x) for x in (userid, role_id)], [True, False])
+    c.ok('no ${aws:username}', not permits(rule(resource='values/${aws:username}'), key='crew'))
+    for condition in ({'StringLike': {'aws:userid': role_id + ':*'}}, {'Null': {'aws:username': 'true'}},
+                      {'ArnLike': {'aws:PrincipalArn': 'arn:aws:iam::*:role/crew'}}):
+        c.ok(str(condition), permits(rule(Condition=condition)))
+    c.ok('a Deny of all others', permits(rule(), rule(deny, Condition={'StringNotLike': {'aws:userid': role_id + ':*'}})))
+    for old in ({'aws:username': 'crew'}, {'aws:userid': role_id}):
+        c.ok('a Deny that was written for 0.3.0 holds', not permits(rule(), rule(deny, Condition={'StringEquals': old})))
+        c.ok('and so does an exception from an Allow', not permits(rule(Condition={'StringNotEquals': old})))
+
+
 def a_role_is_no_way_around_a_deny_of_everything(c):
     s3 = server.client(server.new_key('barred'))
     server.must('s3', 'role', 'new', 'way-out', '-trust', 'barred')
@@ -227,5 +255,5 @@ with S3Server(o.dfs, ['-s3.partitions=2']).up() as server:
     run_cases(checks, [the_table_is_complete, *((every_operation, x, 'closed') for x in PARENTS), (every_operation, 'nobody', 'open'),
                        every_action_in_the_policy_of_a_key, only_an_unrestricted_admin_manages_keys, further_actions_of_a_request,
                        buckets_are_created_and_listed, the_policy_of_the_bucket_applies_to_a_role, policies_written_for_aws_and_minio,
-                       a_role_is_no_way_around_a_deny_of_everything, the_command_rejects_bad_policies])
+                       a_role_is_no_way_around_a_deny_of_everything, a_role_has_the_values_of_aws, the_command_rejects_bad_policies])
 checks.done()

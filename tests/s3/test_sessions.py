@@ -55,6 +55,14 @@ def identities(c):
     role, = (x for x in json.loads(first.must('s3', 'key', 'list', '-json'))['Keys'] if x['IsRole'])
     c.equal('a role cannot sign', app.with_key(Key(role['Id'], '')).get(B, 'k').outcome, (403, 'InvalidAccessKeyId'))
     c.ok('the access log names the session', eventually(lambda: ' reader/test ' in ACCESS_LOG.read_text()))
+    c.ok('and its id', f' {s3.key.id}\n' in ACCESS_LOG.read_text())
+    c.ok('which the log connects with the caller', first.says(f"{s3.key.id} (reader/test, 3600 s) was issued to 127.0.0.1 for the key 'app'"))
+    for text in ('reader', ' reader\n', '"reader"', 'arn:aws:iam::1:reader', 'arn:aws:iam::1:user/reader', 'arn:aws:iam:1:rol/reader/',
+                 'arn:aws:iam::1:Role/raeder', 'arn:aws:iam::1:role-reader', 'arn%3Aaws%3Aiam%3A%3A1%3Arole%2Freader', 'a/' * 99):
+        c.equal(f'the RoleArn {text!r:.50}', sts(admin, 'AssumeRole', RoleArn=text).outcome, (400, 'ValidationError'))
+    for text in ('', 'unused', 'arn:aws:s3:::*', 'arn:aws:iam::1:user/admin', 'x' * 2000):
+        c.equal(f'the placeholder {text!r:.50}', sts(admin, 'AssumeRole', RoleArn=text).status, 200)
+    c.equal('a signed GET', signer_for_sts(app).get('', Action='AssumeRole', RoleArn=arn('reader')).status, 200)
 
 
 def links_and_forms(c):

@@ -13,8 +13,8 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.s3.servers import S3Server
-from kit.s3.sts import (AUDIENCE, DISCOVERY, SUBJECT, EllipticKey, Issuer, RsaKey, allow, arn, encoded, file_with, policy, session_of, sts,
-                        web_identity)
+from kit.s3.sts import (AUDIENCE, DISCOVERY, SUBJECT, EllipticKey, Issuer, LargeEllipticKey, RsaKey, allow, arn, encoded, file_with, policy,
+                        session_of, sts, web_identity)
 from kit.tls import Site
 
 o = arguments(__doc__)
@@ -37,7 +37,9 @@ def tokens(c, source):
     rsa, small, now = RsaKey('rsa'), RsaKey('small', (521, 607)), int(time.time())
     with Issuer() as issuer, Issuer() as foreign:
         elliptic, = issuer.keys
-        issuer.keys += [rsa, small]
+        longer = [RsaKey('r384', bits=384), RsaKey('r512', bits=512), LargeEllipticKey('e384', 384), LargeEllipticKey('e512', 512)]
+        longer[0].public['alg'] = 'RS384'
+        issuer.keys += [rsa, small, *longer]
         foreign.keys = [EllipticKey('first', 5)]
         outcome = new_role(source, issuer, *(['-jwks', file_with(json.dumps(issuer.key_set()))] if source == 'file' else []))
         server.must('s3', 'allow', source, 'photos', 'write')
@@ -50,9 +52,22 @@ def tokens(c, source):
             c.equal(what, outcome(**claims), GRANTED)
         for claims in ({'iss': issuer.url + '/'}, {'iss': foreign.url}, {'iss': None}, {'aud': 'other'}, {'aud': None}, {'aud': []},
                        {'aud': [[AUDIENCE]]}, {'sub': 'system:serviceaccount:test:app'}, {'sub': 'x' + SUBJECT}, {'sub': None}, {'sub': 1},
-                       {'sub': SUBJECT + '\0'}, {'exp': now - 1}, {'exp': None}, {'exp': str(now + 99)}, {'exp': -1e300}, {'nbf': now + 9999},
+                       {'sub': SUBJECT + '\0'}, {'exp': None}, {'exp': str(now + 99)}, {'aud': 'account', 'azp': 'wiki'}, {'nbf': now + 9999},
                        {'nbf': 'soon'}, {'iat': now + 9999}, {'header': {'crit': ['b64']}}, {'header': {'kid': 'rsa'}}, {'x': 'x' * 16000}):
             c.equal(f'{claims!s:.60}', outcome(**claims), INVALID)
+        for key in longer:
+            c.equal(key.algorithm, outcome(key), GRANTED)
+        c.equal('a key verifies only the algorithm that it names', outcome(RsaKey('r384')), INVALID)
+        for claims in ({'aud': 'account', 'azp': AUDIENCE}, {'aud': None, 'azp': AUDIENCE}, {'azp': 'wiki'}, {'nbf': now + 290},
+                       {'exp': int(time.time()) - 5}):
+            c.equal(str(claims), outcome(**claims), GRANTED)
+        for end in (now - 301, -1e300):
+            c.equal('an expired token', outcome(exp=end), (400, 'ExpiredTokenException'))
+        query = {'Action': 'AssumeRoleWithWebIdentity', 'RoleArn': arn(source), 'WebIdentityToken': issuer.token(sub=SUBJECT + '\nforged')}
+        issued = session_of(s3.with_key(None).get('', **query))
+        c.ok('GET gives a session, which is logged', server.says(f'the session {issued.id} '))
+        line, = (x for x in server.last_log_text().splitlines() if issued.id in x)
+        c.ok('in one line with its issuer and subject', all(x in line for x in (issuer.url, SUBJECT, 'forged')), line)
         forgers = {
             'alg none': Forger('none', 'rsa', lambda _: b''), 'alg none with a signature': Forger('none', 'first', elliptic.sign),
             'HS256 with the public key': Forger('HS256', 'rsa', lambda x: hmac.digest(json.dumps(rsa.public).encode(), x, 'sha256')),

@@ -2,6 +2,7 @@
  * and then authenticated. */
 #include "gateway/s3/api/sts.h"
 
+#include <inttypes.h>
 #include <sodium.h>
 
 #include "gateway/s3/api/arguments.h"
@@ -9,6 +10,7 @@
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/auth/framing.h"
 #include "gateway/s3/auth/issuers.h"
+#include "gateway/s3/auth/role_arn.h"
 #include "gateway/s3/auth/session.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/xml.h"
@@ -16,13 +18,14 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "net/text/ascii.h"
 
 #define BODY_MAX           (32u << 10)
 #define DURATION_MIN_S     900u
 #define DURATION_DEFAULT_S 3600u
 #define DURATION_MAX_S     43200u
-#define ACCOUNT            "000000000000"
+#define ARN_WORDS_MAX      16u    /* each takes a lookup */
 #define ID_PREFIX          "ASIA" /* of temporary keys in AWS */
 #define NOT_TRUSTED        "The role does not exist, or does not trust the caller."
 
@@ -38,6 +41,8 @@ struct sts_request {
     uint64_t duration_s;
     const S3__AccessKey *parent; /* of the new session */
     struct web_token token;
+    struct bytes arn_rest; /* of a RoleArn that may be a placeholder: the words that have not been looked up */
+    uint32_t arn_words;    /* that have */
 };
 
 /* ---- parameters ---- */
@@ -116,12 +121,6 @@ static bool check_session(struct s3_request *r)
            s3_failf(r, S3_VALIDATION_ERROR, "RoleSessionName has at most 64 letters, digits and characters of _+=,.@-.");
 }
 
-/* The last element of "arn:aws:iam::ACCOUNT:role/[PATH/]NAME", or NULL if the ARN names no role. */
-static char *role_name_of(char *arn)
-{
-    return arn != NULL && strstr(arn, "role/") != NULL ? strrchr(arn, '/') + 1 : NULL;
-}
-
 /* ---- responses ---- */
 
 static void send_result(struct s3_request *r, struct xml_writer *w, const char *result)
@@ -139,7 +138,7 @@ static void send_result(struct s3_request *r, struct xml_writer *w, const char *
 static void put_identity(struct xml_writer *w, const char *id_element, const S3__AccessKey *key, const char *session)
 {
     xml_open(w, "Arn");
-    xml_raw(w, bytes_str(session != NULL ? "arn:aws:sts::" ACCOUNT ":assumed-role/" : "arn:aws:iam::" ACCOUNT ":user/"));
+    xml_raw(w, bytes_str(session != NULL ? ARN_OF_SESSION : ARN_OF_KEY));
     xml_content(w, bytes_str(key->name));
     xml_raw(w, bytes_str(session != NULL ? "/" : ""));
     xml_content(w, bytes_str(session));
@@ -179,6 +178,21 @@ static void send_session(struct s3_request *r, const S3__Session *session, const
     send_result(r, &w, result);
 }
 
+/* The client chooses the session's name, so only its id connects the access log with the subject. */
+static void log_session(struct s3_request *r, const S3__Session *session)
+{
+    const struct sts_request *q = r->state;
+    char sender[SENDER_TEXT_MAX];
+    const char *client = sender_format(&r->sender, sender);
+
+    if (q->token.issuer != NULL)
+        log_info("the session %s (%s/%s, %" PRIu64 " s) was issued to %s for a token of %s with the subject '%s'", session->id,
+                 q->parent->name, session->name, q->duration_s, client, q->token.issuer, q->token.subject);
+    else
+        log_info("the session %s (%s/%s, %" PRIu64 " s) was issued to %s for the key '%s' with the id %s", session->id,
+                 q->parent->name, session->name, q->duration_s, client, r->signer->name, r->signer->id);
+}
+
 static void create_session(struct s3_request *r)
 {
     const struct sts_request *q = r->state;
@@ -199,10 +213,12 @@ static void create_session(struct s3_request *r)
     if (partitions_key_for(r->gateway->partitions, SESSION_KEY_PURPOSE, key))
         token = session_seal(&r->arena, key, &session);
     sodium_memzero(key, sizeof key);
-    if (token != NULL)
-        send_session(r, &session, token);
-    else
+    if (token == NULL) {
         s3_fail(r, S3_SLOW_DOWN);
+        return;
+    }
+    log_session(r, &session);
+    send_session(r, &session, token);
 }
 
 /* The policy is parsed only now, because its patterns take time, and anybody can send one.  A gateway of release 0.2.0 would reject
@@ -252,11 +268,35 @@ static void find_role(struct s3_request *r)
     const struct sts_request *q = r->state;
     S3__Name name = S3__NAME__INIT;
 
-    name.name = role_name_of(q->values[ROLE_ARN]);
+    name.name = role_arn_name(q->values[ROLE_ARN]);
     if (name.name != NULL && s3_is_key_name(name.name))
         s3_try_call(r, NULL, S3_CALL(GET_NAMED_KEY, get_named_key, &name), on_role);
     else
         s3_failf(r, S3_ACCESS_DENIED, NOT_TRUSTED);
+}
+
+/* Clients that want a session of their own key must send some RoleArn.  Such a placeholder is accepted only if none of its words is
+ * the name of a role.  `result` is that for the previous word, or NULL. */
+static void check_placeholder(struct s3_request *r, S3__Result *result)
+{
+    struct sts_request *q = r->state;
+    bool names_role = result != NULL && result->access_key != NULL && result->access_key->trust != NULL;
+    struct bytes word = role_arn_next_word(&q->arn_rest);
+    S3__Name name = S3__NAME__INIT;
+
+    if (result != NULL && result->error != S3_OK && result->error != S3_INVALID_ACCESS_KEY_ID) {
+        s3_fail_with(r, result);
+    } else if (names_role || q->arn_words > ARN_WORDS_MAX || role_arn_is_mistyped(q->values[ROLE_ARN])) {
+        s3_failf(r, S3_VALIDATION_ERROR, "Write RoleArn as " ARN_OF_ROLE "NAME.");
+    } else if (word.n == 0) {
+        q->parent = r->signer;
+        grant(r);
+    } else {
+        q->arn_words++;
+        name.name = s3_new_text(r, word);
+        if (name.name != NULL)
+            s3_try_call(r, NULL, S3_CALL(GET_NAMED_KEY, get_named_key, &name), check_placeholder);
+    }
 }
 
 static void assume_role(struct s3_request *r)
@@ -265,11 +305,14 @@ static void assume_role(struct s3_request *r)
 
     if (r->session != NULL) {
         s3_failf(r, S3_ACCESS_DENIED, "A session cannot assume a role, or create another session.");
-    } else if (role_name_of(q->values[ROLE_ARN]) != NULL && !s3_may_assume_roles(r)) {
+    } else if (role_arn_name(q->values[ROLE_ARN]) != NULL && !s3_may_assume_roles(r)) {
         s3_failf(r, S3_ACCESS_DENIED, "The policy of the key denies all actions, or all but some of S3, and so also AssumeRole.");
     } else if (check_session(r)) {
-        q->parent = r->signer;
-        (role_name_of(q->values[ROLE_ARN]) != NULL ? find_role : grant)(r);
+        q->arn_rest = role_arn_resource(q->values[ROLE_ARN]);
+        if (role_arn_name(q->values[ROLE_ARN]) != NULL)
+            find_role(r);
+        else
+            check_placeholder(r, NULL);
     }
 }
 
@@ -288,7 +331,7 @@ static void get_caller_identity(struct s3_request *r)
     xml_begin_sts(&w, "GetCallerIdentityResponse");
     xml_open(&w, "GetCallerIdentityResult");
     put_identity(&w, "UserId", r->signer, r->session != NULL ? r->session->content->name : NULL);
-    xml_text(&w, "Account", ACCOUNT);
+    xml_text(&w, "Account", ARN_ACCOUNT);
     send_result(r, &w, "GetCallerIdentityResult");
 }
 
@@ -337,6 +380,8 @@ const struct s3_operation *s3_sts_operation(const struct s3_request *r)
     static const struct s3_operation undecided = STS_OPERATION("Sts", receive_body);
     const struct http_head *head = &r->http->head;
 
+    if (head->method == HTTP_GET && s3_param(r, "Action") != NULL)
+        return &undecided;
     if (head->method != HTTP_POST)
         return NULL;
     bool is_form = bytes_has_iprefix(http_header_get(head, "content-type"), BYTES_LIT("application/x-www-form-urlencoded"));

@@ -6,43 +6,51 @@
 #include "needle/bytes.h"
 
 /* The operators that a key takes, besides Null. */
-enum key_type { TYPE_STRING = 1 << 0, TYPE_NUMBER = 1 << 1, TYPE_DATE = 1 << 2, TYPE_BOOL = 1 << 3, TYPE_ADDRESS = 1 << 4 };
+enum key_type {
+    TYPE_STRING = 1 << 0,
+    TYPE_NUMBER = 1 << 1,
+    TYPE_DATE = 1 << 2,
+    TYPE_BOOL = 1 << 3,
+    TYPE_ADDRESS = 1 << 4,
+    TYPE_ARN = 1 << 5
+};
 
 /* The keys that the gateway can enforce.  A name that ends with a slash is followed by the key of a tag.  The value of a key that
  * begins with "s3:x-amz-" is the header of that name. */
-#define CONDITION_KEYS_EACH(X) \
-    X(SOURCE_IP, "aws:SourceIp", TYPE_ADDRESS) \
-    X(SECURE_TRANSPORT, "aws:SecureTransport", TYPE_BOOL | TYPE_STRING) \
-    X(REFERER, "aws:Referer", TYPE_STRING) \
-    X(USER_AGENT, "aws:UserAgent", TYPE_STRING) \
-    X(USERNAME, "aws:username", TYPE_STRING) \
-    X(USERID, "aws:userid", TYPE_STRING) \
-    X(PRINCIPAL_TYPE, "aws:PrincipalType", TYPE_STRING) \
-    X(CURRENT_TIME, "aws:CurrentTime", TYPE_DATE) \
-    X(EPOCH_TIME, "aws:EpochTime", TYPE_DATE | TYPE_NUMBER) \
-    X(PREFIX, "s3:prefix", TYPE_STRING) \
-    X(DELIMITER, "s3:delimiter", TYPE_STRING) \
-    X(MAX_KEYS, "s3:max-keys", TYPE_NUMBER) \
-    X(VERSION_ID, "s3:VersionId", TYPE_STRING) \
-    X(EXISTING_TAG, "s3:ExistingObjectTag/", TYPE_STRING) \
-    X(REQUEST_TAG, "s3:RequestObjectTag/", TYPE_STRING) \
-    X(REQUEST_TAG_KEYS, "s3:RequestObjectTagKeys", TYPE_STRING) \
-    X(LOCK_MODE, "s3:object-lock-mode", TYPE_STRING) \
-    X(LOCK_DATE, "s3:object-lock-retain-until-date", TYPE_DATE) \
-    X(LOCK_DAYS, "s3:object-lock-remaining-retention-days", TYPE_NUMBER) \
-    X(LEGAL_HOLD, "s3:object-lock-legal-hold", TYPE_STRING) \
-    X(ACL, "s3:x-amz-acl", TYPE_STRING) \
-    X(GRANT_READ, "s3:x-amz-grant-read", TYPE_STRING) \
-    X(GRANT_WRITE, "s3:x-amz-grant-write", TYPE_STRING) \
-    X(GRANT_READ_ACP, "s3:x-amz-grant-read-acp", TYPE_STRING) \
-    X(GRANT_WRITE_ACP, "s3:x-amz-grant-write-acp", TYPE_STRING) \
-    X(GRANT_FULL_CONTROL, "s3:x-amz-grant-full-control", TYPE_STRING) \
-    X(COPY_SOURCE, "s3:x-amz-copy-source", TYPE_STRING) \
-    X(METADATA_DIRECTIVE, "s3:x-amz-metadata-directive", TYPE_STRING) \
-    X(SSE, "s3:x-amz-server-side-encryption", TYPE_STRING) \
-    X(SSE_KMS_KEY, "s3:x-amz-server-side-encryption-aws-kms-key-id", TYPE_STRING) \
-    X(SSE_CUSTOMER, "s3:x-amz-server-side-encryption-customer-algorithm", TYPE_STRING) \
-    X(STORAGE_CLASS, "s3:x-amz-storage-class", TYPE_STRING) \
+#define CONDITION_KEYS_EACH(X)                                                                                                     \
+    X(SOURCE_IP, "aws:SourceIp", TYPE_ADDRESS)                                                                                     \
+    X(SECURE_TRANSPORT, "aws:SecureTransport", TYPE_BOOL | TYPE_STRING)                                                            \
+    X(REFERER, "aws:Referer", TYPE_STRING)                                                                                         \
+    X(USER_AGENT, "aws:UserAgent", TYPE_STRING)                                                                                    \
+    X(USERNAME, "aws:username", TYPE_STRING)                                                                                       \
+    X(USERID, "aws:userid", TYPE_STRING)                                                                                           \
+    X(PRINCIPAL_TYPE, "aws:PrincipalType", TYPE_STRING)                                                                            \
+    X(PRINCIPAL_ARN, "aws:PrincipalArn", TYPE_STRING | TYPE_ARN)                                                                   \
+    X(CURRENT_TIME, "aws:CurrentTime", TYPE_DATE)                                                                                  \
+    X(EPOCH_TIME, "aws:EpochTime", TYPE_DATE | TYPE_NUMBER)                                                                        \
+    X(PREFIX, "s3:prefix", TYPE_STRING)                                                                                            \
+    X(DELIMITER, "s3:delimiter", TYPE_STRING)                                                                                      \
+    X(MAX_KEYS, "s3:max-keys", TYPE_NUMBER)                                                                                        \
+    X(VERSION_ID, "s3:VersionId", TYPE_STRING)                                                                                     \
+    X(EXISTING_TAG, "s3:ExistingObjectTag/", TYPE_STRING)                                                                          \
+    X(REQUEST_TAG, "s3:RequestObjectTag/", TYPE_STRING)                                                                            \
+    X(REQUEST_TAG_KEYS, "s3:RequestObjectTagKeys", TYPE_STRING)                                                                    \
+    X(LOCK_MODE, "s3:object-lock-mode", TYPE_STRING)                                                                               \
+    X(LOCK_DATE, "s3:object-lock-retain-until-date", TYPE_DATE)                                                                    \
+    X(LOCK_DAYS, "s3:object-lock-remaining-retention-days", TYPE_NUMBER)                                                           \
+    X(LEGAL_HOLD, "s3:object-lock-legal-hold", TYPE_STRING)                                                                        \
+    X(ACL, "s3:x-amz-acl", TYPE_STRING)                                                                                            \
+    X(GRANT_READ, "s3:x-amz-grant-read", TYPE_STRING)                                                                              \
+    X(GRANT_WRITE, "s3:x-amz-grant-write", TYPE_STRING)                                                                            \
+    X(GRANT_READ_ACP, "s3:x-amz-grant-read-acp", TYPE_STRING)                                                                      \
+    X(GRANT_WRITE_ACP, "s3:x-amz-grant-write-acp", TYPE_STRING)                                                                    \
+    X(GRANT_FULL_CONTROL, "s3:x-amz-grant-full-control", TYPE_STRING)                                                              \
+    X(COPY_SOURCE, "s3:x-amz-copy-source", TYPE_STRING)                                                                            \
+    X(METADATA_DIRECTIVE, "s3:x-amz-metadata-directive", TYPE_STRING)                                                              \
+    X(SSE, "s3:x-amz-server-side-encryption", TYPE_STRING)                                                                         \
+    X(SSE_KMS_KEY, "s3:x-amz-server-side-encryption-aws-kms-key-id", TYPE_STRING)                                                  \
+    X(SSE_CUSTOMER, "s3:x-amz-server-side-encryption-customer-algorithm", TYPE_STRING)                                             \
+    X(STORAGE_CLASS, "s3:x-amz-storage-class", TYPE_STRING)                                                                        \
     X(REDIRECT, "s3:x-amz-website-redirect-location", TYPE_STRING)
 
 #define CONDITION_KEY_ENUM(id, name, types) CONDITION_##id,

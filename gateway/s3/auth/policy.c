@@ -12,6 +12,7 @@
 
 #define RESOURCE_PREFIX "arn:aws:s3:::"
 #define PRINCIPAL_PREFIX "arn:aws:iam::"
+#define SESSION_PREFIX   "arn:aws:sts::"
 #define WRONG_KIND "The action %.64s does not apply to any resource in its statement. It needs " RESOURCE_PREFIX "%s%s."
 #define NO_KIND "The action %.64s applies to neither a bucket nor an object, so a bucket policy cannot deny it."
 #define NOT_ALL          "The action %.64s applies only to the resource *."
@@ -23,12 +24,19 @@ struct action_set {
     uint64_t words[ACTIONS_MAX / 64];
 };
 
+struct principal {
+    const char *name;    /* or the id, of a key or role */
+    const char *session; /* NULL: it and all its sessions */
+    bool is_role;        /* a key of that name is not meant */
+};
+
 struct statement {
     bool denies;
     bool excludes_principals, excludes_resources; /* NotPrincipal, NotResource */
     bool names_everybody;
     bool covers_other_actions, covers_other_resources; /* than those of S3 */
-    struct strings principals; /* names or ids of keys */
+    struct principal *principals;
+    size_t principal_count;
     struct action_set actions;
     struct strings resources; /* patterns without RESOURCE_PREFIX */
     unsigned resource_kinds;  /* that the statement can apply to */
@@ -69,19 +77,42 @@ static bool has_lone_star(const struct strings *texts)
 
 /* ---- principals and resources ---- */
 
-/* The name of a key stands for both a user and an account.  NULL: the ARN names something else, such as a role. */
-static char *name_in_arn(char *arn)
+/* What follows the prefix, or NULL. */
+static char *after_prefix(char *text, const char *prefix)
 {
-    if (strncmp(arn, PRINCIPAL_PREFIX, strlen(PRINCIPAL_PREFIX)) != 0)
-        return NULL;
-    char *account = arn + strlen(PRINCIPAL_PREFIX), *colon = strchr(account, ':');
+    return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : NULL;
+}
+
+/* The name of a key stands for both a user and an account.  The result has no name if the ARN names something else. */
+static struct principal principal_of_arn(char *arn)
+{
+    bool is_session = after_prefix(arn, SESSION_PREFIX) != NULL;
+    char *account = after_prefix(arn, is_session ? SESSION_PREFIX : PRINCIPAL_PREFIX);
+    char *colon = account != NULL ? strchr(account, ':') : NULL;
+
     if (colon == NULL)
-        return NULL;
+        return (struct principal){.name = NULL};
+    if (is_session) {
+        char *name = after_prefix(colon, ":assumed-role/");
+        char *slash = name != NULL ? strchr(name, '/') : NULL;
+
+        if (slash == NULL)
+            return (struct principal){.name = NULL};
+        *slash = '\0';
+        return (struct principal){.name = name, .session = slash + 1};
+    }
     if (strcmp(colon, ":root") == 0) {
         *colon = '\0';
-        return account;
+        return (struct principal){.name = account};
     }
-    return strncmp(colon, ":user/", strlen(":user/")) == 0 ? colon + strlen(":user/") : NULL;
+    if (after_prefix(colon, ":role/") != NULL)
+        return (struct principal){.name = strrchr(colon, '/') + 1, .is_role = true};
+    return (struct principal){.name = after_prefix(colon, ":user/")};
+}
+
+static bool is_plain_name(const char *name)
+{
+    return name != NULL && *name != '\0' && strpbrk(name, "*?/:") == NULL && strstr(name, "${") == NULL;
 }
 
 static bool parse_principals(struct policy_parser *p, json_t *value, struct statement *s)
@@ -101,17 +132,21 @@ static bool parse_principals(struct policy_parser *p, json_t *value, struct stat
             p, "Each statement of a bucket's policy needs a Principal, which is \"*\" or {\"AWS\": \"NAME OF A KEY\"}.");
     if (!strings_parse(p, value, "Principal", &all))
         return false;
-    s->principals.v = all.v;
+    s->principals = arena_array(p->arena, all.count, sizeof *s->principals);
+    if (s->principals == NULL)
+        return false;
     for (size_t i = 0; i < all.count; i++) {
         if (strcmp(all.v[i], "*") == 0) {
             s->names_everybody = true;
             continue;
         }
-        char *name = strchr(all.v[i], ':') != NULL ? name_in_arn(all.v[i]) : all.v[i];
-        if (name == NULL || *name == '\0' || strpbrk(name, "*?/:") != NULL || strstr(name, "${") != NULL)
-            return policy_reject(p, "A principal must be *, the name of a key, or " PRINCIPAL_PREFIX ":user/NAME: \"%.100s\".",
-                                 all.v[i]);
-        s->principals.v[s->principals.count++] = name;
+        struct principal one = {.name = all.v[i]};
+        if (strchr(all.v[i], ':') != NULL)
+            one = principal_of_arn(all.v[i]);
+        if (!is_plain_name(one.name) || (one.session != NULL && !is_plain_name(one.session)))
+            return policy_reject(
+                p, "A principal must be *, the name of a key, or the ARN of one user, role or session: \"%.100s\".", all.v[i]);
+        s->principals[s->principal_count++] = one;
     }
     return true;
 }
@@ -446,22 +481,39 @@ bool policy_is_public(const struct policy *p)
 const char *policy_principal(const struct policy *p, size_t index)
 {
     for (const struct statement *s = p->statements; s < p->statements + p->count; s++) {
-        if (index < s->principals.count)
-            return s->principals.v[index];
-        index -= s->principals.count;
+        if (index < s->principal_count)
+            return s->principals[index].name;
+        index -= s->principal_count;
     }
     return NULL;
 }
 
 /* ---- evaluating ---- */
 
+static bool is_sender(const struct principal *one, const struct policy_request *q)
+{
+    if (one->is_role && q->role_userid == NULL)
+        return false;
+    if (one->session != NULL && (q->session == NULL || strcmp(one->session, q->session) != 0))
+        return false;
+    return strcmp(one->name, q->principal) == 0 || (q->principal_id != NULL && strcmp(one->name, q->principal_id) == 0);
+}
+
 static bool names_sender(const struct statement *s, const struct policy_request *q)
 {
-    for (size_t i = 0; i < s->principals.count && q->principal != NULL; i++)
-        if (strcmp(s->principals.v[i], q->principal) == 0 ||
-            (q->principal_id != NULL && strcmp(s->principals.v[i], q->principal_id) == 0))
+    for (size_t i = 0; i < s->principal_count && q->principal != NULL; i++)
+        if (is_sender(&s->principals[i], q))
             return true;
     return s->names_everybody && (s->denies || !q->must_be_named);
+}
+
+/* AWS has no such statement.  It treats the role as a user, as release 0.3.0 did. */
+static bool names_role_as_key(const struct statement *s, const struct policy_request *q)
+{
+    for (size_t i = 0; i < s->principal_count && q->role_userid != NULL; i++)
+        if (!s->principals[i].is_role && s->principals[i].session == NULL && is_sender(&s->principals[i], q))
+            return true;
+    return false;
 }
 
 static bool names_resource(const struct statement *s, const struct policy_request *q, struct bytes resource)
@@ -494,6 +546,12 @@ static bool applies(const struct statement *s, const struct policy_request *q, c
 {
     if (!set_has(&s->actions, (size_t)(action - s3_actions)) || names_sender(s, q) == s->excludes_principals)
         return false;
+    struct policy_request as_key;
+    if (names_role_as_key(s, q)) {
+        as_key = *q;
+        as_key.is_named_as_key = true;
+        q = &as_key;
+    }
     if (q->key == NULL ? !covers_unknown_object(s, q, resource) : names_resource(s, q, resource) == s->excludes_resources)
         return false;
     uint64_t keys = GLOBAL_KEYS | action->keys | q->extra_keys;

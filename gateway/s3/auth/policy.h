@@ -41,6 +41,9 @@ struct policy_tags {
 
 struct policy_request {
     const char *principal, *principal_id; /* the name and the id of the signer's key; NULL if the request is anonymous */
+    const char *session;                  /* the name of the signer's session, or NULL */
+    const char *role_userid;              /* "ID:SESSION" if the signer is a role, which has no aws:username; otherwise NULL */
+    bool is_named_as_key;                 /* only inside policy.c: the role has ${aws:username} nevertheless */
     const char *action;                   /* "s3:GetObject" */
     const char *bucket;                   /* "" for the list of buckets */
     const char *key;               /* "" for the bucket itself; NULL for an object that is not known yet */

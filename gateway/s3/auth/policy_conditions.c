@@ -31,6 +31,10 @@ operators[] = {
     {"StringNotEqualsIgnoreCase", TYPE_STRING, TEST_EQUALS_IGNORING_CASE, true, false},
     {"StringLike", TYPE_STRING, TEST_LIKE, false, false},
     {"StringNotLike", TYPE_STRING, TEST_LIKE, true, false},
+    {.name = "ArnEquals", .types = TYPE_ARN, .test = TEST_LIKE},
+    {.name = "ArnNotEquals", .types = TYPE_ARN, .test = TEST_LIKE, .is_negated = true},
+    {.name = "ArnLike", .types = TYPE_ARN, .test = TEST_LIKE},
+    {.name = "ArnNotLike", .types = TYPE_ARN, .test = TEST_LIKE, .is_negated = true},
     {"NumericEquals", TYPE_NUMBER, TEST_SAME, false, true},
     {"NumericNotEquals", TYPE_NUMBER, TEST_SAME, true, true},
     {"NumericLessThan", TYPE_NUMBER, TEST_LESS, false, false},
@@ -145,6 +149,7 @@ static bool parse_operand(struct policy_parser *p, struct condition *c, size_t i
     char *text = c->patterns.v[i];
 
     switch (c->operator->types) {
+    case TYPE_ARN:
     case TYPE_STRING:
         if (c->key == CONDITION_COPY_SOURCE && text[0] == '/') /* the header may have it or not */
             c->patterns.v[i]++;
@@ -257,6 +262,16 @@ static struct bytes value_at(const struct condition *c, const struct policy_requ
     return q->values[c->key];
 }
 
+/* Release 0.3.0 gave a role its name as aws:username, and its bare id as aws:userid.  A condition that shuts a role out by one of
+ * those must go on doing so. */
+static bool excludes_role(const struct condition *c, const struct policy_request *q, bool denies)
+{
+    if (q->role_userid == NULL || (KEY_BIT(c->key) & (KEY(USERNAME) | KEY(USERID))) == 0 || denies == c->operator->is_negated)
+        return false;
+    const char *value = c->key == CONDITION_USERNAME ? q->principal : q->principal_id;
+    return passes(c, bytes_str(value), q) == denies;
+}
+
 static bool holds(const struct condition *c, const struct policy_request *q, bool applies, bool denies)
 {
     struct bytes value = applies ? value_at(c, q, 0) : BYTES_NONE;
@@ -269,6 +284,8 @@ static bool holds(const struct condition *c, const struct policy_request *q, boo
                 return true;
         return false;
     }
+    if (excludes_role(c, q, denies))
+        return denies;
     if (is_null && c->if_exists)
         return true;
     for (size_t i = 1; value.p != NULL; value = value_at(c, q, i++))
@@ -297,7 +314,7 @@ static bool is_private(const struct whitelist_entry *network)
 
 static bool limits_senders(const struct condition *c)
 {
-    if ((KEY_BIT(c->key) & (KEY(SOURCE_IP) | KEY(USERNAME) | KEY(USERID))) == 0 ||
+    if ((KEY_BIT(c->key) & (KEY(SOURCE_IP) | KEY(USERNAME) | KEY(USERID) | KEY(PRINCIPAL_ARN))) == 0 ||
         c->operator->test == TEST_NULL || c->operator->is_negated || c->needs_all || c->if_exists)
         return false;
     for (size_t i = 0; i < c->patterns.count; i++)

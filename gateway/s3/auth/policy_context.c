@@ -64,6 +64,14 @@ static struct bytes retention_of(struct policy_context *c, const S3__Object *wri
     return number_text(c->lock_days, (left_ms + MS_PER_DAY - 1) / MS_PER_DAY);
 }
 
+static struct bytes arn_of(struct policy_context *c, const S3__AccessKey *signer)
+{
+    if (signer == NULL)
+        return BYTES_NONE;
+    snprintf(c->principal_arn, sizeof c->principal_arn, "%s%s", signer->trust != NULL ? ARN_OF_ROLE : ARN_OF_KEY, signer->name);
+    return bytes_str(c->principal_arn);
+}
+
 static struct bytes value_of(struct policy_context *c, const struct s3_request *r, const struct s3_access *a,
                              enum condition_key key)
 {
@@ -83,9 +91,13 @@ static struct bytes value_of(struct policy_context *c, const struct s3_request *
     case CONDITION_USER_AGENT:
         return http_header_get(&r->http->head, "user-agent");
     case CONDITION_USERNAME:
-        return bytes_str(c->request.principal);
+        return c->request.role_userid != NULL ? BYTES_NONE : bytes_str(c->request.principal);
     case CONDITION_USERID:
+        if (c->request.role_userid != NULL)
+            return bytes_str(c->request.role_userid);
         return bytes_str(r->signer != NULL ? r->signer->id : ANONYMOUS_ID);
+    case CONDITION_PRINCIPAL_ARN:
+        return arn_of(c, r->signer);
     case CONDITION_PRINCIPAL_TYPE:
         return bytes_str(r->signer == NULL ? "Anonymous" : r->signer->trust != NULL ? "AssumedRole" : "User");
     case CONDITION_CURRENT_TIME:
@@ -148,10 +160,15 @@ void policy_context_init(struct policy_context *c, const struct s3_request *r, c
     *q = (struct policy_request){
         .principal = r->signer != NULL ? r->signer->name : NULL,
         .principal_id = r->signer != NULL ? r->signer->id : NULL,
+        .session = r->session != NULL ? r->session->content->name : NULL,
         .bucket = a->bucket != NULL ? a->bucket->entry->name : r->bucket_name,
         .key = a->key,
         .unknown_keys = (a->is_preliminary ? HANDLER_KEYS : 0) | (a->key == NULL ? KEY(VERSION_ID) : 0),
     };
+    if (q->session != NULL && r->signer != NULL && r->signer->trust != NULL) {
+        snprintf(c->role_userid, sizeof c->role_userid, "%s:%s", r->signer->id, q->session);
+        q->role_userid = c->role_userid;
+    }
     if (a->object != NULL)
         q->existing_tags = (struct policy_tags){a->object->tags, a->object->n_tags};
     if (a->written != NULL)

@@ -4,12 +4,15 @@
 
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/auth/policy.h"
+#include "gateway/s3/auth/role_arn.h"
+#include "gateway/s3/auth/session.h"
 
 #define CONTEXT_NUMBER_MAX 24u
 #define CONTEXT_SOURCE_MAX 4096u /* more than a bucket's name and a key, both percent-encoded */
 
 struct policy_context {
     struct policy_request request;
+    char role_userid[S3_CREDENTIAL_MAX + SESSION_NAME_MAX + 2], principal_arn[sizeof ARN_OF_ROLE + S3_CREDENTIAL_MAX];
 
     /* private: the values that are not part of the HTTP request */
     char now[CONTEXT_NUMBER_MAX], lock_date[CONTEXT_NUMBER_MAX], lock_days[CONTEXT_NUMBER_MAX], version[CONTEXT_NUMBER_MAX];

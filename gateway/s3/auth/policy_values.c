@@ -202,6 +202,15 @@ static bool matches(const char *pattern, const char *text, const char *end, bool
     return pattern[strspn(pattern, ANY_TEXT)] == '\0';
 }
 
+static const char *value_of_variable(char variable, const struct policy_request *q)
+{
+    if (q == NULL)
+        return NULL;
+    if (variable == USERNAME[0])
+        return q->role_userid != NULL && !q->is_named_as_key ? NULL : q->principal;
+    return q->role_userid != NULL ? q->role_userid : q->principal_id;
+}
+
 static bool expand(const char *pattern, const struct policy_request *q, char out[EXPANDED_MAX])
 {
     for (; *pattern != '\0'; pattern++) {
@@ -209,7 +218,7 @@ static bool expand(const char *pattern, const struct policy_request *q, char out
             *out++ = *pattern;
             continue;
         }
-        const char *value = q == NULL ? NULL : *pattern == USERNAME[0] ? q->principal : q->principal_id;
+        const char *value = value_of_variable(*pattern, q);
         if (value == NULL || strlen(value) > VARIABLE_BYTES_MAX || !pattern_is_fixed(value))
             return false;
         out = mempcpy(out, value, strlen(value));

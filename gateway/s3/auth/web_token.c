@@ -9,18 +9,60 @@
 #include <sodium.h>
 
 #include "gateway/s3/base/credentials.h"
+#include "needle/check.h"
 #include "net/text/ascii.h"
 
 #define MODULUS_MIN        256u /* bytes */
 #define MODULUS_MAX        1024u
 #define EXPONENT_MAX       4u
-#define COORDINATE_BYTES   32u
-#define POINT_BYTES        (1u + 2u * COORDINATE_BYTES)
 #define KEY_ID_MAX         256u
 #define SUBJECT_MAX        1024u
 #define ATTEMPTS_MAX       8u  /* keys that are tried for one token; anybody can send one */
-#define SKEW_S             60u /* by which the issuer's clock may be ahead */
+#define SKEW_S             300u /* by which the issuer's clock may differ, as in AWS */
 #define BAD_TOKEN(message) REJECTED(S3_INVALID_IDENTITY_TOKEN, (message))
+
+/* ---- algorithms (RFC 7518) ---- */
+
+static const struct web_algorithm {
+    const char *name;
+    const EVP_MD *(*digest)(void);
+    const char *curve; /* NULL for RSA */
+    size_t coordinate_bytes;
+} algorithms[] = {
+    {.name = "RS256", .digest = EVP_sha256},
+    {.name = "RS384", .digest = EVP_sha384},
+    {.name = "RS512", .digest = EVP_sha512},
+    {.name = "ES256", .digest = EVP_sha256, .curve = "P-256", .coordinate_bytes = 32},
+    {.name = "ES384", .digest = EVP_sha384, .curve = "P-384", .coordinate_bytes = 48},
+    {.name = "ES512", .digest = EVP_sha512, .curve = "P-521", .coordinate_bytes = 66},
+};
+
+static const struct web_algorithm *algorithm_named(struct bytes name)
+{
+    for (size_t i = 0; i < ARRAY_LEN(algorithms); i++)
+        if (bytes_eq(name, bytes_str(algorithms[i].name)))
+            return &algorithms[i];
+    return NULL;
+}
+
+static const struct web_algorithm *algorithm_of_curve(struct bytes curve)
+{
+    for (size_t i = 0; i < ARRAY_LEN(algorithms); i++)
+        if (algorithms[i].curve != NULL && bytes_eq(curve, bytes_str(algorithms[i].curve)))
+            return &algorithms[i];
+    return NULL;
+}
+
+/* Of an uncompressed point; 0 for RSA. */
+static size_t point_bytes(const struct web_algorithm *algorithm)
+{
+    return algorithm->curve != NULL ? 1 + 2 * algorithm->coordinate_bytes : 0;
+}
+
+static bool fits_key(const struct web_algorithm *algorithm, const S3__PublicKey *key)
+{
+    return key->point.len == point_bytes(algorithm) && (key->algorithm[0] == '\0' || strcmp(key->algorithm, algorithm->name) == 0);
+}
 
 /* ---- encodings ---- */
 
@@ -75,24 +117,34 @@ static bool is_absent_or(const json_t *key, const char *name, const char *wanted
 /* With the exponent 1, anybody could sign. */
 static bool read_rsa(struct arena *a, const json_t *key, S3__PublicKey *out)
 {
+    if (json_object_get(key, "alg") != NULL) {
+        const struct web_algorithm *algorithm = algorithm_named(member(key, "alg"));
+
+        if (algorithm == NULL || algorithm->curve != NULL)
+            return false;
+        out->algorithm = (char *)algorithm->name;
+    }
     out->modulus = number_of(decode_member(a, key, "n"));
     out->exponent = number_of(decode_member(a, key, "e"));
-    return is_absent_or(key, "alg", "RS256") && out->modulus.len >= MODULUS_MIN && out->modulus.len <= MODULUS_MAX &&
-           out->exponent.len != 0 && out->exponent.len <= EXPONENT_MAX && (out->exponent.len > 1 || out->exponent.data[0] > 2);
+    return out->modulus.len >= MODULUS_MIN && out->modulus.len <= MODULUS_MAX && out->exponent.len != 0 &&
+           out->exponent.len <= EXPONENT_MAX && (out->exponent.len > 1 || out->exponent.data[0] > 2);
 }
 
 static bool read_elliptic(struct arena *a, const json_t *key, S3__PublicKey *out)
 {
     struct bytes x = decode_member(a, key, "x"), y = decode_member(a, key, "y");
-    uint8_t *point = arena_alloc(a, POINT_BYTES);
+    const struct web_algorithm *algorithm = algorithm_of_curve(member(key, "crv"));
 
-    if (point == NULL || !is_absent_or(key, "alg", "ES256") || !bytes_eq(member(key, "crv"), BYTES_LIT("P-256")) || x.n == 0 ||
-        x.n > COORDINATE_BYTES || y.n == 0 || y.n > COORDINATE_BYTES)
+    if (algorithm == NULL || !is_absent_or(key, "alg", algorithm->name))
+        return false;
+    size_t size = algorithm->coordinate_bytes;
+    uint8_t *point = arena_alloc(a, point_bytes(algorithm));
+    if (point == NULL || x.n == 0 || x.n > size || y.n == 0 || y.n > size)
         return false;
     point[0] = POINT_CONVERSION_UNCOMPRESSED;
-    memcpy(point + 1 + COORDINATE_BYTES - x.n, x.p, x.n);
-    memcpy(point + POINT_BYTES - y.n, y.p, y.n);
-    out->point = (ProtobufCBinaryData){POINT_BYTES, point};
+    memcpy(point + 1 + size - x.n, x.p, x.n);
+    memcpy(point + 1 + 2 * size - y.n, y.p, y.n);
+    out->point = (ProtobufCBinaryData){.len = point_bytes(algorithm), .data = point};
     return true;
 }
 
@@ -120,7 +172,8 @@ static const char *read_keys(struct arena *a, const json_t *keys, struct key_set
             out->count++;
     if (a->failed)
         return "does not fit into memory";
-    return out->count != 0 ? NULL : "has no key for ES256, and none for RS256 with 2,048 to 8,192 bits";
+    return out->count != 0 ? NULL
+                           : "has no key for ES256, ES384 or ES512, and none for RS256, RS384 or RS512 with 2,048 to 8,192 bits";
 }
 
 const char *key_set_parse(struct arena *a, struct bytes text, struct key_set *out)
@@ -145,9 +198,9 @@ bool key_set_has(struct key_set keys, const char *id)
 
 static struct verdict read_header(struct arena *a, const json_t *header, struct web_token *t)
 {
-    t->is_elliptic = bytes_eq(member(header, "alg"), BYTES_LIT("ES256"));
-    if (!t->is_elliptic && !bytes_eq(member(header, "alg"), BYTES_LIT("RS256")))
-        return BAD_TOKEN("The token must be signed with RS256 or ES256.");
+    t->algorithm = algorithm_named(member(header, "alg"));
+    if (t->algorithm == NULL)
+        return BAD_TOKEN("The token must be signed with RS256, RS384, RS512, ES256, ES384 or ES512.");
     if (json_object_get(header, "crit") != NULL)
         return BAD_TOKEN("The token needs an extension that this server does not implement.");
     t->key_id = arena_text(a, member(header, "kid"));
@@ -168,7 +221,9 @@ static struct verdict read_claims(struct arena *a, const json_t *claims, struct 
     t->expires_s = json_number_value(end);
     t->begins_s = json_number_value(json_number_value(issued) > json_number_value(beginning) ? issued : beginning);
     size_t count = json_is_array(audience) ? json_array_size(audience) : 1;
-    t->audiences = arena_array(a, count, sizeof *t->audiences);
+    t->audiences = arena_array(a, count + 1, sizeof *t->audiences);
+    if (t->audiences != NULL && member(claims, "azp").n != 0) /* Keycloak names its client only there */
+        t->audiences[t->audience_count++] = arena_text(a, member(claims, "azp"));
     for (size_t i = 0; t->audiences != NULL && i < count; i++) {
         const char *one = json_string_value(json_is_array(audience) ? json_array_get(audience, i) : audience);
 
@@ -207,16 +262,16 @@ static bool add_numbers(OSSL_PARAM_BLD *params, const BIGNUM *modulus, const BIG
            OSSL_PARAM_BLD_push_BN(params, OSSL_PKEY_PARAM_RSA_E, exponent) == 1;
 }
 
-static bool add_point(OSSL_PARAM_BLD *params, ProtobufCBinaryData point)
+static bool add_point(OSSL_PARAM_BLD *params, const char *curve, ProtobufCBinaryData point)
 {
-    return OSSL_PARAM_BLD_push_utf8_string(params, OSSL_PKEY_PARAM_GROUP_NAME, "P-256", 0) == 1 &&
+    return OSSL_PARAM_BLD_push_utf8_string(params, OSSL_PKEY_PARAM_GROUP_NAME, curve, 0) == 1 &&
            OSSL_PARAM_BLD_push_octet_string(params, OSSL_PKEY_PARAM_PUB_KEY, point.data, point.len) == 1;
 }
 
 /* NULL: the key is invalid, or memory has run out. */
-static EVP_PKEY *import_key(const S3__PublicKey *key)
+static EVP_PKEY *import_key(const S3__PublicKey *key, const char *curve)
 {
-    bool is_elliptic = key->point.len != 0;
+    bool is_elliptic = curve != NULL;
     EVP_PKEY_CTX *context = EVP_PKEY_CTX_new_from_name(NULL, is_elliptic ? "EC" : "RSA", NULL);
     OSSL_PARAM_BLD *builder = OSSL_PARAM_BLD_new();
     BIGNUM *modulus = BN_bin2bn(key->modulus.data, (int)key->modulus.len, NULL);
@@ -225,7 +280,7 @@ static EVP_PKEY *import_key(const S3__PublicKey *key)
     EVP_PKEY *out = NULL;
 
     if (context != NULL && builder != NULL &&
-        (is_elliptic ? add_point(builder, key->point) : add_numbers(builder, modulus, exponent)) &&
+        (is_elliptic ? add_point(builder, curve, key->point) : add_numbers(builder, modulus, exponent)) &&
         (params = OSSL_PARAM_BLD_to_param(builder)) != NULL && EVP_PKEY_fromdata_init(context) == 1)
         EVP_PKEY_fromdata(context, &out, EVP_PKEY_PUBLIC_KEY, params);
     OSSL_PARAM_free(params);
@@ -236,14 +291,14 @@ static EVP_PKEY *import_key(const S3__PublicKey *key)
     return out;
 }
 
-/* ES256 has two numbers of a fixed size, and OpenSSL wants DER.  Returns its length, or 0.  The caller frees *der. */
-static size_t der_of_signature(struct bytes signature, uint8_t **der)
+/* ECDSA has two numbers of a fixed size, and OpenSSL wants DER.  Returns its length, or 0.  The caller frees *der. */
+static size_t der_of_signature(struct bytes signature, size_t size, uint8_t **der)
 {
-    if (signature.n != 2 * (size_t)COORDINATE_BYTES)
+    if (signature.n != 2 * size)
         return 0;
     ECDSA_SIG *pair = ECDSA_SIG_new();
-    BIGNUM *r = BN_bin2bn((const uint8_t *)signature.p, COORDINATE_BYTES, NULL);
-    BIGNUM *s = BN_bin2bn((const uint8_t *)signature.p + COORDINATE_BYTES, COORDINATE_BYTES, NULL);
+    BIGNUM *r = BN_bin2bn((const uint8_t *)signature.p, (int)size, NULL);
+    BIGNUM *s = BN_bin2bn((const uint8_t *)signature.p + size, (int)size, NULL);
     int n = 0;
 
     if (pair != NULL && r != NULL && s != NULL && ECDSA_SIG_set0(pair, r, s) == 1) {
@@ -258,13 +313,14 @@ static size_t der_of_signature(struct bytes signature, uint8_t **der)
 
 static bool is_signed_by(const struct web_token *t, const S3__PublicKey *key)
 {
-    EVP_PKEY *imported = import_key(key);
+    bool is_elliptic = t->algorithm->curve != NULL;
+    EVP_PKEY *imported = import_key(key, t->algorithm->curve);
     EVP_MD_CTX *context = EVP_MD_CTX_new();
     uint8_t *der = NULL;
-    size_t n = t->is_elliptic ? der_of_signature(t->signature, &der) : t->signature.n;
+    size_t n = is_elliptic ? der_of_signature(t->signature, t->algorithm->coordinate_bytes, &der) : t->signature.n;
     bool is_signed = imported != NULL && context != NULL && n != 0 &&
-                     EVP_DigestVerifyInit(context, NULL, EVP_sha256(), NULL, imported) == 1 &&
-                     EVP_DigestVerify(context, t->is_elliptic ? der : (const uint8_t *)t->signature.p, n,
+                     EVP_DigestVerifyInit(context, NULL, t->algorithm->digest(), NULL, imported) == 1 &&
+                     EVP_DigestVerify(context, is_elliptic ? der : (const uint8_t *)t->signature.p, n,
                                       (const uint8_t *)t->signed_text.p, t->signed_text.n) == 1;
 
     OPENSSL_free(der);
@@ -280,8 +336,7 @@ static bool is_signed_by_any(const struct web_token *t, struct key_set keys)
     for (size_t i = 0, attempts = 0; i < keys.count && attempts < ATTEMPTS_MAX; i++) {
         const S3__PublicKey *key = keys.v[i];
 
-        if ((key->point.len != 0) != t->is_elliptic ||
-            (t->key_id[0] != '\0' && key->id[0] != '\0' && strcmp(key->id, t->key_id) != 0))
+        if (!fits_key(t->algorithm, key) || (t->key_id[0] != '\0' && key->id[0] != '\0' && strcmp(key->id, t->key_id) != 0))
             continue;
         if (is_signed_by(t, key))
             return true;
@@ -321,8 +376,8 @@ struct verdict web_token_verify(const struct web_token *t, struct key_set keys, 
         return BAD_TOKEN("The token's issuer is not that of the role.");
     if (!is_signed_by_any(t, keys))
         return BAD_TOKEN("No key of the issuer has signed the token.");
-    if ((double)now_s >= t->expires_s)
-        return BAD_TOKEN("The token has expired.");
+    if ((double)now_s >= t->expires_s + SKEW_S)
+        return REJECTED(S3_EXPIRED_WEB_TOKEN, "The token has expired.");
     if ((double)(now_s + SKEW_S) < t->begins_s)
         return BAD_TOKEN("The token is not valid yet.");
     for (size_t i = 0; i < t->audience_count; i++)

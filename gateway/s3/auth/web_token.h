@@ -15,7 +15,7 @@ struct key_set {
     size_t count;
 };
 
-/* Reads the public keys for RS256 and ES256 into the arena, and skips all others.  Returns NULL if there is at least one, and
+/* Reads the public keys for RSA and ECDSA into the arena, and skips all others.  Returns NULL if there is at least one, and
  * otherwise a static text that continues a sentence about the set, such as "is not JSON".  *out is also set if the only fault is
  * that no key is usable. */
 const char *key_set_parse(struct arena *a, struct bytes text, struct key_set *out);
@@ -25,10 +25,10 @@ bool key_set_has(struct key_set keys, const char *id);
 /* What a token claims.  Everything points into the token or the arena. */
 struct web_token {
     struct bytes signed_text, signature;
-    bool is_elliptic;   /* ES256, and otherwise RS256 */
+    const struct web_algorithm *algorithm;
     const char *key_id; /* or "" */
     const char *issuer, *subject;
-    const char **audiences;
+    const char **audiences; /* those of aud, and that of azp */
     size_t audience_count;
     double begins_s, expires_s;
 };

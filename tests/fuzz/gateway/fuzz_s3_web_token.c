@@ -28,10 +28,10 @@ static void verify(struct arena *a, struct bytes text, struct key_set keys)
 
     if (v.error == S3_OK)
         v = web_token_verify(&t, keys, &trust, NOW_S);
-    CHECK(v.error == S3_OK || (v.error == S3_INVALID_IDENTITY_TOKEN && v.message != NULL));
+    CHECK(v.error == S3_OK || v.error == S3_EXPIRED_WEB_TOKEN || (v.error == S3_INVALID_IDENTITY_TOKEN && v.message != NULL));
     if (v.error != S3_OK)
         return;
-    CHECK(strcmp(t.issuer, trust.issuer) == 0 && strstr(t.subject, ":pro") != NULL && t.expires_s > NOW_S);
+    CHECK(strcmp(t.issuer, trust.issuer) == 0 && strstr(t.subject, ":pro") != NULL && t.expires_s > NOW_S - 300);
     ((char *)t.signature.p)[t.signature.n - 1] ^= 1;
     CHECK(web_token_verify(&t, keys, &trust, NOW_S).error == S3_INVALID_IDENTITY_TOKEN);
 }
@@ -47,7 +47,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (key_set_parse(&arena, lines[0], &keys) == NULL)
         CHECK(keys.count != 0 && keys.count <= KEY_SET_KEYS_MAX && key_set_has(keys, keys.v[0]->id));
     for (size_t i = 0; i < keys.count; i++)
-        CHECK((keys.v[i]->point.len == 65) != (keys.v[i]->modulus.len >= 256));
+        CHECK((keys.v[i]->point.len >= 65) != (keys.v[i]->modulus.len >= 256));
     verify(&arena, lines[1], keys);
     verify(&arena, bytes_str(arena_printf(&arena, "%s.%s.AAAA", encode(&arena, lines[2]), encode(&arena, lines[3]))), keys);
     arena_release(&arena);

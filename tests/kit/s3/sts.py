@@ -85,15 +85,18 @@ def encoded(value):
 
 class RsaKey:
     """The factors are the Mersenne primes with these exponents."""
-    algorithm, DIGEST_INFO = 'RS256', bytes.fromhex('3031300d060960864801650304020105000420')
+    DIGEST_INFO = {256: '3031300d060960864801650304020105000420', 384: '3041300d060960864801650304020205000430',
+                   512: '3051300d060960864801650304020305000440'}
 
-    def __init__(self, name, exponents=(1279, 2203)):
+    def __init__(self, name, exponents=(1279, 2203), bits=256):
+        self.algorithm, self.bits = f'RS{bits}', bits
         self.name, (self.p, self.q) = name, (2 ** x - 1 for x in exponents)
         self.public = {'kty': 'RSA', 'kid': name, 'n': encoded(self.p * self.q), 'e': 'AQAB'}
 
     def sign(self, text):
         size = ((self.p * self.q).bit_length() + 7) // 8
-        padded = int.from_bytes(b'\0\1' + (b'\0' + self.DIGEST_INFO + hashlib.sha256(text).digest()).rjust(size - 2, b'\xff'), 'big')
+        digest = bytes.fromhex(self.DIGEST_INFO[self.bits]) + hashlib.new(f'sha{self.bits}', text).digest()
+        padded = int.from_bytes(b'\0\1' + (b'\0' + digest).rjust(size - 2, b'\xff'), 'big')
         by_p, by_q = (pow(padded, pow(65537, -1, x - 1), x) for x in (self.p, self.q))
         return (by_q + self.q * ((by_p - by_q) * pow(self.q, -1, self.p) % self.p)).to_bytes(size, 'big')
 
@@ -118,6 +121,30 @@ class EllipticKey:
         r = self.GENERATOR[0]
         s = (int.from_bytes(hashlib.sha256(text).digest(), 'big') + r * self.private) % self.ORDER
         return r.to_bytes(32, 'big') + s.to_bytes(32, 'big')
+
+
+class LargeEllipticKey:
+    """The private key and the nonce are 1.  A curve is its name, the coordinates of its generator, and its order."""
+    CURVES = {
+        384: ('P-384',
+              0xaa87ca22be8b05378eb1c71ef320ad746e1d3b628ba79b9859f741e082542a385502f25dbf55296c3a545e3872760ab7,
+              0x3617de4a96262c6f5d9e98bf9292dc29f8f41dbd289a147ce9da3113b5f0b8c00a60b1ce1d7e819d7a431d7c90ea0e5f,
+              0xffffffffffffffffffffffffffffffffffffffffffffffffc7634d81f4372ddf581a0db248b0a77aecec196accc52973),
+        512: ('P-521',
+        0xc6858e06b70404e9cd9e3ecb662395b4429c648139053fb521f828af606b4d3dbaa14b5e77efe75928fe1dc127a2ffa8de3348b3c1856a429bf97e7e31c2e5bd66,
+        0x11839296a789a3bc0045c8a5fb42c7d1bd998f54449579b446817afbd17273e662c97ee72995ef42640c550b9013fad0761353c7086a272c24088be94769fd16650,
+        0x1fffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffa51868783bf2f966b7fcc0148f709a5d03bb5c9b8899c47aebb6fb71e91386409),
+    }
+
+    def __init__(self, name, bits):
+        self.name, self.algorithm, self.bits = name, f'ES{bits}', bits
+        curve, self.x, y, self.order = self.CURVES[bits]
+        self.public = {'kty': 'EC', 'kid': name, 'alg': self.algorithm, 'crv': curve, 'x': encoded(self.x), 'y': encoded(y)}
+
+    def sign(self, text):
+        size = (self.order.bit_length() + 7) // 8
+        s = (int.from_bytes(hashlib.new(f'sha{self.bits}', text).digest(), 'big') + self.x) % self.order
+        return self.x.to_bytes(size, 'big') + s.to_bytes(size, 'big')
 
 
 class Issuer(http.server.ThreadingHTTPServer):

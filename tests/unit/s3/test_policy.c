@@ -85,7 +85,7 @@ static void what_cannot_be_enforced_is_rejected(void **state)
         POLICY("{'Effect': 'Allow', 'Principal': '*', 'Resource': '*'}"),
         POLICY("{'Effect': 'Allow', 'Principal': '*', 'Action': '*'}"),
         FOR("'ann'"), FOR("{'AWS': []}"), FOR("{'AWS': ''}"), FOR("{'AWS': 'an*'}"), FOR("{'AWS': 'arn:aws:iam:::user/*'}"),
-        FOR("{'AWS': 'arn:aws:iam::*:root'}"), FOR("{'AWS': 'arn:aws:iam::1:role/r'}"), FOR("{'Service': 'logging'}"),
+        FOR("{'AWS': 'arn:aws:iam::*:root'}"), FOR("{'AWS': 'arn:aws:iam::1:role/*'}"), FOR("{'Service': 'logging'}"),
         FOR("{'AWS': '*', 'Service': 'logging'}"),
         DOING("'s3:GetObjects'"), DOING("'GetObject'"), DOING("'iam:*'"), DOING("[1]"), DOING("[]"),
         ON("other/*"), ON("photos2"), ON(""), ON("photos/${jwt:sub}/*"), POLICY(STATEMENT("Allow", "'*'", "'*'", "'photos'", "")),
