@@ -28,6 +28,7 @@
 #define STACK_BYTES         (512u << 10)
 #define BUFFER_BYTES        (256u << 10) /* so small that some writes wait for room */
 #define INVALIDATION_US_MAX 3000u
+#define LOCK_POLL_US        10000u
 #define REQUEST_TIMEOUT_MS  10000u
 #define START_PATIENCE_MS   60000u
 
@@ -58,6 +59,7 @@ struct inode {
     uint64_t attributes_event, pages_event; /* a response to a request from before these is not cached */
     uint32_t running_reads;
     bool is_invalidating; /* it waits for those reads, whose pages are locked */
+    bool is_locked;       /* a thread is changing a name in this directory */
     bool has_page[FILE_BYTES_MAX / PAGE_BYTES];
     char *pages;
     struct inode *next;
@@ -274,7 +276,41 @@ static void drop_name(struct name *name)
     rename_event = ++last_event;
 }
 
+/* Linux holds these locks from the lookup of the last name until its change has ended.  Both may be the same directory. */
+static void lock_directories(struct thread *t, uint64_t first, uint64_t second)
+{
+    const struct timeval delay = {.tv_usec = LOCK_POLL_US};
+
+    while (inode_of(first)->is_locked || inode_of(second)->is_locked) {
+        CHECK(event_base_once(base, -1, EV_TIMEOUT, resume, t, &delay) == 0);
+        suspend(t);
+    }
+    inode_of(first)->is_locked = true;
+    inode_of(second)->is_locked = true;
+}
+
+static void unlock_directories(uint64_t first, uint64_t second)
+{
+    inode_of(first)->is_locked = false;
+    inode_of(second)->is_locked = false;
+}
+
 /* ---- system calls; each returns an errno ---- */
+
+static int resolve_or_create(struct thread *t, struct name *name, bool trusts_cache, bool *is_created)
+{
+    lock_directories(t, name->directory, name->directory);
+    int error = resolve(t, name, trusts_cache);
+
+    if (error == ENOENT) {
+        error = AWAIT(t, mount_create, name->directory, name->text, 0644, t->flags);
+        *is_created = error == 0;
+    }
+    if (*is_created)
+        take_name(t, name);
+    unlock_directories(name->directory, name->directory);
+    return error;
+}
 
 static int open_once(struct thread *t, const char *path, bool trusts_cache)
 {
@@ -283,15 +319,18 @@ static int open_once(struct thread *t, const char *path, bool trusts_cache)
 
     if (error != 0)
         return error;
-    if ((error = resolve(t, name, trusts_cache)) == 0) {
-        t->inode = name->inode;
-        return AWAIT(t, mount_open, t->inode->id, t->flags);
-    }
-    if (error == ENOENT && (t->flags & O_CREAT) != 0 && AWAIT(t, mount_create, name->directory, name->text, 0644, t->flags) == 0) {
-        take_name(t, name);
-        t->inode = name->inode;
-    }
-    return t->error;
+    bool is_created = false;
+
+    if ((t->flags & O_CREAT) != 0)
+        error = resolve_or_create(t, name, trusts_cache, &is_created);
+    else
+        error = resolve(t, name, trusts_cache);
+    if (error != 0)
+        return error;
+    t->inode = name->inode;
+    if (is_created)
+        return 0;
+    return AWAIT(t, mount_open, t->inode->id, t->flags);
 }
 
 static int open_file(struct thread *t, const char *path, int flags)
@@ -434,34 +473,56 @@ static int rename_file(struct thread *t, const char *path, const char *new_path)
 {
     struct name *from, *to;
 
-    if (walk(t, path, true, &from) != 0 || walk(t, new_path, true, &to) != 0 || resolve(t, from, true) != 0 ||
-        AWAIT(t, mount_rename, from->directory, from->text, to->directory, to->text, 0) != 0)
+    if (walk(t, path, true, &from) != 0 || walk(t, new_path, true, &to) != 0)
         return t->error;
-    to->inode = from->inode;
-    to->valid_until_ms = from->valid_until_ms;
-    drop_name(from);
-    return 0;
+    lock_directories(t, from->directory, to->directory);
+    int error = resolve(t, from, true);
+
+    if (error == 0)
+        error = AWAIT(t, mount_rename, from->directory, from->text, to->directory, to->text, 0);
+    if (error == 0) {
+        to->inode = from->inode;
+        to->valid_until_ms = from->valid_until_ms;
+        drop_name(from);
+    }
+    unlock_directories(from->directory, to->directory);
+    return error;
 }
 
 static int remove_name(struct thread *t, const char *path, bool is_directory)
 {
     struct name *name;
+    int error = walk(t, path, true, &name);
 
-    if (walk(t, path, true, &name) == 0 && resolve(t, name, true) == 0 &&
-        AWAIT(t, mount_unlink, name->directory, name->text, is_directory) == 0)
+    if (error != 0)
+        return error;
+    lock_directories(t, name->directory, name->directory);
+    error = resolve(t, name, true);
+    if (error == 0)
+        error = AWAIT(t, mount_unlink, name->directory, name->text, is_directory);
+    if (error == 0)
         drop_name(name);
-    return t->error;
+    unlock_directories(name->directory, name->directory);
+    return error;
 }
 
 static int make_directory(struct thread *t, const char *path)
 {
     struct name *name;
+    int error = walk(t, path, true, &name);
 
-    if (walk(t, path, true, &name) != 0 || resolve(t, name, false) != ENOENT)
-        return t->error != 0 ? t->error : EEXIST;
-    if (AWAIT(t, mount_make, name->directory, name->text, S_IFDIR | 0755, 0, NULL) == 0)
+    if (error != 0)
+        return error;
+    lock_directories(t, name->directory, name->directory);
+    error = resolve(t, name, false);
+    if (error == 0)
+        error = EEXIST;
+    if (error == ENOENT)
+        error = AWAIT(t, mount_make, name->directory, name->text, S_IFDIR | 0755, 0, NULL);
+    if (error == 0)
         take_name(t, name);
-    return t->error;
+    unlock_directories(name->directory, name->directory);
+    return error;
 }
 
 /* ---- connections ---- */
