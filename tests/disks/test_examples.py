@@ -21,7 +21,7 @@ def follow(script):
 
 def the_readme_mounts_a_file_system(c):
     if not (os.path.exists('/dev/fuse') and os.path.exists('/dev/loop-control')):
-        print('SKIP this machine lacks FUSE or loop devices')
+        c.skip('the example of the README', 'this machine lacks FUSE or loop devices')
         return
     lines = commands('README.md', 'Mount a virtual disk')
     c.equal('it takes five lines', lines.count('\n'), 5)

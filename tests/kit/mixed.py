@@ -19,8 +19,6 @@ WEED_FETCHES = Namespaces.possible()
 HOST = Namespaces.NET + '1' if WEED_FETCHES else '127.0.0.1'
 if WEED_FETCHES:
     atexit.register(Namespaces().close)
-else:
-    print('SKIP copies to weed: no network namespace can be made')
 
 
 class RpcError(Exception):

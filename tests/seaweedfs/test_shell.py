@@ -500,6 +500,7 @@ else:
              a_new_replica_is_not_over_replication, a_source_that_sends_garbage, (a_vacuumed_delete_is_not_brought_back, 'dfs:weed,dfs'),
              *((a_stale_member_is_repaired, mix) for mix in ('dfs:dfs,dfs,weed', 'dfs:weed,dfs'))]
 if not WEED_FETCHES:
+    checks.skip('copies to weed', 'no network namespace can be made')
     cases = [x for x in cases if callable(x) or not x[1].endswith('weed')]
 run_cases(checks, cases, 10)
 checks.done()

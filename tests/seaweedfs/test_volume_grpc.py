@@ -242,6 +242,7 @@ class Trial:
 
     def copies(self):
         if not WEED_FETCHES:
+            checks.skip('copies to weed', 'no network namespace can be made')
             return
         self.case('VolumeTailReceiver of no volume', {1: ABSENT, 4: self.source.full}, says='receiver not found volume id')
         request = {1: COPIED, 5: self.source.full}
