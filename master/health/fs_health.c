@@ -269,16 +269,15 @@ static const char *quota_text(const struct fs_report *r, char out[FS_SUMMARY_TEX
     return out;
 }
 
-void fs_cluster_page(const struct master_server *m, const struct view *view, struct text_buffer *out)
+void page_table_of_file_systems(const struct master_server *m, const struct view *view, struct table *out)
 {
     struct partition_status p;
-    struct table table;
 
     if (health_findings(m)->fs.partitions == 0)
         return;
-    table_init(&table, &file_systems_spec, view);
+    table_init(out, &file_systems_spec, view);
     if (!master_leads(m))
-        table.caveat = "Only the leader shows the names, sizes and mounts of file systems, waits and ended leases.";
+        out->caveat = "Only the leader shows the names, sizes and mounts of file systems, waits and ended leases.";
     PARTITIONS_EACH (m, &p) {
         const struct fs_report *r = &p.view.report.fs;
         char state[VDISK_STATE_MAX], quota[FS_SUMMARY_TEXT_MAX];
@@ -296,8 +295,6 @@ void fs_cluster_page(const struct master_server *m, const struct view *view, str
 
         row.cells[1].text = partition_row_state(m, &p, &row, state);
         if (has_file_system(&p) || !is_counted(&p) || row.severity != SEVERITY_FINE)
-            table_offer(&table, &row);
+            table_offer(out, &row);
     }
-    table_write(&table, out);
-    table_release(&table);
 }

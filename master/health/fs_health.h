@@ -11,7 +11,7 @@
 void check_file_systems(const struct cluster_check *e, const struct fs_summary *before);
 /* Appends nothing on a follower, or if the service has no partitions. */
 void fs_cluster_metrics(const struct master_server *m, struct text_buffer *out);
-/* Appends the section of the page, unless the service has no partitions. */
-void fs_cluster_page(const struct master_server *m, const struct view *view, struct text_buffer *out);
+/* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster has no partitions. */
+void page_table_of_file_systems(const struct master_server *m, const struct view *view, struct table *out);
 
 #endif

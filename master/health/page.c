@@ -9,7 +9,7 @@
 #include "master/health/health.h"
 #include "master/health/page_tables.h"
 #include "master/health/replica_status.h"
-#include "master/health/s3_health.h"
+#include "master/health/s3_page.h"
 #include "master/health/vdisk_health.h"
 #include "master/master.h"
 #include "needle/err.h"
@@ -64,21 +64,25 @@ void master_page_time(struct master_page *p, const struct http_req *r)
 
 /* ---- requests ---- */
 
+enum { BUCKETS, FILE_SYSTEMS, VDISKS, CONTENT_TABLES };
+
 static void respond(struct master_page *p, struct reader *reader)
 {
     static const char *const documents[] = {"/cluster/health", "/cluster/status", "/dir/status", "/vol/status", NULL};
     struct master_server *m = p->master;
     struct text_buffer text = {0};
-    struct table servers;
+    struct table servers, contents[CONTENT_TABLES] = {0};
     struct frame f = {.role = "master", .server = m->self, .start_s = m->start_s, .now_s = loop_wall_s(m->loop),
                       .view = &reader->view, .findings = health_findings(m), .timeline = p->timeline, .locations = &servers,
-                      .collections = &reader->collections.table, .volumes = &reader->walk.table, .documents = documents};
+                      .collections = &reader->collections.table, .volumes = &reader->walk.table, .documents = documents,
+                      .contents = contents, .content_count = CONTENT_TABLES};
 
     page_table_of_servers(m, f.view, &servers);
+    page_table_of_buckets(m, f.view, &contents[BUCKETS]);
+    page_table_of_file_systems(m, f.view, &contents[FILE_SYSTEMS]);
+    page_table_of_vdisks(m, f.view, &contents[VDISKS]);
     frame_begin(&f, &text);
-    vdisk_page(m, f.view, &text);
     s3_cluster_page(m, f.view, &text);
-    fs_cluster_page(m, f.view, &text);
     cluster_status_page(m, &text);
     replica_status_page(m, &text);
     coding_status_page(m, &text);
@@ -88,6 +92,8 @@ static void respond(struct master_page *p, struct reader *reader)
     http_reply_bytes(reader->r, bytes_of(text.data, text.failed ? 0 : text.len));
     text_release(&text);
     table_release(&servers);
+    for (size_t i = 0; i < CONTENT_TABLES; i++)
+        table_release(&contents[i]);
 }
 
 static void release_tables(struct reader *reader)

@@ -1,17 +1,14 @@
-/* Shows the S3 service in the findings, in the metrics and on the web page.  Only the leader knows the leases of the partitions and
+/* Shows the S3 service in the findings and in the metrics.  Only the leader knows the leases of the partitions and
  * their holders' reports.  Runs on the master's loop. */
 #ifndef DFS_MASTER_HEALTH_S3_HEALTH_H
 #define DFS_MASTER_HEALTH_S3_HEALTH_H
 
 #include "master/health/cluster_findings.h"
-#include "net/page/table.h"
 
 /* Fills e->out->s3 and reports its problems, but leaves a needed rebuild to check_vdisks().  `before` is the summary of the
  * previous check.  Only on the leader. */
 void check_s3(const struct cluster_check *e, const struct s3_summary *before);
 /* Appends nothing on a follower, or if the cluster has no partitions. */
 void s3_cluster_metrics(const struct master_server *m, struct text_buffer *out);
-/* Appends the sections of the page, unless the cluster has no partitions. */
-void s3_cluster_page(const struct master_server *m, const struct view *view, struct text_buffer *out);
 
 #endif

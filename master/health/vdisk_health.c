@@ -202,20 +202,19 @@ static const struct table_spec vdisks_spec = {
      {"Stored", COLUMN_BYTES}, {"Pinned", COLUMN_BYTES}, {"Pins", COLUMN_COUNT}},
 };
 
-void vdisk_page(const struct master_server *m, const struct view *view, struct text_buffer *out)
+void page_table_of_vdisks(const struct master_server *m, const struct view *view, struct table *out)
 {
     bool needs_rebuild = fsm_journals_need_rebuild(registers_of(m));
     bool has_partitions = registers_of(m)->s3_collection[0] != '\0' || registers_of(m)->fs_collection[0] != '\0';
     struct vdisk_status disk;
-    struct table table;
     uint32_t first = 0;
 
     /* A cluster that uses its journals only for partitions gets no empty table. */
     if (!fsm_journals_enabled(registers_of(m)) || (has_partitions && !next_disk(m, &first, &disk)))
         return;
-    table_init(&table, &vdisks_spec, view);
+    table_init(out, &vdisks_spec, view);
     if (!master_leads(m))
-        table.caveat = "Only the leader shows clients, waits and ended leases, and the sizes since the last checkpoint.";
+        out->caveat = "Only the leader shows clients, waits and ended leases, and the sizes since the last checkpoint.";
     for (uint32_t cursor = 0; next_disk(m, &cursor, &disk);) {
         const struct journal_usage *usage = &disk.report.usage;
         bool is_stalled = disk.report.waiting_ms != 0 || disk.may_have_clients;
@@ -228,8 +227,6 @@ void vdisk_page(const struct master_server *m, const struct view *view, struct t
                       {.number = usage->pinned_bytes}, {.number = usage->pins}},
         };
 
-        table_offer(&table, &row);
+        table_offer(out, &row);
     }
-    table_write(&table, out);
-    table_release(&table);
 }

@@ -13,7 +13,7 @@
 void check_vdisks(const struct cluster_check *e);
 /* Appends nothing on a follower. */
 void vdisk_metrics(const struct master_server *m, struct text_buffer *out);
-/* Appends the section of the page, unless the cluster has never had a disk. */
-void vdisk_page(const struct master_server *m, const struct view *view, struct text_buffer *out);
+/* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster does not use disks. */
+void page_table_of_vdisks(const struct master_server *m, const struct view *view, struct table *out);
 
 #endif

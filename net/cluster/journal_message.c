@@ -125,6 +125,16 @@ static const struct field queue_fields[] = {
     {0},
 };
 
+/* Only in requests, after "report.bucketN.". */
+static const struct field bucket_fields[] = {
+    FIELD(s3_bucket_usage, name, "name", TEXT),
+    FIELD(s3_bucket_usage, objects, "objects", U64),
+    FIELD(s3_bucket_usage, bytes, "bytes", U64),
+    FIELD(s3_bucket_usage, trash_bytes, "trashBytes", U64),
+    FIELD(s3_bucket_usage, quota_bytes, "quotaBytes", U64),
+    {0},
+};
+
 static const struct field tool_request_fields[] = {
     FIELD(journal_request, kind, "kind", U32),
     FIELD(journal_request, name, "name", NAME),
@@ -324,9 +334,9 @@ static void put_form(struct text_buffer *out, const char *prefix, const struct f
     }
 }
 
-static const char *queue_prefix(uint32_t index, char out[FIELD_NAME_MAX])
+static const char *entry_prefix(const char *list, uint32_t index, char out[FIELD_NAME_MAX])
 {
-    snprintf(out, FIELD_NAME_MAX, "report.queue%u.", index);
+    snprintf(out, FIELD_NAME_MAX, "report.%s%u.", list, index);
     return out;
 }
 
@@ -340,7 +350,9 @@ void journal_request_encode(const struct journal_message *m, struct text_buffer 
     put_form(out, "", register_fields, &m->reg);
     put_form(out, "report.", report_fields, &m->report);
     for (uint32_t i = 0; i < m->report.s3.queues.listed; i++)
-        put_form(out, queue_prefix(i, prefix), queue_fields, &m->report.s3.queues.list[i]);
+        put_form(out, entry_prefix("queue", i, prefix), queue_fields, &m->report.s3.queues.list[i]);
+    for (uint32_t i = 0; i < m->report.s3.largest.listed; i++)
+        put_form(out, entry_prefix("bucket", i, prefix), bucket_fields, &m->report.s3.largest.list[i]);
     put_form(out, "request.", tool_request_fields, &m->requests[0]);
     put_form(out, "collections.", collection_fields, &m->collections);
 }
@@ -365,10 +377,26 @@ static bool get_queues(const struct http_params *form, struct s3_queues *out, ch
     char prefix[FIELD_NAME_MAX];
 
     for (; out->listed < out->count && out->listed < S3_QUEUES_LISTED_MAX; out->listed++) {
-        if (!get_form(form, queue_prefix(out->listed, prefix), queue_fields, &out->list[out->listed], error))
+        if (!get_form(form, entry_prefix("queue", out->listed, prefix), queue_fields, &out->list[out->listed], error))
             return false;
         if (out->list[out->listed].target[0] == '\0')
             break;
+    }
+    return true;
+}
+
+static bool get_buckets(const struct http_params *form, struct s3_largest_buckets *out, char error[REGISTER_ERROR_MAX])
+{
+    char prefix[FIELD_NAME_MAX];
+
+    while (out->listed < S3_BUCKETS_LISTED_MAX) {
+        struct s3_bucket_usage bucket = {0};
+
+        if (!get_form(form, entry_prefix("bucket", out->listed, prefix), bucket_fields, &bucket, error))
+            return false;
+        if (bucket.name[0] == '\0')
+            break;
+        out->list[out->listed++] = bucket;
     }
     return true;
 }
@@ -388,7 +416,7 @@ int journal_request_decode(const struct http_params *form, struct journal_messag
     out->op = (enum register_op)op;
     if (!get_form(form, "", request_fields, out, out->error) || !get_form(form, "", register_fields, &out->reg, out->error) ||
         !get_form(form, "report.", report_fields, &out->report, out->error) ||
-        !get_queues(form, &out->report.s3.queues, out->error) ||
+        !get_queues(form, &out->report.s3.queues, out->error) || !get_buckets(form, &out->report.s3.largest, out->error) ||
         !get_form(form, "request.", tool_request_fields, &out->requests[0], out->error) ||
         !get_form(form, "collections.", collection_fields, &out->collections, out->error))
         return DFS_EINVAL;

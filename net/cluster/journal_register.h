@@ -127,6 +127,20 @@ struct s3_totals {
 #define S3_ENDPOINT_MAX (ADDR_TEXT_MAX + sizeof "https://")
 #define S3_UNPROVISIONED_MAX 384u
 
+struct s3_bucket_usage {
+    char name[64];
+    uint64_t objects, bytes, trash_bytes; /* as in s3_totals */
+    uint64_t quota_bytes;                 /* 0: there is no quota */
+};
+
+#define S3_BUCKETS_LISTED_MAX 8u
+
+/* The largest buckets of a partition, in no order. */
+struct s3_largest_buckets {
+    uint32_t listed;
+    struct s3_bucket_usage list[S3_BUCKETS_LISTED_MAX];
+};
+
 /* The buckets whose stored policy PutBucketPolicy would now reject. */
 struct s3_invalid_policies {
     uint64_t count;
@@ -159,6 +173,7 @@ struct s3_report {
     uint32_t unreadable_tables;     /* of the map, as far as the holder has tried to read them */
     bool is_counted;                /* `totals` is known */
     struct s3_totals totals;
+    struct s3_largest_buckets largest;
     struct s3_invalid_policies invalid_policies;
     struct s3_queues queues;
     char unprovisioned[S3_UNPROVISIONED_MAX]; /* "the key 'app': why", if the holder cannot apply one of its declarations */

@@ -27,6 +27,12 @@ static void write_policy(struct text_buffer *out)
                 embedded_hash(page_js).text);
 }
 
+static void write_link(const struct table *t, struct text_buffer *out)
+{
+    if (t != NULL && t->spec != NULL)
+        text_printf(out, "<a href='#%s'>%s</a> ", t->spec->id, t->spec->title);
+}
+
 static void write_head(const struct frame *f, struct text_buffer *out)
 {
     text_printf(out, "<!DOCTYPE html>\n<html lang='en'><head><meta charset='utf-8'>");
@@ -38,15 +44,15 @@ static void write_head(const struct frame *f, struct text_buffer *out)
     html_text(out, "", f->server, "</title></head>\n");
     text_printf(out, "<body><header><h1>dfs %s ", f->role);
     html_text(out, "<span>", f->server, "</span></h1>");
-    text_printf(out, "<nav><a href='#%s'>%s</a> <a href='#activity'>Activity</a> ", f->locations->spec->id,
-                f->locations->spec->title);
-    if (f->collections != NULL)
-        text_printf(out, "<a href='#%s'>%s</a> ", f->collections->spec->id, f->collections->spec->title);
-    text_printf(out,
-                "<a href='#%s'>%s</a> "
-                "<label hidden><input id='live' type='checkbox' checked> Live</label></nav></header>\n"
-                "<p id='lost' class='grave' role='alert'></p><main>",
-                f->volumes->spec->id, f->volumes->spec->title);
+    text_printf(out, "<nav>");
+    for (size_t i = 0; i < f->content_count; i++)
+        write_link(&f->contents[i], out);
+    write_link(f->locations, out);
+    text_printf(out, "<a href='#activity'>Activity</a> ");
+    write_link(f->collections, out);
+    write_link(f->volumes, out);
+    text_printf(out, "<label hidden><input id='live' type='checkbox' checked> Live</label></nav></header>\n"
+                     "<p id='lost' class='grave' role='alert'></p><main>");
 }
 
 /* ---- health ---- */
@@ -143,6 +149,9 @@ void frame_begin(const struct frame *f, struct text_buffer *out)
 {
     write_head(f, out);
     write_health(f->findings, f->caveat, f->now_s, out);
+    for (size_t i = 0; i < f->content_count; i++)
+        if (f->contents[i].spec != NULL)
+            table_write(&f->contents[i], out);
     write_capacity(&f->findings->capacity, f->now_s, out);
     table_write(f->locations, out);
     charts_write(f->timeline, f->view, f->now_s, out);

@@ -15,6 +15,16 @@ function renew(part, fresh) {
   [...fresh.querySelectorAll('a')].find(link => link.textContent === focused)?.focus({preventScroll: true});
 }
 
+// The table of disks, for example, appears with the first disk and disappears with the last.
+function matchSections(page) {
+  for (const section of document.querySelectorAll('main > section'))
+    if (!page.getElementById(section.id))
+      section.remove();
+  for (const section of page.querySelectorAll('main > section'))
+    if (!document.getElementById(section.id))
+      document.getElementById('capacity').before(section);
+}
+
 async function fetchPage() {
   const began = performance.now(), signal = AbortSignal.timeout(PATIENCE_MS + Math.round(4 * tookMs));
   const response = await fetch(location.origin + location.pathname + location.search, {cache: 'no-store', signal});
@@ -31,6 +41,8 @@ async function refresh() {
   if (lost.textContent !== warning)
     lost.textContent = warning;
   document.title = page ? page.title : `No response \u00b7 ${document.querySelector('h1').textContent}`;
+  if (page)
+    matchSections(page);
   for (const part of document.querySelectorAll('[data-live]'))
     renew(part, page?.getElementById(part.id));
   rest();
@@ -53,15 +65,15 @@ function rest() {
 }
 
 function search(event) {
-  const field = event.currentTarget.elements[0], url = new URL(location);
+  const field = event.target.closest('form').elements[0], url = new URL(location);
   event.preventDefault();
   url.searchParams.set(field.name, field.value);
   history.replaceState(null, '', url);
   plan(refresh, TYPING_MS);
 }
 
-for (const form of document.forms)
-  form.oninput = form.onsubmit = search;
+for (const type of ['input', 'submit'])
+  document.querySelector('main').addEventListener(type, search);
 live.parentElement.hidden = false;
 live.onchange = () => plan(tick, 0);
 plan(tick, EVERY_MS);

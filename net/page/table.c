@@ -108,6 +108,8 @@ static struct table_row *copy_row(const struct table_row *row)
 
     for (const struct cell *c = row->cells; c < row->cells + TABLE_COLUMNS_MAX; c++)
         size += c->text != NULL ? strlen(c->text) + 1 : 0;
+    if (row->link != NULL)
+        size += strlen(row->link) + 1;
     copy = malloc(size);
     if (copy == NULL)
         return NULL;
@@ -118,6 +120,8 @@ static struct table_row *copy_row(const struct table_row *row)
         copy->cells[i].text = at;
         at = mempcpy(at, row->cells[i].text, strlen(row->cells[i].text) + 1);
     }
+    if (row->link != NULL)
+        copy->link = memcpy(at, row->link, strlen(row->link) + 1);
     return copy;
 }
 
@@ -208,9 +212,15 @@ static void write_row(const struct column *columns, const struct table_row *row,
 {
     text_printf(out, "<tr class='%s'>", html_class(row->severity));
     for (const struct column *c = columns; c->title != NULL; c++) {
+        bool is_link = c == columns && row->link != NULL;
+
         text_printf(out, "<td data-title='%s'%s>", c->title, class_of(c, &row->cells[c - columns]));
+        if (is_link)
+            html_text(out, "<a href='", row->link, "'>");
         if (!row->unmeasured || !is_amount(c))
             write_value(c->kind, &row->cells[c - columns], out);
+        if (is_link)
+            text_printf(out, "</a>");
         text_printf(out, "</td>");
     }
     text_printf(out, "</tr>\n");

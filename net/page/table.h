@@ -32,7 +32,8 @@ struct table_spec {
 /* The first cell identifies the row. */
 struct table_row {
     enum severity severity;
-    bool unmeasured; /* its amounts are not known */
+    bool unmeasured;  /* its amounts are not known */
+    const char *link; /* the URL that its first cell leads to; or NULL */
     struct cell {
         const char *text; /* NULL for a number */
         uint64_t number;

@@ -12,7 +12,8 @@ const char *view_name(unsigned choice)
     static const char *const names[VIEW_CHOICES] = {
         "placeFind", "placeSort",      "placeRows",      "find",           "sort",          "rows",   "diskFind",
         "diskSort",  "diskRows",       "partitionFind",  "partitionSort",  "partitionRows", "fsFind", "fsSort",
-        "fsRows",    "collectionFind", "collectionSort", "collectionRows", "span"};
+        "fsRows",    "collectionFind", "collectionSort", "collectionRows", "bucketFind",     "bucketSort",    "bucketRows",
+        "span"};
 
     return names[choice];
 }

@@ -40,6 +40,7 @@ static void on_pass_completed(void *arg, uint32_t job, const struct sweep_step *
 
     if (job == SWEEP_TOTALS) {
         h->sums.totals = sums->totals;
+        h->sums.largest = sums->largest;
         h->has_totals = true;
     } else if (job == SWEEP_POLICIES) {
         h->sums.invalid_policies = sums->invalid_policies;
@@ -73,6 +74,7 @@ void sweep_report(struct s3_holder *h, struct s3_report *report)
 {
     report->is_counted = h->has_totals;
     report->totals = h->sums.totals;
+    report->largest = h->sums.largest;
     report->invalid_policies = h->sums.invalid_policies;
     report->overdue_ms = max_u64(report->overdue_ms, sweep_overdue_ms(h->sweep, SWEEP_GARBAGE));
 }

@@ -9,8 +9,31 @@
 
 #define STEP_SETTINGS_BYTES 4096u /* a step ends once it has read this much, because parsing policies is slow */
 
-static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, struct s3_totals *totals)
+static void list_if_large(struct s3_largest_buckets *largest, const S3__Bucket *bucket, const S3__Usage *usage)
 {
+    struct s3_bucket_usage entry = {.quota_bytes = bucket->quota_bytes};
+    struct s3_bucket_usage *smallest = &largest->list[0];
+
+    snprintf(entry.name, sizeof entry.name, "%s", bucket->entry->name);
+    if (usage != NULL) {
+        entry.objects = usage->objects + usage->old_objects;
+        entry.bytes = usage_bytes(usage);
+        entry.trash_bytes = usage->trash_bytes;
+    }
+    if (largest->listed < S3_BUCKETS_LISTED_MAX) {
+        largest->list[largest->listed++] = entry;
+        return;
+    }
+    for (uint32_t i = 1; i < largest->listed; i++)
+        if (largest->list[i].bytes < smallest->bytes)
+            smallest = &largest->list[i];
+    if (entry.bytes > smallest->bytes)
+        *smallest = entry;
+}
+
+static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, struct s3_sums *sums)
+{
+    struct s3_totals *totals = &sums->totals;
     S3__Bucket *bucket;
     S3__Usage *usage = NULL;
     struct row_key k;
@@ -19,9 +42,11 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
     if (rc != 0)
         return rc;
     uint64_t quota = bucket->quota_bytes;
-    if (quota != 0 || bucket->lock_enabled)
-        rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, be64_get(row.p + 1)), &s3__usage__descriptor, &usage);
+
+    rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, be64_get(row.p + 1)), &s3__usage__descriptor, &usage);
     totals->buckets++;
+    if (rc == 0 && bucket->entry != NULL)
+        list_if_large(&sums->largest, bucket, usage);
     if (usage == NULL)
         return rc;
     if (bucket->lock_enabled)
@@ -59,7 +84,7 @@ int totals_step(struct s3_txn *t, struct sweep_step *step)
     for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; visited++) {
         if (visited == step->limit)
             return sweep_continue_at(step, row);
-        rc = type == ROW_BUCKET ? add_bucket(t, row, value, &sums->totals) : add_usage(t, value, &sums->totals);
+        rc = type == ROW_BUCKET ? add_bucket(t, row, value, sums) : add_usage(t, value, &sums->totals);
         if (rc != 0)
             return sweep_fail_at(step, row, visited, rc);
     }

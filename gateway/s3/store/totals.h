@@ -4,7 +4,7 @@
 
 #include "gateway/s3/store/sweep.h"
 
-/* Adds to the totals of step->sums. */
+/* Adds to the totals and the largest buckets of step->sums. */
 int totals_step(struct s3_txn *t, struct sweep_step *step);
 /* Adds to its invalid policies. */
 int policies_step(struct s3_txn *t, struct sweep_step *step);

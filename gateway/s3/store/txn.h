@@ -15,6 +15,7 @@
 /* What the sweep adds up for the status. */
 struct s3_sums {
     struct s3_totals totals;
+    struct s3_largest_buckets largest;
     struct s3_invalid_policies invalid_policies;
 };
 
