@@ -10,8 +10,12 @@
 #define FS_FILE_BYTES_MAX  (UINT64_C(1) << 44)
 #define FS_LINKS_MAX       65000u
 #define FS_XATTR_BYTES_MAX 65536u /* of a value, and of the list of an inode's names */
+
+/* The first two limit a subvolume, and a file system of format 1. */
 #define FS_CLIENTS_MAX     1000u
 #define FS_KEYS_MAX        1000u
+#define FS_FORMAT_2_CLIENTS_MAX 16384u
+#define FS_FORMAT_2_KEYS_MAX    16384u
 
 #define FS_CAPABILITY_XATTR "security.capability"
 

@@ -308,8 +308,10 @@ static int start_call(struct task *t)
 
 static void end_attach(struct task *t, uint64_t snapshot_tag)
 {
-    const Fs__Key *key = FS_MESSAGE(Key, key, .id = t->key->id, .file_system = t->key->file_system,
-                                    .is_read_only = t->key->is_read_only, .name = t->key->name, .snapshot_tag = snapshot_tag);
+    const Fs__Key *key =
+        FS_MESSAGE(Key, key, .id = t->key->id, .file_system = t->key->file_system, .is_read_only = t->key->is_read_only,
+                   .name = t->key->name, .snapshot_tag = snapshot_tag, .subvolume = t->key->subvolume,
+                   .subvolume_name = t->key->subvolume_name, .squash = t->key->squash, .uid = t->key->uid, .gid = t->key->gid);
 
     end_with_message(t, &key->base);
 }

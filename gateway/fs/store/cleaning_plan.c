@@ -78,8 +78,9 @@ static int find_file(struct fs_txn *t, struct fs_cleaning_pass *p)
         p->inode = be64_get(key.p + 1);
         if (fs_inode_decode(&t->arena, value, &n.row) != 0)
             continue;
+        n.id = p->inode;
         n.inode = n.row->inode;
-        if (fs_dead_bytes(&n) >= FS_BLOCK_BYTES && (n.inode->links != 0 || fs_may_be_open(t, p->inode))) {
+        if (fs_dead_bytes(&n) >= FS_BLOCK_BYTES && (n.inode->links != 0 || fs_may_be_open(t, &n))) {
             p->phase = FS_PASS_AT_NEEDLES;
             p->last = (struct fid){0};
             return 0;

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "gateway/fs/store/subvolume_rows.h"
 #include "needle/array.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
@@ -21,7 +22,7 @@ struct fs_heard {
 
 void fs_hearing_init(struct fs_hearing *h)
 {
-    *h = (struct fs_hearing){.since_ms = clock_mono_ms(), .awake_ms = clock_mono_ms()};
+    *h = (struct fs_hearing){.since_ms = clock_mono_ms(), .awake_ms = clock_mono_ms(), .secret = rand_u64()};
 }
 
 void fs_hearing_release(struct fs_hearing *h)
@@ -125,10 +126,30 @@ int fs_client_find(struct fs_txn *t, uint64_t id)
     return rc == DFS_ENOTFOUND ? FS_CLIENT_EXPIRED : rc;
 }
 
+/* A client whose row is damaged can still be evicted. */
+static int leave_subvolume(struct fs_txn *t, uint64_t id)
+{
+    struct fs_client_rights rights;
+    struct fs_subvolume *s;
+    struct row_key k;
+    struct bytes value;
+    int rc = map_get(t->rows.map, row_of_number(&k, FS_ROW_CLIENT, id), &value);
+
+    if (rc != 0)
+        return rc;
+    rc = fs_client_decode_rights(value, &rights);
+    if (rc != 0 || rights.subvolume == 0)
+        return rc == DFS_ECORRUPT ? 0 : rc;
+    rc = fs_subvolume_follow(t, rights.subvolume, &s);
+    if (rc == 0)
+        s->counters->clients--;
+    return rc;
+}
+
 int fs_client_remove(struct fs_txn *t, uint64_t id)
 {
     struct row_key k;
-    int rc = fs_txn_load_counters(t);
+    int rc = fs_both(fs_txn_load_counters(t), leave_subvolume(t, id));
 
     if (rc != 0)
         return rc;
@@ -137,14 +158,18 @@ int fs_client_remove(struct fs_txn *t, uint64_t id)
     return fs_txn_queue(t, 0, FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__LOCKS, .client = id), NULL);
 }
 
-/* There are at most FS_CLIENTS_MAX. */
-static int visit_clients(struct fs_txn *t, int (*visit)(struct fs_txn *t, uint64_t id, struct bytes value, void *arg), void *arg)
+/* Visits those with an id above `after`, until visit() returns DFS_ENOTFOUND.  There are at most FS_FORMAT_2_CLIENTS_MAX. */
+static int visit_clients(struct fs_txn *t, uint64_t after,
+                         int (*visit)(struct fs_txn *t, uint64_t id, struct bytes value, void *arg), void *arg)
 {
     struct row_key k;
     struct map_cursor *cursor;
     struct bytes key, value;
     int rc = txn_scan(&t->rows, row_begin(&k, FS_ROW_CLIENT), &cursor);
 
+    row_of_number(&k, FS_ROW_CLIENT, after);
+    if (rc == 0)
+        rc = map_seek(cursor, row_add_byte(&k, 0));
     while (rc == 0) {
         rc = map_next(cursor, &key, &value);
         if (rc != 0)
@@ -166,22 +191,33 @@ static int count_mount(struct fs_txn *t, uint64_t id, struct bytes value, void *
 int fs_clients_count_mounts(struct fs_txn *t, uint32_t *out)
 {
     *out = 0;
-    return visit_clients(t, count_mount, out);
+    return visit_clients(t, 0, count_mount, out);
 }
 
-static int remove_if_of_key(struct fs_txn *t, uint64_t id, struct bytes value, void *key)
-{
-    Fs__Client *client;
-    int rc = txn_decode(&t->rows, value, &fs__client__descriptor, &client);
+struct removal {
+    struct fs_client_rights rights;
+    bool is_forced;
+};
 
-    if (rc != 0 || client->key != *(const uint64_t *)key)
+static int remove_if_matching(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
+{
+    const struct removal *r = arg;
+    struct fs_client_rights own;
+    int rc = fs_client_decode_rights(value, &own);
+
+    if (rc != 0)
         return rc;
+    bool matches = r->rights.key != 0 ? own.key == r->rights.key : own.subvolume == r->rights.subvolume;
+    if (!matches)
+        return 0;
+    if (!r->is_forced && !fs_client_is_silent(t, id))
+        return EBUSY;
     return fs_client_remove(t, id);
 }
 
-int fs_clients_remove_of_key(struct fs_txn *t, uint64_t key)
+int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_forced)
 {
-    return visit_clients(t, remove_if_of_key, &key);
+    return visit_clients(t, 0, remove_if_matching, &(struct removal){.rights = rights, .is_forced = is_forced});
 }
 
 static int expire_or_count(struct fs_txn *t, uint64_t id, struct bytes value, void *mounts)
@@ -209,10 +245,12 @@ int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step)
     report->quota_files = t->system->quota_files;
     report->trash_bytes = t->counters->trash_bytes;
     report->trash_files = t->counters->trash_files;
+    report->subvolumes = t->counters->subvolumes;
+    report->full_subvolumes = t->counters->full_subvolumes;
     if (!fs_txn_has_system(t) || t->counters->clients == 0)
         return 0;
     step->wait_ms = FS_CLIENTS_PERIOD_MS;
-    return visit_clients(t, expire_or_count, &report->mounts);
+    return visit_clients(t, 0, expire_or_count, &report->mounts);
 }
 
 /* ---- the census ---- */
@@ -241,16 +279,35 @@ static int judge_client(struct fs_txn *t, uint64_t id, struct bytes value, void 
 int fs_census_judge(struct fs_txn *t, enum fs_census_state *out)
 {
     *out = FS_CENSUS_COMPLETE;
-    return visit_clients(t, judge_client, out);
+    return visit_clients(t, 0, judge_client, out);
 }
 
-bool fs_census_may_be_open(const struct fs_txn *t, enum fs_census_state state, uint64_t inode)
+/* The number under which a report of an open inode is noted.  That of a confined key matches only if the inode is in its subvolume,
+ * so a Poll need not read the inodes. */
+static uint64_t report_number(const struct fs_hearing *h, uint64_t inode, uint64_t subvolume)
 {
-    return readers_have(&t->holder->hearing.open_inodes, inode, 0) ||
-           (state != FS_CENSUS_COMPLETE && sweep_is_read(t->holder->sweep, inode));
+    if (subvolume == 0)
+        return inode;
+    return rand_mix64(rand_mix64(inode ^ h->secret) ^ subvolume);
 }
 
-static void take_report(struct fs_hearing *h, uint64_t client, const Fs__Poll *poll)
+bool fs_was_reported_open(const struct fs_txn *t, const struct fs_node *n)
+{
+    const struct fs_holder *h = t->holder;
+
+    return sweep_is_read(h->sweep, n->id) || sweep_is_read(h->sweep, report_number(&h->hearing, n->id, n->inode->subvolume));
+}
+
+bool fs_census_may_be_open(const struct fs_txn *t, enum fs_census_state state, const struct fs_node *n)
+{
+    const struct fs_hearing *h = &t->holder->hearing;
+
+    if (readers_have(&h->open_inodes, n->id, 0) || readers_have(&h->open_inodes, report_number(h, n->id, n->inode->subvolume), 0))
+        return true;
+    return state != FS_CENSUS_COMPLETE && fs_was_reported_open(t, n);
+}
+
+static void take_report(struct fs_hearing *h, uint64_t client, uint64_t subvolume, const Fs__Poll *poll)
 {
     struct fs_heard *heard = find_heard(h, client);
 
@@ -261,31 +318,50 @@ static void take_report(struct fs_hearing *h, uint64_t client, const Fs__Poll *p
         return;
     heard->census = h->census;
     for (size_t i = 0; i < poll->n_open_inodes; i++)
-        readers_add(&h->open_inodes, poll->open_inodes[i], 0, UINT64_MAX);
+        readers_add(&h->open_inodes, report_number(h, poll->open_inodes[i], subvolume), 0, UINT64_MAX);
 }
 
 /* ---- calls ---- */
+
+/* EUSERS. */
+static int count_client(struct fs_txn *t)
+{
+    struct fs_subvolume *s;
+
+    if (t->counters->clients >= (fs_has_format_2(t) ? FS_FORMAT_2_CLIENTS_MAX : FS_CLIENTS_MAX))
+        return EUSERS;
+    t->counters->clients++;
+    if (fs_confinement(t) == 0)
+        return 0;
+    int rc = fs_subvolume_follow(t, fs_confinement(t), &s);
+    if (rc != 0)
+        return rc;
+    s->counters->clients++;
+    return s->counters->clients > FS_CLIENTS_MAX ? EUSERS : 0;
+}
 
 int fs_serve_register(struct fs_txn *t)
 {
     const Fs__Register *r = t->call->register_client;
     struct row_key k;
+    uint64_t root_id = fs_confinement(t) != 0 ? fs_confinement(t) : FS_ROOT_ID;
     struct fs_node *root;
 
     if (strlen(r->host) > HOST_MAX || strlen(r->mount_point) > FS_TARGET_MAX)
         return EINVAL;
-    int rc = fs_both(fs_txn_load_counters(t), fs_node_follow(t, FS_ROOT_ID, &root));
+    int rc = fs_both(fs_txn_load_counters(t), fs_node_follow(t, root_id, &root));
     if (rc != 0)
         return rc;
-    if (t->counters->clients >= FS_CLIENTS_MAX)
-        return EUSERS;
-    t->counters->clients++;
+    rc = count_client(t);
+    if (rc != 0)
+        return rc;
     t->result.format = fs_has_format_2(t) ? FS_FORMAT_2 : FS_FORMAT_1;
     t->result.client = map_unique(t->rows.map);
     hear(&t->holder->hearing, t->result.client);
-    const Fs__Client *client = FS_MESSAGE(Client, client, .host = r->host, .mount_point = r->mount_point,
-                                          .is_read_only = r->is_read_only || (t->key != NULL && t->key->is_read_only),
-                                          .registered_ms = t->rows.now_ms, .key = t->key != NULL ? t->key->id : 0);
+    const Fs__Client *client =
+        FS_MESSAGE(Client, client, .host = r->host, .mount_point = r->mount_point,
+                   .is_read_only = r->is_read_only || (t->key != NULL && t->key->is_read_only), .registered_ms = t->rows.now_ms,
+                   .key = t->key != NULL ? t->key->id : 0, .subvolume = fs_confinement(t));
     rc = txn_put(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->result.client), &client->base);
     if (rc != 0)
         return rc;
@@ -307,15 +383,33 @@ int fs_serve_unregister(struct fs_txn *t)
     return fs_client_remove(t, t->client);
 }
 
+/* Sets the subvolume whose usage a Poll gets.  ESTALE. */
+static int choose_subvolume(struct fs_txn *t, uint64_t wanted)
+{
+    struct fs_subvolume *s;
+
+    if (fs_confinement(t) == 0)
+        t->subvolume = wanted;
+    else if (wanted != 0 && wanted != t->subvolume)
+        return ESTALE;
+    if (t->subvolume == 0)
+        return 0;
+    int rc = fs_subvolume_find(t, t->subvolume, FS__STATE__ACTIVE, &s);
+    return rc == ENOENT ? ESTALE : rc;
+}
+
 int fs_serve_poll(struct fs_txn *t)
 {
     const Fs__Poll *poll = t->call->poll;
 
     if (poll->n_open_inodes > FS_POLL_INODES_MAX)
         return EINVAL;
+    int rc = choose_subvolume(t, poll->subvolume);
+    if (rc != 0)
+        return rc;
     for (size_t i = 0; i < poll->n_open_inodes; i++)
-        sweep_note_read(t->holder->sweep, poll->open_inodes[i]);
-    take_report(&t->holder->hearing, t->client, poll);
+        sweep_note_read(t->holder->sweep, report_number(&t->holder->hearing, poll->open_inodes[i], fs_confinement(t)));
+    take_report(&t->holder->hearing, t->client, fs_confinement(t), poll);
     t->result.census = t->holder->hearing.census;
     return fs_txn_respond_usage(t);
 }
@@ -331,6 +425,9 @@ static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *
     (void)arg;
     if (rc != 0)
         return rc;
+    t->result.has_more = t->result.n_clients == FS_LIST_MAX;
+    if (t->result.has_more)
+        return DFS_ENOTFOUND;
     rc = txn_scan(&t->rows, row_of_number(&k, FS_ROW_LOCK_INDEX, id), &cursor);
     if (rc != 0)
         return rc;
@@ -345,7 +442,7 @@ static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *
 
 int fs_serve_list_clients(struct fs_txn *t)
 {
-    return visit_clients(t, list_client, NULL);
+    return visit_clients(t, t->call->list_clients->after, list_client, NULL);
 }
 
 int fs_serve_evict(struct fs_txn *t)

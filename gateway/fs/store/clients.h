@@ -22,8 +22,9 @@ int fs_client_find(struct fs_txn *t, uint64_t id);
 bool fs_client_is_silent(struct fs_txn *t, uint64_t id);
 /* Removes a client that has a row.  Its locks no longer count, and the sweep deletes them. */
 int fs_client_remove(struct fs_txn *t, uint64_t id);
-/* The same for all clients that have registered with that key. */
-int fs_clients_remove_of_key(struct fs_txn *t, uint64_t key);
+/* The same for all clients of a key, or for all that are confined to a subvolume; the other member is 0.  EBUSY, unless it is
+ * forced: one of them is not silent. */
+int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_forced);
 /* The clients that are not silent. */
 int fs_clients_count_mounts(struct fs_txn *t, uint32_t *out);
 /* A job of the sweep: removes the clients that have expired, and fills in step->sums, which is a struct fs_report. */
@@ -39,8 +40,10 @@ enum fs_census_state {
 /* It takes the place of an earlier one. */
 void fs_census_begin(struct fs_txn *t);
 int fs_census_judge(struct fs_txn *t, enum fs_census_state *out);
-/* After a partial census, the reports of the last SWEEP_SILENCE_MS count too. */
-bool fs_census_may_be_open(const struct fs_txn *t, enum fs_census_state state, uint64_t inode);
+/* Whether a mount that may use the inode has reported it as open in the last SWEEP_SILENCE_MS. */
+bool fs_was_reported_open(const struct fs_txn *t, const struct fs_node *n);
+/* After a partial census, those reports count too. */
+bool fs_census_may_be_open(const struct fs_txn *t, enum fs_census_state state, const struct fs_node *n);
 
 /* The calls of net/pb/fs.proto. */
 int fs_serve_register(struct fs_txn *t);

@@ -7,7 +7,7 @@
 #include "net/sys/rand.h"
 
 struct fs_feed_entry {
-    uint64_t inode;
+    uint64_t inode, subvolume;
     uint64_t client : 63, has_lost_name : 1;
 };
 
@@ -23,20 +23,23 @@ void fs_feed_release(struct fs_feed *f)
     f->ring = NULL;
 }
 
-void fs_feed_add(struct fs_feed *f, uint64_t inode, uint64_t client, bool has_lost_name)
+void fs_feed_add(struct fs_feed *f, uint64_t inode, uint64_t subvolume, uint64_t client, bool has_lost_name)
 {
-    f->ring[f->position++ % FS_FEED_ENTRIES] = (struct fs_feed_entry){inode, client & INT64_MAX, has_lost_name};
+    f->ring[f->position++ % FS_FEED_ENTRIES] = (struct fs_feed_entry){
+        .inode = inode, .subvolume = subvolume, .client = client & INT64_MAX, .has_lost_name = has_lost_name};
 }
 
-/* NULL if the reader has made that change itself. */
-static const struct fs_feed_entry *entry_for(const struct fs_feed *f, uint64_t position, uint64_t reader)
+/* NULL if the reader has made that change itself, or is confined to another subvolume. */
+static const struct fs_feed_entry *entry_for(const struct fs_feed *f, uint64_t position, uint64_t reader, uint64_t subvolume)
 {
     const struct fs_feed_entry *e = &f->ring[position % FS_FEED_ENTRIES];
 
+    if (subvolume != 0 && e->subvolume != subvolume)
+        return NULL;
     return reader == 0 || e->client != reader ? e : NULL;
 }
 
-int fs_feed_read(const struct fs_feed *f, const Fs__Call *call, struct arena *a, Fs__Feed *out)
+int fs_feed_read(const struct fs_feed *f, const Fs__Call *call, uint64_t subvolume, struct arena *a, Fs__Feed *out)
 {
     const struct fs_feed_entry *e;
     size_t count = 0, unnamed = 0;
@@ -44,7 +47,8 @@ int fs_feed_read(const struct fs_feed *f, const Fs__Call *call, struct arena *a,
     out->is_reset =
         call->feed_id != f->id || call->feed_position > f->position || f->position - call->feed_position > FS_FEED_ENTRIES;
     for (uint64_t i = call->feed_position; i < f->position && !out->is_reset; i++) {
-        if ((e = entry_for(f, i, call->client)) != NULL) {
+        e = entry_for(f, i, call->client, subvolume);
+        if (e != NULL) {
             unnamed += e->has_lost_name;
             out->is_reset = ++count > FS_FEED_RESULT_MAX;
         }
@@ -55,7 +59,8 @@ int fs_feed_read(const struct fs_feed *f, const Fs__Call *call, struct arena *a,
         return DFS_ENOMEM;
     out->changed = out->unnamed + unnamed;
     for (uint64_t i = call->feed_position; i < f->position; i++) {
-        if ((e = entry_for(f, i, call->client)) == NULL)
+        e = entry_for(f, i, call->client, subvolume);
+        if (e == NULL)
             continue;
         if (e->has_lost_name)
             out->unnamed[out->n_unnamed++] = e->inode;

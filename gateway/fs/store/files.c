@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/store/deferred.h"
+#include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/grants.h"
 #include "needle/order.h"
@@ -203,10 +204,20 @@ int fs_serve_get_inode(struct fs_txn *t)
 }
 
 /* The trash does not count, but a file cannot grow in it by more than it could with a name. */
-static bool exceeds_quota_in_trash(const struct fs_txn *t, const Fs__Inode *inode, uint64_t earlier_bytes)
+static int check_quota_in_trash(struct fs_txn *t, const Fs__Inode *inode, uint64_t earlier_bytes)
 {
-    return inode->links == 0 && inode->live_bytes > earlier_bytes && t->system->quota_bytes != 0 &&
-           t->counters->bytes + inode->live_bytes > t->system->quota_bytes;
+    struct fs_subvolume *s;
+
+    if (inode->links != 0 || inode->live_bytes <= earlier_bytes)
+        return 0;
+    if (fs_exceeds(t->system->quota_bytes, 0, t->counters->bytes + inode->live_bytes))
+        return EDQUOT;
+    if (inode->subvolume == 0)
+        return 0;
+    int rc = fs_subvolume_follow(t, inode->subvolume, &s);
+    if (rc != 0)
+        return rc;
+    return fs_exceeds(s->row->quota_bytes, 0, s->counters->bytes + inode->live_bytes) ? EDQUOT : 0;
 }
 
 int fs_serve_commit(struct fs_txn *t)
@@ -244,8 +255,9 @@ int fs_serve_commit(struct fs_txn *t)
     }
     if (rc != 0)
         return rc;
-    if (exceeds_quota_in_trash(t, c.node->inode, earlier_bytes))
-        return EDQUOT;
+    rc = check_quota_in_trash(t, c.node->inode, earlier_bytes);
+    if (rc != 0)
+        return rc;
     t->result.cleaning = cleaning_of(t, c.node);
     rc = set_attributes(t, c.node, commit->attributes);
     fs_cleaning_note_use(t, c.node);

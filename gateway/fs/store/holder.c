@@ -3,6 +3,7 @@
 
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/space_sweep.h"
+#include "gateway/fs/store/subvolume_sweep.h"
 #include "gateway/fs/store/system.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/grants.h"
@@ -47,6 +48,10 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
     t->rows.now_ms = sweep_trusted_time_ms(&store->clock, store->undo_days, "the trash and removed file systems");
     if (job == FS_JOB_GARBAGE)
         return fs_trash_sweep(t, step);
+    if (job == FS_JOB_SUBVOLUMES)
+        return fs_subvolumes_sweep(t, step);
+    if (job == FS_JOB_SUBVOLUME_TRASH)
+        return fs_trash_sweep_subvolumes(t, step);
     return fs_system_sweep(t, step);
 }
 
@@ -78,6 +83,8 @@ int fs_holder_start(struct fs_holder *h, struct map *map)
                  [FS_JOB_GARBAGE] = "sweep the garbage queue",
                  [FS_JOB_CLIENTS] = "count the mounts",
                  [FS_JOB_REMOVAL] = "delete the removed file system",
+                 [FS_JOB_SUBVOLUMES] = "delete the removed subvolumes",
+                 [FS_JOB_SUBVOLUME_TRASH] = "sweep the trash of subvolumes",
                  [FS_JOB_SPACE] = "watch the free space"},
         .sums_bytes = sizeof(struct fs_report),
         .step = fs_holder_step,

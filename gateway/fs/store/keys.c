@@ -3,6 +3,7 @@
 
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/store/clients.h"
+#include "gateway/fs/store/subvolume_rows.h"
 #include "net/sys/rand.h"
 
 static int decode(struct fs_txn *t, struct bytes value, Fs__Key **out)
@@ -14,18 +15,25 @@ static int decode(struct fs_txn *t, struct bytes value, Fs__Key **out)
     return (*out)->id == 0 || (*out)->proof_secret.len != FS_PROOF_SECRET_BYTES ? DFS_ECORRUPT : 0;
 }
 
-int fs_key_load(struct fs_txn *t, uint64_t id)
+/* ENOENT. */
+static int read_key(struct fs_txn *t, uint64_t id, Fs__Key **out)
 {
     struct row_key k;
     struct bytes value;
-    Fs__Key *key;
     int rc = map_get(t->rows.map, row_of_number(&k, FS_ROW_KEY, id), &value);
 
     if (rc != 0)
-        return rc == DFS_ENOTFOUND ? DFS_EDENIED : rc;
-    rc = decode(t, value, &key);
+        return rc == DFS_ENOTFOUND ? ENOENT : rc;
+    return decode(t, value, out);
+}
+
+int fs_key_load(struct fs_txn *t, uint64_t id)
+{
+    Fs__Key *key;
+    int rc = read_key(t, id, &key);
+
     if (rc != 0)
-        return rc;
+        return rc == ENOENT ? DFS_EDENIED : rc;
     t->key = key;
     return 0;
 }
@@ -131,61 +139,196 @@ static int respond_key(struct fs_txn *t, Fs__Key *key)
     return txn_append(&t->rows, &t->result.keys, &t->result.n_keys, key);
 }
 
-int fs_serve_list_keys(struct fs_txn *t)
+/* A page of keys, in the order of their ids. */
+struct key_list {
+    Fs__Key **keys;
+    size_t count;
+    bool has_more;
+};
+_Static_assert(FS_KEYS_MAX <= FS_LIST_MAX, "one page has all keys of a subvolume, or of a file system of format 1");
+
+/* Takes an FS_ROW_KEY, or a row of the index. */
+static int list_key(struct fs_txn *t, struct bytes row, struct bytes value, struct key_list *list)
+{
+    Fs__Key *key;
+    int rc = DFS_ECORRUPT;
+
+    if (row.p[0] == FS_ROW_KEY)
+        rc = decode(t, value, &key);
+    else if (row.n == FS_PAIR_KEY_BYTES)
+        rc = read_key(t, be64_get(row.p + ROW_HEAD_BYTES), &key);
+    if (rc != 0)
+        return rc == ENOENT ? DFS_ECORRUPT : rc;
+    return txn_append(&t->rows, &list->keys, &list->count, key);
+}
+
+static int list_keys(struct fs_txn *t, uint64_t subvolume, uint64_t after, struct key_list *out)
 {
     struct row_key k;
     struct map_cursor *cursor;
-    struct bytes row, value;
-    Fs__Key *key;
-    int rc = txn_scan(&t->rows, row_begin(&k, FS_ROW_KEY), &cursor);
+    struct bytes row, value, prefix = row_begin(&k, FS_ROW_KEY);
 
+    *out = (struct key_list){0};
+    if (subvolume != 0)
+        prefix = row_of_number(&k, FS_ROW_SUBVOLUME_KEY, subvolume);
+    int rc = txn_scan(&t->rows, prefix, &cursor);
+    row_add_number(&k, after);
+    if (rc == 0)
+        rc = map_seek(cursor, row_add_byte(&k, 0));
     while (rc == 0) {
         rc = map_next(cursor, &row, &value);
-        if (rc != 0)
+        out->has_more = rc == 0 && out->count == FS_LIST_MAX;
+        if (rc != 0 || out->has_more)
             break;
-        rc = decode(t, value, &key);
-        if (rc != 0)
-            return rc;
-        rc = respond_key(t, key);
+        rc = fs_txn_defer(t, list_key(t, row, value, out));
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+int fs_keys_count(struct fs_txn *t, uint32_t *out)
+{
+    struct key_list list;
+    int rc = list_keys(t, 0, 0, &list);
+
+    *out = (uint32_t)list.count;
+    return rc;
+}
+
+int fs_serve_list_keys(struct fs_txn *t)
+{
+    struct key_list list;
+    int rc = list_keys(t, t->call->list_keys->subvolume, t->call->list_keys->after, &list);
+
+    for (size_t i = 0; i < list.count && rc == 0; i++)
+        rc = respond_key(t, list.keys[i]);
+    t->result.has_more = list.has_more;
+    return rc;
+}
+
+static int check_new_key(const struct fs_txn *t, const Fs__AddKey *add)
+{
+    bool squashes = add->squash != FS__SQUASH__SQUASH_NONE;
+
+    if (strlen(add->label) > FS_NAME_MAX || (add->label[0] != '\0' && add->subvolume == 0))
+        return EINVAL;
+    if (squashes != (add->uid != 0) || squashes != (add->gid != 0))
+        return EINVAL;
+    return (squashes || add->subvolume != 0) && !fs_has_format_2(t) ? FS_OLD_FORMAT : 0;
+}
+
+/* Responds with the key that an earlier run of this call has added, if there is one. */
+static int find_labelled(struct fs_txn *t, const Fs__AddKey *add)
+{
+    struct key_list list;
+    int rc = list_keys(t, add->subvolume, 0, &list);
+
+    for (size_t i = 0; i < list.count && rc == 0; i++) {
+        Fs__Key *key = list.keys[i];
+
+        t->result.existed = strcmp(key->label, add->label) == 0 && key->is_read_only == add->is_read_only &&
+                            key->squash == add->squash && key->uid == add->uid && key->gid == add->gid;
+        if (t->result.existed)
+            return respond_key(t, key);
+    }
+    return rc;
+}
+
+/* EMFILE. */
+static int count_key(struct fs_txn *t)
+{
+    uint32_t count;
+
+    if (fs_has_format_2(t)) {
+        t->counters->keys++;
+        return t->counters->keys > FS_FORMAT_2_KEYS_MAX ? EMFILE : 0;
+    }
+    int rc = fs_keys_count(t, &count);
+    if (rc != 0)
+        return rc;
+    return count >= FS_KEYS_MAX ? EMFILE : 0;
+}
+
+/* ENOENT, EMFILE. */
+static int confine(struct fs_txn *t, Fs__Key *key)
+{
+    struct fs_subvolume *s;
+    struct row_key k;
+    int rc = fs_subvolume_find(t, key->subvolume, FS__STATE__ACTIVE, &s);
+
+    if (rc != 0)
+        return rc;
+    if (s->counters->keys >= FS_KEYS_MAX)
+        return EMFILE;
+    s->counters->keys++;
+    key->subvolume_name = s->row->name;
+    map_put(t->rows.map, row_of_pair(&k, FS_ROW_SUBVOLUME_KEY, key->subvolume, key->id), BYTES_NONE);
+    return 0;
 }
 
 /* The id is random, so that no restore makes a file system give out the same key again. */
 int fs_serve_add_key(struct fs_txn *t)
 {
+    const Fs__AddKey *add = t->call->add_key;
     uint8_t secret[FS_PROOF_SECRET_BYTES];
     struct row_key k;
     Fs__Key *key = FS_NEW(t, key);
 
     if (key == NULL)
         return DFS_ENOMEM;
-    int rc = fs_serve_list_keys(t);
-    if (rc != 0)
+    int rc = check_new_key(t, add);
+    if (rc == 0 && add->label[0] != '\0')
+        rc = find_labelled(t, add);
+    if (rc != 0 || t->result.existed)
         return rc;
-    if (t->result.n_keys >= FS_KEYS_MAX)
-        return EMFILE;
-    t->result.keys = NULL;
-    t->result.n_keys = 0;
     rand_bytes(secret, sizeof secret);
-    *key = *FS_MESSAGE(Key, key, .id = rand_u64() | 1, .file_system = t->call->file_system,
-                       .is_read_only = t->call->add_key->is_read_only, .created_ms = t->rows.now_ms,
-                       .proof_secret = {.len = sizeof secret, .data = secret});
-    rc = txn_put(&t->rows, row_of_number(&k, FS_ROW_KEY, key->id), &key->base);
+    *key = *FS_MESSAGE(Key, key, .id = rand_u64() | 1, .file_system = t->call->file_system, .is_read_only = add->is_read_only,
+                       .created_ms = t->rows.now_ms, .proof_secret = {.len = sizeof secret, .data = secret},
+                       .subvolume = add->subvolume, .label = add->label, .squash = add->squash, .uid = add->uid, .gid = add->gid);
+    rc = count_key(t);
+    if (rc == 0 && key->subvolume != 0)
+        rc = confine(t, key);
+    if (rc == 0)
+        rc = txn_put(&t->rows, row_of_number(&k, FS_ROW_KEY, key->id), &key->base);
     if (rc != 0)
         return rc;
     return respond_key(t, key);
 }
 
+/* `s` is the key's subvolume, or NULL. */
+static void delete_key(struct fs_txn *t, uint64_t id, struct fs_subvolume *s)
+{
+    struct row_key k;
+
+    map_delete(t->rows.map, row_of_number(&k, FS_ROW_KEY, id));
+    if (fs_has_format_2(t))
+        t->counters->keys--;
+    if (s != NULL) {
+        map_delete(t->rows.map, row_of_pair(&k, FS_ROW_SUBVOLUME_KEY, s->row->id, id));
+        s->counters->keys--;
+    }
+}
+
+int fs_keys_remove_of_subvolume(struct fs_txn *t, struct fs_subvolume *s)
+{
+    struct key_list list;
+    int rc = list_keys(t, s->row->id, 0, &list);
+
+    for (size_t i = 0; i < list.count && rc == 0; i++)
+        delete_key(t, list.keys[i]->id, s);
+    return rc;
+}
+
 int fs_serve_remove_key(struct fs_txn *t)
 {
     uint64_t id = t->call->remove_key->id;
-    struct row_key k;
-    struct bytes row = row_of_number(&k, FS_ROW_KEY, id), value;
-    int rc = map_get(t->rows.map, row, &value);
+    struct fs_subvolume *s = NULL;
+    Fs__Key *key;
+    int rc = read_key(t, id, &key);
 
+    if (rc == 0 && key->subvolume != 0)
+        rc = fs_subvolume_follow(t, key->subvolume, &s);
     if (rc != 0)
-        return rc == DFS_ENOTFOUND ? ENOENT : rc;
-    map_delete(t->rows.map, row);
-    return fs_clients_remove_of_key(t, id);
+        return rc;
+    delete_key(t, id, s);
+    return fs_clients_remove(t, (struct fs_client_rights){.key = id, .subvolume = 0}, true);
 }

@@ -12,6 +12,10 @@ int fs_key_check_call(const struct fs_txn *t);
 void fs_key_prove_layout(const Fs__Key *key, Fs__Layout *layout);
 /* For partition_service.admit_key().  The permit is the Key. */
 int fs_key_admit(void *holder, struct map_txn *map, uint64_t id);
+/* Counts the keys of a file system of format 1, which has no counter for them. */
+int fs_keys_count(struct fs_txn *t, uint32_t *out);
+/* Deletes all keys of a subvolume that has its counters, but not their clients. */
+int fs_keys_remove_of_subvolume(struct fs_txn *t, struct fs_subvolume *s);
 
 /* The calls of net/pb/fs.proto. */
 int fs_serve_add_key(struct fs_txn *t);

@@ -75,8 +75,7 @@ static void change_directory(struct fs_txn *t, struct fs_node *directory)
     directory->row->restored_number = 0;
 }
 
-/* These two leave the links of `n` alone. */
-static int attach(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n)
+int fs_name_attach(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n)
 {
     struct row_key k;
     char value[FS_NAME_VALUE_BYTES];
@@ -93,7 +92,7 @@ static int attach(struct fs_txn *t, struct fs_node *directory, struct bytes name
     return 0;
 }
 
-static void detach(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n)
+void fs_name_detach(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n)
 {
     struct row_key k;
 
@@ -110,7 +109,7 @@ int fs_name_add(struct fs_txn *t, struct fs_node *directory, struct bytes name, 
     if (n->inode->links >= FS_LINKS_MAX)
         return EMLINK;
     n->inode->links += is_directory(n) ? 2 : 1;
-    return attach(t, directory, name, n);
+    return fs_name_attach(t, directory, name, n);
 }
 
 void fs_name_mark_restored(struct fs_txn *t, uint64_t directory, const struct fs_node *n, const struct fs_garbage *g)
@@ -126,32 +125,37 @@ void fs_name_mark_restored(struct fs_txn *t, uint64_t directory, const struct fs
 
 int fs_name_remove(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n, bool is_replaced)
 {
-    const Fs__Garbage *lost = FS_MESSAGE(Garbage, garbage, .inode = n->id, .directory = directory->id, .name = fs_binary(name),
-                                         .was_replaced = is_replaced, .directory_mtime_s = directory->inode->mtime_s,
-                                         .directory_mtime_ns = directory->inode->mtime_ns);
+    const Fs__Garbage *lost =
+        FS_MESSAGE(Garbage, garbage, .inode = n->id, .directory = directory->id, .name = fs_binary(name),
+                   .subvolume = n->inode->subvolume, .was_replaced = is_replaced, .directory_mtime_s = directory->inode->mtime_s,
+                   .directory_mtime_ns = directory->inode->mtime_ns);
 
-    detach(t, directory, name, n);
+    fs_name_detach(t, directory, name, n);
     n->inode->links = is_directory(n) || n->inode->links == 0 ? 0 : n->inode->links - 1;
     return fs_trash_name(t, n, lost);
 }
 
 /* ---- reading ---- */
 
-/* The directory changes with each of its entries, and a read of its row would wait for that record. */
+/* The directory changes with each of its entries, and a read of its row would wait for that record.  So the child is
+ * admitted in its place, if both are in the same subvolume. */
 int fs_serve_lookup(struct fs_txn *t)
 {
     const Fs__Lookup *lookup = t->call->lookup;
-    struct fs_node *n;
+    struct fs_node *n, *directory;
     int rc = fs_name_find(t, lookup->directory, fs_bytes(lookup->name), &n);
 
     if (rc != 0)
         return rc;
-    if (n != NULL)
-        return fs_node_respond(t, n);
-    rc = load_directory(t, lookup->directory, &n);
+    if (n == NULL || n->id == fs_confinement(t))
+        rc = load_directory(t, lookup->directory, &directory);
+    else
+        rc = fs_node_admit(t, n);
     if (rc != 0)
         return rc;
-    return ENOENT;
+    if (n == NULL)
+        return ENOENT;
+    return fs_node_respond(t, n);
 }
 
 #define LIST_TARGET_BYTES (128u << 10) /* a page ends once its symbolic links have so many */
@@ -233,6 +237,16 @@ static int check_create(const Fs__Create *create)
     return memchr(create->target.data, '\0', create->target.len) == NULL ? 0 : EINVAL;
 }
 
+int fs_name_new_inode(struct fs_txn *t, uint32_t mode, struct fs_node **out)
+{
+    if (map_is_full(t->rows.map) || t->counters->last_number >= fs_inode_number(UINT64_MAX))
+        return ENOSPC;
+    t->counters->last_number++;
+    uint64_t id = t->counters->last_number << FS_TAG_BITS | (fs_txn_version(t) & TAG_MASK);
+
+    return fs_node_create(t, id, mode, out);
+}
+
 int fs_serve_create(struct fs_txn *t)
 {
     const Fs__Create *create = t->call->create;
@@ -249,18 +263,15 @@ int fs_serve_create(struct fs_txn *t)
         rc = fs_node_respond(t, p.node);
         return rc != 0 ? rc : EEXIST;
     }
-    if (map_is_full(t->rows.map) || t->counters->last_number >= fs_inode_number(UINT64_MAX))
-        return ENOSPC;
 
     bool inherits = (p.directory->inode->mode & S_ISGID) != 0;
     uint32_t mode = create->mode;
     if (inherits && S_ISDIR(mode))
         mode |= S_ISGID;
-    t->counters->last_number++;
-    uint64_t id = t->counters->last_number << FS_TAG_BITS | (fs_txn_version(t) & TAG_MASK);
-    rc = fs_node_create(t, id, mode, &n);
+    rc = fs_name_new_inode(t, mode, &n);
     if (rc != 0)
         return rc;
+    n->inode->subvolume = p.directory->inode->subvolume;
     n->inode->uid = create->uid;
     n->inode->gid = inherits ? p.directory->inode->gid : create->gid;
     n->inode->device = S_ISCHR(create->mode) || S_ISBLK(create->mode) ? create->device : 0;
@@ -283,6 +294,8 @@ int fs_serve_link(struct fs_txn *t)
         return EEXIST;
     if (is_directory(n))
         return EPERM;
+    if (n->inode->subvolume != p.directory->inode->subvolume)
+        return EXDEV;
     if (n->inode->links == 0)
         return ENOENT;
     if (map_is_full(t->rows.map))
@@ -294,6 +307,8 @@ static int check_removal(const struct fs_node *n, bool must_be_directory)
 {
     if (is_directory(n) != must_be_directory)
         return must_be_directory ? ENOTDIR : EISDIR;
+    if (fs_is_subvolume_root(n))
+        return EBUSY;
     return n->row->entries == 0 ? 0 : ENOTEMPTY;
 }
 
@@ -340,6 +355,10 @@ static int check_rename(struct fs_txn *t, const struct place *from, const struct
         return ENOENT;
     if (rename->no_replace && to->node != NULL)
         return EEXIST;
+    if (fs_is_subvolume_root(from->node) || (to->node != NULL && fs_is_subvolume_root(to->node)))
+        return EBUSY;
+    if (from->directory->inode->subvolume != to->directory->inode->subvolume)
+        return EXDEV;
     int rc = check_not_above(t, from, to->directory);
     if (rc != 0)
         return rc;
@@ -366,14 +385,14 @@ int fs_serve_rename(struct fs_txn *t)
         return rc;
     if (from.node == to.node)
         return fs_node_respond(t, from.node);
-    detach(t, from.directory, from.name, from.node);
+    fs_name_detach(t, from.directory, from.name, from.node);
     if (rename->exchanges) {
-        detach(t, to.directory, to.name, to.node);
-        rc = attach(t, from.directory, from.name, to.node);
+        fs_name_detach(t, to.directory, to.name, to.node);
+        rc = fs_name_attach(t, from.directory, from.name, to.node);
     } else if (to.node != NULL) {
         rc = fs_name_remove(t, to.directory, to.name, to.node, true);
     }
     if (rc != 0)
         return rc;
-    return attach(t, to.directory, to.name, from.node);
+    return fs_name_attach(t, to.directory, to.name, from.node);
 }

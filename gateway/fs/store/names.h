@@ -14,6 +14,11 @@ void fs_name_mark_restored(struct fs_txn *t, uint64_t directory, const struct fs
 int fs_name_add(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n);
 /* Takes a name from a file or an empty directory, and puts it in the trash.  The inode goes there with its last one. */
 int fs_name_remove(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n, bool is_replaced);
+/* These two only add and delete the entry.  They leave the links of `n` and the trash alone.  EMLINK. */
+int fs_name_attach(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n);
+void fs_name_detach(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n);
+/* Creates an inode with the next number, for a name that the caller adds.  ENOSPC. */
+int fs_name_new_inode(struct fs_txn *t, uint32_t mode, struct fs_node **out);
 
 /* The calls of net/pb/fs.proto. */
 int fs_serve_lookup(struct fs_txn *t);

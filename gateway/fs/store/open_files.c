@@ -23,6 +23,7 @@ enum { CURRENT, PREVIOUS, GENERATIONS };
 
 struct fs_opener {
     uint64_t client;
+    uint64_t subvolume;     /* to which it is confined, or 0 */
     struct filter *filters; /* GENERATIONS */
     uint64_t census;        /* the last that it was asked for */
     uint64_t purge_census;  /* the last of those that a purge has begun */
@@ -61,14 +62,16 @@ void fs_open_files_release(struct fs_open_files *o)
     *o = (struct fs_open_files){0};
 }
 
-static int list_client(struct fs_open_files *o, uint64_t client, uint64_t last_number)
+static int list_client(struct fs_open_files *o, uint64_t client, struct bytes value, uint64_t last_number)
 {
+    struct fs_client_rights rights = {0};
     uint32_t i = lower_bound_u64(o->clients, sizeof *o->clients, o->count, client);
 
     if (i < o->count && o->clients[i].client == client) {
         o->clients[i].has_row = true;
         return 0;
     }
+    (void)fs_client_decode_rights(value, &rights); /* in doubt, it may have any inode open */
     if (!ARRAY_RESERVE(o->clients, o->cap, o->count + 1))
         return DFS_ENOMEM;
     struct filter *filters = calloc(GENERATIONS, sizeof *filters);
@@ -76,7 +79,7 @@ static int list_client(struct fs_open_files *o, uint64_t client, uint64_t last_n
         return DFS_ENOMEM;
     filters[CURRENT] = (struct filter){.multiplier = rand_u64() | 1, .all_through = last_number, .has_members = true};
     memmove(o->clients + i + 1, o->clients + i, (o->count - i) * sizeof *o->clients);
-    o->clients[i] = (struct fs_opener){.client = client, .filters = filters, .has_row = true};
+    o->clients[i] = (struct fs_opener){.client = client, .subvolume = rights.subvolume, .filters = filters, .has_row = true};
     o->count++;
     return 0;
 }
@@ -112,7 +115,7 @@ int fs_open_files_load(struct fs_txn *t)
     while (rc == 0) {
         rc = map_next(cursor, &key, &value);
         if (rc == 0 && key.n == ROW_HEAD_BYTES)
-            rc = list_client(o, be64_get(key.p + 1), t->counters->last_number);
+            rc = list_client(o, be64_get(key.p + 1), value, t->counters->last_number);
     }
     if (rc != DFS_ENOTFOUND)
         return rc;
@@ -121,7 +124,7 @@ int fs_open_files_load(struct fs_txn *t)
     return 0;
 }
 
-bool fs_may_be_open(const struct fs_txn *t, uint64_t inode)
+bool fs_may_be_open(const struct fs_txn *t, const struct fs_node *n)
 {
     const struct fs_open_files *o = &t->holder->open_files;
 
@@ -129,7 +132,9 @@ bool fs_may_be_open(const struct fs_txn *t, uint64_t inode)
     for (uint32_t i = 0; i < o->count; i++) {
         const struct filter *filters = o->clients[i].filters;
 
-        if (filter_has(&filters[CURRENT], inode) || filter_has(&filters[PREVIOUS], inode))
+        if (o->clients[i].subvolume != 0 && o->clients[i].subvolume != n->inode->subvolume)
+            continue;
+        if (filter_has(&filters[CURRENT], n->id) || filter_has(&filters[PREVIOUS], n->id))
             return true;
     }
     return false;

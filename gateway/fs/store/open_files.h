@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+struct fs_node;
 struct fs_txn;
 
 /* Zeroed, it is empty. */
@@ -19,7 +20,7 @@ void fs_open_files_release(struct fs_open_files *o);
 /* Gives the table the clients that have a row.  One that is new to it may have any existing inode open. */
 int fs_open_files_load(struct fs_txn *t);
 /* Only after this transaction has loaded the table. */
-bool fs_may_be_open(const struct fs_txn *t, uint64_t inode);
+bool fs_may_be_open(const struct fs_txn *t, const struct fs_node *n);
 /* Learns from a call that has its result.  It sets the census of a Poll's result. */
 void fs_open_files_note_call(struct fs_txn *t);
 

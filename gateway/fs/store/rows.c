@@ -4,9 +4,18 @@
 #include <sys/stat.h>
 
 #include "needle/err.h"
+#include "net/health/fs_summary.h"
 #include "net/sys/clock.h"
 
 #define TYPE_SHIFT 12u
+
+bool fs_subvolume_is_nearly_full(const Fs__Subvolume *s, const Fs__Counters *c)
+{
+    const struct fs_report usage = {
+        .bytes = c->bytes, .files = c->files, .quota_bytes = s->quota_bytes, .quota_files = s->quota_files};
+
+    return fs_is_nearly_full(&usage);
+}
 
 int fs_check_name(struct bytes name)
 {
@@ -27,6 +36,18 @@ struct bytes fs_needle_key(struct row_key *k, uint64_t content, const struct fid
 {
     row_of_pair(k, FS_ROW_NEEDLE, content, fid->volume_id);
     return row_add_number(k, fid->key);
+}
+
+struct bytes fs_subvolume_name_key(struct row_key *k, const char *name, uint64_t id)
+{
+    row_of_text(k, FS_ROW_SUBVOLUME_NAME, bytes_str(name));
+    row_add_byte(k, 0);
+    return row_add_number(k, id);
+}
+
+struct bytes fs_removal_key(struct row_key *k, const Fs__Subvolume *s)
+{
+    return row_of_pair(k, FS_ROW_REMOVAL, s->state == FS__STATE__SWEEPING ? 0 : s->removed_ms, s->id);
 }
 
 struct bytes fs_name_value(char out[FS_NAME_VALUE_BYTES], uint64_t id, uint32_t mode)
@@ -58,6 +79,15 @@ int fs_inode_decode(struct arena *a, struct bytes value, Fs__InodeRow **out)
     *out = r;
     return verdict(a, r != NULL && r->inode != NULL && fs_is_valid_mode(r->inode->mode) && r->inode->size <= FS_FILE_BYTES_MAX &&
                           r->inode->target.len <= FS_TARGET_MAX && r->name.len <= FS_NAME_MAX);
+}
+
+int fs_subvolume_decode(struct arena *a, struct bytes key, struct bytes value, Fs__Subvolume **out)
+{
+    Fs__Subvolume *s = arena_unpack(a, &fs__subvolume__descriptor, value);
+
+    *out = s;
+    return verdict(a, s != NULL && key.n == ROW_HEAD_BYTES && s->id == be64_get(key.p + 1) && s->id > FS_ROOT_ID &&
+                          fs_is_valid_subvolume_name(s->name) && s->state >= FS__STATE__ACTIVE && s->state <= FS__STATE__SWEEPING);
 }
 
 int fs_name_decode(struct bytes key, struct bytes value, struct fs_name *out)
@@ -131,6 +161,18 @@ int fs_locks_decode(struct arena *a, struct bytes key, struct bytes value, struc
                              .client = be64_get(key.p + ROW_HEAD_BYTES),
                              .row = arena_unpack(a, &fs__lock_row__descriptor, value)};
     return verdict(a, out->row != NULL);
+}
+
+int fs_client_decode_rights(struct bytes value, struct fs_client_rights *out)
+{
+    struct arena arena = {0};
+    const Fs__Client *client = arena_unpack(&arena, &fs__client__descriptor, value);
+    int rc = verdict(&arena, client != NULL);
+
+    if (client != NULL)
+        *out = (struct fs_client_rights){.key = client->key, .subvolume = client->subvolume};
+    arena_release(&arena);
+    return rc;
 }
 
 static bool is_valid_garbage(const Fs__Garbage *r, uint64_t time_ms)

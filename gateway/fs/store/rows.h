@@ -30,6 +30,12 @@ enum fs_row_type {
     FS_ROW_LOCKS = 'l',      /* inode client        LockRow */
     FS_ROW_LOCK_INDEX = 'k', /* client inode        nothing */
     FS_ROW_GARBAGE = 'g',    /* time number         Garbage; the time is 0 unless it is trash */
+    /* From format 2 on.  The last three are indexes, and have no value. */
+    FS_ROW_SUBVOLUME = 'v',          /* subvolume           Subvolume */
+    FS_ROW_SUBVOLUME_COUNTERS = 'w', /* subvolume           Counters */
+    FS_ROW_SUBVOLUME_NAME = 't',     /* name NUL subvolume */
+    FS_ROW_SUBVOLUME_KEY = 'z',      /* subvolume key */
+    FS_ROW_REMOVAL = 'r',            /* time subvolume      the time is 0 once it is SWEEPING */
 };
 
 #define FS_PAIR_KEY_BYTES   (ROW_HEAD_BYTES + 8u)
@@ -61,6 +67,8 @@ static inline bool fs_name_ends_with(struct bytes name, const char *suffix)
     return name.n > n && memcmp(name.p + name.n - n, suffix, n) == 0;
 }
 
+/* Whether the counters have FS_FULL_PERCENT of one of the subvolume's quotas. */
+bool fs_subvolume_is_nearly_full(const Fs__Subvolume *s, const Fs__Counters *c);
 /* 0 for the name of a directory entry, and otherwise EINVAL or ENAMETOOLONG. */
 int fs_check_name(struct bytes name);
 /* Whether a mode has a type that an inode can have, and no unknown bit. */
@@ -68,6 +76,10 @@ bool fs_is_valid_mode(uint32_t mode);
 
 /* The key of an FS_ROW_NEEDLE. */
 struct bytes fs_needle_key(struct row_key *k, uint64_t content, const struct fid *fid);
+/* The key of an FS_ROW_SUBVOLUME_NAME.  The name has at most FS_SUBVOLUME_NAME_MAX bytes. */
+struct bytes fs_subvolume_name_key(struct row_key *k, const char *name, uint64_t id);
+/* The key of the FS_ROW_REMOVAL of a subvolume that is not ACTIVE. */
+struct bytes fs_removal_key(struct row_key *k, const Fs__Subvolume *s);
 /* The value of an FS_ROW_NAME, as a view of `out`. */
 struct bytes fs_name_value(char out[FS_NAME_VALUE_BYTES], uint64_t id, uint32_t mode);
 
@@ -78,6 +90,8 @@ struct bytes fs_name_value(char out[FS_NAME_VALUE_BYTES], uint64_t id, uint32_t 
 int fs_system_decode(struct arena *a, struct bytes value, Fs__FileSystem **out);
 /* The inode is set. */
 int fs_inode_decode(struct arena *a, struct bytes value, Fs__InodeRow **out);
+/* Its id is that in the key, and its name and state are valid. */
+int fs_subvolume_decode(struct arena *a, struct bytes key, struct bytes value, Fs__Subvolume **out);
 
 struct fs_name {
     uint64_t directory, id;
@@ -115,6 +129,13 @@ struct fs_locks {
 };
 /* The ranges are not validated. */
 int fs_locks_decode(struct arena *a, struct bytes key, struct bytes value, struct fs_locks *out);
+
+/* Both may be 0. */
+struct fs_client_rights {
+    uint64_t key, subvolume;
+};
+/* Reads them from an FS_ROW_CLIENT.  It keeps no memory, so a transaction can do that for all clients. */
+int fs_client_decode_rights(struct bytes value, struct fs_client_rights *out);
 
 struct fs_garbage {
     uint64_t time_ms, number; /* Unix time, and a result of map_unique() */

@@ -47,6 +47,7 @@ int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
         sweep_wake(h->sweep, FS_JOB_GARBAGE, 0);
     if (fs_space_is_low(t)) {
         sweep_wake(h->sweep, FS_JOB_REMOVAL, 0);
+        sweep_wake(h->sweep, FS_JOB_SUBVOLUMES, 0);
         sweep_wake(h->sweep, FS_JOB_GRANTS, 0);
     }
     publish_deferred_bytes(h, t->counters->deferred_bytes);

@@ -11,6 +11,8 @@
 #include "gateway/fs/store/keys.h"
 #include "gateway/fs/store/locks.h"
 #include "gateway/fs/store/names.h"
+#include "gateway/fs/store/squash.h"
+#include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/system.h"
 #include "gateway/fs/store/undo.h"
 #include "gateway/fs/store/xattrs.h"
@@ -95,6 +97,11 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_ADD_KEY] = {.serve = fs_serve_add_key, .scope = CLIENT},
     [FS__CALL__OP_LIST_KEYS] = {.serve = fs_serve_list_keys, .scope = CLIENT},
     [FS__CALL__OP_REMOVE_KEY] = {.serve = fs_serve_remove_key, .scope = CLIENT},
+    [FS__CALL__OP_CREATE_SUBVOLUME] = {.serve = fs_serve_create_subvolume, .scope = CLIENT},
+    [FS__CALL__OP_GET_SUBVOLUME] = {.serve = fs_serve_get_subvolume, .scope = CLIENT},
+    [FS__CALL__OP_LIST_SUBVOLUMES] = {.serve = fs_serve_list_subvolumes, .scope = CLIENT},
+    [FS__CALL__OP_REMOVE_SUBVOLUME] = {.serve = fs_serve_remove_subvolume, .scope = CLIENT},
+    [FS__CALL__OP_RESTORE_SUBVOLUME] = {.serve = fs_serve_restore_subvolume, .scope = CLIENT},
     [FS__CALL__OP_UNDO] = {.serve = fs_serve_undo, .scope = CLIENT},
     [FS__CALL__OP_PLAN_DRAIN] = {.serve = fs_serve_plan_drain, .scope = SYSTEM},
     [FS__CALL__OP_DRAIN] = {.serve = fs_serve_drain, .scope = SYSTEM},
@@ -117,6 +124,7 @@ static int enter(struct fs_txn *t, enum scope scope)
     Fs__Client *client = NULL;
     int rc = 0;
 
+    t->subvolume = fs_confinement(t);
     if (t->key != NULL)
         rc = fs_key_check_call(t);
     if (rc != 0)
@@ -176,7 +184,7 @@ static int complete_result(struct fs_txn *t, enum scope scope)
     feed->id = t->holder->feed.id;
     feed->position = t->holder->feed.position;
     if (!changes)
-        return fs_feed_read(&t->holder->feed, t->call, &t->arena, feed);
+        return fs_feed_read(&t->holder->feed, t->call, fs_confinement(t), &t->arena, feed);
     int rc = fs_txn_respond_usage(t);
     if (rc == 0 && scope == TREE)
         rc = fs_txn_respond_changed(t);
@@ -188,6 +196,8 @@ static int dispatch(struct fs_txn *t, const struct call_type *type)
     if (type == NULL)
         return ENOSYS;
     int rc = enter(t, type->scope);
+    if (rc == 0 && t->key != NULL && t->key->squash != FS__SQUASH__SQUASH_NONE)
+        rc = fs_squash_check_call(t);
     if (rc != 0)
         return rc;
     return type->serve(t);

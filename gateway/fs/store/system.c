@@ -4,10 +4,11 @@
 
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/entries.h"
+#include "gateway/fs/store/keys.h"
+#include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/trash.h"
 #include "net/sys/clock.h"
 
-#define LAST_RESORT_MS 10000u /* in a store that stays full so long, a removed file system goes before its time */
 #define FORMAT_2_MAP_VERSION 2u
 #define ROOT_MODE      (S_IFDIR | 0755)
 
@@ -195,6 +196,9 @@ int fs_serve_set_format(struct fs_txn *t)
         return 0;
     if (wanted != FS_FORMAT_2)
         return EINVAL;
+    int rc = fs_keys_count(t, &t->counters->keys);
+    if (rc != 0)
+        return rc;
     raise_format(t);
     return fs_txn_save_system(t);
 }
@@ -203,20 +207,25 @@ int fs_serve_set_quota(struct fs_txn *t)
 {
     const Fs__SetQuota *set = t->call->set_quota;
 
+    t->result.file_system = t->system;
+    if (set->subvolume != 0)
+        return fs_serve_set_subvolume_quota(t);
     if (set->sets_bytes)
         t->system->quota_bytes = set->bytes;
     if (set->sets_files)
         t->system->quota_files = set->files;
-    t->result.file_system = t->system;
     return fs_txn_save_system(t);
 }
 
 /* Grants stay until they fall silent, because a mount may still be writing under them. */
 static int delete_rows(struct fs_txn *t, struct sweep_step *step)
 {
-    static const enum fs_row_type types[] = {FS_ROW_NEEDLE, FS_ROW_EXTENT,     FS_ROW_INODE,   FS_ROW_NAME,    FS_ROW_XATTR,
-                                             FS_ROW_LOCKS,  FS_ROW_LOCK_INDEX, FS_ROW_CLIENT,  FS_ROW_GARBAGE, FS_ROW_COUNTERS,
-                                             FS_ROW_KEY,    FS_ROW_QUEUE,      FS_ROW_DEFERRED};
+    static const enum fs_row_type types[] = {FS_ROW_NEEDLE,         FS_ROW_EXTENT,        FS_ROW_INODE,
+                                             FS_ROW_NAME,           FS_ROW_XATTR,         FS_ROW_LOCKS,
+                                             FS_ROW_LOCK_INDEX,     FS_ROW_CLIENT,        FS_ROW_GARBAGE,
+                                             FS_ROW_COUNTERS,       FS_ROW_KEY,           FS_ROW_QUEUE,
+                                             FS_ROW_DEFERRED,       FS_ROW_SUBVOLUME,     FS_ROW_SUBVOLUME_COUNTERS,
+                                             FS_ROW_SUBVOLUME_NAME, FS_ROW_SUBVOLUME_KEY, FS_ROW_REMOVAL};
     struct row_key k;
     uint32_t budget = step->limit;
     int rc = 0;
@@ -237,7 +246,7 @@ int fs_system_sweep(struct fs_txn *t, struct sweep_step *step)
     if (t->system == NULL || t->system->state != FS__STATE__REMOVED)
         return 0;
     uint64_t wait_ms = fs_trash_wait_ms(t, step, t->system->removed_ms);
-    if (wait_ms != 0 && fs_space_full_ms(t) < LAST_RESORT_MS) {
+    if (wait_ms != 0 && fs_space_full_ms(t) < FS_LAST_RESORT_MS) {
         step->wait_ms = min_u64(wait_ms, clock_interval_ms(SWEEP_POLL_MS));
         return 0;
     }

@@ -2,8 +2,10 @@
  */
 #include "gateway/fs/store/trash.h"
 
+#include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/extents.h"
+#include "gateway/fs/store/subvolume_rows.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
 
@@ -110,7 +112,7 @@ static bool is_expendable(struct fs_txn *t, const struct fs_node *n)
         (void)fs_txn_defer(t, rc);
         return false;
     }
-    return !fs_may_be_open(t, n->id);
+    return !fs_may_be_open(t, n);
 }
 
 /* What an undo replaces never does. */
@@ -129,6 +131,29 @@ static uint64_t time_of_deletion(const struct fs_txn *t)
     return max_u64(t->rows.now_ms, 1);
 }
 
+/* Counts an entry of the kind CONTENT.  `times` is 1, or UINT64_MAX in order to subtract. */
+static int count_content(struct fs_txn *t, uint64_t subvolume, uint64_t bytes, uint64_t times)
+{
+    struct fs_subvolume *s;
+
+    t->counters->trash_files += times;
+    t->counters->trash_bytes += times * bytes;
+    if (subvolume == 0)
+        return 0;
+    int rc = fs_subvolume_follow(t, subvolume, &s);
+    if (rc != 0)
+        return rc;
+    s->counters->trash_files += times;
+    s->counters->trash_bytes += times * bytes;
+    return 0;
+}
+
+int fs_trash_bypass(struct fs_txn *t, struct fs_node *n, uint32_t *budget)
+{
+    fs_node_remove(t, n);
+    return discard(t, n->id, n->row, budget);
+}
+
 int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
 {
     uint32_t budget = FS_REMOVED_EXTENTS_MAX;
@@ -138,10 +163,8 @@ int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
         return 0;
     if (n->inode->links != 0)
         return fs_txn_queue(t, time_of_deletion(t), lost, NULL);
-    if (bypasses) {
-        fs_node_remove(t, n);
-        return discard(t, n->id, n->row, &budget);
-    }
+    if (bypasses)
+        return fs_trash_bypass(t, n, &budget);
     n->row->directory = lost->directory;
     n->row->name = lost->name;
     n->row->trash_ms = time_of_deletion(t);
@@ -164,12 +187,14 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
         return discard(t, 0, old, &budget);
     n->row->restored_ms = 0;
     n->row->restored_number = 0;
-    t->counters->trash_files++;
-    t->counters->trash_bytes += old->inode->live_bytes;
+    int rc = count_content(t, n->inode->subvolume, old->inode->live_bytes, 1);
+    if (rc != 0)
+        return rc;
     struct fs_garbage g = {.time_ms = time_of_deletion(t),
                            .row = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__CONTENT, .inode = n->id,
-                                             .directory = n->row->directory, .name = n->row->name, .truncated = old)};
-    int rc = fs_txn_queue(t, g.time_ms, g.row, &g.number);
+                                             .directory = n->row->directory, .name = n->row->name, .truncated = old,
+                                             .subvolume = n->inode->subvolume)};
+    rc = fs_txn_queue(t, g.time_ms, g.row, &g.number);
 
     if (rc != 0)
         return rc;
@@ -181,10 +206,8 @@ int fs_trash_take(struct fs_txn *t, const struct fs_garbage *g)
     struct row_key k;
     int rc = fs_txn_load_counters(t);
 
-    if (rc == 0 && g->row->kind == FS__GARBAGE__KIND__CONTENT) {
-        t->counters->trash_files--;
-        t->counters->trash_bytes -= g->row->truncated->inode->live_bytes;
-    }
+    if (rc == 0 && g->row->kind == FS__GARBAGE__KIND__CONTENT)
+        rc = count_content(t, g->row->subvolume, g->row->truncated->inode->live_bytes, UINT64_MAX);
     map_delete(t->rows.map, row_of_pair(&k, FS_ROW_GARBAGE, g->time_ms, g->number));
     return rc;
 }
@@ -278,7 +301,7 @@ static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct f
             return rc;
         if (rc == 0) {
             bytes = n->row->needle_bytes;
-            is_open = is_early ? fs_may_be_open(t, n->id) : sweep_is_read(t->holder->sweep, n->id);
+            is_open = is_early ? fs_may_be_open(t, n) : fs_was_reported_open(t, n);
         }
     }
     if (is_open) {
@@ -293,29 +316,48 @@ static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct f
 }
 
 /* FS_UNFINISHED.  DFS_ENOTFOUND: it is not due, and so is no later one. */
-static int sweep_entry(struct fs_txn *t, struct sweep_step *step, struct bytes key, struct bytes value, uint32_t *budget)
+static int sweep_entry(struct fs_txn *t, struct sweep_step *step, const struct fs_garbage *g, uint32_t *budget)
 {
-    struct fs_garbage g;
-    int rc = fs_garbage_decode(&t->arena, key, value, &g);
-
-    if (rc != 0)
-        return rc;
-    if (g.time_ms == 0) {
-        rc = delete_remains(t, g.row, budget);
+    if (g->time_ms == 0) {
+        int rc = delete_remains(t, g->row, budget);
         if (rc != 0)
             return rc;
-        return fs_trash_take(t, &g);
+        return fs_trash_take(t, g);
     }
-    uint64_t wait_ms = fs_trash_wait_ms(t, step, g.time_ms);
-    if (wait_ms == 0 || must_make_room(t, step, g.time_ms))
-        return sweep_trash(t, step, &g, wait_ms != 0, budget);
+    uint64_t wait_ms = fs_trash_wait_ms(t, step, g->time_ms);
+    if (wait_ms == 0 || must_make_room(t, step, g->time_ms))
+        return sweep_trash(t, step, g, wait_ms != 0, budget);
     step->wait_ms = min_u64(max_u64(wait_ms, clock_interval_ms(PAUSE_MS)), clock_interval_ms(SWEEP_POLL_MS));
     return DFS_ENOTFOUND;
 }
 
-/* After an entry has missed a block, the step still goes through the others, so that the map fetches their blocks together. */
-int fs_trash_sweep(struct fs_txn *t, struct sweep_step *step)
+/* The lost name of a hard link may outlive its subvolume. */
+static int sweep_subvolume_entry(struct fs_txn *t, struct sweep_step *step, const struct fs_garbage *g, uint32_t *budget)
 {
+    uint64_t purged_before = t->purged_bytes;
+    struct fs_subvolume *s;
+
+    if (g->time_ms == 0 || g->row->subvolume == 0)
+        return 0;
+    int rc = fs_subvolume_find(t, g->row->subvolume, FS__STATE__SWEEPING, &s);
+    if (rc != 0)
+        return rc == ENOENT ? 0 : rc;
+    if (s->row->state == FS__STATE__SWEEPING)
+        return fs_trash_purge(t, g, budget);
+    if (!fs_subvolume_has_excess(t, s))
+        return 0;
+    step->wait_ms = clock_interval_ms(FS_EXCESS_GRACE_MS / 4); /* for the files that are still open */
+    rc = sweep_trash(t, step, g, true, budget);
+    s->purged_bytes += t->purged_bytes - purged_before;
+    return rc;
+}
+
+typedef int entry_visitor(struct fs_txn *t, struct sweep_step *step, const struct fs_garbage *g, uint32_t *budget);
+
+/* After an entry has missed a block, the step still goes through the others, so that the map fetches their blocks together. */
+static int sweep_queue(struct fs_txn *t, struct sweep_step *step, entry_visitor *visit)
+{
+    struct fs_garbage g;
     struct row_key prefix;
     struct map_cursor *cursor;
     struct bytes key, value;
@@ -333,7 +375,9 @@ int fs_trash_sweep(struct fs_txn *t, struct sweep_step *step)
             break;
         if (visited >= step->limit || budget == 0 || !fs_txn_has_room(t))
             return sweep_continue_at(step, key);
-        rc = sweep_entry(t, step, key, value, &budget);
+        rc = fs_garbage_decode(&t->arena, key, value, &g);
+        if (rc == 0)
+            rc = visit(t, step, &g, &budget);
         rc = fs_txn_defer(t, rc);
         if (rc == FS_UNFINISHED)
             return sweep_continue_at(step, key);
@@ -341,4 +385,16 @@ int fs_trash_sweep(struct fs_txn *t, struct sweep_step *step)
             return sweep_fail_at(step, key, visited, rc);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+int fs_trash_sweep(struct fs_txn *t, struct sweep_step *step)
+{
+    return sweep_queue(t, step, sweep_entry);
+}
+
+int fs_trash_sweep_subvolumes(struct fs_txn *t, struct sweep_step *step)
+{
+    if (t->system == NULL || !t->system->has_subvolumes)
+        return 0;
+    return sweep_queue(t, step, sweep_subvolume_entry);
 }

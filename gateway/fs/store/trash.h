@@ -5,6 +5,7 @@
 #include "gateway/fs/store/txn.h"
 
 #define FS_TRASH_MIN_MS 3600000u    /* the least retention; younger trash is also the last to go when space is low */
+#define FS_LAST_RESORT_MS 10000u      /* in a store that stays full so long, a removed file system or subvolume goes early */
 #define FS_UNFINISHED   EINPROGRESS /* the transaction has no room for the rest; never the error of a call */
 
 /* Puts a name that the inode has just lost in the trash, and the inode too if it has no links left.  `lost` is of the kind INODE.
@@ -18,6 +19,8 @@ int fs_trash_take(struct fs_txn *t, const struct fs_garbage *g);
 int fs_trash_load_inode(struct fs_txn *t, const struct fs_garbage *g, struct fs_node **out);
 /* Removes an entry of the trash permanently, and as many of its rows as the budget allows.  The others are queued. */
 int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budget);
+/* The same for an inode without links that has no entry. */
+int fs_trash_bypass(struct fs_txn *t, struct fs_node *n, uint32_t *budget);
 /* The time until what was deleted at `time_ms` is due, if space allows. */
 uint64_t fs_trash_wait_ms(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms);
 /* Whether the trash exceeds both the free space and twice the quota, which removing every file once cannot cause.  The counters are
@@ -25,6 +28,8 @@ uint64_t fs_trash_wait_ms(const struct fs_txn *t, const struct sweep_step *step,
 bool fs_trash_is_excessive(const struct fs_txn *t);
 /* A job of the sweep: works off the entries that are due. */
 int fs_trash_sweep(struct fs_txn *t, struct sweep_step *step);
+/* Another: purges the trash of subvolumes that are SWEEPING, and the oldest of those that have an excess. */
+int fs_trash_sweep_subvolumes(struct fs_txn *t, struct sweep_step *step);
 
 /* Deletes the rows that begin with `prefix`, and takes their number from the budget.  It retires the needle of an FS_ROW_NEEDLE,
  * and deletes both rows of a client's locks.  FS_UNFINISHED. */

@@ -1,6 +1,7 @@
 /* Keeps the inodes and counters that a transaction has read, and writes those that it has changed. */
 #include "gateway/fs/store/txn.h"
 
+#include "gateway/fs/store/subvolume_rows.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
 
@@ -100,6 +101,40 @@ bool fs_has_format_2(const struct fs_txn *t)
     return t->system != NULL && t->system->format >= FS_FORMAT_2;
 }
 
+/* The quota of a subvolume, or less if that of the file system would be reached first. */
+static uint64_t effective_quota(uint64_t used, uint64_t quota, uint64_t total, uint64_t total_quota)
+{
+    if (total_quota == 0)
+        return quota;
+    uint64_t reachable = max_u64(used + (total_quota - min_u64(total_quota, total)), 1);
+
+    return quota != 0 ? min_u64(quota, reachable) : reachable;
+}
+
+static int respond_subvolume_usage(struct fs_txn *t)
+{
+    const Fs__Usage *total = t->result.usage;
+    Fs__Usage *usage = FS_NEW(t, usage);
+    struct fs_subvolume *s;
+
+    if (usage == NULL)
+        return DFS_ENOMEM;
+    int rc = fs_subvolume_follow(t, t->subvolume, &s);
+    if (rc != 0)
+        return rc;
+    *usage = *total;
+    usage->subvolume = t->subvolume;
+    usage->bytes = s->counters->bytes;
+    usage->files = s->counters->files;
+    usage->quota_bytes = effective_quota(usage->bytes, s->row->quota_bytes, total->bytes, total->quota_bytes);
+    usage->quota_files = effective_quota(usage->files, s->row->quota_files, total->files, total->quota_files);
+    if (fs_confinement(t) != 0)
+        t->result.usage = usage;
+    else
+        t->result.subvolume_usage = usage;
+    return 0;
+}
+
 int fs_txn_respond_usage(struct fs_txn *t)
 {
     Fs__Usage *usage = FS_NEW(t, usage);
@@ -118,24 +153,26 @@ int fs_txn_respond_usage(struct fs_txn *t)
     usage->deferrable_bytes = fs_space_deferrable_bytes(t);
     usage->is_full = map_is_full(t->rows.map) && !usage->expects_room;
     usage->room_bytes = t->holder->map != NULL ? journal_room_bytes(map_journal(t->holder->map)) : UINT64_MAX;
-    return 0;
-}
-
-static bool exceeds(uint64_t quota, uint64_t before, uint64_t after)
-{
-    return quota != 0 && after > before && after > quota;
+    if (t->subvolume == 0)
+        return 0;
+    return respond_subvolume_usage(t);
 }
 
 static int save_counters(struct fs_txn *t)
 {
     const Fs__Counters *now = t->counters, *before = &t->stored_counters;
     struct row_key k;
+    int rc = fs_subvolumes_save(t);
 
-    if (now->bytes == before->bytes && now->files == before->files && now->trash_bytes == before->trash_bytes &&
+    if (rc != 0)
+        return rc;
+    if (now->keys == before->keys && now->subvolumes == before->subvolumes && now->full_subvolumes == before->full_subvolumes &&
+        now->bytes == before->bytes && now->files == before->files && now->trash_bytes == before->trash_bytes &&
         now->trash_files == before->trash_files && now->clients == before->clients && now->last_number == before->last_number &&
         now->deferred_bytes == before->deferred_bytes)
         return 0;
-    if (exceeds(t->system->quota_bytes, before->bytes, now->bytes) || exceeds(t->system->quota_files, before->files, now->files))
+    if (fs_exceeds(t->system->quota_bytes, before->bytes, now->bytes) ||
+        fs_exceeds(t->system->quota_files, before->files, now->files))
         return EDQUOT;
     sweep_wake(t->holder->sweep, FS_JOB_CLIENTS, REPORT_MS);
     return txn_put(&t->rows, row_begin(&k, FS_ROW_COUNTERS), &now->base);
@@ -168,7 +205,7 @@ static int add_node(struct fs_txn *t, uint64_t id, Fs__InodeRow *row, struct fs_
     return 0;
 }
 
-int fs_node_load(struct fs_txn *t, uint64_t id, struct fs_node **out)
+static int read_node(struct fs_txn *t, uint64_t id, struct fs_node **out)
 {
     struct row_key k;
     struct bytes value;
@@ -190,9 +227,34 @@ int fs_node_load(struct fs_txn *t, uint64_t id, struct fs_node **out)
     return 0;
 }
 
+int fs_node_admit(struct fs_txn *t, const struct fs_node *n)
+{
+    uint64_t id = n->inode->subvolume;
+    struct fs_subvolume *s;
+
+    if (fs_confinement(t) != 0 && id != fs_confinement(t))
+        return ESTALE;
+    if (id == 0 || (t->client == 0 && t->key == NULL))
+        return 0;
+    int rc = fs_subvolume_load(t, id, &s);
+    if (rc != 0)
+        return rc == ENOENT ? DFS_ECORRUPT : rc;
+    t->subvolume = id;
+    return s->row->state == FS__STATE__ACTIVE ? 0 : ESTALE;
+}
+
+int fs_node_load(struct fs_txn *t, uint64_t id, struct fs_node **out)
+{
+    int rc = read_node(t, id, out);
+
+    if (rc != 0)
+        return rc;
+    return fs_node_admit(t, *out);
+}
+
 int fs_node_follow(struct fs_txn *t, uint64_t id, struct fs_node **out)
 {
-    int rc = fs_node_load(t, id, out);
+    int rc = read_node(t, id, out);
 
     return rc == ESTALE ? DFS_ECORRUPT : rc;
 }
@@ -277,6 +339,8 @@ Fs__Inode *fs_node_export(struct fs_txn *t, const struct fs_node *n)
     inode->lease_ms = grant_lease(t, n);
     inode->previous_version = fs_call_changes(t->call) ? n->stored_version : 0;
     inode->parent = S_ISDIR(inode->mode) ? n->row->directory : 0;
+    if (n->id == fs_confinement(t))
+        inode->parent = n->id;
     return inode;
 }
 
@@ -312,6 +376,24 @@ static void count(Fs__Counters *c, uint32_t links, uint64_t live_bytes, uint64_t
     }
 }
 
+static void count_change(Fs__Counters *c, const struct fs_node *n)
+{
+    if (!n->is_new)
+        count(c, n->stored_links, n->stored_live_bytes, UINT64_MAX);
+    if (!n->is_removed)
+        count(c, n->inode->links, n->inode->live_bytes, 1);
+}
+
+Fs__Counters fs_txn_count_subvolume(const struct fs_txn *t, const struct fs_subvolume *s)
+{
+    Fs__Counters c = *s->counters;
+
+    for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed)
+        if (n->inode->subvolume == s->row->id && !fs_is_subvolume_root(n))
+            count_change(&c, n);
+    return c;
+}
+
 static int write_node(struct fs_txn *t, const struct fs_node *n)
 {
     struct row_key k;
@@ -320,10 +402,16 @@ static int write_node(struct fs_txn *t, const struct fs_node *n)
 
     if (rc != 0)
         return rc;
-    if (n->id != FS_ROOT_ID && !n->is_new)
-        count(t->counters, n->stored_links, n->stored_live_bytes, UINT64_MAX);
-    if (n->id != FS_ROOT_ID && !n->is_removed)
-        count(t->counters, n->inode->links, n->inode->live_bytes, 1);
+    if (n->id != FS_ROOT_ID)
+        count_change(t->counters, n);
+    if (n->inode->subvolume != 0 && !fs_is_subvolume_root(n)) {
+        struct fs_subvolume *s;
+
+        rc = fs_subvolume_follow(t, n->inode->subvolume, &s);
+        if (rc != 0)
+            return rc;
+        count_change(s->counters, n);
+    }
     if (!n->is_removed)
         return txn_put(&t->rows, key, &n->row->base);
     map_delete(t->rows.map, key);
@@ -389,7 +477,7 @@ int fs_txn_finish(struct fs_txn *t, int rc)
         return rc;
     for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed)
         if (!n->is_new && n->inode->version != n->stored_version) /* no mount has cached a new inode */
-            fs_feed_add(&t->holder->feed, n->id, t->client, n->has_lost_name);
+            fs_feed_add(&t->holder->feed, n->id, n->inode->subvolume, t->client, n->has_lost_name);
     account_space(t);
     t->holder->reserve_bytes = map_is_full(t->rows.map) ? t->holder->reserve_bytes + t->reserve_bytes : 0;
     return 0;

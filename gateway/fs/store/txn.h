@@ -21,7 +21,15 @@
 #include "gateway/service/txn.h"
 #include "needle/err.h"
 
-enum fs_job { FS_JOB_GRANTS, FS_JOB_GARBAGE, FS_JOB_CLIENTS, FS_JOB_REMOVAL, FS_JOB_SPACE };
+enum fs_job {
+    FS_JOB_GRANTS,
+    FS_JOB_GARBAGE,
+    FS_JOB_CLIENTS,
+    FS_JOB_REMOVAL,
+    FS_JOB_SPACE,
+    FS_JOB_SUBVOLUMES,
+    FS_JOB_SUBVOLUME_TRASH
+};
 
 /* When each client was heard last.  The times are those of clock_mono_ms(). */
 struct fs_hearing {
@@ -31,6 +39,7 @@ struct fs_hearing {
     uint64_t awake_ms; /* when FS_JOB_CLIENTS ran last */
 
     uint64_t census, census_ms; /* the random id of the last one, or 0; when it began */
+    uint64_t secret;            /* random; it hides the numbers under which the reports of confined keys are noted */
     struct readers open_inodes; /* that were reported for it */
 };
 
@@ -49,6 +58,7 @@ struct fs_holder {
     struct fs_leases leases;
     struct fs_hearing hearing;
     uint64_t reserve_bytes;  /* of the rows that deletions have added since the store became full */
+    uint64_t early_subvolume, early_subvolume_ms; /* the last that a full store has cost its undo; by clock_mono_ms() */
     struct fs_report report; /* of the last pass of FS_JOB_CLIENTS */
 };
 
@@ -80,6 +90,7 @@ struct fs_txn {
     Fs__FileSystem *system; /* after fs_txn_load_system(); NULL if the partition has never had one */
     Fs__Counters *counters; /* after fs_txn_load_counters() */
     uint64_t client;        /* whose change this is, for the feed */
+    uint64_t subvolume;     /* that a mount's call is about, or 0 */
     uint64_t reserve_bytes; /* what this transaction adds to the holder's */
     uint64_t dead_bytes;    /* of needles, that it has taken from their extents */
     uint64_t emptied_bytes; /* the sizes of the needles that have lost their last extent in this way */
@@ -91,11 +102,29 @@ struct fs_txn {
     bool has_missed;
     uint64_t version, unwritten_bytes;
     Fs__Counters stored_counters;
+    struct fs_subvolume *subvolumes;
     struct fs_node *buckets[FS_NODE_BUCKETS], *first_changed, *last_changed;
 };
 
 /* An initialised message in the arena, or NULL: FS_NEW(t, inode_row). */
 #define FS_NEW(t, type) arena_message(&(t)->arena, &fs__##type##__descriptor)
+
+/* The subvolume to which the call's key is confined, or 0. */
+static inline uint64_t fs_confinement(const struct fs_txn *t)
+{
+    return t->key != NULL ? t->key->subvolume : 0;
+}
+
+static inline bool fs_is_subvolume_root(const struct fs_node *n)
+{
+    return n->inode->subvolume == n->id;
+}
+
+/* Whether a counter has risen above its quota. */
+static inline bool fs_exceeds(uint64_t quota, uint64_t before, uint64_t after)
+{
+    return quota != 0 && after > before && after > quota;
+}
 
 /* Begins a run of a transaction, and reads the clock. */
 void fs_txn_init(struct fs_txn *t, struct fs_holder *holder, struct map_txn *map);
@@ -116,18 +145,23 @@ int fs_txn_save_system(struct fs_txn *t);
 bool fs_txn_has_system(const struct fs_txn *t);
 /* Whether `system` may have rows and rules that release 0.3.0 does not know. */
 bool fs_has_format_2(const struct fs_txn *t);
-/* Sets the result's usage. */
+/* Sets the result's usage, and that of `subvolume`. */
 int fs_txn_respond_usage(struct fs_txn *t);
 /* Changes to the counters are written when the transaction ends.  Those for inodes are made then. */
 int fs_txn_load_counters(struct fs_txn *t);
+/* The counters that a subvolume would have if the transaction ended now.  It takes time for each changed inode. */
+Fs__Counters fs_txn_count_subvolume(const struct fs_txn *t, const struct fs_subvolume *s);
 /* The version that this transaction gives to inodes and extents. */
 uint64_t fs_txn_version(struct fs_txn *t);
 /* Adds an entry to the garbage queue, with a new number, and returns that number unless `number` is NULL. */
 int fs_txn_queue(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *garbage, uint64_t *number);
 
-/* ESTALE: there is no such inode. */
+/* Whether a mount may use the inode.  ESTALE: it is outside the subvolume of the key, or in one that is removed. */
+int fs_node_admit(struct fs_txn *t, const struct fs_node *n);
+/* Every id that a call names must pass through this, which confines keys.  ESTALE: there is no such inode, or it is not admitted.
+ */
 int fs_node_load(struct fs_txn *t, uint64_t id, struct fs_node **out);
-/* The same for an id that a row names, so that its absence is DFS_ECORRUPT. */
+/* The same for an id that a row names, so that it is always admitted, and its absence is DFS_ECORRUPT. */
 int fs_node_follow(struct fs_txn *t, uint64_t id, struct fs_node **out);
 /* An inode without links, whose three times are that of the call.  It counts as changed. */
 int fs_node_create(struct fs_txn *t, uint64_t id, uint32_t mode, struct fs_node **out);

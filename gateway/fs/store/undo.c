@@ -5,6 +5,7 @@
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/names.h"
+#include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 
 /* The limits of one call.  Its changes are stored with its ticket. */
@@ -155,11 +156,17 @@ static int report(struct walk *w, const struct fs_garbage *g, struct bytes path,
 
 static int visit_if_wanted(struct walk *w, const struct fs_garbage *g)
 {
+    struct fs_subvolume *s;
     struct bytes path;
 
     if (!may_be_wanted(w, fs_bytes(g->row->name)))
         return 0;
-    int rc = find_path(w, g, &path);
+    int rc = 0;
+    if (g->row->subvolume != 0 && w->txn->call->op_case == FS__CALL__OP_UNDO)
+        rc = fs_subvolume_find(w->txn, g->row->subvolume, FS__STATE__ACTIVE, &s);
+    if (rc != 0) /* a removed subvolume has no path */
+        return rc == ENOENT ? 0 : rc;
+    rc = find_path(w, g, &path);
     if (rc != 0)
         return rc;
     if (!is_wanted(w, path))
@@ -297,6 +304,37 @@ static int load_entry(struct fs_txn *t, uint64_t time_ms, uint64_t number, struc
     return fs_garbage_decode(&t->arena, key, value, out);
 }
 
+/* A subvolume at its quota must not fail the transaction, which may restore files of others too.  EDQUOT. */
+static int check_quota(struct fs_txn *t, uint64_t subvolume, uint64_t bytes, uint64_t files)
+{
+    struct fs_subvolume *s;
+
+    if (subvolume == 0)
+        return 0;
+    int rc = fs_subvolume_follow(t, subvolume, &s);
+    if (rc != 0)
+        return rc;
+    const Fs__Counters c = fs_txn_count_subvolume(t, s);
+    if (fs_exceeds(s->row->quota_bytes, c.bytes, c.bytes + bytes) || fs_exceeds(s->row->quota_files, c.files, c.files + files))
+        return EDQUOT;
+    return 0;
+}
+
+static uint64_t growth(const Fs__Inode *restored, const Fs__Inode *replaced)
+{
+    return restored->live_bytes - min_u64(restored->live_bytes, replaced->live_bytes);
+}
+
+/* The same for giving a name to `n`, in place of `present` if that is not NULL. */
+static int check_quota_of_name(struct fs_txn *t, const struct fs_node *n, const struct fs_node *present)
+{
+    if (n->inode->links != 0)
+        return 0;
+    if (present != NULL && present->inode->links == 1)
+        return check_quota(t, n->inode->subvolume, growth(n->inode, present->inode), 0);
+    return check_quota(t, n->inode->subvolume, n->inode->live_bytes, 1);
+}
+
 static int restore_ancestor(struct walk *w, struct fs_node *directory, struct fs_node *n, struct bytes path)
 {
     struct fs_garbage g;
@@ -309,14 +347,16 @@ static int restore_ancestor(struct walk *w, struct fs_node *directory, struct fs
     if (g.row->kind != FS__GARBAGE__KIND__INODE || g.row->inode != n->id ||
         !bytes_eq(fs_bytes(g.row->name), fs_bytes(n->row->name)))
         return DFS_ECORRUPT;
-    rc = report(w, &g, path, n->row, false, 0);
+    rc = check_quota_of_name(w->txn, n, NULL);
+    if (rc == 0)
+        rc = report(w, &g, path, n->row, false, 0);
     if (rc != 0)
         return rc;
     return put_back(w->txn, &g, directory, n, NULL);
 }
 
 /* Finds the directory that has the path of the ancestry now, and restores those that are missing.  In a dry run it is NULL if any
- * is. ENOENT, EEXIST, FS_UNFINISHED. */
+ * is. ENOENT, EEXIST, EXDEV, EDQUOT, FS_UNFINISHED. */
 static int restore_ancestors(struct walk *w, struct fs_node **out)
 {
     const struct ancestry *a = &w->ancestry;
@@ -336,6 +376,8 @@ static int restore_ancestors(struct walk *w, struct fs_node **out)
             return rc > 0 ? DFS_ECORRUPT : rc;
         if (present != NULL && !S_ISDIR(present->inode->mode))
             return EEXIST;
+        if (present != NULL && present->inode->subvolume != n->inode->subvolume)
+            return EXDEV;
         if (present == NULL && !w->is_dry) {
             rc = restore_ancestor(w, *out, n, bytes_of(a->path.p, path_bytes - 1));
             present = n;
@@ -387,7 +429,8 @@ static int check_journal(struct fs_txn *t, const struct fs_node *directory, stru
 
 static bool is_reported(int error)
 {
-    return error == ENOENT || error == EEXIST || error == EISDIR || error == EMLINK || error == EALREADY || error == ECANCELED;
+    return error == ENOENT || error == EEXIST || error == EISDIR || error == EMLINK || error == EALREADY || error == ECANCELED ||
+           error == EXDEV || error == EDQUOT;
 }
 
 struct destination {
@@ -443,6 +486,8 @@ static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes
     }
     if (rc == 0 && n->inode->links >= FS_LINKS_MAX)
         rc = EMLINK;
+    if (rc == 0)
+        rc = check_quota_of_name(t, n, to.present);
     if (is_reported(rc))
         return report(w, g, path, n->row, false, rc);
     if (rc != 0)
@@ -475,6 +520,10 @@ static int restore_content(struct walk *w, const struct fs_garbage *g, struct by
     struct fs_garbage present = {.row = FS_MESSAGE(Garbage, garbage, .directory = n->row->directory, .name = n->row->name)};
     if (n->inode->links != 0) {
         rc = find_path(w, &present, &path);
+        if (rc == 0)
+            rc = check_quota(t, n->inode->subvolume, growth(g->row->truncated->inode, n->inode), 0);
+        if (rc == EDQUOT)
+            return report(w, g, path, g->row->truncated, false, rc);
         if (rc != 0)
             return rc;
         rc = report(w, g, path, g->row->truncated, n->inode->live_bytes != 0, 0);
@@ -569,7 +618,7 @@ static int purge(struct walk *w, const struct fs_garbage *g, struct bytes path)
         return fs_trash_take(t, g);
     if (rc != 0)
         return rc;
-    if (n != NULL && fs_census_may_be_open(t, w->census, n->id))
+    if (n != NULL && fs_census_may_be_open(t, w->census, n))
         return report(w, g, path, n->row, false, EBUSY);
     if (!w->is_dry)
         rc = fs_trash_purge(t, g, &w->budget);

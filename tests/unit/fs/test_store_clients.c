@@ -222,14 +222,14 @@ static void a_reader_that_is_far_behind_is_reset(void **state)
     (void)state;
     follow(first);
     for (uint32_t i = 0; i < FS_FEED_RESULT_MAX; i++)
-        fs_feed_add(&rig.holder.feed, file, first, false);
+        fs_feed_add(&rig.holder.feed, file, 0, first, false);
     assert_int_equal(poll_as(second)->feed->n_changed, FS_FEED_RESULT_MAX);
-    fs_feed_add(&rig.holder.feed, file, first, false);
+    fs_feed_add(&rig.holder.feed, file, 0, first, false);
     assert_true(poll_as(second)->feed->is_reset);
     while (rig.holder.feed.position < rig.feed_position + FS_FEED_ENTRIES)
-        fs_feed_add(&rig.holder.feed, file, first, false);
+        fs_feed_add(&rig.holder.feed, file, 0, first, false);
     assert_false(poll_as(first)->feed->is_reset);
-    fs_feed_add(&rig.holder.feed, file, first, false);
+    fs_feed_add(&rig.holder.feed, file, 0, first, false);
     assert_true(poll_as(first)->feed->is_reset);
     rig.feed_position = UINT64_MAX;
     assert_true(poll_as(first)->feed->is_reset);

@@ -1,0 +1,194 @@
+/* Compares each subvolume of a transaction with what was read, and derives all writes from the difference. */
+#include "gateway/fs/store/subvolume_rows.h"
+
+#define EXCESS_PAUSE_MS 1000u /* so that a steady flow is swept in batches */
+
+static int add(struct fs_txn *t, Fs__Subvolume *row, struct fs_subvolume **out)
+{
+    struct fs_subvolume *s = arena_alloc(&t->arena, sizeof *s);
+
+    if (s == NULL)
+        return DFS_ENOMEM;
+    *s = (struct fs_subvolume){.row = row, .stored = *row, .next = t->subvolumes};
+    t->subvolumes = s;
+    *out = s;
+    return 0;
+}
+
+int fs_subvolume_load(struct fs_txn *t, uint64_t id, struct fs_subvolume **out)
+{
+    struct row_key k;
+    struct bytes value;
+    Fs__Subvolume *row;
+
+    for (*out = t->subvolumes; *out != NULL; *out = (*out)->next)
+        if ((*out)->row->id == id)
+            return 0;
+    struct bytes key = row_of_number(&k, FS_ROW_SUBVOLUME, id);
+    int rc = map_get(t->rows.map, key, &value);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? ENOENT : rc;
+    rc = fs_subvolume_decode(&t->arena, key, value, &row);
+    if (rc != 0)
+        return rc;
+    return add(t, row, out);
+}
+
+int fs_subvolume_find(struct fs_txn *t, uint64_t id, Fs__State last_state, struct fs_subvolume **out)
+{
+    struct row_key k;
+    int rc = fs_subvolume_load(t, id, out);
+
+    if (rc != 0)
+        return rc;
+    struct fs_subvolume *s = *out;
+    if (s->row->state > last_state)
+        return ENOENT;
+    if (s->counters != NULL)
+        return 0;
+    rc = txn_get(&t->rows, row_of_number(&k, FS_ROW_SUBVOLUME_COUNTERS, id), &fs__counters__descriptor, &s->counters);
+    if (rc != 0)
+        return rc;
+    if (s->counters == NULL)
+        return DFS_ECORRUPT;
+    s->stored_counters = *s->counters;
+    return 0;
+}
+
+int fs_subvolume_follow(struct fs_txn *t, uint64_t id, struct fs_subvolume **out)
+{
+    int rc = fs_subvolume_find(t, id, FS__STATE__SWEPT, out);
+
+    return rc == ENOENT ? DFS_ECORRUPT : rc;
+}
+
+int fs_subvolume_create(struct fs_txn *t, uint64_t id, struct fs_subvolume **out)
+{
+    Fs__Subvolume *row = FS_NEW(t, subvolume);
+    Fs__Counters *counters = FS_NEW(t, counters);
+
+    if (row == NULL || counters == NULL)
+        return DFS_ENOMEM;
+    int rc = add(t, row, out);
+    if (rc != 0)
+        return rc;
+    row->id = id;
+    row->state = FS__STATE__ACTIVE;
+    row->created_ms = t->rows.now_ms;
+    (*out)->counters = counters;
+    return 0;
+}
+
+bool fs_subvolume_has_excess(const struct fs_txn *t, const struct fs_subvolume *s)
+{
+    uint64_t bytes = s->counters->trash_bytes - min_u64(s->purged_bytes, s->counters->trash_bytes);
+
+    return s->row->quota_bytes != 0 && bytes / 2 > s->row->quota_bytes && bytes > t->holder->space.room_bytes;
+}
+
+/* ---- the end ---- */
+
+static bool is_detached(const Fs__Subvolume *row)
+{
+    return row->state == FS__STATE__REMOVED || row->state == FS__STATE__SWEEPING;
+}
+
+/* The file system counts a detached tree, with its root, as trash.  `times` is 1, or UINT64_MAX in order to subtract. */
+static void count(Fs__Counters *total, const Fs__Subvolume *row, const Fs__Counters *c, uint64_t times)
+{
+    if (row->state == FS__STATE__ACTIVE) {
+        total->subvolumes += times;
+        if (fs_subvolume_is_nearly_full(row, c))
+            total->full_subvolumes += times;
+    } else if (is_detached(row)) {
+        total->files -= times * (c->files + 1);
+        total->trash_files += times * (c->files + 1);
+        total->bytes -= times * c->bytes;
+        total->trash_bytes += times * c->bytes;
+    }
+}
+
+/* An excess that the sweep has not removed in time consists of open files.  EDQUOT. */
+static int limit_trash(struct fs_txn *t, struct fs_subvolume *s)
+{
+    Fs__Counters *now = s->counters;
+    const Fs__Counters *before = &s->stored_counters;
+
+    s->purged_bytes = 0; /* the counters no longer have them */
+    if (!fs_subvolume_has_excess(t, s)) {
+        now->excess_since_ms = 0;
+        return 0;
+    }
+    sweep_wake(t->holder->sweep, FS_JOB_SUBVOLUME_TRASH, EXCESS_PAUSE_MS);
+    if (now->excess_since_ms == 0 || now->trash_bytes < before->trash_bytes / 2)
+        now->excess_since_ms = t->rows.now_ms;
+    bool grows = now->bytes + now->trash_bytes > before->bytes + before->trash_bytes;
+
+    return grows && t->rows.now_ms >= now->excess_since_ms + FS_EXCESS_GRACE_MS ? EDQUOT : 0;
+}
+
+static int save_counters(struct fs_txn *t, struct fs_subvolume *s)
+{
+    const Fs__Counters *now = s->counters, *before = &s->stored_counters;
+    struct row_key k;
+
+    if (s->stored.state != FS__STATE__NOT_CREATED && now->bytes == before->bytes && now->files == before->files &&
+        now->trash_bytes == before->trash_bytes && now->trash_files == before->trash_files && now->clients == before->clients &&
+        now->keys == before->keys)
+        return 0;
+    if (fs_exceeds(s->row->quota_bytes, before->bytes, now->bytes) || fs_exceeds(s->row->quota_files, before->files, now->files))
+        return EDQUOT;
+    int rc = limit_trash(t, s);
+    if (rc != 0)
+        return rc;
+    return txn_put(&t->rows, row_of_number(&k, FS_ROW_SUBVOLUME_COUNTERS, s->row->id), &now->base);
+}
+
+static void save_indexes(struct fs_txn *t, const struct fs_subvolume *s)
+{
+    struct row_key k;
+
+    if (s->stored.state == FS__STATE__NOT_CREATED)
+        map_put(t->rows.map, fs_subvolume_name_key(&k, s->row->name, s->row->id), BYTES_NONE);
+    if (s->row->state == FS__STATE__SWEPT)
+        map_delete(t->rows.map, fs_subvolume_name_key(&k, s->row->name, s->row->id));
+    if (is_detached(&s->stored))
+        map_delete(t->rows.map, fs_removal_key(&k, &s->stored));
+    if (is_detached(s->row)) {
+        map_put(t->rows.map, fs_removal_key(&k, s->row), BYTES_NONE);
+        sweep_wake(t->holder->sweep, FS_JOB_SUBVOLUMES, 0);
+    }
+}
+
+static int save(struct fs_txn *t, struct fs_subvolume *s)
+{
+    const Fs__Subvolume *now = s->row, *before = &s->stored;
+    struct row_key k;
+
+    count(t->counters, before, &s->stored_counters, UINT64_MAX);
+    count(t->counters, now, s->counters, 1);
+    if (now->state != before->state)
+        save_indexes(t, s);
+    if (now->state == FS__STATE__SWEPT) {
+        map_delete(t->rows.map, row_of_number(&k, FS_ROW_SUBVOLUME, now->id));
+        map_delete(t->rows.map, row_of_number(&k, FS_ROW_SUBVOLUME_COUNTERS, now->id));
+        return 0;
+    }
+    int rc = save_counters(t, s);
+    if (rc != 0)
+        return rc;
+    if (now->state == before->state && now->quota_bytes == before->quota_bytes && now->quota_files == before->quota_files &&
+        now->swept_directory == before->swept_directory)
+        return 0;
+    return txn_put(&t->rows, row_of_number(&k, FS_ROW_SUBVOLUME, now->id), &now->base);
+}
+
+int fs_subvolumes_save(struct fs_txn *t)
+{
+    int rc = 0;
+
+    for (struct fs_subvolume *s = t->subvolumes; s != NULL && rc == 0; s = s->next)
+        if (s->counters != NULL)
+            rc = save(t, s);
+    return rc;
+}

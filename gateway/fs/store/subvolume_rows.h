@@ -1,0 +1,33 @@
+/* The subvolumes that a transaction has read.  It has one for each id, and writes their rows and indexes when it ends. */
+#ifndef DFS_GATEWAY_FS_STORE_SUBVOLUME_ROWS_H
+#define DFS_GATEWAY_FS_STORE_SUBVOLUME_ROWS_H
+
+#include "gateway/fs/store/txn.h"
+
+#define FS_EXCESS_GRACE_MS 30000u /* a subvolume whose trash stays excessive for so long cannot grow */
+
+struct fs_subvolume {
+    Fs__Subvolume *row;     /* may be changed once `counters` is set; the state SWEPT deletes it */
+    Fs__Counters *counters; /* after fs_subvolume_follow(); they leave out its root */
+    uint64_t purged_bytes;  /* as in struct fs_txn */
+
+    /* private */
+    Fs__Subvolume stored;
+    Fs__Counters stored_counters;
+    struct fs_subvolume *next;
+};
+
+/* Reads no counters, and so does not wait for the last change of a file.  ENOENT. */
+int fs_subvolume_load(struct fs_txn *t, uint64_t id, struct fs_subvolume **out);
+/* Also reads the counters.  It is for an id that a row names, so its absence is DFS_ECORRUPT. */
+int fs_subvolume_follow(struct fs_txn *t, uint64_t id, struct fs_subvolume **out);
+/* The same for an id that a call names.  ENOENT, also if its state is later than `last_state`. */
+int fs_subvolume_find(struct fs_txn *t, uint64_t id, Fs__State last_state, struct fs_subvolume **out);
+/* An ACTIVE one with counters, whose name the caller must set. */
+int fs_subvolume_create(struct fs_txn *t, uint64_t id, struct fs_subvolume **out);
+/* Whether its trash exceeds both the free space and twice its quota.  It has its counters. */
+bool fs_subvolume_has_excess(const struct fs_txn *t, const struct fs_subvolume *s);
+/* Writes what has changed, and brings the file system's counters, which are loaded, in line with it.  EDQUOT. */
+int fs_subvolumes_save(struct fs_txn *t);
+
+#endif

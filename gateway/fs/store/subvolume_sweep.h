@@ -1,0 +1,10 @@
+/* Deletes removed subvolumes. */
+#ifndef DFS_GATEWAY_FS_STORE_SUBVOLUME_SWEEP_H
+#define DFS_GATEWAY_FS_STORE_SUBVOLUME_SWEEP_H
+
+#include "gateway/fs/store/txn.h"
+
+/* A job of the sweep: deletes the inodes and rows of those that are due. */
+int fs_subvolumes_sweep(struct fs_txn *t, struct sweep_step *step);
+
+#endif

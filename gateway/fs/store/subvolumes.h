@@ -1,0 +1,15 @@
+/* The calls of commands that create, list, change, remove and restore subvolumes. */
+#ifndef DFS_GATEWAY_FS_STORE_SUBVOLUMES_H
+#define DFS_GATEWAY_FS_STORE_SUBVOLUMES_H
+
+#include "gateway/fs/store/txn.h"
+
+/* The calls of net/pb/fs.proto.  The last is a SetQuota that names a subvolume. */
+int fs_serve_create_subvolume(struct fs_txn *t);
+int fs_serve_get_subvolume(struct fs_txn *t);
+int fs_serve_list_subvolumes(struct fs_txn *t);
+int fs_serve_remove_subvolume(struct fs_txn *t);
+int fs_serve_restore_subvolume(struct fs_txn *t);
+int fs_serve_set_subvolume_quota(struct fs_txn *t);
+
+#endif
