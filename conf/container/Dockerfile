@@ -4,11 +4,13 @@ FROM debian:13-slim AS build
 WORKDIR /src
 COPY Makefile ./
 COPY conf/package/install-raft.sh conf/package/
-RUN apt-get update && apt-get install -y --no-install-recommends busybox git make && make deps-build
+RUN apt-get update && apt-get install -y --no-install-recommends busybox ca-certificates git make tzdata && make deps-build
 COPY . .
 # The commit for `dfs version`, if the tree cannot tell it, as in a git worktree.
 ARG COMMIT=
-RUN make -j"$(nproc)" dfs ${COMMIT:+"COMMIT=$COMMIT"}
+# Compiler options in place of the Makefile's "-O2 -g".
+ARG OPT=
+RUN make -j"$(nproc)" dfs ${COMMIT:+"COMMIT=$COMMIT"} ${OPT:+"OPT=$OPT"}
 # With "libgd.so.3", dfs supports image scaling, and the result is several times as large.
 ARG LIBRARIES=
 RUN conf/container/make-root.sh dfs /image "$LIBRARIES"

@@ -9,6 +9,8 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
+  # Podman's default image format drops the health check of the Dockerfile.
+  healthcheck: {test: [CMD, dfs, probe], interval: 10s, timeout: 10s, start_period: 1m}
   restart: unless-stopped
   stop_grace_period: 2m
 
@@ -16,6 +18,8 @@ x-environment: &environment
   DFS_IP_BIND: 0.0.0.0
   DFS_WHITELIST: 127.0.0.1
   DFS_S3: "true"
+  DFS_FS: "true"
+  DFS_NBD: "true"
   DFS_MASTER_PEERS: dfs1:9333,dfs2:9333,dfs3:9333
   DFS_MASTER_DEFAULTREPLICATION: "002"
   DFS_MASTER_VOLUMESIZELIMITMB: "1024"

@@ -11,6 +11,7 @@ spec:
   ports:
     - {name: master, port: 9333}
     - {name: volume, port: 8080}
+    - {name: fs, port: 18332, targetPort: fs}
 ---
 apiVersion: v1
 kind: Service
@@ -19,7 +20,8 @@ metadata:
 spec:
   selector: {app.kubernetes.io/name: dfs}
   ports:
-    - {name: s3, port: 8333}
+    # The name selects only the pods that have such a port, and so not those of kubernetes-volumes.yaml.
+    - {name: s3, port: 8333, targetPort: s3}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -74,6 +76,8 @@ spec:
             - {name: DFS_IP_BIND, value: 0.0.0.0}
             - {name: DFS_WHITELIST, value: 127.0.0.1}
             - {name: DFS_S3, value: "true"}
+            - {name: DFS_FS, value: "true"}
+            - {name: DFS_NBD, value: "true"}
             - name: DFS_MASTER_PEERS
               value: dfs-0.dfs.$(NAMESPACE).svc:9333,dfs-1.dfs.$(NAMESPACE).svc:9333,dfs-2.dfs.$(NAMESPACE).svc:9333
             - {name: DFS_MASTER_DEFAULTREPLICATION, value: "002"}
@@ -82,6 +86,7 @@ spec:
             - {name: master, containerPort: 9333}
             - {name: volume, containerPort: 8080}
             - {name: s3, containerPort: 8333}
+            - {name: fs, containerPort: 18332}
           # These two ask about this process alone, so a lost quorum restarts no pod.
           startupProbe:
             exec: {command: [dfs, probe]}

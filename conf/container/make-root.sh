@@ -1,20 +1,23 @@
 #!/bin/sh
-# Assembles the file system of the container image: the program, BusyBox for a shell, and the libraries that they load, all taken
-# from this Debian system.  Run it as root from the top of the tree.
+# Assembles the file system of the container image: the program, BusyBox for a shell, the libraries that they load, CA certificates
+# and time zones, all taken from this Debian system.  Run it as root from the top of the tree.
 #
-# usage: make-root.sh PROGRAM DIR ["LIBRARY ..."]     the libraries are those that dfs loads on demand, such as libgd.so.3
+# usage: make-root.sh PROGRAM DIR ["LIBRARY ..."]     the libraries are further ones that dfs loads on demand, such as libgd.so.3
 set -eu
 umask 022
 root=$2
 
 # Scanners find the package of each file in status.d, and its license is shipped with it.
+record_package() {
+    dpkg-query -s "$1" >"$root/var/lib/dpkg/status.d/$1"
+    [ ! -e "/usr/share/doc/$1/copyright" ] || install -D -m 0644 -t "$root/usr/share/doc/$1" "/usr/share/doc/$1/copyright"
+}
+
 add_file() {
     install -D -m 0755 "$1" "$root$1"
     path=$(realpath "$1")
     package=$(dpkg-query -S "$path" "${path#/usr}" 2>/dev/null | sed -n '/^diversion/!{s/[:,].*//p;q}')
-    [ -n "$package" ] || return 0
-    dpkg-query -s "$package" >"$root/var/lib/dpkg/status.d/$package"
-    [ ! -e "/usr/share/doc/$package/copyright" ] || install -D -m 0644 -t "$root/usr/share/doc/$package" "/usr/share/doc/$package/copyright"
+    [ -z "$package" ] || record_package "$package"
 }
 
 mkdir -p "$root/etc/dfs" "$root/usr/bin" "$root/usr/share" "$root/var/lib/dpkg/status.d"
@@ -24,8 +27,19 @@ install -D -m 0644 -t "$root/usr/share/doc/dfs" conf/package/copyright
 cp -RL /usr/share/common-licenses "$root/usr/share"
 cp -L /etc/os-release /etc/debian_version "$root/etc"
 
+install -D -m 0644 -t "$root/etc/ssl/certs" /etc/ssl/certs/ca-certificates.crt
+mkdir -p "$root/usr/lib/ssl"
+ln -s /etc/ssl/certs "$root/usr/lib/ssl/certs"
+ln -s /etc/ssl/certs/ca-certificates.crt "$root/usr/lib/ssl/cert.pem"
+record_package ca-certificates
+cp -R /usr/share/zoneinfo "$root/usr/share"
+rm -rf "$root/usr/share/zoneinfo/right" "$root/usr/share/zoneinfo/posix" "$root/usr/share/zoneinfo/localtime"
+record_package tzdata
+
+# A mount loads the version of libfuse that the program was compiled for.
+libfuse=$(grep -ao 'libfuse3\.so\.[0-9][0-9]*' "$root/usr/bin/dfs" | sort -u)
 files=/usr/bin/busybox
-for name in ${3:-}; do
+for name in $libfuse ${3:-}; do
     path=$(/sbin/ldconfig -p | awk -v name="$name" '$1 == name { print $NF; exit }')
     files="$files ${path:?there is no library $name}"
 done

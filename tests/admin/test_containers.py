@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the files of conf/container/ without an engine (kit/image/), and checks them against their schemas.
 
-With DFS_TEST_WHOLE=1 the image is compiled in a fresh Debian.  Otherwise it is assembled from --dfs and this machine's libraries.
+The image is assembled from --dfs and this machine's libraries.  soak_containers.py uses real engines.
 it waits"""
 import concurrent.futures
 import contextlib
@@ -19,7 +19,7 @@ from kit.image.engine import Cgroups, Image, Instance, Spec
 from kit.manual import commands
 from kit.network import Namespaces
 from kit.s3.client import Client, Key
-from kit.system import ROOT, run, schema_tools, temp_dir
+from kit.system import ROOT, Unsupported, run, schema_tools, temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
 FILES = pathlib.Path(ROOT, 'conf/container')
@@ -31,7 +31,7 @@ checks = Checks()
 if os.geteuid() != 0 or not Namespaces.possible():
     checks.skip_all('containers need root, and namespaces')
 TOOLS = pathlib.Path(schema_tools(), 'bin')
-image = Image(FILES / 'Dockerfile', None if os.environ.get('DFS_TEST_WHOLE') else o.dfs)
+image = Image(FILES / 'Dockerfile', o.dfs)
 network = Namespaces()
 
 
@@ -134,7 +134,7 @@ def settings_of(x):
 
 def the_files_match_their_schemas(c):
     for argv in (['check-jsonschema', '--builtin-schema', 'vendor.compose-spec', *FILES.glob('compose*.yaml')],
-                 ['kubernetes-validate', '--strict', FILES / 'kubernetes.yaml']):
+                 ['kubernetes-validate', '--strict', *FILES.glob('kubernetes*.yaml')]):
         status, text = run([TOOLS / argv[0], *argv[1:]])
         c.ok(argv[0], status == 0 and 'WARN' not in text, text)
     release = run([o.dfs, 'version'])[1].split()[1]
@@ -152,14 +152,16 @@ def one_node_is_pid_1(c):
         g.wait_until_well()
         c.equal('its user, its process id and its root', x.execute('sh', '-c', 'stat -c %u /proc/1; cat /proc/1/comm; touch /tmp/a')[1],
                 '10001\ndfs\ntouch: /tmp/a: Read-only file system\n')
-        if os.environ.get('DFS_TEST_WHOLE') and os.path.isdir(os.path.join(ROOT, '.git')):
-            c.equal('the commit', x.execute('dfs', 'version')[1].split()[-1], run(['sh', 'conf/package/commit.sh'], cwd=ROOT)[1].strip())
+        c.equal('it has time zones', x.execute('env', 'TZ=Europe/Berlin', 'date', '-d', '@0', '+%H:%M')[1], '01:00\n')
+        c.equal('it has CA certificates', x.execute('grep', '-q', 'BEGIN CERTIFICATE', '/usr/lib/ssl/cert.pem')[0], 0)
+        c.ok('it has libfuse', list(pathlib.Path(image.root).rglob('libfuse3.so.*')))
+        c.equal('it serves file systems', x.execute('dfs', 'fs', 'create', 'team')[0], 0)
         keys = variables(x.execute('sh', '-c', commands('docs/containers.md', 'One node with S3', 1).split(' exec dfs ')[1])[1])
         with s3_at(x, keys) as s3:
             s3.put('photos').must()
             s3.put('photos', 'a', b'hello').must()
             c.equal('S3 needs a key', s3.with_key(None).get('photos', 'a').status, 403)
-        c.equal('no other port is open', [ask(f'{x.host}:{port}', '/healthz')[0] for port in (9333, 8080, 18333)], [0, 0, 0])
+        c.equal('no other port is open', [ask(f'{x.host}:{port}', '/healthz')[0] for port in (9333, 8080, 18333, 18332)], [0] * 4)
 
         x.execute('sh', '-c', '(sleep 0.1 &) >/dev/null 2>&1')
         c.ok('an orphan is reaped', eventually(lambda: run(['pgrep', '-P', x.pid])[1] == ''))
@@ -190,8 +192,7 @@ def other_commands_run(c):
 
 def small_limits_hold_under_load(c):
     if not Cgroups.possible():
-        print('SKIP small limits: they need a writable cgroup v1')
-        return
+        raise Unsupported('it needs a writable cgroup v1')
     spec = service_spec('dfs', SINGLE['dfs'])
     spec.memory_bytes, spec.cpus, spec.user = 192 * MIB, 0.8, '54321:54321'
     spec.environment |= {name: value for name, value in SECRETS['dfs.env'].items() if name.startswith('AWS_')}

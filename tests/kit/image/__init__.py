@@ -1,1 +1,1 @@
-"""The container image, built and run without an engine."""
+"""The container image, built and run without an engine, by Podman, or by Kubernetes."""

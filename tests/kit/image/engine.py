@@ -3,7 +3,6 @@
 Only what the files of conf/container/ use is implemented, and any other instruction is an error."""
 import contextlib
 import dataclasses
-import glob
 import json
 import os
 import pathlib
@@ -19,7 +18,6 @@ from kit.process import Process
 from kit.system import ROOT, run, temp_dir
 from kit.wait import PATIENCE_S, wait_for
 
-SUITES = {'debian:13-slim': 'trixie'}
 CPU_PERIOD_US = 100000
 
 
@@ -34,46 +32,6 @@ def stages(dockerfile):
     return found
 
 
-def copy_from_context(sources, target):
-    ignored = {path for line in pathlib.Path(ROOT, '.dockerignore').read_text().splitlines() if line.startswith('/')
-               for path in glob.glob(glob.escape(ROOT) + line)}
-    os.makedirs(target, exist_ok=True)
-    for source in sources:
-        if source == '.':
-            shutil.copytree(ROOT, target, symlinks=True, dirs_exist_ok=True,
-                            ignore=lambda at, names: [name for name in names if os.path.join(at, name) in ignored])
-        else:
-            shutil.copy(os.path.join(ROOT, source), target)
-
-
-def build_in_fresh_root(stage):
-    """Runs every instruction of the stage in a new Debian from this machine's mirror.  Returns that root."""
-    root, directory, variables = temp_dir(), '/', {}
-    os.chmod(root, 0o755)
-    for instruction, arguments in stage:
-        print('#', instruction, arguments, flush=True)
-        if instruction == 'FROM':
-            mirror = run(['apt-get', 'indextargets', '--format', '$(REPO_URI)', 'Label: Debian'])[1].split()[0]
-            subprocess.run(['unshare', '--mount', 'mmdebstrap', '--quiet', '--variant=minbase', SUITES[arguments.split()[0]], root, mirror],
-                           check=True)
-        elif instruction == 'WORKDIR':
-            directory = arguments
-            os.makedirs(root + directory, exist_ok=True)
-        elif instruction == 'ARG':
-            variables.update([arguments.split('=')])
-        elif instruction == 'COPY':
-            *sources, target = arguments.split()
-            copy_from_context(sources, root + os.path.join(directory, target))
-        elif instruction == 'RUN':
-            proxies = {name: value for name, value in os.environ.items() if name.lower().endswith('_proxy')}
-            subprocess.run([shutil.which('unshare'), '--pid', '--kill-child', '--mount-proc', f'--root={root}', f'--wd={directory}',
-                            '/bin/sh', '-c', arguments], check=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-                           env={'PATH': '/usr/sbin:/usr/bin', 'DEBIAN_FRONTEND': 'noninteractive', **proxies, **variables})
-        else:
-            raise NotImplementedError(instruction)
-    return root
-
-
 def build_from_program(stage, program):
     """Runs only the last instruction, which assembles /image from the compiled dfs, and runs it on this machine."""
     root = temp_dir()
@@ -84,16 +42,16 @@ def build_from_program(stage, program):
 
 
 class Image:
-    """`root` is its file system, and `settings` has the arguments of the last stage's instructions.  Without a `program`, dfs is compiled."""
+    """`root` is its file system, and `settings` has the arguments of the last stage's instructions."""
 
-    def __init__(self, dockerfile, program=None):
+    def __init__(self, dockerfile, program):
         build, final = stages(dockerfile)
         self.settings = dict(final)
         known = {'FROM', 'COPY', 'ENV', 'USER', 'WORKDIR', 'VOLUME', 'EXPOSE', 'HEALTHCHECK', 'ENTRYPOINT', 'CMD'}
         if len(final) != len(known) or set(self.settings) != known or self.settings['FROM'] != 'scratch':
             raise NotImplementedError(final)
         source = re.fullmatch(rf'--from={build[0][1].split()[-1]} (\S+) /', self.settings['COPY'])[1]
-        self.root = (build_from_program(build, program) if program else build_in_fresh_root(build)) + source
+        self.root = build_from_program(build, program) + source
         self.environment = dict(pair.split('=', 1) for pair in shlex.split(self.settings['ENV']))
         self.health_check = json.loads(self.settings['HEALTHCHECK'].split(' CMD ')[1])
         for directory in 'dev', 'proc', 'sys/fs/cgroup':
