@@ -530,6 +530,8 @@ static int remove_bucket(struct command_run *run)
         rc = command_call(run, bucket.entry, S3_CALL(DELETE_BUCKET, delete_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
     if (rc != 0 && rc != DFS_ENOTFOUND) /* if the bucket was deleted before, only its entry is left */
         return rc;
+    if (rc == 0)
+        bucket.entry->sequencer = result->id;
     run->has_changed = true;
     if ((rc = command_call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, bucket.entry), &result)) != 0)
         return rc;

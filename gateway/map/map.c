@@ -8,8 +8,6 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-#define UNIQUE_PER_MS 16384u /* far more numbers than a holder can give out */
-
 static void run_steps(void *arg)
 {
     struct map *m = arg;
@@ -43,7 +41,7 @@ static void on_load(void *arg, struct bytes manifest)
     struct map *m = arg;
     int rc = lsm_manifest_decode(manifest, &m->tree);
 
-    m->tree.unique = max_u64(m->tree.unique, clock_wall_ns() / NS_PER_MS * UNIQUE_PER_MS);
+    m->tree.unique = max_u64(m->tree.unique, clock_wall_ns() / NS_PER_MS * MAP_UNIQUE_PER_MS);
     m->compaction.may_be_due = true;
     journal_loaded(m->journal, rc, rc == DFS_ECORRUPT ? "its manifest is not that of a map" : NULL);
 }

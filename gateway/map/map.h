@@ -56,6 +56,8 @@ void map_discard(struct map_txn *t);
 /* The bytes that the transaction may still write.  On a full store this is 0 after 64 KiB, but further writes succeed. */
 uint32_t map_room(const struct map_txn *t);
 
+/* A holder starts no lower than the Unix time in milliseconds times this, which is far more numbers than it can give out. */
+#define MAP_UNIQUE_PER_MS 16384u
 /* A number above 0 that is greater than any that a transaction of this map has been given and has committed.  It is also
  * greater than those of transactions that a restore or an accepted loss has dropped, if the clock is correct. */
 uint64_t map_unique(struct map_txn *t);

@@ -24,7 +24,7 @@ from kit.release import released_program
 from kit.s3.client import MIB, UNSIGNED, document, etag_of, tagging
 from kit.s3.events import LOST, Webhook, arn, key_of, put_rules, queues, rule
 from kit.s3.servers import S3Gateway, S3Server
-from kit.system import FIXTURES, run, temp_dir
+from kit.system import FIXTURES, preload, run, temp_dir
 from kit.tls import Site
 from kit.vdisk.history import wait_readable
 from kit.wait import eventually, wait_for
@@ -265,6 +265,49 @@ def rejected_events_return_after_the_new_ones(c):
     c.ok('each was tried once before', (tried := [key_of(r) for _, _, r in webhook.requests].index('good')) <= 600, tried)
 
 
+def a_correction_resends_rejected_events(c, how):
+    """The timers of this server are not shortened, so a rejected event would wait for an hour."""
+    with S3Server(o.dfs).up() as node:
+        webhook, s3 = feed(node, 'fixed', lambda *_: 400)
+        s3.set_versioning('fixed')
+        s3.delete_many('fixed', ['a'] * 600).must()
+        wait_for('the rejections', lambda: queues(node, 'fixed')[0]['Rejected'] == 600)
+        s3 = node.kill().up().client()
+        time.sleep(5)
+        c.equal('a restart alone resends nothing', len(webhook.requests), 600)
+        webhook.respond = None
+        if how == 'resume':
+            node.must('s3', 'target', 'resume', 'fixed')
+        else:
+            node.must('s3', 'target', 'new', 'fixed', '-force', f'-webhook={webhook.url}&c=d', '-buckets=fixed')
+        s3.put('fixed', 'a').must()
+        records = webhook.wait('fixed', 601)
+        c.ok('each arrives once, and before the later event', [record for _, _, record in webhook.requests[600:]] == records)
+        c.ok('none is left', eventually(lambda: queues(node, 'fixed')[0]['Rejected'] == 0))
+
+
+def the_sequencers_of_a_name_only_grow(c, remover):
+    """Each new bucket is in another partition, and finds the clock set back."""
+    clock = pathlib.Path(temp_dir(), 'clock')
+    clock.write_bytes(bytes(8))
+    with S3Server(o.dfs, ['-s3.partitions=3'], {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(clock)}).up() as node:
+        webhook, s3 = Webhook(), node.client()
+        node.must('s3', 'target', 'new', 'inbox', '-webhook=' + webhook.url, '-buckets=inbox')
+        for i, ahead_s in enumerate([0, 600, 400, 200, 0]):
+            with clock.open('r+b') as f:
+                f.write(ahead_s.to_bytes(8, sys.byteorder))
+            put_rules(s3, s3.create_bucket('inbox'), rule('inbox')).must()
+            s3.put('inbox', 'a').must()
+            s3.delete('inbox', 'a').must()
+            webhook.wait('inbox', 2 * i + 2)
+            if remover == 'command':
+                node.must('s3', 'bucket', 'remove', 'inbox')
+            else:
+                s3.delete('inbox').must()
+        sequencers = [record['s3']['object']['sequencer'] for _, _, record in webhook.requests]
+        c.equal('the sequencers', sequencers, sorted(set(sequencers)))
+
+
 def the_events_of_a_key_are_sent_in_order(c):
     def slowly(record, _):
         overlaps.append(key_of(record) in running)
@@ -486,5 +529,7 @@ with S3Server(o.dfs, ['-s3.partitions=2', '-s3.undoDays=3650'], ENVIRONMENT).up(
                        the_target_is_checked_when_sending, a_deleted_bucket_keeps_its_events,
                        the_queues_of_two_buckets_with_one_name_are_one_series, the_queues_of_a_target_share_its_memory])
 run_cases(checks, [https_and_the_secrets_of_the_cluster, a_full_store_counts_its_losses, a_restore_has_targets_rules_and_queues,
-                   the_first_format_is_read, an_old_gateway])
+                   the_first_format_is_read, an_old_gateway,
+                   (a_correction_resends_rejected_events, 'settings'), (a_correction_resends_rejected_events, 'resume'),
+                   (the_sequencers_of_a_name_only_grow, 'request'), (the_sequencers_of_a_name_only_grow, 'command')])
 checks.done()

@@ -317,8 +317,12 @@ static bool is_done_or_deleted(struct s3_request *r, const S3__Result *result)
 
 static void on_rows_deleted(struct s3_request *r, S3__Result *result)
 {
+    const struct bucket_change *c = r->state;
+    S3__BucketEntry entry = *c->plain.entry;
+
+    entry.sequencer = result->id;
     if (is_done_or_deleted(r, result))
-        remove_entry(r, on_entry_removed);
+        s3_call(r, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, &entry), on_entry_removed);
 }
 
 static void delete_rows(struct s3_request *r)

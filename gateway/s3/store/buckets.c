@@ -216,6 +216,7 @@ int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *call)
     t->bucket = NULL;
     if (has_rules && (rc = events_update_queues(t)) != 0)
         return rc;
+    t->result.id = map_unique(t->map);
     garbage.kind = S3__GARBAGE__KIND__UPLOADS;
     garbage.bucket = t->bucket_id;
     return t->usage->uploads != 0 ? s3_txn_queue(t, (struct trash_stamp){.number = map_unique(t->map)}, &garbage) : 0;

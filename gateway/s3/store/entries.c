@@ -60,6 +60,7 @@ static int create_entry(struct s3_txn *t, const S3__AddEntry *add, const S3__Acc
         return rc;
     entry->name = add->name;
     entry->id = map_unique(t->map);
+    entry->sequencer = entry->id;
     entry->partition = (uint32_t)(catalog->buckets_created++ % add->partitions);
     entry->owner = creator != NULL ? creator->name : (char *)"admin";
     entry->created_s = t->now_s;
@@ -134,6 +135,7 @@ int s3_serve_remove_entry(struct s3_txn *t, const S3__Call *call)
     map_delete(t->map, row_of_text(&k, ROW_ENTRY, name));
     map_delete(t->map, row_of_number(&k, ROW_ENTRY_ID, expected->id));
     catalog->buckets--;
+    (void)map_unique_skip(t->map, expected->sequencer); /* it may be unknown */
     garbage.kind = S3__GARBAGE__KIND__ENTRY;
     garbage.key = expected->name;
     struct trash_stamp stamp = {.time_ms = t->now_ms, .number = map_unique(t->map)};
@@ -238,6 +240,7 @@ int s3_serve_restore_entry(struct s3_txn *t, const S3__Call *call)
     if (rc != 0)
         return rc;
     removed->entry->generation++;
+    removed->entry->sequencer = map_unique(t->map);
     rc = link_entry(t, catalog, removed->entry);
     return rc == 0 ? respond(t, removed->entry) : rc;
 }

@@ -28,6 +28,7 @@
 #define REJECTED_MS     (UINT64_C(3600) * 1000)
 #define STRIKES_MAX     10u /* an event that fails so often while others succeed counts as rejected */
 #define LOAD_ROWS       256u
+#define REWIND_ROWS     256u
 
 enum outcome { DELIVERED, REJECTED, DROPPED };
 
@@ -68,6 +69,7 @@ struct view {
     bool has_more;                          /* rows that were not read */
     struct event_place last, last_rejected; /* that were read */
     uint64_t rejected_due_ms;               /* of the first rejected row that was not read; Unix time, or UINT64_MAX */
+    uint64_t target_number;
 };
 
 struct queue {
@@ -135,6 +137,27 @@ static uint32_t free_rows(struct rows *rows, uint32_t max)
     return count;
 }
 
+static void cancel_requests(struct queue *q)
+{
+    struct row *row;
+
+    TAILQ_FOREACH (row, &q->waiting, link) {
+        if (row->request != NULL)
+            webhook_cancel(&row->request->post);
+        free(row->request);
+        row->request = NULL;
+    }
+}
+
+static void forget_waiting(struct queue *q)
+{
+    cancel_requests(q);
+    if (q->waiting_count != 0)
+        TAILQ_REMOVE(&q->to->turns, q, turn);
+    q->to->row_count -= free_rows(&q->waiting, UINT32_MAX);
+    q->waiting_count = 0;
+}
+
 /* NULL if the queue may use its target, as the last lookup has found it. */
 static const char *refusal(const struct queue *q)
 {
@@ -148,6 +171,15 @@ static const char *refusal(const struct queue *q)
 static bool is_refused(const struct queue *q)
 {
     return q->view.exists && webhook_refresh(&q->to->webhook) && refusal(q) != NULL;
+}
+
+/* Whether the target has new settings.  The queue then sends nothing until its rejected rows are back in their first places, so
+ * that no later event overtakes them.  Moving them takes space. */
+static bool must_rewind(const struct queue *q, const struct view *v)
+{
+    const S3__Target *target = q->to->webhook.target;
+
+    return target != NULL && target->number != v->target_number && !v->is_store_full;
 }
 
 static bool is_held(const struct destination *d)
@@ -273,6 +305,48 @@ static int read_rows(struct s3_txn *t, struct queue *q, struct event_place *last
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+static void rewind_view(struct view *v)
+{
+    v->last = (struct event_place){.due_ms = 0, .number = 0};
+    v->last_rejected = (struct event_place){.due_ms = 1, .number = 0};
+    v->has_more = true;
+}
+
+/* Moves some rejected rows back.  DFS_ENOTFOUND: none is left. */
+static int return_rejected(struct s3_txn *t, const struct queue *q, S3__Queue *queue)
+{
+    struct row_key from, to, k;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    struct bytes first = row_of_event(&from, &q->id, (struct event_place){.due_ms = 1});
+    int rc = map_scan(t->map, first, row_of_event(&to, &q->id, (struct event_place){.due_ms = UINT64_MAX}), &cursor);
+
+    for (uint32_t moved = 0; rc == 0 && moved < REWIND_ROWS && map_room(t->map) >= MAP_BATCH_MAX / 2;) {
+        rc = map_next(cursor, &row, &value);
+        if (rc != 0 || row.n != first.n)
+            continue;
+        map_put(t->map, row_of_event(&k, &q->id, (struct event_place){.number = be64_get(row.p + row.n - 8)}), value);
+        map_delete(t->map, row);
+        queue->rejected -= queue->rejected != 0;
+        moved++;
+    }
+    return rc;
+}
+
+/* One step of a rewind.  The waiting rows are still in the map, so it may forget them whether or not the transaction commits. */
+static int rewind_queue(struct s3_txn *t, struct queue *q, S3__Queue *queue)
+{
+    CHECK(q->settled_count == 0); /* they would be read again */
+    forget_waiting(q);
+    rewind_view(&q->view);
+    rewind_view(&q->next);
+    int rc = return_rejected(t, q, queue);
+    if (rc != DFS_ENOTFOUND)
+        return rc;
+    queue->target_number = q->to->webhook.target->number;
+    return 0;
+}
+
 static void take_counters(struct view *v, const S3__Queue *queue)
 {
     snprintf(v->counters.bucket, sizeof v->counters.bucket, "%s", queue->bucket);
@@ -283,6 +357,7 @@ static void take_counters(struct view *v, const S3__Queue *queue)
     v->counters.unreported = queue->unreported;
     v->has_uncounted = queue->has_uncounted;
     v->is_unused = queue->is_unused;
+    v->target_number = queue->target_number;
 }
 
 static bool is_worth_a_record(const struct queue *q)
@@ -301,7 +376,11 @@ static int exchange(struct s3_txn *t, struct queue *q)
     q->next.exists = queue != NULL;
     if (rc != 0 || queue == NULL)
         return rc;
-    if (q->shares_record || is_worth_a_record(q))
+    q->next.target_number = queue->target_number;
+    bool rewinds = must_rewind(q, &q->next);
+    if (rewinds && q->settled_count == 0)
+        rc = rewind_queue(t, q, queue);
+    else if (rewinds || q->shares_record || is_worth_a_record(q))
         rc = remove_settled(t, q, queue);
     if (rc == 0 && reports)
         rc = report_loss(t, q, queue);
@@ -309,8 +388,12 @@ static int exchange(struct s3_txn *t, struct queue *q)
     q->next.exists = !queue->is_unused || queue->length != 0 || (has_loss(&q->next) && !drops);
     if (!q->next.exists)
         map_delete(t->map, row_of_queue(&k, &q->id));
-    else if (rc == 0 && (q->removed != 0 || reports))
+    else if (rc == 0 && (q->removed != 0 || reports || rewinds))
         rc = s3_txn_put(t, row_of_queue(&k, &q->id), &queue->base);
+    if (rewinds) {
+        q->next.has_more = true;
+        return rc;
+    }
     if (rc == 0 && queue->length != 0)
         rc = read_rows(t, q, &q->next.last, 0, &room);
     if (rc == 0 && queue->rejected != 0) /* last, because there may be more of them than the target takes in an hour */
@@ -400,7 +483,8 @@ static void consider_exchange(struct queue *q)
     bool wants_rows = (v->has_more || has_rejected) && (q->reads_further || q->waiting_count <= rows_wanted(q) / 2);
     bool is_obsolete = v->is_unused && v->counters.length == 0 && is_refused(q);
 
-    if (q->is_dirty || (v->exists && (wants_rows || is_worth_a_record(q) || may_report_loss(q) || is_obsolete)))
+    if (q->is_dirty ||
+        (v->exists && (wants_rows || is_worth_a_record(q) || may_report_loss(q) || is_obsolete || must_rewind(q, v))))
         start_exchange(q, false);
 }
 
@@ -543,7 +627,7 @@ static void send_rows(struct destination *d)
     if (TAILQ_EMPTY(&d->turns) || !webhook_refresh(&d->webhook) || is_held(d))
         return;
     while ((q = TAILQ_FIRST(&d->turns)) != NULL && q != first_idle && webhook_has_room(&d->webhook)) {
-        struct row *row = refusal(q) == NULL ? choose_row(q) : NULL;
+        struct row *row = refusal(q) == NULL && !must_rewind(q, &q->view) ? choose_row(q) : NULL;
 
         TAILQ_REMOVE(&d->turns, q, turn);
         TAILQ_INSERT_TAIL(&d->turns, q, turn);
@@ -556,7 +640,13 @@ static void send_rows(struct destination *d)
 
 static void on_refreshed(struct webhook *w)
 {
-    send_rows(CONTAINER_OF(w, struct destination, webhook));
+    struct destination *d = CONTAINER_OF(w, struct destination, webhook);
+    struct queue *q;
+
+    TAILQ_FOREACH (q, &d->turns, turn)
+        if (must_rewind(q, &q->view))
+            loop_timer_set(&q->sender->timer, 0);
+    send_rows(d);
 }
 
 /* ---- the set of queues ---- */
@@ -618,24 +708,10 @@ static struct queue *touch_queue(struct event_sender *s, const struct queue_id *
     return q;
 }
 
-static void cancel_requests(struct queue *q)
-{
-    struct row *row;
-
-    TAILQ_FOREACH (row, &q->waiting, link) {
-        if (row->request != NULL)
-            webhook_cancel(&row->request->post);
-        free(row->request);
-        row->request = NULL;
-    }
-}
-
 static void free_queue(struct queue *q)
 {
-    cancel_requests(q);
-    if (q->waiting_count != 0)
-        TAILQ_REMOVE(&q->to->turns, q, turn);
-    q->to->row_count -= free_rows(&q->waiting, UINT32_MAX) + free_rows(&q->read, UINT32_MAX);
+    forget_waiting(q);
+    q->to->row_count -= free_rows(&q->read, UINT32_MAX);
     free_rows(&q->settled, UINT32_MAX);
     if (--q->to->queue_count == 0) {
         webhook_release(&q->to->webhook);

@@ -74,6 +74,13 @@ static int mark_queues_unused(struct s3_txn *t)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+/* An earlier bucket with this name may have been in another partition.  The entry does not know its last sequencer if the deletion
+ * was interrupted, or went through release 0.3.0.  The clock covers those cases. */
+static void skip_earlier_sequencers(struct s3_txn *t)
+{
+    (void)map_unique_skip(t->map, max_u64(t->bucket->entry->sequencer, t->now_ms * MAP_UNIQUE_PER_MS));
+}
+
 int events_update_queues(struct s3_txn *t)
 {
     size_t count = t->bucket != NULL ? t->bucket->n_notifications : 0;
@@ -82,6 +89,8 @@ int events_update_queues(struct s3_txn *t)
 
     if (count > S3_NOTIFICATION_RULES_MAX)
         return S3_INVALID_ARGUMENT;
+    if (count != 0)
+        skip_earlier_sequencers(t);
     int rc = count != 0 ? prepare_first_queue(t) : 0;
     if (rc == 0)
         rc = mark_queues_unused(t);

@@ -77,7 +77,7 @@ int s3_serve_resume_target(struct s3_txn *t, const S3__Call *call)
     int rc = find_target(t, call->resume_target->name, &target);
 
     t->result.existed = target != NULL;
-    if (rc != 0 || target == NULL || !is_held(t, target))
+    if (rc != 0 || target == NULL)
         return rc;
     return store_target(t, target);
 }
