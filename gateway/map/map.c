@@ -88,7 +88,7 @@ static void on_report(void *arg, struct journal_report *report)
     for (const struct lsm_level *level = m->tree.levels; level <= &m->tree.levels[LSM_UNFINISHED]; level++) {
         report->usage.stored_bytes += level->bytes;
         for (uint32_t i = 0; i < level->count; i++)
-            report->s3.unreadable_tables += level->v[i]->is_unreadable;
+            report->common.unreadable_tables += level->v[i]->is_unreadable;
     }
     if (m->has_opened && m->events->report != NULL)
         m->events->report(m->arg, report);

@@ -17,10 +17,6 @@ struct survey {
     bool exists[S3_PARTITIONS_LISTED_MAX], is_reported_lost[S3_PARTITIONS_LISTED_MAX];
 };
 
-struct subject {
-    char text[JOURNAL_NAME_MAX + 64];
-};
-
 static bool has_file_system(const struct partition_status *p)
 {
     const struct fs_report *r = &p->view.report.fs;
@@ -35,9 +31,9 @@ static bool is_counted(const struct partition_status *p)
 }
 
 /* The beginning of a sentence about the partition. */
-static struct subject subject_of(const struct partition_status *p)
+static struct partition_subject subject_of(const struct partition_status *p)
 {
-    struct subject s = {"The list of file systems (partition 'fs/0')"};
+    struct partition_subject s = {.text = "The list of file systems (partition 'fs/0')"};
 
     if (has_file_system(p))
         snprintf(s.text, sizeof s.text, "The file system '%s'", p->view.report.fs.name);
@@ -59,9 +55,9 @@ static void add_partition(struct fs_summary *s, struct survey *v, const struct p
         return;
     s->held++;
     s->waiting += p->is_waiting;
-    s->overdue += report->s3.overdue_ms != 0;
+    s->overdue += report->common.overdue_ms != 0;
     /* The gateways send their heartbeats to the holder of partition 0, which thus also knows those that hold nothing. */
-    s->gateways = (uint32_t)max_u64(max_u64(s->gateways, 1), p->index == 0 ? report->s3.gateways : 0);
+    s->gateways = (uint32_t)max_u64(max_u64(s->gateways, 1), p->index == 0 ? report->common.gateways : 0);
     if (report->fs.lost_partition != 0 && report->fs.lost_partition < S3_PARTITIONS_LISTED_MAX)
         v->is_reported_lost[report->fs.lost_partition] = true;
     if (!has_file_system(p))
@@ -75,11 +71,21 @@ static void add_partition(struct fs_summary *s, struct survey *v, const struct p
 
 /* ---- findings ---- */
 
-static void say_others(struct finding *f, uint32_t all)
-{
-    if (all > 1)
-        finding_say(f->what, "The same is true of %s.", phrase_count(all - 1, "other file system", "other file systems").text);
-}
+static const struct service_wording wording = {
+    .unserved_kind = FINDING_FS_UNSERVED,
+    .waiting_kind = FINDING_FS_WAITING,
+    .sweep_kind = FINDING_FS_SWEEP,
+    .subject_of = subject_of,
+    .other = "other file system",
+    .others = "other file systems",
+    .contents = "files",
+    .no_gateway = "No gateway holds the file systems.",
+    .start_advice = "Start a gateway with `dfs fs` or `dfs server -fs`.",
+    .while_unheld = "Mounts wait, and continue when a gateway has taken over.",
+    .while_waiting = "Mounts wait, and continue when the cause is gone.",
+    .while_full = "Writes fail with ENOSPC until there is room. Files can still be read and removed.",
+    .space_advice = "Add space, or remove files and then run `dfs purge fs://NAME`.",
+};
 
 /* Partition 0 is created first.  A holder's report may be older than a rebuild, so the register must be missing too. */
 static void check_lost(const struct cluster_check *e, const struct survey *v)
@@ -98,63 +104,6 @@ static void check_lost(const struct cluster_check *e, const struct survey *v)
     findings_add(e->out, &f);
 }
 
-/* A service whose gateways were all stopped is only a note. */
-static void report_unserved(const struct cluster_check *e, const struct partition_status *p)
-{
-    const struct fs_summary *s = &e->out->fs;
-    struct finding f =
-        finding_of(FINDING_FS_UNSERVED, s->held == 0 && p->view.reg.holder == 0 ? SEVERITY_FINE : SEVERITY_AT_RISK, "");
-
-    if (s->held == 0)
-        finding_say(f.what, "No gateway holds the file systems.");
-    else
-        finding_say(f.what, "%s has no holder.", subject_of(p).text);
-    partition_say_last_holder(p, &f);
-    if (s->held > 0)
-        say_others(&f, s->partitions - s->held);
-    finding_say(f.doing, "Mounts wait, and continue when a gateway has taken over.");
-    finding_say(f.advice, s->held == 0 ? "Start a gateway with `dfs fs` or `dfs server -fs`."
-                                       : "The logs of the running gateways say why none of them can take the partition.");
-    findings_add(e->out, &f);
-}
-
-static void report_unreadable(const struct cluster_check *e, const struct partition_status *p)
-{
-    struct finding f = finding_of(FINDING_CORRUPT, SEVERITY_UNREADABLE, "");
-
-    finding_say(f.what, "%s cannot read %s of names from any replica.", subject_of(p).text,
-                phrase_count(p->view.report.s3.unreadable_tables, "table", "tables").text);
-    partition_advise_on_unreadable(p, &f);
-    findings_add(e->out, &f);
-}
-
-static void report_waiting(const struct cluster_check *e, const struct partition_status *p)
-{
-    struct finding f = finding_of(FINDING_FS_WAITING, SEVERITY_AT_RISK, "");
-
-    partition_say_waiting(p, subject_of(p).text, &f);
-    if (e->out->fs.waiting > 1)
-        finding_say(f.what, "%s waiting too.", phrase_count(e->out->fs.waiting - 1, "other is", "others are").text);
-    if (partition_waits_for_space(p)) {
-        finding_say(f.doing, "Writes fail with ENOSPC until there is room. Files can still be read and removed.");
-        finding_say(f.advice, "Add space, or remove files and then run `dfs purge fs://NAME`.");
-    } else {
-        finding_say(f.doing, "Mounts wait, and continue when the cause is gone.");
-    }
-    findings_add(e->out, &f);
-}
-
-static void report_overdue(const struct cluster_check *e, const struct partition_status *p)
-{
-    struct finding f = finding_of(FINDING_FS_SWEEP, SEVERITY_FINE, "");
-
-    finding_say(f.what, "%s is %s behind with the sweep of its trash, so expired files still take space.", subject_of(p).text,
-                phrase_span(p->view.report.s3.overdue_ms / 1000).text);
-    finding_say(f.doing, "Its holder, %.100s, is catching up.", p->view.reg.address);
-    finding_say(f.advice, "If the delay grows, read that gateway's log.");
-    findings_add(e->out, &f);
-}
-
 static void report_full(const struct cluster_check *e, const struct partition_status *p)
 {
     struct finding f = finding_of(FINDING_FS_QUOTA, SEVERITY_FINE, "");
@@ -162,7 +111,7 @@ static void report_full(const struct cluster_check *e, const struct partition_st
 
     finding_say(f.what, "%s has used at least %u %% of a quota (%s), and rejects what would exceed it.", subject_of(p).text,
                 FS_FULL_PERCENT, fs_usage_describe(&p->view.report.fs, usage));
-    say_others(&f, e->out->fs.full);
+    partition_say_others(&wording, e->out->fs.full, &f);
     finding_say(f.advice, "Remove files, or raise the quota: %s",
                 advice_command("dfs fs set -master %s -quota SIZE -files N NAME", e->master->self).text);
     findings_add(e->out, &f);
@@ -182,14 +131,7 @@ void check_file_systems(const struct cluster_check *e, const struct fs_summary *
     if (registry_needs_rebuild(e->master))
         return;
     check_lost(e, &v);
-    if (s->held < s->partitions && partitions_stay_unheld(&s->unheld_since_ms, before->unheld_since_ms))
-        report_unserved(e, &v.worst.unheld);
-    if (v.worst.unreadable.view.report.s3.unreadable_tables > 0)
-        report_unreadable(e, &v.worst.unreadable);
-    if (s->waiting > 0)
-        report_waiting(e, &v.worst.waiting);
-    if (s->overdue > 0)
-        report_overdue(e, &v.worst.overdue);
+    s->unheld_since_ms = check_partitions(e, &wording, &v.worst, before->unheld_since_ms);
     if (s->full > 0)
         report_full(e, &v.full);
 }

@@ -10,6 +10,7 @@
 #include "master/health/min_replicas_status.h"
 #include "master/health/mirror_health.h"
 #include "master/health/node_health.h"
+#include "master/health/partition_status.h"
 #include "master/health/policy_health.h"
 #include "master/health/raft_findings.h"
 #include "master/health/s3_health.h"
@@ -216,6 +217,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_vdisks(&e);
         check_s3(&e, &h->shown.s3);
         check_file_systems(&e, &h->shown.fs);
+        check_open_ports(&e);
         check_mirrors(&e, &h->mirrors);
         check_weak_replication(&e);
         check_reclaimable(&e);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "master/health/vdisk_health.h"
+#include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
@@ -39,52 +40,158 @@ void worst_partitions_add(struct worst_partitions *w, const struct partition_sta
 {
     const struct journal_report *report = &p->view.report;
 
+    w->held_count += p->is_held;
+    w->unheld_count += !p->is_held;
+    w->waiting_count += p->is_held && p->is_waiting;
+    w->overdue_count += p->is_held && report->common.overdue_ms != 0;
     if (!p->is_held && w->unheld.view.reg.holder == 0)
         w->unheld = *p;
     if (report->waiting_ms > w->waiting.view.report.waiting_ms)
         w->waiting = *p;
-    if (report->s3.overdue_ms > w->overdue.view.report.s3.overdue_ms)
+    if (report->common.overdue_ms > w->overdue.view.report.common.overdue_ms)
         w->overdue = *p;
-    if (report->s3.unreadable_tables > w->unreadable.view.report.s3.unreadable_tables)
+    if (report->common.unreadable_tables > w->unreadable.view.report.common.unreadable_tables)
         w->unreadable = *p;
 }
 
-bool partitions_stay_unheld(uint64_t *since_ms, uint64_t before_ms)
-{
-    uint64_t now_ms = clock_mono_ms();
+/* ---- findings ---- */
 
-    *since_ms = before_ms != 0 ? before_ms : now_ms;
-    return now_ms >= *since_ms + UNHELD_SHOWN_MS;
+void partition_say_others(const struct service_wording *words, uint32_t all, struct finding *f)
+{
+    if (all > 1)
+        finding_say(f->what, "The same is true of %s.", phrase_count(all - 1, words->other, words->others).text);
 }
 
-void partition_say_last_holder(const struct partition_status *p, struct finding *f)
+/* A service whose gateways were all stopped is only a note. */
+static void report_unserved(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
 {
-    if (p->view.reg.holder != 0 && p->view.reg.address[0] != '\0')
-        finding_say(f->what, "The last holder, %.100s, has stopped or cannot reach the masters.", p->view.reg.address);
+    const struct journal_register *reg = &w->unheld.view.reg;
+    bool was_stopped = w->held_count == 0 && reg->holder == 0;
+    struct finding f = finding_of(words->unserved_kind, was_stopped ? SEVERITY_FINE : SEVERITY_AT_RISK, "");
+
+    if (w->held_count == 0) {
+        finding_say(f.what, "%s", words->no_gateway);
+        finding_say(f.advice, "%s", words->start_advice);
+    } else {
+        finding_say(f.what, "%s has no holder.", words->subject_of(&w->unheld).text);
+        partition_say_others(words, w->unheld_count, &f);
+        finding_say(f.advice, "The logs of the running gateways say why none of them can take the partition.");
+    }
+    if (reg->holder != 0 && reg->address[0] != '\0')
+        finding_say(f.what, "The last holder, %.100s, has stopped or cannot reach the masters.", reg->address);
+    finding_say(f.doing, "%s", words->while_unheld);
+    findings_add(e->out, &f);
 }
 
-void partition_say_waiting(const struct partition_status *p, const char *subject, struct finding *f)
+static void report_unreadable(const struct cluster_check *e, const struct service_wording *words, const struct partition_status *p)
 {
-    const struct journal_report *report = &p->view.report;
-    int why_length = (int)strlen(report->waiting);
+    struct finding f = finding_of(FINDING_CORRUPT, SEVERITY_UNREADABLE, "");
 
-    why_length -= why_length > 0 && report->waiting[why_length - 1] == '.';
-    finding_say(f->what, "%s has been waiting for %s at %.100s%s%.*s.", subject, phrase_span(report->waiting_ms / 1000).text,
-                p->view.reg.address, why_length > 0 ? ": " : "", why_length, report->waiting);
-}
-
-void partition_advise_on_unreadable(const struct partition_status *p, struct finding *f)
-{
-    finding_say(f->advice,
+    finding_say(f.what, "%s cannot read %s of names from any replica, so some or all requests fail.", words->subject_of(p).text,
+                phrase_count(p->view.report.common.unreadable_tables, "table", "tables").text);
+    finding_say(f.advice,
                 "The log of its holder, %.100s, has the file ids. If a server with another replica is down, start it. If there is "
                 "none, restore a backup (docs/backup.md).",
                 p->view.reg.address);
+    findings_add(e->out, &f);
 }
 
-bool partition_waits_for_space(const struct partition_status *p)
+static void report_waiting(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
 {
-    return strncmp(p->view.report.waiting, JOURNAL_WAIT_FULL, strlen(JOURNAL_WAIT_FULL)) == 0;
+    const struct partition_status *p = &w->waiting;
+    const struct journal_report *report = &p->view.report;
+    struct finding f = finding_of(words->waiting_kind, SEVERITY_AT_RISK, "");
+    int why_length = (int)strlen(report->waiting);
+
+    why_length -= why_length > 0 && report->waiting[why_length - 1] == '.';
+    finding_say(f.what, "%s has been waiting for %s at %.100s%s%.*s.", words->subject_of(p).text,
+                phrase_span(report->waiting_ms / 1000).text, p->view.reg.address, why_length > 0 ? ": " : "", why_length,
+                report->waiting);
+    if (w->waiting_count > 1)
+        finding_say(f.what, "%s waiting too.", phrase_count(w->waiting_count - 1, "other is", "others are").text);
+    if (strncmp(report->waiting, JOURNAL_WAIT_FULL, strlen(JOURNAL_WAIT_FULL)) == 0) {
+        finding_say(f.doing, "%s", words->while_full);
+        finding_say(f.advice, "%s", words->space_advice);
+    } else {
+        finding_say(f.doing, "%s", words->while_waiting);
+    }
+    findings_add(e->out, &f);
 }
+
+static void report_overdue(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
+{
+    const struct partition_status *p = &w->overdue;
+    struct finding f = finding_of(words->sweep_kind, SEVERITY_FINE, "");
+
+    finding_say(f.what, "%s is %s behind with the sweep of its trash, so expired %s still take space.", words->subject_of(p).text,
+                phrase_span(p->view.report.common.overdue_ms / 1000).text, words->contents);
+    if (w->overdue_count > 1)
+        finding_say(f.what, "%s behind too.", phrase_count(w->overdue_count - 1, "other is", "others are").text);
+    finding_say(f.doing, "Its holder, %.100s, is catching up.", p->view.reg.address);
+    finding_say(f.advice, "If the delay grows, read that gateway's log, or add a gateway.");
+    findings_add(e->out, &f);
+}
+
+uint64_t check_partitions(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w,
+                          uint64_t unheld_since_ms)
+{
+    uint64_t now_ms = clock_mono_ms();
+    uint64_t since_ms = unheld_since_ms != 0 ? unheld_since_ms : now_ms;
+
+    if (w->unheld_count > 0 && now_ms >= since_ms + UNHELD_SHOWN_MS)
+        report_unserved(e, words, w);
+    if (w->unreadable.view.report.common.unreadable_tables > 0)
+        report_unreadable(e, words, &w->unreadable);
+    if (w->waiting_count > 0)
+        report_waiting(e, words, w);
+    if (w->overdue_count > 0)
+        report_overdue(e, words, w);
+    return w->unheld_count > 0 ? since_ms : 0;
+}
+
+/* ---- open ports ---- */
+
+/* A server that is known by a loopback address may still listen on others, but only the server itself knows that. */
+static bool is_exposed(const struct master_server *m)
+{
+    bool exposed = m->gate.o.http_exposed || m->gate.o.grpc_exposed;
+    struct addr addr;
+
+    for (const struct data_node *n = m->topology.nodes; n != NULL && !exposed; n = n->next)
+        exposed = n->up && addr_parse(bytes_str(n->url), &addr) == 0 && !addr_text_is_loopback(addr.host);
+    return exposed;
+}
+
+/* What open ports allow without a cluster key.  NULL if the cluster has only blobs, whose clients need those ports. */
+static const char *harm_of_open_ports(const struct findings *all)
+{
+    if (all->s3.partitions > 0)
+        return "read every object and create an admin key";
+    if (all->fs.partitions > 0)
+        return "read every file and create a key for any file system";
+    return all->vdisks.count > 0 ? "read and overwrite every disk" : NULL;
+}
+
+void check_open_ports(const struct cluster_check *e)
+{
+    struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
+    bool gives_anyone_tokens = e->master->gate.o.http_exposed && gate_allowlist(&e->master->gate)->n == 0;
+    const char *harm = harm_of_open_ports(e->out);
+
+    if (harm == NULL || !is_exposed(e->master) || (gate_enforces_all_keys() && !gives_anyone_tokens))
+        return;
+    finding_say(f.what,
+                "The ports of the masters and volume servers are open to other hosts without %s. They bypass the gateways' access "
+                "control, so whoever reaches them can %s.",
+                gate_enforces_all_keys() ? "an allowlist for tokens" : "keys",
+                keyring_enforced() ? "store files, and read or delete any content whose file ids they know" : harm);
+    finding_say(f.advice, "Enforce the keys of `dfs key new` and set -whiteList (docs/security.md), or block these ports.");
+    if (e->out->s3.partitions > 0)
+        finding_say(f.advice, "A single node can open only S3, with -s3.ip.bind=0.0.0.0 in place of -ip.");
+    findings_add(e->out, &f);
+}
+
+/* ---- the page ---- */
 
 const char *partition_row_state(const struct master_server *m, const struct partition_status *p, struct table_row *row,
                                 char out[VDISK_STATE_MAX])
@@ -99,7 +206,7 @@ const char *partition_row_state(const struct master_server *m, const struct part
     if (!p->is_held)
         return p->view.reg.holder == 0 ? "released" : "lease ended";
     if (!p->is_waiting)
-        return report->s3.overdue_ms != 0 ? "held, sweep overdue" : "held";
+        return report->common.overdue_ms != 0 ? "held, sweep overdue" : "held";
     snprintf(out, VDISK_STATE_MAX, "waiting for %s: %s", phrase_span(report->waiting_ms / 1000).text, report->waiting);
     return out;
 }

@@ -3,6 +3,7 @@
 #ifndef DFS_MASTER_HEALTH_PARTITION_STATUS_H
 #define DFS_MASTER_HEALTH_PARTITION_STATUS_H
 
+#include "master/health/cluster_findings.h"
 #include "master/master.h"
 #include "net/health/findings.h"
 #include "net/page/table.h"
@@ -17,22 +18,35 @@ struct partition_status {
 struct worst_partitions {
     struct partition_status unheld; /* one whose lease has ended is preferred */
     struct partition_status waiting, overdue, unreadable;
+    uint32_t held_count, unheld_count, waiting_count, overdue_count;
+};
+
+/* The beginning of a sentence about a partition. */
+struct partition_subject {
+    char text[JOURNAL_NAME_MAX + 64];
+};
+
+/* What differs between the findings of the services. */
+struct service_wording {
+    enum finding_kind unserved_kind, waiting_kind, sweep_kind;
+    struct partition_subject (*subject_of)(const struct partition_status *p);
+    const char *other, *others, *contents; /* nouns; the rest are sentences */
+    const char *no_gateway, *start_advice, *space_advice;
+    const char *while_unheld, *while_waiting, *while_full; /* what clients see */
 };
 
 /* Sets *out to the next partition of that kind from the register *cursor on.  Returns false after the last. */
 bool partition_status_next(const struct master_server *m, enum journal_kind kind, uint32_t *cursor, struct partition_status *out);
 void worst_partitions_add(struct worst_partitions *w, const struct partition_status *p);
 
-/* Call it while some partition has no holder.  Sets *since_ms from its value in the previous check, and returns whether that has
- * lasted long enough for a finding. */
-bool partitions_stay_unheld(uint64_t *since_ms, uint64_t before_ms);
-/* These append a sentence to f->what: who held the partition, unless it was released; and how long `subject` has waited, and why.
- */
-void partition_say_last_holder(const struct partition_status *p, struct finding *f);
-void partition_say_waiting(const struct partition_status *p, const char *subject, struct finding *f);
-/* Appends to f->advice what to do about tables that the holder cannot read. */
-void partition_advise_on_unreadable(const struct partition_status *p, struct finding *f);
-bool partition_waits_for_space(const struct partition_status *p);
+/* Adds the findings about partitions that are unheld, unreadable, waiting or behind with their sweep.  Returns the monotonic time
+ * since which some partition has had no holder, or 0.  `unheld_since_ms` is the result of the previous check. */
+uint64_t check_partitions(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w,
+                          uint64_t unheld_since_ms);
+/* Appends to f->what how many of `all` affected partitions it has not named. */
+void partition_say_others(const struct service_wording *words, uint32_t all, struct finding *f);
+/* Adds a finding if open ports bypass the access control of S3, file systems or disks.  e->out must have their summaries. */
+void check_open_ports(const struct cluster_check *e);
 
 /* Sets the severity of a table row, and returns the text of its state, which is static or `out`. */
 const char *partition_row_state(const struct master_server *m, const struct partition_status *p, struct table_row *row,

@@ -7,7 +7,6 @@
 #include "master/health/partition_status.h"
 #include "master/master.h"
 #include "net/health/advice.h"
-#include "net/keyring.h"
 
 /* ---- the summary ---- */
 
@@ -30,6 +29,7 @@ static void add_holder(struct s3_summary *s, const struct partition_status *p)
 static void add_partition(struct s3_summary *s, const struct partition_status *p)
 {
     const struct s3_report *report = &p->view.report.s3;
+    const struct partition_report *common = &p->view.report.common;
 
     s->partitions++;
     if (!p->is_held)
@@ -37,12 +37,12 @@ static void add_partition(struct s3_summary *s, const struct partition_status *p
     add_holder(s, p);
     s->held++;
     s->waiting += p->is_waiting;
-    s->overdue += report->overdue_ms != 0;
+    s->overdue += common->overdue_ms != 0;
     s->counted += report->is_counted;
     s->pinned += p->view.report.usage.pins != 0;
-    s->configured = (uint32_t)max_u64(s->configured, report->partitions);
+    s->configured = (uint32_t)max_u64(s->configured, common->partitions);
     /* The gateways send their heartbeats to the holder of partition 0, which thus also knows those that hold nothing. */
-    s->gateways = (uint32_t)max_u64(max_u64(s->gateways, s->listed), p->index == 0 ? report->gateways : 0);
+    s->gateways = (uint32_t)max_u64(max_u64(s->gateways, s->listed), p->index == 0 ? common->gateways : 0);
     s->queues += report->queues.count;
     s3_queue_add(&s->queue_total, &report->queues.total);
     for (uint32_t i = 0; i < report->queues.listed; i++)
@@ -62,68 +62,29 @@ static void add_partition(struct s3_summary *s, const struct partition_status *p
 
 /* ---- findings ---- */
 
-/* `p` has no holder; one whose lease has ended is preferred.  A service whose gateways were all stopped is only a note. */
-static void report_unserved(const struct cluster_check *e, const struct partition_status *p)
+static struct partition_subject subject_of(const struct partition_status *p)
 {
-    const struct s3_summary *s = &e->out->s3;
-    bool was_released = p->view.reg.holder == 0;
-    struct finding f = finding_of(FINDING_S3_UNSERVED, s->held == 0 && was_released ? SEVERITY_FINE : SEVERITY_AT_RISK, "");
+    struct partition_subject s;
 
-    if (s->held == 0)
-        finding_say(f.what, "No gateway serves S3.");
-    else
-        finding_say(f.what, "The S3 partition '%s' has no holder, so the requests for its buckets fail.", p->view.reg.name);
-    partition_say_last_holder(p, &f);
-    if (s->held > 0 && s->partitions - s->held > 1)
-        finding_say(f.what, "%s no holder either.",
-                    phrase_count(s->partitions - s->held - 1, "other partition has", "other partitions have").text);
-    finding_say(f.advice, s->held == 0 ? "Start a gateway with `dfs s3` or `dfs server -s3`."
-                                       : "The logs of the running gateways say why none of them can take the partition.");
-    findings_add(e->out, &f);
+    snprintf(s.text, sizeof s.text, "The S3 partition '%s'", p->view.reg.name);
+    return s;
 }
 
-static void report_waiting(const struct cluster_check *e, const struct partition_status *p)
-{
-    struct finding f = finding_of(FINDING_S3_WAITING, SEVERITY_AT_RISK, "");
-    uint32_t others = e->out->s3.waiting - 1;
-    char subject[JOURNAL_NAME_MAX + 32];
-
-    snprintf(subject, sizeof subject, "The S3 partition '%s'", p->view.reg.name);
-    partition_say_waiting(p, subject, &f);
-    if (others > 0)
-        finding_say(f.what, "%s waiting too.", phrase_count(others, "other partition is", "other partitions are").text);
-    if (partition_waits_for_space(p)) {
-        finding_say(f.doing, "Uploads get 507 until there is room. Reads and deletes still work.");
-        finding_say(f.advice, "Add space, or delete objects and then run `dfs purge s3://BUCKET`.");
-    } else {
-        finding_say(f.doing, "Requests wait for up to 30 s and then get 503. The partition continues when the cause is gone.");
-    }
-    findings_add(e->out, &f);
-}
-
-static void report_unreadable(const struct cluster_check *e, const struct partition_status *p)
-{
-    struct finding f = finding_of(FINDING_CORRUPT, SEVERITY_UNREADABLE, "");
-
-    finding_say(f.what, "The S3 partition '%s' cannot read %s of names from any replica, so some or all requests fail.",
-                p->view.reg.name, phrase_count(p->view.report.s3.unreadable_tables, "table", "tables").text);
-    partition_advise_on_unreadable(p, &f);
-    findings_add(e->out, &f);
-}
-
-static void report_overdue(const struct cluster_check *e, const struct partition_status *p)
-{
-    struct finding f = finding_of(FINDING_S3_SWEEP, SEVERITY_FINE, "");
-    uint32_t others = e->out->s3.overdue - 1;
-
-    finding_say(f.what, "The sweep of the trash in the S3 partition '%s' is %s behind, so expired objects still take space.",
-                p->view.reg.name, phrase_span(p->view.report.s3.overdue_ms / 1000).text);
-    if (others > 0)
-        finding_say(f.what, "%s behind too.", phrase_count(others, "other partition is", "other partitions are").text);
-    finding_say(f.doing, "Its holder, %.100s, is catching up.", p->view.reg.address);
-    finding_say(f.advice, "If the delay grows, read that gateway's log, or add a gateway.");
-    findings_add(e->out, &f);
-}
+static const struct service_wording wording = {
+    .unserved_kind = FINDING_S3_UNSERVED,
+    .waiting_kind = FINDING_S3_WAITING,
+    .sweep_kind = FINDING_S3_SWEEP,
+    .subject_of = subject_of,
+    .other = "other partition",
+    .others = "other partitions",
+    .contents = "objects",
+    .no_gateway = "No gateway serves S3.",
+    .start_advice = "Start a gateway with `dfs s3` or `dfs server -s3`.",
+    .while_unheld = "The requests for the affected buckets fail until a gateway has taken over.",
+    .while_waiting = "Requests wait for up to 30 s and then get 503. The partition continues when the cause is gone.",
+    .while_full = "Uploads get 507 until there is room. Reads and deletes still work.",
+    .space_advice = "Add space, or delete objects and then run `dfs purge s3://BUCKET`.",
+};
 
 static void report_full_buckets(const struct cluster_check *e)
 {
@@ -194,35 +155,6 @@ static void report_unprovisioned(const struct cluster_check *e, const struct par
     findings_add(e->out, &f);
 }
 
-/* A server that is known by a loopback address may still listen on others, but only the server itself knows that. */
-static bool is_exposed(const struct master_server *m)
-{
-    bool exposed = m->gate.o.http_exposed || m->gate.o.grpc_exposed;
-    struct addr addr;
-
-    for (const struct data_node *n = m->topology.nodes; n != NULL && !exposed; n = n->next)
-        exposed = n->up && addr_parse(bytes_str(n->url), &addr) == 0 && !addr_text_is_loopback(addr.host);
-    return exposed;
-}
-
-static void check_ports(const struct cluster_check *e)
-{
-    struct finding f = finding_of(FINDING_SECURITY, SEVERITY_FINE, "");
-    bool gives_anyone_tokens = e->master->gate.o.http_exposed && gate_allowlist(&e->master->gate)->n == 0;
-
-    if (!is_exposed(e->master) || (gate_enforces_all_keys() && !gives_anyone_tokens))
-        return;
-    finding_say(f.what,
-                "The ports of the masters and volume servers are open to other hosts without %s. They know nothing of S3's "
-                "rights, so whoever reaches them can %s.",
-                gate_enforces_all_keys() ? "an allowlist for tokens" : "keys",
-                keyring_enforced() ? "store files, and read or delete the content of S3 objects whose file ids they know"
-                                   : "read every object and create an admin key");
-    finding_say(f.advice, "On a single node, open only S3: use -s3.ip.bind=0.0.0.0 in place of -ip. Otherwise enforce the keys of "
-                          "`dfs key new` and set -whiteList (docs/security.md), or block these ports.");
-    findings_add(e->out, &f);
-}
-
 void check_s3(const struct cluster_check *e, const struct s3_summary *before)
 {
     struct s3_summary *s = &e->out->s3;
@@ -245,14 +177,7 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
     memcpy(s->collection, raft_cluster_fsm(e->master->raft)->journals.s3_collection, sizeof s->collection);
     if (registry_needs_rebuild(e->master))
         return;
-    if (s->held < s->partitions && partitions_stay_unheld(&s->unheld_since_ms, before->unheld_since_ms))
-        report_unserved(e, &worst.unheld);
-    if (worst.unreadable.view.report.s3.unreadable_tables > 0)
-        report_unreadable(e, &worst.unreadable);
-    if (s->waiting > 0)
-        report_waiting(e, &worst.waiting);
-    if (s->overdue > 0)
-        report_overdue(e, &worst.overdue);
+    s->unheld_since_ms = check_partitions(e, &wording, &worst, before->unheld_since_ms);
     if (s->totals.full_buckets > 0)
         report_full_buckets(e);
     if (invalid.count > 0)
@@ -263,7 +188,6 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
         report_queues(e);
     if (unprovisioned.is_held)
         report_unprovisioned(e, &unprovisioned);
-    check_ports(e);
 }
 
 /* ---- metrics ---- */

@@ -165,12 +165,16 @@ struct s3_queues {
     struct s3_queue list[S3_QUEUES_LISTED_MAX]; /* those that most need attention */
 };
 
-/* Zero for a disk.  A partition of `fs` also sets partitions, gateways, overdue_ms and unreadable_tables. */
+/* What the partitions of all services report.  Zero for a disk. */
+struct partition_report {
+    uint32_t partitions, gateways; /* of the whole service, as the holder knows them */
+    uint64_t overdue_ms;           /* how far the sweep of the trash is behind; 0: less than an hour */
+    uint32_t unreadable_tables;    /* of the map, as far as the holder has tried to read them */
+};
+
+/* Zero unless the kind is JOURNAL_KIND_MAP. */
 struct s3_report {
-    uint32_t partitions, gateways;  /* of the whole service, as the holder knows them */
     char endpoint[S3_ENDPOINT_MAX]; /* "http://host:port" or "https://host:port": the holder's S3 port */
-    uint64_t overdue_ms;            /* how far the sweep of the trash is behind; 0: less than an hour */
-    uint32_t unreadable_tables;     /* of the map, as far as the holder has tried to read them */
     bool is_counted;                /* `totals` is known */
     struct s3_totals totals;
     struct s3_largest_buckets largest;
@@ -201,6 +205,7 @@ struct journal_report {
     uint64_t waiting_ms;                 /* how long the oldest stalled request has waited; 0: none is stalled */
     char waiting[JOURNAL_WAIT_TEXT_MAX]; /* why, in one sentence */
     bool has_mirror_pin;                 /* a `dfs backup -every` has pinned the journal */
+    struct partition_report common;
     struct s3_report s3;
     struct fs_report fs;
 };

@@ -124,6 +124,16 @@ def problems_are_findings(c):
         s.wait('exit status 0', lambda: status(s)[0] == 0)
 
 
+def open_ports_are_one_finding(c):
+    with ReplicaCluster(o.dfs, servers=1, master_options=['-ip.bind=0.0.0.0']).up(0) as s:
+        holder = Holder(s)
+        holder.registers.must('create', id='b0', name='vm1', kind=1, root=ROOT_ID)
+        c.equal('with only a disk', finding(s, 'security', 'every disk')['Severity'], 'fine')
+        holder.create(0)
+        c.ok('with file systems, the advice is not about S3', 'S3' not in str(finding(s, 'security', 'any file system')))
+        c.equal('their number', len(findings(s, 'security')), 1)
+
+
 checks = Checks()
-run_cases(checks, [a_gateway_reports_its_file_systems, usage_is_shown, problems_are_findings], 2)
+run_cases(checks, [a_gateway_reports_its_file_systems, usage_is_shown, problems_are_findings, open_ports_are_one_finding], 2)
 checks.done()

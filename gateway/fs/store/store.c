@@ -307,7 +307,7 @@ static void report(void *holder, struct journal_report *out)
     const struct fs_holder *h = holder;
 
     out->fs = h->report;
-    out->s3.overdue_ms = max_u64(out->s3.overdue_ms, sweep_overdue_ms(h->sweep, FS_JOB_GARBAGE));
+    out->common.overdue_ms = max_u64(out->common.overdue_ms, sweep_overdue_ms(h->sweep, FS_JOB_GARBAGE));
 }
 
 static void releasing(void *holder)

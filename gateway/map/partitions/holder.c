@@ -186,8 +186,8 @@ static void on_report(void *arg, struct journal_report *report)
     struct partition *part = arg;
     const struct partition_service *service = part->set->options.service;
 
-    report->s3.partitions = placement_view(part->set).count;
-    report->s3.gateways = placement_view(part->set).gateways;
+    report->common.partitions = placement_view(part->set).count;
+    report->common.gateways = placement_view(part->set).gateways;
     if (part->state != NULL && service->report != NULL)
         service->report(part->state, report);
     for (uint32_t i = 1; i < PARTITIONS_MAX && partitions_kind(part->set) == JOURNAL_KIND_FS; i++)

@@ -182,7 +182,7 @@ static void report(void *state, struct journal_report *out)
 
     memcpy(out->s3.endpoint, h->gateway->endpoint, sizeof out->s3.endpoint);
     memcpy(out->s3.unprovisioned, h->gateway->unprovisioned, sizeof out->s3.unprovisioned);
-    sweep_report(h, &out->s3);
+    sweep_report(h, out);
     event_sender_report(h->sender, &out->s3.queues);
 }
 

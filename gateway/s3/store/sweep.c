@@ -70,11 +70,11 @@ int s3_sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_
     return sweep_new(&o, &h->sweep);
 }
 
-void sweep_report(struct s3_holder *h, struct s3_report *report)
+void sweep_report(struct s3_holder *h, struct journal_report *report)
 {
-    report->is_counted = h->has_totals;
-    report->totals = h->sums.totals;
-    report->largest = h->sums.largest;
-    report->invalid_policies = h->sums.invalid_policies;
-    report->overdue_ms = max_u64(report->overdue_ms, sweep_overdue_ms(h->sweep, SWEEP_GARBAGE));
+    report->s3.is_counted = h->has_totals;
+    report->s3.totals = h->sums.totals;
+    report->s3.largest = h->sums.largest;
+    report->s3.invalid_policies = h->sums.invalid_policies;
+    report->common.overdue_ms = max_u64(report->common.overdue_ms, sweep_overdue_ms(h->sweep, SWEEP_GARBAGE));
 }

@@ -16,7 +16,7 @@ struct sweep_job_type {
 /* Sets h->sweep.  The types are borrowed.  DFS_ENOMEM. */
 int s3_sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_JOBS]);
 /* Reports the totals, and a garbage queue that is more than an hour behind; see map_events.report(). */
-void sweep_report(struct s3_holder *h, struct s3_report *report);
+void sweep_report(struct s3_holder *h, struct journal_report *report);
 
 /* Like sweep_wake(), after the counters of a bucket have changed, and after a bucket itself has. */
 void sweep_note_totals(struct s3_holder *h);
