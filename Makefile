@@ -62,10 +62,11 @@ DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libi
 	libfuse3-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
 	chromium e2fsprogs iproute2 nftables openssl
-DEPS_TEST += dpkg-dev lintian systemd procps xfsprogs zsh
+DEPS_TEST += ca-certificates dpkg-dev lintian systemd procps tzdata xfsprogs zsh
 # The NBD clients.  Debian installs the service of fio disabled.
 DEPS_TEST += fio fuse3 libnbd-bin qemu-system-x86 qemu-utils
-DEPS_SOAK := autoconf automake libtool mmdebstrap awscli rclone s3cmd restic rsync s3fs
+DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd restic rsync s3fs
+DEPS_CONTAINER := debootstrap podman netavark aardvark-dns catatonit iptables containerd runc containernetworking-plugins
 DEPS_BENCH := wrk nginx-light strace fio nbdkit
 # The RAID10 benchmark needs mdadm, and runs only if the kernel supports RAID10.
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
@@ -316,8 +317,12 @@ deps-soak:
 soak-deploy: dfs deps-soak
 	@DFS_TEST_WHOLE=1 python3 tests/admin/test_deployment.py
 
-soak-container: dfs deps-soak
-	@DFS_TEST_WHOLE=1 python3 tests/admin/test_containers.py
+# No target depends on this one, because Debian's containerd starts a service, and replaces that of Docker's own packages.
+deps-container: deps
+	@$(call FIND_MISSING,$(DEPS_CONTAINER)); $(INSTALL_MISSING)
+
+soak-container: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/admin/soak_containers.py
 
 soak-array: deps-soak
 	@python3 tests/admin/soak_array.py
@@ -514,6 +519,6 @@ help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-production bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: FORCE simulator install-docs screenshot asan-programs tsan-programs deb deps-soak soak $(SOAKS) $(BENCH_PARTS)
+.PHONY: FORCE simulator install-docs screenshot asan-programs tsan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d) $(INJECTED_OBJ:.o=.d)
