@@ -820,6 +820,8 @@ const struct option option_table[] = {
     {"format", NULL, IN(FS_CREATE) | IN(FS_SET), OPTION_U32, TOOL(fs_format), 0, 0, 2, NULL, "0", NULL,
      "Format 1, which release 0.3.0 can serve, or 2, which is permanent. With 0, a new file system gets 2 if all gateways know it.",
      NULL},
+    {"acl", NULL, IN(FS_CREATE) | IN(FS_SET), OPTION_BOOL, TOOL(enables_acls), 0, 0, 0, NULL, "false", NULL,
+     "Use format 2, and permanently admit only mounts that enforce POSIX ACLs.", NULL},
     {"force", NULL, IN(FS_RM), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Remove a file system even if it is mounted.", NULL},
     {"repair", NULL, IN(FS_CHECK), OPTION_BOOL, TOOL(apply), 0, 0, 0, NULL, "false", NULL,

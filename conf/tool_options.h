@@ -37,7 +37,7 @@ struct tool_options {
     uint64_t quota_bytes;                    /* s3 bucket; fs create, fs set */
     const char *webhook, *token_file, *ca_file, *buckets; /* s3 target new, or "" */
     uint64_t quota_files;                    /* fs create, fs set */
-    bool sets_files;
+    bool sets_files, enables_acls;
     uint32_t fs_format;        /* fs create, fs set; 0 if it is not given */
     const char *owner, *mode;  /* fs create, and the first for fs key new; "" if not given */
     int squash;                /* fs key new: an Fs__Squash */

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "cli/journal/content_check.h"
+#include "gateway/fs/base/acl.h"
 #include "gateway/fs/store/rows.h"
 #include "gateway/service/grants.h"
 #include "needle/array.h"
@@ -37,6 +38,8 @@ struct audit_inode {
     uint64_t entries, xattr_bytes; /* balances */
     size_t name_at;                /* in `names`; 0: it has no name yet */
     uint32_t type, links, counted_links, xattrs;
+    uint16_t rights;                          /* of the mode */
+    bool lacks_access_acl, lacks_default_acl; /* until its row is found */
     bool has_wrong_parent;
     enum { WALK_NOT_SEEN, WALK_ON_PATH, WALK_DONE } walk;
 };
@@ -182,6 +185,9 @@ static int take_inode(struct fs_audit *a, struct row *r)
                             .xattr_bytes = (uint64_t)row->xattr_name_bytes + row->xattr_value_bytes,
                             .type = row->inode->mode & S_IFMT,
                             .links = row->inode->links,
+                            .rights = (uint16_t)(row->inode->mode & ACCESSPERMS),
+                            .lacks_access_acl = row->inode->has_access_acl,
+                            .lacks_default_acl = row->inode->has_default_acl,
                             .xattrs = row->inode->xattrs};
     n.counted_links = n.id == FS_ROOT_ID ? 2 : 0;
     a->counted.last_number = fs_inode_number(n.id);
@@ -248,13 +254,31 @@ static int take_name(struct fs_audit *a, struct row *r)
     return set_name(a, n, e.name);
 }
 
+static void take_acl(struct fs_audit *a, struct audit_inode *n, enum fs_acl_type type, struct bytes acl)
+{
+    bool is_right = fs_acl_is_valid(acl);
+
+    if (type == FS_ACL_ACCESS) {
+        is_right = is_right && n->lacks_access_acl && fs_acl_mode(acl) == n->rights;
+        n->lacks_access_acl = false;
+    } else {
+        is_right = is_right && n->lacks_default_acl && S_ISDIR(n->type);
+        n->lacks_default_acl = false;
+    }
+    if (!is_right)
+        add_finding(a, FAULT_ROWS, n->id, NULL, "has an ACL that is invalid, or contradicts its inode");
+}
+
 static int take_xattr(struct fs_audit *a, struct row *r)
 {
     if (r->key.n <= ROW_HEAD_BYTES)
         return DFS_ECORRUPT;
     uint64_t id = be64_get(r->key.p + 1);
     struct audit_inode *n = FIND(a->inodes, id);
+    enum fs_acl_type type = fs_acl_type_of(bytes_of(r->key.p + ROW_HEAD_BYTES, r->key.n - ROW_HEAD_BYTES));
 
+    if (n != NULL && type != FS_ACL_NONE)
+        take_acl(a, n, type, r->value);
     if (n != NULL) {
         n->xattrs--;
         n->xattr_bytes -= r->key.n - ROW_HEAD_BYTES + 1 + r->value.n;
@@ -456,6 +480,8 @@ static void judge_inode(const struct fs_audit *a, struct audit_inode *n)
                     n->counted_links);
     if (n->entries != 0 || n->xattrs != 0 || n->xattr_bytes != 0)
         add_finding(a, FAULT_COUNTERS, n->id, NULL, "has a wrong count of its %s", n->entries != 0 ? "entries" : "xattrs");
+    if (n->lacks_access_acl || n->lacks_default_acl)
+        add_finding(a, FAULT_ROWS, n->id, NULL, "has lost an ACL");
     if (n->trash_number != 0)
         add_finding(a, FAULT_ROWS, n->id, NULL, "has no links, but the sweep does not know of it");
     if (n->has_wrong_parent)

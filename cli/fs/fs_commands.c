@@ -57,12 +57,20 @@ static const char *state_name(const Fs__FileSystem *fs)
     return (size_t)fs->state < ARRAY_LEN(names) ? names[fs->state] : "unknown";
 }
 
+static const char *acl_state(const Fs__FileSystem *fs)
+{
+    if (fs->has_acls)
+        return "enabled";
+    return fs->format >= FS_FORMAT_2 ? "enabled by the first one that is set" : "disabled";
+}
+
 static void put_file_system(struct jsonw *w, const Fs__Entry *entry, const Fs__FileSystem *fs, const Fs__Counters *c)
 {
     jsonw_put_str(w, "Name", entry->name);
     jsonw_put_str(w, "State", state_name(fs));
     jsonw_put_u64(w, "Partition", entry->partition);
     jsonw_put_u64(w, "Format", max_u64(fs->format, FS_FORMAT_1));
+    jsonw_put_bool(w, "Acls", fs->has_acls);
     jsonw_put_u64(w, "Created", fs->created_ms / 1000);
     jsonw_put_u64(w, "Removed", fs->state != FS__STATE__ACTIVE ? fs->removed_ms / 1000 : 0);
     jsonw_put_u64(w, "QuotaBytes", fs->quota_bytes);
@@ -103,6 +111,7 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
     printf("  %-10s %s\n", "created", phrase_time(fs->created_ms / 1000).text);
     printf("  %-10s " FS_SERVICE "/%" PRIu32 "\n", "partition", entry->partition);
     printf("  %-10s %" PRIu64 "\n", "format", max_u64(fs->format, FS_FORMAT_1));
+    printf("  %-10s %s\n", "ACLs", acl_state(fs));
     print_limited("used", c->bytes, fs->quota_bytes, phrase_bytes);
     print_limited("files", c->files, fs->quota_files, phrase_number);
     printf("  %-10s %s (%s)\n", "trash", phrase_files(c->trash_files).text, phrase_bytes(c->trash_bytes).text);
@@ -191,15 +200,35 @@ int fs_create(struct fs_admin *a, const char *name, Fs__CreateFileSystem *create
     return rc;
 }
 
+/* 0: any. */
+static uint32_t wanted_format(const struct tool_options *o)
+{
+    return o->enables_acls ? FS_FORMAT_2 : o->fs_format;
+}
+
+static int enable_acls(struct command_run *run)
+{
+    int rc = call_named(run, FS_CALL(ENABLE_ACLS, enable_acls, FS_MESSAGE(EnableAcls, enable_acls)), NULL);
+
+    if (rc == EOPNOTSUPP)
+        return fs_admin_fail(&run->admin, rc,
+                             "a mount of an older release would not enforce ACLs: unmount it, or evict it if its host is down; "
+                             "see EnforcesAcls in `dfs fs clients %s -json`",
+                             run->name);
+    return rc;
+}
+
 static int create_file_system(struct command_run *run)
 {
     Fs__CreateFileSystem *create =
         FS_MESSAGE(CreateFileSystem, create_file_system, .uid = getuid(), .gid = getgid(), .quota_bytes = run->options->quota_bytes,
-                   .quota_files = run->options->quota_files, .format = run->options->fs_format);
+                   .quota_files = run->options->quota_files, .format = wanted_format(run->options));
 
     run->admin.client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     run->admin.first_start_ms = (uint32_t)min_u64(run->options->timeout_ms, FIRST_START_MS);
     int rc = fs_create(&run->admin, run->name, create);
+    if (rc == 0 && run->options->enables_acls)
+        rc = enable_acls(run);
     if (rc != 0)
         return rc;
     if (run->options->json)
@@ -285,7 +314,7 @@ static int list_file_systems(struct command_run *run)
 
 static int set_format(struct command_run *run)
 {
-    Fs__SetFormat *set = FS_MESSAGE(SetFormat, set_format, .format = run->options->fs_format);
+    Fs__SetFormat *set = FS_MESSAGE(SetFormat, set_format, .format = wanted_format(run->options));
     int rc = choose_format(&run->admin, &set->format);
 
     if (rc == 0)
@@ -302,8 +331,10 @@ static int change_file_system(struct command_run *run)
                                    .sets_files = o->sets_files, .files = o->quota_files);
     int rc = 0;
 
-    if (o->fs_format != 0)
+    if (wanted_format(o) != 0)
         rc = set_format(run);
+    if (rc == 0 && o->enables_acls)
+        rc = enable_acls(run);
     if (rc == 0)
         rc = call_named(run, FS_CALL(SET_QUOTA, set_quota, set), NULL);
     return rc != 0 ? rc : show_file_system(run);
@@ -356,6 +387,7 @@ static void put_client(struct jsonw *w, const Fs__Client *c)
     jsonw_put_str(w, "Host", c->host);
     jsonw_put_str(w, "MountPoint", c->mount_point);
     jsonw_put_bool(w, "ReadOnly", c->is_read_only);
+    jsonw_put_bool(w, "EnforcesAcls", c->enforces_acls);
     if (c->key != 0)
         jsonw_put_printf(w, "Key", FS_KEY_ID_FORMAT, c->key);
     jsonw_put_bool(w, "HasLocks", c->has_locks);
@@ -471,7 +503,9 @@ int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char
         return tool_usage(tool, "the name of a file system has " FS_SYSTEM_NAME_RULE);
     if (argc > 1 && !bytes_u64(bytes_str(argv[1]), &run.client))
         return tool_usagef(tool, "'%.100s' is not a client: write the number that `dfs fs clients %s` shows", argv[1], run.name);
-    if (cmd == CMD_FS_SET && !o->sets_quota && !o->sets_files && o->fs_format == 0)
-        return tool_usage(tool, "there is nothing to set: give -quota, -files or -format");
+    if (cmd == CMD_FS_SET && !o->sets_quota && !o->sets_files && wanted_format(o) == 0)
+        return tool_usage(tool, "there is nothing to set: give -quota, -files, -format or -acl");
+    if (o->enables_acls && o->fs_format == FS_FORMAT_1)
+        return tool_usage(tool, "-acl needs format 2");
     return run_step(tool, &run, sub->step);
 }

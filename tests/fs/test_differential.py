@@ -24,7 +24,7 @@ seed = seed_of('differential')
 STEPS, HISTORY = int(os.environ.get('STEPS', '100')), int(os.environ.get('HISTORY', '30'))
 SLOW_LINK = ['root', 'tbf', 'rate', '100mbit', 'burst', '64k', 'latency', '50ms']
 # A sequence with few features combines them often, and one fault does not hide the others.
-MIXES = ('names+locks', 'names+modes', 'modes+privileges+appends', 'sizes+appends', 'sizes+mappings', 'locks+kills', 'all')
+MIXES = ('names+locks', 'names+modes', 'names+modes+acls', 'modes+privileges+appends', 'sizes+appends', 'sizes+mappings', 'locks+kills', 'all')
 
 
 def new_mount(link, access):

@@ -148,8 +148,7 @@ def xattrs_have_sizes_and_namespaces(c):
     c.equal('the largest value', os.getxattr(f, 'trusted.b'), bytes(65536))
     c.equal('flags', [error_of(os.setxattr, f, 'user.a', b'', os.XATTR_CREATE), error_of(os.setxattr, f, 'user.c', b'', os.XATTR_REPLACE)],
             [errno.EEXIST, errno.ENODATA])
-    acl = struct.pack('<I' + 'HHi' * 3, 2, 1, 7, -1, 4, 5, -1, 32, 5, -1)
-    c.equal('ACLs and other namespaces', {error_of(os.setxattr, f, x, acl) for x in ('system.posix_acl_access', 'system.x', 'x.y')},
+    c.equal('other namespaces', {error_of(os.setxattr, f, x, b'1') for x in ('system.x', 'x.y')},
             {errno.EOPNOTSUPP})
     with as_user():
         c.equal('a user does not see trusted names', os.listxattr(f), ['user.a'])

@@ -2,9 +2,9 @@
  * waiting for this mount. */
 #include "gateway/fs/fuse/callers.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <linux/capability.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,6 +24,7 @@
 
 struct thread_status {
     uint64_t pending_signals, harmless_signals;
+    uint32_t process;
     uint32_t parent; /* 0: none in this PID namespace */
     bool has_memory;
 };
@@ -67,6 +68,7 @@ static bool read_status(uint32_t thread, struct thread_status *out)
         out->harmless_signals |= value_of(line, "SigBlk:", 16) | value_of(line, "SigIgn:", 16) | value_of(line, "SigCgt:", 16);
         if (value_of(line, "TracerPid:", 10) != 0) /* a debugger may discard any other signal */
             out->harmless_signals |= ~SIGNAL_BIT(SIGKILL);
+        out->process |= (uint32_t)value_of(line, "Tgid:", 10);
         out->parent |= (uint32_t)value_of(line, "PPid:", 10);
         out->has_memory |= value_of(line, "VmSize:", 10) != 0;
     }
@@ -88,7 +90,14 @@ enum caller_state caller_state_of(uint32_t thread)
     return status.has_memory ? CALLER_RUNNING : CALLER_EXITING;
 }
 
-/* ---- sessions ---- */
+/* ---- processes and sessions ---- */
+
+static uint32_t process_of(uint32_t thread)
+{
+    struct thread_status status;
+
+    return read_status(thread, &status) ? status.process : 0;
+}
 
 static uint32_t session_of(uint32_t thread)
 {
@@ -168,7 +177,7 @@ static void read_credentials(uint32_t thread, uint32_t group, struct mount_crede
     }
     free(line);
     fclose(f);
-    credentials->has_fsetid = (capabilities & (UINT64_C(1) << CAP_FSETID)) != 0 && shares_user_namespace(thread);
+    credentials->capabilities = capabilities != 0 && shares_user_namespace(thread) ? capabilities : 0;
 }
 
 /* For a thread in another user namespace.  True if that is unknown. */
@@ -190,24 +199,9 @@ static bool maps_user(uint32_t thread, uint32_t user)
 }
 
 /* In another user namespace, an overlay may act for the thread with capabilities that its status does not show. */
-static bool may_be_privileged(uint32_t thread, uint32_t owner)
+static bool has_namespace_over(uint32_t thread, uint32_t owner)
 {
-    const uint64_t overriding = (1u << CAP_CHOWN) | (1u << CAP_DAC_OVERRIDE) | (1u << CAP_DAC_READ_SEARCH) | (1u << CAP_FOWNER);
-    uint64_t capabilities = 0;
-    char *line = NULL;
-    size_t cap = 0;
-
-    if (!shares_user_namespace(thread))
-        return maps_user(thread, owner);
-    FILE *f = open_of_thread(thread, "status");
-
-    if (f == NULL)
-        return true;
-    while (getline(&line, &cap, f) > 0)
-        capabilities |= value_of(line, "CapEff:", 16);
-    free(line);
-    fclose(f);
-    return (capabilities & overriding) != 0;
+    return !shares_user_namespace(thread) && maps_user(thread, owner);
 }
 
 /* ---- mappings ---- */
@@ -225,27 +219,55 @@ static bool add_mapping(const char *line, struct mount_mappings *out)
     return true;
 }
 
-static bool list_mappings(uint32_t thread, struct mount_mappings *out)
+enum maps_outcome { MAPS_READ, MAPS_EXITED, MAPS_UNKNOWN };
+
+static bool has_ended(uint32_t thread)
+{
+    return getsid((pid_t)thread) == -1 && errno == ESRCH;
+}
+
+static enum maps_outcome read_maps(uint32_t thread, struct mount_mappings *out)
 {
     FILE *f = open_of_thread(thread, "maps");
+    enum maps_outcome outcome = MAPS_EXITED;
     char *line = NULL;
     size_t cap = 0;
-    bool is_complete = true;
 
-    if (f == NULL) /* the kernel has written the pages of a process that has ended */
-        return getsid((pid_t)thread) == -1 && errno == ESRCH;
-    while (is_complete && getline(&line, &cap, f) > 0)
-        is_complete = add_mapping(line, out);
-    is_complete &= feof(f) != 0;
+    if (f == NULL)
+        return has_ended(thread) ? MAPS_EXITED : MAPS_UNKNOWN;
+    while (outcome != MAPS_UNKNOWN && getline(&line, &cap, f) > 0)
+        outcome = add_mapping(line, out) ? MAPS_READ : MAPS_UNKNOWN;
+    if (feof(f) == 0)
+        outcome = MAPS_UNKNOWN;
     free(line);
     fclose(f);
-    return is_complete;
+    return outcome;
+}
+
+/* A process keeps its mappings until its last thread exits, which makes the kernel write their pages. */
+static bool list_mappings(uint32_t thread, struct mount_mappings *out)
+{
+    enum maps_outcome outcome = read_maps(thread, out);
+    char path[PROC_PATH_MAX];
+
+    if (outcome != MAPS_EXITED)
+        return outcome == MAPS_READ;
+    snprintf(path, sizeof path, "/proc/%" PRIu32 "/task", thread);
+    DIR *threads = opendir(path);
+    if (threads == NULL)
+        return has_ended(thread);
+    for (const struct dirent *e = readdir(threads); e != NULL && outcome == MAPS_EXITED; e = readdir(threads))
+        if (e->d_name[0] != '.')
+            outcome = read_maps((uint32_t)strtoul(e->d_name, NULL, 10), out);
+    closedir(threads);
+    return outcome != MAPS_UNKNOWN;
 }
 
 const struct mount_callers fuse_callers = {
     .session_of = session_of,
+    .process_of = process_of,
     .may_descend_from = may_descend_from,
     .list_mappings = list_mappings,
     .read_credentials = read_credentials,
-    .may_be_privileged = may_be_privileged,
+    .has_namespace_over = has_namespace_over,
 };

@@ -5,6 +5,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "gateway/fs/base/acl.h"
 #include "gateway/fs/fuse/request.h"
 #include "needle/check.h"
 
@@ -15,8 +16,9 @@ static void on_init(void *arg, struct fuse_conn_info *connection)
 {
     (void)arg;
     connection->want =
-        connection->capable & (FUSE_CAP_ASYNC_READ | FUSE_CAP_ASYNC_DIO | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_READDIRPLUS |
-                               FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS);
+        connection->capable &
+        (FUSE_CAP_ASYNC_READ | FUSE_CAP_ASYNC_DIO | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO |
+         FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
     connection->max_write = (unsigned)min_u64(connection->max_write, MOUNT_IO_BYTES_MAX);
     connection->max_background = BACKGROUND_REQUESTS_MAX;
 }
@@ -216,10 +218,15 @@ static bool is_in(const char *name, const char *prefix)
     return strncmp(name, prefix, strlen(prefix)) == 0;
 }
 
-/* The other names include those of ACLs.  The kernel would let any user set them. */
+static bool is_acl(const char *name)
+{
+    return fs_acl_type_of(bytes_str(name)) != FS_ACL_NONE;
+}
+
+/* The kernel would let any user set the other names. */
 static struct fuse_request *xattr_request_new(fuse_req_t req, int (*respond)(struct fuse_request *r), const char *name)
 {
-    if (is_in(name, "user.") || is_in(name, "trusted.") || is_in(name, "security."))
+    if (is_in(name, "user.") || is_in(name, "trusted.") || is_in(name, "security.") || is_acl(name))
         return request_new(req, respond, 0);
     libfuse.reply_err(req, EOPNOTSUPP);
     return NULL;
@@ -261,7 +268,10 @@ static void on_getxattr(fuse_req_t req, fuse_ino_t node, const char *name, size_
     if (r == NULL)
         return;
     r->size = size;
-    mount_get_xattr(r->channel->mount, &r->core, id_of(r, node), name);
+    if (is_acl(name))
+        mount_get_acl(r->channel->mount, &r->core, id_of(r, node), name);
+    else
+        mount_get_xattr(r->channel->mount, &r->core, id_of(r, node), name);
 }
 
 static void on_listxattr(fuse_req_t req, fuse_ino_t node, size_t size)
@@ -272,20 +282,26 @@ static void on_listxattr(fuse_req_t req, fuse_ino_t node, size_t size)
         mount_get_xattr(r->channel->mount, &r->core, id_of(r, node), NULL);
 }
 
-static void on_setxattr(fuse_req_t req, fuse_ino_t node, const char *name, const char *value, size_t size, int flags)
+static void change_xattr(fuse_req_t req, fuse_ino_t node, const char *name, const struct bytes *value, int flags)
 {
     struct fuse_request *r = xattr_request_new(req, respond_ok, name);
 
-    if (r != NULL)
-        mount_set_xattr(r->channel->mount, &r->core, id_of(r, node), name, &(struct bytes){value, size}, flags);
+    if (r == NULL)
+        return;
+    if (is_acl(name))
+        mount_set_acl(r->channel->mount, &r->core, id_of(r, node), name, value);
+    else
+        mount_set_xattr(r->channel->mount, &r->core, id_of(r, node), name, value, flags);
+}
+
+static void on_setxattr(fuse_req_t req, fuse_ino_t node, const char *name, const char *value, size_t size, int flags)
+{
+    change_xattr(req, node, name, &(struct bytes){.p = value, .n = size}, flags);
 }
 
 static void on_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
 {
-    struct fuse_request *r = xattr_request_new(req, respond_ok, name);
-
-    if (r != NULL)
-        mount_set_xattr(r->channel->mount, &r->core, id_of(r, node), name, NULL, 0);
+    change_xattr(req, node, name, NULL, 0);
 }
 
 /* ---- handles ---- */

@@ -125,7 +125,7 @@ static struct fuse_request *begin(fuse_req_t req, int (*respond)(struct fuse_req
         return NULL;
     }
     *r = (struct fuse_request){
-        .core = {.done = on_done, .uid = caller->uid, .gid = caller->gid, .thread = (uint32_t)caller->pid},
+        .core = {.done = on_done, .uid = caller->uid, .gid = caller->gid, .thread = (uint32_t)caller->pid, .umask = caller->umask},
         .channel = c,
         .req = req,
         .respond = respond,

@@ -4,6 +4,7 @@
 
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/lock_owners.h"
+#include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
@@ -36,11 +37,17 @@ static void end_with_cached(struct operation *op, struct vnode *v)
     operation_end_with_entry(op, v);
 }
 
+/* The kernel asks for attributes before it denies access, which another host may just have permitted. */
+static bool may_precede_denial(const struct mount *m, const struct mount_request *r, const struct vnode *v)
+{
+    return r->uid != 0 && v->file == NULL && vnode_lease_ms(m, v) == 0;
+}
+
 void mount_get_attributes(struct mount *m, struct mount_request *r, uint64_t id)
 {
     struct vnode *v = find_fresh(m, id);
 
-    if (v == NULL) {
+    if (v == NULL || may_precede_denial(m, r, v)) {
         get_inode(m, r, id, operation_end_with_attributes);
         return;
     }
@@ -68,113 +75,6 @@ static void end_with_target(struct operation *op, const struct outcome *outcome)
 void mount_read_link(struct mount *m, struct mount_request *r, uint64_t id)
 {
     get_inode(m, r, id, end_with_target);
-}
-
-/* ---- permissions ---- */
-
-/* The kernel checks a request against the mode and owner that it has cached, which another host may have changed, so the mount
- * checks again.  Where it cannot know the caller's rights, the kernel's decision stands. */
-static bool needs_check(const struct operation *op)
-{
-    return op->request->uid != 0 && op->request->thread != 0 && op->mount->options.callers != NULL;
-}
-
-static int deny_unless_privileged(const struct operation *op, const struct stat *st, int error)
-{
-    return op->mount->options.callers->may_be_privileged(op->request->thread, st->st_uid) ? 0 : error;
-}
-
-static bool is_in_group(const struct operation *op, uint32_t group)
-{
-    struct mount_credentials credentials = {.has_fsetid = false, .is_in_group = true};
-
-    if (op->request->gid != group)
-        op->mount->options.callers->read_credentials(op->request->thread, group, &credentials);
-    return credentials.is_in_group;
-}
-
-/* `needed` is S_IROTH or S_IWOTH.  Returns 0 or EACCES. */
-static int check_access(const struct operation *op, const struct vnode *v, uint32_t needed)
-{
-    const struct stat st = vnode_entry(op->mount, v).attributes;
-    uint32_t granted = st.st_mode;
-
-    if (op->request->uid == st.st_uid)
-        granted = st.st_mode >> 6;
-    else if (is_in_group(op, st.st_gid))
-        granted = st.st_mode >> 3;
-    return (granted & needed) != 0 ? 0 : deny_unless_privileged(op, &st, EACCES);
-}
-
-/* Before any user's write, the kernel may clear set-ID bits, or set nothing. */
-static bool only_clears_set_id(const struct stat *st, const struct mount_attributes *a)
-{
-    uint32_t set_id = st->st_mode & (S_ISUID | S_ISGID);
-
-    return a->mask == 0 || (a->mask == FS_SET_MODE && (a->mode | set_id) == (st->st_mode & ALLPERMS));
-}
-
-static bool owner_may_set(const struct operation *op, const struct stat *st, const struct mount_attributes *a)
-{
-    if ((a->mask & FS_SET_UID) != 0 && a->uid != st->st_uid)
-        return false;
-    return (a->mask & FS_SET_GID) == 0 || a->gid == st->st_gid || is_in_group(op, a->gid);
-}
-
-/* Returns 0, EACCES or EPERM. */
-static int check_change(const struct operation *op, const struct vnode *v, const struct mount_attributes *a)
-{
-    const struct stat st = vnode_entry(op->mount, v).attributes;
-    bool is_owner = op->request->uid == st.st_uid;
-    bool is_touch = a->mask == (FS_SET_ATIME | FS_SET_MTIME) && a->atime.tv_nsec == UTIME_NOW && a->mtime.tv_nsec == UTIME_NOW;
-
-    if (a->sets_size || (is_touch && !is_owner))
-        return check_access(op, v, S_IWOTH);
-    if (only_clears_set_id(&st, a) || (is_owner && owner_may_set(op, &st, a)))
-        return 0;
-    return deny_unless_privileged(op, &st, EPERM);
-}
-
-typedef void permission_step(struct operation *op, struct vnode *v);
-
-/* It is an operation of its own, because the one that waits for it may have prepared its call. */
-struct permission_query {
-    struct operation op;
-    struct operation *waiter;
-    permission_step *resume;
-};
-
-static void on_permissions(struct operation *op, const struct outcome *outcome)
-{
-    const struct permission_query *q = CONTAINER_OF(op, struct permission_query, op);
-
-    if (outcome->error != 0)
-        operation_end(q->waiter, outcome->error);
-    else if (q->waiter->request->is_abandoned)
-        operation_end(q->waiter, EINTR);
-    else
-        q->resume(q->waiter, outcome->vnode);
-    operation_free(op);
-}
-
-/* Resumes the operation with the current mode and owner, or fails it.  Under a lease, that takes no call. */
-static void await_permissions(struct operation *op, uint64_t id, permission_step *resume)
-{
-    struct vnode *v = vnode_find(op->mount, id);
-
-    if (v != NULL && vnode_lease_ms(op->mount, v) > 0) {
-        resume(op, v);
-        return;
-    }
-    struct permission_query *q = operation_new(op->mount, NULL, sizeof *q);
-
-    if (q == NULL) {
-        operation_end(op, ENOMEM);
-        return;
-    }
-    q->waiter = op;
-    q->resume = resume;
-    operation_call(&q->op, FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = id)), on_permissions);
 }
 
 /* ---- changes ---- */
@@ -311,7 +211,7 @@ static void start_change(struct attribute_change *c, uint64_t id)
 static void change_if_permitted(struct operation *op, struct vnode *v)
 {
     struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
-    int error = check_change(op, v, &c->wanted);
+    int error = permissions_check_change(op, v, &c->wanted);
 
     if (error != 0)
         operation_end(op, error);
@@ -327,12 +227,12 @@ void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id,
     if (c == NULL)
         return;
     c->wanted = *wanted;
-    if (wanted->handle != NULL || !needs_check(&c->op))
+    if (wanted->handle != NULL || !permissions_need_check(&c->op))
         start_change(c, id);
     else if (!wanted->sets_size && vnode_is_dirty(v) && may_stay_buffered(m, v, wanted))
         change_if_permitted(&c->op, v);
     else
-        await_permissions(&c->op, id, change_if_permitted);
+        permissions_await(&c->op, id, change_if_permitted);
 }
 
 struct allocation {
@@ -410,12 +310,12 @@ static bool xattr_needs_check(const struct operation *op, const char *name)
 {
     static const char prefix[] = "user.";
 
-    return name != NULL && strncmp(name, prefix, strlen(prefix)) == 0 && needs_check(op);
+    return name != NULL && strncmp(name, prefix, strlen(prefix)) == 0 && permissions_need_check(op);
 }
 
 static void end_if_readable(struct operation *op, const struct outcome *outcome)
 {
-    if (outcome->error == 0 && check_access(op, outcome->vnode, S_IROTH) != 0)
+    if (outcome->error == 0 && permissions_check_access(op, outcome->vnode, R_OK) != 0)
         operation_end(op, EACCES);
     else
         end_with_value(op, outcome);
@@ -437,7 +337,7 @@ void mount_get_xattr(struct mount *m, struct mount_request *r, uint64_t id, cons
 
 static void send_if_writable(struct operation *op, struct vnode *v)
 {
-    if (check_access(op, v, S_IWOTH) != 0)
+    if (permissions_check_access(op, v, W_OK) != 0)
         operation_end(op, EACCES);
     else
         commits_await_inode(op, v->id, operation_send);
@@ -454,7 +354,7 @@ void mount_set_xattr(struct mount *m, struct mount_request *r, uint64_t id, cons
         return;
     operation_prepare(op, FS_CALL(SET_XATTR, set_xattr, set), operation_end_with_error);
     if (xattr_needs_check(op, name))
-        await_permissions(op, id, send_if_writable);
+        permissions_await(op, id, send_if_writable);
     else
         commits_await_inode(op, id, operation_send); /* a later commit would set the ctime back */
 }

@@ -11,6 +11,7 @@
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/locks.h"
 #include "gateway/fs/mount/needle_read.h"
+#include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -128,28 +129,17 @@ static void end_opened(struct operation *op)
     operation_end(op, 0);
 }
 
-/* `assumes_group` says whether a thread whose supplementary groups are unknown counts as a member of the file's group. */
-static bool may_open(const struct opening *o, const struct vnode *v, bool assumes_group)
+static uint32_t needed_rights(int flags)
 {
-    const struct mount_request *r = o->op.request;
-    const struct mount_callers *callers = o->op.mount->options.callers;
-    struct mount_credentials credentials = {.is_in_group = assumes_group};
     uint32_t needed = 0;
-    uint32_t granted = v->mode;
 
-    if (callers != NULL)
-        callers->read_credentials(r->thread, v->gid, &credentials);
-    if ((o->flags & OPEN_FOR_EXEC) != 0)
-        needed = S_IXOTH;
-    else if ((o->flags & O_ACCMODE) != O_WRONLY)
-        needed = S_IROTH;
-    if (writes(o->flags) || (o->flags & O_TRUNC) != 0)
-        needed |= S_IWOTH;
-    if (r->uid == v->uid)
-        granted = v->mode >> 6;
-    else if (r->gid == v->gid || credentials.is_in_group)
-        granted = v->mode >> 3;
-    return r->uid == 0 || (granted & needed) == needed;
+    if ((flags & OPEN_FOR_EXEC) != 0)
+        needed = X_OK;
+    else if ((flags & O_ACCMODE) != O_WRONLY)
+        needed = R_OK;
+    if (writes(flags) || (flags & O_TRUNC) != 0)
+        needed |= W_OK;
+    return needed;
 }
 
 /* The kernel may have checked old permissions: it discards the attributes of a response that a write or an invalidation has
@@ -160,7 +150,7 @@ static bool has_just_lost_access(const struct opening *o, const struct vnode *v)
 
     if (changed_ms == 0 || o->arrived_ms >= changed_ms + ACCESS_RECHECK_MS)
         return false;
-    return !may_open(o, v, true) && !may_open(o, v, false);
+    return permissions_check_access(&o->op, v, needed_rights(o->flags)) != 0;
 }
 
 static void await_pages(struct operation *op)
@@ -252,7 +242,7 @@ static int add_taken_handle(struct opening *o, struct vnode *v)
 {
     if (!S_ISREG(v->mode))
         return S_ISDIR(v->mode) ? EISDIR : EEXIST;
-    if (!may_open(o, v, true) || !may_open(o, v, false))
+    if (permissions_check_strictly(&o->op, v, needed_rights(o->flags)) != 0)
         return EACCES;
     return add_handle(o, v);
 }
@@ -304,8 +294,9 @@ void mount_create(struct mount *m, struct mount_request *r, uint64_t directory, 
 
     if (o == NULL)
         return;
-    Fs__Create *create = FS_MESSAGE(Create, create, .directory = directory, .name = binary_of(bytes_str(name)),
-                                    .mode = S_IFREG | (mode & ALLPERMS), .uid = r->uid, .gid = r->gid);
+    Fs__Create *create =
+        FS_MESSAGE(Create, create, .directory = directory, .name = binary_of(bytes_str(name)),
+                   .mode = S_IFREG | (mode & ALLPERMS & ~r->umask), .masked_bits = mode & r->umask, .uid = r->uid, .gid = r->gid);
 
     o->name_hash = vnode_name_hash(directory, name);
     operation_call(&o->op, FS_CALL(CREATE, create, create), on_created);

@@ -109,12 +109,31 @@ static void prepare_test(struct operation *op, const struct mount_lock *wanted, 
     operation_prepare(op, FS_CALL(TEST_LOCK, test_lock, test), on_result);
 }
 
+static bool may_weaken(const struct mount_lock *lock, const struct lock_owner *o)
+{
+    if (o->is_lost) /* its job has been unable to write since then */
+        return false;
+    return lock->type == F_UNLCK || lock->is_flock || (lock->type == F_RDLCK && o->bound.type == F_WRLCK);
+}
+
+static void send_after_commits(struct operation *op)
+{
+    commits_await(op, send_lock);
+}
+
+/* The barrier searches for mappings while the file's commit is under way. */
 static void begin_sending(struct operation *op)
 {
     struct lock_attempt *a = CONTAINER_OF(op, struct lock_attempt, op);
 
-    a->has_passed_barrier = false;
-    commits_await(op, send_lock);
+    commits_flush(op->mount, op->vnode);
+    const struct lock_owner *o = owner_of(a);
+
+    a->has_passed_barrier = a->lock.type == F_UNLCK && o != NULL && may_weaken(&a->lock, o);
+    if (a->has_passed_barrier)
+        barrier_await(&a->barrier, a->thread, send_after_commits);
+    else
+        send_after_commits(op);
 }
 
 /* ---- waiting ---- */
@@ -289,13 +308,6 @@ static void send_unlock(struct lock_attempt *a, struct lock_owner *o)
     }
 }
 
-static bool may_weaken(const struct mount_lock *lock, const struct lock_owner *o)
-{
-    if (o->is_lost) /* its job has been unable to write since then */
-        return false;
-    return lock->type == F_UNLCK || lock->is_flock || (lock->type == F_RDLCK && o->bound.type == F_WRLCK);
-}
-
 static void send_lock(struct operation *op)
 {
     struct lock_attempt *a = CONTAINER_OF(op, struct lock_attempt, op);
@@ -350,7 +362,7 @@ static struct lock_attempt *new_attempt(struct mount *m, struct mount_request *r
     if (a == NULL)
         return NULL;
     a->lock = *lock;
-    a->thread = r != NULL ? r->thread : h->closing_thread;
+    a->thread = r != NULL ? r->thread : h->closing_process;
     a->op.release = release_attempt;
     loop_timer_init(&a->timer, m->loop, poll_lock, a);
     LIST_INSERT_HEAD(&h->vnode->file->lock_attempts, a, link);
@@ -399,7 +411,8 @@ void mount_close(struct mount *m, struct mount_request *r, struct mount_handle *
 
     r->is_close = true;
     h->was_closed = true;
-    h->closing_thread = r->thread;
+    if (m->options.callers != NULL && !LIST_EMPTY(&h->vnode->file->lock_owners))
+        h->closing_process = m->options.callers->process_of(r->thread);
     if (!may_have_locks && (!h->is_writable || INJECTED(FS_BUG_CLOSE_DOES_NOT_WAIT))) {
         r->done(r, 0);
         return;

@@ -69,9 +69,9 @@ static void on_registered(struct operation *op, const struct outcome *outcome)
 static void register_client(struct mount *m, struct mount_request *r)
 {
     struct operation *op = operation_new(m, r, sizeof *op);
-    Fs__Register *client =
-        FS_MESSAGE(Register, register, .host = (char *)(uintptr_t)m->options.host,
-                   .mount_point = (char *)(uintptr_t)m->options.mount_point, .is_read_only = m->options.is_read_only);
+    Fs__Register *client = FS_MESSAGE(Register, register, .host = (char *)(uintptr_t)m->options.host,
+                                      .mount_point = (char *)(uintptr_t)m->options.mount_point,
+                                      .is_read_only = m->options.is_read_only, .enforces_acls = true);
 
     m->is_registering = op != NULL;
     if (op != NULL)

@@ -26,7 +26,7 @@ struct mount_mappings {
 
 /* The credentials that a request does not carry. */
 struct mount_credentials {
-    bool has_fsetid;  /* CAP_FSETID */
+    uint64_t capabilities; /* a bit for each effective one, such as CAP_FSETID; none in another user namespace */
     bool is_in_group; /* the file's group is among the supplementary ones */
 };
 
@@ -34,14 +34,15 @@ struct mount_credentials {
 struct mount_callers {
     /* 0: unknown. */
     uint32_t (*session_of)(uint32_t thread);
+    uint32_t (*process_of)(uint32_t thread);
     /* False only if neither the thread nor one of its ancestors is in the session. */
     bool (*may_descend_from)(uint32_t thread, uint32_t session);
-    /* Adds the files that the thread has mapped shared and writable, or returns false.  It may block, and runs on any thread. */
+    /* Adds the shared, writable mappings of the thread's process, or returns false.  It may block, and runs on any thread. */
     bool (*list_mappings)(uint32_t thread, struct mount_mappings *out);
     /* Leaves the caller's guess in `credentials` if the thread is unknown. */
     void (*read_credentials)(uint32_t thread, uint32_t group, struct mount_credentials *credentials);
-    /* False only if no capability of the thread overrides the permissions of that owner's files. */
-    bool (*may_be_privileged)(uint32_t thread, uint32_t owner);
+    /* Whether the thread is in another user namespace, which may give it privileges over that owner's files. */
+    bool (*has_namespace_over)(uint32_t thread, uint32_t owner);
 };
 
 struct mount_options {
@@ -63,7 +64,7 @@ struct mount_options {
     /* The caller must drop the attributes and pages that it has of this inode, and then call mount_invalidated(), but not inside
      * this callback.  It goes on serving requests meanwhile. */
     void (*invalidate)(void *arg, uint64_t id);
-    /* The caller must drop only the attributes, before it returns. */
+    /* The caller must drop only the attributes and ACLs, before it returns. */
     void (*drop_attributes)(void *arg, uint64_t id);
     /* The caller must soon drop the pages from `offset` up to `end`, and does not report that. */
     void (*drop_pages)(void *arg, uint64_t id, uint64_t offset, uint64_t end);
@@ -111,6 +112,7 @@ struct mount_request {
     bool (*add_entry)(struct mount_request *r, const struct mount_dirent *entry);
     uint32_t uid, gid;
     uint32_t thread; /* 0: unknown */
+    uint32_t umask;  /* for the mode of a new inode */
 
     /* The results, as each function names them. */
     struct mount_entry entry;
@@ -183,6 +185,10 @@ void mount_read_link(struct mount *m, struct mount_request *r, uint64_t id);
 void mount_get_xattr(struct mount *m, struct mount_request *r, uint64_t id, const char *name);
 /* `flags` are those of setxattr().  A NULL value removes the xattr. */
 void mount_set_xattr(struct mount *m, struct mount_request *r, uint64_t id, const char *name, const struct bytes *value, int flags);
+/* The same two for the xattrs of base/acl.h, for which those must not be used.  EOPNOTSUPP: the file system has format 1, or a
+ * mount that would not enforce the ACL. */
+void mount_get_acl(struct mount *m, struct mount_request *r, uint64_t id, const char *name);
+void mount_set_acl(struct mount *m, struct mount_request *r, uint64_t id, const char *name, const struct bytes *value);
 /* space. */
 void mount_get_space(struct mount *m, struct mount_request *r);
 

@@ -57,9 +57,9 @@ void mount_make(struct mount *m, struct mount_request *r, uint64_t directory, co
 
     if (n == NULL)
         return;
-    Fs__Create *create =
-        FS_MESSAGE(Create, create, .directory = directory, .name = binary_of(bytes_str(name)), .mode = mode, .uid = r->uid,
-                   .gid = r->gid, .device = device, .target = binary_of(target != NULL ? bytes_str(target) : BYTES_NONE));
+    Fs__Create *create = FS_MESSAGE(Create, create, .directory = directory, .name = binary_of(bytes_str(name)),
+                                    .mode = mode & ~r->umask, .masked_bits = mode & r->umask, .uid = r->uid, .gid = r->gid,
+                                    .device = device, .target = binary_of(target != NULL ? bytes_str(target) : BYTES_NONE));
 
     operation_call(&n->op, FS_CALL(CREATE, create, create), end_with_entry);
 }

@@ -302,6 +302,10 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
         if (*first == NULL)
             return DFS_ENOMEM;
     }
+    m->can_store_acls |= result->format >= FS_FORMAT_2;
+    if (result->access_acl.len != 0 && *first != NULL)
+        return acl_cache_add(&m->acls, result->inodes[0]->id, result->inodes[0]->acl_version,
+                             bytes_of(result->access_acl.data, result->access_acl.len));
     return result->error == 0 && op->needs_inode && *first == NULL ? DFS_EPROTO : 0;
 }
 

@@ -1,6 +1,7 @@
 #include "gateway/fs/mount/privileges.h"
 
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 
@@ -17,15 +18,10 @@ struct deferred_write {
 static uint32_t cleared_bits(const struct mount *m, const struct mount_request *r, const struct stat *st)
 {
     uint32_t bits = st->st_mode & (S_ISUID | S_ISGID);
-    struct mount_credentials caller = {.has_fsetid = r->uid == 0, .is_in_group = false};
 
-    if (bits == 0)
+    if (bits == 0 || permissions_have_capability(m, r, CAP_FSETID))
         return 0;
-    if (m->options.callers != NULL)
-        m->options.callers->read_credentials(r->thread, st->st_gid, &caller);
-    if (caller.has_fsetid)
-        return 0;
-    if ((r->gid == st->st_gid || caller.is_in_group) && (st->st_mode & S_IXGRP) == 0)
+    if ((st->st_mode & S_IXGRP) == 0 && permissions_have_group(m, r, st->st_gid, false))
         return bits & S_ISUID;
     return bits;
 }

@@ -8,6 +8,7 @@
 #include "gateway/fs/base/call.h"
 #include "gateway/fs/base/id_source.h"
 #include "gateway/fs/base/task.h"
+#include "gateway/fs/mount/acl_cache.h"
 #include "gateway/fs/mount/layout.h"
 #include "gateway/fs/mount/mount.h"
 #include "needle/err.h"
@@ -34,6 +35,9 @@ struct vnode {
     uint32_t mode, uid, gid, links, device, generation;
     uint64_t parent;
     bool has_xattrs, has_capability;
+    bool has_access_acl, has_default_acl;
+    uint64_t acl_version;
+    uint64_t learned_ms;      /* when the last result has arrived */
     bool is_current;          /* as of the mount's position in the feed */
     bool is_from_old_feed;    /* a restore may have taken the version back since */
     uint64_t leased_until_ms; /* until then, no other mount takes a name from it or changes its mode or owner */
@@ -42,6 +46,8 @@ struct vnode {
     bool has_known_pages;    /* a read or write has shown that an open has dropped those from before this vnode */
     bool is_stale_in_kernel; /* and no invalidation has been asked for */
     bool must_raise_size;    /* in the next invalidation */
+    bool must_drop_acls;     /* before the kernel gets a name for it */
+    bool must_repeat_attributes; /* the next ones get no timeout, so that the kernel drops its ACLs once more */
     uint32_t name_hash;      /* of the name under which the kernel last got it */
     uint64_t named_until_ms; /* an open that arrives before then may have come by a cached name */
     uint64_t shown_until_ms; /* it may use the attributes until then */
@@ -66,7 +72,7 @@ struct open_file {
     LIST_HEAD(, mount_handle) handles;
     uint32_t paged_handles;     /* those through which the kernel may cache pages, if only for a mapping */
     uint32_t cached_io_handles; /* those whose reads and writes use these pages too */
-    uint64_t access_changed_ms; /* when the mount has learned of another mode or owner, or 0 */
+    uint64_t access_changed_ms; /* when the mount has learned of other permissions, or 0 */
     struct layout_cache layouts;
 
     /* Invalidations are numbered.  One runs at a time, and covers all that were wanted before it began. */
@@ -122,7 +128,7 @@ struct mount_handle {
     int sync_error; /* the same also if it only reads, until its next fsync() */
 
     bool may_be_mapped;      /* for writing */
-    uint32_t closing_thread; /* of the last close() */
+    uint32_t closing_process; /* of the last close() while the file had locks; its thread may end before the release */
     bool was_closed;         /* one of its descriptors; a mapping may be all that is left */
     struct read_ahead read_ahead;
     struct directory_cursor *cursor;
@@ -155,6 +161,7 @@ struct mount {
     struct operation_queue unregistered;
     uint64_t lock_losses; /* expiries that have cost a lock */
     bool is_registering;
+    bool can_store_acls; /* a result has shown format 2 */
     uint32_t polls; /* under way */
     uint64_t polled_ms, reported_ms, used_ms;
     uint64_t census; /* the last for which the holder has asked */
@@ -187,6 +194,7 @@ struct mount {
     LIST_HEAD(, open_file) files;
     struct loop_timer eviction;
     size_t layout_bytes;
+    struct acl_cache acls;
     struct retrying_thread *retrying;
     uint32_t retrying_count, retrying_cap;
 

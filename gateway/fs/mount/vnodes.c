@@ -127,6 +127,7 @@ void vnodes_release(struct mount *m)
     }
     while (!TAILQ_EMPTY(&m->unused))
         free_unused(m, TAILQ_FIRST(&m->unused));
+    acl_cache_clear(&m->acls);
     loop_timer_release(&m->eviction);
 }
 
@@ -302,6 +303,7 @@ void vnodes_reset(struct mount *m)
                 vnode_outdate_content(m, v);
         }
     }
+    acl_cache_clear(&m->acls); /* a restore may use a version again */
     memset(m->changed_at, 0, sizeof m->changed_at);
     m->feed_id = m->feed_position = 0;
 }
@@ -379,7 +381,24 @@ bool vnode_is_fresh(const struct mount *m, const struct vnode *v)
     return v != NULL && attributes_timeout_ms(m, v) > 0;
 }
 
+struct bytes vnode_acl(const struct mount *m, const struct vnode *v)
+{
+    return acl_cache_find(&m->acls, v->id, v->acl_version);
+}
+
 /* ---- results ---- */
+
+/* For a change by another mount.  The kernel drops its ACLs before it asks for attributes, so another thread may have fetched the
+ * old ones since.  It keeps them when it finds a cached inode under a name that it had not cached. */
+static void note_permissions(const struct mount *m, struct vnode *v, const Fs__Inode *in)
+{
+    bool has_other_acls = in->acl_version != v->acl_version;
+
+    if (v->file != NULL && (has_other_acls || in->mode != v->mode || in->uid != v->uid || in->gid != v->gid))
+        v->file->access_changed_ms = mount_now_ms(m);
+    v->must_drop_acls |= has_other_acls;
+    v->must_repeat_attributes |= has_other_acls && v->version != 0;
+}
 
 static void copy_inode(struct vnode *v, const Fs__Inode *in)
 {
@@ -398,6 +417,9 @@ static void copy_inode(struct vnode *v, const Fs__Inode *in)
     v->generation = in->generation;
     v->has_xattrs = in->xattrs != 0;
     v->has_capability = in->has_capability;
+    v->has_access_acl = in->has_access_acl;
+    v->has_default_acl = in->has_default_acl;
+    v->acl_version = in->acl_version;
 }
 
 static bool is_later(struct timespec a, struct timespec b)
@@ -422,8 +444,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
         /* The feed has caused an invalidation already, and a second one could overtake a short read. */
         if (!is_change && is_latest && !v->is_from_old_feed && inode->size <= v->size)
             keeps_pages = true;
-        if (v->file != NULL && !is_change && (inode->mode != v->mode || inode->uid != v->uid || inode->gid != v->gid))
-            v->file->access_changed_ms = mount_now_ms(m);
+        if (!is_change || inode->previous_version != v->version)
+            note_permissions(m, v, inode);
         if (v->file != NULL && v->links != 0 && inode->links == 0)
             m->reported_ms = 0;
         if (v->file != NULL && has_shrunk)
@@ -443,6 +465,7 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
         if (is_change && v->file != NULL && is_later(v->ctime, v->file->changed)) /* the next commit must not set it back */
             v->file->changed = v->ctime;
     }
+    v->learned_ms = mount_now_ms(m);
     if (is_latest && inode->version == v->version) {
         v->is_current = true;
         v->is_from_old_feed = false;
@@ -517,6 +540,9 @@ struct mount_entry vnode_shown_entry(const struct mount *m, struct vnode *v)
 {
     struct mount_entry entry = vnode_entry(m, v);
 
+    if (v->must_repeat_attributes)
+        entry.timeout_ms = 0;
+    v->must_repeat_attributes = false;
     if (entry.timeout_ms > 0)
         v->shown_until_ms = max_u64(v->shown_until_ms, mount_now_ms(m) + entry.timeout_ms + OPEN_DELAY_MS);
     return entry;
@@ -526,6 +552,9 @@ struct mount_entry vnode_named_entry(struct mount *m, struct vnode *v, const Fs_
 {
     struct mount_entry entry = vnode_shown_entry(m, v);
 
+    if (v->must_drop_acls)
+        m->options.drop_attributes(m->options.arg, v->id);
+    v->must_drop_acls = false;
     if (!vnode_is_as_in_result(m, v, feed))
         entry.timeout_ms = 0;
     entry.name_timeout_ms = (uint32_t)min_u64(entry.timeout_ms, vnode_lease_ms(m, v));

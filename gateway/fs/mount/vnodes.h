@@ -28,6 +28,8 @@ bool vnode_is_as_in_result(const struct mount *m, const struct vnode *v, const F
 bool vnode_is_fresh(const struct mount *m, const struct vnode *v);
 /* For how long no other mount can change the inode's names, mode and owner; 0 if it has no lease. */
 uint32_t vnode_lease_ms(const struct mount *m, const struct vnode *v);
+/* The access ACL; no bytes if there is none, or if it is not cached.  Valid until the next result. */
+struct bytes vnode_acl(const struct mount *m, const struct vnode *v);
 
 /* Takes a layout of the result that has shown the inode with that version, and caches it if that is still current. */
 void vnode_keep_layout(struct mount *m, struct vnode *v, uint64_t version, const Fs__Feed *feed, struct file_layout *layout);

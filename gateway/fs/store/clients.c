@@ -220,6 +220,26 @@ int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_
     return visit_clients(t, 0, remove_if_matching, &(struct removal){.rights = rights, .is_forced = is_forced});
 }
 
+static int check_acls(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
+{
+    struct arena arena = {0};
+    const Fs__Client *client = arena_unpack(&arena, &fs__client__descriptor, value);
+    int rc = 0;
+
+    (void)t, (void)id, (void)arg;
+    if (client == NULL)
+        rc = arena.failed ? DFS_ENOMEM : DFS_ECORRUPT;
+    else if (!client->enforces_acls)
+        rc = EOPNOTSUPP;
+    arena_release(&arena);
+    return rc;
+}
+
+int fs_clients_check_acls(struct fs_txn *t)
+{
+    return visit_clients(t, 0, check_acls, NULL);
+}
+
 static int expire_or_count(struct fs_txn *t, uint64_t id, struct bytes value, void *mounts)
 {
     if (silent_ms(&t->holder->hearing, id) >= FS_CLIENT_EXPIRY_MS && fs_txn_has_room(t))
@@ -359,7 +379,7 @@ int fs_serve_register(struct fs_txn *t)
     t->result.client = map_unique(t->rows.map);
     hear(&t->holder->hearing, t->result.client);
     const Fs__Client *client =
-        FS_MESSAGE(Client, client, .host = r->host, .mount_point = r->mount_point,
+        FS_MESSAGE(Client, client, .host = r->host, .mount_point = r->mount_point, .enforces_acls = r->enforces_acls,
                    .is_read_only = r->is_read_only || (t->key != NULL && t->key->is_read_only), .registered_ms = t->rows.now_ms,
                    .key = t->key != NULL ? t->key->id : 0, .subvolume = fs_confinement(t));
     rc = txn_put(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->result.client), &client->base);
@@ -411,6 +431,7 @@ int fs_serve_poll(struct fs_txn *t)
         sweep_note_read(t->holder->sweep, report_number(&t->holder->hearing, poll->open_inodes[i], fs_confinement(t)));
     take_report(&t->holder->hearing, t->client, fs_confinement(t), poll);
     t->result.census = t->holder->hearing.census;
+    t->result.format = fs_has_format_2(t) ? FS_FORMAT_2 : FS_FORMAT_1;
     return fs_txn_respond_usage(t);
 }
 

@@ -27,6 +27,8 @@ int fs_client_remove(struct fs_txn *t, uint64_t id);
 int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_forced);
 /* The clients that are not silent. */
 int fs_clients_count_mounts(struct fs_txn *t, uint32_t *out);
+/* EOPNOTSUPP: one of the clients does not enforce ACLs. */
+int fs_clients_check_acls(struct fs_txn *t);
 /* A job of the sweep: removes the clients that have expired, and fills in step->sums, which is a struct fs_report. */
 int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step);
 

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
@@ -166,6 +167,8 @@ static int set_attributes(struct fs_txn *t, struct fs_node *n, const Fs__Attribu
         inode->mtime_s = a->mtime_s;
         inode->mtime_ns = a->mtime_ns;
     }
+    if ((mask & FS_SET_MODE) != 0)
+        return fs_acl_follow_mode(t, n);
     return 0;
 }
 

@@ -1,6 +1,7 @@
 /* Serves the calls on names.  None of them scans a directory, except List. */
 #include "gateway/fs/store/names.h"
 
+#include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/trash.h"
 
 #define TAG_MASK ((UINT64_C(1) << FS_TAG_BITS) - 1)
@@ -277,6 +278,9 @@ int fs_serve_create(struct fs_txn *t)
     n->inode->device = S_ISCHR(create->mode) || S_ISBLK(create->mode) ? create->device : 0;
     n->inode->target = create->target;
     n->inode->size += create->target.len;
+    rc = fs_acl_inherit(t, p.directory, n, create->masked_bits);
+    if (rc != 0)
+        return rc;
     return fs_name_add(t, p.directory, p.name, n);
 }
 

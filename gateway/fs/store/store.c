@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/drain.h"
 #include "gateway/fs/store/entries.h"
@@ -45,6 +46,13 @@ static int serve_register(struct fs_txn *t)
     return fs_open_files_load(t);
 }
 
+static int serve_set_xattr(struct fs_txn *t)
+{
+    if (fs_acl_type_of(fs_bytes(t->call->set_xattr->name)) != FS_ACL_NONE)
+        return fs_serve_set_acl(t);
+    return fs_serve_set_xattr(t);
+}
+
 static int serve_open_grant(struct fs_txn *t)
 {
     int rc = grants_open(&t->rows, t->call->open_grant, t->holder->sweep, FS_JOB_GRANTS, &t->result.grant);
@@ -75,7 +83,8 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_RESIZE] = {.serve = fs_serve_resize, .scope = TREE},
     [FS__CALL__OP_PUNCH] = {.serve = fs_serve_punch, .scope = TREE},
     [FS__CALL__OP_GET_XATTR] = {.serve = fs_serve_get_xattr, .scope = CLIENT},
-    [FS__CALL__OP_SET_XATTR] = {.serve = fs_serve_set_xattr, .scope = TREE},
+    [FS__CALL__OP_SET_XATTR] = {.serve = serve_set_xattr, .scope = TREE},
+    [FS__CALL__OP_ENABLE_ACLS] = {.serve = fs_serve_enable_acls, .scope = CLIENT},
     [FS__CALL__OP_TEST_LOCK] = {.serve = fs_serve_test_lock, .scope = CLIENT},
     [FS__CALL__OP_SET_LOCK] = {.serve = fs_serve_set_lock, .scope = CLIENT},
     [FS__CALL__OP_OPEN_GRANT] = {.serve = serve_open_grant, .scope = SYSTEM},
@@ -142,6 +151,9 @@ static int enter(struct fs_txn *t, enum scope scope)
         return rc;
     if (t->system == NULL || t->system->entry->id != call->file_system || t->system->state != FS__STATE__ACTIVE)
         return FS_REMOVED;
+    rc = fs_acl_check_sender(t);
+    if (rc != 0)
+        return rc;
     if (scope >= CLIENT && call->client != 0 && !t->holder->is_snapshot)
         rc = fs_client_enter(t, &client);
     if (rc != 0)
@@ -223,6 +235,9 @@ static int run_call(struct fs_txn *t)
         return rc;
     if (rc > 0)
         reject(t, rc);
+    rc = fs_acl_respond(t); /* a change that has succeeded lists its inodes only later, and gets none */
+    if (rc != 0)
+        return rc;
     if (type != NULL) {
         rc = complete_result(t, type->scope);
         if (rc != 0)

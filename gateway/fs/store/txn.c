@@ -424,7 +424,9 @@ static bool would_break_lease(const struct fs_node *n)
 
     if (n->is_new)
         return false;
-    return n->has_lost_name || inode->mode != n->stored_mode || inode->uid != n->stored_uid || inode->gid != n->stored_gid;
+    if (n->has_lost_name || n->has_changed_acl)
+        return true;
+    return inode->mode != n->stored_mode || inode->uid != n->stored_uid || inode->gid != n->stored_gid;
 }
 
 /* FS_LEASED.  A sender that does not know that error gets DFS_ESTALE, after which it repeats all its calls with a backoff. */

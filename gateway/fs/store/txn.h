@@ -67,7 +67,7 @@ struct fs_node {
     uint64_t id;
     Fs__InodeRow *row;
     Fs__Inode *inode; /* that of the row */
-    bool has_lost_name;
+    bool has_lost_name, has_changed_acl;
 
     /* private */
     bool is_new, is_changed, is_removed;

@@ -70,6 +70,41 @@ int fs_serve_get_xattr(struct fs_txn *t)
     return 0;
 }
 
+/* A NULL value removes it. */
+static int store(struct fs_txn *t, const struct xattr *x, struct bytes name, const struct bytes *value)
+{
+    Fs__InodeRow *row = x->node->row;
+    struct bytes key = bytes_of(x->key.p, x->key.n);
+
+    fs_node_change(t, x->node);
+    if (x->exists) {
+        row->inode->xattrs--;
+        row->xattr_name_bytes -= (uint32_t)name.n + 1;
+        row->xattr_value_bytes -= (uint32_t)x->value.n;
+    }
+    if (value == NULL) {
+        map_delete(t->rows.map, key);
+        return 0;
+    }
+    row->inode->xattrs++;
+    row->xattr_name_bytes += (uint32_t)name.n + 1;
+    row->xattr_value_bytes += (uint32_t)value->n;
+    if (row->xattr_name_bytes > FS_XATTR_BYTES_MAX || row->xattr_value_bytes > FS_XATTR_VALUES_MAX)
+        return ENOSPC;
+    map_put(t->rows.map, key, *value);
+    return 0;
+}
+
+int fs_xattr_replace(struct fs_txn *t, struct fs_node *n, struct bytes name, struct bytes old, struct bytes value)
+{
+    struct xattr x = {.node = n, .value = old, .exists = old.n != 0};
+
+    if (value.n > old.n && map_is_full(t->rows.map))
+        return ENOSPC;
+    row_of_key(&x.key, FS_ROW_XATTR, n->id, name);
+    return store(t, &x, name, value.n != 0 ? &value : NULL);
+}
+
 int fs_serve_set_xattr(struct fs_txn *t)
 {
     const Fs__SetXattr *set = t->call->set_xattr;
@@ -84,26 +119,11 @@ int fs_serve_set_xattr(struct fs_txn *t)
         return EEXIST;
     if (!x.exists && (set->must_exist || set->removes))
         return ENODATA;
-
-    Fs__InodeRow *row = x.node->row;
-    struct bytes key = bytes_of(x.key.p, x.key.n);
-    fs_node_change(t, x.node);
-    if (bytes_eq(fs_bytes(set->name), bytes_str(FS_CAPABILITY_XATTR)))
-        row->inode->has_capability = !set->removes;
-    if (x.exists) {
-        row->inode->xattrs--;
-        row->xattr_name_bytes -= (uint32_t)set->name.len + 1;
-        row->xattr_value_bytes -= (uint32_t)x.value.n;
-    }
-    if (set->removes) {
-        map_delete(t->rows.map, key);
-        return 0;
-    }
-    row->inode->xattrs++;
-    row->xattr_name_bytes += (uint32_t)set->name.len + 1;
-    row->xattr_value_bytes += (uint32_t)set->value.len;
-    if (map_is_full(t->rows.map) || row->xattr_name_bytes > FS_XATTR_BYTES_MAX || row->xattr_value_bytes > FS_XATTR_VALUES_MAX)
+    if (!set->removes && map_is_full(t->rows.map))
         return ENOSPC;
-    map_put(t->rows.map, key, fs_bytes(set->value));
-    return 0;
+    if (bytes_eq(fs_bytes(set->name), bytes_str(FS_CAPABILITY_XATTR)))
+        x.node->inode->has_capability = !set->removes;
+    const struct bytes value = fs_bytes(set->value);
+
+    return store(t, &x, fs_bytes(set->name), set->removes ? NULL : &value);
 }

@@ -7,5 +7,8 @@
 /* The calls of net/pb/fs.proto. */
 int fs_serve_get_xattr(struct fs_txn *t);
 int fs_serve_set_xattr(struct fs_txn *t);
+/* Sets an xattr whose present value the caller has read.  An empty value stands for its absence.  ENOSPC; in a full store only if
+ * it grows. */
+int fs_xattr_replace(struct fs_txn *t, struct fs_node *n, struct bytes name, struct bytes old, struct bytes value);
 
 #endif

@@ -11,6 +11,7 @@ import stat
 import struct
 import zlib
 
+from kit.fs import acls
 from kit.fs.mounts import c_call
 from kit.wait import PATIENCE_S
 
@@ -49,6 +50,7 @@ class SystemCalls:
     """Runs in the agent.  `file` is a name that the caller has chosen for a descriptor."""
     mkdir, rmdir, unlink, link, symlink, readlink, chmod, chown = (
         os.mkdir, os.rmdir, os.unlink, os.link, os.symlink, os.readlink, os.chmod, os.chown)
+    umask, access = os.umask, os.access
 
     def __init__(self):
         self.fds, self.mappings = {}, {}
@@ -61,6 +63,12 @@ class SystemCalls:
 
     def lstat(self, path, with_mtime):
         return attributes(os.lstat(path), with_mtime)
+
+    def set_acl(self, path, text, name):
+        acls.set_acl(path, text, name)
+
+    def get_acls(self, path):
+        return acls.get_acl(path), acls.get_acl(path, acls.DEFAULT), oct(os.stat(path).st_mode)
 
     def open(self, file, path, flags):
         self.fds[file] = os.open(path, flags_of(flags), 0o666)

@@ -9,6 +9,7 @@ import os
 import re
 import signal
 
+from kit.fs import acls
 from kit.fs.agent import MAPPED_BYTES, SET_TIME_MAX, SHARED_GROUP, Agent
 
 USERS = (4001, 4002)
@@ -234,6 +235,7 @@ class Sequence:
         self.lock(h, kind, 'unlock', FREE_BYTE, 1)
 
     def take_job_lock(self, actor, kind):
+        self.call(actor, 'umask', 0)
         h = self.open(actor, JOB_LOCK, 'RDWR CREAT')
         self.lock(h, kind, 'exclusive')
         return h
@@ -338,6 +340,30 @@ def change_mode(s):
     file.fresh_hosts &= {actor.host}
 
 
+def change_acl(s):
+    path = s.likely_path()
+    named_users = [f'u:{x}' for x in USERS if s.rng.random() < 0.4]
+    named_groups = [f'g:{x}' for x in (SHARED_GROUP, *USERS) if s.rng.random() < 0.3]
+    mask = ['m:'] if named_users or named_groups or s.rng.random() < 0.3 else []
+    entries = [f'{x}:{s.rng.choice((7, 7, 7, 6, 5, 4, 3, 0))}' for x in (*named_users, 'g:', *named_groups, *mask, 'o:')]
+    text = ' '.join(['u::7', *entries]) if s.rng.random() < 0.85 else ''
+    name = acls.DEFAULT if os.path.isdir(s.local / path) and s.rng.random() < 0.6 else acls.ACCESS
+    actor = s.owner_of(path) if s.rng.random() < 0.9 else s.any_actor()
+    s.call(actor, 'set_acl', path, text, name)
+    s.file_at(path).fresh_hosts &= {actor.host}
+
+
+def use_acl(s):
+    path = s.likely_path()
+    s.call(s.any_actor(), 'get_acls', path)
+    for actor in s.actors:
+        s.call(actor, 'access', path, s.rng.randint(1, 7))
+
+
+def change_umask(s):
+    s.call(s.any_actor(), 'umask', s.rng.choice((0, 0o002, 0o022, 0o077)))
+
+
 def set_id_bits(s):
     if h := s.any_handle():
         s.refresh(h)
@@ -406,4 +432,5 @@ FEATURES = {
     'locks': (lock, lock, lock, stat_under_lock),
     'mappings': (load, store, store),
     'kills': (kill_job,),
+    'acls': (change_acl, change_acl, change_acl, use_acl, use_acl, change_umask),
 }

@@ -1,0 +1,167 @@
+#include "gateway/fs/mount/permissions.h"
+
+#include "gateway/fs/base/acl.h"
+#include "gateway/fs/mount/vnodes.h"
+#include "needle/check.h"
+
+/* ---- the caller ---- */
+
+bool permissions_need_check(const struct operation *op)
+{
+    return op->request->uid != 0 && op->request->thread != 0 && op->mount->options.callers != NULL;
+}
+
+bool permissions_have_capability(const struct mount *m, const struct mount_request *r, unsigned capability)
+{
+    struct mount_credentials credentials = {.capabilities = r->uid == 0 ? UINT64_MAX : 0, .is_in_group = false};
+
+    if (m->options.callers != NULL)
+        m->options.callers->read_credentials(r->thread, r->gid, &credentials);
+    return (credentials.capabilities & (UINT64_C(1) << capability)) != 0;
+}
+
+bool permissions_have_group(const struct mount *m, const struct mount_request *r, uint32_t group, bool guess)
+{
+    struct mount_credentials credentials = {.capabilities = 0, .is_in_group = guess};
+
+    if (r->gid == group)
+        return true;
+    if (m->options.callers != NULL)
+        m->options.callers->read_credentials(r->thread, group, &credentials);
+    return credentials.is_in_group;
+}
+
+static bool has_namespace_over(const struct operation *op, uint32_t owner)
+{
+    return permissions_need_check(op) && op->mount->options.callers->has_namespace_over(op->request->thread, owner);
+}
+
+/* ---- access ---- */
+
+struct checked_user {
+    struct fs_user user;
+    const struct operation *op;
+    bool is_strict;
+};
+
+static bool is_in_group(const struct fs_user *user, uint32_t group, bool would_permit)
+{
+    const struct checked_user *u = (const struct checked_user *)user;
+    bool guess = u->is_strict ? !would_permit : would_permit;
+
+    return permissions_have_group(u->op->mount, u->op->request, group, guess);
+}
+
+static bool has_access(const struct operation *op, const struct vnode *v, uint32_t needed, bool is_strict)
+{
+    const struct mount *m = op->mount;
+    const struct mount_request *r = op->request;
+    const struct stat st = vnode_entry(m, v).attributes;
+    const struct fs_permissions p = {.mode = st.st_mode, .uid = st.st_uid, .gid = st.st_gid, .acl = vnode_acl(m, v)};
+    const struct checked_user u = {
+        .user = {.uid = r->uid, .gid = r->gid, .is_in_group = is_in_group}, .op = op, .is_strict = is_strict};
+    bool lacks_acl = v->has_access_acl && p.acl.n == 0 && r->uid != p.uid; /* it has changed since the result */
+
+    if (r->uid == 0 || (!lacks_acl && fs_acl_permits(&p, &u.user, needed)))
+        return true;
+    if (permissions_have_capability(m, r, CAP_DAC_OVERRIDE))
+        return true;
+    if (needed == R_OK && permissions_have_capability(m, r, CAP_DAC_READ_SEARCH))
+        return true;
+    return !is_strict && (lacks_acl || has_namespace_over(op, p.uid));
+}
+
+int permissions_check_access(const struct operation *op, const struct vnode *v, uint32_t needed)
+{
+    return has_access(op, v, needed, false) ? 0 : EACCES;
+}
+
+int permissions_check_strictly(const struct operation *op, const struct vnode *v, uint32_t needed)
+{
+    return has_access(op, v, needed, true) ? 0 : EACCES;
+}
+
+/* ---- changes of attributes ---- */
+
+static int check_capability(const struct operation *op, uint32_t owner, unsigned capability)
+{
+    return permissions_have_capability(op->mount, op->request, capability) || has_namespace_over(op, owner) ? 0 : EPERM;
+}
+
+int permissions_check_owner(const struct operation *op, const struct vnode *v)
+{
+    uint32_t owner = vnode_entry(op->mount, v).attributes.st_uid;
+
+    if (!permissions_need_check(op) || op->request->uid == owner)
+        return 0;
+    return check_capability(op, owner, CAP_FOWNER);
+}
+
+/* Before any user's write, the kernel may clear set-ID bits, or set nothing. */
+static bool only_clears_set_id(const struct stat *st, const struct mount_attributes *a)
+{
+    uint32_t set_id = st->st_mode & (S_ISUID | S_ISGID);
+
+    return a->mask == 0 || (a->mask == FS_SET_MODE && (a->mode | set_id) == (st->st_mode & ALLPERMS));
+}
+
+static bool owner_may_set(const struct operation *op, const struct stat *st, const struct mount_attributes *a)
+{
+    if ((a->mask & FS_SET_UID) != 0 && a->uid != st->st_uid)
+        return false;
+    return (a->mask & FS_SET_GID) == 0 || a->gid == st->st_gid || permissions_have_group(op->mount, op->request, a->gid, true);
+}
+
+int permissions_check_change(const struct operation *op, const struct vnode *v, const struct mount_attributes *a)
+{
+    const struct stat st = vnode_entry(op->mount, v).attributes;
+    bool is_owner = op->request->uid == st.st_uid;
+    bool is_touch = a->mask == (FS_SET_ATIME | FS_SET_MTIME) && a->atime.tv_nsec == UTIME_NOW && a->mtime.tv_nsec == UTIME_NOW;
+
+    if (a->sets_size || (is_touch && permissions_check_owner(op, v) != 0))
+        return permissions_check_access(op, v, W_OK);
+    if (only_clears_set_id(&st, a) || (is_owner && owner_may_set(op, &st, a)))
+        return 0;
+    return check_capability(op, st.st_uid, (a->mask & (FS_SET_UID | FS_SET_GID)) != 0 ? CAP_CHOWN : CAP_FOWNER);
+}
+
+/* ---- fetching ---- */
+
+/* It is an operation of its own, because the one that waits for it may have prepared its call. */
+struct permission_query {
+    struct operation op;
+    struct operation *waiter;
+    permission_step *resume;
+};
+
+static void on_permissions(struct operation *op, const struct outcome *outcome)
+{
+    const struct permission_query *q = CONTAINER_OF(op, struct permission_query, op);
+
+    if (outcome->error != 0)
+        operation_end(q->waiter, outcome->error);
+    else if (q->waiter->request->is_abandoned)
+        operation_end(q->waiter, EINTR);
+    else
+        q->resume(q->waiter, outcome->vnode);
+    operation_free(op);
+}
+
+void permissions_await(struct operation *op, uint64_t id, permission_step *resume)
+{
+    struct vnode *v = vnode_find(op->mount, id);
+
+    if (v != NULL && vnode_lease_ms(op->mount, v) > 0 && (!v->has_access_acl || vnode_acl(op->mount, v).n != 0)) {
+        resume(op, v);
+        return;
+    }
+    struct permission_query *q = operation_new(op->mount, NULL, sizeof *q);
+
+    if (q == NULL) {
+        operation_end(op, ENOMEM);
+        return;
+    }
+    q->waiter = op;
+    q->resume = resume;
+    operation_call(&q->op, FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = id)), on_permissions);
+}
