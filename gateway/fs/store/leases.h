@@ -1,5 +1,5 @@
 /* The leases under which mounts cache names and permissions.  While a client has a lease on an inode, no other client takes a name
- * from that inode, or changes its mode or owner.  Leases are only in the holder's memory, and end by time alone.  Times are those
+ * from that inode, or changes its permissions.  Leases are only in the holder's memory, and end by time alone.  Times are those
  * of clock_mono_ms().  One thread. */
 #ifndef DFS_GATEWAY_FS_STORE_LEASES_H
 #define DFS_GATEWAY_FS_STORE_LEASES_H
@@ -16,6 +16,7 @@ struct fs_leases {
     struct fs_lease_slot *slots; /* inodes may share one, which only causes needless waits */
     uint64_t inherited_until_ms; /* the end of the leases that an earlier holder may have granted */
     uint64_t contended_until_ms; /* until then, every directory counts as contended */
+    uint64_t new_contended_until_ms; /* the same for the lease of a creator, once such a lease has been in the way */
 };
 
 /* An inode, and the client that wants to cache or to change it. */
@@ -24,6 +25,7 @@ struct fs_lease_request {
     uint64_t directory; /* in which the inode got its last name */
     uint64_t client;    /* 0 for a command */
     uint64_t now_ms;
+    bool is_new; /* the client is creating it */
 };
 
 /* DFS_ENOMEM. */

@@ -321,7 +321,7 @@ static uint32_t grant_lease(struct fs_txn *t, const struct fs_node *n)
     if (!t->call->uses_leases || t->client == 0 || (!gives_name && !is_directory))
         return 0;
     const struct fs_lease_request request = {
-        .inode = n->id, .directory = n->row->directory, .client = t->client, .now_ms = clock_mono_ms()};
+        .inode = n->id, .directory = n->row->directory, .client = t->client, .now_ms = clock_mono_ms(), .is_new = n->is_new};
     /* An empty directory that is only looked up may serve as a lock, whose removal should not wait. */
     bool is_on_paths = is_directory && (!gives_name || n->row->entries > 0);
 
