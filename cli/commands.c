@@ -10,6 +10,7 @@
 #include "cli/fs/fs_undo.h"
 #include "cli/fs/mount_command.h"
 #include "cli/journal/journal_tool.h"
+#include "cli/journal/secret_command.h"
 #include "cli/mirror/mirror_command.h"
 #include "cli/nbd/disk_commands.h"
 #include "cli/nbd/disk_undo.h"
@@ -67,6 +68,7 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_JOURNAL_CHECK] = tool_journal_check,
     [CMD_JOURNAL_ACCEPT] = tool_journal_accept,
     [CMD_JOURNAL_UNPIN] = tool_journal_unpin,
+    [CMD_SECRET] = tool_secret,
 };
 
 /* Whether any argument is an address with this scheme. */

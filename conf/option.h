@@ -128,6 +128,7 @@ enum command_id {
     CMD_SHOW,
     CMD_CERT,
     CMD_KEY,
+    CMD_SECRET,
     CMD_COUNT
 };
 
@@ -161,7 +162,7 @@ typedef __uint128_t option_scope;
 #define IN_FS_TOOLS IN_RANGE(FS_CREATE, MOUNT)
 #define IN_JOURNALS                                                                                                                \
     (IN_DISKS | IN_S3_TOOLS | IN_FS_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN) |     \
-     IN(RESTORE))
+     IN(SECRET) | IN(RESTORE))
 /* The commands that have -dryRun. */
 #define IN_DRY_RUN                                                                                                                 \
     (IN_CHANGES | IN(EC_ADOPT) | IN(DELETE) | IN(UNDO) | IN(PURGE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) |    \

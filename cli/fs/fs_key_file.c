@@ -3,6 +3,7 @@
 
 #include <sodium.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "needle/err.h"
 #include "net/text/ascii.h"
@@ -74,7 +75,7 @@ bool fs_key_file_parse(struct bytes text, struct partition_key *out)
     return has_secret && out->id != 0 && out->index != 0 && out->gateways[0] != '\0';
 }
 
-int fs_key_file_read(const char *path, struct partition_key *out, char why[KEY_FILE_WHY_MAX])
+static int read_key(const char *path, struct partition_key *out, char why[KEY_FILE_WHY_MAX])
 {
     char text[FILE_BYTES_MAX];
     size_t bytes;
@@ -93,7 +94,34 @@ int fs_key_file_read(const char *path, struct partition_key *out, char why[KEY_F
     return rc == 0 && !key_file_is_private(path, why) ? DFS_EINVAL : rc;
 }
 
-int fs_key_file_write(const char *path, const char *name, const struct partition_key *key, char why[KEY_FILE_WHY_MAX])
+static bool read_again(const char *path, struct partition_key *out)
+{
+    char why[KEY_FILE_WHY_MAX];
+
+    return read_key(path, out, why) == 0;
+}
+
+/* A mount leaves its working directory.  Symbolic links are kept, because a new file may be installed by changing one. */
+static void remember_file(const char *path, struct partition_key *key)
+{
+    char directory[PARTITION_KEY_PATH_MAX] = "";
+
+    if (path[0] != '/' && getcwd(directory, sizeof directory) == NULL)
+        return;
+    if (snprintf(key->file, sizeof key->file, "%s/%s", directory, path) < (int)sizeof key->file)
+        key->read_again = read_again;
+}
+
+int fs_key_file_read(const char *path, struct partition_key *out, char why[KEY_FILE_WHY_MAX])
+{
+    int rc = read_key(path, out, why);
+
+    if (rc == 0)
+        remember_file(path, out);
+    return rc;
+}
+
+static int write_key(const char *path, const char *name, const struct partition_key *key, bool replaces, char why[KEY_FILE_WHY_MAX])
 {
     char text[FILE_BYTES_MAX], secret[2 * sizeof key->secret + 1];
 
@@ -101,5 +129,15 @@ int fs_key_file_write(const char *path, const char *name, const struct partition
              "# A key for the dfs file system '%s'. Keep this file private.\nid = " FS_KEY_ID_FORMAT "\npartition = %" PRIu32
              "\nsecret = %s\n# One of these must respond when a mount starts. You may edit the list.\ngateways = %s\n",
              name, key->id, key->index, sodium_bin2hex(secret, sizeof secret, key->secret, sizeof key->secret), key->gateways);
-    return key_file_write(path, text, false, why);
+    return key_file_write(path, text, replaces, why);
+}
+
+int fs_key_file_write(const char *path, const char *name, const struct partition_key *key, char why[KEY_FILE_WHY_MAX])
+{
+    return write_key(path, name, key, false, why);
+}
+
+int fs_key_file_replace(const char *path, const char *name, const struct partition_key *key, char why[KEY_FILE_WHY_MAX])
+{
+    return write_key(path, name, key, true, why);
 }

@@ -18,5 +18,7 @@ bool fs_key_file_parse(struct bytes text, struct partition_key *out);
  * users can read.  The second replaces no file; `name` is that of the file system. */
 int fs_key_file_read(const char *path, struct partition_key *out, char why[KEY_FILE_WHY_MAX]);
 int fs_key_file_write(const char *path, const char *name, const struct partition_key *key, char why[KEY_FILE_WHY_MAX]);
+/* The same, but it replaces the file atomically. */
+int fs_key_file_replace(const char *path, const char *name, const struct partition_key *key, char why[KEY_FILE_WHY_MAX]);
 
 #endif

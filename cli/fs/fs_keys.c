@@ -2,6 +2,7 @@
 #include "cli/fs/fs_keys.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
@@ -17,7 +18,7 @@
 
 struct key_run {
     const struct tool_options *options;
-    uint64_t id; /* to be removed */
+    uint64_t id; /* to be renewed or removed */
     struct fs_admin admin;
     Fs__Entry *entry;
     struct jsonw json; /* a step adds the members of one object */
@@ -80,6 +81,54 @@ static int create_key(struct key_run *run)
     return 0;
 }
 
+static int no_such_key(struct key_run *run)
+{
+    const char *name = run->entry->name;
+
+    return fs_admin_fail(&run->admin, ENOENT, "the file system '%s' has no key " FS_KEY_ID_FORMAT "; `dfs fs key ls %s` lists them",
+                         name, run->id, name);
+}
+
+static int require_key(struct key_run *run)
+{
+    Fs__Result *keys;
+    int rc = fs_admin_call(&run->admin, run->entry, FS_CALL(LIST_KEYS, list_keys, FS_MESSAGE(ListKeys, list_keys)), &keys);
+
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < keys->n_keys; i++)
+        if (keys->keys[i]->id == run->id)
+            return 0;
+    return no_such_key(run);
+}
+
+/* Derives the key from the current secret of the peer port.  A file that exists keeps its list of gateways. */
+static int renew_key(struct key_run *run)
+{
+    struct partition_key key = {.index = run->entry->partition, .id = run->id};
+    const char *path = run->options->key_file;
+    char why[KEY_FILE_WHY_MAX];
+    int rc = require_key(run);
+
+    if (rc == 0)
+        rc = find_gateways(run, &key);
+    if (rc != 0)
+        return rc;
+    if (access(path, F_OK) == 0 && fs_key_file_read(path, &key, why) != 0)
+        return fs_admin_fail(&run->admin, DFS_EINVAL, "%s", why);
+    if (key.id != run->id || key.index != run->entry->partition)
+        return fs_admin_fail(&run->admin, DFS_EEXIST, "'%s' has another key", path);
+    partitions_derive_key(run->admin.client.partitions, &key);
+    rc = fs_key_file_replace(path, run->entry->name, &key, why);
+    if (rc != 0)
+        return fs_admin_fail(&run->admin, rc, "%s", why);
+    jsonw_put_printf(&run->json, "Id", FS_KEY_ID_FORMAT, key.id);
+    jsonw_put_str(&run->json, "File", path);
+    if (!run->options->json)
+        printf("wrote the key " FS_KEY_ID_FORMAT " to %s; copy it over the key file of each of its mounts\n", key.id, path);
+    return 0;
+}
+
 static int by_age(const void *a, const void *b)
 {
     return order_by_u64(&(*(Fs__Key *const *)a)->created_ms, &(*(Fs__Key *const *)b)->created_ms);
@@ -128,12 +177,10 @@ static int list_keys(struct key_run *run)
 
 static int remove_key(struct key_run *run)
 {
-    const char *name = run->entry->name;
     int rc = call_remove(run, run->id);
 
     if (rc == ENOENT)
-        return fs_admin_fail(&run->admin, rc, "the file system '%s' has no key " FS_KEY_ID_FORMAT "; `dfs fs key ls %s` lists them",
-                             name, run->id, name);
+        return no_such_key(run);
     jsonw_put_printf(&run->json, "Id", FS_KEY_ID_FORMAT, run->id);
     if (rc == 0 && !run->options->json)
         printf("removed the key " FS_KEY_ID_FORMAT ", and evicted its mounts\n", run->id);
@@ -164,15 +211,19 @@ int tool_fs_key(const struct tool_options *o, int argc, char **argv)
         step = create_key;
     else if (argc == 2 && command_is_verb(argv[0], "ls"))
         step = list_keys;
+    else if (argc == 3 && strcmp(argv[0], "renew") == 0)
+        step = renew_key;
     else if (argc == 3 && command_is_verb(argv[0], "rm"))
         step = remove_key;
     else
-        return tool_usage(TOOL, "expected new NAME, ls NAME or rm NAME ID, where NAME is a file system");
+        return tool_usage(TOOL, "expected new NAME, ls NAME, renew NAME ID or rm NAME ID, where NAME is a file system");
     if (!fs_is_valid_name(argv[1]))
         return tool_usage(TOOL, "the name of a file system has " FS_SYSTEM_NAME_RULE);
-    if (step == remove_key && !fs_key_id_parse(bytes_str(argv[2]), &run.id))
+    if (argc == 3 && !fs_key_id_parse(bytes_str(argv[2]), &run.id))
         return tool_usagef(TOOL, "write the id of the key as `dfs fs key ls %s` shows it", argv[1]);
-    if (step != create_key && (o->is_read_only || o->key_file[0] != '\0'))
+    if (step == renew_key && o->key_file[0] == '\0')
+        return tool_usage(TOOL, "renew needs -keyFile");
+    if (step != create_key && (o->is_read_only || (step != renew_key && o->key_file[0] != '\0')))
         return tool_usage(TOOL, "-readOnly and -keyFile apply only to new");
     if (fs_admin_open(&run.admin, TOOL, o) != 0)
         return 1;

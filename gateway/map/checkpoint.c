@@ -112,12 +112,15 @@ static void finish(struct map *m)
         lsm_succeeded(m, journal_checkpoint_finish(m->journal, bytes_of(manifest.p, manifest.n)));
     lsm_buffer_release(&manifest);
     m->checkpoint.state = LSM_CHECKPOINT_COMMITTING;
+    if (m->checkpoint.label == LSM_LABEL_CHANGED)
+        m->checkpoint.label = LSM_LABEL_COMMITTING;
 }
 
 static bool is_wanted(struct map *m)
 {
     return (m->state == MAP_OPEN || m->state == MAP_DRAINING) &&
-           (m->compaction.rewrite.is_running || m->tree.levels[LSM_UNFINISHED].count > 0 || is_flush_due(m));
+           (m->compaction.rewrite.is_running || m->tree.levels[LSM_UNFINISHED].count > 0 ||
+            m->checkpoint.label == LSM_LABEL_CHANGED || is_flush_due(m));
 }
 
 void lsm_checkpoint_step(struct map *m)

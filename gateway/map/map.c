@@ -71,6 +71,8 @@ static void on_committed(void *arg)
     struct map *m = arg;
 
     m->checkpoint.state = LSM_CHECKPOINT_IDLE;
+    if (m->checkpoint.label == LSM_LABEL_COMMITTING)
+        m->checkpoint.label = LSM_LABEL_COMMITTED;
     lsm_wake(m);
 }
 

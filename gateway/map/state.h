@@ -101,6 +101,7 @@ struct lsm_compaction {
 
 struct lsm_checkpoint {
     enum { LSM_CHECKPOINT_IDLE, LSM_CHECKPOINT_OPEN, LSM_CHECKPOINT_COMMITTING } state;
+    enum { LSM_LABEL_COMMITTED, LSM_LABEL_CHANGED, LSM_LABEL_COMMITTING } label;
     uint64_t began_ms;
     uint64_t last_record; /* that the latest checkpoint covers */
     bool frees_tables;    /* the open one has retired inputs of a compaction */

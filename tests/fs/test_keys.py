@@ -296,6 +296,20 @@ def a_mount_leaves_a_holder_that_is_cut_off_from_the_masters(c):
             c.ok('it goes on at the other gateway', (m / 'before').read_bytes() == (m / 'after').read_bytes() == data)
 
 
+def mounts_follow_a_new_secret(c):
+    with Site(gateways=2).up() as s:
+        key = s.new_key(s.admin.create('home'))
+        with s.mount('home', key) as a, s.mount('home') as b, opened(a / 'log') as fd:
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            c.equal('add', s.dfs_run('secret', 'add', 'fs')[0], 0)
+            s.admin.must('key', 'renew', 'home', id_of(key), '-keyFile=' + key)
+            c.equal('drop', s.dfs_run('secret', 'drop', 'fs', '-force')[0], 0)
+            data = rng.randbytes(3000000)
+            os.write(fd, data)
+            os.fsync(fd)
+            c.ok('an open and locked file is still written', (b / 'log').read_bytes() == data)
+
+
 def keys_survive_a_restore(c):
     directory = temp_dir()
     with Site().up() as s:
@@ -317,5 +331,5 @@ with Site().up() as site:
     run_cases(checks, [a_key_is_enough_to_mount, a_read_only_key_and_a_snapshot, a_wrong_key_fails_with_one_line,
                        removing_a_key_evicts_its_mounts, a_key_reaches_nothing_else, few_calls_of_keys_wait_at_a_holder,
                        a_quota_applies_to_a_key, a_mount_follows_the_holder_and_the_volumes,
-                       a_mount_leaves_a_holder_that_is_cut_off_from_the_masters, keys_survive_a_restore])
+                       a_mount_leaves_a_holder_that_is_cut_off_from_the_masters, mounts_follow_a_new_secret, keys_survive_a_restore])
 checks.done()

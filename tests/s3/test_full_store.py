@@ -59,6 +59,10 @@ def rights_are_granted_and_revoked(c):
         c.equal('a new role can free space', session.delete('kept', 'k').status, 204)
         s.must('s3', 'role', 'remove', 'cleaner')
         c.equal('and can be removed', session.delete('kept', 'k').status, 403)
+        session = assume(s3)
+        s.must('secret', 'add', 's3')
+        s.must('secret', 'drop', 's3', '-force')
+        c.equal('the secret can be rotated', session.get('').code, 'InvalidToken')
 
 
 def every_way_to_free_space(c):

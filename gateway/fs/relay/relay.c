@@ -203,6 +203,8 @@ static int start_write(struct task *t)
     struct fs_relay *r = t->relay;
     struct relay_writer *w = r->writers[t->peer->index];
 
+    if (!partition_task_is_new(t->peer))
+        return DFS_ESTALE;
     if (w == NULL) {
         if ((w = r->writers[t->peer->index] = calloc(1, sizeof *w)) == NULL)
             return DFS_ENOMEM;

@@ -368,6 +368,8 @@ static void take_entry(struct batch *b, const struct peer_entry *entry)
         return;
     if (entry->kind == PEER_CHALLENGE)
         b->part->calls.challenge = entry->ticket.counter;
+    if (x->kind == PEER_TASK && entry->ticket.counter != REPLAY_WINDOW_NONE)
+        b->part->calls.task_window = entry->ticket.counter;
     if (entry->kind == PEER_RESULT)
         take_result(x, entry->rc, entry->payload);
     else
@@ -413,6 +415,8 @@ static void add_to_batch(struct batch *b, struct partition_exchange *x)
 
     if (x->kind == PEER_OPEN_SESSION)
         entry.ticket.counter = b->part->calls.challenge;
+    if (x->kind == PEER_TASK)
+        entry.ticket.counter = b->part->calls.task_window;
     peer_message_add(&b->peer.message, &entry);
     leave_place(x);
     x->in_batch = &b->exchanges[b->count++];
@@ -566,6 +570,7 @@ void calls_init(struct partition *part)
     TAILQ_INIT(&c->changes);
     TAILQ_INIT(&c->tasks);
     TAILQ_INIT(&c->batches);
+    c->task_window = REPLAY_WINDOW_UNKNOWN;
     /* The slot that was freed last is used first, so a session stores only as many responses as it has calls at a time. */
     for (; c->free_slot_count < MAP_SESSION_SLOTS; c->free_slot_count++)
         c->free_slots[c->free_slot_count] = (uint8_t)(MAP_SESSION_SLOTS - 1 - c->free_slot_count);

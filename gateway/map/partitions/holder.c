@@ -139,6 +139,7 @@ static void on_opened(void *arg)
     part->lookups = part->open_failures = 0;
     part->vacant_since_ms = part->wanted_ms = part->next_lookup_ms = 0;
     partition_set_trouble(part, "this gateway holds it, and waits for the cluster; see `dfs status`");
+    peer_keyring_step(p);
     placement_opened(part);
     if (needs_mark(part)) /* its first holder may have been a command */
         request_mark(part, true);

@@ -1,15 +1,11 @@
 /* Reads the label of partition 0, which has the number of partitions and the secret.  The first gateway creates it. */
 #include "gateway/map/partitions/state.h"
 
-#include <sodium.h>
 #include <stdio.h>
 
 #include "gateway/journal/generation.h"
 #include "needle/err.h"
-#include "net/sys/rand.h"
 
-#define VERSION 1u
-#define LABEL_BYTES (4u + PEER_SECRET_BYTES)
 #define POLL_MS 10u
 #define RETRY_MS 100u
 #define SLOW_RETRY_MS 500u
@@ -17,38 +13,12 @@
 
 int label_first_manifest(const struct partitions *p, char **out, size_t *bytes)
 {
-    uint8_t label[LABEL_BYTES];
+    struct peer_secrets secrets = p->keyring.secrets;
+    uint8_t label[LABEL_BYTES_MAX];
 
-    be16_put(label, VERSION);
-    be16_put(label + 2, (uint16_t)(p->count != 0 ? p->count : p->options.count));
-    if (p->count != 0)
-        memcpy(label + 4, p->secret, PEER_SECRET_BYTES);
-    else
-        rand_bytes(label + 4, PEER_SECRET_BYTES);
-    return map_first_manifest(bytes_of(label, sizeof label), out, bytes);
-}
-
-int partitions_read_label(struct bytes manifest, uint32_t *count, uint8_t *secret)
-{
-    struct bytes label;
-    int rc = map_manifest_label(manifest, &label);
-
-    if (rc != 0)
-        return rc;
-    if (label.n >= 2 && be16_get(label.p) != VERSION)
-        return DFS_EVERSION;
-    if (label.n != LABEL_BYTES || be16_get(label.p + 2) == 0 || be16_get(label.p + 2) > PARTITIONS_MAX)
-        return DFS_ECORRUPT;
-    *count = be16_get(label.p + 2);
-    if (secret != NULL)
-        memcpy(secret, label.p + 4, PEER_SECRET_BYTES);
-    return 0;
-}
-
-bool partitions_key_for(const struct partitions *p, const char *purpose, uint8_t out[PARTITIONS_KEY_BYTES])
-{
-    return p->count != 0 && crypto_generichash(out, PARTITIONS_KEY_BYTES, (const uint8_t *)purpose, strlen(purpose), p->secret,
-                                               sizeof p->secret) == 0;
+    if (p->count == 0)
+        secrets_init(&secrets, NULL);
+    return map_first_manifest(secrets_to_label(&secrets, p->count != 0 ? p->count : p->options.count, label), out, bytes);
 }
 
 uint32_t partitions_generation(const struct partitions *p)
@@ -58,10 +28,12 @@ uint32_t partitions_generation(const struct partitions *p)
 
 static int adopt(struct partitions *p, const struct root_read *r)
 {
-    int rc = r->reg.kind == partitions_kind(p) ? partitions_read_label(r->manifest, &p->count, p->secret) : DFS_ECORRUPT;
+    struct peer_secrets secrets;
+    int rc = r->reg.kind == partitions_kind(p) ? partitions_read_label(r->manifest, &p->count, &secrets) : DFS_ECORRUPT;
 
     if (rc != 0)
         return rc;
+    peer_keyring_set(p, &secrets);
     p->collections = r->collections;
     p->generation = journal_generation(r->reg.epoch);
     return 0;

@@ -85,7 +85,8 @@ static void take_failure(struct partition *part, int rc)
     if (!turn_to_next(part->set) || l->learned[0] != '\0')
         return;
     if (l->was_denied)
-        partition_set_trouble(part, "the gateways reject the key: it is damaged, or belongs to another cluster");
+        partition_set_trouble(
+            part, "the gateways reject the key: it is damaged, belongs to another cluster, or needs `dfs fs key renew`");
     calls_fail(part, l->was_denied ? DFS_EDENIED : DFS_EUNAVAILABLE);
 }
 

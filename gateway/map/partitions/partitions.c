@@ -1,7 +1,6 @@
 /* Creates, stops and frees a set of partitions, and runs the steps of each partition on a timer of its own. */
 #include "gateway/map/partitions/partitions.h"
 
-#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -39,8 +38,10 @@ static struct partition *partition_get(struct partitions *p, uint32_t index)
 
 int partition_start(struct partitions *p, struct partition_call *call)
 {
-    static const enum peer_entry_kind kinds[] = {
-        [PARTITION_TRANSACTION] = PEER_CALL, [PARTITION_TASK] = PEER_TASK, [PARTITION_GATEWAYS] = PEER_LOCATE};
+    static const enum peer_entry_kind kinds[] = {[PARTITION_TRANSACTION] = PEER_CALL,
+                                                 [PARTITION_TASK] = PEER_TASK,
+                                                 [PARTITION_GATEWAYS] = PEER_LOCATE,
+                                                 [PARTITION_ROTATION] = PEER_ROTATE};
 
     if (call->index >= PARTITIONS_MAX || (p->options.key != NULL && call->index != p->options.key->index))
         return DFS_EINVAL;
@@ -63,11 +64,6 @@ void partition_cancel(struct partition_call *call)
         proxy_cancel(call);
     else
         calls_cancel(call);
-}
-
-void partitions_derive_key(const struct partitions *p, struct partition_key *key)
-{
-    peer_key_derive(p->secret, key->index, key->id, key->secret);
 }
 
 struct partitions_view partitions_view(const struct partitions *p)
@@ -124,6 +120,8 @@ static void release_owner(struct partitions *p)
     http_server_free(p->server);
     peer_client_release(p);
     placement_release(p);
+    peer_keyring_release(p);
+    replay_filter_release(&p->replays);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
         if (p->all[i] != NULL)
             loop_timer_release(&p->all[i]->timer);
@@ -142,7 +140,6 @@ void partitions_free(struct partitions *p)
         proxy_release(p->proxy);
     else
         release_owner(p);
-    sodium_memzero(p->secret, sizeof p->secret);
     free(p);
 }
 
@@ -198,6 +195,7 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
         snprintf(p->name, sizeof p->name, "%s", o->name);
         loop_timer_init(&p->stop_timer, p->loop, on_stop_poll, p);
         label_init(p, start_partitions);
+        peer_keyring_init(p);
         placement_init(p);
     }
     if (p == NULL || partition_get(p, 0) == NULL || peer_client_init(p) != 0 ||
@@ -209,7 +207,8 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
         rc = peer_server_init(p);
     } else if (o->key != NULL) {
         p->count = PARTITIONS_MAX;
-        memcpy(p->secret, o->key->secret, sizeof p->secret);
+        secrets_init(&p->keyring.secrets, o->key->secret);
+        p->keyring.version = 1;
     }
     if (rc == 0)
         *out = p;

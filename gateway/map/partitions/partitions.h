@@ -14,8 +14,10 @@
 
 #define PARTITION_KEY_BYTES    32u
 #define PARTITION_GATEWAYS_MAX 4096u
+#define PARTITION_KEY_PATH_MAX 4096u
 
 struct partitions;
+struct peer_secrets;
 
 /* Lets a process call one partition without the service's secret and without the masters.  The service decides what it may do. */
 struct partition_key {
@@ -23,6 +25,9 @@ struct partition_key {
     uint64_t id; /* not 0 */
     uint8_t secret[PARTITION_KEY_BYTES];
     char gateways[PARTITION_GATEWAYS_MAX]; /* addresses of peer ports, with commas between them; one must respond at the start */
+    /* NULL, or reads `file` when the gateways call the secret outdated.  It runs on a thread of its own.  False: it has failed. */
+    bool (*read_again)(const char *file, struct partition_key *out);
+    char file[PARTITION_KEY_PATH_MAX];
 };
 
 /* A request with a key, which the holder serves outside a transaction.  It may arrive several times. */
@@ -32,6 +37,8 @@ struct partition_task {
 };
 /* Counts memory that the task needs until it ends.  Returns false if the peer port has no room. */
 bool partition_task_reserve(struct partition_task *task, size_t bytes);
+/* Call it once, before a task has an effect.  False: its message may be a replay, and the task must end with DFS_ESTALE. */
+bool partition_task_is_new(struct partition_task *task);
 /* Copies the response.  With DFS_ESTALE the sender repeats the task after a pause.  Every task ends before partitions_free(). */
 void partition_task_end(struct partition_task *task, int rc, struct bytes response);
 
@@ -82,7 +89,7 @@ void partitions_stop(struct partitions *p, void (*stopped)(void *arg), void *arg
 /* Ends what is left as in a crash; calls get no done().  Also allowed after the loop has ended.  NULL is allowed. */
 void partitions_free(struct partitions *p);
 
-/* Lets another loop call the partitions of `owner`.  The proxy serves partition_start() for transactions, partitions_key_for() and
+/* Lets another loop call the partitions of `owner`.  The proxy serves partition_start() for transactions, partitions_keys_for() and
  * partitions_view(), which gives the owner's view at the end of the proxy's latest call.  It is created before both loops run.  It
  * is freed after both have ended and its calls have been cancelled, and before the owner.  DFS_ENOMEM, DFS_ENOSPC. */
 int partitions_new_proxy(struct partitions *owner, struct loop *loop, struct partitions **out);
@@ -104,10 +111,18 @@ struct partitions_view partitions_view(const struct partitions *p);
  * after a takeover of that partition, and after an older gateway has stopped. */
 bool partitions_all_have_revision(const struct partitions *p, uint8_t revision);
 
-/* Derives a key from the secret that all gateways of the service share, and that a restore keeps.  Each purpose gives another key.
- * False: the secret is not known until a call has succeeded. */
 #define PARTITIONS_KEY_BYTES 32u
-bool partitions_key_for(const struct partitions *p, const char *purpose, uint8_t out[PARTITIONS_KEY_BYTES]);
+struct partitions_keys {
+    uint8_t current[PARTITIONS_KEY_BYTES]; /* seals */
+    uint8_t other[PARTITIONS_KEY_BYTES];   /* also opens; it differs only during a rotation */
+    uint32_t version;
+    bool is_rotated; /* no gateway of release 0.3.0 has `current` */
+};
+/* Derives keys from the secrets that all gateways of the service share, and that a restore keeps.  Each purpose gives other keys.
+ * False: the secrets are not known until a call has succeeded. */
+bool partitions_keys_for(struct partitions *p, const char *purpose, struct partitions_keys *out);
+/* The version that such keys would have now.  It changes with the secrets, and is cheap to read. */
+uint32_t partitions_keys_version(struct partitions *p);
 /* The generation of the first partition (gateway/journal/generation.h).  It is known whenever the secret is. */
 uint32_t partitions_generation(const struct partitions *p);
 
@@ -118,6 +133,9 @@ enum partition_call_kind {
     PARTITION_TRANSACTION,
     PARTITION_TASK,     /* only with a key */
     PARTITION_GATEWAYS, /* for a tool; it has no request, and its response is a text for partition_key.gateways */
+    /* For a tool, to partition 0, with a struct rotation_request (secrets.h).  The response is empty if all gateways have reached
+     * that step.  Otherwise it says what is awaited, and the tool asks again.  DFS_EUNSUPPORTED: the holder is not upgraded. */
+    PARTITION_ROTATION,
 };
 
 /* A request to a partition.  The caller owns it, zeroes it, and keeps it and the request until done() or partition_cancel(). */
@@ -146,8 +164,8 @@ int partition_start(struct partitions *p, struct partition_call *call);
 /* Ends the call without done(); it may still take effect.  Does nothing if the call is not running. */
 void partition_cancel(struct partition_call *call);
 
-/* Reads the number of partitions from a manifest of any of them, and the peer port's secret unless that is NULL.  DFS_ECORRUPT,
+/* Reads the number of partitions from a manifest of any of them, and the peer port's secrets unless that is NULL.  DFS_ECORRUPT,
  * DFS_EVERSION. */
-int partitions_read_label(struct bytes manifest, uint32_t *count, uint8_t *secret);
+int partitions_read_label(struct bytes manifest, uint32_t *count, struct peer_secrets *secrets);
 
 #endif

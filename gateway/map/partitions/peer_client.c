@@ -33,6 +33,8 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
 
     (void)call;
     c->status = head->status;
+    if (c->status == 403 || http_header_get(head, OLD_SECRET_HEADER).n != 0)
+        peer_keyring_refresh(c->set);
 }
 
 static int on_body(void *arg, struct http_call *call, struct bytes in)
@@ -71,8 +73,10 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
         return rc;
     c->header = (struct peer_header){.partition = index, .sender = is_gateway(p) ? p->options.client->holder : 0};
     c->header.key = p->options.key != NULL ? p->options.key->id : 0;
-    c->response = (struct peer_reader){.secret = p->secret, .request = &c->header};
-    rc = peer_message_seal(&c->message, p->secret, &c->header, NULL);
+    c->set = p;
+    memcpy(c->secret, p->keyring.secrets.current, sizeof c->secret);
+    c->response = (struct peer_reader){.secret = c->secret, .request = &c->header};
+    rc = peer_message_seal(&c->message, c->secret, &c->header, NULL);
     if (rc != 0)
         return rc;
     struct bytes body = bytes_of(c->message.data, c->message.len);
@@ -108,7 +112,7 @@ static const char *cause_of(const struct peer_call *c, int rc)
     if (c->status == 503)
         return "it is starting or overloaded";
     if (c->status == 403 || rc == DFS_EDENIED)
-        return "a gateway of another cluster responds there";
+        return "a gateway of another cluster responds there, or the secret has been rotated";
     if (c->status == 426 || rc == DFS_EVERSION)
         return "it runs a release with another peer protocol";
     if (c->status != 0 && c->status != 200)

@@ -105,16 +105,23 @@ int peer_message_seal(struct text_buffer *message, const uint8_t secret[PEER_SEC
 
 /* ---- reading ---- */
 
+static bool try_secret(struct peer_reader *r, const uint8_t *secret, bool has_key)
+{
+    if (secret == NULL)
+        return false;
+    if (has_key)
+        peer_key_derive(secret, be16_get(r->head + 2), be64_get(r->head + 8), r->key_secret);
+    r->matched_secret = secret;
+    r->secret = has_key ? r->key_secret : secret;
+    return open_part(r->head + TAG_AT, 0, cipher_input_of(r->head, r->request, PART_HEADER), r->secret);
+}
+
 static int open_header(struct peer_reader *r)
 {
     uint64_t id = be64_get(r->head + 8);
     bool has_key = r->accepts_keys && be16_get(r->head) == KEY_VERSION && id != 0;
 
-    if (has_key) {
-        peer_key_derive(r->secret, be16_get(r->head + 2), id, r->key_secret);
-        r->secret = r->key_secret;
-    }
-    if (!open_part(r->head + TAG_AT, 0, cipher_input_of(r->head, r->request, PART_HEADER), r->secret))
+    if (!try_secret(r, r->secret, has_key) && !try_secret(r, r->other_secret, has_key))
         return DFS_EDENIED;
     if (!has_key && be16_get(r->head) != VERSION)
         return DFS_EVERSION;

@@ -18,7 +18,7 @@ enum peer_entry_kind {
     /* In a request. */
     PEER_CALL = 1,     /* ticket, payload */
     PEER_OPEN_SESSION, /* ticket.counter: the holder's challenge */
-    PEER_HEARTBEAT,    /* payload: the sender, as a member, and its revision.  The result lists all members */
+    PEER_HEARTBEAT,    /* payload: the sender, as a member, and its report.  The result lists all members */
     PEER_OFFER,        /* ticket.session: the receiver's id; ticket.counter: how many partitions the sender holds */
     /* In a response. */
     PEER_RESULT,     /* rc, payload */
@@ -28,10 +28,11 @@ enum peer_entry_kind {
     /* In a request. */
     PEER_PING, /* any gateway responds with an empty result */
     PEER_MARK, /* payload: a struct mark_request */
-    PEER_TASK, /* payload; only with a key */
+    PEER_TASK, /* payload; only with a key.  ticket.counter, also in its result: a window of replay_filter.h */
     /* Any gateway responds with a list of gateways.  If ticket.session is not 0, the first is the holder, with that id, and
      * ticket.counter is its epoch. */
     PEER_LOCATE,
+    PEER_ROTATE, /* payload: a struct rotation_request */
 };
 
 struct peer_entry {
@@ -66,14 +67,16 @@ struct peer_reader {
     const uint8_t *secret;
     const struct peer_header *request;
     bool accepts_keys; /* if the header names a key, `secret` then points to the secret of that */
+    const uint8_t *other_secret; /* is tried after `secret`, unless it is NULL */
 
     struct peer_header header;
+    size_t head_bytes; /* of the header, so far */
     size_t body_bytes; /* with the tag; 0 until the header is known */
+    const uint8_t *matched_secret; /* the one of those two that has opened the header */
 
     /* private */
     uint8_t key_secret[PEER_SECRET_BYTES];
     uint8_t head[PEER_HEADER_BYTES];
-    size_t head_bytes;
     struct text_buffer body;
 };
 

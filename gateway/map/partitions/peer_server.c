@@ -14,8 +14,8 @@
 /* Requests with a key carry the contents of files, so they have a limit of their own.  Its last quarter is for small requests. */
 #define KEY_BYTES_MAX     (256u << 20)
 #define SMALL_BYTES       (256u << 10)
-/* Of one partition.  Each keeps blocks or a response in the map while it waits, which those limits do not count. */
-#define KEY_TRANSACTIONS_MAX 512u
+/* Up to this size a request with a key is a part of the cost of its connection.  Only a key that exists gets more. */
+#define UNCOUNTED_BYTES   (8u << 10)
 #define WANTED_MS 300u
 
 struct served_call {
@@ -26,6 +26,7 @@ struct served_call {
     struct bytes payload;
     struct partition_task task;
     size_t reserved_bytes;
+    uint64_t window; /* of a task */
 };
 
 struct served_request {
@@ -33,6 +34,10 @@ struct served_request {
     struct partition *part;
     struct http_req *http;
     struct peer_reader reader;
+    struct peer_secrets secrets; /* at its start */
+    struct key_watch watch;
+    bool is_paused; /* until its key has been checked */
+    int refusal;    /* not 0: its body is discarded, and this is the result of every entry */
     size_t charged_bytes;
     struct served_call *calls;
     uint32_t unfinished;
@@ -51,21 +56,66 @@ static size_t *account_of(const struct served_request *q)
     return has_key(q) ? &q->partitions->key_bytes : &q->partitions->request_bytes;
 }
 
+static size_t counted_part(const struct served_request *q, size_t bytes)
+{
+    return has_key(q) && bytes <= UNCOUNTED_BYTES ? 0 : bytes;
+}
+
 static bool charge(struct served_request *q, size_t bytes)
 {
     size_t limit = !has_key(q) ? REQUEST_BYTES_MAX : q->charged_bytes + bytes > SMALL_BYTES ? KEY_BYTES_MAX / 4 * 3 : KEY_BYTES_MAX;
+    size_t added = counted_part(q, q->charged_bytes + bytes) - counted_part(q, q->charged_bytes);
 
-    if (*account_of(q) + bytes > limit)
+    if (*account_of(q) + added > limit)
         return false;
-    *account_of(q) += bytes;
+    *account_of(q) += added;
     q->charged_bytes += bytes;
     return true;
 }
 
 static void refund(struct served_request *q, size_t bytes)
 {
-    *account_of(q) -= bytes;
+    *account_of(q) -= counted_part(q, q->charged_bytes) - counted_part(q, q->charged_bytes - bytes);
     q->charged_bytes -= bytes;
+}
+
+static bool has_old_secret(const struct served_request *q)
+{
+    return secrets_phase(&q->secrets) == SECRET_SWITCHED && q->reader.matched_secret == q->secrets.other;
+}
+
+/* ---- removed keys ---- */
+
+static void on_key_checked(struct key_watch *w, int rc)
+{
+    struct served_request *q = CONTAINER_OF(w, struct served_request, watch);
+    bool is_receiving = q->calls == NULL;
+
+    if (is_receiving && rc != 0) {
+        q->refusal = rc;
+        peer_reader_release(&q->reader);
+        refund(q, q->charged_bytes);
+    }
+    if (q->is_paused) {
+        q->is_paused = false;
+        http_req_resume(q->http);
+    } else if (q->http->replied && counted_part(q, q->charged_bytes) != 0 &&
+               (rc == DFS_EDENIED || q->part->tenure != TENURE_HELD)) {
+        http_req_abort(q->http); /* its sender is slow to read the response */
+    }
+}
+
+/* DFS_EAGAIN: the body must wait. */
+static int watch_key(struct served_request *q)
+{
+    q->watch = (struct key_watch){.part = q->part, .key = q->reader.header.key, .http = q->http, .checked = on_key_checked};
+    int rc = key_watch_start(&q->watch, q->reader.body_bytes > UNCOUNTED_BYTES);
+
+    q->is_paused = rc == DFS_EAGAIN;
+    if (q->is_paused)
+        return DFS_EAGAIN;
+    q->refusal = rc;
+    return 0;
 }
 
 /* ---- responding ---- */
@@ -79,6 +129,8 @@ static void respond(struct served_request *q)
         partitions_note_company(p);
     if (peer_message_seal(&q->response, q->reader.secret, &header, &q->reader.header) == 0) {
         http_reply_begin(q->http, 200);
+        if (has_old_secret(q))
+            http_reply_header(q->http, OLD_SECRET_HEADER, BYTES_LIT("1"));
         http_reply_bytes(q->http, bytes_of(q->response.data, q->response.len));
     } else {
         http_reply_empty(q->http, 503);
@@ -118,11 +170,18 @@ static int run_call(struct map_call *call, struct map_txn *t)
     return partition_serve(q->part, t, c->kind, c->payload);
 }
 
+static void note_secret(const struct served_request *q, int rc)
+{
+    if (rc == 0 && has_old_secret(q))
+        rotation_note_old_secret(q->partitions, http_req_peer(q->http), q->reader.header.key);
+}
+
 static void on_call_done(struct map_call *call, int rc, struct bytes response)
 {
     struct served_call *c = CONTAINER_OF(call, struct served_call, call);
 
     c->request->part->key_transactions -= has_key(c->request);
+    note_secret(c->request, rc);
     add_result(c->request, c->position, rc, response);
 }
 
@@ -148,12 +207,27 @@ bool partition_task_reserve(struct partition_task *task, size_t bytes)
     return has_room;
 }
 
+/* A sender seals each attempt with a new nonce. */
+bool partition_task_is_new(struct partition_task *task)
+{
+    const struct served_call *c = CONTAINER_OF(task, struct served_call, task);
+    uint8_t id[PEER_NONCE_BYTES + 1];
+
+    memcpy(id, c->request->reader.header.nonce, PEER_NONCE_BYTES);
+    id[PEER_NONCE_BYTES] = (uint8_t)c->position;
+    return replay_filter_admit(&c->request->partitions->replays, c->window, bytes_of(id, sizeof id));
+}
+
 void partition_task_end(struct partition_task *task, int rc, struct bytes response)
 {
     struct served_call *c = CONTAINER_OF(task, struct served_call, task);
 
     refund(c->request, c->reserved_bytes);
-    add_result(c->request, c->position, rc, response);
+    add_response(c->request, (struct peer_entry){.kind = PEER_RESULT,
+                                                 .rc = rc,
+                                                 .position = c->position,
+                                                 .ticket.counter = c->request->partitions->replays.window,
+                                                 .payload = response});
 }
 
 static int run_admission(struct map_call *call, struct map_txn *t)
@@ -170,6 +244,8 @@ static void on_admitted(struct map_call *call, int rc, struct bytes permit)
     const struct partitions_options *o = &q->partitions->options;
 
     q->part->key_transactions--;
+    key_watch_note(q->part, q->reader.header.key, rc);
+    note_secret(q, rc);
     c->task = (struct partition_task){q->part->index, c->payload};
     if (rc != 0 || q->part->tenure != TENURE_HELD)
         add_result(q, c->position, rc != 0 ? rc : DFS_ESTALE, BYTES_NONE);
@@ -181,7 +257,8 @@ static void on_admitted(struct map_call *call, int rc, struct bytes permit)
 
 static void start_call(struct served_request *q, struct served_call *c, const struct peer_entry *entry)
 {
-    *c = (struct served_call){.request = q, entry->kind, entry->position, entry->payload};
+    *c = (struct served_call){
+        .request = q, .kind = entry->kind, .position = entry->position, .payload = entry->payload, .window = entry->ticket.counter};
     if (has_key(q) && entry->kind != PEER_CALL)
         start_transaction(c, (struct map_call){.run = run_admission, .done = on_admitted});
     else if (entry->kind == PEER_OPEN_SESSION)
@@ -222,10 +299,36 @@ static void locate(struct served_request *q, uint32_t position)
     text_release(&list);
 }
 
+static void rotate(struct served_request *q, const struct peer_entry *entry)
+{
+    char why[TROUBLE_MAX];
+    int rc = rotation_serve(q->part, entry->payload, why);
+
+    add_result(q, entry->position, rc, bytes_str(why));
+}
+
+/* The entries are unknown, and a sender ignores the positions that it has not used. */
+static void refuse_entries(struct served_request *q)
+{
+    struct peer_entry entry = {.kind = PEER_RESULT, .rc = q->refusal};
+
+    if (q->part->tenure != TENURE_HELD) {
+        want(q->part);
+        entry = (struct peer_entry){.kind = PEER_NOT_HOLDER};
+    }
+    for (; entry.position < PEER_ENTRIES_MAX; entry.position++)
+        peer_message_add(&q->response, &entry);
+    http_req_hold(q->http);
+    respond(q);
+}
+
 static bool is_allowed(const struct served_request *q, enum peer_entry_kind kind)
 {
-    return has_key(q) ? kind == PEER_CALL || kind == PEER_OPEN_SESSION || kind == PEER_TASK || kind == PEER_LOCATE
-                      : kind != PEER_TASK;
+    if (!has_key(q))
+        return kind != PEER_TASK;
+    if (kind == PEER_LOCATE) /* a removed key gets a response too */
+        return q->charged_bytes + PARTITION_GATEWAYS_MAX <= UNCOUNTED_BYTES;
+    return kind == PEER_CALL || kind == PEER_OPEN_SESSION || kind == PEER_TASK;
 }
 
 static void run_entry(struct served_request *q, struct served_call *c, const struct peer_entry *entry)
@@ -248,6 +351,8 @@ static void run_entry(struct served_request *q, struct served_call *c, const str
         start_call(q, c, entry);
     } else if (entry->kind == PEER_OPEN_SESSION) {
         open_session(q, c, entry);
+    } else if (entry->kind == PEER_ROTATE) {
+        rotate(q, entry);
     } else if (entry->kind == PEER_HEARTBEAT) {
         int rc = placement_serve_heartbeat(q->partitions, entry->payload, &members);
 
@@ -298,6 +403,8 @@ static int reject(struct http_req *r, int rc)
 
     if (rc == DFS_EDENIED && log_every(&p->rejection_gate, TROUBLE_LOG_MS, &suppressed))
         log_warning("the peer port has rejected a request from %s, which does not have this cluster's secret", http_req_peer(r));
+    if (rc == DFS_EDENIED) /* this gateway may have missed a rotation */
+        peer_keyring_refresh(p);
     http_req_close_after(r);
     http_reply_error(r, rc == DFS_EDENIED ? 403 : rc == DFS_EVERSION ? 426 : rc == DFS_EPROTO ? 400 : 503, "%s", dfs_err_text(rc));
     return rc;
@@ -317,37 +424,75 @@ static void on_request(struct http_req *r)
         reject(r, DFS_ELOADING);
         return;
     }
-    *q = (struct served_request){.partitions = p, .http = r, .reader.secret = p->secret};
+    *q = (struct served_request){.partitions = p, .http = r, .secrets = p->keyring.secrets};
+    q->reader.secret = q->secrets.current;
+    q->reader.other_secret = secrets_phase(&q->secrets) != SECRET_SINGLE ? q->secrets.other : NULL;
     q->reader.accepts_keys = p->options.service->serve_key != NULL;
     r->user = q;
+}
+
+/* Takes what belongs to the header, which decides whether the rest is kept, and under which limit. */
+static int take_header(struct served_request *q, struct bytes in, size_t *taken)
+{
+    struct partitions *p = q->partitions;
+
+    *taken = min_u64(in.n, PEER_HEADER_BYTES - q->reader.head_bytes);
+    int rc = peer_reader_feed(&q->reader, bytes_of(in.p, *taken));
+    if (rc != 0 || q->reader.body_bytes == 0)
+        return rc;
+    if (q->reader.header.partition >= p->count)
+        return DFS_EPROTO;
+    q->part = p->all[q->reader.header.partition];
+    if (q->part == NULL)
+        return DFS_ENOMEM;
+    if (has_key(q))
+        return watch_key(q);
+    return 0;
+}
+
+static int take_entries(struct served_request *q, struct bytes in)
+{
+    if (q->refusal != 0)
+        return q->http->body_bytes <= PEER_HEADER_BYTES + q->reader.body_bytes ? 0 : DFS_EPROTO;
+    if (!charge(q, in.n))
+        return DFS_EBUSY;
+    return peer_reader_feed(&q->reader, in);
 }
 
 static int on_body(struct http_req *r, struct bytes in, size_t *taken)
 {
     struct served_request *q = r->user;
-    int rc = peer_reader_feed(&q->reader, in);
+    int rc = 0;
 
+    *taken = 0;
+    if (q->part == NULL)
+        rc = take_header(q, in, taken);
+    if (rc == DFS_EAGAIN)
+        return rc;
+    if (rc == 0 && *taken < in.n)
+        rc = take_entries(q, bytes_of(in.p + *taken, in.n - *taken));
     *taken = in.n;
-    if (rc == 0 && q->reader.body_bytes != 0 && !charge(q, in.n)) /* the header decides which limit applies */
-        rc = DFS_EBUSY;
-    return rc != 0 ? reject(r, rc) : 0;
+    if (rc != 0)
+        reject(r, rc);
+    return rc;
 }
 
 static void on_end(struct http_req *r)
 {
     struct served_request *q = r->user;
-    struct partitions *p = q->partitions;
     struct peer_entry entries[PEER_ENTRIES_MAX];
     uint32_t count = 0;
-    int rc = peer_reader_finish(&q->reader, entries, &count);
 
-    if (rc == 0 && q->reader.header.partition >= p->count)
-        rc = DFS_EPROTO;
-    if (rc == 0) {
-        q->part = p->all[q->reader.header.partition];
-        q->calls = http_req_alloc(r, count * sizeof *q->calls);
+    if (q->refusal != 0) {
+        refuse_entries(q);
+        return;
     }
-    if (q->part == NULL || q->calls == NULL) {
+    int rc = peer_reader_finish(&q->reader, entries, &count);
+    if (rc == 0 && !secrets_accept(&q->partitions->keyring.secrets, q->reader.matched_secret)) /* dropped since the header */
+        rc = DFS_EDENIED;
+    if (rc == 0)
+        q->calls = http_req_alloc(r, count * sizeof *q->calls);
+    if (q->calls == NULL) {
         reject(r, rc != 0 ? rc : DFS_ENOMEM);
         return;
     }
@@ -369,6 +514,7 @@ static void on_close(struct http_req *r)
         return;
     refund(q, q->charged_bytes);
     peer_reader_release(&q->reader);
+    key_watch_release(&q->watch);
     text_release(&q->response);
 }
 
@@ -377,6 +523,7 @@ int peer_server_init(struct partitions *p)
     static const struct http_handler handler = {on_request, on_body, on_end, on_close};
     struct http_server_options o;
 
+    replay_filter_init(&p->replays);
     http_server_options_init(&o);
     o.accept_loop = p->loop;
     o.loops = &p->loop;

@@ -100,7 +100,7 @@ static struct known_member *find_member(const struct placement *s, uint64_t id)
 }
 
 /* A member for which there is no room gets no offers, but works otherwise. */
-static void record_member(struct partitions *p, const struct member *m, uint8_t revision)
+static void record_member(struct partitions *p, const struct member *m, struct member_report report)
 {
     struct placement *s = &p->placement;
     struct known_member *known = find_member(s, m->id);
@@ -112,7 +112,7 @@ static void record_member(struct partitions *p, const struct member *m, uint8_t 
             return;
         known = &s->members[s->member_count++];
     }
-    *known = (struct known_member){*m, loop_now_ms(p->loop), revision};
+    *known = (struct known_member){.member = *m, .heard_ms = loop_now_ms(p->loop), .report = report};
 }
 
 static void expire_members(struct partitions *p)
@@ -129,7 +129,7 @@ bool partitions_all_have_revision(const struct partitions *p, uint8_t revision)
     const struct placement *s = &p->placement;
 
     for (uint32_t i = 0; i < s->member_count; i++)
-        if (s->members[i].revision < revision)
+        if (s->members[i].report.revision < revision)
             return false;
     return p->options.revision >= revision && loop_now_ms(p->loop) >= s->complete_ms;
 }
@@ -335,6 +335,29 @@ static void send_ping(struct partitions *p)
 
 /* ---- heartbeats ---- */
 
+/* A report ends both a request and its response.  Earlier releases send a part of it or none, and ignore the rest. */
+enum { REPORT_AT_STEP = 1, REPORT_AT_NEED = 5, REPORT_BYTES };
+
+static void encode_report(const struct partitions *p, struct text_buffer *out)
+{
+    uint8_t fields[REPORT_BYTES] = {p->options.revision};
+
+    be32_put(fields + REPORT_AT_STEP, p->keyring.secrets.step);
+    fields[REPORT_AT_NEED] = rotation_needs_old_secret(p);
+    text_append(out, bytes_of(fields, sizeof fields));
+}
+
+static struct member_report decode_report(struct bytes in)
+{
+    struct member_report report = {.revision = in.n != 0 ? (uint8_t)in.p[0] : 0, .can_rotate = in.n >= REPORT_BYTES};
+
+    if (report.can_rotate) {
+        report.step = be32_get(in.p + REPORT_AT_STEP);
+        report.needs_old_secret = in.p[REPORT_AT_NEED] != 0;
+    }
+    return report;
+}
+
 int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct bytes *response)
 {
     struct placement *s = &p->placement;
@@ -342,11 +365,12 @@ int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct
 
     if (!member_decode(&request, &sender))
         return DFS_EPROTO;
-    record_member(p, &sender, request.n != 0 ? (uint8_t)request.p[0] : 0);
+    record_member(p, &sender, decode_report(request));
     plan_offer(p, 0);
     encode_self(p, &s->member_list);
     for (uint32_t i = 0; i < s->member_count; i++)
         member_encode(&s->members[i].member, &s->member_list);
+    encode_report(p, &s->member_list);
     if (s->member_list.failed)
         return DFS_ENOMEM;
     *response = bytes_of(s->member_list.data, s->member_list.len);
@@ -362,7 +386,9 @@ static void on_heartbeat_response(struct partition_call *call, int rc, struct by
         return;
     p->placement.member_count = 0;
     while (member_decode(&response, &m))
-        record_member(p, &m, 0);
+        record_member(p, &m, (struct member_report){0});
+    if (decode_report(response).step != p->keyring.secrets.step)
+        peer_keyring_refresh(p);
     plan_offer(p, 0);
 }
 
@@ -373,7 +399,7 @@ static void send_heartbeat(struct partitions *p)
     if (s->heartbeat.exchange != NULL)
         return;
     encode_self(p, &s->heartbeat_request);
-    text_append(&s->heartbeat_request, bytes_of(&p->options.revision, 1));
+    encode_report(p, &s->heartbeat_request);
     s->heartbeat = (struct partition_call){
         .request = bytes_of(s->heartbeat_request.data, s->heartbeat_request.len),
         .timeout_ms = HEARTBEAT_TIMEOUT_MS,
@@ -417,6 +443,7 @@ static void on_heartbeat_timer(void *arg)
 
     loop_timer_set(&p->placement.heartbeat_timer, HEARTBEAT_MS);
     expire_members(p);
+    peer_keyring_step(p);
     send_ping(p);
     if (has_tenure(p, 0, TENURE_HELD))
         find_unclaimed(p);

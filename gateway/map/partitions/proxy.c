@@ -115,15 +115,13 @@ static void free_envelope(struct partition_envelope *e)
     free(e);
 }
 
-/* The owner's secret does not change once it has a count. */
+/* The owner's generation does not change once it has a count. */
 static void adopt_view(struct partition_proxy *x, const struct partition_envelope *e)
 {
     struct partitions *front = x->front;
 
-    if (front->count == 0 && e->view.count != 0) {
-        memcpy(front->secret, x->owner->secret, sizeof front->secret);
+    if (front->count == 0 && e->view.count != 0)
         front->generation = x->owner->generation;
-    }
     front->count = e->view.count;
     front->collections = e->collections;
     x->view = e->view;
@@ -274,6 +272,7 @@ int partitions_new_proxy(struct partitions *owner, struct loop *loop, struct par
     LIST_INSERT_HEAD(&owner->proxies, x, link);
     front->loop = loop;
     front->proxy = x;
+    front->owner = owner;
     *out = front;
     return 0;
 }

@@ -3,10 +3,13 @@
 #ifndef DFS_GATEWAY_MAP_PARTITIONS_STATE_H
 #define DFS_GATEWAY_MAP_PARTITIONS_STATE_H
 
+#include <pthread.h>
 #include <sys/queue.h>
 
 #include "gateway/journal/root_ops.h"
 #include "gateway/map/partitions/peer_message.h"
+#include "gateway/map/partitions/replay_filter.h"
+#include "gateway/map/partitions/secrets.h"
 #include "net/client/resolver.h"
 #include "net/http/http_server.h"
 #include "net/sys/backoff.h"
@@ -16,6 +19,11 @@
 #define TROUBLE_LOG_MS 30000u
 /* partitions_view() reports other gateways for this long after any sign of one. */
 #define COMPANY_MS 2000u
+/* Of one partition.  Each keeps blocks or a response in the map while it waits, which the peer port's limits do not count. */
+#define KEY_TRANSACTIONS_MAX 512u
+#define VALID_KEYS           1021u /* a prime, because the ids of keys are odd */
+/* In the response to a request that was sealed with the previous secret.  It is only a hint, and is not authenticated. */
+#define OLD_SECRET_HEADER    "x-dfs-old-secret"
 
 /* A request to the peer port of a gateway.  The caller zeroes it, adds entries to `message`, and sets done(). */
 struct peer_call {
@@ -25,6 +33,8 @@ struct peer_call {
     uint32_t deadline_ms; /* 0: the usual one.  UINT32_MAX: none, as long as bytes move */
     bool asks_to_forward; /* a receiver that is not the holder passes the entries on */
 
+    struct partitions *set;
+    uint8_t secret[PEER_SECRET_BYTES]; /* of the request, and so of its response */
     struct http_call *http;
     struct peer_header header;
     struct peer_reader response;
@@ -45,6 +55,7 @@ struct calls {
     uint64_t resume_ms, expire_ms;
 
     uint64_t session, session_used_ms, counter, challenge;
+    uint64_t task_window; /* of the holder's replay filter */
     struct partition_call opening;
     uint8_t free_slots[MAP_SESSION_SLOTS];
     uint32_t free_slot_count;
@@ -110,10 +121,18 @@ struct partition {
     uint32_t key_transactions; /* under way in the map */
 };
 
+/* What follows the member in a heartbeat. */
+struct member_report {
+    uint8_t revision;
+    bool can_rotate; /* it has sent the following */
+    uint32_t step;   /* of its secrets */
+    bool needs_old_secret;
+};
+
 struct known_member {
     struct member member;
     uint64_t heard_ms;
-    uint8_t revision; /* 0 unless its own heartbeat has arrived here */
+    struct member_report report; /* zeroed unless its own heartbeat has arrived here */
 };
 
 struct placement {
@@ -150,6 +169,35 @@ struct locator {
     bool was_denied;
 };
 
+struct peer_keyring {
+    pthread_mutex_t lock; /* for changes of the next two, and for the loops of proxies to read the secrets */
+    struct peer_secrets secrets;
+    _Atomic uint32_t version; /* 0: they are not known yet */
+
+    struct loop_timer timer;
+    uint64_t read_ms;
+    struct root_read read;
+    struct key_reader *reader;
+    uint64_t old_used_ms; /* when a client may last have called with the previous secret */
+    struct log_gate old_gate;
+};
+
+struct valid_key {
+    uint64_t key, until_ms;
+};
+
+/* Its request zeroes it, and sets the first four fields. */
+struct key_watch {
+    struct partition *part;
+    uint64_t key;
+    struct http_req *http;
+    /* About once a second.  DFS_EDENIED: the key is removed.  DFS_ESTALE: this gateway cannot tell. */
+    void (*checked)(struct key_watch *w, int rc);
+
+    struct map_call call;
+    struct loop_timer timer;
+};
+
 struct partitions {
     struct partitions_options options;
     const struct object_client *objects;
@@ -158,7 +206,7 @@ struct partitions {
 
     /* The label of partition 0.  `count` is 0 until it has been read. */
     uint32_t count;
-    uint8_t secret[PEER_SECRET_BYTES];
+    struct peer_keyring keyring;
     uint32_t generation; /* of its journal */
     struct journal_collections collections;
     struct root_read label_read;
@@ -183,9 +231,12 @@ struct partitions {
     size_t request_bytes; /* of the requests that the peer port is receiving or running */
     size_t key_bytes;     /* the same for requests with a key, with their tasks and responses */
     struct log_gate rejection_gate;
+    struct valid_key valid_keys[VALID_KEYS];
+    struct replay_filter replays;
 
     LIST_HEAD(, partition_proxy) proxies;
     struct partition_proxy *proxy; /* if this is a proxy, which has nothing else but `loop` and the label */
+    struct partitions *owner;      /* of a proxy; it has the keyring */
 
     bool is_stopping, is_freeing;
     struct loop_timer stop_timer;
@@ -239,6 +290,36 @@ int label_first_manifest(const struct partitions *p, char **out, size_t *bytes);
 /* known() is called once, when the label has been read. */
 void label_init(struct partitions *p, void (*known)(struct partitions *p));
 void label_release(struct partitions *p);
+
+/* ---- peer_keyring.c ---- */
+
+/* For a zeroed keyring. */
+void peer_keyring_init(struct partitions *p);
+void peer_keyring_release(struct partitions *p);
+/* Copies the secrets. */
+void peer_keyring_set(struct partitions *p, const struct peer_secrets *s);
+/* The secrets may be outdated, so they are read again soon. */
+void peer_keyring_refresh(struct partitions *p);
+/* For a gateway, at least once a second: follows the label of partition 0, and copies it to the other partitions that it holds. */
+void peer_keyring_step(struct partitions *p);
+
+/* ---- rotation.c ---- */
+
+/* Runs a PEER_ROTATE at the holder, and writes its response to `why`.  DFS_EPROTO.  DFS_EINVAL: it would skip a step. */
+int rotation_serve(struct partition *part, struct bytes payload, char why[TROUBLE_MAX]);
+/* A client at that address has called with the previous secret.  `key` may be 0. */
+void rotation_note_old_secret(struct partitions *p, const char *client, uint64_t key);
+/* Whether a client of this gateway may still depend on it. */
+bool rotation_needs_old_secret(const struct partitions *p);
+
+/* ---- key_watch.c ---- */
+
+/* With `checks_now` it returns a code as for checked(), or DFS_EAGAIN if that will get the first one.  Otherwise 0. */
+int key_watch_start(struct key_watch *w, bool checks_now);
+/* When the request closes.  A zeroed watch is allowed. */
+void key_watch_release(struct key_watch *w);
+/* Records the result of the service's admit_key(). */
+void key_watch_note(struct partition *part, uint64_t key, int rc);
 
 /* ---- holder.c ---- */
 

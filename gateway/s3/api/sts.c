@@ -19,12 +19,12 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/rand.h"
 #include "net/text/ascii.h"
 
 #define BODY_MAX           (32u << 10)
 #define DURATION_MIN_S     900u
 #define DURATION_DEFAULT_S 3600u
-#define DURATION_MAX_S     43200u
 #define ARN_WORDS_MAX      16u    /* each takes a lookup */
 #define ID_PREFIX          "ASIA" /* of temporary keys in AWS */
 #define NOT_TRUSTED        "The role does not exist, or does not trust the caller."
@@ -115,8 +115,8 @@ static bool check_session(struct s3_request *r)
 
     q->duration_s = DURATION_DEFAULT_S;
     if (q->values[DURATION] != NULL && (!bytes_u64(bytes_str(q->values[DURATION]), &q->duration_s) ||
-                                        q->duration_s < DURATION_MIN_S || q->duration_s > DURATION_MAX_S))
-        return s3_failf(r, S3_VALIDATION_ERROR, "DurationSeconds must be from %u to %u.", DURATION_MIN_S, DURATION_MAX_S);
+                                        q->duration_s < DURATION_MIN_S || q->duration_s > SESSION_SECONDS_MAX))
+        return s3_failf(r, S3_VALIDATION_ERROR, "DurationSeconds must be from %u to %u.", DURATION_MIN_S, SESSION_SECONDS_MAX);
     return is_session_name(bytes_str(q->values[SESSION_NAME])) ||
            s3_failf(r, S3_VALIDATION_ERROR, "RoleSessionName has at most 64 letters, digits and characters of _+=,.@-.");
 }
@@ -158,7 +158,7 @@ static void send_session(struct s3_request *r, const S3__Session *session, const
     char secret[S3_SECRET_CHARS + 1];
     struct xml_writer w;
 
-    session_derive_secret(bytes_str(token), s3_key_secret(q->parent), secret);
+    session_derive_secret(bytes_str(token), session, s3_key_secret(q->parent), secret);
     xml_begin_sts(&w, is_web ? "AssumeRoleWithWebIdentityResponse" : "AssumeRoleResponse");
     xml_open(&w, result);
     xml_open(&w, "Credentials");
@@ -198,7 +198,8 @@ static void create_session(struct s3_request *r)
     const struct sts_request *q = r->state;
     S3__Session session = S3__SESSION__INIT;
     struct s3_credentials generated;
-    uint8_t key[SESSION_KEY_BYTES];
+    struct partitions_keys keys;
+    uint8_t salt[SESSION_SALT_BYTES];
     const char *token = NULL;
 
     s3_credentials_generate(&generated);
@@ -210,9 +211,13 @@ static void create_session(struct s3_request *r)
     if (q->values[POLICY] != NULL)
         session.policy = q->values[POLICY];
     session.generation = partitions_generation(r->gateway->partitions);
-    if (partitions_key_for(r->gateway->partitions, SESSION_KEY_PURPOSE, key))
-        token = session_seal(&r->arena, key, &session);
-    sodium_memzero(key, sizeof key);
+    if (partitions_keys_for(r->gateway->partitions, SESSION_KEY_PURPOSE, &keys)) {
+        rand_bytes(salt, sizeof salt);
+        if (keys.is_rotated) /* release 0.3.0 rejects a token with a salt */
+            session.salt = (ProtobufCBinaryData){.len = sizeof salt, .data = salt};
+        token = session_seal(&r->arena, keys.current, &session);
+    }
+    sodium_memzero(&keys, sizeof keys);
     if (token == NULL) {
         s3_fail(r, S3_SLOW_DOWN);
         return;

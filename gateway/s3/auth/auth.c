@@ -58,14 +58,18 @@ static void find_parent(struct s3_request *r, struct s3_session *session)
 
 static void open_session(struct s3_request *r, const S3__AccessKey *unused)
 {
-    uint8_t key[PARTITIONS_KEY_BYTES];
+    struct partitions_keys keys;
     struct s3_session *session = NULL;
     int rc = DFS_EUNAVAILABLE;
 
     (void)unused;
-    if (partitions_key_for(r->gateway->partitions, SESSION_KEY_PURPOSE, key))
-        rc = session_open(key, r->authentication->token, &session);
-    sodium_memzero(key, sizeof key);
+    if (partitions_keys_for(r->gateway->partitions, SESSION_KEY_PURPOSE, &keys))
+        rc = session_open(keys.current, r->authentication->token, &session);
+    if (rc == DFS_EINVAL)
+        rc = session_open(keys.other, r->authentication->token, &session);
+    if (rc == 0)
+        session->keys_version = keys.version;
+    sodium_memzero(&keys, sizeof keys);
     if (rc == 0 && session->content->generation > partitions_generation(r->gateway->partitions)) { /* of a restored copy */
         session_release(session);
         rc = DFS_EINVAL;
@@ -84,7 +88,7 @@ static void find_session(struct s3_request *r)
     struct s3_authentication *a = r->authentication;
     struct s3_session *session = s3_auth_find_session(r->gateway->auth, a->signature.key_id, a->token);
 
-    if (session != NULL)
+    if (session != NULL && session->keys_version == partitions_keys_version(r->gateway->partitions))
         find_parent(r, session);
     else if (partitions_view(r->gateway->partitions).count == 0)
         s3_find_key(r, "", open_session);

@@ -29,13 +29,15 @@ char *session_seal(struct arena *a, const uint8_t key[SESSION_KEY_BYTES], const 
     return sodium_bin2base64(token, text_bytes, sealed, bytes, BASE64);
 }
 
-void session_derive_secret(struct bytes token, struct bytes parent_secret, char out[S3_SECRET_CHARS + 1])
+/* A link shows the token, and an old backup has the secret of a role.  Only the current key reveals the salt. */
+void session_derive_secret(struct bytes token, const S3__Session *content, struct bytes parent_secret,
+                           char out[S3_SECRET_CHARS + 1])
 {
     struct hmac_key key;
     uint8_t mac[HMAC_BYTES];
 
     hmac_key_init(&key, parent_secret);
-    hmac_of(&key, token, mac);
+    hmac_of(&key, content->salt.len != 0 ? bytes_of(content->salt.data, content->salt.len) : token, mac);
     sodium_bin2hex(out, S3_SECRET_CHARS + 1, mac, S3_SECRET_CHARS / 2);
     sodium_memzero(&key, sizeof key);
 }
@@ -94,7 +96,7 @@ void session_release(struct s3_session *s)
 struct bytes session_secret(struct s3_session *s, struct bytes parent_secret)
 {
     if (s->parent_secret_bytes == 0 || !bytes_eq(bytes_of(s->parent_secret, s->parent_secret_bytes), parent_secret)) {
-        session_derive_secret(s->token, parent_secret, s->secret);
+        session_derive_secret(s->token, s->content, parent_secret, s->secret);
         s->parent_secret_bytes = parent_secret.n <= sizeof s->parent_secret ? parent_secret.n : 0;
         memcpy(s->parent_secret, parent_secret.p, s->parent_secret_bytes);
     }

@@ -9,9 +9,11 @@
 #include "gateway/service/arena.h"
 
 #define SESSION_KEY_BYTES   32u
-#define SESSION_KEY_PURPOSE "s3 session tokens" /* for partitions_key_for() */
+#define SESSION_KEY_PURPOSE "s3 session tokens" /* for partitions_keys_for() */
 #define SESSION_POLICY_MAX  2048u
 #define SESSION_NAME_MAX    64u
+#define SESSION_SALT_BYTES  16u
+#define SESSION_SECONDS_MAX 43200u
 #define SESSION_TOKEN_MAX   4096u
 
 /* An opened token. */
@@ -19,6 +21,7 @@ struct s3_session {
     struct bytes token;
     const S3__Session *content;
     struct policy *policy; /* NULL: the session has the rights of its parent */
+    uint32_t keys_version; /* for the caller: that of the keys which have opened it */
 
     /* private */
     struct arena arena;
@@ -29,8 +32,9 @@ struct s3_session {
 
 /* The token, as text in the arena.  NULL: out of memory. */
 char *session_seal(struct arena *a, const uint8_t key[SESSION_KEY_BYTES], const S3__Session *content);
-/* The secret that belongs to a token. */
-void session_derive_secret(struct bytes token, struct bytes parent_secret, char out[S3_SECRET_CHARS + 1]);
+/* The secret that belongs to a token with this content. */
+void session_derive_secret(struct bytes token, const S3__Session *content, struct bytes parent_secret,
+                           char out[S3_SECRET_CHARS + 1]);
 
 /* Opens a token, whether or not it has expired.  The caller has one reference.  DFS_EINVAL: it was not sealed with this key, or
  * this release cannot enforce all of it.  DFS_ENOMEM. */

@@ -19,7 +19,7 @@ static void open_token(struct bytes token)
 
     CHECK(rc == 0 ? bytes_eq(s->token, token) : rc == DFS_EINVAL && s == NULL);
     if (rc == 0) {
-        session_derive_secret(token, BYTES_LIT("new"), secret);
+        session_derive_secret(token, s->content, BYTES_LIT("new"), secret);
         CHECK(!bytes_eq(session_secret(s, BYTES_LIT("old")), bytes_str(secret)));
         CHECK(bytes_eq(session_secret(s, BYTES_LIT("new")), bytes_str(secret)));
     }

@@ -69,15 +69,20 @@ class KeyClient:
         sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(out, None, text, size(len(text)), header, size(len(header)), None, nonce, self.secret)
         return out.raw
 
-    def send(self, kind, payload=b'', counter=0, copies=1):
-        """(kind, code, counter, payload) of the response's first entry, or the HTTP status if that is not 200."""
+    def request(self, kind, payload=b'', counter=0, copies=1):
         entry = b''.join(ENTRY.pack(kind, 0, i, 0, len(payload), 0, counter) + payload for i in range(copies))
         header = struct.pack('>HHIQ', self.version, self.partition, len(entry), self.id) + os.urandom(24)
-        request = header + self.seal(b'', header, header[16:]) + self.seal(entry, header, body_nonce(header))
+        return header + self.seal(b'', header, header[16:]) + self.seal(entry, header, body_nonce(header))
+
+    def send(self, kind, payload=b'', counter=0, copies=1):
+        return self.post(self.request(kind, payload, counter, copies))
+
+    def post(self, request):
+        """(kind, code, counter, payload) of the response's first entry, or the HTTP status if that is not 200."""
         status, _, body = ask(self.address, '/partitions', 'POST', request)
         if status != 200:
             return status
-        sealed, associated = body[56:], body[:40] + header[16:]
+        sealed, associated = body[56:], body[:40] + request[16:40]
         out = ctypes.create_string_buffer(len(sealed) - TAG_BYTES)
         assert sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(out, None, None, sealed, size(len(sealed)), associated, size(len(associated)),
                                                                  body_nonce(body), self.secret) == 0
@@ -98,3 +103,11 @@ class KeyClient:
     def open_session(self):
         """Returns the code."""
         return self.send(OPEN_SESSION, counter=self.send(OPEN_SESSION)[2])[1]
+
+
+class SecretClient(KeyClient):
+    """Has the secret of the service, as a command does."""
+
+    def __init__(self, secret, gateway):
+        self.id, self.partition, self.secret = 0, 0, secret
+        self.address, self.version = f'{gateway.host}:{gateway.peer_port}', 1

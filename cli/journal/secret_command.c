@@ -1,0 +1,143 @@
+#include "cli/journal/secret_command.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "cli/admin/tool_run.h"
+#include "cli/journal/needles.h"
+#include "cli/journal/partition_client.h"
+#include "gateway/map/partitions/secrets.h"
+#include "gateway/s3/auth/session.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+
+#define TOOL            "secret"
+#define POLL_MS         200u
+#define SESSION_GRACE_S 60u /* gateways take a step a little after it is stored */
+
+struct secret_run {
+    const struct tool_options *options;
+    const char *service;
+    struct partition_client client;
+    struct peer_secrets secrets;
+};
+
+static int read_secrets(struct secret_run *run)
+{
+    struct partition_name first = partition_name(run->service, 0);
+    struct root_read read = {.name = first.text, .wants_manifest = true};
+    uint32_t count;
+    int rc = journal_admin_read(&run->client.admin, &read);
+
+    if (rc == DFS_ENOTFOUND)
+        journal_admin_fail(&run->client.admin, rc, "no gateway for %s has ever run in this cluster", run->service);
+    if (rc == 0) {
+        rc = partitions_read_label(read.manifest, &count, &run->secrets);
+        if (rc != 0)
+            journal_admin_fail(&run->client.admin, rc, "cannot read the label of '%s': %s", first.text, dfs_err_text(rc));
+    }
+    root_read_release(&read);
+    return rc;
+}
+
+/* Returns 0 when all running gateways have that step.  Whoever has the old secret can forge a response, but not the label. */
+static int reach_step(struct secret_run *run, uint32_t step)
+{
+    struct partition_client *c = &run->client;
+    struct rotation_request request = {.is_forced = run->options->force};
+    const struct partition_call call = {.kind = PARTITION_ROTATION, .request = bytes_of(&request, sizeof request)};
+    uint64_t end_ms = clock_mono_ms() + c->admin.timeout_ms;
+    struct bytes awaited;
+
+    be32_put(request.step, step);
+    for (;;) {
+        int rc = partition_client_send(c, c->partitions, &call, &awaited);
+
+        if (rc == DFS_EUNSUPPORTED)
+            return journal_admin_fail(&c->admin, rc, "all gateways must be upgraded first");
+        if (rc != 0)
+            return rc;
+        if (awaited.n == 0)
+            break;
+        if (clock_mono_ms() >= end_ms)
+            return journal_admin_fail(&c->admin, DFS_ETIMEOUT, "%.*s", (int)awaited.n, awaited.p);
+        sync_wait_for(c->admin.sync, &(struct sync_wait){0}, POLL_MS);
+    }
+    int rc = read_secrets(run);
+    if (rc == 0 && run->secrets.step < step)
+        return journal_admin_fail(&c->admin, DFS_EPROTO, "the gateway has confirmed a change that is not stored");
+    return rc;
+}
+
+static int add(struct secret_run *run)
+{
+    uint32_t first = run->secrets.step - secrets_phase(&run->secrets);
+    int rc = reach_step(run, first + SECRET_STAGED);
+
+    if (rc != 0)
+        return rc;
+    return reach_step(run, first + SECRET_SWITCHED);
+}
+
+static int drop(struct secret_run *run)
+{
+    struct journal_admin *a = &run->client.admin;
+    uint64_t sessions_end_s = run->secrets.changed_s + SESSION_SECONDS_MAX + SESSION_GRACE_S, now_s = clock_wall_s();
+
+    if (run->secrets.step == 0 || secrets_phase(&run->secrets) == SECRET_STAGED)
+        return journal_admin_fail(a, DFS_EINVAL, "no new secret is in use; run `dfs secret add %s` first", run->service);
+    if (secrets_phase(&run->secrets) == SECRET_SINGLE)
+        return reach_step(run, run->secrets.step);
+    if (strcmp(run->service, "s3") == 0 && now_s < sessions_end_s && !run->options->force)
+        return journal_admin_fail(a, DFS_EBUSY,
+                                  "sessions may need the old secret for %" PRIu64 " more minutes; -force ends them now",
+                                  (sessions_end_s - now_s + 59) / 60);
+    return reach_step(run, run->secrets.step + 1);
+}
+
+static void show(const struct secret_run *run)
+{
+    time_t changed = (time_t)run->secrets.changed_s;
+    const char *name = run->service;
+    struct tm parts = {0};
+    char when[64];
+
+    gmtime_r(&changed, &parts);
+    strftime(when, sizeof when, "%F %T UTC", &parts);
+    if (run->secrets.step == 0)
+        printf("The secret of %s has never been rotated.\n", name);
+    else if (secrets_phase(&run->secrets) == SECRET_SINGLE)
+        printf("The old secret of %s was dropped at %s.\n", name, when);
+    else if (secrets_phase(&run->secrets) == SECRET_STAGED)
+        printf("The new secret of %s is not in use yet. Run `dfs secret add %s` again.\n", name, name);
+    else
+        printf("The new secret of %s has been in use since %s. The old one is still accepted.\n%s, run `dfs secret drop %s`.\n",
+               name, when,
+               strcmp(name, "s3") == 0 ? "When the earlier sessions have expired" : "After `dfs fs key renew` for each key", name);
+}
+
+int tool_secret(const struct tool_options *o, int argc, char **argv)
+{
+    const char *verb = argc == 2 ? argv[0] : "";
+    struct secret_run run = {.options = o, .service = argc == 2 ? argv[1] : ""};
+    bool adds = strcmp(verb, "add") == 0, drops = strcmp(verb, "drop") == 0;
+
+    if ((!adds && !drops && strcmp(verb, "status") != 0) || (strcmp(run.service, "s3") != 0 && strcmp(run.service, "fs") != 0))
+        return tool_usage(TOOL, "expected add, drop or status, and then s3 or fs");
+    if (o->force && !drops)
+        return tool_usage(TOOL, "-force applies only to drop");
+    if (partition_client_open(&run.client, run.service, TOOL, o->server, o->timeout_ms) != 0)
+        return tool_complain(TOOL, "%s", run.client.admin.error);
+    int rc = read_secrets(&run);
+    if (rc == 0 && adds)
+        rc = add(&run);
+    if (rc == 0 && drops)
+        rc = drop(&run);
+    if (rc == 0)
+        show(&run);
+    else
+        tool_complain(TOOL, "%s", run.client.admin.error);
+    partition_client_close(&run.client);
+    return rc == 0 ? 0 : 1;
+}

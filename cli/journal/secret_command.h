@@ -1,0 +1,10 @@
+/* The command `dfs secret`, which rotates the secret of a service's peer port.  It blocks, and can be killed and run again. */
+#ifndef DFS_CLI_JOURNAL_SECRET_COMMAND_H
+#define DFS_CLI_JOURNAL_SECRET_COMMAND_H
+
+#include "conf/tool_options.h"
+
+/* argv: the verb and the service.  Returns the exit status. */
+int tool_secret(const struct tool_options *o, int argc, char **argv);
+
+#endif

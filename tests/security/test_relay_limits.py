@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""A removed key takes none of the relay's memory, and a write task that arrives twice is stored once.
+scale: asan"""
+import contextlib
+import os
+import socket
+import struct
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.fs import peer
+from kit.fs.servers import FsServer
+from kit.system import temp_dir
+from kit.wait import PATIENCE_S, eventually
+
+o = arguments(__doc__)
+EDENIED, ESTALE = -24, -22  # needle/err.h
+MIB, BUFFER_MIB = 1 << 20, 192  # for large requests
+
+
+def new_client():
+    path = os.path.join(temp_dir(), 'key')
+    server.must('key', 'new', 'home', '-keyFile=' + path)
+    return peer.KeyClient(path, server)
+
+
+def remove(client):
+    server.must('key', 'rm', 'home', f'{client.id:016x}')
+
+
+def large_task(client):
+    """The code of an ATTACH with data, or None if the gateway has no room for it."""
+    result = client.send(peer.TASK, bytes(MIB))
+    return None if result in (0, 503) else result[1]
+
+
+@contextlib.contextmanager
+def unfinished_requests(client):
+    request = client.request(peer.TASK, bytes(8 * MIB - 1024))
+    head = f'POST /partitions HTTP/1.1\r\nHost: gateway\r\nContent-Length: {len(request)}\r\n\r\n'.encode()
+    with contextlib.ExitStack() as stack:
+        for _ in range(BUFFER_MIB // 8):
+            connection = stack.enter_context(socket.create_connection((server.host, server.peer_port), PATIENCE_S))
+            connection.sendall(head + request[:-1])
+        yield
+
+
+def a_removed_key_takes_no_memory(c):
+    removed, other = new_client(), new_client()
+    with unfinished_requests(removed):
+        c.ok('a key can fill the buffer', eventually(lambda: large_task(other) is None))
+        remove(removed)
+        c.ok('its removal frees it', eventually(lambda: large_task(other) == 0))
+    with unfinished_requests(removed):
+        c.equal('and it cannot fill it again', [large_task(other) for _ in range(10)], [0] * 10)
+    c.equal('it is told why', large_task(removed), EDENIED)
+
+
+def a_write_is_stored_once(c):
+    client, head = new_client(), peer.message({1: 2, 4: 4})
+    write = struct.pack('>H', len(head)) + head + bytes(8)
+    window = client.send(peer.TASK, bytes(2))[2]
+    for sender, counter in (('release 0.3.0', 0), ('this release', window)):
+        request = client.request(peer.TASK, write, counter)
+        c.equal(f'from {sender}', [client.post(request)[1] for _ in range(3)], [0, ESTALE, ESTALE])
+    server.end()
+    server.up().must('info', 'home')
+    _, code, window, _ = client.post(request)
+    c.equal('also after a restart', code, ESTALE)
+    c.equal('while a new attempt succeeds', client.send(peer.TASK, write, window)[1], 0)
+
+
+checks = Checks()
+with FsServer(o.dfs).up() as server:
+    server.create('home')
+    run_cases(checks, [a_removed_key_takes_no_memory, a_write_is_stored_once])
+checks.done()
