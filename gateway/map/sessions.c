@@ -13,8 +13,10 @@
 #define TOUCH_S 300u /* the stored time of a session's last use may be older by this much */
 #define SESSIONS_PER_EXPIRY 16u
 
-#define KEPT_IDLE_S       (30u * 86400u)
-#define KEPT_SESSIONS_MAX 16384u /* further ones end after IDLE_S */
+#define HOUR_S        3600u
+#define KEPT_HOURS    (30u * 24u)
+#define KEPT_SESSIONS 16384u
+#define IN_USE_HOURS  25u /* a sender replaces a session that it has not used for a day */
 
 enum { SESSION_KEY_BYTES = 10, SLOT_KEY_BYTES = 12, OUTCOME_HEADER_BYTES = 12 };
 
@@ -155,20 +157,42 @@ void map_keep_sessions(struct map *m)
     m->keeps_sessions = true;
 }
 
+/* The idle time at which kept sessions end.  If there are too many, the oldest go.  An outage ages all sessions alike, so one that
+ * was in use at its start is at most IN_USE_HOURS older than any other, and stays. */
+static int find_kept_limit(struct map_txn *t, uint64_t *limit_s)
+{
+    uint32_t by_hour[KEPT_HOURS + 1] = {0};
+    uint64_t hours = 0;
+    struct map_cursor *c;
+    struct bytes key, row;
+    int rc = lsm_scan(t, BYTES_LIT("\0s"), BYTES_LIT("\0t"), &c);
+
+    while (rc == 0) {
+        rc = map_next(c, &key, &row);
+        if (rc == 0 && idle_s(t, row) >= IDLE_S)
+            by_hour[min_u64(idle_s(t, row) / HOUR_S, KEPT_HOURS)]++;
+    }
+    for (uint64_t kept = 0; kept < KEPT_SESSIONS && hours < KEPT_HOURS; hours++)
+        kept += by_hour[hours];
+    *limit_s = min_u64(hours + IN_USE_HOURS, KEPT_HOURS) * HOUR_S;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
 int lsm_sessions_expire(struct map_txn *t, bool *has_more)
 {
     struct map_cursor *c;
     struct bytes key, row;
-    uint32_t count = 0, kept = 0;
-    int rc = lsm_scan(t, BYTES_LIT("\0s"), BYTES_LIT("\0t"), &c);
+    uint64_t limit_s = IDLE_S + TOUCH_S;
+    uint32_t count = 0;
+    int rc = 0;
 
+    if (t->map->keeps_sessions)
+        rc = find_kept_limit(t, &limit_s);
+    if (rc == 0)
+        rc = lsm_scan(t, BYTES_LIT("\0s"), BYTES_LIT("\0t"), &c);
     while (rc == 0 && count < SESSIONS_PER_EXPIRY && (rc = map_next(c, &key, &row)) == 0) {
-        if (key.n != SESSION_KEY_BYTES || idle_s(t, row) < IDLE_S + TOUCH_S)
+        if (key.n != SESSION_KEY_BYTES || idle_s(t, row) < limit_s)
             continue;
-        if (t->map->keeps_sessions && kept < KEPT_SESSIONS_MAX && idle_s(t, row) < KEPT_IDLE_S) {
-            kept++;
-            continue;
-        }
         lsm_delete(t, key);
         rc = delete_slots(t, be64_get(key.p + 2));
         count++;

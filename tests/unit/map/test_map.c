@@ -345,6 +345,43 @@ static void a_kept_session_ends_after_30_days(void **state)
     }
 }
 
+static int add_sessions(struct map_txn *t, void *arg)
+{
+    uint64_t *last = arg;
+    char key[10] = {0, 's'};
+    char now_s[8];
+
+    be64_put(now_s, loop_wall_s(t->map->loop));
+    for (int i = 0; i < 100; i++) {
+        *last += 2;
+        be64_put(key + 2, *last);
+        lsm_put(t, bytes_of(key, sizeof key), bytes_of(now_s, sizeof now_s));
+    }
+    return 0;
+}
+
+static void many_idle_sessions_end_only_those_that_were_out_of_use(void **state)
+{
+    const uint64_t hour_ms = 3600000;
+    struct call unused = {.call.ticket = {.session = open_session(holder.map), .counter = 1}, .run = take_unique};
+    uint64_t last = 0;
+    int count;
+
+    (void)state;
+    map_keep_sessions(holder.map);
+    skipped_ms += 48 * hour_ms;
+    struct call in_use = {.call.ticket = {.session = open_session(holder.map), .counter = 1}, .run = take_unique};
+    skipped_ms += 23 * hour_ms;
+    for (int i = 0; i < 170; i++)
+        assert_int_equal(transact(holder.map, add_sessions, &last), 0);
+    RUN_UNTIL(!holder.map->expiry.is_running);
+    skipped_ms += 100 * hour_ms;
+    assert_int_equal(transact(holder.map, count_own_keys, &count), 0);
+    RUN_UNTIL(!holder.map->expiry.is_running);
+    assert_int_equal(complete(holder.map, &unused), DFS_ECHANGED);
+    assert_int_equal(complete(holder.map, &in_use), 0);
+}
+
 /* ---- retirements and pins ---- */
 
 static struct fid new_object(void)
@@ -842,6 +879,7 @@ int main(void)
         TEST(a_ticket_takes_effect_once),
         TEST(an_idle_session_ends),
         TEST(a_kept_session_ends_after_30_days),
+        TEST(many_idle_sessions_end_only_those_that_were_out_of_use),
         TEST(a_pin_keeps_its_tables_and_the_needles_of_its_rows),
         TEST(many_retirements_leave_the_root_small),
         TEST(slow_deletes_delay_no_handover_and_leave_the_root_small),
