@@ -3,6 +3,7 @@
 #ifndef DFS_TESTS_SUPPORT_FS_STORE_RIG_H
 #define DFS_TESTS_SUPPORT_FS_STORE_RIG_H
 
+#include "gateway/fs/base/acl.h"
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/holder.h"
 #include "gateway/service/grants.h"
@@ -105,7 +106,7 @@ static inline Fs__Entry *rig_entry(uint64_t generation)
 
 static inline uint64_t rig_register(bool is_read_only)
 {
-    Fs__Register *r = FS_MESSAGE(Register, register, .host = (char *)"host", .is_read_only = is_read_only);
+    Fs__Register *r = FS_MESSAGE(Register, register, .host = (char *)"host", .is_read_only = is_read_only, .enforces_acls = true);
 
     return rig_call(FS_CALL(REGISTER_CLIENT, register_client, r))->client;
 }
@@ -441,6 +442,18 @@ static inline void rig_audit_directory(struct rig_audit *a, uint64_t id, const F
     a->inode_rows += rig_count(names);
 }
 
+static inline void rig_audit_acls(uint64_t id, const Fs__Inode *inode)
+{
+    struct row_key k;
+    const struct memory_row *own = memory_map_row(row_of_key(&k, FS_ROW_XATTR, id, BYTES_LIT(FS_ACCESS_ACL_XATTR)));
+    const struct memory_row *inherited = memory_map_row(row_of_key(&k, FS_ROW_XATTR, id, BYTES_LIT(FS_DEFAULT_ACL_XATTR)));
+
+    CHECK(inode->has_access_acl == (own != NULL) && inode->has_default_acl == (inherited != NULL));
+    CHECK(own == NULL || (fs_acl_is_valid(own->value) && !fs_acl_is_minimal(own->value) && !S_ISLNK(inode->mode)));
+    CHECK(own == NULL || fs_acl_mode(own->value) == (inode->mode & ACCESSPERMS));
+    CHECK(inherited == NULL || (fs_acl_is_valid(inherited->value) && S_ISDIR(inode->mode)));
+}
+
 static inline void rig_audit_inode(struct rig_audit *a, uint64_t id)
 {
     const Fs__InodeRow *row = rig_inode_row(a, id);
@@ -459,6 +472,7 @@ static inline void rig_audit_inode(struct rig_audit *a, uint64_t id)
     }
     CHECK(rig_count(xattrs) == row->inode->xattrs && name_bytes == row->xattr_name_bytes && value_bytes == row->xattr_value_bytes);
     a->inode_rows += rig_count(xattrs) + rig_count(rig_rows_of(FS_ROW_LOCKS, id));
+    rig_audit_acls(id, row->inode);
     rig_audit_directory(a, id, row);
     rig_audit_content(a, row);
     *(row->inode->links != 0 ? &a->sums.files : &a->sums.trash_files) += id != FS_ROOT_ID;

@@ -14,6 +14,7 @@
 
 struct fs_heard {
     uint64_t client, time_ms;
+    bool uses_leases;       /* and so enforces ACLs, which its row does not say if an older holder has written that */
     uint64_t census;        /* the last for which it has reported */
     bool has_no_open_files; /* as its last call has said */
 };
@@ -105,6 +106,10 @@ int fs_client_enter(struct fs_txn *t, Fs__Client **out)
     if (t->key != NULL && (*out)->key != t->key->id)
         return EPERM;
     hear(&t->holder->hearing, t->call->client);
+    struct fs_heard *heard = find_heard(&t->holder->hearing, t->call->client);
+
+    if (heard != NULL)
+        heard->uses_leases = t->call->uses_leases;
     t->client = t->call->client;
     return 0;
 }
@@ -220,19 +225,22 @@ int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_
     return visit_clients(t, 0, remove_if_matching, &(struct removal){.rights = rights, .is_forced = is_forced});
 }
 
+static bool is_heard_to_enforce_acls(const struct fs_txn *t, uint64_t id)
+{
+    const struct fs_heard *heard = find_heard(&t->holder->hearing, id);
+
+    return heard != NULL && heard->uses_leases;
+}
+
 static int check_acls(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
 {
-    struct arena arena = {0};
-    const Fs__Client *client = arena_unpack(&arena, &fs__client__descriptor, value);
-    int rc = 0;
+    struct fs_client_rights rights;
+    int rc = fs_client_decode_rights(value, &rights);
 
-    (void)t, (void)id, (void)arg;
-    if (client == NULL)
-        rc = arena.failed ? DFS_ENOMEM : DFS_ECORRUPT;
-    else if (!client->enforces_acls)
-        rc = EOPNOTSUPP;
-    arena_release(&arena);
-    return rc;
+    (void)arg;
+    if (rc != 0)
+        return rc;
+    return rights.enforces_acls || is_heard_to_enforce_acls(t, id) ? 0 : EOPNOTSUPP;
 }
 
 int fs_clients_check_acls(struct fs_txn *t)
@@ -456,6 +464,7 @@ static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *
     if (rc != 0 && rc != DFS_ENOTFOUND)
         return fs_txn_defer(t, rc);
     client->id = id;
+    client->enforces_acls |= is_heard_to_enforce_acls(t, id);
     client->has_locks = rc == 0;
     client->silent_ms = silent_ms(&t->holder->hearing, id);
     return txn_append(&t->rows, &t->result.clients, &t->result.n_clients, client);

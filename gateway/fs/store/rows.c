@@ -170,7 +170,8 @@ int fs_client_decode_rights(struct bytes value, struct fs_client_rights *out)
     int rc = verdict(&arena, client != NULL);
 
     if (client != NULL)
-        *out = (struct fs_client_rights){.key = client->key, .subvolume = client->subvolume};
+        *out =
+            (struct fs_client_rights){.key = client->key, .subvolume = client->subvolume, .enforces_acls = client->enforces_acls};
     arena_release(&arena);
     return rc;
 }

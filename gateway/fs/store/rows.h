@@ -133,6 +133,7 @@ int fs_locks_decode(struct arena *a, struct bytes key, struct bytes value, struc
 /* Both may be 0. */
 struct fs_client_rights {
     uint64_t key, subvolume;
+    bool enforces_acls;
 };
 /* Reads them from an FS_ROW_CLIENT.  It keeps no memory, so a transaction can do that for all clients. */
 int fs_client_decode_rights(struct bytes value, struct fs_client_rights *out);

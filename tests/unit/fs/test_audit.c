@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "cli/fs/fs_audit.h"
+#include "gateway/fs/base/acl.h"
 #include "gateway/fs/store/rows.h"
 
 #define ID(number) ((uint64_t)(number) << FS_TAG_BITS)
@@ -184,6 +185,10 @@ DAMAGE(a_lost_needle_is_named_by_its_path, s.is_needle_stored = false,
 DAMAGE(the_links_of_a_file_are_counted, s.inodes[DATA]->inode->links = 1, "link count 1, but the entries make it 2")
 DAMAGE(the_links_of_a_directory_are_counted, s.inodes[OUTER]->inode->links = 2, "link count 2, but the entries make it 3")
 DAMAGE(the_entries_of_a_directory_are_counted, s.inodes[ROOT]->entries = 1, "fs://team/ (inode 1) has a wrong count of its entries")
+DAMAGE(an_acl_needs_its_row, s.inodes[DATA]->inode->has_access_acl = true, "has lost an ACL")
+DAMAGE(an_acl_is_validated,
+       put(row_of_key(&(struct row_key){0}, FS_ROW_XATTR, ID(ROOT), BYTES_LIT(FS_DEFAULT_ACL_XATTR)), BYTES_LIT("x")),
+       "has an ACL that is invalid")
 DAMAGE(an_entry_needs_an_inode, s.second = 99, "'second', whose inode does not exist")
 DAMAGE(an_entry_has_the_type_of_its_inode, s.second = INNER, "whose inode has another type")
 DAMAGE(an_entry_needs_a_directory, s.inodes[INNER] = NULL, "'data', but is no directory")
@@ -234,6 +239,8 @@ int main(void)
         TEST(the_links_of_a_file_are_counted),
         TEST(the_links_of_a_directory_are_counted),
         TEST(the_entries_of_a_directory_are_counted),
+        TEST(an_acl_needs_its_row),
+        TEST(an_acl_is_validated),
         TEST(an_entry_needs_an_inode),
         TEST(an_entry_has_the_type_of_its_inode),
         TEST(an_entry_needs_a_directory),

@@ -44,10 +44,43 @@ static void test_a_scan_of_other_files_delays_few_changes(void **state)
     assert_in_range(waits, 0, 10);
 }
 
+/* The lease of a new file, after the removal of one in another directory that the scanner has just created or looked up. */
+static uint32_t lease_after_conflict(bool was_created)
+{
+    struct fs_lease_request r = {.inode = (uint64_t)FIRST_REMOVED << FS_TAG_BITS,
+                                 .directory = EMPTIED_DIRECTORY,
+                                 .client = SCANNER,
+                                 .now_ms = 1,
+                                 .is_new = was_created};
+    const struct fs_lease_request creation = {.inode = (uint64_t)FIRST_SCANNED << FS_TAG_BITS,
+                                              .directory = SCANNED_DIRECTORY,
+                                              .client = SCANNER,
+                                              .now_ms = 2,
+                                              .is_new = true};
+    struct fs_leases l;
+
+    assert_int_equal(fs_leases_init(&l), 0);
+    assert_int_equal(fs_leases_grant(&l, &r, 0), FS_LEASE_MS);
+    r.client = REMOVER;
+    assert_int_not_equal(fs_leases_recall(&l, &r), 0);
+    uint32_t lease_ms = fs_leases_grant(&l, &creation, 0);
+
+    fs_leases_release(&l);
+    return lease_ms;
+}
+
+static void test_only_a_conflict_with_a_creator_affects_new_files_elsewhere(void **state)
+{
+    (void)state;
+    assert_int_equal(lease_after_conflict(false), FS_LEASE_MS);
+    assert_int_equal(lease_after_conflict(true), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_scan_of_other_files_delays_few_changes),
+        cmocka_unit_test(test_only_a_conflict_with_a_creator_affects_new_files_elsewhere),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
