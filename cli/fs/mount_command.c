@@ -124,8 +124,12 @@ static int remount(struct mount_command *c)
     (void)parse_flags(c->config->tool.mount_options, &flags);
     if (((flags ^ existing.flags) & MOUNT_ALLOW_OTHER) != 0)
         return tool_complain(TOOL, "a remount cannot change allow_other; unmount '%.200s' first", c->mount_point);
-    if (mount_source_parse(&c->source, existing.source) && c->source.snapshot[0] != '\0')
-        flags |= MOUNT_READ_ONLY;
+    bool lifts_read_only = (existing.flags & ~flags & MOUNT_READ_ONLY) != 0;
+
+    if (mount_source_parse(&c->source, existing.source) && c->source.snapshot[0] != '\0' && lifts_read_only)
+        return tool_complain(TOOL, "cannot remount '%.200s' read-write: a snapshot is read-only", c->mount_point);
+    if (lifts_read_only && mount_point_rejects_changes(c->mount_point))
+        return tool_complain(TOOL, "cannot remount '%.200s' read-write: its key is read-only", c->mount_point);
     int error = mount_point_remount(c->mount_point, flags);
     if (error != 0)
         return tool_complain(TOOL, "cannot remount '%.200s': %s", c->mount_point,
@@ -187,6 +191,7 @@ static int start_core(struct mount_command *c)
         .invalidate = fuse_server_invalidate,
         .drop_attributes = fuse_server_drop_attributes,
         .drop_pages = fuse_server_drop_pages,
+        .lower_size = fuse_server_lower_size,
         .arg = c->server,
     };
     bool is_patient = config_origin(c->config, "timeout", IN(MOUNT))->value != NULL;
@@ -196,7 +201,7 @@ static int start_core(struct mount_command *c)
     if (rc != 0)
         return rc;
     if (options.rejects_changes)
-        fuse_server_add_flags(c->server, MOUNT_READ_ONLY);
+        fuse_server_reject_changes(c->server);
     if ((rc = mount_new(&options, &c->mount)) != 0)
         return journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
     mount_start(c->mount, begin(&c->starting));

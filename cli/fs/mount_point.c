@@ -8,6 +8,7 @@
 #include <sys/file.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "gateway/fs/fuse/flags.h"
@@ -54,6 +55,11 @@ bool mount_point_find(const char *path, struct existing_mount *out)
     }
     endmntent(table);
     return is_dfs && !is_plain_directory(path);
+}
+
+bool mount_point_rejects_changes(const char *path)
+{
+    return getxattr(path, MOUNT_WRITABLE_XATTR, NULL, 0) == -1 && errno == EROFS;
 }
 
 int mount_point_remount(const char *path, unsigned flags)

@@ -15,6 +15,8 @@ struct existing_mount {
 bool mount_point_find(const char *path, struct existing_mount *out);
 /* Gives that mount these flags, as far as the kernel can change them.  Returns 0 or an errno. */
 int mount_point_remount(const char *path, unsigned flags);
+/* Asks the mount's process whether its key is read-only.  That does not wait for the cluster. */
+bool mount_point_rejects_changes(const char *path);
 
 /* Keeps other commands from mounting on the directory.  Any user may hold that lock, so this gives up after a few seconds.  Returns
  * the argument for mount_point_unlock(). */

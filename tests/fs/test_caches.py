@@ -10,14 +10,16 @@ import itertools
 import mmap
 import os
 import pathlib
+import random
 import subprocess
 import sys
+import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import metric
-from kit.fs.mounts import NOBODY, Mount, as_user, error_of, isolate, kernel_version, libc, mounted, opened
+from kit.fs.mounts import NOBODY, Mount, as_user, error_of, isolate, kernel_version, kernels_size, libc, mounted, opened
 from kit.fs.servers import FsServer
 from kit.system import free_port, run, temp_dir
 from kit.wait import PATIENCE_S, eventually
@@ -117,6 +119,32 @@ def permissions_are_in_force_at_once(c, other):
             c.equal('while all may read it', error_of_reading(b / 'd/f'), 0)
             os.chmod(a / 'd/f', 0o750)
             c.equal('when only its group may', error_of_reading(pathlib.Path(f'/proc/self/fd/{file}')), errno.EACCES)
+
+
+def a_moved_directory_can_be_moved_again(c, other):
+    a, b = directories(other)
+    for name in ('x', 'y', 'x/d'):
+        (a / name).mkdir()
+    with opened(b / 'x/d', os.O_RDONLY) as fd, opened(b / 'y', os.O_PATH) as y:
+        os.rename(a / 'x/d', a / 'y/d')
+        c.equal('by its path', error_of(os.rename, b / 'y/d', b / 'x/d'), 0)
+        os.rename(a / 'x/d', a / 'y/e')
+        c.equal('from its parent', error_of(os.rename, 'e', b / 'd', src_dir_fd=y), 0)
+        c.equal('its handle follows', os.readlink(f'/proc/self/fd/{fd}'), str(b / 'd'))
+        os.rename(a / 'd', a / 'y/d')
+        c.equal('or be replaced', error_of(os.rename, b / 'x', b / 'y/d'), 0)
+
+
+def capabilities_count_after_a_chmod(c):
+    a, b = directories()
+    for capability, redirection, succeeds in (('dac_override', '<>', True), ('dac_read_search', '<', True),
+                                              ('dac_read_search', '<>', False), ('chown', '<', False)):
+        name = str(next(numbers))
+        with opened(b / name):
+            os.chmod(a / name, 0o600)
+            status, _ = run(['setpriv', f'--reuid={NOBODY}', f'--inh-caps=+{capability}', f'--ambient-caps=+{capability}',
+                             'sh', '-c', f': {redirection}$0', b / name])
+            c.equal(f'{redirection} with {capability}', status == 0, succeeds)
 
 
 def a_former_owner_has_no_rights(c):
@@ -280,6 +308,30 @@ def followers_read_only_what_was_written(c):
         c.ok('all lines', all(x.result() == expected for x in followers), [x.result().count(0) for x in followers])
 
 
+def readers_of_a_shrinking_file_get_no_zeros(c, other):
+    """The sizes are whole pages, because on any file system Linux may clear the end of a page that is being copied."""
+    a, b = directories(other)
+    sizes = range(300 * mmap.PAGESIZE, 0, -mmap.PAGESIZE)
+    (a / 'f').write_bytes(b'x' * sizes[0])
+
+    def count_zeros(rng):
+        zeros = 0
+        with opened(b / 'f', os.O_RDONLY) as fd:
+            while not has_ended.wait(0.0005):
+                os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+                offset = max(0, kernels_size(fd) - rng.randint(1, 8) * mmap.PAGESIZE)
+                zeros += os.pread(fd, rng.randint(1, 8) * mmap.PAGESIZE, offset).count(0)
+        return zeros
+    has_ended = threading.Event()
+    with concurrent.futures.ThreadPoolExecutor(3) as pool, contextlib.ExitStack() as stack:
+        stack.callback(has_ended.set)
+        readers = [pool.submit(count_zeros, random.Random(i)) for i in range(3)]
+        for size in sizes[::2]:
+            os.truncate(a / 'f', size)
+            os.statvfs(b)  # its result has the feed
+    c.equal('none', [x.result() for x in readers], [0, 0, 0])
+
+
 def sendfile_follows_a_file(c):
     a, b = directories()
     with opened(b / 'f') as fd:
@@ -377,8 +429,9 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
     with mounted(server, 'home', 2) as (first, second), contained:
         others = {'plain': second, 'contained': contained}
         run_cases(checks, [
-            *itertools.product((a_lock_shows_the_changes_of_other_files, permissions_are_in_force_at_once, a_path_is_never_outdated), others),
-            a_former_owner_has_no_rights, rights_without_ownership_remain, an_owner_needs_no_lease,
+            *itertools.product((a_lock_shows_the_changes_of_other_files, permissions_are_in_force_at_once, a_path_is_never_outdated,
+                                a_moved_directory_can_be_moved_again, readers_of_a_shrinking_file_get_no_zeros), others),
+            a_former_owner_has_no_rights, rights_without_ownership_remain, capabilities_count_after_a_chmod, an_owner_needs_no_lease,
             a_change_of_a_busy_file_is_not_buffered, a_chmod_outlives_a_failed_commit, a_frozen_mount_blocks_no_change,
             names_that_nobody_changes_stay_cached, followers_read_only_what_was_written, sendfile_follows_a_file,
             appending_may_begin_after_the_open, *[a_file_that_appends_can_be_mapped] * (kernel_version() >= (6, 6)),

@@ -54,6 +54,22 @@ def a_release_commits_other_files(c, host, kind):
             user.kill()
 
 
+def a_mapping_outlives_the_thread_that_closes_the_lock(c):
+    """The lock file is mapped too, so that its release comes when that thread has ended."""
+    user = job(hosts['plain'], 'flock', f"""
+import threading
+{WRITES['mapping']}
+libc.mmap.restype = ctypes.c_void_p
+address = libc.mmap(None, ctypes.c_size_t(1), mmap.PROT_READ, mmap.MAP_PRIVATE, lock, ctypes.c_long(0))
+threading.Thread(target=os.close, args=(lock,)).start()
+while len(os.listdir('/proc/self/task')) > 1:
+    os.sched_yield()
+libc.munmap(ctypes.c_void_p(address), ctypes.c_size_t(1))
+stop()""")
+    c.equal('its pages are committed', read_under_lock('flock'), b'new')
+    user.kill()
+
+
 def a_killed_job_keeps_its_lock_until_its_changes_have_ended(c, host, kind):
     """It is killed in a rename, which waits for the commit of its source."""
     code = 'fd = os.open("next", os.O_WRONLY | os.O_CREAT); os.write(fd, bytes(3 << 20)); stop(); os.rename("next", "data")'
@@ -123,5 +139,6 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
         of_jobs = (a_release_commits_other_files, a_killed_job_keeps_its_lock_until_its_changes_have_ended,
                    a_job_that_has_lost_its_lock_changes_nothing)
         run_cases(checks, [*((case, host, kind) for case in of_jobs for host in hosts for kind in RIVALS),
+                           a_mapping_outlives_the_thread_that_closes_the_lock,
                            a_lost_lock_that_was_passed_on_fences_every_process, *((waiters_are_served_in_order, kind) for kind in RIVALS)])
 checks.done()

@@ -239,7 +239,8 @@ def a_remount_gives_no_rights(c):
     server.must('snapshot', 'home@fixed')
     for what, source, options in (('a snapshot', 'home@fixed', []), ('a read-only key', 'home', ['-keyFile=' + new_key('-readOnly')])):
         with Mount(server, source, options) as m:
-            c.equal('remount,rw', dfs_mount('home', m.path, '-o', 'remount,rw'), (0, ''))
+            fails(c, 'remount,rw', dfs_mount('home', m.path, '-o', 'remount,rw'), 1, 'is read-only')
+            subprocess.run(['mount', '--internal-only', '-o', 'remount,rw', m.path], check=True)
             errors = {error_of(os.open, m / 'hello', os.O_WRONLY), error_of(os.unlink, m / 'hello'), error_of(os.mkdir, m / 'new')}
             c.equal(f'{what} stays read-only', errors, {errno.EROFS})
 

@@ -237,6 +237,8 @@ DOORS = {
     'gateway/fs/fuse/kernel.c': (['statx', 'fopen', 'open', 'openat', 'write', 'writev', 'mmap', 'close'],
                                  'the mount point, /proc, /sys, the FUSE device, and memory without a file'),
     'gateway/fs/fuse/callers.c': (['fopen', 'readlink', 'opendir', 'readdir'], '/proc'),
+    'gateway/fs/fuse/moves.c': (['statx', 'close'], 'a directory of its own mount'),
+    'gateway/fs/fuse/shrinks.c': (['statx', 'close'], 'a file of its own mount'),
     'gateway/fs/fuse/fuse_server.c': (['pread', 'close'], "a file in memory, for libfuse's messages"),
     'cli/fs/mount_point.c': (['statx', 'open', 'flock', 'close'], 'the mount point'),
     'gateway/fs/fuse/negotiation.c': (['pread', 'write', 'close'], "the FUSE device, and a file in memory for libfuse's response"),

@@ -19,6 +19,8 @@ enum mount_flag {
 };
 
 #define MOUNT_FLAGS_TEXT_MAX 128u
+/* Reading this xattr gives EROFS if no remount can make the mount writable, and otherwise EOPNOTSUPP. */
+#define MOUNT_WRITABLE_XATTR "system.dfs.writable"
 
 /* Applies one word to a set of enum mount_flag.  Words that concern only mount(8), or have no effect here, are accepted.  Returns
  * false if the word is unknown. */

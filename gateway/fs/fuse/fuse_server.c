@@ -13,9 +13,11 @@
 #include "gateway/fs/fuse/flags.h"
 #include "gateway/fs/fuse/invalidation.h"
 #include "gateway/fs/fuse/kernel.h"
+#include "gateway/fs/fuse/moves.h"
 #include "gateway/fs/fuse/negotiation.h"
 #include "gateway/fs/fuse/operations.h"
 #include "gateway/fs/fuse/request.h"
+#include "gateway/fs/fuse/shrinks.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -28,7 +30,6 @@ struct fuse_server {
     struct fuse_channel channel;
     struct fuse_buf buffer; /* libfuse allocates its memory */
     struct event *readable;
-    uint32_t connection;
 };
 
 int fuse_server_new(const struct fuse_server_options *o, struct fuse_server **out, char error[FUSE_SERVER_ERROR_MAX])
@@ -107,11 +108,19 @@ void fuse_server_drop_pages(void *server, uint64_t id, uint64_t offset, uint64_t
     channel_drop_pages(&s->channel, id, offset, end);
 }
 
+bool fuse_server_lower_size(void *server, uint64_t id)
+{
+    struct fuse_server *s = server;
+
+    return shrinks_start(&s->channel, id);
+}
+
 /* ---- mounting ---- */
 
-void fuse_server_add_flags(struct fuse_server *s, unsigned flags)
+void fuse_server_reject_changes(struct fuse_server *s)
 {
-    s->options.flags |= flags;
+    s->options.flags |= MOUNT_READ_ONLY;
+    s->channel.rejects_changes = true;
 }
 
 static bool open_session(struct fuse_server *s)
@@ -153,7 +162,7 @@ static int start_serving(struct fuse_server *s)
     s->readable = event_new(loop_base(s->options.loop), fd, EV_READ | EV_PERSIST, on_readable, s);
     if (s->readable == NULL || event_add(s->readable, NULL) != 0)
         return DFS_ENOMEM;
-    int error = kernel_abort_at_exit(s->connection);
+    int error = kernel_abort_at_exit(s->channel.connection);
     if (error != 0)
         log_warning("cannot use /sys/fs/fuse/connections: %s; if this process is killed, the mount may need `umount -f`",
                     strerror(error));
@@ -163,7 +172,7 @@ static int start_serving(struct fuse_server *s)
     rc = negotiation_run(s->channel.session, &s->buffer); /* its response would lower the read-ahead again */
     if (rc != 0)
         return rc;
-    kernel_set_read_ahead(s->connection, MOUNT_IO_BYTES_MAX);
+    kernel_set_read_ahead(s->channel.connection, MOUNT_IO_BYTES_MAX);
     return 0;
 }
 
@@ -174,9 +183,10 @@ int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, cha
 
     s->channel.mount = m;
     s->channel.root = root;
+    s->channel.mount_point = s->options.mount_point;
     s->channel.caches_names = (s->options.flags & MOUNT_NO_NAME_CACHE) == 0;
     if (open_session_quietly(s, why, sizeof why)) {
-        s->connection = kernel_connection_at(s->options.mount_point);
+        s->channel.connection = kernel_connection_at(s->options.mount_point);
         rc = start_serving(s);
         why[0] = '\0';
     }
@@ -204,13 +214,17 @@ void fuse_server_unmount(struct fuse_server *s)
     }
     if (c->invalidators != NULL)
         work_pool_free(c->invalidators);
+    if (c->own_callers != NULL)
+        work_pool_free(c->own_callers);
+    moves_release(c);
     if (s->readable != NULL)
         event_free(s->readable);
     /* libfuse unmounts by path unless the connection is lost.  After `umount -l`, the path may have another mount. */
-    if (libfuse.session_exited(c->session) || kernel_connection_at(s->options.mount_point) == s->connection)
+    if (libfuse.session_exited(c->session) || kernel_connection_at(s->options.mount_point) == s->channel.connection)
         libfuse.session_unmount(c->session);
     libfuse.session_destroy(c->session);
     c->invalidators = NULL;
+    c->own_callers = NULL;
     c->session = NULL;
     s->readable = NULL;
 }

@@ -27,14 +27,15 @@ struct fuse_server_options {
 
 /* Loads libfuse.  The options are copied, and what they point to is borrowed.  Returns 0, or a code with one line in `error`. */
 int fuse_server_new(const struct fuse_server_options *o, struct fuse_server **out, char error[FUSE_SERVER_ERROR_MAX]);
-/* Adds to the flags of the options, before fuse_server_mount(). */
-void fuse_server_add_flags(struct fuse_server *s, unsigned flags);
+/* Makes the mount permanently read-only.  Before fuse_server_mount(). */
+void fuse_server_reject_changes(struct fuse_server *s);
 /* Mounts the directory with the id `root`.  Blocks while fusermount3 runs.  Returns 0, or a code with one line in `error`. */
 int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, char error[FUSE_SERVER_ERROR_MAX]);
 /* The callbacks of mount_options, with the server as their argument. */
 void fuse_server_invalidate(void *server, uint64_t id);
 void fuse_server_drop_attributes(void *server, uint64_t id);
 void fuse_server_drop_pages(void *server, uint64_t id, uint64_t offset, uint64_t end);
+bool fuse_server_lower_size(void *server, uint64_t id);
 /* The running requests fail with ENOTCONN, and so do new ones, except the writes of mapped pages. */
 void fuse_server_stop(struct fuse_server *s);
 /* Also unmounts, even if files are open.  Blocks.  Allowed in every state. */

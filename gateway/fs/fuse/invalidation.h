@@ -8,7 +8,7 @@
 int channel_invalidate(struct fuse_channel *c, uint64_t id, bool is_for_core);
 /* Has it drop the pages from `offset` up to `end`, in the background.  Does nothing if memory has run out. */
 void channel_drop_pages(struct fuse_channel *c, uint64_t id, uint64_t offset, uint64_t end);
-/* Has it drop only the attributes.  That waits for no request, and is done when this returns. */
+/* Has it drop only the attributes.  That waits for no request, and is done when this returns.  Any thread. */
 void channel_drop_attributes(struct fuse_channel *c, uint64_t id);
 
 #endif

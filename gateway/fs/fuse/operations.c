@@ -6,7 +6,10 @@
 #include <unistd.h>
 
 #include "gateway/fs/base/acl.h"
+#include "gateway/fs/fuse/flags.h"
+#include "gateway/fs/fuse/moves.h"
 #include "gateway/fs/fuse/request.h"
+#include "gateway/fs/fuse/shrinks.h"
 #include "needle/check.h"
 
 /* Read-ahead, asynchronous direct I/O and releases.  Each may take 1 MiB beyond the write buffer. */
@@ -35,9 +38,14 @@ static struct mount_handle *handle_of(const struct fuse_file_info *file)
 
 /* ---- responses ---- */
 
+static double attributes_timeout_s(const struct fuse_request *r, const struct mount_entry *e)
+{
+    return moves_await_getattr(r->channel, e->id) ? 0 : e->timeout_ms / 1000.0;
+}
+
 static struct fuse_entry_param entry_for_kernel(const struct fuse_request *r, const struct mount_entry *e)
 {
-    double timeout_s = e->timeout_ms / 1000.0;
+    double timeout_s = attributes_timeout_s(r, e);
     double name_timeout_s = r->channel->caches_names ? e->name_timeout_ms / 1000.0 : 0;
 
     return (struct fuse_entry_param){channel_node(r->channel, e->id), e->generation, e->attributes, timeout_s, name_timeout_s};
@@ -63,7 +71,7 @@ static int respond_entry(struct fuse_request *r)
 
 static int respond_attributes(struct fuse_request *r)
 {
-    return libfuse.reply_attr(r->req, &r->core.entry.attributes, r->core.entry.timeout_ms / 1000.0);
+    return libfuse.reply_attr(r->req, &r->core.entry.attributes, attributes_timeout_s(r, &r->core.entry));
 }
 
 static int respond_data(struct fuse_request *r)
@@ -88,12 +96,21 @@ static int respond_created(struct fuse_request *r)
 
 /* ---- names ---- */
 
+static int respond_found(struct fuse_request *r)
+{
+    if (r->core.new_parent != 0)
+        moves_add(r->channel, r->core.thread, r->core.new_parent, r->buffer);
+    return respond_entry(r);
+}
+
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct fuse_request *r = request_new(req, respond_entry, 0);
+    struct fuse_request *r = request_new(req, respond_found, strlen(name) + 1);
 
-    if (r != NULL)
-        mount_lookup(r->channel->mount, &r->core, id_of(r, parent), name);
+    if (r == NULL)
+        return;
+    memcpy(r->buffer, name, r->size);
+    mount_lookup(r->channel->mount, &r->core, id_of(r, parent), name);
 }
 
 static void make(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device, const char *target)
@@ -156,11 +173,20 @@ static void on_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_
 
 /* ---- attributes ---- */
 
+static int respond_unless_held(struct fuse_request *r)
+{
+    if (moves_hold_getattr(r))
+        return 0;
+    return respond_attributes(r);
+}
+
 static void on_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *file)
 {
-    struct fuse_request *r = request_new(req, respond_attributes, 0);
-
     (void)file;
+    if (shrinks_serve_getattr(req, node))
+        return;
+    struct fuse_request *r = request_new(req, respond_unless_held, 0);
+
     if (r != NULL)
         mount_get_attributes(r->channel->mount, &r->core, id_of(r, node));
 }
@@ -263,6 +289,12 @@ static int respond_names(struct fuse_request *r)
 
 static void on_getxattr(fuse_req_t req, fuse_ino_t node, const char *name, size_t size)
 {
+    const struct fuse_channel *c = libfuse.req_userdata(req);
+
+    if (c->rejects_changes && strcmp(name, MOUNT_WRITABLE_XATTR) == 0) {
+        libfuse.reply_err(req, EROFS);
+        return;
+    }
     struct fuse_request *r = xattr_request_new(req, respond_value, name);
 
     if (r == NULL)

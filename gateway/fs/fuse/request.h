@@ -15,12 +15,18 @@ struct fuse_channel {
     struct fuse_session *session;
     struct mount *mount; /* NULL once the unmount has begun */
     uint64_t root;       /* the id that the kernel calls FUSE_ROOT_ID */
+    const char *mount_point;
+    uint32_t connection; /* see kernel_connection_at() */
     bool caches_names;   /* the kernel may */
+    bool rejects_changes;
     bool is_stopping;
     LIST_HEAD(, fuse_request) requests;
     struct loop_timer kill_timer;
     struct work_pool *invalidators; /* NULL while nothing is mounted */
-    uint32_t invalidations;         /* that have not ended */
+    uint32_t invalidations;         /* that have not ended, with the work of own_inodes.h */
+    struct work_pool *own_callers;  /* for that work; NULL until it is needed */
+    LIST_HEAD(, shrink) shrinks;
+    LIST_HEAD(, move) moves;
 };
 
 struct fuse_request {

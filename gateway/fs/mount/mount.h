@@ -14,6 +14,7 @@
 
 #define MOUNT_IO_BYTES_MAX (1u << 20) /* of one read or write */
 #define MOUNT_OUTAGE_MS    8000u      /* of mount_stalled_ms(); longer than the takeover of a gateway */
+#define MOUNT_SIZE_UNKNOWN UINT64_MAX
 
 struct mount;
 struct mount_handle; /* an open file or directory */
@@ -68,6 +69,9 @@ struct mount_options {
     void (*drop_attributes)(void *arg, uint64_t id);
     /* The caller must soon drop the pages from `offset` up to `end`, and does not report that. */
     void (*drop_pages)(void *arg, uint64_t id, uint64_t offset, uint64_t end);
+    /* The caller tries to lower its size of the file to that of mount_cached_attributes(), without waiting for its reads, and calls
+     * mount_size_lowered(), but not inside this callback.  Or it returns false.  May be NULL. */
+    bool (*lower_size)(void *arg, uint64_t id);
     void *arg;
 };
 
@@ -123,6 +127,7 @@ struct mount_request {
     struct mount_lock conflict;
     struct statvfs space;
     uint64_t offset;
+    uint64_t new_parent; /* of a directory that the caller may still have in another one; otherwise 0 */
     bool is_close; /* from the start of mount_close() */
 
     /* private */
@@ -151,6 +156,10 @@ const _Atomic uint64_t *mount_least_size(struct mount *m, uint64_t id);
 void mount_outdate(struct mount *m, uint64_t id);
 /* See mount_options.invalidate(). */
 void mount_invalidated(struct mount *m, uint64_t id);
+/* Only from mount_options.lower_size() until the next function. */
+struct stat mount_cached_attributes(struct mount *m, uint64_t id);
+/* `size` is what the caller has now, or MOUNT_SIZE_UNKNOWN. */
+void mount_size_lowered(struct mount *m, uint64_t id, uint64_t size);
 /* Says that nobody waits for a running request any longer.  It still gets its done(), but not inside this function.  Returns
  * whether it may yet change a file or a name, in which case no lock is released before it has ended. */
 bool mount_abandon(struct mount *m, struct mount_request *r);
@@ -161,7 +170,7 @@ uint64_t mount_dirty_bytes(const struct mount *m);
 
 /* ---- names ---- */
 
-/* entry. */
+/* entry, new_parent. */
 void mount_lookup(struct mount *m, struct mount_request *r, uint64_t directory, const char *name);
 /* Creates an inode of any type, which is part of `mode`.  `target` is NULL except for a symbolic link.  entry. */
 void mount_make(struct mount *m, struct mount_request *r, uint64_t directory, const char *name, uint32_t mode, uint32_t device,

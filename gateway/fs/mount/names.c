@@ -37,6 +37,8 @@ static void end_with_entry(struct operation *op, const struct outcome *outcome)
         operation_end(op, outcome->error);
         return;
     }
+    op->request->new_parent = outcome->vnode->has_moved ? outcome->vnode->parent : 0;
+    outcome->vnode->has_moved = false;
     op->request->entry = vnode_named_entry(op->mount, outcome->vnode, outcome->result->feed, n->name_hash);
     operation_end_with_entry(op, outcome->vnode);
 }
@@ -101,10 +103,12 @@ static void on_renamed(struct operation *op, const struct outcome *outcome)
     for (size_t i = 0; outcome->error == 0 && i < outcome->result->n_inodes; i++) {
         struct vnode *v = vnode_find(op->mount, outcome->result->inodes[i]->id);
 
-        if (i == 0)
+        if (i == 0) {
             v->name_hash = n->name_hash;
-        else if (v->name_hash == n->name_hash)
+            v->has_moved = false;
+        } else if (v->name_hash == n->name_hash) {
             v->name_hash = n->old_name_hashes[0];
+        }
     }
     operation_end(op, outcome->error);
 }

@@ -11,6 +11,7 @@
 #define EXTENTS_PER_CALL 256u
 #define ATTEMPTS_MAX     8u /* each of which has found another needle gone */
 #define RESTARTS_MAX     8u /* each because the file's size has changed meanwhile */
+#define LOWERINGS_MAX    32u /* the kernel ignores a size that a write or an invalidation has overtaken */
 
 struct file_read {
     struct operation op;
@@ -21,7 +22,7 @@ struct file_read {
     uint64_t committed_size; /* as of the last layout */
     uint32_t attempts;       /* that have failed; a later one does not trust the cache */
     struct fid missing;
-    uint32_t restarts;
+    uint32_t restarts, lowerings;
     bool is_refused; /* so that the kernel repeats it */
 
     /* The buffered bytes.  A commit may end before the read does, and the extents that the read has would not show it. */
@@ -70,6 +71,41 @@ static bool follows_short_read(const struct file_read *r, uint64_t size)
     return false;
 }
 
+/* Returns whether a read that has found this size must wait, because the kernel may have a greater one. */
+static bool begin_lowering(struct file_read *r, uint64_t size, uint64_t present_size)
+{
+    const struct mount_options *o = &r->op.mount->options;
+    struct vnode *v = r->op.vnode;
+
+    if (size >= r->running.end || r->lowerings == LOWERINGS_MAX)
+        return false;
+    r->lowerings++;
+    if (!TAILQ_EMPTY(&v->file->size_waiters))
+        return true;
+    if (size >= v->greatest_size || o->lower_size == NULL || !o->lower_size(o->arg, v->id))
+        return false;
+    v->greatest_size = present_size;
+    return true;
+}
+
+struct stat mount_cached_attributes(struct mount *m, uint64_t id)
+{
+    return vnode_entry(m, vnode_find(m, id)).attributes;
+}
+
+void mount_size_lowered(struct mount *m, uint64_t id, uint64_t size)
+{
+    struct vnode *v = vnode_find(m, id);
+    struct running_read *r;
+
+    if (size != MOUNT_SIZE_UNKNOWN) {
+        v->greatest_size = max_u64(v->greatest_size, size);
+        LIST_FOREACH (r, &v->file->reads, link)
+            r->overtaken_size = min_u64(r->overtaken_size, size);
+    }
+    operations_resume(&v->file->size_waiters, 0);
+}
+
 /* After a short read the kernel fills the page with zeros, and returns them up to any greater size that it has got meanwhile. */
 static void respond(struct operation *op)
 {
@@ -82,6 +118,10 @@ static void respond(struct operation *op)
     if ((has_grown || has_lost_dirty) && r->restarts++ < RESTARTS_MAX) {
         release_buffers(r);
         start_read(r);
+        return;
+    }
+    if (begin_lowering(r, size, present_size)) {
+        operation_wait(op, &op->vnode->file->size_waiters, 0, respond);
         return;
     }
     /* The kernel would return zeros up to its old size.  After an error it repeats a read-ahead. */

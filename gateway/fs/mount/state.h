@@ -48,6 +48,8 @@ struct vnode {
     bool must_raise_size;    /* in the next invalidation */
     bool must_drop_acls;     /* before the kernel gets a name for it */
     bool must_repeat_attributes; /* the next ones get no timeout, so that the kernel drops its ACLs once more */
+    bool has_moved;              /* it may have this directory under an earlier parent */
+    uint64_t greatest_size;      /* that it may have */
     uint32_t name_hash;      /* of the name under which the kernel last got it */
     uint64_t named_until_ms; /* an open that arrives before then may have come by a cached name */
     uint64_t shown_until_ms; /* it may use the attributes until then */
@@ -79,9 +81,11 @@ struct open_file {
     uint64_t wanted_invalidation, running_invalidation, done_invalidation;
     struct operation_queue invalidation_waiters;
     _Atomic uint64_t least_size; /* that has been committed since the running one began */
+    uint64_t raised_size;        /* the first value of that */
 
     LIST_HEAD(, running_read) reads;
     struct operation_queue short_reads; /* that wait for one at a lower offset */
+    struct operation_queue size_waiters; /* reads that wait for mount_size_lowered() */
     bool has_shrunk;                    /* and no read has reached its end since */
 
     /* The writes that are not committed, oldest first.  Batches are numbered too. */

@@ -88,6 +88,7 @@ int vnode_ref(struct mount *m, struct vnode *v)
         f->vnode = v;
         TAILQ_INIT(&f->invalidation_waiters);
         TAILQ_INIT(&f->short_reads);
+        TAILQ_INIT(&f->size_waiters);
         TAILQ_INIT(&f->batches);
         TAILQ_INIT(&f->flush_waiters);
         TAILQ_INIT(&f->lock_waiters);
@@ -156,6 +157,7 @@ void vnode_start_invalidation(struct mount *m, struct vnode *v)
         return;
     f->running_invalidation = f->wanted_invalidation;
     f->least_size = S_ISREG(v->mode) && v->must_raise_size ? v->size : 0;
+    f->raised_size = f->least_size;
     v->must_raise_size = false;
     v->references++;
     m->options.invalidate(m->options.arg, v->id);
@@ -182,6 +184,7 @@ void vnode_invalidated(struct mount *m, struct vnode *v)
     CHECK(f->running_invalidation != 0);
     f->done_invalidation = f->running_invalidation;
     f->running_invalidation = 0;
+    v->greatest_size = max_u64(v->greatest_size, f->raised_size);
     vnode_start_invalidation(m, v);
 }
 
@@ -402,8 +405,10 @@ static void note_permissions(const struct mount *m, struct vnode *v, const Fs__I
 
 static void copy_inode(struct vnode *v, const Fs__Inode *in)
 {
+    v->has_moved |= v->version != 0 && in->parent != v->parent;
     v->version = in->version;
     v->size = min_u64(in->size, FS_FILE_BYTES_MAX);
+    v->greatest_size = max_u64(v->greatest_size, v->size);
     v->live_bytes = in->live_bytes;
     v->atime = (struct timespec){in->atime_s, in->atime_ns};
     v->mtime = (struct timespec){in->mtime_s, in->mtime_ns};

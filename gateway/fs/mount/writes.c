@@ -47,6 +47,7 @@ static int buffer_write(struct mount *m, struct mount_handle *h, uint64_t offset
 
     if (error != 0)
         return error;
+    h->vnode->greatest_size = max_u64(h->vnode->greatest_size, max_u64(start, offset) + data.n);
     if (add_mtime(m, h) != 0 || commits_add_data(m, h->vnode, start, data, appends && !INJECTED(FS_BUG_APPENDS_AT_OWN_SIZE)) != 0)
         return ENOMEM;
     return h->error;

@@ -1,0 +1,121 @@
+#include "gateway/fs/fuse/moves.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "gateway/fs/fuse/invalidation.h"
+#include "gateway/fs/fuse/own_inodes.h"
+#include "needle/check.h"
+
+struct move {
+    struct work work;
+    struct fuse_channel *channel;
+    LIST_ENTRY(move) link; /* until it holds a GETATTR */
+    struct loop_timer timer;
+    uint32_t thread;
+    struct mount_entry parent;
+    fuse_req_t held; /* NULL before it has come, and after its response */
+    char name[];
+};
+
+static void free_move(struct move *m)
+{
+    loop_timer_release(&m->timer);
+    free(m);
+}
+
+static void respond(struct move *m)
+{
+    if (m->held != NULL)
+        libfuse.reply_attr(m->held, &m->parent.attributes, 0);
+    m->held = NULL;
+}
+
+static void on_timeout(void *arg)
+{
+    struct move *m = arg;
+
+    if (m->held != NULL) {
+        respond(m);
+        return;
+    }
+    LIST_REMOVE(m, link);
+    free_move(m);
+}
+
+static void look_up(struct work *w)
+{
+    const struct move *m = CONTAINER_OF(w, struct move, work);
+    int parent = own_inodes_open(m->channel, m->parent.id, m->parent.generation);
+    struct statx ignored;
+
+    if (parent == -1)
+        return;
+    (void)statx(parent, m->name, AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT, 0, &ignored);
+    close(parent);
+}
+
+static void on_looked_up(struct work *w)
+{
+    struct move *m = CONTAINER_OF(w, struct move, work);
+
+    m->channel->invalidations--;
+    respond(m);
+    free_move(m);
+}
+
+void moves_add(struct fuse_channel *c, uint32_t thread, uint64_t parent, const char *name)
+{
+    size_t name_bytes = strlen(name) + 1;
+    struct move *m = malloc(sizeof *m + name_bytes);
+
+    if (m == NULL)
+        return;
+    *m = (struct move){.work = {.run = look_up, .done = on_looked_up}, .channel = c, .thread = thread, .parent = {.id = parent}};
+    memcpy(m->name, name, name_bytes);
+    LIST_INSERT_HEAD(&c->moves, m, link);
+    loop_timer_init(&m->timer, c->loop, on_timeout, m);
+    loop_timer_set(&m->timer, OWN_INODES_WAIT_MS);
+    channel_drop_attributes(c, parent);
+}
+
+bool moves_await_getattr(const struct fuse_channel *c, uint64_t id)
+{
+    const struct move *m;
+
+    LIST_FOREACH (m, &c->moves, link)
+        if (m->parent.id == id)
+            return true;
+    return false;
+}
+
+bool moves_hold_getattr(const struct fuse_request *r)
+{
+    struct move *m;
+
+    LIST_FOREACH (m, &r->channel->moves, link)
+        if (m->parent.id == r->core.entry.id && m->thread == r->core.thread)
+            break;
+    if (m == NULL)
+        return false;
+    LIST_REMOVE(m, link);
+    m->parent = r->core.entry;
+    if (!own_inodes_submit(r->channel, &m->work)) {
+        free_move(m);
+        return false;
+    }
+    m->held = r->req;
+    libfuse.req_interrupt_func(m->held, NULL, NULL); /* `r` is about to be freed */
+    loop_timer_set(&m->timer, OWN_INODES_WAIT_MS);
+    return true;
+}
+
+void moves_release(struct fuse_channel *c)
+{
+    for (struct move *m = LIST_FIRST(&c->moves), *next; m != NULL; m = next) {
+        next = LIST_NEXT(m, link);
+        free_move(m);
+    }
+    LIST_INIT(&c->moves);
+}
