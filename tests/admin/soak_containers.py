@@ -8,16 +8,18 @@ import pathlib
 import re
 import shutil
 import socket
+import ssl
 import sys
 import textwrap
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.image.isolation import LONG_S, isolate, must, write
+from kit.image.isolation import ADDRESS, LONG_S, isolate, must, write
 from kit.image.kubernetes import ISSUER, Kubernetes, for_one_node
 from kit.image.podman import FILES, IMAGE, docker_command, download_base, image_from_program, image_from_source, podman
 from kit.manual import commands
 from kit.s3.client import Client, Key
+from kit.s3.events import Webhook, put_rules, rule
 from kit.system import ROOT, run, temp_dir
 from kit.wait import wait_for
 
@@ -98,6 +100,24 @@ def one_node_of_compose(c):
         c.ok('the host uses a disk', status == 0, text)
 
 
+def webhooks_use_the_ca_bundle(c):
+    """No public CA is within reach, so the webhook's certificate takes the place of the image's bundle."""
+    shell(f'openssl req -x509 -newkey rsa:2048 -nodes -keyout hook.key -out hook.crt -subj /CN=hook -addext subjectAltName=IP:{ADDRESS}')
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(top / 'hook.crt', top / 'hook.key')
+    webhook = Webhook(tls=context, host=ADDRESS)
+    with docker_command():
+        shell('docker run -d --name node --network host --env-file conf/container/dfs.env '
+              f'-v "$PWD/hook.crt:/etc/ssl/certs/ca-certificates.crt:ro" {IMAGE} server -s3')
+        wait_for('S3', lambda: accepts(ADDRESS, 8333))
+        upload(f'{ADDRESS}:8333', admin, 'a')
+        shell(f'docker exec node dfs s3 target new hook -webhook "{webhook.url}" -buckets photos')
+        with Client(f'{ADDRESS}:8333', admin) as s3:
+            put_rules(s3, 'photos', rule('hook')).must()
+            s3.put('photos', 'b').must()
+        c.equal('the event arrives without -ca', webhook.wait('photos', 1)[0]['s3']['object']['key'], 'b')
+
+
 def three_nodes_of_compose(c):
     with docker_command():
         shell(commands('docs/containers.md', 'Three nodes', 1))
@@ -106,7 +126,7 @@ def three_nodes_of_compose(c):
         shell(f'{CLUSTER} exec dfs1 dfs fs key new team')
         write(top / 'mnt/team.key', shell(f'{CLUSTER} exec dfs1 cat team.key')).chmod(0o600)
         mount = commands('docs/containers.md', 'File systems and disks').split('\n', 1)[1]
-        mount = mount.replace('container:dfs-dfs-1', 'dfs-cluster_default')
+        mount = mount.replace('container:dfs-dfs-1', 'dfs-cluster_default').replace('dfs-dfs-1', 'dfs-cluster-dfs1-1')
         check_mount(c, mount.replace('-foreground', '-foreground -keyFile /mnt/team.key'))
         shell(f'{CLUSTER} stop dfs1')
         upload('127.0.0.1:8334', admin, 'b')
@@ -178,5 +198,5 @@ print('# the image has', podman('images', '--format={{.Size}}', IMAGE).strip(), 
 shutil.copytree(FILES, top / 'conf/container', ignore=shutil.ignore_patterns('dfs.env'))
 shell(commands('docs/containers.md', 'Three nodes'))
 admin = key_in((top / 'conf/container/dfs.env').read_text())
-run_cases(checks, [one_node_of_compose, three_nodes_of_compose, the_manifests])
+run_cases(checks, [one_node_of_compose, webhooks_use_the_ca_bundle, three_nodes_of_compose, the_manifests])
 checks.done()

@@ -64,10 +64,16 @@ class EventNemesis(S3Nemesis):
             feed.change(rng.choice(self.rig.gateways), rng.choice('abcdef'), rng.random() < 0.3)
             time.sleep(0.002 if self.load and time.monotonic() < self.load.rush_until else 0.05)
 
+    def resend_rejected(self, rng):
+        while not self.is_over:
+            rng.choice(self.rig.gateways).command('s3', 'target', 'resume', 'hook')
+            time.sleep(rng.uniform(1, 5))
+
     def run_with(self, c, feed):
         rng, self.is_over = random.Random(self.seed), False
         feed.webhook.respond = lambda *_: None if time.monotonic() % 100 < 8 else rng.choices([200, 503, 400, None], [90, 5, 2, 3])[0]
         writers = [threading.Thread(target=self.write, args=[feed, random.Random(f'{self.seed} {i}')], daemon=True) for i in range(2)]
+        writers.append(threading.Thread(target=self.resend_rejected, args=[random.Random(self.seed)], daemon=True))
         for writer in writers:
             writer.start()
         self.report(c, None, 0, None)
