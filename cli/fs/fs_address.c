@@ -1,6 +1,11 @@
 /* Splits an address into its file system and path. */
 #include "cli/fs/fs_address.h"
 
+#include <stdio.h>
+
+#include "cli/fs/fs_admin.h"
+#include "net/text/ascii.h"
+
 const char *fs_address_parse(const char *url, struct fs_address *out)
 {
     if (strncmp(url, FS_SCHEME, strlen(FS_SCHEME)) != 0)
@@ -25,4 +30,33 @@ const char *fs_address_parse(const char *url, struct fs_address *out)
         length += n;
     }
     return NULL;
+}
+
+const char *fs_address_parse_subvolume(const char *text, struct fs_address *out)
+{
+    size_t length = strcspn(text, "/");
+
+    snprintf(out->name, sizeof out->name, "%.*s", (int)length, text);
+    out->path[0] = '\0';
+    if (length > FS_SYSTEM_NAME_MAX || !fs_is_valid_name(out->name))
+        return "the name of a file system has " FS_SYSTEM_NAME_RULE;
+    if (text[length] == '\0')
+        return NULL;
+    if (!fs_is_valid_subvolume_name(text + length + 1))
+        return "a subvolume lies directly below the root; its name has 1 to 128 letters, digits, '.', '_' and '-', and begins with "
+               "neither '.' nor '-'";
+    snprintf(out->path, sizeof out->path, "%s", text + length + 1);
+    return NULL;
+}
+
+bool fs_owner_parse(const char *text, uint32_t *uid, uint32_t *gid)
+{
+    const char *colon = strchr(text, ':');
+    uint64_t user, group;
+
+    if (colon == NULL || !bytes_u64(bytes_of(text, (size_t)(colon - text)), &user) || !bytes_u64(bytes_str(colon + 1), &group))
+        return false;
+    *uid = (uint32_t)user;
+    *gid = (uint32_t)group;
+    return user < UINT32_MAX && group < UINT32_MAX;
 }

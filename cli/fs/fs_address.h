@@ -14,5 +14,9 @@ struct fs_address {
 
 /* Returns NULL, or a constant text that says why the argument is invalid. */
 const char *fs_address_parse(const char *url, struct fs_address *out);
+/* The same for the NAME[/DIR] of `dfs fs`, whose path is empty or the name of a subvolume. */
+const char *fs_address_parse_subvolume(const char *text, struct fs_address *out);
+/* Reads UID:GID.  Returns false if it is invalid. */
+bool fs_owner_parse(const char *text, uint32_t *uid, uint32_t *gid);
 
 #endif

@@ -2,6 +2,7 @@
 #include "cli/fs/fs_admin.h"
 
 #include "cli/admin/tool_run.h"
+#include "gateway/service/txn.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
@@ -32,6 +33,9 @@ static bool is_complete(const Fs__Call *call, const Fs__Result *r)
     for (size_t i = 0; i < r->n_file_systems; i++)
         if (!is_valid_entry(r->file_systems[i]))
             return false;
+    for (size_t i = 0; i < r->n_subvolumes; i++)
+        if (r->subvolumes[i]->counters == NULL || !fs_is_valid_subvolume_name(r->subvolumes[i]->name))
+            return false;
     if (r->error == FS_OCCUPIED)
         return r->file_system != NULL && is_valid_entry(r->file_system->entry);
     switch (call->op_case) {
@@ -45,6 +49,17 @@ static bool is_complete(const Fs__Call *call, const Fs__Result *r)
     case FS__CALL__OP_REMOVE_FILE_SYSTEM:
     case FS__CALL__OP_SET_QUOTA:
         return r->error != 0 || r->file_system != NULL;
+    case FS__CALL__OP_CREATE_SUBVOLUME:
+    case FS__CALL__OP_GET_SUBVOLUME:
+    case FS__CALL__OP_REMOVE_SUBVOLUME:
+    case FS__CALL__OP_RESTORE_SUBVOLUME:
+        return r->error != 0 || r->n_subvolumes == 1;
+    case FS__CALL__OP_LIST_SUBVOLUMES:
+        return !r->has_more || r->n_subvolumes != 0;
+    case FS__CALL__OP_LIST_CLIENTS:
+        return !r->has_more || r->n_clients != 0;
+    case FS__CALL__OP_LIST_KEYS:
+        return !r->has_more || r->n_keys != 0;
     default:
         return true;
     }
@@ -103,7 +118,7 @@ int fs_admin_call(struct fs_admin *a, const Fs__Entry *entry, Fs__Call *call, Fs
     if (rc == FS_REMOVED && entry != NULL)
         return fs_admin_fail(a, rc, "the file system '%s' is removed, or its creation was interrupted; see `dfs fs ls`",
                              entry->name);
-    if (rc == FS_OLD_FORMAT && entry != NULL)
+    if ((rc == FS_OLD_FORMAT || rc == ENOSYS) && entry != NULL)
         return fs_admin_fail(a, rc, "this needs format 2: upgrade all gateways, and run `dfs fs set %s -format 2`", entry->name);
     return fs_admin_fail(a, rc, "%s", rc == ENOSPC ? "the cluster is full; see `dfs status`" : strerror(rc));
 }
@@ -130,6 +145,94 @@ int fs_admin_get_file_system(struct fs_admin *a, const Fs__Entry *entry, Fs__Res
 
     if (rc == 0 && (*out)->counters == NULL)
         (*out)->counters = &none;
+    return rc;
+}
+
+int fs_admin_get_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name, Fs__Subvolume **out)
+{
+    Fs__GetSubvolume *get = FS_MESSAGE(GetSubvolume, get_subvolume, .name = (char *)name);
+    Fs__Result *result;
+    int rc = fs_admin_call(a, entry, FS_CALL(GET_SUBVOLUME, get_subvolume, get), &result);
+
+    if (rc == ENOENT)
+        return fs_admin_fail(a, rc, "there is no subvolume '%s/%s'; `dfs fs ls %s` lists them", entry->name, name, entry->name);
+    if (rc == 0)
+        *out = result->subvolumes[0];
+    return rc;
+}
+
+/* A holder that does not know the call has no subvolumes. */
+int fs_admin_each_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name,
+                            int (*visit)(void *arg, const Fs__Subvolume *s), void *arg)
+{
+    char after[FS_SUBVOLUME_NAME_MAX + 1];
+    Fs__ListSubvolumes *list = FS_MESSAGE(ListSubvolumes, list_subvolumes, .after_name = after);
+    struct arena kept = a->arena;
+    bool has_more = true;
+    int rc = 0;
+
+    snprintf(after, sizeof after, "%s", name);
+    while (rc == 0 && has_more) {
+        Fs__Result *page;
+
+        a->arena = (struct arena){0};
+        rc = fs_admin_call(a, entry, FS_CALL(LIST_SUBVOLUMES, list_subvolumes, list), &page);
+        has_more = rc == 0 && page->has_more;
+        for (size_t i = 0; rc == 0 && i < page->n_subvolumes; i++) {
+            const Fs__Subvolume *s = page->subvolumes[i];
+
+            snprintf(after, sizeof after, "%s", s->name);
+            list->after_id = s->id;
+            if (name[0] == '\0' || strcmp(s->name, name) == 0)
+                rc = visit(arg, s);
+            else
+                has_more = false;
+        }
+        arena_release(&a->arena);
+    }
+    a->arena = kept;
+    return rc == ENOSYS ? 0 : rc;
+}
+
+static int collect(struct fs_admin *a, void *array, size_t *count, void *message)
+{
+    if (txn_append(&(struct txn){.arena = &a->arena}, array, count, message) != 0)
+        return fs_admin_fail(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    return 0;
+}
+
+int fs_admin_list_clients(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out)
+{
+    Fs__ListClients *list = FS_MESSAGE(ListClients, list_clients, .after = 0);
+    Fs__Result *page;
+    int rc;
+
+    fs__result__init(out);
+    do {
+        rc = fs_admin_call(a, entry, FS_CALL(LIST_CLIENTS, list_clients, list), &page);
+        for (size_t i = 0; rc == 0 && i < page->n_clients; i++) {
+            list->after = page->clients[i]->id;
+            if (subvolume == 0 || page->clients[i]->subvolume == subvolume)
+                rc = collect(a, &out->clients, &out->n_clients, page->clients[i]);
+        }
+    } while (rc == 0 && page->has_more);
+    return rc;
+}
+
+int fs_admin_list_keys(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out)
+{
+    Fs__ListKeys *list = FS_MESSAGE(ListKeys, list_keys, .subvolume = subvolume);
+    Fs__Result *page;
+    int rc;
+
+    fs__result__init(out);
+    do {
+        rc = fs_admin_call(a, entry, FS_CALL(LIST_KEYS, list_keys, list), &page);
+        for (size_t i = 0; rc == 0 && i < page->n_keys; i++) {
+            list->after = page->keys[i]->id;
+            rc = collect(a, &out->keys, &out->n_keys, page->keys[i]);
+        }
+    } while (rc == 0 && page->has_more);
     return rc;
 }
 

@@ -33,6 +33,16 @@ int fs_admin_get_entry(struct fs_admin *a, const char *name, Fs__Entry **out);
 int fs_admin_list_entries(struct fs_admin *a, Fs__Result **out);
 /* The result has file_system, in any state, and counters. */
 int fs_admin_get_file_system(struct fs_admin *a, const Fs__Entry *entry, Fs__Result **out);
+/* The ACTIVE subvolume of that name, with its counters.  ENOENT. */
+int fs_admin_get_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name, Fs__Subvolume **out);
+/* Calls visit() for the subvolumes of that name, or for all if it is empty, in the order of ListSubvolumes, and stops with its
+ * first error.  Only one page is in memory at a time; the results of calls that visit() makes end with it. */
+int fs_admin_each_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name,
+                            int (*visit)(void *arg, const Fs__Subvolume *s), void *arg);
+/* Both collect all pages in `out`: its `clients` or its `keys`.  With a subvolume other than 0, only those that are confined to it.
+ */
+int fs_admin_list_clients(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out);
+int fs_admin_list_keys(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out);
 /* The highest format that all running gateways can hold.  It takes a few seconds after a takeover of the list. */
 int fs_admin_highest_format(struct fs_admin *a, uint32_t *out);
 /* Frees the entry's name, after its partition has reported the file system as removed. */

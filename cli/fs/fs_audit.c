@@ -26,13 +26,14 @@
 #define PATH_BYTES 1024u /* a longer path loses its beginning */
 
 const struct fs_audit_range fs_audit_ranges[FS_AUDIT_RANGES] = {
-    {"s", "t"}, {"n", "o"}, {"g", "h"}, {"", "g"}, {"h", "n"}, {"o", "s"}, {"t", ""},
+    {"s", "t"}, {"v", "w"}, {"n", "o"}, {"g", "h"}, {"", "g"}, {"h", "n"}, {"o", "s"}, {"t", "v"}, {"w", ""},
 };
-_Static_assert(FS_ROW_SYSTEM == 's' && FS_ROW_INODE == 'n' && FS_ROW_GARBAGE == 'g' && FS_ROW_NEEDLE == 'd' && FS_ROW_EXTENT == 'x',
+_Static_assert(FS_ROW_SYSTEM == 's' && FS_ROW_SUBVOLUME == 'v' && FS_ROW_INODE == 'n' && FS_ROW_GARBAGE == 'g' &&
+                   FS_ROW_NEEDLE == 'd' && FS_ROW_EXTENT == 'x',
                "the ranges give these rows in this order");
 
 struct audit_inode {
-    uint64_t id;
+    uint64_t id, subvolume;
     uint64_t parent;               /* by its row, and then by its first entry */
     uint64_t trash_number;         /* until its entry in the garbage queue is found */
     uint64_t entries, xattr_bytes; /* balances */
@@ -85,7 +86,7 @@ static struct path path_of(const struct fs_audit *a, uint64_t id)
         const struct audit_inode *n = FIND(a->inodes, id);
         size_t length = n != NULL && n->name_at != 0 ? strlen(a->names.v + n->name_at) : 0;
 
-        path.is_in_trash |= n != NULL && n->links == 0;
+        path.is_in_trash |= n != NULL && (n->links == 0 || subvolume_audit_is_removed(&a->subvolumes, id));
         if (length == 0 || length + 2 > (size_t)(start - raw)) {
             *--start = '?';
             break;
@@ -163,7 +164,10 @@ static int add_content(struct fs_audit *a, uint64_t inode, const Fs__InodeRow *r
     a->counted.deferred_bytes += row->deferred_bytes;
     if (is_truncated || inode != FS_ROOT_ID) {
         bool is_trash = is_truncated || row->inode->links == 0;
+        uint64_t subvolume = is_truncated ? truncation->row->subvolume : row->inode->subvolume;
 
+        subvolume_audit_count(&a->subvolumes, subvolume, inode, row->inode->live_bytes, is_trash);
+        is_trash |= subvolume_audit_is_removed(&a->subvolumes, subvolume);
         ++*(is_trash ? &a->counted.trash_files : &a->counted.files);
         *(is_trash ? &a->counted.trash_bytes : &a->counted.bytes) += row->inode->live_bytes;
     }
@@ -179,6 +183,7 @@ static int take_inode(struct fs_audit *a, struct row *r)
     if (rc != 0)
         return rc;
     struct audit_inode n = {.id = be64_get(r->key.p + 1),
+                            .subvolume = row->inode->subvolume,
                             .parent = row->directory,
                             .trash_number = row->inode->links == 0 ? max_u64(row->trash_number, 1) : 0,
                             .entries = row->entries,
@@ -189,9 +194,15 @@ static int take_inode(struct fs_audit *a, struct row *r)
                             .lacks_access_acl = row->inode->has_access_acl,
                             .lacks_default_acl = row->inode->has_default_acl,
                             .xattrs = row->inode->xattrs};
-    n.counted_links = n.id == FS_ROOT_ID ? 2 : 0;
+    bool is_detached = subvolume_audit_is_removed(&a->subvolumes, n.id);
+
+    n.counted_links = n.id == FS_ROOT_ID || is_detached ? 2 : 0;
     a->counted.last_number = fs_inode_number(n.id);
-    if ((n.links == 0 && (rc = set_name(a, &n, fs_bytes(row->name))) != 0) || (rc = APPEND(a->inodes, n)) != 0)
+    if (n.links == 0 || is_detached)
+        rc = set_name(a, &n, fs_bytes(row->name));
+    if (rc == 0)
+        rc = APPEND(a->inodes, n);
+    if (rc != 0)
         return rc;
     return add_content(a, n.id, row, NULL);
 }
@@ -246,6 +257,9 @@ static int take_name(struct fs_audit *a, struct row *r)
                     n == NULL ? "does not exist" : "has another type");
         return 0;
     }
+    if (directory != NULL && n->subvolume != directory->subvolume && (n->subvolume != n->id || e.directory != FS_ROOT_ID))
+        add_finding(a, FAULT_ROWS, e.directory, NULL, "has the entry '%.*s', whose inode is in another subvolume",
+                    BYTES_SHOWN(e.name, FS_NAME_MAX));
     n->counted_links += S_ISDIR(e.type) ? 2 : 1;
     n->has_wrong_parent |= S_ISDIR(e.type) && n->parent != e.directory;
     if (n->name_at != 0)
@@ -412,9 +426,10 @@ static int take_other_row(struct fs_audit *a, struct row *r)
         return (a->stored = arena_unpack(&a->arena, &fs__counters__descriptor, r->value)) != NULL ? 0 : DFS_ECORRUPT;
     case FS_ROW_CLIENT:
         a->counted.clients++;
-        return arena_unpack(&r->arena, &fs__client__descriptor, r->value) != NULL ? 0 : DFS_ECORRUPT;
+        return subvolume_audit_row(&a->subvolumes, &r->arena, r->key, r->value);
     case FS_ROW_KEY:
-        return arena_unpack(&r->arena, &fs__key__descriptor, r->value) != NULL ? 0 : DFS_ECORRUPT;
+        a->counted.keys++;
+        return subvolume_audit_row(&a->subvolumes, &r->arena, r->key, r->value);
     case FS_ROW_LOCKS:
         a->lock_rows++;
         return fs_locks_decode(&r->arena, r->key, r->value, &(struct fs_locks){0});
@@ -436,6 +451,12 @@ static int take_row(struct fs_audit *a, struct row *r)
             return DFS_ECORRUPT;
         a->system = system;
         return 0;
+    case FS_ROW_SUBVOLUME:
+    case FS_ROW_SUBVOLUME_COUNTERS:
+    case FS_ROW_SUBVOLUME_NAME:
+    case FS_ROW_SUBVOLUME_KEY:
+    case FS_ROW_REMOVAL:
+        return subvolume_audit_row(&a->subvolumes, &r->arena, r->key, r->value);
     case FS_ROW_INODE:
         return is_judged(a) ? take_inode(a, r) : a->system != NULL ? 0 : DFS_ECORRUPT;
     case FS_ROW_GARBAGE:
@@ -534,6 +555,11 @@ static void judge_totals(const struct fs_audit *a)
                     a->counted.deferred_bytes, stored->deferred_bytes);
     if (stored->last_number < a->counted.last_number)
         add_finding(a, FAULT_COUNTERS, 0, NULL, "would use the inode number %" PRIu64 " again", a->counted.last_number);
+    if (stored->subvolumes != a->counted.subvolumes || stored->full_subvolumes != a->counted.full_subvolumes ||
+        (a->system->format >= FS_FORMAT_2 && stored->keys != a->counted.keys))
+        add_finding(a, FAULT_COUNTERS, 0, NULL, "has a wrong count of its subvolumes or keys");
+    if (a->subvolumes.strays != 0)
+        add_finding(a, FAULT_ROWS, 0, NULL, "has %" PRIu64 " rows of subvolumes that do not exist", a->subvolumes.strays);
     if (a->lock_rows != a->lock_index_rows)
         add_finding(a, FAULT_ROWS, 0, NULL, "has locks that differ from their index");
 }
@@ -554,6 +580,13 @@ void fs_audit_finish(struct fs_audit *a)
         if (d->live_bytes != 0)
             add_finding(a, FAULT_REFERENCES, content->inode, &d->fid,
                         "has a wrong count of the bytes that it uses of the needle %s", needle_name_of(&d->fid).text);
+    }
+    for (size_t i = 0; i < a->subvolumes.count; i++) {
+        const char *fault;
+        uint64_t id = subvolume_audit_judge(&a->subvolumes, i, &a->counted, &fault);
+
+        if (fault != NULL)
+            add_finding(a, FAULT_ROWS, id, NULL, "%s", fault);
     }
     judge_totals(a);
 }
@@ -579,5 +612,6 @@ void fs_audit_release(struct fs_audit *a)
     free(a->needles.v);
     free(a->removed.v);
     free(a->names.v);
+    free(a->subvolumes.v);
     *a = (struct fs_audit){0};
 }

@@ -3,12 +3,13 @@
 #ifndef DFS_CLI_FS_FS_AUDIT_H
 #define DFS_CLI_FS_FS_AUDIT_H
 
+#include "cli/fs/subvolume_audit.h"
 #include "cli/journal/check_report.h"
 #include "cli/journal/needle_inventory.h"
 #include "gateway/fs/base/call.h"
 
 /* The ranges of keys in the order in which the audit needs them.  Together they have every key.  An empty `to` is no limit. */
-#define FS_AUDIT_RANGES 7u
+#define FS_AUDIT_RANGES 9u
 extern const struct fs_audit_range {
     const char *from, *to;
 } fs_audit_ranges[FS_AUDIT_RANGES];
@@ -46,6 +47,7 @@ struct fs_audit {
         char *v;
         size_t count, cap;
     } names;
+    struct subvolume_audit subvolumes;
     bool is_sorted;
     uint64_t lock_rows, lock_index_rows;
 };

@@ -7,10 +7,12 @@
 
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
-#include "cli/fs/fs_admin.h"
+#include "cli/fs/fs_address.h"
 #include "cli/fs/fs_check.h"
 #include "cli/fs/fs_keys.h"
 #include "cli/fs/fs_snapshots.h"
+#include "cli/fs/fs_subvolumes.h"
+#include "cli/fs/fs_usage.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
@@ -19,17 +21,8 @@
 #include "net/text/reporter.h"
 
 #define CREATE_ATTEMPTS 3u
+#define SUBVOLUME_MODE  0755u
 #define FIRST_START_MS  10000u
-
-/* A step returns 0, or a code with one line in the error of `admin`. */
-struct command_run {
-    const struct tool_options *options;
-    const char *name;
-    uint64_t client; /* to be evicted */
-    int status;      /* 1 if the step has reported an error and gone on */
-    struct fs_admin admin;
-    struct jsonw json; /* the step adds the members of one object */
-};
 
 static int out_of_memory(struct command_run *run)
 {
@@ -47,14 +40,15 @@ static int call_named(struct command_run *run, Fs__Call *call, Fs__Result **out)
 
 /* ---- describing a file system ---- */
 
-static const char *state_name(const Fs__FileSystem *fs)
+static struct fs_usage usage_of(const Fs__Entry *entry, const Fs__FileSystem *fs, const Fs__Counters *c)
 {
-    static const char *const names[] = {
-        [FS__STATE__NOT_CREATED] = "incomplete", [FS__STATE__ACTIVE] = "active", [FS__STATE__REMOVED] = "removed",
-        [FS__STATE__SWEEPING] = "deleting",      [FS__STATE__SWEPT] = "deleted",
-    };
-
-    return (size_t)fs->state < ARRAY_LEN(names) ? names[fs->state] : "unknown";
+    return (struct fs_usage){.name = entry->name,
+                             .state = fs->state,
+                             .created_ms = fs->created_ms,
+                             .removed_ms = fs->removed_ms,
+                             .quota_bytes = fs->quota_bytes,
+                             .quota_files = fs->quota_files,
+                             .counters = c};
 }
 
 static const char *acl_state(const Fs__FileSystem *fs)
@@ -66,28 +60,11 @@ static const char *acl_state(const Fs__FileSystem *fs)
 
 static void put_file_system(struct jsonw *w, const Fs__Entry *entry, const Fs__FileSystem *fs, const Fs__Counters *c)
 {
-    jsonw_put_str(w, "Name", entry->name);
-    jsonw_put_str(w, "State", state_name(fs));
+    fs_usage_put(w, usage_of(entry, fs, c));
     jsonw_put_u64(w, "Partition", entry->partition);
     jsonw_put_u64(w, "Format", max_u64(fs->format, FS_FORMAT_1));
     jsonw_put_bool(w, "Acls", fs->has_acls);
-    jsonw_put_u64(w, "Created", fs->created_ms / 1000);
-    jsonw_put_u64(w, "Removed", fs->state != FS__STATE__ACTIVE ? fs->removed_ms / 1000 : 0);
-    jsonw_put_u64(w, "QuotaBytes", fs->quota_bytes);
-    jsonw_put_u64(w, "QuotaFiles", fs->quota_files);
-    jsonw_put_u64(w, "Files", c->files);
-    jsonw_put_u64(w, "Bytes", c->bytes);
-    jsonw_put_u64(w, "TrashFiles", c->trash_files);
-    jsonw_put_u64(w, "TrashBytes", c->trash_bytes);
-    jsonw_put_u64(w, "Clients", c->clients);
-}
-
-static void print_limited(const char *what, uint64_t used, uint64_t quota, struct phrase (*phrase)(uint64_t))
-{
-    if (quota == 0)
-        printf("  %-10s %s, without a quota\n", what, phrase(used).text);
-    else
-        printf("  %-10s %s of %s%s\n", what, phrase(used).text, phrase(quota).text, used >= quota ? ": the quota is reached" : "");
+    jsonw_put_u64(w, "Subvolumes", c->subvolumes);
 }
 
 static int describe(struct command_run *run, const Fs__Entry *entry)
@@ -112,10 +89,9 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
     printf("  %-10s " FS_SERVICE "/%" PRIu32 "\n", "partition", entry->partition);
     printf("  %-10s %" PRIu64 "\n", "format", max_u64(fs->format, FS_FORMAT_1));
     printf("  %-10s %s\n", "ACLs", acl_state(fs));
-    print_limited("used", c->bytes, fs->quota_bytes, phrase_bytes);
-    print_limited("files", c->files, fs->quota_files, phrase_number);
-    printf("  %-10s %s (%s)\n", "trash", phrase_files(c->trash_files).text, phrase_bytes(c->trash_bytes).text);
-    printf("  %-10s %" PRIu32 "\n", "mounts", c->clients);
+    fs_usage_print(usage_of(entry, fs, c));
+    if (c->subvolumes != 0)
+        printf("  %-10s %" PRIu64 "; `dfs fs ls %s` lists them\n", "subvolumes", c->subvolumes, entry->name);
     return fs_snapshots_describe(&run->admin, entry, &run->json, true);
 }
 
@@ -221,7 +197,7 @@ static int enable_acls(struct command_run *run)
 static int create_file_system(struct command_run *run)
 {
     Fs__CreateFileSystem *create =
-        FS_MESSAGE(CreateFileSystem, create_file_system, .uid = getuid(), .gid = getgid(), .quota_bytes = run->options->quota_bytes,
+        FS_MESSAGE(CreateFileSystem, create_file_system, .uid = run->uid, .gid = run->gid, .quota_bytes = run->options->quota_bytes,
                    .quota_files = run->options->quota_files, .format = wanted_format(run->options));
 
     run->admin.client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
@@ -247,20 +223,6 @@ static int by_name_and_age(const void *a, const void *b)
     return order != 0 ? order : order_by_u64(&x->id, &y->id);
 }
 
-static void add_row(struct table *t, const Fs__Entry *entry, const Fs__FileSystem *fs, const Fs__Counters *c)
-{
-    table_text(t, entry->name);
-    table_text(t, state_name(fs));
-    table_printf(t, "%" PRIu64, c->files);
-    table_bytes(t, c->bytes);
-    if (fs->quota_bytes != 0)
-        table_bytes(t, fs->quota_bytes);
-    else
-        table_text(t, "");
-    table_bytes(t, c->trash_bytes);
-    table_printf(t, "%" PRIu32, c->clients);
-}
-
 static void add_unavailable(struct command_run *run, struct table *t, size_t columns, const Fs__Entry *entry)
 {
     run->status = tool_complain(command_table[CMD_FS_LS].name, "'%s': %s", entry->name, run->admin.client.admin.error);
@@ -275,10 +237,6 @@ static void add_unavailable(struct command_run *run, struct table *t, size_t col
 
 static int list_file_systems(struct command_run *run)
 {
-    static const struct table_column columns[] = {
-        {"NAME", TABLE_LEFT},   {"STATE", TABLE_LEFT},  {"FILES", TABLE_RIGHT},  {"USED", TABLE_RIGHT},
-        {"QUOTA", TABLE_RIGHT}, {"TRASH", TABLE_RIGHT}, {"MOUNTS", TABLE_RIGHT},
-    };
     Fs__Result *list, *found;
     struct table table;
     int rc = fs_admin_list_entries(&run->admin, &list);
@@ -287,13 +245,13 @@ static int list_file_systems(struct command_run *run)
         return rc;
     if (list->n_file_systems > 1)
         qsort(list->file_systems, list->n_file_systems, sizeof(Fs__Entry *), by_name_and_age);
-    table_begin(&table, stdout, columns, ARRAY_LEN(columns));
+    fs_usage_begin_table(&table);
     jsonw_put_array(&run->json, "FileSystems");
     for (size_t i = 0; i < list->n_file_systems; i++) {
         const Fs__Entry *entry = list->file_systems[i];
 
         if (fs_admin_get_file_system(&run->admin, entry, &found) != 0) {
-            add_unavailable(run, &table, ARRAY_LEN(columns), entry);
+            add_unavailable(run, &table, FS_USAGE_COLUMNS, entry);
             continue;
         }
         if (entry->removed_ms != 0 && found->file_system->state == FS__STATE__SWEPT)
@@ -302,7 +260,7 @@ static int list_file_systems(struct command_run *run)
         put_file_system(&run->json, entry, found->file_system, found->counters);
         jsonw_object_end(&run->json);
         if (!run->options->json)
-            add_row(&table, entry, found->file_system, found->counters);
+            fs_usage_add_row(&table, usage_of(entry, found->file_system, found->counters));
     }
     jsonw_array_end(&run->json);
     if (table.cell_count == 0 && !run->options->json)
@@ -413,10 +371,16 @@ static int list_clients(struct command_run *run)
         {"CLIENT", TABLE_LEFT}, {"HOST", TABLE_LEFT},  {"MOUNTPOINT", TABLE_LEFT}, {"MODE", TABLE_LEFT},
         {"LOCKS", TABLE_LEFT},  {"SINCE", TABLE_LEFT}, {"SILENT", TABLE_RIGHT},
     };
-    Fs__Result *result;
+    Fs__Result *result = FS_MESSAGE(Result, result);
+    Fs__Subvolume *subvolume = NULL;
+    Fs__Entry *entry;
     struct table table;
-    int rc = call_named(run, FS_CALL(LIST_CLIENTS, list_clients, FS_MESSAGE(ListClients, list_clients)), &result);
+    int rc = fs_admin_get_entry(&run->admin, run->name, &entry);
 
+    if (rc == 0 && run->subvolume[0] != '\0')
+        rc = fs_admin_get_subvolume(&run->admin, entry, run->subvolume, &subvolume);
+    if (rc == 0)
+        rc = fs_admin_list_clients(&run->admin, entry, subvolume != NULL ? subvolume->id : 0, result);
     if (rc != 0)
         return rc;
     table_begin(&table, stdout, columns, ARRAY_LEN(columns));
@@ -427,7 +391,9 @@ static int list_clients(struct command_run *run)
             add_client_row(&table, result->clients[i]);
     }
     jsonw_array_end(&run->json);
-    if (result->n_clients == 0 && !run->options->json)
+    if (result->n_clients == 0 && !run->options->json && subvolume != NULL)
+        fprintf(stderr, "No mount uses a key of '%s/%s'.\n", run->name, run->subvolume);
+    else if (result->n_clients == 0 && !run->options->json)
         fprintf(stderr, "The file system '%s' is not mounted.\n", run->name);
     return table_end(&table) != 0 ? out_of_memory(run) : 0;
 }
@@ -454,13 +420,19 @@ static int evict_client(struct command_run *run)
 static const struct subcommand {
     int words; /* the name, and then a client */
     int (*step)(struct command_run *run);
+    int (*subvolume_step)(struct command_run *run);
     int (*run)(const struct tool_options *o, int argc, char **argv);
 } subcommands[CMD_COUNT] = {
-    [CMD_FS_CREATE] = {1, create_file_system, NULL}, [CMD_FS_LS] = {0, list_file_systems, NULL},
-    [CMD_FS_INFO] = {1, show_file_system, NULL},     [CMD_FS_SET] = {1, change_file_system, NULL},
-    [CMD_FS_RM] = {1, remove_file_system, NULL},     [CMD_FS_CLIENTS] = {1, list_clients, NULL},
-    [CMD_FS_EVICT] = {2, evict_client, NULL},        [CMD_FS_SNAPSHOT] = {0, NULL, tool_fs_snapshot},
-    [CMD_FS_CHECK] = {0, NULL, tool_fs_check},       [CMD_FS_KEY] = {0, NULL, tool_fs_key},
+    [CMD_FS_CREATE] = {.words = 1, .step = create_file_system, .subvolume_step = subvolume_create},
+    [CMD_FS_LS] = {.words = 0, .step = list_file_systems, .subvolume_step = subvolumes_list},
+    [CMD_FS_INFO] = {.words = 1, .step = show_file_system, .subvolume_step = subvolume_show},
+    [CMD_FS_SET] = {.words = 1, .step = change_file_system, .subvolume_step = subvolume_change},
+    [CMD_FS_RM] = {.words = 1, .step = remove_file_system, .subvolume_step = subvolume_remove},
+    [CMD_FS_CLIENTS] = {.words = 1, .step = list_clients, .subvolume_step = list_clients},
+    [CMD_FS_EVICT] = {.words = 2, .step = evict_client},
+    [CMD_FS_SNAPSHOT] = {.run = tool_fs_snapshot},
+    [CMD_FS_CHECK] = {.run = tool_fs_check},
+    [CMD_FS_KEY] = {.run = tool_fs_key},
 };
 
 static int run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run))
@@ -485,27 +457,58 @@ static int run_step(const char *tool, struct command_run *run, int (*step)(struc
     return status;
 }
 
+/* Reads -owner and -mode.  Returns NULL, or why they are invalid. */
+static const char *parse_root(struct command_run *run)
+{
+    const struct tool_options *o = run->options;
+    size_t digits = strspn(o->mode, "01234567");
+
+    run->uid = getuid();
+    run->gid = getgid();
+    run->mode = SUBVOLUME_MODE;
+    if (o->owner[0] != '\0' && !fs_owner_parse(o->owner, &run->uid, &run->gid))
+        return "write -owner as two numbers, such as 1000:1000";
+    if (o->mode[0] == '\0')
+        return NULL;
+    if (run->subvolume[0] == '\0')
+        return "-mode applies only to a subvolume";
+    if (digits > 4 || o->mode[digits] != '\0')
+        return "write -mode as up to four octal digits, such as 2770";
+    run->mode = (uint32_t)strtoul(o->mode, NULL, 8);
+    return NULL;
+}
+
 int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char **argv)
 {
     const struct subcommand *sub = &subcommands[cmd];
     const char *tool = command_table[cmd].name;
-    struct command_run run = {.options = o, .name = argc > 0 ? argv[0] : NULL};
+    struct fs_address address = {0};
+    struct command_run run = {.options = o, .name = address.name, .subvolume = address.path};
+    const char *why = NULL;
 
     if (cmd == CMD_FS_RM && argc == 1 && strchr(argv[0], '@') != NULL)
         return tool_fs_rm_snapshot(o, argc, argv);
     if (sub->run != NULL)
         return sub->run(o, argc, argv);
-    if (argc != sub->words)
+    if (argc != sub->words && (cmd != CMD_FS_LS || argc > 1))
         return tool_usagef(tool, "expected %s",
-                           sub->words == 1 ? "the name of one file system"
+                           sub->words <= 1 ? "the name of one file system"
                                            : "the name of a file system, and a client that `dfs fs clients` lists");
-    if (argc > 0 && !fs_is_valid_name(run.name))
-        return tool_usage(tool, "the name of a file system has " FS_SYSTEM_NAME_RULE);
+    if (argc > 0)
+        why = fs_address_parse_subvolume(argv[0], &address);
+    if (why == NULL && cmd == CMD_FS_CREATE)
+        why = parse_root(&run);
+    if (why != NULL)
+        return tool_usage(tool, why);
     if (argc > 1 && !bytes_u64(bytes_str(argv[1]), &run.client))
         return tool_usagef(tool, "'%.100s' is not a client: write the number that `dfs fs clients %s` shows", argv[1], run.name);
     if (cmd == CMD_FS_SET && !o->sets_quota && !o->sets_files && wanted_format(o) == 0)
         return tool_usage(tool, "there is nothing to set: give -quota, -files, -format or -acl");
     if (o->enables_acls && o->fs_format == FS_FORMAT_1)
         return tool_usage(tool, "-acl needs format 2");
-    return run_step(tool, &run, sub->step);
+    if (run.subvolume[0] == '\0' && argc == sub->words)
+        return run_step(tool, &run, sub->step);
+    if (sub->subvolume_step == NULL || wanted_format(o) != 0)
+        return tool_usage(tool, "this applies only to a whole file system");
+    return run_step(tool, &run, sub->subvolume_step);
 }

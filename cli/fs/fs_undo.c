@@ -27,6 +27,18 @@ struct command {
     uint64_t versions, journals; /* that an undo has left in the trash */
 };
 
+/* A visit of the subvolumes that the present target names. */
+struct subvolume_visit {
+    struct command *command;
+    const Fs__Entry *entry;
+    uint32_t found; /* that an undo has tried to restore */
+
+    /* What an undo has chosen among those of one name.  The id is 0 if there is none. */
+    uint64_t id, removed_ms;
+    bool has_active;
+    char name[FS_SUBVOLUME_NAME_MAX + 1];
+};
+
 #define FAIL(c, ...) ((void)((c)->status = tool_complain((c)->tool, __VA_ARGS__)))
 
 /* ---- addresses ---- */
@@ -87,6 +99,10 @@ static const char *explain(const Fs__Change *change)
         return "a directory above it is no longer in the trash";
     case EISDIR:
         return "it is a directory; to restore it with its files, add -since, such as -since 14:00 or -since 2h";
+    case EXDEV:
+        return "a subvolume has taken the name of a directory above it";
+    case EDQUOT:
+        return "a quota of its subvolume is reached; raise it with `dfs fs set`, and run this again";
     case EBUSY:
         return "a mount has it open";
     default:
@@ -110,6 +126,18 @@ static bool count_change(struct command *c, const char *verb, const Fs__Change *
     c->done++;
     c->bytes += S_ISREG(change->type) ? change->size : 0;
     return true;
+}
+
+/* Visits those with the first name of the target's path, or all if that is empty. */
+static int visit_subvolumes(struct subvolume_visit *v, int (*visit)(void *arg, const Fs__Subvolume *s))
+{
+    const char *path = v->command->target.path;
+    char name[FS_NAME_MAX + 1];
+
+    snprintf(name, sizeof name, "%.*s", (int)strcspn(path, "/"), path);
+    if (name[0] != '\0' && !fs_is_valid_subvolume_name(name))
+        return 0;
+    return fs_admin_each_subvolume(&v->command->admin, v->entry, name, visit, v);
 }
 
 /* ---- undo ---- */
@@ -195,6 +223,67 @@ static int undo_files(struct command *c, const Fs__Entry *entry)
     return rc;
 }
 
+static void restore_chosen(struct subvolume_visit *v)
+{
+    struct command *c = v->command;
+    Fs__RestoreSubvolume *restore = FS_MESSAGE(RestoreSubvolume, restore_subvolume, .id = v->id);
+    struct phrase when = phrase_time(v->removed_ms / 1000);
+    int rc = 0;
+
+    if (v->id == 0)
+        return;
+    v->id = 0;
+    v->found++;
+    if (!c->o->dry_run)
+        rc = fs_admin_call(&c->admin, v->entry, FS_CALL(RESTORE_SUBVOLUME, restore_subvolume, restore), NULL);
+    const char *why = c->admin.client.admin.error;
+    if (rc == EEXIST)
+        why = "its name is taken; free it, and run this again with a -since before that time";
+    else if (rc == ENOENT)
+        why = "its deletion has begun just now";
+    if (rc != 0)
+        FAIL(c, "cannot restore the subvolume '%s/%s' that was removed at %s: %s", c->target.name, v->name, when.text, why);
+    else
+        printf("The subvolume '%s/%s' %s with its files, but without keys; it was removed at %s.\n", c->target.name, v->name,
+               c->o->dry_run ? "would be restored" : "is restored", when.text);
+}
+
+/* It chooses as find_file_systems() does.  One that is younger than the active one has lost to it in an earlier undo. */
+static int choose_subvolume(void *arg, const Fs__Subvolume *s)
+{
+    struct subvolume_visit *v = arg;
+    uint64_t since_s = v->command->since_s;
+
+    if (strcmp(s->name, v->name) != 0) {
+        restore_chosen(v);
+        snprintf(v->name, sizeof v->name, "%s", s->name);
+        v->has_active = false;
+    }
+    v->has_active |= s->state == FS__STATE__ACTIVE;
+    if (v->has_active || s->state != FS__STATE__REMOVED || s->removed_ms / 1000 < since_s)
+        return 0;
+    if (v->id == 0 || (since_s != 0) == (s->removed_ms < v->removed_ms)) {
+        v->id = s->id;
+        v->removed_ms = s->removed_ms;
+    }
+    return 0;
+}
+
+static int undo_subvolumes_and_files(struct command *c, const Fs__Entry *entry)
+{
+    struct subvolume_visit v = {.command = c, .entry = entry};
+    int rc = 0;
+
+    if (strchr(c->target.path, '/') == NULL)
+        rc = visit_subvolumes(&v, choose_subvolume);
+    if (rc != 0)
+        return rc;
+    restore_chosen(&v);
+    if (v.found != 0 && c->since_s == 0)
+        return 0;
+    return undo_files(c, entry);
+}
+
 static int undo_target(struct command *c)
 {
     Fs__Entry *active = NULL, *removed = NULL;
@@ -221,7 +310,9 @@ static int undo_target(struct command *c)
                c->o->dry_run ? "would be restored" : "is restored", phrase_time(removed_ms / 1000).text);
         active = c->o->dry_run ? NULL : removed;
     }
-    return active == NULL || (is_whole && c->since_s == 0) ? 0 : undo_files(c, active);
+    if (active == NULL || (is_whole && c->since_s == 0))
+        return 0;
+    return undo_subvolumes_and_files(c, active);
 }
 
 /* ---- purge ---- */
@@ -233,11 +324,38 @@ static void take_purged(struct command *c, const Fs__Change *change)
                loss_of(change), phrase_time(change->deleted_ms / 1000).text);
 }
 
+static int purge_subvolume(void *arg, const Fs__Subvolume *s)
+{
+    const struct subvolume_visit *v = arg;
+    struct command *c = v->command;
+    Fs__RemoveSubvolume *remove = FS_MESSAGE(RemoveSubvolume, remove_subvolume, .id = s->id, .purges = true);
+    struct phrase when = phrase_time(s->removed_ms / 1000);
+    int rc = 0;
+
+    if (s->state != FS__STATE__REMOVED)
+        return 0;
+    if (strchr(c->target.path, '/') != NULL) {
+        FAIL(c, "the subvolume '%s/%s' that was removed at %s may have that path too, and can only be purged whole", c->target.name,
+             s->name, when.text);
+        return 0;
+    }
+    if (!c->o->dry_run)
+        rc = fs_admin_call(&c->admin, v->entry, FS_CALL(REMOVE_SUBVOLUME, remove_subvolume, remove), NULL);
+    if (rc == EAGAIN)
+        return fs_admin_fail(&c->admin, rc, "the subvolume '%s' was restored just now, and is not purged", s->name);
+    if (rc == 0)
+        printf("The subvolume '%s/%s' that was removed at %s %s.\n", c->target.name, s->name, when.text,
+               c->o->dry_run ? "would be purged" : "is purged; its data is being deleted");
+    return rc == ENOENT ? 0 : rc;
+}
+
 static int purge_files(struct command *c, const Fs__Entry *entry)
 {
     Fs__Purge *purge = FS_MESSAGE(Purge, purge, .path = path_of(&c->target), .is_dry = c->o->dry_run);
     int rc = for_each_change(c, entry, FS_CALL(PURGE, purge, purge), &purge->position, take_purged);
 
+    if (rc == 0)
+        rc = visit_subvolumes(&(struct subvolume_visit){.command = c, .entry = entry}, purge_subvolume);
     if (rc == 0)
         printf("%s: %s with %s %s.\n", shown(c, purge->path).text, phrase_files(c->done).text, phrase_bytes(c->bytes).text,
                c->o->dry_run ? "would be purged" : "purged");

@@ -210,7 +210,7 @@ static int start_core(struct mount_command *c)
     if (error == ENODEV)
         return journal_admin_fail(a, DFS_ENOTFOUND, "there is no file system '%s'; `dfs fs ls` lists them", c->source.name);
     if (error == EUSERS)
-        return journal_admin_fail(a, DFS_EBUSY, "'%s' has %u mounts already; see `dfs fs clients`", c->source.name, FS_CLIENTS_MAX);
+        return journal_admin_fail(a, DFS_EBUSY, "'%.200s' has too many mounts already; see `dfs fs clients`", c->text);
     if (error == 0)
         error = find_directory(c);
     return error == 0 ? 0 : journal_admin_fail(a, DFS_EIO, "cannot open '%.200s': %s", c->text, strerror(error));

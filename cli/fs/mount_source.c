@@ -64,6 +64,16 @@ static int open_partitions(struct mount_source *s)
     return rc == 0 ? 0 : fs_admin_fail(&s->fs, rc, "%s", dfs_err_text(rc));
 }
 
+/* A confined key begins at the root of its subvolume.  Returns false if the directory is elsewhere. */
+static bool skip_subvolume(struct mount_source *s, const char *name)
+{
+    const char *path = s->directory.p + strspn(s->directory.p, "/");
+    size_t length = strcspn(path, "/");
+
+    s->directory = bytes_str(path + length);
+    return length == 0 || bytes_eq(bytes_of(path, length), bytes_str(name));
+}
+
 static int attach(struct mount_source *s, struct mount_options *o)
 {
     char head[FS_TASK_HEAD_MAX];
@@ -80,6 +90,9 @@ static int attach(struct mount_source *s, struct mount_options *o)
         return fs_admin_fail(&s->fs, DFS_EPROTO, "cannot decode the gateway's response");
     if (strcmp(key->name, s->name) != 0)
         return fs_admin_fail(&s->fs, DFS_EDENIED, "the key is for the file system '%s', not for '%s'", key->name, s->name);
+    if (key->subvolume != 0 && !skip_subvolume(s, key->subvolume_name))
+        return fs_admin_fail(&s->fs, DFS_EDENIED, "the key is only for the subvolume '%s/%s'", key->name, key->subvolume_name);
+    o->subvolume = key->subvolume;
     o->objects = s->fs.client.admin.client.objects;
     o->partitions = s->partitions;
     o->has_key = true;

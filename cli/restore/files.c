@@ -227,6 +227,51 @@ static int reuse_directory(struct worker *w, const struct tree_restore *t, const
     return rc;
 }
 
+/* Whether the root of a file system or subvolume is as its creation has left it.  A restore of all of it then treats it as its own,
+ * because a killed one may have created it. */
+static int root_is_unused(struct worker *w, const struct tree_restore *t, uint64_t id, bool *out)
+{
+    Fs__Result *result;
+    int rc = tree_call(w, &t->copy, FS_CALL(LIST, list, FS_MESSAGE(List, list, .directory = id, .limit = 1)), 0, &result);
+
+    if (rc != 0 || result->n_entries != 0 || result->n_inodes == 0)
+        return rc;
+    const Fs__Inode *root = result->inodes[0];
+    *out = root->ctime_s == root->atime_s && root->ctime_ns == root->atime_ns;
+    return 0;
+}
+
+/* Anywhere else than in the root, the files of a subvolume are restored into an ordinary directory. */
+static bool becomes_subvolume(const Fs__InodeRow *saved, const struct name *n, bool is_selected)
+{
+    if (saved->inode->subvolume != saved->inode->id || n->parent->id != FS_ROOT_ID || !fs_is_valid_subvolume_name(n->text))
+        return false;
+    return is_selected || bytes_eq(fs_bytes(saved->name), bytes_str(n->text));
+}
+
+/* As inode_copy().  The subvolume gets its saved quotas, but no keys. */
+static int copy_subvolume(struct worker *w, const struct tree_restore *t, const Fs__Inode *root, char *name, uint64_t *id)
+{
+    struct row_key k;
+    Fs__Subvolume *saved;
+    Fs__Result *result;
+    int rc = saved_map_get_message(t->copy.source.rows, row_of_number(&k, FS_ROW_SUBVOLUME, root->id), &w->arena,
+                                   &fs__subvolume__descriptor, &saved);
+
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
+    Fs__CreateSubvolume *create =
+        FS_MESSAGE(CreateSubvolume, create_subvolume, .name = name, .uid = root->uid, .gid = root->gid,
+                   .mode = root->mode & ALLPERMS, .quota_bytes = saved->quota_bytes, .quota_files = saved->quota_files);
+    rc = tree_call(w, &t->copy, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), EEXIST, &result);
+    if (rc != 0)
+        return rc;
+    if (result->existed)
+        return EEXIST;
+    *id = result->subvolumes[0]->id;
+    return directory_adopt(w, &t->copy, root, *id);
+}
+
 static int restore_directory(struct worker *w, struct tree_restore *t, const Fs__InodeRow *saved, const struct name *n,
                              bool is_selected, const struct directory **out)
 {
@@ -240,11 +285,17 @@ static int restore_directory(struct worker *w, struct tree_restore *t, const Fs_
         return worker_reject(w, "it is not a directory: rename it, or use -to with a new name");
     if (present != NULL) {
         d.id = present->id;
-        rc = reuse_directory(w, t, saved->inode, &d);
+        if (present->subvolume == present->id && becomes_subvolume(saved, n, is_selected))
+            rc = root_is_unused(w, t, d.id, &d.is_unfinished);
+        if (rc == 0)
+            rc = reuse_directory(w, t, saved->inode, &d);
     } else {
         d.is_new = true;
         d.is_unfinished = true;
-        rc = inode_copy(w, &t->copy, saved, place_of(n), &d.id);
+        if (becomes_subvolume(saved, n, is_selected) && !w->run->options->dry_run)
+            rc = copy_subvolume(w, t, saved->inode, n->text, &d.id);
+        else
+            rc = inode_copy(w, &t->copy, saved, place_of(n), &d.id);
     }
     if (rc == EEXIST)
         return worker_reject(w, "another program has just created it: run the command again");
@@ -437,20 +488,6 @@ static int open_target(struct worker *w, struct tree_restore *t, const Fs__Inode
     return 0;
 }
 
-/* Whether the root is as its creation has left it.  A restore of the whole file system then treats it as its own, because a killed
- * one may have created it. */
-static int root_is_unused(struct worker *w, const struct tree_restore *t, bool *out)
-{
-    Fs__Result *result;
-    int rc = tree_call(w, &t->copy, FS_CALL(LIST, list, FS_MESSAGE(List, list, .directory = FS_ROOT_ID, .limit = 1)), 0, &result);
-
-    if (rc != 0 || result->n_entries != 0 || result->n_inodes == 0)
-        return rc;
-    const Fs__Inode *root = result->inodes[0];
-    *out = root->ctime_s == root->atime_s && root->ctime_ns == root->atime_ns;
-    return 0;
-}
-
 static int restore_root(struct worker *w, struct tree_restore *t, const Fs__Inode *saved, const struct directory **out)
 {
     struct directory d = {.saved_id = FS_ROOT_ID, .is_selected = t->to.path[0] == '\0'};
@@ -460,7 +497,7 @@ static int restore_root(struct worker *w, struct tree_restore *t, const Fs__Inod
     d.is_new = t->copy.target.id == 0;
     d.id = d.is_new ? 0 : FS_ROOT_ID;
     if (rc == 0 && d.is_selected && !d.is_new && !d.is_unfinished)
-        rc = root_is_unused(w, t, &d.is_unfinished);
+        rc = root_is_unused(w, t, FS_ROOT_ID, &d.is_unfinished);
     if (rc == 0)
         rc = reuse_directory(w, t, saved, &d);
     if (rc != 0)

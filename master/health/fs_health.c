@@ -13,7 +13,7 @@
 
 struct survey {
     struct worst_partitions worst;
-    struct partition_status full;
+    struct partition_status full, with_full_subvolumes;
     bool exists[S3_PARTITIONS_LISTED_MAX], is_reported_lost[S3_PARTITIONS_LISTED_MAX];
 };
 
@@ -67,6 +67,8 @@ static void add_partition(struct fs_summary *s, struct survey *v, const struct p
     s->pinned += report->usage.pins != 0;
     if (fs_is_nearly_full(&report->fs))
         v->full = *p;
+    if (report->fs.full_subvolumes > v->with_full_subvolumes.view.report.fs.full_subvolumes)
+        v->with_full_subvolumes = *p;
 }
 
 /* ---- findings ---- */
@@ -117,6 +119,16 @@ static void report_full(const struct cluster_check *e, const struct partition_st
     findings_add(e->out, &f);
 }
 
+static void report_full_subvolumes(const struct cluster_check *e, const struct partition_status *p)
+{
+    struct finding f = finding_of(FINDING_FS_QUOTA, SEVERITY_FINE, "");
+
+    finding_say(f.what, "%s has %s at %u %% of a quota or more.", subject_of(p).text,
+                phrase_count(p->view.report.fs.full_subvolumes, "subvolume", "subvolumes").text, FS_FULL_PERCENT);
+    finding_say(f.advice, "List their usage: %s", advice_command("dfs fs ls -master %s NAME", e->master->self).text);
+    findings_add(e->out, &f);
+}
+
 void check_file_systems(const struct cluster_check *e, const struct fs_summary *before)
 {
     struct fs_summary *s = &e->out->fs;
@@ -134,6 +146,8 @@ void check_file_systems(const struct cluster_check *e, const struct fs_summary *
     s->unheld_since_ms = check_partitions(e, &wording, &v.worst, before->unheld_since_ms);
     if (s->full > 0)
         report_full(e, &v.full);
+    else if (v.with_full_subvolumes.view.report.fs.full_subvolumes > 0)
+        report_full_subvolumes(e, &v.with_full_subvolumes);
 }
 
 /* ---- metrics ---- */
@@ -164,6 +178,20 @@ static void put_each(const struct master_server *m, struct metric_family f, enum
     }
 }
 
+static void put_subvolumes(const struct master_server *m, struct metric_family f)
+{
+    struct partition_status p;
+
+    PARTITIONS_EACH (m, &p) {
+        const struct fs_report *r = &p.view.report.fs;
+
+        if (!has_file_system(&p))
+            continue;
+        metric_put(f, LABELS("fs", r->name, "partition", p.view.reg.name, "kind", "active"), r->subvolumes);
+        metric_put(f, LABELS("fs", r->name, "partition", p.view.reg.name, "kind", "full"), r->full_subvolumes);
+    }
+}
+
 void fs_cluster_metrics(const struct master_server *m, struct text_buffer *out)
 {
     const struct fs_summary *s = &health_findings(m)->fs;
@@ -185,6 +213,9 @@ void fs_cluster_metrics(const struct master_server *m, struct text_buffer *out)
     put_each(m, f, FAMILY_BYTES);
     put_each(m, metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_files", "The inodes of a file system."), FAMILY_FILES);
     put_each(m, metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_mounts", "The mounts of a file system."), FAMILY_MOUNTS);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_subvolumes",
+                      "Subvolumes, and those that have used nearly all of a quota.");
+    put_subvolumes(m, f);
 }
 
 /* ---- the page ---- */

@@ -107,6 +107,8 @@ static const struct field report_fields[] = {
     FIELD(journal_report, fs.quota_files, "fsQuotaFiles", U64),
     FIELD(journal_report, fs.trash_bytes, "fsTrashBytes", U64),
     FIELD(journal_report, fs.trash_files, "fsTrashFiles", U64),
+    FIELD(journal_report, fs.subvolumes, "fsSubvolumes", U64),
+    FIELD(journal_report, fs.full_subvolumes, "fsFullSubvolumes", U64),
     FIELD(journal_report, fs.mounts, "fsMounts", U32),
     FIELD(journal_report, fs.lost_partition, "fsLostPartition", U32),
     {0},

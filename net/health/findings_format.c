@@ -138,6 +138,8 @@ static void put_file_system(const struct fs_status *fs, struct jsonw *w)
     jsonw_put_u64(w, "TrashBytes", fs->report.trash_bytes);
     jsonw_put_u64(w, "QuotaFiles", fs->report.quota_files);
     jsonw_put_u64(w, "QuotaBytes", fs->report.quota_bytes);
+    jsonw_put_u64(w, "Subvolumes", fs->report.subvolumes);
+    jsonw_put_u64(w, "FullSubvolumes", fs->report.full_subvolumes);
     jsonw_object_end(w);
 }
 
@@ -341,6 +343,8 @@ static void take_file_system(const json_t *object, struct fs_status *out)
     out->report.bytes = number_at(object, "Bytes");
     out->report.trash_files = number_at(object, "TrashFiles");
     out->report.trash_bytes = number_at(object, "TrashBytes");
+    out->report.subvolumes = number_at(object, "Subvolumes");
+    out->report.full_subvolumes = number_at(object, "FullSubvolumes");
     out->report.quota_files = number_at(object, "QuotaFiles");
     out->report.quota_bytes = number_at(object, "QuotaBytes");
 }

@@ -63,11 +63,11 @@ def file_systems_are_created_and_changed(c):
 def mistakes_get_one_line(c):
     server.create('exists')
     before = server.must('ls')
-    for name in ('', '.', '..', '.a', 'a/b', 'a b', 'a@b', 'a:b', '\xe4', 'a\nb', 'x' * 64):
+    for name in ('', '.', '..', '.a', '/b', 'a b', 'a@b', 'a:b', '\xe4', 'a\nb', 'x' * 64):
         fails(c, server.fs('create', name), 2, 'the name of a file system has')
     for command in (['info'], ['set', '-files=1'], ['rm'], ['rm', '-dryRun'], ['clients']):
         fails(c, server.fs(*command, 'missing'), 1, "there is no file system 'missing'")
-    for words, text in ((['create'], 'expected the name'), (['rm', 'exists', 'b'], 'expected the name'), (['ls', 'x'], 'is not an option'),
+    for words, text in ((['create'], 'expected the name'), (['rm', 'exists', 'b'], 'expected the name'), (['ls', 'x', 'y'], 'expected the name'),
                         (['set', 'exists'], 'nothing to set'), (['set', 'exists', '-quota=much'], 'must be a size'),
                         (['set', 'exists', '-files=-1'], 'whole number'), (['evict', 'exists'], 'and a client'),
                         (['evict', 'exists', 'host'], 'is not a client'), (['craete', 'x'], 'did you mean fs create')):

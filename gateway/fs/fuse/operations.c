@@ -232,9 +232,8 @@ static void on_statfs(fuse_req_t req, fuse_ino_t node)
 {
     struct fuse_request *r = request_new(req, respond_space, 0);
 
-    (void)node;
     if (r != NULL)
-        mount_get_space(r->channel->mount, &r->core);
+        mount_get_space(r->channel->mount, &r->core, id_of(r, node));
 }
 
 /* ---- xattrs ---- */

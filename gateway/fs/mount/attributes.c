@@ -363,7 +363,7 @@ void mount_set_xattr(struct mount *m, struct mount_request *r, uint64_t id, cons
 
 static void end_with_space(struct operation *op, const struct outcome *outcome)
 {
-    const Fs__Usage *u = &op->mount->usage;
+    const Fs__Usage *u = outcome->result->subvolume_usage != NULL ? outcome->result->subvolume_usage : &op->mount->usage;
     uint64_t free_bytes = u->is_full ? 0 : min_u64(u->room_bytes, UNKNOWN_ROOM_BYTES), free_files = FREE_INODES;
 
     if (u->quota_bytes != 0)
@@ -384,10 +384,25 @@ static void end_with_space(struct operation *op, const struct outcome *outcome)
     operation_end(op, outcome->error);
 }
 
-void mount_get_space(struct mount *m, struct mount_request *r)
+static void ask_for_space(struct operation *op, const struct outcome *outcome)
 {
+    if (outcome->error != 0)
+        operation_end(op, outcome->error);
+    else
+        operation_call(op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .subvolume = outcome->vnode->subvolume)), end_with_space);
+}
+
+/* An inode never leaves its subvolume, so any state of it will do. */
+void mount_get_space(struct mount *m, struct mount_request *r, uint64_t id)
+{
+    struct vnode *v = vnode_find(m, id);
+
+    if (v == NULL || v->version == 0) {
+        get_inode(m, r, id, ask_for_space);
+        return;
+    }
     struct operation *op = operation_new(m, r, sizeof *op);
 
     if (op != NULL)
-        operation_call(op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .n_open_inodes = 0)), end_with_space);
+        ask_for_space(op, &(struct outcome){.vnode = v});
 }

@@ -208,7 +208,7 @@ void mount_start(struct mount *m, struct mount_request *r)
         return;
     }
     loop_timer_set(&m->tick, TICK_MS);
-    mount_get_attributes(m, r, FS_ROOT_ID);
+    mount_get_attributes(m, r, m->options.subvolume != 0 ? m->options.subvolume : FS_ROOT_ID);
 }
 
 /* ---- stopping ---- */
@@ -325,5 +325,6 @@ void mount_free(struct mount *m)
     buffer_pool_release(&m->buffers);
     loop_timer_release(&m->tick);
     free(m->retrying);
+    free(m->subvolume_quotas.v);
     free(m);
 }

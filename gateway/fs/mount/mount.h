@@ -53,6 +53,7 @@ struct mount_options {
     struct map *snapshot;
     /* The partitions have a key, so the holder also moves the contents.  A snapshot is then given by its name and tag. */
     bool has_key;
+    uint64_t subvolume; /* to which the key is confined, or 0 */
     const char *snapshot_name;
     uint64_t snapshot_tag;
     uint32_t partition;
@@ -198,8 +199,8 @@ void mount_set_xattr(struct mount *m, struct mount_request *r, uint64_t id, cons
  * mount that would not enforce the ACL. */
 void mount_get_acl(struct mount *m, struct mount_request *r, uint64_t id, const char *name);
 void mount_set_acl(struct mount *m, struct mount_request *r, uint64_t id, const char *name, const struct bytes *value);
-/* space. */
-void mount_get_space(struct mount *m, struct mount_request *r);
+/* space: that of the inode's subvolume, if it is in one. */
+void mount_get_space(struct mount *m, struct mount_request *r, uint64_t id);
 
 /* ---- handles ----
  * ESTALE from the next two: a name that the caller has cached is outdated.  It must look the whole path up again, and repeat the

@@ -292,6 +292,8 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
 
     if (!op->changes || (op->is_registration && m->feed_id == 0))
         vnodes_follow_feed(m, result->feed, op->sent_ms);
+    if (result->subvolume_usage != NULL)
+        subvolume_quotas_learn(&m->subvolume_quotas, result->subvolume_usage, mount_now_ms(m));
     if (result->usage != NULL) {
         m->usage = *result->usage;
         m->usage_ms = mount_now_ms(m);

@@ -7,6 +7,10 @@
 #include "gateway/fs/mount/commits.h"
 #include "needle/check.h"
 
+/* The mount's regular polls do not bring the usage of subvolumes, so writes ask for it. */
+#define SUBVOLUME_REFRESH_MS 500u
+#define SUBVOLUME_EXPIRY_MS  15000u
+
 struct deferred_write {
     struct operation op;
     quota_writer *admitted;
@@ -39,28 +43,46 @@ static uint64_t most_filling(const struct vnode *v, uint64_t bytes)
     return min_u64(bytes, size - min_u64(size, v->live_bytes));
 }
 
-static uint64_t quota_left(const struct mount *m)
+/* Whether the file has a quota beside that in the mount's usage. */
+static bool has_own_quota(const struct mount *m, const struct vnode *v)
 {
-    if (m->usage.quota_bytes == 0)
-        return UINT64_MAX;
-    return m->usage.quota_bytes - min_u64(m->usage.quota_bytes, m->usage.bytes);
+    return v->subvolume != m->usage.subvolume;
 }
 
-/* The most that the buffer and a further write to `v` add to the usage. */
+/* NULL: what the mount knows about the file's subvolume is missing or too old. */
+static struct subvolume_quota *known_quota(const struct mount *m, const struct vnode *v)
+{
+    struct subvolume_quota *q = subvolume_quotas_find(&m->subvolume_quotas, v->subvolume);
+
+    return q != NULL && mount_now_ms(m) - q->learned_ms < SUBVOLUME_EXPIRY_MS ? q : NULL;
+}
+
+static uint64_t quota_left(const struct mount *m, const struct vnode *v)
+{
+    if (!has_own_quota(m, v))
+        return usage_left_bytes(&m->usage);
+    const struct subvolume_quota *q = known_quota(m, v);
+
+    return q != NULL ? min_u64(q->left_bytes, usage_left_bytes(&m->usage)) : 0;
+}
+
+/* The most that the buffer and a further write to `v` add to the usage.  Other subvolumes count only if the file system is near its
+ * own quota. */
 static uint64_t most_growth(const struct mount *m, const struct vnode *v, size_t length, uint64_t growth)
 {
     uint64_t total = growth + most_filling(v, v->file->dirty_bytes + length - growth);
+    bool counts_all = m->buffered_bytes + length > usage_left_bytes(&m->usage);
     const struct open_file *f;
 
     LIST_FOREACH (f, &m->files, link)
-        if (f != v->file)
+        if (f != v->file && (counts_all || f->vnode->subvolume == v->subvolume))
             total += most_filling(f->vnode, f->dirty_bytes);
     return total;
 }
 
 static bool surely_fits(const struct mount *m, const struct vnode *v, uint64_t offset, size_t length, int flags)
 {
-    uint64_t left = quota_left(m);
+    uint64_t left = quota_left(m, v);
 
     return m->buffered_bytes + length <= left || most_growth(m, v, length, least_growth(v, offset, length, flags)) <= left;
 }
@@ -78,7 +100,7 @@ static void on_usage(struct operation *op, const struct outcome *outcome)
         operation_end(op, outcome->error);
     } else if (r->is_abandoned) {
         operation_end(op, EINTR);
-    } else if (least_growth(op->vnode, w->offset, w->length, w->flags) > quota_left(m)) {
+    } else if (least_growth(op->vnode, w->offset, w->length, w->flags) > quota_left(m, op->vnode)) {
         operation_end(op, EDQUOT);
     } else if (!fits && most_growth(m, op->vnode, 0, 0) > 0) { /* it must not take the room of writes that were accepted since */
         commits_await_all(op, ask_for_usage);
@@ -91,12 +113,32 @@ static void on_usage(struct operation *op, const struct outcome *outcome)
 
 static void ask_for_usage(struct operation *op)
 {
-    operation_call(op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .n_open_inodes = 0)), on_usage);
+    operation_call(op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .subvolume = op->vnode->subvolume)), on_usage);
+}
+
+static void on_refreshed(struct operation *op, const struct outcome *outcome)
+{
+    (void)outcome;
+    operation_free(op);
+}
+
+static void refresh_quota(struct mount *m, const struct vnode *v)
+{
+    struct subvolume_quota *q = known_quota(m, v);
+
+    if (q == NULL || mount_now_ms(m) - q->asked_ms < SUBVOLUME_REFRESH_MS)
+        return;
+    q->asked_ms = mount_now_ms(m);
+    struct operation *op = operation_new(m, NULL, sizeof *op);
+
+    if (op != NULL)
+        operation_call(op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .subvolume = v->subvolume)), on_refreshed);
 }
 
 void quota_admit(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags,
                  quota_writer *admitted)
 {
+    refresh_quota(m, h->vnode);
     if (h->error != 0 || surely_fits(m, h->vnode, offset, data.n, flags)) {
         admitted(m, r, h, offset, data, flags);
         return;
@@ -110,5 +152,8 @@ void quota_admit(struct mount *m, struct mount_request *r, struct mount_handle *
     w->flags = flags;
     w->length = data.n;
     memcpy(w->data, data.p, data.n);
-    commits_await_all(&w->op, ask_for_usage);
+    if (has_own_quota(m, h->vnode)) /* a full subvolume should not keep flushing the writes to others */
+        ask_for_usage(&w->op);
+    else
+        commits_await_all(&w->op, ask_for_usage);
 }

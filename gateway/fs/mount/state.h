@@ -11,6 +11,7 @@
 #include "gateway/fs/mount/acl_cache.h"
 #include "gateway/fs/mount/layout.h"
 #include "gateway/fs/mount/mount.h"
+#include "gateway/fs/mount/subvolume_quotas.h"
 #include "needle/err.h"
 
 #define CACHE_LEASE_MS          1000u /* the cache may be used for this long after a reading call was sent */
@@ -30,6 +31,7 @@ struct vnode {
 
     /* The newest committed state that a result has shown. */
     uint64_t version; /* 0: none */
+    uint64_t subvolume;
     uint64_t size, live_bytes;
     struct timespec atime, mtime, ctime;
     uint32_t mode, uid, gid, links, device, generation;
@@ -169,6 +171,7 @@ struct mount {
     uint32_t polls; /* under way */
     uint64_t polled_ms, reported_ms, used_ms;
     uint64_t census; /* the last for which the holder has asked */
+    struct subvolume_quotas subvolume_quotas;
     Fs__Usage usage;
     uint64_t usage_ms; /* when it has arrived */
 

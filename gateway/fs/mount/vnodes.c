@@ -409,6 +409,7 @@ static void copy_inode(struct vnode *v, const Fs__Inode *in)
     v->version = in->version;
     v->size = min_u64(in->size, FS_FILE_BYTES_MAX);
     v->greatest_size = max_u64(v->greatest_size, v->size);
+    v->subvolume = in->subvolume;
     v->live_bytes = in->live_bytes;
     v->atime = (struct timespec){in->atime_s, in->atime_ns};
     v->mtime = (struct timespec){in->mtime_s, in->mtime_ns};

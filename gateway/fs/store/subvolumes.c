@@ -159,6 +159,8 @@ int fs_serve_remove_subvolume(struct fs_txn *t)
     struct fs_subvolume *s;
     int rc = fs_subvolume_find(t, remove->id, FS__STATE__SWEEPING, &s);
 
+    if (rc == 0 && s->row->state == FS__STATE__ACTIVE && remove->purges && !remove->is_forced)
+        return EAGAIN;
     if (rc == 0 && s->row->state == FS__STATE__ACTIVE)
         rc = detach(t, s, remove->is_forced);
     if (rc != 0)

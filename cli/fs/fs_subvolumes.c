@@ -1,0 +1,149 @@
+/* Creates, lists, changes and removes subvolumes.  Each command makes one change, so a kill leaves nothing unfinished. */
+#include "cli/fs/fs_subvolumes.h"
+
+#include "cli/fs/fs_usage.h"
+#include "needle/err.h"
+#include "net/text/reporter.h"
+
+struct subvolume_table {
+    struct command_run *run;
+    struct table table;
+};
+
+static struct fs_usage usage_of(const Fs__Subvolume *s)
+{
+    return (struct fs_usage){.name = s->name,
+                             .state = s->state,
+                             .created_ms = s->created_ms,
+                             .removed_ms = s->removed_ms,
+                             .quota_bytes = s->quota_bytes,
+                             .quota_files = s->quota_files,
+                             .counters = s->counters};
+}
+
+static int find(struct command_run *run, Fs__Entry **entry, Fs__Subvolume **out)
+{
+    int rc = fs_admin_get_entry(&run->admin, run->name, entry);
+
+    if (rc != 0)
+        return rc;
+    return fs_admin_get_subvolume(&run->admin, *entry, run->subvolume, out);
+}
+
+int subvolume_show(struct command_run *run)
+{
+    Fs__Entry *entry;
+    Fs__Subvolume *s;
+    int rc = find(run, &entry, &s);
+
+    if (rc != 0)
+        return rc;
+    fs_usage_put(&run->json, usage_of(s));
+    if (run->options->json)
+        return 0;
+    printf("subvolume '%s/%s'\n", run->name, s->name);
+    printf("  %-10s %s\n", "created", phrase_time(s->created_ms / 1000).text);
+    fs_usage_print(usage_of(s));
+    return 0;
+}
+
+int subvolume_create(struct command_run *run)
+{
+    Fs__CreateSubvolume *create =
+        FS_MESSAGE(CreateSubvolume, create_subvolume, .name = (char *)run->subvolume, .uid = run->uid, .gid = run->gid,
+                   .mode = run->mode, .quota_bytes = run->options->quota_bytes, .quota_files = run->options->quota_files);
+    Fs__Entry *entry;
+    Fs__Result *result;
+    int rc = fs_admin_get_entry(&run->admin, run->name, &entry);
+
+    if (rc != 0)
+        return rc;
+    rc = fs_admin_call(&run->admin, entry, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), &result);
+    if (rc == EEXIST)
+        return fs_admin_fail(&run->admin, rc,
+                             "'%s/%s' exists, and a subvolume begins empty: rename it, and copy its files afterwards", run->name,
+                             run->subvolume);
+    if (rc != 0)
+        return rc;
+    if (result->existed)
+        return fs_admin_fail(&run->admin, EEXIST, "the subvolume '%s/%s' already exists", run->name, run->subvolume);
+    fs_usage_put(&run->json, usage_of(result->subvolumes[0]));
+    if (!run->options->json)
+        printf("created the subvolume '%s/%s'; `dfs fs key new %s/%s` makes a key for it alone\n", run->name, run->subvolume,
+               run->name, run->subvolume);
+    return 0;
+}
+
+static int list_one(void *arg, const Fs__Subvolume *s)
+{
+    struct subvolume_table *t = arg;
+
+    if (t->run->options->json) {
+        jsonw_object(&t->run->json);
+        fs_usage_put(&t->run->json, usage_of(s));
+        jsonw_object_end(&t->run->json);
+    } else {
+        fs_usage_add_row(&t->table, usage_of(s));
+    }
+    return 0;
+}
+
+int subvolumes_list(struct command_run *run)
+{
+    struct subvolume_table t = {.run = run};
+    Fs__Entry *entry;
+    int rc = fs_admin_get_entry(&run->admin, run->name, &entry);
+
+    if (rc != 0)
+        return rc;
+    fs_usage_begin_table(&t.table);
+    jsonw_put_array(&run->json, "Subvolumes");
+    rc = fs_admin_each_subvolume(&run->admin, entry, run->subvolume, list_one, &t);
+    jsonw_array_end(&run->json);
+    if (rc == 0 && t.table.cell_count == 0 && !run->options->json)
+        fprintf(stderr, "No subvolume was found; `dfs fs create %s/DIR` creates one.\n", run->name);
+    if (table_end(&t.table) != 0)
+        return fs_admin_fail(&run->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    return rc;
+}
+
+int subvolume_change(struct command_run *run)
+{
+    const struct tool_options *o = run->options;
+    Fs__Entry *entry;
+    Fs__Subvolume *s;
+    int rc = find(run, &entry, &s);
+
+    if (rc != 0)
+        return rc;
+    Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .subvolume = s->id, .sets_bytes = o->sets_quota, .bytes = o->quota_bytes,
+                                   .sets_files = o->sets_files, .files = o->quota_files);
+    rc = fs_admin_call(&run->admin, entry, FS_CALL(SET_QUOTA, set_quota, set), NULL);
+    if (rc != 0)
+        return rc;
+    return subvolume_show(run);
+}
+
+int subvolume_remove(struct command_run *run)
+{
+    Fs__Entry *entry;
+    Fs__Subvolume *s;
+    int rc = find(run, &entry, &s);
+
+    if (rc != 0)
+        return rc;
+    if (run->options->dry_run) {
+        printf("would remove the subvolume '%s/%s', which has %s with %s, and %s\n", run->name, s->name,
+               phrase_files(s->counters->files).text, phrase_bytes(s->counters->bytes).text,
+               phrase_count(s->counters->keys, "key", "keys").text);
+        return 0;
+    }
+    Fs__RemoveSubvolume *remove = FS_MESSAGE(RemoveSubvolume, remove_subvolume, .id = s->id, .is_forced = run->options->force);
+    rc = fs_admin_call(&run->admin, entry, FS_CALL(REMOVE_SUBVOLUME, remove_subvolume, remove), NULL);
+    if (rc == EBUSY)
+        return fs_admin_fail(&run->admin, rc, "the subvolume is mounted: unmount what `dfs fs clients %s/%s` lists, or add -force",
+                             run->name, s->name);
+    if (rc == 0)
+        printf("removed the subvolume and its keys; `dfs undo fs://%s/%s` restores its files\n", run->name, s->name);
+    return rc;
+}

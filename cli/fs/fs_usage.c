@@ -1,0 +1,74 @@
+/* Puts the same figures into JSON, lines and a table. */
+#include "cli/fs/fs_usage.h"
+
+#include <inttypes.h>
+
+#include "needle/check.h"
+#include "net/text/reporter.h"
+
+static const char *state_name(Fs__State state)
+{
+    static const char *const names[] = {
+        [FS__STATE__NOT_CREATED] = "incomplete", [FS__STATE__ACTIVE] = "active", [FS__STATE__REMOVED] = "removed",
+        [FS__STATE__SWEEPING] = "deleting",      [FS__STATE__SWEPT] = "deleted",
+    };
+
+    return (size_t)state < ARRAY_LEN(names) ? names[state] : "unknown";
+}
+
+void fs_usage_put(struct jsonw *w, struct fs_usage u)
+{
+    jsonw_put_str(w, "Name", u.name);
+    jsonw_put_str(w, "State", state_name(u.state));
+    jsonw_put_u64(w, "Created", u.created_ms / 1000);
+    jsonw_put_u64(w, "Removed", u.state != FS__STATE__ACTIVE ? u.removed_ms / 1000 : 0);
+    jsonw_put_u64(w, "QuotaBytes", u.quota_bytes);
+    jsonw_put_u64(w, "QuotaFiles", u.quota_files);
+    jsonw_put_u64(w, "Files", u.counters->files);
+    jsonw_put_u64(w, "Bytes", u.counters->bytes);
+    jsonw_put_u64(w, "TrashFiles", u.counters->trash_files);
+    jsonw_put_u64(w, "TrashBytes", u.counters->trash_bytes);
+    jsonw_put_u64(w, "Clients", u.counters->clients);
+}
+
+static void print_limited(const char *what, uint64_t used, uint64_t quota, struct phrase (*phrase)(uint64_t))
+{
+    if (quota == 0)
+        printf("  %-10s %s, without a quota\n", what, phrase(used).text);
+    else
+        printf("  %-10s %s of %s%s\n", what, phrase(used).text, phrase(quota).text, used >= quota ? ": the quota is reached" : "");
+}
+
+void fs_usage_print(struct fs_usage u)
+{
+    const Fs__Counters *c = u.counters;
+
+    print_limited("used", c->bytes, u.quota_bytes, phrase_bytes);
+    print_limited("files", c->files, u.quota_files, phrase_number);
+    printf("  %-10s %s (%s)\n", "trash", phrase_files(c->trash_files).text, phrase_bytes(c->trash_bytes).text);
+    printf("  %-10s %" PRIu32 "\n", "mounts", c->clients);
+}
+
+void fs_usage_begin_table(struct table *t)
+{
+    static const struct table_column columns[FS_USAGE_COLUMNS] = {
+        {"NAME", TABLE_LEFT},   {"STATE", TABLE_LEFT},  {"FILES", TABLE_RIGHT},  {"USED", TABLE_RIGHT},
+        {"QUOTA", TABLE_RIGHT}, {"TRASH", TABLE_RIGHT}, {"MOUNTS", TABLE_RIGHT},
+    };
+
+    table_begin(t, stdout, columns, ARRAY_LEN(columns));
+}
+
+void fs_usage_add_row(struct table *t, struct fs_usage u)
+{
+    table_text(t, u.name);
+    table_text(t, state_name(u.state));
+    table_printf(t, "%" PRIu64, u.counters->files);
+    table_bytes(t, u.counters->bytes);
+    if (u.quota_bytes != 0)
+        table_bytes(t, u.quota_bytes);
+    else
+        table_text(t, "");
+    table_bytes(t, u.counters->trash_bytes);
+    table_printf(t, "%" PRIu32, u.counters->clients);
+}

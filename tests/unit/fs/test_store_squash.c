@@ -1,0 +1,175 @@
+/* What the holder enforces for a key that squashes, whatever its mount claims. */
+#include "tests/unit/bench/unit.h"
+
+#include <unistd.h>
+
+#include "tests/support/fs_subvolume_rig.h"
+
+enum { ROOT = 0, USER = 1000, ANONYMOUS = 2000 };
+
+static uint64_t public, private_directory, private_file, users_file;
+static bool is_by_user;
+
+static Fs__Result *send_call(Fs__Call *call)
+{
+    call->is_by_user = is_by_user;
+    return rig_call(call);
+}
+
+#define SEND(CASE, Type, type, ...) send_call(FS_CALL(CASE, type, FS_MESSAGE(Type, type, __VA_ARGS__)))
+#define SET(id, ...)                SEND(COMMIT, Commit, commit, .inode = (id), .attributes = FS_MESSAGE(Attributes, attributes, __VA_ARGS__))
+
+static Fs__Result *create(uint64_t directory, const char *name, uint32_t mode, uint32_t owner)
+{
+    return SEND(CREATE, Create, create, .directory = directory, .name = rig_text(name), .mode = mode, .uid = owner, .gid = owner);
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    rig_start_format_2();
+    public = create(FS_ROOT_ID, "public", S_IFDIR | 01777, ROOT)->inodes[0]->id;
+    private_directory = create(FS_ROOT_ID, "private", S_IFDIR | 0770, ROOT)->inodes[0]->id;
+    private_file = create(public, "private", S_IFREG | 0660, ROOT)->inodes[0]->id;
+    users_file = create(public, "users", S_IFREG | 0600, USER)->inodes[0]->id;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    rig_check();
+    rig_stop();
+    return 0;
+}
+
+static void use_key(Fs__Squash squash)
+{
+    Fs__Call *registration = FS_CALL(REGISTER_CLIENT, register_client, FS_MESSAGE(Register, register));
+
+    rig_use_no_key();
+    rig.key = RIG_CALL(ADD_KEY, AddKey, add_key, .squash = squash, .uid = ANONYMOUS, .gid = ANONYMOUS)->keys[0]->id;
+    assert_int_equal(rig_call(registration)->error, EPROTONOSUPPORT);
+    is_by_user = true;
+    rig.client = send_call(registration)->client;
+}
+
+static uint32_t open_file(uint64_t id, uint32_t access)
+{
+    Fs__Call *call = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = id));
+
+    call->opens = access;
+    return send_call(call)->error;
+}
+
+static uint32_t write_file(uint64_t id)
+{
+    Fs__Extent *extent = FS_MESSAGE(Extent, extent, .length = 1, .data = rig_text("x"));
+
+    return SEND(COMMIT, Commit, commit, .inode = id, .n_extents = 1, .extents = &extent)->error;
+}
+
+static uint32_t rename_to(const char *name, uint64_t directory, const char *new_name)
+{
+    return SEND(RENAME, Rename, rename, .directory = public, .name = rig_text(name), .new_directory = directory,
+                .new_name = rig_text(new_name))
+        ->error;
+}
+
+static void expect_out_of_reach(uint64_t id, const char *name)
+{
+    Fs__Lock *lock = FS_MESSAGE(Lock, lock, .type = FS__LOCK_TYPE__SHARED);
+
+    assert_int_equal(open_file(id, R_OK), EACCES);
+    assert_int_equal(write_file(id), EACCES);
+    assert_int_equal(SEND(GET_INODE, GetInode, get_inode, .inode = id, .extent_limit = 1)->error, EACCES);
+    assert_int_equal(SEND(MOVE, Move, move, .inode = id)->error, EACCES);
+    assert_int_equal(SEND(RESIZE, Resize, resize, .inode = id)->error, EACCES);
+    assert_int_equal(SEND(PUNCH, Punch, punch, .inode = id, .length = 1)->error, EACCES);
+    assert_int_equal(SEND(GET_XATTR, GetXattr, get_xattr, .inode = id, .name = rig_text("user.x"))->error, EACCES);
+    assert_int_equal(SEND(SET_XATTR, SetXattr, set_xattr, .inode = id, .name = rig_text("user.x"))->error, EACCES);
+    assert_int_equal(
+        SEND(SET_XATTR, SetXattr, set_xattr, .inode = id, .name = rig_text("system.posix_acl_access"), .removes = true)->error,
+        EPERM);
+    assert_int_equal(SEND(TEST_LOCK, TestLock, test_lock, .inode = id, .lock = lock)->error, EACCES);
+    assert_int_equal(SEND(SET_LOCK, SetLock, set_lock, .inode = id, .lock = lock)->error, EACCES);
+    assert_int_equal(SET(id, .mask = FS_SET_MODE, .mode = 0666)->error, EPERM);
+    assert_int_equal(SET(id, .mask = FS_SET_UID, .uid = ANONYMOUS)->error, EPERM);
+    assert_int_equal(SEND(LINK, Link, link, .inode = id, .directory = public, .name = rig_text("new"))->error, EPERM);
+    assert_int_equal(SEND(UNLINK, Unlink, unlink, .directory = public, .name = rig_text(name))->error, EPERM);
+    assert_int_equal(rename_to(name, public, "new"), EPERM);
+    assert_int_equal(rename_to("own", public, name), EPERM);
+}
+
+static void expect_no_rights_of_root(void)
+{
+    const Fs__Inode *own = create(public, "own", S_IFREG | 0444, ROOT)->inodes[0];
+
+    assert_true(own->uid == ANONYMOUS && own->gid == ANONYMOUS);
+    assert_int_equal(write_file(own->id), 0);
+    assert_int_equal(SET(own->id, .mask = FS_SET_UID, .uid = ROOT)->error, EPERM);
+    assert_int_equal(SET(own->id, .mask = FS_SET_GID, .gid = ROOT)->error, EPERM);
+    assert_int_equal(SEND(SET_XATTR, SetXattr, set_xattr, .inode = own->id, .name = rig_text(FS_CAPABILITY_XATTR))->error, EPERM);
+    assert_int_equal(create(public, "device", S_IFBLK | 0666, USER)->error, EPERM);
+    assert_int_equal(create(private_directory, "new", S_IFREG, USER)->error, EACCES);
+    assert_int_equal(rename_to("own", private_directory, "new"), EACCES);
+    assert_int_equal(SEND(LOOKUP, Lookup, lookup, .directory = private_directory, .name = rig_text("new"))->error, EACCES);
+    assert_int_equal(SEND(LIST, List, list, .directory = private_directory)->error, EACCES);
+    expect_out_of_reach(private_file, "private");
+}
+
+static void root_is_the_anonymous_user(void **state)
+{
+    (void)state;
+    use_key(FS__SQUASH__SQUASH_ROOT);
+    is_by_user = false;
+    expect_no_rights_of_root();
+    expect_out_of_reach(users_file, "users");
+}
+
+static void a_mount_may_act_as_any_user_but_root(void **state)
+{
+    (void)state;
+    use_key(FS__SQUASH__SQUASH_ROOT);
+    expect_no_rights_of_root();
+    assert_int_equal(open_file(users_file, R_OK | W_OK), 0);
+    assert_int_equal(create(public, "new", S_IFREG, USER)->inodes[0]->uid, USER);
+}
+
+static void no_claim_counts_if_all_are_squashed(void **state)
+{
+    (void)state;
+    use_key(FS__SQUASH__SQUASH_ALL);
+    expect_no_rights_of_root();
+    expect_out_of_reach(users_file, "users");
+    assert_int_equal(create(public, "new", S_IFREG, USER)->inodes[0]->uid, ANONYMOUS);
+}
+
+static void no_program_gets_the_rights_of_root(void **state)
+{
+    uint64_t program = create(public, "program", S_IFREG | 04777, ROOT)->inodes[0]->id;
+    uint64_t inheriting = create(public, "inheriting", S_IFDIR | 02777, ROOT)->inodes[0]->id;
+
+    (void)state;
+    use_key(FS__SQUASH__SQUASH_ROOT);
+    assert_int_equal(write_file(program), EPERM);
+    assert_int_equal(SET(program, .mask = FS_SET_MODE, .mode = 0777)->error, 0);
+    assert_int_equal(write_file(program), 0);
+    assert_int_equal(SET(program, .mask = FS_SET_MODE, .mode = 04777)->error, EPERM);
+    const Fs__Inode *new = create(inheriting, "new", S_IFREG | 02755, USER)->inodes[0];
+
+    assert_int_equal(new->mode, S_IFREG | 0755);
+    assert_int_equal(SET(new->id, .mask = FS_SET_MODE, .mode = 02755)->inodes[0]->mode, S_IFREG | 0755);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(root_is_the_anonymous_user, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_mount_may_act_as_any_user_but_root, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(no_claim_counts_if_all_are_squashed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(no_program_gets_the_rights_of_root, set_up, tear_down),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
