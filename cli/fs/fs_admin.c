@@ -119,7 +119,7 @@ int fs_admin_call(struct fs_admin *a, const Fs__Entry *entry, Fs__Call *call, Fs
         return fs_admin_fail(a, rc, "the file system '%s' is removed, or its creation was interrupted; see `dfs fs ls`",
                              entry->name);
     if ((rc == FS_OLD_FORMAT || rc == ENOSYS) && entry != NULL)
-        return fs_admin_fail(a, rc, "this needs format 2: upgrade all gateways, and run `dfs fs set %s -format 2`", entry->name);
+        return fs_admin_fail(a, rc, FS_OLD_FORMAT_ADVICE, entry->name);
     return fs_admin_fail(a, rc, "%s", rc == ENOSPC ? "the cluster is full; see `dfs status`" : strerror(rc));
 }
 

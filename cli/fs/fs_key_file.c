@@ -129,7 +129,12 @@ static int write_key(const char *path, const char *name, const struct partition_
              "# A key for the dfs file system '%s'. Keep this file private.\nid = " FS_KEY_ID_FORMAT "\npartition = %" PRIu32
              "\nsecret = %s\n# One of these must respond when a mount starts. You may edit the list.\ngateways = %s\n",
              name, key->id, key->index, sodium_bin2hex(secret, sizeof secret, key->secret, sizeof key->secret), key->gateways);
-    return key_file_write(path, text, replaces, why);
+    if (strcmp(path, FS_KEY_FILE_STDOUT) != 0)
+        return key_file_write(path, text, replaces, why);
+    if (fputs(text, stdout) != EOF && fflush(stdout) == 0)
+        return 0;
+    snprintf(why, KEY_FILE_WHY_MAX, "cannot write the key to the standard output");
+    return DFS_EINVAL;
 }
 
 int fs_key_file_write(const char *path, const char *name, const struct partition_key *key, char why[KEY_FILE_WHY_MAX])

@@ -9,6 +9,7 @@
 #include "gateway/map/partitions/partitions.h"
 
 #define FS_KEY_ID_FORMAT "%016" PRIx64
+#define FS_KEY_FILE_STDOUT "-" /* as a path to write to */
 
 /* Both are pure, and return false if the text is invalid. */
 bool fs_key_id_parse(struct bytes text, uint64_t *out);

@@ -6,6 +6,7 @@
 
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
+#include "cli/fs/fs_address.h"
 #include "cli/fs/fs_admin.h"
 #include "conf/option.h"
 #include "gateway/fs/base/format.h"
@@ -15,10 +16,15 @@
 #include "net/text/jsonw.h"
 
 #define TOOL "fs key"
+#define NOBODY_ID 65534u
 
 struct key_run {
     const struct tool_options *options;
     uint64_t id; /* to be renewed or removed */
+    const char *target; /* NAME or NAME/DIR */
+    struct fs_address address;
+    uint64_t subvolume; /* its id, or 0 */
+    uint32_t uid, gid;  /* of a new key that squashes */
     struct fs_admin admin;
     Fs__Entry *entry;
     struct jsonw json; /* a step adds the members of one object */
@@ -29,10 +35,27 @@ static int out_of_memory(struct key_run *run)
     return fs_admin_fail(&run->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
 }
 
+static const char *kind_of(const struct key_run *run)
+{
+    return run->subvolume != 0 ? "subvolume" : "file system";
+}
+
+static bool prints_key(const struct tool_options *o)
+{
+    return strcmp(o->key_file, FS_KEY_FILE_STDOUT) == 0;
+}
+
 static int call_remove(struct key_run *run, uint64_t id)
 {
     return fs_admin_call(&run->admin, run->entry, FS_CALL(REMOVE_KEY, remove_key, FS_MESSAGE(RemoveKey, remove_key, .id = id)),
                          NULL);
+}
+
+static const char *squash_name(const Fs__Key *key)
+{
+    if (key->squash == FS__SQUASH__SQUASH_NONE)
+        return "none";
+    return key->squash == FS__SQUASH__SQUASH_ROOT ? "root" : "all";
 }
 
 static void put_key(struct jsonw *w, const Fs__Key *key)
@@ -40,6 +63,10 @@ static void put_key(struct jsonw *w, const Fs__Key *key)
     jsonw_put_printf(w, "Id", FS_KEY_ID_FORMAT, key->id);
     jsonw_put_bool(w, "ReadOnly", key->is_read_only);
     jsonw_put_u64(w, "Created", key->created_ms / 1000);
+    jsonw_put_str(w, "Subvolume", key->subvolume_name);
+    jsonw_put_str(w, "Squash", squash_name(key));
+    if (key->squash != FS__SQUASH__SQUASH_NONE)
+        jsonw_put_printf(w, "Owner", "%" PRIu32 ":%" PRIu32, key->uid, key->gid);
 }
 
 static int find_gateways(struct key_run *run, struct partition_key *key)
@@ -53,51 +80,73 @@ static int find_gateways(struct key_run *run, struct partition_key *key)
     return rc;
 }
 
+static int add_key(struct key_run *run, Fs__Key **out)
+{
+    Fs__AddKey *add = FS_MESSAGE(AddKey, add_key, .is_read_only = run->options->is_read_only, .subvolume = run->subvolume,
+                                 .squash = (Fs__Squash)run->options->squash, .uid = run->uid, .gid = run->gid);
+    Fs__Result *result;
+    int rc = fs_admin_call(&run->admin, run->entry, FS_CALL(ADD_KEY, add_key, add), &result);
+
+    if (rc == EMFILE)
+        return fs_admin_fail(&run->admin, rc,
+                             "'%s' has too many keys: the limit is %u for a subvolume or in format 1, and %u in all", run->target,
+                             FS_KEYS_MAX, FS_FORMAT_2_KEYS_MAX);
+    if (rc != 0)
+        return rc;
+    if (result->n_keys != 1)
+        return fs_admin_fail(&run->admin, DFS_EPROTO, "cannot decode the gateway's response");
+    *out = result->keys[0];
+    if ((*out)->squash == add->squash)
+        return 0;
+    (void)call_remove(run, (*out)->id); /* a holder of release 0.3.0 has ignored the field */
+    return fs_admin_fail(&run->admin, FS_OLD_FORMAT, FS_OLD_FORMAT_ADVICE, run->entry->name);
+}
+
 /* A command that is killed may leave a key without a file, which nobody can use. */
 static int create_key(struct key_run *run)
 {
-    Fs__AddKey *add = FS_MESSAGE(AddKey, add_key, .is_read_only = run->options->is_read_only);
     struct partition_key key = {.index = run->entry->partition};
-    char usual[FS_SYSTEM_NAME_MAX + sizeof ".key"], why[KEY_FILE_WHY_MAX];
-    const char *name = run->entry->name, *path = run->options->key_file[0] != '\0' ? run->options->key_file : usual;
-    Fs__Result *result;
+    char usual[FS_SUBVOLUME_NAME_MAX + sizeof ".key"], why[KEY_FILE_WHY_MAX];
+    const char *path = run->options->key_file[0] != '\0' ? run->options->key_file : usual;
+    Fs__Key *added;
 
-    snprintf(usual, sizeof usual, "%s.key", name);
+    snprintf(usual, sizeof usual, "%.*s.key", (int)FS_SUBVOLUME_NAME_MAX,
+             run->subvolume != 0 ? run->address.path : run->address.name);
     int rc = find_gateways(run, &key);
-    if (rc == 0 && (rc = fs_admin_call(&run->admin, run->entry, FS_CALL(ADD_KEY, add_key, add), &result)) == EMFILE)
-        return fs_admin_fail(&run->admin, rc, "the file system '%s' has %u keys, which is the limit", name, FS_KEYS_MAX);
-    if (rc != 0 || result->n_keys != 1)
-        return rc != 0 ? rc : fs_admin_fail(&run->admin, DFS_EPROTO, "cannot decode the gateway's response");
-    key.id = result->keys[0]->id;
+    if (rc == 0)
+        rc = add_key(run, &added);
+    if (rc != 0)
+        return rc;
+    key.id = added->id;
     partitions_derive_key(run->admin.client.partitions, &key);
-    if ((rc = fs_key_file_write(path, name, &key, why)) != 0) {
+    rc = fs_key_file_write(path, run->target, &key, why);
+    if (rc != 0) {
         (void)call_remove(run, key.id);
         return fs_admin_fail(&run->admin, rc, "%s; -keyFile names another file", why);
     }
-    put_key(&run->json, result->keys[0]);
+    put_key(&run->json, added);
     jsonw_put_str(&run->json, "File", path);
-    if (!run->options->json)
-        printf("wrote the key " FS_KEY_ID_FORMAT " to %s; `dfs mount -keyFile %s %s DIR` uses it\n", key.id, path, path, name);
+    if (!run->options->json && !prints_key(run->options))
+        printf("wrote the key " FS_KEY_ID_FORMAT " to %s; `dfs mount -keyFile %s %s DIR` uses it\n", key.id, path, path,
+               run->target);
     return 0;
 }
 
 static int no_such_key(struct key_run *run)
 {
-    const char *name = run->entry->name;
-
-    return fs_admin_fail(&run->admin, ENOENT, "the file system '%s' has no key " FS_KEY_ID_FORMAT "; `dfs fs key ls %s` lists them",
-                         name, run->id, name);
+    return fs_admin_fail(&run->admin, ENOENT, "the %s '%s' has no key " FS_KEY_ID_FORMAT "; `dfs fs key ls %s` lists them",
+                         kind_of(run), run->target, run->id, run->target);
 }
 
 static int require_key(struct key_run *run)
 {
-    Fs__Result *keys;
-    int rc = fs_admin_call(&run->admin, run->entry, FS_CALL(LIST_KEYS, list_keys, FS_MESSAGE(ListKeys, list_keys)), &keys);
+    Fs__Result list;
+    int rc = fs_admin_list_keys(&run->admin, run->entry, run->subvolume, &list);
 
     if (rc != 0)
         return rc;
-    for (size_t i = 0; i < keys->n_keys; i++)
-        if (keys->keys[i]->id == run->id)
+    for (size_t i = 0; i < list.n_keys; i++)
+        if (list.keys[i]->id == run->id)
             return 0;
     return no_such_key(run);
 }
@@ -114,17 +163,17 @@ static int renew_key(struct key_run *run)
         rc = find_gateways(run, &key);
     if (rc != 0)
         return rc;
-    if (access(path, F_OK) == 0 && fs_key_file_read(path, &key, why) != 0)
+    if (!prints_key(run->options) && access(path, F_OK) == 0 && fs_key_file_read(path, &key, why) != 0)
         return fs_admin_fail(&run->admin, DFS_EINVAL, "%s", why);
     if (key.id != run->id || key.index != run->entry->partition)
         return fs_admin_fail(&run->admin, DFS_EEXIST, "'%s' has another key", path);
     partitions_derive_key(run->admin.client.partitions, &key);
-    rc = fs_key_file_replace(path, run->entry->name, &key, why);
+    rc = fs_key_file_replace(path, run->target, &key, why);
     if (rc != 0)
         return fs_admin_fail(&run->admin, rc, "%s", why);
     jsonw_put_printf(&run->json, "Id", FS_KEY_ID_FORMAT, key.id);
     jsonw_put_str(&run->json, "File", path);
-    if (!run->options->json)
+    if (!run->options->json && !prints_key(run->options))
         printf("wrote the key " FS_KEY_ID_FORMAT " to %s; copy it over the key file of each of its mounts\n", key.id, path);
     return 0;
 }
@@ -150,18 +199,24 @@ static void add_row(struct key_run *run, struct table *t, const Fs__Key *key, co
     table_text(t, key->is_read_only ? "ro" : "rw");
     table_time(t, key->created_ms / 1000);
     table_printf(t, "%" PRIu32, mounts);
+    table_name(t, bytes_str(key->subvolume_name));
+    if (key->squash != FS__SQUASH__SQUASH_NONE)
+        table_printf(t, "%s to %" PRIu32 ":%" PRIu32, squash_name(key), key->uid, key->gid);
+    else
+        table_text(t, "");
 }
 
 static int list_keys(struct key_run *run)
 {
-    static const struct table_column columns[] = {
-        {"ID", TABLE_LEFT}, {"MODE", TABLE_LEFT}, {"CREATED", TABLE_LEFT}, {"MOUNTS", TABLE_RIGHT}};
-    Fs__Call *list_clients = FS_CALL(LIST_CLIENTS, list_clients, FS_MESSAGE(ListClients, list_clients));
-    Fs__Result *keys, *clients;
+    static const struct table_column columns[] = {{"ID", TABLE_LEFT},      {"MODE", TABLE_LEFT},      {"CREATED", TABLE_LEFT},
+                                                  {"MOUNTS", TABLE_RIGHT}, {"SUBVOLUME", TABLE_LEFT}, {"SQUASH", TABLE_LEFT}};
+    Fs__Result *keys = FS_MESSAGE(Result, result), *clients = FS_MESSAGE(Result, result);
     struct table table;
-    int rc = fs_admin_call(&run->admin, run->entry, FS_CALL(LIST_KEYS, list_keys, FS_MESSAGE(ListKeys, list_keys)), &keys);
+    int rc = fs_admin_list_keys(&run->admin, run->entry, run->subvolume, keys);
 
-    if (rc != 0 || (rc = fs_admin_call(&run->admin, run->entry, list_clients, &clients)) != 0)
+    if (rc == 0)
+        rc = fs_admin_list_clients(&run->admin, run->entry, run->subvolume, clients);
+    if (rc != 0)
         return rc;
     if (keys->n_keys > 1)
         qsort(keys->keys, keys->n_keys, sizeof(Fs__Key *), by_age);
@@ -171,14 +226,18 @@ static int list_keys(struct key_run *run)
         add_row(run, &table, keys->keys[i], clients);
     jsonw_array_end(&run->json);
     if (keys->n_keys == 0 && !run->options->json)
-        fprintf(stderr, "The file system '%s' has no keys.\n", run->entry->name);
+        fprintf(stderr, "The %s '%s' has no keys.\n", kind_of(run), run->target);
     return table_end(&table) != 0 ? out_of_memory(run) : 0;
 }
 
 static int remove_key(struct key_run *run)
 {
-    int rc = call_remove(run, run->id);
+    int rc = 0;
 
+    if (run->subvolume != 0)
+        rc = require_key(run);
+    if (rc == 0)
+        rc = call_remove(run, run->id);
     if (rc == ENOENT)
         return no_such_key(run);
     jsonw_put_printf(&run->json, "Id", FS_KEY_ID_FORMAT, run->id);
@@ -187,10 +246,37 @@ static int remove_key(struct key_run *run)
     return rc;
 }
 
-static int run_step(struct key_run *run, const char *name, int (*step)(struct key_run *run))
+static int find_target(struct key_run *run)
+{
+    Fs__Subvolume *subvolume;
+    int rc = fs_admin_get_entry(&run->admin, run->address.name, &run->entry);
+
+    if (rc != 0 || run->address.path[0] == '\0')
+        return rc;
+    rc = fs_admin_get_subvolume(&run->admin, run->entry, run->address.path, &subvolume);
+    if (rc == 0)
+        run->subvolume = subvolume->id;
+    return rc;
+}
+
+/* Returns NULL, or why -owner is invalid. */
+static const char *parse_owner(struct key_run *run)
+{
+    const struct tool_options *o = run->options;
+
+    if (o->squash == FS__SQUASH__SQUASH_NONE)
+        return o->owner[0] != '\0' ? "-owner needs -squash" : NULL;
+    run->uid = NOBODY_ID;
+    run->gid = NOBODY_ID;
+    if (o->owner[0] != '\0' && (!fs_owner_parse(o->owner, &run->uid, &run->gid) || run->uid == 0 || run->gid == 0))
+        return "write -owner as two numbers other than 0, such as 1000:1000";
+    return NULL;
+}
+
+static int run_step(struct key_run *run, int (*step)(struct key_run *run))
 {
     struct bytes text;
-    int rc = fs_admin_get_entry(&run->admin, name, &run->entry);
+    int rc = find_target(run);
 
     jsonw_object(&run->json);
     if (rc != 0 || (rc = step(run)) != 0 || !run->options->json)
@@ -216,19 +302,27 @@ int tool_fs_key(const struct tool_options *o, int argc, char **argv)
     else if (argc == 3 && command_is_verb(argv[0], "rm"))
         step = remove_key;
     else
-        return tool_usage(TOOL, "expected new NAME, ls NAME, renew NAME ID or rm NAME ID, where NAME is a file system");
-    if (!fs_is_valid_name(argv[1]))
-        return tool_usage(TOOL, "the name of a file system has " FS_SYSTEM_NAME_RULE);
+        return tool_usage(TOOL,
+                          "expected new NAME, ls NAME, renew NAME ID or rm NAME ID, where NAME is a file system or subvolume");
+    run.target = argv[1];
+    const char *why = fs_address_parse_subvolume(run.target, &run.address);
+    if (why == NULL)
+        why = parse_owner(&run);
+    if (why != NULL)
+        return tool_usage(TOOL, why);
+    if (prints_key(o) && o->json)
+        return tool_usage(TOOL, "-json cannot be combined with -keyFile -");
     if (argc == 3 && !fs_key_id_parse(bytes_str(argv[2]), &run.id))
         return tool_usagef(TOOL, "write the id of the key as `dfs fs key ls %s` shows it", argv[1]);
     if (step == renew_key && o->key_file[0] == '\0')
         return tool_usage(TOOL, "renew needs -keyFile");
-    if (step != create_key && (o->is_read_only || (step != renew_key && o->key_file[0] != '\0')))
-        return tool_usage(TOOL, "-readOnly and -keyFile apply only to new");
+    if (step != create_key &&
+        (o->is_read_only || o->squash != FS__SQUASH__SQUASH_NONE || (step != renew_key && o->key_file[0] != '\0')))
+        return tool_usage(TOOL, "-readOnly, -squash and -keyFile apply only to new");
     if (fs_admin_open(&run.admin, TOOL, o) != 0)
         return 1;
     jsonw_init(&run.json, true);
-    int status = run_step(&run, argv[1], step) == 0 ? 0 : tool_complain(TOOL, "%s", run.admin.client.admin.error);
+    int status = run_step(&run, step) == 0 ? 0 : tool_complain(TOOL, "%s", run.admin.client.admin.error);
     jsonw_release(&run.json);
     fs_admin_close(&run.admin);
     return status;

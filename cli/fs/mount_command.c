@@ -202,6 +202,10 @@ static int start_core(struct mount_command *c)
         return rc;
     if (options.rejects_changes)
         fuse_server_reject_changes(c->server);
+    if (options.squashes_all)
+        fuse_server_add_flags(c->server, MOUNT_ONE_USER);
+    else if (options.squashes_root) /* the kernel would let root follow the names that other users have looked up */
+        fuse_server_add_flags(c->server, MOUNT_NO_NAME_CACHE);
     if ((rc = mount_new(&options, &c->mount)) != 0)
         return journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
     mount_start(c->mount, begin(&c->starting));

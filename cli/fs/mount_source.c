@@ -93,6 +93,10 @@ static int attach(struct mount_source *s, struct mount_options *o)
     if (key->subvolume != 0 && !skip_subvolume(s, key->subvolume_name))
         return fs_admin_fail(&s->fs, DFS_EDENIED, "the key is only for the subvolume '%s/%s'", key->name, key->subvolume_name);
     o->subvolume = key->subvolume;
+    o->squashes_root = key->squash != FS__SQUASH__SQUASH_NONE;
+    o->squashes_all = key->squash == FS__SQUASH__SQUASH_ALL;
+    o->squash_uid = key->uid;
+    o->squash_gid = key->gid;
     o->objects = s->fs.client.admin.client.objects;
     o->partitions = s->partitions;
     o->has_key = true;

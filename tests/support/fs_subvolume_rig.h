@@ -3,6 +3,7 @@
 #define DFS_TESTS_SUPPORT_FS_SUBVOLUME_RIG_H
 
 #include "cli/fs/fs_audit.h"
+#include "cli/journal/content_check.h"
 #include "tests/support/fs_store_rig.h"
 
 static inline void rig_start_format_2(void)
@@ -41,14 +42,37 @@ static inline void rig_confine(uint64_t subvolume)
     rig.client = rig_register(false);
 }
 
+/* The next four replace functions whose files need the real map.  rig_audit_needles() checks the needles instead. */
+
+bool needle_inventory_mark(struct needle_inventory *inventory, const struct fid *first, uint32_t count)
+{
+    (void)inventory, (void)first, (void)count;
+    return true;
+}
+
+int needle_inventory_mark_grant(struct needle_inventory *inventory, struct arena *arena, struct bytes value)
+{
+    (void)inventory, (void)arena, (void)value;
+    return 0;
+}
+
+struct needle_name needle_name_of(const struct fid *fid)
+{
+    (void)fid;
+    return (struct needle_name){.text = ""};
+}
+
+void check_report_add(struct check_report *r, enum check_fault kind, struct check_subject subject, const char *fmt, ...)
+{
+    (void)kind, (void)subject, (void)fmt;
+    r->found[FAULT_ROWS]++;
+}
+
 /* The number of faults that `dfs fs check` would find in the rows, without the row at the index `omitted`. */
 static inline uint64_t rig_check_without(size_t omitted)
 {
-    struct needle_inventory inventory = {0};
-    const struct tool_options options = {.json = true};
-    const struct check_service service = {.container.json_one = "FileSystem", .item.json_one = "File"};
-    struct check_report report = {.options = &options, .service = &service};
-    struct fs_audit audit = {.inventory = &inventory, .report = &report};
+    struct check_report report = {0};
+    struct fs_audit audit = {.report = &report};
 
     for (size_t i = 0; i < FS_AUDIT_RANGES; i++) {
         const struct fs_audit_range *range = &fs_audit_ranges[i];
@@ -59,9 +83,8 @@ static inline uint64_t rig_check_without(size_t omitted)
                 CHECK(fs_audit_row(&audit, memory_map.rows[at]->key, memory_map.rows[at]->value) == 0);
     }
     fs_audit_finish(&audit);
-    uint64_t faults = audit.corrupt_rows + json_array_size(report.findings);
+    uint64_t faults = audit.corrupt_rows + report.found[FAULT_ROWS];
 
-    json_decref(report.findings);
     fs_audit_release(&audit);
     return faults;
 }

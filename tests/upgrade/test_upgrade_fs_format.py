@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Format 2 of a file system needs upgraded gateways.  Gateways of release 0.3.0 reject it, and its mounts go on working."""
+import errno
 import json
 import os
 import re
@@ -9,9 +10,10 @@ import types
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
 from kit.cluster import ReplicaCluster
-from kit.fs.mounts import Mount, isolate
+from kit.fs.mounts import Mount, error_of, isolate, mount_point
 from kit.fs.servers import FsGateway
 from kit.release import released_program
+from kit.system import run, temp_dir
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -42,6 +44,7 @@ with (ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(OLD, s.masters, nam
     with Mount(old_host, old.create('home')) as m:
         (m / 'before').write_text('before' * 5000)
         c.equal('beside an old gateway, a new file system has format 1', format_of(new.create('mixed')), 1)
+        c.ok('and no key squashes', 'format 2' in new.fs('key', 'new', 'home', '-squash=root', '-keyFile=-')[1])
         old.end()
         new.wait_serving()
         old.up()
@@ -57,5 +60,12 @@ with (ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(OLD, s.masters, nam
     c.equal('the format cannot be lowered', [new.fs('set', 'home', '-format=1')[0], format_of('home')], [1, 2])
     c.equal('a new file system has it at once', format_of(new.create('fresh')), 2)
     c.equal('unless format 1 is asked for', format_of(new.create('plain', '-format=1')), 1)
+    new.create('home/team', '-quota=1m')
+    confined, squashing = (f'-keyFile={temp_dir()}/key' for _ in range(2))
+    new.must('key', 'new', 'home/team', confined)
+    new.must('key', 'new', 'home', '-squash=root', squashing)
+    with Mount(old_host, 'home', [confined]) as m:
+        c.equal('an old mount is confined', (os.listdir(m), error_of((m / 'f').write_bytes, bytes(2 << 20))), ([], errno.EDQUOT))
+    c.equal('but cannot squash', run([OLD, 'mount', squashing, 'home', mount_point()])[0], 1)
     c.equal('the check is clean', new.fs('check')[0], 0)
 c.done()

@@ -93,7 +93,7 @@ bool mount_flags_apply(unsigned *flags, struct bytes word)
 /* The defaults of libfuse are those of the set without flags. */
 void mount_flags_format(unsigned flags, char out[MOUNT_FLAGS_TEXT_MAX])
 {
-    snprintf(out, MOUNT_FLAGS_TEXT_MAX, "subtype=dfs,default_permissions,noatime");
+    snprintf(out, MOUNT_FLAGS_TEXT_MAX, "subtype=dfs,%snoatime", (flags & MOUNT_ONE_USER) != 0 ? "" : "default_permissions,");
     for (size_t i = 0; i < ARRAY_LEN(switches); i++)
         if ((flags & switches[i].flag) != 0 && switches[i].flag != MOUNT_NO_NAME_CACHE)
             snprintf(out + strlen(out), MOUNT_FLAGS_TEXT_MAX - strlen(out), ",%s", switches[i].on);

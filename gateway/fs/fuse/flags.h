@@ -16,6 +16,7 @@ enum mount_flag {
     MOUNT_ALLOW_OTHER = 32,
     MOUNT_NO_NAME_CACHE = 64,
     MOUNT_REMOUNT = 128,
+    MOUNT_ONE_USER = 256, /* no word sets it: the key squashes all users, so the holder checks permissions instead of the kernel */
 };
 
 #define MOUNT_FLAGS_TEXT_MAX 128u

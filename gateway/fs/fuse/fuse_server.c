@@ -117,6 +117,11 @@ bool fuse_server_lower_size(void *server, uint64_t id)
 
 /* ---- mounting ---- */
 
+void fuse_server_add_flags(struct fuse_server *s, unsigned flags)
+{
+    s->options.flags |= flags;
+}
+
 void fuse_server_reject_changes(struct fuse_server *s)
 {
     s->options.flags |= MOUNT_READ_ONLY;
@@ -184,6 +189,7 @@ int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, cha
     s->channel.mount = m;
     s->channel.root = root;
     s->channel.mount_point = s->options.mount_point;
+    s->channel.has_one_user = (s->options.flags & MOUNT_ONE_USER) != 0;
     s->channel.caches_names = (s->options.flags & MOUNT_NO_NAME_CACHE) == 0;
     if (open_session_quietly(s, why, sizeof why)) {
         s->channel.connection = kernel_connection_at(s->options.mount_point);

@@ -29,6 +29,8 @@ struct fuse_server_options {
 int fuse_server_new(const struct fuse_server_options *o, struct fuse_server **out, char error[FUSE_SERVER_ERROR_MAX]);
 /* Makes the mount permanently read-only.  Before fuse_server_mount(). */
 void fuse_server_reject_changes(struct fuse_server *s);
+/* Adds to the flags of the options, before the mount. */
+void fuse_server_add_flags(struct fuse_server *s, unsigned flags);
 /* Mounts the directory with the id `root`.  Blocks while fusermount3 runs.  Returns 0, or a code with one line in `error`. */
 int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, char error[FUSE_SERVER_ERROR_MAX]);
 /* The callbacks of mount_options, with the server as their argument. */

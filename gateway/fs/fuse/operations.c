@@ -17,11 +17,14 @@
 
 static void on_init(void *arg, struct fuse_conn_info *connection)
 {
-    (void)arg;
+    const struct fuse_channel *channel = arg;
+
     connection->want =
         connection->capable &
         (FUSE_CAP_ASYNC_READ | FUSE_CAP_ASYNC_DIO | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO |
          FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
+    if (channel->has_one_user) /* this would make the kernel check all permissions */
+        connection->want &= ~(unsigned)FUSE_CAP_POSIX_ACL;
     connection->max_write = (unsigned)min_u64(connection->max_write, MOUNT_IO_BYTES_MAX);
     connection->max_background = BACKGROUND_REQUESTS_MAX;
 }
@@ -221,6 +224,15 @@ static void on_readlink(fuse_req_t req, fuse_ino_t node)
 
     if (r != NULL)
         mount_read_link(r->channel->mount, &r->core, id_of(r, node));
+}
+
+/* The kernel sends it only with MOUNT_ONE_USER. */
+static void on_access(fuse_req_t req, fuse_ino_t node, int mask)
+{
+    struct fuse_request *r = request_new(req, respond_ok, 0);
+
+    if (r != NULL)
+        mount_check_access(r->channel->mount, &r->core, id_of(r, node), (uint32_t)mask);
 }
 
 static int respond_space(struct fuse_request *r)
@@ -573,6 +585,7 @@ const struct fuse_lowlevel_ops fuse_server_operations = {
     .getattr = on_getattr,
     .setattr = on_setattr,
     .readlink = on_readlink,
+    .access = on_access,
     .statfs = on_statfs,
     .getxattr = on_getxattr,
     .listxattr = on_listxattr,

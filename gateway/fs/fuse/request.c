@@ -132,6 +132,7 @@ static struct fuse_request *begin(fuse_req_t req, int (*respond)(struct fuse_req
         .arrived_ms = loop_now_ms(c->loop),
         .size = buffer_bytes,
     };
+    mount_squash(r->channel->mount, &r->core);
     LIST_INSERT_HEAD(&c->requests, r, link);
     if (!loop_timer_pending(&c->kill_timer))
         loop_timer_set(&c->kill_timer, KILL_POLL_MS);

@@ -17,6 +17,7 @@ struct fuse_channel {
     uint64_t root;       /* the id that the kernel calls FUSE_ROOT_ID */
     const char *mount_point;
     uint32_t connection; /* see kernel_connection_at() */
+    bool has_one_user;   /* see MOUNT_ONE_USER */
     bool caches_names;   /* the kernel may */
     bool rejects_changes;
     bool is_stopping;

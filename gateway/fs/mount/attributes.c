@@ -202,7 +202,8 @@ static void start_change(struct attribute_change *c, uint64_t id)
     else
         operation_prepare(op, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = id, .attributes = &attributes)),
                           operation_end_with_attributes);
-    if (!a.sets_size && vnode_is_dirty(v) && !lock_owners_fence(m, r->thread))
+    /* With a key that squashes, the holder may reject the change, which must not fail the buffered writes. */
+    if (!a.sets_size && vnode_is_dirty(v) && !m->options.squashes_root && !lock_owners_fence(m, r->thread))
         join_commit(c, v);
     else
         commits_await_inode(op, id, operation_send);

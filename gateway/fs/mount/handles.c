@@ -205,6 +205,7 @@ void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags
     struct opening *o = begin_opening(m, r, flags, false);
     Fs__GetInode *get =
         FS_MESSAGE(GetInode, get_inode, .inode = id, .extent_limit = (flags & O_ACCMODE) != O_WRONLY ? FIRST_EXTENTS : 0);
+    Fs__Call *call = FS_CALL(GET_INODE, get_inode, get);
 
     if (o == NULL)
         return;
@@ -212,7 +213,8 @@ void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags
 
     if (v != NULL && vnode_ref(m, v) == 0) /* so that a change of its permissions is noted */
         o->op.vnode = v;
-    operation_call(&o->op, FS_CALL(GET_INODE, get_inode, get), on_opened);
+    call->opens = needed_rights(flags);
+    operation_call(&o->op, call, on_opened);
 }
 
 /* ---- creating ---- */

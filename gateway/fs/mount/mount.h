@@ -54,6 +54,8 @@ struct mount_options {
     /* The partitions have a key, so the holder also moves the contents.  A snapshot is then given by its name and tag. */
     bool has_key;
     uint64_t subvolume; /* to which the key is confined, or 0 */
+    bool squashes_root, squashes_all; /* the key gives these callers the next two ids; the second implies the first */
+    uint32_t squash_uid, squash_gid;
     const char *snapshot_name;
     uint64_t snapshot_tag;
     uint32_t partition;
@@ -118,6 +120,7 @@ struct mount_request {
     uint32_t uid, gid;
     uint32_t thread; /* 0: unknown */
     uint32_t umask;  /* for the mode of a new inode */
+    bool is_squashed; /* see mount_squash() */
 
     /* The results, as each function names them. */
     struct mount_entry entry;
@@ -199,6 +202,10 @@ void mount_set_xattr(struct mount *m, struct mount_request *r, uint64_t id, cons
  * mount that would not enforce the ACL. */
 void mount_get_acl(struct mount *m, struct mount_request *r, uint64_t id, const char *name);
 void mount_set_acl(struct mount *m, struct mount_request *r, uint64_t id, const char *name, const struct bytes *value);
+/* If the key squashes the caller, gives the request the key's user and group, and no further rights.  It precedes the operation. */
+void mount_squash(const struct mount *m, struct mount_request *r);
+/* Asks the holder whether a squashed caller has these rights of access().  EACCES. */
+void mount_check_access(struct mount *m, struct mount_request *r, uint64_t id, uint32_t needed);
 /* space: that of the inode's subvolume, if it is in one. */
 void mount_get_space(struct mount *m, struct mount_request *r, uint64_t id);
 

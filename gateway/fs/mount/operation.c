@@ -12,7 +12,7 @@
 #include "net/sys/log.h"
 
 /* The fields of a Call other than its op change with each sending, and are encoded in front of it. */
-#define HEADER_BYTES_MAX    64u
+#define HEADER_BYTES_MAX    72u
 #define TROUBLE_INTERVAL_MS 10000u
 #define NO_ROOM_PAUSE_MS    500u
 
@@ -421,9 +421,10 @@ void operation_prepare(struct operation *op, const Fs__Call *call, operation_res
 static struct bytes add_header(struct operation *op)
 {
     const struct mount *m = op->mount;
+    bool is_squashed = op->request != NULL && op->request->is_squashed && op->handle == NULL; /* a handle keeps its rights */
     const Fs__Call *header = FS_MESSAGE(Call, call, .file_system = m->options.file_system, .client = op->client,
                                         .time_s = op->time.tv_sec, .time_ns = (uint32_t)op->time.tv_nsec, .feed_id = m->feed_id,
-                                        .feed_position = m->feed_position, .uses_leases = true);
+                                        .feed_position = m->feed_position, .uses_leases = true, .is_by_user = !is_squashed);
     size_t bytes = fs__call__get_packed_size(header);
 
     CHECK(bytes <= HEADER_BYTES_MAX);

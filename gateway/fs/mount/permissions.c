@@ -6,6 +6,15 @@
 
 /* ---- the caller ---- */
 
+void mount_squash(const struct mount *m, struct mount_request *r)
+{
+    r->is_squashed = m->options.squashes_all || (m->options.squashes_root && r->uid == 0);
+    if (r->is_squashed) {
+        r->uid = m->options.squash_uid;
+        r->gid = m->options.squash_gid;
+    }
+}
+
 bool permissions_need_check(const struct operation *op)
 {
     return op->request->uid != 0 && op->request->thread != 0 && op->mount->options.callers != NULL;
@@ -15,7 +24,7 @@ bool permissions_have_capability(const struct mount *m, const struct mount_reque
 {
     struct mount_credentials credentials = {.capabilities = r->uid == 0 ? UINT64_MAX : 0, .is_in_group = false};
 
-    if (m->options.callers != NULL)
+    if (m->options.callers != NULL && !r->is_squashed)
         m->options.callers->read_credentials(r->thread, r->gid, &credentials);
     return (credentials.capabilities & (UINT64_C(1) << capability)) != 0;
 }
@@ -26,6 +35,8 @@ bool permissions_have_group(const struct mount *m, const struct mount_request *r
 
     if (r->gid == group)
         return true;
+    if (r->is_squashed)
+        return false;
     if (m->options.callers != NULL)
         m->options.callers->read_credentials(r->thread, group, &credentials);
     return credentials.is_in_group;
@@ -33,7 +44,8 @@ bool permissions_have_group(const struct mount *m, const struct mount_request *r
 
 static bool has_namespace_over(const struct operation *op, uint32_t owner)
 {
-    return permissions_need_check(op) && op->mount->options.callers->has_namespace_over(op->request->thread, owner);
+    return permissions_need_check(op) && !op->request->is_squashed &&
+           op->mount->options.callers->has_namespace_over(op->request->thread, owner);
 }
 
 /* ---- access ---- */
@@ -79,6 +91,16 @@ int permissions_check_access(const struct operation *op, const struct vnode *v, 
 int permissions_check_strictly(const struct operation *op, const struct vnode *v, uint32_t needed)
 {
     return has_access(op, v, needed, true) ? 0 : EACCES;
+}
+
+void mount_check_access(struct mount *m, struct mount_request *r, uint64_t id, uint32_t needed)
+{
+    struct operation *op = operation_new(m, r, sizeof *op);
+    Fs__Call *call = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = id));
+
+    call->opens = needed;
+    if (op != NULL)
+        operation_call(op, call, operation_end_with_error);
 }
 
 /* ---- changes of attributes ---- */

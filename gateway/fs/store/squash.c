@@ -4,6 +4,7 @@
 
 #include <unistd.h>
 
+#include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/names.h"
 
 #define SET_ID_BITS ((uint32_t)(S_ISUID | S_ISGID))
@@ -23,17 +24,26 @@ static bool is_in_group(const struct fs_txn *t, uint32_t gid)
     return is_squashed(t) ? gid == t->key->gid : gid != 0;
 }
 
+/* With an ACL, the bits of the group limit what any named user or group has. */
+static bool some_user_has(const Fs__Inode *inode, uint32_t needed)
+{
+    if (inode->uid != 0 || (inode->mode & needed) == needed)
+        return true;
+    return (inode->gid != 0 || inode->has_access_acl) && (inode->mode >> 3 & needed) == needed;
+}
+
 /* `needed` has R_OK, W_OK and X_OK.  EACCES. */
 static int check_access(struct fs_txn *t, const struct fs_node *n, uint32_t needed)
 {
-    uint32_t mode = n->inode->mode;
-    uint32_t granted = mode;
+    const struct fs_user user = {.uid = t->key->uid, .gid = t->key->gid, .is_in_group = NULL};
+    struct fs_permissions permissions = {.mode = n->inode->mode, .uid = n->inode->uid, .gid = n->inode->gid};
 
-    if (is_owner(t, n))
-        granted = is_squashed(t) ? mode >> 6 : S_IRWXO;
-    else if (is_in_group(t, n->inode->gid))
-        granted = is_squashed(t) ? mode >> 3 : mode >> 3 | mode;
-    return (granted & needed & S_IRWXO) == needed ? 0 : EACCES;
+    if (!is_squashed(t))
+        return some_user_has(n->inode, needed) ? 0 : EACCES;
+    int rc = fs_acl_load(t, n, FS_ACL_ACCESS, &permissions.acl);
+    if (rc != 0)
+        return rc;
+    return fs_acl_permits(&permissions, &user, needed) ? 0 : EACCES;
 }
 
 /* For the use of an open file.  Its owner may have opened it before a chmod, or has created it with a mode that forbids this. */
@@ -71,7 +81,7 @@ static int check_reading(struct fs_txn *t, uint64_t id, uint32_t other)
 static int check_get_inode(struct fs_txn *t, const Fs__GetInode *get)
 {
     struct fs_node *n;
-    int rc = load_permitted(t, get->inode, t->call->opens, &n);
+    int rc = load_permitted(t, get->inode, t->call->opens & (R_OK | W_OK | X_OK), &n);
 
     if (rc != 0 || get->extent_limit == 0)
         return rc;
@@ -222,7 +232,7 @@ static int check_get_xattr(struct fs_txn *t, const Fs__GetXattr *get)
     return is_in_namespace(get->name, "trusted.") ? ENODATA : 0;
 }
 
-static int check_set_xattr(struct fs_txn *t, const Fs__SetXattr *set)
+static int check_set_xattr(struct fs_txn *t, Fs__SetXattr *set)
 {
     bool drops_capability = set->removes && bytes_eq(fs_bytes(set->name), bytes_str(FS_CAPABILITY_XATTR));
     struct fs_node *n;
@@ -230,6 +240,10 @@ static int check_set_xattr(struct fs_txn *t, const Fs__SetXattr *set)
 
     if (rc != 0)
         return rc;
+    if (fs_acl_type_of(fs_bytes(set->name)) != FS_ACL_NONE) {
+        set->clears_set_gid |= !is_in_group(t, n->inode->gid);
+        return is_owner(t, n) ? 0 : EPERM;
+    }
     if (!drops_capability && !is_in_namespace(set->name, "user."))
         return EPERM;
     return check_use(t, n, W_OK);

@@ -1,8 +1,9 @@
 /* Calls to the holder of a file system.  The input is a sequence of encoded calls, each after two bytes with its length, and they
- * go to a file system that has a client, a directory, files and trash.  No call may find a row corrupt or break an invariant of the
- * rows.  All are sent without a key, with one, with one that only reads, and with one to a snapshot. */
+ * go to a file system that has a client, a directory, files, trash and a subvolume.  No call may find a row corrupt or break an
+ * invariant of the rows.  All are sent without a key, with one, with one that only reads, with one that squashes, and with one to a
+ * snapshot. */
 #include "gateway/fs/base/task.h"
-#include "tests/support/fs_store_rig.h"
+#include "tests/support/fs_subvolume_rig.h"
 
 #define CALLS_MAX 32u
 
@@ -15,9 +16,10 @@ static void populate(void)
     CHECK(rig_write(file, 0, 10, 4, 15)->error == 0);
     CHECK(rig_write(rig_make(directory, "t", S_IFREG), 0, 10, 1, 0)->error == 0);
     CHECK(rig_unlink(directory, "t", false)->error == 0);
+    CHECK(rig_write(rig_make(rig_subvolume("s", 100, 3), "f", S_IFREG), 0, 10, 1, 0)->error == 0);
 }
 
-enum sender { ADMINISTRATOR, KEY, READ_ONLY_KEY, SNAPSHOT_KEY };
+enum sender { ADMINISTRATOR, KEY, READ_ONLY_KEY, SQUASHING_KEY, SNAPSHOT_KEY };
 
 static int put_client(void *arg, struct map_txn *t)
 {
@@ -30,11 +32,15 @@ static int put_client(void *arg, struct map_txn *t)
 }
 
 /* The id of a client is predictable, so the input can name this one.  It gets the key. */
-static void bind_client(bool is_read_only)
+static void bind_client(enum sender sender)
 {
     uint64_t client = rig.client;
 
-    rig_use_new_key(is_read_only);
+    rig_use_new_key(sender == READ_ONLY_KEY);
+    if (sender == SQUASHING_KEY) {
+        rig_use_no_key();
+        rig.key = RIG_CALL(ADD_KEY, AddKey, add_key, .squash = FS__SQUASH__SQUASH_ROOT, .uid = 11, .gid = 12)->keys[0]->id;
+    }
     rig.client = client;
     CHECK(memory_map_run(put_client, NULL) == 0);
 }
@@ -51,17 +57,17 @@ static void send_calls(const uint8_t *data, size_t size, enum sender sender)
 {
     bool has_own_grants = true;
 
-    rig_start();
+    rig_start_format_2();
     populate();
     if (sender != ADMINISTRATOR)
-        bind_client(sender == READ_ONLY_KEY);
+        bind_client(sender);
     for (uint32_t i = 0; i < CALLS_MAX && size >= 2; i++) {
         struct bytes request = bytes_of(data + 2, min_u64(be16_get(data), size - 2));
         const Fs__Call *call = arena_unpack(&rig.arena, &fs__call__descriptor, request);
         Fs__Call__OpCase op = call != NULL ? call->op_case : FS__CALL__OP__NOT_SET;
         Fs__Result *result;
 
-        rig.holder.index = op >= FS__CALL__OP_GET_ENTRY && op <= FS__CALL__OP_RELIST_ENTRY ? 0 : 1; /* their rows differ */
+        rig.holder.index = op >= FS__CALL__OP_GET_ENTRY && op <= FS__CALL__OP_CHECK_GATEWAYS ? 0 : 1; /* their rows differ */
         memory_map.miss_at = (uint32_t)(size % 16);
         int rc = rig_send(sender == SNAPSHOT_KEY ? serve_snapshot : rig_serve, request, &result);
         bool awaits_lease = rc == DFS_ESTALE && call != NULL && fs_call_changes(call) && !call->uses_leases;
@@ -77,10 +83,13 @@ static void send_calls(const uint8_t *data, size_t size, enum sender sender)
         size -= 2 + request.n;
     }
     for (int round = 0; round < 2; round++) {
-        if (has_own_grants)
+        if (has_own_grants && rig_count(rig_rows(FS_ROW_REMOVAL)) != 0) /* rig_audit() knows no detached trees */
+            rig_check();
+        else if (has_own_grants)
             rig_audit();
         rig.now_ms += 2 * RIG_DAY_MS;
         rig_sweep();
+        rig_pass(FS_JOB_SUBVOLUMES);
         rig_pass(FS_JOB_REMOVAL);
         rig_close_grants();
     }
