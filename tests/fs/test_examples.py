@@ -38,7 +38,13 @@ def the_manual_shares_and_restores_a_file(c):
     c.ok('the other mount reads it twice', text.count('\nhello\n') == 2 and 'the script has ended' in text, text)
 
 
+def the_manual_mounts_a_subvolume(c):
+    text = follow(commands('docs/file-system.md', 'Create and mount') + commands('docs/file-system.md', 'Subvolumes') + 'umount a b web')
+    c.ok('df shows its quota', ' 10G ' in text and 'the script has ended' in text, text)
+
+
 checks = Checks()
 isolate(checks)
-run_cases(checks, [the_readme_mounts_a_file_system, a_new_user_mounts_with_a_key, the_manual_shares_and_restores_a_file])
+run_cases(checks, [the_readme_mounts_a_file_system, a_new_user_mounts_with_a_key, the_manual_shares_and_restores_a_file,
+                   the_manual_mounts_a_subvolume])
 checks.done()

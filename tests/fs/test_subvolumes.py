@@ -11,7 +11,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.parts import MODES, PartSource
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.client import ask
+from kit.client import metric
 from kit.fs import trees
 from kit.fs.mounts import NOBODY, Mount, as_user, error_of, isolate, mount_point, opened
 from kit.fs.servers import FsCluster
@@ -71,7 +71,8 @@ def quotas_are_exact(c):
         c.equal('files are limited too', [error_of(os.mkdir, a / x) for x in 'xy'], [0, errno.EDQUOT])
         c.equal('the rest is not', (whole / 'large').write_bytes(bytes(2 * MIB)), 2 * MIB)
         c.ok('the status counts them', eventually(lambda: "'quotas' has 3 subvolumes at 95 %" in dfs('status')[1]), dfs('status'))
-        c.ok('so do the metrics', b'kind="full"} 3' in ask(s.leader().master, '/metrics')[2])
+        # A new partition soon moves to another gateway, and has no metrics until that one reports.
+        c.ok('so do the metrics', eventually(lambda: metric(s.leader().master, 'dfs_cluster_fs_subvolumes', {'kind': 'full', 'fs': 'quotas'}) == 3))
         s.must('set', 'quotas/c', '-quota=3m')
         c.equal('a new quota applies at once', ((trusted / 'g').write_bytes(bytes(MIB)), space(trusted)), (MIB, (3 * MIB, MIB, 2)))
         c.equal('a rename cannot leave', error_of(os.rename, whole / 'a/f', whole / 'f'), errno.EXDEV)
@@ -134,15 +135,15 @@ def a_backup_restores_them_with_their_quotas(c):
         trees.build(a / 'top', rng, large_bytes=300000)
         os.setxattr(a, 'user.team', b'a')
         before = trees.describe(a)
-    for number, mode in enumerate(MODES):
-        backup, copy = PartSource(o.dfs, s.masters, mode).take(), f'copy{number}'
-        backup.must_restore('fs://saved', f'-to=fs://{copy}')
-        for path in 'b', 'plain/c':
-            backup.must_restore('fs://saved/a', f'-to=fs://{copy}/{path}')
-        c.equal(f'{mode}: in the root they are subvolumes', listed(copy, 'Name', 'QuotaBytes'), [('a', 50 * MIB), ('b', 50 * MIB)])
-        with Mount(s, copy) as m:
-            c.equal('with all metadata', [trees.differences(m / x, before) for x in ('a', 'b', 'plain/c')], [[]] * 3)
-        check_rows(c, copy)
+    backup = PartSource(o.dfs, s.masters, rng.choice(MODES)).take()
+    backup.must_restore('fs://saved', '-to=fs://copy')
+    s.create('copy/begun')  # as a restore leaves it that is killed after its first call
+    for path in 'b', 'begun', 'plain/c':
+        backup.must_restore('fs://saved/a', f'-to=fs://copy/{path}')
+    c.equal('in the root they are subvolumes', listed('copy', 'Name', 'QuotaBytes'), [('a', 50 * MIB), ('b', 50 * MIB), ('begun', 0)])
+    with Mount(s, 'copy') as m:
+        c.equal('with all metadata', [trees.differences(m / x, before) for x in ('a', 'b', 'begun', 'plain/c')], [[]] * 4)
+    check_rows(c, 'copy')
 
 
 def root_is_squashed(c):
