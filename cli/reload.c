@@ -123,7 +123,7 @@ static bool have_dirs_changed(const struct reload *r)
     const struct common_options *a = &reload_current(r)->common, *b = &r->next.common;
 
     return strcmp(a->dir, b->dir) != 0 || strcmp(a->max, b->max) != 0 || strcmp(a->disk, b->disk) != 0 ||
-           strcmp(a->min_free, b->min_free) != 0;
+           strcmp(a->min_free, b->min_free) != 0 || strcmp(reload_current(r)->volume.journal_dir, r->next.volume.journal_dir) != 0;
 }
 
 static bool is_default_dir(const struct config *c, option_scope scope)
@@ -155,14 +155,15 @@ static bool check_dirs(const struct reload *r, char *why, size_t cap)
     const struct config *c = &r->next;
     const char *state_dir = moved_state_dir(r->started, c);
     uint32_t types = 1;
+    uint32_t dirs = c->volume.dir_count - (c->volume.journal_dir[0] != '\0');
 
     for (const char *p = c->common.disk; *p != '\0'; p++)
         types += *p == ',';
     if (state_dir != NULL)
         snprintf(why, cap, "the first data directory holds the state of the master or a gateway: keep it first, or set their `dir` "
                            "to '%s'", state_dir);
-    else if (types != 1 && types != c->volume.dir_count)
-        snprintf(why, cap, "option 'disk' names %u disk types for %u directories", types, c->volume.dir_count);
+    else if (types != 1 && types != dirs)
+        snprintf(why, cap, "option 'disk' names %u disk types for %u directories", types, dirs);
     else
         return true;
     return false;

@@ -22,6 +22,9 @@
 #include "net/auth/whitelist.h"
 #include "net/text/ascii.h"
 
+#define JOURNAL_DIR_VOLUMES      128u /* vacuum keeps them small, so their number does not follow from the free space */
+#define JOURNAL_DIR_FREE_PERCENT 20
+
 void config_release(struct config *c)
 {
     for (uint32_t i = 0; i < c->owned_count; i++)
@@ -221,6 +224,36 @@ static void finish_disk_types(struct config *c, const char *prefix, int dirs)
     }
 }
 
+/* Appends -journalDir to the data directories. */
+static int finish_journal_dir(struct config *c, const char *prefix)
+{
+    const char *where = config_origin(c, "journalDir", IN(VOLUME))->where;
+    struct volume_options *v = &c->volume;
+
+    for (uint32_t i = 0; i < v->dir_count; i++)
+        if (disk_type_is_journal(v->disk_types[i]))
+            return config_error(NULL, config_origin(c, "disk", IN(VOLUME))->where, "disk type '%s' is reserved for -%sjournalDir",
+                                v->disk_types[i], prefix);
+    if (v->journal_dir[0] == '\0')
+        return 0;
+    if (strchr(v->journal_dir, ',') != NULL)
+        return config_error(NULL, where, "option '-%sjournalDir' takes one directory, not a list", prefix);
+    if (v->dir_count == STORE_LOCATIONS_MAX)
+        return config_error(NULL, where, "with -%sjournalDir, -dir can have at most %d entries", prefix, STORE_LOCATIONS_MAX - 1);
+    v->journal_dir = keep_folder(c, v->journal_dir, strlen(v->journal_dir));
+    if (v->journal_dir == NULL)
+        return config_error(NULL, NULL, "out of memory");
+    for (uint32_t i = 0; i < v->dir_count; i++)
+        if (strcmp(v->dirs[i], v->journal_dir) == 0)
+            return config_error(NULL, where, "'%s' cannot be both in -dir and -%sjournalDir", v->journal_dir, prefix);
+    v->dirs[v->dir_count] = v->journal_dir;
+    v->max_volumes[v->dir_count] = JOURNAL_DIR_VOLUMES;
+    v->min_free[v->dir_count] = (struct min_free){.percent = JOURNAL_DIR_FREE_PERCENT};
+    disk_type_name(BYTES_LIT(DISK_TYPE_JOURNAL_NAME), v->disk_types[v->dir_count]);
+    v->dir_count++;
+    return 0;
+}
+
 static int finish_folders(struct config *c, const char *prefix)
 {
     int rc, dirs = split_list(c, c->common.dir, keep_folder, c->volume.dirs, STORE_LOCATIONS_MAX);
@@ -233,7 +266,8 @@ static int finish_folders(struct config *c, const char *prefix)
     c->volume.is_quarantine_set = config_origin(c, "asideHours", IN(VOLUME))->value != NULL;
     finish_disk_types(c, prefix, dirs);
     rc = finish_max(c, prefix, dirs);
-    return rc | finish_min_free(c, prefix, dirs);
+    rc |= finish_min_free(c, prefix, dirs);
+    return rc | finish_journal_dir(c, prefix);
 }
 
 static int check_grpc_port(const struct config *c, enum command_id daemon, const char *prefix, uint32_t port, uint32_t port_grpc)
@@ -478,7 +512,7 @@ static int check_not_left(const struct config *c, enum command_id daemon, const 
     const char *const *folders = daemon == CMD_MASTER ? &c->master.dir : c->volume.dirs;
 
     for (uint32_t i = 0; i < (daemon == CMD_MASTER ? 1 : c->volume.dir_count); i++)
-        if (holds(folders[i], mark))
+        if (folders[i] != c->volume.journal_dir && holds(folders[i], mark))
             return 0;
     if (!holds(usual, mark))
         return 0;

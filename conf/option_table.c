@@ -322,6 +322,10 @@ const struct option option_table[] = {
      "Maximum number of volumes, as one value or one per directory. With 0, it follows from the free space, less a reserve.", NULL},
     {"disk", NULL, IN(VOLUME) | WAS_IGNORED, OPTION_TEXT, COMMON(disk), 0, 0, 0, NULL, "", "type[,type]",
      "Disk type that assign requests can ask for (hdd, ssd or any tag), as one value or one per directory. Empty means hdd.", NULL},
+    {"journalDir", NULL, IN(VOLUME) | LIVE, OPTION_TEXT, VOLUME(journal_dir), 0, 0, 0, NULL, "", "dir",
+     "Directory on an SSD for the last minute of small writes to virtual disks, S3 and file systems. It leaves 20 % of its disk "
+     "free.",
+     NULL},
     {"dir.idx", NULL, IN(VOLUME), OPTION_TEXT, VOLUME(dir_idx), 0, 0, 0, NULL, "", "dir",
      "Directory in which SeaweedFS kept its index files. At startup they are moved next to their volumes.", NULL},
     {"index", NULL, IN(VOLUME), OPTION_CHOICE, COMMON(index), 0, 0, 0, "memory|leveldb|leveldbMedium|leveldbLarge", "memory", NULL,

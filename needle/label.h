@@ -8,6 +8,7 @@
 #define LABEL_MAX 200u
 #define DISK_TYPE_NAME_MAX 63u
 #define DISK_TYPE_DEFAULT_NAME "hdd"
+#define DISK_TYPE_JOURNAL_NAME "dfs-journal" /* reserved for -journalDir */
 
 /* Writes the name as a string of less than cap bytes; cap is at least 16.  Control characters and bytes that are not UTF-8 become
  * %xx.  A name that is too long is truncated and ends with its checksum, so that different names stay different.  Applied to its
@@ -21,6 +22,12 @@ void disk_type_name(struct bytes given, char out[DISK_TYPE_NAME_MAX + 1]);
 static inline const char *disk_type_shown(const char *name)
 {
     return name[0] != '\0' ? name : DISK_TYPE_DEFAULT_NAME;
+}
+
+/* Whether a canonical name is that of a journal directory. */
+static inline bool disk_type_is_journal(const char *name)
+{
+    return strcmp(name, DISK_TYPE_JOURNAL_NAME) == 0;
 }
 
 #endif

@@ -116,7 +116,7 @@ void volume_options_init(struct volume_options *o)
     memset(o, 0, sizeof *o);
     o->ip = "127.0.0.1";
     o->ip_bind = o->metrics_ip = o->public_url = o->id = o->data_center = o->rack = o->dir_idx = o->white_list = "";
-    o->ip_bind_cluster = "";
+    o->ip_bind_cluster = o->journal_dir = "";
     o->port = VOLUME_PORT_DEFAULT;
     o->masters = VOLUME_MASTER_DEFAULT;
     o->pulse_s = VOLUME_PULSE_S_DEFAULT;

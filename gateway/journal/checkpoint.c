@@ -193,6 +193,8 @@ bool checkpoint_is_due(const struct journal *j)
         return true;
     if (j->checkpoint.is_wanted || pins_need_checkpoint(j))
         return j->goal != GOAL_REMOVE;
+    if (has_tail && ssd_needs_checkpoint(j))
+        return true;
     return has_tail && (a->acked - a->covered >= TAIL_RECORDS || a->acked_bytes - a->covered_bytes >= journal_tail_limit_bytes(j) ||
                         ranges_are_many(j) || journal_now_ms(j) - a->last_ms >= clock_interval_ms(IDLE_MS));
 }
@@ -206,6 +208,7 @@ static void begin(struct journal *j)
     c->is_wanted = false;
     c->last_record = j->appends.acked;
     c->last_bytes = j->appends.acked_bytes;
+    ssd_note_checkpoint(j);
     c->dead = j->appends.dead;
     j->appends.dead = (struct dead_runs){0};
     /* A tool concludes from the root's size that a resize is durable, so a later size must wait for the next checkpoint. */

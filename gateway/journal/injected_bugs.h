@@ -19,6 +19,9 @@ enum journal_bug_kind {
     JOURNAL_BUG_REMOVE_WHEN_SENT,     /* the row of an S3 event is removed whatever the target responds */
     JOURNAL_BUG_LOSS_NOT_COUNTED,     /* an event for which its queue has no room is not counted */
     JOURNAL_BUG_REUSE_ANY_PIN,        /* a mirror uses its last pin again although the journal has a tail */
+    JOURNAL_BUG_SSD_NO_FSYNC,         /* records on the SSDs are written without fsync=true */
+    JOURNAL_BUG_SSD_FULL_IS_STORED,   /* a record that full SSDs have rejected is acknowledged */
+    JOURNAL_BUG_AGE_OF_NEWEST,        /* each record on the SSDs postpones the checkpoint */
 };
 
 #endif

@@ -17,15 +17,19 @@
 #define RANGES_MANY 64u
 #define RECORD_RANGES_MAX 1024u      /* leaves room in the root for the blob ranges of the checkpoint that closes them */
 #define GATHER_MS 100u
+#define SSD_RANGE_MS       60000u /* a range that is in use is replaced so often, because a repair may move its volume off the SSDs */
 #define FULL_PAUSE_DIVISOR 8u /* a write that the reserve rejects pauses for this fraction of the time that it has waited */
 #define FULL_PAUSE_MAX_MS 30000u
 
 /* Several ranges spread large writes over volumes. */
-static const uint32_t wanted_ranges[RANGE_KINDS] = {[RANGE_SMALL_RECORDS] = 1, [RANGE_LARGE_RECORDS] = 4, [RANGE_BLOBS] = 2};
+static const uint32_t wanted_ranges[SUPPLIES] = {
+    [RANGE_SMALL_RECORDS] = 1, [RANGE_LARGE_RECORDS] = 4, [RANGE_BLOBS] = 2, [SUPPLY_SSD] = 1};
 
 struct range {
     TAILQ_ENTRY(range) link;
     struct root_range ids;
+    unsigned supply;
+    uint64_t assigned_ms;
     const struct addr *server;
     uint64_t version;     /* of the first root that lists it, or 0 */
     uint64_t bytes;       /* sent to it */
@@ -46,22 +50,29 @@ static uint64_t position(const struct range *r, uint64_t number)
     return r->ids.kind == RANGE_BLOBS ? r->used : number - r->ids.first_number;
 }
 
+static enum range_kind kind_of_supply(unsigned supply)
+{
+    return supply == SUPPLY_SSD ? RANGE_SMALL_RECORDS : (enum range_kind)supply;
+}
+
 /* Whether it needs no replacement yet. */
 static bool is_fresh(const struct journal *j, const struct range *r)
 {
     uint64_t ids = r->ids.kind == RANGE_BLOBS ? BLOB_IDS : ROOT_RANGE_IDS_MAX;
 
+    if (r->supply == SUPPLY_SSD && r->bytes > 0 && journal_now_ms(j) >= r->assigned_ms + SSD_RANGE_MS)
+        return false;
     return !r->has_failed && (!r->is_in_reserve || j->writer.is_full) && r->bytes < RANGE_BYTES_MAX &&
            position(r, j->appends.last + 1) + ids / 2 < r->ids.count;
 }
 
-static uint32_t count_fresh(const struct journal *j, enum range_kind kind, bool only_committed)
+static uint32_t count_fresh(const struct journal *j, unsigned supply, bool only_committed)
 {
     const struct range *r;
     uint32_t count = 0;
 
     TAILQ_FOREACH(r, &j->ranges.own, link)
-        count += r->ids.kind == kind && is_fresh(j, r) && (!only_committed || is_committed(j, r));
+        count += r->supply == supply && is_fresh(j, r) && (!only_committed || is_committed(j, r));
     return count;
 }
 
@@ -79,10 +90,37 @@ static void drop(struct journal *j, struct range *r)
     free(r);
 }
 
+static void give_up(struct journal *j, struct range *r)
+{
+    r->has_failed = true;
+    if (r->version == 0) /* these would pile up for as long as no root can be stored */
+        drop(j, r);
+}
+
+/* A takeover needs every range in the root, so even an idle journal commits one without those on SSDs that may be gone. */
+static void give_up_ssd(struct journal *j)
+{
+    struct range *next;
+
+    for (struct range *r = TAILQ_FIRST(&j->ranges.own); r != NULL; r = next) {
+        next = TAILQ_NEXT(r, link);
+        if (r->supply != SUPPLY_SSD || r->has_failed)
+            continue;
+        j->commit.is_wanted |= r->version != 0 && !has_open_needles(j, r);
+        give_up(j, r);
+    }
+}
+
 /* ---- the supply ---- */
 
-static void add_range(struct journal *j, enum range_kind kind, const struct writer_assign *a)
+static struct writer *writer_of(struct journal *j, unsigned supply)
 {
+    return supply == SUPPLY_SSD ? ssd_writer(j) : &j->writer;
+}
+
+static void add_range(struct journal *j, unsigned supply, const struct writer_assign *a)
+{
+    enum range_kind kind = kind_of_supply(supply);
     struct range *r = calloc(1, sizeof *r);
 
     if (r == NULL) {
@@ -91,6 +129,8 @@ static void add_range(struct journal *j, enum range_kind kind, const struct writ
     }
     /* It covers the records in flight too, because one of them may need another attempt. */
     r->ids = (struct root_range){kind, a->result.reply.fid, a->count, kind == RANGE_BLOBS ? 0 : j->appends.acked + 1, j->reg.epoch};
+    r->supply = supply;
+    r->assigned_ms = journal_now_ms(j);
     r->server = a->result.addr;
     r->is_in_reserve = a->uses_reserve;
     TAILQ_INSERT_TAIL(&j->ranges.own, r, link);
@@ -101,27 +141,36 @@ static void on_assigned(struct writer_assign *a, int rc)
 {
     struct range_order *order = CONTAINER_OF(a, struct range_order, assign);
     struct journal *j = order->journal;
+    unsigned supply = (unsigned)(order - j->ranges.orders);
 
     order->failures = rc == 0 ? 0 : order->failures + 1;
-    order->retry_ms = journal_now_ms(j) + retry_pause_ms(order->failures);
+    if (supply != SUPPLY_SSD) {
+        order->retry_ms = journal_now_ms(j) + retry_pause_ms(order->failures);
+    } else if (rc != 0) {
+        ssd_note_failure(j, false);
+        give_up_ssd(j);
+    }
     if (rc == 0)
-        add_range(j, (enum range_kind)(order - j->ranges.orders), a);
+        add_range(j, supply, a);
     journal_wake(j);
 }
 
-static bool needs_range(const struct journal *j, enum range_kind kind)
+static bool needs_range(const struct journal *j, unsigned supply)
 {
-    uint32_t fresh = count_fresh(j, kind, false);
+    enum range_kind kind = kind_of_supply(supply);
+    uint32_t fresh = count_fresh(j, supply, false);
 
+    if (supply == SUPPLY_SSD && (j->goal != GOAL_SERVE || !ssd_is_wanted(j)))
+        return false;
     if (j->goal == GOAL_SERVE)
-        return fresh < wanted_ranges[kind];
+        return fresh < wanted_ranges[supply];
     return fresh == 0 && (kind == RANGE_BLOBS ? !TAILQ_EMPTY(&j->checkpoint.blobs) : j->appends.in_flight[kind] > 0);
 }
 
 void ranges_step(struct journal *j)
 {
-    /* Orders that are under way may add one range of each kind. */
-    uint32_t count = j->ranges.own_count + j->ranges.inherited_count + RANGE_KINDS;
+    /* Orders that are under way may add one range to each supply. */
+    uint32_t count = j->ranges.own_count + j->ranges.inherited_count + SUPPLIES;
 
     if (!journal_may_commit(j) || !journal_has_user(j) || journal_stays_removed(j))
         return;
@@ -129,18 +178,22 @@ void ranges_step(struct journal *j)
         journal_fail(j, DFS_ETOOBIG, "too many writes of one checkpoint of '%s' have failed: %s", j->root.name, j->writer.trouble);
         return;
     }
-    for (enum range_kind kind = 0; kind < RANGE_KINDS; kind++) {
-        struct range_order *order = &j->ranges.orders[kind];
+    if (!ssd_is_wanted(j))
+        give_up_ssd(j);
+    for (unsigned supply = 0; supply < SUPPLIES; supply++) {
+        struct range_order *order = &j->ranges.orders[supply];
+        enum range_kind kind = kind_of_supply(supply);
 
-        if (order->assign.is_running || (kind != RANGE_BLOBS && count > RECORD_RANGES_MAX) || !needs_range(j, kind) ||
+        if (order->assign.is_running || (kind != RANGE_BLOBS && count > RECORD_RANGES_MAX) || !needs_range(j, supply) ||
             !journal_time_has_come(j, order->retry_ms))
             continue;
         order->journal = j;
         order->started_ms = journal_now_ms(j);
         order->assign.is_data = kind != RANGE_SMALL_RECORDS;
         order->assign.count = kind == RANGE_BLOBS ? BLOB_IDS : ROOT_RANGE_IDS_MAX;
+        order->assign.avoids_reserve = supply == SUPPLY_SSD;
         order->assign.done = on_assigned;
-        int rc = writer_assign_start(&j->writer, &order->assign);
+        int rc = writer_assign_start(writer_of(j, supply), &order->assign);
         if (rc != 0)
             on_assigned(&order->assign, rc);
     }
@@ -148,7 +201,7 @@ void ranges_step(struct journal *j)
 
 bool ranges_are_arriving(struct journal *j)
 {
-    for (const struct range_order *order = j->ranges.orders; order < j->ranges.orders + RANGE_KINDS; order++)
+    for (const struct range_order *order = j->ranges.orders; order < j->ranges.orders + SUPPLIES; order++)
         if (order->assign.is_running && order->failures == 0 && !journal_time_has_come(j, order->started_ms + GATHER_MS))
             return true;
     return false;
@@ -236,7 +289,7 @@ static bool is_needed(const struct journal *j, const struct range *r)
     if (j->phase == PHASE_RELEASING || journal_stays_removed(j) || r->has_failed ||
         position(r, j->appends.acked + 1) >= r->ids.count)
         return false;
-    return is_fresh(j, r) || count_fresh(j, r->ids.kind, true) == 0;
+    return is_fresh(j, r) || count_fresh(j, r->supply, true) == 0;
 }
 
 void ranges_list(struct journal *j)
@@ -289,8 +342,8 @@ void ranges_stop(struct journal *j)
 {
     struct range *next;
 
-    for (enum range_kind kind = 0; kind < RANGE_KINDS; kind++)
-        writer_assign_cancel(&j->ranges.orders[kind].assign);
+    for (unsigned supply = 0; supply < SUPPLIES; supply++)
+        writer_assign_cancel(&j->ranges.orders[supply].assign);
     for (struct range *r = TAILQ_FIRST(&j->ranges.own); r != NULL; r = next) {
         next = TAILQ_NEXT(r, link);
         free(r);
@@ -303,18 +356,35 @@ void ranges_stop(struct journal *j)
 
 /* ---- writing ---- */
 
-/* Fresh ranges take turns; one that is being replaced is the last resort. */
-static struct range *pick(struct journal *j, const struct range_write *w)
+/* A range that is being replaced is the last resort. */
+static struct range *find_usable(const struct journal *j, unsigned supply, uint64_t number)
 {
     struct range *r, *best = NULL;
 
     TAILQ_FOREACH(r, &j->ranges.own, link) {
-        if (r->ids.kind != w->kind || r->has_failed || !is_committed(j, r) || position(r, w->number) >= r->ids.count)
+        if (r->supply != supply || r->has_failed || !is_committed(j, r) || position(r, number) >= r->ids.count)
             continue;
         best = r;
         if (is_fresh(j, r))
             break;
     }
+    return best;
+}
+
+bool journal_is_on_ssd(const struct journal *j)
+{
+    return ssd_is_wanted(j) && find_usable(j, SUPPLY_SSD, j->appends.last + 1) != NULL;
+}
+
+/* Fresh ranges take turns.  A record gets one attempt on the SSDs. */
+static struct range *pick(struct journal *j, const struct range_write *w)
+{
+    struct range *best = NULL;
+
+    if (w->kind == RANGE_SMALL_RECORDS && w->send.failures == 0 && ssd_is_wanted(j))
+        best = find_usable(j, SUPPLY_SSD, w->number);
+    if (best == NULL)
+        best = find_usable(j, w->kind, w->number);
     if (best != NULL) {
         TAILQ_REMOVE(&j->ranges.own, best, link);
         TAILQ_INSERT_TAIL(&j->ranges.own, best, link);
@@ -329,9 +399,8 @@ void ranges_give_up(struct journal *j, uint32_t volume_id, const struct addr *se
 
     for (struct range *r = TAILQ_FIRST(&j->ranges.own); r != NULL; r = next) {
         next = TAILQ_NEXT(r, link);
-        r->has_failed |= r->ids.first.volume_id == volume_id || (r->server == server && is_silent);
-        if (r->has_failed && r->version == 0) /* these would pile up for as long as no root can be stored */
-            drop(j, r);
+        if (r->ids.first.volume_id == volume_id || (r->server == server && is_silent))
+            give_up(j, r);
     }
 }
 
@@ -343,8 +412,12 @@ static void on_sent(struct writer_send *s, int rc)
 
     w->range = NULL;
     r->in_flight--;
+    if (INJECTED(JOURNAL_BUG_SSD_FULL_IS_STORED) && r->supply == SUPPLY_SSD && rc == DFS_ENOSPC)
+        rc = 0;
     if (rc == 0 || (INJECTED(JOURNAL_BUG_ACK_BEFORE_STORED) && w->kind != RANGE_BLOBS && rc != DFS_EUNAVAILABLE)) {
         r->last_stored = max_u64(r->last_stored, w->kind == RANGE_BLOBS ? 1 : w->number);
+        if (r->supply == SUPPLY_SSD)
+            ssd_note_record(j);
         w->is_stored = true;
         w->stored(w);
         return;
@@ -354,6 +427,8 @@ static void on_sent(struct writer_send *s, int rc)
         journal_discard(j, &w->user->needle.fid, rc != DFS_ENOSPC);
         j->appends.last_failed = max_u64(j->appends.last_failed, w->number);
     }
+    if (r->supply == SUPPLY_SSD && !r->has_failed)
+        ssd_note_failure(j, true);
     ranges_give_up(j, r->ids.first.volume_id, r->server);
     CHECK(r->has_failed);
     if (rc == DFS_ENOSPC && s->uses_reserve && w->user->is_optional) {
@@ -410,6 +485,7 @@ void range_write_step(struct range_write *w)
     /* A map may have built a large record before it knew that the store is full, and its deletes wait behind that record. */
     w->send.is_required = w->kind == RANGE_BLOBS ? !w->user->is_optional : journal_kind_is_map(j->root.kind);
     w->send.remaining_bytes = j->checkpoint.remaining_bytes;
-    if (writer_send_start(&j->writer, &w->send, fid, w->range->server) != 0)
+    w->send.avoids_reserve = w->range->supply == SUPPLY_SSD;
+    if (writer_send_start(writer_of(j, w->range->supply), &w->send, fid, w->range->server) != 0)
         on_sent(&w->send, DFS_EUNAVAILABLE);
 }

@@ -91,6 +91,12 @@ void report_fill(struct journal *j, struct journal_report *out)
         for (uint32_t i = 0; i < j->root.pins.count; i++)
             out->has_mirror_pin |= journal_pin_has_suffix(&j->root.pins.v[i], PIN_SUFFIX_MIRROR);
     }
+    if (j->phase == PHASE_SERVING && journal_has_user(j) && j->space.reported.has_journal_dirs) {
+        out->is_on_ssd = journal_is_on_ssd(j);
+        out->has_left_ssd = !out->is_on_ssd && (j->ssd.failures > 0 || !ssd_is_wanted(j));
+    }
+    if (replay_oldest_read(j) != NULL)
+        out->awaited_volume = replay_oldest_read(j)->req.fid.volume_id;
     /* The removal of a clone waits for its parent, and that may wait for its own. */
     for (const struct journal *k = j; k != NULL; k = k->closing.parent.journal)
         find_reason(k, &own);

@@ -77,6 +77,10 @@ struct takeover {
     struct root_read read;
 };
 
+/* A holder keeps one supply of ranges for each enum range_kind, and a second one for small records, on the SSDs. */
+#define SUPPLY_SSD ((unsigned)RANGE_KINDS)
+#define SUPPLIES   (SUPPLY_SSD + 1)
+
 struct ranges {
     TAILQ_HEAD(, range) own;
     uint32_t own_count;
@@ -88,7 +92,13 @@ struct ranges {
         struct writer_assign assign;
         uint64_t started_ms, retry_ms;
         uint32_t failures;
-    } orders[RANGE_KINDS];
+    } orders[SUPPLIES];
+};
+
+struct ssd {
+    struct writer writer;
+    uint32_t failures;         /* of recent assigns and writes */
+    uint64_t oldest_record_ms; /* of those on the SSDs that no checkpoint has begun to cover; 0: there is none */
 };
 
 struct appends {
@@ -217,6 +227,7 @@ struct journal {
     struct takeover takeover;
     struct replay *replay;
     struct ranges ranges;
+    struct ssd ssd;
     struct appends appends;
     struct checkpoint checkpoint;
     struct pin_requests pin_requests;
@@ -255,6 +266,21 @@ void journal_discard(struct journal *j, const struct fid *fid, bool is_doubtful)
 /* The same for an id that no root names, so that it can be deleted at once.  If the root is very large already, the id is left to
  * `dfs journal check`. */
 void journal_discard_now(struct journal *j, const struct fid *fid, bool is_doubtful);
+
+/* ---- ssd.c ---- */
+
+/* Whether small records should go to journal directories. */
+bool ssd_is_wanted(const struct journal *j);
+/* The writer for those records and their assigns. */
+struct writer *ssd_writer(struct journal *j);
+/* Postpones the next assign there, after a failed write or assign. */
+void ssd_note_failure(struct journal *j, bool is_of_write);
+/* A record is stored there. */
+void ssd_note_record(struct journal *j);
+/* A checkpoint of the acknowledged records begins. */
+void ssd_note_checkpoint(struct journal *j);
+/* Whether a record has been only there for too long. */
+bool ssd_needs_checkpoint(const struct journal *j);
 
 /* ---- ranges.c ---- */
 

@@ -73,6 +73,7 @@ static int send_assign(struct writer_assign *a)
         snprintf(a->query, sizeof a->query, "count=%u", a->count);
     object_query_add(a->query, sizeof a->query, "collection", a->is_data ? w->collections.data : w->collections.log);
     object_query_add(a->query, sizeof a->query, "replication", w->replication);
+    object_query_add(a->query, sizeof a->query, "disk", w->disk_type);
     object_query_add(a->query, sizeof a->query, "reserve", a->uses_reserve ? "true" : NULL);
     a->result.query = bytes_str(a->query);
     return master_assign_start(w->client->masters, &a->result);
@@ -173,6 +174,7 @@ int writer_send_start(struct writer *w, struct writer_send *s, const struct fid 
     const struct addr *local = master_client_local_replica(w->client->masters, fid->volume_id);
     bool uses_reserve = w->is_full && !s->avoids_reserve;
     int n = snprintf(s->query, sizeof s->query, "?fsync=true%s", uses_reserve ? "&reserve=true" : "");
+    bool skips_flush = INJECTED(JOURNAL_BUG_NO_FSYNC) || (INJECTED(JOURNAL_BUG_SSD_NO_FSYNC) && w->disk_type != NULL);
     uint64_t bytes = 0;
 
     if (uses_reserve && s->is_required)
@@ -188,7 +190,7 @@ int writer_send_start(struct writer *w, struct writer_send *s, const struct fid 
         .fid = *fid,
         .addr = local != NULL ? local : server,
         .once = true,
-        .query = !INJECTED(JOURNAL_BUG_NO_FSYNC) ? bytes_str(s->query) : BYTES_NONE,
+        .query = skips_flush ? BYTES_NONE : bytes_str(s->query),
         .body = s->body,
         .body_count = s->body_count,
         .crc = s->crc,

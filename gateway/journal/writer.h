@@ -10,6 +10,7 @@ struct writer {
     const struct object_client *client;
     struct journal_collections collections;
     char replication[4];
+    const char *disk_type; /* static; NULL: the masters choose */
 
     bool is_full;                    /* set here; requests use the reserve until the owner clears it */
     char trouble[JOURNAL_ERROR_MAX]; /* the last failure; placement_error_of() tells the causes of DFS_ENOSPC apart */
@@ -38,7 +39,7 @@ struct writer_assign {
     struct writer *writer;
     uint32_t skipped;
     bool was_rejected; /* without the reserve */
-    char query[JOURNAL_NAME_MAX + 96];
+    char query[JOURNAL_NAME_MAX + 128];
 };
 
 /* Starts or cancels the assign.  The start returns 0 if done() will be called. */

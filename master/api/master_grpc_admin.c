@@ -267,6 +267,9 @@ static void add_node(struct place_disks *sums, const struct data_node *n)
         sums->by_type[type].max_volumes += d.max_volumes;
         sums->by_type[type].volume_count += d.volume_count;
     }
+    /* A journal directory shows no free slots, so that `weed shell` moves nothing there. */
+    sums->by_type[DISK_TYPE_JOURNAL].max_volumes += data_node_disks(n, DISK_TYPE_JOURNAL).volume_count;
+    sums->by_type[DISK_TYPE_JOURNAL].volume_count += data_node_disks(n, DISK_TYPE_JOURNAL).volume_count;
 }
 
 static void list_volumes(struct arena *a, MasterPb__DiskInfo *d, struct data_node *n, uint8_t disk_type)
@@ -307,9 +310,9 @@ static void list_legacy_shards(struct arena *a, MasterPb__DiskInfo *d, const str
 static MasterPb__DiskInfoEntry **describe_disks(struct arena *a, const struct topology *t, const struct place_disks *sums,
                                                 struct data_node *n, size_t *count)
 {
-    MasterPb__DiskInfoEntry **list = arena_new(a, (t->disk_types.last + 1u) * sizeof *list);
+    MasterPb__DiskInfoEntry **list = arena_new(a, (t->disk_types.last + 2u) * sizeof *list);
 
-    for (uint8_t type = t->disk_types.last + 1u; type-- > 0;) {
+    for (uint8_t type = DISK_TYPES_MAX; type-- > 0;) {
         uint64_t max = sums->by_type[type].max_volumes, used = sums->by_type[type].volume_count;
         MasterPb__DiskInfoEntry *e;
         MasterPb__DiskInfo *d;

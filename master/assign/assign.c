@@ -69,6 +69,8 @@ static int refuse_disk_type(struct assign *a, struct bytes disk)
     char name[DISK_TYPE_NAME_MAX + 1];
 
     disk_type_name(disk, name);
+    if (disk_type_is_journal(name))
+        return refuse(a, DFS_EINVAL, 406, "disk type '%s' is reserved for the records of journals", name);
     if (lookup_starting(a->master))
         return refuse(a, DFS_ENOTFOUND, 503, "disk type '%s' is not known yet: " LOOKUP_STARTING, name);
     return refuse(a, DFS_EINVAL, 406, "no volume server has a disk of type '%s'", name);
@@ -145,12 +147,14 @@ int assign_layout(struct assign *a, struct volume_layout **out)
         disk = BYTES_NONE; /* only the original cluster had that type */
     if (disk.n == 0)
         disk_type = default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
+    else if (role == COLLECTION_JOURNAL_LOG && bytes_eq(disk, BYTES_LIT(DISK_TYPE_JOURNAL_NAME)))
+        disk_type = DISK_TYPE_JOURNAL;
     else if (!disk_types_find(&m->topology.disk_types, disk, &disk_type))
         return refuse_disk_type(a, disk);
     if (needs_writable(a) && volume_layout_find(&m->topology, bytes_str(collection), rp, ttl, disk_type) == NULL)
         return refuse_without_writable(a);
     rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
-    if (rc == 0 && disk.n != 0)
+    if (rc == 0 && disk.n != 0 && disk_type != DISK_TYPE_JOURNAL) /* its volumes may be repaired onto other types */
         (*out)->type_requested = true;
     if (rc == 0 && !policy_sets(policy, POLICY_REPLICATION) &&
         replica_placement_to_byte(rp) != replica_placement_to_byte(m->default_placement))

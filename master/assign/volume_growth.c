@@ -196,7 +196,8 @@ static void on_allocated(void *arg, enum grpc_status status, struct bytes messag
         a->copies[c->index] = replica_call_is_lost(status) ? LOST : REFUSED;
         snprintf(why, sizeof why, "%s: %.*s", n->url, BYTES_SHOWN(message, 120));
         a->growth->id_taken = status == GRPC_ALREADY_EXISTS;
-        if (status != GRPC_ALREADY_EXISTS) /* a file in its folders has that id: the next id may do */
+        bool is_of_data_dir = a->disk_types[c->index] != DISK_TYPE_JOURNAL;
+        if (is_of_data_dir && status != GRPC_ALREADY_EXISTS) /* a file in its folders has that id: the next id may do */
             data_node_allocation_failed(n, loop_now_ms(a->growth->grower->loop), why);
         snprintf(a->growth->trouble, sizeof a->growth->trouble, "cannot create volume %u at %s", a->volume_id, why);
         if (a->awaited)

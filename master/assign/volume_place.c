@@ -35,7 +35,7 @@ struct placing {
 static bool has_failed_or_full_disk(const struct data_node *n)
 {
     for (uint32_t i = 0; i < n->disk_count; i++)
-        if (n->disks[i].state == DISK_REPORT_FULL)
+        if (n->disks[i].state == DISK_REPORT_FULL && n->disks[i].disk_type != DISK_TYPE_JOURNAL)
             return true;
     return n->has_failed_disk;
 }

@@ -84,7 +84,7 @@ static enum refusal site_refusal(const struct coding *c, const struct shard_plac
 
     if (dir->placeholder || dir->draining || site.location == 0)
         return REFUSAL_CLOSED;
-    if (p->disk_type != DISK_TYPE_ANY && p->disk_type != dir->disk_type)
+    if (dir->disk_type == DISK_TYPE_JOURNAL || !disk_type_suits(dir->disk_type, p->disk_type))
         return REFUSAL_DISK_TYPE;
     if (site.node == p->avoided_server || is_taken(p, site.location))
         return REFUSAL_TAKEN;

@@ -7,6 +7,7 @@
 #include "master/health/cluster_findings.h"
 #include "master/health/coding_health.h"
 #include "master/health/fs_health.h"
+#include "master/health/journal_dir_health.h"
 #include "master/health/min_replicas_status.h"
 #include "master/health/mirror_health.h"
 #include "master/health/node_health.h"
@@ -218,6 +219,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_s3(&e, &h->shown.s3);
         check_file_systems(&e, &h->shown.fs);
         check_open_ports(&e);
+        check_journal_dirs(&e);
         check_mirrors(&e, &h->mirrors);
         check_weak_replication(&e);
         check_reclaimable(&e);
@@ -462,6 +464,7 @@ void health_metrics(const struct master_server *m, struct text_buffer *out)
     metric_put(f, LABELS("copies", "any"), c->all.needles);
     metric_put(f, LABELS("copies", "one"), c->sole_needles);
     metric_put(f, LABELS("copies", "too_few"), c->under_replicated.needles);
+    journal_dir_metrics(m->health->master, out);
     mirror_metrics(m, &m->health->mirrors, out);
 }
 

@@ -87,6 +87,8 @@ static int check_layout(struct volume_layout *l, void *arg)
 
     if (l->volume_count == 0 && l != d->default_layout)
         return 0;
+    if (l->disk_type == DISK_TYPE_JOURNAL) /* journals continue in the data directories */
+        return 0;
     out->pairs.same_rack |= l->placement.same_rack;
     out->pairs.other_racks |= l->placement.other_racks;
     out->pairs.other_data_centers |= l->placement.other_data_centers;

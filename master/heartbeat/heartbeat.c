@@ -317,6 +317,8 @@ static void take_slots(struct master_server *m, struct data_node *n, const Maste
     for (uint8_t type = 0; type <= n->last_type; type++)
         n->by_type[type].max_volumes = 0;
     for (size_t i = 0; i < hb->n_max_volume_counts; i++) {
+        if (disk_type_is_journal(hb->max_volume_counts[i]->disk_type))
+            continue;
         n->max_volumes += hb->max_volume_counts[i]->count;
         share_of(m, n, hb->max_volume_counts[i]->disk_type)->max_volumes += hb->max_volume_counts[i]->count;
     }
@@ -334,6 +336,26 @@ static void take_bytes(struct master_server *m, struct data_node *n, const Maste
     for (size_t i = 0; i < hb->n_disk_free_bytes; i++) {
         n->disk_free_bytes += hb->disk_free_bytes[i]->bytes;
         share_of(m, n, hb->disk_free_bytes[i]->disk_type)->free_bytes += hb->disk_free_bytes[i]->bytes;
+    }
+}
+
+/* Only the disk reports show the room in a journal directory, so that masters of earlier releases place no volume there. */
+static void take_journal_dirs(struct data_node *n)
+{
+    struct node_disks *share = data_node_share(n, DISK_TYPE_JOURNAL);
+
+    share->max_volumes = share->total_bytes = share->free_bytes = 0;
+    for (uint32_t i = 0; i < n->uuid_count; i++) {
+        if (n->uuids[i].disk_type != DISK_TYPE_JOURNAL)
+            continue;
+        const struct disk_report *d = data_node_disk_by_uuid(n, n->uuids[i].text);
+
+        if (d == NULL)
+            continue;
+        share->max_volumes += (uint64_t)d->volumes + d->free_slots;
+        share->total_bytes += d->total_bytes;
+        share->free_bytes += d->free_bytes;
+        n->uuids[i].room_bytes = d->free_slots > 0 ? d->free_bytes - min_u64(d->free_bytes, d->reserve_bytes) : 0;
     }
 }
 
@@ -358,6 +380,7 @@ static void take_capacity(struct master_server *m, struct data_node *n, const Ma
                 n->uuids[k].disk_type = disk_types_add(&m->topology.disk_types, hb->location_disk_types[i]);
         }
     }
+    take_journal_dirs(n);
 }
 
 /* What SetState told it.  A beat without a state says nothing of it. */

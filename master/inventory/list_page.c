@@ -100,7 +100,9 @@ void list_page_begin(struct list_page *p)
         check_names(p);
     read_states(p);
     p->disk_type = DISK_TYPE_ANY;
-    if (disk.n != 0 && !disk_types_find(&p->master->topology.disk_types, disk, &p->disk_type))
+    if (bytes_eq(disk, BYTES_LIT(DISK_TYPE_JOURNAL_NAME)))
+        p->disk_type = DISK_TYPE_JOURNAL;
+    else if (disk.n != 0 && !disk_types_find(&p->master->topology.disk_types, disk, &p->disk_type))
         list_page_fail(p, 404, "no volume server has a disk of type '%.*s'", BYTES_SHOWN(disk, 100));
     if (http_params_u64(p->params, "limit", LIST_PAGE_ENTRIES, &limit) != 0 || limit == 0)
         list_page_fail(p, 400, "limit must be a number above 0");

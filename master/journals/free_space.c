@@ -28,6 +28,18 @@ static bool is_counted(const struct master_server *m, const struct data_node *n)
     return n->up || (n->away && loop_now_ms(m->loop) < n->last_heartbeat_ms + MASTER_FORGET_SERVERS_MS);
 }
 
+/* A policy that names a disk type for the log collection overrides the journal directories. */
+static bool has_journal_dirs(const struct master_server *m)
+{
+    if (policy_sets(policy_find(m, raft_cluster_fsm(m->raft)->journals.log_collection), POLICY_DISK))
+        return false;
+    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+        for (uint32_t i = 0; n->up && i < n->disk_count; i++)
+            if (n->disks[i].disk_type == DISK_TYPE_JOURNAL && !n->disks[i].draining)
+                return true;
+    return false;
+}
+
 struct journal_space journal_free_space(const struct master_server *m)
 {
     uint64_t room_bytes = 0, smallest_bytes = JOURNAL_NUMBER_END, servers = 0;
@@ -42,7 +54,7 @@ struct journal_space journal_free_space(const struct master_server *m)
 
         servers++;
         for (uint32_t i = 0; i < n->disk_count; i++) {
-            if (!is_in_service(&n->disks[i]))
+            if (!is_in_service(&n->disks[i]) || n->disks[i].disk_type == DISK_TYPE_JOURNAL)
                 continue;
             room_bytes += room_of(&n->disks[i]);
             smallest_bytes = min_u64(smallest_bytes, n->disks[i].total_bytes);
@@ -57,5 +69,7 @@ struct journal_space journal_free_space(const struct master_server *m)
     uint32_t required = min_replicas_required(raft_cluster_fsm(m->raft)->min_replicas, copies);
     if (servers >= required && servers - full_servers < required) /* no write can use the room of the others */
         room_bytes = 0;
-    return (struct journal_space){min_u64(room_bytes, JOURNAL_NUMBER_END - 1), smallest_bytes};
+    return (struct journal_space){.room_bytes = min_u64(room_bytes, JOURNAL_NUMBER_END - 1),
+                                  .smallest_disk_bytes = smallest_bytes,
+                                  .has_journal_dirs = has_journal_dirs(m)};
 }

@@ -111,9 +111,10 @@ static struct choice last_resort(const struct choice *c)
 {
     const struct topo_volume *v = c->volume->set_view.volume;
     struct choice wider = *c;
+    bool has_other_types =
+        v != NULL && (v->layout->topology->disk_types.last != DISK_TYPE_HDD || v->layout->disk_type == DISK_TYPE_JOURNAL);
 
-    wider.any_disk_type = v != NULL && v->layout->topology->disk_types.last != DISK_TYPE_HDD && !v->layout->type_requested &&
-                          c->volume->converting != CONVERTING_DISK_TYPE;
+    wider.any_disk_type = has_other_types && !v->layout->type_requested && c->volume->converting != CONVERTING_DISK_TYPE;
     return wider;
 }
 

@@ -121,7 +121,7 @@ static int check_dir(struct request *q)
     bool by_policy = conversion_disk_type(q->repair, &q->volume, &type);
     uint32_t source_dir = q->source->node == to->node ? q->source->dir : DIR_NONE;
 
-    if (to->dir != DIR_NONE ? type != DISK_TYPE_ANY && to->node->uuids[to->dir].disk_type != type
+    if (to->dir != DIR_NONE ? !disk_type_suits(to->node->uuids[to->dir].disk_type, type)
                             : to->node->max_volumes > 0 && data_node_disks(to->node, type).max_volumes == 0)
         return reject_type(q, type, by_policy);
     if (to->dir != DIR_NONE && to->node->uuids[to->dir].draining)

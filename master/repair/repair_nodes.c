@@ -104,6 +104,8 @@ void promises_add(struct promises *p, uint8_t disk_type, int64_t bytes, uint32_t
 
     share->bytes += bytes;
     share->slots += slots;
+    if (disk_type == DISK_TYPE_JOURNAL)
+        return;
     p->all.bytes += bytes;
     p->all.slots += slots;
 }
@@ -112,6 +114,8 @@ static struct promise promises_on(const struct promises *p, uint8_t disk_type)
 {
     if (disk_type == DISK_TYPE_ANY)
         return p->all;
+    if (disk_type == DISK_TYPE_JOURNAL)
+        return p->by_type[disk_type];
     return (struct promise){p->any.bytes + p->by_type[disk_type].bytes, p->any.slots + p->by_type[disk_type].slots};
 }
 
@@ -163,7 +167,7 @@ bool repair_node_is_open(const struct repair_node *d)
 
 static uint64_t room_on(const struct node_uuid *directory, uint8_t disk_type)
 {
-    return !directory->draining && (disk_type == DISK_TYPE_ANY || directory->disk_type == disk_type) ? directory->room_bytes : 0;
+    return !directory->draining && disk_type_suits(directory->disk_type, disk_type) ? directory->room_bytes : 0;
 }
 
 uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type)
@@ -195,7 +199,8 @@ bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, uint64
 static double spare_bytes(const struct repair_node *d, uint32_t dir)
 {
     const struct data_node *n = d->node;
-    double spare = (double)room_on(&n->uuids[dir], DISK_TYPE_ANY) - (double)d->now.promised.all.bytes - (double)d->now.local_bytes;
+    double spare =
+        (double)room_on(&n->uuids[dir], n->uuids[dir].disk_type) - (double)d->now.promised.all.bytes - (double)d->now.local_bytes;
 
     for (uint32_t i = 0; i < n->uuid_count; i++)
         if (d->dirs[i].trial.bytes > 0 && data_node_same_device(n, i, dir))

@@ -67,7 +67,11 @@ struct node_disks data_node_disks(const struct data_node *n, uint8_t disk_type)
 {
     struct node_disks d = {n->max_volumes,      n->volume_count,    n->pending_volumes,
                            n->disk_total_bytes, n->disk_free_bytes, n->stored_bytes};
+    const struct node_disks *journal = &n->by_type[DISK_TYPE_JOURNAL];
 
+    d.volume_count -= journal->volume_count;
+    d.pending_volumes -= journal->pending_volumes;
+    d.stored_bytes -= journal->stored_bytes;
     if (disk_type != DISK_TYPE_HDD)
         return disk_type == DISK_TYPE_ANY ? d : n->by_type[disk_type];
     for (const struct node_disks *other = &n->by_type[1]; other <= &n->by_type[n->last_type]; other++) {
@@ -84,7 +88,7 @@ struct node_disks data_node_disks(const struct data_node *n, uint8_t disk_type)
 struct node_disks *data_node_share(struct data_node *n, uint8_t disk_type)
 {
     CHECK(disk_type < DISK_TYPES_MAX);
-    if (disk_type > n->last_type)
+    if (disk_type > n->last_type && disk_type != DISK_TYPE_JOURNAL)
         n->last_type = disk_type;
     return &n->by_type[disk_type];
 }
@@ -92,7 +96,7 @@ struct node_disks *data_node_share(struct data_node *n, uint8_t disk_type)
 uint64_t data_node_free_slots_on(const struct data_node *n, uint8_t disk_type)
 {
     struct node_disks d = data_node_disks(n, disk_type);
-    uint64_t used = d.volume_count + d.pending_volumes + n->ec_slots;
+    uint64_t used = d.volume_count + d.pending_volumes + (disk_type != DISK_TYPE_JOURNAL ? n->ec_slots : 0);
 
     return data_node_takes_data(n) && d.max_volumes > used ? d.max_volumes - used : 0;
 }

@@ -128,9 +128,10 @@ struct data_node {
     uint64_t pending_volumes;      /* allocations under way */
     struct topo_volume **volumes;
     uint32_t volume_count, volume_cap;
-    /* The share of each disk type in the sums above; what remains is hdd's, whose entry is not read.  See data_node_disks(). */
+    /* The share of each disk type in the sums above; what remains is hdd's, whose entry is not read.  See data_node_disks().
+     * The slots, size and free space of DISK_TYPE_JOURNAL are not in those sums. */
     struct node_disks by_type[DISK_TYPES_MAX];
-    uint8_t last_type;             /* the greatest index in use */
+    uint8_t last_type; /* the greatest index in use, apart from DISK_TYPE_JOURNAL */
 
     struct node_claim claim;
     struct node_contest contest;

@@ -91,7 +91,7 @@ uint64_t data_node_available_on(const struct data_node *n, const struct disk_rep
 {
     uint64_t trash_bytes = 0;
 
-    if (d->draining || n->draining || !is_in_service(d))
+    if (d->draining || n->draining || !is_in_service(d) || d->disk_type == DISK_TYPE_JOURNAL)
         return 0;
     for (const struct disk_report *o = n->disks; o < n->disks + n->disk_count; o++)
         trash_bytes += o->device == d->device ? o->trash_bytes : 0;
@@ -107,9 +107,9 @@ struct node_space data_node_space(const struct data_node *n)
     for (const struct disk_report *d = n->disks; d < n->disks + n->disk_count; d++) {
         const struct disk_report *first = n->disks, *open = d;
 
-        while (first < d && (first->device != d->device || first->total_bytes == 0))
+        while (first < d && (first->device != d->device || first->total_bytes == 0 || first->disk_type == DISK_TYPE_JOURNAL))
             first++;
-        if (first != d)
+        if (first != d || d->disk_type == DISK_TYPE_JOURNAL)
             continue;
         while (open < n->disks + n->disk_count && (open->device != d->device || open->draining || !is_in_service(open)))
             open++;

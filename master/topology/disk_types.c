@@ -25,17 +25,23 @@ uint8_t disk_types_add(struct disk_types *d, const char *name)
 
     if (disk_types_find(d, bytes_str(name), &type))
         return type;
-    if (d->last + 1u < DISK_TYPES_MAX) {
+    if (disk_type_is_journal(name)) {
+        disk_type_name(bytes_str(name), d->names[DISK_TYPE_JOURNAL]);
+        return DISK_TYPE_JOURNAL;
+    }
+    if (d->last + 1u < DISK_TYPE_JOURNAL) {
         disk_type_name(bytes_str(name), d->names[++d->last]);
         return d->last;
     }
     if (!d->overflowed)
-        log_error("volume servers report more than %u disk types: further ones count as hdd", DISK_TYPES_MAX);
+        log_error("volume servers report more than %u disk types: further ones count as hdd", DISK_TYPE_JOURNAL);
     d->overflowed = true;
     return DISK_TYPE_HDD;
 }
 
 const char *disk_types_shown(const struct disk_types *d, uint8_t type)
 {
+    if (type == DISK_TYPE_JOURNAL)
+        return DISK_TYPE_JOURNAL_NAME;
     return type == DISK_TYPE_ANY ? "mixed" : disk_type_shown(d->names[type]);
 }

@@ -531,7 +531,8 @@ static void move_layout(struct topology *t, struct topo_volume *v, struct volume
 }
 
 /* A volume has the disk type that its listed replicas share, else DISK_TYPE_ANY.  A mixed volume stays mixed while it is
- * under-replicated, so that its repair may use the types that it was placed on. */
+ * under-replicated, so that its repair may use the types that it was placed on.  One replica in a journal directory decides the
+ * type, so that such a volume gets no roots. */
 static void update_disk_type(struct topology *t, struct topo_volume *v)
 {
     struct volume_layout *l = v->layout;
@@ -543,6 +544,9 @@ static void update_disk_type(struct topology *t, struct topo_volume *v)
     for (uint32_t i = 1; i < listed; i++)
         if (v->replicas[i].disk_type != type)
             type = DISK_TYPE_ANY;
+    for (uint32_t i = 0; i < v->replica_count; i++)
+        if (v->replicas[i].disk_type == DISK_TYPE_JOURNAL)
+            type = DISK_TYPE_JOURNAL;
     if (type != l->disk_type && volume_layout_get(t, bytes_str(l->collection), l->placement, l->ttl, type, &l) == 0)
         move_layout(t, v, l);
 }

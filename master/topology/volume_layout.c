@@ -144,6 +144,9 @@ static const char *why_unavailable(const struct topo_volume *v)
         if (!data_node_supports(v->replicas[i].node, volume_layout_role(v->layout)))
             return v->replicas[i].node->supports_journals ? "on a server that does not support file systems"
                                                           : "on a server that does not support journals";
+    for (uint32_t i = 0; v->layout->disk_type == DISK_TYPE_JOURNAL && i < topo_volume_named(v); i++)
+        if (v->replicas[i].disk_type != DISK_TYPE_JOURNAL)
+            return "partly outside the journal directories";
     return NULL;
 }
 

@@ -76,6 +76,9 @@ static const struct field report_fields[] = {
     FIELD(journal_report, has_mirror_pin, "mirrorPin", FLAG),
     FIELD(journal_report, common.partitions, "partitions", U32),
     FIELD(journal_report, common.gateways, "gateways", U32),
+    FIELD(journal_report, is_on_ssd, "onSsd", FLAG),
+    FIELD(journal_report, has_left_ssd, "leftSsd", FLAG),
+    FIELD(journal_report, awaited_volume, "awaitedVolume", U32),
     FIELD(journal_report, s3.endpoint, "endpoint", TEXT),
     FIELD(journal_report, common.overdue_ms, "overdueMs", U64),
     FIELD(journal_report, common.unreadable_tables, "unreadableTables", U32),
@@ -169,6 +172,7 @@ static const struct field response_fields[] = {
     FIELD(journal_message, lease_left_ms, "leaseLeftMs", U64),
     FIELD(journal_message, space.room_bytes, "roomBytes", U64),
     FIELD(journal_message, space.smallest_disk_bytes, "smallestDiskBytes", U64),
+    FIELD(journal_message, space.has_journal_dirs, "journalDirs", FLAG),
     {0},
 };
 

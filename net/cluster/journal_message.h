@@ -66,6 +66,7 @@ struct journal_collections {
 struct journal_space {
     uint64_t room_bytes;          /* for new data with the default replication, counting one replica */
     uint64_t smallest_disk_bytes; /* the size of the smallest file system, which has the smallest reserve */
+    bool has_journal_dirs;        /* holders should ask for DISK_TYPE_JOURNAL_NAME for their small records */
 };
 
 /* A request or a response.  In every text, a decoder replaces the bytes that are not printable ASCII with '?'; in a name it

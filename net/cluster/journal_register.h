@@ -206,6 +206,9 @@ struct journal_report {
     char waiting[JOURNAL_WAIT_TEXT_MAX]; /* why, in one sentence */
     bool has_mirror_pin;                 /* a `dfs backup -every` has pinned the journal */
     struct partition_report common;
+    bool is_on_ssd;                      /* its small records go to journal directories */
+    bool has_left_ssd;                   /* they should, but that has failed or the cluster is nearly full */
+    uint32_t awaited_volume;             /* from which its takeover waits for a record, or 0 */
     struct s3_report s3;
     struct fs_report fs;
 };

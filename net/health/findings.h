@@ -22,52 +22,53 @@
 enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
 
 /* Causes come before their effects: among findings of equal severity, the earlier kind is listed first. */
-#define FINDING_KINDS_EACH(X) \
-    X(NO_LEADER, "no_leader", "the masters have no leader") \
-    X(NO_MASTER, "no_master", "no master is reachable") \
-    X(SERVER_DOWN, "server_down", "a volume server is down") \
-    X(UNREACHABLE, "unreachable", "a volume server is unreachable from another server") \
-    X(DISK_FAILED, "disk_failed", "a disk hangs or returns errors") \
-    X(DIRECTORY_MISSING, "folder_gone", "a data directory is missing") \
-    X(BROKEN, "broken", "the files of a volume are damaged") \
-    X(UNREADABLE, "unreadable", "a volume has no current replica") \
-    X(CORRUPT, "corrupt", "a record is corrupt") \
-    X(STALE, "behind", "a replica is stale") \
-    X(UNDER_REPLICATED, "few_copies", "files are under-replicated") \
-    X(FEW_SHARDS, "few_shards", "coded volumes have missing shards") \
-    X(DEGRADED, "degraded", "under-replicated volumes accept writes") \
-    X(DISK_FULL, "disk_full", "a disk is full") \
-    X(READ_ONLY, "read_only", "a volume accepts no writes") \
-    X(NO_WRITES, "no_writes", "new files are rejected") \
-    X(VDISK_REBUILD, "vdisk_rebuild", "the list of disks and partitions must be rebuilt") \
-    X(VDISK_WAITING, "vdisk_waiting", "a virtual disk is stalled") \
-    X(VDISK_LEASE, "vdisk_lease", "the lease of a virtual disk has ended") \
-    X(S3_UNSERVED, "s3_unserved", "an S3 partition has no holder") \
-    X(S3_WAITING, "s3_waiting", "an S3 partition is stalled") \
-    X(FS_LOST, "fs_lost", "the partition of a file system is lost") \
-    X(FS_UNSERVED, "fs_unserved", "no gateway holds a file system") \
-    X(FS_WAITING, "fs_waiting", "a file system is stalled") \
-    X(MIRROR, "mirror", "a mirror lags or needs an operator") \
-    X(MASTERS, "masters", "a master is down or degraded") \
-    X(SLOW, "slow", "a disk is slow") \
-    X(SPACE, "space", "disk space is running out") \
-    X(CERTIFICATE, "certificate", "a certificate expires soon") \
-    X(SECURITY, "security", "the security settings have a weakness") \
-    X(S3_PROVISION, "s3_provision", "a declared S3 key, bucket or right is not in effect") \
-    X(WEAK_REPLICATION, "weak_replication", "existing data has too low a replication") \
-    X(PLACEMENT, "placement", "a replica is misplaced") \
-    X(CONVERSION, "conversion", "volumes do not follow the policy of their collection yet") \
-    X(UNKNOWN_SHARDS, "unknown_shards", "shards belong to no volume") \
-    X(QUOTA, "quota", "a collection has reached its quota") \
-    X(EXPIRY, "expiry", "expired volumes cannot be deleted") \
-    X(S3_SWEEP, "s3_sweep", "the sweep of the S3 trash is overdue") \
-    X(S3_QUOTA, "s3_quota", "a bucket has reached its quota") \
-    X(S3_POLICY, "s3_policy", "the policy of a bucket is invalid") \
-    X(S3_EVENTS, "s3_events", "the events of a bucket do not reach their target") \
-    X(FS_SWEEP, "fs_sweep", "the sweep of a file system's trash is overdue") \
-    X(FS_QUOTA, "fs_quota", "a file system has nearly used its quota") \
-    X(VERSIONS, "versions", "the nodes run different versions") \
-    X(UNKNOWN, "unknown", "the state is not fully known yet") \
+#define FINDING_KINDS_EACH(X)                                                                                                      \
+    X(NO_LEADER, "no_leader", "the masters have no leader")                                                                        \
+    X(NO_MASTER, "no_master", "no master is reachable")                                                                            \
+    X(SERVER_DOWN, "server_down", "a volume server is down")                                                                       \
+    X(UNREACHABLE, "unreachable", "a volume server is unreachable from another server")                                            \
+    X(DISK_FAILED, "disk_failed", "a disk hangs or returns errors")                                                                \
+    X(DIRECTORY_MISSING, "folder_gone", "a data directory is missing")                                                             \
+    X(BROKEN, "broken", "the files of a volume are damaged")                                                                       \
+    X(UNREADABLE, "unreadable", "a volume has no current replica")                                                                 \
+    X(CORRUPT, "corrupt", "a record is corrupt")                                                                                   \
+    X(STALE, "behind", "a replica is stale")                                                                                       \
+    X(UNDER_REPLICATED, "few_copies", "files are under-replicated")                                                                \
+    X(FEW_SHARDS, "few_shards", "coded volumes have missing shards")                                                               \
+    X(DEGRADED, "degraded", "under-replicated volumes accept writes")                                                              \
+    X(DISK_FULL, "disk_full", "a disk is full")                                                                                    \
+    X(READ_ONLY, "read_only", "a volume accepts no writes")                                                                        \
+    X(NO_WRITES, "no_writes", "new files are rejected")                                                                            \
+    X(VDISK_REBUILD, "vdisk_rebuild", "the list of disks and partitions must be rebuilt")                                          \
+    X(VDISK_WAITING, "vdisk_waiting", "a virtual disk is stalled")                                                                 \
+    X(VDISK_LEASE, "vdisk_lease", "the lease of a virtual disk has ended")                                                         \
+    X(S3_UNSERVED, "s3_unserved", "an S3 partition has no holder")                                                                 \
+    X(S3_WAITING, "s3_waiting", "an S3 partition is stalled")                                                                      \
+    X(FS_LOST, "fs_lost", "the partition of a file system is lost")                                                                \
+    X(FS_UNSERVED, "fs_unserved", "no gateway holds a file system")                                                                \
+    X(FS_WAITING, "fs_waiting", "a file system is stalled")                                                                        \
+    X(MIRROR, "mirror", "a mirror lags or needs an operator")                                                                      \
+    X(MASTERS, "masters", "a master is down or degraded")                                                                          \
+    X(JOURNAL_DIR, "journal_dir", "journals do not use the SSDs as intended")                                                      \
+    X(SLOW, "slow", "a disk is slow")                                                                                              \
+    X(SPACE, "space", "disk space is running out")                                                                                 \
+    X(CERTIFICATE, "certificate", "a certificate expires soon")                                                                    \
+    X(SECURITY, "security", "the security settings have a weakness")                                                               \
+    X(S3_PROVISION, "s3_provision", "a declared S3 key, bucket or right is not in effect")                                         \
+    X(WEAK_REPLICATION, "weak_replication", "existing data has too low a replication")                                             \
+    X(PLACEMENT, "placement", "a replica is misplaced")                                                                            \
+    X(CONVERSION, "conversion", "volumes do not follow the policy of their collection yet")                                        \
+    X(UNKNOWN_SHARDS, "unknown_shards", "shards belong to no volume")                                                              \
+    X(QUOTA, "quota", "a collection has reached its quota")                                                                        \
+    X(EXPIRY, "expiry", "expired volumes cannot be deleted")                                                                       \
+    X(S3_SWEEP, "s3_sweep", "the sweep of the S3 trash is overdue")                                                                \
+    X(S3_QUOTA, "s3_quota", "a bucket has reached its quota")                                                                      \
+    X(S3_POLICY, "s3_policy", "the policy of a bucket is invalid")                                                                 \
+    X(S3_EVENTS, "s3_events", "the events of a bucket do not reach their target")                                                  \
+    X(FS_SWEEP, "fs_sweep", "the sweep of a file system's trash is overdue")                                                       \
+    X(FS_QUOTA, "fs_quota", "a file system has nearly used its quota")                                                             \
+    X(VERSIONS, "versions", "the nodes run different versions")                                                                    \
+    X(UNKNOWN, "unknown", "the state is not fully known yet")                                                                      \
     X(OTHER, "other", "something needs an operator")
 
 #define FINDING_ENUM(id, name, words) FINDING_##id,

@@ -36,6 +36,7 @@ class Node(Process):
         self.peers, self.wrap, self.started = [], [], 0.0
         self.center = self.rack = self.weed = None
         self.disks = {}  # set by use_disks()
+        self.journal_dirs = []  # of -journalDir, if that is a disk which a power cut affects
         self.supervised = False  # set by Cluster: kill() fails if the daemon has already exited
         self.mdir, self.data = os.path.join(self.directory, 'm'), os.path.join(self.directory, 'data')
         self.use_ports(ports or [free_port() for _ in range(4 if kind == 'server' else 2)])
@@ -164,7 +165,7 @@ class Node(Process):
         new.replace(new.with_suffix('.ini'))
 
     def directories(self):
-        return list(self.disks) or [self.data]
+        return (list(self.disks) or [self.data]) + self.journal_dirs
 
     def dats(self):
         """{volume id: path of its .dat}."""

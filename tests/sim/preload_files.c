@@ -13,6 +13,7 @@
 #define FLUSH_LEAST_NS MS
 #define FLUSH_MOST_NS  (4 * MS)
 #define SLOW_FLUSH_NS  (1200 * MS) /* longer than a primary waits before it asks whether its peer is alive */
+#define SPINNING_FLUSH_NS (100 * MS)  /* so long that the duration of a request shows its number of serial flushes */
 #define RETRY_NS       (50 * MS)   /* for a disk that hangs, and a file that is locked */
 
 /* ---- disks ---- */
@@ -86,6 +87,8 @@ static int flush(int fd)
     if (REAL(fstat)(fd, &st) == -1)
         return -1;
     sleep_for(random_between(FLUSH_LEAST_NS, FLUSH_MOST_NS), "fsync");
+    if (disk != NULL && (disk->faults & DISK_SPINNING) != 0)
+        sleep_for(SPINNING_FLUSH_NS, "spinning disk");
     if (fails(disk, DISK_HANGING | DISK_SLOW | DISK_FAILING))
         return -1;
     undo_log_flush(disk, &st, began_ns);

@@ -68,7 +68,7 @@ struct thread {
     struct wakeups wakeups;
 };
 
-enum disk_fault { DISK_FULL = 1, DISK_SLOW = 2, DISK_FAILING = 4, DISK_HANGING = 8, DISK_DEAD = 16 };
+enum disk_fault { DISK_FULL = 1, DISK_SLOW = 2, DISK_FAILING = 4, DISK_HANGING = 8, DISK_DEAD = 16, DISK_SPINNING = 32 };
 
 struct disk {
     char path[PATH_BYTES];

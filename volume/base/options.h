@@ -61,6 +61,7 @@ struct volume_options {
     uint32_t max_volumes[STORE_LOCATIONS_MAX]; /* -max, one each; 0 = automatic */
     char disk_types[STORE_LOCATIONS_MAX][DISK_TYPE_NAME_MAX + 1]; /* -disk, one each, canonical */
     uint32_t dir_count;
+    const char *journal_dir;                   /* -journalDir, or ""; it is also the last of `dirs` */
     const char *state_dirs[VOLUME_STATE_DIRS]; /* of the master and the gateways in this process, or NULL */
     uint64_t master_device;                    /* st_dev of that master's directory, or 0 */
     const char *dir_idx;    /* -dir.idx: indexes found there are moved beside their volumes; "" = none */

@@ -193,6 +193,8 @@ static void run_reload(struct work *w)
         if (rc == 0 && !p.kept[i] && p.dirs[i].awaited)
             (void)slot_set_replacement(p.disks, i, NULL);
     }
+    if (rc == 0)
+        store_clear_journal_dir_error(store);
 }
 
 static void done_reload(struct work *w)

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -62,9 +63,18 @@ static int open_location(struct store *s, const struct store_options *o, uint32_
     struct disk_location *loc;
     char why[DIR_WHY_MAX];
     bool released = o->released_uuids[index] != NULL;
-    int rc = released ? disk_location_new_released(s, &spec, index, o->released_uuids[index], &loc)
-                      : disk_location_open(s, &spec, &loc, why);
+    int rc = 0;
 
+    if (released) {
+        rc = disk_location_new_released(s, &spec, index, o->released_uuids[index], &loc);
+    } else if (disk_type_is_journal(spec.disk_type)) {
+        CHECK(index + 1 == o->dir_count);
+        loc = store_open_journal_dir(s, &spec);
+        if (loc == NULL)
+            return 0;
+    } else {
+        rc = disk_location_open(s, &spec, &loc, why);
+    }
     if (rc != 0) {
         log_error("%s", released ? dfs_err_text(rc) : why);
         return rc;
@@ -84,7 +94,8 @@ static int open_locations(struct store *s, const struct store_options *o)
 
         if (rc != 0)
             return rc;
-        s->location_count = i + 1;
+        if (s->locations[i] != NULL)
+            s->location_count = i + 1;
     }
     for (uint32_t i = 0; i < s->location_count; i++) {
         int rc = disk_location_is_released(s->locations[i]) ? 0 : disk_location_list(s->locations[i]);

@@ -189,6 +189,12 @@ uint32_t store_location_count(const struct store *s);
 const char *store_disk_type(const struct store *s, uint32_t index);
 /* Whether a directory has that canonical type.  Any thread. */
 bool store_has_disk_type(const struct store *s, const char *disk_type);
+/* Whether that directory has the disk type.  NULL stands for any type but that of a journal directory. */
+bool store_dir_suits(const struct store *s, uint32_t index, const char *disk_type);
+/* Why the store was opened without its journal directory, or NULL.  The text lives as long as the store.  Any thread. */
+const char *store_journal_dir_error(const struct store *s);
+/* Clears that, when a reload has added the directory or no longer asks for it.  Any thread. */
+void store_clear_journal_dir_error(struct store *s);
 /* May look at the file system (statvfs, cached for a second).  Any thread but loops only with the cached values. */
 void store_location_info(struct store *s, uint32_t index, struct location_info *out);
 void store_metrics(struct store *s, struct text_buffer *out);

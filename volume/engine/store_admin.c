@@ -169,6 +169,12 @@ int store_check_untaken(struct store *s, uint32_t id, char reason[256])
     return rc;
 }
 
+/* The first volume of the log collection may be created before the masters have announced its name. */
+static bool may_be_log(struct store *s, const char *collection)
+{
+    return !store_knows_gateway_collections(s) || store_collection_role(s, collection) == COLLECTION_JOURNAL_LOG;
+}
+
 /* In one of the locations that do not count as tried. */
 static int allocate(struct store *s, struct allocation a, bool *tried, char reason[256])
 {
@@ -192,6 +198,8 @@ static int allocate(struct store *s, struct allocation a, bool *tried, char reas
     rc = store_check_untaken(s, volume_id, reason);
     if (rc != 0)
         return rc;
+    for (uint32_t i = 0; i < s->location_count; i++)
+        tried[i] |= disk_type_is_journal(store_disk_type(s, i)) && !may_be_log(s, text);
     rc = DFS_ENOSPC;
     explain_no_slot(s, reason);
     while ((loc = try_allocation(s, &a, tried, &rc)) != NULL) {
@@ -224,8 +232,8 @@ int store_allocate_on(struct store *s, const char *disk_type, uint32_t volume_id
     struct allocation a = {volume_id, collection, {.version = version, .placement = rp, .ttl = ttl}, preallocate_bytes};
     bool tried[STORE_LOCATIONS_MAX] = {false};
 
-    for (uint32_t i = 0; disk_type != NULL && i < STORE_LOCATIONS_MAX; i++)
-        tried[i] = i >= s->location_count || strcmp(store_disk_type(s, i), disk_type) != 0;
+    for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
+        tried[i] = i >= s->location_count || !store_dir_suits(s, i, disk_type);
     return allocate(s, a, tried, reason);
 }
 

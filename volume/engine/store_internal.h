@@ -41,6 +41,8 @@ struct store {
     uint32_t loading_locations;
     uint32_t rebuilds; /* maps that are being built anew */
     bool load_started, stopped;
+    atomic_bool lacks_journal_dir; /* store_journal_dir_error() */
+    char journal_dir_error[DIR_WHY_MAX];
     struct taken_id *taken; /* taken_ids.h */
     uint32_t taken_count;
     struct key_table guards; /* volume id to its packed guard: store_replica.h */
@@ -54,6 +56,9 @@ struct store {
     bool (*may_vacuum)(const void *arg); /* store_on_vacuum_step() */
     const void *may_vacuum_arg;
 };
+
+/* Like disk_location_open(), after the data directories.  NULL: it is unusable, and store_journal_dir_error() says why. */
+struct disk_location *store_open_journal_dir(struct store *s, const struct dir_spec *spec);
 
 /* ---- store_table.c: volume id to volume ---- */
 int store_table_init(struct store *s);

@@ -127,6 +127,23 @@ bool store_has_disk_type(const struct store *s, const char *disk_type)
     return false;
 }
 
+bool store_dir_suits(const struct store *s, uint32_t index, const char *disk_type)
+{
+    const char *own = store_disk_type(s, index);
+
+    return disk_type != NULL ? strcmp(own, disk_type) == 0 : !disk_type_is_journal(own);
+}
+
+const char *store_journal_dir_error(const struct store *s)
+{
+    return s->lacks_journal_dir ? s->journal_dir_error : NULL;
+}
+
+void store_clear_journal_dir_error(struct store *s)
+{
+    s->lacks_journal_dir = false;
+}
+
 static struct location_info released_info(const struct disk_location *loc, enum dir_state state)
 {
     return (struct location_info){

@@ -184,6 +184,33 @@ static void report_full(const struct visit *v)
     add(v, &f);
 }
 
+static void report_journal_dir_full(const struct visit *v)
+{
+    const struct location_info *l = &v->location;
+    struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The journal directory '%s' of %s accepts no writes, because its disk has only %s of %s free.",
+                l->dir_as_given, v->server, phrase_bytes(l->free_bytes).text, phrase_bytes(l->total_bytes).text);
+    finding_say(f.doing, "Writes continue on the other SSDs, or more slowly in the data directories.");
+    finding_say(f.advice, "Remove other files from that disk until %s are free.",
+                phrase_bytes(min_free_resume_bytes(l->min_free, l->total_bytes)).text);
+    add(v, &f);
+}
+
+void journal_dir_check(const struct health_sources *s, struct findings *out)
+{
+    const char *error = store_journal_dir_error(s->store);
+
+    if (error == NULL)
+        return;
+    struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_AT_RISK, s->node->self_url);
+
+    finding_say(f.what, "%s runs without its -journalDir: %s.", f.server, error);
+    finding_say(f.doing, "Writes continue on the other SSDs, or more slowly in the data directories.");
+    finding_say(f.advice, "Fix that or remove the option, and restart the server.");
+    findings_add(out, &f);
+}
+
 static void check_space(const struct visit *v)
 {
     const struct location_info *l = &v->location;
@@ -261,11 +288,14 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
         return;
     if (v.location.read_only)
         report_read_only(&v);
-    if (v.location.low_space)
+    bool is_journal_dir = disk_type_is_journal(store_disk_type(s->store, index));
+    if (v.location.low_space && is_journal_dir)
+        report_journal_dir_full(&v);
+    else if (v.location.low_space)
         report_full(&v);
     else if (h->disk.create_error != 0)
         report_cannot_create(&v, h->disk.create_error);
-    if (store_is_first_on_disk(s->store, index) && v.location.total_bytes > 0)
+    if (!is_journal_dir && store_is_first_on_disk(s->store, index) && v.location.total_bytes > 0)
         check_space(&v);
     if (v.location.flush_seconds != NULL)
         check_speed(&v);

@@ -24,5 +24,7 @@ struct dir_health {
 
 /* Once a second, after shards_check().  Checks dirs[index], and adds its disk to the capacity. */
 void dir_check(const struct health_sources *s, uint32_t index, struct dir_health *dirs, struct findings *out);
+/* Adds a finding if the server has started without its -journalDir. */
+void journal_dir_check(const struct health_sources *s, struct findings *out);
 
 #endif

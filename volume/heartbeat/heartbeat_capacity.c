@@ -72,7 +72,10 @@ void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
             d++;
         out->count += d->type == NULL;
         d->type = type;
-        d->slots += loc.volumes + loc.free_slots;
+        d->slots += loc.volumes;
+        if (disk_type_is_journal(type)) /* masters that do not know this type must find no room there */
+            continue;
+        d->slots += loc.free_slots;
         d->total_bytes += loc.total_bytes;
         d->free_bytes += loc.draining ? 0 : loc.free_bytes + loc.trash_bytes;
     }
@@ -106,6 +109,8 @@ void heartbeat_no_room(struct store *s, char out[HEARTBEAT_NO_ROOM_MAX])
         struct location_info loc;
         char why[200];
 
+        if (disk_type_is_journal(store_disk_type(s, i)))
+            continue;
         store_location_info(s, i, &loc);
         why_not(&loc, why, sizeof why);
         if (why[0] != '\0' && n + strlen(why) + 3 < HEARTBEAT_NO_ROOM_MAX)

@@ -267,6 +267,8 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         store_location_info(deps->store, i, &loc);
         loc.free_bytes += loc.trash_bytes; /* trash must not prevent a new volume or a repair */
         loc.free_bytes -= min_u64(loc.free_bytes, min_free_bytes(loc.min_free, loc.total_bytes));
+        if (disk_type_is_journal(store_disk_type(deps->store, i))) /* as in heartbeat_disks() */
+            loc.free_bytes = 0;
         if (loc.uuid != NULL) {
             newest_ns[m.n_location_uuids] = newest_ns[i];
             uuids[m.n_location_uuids++] = pb_text(loc.uuid);

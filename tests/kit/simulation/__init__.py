@@ -19,7 +19,8 @@ ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), '../../..'))
 DEFAULT_SEED = '20240611'
 REPEATED_VARIABLES = ('SEED', 'SIM_STALLS', 'ONLY', 'PATIENCE', 'AWAY_SECONDS', 'DFS_TEST_WHOLE')
 PRIVATE_DIRECTORY = '/tmp/dfs-sim'  # FIXED_DIRECTORY of tests/sim/simulate.c
-DISK_FAULTS = {'full': 1, 'slow': 2, 'failing': 4, 'hanging': 8, 'dead': 16}
+DISK_FAULTS = {'full': 1, 'slow': 2, 'failing': 4, 'hanging': 8, 'dead': 16, 'spinning': 32}
+SPINNING_FLUSH_S = 0.1
 USER_HOME = os.path.expanduser('~')
 
 control = ctypes.PyDLL(None)  # the functions of tests/sim/control.c
@@ -106,7 +107,7 @@ class Disk:
 
     @contextlib.contextmanager
     def fault(self, name: str):
-        """Encloses one of DISK_FAULTS.  'slow' and 'failing' affect flushes, 'hanging' writes too, and 'dead' everything."""
+        """Encloses one of DISK_FAULTS.  'slow', 'spinning' and 'failing' affect flushes, 'hanging' writes too, and 'dead' everything."""
         self.faults.append(DISK_FAULTS[name])
         control.sim_set_disk_faults(self.number, sum(set(self.faults)))
         try:

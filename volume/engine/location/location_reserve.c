@@ -13,6 +13,8 @@
  * copy is accepted only if the rest of that copy fits too, as in the banker's algorithm: the checkpoint that wrote last can always
  * finish, and it then returns what it has taken. This needs no state here, and no agreement among the gateways.
  *
+ * The free space of a journal directory belongs to the system, so no write there goes below the floor.
+ *
  * Tombstones and vacuum may use the rest. The periodic check of free space would come too late to protect the reserve from a fast
  * writer, so the writer thread asks the file system itself, once for every few megabytes. */
 #include "needle/err.h"
@@ -118,7 +120,7 @@ static uint64_t find_room(struct disk_location *loc, struct disk_space *space, u
 int location_reserve_admit(struct disk_location *loc, enum collection_role role, uint64_t bytes, uint64_t unwritten_bytes,
                            struct reserve_claim claim)
 {
-    enum reserve_level level = level_of(role, bytes, claim);
+    enum reserve_level level = disk_type_is_journal(loc->disk_type) ? RESERVE_NONE : level_of(role, bytes, claim);
     uint64_t *credit = &loc->credit_bytes[level];
     struct disk_space space;
 

@@ -34,7 +34,7 @@ static struct disk_location *choose_location(const struct arrival *a)
         bool has_slot = disk_location_free_slots(loc) > 0 || (replaces && old.location_index == i);
         struct disk_space space;
 
-        if (a->disk_type != NULL && strcmp(store_disk_type(a->store, i), a->disk_type) != 0)
+        if (!store_dir_suits(a->store, i, a->disk_type))
             continue;
         if (!has_slot || disk_location_verify(loc) != 0 || disk_location_ask_space(loc, &space) != 0)
             continue;

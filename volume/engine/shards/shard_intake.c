@@ -219,7 +219,8 @@ uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t i
 int store_shard_abandon(struct store *s, struct shard_place place)
 {
     struct shard_dir *d = shard_dir_at(s, place.dir_index);
-    int rc = d != NULL ? shard_dir_check(d) : DFS_EUNAVAILABLE;
+    bool takes_shards = d != NULL && !disk_type_is_journal(d->loc->disk_type); /* an older master may choose any directory */
+    int rc = takes_shards ? shard_dir_check(d) : DFS_EUNAVAILABLE;
 
     if (rc != 0)
         return rc;

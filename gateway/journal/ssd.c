@@ -1,0 +1,64 @@
+/* Decides when small records go to the volume servers' journal directories (-journalDir).
+ *
+ * A range there is kept in addition to the ordinary one, so a record whose write fails goes to the data directories without waiting
+ * for an assign or a root.  It has a writer of its own, so that a full SSD does not count as a full store. */
+#include "gateway/journal/state.h"
+
+#include "gateway/journal/injected_bugs.h"
+#include "needle/label.h"
+#include "net/sys/backoff.h"
+#include "net/sys/clock.h"
+
+#define TAIL_AGE_MS     60000u /* bounds what the loss of all SSDs costs */
+#define RETRY_FIRST_MS  1000u
+#define RETRY_ASSIGN_MS 8000u
+#define RETRY_WRITE_MS  60000u /* longer, because a write that fails may delay its record by a timeout */
+
+/* The reserve of a full store relies on each checkpoint freeing as much as it copies, which a tail on the SSDs does not. */
+bool ssd_is_wanted(const struct journal *j)
+{
+    return j->space.reported.has_journal_dirs && journal_room_bytes(j) > journal_margin_bytes(j);
+}
+
+struct writer *ssd_writer(struct journal *j)
+{
+    struct writer *w = &j->ssd.writer;
+
+    if (w->client == NULL) {
+        w->client = j->writer.client;
+        w->collections = j->writer.collections;
+        w->disk_type = DISK_TYPE_JOURNAL_NAME;
+        memcpy(w->replication, j->writer.replication, sizeof w->replication);
+    }
+    return w;
+}
+
+void ssd_note_failure(struct journal *j, bool is_of_write)
+{
+    struct backoff policy = {.first_ms = RETRY_FIRST_MS, .limit_ms = is_of_write ? RETRY_WRITE_MS : RETRY_ASSIGN_MS};
+    struct range_order *order = &j->ranges.orders[SUPPLY_SSD];
+    uint64_t now_ms = journal_now_ms(j);
+
+    if (now_ms >= order->retry_ms + RETRY_WRITE_MS)
+        j->ssd.failures = 0;
+    j->ssd.failures++;
+    order->retry_ms = now_ms + backoff_ms(policy, j->ssd.failures);
+}
+
+void ssd_note_record(struct journal *j)
+{
+    if (j->ssd.oldest_record_ms == 0 || INJECTED(JOURNAL_BUG_AGE_OF_NEWEST))
+        j->ssd.oldest_record_ms = journal_now_ms(j);
+}
+
+void ssd_note_checkpoint(struct journal *j)
+{
+    bool may_leave_records = j->ssd.oldest_record_ms != 0 && j->appends.acked < j->appends.last;
+
+    j->ssd.oldest_record_ms = may_leave_records ? journal_now_ms(j) : 0;
+}
+
+bool ssd_needs_checkpoint(const struct journal *j)
+{
+    return j->ssd.oldest_record_ms != 0 && journal_now_ms(j) - j->ssd.oldest_record_ms >= clock_interval_ms(TAIL_AGE_MS);
+}

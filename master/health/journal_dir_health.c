@@ -1,0 +1,147 @@
+/* Reports journals that have left the SSDs or lost their records there, and data on SSDs that does not belong there.  The volume
+ * servers report the state of each journal directory themselves. */
+#include "master/health/journal_dir_health.h"
+
+#include "master/health/vdisk_health.h"
+#include "master/lookup.h"
+#include "master/master.h"
+#include "net/health/advice.h"
+
+/* The journals that have a live holder. */
+struct journal_tally {
+    uint32_t on_ssd, left_ssd, without_records;
+    struct journal_view example; /* of those without their records */
+};
+
+static const struct fsm_journals *registers_of(const struct master_server *m)
+{
+    return &raft_cluster_fsm(m->raft)->journals;
+}
+
+static bool lacks_records(struct master_server *m, const struct journal_view *view)
+{
+    return view->report.awaited_volume != 0 && view->report.waiting_ms >= VDISK_WAIT_SHOWN_MS && view->reg.name[0] != '\0' &&
+           topology_find(&m->topology, view->report.awaited_volume) == NULL;
+}
+
+static void count_journals(struct master_server *m, struct journal_tally *out)
+{
+    const struct fsm_journals *j = registers_of(m);
+    struct journal_view view;
+
+    out->on_ssd = out->left_ssd = out->without_records = 0;
+    for (uint32_t i = 0; i < j->count; i++) {
+        if (j->all[i].reg.holder == 0)
+            continue;
+        registry_view(m, &j->all[i].reg, &view);
+        if (view.lease_left_ms == 0)
+            continue;
+        out->on_ssd += view.report.is_on_ssd;
+        out->left_ssd += view.report.has_left_ssd;
+        if (lacks_records(m, &view)) {
+            out->without_records++;
+            out->example = view;
+        }
+    }
+}
+
+/* Only a note, because no data is at risk, and a rolling restart that adds the option passes through this state. */
+static void report_left(const struct cluster_check *e, uint32_t journals)
+{
+    struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, "");
+    uint32_t usable = 0;
+
+    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
+        usable += data_node_free_slots_on(n, DISK_TYPE_JOURNAL) > 0;
+    finding_say(f.what, "Small writes are slower, because %s the data directories instead of the SSDs.",
+                phrase_count(journals, "journal uses", "journals use").text);
+    finding_say(f.what, "The -journalDir is usable on %u of %s.", usable,
+                phrase_count(e->master->topology.nodes_up, "volume server", "volume servers").text);
+    finding_say(f.doing, "They return by themselves when each replica can be on an SSD, unless the cluster is nearly full.");
+    findings_add(e->out, &f);
+}
+
+static void report_lost_records(const struct cluster_check *e, const struct journal_tally *t)
+{
+    struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_UNREADABLE, "");
+
+    finding_say(f.what, "The journal '%s' cannot be opened, because its latest writes are in volume %u, which no server has.",
+                t->example.reg.name, t->example.report.awaited_volume);
+    if (t->without_records > 1)
+        finding_say(f.what, "The same is true of %s.",
+                    phrase_count(t->without_records - 1, "other journal", "other journals").text);
+    finding_say(f.advice,
+                "Bring back a disk with that volume. If it was in -journalDir and all those SSDs are lost, give up about the last "
+                "minute of writes: %s",
+                advice_command("dfs journal accept -force -master %s %s", e->master->self, t->example.reg.name).text);
+    findings_add(e->out, &f);
+}
+
+static int has_data_on_hdd(struct volume_layout *l, void *arg)
+{
+    enum collection_role role = volume_layout_role(l);
+
+    (void)arg;
+    return l->disk_type == DISK_TYPE_HDD && l->volume_count > 0 && role != COLLECTION_USER && role != COLLECTION_JOURNAL_LOG;
+}
+
+static void check_log_policy(const struct cluster_check *e)
+{
+    const char *log = registers_of(e->master)->log_collection;
+    const struct collection_policy *policy = policy_find(e->master, log);
+    struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, "");
+
+    if (log[0] == '\0' || !policy_sets(policy, POLICY_DISK) || policy->disk[0] == '\0')
+        return;
+    if (volume_layout_each(&e->master->topology, has_data_on_hdd, NULL) == 0)
+        return;
+    finding_say(f.what,
+                "A policy keeps collection '%s' on disks of type '%s'. If those are full, writes stop. If all of them are lost, so "
+                "is every virtual disk, bucket and file system, because that collection has their roots.",
+                log, policy->disk);
+    finding_say(f.advice, "Use -journalDir instead (docs/deployment.md). First move the collection back: %s",
+                advice_command("dfs collection set -master %s -disk hdd %s", e->master->self, log).text);
+    findings_add(e->out, &f);
+}
+
+/* The operator may have named a former data directory. */
+static int check_foreign_volumes(struct volume_layout *l, void *findings)
+{
+    if (l->disk_type != DISK_TYPE_JOURNAL || l->volume_count == 0 || volume_layout_role(l) == COLLECTION_JOURNAL_LOG)
+        return 0;
+    struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, "");
+
+    finding_say(f.what, "A -journalDir holds volumes of collection '%s', which accept no new files there.", l->collection);
+    finding_say(f.advice, "Put that directory back into -dir, and give -journalDir an empty one.");
+    findings_add(findings, &f);
+    return 1;
+}
+
+void check_journal_dirs(const struct cluster_check *e)
+{
+    const struct topology *t = &e->master->topology;
+    struct journal_tally tally;
+
+    if (!fsm_journals_enabled(registers_of(e->master)))
+        return;
+    count_journals(e->master, &tally);
+    if (tally.left_ssd > 0)
+        report_left(e, tally.left_ssd);
+    /* While a server is down or starting, it may have the records. */
+    if (tally.without_records > 0 && e->out->of_kind[FINDING_SERVER_DOWN] == 0 && t->nodes_loading == 0 &&
+        !lookup_starting(e->master))
+        report_lost_records(e, &tally);
+    check_log_policy(e);
+    volume_layout_each(&e->master->topology, check_foreign_volumes, e->out);
+}
+
+void journal_dir_metrics(struct master_server *m, struct text_buffer *out)
+{
+    struct metric_family f = metric_family(out, METRIC_GAUGE, "dfs_cluster_ssd_journals",
+                                           "Open journals that use -journalDir, and those that should but cannot.");
+    struct journal_tally tally;
+
+    count_journals(m, &tally);
+    metric_put(f, LABELS("state", "active"), tally.on_ssd);
+    metric_put(f, LABELS("state", "fallback"), tally.left_ssd);
+}
