@@ -5,6 +5,7 @@
 
 #include "cli/admin/tool.h"
 #include "cli/cert.h"
+#include "cli/csi/csi_command.h"
 #include "cli/dfs_server.h"
 #include "cli/fs/fs_commands.h"
 #include "cli/fs/fs_undo.h"
@@ -131,6 +132,10 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return plot_main(&c->plot, argc, argv);
     case CMD_MOUNT:
         return mount_command_run(c, argc, argv);
+    case CMD_CSI_CONTROLLER:
+        return csi_controller_run(c, argc, argv);
+    case CMD_CSI_NODE:
+        return csi_node_run(c, argc, argv);
     case CMD_LS:
         return argc != 0 ? tool_s3_ls(&c->tool, argc, argv) : tool_ls(&c->tool, argc, argv);
     case CMD_UNDO:

@@ -134,7 +134,7 @@ def settings_of(x):
 
 def the_files_match_their_schemas(c):
     for argv in (['check-jsonschema', '--builtin-schema', 'vendor.compose-spec', *FILES.glob('compose*.yaml')],
-                 ['kubernetes-validate', '--strict', *FILES.glob('kubernetes*.yaml')]):
+                 ['kubernetes-validate', '--strict', *FILES.glob('kubernetes*.yaml'), *FILES.glob('csi*.yaml')]):
         status, text = run([TOOLS / argv[0], *argv[1:]])
         c.ok(argv[0], status == 0 and 'WARN' not in text, text)
     release = run([o.dfs, 'version'])[1].split()[1]

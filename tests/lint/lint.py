@@ -156,8 +156,9 @@ DIRECTORY_MAY_INCLUDE = {
                    'gateway/service'},
     'gateway/nbd': {'gateway', 'gateway/core', 'gateway/journal', 'gateway/nbd/vdisk'},
     'gateway/nbd/vdisk': {'gateway', 'gateway/journal'},
-    'cli': {'cli/admin', 'cli/files', 'cli/fs', 'cli/journal', 'cli/mirror', 'cli/nbd', 'cli/restore', 'cli/s3', 'cli/undo'},
+    'cli': {'cli/admin', 'cli/csi', 'cli/files', 'cli/fs', 'cli/journal', 'cli/mirror', 'cli/nbd', 'cli/restore', 'cli/s3', 'cli/undo'},
     'cli/admin': set(),
+    'cli/csi': {'cli/admin', 'cli/fs'},
     'cli/files': {'cli/admin', 'cli/undo/since.h'},
     'cli/fs': {'cli/admin', 'cli/journal', 'cli/notify.h', 'cli/undo'},
     'cli/journal': {'cli/admin', 'cli/undo/since.h'},
@@ -255,6 +256,7 @@ DOORS = {
     'conf/security/security_files.c': (['access', 'stat'], 'the modes of files with keys'),
     'conf/settings_file.c': (['access', 'fopen', 'lstat', 'stat'], 'security.toml and master.toml'),
     'bench/*': (FILE_CALLS, 'files that the benchmark reads, writes and lists'),
+    'cli/csi/*': (FILE_CALLS, 'mount points, the state of mounts, fsGroup, control groups, and the socket'),
     'cli/files/*': (FILE_CALLS, 'files that are uploaded and downloaded'),
 }
 

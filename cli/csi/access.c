@@ -1,0 +1,84 @@
+/* Validates a volume capability.  Of the options of `dfs mount` it passes on only -o and -bufferMB, because others name files. */
+#include "cli/csi/access.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/fs/fuse/flags.h"
+#include "net/text/ascii.h"
+
+/* Less than that of `dfs mount`, because a node has a mount for each pod. */
+#define BUFFER_MB_DEFAULT 64u
+#define BUFFER_MB_MIN     16u
+#define BUFFER_MB_MAX     1048576u
+
+static enum grpc_status add_option(struct csi_call *call, struct bytes word, struct csi_access *out)
+{
+    struct bytes name, value = word;
+    size_t used = strlen(out->options);
+    unsigned flags = 0;
+
+    if (bytes_split(&value, '=', &name) && bytes_eq(name, BYTES_LIT("bufferMB"))) {
+        if (!bytes_u64(value, &out->buffer_mb) || out->buffer_mb < BUFFER_MB_MIN || out->buffer_mb > BUFFER_MB_MAX)
+            return csi_fail(call, GRPC_INVALID_ARGUMENT, "bufferMB must be from %u to %u", BUFFER_MB_MIN, BUFFER_MB_MAX);
+        return GRPC_OK;
+    }
+    if (used + word.n + 1 >= sizeof out->options)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the list of mount options is too long");
+    if (!mount_flags_apply(&flags, word) || (flags & MOUNT_REMOUNT) != 0)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the mount option '%.*s' is not supported; see `man dfs-csi`", (int)word.n,
+                        word.p);
+    snprintf(out->options + used, sizeof out->options - used, ",%.*s", (int)word.n, word.p);
+    return GRPC_OK;
+}
+
+static enum grpc_status add_options(struct csi_call *call, struct bytes list, struct csi_access *out)
+{
+    enum grpc_status status = GRPC_OK;
+
+    for (struct bytes word; status == GRPC_OK && bytes_split(&list, ',', &word);)
+        status = add_option(call, word, out);
+    return status;
+}
+
+static bool parse_group(const char *text, struct csi_access *out)
+{
+    uint64_t number;
+
+    if (text[0] == '\0')
+        return true;
+    if (!bytes_u64(bytes_str(text), &number) || number >= UINT32_MAX)
+        return false;
+    out->has_group = true;
+    out->group = (gid_t)number;
+    return true;
+}
+
+enum grpc_status csi_access_parse(struct csi_call *call, const Csi__VolumeCapability *capability, bool is_read_only,
+                                  struct csi_access *out)
+{
+    *out = (struct csi_access){.options = "allow_other", .buffer_mb = BUFFER_MB_DEFAULT};
+    if (capability == NULL || capability->access_mode == NULL)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume capability or its access mode is missing");
+    const Csi__MountVolume *mount = capability->mount;
+    Csi__Mode mode = capability->access_mode->mode;
+
+    if (mode < CSI__MODE__SINGLE_NODE_WRITER || mode > CSI__MODE__MULTI_NODE_MULTI_WRITER)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the access mode %d is not supported", (int)mode);
+    if (mount == NULL)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "block volumes are not supported; use volumeMode: Filesystem");
+    if (mount->fs_type[0] != '\0' && strcmp(mount->fs_type, "dfs") != 0)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the fsType must be dfs or empty, not '%.100s'", mount->fs_type);
+    for (size_t i = 0; i < mount->n_mount_flags; i++) {
+        enum grpc_status status = add_options(call, bytes_str(mount->mount_flags[i]), out);
+
+        if (status != GRPC_OK)
+            return status;
+    }
+    if (!parse_group(mount->volume_mount_group, out))
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the fsGroup '%.100s' is not a group id", mount->volume_mount_group);
+    out->is_read_only = is_read_only || mode == CSI__MODE__SINGLE_NODE_READER_ONLY || mode == CSI__MODE__MULTI_NODE_READER_ONLY;
+    if (out->is_read_only) /* it comes last, so that it overrides `rw` */
+        return add_option(call, BYTES_LIT("ro"), out);
+    return GRPC_OK;
+}

@@ -1,0 +1,21 @@
+/* Translates the way in which a volume is to be used into the options of a mount.  Any thread. */
+#ifndef DFS_CLI_CSI_ACCESS_H
+#define DFS_CLI_CSI_ACCESS_H
+
+#include "cli/csi/csi_server.h"
+
+#define CSI_MOUNT_OPTIONS_MAX 1024u
+
+struct csi_access {
+    char options[CSI_MOUNT_OPTIONS_MAX]; /* for -o */
+    uint64_t buffer_mb;
+    bool is_read_only; /* whatever the mount options say */
+    bool has_group;
+    gid_t group; /* the fsGroup of the pod */
+};
+
+/* Fails with GRPC_INVALID_ARGUMENT if the capability is NULL, or if no mount can provide it. */
+enum grpc_status csi_access_parse(struct csi_call *call, const Csi__VolumeCapability *capability, bool is_read_only,
+                                  struct csi_access *out);
+
+#endif

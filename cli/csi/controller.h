@@ -1,0 +1,10 @@
+/* The service Controller.  A volume is a subvolume, its size is the quota, and its id is NAME/DIR.  Every call makes at most one
+ * change, which is one transaction of the holder, and the controller stores nothing itself. */
+#ifndef DFS_CLI_CSI_CONTROLLER_H
+#define DFS_CLI_CSI_CONTROLLER_H
+
+#include "cli/csi/csi_server.h"
+
+extern const struct csi_method csi_controller_methods[];
+
+#endif

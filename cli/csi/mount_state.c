@@ -1,0 +1,140 @@
+/* Writes, reads and removes the files of a mount.  Nothing is flushed, because no mount survives a restart of the host. */
+#include "cli/csi/mount_state.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "net/sys/log.h"
+
+#define HASH_BYTES 16u
+#define TAIL_BYTES 8192
+
+int mount_state_prepare(const char *parent)
+{
+    char inside[PATH_MAX / 2];
+
+    if (parent[0] != '/')
+        return EINVAL;
+    if (snprintf(inside, sizeof inside, "%s/", parent) >= (int)sizeof inside)
+        return ENAMETOOLONG;
+    if (mkdir(parent, 0700) != 0 && errno != EEXIST)
+        return errno;
+    return access(inside, W_OK) == 0 ? 0 : errno;
+}
+
+static void path_of(const struct mount_state *s, const char *name, char out[PATH_MAX])
+{
+    snprintf(out, PATH_MAX, "%s/%s", s->dir, name);
+}
+
+void mount_state_init(struct mount_state *s, const char *parent, const char *mount_point)
+{
+    unsigned char hash[crypto_hash_sha256_BYTES];
+    char name[2 * HASH_BYTES + 1];
+
+    crypto_hash_sha256(hash, (const unsigned char *)mount_point, strlen(mount_point));
+    sodium_bin2hex(name, sizeof name, hash, HASH_BYTES);
+    snprintf(s->dir, sizeof s->dir, "%s/%s", parent, name);
+    path_of(s, "key", s->key);
+    path_of(s, "log", s->log);
+}
+
+static int write_file(const char *path, const char *text)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+
+    if (fd == -1)
+        return errno;
+    int error = dprintf(fd, "%s", text) < 0 ? errno : 0;
+    close(fd);
+    return error;
+}
+
+int mount_state_set_key(const struct mount_state *s, const char *text)
+{
+    char temporary[PATH_MAX];
+
+    if (mkdir(s->dir, 0700) != 0 && errno != EEXIST)
+        return errno;
+    path_of(s, "key.new", temporary);
+    int error = write_file(temporary, text);
+    if (error != 0)
+        return error;
+    return rename(temporary, s->key) == 0 ? 0 : errno;
+}
+
+int mount_state_create_log(const struct mount_state *s, int *fd)
+{
+    *fd = open(s->log, O_WRONLY | O_CREAT | O_EXCL | O_APPEND | O_CLOEXEC, 0600);
+    if (*fd == -1)
+        return errno;
+    if (flock(*fd, LOCK_EX | LOCK_NB) == 0)
+        return 0;
+    int error = errno;
+    close(*fd);
+    return error;
+}
+
+bool mount_state_has_process(const struct mount_state *s)
+{
+    int fd = open(s->log, O_RDONLY | O_CLOEXEC);
+
+    if (fd == -1)
+        return errno != ENOENT;
+    bool is_locked = flock(fd, LOCK_SH | LOCK_NB) != 0;
+    close(fd);
+    return is_locked;
+}
+
+int mount_state_mark(const struct mount_state *s, const char *mark)
+{
+    char path[PATH_MAX];
+
+    path_of(s, mark, path);
+    return write_file(path, "");
+}
+
+bool mount_state_has_mark(const struct mount_state *s, const char *mark)
+{
+    char path[PATH_MAX];
+
+    path_of(s, mark, path);
+    return access(path, F_OK) == 0;
+}
+
+static void copy_log(const struct mount_state *s, char last_line[MOUNT_STATE_LINE_MAX])
+{
+    FILE *file = fopen(s->log, "re");
+    char line[TAIL_BYTES];
+
+    last_line[0] = '\0';
+    if (file == NULL)
+        return;
+    (void)fseek(file, -TAIL_BYTES, SEEK_END); /* a shorter file is read from its start */
+    while (fgets(line, sizeof line, file) != NULL) {
+        line[strcspn(line, "\n")] = '\0';
+        log_info("mount %.8s: %s", basename(s->dir), line);
+        snprintf(last_line, MOUNT_STATE_LINE_MAX, "%.*s", (int)MOUNT_STATE_LINE_MAX - 1, line);
+    }
+    fclose(file);
+}
+
+int mount_state_remove(const struct mount_state *s, char last_line[MOUNT_STATE_LINE_MAX])
+{
+    copy_log(s, last_line);
+    DIR *dir = opendir(s->dir);
+    if (dir == NULL)
+        return errno == ENOENT ? 0 : errno;
+    for (const struct dirent *entry = readdir(dir); entry != NULL; entry = readdir(dir))
+        if (entry->d_name[0] != '.')
+            (void)unlinkat(dirfd(dir), entry->d_name, 0);
+    closedir(dir);
+    return rmdir(s->dir) == 0 ? 0 : errno;
+}

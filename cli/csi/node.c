@@ -1,0 +1,385 @@
+/* Publishing creates a mount point, a state directory and a process, which mounts.  Unpublishing unmounts, removes the mount point,
+ * waits for the process, and removes the state.  Both begin by looking at what exists, so either can follow a call that was killed
+ * at any step.  kubelet also publishes a volume again while its pod runs, to pass on the current key.
+ *
+ * After most errors kubelet assumes that nothing is mounted.  So a call that may leave a mount behind fails with GRPC_ABORTED. */
+#include "cli/csi/node.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "cli/csi/access.h"
+#include "cli/csi/fs_group.h"
+#include "cli/csi/identity.h"
+#include "cli/csi/mount_state.h"
+#include "cli/csi/spawn.h"
+#include "cli/fs/fs_key_file.h"
+#include "cli/fs/mount_point.h"
+#include "cli/fs/mount_source.h"
+#include "needle/check.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/mounts.h"
+
+#define POLL_MS       20u
+#define VOLUME_ID_MAX 512u
+#define SECRET_ENTRY  "key"
+
+/* The place where a volume is published. */
+struct target {
+    struct csi_call *call;
+    const char *volume_id;
+    char path[PATH_MAX];
+    struct mount_state state;
+    uint64_t deadline_ms;
+};
+
+struct publication {
+    struct target target;
+    struct csi_access access;
+    const char *key;
+};
+
+enum occupant { NO_VOLUME, THIS_VOLUME, OTHER_VOLUME };
+
+/* ---- targets ---- */
+
+/* Writes the path as the table of mounts has it.  Its last name is not looked up, because a mount there may be dead or waiting. */
+static bool resolve_target(const char *path, char out[PATH_MAX])
+{
+    char parent[PATH_MAX], resolved[PATH_MAX];
+    const char *name = basename(path);
+
+    if (path[0] != '/' || strlen(path) >= PATH_MAX || name[strspn(name, ".")] == '\0')
+        return false;
+    snprintf(parent, sizeof parent, "%.*s", (int)(name - path), path);
+    if (!path_resolve(parent, resolved))
+        return snprintf(out, PATH_MAX, "%s", path) < PATH_MAX;
+    return snprintf(out, PATH_MAX, "%s/%s", strcmp(resolved, "/") == 0 ? "" : resolved, name) < PATH_MAX;
+}
+
+static enum grpc_status lock_target(struct target *t, struct csi_call *call, const char *volume_id, const char *path)
+{
+    *t = (struct target){.call = call, .volume_id = volume_id, .deadline_ms = clock_mono_ms() + call->options->timeout_ms};
+    if (volume_id[0] == '\0')
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume id is missing");
+    if (!resolve_target(path, t->path))
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the target path '%.200s' must be absolute, and end with a name", path);
+    mount_state_init(&t->state, call->options->state_dir, t->path);
+    return csi_lock(call, "changing", t->path);
+}
+
+static enum occupant occupant_of(const char *path, const char *volume_id)
+{
+    struct existing_mount mount;
+
+    if (!mount_point_find(path, &mount))
+        return NO_VOLUME;
+    return strcmp(mount.source, volume_id) == 0 ? THIS_VOLUME : OTHER_VOLUME;
+}
+
+static bool is_mounted(const struct target *t)
+{
+    return occupant_of(t->path, t->volume_id) != NO_VOLUME;
+}
+
+/* The kernel is asked too, because somebody may have removed the log. */
+static bool is_dead(const struct target *t)
+{
+    struct statvfs unused;
+
+    if (mount_state_has_process(&t->state) || statvfs(t->path, &unused) == 0)
+        return false;
+    return errno == ENOTCONN || errno == ECONNABORTED;
+}
+
+/* Waits while there is a process without a mount: one that is starting, or is committing its last writes. */
+static enum grpc_status await_mount_or_exit(const struct target *t)
+{
+    while (mount_state_has_process(&t->state) && !is_mounted(t)) {
+        if (clock_mono_ms() >= t->deadline_ms)
+            return csi_fail(t->call, GRPC_ABORTED, "the mount of '%s' is still starting or stopping; see '%s' on the node",
+                            t->volume_id, t->state.log);
+        clock_sleep_ms(POLL_MS);
+    }
+    return GRPC_OK;
+}
+
+static enum grpc_status unmount(const struct target *t)
+{
+    int flags = is_dead(t) ? MNT_DETACH : 0;
+
+    if (umount2(t->path, flags | UMOUNT_NOFOLLOW) != 0)
+        return csi_fail(t->call, GRPC_ABORTED, "cannot unmount '%s': %m", t->path);
+    return GRPC_OK;
+}
+
+/* ---- publishing ---- */
+
+static bool is_key_file(const char *text)
+{
+    struct partition_key key;
+    bool is_valid = fs_key_file_parse(bytes_skip_bom(bytes_str(text)), &key);
+
+    sodium_memzero(&key, sizeof key);
+    return is_valid;
+}
+
+static enum grpc_status parse_publication(struct publication *p, const Csi__PublishRequest *request)
+{
+    struct csi_call *call = p->target.call;
+    const char *id = request->volume_id;
+    struct mount_source source = {0};
+    enum grpc_status status = csi_access_parse(call, request->volume_capability, request->readonly, &p->access);
+
+    p->key = csi_map_get(request->secrets, request->n_secrets, SECRET_ENTRY);
+    if (status != GRPC_OK)
+        return status;
+    if (strlen(id) > VOLUME_ID_MAX || !mount_source_parse(&source, id) || source.masters.n != 0)
+        return csi_fail(call, GRPC_NOT_FOUND, "the volume id '%.200s' is not of the form NAME[@SNAP][/DIR]", id);
+    if (!is_key_file(p->key))
+        return csi_fail(call, GRPC_INVALID_ARGUMENT,
+                        "the volume's node-publish secret needs an entry '" SECRET_ENTRY "' with a file from `dfs fs key new`");
+    return GRPC_OK;
+}
+
+/* This and the next one return 0 or an errno. */
+static int create_directories(const struct publication *p)
+{
+    const struct target *t = &p->target;
+    char unused[MOUNT_STATE_LINE_MAX];
+    struct stat st;
+
+    if (mkdir(t->path, 0750) != 0 && errno != EEXIST)
+        return errno;
+    if (lstat(t->path, &st) != 0 || !S_ISDIR(st.st_mode))
+        return ENOTDIR;
+    int error = mount_state_remove(&t->state, unused);
+    if (error == 0)
+        error = mount_state_set_key(&t->state, p->key);
+    if (error == 0)
+        error = mount_state_mark(&t->state, p->access.is_read_only ? MARK_READ_ONLY : MARK_WRITABLE);
+    return error;
+}
+
+static int start_process(const struct publication *p)
+{
+    const struct target *t = &p->target;
+    const char *options = p->access.options;
+    char buffer[sizeof "-bufferMB=18446744073709551615"];
+    const char *argv[] = {"dfs", "mount", "-foreground", "-keyFile", t->state.key, buffer,
+                          "-o",  options, t->volume_id,  t->path,    NULL};
+    int log_fd;
+
+    snprintf(buffer, sizeof buffer, "-bufferMB=%" PRIu64, p->access.buffer_mb);
+    int error = mount_state_create_log(&t->state, &log_fd);
+    if (error != 0)
+        return error;
+    error = spawn_detached(argv, log_fd, t->call->options->cgroup_dir);
+    close(log_fd);
+    return error;
+}
+
+/* If the errno is 0, a process was started, and its log says why it has ended. */
+static enum grpc_status undo_failed_start(const struct target *t, int error)
+{
+    char reason[MOUNT_STATE_LINE_MAX], not_found[MOUNT_STATE_LINE_MAX];
+
+    (void)rmdir(t->path);
+    (void)mount_state_remove(&t->state, reason);
+    if (error != 0)
+        return csi_fail(t->call, GRPC_INTERNAL, "cannot start a mount on '%s' with its state in '%s': %s", t->path, t->state.dir,
+                        strerror(error));
+    if (reason[0] == '\0')
+        return csi_fail(t->call, GRPC_INTERNAL, "the mount of '%s' has ended without a message", t->volume_id);
+    snprintf(not_found, sizeof not_found, "'%.200s': %s", t->volume_id, strerror(ENOENT));
+    return csi_fail(t->call, strstr(reason, not_found) != NULL ? GRPC_NOT_FOUND : GRPC_INTERNAL, "%s", reason);
+}
+
+static enum grpc_status start_mount(const struct publication *p)
+{
+    const struct target *t = &p->target;
+    int error = create_directories(p);
+
+    if (error == 0)
+        error = start_process(p);
+    if (error != 0)
+        return undo_failed_start(t, error);
+    enum grpc_status status = await_mount_or_exit(t);
+    if (status == GRPC_OK && !is_mounted(t))
+        return undo_failed_start(t, 0);
+    return status;
+}
+
+/* A dead mount of a running pod stays.  Otherwise a container that restarts meanwhile would write to the node's own disk. */
+static enum grpc_status replace_dead_mount(const struct publication *p)
+{
+    const struct target *t = &p->target;
+
+    if (mount_state_has_mark(&t->state, MARK_PUBLISHED))
+        return csi_fail(t->call, GRPC_ABORTED, "the mount of '%s' has died, so delete the pod; see '%s' on the node", t->volume_id,
+                        t->state.log);
+    enum grpc_status status = unmount(t);
+    if (status != GRPC_OK)
+        return status;
+    return start_mount(p);
+}
+
+static enum grpc_status ensure_mount(const struct publication *p)
+{
+    const struct target *t = &p->target;
+    enum occupant occupant = occupant_of(t->path, t->volume_id);
+
+    if (occupant == NO_VOLUME && mount_state_has_process(&t->state))
+        return csi_fail(t->call, GRPC_ABORTED, "the mount of '%s' is stopping", t->volume_id);
+    if (occupant == NO_VOLUME)
+        return start_mount(p);
+    if (occupant == OTHER_VOLUME || mount_state_has_mark(&t->state, p->access.is_read_only ? MARK_WRITABLE : MARK_READ_ONLY))
+        return csi_fail(t->call, GRPC_ALREADY_EXISTS, "'%s' has a mount of another volume, or with another access mode", t->path);
+    if (is_dead(t))
+        return replace_dead_mount(p);
+    /* The mount reads the file again when the cluster's secret is rotated. */
+    int error = mount_state_set_key(&t->state, p->key);
+    if (error != 0)
+        return csi_fail(t->call, GRPC_ABORTED, "cannot write '%s': %s", t->state.key, strerror(error));
+    return GRPC_OK;
+}
+
+/* Only once for a mount, or pods with different groups would keep changing the volume. */
+static enum grpc_status finish_publication(const struct publication *p)
+{
+    const struct target *t = &p->target;
+    struct stat root;
+    int error = 0;
+
+    if (stat(t->path, &root) != 0)
+        return csi_fail(t->call, GRPC_ABORTED, "cannot use the mount of '%s': %m; see '%s' on the node", t->volume_id,
+                        t->state.log);
+    if (p->access.has_group)
+        error = fs_group_apply(t->path, p->access.group);
+    if (error != 0)
+        return csi_fail(t->call, GRPC_ABORTED, "cannot apply the fsGroup to '%s': %s", t->volume_id, strerror(error));
+    error = mount_state_mark(&t->state, MARK_PUBLISHED);
+    if (error != 0)
+        return csi_fail(t->call, GRPC_ABORTED, "cannot write to '%s': %s", t->state.dir, strerror(error));
+    log_info("mounted '%s' on '%s'; its log is '%s'", t->volume_id, t->path, t->state.log);
+    return GRPC_OK;
+}
+
+static enum grpc_status publish(struct csi_call *call)
+{
+    const Csi__PublishRequest *request = call->request;
+    struct publication p;
+    const struct target *t = &p.target;
+    enum grpc_status status = lock_target(&p.target, call, request->volume_id, request->target_path);
+
+    if (status == GRPC_OK)
+        status = await_mount_or_exit(t);
+    if (status != GRPC_OK)
+        return status;
+    status = parse_publication(&p, request);
+    if (status != GRPC_OK)
+        return is_mounted(t) ? GRPC_ABORTED : status;
+    status = ensure_mount(&p);
+    if (status != GRPC_OK || mount_state_has_mark(&t->state, MARK_PUBLISHED))
+        return status;
+    return finish_publication(&p);
+}
+
+/* ---- unpublishing ---- */
+
+/* The process ends by itself when it has committed its writes.  It gets no signal, because a second one would discard them. */
+static enum grpc_status unpublish(struct csi_call *call)
+{
+    const Csi__PublishedVolume *request = call->request;
+    char unused[MOUNT_STATE_LINE_MAX];
+    struct target t;
+    enum grpc_status status = lock_target(&t, call, request->volume_id, request->path);
+
+    if (status != GRPC_OK)
+        return status;
+    enum occupant occupant = occupant_of(t.path, t.volume_id);
+    if (occupant == OTHER_VOLUME)
+        return GRPC_OK;
+    if (occupant == THIS_VOLUME)
+        status = unmount(&t);
+    if (status != GRPC_OK)
+        return status;
+    /* This also removes the copies of the mount in other namespaces, and makes a process fail that is still starting. */
+    if (rmdir(t.path) != 0 && errno != ENOENT)
+        return csi_fail(call, GRPC_ABORTED, "cannot remove '%s': %m", t.path);
+    status = await_mount_or_exit(&t);
+    if (status != GRPC_OK)
+        return status;
+    int error = mount_state_remove(&t.state, unused);
+    if (error != 0)
+        return csi_fail(call, GRPC_ABORTED, "cannot remove '%s': %s", t.state.dir, strerror(error));
+    return GRPC_OK;
+}
+
+/* ---- reports ---- */
+
+static Csi__VolumeUsage usage_of(Csi__Unit unit, uint64_t total, uint64_t unused, uint64_t available)
+{
+    return *CSI_MESSAGE(VolumeUsage, volume_usage, .unit = unit, .total = (int64_t)min_u64(total, INT64_MAX),
+                        .used = (int64_t)min_u64(total - unused, INT64_MAX), .available = (int64_t)min_u64(available, INT64_MAX));
+}
+
+static enum grpc_status get_volume_stats(struct csi_call *call)
+{
+    const Csi__PublishedVolume *request = call->request;
+    char path[PATH_MAX];
+    struct statvfs fs;
+
+    if (request->volume_id[0] == '\0' || request->path[0] == '\0')
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume id or the path is missing");
+    if (!resolve_target(request->path, path) || occupant_of(path, request->volume_id) != THIS_VOLUME)
+        return csi_fail(call, GRPC_NOT_FOUND, "'%.200s' is not mounted on '%s'", request->volume_id, request->path);
+    /* A mount that hangs takes only one thread. */
+    enum grpc_status status = csi_lock(call, "measuring", path);
+    if (status != GRPC_OK)
+        return status;
+    if (statvfs(path, &fs) != 0)
+        return csi_fail(call, GRPC_INTERNAL, "cannot get the usage of '%s': %m", path);
+    Csi__VolumeUsage bytes =
+        usage_of(CSI__UNIT__BYTES, fs.f_blocks * fs.f_frsize, fs.f_bfree * fs.f_frsize, fs.f_bavail * fs.f_frsize);
+    Csi__VolumeUsage inodes = usage_of(CSI__UNIT__INODES, fs.f_files, fs.f_ffree, fs.f_favail);
+    Csi__VolumeUsage *list[] = {&bytes, &inodes};
+
+    return csi_reply(call, CSI_MESSAGE(StatsResponse, stats_response, .n_usage = ARRAY_LEN(list), .usage = list));
+}
+
+static enum grpc_status get_capabilities(struct csi_call *call)
+{
+    Csi__Capability *list[] = {
+        CSI_CAPABILITY(feature, CSI__NODE_RPC__GET_VOLUME_STATS),
+        CSI_CAPABILITY(feature, CSI__NODE_RPC__VOLUME_MOUNT_GROUP),
+    };
+
+    return csi_reply(call, CSI_MESSAGE(Capabilities, capabilities, .n_capabilities = ARRAY_LEN(list), .capabilities = list));
+}
+
+static enum grpc_status get_info(struct csi_call *call)
+{
+    char host[HOST_NAME_MAX + 1] = "";
+    const char *given = call->options->node_id;
+
+    (void)gethostname(host, sizeof host - 1);
+    return csi_reply(call, CSI_MESSAGE(NodeInfo, node_info, .node_id = given[0] != '\0' ? (char *)given : host));
+}
+
+const struct csi_method csi_node_methods[] = {
+    {.path = "/csi.v1.Node/NodePublishVolume", .request_type = &csi__publish_request__descriptor, .run = publish},
+    {.path = "/csi.v1.Node/NodeUnpublishVolume", .request_type = &csi__published_volume__descriptor, .run = unpublish},
+    {.path = "/csi.v1.Node/NodeGetVolumeStats", .request_type = &csi__published_volume__descriptor, .run = get_volume_stats},
+    {.path = "/csi.v1.Node/NodeGetCapabilities", .request_type = &csi__empty__descriptor, .run = get_capabilities},
+    {.path = "/csi.v1.Node/NodeGetInfo", .request_type = &csi__empty__descriptor, .run = get_info},
+    {.path = NULL},
+};
