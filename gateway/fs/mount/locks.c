@@ -142,6 +142,7 @@ static void pause_or_end(struct lock_attempt *a)
 {
     uint64_t unchanged_ms = mount_now_ms(a->op.mount) - a->advanced_ms;
 
+    a->op.vnode->file->was_contended = true;
     a->is_interruptible = true;
     if (a->is_interrupted || a->op.handle->is_released)
         operation_end(&a->op, EINTR);
@@ -392,7 +393,14 @@ void mount_set_lock(struct mount *m, struct mount_request *r, struct mount_handl
         a->began_ms = mount_now_ms(m);
         a->advanced_ms = a->began_ms;
     }
-    begin_sending(&a->op);
+    /* An attempt that fails costs a flush, behind which the next waiter's attempt would queue. */
+    if (a->waits && h->vnode->file->was_contended && owner_of(a) == NULL && !h->is_fenced) {
+        h->vnode->file->was_contended = false;
+        a->is_interruptible = true;
+        poll_lock(a);
+    } else {
+        begin_sending(&a->op);
+    }
 }
 
 /* ---- closing ---- */

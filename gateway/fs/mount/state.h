@@ -106,6 +106,7 @@ struct open_file {
 
     LIST_HEAD(, lock_owner) lock_owners;
     LIST_HEAD(, lock_attempt) lock_attempts;
+    bool was_contended;                  /* the last lock had to wait */
     bool is_for_one_mount;               /* see Result in fs.proto */
     uint32_t releasing_locks;            /* unlocks of closed handles, which a new lock must not overtake */
     struct operation_queue lock_waiters; /* for those, or for a call of their own owner */
