@@ -135,6 +135,19 @@ def a_moved_directory_can_be_moved_again(c, other):
         c.equal('or be replaced', error_of(os.rename, b / 'x', b / 'y/d'), 0)
 
 
+def a_squashing_mount_follows_a_private_directory(c, squash, owner):
+    key = f'-keyFile={temp_dir()}/key'
+    server.must('key', 'new', 'home', key, '-squash=' + squash, f'-owner={owner}:{owner}')
+    a = directories()[0]
+    a.chmod(0o777)
+    with Mount(server, 'home/' + a.name, [key]) as b, as_user():
+        for name in ('x', 'y', 'x/d'):
+            (a / name).mkdir(0o700)
+        with opened(b / 'x/d', os.O_RDONLY):
+            os.rename(a / 'x/d', a / 'y/d')
+            c.equal('it is moved back', error_of(os.rename, b / 'y/d', b / 'x/d'), 0)
+
+
 def capabilities_count_after_a_chmod(c):
     a, b = directories()
     for capability, redirection, succeeds in (('dac_override', '<>', True), ('dac_read_search', '<', True),
@@ -431,6 +444,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
         run_cases(checks, [
             *itertools.product((a_lock_shows_the_changes_of_other_files, permissions_are_in_force_at_once, a_path_is_never_outdated,
                                 a_moved_directory_can_be_moved_again, readers_of_a_shrinking_file_get_no_zeros), others),
+            (a_squashing_mount_follows_a_private_directory, 'root', 77), (a_squashing_mount_follows_a_private_directory, 'all', NOBODY),
             a_former_owner_has_no_rights, rights_without_ownership_remain, capabilities_count_after_a_chmod, an_owner_needs_no_lease,
             a_change_of_a_busy_file_is_not_buffered, a_chmod_outlives_a_failed_commit, a_frozen_mount_blocks_no_change,
             names_that_nobody_changes_stay_cached, followers_read_only_what_was_written, sendfile_follows_a_file,

@@ -11,9 +11,11 @@
 struct move {
     struct work work;
     struct fuse_channel *channel;
-    LIST_ENTRY(move) link; /* until it holds a GETATTR */
+    LIST_ENTRY(move) link;
     struct loop_timer timer;
     uint32_t thread;
+    _Atomic uint32_t own_thread; /* that is looking the name up, or 0 */
+    bool is_started, holds_lookup;
     struct mount_entry parent;
     fuse_req_t held; /* NULL before it has come, and after its response */
     char name[];
@@ -21,13 +23,21 @@ struct move {
 
 static void free_move(struct move *m)
 {
+    LIST_REMOVE(m, link);
     loop_timer_release(&m->timer);
     free(m);
 }
 
 static void respond(struct move *m)
 {
-    if (m->held != NULL)
+    const struct fuse_entry_param entry = {
+        .ino = channel_node(m->channel, m->parent.id), .generation = m->parent.generation, .attr = m->parent.attributes};
+
+    if (m->held == NULL)
+        return;
+    if (m->holds_lookup)
+        libfuse.reply_entry(m->held, &entry);
+    else
         libfuse.reply_attr(m->held, &m->parent.attributes, 0);
     m->held = NULL;
 }
@@ -36,22 +46,21 @@ static void on_timeout(void *arg)
 {
     struct move *m = arg;
 
-    if (m->held != NULL) {
+    if (m->is_started)
         respond(m);
-        return;
-    }
-    LIST_REMOVE(m, link);
-    free_move(m);
+    else
+        free_move(m);
 }
 
 static void look_up(struct work *w)
 {
-    const struct move *m = CONTAINER_OF(w, struct move, work);
+    struct move *m = CONTAINER_OF(w, struct move, work);
     int parent = own_inodes_open(m->channel, m->parent.id, m->parent.generation);
     struct statx ignored;
 
     if (parent == -1)
         return;
+    m->own_thread = (uint32_t)gettid();
     (void)statx(parent, m->name, AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT, 0, &ignored);
     close(parent);
 }
@@ -85,30 +94,41 @@ bool moves_await_getattr(const struct fuse_channel *c, uint64_t id)
     const struct move *m;
 
     LIST_FOREACH (m, &c->moves, link)
-        if (m->parent.id == id)
+        if (!m->is_started && m->parent.id == id)
             return true;
     return false;
 }
 
-bool moves_hold_getattr(const struct fuse_request *r)
+bool moves_hold(const struct fuse_request *r, bool is_lookup)
 {
     struct move *m;
 
     LIST_FOREACH (m, &r->channel->moves, link)
-        if (m->parent.id == r->core.entry.id && m->thread == r->core.thread)
+        if (!m->is_started && m->parent.id == r->core.entry.id && m->thread == r->core.thread)
             break;
     if (m == NULL)
         return false;
-    LIST_REMOVE(m, link);
     m->parent = r->core.entry;
     if (!own_inodes_submit(r->channel, &m->work)) {
         free_move(m);
         return false;
     }
+    m->is_started = true;
+    m->holds_lookup = is_lookup;
     m->held = r->req;
     libfuse.req_interrupt_func(m->held, NULL, NULL); /* `r` is about to be freed */
     loop_timer_set(&m->timer, OWN_INODES_WAIT_MS);
     return true;
+}
+
+bool moves_have_thread(const struct fuse_channel *c, uint32_t thread)
+{
+    const struct move *m;
+
+    LIST_FOREACH (m, &c->moves, link)
+        if (thread != 0 && m->own_thread == thread)
+            return true;
+    return false;
 }
 
 void moves_release(struct fuse_channel *c)
@@ -117,5 +137,4 @@ void moves_release(struct fuse_channel *c)
         next = LIST_NEXT(m, link);
         free_move(m);
     }
-    LIST_INIT(&c->moves);
 }

@@ -9,8 +9,10 @@
 void moves_add(struct fuse_channel *c, uint32_t thread, uint64_t parent, const char *name);
 /* Whether the kernel must not cache the attributes of this inode. */
 bool moves_await_getattr(const struct fuse_channel *c, uint64_t id);
-/* For a GETATTR that has succeeded.  If it returns true, it sends the response itself, later. */
-bool moves_hold_getattr(const struct fuse_request *r);
+/* For a GETATTR or LOOKUP that has succeeded.  If it returns true, it sends the response itself, later. */
+bool moves_hold(const struct fuse_request *r, bool is_lookup);
+/* Whether this thread of the server is repeating a lookup. */
+bool moves_have_thread(const struct fuse_channel *c, uint32_t thread);
 /* When no work of own_inodes.h is left. */
 void moves_release(struct fuse_channel *c);
 

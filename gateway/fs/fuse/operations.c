@@ -103,6 +103,8 @@ static int respond_found(struct fuse_request *r)
 {
     if (r->core.new_parent != 0)
         moves_add(r->channel, r->core.thread, r->core.new_parent, r->buffer);
+    else if (moves_hold(r, true))
+        return 0;
     return respond_entry(r);
 }
 
@@ -113,6 +115,8 @@ static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     if (r == NULL)
         return;
     memcpy(r->buffer, name, r->size);
+    if (moves_have_thread(r->channel, r->core.thread)) /* it acts for a user who was permitted */
+        r->core.is_squashed = false;
     mount_lookup(r->channel->mount, &r->core, id_of(r, parent), name);
 }
 
@@ -178,7 +182,7 @@ static void on_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_
 
 static int respond_unless_held(struct fuse_request *r)
 {
-    if (moves_hold_getattr(r))
+    if (moves_hold(r, false))
         return 0;
     return respond_attributes(r);
 }
