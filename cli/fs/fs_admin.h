@@ -40,8 +40,7 @@ int fs_admin_get_subvolume(struct fs_admin *a, const Fs__Entry *entry, const cha
  * first error.  Only one page is in memory at a time; the results of calls that visit() makes end with it. */
 int fs_admin_each_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name,
                             int (*visit)(void *arg, const Fs__Subvolume *s), void *arg);
-/* Both collect all pages in `out`: its `clients` or its `keys`.  With a subvolume other than 0, only those that are confined to it.
- */
+/* Both collect all pages in `out`: its `clients` or its `keys`.  With a subvolume other than 0, only its own. */
 int fs_admin_list_clients(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out);
 int fs_admin_list_keys(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out);
 /* The highest format that all running gateways can hold.  It takes a few seconds after a takeover of the list. */

@@ -392,7 +392,7 @@ static int list_clients(struct command_run *run)
     }
     jsonw_array_end(&run->json);
     if (result->n_clients == 0 && !run->options->json && subvolume != NULL)
-        fprintf(stderr, "No mount uses a key of '%s/%s'.\n", run->name, run->subvolume);
+        fprintf(stderr, "The subvolume '%s/%s' is not mounted.\n", run->name, run->subvolume);
     else if (result->n_clients == 0 && !run->options->json)
         fprintf(stderr, "The file system '%s' is not mounted.\n", run->name);
     return table_end(&table) != 0 ? out_of_memory(run) : 0;

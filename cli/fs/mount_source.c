@@ -64,14 +64,20 @@ static int open_partitions(struct mount_source *s)
     return rc == 0 ? 0 : fs_admin_fail(&s->fs, rc, "%s", dfs_err_text(rc));
 }
 
+static struct bytes top_directory(const struct mount_source *s)
+{
+    const char *path = s->directory.p + strspn(s->directory.p, "/");
+
+    return bytes_of(path, strcspn(path, "/"));
+}
+
 /* A confined key begins at the root of its subvolume.  Returns false if the directory is elsewhere. */
 static bool skip_subvolume(struct mount_source *s, const char *name)
 {
-    const char *path = s->directory.p + strspn(s->directory.p, "/");
-    size_t length = strcspn(path, "/");
+    struct bytes top = top_directory(s);
 
-    s->directory = bytes_str(path + length);
-    return length == 0 || bytes_eq(bytes_of(path, length), bytes_str(name));
+    s->directory = bytes_str(top.p + top.n);
+    return top.n == 0 || bytes_eq(top, bytes_str(name));
 }
 
 static int attach(struct mount_source *s, struct mount_options *o)
@@ -126,6 +132,7 @@ int mount_source_open(struct mount_source *s, uint32_t patience_ms, struct mount
     Fs__Entry *entry;
     int rc;
 
+    o->top_directory = top_directory(s);
     if (s->key.id != 0)
         return open_with_key(s, end_ms, o);
     while ((rc = fs_admin_get_entry(&s->fs, s->name, &entry)) < 0 && clock_mono_ms() < end_ms)

@@ -73,6 +73,7 @@ def quotas_are_exact(c):
         c.ok('the status counts them', eventually(lambda: "'quotas' has 3 subvolumes at 95 %" in dfs('status')[1]), dfs('status'))
         # A new partition soon moves to another gateway, and has no metrics until that one reports.
         c.ok('so do the metrics', eventually(lambda: metric(s.leader().master, 'dfs_cluster_fs_subvolumes', {'kind': 'full', 'fs': 'quotas'}) == 3))
+        c.equal('its own mounts count, with any key', (listed('quotas', 'Clients'), s.fs('rm', 'quotas/c')[0]), ([(1,), (0,), (1,)], 1))
         s.must('set', 'quotas/c', '-quota=3m')
         c.equal('a new quota applies at once', ((trusted / 'g').write_bytes(bytes(MIB)), space(trusted)), (MIB, (3 * MIB, MIB, 2)))
         c.equal('a rename cannot leave', error_of(os.rename, whole / 'a/f', whole / 'f'), errno.EXDEV)

@@ -73,6 +73,8 @@ static void register_client(struct mount *m, struct mount_request *r)
                                       .mount_point = (char *)(uintptr_t)m->options.mount_point,
                                       .is_read_only = m->options.is_read_only, .enforces_acls = true);
 
+    if (r != NULL) /* later, the name may belong to another directory */
+        client->top_directory = binary_of(m->options.top_directory);
     m->is_registering = op != NULL;
     if (op != NULL)
         operation_call(op, FS_CALL(REGISTER_CLIENT, register_client, client), on_registered);

@@ -61,7 +61,8 @@ struct mount_options {
     uint32_t partition;
     uint64_t file_system;                /* its id */
     const char *host, *mount_point;      /* for the status */
-    bool is_read_only;                   /* the same; the caller enforces it, and may lift it */
+    struct bytes top_directory;          /* see Register in fs.proto; may be empty */
+    bool is_read_only;                   /* for the status; the caller enforces it, and may lift it */
     bool rejects_changes;                /* the key is read-only */
     const struct mount_callers *callers; /* NULL: they map no files, and have no sessions */
     uint64_t buffer_bytes;               /* of the writes that are not committed yet; further ones wait */

@@ -351,17 +351,39 @@ static void take_report(struct fs_hearing *h, uint64_t client, uint64_t subvolum
 
 /* ---- calls ---- */
 
+/* The subvolume of a client that registers, or 0. */
+static int find_subvolume(struct fs_txn *t, struct bytes top_directory, uint64_t *out)
+{
+    struct row_key k;
+    struct bytes value;
+    struct fs_name name;
+    struct fs_node *n;
+
+    *out = fs_confinement(t);
+    if (*out != 0 || fs_check_name(top_directory) != 0)
+        return 0;
+    struct bytes key = row_of_key(&k, FS_ROW_NAME, FS_ROOT_ID, top_directory);
+    int rc = map_get(t->rows.map, key, &value);
+    if (rc == 0)
+        rc = fs_name_decode(key, value, &name);
+    if (rc == 0)
+        rc = fs_node_follow(t, name.id, &n);
+    if (rc == 0)
+        *out = n->inode->subvolume;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
 /* EUSERS. */
-static int count_client(struct fs_txn *t)
+static int count_client(struct fs_txn *t, uint64_t subvolume)
 {
     struct fs_subvolume *s;
 
     if (t->counters->clients >= (fs_has_format_2(t) ? FS_FORMAT_2_CLIENTS_MAX : FS_CLIENTS_MAX))
         return EUSERS;
     t->counters->clients++;
-    if (fs_confinement(t) == 0)
+    if (subvolume == 0)
         return 0;
-    int rc = fs_subvolume_follow(t, fs_confinement(t), &s);
+    int rc = fs_subvolume_follow(t, subvolume, &s);
     if (rc != 0)
         return rc;
     s->counters->clients++;
@@ -373,6 +395,7 @@ int fs_serve_register(struct fs_txn *t)
     const Fs__Register *r = t->call->register_client;
     struct row_key k;
     uint64_t root_id = fs_confinement(t) != 0 ? fs_confinement(t) : FS_ROOT_ID;
+    uint64_t subvolume;
     struct fs_node *root;
 
     if (strlen(r->host) > HOST_MAX || strlen(r->mount_point) > FS_TARGET_MAX)
@@ -380,7 +403,9 @@ int fs_serve_register(struct fs_txn *t)
     int rc = fs_both(fs_txn_load_counters(t), fs_node_follow(t, root_id, &root));
     if (rc != 0)
         return rc;
-    rc = count_client(t);
+    rc = find_subvolume(t, fs_bytes(r->top_directory), &subvolume);
+    if (rc == 0)
+        rc = count_client(t, subvolume);
     if (rc != 0)
         return rc;
     t->result.format = fs_has_format_2(t) ? FS_FORMAT_2 : FS_FORMAT_1;
@@ -389,7 +414,7 @@ int fs_serve_register(struct fs_txn *t)
     const Fs__Client *client =
         FS_MESSAGE(Client, client, .host = r->host, .mount_point = r->mount_point, .enforces_acls = r->enforces_acls,
                    .is_read_only = r->is_read_only || (t->key != NULL && t->key->is_read_only), .registered_ms = t->rows.now_ms,
-                   .key = t->key != NULL ? t->key->id : 0, .subvolume = fs_confinement(t));
+                   .key = t->key != NULL ? t->key->id : 0, .subvolume = subvolume);
     rc = txn_put(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->result.client), &client->base);
     if (rc != 0)
         return rc;

@@ -327,6 +327,8 @@ int fs_serve_remove_key(struct fs_txn *t)
 
     if (rc == 0 && key->subvolume != 0)
         rc = fs_subvolume_follow(t, key->subvolume, &s);
+    else if (rc == DFS_ECORRUPT) /* a damaged key can still be removed */
+        rc = 0;
     if (rc != 0)
         return rc;
     delete_key(t, id, s);

@@ -23,7 +23,7 @@ enum { CURRENT, PREVIOUS, GENERATIONS };
 
 struct fs_opener {
     uint64_t client;
-    uint64_t subvolume;     /* to which it is confined, or 0 */
+    uint64_t subvolume;     /* in which it stays, or 0 */
     struct filter *filters; /* GENERATIONS */
     uint64_t census;        /* the last that it was asked for */
     uint64_t purge_census;  /* the last of those that a purge has begun */

@@ -12,6 +12,7 @@ struct fs_txn;
 
 /* As of the last fs_space_sweep().  The times are those of clock_mono_ms(). */
 struct fs_space {
+    uint64_t trimmed_room_bytes;                   /* the most room since the trash of subvolumes was last compared with it */
     uint64_t room_bytes, margin_bytes, newest_pin; /* of the journal */
     uint64_t full_since_ms;                        /* 0: the store is not full */
     uint64_t deferred_bytes;                       /* its share of fs_store.deferred_bytes */

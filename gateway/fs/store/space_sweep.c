@@ -30,6 +30,18 @@ static void publish_deferred_bytes(struct fs_holder *h, uint64_t bytes)
     h->space.deferred_bytes = bytes;
 }
 
+/* The trash of an idle subvolume becomes excessive when others take the room. */
+static void watch_subvolumes(struct fs_holder *h)
+{
+    struct fs_space *space = &h->space;
+    bool has_halved = space->room_bytes < space->trimmed_room_bytes / 2;
+
+    if (has_halved)
+        sweep_wake(h->sweep, FS_JOB_SUBVOLUME_TRASH, 0);
+    if (has_halved || space->room_bytes > space->trimmed_room_bytes)
+        space->trimmed_room_bytes = space->room_bytes;
+}
+
 int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
 {
     struct fs_holder *h = t->holder;
@@ -43,6 +55,7 @@ int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
     int rc = fs_open_files_load(t);
     if (rc != 0)
         return rc;
+    watch_subvolumes(h);
     if (fs_space_is_low(t) || fs_trash_is_excessive(t))
         sweep_wake(h->sweep, FS_JOB_GARBAGE, 0);
     if (fs_space_is_low(t)) {
