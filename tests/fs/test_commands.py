@@ -67,7 +67,8 @@ def mistakes_get_one_line(c):
         fails(c, server.fs('create', name), 2, 'the name of a file system has')
     for command in (['info'], ['set', '-files=1'], ['rm'], ['rm', '-dryRun'], ['clients']):
         fails(c, server.fs(*command, 'missing'), 1, "there is no file system 'missing'")
-    for words, text in ((['create'], 'expected the name'), (['rm', 'exists', 'b'], 'expected the name'), (['ls', 'x', 'y'], 'expected the name'),
+    for words, text in ((['create'], 'expected the name'), (['rm', 'exists', 'b'], 'expected the name'),
+                        (['ls', 'x', 'y'], 'expected the name'),
                         (['set', 'exists'], 'nothing to set'), (['set', 'exists', '-quota=much'], 'must be a size'),
                         (['set', 'exists', '-files=-1'], 'whole number'), (['evict', 'exists'], 'and a client'),
                         (['evict', 'exists', 'host'], 'is not a client'), (['craete', 'x'], 'did you mean fs create')):

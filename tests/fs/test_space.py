@@ -122,6 +122,21 @@ def a_removed_file_system_makes_room(c):
         expect_room(c, store)
 
 
+def subvolumes_make_room(c):
+    with small_store(c) as store:
+        store.create('home/busy', '-quota=8m')
+        store.create('home/quiet')
+        with Mount(store, 'home') as m:
+            for _ in range(3 * FILES):
+                (m / 'busy/f').write_bytes(DATA)
+                os.unlink(m / 'busy/f')
+            write_files(m / 'busy', 2)
+            c.equal('one is at its quota', error_of(write_files, m / 'busy', 3), errno.EDQUOT)
+            c.equal('another gets the space of its trash', error_of(write_files, m / 'quiet'), 0)
+        store.must('rm', 'home/quiet')
+        expect_room(c, store)
+
+
 def failed_commits_make_room(c, has_key):
     with small_store(c) as store, mount_home(store, has_key) as m:
         store.must('set', 'home', '-quota=1m')
@@ -172,5 +187,5 @@ def a_server_that_restarts_does_not_make_space_low(c):
 run_cases(checks, [(a_file_can_be_overwritten_at_random, 1, False), (a_file_can_be_overwritten_at_random, 3, True),
                    (the_trash_makes_room, 1, True), (the_trash_makes_room, 3, False), parts_of_files_make_room_without_a_mount,
                    a_removed_file_system_makes_room, (failed_commits_make_room, False), (failed_commits_make_room, True),
-                   only_open_files_outlast_a_full_store, a_server_that_restarts_does_not_make_space_low])
+                   subvolumes_make_room, only_open_files_outlast_a_full_store, a_server_that_restarts_does_not_make_space_low])
 checks.done()

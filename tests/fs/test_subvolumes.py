@@ -72,7 +72,8 @@ def quotas_are_exact(c):
         c.equal('the rest is not', (whole / 'large').write_bytes(bytes(2 * MIB)), 2 * MIB)
         c.ok('the status counts them', eventually(lambda: "'quotas' has 3 subvolumes at 95 %" in dfs('status')[1]), dfs('status'))
         # A new partition soon moves to another gateway, and has no metrics until that one reports.
-        c.ok('so do the metrics', eventually(lambda: metric(s.leader().master, 'dfs_cluster_fs_subvolumes', {'kind': 'full', 'fs': 'quotas'}) == 3))
+        c.ok('so do the metrics',
+             eventually(lambda: metric(s.leader().master, 'dfs_cluster_fs_subvolumes', {'kind': 'full', 'fs': 'quotas'}) == 3))
         c.equal('its own mounts count, with any key', (listed('quotas', 'Clients'), s.fs('rm', 'quotas/c')[0]), ([(1,), (0,), (1,)], 1))
         s.must('set', 'quotas/c', '-quota=3m')
         c.equal('a new quota applies at once', ((trusted / 'g').write_bytes(bytes(MIB)), space(trusted)), (MIB, (3 * MIB, MIB, 2)))
@@ -108,7 +109,8 @@ def a_removal_is_undone_or_purged(c):
         c.ok('a mounted one needs -force', 'is mounted' in s.fs('rm', 'gone/a')[1])
         with opened(whole / 'a/open') as fd:
             s.must('rm', 'gone/a', '-force')
-            c.equal('no mount can use it', (error_of(os.mkdir, a / 'x'), error_of(os.ftruncate, fd, 1), os.listdir(whole)), (errno.EACCES, errno.ESTALE, []))
+            c.equal('no mount can use it', (error_of(os.mkdir, a / 'x'), error_of(os.ftruncate, fd, 1), os.listdir(whole)),
+                    (errno.EACCES, errno.ESTALE, []))
         check_rows(c, 'gone')
         for node in s.nodes:
             node.abort()
@@ -182,8 +184,8 @@ def all_users_are_one(c):
             (m / 'd/f').write_bytes(bytes(20000))
             os.chmod(m / 'd/f', 0o400)
             os.utime(m / 'd/f', (1, 2))
-            c.equal("users have the key's rights, and not their own", [error_of(pathlib.Path.read_bytes, m / x) for x in ('d/f', 'granted', 'private')],
-                    [0, 0, errno.EACCES])
+            c.equal("users have the key's rights, and not their own",
+                    [error_of(pathlib.Path.read_bytes, m / x) for x in ('d/f', 'granted', 'private')], [0, 0, errno.EACCES])
         c.equal('so has root', [error_of(open, m / 'private'), error_of(open, m / 'd/f', 'w')], [errno.EACCES] * 2)
         c.equal('access() says so', [os.access(m / x, os.R_OK) for x in ('granted', 'private')], [True, False])
         c.equal('all files have one owner', {owner(admin / 'd'), owner(admin / 'd/f')}, {(500, 600)})

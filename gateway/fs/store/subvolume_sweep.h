@@ -1,4 +1,4 @@
-/* Deletes removed subvolumes. */
+/* The deletion of removed subvolumes, once their time for an undo has passed or they are purged. */
 #ifndef DFS_GATEWAY_FS_STORE_SUBVOLUME_SWEEP_H
 #define DFS_GATEWAY_FS_STORE_SUBVOLUME_SWEEP_H
 
