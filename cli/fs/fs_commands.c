@@ -65,6 +65,7 @@ static void put_file_system(struct jsonw *w, const Fs__Entry *entry, const Fs__F
     jsonw_put_u64(w, "Format", max_u64(fs->format, FS_FORMAT_1));
     jsonw_put_bool(w, "Acls", fs->has_acls);
     jsonw_put_u64(w, "Subvolumes", c->subvolumes);
+    jsonw_put_u64(w, "DeferredBytes", c->deferred_bytes);
 }
 
 static int describe(struct command_run *run, const Fs__Entry *entry)

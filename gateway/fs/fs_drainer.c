@@ -27,6 +27,7 @@ struct transfer {
     char *stored; /* the needle */
     uint32_t bytes;
     struct chunk_put put;
+    int put_rc;
     struct granted_id id;
     struct partition_call call;
 };
@@ -36,7 +37,8 @@ struct round {
     struct partition_call call;
     uint64_t feed_id; /* of the holder that has made the plan */
     struct transfer *transfers;
-    uint32_t count, running;
+    uint32_t count;
+    uint32_t running; /* first puts, and then calls */
     int rc; /* of a transfer that has failed */
 };
 
@@ -166,18 +168,45 @@ static void on_drained(struct partition_call *call, int rc, struct bytes respons
     end_transfer(t, rc);
 }
 
+static int send_drain(struct transfer *t)
+{
+    const struct fid *fid = &t->id.fid;
+    Fs__Drain drain = *t->drain;
+
+    drain.needle = FS_MESSAGE(Needle, needle, .volume = fid->volume_id, .key = fid->key, .cookie = fid->cookie, .size = t->bytes,
+                              .grant = t->id.grant_id);
+    return call_holder(t->worker, &t->call, FS_CALL(DRAIN, drain, &drain), on_drained);
+}
+
+/* Calls that start together share a record of the journal, so the commits of mounts wait for only one further flush. */
+static void send_drains(struct worker *w)
+{
+    struct round *r = &w->round;
+
+    for (struct transfer *t = r->transfers; t < r->transfers + r->count; t++) {
+        int rc = t->put_rc;
+
+        if (rc == 0)
+            rc = send_drain(t);
+        if (rc == 0)
+            r->running++;
+        else
+            r->rc = rc;
+    }
+    if (r->running == 0)
+        end_round(w, r->rc);
+}
+
 static void on_put(struct chunk_put *put, int rc, struct granted_id id)
 {
     struct transfer *t = CONTAINER_OF(put, struct transfer, put);
-    Fs__Drain drain = *t->drain;
+    struct round *r = &t->worker->round;
 
     t->id = id;
-    drain.needle = FS_MESSAGE(Needle, needle, .volume = id.fid.volume_id, .key = id.fid.key, .cookie = id.fid.cookie,
-                              .size = t->bytes, .grant = id.grant_id);
-    if (rc == 0)
-        rc = call_holder(t->worker, &t->call, FS_CALL(DRAIN, drain, &drain), on_drained);
-    if (rc != 0)
-        end_transfer(t, rc);
+    t->put_rc = rc;
+    r->running--;
+    if (r->running == 0)
+        send_drains(t->worker);
 }
 
 static void seal(struct chunk_put *put, const struct fid *fid)

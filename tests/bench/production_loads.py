@@ -154,6 +154,19 @@ def remove_tree(system, seconds):
     return lambda: rate_of(TREE_FILES * seconds, system.command, 'rm', '-r', tree)
 
 
+def create_files(system, seconds, size):
+    directory, content = system.mounts[0] / f'files-{size}', os.urandom(size)
+    directory.mkdir()
+
+    def load():
+        began, count = time.monotonic(), 0
+        while time.monotonic() - began < seconds:
+            (directory / str(count)).write_bytes(content)
+            count += 1
+        return count / (time.monotonic() - began)
+    return load
+
+
 def file_write(system, seconds):
     path = system.mounts[0] / 'large'
     return lambda: fio(f'--filename={path}', f'--size={FILE_MIB * seconds}m', '--rw=write', '--bs=1m', '--end_fsync=1')

@@ -14,6 +14,7 @@ DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'dfs': ('dfs', 'three replicas, keys and TLS', 'everything'),
     'baseline': ('baseline', 'another build of dfs', 'everything'),
     'dfs-journal': ('dfs + SSD', 'dfs with `-volume.journalDir`', 'everything'),
+    'dfs-undeferred': ('dfs + SSD, format 1', 'the same without deferred writes', 'everything'),
     'dfs-fast': ('dfs, SSD only', "dfs with all nodes on the machine's own disk", 'everything'),
     'dfs-plain': ('dfs, no TLS', 'dfs without keys and TLS', 'everything'),
     'minio': ('MinIO', 'TLS and a 2+1 code, so it writes half as many bytes', 'objects'),

@@ -7,10 +7,11 @@ from production_site import KIB, MIB
 
 MB = 1000000
 WRITE_HOPS = 3  # from the client, and to two peers
-DFS = 'dfs', 'baseline', 'dfs-journal', 'dfs-fast', 'dfs-plain'
+DFS = 'dfs', 'baseline', 'dfs-journal', 'dfs-fast', 'dfs-plain', 'dfs-undeferred'
 PEERS = {'blob': ('seaweedfs',), 's3': ('minio', 'seaweedfs'), 'mount': ('moosefs',)}
 
 Target = collections.namedtuple('Target', 'system factor peer')
+DEFERRING_PAYS = Target('dfs-journal', 2, 'dfs-undeferred')
 
 
 @dataclasses.dataclass
@@ -73,7 +74,8 @@ ROWS = [
         limit='read', size=MIB, hops=1),
     Row('mount-random', 'mount, random read 4 KiB, 16 processes, from disk', loads.file_read_random,
         targets=[Target('dfs', 1.5, 'moosefs')], limit='random', size=4 * KIB, hops=1),
-    Row('mount-fsync', 'mount, write 4 KiB and `fsync`', loads.file_fsync, targets=[Target('dfs-journal', 3, 'moosefs')]),
+    Row('mount-fsync', 'mount, write 4 KiB and `fsync`', loads.file_fsync, targets=[Target('dfs-journal', 3, 'moosefs'), DEFERRING_PAYS]),
+    Row('mount-32k', 'mount, create a file of 32 KiB', loads.create_files, (32 * KIB,), [DEFERRING_PAYS], is_optional=True),
     Row('disk-write', 'disk, write 1 MiB', loads.disk_write, is_optional=True),
     Row('disk-read', 'disk, read 1 MiB, from disk', loads.disk_read, is_optional=True),
     Row('disk-flush', 'disk, write 4 KiB and flush', loads.disk_flush, targets=[Target('dfs-journal', 0.8, 'dfs-fast')]),

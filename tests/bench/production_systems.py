@@ -101,6 +101,7 @@ class System(contextlib.ExitStack):
 class Dfs(System):
     """As docs/deployment.md sets it up, but without -volume.journalDir."""
     has_tls = True
+    file_system_options = ()
 
     def node_options(self, _machine):
         return self.options.server_option
@@ -131,7 +132,7 @@ class Dfs(System):
 
     def mount_command(self):
         argv = [self.dfs, 'mount', '-foreground', *self.options.mount_option]
-        self.command(self.dfs, 'fs', 'create', 'team')
+        self.command(self.dfs, 'fs', 'create', 'team', *self.file_system_options)
         if self.has_tls:
             self.command(self.dfs, 'fs', 'key', 'new', 'team')
             argv.append('-keyFile=team.key')
@@ -159,6 +160,10 @@ class DfsJournal(Dfs):
         directory = machine.ssd / 'journal'
         directory.mkdir(exist_ok=True)
         return [f'-volume.journalDir={directory}', *super().node_options(machine)]
+
+
+class DfsUndeferred(DfsJournal):
+    file_system_options = ('-format=1',)
 
 
 class Baseline(Dfs):
@@ -234,4 +239,4 @@ class Moosefs(System):
 
 
 SYSTEMS = {'dfs': Dfs, 'baseline': Baseline, 'minio': Minio, 'dfs-journal': DfsJournal, 'moosefs': Moosefs, 'dfs-fast': DfsFast,
-           'seaweedfs': Seaweedfs, 'dfs-plain': DfsPlain}
+           'seaweedfs': Seaweedfs, 'dfs-plain': DfsPlain, 'dfs-undeferred': DfsUndeferred}

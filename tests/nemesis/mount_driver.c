@@ -46,7 +46,9 @@ enum call_kind {
     CALL_LOCK_RANGE,
     CALL_UNLINK,
     CALL_MKDIR,
-    CALL_RMDIR
+    CALL_RMDIR,
+    CALL_FSYNC,
+    CALL_SET_ATTRIBUTES
 };
 
 /* `bytes` of data follow.  In a response, `argument` is the errno. */
@@ -460,6 +462,20 @@ static int truncate_file(struct thread *t, uint64_t size)
     return 0;
 }
 
+/* As tar does, with one request each for the times, the owner and the mode. */
+static int set_attributes(struct thread *t, uint32_t mode)
+{
+    static const uint32_t masks[] = {FS_SET_ATIME | FS_SET_MTIME, FS_SET_UID | FS_SET_GID, FS_SET_MODE};
+
+    for (size_t i = 0; i < ARRAY_LEN(masks); i++) {
+        const struct mount_attributes attributes = {.mask = masks[i], .mode = mode};
+
+        if (AWAIT(t, mount_set_attributes, t->inode->id, &attributes) != 0)
+            return t->error;
+    }
+    return 0;
+}
+
 static int close_file(struct thread *t)
 {
     int error = AWAIT(t, mount_close, t->handle, (uint64_t)t->fd);
@@ -552,6 +568,10 @@ static int run_call(struct thread *t, const struct message *call, uint32_t *resp
         return remove_name(t, t->data, call->kind == CALL_RMDIR);
     case CALL_MKDIR:
         return make_directory(t, t->data);
+    case CALL_FSYNC:
+        return AWAIT(t, mount_sync, t->handle);
+    case CALL_SET_ATTRIBUTES:
+        return set_attributes(t, call->argument);
     }
     return ENOSYS;
 }

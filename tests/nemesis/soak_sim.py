@@ -78,7 +78,8 @@ MISTAKES = {mistake: name for name, mistakes in {
     'erasure': 'stubs_old_version no_verification domain_ignored retires_used_set',
     'disks': 'ack_before_stored no_lease_check skip_last_record error_is_absent no_fsync',
     's3': 'reads_unacknowledged no_conditions',
-    'fs': 'close_does_not_wait no_invalidation opens_old_name appends_at_own_size no_fence new_ticket'}.items() for mistake in mistakes.split()}
+    'fs': 'close_does_not_wait no_invalidation opens_old_name appends_at_own_size no_fence new_ticket drain_replaces_newer '
+          'no_drain'}.items() for mistake in mistakes.split()}
 # The search leaves these bugs to test_injected_journal_bugs.py, test_s3_events.py and test_mirror.py.
 UNSEARCHED_MISTAKES = ('ignores_fence', 'writes_unclaimed', 'resumes_blindly', 'remove_when_sent', 'loss_not_counted', 'copy_before_pin',
                        'reuse_any_pin', 'no_tombstones', 'compact_to_newest')

@@ -2,6 +2,7 @@
 """How many flushes of the array each operation waits for in a row, on three nodes, with and without -journalDir.  Each such flush takes
 so much simulated time that the duration of an operation gives their number.
 sim: yes"""
+import itertools
 import os
 import statistics
 import sys
@@ -16,7 +17,8 @@ from kit.simulation import SPINNING_FLUSH_S
 o = arguments(__doc__)
 checks = Checks()
 KIB, MIB = 1 << 10, 1 << 20
-REPETITIONS = 7  # the median leaves out those that create a volume or meet a checkpoint
+REPETITIONS = 21  # the median leaves out those that create a volume or meet a checkpoint or a drain
+new_offsets = itertools.count(100 * KIB, 4 * KIB)
 
 
 def write_blob(clients, _name, content):
@@ -50,20 +52,39 @@ def read_file(clients, name, _content):
     clients.read_file(name)
 
 
-# (operation, bytes, flushes without the option, flushes with it).  Rows of one size share their files.
+def extract_file(clients, name, content):
+    with clients.files.opened(f'tar-{name}', os.O_CREAT | os.O_WRONLY):
+        if content:
+            clients.files.write(content)
+        clients.files.set_attributes(0o755)
+
+
+def write_and_fsync(clients, _name, content):
+    """It overwrites nothing, because a retired needle would begin a checkpoint."""
+    with clients.files.opened('database', os.O_CREAT | os.O_WRONLY):
+        clients.files.write(content, next(new_offsets))
+        clients.files.fsync()
+
+
+# (with the option, the format of the file system).  Format 2 defers small writes.
+COLUMNS = [(False, 1), (False, 2), (True, 1), (True, 2)]
+# (operation, bytes, flushes in each column).  Rows of one size share their files.
 ROWS = [
-    (write_blob, 4 * KIB, 1, 1),
-    (put_object, 4 * KIB, 2, 1),
-    (put_object, 100 * KIB, 2, 1),
-    (put_object, MIB, 2, 1),
-    (write_block, 4 * KIB, 1, 0),
-    (write_block, MIB, 1, 1),
-    (create, 0, 1, 0),
-    (unlink, 0, 1, 0),
-    (write_file, 8 * KIB, 2, 0),
-    (write_file, 32 * KIB, 3, 1),
-    (write_file, 100 * KIB, 3, 1),
-    (read_file, 100 * KIB, 0, 0),
+    (write_blob, 4 * KIB, (1, 1, 1, 1)),
+    (put_object, 4 * KIB, (2, 2, 1, 1)),
+    (put_object, 100 * KIB, (2, 2, 1, 1)),
+    (put_object, MIB, (2, 2, 1, 1)),
+    (write_block, 4 * KIB, (1, 1, 0, 0)),
+    (write_block, MIB, (1, 1, 1, 1)),
+    (create, 0, (1, 1, 0, 0)),
+    (unlink, 0, (1, 1, 0, 0)),
+    (write_file, 8 * KIB, (2, 2, 0, 0)),
+    (write_file, 32 * KIB, (3, 3, 1, 0)),
+    (write_file, 100 * KIB, (3, 3, 1, 1)),
+    (read_file, 100 * KIB, (0, 0, 0, 0)),
+    (extract_file, 0, (4, 4, 0, 0)),
+    (extract_file, 32 * KIB, (3, 3, 1, 0)),
+    (write_and_fsync, 4 * KIB, (2, 1, 1, 0)),
 ]
 
 
@@ -76,15 +97,16 @@ def count_flushes(clients, operation, size):
     return int(statistics.median(durations) / SPINNING_FLUSH_S)
 
 
-def flushes(c, with_option):
-    with SsdSite(o.dfs, with_option=with_option).begin() as site, Clients(site) as clients:
+def flushes(c, with_option, fs_format):
+    column = COLUMNS.index((with_option, fs_format))
+    with SsdSite(o.dfs, with_option=with_option).begin(f'-format={fs_format}') as site, Clients(site) as clients:
         if with_option:
             site.wait_on_ssd()
         clients.write()
         with disk_fault([node.data for node in site.nodes], 'spinning'):
-            for operation, size, without, with_ssd in ROWS:
-                c.equal(f'{operation.__name__}, {size} bytes', count_flushes(clients, operation, size), with_ssd if with_option else without)
+            for operation, size, expected in ROWS:
+                c.equal(f'{operation.__name__}, {size} bytes', count_flushes(clients, operation, size), expected[column])
 
 
-run_cases(checks, [(flushes, False), (flushes, True)])
+run_cases(checks, [(flushes, *column) for column in COLUMNS])
 checks.done()

@@ -34,7 +34,7 @@
 
 /* A deferred write is stored in rows of up to that size at any offset, until the drain moves it to a needle. */
 #define FS_DEFERRABLE_BYTES   (64u << 10) /* of one batch */
-#define FS_DRAIN_DUE_BYTES    (1u << 20)  /* of a file system: the drain begins without its usual delay */
+#define FS_DRAIN_DUE_BYTES    (256u << 10) /* of a file system: the drain begins without its usual delay */
 #define FS_DEFERRED_BYTES_MAX (64u << 20) /* of a file system */
 
 /* The id of an inode is its number, followed by a tag of 24 bits that differs each time the number is used.  A mount that outlives

@@ -11,6 +11,7 @@ enum fs_bug_kind {
     FS_BUG_APPENDS_AT_OWN_SIZE,  /* the mount chooses the offset of an append */
     FS_BUG_NO_FENCE,             /* a mount that has lost its locks keeps its writes */
     FS_BUG_DRAIN_REPLACES_NEWER, /* a drain also replaces what was written after its plan */
+    FS_BUG_NO_DRAIN,             /* deferred writes stay in their rows */
 };
 
 #endif

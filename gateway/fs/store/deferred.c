@@ -1,6 +1,8 @@
 /* A content has its row in the queue for as long as it has deferred bytes.  extents.c keeps the rows of its extents. */
 #include "gateway/fs/store/deferred.h"
 
+#include "gateway/fs/base/injected_bugs.h"
+
 static int put_owner(struct fs_txn *t, uint64_t content, const Fs__DeferredContent *owner)
 {
     struct row_key k;
@@ -45,6 +47,6 @@ void fs_deferred_wake_drain(const struct fs_txn *t, uint64_t least_bytes)
 {
     const struct fs_store *store = t->holder->store;
 
-    if (t->counters->deferred_bytes >= least_bytes && store->drain != NULL)
+    if (t->counters->deferred_bytes >= least_bytes && store->drain != NULL && !INJECTED(FS_BUG_NO_DRAIN))
         store->drain(store->drain_arg, t->holder->index, t->system->entry->id);
 }

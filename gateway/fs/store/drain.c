@@ -7,6 +7,9 @@
 /* A content gives no further extent after so many, and a plan takes no further content. */
 #define PLAN_BYTES   (2u << 20)
 #define PLAN_EXTENTS 1024u
+/* Each needle of a plan takes a connection to every replica, so their number grows only while the drain falls behind. */
+#define CONTENTS_MIN            8u
+#define QUEUE_BYTES_PER_CONTENT (256u << 10)
 
 _Static_assert(PLAN_BYTES + FS_INLINE_BYTES <= FS_NEEDLE_BYTES && PLAN_EXTENTS <= FS_LAYOUT_EXTENTS_MAX, "a drain is one Move");
 
@@ -160,9 +163,14 @@ int fs_serve_plan_drain(struct fs_txn *t)
     struct row_key from, prefix, to;
     struct map_cursor *cursor;
     struct bytes key, value;
-    int rc = map_scan(t->rows.map, row_of_number(&from, FS_ROW_QUEUE, t->call->plan_drain->first_content),
-                      row_after(&to, row_begin(&prefix, FS_ROW_QUEUE)), &cursor);
+    int rc = fs_txn_load_counters(t);
 
+    if (rc != 0)
+        return rc;
+    uint64_t contents = min_u64(max_u64(t->counters->deferred_bytes / QUEUE_BYTES_PER_CONTENT, CONTENTS_MIN), FS_DRAINS_MAX);
+
+    rc = map_scan(t->rows.map, row_of_number(&from, FS_ROW_QUEUE, t->call->plan_drain->first_content),
+                  row_after(&to, row_begin(&prefix, FS_ROW_QUEUE)), &cursor);
     for (uint32_t visited = 0; rc == 0; visited++) {
         rc = map_next(cursor, &key, &value);
         if (rc != 0)
@@ -171,7 +179,7 @@ int fs_serve_plan_drain(struct fs_txn *t)
             return DFS_ECORRUPT;
         uint64_t content = be64_get(key.p + 1);
 
-        if (visited == FS_DRAINS_MAX || is_enough(total)) {
+        if (visited == contents || is_enough(total)) {
             t->result.next_content = content;
             break;
         }

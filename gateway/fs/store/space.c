@@ -33,9 +33,9 @@ bool fs_space_is_expected(const struct fs_txn *t)
 /* A store that is nearly full could not drain the queue, whose rows would then take the reserve of the journal. */
 uint32_t fs_space_deferrable_bytes(const struct fs_txn *t)
 {
-    if (!fs_has_format_2(t) || !t->holder->space.is_on_ssd || fs_space_is_low(t))
+    if (!fs_has_format_2(t) || fs_space_is_low(t) || t->counters->deferred_bytes > FS_DEFERRED_BYTES_MAX - FS_COMMIT_DATA_MAX)
         return 0;
-    return t->counters->deferred_bytes <= FS_DEFERRED_BYTES_MAX - FS_COMMIT_DATA_MAX ? FS_DEFERRABLE_BYTES : 0;
+    return t->holder->space.is_on_ssd ? FS_DEFERRABLE_BYTES : FS_INLINE_BYTES;
 }
 
 void fs_space_expect(const struct fs_txn *t, uint64_t bytes)

@@ -22,6 +22,7 @@ static void sample(struct fs_txn *t)
     space->room_bytes = journal_room_bytes(journal);
     space->margin_bytes = journal_margin_bytes(journal);
     space->newest_pin = journal_newest_pin(journal);
+    space->is_on_ssd = journal_is_on_ssd(journal);
 }
 
 static void publish_deferred_bytes(struct fs_holder *h, uint64_t bytes)

@@ -10,7 +10,7 @@ import struct
 import subprocess
 import sys
 
-OPEN, READ, WRITE, LOCK, CLOSE, RENAME, TRUNCATE, LOCK_RANGE, UNLINK, MKDIR, RMDIR = range(11)
+OPEN, READ, WRITE, LOCK, CLOSE, RENAME, TRUNCATE, LOCK_RANGE, UNLINK, MKDIR, RMDIR, FSYNC, SET_ATTRIBUTES = range(13)
 HEADER = struct.Struct('III')  # the call, its argument and the length of its data; in a response the argument is the errno
 FILE_BYTES_MAX = 512 << 10
 
@@ -79,6 +79,13 @@ class Calls:
     def truncate(self, size):
         self.call(TRUNCATE, size)
 
+    def fsync(self):
+        self.call(FSYNC)
+
+    def set_attributes(self, mode):
+        """As tar does: sets the times and the owner, both to 0, and then the mode."""
+        self.call(SET_ATTRIBUTES, mode)
+
     def unlink(self, name):
         self.call(UNLINK, 0, name.encode())
 
@@ -122,6 +129,12 @@ def serve(mount_point):
                 fcntl.lockf(fd, fcntl.LOCK_EX if argument else fcntl.LOCK_SH, 1)
             elif kind == TRUNCATE:
                 os.ftruncate(fd, argument)
+            elif kind == FSYNC:
+                os.fsync(fd)
+            elif kind == SET_ATTRIBUTES:
+                os.utime(fd, (0, 0))
+                os.chown(fd, 0, 0)
+                os.chmod(fd, argument)
             else:
                 {RENAME: os.rename, UNLINK: os.unlink, MKDIR: os.mkdir, RMDIR: os.rmdir}[kind](*data.split(b'\0'))
         except OSError as e:

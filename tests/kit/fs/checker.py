@@ -15,9 +15,10 @@ ONE_OWNER = 'a lock has one owner'
 ONE_MKDIR = 'a directory is made only once until it is removed'
 NO_ERROR = 'an outage is never an error'
 CLEAN = '`dfs fs check` finds nothing'
-RULES = KEPT, FRESH, APPENDS, ONE_OWNER, ONE_MKDIR, NO_ERROR, CLEAN
+DRAINED = 'every deferred write reaches a needle'
+RULES = KEPT, FRESH, APPENDS, ONE_OWNER, ONE_MKDIR, NO_ERROR, CLEAN, DRAINED
 STAMP_BYTES = 16
-SLOTS, SLOT_BYTES = 4, 3200  # they share pages, and the last two need needles
+SLOTS, SLOT_BYTES = 4, 3200  # they share pages, and the last two are deferred
 
 
 def stamp(serial):

@@ -7,7 +7,7 @@ import time
 
 from kit import client, pace, simulation
 from kit.fs.calls import Calls
-from kit.fs.checker import CLEAN, JUDGES, FsChecker
+from kit.fs.checker import CLEAN, DRAINED, JUDGES, SLOTS, FsChecker
 from kit.fs.load import Actor, Load
 from kit.fs.mounts import Mount
 from kit.fs.servers import FsGateway
@@ -17,12 +17,21 @@ from kit.nbd import Registers
 from kit.nemesis import fault, say
 from kit.process import Process
 from kit.system import ROOT, free_port, temp_dir
+from kit.wait import eventually
 
 NAME = 'home'
 SHORT_INTERVALS = {'DFS_TEST_TIMER_FACTOR': '30'}  # grants close during a long fault, but sessions outlast it
 SILENT_S = 65  # after which a mount loses its locks without an eviction
 SILENT_SHARE = 0.3  # of the chances for that in a search
 BURST_S = pace.paced(0.3, 0.04)
+DRAINS_S = 4  # a drain begins every second
+DRAIN_DELAY_MS = 20
+
+
+def test_program(dfs, name):
+    """A program of tests/nemesis, from the build of `dfs` or else the release build."""
+    paths = [os.path.join(build, 'tests', 'nemesis', name) for build in (os.path.dirname(dfs), os.path.join(ROOT, 'build', 'release'))]
+    return next(filter(os.path.exists, paths), paths[1])
 
 
 class KernelMount(Mount):
@@ -31,13 +40,12 @@ class KernelMount(Mount):
 
 
 class DrivenMount(Process):
-    """The same in the simulation: tests/nemesis/mount_driver.c, from the build of the cluster's program or else the release build."""
+    """The same in the simulation: tests/nemesis/mount_driver.c."""
 
     def __init__(self, cluster, source, env):
         super().__init__(None, temp_dir(), 'mount', env)
         self.cluster, self.source, self.path, self.port = cluster, source, self.directory, free_port()
-        builds = os.path.dirname(cluster.dfs), os.path.join(ROOT, 'build', 'release')
-        self.program = next(filter(os.path.exists, paths := [os.path.join(x, 'tests', 'nemesis', 'mount_driver') for x in builds]), paths[1])
+        self.program = test_program(cluster.dfs, 'mount_driver')
 
     def up(self):
         self.spawn([self.program, self.cluster.masters, self.source, self.path, str(self.port)])
@@ -134,6 +142,18 @@ class FsNemesis(ServiceNemesis):
         with Actor(mount := self.any_mount(), self.checker, self.group) as actor:
             actor.increment(meanwhile)
 
+    @fault('all')
+    def overwrite_during_drains(self):
+        """Needles travel slowly, so writes come between the plan of a drain and its end."""
+        for gateway in self.rig.gateways:
+            for server in self.s.volume_nodes:
+                self.network.delay(gateway, server, DRAIN_DELAY_MS)
+        until = time.monotonic() + DRAINS_S
+        with Actor(self.any_mount(), self.checker, self.group) as writer, Actor(self.any_mount(), self.checker, self.group) as reader:
+            while time.monotonic() < until:
+                writer.overwrite([SLOTS - 1])
+                reader.read('slots')
+
     def kill_clients(self):
         for mount in self.rig.mounts:
             mount.kill()
@@ -192,6 +212,9 @@ class FsNemesis(ServiceNemesis):
             mount.is_evicted = False
         self.checker.close(self.group)
 
+    def deferred_bytes(self):
+        return json.loads(self.rig.gateways[0].must('info', NAME, '-json'))['DeferredBytes']
+
     def finish(self):
         """Reads everything once more, when no gateway or mount has it in memory, and compares the rows with the needles."""
         for process in self.rig.mounts + self.rig.gateways:
@@ -203,6 +226,8 @@ class FsNemesis(ServiceNemesis):
         for number in range(1, self.rounds + 1):
             self.read_all(self.rig.mounts[0], f'round{number}')
             self.checker.close(f'round{number}')
+        if not eventually(lambda: self.deferred_bytes() == 0):
+            self.checker.violate(DRAINED, f'{self.deferred_bytes()} bytes are left')
         status, output = self.rig.gateways[0].fs('check', '-json')
         say(f'dfs fs check: {" ".join(output.split())[:1000]}')
         if status != 0 or not json.loads(output)['Clean']:

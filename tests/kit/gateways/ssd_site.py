@@ -45,10 +45,10 @@ class SsdSite(Site):
         """For its next start or reload."""
         pathlib.Path(node.directory, 'ssd.ini').write_text(f'[volume]\njournalDir = {node.journal_dir}\n' if with_option else '')
 
-    def begin(self):
+    def begin(self, *file_system_options):
         super().begin()
         self.must('nbd', 'create', '-size=64m', DISK)
-        self.must('fs', 'create', FILE_SYSTEM)
+        self.must('fs', 'create', FILE_SYSTEM, *file_system_options)
         return self
 
     def wait_on_ssd(self):

@@ -26,6 +26,8 @@ static struct sample {
     Fs__InodeRow *inodes[DELETED + 1];
     Fs__NeedleRow *needle;
     Fs__ExtentRow *head, *tail;
+    Fs__DeferredContent *owner;
+    uint64_t deferred_end; /* by the queue; the head is deferred */
     uint64_t parent_of_outer, second, trash_number, remains;
     bool has_xattr, is_needle_stored;
 
@@ -85,6 +87,12 @@ static int setup(void **state)
     s.tail->needle = NEW(needle);
     *s.tail->needle =
         *FS_MESSAGE(Needle, needle, .volume = needle.volume_id, .key = needle.key, .cookie = needle.cookie, .size = 150);
+    s.head->is_deferred = true;
+    s.deferred_end = 2;
+    data->deferred_bytes = 2;
+    s.counters->deferred_bytes = 2;
+    s.owner = NEW(deferred_content);
+    s.owner->inode = ID(DATA);
     return 0;
 }
 
@@ -138,6 +146,8 @@ static void put_rows(void)
     put_message(row_of_pair(&k, FS_ROW_EXTENT, CONTENT, 2), s.head);
     put_message(row_of_pair(&k, FS_ROW_EXTENT, CONTENT, 110), s.tail);
     put_message(row_of_pair(&k, FS_ROW_EXTENT, REMAINS, 2), s.head);
+    put_message(row_of_number(&k, FS_ROW_QUEUE, CONTENT), s.owner);
+    put(row_of_pair(&k, FS_ROW_DEFERRED, CONTENT, s.deferred_end), BYTES_LIT("\0\0\0\0\0\0\0\2"));
 }
 
 /* Returns the number of findings and corrupt rows. */
@@ -204,6 +214,10 @@ DAMAGE(a_needle_needs_a_file, s.inodes[DATA]->content = 0, "for a file that does
 DAMAGE(contents_are_not_shared, s.remains = CONTENT, "shares its content")
 DAMAGE(the_bytes_of_a_needle_are_counted, s.needle->live_bytes = 99, "that it uses of the needle")
 DAMAGE(the_bytes_of_a_file_are_counted, s.head = NULL, "wrong count of the bytes in its extents")
+DAMAGE(a_deferred_extent_is_queued, s.deferred_end = 3, "differ from their queue")
+DAMAGE(a_deferred_content_is_queued, s.owner = NULL, "differ from their queue")
+DAMAGE(the_queue_knows_the_owner, s.owner->inode = ID(DELETED), "differ from their queue")
+DAMAGE(deferred_bytes_are_counted, s.counters->deferred_bytes++, "2 B of deferred writes, but its counters say 3 B")
 DAMAGE(the_usage_is_counted, s.counters->bytes++, "its counters say files 3 (103 B)")
 DAMAGE(inode_numbers_are_not_reused, s.counters->last_number--, "inode number 5 again")
 
@@ -256,6 +270,10 @@ int main(void)
         TEST(contents_are_not_shared),
         TEST(the_bytes_of_a_needle_are_counted),
         TEST(the_bytes_of_a_file_are_counted),
+        TEST(a_deferred_extent_is_queued),
+        TEST(a_deferred_content_is_queued),
+        TEST(the_queue_knows_the_owner),
+        TEST(deferred_bytes_are_counted),
         TEST(the_usage_is_counted),
         TEST(inode_numbers_are_not_reused),
         TEST(an_intact_file_system_has_no_finding),

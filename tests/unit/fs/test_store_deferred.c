@@ -133,7 +133,7 @@ static void format_1_defers_nothing(void **state)
     assert_not_deferred();
 }
 
-static void deferring_needs_an_ssd_and_room(void **state)
+static void the_limit_depends_on_the_ssd_and_the_room(void **state)
 {
     (void)state;
     assert_int_equal(defer(file, 10000, 1, 1)->usage->deferrable_bytes, FS_DEFERRABLE_BYTES);
@@ -143,7 +143,7 @@ static void deferring_needs_an_ssd_and_room(void **state)
     assert_not_deferred();
     memory_map.is_full = false;
     rig.holder.space.is_on_ssd = false;
-    assert_not_deferred();
+    assert_int_equal(defer(file, 10000, 1, 1)->usage->deferrable_bytes, FS_INLINE_BYTES);
     finish(plan_from(0));
     assert_int_equal(queued_contents(), 0);
 }
@@ -233,13 +233,43 @@ static void a_pass_goes_on_after_a_damaged_file(void **state)
     struct memory_row *damaged = *rig_rows(FS_ROW_EXTENT).first;
 
     damaged->value.n--;
-    const Fs__Result *plan = plan_from(0);
+    uint64_t next_content = 0;
 
-    assert_int_equal(plan->n_drains, FS_DRAINS_MAX - 1);
-    finish(plan);
-    plan = plan_from(plan->next_content);
-    assert_true(plan->n_drains == 5 && plan->next_content == 0);
+    do {
+        const Fs__Result *plan = plan_from(next_content);
+
+        assert_in_range(plan->n_drains, 1, FS_DRAINS_MAX);
+        finish(plan);
+        next_content = plan->next_content;
+    } while (next_content != 0);
+    assert_int_equal(queued_contents(), 1);
     damaged->value.n++;
+}
+
+static void a_removed_subvolume_leaves_the_queue(void **state)
+{
+    (void)state;
+    for (int purges = 0; purges <= 1; purges++) {
+        char *name = arena_printf(&rig.arena, "%d", purges);
+        uint64_t id = RIG_CALL(CREATE_SUBVOLUME, CreateSubvolume, create_subvolume, .name = name)->subvolumes[0]->id;
+
+        file = rig_make(id, "file", S_IFREG);
+        defer(file, 10000, 100, 1);
+        resize(0);
+        defer(file, 10000, 100, 1);
+        assert_int_equal(
+            RIG_CALL(REMOVE_SUBVOLUME, RemoveSubvolume, remove_subvolume, .id = id, .is_forced = true, .purges = purges)->error, 0);
+        const Fs__Result *plan = plan_from(0);
+
+        assert_int_equal(plan->n_drains, 2);
+        rig_pass(FS_JOB_SUBVOLUMES);
+        rig_pass(FS_JOB_SUBVOLUME_TRASH);
+        rig_pass(FS_JOB_SUBVOLUMES);
+        assert_int_equal(queued_contents(), purges ? 0 : 2);
+        finish(plan);
+        assert_int_equal(queued_contents(), 0);
+        RIG_CALL(RESTORE_SUBVOLUME, RestoreSubvolume, restore_subvolume, .id = id);
+    }
 }
 
 /* ---- random changes between the plans and their drains ---- */
@@ -337,13 +367,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(format_1_defers_nothing, set_up_format_1, tear_down),
-        TEST(deferring_needs_an_ssd_and_room),
+        TEST(the_limit_depends_on_the_ssd_and_the_room),
         TEST(the_queue_has_a_budget),
         TEST(deferred_bytes_count_once_against_the_quota),
         TEST(a_drain_joins_extents_and_keeps_the_version),
         TEST(a_new_holder_drains_by_its_own_plan),
         TEST(a_drain_needs_an_open_grant_and_no_key),
         TEST(a_pass_goes_on_after_a_damaged_file),
+        TEST(a_removed_subvolume_leaves_the_queue),
         TEST(no_drain_changes_what_a_file_has),
     };
 

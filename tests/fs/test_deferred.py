@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""Small writes that are still in the metadata: who can read them, and how they leave it.  Needs root and FUSE."""
+import os
+import random
+import sys
+import types
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.parts import MODES, PartSource
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.fs.deferred import BATCH_MAX, KIB, MIB, QUEUE_MAX, append_in_batches, differing, site, write_samples
+from kit.fs.mounts import Mount, isolate, opened
+from kit.release import released_program
+from kit.system import run
+
+o = arguments(__doc__)
+checks = Checks()
+isolate(checks)
+rng = random.Random(seed_of('deferred'))
+
+
+def every_reader_sees_them(c):
+    with site(c, o.dfs) as (gateway, mount):
+        old_release = types.SimpleNamespace(dfs=released_program('db243ccb'), masters=gateway.masters)
+        files, deferred = write_samples(gateway, mount, rng)
+        gateway.check_rows(c)
+        c.equal('another mount', differing(gateway, 'home', files), [])
+        c.equal('a mount of 0.3.0', differing(old_release, 'home', files), [])
+        gateway.must('snapshot', 'home@before')
+        backups = [PartSource(o.dfs, gateway.masters, mode).take() for mode in MODES]
+        gateway.allow_drain()
+        gateway.wait_drained(deferred)
+        c.equal('the next holder drains each byte once', gateway.metric('drained_bytes_total'), deferred)
+        c.equal('after the drain', differing(gateway, 'home', files), [])
+        c.ok('through the relay', (mount / 'log').read_bytes() == files['log'])
+        c.equal('a snapshot', differing(gateway, 'home@before', files), [])
+        for backup in backups:
+            backup.must_restore('fs://home', f'-to=fs://{backup.mode}')
+            c.equal(f'a restore from {backup.mode}', differing(gateway, backup.mode, files), [])
+
+
+def the_trash_is_drained_too(c):
+    def command(verb, name):
+        status, text = run([o.dfs, verb, f'-master={gateway.masters}', f'fs://home/{name}'])
+        c.ok(f'{verb} of {name}', status == 0, text)
+    with site(c, o.dfs) as (gateway, mount):
+        files, deferred = write_samples(gateway, mount, rng)
+        for name in 'smallest', 'largest', 'log':
+            os.truncate(mount / name, 0)
+        (mount / 'patched').unlink()
+        command('undo', 'smallest')
+        command('purge', 'largest')
+        deferred -= len(files.pop('largest'))
+        gateway.wait_deferred(deferred)
+        gateway.check_rows(c)
+        gateway.allow_drain()
+        gateway.wait_drained(deferred)
+        command('undo', 'log')
+        command('undo', 'patched')
+        c.equal('the files are as before', differing(gateway, 'home', files), [])
+
+
+def writes_go_on_beyond_the_budget(c):
+    files = {'large': rng.randbytes(QUEUE_MAX + MIB), 'late': rng.randbytes(20 * KIB)}
+    with site(c, o.dfs) as (gateway, mount), Mount(gateway, 'home') as other:
+        append_in_batches(mount / 'large', files['large'][:-MIB - 2 * BATCH_MAX], BATCH_MAX)
+        with opened(other / 'late') as fd:  # this mount has just heard that it may defer
+            append_in_batches(mount / 'large', files['large'][-MIB - 2 * BATCH_MAX:-MIB], BATCH_MAX)
+            os.write(fd, files['late'])
+        append_in_batches(mount / 'large', files['large'][-MIB:], BATCH_MAX)
+        gateway.wait_deferred(QUEUE_MAX - BATCH_MAX)
+        gateway.allow_drain()
+        gateway.wait_drained(QUEUE_MAX - BATCH_MAX)
+        c.equal('all have arrived', differing(gateway, 'home', files), [])
+
+
+run_cases(checks, [every_reader_sees_them, the_trash_is_drained_too, writes_go_on_beyond_the_budget])
+checks.done()
