@@ -12,6 +12,7 @@ import pathlib
 import random
 import re
 import sys
+import types
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
@@ -19,6 +20,7 @@ from kit.cluster import ReplicaCluster
 from kit.fs import peer, trees
 from kit.fs.mounts import Mount, error_of, isolate, mount_point, opened, table_entry
 from kit.fs.servers import FsGateway
+from kit.release import released_program
 from kit.system import free_port, run, temp_dir
 from kit.tcp_proxy import TcpProxy
 from kit.tokens import KEYS, certificates, cluster_key, write_private, write_toml
@@ -308,6 +310,9 @@ def mounts_follow_a_new_secret(c):
             os.write(fd, data)
             os.fsync(fd)
             c.ok('an open and locked file is still written', (b / 'log').read_bytes() == data)
+        with Mount(types.SimpleNamespace(dfs=released_program('db243ccb'), masters=s.masters), 'home', ['-keyFile=' + key]) as old:
+            (old / 'copy').write_bytes((old / 'log').read_bytes())
+            c.ok('a mount of release 0.3.0 works with the renewed key', (old / 'copy').read_bytes() == data)
 
 
 def keys_survive_a_restore(c):

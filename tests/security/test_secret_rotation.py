@@ -19,6 +19,7 @@ from kit.cluster import ReplicaCluster
 from kit.fs import peer
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
+from kit.nbd import Registers
 from kit.process import Process
 from kit.release import released_program
 from kit.s3.servers import S3Gateway
@@ -169,6 +170,20 @@ def kills_at_every_step(c):
         c.ok('some kills came between the two steps of add', any('not in use yet' in x for x in states), states)
 
 
+def a_lost_label_brings_back_no_secret(c):
+    with Site(o.dfs, servers=1).up(0) as s:
+        gateway, registers = s.s3_gateway(), Registers(s)
+        create_buckets(gateway)
+        _, old_secrets = s.back_up()
+        s.must('secret', 'add', 's3')
+        s.must('secret', 'drop', 's3', '-force')
+        gateway.end()
+        s.wait('the release', lambda: not registers.must('get', name='s3/0').get('leaseLeftMs'))
+        registers.forget(registers.must('get', name='s3/0')['register']['id'])
+        s.must('journal', 'accept', 's3/0')
+        c.ok('the old secret stays rejected', old_secrets and not accepts(gateway.up(), old_secrets))
+
+
 def beside_the_last_release(c):
     with Site(o.dfs, servers=1).up(0) as s:
         old, new = s.s3_gateway(released_program('db243ccb')), s.s3_gateway()
@@ -223,5 +238,5 @@ def mounts_under_load(c):
 
 
 checks = Checks()
-run_cases(checks, [s3_under_load, kills_at_every_step, beside_the_last_release, mounts_under_load])
+run_cases(checks, [s3_under_load, kills_at_every_step, a_lost_label_brings_back_no_secret, beside_the_last_release, mounts_under_load])
 checks.done()
