@@ -2,7 +2,6 @@
 #include "cli/fs/fs_keys.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
@@ -163,12 +162,17 @@ static int renew_key(struct key_run *run)
         rc = find_gateways(run, &key);
     if (rc != 0)
         return rc;
-    if (!prints_key(run->options) && access(path, F_OK) == 0 && fs_key_file_read(path, &key, why) != 0)
-        return fs_admin_fail(&run->admin, DFS_EINVAL, "%s", why);
+    struct partition_key old;
+    bool has_file = !prints_key(run->options) && fs_key_file_read(path, &old, why) == 0;
+    if (has_file)
+        key = old;
     if (key.id != run->id || key.index != run->entry->partition)
         return fs_admin_fail(&run->admin, DFS_EEXIST, "'%s' has another key", path);
     partitions_derive_key(run->admin.client.partitions, &key);
-    rc = fs_key_file_replace(path, run->target, &key, why);
+    if (has_file)
+        rc = fs_key_file_replace(path, run->target, &key, why);
+    else /* this fails if the path has anything else */
+        rc = fs_key_file_write(path, run->target, &key, why);
     if (rc != 0)
         return fs_admin_fail(&run->admin, rc, "%s", why);
     jsonw_put_printf(&run->json, "Id", FS_KEY_ID_FORMAT, key.id);

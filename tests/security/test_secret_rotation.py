@@ -233,6 +233,11 @@ def mounts_under_load(c):
             trusted.thaw()
             time.sleep(5)
             renew(1)
+        another = os.path.join(temp_dir(), 'key')
+        s.must('fs', 'key', 'renew', 'home', ids[0], '-keyFile=' + another)
+        c.equal('renew also creates a file', peer.KeyClient(another, gateways[0]).send(peer.LOCATE)[:2], (peer.RESULT, 0))
+        pathlib.Path(another).write_text('notes')
+        c.equal('but overwrites nothing else', s.dfs_run('fs', 'key', 'renew', 'home', ids[0], '-keyFile=' + another)[0], 1)
         for wrong in (ids[0], '0' * 15 + '1'):
             c.equal('renew overwrites no other key', s.dfs_run('fs', 'key', 'renew', 'home', wrong, '-keyFile=' + files[1])[0], 1)
 
