@@ -203,7 +203,7 @@ static void add_row(struct key_run *run, struct table *t, const Fs__Key *key, co
     table_text(t, key->is_read_only ? "ro" : "rw");
     table_time(t, key->created_ms / 1000);
     table_printf(t, "%" PRIu32, mounts);
-    table_name(t, bytes_str(key->subvolume_name));
+    table_text(t, key->subvolume_name);
     if (key->squash != FS__SQUASH__SQUASH_NONE)
         table_printf(t, "%s to %" PRIu32 ":%" PRIu32, squash_name(key), key->uid, key->gid);
     else

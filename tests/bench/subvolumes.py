@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Compares a file system with 10 subvolumes and one with 10,000, on one server.  Each operation alternates between the two, and may
-cost at most 1.5 times as much in the second, in time and in the server's CPU time.  It needs root."""
+cost at most 1.5 times as much in the second, in time and in the server's CPU time.  It needs root and grpcio."""
 import collections
-import concurrent.futures
 import contextlib
 import os
 import statistics
@@ -11,12 +10,12 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments
+from kit.fs.csi import Controller, SecureServer
 from kit.fs.mounts import Mount, isolate
-from kit.fs.servers import FsServer
 from kit.system import temp_dir
 
 SIZES = {'few': 10, 'many': 10000}
-ROUNDS, CREATIONS, LIMIT = 200, 40, 1.5
+ROUNDS, CREATIONS, BATCH, LIMIT = 200, 40, 10, 1.5
 OPERATIONS = {
     'create and write': lambda d: (d / 'f').write_bytes(bytes(4096)),
     'open and read': lambda d: (d / 'f').read_bytes(),
@@ -28,11 +27,17 @@ OPERATIONS = {
 samples = collections.defaultdict(lambda: collections.defaultdict(list))
 
 
-def measure(what, name, function, argument):
+def measure(what, name, function, *values):
     cpu_clock = ~server.pid << 3 | 2  # as clock_getcpuclockid() gives it
     began, cpu_began = time.perf_counter(), time.clock_gettime(cpu_clock)
-    function(argument)
+    function(*values)
     samples[what][name].append((time.perf_counter() - began, time.clock_gettime(cpu_clock) - cpu_began))
+
+
+def create_claims(name, claims):
+    """The CSI controller needs no process for each."""
+    for call in [controller.create(str(x), parameters={'fileSystem': name}) for x in claims]:
+        call.result()
 
 
 def confined_mount(name):
@@ -44,12 +49,12 @@ def confined_mount(name):
 o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
-with FsServer(o.dfs).up() as server, contextlib.ExitStack() as stack:
-    with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        for name, count in SIZES.items():
-            server.create(name)
-            list(pool.map(lambda path: server.create(path, '-quota=1g'), [f'{name}/{i}' for i in range(count)]))
-    whole = {name: stack.enter_context(Mount(server, name)) for name in SIZES}
+with SecureServer(o.dfs).up() as server, Controller(server) as controller, contextlib.ExitStack() as stack:
+    for name, count in SIZES.items():
+        server.create(name)
+        for first in range(0, count, BATCH):
+            create_claims(name, range(first, first + BATCH))
+    whole = {name: stack.enter_context(Mount(server, name, [server.security])) for name in SIZES}
     confined = {name: stack.enter_context(confined_mount(name)) for name in SIZES}
     for i in range(ROUNDS):
         for what, operation in OPERATIONS.items():
@@ -58,8 +63,8 @@ with FsServer(o.dfs).up() as server, contextlib.ExitStack() as stack:
                 measure(f'{what}, in changing subvolumes', name, operation, whole[name] / str(1 + i * 47 % (SIZES[name] - 1)))
     for i in range(CREATIONS):
         for name in sorted(SIZES, reverse=i % 2):
-            measure('dfs fs create', name, server.create, f'{name}/new{i}')
-            server.must('rm', f'{name}/new{i}')
+            measure('create a subvolume', name, create_claims, name, [f'new{i}'])
+            controller.delete(f'{name}/new{i}').result()
 for what, of in samples.items():
     (few, few_cpu), (many, many_cpu) = ([statistics.median(column) for column in zip(*of[name])] for name in SIZES)
     checks.ok(f'{what}: {few * 1e6:.0f} and {many * 1e6:.0f} us, {many / few:.2f} times; CPU {many_cpu / few_cpu:.2f} times',
