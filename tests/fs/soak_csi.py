@@ -6,6 +6,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -29,6 +30,7 @@ until [ -e /shared/stop ]; do
     seq $i $((i + {FILE_LINES} - 1)) | dd of=/shared/new.$0 bs=64k conv=fsync status=none
     mv /shared/new.$0 /shared/$0.$i
     echo $0 $i >&3
+    echo $i >/own/last
     [ "$(head -1 /shared/$0.$((i / 2 + 1)))" = $((i / 2 + 1)) ]
     echo $i $(date +%s)
     sleep 0.3
@@ -54,6 +56,8 @@ def shell(script):
 def start_pod(name, script, is_read_only=False):
     container = {'name': 'main', 'image': IMAGE, 'command': ['sh', '-ec', script, name],
                  'volumeMounts': [{'name': 'v', 'mountPath': '/shared'}]}
+    if not is_read_only:
+        container['volumeMounts'].append({'name': 'v', 'mountPath': '/own', 'subPath': name})
     k.apply({'apiVersion': 'v1', 'kind': 'Pod', 'metadata': {'name': name, 'labels': {'test': 'yes'}},
              'spec': {'restartPolicy': 'Never', 'securityContext': {'runAsUser': 1000, 'fsGroup': 2000}, 'containers': [container],
                       'volumes': [{'name': 'v', 'persistentVolumeClaim': {'claimName': 'shared', 'readOnly': is_read_only}}]}})
@@ -134,6 +138,9 @@ def writers_notice_no_update(c):
     images = [line.split() for line in must('ctr', '-n', 'k8s.io', 'images', 'ls').splitlines()]
     digest = next(x[2] for x in images if x[0].endswith('/old:1'))
     must('ctr', '-n', 'k8s.io', 'images', 'rm', '--sync', *(x[0] for x in images if x[2] == digest))
+    kubelet = next(x for x in k.daemons if x.name == 'kubelet')
+    kubelet.abort().spawn(kubelet.argv)
+    k.wait('kubelet', lambda: run(['kubectl', 'exec', 'dfs-0', '--', 'true'])[0] == 0)
     rotate_the_secret()
     k.kubectl('rollout', 'restart', 'statefulset/dfs', 'daemonset/dfs-csi-node')
     await_rollout('statefulset/dfs')
@@ -152,6 +159,17 @@ def writers_notice_no_update(c):
         wrong = [i for i in numbers if (root / f'{name}.{i}').read_text() != ''.join(f'{n}\n' for n in range(i, i + FILE_LINES))]
         c.equal('its files', wrong, [])
         print(f'# {len(numbers)} files in {times[-1] - times[0]} s; the longest pause was {max(map(int.__sub__, times[1:], times))} s')
+
+
+def a_crashed_mount_is_reported(c):
+    start_pod('victim', 'trap exit TERM; while sleep 1; do :; done')
+    k.wait_for_pods('victim')
+    uid = k.get(f'{API}/pods/victim')['metadata']['uid']
+    os.kill(int(must('pgrep', '--oldest', '-f', f'^dfs mount .*{uid}')), signal.SIGKILL)
+    k.wait('an event', lambda: any('so delete the pod' in x.get('message', '') for x in k.get(f'{API}/events')['items']))
+    k.kubectl('delete', 'pod', 'victim')
+    k.wait('the removal of its mount', lambda: len(mounts()) == 2)
+    c.ok('the other pods keep theirs', all((root / 'log').read_text() for root in mounts()))
 
 
 def a_deleted_claim_is_undone(c):
@@ -173,5 +191,6 @@ image_from_program(o.dfs)
 k = Kubernetes()
 load_sidecars()
 keys = k.deploy_dfs(ready_after_s=20)
-run_cases(checks, [the_guide_gives_two_pods_one_volume, the_claim_is_expanded, writers_notice_no_update, a_deleted_claim_is_undone])
+run_cases(checks, [the_guide_gives_two_pods_one_volume, the_claim_is_expanded, writers_notice_no_update, a_crashed_mount_is_reported,
+                   a_deleted_claim_is_undone])
 checks.done()
