@@ -74,7 +74,8 @@ def files_may_be_pipes(c):
 def a_dash_never_becomes_a_file(c):
     must('fs create home')
     must('nbd create vm -size=1g')
-    for line in 'fs key new home -keyFile -', 'nbd export vm -', 'nbd import - other', 'benchmark -n 1 -json -':
+    c.ok('a key goes to standard output', 'secret = ' in str(dfs('fs key new home -keyFile -').stdout))
+    for line in 'nbd export vm -', 'nbd import - other', 'benchmark -n 1 -json -':
         c.equal(line, dfs(line).returncode, 2)
     c.ok('there is no such file', not (directory / '-').exists())
 
