@@ -3,6 +3,7 @@
 
 #include <sodium.h>
 
+#include "gateway/map/partitions/peer_cipher.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
@@ -43,13 +44,12 @@ static struct cipher_input cipher_input_of(const uint8_t *head, const struct pee
 /* Both work in place on `bytes` bytes, which the tag follows. */
 static void seal_part(uint8_t *text, size_t bytes, struct cipher_input in, const uint8_t *secret)
 {
-    crypto_aead_xchacha20poly1305_ietf_encrypt(text, NULL, text, bytes, in.associated, in.associated_bytes, NULL, in.nonce, secret);
+    peer_cipher_seal(text, bytes, bytes_of(in.associated, in.associated_bytes), in.nonce, secret);
 }
 
 static bool open_part(uint8_t *text, size_t bytes, struct cipher_input in, const uint8_t *secret)
 {
-    return crypto_aead_xchacha20poly1305_ietf_decrypt_detached(text, NULL, text, bytes, text + bytes, in.associated,
-                                                               in.associated_bytes, in.nonce, secret) == 0;
+    return peer_cipher_open(text, bytes, bytes_of(in.associated, in.associated_bytes), in.nonce, secret);
 }
 
 void peer_key_derive(const uint8_t secret[PEER_SECRET_BYTES], uint32_t partition, uint64_t id, uint8_t out[PEER_SECRET_BYTES])
