@@ -183,11 +183,10 @@ static void start_receiving(struct chunk_get *g)
 /* What fits into a window is received, because it is then verified before any of it is sent. */
 static bool start_local(struct chunk_get *g)
 {
-    if (!g->takes_files || g->key != NULL || g->left <= WINDOW_BYTES_MAX ||
-        !local_get_start(&g->local, &g->fid, g->needle_bytes, g->from, g->to))
+    if (g->key != NULL || g->left <= WINDOW_BYTES_MAX || !local_get_start(&g->local, &g->fid, g->needle_bytes, g->from, g->to))
         return false;
     g->window.share = SHARE_NONE;
-    g->window.bytes = LOCAL_TAIL_BYTES;
+    g->window.bytes = g->takes_files ? LOCAL_TAIL_BYTES : LOCAL_BUFFER_BYTES;
     g->rc = memory_lease_start(&g->data->memory, &g->window);
     loop_timer_set(&g->stall, PAUSE_MAX_MS);
     return true;
@@ -212,8 +211,12 @@ static void continue_by_http(struct chunk_get *g)
 static int next_local_piece(struct chunk_get *g, struct http_piece *out)
 {
     const struct local_get *l = &g->local;
-    int rc = local_get_next(&g->local, g->window.buffer, out);
+    int rc;
 
+    if (g->takes_files)
+        rc = local_get_next(&g->local, g->window.buffer, out);
+    else
+        rc = local_get_copy(&g->local, g->window.buffer, out);
     if (rc == DFS_EUNAVAILABLE) {
         continue_by_http(g);
         g->is_awaited = true;
@@ -221,7 +224,7 @@ static int next_local_piece(struct chunk_get *g, struct http_piece *out)
     }
     if (rc != 0)
         record_failure(g, rc, dfs_err_text(rc));
-    else if (out->is_file)
+    else if (l->at < l->to)
         loop_timer_set(&g->stall, PAUSE_MAX_MS);
     else if (l->is_whole && l->crc != l->stored_crc)
         record_failure(g, DFS_ECORRUPT, "its cached pages do not match the checksum that the volume server has stored");

@@ -53,6 +53,22 @@ static int check_sent(struct local_get *l)
     return 0;
 }
 
+static int copy_piece(struct local_get *l, char *copy, uint32_t n, struct http_piece *out)
+{
+    struct local_store *store = local_store_get();
+
+    if (!store->may_send(l->needle, l->at, n) || store->read(l->needle, l->at, copy, n) != 0) {
+        local_get_end(l);
+        return DFS_EUNAVAILABLE;
+    }
+    *out = (struct http_piece){.mem = bytes_of(copy, n)};
+    l->crc = crc32c(l->crc, copy, n);
+    l->at += n;
+    if (l->at == l->to)
+        close_needle(l, l->is_whole && l->crc != l->stored_crc);
+    return 0;
+}
+
 int local_get_next(struct local_get *l, char tail[LOCAL_TAIL_BYTES], struct http_piece *out)
 {
     struct local_store *store = local_store_get();
@@ -64,23 +80,28 @@ int local_get_next(struct local_get *l, char tail[LOCAL_TAIL_BYTES], struct http
         close_needle(l, true);
         return rc;
     }
-    bool is_tail = l->to - l->at == LOCAL_TAIL_BYTES;
-    uint32_t n = is_tail ? LOCAL_TAIL_BYTES : (uint32_t)min_u64(l->to - l->at - LOCAL_TAIL_BYTES, PIECE_BYTES);
+    if (l->to - l->at == LOCAL_TAIL_BYTES)
+        return copy_piece(l, tail, LOCAL_TAIL_BYTES, out);
+    uint32_t n = (uint32_t)min_u64(l->to - l->at - LOCAL_TAIL_BYTES, PIECE_BYTES);
 
-    if (!store->may_send(l->needle, l->at, n) || (is_tail && store->read(l->needle, l->at, tail, n) != 0)) {
+    if (!store->may_send(l->needle, l->at, n)) {
         local_get_end(l);
         return DFS_EUNAVAILABLE;
     }
-    if (!is_tail) {
-        *out = (struct http_piece){.is_file = true, .fd = l->needle->fd, .file_pos = l->needle->data_pos + l->at, .bytes = n};
-        l->offered = n;
-        return 0;
-    }
-    *out = (struct http_piece){.mem = bytes_of(tail, n)};
-    l->crc = crc32c(l->crc, tail, n);
-    l->at = l->to;
-    close_needle(l, l->is_whole && l->crc != l->stored_crc);
+    *out = (struct http_piece){.is_file = true, .fd = l->needle->fd, .file_pos = l->needle->data_pos + l->at, .bytes = n};
+    l->offered = n;
     return 0;
+}
+
+int local_get_copy(struct local_get *l, char buffer[LOCAL_BUFFER_BYTES], struct http_piece *out)
+{
+    _Static_assert(COPY_BYTES + COPY_ALIGNMENT <= LOCAL_BUFFER_BYTES, "a copy fits at any page offset");
+
+    if (l->needle == NULL)
+        return DFS_EUNAVAILABLE;
+    char *copy = buffer + (l->needle->data_pos + l->at - (uintptr_t)buffer) % COPY_ALIGNMENT;
+
+    return copy_piece(l, copy, (uint32_t)min_u64(l->to - l->at, COPY_BYTES), out);
 }
 
 void local_get_unsent(struct local_get *l, uint32_t bytes, int err)
