@@ -24,6 +24,8 @@ struct local_store {
     /* The server's "host:port", if its replica of the volume is in sync and on a healthy disk; otherwise NULL.  This is only a
      * hint, because the server checks every request as usual. */
     const char *(*url_for)(struct local_store *s, uint32_t volume_id);
+    /* Whether a read at that offset of the needle would queue for a rotational disk, so that another replica may be faster. */
+    bool (*is_busy_for)(struct local_store *s, const struct fid *fid, uint64_t offset);
     /* Returns NULL unless this replica may serve reads now, and the needle is large, verified, and wholly in the page cache.  The
      * caller intends to send `bytes` of it.  Never waits for a disk. */
     struct local_needle *(*open)(struct local_store *s, const struct fid *fid, uint32_t bytes);

@@ -55,6 +55,7 @@ void data_node_set_disks(struct data_node *n, struct disk_types *types, MasterPb
             .reserve_bytes = r->reserve_bytes,
             .draining = r->draining != 0,
             .holds_master = r->holds_master != 0,
+            .rotational = r->rotational != 0,
             .unserved = r->unserved,
         };
         if (uuid_is_text(bytes_str(r->uuid)))

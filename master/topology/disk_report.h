@@ -39,6 +39,7 @@ struct disk_report {
     uint64_t reserve_bytes;           /* that new data must leave free; 0 from dfs 0.2.0 */
     bool draining;                    /* the server has learned of its drain */
     bool holds_master;                /* the master in its server's process has its directory on the same device */
+    bool rotational;                  /* its reads and flushes wait for platters */
     uint32_t unserved;                /* while draining: volumes that are unmounted, erasure-coded or on a remote tier */
 };
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "master/topology/collection_totals.h"
+#include "master/topology/disk_report.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
@@ -399,6 +400,42 @@ static const struct data_node *first_match(const struct topo_volume *v, const st
     return NULL;
 }
 
+static bool has_replica_on(const struct topo_volume *v, const struct replica *place)
+{
+    for (uint32_t i = 0; i < topo_volume_named(v); i++)
+        if (v->replicas[i].node == place->node && v->replicas[i].disk_id == place->disk_id)
+            return true;
+    return false;
+}
+
+static bool have_same_disks(const struct topo_volume *a, const struct topo_volume *b)
+{
+    for (uint32_t i = 0; i < topo_volume_named(a); i++)
+        if (!has_replica_on(b, &a->replicas[i]))
+            return false;
+    return topo_volume_named(a) == topo_volume_named(b);
+}
+
+/* Each further file that a rotational disk appends to costs it a seek for every flush.  So of the volumes that have room and are on
+ * the same disks as the best one, the oldest takes all writes. */
+static struct topo_volume *avoid_seeks(const struct best *best, const struct wish *w)
+{
+    const struct disk_entry *disk_entry = best->disk_entry;
+    const struct disk_report *disk = data_node_disk(disk_entry->node, disk_entry->disk_id);
+    struct topo_volume *oldest = best->volume;
+
+    if (disk == NULL || !disk->rotational)
+        return oldest;
+    for (uint32_t i = 0; i < disk_entry->count && i < LAYOUT_VOLUMES_SEEN; i++) {
+        struct topo_volume *v = disk_entry->volumes[i];
+        struct rank r = rank_of(v, w->more_bytes);
+
+        if (v->id < oldest->id && r.class == ROOMY && !r.passed_over && have_same_disks(v, oldest))
+            oldest = v;
+    }
+    return oldest;
+}
+
 static struct topo_volume *choose(struct volume_layout *l, const struct wish *w)
 {
     struct best best = {0};
@@ -414,9 +451,10 @@ static struct topo_volume *choose(struct volume_layout *l, const struct wish *w)
         return NULL;
     if (best.volume == NULL || best.rank.class == FULL)
         consider_disks(&best, &l->almost_full, w);
-    if (best.disk_entry != NULL)
-        best.disk_entry->left -= w->count < best.disk_entry->left ? (uint32_t)w->count : best.disk_entry->left;
-    return best.volume;
+    if (best.disk_entry == NULL)
+        return best.volume;
+    best.disk_entry->left -= w->count < best.disk_entry->left ? (uint32_t)w->count : best.disk_entry->left;
+    return avoid_seeks(&best, w);
 }
 
 /* Without memory the ids are not counted: the volume may end a little larger. */

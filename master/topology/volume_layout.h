@@ -2,7 +2,8 @@
  * an assign.
  *
  * Picking is sticky: on each disk location one volume is handed out for a short run, so that the volume server can write in large
- * batches; then comes the one with the least bytes outstanding, so that all fill evenly; locations take turns.
+ * batches; then comes the one with the least bytes outstanding, so that all fill evenly; locations take turns.  On rotational
+ * disks, volumes that have the same disks fill one after the other.
  *
  * A volume server rejects what comes after the limit, so ids that would come too late are held back: a volume is roomy while what
  * it holds and what is on its way to it (volume_room.h) stay below 15/16 of the limit.

@@ -11,6 +11,7 @@
 #include "net/client/object_attempt.h"
 #include "net/client/timing.h"
 #include "net/http/http_retry.h"
+#include "net/local_store.h"
 
 #define STOP_POLL_MS 100u /* between calls of stop_waiting() */
 
@@ -352,9 +353,28 @@ static int look_up(struct object_op *op)
     return rc;
 }
 
+/* The local replica is last in the list, and so is tried first.  While its disk is busy, it comes second, after a random other. */
+static void relieve_local_replica(struct object_op *op)
+{
+    struct master_client *masters = op->client->masters;
+    struct local_store *store = local_store_get();
+
+    if (store == NULL || op->req.kind != OBJECT_READ || op->replica_count < 2)
+        return;
+    const struct addr *first = op->replicas[op->replica_count - 1];
+    const struct addr *second = op->replicas[op->replica_count - 2];
+
+    if (!store->is_busy_for(store, &op->fid, op->req.offset) || master_client_is_silent(masters, second) ||
+        first != master_client_local_replica(masters, op->fid.volume_id))
+        return;
+    op->replicas[op->replica_count - 1] = second;
+    op->replicas[op->replica_count - 2] = first;
+}
+
 static int try_replicas(struct object_op *op)
 {
     op->replica_count = master_client_places(op->client->masters, op->fid.volume_id, op->replicas);
+    relieve_local_replica(op);
     return op->replica_count > 0 ? try_next_replica(op) : look_up(op);
 }
 

@@ -327,6 +327,17 @@ int disk_writeback_wait(int fd, uint64_t pos, uint64_t n)
     return sync_range(fd, pos, n, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
 }
 
+void disk_prefetch(int fd, uint64_t pos, uint64_t n)
+{
+    /* The kernel ignores what exceeds both the device's readahead and its largest request. */
+    const uint64_t call_bytes = 512u << 10;
+
+    for (uint64_t end = pos + n, part; pos < end; pos += part) {
+        part = min_u64(end - pos, call_bytes - pos % call_bytes);
+        ops()->fadvise(fd, (off_t)pos, (off_t)part, POSIX_FADV_WILLNEED);
+    }
+}
+
 void disk_disable_read_ahead(int fd)
 {
     ops()->fadvise(fd, 0, 0, POSIX_FADV_RANDOM);

@@ -91,6 +91,8 @@ int disk_sync(int fd);
 int disk_writeback_start(int fd, uint64_t pos, uint64_t n);
 int disk_writeback_wait(int fd, uint64_t pos, uint64_t n);
 void disk_drop_cache(int fd, uint64_t pos, uint64_t n);
+/* Starts to load exactly that range into the page cache.  May wait for the device. */
+void disk_prefetch(int fd, uint64_t pos, uint64_t n);
 /* From now on, reads through this descriptor fetch only the pages that they ask for. Never waits for the device. */
 void disk_disable_read_ahead(int fd);
 
@@ -120,6 +122,8 @@ static inline bool disk_mode_writable(const struct stat *st)
 /* How far ahead of its readers the kernel reads a file that is opened now on that device (st_dev).  Asks /sys, never a disk. */
 #define DISK_READ_AHEAD_UNKNOWN ((uint64_t)4 << 20) /* as much as btrfs does */
 uint64_t disk_read_ahead_bytes(dev_t dev);
+/* Whether /sys calls that device rotational. */
+bool disk_claims_rotation(dev_t dev);
 
 struct disk_space {
     uint64_t total_bytes, free_bytes; /* free to us (f_bavail) */

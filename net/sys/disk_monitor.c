@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/disk_speed.h"
 #include "net/sys/log.h"
@@ -15,6 +16,8 @@
 #include "net/sys/thread.h"
 
 #define PROBE_BYTES 4096u
+#define ROTATION_MIN_NS  (3 * NS_PER_MS) /* a platter with 15,000 rpm needs 4 ms */
+#define ROTATION_TEST_NS (60 * NS_PER_MS)
 
 struct monitor_thread {
     pthread_t id;
@@ -43,6 +46,7 @@ struct disk_monitor {
     _Atomic enum disk_state state;
     atomic_bool hangs;
     atomic_int create_error;
+    atomic_bool is_rotational;
 };
 
 static atomic_uint hanging_disks;
@@ -95,6 +99,7 @@ struct probe {
     enum disk_io io, failed;
     int error;         /* errno of the last failure of this probe, or 0 */
     bool inconclusive; /* the process lacked descriptors or memory for it */
+    bool has_tested_rotation;
 };
 
 static void probe_next_call(struct probe *p, enum disk_io io)
@@ -139,18 +144,56 @@ static bool probe_directory(struct probe *p)
     return true;
 }
 
+/* Returns how long the flush has taken, in nanoseconds. */
+static uint64_t overwrite_block(struct probe *p)
+{
+    uint64_t block[PROBE_BYTES / sizeof(uint64_t)] = {rand_u64()}; /* ZFS skips a write that changes nothing */
+
+    probe_next_call(p, DISK_IO_WRITE);
+    (void)probe_check(p, disk_write(p->fd, block, sizeof block, 0));
+    probe_next_call(p, DISK_IO_FLUSH);
+    uint64_t began_ns = clock_mono_ns();
+
+    (void)probe_check(p, disk_datasync(p->fd));
+    return clock_mono_ns() - began_ns;
+}
+
+/* A block that has just been written is under the head again after a whole rotation, so one faster flush rules out a platter. */
+static bool waits_for_rotations(struct probe *p)
+{
+    for (uint64_t total_ns = 0; total_ns < ROTATION_TEST_NS;) {
+        uint64_t flush_ns = overwrite_block(p);
+
+        if (flush_ns < ROTATION_MIN_NS || p->error != 0)
+            return false;
+        total_ns += flush_ns;
+    }
+    return true;
+}
+
+/* A busy disk of any kind may pass the test, so it is repeated after each probe that was fast. */
+static void test_rotation(struct probe *p, uint64_t flush_ns)
+{
+    struct disk_monitor *m = p->monitor;
+
+    if (p->has_tested_rotation && (!m->is_rotational || flush_ns >= ROTATION_MIN_NS))
+        return;
+    m->is_rotational = disk_claims_rotation(p->dir.st_dev) && waits_for_rotations(p);
+    p->has_tested_rotation = p->error == 0;
+}
+
 /* The file stays open, and its block is overwritten: that needs no free space, and no commit of the file system's journal. */
 static void probe_file(struct probe *p)
 {
-    uint64_t block[PROBE_BYTES / sizeof(uint64_t)] = {rand_u64()}; /* ZFS skips a write that changes nothing */
+    char block[PROBE_BYTES];
 
     probe_next_call(p, DISK_IO_METADATA);
     if (p->fd == -1 && !probe_check(p, disk_open_unnamed(p->monitor->o.dir, &p->fd)))
         return;
-    probe_next_call(p, DISK_IO_WRITE);
-    (void)probe_check(p, disk_write(p->fd, block, sizeof block, 0));
-    probe_next_call(p, DISK_IO_FLUSH);
-    (void)probe_check(p, disk_datasync(p->fd));
+    uint64_t flush_ns = overwrite_block(p);
+
+    if (p->error == 0)
+        test_rotation(p, flush_ns);
     probe_next_call(p, DISK_IO_READ);
     disk_drop_cache(p->fd, 0, sizeof block);
     (void)probe_check(p, disk_read(p->fd, block, sizeof block, 0, NULL));
@@ -301,6 +344,11 @@ enum disk_speed disk_monitor_speed(struct disk_monitor *m)
 
     pthread_mutex_unlock(&m->lock);
     return speed;
+}
+
+bool disk_monitor_is_rotational(const struct disk_monitor *m)
+{
+    return atomic_load_explicit(&m->is_rotational, memory_order_relaxed);
 }
 
 enum disk_state disk_monitor_state(const struct disk_monitor *m)

@@ -134,7 +134,7 @@ static const struct disk_ops posix_ops = {
     .list = posix_list,
 };
 
-static bool read_kib(const char *path, uint64_t *bytes)
+static bool read_number(const char *path, uint64_t *number)
 {
     char text[24];
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -145,22 +145,34 @@ static bool read_kib(const char *path, uint64_t *bytes)
     if (n <= 0)
         return false;
     text[n] = '\0';
-    *bytes = strtoull(text, NULL, 10) << 10;
+    *number = strtoull(text, NULL, 10);
     return true;
 }
 
 uint64_t disk_read_ahead_bytes(dev_t dev)
 {
-    uint64_t bytes = DISK_READ_AHEAD_UNKNOWN;
+    uint64_t kib = DISK_READ_AHEAD_UNKNOWN >> 10;
     char path[96];
 
     (void)snprintf(path, sizeof path, "/sys/class/bdi/%u:%u/read_ahead_kb", major(dev), minor(dev));
-    if (read_kib(path, &bytes))
-        return bytes;
+    if (read_number(path, &kib))
+        return kib << 10;
     /* A partition has none of its own: this is that of its disk.  Of some file systems (btrfs) the number names no device. */
     (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u/../queue/read_ahead_kb", major(dev), minor(dev));
-    (void)read_kib(path, &bytes);
-    return bytes;
+    (void)read_number(path, &kib);
+    return kib << 10;
+}
+
+bool disk_claims_rotation(dev_t dev)
+{
+    uint64_t flag = 0;
+    char path[96];
+
+    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u/queue/rotational", major(dev), minor(dev));
+    if (read_number(path, &flag))
+        return flag != 0;
+    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u/../queue/rotational", major(dev), minor(dev));
+    return read_number(path, &flag) && flag != 0;
 }
 
 const struct disk_ops *disk_system_ops(void)

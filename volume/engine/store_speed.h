@@ -8,5 +8,7 @@ struct store;
 
 /* For the data directory with that index.  Any thread. */
 enum disk_speed store_disk_speed(struct store *s, uint32_t index);
+/* Likewise; see disk_monitor_is_rotational(). */
+bool store_disk_is_rotational(struct store *s, uint32_t index);
 
 #endif

@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/disk_speed.h"
 #include "net/sys/log.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
@@ -447,4 +448,9 @@ void volume_info_get(struct volume *v, struct volume_info *out)
     out->ttl = v->sb.ttl;
     pthread_mutex_unlock(&v->lock);
     current_reason(v, out->no_write, out->reason);
+}
+
+bool volume_is_rotational(const struct volume *v)
+{
+    return v->location->monitor != NULL && disk_monitor_is_rotational(v->location->monitor);
 }

@@ -257,6 +257,9 @@ static inline bool volume_avoids_page_cache(const struct volume *v)
     return volume_role(v) == COLLECTION_JOURNAL_DATA && v->shared->options.write_cache != WRITE_CACHE_ON;
 }
 
+/* See disk_monitor_is_rotational().  Any thread. */
+bool volume_is_rotational(const struct volume *v);
+
 static inline bool volume_writable(const struct volume *v)
 {
     return atomic_load_explicit(&v->no_write, memory_order_relaxed) == 0;

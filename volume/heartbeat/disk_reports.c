@@ -4,6 +4,7 @@
 #include "net/grpc/pb_text.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_quarantine.h"
+#include "volume/engine/store_speed.h"
 
 static MasterPb__DiskState state_of(const struct location_info *loc)
 {
@@ -54,6 +55,7 @@ void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_
         r->reserve_bytes = min_free_bytes(loc.min_free, loc.total_bytes);
         r->draining = loc.draining;
         r->unserved = loc.draining ? store_count_unserved(s, i) : 0;
+        r->rotational = store_disk_is_rotational(s, i);
         r->holds_master = master_device != 0 && store_device_of(s, i) == master_device;
         m->disks[m->n_disks++] = r;
     }

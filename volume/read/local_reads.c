@@ -40,6 +40,11 @@ static const char *url_for(struct local_store *s, uint32_t volume_id)
     return data->node->self_url;
 }
 
+static bool is_busy_for(struct local_store *s, const struct fid *fid, uint64_t offset)
+{
+    return cached_read_would_queue(CONTAINER_OF(s, struct local_reads, store)->data->store, fid, offset);
+}
+
 /* A local read would overtake the gateway's request for the preceding chunk.  Under a limit of downloads, that request would then
  * wait for a read that cannot begin before it. */
 static bool may_open(struct data_path *data, const struct fid *fid)
@@ -102,7 +107,12 @@ static void close_needle(struct local_needle *n, uint32_t sent_bytes, bool is_su
 void local_reads_init(struct local_reads *l, struct data_path *data)
 {
     *l = (struct local_reads){
-        .store = {.url_for = url_for, .open = open_needle, .may_send = may_send, .read = copy_part, .close = close_needle},
+        .store = {.url_for = url_for,
+                  .is_busy_for = is_busy_for,
+                  .open = open_needle,
+                  .may_send = may_send,
+                  .read = copy_part,
+                  .close = close_needle},
         .data = data,
     };
 }

@@ -18,8 +18,17 @@
 /* The same for a journal's log.  It takes every small write to a virtual disk, and zeros would double what those cost the device;
  * up to this length, a commit of the file system's journal would cost it more. */
 #define JOURNAL_BATCH_MAX ((uint64_t)16 << 10)
+/* Either of these on a rotational disk, where that commit takes two seeks, and so as long as some megabytes of zeros. */
+#define ROTATIONAL_BATCH_MAX ((uint64_t)512 << 10)
 /* Nor are so many after it: where long and short ones mix, the long ones would cover the zeros, and be written twice. */
 #define PAUSE_BATCHES 16u
+
+static uint64_t batch_max(const struct volume *v)
+{
+    if (volume_is_rotational(v))
+        return ROTATIONAL_BATCH_MAX;
+    return collection_holds_journals(volume_role(v)) ? JOURNAL_BATCH_MAX : BATCH_MAX;
+}
 
 void zero_ahead_extend(struct volume *v, uint64_t start_pos, uint64_t end_pos, uint64_t most_bytes)
 {
@@ -27,7 +36,7 @@ void zero_ahead_extend(struct volume *v, uint64_t start_pos, uint64_t end_pos, u
     uint64_t step = a->zero_step == 0 ? STEP_MIN : a->zero_step, to;
     int fd = volume_gen_peek(v)->fd;
 
-    if (end_pos - start_pos > (collection_holds_journals(volume_role(v)) ? JOURNAL_BATCH_MAX : BATCH_MAX)) {
+    if (end_pos - start_pos > batch_max(v)) {
         a->zero_pause = PAUSE_BATCHES;
         a->zero_step = 0;
         return;

@@ -12,5 +12,7 @@ bool cached_read_open(struct needle_read *r, struct http_piece *data);
 bool cached_read_is_valid(const struct needle_read *r, uint64_t off, uint64_t bytes);
 /* Copies a part that was valid a moment ago.  Blocks only if it has been evicted since.  DFS_EIO, DFS_ECORRUPT. */
 int cached_read_copy(const struct needle_read *r, uint64_t off, void *buf, size_t bytes);
+/* Whether a read of that record's data at `off` would have to queue for a rotational disk.  This is only a hint. */
+bool cached_read_would_queue(struct store *s, const struct fid *fid, uint64_t off);
 
 #endif

@@ -106,6 +106,14 @@ int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t po
     return read_dat(g, buf, n, pos, false);
 }
 
+void volume_gen_prefetch(const struct volume_gen *g, uint64_t pos, uint64_t n)
+{
+    if (!volume_is_rotational(g->volume))
+        return;
+    doubt_absent(g, pos, n, NULL);
+    disk_prefetch(g->fd, pos, n);
+}
+
 int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
 {
     for (size_t at = 0, part; at < n; at += part) {

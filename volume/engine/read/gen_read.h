@@ -19,7 +19,11 @@
 
 /* Like disk_read() of the whole range; may block. */
 int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t pos);
-/* The same for the next bytes of a record that is being verified (known_records.h). begins: these are its first bytes. */
+/* On a rotational disk, asks for a long range at once, before it is read in parts.  The kernel's readahead would fetch it in
+ * several steps with a seek each, and go on into other records.  May block. */
+void volume_gen_prefetch(const struct volume_gen *g, uint64_t pos, uint64_t n);
+/* Like volume_gen_read(), for the next bytes of a record that is being verified (known_records.h). begins: these are its first
+ * bytes. */
 int volume_gen_read_through(const struct volume_gen *g, const struct known_check *check, bool begins, void *buf, size_t n,
                             uint64_t pos);
 /* Like volume_gen_read(), but fills an unreadable page with bytes of value 1. Zeros would verify as an empty file. These bytes

@@ -13,6 +13,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/memory.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/cached_read.h"
@@ -27,6 +28,8 @@
 /* Records of journals up to this size are read and verified in one pass. */
 #define JOURNAL_WHOLE_MAX (2u << 20)
 #define LOG_INTERVAL_MS 1000u
+/* This many reads keep an array of four disks busy. */
+#define BUSY_READS        5u
 
 /* ---- what went wrong ---- */
 
@@ -304,7 +307,7 @@ void needle_read_submit(struct needle_read *r, enum needle_read_step step)
     r->rc = 0;
     r->queued_ns = clock_mono_ns();
     r->work = (struct work){.loop = r->loop, .run = run_step, .done = on_step};
-    r->work.adds_threads = volume_role(r->volume) != COLLECTION_USER;
+    r->work.adds_threads = volume_role(r->volume) != COLLECTION_USER || volume_is_rotational(r->volume);
     work_submit(r->volume->location->readers, &r->work);
 }
 
@@ -427,6 +430,36 @@ bool cached_read_open(struct needle_read *r, struct http_piece *data)
     bool is_found = locate_large(r);
     epoch_unregister(epoch, slot);
     return is_found && needle_read_open_known(r, data);
+}
+
+static bool would_queue(struct volume *v, uint64_t key, uint64_t off)
+{
+    const struct volume_gen *g = volume_gen_peek(v);
+    struct needle_value value;
+
+    if (refusal(v, g) != 0 || !volume_is_rotational(v) || work_pending(v->location->readers) < BUSY_READS)
+        return false;
+    if (needle_map_may_block(g->map))
+        return true;
+    if (volume_gen_find(g, key, &value) != 0 || value.deleted || off >= value.size || volume_gen_has_stub(g, value.offset))
+        return false;
+    /* The first page may be there for the sake of the preceding record. */
+    uint64_t bytes = min_u64(value.size - off, 2 * memory_page_bytes());
+
+    return !disk_said_resident(g->residency, needle_offset_bytes(value.offset) + off, bytes);
+}
+
+bool cached_read_would_queue(struct store *s, const struct fid *fid, uint64_t off)
+{
+    struct epoch_slot *slot;
+
+    if (epoch_register(s->shared.epoch, &slot) != 0)
+        return false;
+    struct volume *v = store_find(s, fid->volume_id);
+    bool queues = v != NULL && would_queue(v, fid->key, off);
+
+    epoch_unregister(s->shared.epoch, slot);
+    return queues;
 }
 
 void needle_read_release(struct needle_read *r)

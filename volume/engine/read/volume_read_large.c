@@ -26,6 +26,8 @@
 #define CHECK_PART_BYTES (16u << 20)
 /* More pages than this are not asked about on a loop. */
 #define PROBE_LOOP_MAX (16u << 20)
+/* The kernel's readahead fetches the rest of a longer record. */
+#define PREFETCH_BYTES_MAX (9u << 20)
 /* How long a download may keep a replaced .dat from being freed while the directory rejects writes. */
 #define REPLACED_GRACE_MS 10000u
 
@@ -98,6 +100,15 @@ int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
 {
     char head[NEEDLE_HEADER_BYTES + 4];
     struct needle n;
+
+    if (!r->meta_only && volume_is_rotational(r->volume)) {
+        uint64_t bytes = min_u64(r->record_bytes, PREFETCH_BYTES_MAX);
+
+        if (!cached)
+            volume_gen_prefetch(g, r->pos, bytes);
+        else if (!disk_said_resident(g->residency, r->pos, bytes))
+            return DFS_EAGAIN; /* even a read that does not wait would cost a seek for each end */
+    }
     int rc = volume_gen_read_either(g, head, sizeof head, r->pos, cached);
 
     if (rc != 0)

@@ -68,6 +68,8 @@ static int read_buffered(struct needle_read *r, const struct volume_gen *g, uint
 
     if (buf == NULL)
         return DFS_ENOMEM;
+    if (n > NEEDLE_READ_SMALL_MAX)
+        volume_gen_prefetch(g, pos, n);
     rc = n > 0 ? volume_gen_read_either(g, buf, n, pos, cached) : 0;
     if (rc != 0)
         return needle_read_failed(r, g, rc);

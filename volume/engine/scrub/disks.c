@@ -58,6 +58,11 @@ int store_disk_error(struct store *s, uint32_t index)
     return disk_monitor_status(s->locations[index]->monitor).error;
 }
 
+bool store_disk_is_rotational(struct store *s, uint32_t index)
+{
+    return disk_monitor_is_rotational(s->locations[index]->monitor);
+}
+
 enum disk_speed store_disk_speed(struct store *s, uint32_t index)
 {
     return disk_monitor_speed(s->locations[index]->monitor);
