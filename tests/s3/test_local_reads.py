@@ -10,6 +10,7 @@ import os
 import pathlib
 import random
 import socket
+import ssl
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -19,6 +20,7 @@ from kit.client import NoResponse, ask, metric
 from kit.s3.client import MIB
 from kit.s3.servers import S3Cluster, S3Server
 from kit.system import temp_dir
+from kit.tls import Site
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -29,8 +31,13 @@ LAST = DATA[-CHUNK:]
 
 
 @contextlib.contextmanager
-def serving(*options):
-    with S3Server(o.dfs, [*OPTIONS, *options]).up() as server, server.client() as s3:
+def serving(*options, scheme='http'):
+    site = Site(o.dfs) if scheme == 'https' else None
+    if site:
+        options += f'-s3.cert.file={site.path("tls/node.crt")}', f'-s3.key.file={site.path("tls/node.key")}'
+    server = S3Server(o.dfs, [*OPTIONS, *options])
+    server.tls = site.trust if site else None
+    with server.up(), server.client() as s3:
         s3.create_bucket(B)
         s3.put(B, 'key', DATA).must()
         yield server, s3
@@ -50,7 +57,7 @@ def stalled_get(s3):
     def finish():
         try:
             return 'right' if response.read() == DATA else 'WRONG'
-        except (http.client.IncompleteRead, ConnectionError):
+        except (http.client.IncompleteRead, ConnectionError, ssl.SSLError):
             return 'incomplete'
 
     with s3.connect() as connection, http.client.HTTPResponse(connection) as response:
@@ -98,8 +105,8 @@ def kept_in_cache(server, s3):
         yield
 
 
-def cached_chunks_need_no_request(c):
-    with serving() as (server, s3), kept_in_cache(server, s3):
+def cached_chunks_need_no_request(c, scheme):
+    with serving(scheme=scheme) as (server, s3), kept_in_cache(server, s3):
         c.equal('a GET', outcome_of_get(s3), 'right')
         for first, last in ((1, CHUNK - 2), (CHUNK - MIB + 3, 2 * CHUNK + MIB), (len(DATA) - MIB, len(DATA) - 1)):
             c.ok(f'the range {first}-{last}', s3.get(B, 'key', {'Range': f'bytes={first}-{last}'}).body == DATA[first:last + 1])
@@ -123,8 +130,8 @@ def no_chunk_overtakes_another_under_a_limit_of_downloads(c):
         c.ok('all chunks are requested', http_reads(server) >= len(DATA) // CHUNK)
 
 
-def a_changed_page_never_completes_a_response(c):
-    with serving() as (server, s3), kept_in_cache(server, s3):
+def a_changed_page_never_completes_a_response(c, scheme):
+    with serving(scheme=scheme) as (server, s3), kept_in_cache(server, s3):
         corrupt(server, LAST)
         c.equal('in the last chunk', outcome_of_get(s3), 'incomplete')
         corrupt(server, DATA[:CHUNK])
@@ -132,8 +139,8 @@ def a_changed_page_never_completes_a_response(c):
         c.equal('the volume server then verifies the chunk', outcome_of_get(s3), (500, 'InternalError'))
 
 
-def a_read_outlasts_the_cache(c):
-    with serving() as (server, s3):
+def a_read_outlasts_the_cache(c, scheme):
+    with serving(scheme=scheme) as (server, s3):
         with stalled_get(s3) as finish:
             evict(server)
             c.equal('the pages are evicted during a GET', finish(), 'right')
@@ -144,8 +151,8 @@ def a_read_outlasts_the_cache(c):
             c.equal('they are also corrupt on disk', finish(), 'incomplete')
 
 
-def a_stalled_client_holds_no_file(c):
-    with serving() as (server, s3):
+def a_stalled_client_holds_no_file(c, scheme):
+    with serving(scheme=scheme) as (server, s3):
         with stalled_get(s3) as finish:
             c.ok('the chunks are closed', eventually(lambda: open_bytes(server) == 0))
             c.equal('the response', finish(), 'right')
@@ -217,9 +224,10 @@ def reads_without_waiting():
 checks = Checks()
 if not reads_without_waiting():
     checks.skip_all('the file system of temporary files lacks RWF_NOWAIT')
-run_cases(checks, [several_loops_read_during_changes, a_read_outlasts_the_cache])
+run_cases(checks, [several_loops_read_during_changes, (a_read_outlasts_the_cache, 'http'), (a_read_outlasts_the_cache, 'https')])
 if o.scale == 'full':
-    run_cases(checks, [cached_chunks_need_no_request, a_check_of_every_read_is_not_bypassed, a_changed_page_never_completes_a_response,
-                       a_stalled_client_holds_no_file, a_read_outlasts_a_vacuum, other_replicas_take_over,
+    for case in cached_chunks_need_no_request, a_changed_page_never_completes_a_response, a_stalled_client_holds_no_file:
+        run_cases(checks, [(case, 'http'), (case, 'https')])
+    run_cases(checks, [a_check_of_every_read_is_not_bypassed, a_read_outlasts_a_vacuum, other_replicas_take_over,
                        no_chunk_overtakes_another_under_a_limit_of_downloads])
 checks.done()

@@ -1,6 +1,9 @@
 /* The messages of the peer port: what is sealed opens again, and nothing else does. */
 #include "tests/unit/bench/unit.h"
 
+#include <sodium.h>
+
+#include "gateway/map/partitions/peer_cipher.h"
 #include "gateway/map/partitions/peer_message.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
@@ -109,12 +112,40 @@ static void a_forged_header_allocates_nothing(void **state)
     text_release(&message);
 }
 
+/* Earlier releases use libsodium for every length. */
+static void the_cipher_is_that_of_libsodium(void **state)
+{
+    enum { LONGEST = 100001, TAG_BYTES = crypto_aead_xchacha20poly1305_ietf_ABYTES };
+    static const size_t lengths[] = {0, 1, 16383, 16384, 16385, LONGEST};
+    static uint8_t plain[LONGEST], ours[LONGEST + TAG_BYTES], theirs[LONGEST + TAG_BYTES];
+    struct bytes associated = BYTES_LIT("header");
+    uint8_t nonce[PEER_NONCE_BYTES];
+
+    (void)state;
+    rand_bytes(plain, sizeof plain);
+    rand_bytes(nonce, sizeof nonce);
+    for (size_t i = 0; i < ARRAY_LEN(lengths); i++) {
+        size_t n = lengths[i];
+
+        crypto_aead_xchacha20poly1305_ietf_encrypt(theirs, NULL, plain, n, (const uint8_t *)associated.p, associated.n, NULL, nonce,
+                                                   secret);
+        memcpy(ours, plain, n);
+        peer_cipher_seal(ours, n, associated, nonce, secret);
+        assert_memory_equal(ours, theirs, n + TAG_BYTES);
+        assert_true(peer_cipher_open(ours, n, associated, nonce, secret));
+        assert_memory_equal(ours, plain, n);
+        memcpy(ours, theirs, n + TAG_BYTES);
+        assert_false(peer_cipher_open(ours, n, BYTES_LIT("Header"), nonce, secret));
+        theirs[n / 2] ^= 1;
+        assert_false(peer_cipher_open(theirs, n, associated, nonce, secret));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_message_opens_in_pieces_of_any_size),
-        cmocka_unit_test(every_change_is_rejected),
-        cmocka_unit_test(a_response_opens_only_for_its_request),
+        cmocka_unit_test(a_message_opens_in_pieces_of_any_size), cmocka_unit_test(every_change_is_rejected),
+        cmocka_unit_test(the_cipher_is_that_of_libsodium),       cmocka_unit_test(a_response_opens_only_for_its_request),
         cmocka_unit_test(a_forged_header_allocates_nothing),
     };
 

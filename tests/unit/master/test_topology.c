@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "master/assign/volume_growth.h"
+#include "master/topology/disk_report.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
@@ -349,6 +350,44 @@ static void small_replicated_files_at_a_high_rate_get_long_turns(void **state)
     assert_in_range(changes_of_volume("slow", "001", 1000, 1, 2), 450, 900);
     assert_in_range(changes_of_volume("large", "001", LAYOUT_SMALL_BYTES + 1, 10, 1), 450, 900);
     assert_int_equal(changes_of_volume("single", "000", 1000, 10, 1), 900);
+}
+
+/* Returns a bit for the id of each volume that 100 assigns get. */
+static unsigned volumes_picked(struct volume_layout *l)
+{
+    static uint64_t now_ms;
+    struct placement_filter f = {0};
+    unsigned picked = 0;
+
+    for (unsigned i = 0; i < 100; i++) {
+        now_ms += LAYOUT_RUN_MS;
+        picked |= 1u << volume_layout_pick(l, &f, 1, 1, now_ms)->id;
+    }
+    return picked;
+}
+
+static void volumes_on_the_same_rotational_disks_fill_in_turn(void **state)
+{
+    struct disk_report disk = {.number = 0, .rotational = true};
+    struct data_node *nodes[3];
+
+    (void)state;
+    for (unsigned i = 0; i < 3; i++)
+        nodes[i] = add_node("h", 1 + 2 * i, "d", "r", 10);
+    for (uint32_t id = 1; id <= 3; id++) {
+        assert_int_equal(report(nodes[0], id, "", "001", 8, false), 0);
+        assert_int_equal(report(nodes[id < 3 ? 1 : 2], id, "", "001", 8, false), 0);
+    }
+    assert_int_equal(volumes_picked(layout("", "001")), 1 << 1 | 1 << 2 | 1 << 3);
+    for (unsigned i = 0; i < 3; i++) {
+        nodes[i]->disks = malloc(sizeof disk);
+        assert_non_null(nodes[i]->disks);
+        *nodes[i]->disks = disk;
+        nodes[i]->disk_count = 1;
+    }
+    assert_int_equal(volumes_picked(layout("", "001")), 1 << 1 | 1 << 3);
+    assert_int_equal(report(nodes[0], 1, "", "001", LIMIT - 1, false), 0);
+    assert_int_equal(volumes_picked(layout("", "001")), 1 << 2 | 1 << 3);
 }
 
 static void what_was_handed_out_counts(void **state)
@@ -803,24 +842,35 @@ static void a_replica_takes_another_disk_type_when_its_own_has_no_slot(void **st
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_volume_is_writable_when_all_copies_are_there_and_take_writes), TEST(a_full_beat_replaces_the_list),
+        TEST(a_volume_is_writable_when_all_copies_are_there_and_take_writes),
+        TEST(a_full_beat_replaces_the_list),
         TEST(ids_go_on_when_the_first_copy_is_elsewhere),
         TEST(a_loading_server_may_name_what_it_says),
         TEST(some_slots_are_kept_for_others),
-        TEST(demand_is_spread_over_disks), TEST(a_volume_just_made_outlives_a_beat_from_before),
+        TEST(demand_is_spread_over_disks),
+        TEST(a_volume_just_made_outlives_a_beat_from_before),
         TEST(a_replica_takes_another_disk_type_when_its_own_has_no_slot),
         TEST(names_only_asked_for_are_forgotten),
-        TEST(who_came_first_keeps_the_number), TEST(a_member_is_believed_before_a_stranger),
+        TEST(who_came_first_keeps_the_number),
+        TEST(a_member_is_believed_before_a_stranger),
         TEST(one_copy_too_many_is_not_named),
         TEST(an_older_copy_that_stands_in_takes_no_writes),
         TEST(copies_are_configured_one_after_the_other),
-        TEST(reports_that_lie_are_refused), TEST(a_volume_moves_when_its_placement_changes),
-        TEST(picking_runs_in_short_stretches_and_spreads), TEST(one_location_is_sticky_for_a_run),
+        TEST(reports_that_lie_are_refused),
+        TEST(a_volume_moves_when_its_placement_changes),
+        TEST(picking_runs_in_short_stretches_and_spreads),
+        TEST(one_location_is_sticky_for_a_run),
         TEST(small_replicated_files_at_a_high_rate_get_long_turns),
-        TEST(what_was_handed_out_counts), TEST(a_filter_is_kept_to), TEST(random_topologies_are_placed_exactly),
-        TEST(volumes_are_spread_evenly_one_by_one), TEST(slots_fill_evenly), TEST(a_silent_server_is_the_last_choice),
+        TEST(volumes_on_the_same_rotational_disks_fill_in_turn),
+        TEST(what_was_handed_out_counts),
+        TEST(a_filter_is_kept_to),
+        TEST(random_topologies_are_placed_exactly),
+        TEST(volumes_are_spread_evenly_one_by_one),
+        TEST(slots_fill_evenly),
+        TEST(a_silent_server_is_the_last_choice),
         TEST(volumes_that_fail_together_are_one_failure),
-        TEST(two_servers_on_a_host_are_one_host), TEST(a_refusal_says_what_was_looked_at),
+        TEST(two_servers_on_a_host_are_one_host),
+        TEST(a_refusal_says_what_was_looked_at),
     };
     int rc;
 
