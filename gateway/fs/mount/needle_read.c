@@ -14,7 +14,7 @@
 #define GAP_BYTES_MAX         (16u << 10) /* that a range reads in vain, to include a further extent of its needle */
 #define AHEAD_BYTES_MAX       (32u << 20) /* of one handle */
 #define AHEAD_TOTAL_BYTES_MAX (48u << 20) /* of all */
-#define AHEAD_RANGE_BYTES     (1u << 20)
+#define AHEAD_RANGE_BYTES     (2u << 20)  /* half as many seeks on an array as with 1 MiB */
 #define AHEAD_RANGES_MAX      64u
 #define AHEAD_FACTOR          4u          /* times what was read in sequence */
 #define SEQUENTIAL_BYTES_MIN  (64u << 10) /* before anything is read ahead */
