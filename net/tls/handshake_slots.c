@@ -89,6 +89,11 @@ void handshake_slot_init(struct handshake_slot *s, const struct sockaddr_storage
     pthread_mutex_unlock(&lock);
 }
 
+void handshake_slot_exempt(struct handshake_slot *s)
+{
+    s->over_quota = false;
+}
+
 /* ---- the queue ---- */
 
 static bool has_room_locked(const struct handshake_source *from)

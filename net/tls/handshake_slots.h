@@ -35,6 +35,8 @@ void handshake_slots_stop(void);
 
 /* For a client at that address.  step: the next step of its handshake, which must outlive the slot. */
 void handshake_slot_init(struct handshake_slot *s, const struct sockaddr_storage *client, struct work *step);
+/* Before its first step: the client is this process, whose handshakes must not wait at a low priority. */
+void handshake_slot_exempt(struct handshake_slot *s);
 
 enum handshake_dispatch {
     HANDSHAKE_SUBMITTED, /* the step runs on a thread, now or when a slot is free */

@@ -377,6 +377,8 @@ static void begin_handshake(struct session *s)
         self_connection_offer(&s->offer, s->wire.sock.fd);
     else if (s->use == TLS_HTTP_VOLUME)
         s->is_to_self = self_connection_claim(s->wire.sock.fd);
+    if (s->is_to_self)
+        handshake_slot_exempt(&s->handshake_slot);
     continue_handshake(s);
 }
 
