@@ -1,4 +1,4 @@
-/* OpenSSL needs about half of libsodium's time for a long text, but has only the short nonces of ChaCha20-Poly1305.  XChaCha20 is
+/* OpenSSL is faster than libsodium for a long text, but has only the short nonces of ChaCha20-Poly1305.  XChaCha20 is
  * that cipher under a key that HChaCha20 derives from the front of the nonce, so both libraries produce the same bytes. */
 #include "gateway/map/partitions/peer_cipher.h"
 
