@@ -374,6 +374,9 @@ static void on_recv(evutil_socket_t fd, short what, void *arg)
     struct client_conn *conn = arg;
     (void)fd;
     (void)what;
+    /* With TLS, an event may follow the read that has completed a response. */
+    if (conn->state == CONN_IDLE && sock_peek(&conn->sock) == -1 && errno == EAGAIN)
+        return;
     /* An idle one was closed by the peer, or has bytes that nobody asked for. */
     run_step(conn, conn->state == CONN_IDLE ? client_conn_close : client_answer_readable);
 }
