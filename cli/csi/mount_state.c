@@ -13,8 +13,9 @@
 
 #include "net/sys/log.h"
 
-#define HASH_BYTES 16u
-#define TAIL_BYTES 8192
+#define HASH_BYTES    16u
+#define TAIL_BYTES    8192
+#define LOG_BYTES_MAX (256 << 10)
 
 int mount_state_prepare(const char *parent)
 {
@@ -101,6 +102,14 @@ int mount_state_mark(const struct mount_state *s, const char *mark)
     return write_file(path, "");
 }
 
+void mount_state_unmark(const struct mount_state *s, const char *mark)
+{
+    char path[PATH_MAX];
+
+    path_of(s, mark, path);
+    (void)unlink(path);
+}
+
 bool mount_state_has_mark(const struct mount_state *s, const char *mark)
 {
     char path[PATH_MAX];
@@ -124,6 +133,19 @@ static void copy_log(const struct mount_state *s, char last_line[MOUNT_STATE_LIN
         snprintf(last_line, MOUNT_STATE_LINE_MAX, "%.*s", (int)MOUNT_STATE_LINE_MAX - 1, line);
     }
     fclose(file);
+}
+
+/* The process appends, so it continues at the new end.  The log of one that has ended stays, because it says why. */
+void mount_state_trim_log(const struct mount_state *s)
+{
+    char unused[MOUNT_STATE_LINE_MAX];
+    struct stat st;
+
+    if (stat(s->log, &st) != 0 || st.st_size <= LOG_BYTES_MAX || !mount_state_has_process(s))
+        return;
+    copy_log(s, unused);
+    if (truncate(s->log, 0) != 0)
+        log_warning("cannot truncate '%s': %s", s->log, strerror(errno));
 }
 
 int mount_state_remove(const struct mount_state *s, char last_line[MOUNT_STATE_LINE_MAX])

@@ -32,11 +32,14 @@ void mount_state_init(struct mount_state *s, const char *parent, const char *mou
 int mount_state_set_key(const struct mount_state *s, const char *text);
 /* Creates and locks the log.  The caller passes *fd to the process, and closes it. */
 int mount_state_create_log(const struct mount_state *s, int *fd);
+/* If the log has grown too large, copies its end to the driver's, and empties it.  Any thread, at any time. */
+void mount_state_trim_log(const struct mount_state *s);
 /* Whether the process may exist. */
 bool mount_state_has_process(const struct mount_state *s);
 
 /* mark: a MARK_ constant. */
 int mount_state_mark(const struct mount_state *s, const char *mark);
+void mount_state_unmark(const struct mount_state *s, const char *mark);
 bool mount_state_has_mark(const struct mount_state *s, const char *mark);
 
 /* After the process has ended: copies the end of its log to the driver's, and removes the directory if there is one. */

@@ -19,6 +19,7 @@
 #include "cli/csi/fs_group.h"
 #include "cli/csi/identity.h"
 #include "cli/csi/mount_state.h"
+#include "cli/csi/placeholder.h"
 #include "cli/csi/spawn.h"
 #include "cli/fs/fs_key_file.h"
 #include "cli/fs/mount_point.h"
@@ -73,6 +74,7 @@ static enum grpc_status lock_target(struct target *t, struct csi_call *call, con
     if (!resolve_target(path, t->path))
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the target path '%.200s' must be absolute, and end with a name", path);
     mount_state_init(&t->state, call->options->state_dir, t->path);
+    mount_state_trim_log(&t->state); /* also while an earlier call hangs */
     return csi_lock(call, "changing", t->path);
 }
 
@@ -121,6 +123,17 @@ static enum grpc_status unmount(const struct target *t)
     return GRPC_OK;
 }
 
+/* This also removes the copies of the mount in other namespaces, and makes a process fail that is still starting.  Returns 0 or an
+ * errno. */
+static int remove_mount_point(const struct target *t)
+{
+    int error = placeholder_unmount(t->path);
+
+    if (error != 0)
+        return error;
+    return rmdir(t->path) == 0 || errno == ENOENT ? 0 : errno;
+}
+
 /* ---- publishing ---- */
 
 static bool is_key_file(const char *text)
@@ -163,6 +176,8 @@ static int create_directories(const struct publication *p)
         return ENOTDIR;
     int error = mount_state_remove(&t->state, unused);
     if (error == 0)
+        error = placeholder_mount(t->path);
+    if (error == 0)
         error = mount_state_set_key(&t->state, p->key);
     if (error == 0)
         error = mount_state_mark(&t->state, p->access.is_read_only ? MARK_READ_ONLY : MARK_WRITABLE);
@@ -192,7 +207,7 @@ static enum grpc_status undo_failed_start(const struct target *t, int error)
 {
     char reason[MOUNT_STATE_LINE_MAX], not_found[MOUNT_STATE_LINE_MAX];
 
-    (void)rmdir(t->path);
+    (void)remove_mount_point(t);
     (void)mount_state_remove(&t->state, reason);
     if (error != 0)
         return csi_fail(t->call, GRPC_INTERNAL, "cannot start a mount on '%s' with its state in '%s': %s", t->path, t->state.dir,
@@ -218,15 +233,17 @@ static enum grpc_status start_mount(const struct publication *p)
     return status;
 }
 
-/* A dead mount of a running pod stays.  Otherwise a container that restarts meanwhile would write to the node's own disk. */
-static enum grpc_status replace_dead_mount(const struct publication *p)
+/* That of a running pod is only reported, because its containers would not get the new one. */
+static enum grpc_status replace_ended_mount(const struct publication *p)
 {
     const struct target *t = &p->target;
 
     if (mount_state_has_mark(&t->state, MARK_PUBLISHED))
-        return csi_fail(t->call, GRPC_ABORTED, "the mount of '%s' has died, so delete the pod; see '%s' on the node", t->volume_id,
+        return csi_fail(t->call, GRPC_ABORTED, "the mount of '%s' has ended, so delete the pod; see '%s' on the node", t->volume_id,
                         t->state.log);
-    enum grpc_status status = unmount(t);
+    enum grpc_status status = GRPC_OK;
+    if (is_mounted(t))
+        status = unmount(t);
     if (status != GRPC_OK)
         return status;
     return start_mount(p);
@@ -239,12 +256,14 @@ static enum grpc_status ensure_mount(const struct publication *p)
 
     if (occupant == NO_VOLUME && mount_state_has_process(&t->state))
         return csi_fail(t->call, GRPC_ABORTED, "the mount of '%s' is stopping", t->volume_id);
+    if (occupant == NO_VOLUME && placeholder_is_visible(t->path))
+        return replace_ended_mount(p);
     if (occupant == NO_VOLUME)
         return start_mount(p);
     if (occupant == OTHER_VOLUME || mount_state_has_mark(&t->state, p->access.is_read_only ? MARK_WRITABLE : MARK_READ_ONLY))
         return csi_fail(t->call, GRPC_ALREADY_EXISTS, "'%s' has a mount of another volume, or with another access mode", t->path);
     if (is_dead(t))
-        return replace_dead_mount(p);
+        return replace_ended_mount(p);
     /* The mount reads the file again when the cluster's secret is rotated. */
     int error = mount_state_set_key(&t->state, p->key);
     if (error != 0)
@@ -286,7 +305,7 @@ static enum grpc_status publish(struct csi_call *call)
         return status;
     status = parse_publication(&p, request);
     if (status != GRPC_OK)
-        return is_mounted(t) ? GRPC_ABORTED : status;
+        return is_mounted(t) || placeholder_is_visible(t->path) ? GRPC_ABORTED : status;
     status = ensure_mount(&p);
     if (status != GRPC_OK || mount_state_has_mark(&t->state, MARK_PUBLISHED))
         return status;
@@ -308,17 +327,18 @@ static enum grpc_status unpublish(struct csi_call *call)
     enum occupant occupant = occupant_of(t.path, t.volume_id);
     if (occupant == OTHER_VOLUME)
         return GRPC_OK;
+    mount_state_unmark(&t.state, MARK_PUBLISHED);
     if (occupant == THIS_VOLUME)
         status = unmount(&t);
     if (status != GRPC_OK)
         return status;
-    /* This also removes the copies of the mount in other namespaces, and makes a process fail that is still starting. */
-    if (rmdir(t.path) != 0 && errno != ENOENT)
-        return csi_fail(call, GRPC_ABORTED, "cannot remove '%s': %m", t.path);
+    int error = remove_mount_point(&t);
+    if (error != 0)
+        return csi_fail(call, GRPC_ABORTED, "cannot remove '%s': %s", t.path, strerror(error));
     status = await_mount_or_exit(&t);
     if (status != GRPC_OK)
         return status;
-    int error = mount_state_remove(&t.state, unused);
+    error = mount_state_remove(&t.state, unused);
     if (error != 0)
         return csi_fail(call, GRPC_ABORTED, "cannot remove '%s': %s", t.state.dir, strerror(error));
     return GRPC_OK;
@@ -336,12 +356,16 @@ static enum grpc_status get_volume_stats(struct csi_call *call)
 {
     const Csi__PublishedVolume *request = call->request;
     char path[PATH_MAX];
+    struct mount_state state;
     struct statvfs fs;
 
     if (request->volume_id[0] == '\0' || request->path[0] == '\0')
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume id or the path is missing");
     if (!resolve_target(request->path, path) || occupant_of(path, request->volume_id) != THIS_VOLUME)
         return csi_fail(call, GRPC_NOT_FOUND, "'%.200s' is not mounted on '%s'", request->volume_id, request->path);
+    /* kubelet stops publishing if it cannot get the secret, but goes on asking for the usage. */
+    mount_state_init(&state, call->options->state_dir, path);
+    mount_state_trim_log(&state);
     /* A mount that hangs takes only one thread. */
     enum grpc_status status = csi_lock(call, "measuring", path);
     if (status != GRPC_OK)

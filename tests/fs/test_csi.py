@@ -236,12 +236,59 @@ def a_dead_mount_is_replaced_or_removed(c):
     c.equal('a mount that no pod has is replaced', node.publish(volume, path).code(), Code.OK)
     with opened(path / 'f'):
         c.equal('a busy mount stays', node.unpublish(volume, path).code(), Code.ABORTED)
+    node.publish(volume, path).result()
     kill_mount()
     c.equal('usage', node.stats(volume, path).code(), Code.INTERNAL)
     c.ok('that of a pod is reported', 'delete the pod' in node.publish(volume, path).details())
     c.equal("and covers the node's disk", error_of((path / 'g').touch), errno.ENOTCONN)
     node.unpublish(volume, path).result()
     check_nothing_is_left(c, 'afterwards', path, node)
+
+
+def an_ended_mount_does_not_expose_the_node(c):
+    volume = controller.new_volume('ended')
+    for what, end in ('SIGTERM', lambda: os.kill(mounts_of(path)[0], signal.SIGTERM)), ('umount', lambda: run(['umount', path])):
+        with published(volume) as path:
+            end()
+            wait_for('the end of the mount', lambda: not processes_of(path))
+            c.equal(f'{what}: root cannot write', error_of((path / 'f').touch), errno.EROFS)
+            c.ok(f'{what}: it is reported', eventually(lambda: 'delete the pod' in (node.publish(volume, path).details() or '')))
+            c.equal(f'{what}: a damaged secret is no final error', node.publish(volume, path, key='').code(), Code.ABORTED)
+            c.equal(f'{what}: root still cannot write', error_of((path / 'f').touch), errno.EROFS)
+        check_nothing_is_left(c, what, path, node)
+
+
+def mounts_propagate_from_the_container_of_the_driver(c):
+    volume, worker = controller.new_volume('propagated'), NodeDriver(o.dfs, key)
+    worker.command = ['unshare', '--mount', '--propagation=unchanged', *worker.command]
+    with small_disk('64k') as pods:
+        assert run(['mount', '--make-shared', pods])[0] == 0
+        kept, ended = (pathlib.Path(pods, name).resolve() for name in ('kept', 'ended'))
+        with worker:
+            for path in kept, ended:
+                worker.publish(volume, path).result()
+        os.kill(mounts_of(ended)[0], signal.SIGTERM)
+        wait_for('the end of the mount', lambda: not processes_of(ended))
+        c.equal('writes on the node', [error_of((path / 'f').touch) for path in (kept, ended)], [0, errno.EROFS])
+        with worker:
+            c.equal('the next driver', [worker.publish(volume, path).code() for path in (kept, ended)], [Code.OK, Code.ABORTED])
+            for path in ended, kept:
+                worker.unpublish(volume, path).result()
+        check_nothing_is_left(c, 'afterwards', kept, worker)
+
+
+def a_large_log_is_emptied(c):
+    volume = controller.new_volume('verbose')
+    with published(volume) as path:
+        log, = pathlib.Path(node.state).glob('*/log')
+        for call in node.publish, node.stats:
+            with log.open('a') as file:
+                file.write(('x' * 1023 + '\n') * 300)
+            call(volume, path).result()
+            c.ok(f'by {call.__name__}', log.stat().st_size < 4096, log.stat())
+        os.kill(mounts_of(path)[0], signal.SIGTERM)
+        wait_for('the end of the mount', lambda: not processes_of(path))
+        c.ok('the mount continues at its start', 0 < log.stat().st_size < 4096, log.stat())
 
 
 def calls_are_repeated_after_an_outage(c):
@@ -318,15 +365,15 @@ def is_killed(driver, system_call, nth, begin):
 def a_killed_node_leaks_nothing(c):
     volume, path = controller.new_volume('killed'), target()
     publish, unpublish = functools.partial(node.publish, volume, path), functools.partial(node.unpublish, volume, path)
-    steps = [*((publish, x) for x in ('/^mkdir', '/^rename', 'flock', 'clone', 'setsid', 'clock_nanosleep')),
-             *((unpublish, x) for x in ('umount2', '/^(rmdir|unlinkat)', '/^unlink'))]
-    for (call, system_call), is_wanted in itertools.product(steps, (True, False)):
-        what = f'{call.func.__name__} at {system_call}, then {"publish" if is_wanted else "unpublish"}'
+    steps = [*((publish, x, 1) for x in ('/^mkdir', 'mount', '/^rename', 'flock', 'clone', 'setsid', 'clock_nanosleep')),
+             *itertools.product([unpublish], ('umount2', '/^(rmdir|unlinkat)'), (1, 2))]
+    for (call, system_call, nth), is_wanted in itertools.product(steps, (True, False)):
+        what = f'{call.func.__name__} at {system_call} {nth}, then {"publish" if is_wanted else "unpublish"}'
         if call is unpublish:
             publish().result()
         elif system_call == 'clock_nanosleep':
             server.freeze()  # so that the driver has to wait for the mount
-        c.ok(f'{what}: killed', is_killed(node, system_call, 1, call))
+        c.ok(f'{what}: killed', is_killed(node, system_call, nth, call))
         server.thaw()
         if is_wanted:
             publish().result()
@@ -362,5 +409,6 @@ with SecureServer(o.dfs).up() as server:
                            a_killed_node_leaks_nothing, a_killed_controller_leaks_nothing, names_are_unique_and_show_the_claim,
                            bad_input_changes_nothing, a_dead_mount_is_replaced_or_removed, a_mount_outlives_the_pod_of_the_driver,
                            the_fs_group_gets_access, a_full_state_directory_is_reported, calls_are_repeated_after_an_outage,
-                           a_running_mount_gets_a_renewed_key])
+                           a_running_mount_gets_a_renewed_key, an_ended_mount_does_not_expose_the_node, a_large_log_is_emptied,
+                           mounts_propagate_from_the_container_of_the_driver])
 checks.done()
