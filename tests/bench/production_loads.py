@@ -192,12 +192,11 @@ def file_read_random(system, seconds, processes=16):
 
 
 def flushed_writes(seconds, *target):
-    return lambda: fio(*target, '--size=64m', '--rw=randwrite', '--bs=4k', '--fsync=1', '--time_based', f'--runtime={seconds}')
+    return lambda: fio(*target, '--rw=randwrite', '--bs=4k', '--fsync=1', '--time_based', f'--runtime={seconds}')
 
 
 def file_fsync(system, seconds):
-    path = system.mounts[0] / 'database'
-    path.write_bytes(os.urandom(MIB) * 64)
+    path = system.mounts[0] / cold_file(system, min(seconds, 3)).name  # a long run needs no larger file
     return flushed_writes(seconds, f'--filename={path}')
 
 
@@ -221,14 +220,14 @@ def disk_read(system, seconds):
 
 
 def disk_flush(system, seconds):
-    return flushed_writes(seconds, *disk_of(system))
+    return flushed_writes(seconds, *disk_of(system), '--size=256m')
 
 
 # ---- several at once ----
 
 def mixed(system, seconds):
     parts = {'put': s3_put(system, seconds, 256 * KIB, 8), 'flush': disk_flush(system, seconds),
-             'read': file_read_random(system, seconds, 4)}
+             'random': file_read_random(system, seconds, 4)}
 
     def load():
         rates = at_once(lambda part: part(), parts.values())

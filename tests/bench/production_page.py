@@ -9,7 +9,8 @@ from production_systems import SYSTEMS
 
 NEAR_FLOOR = 0.8
 REBUILD_SHARE = 0.5
-MIXED_PARTS = {'put': 'S3 PUT 256 KiB, 8 clients', 'read': 'mount, random read 4 KiB, 4 processes', 'flush': 'disk, write 4 KiB and flush'}
+MIXED_PARTS = {'put': 'S3 PUT 256 KiB, 8 clients', 'random': 'mount, random read 4 KiB, 4 processes',
+               'flush': 'disk, write 4 KiB and flush'}
 DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'dfs': ('dfs', 'three replicas, keys and TLS', 'everything'),
     'baseline': ('baseline', 'another build of dfs', 'everything'),
