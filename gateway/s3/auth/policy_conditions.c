@@ -17,14 +17,12 @@
 
 enum test { TEST_EQUALS, TEST_EQUALS_IGNORING_CASE, TEST_LIKE, TEST_SAME, TEST_LESS, TEST_GREATER, TEST_IN_NETWORK, TEST_NULL };
 
-static const struct operator
-{
+static const struct condition_operator {
     const char *name;
     unsigned types; /* of the keys that it takes */
     enum test test;
     bool is_negated, accepts_same;
-}
-operators[] = {
+} operators[] = {
     {"StringEquals", TYPE_STRING, TEST_EQUALS, false, false},
     {"StringNotEquals", TYPE_STRING, TEST_EQUALS, true, false},
     {"StringEqualsIgnoreCase", TYPE_STRING, TEST_EQUALS_IGNORING_CASE, false, false},
@@ -59,7 +57,7 @@ union operand {
 };
 
 struct condition {
-    const struct operator* operator;
+    const struct condition_operator *op;
     bool needs_all; /* of the key's values to pass, which is true of none.  Otherwise one must pass */
     bool if_exists;
     enum condition_key key;
@@ -85,14 +83,14 @@ static bool parse_operator(struct policy_parser *p, const char *text, struct con
     bool for_all = take_prefix(&name, BYTES_LIT("ForAllValues:"));
     bool for_any = !for_all && take_prefix(&name, BYTES_LIT("ForAnyValue:"));
 
-    for (const struct operator* o = operators; o < operators + ARRAY_LEN(operators); o++) {
+    for (const struct condition_operator *o = operators; o < operators + ARRAY_LEN(operators); o++) {
         struct bytes rest = name;
         if (!take_prefix(&rest, bytes_str(o->name)))
             continue;
         c->if_exists = take_prefix(&rest, BYTES_LIT("IfExists"));
         if (rest.n != 0 || (o->test == TEST_NULL && (for_all || for_any || c->if_exists)))
             continue;
-        c->operator= o;
+        c->op = o;
         c->needs_all = for_all || (o->is_negated && !for_any);
         return true;
     }
@@ -106,8 +104,8 @@ static bool parse_key(struct policy_parser *p, const char *text, struct conditio
         bool names_tag = name.p[name.n - 1] == '/';
         if (!bytes_has_iprefix(bytes_str(text), name) || (text[name.n] != '\0') != names_tag)
             continue;
-        if ((condition_keys[c->key].types & c->operator->types) == 0)
-            return policy_reject(p, "The operator %s does not apply to %.100s.", c->operator->name, text);
+        if ((condition_keys[c->key].types & c->op->types) == 0)
+            return policy_reject(p, "The operator %s does not apply to %.100s.", c->op->name, text);
         if (strstr(text, "${") != NULL)
             break;
         return !names_tag || (c->tag = arena_text(p->arena, bytes_str(text + name.n))) != NULL;
@@ -148,12 +146,12 @@ static bool parse_operand(struct policy_parser *p, struct condition *c, size_t i
 {
     char *text = c->patterns.v[i];
 
-    switch (c->operator->types) {
+    switch (c->op->types) {
     case TYPE_ARN:
     case TYPE_STRING:
         if (c->key == CONDITION_COPY_SOURCE && text[0] == '/') /* the header may have it or not */
             c->patterns.v[i]++;
-        return pattern_compile(p, c->patterns.v[i], c->operator->test == TEST_LIKE);
+        return pattern_compile(p, c->patterns.v[i], c->op->test == TEST_LIKE);
     case TYPE_NUMBER:
         return bytes_u64(bytes_str(text), &c->operands[i].number) || policy_reject(p, "\"%.100s\" is not a whole number.", text);
     case TYPE_DATE:
@@ -163,17 +161,17 @@ static bool parse_operand(struct policy_parser *p, struct condition *c, size_t i
                policy_reject(p, "\"%.100s\" is neither an IP address nor a network.", text);
     default:
         return strcasecmp(text, "true") == 0 || strcasecmp(text, "false") == 0 ||
-               policy_reject(p, "The value of %s must be true or false.", c->operator->name);
+               policy_reject(p, "The value of %s must be true or false.", c->op->name);
     }
 }
 
-static bool parse_condition(struct policy_parser *p, const char *operator, const char * key, json_t *value, struct conditions *all)
+static bool parse_condition(struct policy_parser *p, const char *op, const char *key, json_t *value, struct conditions *all)
 {
     struct condition *c = arena_alloc(p->arena, sizeof *c);
 
-    if (c == NULL || !parse_operator(p, operator, c) || !parse_key(p, key, c) || !strings_parse(p, value, key, &c->patterns))
+    if (c == NULL || !parse_operator(p, op, c) || !parse_key(p, key, c) || !strings_parse(p, value, key, &c->patterns))
         return false;
-    if (c->operator->types != TYPE_STRING &&(c->operands = arena_array(p->arena, c->patterns.count, sizeof *c->operands)) == NULL)
+    if (c->op->types != TYPE_STRING && (c->operands = arena_array(p->arena, c->patterns.count, sizeof *c->operands)) == NULL)
         return false;
     for (size_t i = 0; i < c->patterns.count; i++)
         if (!parse_operand(p, c, i))
@@ -186,16 +184,20 @@ static bool parse_condition(struct policy_parser *p, const char *operator, const
 
 bool conditions_parse(struct policy_parser *p, json_t *element, struct conditions *out)
 {
-    const char *operator, * key;
+    const char *op, *key;
     json_t *keys, *value;
 
     if (element != NULL && !json_is_object(element))
         return policy_reject(p, "Condition must be an object.");
-    json_object_foreach(element, operator, keys)
+    json_object_foreach(element, op, keys)
     {
         if (json_object_size(keys) == 0)
-            return policy_reject(p, "The condition %.40s must be an object with at least one key.", operator);
-        json_object_foreach(keys, key, value) if (!parse_condition(p, operator, key, value, out)) return false;
+            return policy_reject(p, "The condition %.40s must be an object with at least one key.", op);
+        json_object_foreach(keys, key, value)
+        {
+            if (!parse_condition(p, op, key, value, out))
+                return false;
+        }
     }
     return true;
 }
@@ -217,7 +219,7 @@ static bool is_in_network(struct whitelist_entry network, const struct sockaddr 
 
 static bool matches_operand(const struct condition *c, size_t i, struct bytes value, const struct policy_request *q)
 {
-    enum test test = c->operator->test;
+    enum test test = c->op->test;
     uint64_t number;
 
     if (test == TEST_IN_NETWORK)
@@ -227,7 +229,7 @@ static bool matches_operand(const struct condition *c, size_t i, struct bytes va
     if (!bytes_u64(value, &number))
         return false;
     if (number == c->operands[i].number)
-        return c->operator->accepts_same;
+        return c->op->accepts_same;
     return test == (number < c->operands[i].number ? TEST_LESS : TEST_GREATER);
 }
 
@@ -235,8 +237,8 @@ static bool passes(const struct condition *c, struct bytes value, const struct p
 {
     for (size_t i = 0; i < c->patterns.count; i++)
         if (matches_operand(c, i, value, q))
-            return !c->operator->is_negated;
-    return c->operator->is_negated;
+            return !c->op->is_negated;
+    return c->op->is_negated;
 }
 
 /* The name of a condition key ignores case, and that includes the name of its tag. */
@@ -266,7 +268,7 @@ static struct bytes value_at(const struct condition *c, const struct policy_requ
  * those must go on doing so. */
 static bool excludes_role(const struct condition *c, const struct policy_request *q, bool denies)
 {
-    if (q->role_userid == NULL || (KEY_BIT(c->key) & (KEY(USERNAME) | KEY(USERID))) == 0 || denies == c->operator->is_negated)
+    if (q->role_userid == NULL || (KEY_BIT(c->key) & (KEY(USERNAME) | KEY(USERID))) == 0 || denies == c->op->is_negated)
         return false;
     const char *value = c->key == CONDITION_USERNAME ? q->principal : q->principal_id;
     return passes(c, bytes_str(value), q) == denies;
@@ -278,7 +280,7 @@ static bool holds(const struct condition *c, const struct policy_request *q, boo
     bool is_null = value.p == NULL || (value.n == 0 && c->tag == NULL) || (q->default_keys & KEY_BIT(c->key)) != 0;
     bool needs_all = c->tag != NULL && !is_null ? !denies : c->needs_all;
 
-    if (c->operator->test == TEST_NULL) {
+    if (c->op->test == TEST_NULL) {
         for (size_t i = 0; i < c->patterns.count; i++)
             if (strcasecmp(c->patterns.v[i], is_null ? "true" : "false") == 0)
                 return true;
@@ -314,8 +316,8 @@ static bool is_private(const struct whitelist_entry *network)
 
 static bool limits_senders(const struct condition *c)
 {
-    if ((KEY_BIT(c->key) & (KEY(SOURCE_IP) | KEY(USERNAME) | KEY(USERID) | KEY(PRINCIPAL_ARN))) == 0 ||
-        c->operator->test == TEST_NULL || c->operator->is_negated || c->needs_all || c->if_exists)
+    if ((KEY_BIT(c->key) & (KEY(SOURCE_IP) | KEY(USERNAME) | KEY(USERID) | KEY(PRINCIPAL_ARN))) == 0 || c->op->test == TEST_NULL ||
+        c->op->is_negated || c->needs_all || c->if_exists)
         return false;
     for (size_t i = 0; i < c->patterns.count; i++)
         if (c->key == CONDITION_SOURCE_IP ? !is_private(&c->operands[i].network)
