@@ -196,6 +196,15 @@ def a_role_has_the_values_of_aws(c):
     for old in ({'aws:username': 'crew'}, {'aws:userid': role_id}):
         c.ok('a Deny that was written for 0.3.0 holds', not permits(rule(), rule(deny, Condition={'StringEquals': old})))
         c.ok('and so does an exception from an Allow', not permits(rule(Condition={'StringNotEquals': old})))
+    for variable, value in (('${aws:username}', 'crew'), ('${aws:userid}', role_id)):
+        all_but = rule()
+        del all_but['Resource']
+        all_but['NotResource'] = 'arn:aws:s3:::values/' + variable
+        for statements in ([rule(), rule(deny, 'values/' + variable)], [all_but]):
+            c.equal(f'a resource stays excluded by {variable}', [permits(*statements, key=x) for x in (value, 'k')], [False, True])
+        listing = allow('s3:ListBucket', bucket, Principal='*', Condition={'StringNotEquals': {'s3:prefix': variable}})
+        admin.put(bucket, '', policy(listing).encode(), policy='').must()
+        c.equal('and so does a prefix', [s3.get(bucket, prefix=x).status for x in (value, 'k')], [403, 200])
 
 
 def a_role_is_no_way_around_a_deny_of_everything(c):

@@ -516,10 +516,17 @@ static bool names_role_as_key(const struct statement *s, const struct policy_req
     return false;
 }
 
+static bool matches_resource(const struct statement *s, const char *pattern, const struct policy_request *q, struct bytes resource)
+{
+    if (s->denies != s->excludes_resources)
+        return pattern_excludes(pattern, resource, false, q);
+    return pattern_matches(pattern, resource, false, q);
+}
+
 static bool names_resource(const struct statement *s, const struct policy_request *q, struct bytes resource)
 {
     for (size_t i = 0; i < s->resources.count; i++)
-        if (pattern_matches(s->resources.v[i], resource, false, q))
+        if (matches_resource(s, s->resources.v[i], q, resource))
             return true;
     return false;
 }
@@ -535,7 +542,7 @@ static bool covers_unknown_object(const struct statement *s, const struct policy
 
         names_some |= (strchr(pattern, '/') != NULL || pattern_has_star(pattern)) && pattern_can_match(pattern, q) &&
                       pattern_fits_prefix(pattern, resource);
-        names_all |= pattern_ends_with_star(pattern) && pattern_matches(pattern, resource, false, q);
+        names_all |= pattern_ends_with_star(pattern) && matches_resource(s, pattern, q, resource);
     }
     if (s->excludes_resources)
         return s->denies ? !names_some : !names_all;

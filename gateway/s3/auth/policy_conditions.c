@@ -217,14 +217,17 @@ static bool is_in_network(struct whitelist_entry network, const struct sockaddr 
     return contains(network, address) && (network.bits >= MAPPED_BITS || !contains(all_of_ipv4, address));
 }
 
-static bool matches_operand(const struct condition *c, size_t i, struct bytes value, const struct policy_request *q)
+static bool matches_operand(const struct condition *c, size_t i, struct bytes value, const struct policy_request *q, bool denies)
 {
     enum test test = c->op->test;
     uint64_t number;
 
     if (test == TEST_IN_NETWORK)
         return is_in_network(c->operands[i].network, q->source);
-    if (test == TEST_EQUALS || test == TEST_EQUALS_IGNORING_CASE || test == TEST_LIKE)
+    bool compares_texts = test == TEST_EQUALS || test == TEST_EQUALS_IGNORING_CASE || test == TEST_LIKE;
+    if (compares_texts && denies != c->op->is_negated)
+        return pattern_excludes(c->patterns.v[i], value, test == TEST_EQUALS_IGNORING_CASE, q);
+    if (compares_texts)
         return pattern_matches(c->patterns.v[i], value, test == TEST_EQUALS_IGNORING_CASE, q);
     if (!bytes_u64(value, &number))
         return false;
@@ -233,10 +236,10 @@ static bool matches_operand(const struct condition *c, size_t i, struct bytes va
     return test == (number < c->operands[i].number ? TEST_LESS : TEST_GREATER);
 }
 
-static bool passes(const struct condition *c, struct bytes value, const struct policy_request *q)
+static bool passes(const struct condition *c, struct bytes value, const struct policy_request *q, bool denies)
 {
     for (size_t i = 0; i < c->patterns.count; i++)
-        if (matches_operand(c, i, value, q))
+        if (matches_operand(c, i, value, q, denies))
             return !c->op->is_negated;
     return c->op->is_negated;
 }
@@ -271,7 +274,7 @@ static bool excludes_role(const struct condition *c, const struct policy_request
     if (q->role_userid == NULL || (KEY_BIT(c->key) & (KEY(USERNAME) | KEY(USERID))) == 0 || denies == c->op->is_negated)
         return false;
     const char *value = c->key == CONDITION_USERNAME ? q->principal : q->principal_id;
-    return passes(c, bytes_str(value), q) == denies;
+    return passes(c, bytes_str(value), q, denies) == denies;
 }
 
 static bool holds(const struct condition *c, const struct policy_request *q, bool applies, bool denies)
@@ -291,7 +294,7 @@ static bool holds(const struct condition *c, const struct policy_request *q, boo
     if (is_null && c->if_exists)
         return true;
     for (size_t i = 1; value.p != NULL; value = value_at(c, q, i++))
-        if (passes(c, value, q) != needs_all)
+        if (passes(c, value, q, denies) != needs_all)
             return !needs_all;
     return needs_all;
 }

@@ -260,3 +260,13 @@ bool pattern_matches(const char *pattern, struct bytes text, bool ignores_case, 
     }
     return matches(pattern, text.p, text.p + text.n, ignores_case);
 }
+
+bool pattern_excludes(const char *pattern, struct bytes text, bool ignores_case, const struct policy_request *q)
+{
+    if (pattern_matches(pattern, text, ignores_case, q))
+        return true;
+    if (q == NULL || q->role_userid == NULL || strpbrk(pattern, VARIABLES) == NULL)
+        return false;
+    const struct policy_request as_key = {.principal = q->principal, .principal_id = q->principal_id};
+    return pattern_matches(pattern, text, ignores_case, &as_key);
+}
