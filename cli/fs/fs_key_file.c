@@ -6,9 +6,11 @@
 #include <unistd.h>
 
 #include "needle/err.h"
+#include "net/sys/log.h"
 #include "net/text/ascii.h"
 
-#define FILE_BYTES_MAX (2 * PARTITION_GATEWAYS_MAX)
+#define FILE_BYTES_MAX  (2 * PARTITION_GATEWAYS_MAX)
+#define LOG_INTERVAL_MS 30000u
 
 static bool parse_hex(struct bytes text, uint8_t *out, size_t bytes)
 {
@@ -96,9 +98,14 @@ static int read_key(const char *path, struct partition_key *out, char why[KEY_FI
 
 static bool read_again(const char *path, struct partition_key *out)
 {
+    static struct log_gate gate; /* a process has one key, and so one reader at a time */
     char why[KEY_FILE_WHY_MAX];
+    uint64_t suppressed;
+    int rc = read_key(path, out, why);
 
-    return read_key(path, out, why) == 0;
+    if (rc != 0 && log_every(&gate, LOG_INTERVAL_MS, &suppressed))
+        log_warning("cannot take a renewed key: %s", why);
+    return rc == 0;
 }
 
 /* A mount leaves its working directory.  Symbolic links are kept, because a new file may be installed by changing one. */
