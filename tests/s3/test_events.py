@@ -308,6 +308,33 @@ def the_sequencers_of_a_name_only_grow(c, remover):
         c.equal('the sequencers', sequencers, sorted(set(sequencers)))
 
 
+def the_sequencers_grow_after_an_undo(c):
+    """The restored bucket has had a successor in another partition, while the clock was ahead."""
+    clock = pathlib.Path(temp_dir(), 'clock')
+    clock.write_bytes(bytes(8))
+
+    def set_clock(ahead_s):
+        with clock.open('r+b') as f:
+            f.write(ahead_s.to_bytes(8, sys.byteorder))
+    with S3Server(o.dfs, ['-s3.partitions=3'], {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(clock)}).up() as node:
+        webhook, s3 = Webhook(), node.client()
+        s3.create_bucket('in-partition-0')
+        node.must('s3', 'target', 'new', 'inbox', '-webhook=' + webhook.url, '-buckets=inbox')
+        for i, ahead_s in enumerate([0, 600]):
+            set_clock(ahead_s)
+            put_rules(s3, s3.create_bucket('inbox'), rule('inbox')).must()
+            s3.put('inbox', 'a', b'%d' % i).must()
+            s3.delete('inbox', 'a').must()
+            webhook.wait('inbox', 2 * i + 2)
+            s3.delete('inbox').must()
+        set_clock(0)
+        node.must('undo', 's3://inbox', '-since=1h')
+        c.equal('the first bucket is back', s3.get('inbox', 'a').body, b'0')
+        webhook.wait('inbox', 5)
+        sequencers = [record['s3']['object']['sequencer'] for _, _, record in webhook.requests]
+        c.equal('the sequencers', sequencers, sorted(set(sequencers)))
+
+
 def the_events_of_a_key_are_sent_in_order(c):
     def slowly(record, _):
         overlaps.append(key_of(record) in running)
@@ -529,7 +556,7 @@ with S3Server(o.dfs, ['-s3.partitions=2', '-s3.undoDays=3650'], ENVIRONMENT).up(
                        the_target_is_checked_when_sending, a_deleted_bucket_keeps_its_events,
                        the_queues_of_two_buckets_with_one_name_are_one_series, the_queues_of_a_target_share_its_memory])
 run_cases(checks, [https_and_the_secrets_of_the_cluster, a_full_store_counts_its_losses, a_restore_has_targets_rules_and_queues,
-                   the_first_format_is_read, an_old_gateway,
+                   the_first_format_is_read, an_old_gateway, the_sequencers_grow_after_an_undo,
                    (a_correction_resends_rejected_events, 'settings'), (a_correction_resends_rejected_events, 'resume'),
                    (the_sequencers_of_a_name_only_grow, 'request'), (the_sequencers_of_a_name_only_grow, 'command')])
 checks.done()

@@ -24,7 +24,7 @@ from kit.process import Process
 from kit.release import released_program
 from kit.s3.servers import S3Gateway
 from kit.s3.sts import assume
-from kit.system import run, temp_dir
+from kit.system import preload, run, temp_dir
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
@@ -170,6 +170,18 @@ def kills_at_every_step(c):
         c.ok('some kills came between the two steps of add', any('not in use yet' in x for x in states), states)
 
 
+def drop_needs_no_force_after_the_longest_session(c):
+    with Site(o.dfs, servers=1).up(0) as s:
+        s.s3_gateway()
+        s.must('secret', 'add', 's3')
+        clock = pathlib.Path(temp_dir(), 'clock')
+        later = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(clock)}
+        for hours, expected in ((11, 'more minutes'), (13, 'was dropped')):
+            clock.write_bytes((hours * 3600).to_bytes(8, sys.byteorder))
+            _, text = run([o.dfs, 'secret', 'drop', 's3', '-master=' + s.masters], PATIENCE_S, env=later)
+            c.ok(f'after {hours} hours', expected in text, text)
+
+
 def a_lost_label_brings_back_no_secret(c):
     with Site(o.dfs, servers=1).up(0) as s:
         gateway, registers = s.s3_gateway(), Registers(s)
@@ -246,5 +258,6 @@ def mounts_under_load(c):
 
 
 checks = Checks()
-run_cases(checks, [s3_under_load, kills_at_every_step, a_lost_label_brings_back_no_secret, beside_the_last_release, mounts_under_load])
+run_cases(checks, [s3_under_load, kills_at_every_step, a_lost_label_brings_back_no_secret, beside_the_last_release, mounts_under_load,
+                   drop_needs_no_force_after_the_longest_session])
 checks.done()
