@@ -516,7 +516,7 @@ const struct command command_table[CMD_COUNT] = {
                              .mixed = true,
                              .is_destructive = true},
     [CMD_JOURNAL_ACCEPT] = {.name = "journal accept",
-                            .args = "NAME",
+                            .args = "[NAME]",
                             .summary = "continue with a disk or S3 partition whose latest writes are lost",
                             .example = "dfs journal accept -master 127.0.0.1:9333 vm1",
                             .group = GROUP_RECOVERY,

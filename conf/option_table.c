@@ -916,6 +916,8 @@ const struct option option_table[] = {
      NULL},
     {"force", NULL, IN(SECRET), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Drop the old secret now. Earlier S3 sessions end, and a mount with a key waits until its file is renewed.", NULL},
+    {"all", NULL, IN(JOURNAL_ACCEPT), OPTION_BOOL, TOOL(accepts_all), 0, 0, 0, NULL, "false", NULL,
+     "Act on every disk and partition that cannot be opened because a volume for its latest writes is unavailable.", NULL},
     {"force", NULL, IN(JOURNAL_ACCEPT), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Take the disk or partition from the gateway that holds it. This waits until the gateway's lease has ended.", NULL},
     {"collection", NULL, IN(VOLUME_LS), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",

@@ -51,6 +51,7 @@ struct tool_options {
     const char *code;        /* collection set, ec policy: "K+M", "none", or "" if it is not given */
     const char *survive, *domain, *quiet; /* the details of that code, or "" */
     bool purge_all;
+    bool accepts_all;                /* journal accept -all */
     bool raises_all, keeps_policies; /* collection set */
     bool names_collection;   /* -collection is given, which may name the default collection "" */
     const char *node, *garbage_threshold; /* scrub, volume ls; vacuum */

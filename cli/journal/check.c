@@ -1,4 +1,4 @@
-/* `dfs journal check`, which verifies that the needles of checkpoints and pins exist, and `dfs journal accept`. */
+/* `dfs journal check`, which verifies that the needles of checkpoints and pins exist. */
 #include "cli/journal/check.h"
 
 #include <stdio.h>
@@ -6,7 +6,6 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/journal/cleanup.h"
-#include "cli/journal/empty_partition.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/needles.h"
 #include "gateway/map/map.h"
@@ -243,97 +242,6 @@ int tool_journal_check(const struct tool_options *o, int argc, char **argv)
     }
     if (argc == 0)
         status = check_all(&a, o);
-    journal_admin_close(&a);
-    return status;
-}
-
-/* ---- dfs journal accept ---- */
-
-static bool is_journal_name(const char *text)
-{
-    struct disk_name name;
-
-    if (strncmp(text, "s3/", 3) == 0 || strncmp(text, "fs/", 3) == 0)
-        return text[3] != '\0' && strlen(text) <= 6 && text[3 + strspn(text + 3, "0123456789")] == '\0';
-    return disk_name_parse(text, &name) && name.snapshot[0] == '\0';
-}
-
-/* Which writes are unavailable is known only to a holder that recovers the journal, and taking it would fence its gateway. */
-static int preview_accept(struct journal_admin *a, const char *name)
-{
-    struct register_call call;
-    int rc = journal_admin_get(a, 0, name, &call);
-
-    if (rc == DFS_ENOTFOUND && journal_is_partition(name))
-        printf("Partition '%s' has no register, and would continue empty.\n", name);
-    else if (rc == DFS_ENOTFOUND)
-        return tool_complain("journal accept", "there is no %s", journal_label(name, 0).text);
-    else if (rc != 0)
-        return tool_complain("journal accept", "%s", a->error);
-    else
-        printf("Would take %s, and give up its first unavailable write and all later ones.\n", journal_label(name, 0).text);
-    return 0;
-}
-
-/* A guest must not go on without writes that it believes are stored.  Its gateway may be stalled, so -force does not wait for it.
- */
-static int exclude_guest(struct journal_admin *a, struct journal_open_options *options)
-{
-    struct register_call found;
-
-    if (journal_is_partition(options->name))
-        return 0;
-    options->attachment = options->force ? ATTACHMENT_REVOKE : ATTACHMENT_EXCLUDE;
-    int rc = journal_admin_get(a, 0, options->name, &found);
-    return rc != 0 || options->force ? rc : journal_admin_require_detached(a, found.reg.id, false);
-}
-
-int tool_journal_accept(const struct tool_options *o, int argc, char **argv)
-{
-    struct journal_admin a;
-    int status = 0;
-
-    if (argc != 1 || !is_journal_name(argv[0]))
-        return tool_usage("journal accept", "name one disk, or one partition such as s3/0");
-    if (journal_admin_open(&a, "journal accept", o->server, o->timeout_ms) != 0)
-        return tool_complain("journal accept", "%s", a.error);
-    if (o->dry_run) {
-        status = preview_accept(&a, argv[0]);
-        journal_admin_close(&a);
-        return status;
-    }
-    struct journal_open_options options = {.name = argv[0], .force = o->force, .accept_loss = true};
-    int rc = exclude_guest(&a, &options);
-    if (rc == 0)
-        rc = journal_admin_hold(&a, &options, NULL, 0);
-    bool is_missing = rc == DFS_ENOTFOUND && journal_is_partition(argv[0]);
-    bool is_fs = strncmp(argv[0], "fs/", 3) == 0;
-    if (is_missing)
-        rc = partition_create_empty(&a, is_fs ? "fs" : "s3", (uint32_t)strtoul(argv[0] + 3, NULL, 10));
-    if (rc == DFS_ENOTFOUND)
-        status = tool_complain("journal accept", "there is no %s", journal_label(argv[0], 0).text);
-    else if (rc != 0 && is_missing)
-        status = tool_complain("journal accept", "%s", a.error);
-    else if (is_missing && is_fs)
-        printf("Partition '%s' had no register, and continues empty. To repair the list of file systems, start a gateway and run: "
-               "%s\n", argv[0], advice_command("dfs fs check -repair -master %s", o->server).text);
-    else if (is_missing)
-        printf("Partition '%s' had no register, and continues empty. To repair the list of buckets, start a gateway and run: %s\n",
-               argv[0], advice_command("dfs s3 check -repair -master %s", o->server).text);
-    else if (rc != 0)
-        status = tool_complain("journal accept", "cannot take %s: %s%s", journal_label(argv[0], 0).text, a.error,
-                               rc == DFS_EBUSY && !o->force ? ". Stop that gateway, or add -force" : "");
-    else if (is_fs)
-        printf("Partition '%s' continues with the changes before the first one that is unavailable. To verify the file systems, "
-               "start a gateway and run: %s\n", argv[0], advice_command("dfs fs check -master %s", o->server).text);
-    else if (journal_is_partition(argv[0]))
-        printf("Partition '%s' continues with the changes before the first one that is unavailable. To verify its objects and the "
-               "list of buckets, start a gateway and run: %s\n",
-               argv[0], advice_command("dfs s3 check -master %s", o->server).text);
-    else
-        printf("Disk '%s' continues with the writes before the first one that is unavailable. Check its file system before you use "
-               "it. To verify its older data, run: %s\n",
-               argv[0], advice_command("dfs journal check -master %s %s", o->server, argv[0]).text);
     journal_admin_close(&a);
     return status;
 }

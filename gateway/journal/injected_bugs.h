@@ -21,7 +21,6 @@ enum journal_bug_kind {
     JOURNAL_BUG_REUSE_ANY_PIN,        /* a mirror uses its last pin again although the journal has a tail */
     JOURNAL_BUG_SSD_NO_FSYNC,         /* records on the SSDs are written without fsync=true */
     JOURNAL_BUG_SSD_FULL_IS_STORED,   /* a record that full SSDs have rejected is acknowledged */
-    JOURNAL_BUG_AGE_OF_NEWEST,        /* each record on the SSDs postpones the checkpoint */
 };
 
 #endif

@@ -17,7 +17,7 @@
 #define RANGES_MANY 64u
 #define RECORD_RANGES_MAX 1024u      /* leaves room in the root for the blob ranges of the checkpoint that closes them */
 #define GATHER_MS 100u
-#define SSD_RANGE_MS       60000u /* a range that is in use is replaced so often, because a repair may move its volume off the SSDs */
+#define SSD_RANGE_MS       60000u /* a range in use is replaced so often, because a repair may move its volume off the SSDs */
 #define FULL_PAUSE_DIVISOR 8u /* a write that the reserve rejects pauses for this fraction of the time that it has waited */
 #define FULL_PAUSE_MAX_MS 30000u
 

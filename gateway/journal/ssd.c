@@ -4,7 +4,6 @@
  * for an assign or a root.  It has a writer of its own, so that a full SSD does not count as a full store. */
 #include "gateway/journal/state.h"
 
-#include "gateway/journal/injected_bugs.h"
 #include "needle/label.h"
 #include "net/sys/backoff.h"
 #include "net/sys/clock.h"
@@ -47,7 +46,7 @@ void ssd_note_failure(struct journal *j, bool is_of_write)
 
 void ssd_note_record(struct journal *j)
 {
-    if (j->ssd.oldest_record_ms == 0 || INJECTED(JOURNAL_BUG_AGE_OF_NEWEST))
+    if (j->ssd.oldest_record_ms == 0)
         j->ssd.oldest_record_ms = journal_now_ms(j);
 }
 
@@ -60,5 +59,9 @@ void ssd_note_checkpoint(struct journal *j)
 
 bool ssd_needs_checkpoint(const struct journal *j)
 {
-    return j->ssd.oldest_record_ms != 0 && journal_now_ms(j) - j->ssd.oldest_record_ms >= clock_interval_ms(TAIL_AGE_MS);
+    if (j->ssd.oldest_record_ms == 0)
+        return false;
+    if (!j->space.reported.has_journal_dirs) /* the holder's memory may have the only copy */
+        return true;
+    return journal_now_ms(j) - j->ssd.oldest_record_ms >= clock_interval_ms(TAIL_AGE_MS);
 }

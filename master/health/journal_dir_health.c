@@ -61,6 +61,31 @@ static void report_left(const struct cluster_check *e, uint32_t journals)
     findings_add(e->out, &f);
 }
 
+static struct advice_command accept_command(const struct cluster_check *e)
+{
+    return advice_command("dfs journal accept -all -force -master %s", e->master->self);
+}
+
+/* The masters' state is usually on the same SSDs, and a plain rebuild fails without the volumes that were there. */
+static void report_rebuild(const struct cluster_check *e)
+{
+    struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_AT_RISK, "");
+
+    finding_say(f.what, "If every -journalDir was lost with the masters' state, so was about the last minute of writes.");
+    finding_say(f.advice, "Only in that case, rebuild without them: %s",
+                advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
+    finding_say(f.advice, "Then give them up: %s", accept_command(e).text);
+    findings_add(e->out, &f);
+}
+
+static bool has_only_empty_journal_dirs(const struct topology *t)
+{
+    struct topology_sums sums;
+
+    topology_sums_on(t, DISK_TYPE_JOURNAL, &sums);
+    return sums.max_volumes > 0 && sums.volumes == 0;
+}
+
 static void report_lost_records(const struct cluster_check *e, const struct journal_tally *t)
 {
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_UNREADABLE, "");
@@ -73,7 +98,7 @@ static void report_lost_records(const struct cluster_check *e, const struct jour
     finding_say(f.advice,
                 "Bring back a disk with that volume. If it was in -journalDir and all those SSDs are lost, give up about the last "
                 "minute of writes: %s",
-                advice_command("dfs journal accept -force -master %s %s", e->master->self, t->example.reg.name).text);
+                accept_command(e).text);
     findings_add(e->out, &f);
 }
 
@@ -117,19 +142,25 @@ static int check_foreign_volumes(struct volume_layout *l, void *findings)
     return 1;
 }
 
+/* While a server is down or starting, no advice may give up records that it has. */
+static bool knows_all_volumes(const struct cluster_check *e)
+{
+    return e->out->of_kind[FINDING_SERVER_DOWN] == 0 && e->master->topology.nodes_loading == 0 && !lookup_starting(e->master);
+}
+
 void check_journal_dirs(const struct cluster_check *e)
 {
-    const struct topology *t = &e->master->topology;
     struct journal_tally tally;
 
+    if (fsm_journals_need_rebuild(registers_of(e->master)) && knows_all_volumes(e) &&
+        has_only_empty_journal_dirs(&e->master->topology))
+        report_rebuild(e);
     if (!fsm_journals_enabled(registers_of(e->master)))
         return;
     count_journals(e->master, &tally);
     if (tally.left_ssd > 0)
         report_left(e, tally.left_ssd);
-    /* While a server is down or starting, it may have the records. */
-    if (tally.without_records > 0 && e->out->of_kind[FINDING_SERVER_DOWN] == 0 && t->nodes_loading == 0 &&
-        !lookup_starting(e->master))
+    if (tally.without_records > 0 && knows_all_volumes(e))
         report_lost_records(e, &tally);
     check_log_policy(e);
     volume_layout_each(&e->master->topology, check_foreign_volumes, e->out);

@@ -28,14 +28,20 @@ static bool is_counted(const struct master_server *m, const struct data_node *n)
     return n->up || (n->away && loop_now_ms(m->loop) < n->last_heartbeat_ms + MASTER_FORGET_SERVERS_MS);
 }
 
-/* A policy that names a disk type for the log collection overrides the journal directories. */
+static bool is_working_journal_dir(const struct disk_report *d)
+{
+    return d->disk_type == DISK_TYPE_JOURNAL && !d->draining && is_in_service(d);
+}
+
+/* A policy that names a disk type for the log collection overrides the journal directories.  When all have failed, idle holders
+ * must give up their ranges there too. */
 static bool has_journal_dirs(const struct master_server *m)
 {
     if (policy_sets(policy_find(m, raft_cluster_fsm(m->raft)->journals.log_collection), POLICY_DISK))
         return false;
     TOPOLOGY_FOREACH_NODE (n, &m->topology)
         for (uint32_t i = 0; n->up && i < n->disk_count; i++)
-            if (n->disks[i].disk_type == DISK_TYPE_JOURNAL && !n->disks[i].draining)
+            if (is_working_journal_dir(&n->disks[i]))
                 return true;
     return false;
 }

@@ -1,0 +1,190 @@
+/* `dfs journal accept`, which gives up the records of a journal from the first unavailable one on. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/admin/tool_run.h"
+#include "cli/journal/empty_partition.h"
+#include "cli/journal/journal_tool.h"
+#include "cli/journal/needles.h"
+#include "needle/err.h"
+#include "net/health/advice.h"
+#include "net/sys/clock.h"
+
+#define POLL_MS 500u
+
+static bool is_journal_name(const char *text)
+{
+    struct disk_name name;
+
+    if (strncmp(text, "s3/", 3) == 0 || strncmp(text, "fs/", 3) == 0)
+        return text[3] != '\0' && strlen(text) <= 6 && text[3 + strspn(text + 3, "0123456789")] == '\0';
+    return disk_name_parse(text, &name) && name.snapshot[0] == '\0';
+}
+
+/* Which writes are unavailable is known only to a holder that recovers the journal, and taking it would fence its gateway. */
+static int preview_accept(struct journal_admin *a, const char *name)
+{
+    struct register_call call;
+    int rc = journal_admin_get(a, 0, name, &call);
+
+    if (rc == DFS_ENOTFOUND && journal_is_partition(name))
+        printf("Partition '%s' has no register, and would continue empty.\n", name);
+    else if (rc == DFS_ENOTFOUND)
+        return tool_complain("journal accept", "there is no %s", journal_label(name, 0).text);
+    else if (rc != 0)
+        return tool_complain("journal accept", "%s", a->error);
+    else
+        printf("Would take %s, and give up its first unavailable write and all later ones.\n", journal_label(name, 0).text);
+    return 0;
+}
+
+/* A guest must not go on without writes that it believes are stored.  Its gateway may be stalled, so -force does not wait for it.
+ */
+static int exclude_guest(struct journal_admin *a, struct journal_open_options *options)
+{
+    struct register_call found;
+
+    if (journal_is_partition(options->name))
+        return 0;
+    options->attachment = options->force ? ATTACHMENT_REVOKE : ATTACHMENT_EXCLUDE;
+    int rc = journal_admin_get(a, 0, options->name, &found);
+    return rc != 0 || options->force ? rc : journal_admin_require_detached(a, found.reg.id, false);
+}
+
+/* Returns the exit status. */
+static int accept_one(struct journal_admin *a, const struct tool_options *o, const char *name)
+{
+    int status = 0;
+
+    if (o->dry_run)
+        return preview_accept(a, name);
+    struct journal_open_options options = {.name = name, .force = o->force, .accept_loss = true};
+    int rc = exclude_guest(a, &options);
+    if (rc == 0)
+        rc = journal_admin_hold(a, &options, NULL, 0);
+    bool is_missing = rc == DFS_ENOTFOUND && journal_is_partition(name);
+    bool is_fs = strncmp(name, "fs/", 3) == 0;
+    if (is_missing)
+        rc = partition_create_empty(a, is_fs ? "fs" : "s3", (uint32_t)strtoul(name + 3, NULL, 10));
+    if (rc == DFS_ENOTFOUND)
+        status = tool_complain("journal accept", "there is no %s", journal_label(name, 0).text);
+    else if (rc != 0 && is_missing)
+        status = tool_complain("journal accept", "%s", a->error);
+    else if (is_missing && is_fs)
+        printf("Partition '%s' had no register, and continues empty. To repair the list of file systems, start a gateway and run: "
+               "%s\n",
+               name, advice_command("dfs fs check -repair -master %s", o->server).text);
+    else if (is_missing)
+        printf("Partition '%s' had no register, and continues empty. To repair the list of buckets, start a gateway and run: %s\n",
+               name, advice_command("dfs s3 check -repair -master %s", o->server).text);
+    else if (rc != 0)
+        status = tool_complain("journal accept", "cannot take %s: %s%s", journal_label(name, 0).text, a->error,
+                               rc == DFS_EBUSY && !o->force ? ". Stop that gateway, or add -force" : "");
+    else if (is_fs)
+        printf("Partition '%s' continues with the changes before the first one that is unavailable. To verify the file systems, "
+               "start a gateway and run: %s\n",
+               name, advice_command("dfs fs check -master %s", o->server).text);
+    else if (journal_is_partition(name))
+        printf("Partition '%s' continues with the changes before the first one that is unavailable. To verify its objects and the "
+               "list of buckets, start a gateway and run: %s\n",
+               name, advice_command("dfs s3 check -master %s", o->server).text);
+    else
+        printf("Disk '%s' continues with the writes before the first one that is unavailable. Check its file system before you use "
+               "it. To verify its older data, run: %s\n",
+               name, advice_command("dfs journal check -master %s %s", o->server, name).text);
+    return status;
+}
+
+/* ---- -all ---- */
+
+static bool has_unavailable_range(struct journal_admin *a, const struct journal_root *root)
+{
+    for (const struct root_range *range = root->ranges; range < root->ranges + root->range_count; range++) {
+        if (range->kind == RANGE_BLOBS)
+            continue;
+        int rc = needle_probe(a, &range->first);
+
+        if (rc != 0 && rc != DFS_ENOTFOUND)
+            return true;
+    }
+    return false;
+}
+
+/* A holder that serves has the records in memory, and stores them with its next checkpoint.  A new leader grants a lease to dead
+ * holders too, so only a lease that outlasts its end shows a live one. */
+static int is_served(struct journal_admin *a, uint64_t id, bool *out)
+{
+    struct register_call now;
+    int rc = journal_admin_get(a, id, NULL, &now);
+
+    if (rc != 0)
+        return rc;
+    uint64_t until_ms = clock_mono_ms() + now.lease_left_ms + POLL_MS;
+
+    while (rc == 0) {
+        *out = now.lease_left_ms != 0 && now.report.awaited_volume == 0;
+        if (!*out || clock_mono_ms() > until_ms)
+            break;
+        clock_sleep_ms(POLL_MS);
+        rc = journal_admin_get(a, id, NULL, &now);
+    }
+    return rc;
+}
+
+static int needs_accept(struct journal_admin *a, uint64_t id, bool *out)
+{
+    struct root_read read = {.id = id};
+    bool has_server = false;
+    int rc = journal_admin_read(a, &read);
+    bool lacks_volume = rc == 0 && has_unavailable_range(a, &read.root);
+
+    root_read_release(&read);
+    if (lacks_volume)
+        rc = is_served(a, id, &has_server);
+    *out = lacks_volume && !has_server;
+    return rc;
+}
+
+static int accept_all(struct journal_admin *a, const struct tool_options *o)
+{
+    struct journal_register *regs;
+    uint32_t count, found = 0;
+    int status = 0;
+
+    if (journal_admin_list(a, &regs, &count) != 0)
+        return tool_complain("journal accept", "%s", a->error);
+    for (uint32_t i = 0; i < count; i++) {
+        bool is_needed = false;
+
+        if (!is_journal_name(regs[i].name))
+            continue;
+        if (needs_accept(a, regs[i].id, &is_needed) != 0) {
+            status = tool_complain("journal accept", "%s: %s", journal_label(regs[i].name, 0).text, a->error);
+        } else if (is_needed) {
+            status |= accept_one(a, o, regs[i].name);
+            found++;
+        }
+    }
+    free(regs);
+    if (found == 0 && status == 0)
+        printf("No disk or partition waits for an unavailable volume.\n");
+    return status;
+}
+
+int tool_journal_accept(const struct tool_options *o, int argc, char **argv)
+{
+    bool is_valid = o->accepts_all ? argc == 0 : argc == 1 && is_journal_name(argv[0]);
+    struct journal_admin a;
+    int status;
+
+    if (!is_valid)
+        return tool_usage("journal accept", "name one disk, or one partition such as s3/0, or give -all");
+    if (journal_admin_open(&a, "journal accept", o->server, o->timeout_ms) != 0)
+        return tool_complain("journal accept", "%s", a.error);
+    if (o->accepts_all)
+        status = accept_all(&a, o);
+    else
+        status = accept_one(&a, o, argv[0]);
+    journal_admin_close(&a);
+    return status;
+}

@@ -1,0 +1,289 @@
+#!/usr/bin/env python3
+"""-journalDir under a virtual disk, a bucket and a file system: SSDs that are full, slow, failed, missing or lost, full arrays, adding
+and removing the option, policies, and backups.
+tier: full
+sim: yes"""
+import contextlib
+import os
+import pathlib
+import shutil
+import signal
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.site import advice_in, new_backup_path
+from kit.checks import Checks, arguments, run_cases
+from kit.gateways.ssd_site import Clients, SsdSite, disk_fault, ssd_journals
+from kit.nbd import BLOCK
+from kit.node import empty_directory
+from kit.system import run, small_disk
+from kit.wait import eventually
+
+o = arguments(__doc__)
+checks = Checks()
+MIB = 1 << 20
+PAUSE_MAX_S = 20
+LOSS_MAX_S = 65
+
+
+@contextlib.contextmanager
+def running(**how):
+    with SsdSite(o.dfs, **how).begin() as site, Clients(site) as clients:
+        if how.get('with_option', True):
+            site.wait_on_ssd()
+        clients.write()
+        yield site, clients
+
+
+@contextlib.contextmanager
+def small_disks(size):
+    """Yields a function that makes one."""
+    with contextlib.ExitStack() as stack:
+        yield lambda: stack.enter_context(small_disk(size))
+
+
+def fill(disk, free_bytes):
+    filler = pathlib.Path(disk, 'filler')
+    with filler.open('wb') as f:
+        os.posix_fallocate(f.fileno(), 0, shutil.disk_usage(disk).free - free_bytes)
+    return filler
+
+
+def check_status(c, site, words):
+    c.ok(f'the status says "{words}"', eventually(lambda: words in site.status_text()), site.status_text())
+
+
+def check_writes_go_on(c, clients, count=10):
+    longest_s = 0
+    for _ in range(count):
+        began = time.monotonic()
+        clients.write(1)
+        longest_s = max(longest_s, time.monotonic() - began)
+        time.sleep(1)
+    c.ok(f'writes go on; a block, an object and a file took up to {longest_s:.1f} s', longest_s < PAUSE_MAX_S)
+
+
+def check_all_after_crash(c, site, clients):
+    clients.close()
+    site.stop()
+    with Clients(site.up(0)) as successors:
+        c.equal('nothing is missing after a crash', successors.missing(clients.written), [])
+
+
+def restart(site, node):
+    node.end()
+    site.up(0)
+    node.wait_serving()
+
+
+# ---- faults ----
+
+def full_ssds(c):
+    with small_disks('40m') as new_ssd, running(new_ssd=new_ssd) as (site, clients):
+        fillers = [fill(node.ssd, 11 * MIB) for node in site.nodes]
+        least_bytes = 40 * MIB
+        for i in range(60):
+            clients.disk.write(MIB + i * 32 * BLOCK, os.urandom(32 * BLOCK))
+            least_bytes = min(least_bytes, *(shutil.disk_usage(node.ssd).free for node in site.nodes))
+        c.ok('a fifth of each SSD stays free', 7.9 * MIB < least_bytes < 9 * MIB, least_bytes)
+        check_writes_go_on(c, clients)
+        check_status(c, site, 'Small writes are slower')
+        c.equal('the cluster does not count as full', set(site.ask_leader('/cluster/health')['Kinds']), {'journal_dir'})
+        for filler in fillers:
+            filler.unlink()
+        site.wait_on_ssd()
+        site.wait_healthy()
+        check_all_after_crash(c, site, clients)
+
+
+def faulty_ssds(c, fault, count, words):
+    with running() as (site, clients):
+        with disk_fault([node.ssd for node in site.nodes[:count]], fault):
+            check_writes_go_on(c, clients, 20)
+            check_status(c, site, words)
+        check_all_after_crash(c, site, clients)
+
+
+def full_arrays(c):
+    with small_disks('100m') as new_array, running(new_array=new_array) as (site, _):
+        c.equal('the SSDs add no capacity', site.ask_leader('/cluster/health')['Capacity']['TotalBytes'], 300 * MIB)
+        c.ok('a client cannot ask for them', 'reserved' in site[0].assign('disk=dfs-journal').get('error', ''))
+        c.ok('nor can a policy', site.run('collection', 'set', 'dfs-log', '-disk=dfs-journal')[0] != 0)
+        for node in site.nodes:
+            fill(node.data, 0)
+        names = (f'c{i}' for i in range(1000))
+        c.ok('new volumes are rejected', eventually(lambda: 'error' in site[0].assign(f'collection={next(names)}')))
+        site.run('balance', '-apply')
+        c.equal('nothing spills onto the SSDs', site.collections_on_ssds(), {'dfs-log'})
+
+
+def one_ssd_is_lost(c):
+    with running() as (site, clients):
+        empty_directory(site[1].kill().ssd)
+        site.up(0)
+        check_writes_go_on(c, clients)
+        site.wait_healthy()
+        c.ok('the replica is rebuilt on the new SSD', list(site[1].journal_dir.glob('*.dat')))
+        site.wait_on_ssd()
+        check_all_after_crash(c, site, clients)
+
+
+def ssd_is_dead_at_the_start(c):
+    with running() as (site, clients):
+        site[1].end()
+        with disk_fault([site[1].ssd], 'dead'):
+            site.up(0)
+            check_writes_go_on(c, clients)
+            check_status(c, site, 'runs without its -journalDir')
+            c.ok('the replica is rebuilt on the array', eventually(lambda: not site.not_converged()), site.not_converged())
+        restart(site, site[1])
+        site.wait_healthy()
+        check_writes_go_on(c, clients)
+        site.wait_on_ssd()
+        check_all_after_crash(c, site, clients)
+
+
+def follow_advice(site):
+    """Runs the commands that the status suggests until it is healthy."""
+    for _ in range(8):
+        time.sleep(7)
+        status, text = site.run('status')
+        if status == 0:
+            break
+        for words in advice_in(text):
+            words += ['-now'] * ('rebuild' in words)  # all gateways have restarted
+            print(f'# dfs {" ".join(words)}: exit status {site.run(*words)[0]}')
+
+
+def all_ssds_are_lost(c, count, with_masters):
+    with running(count=count) as (site, clients):
+        times = [time.monotonic()] * clients.written
+        for _ in range(16):
+            time.sleep(5)
+            clients.write(1)
+            times.append(time.monotonic())
+        clients.close()
+        site.stop()
+        for node in site.nodes:
+            empty_directory(node.ssd)
+            if with_masters:
+                empty_directory(node.mdir)
+        follow_advice(site.up(0))
+        if not c.ok('the advice leads to a healthy status', site.is_healthy(), site.status_text()):
+            return
+        with Clients(site) as successors:
+            ages_s = [times[-1] - times[number] for _, number in successors.missing(clients.written)]
+            c.ok('only writes of the last minute are lost', 0 < max(ages_s) < LOSS_MAX_S, ages_s)
+            site.wait_on_ssd()
+            c.ok('-all leaves intact journals alone', 'No disk or partition' in site.must('journal', 'accept', '-all', '-force'))
+            successors.write(clients.written)
+            c.equal('they can be repeated', successors.missing(clients.written), [])
+        for service in 's3', 'fs':
+            site.run(service, 'check', '-repair')  # deletes the content of lost writes
+        for service in 'journal', 's3', 'fs':
+            status, text = site.run(service, 'check')
+            c.ok(f'dfs {service} check passes', status == 0, text)
+
+
+def all_ssds_die_while_serving(c):
+    """The holders still have the records in memory."""
+    with running() as (site, clients), disk_fault([node.ssd for node in site.nodes], 'dead'):
+        clients.write()
+        time.sleep(LOSS_MAX_S)
+        clients.close()
+        site.stop()
+        with Clients(site.up(0)) as successors:
+            c.equal('nothing is missing a minute later', successors.missing(clients.written), [])
+
+
+# ---- administration ----
+
+def added_and_removed(c, count):
+    with running(count=count, with_option=False) as (site, clients):
+        for node in site.nodes:
+            node.journal_dir.mkdir()
+            site.configure(node, True)
+            node.p.send_signal(signal.SIGHUP)
+            check_writes_go_on(c, clients, 3)
+            site.wait_healthy()
+        site.wait_on_ssd()
+        for node in site.nodes:
+            clients.write()
+            site.must('disk', 'drain', node.volume, node.journal_dir)
+            site.configure(node, False)
+            node.p.send_signal(signal.SIGHUP)
+            site.wait('the release', lambda node=node: 'releasing data directory' in node.log_text())
+            check_writes_go_on(c, clients, 3)
+            empty_directory(node.ssd)
+            site.wait_healthy()
+        c.equal('no journal asks for the SSDs', ssd_journals(site), {'active': 0, 'fallback': 0})
+        check_all_after_crash(c, site, clients)
+
+
+def removed_without_a_drain(c):
+    with running() as (site, clients):
+        for node in site.nodes:
+            site.configure(node, False)
+            restart(site, node)
+            clients.write()
+            site.wait_healthy()
+        check_all_after_crash(c, site, clients)
+
+
+def a_policy_wins(c):
+    with running() as (site, clients):
+        site.must('collection', 'set', 'dfs-log', '-disk=hdd')
+        c.ok('the SSDs are emptied', eventually(lambda: not site.collections_on_ssds() and ssd_journals(site)['active'] == 0))
+        clients.write()
+        site.must('collection', 'set', 'dfs-log', '-disk=none')
+        site.wait_on_ssd()
+        check_all_after_crash(c, site, clients)
+
+
+def roots_on_ssds_by_policy(c):
+    with SsdSite(o.dfs, 1, with_option=False).begin() as site:
+        site.move_roots_to_ssd()
+        check_status(c, site, 'has their roots')
+        for words in advice_in(site.status_text()):
+            site.must(*words)
+        c.ok('the advice ends the finding', eventually(lambda: 'has their roots' not in site.status_text()))
+
+
+def restored(c, target):
+    """The backup has a second recovery point, and each follows its writes at once."""
+    backup = new_backup_path()
+    with running(count=1 if target == 'beside its old SSD' else 3) as (site, clients):
+        site.must('backup', backup, '-keep=1d')
+        clients.write()
+        site.must('backup', backup, '-keep=1d')
+        saved = clients.written
+        clients.write(1)
+    with SsdSite(o.dfs, 1, with_option=target != 'without an SSD') if target != 'with new SSDs' else SsdSite(o.dfs) as new:
+        if target == 'beside its old SSD':
+            shutil.copytree(site[0].journal_dir, new[0].journal_dir)
+        status, text = new.restore(backup)
+        c.ok('the restore succeeds', status == 0, text)
+        with Clients(new.up(0)) as successors:
+            c.equal('it has exactly the writes before the backup', [number for _, number in successors.missing(saved + 1)], [saved] * 3)
+            successors.write()
+            if target == 'with new SSDs':
+                new.wait_on_ssd()
+            if target == 'beside its old SSD':
+                check_status(c, new, 'must be emptied')
+
+
+def invalid_options(c):
+    for option, words in ('-journalDir=a', 'both'), ('-journalDir=b,c', 'one directory'), ('-disk=dfs-journal', 'reserved'):
+        status, text = run([o.dfs, 'config', 'check', 'volume', '-dir=a', option])
+        c.ok(option, status != 0 and words in text, text)
+
+
+run_cases(checks, [
+    invalid_options, full_ssds, full_arrays, one_ssd_is_lost, ssd_is_dead_at_the_start,
+    (faulty_ssds, 'slow', 1, 'is slow'), (faulty_ssds, 'hanging', 1, 'Check the disk'), (faulty_ssds, 'hanging', 3, 'Check the disk'),
+    (faulty_ssds, 'dead', 1, 'Check the disk'), (faulty_ssds, 'dead', 3, 'Check the disk'),
+    (all_ssds_are_lost, 3, False), (all_ssds_are_lost, 3, True), (all_ssds_are_lost, 1, False), (all_ssds_are_lost, 1, True),
+    all_ssds_die_while_serving, (added_and_removed, 3), (added_and_removed, 1), removed_without_a_drain, a_policy_wins, roots_on_ssds_by_policy,
+    (restored, 'with new SSDs'), (restored, 'without an SSD'), (restored, 'beside its old SSD')])
+checks.done()
