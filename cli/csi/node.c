@@ -157,6 +157,9 @@ static enum grpc_status parse_publication(struct publication *p, const Csi__Publ
         return status;
     if (strlen(id) > VOLUME_ID_MAX || !mount_source_parse(&source, id) || source.masters.n != 0)
         return csi_fail(call, GRPC_NOT_FOUND, "the volume id '%.200s' is not of the form NAME[@SNAP][/DIR]", id);
+    /* The kernel escapes it in the table of mounts, and getmntent() does not decode it, so the mount would not be found again. */
+    if (strchr(id, '#') != NULL)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume id '%.200s' must not contain '#'", id);
     if (!is_key_file(p->key))
         return csi_fail(call, GRPC_INVALID_ARGUMENT,
                         "the volume's node-publish secret needs an entry '" SECRET_ENTRY "' with a file from `dfs fs key new`");

@@ -212,6 +212,7 @@ def bad_input_changes_nothing(c):
     for bad in '', 'relative', f'{path}/', f'{path}/..', f'{path}{"x" * 5000}':
         invalid('target path', node.publish(volume, bad))
     invalid('fsGroup', node.publish(volume, path, use=capability(group=1 << 32)))
+    invalid("contain '#'", node.publish(volume + '/c#', path))
     invalid('secret', node.publish(volume, path, key=''))
     for other in '-h', f'{server.masters}:/kubernetes', 'kubernetes/none':
         fails(Code.NOT_FOUND, other, node.publish(other, path))
