@@ -61,7 +61,7 @@ DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libi
 	protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev libexpat1-dev libxxhash-dev \
 	libfuse3-dev
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
-	chromium e2fsprogs iproute2 nftables openssl
+	chromium clang-format e2fsprogs iproute2 nftables openssl
 DEPS_TEST += ca-certificates dpkg-dev lintian systemd procps tzdata xfsprogs zsh
 # The NBD clients.  Debian installs the service of fio disabled.
 DEPS_TEST += fio fuse3 libnbd-bin qemu-system-x86 qemu-utils
@@ -470,8 +470,8 @@ bench-fleet:
 lint: $(B)/dfs tidy ## run clang-tidy, ruff and shellcheck, and check the dependency rules and the manual
 	@python3 tests/lint/lint.py --build $(B)
 
-format: ## run clang-format on every C file
-	clang-format -i $(C_SRC) $(wildcard $(addsuffix *.h,$(sort $(dir $(C_SRC)))))
+format: ## run clang-format 14 on the C files that CI checks
+	@python3 tests/lint/formatting.py --write
 
 # What is installed.
 PROGRAM := dfs

@@ -134,6 +134,7 @@ def all_steps(root, build, asan, tsan):
     dfs = os.path.join(root, build, 'dfs')
     s = [Step('lint', ['python3', os.path.join(root, 'tests/lint/lint.py'), '--build', build], only_computes=True)]
     s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')], tier='slow', only_computes=True)]
+    s += [Step('lint/clang-format', ['python3', os.path.join(root, 'tests/lint/formatting.py')], tier='slow', only_computes=True)]
     s += [Step('lint/clang-tidy', ['make', '--no-print-directory', 'tidy-quick'], {'MAKEFLAGS': ''}, 'slow', True)]
     s += binary_steps(root, build, '', {}, 'unit')
     s += model_steps(root, build)
@@ -144,4 +145,5 @@ def all_steps(root, build, asan, tsan):
     # Without seeds, the search only checks that it can start, and that it knows every injected bug.
     s += [Step('nemesis/soak_sim', ['python3', os.path.join(root, 'tests/nemesis/soak_sim.py'), '--dfs', dfs, '--seeds', '0'])]
     s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name.removeprefix('nemesis/test_') in NEMESES]
+    s += [Step(x.name + '_0.2.0', x.argv, {'FROM': '0.2.0'}, 'full') for x in s if x.name == 'upgrade/test_package_upgrade']
     return s + sanitizer_steps(root, asan, tsan)
