@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Three nodes with the installed package of release 0.2.0, keys and TLS follow docs/upgrading.md, while clients write and read files,
-S3 objects and a virtual disk.  The first node is also downgraded once.  No acknowledged write is lost, and the new features work afterwards.
+"""Three nodes with the installed package of release 0.3.0, keys and TLS follow docs/upgrading.md, while clients write and read files,
+S3 objects, a virtual disk, and two mounts of the old release.  The first node is also downgraded once.  No acknowledged write is lost, and
+the new features work afterwards.  With FROM=0.2.0 it begins at that release, which has no mounts.
 tier: full
 it waits"""
 import concurrent.futures
@@ -24,7 +25,9 @@ from kit.systemd.container import Container, output
 from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, fetch, released_package, trust, write
 from kit.wait import wait_for
 
-OLD_COMMIT, OLD = '0961982d', '0.2.0'
+OLD = os.environ.get('FROM', '0.3.0')
+OLD_COMMIT = {'0.2.0': '0961982d', '0.3.0': 'db243ccb'}[OLD]
+HAS_MOUNTS = OLD != '0.2.0'
 SOCKET = '/run/dfs-nbd/socket'
 BLOCK, BLOCKS = 4096, 4096
 
@@ -144,6 +147,22 @@ class Disk(Client):
         return (found := self.request(nbd.READ, block * BLOCK, BLOCK)) and self.judge(block, found == data, found)
 
 
+class Mounts(Client):
+    """Writes on one mount and reads on either.  No call may fail."""
+
+    def path(self, name):
+        return self.rng.choice(nodes[:2]).path(f'/mnt/team/{name}')
+
+    def put(self, data):
+        name = f'file{self.rng.randrange(100)}'
+        self.path(name).write_bytes(data)
+        return name
+
+    def get(self, name, data):
+        found = self.path(name).read_bytes()
+        return self.judge(name, found == data, found)
+
+
 def running(node, unit='dfs-server'):
     return node.type(f'/proc/{node.show("MainPID", unit)}/exe version').split()[1]
 
@@ -158,11 +177,22 @@ def install(node):
 
 
 def configure(node):
-    """As in the guide, without the file systems that the old release lacks, and with a socket for this script."""
+    """As in the guide, without the file systems that 0.2.0 lacks, and with a socket for this script."""
     copy_keys(first, node)
     start = commands('docs/deployment.md', '6. Configure and start').replace('IP=10.0.0.11', f'IP={node.host}')
+    if not HAS_MOUNTS:
+        start = start.replace('fs = true\n', '')
     node.type(commands('docs/deployment.md', '5. Generate keys and certificates', 1) +
-              start.replace('fs = true\n', '').replace('[nbd]\n', f'[nbd]\nunix = {SOCKET}\n'))
+              start.replace('[nbd]\n', f'[nbd]\nunix = {SOCKET}\n'))
+
+
+def mount_team():
+    first.type(commands('docs/deployment.md', '9. Mount a file system'))
+    key_text = first.type('cat team.key')
+    for node in nodes[:2]:
+        node.path('/etc/dfs/team.key').touch(0o600)
+        node.path('/etc/dfs/team.key').write_text(key_text + '\n')
+        node.type(commands('docs/deployment.md', '9. Mount a file system', 1))
 
 
 def set_up():
@@ -172,6 +202,8 @@ def set_up():
     list(pool.map(configure, nodes))
     first.type('until dfs status; do sleep 1; done\n' + commands('docs/deployment.md', '8. Connect an S3 client') +
                commands('docs/deployment.md', '10. Serve a virtual disk').partition('nbdinfo')[0])
+    if HAS_MOUNTS:
+        mount_team()
     c.equal('the old release runs', [running(node) for node in nodes], [OLD] * 3)
     return s3.Key(*first.type('. ./app.env; echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY').split())
 
@@ -198,20 +230,23 @@ def upgrade():
     for node in nodes:
         change_package(node, new_package, script, NEW)
     c.equal('the NBD gateway is still the old one', running(first, 'dfs-nbd'), OLD)
-    c.ok('so a downgrade is still possible', level() <= 6, level())
+    c.ok('so a downgrade is still possible', level() <= (7 if HAS_MOUNTS else 6), level())
     under_load(first, commands('docs/upgrading.md', 'Upgrade a cluster', 1))
     c.equal('the new NBD gateway raises the feature version', (running(first, 'dfs-nbd'), level()), (NEW, 7))
-    for node in nodes:
-        under_load(node, commands('docs/upgrading.md', 'From 0.2.0'))
+    if HAS_MOUNTS:
+        under_load(first, commands('docs/upgrading.md', 'From 0.3.0'))
+    else:
+        for node in nodes:
+            under_load(node, commands('docs/upgrading.md', 'From 0.2.0'))
+        mount_team()
 
 
 def new_features():
     c.equal('one release', re.findall(r'"Release": ?"(.*?)"', first.type('dfs node ls -json')), [NEW] * 6)
     status = json.loads(first.type('until dfs status >/dev/null; do sleep 1; done; dfs status -json'))
     c.equal('no note about versions', [f for f in status['Findings'] if f['Kind'] == 'versions'], [])
-    first.type(commands('docs/deployment.md', '9. Mount a file system') + 'mv team.key /etc/dfs\n' +
-               commands('docs/deployment.md', '9. Mount a file system', 1))
-    c.equal('a mount with a key', first.type('umount /mnt/team; mount /mnt/team; cat /mnt/team/h.txt; umount /mnt/team'), 'hello')
+    first.type('dfs fs create team/project -quota 1g; dfs fs check team')
+    c.equal('a mount with a key', first.type('umount /mnt/team; mount /mnt/team; cat /mnt/team/h.txt'), 'hello')
     first.type('dfs s3 role new tables -trust app; dfs backup backup -keep 1d; dfs s3 check')
     disk.connection.disconnect()
     first.type('dfs nbd release vm1; dfs nbd rename vm1 web1; dfs nbd rm web1; dfs undo nbd://web1')
@@ -226,6 +261,8 @@ with Hosts() as network:
     key = set_up()
     gateways = [s3.Client(f'{node.host}:8333', key, trust[node.host]) for node in nodes]
     *_, disk = clients = [Files(), Objects(), Disk()]
+    if HAS_MOUNTS:
+        clients.append(Mounts())
     try:
         upgrade()
     finally:
@@ -235,4 +272,6 @@ with Hosts() as network:
     new_features()
     for client in clients:
         client.verify()
+    for node in nodes[:2]:
+        node.type('umount /mnt/team')
 c.done()
