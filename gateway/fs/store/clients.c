@@ -199,6 +199,12 @@ int fs_clients_count_mounts(struct fs_txn *t, uint32_t *out)
     return visit_clients(t, 0, count_mount, out);
 }
 
+/* Each removal may also write the counters of a subvolume.  This many fit in a transaction, and no subvolume has more. */
+static bool may_remove_more(const struct fs_txn *t)
+{
+    return t->stored_counters.clients - t->counters->clients < FS_CLIENTS_MAX;
+}
+
 struct removal {
     struct fs_client_rights rights;
     bool is_forced;
@@ -217,6 +223,8 @@ static int remove_if_matching(struct fs_txn *t, uint64_t id, struct bytes value,
         return 0;
     if (!r->is_forced && !fs_client_is_silent(t, id))
         return EBUSY;
+    if (!may_remove_more(t))
+        return DFS_ENOTFOUND;
     return fs_client_remove(t, id);
 }
 
@@ -250,7 +258,7 @@ int fs_clients_check_acls(struct fs_txn *t)
 
 static int expire_or_count(struct fs_txn *t, uint64_t id, struct bytes value, void *mounts)
 {
-    if (silent_ms(&t->holder->hearing, id) >= FS_CLIENT_EXPIRY_MS && fs_txn_has_room(t))
+    if (silent_ms(&t->holder->hearing, id) >= FS_CLIENT_EXPIRY_MS && may_remove_more(t) && fs_txn_has_room(t))
         return fs_client_remove(t, id);
     return count_mount(t, id, value, mounts);
 }

@@ -23,7 +23,7 @@ bool fs_client_is_silent(struct fs_txn *t, uint64_t id);
 /* Removes a client that has a row.  Its locks no longer count, and the sweep deletes them. */
 int fs_client_remove(struct fs_txn *t, uint64_t id);
 /* The same for all clients of a key, or for all of a subvolume; the other member is 0.  EBUSY, unless it is
- * forced: one of them is not silent. */
+ * forced: one of them is not silent.  Those of a key beyond FS_CLIENTS_MAX are left to expire. */
 int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_forced);
 /* The clients that are not silent. */
 int fs_clients_count_mounts(struct fs_txn *t, uint32_t *out);

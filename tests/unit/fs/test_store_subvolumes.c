@@ -1,6 +1,7 @@
 /* The quotas, boundaries, removal and limits of subvolumes at the holder. */
 #include "tests/unit/bench/unit.h"
 
+#include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 #include "tests/support/fs_subvolume_rig.h"
@@ -312,6 +313,45 @@ static void one_subvolume_cannot_use_up_the_mounts_and_keys(void **state)
     assert_int_equal(remove_subvolume(limited, true, false), 0);
 }
 
+static void the_mounts_of_a_shared_key_are_removed_in_batches(void **state)
+{
+    uint64_t key = RIG_CALL(ADD_KEY, AddKey, add_key)->keys[0]->id;
+
+    (void)state;
+    rig.key = key;
+    for (uint32_t i = 0; i < 2 * FS_CLIENTS_MAX; i++)
+        assert_int_not_equal(rig_register(false), 0);
+    rig_use_no_key();
+    assert_int_equal(RIG_CALL(REMOVE_KEY, RemoveKey, remove_key, .id = key)->error, 0);
+    assert_int_equal(totals()->keys, 0);
+    assert_int_equal(totals()->clients, FS_CLIENTS_MAX + 1);
+    for (uint32_t waited_ms = 0; waited_ms < FS_CLIENT_EXPIRY_MS; waited_ms += FS_CLIENTS_PERIOD_MS) {
+        rig.now_ms += FS_CLIENTS_PERIOD_MS;
+        rig_pass(FS_JOB_CLIENTS);
+    }
+    assert_int_equal(totals()->clients, 1);
+    rig_pass(FS_JOB_CLIENTS);
+    assert_int_equal(totals()->clients, 0);
+}
+
+static void the_sweep_empties_the_queue_of_deferred_writes(void **state)
+{
+    Fs__Extent *extent = FS_MESSAGE(Extent, extent, .offset = 2 * FS_INLINE_BYTES, .length = 4, .data = rig_text("data"));
+    uint64_t file = rig_make(other, "f", S_IFREG);
+    Fs__Commit *commit = FS_MESSAGE(Commit, commit, .inode = file, .n_extents = 1, .extents = &extent, .defers = true);
+
+    (void)state;
+    assert_int_equal(rig_call(FS_CALL(COMMIT, commit, commit))->error, 0);
+    assert_int_equal(RIG_CALL(RESIZE, Resize, resize, .inode = file)->error, 0);
+    assert_int_equal(rig_call(FS_CALL(COMMIT, commit, commit))->error, 0);
+    rig_use_no_key();
+    assert_int_equal(remove_subvolume(other, true, true), 0);
+    assert_int_equal(RIG_CALL(PLAN_DRAIN, PlanDrain, plan_drain)->n_drains, 2);
+    sweep();
+    assert_null(get(other));
+    assert_int_equal(totals()->deferred_bytes, 0);
+}
+
 static void a_listing_has_pages(void **state)
 {
     Fs__ListSubvolumes *list = FS_MESSAGE(ListSubvolumes, list_subvolumes, .limit = 1);
@@ -434,6 +474,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_check_misses_no_lost_row_and_the_file_system_leaves_none, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_labelled_key_is_added_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(one_subvolume_cannot_use_up_the_mounts_and_keys, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_mounts_of_a_shared_key_are_removed_in_batches, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_sweep_empties_the_queue_of_deferred_writes, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_listing_has_pages, set_up, tear_down),
         cmocka_unit_test_setup_teardown(random_calls_that_miss_blocks_keep_the_rows_consistent, set_up, tear_down),
     };
