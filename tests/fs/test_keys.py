@@ -315,6 +315,36 @@ def mounts_follow_a_new_secret(c):
             c.ok('a mount of release 0.3.0 works with the renewed key', (old / 'copy').read_bytes() == data)
 
 
+def redirected(key, s):
+    return edited(key, 'gateways = .*', f'gateways = 127.0.0.1:{s.admin.peer_port}')
+
+
+def add_subvolumes(s):
+    """Returns the keys of one that stays and of one that is removed."""
+    s.admin.create('teams')
+    confined = s.new_key(s.admin.create('teams/a', '-quota=1m', '-owner=500:600'), '-squash=all', '-owner=500:600')
+    revoked = s.new_key(s.admin.create('teams/b'))
+    with s.mount('teams') as m:
+        for name in 'ab':
+            (m / name / 'f').write_text(name * 50000)
+        os.chmod(m / 'a/f', 0o644)
+    s.admin.must('rm', 'teams/b')
+    return confined, revoked
+
+
+def use_restored_subvolumes(c, s, confined, revoked):
+    with s.mount('teams', confined) as m:
+        c.ok('a key is still confined', os.listdir(m) == ['f'] and (m / 'f').read_text() == 'a' * 50000)
+        c.equal('and squashed', error_of(os.chmod, m / 'f', 0o666), errno.EPERM)
+        c.equal('the quota applies', error_of((m / 'large').write_bytes, bytes(1 << 20)), errno.EDQUOT)
+    c.equal('a removal can still be undone', s.dfs_run('undo', 'fs://teams/b')[0], 0)
+    with s.mount('teams/b') as m:
+        c.ok('with its files', (m / 'f').read_text() == 'b' * 50000)
+    c.equal('neither key mounts that one',
+            [run([o.dfs, 'mount', '-keyFile=' + x, 'teams/b', mount_point()])[0] for x in (confined, revoked)], [1, 1])
+    c.ok('the check after a restore succeeds', (result := s.admin.fs('check', '-repair'))[0] == 0, result)
+
+
 def keys_survive_a_restore(c):
     directory = temp_dir()
     with Site().up() as s:
@@ -322,13 +352,17 @@ def keys_survive_a_restore(c):
         with s.mount('home', key) as m:
             trees.build(m / 'top', rng, large_bytes=300000)
             expected = trees.describe(m)
+        confined, revoked = add_subvolumes(s)
+        subvolumes = s.admin.must('ls', 'teams', '-json')
         c.ok('the backup', (result := s.dfs_run('backup', directory))[0] == 0, result)
     with Site() as s:
         result = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', directory], PATIENCE_S)
         c.ok('the restore', result[0] == 0, result)
-        with s.up().mount('home', edited(key, 'gateways = .*', f'gateways = 127.0.0.1:{s.admin.peer_port}')) as m:
+        with s.up().mount('home', redirected(key, s)) as m:
             same(c, 'the key mounts the same tree', m, expected)
             c.equal('and writes', error_of((m / 'new').write_bytes, rng.randbytes(50000)), 0)
+        c.equal('subvolumes have their states, quotas and usage', s.admin.must('ls', 'teams', '-json'), subvolumes)
+        use_restored_subvolumes(c, s, redirected(confined, s), redirected(revoked, s))
         c.equal('the gateway stops', s.admin.end(), 0)
 
 
