@@ -70,8 +70,8 @@ class Actor:
                 r.data = self.calls.read()
                 r.is_locked &= not self.mount.is_evicted
 
-    def overwrite(self, slots=range(SLOTS)):
-        data, slot = stamp(next(_serial)) * (SLOT_BYTES // STAMP_BYTES), self.rng.choice(slots)
+    def overwrite(self, slots=None):
+        data, slot = stamp(next(_serial)) * (SLOT_BYTES // STAMP_BYTES), self.rng.choice(slots or range(SLOTS))
         with self.request('slots', 'overwrites', data=data, slot=slot) as r, self.opened(r.file, WRITING):
             self.calls.write(data, slot * SLOT_BYTES)
 
