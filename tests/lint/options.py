@@ -6,10 +6,12 @@ usage: options.py --dfs PROGRAM [--write]
 A page has a line `.\\" BEGIN OPTIONS [COMMAND]` and a line `.\\" END OPTIONS`; what stands between them is the output of
 `dfs help -man COMMAND`.  Without a command the page's name tells it (dfs-master.8).  If the page has a block
 `.\\" BEGIN SHARED OPTIONS`, the options that more than a third of its commands have alike are described only there.
+dfs-server.8 describes the options that several daemons have alike, and the page of each daemon describes its other ones.
 --write brings pages and file up to date, else those that differ are named.
 """
 import argparse
 import collections
+import functools
 import glob
 import os
 import re
@@ -21,6 +23,7 @@ BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS *([\w ]*)\n)(.*?)(^\.\\" END OPTIONS\
 SHARED_BLOCK = re.compile(r'(^\.\\" BEGIN SHARED OPTIONS\n).*?(^\.\\" END OPTIONS\n)', re.M | re.S)
 ITEM = re.compile(r'^\.It .*?(?=^\.It |^\.El)', re.M | re.S)
 INI = 'conf/dfs.ini'
+DAEMONS = ('master', 'volume', 'nbd', 's3', 'fs')
 
 
 def pages():
@@ -46,10 +49,38 @@ def item_list(items):
     return '.Bl -tag -width indent\n' + ''.join(items) + '.El\n' if items else ''
 
 
-def option_block(items, shared):
-    """The options of one command, of which the shared ones are only named."""
-    names = [item.split()[2] for item in items if item in shared]
-    return ('Shared options:\n.Fl ' + ' , '.join(names) + ' .\n' if names else '') + item_list([i for i in items if i not in shared])
+@functools.cache
+def items_of(dfs, command):
+    """The options of a command, each as an item of an mdoc list."""
+    return ITEM.findall(said(dfs, '-man', *command.split()))
+
+
+def page_of_server_item(dfs, item):
+    """The daemon whose page describes an option of `dfs server`, or 'server'."""
+    owners = [daemon for daemon in DAEMONS if item.replace(f'.It Fl {daemon}.', '.It Fl ') in items_of(dfs, daemon)]
+    return owners[0] if len(owners) == 1 else 'server'
+
+
+def reference(dfs, command, item, shared):
+    """The words that lead to the description of a command's option, or None if it is described in place."""
+    if command in ('server', *DAEMONS) and item in items_of(dfs, 'server'):
+        page = page_of_server_item(dfs, item)
+        if page != command:
+            return f'Described in\n.Xr dfs-{page} 8 :'
+    return 'Shared options:' if item in shared else None
+
+
+def option_block(dfs, command, shared):
+    """The options of one command, of which those that are described elsewhere are only named."""
+    groups = collections.defaultdict(list)
+    for item in items_of(dfs, command):
+        groups[reference(dfs, command, item, shared)].append(item)
+    own = groups.pop(None, [])
+    paragraphs = []
+    for words, items in groups.items():
+        names = ' , '.join(item.split()[2] for item in items)
+        paragraphs.append(f'{words}\n.Fl {names} .\n')
+    return '.Pp\n'.join(paragraphs) + item_list(own)
 
 
 def renewed(dfs, path):
@@ -57,10 +88,10 @@ def renewed(dfs, path):
     if path == INI:
         return said(dfs, '-ini'), []
     text, default = read(path), re.sub(r'^dfs-|\.\d$', '', os.path.basename(path))
-    items = {c: ITEM.findall(said(dfs, '-man', *c.split())) for c in (m[2] or default for m in BLOCK.finditer(text))}
+    items = {c: items_of(dfs, c) for c in (m[2] or default for m in BLOCK.finditer(text))}
     uses = collections.Counter(item for own in items.values() for item in own)
     shared = [item for item, n in uses.items() if 3 * n > len(items) and SHARED_BLOCK.search(text)]
-    text = BLOCK.sub(lambda m: m[1] + option_block(items[m[2] or default], shared) + m[4], text)
+    text = BLOCK.sub(lambda m: m[1] + option_block(dfs, m[2] or default, shared) + m[4], text)
     return SHARED_BLOCK.sub(lambda m: m[1] + item_list(shared) + m[2], text), list(items)
 
 
