@@ -52,6 +52,7 @@ void fuse_server_stop(struct fuse_server *s)
 {
     s->channel.is_stopping = true;
     channel_fail_requests(&s->channel);
+    moves_stop(&s->channel);
 }
 
 static void end(struct fuse_server *s)

@@ -131,6 +131,14 @@ bool moves_have_thread(const struct fuse_channel *c, uint32_t thread)
     return false;
 }
 
+void moves_stop(struct fuse_channel *c)
+{
+    struct move *m;
+
+    LIST_FOREACH (m, &c->moves, link)
+        respond(m);
+}
+
 void moves_release(struct fuse_channel *c)
 {
     for (struct move *m = LIST_FIRST(&c->moves), *next; m != NULL; m = next) {

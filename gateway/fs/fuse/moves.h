@@ -13,6 +13,8 @@ bool moves_await_getattr(const struct fuse_channel *c, uint64_t id);
 bool moves_hold(const struct fuse_request *r, bool is_lookup);
 /* Whether this thread of the server is repeating a lookup. */
 bool moves_have_thread(const struct fuse_channel *c, uint32_t thread);
+/* Sends the responses that are held back.  A lookup may wait for a lock of their callers, and no timer runs during an unmount. */
+void moves_stop(struct fuse_channel *c);
 /* When no work of own_inodes.h is left. */
 void moves_release(struct fuse_channel *c);
 
