@@ -21,7 +21,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import metric
 from kit.fs.mounts import NOBODY, Mount, as_user, error_of, isolate, kernel_version, kernels_size, libc, mounted, opened
 from kit.fs.servers import FsServer
-from kit.system import free_port, run, temp_dir
+from kit.system import free_port, preload, run, temp_dir
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
@@ -345,6 +345,13 @@ def readers_of_a_shrinking_file_get_no_zeros(c, other):
     c.equal('none', [x.result() for x in readers], [0, 0, 0])
 
 
+def a_mount_works_with_audit_rules(c):
+    with Mount(server, 'home', env={'LD_PRELOAD': preload('audited_lookups')}) as audited:
+        others['audited'] = audited
+        readers_of_a_shrinking_file_get_no_zeros(c, 'audited')
+        c.equal('a signal unmounts it', (audited.end(), audited.is_mounted()), (0, False))
+
+
 def sendfile_follows_a_file(c):
     a, b = directories()
     with opened(b / 'f') as fd:
@@ -450,5 +457,5 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
             names_that_nobody_changes_stay_cached, followers_read_only_what_was_written, sendfile_follows_a_file,
             appending_may_begin_after_the_open, *[a_file_that_appends_can_be_mapped] * (kernel_version() >= (6, 6)),
             *[unmapping_commits_a_closed_file] * (kernel_version() >= (6, 16)), a_stop_commits_mapped_writes, pages_expire_during_an_outage,
-            a_file_shrinks_while_a_read_waits_out_an_outage, an_undo_replaces_a_cached_name])
+            a_file_shrinks_while_a_read_waits_out_an_outage, an_undo_replaces_a_cached_name, a_mount_works_with_audit_rules])
 checks.done()

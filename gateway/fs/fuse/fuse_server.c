@@ -193,7 +193,7 @@ int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, cha
     s->channel.has_one_user = (s->options.flags & MOUNT_ONE_USER) != 0;
     s->channel.caches_names = (s->options.flags & MOUNT_NO_NAME_CACHE) == 0;
     if (open_session_quietly(s, why, sizeof why)) {
-        s->channel.connection = kernel_connection_at(s->options.mount_point);
+        s->channel.connection = kernel_connection_on(s->options.mount_point);
         rc = start_serving(s);
         why[0] = '\0';
     }
@@ -223,15 +223,17 @@ void fuse_server_unmount(struct fuse_server *s)
         work_pool_free(c->invalidators);
     if (c->own_callers != NULL)
         work_pool_free(c->own_callers);
+    work_pool_free(c->watchers);
     moves_release(c);
     if (s->readable != NULL)
         event_free(s->readable);
     /* libfuse unmounts by path unless the connection is lost.  After `umount -l`, the path may have another mount. */
-    if (libfuse.session_exited(c->session) || kernel_connection_at(s->options.mount_point) == s->channel.connection)
+    if (libfuse.session_exited(c->session) || kernel_connection_on(s->options.mount_point) == s->channel.connection)
         libfuse.session_unmount(c->session);
     libfuse.session_destroy(c->session);
     c->invalidators = NULL;
     c->own_callers = NULL;
+    c->watchers = NULL;
     c->session = NULL;
     s->readable = NULL;
 }

@@ -26,6 +26,52 @@ uint32_t kernel_connection_at(const char *path)
     return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &s) == 0 && s.stx_dev_major == 0 ? s.stx_dev_minor : 0;
 }
 
+/* The table of mounts has some characters as octal escapes. */
+static bool is_escaped_path(const char *escaped, const char *path)
+{
+    for (; *path != '\0'; path++) {
+        char expected[sizeof "\\000"] = {*path};
+
+        if (strchr(" \t\n\\", *path) != NULL)
+            snprintf(expected, sizeof expected, "\\%03o", (unsigned char)*path);
+        if (strncmp(escaped, expected, strlen(expected)) != 0)
+            return false;
+        escaped += strlen(expected);
+    }
+    return *escaped == ' ';
+}
+
+/* A line begins with two ids, the device, the mounted directory and the mount point.  The uppermost mount comes last. */
+static uint32_t listed_connection(const char *mount_point)
+{
+    FILE *table = fopen("/proc/self/mountinfo", "re");
+    uint32_t connection = 0;
+    char *line = NULL;
+    size_t cap = 0;
+
+    if (table == NULL)
+        return 0;
+    while (getline(&line, &cap, table) > 0) {
+        char minor[16];
+        int path_at = 0;
+
+        if (sscanf(line, "%*s %*s %*[0-9]:%15s %*s %n", minor, &path_at) == 1 && is_escaped_path(line + path_at, mount_point))
+            connection = strstr(line, " - fuse.dfs ") != NULL ? (uint32_t)strtoul(minor, NULL, 10) : 0;
+    }
+    free(line);
+    fclose(table);
+    return connection;
+}
+
+uint32_t kernel_connection_on(const char *mount_point)
+{
+    uint32_t connection = listed_connection(mount_point);
+
+    if (connection != 0)
+        return connection;
+    return kernel_connection_at(mount_point);
+}
+
 void kernel_set_read_ahead(uint32_t connection, uint32_t bytes)
 {
     char path[SHORT_PATH_MAX];

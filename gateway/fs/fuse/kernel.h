@@ -1,13 +1,14 @@
-/* What a FUSE server needs from the kernel beside libfuse.  None of these calls sends a request to a mount, so the loop may make
- * all but the last. */
+/* What a FUSE server needs from the kernel beside libfuse.  The loop may make all these calls but the first and the last. */
 #ifndef DFS_GATEWAY_FS_FUSE_KERNEL_H
 #define DFS_GATEWAY_FS_FUSE_KERNEL_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The minor number of the device at this path, which names a FUSE connection.  0 if there is none. */
+/* The minor number of the device at this path, which names a FUSE connection.  0 if there is none.  It may send a request. */
 uint32_t kernel_connection_at(const char *path);
+/* The same for a resolved mount point.  It does not touch a mount of dfs that /proc lists. */
+uint32_t kernel_connection_on(const char *mount_point);
 /* Lets the page cache read that far ahead; the protocol can only lower the default of 128 KiB.  Does nothing for an ordinary user.
  */
 void kernel_set_read_ahead(uint32_t connection, uint32_t bytes);

@@ -6,14 +6,13 @@
 
 #include "gateway/fs/fuse/kernel.h"
 
-#define THREADS          16u
 #define FILEID_INO64_GEN 0x81 /* the type of handle that fuse_encode_fh() makes */
 
 bool own_inodes_submit(struct fuse_channel *c, struct work *w)
 {
     if (c->is_stopping || geteuid() != 0)
         return false;
-    if (c->own_callers == NULL && work_pool_new("dfs-own-inodes", THREADS, &c->own_callers) != 0)
+    if (c->own_callers == NULL && work_pool_new("dfs-own-inodes", OWN_INODES_THREADS, &c->own_callers) != 0)
         return false;
     w->loop = c->loop;
     w->privileged = true;

@@ -5,6 +5,7 @@
 
 #include "gateway/fs/fuse/request.h"
 
+#define OWN_INODES_THREADS 16u
 #define OWN_INODES_WAIT_MS 5000u /* for such a call, which may need a lock of the very thread that waits for it */
 
 /* Runs the work on such a thread, or returns false.  Its done() must subtract 1 from `invalidations`.  On the loop. */

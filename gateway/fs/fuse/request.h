@@ -26,6 +26,7 @@ struct fuse_channel {
     struct work_pool *invalidators; /* NULL while nothing is mounted */
     uint32_t invalidations;         /* that have not ended, with the work of own_inodes.h */
     struct work_pool *own_callers;  /* for that work; NULL until it is needed */
+    struct work_pool *watchers;     /* of shrinks.c, for which that work waits; likewise */
     LIST_HEAD(, shrink) shrinks;
     LIST_HEAD(, move) moves;
 };

@@ -1,5 +1,5 @@
 /* A thread makes the kernel ask for the attributes.  The kernel adopts the size, and then waits for the pages of the READs that are
- * held back.  So the loop does not wait for that thread, but watches the size. */
+ * held back.  So those do not wait for that thread, but for a second one that watches the size. */
 #include "gateway/fs/fuse/shrinks.h"
 
 #include <fcntl.h>
@@ -10,6 +10,7 @@
 #include "gateway/fs/fuse/invalidation.h"
 #include "gateway/fs/fuse/own_inodes.h"
 #include "needle/check.h"
+#include "net/sys/clock.h"
 
 #define WATCH_MS 1u
 
@@ -18,11 +19,15 @@ struct shrink {
     struct fuse_channel *channel;
     LIST_ENTRY(shrink) link; /* until it is reported */
     uint64_t id, wanted_size;
-    uint64_t old_size; /* that the kernel had when it asked */
-    uint64_t deadline_ms;
     struct loop_timer timer;
-    bool is_reported;
+    uint32_t unfinished; /* of `work` and `watch` */
+    _Atomic bool is_reported;
     _Atomic pid_t thread; /* 0 until it asks */
+
+    struct work watch;
+    fuse_req_t getattr; /* NULL until it has come */
+    struct stat attributes;
+    uint64_t watched_size;
 
     pthread_mutex_t lock; /* for the rest */
     int fd;               /* -1 unless the thread has the file open */
@@ -38,7 +43,7 @@ static uint64_t size_of(int fd, int sync)
     return s.stx_size;
 }
 
-/* ---- the thread ---- */
+/* ---- the thread that asks ---- */
 
 static void publish(struct shrink *s, int fd, uint64_t last_size)
 {
@@ -65,9 +70,8 @@ static void run_shrink(struct work *w)
     close(fd);
 }
 
-/* ---- the loop ---- */
+/* ---- the thread that watches ---- */
 
-/* This sends no request. */
 static uint64_t kernels_size(struct shrink *s)
 {
     pthread_mutex_lock(&s->lock);
@@ -79,42 +83,68 @@ static uint64_t kernels_size(struct shrink *s)
     return size;
 }
 
+/* The response must not raise the size, because it does not wait for an invalidation. */
+static void run_watch(struct work *w)
+{
+    struct shrink *s = CONTAINER_OF(w, struct shrink, watch);
+    uint64_t old_size = kernels_size(s);
+
+    s->attributes.st_size = (off_t)min_u64((uint64_t)s->attributes.st_size, old_size);
+    libfuse.reply_attr(s->getattr, &s->attributes, 0);
+    do {
+        clock_sleep_ms(WATCH_MS);
+        s->watched_size = kernels_size(s);
+    } while (s->watched_size == old_size && !s->is_reported);
+}
+
+/* ---- the loop ---- */
+
 static void report(struct shrink *s, uint64_t size)
 {
+    if (s->is_reported)
+        return;
     s->is_reported = true;
     LIST_REMOVE(s, link);
     if (s->channel->mount != NULL)
         mount_size_lowered(s->channel->mount, s->id, size);
 }
 
-static void watch_size(void *arg)
+static void on_timeout(void *arg)
 {
-    struct shrink *s = arg;
-    uint64_t size = kernels_size(s);
+    report(arg, MOUNT_SIZE_UNKNOWN);
+}
 
-    if (loop_now_ms(s->channel->loop) >= s->deadline_ms)
-        report(s, MOUNT_SIZE_UNKNOWN);
-    else if (size != s->old_size)
-        report(s, size);
-    else
-        loop_timer_set(&s->timer, WATCH_MS);
+static void finish_work(struct shrink *s, uint64_t size)
+{
+    report(s, size);
+    s->unfinished--;
+    if (s->unfinished > 0)
+        return;
+    s->channel->invalidations--;
+    loop_timer_release(&s->timer);
+    pthread_mutex_destroy(&s->lock);
+    free(s);
 }
 
 static void on_shrunk(struct work *w)
 {
     struct shrink *s = CONTAINER_OF(w, struct shrink, work);
 
-    s->channel->invalidations--;
-    if (!s->is_reported)
-        report(s, s->last_size);
-    loop_timer_release(&s->timer);
-    pthread_mutex_destroy(&s->lock);
-    free(s);
+    finish_work(s, s->last_size);
+}
+
+static void on_watched(struct work *w)
+{
+    struct shrink *s = CONTAINER_OF(w, struct shrink, watch);
+
+    finish_work(s, s->watched_size);
 }
 
 bool shrinks_start(struct fuse_channel *c, uint64_t id)
 {
     if (c->is_stopping)
+        return false;
+    if (c->watchers == NULL && work_pool_new_growing("dfs-watch-size", OWN_INODES_THREADS, &c->watchers) != 0)
         return false;
     struct shrink *s = malloc(sizeof *s);
 
@@ -125,7 +155,8 @@ bool shrinks_start(struct fuse_channel *c, uint64_t id)
         .channel = c,
         .id = id,
         .wanted_size = (uint64_t)mount_cached_attributes(c->mount, id).st_size,
-        .deadline_ms = loop_now_ms(c->loop) + OWN_INODES_WAIT_MS,
+        .unfinished = 1,
+        .watch = {.loop = c->loop, .run = run_watch, .done = on_watched},
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .fd = -1,
         .last_size = MOUNT_SIZE_UNKNOWN,
@@ -135,12 +166,11 @@ bool shrinks_start(struct fuse_channel *c, uint64_t id)
         return false;
     }
     LIST_INSERT_HEAD(&c->shrinks, s, link);
-    loop_timer_init(&s->timer, c->loop, watch_size, s);
+    loop_timer_init(&s->timer, c->loop, on_timeout, s);
     loop_timer_set(&s->timer, OWN_INODES_WAIT_MS);
     return true;
 }
 
-/* The response must not raise the size, because it does not wait for an invalidation. */
 bool shrinks_serve_getattr(fuse_req_t req, fuse_ino_t node)
 {
     struct fuse_channel *c = libfuse.req_userdata(req);
@@ -150,13 +180,11 @@ bool shrinks_serve_getattr(fuse_req_t req, fuse_ino_t node)
     LIST_FOREACH (s, &c->shrinks, link)
         if (s->thread == thread && s->id == channel_id(c, node))
             break;
-    if (s == NULL || thread == 0 || c->is_stopping)
+    if (s == NULL || s->getattr != NULL || thread == 0 || c->is_stopping)
         return false;
-    struct stat attributes = mount_cached_attributes(c->mount, s->id);
-
-    s->old_size = kernels_size(s);
-    attributes.st_size = (off_t)min_u64((uint64_t)attributes.st_size, s->old_size);
-    libfuse.reply_attr(req, &attributes, 0);
-    loop_timer_set(&s->timer, WATCH_MS);
+    s->getattr = req;
+    s->attributes = mount_cached_attributes(c->mount, s->id);
+    s->unfinished++;
+    work_submit(c->watchers, &s->watch);
     return true;
 }
