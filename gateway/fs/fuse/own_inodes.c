@@ -1,10 +1,13 @@
 #include "gateway/fs/fuse/own_inodes.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
+#include <stdatomic.h>
 #include <unistd.h>
 
 #include "gateway/fs/fuse/kernel.h"
+#include "net/sys/log.h"
 
 #define FILEID_INO64_GEN 0x81 /* the type of handle that fuse_encode_fh() makes */
 
@@ -23,6 +26,7 @@ bool own_inodes_submit(struct fuse_channel *c, struct work *w)
 
 static int open_by_node(uint64_t node, uint32_t generation)
 {
+    static atomic_flag has_warned = ATOMIC_FLAG_INIT;
     const uint32_t words[] = {(uint32_t)(node >> 32), (uint32_t)node, node == FUSE_ROOT_ID ? 0 : generation};
     union {
         struct file_handle handle;
@@ -30,7 +34,11 @@ static int open_by_node(uint64_t node, uint32_t generation)
     } u = {.handle = {.handle_bytes = sizeof words, .handle_type = FILEID_INO64_GEN}};
 
     memcpy(u.bytes + offsetof(struct file_handle, f_handle), words, sizeof words);
-    return open_by_handle_at(AT_FDCWD, &u.handle, O_PATH | O_CLOEXEC);
+    int fd = open_by_handle_at(AT_FDCWD, &u.handle, O_PATH | O_CLOEXEC);
+
+    if (fd == -1 && errno == EPERM && !atomic_flag_test_and_set(&has_warned))
+        log_warning("this mount lacks CAP_DAC_READ_SEARCH, so reads may return zeros while another host shrinks their file");
+    return fd;
 }
 
 /* The thread's own working directory names the mount, because opening its root could wait behind other invalidations. */
