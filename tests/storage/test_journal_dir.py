@@ -213,7 +213,7 @@ def added_and_removed(c, count):
             site.must('disk', 'drain', node.volume, node.journal_dir)
             site.configure(node, False)
             node.p.send_signal(signal.SIGHUP)
-            site.wait('the release', lambda node=node: 'releasing data directory' in node.log_text())
+            site.wait('the release', lambda node=node: len(node.low_directories()) == 1)
             check_writes_go_on(c, clients, 3)
             empty_directory(node.ssd)
             site.wait_healthy()
