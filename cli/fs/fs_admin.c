@@ -6,7 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-#define POLL_MS 100u
+#define POLL_MS          100u
 #define GATEWAYS_WAIT_MS 30000u
 
 int fs_admin_open(struct fs_admin *a, const char *tool, const struct tool_options *o)

@@ -8,7 +8,7 @@
 #include "conf/key_file.h"
 #include "gateway/map/partitions/partitions.h"
 
-#define FS_KEY_ID_FORMAT "%016" PRIx64
+#define FS_KEY_ID_FORMAT   "%016" PRIx64
 #define FS_KEY_FILE_STDOUT "-" /* as a path to write to */
 
 /* Both are pure, and return false if the text is invalid. */

@@ -14,12 +14,12 @@
 #include "needle/order.h"
 #include "net/text/jsonw.h"
 
-#define TOOL "fs key"
+#define TOOL      "fs key"
 #define NOBODY_ID 65534u
 
 struct key_run {
     const struct tool_options *options;
-    uint64_t id; /* to be renewed or removed */
+    uint64_t id;        /* to be renewed or removed */
     const char *target; /* NAME or NAME/DIR */
     struct fs_address address;
     uint64_t subvolume; /* its id, or 0 */

@@ -127,8 +127,7 @@ static int add_pairs(struct lsm_buffer *headers, struct bytes pairs)
         return 0;
     json_t *all = json_loadb(pairs.p, pairs.n, 0, NULL);
     int rc = json_is_object(all) ? 0 : DFS_ECORRUPT;
-    json_object_foreach(all, name, value)
-    {
+    json_object_foreach (all, name, value) {
         struct bytes text = bytes_of(json_string_value(value), json_string_length(value));
 
         if (!fits_in_header(bytes_str(name)) || !fits_in_header(text))

@@ -16,8 +16,8 @@
 #include "net/http/http_foreign.h"
 #include "net/text/ascii.h"
 
-#define CLAIM_MAX  512u
-#define CA_MAX     (256u << 10)
+#define CLAIM_MAX 512u
+#define CA_MAX    (256u << 10)
 
 static int require_upgrade(struct command_run *run)
 {

@@ -39,7 +39,7 @@ struct round {
     struct transfer *transfers;
     uint32_t count;
     uint32_t running; /* first puts, and then calls */
-    int rc; /* of a transfer that has failed */
+    int rc;           /* of a transfer that has failed */
 };
 
 /* Works off the queue of one partition. */

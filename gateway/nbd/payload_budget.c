@@ -13,8 +13,8 @@ void payload_budget_report_shortage(struct payload_budget *b)
 {
     struct payload_member *m;
 
-    SLIST_FOREACH(m, &b->members, entry)
-    loop_signal_raise(&m->is_short);
+    SLIST_FOREACH (m, &b->members, entry)
+        loop_signal_raise(&m->is_short);
 }
 
 /* ---- the queue; these need the lock ---- */

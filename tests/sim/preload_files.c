@@ -10,11 +10,11 @@
 #include "tests/sim/preload.h"
 #include "tests/sim/undo_log.h"
 
-#define FLUSH_LEAST_NS MS
-#define FLUSH_MOST_NS  (4 * MS)
-#define SLOW_FLUSH_NS  (1200 * MS) /* longer than a primary waits before it asks whether its peer is alive */
+#define FLUSH_LEAST_NS    MS
+#define FLUSH_MOST_NS     (4 * MS)
+#define SLOW_FLUSH_NS     (1200 * MS) /* longer than a primary waits before it asks whether its peer is alive */
 #define SPINNING_FLUSH_NS (100 * MS)  /* so long that the duration of a request shows its number of serial flushes */
-#define RETRY_NS       (50 * MS)   /* for a disk that hangs, and a file that is locked */
+#define RETRY_NS          (50 * MS)   /* for a disk that hangs, and a file that is locked */
 
 /* ---- disks ---- */
 

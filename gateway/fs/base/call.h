@@ -8,8 +8,8 @@
 
 #include "net/pb/fs.pb-c.h"
 
-#define FS_SERVICE         "fs" /* partitions_options.name */
-#define FS_SYSTEM_NAME_MAX 63u
+#define FS_SERVICE            "fs" /* partitions_options.name */
+#define FS_SYSTEM_NAME_MAX    63u
 #define FS_SUBVOLUME_NAME_MAX 128u
 
 /* Release 0.3.0 can hold only the first.  The highest that a gateway can hold is its partitions_options.revision. */

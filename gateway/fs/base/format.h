@@ -12,8 +12,8 @@
 #define FS_XATTR_BYTES_MAX 65536u /* of a value, and of the list of an inode's names */
 
 /* The first two limit a subvolume, and a file system of format 1. */
-#define FS_CLIENTS_MAX     1000u
-#define FS_KEYS_MAX        1000u
+#define FS_CLIENTS_MAX          1000u
+#define FS_KEYS_MAX             1000u
 #define FS_FORMAT_2_CLIENTS_MAX 16384u
 #define FS_FORMAT_2_KEYS_MAX    16384u
 
@@ -33,9 +33,9 @@
 #define FS_INLINE_BYTES 8192u
 
 /* A deferred write is stored in rows of up to that size at any offset, until the drain moves it to a needle. */
-#define FS_DEFERRABLE_BYTES   (64u << 10) /* of one batch */
+#define FS_DEFERRABLE_BYTES   (64u << 10)  /* of one batch */
 #define FS_DRAIN_DUE_BYTES    (256u << 10) /* of a file system: the drain begins without its usual delay */
-#define FS_DEFERRED_BYTES_MAX (64u << 20) /* of a file system */
+#define FS_DEFERRED_BYTES_MAX (64u << 20)  /* of a file system */
 
 /* The id of an inode is its number, followed by a tag of 24 bits that differs each time the number is used.  A mount that outlives
  * a restore therefore gets ESTALE and not another file, although it keeps nothing for the inodes that the kernel knows. */

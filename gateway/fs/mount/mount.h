@@ -28,7 +28,7 @@ struct mount_mappings {
 /* The credentials that a request does not carry. */
 struct mount_credentials {
     uint64_t capabilities; /* a bit for each effective one, such as CAP_FSETID; none in another user namespace */
-    bool is_in_group; /* the file's group is among the supplementary ones */
+    bool is_in_group;      /* the file's group is among the supplementary ones */
 };
 
 /* What the core needs to know about the threads that use it.  A session is that of setsid(). */
@@ -119,8 +119,8 @@ struct mount_request {
     /* Only for mount_list(): returns false if the entry does not fit, which ends the operation. */
     bool (*add_entry)(struct mount_request *r, const struct mount_dirent *entry);
     uint32_t uid, gid;
-    uint32_t thread; /* 0: unknown */
-    uint32_t umask;  /* for the mode of a new inode */
+    uint32_t thread;  /* 0: unknown */
+    uint32_t umask;   /* for the mode of a new inode */
     bool is_squashed; /* see mount_squash() */
 
     /* The results, as each function names them. */
@@ -133,7 +133,7 @@ struct mount_request {
     struct statvfs space;
     uint64_t offset;
     uint64_t new_parent; /* of a directory that the caller may still have in another one; otherwise 0 */
-    bool is_close; /* from the start of mount_close() */
+    bool is_close;       /* from the start of mount_close() */
 
     /* private */
     bool is_abandoned;

@@ -9,8 +9,8 @@
 #include "net/sys/log.h"
 
 #define EXTENTS_PER_CALL 256u
-#define ATTEMPTS_MAX     8u /* each of which has found another needle gone */
-#define RESTARTS_MAX     8u /* each because the file's size has changed meanwhile */
+#define ATTEMPTS_MAX     8u  /* each of which has found another needle gone */
+#define RESTARTS_MAX     8u  /* each because the file's size has changed meanwhile */
 #define LOWERINGS_MAX    32u /* the kernel ignores a size that a write or an invalidation has overtaken */
 
 struct file_read {

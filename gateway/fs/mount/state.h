@@ -45,16 +45,16 @@ struct vnode {
     uint64_t leased_until_ms; /* until then, no other mount takes a name from it or changes its mode or owner */
 
     /* What the kernel has. */
-    bool has_known_pages;    /* a read or write has shown that an open has dropped those from before this vnode */
-    bool is_stale_in_kernel; /* and no invalidation has been asked for */
-    bool must_raise_size;    /* in the next invalidation */
-    bool must_drop_acls;     /* before the kernel gets a name for it */
+    bool has_known_pages;        /* a read or write has shown that an open has dropped those from before this vnode */
+    bool is_stale_in_kernel;     /* and no invalidation has been asked for */
+    bool must_raise_size;        /* in the next invalidation */
+    bool must_drop_acls;         /* before the kernel gets a name for it */
     bool must_repeat_attributes; /* the next ones get no timeout, so that the kernel drops its ACLs once more */
     bool has_moved;              /* it may have this directory under an earlier parent */
     uint64_t greatest_size;      /* that it may have */
-    uint32_t name_hash;      /* of the name under which the kernel last got it */
-    uint64_t named_until_ms; /* an open that arrives before then may have come by a cached name */
-    uint64_t shown_until_ms; /* it may use the attributes until then */
+    uint32_t name_hash;          /* of the name under which the kernel last got it */
+    uint64_t named_until_ms;     /* an open that arrives before then may have come by a cached name */
+    uint64_t shown_until_ms;     /* it may use the attributes until then */
 
     int unreported_error;   /* of a commit, until an fsync() has returned it */
     struct open_file *file; /* NULL unless it is open or an operation needs it */
@@ -86,9 +86,9 @@ struct open_file {
     uint64_t raised_size;        /* the first value of that */
 
     LIST_HEAD(, running_read) reads;
-    struct operation_queue short_reads; /* that wait for one at a lower offset */
+    struct operation_queue short_reads;  /* that wait for one at a lower offset */
     struct operation_queue size_waiters; /* reads that wait for mount_size_lowered() */
-    bool has_shrunk;                    /* and no read has reached its end since */
+    bool has_shrunk;                     /* and no read has reached its end since */
 
     /* The writes that are not committed, oldest first.  Batches are numbered too. */
     TAILQ_HEAD(batch_queue, batch) batches;
@@ -134,9 +134,9 @@ struct mount_handle {
     int error;      /* of a commit that has failed while the handle was open */
     int sync_error; /* the same also if it only reads, until its next fsync() */
 
-    bool may_be_mapped;      /* for writing */
+    bool may_be_mapped;       /* for writing */
     uint32_t closing_process; /* of the last close() while the file had locks; its thread may end before the release */
-    bool was_closed;         /* one of its descriptors; a mapping may be all that is left */
+    bool was_closed;          /* one of its descriptors; a mapping may be all that is left */
     struct read_ahead read_ahead;
     struct directory_cursor *cursor;
 };
@@ -169,7 +169,7 @@ struct mount {
     uint64_t lock_losses; /* expiries that have cost a lock */
     bool is_registering;
     bool can_store_acls; /* a result has shown format 2 */
-    uint32_t polls; /* under way */
+    uint32_t polls;      /* under way */
     uint64_t polled_ms, reported_ms, used_ms;
     uint64_t census; /* the last for which the holder has asked */
     struct subvolume_quotas subvolume_quotas;

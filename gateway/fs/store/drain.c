@@ -5,8 +5,8 @@
 #include "gateway/fs/store/files.h"
 
 /* A content gives no further extent after so many, and a plan takes no further content. */
-#define PLAN_BYTES   (2u << 20)
-#define PLAN_EXTENTS 1024u
+#define PLAN_BYTES              (2u << 20)
+#define PLAN_EXTENTS            1024u
 /* Each needle of a plan takes a connection to every replica, so their number grows only while the drain falls behind. */
 #define CONTENTS_MIN            8u
 #define QUEUE_BYTES_PER_CONTENT (256u << 10)

@@ -13,9 +13,9 @@
 #define FS_LEASE_MARGIN_MS 100u
 
 struct fs_leases {
-    struct fs_lease_slot *slots; /* inodes may share one, which only causes needless waits */
-    uint64_t inherited_until_ms; /* the end of the leases that an earlier holder may have granted */
-    uint64_t contended_until_ms; /* until then, every directory counts as contended */
+    struct fs_lease_slot *slots;     /* inodes may share one, which only causes needless waits */
+    uint64_t inherited_until_ms;     /* the end of the leases that an earlier holder may have granted */
+    uint64_t contended_until_ms;     /* until then, every directory counts as contended */
     uint64_t new_contended_until_ms; /* the same for the lease of a creator, once such a lease has been in the way */
 };
 

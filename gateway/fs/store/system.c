@@ -10,7 +10,7 @@
 #include "net/sys/clock.h"
 
 #define FORMAT_2_MAP_VERSION 2u
-#define ROOT_MODE      (S_IFDIR | 0755)
+#define ROOT_MODE            (S_IFDIR | 0755)
 
 /* The state of the file system that the call names.  FS_OCCUPIED. */
 static int find_state(struct fs_txn *t, Fs__State *out)

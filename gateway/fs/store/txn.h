@@ -57,9 +57,9 @@ struct fs_holder {
     struct fs_lock_queue lock_queue;
     struct fs_leases leases;
     struct fs_hearing hearing;
-    uint64_t reserve_bytes;  /* of the rows that deletions have added since the store became full */
+    uint64_t reserve_bytes;                       /* of the rows that deletions have added since the store became full */
     uint64_t early_subvolume, early_subvolume_ms; /* the last that a full store has cost its undo; by clock_mono_ms() */
-    struct fs_report report; /* of the last pass of FS_JOB_CLIENTS */
+    struct fs_report report;                      /* of the last pass of FS_JOB_CLIENTS */
 };
 
 /* An inode that a transaction has read or created.  It has one for each id, and writes the changed ones when it ends. */

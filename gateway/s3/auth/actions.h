@@ -58,11 +58,11 @@ enum condition_key { CONDITION_KEYS_EACH(CONDITION_KEY_ENUM) CONDITION_KEYS };
 
 /* A set of keys is a uint64_t. */
 #define KEY_BIT(key) (UINT64_C(1) << (key))
-#define KEY(id) KEY_BIT(CONDITION_##id)
+#define KEY(id)      KEY_BIT(CONDITION_##id)
 /* Those of "aws:", which apply to every action. */
-#define GLOBAL_KEYS (KEY(PREFIX) - 1)
+#define GLOBAL_KEYS  (KEY(PREFIX) - 1)
 #define NEW_TAG_KEYS (KEY(REQUEST_TAG) | KEY(REQUEST_TAG_KEYS))
-#define LOCK_KEYS (KEY(LOCK_MODE) | KEY(LOCK_DATE) | KEY(LOCK_DAYS) | KEY(LEGAL_HOLD))
+#define LOCK_KEYS    (KEY(LOCK_MODE) | KEY(LOCK_DATE) | KEY(LOCK_DAYS) | KEY(LEGAL_HOLD))
 
 struct condition_key_info {
     const char *name;

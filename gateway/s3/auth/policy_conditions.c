@@ -189,12 +189,10 @@ bool conditions_parse(struct policy_parser *p, json_t *element, struct condition
 
     if (element != NULL && !json_is_object(element))
         return policy_reject(p, "Condition must be an object.");
-    json_object_foreach(element, op, keys)
-    {
+    json_object_foreach (element, op, keys) {
         if (json_object_size(keys) == 0)
             return policy_reject(p, "The condition %.40s must be an object with at least one key.", op);
-        json_object_foreach(keys, key, value)
-        {
+        json_object_foreach (keys, key, value) {
             if (!parse_condition(p, op, key, value, out))
                 return false;
         }

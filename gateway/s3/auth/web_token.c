@@ -17,7 +17,7 @@
 #define EXPONENT_MAX       4u
 #define KEY_ID_MAX         256u
 #define SUBJECT_MAX        1024u
-#define ATTEMPTS_MAX       8u  /* keys that are tried for one token; anybody can send one */
+#define ATTEMPTS_MAX       8u   /* keys that are tried for one token; anybody can send one */
 #define SKEW_S             300u /* by which the issuer's clock may differ, as in AWS */
 #define BAD_TOKEN(message) REJECTED(S3_INVALID_IDENTITY_TOKEN, (message))
 

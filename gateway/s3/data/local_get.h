@@ -7,7 +7,7 @@
 #include "net/local_store.h"
 
 /* The end of the range is sent from memory, and only after the CRC has matched. */
-#define LOCAL_TAIL_BYTES 4096u
+#define LOCAL_TAIL_BYTES   4096u
 #define LOCAL_BUFFER_BYTES (68u << 10) /* for local_get_copy() */
 
 struct local_get {

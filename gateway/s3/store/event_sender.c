@@ -582,8 +582,7 @@ static struct row *choose_last_row(struct queue *q)
     struct row *row, *chosen = NULL;
 
     q->reads_further = q->view.has_more && q->to->row_count + READ_AHEAD_ROWS <= TARGET_ROWS / 2;
-    TAILQ_FOREACH_REVERSE(row, &q->waiting, rows, link)
-    {
+    TAILQ_FOREACH_REVERSE (row, &q->waiting, rows, link) {
         if ((chosen == NULL || row->failures < chosen->failures) && may_post(q, row))
             chosen = row;
     }
