@@ -120,17 +120,12 @@ static void on_acknowledged(struct journal_write *w)
     free_record(&m->log, r);
 }
 
-bool map_is_on_ssd(const struct map *m)
-{
-    return m->journal != NULL && journal_is_on_ssd(m->journal);
-}
-
 /* A large record would go to the data directories, and delay the acknowledgement of all later ones. */
 static size_t record_limit_bytes(const struct map *m)
 {
     if (journal_is_full(m->journal))
         return LSM_FULL_WRITE_BYTES;
-    return map_is_on_ssd(m) ? JOURNAL_LARGE_BYTES - 1 : JOURNAL_PAYLOAD_MAX;
+    return journal_is_on_ssd(m->journal) ? JOURNAL_LARGE_BYTES - 1 : JOURNAL_PAYLOAD_MAX;
 }
 
 static struct lsm_record *record_with_room(struct map *m, size_t bytes)

@@ -148,8 +148,6 @@ void map_free(struct map *m);
 uint64_t map_epoch(const struct map *m);
 /* The journal of an open map, for journal_apply_request(). */
 struct journal *map_journal(const struct map *m);
-/* Whether its records go to journal directories, as for journal_is_on_ssd().  One transaction of JOURNAL_LARGE_BYTES does not. */
-bool map_is_on_ssd(const struct map *m);
 
 /* Opens the checkpoint with this manifest, which a pin keeps, for reading.  Transactions may start at once, and one that writes
  * fails with DFS_EREADONLY.  Only map_free() ends this map.  DFS_ECORRUPT, DFS_EVERSION, DFS_ENOMEM. */
