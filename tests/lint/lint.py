@@ -75,7 +75,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'coded/store_coded',
     'coded/shard_source',
 )}
-# Plain values, which those three include.
+# Plain values, which those headers include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
 S3_BASE = {'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/s3/base', 'gateway/service'}
@@ -650,7 +650,7 @@ def in_engine(path):
 
 
 def check_walls(t):
-    """of the engine, others see three headers and their plain values, whatever includes what"""
+    """of the engine, others see the headers of ENGINE_FACE and their plain values, whatever includes what"""
     shown = ENGINE_FACE | ENGINE_VALUES
     for path in t.c_files(*MODULES):
         if in_engine(path) and path not in shown:
