@@ -1,4 +1,5 @@
 /* Threads, locks, condition variables and semaphores.  A thread that would block gives up its turn instead. */
+#include <link.h>
 #include <sched.h>
 #include <semaphore.h>
 #include <stdlib.h>
@@ -192,7 +193,21 @@ EXPORT int pthread_once(pthread_once_t *once, void (*function)(void))
 
 /* ---- locks ---- */
 
-/* A stall before a lock lets other threads in between two critical sections. */
+static bool is_in_libcrypto(void *code)
+{
+    struct dl_find_object found;
+
+    return _dl_find_object(code, &found) == 0 && strstr(found.dlfo_link_map->l_name, "/libcrypto.") != NULL;
+}
+
+/* A stall before a lock lets other threads in between two critical sections.  OpenSSL takes thousands of locks for a handshake, so
+ * stalls at those would not be rare events, but make every handshake slow. */
+static void maybe_stall_before_lock(void *caller)
+{
+    if (world->stall_odds != 0 && !is_in_libcrypto(caller))
+        maybe_stall();
+}
+
 #define DEFINE_LOCK(name, try_lock, type)                                                                                          \
     EXPORT int name(__typeof__(type) *lock)                                                                                        \
     {                                                                                                                              \
@@ -200,7 +215,7 @@ EXPORT int pthread_once(pthread_once_t *once, void (*function)(void))
                                                                                                                                    \
         if (self == NULL)                                                                                                          \
             return REAL(name)(lock);                                                                                               \
-        maybe_stall();                                                                                                             \
+        maybe_stall_before_lock(__builtin_return_address(0));                                                                      \
         while ((rc = try_lock(lock)) == EBUSY) {                                                                                   \
             lock_waiters++;                                                                                                        \
             wait_for_key(lock, NEVER, __func__);                                                                                   \

@@ -139,6 +139,12 @@ def a_seed_fixes_the_schedule(c):
     c.ok('another seed changes each of them', all(a != b for a, b in zip(results[0], results[2])), results)
 
 
+def a_seed_fixes_the_random_bytes_of_openssl(c):
+    code = 'import _ssl; _ssl._SSLContext(_ssl.PROTOCOL_TLS_CLIENT); print("bytes", _ssl.RAND_bytes(8).hex())'
+    first, again, other = (re.search(r'bytes (\w{16})', simulate(code, SEED=seed)[1])[1] for seed in '112')
+    c.ok('only the same seed repeats them', first == again != other, (first, again, other))
+
+
 def the_locks_of_python_take_no_time(c):
     outputs = [simulate(f'import _thread\nfor _ in range({n}): _thread.allocate_lock().acquire()\n{THREADS}')[1] for n in (0, 5000)]
     c.equal('their number does not change the schedule', *(re.search('# simulation: .*', x)[0] for x in outputs))
@@ -282,7 +288,8 @@ def a_power_cut_loses_only_what_is_not_flushed(c):
         c.equal(f'{name}: after a flush it is never lost', [files for files in states if files != complete], [])
 
 
-run_cases(checks, [a_seed_fixes_the_schedule, the_locks_of_python_take_no_time, a_failure_can_be_repeated,
+run_cases(checks, [a_seed_fixes_the_schedule, a_seed_fixes_the_random_bytes_of_openssl, the_locks_of_python_take_no_time,
+                   a_failure_can_be_repeated,
                    a_crashed_process_passes_on_its_turn, a_deadlock_is_reported, blocking_outside_the_scheduler_is_reported,
                    links_are_cut_and_delayed, a_reset_differs_from_a_close, a_host_has_its_own_wall_clock, disks_fail,
                    a_preallocation_cannot_fill_the_machine, a_power_cut_loses_only_what_is_not_flushed])
