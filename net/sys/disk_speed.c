@@ -1,4 +1,4 @@
-/* Counts the ticks in which a disk has made no progress. */
+/* Counts the ticks in which a disk has kept its callers waiting. */
 #include "net/sys/disk_speed.h"
 
 #define WINDOW_TICKS   (4000u / DISK_TICK_MS)
@@ -12,8 +12,10 @@ static uint32_t count_latest(uint32_t bits, uint32_t ticks)
 void disk_speed_tick(struct disk_speed_history *s, const struct disk_health *h)
 {
     bool probe_waits = h->probe_age_ms > 0;
-    bool is_blocked = probe_waits || h->io_wait_ms[DISK_IO_WRITE] > 0 || h->io_wait_ms[DISK_IO_FLUSH] > 0;
+    bool flushes_wait = h->last.io[DISK_IO_FLUSH].ended < s->flushes_begun;
+    bool is_blocked = probe_waits || flushes_wait || h->io_wait_ms[DISK_IO_WRITE] > 0;
 
+    s->flushes_begun = h->last.io[DISK_IO_FLUSH].begun;
     s->blocked = s->blocked << 1 | is_blocked;
     s->probe_blocked = s->probe_blocked << 1 | probe_waits;
     if (s->speed == DISK_SLOW && count_latest(s->blocked, RECOVERY_TICKS) > 0)

@@ -1,9 +1,9 @@
 /* Tells a disk that works but is very slow, so that the leader can do without it while other servers are fast
  * (master/sets/links.h).
  *
- * A tick is blocked if the probe, or all pending writes or flushes, have waited throughout it.  A disk becomes slow when half of
- * the last 4 s were blocked, and the probe was affected: one large flush alone delays no client.  It stays slow until no tick has
- * been blocked for 10 s. */
+ * A tick is blocked if the probe or all pending writes have waited throughout it, or if fewer flushes have ended than were pending
+ * at its start, so that a flush takes longer than a tick on average.  A disk becomes slow when half of the last 4 s were blocked,
+ * and the probe was affected: one large flush alone delays no client.  It stays slow until no tick has been blocked for 10 s. */
 #ifndef DFS_NET_SYS_DISK_SPEED_H
 #define DFS_NET_SYS_DISK_SPEED_H
 
@@ -17,6 +17,7 @@ enum disk_speed { DISK_FAST, DISK_BUSY, DISK_SLOW }; /* busy: a tick of the last
 struct disk_speed_history {
     enum disk_speed speed;
     uint32_t blocked, probe_blocked; /* private: a bit for each tick, the latest one lowest */
+    uint64_t flushes_begun;          /* private: until the previous tick */
 };
 
 /* Follows each disk_health_tick().  Pure. */

@@ -52,7 +52,7 @@ static void on_pong(void *arg, enum grpc_status status, struct bytes message, co
         if (c->peer != p->peer)
             continue;
         c->heard_ms = now_ms;
-        if (silent && waited_for)
+        if ((silent && waited_for) || c->is_needless(c))
             http_call_set_deadline(c->call, 1);
     }
     if (silent && waited_for)
@@ -74,6 +74,7 @@ static void ping(struct peer_watch *w, const struct peer *peer)
     }
     if (p == NULL || grpc_channel_new(w->loop, &peer->at.addr, &no_ops, NULL, &p->channel) != 0)
         return; /* the call has its own deadline */
+    sets_report_no_response(w->sets, peer); /* the ping does not test the port that writes use */
     p->watch = w;
     p->peer = peer;
     p->sent_ms = loop_now_ms(w->loop);
@@ -118,9 +119,10 @@ void peer_watch_free(struct peer_watch *w)
     free(w);
 }
 
-void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct peer *peer, struct http_call *call)
+void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct peer *peer, struct http_call *call,
+                    bool (*is_needless)(struct watched_call *c))
 {
-    *c = (struct watched_call){.peer = peer, .call = call, .heard_ms = loop_now_ms(w->loop)};
+    *c = (struct watched_call){.peer = peer, .call = call, .heard_ms = loop_now_ms(w->loop), .is_needless = is_needless};
     LIST_INSERT_HEAD(&w->calls, c, link);
     if (!loop_timer_pending(&w->timer))
         loop_timer_set(&w->timer, TICK_MS);

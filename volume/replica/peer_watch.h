@@ -22,13 +22,15 @@ struct watched_call {
     const struct peer *peer; /* NULL: not watched */
     struct http_call *call;
     uint64_t heard_ms;
+    bool (*is_needless)(struct watched_call *c); /* if so, an overdue call ends with DFS_ETIMEOUT although the peer is alive */
 };
 
 int peer_watch_new(struct loop *loop, struct sets *sets, struct peer_watch **out); /* DFS_ENOMEM */
 void peer_watch_free(struct peer_watch *w);                                        /* after the loop has ended; NULL is allowed */
 
 /* Watches a call until peer_watch_remove(), which must precede freeing the call, and also accepts a call that is not watched. */
-void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct peer *peer, struct http_call *call);
+void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct peer *peer, struct http_call *call,
+                    bool (*is_needless)(struct watched_call *c));
 void peer_watch_remove(struct watched_call *c);
 
 #endif

@@ -292,6 +292,27 @@ static int build_request(struct replica_call *s, struct request_texts *texts, st
     return s->body != NULL ? replica_body_request(s->body, s->bare, &req->headers, &req->body, &req->body_count) : 0;
 }
 
+/* Whether the peer has left the set since a put was sent to it, and the next round can succeed without it. */
+static bool is_needless(struct watched_call *c)
+{
+    const struct replica_call *s = CONTAINER_OF(c, struct replica_call, watched);
+    struct volume_facts v;
+    struct set_view set;
+
+    if (s->owner == NULL || s->body == NULL || s->relays || !store_volume_facts(s->l->data->store, s->owner->fid.volume_id, &v))
+        return false;
+    sets_view(s->l->data->sets, s->owner->fid.volume_id, &set);
+    if (set.role != SET_IN_SYNC || set.generation == s->owner->generation)
+        return false;
+    for (uint32_t i = 0; i < set.count; i++)
+        if (strcmp(set.peers[i]->at.url, s->url) == 0)
+            return false;
+    uint32_t wanted = set.replicas != 0 ? set.replicas : v.copies;
+    uint32_t required = min_replicas_required(set.min_replicas, wanted);
+
+    return required < wanted && set.full + 1 >= required;
+}
+
 static int call_now(struct replica_call *s, bool fresh)
 {
     struct request_texts texts;
@@ -307,7 +328,7 @@ static int call_now(struct replica_call *s, bool fresh)
     if (rc == 0 && (s->body == NULL || !early_send_adopt(s->body->early, &req, &s->call)))
         rc = http_call_start(s->relays ? s->l->deletes : s->l->client, &req, &s->call);
     if (rc == 0 && s->peer != NULL)
-        peer_watch_add(s->l->watch, &s->watched, s->peer, s->call);
+        peer_watch_add(s->l->watch, &s->watched, s->peer, s->call, is_needless);
     return rc;
 }
 

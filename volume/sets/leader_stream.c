@@ -21,6 +21,7 @@
 #define UNSENT_MAX (8u << 20)
 #define REDIAL_MS 100u
 #define GATHER_MS 2u
+#define BUSY_HEARTBEAT_MS 250u
 #define LEAVE_MS 1000u
 #define COMPLAIN_EVERY_MS 10000u
 
@@ -413,13 +414,21 @@ static void mark_unreported(struct leader_stream *a, bool all)
     pthread_mutex_unlock(&t->lock);
 }
 
+/* While all disks are busy they may turn out to be slow, and writes then wait until the leader knows that. */
+static uint32_t heartbeat_interval_ms(const struct leader_stream *a)
+{
+    struct disks_summary disks = summarize_disks(&a->deps);
+
+    return disks.fast == 0 && disks.slow < disks.count ? BUSY_HEARTBEAT_MS : LEADER_STREAM_HEARTBEAT_MS;
+}
+
 static void on_timer(void *arg)
 {
     static const struct grpc_call_ops ops = {.on_message = on_message, .on_closed = on_closed};
     struct leader_stream *a = arg;
     if (a->channel == NULL)
         return;
-    loop_timer_set(&a->timer, LEADER_STREAM_HEARTBEAT_MS);
+    loop_timer_set(&a->timer, heartbeat_interval_ms(a));
     mark_unreported(a, a->call == NULL);
     if (a->call == NULL) {
         a->greeted = a->has_fencing_token = false;

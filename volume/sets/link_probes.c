@@ -21,7 +21,7 @@ struct probe {
     struct http_call *call;
     uint64_t sent_ms;
     bool is_unreachable;
-    bool is_wanted;  /* a write has failed, or the peer was stopped, since the last probe was sent */
+    bool is_wanted;  /* a write has failed or was overdue, or the peer was stopped, since the last probe was sent */
     bool is_known;   /* a location has its URL */
     bool is_running; /* one of those locations is not stopped */
 };

@@ -1,6 +1,6 @@
 /* Finds the peers that this server cannot reach, for the leader (master/sets/links.h).  A peer is probed from the moment when a
- * write to it fails, or the leader reports it as stopped, until it responds.  Probes use the address and the port that writes use.
- * Internal to volume/sets; control loop. */
+ * write to it fails or is overdue, or the leader reports it as stopped, until it responds.  Probes use the address and the port
+ * that writes use.  Internal to volume/sets; control loop. */
 #ifndef DFS_VOLUME_SETS_LINK_PROBES_H
 #define DFS_VOLUME_SETS_LINK_PROBES_H
 

@@ -1,6 +1,7 @@
 /* Decides whether a gateway sends its calls through another gateway.  When calls stall it pings the holder, which tells a broken
  * link from a slow holder.  Calls are forwarded for as long as the pings fail. */
 #include <stdio.h>
+#include <string.h>
 
 #include "gateway/map/partitions/state.h"
 #include "needle/check.h"
@@ -37,16 +38,37 @@ static void use_next_gateway(struct partition *part)
     }
 }
 
+/* A ping tests the link to a gateway, so its result applies to all partitions which that gateway holds. */
+static void share_route(const struct partition *part)
+{
+    const struct partitions *p = part->set;
+
+    for (uint32_t i = 0; i < p->count; i++) {
+        struct partition *other = p->all[i];
+
+        if (other == NULL || other->holder != part->holder || is_forwarded(other) == is_forwarded(part))
+            continue;
+        memcpy(other->forwarding.through, part->forwarding.through, sizeof other->forwarding.through);
+        if (is_forwarded(other)) {
+            calls_redirect(other);
+            partition_wake(other, 0);
+        }
+    }
+}
+
 static void on_ping_response(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
 {
     struct partition *part = CONTAINER_OF(c, struct partition, forwarding.ping);
 
     (void)entries;
     (void)count;
-    if (rc == 0 && c->response.header.sender == part->holder)
+    if (rc == 0 && c->response.header.sender == part->holder) {
         part->forwarding.through[0] = '\0';
-    else if (calls_are_stalled(part))
+        share_route(part);
+    } else if (calls_are_stalled(part)) {
         use_next_gateway(part);
+        share_route(part);
+    }
     peer_call_release(c);
     partition_wake(part, 0);
 }
