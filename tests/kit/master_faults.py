@@ -4,12 +4,14 @@ import contextlib
 import os
 import time
 
+from kit import simulation
 from kit.client import metric
 from kit.cluster import Cluster
 from kit.master_load import Load
 from kit.nemesis import Nemesis, fault, say
 from kit.observer import KEY_BLOCK, WATCH_S, Observer
 from kit.pace import paced
+from kit.pauses import BlobClient, check_pauses
 from kit.system import run, small_disk
 
 OPTIONS = ['-volume.max=200', '-volume.zeroAheadMB=0']
@@ -216,6 +218,10 @@ class MasterNemesis(Nemesis):
             g.settled()
             n.restart()
 
+    def steady_clients(self):
+        """The observer has stopped the cluster for its verdict."""
+        return {'blobs': BlobClient(self.g.up(), 'replication=002&dataSize=1')}
+
     def inject(self, f, lasting):
         followers = self.rng.sample(self.g.others(self.leader), 2)
         say(f'{f.__name__}: the leader is {self.leader}, the followers are {followers}')
@@ -253,6 +259,8 @@ def run_master_nemesis(c, dfs, network, seed, seconds=0, faults=None):
             node = network.add(g)
             if network.has_small_disks:
                 node.data = disks.enter_context(small_disk(DATA_DISK))
+            if simulation.ACTIVE:
+                simulation.disk_at(node.data)
         g.start().settled()
         w.use()
         load, began = Load(w, seed), time.monotonic()
@@ -268,3 +276,4 @@ def run_master_nemesis(c, dfs, network, seed, seconds=0, faults=None):
               f'term {max(s.term for s in h.statuses)}, {max(s.last for s in h.statuses)} entries, '
               f'{len({x.volume for x in h.replicas})} volumes, '
               f'{sum(len(x.statuses) > 1 for x in h.writes)} writes retried: {dict(nemesis.counts)}', flush=True)
+        check_pauses(c, nemesis)

@@ -35,7 +35,8 @@ def say(text):
 
 
 class Nemesis:
-    """The driver.  A subclass defines faults, and may override prepare(), round(), inject(), hold() and probe()."""
+    """The driver.  A subclass defines faults and steady_clients() (pauses.py), and may override prepare(), round(), inject(),
+    hold() and probe()."""
 
     def __init__(self, cluster, network, seed):
         self.cluster, self.network = cluster, network

@@ -18,6 +18,7 @@ from kit.cluster import ReplicaCluster
 from kit.machines import make_machines
 from kit.nemesis import fault, say
 from kit.pace import paced
+from kit.pauses import check_pauses
 from kit.replica_faults import (CLIENTS, DEFAULT_RESERVE, MASTER_OPTIONS, PAUSE_S, PLACEMENTS, REST_S, SERVER_OPTIONS, STATUS_PAUSE_S,
                                 TIMEOUT_S, ReplicaNemesis, keep_evidence)
 from kit.system import run
@@ -349,6 +350,7 @@ def run_operator_nemesis(c, dfs, network, seed, seconds, faults, stretches=True,
                 c.ok('the store comes through every fault, and all work ends', False, e)
             judge(c, caller, audit(caller, 0 if c.failed else checker.SETTLE_S))
         c.equal('every replica matches its policy', operator.unconverted(), [])
+        check_pauses(c, nemesis)
         c.equal('all end well', s.end(), {})
         outcomes = collections.Counter(f'({r.kind}s {r.outcome})' for r in h.requests if r.kind in ('read', 'write'))
         counts = dict(sorted({**nemesis.counts, **operator.counts, **outcomes, '(local moves)': local_moves(), '(volumes)': len(h.volumes),

@@ -20,6 +20,7 @@ from kit.machines import make_machines
 from kit.nemesis import Nemesis, fault, say
 from kit.network import sh
 from kit.pace import RUSH_S, paced
+from kit.pauses import BlobClient, check_pauses
 from kit.system import run
 from kit.wait import PATIENCE_S, eventually
 from kit.workload import NO_ID, Caller, Mix, StatusCheck, Workers, version_in, watch_machine
@@ -491,6 +492,9 @@ class ReplicaNemesis(Nemesis):
                 with self.workers.suspended(), self.monitor.suspended():
                     self.s.wait('equal digests on all replicas', lambda: not self.differing_digests(), explain=self.differing_digests)
 
+    def steady_clients(self):
+        return {f'blobs with {x}': BlobClient(self.s, f'replication={x}&collection=steady') for x in ('001', '002')}
+
     def differing_digests(self):
         return checker.several((volume_id, x['Digest']) for v in self.s.servers() for volume_id, x in v.sets().items()
                                if x.get('Role') == 'full' and x.get('Digest'))
@@ -631,6 +635,7 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
             c.ok('some writes were acknowledged with a replica offline', degraded)
         without_id = sum(r.outcome == checker.DONE and 'without an id' in r.said for r in h.requests)
         c.ok('some files were uploaded without an id', without_id or weed)
+        check_pauses(c, nemesis)
         c.equal('all end well', s.end(), {})
         counts = dict(sorted({**nemesis.counts, **outcomes, '(volumes)': len(h.volumes), '(standstills)': h.standstills,
                               '(degraded writes)': degraded, '(uploads without an id)': without_id,

@@ -14,10 +14,10 @@ o = arguments(__doc__)
 checks = Checks()
 
 
-def nemesis(c):
-    run_disk_nemesis(c, o.dfs, network, seed_of('nemesis'), 0, '001')
+def nemesis(c, replication):
+    run_disk_nemesis(c, o.dfs, network, seed_of('nemesis'), 0, replication)
 
 
 with make_network() as network:
-    run_cases(checks, [nemesis])
+    run_cases(checks, [(nemesis, '001'), (nemesis, '002')])
 checks.done()

@@ -2,49 +2,27 @@
 """A partial failure pauses the clients of three nodes no longer than a dead node does.  Blobs, S3, a disk and a mount are written
 throughout each fault and the recovery from it.
 sim: yes"""
-import contextlib
-import functools
 import os
 import sys
-import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import nbd, simulation
 from kit.checks import Checks, arguments, run_cases
-from kit.client import NoResponse
 from kit.fs.faults import DrivenMount
 from kit.network import make_network
+from kit.pauses import BlobClient, bounded_pause, disk_client, mount_client, s3_client
 from kit.s3.servers import S3Cluster
 
-FAULT_S, THINK_S, BLOB_TIMEOUT_S = 18, 0.7, 3
+FAULT_S = 18
 PAUSE_MAX_S = 8
-SLOW_S, SLOW_TOTAL_MAX_S = 1, 12  # a fault must not cause one short pause after another either
-CONTENT = bytes(20000)
+SLOW_TOTAL_MAX_S = 12  # a fault must not cause one short pause after another either
 BUCKETS = ['first', 'second', 'third']
 
 o = arguments(__doc__)
 checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('the limits hold only in simulated time')
-
-
-class Writer(threading.Thread):
-    """Calls write(number) until it succeeds, and records how long that takes."""
-
-    def __init__(self, name, write):
-        super().__init__(name=name, daemon=True)
-        self.write, self.durations, self.is_stopping, self.has_finished = write, [], False, False
-        self.start()
-
-    def run(self):
-        while not self.is_stopping:
-            began = time.monotonic()
-            while not self.write(len(self.durations)):
-                time.sleep(0.1)
-            self.durations.append(time.monotonic() - began)
-            time.sleep(THINK_S)
-        self.has_finished = True
 
 
 class Deployment(S3Cluster):
@@ -57,7 +35,7 @@ class Deployment(S3Cluster):
 
     def add_clients(self):
         """Every node has an NBD gateway, and holds some of the buckets and file systems."""
-        self.disks, self.mounts, self.failed_assigns = {}, [], 0
+        self.disks, self.mounts = {}, []
         for node, name in zip(self.nodes, BUCKETS):
             node.client().create_bucket(name)
             self.wait('the file system gateways', lambda n=node: n.command('fs', 'ls')[0] == 0)
@@ -72,57 +50,17 @@ class Deployment(S3Cluster):
             mount.up()
             self.mounts.append(mount.connect())
 
-    def write_blob(self, _number):
-        assigned = self[self.failed_assigns % len(self.nodes)].assign(timeout=1)
-        self.failed_assigns += 'fid' not in assigned
-        return 'fid' in assigned and self.at(assigned['url']).write(assigned['fid'], CONTENT, BLOB_TIMEOUT_S) == 201
-
-    def start_writers(self, nodes):
-        writers = [Writer('blobs', self.write_blob)]
+    def clients_of(self, nodes):
+        clients = {'blobs': BlobClient(self)}
         for node in nodes:
-            writers.append(Writer(f'S3 at {node}', functools.partial(write_object, node.client())))
-            writers.append(Writer(f'disk at {node}', lambda i, disk=self.disks[node]: write_block(disk, i)))
-        return writers + [Writer(f'mount {name}', lambda i, m=calls: write_file(m, i)) for name, calls in zip(BUCKETS, self.mounts)]
+            clients[f'S3 at {node}'] = s3_client(node.client(), BUCKETS)
+            clients[f'disk at {node}'] = disk_client(self.disks[node])
+        return clients | {f'mount {name}': mount_client(calls) for name, calls in zip(BUCKETS, self.mounts)}
 
 
-def write_object(s3, number):
-    bucket = BUCKETS[number % len(BUCKETS)]
-    with contextlib.suppress(NoResponse):
-        return s3.put(bucket, 'key', CONTENT).status == 200 and s3.get(bucket, 'key').body == CONTENT
-    return False
-
-
-def write_block(disk, number):
-    disk.write(number * 4096, os.urandom(4096))
-    disk.flush()
-    return True
-
-
-def write_file(calls, number):
-    with calls.opened(f'file{number}', os.O_WRONLY | os.O_CREAT):
-        calls.write(CONTENT)
-    return True
-
-
-@contextlib.contextmanager
 def measured(c, nodes, pause_max_s=PAUSE_MAX_S):
     """Encloses a fault.  The clients use the gateways of `nodes`."""
-    writers = s.start_writers(nodes)
-    try:
-        s.wait('the first writes', lambda: all(len(w.durations) >= len(BUCKETS) for w in writers))
-        yield
-        network.heal()
-        time.sleep(2)
-        s.converge()
-    finally:
-        for w in writers:
-            w.is_stopping = True
-    s.wait('the last writes', lambda: all(w.has_finished for w in writers))
-    longest = {w.name: round(max(w.durations), 1) for w in writers}
-    total = {w.name: round(sum(x for x in w.durations if x > SLOW_S), 1) for w in writers}
-    print('# the longest write, and all slow ones: ' + ', '.join(f'{name} {longest[name]}/{total[name]}' for name in longest))
-    c.ok(f'no write takes more than {pause_max_s} s', max(longest.values()) <= pause_max_s)
-    c.ok(f'the slow writes of a client take at most {SLOW_TOTAL_MAX_S} s in all', max(total.values()) <= SLOW_TOTAL_MAX_S)
+    return bounded_pause(c, s, network, s.clients_of(nodes), pause_max_s, SLOW_TOTAL_MAX_S)
 
 
 def node_as(role):

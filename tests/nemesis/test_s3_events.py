@@ -69,6 +69,10 @@ class EventNemesis(S3Nemesis):
             rng.choice(self.rig.gateways).command('s3', 'target', 'resume', 'hook')
             time.sleep(rng.uniform(1, 5))
 
+    def steady_clients(self):
+        """None, because the feed would not know their events."""
+        return {}
+
     def run_with(self, c, feed):
         rng, self.is_over = random.Random(self.seed), False
         feed.webhook.respond = lambda *_: None if time.monotonic() % 100 < 8 else rng.choices([200, 503, 400, None], [90, 5, 2, 3])[0]

@@ -2,6 +2,7 @@
 and decodes the volumes, shards and stubs are damaged, and nodes crash in the middle of a step."""
 import collections
 import contextlib
+import itertools
 import os
 import random
 import time
@@ -17,6 +18,7 @@ from kit.machines import make_machines
 from kit.nemesis import fault, say
 from kit.operator_faults import Commands
 from kit.pace import paced
+from kit.pauses import BlobClient, check_pauses
 from kit.replica_faults import DEFAULT_RESERVE, MASTER_OPTIONS, SERVER_OPTIONS, STATUS_PAUSE_S, TIMEOUT_S, ReplicaNemesis, keep_evidence
 from kit.wait import eventually
 from kit.workload import Mix, StatusCheck, Workers, watch_machine
@@ -281,6 +283,19 @@ class ErasureNemesis(ReplicaNemesis):
                 self.await_intact()
                 self.operator.encode_one(random.Random(self.plan.random()))
 
+    def steady_clients(self):
+        """One reads files from shards, and turns to the next replica with each attempt."""
+        coded, attempts = {use.volume: self.s.full(use.volume) for use in uses_on(self.s.servers())}, itertools.count()
+        last_reads = {r.fid: r for r in self.caller.history.requests if r.kind == 'read' and r.outcome == checker.DONE}
+        fids = [fid for fid, r in last_reads.items() if r.version != checker.GONE and dat.volume_of(fid) in coded]
+
+        def read(number):
+            fid = fids[number % len(fids)]
+            servers = coded[dat.volume_of(fid)]
+            return self.caller.peek(servers[next(attempts) % len(servers)], fid).outcome == checker.DONE
+        writers = {f'blobs with {x}': BlobClient(self.s, f'replication={x}&collection=steady') for x in self.operator.layout.placements}
+        return writers | ({'coded reads': read} if fids else {})
+
     def ensure_coded(self):
         """Gives every collection a code, whatever the operator has last chosen, and waits for a coded volume."""
         rng = random.Random(self.plan.random())
@@ -318,6 +333,7 @@ def run_erasure_nemesis(c, dfs, network, seed, seconds, faults, layout, stretche
             except RuntimeError as e:  # what the checker says may tell why
                 c.ok('the store comes through every fault, and all work ends', False, e)
             coded_judge(c, caller, coded_audit(caller, 0 if c.failed else checker.SETTLE_S))
+        check_pauses(c, nemesis)
         c.equal('all end well', s.end(), {})
         outcomes = collections.Counter(f'({r.kind}s {r.outcome})' for r in h.requests if r.kind in ('read', 'write'))
         counts = dict(sorted({**nemesis.counts, **operator.counts, **outcomes, '(volumes)': len(h.volumes), '(standstills)': h.standstills,

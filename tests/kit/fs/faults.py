@@ -15,6 +15,7 @@ from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
 from kit.gateways.service_faults import ServiceNemesis
 from kit.nbd import Registers
 from kit.nemesis import fault, say
+from kit.pauses import mount_client
 from kit.process import Process
 from kit.system import ROOT, free_port, temp_dir
 from kit.wait import eventually
@@ -214,6 +215,9 @@ class FsNemesis(ServiceNemesis):
 
     def deferred_bytes(self):
         return json.loads(self.rig.gateways[0].must('info', NAME, '-json'))['DeferredBytes']
+
+    def steady_clients(self):
+        return {'mount': mount_client(self.rig.mounts[0].connect())}
 
     def finish(self):
         """Reads everything once more, when no gateway or mount has it in memory, and compares the rows with the needles."""

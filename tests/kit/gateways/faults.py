@@ -8,6 +8,7 @@ from kit.cluster import ReplicaCluster
 from kit.machines import make_machines
 from kit.nemesis import Nemesis, fault, may_overlap, say
 from kit.pace import paced
+from kit.pauses import check_pauses
 
 SERVER_DISK_MB = paced(768, 320)  # filling a simulated disk takes memory and CPU time
 LEASE_S = 2
@@ -191,3 +192,5 @@ class GatewayNemesis(Nemesis):
             if evidence and not passed:
                 self.checker.check()
                 rig.keep_evidence(evidence)
+        if not faults:  # a slow server is excluded only if its volumes can do without it
+            check_pauses(c, self, with_slow_array=all(x['Replication'] != '001' for x in self.s.sets().values()))

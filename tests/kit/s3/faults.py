@@ -8,6 +8,7 @@ from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
 from kit.gateways.service_faults import ServiceNemesis
 from kit.nemesis import say
 from kit.pace import RUSH_S
+from kit.pauses import s3_client
 from kit.s3.checker import NO_ORPHANS, S3Checker
 from kit.s3.load import KEYS, Actor, Load
 from kit.s3.servers import S3Gateway
@@ -81,6 +82,9 @@ class S3Nemesis(ServiceNemesis):
                 self.visit(gateway, groups, [(Actor.put, KEYS[0])])
         self.read_all(groups)
         self.checker.close(groups)
+
+    def steady_clients(self):
+        return {f'S3 at {gateway}': s3_client(gateway.client(), BUCKETS) for gateway in self.rig.gateways}
 
     def finish(self):
         """Reads everything once more, through gateways that have nothing in memory, and compares the names with the needles."""

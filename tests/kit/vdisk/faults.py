@@ -11,6 +11,7 @@ from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
 from kit.nbd import READ, Disks, Gateway
 from kit.nemesis import fault, say
 from kit.pace import RUSH_S, paced
+from kit.pauses import disk_client
 from kit.vdisk.checker import OLD_GUEST, SECTOR, DiskChecker
 from kit.vdisk.writer import Load, OldGuest, read_snapshot, write_as_old_guest
 from kit.wait import eventually
@@ -331,6 +332,9 @@ class DiskNemesis(GatewayNemesis):
         self.load.stop()
         for snapshot in self.snapshots:
             self.check_snapshot(*snapshot)
+
+    def steady_clients(self):
+        return {'disk': disk_client(self.load.gateway.attach(DISK))}
 
     def stop_load(self):
         self.load.stopping = True

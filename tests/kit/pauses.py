@@ -1,0 +1,144 @@
+"""Measures how long a fault pauses steady clients.  A client is a function that gets the number of its operation, makes one attempt, and
+returns whether that has succeeded."""
+import contextlib
+import os
+import threading
+import time
+
+from kit import pace, simulation
+from kit.checker import clock
+from kit.client import NoResponse
+
+THINK_S, RETRY_S, ASSIGN_TIMEOUT_S, BLOB_TIMEOUT_S = 0.7, 0.1, 1, 3
+FIRST_OPERATIONS = 3
+SLOW_S = 1
+NEMESIS_PAUSE_MAX_S = 8
+CONTENT = bytes(20000)
+
+# ---- clients ----
+
+
+class BlobClient:
+    """Turns to the next master after a failed assign."""
+
+    def __init__(self, cluster, query=''):
+        self.s, self.query, self.failed_assigns = cluster, query, 0
+
+    def __call__(self, _number):
+        assigned = self.s[self.failed_assigns % len(self.s.nodes)].assign(self.query, ASSIGN_TIMEOUT_S)
+        self.failed_assigns += 'fid' not in assigned
+        return 'fid' in assigned and self.s.at(assigned['url']).write(assigned['fid'], CONTENT, BLOB_TIMEOUT_S) == 201
+
+
+def s3_client(s3, buckets):
+    def write_object(number):
+        bucket = buckets[number % len(buckets)]
+        with contextlib.suppress(NoResponse):
+            return s3.put(bucket, 'steady', CONTENT).status == 200 and s3.get(bucket, 'steady').body == CONTENT
+        return False
+    return write_object
+
+
+def disk_client(disk):
+    def write_block(number):
+        disk.write(number * 4096, os.urandom(4096))
+        disk.flush()
+        return True
+    return write_block
+
+
+def mount_client(calls):
+    def write_file(number):
+        with calls.opened(f'file{number}', os.O_WRONLY | os.O_CREAT):
+            calls.write(CONTENT)
+        return True
+    return write_file
+
+# ---- the measurement ----
+
+
+class ClientThread(threading.Thread):
+    """Repeats each operation until it succeeds, and records how long that takes."""
+
+    def __init__(self, name, client):
+        super().__init__(name=name, daemon=True)
+        self.client, self.durations, self.is_stopping, self.has_finished = client, [], False, False
+        self.start()
+
+    def run(self):
+        while not self.is_stopping:
+            began = time.monotonic()
+            while not self.client(len(self.durations)):
+                time.sleep(RETRY_S)
+            self.durations.append(time.monotonic() - began)
+            time.sleep(THINK_S)
+        self.has_finished = True
+
+
+@contextlib.contextmanager
+def bounded_pause(c, cluster, network, clients, pause_max_s, slow_total_max_s=None):
+    """Encloses a fault.  The `clients`, {name: client}, go on until the network is healed and the cluster has converged."""
+    threads = [ClientThread(name, client) for name, client in clients.items()]
+    try:
+        cluster.wait('the first operations', lambda: all(len(t.durations) >= FIRST_OPERATIONS for t in threads))
+        began = time.monotonic()
+        yield
+        network.heal()
+        time.sleep(2)
+        cluster.converge()
+    finally:
+        for t in threads:
+            t.is_stopping = True
+    cluster.wait('the last operations', lambda: all(t.has_finished for t in threads))
+    longest = {t.name: round(max(t.durations[FIRST_OPERATIONS:]), 1) for t in threads}
+    total = {t.name: round(sum(x for x in t.durations[FIRST_OPERATIONS:] if x > SLOW_S), 1) for t in threads}
+    print(f'# {clock(began)} the longest operation, and all slow ones: ' + ', '.join(f'{x} {longest[x]}/{total[x]}' for x in clients))
+    c.ok(f'no operation takes more than {pause_max_s} s', max(longest.values()) <= pause_max_s)
+    if slow_total_max_s:
+        c.ok(f'the slow operations of a client take at most {slow_total_max_s} s in all', max(total.values()) <= slow_total_max_s)
+
+# ---- the last part of every nemesis ----
+
+
+@contextlib.contextmanager
+def frozen(node):
+    node.freeze()
+    yield
+    node.thaw()
+
+
+@contextlib.contextmanager
+def one_way_link(network, sender, receiver):
+    network.cut(sender, receiver)
+    yield
+
+
+@contextlib.contextmanager
+def slow_array(node):
+    with contextlib.ExitStack() as faults:
+        for directory in node.directories():
+            faults.enter_context(simulation.disk_at(directory).fault('slow'))
+        yield
+
+
+def check_pauses(c, nemesis, with_slow_array=True):
+    """Injects the faults that a cluster must ride out, one at a time and for longer than the bound, while nemesis.steady_clients() work.
+    The bound holds only in simulated time without stalls, and a search leaves it out to try more seeds."""
+    if not simulation.ACTIVE or pace.is_search or int(os.environ.get('SIM_STALLS') or 0) or c.failed:
+        return
+    s, network, clients = nemesis.cluster, nemesis.network, nemesis.steady_clients()
+    if not clients:
+        return
+    s.wait('a first operation', lambda: all(client(0) for client in clients.values()))
+    newest = max(volume_id for volume_id, x in s.converge().sets().items() if len(x['Full']) > 1)
+    server, peer = nemesis.plan.sample(s.full(newest), 2)
+    faults = {'a slow array': lambda: slow_array(server),
+              'a one-way link between servers': lambda: one_way_link(network, server, peer),
+              'a dead server': lambda: frozen(server),
+              'a one-way link between masters': lambda: one_way_link(network, s.leader(), s.followers()[0]),
+              'a dead leader': lambda: frozen(s.leader())}
+    if not with_slow_array:
+        del faults['a slow array']
+    for name, fault in faults.items():
+        with bounded_pause(c.named(name), s, network, clients, NEMESIS_PAUSE_MAX_S), fault():
+            time.sleep(NEMESIS_PAUSE_MAX_S + 2)
