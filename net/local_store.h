@@ -21,8 +21,8 @@ struct local_needle {
 };
 
 struct local_store {
-    /* The server's "host:port", if its replica of the volume is in sync and on a healthy disk; otherwise NULL.  This is only a
-     * hint, because the server checks every request as usual. */
+    /* The server's "host:port", if its replica of the volume is in sync and on a healthy disk; otherwise NULL, or that of a
+     * reachable replica while another is unreachable.  This is only a hint, because a server checks every request as usual. */
     const char *(*url_for)(struct local_store *s, uint32_t volume_id);
     /* Whether a read at that offset of the needle would queue for a rotational disk, so that another replica may be faster. */
     bool (*is_busy_for)(struct local_store *s, const struct fid *fid, uint64_t offset);

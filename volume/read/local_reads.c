@@ -8,6 +8,7 @@
 #include "volume/engine/read/cached_read.h"
 #include "volume/http/handlers.h"
 #include "volume/read/read_eligibility.h"
+#include "volume/sets/sets_read.h"
 
 /* The data of such a needle is not what a GET returns. */
 #define TRANSFORMED (NEEDLE_COMPRESSED | NEEDLE_CHUNK_MANIFEST)
@@ -25,6 +26,23 @@ static struct local_read *read_of(struct local_needle *n)
     return CONTAINER_OF(n, struct local_read, needle);
 }
 
+/* If the link to an in-sync peer is broken, returns another one.  The masters do not know whom the gateway can reach. */
+static const char *url_around_broken_link(struct sets *sets, const struct set_view *set)
+{
+    const char *url = NULL;
+    bool is_broken = false;
+
+    for (uint32_t i = 0; i < set->full; i++) {
+        if ((set->stopped >> i & 1) != 0)
+            continue;
+        if (sets_is_unreachable(sets, set->peers[i]))
+            is_broken = true;
+        else
+            url = set->peers[i]->at.url;
+    }
+    return is_broken ? url : NULL;
+}
+
 /* In an unmanaged set only the masters know whether this replica counts. */
 static const char *url_for(struct local_store *s, uint32_t volume_id)
 {
@@ -33,9 +51,11 @@ static const char *url_for(struct local_store *s, uint32_t volume_id)
     struct set_view set;
 
     sets_view(data->sets, volume_id, &set);
-    if (set.role != SET_IN_SYNC || !set.checked || !set.leased)
+    if (set.role == SET_UNMANAGED || set.role == SET_UNKNOWN || !store_volume_facts(data->store, volume_id, &v))
         return NULL;
-    if (!store_volume_facts(data->store, volume_id, &v) || (v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0)
+    if (set.role != SET_IN_SYNC || !set.checked || !set.leased)
+        return url_around_broken_link(data->sets, &set);
+    if ((v.no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0)
         return NULL;
     return data->node->self_url;
 }

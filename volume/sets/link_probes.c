@@ -43,6 +43,7 @@ static void set_unreachable(struct probe *p, bool is_unreachable)
     if (p->is_unreachable == is_unreachable)
         return;
     p->is_unreachable = is_unreachable;
+    p->contact->is_unreachable = is_unreachable;
     p->all->changed(p->all->arg);
 }
 
@@ -115,7 +116,11 @@ static void follow_location(struct link_probes *all, const struct member_locatio
         p = add_probe(all, c, PROBED_PEERS_MAX / 2);
     if (p == NULL)
         return;
-    p->contact = c;
+    if (p->contact != c) {
+        p->contact->is_unreachable = false;
+        c->is_unreachable = p->is_unreachable;
+        p->contact = c;
+    }
     p->is_known = true;
     p->is_wanted |= has_failed || location->stopped;
     p->is_running |= !location->stopped;

@@ -19,6 +19,7 @@ struct contact {
     struct contact *next;
     atomic_bool silent;
     atomic_bool has_failed; /* a write got no response; link_probes.c clears it */
+    atomic_bool is_unreachable; /* the verdict of link_probes.c */
     bool probing;
     uint64_t wanted_ms;
     struct grpc_channel *channel;

@@ -379,6 +379,14 @@ void sets_report_no_response(struct sets *s, const struct peer *peer)
     on_table_change(&s->table);
 }
 
+bool sets_is_unreachable(struct sets *s, const struct peer *peer)
+{
+    for (const struct contact *c = s->table.member_locations.contacts; c != NULL; c = c->next)
+        if (&c->peer == peer)
+            return c->is_unreachable;
+    return false;
+}
+
 static void on_deleted(void *arg, uint32_t volume_id)
 {
     struct sets *s = arg;

@@ -15,6 +15,8 @@ void sets_confirm(struct sets *s, struct set_wait *w);
 void sets_await_settled(struct sets *s, struct set_wait *w);
 /* Whether the server at "host:port" failed to respond to the last query. */
 bool sets_is_silent(struct sets *s, const char *url);
+/* Whether this peer of a set_view does not respond to probes. */
+bool sets_is_unreachable(struct sets *s, const struct peer *peer);
 /* Whether the Raft log keeps replica sets, as far as this server knows. */
 bool sets_in_force(struct sets *s);
 /* Whether it keeps them or may have begun to, in which case volumes can move automatically. */
