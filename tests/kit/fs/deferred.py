@@ -8,7 +8,7 @@ from kit.fs.mounts import Mount, opened
 from kit.fs.servers import FsGateway
 from kit.node import Server
 from kit.s3.servers import SERVER_OPTIONS
-from kit.system import free_port, temp_dir
+from kit.system import free_port, small_disk, temp_dir
 
 KIB, MIB = 1 << 10, 1 << 20
 BATCH_MAX, QUEUE_MAX = 64 * KIB, 64 * MIB
@@ -55,9 +55,10 @@ def wait_for_ssd(gateway, mount):
 
 @contextlib.contextmanager
 def site(c, dfs, data=None):
-    """A gateway, and a mount of `home` that has a key."""
-    server = Server(dfs, options=[*SERVER_OPTIONS, f'-volume.journalDir={temp_dir()}', *([f'-dir={data}'] if data else [])])
+    """A gateway, and a mount of `home` that has a key.  The SSD is a tmpfs, because a journal avoids a disk that is slow or 80% full."""
     with contextlib.ExitStack() as stack:
+        ssd = stack.enter_context(small_disk('1g'))
+        server = Server(dfs, options=[*SERVER_OPTIONS, f'-volume.journalDir={ssd}', *([f'-dir={data}'] if data else [])])
         stack.callback(server.abort)
         gateway = stack.enter_context(Gateway(dfs, server.full))
         key = '-keyFile=' + os.path.join(temp_dir(), 'key')
