@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Small writes that are still in the metadata: who can read them, and how they leave it.  Needs root and FUSE."""
+import json
 import os
 import random
 import sys
@@ -10,8 +11,10 @@ from kit.backup.parts import MODES, PartSource
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.deferred import BATCH_MAX, KIB, MIB, QUEUE_MAX, append_in_batches, differing, site, write_samples
 from kit.fs.mounts import Mount, isolate, opened
+from kit.fs.servers import FsServer
 from kit.release import released_program
 from kit.system import run
+from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 checks = Checks()
@@ -37,6 +40,18 @@ def every_reader_sees_them(c):
         for backup in backups:
             backup.must_restore('fs://home', f'-to=fs://{backup.mode}')
             c.equal(f'a restore from {backup.mode}', differing(gateway, backup.mode, files), [])
+
+
+def a_restored_cluster_drains_them(c):
+    with site(c, o.dfs) as (gateway, mount):
+        files, _ = write_samples(gateway, mount, rng)
+        backup = PartSource(o.dfs, gateway.masters, 'plain').take()
+    with FsServer(o.dfs) as server:
+        status, text = run([o.dfs, 'restore', f'-dir={server.data}', f'-mdir={server.mdir}', str(backup.path)], PATIENCE_S)
+        c.ok('the restore', status == 0, text)
+        server.up()
+        server.wait('the drain', lambda: json.loads(server.must('info', 'home', '-json'))['DeferredBytes'] == 0)
+        c.equal('the files are as before', differing(server, 'home', files), [])
 
 
 def the_trash_is_drained_too(c):
@@ -74,5 +89,5 @@ def writes_go_on_beyond_the_budget(c):
         c.equal('all have arrived', differing(gateway, 'home', files), [])
 
 
-run_cases(checks, [every_reader_sees_them, the_trash_is_drained_too, writes_go_on_beyond_the_budget])
+run_cases(checks, [every_reader_sees_them, a_restored_cluster_drains_them, the_trash_is_drained_too, writes_go_on_beyond_the_budget])
 checks.done()

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The nemesis for file systems catches the known bugs of the drain (gateway/fs/base/injected_bugs.h), and the same rounds pass without
-them.
+them.  The servers have -journalDir.
 sim: yes"""
 import os
 import sys
@@ -9,6 +9,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.checker import DRAINED, FRESH, KEPT
 from kit.fs.faults import FsNemesis, FsRig, test_program
+from kit.gateways.ssd_faults import add_ssds
 from kit.network import make_network
 
 o = arguments(__doc__)
@@ -19,7 +20,7 @@ ROUNDS = 2
 def broken_rules(mistake):
     os.environ['MISTAKE'] = mistake
     with make_network() as network, FsRig(test_program(o.dfs, 'mistaken'), network, '002') as rig:
-        nemesis = FsNemesis(rig, seed_of('nemesis'))
+        nemesis = FsNemesis(add_ssds(rig), seed_of('nemesis'))
         nemesis.run_rounds([FsNemesis.overwrite_during_drains], ROUNDS)
         nemesis.finish()
         return set(rig.checker.check())

@@ -328,15 +328,35 @@ static void change_trash(struct image *expected)
     resize(0);
 }
 
+/* What a mount's cleaner sends after it has read the whole file.  The Move skips the holes. */
+static Fs__Move *read_for_cleaning(const struct image *content)
+{
+    Fs__Move *move = rig_alloc(1, sizeof *move);
+    Fs__Extent *extent = rig_alloc(1, sizeof *extent);
+    Fs__Needle *needle = rig_needle(FILE_BYTES);
+    uint8_t *copy = malloc(FILE_BYTES);
+
+    CHECK(copy != NULL && needle->key < NEEDLES_MAX);
+    needles[needle->key] = memcpy(copy, content->bytes, FILE_BYTES);
+    *extent = *FS_MESSAGE(Extent, extent, .length = FILE_BYTES, .needle = 1);
+    *move = *FS_MESSAGE(Move, move, .inode = file, .version = rig_inode(file)->version, .n_needles = 1, .n_extents = 1);
+    move->needles = rig_alloc(1, sizeof *move->needles);
+    move->needles[0] = needle;
+    move->extents = rig_alloc(1, sizeof *move->extents);
+    move->extents[0] = extent;
+    return move;
+}
+
 static void no_drain_changes_what_a_file_has(void **state)
 {
     struct image expected = {0};
     const Fs__Result *plans[2] = {NULL, NULL};
+    Fs__Move *move = NULL;
 
     (void)state;
     for (uint32_t step = 0; step < STEPS; step++) {
         const Fs__Result **plan = &plans[below(2)];
-        uint32_t kind = below(10);
+        uint32_t kind = below(11);
 
         rig.now_ms++;
         memory_map.miss_at = below(20);
@@ -344,6 +364,11 @@ static void no_drain_changes_what_a_file_has(void **state)
             change_trash(&expected);
         } else if (kind < 7) {
             change_range(&expected);
+        } else if (kind == 7 && move == NULL) {
+            move = read_for_cleaning(&expected);
+        } else if (kind == 7) {
+            assert_int_equal(rig_call(FS_CALL(MOVE, move, move))->error, 0);
+            move = NULL;
         } else if (*plan == NULL) {
             *plan = plan_from(0);
         } else {
@@ -352,7 +377,7 @@ static void no_drain_changes_what_a_file_has(void **state)
         }
         assert_content(&expected);
         rig_audit();
-        if (plans[0] == NULL && plans[1] == NULL)
+        if (plans[0] == NULL && plans[1] == NULL && move == NULL)
             arena_release(&rig.arena);
     }
     defer(file, 10000, 100, 1);
