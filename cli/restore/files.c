@@ -1,5 +1,6 @@
 /* Restores fs:// addresses in three jobs: the directories and the files with one name, then the files with several names, and then
  * the times of the directories. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
@@ -249,6 +250,28 @@ static bool becomes_subvolume(const Fs__InodeRow *saved, const struct name *n, b
     return is_selected || bytes_eq(fs_bytes(saved->name), bytes_str(n->text));
 }
 
+static void fit_quota(const char *name, const char *unit, uint64_t used, uint64_t *quota)
+{
+    if (*quota == 0 || used <= *quota)
+        return;
+    printf("'%s' was saved above its quota of %" PRIu64 " %s, so it gets a quota of %" PRIu64 "\n", name, *quota, unit, used);
+    *quota = used;
+}
+
+/* Raises quotas that had been set below the usage, which is in the saved row with this key. */
+static int fit_quotas(struct worker *w, const struct tree_restore *t, struct bytes key, const char *name, uint64_t *bytes,
+                      uint64_t *files)
+{
+    Fs__Counters *used;
+    int rc = saved_map_get_message(t->copy.source.rows, key, &w->arena, &fs__counters__descriptor, &used);
+
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    fit_quota(name, "bytes", used->bytes, bytes);
+    fit_quota(name, "files", used->files, files);
+    return 0;
+}
+
 /* As inode_copy().  The subvolume gets its saved quotas, but no keys. */
 static int copy_subvolume(struct worker *w, const struct tree_restore *t, const Fs__Inode *root, char *name, uint64_t *id)
 {
@@ -263,7 +286,9 @@ static int copy_subvolume(struct worker *w, const struct tree_restore *t, const 
     Fs__CreateSubvolume *create =
         FS_MESSAGE(CreateSubvolume, create_subvolume, .name = name, .uid = root->uid, .gid = root->gid,
                    .mode = root->mode & ALLPERMS, .quota_bytes = saved->quota_bytes, .quota_files = saved->quota_files);
-    rc = tree_call(w, &t->copy, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), EEXIST, &result);
+    rc = fit_quotas(w, t, row_of_number(&k, FS_ROW_SUBVOLUME_COUNTERS, root->id), name, &create->quota_bytes, &create->quota_files);
+    if (rc == 0)
+        rc = tree_call(w, &t->copy, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), EEXIST, &result);
     if (rc != 0)
         return rc;
     if (result->existed)
@@ -468,6 +493,7 @@ static int open_target(struct worker *w, struct tree_restore *t, const Fs__Inode
     Fs__CreateFileSystem *create = FS_MESSAGE(CreateFileSystem, create_file_system, .uid = root->uid, .gid = root->gid,
                                               .quota_bytes = saved->quota_bytes, .quota_files = saved->quota_files);
     Fs__Result *result;
+    struct row_key k;
     int rc = fs_admin_get_entry(&w->cluster, t->to.name, &create->entry);
 
     if (rc == 0)
@@ -477,6 +503,9 @@ static int open_target(struct worker *w, struct tree_restore *t, const Fs__Inode
             printf("would create the file system '%s'\n", t->to.name);
             return 0;
         }
+        rc = fit_quotas(w, t, row_begin(&k, FS_ROW_COUNTERS), t->to.name, &create->quota_bytes, &create->quota_files);
+        if (rc != 0)
+            return rc;
         rc = fs_create(&w->cluster, t->to.name, create);
         *is_created = rc == 0;
         if (rc == 0)
