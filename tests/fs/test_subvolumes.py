@@ -149,6 +149,32 @@ def a_backup_restores_them_with_their_quotas(c):
     check_rows(c, 'copy')
 
 
+def a_restore_raises_quotas_that_were_exceeded(c):
+    s.create('over')
+    with Mount(s, s.create('over/a')) as a:
+        trees.build(a / 'top', rng, large_bytes=300000)
+    for name in 'over', 'over/a':
+        s.must('set', name, '-quota=8k', '-files=2')
+    PartSource(o.dfs, s.masters, rng.choice(MODES)).take().must_restore('fs://over', '-to=fs://raised')
+    used = listed('over', 'Bytes', 'Files')
+    c.equal('to the usage', [listed('raised', 'Bytes', 'Files'), listed('raised', 'QuotaBytes', 'QuotaFiles')], [used, used])
+
+
+def an_evicted_mount_counts_again(c):
+    s.create('evicted')
+    with Mount(s, 'evicted') as whole:
+        os.mkdir(whole / 'b')
+        with Mount(s, s.create('evicted/a')) as a, Mount(s, 'evicted/b') as plain:
+            os.rename(whole / 'b', whole / 'moved')
+            s.create('evicted/b')
+            for client in json.loads(s.must('clients', 'evicted', '-json'))['Clients']:
+                s.must('evict', 'evicted', client['Id'])
+            os.mkdir(a / 'x')
+            os.mkdir(plain / 'x')
+            c.equal('only for its own subvolume', listed('evicted', 'Name', 'Clients'), [('a', 1), ('b', 0)])
+            c.ok('which needs -force', 'is mounted' in s.fs('rm', 'evicted/a')[1])
+
+
 def root_is_squashed(c):
     s.create('squashed')
     with Mount(s, s.create('squashed/a', '-mode=1777'), new_key('squashed/a', '-squash=root', '-owner=500:600')) as m:
@@ -210,5 +236,6 @@ def bad_commands_change_nothing(c):
 
 with FsCluster(o.dfs).up() as s:
     run_cases(checks, [quotas_are_exact, a_key_sees_only_its_subvolume, a_backup_restores_them_with_their_quotas, root_is_squashed,
+                       a_restore_raises_quotas_that_were_exceeded, an_evicted_mount_counts_again,
                        all_users_are_one, bad_commands_change_nothing, a_removal_is_undone_or_purged])
 checks.done()

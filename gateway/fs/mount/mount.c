@@ -61,8 +61,11 @@ static void on_registered(struct operation *op, const struct outcome *outcome)
         operation_free(op);
         return;
     }
-    if (outcome->error == 0)
+    if (outcome->error == 0) {
+        if (outcome->result->subvolume_usage == NULL) /* an ordinary directory can be renamed, and a subvolume take its name */
+            m->options.top_directory = BYTES_NONE;
         loop_timer_set(&m->tick, TICK_MS);
+    }
     operation_end_with_attributes(op, outcome);
 }
 
@@ -73,8 +76,7 @@ static void register_client(struct mount *m, struct mount_request *r)
                                       .mount_point = (char *)(uintptr_t)m->options.mount_point,
                                       .is_read_only = m->options.is_read_only, .enforces_acls = true);
 
-    if (r != NULL) /* later, the name may belong to another directory */
-        client->top_directory = binary_of(m->options.top_directory);
+    client->top_directory = binary_of(m->options.top_directory);
     m->is_registering = op != NULL;
     if (op != NULL)
         operation_call(op, FS_CALL(REGISTER_CLIENT, register_client, client), on_registered);

@@ -417,6 +417,7 @@ int fs_serve_register(struct fs_txn *t)
     if (rc != 0)
         return rc;
     t->result.format = fs_has_format_2(t) ? FS_FORMAT_2 : FS_FORMAT_1;
+    t->subvolume = subvolume; /* its usage in the result tells the mount that it is in one */
     t->result.client = map_unique(t->rows.map);
     hear(&t->holder->hearing, t->result.client);
     const Fs__Client *client =
