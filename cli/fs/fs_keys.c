@@ -2,6 +2,7 @@
 #include "cli/fs/fs_keys.h"
 
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
@@ -163,7 +164,10 @@ static int renew_key(struct key_run *run)
     if (rc != 0)
         return rc;
     struct partition_key old;
-    bool has_file = !prints_key(run->options) && fs_key_file_read(path, &old, why) == 0;
+    struct stat status;
+    bool has_file = !prints_key(run->options) && stat(path, &status) == 0;
+    if (has_file && fs_key_file_read(path, &old, why) != 0)
+        return fs_admin_fail(&run->admin, DFS_EINVAL, "%s", why);
     if (has_file)
         key = old;
     if (key.id != run->id || key.index != run->entry->partition)
@@ -171,7 +175,7 @@ static int renew_key(struct key_run *run)
     partitions_derive_key(run->admin.client.partitions, &key);
     if (has_file)
         rc = fs_key_file_replace(path, run->target, &key, why);
-    else /* this fails if the path has anything else */
+    else
         rc = fs_key_file_write(path, run->target, &key, why);
     if (rc != 0)
         return fs_admin_fail(&run->admin, rc, "%s", why);

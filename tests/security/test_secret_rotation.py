@@ -251,6 +251,8 @@ def mounts_under_load(c):
         another = os.path.join(temp_dir(), 'key')
         s.must('fs', 'key', 'renew', 'home', ids[0], '-keyFile=' + another)
         c.equal('renew also creates a file', peer.KeyClient(another, gateways[0]).send(peer.LOCATE)[:2], (peer.RESULT, 0))
+        os.chmod(another, 0o644)
+        c.ok('and says why it rejects one', 'chmod' in s.dfs_run('fs', 'key', 'renew', 'home', ids[0], '-keyFile=' + another)[1])
         pathlib.Path(another).write_text('notes')
         c.equal('but overwrites nothing else', s.dfs_run('fs', 'key', 'renew', 'home', ids[0], '-keyFile=' + another)[0], 1)
         for wrong in (ids[0], '0' * 15 + '1'):
