@@ -352,6 +352,13 @@ def a_mount_works_with_audit_rules(c):
         c.equal('a signal unmounts it', (audited.end(), audited.is_mounted()), (0, False))
 
 
+def a_mount_that_cannot_open_by_handle_lowers_sizes(c):
+    others['limited'] = limited = Mount(server, 'home')
+    limited.wrap = ['setpriv', '--bounding-set=-dac_read_search']
+    with limited:
+        readers_of_a_shrinking_file_get_no_zeros(c, 'limited')
+
+
 def sendfile_follows_a_file(c):
     a, b = directories()
     with opened(b / 'f') as fd:
@@ -457,5 +464,6 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
             names_that_nobody_changes_stay_cached, followers_read_only_what_was_written, sendfile_follows_a_file,
             appending_may_begin_after_the_open, *[a_file_that_appends_can_be_mapped] * (kernel_version() >= (6, 6)),
             *[unmapping_commits_a_closed_file] * (kernel_version() >= (6, 16)), a_stop_commits_mapped_writes, pages_expire_during_an_outage,
+            *[a_mount_that_cannot_open_by_handle_lowers_sizes] * (kernel_version() >= (5, 14)),
             a_file_shrinks_while_a_read_waits_out_an_outage, an_undo_replaces_a_cached_name, a_mount_works_with_audit_rules])
 checks.done()

@@ -4,11 +4,13 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "needle/array.h"
@@ -202,6 +204,54 @@ static bool maps_user(uint32_t thread, uint32_t user)
 static bool has_namespace_over(uint32_t thread, uint32_t owner)
 {
     return !shares_user_namespace(thread) && maps_user(thread, owner);
+}
+
+/* ---- open files ---- */
+
+/* This does not touch the file, which may belong to a file system that hangs. */
+static bool has_inode_number(uint32_t thread, const char *descriptor, uint64_t number)
+{
+    char name[sizeof "fdinfo/2147483647"], line[128];
+    uint64_t found = 0;
+
+    snprintf(name, sizeof name, "fdinfo/%.10s", descriptor);
+    FILE *f = open_of_thread(thread, name);
+    if (f == NULL)
+        return false;
+    while (found == 0 && fgets(line, sizeof line, f) != NULL)
+        found = value_of(line, "ino:", 10);
+    fclose(f);
+    return found == number;
+}
+
+static int open_if_same(DIR *descriptors, const char *descriptor, uint32_t connection, uint64_t number)
+{
+    int fd = openat(dirfd(descriptors), descriptor, O_PATH | O_CLOEXEC);
+    struct statx s;
+
+    if (fd == -1)
+        return -1;
+    int rc = statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &s);
+    if (rc == 0 && s.stx_dev_major == 0 && s.stx_dev_minor == connection && s.stx_ino == number)
+        return fd;
+    close(fd);
+    return -1;
+}
+
+int caller_open_file(uint32_t thread, uint32_t connection, uint64_t inode_number)
+{
+    char path[PROC_PATH_MAX];
+    int fd = -1;
+
+    snprintf(path, sizeof path, "/proc/%" PRIu32 "/fd", thread);
+    DIR *descriptors = opendir(path);
+    if (descriptors == NULL)
+        return -1;
+    for (const struct dirent *e = readdir(descriptors); e != NULL && fd == -1; e = readdir(descriptors))
+        if (e->d_name[0] != '.' && has_inode_number(thread, e->d_name, inode_number))
+            fd = open_if_same(descriptors, e->d_name, connection, inode_number);
+    closedir(descriptors);
+    return fd;
 }
 
 /* ---- mappings ---- */

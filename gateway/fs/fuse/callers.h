@@ -17,4 +17,8 @@ enum caller_state caller_state_of(uint32_t thread);
 /* For mount_options.callers. */
 extern const struct mount_callers fuse_callers;
 
+/* An O_PATH descriptor of a file that the thread has open on this connection, or -1.  The caller closes it.  It needs Linux 5.14,
+ * and a thread of the same user or the right to trace it.  Not on the loop. */
+int caller_open_file(uint32_t thread, uint32_t connection, uint64_t inode_number);
+
 #endif

@@ -446,9 +446,10 @@ static void on_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t offset, 
 {
     struct fuse_request *r = request_new(req, respond_data, 0);
 
-    (void)node;
-    if (r != NULL)
-        mount_read(r->channel->mount, &r->core, handle_of(file), (uint64_t)offset, (uint32_t)size);
+    if (r == NULL)
+        return;
+    r->reads = channel_id(r->channel, node);
+    mount_read(r->channel->mount, &r->core, handle_of(file), (uint64_t)offset, (uint32_t)size);
 }
 
 static int respond_offset(struct fuse_request *r)

@@ -13,7 +13,7 @@
 
 bool own_inodes_submit(struct fuse_channel *c, struct work *w)
 {
-    if (c->is_stopping || geteuid() != 0)
+    if (c->is_stopping)
         return false;
     if (c->own_callers == NULL && work_pool_new("dfs-own-inodes", OWN_INODES_THREADS, &c->own_callers) != 0)
         return false;
@@ -46,7 +46,7 @@ int own_inodes_open(const struct fuse_channel *c, uint64_t id, uint32_t generati
 {
     int fd = -1;
 
-    if (unshare(CLONE_FS) != 0 || chdir(c->mount_point) != 0)
+    if (geteuid() != 0 || unshare(CLONE_FS) != 0 || chdir(c->mount_point) != 0)
         return -1;
     if (kernel_connection_at(".") == c->connection)
         fd = open_by_node(channel_node(c, id), generation);

@@ -39,6 +39,7 @@ struct fuse_request {
     /* Sends the response to a success, and returns what libfuse does. */
     int (*respond)(struct fuse_request *r);
     uint64_t changes; /* the id of the file whose content the operation changes, or 0 */
+    uint64_t reads;   /* the id of the file of a READ, or 0 */
     uint64_t arrived_ms;
     bool is_interrupted;
     struct loop_msg release;

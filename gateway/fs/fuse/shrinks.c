@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "gateway/fs/fuse/callers.h"
 #include "gateway/fs/fuse/invalidation.h"
 #include "gateway/fs/fuse/own_inodes.h"
 #include "needle/check.h"
@@ -18,7 +19,8 @@ struct shrink {
     struct work work;
     struct fuse_channel *channel;
     LIST_ENTRY(shrink) link; /* until it is reported */
-    uint64_t id, wanted_size;
+    uint64_t id, inode_number, wanted_size;
+    uint32_t reader; /* a thread that is reading the file, or 0 */
     struct loop_timer timer;
     uint32_t unfinished; /* of `work` and `watch` */
     _Atomic bool is_reported;
@@ -58,6 +60,8 @@ static void run_shrink(struct work *w)
     struct shrink *s = CONTAINER_OF(w, struct shrink, work);
     int fd = own_inodes_open(s->channel, s->id, 0);
 
+    if (fd == -1)
+        fd = caller_open_file(s->reader, s->channel->connection, s->inode_number);
     if (fd == -1)
         return;
     channel_drop_attributes(s->channel, s->id); /* the kernel then ignores the size in any earlier response */
@@ -140,6 +144,16 @@ static void on_watched(struct work *w)
     finish_work(s, s->watched_size);
 }
 
+static uint32_t find_reader(const struct fuse_channel *c, uint64_t id)
+{
+    const struct fuse_request *r;
+
+    LIST_FOREACH (r, &c->requests, link)
+        if (r->reads == id && r->req != NULL)
+            return r->core.thread;
+    return 0;
+}
+
 bool shrinks_start(struct fuse_channel *c, uint64_t id)
 {
     if (c->is_stopping)
@@ -150,11 +164,15 @@ bool shrinks_start(struct fuse_channel *c, uint64_t id)
 
     if (s == NULL)
         return false;
+    const struct stat attributes = mount_cached_attributes(c->mount, id);
+
     *s = (struct shrink){
         .work = {.run = run_shrink, .done = on_shrunk},
         .channel = c,
         .id = id,
-        .wanted_size = (uint64_t)mount_cached_attributes(c->mount, id).st_size,
+        .inode_number = attributes.st_ino,
+        .wanted_size = (uint64_t)attributes.st_size,
+        .reader = find_reader(c, id),
         .unfinished = 1,
         .watch = {.loop = c->loop, .run = run_watch, .done = on_watched},
         .lock = PTHREAD_MUTEX_INITIALIZER,
