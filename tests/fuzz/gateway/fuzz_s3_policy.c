@@ -16,11 +16,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_addr = IN6ADDR_LOOPBACK_INIT};
     S3__Pair *tags[] = {&(S3__Pair){.name = (char *)"a", .value = (char *)""}, &(S3__Pair){.name = (char *)"b", .value = (char *)"ann"}};
     const struct policy_request requests[] = {
-        {NULL, NULL, "s3:GetObject", "photos", "public/\xc3\xa4.jpg", (const struct sockaddr *)&v4, .existing_tags = {tags, 2},
+        {.action = "s3:GetObject", .bucket = "photos", .key = "public/\xc3\xa4.jpg", .source = (const struct sockaddr *)&v4,
+         .existing_tags = {tags, 2},
          .values = {[CONDITION_REFERER] = BYTES_LIT("https://a\0\xff"), [CONDITION_CURRENT_TIME] = BYTES_LIT("1800000000")}},
-        {"ann", "ID", "s3:ListBucket", "photos", "", (const struct sockaddr *)&v6,
+        {.principal = "ann", .principal_id = "ID", .action = "s3:ListBucket", .bucket = "photos", .key = "",
+         .source = (const struct sockaddr *)&v6,
          .values = {[CONDITION_PREFIX] = BYTES_LIT("home/\x80\xc3"), [CONDITION_MAX_KEYS] = BYTES_LIT("x")}},
-        {"ann", "ID", "s3:PutObject", "photos", "home/ann/a", NULL, .request_tags = {tags, 2}, .values[CONDITION_SSE] = BYTES_LIT("AES256")},
+        {.principal = "ann", .principal_id = "ID", .session = "job", .role_userid = "ID:job", .action = "s3:PutObject",
+         .bucket = "photos", .key = "home/ann/a", .request_tags = {tags, 2}, .values[CONDITION_SSE] = BYTES_LIT("AES256")},
     };
     char why[POLICY_WHY_MAX] = "";
     struct policy *p = NULL;
