@@ -1,5 +1,6 @@
 """The loads of production.py.  Each function prepares a System, and returns the function that is measured.  That returns a rate, or a
 dict of figures with the key `rate`.  A load that is not timed has an amount of data in proportion to `seconds`."""
+import concurrent.futures
 import io
 import json
 import os
@@ -7,6 +8,7 @@ import random
 import shutil
 import statistics
 import tarfile
+import tempfile
 import time
 
 import clients
@@ -17,9 +19,9 @@ from kit.s3.client import UNSIGNED
 # For each second of a load:
 SMALL_BLOBS, LARGE_BLOBS = 700, 130
 OBJECTS_READ, OBJECTS_WRITTEN = 24, 2000
-TREE_FILES = 70
 FILE_MIB = 128
 
+TREE_FILES = 40
 REBUILD_STEPS = 4
 
 
@@ -125,33 +127,52 @@ def s3_put(system, seconds, size, connections):
 
 # ---- mounts ----
 
-def untar(system, seconds):
-    count, chance = TREE_FILES * seconds, random.Random(1)
+def write_archive(system):
+    chance = random.Random(1)
     with tarfile.open(system.home / 'tree.tar', 'w') as tar:
-        for i in range(count):
-            entry = tarfile.TarInfo(f'tree/d{i // 20}/f{i}')
-            entry.size = int(2 ** chance.uniform(8, 16))
+        for i in range(TREE_FILES):
+            entry = tarfile.TarInfo(f'd{i // 20}/f{i}')
+            entry.size = int(2 ** (8 + 8 * (i + 0.5) / TREE_FILES))  # from 256 bytes to 64 KiB
             tar.addfile(entry, io.BytesIO(chance.randbytes(entry.size)))
-    point = system.mounts[0]
-    return lambda: rate_of(count, system.command, 'tar', 'xf', 'tree.tar', '-C', point)
 
 
-def stored_tree(system, seconds):
-    tree = system.mounts[0] / 'tree'
-    if not tree.exists():
+def extract_tree(system):
+    system.command('tar', 'xf', 'tree.tar', '-C', tempfile.mkdtemp(prefix='tree-', dir=system.mounts[0]))
+
+
+def untar(system, seconds):
+    def load():
+        began, count = time.monotonic(), 0
+        while time.monotonic() - began < seconds:
+            extract_tree(system)
+            count += TREE_FILES
+        return count / (time.monotonic() - began)
+    write_archive(system)
+    extract_tree(system)  # opens the connections
+    return load
+
+
+def stored_trees(system, seconds):
+    if not any(system.mounts[0].glob('tree-*')):
         untar(system, seconds)()
-    return tree
+    return list(system.mounts[0].glob('tree-*'))
 
 
 def read_tree(system, seconds):
-    stored_tree(system, seconds)
+    def compare_all():
+        for tree in trees:
+            system.command('tar', 'df', 'tree.tar', '-C', system.mounts[1] / tree.name)
+    trees = stored_trees(system, seconds)
     system.site.evict()
-    return lambda: rate_of(TREE_FILES * seconds, system.command, 'tar', 'df', 'tree.tar', '-C', system.mounts[1])
+    return lambda: rate_of(TREE_FILES * len(trees), compare_all)
 
 
 def remove_tree(system, seconds):
-    tree = stored_tree(system, seconds)
-    return lambda: rate_of(TREE_FILES * seconds, system.command, 'rm', '-r', tree)
+    """Removing is faster than extracting, so the trees are doubled first."""
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda _tree: extract_tree(system), stored_trees(system, seconds)))
+    trees = stored_trees(system, seconds)
+    return lambda: rate_of(TREE_FILES * len(trees), system.command, 'rm', '-r', *trees)
 
 
 def create_files(system, seconds, size):
@@ -168,8 +189,15 @@ def create_files(system, seconds, size):
 
 
 def file_write(system, seconds):
-    path = system.mounts[0] / 'large'
-    return lambda: fio(f'--filename={path}', f'--size={FILE_MIB * seconds}m', '--rw=write', '--bs=1m', '--end_fsync=1')
+    """The figure `synced` includes the time until the nodes' kernels have written what `fsync` has left in their caches."""
+    path, mib = system.mounts[0] / 'large', FILE_MIB * seconds
+
+    def load():
+        rate = fio(f'--filename={path}', f'--size={mib}m', '--rw=write', '--bs=1m', '--end_fsync=1')
+        written_at = time.monotonic()
+        system.site.sync()
+        return {'rate': rate, 'synced': mib / (mib / rate + time.monotonic() - written_at)}
+    return load
 
 
 def cold_file(system, seconds):

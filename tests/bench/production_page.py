@@ -20,7 +20,7 @@ DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'dfs-plain': ('dfs, no TLS', 'dfs without keys and TLS', 'everything'),
     'minio': ('MinIO', 'TLS and a 2+1 code, so it writes half as many bytes', 'objects'),
     'seaweedfs': ('SeaweedFS', 'three replicas, no encryption', 'nothing; blob writes are timed until a final `sync`'),
-    'moosefs': ('MooseFS', 'three replicas, one master, no encryption', 'nothing, not even for `fsync`'),
+    'moosefs': ('MooseFS', 'three replicas, one master, no encryption', 'nothing, not even for `fsync`, as is its default'),
 }
 HEAD = """# Three nodes on modelled RAID10 arrays
 
@@ -31,6 +31,10 @@ Rates are per second, and are the medians of {rounds} interleaved round(s) with 
 FLOORS = """With all three arrays busy, fio writes {write:,.0f} MiB/s to each, and flushes {flush:,.0f} overwrites a second. Together they read
 {read:,.0f} MiB/s, or {random:,.0f} random blocks for 16 clients. One core encrypts {aes:,.0f} MiB/s, and computes the MD5 of {md5:,.0f} MiB/s.
 The floor of dfs + SSD is at most the rate of dfs on the SSD only."""
+
+UNFLUSHED = """MooseFS responds to writes and to `fsync` once the data is in its nodes' memory, and dfs once it is on their disks.
+If the writes of 1 MiB are timed until a final `sync` on all nodes, dfs makes {dfs} a second, and MooseFS {moosefs}.
+The writes of 4 KiB go to a file that is not cached, so MooseFS waits for its arrays only to read the blocks that it changes."""
 
 
 def number(value):
@@ -92,6 +96,10 @@ class Page:
                  if self.values(row.name, target.system) and self.median(row.name, target.peer)]
         return table(['load', 'rate', 'compared with', 'ratio', 'target', 'floor', 'share of it', 'result'], lines)
 
+    def unflushed_text(self):
+        rates = {system: number(self.median('mount-write', system, 'synced')) for system in ('dfs', 'moosefs')}
+        return UNFLUSHED.format(**rates) if all(rates.values()) else ''
+
     def floor_text(self):
         if not self.floors:
             return ''
@@ -132,8 +140,8 @@ class Page:
     def text(self):
         results = self.results
         rounds = len({x['round'] for x in results['measurements']})
-        sections = {'Systems': self.system_table(), 'Targets': self.targets(), 'Floors': self.floor_text(),
-                    'A mixed load, and a rebuild': self.rebuild(), 'All measurements': self.details(),
+        sections = {'Systems': self.system_table(), 'Targets': self.targets(), 'Writes on mounts': self.unflushed_text(),
+                    'Floors': self.floor_text(), 'A mixed load, and a rebuild': self.rebuild(), 'All measurements': self.details(),
                     'Not measured': '\n'.join(f'- {x}' for x in results['failures'])}
         parts = [HEAD.format(machine=report.machine_text(results['machine']), rounds=rounds, seconds=results['seconds'])]
         parts += [f'## {title}\n\n{text}' for title, text in sections.items() if text]
