@@ -115,7 +115,8 @@ def run(step, log_path, lane=0):
     start = time.monotonic()
     with open(log_path, 'wb') as log:
         p = subprocess.Popen(step.argv, cwd=ROOT, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
-                             env={**os.environ, 'DFS_TEST_LANE': str(lane), **step.env}, start_new_session=True)
+                             env={'DFS_TEST_ROTATIONAL': '0', **os.environ, 'DFS_TEST_LANE': str(lane), **step.env},
+                             start_new_session=True)
         if step.only_computes:
             with contextlib.suppress(OSError):
                 lower_priority(p.pid)

@@ -100,6 +100,7 @@ struct probe {
     int error;         /* errno of the last failure of this probe, or 0 */
     bool inconclusive; /* the process lacked descriptors or memory for it */
     bool has_tested_rotation;
+    bool has_seen_rotation;
 };
 
 static void probe_next_call(struct probe *p, enum disk_io io)
@@ -158,27 +159,40 @@ static uint64_t overwrite_block(struct probe *p)
     return clock_mono_ns() - began_ns;
 }
 
-/* A block that has just been written is under the head again after a whole rotation, so one faster flush rules out a platter. */
+/* A block that has just been written is under the head again after a whole rotation, so faster flushes rule out a platter.  One is
+ * not enough, because the platter also turns while this thread waits for a core. */
 static bool waits_for_rotations(struct probe *p)
 {
+    unsigned fast_flushes = 0;
+
     for (uint64_t total_ns = 0; total_ns < ROTATION_TEST_NS;) {
         uint64_t flush_ns = overwrite_block(p);
 
-        if (flush_ns < ROTATION_MIN_NS || p->error != 0)
+        if (flush_ns < ROTATION_MIN_NS)
+            fast_flushes++;
+        if (fast_flushes > 1 || p->error != 0)
             return false;
         total_ns += flush_ns;
     }
     return true;
 }
 
-/* A busy disk of any kind may pass the test, so it is repeated after each probe that was fast. */
+/* Load can make the test err either way.  So for a disk that has passed once, it is repeated after each probe that contradicts its
+ * result.  Tests dictate the result, so that they do not depend on their machine's disk. */
 static void test_rotation(struct probe *p, uint64_t flush_ns)
 {
     struct disk_monitor *m = p->monitor;
+    const char *dictated = getenv("DFS_TEST_ROTATIONAL");
+    bool was_slow = flush_ns >= ROTATION_MIN_NS;
 
-    if (p->has_tested_rotation && (!m->is_rotational || flush_ns >= ROTATION_MIN_NS))
+    if (dictated != NULL) {
+        m->is_rotational = strcmp(dictated, "1") == 0;
+        return;
+    }
+    if (p->has_tested_rotation && (!p->has_seen_rotation || was_slow == m->is_rotational))
         return;
     m->is_rotational = disk_claims_rotation(p->dir.st_dev) && waits_for_rotations(p);
+    p->has_seen_rotation |= m->is_rotational;
     p->has_tested_rotation = p->error == 0;
 }
 

@@ -124,6 +124,7 @@ def arguments(description):
     a.add_argument('--scale', default='full', choices=['full', 'asan', 'tsan'])
     o = a.parse_args()
     o.dfs = os.path.abspath(o.dfs)
+    os.environ.setdefault('DFS_TEST_ROTATIONAL', '0')
     if simulation.is_wanted(description):
         simulation.enter()
     elif factor := re.search(r'^timers: (\d+)', description, re.M):

@@ -14,6 +14,7 @@ from kit.checks import Checks, arguments, run_cases  # noqa: E402
 from kit.system import has_namespaces, temp_dir  # noqa: E402
 
 o = arguments(__doc__)
+del os.environ['DFS_TEST_ROTATIONAL']  # the nodes must find it out
 o.server_option, o.mount_option = [], []
 BLOB_BYTES = 1000000
 
