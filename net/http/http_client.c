@@ -121,7 +121,7 @@ void client_call_fail_later(struct http_call *call, int rc)
         loop_timer_set(&c->failed_timer, 0);
 }
 
-/* Takes a call out of wherever it is.  A connection that carries it is closed: its answer must not meet another call. */
+/* Takes a call out of wherever it is.  A connection that has sent it is closed: its answer must not meet another call. */
 static void call_detach(struct http_call *call)
 {
     struct http_client *c = call->client;
@@ -133,7 +133,7 @@ static void call_detach(struct http_call *call)
         TAILQ_REMOVE(&c->failed_calls, call, link);
         break;
     case CALL_ON_CONN:
-        client_conn_close(call->conn);
+        client_conn_abandon(call->conn);
         break;
     case CALL_WAITING:
         wheel_cancel(&c->wheel, &call->again);
@@ -189,9 +189,11 @@ static bool peer_has_room(struct client_peer *peer)
 {
     if (peer->conns < peer->client->o.max_per_address)
         return true;
-    if (LIST_EMPTY(&peer->idle))
+    struct client_conn *unused = LIST_EMPTY(&peer->abandoned) ? LIST_FIRST(&peer->idle) : LIST_FIRST(&peer->abandoned);
+
+    if (unused == NULL)
         return false;
-    client_conn_close(LIST_FIRST(&peer->idle));
+    client_conn_close(unused);
     return true;
 }
 
@@ -238,6 +240,10 @@ static bool call_place(struct http_call *call)
         return false;
     if (idle != NULL) {
         client_conn_use(idle, call);
+        return true;
+    }
+    if (!LIST_EMPTY(&peer->abandoned) && !call->fresh && (!call->multiplex || peer->mux == NULL)) {
+        client_conn_adopt(LIST_FIRST(&peer->abandoned), call);
         return true;
     }
     if (!peer_has_room(peer))

@@ -90,7 +90,7 @@ void client_conn_close(struct client_conn *conn)
     /* After a plain close the kernel goes on sending: a request that was given up could arrive behind later ones. */
     bool given_up = conn->call != NULL && !conn->answer_begun;
     client_conn_detach(conn);
-    if (conn->state == CONN_IDLE)
+    if (conn->state == CONN_IDLE || conn->state == CONN_ABANDONED)
         LIST_REMOVE(conn, link);
     sock_close(&conn->sock, given_up);
     wheel_cancel(&conn->client->wheel, &conn->timeout);
@@ -207,6 +207,26 @@ void client_conn_use(struct client_conn *conn, struct http_call *call)
     conn_begin(conn);
 }
 
+void client_conn_abandon(struct client_conn *conn)
+{
+    if (conn->state != CONN_CONNECTING || !tls_is_under_way(&conn->sock)) {
+        client_conn_close(conn);
+        return;
+    }
+    client_conn_detach(conn);
+    wheel_cancel(&conn->client->wheel, &conn->timeout); /* the handshake has its own deadline */
+    conn->state = CONN_ABANDONED;
+    LIST_INSERT_HEAD(&conn->peer->abandoned, conn, link);
+}
+
+void client_conn_adopt(struct client_conn *conn, struct http_call *call)
+{
+    CHECK(conn->state == CONN_ABANDONED);
+    LIST_REMOVE(conn, link);
+    conn->state = CONN_CONNECTING;
+    conn_bind(conn, call);
+}
+
 static bool start_tls(struct client_conn *conn)
 {
     const struct http_client *c = conn->client;
@@ -318,6 +338,18 @@ static void conn_connected(struct client_conn *conn)
     conn_begin(conn);
 }
 
+static void end_abandoned_handshake(struct client_conn *conn)
+{
+    sock_wait_send(&conn->sock, false);
+    if (sock_connect_error(&conn->sock) != 0 || !sock_wait_recv(&conn->sock, true)) {
+        client_conn_close(conn);
+        return;
+    }
+    conn->peer->is_unreached = false;
+    LIST_REMOVE(conn, link);
+    client_conn_idle(conn);
+}
+
 /* Progress only notes the time; the timer is moved here, once a time-out, not with every byte. */
 static void check_stall(struct client_conn *conn)
 {
@@ -333,6 +365,7 @@ static void on_timeout(struct wheel_node *node)
 {
     struct client_conn *conn = CONTAINER_OF(node, struct client_conn, timeout);
     switch (conn->state) {
+    case CONN_ABANDONED:
     case CONN_IDLE:
         client_conn_close(conn);
         break;
@@ -386,5 +419,8 @@ static void on_send(evutil_socket_t fd, short what, void *arg)
     struct client_conn *conn = arg;
     (void)fd;
     (void)what;
-    run_step(conn, conn->state == CONN_CONNECTING ? conn_connected : conn_send);
+    if (conn->state == CONN_ABANDONED)
+        run_step(conn, end_abandoned_handshake);
+    else if (conn->state != CONN_IDLE)
+        run_step(conn, conn->state == CONN_CONNECTING ? conn_connected : conn_send);
 }

@@ -68,7 +68,7 @@ struct http_call {
     uint64_t sent_bytes;
 };
 
-enum conn_state { CONN_CONNECTING, CONN_IDLE, CONN_BUSY };
+enum conn_state { CONN_CONNECTING, CONN_ABANDONED, CONN_IDLE, CONN_BUSY };
 enum body_state { BODY_HEAD, BODY_NONE, BODY_LENGTH, BODY_CHUNKED, BODY_TO_CLOSE };
 
 struct client_conn {
@@ -117,6 +117,7 @@ struct client_peer {
     uint64_t next_offer_ms;
     uint32_t conns;         /* a channel counts as one */
     LIST_HEAD(, client_conn) idle; /* most recently used first */
+    LIST_HEAD(, client_conn) abandoned; /* their calls have ended, and their TLS handshakes continue */
     TAILQ_HEAD(, http_call) line;
 };
 
@@ -162,6 +163,11 @@ void client_conn_detach(struct client_conn *conn);
 void client_conn_idle(struct client_conn *conn);
 /* Closes and takes it out of all lists; its call, if any, is detached and left to the caller.  No callbacks. */
 void client_conn_close(struct client_conn *conn);
+/* Its call ends early.  It is closed, unless it is in its TLS handshake: if each retry began another one, an overloaded server
+ * would complete none. */
+void client_conn_abandon(struct client_conn *conn);
+/* Gives an abandoned connection to a call. */
+void client_conn_adopt(struct client_conn *conn, struct http_call *call);
 /* The call ends with a code, and the connection with it. */
 void client_conn_fail(struct client_conn *conn, int rc);
 void client_conn_resume(struct client_conn *conn);

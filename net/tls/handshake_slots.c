@@ -61,7 +61,8 @@ void handshake_slots_stop(void)
 
 static void submit_locked(struct handshake_slot *s)
 {
-    s->step->privileged = true; /* so that all threads of the pool take it */
+    /* All threads of the pool take privileged steps.  The others have a queue of their own, and the two queues take turns. */
+    s->step->privileged = !s->is_urgent;
     work_submit(s->over_quota ? low_priority_pool : normal_pool, s->step);
 }
 
@@ -92,6 +93,11 @@ void handshake_slot_init(struct handshake_slot *s, const struct sockaddr_storage
 void handshake_slot_exempt(struct handshake_slot *s)
 {
     s->over_quota = false;
+}
+
+void handshake_slot_set_urgent(struct handshake_slot *s)
+{
+    s->is_urgent = true;
 }
 
 /* ---- the queue ---- */

@@ -26,6 +26,7 @@ struct handshake_slot {
     struct work *step;
     enum { HANDSHAKE_IDLE, HANDSHAKE_QUEUED, HANDSHAKE_ACTIVE } state;
     bool over_quota;
+    bool is_urgent;
 };
 
 /* Starts the threads.  DFS_ENOMEM, DFS_ENOTHREAD.  Main thread. */
@@ -37,6 +38,8 @@ void handshake_slots_stop(void);
 void handshake_slot_init(struct handshake_slot *s, const struct sockaddr_storage *client, struct work *step);
 /* Before its first step: the client is this process, whose handshakes must not wait at a low priority. */
 void handshake_slot_exempt(struct handshake_slot *s);
+/* Before its first step: the port detects failures, so the steps must not wait behind a burst of connections to other ports. */
+void handshake_slot_set_urgent(struct handshake_slot *s);
 
 enum handshake_dispatch {
     HANDSHAKE_SUBMITTED, /* the step runs on a thread, now or when a slot is free */

@@ -379,6 +379,8 @@ static void begin_handshake(struct session *s)
         s->is_to_self = self_connection_claim(s->wire.sock.fd);
     if (s->is_to_self)
         handshake_slot_exempt(&s->handshake_slot);
+    if (s->use == TLS_GRPC_MASTER || s->use == TLS_GRPC_VOLUME)
+        handshake_slot_set_urgent(&s->handshake_slot);
     continue_handshake(s);
 }
 

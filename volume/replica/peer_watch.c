@@ -9,12 +9,14 @@
 
 #define TICK_MS 50u
 #define PINGS_MAX 16u
+#define KEEP_MS   5000u /* how long a connection awaits the next ping, which then costs a busy peer no TLS handshake */
 
 struct ping {
     struct peer_watch *watch;
     const struct peer *peer; /* NULL: free */
     struct grpc_channel *channel;
     uint64_t sent_ms;
+    bool is_answered;
 };
 
 struct peer_watch {
@@ -57,26 +59,42 @@ static void on_pong(void *arg, enum grpc_status status, struct bytes message, co
     }
     if (silent && waited_for)
         sets_report_silent(w->sets, p->peer->at.url);
-    ping_end(p);
+    if (status == GRPC_OK)
+        p->is_answered = true;
+    else
+        ping_end(p);
+}
+
+/* Returns the peer's slot, else a free one, else one that only keeps a connection, else NULL. */
+static struct ping *find_slot(struct peer_watch *w, const struct peer *peer)
+{
+    struct ping *spare = NULL;
+
+    for (struct ping *p = w->pings; p < w->pings + PINGS_MAX; p++) {
+        if (p->peer == peer)
+            return p;
+        if (p->peer == NULL || (spare == NULL && p->is_answered))
+            spare = p;
+    }
+    return spare;
 }
 
 static void ping(struct peer_watch *w, const struct peer *peer)
 {
     static const struct grpc_channel_ops no_ops;
     VolumeServerPb__PingRequest request = VOLUME_SERVER_PB__PING_REQUEST__INIT;
-    struct ping *p = NULL;
+    struct ping *p = find_slot(w, peer);
 
-    for (uint32_t i = 0; i < PINGS_MAX; i++) {
-        if (w->pings[i].peer == peer)
-            return;
-        if (w->pings[i].peer == NULL)
-            p = &w->pings[i];
-    }
-    if (p == NULL || grpc_channel_new(w->loop, &peer->at.addr, &no_ops, NULL, &p->channel) != 0)
+    if (p == NULL || (p->peer == peer && !p->is_answered))
+        return;
+    if (p->peer != peer)
+        ping_end(p);
+    if (p->channel == NULL && grpc_channel_new(w->loop, &peer->at.addr, &no_ops, NULL, &p->channel) != 0)
         return; /* the call has its own deadline */
     sets_report_no_response(w->sets, peer); /* the ping does not test the port that writes use */
     p->watch = w;
     p->peer = peer;
+    p->is_answered = false;
     p->sent_ms = loop_now_ms(w->loop);
     grpc_channel_set_tls(p->channel, TLS_GRPC_VOLUME_CLIENT);
     if (grpc_unary(p->channel, "/volume_server_pb.VolumeServer/Ping", &request.base, &volume_server_pb__ping_response__descriptor,
@@ -84,15 +102,29 @@ static void ping(struct peer_watch *w, const struct peer *peer)
         ping_end(p);
 }
 
+/* Returns whether a connection remains. */
+static bool close_unused(struct peer_watch *w)
+{
+    bool remains = false;
+
+    for (struct ping *p = w->pings; p < w->pings + PINGS_MAX; p++) {
+        if (p->is_answered && loop_now_ms(w->loop) - p->sent_ms >= KEEP_MS)
+            ping_end(p);
+        remains |= p->channel != NULL;
+    }
+    return remains;
+}
+
 static void on_tick(void *arg)
 {
     struct peer_watch *w = arg;
     struct watched_call *c;
+    bool has_connections = close_unused(w);
 
     LIST_FOREACH(c, &w->calls, link)
     if (loop_now_ms(w->loop) - c->heard_ms >= PEER_QUIET_MS)
         ping(w, c->peer);
-    if (!LIST_EMPTY(&w->calls))
+    if (has_connections || !LIST_EMPTY(&w->calls))
         loop_timer_set(&w->timer, TICK_MS);
 }
 

@@ -7,9 +7,11 @@
 #include "needle/err.h"
 #include "net/health/peer_probe.h"
 #include "net/http/http_client.h"
+#include "net/tls/tls.h"
 
 #define TICK_MS           100u
 #define TIMELY_MS         800u  /* a write gives up on a silent peer after about as long (peer_watch.h) */
+#define HANDSHAKE_MS      2800u /* a busy peer queues TLS handshakes; over a broken link, the connection fails before that */
 #define DEADLINE_MS       3000u /* a late response still leaves a connection, on which the next probe is faster */
 #define STOPPED_EVERY_MS  1000u
 #define REPEATED_EVERY_MS 200u
@@ -20,6 +22,7 @@ struct probe {
     struct contact *contact; /* NULL: the slot is free */
     struct http_call *call;
     uint64_t sent_ms;
+    uint32_t allowed_ms; /* for the call, before the peer counts as unreachable */
     bool is_unreachable;
     bool is_wanted;  /* a write has failed or was overdue, or the peer was stopped, since the last probe was sent */
     bool is_known;   /* a location has its URL */
@@ -59,8 +62,10 @@ static void on_response(void *arg, struct http_call *call, int rc, int status)
     (void)call;
     (void)status;
     p->call = NULL;
-    if (rc != DFS_ECANCELLED && age_ms(p) < TIMELY_MS)
-        set_unreachable(p, rc != 0);
+    if (rc == 0 && age_ms(p) < TIMELY_MS)
+        set_unreachable(p, false);
+    else if (rc != 0 && rc != DFS_ECANCELLED && age_ms(p) < p->allowed_ms)
+        set_unreachable(p, true);
 }
 
 static void send_probe(struct probe *p)
@@ -74,11 +79,15 @@ static void send_probe(struct probe *p)
         .ops = &ops,
         .arg = p,
     };
+    uint64_t reused = http_client_stats(p->all->http).reused;
 
     p->sent_ms = loop_now_ms(p->all->loop);
     p->is_wanted = !p->is_running;
     if (http_call_start(p->all->http, &request, &p->call) != 0)
         set_unreachable(p, true);
+    bool needs_handshake = http_client_stats(p->all->http).reused == reused && tls_use_towards(request.addr->role) != TLS_NEVER;
+
+    p->allowed_ms = needs_handshake ? HANDSHAKE_MS : TIMELY_MS;
 }
 
 /* A peer is identified by its URL, because it gets a new contact when its name resolves to another address. */
@@ -131,7 +140,7 @@ static void step_probe(struct probe *p, bool has_stalled)
     bool is_urgent = p->is_running && p->is_unreachable;
 
     if (p->call != NULL) {
-        if (age_ms(p) >= TIMELY_MS && !has_stalled)
+        if (age_ms(p) >= p->allowed_ms && !has_stalled)
             set_unreachable(p, true);
     } else if (!p->is_known || !(p->is_wanted || p->is_unreachable)) {
         set_unreachable(p, false);

@@ -6,8 +6,10 @@
 #include <poll.h>
 
 #include "needle/err.h"
-#include "net/http/http_client.h"
+#include "net/http/http_client_internal.h"
 #include "net/sys/clock.h"
+#include "net/tls/context.h"
+#include "net/tls/setup.h"
 
 static struct script_server server;
 static struct loop *loop;
@@ -995,6 +997,41 @@ static void test_retry_after(void **state)
     new_client(4, 100);
 }
 
+/* The listener never accepts, like a server whose handshakes are queued. */
+static void test_retries_share_a_handshake(void **state)
+{
+    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof a;
+    int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    (void)state;
+    assert_int_equal(bind(listener, (struct sockaddr *)&a, len), 0);
+    assert_int_equal(listen(listener, 8), 0);
+    assert_int_equal(getsockname(listener, (struct sockaddr *)&a, &len), 0);
+    addr.port = ntohs(a.sin_port);
+    assert_null(openssl_init());
+    client->foreign_host = "localhost";
+    client->foreign_tls = tls_context_new_foreign("");
+    assert_non_null(client->foreign_tls);
+    for (int i = 0; i < 3; i++) {
+        struct probe p = {0};
+        struct http_call_request r = request(&p, HTTP_GET, "/ok");
+
+        r.deadline_ms = 100;
+        assert_int_equal(start_request(&p, &r), 0);
+        run();
+        assert_int_equal(p.rc, DFS_ETIMEOUT);
+    }
+    assert_int_equal(http_client_stats(client).connects, 1);
+    close(listener);
+    struct probe last;
+
+    get(&last, "/ok");
+    assert_int_equal(last.rc, DFS_EUNAVAILABLE);
+    assert_int_equal(http_client_stats(client).open, 0);
+    tls_context_put(client->foreign_tls);
+}
+
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -1004,7 +1041,7 @@ int main(void)
         T(test_protocol),   T(test_refused_requests), T(test_stale), T(test_idle_close),   T(test_early_answer),
         T(test_idle_timeout), T(test_stall), T(test_other_deadline), T(test_small_reads), T(test_stale_unsent),
         T(test_deadline),   T(test_connect),       T(test_cancel),   T(test_body_refused), T(test_pause),
-        T(test_giving_up_resets),
+        T(test_giving_up_resets), T(test_retries_share_a_handshake),
         T(test_crowd),      T(test_free_busy),     T(test_many_addresses), T(test_retry_after),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
