@@ -14,6 +14,7 @@
 
 #define TOOL            "secret"
 #define POLL_MS         200u
+#define QUIET_WAIT_MS   5000u
 #define SESSION_GRACE_S 60u /* gateways take a step a little after it is stored */
 
 struct secret_run {
@@ -48,6 +49,7 @@ static int reach_step(struct secret_run *run, uint32_t step)
     struct rotation_request request = {.is_forced = run->options->force};
     const struct partition_call call = {.kind = PARTITION_ROTATION, .request = bytes_of(&request, sizeof request)};
     uint64_t end_ms = clock_mono_ms() + c->admin.timeout_ms;
+    uint64_t announce_ms = clock_mono_ms() + QUIET_WAIT_MS;
     struct bytes awaited;
 
     be32_put(request.step, step);
@@ -62,6 +64,10 @@ static int reach_step(struct secret_run *run, uint32_t step)
             break;
         if (clock_mono_ms() >= end_ms)
             return journal_admin_fail(&c->admin, DFS_ETIMEOUT, "%.*s", (int)awaited.n, awaited.p);
+        if (clock_mono_ms() >= announce_ms) {
+            tool_complain(TOOL, "waiting: %.*s", (int)awaited.n, awaited.p);
+            announce_ms = UINT64_MAX;
+        }
         sync_wait_for(c->admin.sync, &(struct sync_wait){0}, POLL_MS);
     }
     int rc = read_secrets(run);

@@ -233,6 +233,7 @@ def mounts_under_load(c):
             renew(0)
             status, text = s.dfs_run('secret', 'drop', 'fs', '-timeout=40s')
             c.ok('drop waits even for an idle mount', status == 1 and 'in use' in text, text)
+            c.ok('and says so once', text.count('waiting: the old secret') == 1, text)
             c.ok('whose key is logged', eventually(lambda: any(ids[1] in x.last_log_text() for x in gateways)))
             os.chmod(files[1], 0o644)
             c.ok('the mount says why it cannot use its file', idle.says('chmod 600'))
