@@ -212,6 +212,17 @@ static void append_setting(struct text_buffer *s, const char *option, struct byt
     list_value_append(s, value);
 }
 
+static const char *collection_owner(const struct list_entry *e)
+{
+    if (member_is(e, "Role", "user"))
+        return "user";
+    if (member_is(e, "Role", "s3"))
+        return "s3";
+    if (member_is(e, "Role", "fs"))
+        return "fs";
+    return "nbd,s3";
+}
+
 static void print_collection(struct table *t, const struct list_entry *e, struct text_buffer *s)
 {
     struct list_entry policy, conversion;
@@ -220,7 +231,7 @@ static void print_collection(struct table *t, const struct list_entry *e, struct
     list_entry_split(&conversion, list_entry_get(e, "Conversion"));
     put_collection(t, e, s);
     put_states(t, e, s);
-    table_text(t, member_is(e, "Role", "user") ? "user" : member_is(e, "Role", "s3") ? "s3" : "nbd,s3");
+    table_text(t, collection_owner(e));
     put_number(t, e, "Volumes");
     put_number(t, e, "Files");
     put_bytes(t, e, "Bytes");
