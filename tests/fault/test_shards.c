@@ -230,6 +230,22 @@ static uint64_t reserve_bytes(struct rig *r)
     return info.min_free.coded_bytes;
 }
 
+static void test_a_journal_directory_takes_no_shard(void **state)
+{
+    const struct shard_place anywhere = {.set_id = SET, .index = 1, .dir_index = SHARD_ANY_DIR};
+    struct store_options o;
+    struct rig r;
+
+    (void)state;
+    name_dir(&r);
+    engine_options(&o, r.dir);
+    disk_type_name(BYTES_LIT(DISK_TYPE_JOURNAL_NAME), o.disk_types[0]);
+    engine_open(&r.e, &o, 1);
+    assert_int_equal(store_shard_write(r.e.store, place, 0, bytes_of(good, FILE_BYTES), 0), DFS_EUNAVAILABLE);
+    assert_int_equal(store_shard_retire(r.e.store, anywhere, SHARD_REMOVE), 0);
+    engine_close(&r.e);
+}
+
 static void test_a_reencode_is_not_reserved_for_twice(void **state)
 {
     static char file[FILE_BYTES];
@@ -457,6 +473,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_only_an_intact_own_shard_is_committed),
+        cmocka_unit_test(test_a_journal_directory_takes_no_shard),
         cmocka_unit_test(test_a_reencode_is_not_reserved_for_twice),
         cmocka_unit_test(test_a_full_directory_recovers_during_a_reencode),
         cmocka_unit_test(test_a_bad_block_is_found_and_repaired),

@@ -131,6 +131,8 @@ static int check_writable(const struct shard_dir *d)
 {
     if (d == NULL || d->loc->state != DIR_IN_USE || !d->loaded || d->loc->offline || disk_location_no_write(d->loc) != 0)
         return DFS_EUNAVAILABLE;
+    if (disk_type_is_journal(d->loc->disk_type)) /* an older master may choose any directory */
+        return DFS_EUNAVAILABLE;
     return d->loc->read_only ? DFS_EREADONLY : 0;
 }
 
@@ -219,8 +221,7 @@ uint32_t store_shards_unfinished(struct store *s, uint32_t dir_index, uint64_t i
 int store_shard_abandon(struct store *s, struct shard_place place)
 {
     struct shard_dir *d = shard_dir_at(s, place.dir_index);
-    bool takes_shards = d != NULL && !disk_type_is_journal(d->loc->disk_type); /* an older master may choose any directory */
-    int rc = takes_shards ? shard_dir_check(d) : DFS_EUNAVAILABLE;
+    int rc = d != NULL ? shard_dir_check(d) : DFS_EUNAVAILABLE;
 
     if (rc != 0)
         return rc;
