@@ -187,7 +187,7 @@ static struct disks_summary summarize_disks(const struct sets_deps *s)
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
         struct location_info dir;
         store_location_info(s->store, i, &dir);
-        if (dir.released)
+        if (dir.released || disk_type_is_journal(store_disk_type(s->store, i))) /* a fast SSD must not hide a slow array */
             continue;
         enum disk_speed speed = store_disk_speed(s->store, i);
         sum.background_bytes_per_s += budget_rate(s->budget, i);
