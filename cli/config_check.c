@@ -59,6 +59,25 @@ static int check_directory(const char *where, const char *path)
     return 0;
 }
 
+/* The server runs without it, so this must not fail the check that precedes each reload of a service. */
+static void note_unusable_journal_dir(const struct config *c, const char *why)
+{
+    config_error(NULL, config_origin(c, "journalDir", IN(VOLUME))->where, "note: dfs would start without '%s': %s",
+                 c->volume.journal_dir, why);
+}
+
+static int check_volume_directory(const struct config *c, const char *path)
+{
+    struct stat st;
+
+    if (path != c->volume.journal_dir)
+        return check_directory(config_origin(c, "dir", IN(VOLUME))->where, path);
+    if (stat(path, &st) == 0 || errno == ENOENT)
+        return check_directory(config_origin(c, "journalDir", IN(VOLUME))->where, path);
+    note_unusable_journal_dir(c, strerror(errno));
+    return 0;
+}
+
 static bool is_same_directory(const char *a, const char *b)
 {
     struct stat x, y;
@@ -83,7 +102,9 @@ static int check_disks(const struct config *c)
             first = *dir;
             ours = mark;
         } else if (strcmp(mark.id, ours.id) != 0 && !uuid_succeeds(mark.id, ours.id) && !uuid_succeeds(ours.id, mark.id)) {
-            return config_error(NULL, where, "'%s' and '%s' belong to different clusters", first, *dir);
+            if (*dir != c->volume.journal_dir)
+                return config_error(NULL, where, "'%s' and '%s' belong to different clusters", first, *dir);
+            note_unusable_journal_dir(c, "it belongs to another cluster");
         }
     }
     return 0;
@@ -94,7 +115,7 @@ static int check_directories(const struct config *c)
     int rc = check_disks(c);
 
     for (uint32_t i = 0; i < c->volume.dir_count; i++)
-        rc |= check_directory(config_origin(c, "dir", IN(VOLUME))->where, c->volume.dirs[i]);
+        rc |= check_volume_directory(c, c->volume.dirs[i]);
     for (uint32_t i = 0; i < c->volume.dir_count; i++)
         for (uint32_t k = 0; k < i; k++)
             if (is_same_directory(c->volume.dirs[k], c->volume.dirs[i]))

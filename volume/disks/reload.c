@@ -22,6 +22,7 @@ struct plan {
     bool kept[STORE_LOCATIONS_MAX], fenced[STORE_LOCATIONS_MAX];
     struct dir_spec added[STORE_LOCATIONS_MAX];
     uint32_t added_slots[STORE_LOCATIONS_MAX], added_count;
+    bool skips_journal_dir;
 };
 
 /* ---- what changes ---- */
@@ -46,6 +47,15 @@ static void keep(struct plan *p, uint32_t index, const struct dir_spec *spec)
     r->keeps_min_free |= spec->min_free.bytes != has->bytes || spec->min_free.percent != has->percent;
 }
 
+/* An SSD that was unusable at the start must not prevent changes to -dir. */
+static bool is_unopened_journal_dir(const struct plan *p, const struct dir_spec *spec)
+{
+    const struct disks_deps *deps = &p->disks->deps;
+
+    return disk_type_is_journal(spec->disk_type) && store_journal_dir_error(deps->store) != NULL &&
+           strcmp(spec->path, deps->node->o.journal_dir) == 0;
+}
+
 /* Only a path with a new spelling is resolved, so that a disk that hangs does not hold up the reload. */
 static void compare(struct plan *p)
 {
@@ -59,6 +69,8 @@ static void compare(struct plan *p)
 
         if (index != NO_SLOT)
             keep(p, index, &spec);
+        else if (is_unopened_journal_dir(p, &spec))
+            p->skips_journal_dir = true;
         else
             unknown[unknown_count++] = spec;
     }
@@ -193,7 +205,7 @@ static void run_reload(struct work *w)
         if (rc == 0 && !p.kept[i] && p.dirs[i].awaited)
             (void)slot_set_replacement(p.disks, i, NULL);
     }
-    if (rc == 0)
+    if (rc == 0 && !p.skips_journal_dir)
         store_clear_journal_dir_error(store);
 }
 
