@@ -8,7 +8,9 @@
 #include "cli/journal/needles.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
+#include "net/health/findings.h"
 #include "net/sys/clock.h"
+#include "volume/engine/tools/catalog.h"
 
 #define POLL_MS 500u
 
@@ -97,16 +99,12 @@ static int accept_one(struct journal_admin *a, const struct tool_options *o, con
 
 /* ---- -all ---- */
 
-static bool has_unavailable_range(struct journal_admin *a, const struct journal_root *root)
+/* This asks the leader, because a read from an unavailable volume would take the whole timeout. */
+static bool has_unavailable_range(struct catalog *catalog, const struct journal_root *root)
 {
-    for (const struct root_range *range = root->ranges; range < root->ranges + root->range_count; range++) {
-        if (range->kind == RANGE_BLOBS)
-            continue;
-        int rc = needle_probe(a, &range->first);
-
-        if (rc != 0 && rc != DFS_ENOTFOUND)
+    for (const struct root_range *range = root->ranges; range < root->ranges + root->range_count; range++)
+        if (range->kind != RANGE_BLOBS && catalog_look_up(catalog, range->first.volume_id) != 0)
             return true;
-    }
     return false;
 }
 
@@ -131,12 +129,12 @@ static int is_served(struct journal_admin *a, uint64_t id, bool *out)
     return rc;
 }
 
-static int needs_accept(struct journal_admin *a, uint64_t id, bool *out)
+static int needs_accept(struct journal_admin *a, struct catalog *catalog, uint64_t id, bool *out)
 {
     struct root_read read = {.id = id};
     bool has_server = false;
     int rc = journal_admin_read(a, &read);
-    bool lacks_volume = rc == 0 && has_unavailable_range(a, &read.root);
+    bool lacks_volume = rc == 0 && has_unavailable_range(catalog, &read.root);
 
     root_read_release(&read);
     if (lacks_volume)
@@ -145,7 +143,27 @@ static int needs_accept(struct journal_admin *a, uint64_t id, bool *out)
     return rc;
 }
 
-static int accept_all(struct journal_admin *a, const struct tool_options *o)
+/* Otherwise the volumes may only be offline, and intact journals would lose their latest writes. */
+static int require_all_servers(struct journal_admin *a, struct catalog *catalog)
+{
+    json_t *health = sync_get_json(catalog->client, &catalog->leader.addr, "/cluster/health", NULL);
+    const json_t *findings = json_object_get(health, "Findings");
+    bool lacks_server = catalog->starting;
+    int rc = 0;
+
+    for (size_t i = 0; i < json_array_size(findings); i++)
+        lacks_server |= strcmp(survey_text(json_array_get(findings, i), "Kind"), finding_kind_name(FINDING_SERVER_DOWN)) == 0;
+    if (health == NULL)
+        rc = journal_admin_fail(a, DFS_EUNAVAILABLE, "cannot ask the leader whether all volume servers are online");
+    else if (lacks_server)
+        rc = journal_admin_fail(a, DFS_EUNAVAILABLE,
+                                "a volume server that is down or starting may have the latest writes. Wait until it is online, or "
+                                "name each disk and partition instead of -all");
+    json_decref(health);
+    return rc;
+}
+
+static int accept_each(struct journal_admin *a, struct catalog *catalog, const struct tool_options *o)
 {
     struct journal_register *regs;
     uint32_t count, found = 0;
@@ -158,7 +176,7 @@ static int accept_all(struct journal_admin *a, const struct tool_options *o)
 
         if (!is_journal_name(regs[i].name))
             continue;
-        if (needs_accept(a, regs[i].id, &is_needed) != 0) {
+        if (needs_accept(a, catalog, regs[i].id, &is_needed) != 0) {
             status = tool_complain("journal accept", "%s: %s", journal_label(regs[i].name, 0).text, a->error);
         } else if (is_needed) {
             status |= accept_one(a, o, regs[i].name);
@@ -168,6 +186,23 @@ static int accept_all(struct journal_admin *a, const struct tool_options *o)
     free(regs);
     if (found == 0 && status == 0)
         printf("No disk or partition waits for an unavailable volume.\n");
+    return status;
+}
+
+static int accept_all(struct journal_admin *a, const struct tool_options *o)
+{
+    struct catalog catalog;
+    int status;
+    int rc = catalog_open(&catalog, o->server);
+
+    if (rc != 0)
+        status = tool_complain("journal accept", "cannot query the masters: %s",
+                               catalog.why[0] != '\0' ? catalog.why : dfs_err_text(rc));
+    else if (require_all_servers(a, &catalog) != 0)
+        status = tool_complain("journal accept", "%s", a->error);
+    else
+        status = accept_each(a, &catalog, o);
+    catalog_close(&catalog);
     return status;
 }
 
