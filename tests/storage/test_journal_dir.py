@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """-journalDir under a virtual disk, a bucket and a file system: SSDs that are full, slow, failed, missing or lost, full arrays, adding
-and removing the option, policies, and backups.
+and removing the option, an operator's mistakes, policies, backups, and deferred writes.
 tier: full
 sim: yes"""
 import contextlib
+import json
 import os
 import pathlib
+import random
 import shutil
 import signal
 import sys
@@ -14,10 +16,12 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.site import advice_in, new_backup_path
 from kit.checks import Checks, arguments, run_cases
-from kit.gateways.ssd_site import Clients, SsdSite, disk_fault, ssd_journals
+from kit.cluster import ReplicaCluster
+from kit.fs.faults import test_program
+from kit.gateways.ssd_site import FILE_SYSTEM, Clients, SsdSite, disk_fault, ssd_journals
 from kit.nbd import BLOCK
 from kit.node import empty_directory
-from kit.system import run, small_disk
+from kit.system import run, small_disk, temp_dir
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -25,6 +29,7 @@ checks = Checks()
 MIB = 1 << 20
 PAUSE_MAX_S = 20
 LOSS_MAX_S = 65
+DEFERRED_BYTES = 40000
 
 
 @contextlib.contextmanager
@@ -105,6 +110,14 @@ def faulty_ssds(c, fault, count, words):
         check_all_after_crash(c, site, clients)
 
 
+def a_slow_array_is_left_out(c):
+    with running() as (site, clients), disk_fault([site[2].data], 'slow'):
+        def is_left_out():
+            clients.write(1)
+            return 'much slower than those of its peers' in site.status_text()
+        c.ok('although its SSD is fast', eventually(is_left_out, 120), site.status_text())
+
+
 def full_arrays(c):
     with small_disks('100m') as new_array, running(new_array=new_array) as (site, _):
         c.equal('the SSDs add no capacity', site.ask_leader('/cluster/health')['Capacity']['TotalBytes'], 300 * MIB)
@@ -153,7 +166,9 @@ def follow_advice(site):
             break
         for words in advice_in(text):
             words += ['-now'] * ('rebuild' in words)  # all gateways have restarted
-            print(f'# dfs {" ".join(words)}: exit status {site.run(*words)[0]}')
+            began = time.monotonic()
+            status = site.run(*words)[0]
+            print(f'# dfs {" ".join(words)}: exit status {status} after {time.monotonic() - began:.0f} s')
 
 
 def all_ssds_are_lost(c, count, with_masters):
@@ -273,6 +288,169 @@ def restored(c, target):
                 check_status(c, new, 'must be emptied')
 
 
+# ---- deferred writes ----
+
+def deferred_content(number):
+    return random.Random(number).randbytes(DEFERRED_BYTES)
+
+
+def queued_bytes(site):
+    return json.loads(site.must('fs', 'info', FILE_SYSTEM, '-json'))['DeferredBytes']
+
+
+def without_drain(site):
+    for node in site.nodes:
+        node.dfs = test_program(o.dfs, 'mistaken')
+        node.env = {**(node.env or {}), 'MISTAKE': 'no_drain'}
+    return site
+
+
+def check_deferred_files(c, site, count):
+    """The first `count` files are in the queue.  They must be whole there, and after a drain."""
+    def differing():
+        with Clients(site) as clients:
+            return [n for n in range(count) if clients.read_file(f'd{n}') != deferred_content(n)]
+    c.equal('the files are whole in the queue', differing(), [])
+    c.ok('which still has them', queued_bytes(site) >= count * DEFERRED_BYTES)
+    site.stop()
+    for node in site.nodes:
+        node.dfs = o.dfs
+    site.up(0).wait('the drain', lambda: queued_bytes(site) == 0)
+    c.equal('and after the drain', differing(), [])
+    status, text = site.run('fs', 'check')
+    c.ok('dfs fs check passes', status == 0, text)
+
+
+def undrained_writes_lose_all_ssds(c, nodes):
+    count, pause_s = 9, 10
+    with without_drain(SsdSite(o.dfs, nodes)).begin() as site:
+        with Clients(site) as clients:
+            site.wait_on_ssd()
+            for number in range(count):
+                time.sleep(pause_s)
+                clients.write_file(f'd{number}', deferred_content(number))
+            c.equal('all are deferred', queued_bytes(site), count * DEFERRED_BYTES)
+        site.stop()
+        for node in site.nodes:
+            empty_directory(node.ssd)
+            empty_directory(node.mdir)
+        follow_advice(site.up(0))
+        kept = queued_bytes(site) // DEFERRED_BYTES
+        c.ok('only writes of the last minute are lost', 0 <= (count - 1 - kept) * pause_s < LOSS_MAX_S, kept)
+        check_deferred_files(c, site, kept)
+
+
+def undrained_writes_are_restored(c):
+    backup, count = new_backup_path(), 2
+    with without_drain(SsdSite(o.dfs)).begin() as site, Clients(site) as clients:
+        site.wait_on_ssd()
+        for number in range(count):
+            clients.write_file(f'd{number}', deferred_content(number))
+            site.must('backup', backup, '-keep=1d')
+    with without_drain(SsdSite(o.dfs, 1, with_option=False)) as new:
+        status, text = new.restore(backup)
+        c.ok('the restore succeeds', status == 0, text)
+        check_deferred_files(c, new.up(0), count)
+
+
+# ---- mistakes of an operator ----
+
+def swap_two(site):
+    site[0].journal_dir, site[1].journal_dir = site[1].journal_dir, site[0].journal_dir
+
+
+def move_into_data(site):
+    for node in site.nodes:
+        node.journal_dir = pathlib.Path(shutil.move(node.journal_dir, node.data))
+
+
+def link_to_data(site):
+    shutil.rmtree(site[0].journal_dir)
+    site[0].journal_dir.symlink_to(site[0].data)
+
+
+def make_read_only(site):
+    site[0].journal_dir.chmod(0o555)
+
+
+# {name: (the change, what the status says afterwards)}
+CHANGES = {'swapped': (swap_two, 'All data has 3'), 'inside -dir': (move_into_data, 'All data has 3'),
+           'equal to -dir': (link_to_data, 'are the same directory'), 'read-only': (make_read_only, 'write permission')}
+
+
+def changed_after_a_crash(c, name):
+    change, words = CHANGES[name]
+    with running() as (site, clients):
+        clients.close()
+        site.stop()
+        change(site)
+        for node in site.nodes:
+            site.configure(node, True)
+        with Clients(site.up(0)) as successors:
+            successors.written = clients.written
+            check_writes_go_on(c, successors, 3)
+            check_status(c, site, words)
+            check_all_after_crash(c, site, successors)
+
+
+def all_read_only_after_a_crash(c):
+    """No replica can confirm where a journal ends, so the takeovers wait for the operator."""
+    with running() as (site, clients):
+        clients.close()
+        site.stop()
+        for node in site.nodes:
+            node.journal_dir.chmod(0o555)
+        check_status(c, site.up(0), 'write permission')
+        for node in site.nodes:
+            node.journal_dir.chmod(0o755)
+        check_all_after_crash(c, site, clients)
+
+
+def put_back_with_old_contents(c):
+    with running() as (site, clients):
+        site.configure(site[0], False)
+        restart(site, site[0])
+        clients.write()
+        site.wait_healthy()
+        site.configure(site[0], True)
+        check_all_after_crash(c, site, clients)
+        site.wait_healthy()
+
+
+def replaced_with_an_old_copy(c, index):
+    with running() as (site, clients):
+        copy = shutil.copytree(site[index].journal_dir, pathlib.Path(temp_dir(), 'copy'))
+        clients.write()
+        site[index].journal_dir = copy
+        site.configure(site[index], True)
+        check_all_after_crash(c, site, clients)
+        site.wait_healthy()
+
+
+def reload_without_the_ssd(c):
+    unusable = pathlib.Path(temp_dir(), 'loop')
+    unusable.symlink_to(unusable)
+    with ReplicaCluster(o.dfs, servers=1, server_options=[f'-journalDir={unusable}']) as s:
+        node = s.volume_nodes[0]
+        node.use_disks({node.data: 'hdd'})
+        s.up(0)
+        status, text = run([o.dfs, 'config', 'check', 'volume', f'-dir={node.data}', f'-journalDir={unusable}'])
+        c.ok('the check before a reload passes', status == 0 and 'would start without' in text, text)
+        node.use_disks({node.data: 'hdd', temp_dir(): 'hdd'})
+        node.p.send_signal(signal.SIGHUP)
+        c.ok('a data directory is added', eventually(lambda: len(node.low_directories()) == 2), node.last_log_text())
+        time.sleep(PAUSE_MAX_S)
+        c.ok('the finding stays', 'journal_dir' in s.ask_leader('/cluster/health')['Kinds'])
+
+
+def accept_while_a_server_is_down(c):
+    with running() as (site, _):
+        site[2].kill()
+        check_status(c, site, f'{site[2].volume} is down')
+        status, text = site.run('journal', 'accept', '-all', '-force')
+        c.ok('-all is rejected', status == 1 and 'down or starting' in text, text)
+
+
 def invalid_options(c):
     for option, words in ('-journalDir=a', 'both'), ('-journalDir=b,c', 'one directory'), ('-disk=dfs-journal', 'reserved'):
         status, text = run([o.dfs, 'config', 'check', 'volume', '-dir=a', option])
@@ -285,5 +463,10 @@ run_cases(checks, [
     (faulty_ssds, 'dead', 1, 'Check the disk'), (faulty_ssds, 'dead', 3, 'Check the disk'),
     (all_ssds_are_lost, 3, False), (all_ssds_are_lost, 3, True), (all_ssds_are_lost, 1, False), (all_ssds_are_lost, 1, True),
     all_ssds_die_while_serving, (added_and_removed, 3), (added_and_removed, 1), removed_without_a_drain, a_policy_wins, roots_on_ssds_by_policy,
-    (restored, 'with new SSDs'), (restored, 'without an SSD'), (restored, 'beside its old SSD')])
+    (restored, 'with new SSDs'), (restored, 'without an SSD'), (restored, 'beside its old SSD'),
+    a_slow_array_is_left_out, reload_without_the_ssd, accept_while_a_server_is_down,
+    (undrained_writes_lose_all_ssds, 1), (undrained_writes_lose_all_ssds, 3),
+    undrained_writes_are_restored, put_back_with_old_contents, all_read_only_after_a_crash,
+    *((replaced_with_an_old_copy, index) for index in range(3)),
+    *((changed_after_a_crash, name) for name in CHANGES)])
 checks.done()
