@@ -56,12 +56,14 @@ def a_damaged_block_is_read_from_another_replica(c, has_key):
     data = rng.randbytes(24 * MIB)
     with FsCluster(o.dfs, ['-volume.readCheck=always']).up() as s:  # the damage is done to cached pages, which are otherwise trusted
         options = create_home(s, has_key, data)
-        for number, node in enumerate(s.nodes):
-            needles = [(path, r) for path in node.dats().values() if path.name.startswith('fs_') for r in dat.records(path)]
-            needles.sort(key=lambda needle: needle[1].key)
-            c.ok(f'{node} has the needles', len(needles) >= 6, needles)
-            for i, (path, record) in enumerate(needles):
-                if i % 3 != number:
+        # A write that timed out and was repeated leaves a tombstone, and perhaps a needle on only some nodes.
+        stored = [[(path, r) for path in node.dats().values() if path.name.startswith('fs_') for r in dat.records(path) if r.data]
+                  for node in s.nodes]
+        keys = sorted({record.key for needles in stored for _, record in needles})
+        for number, needles in enumerate(stored):
+            c.ok(f'{s.nodes[number]} has the needles', len(needles) >= 6, len(needles))
+            for path, record in needles:
+                if keys.index(record.key) % 3 != number:
                     dat.flip_bit(path, record)
         with Mount(s, 'home', options) as m:
             c.ok('the file', (m / 'f').read_bytes() == data)
