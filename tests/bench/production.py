@@ -44,6 +44,7 @@ def parse_options():
     parser.add_argument('--profile', action='store_true', help='runs `perf record` during each load')
     parser.add_argument('--dir', default='build/bench/production', type=pathlib.Path, help='for results.json and the profiles')
     parser.add_argument('--page', type=pathlib.Path, help='by default PRODUCTION.md in that directory')
+    parser.add_argument('--readme', type=pathlib.Path, help='a README whose headline figures are replaced at the end')
     parser.add_argument('--render', action='store_true', help='only writes the page again, from results.json')
     options = parser.parse_args()
     options.dfs = options.dfs or os.path.join(options.build, 'dfs')
@@ -154,10 +155,17 @@ def resident_mib(plan, seconds):
     return min(RESIDENT_MIB_MAX, 128 + 120 * seconds * large_rows)
 
 
+def render(options):
+    page = Page(json.loads((options.dir / 'results.json').read_text()))
+    options.page.write_text(page.text())
+    if options.readme:
+        options.readme.write_text(page.with_headlines(options.readme.read_text()))
+
+
 def main():
     options = parse_options()
     if options.render:
-        options.page.write_text(Page(json.loads((options.dir / 'results.json').read_text())).text())
+        render(options)
         return 0
     if not has_namespaces():
         sys.exit('this benchmark needs root')
@@ -174,6 +182,7 @@ def main():
             for name, rows in plan.items():
                 if rows:
                     run.measure_system(site, name, rows, round_number)
+    render(options)
     print(f'The results are in {options.page}.')
     return 1 if run.results['failures'] else 0
 

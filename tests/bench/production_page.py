@@ -1,4 +1,5 @@
 """Turns the results of production.py into a page."""
+import re
 import statistics
 
 import production_floors
@@ -95,6 +96,23 @@ class Page:
         lines = [self.target_line(row, target) for row in ROWS for target in row.targets
                  if self.values(row.name, target.system) and self.median(row.name, target.peer)]
         return table(['load', 'rate', 'compared with', 'ratio', 'target', 'floor', 'share of it', 'result'], lines)
+
+    def with_headlines(self, readme):
+        """The README with a new table, which has every row whose first target names another system."""
+        lines = []
+        for row in ROWS:
+            target = row.targets[0] if row.targets else None
+            if not target or target.peer.startswith('dfs'):
+                continue
+            ours, theirs = self.median(row.name, target.system), self.median(row.name, target.peer)
+            if not ours or not theirs:
+                continue
+            peer = f'{name_of(target.peer)} {number(theirs)}'
+            if theirs > ours:
+                peer = f'**{peer}**'
+            lines.append([row.title, number(self.median(row.name, 'dfs')), number(self.median(row.name, 'dfs-journal')), peer])
+        text = table(['modelled arrays, per second', 'dfs', 'dfs + SSD', 'other'], lines)
+        return re.sub(r'(?m)^\| modelled arrays.*(\n\|.*)*', lambda old: text or old[0], readme)
 
     def unflushed_text(self):
         rates = {system: number(self.median('mount-write', system, 'synced')) for system in ('dfs', 'moosefs')}
