@@ -13,6 +13,7 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
+#include "volume/replica/put_rule.h"
 
 /* ---- which software a peer runs: learned from its responses to writes, and cached per loop ---- */
 enum software { SOFTWARE_UNKNOWN, SOFTWARE_OTHER, SOFTWARE_DFS_FORMS, SOFTWARE_DFS_BARE, SOFTWARE_KINDS };
@@ -292,10 +293,8 @@ static int build_request(struct replica_call *s, struct request_texts *texts, st
     return s->body != NULL ? replica_body_request(s->body, s->bare, &req->headers, &req->body, &req->body_count) : 0;
 }
 
-/* Whether the peer has left the set since a put was sent to it, and the next round can succeed without it. */
-static bool is_needless(struct watched_call *c)
+bool replica_call_is_needless(const struct replica_call *s)
 {
-    const struct replica_call *s = CONTAINER_OF(c, struct replica_call, watched);
     struct volume_facts v;
     struct set_view set;
 
@@ -310,7 +309,12 @@ static bool is_needless(struct watched_call *c)
     uint32_t wanted = set.replicas != 0 ? set.replicas : v.copies;
     uint32_t required = min_replicas_required(set.min_replicas, wanted);
 
-    return required < wanted && set.full + 1 >= required;
+    return required < wanted && put_rule_can_exclude(&set, wanted, set.stopped, true);
+}
+
+static bool is_needless(struct watched_call *c)
+{
+    return replica_call_is_needless(CONTAINER_OF(c, struct replica_call, watched));
 }
 
 static int call_now(struct replica_call *s, bool fresh)

@@ -73,6 +73,8 @@ void replica_call_release(struct replica_call *s);
 
 /* Whether the peer is certain to have changed nothing in any round. */
 bool replica_call_did_nothing(const struct replica_call *s);
+/* Whether the peer has left the set since a put was sent to it, and the next round can succeed without it. */
+bool replica_call_is_needless(const struct replica_call *s);
 /* Whether it has responded as other software, or the set lists it as legacy and it has not responded as dfs. */
 bool replica_call_may_be_seaweedfs(const struct replica_call *s);
 

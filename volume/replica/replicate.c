@@ -261,7 +261,9 @@ static void on_replica(struct replica_call *s)
         s->touched = !replica_call_did_nothing(s);
     }
     stamps_seen(data_of(w)->stamps, s->last_ns);
-    replica_suspects_note(&w->l->suspects, s->url, s->rc, w->started_ns / 1000000, clock_mono_ms());
+    /* A needless call is ended early.  Its peer may be alive, and the writes to other volumes may need it. */
+    if (s->rc != DFS_ETIMEOUT || !replica_call_is_needless(s))
+        replica_suspects_note(&w->l->suspects, s->url, s->rc, w->started_ns / 1000000, clock_mono_ms());
     if (s->rc != 0 && s->rc != DFS_ESTALE)
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
     part_done(w);
