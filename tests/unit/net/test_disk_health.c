@@ -9,6 +9,8 @@
 
 #include <cmocka.h>
 
+#include "net/sys/disk_speed.h"
+
 struct disk {
     struct disk_health health;
     struct disk_sample sample;
@@ -142,12 +144,37 @@ static void a_disk_that_flaps_is_held_down_for_longer(void **state)
     assert_int_equal(time_to_recover(&d), DISK_HOLD_DOWN_MIN_MS);
 }
 
+/* The speed after 5 s in which 8 flushes are always pending, and a call of the probe takes `probe_ticks`. */
+static enum disk_speed speed_under_load(uint32_t flushes_per_tick, uint32_t probe_ticks)
+{
+    struct disk d = {.sample.io[DISK_IO_FLUSH].begun = 8};
+    struct disk_speed_history history = {0};
+
+    for (uint32_t tick = 0; tick < 5000 / DISK_TICK_MS; tick++) {
+        for (uint32_t i = 0; i < flushes_per_tick; i++)
+            a_flush_completes(&d.sample);
+        d.sample.probe.call = 1 + tick / probe_ticks;
+        disk_health_tick(&d.health, &d.sample);
+        disk_speed_tick(&history, &d.health);
+    }
+    return history.speed;
+}
+
+static void a_saturated_disk_is_slow_only_if_the_probe_waits_too(void **state)
+{
+    (void)state;
+    assert_int_equal(speed_under_load(8, 1), DISK_FAST);
+    assert_int_equal(speed_under_load(2, 1), DISK_BUSY);
+    assert_int_equal(speed_under_load(2, 2), DISK_SLOW);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(real_io_that_hangs_stalls_and_then_fails_while_probes_pass),
         cmocka_unit_test(a_stall_ends_as_soon_as_the_call_returns),
         cmocka_unit_test(a_saturated_disk_is_healthy_until_one_call_is_overdue),
+        cmocka_unit_test(a_saturated_disk_is_slow_only_if_the_probe_waits_too),
         cmocka_unit_test(errors_count_only_in_a_row),
         cmocka_unit_test(a_failed_disk_stays_so_until_it_passes_or_is_cleared),
         cmocka_unit_test(a_disk_that_flaps_is_held_down_for_longer),
