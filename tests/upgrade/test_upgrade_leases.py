@@ -20,7 +20,8 @@ except LookupError as why:
     checks.skip_all(why)
 
 with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as gateway:
-    with Mount(gateway, gateway.create('home')) as new, Mount(types.SimpleNamespace(dfs=OLD, masters=s.masters), 'home') as old:
+    gateway.create('home', '-format=1')
+    with Mount(gateway, 'home') as new, Mount(types.SimpleNamespace(dfs=OLD, masters=s.masters), 'home') as old:
         for step, program in (('downgraded', OLD), ('upgraded', o.dfs)):
             gateway.end()
             gateway.dfs = program
