@@ -9,7 +9,7 @@
 #define PLAN_EXTENTS            1024u
 /* Each needle of a plan takes a connection to every replica, so their number grows only while the drain falls behind. */
 #define CONTENTS_MIN            8u
-#define QUEUE_BYTES_PER_CONTENT (256u << 10)
+#define QUEUE_BYTES_PER_CONTENT (32u << 10)
 
 _Static_assert(PLAN_BYTES + FS_INLINE_BYTES <= FS_NEEDLE_BYTES && PLAN_EXTENTS <= FS_LAYOUT_EXTENTS_MAX, "a drain is one Move");
 
