@@ -177,9 +177,10 @@ def install(node):
 
 
 def configure(node):
-    """As in the guide, without the file systems that 0.2.0 lacks, and with a socket for this script."""
+    """As in the guide, without what the old release lacks, and with a socket for this script."""
     copy_keys(first, node)
     start = commands('docs/deployment.md', '6. Configure and start').replace('IP=10.0.0.11', f'IP={node.host}')
+    start = re.sub(r'journalDir = .*\n', '', start)
     if not HAS_MOUNTS:
         start = start.replace('fs = true\n', '')
     node.type(commands('docs/deployment.md', '5. Generate keys and certificates', 1) +
