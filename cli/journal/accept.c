@@ -7,12 +7,14 @@
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/needles.h"
 #include "needle/err.h"
+#include "net/client/master_survey.h"
 #include "net/health/advice.h"
 #include "net/health/findings.h"
 #include "net/sys/clock.h"
-#include "volume/engine/tools/catalog.h"
 
-#define POLL_MS 500u
+#define POLL_MS           500u
+#define LEADER_TIMEOUT_MS 10000u
+#define STARTING_POLLS    40u
 
 static bool is_journal_name(const char *text)
 {
@@ -99,11 +101,38 @@ static int accept_one(struct journal_admin *a, const struct tool_options *o, con
 
 /* ---- -all ---- */
 
+struct leader {
+    struct found_master found;
+    struct sync_client *client;
+};
+
+/* Returns 0 if the volume is available, and DFS_ENOTFOUND only if the leader is sure that it does not exist. */
+static int look_up(struct leader *leader, uint32_t volume_id)
+{
+    struct master_lookup lookup = {.volume_id = volume_id, .no_wait = true};
+    int rc = sync_lookup(leader->client, &lookup);
+
+    if (rc == DFS_ENOTFOUND && !lookup.is_unknown)
+        return DFS_EUNAVAILABLE;
+    return rc;
+}
+
+/* A leader denies that a volume exists only when all servers have had time to report theirs. */
+static bool has_heard_all(struct leader *leader)
+{
+    for (uint32_t i = 0; i < STARTING_POLLS; i++) {
+        if (!dfs_err_retryable(look_up(leader, UINT32_MAX)))
+            return true;
+        clock_sleep_ms(POLL_MS);
+    }
+    return false;
+}
+
 /* This asks the leader, because a read from an unavailable volume would take the whole timeout. */
-static bool has_unavailable_range(struct catalog *catalog, const struct journal_root *root)
+static bool has_unavailable_range(struct leader *leader, const struct journal_root *root)
 {
     for (const struct root_range *range = root->ranges; range < root->ranges + root->range_count; range++)
-        if (range->kind != RANGE_BLOBS && catalog_look_up(catalog, range->first.volume_id) != 0)
+        if (range->kind != RANGE_BLOBS && look_up(leader, range->first.volume_id) != 0)
             return true;
     return false;
 }
@@ -129,12 +158,12 @@ static int is_served(struct journal_admin *a, uint64_t id, bool *out)
     return rc;
 }
 
-static int needs_accept(struct journal_admin *a, struct catalog *catalog, uint64_t id, bool *out)
+static int needs_accept(struct journal_admin *a, struct leader *leader, uint64_t id, bool *out)
 {
     struct root_read read = {.id = id};
     bool has_server = false;
     int rc = journal_admin_read(a, &read);
-    bool lacks_volume = rc == 0 && has_unavailable_range(catalog, &read.root);
+    bool lacks_volume = rc == 0 && has_unavailable_range(leader, &read.root);
 
     root_read_release(&read);
     if (lacks_volume)
@@ -144,11 +173,11 @@ static int needs_accept(struct journal_admin *a, struct catalog *catalog, uint64
 }
 
 /* Otherwise the volumes may only be offline, and intact journals would lose their latest writes. */
-static int require_all_servers(struct journal_admin *a, struct catalog *catalog)
+static int require_all_servers(struct journal_admin *a, struct leader *leader)
 {
-    json_t *health = sync_get_json(catalog->client, &catalog->leader.addr, "/cluster/health", NULL);
+    bool lacks_server = !has_heard_all(leader);
+    json_t *health = sync_get_json(leader->client, &leader->found.addr, "/cluster/health", NULL);
     const json_t *findings = json_object_get(health, "Findings");
-    bool lacks_server = catalog->starting;
     int rc = 0;
 
     for (size_t i = 0; i < json_array_size(findings); i++)
@@ -163,7 +192,7 @@ static int require_all_servers(struct journal_admin *a, struct catalog *catalog)
     return rc;
 }
 
-static int accept_each(struct journal_admin *a, struct catalog *catalog, const struct tool_options *o)
+static int accept_each(struct journal_admin *a, struct leader *leader, const struct tool_options *o)
 {
     struct journal_register *regs;
     uint32_t count, found = 0;
@@ -176,7 +205,7 @@ static int accept_each(struct journal_admin *a, struct catalog *catalog, const s
 
         if (!is_journal_name(regs[i].name))
             continue;
-        if (needs_accept(a, catalog, regs[i].id, &is_needed) != 0) {
+        if (needs_accept(a, leader, regs[i].id, &is_needed) != 0) {
             status = tool_complain("journal accept", "%s: %s", journal_label(regs[i].name, 0).text, a->error);
         } else if (is_needed) {
             status |= accept_one(a, o, regs[i].name);
@@ -191,18 +220,20 @@ static int accept_each(struct journal_admin *a, struct catalog *catalog, const s
 
 static int accept_all(struct journal_admin *a, const struct tool_options *o)
 {
-    struct catalog catalog;
+    struct leader leader = {0};
+    char why[SYNC_ERROR_MAX];
     int status;
-    int rc = catalog_open(&catalog, o->server);
 
-    if (rc != 0)
-        status = tool_complain("journal accept", "cannot query the masters: %s",
-                               catalog.why[0] != '\0' ? catalog.why : dfs_err_text(rc));
-    else if (require_all_servers(a, &catalog) != 0)
+    if (survey_find_master(o->server, LEADER_TIMEOUT_MS, true, &leader.found) != 0)
+        status = tool_complain("journal accept", "cannot query the masters: %s", leader.found.why);
+    else if (sync_client_new(leader.found.name, LEADER_TIMEOUT_MS, false, &leader.client, why) != 0)
+        status = tool_complain("journal accept", "cannot query the leader: %s", why);
+    else if (require_all_servers(a, &leader) != 0)
         status = tool_complain("journal accept", "%s", a->error);
     else
-        status = accept_each(a, &catalog, o);
-    catalog_close(&catalog);
+        status = accept_each(a, &leader, o);
+    sync_client_free(leader.client);
+    json_decref(leader.found.status);
     return status;
 }
 
