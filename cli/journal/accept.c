@@ -177,11 +177,10 @@ static int require_all_servers(struct journal_admin *a, struct leader *leader)
 {
     bool lacks_server = !has_heard_all(leader);
     json_t *health = sync_get_json(leader->client, &leader->found.addr, "/cluster/health", NULL);
-    const json_t *findings = json_object_get(health, "Findings");
+    const json_t *kinds = json_object_get(health, "Kinds"); /* unlike the list of findings, it is complete */
     int rc = 0;
 
-    for (size_t i = 0; i < json_array_size(findings); i++)
-        lacks_server |= strcmp(survey_text(json_array_get(findings, i), "Kind"), finding_kind_name(FINDING_SERVER_DOWN)) == 0;
+    lacks_server |= json_object_get(kinds, finding_kind_name(FINDING_SERVER_DOWN)) != NULL;
     if (health == NULL)
         rc = journal_admin_fail(a, DFS_EUNAVAILABLE, "cannot ask the leader whether all volume servers are online");
     else if (lacks_server)
@@ -208,6 +207,10 @@ static int accept_each(struct journal_admin *a, struct leader *leader, const str
         if (needs_accept(a, leader, regs[i].id, &is_needed) != 0) {
             status = tool_complain("journal accept", "%s: %s", journal_label(regs[i].name, 0).text, a->error);
         } else if (is_needed) {
+            if (require_all_servers(a, leader) != 0) { /* a server or the leader may have failed since the start */
+                status = tool_complain("journal accept", "%s", a->error);
+                break;
+            }
             status |= accept_one(a, o, regs[i].name);
             found++;
         }
