@@ -98,7 +98,7 @@ class Page:
         return table(['load', 'rate', 'compared with', 'ratio', 'target', 'floor', 'share of it', 'result'], lines)
 
     def with_headlines(self, readme):
-        """The README with a new table, which has every row whose first target names another system."""
+        """The README with a new table, which has every row whose first target names another system.  It is unchanged if one is missing."""
         lines = []
         for row in ROWS:
             target = row.targets[0] if row.targets else None
@@ -106,13 +106,13 @@ class Page:
                 continue
             ours, theirs = self.median(row.name, target.system), self.median(row.name, target.peer)
             if not ours or not theirs:
-                continue
+                return readme
             peer = f'{name_of(target.peer)} {number(theirs)}'
             if theirs > ours:
                 peer = f'**{peer}**'
             lines.append([row.title, number(self.median(row.name, 'dfs')), number(self.median(row.name, 'dfs-journal')), peer])
         text = table(['modelled arrays, per second', 'dfs', 'dfs + SSD', 'other'], lines)
-        return re.sub(r'(?m)^\| modelled arrays.*(\n\|.*)*', lambda old: text or old[0], readme)
+        return re.sub(r'(?m)^\| modelled arrays.*(\n\|.*)*', lambda _: text, readme)
 
     def unflushed_text(self):
         rates = {system: number(self.median('mount-write', system, 'synced')) for system in ('dfs', 'moosefs')}
