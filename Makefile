@@ -107,7 +107,7 @@ $(B)/%.o: %.c
 	$(Q)$(CC) $(CFLAGS_ALL) -c -o $@ $<
 
 # The C tests spend their time in the program, so they are compiled quickly.
-$(B)/tests/unit/%.o $(B)/tests/fault/%.o: CFLAGS_ALL += -Og
+$(B)/tests/unit/%.o $(B)/tests/fault/%.o: CFLAGS_ALL += -O0 -U_FORTIFY_SOURCE
 
 $(B)/net/page/frame.o: net/page/page.css net/page/page.js
 $(B)/gateway/s3/ui/ui.o: net/page/page.css $(wildcard $(addprefix gateway/s3/ui/*.,css html js))
@@ -246,9 +246,9 @@ unit: $(UNIT_BIN) ## run the unit tests (a minute or two)
 	@python3 tests/run.py --build $(B) --only unit/
 
 test: TIER = quick
-test: ## run lint and the quick tests (ten minutes); the last line is `N passed, N failed, N skipped`
+test: ## run the quick tests (ten minutes); the last line is `N passed, N failed, N skipped`
 test-slow: TIER = slow
-test-slow: ## run the slow tests: sanitizers, clang-tidy, SeaweedFS, upgrades and fault injection
+test-slow: ## run the slow tests: lint, sanitizers, clang-tidy, SeaweedFS, upgrades and fault injection
 test-full: ## run both, all repetitions under sanitizers, the long models and the nemeses on the real kernel (before a release)
 test test-slow test-full: deps build/prometheus/usr/bin/prometheus
 	@$(MAKE) --no-print-directory test-here TIER=$(TIER)

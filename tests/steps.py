@@ -50,7 +50,9 @@ NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
 # These take ten seconds of CPU time or more each, which `make test` does not have.
-SLOW_C_TESTS = ('fault/test_crash', 'fault/test_order', 'unit/engine/test_damaged_dat', 'unit/engine/test_volume_load')
+SLOW_C_TESTS = ('fault/test_crash', 'fault/test_order', 'unit/engine/test_damaged_dat', 'unit/engine/test_volume_load',
+                'fault/test_consensus', 'fault/test_conversion', 'unit/engine/test_blob_of_records', 'unit/engine/test_needle_map',
+                'unit/engine/test_torn_index')
 # `make test` runs the other models.
 LONG_MODELS = {'replicas': 'slow', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
                **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
@@ -132,7 +134,7 @@ def sanitizer_steps(root, asan, tsan):
 
 def all_steps(root, build, asan, tsan):
     dfs = os.path.join(root, build, 'dfs')
-    s = [Step('lint', ['python3', os.path.join(root, 'tests/lint/lint.py'), '--build', build], only_computes=True)]
+    s = [Step('lint', ['python3', os.path.join(root, 'tests/lint/lint.py'), '--build', build], tier='slow', only_computes=True)]
     s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')], tier='slow', only_computes=True)]
     s += [Step('lint/clang-format', ['python3', os.path.join(root, 'tests/lint/formatting.py')], tier='slow', only_computes=True)]
     s += [Step('lint/clang-tidy', ['make', '--no-print-directory', 'tidy-quick'], {'MAKEFLAGS': ''}, 'slow', True)]

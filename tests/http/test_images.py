@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Tests image resizing: all formats, however they are stored; files that are not images, too large or damaged; clients that disconnect; and
 many requests at once.
-scale: asan
-tier: quick"""
+scale: asan"""
 import contextlib
 import glob
 import gzip

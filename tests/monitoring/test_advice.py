@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """What `dfs status` suggests works when it is pasted into a shell, and a collection keeps its name while its server is down.
-scale: every
-tier: quick"""
+scale: every"""
 import os
 import re
 import shutil

@@ -2,7 +2,6 @@
 """Faults come and go: `dfs status`, the web UI, the metrics and /readyz all report each one, and its end.  The times of disks
 and of slow requests; the access log.  SHOW=1 prints what `dfs status` says.
 scale: full
-tier: quick
 sim: yes"""
 import contextlib
 import http.client

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Direct writes on real file systems: files of mixed sizes go into one volume while the kernel reads ahead into its end.  They are right
 from the cache, from the disk, after a kill, on a full disk, and for the real weed.
-scale: full
-tier: quick"""
+scale: full"""
 import concurrent.futures
 import contextlib
 import ctypes
