@@ -3,9 +3,9 @@
 
 usage: options.py --dfs PROGRAM [--write]
 
-A page has a line `.\\" BEGIN OPTIONS [COMMAND]` and a line `.\\" END OPTIONS`; what stands between them is the output of
-`dfs help -man COMMAND`.  Without a command the page's name tells it (dfs-master.8).  If the page has a block
-`.\\" BEGIN SHARED OPTIONS`, the options that more than a third of its commands have alike are described only there.
+A page has a line `.\\" BEGIN OPTIONS COMMAND, ...` and a line `.\\" END OPTIONS`; what stands between them comes from
+`dfs help -man COMMAND`.  A block describes each option once.  Those that at least two thirds of its commands have alike are
+its shared options, and come first.  The commands of other pages refer to dfs.1 for the shared options of that page.
 dfs-server.8 describes the options that several daemons have alike, and the page of each daemon describes its other ones.
 --write brings pages and file up to date, else those that differ are named.
 """
@@ -19,10 +19,10 @@ import subprocess
 import sys
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS *([\w ]*)\n)(.*?)(^\.\\" END OPTIONS\n)', re.M | re.S)
-SHARED_BLOCK = re.compile(r'(^\.\\" BEGIN SHARED OPTIONS\n).*?(^\.\\" END OPTIONS\n)', re.M | re.S)
+BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS ([\w ,]+)\n).*?(^\.\\" END OPTIONS\n)', re.M | re.S)
 ITEM = re.compile(r'^\.It .*?(?=^\.It |^\.El)', re.M | re.S)
 INI = 'conf/dfs.ini'
+MAIN_PAGE = 'docs/man/dfs.1'
 DAEMONS = ('master', 'volume', 'nbd', 's3', 'fs')
 
 
@@ -51,8 +51,9 @@ def item_list(items):
 
 @functools.cache
 def items_of(dfs, command):
-    """The options of a command, each as an item of an mdoc list."""
-    return ITEM.findall(said(dfs, '-man', *command.split()))
+    """The options of a command, each as an item of an mdoc list.  dfs.1 says once that switches are off by default."""
+    text = said(dfs, '-man', *command.split())
+    return ITEM.findall(text.replace(' (default false)', ''))
 
 
 def page_of_server_item(dfs, item):
@@ -61,38 +62,84 @@ def page_of_server_item(dfs, item):
     return owners[0] if len(owners) == 1 else 'server'
 
 
-def reference(dfs, command, item, shared):
-    """The words that lead to the description of a command's option, or None if it is described in place."""
-    if command in ('server', *DAEMONS) and item in items_of(dfs, 'server'):
-        page = page_of_server_item(dfs, item)
-        if page != command:
-            return f'Described in\n.Xr dfs-{page} 8 :'
-    return 'Shared options:' if item in shared else None
+def name_of(item):
+    return item.split()[2]
 
 
-def option_block(dfs, command, shared):
-    """The options of one command, of which those that are described elsewhere are only named."""
+def shared_items(dfs, block_commands):
+    """The options that at least two thirds of the commands have alike."""
+    uses = collections.Counter(item for command in block_commands for item in items_of(dfs, command))
+    return [item for item, count in uses.items() if 3 * count >= 2 * len(block_commands)]
+
+
+def references_to_pages(dfs, path, command):
+    """{option that another page describes: the words that lead there}, for a block that begins with this command."""
+    if path == MAIN_PAGE:
+        return {}
+    if command in ('server', *DAEMONS):
+        owners = {item: page_of_server_item(dfs, item) for item in items_of(dfs, 'server')}
+        return {item: f'Described in\n.Xr dfs-{owner} 8 :' for item, owner in owners.items() if owner != command}
+    main_commands = BLOCK.search(read(MAIN_PAGE))[2].split(', ')
+    return dict.fromkeys(shared_items(dfs, main_commands), 'Described in\n.Xr dfs 1 :')
+
+
+def option_list(items, references):
+    """The options, of which those that are described elsewhere are only named."""
     groups = collections.defaultdict(list)
-    for item in items_of(dfs, command):
-        groups[reference(dfs, command, item, shared)].append(item)
+    for item in items:
+        groups[references.get(item)].append(item)
     own = groups.pop(None, [])
     paragraphs = []
-    for words, items in groups.items():
-        names = ' , '.join(item.split()[2] for item in items)
+    for words, group in groups.items():
+        names = ' , '.join(map(name_of, group))
         paragraphs.append(f'{words}\n.Fl {names} .\n')
     return '.Pp\n'.join(paragraphs) + item_list(own)
+
+
+def scope_of(dfs, item, block_commands):
+    """The sentence that says which of the commands take a shared option."""
+    others = [command for command in block_commands if name_of(item) not in map(name_of, items_of(dfs, command))]
+    if not others:
+        return 'These options apply to all commands of this page.\n'
+    return f"These options apply to all commands of this page except\n.Cm {' , '.join(others)} .\n"
+
+
+def shared_section(dfs, block_commands, references):
+    """The shared options, grouped by the commands that take them."""
+    shared = shared_items(dfs, block_commands)
+    groups = collections.defaultdict(list)
+    for item in shared:
+        groups[scope_of(dfs, item, block_commands)].append(item)
+    paragraphs = [scope + option_list(items, references) for scope, items in groups.items()]
+    own_names = {name_of(item) for command in block_commands for item in items_of(dfs, command) if item not in shared}
+    if own_names.intersection(map(name_of, shared)):
+        paragraphs.insert(0, "Where a command's own section has one of these options, that description applies.\n")
+    return '.Ss Options that the commands share\n' + '.Pp\n'.join(paragraphs)
+
+
+def option_block(dfs, path, block_commands):
+    """The options of one command, or the sections for several."""
+    references = references_to_pages(dfs, path, block_commands[0])
+    if len(block_commands) == 1:
+        return option_list(items_of(dfs, block_commands[0]), references)
+    shared = shared_items(dfs, block_commands)
+    text = shared_section(dfs, block_commands, references)
+    for command in block_commands:
+        own = [item for item in items_of(dfs, command) if item not in shared]
+        if own:
+            text += f'.Ss Options of {command}\n' + option_list(own, references)
+        for item in own:
+            references.setdefault(item, f'As for\n.Cm {command} :')
+    return text
 
 
 def renewed(dfs, path):
     """(what the file should hold, the commands whose options it lists)."""
     if path == INI:
         return said(dfs, '-ini'), []
-    text, default = read(path), re.sub(r'^dfs-|\.\d$', '', os.path.basename(path))
-    items = {c: items_of(dfs, c) for c in (m[2] or default for m in BLOCK.finditer(text))}
-    uses = collections.Counter(item for own in items.values() for item in own)
-    shared = [item for item, n in uses.items() if 3 * n > len(items) and SHARED_BLOCK.search(text)]
-    text = BLOCK.sub(lambda m: m[1] + option_block(dfs, m[2] or default, shared) + m[4], text)
-    return SHARED_BLOCK.sub(lambda m: m[1] + item_list(shared) + m[2], text), list(items)
+    text = read(path)
+    listed = [command for m in BLOCK.finditer(text) for command in m[2].split(', ')]
+    return BLOCK.sub(lambda m: m[1] + option_block(dfs, path, m[2].split(', ')) + m[3], text), listed
 
 
 def main():
