@@ -15,7 +15,8 @@ static bool note_found(void *is_found, const json_t *volume)
 static int check_listed(struct admin *a, const char *key, const char *value, const char *what)
 {
     bool is_found = false;
-    struct list_walk walk = {admin_target("/vol/ls"), "Volumes", note_found, &is_found, .is_patient = false};
+    struct list_walk walk = {
+        .target = admin_target("/vol/ls"), .array = "Volumes", .take = note_found, .arg = &is_found, .is_patient = false};
 
     admin_target_text(&walk.target, key, value);
     admin_target_number(&walk.target, "limit", 1);

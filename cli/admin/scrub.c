@@ -99,7 +99,8 @@ static bool take_volume(void *run, const json_t *volume)
 static int add_servers(struct scrub_run *r)
 {
     const struct tool_options *o = r->admin.options;
-    struct list_walk walk = {admin_target("/vol/ls"), "Volumes", take_volume, r, .is_patient = true};
+    struct list_walk walk = {
+        .target = admin_target("/vol/ls"), .array = "Volumes", .take = take_volume, .arg = r, .is_patient = true};
 
     admin_target_text(&walk.target, "volumeId", r->volumes);
     admin_target_text(&walk.target, "collection", o->names_collection ? o->collection : NULL);

@@ -287,7 +287,8 @@ static bool take_volume(void *listing, const json_t *volume)
 
 static void list_volumes(struct listing *l)
 {
-    struct list_walk walk = {admin_target("/vol/ls"), "Volumes", take_volume, l, .is_patient = true};
+    struct list_walk walk = {
+        .target = admin_target("/vol/ls"), .array = "Volumes", .take = take_volume, .arg = l, .is_patient = true};
 
     admin_target_text(&walk.target, "collection", l->o->names_collection ? l->o->collection : NULL);
     if (list_walk_run(&l->admin, &walk) != 0)

@@ -271,7 +271,8 @@ int tool_fs_check(const struct tool_options *o, int argc, char **argv)
     if (fs_admin_open(&c.admin, service.tool, o) != 0)
         return 1;
     c.options.apply &= !o->dry_run;
-    c.content = (struct content_check){&c.admin.client.admin, &c.report, JOURNAL_KIND_FS, .date_s = FS_NEEDLE_DATE_S};
+    c.content = (struct content_check){
+        .admin = &c.admin.client.admin, .report = &c.report, .kind = JOURNAL_KIND_FS, .date_s = FS_NEEDLE_DATE_S};
     c.content.mark_snapshots = mark_snapshots;
     if (choose(&c, argc, argv) != 0) {
         status = tool_complain(service.tool, "%s", last_error(&c));

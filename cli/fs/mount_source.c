@@ -84,7 +84,7 @@ static int attach(struct mount_source *s, struct mount_options *o)
 {
     char head[FS_TASK_HEAD_MAX];
     struct bytes request = fs_task_encode(FS_MESSAGE(Task, task, .snapshot = s->snapshot), head, sizeof head), response;
-    const struct partition_call call = {s->key.index, request, .kind = PARTITION_TASK};
+    const struct partition_call call = {.index = s->key.index, .request = request, .kind = PARTITION_TASK};
     int rc = partition_client_send(&s->fs.client, s->partitions, &call, &response);
 
     if (rc == DFS_ENOTFOUND)

@@ -818,7 +818,8 @@ int journal_admin_remove_import(struct journal_admin *a, uint64_t id)
     int rc = journal_admin_finish_removal(a, id);
 
     if (rc == 0 && (rc = journal_admin_get(a, id, NULL, &now)) == 0 && disk_is_import(now.reg.name))
-        rc = take_and_remove(a, &(struct journal_open_options){now.reg.name, id, .next_epoch = now.reg.epoch + 1}, true);
+        rc = take_and_remove(a, &(struct journal_open_options){.name = now.reg.name, .id = id, .next_epoch = now.reg.epoch + 1},
+                             true);
     return rc == DFS_ENOTFOUND ? 0 : lost_race(rc) ? DFS_EBUSY : rc;
 }
 

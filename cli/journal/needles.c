@@ -158,7 +158,8 @@ int needle_store(struct journal_admin *a, const struct journal_collections *coll
 {
     struct put p = {
         .writer = {.client = a->client.objects, .collections = *collections},
-        .put = {*content, .fails_if_denied = true, .patience_ms = a->timeout_ms, .abandoned = on_abandoned, .done = on_put},
+        .put =
+            {.needle = *content, .fails_if_denied = true, .patience_ms = a->timeout_ms, .abandoned = on_abandoned, .done = on_put},
     };
 
     *content = BYTES_NONE;

@@ -34,7 +34,9 @@ void disk_copy_show(struct disk_copy *c, uint64_t done_bytes)
     double share = (double)done_bytes / (double)max_u64(max_u64(c->total_bytes, done_bytes), 1);
     double elapsed_s = (double)(now_ms - c->began_ms) / 1000;
     if (c->bar.is_shown)
-        progress_draw(&c->bar, &(struct progress_state){"copy", share, elapsed_s, .requests_per_s = -1, .bytes_per_s = -1});
+        progress_draw(&c->bar,
+                      &(struct progress_state){
+                          .what = "copy", .share = share, .elapsed_s = elapsed_s, .requests_per_s = -1, .bytes_per_s = -1});
     else
         fprintf(stderr, "%.0f%% done, %s copied\n", 100 * share, phrase_bytes(c->copied_bytes).text);
 }
@@ -75,8 +77,8 @@ int disk_create_filled(struct disk_copy *c, const char *name, int (*fill)(void *
 {
     struct journal_admin *a = c->admin;
     char unfinished_name[JOURNAL_NAME_MAX];
-    struct journal_create create = {unfinished_name, JOURNAL_KIND_DISK, .replication = c->replication,
-                                    .usage.size_bytes = c->size_bytes};
+    struct journal_create create = {
+        .name = unfinished_name, .kind = JOURNAL_KIND_DISK, .replication = c->replication, .usage.size_bytes = c->size_bytes};
     struct register_call now;
 
     snprintf(unfinished_name, sizeof unfinished_name, "%s" IMPORT_SUFFIX, name);
@@ -270,7 +272,7 @@ int disk_export(struct disk_copy *c, uint64_t id, const char *pin, const char *p
         return journal_admin_fail(a, rc, "%s; export a snapshot of it", a->error);
     if (rc == 0 && (rc = journal_admin_read(a, &r)) == 0) {
         c->total_bytes = pin != NULL ? journal_pins_find(&r.root.pins, pin)->live_bytes : r.root.usage.live_bytes;
-        rc = export_to_new_file(&(struct image){c, path, .fd = -1}, r.manifest);
+        rc = export_to_new_file(&(struct image){.copy = c, .path = path, .fd = -1}, r.manifest);
     }
     if ((rc == DFS_EIO || rc == DFS_ECORRUPT) && journal_admin_get(a, id, NULL, &now) == 0 && now.reg.version != r.reg.version)
         journal_admin_fail(a, rc, "%s; it may have been %s during the export", a->error, pin != NULL ? "removed" : "changed");

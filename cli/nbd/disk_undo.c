@@ -34,7 +34,7 @@ static void add_needle(void *arg, const struct journal_needle *needle, bool is_i
 /* Reads the checkpoint of r->pin, or the current one, which has no needles if the disk is removed. */
 static int list_needles(struct journal_admin *a, struct root_read *r, struct needle_set *out)
 {
-    struct listing l = {out, .is_complete = true};
+    struct listing l = {.set = out, .is_complete = true};
     struct open_disk d = {.admin = a};
     int rc = journal_admin_read(a, r);
 
@@ -275,7 +275,7 @@ int tool_disk_undo(const struct tool_options *o, int argc, char **argv)
 
     if (o->since[0] != '\0' && since_parse(o->since, (time_t)clock_wall_s(), &since) != 0)
         return tool_usage("undo", SINCE_USAGE);
-    struct command c = {"undo", o, .since_s = (uint64_t)since, .is_quiet = argc == 0};
+    struct command c = {.tool = "undo", .o = o, .since_s = (uint64_t)since, .is_quiet = argc == 0};
     return run(&c, argc != 0 ? undo_disk : mention_disks, argc, argv);
 }
 

@@ -110,7 +110,12 @@ static int submit(struct open_disk *d, uint64_t offset, uint64_t length, const c
         fail(d, DFS_ENOMEM, dfs_err_text(DFS_ENOMEM));
         return d->rc;
     }
-    t->request = (struct vdisk_request){data != NULL ? VDISK_WRITE : VDISK_READ, offset, length, t->data, d, .done = on_done};
+    t->request = (struct vdisk_request){.op = data != NULL ? VDISK_WRITE : VDISK_READ,
+                                        .offset = offset,
+                                        .length = length,
+                                        .data = t->data,
+                                        .arg = d,
+                                        .done = on_done};
     if (data != NULL)
         memcpy(t->data, data, length);
     d->window_bytes += length;

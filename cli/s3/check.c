@@ -452,7 +452,11 @@ static int run_check(const struct tool_options *o, bool is_restore)
 
     if (partition_client_open(&c.client, "s3", service.tool, o->server, o->timeout_ms) != 0)
         return tool_complain(service.tool, "%s", last_error(&c));
-    c.content = (struct content_check){&c.client.admin, &c.report, JOURNAL_KIND_MAP, S3_CHUNK_DATE_S, .is_restore = is_restore};
+    c.content = (struct content_check){.admin = &c.client.admin,
+                                       .report = &c.report,
+                                       .kind = JOURNAL_KIND_MAP,
+                                       .date_s = S3_CHUNK_DATE_S,
+                                       .is_restore = is_restore};
     c.client.takes_vacant = is_restore;
     c.client.serve_vacant = serve_vacant;
     if (check_all(&c) != 0)

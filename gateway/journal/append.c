@@ -30,7 +30,8 @@ static void acknowledge(struct journal *j)
         struct journal_write *user = w->user;
 
         CHECK(w->number == a->acked + 1);
-        if (!user->keep && !journal_allocated(j, dead_runs_add(&a->dead, &(struct dead_run){user->needle.fid, .count = 1})))
+        if (!user->keep &&
+            !journal_allocated(j, dead_runs_add(&a->dead, &(struct dead_run){.first = user->needle.fid, .count = 1})))
             return;
         a->acked++;
         a->acked_bytes += user->needle.bytes;

@@ -76,7 +76,8 @@ int journal_write_blob(struct journal *j, struct journal_write *w)
 int journal_retire(struct journal *j, const struct journal_needle *needle)
 {
     struct checkpoint *c = &j->checkpoint;
-    struct dead_run run = {needle->fid, .count = 1, .bytes = needle->bytes, .born = needle->born, .died = c->committed + 1};
+    struct dead_run run = {
+        .first = needle->fid, .count = 1, .bytes = needle->bytes, .born = needle->born, .died = c->committed + 1};
 
     CHECK(c->state == CHECKPOINT_WRITING);
     return needle->fid.volume_id != 0 ? dead_runs_add(&c->dead, &run) : 0;
@@ -90,7 +91,8 @@ uint64_t journal_born(const struct journal *j)
 int journal_retire_ids(struct journal *j, const struct fid *first, uint32_t count, uint64_t born)
 {
     struct checkpoint *c = &j->checkpoint;
-    struct dead_run run = {*first, count, .born = born, .died = born != 0 ? c->committed + 1 : 0, .is_doubtful = born == 0};
+    struct dead_run run = {
+        .first = *first, .count = count, .born = born, .died = born != 0 ? c->committed + 1 : 0, .is_doubtful = born == 0};
 
     CHECK(c->state == CHECKPOINT_WRITING && first->volume_id != 0 && count > 0 && count <= ROOT_RANGE_IDS_MAX);
     return dead_runs_add(&c->dead, &run);

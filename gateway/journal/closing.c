@@ -70,7 +70,8 @@ static void unpin_parent(struct journal *j)
 {
     struct pin_change *p = &j->closing.parent;
 
-    *p = (struct pin_change){j->root.parent_id, {.kind = JOURNAL_REQUEST_UNPIN}, .arg = j, .done = on_parent_unpinned};
+    *p = (struct pin_change){
+        .journal_id = j->root.parent_id, .request = {.kind = JOURNAL_REQUEST_UNPIN}, .arg = j, .done = on_parent_unpinned};
     memcpy(p->request.name, j->root.parent_pin, sizeof p->request.name);
     journal_allocated(j, pin_change_start(j->client, p));
 }

@@ -122,7 +122,7 @@ static void on_manifest_stored(struct writer_put *p, int rc)
         roll_back(s, rc, s->writer.trouble);
         return;
     }
-    s->root.manifest = (struct journal_needle){p->fid, (uint32_t)s->create->manifest.n, .born = s->root.checkpoint};
+    s->root.manifest = (struct journal_needle){.fid = p->fid, .bytes = (uint32_t)s->create->manifest.n, .born = s->root.checkpoint};
     rc = journal_root_encode(&s->root, &p->needle);
     if (rc != 0) {
         roll_back(s, rc, NULL);
@@ -138,7 +138,7 @@ static void on_abandoned(struct writer_put *p, const struct fid *fid)
 {
     struct journal_creator *s = CONTAINER_OF(p, struct journal_creator, put);
 
-    (void)dead_runs_add(&s->root.dead, &(struct dead_run){*fid, .count = 1, .is_doubtful = true});
+    (void)dead_runs_add(&s->root.dead, &(struct dead_run){.first = *fid, .count = 1, .is_doubtful = true});
 }
 
 static void on_enabled(struct repeated_call *c, int rc)
@@ -158,7 +158,7 @@ static void on_enabled(struct repeated_call *c, int rc)
         end_creation(s, rc != 0 ? fail(s->create->error, rc, c->error) : fail(s->create->error, DFS_ENOMEM, NULL));
         return;
     }
-    journal_header_encode(&(struct journal_header){JOURNAL_MANIFEST, .journal_id = s->root.id}, &manifest, 1, needle);
+    journal_header_encode(&(struct journal_header){.kind = JOURNAL_MANIFEST, .journal_id = s->root.id}, &manifest, 1, needle);
     memcpy(needle + JOURNAL_HEADER_BYTES, manifest.p, manifest.n);
     if (journal_kind_is_map(s->root.kind))
         memcpy(s->root.content_collection, JOURNAL_CONTENT_COLLECTION(c->response.collections, s->root.kind), JOURNAL_NAME_MAX);

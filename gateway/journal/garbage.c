@@ -215,7 +215,7 @@ static void on_list_written(struct writer_put *p, int rc)
     struct journal *j = CONTAINER_OF(p, struct journal, garbage.put);
     struct garbage *g = &j->garbage;
     struct dead_lists *lists = &j->root.lists;
-    struct dead_list list = {p->fid, DEAD_NEVER, .version = j->reg.version};
+    struct dead_list list = {.fid = p->fid, .due_s = DEAD_NEVER, .version = j->reg.version};
 
     CHECK(rc == 0);
     if (!journal_allocated(j, ARRAY_RESERVE(lists->v, lists->cap, lists->count + 1ull) ? 0 : DFS_ENOMEM))

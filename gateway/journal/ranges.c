@@ -221,7 +221,7 @@ void ranges_inherit(struct journal *j)
     ranges->inherited = j->root.ranges;
     for (uint32_t i = 0; i < j->root.range_count; i++) {
         struct root_range range = j->root.ranges[i];
-        struct dead_run run = {range.first, range.count, .is_doubtful = true, .version = j->root.version};
+        struct dead_run run = {.first = range.first, .count = range.count, .is_doubtful = true, .version = j->root.version};
 
         if (range.kind != RANGE_BLOBS)
             ranges->inherited[ranges->inherited_count++] = range;
@@ -448,7 +448,10 @@ void range_write_init(struct range_write *w, enum journal_needle_kind kind)
 {
     const struct journal *j = w->journal;
     struct journal_write *user = w->user;
-    struct journal_header h = {kind, j->reg.id, j->reg.epoch, w->number,
+    struct journal_header h = {.kind = kind,
+                               .journal_id = j->reg.id,
+                               .epoch = j->reg.epoch,
+                               .number = w->number,
                                .last_failed = kind == JOURNAL_RECORD ? j->appends.last_failed : 0};
 
     CHECK(user->piece_count <= JOURNAL_PIECES_MAX);

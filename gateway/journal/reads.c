@@ -36,8 +36,12 @@ int journal_read_start(const struct journal_client *client, struct journal *j, s
         s->version = j->reg.version;
         TAILQ_INSERT_TAIL(&j->reads, s, link);
     }
-    s->fetch.req = (struct fetch_request){r->fid, r->buffer, JOURNAL_HEADER_BYTES + r->offset, r->length,
-                                          .is_unverified = !r->verify, .done = on_fetched};
+    s->fetch.req = (struct fetch_request){.fid = r->fid,
+                                          .buffer = r->buffer,
+                                          .offset = JOURNAL_HEADER_BYTES + r->offset,
+                                          .length = r->length,
+                                          .is_unverified = !r->verify,
+                                          .done = on_fetched};
     journal_fetch_start(client->objects, &s->fetch);
     return 0;
 }

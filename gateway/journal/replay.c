@@ -146,7 +146,7 @@ static int list_dead_ids(struct journal *j, bool has_lost_records, struct dead_r
 
         for (uint64_t n = max_u64(first, range->first_number); covers(range, n); n++) {
             bool is_known = n > j->replay->last_failed && n + RECORDS_IN_FLIGHT <= last;
-            struct dead_run run = {id_of(range, n), .count = 1, .is_doubtful = !is_known, .version = j->root.version};
+            struct dead_run run = {.first = id_of(range, n), .count = 1, .is_doubtful = !is_known, .version = j->root.version};
 
             if (n > last + RECORDS_IN_FLIGHT && !has_lost_records)
                 break;
@@ -204,7 +204,7 @@ static void end_part(struct journal *j)
 
         if (first >= end)
             continue;
-        struct dead_run run = {id_of(range, first), .count = (uint32_t)(end - first), .is_doubtful = true};
+        struct dead_run run = {.first = id_of(range, first), .count = (uint32_t)(end - first), .is_doubtful = true};
         if (!journal_allocated(j, dead_runs_add(&j->appends.dead, &run)))
             return;
     }

@@ -61,7 +61,7 @@ static void on_list_read(struct fetch *f, int rc)
     for (uint32_t i = 0; i < runs.count; i++)
         if (!is_revived(j, &runs.v[i]))
             journal_allocated(j, dead_runs_add(dead, &runs.v[i]));
-    journal_allocated(j, dead_runs_add(dead, &(struct dead_run){f->req.fid, .count = 1}));
+    journal_allocated(j, dead_runs_add(dead, &(struct dead_run){.first = f->req.fid, .count = 1}));
     free(runs.v);
     journal_fetch_release(f);
     j->rollback.is_reading = false;

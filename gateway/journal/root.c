@@ -131,7 +131,8 @@ static char *begin_needle(size_t payload_max, struct bytes *out)
 
 static void end_needle(const struct journal_root *owner, enum journal_needle_kind kind, char *end, struct bytes *out)
 {
-    struct journal_header h = {kind, owner->id, owner->epoch, .number = kind == JOURNAL_ROOT ? owner->version : 0};
+    struct journal_header h = {
+        .kind = kind, .journal_id = owner->id, .epoch = owner->epoch, .number = kind == JOURNAL_ROOT ? owner->version : 0};
 
     h.is_fs_root = kind == JOURNAL_ROOT && owner->kind == JOURNAL_KIND_FS;
     out->n = (size_t)(end - out->p);

@@ -94,7 +94,8 @@ void space_step(struct journal *j)
         journal_allocated(j, DFS_ENOMEM);
         return;
     }
-    journal_header_encode(&(struct journal_header){JOURNAL_PROBE, j->reg.id, .epoch = j->reg.epoch}, NULL, 0, needle);
+    journal_header_encode(&(struct journal_header){.kind = JOURNAL_PROBE, .journal_id = j->reg.id, .epoch = j->reg.epoch}, NULL, 0,
+                          needle);
     s->put.needle = bytes_of(needle, JOURNAL_HEADER_BYTES);
     s->put.avoids_reserve = s->put.fails_without_servers = true;
     s->put.patience_ms = 1;

@@ -91,7 +91,7 @@ bool journal_is_vanishing(const struct journal *j)
 
 static void discard(struct journal *j, const struct fid *fid, bool is_doubtful, uint64_t version)
 {
-    struct dead_run run = {*fid, .count = 1, .is_doubtful = is_doubtful, .version = version};
+    struct dead_run run = {.first = *fid, .count = 1, .is_doubtful = is_doubtful, .version = version};
 
     journal_allocated(j, dead_runs_add(&j->root.dead, &run));
 }

@@ -299,9 +299,15 @@ void writer_put_start(struct writer *w, struct writer_put *p)
     p->started_ms = loop_now_ms(w->client->loop);
     p->is_running = true;
     p->failures = 0;
-    p->assign = (struct writer_assign){p->is_data, .count = 1, .avoids_reserve = p->avoids_reserve, .done = on_put_assigned};
-    p->send = (struct writer_send){
-        {p->needle}, .body_count = 1, p->crc, p->date_s, p->avoids_reserve, .is_required = true, .done = on_put_sent};
+    p->assign =
+        (struct writer_assign){.is_data = p->is_data, .count = 1, .avoids_reserve = p->avoids_reserve, .done = on_put_assigned};
+    p->send = (struct writer_send){.body = {p->needle},
+                                   .body_count = 1,
+                                   .crc = p->crc,
+                                   .date_s = p->date_s,
+                                   .avoids_reserve = p->avoids_reserve,
+                                   .is_required = true,
+                                   .done = on_put_sent};
     loop_timer_init(&p->timer, w->client->loop, attempt_put, p);
     loop_timer_set(&p->timer, 0);
 }

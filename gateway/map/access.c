@@ -104,7 +104,7 @@ static int search_tables(const struct lsm_level *levels, struct lookup *l)
 int lsm_get(struct map_txn *t, struct bytes key, struct bytes *value)
 {
     struct map *m = t->map;
-    struct lookup l = {&m->attempt.holds, .key = key};
+    struct lookup l = {.holds = &m->attempt.holds, .key = key};
     int rc = is_in_memtable(m->memtable, &l) || is_in_memtable(m->frozen, &l) ? 0 : search_tables(m->tree.levels, &l);
 
     if (rc != 0)
@@ -242,12 +242,12 @@ static void add_change(struct map_txn *t, const struct lsm_change *change)
 
 void lsm_put(struct map_txn *t, struct bytes key, struct bytes value)
 {
-    add_change(t, &(struct lsm_change){LSM_PUT, .entry = {key, .value = value}});
+    add_change(t, &(struct lsm_change){.kind = LSM_PUT, .entry = {.key = key, .value = value}});
 }
 
 void lsm_delete(struct map_txn *t, struct bytes key)
 {
-    add_change(t, &(struct lsm_change){LSM_DELETE, .entry = {key, .is_tombstone = true}});
+    add_change(t, &(struct lsm_change){.kind = LSM_DELETE, .entry = {.key = key, .is_tombstone = true}});
 }
 
 static uint64_t batch_bytes(const struct map_txn *t)
@@ -277,7 +277,7 @@ void map_delete(struct map_txn *t, struct bytes key)
 
 void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born)
 {
-    struct lsm_change change = {LSM_RETIRE, .retirement = {*first, count, born}};
+    struct lsm_change change = {.kind = LSM_RETIRE, .retirement = {*first, count, born}};
 
     if (count == 0)
         return;

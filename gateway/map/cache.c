@@ -110,7 +110,7 @@ static struct lsm_page *new_page(struct map_cache *cache, struct lsm_table *tabl
         free(page);
         return NULL;
     }
-    *page = (struct lsm_page){table, slot, .holds = 1, .part = part, .rc = DFS_EAGAIN};
+    *page = (struct lsm_page){.table = table, .slot = slot, .holds = 1, .part = part, .rc = DFS_EAGAIN};
     table->pages[slot] = page;
     table->page_count++;
     cache->bytes += size_of(page);
@@ -174,7 +174,7 @@ void lsm_cache_forget(struct map_cache *cache, struct lsm_table *table)
 void lsm_holds_begin(struct lsm_holds *h, struct lsm_fetcher *f, uint64_t limit_bytes)
 {
     CHECK(h->count == 0);
-    *h = (struct lsm_holds){f, h->v, .cap = h->cap, .stamp = ++f->cache->stamp, .limit_bytes = limit_bytes};
+    *h = (struct lsm_holds){.fetcher = f, .v = h->v, .cap = h->cap, .stamp = ++f->cache->stamp, .limit_bytes = limit_bytes};
 }
 
 bool lsm_holds_are_ready(struct lsm_holds *h)
@@ -340,8 +340,12 @@ static int start_read(struct lsm_fetcher *f, struct lsm_page *first)
     if (r == NULL)
         return DFS_ENOMEM;
     r->fetcher = f;
-    r->read = (struct journal_read){first->table->needle.fid, first->part.offset, bytes, is_single ? first->data : r->buffer,
-                                    .verify = first->needs_verify, .done = on_read};
+    r->read = (struct journal_read){.fid = first->table->needle.fid,
+                                    .offset = first->part.offset,
+                                    .length = bytes,
+                                    .buffer = is_single ? first->data : r->buffer,
+                                    .verify = first->needs_verify,
+                                    .done = on_read};
     if (journal_read_start(f->client, f->journal, &r->read) != 0) {
         free(r);
         return DFS_ENOMEM;

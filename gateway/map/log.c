@@ -170,7 +170,7 @@ void lsm_log_step(struct map *m)
         lsm_record_header(r->header, m->tree.version, m->tree.unique);
         r->pieces[0] = bytes_of(r->header, sizeof r->header);
         r->pieces[1] = bytes_of(r->changes.p, r->changes.n);
-        r->write = (struct journal_write){r->pieces, 2, .arg = r, .done = on_acknowledged};
+        r->write = (struct journal_write){.pieces = r->pieces, .piece_count = 2, .arg = r, .done = on_acknowledged};
         r->is_sent = lsm_succeeded(m, journal_append(m->journal, &r->write));
     }
 }

@@ -140,7 +140,7 @@ static struct map *new_map(const struct journal_client *client, struct map_cache
     m->memtable = memtable;
     m->cache = cache;
     m->loop = client->objects->loop;
-    m->fetcher = (struct lsm_fetcher){cache, client, .fetched = on_fetched};
+    m->fetcher = (struct lsm_fetcher){.cache = cache, .client = client, .fetched = on_fetched};
     TAILQ_INIT(&m->fetcher.queue);
     TAILQ_INIT(&m->log.pending);
     TAILQ_INIT(&m->txns.runnable);

@@ -142,7 +142,11 @@ int lsm_memtable_put(struct lsm_memtable *m, const struct lsm_entry *e)
         node = insert(m, e->key, links);
     if (v == NULL || node == NULL)
         return DFS_ENOMEM;
-    *v = (struct version){node->newest, .written_before = m->written, (uint32_t)e->value.n, e->is_tombstone, false};
+    *v = (struct version){.older = node->newest,
+                          .written_before = m->written,
+                          .value_bytes = (uint32_t)e->value.n,
+                          .is_tombstone = e->is_tombstone,
+                          .is_committed = false};
     if (e->value.n > 0)
         memcpy(v->value, e->value.p, e->value.n);
     node->newest = v;

@@ -15,7 +15,7 @@ static bool is_flush(const struct lsm_rewrite *w)
 
 void lsm_rewrite_start(struct map *m, struct lsm_rewrite *w, uint32_t level)
 {
-    *w = (struct lsm_rewrite){m, level, .is_running = true, .builder.block_bytes = m->cache->sizes.block_bytes};
+    *w = (struct lsm_rewrite){.map = m, .level = level, .is_running = true, .builder.block_bytes = m->cache->sizes.block_bytes};
     lsm_wake(m);
 }
 
@@ -55,7 +55,8 @@ static int store_table(struct lsm_rewrite *w)
     if (rc != 0)
         return rc;
     w->blob = bytes_of(w->builder.data.out.p, w->builder.data.out.n);
-    w->write = (struct journal_write){&w->blob, 1, .arg = w, .done = on_stored, .is_optional = !is_flush(w)};
+    w->write =
+        (struct journal_write){.pieces = &w->blob, .piece_count = 1, .arg = w, .done = on_stored, .is_optional = !is_flush(w)};
     rc = journal_write_blob(w->map->journal, &w->write);
     return rc != 0 ? rc : DFS_EAGAIN;
 }

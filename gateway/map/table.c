@@ -74,7 +74,7 @@ static void end_block(struct lsm_builder *b)
     be32_put(value, part.offset);
     be32_put(value + 4, part.bytes);
     be32_put(value + 8, part.crc);
-    lsm_block_add(&b->index, &(struct lsm_entry){bytes_of(b->data.out.p + start + 2, b->separator_bytes),
+    lsm_block_add(&b->index, &(struct lsm_entry){.key = bytes_of(b->data.out.p + start + 2, b->separator_bytes),
                                                  .value = bytes_of(value, sizeof value)});
     b->blocks++;
 }

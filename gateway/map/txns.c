@@ -100,7 +100,7 @@ static void attempt(struct map_txn *t)
     struct lsm_attempt *a = &m->attempt;
     bool is_throttled = lsm_checkpoint_throttles(m); /* before its own writes count */
 
-    *a = (struct lsm_attempt){a->holds, .changes = {a->changes.p, .cap = a->changes.cap}};
+    *a = (struct lsm_attempt){.holds = a->holds, .changes = {.p = a->changes.p, .cap = a->changes.cap}};
     lsm_holds_begin(&a->holds, &m->fetcher, hold_limit(t));
     t->last_record = 0;
     t->rc = lsm_sessions_run(t, needs_too_much(t) ? reject : t->call->run);

@@ -233,7 +233,12 @@ static void init_loop(struct nbd_server *s, struct nbd_loop *l)
     l->server = s;
     l->stop.run = stop_loop;
     l->abort.run = abort_loop;
-    l->exports = (struct exports){l->core.loop, &l->core.journals, s->cache, &s->metrics, &s->disk_loops, .index = s->loop_count++};
+    l->exports = (struct exports){.loop = l->core.loop,
+                                  .client = &l->core.journals,
+                                  .cache = s->cache,
+                                  .metrics = &s->metrics,
+                                  .loops = &s->disk_loops,
+                                  .index = s->loop_count++};
     connections_init(&l->connections, l->core.loop, &s->metrics, &s->budget);
     handshakes_init(s->handshakes, &l->exports, &l->connections);
 }

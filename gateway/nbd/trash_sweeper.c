@@ -94,12 +94,15 @@ static void on_import_removed(void *arg, int rc, const char *error)
 
 static int start_release(struct trash_sweeper *s, const struct entry *e)
 {
-    const struct vdisk_options removal = {&s->client, .journal = {.name = e->disk, .id = e->id, .next_epoch = e->import_epoch},
-                                          .removes = true, .arg = s, .closed = on_import_removed};
+    const struct vdisk_options removal = {.client = &s->client,
+                                          .journal = {.name = e->disk, .id = e->id, .next_epoch = e->import_epoch},
+                                          .removes = true,
+                                          .arg = s,
+                                          .closed = on_import_removed};
 
     if (e->import_epoch != 0)
         return vdisk_open(&removal, &s->import);
-    s->change = (struct pin_change){e->id, {.kind = JOURNAL_REQUEST_UNPIN}, .arg = s, .done = on_unpinned};
+    s->change = (struct pin_change){.journal_id = e->id, .request = {.kind = JOURNAL_REQUEST_UNPIN}, .arg = s, .done = on_unpinned};
     memcpy(s->change.request.name, e->pin, sizeof e->pin);
     return pin_change_start(&s->client, &s->change);
 }
@@ -135,7 +138,7 @@ static void add_entry(struct trash_sweeper *s, const char *pin, uint64_t created
     if (!ARRAY_RESERVE(s->entries, s->cap, s->count + 1ull))
         return;
     struct entry *e = &s->entries[s->count++];
-    *e = (struct entry){s->read.reg.id, created_s, .import_epoch = import_epoch};
+    *e = (struct entry){.id = s->read.reg.id, .created_s = created_s, .import_epoch = import_epoch};
     memcpy(e->disk, s->read.root.name, sizeof e->disk);
     snprintf(e->pin, sizeof e->pin, "%s", pin);
 }

@@ -140,7 +140,7 @@ static void retry_or_finish(struct object_op *op, uint32_t first_ms)
     const struct object_client *c = op->client;
     bool reassigns = c->reassigns && op->retries == 0 && op->elsewhere_ms != 0 &&
                      loop_now_ms(c->loop) + op->elsewhere_ms < op->started_ms + c->timeout_ms;
-    struct backoff pause = {first_ms, .limit_ms = OBJECT_PAUSE_MAX_MS};
+    struct backoff pause = {.first_ms = first_ms, .limit_ms = OBJECT_PAUSE_MAX_MS};
     uint64_t ms = max_u64(backoff_ms(pause, op->retries + 1), op->elsewhere_ms);
 
     if ((op->retries >= op->retries_max && !reassigns) || ms >= op->timeout_ms) {

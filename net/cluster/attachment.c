@@ -115,7 +115,7 @@ static void take_over(struct attachment *a, const struct gateway_name *taker, co
 
     for (const struct gateway_name *g = losers; g < losers + 2; g++)
         if (!is_successor(g, taker))
-            add_fence(a, (struct attachment_fence){*g, .is_only_for_id = strcmp(g->text, taker->text) == 0}, disk_name);
+            add_fence(a, (struct attachment_fence){.gateway = *g, .is_only_for_id = strcmp(g->text, taker->text) == 0}, disk_name);
     end_migration(a);
     set_gateway(a, taker->id != 0 ? *taker : (struct gateway_name){0}); /* an older gateway would never detach */
 }
@@ -141,8 +141,8 @@ static int claim(struct attachment *a, const struct gateway_name *g, const char 
         return DFS_EDENIED;
     if (role == ROLE_TARGET)
         add_fence(a,
-                  (struct attachment_fence){a->gateway, .ends_with_clients = true,
-                                            .is_only_for_id = strcmp(a->gateway.text, g->text) == 0},
+                  (struct attachment_fence){
+                      .gateway = a->gateway, .ends_with_clients = true, .is_only_for_id = strcmp(a->gateway.text, g->text) == 0},
                   disk_name);
     if (attachment_admits(a, g))
         end_migration(a);
@@ -190,7 +190,8 @@ static void cancel(struct attachment *a, const char *disk_name)
 {
     if (a->has_arrived)
         add_fence(a,
-                  (struct attachment_fence){a->target, .ends_with_clients = true,
+                  (struct attachment_fence){.gateway = a->target,
+                                            .ends_with_clients = true,
                                             .is_only_for_id = strcmp(a->gateway.text, a->target.text) == 0},
                   disk_name);
     end_migration(a);

@@ -30,23 +30,29 @@ static const struct {
     uint32_t retry_max_ms; /* the longest pause after a failure; 0 = a failure is final */
     uint32_t waits_for;
 } kinds[TASK_KINDS] = {
-    [TASK_ENCODE] = {"encode", "vs-encode", .limit = 1, .waits_for = TASK_BIT(TASK_MOVE)},
-    [TASK_VERIFY] = {"verify", "vs-verify", .limit = 1, .waits_for = TASK_BIT(TASK_MOVE)},
-    [TASK_CONVERT] = {"convert", "vs-convert", .limit = 1, .retry_max_ms = 64000, .waits_for = TASK_BIT(TASK_MOVE)},
-    [TASK_REBUILD] = {"rebuild-shard", "vs-rebuild", .limit = 1, .retry_max_ms = 64000, .waits_for = TASK_BIT(TASK_REMOVE)},
-    [TASK_REMOVE] = {"remove-shard", "vs-shard-remove", .limit = 1, .retry_max_ms = 64000, .waits_for = TASK_BIT(TASK_REBUILD)},
-    [TASK_RESTORE] = {"restore-shards", "vs-shard-undo", .limit = 1, .retry_max_ms = 64000},
+    [TASK_ENCODE] = {.name = "encode", .thread = "vs-encode", .limit = 1, .waits_for = TASK_BIT(TASK_MOVE)},
+    [TASK_VERIFY] = {.name = "verify", .thread = "vs-verify", .limit = 1, .waits_for = TASK_BIT(TASK_MOVE)},
+    [TASK_CONVERT] =
+        {.name = "convert", .thread = "vs-convert", .limit = 1, .retry_max_ms = 64000, .waits_for = TASK_BIT(TASK_MOVE)},
+    [TASK_REBUILD] =
+        {.name = "rebuild-shard", .thread = "vs-rebuild", .limit = 1, .retry_max_ms = 64000, .waits_for = TASK_BIT(TASK_REMOVE)},
+    [TASK_REMOVE] = {.name = "remove-shard",
+                     .thread = "vs-shard-remove",
+                     .limit = 1,
+                     .retry_max_ms = 64000,
+                     .waits_for = TASK_BIT(TASK_REBUILD)},
+    [TASK_RESTORE] = {.name = "restore-shards", .thread = "vs-shard-undo", .limit = 1, .retry_max_ms = 64000},
     /* Writes wait for a new replica.  These three cancel a move, and overtake one that hangs on its source. */
-    [TASK_CREATE] = {"create", "vs-set-tasks", .priority = 1, .limit = 1, .waits_for = TASK_BIT(TASK_MOVE)},
-    [TASK_QUARANTINE] = {"quarantine", .retry_max_ms = 1000, .waits_for = TASK_BIT(TASK_MOVE)},
-    [TASK_DROP] = {"drop", .retry_max_ms = 1000, .waits_for = TASK_BIT(TASK_MOVE)},
-    [TASK_PURGE] = {"purge-quarantine", .priority = -1},
-    [TASK_MOVE] = {"move", "vs-moves", .limit = 4}, /* the leader decides whether to try again */
-    [TASK_SCRUB] = {"scrub", "vs-scrub", .limit = STORE_LOCATIONS_MAX, .retry_max_ms = 1000},
-    [TASK_VACUUM] = {"vacuum", "vs-vacuum", .limit = STORE_LOCATIONS_MAX, .retry_max_ms = 1000},
-    [TASK_RECLAIM] = {"reclaim", "vs-reclaim", .limit = STORE_LOCATIONS_MAX, .retry_max_ms = 1000},
-    [TASK_LEGACY_COMPARE] = {"compare-legacy", "dfs-legacy", .limit = 1, .retry_max_ms = 1000},
-    [TASK_LEGACY_SHARDS] = {"update-legacy-shards", "vs-legacy-ec", .limit = 1, .retry_max_ms = 1000},
+    [TASK_CREATE] = {.name = "create", .thread = "vs-set-tasks", .priority = 1, .limit = 1, .waits_for = TASK_BIT(TASK_MOVE)},
+    [TASK_QUARANTINE] = {.name = "quarantine", .retry_max_ms = 1000, .waits_for = TASK_BIT(TASK_MOVE)},
+    [TASK_DROP] = {.name = "drop", .retry_max_ms = 1000, .waits_for = TASK_BIT(TASK_MOVE)},
+    [TASK_PURGE] = {.name = "purge-quarantine", .priority = -1},
+    [TASK_MOVE] = {.name = "move", .thread = "vs-moves", .limit = 4}, /* the leader decides whether to try again */
+    [TASK_SCRUB] = {.name = "scrub", .thread = "vs-scrub", .limit = STORE_LOCATIONS_MAX, .retry_max_ms = 1000},
+    [TASK_VACUUM] = {.name = "vacuum", .thread = "vs-vacuum", .limit = STORE_LOCATIONS_MAX, .retry_max_ms = 1000},
+    [TASK_RECLAIM] = {.name = "reclaim", .thread = "vs-reclaim", .limit = STORE_LOCATIONS_MAX, .retry_max_ms = 1000},
+    [TASK_LEGACY_COMPARE] = {.name = "compare-legacy", .thread = "dfs-legacy", .limit = 1, .retry_max_ms = 1000},
+    [TASK_LEGACY_SHARDS] = {.name = "update-legacy-shards", .thread = "vs-legacy-ec", .limit = 1, .retry_max_ms = 1000},
 };
 
 struct task_row {
@@ -127,7 +133,7 @@ struct task *tasks_want(struct tasks *r, struct task_key key)
         t->next = row->first;
         row->first = t;
     }
-    *t = (struct task){key, q->arg, TASK_OVER, .next = t->next, .queue = q, .number = ++r->last_number};
+    *t = (struct task){.key = key, .arg = q->arg, .state = TASK_OVER, .next = t->next, .queue = q, .number = ++r->last_number};
     memset(t + 1, 0, q->ops->task_bytes - sizeof *t);
     task_set_state(t, TASK_WAITING);
     return t;
@@ -285,7 +291,7 @@ static void end_step(struct task *t, int pause_ms)
 
 int tasks_repeat(struct tasks *r, enum task_kind kind, struct store *store, task_step_fn *step, void *arg)
 {
-    static const struct task_ops ops = {sizeof(struct task), .run = run_step, .end = end_step};
+    static const struct task_ops ops = {.task_bytes = sizeof(struct task), .run = run_step, .end = end_step};
     struct task_queue *q = &r->queues[kind];
     int rc = 0;
     pthread_mutex_lock(r->lock);
@@ -294,7 +300,7 @@ int tasks_repeat(struct tasks *r, enum task_kind kind, struct store *store, task
         q->step = step;
     }
     for (uint32_t i = 0; i < (store != NULL ? store_location_count(store) : 1); i++)
-        if (tasks_want(r, (struct task_key){kind, .disk = store != NULL ? store_disk_of(store, i) : 0}) == NULL)
+        if (tasks_want(r, (struct task_key){.kind = kind, .disk = store != NULL ? store_disk_of(store, i) : 0}) == NULL)
             rc = DFS_ENOMEM;
     r->changed(r->arg);
     pthread_mutex_unlock(r->lock);

@@ -71,7 +71,13 @@ static int confirm(void *arg)
 static int convert(void *arg, struct shard_task *task)
 {
     struct run r = {.deps = arg, .task = task};
-    struct conversion c = {task->volume_id, task->set.id, keep_pace, fetch, confirm, .outage_wait_ms = OUTAGE_WAIT_MS, .arg = &r};
+    struct conversion c = {.volume_id = task->volume_id,
+                           .shard_set = task->set.id,
+                           .progress = keep_pace,
+                           .fetch = fetch,
+                           .confirm = confirm,
+                           .outage_wait_ms = OUTAGE_WAIT_MS,
+                           .arg = &r};
     struct vacuum_outcome out = {0};
     struct shard_set_uses uses;
     int rc = store_shard_set_uses(r.deps->store, task->volume_id, &uses);

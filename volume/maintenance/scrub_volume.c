@@ -37,7 +37,8 @@ static int fetch_legacy(struct visit *v, uint32_t peer, uint64_t key, scrub_use_
     int rc;
 
     if (s->replica.caller == NULL) {
-        s->replica = (struct legacy_replica){v->job->deps->caller, &v->set.peers[peer]->at.addr, .volume_id = v->job->volume.id};
+        s->replica = (struct legacy_replica){
+            .caller = v->job->deps->caller, .at = &v->set.peers[peer]->at.addr, .volume_id = v->job->volume.id};
         s->rc = legacy_replica_load(&s->replica);
     }
     if (s->rc != 0)

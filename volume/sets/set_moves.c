@@ -125,8 +125,12 @@ static int begin(struct task *t)
 {
     struct local_replica *c = replica_table_find(((struct set_moves *)t->arg)->table, t->key.volume_id);
 
-    ((struct move_task *)t)->move =
-        (struct store_move){c->id, c->move.to_dir, c->move.source_may_remain, pace, generation, .arg = t};
+    ((struct move_task *)t)->move = (struct store_move){.volume_id = c->id,
+                                                        .to_dir = c->move.to_dir,
+                                                        .source_may_remain = c->move.source_may_remain,
+                                                        .pace = pace,
+                                                        .generation = generation,
+                                                        .arg = t};
     c->move.running = true;
     c->move.from_dir = c->dir_index;
     return 0;
@@ -156,12 +160,13 @@ void set_moves_plan_locked(struct set_moves *h)
 {
     for (struct local_replica *c = NULL; (c = replica_table_next(h->table, c)) != NULL;)
         if (c->move.state == MOVE(COPYING))
-            (void)tasks_want(h->tasks, (struct task_key){TASK_MOVE, .volume_id = c->id});
+            (void)tasks_want(h->tasks, (struct task_key){.kind = TASK_MOVE, .volume_id = c->id});
 }
 
 void set_moves_init(struct set_moves *h)
 {
-    static const struct task_ops ops = {sizeof(struct move_task), .is_wanted = is_wanted, .begin = begin, .run = run, .end = end};
+    static const struct task_ops ops = {
+        .task_bytes = sizeof(struct move_task), .is_wanted = is_wanted, .begin = begin, .run = run, .end = end};
 
     tasks_register(h->tasks, TASK_MOVE, &ops, h);
 }

@@ -261,14 +261,14 @@ void set_tasks_plan_locked(struct set_tasks *h)
     h->purge = tasks_want(h->tasks, (struct task_key){.kind = TASK_PURGE});
     for (struct local_replica *c = NULL; (c = replica_table_next(h->table, c)) != NULL;)
         if (c->set_task != SET_TASK_NONE)
-            (void)tasks_want(h->tasks, (struct task_key){kind_of[c->set_task], .volume_id = c->id});
+            (void)tasks_want(h->tasks, (struct task_key){.kind = kind_of[c->set_task], .volume_id = c->id});
 }
 
 void set_tasks_init(struct set_tasks *h, struct replica_table *table, struct tasks *tasks, uint64_t quarantine_s,
                     bool yields_to_writes)
 {
     static const struct task_ops ops = {sizeof(struct task), false, is_wanted, is_ready, may_overtake, begin, run, end};
-    *h = (struct set_tasks){table, tasks, .quarantine_s = quarantine_s, .yields_to_writes = yields_to_writes};
+    *h = (struct set_tasks){.table = table, .tasks = tasks, .quarantine_s = quarantine_s, .yields_to_writes = yields_to_writes};
     tasks_register(tasks, TASK_CREATE, &ops, h);
 }
 

@@ -199,7 +199,7 @@ static int write_kept(struct set_updates *in, uint32_t dir_index, const DfsPb__S
     static const struct disk_job job = {.run = run_write, .release = end_write, .arg_bytes = sizeof(struct sets_write)};
     if (in->writing[dir_index]) /* an earlier write still waits for the disk */
         return DFS_ETIMEOUT;
-    struct sets_write w = {in, dir_index, .packed = malloc(dfs_pb__set_file__get_packed_size(kept))};
+    struct sets_write w = {.in = in, .dir_index = dir_index, .packed = malloc(dfs_pb__set_file__get_packed_size(kept))};
     if (w.packed == NULL)
         return DFS_ENOMEM;
     w.bytes = dfs_pb__set_file__pack(kept, w.packed);

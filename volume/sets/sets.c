@@ -508,7 +508,7 @@ int sets_new(const struct sets_deps *deps, struct sets **out)
     self.public_url = pb_text(deps->node->public_url);
     self.grpc_port = deps->node->o.port_grpc;
     replica_table_init(&s->table, deps->store, on_table_change);
-    s->tasks = (struct tasks){&s->table.lock, s->control, on_task_change, .arg = &s->table};
+    s->tasks = (struct tasks){.lock = &s->table.lock, .control = s->control, .changed = on_task_change, .arg = &s->table};
     int rc = set_updates_init(&s->set_updates, &s->table, s->control, self);
     shard_tasks_init(&s->shard_tasks, &s->table, &s->tasks);
     set_moves_init(&s->set_moves);

@@ -78,12 +78,16 @@ static bool is_wanted(struct task *task)
 static void add_replica_tasks(struct shard_tasks *h, const struct local_replica *c)
 {
     if (needs_conversion(c))
-        (void)tasks_want(h->tasks, (struct task_key){TASK_CONVERT, c->id, .shard_set_id = members_current_shard_set(c->set)});
+        (void)tasks_want(
+            h->tasks,
+            (struct task_key){.kind = TASK_CONVERT, .volume_id = c->id, .shard_set_id = members_current_shard_set(c->set)});
     for (uint32_t i = 0; c->set != NULL && i < ARRAY_LEN(c->set->shard_sets); i++) {
         const struct listed_shard_set *listed = &c->set->shard_sets[i];
         const struct known_shard_set *r = listed->state == LISTED(NEXT) ? shard_table_find(&h->table->shards, listed->id) : NULL;
         if (r != NULL && (r->encodes || r->verifies))
-            (void)tasks_want(h->tasks, (struct task_key){r->encodes ? TASK_ENCODE : TASK_VERIFY, c->id, .shard_set_id = r->id});
+            (void)tasks_want(
+                h->tasks,
+                (struct task_key){.kind = r->encodes ? TASK_ENCODE : TASK_VERIFY, .volume_id = c->id, .shard_set_id = r->id});
     }
 }
 
@@ -120,7 +124,7 @@ bool shard_tasks_is_removing_locked(const struct shard_tasks *h, struct shard_pl
 
 void shard_tasks_restore_locked(struct shard_tasks *h, const DfsPb__ShardRestore *order)
 {
-    struct task_key key = {TASK_RESTORE, order->volume_id, .shard_set_id = order->shard_set_id};
+    struct task_key key = {.kind = TASK_RESTORE, .volume_id = order->volume_id, .shard_set_id = order->shard_set_id};
     struct task_entry *e = key.volume_id != 0 && key.shard_set_id != 0 ? entry_of(tasks_want(h->tasks, key)) : NULL;
     if (e != NULL)
         e->ordered = true;
@@ -185,7 +189,10 @@ static int begin(struct task *t)
 {
     struct task_lane *lane = t->arg;
     const struct task_key *k = &t->key;
-    lane->task = (struct shard_task){(DfsPb__ShardTaskKind)k->kind, k->volume_id, .set.id = k->shard_set_id, .shard = k->shard,
+    lane->task = (struct shard_task){.kind = (DfsPb__ShardTaskKind)k->kind,
+                                     .volume_id = k->volume_id,
+                                     .set.id = k->shard_set_id,
+                                     .shard = k->shard,
                                      .dir_index = k->dir_index};
     (void)shard_table_look_up(&lane->table->shards, k->shard_set_id, &lane->task.set);
     lane->running = t;

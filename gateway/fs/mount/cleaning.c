@@ -165,7 +165,8 @@ static void on_located(struct operation *op, const struct outcome *outcome)
         return;
     }
     c->version = outcome->result->inodes[0]->version;
-    c->assembly = (struct assembly){buffer_pool_get(&op->mount->buffers, FS_NEEDLE_BYTES), c->offset, .done = on_assembled};
+    c->assembly = (struct assembly){
+        .buffer = buffer_pool_get(&op->mount->buffers, FS_NEEDLE_BYTES), .offset = c->offset, .done = on_assembled};
     if (c->assembly.buffer == NULL) {
         end_pass(c, ENOMEM);
         return;

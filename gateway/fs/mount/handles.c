@@ -75,7 +75,7 @@ static bool ask_for_repetition(struct opening *o)
 
     if (!o->may_be_repeated || !ARRAY_RESERVE(m->retrying, m->retrying_cap, m->retrying_count + 1))
         return false;
-    m->retrying[m->retrying_count++] = (struct retrying_thread){o->op.request->thread, .since_ms = mount_now_ms(m)};
+    m->retrying[m->retrying_count++] = (struct retrying_thread){.thread = o->op.request->thread, .since_ms = mount_now_ms(m)};
     operation_end(&o->op, ESTALE);
     return true;
 }
@@ -108,7 +108,7 @@ static int add_handle(struct opening *o, struct vnode *v)
         free(h);
         return ENOMEM;
     }
-    *h = (struct mount_handle){v, .references = 2, .is_writable = writes(o->flags)};
+    *h = (struct mount_handle){.vnode = v, .references = 2, .is_writable = writes(o->flags)};
     h->appends = h->is_writable && (o->flags & O_APPEND) != 0;
     h->may_be_mapped = (o->flags & O_ACCMODE) == O_RDWR;
     TAILQ_INIT(&h->read_ahead.ranges);

@@ -119,7 +119,12 @@ static struct needle_range *new_range(struct mount *m, const struct file_extent 
 
     if (r == NULL)
         return NULL;
-    *r = (struct needle_range){m, 1, e->fid, start, (uint32_t)min_u64(end, e->needle_bytes) - start, .state = RANGE_QUEUED};
+    *r = (struct needle_range){.mount = m,
+                               .references = 1,
+                               .fid = e->fid,
+                               .start = start,
+                               .bytes = (uint32_t)min_u64(end, e->needle_bytes) - start,
+                               .state = RANGE_QUEUED};
     r->needle_bytes = e->needle_bytes;
     r->proof = e->proof;
     if ((r->stored = buffer_pool_get(&m->buffers, fs_stored_bytes(r->bytes))) == NULL) {
@@ -304,7 +309,8 @@ static void add_extent(struct mount *m, struct assembly *a, const struct file_la
         }
         uint32_t length = (uint32_t)min_u64(to - from, r->start + r->bytes - needle_offset);
 
-        add_piece((struct assembly_piece){a, r, needle_offset, length, .to = a->buffer + (from - a->offset)});
+        add_piece((struct assembly_piece){
+            .assembly = a, .range = r, .needle_offset = needle_offset, .length = length, .to = a->buffer + (from - a->offset)});
         from += length;
     }
 }

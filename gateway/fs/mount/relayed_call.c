@@ -13,7 +13,8 @@ void relayed_call_start(struct mount *m, struct relayed_call *c, const Fs__Task 
 {
     struct bytes head = fs_task_encode(task, c->head, sizeof c->head);
 
-    c->call = (struct partition_call){m->options.partition, head, .done = done, .kind = PARTITION_TASK, .data = data};
+    c->call =
+        (struct partition_call){.index = m->options.partition, .request = head, .done = done, .kind = PARTITION_TASK, .data = data};
     if (partition_start(m->options.partitions, &c->call) == 0)
         return;
     loop_timer_init(&c->failure, m->loop, on_failure, c);

@@ -411,7 +411,8 @@ static void on_batch_response(struct peer_call *peer, int rc, const struct peer_
 
 static void add_to_batch(struct batch *b, struct partition_exchange *x)
 {
-    struct peer_entry entry = {x->kind, .position = b->count, x->local.ticket, x->call->request, x->call->data};
+    struct peer_entry entry = {
+        .kind = x->kind, .position = b->count, .ticket = x->local.ticket, .payload = x->call->request, .data = x->call->data};
 
     if (x->kind == PEER_OPEN_SESSION)
         entry.ticket.counter = b->part->calls.challenge;

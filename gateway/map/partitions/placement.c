@@ -209,7 +209,8 @@ static void make_offer(void *arg)
     s->offered_to = *receiver;
     s->offered_index = index;
     s->offer = (struct peer_call){.done = on_offer_response};
-    peer_message_add(&s->offer.message, &(struct peer_entry){.kind = PEER_OFFER, .ticket = {receiver->id, .counter = load}});
+    peer_message_add(&s->offer.message,
+                     &(struct peer_entry){.kind = PEER_OFFER, .ticket = {.session = receiver->id, .counter = load}});
     int rc = peer_call_start(p, &s->offer, receiver->address, index);
     if (rc != 0)
         on_offer_response(&s->offer, rc, NULL, 0);

@@ -244,7 +244,7 @@ static bool start_from_cache(struct fetch *f)
     struct read_cache *cache = f->reader->context->cache;
 
     f->read.cache =
-        (struct cache_read){f->reader->context->loop, .run = f->run, .buffer = f->buffer, .arg = f, .done = on_cache_read};
+        (struct cache_read){.loop = f->reader->context->loop, .run = f->run, .buffer = f->buffer, .arg = f, .done = on_cache_read};
     return cache != NULL && read_cache_read(cache, &f->read.cache) == 0;
 }
 

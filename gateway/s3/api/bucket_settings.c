@@ -347,11 +347,11 @@ static const struct unset_feature {
     enum s3_error error;
     const char *root, *element, *value; /* of the document, if there is no error */
 } unset_features[] = {
-    {"accelerate", .root = "AccelerateConfiguration"},
-    {"logging", .root = "BucketLoggingStatus"},
-    {"requestPayment", .root = "RequestPaymentConfiguration", "Payer", "BucketOwner"},
-    {"replication", .error = S3_REPLICATION_CONFIGURATION_NOT_FOUND},
-    {"website", .error = S3_NO_SUCH_WEBSITE_CONFIGURATION},
+    {.subresource = "accelerate", .root = "AccelerateConfiguration"},
+    {.subresource = "logging", .root = "BucketLoggingStatus"},
+    {.subresource = "requestPayment", .root = "RequestPaymentConfiguration", .element = "Payer", .value = "BucketOwner"},
+    {.subresource = "replication", .error = S3_REPLICATION_CONFIGURATION_NOT_FOUND},
+    {.subresource = "website", .error = S3_NO_SUCH_WEBSITE_CONFIGURATION},
 };
 
 void s3_get_unset(struct s3_request *r)

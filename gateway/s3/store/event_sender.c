@@ -691,7 +691,9 @@ static struct queue *touch_queue(struct event_sender *s, const struct queue_id *
     if (q == NULL) {
         if (!ARRAY_RESERVE(s->queues, s->queue_cap, s->queue_count + 1) || (q = malloc(sizeof *q)) == NULL)
             return NULL;
-        *q = (struct queue){*id, s, destination_named(s, id->target),
+        *q = (struct queue){.id = *id,
+                            .sender = s,
+                            .to = destination_named(s, id->target),
                             .view = {.last_rejected = {1, 0}, .rejected_due_ms = UINT64_MAX}};
         if (q->to == NULL) {
             free(q);

@@ -80,7 +80,7 @@ static int run_close(struct volume *v, const struct digest_call *c)
 
 int store_replica_close(struct store *s, uint32_t volume_id, uint64_t watermark_ns, uint64_t *digest)
 {
-    return call(s, volume_id, (struct digest_call){run_close, .time_ns = watermark_ns, .out = digest});
+    return call(s, volume_id, (struct digest_call){.run = run_close, .time_ns = watermark_ns, .out = digest});
 }
 
 static int run_buckets(struct volume *v, const struct digest_call *c)
@@ -93,7 +93,7 @@ static int run_buckets(struct volume *v, const struct digest_call *c)
 
 int store_replica_buckets(struct store *s, uint32_t volume_id, uint64_t out[DIGEST_BUCKETS])
 {
-    return call(s, volume_id, (struct digest_call){run_buckets, .out = out});
+    return call(s, volume_id, (struct digest_call){.run = run_buckets, .out = out});
 }
 
 static int run_agree(struct volume *v, const struct digest_call *c)
@@ -106,7 +106,7 @@ static int run_agree(struct volume *v, const struct digest_call *c)
 
 int store_replica_agree(struct store *s, uint32_t volume_id, uint32_t generation, uint64_t watermark_ns)
 {
-    return call(s, volume_id, (struct digest_call){run_agree, .generation = generation, .time_ns = watermark_ns});
+    return call(s, volume_id, (struct digest_call){.run = run_agree, .generation = generation, .time_ns = watermark_ns});
 }
 
 static int run_forget(struct volume *v, const struct digest_call *c)
@@ -127,7 +127,7 @@ static int run_forget(struct volume *v, const struct digest_call *c)
 
 int store_replica_forget(struct store *s, uint32_t volume_id, uint64_t time_ns)
 {
-    return call(s, volume_id, (struct digest_call){run_forget, .time_ns = time_ns});
+    return call(s, volume_id, (struct digest_call){.run = run_forget, .time_ns = time_ns});
 }
 
 static int run_inherit(struct volume *v, const struct digest_call *c)
@@ -139,5 +139,5 @@ static int run_inherit(struct volume *v, const struct digest_call *c)
 
 int store_replica_inherit(struct store *s, uint32_t volume_id, uint64_t time_ns)
 {
-    return call(s, volume_id, (struct digest_call){run_inherit, .time_ns = time_ns});
+    return call(s, volume_id, (struct digest_call){.run = run_inherit, .time_ns = time_ns});
 }

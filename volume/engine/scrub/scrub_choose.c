@@ -60,7 +60,9 @@ static uint64_t hash_with_local_fields(const struct offer *o, struct version_id 
 static void add_candidate(struct offer *o, const struct version_id *id, unsigned local_fields, bool corroborated)
 {
     struct suspect *d = &o->suspect;
-    struct candidate c = {hash_with_local_fields(o, *id, local_fields), o->meta_sum, (uint8_t)local_fields,
+    struct candidate c = {.hash = hash_with_local_fields(o, *id, local_fields),
+                          .meta_sum = o->meta_sum,
+                          .local_fields = (uint8_t)local_fields,
                           .corroborated = corroborated};
 
     if (d->seen.state == RECORD_INTACT && c.hash == d->seen.hash && (c.meta_sum == d->seen.meta_sum || !d->meta_covered))

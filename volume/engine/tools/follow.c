@@ -369,7 +369,7 @@ static int fetch_wanted(struct round *r)
         return 0;
     qsort(r->wanted.v, r->wanted.count, sizeof *r->wanted.v, by_offset);
     for (const struct idx_row *row = r->wanted.v, *last = row + r->wanted.count; row < last && rc == 0;) {
-        struct batch b = {r, row, .pos = needle_offset_bytes(row->offset)};
+        struct batch b = {.round = r, .next = row, .pos = needle_offset_bytes(row->offset)};
         uint64_t end = b.pos;
 
         for (; row < last && needle_offset_bytes(row->offset) - end <= gap_bytes; row++) /* an overlap wraps around */

@@ -219,7 +219,12 @@ static int plan_volume(struct copy *c, struct backup_volume *n, bool is_listed)
     if (!ARRAY_RESERVE(c->jobs, c->job_cap, c->job_count + 1))
         return DFS_ENOMEM;
     struct job *j = &c->jobs[c->job_count++];
-    *j = (struct job){.follow = {&k->dir->backup_dir, k->seeds, k->catalog->caller, compares, k->verifies, .volume = n},
+    *j = (struct job){.follow = {.backup_dir = &k->dir->backup_dir,
+                                 .seeds = k->seeds,
+                                 .caller = k->catalog->caller,
+                                 .compares = compares,
+                                 .verifies = k->verifies,
+                                 .volume = n},
                       .rc = DFS_EAGAIN};
     return s != NULL ? set_replicas(j, &s->addr, 1) : 0;
 }
