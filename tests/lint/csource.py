@@ -111,3 +111,21 @@ def calls(text, names):
     code = strip(text)
     pattern = re.compile(r'(?<![\w.>])(' + '|'.join(names) + r')\s*\(')
     return [(code.count('\n', 0, m.start()) + 1, m.group(1)) for m in pattern.finditer(code)]
+
+
+def mixed_initializers(text):
+    """The line of each list in braces that has both `.field = value` and a value without a name.  Macros are not expanded."""
+    code = without_preprocessor(strip(text))
+    lines = []
+    brackets = []  # for each open one: its offset, and the first characters of its elements
+    for m in re.finditer(r'([({\[,])(?=\s*(\.\d|\S))|[)}\]]', code):
+        if m[1] == ',':
+            if brackets:
+                brackets[-1][1].add(m[2])
+        elif m[1]:
+            brackets.append((m.start(), {m[2]}))
+        elif brackets:
+            start, firsts = brackets.pop()
+            if m[0] == '}' and '.' in firsts and firsts - {'.', '}'}:
+                lines.append(code.count('\n', 0, start) + 1)
+    return lines

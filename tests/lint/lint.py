@@ -186,6 +186,8 @@ RESULTS_BYTES_MAX = 15000
 KNOT_FILES_MAX = 5
 # Two state machines that are spread over several files: a read, and a connection.  To be made smaller, never larger.
 KNOT_FILES_MORE = {'volume/read': 8, 'net/http': 7}
+# These files are older than the rule, and give only a first field by its position.
+MAY_MIX_INITIALIZERS = {'net/client/master_client.c', 'net/http/http_client_request.c'}
 
 FILE_CALLS = r'''open openat openat2 open64 creat fopen fopen64 fdopen freopen opendir fdopendir readdir scandir nftw ftw glob
     read readv pread pread64 preadv preadv2 preadv64v2 write writev pwrite pwrite64 pwritev pwritev2 pwritev64
@@ -418,6 +420,13 @@ def check_banned_calls(t):
     for path in t.c_files():
         for m in BANNED_EVENT.finditer(csource.strip(t.text[path], strings=False)):
             yield f'{path}:{t.text[path].count(chr(10), 0, m.start()) + 1}: {m.group(1)}'
+
+
+def check_initializers(t):
+    """an initializer in a .c file that names one field names them all, so that a new field cannot shift its values"""
+    for path in set(t.c_files(*MODULES, suffix='.c')) - MAY_MIX_INITIALIZERS:
+        for line in csource.mixed_initializers(t.text[path]):
+            yield f'{path}:{line}: an initializer mixes positions and names'
 
 
 def check_options(t):

@@ -13,7 +13,7 @@ import links
 import lint
 
 ROOT = pathlib.Path(lint.ROOT)
-CHECKS = 'include_direction,walls,seams,knots,sizes'
+CHECKS = 'include_direction,walls,seams,knots,sizes,initializers'
 SERVER, ENGINE, MASTER = 'volume/probe.c', 'volume/engine/append/probe.c', 'master/probe.c'
 
 
@@ -23,6 +23,10 @@ def function(name, calls=None):
 
 def include(name):
     return f'#include "{name}"\n'
+
+
+def initializer(values):
+    return 'struct { double a, b; struct { int c, d; } inner; } value = {' + values + '};\n'
 
 
 def ring(directories):
@@ -54,6 +58,8 @@ def probes():
     n = lint.KNOT_FILES_MAX + 1
     yield 'a ring through several folders', ring(sorted(lint.ENGINE)[:n]), f'{n} files in a ring'
     yield 'a folder without a rule', {'volume/other/extra.h': '\n'}, 'volume/other: a new folder'
+    for values in ('1, .b = 2', '.a = 1, 2', '.inner = {1, .d = 2}', '.b = 1, {.c = 2}'):
+        yield f'the initializer {{{values}}}', {MASTER: initializer(values)}, f'{MASTER}:1: an initializer mixes positions and names'
 
 
 def add(tree, files):
@@ -68,12 +74,14 @@ def add(tree, files):
 
 
 def make_intact_tree(tree):
-    """Lint itself, the engine's outer headers, and calls that are allowed."""
+    """Lint itself, the engine's outer headers, and calls and initializers that are allowed."""
     shutil.copytree(ROOT / 'tests/lint', tree / 'tests/lint')
     (tree / 'tests/kit').symlink_to(ROOT / 'tests/kit')
     add(tree, {name: (ROOT / name).read_text() for name in lint.ENGINE_FACE | lint.ENGINE_VALUES})
     add(tree, {SERVER: function('of_server', 'store_maintain'), ENGINE: function('of_engine') + function('store_maintain'),
                'volume/extra.h': include('volume/engine/store.h'), 'net/sys/clock.c': function('now', 'clock_gettime')})
+    add(tree, {'master/named.c': initializer('.a = sizeof "x, y", /* b, */ .inner = {1, 2},'),
+               'master/positional.c': initializer('1, .5, {.c = 1, .d = 2}')})
 
 
 def make_judges_raft(directory, version, fits):
