@@ -143,7 +143,8 @@ uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, con
 {
     struct losses l = {.lookup = lookup};
 
-    if (look_up(&l, &root->manifest.fid) == 0 && l.missing + l.only_in_backup > 0) { /* reading it would only time out */
+    int rc = look_up(&l, &root->manifest.fid);
+    if (rc == 0 && l.missing + l.only_in_backup > 0) { /* reading it would only time out */
         describe(a, &l);
         return LOST_STATE;
     }

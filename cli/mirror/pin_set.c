@@ -374,7 +374,10 @@ static int choose_state(struct pin_set *s, uint32_t index, const struct pin_term
         return 0;
     if (!chosen->is_removed)
         journal_counts_add(&s->counts, chosen->kind);
-    if (saved_journals_add(&s->next, chosen) != 0 || journal_holds_save(&p->holds, holds) != 0)
+    int rc = saved_journals_add(&s->next, chosen);
+    if (rc == 0)
+        rc = journal_holds_save(&p->holds, holds);
+    if (rc != 0)
         return console_error(s->console, "out of memory");
     return 0;
 }

@@ -51,11 +51,15 @@ static bool on_begin(void *arg, struct console *c, const char *dir, const char *
         console_error(c, JOURNALS " are not up to date: cannot read '%s': %s", b->path, dfs_err_text(rc));
         return false;
     }
-    if (pin_set_begin(&b->pins, &previous, masters_have_journals) != 0 || b->pins.collections.log[0] == '\0')
+    if (pin_set_begin(&b->pins, &previous, masters_have_journals) != 0)
+        return false;
+    if (b->pins.collections.log[0] == '\0')
         return false;
     if (rc == DFS_ECORRUPT)
         printf("'%s' is corrupt and is written again: check the backup disk.\n", b->path);
-    return rc == 0 || write_empty_file(b) == 0;
+    if (rc == 0)
+        return true;
+    return write_empty_file(b) == 0;
 }
 
 static bool on_needs(void *arg, const char *collection)
@@ -87,8 +91,10 @@ static int save(struct plain_backup *b, struct backup_lookup *lookup)
 static void on_end(void *arg, bool is_copied, struct backup_lookup *lookup)
 {
     struct plain_backup *b = arg;
-    bool is_saved = is_copied && save(b, lookup) == 0;
+    bool is_saved = false;
 
+    if (is_copied)
+        is_saved = save(b, lookup) == 0;
     if (is_saved)
         pin_set_describe(&b->pins);
     else

@@ -130,8 +130,10 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
         "file system", "dfs-fs", "fs.lock", "dfs FS " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop,
     };
     struct fs_server *s = calloc(1, sizeof *s);
-    int rc = s != NULL ? gateway_core_init(&s->core, &kind, &o->core) : DFS_ENOMEM;
 
+    if (s == NULL)
+        return DFS_ENOMEM;
+    int rc = gateway_core_init(&s->core, &kind, &o->core);
     if (rc != 0) {
         free(s);
         return rc;

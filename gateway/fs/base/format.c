@@ -16,17 +16,27 @@ static uint32_t rest_of_block(uint32_t offset, uint32_t end)
 
 void fs_blocks_write(char *stored, uint32_t offset, const char *from, uint32_t n)
 {
-    for (uint32_t end = offset + n; offset < end; offset += n, from += n) {
-        n = rest_of_block(offset, end);
-        memcpy(stored + stored_offset(offset), from, n);
+    uint32_t end = offset + n;
+
+    while (offset < end) {
+        uint32_t part = rest_of_block(offset, end);
+
+        memcpy(stored + stored_offset(offset), from, part);
+        offset += part;
+        from += part;
     }
 }
 
 void fs_blocks_read(const char *stored, uint32_t offset, char *to, uint32_t n)
 {
-    for (uint32_t end = offset + n; offset < end; offset += n, to += n) {
-        n = rest_of_block(offset, end);
-        memcpy(to, stored + stored_offset(offset), n);
+    uint32_t end = offset + n;
+
+    while (offset < end) {
+        uint32_t part = rest_of_block(offset, end);
+
+        memcpy(to, stored + stored_offset(offset), part);
+        offset += part;
+        to += part;
     }
 }
 
@@ -41,20 +51,22 @@ static uint32_t checksum(const char *block, uint32_t n, uint64_t key, uint32_t i
 
 void fs_blocks_seal(char *stored, uint32_t bytes, uint64_t key)
 {
-    for (uint32_t offset = 0; offset < bytes; offset += FS_BLOCK_BYTES, stored += FS_STORED_BLOCK_BYTES) {
+    for (uint32_t offset = 0; offset < bytes; offset += FS_BLOCK_BYTES) {
         uint32_t n = rest_of_block(offset, bytes);
 
         be32_put(stored + n, checksum(stored, n, key, offset / FS_BLOCK_BYTES));
+        stored += FS_STORED_BLOCK_BYTES;
     }
 }
 
 bool fs_blocks_are_intact(const char *stored, uint32_t bytes, uint64_t key, uint32_t first)
 {
-    for (uint32_t offset = 0; offset < bytes; offset += FS_BLOCK_BYTES, stored += FS_STORED_BLOCK_BYTES) {
+    for (uint32_t offset = 0; offset < bytes; offset += FS_BLOCK_BYTES) {
         uint32_t n = rest_of_block(offset, bytes);
 
         if (be32_get(stored + n) != checksum(stored, n, key, first + offset / FS_BLOCK_BYTES))
             return false;
+        stored += FS_STORED_BLOCK_BYTES;
     }
     return true;
 }

@@ -30,7 +30,9 @@ static int decode_grant_result(void *arg, struct bytes response, struct arena *a
     *out = (struct grant_result){result->grant, result->closed_grants, result->n_closed_grants, NULL};
     if (result->error == FS_REMOVED)
         out->rejection = "the file system has been removed";
-    return result->error == 0 ? 0 : result->error == ENOSPC ? DFS_ENOSPC : DFS_EDENIED;
+    if (result->error == 0)
+        return 0;
+    return result->error == ENOSPC ? DFS_ENOSPC : DFS_EDENIED;
 }
 
 void fs_id_source_init(struct fs_id_source *s, const struct object_client *objects, struct partitions *partitions,

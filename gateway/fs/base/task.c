@@ -70,5 +70,7 @@ int fs_task_decode(struct arena *a, const Fs__Key *key, struct bytes request, Fs
         return DFS_EPROTO;
     *data = bytes_of(request.p + head, request.n - head);
     *out = arena_unpack(a, &fs__task__descriptor, bytes_of(request.p + LENGTH_BYTES, head - LENGTH_BYTES));
-    return *out != NULL ? check(key, *out, *data) : a->failed ? DFS_ENOMEM : DFS_EPROTO;
+    if (*out == NULL)
+        return a->failed ? DFS_ENOMEM : DFS_EPROTO;
+    return check(key, *out, *data);
 }

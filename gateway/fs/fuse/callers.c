@@ -36,7 +36,9 @@ static bool has_own_proc(void)
 {
     char self[PROC_PATH_MAX] = "";
 
-    return readlink("/proc/self", self, sizeof self - 1) > 0 && strtol(self, NULL, 10) == getpid();
+    if (readlink("/proc/self", self, sizeof self - 1) <= 0)
+        return false;
+    return strtol(self, NULL, 10) == getpid();
 }
 
 static FILE *open_of_thread(uint32_t thread, const char *name)
@@ -98,7 +100,9 @@ static uint32_t process_of(uint32_t thread)
 {
     struct thread_status status;
 
-    return read_status(thread, &status) ? status.process : 0;
+    if (!read_status(thread, &status))
+        return 0;
+    return status.process;
 }
 
 static uint32_t session_of(uint32_t thread)

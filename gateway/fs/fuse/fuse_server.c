@@ -35,8 +35,10 @@ struct fuse_server {
 int fuse_server_new(const struct fuse_server_options *o, struct fuse_server **out, char error[FUSE_SERVER_ERROR_MAX])
 {
     const char *why = libfuse_load();
-    struct fuse_server *s = why == NULL ? calloc(1, sizeof *s) : NULL;
+    struct fuse_server *s = NULL;
 
+    if (why == NULL)
+        s = calloc(1, sizeof *s);
     if (s == NULL) {
         snprintf(error, FUSE_SERVER_ERROR_MAX, "cannot load libfuse (install the package fuse3): %s",
                  why != NULL ? why : strerror(ENOMEM));
@@ -68,9 +70,11 @@ static bool serve_some(struct fuse_server *s)
 {
     int n = 1;
 
-    for (unsigned i = 0; i < REQUESTS_PER_STEP && n > 0; i++)
-        if ((n = libfuse.session_receive_buf(s->channel.session, &s->buffer)) > 0)
+    for (unsigned i = 0; i < REQUESTS_PER_STEP && n > 0; i++) {
+        n = libfuse.session_receive_buf(s->channel.session, &s->buffer);
+        if (n > 0)
             libfuse.session_process_buf(s->channel.session, &s->buffer);
+    }
     return !libfuse.session_exited(s->channel.session) && (n > 0 || n == -EAGAIN || n == -EINTR);
 }
 
@@ -78,7 +82,8 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 {
     struct fuse_server *s = arg;
 
-    (void)fd, (void)what;
+    (void)fd;
+    (void)what;
     if (serve_some(s))
         return;
     event_del(s->readable);
@@ -140,18 +145,29 @@ static bool open_session(struct fuse_server *s)
     if (options != NULL && libfuse.opt_add_opt_escaped(&options, source) == 0)
         c->session = libfuse_new_session(options, &fuse_server_operations, c);
     free(options);
-    return c->session != NULL && libfuse.session_mount(c->session, s->options.mount_point) == 0;
+    if (c->session == NULL)
+        return false;
+    return libfuse.session_mount(c->session, s->options.mount_point) == 0;
 }
 
 /* libfuse and fusermount3 explain a failure only on standard error.  `why` gets the first line. */
 static bool open_session_quietly(struct fuse_server *s, char *why, size_t cap)
 {
-    int messages = memfd_create("messages", MFD_CLOEXEC), saved = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
-    bool is_caught = messages != -1 && saved != -1 && dup2(messages, STDERR_FILENO) != -1, is_open = open_session(s);
+    int messages = memfd_create("messages", MFD_CLOEXEC);
+    int saved = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+    bool is_caught = false;
+
+    if (messages != -1 && saved != -1)
+        is_caught = dup2(messages, STDERR_FILENO) != -1;
+    bool is_open = open_session(s);
 
     memset(why, 0, cap);
-    if (is_caught && dup2(saved, STDERR_FILENO) != -1 && pread(messages, why, cap - 1, 0) > 0)
-        why[strcspn(why, "\n")] = '\0';
+    if (is_caught && dup2(saved, STDERR_FILENO) != -1) {
+        ssize_t n = pread(messages, why, cap - 1, 0);
+
+        if (n > 0)
+            why[strcspn(why, "\n")] = '\0';
+    }
     if (messages != -1)
         close(messages);
     if (saved != -1)

@@ -23,7 +23,9 @@ uint32_t kernel_connection_at(const char *path)
 {
     struct statx s;
 
-    return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &s) == 0 && s.stx_dev_major == 0 ? s.stx_dev_minor : 0;
+    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &s) != 0)
+        return 0;
+    return s.stx_dev_major == 0 ? s.stx_dev_minor : 0;
 }
 
 /* The table of mounts has some characters as octal escapes. */
@@ -93,7 +95,10 @@ static int open_detached(const char *name)
 
     if (context == -1)
         return -1;
-    int root = fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0 ? fsmount(context, FSMOUNT_CLOEXEC, 0) : -1;
+    int root = -1;
+
+    if (fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0)
+        root = fsmount(context, FSMOUNT_CLOEXEC, 0);
     close(context);
     if (root == -1)
         return -1;
@@ -117,9 +122,15 @@ static _Noreturn void abort_after(pid_t parent, int abort_fd)
     closefrom(1);
     if (chdir("/") == -1)
         _exit(1);
-    while (getppid() == parent && (sigwaitinfo(&all, &info) != SIGUSR2 || info.si_pid != parent))
-        continue;
-    _exit(write(0, "1", 1) == -1);
+    while (getppid() == parent) {
+        int received = sigwaitinfo(&all, &info);
+
+        if (received == SIGUSR2 && info.si_pid == parent)
+            break;
+    }
+    if (write(0, "1", 1) == -1)
+        _exit(1);
+    _exit(0);
 }
 
 /* The file is opened now, because a later mount may get the same number. */
@@ -129,8 +140,11 @@ int kernel_abort_at_exit(uint32_t connection)
     pid_t parent = getpid();
 
     snprintf(path, sizeof path, CONNECTIONS "%" PRIu32 "/abort", connection);
-    int fd = open(path, O_WRONLY | O_CLOEXEC), error = errno;
-    if (fd == -1 && (fd = open_detached(path + strlen(CONNECTIONS))) == -1)
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    int error = errno;
+    if (fd == -1)
+        fd = open_detached(path + strlen(CONNECTIONS));
+    if (fd == -1)
         return error;
     pid_t child = fork();
     if (child == 0)

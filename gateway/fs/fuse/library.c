@@ -12,7 +12,8 @@ const char *libfuse_load(void)
     if (library == NULL)
         return dlerror();
 #define LIBFUSE_LOAD(name)                                                                                                         \
-    if ((libfuse.name = (__typeof__(libfuse.name))dlsym(library, "fuse_" #name)) == NULL)                                          \
+    libfuse.name = (__typeof__(libfuse.name))dlsym(library, "fuse_" #name);                                                        \
+    if (libfuse.name == NULL)                                                                                                      \
         return dlerror();
     LIBFUSE_CALLS(LIBFUSE_LOAD)
     return NULL;

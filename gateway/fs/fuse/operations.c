@@ -198,6 +198,23 @@ static void on_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *f
         mount_get_attributes(r->channel->mount, &r->core, id_of(r, node));
 }
 
+static uint32_t mask_for_core(int fields)
+{
+    uint32_t mask = 0;
+
+    if ((fields & FUSE_SET_ATTR_MODE) != 0)
+        mask |= FS_SET_MODE;
+    if ((fields & FUSE_SET_ATTR_UID) != 0)
+        mask |= FS_SET_UID;
+    if ((fields & FUSE_SET_ATTR_GID) != 0)
+        mask |= FS_SET_GID;
+    if ((fields & FUSE_SET_ATTR_ATIME) != 0)
+        mask |= FS_SET_ATIME;
+    if ((fields & FUSE_SET_ATTR_MTIME) != 0)
+        mask |= FS_SET_MTIME;
+    return mask;
+}
+
 static void on_setattr(fuse_req_t req, fuse_ino_t node, struct stat *to, int fields, struct fuse_file_info *file)
 {
     const struct timespec now = {.tv_nsec = UTIME_NOW};
@@ -206,9 +223,7 @@ static void on_setattr(fuse_req_t req, fuse_ino_t node, struct stat *to, int fie
     if (r == NULL)
         return;
     const struct mount_attributes attributes = {
-        .mask = ((fields & FUSE_SET_ATTR_MODE) != 0 ? FS_SET_MODE : 0) | ((fields & FUSE_SET_ATTR_UID) != 0 ? FS_SET_UID : 0) |
-                ((fields & FUSE_SET_ATTR_GID) != 0 ? FS_SET_GID : 0) | ((fields & FUSE_SET_ATTR_ATIME) != 0 ? FS_SET_ATIME : 0) |
-                ((fields & FUSE_SET_ATTR_MTIME) != 0 ? FS_SET_MTIME : 0),
+        .mask = mask_for_core(fields),
         .mode = to->st_mode & ALLPERMS,
         .uid = to->st_uid,
         .gid = to->st_gid,
@@ -278,7 +293,9 @@ static int respond_within_size(struct fuse_request *r, const char *bytes, size_t
 {
     if (r->size == 0)
         return libfuse.reply_xattr(r->req, n);
-    return n > r->size ? libfuse.reply_err(r->req, ERANGE) : libfuse.reply_buf(r->req, bytes, n);
+    if (n > r->size)
+        return libfuse.reply_err(r->req, ERANGE);
+    return libfuse.reply_buf(r->req, bytes, n);
 }
 
 static int respond_value(struct fuse_request *r)
@@ -398,8 +415,11 @@ static bool add_entry(struct mount_request *core, const struct mount_dirent *e)
 {
     struct fuse_request *r = CONTAINER_OF(core, struct fuse_request, core);
 
-    return r->req != NULL && keep_entry(r, libfuse.add_direntry(r->req, r->buffer + r->used, r->size - r->used, e->name,
-                                                                &e->entry.attributes, (off_t)e->next_offset));
+    if (r->req == NULL)
+        return false;
+    size_t bytes =
+        libfuse.add_direntry(r->req, r->buffer + r->used, r->size - r->used, e->name, &e->entry.attributes, (off_t)e->next_offset);
+    return keep_entry(r, bytes);
 }
 
 static bool add_entry_with_attributes(struct mount_request *core, const struct mount_dirent *e)
@@ -407,8 +427,11 @@ static bool add_entry_with_attributes(struct mount_request *core, const struct m
     struct fuse_request *r = CONTAINER_OF(core, struct fuse_request, core);
     struct fuse_entry_param entry = entry_for_kernel(r, &e->entry);
 
-    return r->req != NULL && keep_entry(r, libfuse.add_direntry_plus(r->req, r->buffer + r->used, r->size - r->used, e->name,
-                                                                     &entry, (off_t)e->next_offset));
+    if (r->req == NULL)
+        return false;
+    size_t bytes =
+        libfuse.add_direntry_plus(r->req, r->buffer + r->used, r->size - r->used, e->name, &entry, (off_t)e->next_offset);
+    return keep_entry(r, bytes);
 }
 
 static void list(fuse_req_t req, size_t size, off_t offset, const struct fuse_file_info *file, bool wants_attributes)
@@ -436,7 +459,9 @@ static void on_readdirplus(fuse_req_t req, fuse_ino_t node, size_t size, off_t o
 /* A change of a name is durable when it returns. */
 static void on_fsyncdir(fuse_req_t req, fuse_ino_t node, int only_data, struct fuse_file_info *file)
 {
-    (void)node, (void)only_data, (void)file;
+    (void)node;
+    (void)only_data;
+    (void)file;
     libfuse.reply_err(req, 0);
 }
 
@@ -502,7 +527,8 @@ static void on_fsync(fuse_req_t req, fuse_ino_t node, int only_data, struct fuse
 {
     struct fuse_request *r = request_new(req, respond_ok, 0);
 
-    (void)node, (void)only_data;
+    (void)node;
+    (void)only_data;
     if (r != NULL)
         mount_sync(r->channel->mount, &r->core, handle_of(file));
 }

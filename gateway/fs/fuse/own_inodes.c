@@ -46,7 +46,11 @@ int own_inodes_open(const struct fuse_channel *c, uint64_t id, uint32_t generati
 {
     int fd = -1;
 
-    if (geteuid() != 0 || unshare(CLONE_FS) != 0 || chdir(c->mount_point) != 0)
+    if (geteuid() != 0)
+        return -1;
+    if (unshare(CLONE_FS) != 0)
+        return -1;
+    if (chdir(c->mount_point) != 0)
         return -1;
     if (kernel_connection_at(".") == c->connection)
         fd = open_by_node(channel_node(c, id), generation);

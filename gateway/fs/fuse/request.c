@@ -118,10 +118,14 @@ static struct fuse_request *begin(fuse_req_t req, int (*respond)(struct fuse_req
 {
     struct fuse_channel *c = libfuse.req_userdata(req);
     const struct fuse_ctx *caller = libfuse.req_ctx(req);
-    struct fuse_request *r = is_refused ? NULL : malloc(sizeof *r + buffer_bytes);
 
+    if (is_refused) {
+        libfuse.reply_err(req, ENOTCONN);
+        return NULL;
+    }
+    struct fuse_request *r = malloc(sizeof *r + buffer_bytes);
     if (r == NULL) {
-        libfuse.reply_err(req, is_refused ? ENOTCONN : ENOMEM);
+        libfuse.reply_err(req, ENOMEM);
         return NULL;
     }
     *r = (struct fuse_request){

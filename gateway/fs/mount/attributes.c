@@ -59,11 +59,15 @@ void mount_get_attributes(struct mount *m, struct mount_request *r, uint64_t id)
 
 static void end_with_target(struct operation *op, const struct outcome *outcome)
 {
-    const ProtobufCBinaryData *target = outcome->error == 0 ? &outcome->result->inodes[0]->target : NULL;
     char text[FS_TARGET_MAX + 1];
 
-    if (target == NULL || target->len == 0 || target->len > FS_TARGET_MAX) {
-        operation_end(op, target == NULL ? outcome->error : EINVAL);
+    if (outcome->error != 0) {
+        operation_end(op, outcome->error);
+        return;
+    }
+    const ProtobufCBinaryData *target = &outcome->result->inodes[0]->target;
+    if (target->len == 0 || target->len > FS_TARGET_MAX) {
+        operation_end(op, EINVAL);
         return;
     }
     memcpy(text, target->data, target->len);
@@ -85,7 +89,8 @@ static struct mount_attributes with_time(struct mount_attributes a, struct times
         a.atime = now;
     if (a.mtime.tv_nsec == UTIME_NOW || (a.sets_size && (a.mask & FS_SET_MTIME) == 0))
         a.mtime = now;
-    a.mask |= a.sets_size ? FS_SET_MTIME : 0;
+    if (a.sets_size)
+        a.mask |= FS_SET_MTIME;
     a.mode &= ALLPERMS;
     return a;
 }
@@ -277,8 +282,12 @@ void mount_allocate(struct mount *m, struct mount_request *r, struct mount_handl
 {
     const int zeroing = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE;
 
-    if ((mode & ~(zeroing | FALLOC_FL_KEEP_SIZE)) != 0 || !h->is_writable) {
-        r->done(r, h->is_writable ? EOPNOTSUPP : EBADF);
+    if (!h->is_writable) {
+        r->done(r, EBADF);
+        return;
+    }
+    if ((mode & ~(zeroing | FALLOC_FL_KEEP_SIZE)) != 0) {
+        r->done(r, EOPNOTSUPP);
         return;
     }
     if ((mode & FALLOC_FL_KEEP_SIZE) != 0)
@@ -322,17 +331,27 @@ static void end_if_readable(struct operation *op, const struct outcome *outcome)
         end_with_value(op, outcome);
 }
 
+/* A NULL name stands for any xattr. */
+static bool may_have_xattr(const struct vnode *v, const char *name)
+{
+    if (name != NULL && strcmp(name, FS_CAPABILITY_XATTR) == 0)
+        return v->has_capability;
+    return v->has_xattrs;
+}
+
 /* The kernel asks for security.capability before every write, so absence must not cost a call. */
 void mount_get_xattr(struct mount *m, struct mount_request *r, uint64_t id, const char *name)
 {
     const struct vnode *v = find_fresh(m, id);
     Fs__GetXattr *get =
         FS_MESSAGE(GetXattr, get_xattr, .inode = id, .name = binary_of(name != NULL ? bytes_str(name) : BYTES_NONE));
-    struct operation *op;
 
-    if (v != NULL && !(name != NULL && strcmp(name, FS_CAPABILITY_XATTR) == 0 ? v->has_capability : v->has_xattrs))
+    if (v != NULL && !may_have_xattr(v, name)) {
         r->done(r, name != NULL ? ENODATA : 0);
-    else if ((op = operation_new(m, r, sizeof *op)) != NULL)
+        return;
+    }
+    struct operation *op = operation_new(m, r, sizeof *op);
+    if (op != NULL)
         operation_call(op, FS_CALL(GET_XATTR, get_xattr, get), xattr_needs_check(op, name) ? end_if_readable : end_with_value);
 }
 

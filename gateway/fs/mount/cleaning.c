@@ -110,7 +110,8 @@ static void on_assembled(struct assembly *a)
 
     for (const struct file_extent *e = file_layout_find(c->layout, c->offset); rc == 0 && e != NULL && e->offset < c->end;
          e = file_layout_next(c->layout, e)) {
-        uint64_t from = max_u64(e->offset, c->offset), to = min_u64(e->offset + e->length, c->end);
+        uint64_t from = max_u64(e->offset, c->offset);
+        uint64_t to = min_u64(e->offset + e->length, c->end);
 
         rc = dirty_add(&c->write.data, from, bytes_of(a->buffer + (from - a->offset), to - from));
     }
@@ -138,7 +139,8 @@ static bool find_window(struct cleaning *c)
         c->end = c->layout->end;
         if (e == NULL)
             continue;
-        uint64_t start = max_u64(c->offset, e->offset), end = (start / FS_NEEDLE_BYTES + 1) * FS_NEEDLE_BYTES;
+        uint64_t start = max_u64(c->offset, e->offset);
+        uint64_t end = (start / FS_NEEDLE_BYTES + 1) * FS_NEEDLE_BYTES;
 
         if (end > c->layout->end && c->offset > first_offset)
             return false;
@@ -153,10 +155,14 @@ static bool find_window(struct cleaning *c)
 static void on_located(struct operation *op, const struct outcome *outcome)
 {
     struct cleaning *c = CONTAINER_OF(op, struct cleaning, op);
-    int rc = outcome->error == 0 ? file_layout_decode(outcome->result->layout, c->offset, &c->layout) : 0;
 
-    if (outcome->error != 0 || rc != 0) {
-        end_pass(c, rc != 0 ? errno_of(rc) : outcome->error);
+    if (outcome->error != 0) {
+        end_pass(c, outcome->error);
+        return;
+    }
+    int rc = file_layout_decode(outcome->result->layout, c->offset, &c->layout);
+    if (rc != 0) {
+        end_pass(c, errno_of(rc));
         return;
     }
     if (!find_window(c)) {
@@ -196,8 +202,10 @@ void cleaning_consider(struct mount *m, struct vnode *v, Fs__Cleaning need)
     struct cleaning *c = NULL;
 
     if (need != FS__CLEANING__NOT_DUE && f->cleaning == NULL && m->cleaning_passes < PASSES_MAX &&
-        mount_now_ms(m) >= f->next_cleaning_ms)
-        f->cleaning = c = operation_new(m, NULL, sizeof *c);
+        mount_now_ms(m) >= f->next_cleaning_ms) {
+        c = operation_new(m, NULL, sizeof *c);
+        f->cleaning = c;
+    }
     f->is_cleaning_overdue = f->cleaning != NULL && need == FS__CLEANING__OVERDUE;
     if (c == NULL)
         return;

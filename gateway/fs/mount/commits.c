@@ -262,7 +262,8 @@ static struct batch *open_batch(struct mount *m, struct vnode *v)
         return NULL;
     f->last_batch++;
     TAILQ_INSERT_TAIL(&f->batches, b, link);
-    b->serial = ++m->last_serial;
+    m->last_serial++;
+    b->serial = m->last_serial;
     TAILQ_INSERT_TAIL(&m->all_batches, b, all_link);
     return b;
 }
@@ -513,9 +514,10 @@ static int prepare_retry(struct commit *c, int error)
         return store_deferred(m, f);
     if (error != FS_GRANT_CLOSED)
         return error;
-    for (uint32_t i = 0; i < c->batch_count; i++, b = TAILQ_NEXT(b, link)) {
+    for (uint32_t i = 0; i < c->batch_count; i++) {
         needle_write_note_closed(&b->write);
         store(m, b);
+        b = TAILQ_NEXT(b, link);
     }
     return 0;
 }

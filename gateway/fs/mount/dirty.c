@@ -73,7 +73,9 @@ int dirty_add(struct dirty *d, uint64_t offset, struct bytes data)
         fs_blocks_write(d->stored, d->ranges[i].at + (uint32_t)(offset - d->ranges[i].offset), data.p, length);
         return 0;
     }
-    if (!ARRAY_RESERVE(d->ranges, d->range_cap, d->range_count + 2) || dirty_reserve(d, d->used + length) != 0)
+    if (!ARRAY_RESERVE(d->ranges, d->range_cap, d->range_count + 2))
+        return DFS_ENOMEM;
+    if (dirty_reserve(d, d->used + length) != 0)
         return DFS_ENOMEM;
     fs_blocks_write(d->stored, d->used, data.p, length);
 

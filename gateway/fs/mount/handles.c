@@ -50,11 +50,17 @@ void handles_note_lookup(struct mount *m, uint32_t thread, uint32_t name_hash, b
     t->absent_name_hash = is_absent ? name_hash : 0;
 }
 
+static void remove_retrying(struct mount *m, struct retrying_thread *t)
+{
+    m->retrying_count--;
+    *t = m->retrying[m->retrying_count];
+}
+
 void handles_forget_retries(struct mount *m, uint64_t before_ms)
 {
     for (uint32_t i = m->retrying_count; i-- > 0;)
         if (m->retrying[i].since_ms < before_ms)
-            m->retrying[i] = m->retrying[--m->retrying_count];
+            remove_retrying(m, &m->retrying[i]);
 }
 
 /* The kernel repeats an open only once, and a thread without an id cannot be recognized the second time. */
@@ -64,7 +70,7 @@ static bool is_first_attempt(struct mount *m, uint32_t thread, bool creates)
     bool is_first = t == NULL || (t->has_seen_absence && !creates);
 
     if (t != NULL)
-        *t = m->retrying[--m->retrying_count];
+        remove_retrying(m, t);
     return is_first && thread != 0;
 }
 
@@ -280,8 +286,10 @@ static void on_created(struct operation *op, const struct outcome *outcome)
         open_taken_file(o, outcome->vnode);
         return;
     }
-    int error = outcome->error != 0 ? outcome->error : add_handle(o, outcome->vnode);
+    int error = outcome->error;
 
+    if (error == 0)
+        error = add_handle(o, outcome->vnode);
     if (error != 0) {
         operation_end(op, error);
         return;

@@ -51,10 +51,14 @@ static void on_layout(struct operation *op, const struct outcome *outcome)
 {
     struct search *s = CONTAINER_OF(op, struct search, op);
     struct file_layout *l;
-    int rc = outcome->error == 0 ? file_layout_decode(outcome->result->layout, s->block, &l) : 0;
 
-    if (outcome->error != 0 || rc != 0) {
-        operation_end(op, rc != 0 ? errno_of(rc) : outcome->error);
+    if (outcome->error != 0) {
+        operation_end(op, outcome->error);
+        return;
+    }
+    int rc = file_layout_decode(outcome->result->layout, s->block, &l);
+    if (rc != 0) {
+        operation_end(op, errno_of(rc));
         return;
     }
     if (!search_layout(s, l, min_u64(outcome->result->inodes[0]->size, FS_FILE_BYTES_MAX)))

@@ -43,7 +43,8 @@ int file_layout_decode(const Fs__Layout *in, uint64_t offset, struct file_layout
 
         l->extents[i] = (struct file_extent){.offset = e->offset, .length = e->length, .needle_offset = e->needle_offset};
         if (e->needle == 0) {
-            l->extents[i].data = memcpy(data, e->data.data, e->length);
+            memcpy(data, e->data.data, e->length);
+            l->extents[i].data = data;
             data += e->length;
         } else {
             const Fs__Needle *needle = in->needles[e->needle - 1];
@@ -90,7 +91,8 @@ void layout_cache_add(struct layout_cache *c, struct file_layout *l)
         free(l);
         return;
     }
-    memmove(c->layouts + i + 1, c->layouts + i, (c->count++ - i) * sizeof *c->layouts);
+    memmove(c->layouts + i + 1, c->layouts + i, (c->count - i) * sizeof *c->layouts);
+    c->count++;
     c->layouts[i] = l;
     c->memory_bytes += l->memory_bytes;
 }

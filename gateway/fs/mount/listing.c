@@ -107,8 +107,10 @@ static bool add_listed(struct list_operation *l, const struct listed_entry *e)
     struct mount *m = l->op.mount;
     const struct directory_cursor *c = l->op.handle->cursor;
     const char *name = name_at(c, e->offset);
-    struct vnode *v = l->wants_attributes ? vnode_find(m, e->id) : NULL;
+    struct vnode *v = NULL;
 
+    if (l->wants_attributes)
+        v = vnode_find(m, e->id);
     if (!vnode_is_fresh(m, v) || vnode_is_growing_in_kernel(v) || !vnode_is_as_in_result(m, v, &c->feed))
         return add_plain(l->op.request, name, e->offset, e->id, e->type);
     struct mount_entry entry = vnode_named_entry(m, v, &c->feed, vnode_name_hash(l->op.vnode->id, name));
@@ -120,23 +122,32 @@ static void respond(struct list_operation *l, uint32_t index)
 {
     const struct directory_cursor *c = l->op.handle->cursor;
     const struct vnode *v = l->op.vnode;
-    bool has_room = l->offset > OFFSET_START || add_plain(l->op.request, ".", OFFSET_AFTER_DOT, v->id, S_IFDIR);
+    bool has_room = true;
 
+    if (l->offset == OFFSET_START)
+        has_room = add_plain(l->op.request, ".", OFFSET_AFTER_DOT, v->id, S_IFDIR);
     if (has_room && l->offset <= OFFSET_AFTER_DOT)
         has_room = add_plain(l->op.request, "..", OFFSET_AFTER_DOTS, v->parent, S_IFDIR);
-    while (has_room && index < c->count)
-        has_room = add_listed(l, &c->entries[index++]);
+    for (; has_room && index < c->count; index++)
+        has_room = add_listed(l, &c->entries[index]);
     operation_end(&l->op, 0);
 }
 
 static void on_page(struct operation *op, const struct outcome *outcome)
 {
     struct list_operation *l = CONTAINER_OF(op, struct list_operation, op);
-    int error = outcome->error != 0 ? outcome->error : op->handle->is_released ? EBADF : 0;
-    int rc = error == 0 ? take_page(l, outcome->result) : 0;
 
-    if (error != 0 || rc != 0)
-        operation_end(op, rc != 0 ? errno_of(rc) : error);
+    if (outcome->error != 0) {
+        operation_end(op, outcome->error);
+        return;
+    }
+    if (op->handle->is_released) {
+        operation_end(op, EBADF);
+        return;
+    }
+    int rc = take_page(l, outcome->result);
+    if (rc != 0)
+        operation_end(op, errno_of(rc));
     else
         respond(l, 0);
 }
@@ -150,7 +161,9 @@ void mount_list(struct mount *m, struct mount_request *r, struct mount_handle *h
         return;
     l->offset = offset;
     l->wants_attributes = wants_attributes;
-    if (h->cursor == NULL && (h->cursor = calloc(1, sizeof *h->cursor)) == NULL) {
+    if (h->cursor == NULL)
+        h->cursor = calloc(1, sizeof *h->cursor);
+    if (h->cursor == NULL) {
         operation_end(&l->op, ENOMEM);
         return;
     }

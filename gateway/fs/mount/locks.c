@@ -389,7 +389,8 @@ void mount_set_lock(struct mount *m, struct mount_request *r, struct mount_handl
     }
     if (waits && lock->type != F_UNLCK) {
         a->waits = true;
-        a->waiter_id = ++m->last_waiter_id;
+        m->last_waiter_id++;
+        a->waiter_id = m->last_waiter_id;
         a->began_ms = mount_now_ms(m);
         a->advanced_ms = a->began_ms;
     }

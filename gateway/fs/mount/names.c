@@ -117,7 +117,8 @@ static void on_renamed(struct operation *op, const struct outcome *outcome)
 static void commit_next_source(struct operation *op)
 {
     const struct naming *n = CONTAINER_OF(op, struct naming, op);
-    uint64_t after = op->vnode != NULL ? op->vnode->id : 0, next = UINT64_MAX;
+    uint64_t after = op->vnode != NULL ? op->vnode->id : 0;
+    uint64_t next = UINT64_MAX;
     const struct open_file *f;
 
     LIST_FOREACH (f, &op->mount->files, link)

@@ -100,9 +100,9 @@ static struct read_queue *queue_of(const struct needle_range *r)
 
 static void start_queued(const struct mount *m, struct read_queue *q)
 {
-    struct needle_range *r;
+    while (q->running < RUNNING_MAX && !m->is_freeing && !TAILQ_EMPTY(&q->waiting)) {
+        struct needle_range *r = TAILQ_FIRST(&q->waiting);
 
-    while (q->running < RUNNING_MAX && !m->is_freeing && (r = TAILQ_FIRST(&q->waiting)) != NULL) {
         TAILQ_REMOVE(&q->waiting, r, queue_link);
         r->state = RANGE_RUNNING;
         q->running++;
@@ -127,7 +127,8 @@ static struct needle_range *new_range(struct mount *m, const struct file_extent 
                                .state = RANGE_QUEUED};
     r->needle_bytes = e->needle_bytes;
     r->proof = e->proof;
-    if ((r->stored = buffer_pool_get(&m->buffers, fs_stored_bytes(r->bytes))) == NULL) {
+    r->stored = buffer_pool_get(&m->buffers, fs_stored_bytes(r->bytes));
+    if (r->stored == NULL) {
         free(r);
         return NULL;
     }
@@ -141,11 +142,13 @@ static void unref_range(struct needle_range *r)
     struct mount *m = r->mount;
     struct read_queue *q = queue_of(r);
 
-    if (--r->references > 0)
+    r->references--;
+    if (r->references > 0)
         return;
     if (r->state == RANGE_QUEUED)
         TAILQ_REMOVE(&q->waiting, r, queue_link);
-    q->running -= r->state == RANGE_RUNNING;
+    if (r->state == RANGE_RUNNING)
+        q->running--;
     journal_fetch_release(&r->fetch);
     relayed_call_cancel(&r->task);
     buffer_pool_put(&m->buffers, r->stored, fs_stored_bytes(r->bytes));
@@ -258,9 +261,11 @@ static struct needle_range *find_range(const struct assembly *a, const struct re
     const struct assembly_piece *p = a != NULL ? LIST_FIRST(&a->pieces) : NULL;
     struct needle_range *r = NULL;
 
-    for (uint32_t i = 0; p != NULL && i < RECENT_PIECES; i++, p = LIST_NEXT(p, assembly_link))
+    for (uint32_t i = 0; p != NULL && i < RECENT_PIECES; i++) {
         if (has_byte(p->range, fid, needle_offset))
             return p->range;
+        p = LIST_NEXT(p, assembly_link);
+    }
     if (ahead != NULL)
         TAILQ_FOREACH (r, &ahead->ranges, ahead_link)
             if (has_byte(r, fid, needle_offset))
@@ -271,19 +276,20 @@ static struct needle_range *find_range(const struct assembly *a, const struct re
 /* Takes the reference to the range. */
 static void add_piece(struct assembly_piece piece)
 {
-    struct assembly_piece *p = piece.range->state != RANGE_DONE ? malloc(sizeof *p) : NULL;
-
-    if (p != NULL) {
-        *p = piece;
-        LIST_INSERT_HEAD(&p->assembly->pieces, p, assembly_link);
-        LIST_INSERT_HEAD(&p->range->pieces, p, range_link);
+    if (piece.range->state == RANGE_DONE) {
+        deliver(&piece);
+        unref_range(piece.range);
         return;
     }
-    if (piece.range->state == RANGE_DONE)
-        deliver(&piece);
-    else
+    struct assembly_piece *p = malloc(sizeof *p);
+    if (p == NULL) {
         fail_assembly(piece.assembly, DFS_ENOMEM, &piece.range->fid);
-    unref_range(piece.range);
+        unref_range(piece.range);
+        return;
+    }
+    *p = piece;
+    LIST_INSERT_HEAD(&p->assembly->pieces, p, assembly_link);
+    LIST_INSERT_HEAD(&p->range->pieces, p, range_link);
 }
 
 static void add_extent(struct mount *m, struct assembly *a, const struct file_layout *l, const struct file_extent *e, uint64_t from,
@@ -321,7 +327,8 @@ void assembly_add(struct mount *m, struct assembly *a, const struct file_layout 
     CHECK(l->start <= from && from <= to && to <= l->end);
     for (const struct file_extent *e = file_layout_find(l, from); e != NULL && e->offset < to && from < to;
          e = file_layout_next(l, e)) {
-        uint64_t start = max_u64(e->offset, from), end = min_u64(e->offset + e->length, to);
+        uint64_t start = max_u64(e->offset, from);
+        uint64_t end = min_u64(e->offset + e->length, to);
 
         memset(a->buffer + (from - a->offset), 0, start - from);
         add_extent(m, a, l, e, start, to, ahead);
@@ -344,7 +351,9 @@ static void drop_first(struct mount *m, struct read_ahead *ahead)
     struct needle_range *r = TAILQ_FIRST(&ahead->ranges);
 
     TAILQ_REMOVE(&ahead->ranges, r, ahead_link);
-    m->streams -= --ahead->range_count == 0;
+    ahead->range_count--;
+    if (ahead->range_count == 0)
+        m->streams--;
     m->read_ahead_bytes -= r->bytes;
     unref_range(r);
 }
@@ -353,7 +362,8 @@ void read_ahead_clear(struct mount *m, struct read_ahead *ahead)
 {
     while (ahead->range_count > 0)
         drop_first(m, ahead);
-    ahead->ahead_offset = ahead->sequential_bytes = 0;
+    ahead->ahead_offset = 0;
+    ahead->sequential_bytes = 0;
 }
 
 void read_ahead_note(struct mount *m, struct read_ahead *ahead, uint64_t offset, uint32_t length)
@@ -403,16 +413,21 @@ static bool add_ahead(struct mount *m, struct read_ahead *ahead, const struct fi
 void read_ahead_extend(struct mount *m, struct read_ahead *ahead, const struct layout_cache *layouts)
 {
     uint64_t share_bytes = min_u64(AHEAD_BYTES_MAX, AHEAD_TOTAL_BYTES_MAX / 2 / max_u64(m->streams, 1));
-    uint64_t window_bytes = min_u64(share_bytes, AHEAD_FACTOR * ahead->sequential_bytes), end = ahead->next_offset + window_bytes;
+    uint64_t window_bytes = min_u64(share_bytes, AHEAD_FACTOR * ahead->sequential_bytes);
+    uint64_t end = ahead->next_offset + window_bytes;
 
     if (ahead->sequential_bytes < SEQUENTIAL_BYTES_MIN)
         return;
     ahead->ahead_offset = max_u64(ahead->ahead_offset, ahead->next_offset);
     while (ahead->ahead_offset < end && ahead->range_count < AHEAD_RANGES_MAX && m->read_ahead_bytes < AHEAD_TOTAL_BYTES_MAX) {
         const struct file_layout *l = layout_cache_find(layouts, ahead->ahead_offset);
-        const struct file_extent *e = l != NULL ? file_layout_find(l, ahead->ahead_offset) : NULL;
 
-        if (e == NULL || e->offset >= end || !add_ahead(m, ahead, l, e, window_bytes))
+        if (l == NULL)
+            return;
+        const struct file_extent *e = file_layout_find(l, ahead->ahead_offset);
+        if (e == NULL || e->offset >= end)
+            return;
+        if (!add_ahead(m, ahead, l, e, window_bytes))
             return;
     }
 }

@@ -38,7 +38,8 @@ static void release_buffers(struct file_read *r)
     assembly_reset(&r->assembly);
     buffer_pool_put(&r->op.mount->buffers, r->assembly.buffer, r->length);
     free(r->dirty);
-    r->assembly.buffer = r->dirty = NULL;
+    r->assembly.buffer = NULL;
+    r->dirty = NULL;
 }
 
 static void release_read(struct operation *op)
@@ -82,7 +83,9 @@ static bool begin_lowering(struct file_read *r, uint64_t size, uint64_t present_
     r->lowerings++;
     if (!TAILQ_EMPTY(&v->file->size_waiters))
         return true;
-    if (size >= v->greatest_size || o->lower_size == NULL || !o->lower_size(o->arg, v->id))
+    if (size >= v->greatest_size || o->lower_size == NULL)
+        return false;
+    if (!o->lower_size(o->arg, v->id))
         return false;
     v->greatest_size = present_size;
     return true;
@@ -115,7 +118,8 @@ static void respond(struct operation *op)
     bool has_grown = size < min_u64(present_size, r->running.end);
     bool has_lost_dirty = size > r->committed_size && present_size < min_u64(size, r->running.end); /* to a truncation */
 
-    if ((has_grown || has_lost_dirty) && r->restarts++ < RESTARTS_MAX) {
+    if ((has_grown || has_lost_dirty) && r->restarts < RESTARTS_MAX) {
+        r->restarts++;
         release_buffers(r);
         start_read(r);
         return;
@@ -153,7 +157,8 @@ static void on_assembled(struct assembly *a)
         respond(&r->op);
         return;
     }
-    if (a->rc == DFS_ENOTFOUND && a->failed.key != r->missing.key && ++r->attempts < ATTEMPTS_MAX) {
+    if (a->rc == DFS_ENOTFOUND && a->failed.key != r->missing.key && r->attempts + 1 < ATTEMPTS_MAX) {
+        r->attempts++;
         r->missing = a->failed;
         r->position = a->offset;
         assembly_reset(a);
@@ -183,10 +188,14 @@ static void on_located(struct operation *op, const struct outcome *outcome)
 {
     struct file_read *r = CONTAINER_OF(op, struct file_read, op);
     struct file_layout *l;
-    int rc = outcome->error == 0 ? file_layout_decode(outcome->result->layout, r->position, &l) : 0;
 
-    if (outcome->error != 0 || rc != 0) {
-        operation_end(op, rc != 0 ? errno_of(rc) : outcome->error);
+    if (outcome->error != 0) {
+        operation_end(op, outcome->error);
+        return;
+    }
+    int rc = file_layout_decode(outcome->result->layout, r->position, &l);
+    if (rc != 0) {
+        operation_end(op, errno_of(rc));
         return;
     }
     const Fs__Inode *inode = outcome->result->inodes[0];
@@ -201,11 +210,14 @@ static void locate(struct file_read *r)
     struct mount *m = r->op.mount;
     struct vnode *v = r->op.vnode;
     uint64_t end = r->assembly.offset + r->length;
-    const struct file_layout *l;
 
-    while (r->position < end && r->attempts == 0 && vnode_is_fresh(m, v) &&
-           (l = layout_cache_find(&v->file->layouts, r->position)) != NULL)
+    while (r->position < end && r->attempts == 0 && vnode_is_fresh(m, v)) {
+        const struct file_layout *l = layout_cache_find(&v->file->layouts, r->position);
+
+        if (l == NULL)
+            break;
         use_layout(r, l, v->size);
+    }
     r->running.is_locating = r->position < end;
     if (r->running.is_locating) {
         Fs__GetInode *get =
@@ -228,7 +240,9 @@ static void begin_read(struct operation *op)
     bool has_dirty = commits_copy(op->vnode, offset, r->length, NULL, NULL);
 
     r->assembly.buffer = buffer_pool_get(&op->mount->buffers, r->length);
-    if (r->assembly.buffer == NULL || (has_dirty && (r->dirty = calloc(2, r->length)) == NULL)) {
+    if (r->assembly.buffer != NULL && has_dirty)
+        r->dirty = calloc(2, r->length);
+    if (r->assembly.buffer == NULL || (has_dirty && r->dirty == NULL)) {
         operation_end(op, ENOMEM);
         return;
     }
@@ -257,8 +271,16 @@ static void start_read(struct file_read *r)
 
 void mount_read(struct mount *m, struct mount_request *request, struct mount_handle *h, uint64_t offset, uint32_t length)
 {
-    if (h->is_fenced || length > MOUNT_IO_BYTES_MAX || length == 0 || offset >= FS_FILE_BYTES_MAX) {
-        request->done(request, h->is_fenced ? EIO : length > MOUNT_IO_BYTES_MAX ? EINVAL : 0);
+    if (h->is_fenced) {
+        request->done(request, EIO);
+        return;
+    }
+    if (length > MOUNT_IO_BYTES_MAX) {
+        request->done(request, EINVAL);
+        return;
+    }
+    if (length == 0 || offset >= FS_FILE_BYTES_MAX) {
+        request->done(request, 0);
         return;
     }
     struct file_read *r = operation_on_handle(m, request, h, sizeof *r);

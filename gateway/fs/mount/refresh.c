@@ -68,7 +68,8 @@ static void add_refresh(struct mount *m, struct vnode *v)
 
     if (r == NULL)
         return;
-    r->number = ++m->last_refresh;
+    m->last_refresh++;
+    r->number = m->last_refresh;
     r->op.release = release_refresh;
     TAILQ_INSERT_TAIL(&m->refreshes, r, link);
     operation_use_vnode(&r->op, v);

@@ -38,7 +38,8 @@ struct vnode *vnode_find(struct mount *m, uint64_t id)
 static void add_unused(struct mount *m, struct vnode *v)
 {
     TAILQ_INSERT_TAIL(&m->unused, v, unused_link);
-    if (++m->unused_count > UNUSED_MAX && !loop_timer_pending(&m->eviction))
+    m->unused_count++;
+    if (m->unused_count > UNUSED_MAX && !loop_timer_pending(&m->eviction))
         loop_timer_set(&m->eviction, 0);
 }
 
@@ -70,8 +71,11 @@ static struct vnode *find_or_add(struct mount *m, uint64_t id)
 {
     struct vnode *v = vnode_find(m, id);
 
-    if (v != NULL || (v = calloc(1, sizeof *v)) == NULL)
+    if (v != NULL)
         return v;
+    v = calloc(1, sizeof *v);
+    if (v == NULL)
+        return NULL;
     v->id = id;
     LIST_INSERT_HEAD(&m->buckets[hash_of(id) % VNODE_BUCKETS], v, bucket_link);
     add_unused(m, v);
@@ -102,7 +106,10 @@ int vnode_ref(struct mount *m, struct vnode *v)
 
 void vnode_unref(struct mount *m, struct vnode *v)
 {
-    if (v == NULL || --v->references > 0)
+    if (v == NULL)
+        return;
+    v->references--;
+    if (v->references > 0)
         return;
     CHECK(LIST_EMPTY(&v->file->handles) && TAILQ_EMPTY(&v->file->batches) && LIST_EMPTY(&v->file->lock_owners));
     vnode_drop_layouts(m, v);
@@ -308,7 +315,8 @@ void vnodes_reset(struct mount *m)
     }
     acl_cache_clear(&m->acls); /* a restore may use a version again */
     memset(m->changed_at, 0, sizeof m->changed_at);
-    m->feed_id = m->feed_position = 0;
+    m->feed_id = 0;
+    m->feed_position = 0;
 }
 
 /* The feed leaves this mount's changes out, and the result that begins a feed may be older than one that has arrived before it. */
@@ -316,7 +324,9 @@ static void note_own_change(struct mount *m, uint64_t id, const Fs__Feed *feed)
 {
     struct feed_mark *mark = &m->own_changes[feed->id == m->feed_id];
 
-    *mark = (struct feed_mark){feed->id, max_u64(feed->position, mark->id == feed->id ? mark->position : 0)};
+    if (mark->id != feed->id)
+        *mark = (struct feed_mark){.id = feed->id};
+    mark->position = max_u64(mark->position, feed->position);
     if (feed->id == m->feed_id)
         note_change(m, id, feed->position);
 }
@@ -326,7 +336,8 @@ static void begin_feed(struct mount *m, const Fs__Feed *feed)
     vnodes_reset(m);
     m->reported_ms = 0; /* a new holder does not know which files are open */
     m->feed_id = feed->id;
-    m->feed_position = m->reset_position = feed->position;
+    m->feed_position = feed->position;
+    m->reset_position = feed->position;
     for (size_t i = 0; i < ARRAY_LEN(m->own_changes); i++)
         if (m->own_changes[i].id == feed->id)
             m->reset_position = max_u64(m->reset_position, m->own_changes[i].position);
@@ -441,7 +452,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
 
     if (v == NULL)
         return NULL;
-    bool is_latest = vnode_is_as_in_result(m, v, feed), may_go_back = v->is_from_old_feed && is_latest;
+    bool is_latest = vnode_is_as_in_result(m, v, feed);
+    bool may_go_back = v->is_from_old_feed && is_latest;
 
     if (v->version == 0 || inode->version > v->version || (may_go_back && inode->version != v->version)) {
         bool keeps_pages = v->version == 0 || (is_change && inode->previous_version == v->version);

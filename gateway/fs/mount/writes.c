@@ -33,14 +33,19 @@ static int add_mtime(struct mount *m, const struct mount_handle *h)
 static int buffer_write(struct mount *m, struct mount_handle *h, uint64_t offset, struct bytes data, bool appends)
 {
     struct stat st = vnode_entry(m, h->vnode).attributes;
-    uint64_t size = (uint64_t)st.st_size, start = appends ? size : offset;
+    uint64_t size = (uint64_t)st.st_size;
+    uint64_t start = appends ? size : offset;
 
     if (!h->is_writable)
         return EBADF;
     if (m->refuses_writes)
         return ENOTCONN;
-    if (h->error != 0 || data.n == 0 || data.n > MOUNT_IO_BYTES_MAX)
-        return h->error != 0 ? h->error : data.n != 0 ? EINVAL : 0;
+    if (h->error != 0)
+        return h->error;
+    if (data.n == 0)
+        return 0;
+    if (data.n > MOUNT_IO_BYTES_MAX)
+        return EINVAL;
     if (start > FS_FILE_BYTES_MAX - data.n)
         return EFBIG;
     int error = check_space(m);
@@ -48,7 +53,9 @@ static int buffer_write(struct mount *m, struct mount_handle *h, uint64_t offset
     if (error != 0)
         return error;
     h->vnode->greatest_size = max_u64(h->vnode->greatest_size, max_u64(start, offset) + data.n);
-    if (add_mtime(m, h) != 0 || commits_add_data(m, h->vnode, start, data, appends && !INJECTED(FS_BUG_APPENDS_AT_OWN_SIZE)) != 0)
+    if (add_mtime(m, h) != 0)
+        return ENOMEM;
+    if (commits_add_data(m, h->vnode, start, data, appends && !INJECTED(FS_BUG_APPENDS_AT_OWN_SIZE)) != 0)
         return ENOMEM;
     return h->error;
 }

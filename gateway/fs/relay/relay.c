@@ -84,7 +84,11 @@ static void end_task(struct task *t, int rc, struct bytes response)
 {
     bool is_outage = rc == DFS_EUNAVAILABLE || rc == DFS_ETIMEOUT || rc == DFS_ECLOSED || rc == DFS_ELOADING;
 
-    partition_task_end(t->peer, is_outage ? DFS_ESTALE : rc == DFS_EDENIED ? DFS_EIO : rc, rc == 0 ? response : BYTES_NONE);
+    if (is_outage)
+        rc = DFS_ESTALE;
+    else if (rc == DFS_EDENIED)
+        rc = DFS_EIO;
+    partition_task_end(t->peer, rc, rc == 0 ? response : BYTES_NONE);
     journal_fetch_release(&t->fetch);
     if (t->put.done != NULL)
         chunk_put_cancel(&t->put);
@@ -126,7 +130,8 @@ static int start_read(struct task *t)
 
     if (!partition_task_reserve(t->peer, m->length))
         return DFS_ESTALE;
-    if ((t->buffer = malloc(m->length)) == NULL)
+    t->buffer = malloc(m->length);
+    if (t->buffer == NULL)
         return DFS_ENOMEM;
     t->fetch.req = (struct fetch_request){
         .fid = {.volume_id = m->needle->volume, .cookie = m->needle->cookie, .key = m->needle->key},
@@ -206,8 +211,10 @@ static int start_write(struct task *t)
     if (!partition_task_is_new(t->peer))
         return DFS_ESTALE;
     if (w == NULL) {
-        if ((w = r->writers[t->peer->index] = calloc(1, sizeof *w)) == NULL)
+        w = calloc(1, sizeof *w);
+        if (w == NULL)
             return DFS_ENOMEM;
+        r->writers[t->peer->index] = w;
         fs_id_source_init(&w->ids, r->client->objects, *r->partitions, 0);
     }
     w->ids.file_system = t->key->file_system;
@@ -260,14 +267,19 @@ static struct snapshot *find_snapshot(const struct task *t)
 static int open_snapshot(struct task *t)
 {
     struct fs_relay *r = t->relay;
-    int rc = r->cache == NULL ? map_cache_new(SNAPSHOT_CACHE_BYTES, &r->cache) : 0;
-    struct snapshot *s = rc == 0 ? malloc(sizeof *s) : NULL;
+    int rc = 0;
 
+    if (r->cache == NULL)
+        rc = map_cache_new(SNAPSHOT_CACHE_BYTES, &r->cache);
+    if (rc != 0)
+        return DFS_ENOMEM;
+    struct snapshot *s = malloc(sizeof *s);
     if (s == NULL)
         return DFS_ENOMEM;
     *s = (struct snapshot){.partition = t->peer->index, .tag = t->message->snapshot_tag, .used_ms = note_use(r)};
     snprintf(s->name, sizeof s->name, "%s", t->message->snapshot);
-    if ((rc = map_open_checkpoint(r->client, t->root.manifest, r->cache, &s->map)) != 0) {
+    rc = map_open_checkpoint(r->client, t->root.manifest, r->cache, &s->map);
+    if (rc != 0) {
         free(s);
         return rc;
     }
@@ -303,7 +315,8 @@ static int start_call(struct task *t)
     t->call = (struct map_call){.run = run_call, .done = on_call_done};
     int rc = map_start(t->snapshot->map, &t->call);
 
-    t->snapshot->calls += rc == 0;
+    if (rc == 0)
+        t->snapshot->calls++;
     t->snapshot->used_ms = note_use(t->relay);
     return rc;
 }
@@ -330,9 +343,13 @@ static void on_root_read(struct root_read *root, int rc)
     }
     if (rc == 0 && (pin == NULL || pin->tag != t->message->snapshot_tag))
         rc = DFS_ENOTFOUND;
-    if (rc == 0 && (t->snapshot = find_snapshot(t)) == NULL)
+    if (rc == 0)
+        t->snapshot = find_snapshot(t);
+    if (rc == 0 && t->snapshot == NULL)
         rc = open_snapshot(t);
-    if (rc != 0 || (rc = start_call(t)) != 0)
+    if (rc == 0)
+        rc = start_call(t);
+    if (rc != 0)
         end_task(t, rc, BYTES_NONE);
 }
 
@@ -351,7 +368,8 @@ static int read_root(struct task *t)
 /* Returns 0 if the task will end, or has ended. */
 static int start(struct task *t, struct bytes permit)
 {
-    if ((t->key = arena_unpack(&t->arena, &fs__key__descriptor, permit)) == NULL)
+    t->key = arena_unpack(&t->arena, &fs__key__descriptor, permit);
+    if (t->key == NULL)
         return DFS_ENOMEM;
     int rc = fs_task_decode(&t->arena, t->key, t->peer->request, &t->message, &t->data);
 
@@ -361,8 +379,11 @@ static int start(struct task *t, struct bytes permit)
         return start_read(t);
     if (t->message->kind == FS__TASK__KIND__WRITE)
         return start_write(t);
-    if (t->message->kind == FS__TASK__KIND__SNAPSHOT_CALL && (t->snapshot = find_snapshot(t)) != NULL)
-        return start_call(t);
+    if (t->message->kind == FS__TASK__KIND__SNAPSHOT_CALL) {
+        t->snapshot = find_snapshot(t);
+        if (t->snapshot != NULL)
+            return start_call(t);
+    }
     if (t->message->snapshot[0] != '\0')
         return read_root(t);
     end_attach(t, 0);
@@ -371,8 +392,10 @@ static int start(struct task *t, struct bytes permit)
 
 void fs_relay_start_task(void *relay, struct partition_task *task, struct bytes permit)
 {
-    struct task *t = partition_task_reserve(task, TASK_BYTES) ? calloc(1, sizeof *t) : NULL;
+    struct task *t = NULL;
 
+    if (partition_task_reserve(task, TASK_BYTES))
+        t = calloc(1, sizeof *t);
     if (t == NULL) {
         partition_task_end(task, DFS_ESTALE, BYTES_NONE);
         return;

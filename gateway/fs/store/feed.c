@@ -25,8 +25,9 @@ void fs_feed_release(struct fs_feed *f)
 
 void fs_feed_add(struct fs_feed *f, uint64_t inode, uint64_t subvolume, uint64_t client, bool has_lost_name)
 {
-    f->ring[f->position++ % FS_FEED_ENTRIES] = (struct fs_feed_entry){
+    f->ring[f->position % FS_FEED_ENTRIES] = (struct fs_feed_entry){
         .inode = inode, .subvolume = subvolume, .client = client & INT64_MAX, .has_lost_name = has_lost_name};
+    f->position++;
 }
 
 /* NULL if the reader has made that change itself, or is confined to another subvolume. */
@@ -50,12 +51,14 @@ int fs_feed_read(const struct fs_feed *f, const Fs__Call *call, uint64_t subvolu
         e = entry_for(f, i, call->client, subvolume);
         if (e != NULL) {
             unnamed += e->has_lost_name;
-            out->is_reset = ++count > FS_FEED_RESULT_MAX;
+            count++;
+            out->is_reset = count > FS_FEED_RESULT_MAX;
         }
     }
     if (out->is_reset || count == 0)
         return 0;
-    if ((out->unnamed = arena_array(a, count, sizeof *out->unnamed)) == NULL)
+    out->unnamed = arena_array(a, count, sizeof *out->unnamed);
+    if (out->unnamed == NULL)
         return DFS_ENOMEM;
     out->changed = out->unnamed + unnamed;
     for (uint64_t i = call->feed_position; i < f->position; i++) {

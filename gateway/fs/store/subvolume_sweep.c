@@ -81,7 +81,8 @@ static int delete_tree(struct fs_txn *t, Fs__Subvolume *row, struct fs_node *roo
         if (*budget == 0)
             return FS_UNFINISHED;
         rc = delete_entries(t, directory, budget, &below);
-        *budget -= *budget != 0;
+        if (*budget != 0)
+            --*budget;
         if (below != NULL)
             directory = below;
         else if (rc == 0 && directory != root)

@@ -176,9 +176,11 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
     Fs__InodeRow *old = FS_MESSAGE(InodeRow, inode_row, .inode = FS_MESSAGE(Inode, inode, .size = 0));
     Fs__Inode *empty = FS_MESSAGE(Inode, inode, .mtime_s = n->inode->mtime_s, .mtime_ns = n->inode->mtime_ns);
     bool has_extents = n->inode->live_bytes != 0;
-    bool bypasses = has_extents && bypasses_trash(t, n, n->row->name.len, true);
+    bool bypasses = false;
     uint32_t budget = FS_REMOVED_EXTENTS_MAX;
 
+    if (has_extents)
+        bypasses = bypasses_trash(t, n, n->row->name.len, true);
     fs_content_copy(old, n->row);
     fs_content_copy(n->row, FS_MESSAGE(InodeRow, inode_row, .inode = empty));
     if (!has_extents)

@@ -107,7 +107,8 @@ static int find_path(struct walk *w, const struct fs_garbage *g, struct bytes *o
     char *text = arena_alloc(&w->txn->arena, w->ancestry.path.n + g->row->name.len);
     if (text == NULL)
         return DFS_ENOMEM;
-    memcpy(mempcpy(text, w->ancestry.path.p, w->ancestry.path.n), g->row->name.data, g->row->name.len);
+    memcpy(text, w->ancestry.path.p, w->ancestry.path.n);
+    memcpy(text + w->ancestry.path.n, g->row->name.data, g->row->name.len);
     *out = bytes_of(text, w->ancestry.path.n + g->row->name.len);
     return 0;
 }
