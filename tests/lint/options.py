@@ -96,25 +96,14 @@ def option_list(items, references):
     return '.Pp\n'.join(paragraphs) + item_list(own)
 
 
-def scope_of(dfs, item, block_commands):
-    """The sentence that says which of the commands take a shared option."""
-    others = [command for command in block_commands if name_of(item) not in map(name_of, items_of(dfs, command))]
-    if not others:
-        return 'These options apply to all commands of this page.\n'
-    return f"These options apply to all commands of this page except\n.Cm {' , '.join(others)} .\n"
-
-
 def shared_section(dfs, block_commands, references):
-    """The shared options, grouped by the commands that take them."""
-    shared = shared_items(dfs, block_commands)
+    """The shared options, grouped by the commands that take them.  These are named, because a page also describes other commands."""
     groups = collections.defaultdict(list)
-    for item in shared:
-        groups[scope_of(dfs, item, block_commands)].append(item)
-    paragraphs = [scope + option_list(items, references) for scope, items in groups.items()]
-    own_names = {name_of(item) for command in block_commands for item in items_of(dfs, command) if item not in shared}
-    if own_names.intersection(map(name_of, shared)):
-        paragraphs.insert(0, "Where a command's own section has one of these options, that description applies.\n")
-    return '.Ss Options that the commands share\n' + '.Pp\n'.join(paragraphs)
+    for item in shared_items(dfs, block_commands):
+        names = ' , '.join(command for command in block_commands if item in items_of(dfs, command))
+        groups[names].append(item)
+    paragraphs = [f'These options apply to\n.Cm {names} .\n' + option_list(items, references) for names, items in groups.items()]
+    return '.Ss Shared options\n' + '.Pp\n'.join(paragraphs)
 
 
 def option_block(dfs, path, block_commands):
