@@ -1,28 +1,64 @@
 #!/usr/bin/env python3
-"""Writes docs/status-page.png, the README's screenshot: the top of the leader's status page in a healthy cluster of three nodes."""
+"""Writes docs/status-page.png, the README's screenshot: the top of the leader's status page in a healthy cluster of three nodes.
+It needs root, to fill a file system through a mount."""
 import base64
 import os
 import pathlib
-import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.site import Site
 from kit.browser import Browser
-from kit.checks import arguments
-from kit.cluster import ReplicaCluster
+from kit.checks import Checks, arguments
+from kit.client import ask
+from kit.fs.mounts import Mount, isolate, use_host_name
+from kit.nbd import Gateway
 from kit.system import ROOT
-from kit.wait import wait_for
 
 WIDTH = 1200
+CONTENT = os.urandom(128 << 10)
+OBJECTS = {'backups': 148, 'photos': 412}
+FILES, DISK_WRITES = 236, 320
 
-o = arguments(__doc__)
-with ReplicaCluster(o.dfs, 3, 3).up() as s, Browser() as b:
-    masters = '-master=' + ','.join(node.master for node in s.nodes)
-    subprocess.run([o.dfs, 'benchmark', masters, '-n=5000', '-replication=002', '-writeOnly'], check=True, capture_output=True)
-    wait_for('a healthy cluster with all files counted',
-             lambda: '5,000' in (p := subprocess.run([o.dfs, 'status', masters], capture_output=True, text=True, check=False)).stdout
-             and p.returncode == 0)
-    b.screen(WIDTH).open(f'http://{s.leader().master}/', scripts=False)
-    height = b.value('document.querySelector("table").getBoundingClientRect().bottom') + 4
-    shot = b.call('Page.captureScreenshot', captureBeyondViewport=True, clip={'x': 0, 'y': 0, 'width': WIDTH, 'height': height, 'scale': 1})
-    pathlib.Path(ROOT, 'docs/status-page.png').write_bytes(base64.b64decode(shot['data']))
+
+def fill(site, mount, disk):
+    s3 = site[0].client()
+    for bucket, count in OBJECTS.items():
+        s3.create_bucket(bucket)
+        for number in range(count):
+            s3.put(bucket, str(number), CONTENT).must()
+    site.must('s3', 'bucket', 'photos', '-quota=50g')
+    for number in range(FILES):
+        (mount / str(number)).write_bytes(CONTENT)
+    for number in range(DISK_WRITES):
+        disk.write(number * len(CONTENT), CONTENT)
+
+
+def is_all_counted(site):
+    page = ask(site.leader().master, '/')[2].decode()
+    return 'verified replicas' in page and all(f'>{count}<' in page for count in (*OBJECTS.values(), FILES))
+
+
+def capture(address):
+    with Browser() as browser:
+        browser.screen(WIDTH).open(f'http://{address}/', scripts=False)
+        height = browser.value('document.querySelector("#capacity").getBoundingClientRect().top') - 1
+        clip = {'x': 0, 'y': 0, 'width': WIDTH, 'height': height, 'scale': 1}
+        return base64.b64decode(browser.call('Page.captureScreenshot', captureBeyondViewport=True, clip=clip)['data'])
+
+
+def main(program):
+    with Site(program, 3).up() as site:
+        site[0].wait_serving()
+        site.must('fs', 'create', 'team', '-quota=10g')
+        site.must('nbd', 'create', 'vm1', '-size=20g')
+        with Mount(site, 'team') as mount, Gateway(program, site.masters).start() as gateway, gateway.attach('vm1') as disk:
+            fill(site, mount, disk)
+            site.wait('a healthy cluster with everything counted', lambda: is_all_counted(site) and site.is_healthy(),
+                      explain=lambda: site.run('status')[1])
+            pathlib.Path(ROOT, 'docs/status-page.png').write_bytes(capture(site.leader().master))
+
+
+isolate(Checks())
+use_host_name('node1')
+main(arguments(__doc__).dfs)

@@ -19,6 +19,7 @@ import os
 import pathlib
 import re
 import signal
+import socket
 import struct
 import subprocess
 
@@ -27,6 +28,7 @@ from kit.system import run, temp_dir
 from kit.wait import PATIENCE_S
 
 CLONE_NEWNS, MNT_FORCE, MNT_DETACH = 0x20000, 1, 2
+CLONE_NEWUTS = 0x4000000
 NOBODY = 65534
 libc = ctypes.CDLL(None, use_errno=True)
 _numbers = itertools.count(1)
@@ -37,6 +39,12 @@ def isolate(checks):
     if not os.access('/dev/fuse', os.R_OK | os.W_OK) or libc.unshare(CLONE_NEWNS) != 0:
         checks.skip_all('mounts need root and /dev/fuse')
     subprocess.run(['mount', '--make-rprivate', '/'], check=True)
+
+
+def use_host_name(name):
+    """Only this script and its programs see it."""
+    c_call('unshare', CLONE_NEWUTS)
+    socket.sethostname(name)
 
 
 def table_entry(path):
