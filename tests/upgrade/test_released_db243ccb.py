@@ -1,32 +1,22 @@
 #!/usr/bin/env python3
 """The cluster and the mirror that release db243ccb wrote (fixtures/released/make_db243ccb.py) open, whole, and the mirror continues."""
 import ast
-import ctypes
 import os
 import pathlib
-import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.fixed_site import HOST, WEBHOOK_PORT, FixedSite
-from kit.backup.mirror import time_text
+from kit.backup.fixed_site import HOST, WEBHOOK_PORT, FixedSite, isolate_network, unpack
 from kit.checks import Checks, arguments, run_cases
 from kit.fs import trees
 from kit.fs.mounts import isolate
-from kit.network import CLONE_NEWNET, sh
 from kit.s3.client import Key
 from kit.s3.events import Webhook, key_of
 from kit.s3.sts import assume
-from kit.system import FIXTURES, run, temp_dir
+from kit.system import FIXTURES
 
 FIXTURE = pathlib.Path(FIXTURES, 'released', 'db243ccb')
 FACTS = ast.literal_eval((FIXTURE / 'facts.txt').read_text())
-
-
-def unpack():
-    root = pathlib.Path(temp_dir())
-    sh('tar', '--no-same-owner', '-xJf', str(FIXTURE / 'site.tar.xz'), '-C', str(root))
-    return root
 
 
 def text_of(state):
@@ -64,21 +54,13 @@ def compare(c, g, state, is_restored):
 
 
 def compare_restored(c, root, state):
-    for name in 'n1', 'n2', 'n3':
-        shutil.rmtree(root / name)
-    (root / 'n1').mkdir()
     with FixedSite(o.dfs, root) as g:
-        at = time_text(FACTS['Points'][state])
-        status, output = run([o.dfs, 'restore', g.mirror.path, f'-at={at}', f'-dir={g[0].data}', f'-mdir={g[0].mdir}'])
-        c.ok('dfs restore', status == 0, output)
-        g.start().settled()
-        g.wait('the repair to be requested', lambda: g.tool('cluster repair', '-now')[0] == 0)
-        g.wait('the repair', lambda: g.replica_status().get('Settled'))
+        g.start_from_point(FACTS['Points'][state])
         compare(c, g, state, is_restored=True)
 
 
 def the_cluster_opens_and_the_mirror_continues(c):
-    root = unpack()
+    root = unpack(FIXTURE)
     with FixedSite(o.dfs, root).start() as g:
         g.settled().wait('the replicas', lambda: g.replica_status().get('Settled'))
         gateways = {name: g.named_nbd_gateway(name) for name in 'ab'}
@@ -94,14 +76,13 @@ def the_cluster_opens_and_the_mirror_continues(c):
 
 
 def a_point_of_the_unchanged_mirror_is_restored(c):
-    compare_restored(c, unpack(), 1)
+    compare_restored(c, unpack(FIXTURE), 1)
 
 
 o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
-if ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:  # the other fixed clusters have the same addresses, and may run at the same time
-    sh('ip', 'link', 'set', 'lo', 'up')
+isolate_network()
 webhook = Webhook(host=HOST, port=WEBHOOK_PORT)
 run_cases(checks, [the_cluster_opens_and_the_mirror_continues, a_point_of_the_unchanged_mirror_is_restored])
 checks.done()

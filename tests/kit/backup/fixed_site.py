@@ -1,14 +1,32 @@
 """A FixedCluster with gateways of all three kinds, for the fixtures that have file systems, events and attachments."""
+import ctypes
 import os
+import pathlib
+import shutil
 
-from kit.backup.mirror import Mirror
+from kit.backup.mirror import Mirror, time_text
 from kit.fixed_cluster import FixedCluster
 from kit.fs.mounts import Mount
 from kit.fs.servers import FsGateway
 from kit.nbd import Disks
+from kit.network import CLONE_NEWNET, sh
+from kit.system import run, temp_dir
 
 HOST, WEBHOOK_PORT, FS_PORT, NBD_PORTS = '127.184.0.9', 7500, 7503, {'a': 7501, 'b': 7502}  # the stored state names them
 KEEP = '-keep=36500d'
+
+
+def isolate_network():
+    """The other fixed clusters have the same addresses, and may run at the same time."""
+    if ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:
+        sh('ip', 'link', 'set', 'lo', 'up')
+
+
+def unpack(fixture):
+    """Returns the root of a new copy of the fixture's site."""
+    root = pathlib.Path(temp_dir())
+    sh('tar', '--no-same-owner', '-xJf', str(fixture / 'site.tar.xz'), '-C', str(root))
+    return root
 
 
 class KeyedFsGateway(FsGateway):
@@ -30,6 +48,23 @@ class FixedSite(FixedCluster):
         self.mirror.must(KEEP, self.security, *options)
         return self.mirror.points()[-1]
 
+    def start_from_point(self, time_s):
+        """Replaces the directories of the stopped nodes with that point of the mirror, starts them, and waits for all replicas."""
+        for node in self.nodes:
+            shutil.rmtree(self.root / node.name)
+        (self.root / self[0].name).mkdir()
+        target = f'-dir={self[0].data}', f'-mdir={self[0].mdir}'
+        status, output = run([self.dfs, 'restore', self.mirror.path, f'-at={time_text(time_s)}', *target])
+        assert status == 0, output
+        self.start().settled()
+        self.wait('the repair to be requested', lambda: self.tool('cluster repair', '-now')[0] == 0)
+        self.wait('the repair', lambda: self.replica_status().get('Settled'))
+
+    def use_journal_dirs(self):
+        for node in self.nodes:
+            node.options.append(f'-volume.journalDir={self.root}/{node.name}/journal')
+        return self
+
     def named_nbd_gateway(self, name):
         gateway = self.nbd_gateway('-lease=2s')
         gateway.address = (HOST, NBD_PORTS[name])
@@ -41,6 +76,6 @@ class FixedSite(FixedCluster):
         gateway.peer_port = FS_PORT
         return gateway
 
-    def mount(self, source):
-        """It has only the key of the file system."""
-        return Mount(self, source, [f'-keyFile={self.root}/fs.key'])
+    def mount(self, source, key='fs'):
+        """It has only that key of the file system."""
+        return Mount(self, source, [f'-keyFile={self.root}/{key}.key'])
