@@ -121,9 +121,11 @@ bool key_file_is_private(const char *path, char why[KEY_FILE_WHY_MAX])
 
 int key_file_write(const char *path, const char *text, bool replace, char why[KEY_FILE_WHY_MAX])
 {
-    char temporary[PATH_MAX + 8];
+    char temporary[PATH_MAX + 8], target[PATH_MAX];
     struct stat old;
 
+    if (replace && realpath(path, target) != NULL) /* a symbolic link stays, and its target is replaced */
+        path = target;
     snprintf(temporary, sizeof temporary, "%s.XXXXXX", path);
     int fd = mkostemp(temporary, O_CLOEXEC);
     if (fd == -1)

@@ -252,6 +252,10 @@ def mounts_under_load(c):
         another = os.path.join(temp_dir(), 'key')
         s.must('fs', 'key', 'renew', 'home', ids[0], '-keyFile=' + another)
         c.equal('renew also creates a file', peer.KeyClient(another, gateways[0]).send(peer.LOCATE)[:2], (peer.RESULT, 0))
+        link, inode = pathlib.Path(temp_dir(), 'link'), os.stat(another).st_ino
+        link.symlink_to(another)
+        s.must('fs', 'key', 'renew', 'home', ids[0], f'-keyFile={link}')
+        c.ok('and replaces the target of a symbolic link', link.is_symlink() and os.stat(another).st_ino != inode)
         os.chmod(another, 0o644)
         c.ok('and says why it rejects one', 'chmod' in s.dfs_run('fs', 'key', 'renew', 'home', ids[0], '-keyFile=' + another)[1])
         pathlib.Path(another).write_text('notes')
