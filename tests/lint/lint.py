@@ -535,6 +535,9 @@ def check_links(t):
     with tempfile.TemporaryDirectory() as top:
         subprocess.run(['make', '-s', 'install-docs', f'docdir={top}'], cwd=ROOT, env={**os.environ, 'MAKEFLAGS': ''}, check=True)
         yield from (f'installed {line}' for line in links.dead(top, glob.glob('**/*.md', root_dir=top, recursive=True)))
+        for path in glob.glob('conf/container/*.yaml', root_dir=ROOT):
+            if not os.path.exists(os.path.join(top, path)):
+                yield f'{path}: the guides use it, but it is not installed'
 
 
 def check_manual(t):
