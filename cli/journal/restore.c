@@ -191,7 +191,9 @@ static int on_prepare(void *restore, struct restore_source *source, struct resto
                                         .is_obsolete = is_obsolete,
                                         .added = r->needles,
                                         .added_count = r->count,
-                                        .garbage = &r->garbage};
+                                        .garbage = &r->garbage,
+                                        .has_s3 = r->counts.s3_partitions > 0,
+                                        .has_fs = r->counts.fs_partitions > 0};
     return 0;
 }
 

@@ -306,9 +306,10 @@ static void finish(struct restore *r)
         return;
     /* dfs.ini would select the ports and peers of the original. */
     console_say(
-        &r->console, "If the service uses these directories, start it now. To test the restore instead, run: %s",
+        &r->console, "If the service uses these directories, start it now. To test the restore instead, run: %s%s%s",
         advice_command("dfs server -conf /dev/null -dir %s -master.dir %s -master.minReplicas 1", r->options->dirs, master_dir)
-            .text);
+            .text,
+        r->plan.changes.has_s3 ? " -s3" : "", r->plan.changes.has_fs ? " -fs" : "");
 }
 
 static int restore_into_target(struct restore *r)

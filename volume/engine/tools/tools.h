@@ -187,6 +187,7 @@ struct restore_changes {
     const struct restore_needle *added;
     size_t added_count;
     const struct key_runs *garbage; /* needles of any collection that may be left out; sorted, or NULL */
+    bool has_s3, has_fs;            /* the restored cluster needs these gateways */
 };
 
 #define RESTORE_START_BYTES 64u
