@@ -142,25 +142,27 @@ static int check_foreign_volumes(struct volume_layout *l, void *findings)
     return 1;
 }
 
-/* While a server is down or starting, no advice may give up records that it has. */
+/* While a server is down or starting, or reports a fault of its journal directory, no advice may give up records that it has.
+ * Call this before the findings of this file are added. */
 static bool knows_all_volumes(const struct cluster_check *e)
 {
-    return e->out->of_kind[FINDING_SERVER_DOWN] == 0 && e->master->topology.nodes_loading == 0 && !lookup_starting(e->master);
+    return e->out->of_kind[FINDING_SERVER_DOWN] == 0 && e->out->of_kind[FINDING_JOURNAL_DIR] == 0 &&
+           e->master->topology.nodes_loading == 0 && !lookup_starting(e->master);
 }
 
 void check_journal_dirs(const struct cluster_check *e)
 {
     struct journal_tally tally;
+    bool may_give_up = knows_all_volumes(e);
 
-    if (fsm_journals_need_rebuild(registers_of(e->master)) && knows_all_volumes(e) &&
-        has_only_empty_journal_dirs(&e->master->topology))
+    if (fsm_journals_need_rebuild(registers_of(e->master)) && may_give_up && has_only_empty_journal_dirs(&e->master->topology))
         report_rebuild(e);
     if (!fsm_journals_enabled(registers_of(e->master)))
         return;
     count_journals(e->master, &tally);
     if (tally.left_ssd > 0)
         report_left(e, tally.left_ssd);
-    if (tally.without_records > 0 && knows_all_volumes(e))
+    if (tally.without_records > 0 && may_give_up)
         report_lost_records(e, &tally);
     check_log_policy(e);
     volume_layout_each(&e->master->topology, check_foreign_volumes, e->out);

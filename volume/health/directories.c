@@ -13,6 +13,9 @@
 #define SPACE_WARNING_DAYS 14
 #define STALLED_S 5u
 #define LOG_EVERY_MS 60000u
+#define WITHOUT_JOURNAL_DIR                                                                                                        \
+    "Writes continue on the other SSDs, or more slowly in the data directories. But a disk, bucket or file system cannot be "      \
+    "opened while no SSD with its latest writes is in service."
 
 struct visit {
     struct store *store;
@@ -197,6 +200,18 @@ static void report_journal_dir_full(const struct visit *v)
     add(v, &f);
 }
 
+/* Another finding gives the cause.  This one also keeps `dfs journal accept -all` from giving up the records there. */
+static void report_journal_dir_unusable(const struct visit *v)
+{
+    struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The journal directory '%s' of %s is out of service.", v->location.dir_as_given, v->server);
+    finding_say(f.doing, WITHOUT_JOURNAL_DIR);
+    finding_say(f.advice, "If its disk stays read-only, stop the server, copy the directory to another disk (cp -a), and set "
+                          "-journalDir to the copy.");
+    add(v, &f);
+}
+
 void journal_dir_check(const struct health_sources *s, struct findings *out)
 {
     const char *error = store_journal_dir_error(s->store);
@@ -206,8 +221,8 @@ void journal_dir_check(const struct health_sources *s, struct findings *out)
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_AT_RISK, s->node->self_url);
 
     finding_say(f.what, "%s runs without its -journalDir: %s.", f.server, error);
-    finding_say(f.doing, "Writes continue on the other SSDs, or more slowly in the data directories.");
-    finding_say(f.advice, "Fix that or remove the option, and restart the server.");
+    finding_say(f.doing, WITHOUT_JOURNAL_DIR);
+    finding_say(f.advice, "Fix that, and restart the server. If the SSD is lost, replace it or remove the option.");
     findings_add(out, &f);
 }
 
@@ -284,11 +299,13 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
         report_disk(&v);
     if (h->gone)
         report_missing(&v);
+    bool is_journal_dir = disk_type_is_journal(store_disk_type(s->store, index));
+    if (is_journal_dir && (h->gone || h->disk.state != DISK_HEALTHY || v.location.read_only))
+        report_journal_dir_unusable(&v);
     if (h->gone || h->disk.state != DISK_HEALTHY)
         return;
     if (v.location.read_only)
         report_read_only(&v);
-    bool is_journal_dir = disk_type_is_journal(store_disk_type(s->store, index));
     if (v.location.low_space && is_journal_dir)
         report_journal_dir_full(&v);
     else if (v.location.low_space)
