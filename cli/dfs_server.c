@@ -26,6 +26,7 @@
 #include "net/sys/log.h"
 #include "net/tls/handshake_slots.h"
 #include "net/tls/setup.h"
+#include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/tools/tools.h"
 
 struct process {
@@ -285,6 +286,8 @@ static bool admit_restored_dirs(const struct config *c, bool with_master, bool w
 {
     uint32_t dir_count = with_volume ? c->volume.dir_count : 0;
 
+    if (with_volume && journal_dir_hangs(c->volume.journal_dir))
+        dir_count--;
     for (uint32_t i = 0; i < dir_count; i++)
         if (restore_is_unfinished(c->volume.dirs[i]))
             return false;

@@ -108,7 +108,8 @@ static const char *keep_folder(struct config *c, const char *text, size_t n)
     const struct passwd *user;
     char path[PATH_MAX];
 
-    if (given == NULL || c->again || access(given, F_OK) == 0)
+    bool may_change = n > 0 && (text[0] == '~' || text[n - 1] == ' '); /* no other path is touched, because its disk may hang */
+    if (given == NULL || c->again || !may_change || access(given, F_OK) == 0)
         return given;
     while (n > 1 && text[n - 1] == ' ')
         n--;
@@ -583,7 +584,8 @@ static int finish_s3(struct config *c, int cmd)
     if (c->again)
         return rc;
     for (uint32_t i = 0; i < c->volume.dir_count; i++)
-        rc |= check_not_of_minio(c->volume.dirs[i]);
+        if (c->volume.dirs[i] != c->volume.journal_dir) /* its disk may hang */
+            rc |= check_not_of_minio(c->volume.dirs[i]);
     rc |= check_not_of_minio(o->core.dir);
     return rc | s3_declarations_read(o);
 }

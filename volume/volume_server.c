@@ -23,6 +23,7 @@
 #include "volume/base/tasks.h"
 #include "volume/disks/disks.h"
 #include "volume/encoding/encoding_tasks.h"
+#include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/store_health.h"
 #include "volume/grpc/calls.h"
 #include "volume/grpc/maintenance.h"
@@ -238,8 +239,15 @@ static int open_store(struct volume_server *s)
     so.manages_trash = true;
     so.trash_ns = (uint64_t)(o->undo_days * 86400e9);
     so.vacuum_bytes_per_s = o->vacuum_bytes_per_s;
+    bool skips_journal_dir = journal_dir_hangs(o->journal_dir);
+    if (skips_journal_dir)
+        so.dir_count--;
     int rc = disks_new(&so, &s->disks);
-    return rc != 0 ? rc : store_open(&so, &s->store);
+    if (rc == 0)
+        rc = store_open(&so, &s->store);
+    if (rc == 0 && skips_journal_dir)
+        store_note_hanging_journal_dir(s->store, o->journal_dir);
+    return rc;
 }
 
 static int new_loops(struct volume_server *s)

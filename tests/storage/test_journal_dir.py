@@ -10,6 +10,7 @@ import pathlib
 import random
 import shutil
 import signal
+import subprocess
 import sys
 import time
 
@@ -74,6 +75,12 @@ def check_all_after_crash(c, site, clients):
     site.stop()
     with Clients(site.up(0)) as successors:
         c.equal('nothing is missing after a crash', successors.missing(clients.written), [])
+
+
+def check_nothing_is_given_up(c, site):
+    c.ok('no advice gives up writes', 'journal accept' not in site.status_text(), site.status_text())
+    status, text = site.run('journal', 'accept', '-all', '-force')
+    c.ok('accept -all is rejected', status == 1 and 'out of service' in text, text)
 
 
 def restart(site, node):
@@ -142,10 +149,10 @@ def one_ssd_is_lost(c):
         check_all_after_crash(c, site, clients)
 
 
-def ssd_is_dead_at_the_start(c):
+def faulty_at_the_start(c, fault):
     with running() as (site, clients):
         site[1].end()
-        with disk_fault([site[1].ssd], 'dead'):
+        with disk_fault([site[1].ssd], fault):
             site.up(0)
             check_writes_go_on(c, clients)
             check_status(c, site, 'runs without its -journalDir')
@@ -279,6 +286,7 @@ def restored(c, target):
             shutil.copytree(site[0].journal_dir, new[0].journal_dir)
         status, text = new.restore(backup)
         c.ok('the restore succeeds', status == 0, text)
+        c.equal('its test command starts the gateways', advice_in(text)[-1][-2:], ['-s3', '-fs'])
         with Clients(new.up(0)) as successors:
             c.equal('it has exactly the writes before the backup', [number for _, number in successors.missing(saved + 1)], [saved] * 3)
             successors.write()
@@ -393,7 +401,55 @@ def changed_after_a_crash(c, name):
             check_all_after_crash(c, site, successors)
 
 
-def all_read_only_after_a_crash(c):
+@contextlib.contextmanager
+def unmounted(mount_point):
+    elsewhere = temp_dir()
+
+    def move(source, target):
+        subprocess.run(['mount', '--bind', source, target], check=True)
+        subprocess.run(['umount', '-l', source], check=True)
+    move(mount_point, elsewhere)
+    try:
+        yield
+    finally:
+        move(elsewhere, mount_point)
+
+
+def all_unmounted_after_a_crash(c, count):
+    """/etc/fstab does not list them."""
+    with small_disks('100m') as new_ssd, running(count=count, new_ssd=new_ssd) as (site, clients):
+        clients.close()
+        site.stop()
+        with contextlib.ExitStack() as stack:
+            for node in site.nodes:
+                stack.enter_context(unmounted(node.ssd))
+            check_status(c, site.up(0), 'its disk is not mounted')
+            time.sleep(LOSS_MAX_S)
+            check_nothing_is_given_up(c, site)
+            c.equal('the mount points stay empty', [name for node in site.nodes for name in os.listdir(node.ssd)], [])
+            site.stop()
+        check_all_after_crash(c, site, clients)
+
+
+def unmounted_on_purpose(c):
+    with small_disks('100m') as new_ssd, SsdSite(o.dfs, 1, with_option=False, new_ssd=new_ssd).up(0) as site:
+        node = site[0]
+        node.journal_dir.mkdir()
+        site.configure(node, True)
+        node.p.send_signal(signal.SIGHUP)
+        record = pathlib.Path(node.data, 'dfs.journal-mount')
+        c.ok('a reload records the mount point', eventually(record.exists))
+        node.end()
+        with unmounted(node.ssd):
+            check_status(c, site.up(0), f'delete {record.name}')
+            record.unlink()
+            node.end()
+            site.up(0)
+            c.equal('the directory is used after that', len(node.low_directories()), 2)
+            site.stop()
+
+
+def all_read_only_after_a_crash(c, remedy):
     """No replica can confirm where a journal ends, so the takeovers wait for the operator."""
     with running() as (site, clients):
         clients.close()
@@ -401,7 +457,13 @@ def all_read_only_after_a_crash(c):
         for node in site.nodes:
             node.journal_dir.chmod(0o555)
         check_status(c, site.up(0), 'write permission')
+        check_status(c, site, 'set -journalDir to the copy')
+        check_nothing_is_given_up(c, site)
+        site.stop()
         for node in site.nodes:
+            if remedy == 'copy':
+                node.journal_dir = shutil.copytree(node.journal_dir, pathlib.Path(temp_dir(), 'copy'))
+                site.configure(node, True)
             node.journal_dir.chmod(0o755)
         check_all_after_crash(c, site, clients)
 
@@ -458,7 +520,7 @@ def invalid_options(c):
 
 
 run_cases(checks, [
-    invalid_options, full_ssds, full_arrays, one_ssd_is_lost, ssd_is_dead_at_the_start,
+    invalid_options, full_ssds, full_arrays, one_ssd_is_lost, (faulty_at_the_start, 'dead'), (faulty_at_the_start, 'hanging'),
     (faulty_ssds, 'slow', 1, 'is slow'), (faulty_ssds, 'hanging', 1, 'Check the disk'), (faulty_ssds, 'hanging', 3, 'Check the disk'),
     (faulty_ssds, 'dead', 1, 'Check the disk'), (faulty_ssds, 'dead', 3, 'Check the disk'),
     (all_ssds_are_lost, 3, False), (all_ssds_are_lost, 3, True), (all_ssds_are_lost, 1, False), (all_ssds_are_lost, 1, True),
@@ -466,7 +528,8 @@ run_cases(checks, [
     (restored, 'with new SSDs'), (restored, 'without an SSD'), (restored, 'beside its old SSD'),
     a_slow_array_is_left_out, reload_without_the_ssd, accept_while_a_server_is_down,
     (undrained_writes_lose_all_ssds, 1), (undrained_writes_lose_all_ssds, 3),
-    undrained_writes_are_restored, put_back_with_old_contents, all_read_only_after_a_crash,
+    undrained_writes_are_restored, put_back_with_old_contents, (all_read_only_after_a_crash, 'chmod'), (all_read_only_after_a_crash, 'copy'),
+    (all_unmounted_after_a_crash, 1), (all_unmounted_after_a_crash, 3), unmounted_on_purpose,
     *((replaced_with_an_old_copy, index) for index in range(3)),
     *((changed_after_a_crash, name) for name in CHANGES)])
 checks.done()

@@ -13,6 +13,7 @@
 #include "net/sys/mounts.h"
 #include "volume/base/fence.h"
 #include "volume/base/node.h"
+#include "volume/engine/location/location_journal_dir.h"
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
@@ -96,6 +97,7 @@ int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const 
         (void)slot_release(d, index);
         return dir_fail(why, rc, "cannot use data directory '%s': %s", spec->path, dfs_err_text(rc));
     }
+    store_save_journal_mount(d->deps.store, index);
     log_info("data directory '%s' is in use as number %u", dir.dir_as_given, index);
     d->watching = d->unsaved = true; /* it needs the list of replacements, and may have brought an old one */
     return 0;
