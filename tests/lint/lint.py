@@ -56,6 +56,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_health',
     'read/cached_read',
+    'location/location_journal_dir',
     'location/store_directories',
     'trash/trash',
     'store_quarantine',
