@@ -21,6 +21,7 @@ FIXTURE = pathlib.Path(FIXTURES, 'released', '0.4.0')
 FACTS = ast.literal_eval((FIXTURE / 'facts.txt').read_text())
 HELD_STATE, LAST_STATE = 1, 2
 QUOTA_BYTES, SQUASHED_UID = 1 << 20, 500
+REMOVED = 'home/gone'
 LONGEST_UNDO = '-undoDays=3650'  # keeps the removed subvolume
 
 
@@ -54,8 +55,8 @@ def compare_files(c, g, fs, state):
     c.equal('the quotas and the usage', [subvolumes['web'][x] for x in ('QuotaBytes', 'QuotaFiles', 'Bytes', 'Files')],
             [QUOTA_BYTES, 20, 30000, 2])
     c.equal('a subvolume is removed', subvolumes['gone']['State'], 'removed')
-    c.equal('that is undone', g.tool('undo', 'fs://home/gone')[0], 0)
-    with g.mount('home/gone') as mount:
+    c.equal('that is undone', g.tool('undo', f'fs://{REMOVED}')[0], 0)
+    with g.mount(REMOVED) as mount:
         c.equal('with its files', trees.differences(mount, FACTS['Removed']), [])
 
 
