@@ -18,6 +18,8 @@ from kit.wait import PATIENCE_S
 
 MIGRATIONS, FILES_PER_STEP = 10, 2
 SLOW, FAST = 1 << 20, 1 << 30  # bytes per second
+# Without KVM, QEMU before 9.0 misses some of a migrating guest's writes to its memory if that is a multiple of 256 KiB.
+MEMORY = f'{128 * 1024 + 8}k'
 
 o = arguments(__doc__)
 c = Checks()
@@ -36,7 +38,7 @@ class Machine:
     def __init__(self, gateway):
         self.gateway, self.incoming, path = gateway, f'unix:{directory}/in{len(machines)}', f'{directory}/qmp{len(machines)}'
         self.qemu = Guest(FILE_WRITER, [
-            '-m', '128', '-qmp', f'unix:{path},server=on,wait=off', *['-incoming', self.incoming] * bool(machines), '-drive',
+            '-m', MEMORY, '-qmp', f'unix:{path},server=on,wait=off', *['-incoming', self.incoming] * bool(machines), '-drive',
             f'driver=nbd,server.type=unix,server.path={gateway.address},export=vm,reconnect-delay=86400,discard=unmap,if=none,id=vm',
             '-device', 'virtio-blk-pci,drive=vm,werror=report', '-drive', f'file={control},format=raw,if=none,id=control,readonly=on',
             '-device', 'virtio-blk-pci,drive=control'])
