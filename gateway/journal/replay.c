@@ -16,11 +16,12 @@
 
 #define SEARCHES 32u
 #define LOSS_PATIENCE_MS 5000u /* with accept_loss, a volume that is unavailable for so long counts as lost */
+#define OUTAGE_FAILURES 6u     /* a read has then had its longest timeout, so its volume is not merely slow */
 
 /* The search for one record. */
 struct search {
     struct journal *journal;
-    enum { SEARCH_RUNNING, SEARCH_FOUND, SEARCH_ABSENT } state;
+    enum { SEARCH_RUNNING, SEARCH_SUSPENDED, SEARCH_FOUND, SEARCH_ABSENT } state;
     uint64_t number;
     uint32_t range, ranges_left;
     int damage;     /* why a copy that exists or may exist is of no use, or 0 */
@@ -243,6 +244,24 @@ static struct search *next_search(const struct journal *j)
     return next;
 }
 
+/* An outage may last until an operator ends it, so only the search for the next record keeps retrying.  With accept_loss, all
+ * searches go on, so that they run out of patience together. */
+static void suspend_or_resume_searches(struct journal *j)
+{
+    const struct search *next = next_search(j);
+    bool is_outage = next->state == SEARCH_RUNNING && next->fetch.op.failures >= OUTAGE_FAILURES && !j->accept_loss;
+
+    for (struct search *s = j->replay->searches; s < j->replay->searches + SEARCHES; s++) {
+        if (is_outage && s != next && s->state == SEARCH_RUNNING) {
+            s->state = SEARCH_SUSPENDED;
+            journal_fetch_release(&s->fetch);
+        } else if (!is_outage && s->state == SEARCH_SUSPENDED) {
+            s->state = SEARCH_RUNNING;
+            ask_next_range(s);
+        }
+    }
+}
+
 void replay_step(struct journal *j)
 {
     if (j->phase != PHASE_REPLAYING)
@@ -258,6 +277,7 @@ void replay_step(struct journal *j)
         for (uint32_t i = 1; i <= SEARCHES; i++)
             start_search(j, j->appends.acked + i);
     }
+    suspend_or_resume_searches(j);
     struct search *s = next_search(j);
     for (; s->state == SEARCH_FOUND && !j->is_ending; s = next_search(j)) {
         if (is_part_complete(j)) {

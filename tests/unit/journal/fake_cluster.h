@@ -50,6 +50,7 @@ static struct {
     uint32_t stored[JOURNAL_PROBE + 1]; /* needles of each kind; [0]: of all kinds */
     uint64_t deletes, root_bytes;   /* requests so far; the size of the last root */
     uint64_t reads, read_bytes, written_bytes;
+    uint64_t read_retries;
 
     /* Faults. */
     uint32_t failure_percent;
@@ -156,6 +157,7 @@ static inline void fake_respond_object(struct fake_event *e)
 
     if (e->rc == DFS_ETIMEOUT && op->req.retry.is_persistent) {
         if (op->req.retry.patience_ms == 0 || loop_now_ms(fake.loop) < op->started_ms + op->req.retry.patience_ms) {
+            fake.read_retries++;
             loop_timer_set(&op->timer, retry_pause_ms(++op->failures));
             return;
         }

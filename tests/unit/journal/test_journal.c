@@ -503,6 +503,31 @@ static void a_takeover_waits_for_a_volume_unless_loss_is_accepted(void **state)
     expect_prefix(u->values, 4);
 }
 
+static void a_waiting_takeover_retries_only_one_read(void **state)
+{
+    const uint32_t outage_ms = 10000;
+
+    (void)state;
+    begin(5, 4);
+    struct user *u = open_as(0, 1);
+    append(u, 6);
+    uint32_t volume_id = u->records[4].w.needle.fid.volume_id;
+    crash(u);
+
+    fake.offline_volume = volume_id;
+    u = start_opening(0, (struct journal_open_options){.id = 1});
+    RUN_UNTIL(fake.report.awaited_volume == volume_id);
+    run_loop_for(outage_ms);
+    fake.read_retries = 0;
+    run_loop_for(outage_ms);
+    assert_in_range(fake.read_retries, 1, outage_ms / retry_pause_ms(UINT32_MAX) + 1);
+
+    fake.offline_volume = 0;
+    RUN_UNTIL(u->is_open);
+    assert_int_equal(u->now.records, 6);
+    expect_prefix(u->values, 6);
+}
+
 static void on_read(struct journal_read *r, int rc)
 {
     (void)r;
@@ -1062,6 +1087,7 @@ int main(void)
         cmocka_unit_test_teardown(a_late_write_is_deleted_a_day_later, teardown),
         cmocka_unit_test_teardown(a_root_that_calls_its_manifest_dead_keeps_it, teardown),
         cmocka_unit_test_teardown(a_takeover_waits_for_a_volume_unless_loss_is_accepted, teardown),
+        cmocka_unit_test_teardown(a_waiting_takeover_retries_only_one_read, teardown),
         cmocka_unit_test_teardown(garbage_waits_for_reads, teardown),
         cmocka_unit_test_teardown(a_full_store_is_reported_and_can_be_emptied, teardown),
         cmocka_unit_test_teardown(writes_that_the_reserve_rejects_do_not_enlarge_the_root, teardown),
