@@ -273,8 +273,8 @@ clang-check: ## compile everything with clang, warnings as errors
 	+@$(SUBMAKE) CC=clang B=build/clang OPT=-O0 HARDEN=-fPIE DEVELOPER=1 build/clang/libdfs.a
 
 # clang-tidy checks a C file again only when its object file was rebuilt.  The static analyzer takes most of the time, so it is
-# limited to a third of its default number of steps.
-TIDY_FLAGS = $(filter-out $(OPT) $(HARDEN),$(CFLAGS_ALL)) -Xclang -analyzer-config -Xclang max-nodes=75000
+# limited to a third of its default number of steps.  Without the injected bugs, it would report their variables as unused.
+TIDY_FLAGS = $(filter-out $(OPT) $(HARDEN),$(CFLAGS_ALL)) -DDFS_INJECTED_BUGS -Xclang -analyzer-config -Xclang max-nodes=75000
 define TIDY
 	@echo "  TIDY  $<"
 	$(Q)mkdir -p $(@D)
