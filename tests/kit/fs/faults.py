@@ -143,7 +143,7 @@ class FsNemesis(ServiceNemesis):
         with Actor(mount := self.any_mount(), self.checker, self.group) as actor:
             actor.increment(meanwhile)
 
-    @fault('all')
+    @fault('all', simulated=True)
     def overwrite_during_drains(self):
         """Needles travel slowly, so writes come between the plan of a drain and its end."""
         for gateway in self.rig.gateways:
