@@ -271,8 +271,40 @@ const char *condition_why_keep(const struct condition *v, const struct replica_v
     return larger ? "it has more files than the others, which have lost or deleted them" : NULL;
 }
 
+static bool names_corrupt_key(const struct replica_report *r, uint64_t key)
+{
+    for (uint32_t i = 0; r->corrupt_keys != NULL && i < REPORT_KEYS_MAX; i++)
+        if (r->corrupt_keys[i] == key)
+            return true;
+    return false;
+}
+
+static bool may_repair(const struct replica_report *source, const struct replica_report *damaged)
+{
+    if (source->corrupt > REPORT_KEYS_MAX) /* its list of keys is incomplete */
+        return source->corrupt < damaged->corrupt;
+    for (uint32_t i = 0; damaged->corrupt_keys != NULL && i < REPORT_KEYS_MAX; i++)
+        if (damaged->corrupt_keys[i] != 0 && !names_corrupt_key(source, damaged->corrupt_keys[i]))
+            return true;
+    return false;
+}
+
+/* One member's report is enough, because the others may not have found the same corruption yet. */
+bool condition_is_needed_by_scrub(const struct condition *v, const struct replica_view *c)
+{
+    if (v->unmanaged || c->legacy || replica_is_lost(c))
+        return false;
+    FOREACH_REPLICA (other, &v->set_view)
+        if (replica_serves(other) && may_repair(c->report, other->report))
+            return true;
+    return false;
+}
+
 bool condition_may_heal(const struct condition *v, const struct replica_view *c)
 {
-    return replica_is_stray(c) && !replica_is_lost(c) && c->heard && !c->legacy && !v->unmanaged &&
-           condition_why_keep(v, c) == may_be_healthier;
+    if (!replica_is_stray(c) || replica_is_lost(c) || !c->heard || c->legacy || v->unmanaged)
+        return false;
+    const char *why = condition_why_keep(v, c);
+
+    return why == may_be_healthier || (why == NULL && condition_is_needed_by_scrub(v, c));
 }

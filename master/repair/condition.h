@@ -69,7 +69,10 @@ bool condition_is_checked(const struct condition *v);
 bool condition_has_sound_source(const struct condition *v);
 /* Why that replica may hold data that the other full members lack, as a static string; NULL if it does not. */
 const char *condition_why_keep(const struct condition *v, const struct replica_view *c);
-/* Whether it is a non-member that is kept only for records that are corrupt in all members.  A backfill preserves those. */
+/* Whether it may have the last intact version of a record that a member of a managed set reports as corrupt.  Such a replica may
+ * be backfilled, but not retired. */
+bool condition_is_needed_by_scrub(const struct condition *v, const struct replica_view *c);
+/* Whether it is a non-member that is kept only for records that are corrupt in members.  A backfill preserves those. */
 bool condition_may_heal(const struct condition *v, const struct replica_view *c);
 /* Whether the controller is about to admit this non-member: a set that was never managed takes every usable replica. */
 bool condition_will_join(const struct condition *v, const struct replica_view *c);

@@ -129,6 +129,12 @@ static unsigned retire(const struct step *s, const struct replica_view *c, const
                 c->url, keep);
         return TRAIT(BLOCKED);
     }
+    if (condition_is_needed_by_scrub(s->volume, c)) {
+        reportf(&s->blocked,
+                "Volume %u keeps its replica on %s to repair corrupt records of another. If this persists, run `dfs scrub`.", s->id,
+                c->url);
+        return TRAIT(BLOCKED);
+    }
     if (!c->heard || (c->role == ROLE_OUTSIDE && c->replica == NULL && !c->missing)) /* its server is still opening it */
         return TRAIT(CHANGING);
     /* Heartbeat and report come by two streams, and only both tell whether the controller takes in an operator's replica. */

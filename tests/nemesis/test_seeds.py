@@ -11,7 +11,9 @@ from kit.checks import Checks, arguments, run_cases
 
 # (nemesis, seed, stalls), each with a comment that names the bug and that test
 SEEDS = [
-    ('erasure', 104, 300),  # a volume was rolled back after one of its ids had been assigned (masters/test_lost_allocation)
+    # A volume was rolled back after one of its ids had been assigned (masters/test_lost_allocation).
+    # The last intact replica of a record was retired as surplus (repair/test_scrub).
+    ('erasure', 104, 300),
 ]
 SEED_LIMIT_S = 1800
 

@@ -14,6 +14,8 @@ from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
 from kit.repair.scrub import FIELDS, SEED, Replica, fill
+from kit.system import run
+from kit.wait import eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -75,6 +77,38 @@ def a_replaced_replica_supplies_what_was_corrupted_meanwhile(c):
         away.server.start()
         s.wait('the repair', lambda: s.replica_status().get('CorruptRecords') == 0)
         c.equal('two replicas have the file', [v.read(fid) for v in s.converge().full(away.id)], [files[fid]] * 2)
+
+
+def a_replaced_replica_is_kept_although_a_member_reports_no_corruption(c):
+    """The source of the new replica is not scrubbed, so it does not know of its corrupt record."""
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=0s'], server_options=['-scrubDays=0']).up() as s:
+        files, (away, damaged) = fill(s, 3)
+        fid = next(iter(files))
+        away.server.kill()
+        damaged.flip(fid)
+        new = s.add_server()
+        new.start()
+        s.wait('the copy of the corrupt record', lambda: 'it is copied unchanged' in new.log_text())
+        c.equal('the new replica counts it at once', sum(x['Corrupt'] for x in new.get('/status')['Scrub']['Copies']), 1)
+        s.wait('the new member', lambda: new in s.full(away.id))
+        away.server.start()
+        s.wait('the retirement of a replica', lambda: sum(away.id in v.dats() for v in s.volume_nodes) == 2)
+        c.ok('the file is still readable', eventually(lambda: [v.read(fid) for v in s.full(away.id)] == [files[fid]] * 2))
+
+
+def a_drain_ends_once_a_record_is_known_to_be_corrupt_everywhere(c):
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']).up() as s:
+        files, (drained, other) = fill(s, 3)
+        fid = next(iter(files))
+        drained.flip(fid)
+        other.flip(fid)
+        s.add_server().start()
+        drain = [o.dfs, 'volume', 'drain', '-master=' + s.masters, '-wait=false', drained.server.volume]
+        s.wait('the start of the drain', lambda: run(drain)[0] == 0)
+        s.wait('the advice to scrub', lambda: 'to repair corrupt records of another' in str(s.replica_status()))
+        c.ok('the replica is kept', drained.id in drained.server.dats())
+        run([o.dfs, 'scrub', '-master=' + s.masters])
+        c.ok('it is retired after the scrub', eventually(lambda: drained.id not in drained.server.dats()))
 
 
 def progress_outlasts_a_restart(c):
@@ -163,5 +197,7 @@ run_cases(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.
                    *((a_replica_with_a_changed_index_is_rebuilt, x) for x in INDEX_CHANGES),
                    flipped_bytes_are_repaired_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_repaired,
                    what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing,
-                   a_replaced_replica_supplies_what_was_corrupted_meanwhile])
+                   a_replaced_replica_supplies_what_was_corrupted_meanwhile,
+                   a_replaced_replica_is_kept_although_a_member_reports_no_corruption,
+                   a_drain_ends_once_a_record_is_known_to_be_corrupt_everywhere])
 checks.done()

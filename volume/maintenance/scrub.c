@@ -169,6 +169,41 @@ bool scrub_soon(struct scrub *s, uint32_t volume_id)
     return order_pass(s, volume_id, 0);
 }
 
+static void add_corrupt_key(struct scrub_entry *e, uint64_t key)
+{
+    uint32_t bucket = digest_bucket_of(key);
+
+    e->part.bits[bucket / 64] |= 1ull << bucket % 64; /* a partial pass also replaces the count, so it must cover this record */
+    for (uint32_t i = 0; i < SCRUB_KEYS_REPORTED; i++) {
+        if (e->report.corrupt_keys[i] == key)
+            return;
+        if (e->report.corrupt_keys[i] == 0) {
+            e->report.corrupt_keys[i] = key;
+            break;
+        }
+    }
+    e->report.corrupt++;
+}
+
+void scrub_note_corrupt(struct scrub *s, uint32_t volume_id, uint64_t key)
+{
+    struct scrub_report report = {0};
+    struct volume_info v;
+
+    if (!store_volume_info(s->deps.store, volume_id, &v))
+        return;
+    pthread_mutex_lock(&s->lock);
+    struct scrub_entry *e = entry_locked(s, &v);
+    if (e != NULL) {
+        add_corrupt_key(e, key);
+        report = e->report;
+    }
+    pthread_mutex_unlock(&s->lock);
+    if (report.corrupt > 0)
+        sets_report_scrub(s->deps.sets, volume_id, &report);
+    (void)scrub_soon(s, volume_id);
+}
+
 static void on_touched(void *arg, uint32_t volume_id, bool written)
 {
     struct scrub *s = arg;

@@ -43,6 +43,9 @@ void scrub_free(struct scrub *s);
 
 /* Queues the volume for a scrub. Returns false if it is not on this server. Any thread; does not block. */
 bool scrub_soon(struct scrub *s, uint32_t volume_id);
+/* Counts a record that the caller has stored although it is corrupt, reports it to the leader without waiting for a pass, and
+ * queues the volume for a scrub. Does nothing if the volume is not on this server. Any thread; does not block. */
+void scrub_note_corrupt(struct scrub *s, uint32_t volume_id, uint64_t key);
 
 struct scrub_progress {
     uint64_t volumes, bytes, volumes_left, bytes_left;

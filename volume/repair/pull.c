@@ -111,11 +111,13 @@ static int keep_corrupt(struct rescue *r, struct bytes record)
 
     if (rc != 0 || (mine.kind == ENTRY_LIVE && is_that_version(r, mine.size, mine.checksum, mine.time_ns)))
         return rc; /* the local record may be the last intact one */
+    rc = merge_as_it_is(r->pull, r->row, record);
+    if (rc != 0)
+        return rc;
+    scrub_note_corrupt(p->repairer->deps.scrub, p->id, mine.key); /* or the leader would take this replica for an intact one */
     log_error("volume %u: the record of key %" PRIx64 " is corrupt on %s, and no peer has it intact; it is copied unchanged", p->id,
               mine.key, pair_url(p));
-    rc = merge_as_it_is(r->pull, r->row, record);
-    (void)scrub_soon(p->repairer->deps.scrub, p->id); /* so that the status reports it even after the source is gone */
-    return rc;
+    return 0;
 }
 
 static int rescue(struct pull *u, const struct replica_entry *row, struct bytes record)

@@ -83,6 +83,31 @@ static void the_better_replica_is_never_retired(void **state)
     }
 }
 
+static void a_replica_is_kept_for_a_key_that_one_member_reports_as_corrupt(void **state)
+{
+    static const struct {
+        uint32_t member_count, member_key, own_count, own_key;
+        bool is_kept;
+    } cases[] = {{0, 0, 0, 0, false}, {1, 7, 0, 0, true},  {1, 7, 1, 7, false},   {1, 7, 1, 8, true},
+                 {1, 7, 2, 8, true},  {1, 0, 0, 0, false}, {20, 7, 20, 8, false}, {21, 7, 20, 7, true}};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        uint64_t member_keys[REPORT_KEYS_MAX] = {cases[i].member_key};
+        uint64_t own_keys[REPORT_KEYS_MAX] = {cases[i].own_key};
+        struct replica_report member = {.corrupt = cases[i].member_count, .corrupt_keys = member_keys};
+        struct replica_report own = {.corrupt = cases[i].own_count, .corrupt_keys = own_keys};
+        struct condition v = *volume_of("FFo");
+        struct replica_view *surplus = &v.set_view.replicas[2];
+
+        v.set_view.replicas[0].report = &member;
+        surplus->report = &own;
+        assert_int_equal(condition_may_heal(&v, surplus), cases[i].is_kept);
+        surplus->role = ROLE_FULL;
+        assert_int_equal(condition_is_needed_by_scrub(&v, surplus), cases[i].is_kept);
+    }
+}
+
 static void a_new_replica_of_an_unmanaged_set_is_left_to_the_controller(void **state)
 {
     static const struct replica_report broken = {.state = DFS_PB__REPLICA_STATE__REPLICA_BROKEN};
@@ -314,6 +339,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_better_replica_is_never_retired),
+        cmocka_unit_test(a_replica_is_kept_for_a_key_that_one_member_reports_as_corrupt),
         cmocka_unit_test(a_new_replica_of_an_unmanaged_set_is_left_to_the_controller),
         cmocka_unit_test(the_mass_failure_guard_is_for_a_quarter_or_a_rack),
         cmocka_unit_test(a_replica_needs_a_slot_and_its_bytes_in_one_directory),
