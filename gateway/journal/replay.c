@@ -13,15 +13,18 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/tls/tls.h"
 
 #define SEARCHES 32u
+#define TLS_FIRST_SEARCHES 2u
+#define TLS_RECORDS_PER_SEARCH 32u /* after so many records, one more search runs at a time */
 #define LOSS_PATIENCE_MS 5000u /* with accept_loss, a volume that is unavailable for so long counts as lost */
 #define OUTAGE_FAILURES 6u     /* a read has then had its longest timeout, so its volume is not merely slow */
 
 /* The search for one record. */
 struct search {
     struct journal *journal;
-    enum { SEARCH_RUNNING, SEARCH_SUSPENDED, SEARCH_FOUND, SEARCH_ABSENT } state;
+    enum { SEARCH_UNUSED, SEARCH_RUNNING, SEARCH_SUSPENDED, SEARCH_FOUND, SEARCH_ABSENT } state;
     uint64_t number;
     uint32_t range, ranges_left;
     int damage;     /* why a copy that exists or may exist is of no use, or 0 */
@@ -32,6 +35,7 @@ struct search {
 
 struct replay {
     struct search searches[SEARCHES]; /* by record number */
+    uint64_t last_searched;           /* the number of the latest search */
     uint32_t likely_range;            /* that of the record which was found last */
     bool is_lost[ROOT_RANGES_MAX];
     uint64_t last_failed;             /* as the last record says */
@@ -91,6 +95,27 @@ static void start_search(struct journal *j, uint64_t number)
     s->ranges_left = j->ranges.inherited_count;
     s->damage = 0;
     ask_next_range(s);
+}
+
+/* Each concurrent search needs a connection.  A burst of TLS handshakes costs more than the reads of a short tail, and where CPU
+ * time is scarce it delays the renewal of the lease until the next takeover begins. */
+static uint64_t search_window(const struct journal *j)
+{
+    uint64_t replayed = j->appends.acked - j->appends.covered;
+
+    if (tls_use_towards(ADDR_OF_VOLUME_SERVER) == TLS_NEVER)
+        return SEARCHES;
+    return min_u64(TLS_FIRST_SEARCHES + replayed / TLS_RECORDS_PER_SEARCH, SEARCHES);
+}
+
+static void fill_window(struct journal *j)
+{
+    struct replay *r = j->replay;
+
+    while (r->last_searched < j->appends.acked + search_window(j)) {
+        r->last_searched++;
+        start_search(j, r->last_searched);
+    }
 }
 
 static int decode_record(struct search *s)
@@ -274,8 +299,8 @@ void replay_step(struct journal *j)
         j->replay = calloc(1, sizeof *j->replay);
         if (!journal_allocated(j, j->replay != NULL ? 0 : DFS_ENOMEM))
             return;
-        for (uint32_t i = 1; i <= SEARCHES; i++)
-            start_search(j, j->appends.acked + i);
+        j->replay->last_searched = j->appends.acked;
+        fill_window(j);
     }
     suspend_or_resume_searches(j);
     struct search *s = next_search(j);
@@ -285,7 +310,7 @@ void replay_step(struct journal *j)
             return;
         }
         replay_record(j, s);
-        start_search(j, s->number + SEARCHES);
+        fill_window(j);
     }
     if (s->state == SEARCH_ABSENT && !j->is_ending)
         end_replay(j, s);

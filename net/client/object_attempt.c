@@ -337,8 +337,8 @@ static bool has_body(const struct object_request *r)
     return false;
 }
 
-/* With TLS, the small reads and writes of gateways share a connection.  The HTTP client checks the size of the request.  That of
- * the response is only expected, so a repeated read has a connection of its own. */
+/* With TLS, the small reads, writes and deletes of gateways share a connection.  The HTTP client checks the size of the request.
+ * That of the response is only expected, so a repeated read has a connection of its own. */
 static bool should_multiplex(const struct object_op *op)
 {
     const struct object_request *r = &op->req;
@@ -347,6 +347,8 @@ static bool should_multiplex(const struct object_op *op)
         return false;
     if (r->kind == OBJECT_READ)
         return r->retry.bytes != 0 && r->retry.bytes <= MUX_MESSAGE_MAX / 2;
+    if (r->kind == OBJECT_DELETE)
+        return r->trusts_absence; /* only a journal's garbage is deleted in this way */
     return r->kind == OBJECT_OVERWRITE && r->once;
 }
 

@@ -14,6 +14,7 @@ from kit.s3.servers import S3Cluster
 from kit.security.deployment import secured
 
 CLIENTS, HANDSHAKES_MAX = 64, 16
+TAKEOVER_HANDSHAKES_MAX = 55
 LARGE = os.urandom(400000)
 PREFIX = 'SeaweedFS_volumeServer_'
 
@@ -101,8 +102,32 @@ def many_clients_share_connections(c, count):
     c.ok('the nodes make few handshakes', handshakes <= HANDSHAKES_MAX + count - CLIENTS, ends)
 
 
+def a_takeover_makes_few_handshakes(c, objects):
+    def total(name, **labels):
+        return sum(metric(n.volume, name, labels) or 0 for n in survivors)
+    holder = holder_of('s3/0')
+    survivors = [n for n in s.nodes if n is not holder]
+    keys = [f'tail{i}' for i in range(objects)]
+    s.holds(lambda: True, 25)  # idle connections close meanwhile
+    with holder.client() as s3:
+        for key in keys:
+            s3.put('box', key, key.encode()).must()
+    ends_before = total('dfs_tls_handshakes_total')
+    deletes_before = total(PREFIX + 'request_total', type='DELETE')
+    holder.kill()
+    with survivors[0].client() as s3:
+        s.wait('the takeover', lambda: s3.head('box', keys[-1]).status == 200)
+        c.ok('the whole tail is replayed', all(s3.get('box', key).body == key.encode() for key in keys))
+    s.holds(lambda: True, 5)
+    handshakes = (total('dfs_tls_handshakes_total') - ends_before) / 2
+    print(f'# {handshakes} handshakes')
+    c.ok('its records are deleted', total(PREFIX + 'request_total', type='DELETE') - deletes_before >= objects)
+    c.ok('the survivors make few handshakes', handshakes <= TAKEOVER_HANDSHAKES_MAX, handshakes)
+
+
 with make_network() as network, secured(o.dfs, network), Deployment(o.dfs, ['-fs', '-s3.partitions=1']).up(3) as s:
     s[0].client().create_bucket('box')
     run_cases(checks, [s3_uses_the_local_replica, the_relay_uses_the_local_replica, other_processes_need_tls_and_tokens,
-                       (many_clients_share_connections, CLIENTS), (many_clients_share_connections, CLIENTS + 16)])
+                       (many_clients_share_connections, CLIENTS), (many_clients_share_connections, CLIENTS + 16),
+                       (a_takeover_makes_few_handshakes, 70)])
 checks.done()
