@@ -106,8 +106,8 @@ $(B)/%.o: %.c
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) -c -o $@ $<
 
-# The C tests spend their time in the program, so they are compiled quickly.
-$(B)/tests/unit/%.o $(B)/tests/fault/%.o: CFLAGS_ALL += -O0 -U_FORTIFY_SOURCE
+# The C tests spend their time in the program, so they are compiled quickly.  A sanitizer needs some optimization.
+$(B)/tests/unit/%.o $(B)/tests/fault/%.o: CFLAGS_ALL += $(if $(SAN),-Og,-O0 -U_FORTIFY_SOURCE)
 
 $(B)/net/page/frame.o: net/page/page.css net/page/page.js
 $(B)/gateway/s3/ui/ui.o: net/page/page.css $(wildcard $(addprefix gateway/s3/ui/*.,css html js))
