@@ -290,8 +290,12 @@ $(B)/tidy-quick/%.ok: %.c $(B)/%.o .clang-tidy tests/.clang-tidy
 tidy: ## run clang-tidy on the files that have changed
 	@$(SUBMAKE) -k $(C_SRC:%.c=$(B)/tidy/%.ok)
 
+# The test suite divides the files into parts, which it numbers from 0.
+TIDY_PARTS = 1
+TIDY_PART = 0
+TIDY_SRC = $(shell printf '%s\n' $(C_SRC) | awk 'NR % $(TIDY_PARTS) == $(TIDY_PART)')
 tidy-quick: ## run clang-tidy without its static analyzer, which is much faster
-	@$(SUBMAKE) -k $(C_SRC:%.c=$(B)/tidy-quick/%.ok)
+	@$(SUBMAKE) -k $(TIDY_SRC:%.c=$(B)/tidy-quick/%.ok)
 
 asan: asan-programs ## run the unit, fuzz and integration tests under AddressSanitizer and UBSan
 	@python3 tests/run.py --build build/asan --asan build/asan --only asan/

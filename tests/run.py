@@ -42,6 +42,7 @@ FREE_LANES = queue.SimpleQueue()
 for lane in range(LANES):
     FREE_LANES.put(lane)
 LIMIT_S = 1200  # of a step; only one that hangs takes so long, on any machine
+COMPUTING_LIMIT_S = 3 * LIMIT_S  # at COMPUTING_NICE, a step gets a third of the time that another gets
 END_LINES = 30  # of a failed step, and as many of its checks that failed
 LINE_CHARS = 600
 FAILURE_LINES = 8  # lines for each failed step at the end of the run, which may be all that somebody gets to see
@@ -113,6 +114,7 @@ def lower_priority(pid):
 def run(step, log_path, lane=0):
     """Returns (exit status, output, elapsed seconds, CPU seconds).  The whole process group is killed at the time limit."""
     start = time.monotonic()
+    limit_s = COMPUTING_LIMIT_S if step.only_computes else LIMIT_S
     with open(log_path, 'wb') as log:
         p = subprocess.Popen(step.argv, cwd=ROOT, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
                              env={'DFS_TEST_ROTATIONAL': '0', **os.environ, 'DFS_TEST_LANE': str(lane), **step.env},
@@ -120,14 +122,14 @@ def run(step, log_path, lane=0):
         if step.only_computes:
             with contextlib.suppress(OSError):
                 lower_priority(p.pid)
-        limit = threading.Timer(LIMIT_S, os.killpg, (p.pid, signal.SIGKILL))
+        limit = threading.Timer(limit_s, os.killpg, (p.pid, signal.SIGKILL))
         limit.daemon = True
         limit.start()
         _, state, used = os.wait4(p.pid, 0)
         limit.cancel()
         p.returncode = os.waitstatus_to_exitcode(state)
-        if time.monotonic() - start >= LIMIT_S:
-            log.write(b'\nkilled after %d s\n' % LIMIT_S)
+        if time.monotonic() - start >= limit_s:
+            log.write(b'\nkilled after %d s\n' % limit_s)
     with open(log_path, errors='replace') as f:
         return p.returncode, f.read(), time.monotonic() - start, used.ru_utime + used.ru_stime
 

@@ -47,6 +47,7 @@ SANITIZED_SCRIPTS = (
 FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}
 SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_content_memory')
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
+TIDY_PARTS = 16
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
 # These take ten seconds of CPU time or more each, which `make test` does not have.
@@ -60,6 +61,12 @@ LONG_MODELS = {'replicas': 'slow', 'clones': 'full', 'journal': 'full', 'moves':
 # The directories of the scripts, simplest first.
 SUBJECTS = ('sim', 'http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'erasure', 'disks', 's3', 'fs', 'mirror',
             'security', 'monitoring', 'admin', 'seaweedfs', 'upgrade', 'nemesis')
+
+
+def tidy_steps():
+    """One step for all files would come near the time limit of a step."""
+    make = ['make', '--no-print-directory', '-j1', 'tidy-quick', f'TIDY_PARTS={TIDY_PARTS}']
+    return [Step(f'lint/clang-tidy-{part}', [*make, f'TIDY_PART={part}'], {'MAKEFLAGS': ''}, 'slow', True) for part in range(TIDY_PARTS)]
 
 
 def binary_steps(root, build, prefix, env, folder):
@@ -137,7 +144,7 @@ def all_steps(root, build, asan, tsan):
     s = [Step('lint', ['python3', os.path.join(root, 'tests/lint/lint.py'), '--build', build], tier='slow', only_computes=True)]
     s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')], tier='slow', only_computes=True)]
     s += [Step('lint/clang-format', ['python3', os.path.join(root, 'tests/lint/formatting.py')], tier='slow', only_computes=True)]
-    s += [Step('lint/clang-tidy', ['make', '--no-print-directory', 'tidy-quick'], {'MAKEFLAGS': ''}, 'slow', True)]
+    s += tidy_steps()
     s += binary_steps(root, build, '', {}, 'unit')
     s += model_steps(root, build)
     s += fuzz_steps(root, build, '', {})
