@@ -59,7 +59,7 @@ struct lookup {
 
 static bool is_in_memtable(struct lsm_memtable *memtable, struct lookup *l)
 {
-    return memtable != NULL && lsm_memtable_seek(memtable, l->key, &l->entry) != NULL && bytes_eq(l->entry.key, l->key);
+    return memtable != NULL && lsm_memtable_get(memtable, l->key, &l->entry);
 }
 
 static int search_table(struct lsm_table *table, struct lookup *l)

@@ -30,6 +30,8 @@ void lsm_memtable_rollback(struct lsm_memtable *m);
 /* Hides the versions of all later records from now on. */
 void lsm_memtable_freeze(struct lsm_memtable *m, uint64_t last_record);
 
+/* Whether the key has a visible version.  If so, *out is the newest, and points into the memtable. */
+bool lsm_memtable_get(const struct lsm_memtable *m, struct bytes key, struct lsm_entry *out);
 /* The first node whose key is at least `key`, or the one after `node`, or NULL.  *out is its newest visible version. */
 const struct lsm_node *lsm_memtable_seek(struct lsm_memtable *m, struct bytes key, struct lsm_entry *out);
 const struct lsm_node *lsm_memtable_next(const struct lsm_memtable *m, const struct lsm_node *node, struct lsm_entry *out);
