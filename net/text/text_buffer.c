@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define FIRST_CAP 4096u
+#define FIRST_CAP 1024u /* glibc serves this size from its per-thread cache */
 
 /* Makes room for n bytes and the terminating NUL. */
 static bool text_room(struct text_buffer *t, size_t n)
