@@ -5,6 +5,7 @@ import os
 import pathlib
 import shutil
 import ssl
+import time
 
 from production_site import MIB, NODES, command
 from kit.client import NoResponse
@@ -18,6 +19,7 @@ from shared_mounts import MOOSEFS
 S3_PORT = 8333
 BUCKET = 'bench'
 START_S = 60
+MINIO_RECONNECT_S = 2
 
 
 class System(contextlib.ExitStack):
@@ -67,12 +69,12 @@ class System(contextlib.ExitStack):
     def create_certificates(self):
         self.command(self.dfs, 'cert', ','.join([*self.hosts, self.site.client_host]))
 
-    def s3_client(self):
+    def s3_client(self, node=0):
         tls = ssl.create_default_context(cafile=self.home / 'tls/ca.crt') if self.has_tls else None
-        return Client(f'{self.hosts[0]}:{S3_PORT}', KEY, tls)
+        return Client(f'{self.hosts[node]}:{S3_PORT}', KEY, tls)
 
-    def stores_objects(self):
-        with contextlib.suppress(NoResponse, OSError), self.s3_client() as s3:
+    def stores_objects(self, node=0):
+        with contextlib.suppress(NoResponse, OSError), self.s3_client(node) as s3:
             return s3.put(BUCKET).status in (200, 409) and s3.put(BUCKET, 'first', bytes(200000)).status == 200
         return False
 
@@ -189,6 +191,10 @@ class Minio(System):
         for machine in self.site.machines:
             self.serve(machine, program('minio'), 'server', '--quiet', '--certs-dir=certs', f'--address={machine.host}:{S3_PORT}', *drives)
         self.wait('all drives', self.writes_to_all_drives)
+        self.wait('all nodes', lambda: all(self.stores_objects(node) for node in range(NODES)))
+        # Within a second of its start, a node may reconnect its drive, which discards the temporary files of uploads.  They would fail
+        # with 400 IncompleteBody.
+        time.sleep(MINIO_RECONNECT_S)
 
     def writes_to_all_drives(self):
         return self.stores_objects() and all((machine.data / BUCKET / 'first').exists() for machine in self.site.machines)
