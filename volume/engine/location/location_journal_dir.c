@@ -1,6 +1,7 @@
 /* Opens the journal directory (-journalDir) at a start.  Unlike a data directory, it never keeps the server from starting. */
 #include "volume/engine/location/location_journal_dir.h"
 
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,7 @@
 /* A file in the data directories.  It has the -journalDir as given and then its mount point, each ended by a NUL. */
 #define MOUNT_FILE_NAME      "dfs.journal-mount"
 #define MOUNT_FILE_BYTES_MAX ((size_t)2 * VOLUME_PATH_MAX)
+#define HOW_TO_OVERRIDE      "(if that is intended, delete " MOUNT_FILE_NAME " in each data directory)"
 
 /* ---- the mount point ---- */
 
@@ -35,18 +37,44 @@ static void find_mount_point(const struct disk_location *loc, char out[VOLUME_PA
         *slash = '\0';
 }
 
-struct mount_write {
+struct mount_file {
     struct disk_location *data_dir;
     char text[MOUNT_FILE_BYTES_MAX];
-    size_t bytes; /* 0 removes the file */
+    size_t bytes; /* a write of 0 bytes removes the file */
+    int read_rc;
 };
+
+static void run_mount_read(void *arg)
+{
+    struct mount_file *f = arg;
+    char path[VOLUME_PATH_MAX], *text = NULL;
+
+    f->read_rc = disk_location_path(f->data_dir, MOUNT_FILE_NAME, path);
+    if (f->read_rc == 0)
+        f->read_rc = disk_read_file(path, sizeof f->text, &text, &f->bytes);
+    if (f->read_rc == 0)
+        memcpy(f->text, text, f->bytes);
+    free(text);
+}
+
+static bool is_already_saved(const struct mount_file *wanted)
+{
+    struct mount_file saved = {.data_dir = wanted->data_dir};
+
+    run_mount_read(&saved);
+    if (wanted->bytes == 0)
+        return saved.read_rc == DFS_ENOTFOUND;
+    return saved.read_rc == 0 && saved.bytes == wanted->bytes && memcmp(saved.text, wanted->text, saved.bytes) == 0;
+}
 
 static void run_mount_write(void *arg)
 {
-    const struct mount_write *w = arg;
+    const struct mount_file *w = arg;
     char path[VOLUME_PATH_MAX];
-    int rc = disk_location_path(w->data_dir, MOUNT_FILE_NAME, path);
 
+    if (is_already_saved(w))
+        return;
+    int rc = disk_location_path(w->data_dir, MOUNT_FILE_NAME, path);
     if (rc == 0)
         rc = disk_location_verify(w->data_dir);
     if (rc == 0)
@@ -57,12 +85,12 @@ static void run_mount_write(void *arg)
 
 static void save_mount_point(const struct disk_location *loc)
 {
-    static const struct disk_job job = {.run = run_mount_write, .arg_bytes = sizeof(struct mount_write)};
+    static const struct disk_job job = {.run = run_mount_write, .arg_bytes = sizeof(struct mount_file)};
     char mount_point[VOLUME_PATH_MAX];
 
     find_mount_point(loc, mount_point);
     for (uint32_t i = 0; i < loc->store->location_count; i++) {
-        struct mount_write w = {.data_dir = loc->store->locations[i]};
+        struct mount_file w = {.data_dir = loc->store->locations[i]};
 
         if (w.data_dir->read_only || disk_type_is_journal(w.data_dir->disk_type))
             continue;
@@ -78,34 +106,75 @@ void store_save_journal_mount(struct store *s, uint32_t index)
         save_mount_point(s->locations[index]);
 }
 
-/* A file that is unreadable, corrupt or about another -journalDir is ignored. */
-static int check_saved_mount(const struct disk_location *data_dir, const char *journal_dir, char why[DIR_WHY_MAX])
+/* Returns NULL if the file is unreadable or corrupt. */
+static const char *saved_mount_point(const struct mount_file *f)
 {
-    char path[VOLUME_PATH_MAX], *text = NULL;
-    size_t bytes = 0, name_bytes = strlen(journal_dir) + 1;
-    int rc = 0;
-
-    if (disk_location_is_released(data_dir) || disk_location_path(data_dir, MOUNT_FILE_NAME, path) != 0)
-        return 0;
-    if (disk_read_file(path, MOUNT_FILE_BYTES_MAX, &text, &bytes) != 0)
-        return 0;
-    bool applies = bytes > name_bytes && text[bytes - 1] == '\0' && strcmp(text, journal_dir) == 0;
-    if (applies && !is_mount_point(text + name_bytes))
-        rc = dir_fail(why, DFS_ENOTFOUND,
-                      "its disk is not mounted at '%s' (if that is intended, delete " MOUNT_FILE_NAME " in each data directory)",
-                      text + name_bytes);
-    free(text);
-    return rc;
+    if (f->read_rc != 0)
+        return NULL;
+    size_t name_bytes = strnlen(f->text, f->bytes) + 1;
+    if (name_bytes >= f->bytes || f->text[name_bytes] != '/' || f->text[f->bytes - 1] != '\0')
+        return NULL;
+    return f->text + name_bytes;
 }
 
-static int check_mounted(const char *path, char why[DIR_WHY_MAX])
+/* Also resolves a directory that a start has yet to create.  If its parent is missing too, the result is the path as given. */
+static void resolve_journal_dir(const char *path, char out[PATH_MAX])
+{
+    char parent[PATH_MAX], name[PATH_MAX];
+
+    if (path_resolve(path, out))
+        return;
+    snprintf(parent, sizeof parent, "%s", path);
+    snprintf(name, sizeof name, "%s", path);
+    if (!path_resolve(dirname(parent), out)) {
+        snprintf(out, PATH_MAX, "%s", path);
+        return;
+    }
+    size_t parent_bytes = strcmp(out, "/") == 0 ? 0 : strlen(out);
+    snprintf(out + parent_bytes, PATH_MAX - parent_bytes, "/%s", basename(name));
+}
+
+/* Without the mount point, only the uuid of an earlier start shows that the disk is there. */
+static int check_used_before(const char *path, const struct disk_location *data_dir, char why[DIR_WHY_MAX])
+{
+    char uuid[STORE_UUID_MAX];
+
+    if (store_dir_read_uuid(path, uuid) == 0)
+        return 0;
+    return dir_fail(why, DFS_ECORRUPT,
+                    "its disk may not be mounted: '%s/" MOUNT_FILE_NAME
+                    "' is unreadable or corrupt, and '%s' has never been used " HOW_TO_OVERRIDE,
+                    data_dir->dir_as_given, path);
+}
+
+static int check_saved_mount(struct disk_location *data_dir, const char *path, const char *resolved, char why[DIR_WHY_MAX])
+{
+    static const struct disk_job job = {.run = run_mount_read, .arg_bytes = sizeof(struct mount_file)};
+    struct mount_file saved = {.data_dir = data_dir};
+
+    if (!disk_location_run(data_dir, &job, &saved) || saved.read_rc == DFS_ENOTFOUND)
+        return 0;
+    const char *mount_point = saved_mount_point(&saved);
+    if (mount_point == NULL)
+        return check_used_before(path, data_dir, why);
+    /* A symbolic link into an unmounted disk does not resolve, so the spelling counts too. */
+    bool applies = path_is_within(resolved, mount_point) || strcmp(saved.text, path) == 0;
+    if (applies && !is_mount_point(mount_point))
+        return dir_fail(why, DFS_ENOTFOUND, "its disk is not mounted at '%s' " HOW_TO_OVERRIDE, mount_point);
+    return 0;
+}
+
+int store_check_journal_mount(struct store *s, const char *path, char why[DIR_WHY_MAX])
 {
     char resolved[PATH_MAX], mount_point[PATH_MAX];
-    bool exists = path_resolve(path, resolved);
+    int rc = 0;
 
-    if (!mount_is_missing(exists ? resolved : path, mount_point))
-        return 0;
-    return dir_fail(why, DFS_ENOTFOUND, "'%s' of " MOUNTS_CONFIGURED " is not mounted", mount_point);
+    resolve_journal_dir(path, resolved);
+    if (mount_is_missing(resolved, mount_point))
+        return dir_fail(why, DFS_ENOTFOUND, "'%s' of " MOUNTS_CONFIGURED " is not mounted", mount_point);
+    for (uint32_t i = 0; rc == 0 && i < s->location_count; i++)
+        rc = check_saved_mount(s->locations[i], path, resolved, why);
+    return rc;
 }
 
 /* ---- opening ---- */
@@ -157,10 +226,8 @@ struct disk_location *store_open_journal_dir(struct store *s, const struct dir_s
 {
     struct disk_location *loc = NULL;
     char *why = s->journal_dir_error;
-    int rc = check_mounted(spec->path, why);
+    int rc = store_check_journal_mount(s, spec->path, why);
 
-    for (uint32_t i = 0; rc == 0 && i < s->location_count; i++)
-        rc = check_saved_mount(s->locations[i], spec->path, why);
     if (rc == 0)
         rc = disk_location_open(s, spec, &loc, why);
     if (rc == 0)
