@@ -4,6 +4,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/journal/empty_partition.h"
+#include "cli/journal/journal_dirs.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/needles.h"
 #include "needle/err.h"
@@ -172,23 +173,6 @@ static int needs_accept(struct journal_admin *a, struct leader *leader, uint64_t
     return rc;
 }
 
-/* Whether a volume server reports one.  The list may be incomplete, so this subtracts the leader's own findings from the count. */
-static bool has_faulty_journal_dir(const json_t *health)
-{
-    const char *kind = finding_kind_name(FINDING_JOURNAL_DIR);
-    const json_t *findings = json_object_get(health, "Findings");
-    json_int_t count = json_integer_value(json_object_get(json_object_get(health, "Kinds"), kind));
-
-    for (size_t i = 0; i < json_array_size(findings); i++) {
-        const json_t *f = json_array_get(findings, i);
-        bool is_note = strcmp(survey_text(f, "Severity"), severity_name(SEVERITY_FINE)) == 0;
-
-        if (!is_note && strcmp(survey_text(f, "Kind"), kind) == 0 && survey_text(f, "Server")[0] == '\0')
-            count--;
-    }
-    return count > 0;
-}
-
 /* Otherwise the volumes may only be offline, and intact journals would lose their latest writes. */
 static int require_all_servers(struct journal_admin *a, struct leader *leader)
 {
@@ -204,11 +188,8 @@ static int require_all_servers(struct journal_admin *a, struct leader *leader)
         rc = journal_admin_fail(a, DFS_EUNAVAILABLE,
                                 "a volume server that is down or starting may have the latest writes. Wait until it is online, or "
                                 "name each disk and partition instead of -all");
-    else if (has_faulty_journal_dir(health))
-        rc = journal_admin_fail(
-            a, DFS_EUNAVAILABLE,
-            "a -journalDir that is full or out of service may have the latest writes. Fix what `dfs status` reports "
-            "about it, or name each disk and partition instead of -all");
+    else
+        rc = journal_dirs_check_health(a, health);
     json_decref(health);
     return rc;
 }
@@ -274,6 +255,8 @@ int tool_journal_accept(const struct tool_options *o, int argc, char **argv)
         return tool_complain("journal accept", "%s", a.error);
     if (o->accepts_all)
         status = accept_all(&a, o);
+    else if (journal_dirs_check(&a, o->server) != 0)
+        status = tool_complain("journal accept", "%s", a.error);
     else
         status = accept_one(&a, o, argv[0]);
     journal_admin_close(&a);

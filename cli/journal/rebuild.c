@@ -6,6 +6,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/journal/cleanup.h"
+#include "cli/journal/journal_dirs.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/log_scan.h"
 #include "cli/journal/lost_journals.h"
@@ -441,7 +442,8 @@ static int rebuild(struct rebuild *r)
         return 0;
     r->was_needed = journal_collections_get(&r->admin, &r->collections) == DFS_ELOADING;
     snprintf(r->admin.error, sizeof r->admin.error, "%s", dfs_err_text(DFS_ENOMEM)); /* every other failure writes its own */
-    if (!r->options->force && look_before_stopping(r) != 0)
+    int rc = r->options->force ? journal_dirs_check(&r->admin, r->options->server) : look_before_stopping(r);
+    if (rc != 0)
         return tool_complain(TOOL, "%s", r->admin.error);
     if (replace_registers(r) == 0)
         return report(r);
