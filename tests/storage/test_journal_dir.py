@@ -77,10 +77,16 @@ def check_all_after_crash(c, site, clients):
         c.equal('nothing is missing after a crash', successors.missing(clients.written), [])
 
 
+def check_rejected(c, site, *words):
+    status, text = site.run(*words)
+    c.ok(f'{" ".join(words)} is rejected', status == 1 and 'out of service' in text, text)
+
+
 def check_nothing_is_given_up(c, site):
-    c.ok('no advice gives up writes', 'journal accept' not in site.status_text(), site.status_text())
-    status, text = site.run('journal', 'accept', '-all', '-force')
-    c.ok('accept -all is rejected', status == 1 and 'out of service' in text, text)
+    text = site.status_text()
+    c.ok('no advice gives up writes', 'journal accept' not in text and 'volume accept' not in text, text)
+    for words in ('accept', '-all'), ('accept', 's3/0'), ('rebuild', '-now'):
+        check_rejected(c, site, 'journal', *words, '-force')
 
 
 def restart(site, node):
@@ -420,12 +426,15 @@ def all_unmounted_after_a_crash(c, count):
     with small_disks('100m') as new_ssd, running(count=count, new_ssd=new_ssd) as (site, clients):
         clients.close()
         site.stop()
+        volume = min(site[0].journal_dir.glob('*.dat')).stem.rpartition('_')[2]
         with contextlib.ExitStack() as stack:
             for node in site.nodes:
                 stack.enter_context(unmounted(node.ssd))
             check_status(c, site.up(0), 'its disk is not mounted')
             time.sleep(LOSS_MAX_S)
             check_nothing_is_given_up(c, site)
+            if count > 1:  # one server has no replica sets
+                check_rejected(c, site, 'volume', 'accept', volume, 'none')
             c.equal('the mount points stay empty', [name for node in site.nodes for name in os.listdir(node.ssd)], [])
             site.stop()
         check_all_after_crash(c, site, clients)
@@ -446,6 +455,68 @@ def unmounted_on_purpose(c):
             node.end()
             site.up(0)
             c.equal('the directory is used after that', len(node.low_directories()), 2)
+            site.stop()
+
+
+@contextlib.contextmanager
+def stopped_with_a_mount_record():
+    with small_disks('100m') as new_ssd, SsdSite(o.dfs, 1, new_ssd=new_ssd).up(0) as site:
+        site[0].end()
+        yield site, site[0], pathlib.Path(site[0].data, 'dfs.journal-mount')
+
+
+def count_directories_of_a_start(site):
+    count = len(site.up(0)[0].low_directories())
+    site[0].end()
+    return count
+
+
+def unmounted_and_respelled(c):
+    with stopped_with_a_mount_record() as (site, node, record), unmounted(node.ssd):
+        link, dangling = pathlib.Path(temp_dir(), 'link'), pathlib.Path(temp_dir(), 'dangling')
+        link.symlink_to(node.ssd)
+        dangling.symlink_to(node.journal_dir)
+        relative = os.path.relpath(node.journal_dir, node.directory)
+        for spelling in f'{node.journal_dir}/', f'./{relative}', link / 'journal', link, dangling:
+            node.journal_dir = spelling
+            site.configure(node, True)
+            c.equal(f'a start does not use {spelling}', count_directories_of_a_start(site), 1)
+        site.up(0)
+        node.journal_dir = node.ssd
+        site.configure(node, True)
+        node.p.send_signal(signal.SIGHUP)
+        c.ok('nor does a reload', eventually(lambda: 'cannot use -journalDir' in node.last_log_text()), node.last_log_text())
+        node.end()
+        c.ok('the record stays, and the mount point is empty', record.exists() and not os.listdir(node.ssd))
+        node.journal_dir = temp_dir()
+        site.configure(node, True)
+        c.equal('a directory elsewhere is used', count_directories_of_a_start(site), 2)
+
+
+def unmounted_with_a_damaged_record(c):
+    with stopped_with_a_mount_record() as (site, node, record):
+        intact, inode = record.read_bytes(), record.stat().st_ino
+        site.up(0)
+        node.end()
+        c.equal('a start does not rewrite an unchanged record', record.stat().st_ino, inode)
+        with unmounted(node.ssd):
+            for name, content in ('empty', b''), ('truncated', intact[:-1]), ('zeroed', bytes(len(intact))), ('too large', bytes(MIB)):
+                record.write_bytes(content)
+                c.equal(f'the mount point is not used if the record is {name}', count_directories_of_a_start(site), 1)
+        c.equal('the mounted SSD is used', count_directories_of_a_start(site), 2)
+        c.equal('and the record is repaired', record.read_bytes(), intact)
+
+
+def unmounted_and_given_up(c):
+    with small_disks('100m') as new_ssd, running(count=1, new_ssd=new_ssd) as (site, clients):
+        clients.close()
+        site.stop()
+        with unmounted(site[0].ssd):
+            check_status(c, site.up(0), 'remove the option')
+            site.configure(site[0], False)
+            site[0].end()
+            follow_advice(site.up(0))
+            c.ok('without the option, the advice leads to a healthy status', site.is_healthy(), site.status_text())
             site.stop()
 
 
@@ -530,6 +601,7 @@ run_cases(checks, [
     (undrained_writes_lose_all_ssds, 1), (undrained_writes_lose_all_ssds, 3),
     undrained_writes_are_restored, put_back_with_old_contents, (all_read_only_after_a_crash, 'chmod'), (all_read_only_after_a_crash, 'copy'),
     (all_unmounted_after_a_crash, 1), (all_unmounted_after_a_crash, 3), unmounted_on_purpose,
+    unmounted_and_respelled, unmounted_with_a_damaged_record, unmounted_and_given_up,
     *((replaced_with_an_old_copy, index) for index in range(3)),
     *((changed_after_a_crash, name) for name in CHANGES)])
 checks.done()
