@@ -281,7 +281,8 @@ static bool names_corrupt_key(const struct replica_report *r, uint64_t key)
 
 static bool may_repair(const struct replica_report *source, const struct replica_report *damaged)
 {
-    if (source->corrupt > REPORT_KEYS_MAX) /* its list of keys is incomplete */
+    /* Neither list of keys is complete. If only that of the source is not, scrub can shorten it with the other's records. */
+    if (source->corrupt > REPORT_KEYS_MAX && damaged->corrupt > REPORT_KEYS_MAX)
         return source->corrupt < damaged->corrupt;
     for (uint32_t i = 0; damaged->corrupt_keys != NULL && i < REPORT_KEYS_MAX; i++)
         if (damaged->corrupt_keys[i] != 0 && !names_corrupt_key(source, damaged->corrupt_keys[i]))

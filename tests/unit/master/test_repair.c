@@ -88,8 +88,8 @@ static void a_replica_is_kept_for_a_key_that_one_member_reports_as_corrupt(void 
     static const struct {
         uint32_t member_count, member_key, own_count, own_key;
         bool is_kept;
-    } cases[] = {{0, 0, 0, 0, false}, {1, 7, 0, 0, true},  {1, 7, 1, 7, false},   {1, 7, 1, 8, true},
-                 {1, 7, 2, 8, true},  {1, 0, 0, 0, false}, {20, 7, 20, 8, false}, {21, 7, 20, 7, true}};
+    } cases[] = {{0, 0, 0, 0, false}, {1, 7, 0, 0, true},    {1, 7, 1, 7, false},  {1, 7, 1, 8, true},  {1, 7, 2, 8, true},
+                 {1, 0, 0, 0, false}, {20, 7, 20, 8, false}, {21, 7, 20, 7, true}, {1, 7, 20, 8, true}, {1, 7, 20, 7, false}};
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
