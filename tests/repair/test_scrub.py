@@ -4,6 +4,7 @@ scale: every
 sim: yes
 tier: quick"""
 import os
+import pathlib
 import random
 import shutil
 import sys
@@ -12,7 +13,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
-from kit.dat import key_of, volume_of
+from kit.dat import content, key_of, volume_of
 from kit.repair.scrub import FIELDS, SEED, Replica, fill
 from kit.system import run
 from kit.wait import eventually
@@ -79,7 +80,30 @@ def a_replaced_replica_supplies_what_was_corrupted_meanwhile(c):
         c.equal('two replicas have the file', [v.read(fid) for v in s.converge().full(away.id)], [files[fid]] * 2)
 
 
-def a_replaced_replica_is_kept_although_a_member_reports_no_corruption(c):
+def start_uninterrupted(s, new):
+    new.start()
+
+
+def kill_after_the_copy(s, new):
+    new.start()
+    s.wait('the copy of all three records', lambda: [len(content(path)) for path in new.made_dats().values()] == [3])
+    new.kill().start().wait_loaded()
+
+
+def fail_to_save_at_first(s, new):
+    obstacle = pathlib.Path(new.data, 'dfs.scrub.tmp')
+    obstacle.mkdir(parents=True)
+    new.start()
+    s.wait('the failure of the backfill', lambda: 'cannot save the scrub state' in str(new.status()))
+    new.kill()
+    obstacle.rmdir()
+    new.start().wait_loaded()
+
+
+INTERRUPTIONS = {'none': start_uninterrupted, 'kill': kill_after_the_copy, 'failed save': fail_to_save_at_first}
+
+
+def a_replaced_replica_is_kept_although_a_member_reports_no_corruption(c, interruption):
     """The source of the new replica is not scrubbed, so it does not know of its corrupt record."""
     with ReplicaCluster(o.dfs, master_options=['-repairDelay=0s'], server_options=['-scrubDays=0']).up() as s:
         files, (away, damaged) = fill(s, 3)
@@ -87,13 +111,27 @@ def a_replaced_replica_is_kept_although_a_member_reports_no_corruption(c):
         away.server.kill()
         damaged.flip(fid)
         new = s.add_server()
-        new.start()
+        INTERRUPTIONS[interruption](s, new)
         s.wait('the new member', lambda: new in s.full(away.id))
         c.ok('it has copied the corrupt record', 'it is copied unchanged' in new.log_text())
         c.equal('it counts that record', sum(x['Corrupt'] for x in new.get('/status')['Scrub']['Copies']), 1)
         away.server.start()
         s.wait('the retirement of a replica', lambda: sum(away.id in v.dats() for v in s.volume_nodes) == 2)
         c.ok('the file is still readable', eventually(lambda: [v.read(fid) for v in s.full(away.id)] == [files[fid]] * 2))
+
+
+def what_a_reader_found_is_known_after_a_kill(c):
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']).up() as s:
+        files, (a, b) = fill(s, 3)
+        fid = next(iter(files))
+        a.flip(fid)
+        b.flip(fid)
+        a.server.read(fid)
+        s.wait('the saved state', a.path.with_name('dfs.scrub').exists)
+        a.server.kill().start()
+        c.equal('the first status names the key', s.wait('its status', a.said)['CorruptKeys'], [f'{key_of(fid):x}'])
+        b.write(0, b.intact)
+        c.ok('the record is repaired without another read', eventually(lambda: a.is_intact() and a.said().get('Corrupt') == 0))
 
 
 def a_drain_ends_once_a_record_is_known_to_be_corrupt_everywhere(c):
@@ -198,6 +236,7 @@ run_cases(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.
                    flipped_bytes_are_repaired_with_nobody_asking, progress_outlasts_a_restart, what_a_reader_finds_is_repaired,
                    what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing,
                    a_replaced_replica_supplies_what_was_corrupted_meanwhile,
-                   a_replaced_replica_is_kept_although_a_member_reports_no_corruption,
+                   *((a_replaced_replica_is_kept_although_a_member_reports_no_corruption, x) for x in INTERRUPTIONS),
+                   what_a_reader_found_is_known_after_a_kill,
                    a_drain_ends_once_a_record_is_known_to_be_corrupt_everywhere])
 checks.done()

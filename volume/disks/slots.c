@@ -94,6 +94,7 @@ int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const 
         fence_add_dir(d->deps.fence);
         tell_masters(d);
         rc = store_dir_serve(d->deps.store, index);
+        scrub_report_saved(d->deps.scrub, index);
     }
     if (rc != 0) {
         store_dir_fence(d->deps.store, index, true);

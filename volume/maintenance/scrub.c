@@ -39,6 +39,7 @@ static const struct backoff retries = {.first_ms = 2000, .limit_ms = 256000};
 struct scrub_dir {
     struct scrub_state state_table; /* protected by the lock, like the next two */
     bool has_file, unsaved;
+    pthread_mutex_t save_lock; /* held while the file is written; taken before the lock */
     /* used by the disk's task; two tasks may overlap briefly when another disk takes the slot */
     _Atomic uint64_t reviewed_ms, saved_ms, suspicions;
     _Atomic uint32_t volumes;
@@ -49,7 +50,7 @@ struct scrub {
     _Atomic double days;
     _Atomic uint64_t period_ms; /* 0 = scrub only on request, or after a read has found an error */
     _Atomic int watch_fd;
-    pthread_mutex_t lock;
+    pthread_mutex_t lock; /* also held for sets_report_scrub(), so that no report overwrites a later one */
     uint64_t passes, faulty_passes, read_bytes, repaired, last_s;
     struct scrub_dir dirs[STORE_LOCATIONS_MAX];
 };
@@ -67,6 +68,12 @@ static void due_within(uint64_t *due_ms, uint64_t ms)
         *due_ms = then_ms;
 }
 
+static void require_save_locked(struct scrub_dir *f)
+{
+    f->has_file = true;
+    f->unsaved = true;
+}
+
 /* A volume that has moved keeps its results. Its new file counts as changed, so it is scrubbed soon. */
 static struct scrub_entry *entry_locked(struct scrub *s, const struct volume_info *v)
 {
@@ -79,6 +86,10 @@ static struct scrub_entry *entry_locked(struct scrub *s, const struct volume_inf
 
         if (old != NULL && old != e && old->scrubbed_ms >= e->scrubbed_ms)
             *e = (struct scrub_entry){.volume_id = v->id, .scrubbed_ms = old->scrubbed_ms, .report = old->report};
+    }
+    if (is_new && e != NULL && e->report.corrupt > 0) {
+        scrub_entry_recheck(e);
+        require_save_locked(&s->dirs[v->location_index]);
     }
     return e;
 }
@@ -126,24 +137,55 @@ static void load(struct scrub *s, uint32_t dir_index)
     free(file);
 }
 
-/* A failure only causes extra passes after the next start. */
-static void save(struct scrub *s, uint32_t dir_index)
+void scrub_report_saved(struct scrub *s, uint32_t dir_index)
 {
-    struct scrub_dir *f = &s->dirs[dir_index];
-    char path[PATH_MAX];
-    uint8_t *file = NULL;
-    size_t n = 0;
+    const struct scrub_state *l = &s->dirs[dir_index].state_table;
+    struct volume_info v;
 
     pthread_mutex_lock(&s->lock);
-    if (f->has_file && f->unsaved)
-        file = scrub_state_encode(&f->state_table, &n);
+    for (uint32_t i = 0; i < l->count; i++) {
+        if (l->entries[i].report.corrupt == 0 || !store_volume_info(s->deps.store, l->entries[i].volume_id, &v))
+            continue;
+        const struct scrub_entry *e = entry_locked(s, &v);
+
+        if (e != NULL)
+            sets_report_scrub(s->deps.sets, v.id, &e->report);
+    }
+    pthread_mutex_unlock(&s->lock);
+}
+
+static int write_state(const struct scrub *s, uint32_t dir_index, const uint8_t *file, size_t n)
+{
+    char path[PATH_MAX];
+
+    return state_path(s, dir_index, path) ? disk_replace_file(path, file, n) : DFS_EIO;
+}
+
+/* Makes all earlier changes durable. After a failure, the disk's task tries again. */
+static int save(struct scrub *s, uint32_t dir_index)
+{
+    struct scrub_dir *f = &s->dirs[dir_index];
+    size_t n = 0;
+    int rc = 0;
+
+    pthread_mutex_lock(&f->save_lock);
+    pthread_mutex_lock(&s->lock);
+    bool is_due = f->has_file && f->unsaved;
+    uint8_t *file = is_due ? scrub_state_encode(&f->state_table, &n) : NULL;
     f->unsaved = false;
     pthread_mutex_unlock(&s->lock);
-    if (file != NULL && state_path(s, dir_index, path)) {
-        (void)disk_replace_file(path, file, n);
+    if (is_due) {
+        rc = file != NULL ? write_state(s, dir_index, file, n) : DFS_ENOMEM;
         f->saved_ms = clock_mono_ms();
     }
+    if (rc != 0) {
+        pthread_mutex_lock(&s->lock);
+        f->unsaved = true;
+        pthread_mutex_unlock(&s->lock);
+    }
+    pthread_mutex_unlock(&f->save_lock);
     free(file);
+    return rc;
 }
 
 /* ---- reasons for a pass ---- */
@@ -185,23 +227,44 @@ static void add_corrupt_key(struct scrub_entry *e, uint64_t key)
     e->report.corrupt++;
 }
 
-void scrub_note_corrupt(struct scrub *s, uint32_t volume_id, uint64_t key)
+int scrub_begin_corrupt_copy(struct scrub *s, uint32_t volume_id, uint64_t key)
 {
-    struct scrub_report report = {0};
     struct volume_info v;
 
     if (!store_volume_info(s->deps.store, volume_id, &v))
-        return;
+        return DFS_ENOVOLUME;
     pthread_mutex_lock(&s->lock);
     struct scrub_entry *e = entry_locked(s, &v);
     if (e != NULL) {
+        e->copying++;
         add_corrupt_key(e, key);
-        report = e->report;
+        require_save_locked(&s->dirs[v.location_index]);
+        sets_report_scrub(s->deps.sets, volume_id, &e->report);
     }
     pthread_mutex_unlock(&s->lock);
-    if (report.corrupt > 0)
-        sets_report_scrub(s->deps.sets, volume_id, &report);
-    (void)scrub_soon(s, volume_id);
+    if (e == NULL)
+        return DFS_ENOMEM;
+    int rc = save(s, v.location_index);
+    if (rc != 0)
+        scrub_end_corrupt_copy(s, volume_id);
+    return rc;
+}
+
+/* The volume may have been moved or removed since the copy began, so every directory is searched. */
+void scrub_end_corrupt_copy(struct scrub *s, uint32_t volume_id)
+{
+    pthread_mutex_lock(&s->lock);
+    for (struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++) {
+        if (scrub_state_find(&f->state_table, volume_id) == NULL)
+            continue;
+        struct scrub_entry *e = scrub_state_entry(&f->state_table, volume_id);
+
+        if (e->copying > 0)
+            e->copying--;
+        e->has_copied = true;
+        due_within(&e->all_due_ms, 0);
+    }
+    pthread_mutex_unlock(&s->lock);
 }
 
 static void on_touched(void *arg, uint32_t volume_id, bool written)
@@ -250,7 +313,6 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
 {
     uint64_t changed_ns = store_volume_changed_ns(s->deps.store, v->id);
     bool changed_by_others = !own && store_files_changed(s->deps.store, v->id);
-    struct scrub_report first = {0};
     struct scrub_entry *e;
 
     pthread_mutex_lock(&s->lock);
@@ -262,37 +324,43 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
             judge_file(s, e, v, changed_ns);
         if (changed_by_others && s->period_ms != 0 && e->report.corrupt == 0)
             due_within(&e->all_due_ms, TOUCHED_DELAY_MS);
-        if (e->dat_bytes == 0)
-            first = e->report;
+        if (e->dat_bytes == 0 && (e->report.scrubbed_s != 0 || e->report.corrupt > 0))
+            sets_report_scrub(s->deps.sets, v->id, &e->report);
         s->dirs[v->location_index].unsaved |= e->changed_ns != changed_ns;
         e->changed_ns = changed_ns;
         e->dat_bytes = v->dat_bytes;
         e->revision = v->compact_revision;
     }
     pthread_mutex_unlock(&s->lock);
-    if (first.scrubbed_s != 0)
-        sets_report_scrub(s->deps.sets, v->id, &first);
 }
 
 static void forget_gone(struct scrub *s, uint32_t dir_index)
 {
     struct scrub_state *l = &s->dirs[dir_index].state_table;
     struct volume_info v;
+    bool has_gained_corruption[STORE_LOCATIONS_MAX] = {false};
     uint32_t kept = 0;
 
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; i < l->count; i++) {
         bool exists = store_volume_info(s->deps.store, l->entries[i].volume_id, &v);
 
-        if (exists && v.location_index != dir_index)
+        if (exists && v.location_index != dir_index) {
             (void)entry_locked(s, &v);
+            has_gained_corruption[v.location_index] |= l->entries[i].report.corrupt > 0;
+        }
     }
     for (uint32_t i = 0; i < l->count; i++)
         if (l->entries[i].running ||
             (store_volume_info(s->deps.store, l->entries[i].volume_id, &v) && v.location_index == dir_index))
             l->entries[kept++] = l->entries[i];
+        else if (l->entries[i].report.corrupt > 0)
+            s->dirs[dir_index].unsaved = true;
     l->count = kept;
     pthread_mutex_unlock(&s->lock);
+    for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
+        if (has_gained_corruption[i])
+            (void)save(s, i); /* before this directory is saved without the entry */
 }
 
 static void review(struct scrub *s, uint32_t dir_index, bool own)
@@ -326,7 +394,7 @@ static void tend(struct scrub *s, uint32_t dir_index)
     }
     take_suspects(s, dir_index);
     if (now_ms - f->saved_ms >= SAVE_MS)
-        save(s, dir_index);
+        (void)save(s, dir_index);
 }
 
 /* ---- a pass ---- */
@@ -348,6 +416,7 @@ static int begin_pass(struct scrub *s, struct pass_state *t)
     rc = e == NULL ? DFS_ENOMEM : e->running ? DFS_EBUSY : 0;
     if (rc == 0) {
         e->running = true;
+        e->has_copied = false;
         t->job.quiet = t->job.pass.part != NULL && e->setbacks > 0 && e->report.corrupt > 0;
         t->part = e->part;
         e->part = (struct scrub_part){{0}};
@@ -374,10 +443,26 @@ static void plan_retry(struct scrub_entry *e, const struct pass_state *t, int rc
     due_within(all ? &e->all_due_ms : &e->part_due_ms, pause_ms);
 }
 
+/* A pass may have missed a corrupt record that was copied meanwhile, and then only adds to the report. Returns whether the report
+ * has changed. */
+static bool note_corruption(struct scrub_entry *e, const struct scrub_job *j)
+{
+    struct scrub_report old = e->report;
+
+    if (e->copying > 0 || e->has_copied) {
+        for (uint32_t i = 0; i < j->key_count; i++)
+            add_corrupt_key(e, j->keys[i]);
+        e->report.corrupt = (uint32_t)max_u64(e->report.corrupt, j->order->corrupt);
+        memset(&e->part, 0xff, sizeof e->part); /* the next pass must cover all that the report counts */
+    } else {
+        e->report.corrupt = j->order->corrupt;
+        memcpy(e->report.corrupt_keys, j->keys, sizeof j->keys);
+    }
+    return e->report.corrupt != old.corrupt || memcmp(e->report.corrupt_keys, old.corrupt_keys, sizeof old.corrupt_keys) != 0;
+}
+
 static void note_outcome_locked(struct scrub *s, struct scrub_entry *e, const struct pass_state *t)
 {
-    e->report.corrupt = t->job.order->corrupt;
-    memcpy(e->report.corrupt_keys, t->job.keys, sizeof t->job.keys);
     if (t->job.pass.part != NULL)
         return;
     if (e->scrubbed_ms == 0 && e->all_due_ms > clock_mono_ms() + TOUCHED_DELAY_MS)
@@ -393,7 +478,7 @@ static void note_outcome_locked(struct scrub *s, struct scrub_entry *e, const st
 static void end_pass(struct scrub *s, const struct pass_state *t, int rc)
 {
     const struct scrub_job *j = &t->job;
-    struct scrub_report report;
+    bool must_save = false;
     struct scrub_entry *e;
 
     if (j->order->repaired > 0)
@@ -406,17 +491,22 @@ static void end_pass(struct scrub *s, const struct pass_state *t, int rc)
     s->repaired += j->order->repaired;
     s->read_bytes += j->read_bytes;
     s->dirs[j->volume.location_index].unsaved = true;
-    if (rc == 0)
+    if (rc == 0) {
+        must_save = note_corruption(e, j);
         note_outcome_locked(s, e, t);
-    else if (j->pass.part == NULL && (rc == DFS_EIO || rc == DFS_EUNAVAILABLE))
+    } else if (j->pass.part == NULL && (rc == DFS_EIO || rc == DFS_EUNAVAILABLE)) {
         e->failed_ms = t->began_wall_ms;
+    }
     if (rc != 0 || j->order->corrupt > 0 || j->pass.needs_all)
         plan_retry(e, t, rc);
     else
         e->setbacks = 0;
-    report = e->report;
+    if (must_save)
+        require_save_locked(&s->dirs[j->volume.location_index]);
+    sets_report_scrub(s->deps.sets, j->volume.id, &e->report);
     pthread_mutex_unlock(&s->lock);
-    sets_report_scrub(s->deps.sets, j->volume.id, &report);
+    if (must_save)
+        (void)save(s, j->volume.location_index);
 }
 
 static int run_pass(struct scrub *s, struct scrub_order *order, bool all)
@@ -645,8 +735,12 @@ int scrub_new(const struct scrub_deps *deps, struct scrub **out)
     s->watch_fd = -1;
     scrub_set_days(s, deps->node->o.scrub_days);
     pthread_mutex_init(&s->lock, NULL);
+    for (size_t i = 0; i < ARRAY_LEN(s->dirs); i++)
+        pthread_mutex_init(&s->dirs[i].save_lock, NULL);
     for (uint32_t i = 0; i < count; i++)
         load(s, i);
+    for (uint32_t i = 0; i < count; i++)
+        scrub_report_saved(s, i);
     *out = s;
     return 0;
 }
@@ -678,8 +772,11 @@ void scrub_free(struct scrub *s)
     for (uint32_t i = 0; i < store_location_count(s->deps.store); i++) {
         if (s->dirs[i].has_file)
             review(s, i, true); /* closing has changed the files */
-        save(s, i);
+        (void)save(s, i);
+    }
+    for (size_t i = 0; i < ARRAY_LEN(s->dirs); i++) { /* only now, because a review reads the entries of other directories */
         free(s->dirs[i].state_table.entries);
+        pthread_mutex_destroy(&s->dirs[i].save_lock);
     }
     dir_watch_close(s->watch_fd);
     pthread_mutex_destroy(&s->lock);

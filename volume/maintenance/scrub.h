@@ -28,12 +28,15 @@ struct scrub_deps {
     void *shards_arg;
 };
 
-/* Loads the scrub state of the directories. Blocks. DFS_ENOMEM. */
+/* Loads the scrub state of the directories, and reports the corrupt records in it. Call it before sets_start(), so that the leader
+ * never takes such a replica for an intact one. Blocks. DFS_ENOMEM. */
 int scrub_new(const struct scrub_deps *deps, struct scrub **out);
 /* Adds the tasks, once the store is loading. DFS_ENOMEM. */
 int scrub_start(struct scrub *s);
 /* Takes on a directory that was added to the store, before its volumes are listed.  Blocks.  DFS_ENOMEM. */
 int scrub_add_dir(struct scrub *s, uint32_t dir_index);
+/* Reports the saved corrupt records of such a directory, once its volumes are listed. Any thread; does not block. */
+void scrub_report_saved(struct scrub *s, uint32_t dir_index);
 /* Changes -scrubDays. Call it on the thread that called scrub_new(). */
 void scrub_set_days(struct scrub *s, double days);
 /* After budget_stop(): ends the tasks.  NULL is allowed. */
@@ -43,9 +46,12 @@ void scrub_free(struct scrub *s);
 
 /* Queues the volume for a scrub. Returns false if it is not on this server. Any thread; does not block. */
 bool scrub_soon(struct scrub *s, uint32_t volume_id);
-/* Counts a record that the caller has stored although it is corrupt, reports it to the leader without waiting for a pass, and
- * queues the volume for a scrub. Does nothing if the volume is not on this server. Any thread; does not block. */
-void scrub_note_corrupt(struct scrub *s, uint32_t volume_id, uint64_t key);
+/* Call it before storing a record that is corrupt. It counts the record durably, and reports it to the leader without waiting for a
+ * pass. After an error the record must not be stored: DFS_ENOVOLUME, DFS_ENOMEM, or that of the disk. Any thread; blocks. */
+int scrub_begin_corrupt_copy(struct scrub *s, uint32_t volume_id, uint64_t key);
+/* Follows each successful call of the above, whether or not the record was stored. It queues the volume for a scrub, which corrects
+ * the count. Any thread; does not block. */
+void scrub_end_corrupt_copy(struct scrub *s, uint32_t volume_id);
 
 struct scrub_progress {
     uint64_t volumes, bytes, volumes_left, bytes_left;

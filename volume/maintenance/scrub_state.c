@@ -10,10 +10,13 @@
 #include "needle/order.h"
 
 #define ROW_BYTES 24u
+#define CORRUPTION_BYTES 72u
 #define CRC_BYTES 4u
 /* Fractions of the period: a round is planned for the first, and no volume waits beyond the second. The rest absorbs delays. */
 #define ROUND_SHARE 0.8
 #define WAIT_SHARE 0.9
+
+_Static_assert(CORRUPTION_BYTES == 8 + 8 * SCRUB_KEYS_REPORTED, "the file has room for the keys of a report");
 
 static const uint8_t magic[8] = {'d', 'f', 's', 's', 'c', 'r', 'b', '1'};
 
@@ -43,21 +46,48 @@ struct scrub_entry *scrub_state_entry(struct scrub_state *l, uint32_t volume_id)
     return &l->entries[at];
 }
 
+void scrub_entry_recheck(struct scrub_entry *e)
+{
+    if (e->report.corrupt == 0)
+        return;
+    e->all_due_ms = 1;
+    memset(&e->part, 0xff, sizeof e->part);
+}
+
+static size_t encoded_bytes(const struct scrub_entry *e)
+{
+    return e->report.corrupt > 0 ? ROW_BYTES + CORRUPTION_BYTES : ROW_BYTES;
+}
+
+static void encode_corruption(const struct scrub_report *r, uint8_t *out)
+{
+    be32_put(out, 0);
+    be32_put(out + 4, r->corrupt);
+    for (size_t i = 0; i < SCRUB_KEYS_REPORTED; i++)
+        be64_put(out + 8 + 8 * i, r->corrupt_keys[i]);
+}
+
 uint8_t *scrub_state_encode(const struct scrub_state *l, size_t *bytes)
 {
     size_t at = sizeof magic;
-    uint8_t *out = malloc(at + (size_t)l->count * ROW_BYTES + CRC_BYTES);
+    size_t total = sizeof magic + CRC_BYTES;
 
+    for (uint32_t i = 0; i < l->count; i++)
+        total += encoded_bytes(&l->entries[i]);
+    uint8_t *out = malloc(total);
     if (out == NULL)
         return NULL;
     memcpy(out, magic, sizeof magic);
-    for (uint32_t i = 0; i < l->count; i++, at += ROW_BYTES) {
+    for (uint32_t i = 0; i < l->count; i++) {
         const struct scrub_entry *e = &l->entries[i];
 
         be32_put(out + at, e->volume_id);
         be32_put(out + at + 4, e->scrubbed_ms != 0 && (e->all_due_ms != 0 || e->part_due_ms != 0 || e->running));
         be64_put(out + at + 8, e->scrubbed_ms);
         be64_put(out + at + 16, e->changed_ns);
+        if (e->report.corrupt > 0)
+            encode_corruption(&e->report, out + at + ROW_BYTES);
+        at += encoded_bytes(e);
     }
     be32_put(out + at, crc32c(0, out, at));
     *bytes = at + CRC_BYTES;
@@ -79,6 +109,17 @@ static int decode_row(const char *row, struct scrub_state *l)
     return 0;
 }
 
+static int decode_corruption(struct bytes rest, struct scrub_entry *e)
+{
+    if (rest.n < CORRUPTION_BYTES || be32_get(rest.p + 4) == 0)
+        return DFS_ECORRUPT;
+    e->report.corrupt = be32_get(rest.p + 4);
+    for (size_t i = 0; i < SCRUB_KEYS_REPORTED; i++)
+        e->report.corrupt_keys[i] = be64_get(rest.p + 8 + 8 * i);
+    scrub_entry_recheck(e);
+    return 0;
+}
+
 int scrub_state_decode(struct bytes file, struct scrub_state *l)
 {
     size_t end = file.n - CRC_BYTES;
@@ -87,8 +128,14 @@ int scrub_state_decode(struct bytes file, struct scrub_state *l)
     if (file.n % ROW_BYTES != sizeof magic + CRC_BYTES || memcmp(file.p, magic, sizeof magic) != 0 ||
         be32_get(file.p + end) != crc32c(0, file.p, end))
         return DFS_ECORRUPT;
-    for (size_t at = sizeof magic; rc == 0 && at < end; at += ROW_BYTES)
+    for (size_t at = sizeof magic; rc == 0 && at < end;) {
         rc = decode_row(file.p + at, l);
+        at += ROW_BYTES;
+        if (rc == 0 && at < end && be32_get(file.p + at) == 0) {
+            rc = decode_corruption(bytes_of(file.p + at, end - at), &l->entries[l->count - 1]);
+            at += CORRUPTION_BYTES;
+        }
+    }
     if (rc != 0)
         l->count = 0;
     return rc;

@@ -2,7 +2,10 @@
  * corrupt, all volumes count as never scrubbed. Pure.
  *
  * The file is big-endian: "dfsscrb1"; for each volume in order of id: id (4), 1 if a pass is due (4), scrubbed_ms (8),
- * changed_ns (8); and finally the CRC-32C of all that (4). */
+ * changed_ns (8); and finally the CRC-32C of all that (4).
+ *
+ * The row of a volume with corrupt records is followed by: zero (4), their count (4), and eight of their keys or zeros (8 each).
+ * Releases up to 0.3.0 take that zero for an id that is out of order, so they ignore such a file. */
 #ifndef DFS_VOLUME_MAINTENANCE_SCRUB_STATE_H
 #define DFS_VOLUME_MAINTENANCE_SCRUB_STATE_H
 
@@ -27,6 +30,8 @@ struct scrub_entry {
     uint64_t failed_ms;               /* Unix time at which the last whole pass that failed began; 0 = none */
     struct scrub_part part;
     struct scrub_report report;
+    uint32_t copying; /* corrupt records that `report` counts and that are still being stored */
+    bool has_copied;  /* one was stored since the last pass began */
     bool running;
 };
 
@@ -40,6 +45,9 @@ struct scrub_state {
 const struct scrub_entry *scrub_state_find(const struct scrub_state *l, uint32_t volume_id);
 /* Finds or adds the entry. Returns NULL if memory is exhausted. */
 struct scrub_entry *scrub_state_entry(struct scrub_state *l, uint32_t volume_id);
+/* For an entry whose report comes from a file or from another directory. If that counts corrupt records, a pass becomes due, and a
+ * partial pass that comes first covers all buckets, because it replaces the count. */
+void scrub_entry_recheck(struct scrub_entry *e);
 
 /* The result is malloc'd, or NULL if memory is exhausted. */
 uint8_t *scrub_state_encode(const struct scrub_state *l, size_t *bytes);

@@ -111,10 +111,14 @@ static int keep_corrupt(struct rescue *r, struct bytes record)
 
     if (rc != 0 || (mine.kind == ENTRY_LIVE && is_that_version(r, mine.size, mine.checksum, mine.time_ns)))
         return rc; /* the local record may be the last intact one */
+    /* It is counted first, because a backfill that resumes after a crash does not fetch the record again. */
+    rc = scrub_begin_corrupt_copy(p->repairer->deps.scrub, p->id, mine.key);
+    if (rc != 0)
+        return pair_fail(p, rc, "cannot save the scrub state before copying a corrupt record: %s", dfs_err_text(rc));
     rc = merge_as_it_is(r->pull, r->row, record);
+    scrub_end_corrupt_copy(p->repairer->deps.scrub, p->id);
     if (rc != 0)
         return rc;
-    scrub_note_corrupt(p->repairer->deps.scrub, p->id, mine.key); /* or the leader would take this replica for an intact one */
     log_error("volume %u: the record of key %" PRIx64 " is corrupt on %s, and no peer has it intact; it is copied unchanged", p->id,
               mine.key, pair_url(p));
     return 0;

@@ -125,6 +125,28 @@ static void a_damaged_scrub_state_counts_as_none(void **state)
     free(l.entries);
 }
 
+static void corrupt_records_are_saved_and_rechecked(void **state)
+{
+    const struct scrub_report report = {.corrupt = 20, .corrupt_keys = {1, 2, 3, 4, 5, 6, 7, UINT64_MAX}};
+    struct scrub_state l = {0};
+    size_t n;
+
+    (void)state;
+    scrub_state_entry(&l, 4)->report = report;
+    scrub_state_entry(&l, 5)->scrubbed_ms = 3;
+    scrub_state_entry(&l, 9)->report = report;
+    uint8_t *file = scrub_state_encode(&l, &n);
+    l.count = 0;
+    assert_int_equal(scrub_state_decode(bytes_of(file, n), &l), 0);
+    assert_int_equal(l.count, 3);
+    assert_memory_equal(&l.entries[0].report, &report, sizeof report);
+    assert_memory_equal(&l.entries[2].report, &report, sizeof report);
+    assert_true(l.entries[0].all_due_ms != 0 && l.entries[0].part.bits[0] == UINT64_MAX);
+    assert_true(l.entries[1].all_due_ms == 0 && l.entries[1].report.corrupt == 0);
+    free(file);
+    free(l.entries);
+}
+
 int main(void)
 {
     static const struct clock_ops clock = {read_clock, read_clock, move_clock, NULL};
@@ -133,6 +155,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_automatic_rate_gives_way_to_clients, two_dirs, fixture_free),
         cmocka_unit_test(passes_are_spread_and_none_is_late),
         cmocka_unit_test(a_damaged_scrub_state_counts_as_none),
+        cmocka_unit_test(corrupt_records_are_saved_and_rechecked),
     };
 
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
