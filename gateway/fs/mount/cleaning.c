@@ -155,14 +155,10 @@ static bool find_window(struct cleaning *c)
 static void on_located(struct operation *op, const struct outcome *outcome)
 {
     struct cleaning *c = CONTAINER_OF(op, struct cleaning, op);
+    int error = outcome_decode_layout(outcome, c->offset, &c->layout);
 
-    if (outcome->error != 0) {
-        end_pass(c, outcome->error);
-        return;
-    }
-    int rc = file_layout_decode(outcome->result->layout, c->offset, &c->layout);
-    if (rc != 0) {
-        end_pass(c, errno_of(rc));
+    if (error != 0) {
+        end_pass(c, error);
         return;
     }
     if (!find_window(c)) {

@@ -51,14 +51,10 @@ static void on_layout(struct operation *op, const struct outcome *outcome)
 {
     struct search *s = CONTAINER_OF(op, struct search, op);
     struct file_layout *l;
+    int error = outcome_decode_layout(outcome, s->block, &l);
 
-    if (outcome->error != 0) {
-        operation_end(op, outcome->error);
-        return;
-    }
-    int rc = file_layout_decode(outcome->result->layout, s->block, &l);
-    if (rc != 0) {
-        operation_end(op, errno_of(rc));
+    if (error != 0) {
+        operation_end(op, error);
         return;
     }
     if (!search_layout(s, l, min_u64(outcome->result->inodes[0]->size, FS_FILE_BYTES_MAX)))

@@ -121,6 +121,15 @@ void operation_end(struct operation *op, int error)
     operation_free(op);
 }
 
+int outcome_decode_layout(const struct outcome *outcome, uint64_t offset, struct file_layout **out)
+{
+    if (outcome->error != 0)
+        return outcome->error;
+    int rc = file_layout_decode(outcome->result->layout, offset, out);
+
+    return rc != 0 ? errno_of(rc) : 0;
+}
+
 void operation_end_with_error(struct operation *op, const struct outcome *outcome)
 {
     operation_end(op, outcome->error);

@@ -14,6 +14,10 @@ struct outcome {
     struct vnode *vnode;      /* of the result's first inode; all of them are in the cache.  NULL if there is none */
 };
 
+/* Decodes the result's layout, which must cover the byte at `offset`.  The caller frees *out.  Returns 0 or an errno, which is that
+ * of the call if it has failed. */
+int outcome_decode_layout(const struct outcome *outcome, uint64_t offset, struct file_layout **out);
+
 typedef void operation_step(struct operation *op);
 typedef void operation_result(struct operation *op, const struct outcome *outcome);
 

@@ -188,14 +188,10 @@ static void on_located(struct operation *op, const struct outcome *outcome)
 {
     struct file_read *r = CONTAINER_OF(op, struct file_read, op);
     struct file_layout *l;
+    int error = outcome_decode_layout(outcome, r->position, &l);
 
-    if (outcome->error != 0) {
-        operation_end(op, outcome->error);
-        return;
-    }
-    int rc = file_layout_decode(outcome->result->layout, r->position, &l);
-    if (rc != 0) {
-        operation_end(op, errno_of(rc));
+    if (error != 0) {
+        operation_end(op, error);
         return;
     }
     const Fs__Inode *inode = outcome->result->inodes[0];
