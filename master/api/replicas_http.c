@@ -3,7 +3,6 @@
 #include "master/coding/coding.h"
 #include "master/coding/shard_balance.h"
 #include "master/coding/shard_drain.h"
-#include "master/health/journal_dir_health.h"
 #include "master/health/replica_status.h"
 #include "master/repair/accept.h"
 #include "master/repair/balance.h"
@@ -271,10 +270,6 @@ void master_accept(struct master_req *q)
         return;
     if (http_params_u64(&q->params, "volumeId", 0, &id) != 0 || id == 0 || id > UINT32_MAX || server_of(q)[0] == '\0') {
         http_reply_error(q->http, 406, "volumeId and server are required");
-        return;
-    }
-    if (faulty_journal_dir_may_hold(q->master, (uint32_t)id)) {
-        http_reply_error(q->http, 409, JOURNAL_DIR_FAULT_ADVICE);
         return;
     }
     struct reporter s = planner_speaker(r, &said);

@@ -2,10 +2,10 @@
  * servers report the state of each journal directory themselves. */
 #include "master/health/journal_dir_health.h"
 
-#include "master/health/node_health.h"
 #include "master/health/vdisk_health.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/repair/accept.h"
 #include "net/health/advice.h"
 
 /* The journals that have a live holder. */
@@ -141,34 +141,6 @@ static int check_foreign_volumes(struct volume_layout *l, void *findings)
     finding_say(f.advice, "Put that directory back into -dir, and give -journalDir an empty one.");
     findings_add(findings, &f);
     return 1;
-}
-
-static bool reports_faulty_journal_dir(const struct data_node *n)
-{
-    if (!node_health_is_current(n))
-        return false;
-    for (uint32_t i = 0; i < n->health->count; i++)
-        if (n->health->list[i].kind == FINDING_JOURNAL_DIR)
-            return true;
-    return false;
-}
-
-bool journal_dirs_have_fault(const struct master_server *m)
-{
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
-        if (reports_faulty_journal_dir(n))
-            return true;
-    return false;
-}
-
-bool faulty_journal_dir_may_hold(struct master_server *m, uint32_t volume_id)
-{
-    const char *log = registers_of(m)->log_collection;
-    struct condition v;
-
-    if (log[0] == '\0' || !journal_dirs_have_fault(m) || !planner_look(m->repair, volume_id, &v))
-        return false;
-    return v.set_view.collection == fsm_collection_hash(log) && (v.traits & TRAIT(UNAVAILABLE)) != 0;
 }
 
 /* While a server is down or starting, or reports a fault of its journal directory, no advice may give up records that it has. */

@@ -64,8 +64,11 @@ void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list
         compare_clocks(n, report, loop_wall_s(loop));
         keep(n, report, peer_list, loop_now_ms(loop));
         n->has_failed_disk = false;
-        for (uint32_t i = 0; i < report->count; i++)
+        n->has_journal_dir_fault = false;
+        for (uint32_t i = 0; i < report->count; i++) {
             n->has_failed_disk |= report->list[i].kind == FINDING_DISK_FAILED;
+            n->has_journal_dir_fault |= report->list[i].kind == FINDING_JOURNAL_DIR;
+        }
     }
     free(report);
 }

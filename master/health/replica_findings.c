@@ -1,7 +1,6 @@
 /* Findings about the replicas of volumes, from the counts of the repair planner. */
 #include "master/health/cluster_findings.h"
 
-#include "master/health/journal_dir_health.h"
 #include "net/health/advice.h"
 
 static void say_count(char *text, uint64_t n, const char *one, const char *many, const char *rest)
@@ -49,10 +48,7 @@ static void check_unavailable(const struct cluster_check *e)
         return;
     say_count(f.what, e->stats->with[TRAIT_UNAVAILABLE], "volume", "volumes",
               "cannot be read: no online server has a current replica");
-    if (journal_dirs_have_fault(e->master))
-        finding_say(f.advice, JOURNAL_DIR_FAULT_ADVICE);
-    else
-        advise(e, &f, &e->stats->unavailable);
+    advise(e, &f, &e->stats->unavailable);
     findings_add(e->out, &f);
 }
 

@@ -209,6 +209,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     n->stream = call;
     topology_node_up(&m->topology, n);
     n->up_ms = loop_now_ms(m->loop);
+    n->has_journal_dir_fault = false;
     n->vacuum = (struct node_vacuum){.itself = false};
     n->fencing_token = master_fencing_token;
     n->token_arg = m;

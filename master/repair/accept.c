@@ -98,13 +98,34 @@ static int make_it_count(struct repair *r, const struct condition *v, const char
     return 0;
 }
 
+bool journal_dirs_have_fault(const struct master_server *m)
+{
+    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+        if (n->up && n->has_journal_dir_fault)
+            return true;
+    return false;
+}
+
+bool faulty_journal_dir_may_hold(const struct master_server *m, const struct condition *v)
+{
+    const char *log = raft_cluster_fsm(m->raft)->journals.log_collection;
+    bool is_log_volume = log[0] != '\0' && v->set_view.collection == fsm_collection_hash(log);
+
+    return is_log_volume && (v->traits & TRAIT(UNAVAILABLE)) != 0 && journal_dirs_have_fault(m);
+}
+
 int accept_replica(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s)
 {
     bool none = strcmp(url, ACCEPT_NONE) == 0;
     struct condition v;
 
-    if (planner_look(r, volume_id, &v))
-        return none ? write_off(r, &v, apply, s) : make_it_count(r, &v, url, apply, s);
-    reportf(s, "The masters know of no volume %u%s.", volume_id, none && apply ? " any more" : "");
-    return none && apply ? 0 : DFS_ENOTFOUND;
+    if (!planner_look(r, volume_id, &v)) {
+        reportf(s, "The masters know of no volume %u%s.", volume_id, none && apply ? " any more" : "");
+        return none && apply ? 0 : DFS_ENOTFOUND;
+    }
+    if (faulty_journal_dir_may_hold(r->master, &v)) {
+        reportf(s, JOURNAL_DIR_FAULT_ADVICE);
+        return DFS_EDENIED;
+    }
+    return none ? write_off(r, &v, apply, s) : make_it_count(r, &v, url, apply, s);
 }

@@ -8,6 +8,16 @@
 /* Given instead of a server, to write the volume off. */
 #define ACCEPT_NONE "none"
 
+/* The advice that replaces this command while faulty_journal_dir_may_hold(). */
+#define JOURNAL_DIR_FAULT_ADVICE                                                                                                   \
+    "A -journalDir that is full or out of service may have a current replica, so fix that first. If its SSD is lost, replace it "  \
+    "or remove the option, and restart that server."
+
+/* Whether an online volume server reports that its journal directory is full or out of service.  It needs no planner. */
+bool journal_dirs_have_fault(const struct master_server *m);
+/* Whether the volume is unavailable and could be in such a directory, so that it must not be given up. */
+bool faulty_journal_dir_may_hold(const struct master_server *m, const struct condition *v);
+
 /* Without `apply`, reports what may be missing or reappear afterwards.  With it, returns DFS_EAGAIN until the change is
  * committed, and must be called again.  DFS_ENOTFOUND, DFS_EDENIED, DFS_ENOSPC, DFS_ENOMEM.  Every result is also reported to s. */
 int accept_replica(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/repair/accept.h"
 #include "master/repair/conversion.h"
 #include "master/repair/disk_drain.h"
 #include "master/repair/drain.h"
@@ -150,6 +151,15 @@ static bool say_any_will_do(const struct condition *v, const char *master, const
     return true;
 }
 
+/* It is given once for all log volumes, which leaves room for the advice on other volumes. */
+static void advise_fixing_journal_dir(struct stats_examples *e)
+{
+    for (uint32_t i = 0; i < e->count; i++)
+        if (strcmp(e->first[i], JOURNAL_DIR_FAULT_ADVICE) == 0)
+            return;
+    repair_stats_keep_example(e, JOURNAL_DIR_FAULT_ADVICE);
+}
+
 static void say_unavailable(struct repair *r, const struct condition *v)
 {
     struct reporter s = planner_speaker(r, &r->round.repair_stats.unavailable);
@@ -159,6 +169,10 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     const char *collection = collection_name_of(r->master, v->set_view.collection);
     char of_collection[100] = "";
 
+    if (faulty_journal_dir_may_hold(r->master, v)) {
+        advise_fixing_journal_dir(&r->round.repair_stats.unavailable);
+        return;
+    }
     if (say_choice(v, r->master->self, &s) || say_any_will_do(v, r->master->self, &s))
         return;
     FOREACH_REPLICA (c, &v->set_view) {

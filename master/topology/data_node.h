@@ -108,6 +108,7 @@ struct data_node {
     uint32_t unnamed_count;
     char no_room[400];             /* why directories take no new volumes though they have slots; "" = they do */
     bool has_failed_disk;          /* its last health report names a disk that has failed or is stalled */
+    bool has_journal_dir_fault;    /* the last health report of this stream says that -journalDir is full or out of service */
     bool maintenance;              /* it takes no new data: neither ids nor volumes */
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
     bool supports_degraded_writes; /* it has said so on its open Attend stream, which only the leader serves */
