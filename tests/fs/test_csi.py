@@ -7,6 +7,7 @@ import functools
 import itertools
 import os
 import pathlib
+import select
 import signal
 import sys
 
@@ -52,6 +53,16 @@ def check_nothing_is_left(c, what, path, driver):
 def mounts_of(path):
     """The processes, without their children."""
     return [pid for pid in processes_of(path) if pathlib.Path(f'/proc/{pid}/comm').read_text() != 'fuse-abort\n']
+
+
+@contextlib.contextmanager
+def ending_mount(path):
+    """Waits after the block until the mount's processes have closed their files, which is later than they lose their command lines."""
+    descriptors = [os.pidfd_open(pid) for pid in processes_of(path)]
+    yield
+    for fd in descriptors:
+        wait_for('the end of the mount', lambda: select.select([fd], [], [], 0)[0])
+        os.close(fd)
 
 
 def the_driver_describes_itself(c):
@@ -229,8 +240,8 @@ def bad_input_changes_nothing(c):
 
 def a_dead_mount_is_replaced_or_removed(c):
     def kill_mount():
-        os.kill(mounts_of(path)[0], signal.SIGKILL)
-        wait_for('the end of the mount', lambda: error_of(os.statvfs, path) and not processes_of(path))
+        with ending_mount(path):
+            os.kill(mounts_of(path)[0], signal.SIGKILL)
     volume, path = controller.new_volume('dead'), target()
     c.ok('a call is killed', is_killed(node, '/chown', 1, lambda: node.publish(volume, path, use=capability(group=NOBODY))))
     kill_mount()
@@ -250,10 +261,10 @@ def an_ended_mount_does_not_expose_the_node(c):
     volume = controller.new_volume('ended')
     for what, end in ('SIGTERM', lambda: os.kill(mounts_of(path)[0], signal.SIGTERM)), ('umount', lambda: run(['umount', path])):
         with published(volume) as path:
-            end()
-            wait_for('the end of the mount', lambda: not processes_of(path))
+            with ending_mount(path):
+                end()
             c.equal(f'{what}: root cannot write', error_of((path / 'f').touch), errno.EROFS)
-            c.ok(f'{what}: it is reported', eventually(lambda: 'delete the pod' in (node.publish(volume, path).details() or '')))
+            c.ok(f'{what}: it is reported', 'delete the pod' in node.publish(volume, path).details())
             c.equal(f'{what}: a damaged secret is no final error', node.publish(volume, path, key='').code(), Code.ABORTED)
             c.equal(f'{what}: root still cannot write', error_of((path / 'f').touch), errno.EROFS)
         check_nothing_is_left(c, what, path, node)
@@ -268,8 +279,8 @@ def mounts_propagate_from_the_container_of_the_driver(c):
         with worker:
             for path in kept, ended:
                 worker.publish(volume, path).result()
-        os.kill(mounts_of(ended)[0], signal.SIGTERM)
-        wait_for('the end of the mount', lambda: not processes_of(ended))
+        with ending_mount(ended):
+            os.kill(mounts_of(ended)[0], signal.SIGTERM)
         c.equal('writes on the node', [error_of((path / 'f').touch) for path in (kept, ended)], [0, errno.EROFS])
         with worker:
             c.equal('the next driver', [worker.publish(volume, path).code() for path in (kept, ended)], [Code.OK, Code.ABORTED])
@@ -287,8 +298,8 @@ def a_large_log_is_emptied(c):
                 file.write(('x' * 1023 + '\n') * 300)
             call(volume, path).result()
             c.ok(f'by {call.__name__}', log.stat().st_size < 4096, log.stat())
-        os.kill(mounts_of(path)[0], signal.SIGTERM)
-        wait_for('the end of the mount', lambda: not processes_of(path))
+        with ending_mount(path):
+            os.kill(mounts_of(path)[0], signal.SIGTERM)
         c.ok('the mount continues at its start', 0 < log.stat().st_size < 4096, log.stat())
 
 
