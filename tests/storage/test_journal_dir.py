@@ -18,6 +18,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.site import advice_in, new_backup_path
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
+from kit.dat import volume_of
 from kit.fs.faults import test_program
 from kit.gateways.ssd_site import FILE_SYSTEM, Clients, SsdSite, disk_fault, ssd_journals
 from kit.nbd import BLOCK
@@ -440,6 +441,23 @@ def all_unmounted_after_a_crash(c, count):
         check_all_after_crash(c, site, clients)
 
 
+def unmounted_while_another_volume_is_lost(c):
+    with small_disks('100m') as new_ssd, running(new_ssd=new_ssd) as (site, clients):
+        volume = volume_of(site.put(b'content', query='collection=lost'))
+        clients.close()
+        site.stop()
+        with contextlib.ExitStack() as stack:
+            for node in site.nodes:
+                stack.enter_context(unmounted(node.ssd))
+                for path in pathlib.Path(node.data).glob(f'lost_{volume}.*'):
+                    path.unlink()
+            check_status(c, site.up(0), f'dfs volume accept {volume} none')
+            text = site.status_text()
+            c.ok('the log volumes share other advice', text.count('volume accept') == text.count('so fix that first') == 1, text)
+            site.must('volume', 'accept', str(volume), 'none')
+            site.stop()
+
+
 def unmounted_on_purpose(c):
     with small_disks('100m') as new_ssd, SsdSite(o.dfs, 1, with_option=False, new_ssd=new_ssd).up(0) as site:
         node = site[0]
@@ -601,7 +619,7 @@ run_cases(checks, [
     (undrained_writes_lose_all_ssds, 1), (undrained_writes_lose_all_ssds, 3),
     undrained_writes_are_restored, put_back_with_old_contents, (all_read_only_after_a_crash, 'chmod'), (all_read_only_after_a_crash, 'copy'),
     (all_unmounted_after_a_crash, 1), (all_unmounted_after_a_crash, 3), unmounted_on_purpose,
-    unmounted_and_respelled, unmounted_with_a_damaged_record, unmounted_and_given_up,
+    unmounted_and_respelled, unmounted_with_a_damaged_record, unmounted_and_given_up, unmounted_while_another_volume_is_lost,
     *((replaced_with_an_old_copy, index) for index in range(3)),
     *((changed_after_a_crash, name) for name in CHANGES)])
 checks.done()
