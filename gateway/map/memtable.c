@@ -11,7 +11,10 @@
 
 #define HEIGHT_MAX 10u /* each level has a quarter of the nodes of the one below */
 #define CHUNK_BYTES (32u << 10)
-#define BUCKETS_MIN 64u
+/* The table grows early and in large steps, because the loop waits while all keys are hashed again. */
+#define BUCKETS_MIN 256u
+#define BUCKETS_MAX 16384u
+#define BUCKETS_GROWTH 8u
 
 struct version {
     struct version *older;
@@ -147,15 +150,15 @@ static void add_to_bucket(struct lsm_memtable *m, struct lsm_node *node)
 }
 
 /* Without memory, the buckets only get longer. */
-static void double_buckets(struct lsm_memtable *m)
+static void add_buckets(struct lsm_memtable *m)
 {
-    struct lsm_node **buckets = calloc(2 * m->bucket_count, sizeof *buckets);
+    struct lsm_node **buckets = calloc(BUCKETS_GROWTH * m->bucket_count, sizeof *buckets);
 
     if (buckets == NULL)
         return;
     free(m->buckets);
     m->buckets = buckets;
-    m->bucket_count *= 2;
+    m->bucket_count *= BUCKETS_GROWTH;
     for (struct lsm_node *node = m->first[0]; node != NULL; node = node->next[0])
         add_to_bucket(m, node);
 }
@@ -191,8 +194,8 @@ static struct lsm_node *insert(struct lsm_memtable *m, struct bytes key)
     }
     add_to_bucket(m, node);
     m->node_count++;
-    if (m->node_count > m->bucket_count)
-        double_buckets(m);
+    if (m->node_count > m->bucket_count && m->bucket_count < BUCKETS_MAX)
+        add_buckets(m);
     return node;
 }
 
