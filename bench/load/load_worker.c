@@ -232,12 +232,13 @@ static void slot_step(struct load_slot *s)
 static void worker_ended(struct load_worker *w)
 {
     struct load_phase *p = w->phase;
+    int ended_fd = p->ended_fd; /* the decrement is this thread's last access to the phase */
     uint64_t one = 1;
 
     w->cpu_ns = clock_thread_cpu_ns() - w->begin_cpu_ns;
     w->phase = NULL;
     if (__atomic_sub_fetch(&p->running, 1, __ATOMIC_ACQ_REL) == 0)
-        CHECK(write(p->ended_fd, &one, sizeof one) == sizeof one);
+        CHECK(write(ended_fd, &one, sizeof one) == sizeof one);
 }
 
 static void on_step(void *arg)
