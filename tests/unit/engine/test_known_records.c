@@ -165,6 +165,8 @@ static void who_may_be_touched(void **state)
     c = known_records_check_begin(&f->known, 20 * BLOCK, 2 * BLOCK);
     assert_non_null(c);
     assert_true(known_records_any(&f->known, 21 * BLOCK, 1));
+    assert_false(known_records_any_other(&f->known, 21 * BLOCK, 1, &f->known.checks[0]));
+    assert_true(known_records_any_other(&f->known, 21 * BLOCK, 1, &f->known.checks[1]));
     assert_false(known_records_any(&f->known, 15 * BLOCK, BLOCK));
     assert_true(known_records_check_end(c));
     assert_false(known_records_any(&f->known, 21 * BLOCK, 1));

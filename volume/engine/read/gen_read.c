@@ -69,7 +69,8 @@ static uint64_t end_with_ahead(const struct volume_gen *g, uint64_t pos, uint64_
     return end < data_end ? end : data_end;
 }
 
-/* Residency is checked block by block, so that a hot record next to a cold one keeps its mark. */
+/* Residency is checked block by block, so that a hot record next to a cold one keeps its mark.  The kernel is asked
+ * only about blocks that have something to invalidate. */
 static void doubt_absent(const struct volume_gen *g, uint64_t pos, uint64_t n, const struct known_check *own)
 {
     uint64_t end = end_with_ahead(g, pos, n);
@@ -81,7 +82,7 @@ static void doubt_absent(const struct volume_gen *g, uint64_t pos, uint64_t n, c
 
         if (stop > end)
             stop = end;
-        if (!disk_resident(g->residency, pos, stop - pos))
+        if (known_records_any_other(&g->known, pos, stop - pos, own) && !disk_resident(g->residency, pos, stop - pos))
             known_records_doubt_others(&g->known, pos, stop - pos, own);
         pos = stop;
     }

@@ -142,12 +142,17 @@ static uint64_t reaches_into(const struct known_records *k, uint64_t first)
 
 bool known_records_any(const struct known_records *k, uint64_t pos, uint64_t n)
 {
+    return known_records_any_other(k, pos, n, NULL);
+}
+
+bool known_records_any_other(const struct known_records *k, uint64_t pos, uint64_t n, const struct known_check *own)
+{
     uint64_t first = pos / KNOWN_BLOCK_BYTES, last = (pos + n - 1) / KNOWN_BLOCK_BYTES;
 
     if (n == 0 || known_records_none(k))
         return false;
     for (const struct known_check *c = k->checks; c < k->checks + KNOWN_CHECKS_MAX; c++)
-        if (is_about(c, pos, n))
+        if (c != own && is_about(c, pos, n))
             return true;
     for (uint64_t block = first; block <= last && block < k->blocks; block++)
         if (atomic_load_explicit(&k->marks[block], memory_order_relaxed) != 0)

@@ -55,6 +55,8 @@ bool known_records_check_end(struct known_check *c);
 bool known_records_none(const struct known_records *k);
 /* Whether one that is known, or is being read through, may have a byte in [pos, pos + n).  Looks at memory only. */
 bool known_records_any(const struct known_records *k, uint64_t pos, uint64_t n);
+/* The same, but ignores the caller's own verification, which may be NULL.  Any thread. */
+bool known_records_any_other(const struct known_records *k, uint64_t pos, uint64_t n, const struct known_check *own);
 
 /* Forgets records of which a page is not in memory; file_bytes is where the pages end.  Goes on at block *at, which becomes 0 when
  * the end is reached, and asks about `budget` blocks, the last record's to their end.  Returns how many it asked about.  Asks the

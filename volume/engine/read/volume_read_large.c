@@ -96,19 +96,10 @@ static int read_trailer(struct needle_read *r, const struct volume_gen *g, struc
     return rc != 0 ? needle_read_corrupt(r, g, "the fields after its data") : 0;
 }
 
-int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
+static int read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
 {
     char head[NEEDLE_HEADER_BYTES + 4];
     struct needle n;
-
-    if (!r->meta_only && volume_is_rotational(r->volume)) {
-        uint64_t bytes = min_u64(r->record_bytes, PREFETCH_BYTES_MAX);
-
-        if (!cached)
-            volume_gen_prefetch(g, r->pos, bytes);
-        else if (!disk_said_resident(g->residency, r->pos, bytes))
-            return DFS_EAGAIN; /* even a read that does not wait would cost a seek for each end */
-    }
     int rc = volume_gen_read_either(g, head, sizeof head, r->pos, cached);
 
     if (rc != 0)
@@ -130,6 +121,19 @@ int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
     /* The form that records of this version are written in; a check finds the other one. */
     r->data_crc = g->version == NEEDLE_V3 ? n.checksum : crc32c_unmask(n.checksum);
     return 0;
+}
+
+int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
+{
+    if (!r->meta_only && volume_is_rotational(r->volume)) {
+        uint64_t bytes = min_u64(r->record_bytes, PREFETCH_BYTES_MAX);
+
+        if (!cached)
+            volume_gen_prefetch(g, r->pos, bytes);
+        else if (!disk_said_resident(g->residency, r->pos, bytes))
+            return DFS_EAGAIN; /* even a read that does not wait would cost a seek for each end */
+    }
+    return read_ends(r, g, cached, now_s);
 }
 
 /* ---- the check ---- */
@@ -216,10 +220,16 @@ static int check_some(struct needle_read *r, char *buf)
 }
 
 /* Nothing of it has to be read: this process knows the bytes, and as far as a sweep could see they never left the page cache. */
+static bool is_known_and_resident(const struct needle_read *r)
+{
+    return !r->volume->shared->options.read_check_always && known_records_has(&r->gen->known, r->pos) &&
+           disk_resident(r->gen->residency, r->pos, r->record_bytes);
+}
+
+/* Also keeps the result for doubted(). */
 static bool known_and_resident(const struct needle_read *r)
 {
-    r->large->known = !r->volume->shared->options.read_check_always && known_records_has(&r->gen->known, r->pos) &&
-                      disk_resident(r->gen->residency, r->pos, r->record_bytes);
+    r->large->known = is_known_and_resident(r);
     return r->large->known;
 }
 
@@ -418,9 +428,9 @@ int needle_read_fill(const struct needle_read *r, const struct http_piece *p, vo
 
 bool needle_read_open_known(struct needle_read *r, struct http_piece *data)
 {
-    if (!known_records_has(&r->gen->known, r->pos) || needle_read_ends(r, r->gen, true, clock_wall_s()) != 0 ||
-        !known_and_resident(r))
+    if (!is_known_and_resident(r) || read_ends(r, r->gen, true, clock_wall_s()) != 0)
         return false;
+    r->large->known = true;
     write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
     file_piece(r, 0, r->needle.data_bytes, data);
     return true;
