@@ -17,7 +17,7 @@
 #include "net/sys/eintr.h"
 
 /* The buffer for a file that sendfile() cannot send. */
-#define COPY_BYTES ((size_t)64 << 10)
+#define COPY_BYTES ((size_t)128 << 10)
 
 /* NULL: use the system calls, without the cost of an indirect call. */
 static const struct sock_ops *replaced;

@@ -27,7 +27,7 @@
 #define RECORD_BYTES ((size_t)SSL3_RT_MAX_PLAIN_LENGTH)
 #define SEND_BYTES_MAX (16 * RECORD_BYTES) /* of one call */
 #define SPARE_RECEIVES 2u                  /* of one call, beyond those that its bytes need */
-#define LARGE_HELD_MAX 64u                 /* with this many multi-record writes held in the process, records are sent singly */
+#define LARGE_HELD_MAX 32u                 /* with this many multi-record writes held in the process, records are sent singly */
 #define HANDSHAKE_MS 10000u
 #define FAIR_MS        2000u /* how long a client may keep us waiting on a contended slot */
 #define LOG_EVERY_MS 5000u

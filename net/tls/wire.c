@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define GATHER_ROOM (TLS_GATHER_BYTES + 4096) /* includes the framing of the smallest records that a client can request */
+#define GATHER_ROOM (TLS_GATHER_BYTES + 8192) /* includes the framing of the smallest records that a client can request */
 
 static BIO_METHOD *method;
 

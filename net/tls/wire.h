@@ -5,7 +5,7 @@
 #include "net/sys/sock.h"
 #include "net/tls/openssl.h"
 
-#define TLS_GATHER_BYTES ((size_t)4 * SSL3_RT_MAX_PLAIN_LENGTH)
+#define TLS_GATHER_BYTES ((size_t)8 * SSL3_RT_MAX_PLAIN_LENGTH)
 
 struct tls_wire {
     struct sock sock;

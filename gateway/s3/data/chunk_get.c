@@ -187,6 +187,10 @@ static bool start_local(struct chunk_get *g)
         return false;
     g->window.share = SHARE_NONE;
     g->window.bytes = g->takes_files ? LOCAL_TAIL_BYTES : LOCAL_BUFFER_BYTES;
+    if (!g->takes_files && chunk_memory_is_ample(&g->data->memory, SHARE_READ)) {
+        g->window.share = SHARE_READ;
+        g->window.bytes = LOCAL_BUFFER_BYTES_MAX;
+    }
     g->rc = memory_lease_start(&g->data->memory, &g->window);
     loop_timer_set(&g->stall, PAUSE_MAX_MS);
     return true;
@@ -216,7 +220,7 @@ static int next_local_piece(struct chunk_get *g, struct http_piece *out)
     if (g->takes_files)
         rc = local_get_next(&g->local, g->window.buffer, out);
     else
-        rc = local_get_copy(&g->local, g->window.buffer, out);
+        rc = local_get_copy(&g->local, g->window.buffer, g->window.bytes, out);
     if (rc == DFS_EUNAVAILABLE) {
         continue_by_http(g);
         g->is_awaited = true;

@@ -93,15 +93,13 @@ int local_get_next(struct local_get *l, char tail[LOCAL_TAIL_BYTES], struct http
     return 0;
 }
 
-int local_get_copy(struct local_get *l, char buffer[LOCAL_BUFFER_BYTES], struct http_piece *out)
+int local_get_copy(struct local_get *l, char *buffer, uint32_t buffer_bytes, struct http_piece *out)
 {
-    _Static_assert(COPY_BYTES + COPY_ALIGNMENT <= LOCAL_BUFFER_BYTES, "a copy fits at any page offset");
-
     if (l->needle == NULL)
         return DFS_EUNAVAILABLE;
     char *copy = buffer + (l->needle->data_pos + l->at - (uintptr_t)buffer) % COPY_ALIGNMENT;
 
-    return copy_piece(l, copy, (uint32_t)min_u64(l->to - l->at, COPY_BYTES), out);
+    return copy_piece(l, copy, (uint32_t)min_u64(l->to - l->at, buffer_bytes - COPY_ALIGNMENT), out);
 }
 
 void local_get_unsent(struct local_get *l, uint32_t bytes, int err)

@@ -7,8 +7,11 @@
 #include "net/local_store.h"
 
 /* The end of the range is sent from memory, and only after the CRC has matched. */
-#define LOCAL_TAIL_BYTES   4096u
-#define LOCAL_BUFFER_BYTES (68u << 10) /* for local_get_copy() */
+#define LOCAL_TAIL_BYTES 4096u
+
+/* The sizes of a buffer for local_get_copy(): a piece and a page. */
+#define LOCAL_BUFFER_BYTES     (68u << 10)
+#define LOCAL_BUFFER_BYTES_MAX (132u << 10)
 
 struct local_get {
     struct local_needle *needle; /* NULL once it has ended */
@@ -25,7 +28,7 @@ bool local_get_start(struct local_get *l, const struct fid *fid, uint32_t needle
  * bytes that were sent cannot be verified. */
 int local_get_next(struct local_get *l, char tail[LOCAL_TAIL_BYTES], struct http_piece *out);
 /* The same for a caller that needs all pieces in memory.  The last one is that after which `at` equals `to`. */
-int local_get_copy(struct local_get *l, char buffer[LOCAL_BUFFER_BYTES], struct http_piece *out);
+int local_get_copy(struct local_get *l, char *buffer, uint32_t buffer_bytes, struct http_piece *out);
 /* The last `bytes` of the latest piece were not sent.  err is the errno of that, or 0 if the socket is full. */
 void local_get_unsent(struct local_get *l, uint32_t bytes, int err);
 /* Does nothing if the read has ended.  While `offered` is not 0, the HTTP server may still use the descriptor. */
