@@ -58,12 +58,13 @@ static uint32_t batch_size(const struct hash_pool *p, uint32_t idle)
     return each >= MD5_LANES_MIN && md5_has_lanes() ? (uint32_t)min_u64(each, MD5_LANES) : 1;
 }
 
-/* Eight lanes cost as much as three.  So if there are enough uploads to fill them, jobs wait for each other while they can. */
+/* Eight lanes cost as much as three.  So if there are enough uploads for three, jobs wait for each other while they can. */
 static bool should_wait(const struct hash_pool *p)
 {
+    uint64_t lanes = min_u64(p->upload_count / p->threads->count, MD5_LANES);
     const struct hash_job *j;
 
-    if (p->job_count >= MD5_LANES || p->upload_count < MD5_LANES * p->threads->count || !md5_has_lanes())
+    if (p->job_count >= lanes || lanes < MD5_LANES_MIN || !md5_has_lanes())
         return false;
     STAILQ_FOREACH(j, &p->jobs, link)
     if (!j->may_wait)
