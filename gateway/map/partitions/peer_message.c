@@ -2,6 +2,7 @@
 #include "gateway/map/partitions/peer_message.h"
 
 #include <sodium.h>
+#include <stdlib.h>
 
 #include "gateway/map/partitions/peer_cipher.h"
 #include "needle/check.h"
@@ -14,6 +15,8 @@
 #define NONCE_AT 16u
 #define TAG_AT (NONCE_AT + PEER_NONCE_BYTES)
 #define MEMBER_BYTES (8u + PARTITIONS_MAX / 8 + 2u) /* without the address */
+
+#define ALLOCATE_AFTER_BYTES (256u << 10) /* a sender that stalls earlier holds little memory */
 
 _Static_assert(PEER_SECRET_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES &&
                    PEER_NONCE_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES && PEER_HEADER_BYTES == TAG_AT + TAG_BYTES,
@@ -133,6 +136,18 @@ static int open_header(struct peer_reader *r)
     return 0;
 }
 
+/* A large body that grew by doubling would be copied repeatedly.  If this fails, it still grows in that way. */
+static void allocate_whole_body(struct peer_reader *r)
+{
+    size_t cap = r->body_bytes + 1;
+    char *data = realloc(r->body.data, cap);
+
+    if (data == NULL)
+        return;
+    r->body.data = data;
+    r->body.cap = cap;
+}
+
 int peer_reader_feed(struct peer_reader *r, struct bytes in)
 {
     size_t n = min_u64(in.n, PEER_HEADER_BYTES - r->head_bytes);
@@ -146,6 +161,8 @@ int peer_reader_feed(struct peer_reader *r, struct bytes in)
     }
     if (in.n - n > r->body_bytes - r->body.len)
         return DFS_EPROTO;
+    if (r->body.len + in.n >= ALLOCATE_AFTER_BYTES && r->body.cap <= r->body_bytes)
+        allocate_whole_body(r);
     if (in.n > n)
         text_append(&r->body, bytes_of(in.p + n, in.n - n));
     return r->body.failed ? DFS_ENOMEM : 0;
