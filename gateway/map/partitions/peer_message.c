@@ -16,7 +16,8 @@
 #define TAG_AT (NONCE_AT + PEER_NONCE_BYTES)
 #define MEMBER_BYTES (8u + PARTITIONS_MAX / 8 + 2u) /* without the address */
 
-#define ALLOCATE_AFTER_BYTES (256u << 10) /* a sender that stalls earlier holds little memory */
+#define ALLOCATE_AFTER_BYTES (256u << 10)
+#define ALLOCATE_RATIO_MAX   8u /* of the allocated bytes to the received ones, which are all that the server's limits count */
 
 _Static_assert(PEER_SECRET_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES &&
                    PEER_NONCE_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES && PEER_HEADER_BYTES == TAG_AT + TAG_BYTES,
@@ -161,7 +162,8 @@ int peer_reader_feed(struct peer_reader *r, struct bytes in)
     }
     if (in.n - n > r->body_bytes - r->body.len)
         return DFS_EPROTO;
-    if (r->body.len + in.n >= ALLOCATE_AFTER_BYTES && r->body.cap <= r->body_bytes)
+    size_t threshold_bytes = max_u64(ALLOCATE_AFTER_BYTES, r->body_bytes / ALLOCATE_RATIO_MAX);
+    if (r->body.len + in.n >= threshold_bytes && r->body.cap <= r->body_bytes)
         allocate_whole_body(r);
     if (in.n > n)
         text_append(&r->body, bytes_of(in.p + n, in.n - n));

@@ -64,6 +64,35 @@ static void a_message_opens_in_pieces_of_any_size(void **state)
     text_release(&message);
 }
 
+static void a_large_message_is_allocated_in_proportion_to_what_has_arrived(void **state)
+{
+    enum { PIECE_BYTES = 50000 };
+    static char payload[4u << 20];
+    struct peer_entry entry = {.kind = PEER_CALL, .payload = bytes_of(payload, sizeof payload)};
+    struct peer_entry got[PEER_ENTRIES_MAX];
+    struct peer_header header = {.sender = 42};
+    struct text_buffer message = {0};
+    struct peer_reader r = {.secret = secret};
+    uint32_t count;
+
+    (void)state;
+    rand_bytes(payload, sizeof payload);
+    peer_message_add(&message, &entry);
+    assert_int_equal(peer_message_seal(&message, secret, &header, NULL), 0);
+    for (size_t at = 0; at < message.len; at += PIECE_BYTES) {
+        size_t n = min_u64(PIECE_BYTES, message.len - at);
+
+        assert_int_equal(peer_reader_feed(&r, bytes_of(message.data + at, n)), 0);
+        assert_true(r.body.cap <= 8 * (at + n));
+    }
+    assert_true(r.body.cap <= message.len);
+    assert_int_equal(peer_reader_finish(&r, got, &count), 0);
+    assert_int_equal(count, 1);
+    assert_true(bytes_eq(got[0].payload, entry.payload));
+    peer_reader_release(&r);
+    text_release(&message);
+}
+
 static void every_change_is_rejected(void **state)
 {
     struct peer_header header;
@@ -144,9 +173,12 @@ static void the_cipher_is_that_of_libsodium(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_message_opens_in_pieces_of_any_size), cmocka_unit_test(every_change_is_rejected),
-        cmocka_unit_test(the_cipher_is_that_of_libsodium),       cmocka_unit_test(a_response_opens_only_for_its_request),
+        cmocka_unit_test(a_message_opens_in_pieces_of_any_size),
+        cmocka_unit_test(every_change_is_rejected),
+        cmocka_unit_test(the_cipher_is_that_of_libsodium),
+        cmocka_unit_test(a_response_opens_only_for_its_request),
         cmocka_unit_test(a_forged_header_allocates_nothing),
+        cmocka_unit_test(a_large_message_is_allocated_in_proportion_to_what_has_arrived),
     };
 
     return rand_init() != 0 ? 1 : cmocka_run_group_tests(tests, NULL, NULL);
