@@ -430,7 +430,10 @@ bool needle_read_open_known(struct needle_read *r, struct http_piece *data)
 {
     if (!is_known_and_resident(r) || read_ends(r, r->gen, true, clock_wall_s()) != 0)
         return false;
-    r->large->known = true;
+    /* The mark is lost if a page was evicted and loaded again meanwhile, and the ends may then be unverified. */
+    r->large->known = known_records_has(&r->gen->known, r->pos);
+    if (!r->large->known)
+        return false;
     write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
     file_piece(r, 0, r->needle.data_bytes, data);
     return true;
