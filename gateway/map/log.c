@@ -1,12 +1,10 @@
 /* Collects the changes of transactions into records, appends them, and replays those of a predecessor.
  *
- * A record is sent as soon as the journal accepts one, except on slow disks, and the transactions that end before that share it. */
+ * A record is sent as soon as the journal accepts one, and the transactions that end before that share it. */
 #include "gateway/map/state.h"
 
 #include "needle/array.h"
 #include "needle/err.h"
-
-#define SLOW_APPEND_MS 8u /* a seek and half a rotation */
 
 /* ---- applying ---- */
 
@@ -119,7 +117,6 @@ static void on_acknowledged(struct journal_write *w)
     if (r->has_retirements)
         lsm_succeeded(m, collect_retirements(&m->log, bytes_of(r->changes.p, r->changes.n)));
     m->log.acked = r->number;
-    m->log.append_ms = loop_now_ms(m->loop) - r->sent_ms;
     free_record(&m->log, r);
 }
 
@@ -163,14 +160,6 @@ uint64_t lsm_log_add(struct map *m)
     return r->number;
 }
 
-/* A volume makes one flush at a time.  If that is slow, a second record would only wait there, and could take no more changes. */
-static bool should_collect(const struct map *m, const struct lsm_record *r)
-{
-    if (m->log.append_ms < SLOW_APPEND_MS || journal_is_on_ssd(m->journal))
-        return false;
-    return r != TAILQ_FIRST(&m->log.pending) && TAILQ_NEXT(r, link) == NULL && r->changes.n < JOURNAL_LARGE_BYTES;
-}
-
 void lsm_log_step(struct map *m)
 {
     for (struct lsm_record *r = TAILQ_FIRST(&m->log.pending); r != NULL && m->state != MAP_ENDING; r = TAILQ_NEXT(r, link)) {
@@ -178,9 +167,6 @@ void lsm_log_step(struct map *m)
             continue;
         if (!journal_can_append(m->journal, (uint32_t)(sizeof r->header + r->changes.n)))
             return;
-        if (should_collect(m, r))
-            return;
-        r->sent_ms = loop_now_ms(m->loop);
         lsm_record_header(r->header, m->tree.version, m->tree.unique);
         r->pieces[0] = bytes_of(r->header, sizeof r->header);
         r->pieces[1] = bytes_of(r->changes.p, r->changes.n);

@@ -58,7 +58,6 @@ struct lsm_record {
     char header[LSM_RECORD_HEADER_BYTES];
     struct lsm_buffer changes;
     bool has_retirements, is_sent;
-    uint64_t sent_ms;
     struct bytes pieces[2];
     struct journal_write write;
     TAILQ_ENTRY(lsm_record) link;
@@ -68,7 +67,6 @@ struct lsm_log {
     TAILQ_HEAD(lsm_record_list, lsm_record) pending;
     uint64_t pending_bytes;
     uint64_t last, acked;
-    uint64_t append_ms; /* how long the last acknowledged record took */
     struct lsm_retirement *retirements; /* of the acknowledged records that no checkpoint covers */
     uint32_t retirement_count, retirement_cap;
 };

@@ -202,36 +202,6 @@ static void waiting_transactions_share_a_record(void **state)
         assert_int_equal(calls[i].rc, 0);
 }
 
-static void a_record_that_waits_for_a_slow_disk_is_sent_before_closing(void **state)
-{
-    struct call slow = {.run = put_key, .arg = TEXT("slow")};
-    struct call calls[] = {
-        {.run = put_key, .arg = TEXT("a")},
-        {.run = put_key, .arg = TEXT("b")},
-        {.run = put_key, .arg = TEXT("c")},
-    };
-
-    (void)state;
-    fake.is_paused = true;
-    start(holder.map, &slow);
-    RUN_UNTIL(slow.attempts == 1);
-    run_loop_for(50);
-    fake_resume();
-    RUN_UNTIL(slow.rc == 0);
-
-    fake.is_paused = true;
-    for (size_t i = 0; i < ARRAY_LEN(calls); i++) {
-        start(holder.map, &calls[i]);
-        RUN_UNTIL(calls[i].attempts == 1);
-    }
-    assert_int_equal(holder.map->log.last - holder.map->log.acked, 2); /* one in flight, and the next */
-    fake_resume();
-    reopen(map_close);
-    for (size_t i = 0; i < ARRAY_LEN(calls); i++)
-        assert_int_equal(calls[i].rc, 0);
-    assert_int_equal(key_count(holder.map), 4);
-}
-
 static void unique_numbers_rise_across_holders(void **state)
 {
     struct call c = {.run = take_unique};
@@ -903,7 +873,6 @@ int main(void)
         TEST(a_checkpoint_has_no_pending_record),
         TEST(a_read_needs_the_lease),
         TEST(waiting_transactions_share_a_record),
-        TEST(a_record_that_waits_for_a_slow_disk_is_sent_before_closing),
         TEST(unique_numbers_rise_across_holders),
         TEST(the_pin_of_a_check_expires_after_a_day),
         TEST(the_limits_hold_exactly),
