@@ -21,11 +21,17 @@ static uint32_t hash_of(uint64_t id)
 
 /* ---- the table ---- */
 
+/* Inodes are numbered consecutively, so files that were created together share cache lines and pages of the table. */
+static size_t bucket_of(uint64_t id)
+{
+    return fs_inode_number(id) % VNODE_BUCKETS;
+}
+
 struct vnode *vnode_find(struct mount *m, uint64_t id)
 {
     struct vnode *v;
 
-    LIST_FOREACH (v, &m->buckets[hash_of(id) % VNODE_BUCKETS], bucket_link)
+    LIST_FOREACH (v, &m->buckets[bucket_of(id)], bucket_link)
         if (v->id == id)
             break;
     if (v != NULL && v->references == 0) {
@@ -77,7 +83,7 @@ static struct vnode *find_or_add(struct mount *m, uint64_t id)
     if (v == NULL)
         return NULL;
     v->id = id;
-    LIST_INSERT_HEAD(&m->buckets[hash_of(id) % VNODE_BUCKETS], v, bucket_link);
+    LIST_INSERT_HEAD(&m->buckets[bucket_of(id)], v, bucket_link);
     add_unused(m, v);
     return v;
 }
