@@ -13,8 +13,7 @@
 #define TIMELY_MS         800u  /* a write gives up on a silent peer after about as long (peer_watch.h) */
 #define HANDSHAKE_MS      2800u /* a busy peer queues TLS handshakes; over a broken link, the connection fails before that */
 #define DEADLINE_MS       3000u /* a late response still leaves a connection, on which the next probe is faster */
-#define STOPPED_EVERY_MS  1000u
-#define REPEATED_EVERY_MS 200u
+#define REPEATED_EVERY_MS 200u  /* a server that has returned gets no writes until the next probe reaches it */
 #define READ_BYTES        4096u
 
 struct probe {
@@ -137,8 +136,6 @@ static void follow_location(struct link_probes *all, const struct member_locatio
 
 static void step_probe(struct probe *p, bool has_stalled)
 {
-    bool is_urgent = p->is_running && p->is_unreachable;
-
     if (p->call != NULL) {
         if (age_ms(p) >= p->allowed_ms && !has_stalled)
             set_unreachable(p, true);
@@ -146,7 +143,7 @@ static void step_probe(struct probe *p, bool has_stalled)
         set_unreachable(p, false);
         p->contact = NULL;
         p->all->count--;
-    } else if (age_ms(p) >= (is_urgent ? REPEATED_EVERY_MS : STOPPED_EVERY_MS)) {
+    } else if (age_ms(p) >= REPEATED_EVERY_MS) {
         send_probe(p);
     }
 }
