@@ -38,6 +38,7 @@ struct loop {
     int mail_fd;
     struct event mail_event;
     bool own_mail; /* this loop posted to itself since it last emptied the mailbox */
+    bool has_run_timer; /* in this step */
 
     bool now_known, wall_known; /* read on first use in a step */
     uint64_t now_ms;
@@ -173,6 +174,7 @@ static void step(struct loop *loop)
         loop->hooks[i].fn(loop->hooks[i].arg);
     loop->now_known = false;
     loop->wall_known = false;
+    loop->has_run_timer = false;
 }
 
 void loop_run(struct loop *loop)
@@ -343,6 +345,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
     (void)what;
     struct loop_timer *t = arg;
     t->armed = false;
+    t->loop->has_run_timer = true;
     t->fn(t->arg);
 }
 
@@ -360,6 +363,12 @@ void loop_timer_set(struct loop_timer *t, uint64_t ms)
     struct timeval tv = {.tv_sec = (time_t)(ms / 1000), .tv_usec = (suseconds_t)(ms % 1000 * 1000)};
     CHECK(event_add(timer_event(t), &tv) == 0); /* fails only when the heap of timers cannot grow */
     t->armed = true;
+}
+
+void loop_timer_expedite(struct loop_timer *t)
+{
+    if (t->armed && !t->loop->has_run_timer)
+        event_active(timer_event(t), EV_TIMEOUT, 0);
 }
 
 void loop_timer_cancel(struct loop_timer *t)

@@ -555,10 +555,13 @@ int calls_start(struct partition *part, struct partition_call *call, enum peer_e
     LIST_INSERT_HEAD(&c->all, x, link);
 
     bool is_ready = !call->changes || (TAILQ_EMPTY(&c->unticketed) && take_ticket(x));
-    if (is_ready && kind == PEER_CALL && part->tenure == TENURE_HELD && now_ms >= c->resume_ms && start_locally(x))
+    if (is_ready && kind == PEER_CALL && part->tenure == TENURE_HELD && now_ms >= c->resume_ms && start_locally(x)) {
         partition_wake(part, now_ms + EXPIRY_CHECK_MS);
-    else
-        enqueue(x);
+        return 0;
+    }
+    enqueue(x);
+    if (TAILQ_EMPTY(&c->batches)) /* otherwise there are several callers, and one more poll may fill the batch */
+        loop_timer_expedite(&part->timer);
     return 0;
 }
 
