@@ -214,12 +214,45 @@ static void test_scratch(void **state)
     loop_free(NULL);
 }
 
+static struct loop_timer expedited;
+static int expedited_runs;
+
+static void expedite(struct loop_msg *msg)
+{
+    (void)msg;
+    loop_timer_set(&expedited, 0);
+    loop_timer_expedite(&expedited);
+}
+
+static void on_expedited(void *arg)
+{
+    (void)arg;
+    expedited_runs++;
+    if (expedited_runs < 10)
+        expedite(NULL);
+}
+
+static void test_an_expedited_timer_runs_once_in_the_same_step(void **state)
+{
+    (void)state;
+    struct loop_msg msg = {.run = expedite};
+    assert_int_equal(loop_new("test", &loop), 0);
+    loop_timer_init(&expedited, loop, on_expedited, NULL);
+    assert_int_equal(loop_on_step(loop, on_timer_stop, NULL), 0);
+    loop_post(loop, &msg);
+    loop_run(loop);
+    assert_int_equal(expedited_runs, 1);
+    loop_timer_release(&expedited);
+    loop_free(loop);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_posts_of_threads_keep_their_order),
         cmocka_unit_test(test_self_posts_do_not_starve_timers),
         cmocka_unit_test(test_timers),
+        cmocka_unit_test(test_an_expedited_timer_runs_once_in_the_same_step),
         cmocka_unit_test(test_hooks_run_between_callbacks),
         cmocka_unit_test(test_own_thread_and_stop),
         cmocka_unit_test(test_scratch),
