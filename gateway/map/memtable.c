@@ -283,8 +283,10 @@ static bool read_visible(const struct lsm_memtable *m, const struct lsm_node *no
         uint64_t record = v->is_committed ? v->record : LSM_UNCOMMITTED;
 
         if (record <= m->last_visible) {
-            *out = (struct lsm_entry){
-                .key = key_of(node), .value = bytes_of(v->value, v->value_bytes), .is_tombstone = v->is_tombstone, .record = record};
+            *out = (struct lsm_entry){.key = key_of(node),
+                                      .value = bytes_of(v->value, v->value_bytes),
+                                      .is_tombstone = v->is_tombstone,
+                                      .record = record};
             return true;
         }
     }

@@ -26,7 +26,7 @@ int map_start(struct map *m, struct map_call *call)
     call->txn = t;
     TAILQ_INSERT_TAIL(m->state <= MAP_OPEN ? &m->txns.runnable : &m->txns.late, t, link);
     lsm_wake(m);
-    if (call->ticket.session == 0) /* a client's change waits for one more poll, so that others may join its record */
+    if (call->ticket.session == 0) /* a client's change can wait for a poll, so that others may join its record */
         loop_timer_expedite(&m->timer);
     return 0;
 }

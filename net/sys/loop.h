@@ -90,8 +90,8 @@ int loop_on_step(struct loop *loop, void (*fn)(void *arg), void *arg);
 void loop_timer_init(struct loop_timer *t, struct loop *loop, void (*fn)(void *arg), void *arg);
 /* (Re)arm; its own thread only.  0 ms = as soon as possible. */
 void loop_timer_set(struct loop_timer *t, uint64_t ms);
-/* Lets a timer that is set to 0 ms run right after the events of this step, which saves a poll.  It does nothing once a timer has
- * run in this step, so that timers cannot starve the sockets.  Its own thread only. */
+/* Runs a timer, which must be set to 0 ms, right after the events of this step.  That saves a poll.  It does nothing once a
+ * timer has run in this step, so that timers cannot starve the sockets.  Its own thread only. */
 void loop_timer_expedite(struct loop_timer *t);
 void loop_timer_cancel(struct loop_timer *t);
 /* Before the struct around it is freed. */
