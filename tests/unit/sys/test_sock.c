@@ -12,8 +12,7 @@
 #include "net/sys/sock.h"
 
 #define WAIT_MS 10000
-#define BLOCK_BYTES 8192u
-#define FILE_BYTES (400u * BLOCK_BYTES)
+#define FILE_BYTES (3200u << 10)
 
 static struct loop *loop;
 static struct sockaddr_storage at;
@@ -93,6 +92,7 @@ static void test_bytes(void **state)
     wait_for(accepted.fd, POLLIN);
     assert_int_equal(sock_peek(&accepted), 1);
     assert_int_equal(sock_discard(&accepted, 3), 3);
+    wait_for(accepted.fd, POLLIN);
     assert_int_equal(sock_unread(&accepted), 14);
     assert_int_equal(sock_recv(&accepted, got, sizeof got), 14);
     assert_memory_equal(got, "two piecestwo ", 14);
@@ -169,10 +169,11 @@ static void test_interrupted(void **state)
     assert_int_equal(interrupted, -1);
 }
 
-/* The whole file comes over, and more than the socket takes at once. */
+/* The whole file comes over, and more than the socket takes at once.  The receiver takes all that has arrived, because a few
+ * unread bytes of a large segment can keep TCP's window closed. */
 static void send_whole_file(void)
 {
-    static uint32_t words[BLOCK_BYTES / sizeof(uint32_t)];
+    static uint32_t words[FILE_BYTES / sizeof(uint32_t)];
     FILE *f = tmpfile();
     size_t sent = 0, got = 0, wrong = 0;
     assert_non_null(f);
@@ -185,14 +186,18 @@ static void send_whole_file(void)
             assert_int_equal(errno, EAGAIN);
         else
             sent += (size_t)n;
-        wait_for(accepted.fd, POLLIN);
-        while (sock_unread(&accepted) >= (ssize_t)BLOCK_BYTES) {
-            assert_int_equal(sock_recv(&accepted, words, BLOCK_BYTES), BLOCK_BYTES);
-            for (size_t i = 0; i < BLOCK_BYTES / sizeof words[0]; i++)
-                wrong += words[i] != got / sizeof words[0] + i;
-            got += BLOCK_BYTES;
+        if (got == sent) { /* the sender's buffer is full until the acknowledgement arrives */
+            assert_int_equal(n, -1);
+            wait_for(dialed.fd, POLLOUT);
+            continue;
         }
+        wait_for(accepted.fd, POLLIN);
+        n = sock_recv(&accepted, (char *)words + got, FILE_BYTES - got);
+        assert_true(n > 0);
+        got += (size_t)n;
     }
+    for (uint32_t i = 0; i < FILE_BYTES / sizeof i; i++)
+        wrong += words[i] != i;
     assert_int_equal(wrong, 0);
     assert_int_equal(sock_send_file(&dialed, fileno(f), sent, 1), 0);
     assert_int_equal(sock_send_file(&dialed, -1, 0, 1), -1);
