@@ -352,11 +352,20 @@ def a_mount_works_with_audit_rules(c):
         c.equal('a signal unmounts it', (audited.end(), audited.is_mounted()), (0, False))
 
 
+def has_own_file_open(mount):
+    for link in pathlib.Path(f'/proc/{mount.pid}/fd').iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            if os.readlink(link).startswith(f'{mount.path}/'):
+                return True
+    return False
+
+
 def a_mount_that_cannot_open_by_handle_lowers_sizes(c):
     others['limited'] = limited = Mount(server, 'home')
     limited.wrap = ['setpriv', '--bounding-set=-dac_read_search']
     with limited:
         readers_of_a_shrinking_file_get_no_zeros(c, 'limited')
+        c.ok('it closes the file again', eventually(lambda: not has_own_file_open(limited)))
 
 
 def sendfile_follows_a_file(c):

@@ -51,14 +51,23 @@ def check_nothing_is_left(c, what, path, driver):
 
 
 def mounts_of(path):
-    """The processes, without their children."""
-    return [pid for pid in processes_of(path) if pathlib.Path(f'/proc/{pid}/comm').read_text() != 'fuse-abort\n']
+    """The processes, without their children.  A child has its parent's name at first, and may outlive its parent."""
+    parents = {}
+    for pid in processes_of(path):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            head, fields = pathlib.Path(f'/proc/{pid}/stat').read_text().rsplit(')', 1)
+            if not head.endswith('(fuse-abort'):
+                parents[pid] = int(fields.split()[1])
+    return [pid for pid, parent in parents.items() if parent not in parents]
 
 
 @contextlib.contextmanager
 def ending_mount(path):
     """Waits after the block until the mount's processes have closed their files, which is later than they lose their command lines."""
-    descriptors = [os.pidfd_open(pid) for pid in processes_of(path)]
+    descriptors = []
+    for pid in processes_of(path):
+        with contextlib.suppress(ProcessLookupError):
+            descriptors.append(os.pidfd_open(pid))
     yield
     for fd in descriptors:
         wait_for('the end of the mount', lambda: select.select([fd], [], [], 0)[0])
@@ -311,7 +320,7 @@ def calls_are_repeated_after_an_outage(c):
             calls = [hasty.create('late'), hasty.delete('kubernetes/later'), hasty.expand(volume, 16 * MB)]
             c.equal('the controller has no final result', [x.code() for x in calls], [Code.UNAVAILABLE] * 3)
             c.equal('nor has the node', [worker.publish(volume, path).code() for _ in range(2)], [Code.ABORTED] * 2)
-            c.equal('it has started one process', len(mounts_of(path)), 1)
+            c.equal('it has started one process', len(wait_for('the process', lambda: mounts_of(path))), 1)
             c.equal('for which it waits', worker.unpublish(volume, path).code(), Code.ABORTED)
         finally:
             server.thaw()
@@ -400,17 +409,17 @@ def a_killed_controller_leaks_nothing(c):
     before, volume = server.subvolumes(), 'kubernetes/interrupted'
     calls = [(functools.partial(controller.create, 'interrupted'), {volume: 8 * MB}),
              (functools.partial(controller.expand, volume, 16 * MB), {volume: 16 * MB}), (functools.partial(controller.delete, volume), {})]
-    interrupted, nth = set(), 1
+    interrupted, next_read = set(), {call: 1 for call, _ in calls}
     for _ in range(100):
-        kills = 0
         for call, added in calls:
-            if is_killed(controller, '/^recv', nth, call):
-                kills += 1
+            nth = next_read[call]
+            was_killed = is_killed(controller, '/^recv', nth, call)
+            next_read[call] = nth + 1 if was_killed else max(1, nth - 1)  # the number of reads varies, so a round can miss the last one
+            if was_killed:
                 interrupted.add((call.func.__name__, server.subvolumes() == before | added))
             c.equal(f'{call.func.__name__} at read {nth}, repeated', (call().code(), server.subvolumes()), (Code.OK, before | added))
         if len(interrupted) == 2 * len(calls):
             break
-        nth += 1 if kills else -1  # the number of reads varies, so a round can miss the last one
     c.ok('each call was killed both before and after its change', len(interrupted) == 2 * len(calls), interrupted)
 
 

@@ -3,6 +3,7 @@
 scale: asan"""
 import contextlib
 import os
+import pathlib
 import socket
 import struct
 import sys
@@ -12,7 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.fs import peer
 from kit.fs.servers import FsServer
 from kit.system import temp_dir
-from kit.wait import PATIENCE_S, eventually
+from kit.wait import PATIENCE_S, eventually, wait_for
 
 o = arguments(__doc__)
 EDENIED, ESTALE = -24, -22  # needle/err.h
@@ -35,14 +36,29 @@ def large_task(client):
     return None if result in (0, 503) else result[1]
 
 
+def queued_bytes(ports):
+    """In both directions, and at both ends, of the established TCP connections that have one of the ports."""
+    total = 0
+    for line in pathlib.Path('/proc/net/tcp').read_text().splitlines()[1:]:
+        _, local, remote, state, queues, *_ = line.split()
+        ends = {int(address.split(':')[1], 16) for address in (local, remote)}
+        if state == '01' and server.peer_port in ends and ends & ports:
+            total += sum(int(count, 16) for count in queues.split(':'))
+    return total
+
+
 @contextlib.contextmanager
 def unfinished_requests(client):
+    """Waits until the gateway has read them.  Otherwise it might reject one of them instead of a later request."""
+    ports = set()
     request = client.request(peer.TASK, bytes(8 * MIB - 1024))
     head = f'POST /partitions HTTP/1.1\r\nHost: gateway\r\nContent-Length: {len(request)}\r\n\r\n'.encode()
     with contextlib.ExitStack() as stack:
         for _ in range(BUFFER_MIB // 8):
             connection = stack.enter_context(socket.create_connection((server.host, server.peer_port), PATIENCE_S))
             connection.sendall(head + request[:-1])
+            ports.add(connection.getsockname()[1])
+        wait_for('the gateway to read the requests', lambda: queued_bytes(ports) == 0)
         yield
 
 

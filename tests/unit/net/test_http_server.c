@@ -259,10 +259,10 @@ static void test_held_request_has_no_timeout(void **state)
 {
     (void)state;
     rig_init(&rig, 1);
-    rig.opts.body_timeout_ms = rig.opts.idle_timeout_ms = rig.opts.head_timeout_ms = 1000;
+    rig.opts.body_timeout_ms = rig.opts.idle_timeout_ms = rig.opts.head_timeout_ms = 3000;
     rig_start(&rig);
     int fd = rig_connect(&rig);
-    rig_send(fd, "GET /later?ms=1500" H "\r\n");
+    rig_send(fd, "GET /later?ms=3500" H "\r\n");
     rig_expect(fd, 200, "later");
     rig_close(fd);
 }
