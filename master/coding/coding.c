@@ -90,11 +90,23 @@ static void drop_unused_notes(struct coding *c)
     }
 }
 
-static void end_round(struct coding *c)
+static uint64_t pause_after_round_ms(const struct coding *c)
 {
     const struct coding_counts *n = &c->now.stats.all;
     bool is_busy = n->encoding + n->decoding + n->rebuilding_shards + n->moving_shards > 0 || c->now.wakes != c->wakes ||
                    !controller_is_idle(c->master->controller);
+    uint64_t work_ms = c->work_ns / 1000000;
+
+    if (is_busy)
+        return BUSY_MS + BUSY_FACTOR * work_ms;
+    if (n->degraded > 0) /* the rebuild should start as soon as a server can take the shard, but that may take days */
+        return BUSY_MS + IDLE_FACTOR * work_ms;
+    return IDLE_MS + IDLE_FACTOR * work_ms;
+}
+
+static void end_round(struct coding *c)
+{
+    uint64_t pause_ms = pause_after_round_ms(c);
     struct coding_tally done = c->now;
 
     coding_count_drains(c);
@@ -104,8 +116,7 @@ static void end_round(struct coding *c)
     c->last = done;
     c->counted = true;
     c->phase = CODING_IDLE;
-    loop_timer_set(&c->timer,
-                   is_busy ? BUSY_MS + BUSY_FACTOR * c->work_ns / 1000000 : IDLE_MS + IDLE_FACTOR * c->work_ns / 1000000);
+    loop_timer_set(&c->timer, pause_ms);
 }
 
 static void act_on(struct coding *c, uint32_t volume_id)

@@ -19,9 +19,10 @@ struct candidate {
     uint32_t required; /* the most replicas that a put to one of its volumes needs */
 };
 
-void links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
+bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
 {
     struct server_links *l = &a->links;
+    uint32_t former_count = l->unreachable_count;
 
     l->disks_are_slow = b->disks_are_slow != 0;
     l->disks_are_fast = b->disks_are_fast != 0;
@@ -34,6 +35,7 @@ void links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
         n->session->was_unreachable = true;
         l->unreachable[l->unreachable_count++] = n->session;
     }
+    return l->unreachable_count < former_count;
 }
 
 static bool remains(const struct session *a)

@@ -309,8 +309,8 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     a->overflowed |= !shard_notes_take(a, b);
     if (b->n_shards > 0) /* they must be reviewed, even if the log that knew them was lost */
         raft_cluster_want_sets(a->controller->raft);
-    links_take_report(a, b);
-    if (returns) /* before any of its replicas is backfilled */
+    bool has_regained_link = links_take_report(a, b);
+    if (returns || has_regained_link) /* a server that returns is reviewed before any of its replicas is backfilled */
         session_review_links(a->controller);
     review_server(a);
     for (size_t i = 0; i < b->n_sets; i++)
