@@ -37,9 +37,10 @@ static const struct backoff retries = {.first_ms = 2000, .limit_ms = 256000};
 #define PASS_POLL_MS       50u
 
 struct scrub_dir {
-    struct scrub_state state_table; /* protected by the lock, like the next two */
+    struct scrub_state state_table; /* protected by the lock, like the next four */
     bool has_file, unsaved;
-    pthread_mutex_t save_lock; /* held while the file is written; taken before the lock */
+    bool is_saving;      /* a thread is writing the file of the present disk */
+    uint32_t generation; /* counts the disks that have had the slot */
     /* used by the disk's task; two tasks may overlap briefly when another disk takes the slot */
     _Atomic uint64_t reviewed_ms, saved_ms, suspicions;
     _Atomic uint32_t volumes;
@@ -51,6 +52,7 @@ struct scrub {
     _Atomic uint64_t period_ms; /* 0 = scrub only on request, or after a read has found an error */
     _Atomic int watch_fd;
     pthread_mutex_t lock; /* also held for sets_report_scrub(), so that no report overwrites a later one */
+    pthread_cond_t save_ended;
     uint64_t passes, faulty_passes, read_bytes, repaired, last_s;
     struct scrub_dir dirs[STORE_LOCATIONS_MAX];
 };
@@ -132,6 +134,9 @@ static void load(struct scrub *s, uint32_t dir_index)
         f->has_file = rc == 0;
         state = former;
     }
+    f->generation++;
+    f->is_saving = false; /* a save to the former disk may never return */
+    pthread_cond_broadcast(&s->save_ended);
     pthread_mutex_unlock(&s->lock);
     free(state.entries);
     free(file);
@@ -166,25 +171,30 @@ static int save(struct scrub *s, uint32_t dir_index)
 {
     struct scrub_dir *f = &s->dirs[dir_index];
     size_t n = 0;
-    int rc = 0;
 
-    pthread_mutex_lock(&f->save_lock);
     pthread_mutex_lock(&s->lock);
+    while (f->is_saving)
+        pthread_cond_wait(&s->save_ended, &s->lock);
     bool is_due = f->has_file && f->unsaved;
     uint8_t *file = is_due ? scrub_state_encode(&f->state_table, &n) : NULL;
+    uint32_t generation = f->generation;
     f->unsaved = false;
+    f->is_saving = is_due;
     pthread_mutex_unlock(&s->lock);
-    if (is_due) {
-        rc = file != NULL ? write_state(s, dir_index, file, n) : DFS_ENOMEM;
-        f->saved_ms = clock_mono_ms();
-    }
-    if (rc != 0) {
-        pthread_mutex_lock(&s->lock);
-        f->unsaved = true;
-        pthread_mutex_unlock(&s->lock);
-    }
-    pthread_mutex_unlock(&f->save_lock);
+    if (!is_due)
+        return 0;
+
+    int rc = file != NULL ? write_state(s, dir_index, file, n) : DFS_ENOMEM;
     free(file);
+    f->saved_ms = clock_mono_ms();
+
+    pthread_mutex_lock(&s->lock);
+    if (f->generation == generation) {
+        f->unsaved |= rc != 0;
+        f->is_saving = false;
+        pthread_cond_broadcast(&s->save_ended);
+    }
+    pthread_mutex_unlock(&s->lock);
     return rc;
 }
 
@@ -334,33 +344,53 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
     pthread_mutex_unlock(&s->lock);
 }
 
-static void forget_gone(struct scrub *s, uint32_t dir_index)
+/* Copies the entries of moved volumes to their new directories. Returns false if corruption could not be saved there. */
+static bool hand_over_moved(struct scrub *s, uint32_t dir_index)
 {
-    struct scrub_state *l = &s->dirs[dir_index].state_table;
+    const struct scrub_state *l = &s->dirs[dir_index].state_table;
     struct volume_info v;
     bool has_gained_corruption[STORE_LOCATIONS_MAX] = {false};
-    uint32_t kept = 0;
+    bool is_saved = true;
 
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; i < l->count; i++) {
-        bool exists = store_volume_info(s->deps.store, l->entries[i].volume_id, &v);
+        if (!store_volume_info(s->deps.store, l->entries[i].volume_id, &v) || v.location_index == dir_index)
+            continue;
+        const struct scrub_entry *moved = entry_locked(s, &v);
 
-        if (exists && v.location_index != dir_index) {
-            (void)entry_locked(s, &v);
-            has_gained_corruption[v.location_index] |= l->entries[i].report.corrupt > 0;
-        }
+        has_gained_corruption[v.location_index] |= moved != NULL && moved->report.corrupt > 0;
     }
+    pthread_mutex_unlock(&s->lock);
+    for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
+        if (has_gained_corruption[i] && save(s, i) != 0)
+            is_saved = false;
+    return is_saved;
+}
+
+static bool is_needed_locked(const struct scrub *s, uint32_t dir_index, const struct scrub_entry *e)
+{
+    struct volume_info v;
+
+    if (e->running)
+        return true;
+    if (!store_volume_info(s->deps.store, e->volume_id, &v))
+        return false;
+    return v.location_index == dir_index || scrub_state_find(&s->dirs[v.location_index].state_table, v.id) == NULL;
+}
+
+static void forget_gone(struct scrub *s, uint32_t dir_index)
+{
+    struct scrub_state *l = &s->dirs[dir_index].state_table;
+    uint32_t kept = 0;
+
+    pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; i < l->count; i++)
-        if (l->entries[i].running ||
-            (store_volume_info(s->deps.store, l->entries[i].volume_id, &v) && v.location_index == dir_index))
+        if (is_needed_locked(s, dir_index, &l->entries[i]))
             l->entries[kept++] = l->entries[i];
         else if (l->entries[i].report.corrupt > 0)
             s->dirs[dir_index].unsaved = true;
     l->count = kept;
     pthread_mutex_unlock(&s->lock);
-    for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
-        if (has_gained_corruption[i])
-            (void)save(s, i); /* before this directory is saved without the entry */
 }
 
 static void review(struct scrub *s, uint32_t dir_index, bool own)
@@ -389,7 +419,8 @@ static void tend(struct scrub *s, uint32_t dir_index)
         f->reviewed_ms = now_ms;
         f->volumes = info.volumes;
         f->suspicions = 0;
-        forget_gone(s, dir_index);
+        if (hand_over_moved(s, dir_index))
+            forget_gone(s, dir_index);
         review(s, dir_index, false);
     }
     take_suspects(s, dir_index);
@@ -735,8 +766,7 @@ int scrub_new(const struct scrub_deps *deps, struct scrub **out)
     s->watch_fd = -1;
     scrub_set_days(s, deps->node->o.scrub_days);
     pthread_mutex_init(&s->lock, NULL);
-    for (size_t i = 0; i < ARRAY_LEN(s->dirs); i++)
-        pthread_mutex_init(&s->dirs[i].save_lock, NULL);
+    pthread_cond_init(&s->save_ended, NULL);
     for (uint32_t i = 0; i < count; i++)
         load(s, i);
     for (uint32_t i = 0; i < count; i++)
@@ -774,11 +804,10 @@ void scrub_free(struct scrub *s)
             review(s, i, true); /* closing has changed the files */
         (void)save(s, i);
     }
-    for (size_t i = 0; i < ARRAY_LEN(s->dirs); i++) { /* only now, because a review reads the entries of other directories */
+    for (size_t i = 0; i < ARRAY_LEN(s->dirs); i++) /* only now, because a review reads the entries of other directories */
         free(s->dirs[i].state_table.entries);
-        pthread_mutex_destroy(&s->dirs[i].save_lock);
-    }
     dir_watch_close(s->watch_fd);
+    pthread_cond_destroy(&s->save_ended);
     pthread_mutex_destroy(&s->lock);
     free(s);
 }
