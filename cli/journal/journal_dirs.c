@@ -36,12 +36,17 @@ int journal_dirs_check_health(struct journal_admin *a, const json_t *health)
 int journal_dirs_check(struct journal_admin *a, const char *masters)
 {
     struct found_master leader = {0};
+    char why[CALL_REASON_TEXT_MAX];
+    int rc;
 
     if (survey_find_master(masters, a->first_contact_ms, true, &leader) != 0)
-        return 0;
-    json_t *health = sync_get_json(a->sync, &leader.addr, "/cluster/health", NULL);
-    int rc = journal_dirs_check_health(a, health);
+        return journal_admin_fail(a, DFS_EUNAVAILABLE, "cannot query the masters: %s", leader.why);
+    json_t *health = sync_get_json(a->sync, &leader.addr, "/cluster/health", why);
 
+    if (health == NULL)
+        rc = journal_admin_fail(a, DFS_EUNAVAILABLE, "cannot ask the leader whether a -journalDir is out of service: %s", why);
+    else
+        rc = journal_dirs_check_health(a, health);
     json_decref(health);
     json_decref(leader.status);
     return rc;

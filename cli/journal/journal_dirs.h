@@ -8,10 +8,9 @@
 #include "cli/journal/journal_admin.h"
 
 /* Returns DFS_EUNAVAILABLE and sets a->error if a volume server reports a fault of its journal directory.  health: the leader's
- * /cluster/health, borrowed; or NULL, which passes. */
+ * /cluster/health, borrowed. */
 int journal_dirs_check_health(struct journal_admin *a, const json_t *health);
-/* The same, but asks the leader of `masters`.  It passes if none responds, so that it never stops a command in a cluster without
- * the option.  Blocks. */
+/* The same, but asks the leader of `masters`.  It also fails if that gives no response.  Blocks. */
 int journal_dirs_check(struct journal_admin *a, const char *masters);
 
 #endif

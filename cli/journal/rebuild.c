@@ -436,14 +436,20 @@ static bool confirm_restore(struct rebuild *r)
     return is_confirmed;
 }
 
+static int check_preconditions(struct rebuild *r)
+{
+    if (r->options->force)
+        return journal_dirs_check(&r->admin, r->options->server);
+    return look_before_stopping(r);
+}
+
 static int rebuild(struct rebuild *r)
 {
     if (!r->options->force && confirm_restore(r))
         return 0;
     r->was_needed = journal_collections_get(&r->admin, &r->collections) == DFS_ELOADING;
     snprintf(r->admin.error, sizeof r->admin.error, "%s", dfs_err_text(DFS_ENOMEM)); /* every other failure writes its own */
-    int rc = r->options->force ? journal_dirs_check(&r->admin, r->options->server) : look_before_stopping(r);
-    if (rc != 0)
+    if (check_preconditions(r) != 0)
         return tool_complain(TOOL, "%s", r->admin.error);
     if (replace_registers(r) == 0)
         return report(r);
