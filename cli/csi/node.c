@@ -55,15 +55,11 @@ enum occupant { NO_VOLUME, THIS_VOLUME, OTHER_VOLUME };
 /* Writes the path as the table of mounts has it.  Its last name is not looked up, because a mount there may be dead or waiting. */
 static bool resolve_target(const char *path, char out[PATH_MAX])
 {
-    char parent[PATH_MAX], resolved[PATH_MAX];
     const char *name = basename(path);
 
-    if (path[0] != '/' || strlen(path) >= PATH_MAX || name[strspn(name, ".")] == '\0')
+    if (path[0] != '/' || name[strspn(name, ".")] == '\0')
         return false;
-    snprintf(parent, sizeof parent, "%.*s", (int)(name - path), path);
-    if (!path_resolve(parent, resolved))
-        return snprintf(out, PATH_MAX, "%s", path) < PATH_MAX;
-    return snprintf(out, PATH_MAX, "%s/%s", strcmp(resolved, "/") == 0 ? "" : resolved, name) < PATH_MAX;
+    return path_resolve_parent(path, out);
 }
 
 static enum grpc_status lock_target(struct target *t, struct csi_call *call, const char *volume_id, const char *path)

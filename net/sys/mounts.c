@@ -1,6 +1,7 @@
 /* Reads the tables of mounts. */
 #include "net/sys/mounts.h"
 
+#include <libgen.h>
 #include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,6 +10,20 @@
 bool path_resolve(const char *path, char out[PATH_MAX])
 {
     return realpath(path, out) != NULL;
+}
+
+bool path_resolve_parent(const char *path, char out[PATH_MAX])
+{
+    char parent[PATH_MAX], name[PATH_MAX], resolved[PATH_MAX];
+
+    if (snprintf(out, PATH_MAX, "%s", path) >= PATH_MAX)
+        return false;
+    snprintf(parent, sizeof parent, "%s", path);
+    snprintf(name, sizeof name, "%s", path);
+    if (!path_resolve(dirname(parent), resolved))
+        return true;
+    const char *separator = strcmp(resolved, "/") == 0 ? "" : "/";
+    return snprintf(out, PATH_MAX, "%s%s%s", resolved, separator, basename(name)) < PATH_MAX;
 }
 
 static size_t without_end_slashes(const char *path)

@@ -10,6 +10,9 @@
 
 /* Makes the path absolute, without symbolic links.  Returns false if it does not exist or cannot be reached.  Blocks. */
 bool path_resolve(const char *path, char out[PATH_MAX]);
+/* Resolves all but the last name, which is not looked up.  If the parent cannot be resolved, out is the path as given.  Returns
+ * false if out is truncated.  Blocks. */
+bool path_resolve_parent(const char *path, char out[PATH_MAX]);
 /* Whether `path` is `dir` or lies below it, judged by the text alone. */
 bool path_is_within(const char *path, const char *dir);
 

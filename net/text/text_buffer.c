@@ -7,6 +7,25 @@
 
 #define FIRST_CAP 1024u /* glibc serves this size from its per-thread cache */
 
+static bool grow_to(struct text_buffer *t, size_t cap)
+{
+    if (cap > TEXT_BUFFER_MAX)
+        return false;
+    char *data = realloc(t->data, cap);
+    if (data == NULL)
+        return false;
+    data[t->len] = '\0';
+    t->data = data;
+    t->cap = cap;
+    return true;
+}
+
+void text_reserve(struct text_buffer *t, size_t length)
+{
+    if (length >= t->cap && length < TEXT_BUFFER_MAX)
+        (void)grow_to(t, length + 1);
+}
+
 /* Makes room for n bytes and the terminating NUL. */
 static bool text_room(struct text_buffer *t, size_t n)
 {
@@ -17,14 +36,8 @@ static bool text_room(struct text_buffer *t, size_t n)
     size_t cap = t->cap > 0 ? t->cap : FIRST_CAP;
     while (cap - t->len <= n && cap <= TEXT_BUFFER_MAX)
         cap *= 2;
-    char *data = cap <= TEXT_BUFFER_MAX ? realloc(t->data, cap) : NULL;
-    if (data == NULL) {
-        t->failed = 1;
-        return false;
-    }
-    t->data = data;
-    t->cap = cap;
-    return true;
+    t->failed = !grow_to(t, cap);
+    return !t->failed;
 }
 
 void text_append(struct text_buffer *t, struct bytes more)

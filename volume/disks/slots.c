@@ -54,18 +54,30 @@ static bool is_being_restored(const char *dir)
     return disk_stat(path, &st) == 0;
 }
 
+static int check_mounted(struct disks *d, const struct dir_spec *spec, char why[DIR_WHY_MAX])
+{
+    char resolved[PATH_MAX], mount_point[PATH_MAX], cause[DIR_WHY_MAX];
+
+    if (disk_type_is_journal(spec->disk_type)) {
+        if (store_check_journal_mount(d->deps.store, spec->path, cause) != 0)
+            return dir_fail(why, DFS_ENOTFOUND, "cannot use -journalDir '%s': %s", spec->path, cause);
+    } else if (path_resolve(spec->path, resolved) && mount_is_missing(resolved, mount_point)) {
+        return dir_fail(why, DFS_ENOTFOUND, "the disk of data directory '%s' is not mounted: " MOUNTS_CONFIGURED " lists '%s'",
+                        spec->path, mount_point);
+    }
+    return 0;
+}
+
 int slots_open(struct disks *d, const struct dir_spec *specs, uint32_t count, struct disk_location **out, char why[DIR_WHY_MAX])
 {
     struct fencing_token known = fence_known(d->deps.fence);
-    char resolved[PATH_MAX], mount_point[PATH_MAX], cause[DIR_WHY_MAX];
 
-    for (uint32_t i = 0; i < count; i++)
-        if (disk_type_is_journal(specs[i].disk_type) && store_check_journal_mount(d->deps.store, specs[i].path, cause) != 0)
-            return dir_fail(why, DFS_ENOTFOUND, "cannot use -journalDir '%s': %s", specs[i].path, cause);
-    for (uint32_t i = 0; i < count; i++)
-        if (path_resolve(specs[i].path, resolved) && mount_is_missing(resolved, mount_point))
-            return dir_fail(why, DFS_ENOTFOUND, "the disk of data directory '%s' is not mounted: " MOUNTS_CONFIGURED " lists '%s'",
-                            specs[i].path, mount_point);
+    for (uint32_t i = 0; i < count; i++) {
+        int rc = check_mounted(d, &specs[i], why);
+
+        if (rc != 0)
+            return rc;
+    }
     for (uint32_t i = 0; i < count; i++)
         if (is_being_restored(specs[i].path))
             return dir_fail(why, DFS_EBUSY, "`dfs restore` has not finished in '%s': run it again", specs[i].path);

@@ -137,18 +137,6 @@ static int open_header(struct peer_reader *r)
     return 0;
 }
 
-/* A large body that grew by doubling would be copied repeatedly.  If this fails, it still grows in that way. */
-static void allocate_whole_body(struct peer_reader *r)
-{
-    size_t cap = r->body_bytes + 1;
-    char *data = realloc(r->body.data, cap);
-
-    if (data == NULL)
-        return;
-    r->body.data = data;
-    r->body.cap = cap;
-}
-
 int peer_reader_feed(struct peer_reader *r, struct bytes in)
 {
     size_t n = min_u64(in.n, PEER_HEADER_BYTES - r->head_bytes);
@@ -163,8 +151,8 @@ int peer_reader_feed(struct peer_reader *r, struct bytes in)
     if (in.n - n > r->body_bytes - r->body.len)
         return DFS_EPROTO;
     size_t threshold_bytes = max_u64(ALLOCATE_AFTER_BYTES, r->body_bytes / ALLOCATE_RATIO_MAX);
-    if (r->body.len + in.n >= threshold_bytes && r->body.cap <= r->body_bytes)
-        allocate_whole_body(r);
+    if (r->body.len + in.n >= threshold_bytes)
+        text_reserve(&r->body, r->body_bytes);
     if (in.n > n)
         text_append(&r->body, bytes_of(in.p + n, in.n - n));
     return r->body.failed ? DFS_ENOMEM : 0;

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 
+#include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 
@@ -95,6 +96,7 @@ int local_get_next(struct local_get *l, char tail[LOCAL_TAIL_BYTES], struct http
 
 int local_get_copy(struct local_get *l, char *buffer, uint32_t buffer_bytes, struct http_piece *out)
 {
+    CHECK(buffer_bytes > COPY_ALIGNMENT);
     if (l->needle == NULL)
         return DFS_EUNAVAILABLE;
     char *copy = buffer + (l->needle->data_pos + l->at - (uintptr_t)buffer) % COPY_ALIGNMENT;

@@ -1,7 +1,6 @@
 /* Opens the journal directory (-journalDir) at a start.  Unlike a data directory, it never keeps the server from starting. */
 #include "volume/engine/location/location_journal_dir.h"
 
-#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -117,23 +116,6 @@ static const char *saved_mount_point(const struct mount_file *f)
     return f->text + name_bytes;
 }
 
-/* Also resolves a directory that a start has yet to create.  If its parent is missing too, the result is the path as given. */
-static void resolve_journal_dir(const char *path, char out[PATH_MAX])
-{
-    char parent[PATH_MAX], name[PATH_MAX];
-
-    if (path_resolve(path, out))
-        return;
-    snprintf(parent, sizeof parent, "%s", path);
-    snprintf(name, sizeof name, "%s", path);
-    if (!path_resolve(dirname(parent), out)) {
-        snprintf(out, PATH_MAX, "%s", path);
-        return;
-    }
-    size_t parent_bytes = strcmp(out, "/") == 0 ? 0 : strlen(out);
-    snprintf(out + parent_bytes, PATH_MAX - parent_bytes, "/%s", basename(name));
-}
-
 /* Without the mount point, only the uuid of an earlier start shows that the disk is there. */
 static int check_used_before(const char *path, const struct disk_location *data_dir, char why[DIR_WHY_MAX])
 {
@@ -169,7 +151,8 @@ int store_check_journal_mount(struct store *s, const char *path, char why[DIR_WH
     char resolved[PATH_MAX], mount_point[PATH_MAX];
     int rc = 0;
 
-    resolve_journal_dir(path, resolved);
+    if (!path_resolve(path, resolved))
+        (void)path_resolve_parent(path, resolved); /* a start may have yet to create the directory */
     if (mount_is_missing(resolved, mount_point))
         return dir_fail(why, DFS_ENOTFOUND, "'%s' of " MOUNTS_CONFIGURED " is not mounted", mount_point);
     for (uint32_t i = 0; rc == 0 && i < s->location_count; i++)

@@ -226,8 +226,8 @@ static bool is_known_and_resident(const struct needle_read *r)
            disk_resident(r->gen->residency, r->pos, r->record_bytes);
 }
 
-/* Also keeps the result for doubted(). */
-static bool known_and_resident(const struct needle_read *r)
+/* Returns is_known_and_resident(), and keeps the result for doubted(). */
+static bool note_whether_known(const struct needle_read *r)
 {
     r->large->known = is_known_and_resident(r);
     return r->large->known;
@@ -251,7 +251,7 @@ void needle_read_check_part(struct needle_read *r)
     char *buf;
 
     /* Too long to be asked about on the loop. */
-    if (r->record_bytes > PROBE_LOOP_MAX && l->checked_bytes == 0 && !l->wanted && known_and_resident(r)) {
+    if (r->record_bytes > PROBE_LOOP_MAX && l->checked_bytes == 0 && !l->wanted && note_whether_known(r)) {
         r->step = NEEDLE_READ_READY;
         return;
     }
@@ -332,7 +332,7 @@ int needle_read_large_ready(struct needle_read *r)
 {
     if (!r->meta_only)
         write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
-    if (r->meta_only || (r->record_bytes <= PROBE_LOOP_MAX && known_and_resident(r)))
+    if (r->meta_only || (r->record_bytes <= PROBE_LOOP_MAX && note_whether_known(r)))
         return 0;
     begin_check(r);
     return DFS_EAGAIN;
