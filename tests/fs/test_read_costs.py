@@ -9,7 +9,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.client import metric
+from kit.client import ask, metric
 from kit.fs.mounts import Mount, isolate, opened
 from kit.fs.servers import FsCluster, FsServer
 from kit.system import temp_dir
@@ -93,6 +93,22 @@ def random_writes_do_not_slow_later_reads(c, has_key):
         c.ok('the gateway defragments the file', eventually(lambda: requests_of_a_read('home') <= 2 * whole), whole)
 
 
+def a_long_cached_range_needs_no_reader_thread(c):
+    with FsServer(o.dfs).up() as server:
+        create_home(server, False, rng.randbytes(4 * MIB))
+        volume_id, record = next((volume_id, r) for volume_id, path in server.dats().items() if path.name.startswith('fs_')
+                                 for r in dat.records(path) if len(r.data) > MIB)
+        target = f'/{volume_id},{record.key:x}{record.cookie:08x}'
+
+        def is_sent_from_the_cache():
+            ask(server.volume, target)
+            before = metric(server.volume, 'dfs_volume_disk_read_seconds_count')
+            status, _, body = ask(server.volume, target + '?verify=false', headers={'Range': f'bytes=5-{MIB - 1}'})
+            assert before is not None and (status, body) == (206, record.data[5:MIB])
+            return metric(server.volume, 'dfs_volume_disk_read_seconds_count') == before
+        c.ok('once its record is verified', eventually(is_sent_from_the_cache))  # the kernel may evict a page meanwhile
+
+
 CASES = [a_small_read_takes_only_its_blocks, a_damaged_block_is_read_from_another_replica, random_writes_do_not_slow_later_reads]
-run_cases(checks, [(case, has_key) for case in CASES for has_key in (False, True)])
+run_cases(checks, [(case, has_key) for case in CASES for has_key in (False, True)] + [a_long_cached_range_needs_no_reader_thread])
 checks.done()

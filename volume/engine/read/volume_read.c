@@ -351,6 +351,12 @@ static int fetch_from_trash(struct needle_read *r)
 
 /* ---- the calls ---- */
 
+/* A long unverified range is copied by the pool, whereas a known record is sent straight from the page cache. */
+static bool is_cheaper_verified(const struct needle_read *r, const struct volume_gen *g)
+{
+    return r->range.bytes > NEEDLE_READ_SMALL_MAX && volume_role(r->volume) == COLLECTION_FS && needle_read_can_send_at_once(r, g);
+}
+
 static int start(struct needle_read *r)
 {
     struct volume_gen *g = volume_gen_peek(r->volume);
@@ -363,6 +369,8 @@ static int start(struct needle_read *r)
     rc = locate(r, g);
     if (rc != 0)
         return rc == DFS_ENOTFOUND && r->read_trash ? fetch_from_trash(r) : rc;
+    if (is_cheaper_verified(r, g))
+        r->range.bytes = 0;
     if (!read_whole(r) && r->range.bytes == 0) {
         rc = hold(r, g);
         if (rc != 0)

@@ -40,6 +40,8 @@ int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
 int needle_read_large_ready(struct needle_read *r);
 /* The rest of cached_read_open(), once the record is located. */
 bool needle_read_open_known(struct needle_read *r, struct http_piece *data);
+/* Whether the located record is large, known and wholly in the page cache, so that it needs no pool.  Never blocks. */
+bool needle_read_can_send_at_once(const struct needle_read *r, const struct volume_gen *g);
 /* Pool: the next part of the check; sets r->step to NEEDLE_READ_READY when it is through, and r->rc. */
 void needle_read_check_part(struct needle_read *r);
 /* On the loop, when r has come back from the pool for good: reads that have followed its check go on. */

@@ -220,16 +220,21 @@ static int check_some(struct needle_read *r, char *buf)
 }
 
 /* Nothing of it has to be read: this process knows the bytes, and as far as a sweep could see they never left the page cache. */
-static bool is_known_and_resident(const struct needle_read *r)
+static bool is_known_and_resident(const struct needle_read *r, const struct volume_gen *g)
 {
-    return !r->volume->shared->options.read_check_always && known_records_has(&r->gen->known, r->pos) &&
-           disk_resident(r->gen->residency, r->pos, r->record_bytes);
+    return !r->volume->shared->options.read_check_always && known_records_has(&g->known, r->pos) &&
+           disk_resident(g->residency, r->pos, r->record_bytes);
+}
+
+bool needle_read_can_send_at_once(const struct needle_read *r, const struct volume_gen *g)
+{
+    return needle_read_is_large(r->record_bytes) && r->record_bytes <= PROBE_LOOP_MAX && is_known_and_resident(r, g);
 }
 
 /* Returns is_known_and_resident(), and keeps the result for doubted(). */
 static bool note_whether_known(const struct needle_read *r)
 {
-    r->large->known = is_known_and_resident(r);
+    r->large->known = is_known_and_resident(r, r->gen);
     return r->large->known;
 }
 
@@ -428,7 +433,7 @@ int needle_read_fill(const struct needle_read *r, const struct http_piece *p, vo
 
 bool needle_read_open_known(struct needle_read *r, struct http_piece *data)
 {
-    if (!is_known_and_resident(r) || read_ends(r, r->gen, true, clock_wall_s()) != 0)
+    if (!is_known_and_resident(r, r->gen) || read_ends(r, r->gen, true, clock_wall_s()) != 0)
         return false;
     /* The mark is lost if a page was evicted and loaded again meanwhile, and the ends may then be unverified. */
     r->large->known = known_records_has(&r->gen->known, r->pos);
