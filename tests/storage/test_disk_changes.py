@@ -13,13 +13,15 @@ import shutil
 import signal
 import subprocess
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import Client, ask, json_of
 from kit.cluster import Cluster, ReplicaCluster
-from kit.dat import volume_of
+from kit.dat import key_of, volume_of
 from kit.network import CLONE_NEWNS, sh
+from kit.repair.scrub import Replica
 from kit.system import kill_at_exit, preload, run, temp_dir
 from kit.wait import eventually
 from kit.workload import Workers
@@ -65,6 +67,10 @@ class Host:
     def write(self, dirs, more=''):
         types = ','.join('hdd' if d == self.node.data else 'ssd' for d in dirs)
         self.ini.write_text(f'[common]\ndir = {",".join(dirs)}\n{more}\n[volume]\ndisk = {types}\n')
+
+    def replica(self, fid):
+        self.node.directories = self.dirs
+        return Replica(self.node, volume_of(fid))
 
     def can_fail(self, disk):
         self.node.env = {'LD_PRELOAD': BAD_DISK, 'BAD_DISK': str(self.control), 'BAD_DISK_DIR': disk.path}
@@ -257,6 +263,53 @@ def a_drained_disk_is_replaced(c):
         c.equal('a clean stop', s.end(), {})
 
 
+def a_hanging_save_of_the_scrub_state_spares_the_next_disk(c):
+    with ReplicaCluster(o.dfs) as s:
+        old, new = Disk(), Disk()
+        a = Host(s, s.volume_nodes[0], old)
+        a.can_fail(old)
+        fid = s.up().put(b'old', '000', 'disk=ssd&collection=old')
+        a.control.write_text('hang flush dfs.scrub.tmp')
+        a.replica(fid).scrub()
+        s.wait('the save', pathlib.Path(old.path, 'dfs.scrub.tmp').exists)
+        c.equal('the release', run(a.command('replace', old.path, '-force', '-wait=false'))[0], 0)
+        eventually(lambda: a.replacement(old).startswith('released'), 10)  # only then is the slot reused
+        c.ok('the old disk is removed', 'options reloaded' in a.reload([a.node.data]))
+        c.ok('the new one is added', 'options reloaded' in a.reload([a.node.data, new.path]))
+        fid = s.put(b'new', '000', 'disk=ssd&collection=new')
+        a.replica(fid).scrub()
+        c.ok('its state is saved', eventually(pathlib.Path(new.path, 'dfs.scrub').exists), a.node.tasks())
+        a.control.unlink()
+        c.equal('a clean stop', s.end(), {})
+
+
+def scrub_metric(node, name):
+    lines = ask(node.volume, '/metrics')[2].decode().splitlines()
+    return next(int(x.split()[1]) for x in lines if x.startswith(f'dfs_volume_scrub_{name} '))
+
+
+def corruption_outlasts_a_move_to_a_disk_that_cannot_save_the_scrub_state(c):
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']) as s:
+        old, new = Disk(), Disk()
+        a = Host(s, s.volume_nodes[0], old)
+        fid, *_ = s.up().put_together([b'x' * 10_000, *[b'intact'] * 20], '000', 'disk=ssd')  # a start checks the last records
+        replica, keys = a.replica(fid), [f'{key_of(fid):x}']
+        replica.flip(fid)
+        replica.scrub()
+        s.wait('the saved state', lambda: replica.said().get('CorruptKeys') == keys and pathlib.Path(old.path, 'dfs.scrub').exists())
+        a.reload([a.node.data, old.path, new.path])
+        pathlib.Path(new.path, 'dfs.scrub.tmp').mkdir()
+        c.equal('the drain', run(a.command('drain', old.path, '-master=' + s.masters, '-wait=false'))[0], 0)
+        s.wait('the move', lambda: replica.id in new.volumes() - old.volumes())
+        before = scrub_metric(a.node, 'read_bytes_total')
+        time.sleep(20)  # the old directory must not forget the record in its next review and save
+        passes = (scrub_metric(a.node, 'read_bytes_total') - before) // len(replica.intact)
+        c.ok('the retries pause', passes < 50, passes)
+        c.equal('the record counts once', scrub_metric(a.node, 'corrupt'), 1)
+        a.node.restart()
+        c.equal('the first status after a kill names its key', s.wait('its status', replica.said).get('CorruptKeys'), keys)
+
+
 def the_last_replica_needs_force(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         disk = Disk('dfs')
@@ -333,7 +386,8 @@ def the_allowlist_follows_a_reload(c):
 checks = Checks()
 CASES = [a_disk_is_added_and_removed, a_bad_directory_changes_nothing, a_drained_disk_is_replaced, the_last_replica_needs_force,
          *((a_failed_disk_is_replaced, x) for x in ('EIO all', 'hang all')), (a_replacement_survives_restarts, 3, 2),
-         (a_replacement_survives_restarts, 1, 1), the_first_directory_has_the_masters_state, the_allowlist_follows_a_reload]
+         (a_replacement_survives_restarts, 1, 1), the_first_directory_has_the_masters_state, the_allowlist_follows_a_reload,
+         a_hanging_save_of_the_scrub_state_spares_the_next_disk, corruption_outlasts_a_move_to_a_disk_that_cannot_save_the_scrub_state]
 if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:  # otherwise another namespace could keep a disk mounted
     sh('mount', '--make-rprivate', '/')
     CASES += [a_disk_of_fstab_must_be_mounted] * os.path.exists('/etc/fstab')  # it covers that file, in this namespace only

@@ -38,6 +38,9 @@ struct disk_job {
 /* Runs the job on a copy of *arg, and copies the result back. Returns false if the disk hangs or the timeout expires. The job
  * has then not started or continues in the background, so whatever *arg points to must live until the store stops. Blocks. */
 bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *job, void *arg);
+/* disk_replace_file() as such a job, so that the directory is not released under it.  DFS_ENOMEM; DFS_EUNAVAILABLE: the disk hangs,
+ * and the file may still be replaced, but before any later call begins.  Blocks. */
+int store_replace_file(struct store *s, uint32_t index, const char *path, struct bytes content);
 
 /* ---- scrub triggers ---- */
 /* A subset of a volume, as a bitmap of digest buckets. */

@@ -15,6 +15,7 @@
 #include "net/sys/log.h"
 #include "volume/base/budget.h"
 #include "volume/base/node.h"
+#include "volume/engine/store_health.h"
 #include "volume/holder/fill.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/maintenance/scrub_state.h"
@@ -95,7 +96,8 @@ static void save(const struct visit *v, uint64_t version)
     uint8_t *file = version != v->state->saved_version && v->count > 0 ? encode(v, &n) : NULL;
     uint32_t crc = file != NULL ? be32_get(file + n - sizeof crc) : 0;
 
-    if (file != NULL && crc != v->state->saved_crc && disk_replace_file(v->state_path, file, n) == 0)
+    if (file != NULL && crc != v->state->saved_crc &&
+        store_replace_file(v->holder->deps.store, v->dir_index, v->state_path, bytes_of(file, n)) == 0)
         v->state->saved_crc = crc;
     if (v->count == 0 && v->state->saved_crc != 0 && disk_unlink(v->state_path) == 0)
         v->state->saved_crc = 0;

@@ -17,6 +17,7 @@
 #include "net/text/jsonw.h"
 #include "volume/base/node.h"
 #include "volume/base/tasks.h"
+#include "volume/engine/store_health.h"
 #include "volume/maintenance/dir_watch.h"
 #include "volume/maintenance/scrub_state.h"
 #include "volume/maintenance/scrub_volume.h"
@@ -37,10 +38,9 @@ static const struct backoff retries = {.first_ms = 2000, .limit_ms = 256000};
 #define PASS_POLL_MS       50u
 
 struct scrub_dir {
-    struct scrub_state state_table; /* protected by the lock, like the next four */
+    struct scrub_state state_table; /* protected by the lock, like the next two */
     bool has_file, unsaved;
-    bool is_saving;      /* a thread is writing the file of the present disk */
-    uint32_t generation; /* counts the disks that have had the slot */
+    pthread_mutex_t save_lock; /* held while the file is written; taken before the lock */
     /* used by the disk's task; two tasks may overlap briefly when another disk takes the slot */
     _Atomic uint64_t reviewed_ms, saved_ms, suspicions;
     _Atomic uint32_t volumes;
@@ -52,7 +52,6 @@ struct scrub {
     _Atomic uint64_t period_ms; /* 0 = scrub only on request, or after a read has found an error */
     _Atomic int watch_fd;
     pthread_mutex_t lock; /* also held for sets_report_scrub(), so that no report overwrites a later one */
-    pthread_cond_t save_ended;
     uint64_t passes, faulty_passes, read_bytes, repaired, last_s;
     struct scrub_dir dirs[STORE_LOCATIONS_MAX];
 };
@@ -134,9 +133,6 @@ static void load(struct scrub *s, uint32_t dir_index)
         f->has_file = rc == 0;
         state = former;
     }
-    f->generation++;
-    f->is_saving = false; /* a save to the former disk may never return */
-    pthread_cond_broadcast(&s->save_ended);
     pthread_mutex_unlock(&s->lock);
     free(state.entries);
     free(file);
@@ -163,7 +159,9 @@ static int write_state(const struct scrub *s, uint32_t dir_index, const uint8_t 
 {
     char path[PATH_MAX];
 
-    return state_path(s, dir_index, path) ? disk_replace_file(path, file, n) : DFS_EIO;
+    if (!state_path(s, dir_index, path))
+        return DFS_EIO;
+    return store_replace_file(s->deps.store, dir_index, path, bytes_of(file, n));
 }
 
 /* Makes all earlier changes durable. After a failure, the disk's task tries again. */
@@ -171,30 +169,25 @@ static int save(struct scrub *s, uint32_t dir_index)
 {
     struct scrub_dir *f = &s->dirs[dir_index];
     size_t n = 0;
+    int rc = 0;
 
+    pthread_mutex_lock(&f->save_lock);
     pthread_mutex_lock(&s->lock);
-    while (f->is_saving)
-        pthread_cond_wait(&s->save_ended, &s->lock);
     bool is_due = f->has_file && f->unsaved;
     uint8_t *file = is_due ? scrub_state_encode(&f->state_table, &n) : NULL;
-    uint32_t generation = f->generation;
     f->unsaved = false;
-    f->is_saving = is_due;
     pthread_mutex_unlock(&s->lock);
-    if (!is_due)
-        return 0;
-
-    int rc = file != NULL ? write_state(s, dir_index, file, n) : DFS_ENOMEM;
-    free(file);
-    f->saved_ms = clock_mono_ms();
-
-    pthread_mutex_lock(&s->lock);
-    if (f->generation == generation) {
-        f->unsaved |= rc != 0;
-        f->is_saving = false;
-        pthread_cond_broadcast(&s->save_ended);
+    if (is_due) {
+        rc = file != NULL ? write_state(s, dir_index, file, n) : DFS_ENOMEM;
+        f->saved_ms = clock_mono_ms();
     }
-    pthread_mutex_unlock(&s->lock);
+    if (rc != 0) {
+        pthread_mutex_lock(&s->lock);
+        f->unsaved = true;
+        pthread_mutex_unlock(&s->lock);
+    }
+    pthread_mutex_unlock(&f->save_lock);
+    free(file);
     return rc;
 }
 
@@ -344,30 +337,28 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Copies the entries of moved volumes to their new directories. Returns false if corruption could not be saved there. */
-static bool hand_over_moved(struct scrub *s, uint32_t dir_index)
+/* Copies the entries of moved volumes to their new directories, and saves those that have gained corruption. */
+static void hand_over_moved(struct scrub *s, uint32_t dir_index, bool is_saved[STORE_LOCATIONS_MAX])
 {
     const struct scrub_state *l = &s->dirs[dir_index].state_table;
     struct volume_info v;
     bool has_gained_corruption[STORE_LOCATIONS_MAX] = {false};
-    bool is_saved = true;
 
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; i < l->count; i++) {
         if (!store_volume_info(s->deps.store, l->entries[i].volume_id, &v) || v.location_index == dir_index)
             continue;
-        const struct scrub_entry *moved = entry_locked(s, &v);
-
-        has_gained_corruption[v.location_index] |= moved != NULL && moved->report.corrupt > 0;
+        (void)entry_locked(s, &v);
+        has_gained_corruption[v.location_index] |= l->entries[i].report.corrupt > 0;
     }
     pthread_mutex_unlock(&s->lock);
     for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
-        if (has_gained_corruption[i] && save(s, i) != 0)
-            is_saved = false;
-    return is_saved;
+        is_saved[i] = has_gained_corruption[i] && save(s, i) == 0;
 }
 
-static bool is_needed_locked(const struct scrub *s, uint32_t dir_index, const struct scrub_entry *e)
+/* The old directory of a moved volume keeps its corruption until the new one has saved it. */
+static bool is_needed_locked(const struct scrub *s, uint32_t dir_index, const struct scrub_entry *e,
+                             const bool is_saved[STORE_LOCATIONS_MAX])
 {
     struct volume_info v;
 
@@ -375,17 +366,33 @@ static bool is_needed_locked(const struct scrub *s, uint32_t dir_index, const st
         return true;
     if (!store_volume_info(s->deps.store, e->volume_id, &v))
         return false;
-    return v.location_index == dir_index || scrub_state_find(&s->dirs[v.location_index].state_table, v.id) == NULL;
+    if (v.location_index == dir_index || scrub_state_find(&s->dirs[v.location_index].state_table, v.id) == NULL)
+        return true;
+    return e->report.corrupt > 0 && !is_saved[v.location_index];
+}
+
+/* Whether it is such an entry, which must be neither scheduled nor counted. */
+static bool is_superseded_locked(const struct scrub *s, const struct scrub_entry *e)
+{
+    struct volume_info v;
+
+    if (e->report.corrupt == 0 || !store_volume_info(s->deps.store, e->volume_id, &v))
+        return false;
+    const struct scrub_entry *current = scrub_state_find(&s->dirs[v.location_index].state_table, v.id);
+
+    return current != NULL && current != e;
 }
 
 static void forget_gone(struct scrub *s, uint32_t dir_index)
 {
     struct scrub_state *l = &s->dirs[dir_index].state_table;
+    bool is_saved[STORE_LOCATIONS_MAX];
     uint32_t kept = 0;
 
+    hand_over_moved(s, dir_index, is_saved);
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; i < l->count; i++)
-        if (is_needed_locked(s, dir_index, &l->entries[i]))
+        if (is_needed_locked(s, dir_index, &l->entries[i], is_saved))
             l->entries[kept++] = l->entries[i];
         else if (l->entries[i].report.corrupt > 0)
             s->dirs[dir_index].unsaved = true;
@@ -419,8 +426,7 @@ static void tend(struct scrub *s, uint32_t dir_index)
         f->reviewed_ms = now_ms;
         f->volumes = info.volumes;
         f->suspicions = 0;
-        if (hand_over_moved(s, dir_index))
-            forget_gone(s, dir_index);
+        forget_gone(s, dir_index);
         review(s, dir_index, false);
     }
     take_suspects(s, dir_index);
@@ -602,7 +608,7 @@ static uint32_t pick_locked(const struct scrub *s, uint32_t disk, bool *all)
         const struct scrub_state *l = &s->dirs[dir_index].state_table;
 
         for (uint32_t i = 0; i < l->count && store_disk_of(s->deps.store, dir_index) == disk; i++)
-            if (!l->entries[i].running && is_in_use(s, &l->entries[i]))
+            if (!l->entries[i].running && is_in_use(s, &l->entries[i]) && !is_superseded_locked(s, &l->entries[i]))
                 consider(&p, &l->entries[i]);
     }
     if (p.all == NULL && scrub_schedule_is_due(&p.schedule, s->period_ms, wall_ms()))
@@ -689,7 +695,8 @@ void scrub_status(struct scrub *s, struct jsonw *w)
     jsonw_put_array(w, "Copies");
     for (const struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++)
         for (uint32_t i = 0; i < f->state_table.count; i++)
-            put_entry(w, &f->state_table.entries[i]);
+            if (!is_superseded_locked(s, &f->state_table.entries[i]))
+                put_entry(w, &f->state_table.entries[i]);
     jsonw_array_end(w);
     jsonw_object_end(w);
     pthread_mutex_unlock(&s->lock);
@@ -704,6 +711,8 @@ struct scrub_faults scrub_faults(struct scrub *s)
         for (uint32_t i = 0; i < f->state_table.count; i++) {
             const struct scrub_entry *e = &f->state_table.entries[i];
 
+            if (is_superseded_locked(s, e))
+                continue;
             all.count += e->report.corrupt;
             if (e->report.corrupt > 0 && all.key == 0) {
                 all.volume_id = e->volume_id;
@@ -731,6 +740,8 @@ void scrub_metrics(struct scrub *s, struct text_buffer *out)
     pthread_mutex_lock(&s->lock);
     for (const struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++)
         for (uint32_t i = 0; i < f->state_table.count; i++) {
+            if (is_superseded_locked(s, &f->state_table.entries[i]))
+                continue;
             corrupt += f->state_table.entries[i].report.corrupt;
             lagging += s->period_ms != 0 && f->state_table.entries[i].scrubbed_ms + s->period_ms < now_ms;
         }
@@ -766,7 +777,8 @@ int scrub_new(const struct scrub_deps *deps, struct scrub **out)
     s->watch_fd = -1;
     scrub_set_days(s, deps->node->o.scrub_days);
     pthread_mutex_init(&s->lock, NULL);
-    pthread_cond_init(&s->save_ended, NULL);
+    for (size_t i = 0; i < ARRAY_LEN(s->dirs); i++)
+        pthread_mutex_init(&s->dirs[i].save_lock, NULL);
     for (uint32_t i = 0; i < count; i++)
         load(s, i);
     for (uint32_t i = 0; i < count; i++)
@@ -804,10 +816,11 @@ void scrub_free(struct scrub *s)
             review(s, i, true); /* closing has changed the files */
         (void)save(s, i);
     }
-    for (size_t i = 0; i < ARRAY_LEN(s->dirs); i++) /* only now, because a review reads the entries of other directories */
+    for (size_t i = 0; i < ARRAY_LEN(s->dirs); i++) { /* only now, because a review reads the entries of other directories */
         free(s->dirs[i].state_table.entries);
+        pthread_mutex_destroy(&s->dirs[i].save_lock);
+    }
     dir_watch_close(s->watch_fd);
-    pthread_cond_destroy(&s->save_ended);
     pthread_mutex_destroy(&s->lock);
     free(s);
 }

@@ -3,13 +3,17 @@
 #include <string.h>
 
 #include "needle/check.h"
+#include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/disk.h"
 #include "net/sys/thread.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
 
 /* Threads of one directory that may be left waiting for its disk. */
 #define ABANDONED_MAX 16u
+/* A job with a timeout never begins beside an abandoned one. */
+#define REPLACE_TIMEOUT_MS 30000u
 
 struct guarded_call {
     struct disk_location *loc;
@@ -123,6 +127,48 @@ bool disk_location_run(struct disk_location *loc, const struct disk_job *job, vo
 bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *job, void *arg)
 {
     return disk_location_run(s->locations[index], job, arg);
+}
+
+struct file_replacement {
+    char *path, *content;
+    size_t bytes;
+    int rc;
+};
+
+static void run_replacement(void *arg)
+{
+    struct file_replacement *r = arg;
+
+    r->rc = disk_replace_file(r->path, r->content, r->bytes);
+}
+
+static void release_replacement(void *arg)
+{
+    struct file_replacement *r = arg;
+
+    free(r->path);
+    free(r->content);
+}
+
+int store_replace_file(struct store *s, uint32_t index, const char *path, struct bytes content)
+{
+    static const struct disk_job job = {
+        .run = run_replacement,
+        .release = release_replacement,
+        .arg_bytes = sizeof(struct file_replacement),
+        .timeout_ms = REPLACE_TIMEOUT_MS,
+    };
+    struct file_replacement r = {.path = strdup(path), .content = malloc(content.n + 1), .bytes = content.n};
+
+    if (r.path == NULL || r.content == NULL) {
+        release_replacement(&r);
+        return DFS_ENOMEM;
+    }
+    memcpy(r.content, content.p, content.n);
+    if (!store_run_on_disk(s, index, &job, &r))
+        return DFS_EUNAVAILABLE;
+    release_replacement(&r);
+    return r.rc;
 }
 
 void disk_location_join_calls(struct disk_location *loc)
