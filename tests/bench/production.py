@@ -38,7 +38,7 @@ def parse_options():
     parser.add_argument('--rows', help="names or patterns, with commas, such as 's3-*,mixed'; by default those with a target")
     parser.add_argument('--systems', help=f'some of floors,{",".join(SYSTEMS)}; by default those that the targets of a row name')
     parser.add_argument('--rounds', type=int, default=3)
-    parser.add_argument('--seconds', type=int, default=3, help='the duration of a load; amounts of data grow with it')
+    parser.add_argument('--seconds', type=int, default=5, help='the duration of a load; amounts of data grow with it')
     parser.add_argument('--server-option', action='append', default=[], help='is added to `dfs server`')
     parser.add_argument('--mount-option', action='append', default=[], help='is added to `dfs mount`')
     parser.add_argument('--profile', action='store_true', help='runs `perf record` during each load')
