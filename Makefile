@@ -428,7 +428,7 @@ $(B)/tests/bench/raid10: tests/bench/raid10.c
 	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< -lfuse3 -lm
 
 # With OPTIONS (see production.py -h), the page goes to build/bench/production instead.
-bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, and write bench/PRODUCTION.md (15 minutes, as root)
+bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, and write bench/PRODUCTION.md (20 minutes, as root)
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio build/moosefs/usr/sbin/mfsmaster || echo "continuing without MinIO or MooseFS" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/production.py --build $(B) $(or $(OPTIONS),--page bench/PRODUCTION.md --readme README.md)
