@@ -44,7 +44,7 @@ struct needle_read {
     bool skip_cookie;  /* caller is trusted (BatchDelete with skip_cookie_check, manifests) */
     uint32_t whole_bytes; /* a record up to this comes in memory although it is no small one; 0 = small ones only */
     /* If bytes is not 0, `data` is only this part of the stored data, cut to its end, and is not verified. `needle` then has no
-     * metadata, and data_crc is not set. needle_read_start() clears the range unless the volume belongs to a journal. */
+     * metadata, and data_crc is not set. needle_read_start() clears the range where it does not apply (volume/read/DESIGN.md). */
     struct needle_range {
         uint64_t first;
         uint32_t bytes; /* at most NEEDLE_READ_RANGE_MAX */
