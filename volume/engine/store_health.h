@@ -34,12 +34,13 @@ struct disk_job {
     void (*release)(void *arg); /* frees what arg owns when the caller does not get it back; may be NULL */
     size_t arg_bytes;
     uint32_t timeout_ms; /* 0 = the caller waits until the disk is found to hang */
+    bool is_ordered;     /* it must not overtake an abandoned job that is ordered too */
 };
 /* Runs the job on a copy of *arg, and copies the result back. Returns false if the disk hangs or the timeout expires. The job
  * has then not started or continues in the background, so whatever *arg points to must live until the store stops. Blocks. */
 bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *job, void *arg);
-/* disk_replace_file() as such a job, so that the directory is not released under it.  DFS_ENOMEM; DFS_EUNAVAILABLE: the disk hangs,
- * and the file may still be replaced, but before any later call begins.  Blocks. */
+/* disk_replace_file() as an ordered job, so that the directory is not released under it.  Empty content removes the file.
+ * DFS_ENOMEM; DFS_EUNAVAILABLE: the disk hangs, and the file may still be replaced.  Blocks. */
 int store_replace_file(struct store *s, uint32_t index, const char *path, struct bytes content);
 
 /* ---- scrub triggers ---- */

@@ -20,7 +20,8 @@
 #include "volume/maintenance/scrub.h"
 #include "volume/maintenance/scrub_state.h"
 
-#define STATE_NAME "dfs.shard-scrub"
+#define STATE_NAME  "dfs.shard-scrub"
+#define CRC_UNKNOWN UINT32_MAX /* a write that failed may or may not have replaced the file */
 
 static const struct backoff retries = {.first_ms = 2000, .limit_ms = 256000};
 
@@ -89,19 +90,32 @@ static uint8_t *encode(const struct visit *v, size_t *n)
     return file;
 }
 
-/* A failure only causes extra scrubs after the next start. */
+/* Empty content with a CRC of 0 removes the file. */
+static int write_if_changed(const struct visit *v, struct bytes content, uint32_t crc)
+{
+    if (crc == v->state->saved_crc)
+        return 0;
+    int rc = store_replace_file(v->holder->deps.store, v->dir_index, v->state_path, content);
+
+    v->state->saved_crc = rc == 0 ? crc : CRC_UNKNOWN;
+    return rc;
+}
+
+/* After a failure, the next visit tries again. */
 static void save(const struct visit *v, uint64_t version)
 {
     size_t n = 0;
-    uint8_t *file = version != v->state->saved_version && v->count > 0 ? encode(v, &n) : NULL;
-    uint32_t crc = file != NULL ? be32_get(file + n - sizeof crc) : 0;
 
-    if (file != NULL && crc != v->state->saved_crc &&
-        store_replace_file(v->holder->deps.store, v->dir_index, v->state_path, bytes_of(file, n)) == 0)
-        v->state->saved_crc = crc;
-    if (v->count == 0 && v->state->saved_crc != 0 && disk_unlink(v->state_path) == 0)
-        v->state->saved_crc = 0;
-    v->state->saved_version = version;
+    if (v->count == 0) {
+        (void)write_if_changed(v, BYTES_LIT(""), 0);
+        return;
+    }
+    if (version == v->state->saved_version)
+        return;
+    uint8_t *file = encode(v, &n);
+
+    if (file != NULL && write_if_changed(v, bytes_of(file, n), be32_get(file + n - sizeof(uint32_t))) == 0)
+        v->state->saved_version = version;
     free(file);
 }
 

@@ -79,13 +79,16 @@ static void require_save_locked(struct scrub_dir *f)
 static struct scrub_entry *entry_locked(struct scrub *s, const struct volume_info *v)
 {
     struct scrub_state *own = &s->dirs[v->location_index].state_table;
-    bool is_new = scrub_state_find(own, v->id) == NULL;
+    const struct scrub_entry *found = scrub_state_find(own, v->id);
+    bool is_new = found == NULL || found->is_superseded;
     struct scrub_entry *e = scrub_state_entry(own, v->id);
 
+    if (e != NULL)
+        e->is_superseded = false;
     for (uint32_t i = 0; is_new && e != NULL && i < store_location_count(s->deps.store); i++) {
         const struct scrub_entry *old = scrub_state_find(&s->dirs[i].state_table, v->id);
 
-        if (old != NULL && old != e && old->scrubbed_ms >= e->scrubbed_ms)
+        if (old != NULL && old != e && !old->is_superseded && old->scrubbed_ms >= e->scrubbed_ms)
             *e = (struct scrub_entry){.volume_id = v->id, .scrubbed_ms = old->scrubbed_ms, .report = old->report};
     }
     if (is_new && e != NULL && e->report.corrupt > 0) {
@@ -287,7 +290,7 @@ static void take_suspects(struct scrub *s, uint32_t dir_index)
     for (uint32_t i = 0; suspicions != f->suspicions && i < f->state_table.count; i++) {
         struct scrub_entry *e = &f->state_table.entries[i];
 
-        if (store_take_suspects(s->deps.store, e->volume_id, &e->part))
+        if (!e->is_superseded && store_take_suspects(s->deps.store, e->volume_id, &e->part))
             due_within(&e->part_due_ms, 0);
     }
     f->suspicions = suspicions;
@@ -340,7 +343,7 @@ static void review_volume(struct scrub *s, const struct volume_info *v, bool own
 /* Copies the entries of moved volumes to their new directories, and saves those that have gained corruption. */
 static void hand_over_moved(struct scrub *s, uint32_t dir_index, bool is_saved[STORE_LOCATIONS_MAX])
 {
-    const struct scrub_state *l = &s->dirs[dir_index].state_table;
+    struct scrub_state *l = &s->dirs[dir_index].state_table;
     struct volume_info v;
     bool has_gained_corruption[STORE_LOCATIONS_MAX] = {false};
 
@@ -348,7 +351,9 @@ static void hand_over_moved(struct scrub *s, uint32_t dir_index, bool is_saved[S
     for (uint32_t i = 0; i < l->count; i++) {
         if (!store_volume_info(s->deps.store, l->entries[i].volume_id, &v) || v.location_index == dir_index)
             continue;
-        (void)entry_locked(s, &v);
+        bool has_new_entry = entry_locked(s, &v) != NULL;
+
+        l->entries[i].is_superseded = has_new_entry && !l->entries[i].running;
         has_gained_corruption[v.location_index] |= l->entries[i].report.corrupt > 0;
     }
     pthread_mutex_unlock(&s->lock);
@@ -366,21 +371,9 @@ static bool is_needed_locked(const struct scrub *s, uint32_t dir_index, const st
         return true;
     if (!store_volume_info(s->deps.store, e->volume_id, &v))
         return false;
-    if (v.location_index == dir_index || scrub_state_find(&s->dirs[v.location_index].state_table, v.id) == NULL)
+    if (v.location_index == dir_index || !e->is_superseded)
         return true;
     return e->report.corrupt > 0 && !is_saved[v.location_index];
-}
-
-/* Whether it is such an entry, which must be neither scheduled nor counted. */
-static bool is_superseded_locked(const struct scrub *s, const struct scrub_entry *e)
-{
-    struct volume_info v;
-
-    if (e->report.corrupt == 0 || !store_volume_info(s->deps.store, e->volume_id, &v))
-        return false;
-    const struct scrub_entry *current = scrub_state_find(&s->dirs[v.location_index].state_table, v.id);
-
-    return current != NULL && current != e;
 }
 
 static void forget_gone(struct scrub *s, uint32_t dir_index)
@@ -608,7 +601,7 @@ static uint32_t pick_locked(const struct scrub *s, uint32_t disk, bool *all)
         const struct scrub_state *l = &s->dirs[dir_index].state_table;
 
         for (uint32_t i = 0; i < l->count && store_disk_of(s->deps.store, dir_index) == disk; i++)
-            if (!l->entries[i].running && is_in_use(s, &l->entries[i]) && !is_superseded_locked(s, &l->entries[i]))
+            if (!l->entries[i].running && is_in_use(s, &l->entries[i]) && !l->entries[i].is_superseded)
                 consider(&p, &l->entries[i]);
     }
     if (p.all == NULL && scrub_schedule_is_due(&p.schedule, s->period_ms, wall_ms()))
@@ -695,7 +688,7 @@ void scrub_status(struct scrub *s, struct jsonw *w)
     jsonw_put_array(w, "Copies");
     for (const struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++)
         for (uint32_t i = 0; i < f->state_table.count; i++)
-            if (!is_superseded_locked(s, &f->state_table.entries[i]))
+            if (!f->state_table.entries[i].is_superseded)
                 put_entry(w, &f->state_table.entries[i]);
     jsonw_array_end(w);
     jsonw_object_end(w);
@@ -711,7 +704,7 @@ struct scrub_faults scrub_faults(struct scrub *s)
         for (uint32_t i = 0; i < f->state_table.count; i++) {
             const struct scrub_entry *e = &f->state_table.entries[i];
 
-            if (is_superseded_locked(s, e))
+            if (e->is_superseded)
                 continue;
             all.count += e->report.corrupt;
             if (e->report.corrupt > 0 && all.key == 0) {
@@ -740,7 +733,7 @@ void scrub_metrics(struct scrub *s, struct text_buffer *out)
     pthread_mutex_lock(&s->lock);
     for (const struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++)
         for (uint32_t i = 0; i < f->state_table.count; i++) {
-            if (is_superseded_locked(s, &f->state_table.entries[i]))
+            if (f->state_table.entries[i].is_superseded)
                 continue;
             corrupt += f->state_table.entries[i].report.corrupt;
             lagging += s->period_ms != 0 && f->state_table.entries[i].scrubbed_ms + s->period_ms < now_ms;

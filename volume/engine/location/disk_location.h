@@ -100,7 +100,7 @@ struct disk_location {
     struct disk_monitor *monitor;
     atomic_bool monitored;          /* its threads run: only in a server */
     pthread_cond_t call_done;       /* these three: location_guard.c, under lock */
-    uint32_t calls, abandoned_calls;
+    uint32_t calls, abandoned_calls, abandoned_ordered_calls;
     atomic_bool maintaining;        /* a round of store_maintain() is under way here */
     uint32_t sweep_next;            /* maintenance: the volume whose known records are looked at next */
     uint32_t checkpoint_next;       /* and the one that is the first to get a checkpoint */

@@ -12,7 +12,7 @@
 
 /* Threads of one directory that may be left waiting for its disk. */
 #define ABANDONED_MAX 16u
-/* A job with a timeout never begins beside an abandoned one. */
+
 #define REPLACE_TIMEOUT_MS 30000u
 
 struct guarded_call {
@@ -22,11 +22,12 @@ struct guarded_call {
     max_align_t arg[];
 };
 
-static void end_call(struct disk_location *loc, bool abandoned)
+static void end_call(struct disk_location *loc, const struct disk_job *job, bool abandoned)
 {
     pthread_mutex_lock(&loc->lock);
     loc->calls--;
     loc->abandoned_calls -= abandoned;
+    loc->abandoned_ordered_calls -= abandoned && job->is_ordered;
     pthread_cond_broadcast(&loc->call_done);
     pthread_mutex_unlock(&loc->lock);
 }
@@ -48,16 +49,24 @@ static void *call_main(void *arg)
         return NULL;
     if (c->job.release != NULL)
         c->job.release(c->arg);
+    struct disk_job job = c->job;
+
     free(c);
-    end_call(loc, true);
+    end_call(loc, &job, true);
     return NULL;
+}
+
+static bool has_room_locked(const struct disk_location *loc, const struct disk_job *job)
+{
+    if (job->is_ordered)
+        return loc->abandoned_ordered_calls == 0;
+    return loc->abandoned_calls < (job->timeout_ms != 0 ? 1 : ABANDONED_MAX);
 }
 
 static bool begin_call(struct disk_location *loc, const struct disk_job *job)
 {
     pthread_mutex_lock(&loc->lock);
-    bool may_begin = !disk_location_is_released(loc) && !disk_monitor_hangs(loc->monitor) &&
-                     loc->abandoned_calls < (job->timeout_ms != 0 ? 1 : ABANDONED_MAX);
+    bool may_begin = !disk_location_is_released(loc) && !disk_monitor_hangs(loc->monitor) && has_room_locked(loc, job);
 
     loc->calls += may_begin;
     pthread_mutex_unlock(&loc->lock);
@@ -80,6 +89,7 @@ static bool wait_for(struct guarded_call *c)
 
     c->abandoned = !done;
     loc->abandoned_calls += !done;
+    loc->abandoned_ordered_calls += !done && c->job.is_ordered;
     pthread_mutex_unlock(&loc->lock);
     return done;
 }
@@ -110,7 +120,7 @@ bool disk_location_run(struct disk_location *loc, const struct disk_job *job, vo
     if (c == NULL || thread_start(&thread, call_main, c) != 0) {
         free(c);
         job->run(arg);
-        end_call(loc, false);
+        end_call(loc, job, false);
         return true;
     }
     if (!wait_for(c)) {
@@ -120,7 +130,7 @@ bool disk_location_run(struct disk_location *loc, const struct disk_job *job, vo
     pthread_join(thread, NULL);
     memcpy(arg, c->arg, job->arg_bytes);
     free(c);
-    end_call(loc, false);
+    end_call(loc, job, false);
     return true;
 }
 
@@ -139,7 +149,10 @@ static void run_replacement(void *arg)
 {
     struct file_replacement *r = arg;
 
-    r->rc = disk_replace_file(r->path, r->content, r->bytes);
+    if (r->bytes == 0)
+        r->rc = disk_unlink(r->path);
+    else
+        r->rc = disk_replace_file(r->path, r->content, r->bytes);
 }
 
 static void release_replacement(void *arg)
@@ -157,6 +170,7 @@ int store_replace_file(struct store *s, uint32_t index, const char *path, struct
         .release = release_replacement,
         .arg_bytes = sizeof(struct file_replacement),
         .timeout_ms = REPLACE_TIMEOUT_MS,
+        .is_ordered = true,
     };
     struct file_replacement r = {.path = strdup(path), .content = malloc(content.n + 1), .bytes = content.n};
 

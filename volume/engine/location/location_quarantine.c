@@ -282,7 +282,8 @@ static void release_listing(void *arg)
 /* A disk that does not respond is left out. */
 static int append_directory(struct listing *all, struct disk_location *loc)
 {
-    static const struct disk_job job = {list_directory, release_listing, sizeof(struct listing), LIST_TIMEOUT_MS};
+    static const struct disk_job job = {
+        .run = list_directory, .release = release_listing, .arg_bytes = sizeof(struct listing), .timeout_ms = LIST_TIMEOUT_MS};
     struct listing l = {.loc = loc};
 
     if (!disk_location_run(loc, &job, &l))
