@@ -54,7 +54,7 @@ def a_small_read_takes_only_its_blocks(c, has_key):
 def a_damaged_block_is_read_from_another_replica(c, has_key):
     """Each needle is intact on one node only, and not all on the same."""
     data = rng.randbytes(24 * MIB)
-    with FsCluster(o.dfs, ['-volume.readCheck=always']).up() as s:  # the damage is done to cached pages, which are otherwise trusted
+    with FsCluster(o.dfs, ['-volume.writeCache=on']).up() as s:  # the damage is done to cached pages, which a server trusts at first
         options = create_home(s, has_key, data)
         # A write that timed out and was repeated leaves a tombstone, and perhaps a needle on only some nodes.
         stored = [[(path, r) for path in node.dats().values() if path.name.startswith('fs_') for r in dat.records(path) if r.data]

@@ -72,6 +72,7 @@ struct needle_read {
     uint64_t pos, record_bytes;
     void *buf;                  /* the record, or what stands behind the data of a large one */
     struct needle_large *large; /* volume_read_large.c */
+    bool distrusts_cache; /* a large record is verified even if it is known and in the page cache */
     struct work work;
     int rc;
     uint8_t step;

@@ -222,8 +222,9 @@ static int check_some(struct needle_read *r, char *buf)
 /* Nothing of it has to be read: this process knows the bytes, and as far as a sweep could see they never left the page cache. */
 static bool is_known_and_resident(const struct needle_read *r, const struct volume_gen *g)
 {
-    return !r->volume->shared->options.read_check_always && known_records_has(&g->known, r->pos) &&
-           disk_resident(g->residency, r->pos, r->record_bytes);
+    if (r->distrusts_cache || r->volume->shared->options.read_check_always)
+        return false;
+    return known_records_has(&g->known, r->pos) && disk_resident(g->residency, r->pos, r->record_bytes);
 }
 
 bool needle_read_can_send_at_once(const struct needle_read *r, const struct volume_gen *g)
