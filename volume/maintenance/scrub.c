@@ -143,7 +143,7 @@ static void load(struct scrub *s, uint32_t dir_index)
 
 void scrub_report_saved(struct scrub *s, uint32_t dir_index)
 {
-    const struct scrub_state *l = &s->dirs[dir_index].state_table;
+    struct scrub_state *l = &s->dirs[dir_index].state_table;
     struct volume_info v;
 
     pthread_mutex_lock(&s->lock);
@@ -152,8 +152,10 @@ void scrub_report_saved(struct scrub *s, uint32_t dir_index)
             continue;
         const struct scrub_entry *e = entry_locked(s, &v);
 
-        if (e != NULL)
-            sets_report_scrub(s->deps.sets, v.id, &e->report);
+        if (e == NULL)
+            continue;
+        l->entries[i].is_superseded = v.location_index != dir_index && !l->entries[i].running;
+        sets_report_scrub(s->deps.sets, v.id, &e->report);
     }
     pthread_mutex_unlock(&s->lock);
 }
@@ -354,6 +356,8 @@ static void hand_over_moved(struct scrub *s, uint32_t dir_index, bool is_saved[S
         bool has_new_entry = entry_locked(s, &v) != NULL;
 
         l->entries[i].is_superseded = has_new_entry && !l->entries[i].running;
+        if (l->entries[i].running)
+            s->dirs[dir_index].reviewed_ms = 0; /* the next step looks again */
         has_gained_corruption[v.location_index] |= l->entries[i].report.corrupt > 0;
     }
     pthread_mutex_unlock(&s->lock);
