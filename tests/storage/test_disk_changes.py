@@ -253,8 +253,9 @@ def a_drained_disk_is_replaced(c):
             c.equal('the release', run(a.command('replace', old.path, '-wait=false'))[0], 0)
             s.wait('the unmount', old.unmount)
             old.mount()
-            s.wait('the new disk', lambda: not a.dirs()[old.path]['offline'])
-            c.equal('the other disk is drained', run(a.command('drain', other.path, '-master=' + s.masters))[0], 0)
+            s.wait('the new disk', lambda: any(a.replacement(old).startswith('in_use') for _ in range(5000)))  # without pauses
+            status, said = run(a.command('drain', other.path, '-master=' + s.masters))
+            c.ok('the other disk is drained at once', status == 0, said)
             c.equal('into the new one, which has not inherited the drain', old.volumes(), {volume_of(f) for f in files})
             c.ok('a reload removes it', 'options reloaded' in a.reload([a.node.data, old.path]))
             s.wait('the unmount', other.unmount)
