@@ -122,7 +122,7 @@ static int create_key(struct key_run *run)
     rc = fs_key_file_write(path, run->target, &key, why);
     if (rc != 0) {
         (void)call_remove(run, key.id);
-        return fs_admin_fail(&run->admin, rc, "%s; -keyFile names another file", why);
+        return fs_admin_fail(&run->admin, rc, "%s; name another file with -keyFile", why);
     }
     put_key(&run->json, added);
     jsonw_put_str(&run->json, "File", path);

@@ -160,6 +160,8 @@ static int run_command(const char *tool, const struct tool_options *o, int argc,
 {
     struct snapshot_run run = {.options = o, .subject = argc == 1 ? argv[0] : ""};
 
+    if (strchr(run.subject, '/') != NULL)
+        return tool_usage(tool, "expected NAME@SNAP without a path, because a snapshot covers the whole file system");
     if (!parse_name(run.subject, &run.name))
         return tool_usage(tool, "expected NAME@SNAP, where SNAP has 1 to 100 letters, digits, '.', '_' and '-', and begins with a "
                                 "letter or a digit");
