@@ -4,7 +4,6 @@ the comparison of small files.
 
 The exit status says only whether everything could be measured."""
 import argparse
-import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -171,10 +170,11 @@ def cubefs_table(o, systems):
 
 
 def iozone_lines(system, total_bytes, mounts, threads, random=True):
+    """One iozone serves all mounts.  The phases of several would not coincide, so their rates could not be added."""
     file_bytes = max(MIB, total_bytes // mounts // threads)
-    with system.directories(mounts, mounts) as paths, concurrent.futures.ThreadPoolExecutor(mounts) as pool:
-        results = list(pool.map(lambda d: iozone.operations(d, '32k', threads, file_bytes, '-e', random=random), paths()))
-    return {operation: sum(x[operation] for x in results) for operation in results[0]}
+    with system.directories(mounts, mounts) as paths:
+        files = [os.path.join(directory, str(i)) for i in range(threads) for directory in paths()]
+        return iozone.operations(paths()[0], '32k', len(files), file_bytes, '-e', random=random, files=files)
 
 
 def iozone_table(o, systems):

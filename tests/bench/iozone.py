@@ -13,24 +13,26 @@ NAMES = {'initial writers': 'write', 'rewriters': 'rewrite', 'readers': 'read', 
 UNPACKED = os.path.join(commands.ROOT, 'build/iozone/usr/bin/iozone')
 
 
-def run(directory, threads, *options):
+def run(directory, threads, *options, files=()):
     """Returns the figures by operation.  Those of several threads are the children's: the parent's include their start, which is much of
-    so short a run."""
+    so short a run.  `files` may name the file of each of those threads."""
     program = shutil.which('iozone') or shutil.which(UNPACKED)
     if program is None:
         raise Unavailable('no iozone')
     argv = [program, *options, '-I', *(['-t', str(threads)] if threads > 1 else [])]
     commands.note(argv)
+    if len(files) > 1:
+        argv += ['-F', *files]
     text = subprocess.run(argv, capture_output=True, text=True, timeout=300, check=True, cwd=directory).stdout
     if threads == 1:
         return dict(zip(NAMES.values(), map(float, re.search(r'reclen .*\n(.*)', text)[1].split()[2:])))
     return {NAMES[what]: float(n) for what, n in re.findall(r'Children see throughput for +\d+ ([a-z -]+?)\s*=\s*([\d.]+) ', text)}
 
 
-def operations(directory, record, threads, file_bytes, *options, random=True):
+def operations(directory, record, threads, file_bytes, *options, random=True, files=()):
     """Returns {'write': operations a second, ...}."""
     return run(directory, threads, '-r', record, '-s', f'{file_bytes >> 20}m', '-i', '0', '-i', '1', *['-i', '2', '-i', '8'] * random, '-O',
-               *options)
+               *options, files=files)
 
 
 def sequential(directory, record, file_bytes):
