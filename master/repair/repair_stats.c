@@ -40,7 +40,9 @@ void repair_stats_say_drain(const struct stats_server *server, const struct repo
         reportf(s, "%s%s is being drained: %s and %s are left.", disk, server->url,
                 phrase_count(server->volumes, "replica", "replicas").text, phrase_count(server->shards, "shard", "shards").text);
     else if (server->volumes == 0 && server->holds_master)
-        reportf(s, "%s%s is drained, but its device also holds the master's state: keep that until you have moved -master.dir.",
+        reportf(s,
+                "%s%s is drained. Its device also holds the master's state, and may be removed only after you have moved "
+                "-master.dir.",
                 disk, server->url);
     else if (server->volumes == 0)
         reportf(s, "%s%s is drained and may be %s.", disk, server->url, server->is_disk ? "removed" : "stopped");

@@ -389,7 +389,7 @@ static void apply_role(struct needle_read *r)
     enum collection_role role = volume_role(r->volume);
 
     CHECK(r->range.bytes <= NEEDLE_READ_RANGE_MAX);
-    /* The readers of a file system ask for verification only after a block has failed its CRC. */
+    /* A mount asks for verification only after a block has failed its CRC. */
     r->distrusts_cache = role == COLLECTION_FS && r->range.bytes == 0;
     if (!collection_holds_journals(role)) {
         if (role != COLLECTION_FS) /* its readers check a CRC in each block, as those of journals do */
