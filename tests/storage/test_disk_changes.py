@@ -17,7 +17,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import Client, ask, json_of
+from kit.client import Client, ask, json_of, metric
 from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import key_of, volume_of
 from kit.network import CLONE_NEWNS, sh
@@ -284,11 +284,6 @@ def a_hanging_save_of_the_scrub_state_spares_the_next_disk(c):
         c.equal('a clean stop', s.end(), {})
 
 
-def scrub_metric(node, name):
-    lines = ask(node.volume, '/metrics')[2].decode().splitlines()
-    return next(int(x.split()[1]) for x in lines if x.startswith(f'dfs_volume_scrub_{name} '))
-
-
 def corruption_outlasts_a_move_to_a_disk_that_cannot_save_the_scrub_state(c):
     with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']) as s:
         old, new = Disk(), Disk()
@@ -302,11 +297,11 @@ def corruption_outlasts_a_move_to_a_disk_that_cannot_save_the_scrub_state(c):
         pathlib.Path(new.path, 'dfs.scrub.tmp').mkdir()
         c.equal('the drain', run(a.command('drain', old.path, '-master=' + s.masters, '-wait=false'))[0], 0)
         s.wait('the move', lambda: replica.id in new.volumes() - old.volumes())
-        before = scrub_metric(a.node, 'read_bytes_total')
+        before = metric(a.node.volume, 'dfs_volume_scrub_read_bytes_total')
         time.sleep(20)  # the old directory must not forget the record in its next review and save
-        passes = (scrub_metric(a.node, 'read_bytes_total') - before) // len(replica.intact)
+        passes = (metric(a.node.volume, 'dfs_volume_scrub_read_bytes_total') - before) // len(replica.intact)
         c.ok('the retries pause', passes < 50, passes)
-        c.equal('the record counts once', scrub_metric(a.node, 'corrupt'), 1)
+        c.equal('the record counts once', metric(a.node.volume, 'dfs_volume_scrub_corrupt'), 1)
         a.node.restart()
         c.equal('the first status after a kill names its key', s.wait('its status', replica.said).get('CorruptKeys'), keys)
 
