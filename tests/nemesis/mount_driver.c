@@ -18,6 +18,7 @@
 
 #include "cli/fs/fs_key_file.h"
 #include "cli/fs/mount_source.h"
+#include "gateway/fs/base/acl.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -48,7 +49,9 @@ enum call_kind {
     CALL_MKDIR,
     CALL_RMDIR,
     CALL_FSYNC,
-    CALL_SET_ATTRIBUTES
+    CALL_SET_ATTRIBUTES,
+    CALL_GET_ACL,
+    CALL_SET_ACL
 };
 
 /* `bytes` of data follow.  In a response, `argument` is the errno. */
@@ -95,6 +98,7 @@ static struct mount *mount;
 static struct thread *running;
 static struct inode *inodes;
 static struct name *names;
+static uint64_t root_id; /* of the file system or of the subvolume */
 static uint64_t last_event, rename_event;
 
 static void *allocate(size_t bytes)
@@ -260,7 +264,7 @@ static int resolve(struct thread *t, struct name *name, bool trusts_cache)
 /* Resolves the directories of a path, and returns its last name. */
 static int walk(struct thread *t, const char *path, bool trusts_cache, struct name **out)
 {
-    for (uint64_t directory = FS_ROOT_ID;; directory = (*out)->inode->id) {
+    for (uint64_t directory = root_id;; directory = (*out)->inode->id) {
         size_t length = strcspn(path, "/");
 
         *out = name_of(directory, path, length);
@@ -476,6 +480,25 @@ static int set_attributes(struct thread *t, uint32_t mode)
     return 0;
 }
 
+static const char *acl_name(uint32_t is_default)
+{
+    return is_default != 0 ? FS_DEFAULT_ACL_XATTR : FS_ACCESS_ACL_XATTR;
+}
+
+static int get_acl(struct thread *t, const char *name, uint32_t *response_bytes)
+{
+    if (AWAIT(t, mount_get_acl, t->inode->id, name) != 0)
+        return t->error;
+    memcpy(t->data, t->fetched, t->fetched_bytes);
+    *response_bytes = t->fetched_bytes;
+    return 0;
+}
+
+static int set_acl(struct thread *t, const char *name, struct bytes value)
+{
+    return AWAIT(t, mount_set_acl, t->inode->id, name, &value);
+}
+
 static int close_file(struct thread *t)
 {
     int error = AWAIT(t, mount_close, t->handle, (uint64_t)t->fd);
@@ -572,6 +595,10 @@ static int run_call(struct thread *t, const struct message *call, uint32_t *resp
         return AWAIT(t, mount_sync, t->handle);
     case CALL_SET_ATTRIBUTES:
         return set_attributes(t, call->argument);
+    case CALL_GET_ACL:
+        return get_acl(t, acl_name(call->argument), response_bytes);
+    case CALL_SET_ACL:
+        return set_acl(t, acl_name(call->argument), bytes_of(t->data, call->bytes));
     }
     return ENOSYS;
 }
@@ -669,6 +696,7 @@ int main(int argc, char **argv)
     mount_start(mount, &starting);
     while (starting.entry.id == 0)
         sync_wait_for(admin->sync, &(struct sync_wait){0}, 10);
+    root_id = starting.entry.id;
     listen_on(argv[4]);
     return sync_await(admin->sync, &(struct sync_wait){0}, 0);
 }

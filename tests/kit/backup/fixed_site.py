@@ -1,11 +1,15 @@
 """A FixedCluster with gateways of all three kinds, for the fixtures that have file systems, events and attachments."""
+import contextlib
 import ctypes
 import os
 import pathlib
 import shutil
+from collections.abc import Iterator
 
 from kit.backup.mirror import Mirror, time_text
 from kit.fixed_cluster import FixedCluster
+from kit.fs.calls import Calls
+from kit.fs.faults import DrivenMount
 from kit.fs.mounts import Mount
 from kit.fs.servers import FsGateway
 from kit.nbd import Disks
@@ -25,7 +29,7 @@ def isolate_network():
 def unpack(fixture):
     """Returns the root of a new copy of the fixture's site."""
     root = pathlib.Path(temp_dir())
-    sh('tar', '--no-same-owner', '-xJf', str(fixture / 'site.tar.xz'), '-C', str(root))
+    sh('tar', '--no-same-owner', '--warning=no-timestamp', '-xJf', str(fixture / 'site.tar.xz'), '-C', str(root))
     return root
 
 
@@ -65,6 +69,13 @@ class FixedSite(FixedCluster):
             node.options.append(f'-volume.journalDir={self.root}/{node.name}/journal')
         return self
 
+    def use_two_disks(self) -> 'FixedSite':
+        """Each node also has the data directory `data2`.  The last one has its master's state in the default place."""
+        for node in self.nodes:
+            node.options.append(f'-dir={node.data},{node.data}2')
+        self[-1].mdir = None
+        return self
+
     def named_nbd_gateway(self, name):
         gateway = self.nbd_gateway('-lease=2s')
         gateway.address = (HOST, NBD_PORTS[name])
@@ -79,3 +90,13 @@ class FixedSite(FixedCluster):
     def mount(self, source, key='fs'):
         """It has only that key of the file system."""
         return Mount(self, source, [f'-keyFile={self.root}/{key}.key'])
+
+    @contextlib.contextmanager
+    def driven_mount(self, source: str, key: str = 'fs') -> Iterator[Calls]:
+        """The same in the simulation.  The mount is killed at the end."""
+        mount = DrivenMount(self, source, {'MOUNT_KEY_FILE': f'{self.root}/{key}.key'})
+        try:
+            mount.up()
+            yield mount.connect()
+        finally:
+            mount.abort()

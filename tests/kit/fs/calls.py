@@ -10,7 +10,8 @@ import struct
 import subprocess
 import sys
 
-OPEN, READ, WRITE, LOCK, CLOSE, RENAME, TRUNCATE, LOCK_RANGE, UNLINK, MKDIR, RMDIR, FSYNC, SET_ATTRIBUTES = range(13)
+OPEN, READ, WRITE, LOCK, CLOSE, RENAME, TRUNCATE, LOCK_RANGE, UNLINK, MKDIR, RMDIR, FSYNC, SET_ATTRIBUTES, GET_ACL, SET_ACL = range(15)
+ACL_NAMES = 'system.posix_acl_access', 'system.posix_acl_default'
 HEADER = struct.Struct('III')  # the call, its argument and the length of its data; in a response the argument is the errno
 FILE_BYTES_MAX = 512 << 10
 
@@ -86,6 +87,21 @@ class Calls:
         """As tar does: sets the times and the owner, both to 0, and then the mode."""
         self.call(SET_ATTRIBUTES, mode)
 
+    def get_acl(self, is_default: bool = False) -> bytes:
+        return self.call(GET_ACL, is_default)
+
+    def set_acl(self, value: bytes, is_default: bool = False) -> None:
+        self.call(SET_ACL, is_default, value)
+
+    def read_file(self, name: str) -> bytes:
+        with self.opened(name, os.O_RDONLY):
+            return self.read()
+
+    def write_file(self, name: str, content: bytes) -> None:
+        """Creates the file, or overwrites its beginning."""
+        with self.opened(name, os.O_CREAT | os.O_WRONLY):
+            self.write(content)
+
     def unlink(self, name):
         self.call(UNLINK, 0, name.encode())
 
@@ -135,6 +151,10 @@ def serve(mount_point):
                 os.utime(fd, (0, 0))
                 os.chown(fd, 0, 0)
                 os.chmod(fd, argument)
+            elif kind == GET_ACL:
+                content = os.getxattr(fd, ACL_NAMES[argument])
+            elif kind == SET_ACL:
+                os.setxattr(fd, ACL_NAMES[argument], data)
             else:
                 {RENAME: os.rename, UNLINK: os.unlink, MKDIR: os.mkdir, RMDIR: os.rmdir}[kind](*data.split(b'\0'))
         except OSError as e:
