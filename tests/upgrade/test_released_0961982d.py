@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """The cluster and the backup that release 0961982d wrote (fixtures/released/make_0961982d.py) open, whole: S3, virtual disks, coded volumes,
 punched records and policies.
-scale: full"""
+scale: full
+sim: yes"""
 import ctypes
 import json
 import os

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The coded cluster in fixtures/released/coded, which make_coded.py wrote with the first format of erasure coding, opens whole.
-scale: full"""
+scale: full
+sim: yes"""
 import ctypes
 import json
 import os
