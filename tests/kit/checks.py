@@ -20,7 +20,7 @@ import traceback
 
 from kit import simulation
 from kit.process import crashes
-from kit.system import ROOT, Unsupported
+from kit.system import ROOT, LeftOut, Unsupported
 
 
 class Checks:
@@ -108,6 +108,8 @@ def run_cases(checks, cases, at_once=1):
             checks.counts['cases'] += 1
         try:
             function(checks.named(name), *more)
+        except LeftOut as why:
+            print(f'# {name} is left out: {why}', flush=True)
         except Unsupported as why:
             checks.skip(name, why)
         except Exception:

@@ -4,7 +4,7 @@ import os
 import subprocess
 
 from kit import simulation
-from kit.system import ROOT
+from kit.system import ROOT, LeftOut
 
 COMMIT = 'b64e86f'
 BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets
@@ -13,7 +13,9 @@ BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets
 @simulation.paused()
 def released_program(commit=COMMIT, measured=False):
     """Its path; a variable of the environment names one that is there already.  A release that is to be measured is optimised as
-    this program is; any other is built quickly."""
+    this program is; any other is built quickly.  The gate builds no releases, so there this call ends the case."""
+    if os.environ.get('DFS_TEST_RELEASES') == '0':
+        raise LeftOut(f'it needs the release {commit}, so `make test-slow` runs it')
     variable = 'DFS_RELEASE' if commit == COMMIT else f'DFS_RELEASE_{commit}'
     directory = os.path.join(ROOT, 'build', 'released', commit + ('-measured' if measured else ''))
     program = os.environ.get(variable) or os.path.join(directory, 'dfs')

@@ -116,6 +116,23 @@ def preload(name):
     return shutil.copy(built_preload(name), temp_dir())
 
 
+@contextlib.contextmanager
+def busy_loops(count):
+    """Runs processes that only use the CPU.  They also end when this process is killed."""
+    argv = [sys.executable, '-c', f'import os\nwhile os.getppid() == {os.getpid()}: pass']
+    loops = [subprocess.Popen(argv, start_new_session=True) for _ in range(count)]  # with autogroups, sessions compete
+    try:
+        yield
+    finally:
+        for loop in loops:
+            loop.kill()
+            loop.wait()
+
+
+class LeftOut(Exception):
+    """Another step of the suite runs this case."""
+
+
 class Unsupported(Exception):
     """This machine or user lacks what a case needs.  run_cases() then skips the case."""
 

@@ -25,7 +25,7 @@ from kit.workload import Caller, Workers
 o = arguments(__doc__)
 checks = Checks()
 SEED = seed_of('degraded')
-RELEASE = released_program('184e384')
+RELEASE = '184e384'
 AWAY_S = int(os.environ.get('AWAY_SECONDS', '600')) if os.environ.get('DFS_TEST_WHOLE') else 0
 CLIENTS, PAUSE_S, SOAK_PAUSE_S = 6, 0.06, 0.6
 REJECTED = (500, 'replicas')
@@ -205,7 +205,7 @@ def two_nodes_and_a_third_master(c, min_replicas):
 def a_set_with_an_older_member_needs_all_replicas(c, who_stops):
     with ReplicaCluster(o.dfs, 1, 3, [NO_REPAIR, '-minReplicas=majority']) as s:
         old, new, last = s.volume_nodes
-        old.dfs = RELEASE
+        old.dfs = released_program(RELEASE)
         fid = s.up().requires('majority').put(b'old', '002')
         s.converge()
         away = {'old': old, 'new': new}[who_stops].kill()

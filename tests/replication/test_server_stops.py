@@ -24,7 +24,7 @@ from kit.system import preload
 
 o = arguments(__doc__)
 checks = Checks()
-RELEASE = released_program('184e384')
+RELEASE = '184e384'
 SHIFT_CLOCK = preload('shift_clock')
 NO_REPAIR = ['-repairDelay=1h']
 
@@ -69,7 +69,7 @@ def a_replica_that_missed_a_delete_does_not_count(c, how, old):
     with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR) as s:
         first, second, last = s.volume_nodes
         if old:
-            {'master': s[0], 'first': first, 'last': last}[old].dfs = RELEASE
+            {'master': s[0], 'first': first, 'last': last}[old].dfs = released_program(RELEASE)
         fid = s.up().put(b'x', '002')
         stop(s.converge(), first, fid, how)
         s.wait('the delete', lambda: last.delete(fid) in (202, 404))

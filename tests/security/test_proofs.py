@@ -24,7 +24,7 @@ from kit.wait import wait_for
 o = arguments(__doc__)
 c = Checks()
 k = Keys(o.dfs)
-OLD = released_program('184e384')
+RELEASE = '184e384'
 FORM = {'Content-Type': 'application/x-www-form-urlencoded'}
 GUARDED = {'master': '/vol/repair', 'volume': '/ui/index.html'}  # with keys and no allowlist, for the key alone
 
@@ -94,13 +94,13 @@ def one_request(c):
 def older_volume_server_joins(c):
     s = Server(o.dfs, options=[k.option], env=k.env)
     c.equal('alone, a server takes no legacy proof', takes_legacy(s), [False, False])
-    old = VolumeServer(OLD, f'{s.master}.{s.grpc}', options=[k.option], env=k.env)
+    old = VolumeServer(released_program(RELEASE), f'{s.master}.{s.grpc}', options=[k.option], env=k.env)
     c.equal('beside an older volume server it does', takes_legacy(s), [True, True])
     c.ok('and they replicate', wait_for('a file', lambda: ask(s.master, '/submit?replication=001', 'POST', *form(b'x'))[0] == 201))
     c.equal('both end', (old.end(), s.end()), (0, 0))
     s = Server(o.dfs, options=[k.option], env=k.env | {'WEED_CLUSTER_LEGACY_PROOFS': 'true'})
     c.equal('cluster.legacy_proofs', (takes_legacy(s), s.end()), ([True, True], 0))
-    s = Server(OLD, options=[k.option], env=k.env)
+    s = Server(released_program(RELEASE), options=[k.option], env=k.env)
     new = VolumeServer(o.dfs, f'{s.master}.{s.grpc}', options=[k.option], env=k.env)
     c.ok('a volume server joins an older master', new.volume in nodes_of(s.master) and
          wait_for('a file', lambda: ask(s.master, '/submit?replication=001', 'POST', *form(b'x'))[0] == 201))
@@ -108,7 +108,8 @@ def older_volume_server_joins(c):
 
 
 def rolling_upgrade(c):
-    with Cluster(OLD, 3, 'server', [k.option, '-volume.readMode=proxy', '-volume.max=100', '-master.growth=2', '-pulseSeconds=2'], k.env) as g:
+    old = released_program(RELEASE)
+    with Cluster(old, 3, 'server', [k.option, '-volume.readMode=proxy', '-volume.max=100', '-master.growth=2', '-pulseSeconds=2'], k.env) as g:
         g.start().settled()
         with Traffic(g) as load:
             for n in g.nodes:

@@ -3,16 +3,14 @@
 of the tree and another environment."""
 import argparse
 import concurrent.futures
-import contextlib
 import os
 import re
-import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 import steps
 from kit.checks import Checks
-from kit.system import ROOT, run, temp_dir
+from kit.system import ROOT, busy_loops, run, temp_dir
 
 LIMIT_S = 1200
 
@@ -29,16 +27,6 @@ def schedules_of(scripts: list[steps.Step], root: str, env: dict[str, str]) -> l
         return list(pool.map(schedule_of, scripts))
 
 
-@contextlib.contextmanager
-def busy_loop():
-    loop = subprocess.Popen([sys.executable, '-c', f'import os\nwhile os.getppid() == {os.getpid()}: pass'])
-    try:
-        yield
-    finally:
-        loop.kill()
-        loop.wait()
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--dfs', default=os.path.join(ROOT, 'dfs'))
@@ -50,7 +38,7 @@ def main() -> None:
     other_root = os.path.join(temp_dir(), 'tree')
     os.symlink(ROOT, other_root)
     first = schedules_of(scripts, ROOT, {'PYTHONUNBUFFERED': ''})
-    with busy_loop():
+    with busy_loops(1):
         second = schedules_of(scripts, other_root, {'PYTHONUNBUFFERED': '1', 'PADDING': 'x' * 777})
     for script, one, other in zip(scripts, first, second):
         checks.ok(script.name, one == other and one[0] == 0 and one[1], f'exit statuses and hashes: {one}, {other}')

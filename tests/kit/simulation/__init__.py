@@ -17,7 +17,8 @@ from kit.simulation import power_cut
 
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), '../../..'))
 DEFAULT_SEED = '20240611'
-REPEATED_VARIABLES = ('SEED', 'SIM_STALLS', 'ONLY', 'PATIENCE', 'AWAY_SECONDS', 'DFS_TEST_WHOLE')
+REPEATED_VARIABLES = ('SEED', 'SIM_STALLS', 'ONLY', 'PATIENCE', 'AWAY_SECONDS', 'DFS_TEST_WHOLE', 'DFS_TEST_RELEASES',
+                      'DFS_TEST_ROTATIONAL', 'DFS_S3_LOOPS')
 PRIVATE_DIRECTORY = '/tmp/dfs-sim'  # FIXED_DIRECTORY of tests/sim/simulate.c
 DISK_FAULTS = {'full': 1, 'slow': 2, 'failing': 4, 'hanging': 8, 'dead': 16, 'spinning': 32}
 SPINNING_FLUSH_S = 0.1
@@ -49,9 +50,13 @@ def built() -> tuple[str, str]:
     return paths
 
 
+def is_declared(docstring: str) -> bool:
+    return re.search(r'^sim: yes\b', docstring, re.M) is not None
+
+
 def is_wanted(docstring: str) -> bool:
     """Whether a script runs in the simulation.  SIM in the environment overrides its docstring."""
-    return os.environ.get('SIM', '1' if re.search(r'^sim: yes\b', docstring, re.M) else '0') == '1'
+    return os.environ.get('SIM', '1' if is_declared(docstring) else '0') == '1'
 
 
 def enter() -> None:
