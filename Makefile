@@ -248,20 +248,39 @@ unit: $(UNIT_BIN) ## run the unit tests (a minute or two)
 test: TIER = quick
 test: ## run the quick tests (ten minutes); the last line is `N passed, N failed, N skipped`
 test-slow: TIER = slow
-test-slow: ## run the slow tests: lint, sanitizers, clang-tidy, SeaweedFS, upgrades and fault injection
-test-full: ## run both, all repetitions under sanitizers, the long models and the nemeses on the real kernel (before a release)
-test test-slow test-full: deps build/prometheus/usr/bin/prometheus
+test-slow: ## run what the gate leaves out: real-time scripts, earlier releases, sanitized scripts; PART=K/N runs a part, RESUME=1 continues
+test-full: ## run every test, with all repetitions under sanitizers and the nemeses on the real kernel (before a release)
+test test-slow test-full: test-deps
 	@$(MAKE) --no-print-directory test-here TIER=$(TIER)
+
+test-deps: deps build/prometheus/usr/bin/prometheus
+
+# A stage that fails ends the run.
+gate: test-deps ## run what every change must pass: lint, `make test`, the simulation, and the C tests under AddressSanitizer (30 minutes)
+	@$(SUBMAKE) dfs
+	@$(RUN_TESTS) --tier lint
+	@$(MAKE) --no-print-directory test
+	@$(MAKE) --no-print-directory test-here TIER=gate
+
+RUN_TESTS = python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan $(if $(DEVELOPER),--no-skips) $(PART:%=--part %) \
+	$(if $(RESUME),--resume) $(if $(RECORD),--record) $(REPEAT:%=--repeat %) $(BUSY:%=--busy %)
 
 # Everything is fetched and built before the first test runs.
 test-here:
 	@$(SUBMAKE) tests-fetch tests-build dfs
-	+@$(if $(filter slow,$(TIER)),$(ASAN_MAKE) asan-build && $(TSAN_MAKE) build/tsan/dfs)
-	@$(if $(TIER),,$(MAKE) --no-print-directory asan-programs tsan-programs clang-check)
-	@python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan $(TIER:%=--tier %) $(if $(DEVELOPER),--no-skips)
+	@$(if $(filter-out quick,$(or $(TIER),all)),$(MAKE) --no-print-directory asan-programs)
+	+@$(if $(filter slow,$(TIER)),$(TSAN_MAKE) build/tsan/dfs)
+	@$(if $(TIER),,$(MAKE) --no-print-directory tsan-programs clang-check)
+	@$(RUN_TESTS) $(TIER:%=--tier %)
+
+test-step: test-deps ## run the step STEP=NAME; REPEAT=N runs it N times, and BUSY=N beside N busy loops
+	@test -n "$(STEP)" || { echo "name a step with STEP=NAME; \`python3 tests/run.py --list\` shows them" >&2; exit 2; }
+	@$(SUBMAKE) tests-fetch tests-build dfs
+	@$(if $(filter asan/% tsan/%,$(STEP)),$(MAKE) --no-print-directory $(firstword $(subst /, ,$(STEP)))-programs)
+	@$(RUN_TESTS) --step $(STEP)
 
 tests-fetch:
-	@python3 tests/prepare.py $(TIER:%=--tier %)
+	@python3 tests/prepare.py $(TIER:%=--tier %) $(STEP:%=--step %)
 
 asan-programs:
 	+@$(ASAN_MAKE) asan-build
@@ -529,6 +548,6 @@ help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-production bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: FORCE simulator install-docs screenshot asan-programs tsan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
+.PHONY: FORCE gate test-deps test-step simulator install-docs screenshot asan-programs tsan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d) $(INJECTED_OBJ:.o=.d)

@@ -5,14 +5,19 @@ import importlib
 import os
 import subprocess
 
+import steps
 from kit.release import BEFORE_SETS, COMMIT, released_program
 from kit.s3.programs import boto3_directory
 from kit.system import FIXTURES, ROOT, built_preload, ruff_binary, schema_tools, weed_binary
 from kit.vdisk.guest import IS_POSSIBLE, guest_files
 
 parser = argparse.ArgumentParser(description=__doc__)
-parser.add_argument('--tier', choices=['quick', 'slow'], help='only what the tests of this tier need')
-tier = parser.parse_args().tier
+parser.add_argument('--tier', choices=steps.TIERS, help='only what the tests of this tier need')
+parser.add_argument('--step', help='only what the tier of this step needs')
+o = parser.parse_args()
+tier = o.tier
+if o.step:
+    tier = {step.name: step.tier for step in steps.default_steps(ROOT)}.get(o.step) or parser.error(f'no step is named {o.step}')
 
 weed_binary()
 ruff_binary()
@@ -20,7 +25,7 @@ importlib.import_module('kit.grpcio')
 subprocess.run(['sh', os.path.join(FIXTURES, 'clients', 'run.sh'), '--install', os.path.join(ROOT, 'build', 'clients')], check=True)
 for source in os.listdir(os.path.join(ROOT, 'tests/preload')):
     built_preload(source.removesuffix('.c'))
-if tier != 'quick':
+if tier not in steps.GATE_TIERS:
     for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d', 'db243ccb':
         released_program(commit)
     boto3_directory()

@@ -1,23 +1,23 @@
 #!/usr/bin/env python3
 """Runs the test suite and ends with one line: N passed, N failed, N skipped.
 
-usage: run.py [--build DIR] [--tier quick|slow] [--only WORD[,WORD ...]] [--list] [--asan DIR] [--tsan DIR] [--no-skips]
-
 Every step is a command with a time limit.  Its output goes to <build>/test-logs/NAME.log.  The end of a failed step's output is shown,
 and the failures are repeated at the end of the run.  A step counts as the number of checks that it reports ("N passed, N failed", or
 cmocka's last line).  A test script that reports none has failed, and any other such step counts as one.
 Several steps run at a time, each with its own directories and ports, because most of them wait
 for a disk, a timer or a server more than they compute.  Those that only compute, such as simulated scripts, use the remaining time of the
-processors at a lower priority.  No step may depend on the speed of the machine, and none is retried.
-The Makefile builds and fetches everything first.
+processors at a lower priority.  The longest steps start first (durations.py).  No step may depend on the speed of the machine, and none is
+retried.  The Makefile builds and fetches everything first.
 """
 import argparse
 import concurrent.futures
 import contextlib
+import errno
 import os
-import queue
 import re
+import shlex
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -25,7 +25,11 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, 'tests'))
+import durations  # noqa: E402
 import steps  # noqa: E402
+from kit import simulation  # noqa: E402
+from kit.system import busy_loops  # noqa: E402
+from results import Outcome, Results, fingerprint  # noqa: E402
 
 COUNT = re.compile(r'^(?:\w+: )?(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$', re.M)
 CMOCKA_OK = re.compile(r'^\[  PASSED  \] (\d+) test', re.M)
@@ -38,11 +42,7 @@ COMPUTING_NICE = 5
 AUTOGROUP_PAUSE_S = 0.1  # without privileges, the kernel accepts one change of an autogroup in this time
 IDLE_LOOK_S = 1
 IDLE_SHARE = 0.25
-FREE_LANES = queue.SimpleQueue()
-for lane in range(LANES):
-    FREE_LANES.put(lane)
-LIMIT_S = 1200  # of a step; only one that hangs takes so long, on any machine
-COMPUTING_LIMIT_S = 3 * LIMIT_S  # at COMPUTING_NICE, a step gets a third of the time that another gets
+DEFAULT_BUILD = 'build/release'
 END_LINES = 30  # of a failed step, and as many of its checks that failed
 LINE_CHARS = 600
 FAILURE_LINES = 8  # lines for each failed step at the end of the run, which may be all that somebody gets to see
@@ -91,13 +91,22 @@ def has_room(running):
     return not ended and len(running) < LANES and idle > IDLE_SHARE * every
 
 
-def run_in_lane(step, log_path):
-    """The lane tells steps that run at one time which ports are theirs."""
-    lane = FREE_LANES.get()
-    try:
-        return run(step, log_path, lane)
-    finally:
-        FREE_LANES.put(lane)
+@contextlib.contextmanager
+def free_lane():
+    """The lane tells steps that run at one time which ports are theirs.  Its lock is the name of a socket, which has the same scope as
+    the ports, so the runs of other checkouts respect it too."""
+    with socket.socket(socket.AF_UNIX) as lock:
+        while True:
+            for lane in range(LANES):
+                try:
+                    lock.bind(f'\0dfs-test-lane-{lane}')
+                except OSError as error:
+                    if error.errno != errno.EADDRINUSE:
+                        raise
+                else:
+                    yield lane
+                    return
+            time.sleep(IDLE_LOOK_S)
 
 
 def lower_priority(pid):
@@ -111,10 +120,22 @@ def lower_priority(pid):
         time.sleep(AUTOGROUP_PAUSE_S)
 
 
-def run(step, log_path, lane=0):
-    """Returns (exit status, output, elapsed seconds, CPU seconds).  The whole process group is killed at the time limit."""
+def ends_in_time(pid, limit_s):
+    """Waits for the process, without reaping it.  The limit is a function, because it may grow meanwhile."""
+    def wait():
+        with contextlib.suppress(ChildProcessError):  # the caller has killed and reaped it
+            os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
     start = time.monotonic()
-    limit_s = COMPUTING_LIMIT_S if step.only_computes else LIMIT_S
+    waiter = threading.Thread(target=wait, daemon=True)
+    waiter.start()
+    while waiter.is_alive() and (left_s := start + limit_s() - time.monotonic()) > 0:
+        waiter.join(left_s)
+    return not waiter.is_alive()
+
+
+def run(step, log_path, limit_s, lane):
+    """Returns the Outcome.  The whole process group is killed at the time limit."""
+    start = time.monotonic()
     with open(log_path, 'wb') as log:
         p = subprocess.Popen(step.argv, cwd=ROOT, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
                              env={'DFS_TEST_ROTATIONAL': '0', **os.environ, 'DFS_TEST_LANE': str(lane), **step.env},
@@ -122,16 +143,19 @@ def run(step, log_path, lane=0):
         if step.only_computes:
             with contextlib.suppress(OSError):
                 lower_priority(p.pid)
-        limit = threading.Timer(limit_s, os.killpg, (p.pid, signal.SIGKILL))
-        limit.daemon = True
-        limit.start()
+        if not ends_in_time(p.pid, limit_s):
+            os.killpg(p.pid, signal.SIGKILL)
+            log.write(b'\nFAIL the step was killed at its time limit of %d s\n' % limit_s())
         _, state, used = os.wait4(p.pid, 0)
-        limit.cancel()
         p.returncode = os.waitstatus_to_exitcode(state)
-        if time.monotonic() - start >= limit_s:
-            log.write(b'\nkilled after %d s\n' % limit_s)
-    with open(log_path, errors='replace') as f:
-        return p.returncode, f.read(), time.monotonic() - start, used.ru_utime + used.ru_stime
+    text = read_log(log_path)
+    return Outcome(p.returncode, counts(step, text, p.returncode), SKIPPED.findall(text), failure_lines(text), time.monotonic() - start,
+                   used.ru_utime + used.ru_stime)
+
+
+def read_log(path):
+    with open(path, errors='replace') as f:
+        return f.read()
 
 
 def unusual_lines(text):
@@ -161,42 +185,76 @@ def failure_lines(text):
     return [x.strip()[:FAILURE_CHARS] for x in bad[:FAILURE_LINES] or lines[-FAILURE_LINES:]]
 
 
+def repeat_command(step, build):
+    """The command that builds what this step needs, and runs it as this run did."""
+    settings = {name: os.environ[name] for name in ('SIM', *simulation.REPEATED_VARIABLES) if name in os.environ}
+    if step.repetition and 'SEED' in step.env:
+        settings['SEED'] = step.env['SEED']
+    if build != DEFAULT_BUILD and not step.is_sanitized():
+        settings['B'] = build
+    return shlex.join(['make', 'test-step', f'STEP={step.name}', *(f'{name}={value}' for name, value in settings.items())])
+
+
 class Report:
     """Adds up what the steps said, and says it."""
 
-    def __init__(self, logs):
-        self.logs, self.total, self.failures, self.times = logs, [0, 0, 0], {}, []
-        self.skips = set()
+    def __init__(self, build):
+        self.build, self.outcomes = build, {}
 
-    def log_of(self, step):
-        return os.path.join(self.logs, step.name.replace('/', '.') + '.log')
-
-    def add(self, step, outcome):
-        status, text, seconds, cpu_s = outcome
-        self.times.append((seconds, cpu_s, step.name))
-        n = counts(step, text, status)
-        self.total = [x + y for x, y in zip(self.total, n)]
-        self.skips |= {f'{step.name}: {why}' for why in SKIPPED.findall(text)}
-        good = status == 0 and n[1] == 0
-        print(f"{'ok  ' if good else 'FAIL'} {step.name}: {n[0]} of {sum(n)} in {seconds:.1f} s, {cpu_s:.1f} s of CPU", flush=True)
-        if not good:
-            self.failures[step.name] = failure_lines(text)
-            print('\n'.join('    ' + line for line in shown(text)), flush=True)
-            print(f'    (exit status {status}; whole output: {os.path.relpath(self.log_of(step), ROOT)})', flush=True)
+    def add(self, step, outcome, remark=''):
+        self.outcomes[step] = outcome
+        verdict = 'ok  ' if outcome.is_good() else 'FAIL'
+        checks = f'{outcome.counts[0]} of {sum(outcome.counts)}'
+        print(f'{verdict} {step}: {checks} in {outcome.seconds:.1f} s, {outcome.cpu_s:.1f} s of CPU{remark}', flush=True)
 
     def print_slowest(self):
-        if len(self.times) > SLOWEST:
-            print('all steps together took {:.0f} s and {:.0f} s of CPU; the slowest:'.format(*map(sum, list(zip(*self.times))[:2])))
-            for seconds, _, name in sorted(self.times, reverse=True)[:SLOWEST]:
-                print(f'{seconds:8.1f} s  {name}')
+        if len(self.outcomes) <= SLOWEST:
+            return
+        seconds = sum(outcome.seconds for outcome in self.outcomes.values())
+        cpu_s = sum(outcome.cpu_s for outcome in self.outcomes.values())
+        print(f'all steps together took {seconds:.0f} s and {cpu_s:.0f} s of CPU; the slowest:')
+        for step in sorted(self.outcomes, key=lambda step: -self.outcomes[step].seconds)[:SLOWEST]:
+            print(f'{self.outcomes[step].seconds:8.1f} s  {step}')
 
     def print_skips(self):
-        for line in sorted(self.skips):
+        for line in sorted({f'{step}: {why}' for step, outcome in self.outcomes.items() for why in outcome.skips}):
             print(f'skipped: {line}')
 
     def print_failures(self):
-        for name, lines in self.failures.items():
-            print('\n    '.join([f'failed: {name}', *lines]))
+        for step, outcome in self.outcomes.items():
+            if not outcome.is_good():
+                print('\n    '.join([f'failed: {step}', *outcome.failure_lines, f'repeat the step with: {repeat_command(step, self.build)}']))
+
+    def total(self):
+        return [sum(outcome.counts[i] for outcome in self.outcomes.values()) for i in range(3)]
+
+
+class Runner:
+    """Runs steps side by side, and saves and reports their outcomes."""
+
+    def __init__(self, results, recorded, report):
+        self.results, self.durations, self.report = results, recorded, report
+
+    def resume(self, todo):
+        """Reports the steps that have already ended, including those that failed, and returns the others."""
+        for step in todo:
+            if outcome := self.results.find(step):
+                self.report.add(step, outcome, ', in an earlier run')
+        return [step for step in todo if step not in self.report.outcomes]
+
+    def run_step(self, step):
+        with contextlib.nullcontext(0) if step.only_computes else free_lane() as lane:
+            outcome = run(step, self.results.log_of(step), lambda: self.durations.limit_s(step), lane)
+        self.results.save(step, outcome)
+        return outcome
+
+    def add(self, step, outcome):
+        self.report.add(step, outcome)
+        if outcome.is_good():
+            self.durations.observe(step, outcome.seconds)
+            return
+        print('\n'.join('    ' + line for line in shown(read_log(self.results.log_of(step)))), flush=True)
+        print(f'    (exit status {outcome.status}; whole output: {os.path.relpath(self.results.log_of(step), ROOT)})', flush=True)
 
     def add_finished(self, unreported):
         for future in [future for future in unreported if future.done()]:
@@ -204,11 +262,11 @@ class Report:
 
     def run_in_pools(self, todo, lanes, cores):
         """Starts the steps of each of the two kinds in order."""
-        unreported = {cores.submit(run, step, self.log_of(step)): step for step in todo if step.only_computes}
+        unreported = {cores.submit(self.run_step, step): step for step in todo if step.only_computes}
         for step in [step for step in todo if not step.only_computes]:
             while not has_room([future for future, other in unreported.items() if not other.only_computes and not future.done()]):
                 self.add_finished(unreported)
-            unreported[lanes.submit(run_in_lane, step, self.log_of(step))] = step
+            unreported[lanes.submit(self.run_step, step)] = step
             self.add_finished(unreported)
         for future in concurrent.futures.as_completed(unreported):
             self.add(unreported[future], future.result())
@@ -216,7 +274,7 @@ class Report:
     def run_all(self, todo):
         with concurrent.futures.ThreadPoolExecutor(LANES) as lanes, concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as cores:
             try:
-                self.run_in_pools(todo, lanes, cores)
+                self.run_in_pools(self.durations.longest_first(todo), lanes, cores)
             finally:
                 cores.shutdown(cancel_futures=True)  # after an interrupt, the queued steps must not start
 
@@ -232,38 +290,84 @@ def choose_temp_directory():
         os.makedirs(os.environ['TMPDIR'], exist_ok=True)
 
 
-def main():
-    a = argparse.ArgumentParser()
-    a.add_argument('--build', default='build/release')
-    a.add_argument('--asan', default='')
-    a.add_argument('--tsan', default='')
-    a.add_argument('--tier', choices=['quick', 'slow'], help='only the steps of that tier')
-    a.add_argument('--only', default='')
-    a.add_argument('--list', action='store_true')
+def positive(text):
+    if int(text) < 1:
+        raise ValueError(text)
+    return int(text)
+
+
+def part(text):
+    number, count = map(positive, text.split('/'))
+    if number > count:
+        raise ValueError(text)
+    return number, count
+
+
+def arguments():
+    a = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    a.add_argument('--build', default=DEFAULT_BUILD, metavar='DIR')
+    a.add_argument('--asan', default='', metavar='DIR', help='include the steps under AddressSanitizer, with this build')
+    a.add_argument('--tsan', default='', metavar='DIR', help='the same for ThreadSanitizer')
+    a.add_argument('--tier', choices=steps.TIERS, help='only the steps of that tier')
+    a.add_argument('--only', default='', metavar='WORD[,WORD ...]', help='only the steps whose names contain one of the words')
+    a.add_argument('--step', metavar='NAME', help='only that step')
+    a.add_argument('--part', type=part, default=(1, 1), metavar='K/N', help='only part K of N parts of about equal duration')
+    a.add_argument('--resume', action='store_true', help='keep the outcome of each step that has already ended on the same sources')
+    a.add_argument('--repeat', type=positive, metavar='N', help='run each step N times; simulated scripts get the seeds 1 to N')
+    a.add_argument('--busy', type=int, default=0, metavar='N', help='run N busy loops beside the steps')
+    a.add_argument('--record', action='store_true', help='write the durations of the steps that pass to tests/durations.txt')
+    a.add_argument('--list', action='store_true', help='only list the steps')
     a.add_argument('--no-skips', action='store_true', help='fail if this machine cannot run a test')
-    o = a.parse_args()
-    todo = [s for s in steps.all_steps(ROOT, o.build, o.asan, o.tsan) if o.tier in (None, s.tier)]
+    return a.parse_args()
+
+
+def chosen_steps(o, recorded):
+    todo = [s for s in steps.all_steps(ROOT, o.build, o.asan, o.tsan) if o.tier in (None, s.tier) and o.step in (None, s.name)]
     words = [w for w in o.only.split(',') if w]
     if words:
         todo = [s for s in todo if any(w in s.name for w in words)]
+    todo = recorded.part(todo, *o.part)
+    if o.repeat:
+        todo = [s.repeated(number) for number in range(1, o.repeat + 1) for s in todo]
+    return todo
+
+
+def record(report):
+    """Also forgets the steps that no longer exist."""
+    seconds = durations.read()
+    seconds.update({step.name: outcome.seconds for step, outcome in report.outcomes.items() if outcome.is_good() and not outcome.skips})
+    names = {step.name for step in steps.default_steps(ROOT)}
+    durations.write({name: seconds[name] for name in names.intersection(seconds)})
+
+
+def main():
+    o = arguments()
+    recorded = durations.Durations(durations.read())
+    todo = chosen_steps(o, recorded)
+    if not todo:
+        print('no such step')
+        return 2
     if o.list:
-        for s in todo:
-            print(s.name, '-', ' '.join(s.argv))
+        for s in sorted(todo, key=str):
+            print(s, f'({s.tier}, {recorded.of(s):g} s)', '-', ' '.join(s.argv))
         return 0
     choose_temp_directory()
     logs = os.path.join(ROOT, o.build, 'test-logs')
     os.makedirs(logs, exist_ok=True)
-    report = Report(logs)
-    report.run_all(todo)
+    report = Report(o.build)
+    runner = Runner(Results(logs, fingerprint(ROOT)), recorded, report)
+    if o.resume:
+        todo = runner.resume(todo)
+    with busy_loops(o.busy):
+        runner.run_all(todo)
+    if o.record:
+        record(report)
     report.print_slowest()
     report.print_skips()
     report.print_failures()
-    if not todo:
-        print('no such step')
-        return 2
-    passed, failed, skipped = report.total
+    passed, failed, skipped = report.total()
     print(f'{passed} passed, {failed} failed, {skipped} skipped')
-    return 1 if failed or report.failures or (o.no_skips and skipped) else 0
+    return 1 if failed or (o.no_skips and skipped) else 0
 
 
 if __name__ == '__main__':

@@ -1,4 +1,5 @@
-"""The steps of the suite, simplest first, so that the first failure is the one to read."""
+"""The steps of the suite, and the tier of each.  tests/README.md says what runs where."""
+import copy
 import glob
 import os
 import pathlib
@@ -6,13 +7,37 @@ import re
 
 from kit import simulation
 
+# `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth, and `make test-full` all.
+GATE_TIERS = ('lint', 'quick', 'gate')
+TIERS = (*GATE_TIERS, 'slow', 'full')
+
 
 class Step:
-    """A command.  Its tier is 'quick' if `make test` runs it, 'slow' if `make test-slow` does, and 'full' if only `make test-full` does.
-    A step that only computes never waits in real time, so it can run at a low priority beside those that do."""
+    """A command.  A step that only computes never waits in real time, so it can run at a low priority beside those that do."""
 
     def __init__(self, name, argv, env=None, tier='quick', only_computes=False):
         self.name, self.argv, self.env, self.tier, self.only_computes = name, argv, env or {}, tier, only_computes
+        self.repetition = 0
+
+    def __str__(self):
+        return f'{self.name}#{self.repetition}' if self.repetition else self.name
+
+    def file_name(self):
+        return str(self).replace('/', '.')
+
+    def is_sanitized(self):
+        return self.name.startswith(('asan/', 'tsan/'))
+
+    def variant(self, prefix, env, tier):
+        return Step(prefix + self.name, self.argv, {**self.env, **env}, tier, self.only_computes)
+
+    def repeated(self, number):
+        """A simulated script would do exactly the same again, so it gets another seed."""
+        step = copy.copy(self)
+        step.repetition = number
+        if self.only_computes:
+            step.env = {**self.env, 'SEED': str(number)}
+        return step
 
 
 # cmocka has handlers of its own for these signals, and ends the process without a word when another thread than the test's
@@ -33,8 +58,8 @@ TSAN_ENV = {
 ONE_THREAD = ('unit/needle/', 'test_blob_of_records', 'test_torn_index', 'test_damaged_dat', 'test_side_files', 'test_volume_load',
               'test_agreed_sets', 'master/test_placement', 'test_set_rules', 'master/test_topology', 'test_jsonw', 'test_multipart',
               'test_consensus', 'unit/vdisk/', 's3/test_store_')
-# `make test-slow` runs the C tests and one script of each subject under AddressSanitizer.  Under ThreadSanitizer it runs one script of each
-# subject in which background work runs beside requests.  `make test-full` has all the other repetitions.
+# The gate runs the quick C tests under AddressSanitizer, and `make test-slow` the long ones and one script of each subject.  Under
+# ThreadSanitizer that runs one script of each subject in which background work runs beside requests.  `make test-full` has the rest.
 SANITIZED_SCRIPTS = (
     'asan/http/test_golden', 'asan/storage/test_disk_types', 'asan/masters/test_followers', 'asan/replication/test_writes',
     'asan/repair/test_scrub', 'asan/erasure/test_six_nodes', 'asan/disks/test_gateway', 'asan/s3/test_objects', 'asan/security/test_tls',
@@ -47,26 +72,28 @@ SANITIZED_SCRIPTS = (
 FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}
 SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_content_memory')
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
+# Reads, preallocation and the choice of volumes have code of their own for rotational disks.  These scripts and cases run with it too.
+ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_keys_and_tls'}
 TIDY_PARTS = 16
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
-# These take ten seconds of CPU time or more each, which `make test` does not have.
-SLOW_C_TESTS = ('fault/test_crash', 'fault/test_order', 'unit/engine/test_damaged_dat', 'unit/engine/test_volume_load',
-                'fault/test_consensus', 'fault/test_conversion', 'unit/engine/test_blob_of_records', 'unit/engine/test_needle_map',
-                'unit/engine/test_torn_index')
+# These take ten seconds of CPU time or more each, which `make test` does not have.  Those in the gate must catch deliberate bugs.
+LONG_C_TESTS = {'fault/test_crash': 'gate', **dict.fromkeys((
+    'fault/test_order', 'fault/test_consensus', 'fault/test_conversion', 'unit/engine/test_damaged_dat', 'unit/engine/test_volume_load',
+    'unit/engine/test_blob_of_records', 'unit/engine/test_needle_map', 'unit/engine/test_torn_index'), 'slow')}
 # `make test` runs the other models.
-LONG_MODELS = {'replicas': 'slow', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
+LONG_MODELS = {'replicas': 'gate', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
                **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
 
-# The directories of the scripts, simplest first.
-SUBJECTS = ('sim', 'http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'erasure', 'disks', 's3', 'fs', 'mirror',
-            'security', 'monitoring', 'admin', 'seaweedfs', 'upgrade', 'nemesis')
+# The directories of the scripts.
+SUBJECTS = ('runner', 'sim', 'http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'erasure', 'disks', 's3', 'fs',
+            'mirror', 'security', 'monitoring', 'admin', 'seaweedfs', 'upgrade', 'nemesis')
 
 
 def tidy_steps():
-    """One step for all files would come near the time limit of a step."""
+    """The parts run side by side."""
     make = ['make', '--no-print-directory', '-j1', 'tidy-quick', f'TIDY_PARTS={TIDY_PARTS}']
-    return [Step(f'lint/clang-tidy-{part}', [*make, f'TIDY_PART={part}'], {'MAKEFLAGS': ''}, 'slow', True) for part in range(TIDY_PARTS)]
+    return [Step(f'lint/clang-tidy-{part}', [*make, f'TIDY_PART={part}'], {'MAKEFLAGS': ''}, 'lint', True) for part in range(TIDY_PARTS)]
 
 
 def binary_steps(root, build, prefix, env, folder):
@@ -74,7 +101,7 @@ def binary_steps(root, build, prefix, env, folder):
     out = []
     for src in sorted(glob.glob(os.path.join(root, 'tests', folder, '**', 'test_*.c'), recursive=True)):
         name = os.path.relpath(src, os.path.join(root, 'tests'))[:-2]
-        out.append(Step(prefix + name, [os.path.join(root, build, 'tests', name)], env, 'slow' if name in SLOW_C_TESTS else 'quick'))
+        out.append(Step(prefix + name, [os.path.join(root, build, 'tests', name)], env, LONG_C_TESTS.get(name, 'quick')))
     return out
 
 
@@ -94,9 +121,8 @@ def fuzz_steps(root, build, prefix, env):
 
 
 def integration_steps(root, dfs, prefix, env, scale):
-    """Scripts that start real processes; each ends with `N passed, N failed`.  Its head may say `it waits` when it takes long and leaves
-    the processor idle: those come first, so that none is left over at the end.  tests/README.md explains its `tier:` and `sim:` lines."""
-    out, waiting = [], []
+    """Scripts that start real processes; each ends with `N passed, N failed`.  tests/README.md explains their `tier:` and `sim:` lines."""
+    out = []
     for path in [p for subject in SUBJECTS for p in sorted(glob.glob(os.path.join(root, 'tests', subject, 'test_*.py')))]:
         name = os.path.relpath(path, os.path.join(root, 'tests'))[:-3]
         with open(path) as f:
@@ -104,10 +130,18 @@ def integration_steps(root, dfs, prefix, env, scale):
         if scale != 'full' and f'scale: {scale}' not in head and 'scale: every' not in head:
             continue
         is_simulated = simulation.is_wanted(head)  # otherwise it needs a lane's ports
-        tier = re.search(r'^tier: (quick|full)\b', head, re.M)
-        step = Step(f'{prefix}{name}', ['python3', path, '--dfs', dfs, '--scale', scale], env, tier[1] if tier else 'slow', is_simulated)
-        (waiting if re.search(r'^it waits\b', head, re.M) else out).append(step)
-    return waiting + out
+        tier = 'gate' if simulation.is_declared(head) else 'slow'
+        if line := re.search(r'^tier: (quick|gate|slow|full)\b', head, re.M):
+            tier = line[1]
+        out.append(Step(f'{prefix}{name}', ['python3', path, '--dfs', dfs, '--scale', scale], env, tier, is_simulated))
+    return out
+
+
+def split_off_releases(script):
+    """The gate builds no earlier release, so it leaves out the cases that run one.  `make test-slow` then runs the whole script."""
+    if script.tier != 'gate' or 'released_program' not in pathlib.Path(script.argv[1]).read_text():
+        return [script]
+    return [script.variant('', {'DFS_TEST_RELEASES': '0'}, 'gate'), script.variant('releases/', {}, 'slow')]
 
 
 def steps_with_loops(root, dfs, prefix, env, scale):
@@ -123,6 +157,7 @@ def sanitizer_steps(root, asan, tsan):
         s += binary_steps(root, asan, 'asan/', ASAN_ENV, 'unit')
         s += binary_steps(root, asan, 'asan/', {**ASAN_ENV, **FEWER_CRASHES}, 'fault')
         s += fuzz_steps(root, asan, 'asan/', ASAN_ENV)
+    in_gate = {step.name for step in s if step.tier == 'quick'}
     always = {step.name for step in s}.union(SANITIZED_SCRIPTS)
     if asan:
         s += integration_steps(root, os.path.join(root, asan, 'dfs'), 'asan/', ASAN_ENV, 'asan')
@@ -136,23 +171,32 @@ def sanitizer_steps(root, asan, tsan):
         raise LookupError(f'SANITIZED_SCRIPTS names steps that do not exist: {sorted(missing)}')
     for step in s:
         step.tier = 'slow' if step.name in always else 'full'
+        if step.name in in_gate:
+            step.tier = 'gate'
     return s
 
 
 def all_steps(root, build, asan, tsan):
     dfs = os.path.join(root, build, 'dfs')
-    s = [Step('lint', ['python3', os.path.join(root, 'tests/lint/lint.py'), '--build', build], tier='slow', only_computes=True)]
-    s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')], tier='slow', only_computes=True)]
-    s += [Step('lint/clang-format', ['python3', os.path.join(root, 'tests/lint/formatting.py')], tier='slow', only_computes=True)]
+    s = [Step('lint', ['python3', os.path.join(root, 'tests/lint/lint.py'), '--build', build], tier='lint', only_computes=True)]
+    s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')], tier='lint', only_computes=True)]
+    s += [Step('lint/clang-format', ['python3', os.path.join(root, 'tests/lint/formatting.py')], tier='lint', only_computes=True)]
     s += tidy_steps()
     s += binary_steps(root, build, '', {}, 'unit')
     s += model_steps(root, build)
     s += fuzz_steps(root, build, '', {})
     s += binary_steps(root, build, '', {}, 'fault')
-    s += integration_steps(root, dfs, '', {}, 'full')
+    s += [step for script in integration_steps(root, dfs, '', {}, 'full') for step in split_off_releases(script)]
+    s += [x.variant('rotational/', {'DFS_TEST_ROTATIONAL': '1', 'ONLY': ALSO_ROTATIONAL[x.name]}, 'gate')
+          for x in s if x.name in ALSO_ROTATIONAL]
     s += steps_with_loops(root, dfs, '', {}, 'full')
     # Without seeds, the search only checks that it can start, and that it knows every injected bug.
     s += [Step('nemesis/soak_sim', ['python3', os.path.join(root, 'tests/nemesis/soak_sim.py'), '--dfs', dfs, '--seeds', '0'])]
     s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name.removeprefix('nemesis/test_') in NEMESES]
     s += [Step(x.name + '_0.2.0', x.argv, {'FROM': '0.2.0'}, 'full') for x in s if x.name == 'upgrade/test_package_upgrade']
     return s + sanitizer_steps(root, asan, tsan)
+
+
+def default_steps(root):
+    """All steps, with the directories in which the Makefile builds."""
+    return all_steps(root, 'build/release', 'build/asan', 'build/tsan')

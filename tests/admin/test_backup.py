@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Tests `dfs backup` and `dfs restore`: what is fetched, what survives a kill, and recovery from the loss of the whole cluster.
 scale: every
-it waits
 tier: quick"""
 import contextlib
 import json

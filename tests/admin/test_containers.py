@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Runs the files of conf/container/ without an engine (kit/image/), and checks them against their schemas.
 
-The image is assembled from --dfs and this machine's libraries.  soak_containers.py uses real engines.
-it waits"""
+The image is assembled from --dfs and this machine's libraries.  soak_containers.py uses real engines."""
 import concurrent.futures
 import contextlib
 import json

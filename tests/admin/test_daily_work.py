@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """An operator's daily work on three nodes under load, with `dfs` commands only, and with a kill of the leader in the middle of each change.
 The cluster starts on release 0.1.0.  Each step builds on the one before.
+tier: slow
 sim: yes"""
 import json
 import os

@@ -3,8 +3,7 @@
 a node is replaced, the second site of docs/second-site.md takes over and hands back,
 the backup is restored, and the package is purged.
 With DFS_TEST_WHOLE=1 also the filer of docs/seaweedfs.md, the watchdog, and the way from units that were installed by hand.
-scale: full
-it waits"""
+scale: full"""
 import concurrent.futures
 import os
 import random

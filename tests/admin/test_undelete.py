@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Tests `dfs undo` and `dfs purge` across vacuum, restart, repair and a move, with dropped collections, and on a nearly full disk.
 scale: every
-it waits
 tier: quick"""
 import fcntl
 import gzip

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Snapshots, `dfs fs check`, `dfs backup`, `dfs restore` and `dfs journal` with file systems."""
+"""Snapshots, `dfs fs check`, `dfs backup`, `dfs restore` and `dfs journal` with file systems.
+It cannot be simulated, because it mounts.
+tier: gate"""
 import contextlib
 import errno
 import fcntl

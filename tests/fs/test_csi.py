@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
 """`dfs csi`, called as kubelet and the sidecars call it, in a cluster with keys and TLS.  soak_csi.py runs the real ones.
+It cannot be simulated, because it mounts, and calls by grpcio.
+tier: gate
 scale: asan"""
 import contextlib
 import errno

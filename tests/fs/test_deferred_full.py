@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Deferred writes in a store that is full.  Needs root and FUSE.
-tier: full
-it waits"""
+tier: full"""
 import errno
 import os
 import random

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Random system calls of two users on two mounts give the same results as in a local directory; see kit/fs/differential.py.
-STEPS in the environment sets the length of a sequence, and HISTORY the number of calls that a failure shows.
-it waits"""
+STEPS in the environment sets the length of a sequence, and HISTORY the number of calls that a failure shows."""
 import os
 import pathlib
 import random

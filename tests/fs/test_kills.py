@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""Nodes and mounts are killed while two mounts write.  No call on a running mount fails, and nothing that was closed is lost.
-it waits"""
+"""Nodes and mounts are killed while two mounts write.  No call on a running mount fails, and nothing that was closed is lost."""
 import concurrent.futures
 import itertools
 import os

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""A file system on erasure-coded volumes, through a repair, on a full store, and with TLS.  Needs root and FUSE.
-it waits"""
+"""A file system on erasure-coded volumes, through a repair, on a full store, and with TLS.  Needs root and FUSE."""
 import errno
 import itertools
 import os

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Two mounts of one file system: what each sees of the other, appends, overlapping writes, renames, listings and locks."""
+"""Two mounts of one file system: what each sees of the other, appends, overlapping writes, renames, listings and locks.
+It cannot be simulated, because it tests the caches of the kernel.
+tier: gate"""
 import collections
 import concurrent.futures
 import contextlib

@@ -28,6 +28,7 @@ import script_rules
 ROOT = options.ROOT
 sys.path.append(os.path.join(ROOT, 'tests'))
 import examples  # noqa: E402
+import steps  # noqa: E402
 from kit.system import ruff_binary  # noqa: E402
 
 MODULES = ('needle', 'net', 'volume', 'master', 'bench', 'gateway', 'conf', 'cli')
@@ -589,6 +590,13 @@ def check_scripts(t):
         yield from (f'{path}:{line}: waits for a log: wait for a state, then check the message' for line in script_rules.log_waits(text))
         if not path.startswith('tests/kit/'):
             yield from (f'{path}:{f.lineno}: {f.name}() is never run' for f in script_rules.unused_functions(text))
+
+
+def check_gate(_t):
+    """the gate has every step that tests/README.md names as the guard of a promise"""
+    table = options.read('tests/README.md').split('\n## What the gate guards\n')[1].split('\n## ')[0]
+    in_gate = {step.name for step in steps.default_steps(ROOT) if step.tier in steps.GATE_TIERS}
+    yield from (f'tests/README.md: the gate has no step {name}' for name in re.findall(r'`(.*?)`', table) if name not in in_gate)
 
 
 def check_shell(t):

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Nodes that listen on all addresses, have no -ip, get their names late, or return at other addresses; a closed Raft port.
 Everything runs in network namespaces, with a hosts file in place of DNS.
-scale: asan
-it waits"""
+scale: asan"""
 import contextlib
 import itertools
 import os

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Masters at host names, IPv6 addresses and high ports; a master that ends while clients are connected.
 scale: asan
-it waits
 tier: quick"""
 import os
 import socket

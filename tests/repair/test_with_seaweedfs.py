@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Repair, scrub and conversion where SeaweedFS holds a replica or the operator's lock.
-scale: every
-it waits"""
+scale: every"""
 import os
 import pathlib
 import subprocess

@@ -2,7 +2,6 @@
 """Tests which replica serves a read when SeaweedFS is its peer or its master, and that tools and image workers keep the mark of
 a stale response.  Image workers confine themselves, so they cannot join the simulation.
 scale: every
-it waits
 tier: quick"""
 import os
 import pathlib

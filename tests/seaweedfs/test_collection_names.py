@@ -2,7 +2,6 @@
 """Tests directories taken over from SeaweedFS.  Collections of any name are read, written, vacuumed and deleted under that name, and a
 volume that cannot be served keeps its id.  Names of new collections stay restricted.
 scale: every
-it waits
 tier: quick"""
 import json
 import os

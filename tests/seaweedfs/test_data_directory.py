@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """dfs serves a directory that SeaweedFS wrote, with collections of any name and an erasure-coded volume.  Also tests dfs with such a
 directory under SeaweedFS's master.
-scale: full
-it waits"""
+scale: full"""
 import json
 import os
 import subprocess

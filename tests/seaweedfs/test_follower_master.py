@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """SeaweedFS's own programs, 4.48, given a follower of three dfs masters, and through changes of the leader.
-scale: full
-it waits"""
+scale: full"""
 import os
 import re
 import subprocess

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """dfs takes over two replicas that the real weed has written.  They agree without being rewritten, and can be repaired and backfilled.
-timers: 5
-it waits"""
+timers: 5"""
 import os
 import random
 import sys

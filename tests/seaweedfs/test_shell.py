@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Tests `weed shell` and `weed backup` on dfs and SeaweedFS servers, volume copies that fail, and sets with a SeaweedFS member.
 
-With DFS_TEST_WHOLE=1 in the environment each command of the shell is tried on every mix, under both masters.
-it waits"""
+With DFS_TEST_WHOLE=1 in the environment each command of the shell is tried on every mix, under both masters."""
 import itertools
 import os
 import pathlib

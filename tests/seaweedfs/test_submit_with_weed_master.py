@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""A dfs volume server under a SeaweedFS master rejects uploads without an id, and the tools make assigns instead.
-it waits"""
+"""A dfs volume server under a SeaweedFS master rejects uploads without an id, and the tools make assigns instead."""
 import os
 import pathlib
 import sys

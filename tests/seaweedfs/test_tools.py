@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """SeaweedFS's own programs, 4.48, on dfs daemons, and dfs daemons under its master.
-scale: full
-it waits"""
+scale: full"""
 import json
 import os
 import random

@@ -2,8 +2,7 @@
 """Sends every call of SeaweedFS's VolumeServer service to dfs and to the real `weed volume`, which hold the same volumes.
 
 Responses are compared field by field, and errors by words that both must contain.  dfs-seaweedfs(7) explains each difference.
-scale: asan
-it waits"""
+scale: asan"""
 import json
 import os
 import pathlib

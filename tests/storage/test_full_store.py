@@ -2,8 +2,7 @@
 """A store with default options is filled, and accepts writes again after a quarter of its data was deleted.
 
 By default it runs a sample.  ONLY selects from all cases on small file systems, as in ONLY='refill objects xfs 512m 3'; the last
-number is the count of nodes.  DFS_TEST_WHOLE=1 runs them all, adds file systems of 8 GiB, and enforces the time limits.
-it waits"""
+number is the count of nodes.  DFS_TEST_WHOLE=1 runs them all, adds file systems of 8 GiB, and enforces the time limits."""
 import concurrent.futures
 import os
 import random

@@ -2,8 +2,7 @@
 """Three nodes with the installed package of release 0.3.0, keys and TLS follow docs/upgrading.md, while clients write and read files,
 S3 objects, a virtual disk, and two mounts of the old release.  The first node is also downgraded once.  No acknowledged write is lost, and
 the new features work afterwards.  With FROM=0.2.0 it begins at that release, which has no mounts.
-tier: full
-it waits"""
+tier: full"""
 import concurrent.futures
 import json
 import os

@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""The cluster and the mirror that release 0.4.0 wrote (fixtures/released/make_0_4_0.py) open, whole, and the mirror continues."""
+"""The cluster and the mirror that release 0.4.0 wrote (fixtures/released/make_0_4_0.py) open, whole, and the mirror continues.
+It cannot be simulated, because it mounts.
+tier: gate"""
 import ast
 import errno
 import json

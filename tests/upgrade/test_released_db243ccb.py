@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""The cluster and the mirror that release db243ccb wrote (fixtures/released/make_db243ccb.py) open, whole, and the mirror continues."""
+"""The cluster and the mirror that release db243ccb wrote (fixtures/released/make_db243ccb.py) open, whole, and the mirror continues.
+It cannot be simulated, because it mounts.
+tier: gate"""
 import ast
 import os
 import pathlib

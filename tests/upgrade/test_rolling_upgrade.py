@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""Runs this version and the last one without replica sets in one cluster: upgrades in any order, and downgrades until feature version 2.
-it waits"""
+"""Runs this version and the last one without replica sets in one cluster: upgrades in any order, and downgrades until feature version 2."""
 import os
 import sys
 

@@ -1,0 +1,125 @@
+#!/usr/bin/env python3
+"""tests/run.py: its tiers, parts, repetitions and time limits, and the resumption of a run.  It cannot be simulated, because the runner
+kills process groups.
+tier: quick"""
+import contextlib
+import io
+import os
+import pathlib
+import shlex
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+import durations
+import run as runner
+import steps
+from kit.checks import Checks, arguments, run_cases
+from kit.system import ROOT, run, temp_dir
+from results import Results, fingerprint
+from steps import Step
+
+arguments(__doc__)
+STEPS = {step.name: step for step in steps.default_steps(ROOT)}
+
+
+def listed(*options):
+    output = run([sys.executable, runner.__file__, '--asan', 'build/asan', '--tsan', 'build/tsan', '--list', *options])[1]
+    return [line.split()[0] for line in output.splitlines()]
+
+
+def shell_step(name, command):
+    return Step(name, ['sh', '-c', command], only_computes=True)
+
+
+def report_of(todo, logs, sources='sources', recorded=None):
+    """Resumes a run.  Returns its Report, and what it has printed."""
+    report = runner.Report(runner.DEFAULT_BUILD)
+    with contextlib.redirect_stdout(io.StringIO()) as output:
+        one_run = runner.Runner(Results(logs, sources), recorded or durations.Durations({}), report)
+        one_run.run_all(one_run.resume(todo))
+        report.print_failures()
+    return report, output.getvalue()
+
+
+def the_parts_have_every_step_once(c):
+    whole = listed('--tier', 'slow')
+    parts = [listed('--tier', 'slow', '--part', f'{number}/3') for number in (1, 2, 3)]
+    c.equal('their steps', sorted(sum(parts, [])), whole)
+    seconds = [[durations.Durations(durations.read()).of(STEPS[name]) for name in part] for part in parts]
+    totals = list(map(sum, seconds))
+    c.ok('they differ by at most one step', max(totals) - min(totals) <= max(map(max, seconds)), totals)
+    c.equal('a part that does not exist', run([sys.executable, runner.__file__, '--list', '--part', '4/3'])[0], 2)
+
+
+def a_case_that_the_gate_leaves_out_runs_elsewhere(c):
+    shortened = [name for name, step in STEPS.items() if step.env.get('DFS_TEST_RELEASES') == '0']
+    whole = [STEPS['releases/' + name] for name in shortened]
+    c.ok('in the slow tier', whole and all(step.tier == 'slow' and not step.env for step in whole), [vars(step) for step in whole])
+
+
+def a_resumed_run_repeats_nothing(c):
+    logs, trace = temp_dir(), pathlib.Path(temp_dir(), 'trace')
+    good, bad, late = (shell_step(name, f'echo {name} >>{shlex.quote(str(trace))}; echo "{counts}"') for name, counts in (
+        ('good', '2 passed, 0 failed'), ('bad', '1 passed, 1 failed'), ('late', '4 passed, 0 failed')))
+    report_of([good, bad], logs)
+    report, output = report_of([good, bad, late], logs)
+    c.equal('each step has run once', sorted(trace.read_text().split()), ['bad', 'good', 'late'])
+    c.equal('the earlier failure still counts', report.total(), [7, 1, 0])
+    c.ok('its command is printed', 'repeat the step with: make test-step STEP=bad' in output and 'STEP=good' not in output, output)
+    Results(logs, 'sources').path_of(good).write_text('{"sources": "sou')
+    report_of([good], logs)
+    c.equal('a step whose outcome was cut short runs again', trace.read_text().split().count('good'), 2)
+    report_of([late], logs, 'other sources')
+    c.equal('so does a step on other sources', trace.read_text().split().count('late'), 2)
+
+
+def only_sources_change_the_fingerprint(c):
+    tree = pathlib.Path(temp_dir())
+    for directory in 'build', 'net':
+        (tree / directory).mkdir()
+        (tree / directory / 'file').write_text('1')
+    first = fingerprint(tree)
+    (tree / 'build/file').write_text('2')
+    c.equal('what is built', fingerprint(tree), first)
+    (tree / 'net/file').write_text('2')
+    c.ok('a source', fingerprint(tree) != first)
+
+
+def repetitions_get_other_seeds(c):
+    step = shell_step('seeded', 'test $SEED != 2')
+    report, output = report_of([step.repeated(number) for number in (1, 2, 3)], temp_dir())
+    c.equal('one of three fails', report.total(), [2, 1, 0])
+    c.ok('the command names its seed', 'SEED=2' in output.splitlines()[-1].split(), output)
+    c.equal('the option', listed('--step', 'nemesis/test_s3', '--repeat', '2'), ['nemesis/test_s3#1', 'nemesis/test_s3#2'])
+
+
+def a_step_that_hangs_is_killed(c):
+    class ShortLimits(durations.Durations):
+        def limit_s(self, _step):
+            return 0.2
+    report, output = report_of([shell_step('hangs', 'sleep 100')], temp_dir(), recorded=ShortLimits({}))
+    c.ok('it has failed', report.total() == [0, 1, 0] and 'killed at its time limit' in output, output)
+
+
+def limits_follow_the_durations_and_the_machine(c):
+    short, long = Step('short', []), Step('long', [])
+    recorded = durations.Durations({'short': 1, 'long': 100})
+    c.equal('the order', recorded.longest_first([short, long]), [long, short])
+    limit_s = recorded.limit_s(short)
+    c.ok('a long step has more time', recorded.limit_s(long) > 2 * limit_s)
+    recorded.observe(long, 10)
+    c.equal('a fast machine keeps the limit', recorded.limit_s(short), limit_s)
+    recorded.observe(long, 2000)
+    c.ok('a slow one raises it', recorded.limit_s(short) > 2 * limit_s)
+
+
+def a_lane_has_one_user(c):
+    with runner.free_lane() as one, runner.free_lane() as other:
+        c.ok('the lanes differ', one != other)
+
+
+checks = Checks()
+run_cases(checks, [the_parts_have_every_step_once, a_case_that_the_gate_leaves_out_runs_elsewhere, a_resumed_run_repeats_nothing,
+                   only_sources_change_the_fingerprint, repetitions_get_other_seeds, a_step_that_hangs_is_killed,
+                   limits_follow_the_durations_and_the_machine, a_lane_has_one_user])
+checks.done()
