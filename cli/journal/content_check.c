@@ -158,8 +158,9 @@ static void report_orphans(struct content_check *c, const struct fid_list *orpha
     if (!is_garbage && c->report->options->apply && !c->report->options->force)
         check_report_add(c->report, c->doubtful[0] != '\0' ? FAULT_LIST : FAULT_UNVERIFIED,
                          (struct check_subject){.container = c->doubtful[0] != '\0' ? c->doubtful : NULL},
-                         "no orphan is deleted, because they may be the %s of %s. To delete them anyway, add -force", s->item.many,
-                         owner);
+                         "no orphan is deleted, because they may be the %s of %s. Recover that first, with `dfs journal rebuild` "
+                         "or from a backup. To delete them anyway, add -force",
+                         s->item.many, owner);
     else if (!is_garbage && !c->report->options->apply && !c->report->options->json)
         printf("%s to no %s, but may belong to %s.\n", phrase_count(orphans->count, "needle belongs", "needles belong").text,
                s->item.one, owner);

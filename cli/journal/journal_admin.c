@@ -716,7 +716,7 @@ static int take_and_remove(struct journal_admin *a, const struct journal_open_op
 
 static int advise_damaged(struct journal_admin *a, int rc)
 {
-    return journal_admin_fail(a, rc, "it needs -damaged if this is permanent: %s", a->error);
+    return journal_admin_fail(a, rc, "start all volume servers; it needs -damaged if this is permanent: %s", a->error);
 }
 
 bool journal_admin_uses_trash(const struct journal_admin *a, const struct register_call *now)
@@ -786,8 +786,8 @@ int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapsho
     if (lacks_root) {
         if (!a->removes_damaged) /* a register that is outdated names a root that has been deleted */
             return journal_admin_fail(a, rc,
-                                      "run `dfs journal rebuild` if the masters' state was restored; otherwise it needs "
-                                      "-damaged if this is permanent: %s",
+                                      "start all volume servers, and run `dfs journal rebuild` if the masters' state was restored; "
+                                      "otherwise it needs -damaged if this is permanent: %s",
                                       a->error);
         if ((rc = journal_admin_require_detached(a, id, a->overrides_attachment)) == 0)
             rc = remove_register(a, id, with_snapshots);

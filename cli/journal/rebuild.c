@@ -55,7 +55,32 @@ static int reject_gap(struct rebuild *r)
 
 /* ---- stopping the holders ---- */
 
-/* A rebuild deposes every holder, which is no help while the masters accept their calls. */
+static bool is_behind_its_volumes(struct rebuild *r, const struct log_scan *scan, const struct journal_register *reg)
+{
+    struct found_journal found = log_scan_find(scan, reg->id);
+    struct register_call now;
+
+    if (found.root_count == 0 || found.needles[0].header.number <= reg->version)
+        return false;
+    if (needle_probe(&r->admin, &reg->root) != DFS_ENOTFOUND)
+        return false;
+    return journal_admin_get(&r->admin, reg->id, NULL, &now) == 0 && fid_equal(&now.reg.root, &reg->root);
+}
+
+/* Whether a register names a root that a later one has replaced.  The masters cannot see that themselves. */
+static bool has_outdated_register(struct rebuild *r, const struct journal_register *regs, uint32_t count)
+{
+    struct log_scan scan = {0};
+    bool is_outdated = false;
+
+    if (log_scan_run(r->options->server, r->collections.log, &scan) == 0)
+        for (uint32_t i = 0; i < count && !is_outdated; i++)
+            is_outdated = is_behind_its_volumes(r, &scan, &regs[i]);
+    log_scan_release(&scan);
+    return is_outdated;
+}
+
+/* A rebuild deposes every holder, which is no help while the registers are current. */
 static int reject_if_in_use(struct rebuild *r)
 {
     struct journal_register *regs;
@@ -64,7 +89,9 @@ static int reject_if_in_use(struct rebuild *r)
 
     if (rc != 0)
         return rc == DFS_ELOADING ? 0 : rc;
-    for (uint32_t i = 0; i < count && rc == 0; i++) {
+    bool is_needed = count > 0 && has_outdated_register(r, regs, count);
+
+    for (uint32_t i = 0; i < count && rc == 0 && !is_needed; i++) {
         struct register_call call;
 
         if (journal_admin_get(&r->admin, regs[i].id, NULL, &call) == 0 && call.lease_left_ms != 0 &&

@@ -54,8 +54,10 @@ static int list_current(struct journal_admin *a, uint64_t id, struct needle_set 
     root_read_release(&r);
     if (rc != DFS_ECORRUPT && rc != DFS_EUNAVAILABLE && rc != DFS_ETIMEOUT)
         return rc;
-    return a->removes_damaged ? 0
-                              : journal_admin_fail(a, rc, "`dfs nbd rollback` needs -damaged if this is permanent: %s", a->error);
+    if (a->removes_damaged)
+        return 0;
+    return journal_admin_fail(a, rc, "start all volume servers; `dfs nbd rollback` needs -damaged if this is permanent: %s",
+                              a->error);
 }
 
 /* The block maps are read before the disk is taken, so the rollback fails with DFS_ESTALE if anyone has taken it since. */

@@ -140,8 +140,10 @@ static int remove_target(struct command_run *run)
             queued += t->queues[p]->queues[i]->queue != NULL ? t->queues[p]->queues[i]->queue->length : 0;
     name.name = t->target.name;
     if (queued != 0)
-        return command_fail(run, DFS_EBUSY, "the target '%s' has %s queued; -force removes it and drops them", name.name,
-                            phrase_count(queued, "event", "events").text);
+        return command_fail(run, DFS_EBUSY,
+                            "the target '%s' has %s queued; wait until they are delivered. Otherwise -force "
+                            "removes it and drops them",
+                            name.name, phrase_count(queued, "event", "events").text);
     if (rc != 0 || (rc = command_call(run, NULL, S3_CALL(REMOVE_TARGET, remove_target, &name), &result)) != 0)
         return rc;
     if (!result->existed)

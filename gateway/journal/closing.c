@@ -135,6 +135,27 @@ static void on_handed_back(struct repeated_call *c, int rc)
     journal_wake(CONTAINER_OF(c, struct journal, closing.call));
 }
 
+static void on_reported(struct failure_report *report)
+{
+    journal_wake(CONTAINER_OF(report, struct journal, closing.report));
+}
+
+/* The reader of the root reports what it finds itself. */
+static void report_damage(struct journal *j)
+{
+    enum open_failure_cause cause = j->replay != NULL ? OPEN_FAILURE_RECORD : OPEN_FAILURE_CHECKPOINT;
+    char error[JOURNAL_ERROR_MAX];
+
+    if (j->rc != DFS_ECORRUPT || j->phase != PHASE_REPLAYING)
+        return;
+    if (cause == OPEN_FAILURE_RECORD) /* j->error has advice of its own */
+        snprintf(error, sizeof error, "one of its latest records is corrupt");
+    else
+        memcpy(error, j->error, sizeof error);
+    j->closing.report.done = on_reported;
+    (void)failure_report_start(j->client->objects, &j->closing.report, &j->reg, cause, error);
+}
+
 bool closing_after_failure(struct journal *j)
 {
     struct repeated_call *c = &j->closing.call;
@@ -147,12 +168,14 @@ bool closing_after_failure(struct journal *j)
         c->patience_ms = 1;
         c->done = on_handed_back;
         repeated_call_start(j->client->objects, c, 0);
+        report_damage(j);
     }
-    return c->is_running;
+    return c->is_running || j->closing.report.exchange != NULL;
 }
 
 void closing_stop(struct journal *j)
 {
     pin_change_cancel(&j->closing.parent);
     repeated_call_cancel(&j->closing.call);
+    failure_report_cancel(&j->closing.report);
 }

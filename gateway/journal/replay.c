@@ -190,8 +190,9 @@ static void end_replay(struct journal *j, const struct search *absent)
     /* All later records are given up, so every range must have been asked for the very next one. */
     CHECK(absent->ranges_left == 0 && (absent->number == j->appends.acked + 1 || INJECTED(JOURNAL_BUG_SKIP_LAST_RECORD)));
     if (absent->damage != 0 && !j->accept_loss && !INJECTED(JOURNAL_BUG_ERROR_IS_ABSENT)) {
-        journal_fail(j, DFS_ECORRUPT, "record %" PRIu64 " of '%s' is corrupt; to give up that record and all later ones, run: "
-                     "dfs journal accept %s", absent->number, j->root.name, j->root.name);
+        journal_fail(j, DFS_ECORRUPT, "record %" PRIu64 " of '%s' is corrupt; start all volume servers, because another "
+                     "replica may be intact. Otherwise give up that record and all later ones: dfs journal accept %s",
+                     absent->number, j->root.name, j->root.name);
         return;
     }
     if (absent->damage != 0)

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/journal/failure_report.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/repeated_call.h"
 #include "needle/check.h"
@@ -16,7 +17,8 @@ struct root_reader {
     struct repeated_call get;
     struct fetch fetch;
     const char *what; /* is being fetched */
-    bool has_missed;
+    bool has_missed, lacks_root;
+    struct failure_report report;
 };
 
 static void finish(struct root_reader *s, int rc)
@@ -25,6 +27,23 @@ static void finish(struct root_reader *s, int rc)
 
     root_read_cancel(r);
     r->done(r, rc);
+}
+
+static void on_reported(struct failure_report *report)
+{
+    finish(CONTAINER_OF(report, struct root_reader, report), DFS_ECORRUPT);
+}
+
+/* The masters learn of the damage first, unless it may concern only a pin. */
+static void finish_as_corrupt(struct root_reader *s)
+{
+    const struct root_read *r = s->read;
+    enum open_failure_cause cause = s->lacks_root ? OPEN_FAILURE_NO_ROOT : OPEN_FAILURE_CHECKPOINT;
+    bool is_about_pin = r->pin != NULL && !s->lacks_root;
+
+    s->report.done = on_reported;
+    if (is_about_pin || !failure_report_start(s->client, &s->report, &r->reg, cause, r->error))
+        finish(s, DFS_ECORRUPT);
 }
 
 static void describe(struct root_reader *s, const char *why)
@@ -49,14 +68,18 @@ static void fetch(struct root_reader *s, const char *what, const struct fid *fid
 /* Returns true if the needle was fetched and decoded.  Otherwise the read has ended or starts over. */
 static bool may_continue(struct root_reader *s, int fetch_rc, int decode_rc)
 {
-    if (fetch_rc == 0 && decode_rc == 0)
+    int rc = fetch_rc != 0 ? fetch_rc : decode_rc;
+
+    if (rc == 0)
         return true;
     describe(s, fetch_rc != 0 ? s->fetch.op.error : dfs_err_text(decode_rc));
     if (fetch_rc == DFS_ENOTFOUND && s->read->known == NULL) {
         s->has_missed = true;
         repeated_call_start(s->client, &s->get, 0);
+    } else if (fetch_rc == DFS_ENOTFOUND || rc == DFS_ECORRUPT) {
+        finish_as_corrupt(s);
     } else {
-        finish(s, fetch_rc == DFS_ENOTFOUND ? DFS_ECORRUPT : fetch_rc != 0 ? fetch_rc : decode_rc);
+        finish(s, rc);
     }
     return false;
 }
@@ -122,6 +145,7 @@ static void on_root(struct fetch *f, int rc)
     struct root_reader *s = CONTAINER_OF(f, struct root_reader, fetch);
     struct root_read *r = s->read;
 
+    s->lacks_root = rc == DFS_ENOTFOUND;
     if (!may_continue(s, rc, rc == 0 ? decode_root(r, f->needle) : 0))
         return;
     if (r->root.pin_table.volume_id != 0)
@@ -140,7 +164,7 @@ static void on_register(struct repeated_call *c, int rc)
         snprintf(r->error, sizeof r->error, "%s", c->error);
         finish(s, rc);
     } else if (s->has_missed && c->response.reg.id == r->reg.id && c->response.reg.root.key == r->reg.root.key) {
-        finish(s, DFS_ECORRUPT);
+        finish_as_corrupt(s);
     } else {
         root_read_release(r);
         r->reg = c->response.reg;
@@ -186,6 +210,7 @@ void root_read_cancel(struct root_read *r)
     if (r->state == NULL)
         return;
     repeated_call_cancel(&r->state->get);
+    failure_report_cancel(&r->state->report);
     journal_fetch_release(&r->state->fetch);
     free(r->state);
     r->state = NULL;

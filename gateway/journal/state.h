@@ -8,6 +8,7 @@
 
 #include <sys/queue.h>
 
+#include "gateway/journal/failure_report.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/repeated_call.h"
@@ -200,6 +201,7 @@ struct closing {
     bool has_asked_parent;
     int parent_rc;
     struct repeated_call call;
+    struct failure_report report;
 };
 
 struct journal {

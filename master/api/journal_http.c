@@ -1,5 +1,6 @@
 /* The route /journal: decodes a call, lets master/journals/calls.h carry it out, and sends the response. */
 #include "master/api/master_req.h"
+#include "master/journals/open_failures.h"
 #include "needle/err.h"
 
 static int status_of(int rc)
@@ -37,6 +38,20 @@ static void on_done(struct journal_call *call)
     http_req_drop(q->http);
 }
 
+/* Returns false if the call is not the report of a failed opening. */
+static bool take_failure_report(struct master_req *q, const struct journal_call *call)
+{
+    uint64_t cause;
+
+    if (call->request.op != REGISTER_ANNOUNCE)
+        return false;
+    if (http_params_u64(&q->params, OPEN_FAILURE_PARAMETER, OPEN_FAILURE_NONE, &cause) != 0 || cause == OPEN_FAILURE_NONE)
+        return false;
+    open_failures_note(q->master, &call->request, cause);
+    reply(q, &call->response);
+    return true;
+}
+
 void master_journal(struct master_req *q)
 {
     struct journal_call *call = http_req_alloc(q->http, sizeof *call);
@@ -47,6 +62,8 @@ void master_journal(struct master_req *q)
         reply(q, &call->response);
         return;
     }
+    if (call != NULL && take_failure_report(q, call))
+        return;
     if (call != NULL && call->request.op == REGISTER_LIST)
         call->response.page = http_req_alloc(q->http, REGISTER_PAGE_MAX * sizeof *call->response.page);
     if (call == NULL || (call->request.op == REGISTER_LIST && call->response.page == NULL)) {

@@ -14,7 +14,6 @@
 struct survey {
     struct worst_partitions worst;
     struct partition_status full, with_full_subvolumes;
-    bool exists[S3_PARTITIONS_LISTED_MAX], is_reported_lost[S3_PARTITIONS_LISTED_MAX];
 };
 
 static bool has_file_system(const struct partition_status *p)
@@ -49,7 +48,6 @@ static void add_partition(struct fs_summary *s, struct survey *v, const struct p
 
     s->partitions++;
     s->counted += is_counted(p);
-    v->exists[p->index] = true;
     worst_partitions_add(&v->worst, p);
     if (!p->is_held)
         return;
@@ -58,8 +56,6 @@ static void add_partition(struct fs_summary *s, struct survey *v, const struct p
     s->overdue += report->common.overdue_ms != 0;
     /* The gateways send their heartbeats to the holder of partition 0, which thus also knows those that hold nothing. */
     s->gateways = (uint32_t)max_u64(max_u64(s->gateways, 1), p->index == 0 ? report->common.gateways : 0);
-    if (report->fs.lost_partition != 0 && report->fs.lost_partition < S3_PARTITIONS_LISTED_MAX)
-        v->is_reported_lost[report->fs.lost_partition] = true;
     if (!has_file_system(p))
         return;
     memcpy(fs.holder, p->view.reg.address, sizeof fs.holder);
@@ -74,6 +70,8 @@ static void add_partition(struct fs_summary *s, struct survey *v, const struct p
 /* ---- findings ---- */
 
 static const struct service_wording wording = {
+    .journal_kind = JOURNAL_KIND_FS,
+    .lost_kind = FINDING_FS_LOST,
     .unserved_kind = FINDING_FS_UNSERVED,
     .waiting_kind = FINDING_FS_WAITING,
     .sweep_kind = FINDING_FS_SWEEP,
@@ -88,23 +86,6 @@ static const struct service_wording wording = {
     .while_full = "Writes fail with ENOSPC until there is room. Files can still be read and removed.",
     .space_advice = "Add space, or remove files and then run `dfs purge fs://NAME`.",
 };
-
-/* Partition 0 is created first.  A holder's report may be older than a rebuild, so the register must be missing too. */
-static void check_lost(const struct cluster_check *e, const struct survey *v)
-{
-    struct finding f = finding_of(FINDING_FS_LOST, SEVERITY_UNREADABLE, "");
-    uint32_t index = 0;
-
-    while (index < S3_PARTITIONS_LISTED_MAX && (v->exists[index] || (index != 0 && !v->is_reported_lost[index])))
-        index++;
-    if (index == S3_PARTITIONS_LISTED_MAX)
-        return;
-    finding_say(f.what, "The masters have lost the register of the partition 'fs/%u', so %s cannot be mounted.", index,
-                index == 0 ? "the file systems" : "its file system");
-    finding_say(f.advice, "Start all volume servers, stop the gateways, and recover it: %s",
-                advice_command("dfs journal rebuild -master %s", e->master->self).text);
-    findings_add(e->out, &f);
-}
 
 static void report_full(const struct cluster_check *e, const struct partition_status *p)
 {
@@ -142,7 +123,6 @@ void check_file_systems(const struct cluster_check *e, const struct fs_summary *
     memcpy(s->collection, raft_cluster_fsm(e->master->raft)->journals.fs_collection, sizeof s->collection);
     if (registry_needs_rebuild(e->master))
         return;
-    check_lost(e, &v);
     s->unheld_since_ms = check_partitions(e, &wording, &v.worst, before->unheld_since_ms);
     if (s->full > 0)
         report_full(e, &v.full);

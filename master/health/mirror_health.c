@@ -96,7 +96,7 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
         finding_say(f.what, "Its last run reported: %s.", r->trouble);
     if (r->is_expiry_stopped) {
         finding_say(f.what, "More than half of the data was deleted, so its recovery points do not expire.");
-        finding_say(f.advice, "If that was intended, run `dfs backup -accept` there. Otherwise restore an earlier point.");
+        finding_say(f.advice, "Restore an earlier point. Only if the deletion was intended, run `dfs backup -accept` there.");
     }
     if (is_silent) {
         finding_say(f.what, "It has not reported for %s.", phrase_span(since_s).text);

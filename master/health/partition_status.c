@@ -3,7 +3,9 @@
 
 #include <stdio.h>
 
+#include "master/health/open_findings.h"
 #include "master/health/vdisk_health.h"
+#include "net/health/advice.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
@@ -11,9 +13,14 @@
 /* A partition is without a holder for a moment whenever it is created, handed over or taken over. */
 #define UNHELD_SHOWN_MS 3000u
 
+static const char *prefix_of(enum journal_kind kind)
+{
+    return kind == JOURNAL_KIND_FS ? "fs/" : "s3/";
+}
+
 static bool is_partition(const struct journal_register *reg, enum journal_kind kind, uint64_t *index)
 {
-    const char *prefix = kind == JOURNAL_KIND_FS ? "fs/" : "s3/";
+    const char *prefix = prefix_of(kind);
     size_t n = strlen(prefix);
 
     return reg->kind == kind && strncmp(reg->name, prefix, n) == 0 && bytes_u64(bytes_str(reg->name + n), index) &&
@@ -40,6 +47,9 @@ void worst_partitions_add(struct worst_partitions *w, const struct partition_sta
 {
     const struct journal_report *report = &p->view.report;
 
+    w->exists[p->index] = true;
+    if (report->fs.lost_partition < S3_PARTITIONS_LISTED_MAX)
+        w->is_reported_lost[report->fs.lost_partition] = true;
     w->held_count += p->is_held;
     w->unheld_count += !p->is_held;
     w->waiting_count += p->is_held && p->is_waiting;
@@ -60,6 +70,26 @@ void partition_say_others(const struct service_wording *words, uint32_t all, str
 {
     if (all > 1)
         finding_say(f->what, "The same is true of %s.", phrase_count(all - 1, words->other, words->others).text);
+}
+
+/* Partition 0 is created first.  A holder's report may be older than a rebuild, so the register must be missing too. */
+static void check_lost(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
+{
+    struct finding f = finding_of(words->lost_kind, SEVERITY_UNREADABLE, "");
+    const char *prefix = prefix_of(words->journal_kind);
+    uint32_t index = 0;
+
+    while (index < S3_PARTITIONS_LISTED_MAX && (w->exists[index] || (index != 0 && !w->is_reported_lost[index])))
+        index++;
+    if (index == S3_PARTITIONS_LISTED_MAX)
+        return;
+    finding_say(f.what, "The masters have lost the register of the partition '%s%u', so %s %s are unavailable.", prefix, index,
+                index == 0 ? "all" : "its", words->contents);
+    finding_say(f.advice, "Start all volume servers, stop the gateways, and recover it: %s",
+                advice_command("dfs journal rebuild -master %s", e->master->self).text);
+    finding_say(f.advice, "If that does not find it, restore a backup, or give it up with `dfs journal accept %s%u`.", prefix,
+                index);
+    findings_add(e->out, &f);
 }
 
 /* A service whose gateways were all stopped is only a note. */
@@ -137,8 +167,10 @@ uint64_t check_partitions(const struct cluster_check *e, const struct service_wo
 {
     uint64_t now_ms = clock_mono_ms();
     uint64_t since_ms = unheld_since_ms != 0 ? unheld_since_ms : now_ms;
+    bool is_cause_known = check_open_failures(e, words->journal_kind, words->unserved_kind) || !w->exists[0];
 
-    if (w->unheld_count > 0 && now_ms >= since_ms + UNHELD_SHOWN_MS)
+    check_lost(e, words, w);
+    if (w->unheld_count > 0 && now_ms >= since_ms + UNHELD_SHOWN_MS && !is_cause_known)
         report_unserved(e, words, w);
     if (w->unreadable.view.report.common.unreadable_tables > 0)
         report_unreadable(e, words, &w->unreadable);

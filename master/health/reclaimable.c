@@ -24,6 +24,8 @@ static void report_freeable(const struct cluster_check *e)
     uint64_t s3_trash_bytes = e->out->s3.totals.trash_bytes, dead_bytes = dead_block_bytes(&e->out->vdisks.total);
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
 
+    if (s3_trash_bytes > 0 || e->out->fs.trash_bytes > 0 || c->trash_bytes > 0)
+        finding_say(f.advice, "Add a disk or a server if you still need what `dfs undo` can restore.");
     if (s3_trash_bytes > 0) {
         finding_say(f.what, "Purging the trash of S3 can free %s for each replica.", phrase_bytes(s3_trash_bytes).text);
         finding_say(f.advice, "To delete a bucket's trash permanently, run `dfs purge s3://BUCKET`.");

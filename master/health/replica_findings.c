@@ -173,7 +173,7 @@ static void check_expected_back(const struct cluster_check *e)
         return;
     finding_say(f.what, "%s tombstones and expired files until %s is back and its replicas are verified.",
                 phrase_count(s->volumes, "volume keeps", "volumes keep").text, s->url);
-    finding_say(f.advice, "If that server is permanently lost: %s",
+    finding_say(f.advice, "Start that server. If it is permanently lost: %s",
                 advice_command("dfs volume drain %s -master %s", s->url, e->stats->master).text);
     findings_add(e->out, &f);
 }

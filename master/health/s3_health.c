@@ -71,6 +71,8 @@ static struct partition_subject subject_of(const struct partition_status *p)
 }
 
 static const struct service_wording wording = {
+    .journal_kind = JOURNAL_KIND_MAP,
+    .lost_kind = FINDING_VDISK_REBUILD,
     .unserved_kind = FINDING_S3_UNSERVED,
     .waiting_kind = FINDING_S3_WAITING,
     .sweep_kind = FINDING_S3_SWEEP,

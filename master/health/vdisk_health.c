@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "master/health/health.h"
+#include "master/health/open_findings.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "needle/check.h"
@@ -121,7 +122,7 @@ static void report_ended_lease(const struct cluster_check *e, const struct vdisk
     if (others > 0)
         finding_say(f.what, "The same is true of %s.", phrase_count(others, "other disk", "other disks").text);
     finding_say(f.doing, "Its lease has ended, so any gateway may take the disk over.");
-    finding_say(f.advice, "If no client needs the disk: %s",
+    finding_say(f.advice, "Start that gateway, or fix its network. If no client needs the disk: %s",
                 advice_command("dfs nbd release -master %s %s", e->master->self, disk->name).text);
     findings_add(e->out, &f);
 }
@@ -142,6 +143,7 @@ void check_vdisks(const struct cluster_check *e)
         return;
     }
     check_roots(e);
+    (void)check_open_failures(e, JOURNAL_KIND_DISK, FINDING_VDISK_WAITING);
     if (s->waiting > 0)
         report_waiting(e);
     if (s->lease_ended > 0)

@@ -101,8 +101,9 @@ static bool accept_cluster(struct master_server *m, const struct node_claim *c, 
     if (may_ask && sequencer_join(m->sequencer, id))
         return true;
     snprintf(why, DATA_NODE_REJECTION_MAX,
-             "%s to cluster %s, but this master's cluster is %s.  To make it join this cluster anyway, stop it and remove the file "
-             "'dfs.cluster' from the directory: volumes whose ids are already taken here stay unused",
+             "%s to cluster %s, but this master's cluster is %s.  Check its -master and this master's -mdir.  To make it join "
+             "this cluster anyway, stop it and remove the file 'dfs.cluster' from the directory: volumes whose ids are "
+             "already taken here stay unused",
              c->several_dirs ? "one of its directories belongs" : "its directory belongs", id, ours);
     return false;
 }

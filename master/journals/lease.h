@@ -9,11 +9,22 @@
 #include <stdint.h>
 
 #include "net/cluster/journal_register.h"
+#include "net/cluster/open_failure.h"
 
 /* A forced TAKE blocks renewals until this long after the lease has ended, so that its caller has time to repeat it. */
 #define LEASE_FORCE_MS 3000u
 /* A tool's request is dropped after this time, because the tool may have given up. */
 #define LEASE_REQUEST_MS 5000u
+
+/* The last report that the journal cannot be opened (open_failures.h). */
+struct open_failure {
+    enum open_failure_cause cause;
+    struct fid root; /* these two as the sender has read them */
+    uint64_t epoch;
+    uint64_t reported_ms;
+    char address[ADDR_TEXT_MAX]; /* of the sender, or "" */
+    char error[JOURNAL_WAIT_TEXT_MAX];
+};
 
 struct lease {
     uint64_t journal_id;
@@ -30,6 +41,7 @@ struct lease {
     uint64_t report_ms;      /* 0: no report has arrived in this epoch */
     uint64_t report_version; /* of the register, when the report arrived */
     struct journal_report report;
+    struct open_failure failure; /* outlasts the epoch */
 
     uint32_t request_count;
     struct lease_request {

@@ -93,7 +93,8 @@ static int open_log(struct node *n, struct fsm *state, enum state_found in_file,
     if (moved && !n->options.recover &&
         (member_list.count > 1 || !member_list_votes(&member_list, j->self_id) || peer_list_has(&n->list, &j->self))) {
         log_error(
-            "directory '%s' belongs to master %s:%u, but this master is %s:%u.  If the directory was copied, or a majority of the "
+            "directory '%s' belongs to master %s:%u, but this master is %s:%u.  If the address was not meant to change, "
+            "correct -ip and -port.  If the directory was copied, or a majority of the "
             "masters keeps its addresses, remove 'raft' and 'state' from it, so that this master joins as a new member.  If no "
             "majority is left at the old addresses, start only one of the masters, once, with -recover (dfs server: "
             "-master.recover); when it is the leader, remove 'raft' and 'state' on the others that have moved, and start them",
@@ -135,7 +136,8 @@ static int bootstrap_from_files(struct node *n, struct fsm *state)
 
     state->feature_version = fsm_policies_feature_version(&state->policies);
     if (rc != 0)
-        log_error("cannot read '%s/" POLICY_FILE_IN_STATE_DIR "': %s.  Remove that file to start without the collections' policies",
+        log_error("cannot read '%s/" POLICY_FILE_IN_STATE_DIR "': %s.  Fix or restore that file, or remove it to start without "
+                  "the collections' policies",
                   n->options.dir, dfs_err_text(rc));
     else if (state->policies.count > 0 && !n->next.quarantine) /* the first write replaces `state` before it writes the log */
         rc = state_dir_write_seed(&n->state_dir, state);

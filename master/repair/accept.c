@@ -3,7 +3,12 @@
 
 #include <string.h>
 
+#include "master/health/node_health.h"
 #include "needle/err.h"
+#include "net/health/advice.h"
+
+/* A server that has been connected for so long without a health report is not waited for. */
+#define FIRST_REPORT_MS 30000u
 
 static int say_proposed(int rc, uint32_t volume_id, const struct reporter *s)
 {
@@ -30,7 +35,37 @@ static void say_gateway_risk(struct repair *r, const struct condition *v, const 
                    "Afterwards, run `dfs journal accept` for each one that waits for this volume, and then `dfs journal check`.");
 }
 
-static int write_off(struct repair *r, const struct condition *v, bool apply, const struct reporter *s)
+const char *accept_offline_server(const struct condition *v, const char *url)
+{
+    bool gives_up_all = strcmp(url, ACCEPT_NONE) == 0;
+
+    if (v->set_view.awaits_restore) /* no server has ever had it in this cluster */
+        return NULL;
+    FOREACH_REPLICA (c, &v->set_view) {
+        bool may_return = c->away_ms != 0 && !replica_is_lost(c) && !c->draining;
+        bool may_have_it = c->node == NULL || c->replica != NULL;
+        bool is_needed = c->role == ROLE_FULL || (gives_up_all && c->role == ROLE_EXPECTED);
+
+        if (may_return && may_have_it && is_needed && strcmp(c->url, url) != 0)
+            return c->url;
+    }
+    return NULL;
+}
+
+/* A dry run names the server too, but succeeds. */
+static int check_offline_servers(struct repair *r, const struct condition *v, const struct accept_request *q,
+                                 const struct reporter *s)
+{
+    const char *offline = accept_offline_server(v, q->url);
+
+    if (offline == NULL || q->force)
+        return 0;
+    reportf(s, "%s is offline, and has a replica of volume %u. Start that server. Only if it is permanently lost, run: %s", offline,
+            q->volume_id, advice_command("dfs volume accept %u %s -master %s -force", q->volume_id, q->url, r->master->self).text);
+    return q->apply ? DFS_EDENIED : 0;
+}
+
+static int write_off(struct repair *r, const struct condition *v, const struct accept_request *q, const struct reporter *s)
 {
     uint32_t id = v->set_view.set.volume_id;
     int rc;
@@ -41,11 +76,13 @@ static int write_off(struct repair *r, const struct condition *v, bool apply, co
             return DFS_EDENIED;
         }
     }
-    if (!apply) {
+    if (!q->apply) {
         reportf(s, "All files of volume %u will be missing, even if a replica of it comes back.", id);
         say_gateway_risk(r, v, s);
-        return 0;
     }
+    rc = check_offline_servers(r, v, q, s);
+    if (rc != 0 || !q->apply)
+        return rc;
     rc = controller_write_off(r->master->controller, id);
     if (rc == 0)
         planner_note(r, (struct event){EVENT_WRITTEN_OFF, v->set_view.replicas[0].url, id, 1, NULL});
@@ -70,8 +107,9 @@ static void say_risk(const struct condition *v, const struct replica_view *copy,
             reportf(s, "The replica on %s will no longer be used, whatever it holds.", c->url);
 }
 
-static int make_it_count(struct repair *r, const struct condition *v, const char *url, bool apply, const struct reporter *s)
+static int make_it_count(struct repair *r, const struct condition *v, const struct accept_request *q, const struct reporter *s)
 {
+    const char *url = q->url;
     const struct set_record *set = &v->set_view.set;
     const struct replica_view *copy = NULL;
 
@@ -84,18 +122,22 @@ static int make_it_count(struct repair *r, const struct condition *v, const char
     }
     if (replica_serves(copy) && (set->flags & SET_IS_UNCONFIRMED) == 0 &&
         (!v->unmanaged || set_record_count(set, ROLE_FULL) == 1 || v->legacy)) {
-        reportf(s, "The replica of volume %u on %s is%s authoritative.", set->volume_id, url, apply ? "" : " already");
+        reportf(s, "The replica of volume %u on %s is%s authoritative.", set->volume_id, url, q->apply ? "" : " already");
         return 0;
     }
     if (copy->role != ROLE_FULL && v->full > 0) {
         reportf(s, "Volume %u has an up-to-date replica on a server that is up; the one on %s is not needed.", set->volume_id, url);
         return DFS_EDENIED;
     }
-    if (apply)
-        return say_proposed(controller_accept(r->master->controller, set->volume_id, copy->location), set->volume_id, s);
-    say_risk(v, copy, s);
-    say_gateway_risk(r, v, s);
-    return 0;
+    if (!q->apply) {
+        say_risk(v, copy, s);
+        say_gateway_risk(r, v, s);
+    }
+    int rc = check_offline_servers(r, v, q, s);
+
+    if (rc != 0 || !q->apply)
+        return rc;
+    return say_proposed(controller_accept(r->master->controller, set->volume_id, copy->location), set->volume_id, s);
 }
 
 bool journal_dirs_have_fault(const struct master_server *m)
@@ -114,18 +156,52 @@ bool faulty_journal_dir_may_hold(const struct master_server *m, const struct con
     return is_log_volume && (v->traits & TRAIT(UNAVAILABLE)) != 0 && journal_dirs_have_fault(m);
 }
 
-int accept_replica(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s)
+static bool has_reported_faults(const struct data_node *n)
 {
-    bool none = strcmp(url, ACCEPT_NONE) == 0;
+    if (!node_health_is_current(n))
+        return false;
+    for (uint32_t i = 0; i < n->health->count; i++)
+        if (n->health->list[i].kind == FINDING_UNKNOWN)
+            return false;
+    return true;
+}
+
+static bool is_starting(const struct master_server *m, const struct data_node *n)
+{
+    bool is_new = loop_now_ms(m->loop) < n->up_ms + FIRST_REPORT_MS;
+
+    return n->up && (n->loading || (n->keeps_sets && is_new && !has_reported_faults(n)));
+}
+
+const char *accept_starting_server(struct master_server *m, const struct condition *v)
+{
+    FOREACH_REPLICA (c, &v->set_view) {
+        const struct data_node *n = c->node != NULL ? c->node : topology_node_at(&m->topology, bytes_str(c->url));
+
+        if (c->role != ROLE_OUTSIDE && c->replica == NULL && n != NULL && is_starting(m, n))
+            return c->url;
+    }
+    return NULL;
+}
+
+int accept_replica(struct repair *r, const struct accept_request *q, const struct reporter *s)
+{
+    bool none = strcmp(q->url, ACCEPT_NONE) == 0;
     struct condition v;
 
-    if (!planner_look(r, volume_id, &v)) {
-        reportf(s, "The masters know of no volume %u%s.", volume_id, none && apply ? " any more" : "");
-        return none && apply ? 0 : DFS_ENOTFOUND;
+    if (!planner_look(r, q->volume_id, &v)) {
+        reportf(s, "The masters know of no volume %u%s.", q->volume_id, none && q->apply ? " any more" : "");
+        return none && q->apply ? 0 : DFS_ENOTFOUND;
+    }
+    const char *starting = accept_starting_server(r->master, &v);
+
+    if (starting != NULL) {
+        reportf(s, "%s is starting, and may have a replica of volume %u: try again.", starting, q->volume_id);
+        return DFS_EAGAIN;
     }
     if (faulty_journal_dir_may_hold(r->master, &v)) {
         reportf(s, JOURNAL_DIR_FAULT_ADVICE);
         return DFS_EDENIED;
     }
-    return none ? write_off(r, &v, apply, s) : make_it_count(r, &v, url, apply, s);
+    return none ? write_off(r, &v, q, s) : make_it_count(r, &v, q, s);
 }

@@ -106,8 +106,12 @@ static void count_corrupt(struct repair *r, const struct condition *v, const str
     reportf(&s, "Volume %u has %u of them on %s%s.", v->set_view.set.volume_id, c->report->corrupt, c->url, text);
 }
 
-static struct advice_command advice_to_accept(uint32_t volume_id, const char *server, const char *master)
+static struct advice_command advice_to_accept(const struct condition *v, const char *server, const char *master)
 {
+    uint32_t volume_id = v->set_view.set.volume_id;
+
+    if (accept_offline_server(v, server) != NULL)
+        return advice_command("dfs volume accept %u %s -master %s -force", volume_id, server, master);
     return advice_command("dfs volume accept %u %s -master %s", volume_id, server, master);
 }
 
@@ -126,7 +130,7 @@ static bool say_choice(const struct condition *v, const char *master, const stru
     reportf(s, "Volume %u on %s is %s, or continue with the data of this replica: %s", id, best->url,
             best->restored ? "older than it was, as after a restore from a backup. Start the servers of its other replicas"
                            : "broken, and no intact replica is up. Fix the disks and restart the servers",
-            advice_to_accept(id, best->url, master).text);
+            advice_to_accept(v, best->url, master).text);
     return true;
 }
 
@@ -146,8 +150,8 @@ static bool say_any_will_do(const struct condition *v, const char *master, const
         return false;
     reportf(s,
             "Volume %u was last on %s, which is offline. Start that server. %s has missed no write either, and can serve alone. If "
-            "no replica will return, write the volume off: dfs volume accept %u none -master %s",
-            id, last->url, first->url, id, master);
+            "no replica will return, write the volume off: %s",
+            id, last->url, first->url, advice_to_accept(v, ACCEPT_NONE, master).text);
     return true;
 }
 
@@ -165,12 +169,18 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     struct reporter s = planner_speaker(r, &r->round.repair_stats.unavailable);
     const struct replica_view *last = v->set_view.replicas, *old = NULL;
     uint32_t id = v->set_view.set.volume_id;
-    const char *fate = "which does not serve it", *unless = "If that is permanent", *remedy = "write the volume off";
+    const char *fate = "which does not serve it", *remedy = "write the volume off";
+    const char *unless = "Put its files back, and restart that server. If they are permanently lost";
+    const char *starting = accept_starting_server(r->master, v);
     const char *collection = collection_name_of(r->master, v->set_view.collection);
     char of_collection[100] = "";
 
     if (faulty_journal_dir_may_hold(r->master, v)) {
         advise_fixing_journal_dir(&r->round.repair_stats.unavailable);
+        return;
+    }
+    if (starting != NULL) {
+        reportf(&s, "Volume %u may be on %s, which is starting. Wait until it has reported its volumes.", id, starting);
         return;
     }
     if (say_choice(v, r->master->self, &s) || say_any_will_do(v, r->master->self, &s))
@@ -185,8 +195,12 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         remedy = old->node != NULL ? "continue with an older replica" : "start the server of an older replica, then";
     else if (set_record_is_coded(&v->set_view.set))
         remedy = "recover its files from the shards with `dfs ec join` (see `man dfs-check`), and only then write the volume off";
-    if (replica_is_lost(last)) {
-        fate = last->dir_gone ? "which has lost the directory" : "where its files are broken";
+    if (last->dir_gone) {
+        fate = "which has lost the directory";
+        unless = "Mount its disk, check -dir and -journalDir, and restart that server. If the disk is permanently lost";
+    } else if (replica_is_lost(last)) {
+        fate = "where its files are broken";
+        unless = "Fix the disk or restore the files, and restart that server. If that is impossible";
     } else if (last->away_ms != 0) {
         fate = "which is offline";
         unless = "Start that server. If it is permanently lost";
@@ -197,10 +211,10 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         reportf(&s,
                 "Volume %u%s is in the backup that this cluster was restored from, but no server has reported it yet. Start "
                 "the volume server on the restored directory. If the volume will not be restored, write it off: %s",
-                id, of_collection, advice_to_accept(id, "none", r->master->self).text);
+                id, of_collection, advice_to_accept(v, "none", r->master->self).text);
     else
         reportf(&s, "Volume %u%s was last on %s, %s. %s, %s: %s", id, of_collection, last->url, fate, unless, remedy,
-                advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
+                advice_to_accept(v, old != NULL ? old->url : "none", r->master->self).text);
 }
 
 /* Neither server knows of the other, so neither forwards.  A replica from VolumeCopy is part of a move, and soon the only one. */
@@ -219,7 +233,7 @@ static void say_doubled(struct repair *r, const struct condition *v)
         reportf(&s,
                 "Volume %u has a second replica on %s: reads from it return old files, and files written to it cannot be found. To "
                 "quarantine it: %s",
-                id, other->url, advice_to_accept(id, listed->url, r->master->self).text);
+                id, other->url, advice_to_accept(v, listed->url, r->master->self).text);
 }
 
 /* Returns how many of its records were replaced. */

@@ -300,7 +300,8 @@ static unsigned forget_absent_member(const struct step *s)
         if (s->volume->set_view.wanted > 1 || c->draining)
             return controller_abandon(s->repair->master->controller, s->id, c->location) == 0 ? TRAIT(CHANGING) : 0;
         reportf(&s->blocked,
-                "Volume %u has a second replica on %s, which is offline and may be the newer one: see `dfs volume accept`.", s->id,
+                "Volume %u has a second replica on %s, which is offline and may be the newer one. Start that server, or "
+                "see `dfs volume accept`.", s->id,
                 c->url);
         return TRAIT(BLOCKED);
     }

@@ -367,6 +367,7 @@ def a_lost_partition_is_replaced_only_on_request(c):
             status, text = gateway.command('s3', 'bucket', 'second', '-timeout=1s')
             return status == 1 and 'has no register' in text and 'dfs journal accept s3/1' in gateway.log_text()
         s.wait('the report of the loss', is_reported)
+        s.wait('the finding', lambda: "lost the register of the partition 's3/1'" in gateway.command('status')[1])
         c.equal('a partition beyond the last is not created', journal_command(o.dfs, s.masters, 'accept', 's3/2')[0], 1)
         status, text = journal_command(o.dfs, s.masters, 'accept', 's3/1')
         c.ok('the loss is accepted', status == 0 and 'continues empty' in text, text)

@@ -101,12 +101,14 @@ static int check_contents(struct plan *p, uint32_t index)
                         slot_phrase_held(&has).text,
                         advice_command("dfs disk drain %s %s -master %s", server, dir->dir, p->disks->deps.node->o.masters).text);
     if (has.needed > 0)
-        return dir_fail(why, DFS_EBUSY, "the failed data directory '%s' may hold the only current replica of %s, such as %u; to "
-                        "give them up, first run: %s", dir->dir_as_given, phrase_count(has.needed, "volume", "volumes").text,
+        return dir_fail(why, DFS_EBUSY, "the failed data directory '%s' may hold the only current replica of %s, such as %u; "
+                        "mount or repair its disk, or copy their files to another. If that is impossible, give them up: %s",
+                        dir->dir_as_given, phrase_count(has.needed, "volume", "volumes").text,
                         has.needed_id, advice_command("dfs disk replace -force -wait=false %s %s", server, dir->dir).text);
     if (has.stake.needed)
         return dir_fail(why, DFS_EBUSY, "the failed data directory '%s' holds shard %s, and too few other shards are confirmed to "
-                        "rebuild it; to give it up, first run: %s", dir->dir_as_given, has.stake.needed_name,
+                        "rebuild it; start all volume servers, or repair its disk. If that is impossible, give it up: %s",
+                        dir->dir_as_given, has.stake.needed_name,
                         advice_command("dfs disk replace -force -wait=false %s %s", server, dir->dir).text);
     if (has.unserved > 0)
         return dir_fail(why, DFS_EBUSY, "data directory '%s' holds %s that the server does not serve (see /status): move those "

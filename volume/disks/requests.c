@@ -132,13 +132,16 @@ static int check_contents(struct disk_request *q)
         return dir_fail(q->error, 409, "'%s' works and holds %s; drain it first: %s", path, slot_phrase_held(&has).text,
                         advice_command("dfs disk drain %s %s -master %s", server, q->dir.dir, q->disks->deps.node->o.masters).text);
     if (has.needed > 0 && !q->force)
-        return dir_fail(q->error, 409, "'%s' may hold the only current replica of %s, such as %u; -force gives up their files",
+        return dir_fail(q->error, 409, "'%s' may hold the only current replica of %s, such as %u; mount or repair the disk, or "
+                        "copy their files to another. If that is impossible, -force gives them up",
                         path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);
     if (has.stake.needed && !q->force)
-        return dir_fail(q->error, 409, "'%s' holds shard %s, and too few other shards are confirmed to rebuild it; -force gives "
-                        "up its files", path, has.stake.needed_name);
+        return dir_fail(q->error, 409, "'%s' holds shard %s, and too few other shards are confirmed to rebuild it; start all "
+                        "volume servers, or repair the disk. If that is impossible, -force gives up its files",
+                        path, has.stake.needed_name);
     if (has.unserved > 0 && !q->force)
-        return dir_fail(q->error, 409, "'%s' holds %s that the server does not serve (see /status); -force gives up their files",
+        return dir_fail(q->error, 409, "'%s' holds %s that the server does not serve (see /status); move those files away "
+                        "first. Otherwise -force gives them up",
                         path, phrase_count(has.unserved, "volume", "volumes").text);
     if (has.unserved > 0)
         say(q, "WARNING: the files of %s that the server does not serve leave with this disk.",

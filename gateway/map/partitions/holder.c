@@ -191,8 +191,8 @@ static void on_report(void *arg, struct journal_report *report)
     report->common.gateways = placement_view(part->set).gateways;
     if (part->state != NULL && service->report != NULL)
         service->report(part->state, report);
-    for (uint32_t i = 1; i < PARTITIONS_MAX && partitions_kind(part->set) == JOURNAL_KIND_FS; i++)
-        if (part->set->all[i] != NULL && part->set->all[i]->is_lost)
+    for (uint32_t i = 1; i < PARTITIONS_MAX; i++)
+        if (part->set->all[i] != NULL && part->set->all[i]->is_lost) /* S3 uses this field too */
             report->fs.lost_partition = i;
 }
 

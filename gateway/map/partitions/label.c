@@ -49,15 +49,19 @@ static void fail_tool(struct partitions *p, int rc)
             calls_fail(p->all[i], rc);
 }
 
+static bool is_late(const struct partitions *p)
+{
+    return loop_now_ms(p->loop) >= p->label_wanted_ms + STARTUP_MS;
+}
+
 static void retry(struct partitions *p)
 {
     struct partition *first = p->all[0];
-    bool is_late = loop_now_ms(p->loop) >= p->label_wanted_ms + STARTUP_MS;
     uint64_t suppressed;
 
-    if (is_late && first->trouble[0] != '\0' && log_every(&first->trouble_gate, TROUBLE_LOG_MS, &suppressed))
+    if (is_late(p) && first->trouble[0] != '\0' && log_every(&first->trouble_gate, TROUBLE_LOG_MS, &suppressed))
         log_warning("the gateway cannot serve yet: %s", first->trouble);
-    loop_timer_set(&p->label_timer, first->tenure == TENURE_CREATING ? POLL_MS : is_late ? SLOW_RETRY_MS : RETRY_MS);
+    loop_timer_set(&p->label_timer, first->tenure == TENURE_CREATING ? POLL_MS : is_late(p) ? SLOW_RETRY_MS : RETRY_MS);
 }
 
 /* Partition 1 is created after partition 0, so if it exists, partition 0 has been lost or has just been created. */
@@ -84,10 +88,18 @@ static bool look_up_second_partition(struct partitions *p)
     return register_call_start(p->objects, lookup) == 0;
 }
 
+/* Without the label this gateway takes no partition, so the masters would conclude that none is running. */
+static void report_trouble(struct partitions *p, struct journal_register reg)
+{
+    memcpy(reg.address, p->options.client->address, sizeof reg.address);
+    (void)failure_report_start(p->objects, &p->label_report, &reg, OPEN_FAILURE_OTHER, p->all[0]->trouble);
+}
+
 static void on_read(struct root_read *r, int rc)
 {
     struct partitions *p = r->arg;
     struct partition *first = p->all[0];
+    bool is_reported = rc == DFS_ECORRUPT; /* by the reader of the root */
 
     if (rc == 0 && (rc = adopt(p, r)) != 0)
         partition_set_trouble(first, "cannot read the label of '%s': %s", first->name, dfs_err_text(rc));
@@ -99,6 +111,8 @@ static void on_read(struct root_read *r, int rc)
     } else if (!is_gateway(p)) {
         fail_tool(p, rc);
     } else if (!p->is_stopping) {
+        if (!is_reported && r->reg.id != 0 && is_late(p))
+            report_trouble(p, r->reg);
         if (rc != DFS_ENOTFOUND || partition_now_ms(first) < first->next_open_ms || !look_up_second_partition(p))
             retry(p);
     }
@@ -135,6 +149,7 @@ void label_init(struct partitions *p, void (*known)(struct partitions *p))
 void label_release(struct partitions *p)
 {
     register_call_cancel(&p->second_lookup);
+    failure_report_cancel(&p->label_report);
     root_read_cancel(&p->label_read);
     root_read_release(&p->label_read);
     loop_timer_release(&p->label_timer);

@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <sys/queue.h>
 
+#include "gateway/journal/failure_report.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/map/partitions/peer_message.h"
 #include "gateway/map/partitions/replay_filter.h"
@@ -210,6 +211,7 @@ struct partitions {
     uint32_t generation; /* of its journal */
     struct journal_collections collections;
     struct root_read label_read;
+    struct failure_report label_report;
     struct register_call second_lookup; /* of partition 1, before partition 0 is created */
     struct loop_timer label_timer;
     uint64_t label_wanted_ms;

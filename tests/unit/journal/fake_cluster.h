@@ -7,6 +7,7 @@
 #include "net/client/timing.h"
 #include "tests/unit/bench/unit.h"
 
+#include "gateway/journal/failure_report.h"
 #include "gateway/journal/header.h"
 #include "gateway/journal/register_client.h"
 #include "needle/err.h"
@@ -478,6 +479,19 @@ void register_call_cancel(struct register_call *call)
 {
     call->exchange = NULL;
     fake_cancel(call);
+}
+
+/* This cluster has no status. */
+bool failure_report_start(const struct object_client *c, struct failure_report *r, const struct journal_register *reg,
+                          enum open_failure_cause cause, const char *error)
+{
+    (void)c, (void)r, (void)reg, (void)cause, (void)error;
+    return false;
+}
+
+void failure_report_cancel(struct failure_report *r)
+{
+    (void)r;
 }
 
 #endif

@@ -131,8 +131,14 @@ static void query_health(struct catalog *k)
     json_t *health = sync_get_json(k->client, &k->leader.addr, "/cluster/health", NULL);
     const json_t *findings = json_object_get(health, "Findings");
 
-    for (size_t i = 0; i < json_array_size(findings); i++)
-        k->has_loss |= hides_volumes(json_array_get(findings, i), k->has_sets);
+    for (size_t i = 0; i < json_array_size(findings); i++) {
+        const json_t *finding = json_array_get(findings, i);
+
+        if (!hides_volumes(finding, k->has_sets))
+            continue;
+        k->has_loss = true;
+        k->lacks_volumes |= strcmp(survey_text(finding, "Kind"), finding_kind_name(FINDING_FS_LOST)) != 0;
+    }
     json_decref(health);
 }
 
@@ -161,7 +167,7 @@ static void find_unlisted(struct catalog *k)
 
             if (k->count > 0 && bsearch(&id, k->volumes, k->count, sizeof *k->volumes, compare_ids) != NULL)
                 continue;
-            k->has_loss = true;
+            k->has_loss = k->lacks_volumes = true;
             if (ARRAY_RESERVE(k->unlisted, k->unlisted_cap, k->unlisted_count + 1))
                 k->unlisted[k->unlisted_count++] = id;
         }

@@ -26,6 +26,7 @@ struct catalog {
     uint64_t unavailable; /* volumes without an up-to-date replica online */
     bool starting;        /* the list may lack volumes that are not reported yet */
     bool has_loss;        /* `dfs status` reports volumes that the list may lack */
+    bool lacks_volumes;   /* the same, unless all that is lost is the register of a partition */
     bool has_shards, has_sets, has_journals, has_policies, rechecked;
 };
 

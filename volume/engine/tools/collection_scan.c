@@ -58,7 +58,7 @@ static void describe_catalog(const struct catalog *k, char why[COLLECTION_SCAN_W
     if (k->unavailable > 0)
         snprintf(why, COLLECTION_SCAN_WHY_MAX, "%s no up-to-date replica online",
                  phrase_count(k->unavailable, "volume has", "volumes have").text);
-    else if (k->has_loss)
+    else if (k->lacks_volumes)
         snprintf(why, COLLECTION_SCAN_WHY_MAX, "a volume or a data directory cannot be read");
     else if (k->starting || k->servers == 0)
         snprintf(why, COLLECTION_SCAN_WHY_MAX, "volume servers are still starting");

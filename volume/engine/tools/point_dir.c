@@ -76,9 +76,10 @@ int point_dir_accept(const char *dir, struct console *c)
 
 static void say_halved(const char *dir, const struct point *p, struct console *c)
 {
-    console_say(
-        c, "No recovery point expires, because that of %s has less than half of the earlier data. If that was intended, run: %s",
-        phrase_time(p->time_s).text, advice_command("dfs backup -accept %s", dir).text);
+    console_say(c,
+                "No recovery point expires, because that of %s has less than half of the earlier data. Restore what is "
+                "missing from an earlier point. Only if the deletion was intended, run: %s",
+                phrase_time(p->time_s).text, advice_command("dfs backup -accept %s", dir).text);
 }
 
 int point_dir_find_halved(const char *dir, uint64_t *time_s, struct console *c)

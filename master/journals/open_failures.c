@@ -1,0 +1,68 @@
+/* Stores the report of a failed opening beside the journal's lease, and decides how long it holds. */
+#include "master/journals/open_failures.h"
+
+#include "master/master.h"
+#include "net/sys/clock.h"
+
+/* Longer than an attempt of a gateway, which waits for an unavailable volume. */
+#define UNREPEATED_MS 90000u
+
+static const struct fsm_journals *registers_of(const struct master_server *m)
+{
+    return &raft_cluster_fsm(m->raft)->journals;
+}
+
+static bool has_root(const struct journal_register *reg, const struct fid *root)
+{
+    return reg->root.volume_id == root->volume_id && reg->root.key == root->key;
+}
+
+void open_failures_note(struct master_server *m, const struct journal_message *report, uint64_t cause)
+{
+    const struct journal_register *reg = fsm_journals_find(registers_of(m), report->reg.id);
+
+    if (!master_leads(m) || reg == NULL || !has_root(reg, &report->reg.root))
+        return;
+    struct lease *lease = registry_lease(m, reg);
+
+    if (lease == NULL)
+        return;
+    struct open_failure *f = &lease->failure;
+
+    f->cause = cause < OPEN_FAILURE_CAUSES ? (enum open_failure_cause)cause : OPEN_FAILURE_OTHER;
+    f->root = reg->root;
+    f->epoch = report->reg.epoch;
+    f->reported_ms = clock_mono_ms();
+    memcpy(f->address, report->reg.address, sizeof f->address);
+    memcpy(f->error, report->report.waiting, sizeof f->error);
+}
+
+static bool still_holds(const struct lease *lease, const struct journal_register *reg)
+{
+    const struct open_failure *f = &lease->failure;
+    uint64_t now_ms = clock_mono_ms();
+
+    if (!has_root(reg, &f->root))
+        return false;
+    if (f->cause != OPEN_FAILURE_OTHER)
+        return true;
+    return f->epoch == reg->epoch && lease_left_ms(lease, reg, now_ms) == 0 && now_ms < f->reported_ms + UNREPEATED_MS;
+}
+
+bool open_failures_next(const struct master_server *m, enum journal_kind kind, uint32_t *cursor, struct failed_journal *out)
+{
+    while (*cursor < m->journals.lease_count) {
+        const struct lease *lease = &m->journals.leases[*cursor];
+
+        ++*cursor;
+        if (lease->failure.cause == OPEN_FAILURE_NONE)
+            continue;
+        const struct journal_register *reg = fsm_journals_find(registers_of(m), lease->journal_id);
+
+        if (reg != NULL && reg->kind == kind && reg->name[0] != '\0' && still_holds(lease, reg)) {
+            *out = (struct failed_journal){reg, &lease->failure};
+            return true;
+        }
+    }
+    return false;
+}
