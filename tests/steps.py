@@ -78,8 +78,8 @@ TIDY_PARTS = 16
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
 # These take ten seconds of CPU time or more each, which `make test` does not have.  Those in the gate must catch deliberate bugs.
-LONG_C_TESTS = {'fault/test_crash': 'gate', **dict.fromkeys((
-    'fault/test_order', 'fault/test_consensus', 'fault/test_conversion', 'unit/engine/test_damaged_dat', 'unit/engine/test_volume_load',
+LONG_C_TESTS = {'fault/test_crash': 'gate', 'fault/test_order': 'gate', **dict.fromkeys((
+    'fault/test_consensus', 'fault/test_conversion', 'unit/engine/test_damaged_dat', 'unit/engine/test_volume_load',
     'unit/engine/test_blob_of_records', 'unit/engine/test_needle_map', 'unit/engine/test_torn_index'), 'slow')}
 # `make test` runs the other models.
 LONG_MODELS = {'replicas': 'gate', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',

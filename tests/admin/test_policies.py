@@ -165,9 +165,11 @@ def a_backup_carries_the_policies(c):
     status, said = run([o.dfs, 'restore', '-dir=' + temp_dir(), backup])
     c.ok('a damaged file stops the restore', status == 1 and 'dfs.policies' in said, said)
     damaged.write_bytes(intact)
-    for name, program, words in (('-volumes', o.dfs, ['-volumes=1']), ('an older version', released_program('184e384'), [])):
+
+    def restores_only_files(name, program, *words):
         status, said = run([program, 'restore', '-dir=' + temp_dir(), *words, backup])
         c.ok(f'{name} restores the files without the policies', status == 0 and '1 file' in said and 'policies' not in said, said)
+    restores_only_files('-volumes', o.dfs, '-volumes=1')
     server.data = temp_dir()
     status, said = run([o.dfs, 'restore', '-dir=' + server.data, backup])
     c.ok('the restore', status == 0 and '2 collections' in said, said)
@@ -178,6 +180,7 @@ def a_backup_carries_the_policies(c):
                 {'': {'QuotaBytes': 5 << 30}, 'photos': {'Replication': '000', 'Disk': 'hdd', 'Ttl': '2y', 'QuotaBytes': 1 << 40}})
         server.wait('a write', lambda: server.put(b'y', assign='collection=photos'))
         server.abort()
+    restores_only_files('an older version', released_program('184e384'))
 
 
 def the_manual_works(c):

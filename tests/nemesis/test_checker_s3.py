@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The checker for S3 against a search that tries every order, on small random histories that are right or have one wrong response."""
+"""The checker for S3 against a search that tries every order, on small random histories that are right or have one wrong response.
+tier: gate"""
 import itertools
 import math
 import os
