@@ -7,9 +7,12 @@ import pathlib
 import typing
 
 import durations
+import steps
 from kit import simulation
 
-NOT_SOURCES = ('build', 'dfs', '.git', '.ruff_cache', '__pycache__', durations.PATH.name)
+# The top of the tree also holds the user's logs, and the data directories and mounts of the README's examples.
+SOURCES = ('Makefile', 'README.md', '.clang-format', '.clang-tidy', 'docs', 'tests', *steps.MODULES)
+NOT_SOURCES = {'.ruff_cache', '__pycache__', durations.PATH.name}
 
 
 class Outcome(typing.NamedTuple):
@@ -25,14 +28,13 @@ class Outcome(typing.NamedTuple):
 
 
 def fingerprint(root):
-    """A hash of the files of the tree, and of the variables that change what a step does."""
+    """A hash of the sources, and of the variables that change what a step does."""
     digest = hashlib.sha256(repr([os.environ.get(name) for name in ('SIM', *simulation.REPEATED_VARIABLES)]).encode())
-    for directory, subdirectories, files in os.walk(root):
-        subdirectories[:] = sorted(set(subdirectories).difference(NOT_SOURCES))
-        for name in sorted(set(files).difference(NOT_SOURCES)):
-            path = pathlib.Path(directory, name)
-            if path.is_file():
-                digest.update(bytes(path.relative_to(root)) + hashlib.sha256(path.read_bytes()).digest())
+    for top in (pathlib.Path(root, name) for name in SOURCES):
+        for path in [top, *sorted(top.rglob('*'))]:
+            name = path.relative_to(root)
+            if path.is_file() and NOT_SOURCES.isdisjoint(name.parts):
+                digest.update(bytes(name) + hashlib.sha256(path.read_bytes()).digest())
     return digest.hexdigest()
 
 

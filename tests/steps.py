@@ -85,7 +85,8 @@ LONG_C_TESTS = {'fault/test_crash': 'gate', 'fault/test_order': 'gate', **dict.f
 LONG_MODELS = {'replicas': 'gate', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
                **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
 
-# The directories of the scripts.
+# The directories of the program, and of the scripts.
+MODULES = ('needle', 'net', 'volume', 'master', 'bench', 'gateway', 'conf', 'cli')
 SUBJECTS = ('runner', 'sim', 'http', 'storage', 'benchmark', 'masters', 'replication', 'repair', 'erasure', 'disks', 's3', 'fs',
             'mirror', 'security', 'monitoring', 'admin', 'seaweedfs', 'upgrade', 'nemesis')
 

@@ -31,7 +31,7 @@ import examples  # noqa: E402
 import steps  # noqa: E402
 from kit.system import ruff_binary  # noqa: E402
 
-MODULES = ('needle', 'net', 'volume', 'master', 'bench', 'gateway', 'conf', 'cli')
+MODULES = steps.MODULES
 # Which folders a folder may include from.  master, volume, bench and gateway meet on the wire, never in an include.
 MAY_INCLUDE = {
     'needle': {'needle'},

@@ -81,6 +81,10 @@ def only_sources_change_the_fingerprint(c):
     first = fingerprint(tree)
     (tree / 'build/file').write_text('2')
     c.equal('what is built', fingerprint(tree), first)
+    (tree / 'nohup.out').write_text('ok')
+    (tree / 'data').mkdir()
+    (tree / 'data/1.dat').write_text('1')
+    c.equal('the log of the run, and the data of a server', fingerprint(tree), first)
     (tree / 'net/file').write_text('2')
     c.ok('a source', fingerprint(tree) != first)
 
