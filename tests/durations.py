@@ -4,6 +4,7 @@ import pathlib
 PATH = pathlib.Path(__file__).with_name('durations.txt')
 HEADING = '# The seconds that each step took beside others, on two cores.  `tests/run.py --record` updates them.\n'
 UNRECORDED_S = 60
+UNRECORDED_FULL_S = 240  # `make test-full` has the longest steps, and is rarely recorded
 # A step must have the time to report a wait that has failed (kit/wait.py).
 LIMIT_BASE_S = 180
 LIMIT_FACTOR = 15
@@ -26,7 +27,7 @@ class Durations:
         self.expected_s = self.taken_s = 0
 
     def of(self, step):
-        return self.recorded.get(step.name, UNRECORDED_S)
+        return self.recorded.get(step.name, UNRECORDED_FULL_S if step.tier == 'full' else UNRECORDED_S)
 
     def longest_first(self, steps):
         return sorted(steps, key=self.of, reverse=True)

@@ -92,14 +92,14 @@ def has_room(running):
 
 
 @contextlib.contextmanager
-def free_lane():
+def free_lane(name='dfs-test-lane'):
     """The lane tells steps that run at one time which ports are theirs.  Its lock is the name of a socket, which has the same scope as
     the ports, so the runs of other checkouts respect it too."""
     with socket.socket(socket.AF_UNIX) as lock:
         while True:
             for lane in range(LANES):
                 try:
-                    lock.bind(f'\0dfs-test-lane-{lane}')
+                    lock.bind(f'\0{name}-{lane}')
                 except OSError as error:
                     if error.errno != errno.EADDRINUSE:
                         raise
@@ -187,7 +187,7 @@ def failure_lines(text):
 
 def repeat_command(step, build):
     """The command that builds what this step needs, and runs it as this run did."""
-    settings = {name: os.environ[name] for name in ('SIM', *simulation.REPEATED_VARIABLES) if name in os.environ}
+    settings = {name: os.environ[name] for name in ('DEVELOPER', 'SIM', *simulation.REPEATED_VARIABLES) if name in os.environ}
     if step.repetition and 'SEED' in step.env:
         settings['SEED'] = step.env['SEED']
     if build != DEFAULT_BUILD and not step.is_sanitized():
@@ -275,6 +275,9 @@ class Runner:
         with concurrent.futures.ThreadPoolExecutor(LANES) as lanes, concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as cores:
             try:
                 self.run_in_pools(self.durations.longest_first(todo), lanes, cores)
+            except (KeyboardInterrupt, SystemExit):
+                print('interrupted; waiting for the running steps, so that they clean up; RESUME=1 or --resume continues the run', flush=True)
+                raise
             finally:
                 cores.shutdown(cancel_futures=True)  # after an interrupt, the queued steps must not start
 
@@ -318,7 +321,14 @@ def arguments():
     a.add_argument('--record', action='store_true', help='write the durations of the steps that pass to tests/durations.txt')
     a.add_argument('--list', action='store_true', help='only list the steps')
     a.add_argument('--no-skips', action='store_true', help='fail if this machine cannot run a test')
-    return a.parse_args()
+    o = a.parse_args()
+    if o.record and o.part[1] > 1:
+        a.error('--record would move steps between the parts: run all parts first, and then --resume --record without --part')
+    if o.record and (o.busy or {'ONLY', 'SIM'}.intersection(os.environ)):
+        a.error('--record needs the usual durations, because the time limits follow from them: leave out --busy, ONLY and SIM')
+    if o.list or o.step:
+        o.asan, o.tsan = o.asan or 'build/asan', o.tsan or 'build/tsan'
+    return o
 
 
 def chosen_steps(o, recorded):

@@ -23,7 +23,7 @@ STEPS = {step.name: step for step in steps.default_steps(ROOT)}
 
 
 def listed(*options):
-    output = run([sys.executable, runner.__file__, '--asan', 'build/asan', '--tsan', 'build/tsan', '--list', *options])[1]
+    output = run([sys.executable, runner.__file__, '--list', *options])[1]
     return [line.split()[0] for line in output.splitlines()]
 
 
@@ -49,6 +49,8 @@ def the_parts_have_every_step_once(c):
     totals = list(map(sum, seconds))
     c.ok('they differ by at most one step', max(totals) - min(totals) <= max(map(max, seconds)), totals)
     c.equal('a part that does not exist', run([sys.executable, runner.__file__, '--list', '--part', '4/3'])[0], 2)
+    c.equal('a part must not change the durations', run([sys.executable, runner.__file__, '--list', '--part', '1/3', '--record'])[0], 2)
+    c.ok('the list has the sanitized steps', any(name.startswith('asan/') for name in whole))
 
 
 def a_case_that_the_gate_leaves_out_runs_elsewhere(c):
@@ -118,7 +120,8 @@ def limits_follow_the_durations_and_the_machine(c):
 
 
 def a_lane_has_one_user(c):
-    with runner.free_lane() as one, runner.free_lane() as other:
+    name = f'dfs-test-runner-{os.getpid()}'  # the run around this script may keep all its lanes busy
+    with runner.free_lane(name) as one, runner.free_lane(name) as other:
         c.ok('the lanes differ', one != other)
 
 
