@@ -24,12 +24,18 @@ bool replica_suspects_hold(struct replica_suspects *t, const char *url, uint64_t
         t->v[i] = t->v[--t->count];
         return false;
     }
-    if (now_ms - t->v[i].probe_ms >= REPLICA_PROBE_MS) {
-        t->v[i].probe_ms = now_ms;
+    if (now_ms - t->v[i].probe_ms >= REPLICA_PROBE_MS)
         return false;
-    }
     *silent_ms = now_ms - t->v[i].since_ms;
     return true;
+}
+
+void replica_suspects_note_sent(struct replica_suspects *t, const char *url, uint64_t now_ms)
+{
+    uint32_t i = find(t, url);
+
+    if (i < t->count)
+        t->v[i].probe_ms = now_ms;
 }
 
 bool replica_suspects_has(const struct replica_suspects *t, const char *url)

@@ -339,7 +339,10 @@ static void round_send(struct replicated_write *w, bool to_first)
         t->relays = w->relaying;
         t->rc = replica_call_start(t, w->l, w->is_delete ? HTTP_DELETE : HTTP_POST, bytes_of(target, n),
                                    w->is_delete ? NULL : &w->body, wait_ms, on_replica);
-        w->running += t->rc == 0;
+        if (t->rc != 0)
+            continue;
+        w->running++;
+        replica_suspects_note_sent(&w->l->suspects, t->url, clock_mono_ms());
     }
     early_send_cancel(w->early);
     if (!w->relaying && (w->replica_count == w->first) == to_first)

@@ -39,12 +39,30 @@ static void one_finds_out(void **state)
         assert_true(replica_suspects_hold(&t, "a:1", now + REPLICA_PROBE_MS - 1, &silent_ms));
         now += REPLICA_PROBE_MS;
         assert_false(replica_suspects_hold(&t, "a:1", now, &silent_ms));
+        replica_suspects_note_sent(&t, "a:1", now);
         assert_true(replica_suspects_hold(&t, "a:1", now, &silent_ms));
         now += 2500;
         replica_suspects_note(&t, "a:1", DFS_ETIMEOUT, now - 2500, now);
         assert_true(replica_suspects_hold(&t, "a:1", now, &silent_ms));
         assert_int_equal(silent_ms, now - 1000);
     }
+}
+
+/* A write needs both peers, whose probes become due at different moments. */
+static void a_probe_stays_due_until_it_is_sent(void **state)
+{
+    struct replica_suspects t = {.count = 0};
+    uint64_t silent_ms, first_ms = 3500, second_ms = 4000;
+
+    (void)state;
+    replica_suspects_note(&t, "a:1", DFS_ETIMEOUT, 1000, first_ms);
+    replica_suspects_note(&t, "b:1", DFS_ETIMEOUT, 1500, second_ms);
+    for (uint64_t now = second_ms; now <= second_ms + REPLICA_PROBE_MS; now += 50) {
+        assert_int_equal(replica_suspects_hold(&t, "a:1", now, &silent_ms), now < first_ms + REPLICA_PROBE_MS);
+        assert_int_equal(replica_suspects_hold(&t, "b:1", now, &silent_ms), now < second_ms + REPLICA_PROBE_MS);
+    }
+    replica_suspects_note_sent(&t, "c:1", second_ms);
+    assert_false(replica_suspects_has(&t, "c:1"));
 }
 
 /* Nobody wrote for a while: it may have been back for long, so no write is refused on its account. */
@@ -57,6 +75,7 @@ static void old_news_do_not_count(void **state)
     replica_suspects_note(&t, "a:1", DFS_ETIMEOUT, 1000, now);
     now += REPLICA_PROBE_MS;
     assert_false(replica_suspects_hold(&t, "a:1", now, &silent_ms));
+    replica_suspects_note_sent(&t, "a:1", now);
     assert_true(replica_suspects_hold(&t, "a:1", now + 1, &silent_ms));
     now += REPLICA_SUSPECT_MS;
     for (int i = 0; i < 5; i++)
@@ -85,6 +104,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_silence_counts),
         cmocka_unit_test(one_finds_out),
+        cmocka_unit_test(a_probe_stays_due_until_it_is_sent),
         cmocka_unit_test(old_news_do_not_count),
         cmocka_unit_test(no_more_than_fit),
     };
