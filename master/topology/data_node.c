@@ -11,6 +11,9 @@
 #include "needle/err.h"
 #include "net/sys/backoff.h"
 
+/* Only another allocation shows that a server which responds to pings has recovered, and assigns may be failing until then. */
+#define REACHABLE_BACKOFF_MAX_MS 8000u
+
 int data_node_new(const struct addr *addr, struct data_node **out)
 {
     struct data_node *n = calloc(1, sizeof *n);
@@ -229,8 +232,10 @@ uint64_t data_node_silence_ms(const struct data_node *n, uint64_t now_ms)
 
 void data_node_allocation_failed(struct data_node *n, uint64_t now_ms, const char *why)
 {
-    struct backoff policy = {.first_ms = DATA_NODE_BACKOFF_MS, .limit_ms = DATA_NODE_BACKOFF_MAX_MS};
+    struct backoff policy = {.first_ms = DATA_NODE_BACKOFF_MS, .limit_ms = REACHABLE_BACKOFF_MAX_MS};
 
+    if (n->ping_fails) /* the first ping that succeeds ends the pause */
+        policy.limit_ms = DATA_NODE_BACKOFF_MAX_MS;
     snprintf(n->last_error, sizeof n->last_error, "%s", why);
     if (now_ms >= n->backoff_until_ms)
         n->backoff_until_ms = now_ms + backoff_ms(policy, ++n->backoffs);
