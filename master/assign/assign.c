@@ -424,6 +424,17 @@ static bool needs_reserve(struct assign *a)
            (a->rounds > 0 || !volume_growth_can_place(&a->master->grower, l->placement, l->disk_type, &a->filter));
 }
 
+/* Keeps the targets that match the filter, or all if none does.  Returns their number. */
+static uint32_t keep_matching(const struct assign *a, uint32_t *targets, uint32_t count)
+{
+    uint32_t matching = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (placement_filter_match(&a->filter, a->volume->replicas[targets[i]].node))
+            targets[matching++] = targets[i];
+    return matching > 0 ? matching : count;
+}
+
 /* The index of the replica whose server the client should write to. */
 static uint32_t pick_replica(const struct assign *a)
 {
@@ -432,6 +443,7 @@ static uint32_t pick_replica(const struct assign *a)
     for (uint32_t i = 0; a->preferred_node.n != 0 && i < count; i++)
         if (bytes_eq(a->preferred_node, bytes_str(a->volume->replicas[targets[i]].node->url)))
             return targets[i];
+    count = keep_matching(a, targets, count);
     return count > 0 ? targets[count > 1 ? rand_below(count) : 0] : 0;
 }
 
