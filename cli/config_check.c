@@ -9,12 +9,14 @@
 #include <sys/stat.h>
 
 #include "cli/config_meaning.h"
+#include "cli/found_dirs.h"
+#include "cli/reload_socket.h"
 #include "conf/config_error.h"
 #include "conf/ini.h"
 #include "conf/option_sources.h"
 #include "conf/security.h"
 #include "net/cluster/uuid.h"
-#include "net/sys/mounts.h"
+#include "net/text/printable.h"
 #include "volume/engine/location/store_directories.h"
 
 #define ROW "%-34s %-22s %-8s %s\n"
@@ -46,7 +48,7 @@ static enum command_id take_daemon(int *argc, char ***argv)
 
 /* A daemon creates a missing directory, so a misspelled one is not an error.  A directory that no file names may be the default
  * that replaced a rejected line. */
-static int check_directory(const char *where, const char *path)
+static int check_directory(const char *where, const char *path, bool holds_volumes)
 {
     struct stat st;
 
@@ -55,7 +57,8 @@ static int check_directory(const char *where, const char *path)
     if (errno != ENOENT)
         return config_error(NULL, where, "cannot use directory '%s': %s", path, strerror(errno));
     if (where != NULL)
-        config_error(NULL, where, "note: directory '%s' does not exist; dfs would create an empty one at startup", path);
+        config_error(NULL, where, "note: directory '%s' does not exist; dfs would create an empty one at startup%s", path,
+                     holds_volumes ? ", but not at a reload" : "");
     return 0;
 }
 
@@ -66,63 +69,104 @@ static void note_unusable_journal_dir(const struct config *c, const char *why)
                  c->volume.journal_dir, why);
 }
 
-static int check_volume_directory(const struct config *c, const char *path)
+static const char *origin_of(const struct config *c, const struct found_dirs *found, const struct wanted_dir *w)
 {
-    struct stat st;
+    for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)
+        if (w == found->state_dirs[1 + gateway - CMD_NBD])
+            return config_origin(c, "dir", command_scope(gateway))->where;
+    if (w->role == ROLE_OF_MASTER)
+        return config_origin(c, "dir", IN(MASTER))->where;
+    if (w->role == ROLE_OF_INDEXES)
+        return config_origin(c, "dir.idx", IN(VOLUME))->where;
+    return config_origin(c, w->role == ROLE_OF_JOURNAL ? "journalDir" : "dir", IN(VOLUME))->where;
+}
 
-    if (path != c->volume.journal_dir)
-        return check_directory(config_origin(c, "dir", IN(VOLUME))->where, path);
-    if (stat(path, &st) == 0 || errno == ENOENT)
-        return check_directory(config_origin(c, "journalDir", IN(VOLUME))->where, path);
-    note_unusable_journal_dir(c, strerror(errno));
+/* A disk that is missing is no error in the options, and must not fail the check that precedes each reload of a service. */
+static int check_found_dir(const struct config *c, const struct found_dirs *found, const struct wanted_dir *w)
+{
+    const char *where = origin_of(c, found, w);
+    int error = w->found->error;
+
+    if (w == found_dirs_obstacle(found))
+        config_error(NULL, where, "note: dfs would not start without '%s': %s", w->path, w->why_missing);
+    else if (wanted_dir_is_missing(w))
+        config_error(NULL, where, "note: dfs would start without '%s': %s", w->path, w->why_missing);
+    else if (w->role == ROLE_OF_JOURNAL && error != 0 && error != ENOENT && error != ENOTDIR)
+        note_unusable_journal_dir(c, strerror(error));
+    else if (strcmp(w->path, w->listed) != 0)
+        config_error(NULL, where, "note: the %s '%s' is now at '%s'", found_dirs_role_name(w), w->listed, w->path);
+    else if (w->role != ROLE_OF_INDEXES)
+        return check_directory(where, w->path, w->role == ROLE_OF_DATA || w->role == ROLE_OF_JOURNAL);
     return 0;
 }
 
-static bool is_same_directory(const char *a, const char *b)
+static bool can_be_read(const struct wanted_dir *w)
+{
+    return w->found->error != ETIMEDOUT && !wanted_dir_is_missing(w);
+}
+
+static bool is_same_directory(const struct wanted_dir *a, const struct wanted_dir *b)
 {
     struct stat x, y;
 
-    return strcmp(a, b) == 0 || (stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino);
+    if (strcmp(a->path, b->path) == 0)
+        return true;
+    return can_be_read(a) && can_be_read(b) && stat(a->path, &x) == 0 && stat(b->path, &y) == 0 && x.st_dev == y.st_dev &&
+           x.st_ino == y.st_ino;
 }
 
-/* No master accepts a server with directories of two clusters.  Only a reload rejects a disk that is not mounted. */
-static int check_disks(const struct config *c)
+/* No master accepts a server with directories of two clusters. */
+static int check_clusters(const struct config *c, const struct wanted_dir *dirs, uint32_t count)
 {
     const char *where = config_origin(c, "dir", IN(VOLUME))->where, *first = NULL;
-    char resolved[PATH_MAX], mount_point[PATH_MAX];
     struct cluster_mark ours, mark;
 
-    for (const char *const *dir = c->volume.dirs; dir < c->volume.dirs + c->volume.dir_count; dir++) {
-        if (mount_is_missing(path_resolve(*dir, resolved) ? resolved : *dir, mount_point))
-            config_error(NULL, where, "note: '%s' of " MOUNTS_CONFIGURED " is not mounted; a reload would not add '%s'",
-                         mount_point, *dir);
-        if (!store_dir_read_cluster(*dir, &mark))
+    for (const struct wanted_dir *w = dirs; w < dirs + count; w++) {
+        if (!can_be_read(w) || !store_dir_read_cluster(w->path, &mark))
             continue;
         if (first == NULL) {
-            first = *dir;
+            first = w->path;
             ours = mark;
         } else if (strcmp(mark.id, ours.id) != 0 && !uuid_succeeds(mark.id, ours.id) && !uuid_succeeds(ours.id, mark.id)) {
-            if (*dir != c->volume.journal_dir)
-                return config_error(NULL, where, "'%s' and '%s' belong to different clusters", first, *dir);
+            if (w->role != ROLE_OF_JOURNAL)
+                return config_error(NULL, where, "'%s' and '%s' belong to different clusters", first, w->path);
             note_unusable_journal_dir(c, "it belongs to another cluster");
         }
     }
     return 0;
 }
 
+static int check_found_dirs(const struct config *c, const struct found_dirs *found)
+{
+    const struct wanted_dir *dirs = found->discovery->dirs;
+    uint32_t count = found->discovery->count, volume_count = 0;
+
+    while (volume_count < count && (dirs[volume_count].role == ROLE_OF_DATA || dirs[volume_count].role == ROLE_OF_JOURNAL))
+        volume_count++;
+    int rc = check_clusters(c, dirs, volume_count);
+    for (uint32_t i = 0; i < count; i++) {
+        bool is_data_dir = dirs[i].role == ROLE_OF_MASTER && volume_count > 0 && dirs[i].listed == dirs[0].listed;
+
+        if (!is_data_dir || wanted_dir_is_missing(&dirs[i]))
+            rc |= check_found_dir(c, found, &dirs[i]);
+    }
+    for (uint32_t i = 0; i < volume_count; i++)
+        for (uint32_t k = 0; k < i; k++)
+            if (is_same_directory(&dirs[k], &dirs[i]))
+                rc = config_error(NULL, config_origin(c, "dir", IN(VOLUME))->where, "'%s' and '%s' are the same directory",
+                                  dirs[k].path, dirs[i].path);
+    return rc;
+}
+
+/* It looks for the directories as a start does. */
 static int check_directories(const struct config *c)
 {
-    int rc = check_disks(c);
+    struct found_dirs *found;
 
-    for (uint32_t i = 0; i < c->volume.dir_count; i++)
-        rc |= check_volume_directory(c, c->volume.dirs[i]);
-    for (uint32_t i = 0; i < c->volume.dir_count; i++)
-        for (uint32_t k = 0; k < i; k++)
-            if (is_same_directory(c->volume.dirs[k], c->volume.dirs[i]))
-                rc = config_error(NULL, config_origin(c, "dir", IN(VOLUME))->where, "'%s' and '%s' are the same directory",
-                                  c->volume.dirs[k], c->volume.dirs[i]);
-    if (c->cmd != CMD_VOLUME && c->master.dir != NULL && c->master.dir[0] != '\0' && c->master.dir != c->volume.dirs[0])
-        rc |= check_directory(config_origin(c, "dir", IN(MASTER))->where, c->master.dir);
+    if (found_dirs_new(c, NULL, &found) != 0)
+        return config_error(NULL, NULL, "out of memory");
+    int rc = check_found_dirs(c, found);
+    found_dirs_free(found);
     return rc;
 }
 
@@ -187,8 +231,38 @@ static void show_all(const struct config *c)
            c->ini_path != NULL ? c->ini_path : "");
 }
 
+/* ---- the reload of a daemon that runs ---- */
+
+/* A rejection is no error: a restart would accept the file, and a failed check would keep systemd from reloading certificates. */
+static void show_prediction(const struct reload_prediction *p, void *arg)
+{
+    const char *daemon = command_table[*(const enum command_id *)arg].name;
+
+    fflush(stdout); /* both streams may go to one file */
+    if (p->unknown[0] != '\0')
+        config_error(NULL, NULL, "note: the running `dfs %s` cannot be asked about these options: %s", daemon, p->unknown);
+    if (p->options[0] != '\0')
+        config_error(NULL, NULL, "note: a reload of the running `dfs %s` would reject all changed options: %s", daemon, p->options);
+    if (p->security[0] != '\0')
+        config_error(NULL, NULL, "note: a reload of the running `dfs %s` would reject the security settings: %s", daemon,
+                     p->security);
+    if (p->unknown[0] != '\0' || p->options[0] != '\0' || p->security[0] != '\0')
+        return;
+    printf("A reload of the running `dfs %s` would succeed%s", daemon, p->restart[0] != '\0' ? "; a restart is needed for " : "");
+    printable_write(stdout, bytes_str(p->restart));
+    printf(".\n");
+}
+
+static void show_predictions(const struct config *c, bool is_daemon_named)
+{
+    for (enum command_id daemon = 0; daemon < CMD_COUNT; daemon++)
+        if (is_daemon_named ? daemon == c->cmd : command_is_daemon(daemon))
+            reload_socket_ask(c, daemon, show_prediction, &daemon);
+}
+
 int config_check(struct config *c, int argc, char **argv)
 {
+    int given_count = argc;
     enum command_id cmd = take_daemon(&argc, &argv);
     int rest, rc = option_sources_read(c, cmd, argc, argv, &rest);
 
@@ -201,11 +275,10 @@ int config_check(struct config *c, int argc, char **argv)
     rc |= check_directories(c);
     rc |= check_log(c, "logFile", c->common.log_file);
     rc |= check_log(c, "accessLog", c->common.access_log);
-    for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)
-        if (config_runs_gateway(c, cmd, gateway))
-            rc |= check_directory(config_origin(c, "dir", command_scope(gateway))->where, config_gateway(c, gateway)->dir);
     rc |= check_ports(c);
-    if (rc == 0)
-        show_all(c);
-    return rc;
+    if (rc != 0)
+        return rc;
+    show_all(c);
+    show_predictions(c, argc < given_count);
+    return 0;
 }

@@ -16,6 +16,7 @@
 #include "cli/notify.h"
 #include "cli/probe.h"
 #include "cli/reload.h"
+#include "cli/reload_socket.h"
 #include "conf/security.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -38,6 +39,7 @@ struct daemon {
     struct reload reload;
     struct watchdog watchdog;
     struct probe_socket probe;
+    struct reload_socket reload_socket;
     int signal_fd;
     struct event event;
     bool event_added, stopping, pid_written;
@@ -181,6 +183,7 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
         log_info("signal %u: stopping", info.ssi_signo);
         notify("STOPPING=1");
         probe_socket_close(&d->probe);
+        reload_socket_close(&d->reload_socket);
         limit_stop(d);
         d->calls.stop(d->calls.reload.arg);
     }
@@ -236,10 +239,16 @@ int daemon_started(struct daemon *d)
     if (write_pid_file(d->config->common.pid_file) != 0)
         return DFS_EIO;
     d->pid_written = true;
+    reload_socket_open(&d->reload_socket, &d->reload);
     notify("READY=1");
     watchdog_start(&d->watchdog, d->loop, d->config->common.probe_socket[0] != '\0');
     probe_socket_open(&d->probe, d->loop, d->config->common.probe_socket, &d->watchdog);
     return 0;
+}
+
+const struct config *daemon_options(const struct daemon *d)
+{
+    return reload_current(&d->reload);
 }
 
 /* Plain text: what the process used. */
@@ -269,6 +278,7 @@ void daemon_free(struct daemon *d)
     if (d->pid_written && d->config->common.pid_file[0] != '\0')
         unlink(d->config->common.pid_file);
     probe_socket_close(&d->probe);
+    reload_socket_close(&d->reload_socket);
     watchdog_release(&d->watchdog);
     reload_release(&d->reload);
     event_del(&d->event);

@@ -24,6 +24,9 @@ int daemon_new(struct loop *loop, const struct config *c, struct daemon_calls ca
  * because the ports are in use must not touch the first one's file.  Returns DFS_EIO after printing an error. */
 int daemon_started(struct daemon *d);
 
+/* reload_current() of the daemon. */
+const struct config *daemon_options(const struct daemon *d);
+
 /* Removes the pid file if it was written, writes the CPU summary that -cpuprofile asked for. */
 void daemon_free(struct daemon *d);
 

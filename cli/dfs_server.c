@@ -11,7 +11,9 @@
 #include <string.h>
 
 #include "cli/daemon.h"
+#include "cli/found_dirs.h"
 #include "cli/journal/journal_tool.h"
+#include "cli/state_watch.h"
 #include "cli/version.h"
 #include "gateway/fs/fs_server.h"
 #include "gateway/nbd/nbd_server.h"
@@ -30,7 +32,11 @@
 #include "volume/engine/tools/tools.h"
 
 struct process {
-    const struct config *config;
+    const struct config *config; /* that of `dirs` */
+    struct found_dirs *dirs;
+    struct state_watch *state_watch;
+    bool is_master_started, is_stopping;
+    int late_rc; /* of start_awaited() */
     struct loop *main_loop, *master_loop;
     struct master_server *master;
     struct volume_server *volume;
@@ -134,6 +140,7 @@ static void on_stop(void *arg)
 {
     struct process *p = arg;
 
+    p->is_stopping = true;
     p->stopping_gateways = (p->nbd != NULL) + (p->s3 != NULL) + (p->fs != NULL);
     if (p->nbd != NULL)
         nbd_server_stop(p->nbd, p->main_loop, &p->nbd_stopped);
@@ -202,6 +209,7 @@ static int start_master(struct process *p, bool with_volume)
         rc = master_server_new(p->master_loop, &o, &p->master);
     if (rc == 0)
         rc = loop_start(p->master_loop);
+    p->is_master_started = rc == 0;
     return rc;
 }
 
@@ -212,10 +220,10 @@ static int start_volume(struct process *p)
     struct stat st;
 
     o.master_device = p->master != NULL && disk_stat(c->master.dir, &st) == 0 ? st.st_dev : 0;
-    o.state_dirs[0] = p->master != NULL ? c->master.dir : NULL;
+    o.state_dirs[0] = p->dirs->state_dirs[0] != NULL ? c->master.dir : NULL;
     for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)
         o.state_dirs[1 + gateway - CMD_NBD] = config_runs_gateway(c, c->cmd, gateway) ? config_gateway(c, gateway)->dir : NULL;
-    int rc = volume_server_new(&o, p->main_loop, &p->volume);
+    int rc = volume_server_new(&o, p->dirs->discovery, p->main_loop, &p->volume);
     if (rc == 0)
         rc = volume_server_start(p->volume);
     if (rc == 0)
@@ -226,14 +234,68 @@ static int start_volume(struct process *p)
     return rc;
 }
 
-static int start_gateways(struct process *p)
+static int new_gateway(struct process *p, enum command_id gateway)
 {
-    int rc = p->nbd != NULL ? nbd_server_start(p->nbd) : 0;
+    if (gateway == CMD_NBD)
+        return nbd_server_new(&p->config->nbd, &p->nbd);
+    if (gateway == CMD_S3)
+        return s3_server_new(&p->config->s3, &p->s3);
+    return fs_server_new(&p->config->fs, &p->fs);
+}
 
+static int start_gateway(struct process *p, enum command_id gateway)
+{
     show_metrics(p, true);
-    if (rc == 0 && p->s3 != NULL)
-        rc = s3_server_start(p->s3);
-    return rc == 0 && p->fs != NULL ? fs_server_start(p->fs) : rc;
+    if (gateway == CMD_NBD)
+        return nbd_server_start(p->nbd);
+    if (gateway == CMD_S3)
+        return s3_server_start(p->s3);
+    return fs_server_start(p->fs);
+}
+
+static int for_gateways(struct process *p, int (*step)(struct process *p, enum command_id gateway))
+{
+    int rc = 0;
+
+    for (enum command_id gateway = CMD_NBD; rc == 0 && command_is_gateway(gateway); gateway++)
+        if (found_dirs_can_run(p->dirs, gateway))
+            rc = step(p, gateway);
+    return rc;
+}
+
+static int start_awaited(struct process *p, const struct found_dirs *later)
+{
+    int rc = 0;
+
+    if (found_dirs_awaits(p->dirs, CMD_MASTER)) {
+        found_dirs_take(p->dirs, later, CMD_MASTER);
+        log_info("starting the master in '%s'", p->config->master.dir);
+        rc = restore_is_unfinished(p->config->master.dir) ? DFS_EBUSY : start_master(p, true);
+        if (rc == 0)
+            master_server_tune(p->master, &daemon_options(p->daemon)->master);
+    }
+    for (enum command_id gateway = CMD_NBD; rc == 0 && command_is_gateway(gateway); gateway++) {
+        if (!found_dirs_awaits(p->dirs, gateway))
+            continue;
+        found_dirs_take(p->dirs, later, gateway);
+        log_info("starting the gateway in '%s'", config_gateway(p->config, gateway)->dir);
+        rc = new_gateway(p, gateway);
+        if (rc == 0)
+            rc = start_gateway(p, gateway);
+    }
+    return rc;
+}
+
+/* A failure ends the process, as it would have at the start. */
+static void on_state_returned(const struct found_dirs *later, void *arg)
+{
+    struct process *p = arg;
+
+    if (p->is_stopping)
+        return;
+    p->late_rc = start_awaited(p, later);
+    if (p->late_rc != 0)
+        loop_stop(p->main_loop);
 }
 
 static void name_masters(const struct config *c, enum command_id gateway, const char *name)
@@ -282,30 +344,48 @@ static bool serves_tls(void)
 }
 
 /* A master that started in such a directory could bootstrap another cluster there, so this check comes before either server. */
-static bool admit_restored_dirs(const struct config *c, bool with_master, bool with_volume)
+static bool admit_restored_dirs(const struct found_dirs *found, bool with_volume)
 {
-    uint32_t dir_count = with_volume ? c->volume.dir_count : 0;
+    const struct config *c = &found->config;
+    bool with_master = found_dirs_can_run(found, CMD_MASTER);
+    uint32_t listed_count = with_volume ? c->volume.dir_count : 0, dir_count = 0;
+    const char *dirs[STORE_LOCATIONS_MAX];
 
     if (with_volume && journal_dir_hangs(c->volume.journal_dir))
-        dir_count--;
+        listed_count--;
+    for (uint32_t i = 0; i < listed_count; i++)
+        if (!wanted_dir_is_missing(&found->discovery->dirs[i]))
+            dirs[dir_count++] = c->volume.dirs[i];
     for (uint32_t i = 0; i < dir_count; i++)
-        if (restore_is_unfinished(c->volume.dirs[i]))
+        if (restore_is_unfinished(dirs[i]))
             return false;
     if (with_master && restore_is_unfinished(c->master.dir))
         return false;
     for (uint32_t i = 0; with_master && i < dir_count; i++)
-        if (restore_lacks_its_master(c->volume.dirs[i], c->master.dir, restore_owner_of_state))
+        if (restore_lacks_its_master(dirs[i], c->master.dir, restore_owner_of_state))
             return false;
     for (uint32_t i = 0; i < dir_count; i++)
-        restore_note_start(c->volume.dirs[i]);
+        restore_note_start(dirs[i]);
     return true;
+}
+
+/* Returns false, after logging the cause, if the daemon cannot start. */
+static bool find_dirs(struct process *p, const struct config *listed, bool with_volume)
+{
+    bool hangs = with_volume && journal_dir_hangs(listed->volume.journal_dir);
+
+    if (found_dirs_new(listed, hangs ? listed->volume.journal_dir : NULL, &p->dirs) != 0) {
+        log_error("cannot start: out of memory");
+        return false;
+    }
+    p->config = &p->dirs->config;
+    return found_dirs_log(p->dirs) && admit_restored_dirs(p->dirs, with_volume);
 }
 
 int daemons_run(const struct config *c, bool with_master, bool with_volume)
 {
-    struct process p = {.config = c, .metrics_lock = PTHREAD_MUTEX_INITIALIZER};
-    struct daemon_calls calls = {on_stop, {with_volume ? on_change_dirs : NULL, on_tune, &p}};
-    bool master_started = false;
+    struct process p = {.metrics_lock = PTHREAD_MUTEX_INITIALIZER};
+    struct daemon_calls calls = {on_stop, {with_volume ? on_change_dirs : NULL, on_tune, &p, NULL}};
     int rc;
 
     p.nbd_stopped.run = on_nbd_stopped;
@@ -315,44 +395,48 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     p.drain_volume.run = on_drain_volume;
     p.drain_master.run = on_drain_master;
     p.master_drained.run = on_master_drained_main;
-    if (daemon_prepare(c) != 0 || !admit_restored_dirs(c, with_master, with_volume))
+    if (daemon_prepare(c) != 0 || !find_dirs(&p, c, with_volume)) {
+        found_dirs_free(p.dirs);
         return 1;
+    }
+    calls.reload.found = p.config;
     rc = loop_new("dfs-main", &p.main_loop);
     if (rc == 0)
         rc = daemon_new(p.main_loop, c, calls, &p.daemon);
-    if (rc == 0 && with_master)
+    if (rc == 0 && found_dirs_can_run(p.dirs, CMD_MASTER))
         rc = start_master(&p, with_volume);
-    master_started = rc == 0 && with_master;
     if (rc == 0 && with_volume)
         rc = start_volume(&p);
-    if (rc == 0 && config_runs_gateway(c, c->cmd, CMD_NBD))
-        rc = nbd_server_new(&c->nbd, &p.nbd);
-    if (rc == 0 && config_runs_gateway(c, c->cmd, CMD_S3))
-        rc = s3_server_new(&c->s3, &p.s3);
-    if (rc == 0 && config_runs_gateway(c, c->cmd, CMD_FS))
-        rc = fs_server_new(&c->fs, &p.fs);
+    if (rc == 0)
+        rc = for_gateways(&p, new_gateway);
+    if (rc == 0)
+        found_dirs_save(p.dirs);
+    if (rc == 0)
+        rc = state_watch_new(p.main_loop, c, p.dirs, on_state_returned, &p, &p.state_watch);
     if (rc == 0 && serves_tls())
         rc = handshake_slots_start();
     if (rc == 0)
         rc = daemon_started(p.daemon);
     if (rc == 0)
-        say_hello(c, with_master, with_volume);
+        say_hello(c, with_master && p.is_master_started, with_volume);
     if (rc == 0 && c->cmd == CMD_SERVER)
         warn_of_open_ports(c, p.s3 != NULL, p.fs != NULL);
     if (rc == 0)
-        rc = start_gateways(&p);
+        rc = for_gateways(&p, start_gateway);
     if (rc == 0) {
         loop_run(p.main_loop);
+        rc = p.late_rc;
     } else if (!log_had_error()) { /* else the line with the cause is to be the last one */
         log_error("cannot start: %s", dfs_err_text(rc));
     }
+    state_watch_free(p.state_watch);
     handshake_slots_stop();
     show_metrics(&p, false);
     fs_server_free(p.fs);
     s3_server_free(p.s3);
     nbd_server_free(p.nbd);
     volume_server_free(p.volume);
-    if (master_started) {
+    if (p.is_master_started) {
         loop_stop(p.master_loop);
         loop_join(p.master_loop);
     }
@@ -360,6 +444,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     loop_free(p.master_loop);
     daemon_free(p.daemon);
     loop_free(p.main_loop);
+    found_dirs_free(p.dirs);
     if (rc == 0)
         log_info("stopped cleanly");
     return rc == 0 ? 0 : 1;

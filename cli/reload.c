@@ -24,7 +24,6 @@ static int reread_options(const struct config *started, struct config *c)
 {
     int rest;
 
-    config_errors_to_log();
     if (config_init(c) != 0 || check_source(started->ini_path) != 0 || check_source(started->common.options_file) != 0)
         return -1;
     c->again = true;
@@ -69,10 +68,12 @@ static bool is_live(const struct reload *r, const struct option *o)
     return (o->scope & LIVE) != 0 && (r->calls.change_dirs != NULL || strcmp(o->name, "dir") != 0);
 }
 
-static bool has_changed(const struct reload *r, const struct config *c, const struct option *o)
+static bool has_changed(const struct reload *r, struct reload_keeps kept, const struct option *o)
 {
+    const struct config *c = &r->next;
+
     if (r->calls.change_dirs != NULL && is_per_directory(o))
-        return strcmp(o->name, "max") == 0 ? r->keeps_max : strcmp(o->name, "disk") == 0 ? r->keeps_disk_type : r->keeps_min_free;
+        return strcmp(o->name, "max") == 0 ? kept.max : strcmp(o->name, "disk") == 0 ? kept.disk_type : kept.min_free;
     return !is_of_absent_gateway(r->started, o) && differs(is_live(r, o) ? reload_current(r) : r->started, c, o);
 }
 
@@ -92,28 +93,29 @@ static int check_allowlist(const struct reload *r)
     return security_check_allowlist(now->value, now->where);
 }
 
-static void log_changes(struct reload *r, const struct config *c)
+/* Lists the changed options that need a restart.  Unless it is a dry run, it also logs all changes. */
+static void note_changes(const struct reload *r, struct reload_keeps kept, char restart[RELOAD_TEXT_MAX])
 {
+    const struct config *c = &r->next;
     char name[OPTION_NAME_MAX + 1];
-    const char *separator = "; a restart is needed for ";
 
-    snprintf(r->status, sizeof r->status, "options reloaded");
+    restart[0] = '\0';
     for (const struct option *o = option_table; o < option_table + option_count; o++) {
         bool live = is_live(r, o) && !is_empty_allowlist(c, o);
-        size_t n = strlen(r->status);
+        size_t n = strlen(restart);
 
-        if (!has_changed(r, c, o))
+        if (!has_changed(r, kept, o))
             continue;
         option_spelling(o, c->cmd, name, sizeof name);
-        if (live) {
+        if (!live)
+            snprintf(restart + n, RELOAD_TEXT_MAX - n, "%s%s", n > 0 ? ", " : "", name);
+        if (r->predicted != NULL)
+            continue;
+        if (live)
             log_info("%s is now '%s'", name, option_value(c, o));
-        } else {
+        else
             log_warning("%s has changed, which requires a restart", name);
-            snprintf(r->status + n, sizeof r->status - n, "%s%s", separator, name);
-            separator = ", ";
-        }
     }
-    log_info("options reloaded");
 }
 
 /* ---- data directories ---- */
@@ -133,18 +135,20 @@ static bool is_default_dir(const struct config *c, option_scope scope)
     return value == NULL || value[0] == '\0';
 }
 
-/* These directories lie in the first data directory unless they are set.  The next start would not find them in another one. */
-static const char *moved_state_dir(const struct config *started, const struct config *c)
+/* These directories lie in the first data directory unless they are set, or the start has found them in another one. */
+static const char *moved_state_dir(const struct config *started, const struct config *found, const struct config *c)
 {
     if (started->cmd != CMD_SERVER)
         return NULL;
-    if (started->common.run_master && is_default_dir(c, IN(MASTER)) && strcmp(started->master.dir, c->master.dir) != 0)
+    if (started->common.run_master && is_default_dir(c, IN(MASTER)) && strcmp(started->master.dir, c->master.dir) != 0 &&
+        strcmp(started->master.dir, found->master.dir) == 0)
         return started->master.dir;
     for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++) {
         const char *dir = config_gateway(started, gateway)->dir;
 
         if (config_runs_gateway(started, CMD_SERVER, gateway) && config_runs_gateway(c, CMD_SERVER, gateway) &&
-            is_default_dir(c, command_scope(gateway)) && strcmp(dir, config_gateway(c, gateway)->dir) != 0)
+            is_default_dir(c, command_scope(gateway)) && strcmp(dir, config_gateway(c, gateway)->dir) != 0 &&
+            strcmp(dir, config_gateway(found, gateway)->dir) == 0)
             return dir;
     }
     return NULL;
@@ -153,7 +157,7 @@ static const char *moved_state_dir(const struct config *started, const struct co
 static bool check_dirs(const struct reload *r, char *why, size_t cap)
 {
     const struct config *c = &r->next;
-    const char *state_dir = moved_state_dir(r->started, c);
+    const char *state_dir = moved_state_dir(r->started, r->calls.found, c);
     uint32_t types = 1;
     uint32_t dirs = c->volume.dir_count - (c->volume.journal_dir[0] != '\0');
 
@@ -171,6 +175,12 @@ static bool check_dirs(const struct reload *r, char *why, size_t cap)
 
 /* ---- a reload ---- */
 
+static void drop_next(struct reload *r)
+{
+    config_release(&r->next);
+    r->next = (struct config){0};
+}
+
 static void reject(struct reload *r, const char *why)
 {
     if (why != NULL)
@@ -180,18 +190,57 @@ static void reject(struct reload *r, const char *why)
     snprintf(r->status, sizeof r->status, "options not reloaded: %s", why != NULL ? why : "see the log for the reason");
     for (char *p = r->status; (p = strchr(p, '\n')) != NULL;) /* systemd reads one assignment from each line */
         *p = ' ';
-    config_release(&r->next);
-    r->next = (struct config){0};
+    drop_next(r);
 }
 
-static void apply(struct reload *r)
+static void apply(struct reload *r, struct reload_keeps kept)
 {
+    char restart[RELOAD_TEXT_MAX];
+
     log_threshold = (enum log_level)r->next.common.log_level;
     r->calls.tune(&r->next, r->calls.arg);
-    log_changes(r, &r->next);
+    note_changes(r, kept, restart);
+    if (restart[0] != '\0')
+        snprintf(r->status, sizeof r->status, "options reloaded; a restart is needed for %.1100s", restart);
+    else
+        snprintf(r->status, sizeof r->status, "options reloaded");
+    log_info("options reloaded");
+    r->kept = kept;
     config_release(&r->latest);
     r->latest = r->next;
     r->next = (struct config){0};
+}
+
+/* The security settings are reloaded even if the options are rejected. */
+static void end_dry_run(struct reload *r, bool is_accepted, const char *why, struct reload_keeps kept)
+{
+    struct reload_prediction *p = &r->prediction;
+    reload_predicted_fn *predicted = r->predicted;
+
+    if (is_accepted) {
+        p->options[0] = '\0';
+        note_changes(r, kept, p->restart);
+    } else if (why != NULL || p->options[0] == '\0') {
+        snprintf(p->options, sizeof p->options, "%s", why != NULL ? why : "they cannot be read");
+    }
+    security_check_reload(r->started, is_accepted ? &r->next : reload_current(r), p->security, sizeof p->security);
+    drop_next(r);
+    r->predicted = NULL;
+    predicted(p, r->predicted_arg);
+}
+
+/* `why` is NULL if config_error() has given the reason. */
+static void end(struct reload *r, bool is_accepted, const char *why, struct reload_keeps kept)
+{
+    if (r->predicted != NULL) {
+        end_dry_run(r, is_accepted, why, kept);
+        return;
+    }
+    if (is_accepted)
+        apply(r, kept);
+    else
+        reject(r, why);
+    r->ended(r);
 }
 
 static void on_dirs_changed(struct dir_reload *dirs)
@@ -199,17 +248,34 @@ static void on_dirs_changed(struct dir_reload *dirs)
     struct reload *r = CONTAINER_OF(dirs, struct reload, dirs);
 
     r->busy = false;
-    if (dirs->why[0] != '\0') {
-        reject(r, dirs->why);
-    } else {
-        r->keeps_max = dirs->keeps_max;
-        r->keeps_disk_type = dirs->keeps_disk_type;
-        r->keeps_min_free = dirs->keeps_min_free;
-        apply(r);
-    }
-    r->ended(r);
+    end(r, dirs->why[0] == '\0', dirs->why, (struct reload_keeps){dirs->keeps_max, dirs->keeps_disk_type, dirs->keeps_min_free});
     if (r->again)
         reload_options(r);
+}
+
+static void begin(struct reload *r)
+{
+    if (r->predicted != NULL)
+        config_errors_to_text(r->prediction.options, sizeof r->prediction.options);
+    else
+        config_errors_to_log();
+    bool is_valid = reread_options(r->started, &r->next) == 0 && check_allowlist(r) == 0;
+
+    sodium_stackzero(SETTINGS_STACK_BYTES);
+    if (r->predicted != NULL)
+        config_errors_to_log();
+    if (!is_valid) {
+        end(r, false, NULL, r->kept);
+    } else if (r->calls.change_dirs == NULL || !have_dirs_changed(r)) {
+        end(r, true, NULL, r->kept);
+    } else if (!check_dirs(r, r->dirs.why, sizeof r->dirs.why)) {
+        end(r, false, r->dirs.why, r->kept);
+    } else {
+        r->busy = true;
+        r->dirs = (struct dir_reload){
+            .options = &r->next.volume, .loop = r->loop, .done = on_dirs_changed, .is_dry_run = r->predicted != NULL};
+        r->calls.change_dirs(&r->dirs, r->calls.arg);
+    }
 }
 
 void reload_options(struct reload *r)
@@ -220,22 +286,21 @@ void reload_options(struct reload *r)
         r->ended(r);
         return;
     }
-    int rc = reread_options(r->started, &r->next);
+    begin(r);
+}
 
-    sodium_stackzero(SETTINGS_STACK_BYTES);
-    if (rc != 0 || check_allowlist(r) != 0) {
-        reject(r, NULL);
-    } else if (r->calls.change_dirs == NULL || !have_dirs_changed(r)) {
-        apply(r);
-    } else if (!check_dirs(r, r->dirs.why, sizeof r->dirs.why)) {
-        reject(r, r->dirs.why);
-    } else {
-        r->busy = true;
-        r->dirs = (struct dir_reload){.options = &r->next.volume, .loop = r->loop, .done = on_dirs_changed};
-        r->calls.change_dirs(&r->dirs, r->calls.arg);
+void reload_predict(struct reload *r, reload_predicted_fn *fn, void *arg)
+{
+    static const struct reload_prediction busy = {.unknown = "the previous reload is still waiting for a disk"};
+
+    if (r->busy) {
+        fn(&busy, arg);
         return;
     }
-    r->ended(r);
+    memset(&r->prediction, 0, sizeof r->prediction);
+    r->predicted = fn;
+    r->predicted_arg = arg;
+    begin(r);
 }
 
 void reload_release(struct reload *r)

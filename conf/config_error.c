@@ -15,6 +15,8 @@
 static uint32_t printed[100]; /* checksums */
 static size_t printed_count;
 static bool to_log;
+static char *kept_text; /* borrowed */
+static size_t kept_cap;
 
 static bool is_new(uint32_t sum)
 {
@@ -37,6 +39,10 @@ int config_error(const char *command, const char *where, const char *fmt, ...)
     va_start(ap, fmt);
     vsnprintf(text + strlen(text), sizeof text - strlen(text), fmt, ap);
     va_end(ap);
+    if (kept_text != NULL) {
+        snprintf(kept_text, kept_cap, "%s", text);
+        return -1;
+    }
     if (!is_new(crc32c(0, text, strlen(text))))
         return -1;
     if (to_log) {
@@ -53,4 +59,11 @@ void config_errors_to_log(void)
 {
     printed_count = 0;
     to_log = true;
+    kept_text = NULL;
+}
+
+void config_errors_to_text(char *out, size_t cap)
+{
+    kept_text = out;
+    kept_cap = cap;
 }

@@ -18,6 +18,7 @@
 #include "net/auth/tokens.h"
 #include "net/auth/whitelist.h"
 #include "net/sys/log.h"
+#include "net/tls/reload_check.h"
 #include "net/tls/setup.h"
 
 #define NO_CLIENT "0.0.0.0" /* no connection comes from this address */
@@ -173,7 +174,9 @@ static void reload_allowlist(char **next)
     *next = NULL;
 }
 
-static int apply_tls(struct security_settings *s, const struct config *c)
+typedef const char *tls_step(const struct security_options *o, const char *master_host, const char *volume_host, bool strict);
+
+static int apply_tls(struct security_settings *s, const struct config *c, tls_step *step)
 {
     bool master = started.cmd == CMD_MASTER || (started.cmd == CMD_SERVER && c->common.run_master);
     bool volume = started.cmd == CMD_VOLUME || (started.cmd == CMD_SERVER && c->common.run_volume);
@@ -184,7 +187,7 @@ static int apply_tls(struct security_settings *s, const struct config *c)
         grpc->cert.text = grpc->key.text = grpc->client_cert.text = grpc->client_key.text = "";
     if (started.cmd == CMD_BENCHMARK_S3)
         s->options.https_client_enabled.number = mode_s3_uses_https(&c->mode);
-    const char *why = tls_setup(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL, s->strict);
+    const char *why = step(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL, s->strict);
     return why == NULL ? 0 : security_settings_fail(s, "%s", why);
 }
 
@@ -193,7 +196,7 @@ static int apply(struct security_settings *s, const struct config *c, bool again
 {
     const struct security_options *o = &s->options;
 
-    if ((again && gate_check_reload(s) != 0) || apply_tls(s, c) != 0 || gate_setup(s, c, started.cmd, again) != 0)
+    if ((again && gate_check_reload(s) != 0) || apply_tls(s, c, tls_setup) != 0 || gate_setup(s, c, started.cmd, again) != 0)
         return -1;
     if (tokens_configure(o) != 0)
         return security_settings_fail(s, "out of memory");
@@ -314,6 +317,26 @@ void security_show(const struct config *c, setting_show_fn *show)
     if (r != NULL && read_all(r, c) == 0)
         security_settings_show(&r->settings, show);
     report(print_info, print_warning);
+    sodium_free(r);
+}
+
+void security_check_reload(const struct config *c, const struct config *current, char *why, size_t cap)
+{
+    struct reading *r = sodium_malloc(sizeof *r);
+    char *list = NULL;
+
+    snprintf(why, cap, "%s", r != NULL ? "they cannot be read" : "out of memory");
+    if (r == NULL)
+        return;
+    struct security_settings *s = &r->settings;
+    config_errors_to_text(why, cap);
+    if (read_all(r, c) == 0 && join_allowlists(s, current, &list) == 0 && gate_check_reload(s) == 0 &&
+        apply_tls(s, c, tls_check_reload) == 0)
+        why[0] = '\0';
+    else if (s->error[0] != '\0')
+        snprintf(why, cap, "%s", s->error);
+    config_errors_to_log();
+    free(list);
     sodium_free(r);
 }
 

@@ -23,6 +23,8 @@ void security_show(const struct config *c, setting_show_fn *show);
 /* Reloads all settings.  If they are invalid or would disable tokens, that is logged and the keys stay unchanged.  c has the
  * options of the start, and `current` those of the last reload, from which -whiteList is taken. */
 void security_reload(const struct config *c, const struct config *current);
+/* Makes the checks of security_reload(), and changes nothing.  `why` becomes the reason for a rejection, or "". */
+void security_check_reload(const struct config *c, const struct config *current, char *why, size_t cap);
 /* Checks a reloaded -whiteList.  Returns 0, or -1 after reporting the error. */
 int security_check_allowlist(const char *text, const char *where);
 

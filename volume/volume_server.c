@@ -215,7 +215,7 @@ static void find_self(struct volume_server *s)
         addr_join(bytes_str(o->ip), o->port_public != 0 ? o->port_public : o->port, s->node.public_url);
 }
 
-static int open_store(struct volume_server *s)
+static int open_store(struct volume_server *s, const struct discovery *found)
 {
     const struct volume_options *o = &s->node.o;
     struct store_options so;
@@ -242,7 +242,7 @@ static int open_store(struct volume_server *s)
     bool skips_journal_dir = journal_dir_hangs(o->journal_dir);
     if (skips_journal_dir)
         so.dir_count--;
-    int rc = disks_new(&so, &s->disks);
+    int rc = disks_new(&so, found, &s->disks);
     if (rc == 0)
         rc = store_open(&so, &s->store);
     if (rc == 0 && skips_journal_dir)
@@ -390,7 +390,8 @@ static void connect_data_path(struct volume_server *s)
 
 static void maintain(void *arg);
 
-int volume_server_new(const struct volume_options *o, struct loop *accept_loop, struct volume_server **out)
+int volume_server_new(const struct volume_options *o, const struct discovery *found, struct loop *accept_loop,
+                      struct volume_server **out)
 {
     struct volume_server *s = calloc(1, sizeof *s);
     if (s == NULL)
@@ -409,7 +410,7 @@ int volume_server_new(const struct volume_options *o, struct loop *accept_loop, 
     in_flight_init(&s->data.image_memory, IMAGE_WORKERS_BYTES, IMAGE_QUEUE_MS);
     if (rc == 0) {
         find_self(s);
-        rc = open_store(s);
+        rc = open_store(s, found);
     }
     if (rc == 0)
         rc = budget_new(s->store, o->background_bytes_per_s, &s->budget);

@@ -13,13 +13,16 @@
 /* All defaults; no folder. */
 void volume_options_init(struct volume_options *o);
 
+struct discovery;
 struct volume_server;
 struct text_buffer;
 
 /* Checks the options, opens the folders and lists their volumes.  Blocks.  `accept_loop` is borrowed for the server's life and
  * not run yet (or the caller is on its thread).  On failure one log line names the option or folder and the cause:
- * DFS_EINVAL for options, else what the folder said. */
-int volume_server_new(const struct volume_options *o, struct loop *accept_loop, struct volume_server **out);
+ * DFS_EINVAL for options, else what the folder said.  `found` says which directories are missing (disks/discovery.h); it is
+ * borrowed too, and may be NULL. */
+int volume_server_new(const struct volume_options *o, const struct discovery *found, struct loop *accept_loop,
+                      struct volume_server **out);
 
 /* Opens the ports and starts to serve: volumes still loading answer 503.  DFS_EBUSY and so on when a port cannot be had, said in
  * one log line; then only volume_server_free() may follow.  Thread of new. */

@@ -1,11 +1,15 @@
 /* Reads the tables of mounts. */
 #include "net/sys/mounts.h"
 
+#include <errno.h>
 #include <libgen.h>
 #include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
+
+#include "net/sys/disk.h"
 
 bool path_resolve(const char *path, char out[PATH_MAX])
 {
@@ -33,6 +37,45 @@ static size_t without_end_slashes(const char *path)
     while (n > 0 && path[n - 1] == '/')
         n--;
     return n;
+}
+
+void path_resolve_existing(const char *path, char out[PATH_MAX])
+{
+    char existing[PATH_MAX], resolved[PATH_MAX] = "";
+
+    snprintf(existing, sizeof existing, "%s", path);
+    for (char *slash; !path_resolve(existing, resolved); *slash = '\0') {
+        slash = strrchr(existing, '/');
+        resolved[0] = '\0';
+        if (slash == NULL)
+            break;
+    }
+    if (snprintf(out, PATH_MAX, "%.*s%s", (int)without_end_slashes(resolved), resolved, path + strlen(existing)) >= PATH_MAX)
+        snprintf(out, PATH_MAX, "%s", path);
+}
+
+void path_make_absolute(const char *path, char out[PATH_MAX])
+{
+    char cwd[PATH_MAX];
+    int n = (int)without_end_slashes(path);
+
+    if (path[0] == '/' || getcwd(cwd, sizeof cwd) == NULL || snprintf(out, PATH_MAX, "%s/%.*s", cwd, n, path) >= PATH_MAX)
+        snprintf(out, PATH_MAX, "%.*s", n > 0 ? n : 1, path);
+}
+
+bool path_is_writable(const char *path)
+{
+    return access(path, W_OK | X_OK) == 0;
+}
+
+/* A symbolic link into a disk that is not mounted takes the name, although its target does not exist. */
+bool path_can_be_created(const char *path)
+{
+    char parent[PATH_MAX];
+    struct stat st;
+
+    snprintf(parent, sizeof parent, "%s", path);
+    return lstat(path, &st) == -1 && errno == ENOENT && path_is_writable(dirname(parent));
 }
 
 bool path_is_within(const char *path, const char *dir)
@@ -64,4 +107,13 @@ bool mount_is_missing(const char *resolved, char out[PATH_MAX])
     mount_point_of(MOUNTS_CONFIGURED, resolved, out);
     mount_point_of(MOUNTS_CURRENT, resolved, mounted);
     return mounted[0] != '\0' && without_end_slashes(out) > without_end_slashes(mounted);
+}
+
+bool mount_has_own_device(const char *path)
+{
+    char parent[PATH_MAX + sizeof "/.."];
+    struct stat own, above;
+
+    snprintf(parent, sizeof parent, "%s/..", path);
+    return disk_stat(path, &own) == 0 && disk_stat(parent, &above) == 0 && own.st_dev != above.st_dev;
 }

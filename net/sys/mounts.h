@@ -13,6 +13,13 @@ bool path_resolve(const char *path, char out[PATH_MAX]);
 /* Resolves all but the last name, which is not looked up.  If the parent cannot be resolved, out is the path as given.  Returns
  * false if out is truncated.  Blocks. */
 bool path_resolve_parent(const char *path, char out[PATH_MAX]);
+/* Resolves as much of an absolute path as exists, and appends the rest.  Blocks. */
+void path_resolve_existing(const char *path, char out[PATH_MAX]);
+/* Prepends the working directory to a relative path, and drops slashes at the end.  It does not touch the path. */
+void path_make_absolute(const char *path, char out[PATH_MAX]);
+/* Whether this process may write to the path, or create a directory with that name.  Blocks. */
+bool path_is_writable(const char *path);
+bool path_can_be_created(const char *path);
 /* Whether `path` is `dir` or lies below it, judged by the text alone. */
 bool path_is_within(const char *path, const char *dir);
 
@@ -21,5 +28,7 @@ bool path_is_within(const char *path, const char *dir);
 void mount_point_of(const char *table, const char *resolved, char out[PATH_MAX]);
 /* Returns whether the path belongs on a file system of /etc/fstab that is not mounted; out is then its mount point. */
 bool mount_is_missing(const char *resolved, char out[PATH_MAX]);
+/* Whether a directory is on another device than its parent.  A directory that is bound to itself is not.  Blocks. */
+bool mount_has_own_device(const char *path);
 
 #endif

@@ -12,6 +12,7 @@
 #include "net/sys/log.h"
 #include "net/text/reporter.h"
 #include "net/tls/context.h"
+#include "net/tls/reload_check.h"
 
 #define DAY_S 86400
 
@@ -443,7 +444,8 @@ static void swap_with_current(struct tls_context *contexts[TLS_USES], const stru
     pthread_mutex_unlock(&lock);
 }
 
-const char *tls_setup(const struct security_options *o, const char *master_host, const char *volume_host, bool strict)
+static const char *set_up(const struct security_options *o, const char *master_host, const char *volume_host, bool strict,
+                          bool is_dry_run)
 {
     struct planning g = {.o = o, .strict = strict};
     struct tls_context *contexts[TLS_USES] = {0};
@@ -457,7 +459,7 @@ const char *tls_setup(const struct security_options *o, const char *master_host,
         misnamed |= contexts[use] != NULL && contexts[use]->misnamed && g.plans[use].grpc;
         tls_context_put(before);
     }
-    if (ok) {
+    if (ok && !is_dry_run) {
         swap_with_current(contexts, &g.notes);
         warn_of_expiries();
         if (!settled)
@@ -466,4 +468,14 @@ const char *tls_setup(const struct security_options *o, const char *master_host,
     for (int use = 0; use < TLS_USES; use++)
         tls_context_put(contexts[use]);
     return ok ? NULL : tls_error_text();
+}
+
+const char *tls_setup(const struct security_options *o, const char *master_host, const char *volume_host, bool strict)
+{
+    return set_up(o, master_host, volume_host, strict, false);
+}
+
+const char *tls_check_reload(const struct security_options *o, const char *master_host, const char *volume_host, bool strict)
+{
+    return set_up(o, master_host, volume_host, strict, true);
 }

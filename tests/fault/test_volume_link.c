@@ -74,7 +74,7 @@ static int setup(void **state)
     o.upload_limit_bytes = o.download_limit_bytes = 4 * sizeof large;
     memset(o.min_free, 0, sizeof o.min_free);
     assert_int_equal(loop_new("main", &main_loop), 0);
-    assert_int_equal(volume_server_new(&o, main_loop, &server), 0);
+    assert_int_equal(volume_server_new(&o, NULL, main_loop, &server), 0);
     assert_int_equal(volume_server_start(server), 0);
     store_load_wait(volume_server_store(server));
     assert_int_equal(pthread_create(&thread, NULL, run_main, main_loop), 0);

@@ -1,6 +1,7 @@
 """The class that starts, signals and stops every long-running program of a test."""
 import contextlib
 import glob
+import functools
 import os
 import pathlib
 import re
@@ -8,7 +9,7 @@ import signal
 import subprocess
 
 from kit import simulation
-from kit.system import kill_at_exit
+from kit.system import kill_at_exit, temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
 TCP_LISTEN = '0A'  # the state in /proc/net/tcp
@@ -30,9 +31,15 @@ def crashes():
             yield process.name, f'status {popen.returncode}; the end of its log:\n{log.decode(errors="replace")}'
 
 
+@functools.cache
+def state_home() -> str:
+    """Takes the place of ~/.local/state, where daemons record the mount points of their disks."""
+    return temp_dir()
+
+
 def daemon_environment(extra=None):
     """The environment of every Process.  A setting that all daemons of all tests need belongs here."""
-    return {**os.environ, **(extra or {})}
+    return {**os.environ, 'XDG_STATE_HOME': state_home(), **(extra or {})}
 
 
 class Process:

@@ -9,6 +9,7 @@ struct dir_reload {
     const struct volume_options *options; /* borrowed until done() */
     struct loop *loop;                    /* on which done() runs */
     void (*done)(struct dir_reload *r);
+    bool is_dry_run; /* it makes every check, and changes nothing */
 
     /* the result */
     char why[1024]; /* "" on success; else one line that says why the reload was rejected */

@@ -4,8 +4,10 @@
 #define DFS_VOLUME_DISKS_DISKS_H
 
 #include "volume/base/dir_reload.h"
+#include "volume/engine/location/store_directories.h"
 #include "volume/http/handlers.h"
 
+struct discovery;
 struct disks;
 
 /* All of it is borrowed until disks_free(). */
@@ -21,9 +23,10 @@ struct disks_deps {
     struct holder *holder;
 };
 
-/* Call it before the store is opened.  It finds the directories whose replacement is pending, and sets so->released_uuids for them.
- * Blocks.  DFS_ENOMEM; *out must be freed after an error too. */
-int disks_new(struct store_options *so, struct disks **out);
+/* Call it before the store is opened.  It sets so->released_uuids for the directories that are missing, or whose replacement is
+ * pending.  `found` is borrowed until disks_free(); if it is NULL, no directory counts as missing and no records are kept.  Blocks.
+ * DFS_ENOMEM; *out must be freed after an error too. */
+int disks_new(struct store_options *so, const struct discovery *found, struct disks **out);
 /* Call it after store_load_start(), and before the control loop runs disks_watch().  Blocks.  DFS_ENOMEM, DFS_ENOTHREAD. */
 int disks_start(struct disks *d, const struct disks_deps *deps);
 /* Begins to look for new disks.  Control loop. */
@@ -32,6 +35,9 @@ void disks_watch(struct disks *d);
 void disks_stop(struct disks *d);
 /* After the control loop has ended, and before it is freed.  NULL is allowed. */
 void disks_free(struct disks *d);
+
+/* Whether the server waits for a directory that was missing at the start; `why` is then a clause.  Any thread. */
+bool disks_is_missing(struct disks *d, uint32_t index, char why[DIR_WHY_MAX]);
 
 /* volume_server_reload_dirs(). */
 void disks_reload(struct disks *d, struct dir_reload *r);

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/health/findings.h"
+#include "net/sys/disk.h"
 #include "net/sys/mounts.h"
 #include "volume/base/node.h"
 #include "volume/disks/slots.h"
@@ -36,12 +37,26 @@ static uint32_t find_slot(const struct plan *p, const char *path, bool resolved)
     return NO_SLOT;
 }
 
+/* The start may have found the directory of that path on another mount point. */
+static uint32_t find_displaced_slot(const struct plan *p, const char *path)
+{
+    for (uint32_t i = 0; i < p->dir_count; i++) {
+        const char *listed = p->disks->slots[i].listed;
+
+        if (!p->kept[i] && location_is_listed(&p->dirs[i]) && listed != NULL && strcmp(path, listed) == 0)
+            return i;
+    }
+    return NO_SLOT;
+}
+
 static void keep(struct plan *p, uint32_t index, const struct dir_spec *spec)
 {
     const struct min_free *has = &p->dirs[index].min_free;
     struct dir_reload *r = p->request;
 
     p->kept[index] = true;
+    if (p->disks->slots[index].listed != NULL) /* it has the options of another path */
+        return;
     r->keeps_max |= spec->max_volumes != p->disks->slots[index].max_volumes;
     r->keeps_disk_type |= strcmp(spec->disk_type, store_disk_type(p->disks->deps.store, index)) != 0;
     r->keeps_min_free |= spec->min_free.bytes != has->bytes || spec->min_free.percent != has->percent;
@@ -76,8 +91,10 @@ static void compare(struct plan *p)
     }
     for (uint32_t i = 0; i < unknown_count; i++) {
         char resolved[PATH_MAX];
-        uint32_t index = path_resolve(unknown[i].path, resolved) ? find_slot(p, resolved, true) : NO_SLOT;
+        uint32_t index = find_displaced_slot(p, unknown[i].path);
 
+        if (index == NO_SLOT && path_resolve(unknown[i].path, resolved))
+            index = find_slot(p, resolved, true);
         if (index != NO_SLOT && !p->dirs[index].released)
             keep(p, index, &unknown[i]);
         else
@@ -126,7 +143,7 @@ static int check_removal(struct plan *p, uint32_t index)
         return dir_fail(p->request->why, DFS_EBUSY, "data directory '%s' cannot be removed without a restart: the master or a "
                         "gateway uses '%s'", dir->dir_as_given, state_dir);
     int rc = check_contents(p, index);
-    if (rc != 0)
+    if (rc != 0 || p->request->is_dry_run)
         return rc;
     store_dir_fence(p->disks->deps.store, index, true);
     p->fenced[index] = true;
@@ -164,6 +181,47 @@ static int choose_slot(struct plan *p, uint32_t n)
 
 /* ---- the changes ---- */
 
+/* Opening a directory creates these. */
+static const char *const first_files[] = {"vol_dir.uuid", "dfs.lock"};
+
+static const char *first_file(const char *dir, size_t number, char out[PATH_MAX])
+{
+    (void)snprintf(out, PATH_MAX, "%s/%s", dir, first_files[number]);
+    return out;
+}
+
+/* Directories that are not going to be used are closed again, and left as they were. */
+static int open_all(struct plan *p, struct disk_location **opened)
+{
+    bool is_new[STORE_LOCATIONS_MAX][ARRAY_LEN(first_files)] = {{false}};
+    char path[PATH_MAX];
+    struct stat st;
+
+    for (uint32_t i = 0; i < p->added_count; i++)
+        for (size_t k = 0; k < ARRAY_LEN(first_files); k++)
+            is_new[i][k] = disk_stat(first_file(p->added[i].path, k, path), &st) == DFS_ENOTFOUND;
+    int rc = slots_open(p->disks, p->added, p->added_count, opened, p->request->why);
+    if (rc == 0 && !p->request->is_dry_run)
+        return 0;
+    for (uint32_t i = 0; i < p->added_count; i++) {
+        for (size_t k = 0; k < ARRAY_LEN(first_files); k++)
+            if (is_new[i][k])
+                (void)disk_unlink(first_file(p->added[i].path, k, path));
+        if (rc == 0)
+            store_dir_discard(opened[i]);
+    }
+    return rc;
+}
+
+static int add(struct plan *p, uint32_t n, struct disk_location *loc)
+{
+    struct slot *slot = &p->disks->slots[p->added_slots[n]];
+
+    slot->listed = NULL;
+    slot->record.is_displaced = false;
+    return slot_fill(p->disks, p->added_slots[n], loc, &p->added[n], p->request->why);
+}
+
 static int add_all(struct plan *p)
 {
     struct disk_location *opened[STORE_LOCATIONS_MAX];
@@ -172,12 +230,12 @@ static int add_all(struct plan *p)
     for (uint32_t i = 0; rc == 0 && i < p->added_count; i++)
         rc = choose_slot(p, i);
     if (rc == 0)
-        rc = slots_open(p->disks, p->added, p->added_count, opened, p->request->why);
-    if (rc != 0)
+        rc = open_all(p, opened);
+    if (rc != 0 || p->request->is_dry_run)
         return rc;
     for (uint32_t i = 0; i < p->added_count; i++) {
         if (rc == 0)
-            rc = slot_fill(p->disks, p->added_slots[i], opened[i], &p->added[i], p->request->why);
+            rc = add(p, i, opened[i]);
         else
             store_dir_discard(opened[i]);
     }
@@ -199,6 +257,8 @@ static void run_reload(struct work *w)
             rc = check_removal(&p, i);
     if (rc == 0)
         rc = add_all(&p);
+    if (r->is_dry_run)
+        return;
     for (uint32_t i = 0; i < p.dir_count; i++) {
         if (rc == 0 && p.fenced[i] && slot_release(p.disks, i) != 0)
             rc = dir_fail(r->why, DFS_ENOMEM, "out of memory");
@@ -207,6 +267,8 @@ static void run_reload(struct work *w)
         if (rc == 0 && !p.kept[i] && p.dirs[i].awaited)
             (void)slot_set_replacement(p.disks, i, NULL);
     }
+    if (rc == 0) /* the records of the directories that were removed */
+        r->disks->watching = r->disks->unsaved = true;
     if (rc == 0 && !p.skips_journal_dir)
         store_clear_journal_dir_error(store);
 }

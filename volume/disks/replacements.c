@@ -34,7 +34,7 @@ static bool take_text(struct bytes *rest, char *out, size_t cap)
 int replacement_decode(struct bytes file, const char *path, struct replacement *out)
 {
     while (file.n > 0) {
-        struct replacement r;
+        struct replacement r = {.is_missing = false};
 
         if (!take_text(&file, r.uuid, sizeof r.uuid) || !uuid_is_text(bytes_str(r.uuid)) ||
             !take_text(&file, r.mount_point, sizeof r.mount_point) || !take_text(&file, r.path, sizeof r.path))
@@ -63,12 +63,12 @@ static bool is_recorded_in(const char *dir, const char *path, struct replacement
 }
 
 /* A directory that was offline may still have the entry of a replacement that is complete. */
-bool replacement_find(const char *const *dirs, uint32_t count, uint32_t index, struct replacement *out, bool *recorded)
+bool replacement_find(const char *const *dirs, uint32_t count, const char *path, struct replacement *out, bool *recorded)
 {
     char why[DIR_WHY_MAX], uuid[STORE_UUID_MAX];
 
     for (uint32_t i = 0; i < count; i++) {
-        if (i == index || !is_recorded_in(dirs[i], dirs[index], out))
+        if (dirs[i] == path || !is_recorded_in(dirs[i], path, out))
             continue;
         *recorded = true;
         if (replacement_check(out, why) != 0 || store_dir_read_uuid(out->path, uuid) != 0)
@@ -131,7 +131,7 @@ static bool save_in(struct store *s, uint32_t index, const char *dir, struct rep
     struct list_write w = {.store = s, .index = index, .dir = dir, .rc = DFS_ENOMEM};
 
     for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
-        if (list[i] != NULL)
+        if (list[i] != NULL && !list[i]->is_missing)
             text_printf(&w.file, "%s%c%s%c%s%c", list[i]->uuid, '\0', list[i]->mount_point, '\0', list[i]->path, '\0');
     if (!w.file.failed && !store_run_on_disk(s, index, &job, &w))
         return false;

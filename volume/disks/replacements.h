@@ -16,13 +16,14 @@ struct replacement {
     char uuid[STORE_UUID_MAX];
     char mount_point[PATH_MAX];
     char path[PATH_MAX];
+    bool is_missing; /* nobody has asked for it: the disk was missing at the start, and may return.  Such an entry is not stored. */
 };
 
 /* Finds the entry for a path in the contents of a file.  DFS_ENOTFOUND, DFS_ECORRUPT.  Pure. */
 int replacement_decode(struct bytes file, const char *path, struct replacement *out);
-/* At a start: returns whether one of the directories records that dirs[index] is being replaced, and that is still so.  Sets
- * *recorded also for an entry that is outdated.  Blocks. */
-bool replacement_find(const char *const *dirs, uint32_t count, uint32_t index, struct replacement *out, bool *recorded);
+/* At a start: returns whether one of the directories records that `path` is being replaced, and that is still so.  Sets *recorded
+ * also for an entry that is outdated.  Blocks. */
+bool replacement_find(const char *const *dirs, uint32_t count, const char *path, struct replacement *out, bool *recorded);
 
 /* Returns 0 if a directory other than the old one is at the path, on a mounted disk.  Otherwise `why` says what is missing:
  * DFS_EEXIST means that the old directory is there, and DFS_ENOTFOUND anything else.  Blocks. */

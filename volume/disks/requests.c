@@ -172,6 +172,7 @@ static int release(struct disk_request *q)
 
     if (r == NULL)
         return dir_fail(q->error, 503, "out of memory");
+    r->is_missing = false;
     (void)snprintf(r->uuid, sizeof r->uuid, "%s", q->dir.uuid);
     (void)snprintf(r->mount_point, sizeof r->mount_point, "%s", d->slots[index].mount_point);
     (void)snprintf(r->path, sizeof r->path, "%s", q->dir.dir_as_given);

@@ -14,6 +14,7 @@
 #include "volume/base/fence.h"
 #include "volume/base/node.h"
 #include "volume/engine/location/location_journal_dir.h"
+#include "volume/engine/location/location_returned.h"
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
@@ -64,6 +65,8 @@ static int check_mounted(struct disks *d, const struct dir_spec *spec, char why[
     } else if (path_resolve(spec->path, resolved) && mount_is_missing(resolved, mount_point)) {
         return dir_fail(why, DFS_ENOTFOUND, "the disk of data directory '%s' is not mounted: " MOUNTS_CONFIGURED " lists '%s'",
                         spec->path, mount_point);
+    } else if (discovery_check_mount(d->discovery, spec->path, cause) != 0) {
+        return dir_fail(why, DFS_ENOTFOUND, "cannot use data directory '%s': %s", spec->path, cause);
     }
     return 0;
 }
@@ -114,8 +117,10 @@ int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const 
         return dir_fail(why, rc, "cannot use data directory '%s': %s", spec->path, dfs_err_text(rc));
     }
     store_save_journal_mount(d->deps.store, index);
+    slot_note_opened(d, index, spec);
     log_info("data directory '%s' is in use as number %u", dir.dir_as_given, index);
     d->watching = d->unsaved = true; /* it needs the list of replacements, and may have brought an old one */
+    d->save_again_ms = 0;
     return 0;
 }
 
@@ -179,6 +184,13 @@ int slot_release(struct disks *d, uint32_t index)
 
 /* ---- replacing ---- */
 
+static void set_why_missing(struct disks *d, uint32_t index, const char *why)
+{
+    pthread_mutex_lock(&d->lock);
+    (void)snprintf(d->slots[index].why_missing, DIR_WHY_MAX, "%s", why);
+    pthread_mutex_unlock(&d->lock);
+}
+
 bool slot_set_replacement(struct disks *d, uint32_t index, struct replacement *r)
 {
     bool everywhere;
@@ -187,10 +199,31 @@ bool slot_set_replacement(struct disks *d, uint32_t index, struct replacement *r
     d->replacements[index] = r;
     d->slots[index].waits_for[0] = '\0';
     store_dir_await(d->deps.store, index, r != NULL);
+    set_why_missing(d, index, "");
     bool saved = replacements_save(d->deps.store, d->replacements, &everywhere);
-    d->unsaved = !everywhere;
+    d->unsaved |= !everywhere;
     d->watching = true;
     return saved;
+}
+
+/* A directory that was missing at the start may be the old one or a new one. */
+static int check_disk(const struct disks *d, const struct replacement *r, bool old_disk, char why[DIR_WHY_MAX])
+{
+    if (r->is_missing)
+        return discovery_check_path(d->discovery, r->path, why);
+    int rc = replacement_check(r, why);
+    if (old_disk && rc == 0)
+        return dir_fail(why, DFS_ENOTFOUND, "another disk is mounted there");
+    return old_disk && rc == DFS_EEXIST ? 0 : rc;
+}
+
+/* The leader has then taken the old replica OUT, which it does only while another server has all of its writes. */
+static bool is_rebuilt_here(uint32_t volume_id, void *sets)
+{
+    struct set_view view;
+
+    sets_view(sets, volume_id, &view);
+    return (view.role == SET_IN_SYNC || view.role == SET_BACKFILLING) && view.leased && view.full > 0;
 }
 
 static int open_replacement(struct disks *d, uint32_t index, bool old_disk, char why[DIR_WHY_MAX])
@@ -202,13 +235,17 @@ static int open_replacement(struct disks *d, uint32_t index, bool old_disk, char
     store_location_info(d->deps.store, index, &old);
     if (old.state != DIR_CLOSED)
         return dir_fail(why, DFS_EBUSY, "files on the old disk are still in use; if it hangs, detach it so that its I/O fails");
-    int rc = replacement_check(r, why);
-    if (old_disk && rc == 0)
-        return dir_fail(why, DFS_ENOTFOUND, "another disk is mounted there");
-    if (rc != (old_disk ? DFS_EEXIST : 0))
+    int rc = check_disk(d, r, old_disk, why);
+    if (rc != 0)
         return rc;
     struct dir_spec spec = {r->path, d->slots[index].max_volumes, store_disk_type(d->deps.store, index), old.min_free};
     rc = slots_open(d, &spec, 1, &loc, why);
+    if (rc == DFS_EEXIST && r->is_missing) {
+        struct fencing_token known = fence_known(d->deps.fence);
+
+        store_dir_retire_replaced(d->deps.store, &spec, known.cluster_id, is_rebuilt_here, d->deps.sets);
+        rc = slots_open(d, &spec, 1, &loc, why);
+    }
     return rc != 0 ? rc : slot_fill(d, index, loc, &spec, why);
 }
 
@@ -224,7 +261,9 @@ int slot_complete_replacement(struct disks *d, uint32_t index, bool old_disk)
     }
     store_dir_await(d->deps.store, index, true); /* a directory that failed at the last step now has the slot */
     if (rc != DFS_EBUSY && strcmp(why, slot->waits_for) != 0)
-        log_info("waiting for the new disk of '%s': %s", d->replacements[index]->path, why);
+        log_info("waiting for the disk of '%s': %s", d->replacements[index]->path, why);
     memcpy(slot->waits_for, why, sizeof why);
+    if (d->replacements[index]->is_missing)
+        set_why_missing(d, index, why);
     return rc;
 }

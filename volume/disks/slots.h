@@ -6,6 +6,7 @@
 #include <pthread.h>
 
 #include "net/text/reporter.h"
+#include "volume/disks/discovery.h"
 #include "volume/disks/disks.h"
 #include "volume/disks/replacements.h"
 #include "volume/holder/holder.h"
@@ -14,17 +15,23 @@ struct slot {
     char mount_point[PATH_MAX]; /* of the directory when it was opened; "" if that is unknown */
     uint32_t max_volumes;       /* as given */
     char waits_for[DIR_WHY_MAX]; /* why the new disk of a replacement is not in use yet */
+    char why_missing[DIR_WHY_MAX]; /* the same for disks_is_missing(), under disks.lock; "" unless it was missing at the start */
+    const char *listed;            /* as in the options, if the start has found the directory at another path; else NULL */
+    struct dir_record record;
+    bool has_record;
 };
 
 struct disks {
     struct disks_deps deps;
+    const struct discovery *discovery; /* may be NULL */
+    uint64_t list_version;             /* of dfs.directories */
     struct slot slots[STORE_LOCATIONS_MAX];
     struct replacement *replacements[STORE_LOCATIONS_MAX]; /* by slot; NULL = none is pending */
-    bool unsaved;                                          /* some directory has an outdated list of them */
+    bool unsaved;                                          /* some directory has an outdated list of them, or of the records */
     uint64_t save_again_ms;                                /* when the list is written next, if so */
     char state_dirs[VOLUME_STATE_DIRS][PATH_MAX];          /* volume_options.state_dirs, resolved if they existed */
 
-    pthread_mutex_t lock; /* protects `pool`; any thread */
+    pthread_mutex_t lock; /* protects `pool` and slot.why_missing; any thread */
     struct work_pool *pool;
     atomic_bool watching; /* there is work for `watch` */
     struct loop_timer timer; /* these two: control loop */
@@ -62,5 +69,11 @@ int slot_release(struct disks *d, uint32_t index);
 bool slot_set_replacement(struct disks *d, uint32_t index, struct replacement *r);
 /* Takes the new disk of a pending replacement into use, or with `old_disk` the old one.  Otherwise sets slot.waits_for. */
 int slot_complete_replacement(struct disks *d, uint32_t index, bool old_disk);
+
+/* ---- slot_records.c ---- */
+/* Brings the record of a slot up to date with the directory that has just been opened in it. */
+void slot_note_opened(struct disks *d, uint32_t index, const struct dir_spec *spec);
+/* Stores the records wherever they have changed.  Returns false if a directory could not be written. */
+bool slots_save_records(struct disks *d);
 
 #endif

@@ -10,16 +10,23 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "volume/base/node.h"
+#include "volume/engine/store_quarantine.h"
 
 #define FILE_BYTES_MAX 256u
 
-/* SeaweedFS keeps it in the first directory. A reload can change which one that is, so a start uses the newest file of any. */
+/* SeaweedFS keeps it in the first directory. Any disk may be missing at a start, so each has the file, and the newest counts. */
+static uint32_t count_files(const struct volume_node *node, struct store *store)
+{
+    return node->o.dir_idx[0] != '\0' ? 1 : store_location_count(store);
+}
+
+/* Returns NULL for a directory that is not in use. */
 static const char *file_path(struct volume_node *node, struct store *store, uint32_t index, char path[PATH_MAX])
 {
     struct location_info location;
-    do
-        store_location_info(store, index++, &location);
-    while (location.released && index < store_location_count(store));
+    store_location_info(store, index, &location);
+    if (location.released && node->o.dir_idx[0] == '\0')
+        return NULL;
     snprintf(path, PATH_MAX, "%s/state.pb", node->o.dir_idx[0] != '\0' ? node->o.dir_idx : location.dir);
     return path;
 }
@@ -35,9 +42,11 @@ static void load(struct volume_node *node, struct store *store, uint32_t index)
 {
     char path[PATH_MAX], *packed = NULL;
     size_t n = 0;
-    int rc = disk_read_file(file_path(node, store, index, path), FILE_BYTES_MAX, &packed, &n);
+    if (file_path(node, store, index, path) == NULL)
+        return;
+    int rc = disk_read_file(path, FILE_BYTES_MAX, &packed, &n);
     VolumeServerPb__VolumeServerState *m = rc == 0 ? volume_server_pb__volume_server_state__unpack(NULL, n, (void *)packed) : NULL;
-    if (m != NULL && (index == 0 || m->version > atomic_load(&node->state_version)))
+    if (m != NULL && m->version >= atomic_load(&node->state_version))
         take(node, m->maintenance != 0, m->version);
     else if (m == NULL && rc != DFS_ENOTFOUND)
         log_warning("cannot read '%s', so maintenance mode is off: %s", path, dfs_err_text(rc != 0 ? rc : DFS_ECORRUPT));
@@ -47,7 +56,7 @@ static void load(struct volume_node *node, struct store *store, uint32_t index)
 
 void maintenance_load(struct volume_node *node, struct store *store)
 {
-    for (uint32_t i = 0; i < (node->o.dir_idx[0] != '\0' ? 1 : store_location_count(store)); i++)
+    for (uint32_t i = 0; i < count_files(node, store); i++)
         load(node, store, i);
 }
 
@@ -60,14 +69,18 @@ VolumeServerPb__VolumeServerState maintenance_state(const struct volume_node *no
 }
 
 /* A failing disk is a reason for maintenance, so the mode applies even if the file cannot be written. */
-static void save(struct volume_node *node, struct store *store)
+static void save(struct volume_node *node, struct store *store, uint32_t index)
 {
     VolumeServerPb__VolumeServerState m = maintenance_state(node);
     uint8_t packed[FILE_BYTES_MAX];
     char path[PATH_MAX];
-    int rc = disk_replace_file(file_path(node, store, 0, path), packed, protobuf_c_message_pack(&m.base, packed));
+    if (file_path(node, store, index, path) == NULL)
+        return;
+    int rc = node->o.dir_idx[0] != '\0' ? 0 : store_dir_writable(store, index); /* not below an empty mount point */
+    if (rc == 0)
+        rc = disk_replace_file(path, packed, protobuf_c_message_pack(&m.base, packed));
     if (rc != 0)
-        log_warning("cannot write '%s', so the change will not survive a restart: %s", path, dfs_err_text(rc));
+        log_warning("cannot write '%s', so the change may not survive a restart: %s", path, dfs_err_text(rc));
 }
 
 int maintenance_set(struct volume_node *node, struct store *store, const VolumeServerPb__VolumeServerState *wanted)
@@ -78,7 +91,8 @@ int maintenance_set(struct volume_node *node, struct store *store, const VolumeS
     int rc = wanted->version == 0 || wanted->version == version ? 0 : DFS_ESTALE;
     if (rc == 0) {
         take(node, wanted->maintenance != 0, version + 1);
-        save(node, store);
+        for (uint32_t i = 0; i < count_files(node, store); i++)
+            save(node, store, i);
     }
     pthread_mutex_unlock(&lock);
     return rc;

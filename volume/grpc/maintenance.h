@@ -1,4 +1,4 @@
-/* Maintenance mode. It survives a restart, because it is stored as in SeaweedFS: in state.pb of the first data directory. */
+/* Maintenance mode. It survives a restart, because it is stored as in SeaweedFS: in state.pb of the data directories. */
 #ifndef DFS_VOLUME_GRPC_MAINTENANCE_H
 #define DFS_VOLUME_GRPC_MAINTENANCE_H
 

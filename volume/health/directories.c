@@ -7,6 +7,7 @@
 
 #include "net/health/advice.h"
 #include "net/sys/disk_monitor.h"
+#include "volume/disks/disks.h"
 #include "volume/engine/store_health.h"
 #include "volume/health/sources.h"
 
@@ -47,6 +48,18 @@ static void report_awaited(const struct visit *v)
                                                          : "The server is closing its files.");
     finding_say(f.advice, "Mount the new disk, and create the empty directory. To see what the server waits for: %s",
                 advice_command("dfs disk replace -dryRun %s %s", v->server, v->location.dir).text);
+    add(v, &f);
+}
+
+static void report_missing_since_start(const struct visit *v, const char *why)
+{
+    bool is_journal_dir = disk_type_is_journal(store_disk_type(v->store, v->index));
+    struct finding f = finding_of(is_journal_dir ? FINDING_JOURNAL_DIR : FINDING_DIRECTORY_MISSING, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The data directory '%s' of %s is missing: %s.", v->location.dir_as_given, v->server, why);
+    finding_say(f.doing, "The server has started without it, and uses it as soon as it is back.");
+    finding_say(f.advice, "Check the disk (dmesg, findmnt) and mount it again. If it is lost, mount a new disk there and create "
+                          "the empty directory, or remove the directory from the options and reload.");
     add(v, &f);
 }
 
@@ -289,9 +302,12 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
     struct dir_health *h = &dirs[index];
     struct visit v = {.store = s->store, .index = index, .health = h, .all = dirs, .server = s->node->self_url,
                       .masters = s->node->o.masters, .out = out};
+    char why[DIR_WHY_MAX];
 
     store_location_info(s->store, index, &v.location);
-    if (v.location.awaited)
+    if (v.location.awaited && disks_is_missing(s->disks, index, why))
+        report_missing_since_start(&v, why);
+    else if (v.location.awaited)
         report_awaited(&v);
     if (v.location.released || v.location.uuid != h->uuid)
         return;

@@ -38,7 +38,7 @@ static void *run_main(void *arg)
 static void start_server(void)
 {
     assert_int_equal(loop_new("main", &main_loop), 0);
-    assert_int_equal(volume_server_new(&options, main_loop, &server), 0);
+    assert_int_equal(volume_server_new(&options, NULL, main_loop, &server), 0);
     assert_int_equal(volume_server_start(server), 0);
     store_load_wait(volume_server_store(server));
     assert_int_equal(pthread_create(&thread, NULL, run_main, main_loop), 0);
