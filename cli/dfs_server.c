@@ -21,6 +21,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/health/own_name.h"
 #include "net/health/process_metrics.h"
 #include "net/keyring.h"
 #include "net/local_store.h"
@@ -337,6 +338,16 @@ static void warn_of_open_ports(const struct config *c, bool with_s3, bool with_f
                     "change and delete every file system. Run `dfs key new` and set -whiteList");
 }
 
+static void examine_own_name(const struct config *c, bool with_volume)
+{
+    const struct common_options *o = &c->common;
+    char server[ADDR_TEXT_MAX];
+
+    addr_join(bytes_str(o->ip), with_volume ? c->volume.port : c->master.port, server);
+    if (c->cmd != CMD_NBD)
+        own_name_examine(o->ip, o->ip_bind[0] != '\0' ? o->ip_bind : o->ip, server);
+}
+
 static bool serves_tls(void)
 {
     return tls_is_on(TLS_GRPC_MASTER) || tls_is_on(TLS_GRPC_VOLUME) || tls_is_on(TLS_HTTP_MASTER) || tls_is_on(TLS_HTTP_VOLUME) ||
@@ -400,6 +411,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         return 1;
     }
     calls.reload.found = p.config;
+    examine_own_name(c, with_volume);
     rc = loop_new("dfs-main", &p.main_loop);
     if (rc == 0)
         rc = daemon_new(p.main_loop, c, calls, &p.daemon);

@@ -1,4 +1,4 @@
-/* Accepting: bursts from one listening socket, each socket dealt to one of the loops.
+/* Accepting: bursts from the listening sockets, each socket dealt to one of the loops.
  *
  * A listener is reference-counted, because sockets on their way to another loop still name it. */
 #include "net/listener.h"
@@ -21,9 +21,25 @@
 /* When the kernel cannot give a socket for lack of memory: wait instead of spinning. */
 #define ACCEPT_PAUSE_MS 100
 
+/* An address of a name may appear after the start, by DHCP or when IPv6 has found no duplicate of it. */
+#define REBIND_MS 2000
+
+/* One address of the host. */
+struct endpoint {
+    struct listener *listener;
+    union addr_socket at;
+    struct sock sock; /* closed unless it listens */
+    int rc;           /* of the last attempt to bind */
+};
+
 struct listener {
     struct listener_options opts;
-    struct sock sock;
+    char name[ADDR_HOST_MAX + 1]; /* the host, unless that is numeric or "localhost" */
+    struct endpoint endpoints[ADDR_SOCKETS_MAX];
+    uint32_t endpoint_count;
+    uint16_t port;
+    bool is_stopped;
+    struct loop_timer rebind;
     int spare_fd; /* given up at EMFILE so that one more connection can be taken and told so by closing it */
     struct loop_timer resume;
     uint32_t turn;
@@ -122,8 +138,9 @@ static void deal(struct listener *l, int fd, const struct sockaddr_storage *peer
 
 /* Out of descriptors: the connection at the head of the line is closed, so that its client learns at once and the
  * level-triggered event does not spin. */
-static void shed_one(struct listener *l)
+static void shed_one(struct endpoint *e)
 {
+    struct listener *l = e->listener;
     static struct log_gate gate;
     uint64_t swallowed;
     if (log_every(&gate, 5000, &swallowed))
@@ -131,48 +148,50 @@ static void shed_one(struct listener *l)
     struct sockaddr_storage peer;
     if (l->spare_fd != -1)
         sock_drop(l->spare_fd);
-    int fd = sock_accept(l->sock.fd, &peer);
+    int fd = sock_accept(e->sock.fd, &peer);
     if (fd != -1)
         sock_drop(fd);
     l->spare_fd = sock_new(AF_INET);
 }
 
-static void pause_accepting(struct listener *l)
+static void pause_accepting(struct endpoint *e)
 {
-    sock_wait_recv(&l->sock, false);
-    loop_timer_set(&l->resume, ACCEPT_PAUSE_MS);
+    sock_wait_recv(&e->sock, false);
+    loop_timer_set(&e->listener->resume, ACCEPT_PAUSE_MS);
 }
 
 static void on_resume(void *arg)
 {
     struct listener *l = arg;
-    if (l->sock.fd != -1 && !sock_wait_recv(&l->sock, true))
-        loop_timer_set(&l->resume, ACCEPT_PAUSE_MS);
+    for (struct endpoint *e = l->endpoints; e < l->endpoints + l->endpoint_count; e++)
+        if (e->sock.fd != -1 && !sock_wait_recv(&e->sock, true))
+            loop_timer_set(&l->resume, ACCEPT_PAUSE_MS);
 }
 
 /* False when this burst is over. */
-static bool accept_one(struct listener *l)
+static bool accept_one(struct endpoint *e)
 {
+    struct listener *l = e->listener;
     struct sockaddr_storage peer;
-    int fd = sock_accept(l->sock.fd, &peer);
+    int fd = sock_accept(e->sock.fd, &peer);
     if (fd != -1) {
         if (l->remote_algorithm[0] != '\0' && !is_local(fd, &peer))
             (void)sock_set_congestion_control(fd, l->remote_algorithm);
         deal(l, fd, &peer);
-        return l->sock.fd != -1; /* on_accept may have stopped us */
+        return !l->is_stopped; /* on_accept may have stopped us */
     }
     switch (errno) {
     case EAGAIN:
         return false;
     case EMFILE:
     case ENFILE:
-        shed_one(l);
+        shed_one(e);
         if (l->spare_fd == -1)
-            pause_accepting(l); /* another thread was quicker to take the descriptor: nothing to shed with */
+            pause_accepting(e); /* another thread was quicker to take the descriptor: nothing to shed with */
         return false;
     case ENOMEM:
     case ENOBUFS:
-        pause_accepting(l);
+        pause_accepting(e);
         return false;
     default:
         return true; /* ECONNABORTED and network errors of that one connection */
@@ -183,8 +202,8 @@ static void on_acceptable(evutil_socket_t fd, short what, void *arg)
 {
     (void)fd;
     (void)what;
-    struct listener *l = arg;
-    for (int i = 0; i < ACCEPT_BURST && accept_one(l); i++)
+    struct endpoint *e = arg;
+    for (int i = 0; i < ACCEPT_BURST && accept_one(e); i++)
         ;
 }
 
@@ -206,57 +225,191 @@ static int bind_error(int err)
     }
 }
 
-static int listen_on(const struct addrinfo *ai, int *out)
+static int listen_on(const union addr_socket *at, int *out)
 {
-    *out = sock_listen(ai->ai_addr, ai->ai_addrlen, LISTEN_BACKLOG);
+    *out = sock_listen(&at->any, addr_socket_len(at), LISTEN_BACKLOG);
     return *out == -1 ? bind_error(errno) : 0;
 }
 
-static int listen_on_host(const char *host, uint16_t port, int *out)
+static bool has_address(const struct addr_sockets *all, const struct addrinfo *ai)
 {
-    char service[8];
-    snprintf(service, sizeof service, "%u", port);
+    for (uint32_t i = 0; i < all->count; i++)
+        if (memcmp(&all->v[i], ai->ai_addr, ai->ai_addrlen) == 0)
+            return true;
+    return false;
+}
+
+/* Each address once, with the port 0.  Unlike addr_look_up(), it keeps the zone of a link-local address. */
+static int resolve(const char *host, struct addr_sockets *out)
+{
     struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
     struct addrinfo *list = NULL;
-    if (getaddrinfo(host, service, &hints, &list) != 0)
+
+    *out = (struct addr_sockets){0};
+    if (getaddrinfo(host, NULL, &hints, &list) != 0)
         return DFS_EINVAL;
-    int rc = DFS_EINVAL;
-    for (const struct addrinfo *ai = list; ai != NULL && rc != 0; ai = ai->ai_next)
-        rc = listen_on(ai, out);
+    for (const struct addrinfo *ai = list; ai != NULL && out->count < ADDR_SOCKETS_MAX; ai = ai->ai_next) {
+        if (ai->ai_addrlen > sizeof out->v[0] || has_address(out, ai))
+            continue;
+        memcpy(&out->v[out->count], ai->ai_addr, ai->ai_addrlen);
+        out->count++;
+    }
     freeaddrinfo(list);
-    return rc;
+    return 0;
 }
 
-/* Either wildcard means both families, or IPv4 alone where the kernel has no IPv6. */
-static int open_socket(const char *host, uint16_t port, int *out)
+static bool is_wildcard(const char *host)
 {
-    if (host != NULL && host[0] != '\0' && !addr_text_is_any(host))
-        return listen_on_host(host, port, out);
-    int rc = listen_on_host("::", port, out);
-    return rc == 0 || rc == DFS_EBUSY ? rc : listen_on_host("0.0.0.0", port, out);
-}
-
-static int open_listening_socket(const struct listener_options *opts, int *out)
-{
-    if (opts->unix_path == NULL)
-        return open_socket(opts->host, opts->port, out);
-    *out = sock_listen_unix(opts->unix_path, LISTEN_BACKLOG);
-    return *out == -1 ? bind_error(errno) : 0;
+    return host == NULL || host[0] == '\0' || addr_text_is_any(host);
 }
 
 /* A socket that has begun with BBR stays paced under any other algorithm.  So all begin with Reno, and remote ones change back. */
 static void begin_unpaced(struct listener *l, int fd)
 {
-    char *algorithm = l->remote_algorithm;
+    char algorithm[SOCK_ALGORITHM_MAX];
 
-    if (sock_congestion_control(fd, algorithm) == -1 || strncmp(algorithm, "bbr", 3) != 0 ||
-        sock_set_congestion_control(fd, "reno") == -1)
-        algorithm[0] = '\0';
+    if (sock_congestion_control(fd, algorithm) != -1 && strncmp(algorithm, "bbr", 3) == 0 &&
+        sock_set_congestion_control(fd, "reno") != -1)
+        memcpy(l->remote_algorithm, algorithm, sizeof algorithm);
+}
+
+/* Takes fd. */
+static int begin_accepting(struct endpoint *e, int fd)
+{
+    struct listener *l = e->listener;
+
+    if (l->opts.unpaced_local)
+        begin_unpaced(l, fd);
+    sock_init(&e->sock, loop_base(l->opts.accept_loop), fd, on_acceptable, NULL, e);
+    if (sock_wait_recv(&e->sock, true))
+        return 0;
+    sock_close(&e->sock, false);
+    return DFS_EUNAVAILABLE;
+}
+
+static in_port_t *port_of(union addr_socket *s)
+{
+    return s->any.sa_family == AF_INET6 ? &s->v6.sin6_port : &s->v4.sin_port;
+}
+
+/* If the kernel chooses the port, it does so for the first address. */
+static void bind_endpoint(struct endpoint *e)
+{
+    struct listener *l = e->listener;
+    struct sockaddr_storage bound;
+    int fd;
+
+    *port_of(&e->at) = htons(l->port);
+    e->rc = listen_on(&e->at, &fd);
+    if (e->rc != 0)
+        return;
+    if (l->port == 0 && sock_name(fd, &bound) != -1)
+        l->port = ntohs(*port_of((union addr_socket *)(void *)&bound));
+    e->rc = begin_accepting(e, fd);
+}
+
+static void log_endpoint(const struct endpoint *e)
+{
+    const struct listener *l = e->listener;
+    char address[NI_MAXHOST] = "?";
+
+    if (l->name[0] == '\0')
+        return;
+    (void)getnameinfo(&e->at.any, addr_socket_len(&e->at), address, sizeof address, NULL, 0, NI_NUMERICHOST);
+    if (e->rc != 0)
+        log_warning("%s:%u does not listen at %s, and keeps trying: %s", l->name, l->port, address, listener_error_text(e->rc));
+    else if (addr_text_is_loopback(address))
+        log_info("%s:%u listens at %s, a loopback address that other machines cannot reach", l->name, l->port, address);
+    else
+        log_info("%s:%u listens at %s", l->name, l->port, address);
+}
+
+static void on_rebind(void *arg)
+{
+    struct listener *l = arg;
+
+    for (struct endpoint *e = l->endpoints; e < l->endpoints + l->endpoint_count; e++) {
+        if (e->rc == 0)
+            continue;
+        bind_endpoint(e);
+        if (e->rc == 0)
+            log_endpoint(e);
+        else
+            loop_timer_set(&l->rebind, REBIND_MS);
+    }
+}
+
+/* Returns 0 if any address is bound.  Of several errors, a missing address says the least. */
+static int bind_host(struct listener *l, const char *host)
+{
+    struct addr_sockets all;
+    int rc = DFS_EINVAL;
+
+    if (resolve(host, &all) != 0)
+        return rc;
+    l->endpoint_count = all.count;
+    for (uint32_t i = 0; i < all.count; i++) {
+        struct endpoint *e = &l->endpoints[i];
+
+        *e = (struct endpoint){.listener = l, .at = all.v[i], .sock.fd = -1};
+        bind_endpoint(e);
+        if (e->rc == 0 || rc == DFS_EINVAL)
+            rc = e->rc;
+    }
+    return rc;
+}
+
+static int bind_name_or_address(struct listener *l, const char *host)
+{
+    struct sockaddr_storage numeric;
+    socklen_t len;
+    int rc = bind_host(l, host);
+
+    if (rc != 0)
+        return rc;
+    if (addr_numeric(host, 0, &numeric, &len) != 0 && !addr_text_is_loopback(host))
+        snprintf(l->name, sizeof l->name, "%s", host);
+    for (const struct endpoint *e = l->endpoints; e < l->endpoints + l->endpoint_count; e++) {
+        log_endpoint(e);
+        if (e->rc != 0)
+            loop_timer_set(&l->rebind, REBIND_MS);
+    }
+    return 0;
+}
+
+static int bind_unix_socket(struct listener *l)
+{
+    int fd = sock_listen_unix(l->opts.unix_path, LISTEN_BACKLOG);
+
+    if (fd == -1)
+        return bind_error(errno);
+    l->endpoints[0] = (struct endpoint){.listener = l};
+    l->endpoint_count = 1;
+    return begin_accepting(&l->endpoints[0], fd);
+}
+
+/* Either wildcard means both families, or IPv4 alone where the kernel has no IPv6. */
+static int bind_all(struct listener *l)
+{
+    if (l->opts.unix_path != NULL)
+        return bind_unix_socket(l);
+    if (!is_wildcard(l->opts.host))
+        return bind_name_or_address(l, l->opts.host);
+    int rc = bind_host(l, "::");
+    return rc == 0 || rc == DFS_EBUSY ? rc : bind_host(l, "0.0.0.0");
 }
 
 bool listener_can_bind(const char *host)
 {
-    int fd, rc = open_socket(host, 0, &fd);
+    struct addr_sockets all;
+    int fd, rc = DFS_EINVAL;
+
+    if (is_wildcard(host))
+        return true;
+    if (resolve(host, &all) != 0)
+        return false;
+    for (uint32_t i = 0; i < all.count && rc == DFS_EINVAL; i++)
+        rc = listen_on(&all.v[i], &fd);
     if (rc == 0)
         sock_drop(fd);
     return rc != DFS_EINVAL;
@@ -269,40 +422,38 @@ int listener_new(const struct listener_options *opts, struct listener **out)
     if (l == NULL)
         return DFS_ENOMEM;
     l->opts = *opts;
+    l->port = opts->port;
     l->refs = 1;
+    l->spare_fd = -1;
+    loop_timer_init(&l->resume, opts->accept_loop, on_resume, l);
+    loop_timer_init(&l->rebind, opts->accept_loop, on_rebind, l);
     l->on_way = calloc(opts->loop_count, sizeof *l->on_way);
-    int fd, rc = l->on_way != NULL ? open_listening_socket(opts, &fd) : DFS_ENOMEM;
+    int rc = l->on_way != NULL ? bind_all(l) : DFS_ENOMEM;
     if (rc != 0) {
-        listener_unref(l);
+        int err = errno;
+        listener_free(l);
+        errno = err;
         return rc;
     }
-    if (opts->unpaced_local)
-        begin_unpaced(l, fd);
     l->spare_fd = sock_new(AF_INET);
-    loop_timer_init(&l->resume, opts->accept_loop, on_resume, l);
-    sock_init(&l->sock, loop_base(opts->accept_loop), fd, on_acceptable, NULL, l);
-    if (!sock_wait_recv(&l->sock, true)) {
-        listener_free(l);
-        return DFS_EUNAVAILABLE;
-    }
     *out = l;
     return 0;
 }
 
 uint16_t listener_port(const struct listener *l)
 {
-    struct sockaddr_storage a;
-    if (l->sock.fd == -1 || sock_name(l->sock.fd, &a) == -1)
-        return 0;
-    return ntohs(a.ss_family == AF_INET6 ? ((struct sockaddr_in6 *)&a)->sin6_port : ((struct sockaddr_in *)&a)->sin_port);
+    return l->is_stopped ? 0 : l->port;
 }
 
 void listener_stop(struct listener *l)
 {
-    if (l->sock.fd == -1)
+    if (l->is_stopped)
         return;
+    l->is_stopped = true;
     loop_timer_release(&l->resume);
-    sock_close(&l->sock, false);
+    loop_timer_release(&l->rebind);
+    for (uint32_t i = 0; i < l->endpoint_count; i++)
+        sock_close(&l->endpoints[i].sock, false);
 }
 
 void listener_free(struct listener *l)

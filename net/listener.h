@@ -18,7 +18,7 @@ struct listener_options {
     struct loop *accept_loop;
     struct loop *const *loops; /* where connections live; borrowed for the listener's life */
     uint32_t loop_count;
-    const char *host; /* numeric or a name; NULL, "", "0.0.0.0" or "::" = every address, IPv4 and IPv6 */
+    const char *host; /* numeric, or a name for all its addresses; NULL, "", "0.0.0.0" or "::" = every address, IPv4 and IPv6 */
     uint16_t port;
     const char *unix_path; /* instead of host and port, unless NULL: see sock_listen_unix(); errno has the cause of an error */
     /* On the chosen loop.  fd is non-blocking, close-on-exec, TCP_NODELAY; taken. */
@@ -40,8 +40,8 @@ struct listener_options {
 };
 
 /* Binds and listens at once (SO_REUSEADDR, backlog 4096), accepts once the loop runs.  Before that, or on its thread.
- * DFS_EBUSY: address in use; DFS_EDENIED; DFS_EINVAL: host does not resolve.  Logs nothing: the caller names the option
- * to blame. */
+ * DFS_EBUSY: address in use; DFS_EDENIED; DFS_EINVAL: host does not resolve.  The caller logs these, and names the option
+ * to blame.  Of a name one address is enough: the others are logged, and tried again for as long as the listener runs. */
 int listener_new(const struct listener_options *opts, struct listener **out);
 
 /* False if the host does not resolve to an address of this machine.  May block on DNS.  Any thread. */

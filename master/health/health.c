@@ -22,6 +22,7 @@
 #include "needle/err.h"
 #include "net/health/certificate.h"
 #include "net/health/findings_format.h"
+#include "net/health/own_name.h"
 #include "net/health/security.h"
 #include "net/sys/clock.h"
 
@@ -207,6 +208,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_replicas(&e);
     certificate_check(m->self, now_s, e.out);
     security_check(m->self, e.out);
+    own_name_check(e.out);
     check_versions(m, e.out);
     known = check_completeness(&e);
     if (master_leads(m)) {

@@ -84,9 +84,23 @@ void client_conn_detach(struct client_conn *conn)
     conn->call = NULL;
 }
 
+/* Which of the peer's addresses has its turn. */
+static uint32_t conn_address(const struct client_conn *conn)
+{
+    return (conn->first + conn->tried - 1) % conn->peer->to.count;
+}
+
+/* A call may have less time than a connection attempt, so the next one begins behind an address that has been silent. */
+static void pass_silent_address(const struct client_conn *conn)
+{
+    if (conn->state == CONN_CONNECTING && !tls_is_under_way(&conn->sock))
+        conn->peer->to.first = (conn_address(conn) + 1) % conn->peer->to.count;
+}
+
 void client_conn_close(struct client_conn *conn)
 {
     CHECK(!conn->dead);
+    pass_silent_address(conn);
     /* After a plain close the kernel goes on sending: a request that was given up could arrive behind later ones. */
     bool given_up = conn->call != NULL && !conn->answer_begun;
     client_conn_detach(conn);
@@ -246,12 +260,6 @@ static int connect_to(struct client_conn *conn, const union addr_socket *to)
     if (!start_tls(conn))
         return DFS_ENOMEM;
     return sock_wait_send(&conn->sock, true) ? 0 : DFS_ENOMEM;
-}
-
-/* Which of the peer's addresses has its turn. */
-static uint32_t conn_address(const struct client_conn *conn)
-{
-    return (conn->first + conn->tried - 1) % conn->peer->to.count;
 }
 
 /* Begins to connect to the next address that takes it; an attempt before is given up. */

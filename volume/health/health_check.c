@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/health/certificate.h"
+#include "net/health/own_name.h"
 #include "net/health/security.h"
 #include "net/sys/clock.h"
 #include "volume/health/peers.h"
@@ -95,6 +96,7 @@ static void on_timer(void *arg)
     peer_list = peer_probes_check(c->peers, &c->next);
     certificate_check(s->node->self_url, now_s, &c->next);
     security_check(s->node->self_url, &c->next);
+    own_name_check(&c->next);
     findings_date(&c->next, &c->shown, now_s);
     summarize(&totals, &c->next);
     news = findings_differ(&c->next, &c->shown) || peer_list != c->peer_list;
