@@ -13,6 +13,7 @@
 #include "bench/report/run_stats.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/master_start.h"
 #include "net/client/sync_client.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
@@ -91,7 +92,10 @@ int mode_reach_master(const struct mode_run *r)
     int rc = sync_client_new(r->o->masters, r->o->timeout_ms, r->o->use_public_url, &c, error);
 
     if (rc == 0) {
+        (void)masters_await_port(r->o->masters);
         rc = sync_reach_master(c, error);
+        if (rc == 0)
+            masters_await_service("benchmark", r->o->masters, c);
         sync_client_free(c);
     }
     return rc == 0 ? 0 : mode_complain(r->result.meta.mode, "%s", error);

@@ -6,6 +6,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "needle/err.h"
+#include "net/client/master_start.h"
 #include "net/health/advice.h"
 
 uint64_t survey_number(const json_t *object, const char *key)
@@ -34,6 +35,10 @@ int survey_masters(const char *tool, const struct tool_options *o, struct survey
 {
     int rc = survey_take(o->server, o->status_timeout_ms, out);
 
+    if (rc == 0 && survey_best(*out) == NULL && masters_await_port(o->server)) {
+        survey_free(*out);
+        rc = survey_take(o->server, o->status_timeout_ms, out);
+    }
     if (rc == DFS_EINVAL || rc == DFS_ETOOBIG) {
         tool_usage(tool, "-master takes 1 to 16 masters as host:port");
         return 2;

@@ -22,6 +22,7 @@
 
 #define TOOL_LEASE_MS 5000u /* others wait this long after a tool was killed */
 #define FIRST_CONTACT_MS 5000u
+#define STARTING_MS      15000u /* for a master that responds, but has no leader or no volume server yet */
 #define QUIET_WAIT_MS    5000u
 #define STARTUP_MS 15000u /* until its volume servers have registered, a cluster seems to have no space */
 #define POLL_MS 200u
@@ -186,6 +187,15 @@ static bool use_admin_port(struct journal_admin *a)
     return is_found;
 }
 
+static uint64_t patience_ms(const struct journal_admin *a, const struct register_call *failed)
+{
+    if (a->has_contact)
+        return a->timeout_ms;
+    if (failed->status == 503)
+        return max_u64(a->first_contact_ms, min_u64(a->timeout_ms, STARTING_MS));
+    return a->first_contact_ms;
+}
+
 int journal_admin_call(struct journal_admin *a, struct register_call *call)
 {
     const struct register_call request = *call;
@@ -206,10 +216,13 @@ int journal_admin_call(struct journal_admin *a, struct register_call *call)
         }
         a->has_contact |= rc != DFS_ETIMEOUT && rc != DFS_EUNAVAILABLE;
         if ((rc != DFS_ETIMEOUT && rc != DFS_EUNAVAILABLE) || call->status == 400 /* the port requires TLS */ ||
-            clock_mono_ms() - began_ms >= (a->has_contact ? a->timeout_ms : a->first_contact_ms))
+            clock_mono_ms() - began_ms >= patience_ms(a, call))
             return result(a, rc, call->error);
-        if (clock_mono_ms() - began_ms >= FIRST_CONTACT_MS)
-            announce_wait(a, call->error);
+        if (clock_mono_ms() - began_ms < FIRST_CONTACT_MS)
+            continue;
+        if (a->first_wait_ms == 0) /* one attempt may have taken long */
+            a->first_wait_ms = began_ms + FIRST_CONTACT_MS;
+        announce_wait(a, call->error);
     }
 }
 

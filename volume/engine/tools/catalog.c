@@ -7,6 +7,7 @@
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/client/master_start.h"
 #include "net/health/findings.h"
 #include "net/sys/clock.h"
 #include "net/tls/tls.h"
@@ -24,6 +25,8 @@ static int find_leader(struct catalog *k)
     struct sync_client *client;
     int rc = survey_find_master(k->masters, TIMEOUT_MS, true, &k->leader);
 
+    if (rc == DFS_EUNAVAILABLE && masters_await_port(k->masters))
+        rc = survey_find_master(k->masters, TIMEOUT_MS, true, &k->leader);
     snprintf(k->why, sizeof k->why, "%s", k->leader.why);
     if (rc == 0)
         rc = sync_client_new(k->leader.name, TIMEOUT_MS, false, &client, k->why);

@@ -1,0 +1,129 @@
+/* Probes the masters' ports, and polls their findings. */
+#include "net/client/master_start.h"
+
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "net/client/master_survey.h"
+#include "net/health/advice.h"
+#include "net/health/findings.h"
+#include "net/sys/clock.h"
+#include "net/sys/sock.h"
+
+#define PORT_PATIENCE_MS    4000u /* a wrong address fails after so long */
+#define SERVICE_PATIENCE_MS 10000u
+#define QUIET_MS            2000u /* a cluster that starts is ready by then */
+#define POLL_MS             100u
+#define CONNECT_MS          200
+#define SURVEY_MS           2000u
+
+/* ---- the port ---- */
+
+/* An address that is silent may be that of a distant master. */
+static bool refuses(const union addr_socket *to)
+{
+    struct sockaddr_storage peer;
+    struct pollfd p = {.fd = sock_connect(&to->any, addr_socket_len(to)), .events = POLLOUT};
+
+    if (p.fd == -1)
+        return true;
+    bool has_failed = poll(&p, 1, CONNECT_MS) == 1 && sock_other_name(p.fd, &peer) == -1;
+
+    sock_drop(p.fd);
+    return has_failed;
+}
+
+/* Waiting does not help an entry that is invalid or does not resolve. */
+static int needs_no_wait(struct bytes entry, void *arg)
+{
+    struct addr_sockets sockets;
+    struct addr a;
+
+    (void)arg;
+    if (addr_parse(entry, &a) != 0 || addr_look_up(&a) != 0 || addr_sockets(&a, false, &sockets) != 0)
+        return 1;
+    for (uint32_t i = 0; i < sockets.count; i++)
+        if (!refuses(&sockets.v[i]))
+            return 1;
+    return 0;
+}
+
+static bool all_refuse(const char *masters)
+{
+    return addr_list_each(bytes_str(masters), needs_no_wait, NULL) == 0;
+}
+
+bool masters_await_port(const char *masters)
+{
+    static bool was_called;
+    uint64_t until_ms = clock_mono_ms() + PORT_PATIENCE_MS;
+    bool is_first = !was_called;
+
+    was_called = true;
+    if (!is_first || !all_refuse(masters))
+        return false;
+    if (isatty(STDERR_FILENO))
+        fprintf(stderr, "dfs: waiting for a master to start at %s\n", masters);
+    while (clock_mono_ms() < until_ms) {
+        clock_sleep_ms(POLL_MS);
+        if (!all_refuse(masters))
+            return true;
+    }
+    return false;
+}
+
+/* ---- the service ---- */
+
+static bool is_kind(const json_t *finding, enum finding_kind kind)
+{
+    return strcmp(survey_text(finding, "Kind"), finding_kind_name(kind)) == 0;
+}
+
+/* The finding that no volume server is online names no server. */
+static const json_t *find_obstacle(const json_t *health)
+{
+    const json_t *findings = json_object_get(health, "Findings");
+
+    for (size_t i = 0; i < json_array_size(findings); i++) {
+        const json_t *f = json_array_get(findings, i);
+
+        if (is_kind(f, FINDING_NO_LEADER) || (is_kind(f, FINDING_SERVER_DOWN) && survey_text(f, "Server")[0] == '\0'))
+            return f;
+    }
+    return NULL;
+}
+
+static void say_obstacle(const char *tool, const json_t *finding)
+{
+    char line[2 * FINDING_TEXT_MAX + 100];
+
+    snprintf(line, sizeof line, "dfs %s: waiting: %s %s", tool, survey_text(finding, "What"), survey_text(finding, "Advice"));
+    advice_print(stderr, line, strlen(line));
+    fputc('\n', stderr);
+}
+
+void masters_await_service(const char *tool, const char *masters, struct sync_client *c)
+{
+    struct found_master master = {0};
+    uint64_t began_ms = clock_mono_ms();
+    bool is_waiting = survey_find_master(masters, SURVEY_MS, false, &master) == 0;
+    bool has_said = false;
+
+    while (is_waiting) {
+        json_t *health = sync_get_json(c, &master.addr, "/cluster/health", NULL);
+        const json_t *obstacle = find_obstacle(health);
+        uint64_t waited_ms = clock_mono_ms() - began_ms;
+
+        if (obstacle != NULL && !has_said && waited_ms >= QUIET_MS) {
+            say_obstacle(tool, obstacle);
+            has_said = true;
+        }
+        is_waiting = obstacle != NULL && waited_ms < SERVICE_PATIENCE_MS;
+        json_decref(health);
+        if (is_waiting)
+            clock_sleep_ms(POLL_MS);
+    }
+    json_decref(master.status);
+}

@@ -1,0 +1,18 @@
+/* A command may have been typed together with the one that starts its cluster, so it waits briefly for the masters.  Blocks; the
+ * main thread of a command. */
+#ifndef DFS_NET_CLIENT_MASTER_START_H
+#define DFS_NET_CLIENT_MASTER_START_H
+
+#include <stdbool.h>
+
+#include "net/client/sync_client.h"
+
+/* While every master of the comma-separated list refuses connections, waits for a few seconds, and says so on a terminal.  Only the
+ * first call of a process waits.  Returns whether it has waited and a port has opened; the next request reports any failure. */
+bool masters_await_port(const char *masters);
+
+/* While the masters report that they have no leader or no volume server, waits for up to ten seconds, and prints that finding.
+ * Returns at once if they cannot be asked. */
+void masters_await_service(const char *tool, const char *masters, struct sync_client *c);
+
+#endif

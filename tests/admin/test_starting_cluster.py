@@ -1,0 +1,65 @@
+#!/usr/bin/env python3
+"""Commands that are typed together with `dfs server` wait for it, say what they wait for, and fail within seconds at a wrong address.
+sim: yes"""
+import concurrent.futures
+import os
+import pathlib
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.node import Master, Node
+from kit.system import free_port, run, temp_dir
+
+o = arguments(__doc__)
+COMMANDS = (['benchmark', '-n=10', '-c=1', '-list=ids'], ['upload', 'file'], ['put', 'file'], ['node', 'ls'], ['cluster', 'status'], ['ls'],
+            ['backup', 'saved'], ['nbd', 'ls'], ['purge', '-all', '-dryRun'])
+
+
+def command(masters, words):
+    """(exit status, output, seconds)"""
+    directory, began = temp_dir(), time.monotonic()
+    pathlib.Path(directory, 'file').write_text('content')
+    return *run([o.dfs, *words], cwd=directory, env={'DFS_MASTER': masters}), time.monotonic() - began
+
+
+def commands_wait_for_the_server(c):
+    node = Node(o.dfs, 'server', 'server')
+    with concurrent.futures.ThreadPoolExecutor(len(COMMANDS)) as pool:
+        results = [pool.submit(command, node.full, words) for words in COMMANDS]
+        time.sleep(2)
+        node.start()
+        for words, result in zip(COMMANDS, results, strict=True):
+            c.ok(' '.join(words), result.result()[0] == 0, result.result())
+    node.end()
+
+
+def a_wrong_address_fails_soon(c):
+    nobody = f'127.0.0.1:{free_port()}'
+    for words in (*COMMANDS, ['status']):
+        status, text, seconds = command(nobody, words)
+        c.ok(' '.join(words), status in (1, 2) and nobody in text and seconds < 15, (status, text, seconds))
+
+
+def a_missing_leader_is_named(c):
+    node, absent = Node(o.dfs, 'server', 'server'), [f'127.0.0.1:{free_port()}' for _ in range(2)]
+    node.peers = [node.full, *absent]
+    node.start().wait('the master', node.status)
+    status, text, _ = command(node.full, [*COMMANDS[0], '-timeout=1s'])
+    c.ok('by the benchmark, before its first request', status == 1 and absent[0] in text.partition('Completed')[0], text)
+    status, text, _ = command(node.full, ['mount', 'home', temp_dir()])
+    c.ok('by a mount, while it waits', status != 0 and 'waiting: ' in text and absent[0] in text, text)
+    node.end()
+
+
+def a_missing_volume_server_is_named(c):
+    master = Master(o.dfs)
+    text = command(master.full, COMMANDS[0])[1]
+    c.ok('before the first request', 'No volume server is online' in text.partition('Completed')[0], text)
+    master.end()
+
+
+checks = Checks()
+run_cases(checks, [commands_wait_for_the_server, a_wrong_address_fails_soon, a_missing_leader_is_named, a_missing_volume_server_is_named])
+checks.done()
