@@ -16,10 +16,11 @@ from kit.cluster import MASTER_OPTIONS, Cluster, ReplicaCluster
 from kit.dat import volume_of
 from kit.network import sh
 from kit.s3.servers import S3Server
-from kit.system import run, small_disk, temp_dir
+from kit.system import preload, run, small_disk, temp_dir
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
+BAD_DISK = preload('bad_disk')
 
 
 class Bays(contextlib.ExitStack):
@@ -166,6 +167,22 @@ def a_disk_is_faulty(c, fault, words):
         check_healthy(c, 'the status is healthy', s.masters)
 
 
+def a_disk_hangs(c):
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        node, dirs = s.volume_nodes[0], [temp_dir(), temp_dir()]
+        control = pathlib.Path(node.directory, 'disk-fault')
+        node.env = {'LD_PRELOAD': BAD_DISK, 'BAD_DISK': str(control), 'BAD_DISK_DIR': dirs[0]}
+        node.use_disks(dict.fromkeys(dirs, 'hdd'))
+        files = fill(s.up(0), dirs)
+        node.end()
+        control.write_text('hang all')
+        check_reads(c, 'the other disk serves', node.start(), files[dirs[1]])
+        check_reported(c, s.masters, dirs[0], 'did not respond')
+        control.unlink()
+        check_reads(c, 'the disk is used when it responds', node, files[dirs[0]])
+        c.equal('a clean stop', s.end(), {})
+
+
 def the_only_disk_is_missing(c, below):
     with Bays(2) as bays, ReplicaCluster(o.dfs) as s:
         node = s.volume_nodes[0]
@@ -305,7 +322,7 @@ def one_of_three_masters_lacks_its_disk(c, end):
 checks = Checks()
 run_cases(checks, [
     (a_disk_is_missing, 0, 'dfs', 'returns'), (a_disk_is_missing, 1, '', 'is replaced'), (a_disk_is_missing, 2, '', 'is removed'),
-    (a_disk_is_faulty, 'dead', 'cannot be read'), (the_only_disk_is_missing, 'dfs'), (the_only_disk_is_missing, ''),
+    (a_disk_is_faulty, 'dead', 'cannot be read'), a_disk_hangs, (the_only_disk_is_missing, 'dfs'), (the_only_disk_is_missing, ''),
     (a_disk_returns_after_the_rebuild, 'while it runs'), (a_disk_returns_after_the_rebuild, 'at a restart'), disk_types_follow_their_disks,
     *((disks_are_exchanged, layout) for layout in ('two data directories', 'with other names', 'a journal directory',
                                                    'a journal directory of the same name', "the master's own disk", 'an index directory')),

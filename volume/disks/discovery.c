@@ -10,7 +10,7 @@
 #include "needle/err.h"
 #include "net/sys/mounts.h"
 
-#define FOREACH_DIR(w, d) for (__typeof__(&(d)->dirs[0]) w = (d)->dirs; w < (d)->dirs + (d)->count; w++)
+#define FOREACH_DIR(w, d) for (__typeof__ (&(d)->dirs[0])(w) = (d)->dirs; (w) < (d)->dirs + (d)->count; (w)++)
 #define INDEXES_TYPE      "dfs-indexes"
 
 static bool holds_volumes(const struct wanted_dir *w)
