@@ -357,7 +357,7 @@ const struct option option_table[] = {
     {"read.redirect", NULL, IN(VOLUME), OPTION_BOOL, COMMON(read_redirect), 0, 0, 0, NULL, "true", NULL,
      "Older form of -readMode: true means redirect, and false means local.", NULL},
     {"readCheck", NULL, IN(VOLUME), OPTION_CHOICE, COMMON(read_check), 0, 0, 0, "auto|always", "auto", NULL,
-     "When the CRC of a large file is verified: when it is read from disk (auto), or on every read (always).", NULL},
+     "What a read of a large file verifies: the blocks that it returns (auto), or the whole file first (always).", NULL},
     {"compactionMBps", NULL, IN(VOLUME), OPTION_U64, VOLUME(vacuum_bytes_per_s), MB, 0, 1048576, NULL, "0", "MB/s",
      "Rate limit for vacuum. With 0, only -backgroundMBps applies.", NULL},
     {"backgroundMBps", NULL, IN(VOLUME) | LIVE, OPTION_U64, VOLUME(background_bytes_per_s), MB, 0, 1048576, NULL, "0", "MB/s",

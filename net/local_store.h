@@ -1,4 +1,4 @@
-/* Lets a gateway prefer the volume server in its own process, and send a cached needle straight from that server's file.
+/* Lets a gateway prefer the volume server in its own process, and read a cached needle straight from that server's file.
  * The volume server implements this interface and registers it here, so neither includes the other.
  *
  * Nothing here is needed for a read to succeed: whenever a call declines, the gateway reads by HTTP.  Any loop may call these
@@ -10,14 +10,32 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "needle/bytes.h"
 #include "needle/fid.h"
 
 /* Valid until it is closed. */
 struct local_needle {
-    int fd;
+    int fd;            /* from which a piece that read() has just verified may be sent; -1: it may not */
     uint64_t data_pos; /* in the file */
     uint32_t data_bytes;
     uint32_t crc; /* the CRC-32C that is stored with the data */
+};
+
+/* The sizes of a buffer for a piece.  A page of it is used to align the copy. */
+#define LOCAL_BUFFER_BYTES     (68u << 10)
+#define LOCAL_BUFFER_BYTES_MAX (132u << 10)
+/* Up to this, sending the verified copy costs less than sendfile(). */
+#define LOCAL_COPIED_BYTES_MAX (64u << 10)
+
+struct local_piece {
+    /* in */
+    uint32_t offset, wanted_bytes; /* inside the data, and not empty */
+    char *buffer;
+    uint32_t buffer_bytes;
+
+    /* out */
+    struct bytes data; /* in the buffer: the first of the wanted bytes, verified */
+    uint32_t crc;      /* of the needle's data up to their end, unless the wanted range ends with them and before the data does */
 };
 
 struct local_store {
@@ -26,16 +44,13 @@ struct local_store {
     const char *(*url_for)(struct local_store *s, uint32_t volume_id);
     /* Whether a read at that offset of the needle would queue for a rotational disk, so that another replica may be faster. */
     bool (*is_busy_for)(struct local_store *s, const struct fid *fid, uint64_t offset);
-    /* Returns NULL unless this replica may serve reads now, and the needle is large, verified, and wholly in the page cache.  The
-     * caller intends to send `bytes` of it.  Never waits for a disk. */
-    struct local_needle *(*open)(struct local_store *s, const struct fid *fid, uint32_t bytes);
-    /* Whether that part of the data may be sent now.  After false, the caller closes the needle. */
-    bool (*may_send)(struct local_needle *n, uint32_t offset, uint32_t bytes);
-    /* Copies a part that may_send() has just allowed.  Like sendfile(), it waits for the disk if a page has been evicted since.
-     * DFS_EIO, DFS_ECORRUPT. */
-    int (*read)(struct local_needle *n, uint32_t offset, void *buf, uint32_t bytes);
-    /* is_suspect: the data could not be sent or had the wrong CRC, so the server must verify it before it serves it again. */
-    void (*close)(struct local_needle *n, uint32_t sent_bytes, bool is_suspect);
+    /* Returns NULL unless this replica may serve reads now, and the needle is large and has block sums.  The caller intends to read
+     * `bytes` of it.  Unless that is only a part, the needle must be wholly in the page cache.  Never waits for a disk. */
+    struct local_needle *(*open)(struct local_store *s, const struct fid *fid, uint32_t bytes, bool is_partial);
+    /* Copies a piece from the page cache, and verifies the copy.  Never waits for a disk.  After an error, which the server has
+     * dealt with, the caller closes the needle. */
+    int (*read)(struct local_needle *n, struct local_piece *p);
+    void (*close)(struct local_needle *n, uint32_t sent_bytes);
 };
 
 /* On the main thread, while no gateway runs.  NULL is allowed. */

@@ -235,11 +235,11 @@ static enum sent send_memory(struct http_conn *c, struct http_exchange *x, size_
     return s;
 }
 
-/* What is left of a file piece is its source's again, where it wants it. */
+/* What is left of a piece is its source's again, where it wants it. */
 static void give_back(struct exchange_out *o, int err)
 {
     struct http_source *s = o->source;
-    uint64_t left = o->piece.bytes;
+    uint64_t left = http_piece_bytes(&o->piece);
 
     if (s == NULL || s->unsent == NULL || (err == 0 && o->end == END_BY_LAST_CHUNK)) /* a chunk's length has been said */
         return;
@@ -278,10 +278,12 @@ static void set_cork(struct http_conn *c, struct exchange_out *o, bool on)
     o->corked = on;
 }
 
-/* sendfile(2) cannot be told that more follows, so without a cork each piece would end in a small packet. */
+/* The pieces of a file follow each other at once, and without a cork each would end in a small packet. */
 static bool wants_cork(const struct http_conn *c, const struct exchange_out *o)
 {
-    return o->has_piece && o->piece.is_file && o->source_left > 0 && c->sock.layer == NULL;
+    if (!o->has_piece || o->source_left == 0 || c->sock.layer != NULL)
+        return false;
+    return o->piece.is_file || o->source->unsent != NULL;
 }
 
 static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
@@ -299,7 +301,7 @@ static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
         enum sent s = send_memory(c, x, &budget);
         if (s == SENT_ALL && o->has_piece && o->piece.is_file)
             s = send_file(c, x, &budget);
-        else if (s == SENT_PART && o->has_piece && o->piece.is_file)
+        else if (s == SENT_PART && o->has_piece)
             give_back(o, 0);
         if (s == SENT_FAILED)
             return FLUSH_FAILED;

@@ -225,8 +225,8 @@ struct http_source {
      * later the connection is cut so that the client sees a short body. */
     int (*next)(struct http_source *s, struct http_piece *out);
     void (*free)(struct http_source *s);
-    /* NULL, or: a file piece was not sent to its end, `bytes` of it are left.  err 0: the client takes no more now; next() is asked
-     * for them again, because by then the file's pages may have left memory.  Else sendfile's errno, and the reply ends. */
+    /* NULL, or: the latest piece was not sent to its end, `bytes` of it are left.  err 0: the client takes no more now; next() is
+     * asked for them again, so a piece need not outlast its step.  Else sendfile's errno, which is final.  next() may set it. */
     void (*unsent)(struct http_source *s, uint64_t bytes, int err);
     const char *why; /* what the error reply says; NULL: the code's text.  Valid until free() */
 };

@@ -16,7 +16,7 @@
 #include "volume/engine/vacuum/deferred.h"
 
 #define KEYS        200u
-#define LARGE_BYTES (3u << 19) /* is sent with sendfile(), and copied in pieces */
+#define LARGE_BYTES (3u << 19) /* is read and copied in pieces */
 #define FREE_BYTES  (3u << 20)
 #define DISK_BYTES  (200u << 20)
 

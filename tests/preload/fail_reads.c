@@ -1,5 +1,5 @@
 /* Preloaded into a server: the calls that the file FAIL_READS names ("preadv2", "sendfile") fail with EIO on files that end in .dat;
- * without that file all go through.  "page N" fails reads of that page alone.  For the scripts only. */
+ * without that file all go through.  "data" fails reads of more than a page, and "page N" those of that page.  For the scripts only. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdio.h>
@@ -29,6 +29,8 @@ static int fails(int fd, const char *call, off_t pos, size_t bytes)
     errno = EIO;
     if (n <= 4 || memcmp(name + n - 4, ".dat", 4) != 0)
         return 0;
+    if (strcmp(named, "data") == 0)
+        return bytes > PAGE_BYTES;
     if (strncmp(named, "page ", 5) != 0)
         return strstr(named, call) != NULL;
     off_t page = strtol(named + 5, NULL, 10) * PAGE_BYTES;

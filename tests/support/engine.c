@@ -193,15 +193,8 @@ static int take_pieces(struct engine_op *op)
         int rc = needle_read_piece(r, op->got_n, r->needle.data_bytes - op->got_n, &piece);
         if (rc != 0)
             return rc;
-        if (piece.is_file) {
-            op->by_file = true;
-            /* As sendfile would: not one of the engine's own calls. */
-            CHECK(pread(piece.fd, op->got + op->got_n, (size_t)piece.bytes, (off_t)piece.file_pos) == (ssize_t)piece.bytes);
-            op->got_n += (size_t)piece.bytes;
-        } else {
-            memcpy(op->got + op->got_n, piece.mem.p, piece.mem.n);
-            op->got_n += piece.mem.n;
-        }
+        memcpy(op->got + op->got_n, piece.mem.p, piece.mem.n);
+        op->got_n += piece.mem.n;
     }
     return 0;
 }

@@ -55,7 +55,6 @@ struct engine_op {
     int rc;
     char *got; /* GET: malloc'd by engine_op, given back by engine_release() */
     size_t got_n;
-    bool by_file; /* GET: some pieces were file ranges */
     uint8_t version;
     uint8_t flags;
     uint64_t append_at_ns;

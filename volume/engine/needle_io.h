@@ -42,6 +42,7 @@ struct needle_read {
     bool read_deleted; /* serve a deleted needle until it is vacuumed */
     bool read_trash;   /* and after that, while it is kept for undo */
     bool skip_cookie;  /* caller is trusted (BatchDelete with skip_cookie_check, manifests) */
+    bool is_partial;   /* only ranges of the data are wanted, so the rest need not be read */
     uint32_t whole_bytes; /* a record up to this comes in memory although it is no small one; 0 = small ones only */
     /* If bytes is not 0, `data` is only this part of the stored data, cut to its end, and is not verified. `needle` then has no
      * metadata, and data_crc is not set. needle_read_start() clears the range where it does not apply (volume/read/DESIGN.md). */
@@ -72,7 +73,7 @@ struct needle_read {
     uint64_t pos, record_bytes;
     void *buf;                  /* the record, or what stands behind the data of a large one */
     struct needle_large *large; /* volume_read_large.c */
-    bool distrusts_cache; /* a large record is verified even if it is known and in the page cache */
+    bool is_checked_by_reader;  /* `range` was cleared, because sendfile() is cheaper */
     struct work work;
     int rc;
     uint8_t step;
@@ -80,15 +81,17 @@ struct needle_read {
 /* 0: ready.  DFS_EAGAIN: done() will be called.  DFS_ENOVOLUME, DFS_ELOADING, DFS_ENOTFOUND (also deleted, expired), DFS_ECOOKIE,
  * DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE (closing, or its files are gone), DFS_ENOMEM. */
 int needle_read_start(struct needle_read *r);
-/* The next piece of the data at [off, off + want), which must be inside and not empty: at most 256 KB, as a file range that is in
- * the page cache, for sendfile, or as memory (valid until the next piece is asked for).  DFS_EAGAIN: done() will be called, then
- * ask again.  DFS_ECORRUPT, DFS_EIO, DFS_ENOMEM: the rest cannot be had. */
+/* The next piece of the data at [off, off + want), which must be inside and not empty: at most 256 KB of memory that has just been
+ * verified.  It may lie in the loop's scratch buffer, so it must be used at once.  DFS_EAGAIN: done() will be called, then ask
+ * again.  DFS_ECORRUPT, DFS_EIO, DFS_ENOMEM: the rest cannot be had. */
 int needle_read_piece(struct needle_read *r, uint64_t off, uint64_t want, struct http_piece *out);
+/* The same as a range of the file, for sendfile().  False: call needle_read_piece(), because the piece is short, is not in the page
+ * cache, or has failed.  It is not verified if the read was started with a `range`, whose reader does that.  Loop thread. */
+bool needle_read_file_piece(struct needle_read *r, uint64_t off, uint64_t want, struct http_piece *out);
 /* Whether the read has kept a replaced .dat from being freed for too long, while the directory rejects writes.  Loop thread. */
 bool needle_read_withholds_space(const struct needle_read *r);
-/* Brings the first n bytes of a file piece into memory, for a caller that does not send it.  Blocks.  DFS_EIO, DFS_ECORRUPT. */
-int needle_read_fill(const struct needle_read *r, const struct http_piece *p, void *buf, size_t n);
-/* A file piece could not be sent, with this errno: it may be a read error, which the volume counts. */
+/* A piece of a large record was not sent to its end, and is no longer used.  err is 0 if the socket is full, or else the errno of
+ * sendfile(): that may be a read error, which the volume counts. */
 void needle_read_unsent(struct needle_read *r, int err);
 /* The caller has found that what was read cannot be right: the next read checks the record against its CRC again. */
 void needle_read_doubt(const struct needle_read *r);

@@ -8,7 +8,6 @@
 #include "net/sys/log.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/location/disk_location.h"
-#include "volume/engine/read/gen_read.h"
 #include "volume/engine/volume.h"
 
 /* A batch shorter than this takes what it gets. */
@@ -65,12 +64,8 @@ int volume_cut_dat(int fd, uint64_t pos, uint64_t reserved_bytes)
 
 int volume_cut(struct volume *v, int fd, uint64_t pos)
 {
-    const struct volume_gen *g = volume_gen_peek(v);
-
     CHECK(writer_is_current(v->location->inbox));
     v->appends.zero_end = v->appends.room_end = 0;
-    if (g != NULL && g->fd == fd)
-        volume_gen_part_of_page(g, pos);
     return volume_cut_dat(fd, pos, v->preallocated_bytes);
 }
 

@@ -29,6 +29,7 @@
 #include "net/sys/log.h"
 #include "net/sys/work.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/block_sums.h"
 #include "volume/engine/store_internal.h"
 
 /* Full chunks that may wait for the pool before reading stops. */
@@ -77,7 +78,7 @@ struct stage {
     uint64_t limit_bytes, memory_max, admit_max;
 
     uint64_t bytes, expect_bytes;
-    uint32_t crc;
+    struct running_crc sums;
     struct body body; /* memory mode: everything */
 
     uint64_t admitted; /* held now */
@@ -203,6 +204,7 @@ static void drop_content(struct stage *s)
 
 static void stage_destroy(struct stage *s)
 {
+    running_crc_release(&s->sums);
     free(s->queue);
     free(s->head);
     disk_close(&s->fd);
@@ -620,7 +622,7 @@ int stage_append(struct stage *s, struct bytes in, size_t *taken)
         struct bytes rest = bytes_of(in.p + *taken, in.n - *taken);
         rc = in_file(s) ? append_file(s, rest, &took) : append_memory(s, rest, &took);
         if (took > 0) {
-            s->crc = crc32c(s->crc, rest.p, took);
+            running_crc_add(&s->sums, bytes_of(rest.p, took));
             s->bytes += took;
             *taken += took;
         }
@@ -666,7 +668,7 @@ void stage_filled(struct stage *s, size_t n)
         p = (const char *)s->body.chunks[s->body.body_bytes / CHUNK_BYTES] + s->body.body_bytes % CHUNK_BYTES;
         body_filled(&s->body, n);
     }
-    s->crc = crc32c(s->crc, p, n);
+    running_crc_add(&s->sums, bytes_of(p, n));
     s->bytes += n;
     if (!in_file(s))
         watch_pace(s, s->bytes);
@@ -680,7 +682,7 @@ int stage_reset(struct stage *s)
     s->era++;
     go_to(s, STAGE_MEMORY);
     s->bytes = s->file_bytes = s->let_in = 0;
-    s->crc = 0;
+    running_crc_release(&s->sums);
     s->rc = 0;
     return 0;
 }
@@ -692,7 +694,12 @@ uint64_t stage_bytes(const struct stage *s)
 
 uint32_t stage_crc(const struct stage *s)
 {
-    return s->crc;
+    return s->sums.crc;
+}
+
+struct block_sums *stage_new_sums(const struct stage *s)
+{
+    return block_sums_new(&s->sums);
 }
 
 bool stage_in_memory(const struct stage *s)
@@ -791,7 +798,7 @@ int stage_reader_next(struct stage_reader *r, void *buf, size_t n)
         return rc == DFS_ESHORT ? other_bytes(s) : rc;
     r->crc = crc32c(r->crc, buf, n);
     r->pos += n;
-    return r->pos == s->bytes && r->crc != s->crc ? other_bytes(s) : 0;
+    return r->pos == s->bytes && r->crc != s->sums.crc ? other_bytes(s) : 0;
 }
 
 int stage_read_all(const struct stage *s, void *buf)

@@ -10,7 +10,6 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/zero_ahead.h"
-#include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
@@ -724,7 +723,6 @@ static int configure_on_writer(struct volume *v, void *arg)
         return DFS_EREADONLY;
     if (v->vacuum != NULL)
         return DFS_EBUSY; /* its copy has the old superblock */
-    volume_gen_part_of_page(g, 1);
     rc = disk_write(g->fd, &byte, 1, 1);
     if (rc == 0)
         rc = volume_gen_sync_or_mark(g);

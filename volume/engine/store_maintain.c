@@ -114,37 +114,6 @@ static void make_checkpoints(struct disk_location *loc, struct volume **list, ui
     }
 }
 
-/* ---- large records that were checked ---- */
-
-/* Everything of a page cache of 24 GB is looked at in half a minute, for a few milliseconds a time. */
-#define SWEEP_BLOCKS ((uint64_t)16384)
-
-static uint64_t sweep_one(struct volume *v, uint64_t budget)
-{
-    struct volume_gen *g = volume_gen_ref(v);
-    uint64_t bytes, asked = 0;
-
-    if (g != NULL && disk_size(g->fd, &bytes) == 0)
-        asked = known_records_sweep(&g->known, g->residency, bytes, &v->sweep_block, budget);
-    volume_gen_unref(g);
-    return asked;
-}
-
-/* Begins where the last round stopped. */
-static void sweep(struct disk_location *loc, struct volume **list, uint32_t count)
-{
-    uint64_t left = SWEEP_BLOCKS;
-
-    for (uint32_t i = 0; i < count && left > 0; i++) {
-        struct volume *v = list[(loc->sweep_next + i) % count];
-        uint64_t asked = sweep_one(v, left);
-
-        left -= asked < left ? asked : left;
-        if (left == 0)
-            loc->sweep_next = (loc->sweep_next + i + (v->sweep_block == 0)) % count;
-    }
-}
-
 /* ---- a round ---- */
 
 /* Moves the volumes of that directory to the front, and returns how many there are. */
@@ -212,7 +181,6 @@ static void maintain_volumes(struct disk_location *loc)
     }
     count_coded(loc, list, own);
     make_checkpoints(loc, list, own);
-    sweep(loc, list, own);
     store_volumes_free(list, own);
 }
 

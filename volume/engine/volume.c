@@ -43,10 +43,6 @@ int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t re
     g = calloc(1, sizeof *g);
     if (g == NULL)
         return DFS_ENOMEM;
-    if (known_records_init(&g->known, room_for(v, end)) != 0) {
-        free(g);
-        return DFS_ENOMEM;
-    }
     header_cache_init(&g->headers, room_for(v, end));
     /* Without it nothing counts as resident: large reads go through the reader pool. */
     (void)disk_residency_new(fd, &g->residency);
@@ -56,7 +52,6 @@ int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t re
     g->direct_fd = -1;
     g->dev = st.st_dev;
     g->ino = st.st_ino;
-    g->read_ahead_bytes = disk_read_ahead_bytes(st.st_dev);
     if (map != NULL)
         needle_map_share(map, v->shared->epoch);
     g->map = map;
@@ -79,7 +74,7 @@ static void gen_free(struct volume_gen *g)
     needle_map_free(g->map);
     disk_close(&g->direct_fd);
     disk_close(&g->fd);
-    known_records_release(&g->known);
+    file_sums_release(&g->sums);
     header_cache_release(&g->headers);
     free(g->punch.unpunched);
     deferred_free(g->deferred);
@@ -420,7 +415,7 @@ void volume_info_get(struct volume *v, struct volume_info *out)
         out->compact_revision = g->revision;
         out->shard_set = g->shard_set;
         out->stub_count = g->table_bytes / SUPERBLOCK_STUB_BYTES;
-        out->memory_bytes = stats.memory_bytes + known_records_memory_bytes(&g->known);
+        out->memory_bytes = stats.memory_bytes + file_sums_memory_bytes(&g->sums);
         volume_gen_unref(g);
     }
     /* Each put is live, or was overwritten or deleted: that is how SeaweedFS counts files. */

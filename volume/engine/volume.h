@@ -39,8 +39,8 @@
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/move/move_mark.h"
+#include "volume/engine/read/block_sums.h"
 #include "volume/engine/read/header_cache.h"
-#include "volume/engine/read/known_records.h"
 #include "volume/engine/read/read_section.h"
 #include "volume/engine/store_replica.h"
 #include "volume/engine/store_shared.h"
@@ -97,7 +97,7 @@ struct volume_gen {
     uint64_t saved_bytes;            /* by how much its stubs are shorter than their records */
     uint64_t outage_since_ms;        /* since when conversions cannot read its dead stubs, or 0; the running conversion's */
     _Atomic(uint64_t *) expanded_starts; /* malloc'd at the first use: raw/expanded_dat.c */
-    struct known_records known;
+    struct file_sums sums;
     struct header_cache headers;
     struct punch_state punch;
     struct deferred *deferred; /* owned; NULL unless an in-place vacuum has made this generation */
@@ -105,7 +105,6 @@ struct volume_gen {
     _Atomic uint64_t end; /* published end of data, for bounds checks */
     _Atomic uint64_t replaced_ms; /* when it stopped being the volume's generation, or 0 */
     struct work closing;  /* private: the last reference may be dropped on a loop, which must not close files */
-    uint64_t read_ahead_bytes; /* disk_read_ahead_bytes(), which holds for a file as it was when that was opened */
 };
 
 struct volume {
@@ -170,7 +169,6 @@ struct volume {
     _Atomic uint64_t cut_bytes;       /* kept aside in B.cut-* files */
     _Atomic uint64_t ckp_dat_bytes;   /* covered by the last checkpoint */
     bool read_failed_kept;            /* VOLUME_READ_FAILED stands in the .vif, as a mark; under vif_lock */
-    uint64_t sweep_block;             /* maintenance: where known records are looked at next */
     _Atomic uint64_t ckp_at_ms;       /* when it was tried last */
     _Atomic uint64_t idx_rows_replayed; /* rows that the last opening had to apply */
     atomic_uint generations;          /* alive: a mount waits until older ones are closed */

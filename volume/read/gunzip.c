@@ -36,8 +36,6 @@ struct gunzip {
     /* stored bytes */
     uint64_t in_pos;        /* of what comes behind `in` */
     struct bytes in;        /* not used yet */
-    struct http_piece file; /* is_file: to be read into in_buf by the worker */
-    bool need_read;
     char *in_buf;
 
     /* inflated bytes */
@@ -118,7 +116,6 @@ static int restart(struct gunzip *g)
     g->z = NULL;
     g->in_pos = 0;
     g->in = BYTES_NONE;
-    g->need_read = false;
     g->out_n = 0;
     g->out_pos = 0;
     g->ended = false;
@@ -129,13 +126,6 @@ static int restart(struct gunzip *g)
 static void inflate_some(struct gunzip *g)
 {
     bool last = g->in_pos == g->op->nr.needle.data_bytes;
-    if (g->need_read) {
-        g->need_read = false;
-        g->rc = needle_read_fill(&g->op->nr, &g->file, g->in_buf, g->file.bytes);
-        g->in = bytes_of(g->in_buf, g->file.bytes);
-        if (g->rc != 0)
-            return;
-    }
     size_t n;
     int rc = gzip_inflate_step(g->z, &g->in, last, g->out + g->out_n, GUNZIP_OUT_BYTES - g->out_n, &n);
     if (rc >= 0)
@@ -244,30 +234,21 @@ static int feed(struct gunzip *g)
     if (g->in_buf == NULL && (g->in_buf = malloc(GUNZIP_IN_BYTES)) == NULL)
         return DFS_ENOMEM;
     uint64_t want = all - g->in_pos < GUNZIP_IN_BYTES ? all - g->in_pos : GUNZIP_IN_BYTES;
-    int rc = read_stored_piece(op, g->in_pos, want, all, &g->file);
+    struct http_piece piece;
+    int rc = read_stored_piece(op, g->in_pos, want, all, &piece);
     if (rc != 0)
         return rc;
-    if (g->file.is_file) {
-        if (g->file.bytes > GUNZIP_IN_BYTES)
-            g->file.bytes = GUNZIP_IN_BYTES;
-        g->need_read = true;
-        g->in_pos += g->file.bytes;
-        g->in = bytes_of(g->in_buf, g->file.bytes);
-    } else {
-        size_t n = g->file.mem.n < GUNZIP_IN_BYTES ? g->file.mem.n : GUNZIP_IN_BYTES;
-        memcpy(g->in_buf, g->file.mem.p, n);
-        g->in = bytes_of(g->in_buf, n);
-        g->in_pos += n;
-    }
+    memcpy(g->in_buf, piece.mem.p, piece.mem.n);
+    g->in = bytes_of(g->in_buf, piece.mem.n);
+    g->in_pos += piece.mem.n;
     return 0;
 }
 
+/* A failure of the piece is returned again by feed(), unless a peer can make up for it. */
 static void resume_feed(struct read_op *op, int rc)
 {
-    if (rc != 0)
-        fail(op, rc);
-    else
-        advance(op->gz);
+    (void)rc;
+    advance(op->gz);
 }
 
 static int submit(struct gunzip *g)
@@ -295,8 +276,10 @@ static void advance(struct gunzip *g)
     }
     if (rc == 0)
         rc = submit(g);
-    if (rc != 0)
-        fail(op, rc);
+    if (rc == 0)
+        return;
+    end_count(g, 0, 0); /* damage to the stored bytes may be repaired, so it is not remembered */
+    fail(op, rc);
 }
 
 /* Finds out how long the text is, and answers. */

@@ -13,6 +13,7 @@
 #include "volume/http/phases.h"
 #include "volume/read/coded_read.h"
 #include "volume/read/image_response.h"
+#include "volume/read/peer_resume.h"
 #include "volume/read/read_op.h"
 #include "volume/sets/sets_read.h"
 
@@ -42,6 +43,8 @@ void read_op_release(struct read_op *op)
     struct vs_loop *l = op->l;
     if (op->coded != NULL)
         coded_read_free(op->coded);
+    if (op->resume != NULL)
+        peer_resume_free(op->resume);
     if (op->gz != NULL)
         gunzip_free(op->gz);
     if (op->mf != NULL)
@@ -75,6 +78,8 @@ void read_op_abandon(struct read_op *op)
     if (op->pending && ((op->image != NULL && image_read_stop(op->image)) || (op->mf != NULL && manifest_read_stop(op->mf))))
         op->pending = false;
     if (op->coded != NULL && coded_read_is_awaited(op->coded)) /* releasing it cancels its reads */
+        op->pending = false;
+    if (op->resume != NULL && peer_resume_is_awaited(op->resume))
         op->pending = false;
     if (op->pending) {
         op->orphan = true;
@@ -242,12 +247,14 @@ static struct read_op *op_of_request(struct http_req *r, struct bytes path)
     op->nr.fid = fp.fid;
     op->nr.meta_only = op->head;
     read_wants_scan(&r->head, &op->wants);
+    op->nr.is_partial = op->wants.range.n != 0;
     if (r->head.query.n != 0) {
         if (vs_params(r, &op->params) != 0) {
             read_op_release(op);
             return NULL;
         }
         op->relayed = http_params_get(op->params, "proxied").p != NULL;
+        op->is_resumed = http_params_get(op->params, PEER_RESUME_PARAM).p != NULL;
         op->nr.read_deleted = http_params_bool(op->params, "readDeleted", false);
         op->raw_manifest = !http_params_bool(op->params, "cm", true);
         op->attachment = http_params_bool(op->params, "dl", false);

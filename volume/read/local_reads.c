@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/check.h"
+#include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/read/cached_read.h"
 #include "volume/http/handlers.h"
@@ -72,23 +73,23 @@ static bool may_open(struct data_path *data, const struct fid *fid)
     return data->downloads.limit_bytes == 0 && read_eligible_at_once(data->sets, fid->volume_id);
 }
 
-static struct local_needle *open_needle(struct local_store *s, const struct fid *fid, uint32_t bytes)
+static struct local_needle *open_needle(struct local_store *s, const struct fid *fid, uint32_t bytes, bool is_partial)
 {
     struct data_path *data = CONTAINER_OF(s, struct local_reads, store)->data;
     struct local_read *l = may_open(data, fid) ? calloc(1, sizeof *l) : NULL;
-    struct http_piece file;
 
     if (l == NULL)
         return NULL;
     l->read.store = data->store;
     l->read.fid = *fid;
-    if (!cached_read_open(&l->read, &file) || (l->read.needle.flags & TRANSFORMED) != 0) {
+    l->read.is_partial = is_partial;
+    if (!cached_read_open(&l->read) || (l->read.needle.flags & TRANSFORMED) != 0) {
         needle_read_release(&l->read);
         free(l);
         return NULL;
     }
     in_flight_add(&data->downloads, bytes);
-    l->needle = (struct local_needle){file.fd, file.file_pos, l->read.needle.data_bytes, l->read.data_crc};
+    l->needle = cached_read_needle(&l->read);
     l->data = data;
     l->start_ns = clock_mono_ns();
     l->counted_bytes = bytes;
@@ -96,26 +97,19 @@ static struct local_needle *open_needle(struct local_store *s, const struct fid 
     return &l->needle;
 }
 
-static bool may_send(struct local_needle *n, uint32_t offset, uint32_t bytes)
+static int read_piece(struct local_needle *n, struct local_piece *p)
 {
     const struct needle_read *r = &read_of(n)->read;
 
-    return !needle_read_withholds_space(r) && cached_read_is_valid(r, offset, bytes);
+    return needle_read_withholds_space(r) ? DFS_EUNAVAILABLE : cached_read_piece(r, p);
 }
 
-static int copy_part(struct local_needle *n, uint32_t offset, void *buf, uint32_t bytes)
-{
-    return cached_read_copy(&read_of(n)->read, offset, buf, bytes);
-}
-
-static void close_needle(struct local_needle *n, uint32_t sent_bytes, bool is_suspect)
+static void close_needle(struct local_needle *n, uint32_t sent_bytes)
 {
     struct local_read *l = read_of(n);
     struct server_metrics *m = &l->data->metrics;
     int status = l->counted_bytes == n->data_bytes ? 200 : 206;
 
-    if (is_suspect)
-        needle_read_doubt(&l->read);
     server_metrics_request(m, HTTP_GET, status, clock_mono_ns() - l->start_ns);
     server_metrics_file_ended(m, HTTP_GET, status);
     metric_add(&m->bytes_out, sent_bytes);
@@ -127,12 +121,7 @@ static void close_needle(struct local_needle *n, uint32_t sent_bytes, bool is_su
 void local_reads_init(struct local_reads *l, struct data_path *data)
 {
     *l = (struct local_reads){
-        .store = {.url_for = url_for,
-                  .is_busy_for = is_busy_for,
-                  .open = open_needle,
-                  .may_send = may_send,
-                  .read = copy_part,
-                  .close = close_needle},
+        .store = {.url_for = url_for, .is_busy_for = is_busy_for, .open = open_needle, .read = read_piece, .close = close_needle},
         .data = data,
     };
 }

@@ -11,6 +11,7 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "volume/read/coded_read.h"
+#include "volume/read/peer_resume.h"
 
 #define PART_ENCODING_MAX 48u
 
@@ -80,19 +81,38 @@ int read_stored_piece(struct read_op *op, uint64_t off, uint64_t want, uint64_t 
         log_warning("a download from volume %u is aborted, because writes need the space of its old file", op->nr.fid.volume_id);
         return DFS_EUNAVAILABLE;
     }
-    return op->coded != NULL ? coded_read_piece(op->coded, off, want, end, out) : needle_read_piece(&op->nr, off, want, out);
+    if (op->resume != NULL)
+        return peer_resume_piece(op->resume, off, want, end, out);
+    int rc = op->coded != NULL ? coded_read_piece(op->coded, off, want, end, out) : needle_read_piece(&op->nr, off, want, out);
+    if (rc == DFS_ECORRUPT)
+        server_metrics_event(&op->l->data->metrics, EVENT_CRC);
+    if ((rc == DFS_ECORRUPT || rc == DFS_EIO) && op->coded == NULL && peer_resume_start(op))
+        return peer_resume_piece(op->resume, off, want, end, out);
+    return rc;
+}
+
+static void on_unsent(struct http_source *src, uint64_t bytes, int err)
+{
+    struct read_op *op = CONTAINER_OF(src, struct read_op, src);
+
+    op->range_pos -= bytes;
+    needle_read_unsent(&op->nr, err);
 }
 
 static int read_fetch_needle(struct read_op *op, uint64_t off, uint64_t want, struct http_piece *out)
 {
+    int rc = 0;
+
     if (op->nr.in_memory) {
         *out = (struct http_piece){.mem = bytes_of(op->nr.data.p + off, want)};
         return 0;
     }
-    int rc = read_stored_piece(op, off, want, off + want, out);
+    bool takes_files = !http_req_is_tls(op->r) && !needle_read_withholds_space(&op->nr);
+    if (!takes_files || !needle_read_file_piece(&op->nr, off, want, out))
+        rc = read_stored_piece(op, off, want, off + want, out);
     op->pending = rc == DFS_EAGAIN;
-    if (rc == DFS_ECORRUPT)
-        server_metrics_event(&op->l->data->metrics, EVENT_CRC);
+    if (op->coded == NULL && op->resume == NULL) /* the engine's pieces do not outlast this step of the loop */
+        op->src.unsent = on_unsent;
     return rc;
 }
 
@@ -105,6 +125,7 @@ static int next_piece(struct http_source *src, struct http_piece *out)
         op->part_head_out = false;
     }
     memset(out, 0, sizeof *out);
+    src->unsent = NULL;
     if (op->range_i == op->range_count) {
         if (!op->multi || op->trailer_out)
             return 1;
@@ -124,15 +145,6 @@ static int next_piece(struct http_source *src, struct http_piece *out)
     else if (rc == DFS_EAGAIN)
         read_op_hold(op);
     return rc;
-}
-
-static void on_unsent(struct http_source *src, uint64_t bytes, int err)
-{
-    struct read_op *op = CONTAINER_OF(src, struct read_op, src);
-
-    op->range_pos -= bytes;
-    if (err != 0)
-        needle_read_unsent(&op->nr, err);
 }
 
 static void free_source(struct http_source *src)
@@ -157,6 +169,5 @@ void read_body_start(struct read_op *op, uint64_t body_bytes)
     op->in_body = true;
     op->src.next = next_piece;
     op->src.free = free_source;
-    op->src.unsent = op->fetch == read_fetch_needle ? on_unsent : NULL;
     http_reply_source(r, &op->src, body_bytes);
 }

@@ -42,6 +42,7 @@ struct read_op {
     struct bytes url_name, ext; /* from the path */
     bool head, raw_manifest, attachment;
     bool relayed; /* by another server: it goes no further */
+    bool is_resumed; /* and it is the rest of that server's response: peer_resume.h */
     bool stale;   /* the copy may have missed something: a file is marked, and one that is not there is no 404 */
     bool peers_asked; /* and none of them could serve the read */
     bool started; /* nr holds something */
@@ -68,6 +69,7 @@ struct read_op {
     char *copy;              /* of small data that outlives the step */
     bool lasts;              /* the data does so by itself: the read waited, and has it in memory of its own */
     struct coded_read *coded; /* the record is in shards: coded_read.h */
+    struct peer_resume *resume; /* the rest of the data comes from a peer: peer_resume.h */
     struct gunzip *gz;
     struct manifest_read *mf;
     struct image_read *image; /* the request asked for another size: image_response.h */

@@ -232,15 +232,14 @@ static void run_read_back(struct work *work)
 {
     struct replicated_write *w = CONTAINER_OF(work, struct replicated_write, work);
     struct http_piece *p = &w->before_piece;
-    w->local_rc = needle_read_fill(&w->before, p, w->before_copy + w->before_pos, p->bytes);
-    w->before_crc = crc32c(w->before_crc, w->before_copy + w->before_pos, p->bytes);
+    w->before_crc = crc32c(w->before_crc, w->before_copy + w->before_pos, p->mem.n);
 }
 
 static void done_read_back(struct work *work)
 {
     struct replicated_write *w = CONTAINER_OF(work, struct replicated_write, work);
-    w->before_pos += w->before_piece.bytes;
-    read_back(w, w->local_rc);
+    w->before_pos += w->before_piece.mem.n;
+    read_back(w, 0);
 }
 
 static void on_read_back(struct needle_read *r, int rc)
@@ -260,21 +259,17 @@ static void give_up_before(struct replicated_write *w, const char *why)
 static void read_back(struct replicated_write *w, int rc)
 {
     uint64_t all = w->before.needle.data_bytes;
-    while (rc == 0 && w->before_pos < all) {
+    if (rc == 0 && w->before_pos < all) {
         struct http_piece *p = &w->before_piece;
         uint64_t left = all - w->before_pos;
         rc = needle_read_piece(&w->before, w->before_pos, left < CHUNK_BYTES ? left : CHUNK_BYTES, p);
         if (rc == DFS_EAGAIN)
             return;
-        if (rc == 0 && p->is_file) {
+        if (rc == 0) { /* the loop serves others between two pieces */
+            memcpy(w->before_copy + w->before_pos, p->mem.p, p->mem.n);
             w->work = (struct work){.loop = w->l->loop, .privileged = true, .run = run_read_back, .done = done_read_back};
             work_submit(w->l->data->pool, &w->work);
             return;
-        }
-        if (rc == 0) {
-            memcpy(w->before_copy + w->before_pos, p->mem.p, p->mem.n);
-            w->before_crc = crc32c(w->before_crc, p->mem.p, p->mem.n);
-            w->before_pos += p->mem.n;
         }
     }
     if (rc == 0 && !crc32c_matches(w->before.needle.checksum, w->before_crc)) {

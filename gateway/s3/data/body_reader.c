@@ -174,9 +174,9 @@ int body_reader_next(struct body_reader *b, struct http_piece *out)
     return rc;
 }
 
-void body_reader_unsent(struct body_reader *b, uint64_t bytes, int err)
+void body_reader_unsent(struct body_reader *b, uint64_t bytes)
 {
-    chunk_get_unsent(b->reads[0], bytes, err);
+    chunk_get_unsent(b->reads[0], bytes);
 }
 
 enum s3_error body_reader_error(const struct body_reader *b)

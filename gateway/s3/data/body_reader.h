@@ -15,7 +15,7 @@ struct body_reader *body_reader_start(struct s3_request *r, const struct s3_exte
 /* 0: *out is the next piece, which is valid until the next call.  1: the extent has ended.  DFS_EAGAIN.  Other codes are final. */
 int body_reader_next(struct body_reader *b, struct http_piece *out);
 /* The last `bytes` of the latest piece, which was in a file, were not sent: see unsent() of struct http_source. */
-void body_reader_unsent(struct body_reader *b, uint64_t bytes, int err);
+void body_reader_unsent(struct body_reader *b, uint64_t bytes);
 /* What the client is told after such a final code. */
 enum s3_error body_reader_error(const struct body_reader *b);
 /* Ends the read early, and releases its buffers. */

@@ -178,15 +178,15 @@ static void start_receiving(struct chunk_get *g)
         read_rest(g);
 }
 
-/* ---- sending from a file ---- */
+/* ---- reading from a file ---- */
 
-/* What fits into a window is received, because it is then verified before any of it is sent. */
+/* A chunk that fits into a window is received, because it is then verified before any of it is sent. */
 static bool start_local(struct chunk_get *g)
 {
-    if (g->key != NULL || g->left <= WINDOW_BYTES_MAX || !local_get_start(&g->local, &g->fid, g->needle_bytes, g->from, g->to))
+    if (g->key != NULL || g->size <= WINDOW_BYTES_MAX || !local_get_start(&g->local, &g->fid, g->needle_bytes, g->from, g->to))
         return false;
     g->window.share = SHARE_NONE;
-    g->window.bytes = g->takes_files ? LOCAL_TAIL_BYTES : LOCAL_BUFFER_BYTES;
+    g->window.bytes = LOCAL_BUFFER_BYTES;
     if (!g->takes_files && chunk_memory_is_ample(&g->data->memory, SHARE_READ)) {
         g->window.share = SHARE_READ;
         g->window.bytes = LOCAL_BUFFER_BYTES_MAX;
@@ -204,7 +204,7 @@ static void continue_by_http(struct chunk_get *g)
     g->offset = g->at = l->at;
     g->left = g->to - g->at;
     g->has_handed = g->at != g->from;
-    g->has_promise = l->is_whole;
+    g->has_promise = l->has_crc;
     g->crc = l->crc;
     g->promised_crc = l->stored_crc;
     loop_timer_cancel(&g->stall);
@@ -214,32 +214,20 @@ static void continue_by_http(struct chunk_get *g)
 
 static int next_local_piece(struct chunk_get *g, struct http_piece *out)
 {
-    const struct local_get *l = &g->local;
-    int rc;
+    int rc = local_get_next(&g->local, g->takes_files, g->window.buffer, g->window.bytes, out);
 
-    if (g->takes_files)
-        rc = local_get_next(&g->local, g->window.buffer, out);
-    else
-        rc = local_get_copy(&g->local, g->window.buffer, g->window.bytes, out);
     if (rc == DFS_EUNAVAILABLE) {
         continue_by_http(g);
         g->is_awaited = true;
         return g->rc != 0 ? g->rc : DFS_EAGAIN;
     }
-    if (rc != 0)
-        record_failure(g, rc, dfs_err_text(rc));
-    else if (l->at < l->to)
-        loop_timer_set(&g->stall, PAUSE_MAX_MS);
-    else if (l->is_whole && l->crc != l->stored_crc)
-        record_failure(g, DFS_ECORRUPT, "its cached pages do not match the checksum that the volume server has stored");
-    else
-        g->left = 0;
-    return g->rc;
+    loop_timer_set(&g->stall, PAUSE_MAX_MS);
+    return rc;
 }
 
-void chunk_get_unsent(struct chunk_get *g, uint64_t bytes, int err)
+void chunk_get_unsent(struct chunk_get *g, uint64_t bytes)
 {
-    local_get_unsent(&g->local, (uint32_t)bytes, err);
+    local_get_unsent(&g->local, (uint32_t)bytes);
 }
 
 /* ---- the owner's side ---- */

@@ -42,7 +42,7 @@ void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *ch
  * there was no progress for S3_OUTAGE_MS.  DFS_ECORRUPT, DFS_EDENIED, DFS_ENOMEM. */
 int chunk_get_next(struct chunk_get *g, struct http_piece *out);
 /* The last `bytes` of the latest piece, which was in a file, were not sent: see unsent() of struct http_source. */
-void chunk_get_unsent(struct chunk_get *g, uint64_t bytes, int err);
+void chunk_get_unsent(struct chunk_get *g, uint64_t bytes);
 /* Ends the read in any state.  It may then be started again. */
 void chunk_get_end(struct chunk_get *g);
 

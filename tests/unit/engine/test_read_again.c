@@ -1,6 +1,6 @@
 /* Data that was corrupted on disk while it was not in the page cache is never served, whoever read the pages back in and however
- * often it is requested. Records that were written or read before are the ones at risk, because they are sent without being read
- * for as long as they count as verified. */
+ * often it is requested. Records that were written or read before are the ones at risk, because they have block sums, and
+ * are not read through before their first piece. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/uio.h>
@@ -60,8 +60,10 @@ static bool is_known(struct fixture *f, uint64_t key)
 {
     uint64_t pos = place_of(f, key);
     struct volume_gen *g = gen_of(f);
-    bool known = known_records_has(&g->known, pos);
+    struct block_sums *sums = file_sums_get(&g->sums, pos);
+    bool known = sums != NULL;
 
+    block_sums_unref(sums);
     volume_gen_unref(g);
     return known;
 }
@@ -331,10 +333,7 @@ static void take_piece(struct needle_read *r, int rc)
         rc = needle_read_piece(r, s->at, s->n - s->at, &piece);
     if (rc == DFS_EAGAIN)
         return;
-    if (rc == 0 && piece.is_file) {
-        CHECK(pread(piece.fd, s->out + s->at, piece.bytes, (off_t)piece.file_pos) == (ssize_t)piece.bytes);
-        s->at += piece.bytes;
-    } else if (rc == 0) {
+    if (rc == 0) {
         memcpy(s->out + s->at, piece.mem.p, piece.mem.n);
         s->at += piece.mem.n;
     }
@@ -427,12 +426,11 @@ static void nor_what_changes_before_the_first_piece(void **state)
     free(s.out);
 }
 
-/* So many checks are under way that this one is not watched.  It leaves no mark whose loss would tell of the change. */
-static void nor_what_changes_behind_a_check_without_a_mark(void **state)
+/* The cache drops its sums while it is being sent. */
+static void nor_what_changes_after_its_sums_have_left_the_cache(void **state)
 {
     const size_t n = 3000000;
     struct fixture *f = *state;
-    struct known_check *others[KNOWN_CHECKS_MAX];
     struct stepped s = {.e = &f->e, .r.fid = fid_of(1), .n = n};
     struct volume_gen *g;
     uint64_t at;
@@ -443,12 +441,9 @@ static void nor_what_changes_behind_a_check_without_a_mark(void **state)
     flip_on_disk(f, at);
     flip_on_disk(f, at); /* as it was */
     g = gen_of(f);
-    for (size_t i = 0; i < ARRAY_LEN(others); i++)
-        others[i] = known_records_check_begin(&g->known, place_of(f, 99), 300000);
     s.out = malloc(n);
     assert_int_equal(step(&s), 0);
-    for (size_t i = 0; i < ARRAY_LEN(others); i++)
-        (void)known_records_check_end(others[i]);
+    file_sums_release(&g->sums);
     volume_gen_unref(g);
     assert_false(is_known(f, 1));
     flip_on_disk(f, at);
@@ -474,13 +469,6 @@ static void go_and_come_back(void)
     (void)volume_gen_read(g, buf, (size_t)(atomic_load(&g->end) - SUPERBLOCK_BYTES), SUPERBLOCK_BYTES);
     free(buf);
     volume_gen_unref(g);
-}
-
-/* While somebody asks for them. */
-static int come_back(void *addr, size_t bytes, unsigned char *vec)
-{
-    go_and_come_back();
-    return fault_ops()->mincore(addr, bytes, vec);
 }
 
 static _Atomic uint64_t lose_after;
@@ -532,15 +520,16 @@ static void what_comes_back_during_a_check_is_not_known(void **state)
 
 static _Atomic uint64_t goes_next;
 
-/* The last piece of the data has been read: it happens with the next look at the pages. */
+/* The last piece of the data has been read: it happens with the next read. */
 static ssize_t read_and_arm(int fd, const struct iovec *iov, int count, off_t pos, int flags)
 {
+    go_and_come_back();
     if ((uint64_t)pos >= atomic_load(&lose_after) && iov[0].iov_len > PAGE)
         atomic_store(&back_at, atomic_exchange(&goes_next, 0));
     return fault_ops()->preadv2(fd, iov, count, pos, flags);
 }
 
-/* Between the last byte of a check and the mark. */
+/* Between the last byte of a check and the first piece. */
 static void nor_what_comes_back_at_its_end(void **state)
 {
     const size_t n = 3000000;
@@ -551,7 +540,6 @@ static void nor_what_comes_back_at_its_end(void **state)
     rig = f;
     hooked = *fault_ops();
     hooked.preadv2 = read_and_arm;
-    hooked.mincore = come_back;
     at = put_out_of_memory(f, n);
     atomic_store(&lose_after, place_of(f, 1) + 20 + (n - 1) / CHUNK_BYTES * CHUNK_BYTES);
     atomic_store(&goes_next, at);
@@ -570,7 +558,8 @@ static void what_comes_back_during_a_look_is_not_sent(void **state)
     skip_where_pages_stay(f);
     rig = f;
     hooked = *fault_ops();
-    hooked.mincore = come_back;
+    hooked.preadv2 = look_and_lose;
+    atomic_store(&lose_after, 0);
     reopen(f, &hooked);
     put(f, 1, n);
     for (int pieces = 0; pieces < 2; pieces++) { /* when it begins, or in the middle of it */
@@ -609,7 +598,8 @@ static ssize_t count_and_stand(int fd, const struct iovec *iov, int count, off_t
     while (iov[0].iov_len > PAGE && atomic_load(&disk_stands))
         usleep(1000);
     n = fault_ops()->preadv2(fd, iov, count, pos, flags);
-    atomic_fetch_add(&data_read_bytes, n > 0 ? (uint64_t)n : 0);
+    if (n > 0 && (flags & RWF_NOWAIT) == 0) /* the pieces of each read come from the page cache */
+        atomic_fetch_add(&data_read_bytes, (uint64_t)n);
     return n;
 }
 
@@ -724,7 +714,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_page_that_was_written_to_is_not_believed, setup, fixture_free),
         cmocka_unit_test_setup_teardown(what_changes_on_the_way_is_not_sent, setup, fixture_free),
         cmocka_unit_test_setup_teardown(nor_what_changes_before_the_first_piece, setup, fixture_free),
-        cmocka_unit_test_setup_teardown(nor_what_changes_behind_a_check_without_a_mark, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(nor_what_changes_after_its_sums_have_left_the_cache, setup, fixture_free),
         cmocka_unit_test_setup_teardown(what_comes_back_during_a_look_is_not_sent, setup, fixture_free),
         cmocka_unit_test_setup_teardown(what_comes_back_during_a_check_is_not_known, setup, fixture_free),
         cmocka_unit_test_setup_teardown(nor_what_comes_back_at_its_end, setup, fixture_free),

@@ -163,7 +163,6 @@ static void send_first(struct needle_read *r, int rc)
 
     assert_int_equal(rc, 0);
     assert_int_equal(needle_read_piece(r, 0, LARGE, &piece), 0);
-    assert_true(piece.is_file);
     if (s->err != 0)
         needle_read_unsent(r, s->err);
     needle_read_release(r);

@@ -172,9 +172,14 @@ static void a_head_reads_no_data(void **state)
     }
 }
 
-/* ---- hot, cold, by file or not ---- */
+/* ---- hot and cold ---- */
 
-static void what_was_written_goes_out_by_file(void **state)
+static uint64_t piece_count(size_t bytes)
+{
+    return (bytes + CHUNK_BYTES / 2 - 1) / (CHUNK_BYTES / 2);
+}
+
+static void what_was_written_is_read_once(void **state)
 {
     struct fixture *f = *state;
     struct engine_op op = {.kind = ENGINE_GET, .fid = fid_of(1)};
@@ -183,10 +188,9 @@ static void what_was_written_goes_out_by_file(void **state)
     put(f, 1, 3000000);
     reads = fault_count(FAULT_READ);
     assert_int_equal(get(f, &op), 0);
-    assert_true(op.by_file);
     assert_memory_equal(op.got, f->data + 1, 3000000);
     engine_release(&op);
-    assert_true(fault_count(FAULT_READ) - reads <= 2); /* header and trailer */
+    assert_true(fault_count(FAULT_READ) - reads <= 2 + piece_count(3000000)); /* header and trailer */
 }
 
 static void after_a_start_bytes_are_checked_once(void **state)
@@ -204,8 +208,8 @@ static void after_a_start_bytes_are_checked_once(void **state)
             assert_int_equal(engine_check(&f->e, fid_of(i + 1), f->data + i + 1, sizes[i]), 0);
         }
         reads[2] = fault_count(FAULT_READ);
-        assert_true(reads[1] - reads[0] >= pieces);
-        assert_true(reads[2] - reads[1] <= 2);
+        assert_true(reads[1] - reads[0] >= pieces + piece_count(sizes[i]));
+        assert_true(reads[2] - reads[1] <= 2 + piece_count(sizes[i]));
     }
 }
 
@@ -232,7 +236,6 @@ static void where_nothing_is_known_memory_does(void **state)
     put(f, 1, 3000000);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_MINCORE) | FAULT(FAULT_MAP), .first = 1, .every = 1, .err = ENOMEM});
     assert_int_equal(get(f, &op), 0);
-    assert_false(op.by_file);
     assert_memory_equal(op.got, f->data + 1, 3000000);
     engine_release(&op);
 }
@@ -244,7 +247,7 @@ static void pieces_that_leave_are_read_again(void **state)
     struct engine_op op = {.kind = ENGINE_GET, .fid = fid_of(1)};
 
     put(f, 1, 3000000);
-    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_MINCORE), .first = 4, .every = 3, .err = ENOMEM});
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_READ), .path_has = ".dat", .first = 4, .every = 3, .err = EAGAIN});
     assert_int_equal(get(f, &op), 0);
     assert_memory_equal(op.got, f->data + 1, 3000000);
     engine_release(&op);
@@ -275,8 +278,8 @@ static void a_flipped_byte_is_never_given_out(void **state)
     }
 }
 
-/* Its pages left memory, as a sweep saw, and somebody else brought bad ones in. */
-static void what_left_memory_is_known_no_longer(void **state)
+/* Its pages have changed in memory, or somebody else has brought bad ones in. */
+static void hot_damage_is_found(void **state)
 {
     static const size_t sizes[] = {300000, 3000000, 18000000};
     struct fixture *f = *state;
@@ -285,9 +288,6 @@ static void what_left_memory_is_known_no_longer(void **state)
 
     for (size_t i = 0; i < ARRAY_LEN(sizes); i++)
         put(f, i + 1, sizes[i]);
-    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_MINCORE), .first = 1, .every = 1, .err = ENOMEM});
-    store_maintain(f->e.store);
-    fault_clear();
     for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
         flip(f, place_of(f, i + 1) + 20 + sizes[i] / 2);
         assert_int_equal(engine_get(&f->e, fid_of(i + 1), &got, &n), DFS_ECORRUPT);
@@ -388,13 +388,13 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_deleted_can_be_asked_for, setup, fixture_free),
         cmocka_unit_test_setup_teardown(states_are_told_apart, setup, fixture_free),
         cmocka_unit_test_setup_teardown(a_head_reads_no_data, setup, fixture_free),
-        cmocka_unit_test_setup_teardown(what_was_written_goes_out_by_file, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(what_was_written_is_read_once, setup, fixture_free),
         cmocka_unit_test_setup_teardown(after_a_start_bytes_are_checked_once, setup, fixture_free),
         cmocka_unit_test_setup_teardown(cold_ones_come_back_too, setup, fixture_free),
         cmocka_unit_test_setup_teardown(where_nothing_is_known_memory_does, setup, fixture_free),
         cmocka_unit_test_setup_teardown(pieces_that_leave_are_read_again, setup, fixture_free),
         cmocka_unit_test_setup_teardown(a_flipped_byte_is_never_given_out, setup, fixture_free),
-        cmocka_unit_test_setup_teardown(what_left_memory_is_known_no_longer, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(hot_damage_is_found, setup, fixture_free),
         cmocka_unit_test_setup_teardown(read_check_always_finds_hot_damage, setup, fixture_free),
         cmocka_unit_test_setup_teardown(a_disk_that_cannot_read_says_so, setup, fixture_free),
         cmocka_unit_test_setup_teardown(any_failing_read_is_an_error, setup, fixture_free),

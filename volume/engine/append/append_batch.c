@@ -19,6 +19,7 @@
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/preallocate.h"
+#include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/replica/replica_rules.h"
@@ -538,13 +539,24 @@ static int settle_map(const struct append_batch *b, int rc)
     return 0;
 }
 
-/* What went past the cache will come from the disk, and has to be checked then. */
+/* The upload has computed them, so the first read needs no pass over the whole record. */
+static void keep_sums(const struct append_batch *b, const struct append_record *r)
+{
+    if (r->w->stage == NULL)
+        return;
+    struct block_sums *sums = stage_new_sums(r->w->stage);
+
+    if (sums != NULL)
+        volume_gen_keep_sums(b->gen, r->pos, sums);
+    block_sums_unref(sums);
+}
+
 static void publish_large(const struct append_batch *b, const struct append_record *r)
 {
     if (volume_role(b->volume) == COLLECTION_JOURNAL_DATA)
         header_cache_put(&b->gen->headers, r->pos, &r->n);
-    else if (b->route == APPEND_CACHED && (r->w->merged == NULL || r->w->merged->intact))
-        known_records_add(&b->gen->known, r->pos, r->record_bytes);
+    else if (r->w->merged == NULL || r->w->merged->intact)
+        keep_sums(b, r);
     write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key);
 }
 

@@ -14,7 +14,6 @@
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/preallocate.h"
-#include "volume/engine/read/gen_read.h"
 
 _Static_assert(APPEND_TURN_BYTES_MAX <= WRITEBACK_WINDOW_MIN, "a turn fits into the smallest window");
 _Static_assert(2 * DISK_DIRECT_BLOCK_MAX <= CHUNK_BYTES, "a large record has a whole block");
@@ -176,7 +175,6 @@ static int settle_run(struct append_batch *b)
     b->at = 0;
     b->at_off = 0;
     writeback_wrote(&b->gen->wb, b->start_pos, false);
-    volume_gen_part_of_page(b->gen, b->start_pos);
     return 0;
 }
 
@@ -214,7 +212,6 @@ static int begin_writing(struct append_batch *b)
     rc = volume_index_reserve(b->volume, b->count_ahead + b->count);
     if (rc != 0)
         return rc;
-    volume_gen_part_of_page(b->gen, b->start_pos);
     volume_preallocate_ahead(b->volume, b->start_pos, b->end_pos);
     if (b->sync)
         zero_ahead_extend(b->volume, b->start_pos, b->end_pos, b->volume->shared->options.zero_ahead_bytes);

@@ -102,7 +102,6 @@ struct disk_location {
     pthread_cond_t call_done;       /* these three: location_guard.c, under lock */
     uint32_t calls, abandoned_calls, abandoned_ordered_calls;
     atomic_bool maintaining;        /* a round of store_maintain() is under way here */
-    uint32_t sweep_next;            /* maintenance: the volume whose known records are looked at next */
     uint32_t checkpoint_next;       /* and the one that is the first to get a checkpoint */
     atomic_bool writing_cluster;
     atomic_bool journal_names_saved;  /* location_journals.c */

@@ -1,4 +1,4 @@
-/* Reads a .dat, counting read errors and invalidating the marks of verified records whose pages are loaded again. */
+/* Reads a .dat, and counts read errors. */
 #include "volume/engine/read/gen_read.h"
 
 #include <errno.h>
@@ -10,6 +10,8 @@
 
 /* A flag next to the count in volume->read_errors: the last error came from a cached read. */
 #define ERROR_OF_MEMORY 0x80000000u
+/* The sums may use this part of -poolMB.  By default they then cover about 50 GB of records. */
+#define SUMS_POOL_DIVISOR 8u
 
 /* ---- consecutive errors ---- */
 
@@ -53,48 +55,16 @@ void volume_gen_read_good(const struct volume_gen *g, bool cached)
         atomic_store_explicit(&g->volume->read_errors, 0, memory_order_relaxed);
 }
 
-/* ---- marks ---- */
+/* ---- block sums ---- */
 
-/* How far the kernel may read ahead behind a request of n bytes: two windows, each as long as the request when that is longer. */
-static uint64_t read_ahead(const struct volume_gen *g, uint64_t n)
+void volume_gen_keep_sums(struct volume_gen *g, uint64_t pos, struct block_sums *sums)
 {
-    return 2 * (n > g->read_ahead_bytes ? n : g->read_ahead_bytes);
+    /* A journal's reader must learn of damage from the status, and verifies its ranges itself. */
+    if (!collection_holds_journals(volume_role(g->volume)))
+        file_sums_put(&g->sums, pos, sums, g->volume->shared->options.pool_bytes / SUMS_POOL_DIVISOR);
 }
 
-/* Returns the end of the range that a read of n bytes at pos may load. */
-static uint64_t end_with_ahead(const struct volume_gen *g, uint64_t pos, uint64_t n)
-{
-    uint64_t data_end = atomic_load_explicit(&g->end, memory_order_acquire), end = pos + n + read_ahead(g, n);
-
-    return end < data_end ? end : data_end;
-}
-
-/* Residency is checked block by block, so that a hot record next to a cold one keeps its mark.  The kernel is asked
- * only about blocks that have something to invalidate. */
-static void doubt_absent(const struct volume_gen *g, uint64_t pos, uint64_t n, const struct known_check *own)
-{
-    uint64_t end = end_with_ahead(g, pos, n);
-
-    if (pos >= end || !known_records_any(&g->known, pos, end - pos))
-        return;
-    while (pos < end) {
-        uint64_t stop = pos - pos % KNOWN_BLOCK_BYTES + KNOWN_BLOCK_BYTES;
-
-        if (stop > end)
-            stop = end;
-        if (known_records_any_other(&g->known, pos, stop - pos, own) && !disk_resident(g->residency, pos, stop - pos))
-            known_records_doubt_others(&g->known, pos, stop - pos, own);
-        pos = stop;
-    }
-}
-
-void volume_gen_part_of_page(const struct volume_gen *g, uint64_t pos)
-{
-    uint64_t page_bytes = memory_page_bytes(), in = pos % page_bytes;
-
-    if (in != 0 && known_records_any(&g->known, pos - in, page_bytes) && !disk_resident(g->residency, pos - in, in))
-        known_records_doubt(&g->known, pos - in, page_bytes);
-}
+/* ---- reads ---- */
 
 static int read_dat(const struct volume_gen *g, void *buf, size_t n, uint64_t pos, bool cached)
 {
@@ -103,16 +73,13 @@ static int read_dat(const struct volume_gen *g, void *buf, size_t n, uint64_t po
 
 int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
 {
-    doubt_absent(g, pos, n, NULL);
     return read_dat(g, buf, n, pos, false);
 }
 
 void volume_gen_prefetch(const struct volume_gen *g, uint64_t pos, uint64_t n)
 {
-    if (!volume_is_rotational(g->volume))
-        return;
-    doubt_absent(g, pos, n, NULL);
-    disk_prefetch(g->fd, pos, n);
+    if (volume_is_rotational(g->volume))
+        disk_prefetch(g->fd, pos, n);
 }
 
 int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
@@ -129,25 +96,8 @@ int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t
     return 0;
 }
 
-/* This check also reads the pages that are loaded from here on, but it has already read the start of the first page. */
-int volume_gen_read_through(const struct volume_gen *g, const struct known_check *check, bool begins, void *buf, size_t n,
-                            uint64_t pos)
-{
-    if (!begins)
-        volume_gen_part_of_page(g, pos);
-    doubt_absent(g, pos, n, check);
-    return read_dat(g, buf, n, pos, false);
-}
-
-/* The kernel does not wait, but it starts reading absent pages, and a fast disk may finish before the kernel checks again. Bytes
- * returned as cached may therefore have just come from the disk. (The kernel may also read ahead of resident pages. The sweep
- * handles that, because checking the whole range would triple the cost of a small read.) */
 int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
 {
-    uint64_t end = end_with_ahead(g, pos, n);
-
-    if (pos < end && known_records_any(&g->known, pos, end - pos) && !disk_said_resident(g->residency, pos, n))
-        doubt_absent(g, pos, n, NULL);
     return read_dat(g, buf, n, pos, true);
 }
 

@@ -1,8 +1,4 @@
-/* Reads the .dat of an open volume. Each read also maintains the marks of verified records and counts read errors. Internal to
- * the engine.
- *
- * MARKS. A read that goes to the disk loads pages that have not been verified since. Before such a read, large records with a
- * page in that range lose their mark (known_records.h), so that data sent without verification was never loaded by another read.
+/* Reads the .dat of an open volume, and counts read errors. Internal to the engine.
  *
  * READ ERRORS. After VOLUME_READ_ERRORS_MAX consecutive errors, from any readers, the disk is not trusted with new data: the
  * volume is VOLUME_READ_FAILED until an operator marks it writable. A successful read resets the count, but does not end that
@@ -22,10 +18,6 @@ int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t po
 /* On a rotational disk, asks for a long range at once, before it is read in parts.  The kernel's readahead would fetch it in
  * several steps with a seek each, and go on into other records.  May block. */
 void volume_gen_prefetch(const struct volume_gen *g, uint64_t pos, uint64_t n);
-/* Like volume_gen_read(), for the next bytes of a record that is being verified (known_records.h). begins: these are its first
- * bytes. */
-int volume_gen_read_through(const struct volume_gen *g, const struct known_check *check, bool begins, void *buf, size_t n,
-                            uint64_t pos);
 /* Like volume_gen_read(), but fills an unreadable page with bytes of value 1. Zeros would verify as an empty file. These bytes
  * do not, and as a time they are older than any version. */
 int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t pos);
@@ -40,8 +32,8 @@ static inline int volume_gen_read_either(const struct volume_gen *g, void *buf, 
  * A stub has no name, type or pairs. */
 int volume_gen_read_needle(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],
                            struct needle *n);
-/* Call this before writing or truncating at pos: if pos is inside a page, the kernel reads the rest of the page from the disk. */
-void volume_gen_part_of_page(const struct volume_gen *g, uint64_t pos);
+/* Caches the block sums of the large record at pos, which is intact. The caller keeps its reference. Any thread. */
+void volume_gen_keep_sums(struct volume_gen *g, uint64_t pos, struct block_sums *sums);
 /* Counts a read error from a call made elsewhere (sendfile). err is its errno. Any thread. */
 void volume_gen_read_error(const struct volume_gen *g, int err);
 /* Reports that a needle was read completely. cached: all of it came from memory. Any thread. */

@@ -39,8 +39,7 @@ int needle_read_corrupt(const struct needle_read *r, const struct volume_gen *g,
     struct volume *v = r->volume;
     uint64_t suppressed;
 
-    /* First of all: the next reader must not take for good what this one has found bad. */
-    known_records_forget(&g->known, r->pos);
+    file_sums_forget(&g->sums, r->pos);
     volume_suspect(v, r->fid.key);
     atomic_fetch_add_explicit(&v->corrupt_count, 1, memory_order_relaxed);
     if (log_every(&gate, LOG_INTERVAL_MS, &suppressed))
@@ -351,8 +350,8 @@ static int fetch_from_trash(struct needle_read *r)
 
 /* ---- the calls ---- */
 
-/* A long unverified range is copied by the pool, whereas a known record is sent straight from the page cache. */
-static bool is_cheaper_verified(const struct needle_read *r, const struct volume_gen *g)
+/* A long unverified range is copied by the pool, whereas a cached record is sent straight from the page cache. */
+static bool is_cheaper_from_file(const struct needle_read *r, const struct volume_gen *g)
 {
     return r->range.bytes > NEEDLE_READ_SMALL_MAX && volume_role(r->volume) == COLLECTION_FS && needle_read_can_send_at_once(r, g);
 }
@@ -369,7 +368,8 @@ static int start(struct needle_read *r)
     rc = locate(r, g);
     if (rc != 0)
         return rc == DFS_ENOTFOUND && r->read_trash ? fetch_from_trash(r) : rc;
-    if (is_cheaper_verified(r, g))
+    r->is_checked_by_reader = is_cheaper_from_file(r, g);
+    if (r->is_checked_by_reader)
         r->range.bytes = 0;
     if (!read_whole(r) && r->range.bytes == 0) {
         rc = hold(r, g);
@@ -389,8 +389,6 @@ static void apply_role(struct needle_read *r)
     enum collection_role role = volume_role(r->volume);
 
     CHECK(r->range.bytes <= NEEDLE_READ_RANGE_MAX);
-    /* A mount asks for verification only after a block has failed its CRC. */
-    r->distrusts_cache = role == COLLECTION_FS && r->range.bytes == 0;
     if (!collection_holds_journals(role)) {
         if (role != COLLECTION_FS) /* its readers check a CRC in each block, as those of journals do */
             r->range.bytes = 0;
@@ -430,7 +428,7 @@ static bool locate_large(struct needle_read *r)
            needle_read_is_large(r->record_bytes);
 }
 
-bool cached_read_open(struct needle_read *r, struct http_piece *data)
+bool cached_read_open(struct needle_read *r)
 {
     struct epoch *epoch = r->store->shared.epoch;
     struct epoch_slot *slot;
@@ -439,7 +437,7 @@ bool cached_read_open(struct needle_read *r, struct http_piece *data)
         return false;
     bool is_found = locate_large(r);
     epoch_unregister(epoch, slot);
-    return is_found && needle_read_open_known(r, data);
+    return is_found && needle_read_open_cached(r);
 }
 
 static bool would_queue(struct volume *v, uint64_t key, uint64_t off)

@@ -5,8 +5,6 @@
 #include "volume/engine/needle_io.h"
 #include "volume/engine/volume.h"
 
-_Static_assert(NEEDLE_READ_SMALL_MAX >= KNOWN_BLOCK_BYTES, "two large records could start in one block");
-
 static inline bool needle_read_is_large(uint64_t record_bytes)
 {
     return record_bytes > NEEDLE_READ_SMALL_MAX;
@@ -18,7 +16,7 @@ enum needle_read_step {
     NEEDLE_READ_FETCH,  /* look up, if the map may block, and read */
     NEEDLE_READ_ATTIC,  /* the same for a key that the map does not have */
     NEEDLE_READ_CHECK,  /* the CRC of a large record, a part at a time */
-    NEEDLE_READ_PIECE,  /* one piece of a large record into the page cache */
+    NEEDLE_READ_PIECE,  /* one piece of a large record that is not in the page cache */
     NEEDLE_READ_READY,
 };
 /* The record does not hold what it must: counted, logged, DFS_ECORRUPT. */
@@ -36,11 +34,11 @@ int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached);
 /* ---- volume_read_large.c ---- */
 /* Reads header and trailer into r.  cached: DFS_EAGAIN rather than wait for the disk. */
 int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s);
-/* After needle_read_ends(), on a loop: 0 when the data may be sent as it lies in the page cache; DFS_EAGAIN: the pool checks. */
+/* After needle_read_ends(), on a loop: 0 when its pieces can be verified one by one; DFS_EAGAIN: the pool checks. */
 int needle_read_large_ready(struct needle_read *r);
 /* The rest of cached_read_open(), once the record is located. */
-bool needle_read_open_known(struct needle_read *r, struct http_piece *data);
-/* Whether the located record is large, known and wholly in the page cache, so that it needs no pool.  Never blocks. */
+bool needle_read_open_cached(struct needle_read *r);
+/* Whether the located record is large, has block sums and is wholly in the page cache, so that it needs no pool.  Never blocks. */
 bool needle_read_can_send_at_once(const struct needle_read *r, const struct volume_gen *g);
 /* Pool: the next part of the check; sets r->step to NEEDLE_READ_READY when it is through, and r->rc. */
 void needle_read_check_part(struct needle_read *r);

@@ -1,12 +1,12 @@
-/* Records that are sent by sendfile: what their ends say, whether their bytes are to be trusted, and their pieces.
+/* Large records, which are read in pieces: what their ends say, their verification, and the pieces.
  *
- * A record's bytes are checked against its CRC whenever they come in from the disk.  Checked or written by this process, and all
- * of it in the page cache: it is sent as it lies there.  Otherwise the reader pool reads it through first, and remembers the CRC of
- * each piece, so that a piece that leaves the page cache before it is sent is checked once more when it comes back.  A record that
- * is known no longer while it is being sent is checked again from there on: another read may have brought a page of it in.
+ * Every piece is copied from the file and compared with the record's block sums (block_sums.h), just before it is sent.  So
+ * it does not matter where its pages have been.  A record without sums is first read through by the reader pool and compared with
+ * its CRC, which yields them.  So is one that is wanted whole and is not in the page cache, because damage on the disk is then
+ * found before the status of the response is chosen.
  *
  * Reads that come while their record is being checked follow that check and take its result.  Else a hundred clients of one large
- * file would have it read a hundred times, and each would make the others doubt. */
+ * file would have it read a hundred times. */
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -21,7 +21,11 @@
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
 
-#define PIECE_BYTES CHUNK_BYTES
+/* A piece stays in the CPU's cache between its copy, its CRC and its send. */
+#define PIECE_BYTES (128u << 10)
+/* A copy has the page offset of its source.  On some AMD processors it takes four times as long if it is 1 to 31 bytes ahead. */
+#define COPY_ALIGNMENT     4096u
+#define PIECE_BUFFER_BYTES (PIECE_BYTES + COPY_ALIGNMENT)
 /* What one work item reads: others have their turn in between. */
 #define CHECK_PART_BYTES (16u << 20)
 /* More pages than this are not asked about on a loop. */
@@ -31,21 +35,14 @@
 /* How long a download may keep a replaced .dat from being freed while the directory rejects writes. */
 #define REPLACED_GRACE_MS 10000u
 
+_Static_assert(PIECE_BUFFER_BYTES <= LOOP_SCRATCH_BYTES, "a cached piece is read into the loop's scratch buffer");
+
 struct needle_large {
-    uint64_t data_pos;   /* in the file */
-    uint32_t *crcs;      /* of each piece, once checked */
-    bool checked;
-    bool known;          /* it was, when it was looked at last */
-    bool doubted;        /* and then was not, or its check left no mark: what is checked piece by piece goes out of memory */
-    bool sent;           /* file pieces were taken, and nobody has complained */
-    bool wanted;         /* a piece is missing, so the check must be made */
-    struct known_check *check; /* as long as it is being made */
-    uint64_t checked_bytes;
-    uint32_t crc;
-    char *piece;         /* in memory, when the page cache would not keep it */
-    uint64_t piece_at;   /* number of the piece that is wanted */
-    bool piece_here;     /* `piece` holds it */
-    bool piece_tried;    /* it was read into the page cache once */
+    uint64_t data_pos;        /* in the file */
+    struct block_sums *sums;  /* a reference; NULL until the record is ready */
+    struct running_crc check; /* while the pool reads it through */
+    bool sent;                /* cached pieces were taken, and nobody has complained */
+    struct local_piece piece; /* that the pool reads, into a buffer of its own; it is there if `data` is not empty */
 
     struct needle_read *read;
     bool leads;                     /* it is among the checks of its generation */
@@ -63,10 +60,9 @@ void needle_read_large_release(struct needle_read *r)
         return;
     if (l->sent && r->rc == 0)
         volume_gen_read_good(r->gen, true);
-    if (l->check != NULL)
-        (void)known_records_check_end(l->check);
-    free(l->crcs);
-    free(l->piece);
+    block_sums_unref(l->sums);
+    running_crc_release(&l->check);
+    free(l->piece.buffer);
     free(l);
     r->large = NULL;
 }
@@ -138,135 +134,103 @@ int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
 
 /* ---- the check ---- */
 
-static uint64_t piece_count(const struct needle_read *r)
+static void set_sums(struct needle_read *r, struct block_sums *sums)
 {
-    return ((uint64_t)r->needle.data_bytes + PIECE_BYTES - 1) / PIECE_BYTES;
-}
-
-static size_t piece_bytes(const struct needle_read *r, uint64_t at)
-{
-    return (size_t)min_u64(PIECE_BYTES, r->needle.data_bytes - at * PIECE_BYTES);
-}
-
-static int read_piece(const struct needle_read *r, uint64_t at, char *buf)
-{
-    uint64_t pos = r->large->data_pos + at * PIECE_BYTES;
-    int rc = volume_gen_read_through(r->gen, r->large->check, at == 0, buf, piece_bytes(r, at), pos);
-
-    return rc != 0 ? needle_read_failed(r, r->gen, rc) : 0;
-}
-
-/* The mark is set before the watch ends: a read that brings a page in after that removes the mark. */
-static void mark_known(struct needle_read *r)
-{
-    struct needle_large *l = r->large;
-    const struct known_records *known = &r->gen->known;
-    /* Stored in the other form: it is checked each time, because only that tells the CRC for its ETag. */
-    bool mark = l->check != NULL && !l->doubted && !atomic_load(&l->check->doubted) &&
-                r->needle.checksum == needle_checksum_for(r->gen->version, l->crc);
-
-    if (mark)
-        known_records_add(&r->gen->known, r->pos, r->record_bytes);
-    if (l->check != NULL && !known_records_check_end(l->check)) {
-        l->doubted = true;
-        if (mark)
-            known_records_forget(known, r->pos);
-    }
-    l->check = NULL;
-    l->known = known_records_has(known, r->pos);
-    /* Only the loss of a mark tells that a page has come in again. */
-    l->doubted |= !l->known;
+    r->large->sums = sums;
+    r->data_crc = block_sums_crc_before(sums, r->needle.data_bytes);
 }
 
 static int check_end(struct needle_read *r)
 {
     struct needle_large *l = r->large;
 
-    if (!crc32c_matches(r->needle.checksum, l->crc))
+    if (!crc32c_matches(r->needle.checksum, l->check.crc))
         return needle_read_corrupt(r, r->gen, "checksum");
-    l->checked = true;
-    r->data_crc = l->crc;
     volume_gen_read_good(r->gen, false);
-    /* Where nobody tells whether its pages stay, or another read may have brought some in behind this one, there is no mark, and
-     * each piece is looked at once more. */
-    l->doubted = !disk_residency_tells(r->gen->residency);
-    /* A hole that is punched later would change pages that sendfile() has left in a socket. */
-    l->doubted |= volume_role(r->volume) == COLLECTION_JOURNAL_DATA;
-    /* sendfile() would send the zeros of the hole. */
-    l->doubted |= deferred_covers(r->gen->deferred, r->pos);
-    mark_known(r);
+    struct block_sums *sums = block_sums_new(&l->check);
+
+    running_crc_release(&l->check);
+    if (sums == NULL)
+        return DFS_ENOMEM;
+    set_sums(r, sums);
+    volume_gen_keep_sums(r->gen, r->pos, sums);
     return 0;
 }
 
 static int check_some(struct needle_read *r, char *buf)
 {
     struct needle_large *l = r->large;
-    uint64_t end = l->checked_bytes + CHECK_PART_BYTES;
+    uint64_t end = min_u64(l->check.bytes + CHECK_PART_BYTES, r->needle.data_bytes);
 
-    while (l->checked_bytes < r->needle.data_bytes && l->checked_bytes < end) {
-        uint64_t at = l->checked_bytes / PIECE_BYTES;
-        size_t n = piece_bytes(r, at);
-        int rc = read_piece(r, at, buf);
+    while (l->check.bytes < end) {
+        size_t n = (size_t)min_u64(CHUNK_BYTES, end - l->check.bytes);
+        int rc = volume_gen_read(r->gen, buf, n, l->data_pos + l->check.bytes);
+
         if (rc != 0)
-            return rc;
-        l->crcs[at] = crc32c(0, buf, n);
-        l->crc = crc32c_combine(l->crc, l->crcs[at], n);
-        l->checked_bytes += n;
+            return needle_read_failed(r, r->gen, rc);
+        running_crc_add(&l->check, bytes_of(buf, n));
     }
-    if (l->checked_bytes < r->needle.data_bytes)
+    if (end < r->needle.data_bytes)
         return 0;
     r->step = NEEDLE_READ_READY;
     return check_end(r);
 }
 
-/* Nothing of it has to be read: this process knows the bytes, and as far as a sweep could see they never left the page cache. */
-static bool is_known_and_resident(const struct needle_read *r, const struct volume_gen *g)
+static struct block_sums *find_sums(const struct needle_read *r, const struct volume_gen *g)
 {
-    if (r->distrusts_cache || r->volume->shared->options.read_check_always)
+    if (r->volume->shared->options.read_check_always)
+        return NULL;
+    return file_sums_get(&g->sums, r->pos);
+}
+
+/* The ends of the record are read anew each time, and may have changed. */
+static bool describes(const struct block_sums *sums, const struct needle *n)
+{
+    if (block_sums_data_bytes(sums) != n->data_bytes)
         return false;
-    return known_records_has(&g->known, r->pos) && disk_resident(g->residency, r->pos, r->record_bytes);
+    return crc32c_matches(n->checksum, block_sums_crc_before(sums, n->data_bytes));
+}
+
+/* Returns whether the read needs no check of the whole record. */
+static bool take_cached_sums(struct needle_read *r)
+{
+    struct block_sums *sums = find_sums(r, r->gen);
+
+    if (sums == NULL)
+        return false;
+    if (describes(sums, &r->needle) && (r->is_partial || disk_resident(r->gen->residency, r->pos, r->record_bytes))) {
+        set_sums(r, sums);
+        return true;
+    }
+    block_sums_unref(sums);
+    return false;
+}
+
+static bool may_decide_on_loop(const struct needle_read *r)
+{
+    return r->is_partial || r->record_bytes <= PROBE_LOOP_MAX;
 }
 
 bool needle_read_can_send_at_once(const struct needle_read *r, const struct volume_gen *g)
 {
-    return needle_read_is_large(r->record_bytes) && r->record_bytes <= PROBE_LOOP_MAX && is_known_and_resident(r, g);
-}
+    if (!needle_read_is_large(r->record_bytes) || r->record_bytes > PROBE_LOOP_MAX)
+        return false;
+    struct block_sums *sums = find_sums(r, g);
+    bool has_sums = sums != NULL;
 
-/* Returns is_known_and_resident(), and keeps the result for doubted(). */
-static bool note_whether_known(const struct needle_read *r)
-{
-    r->large->known = is_known_and_resident(r, r->gen);
-    return r->large->known;
-}
-
-static bool doubted(const struct needle_read *r)
-{
-    struct needle_large *l = r->large;
-
-    if (l->known && !known_records_has(&r->gen->known, r->pos)) {
-        l->known = false;
-        l->doubted = l->checked;
-        return true;
-    }
-    return l->doubted;
+    block_sums_unref(sums);
+    return has_sums && disk_resident(g->residency, r->pos, r->record_bytes);
 }
 
 void needle_read_check_part(struct needle_read *r)
 {
-    struct needle_large *l = r->large;
-    char *buf;
-
-    /* Too long to be asked about on the loop. */
-    if (r->record_bytes > PROBE_LOOP_MAX && l->checked_bytes == 0 && !l->wanted && note_whether_known(r)) {
+    if (!may_decide_on_loop(r) && r->large->check.bytes == 0 && take_cached_sums(r)) {
         r->step = NEEDLE_READ_READY;
         return;
     }
-    if (l->checked_bytes == 0 && l->check == NULL)
-        l->check = known_records_check_begin(&r->gen->known, r->pos, r->record_bytes);
-    buf = malloc(PIECE_BYTES);
-    if (l->crcs == NULL)
-        l->crcs = malloc(piece_count(r) * sizeof *l->crcs);
-    r->rc = buf == NULL || l->crcs == NULL ? DFS_ENOMEM : check_some(r, buf);
+    char *buf = malloc(CHUNK_BYTES);
+
+    r->rc = buf == NULL ? DFS_ENOMEM : check_some(r, buf);
     free(buf);
 }
 
@@ -297,22 +261,12 @@ static void begin_check(struct needle_read *r)
         needle_read_submit(r, NEEDLE_READ_CHECK);
 }
 
-/* False when there is none: the leader has found the record known and in memory, or has failed.  Each read sees that for itself. */
+/* False when there is none, because the leader has failed.  Each read sees that for itself. */
 static bool take_result(struct needle_large *l, const struct needle_large *leader)
 {
-    const struct needle *mine = &l->read->needle, *theirs = &leader->read->needle;
-    size_t bytes = piece_count(l->read) * sizeof *l->crcs;
-
-    if (!leader->checked || mine->data_bytes != theirs->data_bytes || mine->checksum != theirs->checksum)
+    if (leader->sums == NULL || !describes(leader->sums, &l->read->needle))
         return false;
-    l->crcs = malloc(bytes);
-    if (l->crcs == NULL)
-        return false;
-    memcpy(l->crcs, leader->crcs, bytes);
-    l->checked = true;
-    l->known = leader->known;
-    l->doubted = leader->doubted;
-    l->read->data_crc = leader->crc;
+    set_sums(l->read, block_sums_ref(leader->sums));
     return true;
 }
 
@@ -338,7 +292,7 @@ int needle_read_large_ready(struct needle_read *r)
 {
     if (!r->meta_only)
         write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
-    if (r->meta_only || (r->record_bytes <= PROBE_LOOP_MAX && note_whether_known(r)))
+    if (r->meta_only || (may_decide_on_loop(r) && take_cached_sums(r)))
         return 0;
     begin_check(r);
     return DFS_EAGAIN;
@@ -346,33 +300,63 @@ int needle_read_large_ready(struct needle_read *r)
 
 /* ---- pieces ---- */
 
-/* Pool: into the page cache, and when that did not keep it, into memory. */
-void needle_read_fetch_piece(struct needle_read *r)
+static uint64_t block_start(uint64_t off)
 {
-    struct needle_large *l = r->large;
-    char *buf = l->piece != NULL ? l->piece : malloc(PIECE_BYTES);
-    bool keep = l->piece_tried || l->doubted;
-
-    if (buf == NULL) {
-        r->rc = DFS_ENOMEM;
-        return;
-    }
-    r->rc = read_piece(r, l->piece_at, buf);
-    if (r->rc == 0 && crc32c(0, buf, piece_bytes(r, l->piece_at)) != l->crcs[l->piece_at])
-        r->rc = needle_read_corrupt(r, r->gen, "checksum of a piece");
-    l->piece_tried = true;
-    if (keep) {
-        l->piece = buf;
-        l->piece_here = r->rc == 0;
-    } else if (buf != l->piece) {
-        free(buf);
-    }
+    return off - off % SUM_BLOCK_BYTES;
 }
 
-static void file_piece(const struct needle_read *r, uint64_t off, size_t n, struct http_piece *out)
+/* Reads the whole blocks around the start of the wanted range, as many as the buffer holds, and verifies them. */
+static int read_piece(const struct needle_read *r, struct local_piece *p, bool cached)
 {
-    *out = (struct http_piece){
-        .is_file = true, .fd = r->gen->fd, .file_pos = r->large->data_pos + off, .bytes = n};
+    const struct needle_large *l = r->large;
+
+    CHECK(p->buffer_bytes >= SUM_BLOCK_BYTES + COPY_ALIGNMENT);
+    uint64_t wanted_end = (uint64_t)p->offset + p->wanted_bytes;
+    uint64_t first = block_start(p->offset);
+    uint64_t end = min_u64(block_start(wanted_end + SUM_BLOCK_BYTES - 1), r->needle.data_bytes);
+
+    end = min_u64(end, first + block_start(p->buffer_bytes - COPY_ALIGNMENT));
+    uint64_t pos = l->data_pos + first;
+    char *copy = p->buffer + (pos - (uintptr_t)p->buffer) % COPY_ALIGNMENT;
+    int rc = volume_gen_read_either(r->gen, copy, (size_t)(end - first), pos, cached);
+
+    if (rc != 0)
+        return needle_read_failed(r, r->gen, rc);
+    if (!block_sums_match(l->sums, first, bytes_of(copy, (size_t)(end - first))))
+        return needle_read_corrupt(r, r->gen, "checksum of a piece");
+    p->data = bytes_of(copy + (p->offset - first), (size_t)(min_u64(end, wanted_end) - p->offset));
+    p->crc = block_sums_crc_before(l->sums, end);
+    return 0;
+}
+
+void needle_read_fetch_piece(struct needle_read *r)
+{
+    struct local_piece *p = &r->large->piece;
+
+    p->buffer_bytes = PIECE_BUFFER_BYTES;
+    p->buffer = malloc(p->buffer_bytes);
+    r->rc = p->buffer == NULL ? DFS_ENOMEM : read_piece(r, p, false);
+    if (r->rc == 0)
+        volume_gen_read_good(r->gen, false);
+}
+
+static void drop_piece(struct needle_large *l)
+{
+    free(l->piece.buffer);
+    l->piece = (struct local_piece){0};
+}
+
+static bool has_piece(const struct needle_large *l, uint64_t off)
+{
+    return off >= l->piece.offset && off < l->piece.offset + l->piece.data.n;
+}
+
+static struct local_piece scratch_piece(const struct needle_read *r, uint64_t off, uint64_t want)
+{
+    return (struct local_piece){.offset = (uint32_t)off,
+                                .wanted_bytes = (uint32_t)want,
+                                .buffer = loop_scratch(r->loop),
+                                .buffer_bytes = PIECE_BUFFER_BYTES};
 }
 
 static void mem_piece(const char *p, size_t n, struct http_piece *out)
@@ -390,79 +374,113 @@ bool needle_read_withholds_space(const struct needle_read *r)
 int needle_read_piece(struct needle_read *r, uint64_t off, uint64_t want, struct http_piece *out)
 {
     struct needle_large *l = r->large;
-    size_t in = (size_t)(off % PIECE_BYTES), n = (size_t)min_u64(want, PIECE_BYTES - in);
 
     CHECK(want > 0 && off <= r->needle.data_bytes && want <= r->needle.data_bytes - off);
     if (r->in_memory) {
-        mem_piece(r->data.p + off, n, out);
+        mem_piece(r->data.p + off, (size_t)min_u64(want, CHUNK_BYTES), out);
         return 0;
     }
     if (r->rc != 0)
         return r->rc;
-    if (l->piece_at != off / PIECE_BYTES) {
-        l->piece_at = off / PIECE_BYTES;
-        l->piece_here = l->piece_tried = false;
-    }
-    if (l->piece_here) {
-        mem_piece(l->piece + in, n, out);
+    if (has_piece(l, off)) {
+        size_t skipped = (size_t)(off - l->piece.offset);
+
+        mem_piece(l->piece.data.p + skipped, (size_t)min_u64(want, l->piece.data.n - skipped), out);
         return 0;
     }
-    /* The mark is looked at last: a read that brings a page in removes it first, so with the mark the page was there all the
-     * time. */
-    if (disk_resident(r->gen->residency, l->data_pos + off, n) && !doubted(r)) {
-        file_piece(r, off, n, out);
-        l->sent = true;
-        return 0;
-    }
-    /* A piece alone can be checked only when the whole has been. */
-    l->wanted = true;
-    if (l->checked)
+    drop_piece(l);
+    struct local_piece cached = scratch_piece(r, off, want);
+    int rc = read_piece(r, &cached, true);
+
+    if (rc == DFS_EAGAIN) {
+        l->piece = (struct local_piece){.offset = cached.offset, .wanted_bytes = cached.wanted_bytes};
         needle_read_submit(r, NEEDLE_READ_PIECE);
-    else
-        begin_check(r);
-    return DFS_EAGAIN;
+        return rc;
+    }
+    r->rc = rc;
+    l->sent = true;
+    *out = (struct http_piece){.mem = cached.data};
+    return rc;
+}
+
+/* sendfile() would send the zeros of a hole that an in-place vacuum has yet to fill.  A hole that is punched later in a journal's
+ * data would change pages that it has left in a socket. */
+static bool may_send_file(const struct needle_read *r)
+{
+    return !deferred_covers(r->gen->deferred, r->pos) && volume_role(r->volume) != COLLECTION_JOURNAL_DATA;
+}
+
+/* Returns how many of the bytes are in the page cache and need no further verification. */
+static uint64_t prepare_file_piece(struct needle_read *r, uint64_t off, uint64_t want)
+{
+    if (r->is_checked_by_reader) {
+        uint64_t bytes = min_u64(want, CHUNK_BYTES);
+
+        return disk_resident(r->gen->residency, r->large->data_pos + off, bytes) ? bytes : 0;
+    }
+    struct local_piece piece = scratch_piece(r, off, want);
+    int rc = read_piece(r, &piece, true);
+
+    if (rc != DFS_EAGAIN)
+        r->rc = rc;
+    return piece.data.n;
+}
+
+bool needle_read_file_piece(struct needle_read *r, uint64_t off, uint64_t want, struct http_piece *out)
+{
+    struct needle_large *l = r->large;
+
+    if (l == NULL || r->rc != 0 || want <= LOCAL_COPIED_BYTES_MAX || has_piece(l, off) || !may_send_file(r))
+        return false;
+    uint64_t bytes = prepare_file_piece(r, off, want);
+
+    if (bytes == 0)
+        return false;
+    drop_piece(l);
+    *out = (struct http_piece){.is_file = true, .fd = r->gen->fd, .file_pos = l->data_pos + off, .bytes = bytes};
+    l->sent = true;
+    return true;
 }
 
 /* ---- pieces that others take ---- */
 
-int needle_read_fill(const struct needle_read *r, const struct http_piece *p, void *buf, size_t n)
+/* A read of an absent page would start to load it, although the gateway may then choose another replica. */
+static bool has_cached_ends(const struct needle_read *r)
 {
-    int rc = volume_gen_read(r->gen, buf, n, p->file_pos);
+    struct disk_residency *pages = r->gen->residency;
 
-    return rc != 0 ? needle_read_failed(r, r->gen, rc) : 0;
+    return disk_said_resident(pages, r->pos, 1) && disk_said_resident(pages, r->pos + r->record_bytes - 1, 1);
 }
 
-bool needle_read_open_known(struct needle_read *r, struct http_piece *data)
+bool needle_read_open_cached(struct needle_read *r)
 {
-    if (!is_known_and_resident(r, r->gen) || read_ends(r, r->gen, true, clock_wall_s()) != 0)
+    if (!may_decide_on_loop(r) || !has_cached_ends(r))
         return false;
-    /* The mark is lost if a page was evicted and loaded again meanwhile, and the ends may then be unverified. */
-    r->large->known = known_records_has(&r->gen->known, r->pos);
-    if (!r->large->known)
+    if (needle_read_ends(r, r->gen, true, clock_wall_s()) != 0 || !take_cached_sums(r))
         return false;
     write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
-    file_piece(r, 0, r->needle.data_bytes, data);
     return true;
 }
 
-/* As in needle_read_piece(), the mark is looked at last. */
-bool cached_read_is_valid(const struct needle_read *r, uint64_t off, uint64_t bytes)
+struct local_needle cached_read_needle(const struct needle_read *r)
 {
-    return disk_resident(r->gen->residency, r->large->data_pos + off, bytes) && known_records_has(&r->gen->known, r->pos);
+    return (struct local_needle){.fd = may_send_file(r) ? r->gen->fd : -1,
+                                 .data_pos = r->large->data_pos,
+                                 .data_bytes = r->needle.data_bytes,
+                                 .crc = r->data_crc};
 }
 
-int cached_read_copy(const struct needle_read *r, uint64_t off, void *buf, size_t bytes)
+int cached_read_piece(const struct needle_read *r, struct local_piece *p)
 {
-    uint64_t pos = r->large->data_pos + off;
-
-    if (disk_read_cached(r->gen->fd, buf, bytes, pos) == 0)
-        return 0;
-    known_records_forget(&r->gen->known, r->pos);
-    return needle_read_fill(r, &(struct http_piece){.file_pos = pos}, buf, bytes);
+    CHECK(p->wanted_bytes > 0 && (uint64_t)p->offset + p->wanted_bytes <= r->needle.data_bytes);
+    return read_piece(r, p, true);
 }
 
 void needle_read_unsent(struct needle_read *r, int err)
 {
+    drop_piece(r->large); /* a slow client holds no memory */
+    if (err == 0)
+        return;
     r->large->sent = false;
     if (err != EIO)
         return; /* of the socket */
@@ -474,5 +492,5 @@ void needle_read_unsent(struct needle_read *r, int err)
 void needle_read_doubt(const struct needle_read *r)
 {
     if (r->gen != NULL)
-        known_records_forget(&r->gen->known, r->pos);
+        file_sums_forget(&r->gen->sums, r->pos);
 }

@@ -6,10 +6,15 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "needle/needle_scan.h"
 #include "volume/engine/append/writer_inbox.h"
+#include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/scrub/scrub_run.h"
 #include "volume/engine/volume_vif.h"
+
+/* The kernel drops only whole folios, which may be so large. */
+#define FOLIO_BYTES_MAX (2u << 20)
 
 static const char *const state_words[] = {
     [RECORD_INTACT] = "has a changed cookie, name or time",     [RECORD_BAD_DATA] = "has a wrong checksum",
@@ -42,6 +47,25 @@ static bool dead_needs_repair(const struct scrub_run *r, const struct inspection
     return r->contiguous && (seen->state > RECORD_BAD_DATA || bad_time);
 }
 
+/* A pass reads the disk.  If a reader has found damage that is not there, it is in the page cache, where it would stay. */
+static void drop_damaged_pages(const struct scrub_run *r, const struct idx_row *row)
+{
+    const struct volume_gen *g = r->gen;
+    uint64_t pos = needle_offset_bytes(row->offset);
+    size_t n = (size_t)scrub_record_bytes(r, row);
+    struct needle_scan_item item = {.kind = NEEDLE_SCAN_RECORD};
+
+    if (r->pass->part == NULL || volume_gen_has_stub(g, row->offset) || !disk_resident(g->residency, pos, n))
+        return;
+    void *record = malloc(n);
+
+    if (record != NULL && volume_gen_read_cached(g, record, n, pos) == 0)
+        needle_scan_step(g->version, bytes_of(record, n), 0, n, &item);
+    free(record);
+    if (item.kind != NEEDLE_SCAN_RECORD || (item.record_bytes != 0 && !idx_row_agrees(row, &item.header)))
+        disk_drop_cache(g->fd, pos - pos % FOLIO_BYTES_MAX, n + 2 * FOLIO_BYTES_MAX);
+}
+
 static int read_entry(struct scrub_run *r, const struct idx_row *row, struct suspect *d)
 {
     struct scrub_bucket *b = &r->buckets[digest_bucket_of(row->key)];
@@ -50,9 +74,11 @@ static int read_entry(struct scrub_run *r, const struct idx_row *row, struct sus
     if (rc != 0)
         return rc;
     if (d->live && d->seen.state != RECORD_INTACT) {
-        known_records_forget(&r->gen->known, needle_offset_bytes(row->offset));
+        file_sums_forget(&r->gen->sums, needle_offset_bytes(row->offset));
         return scrub_add_suspect(r, d);
     }
+    if (d->live)
+        drop_damaged_pages(r, row);
     r->intact_count += d->seen.state == RECORD_INTACT;
     *scrub_meta_sum_for(r, d) += d->seen.meta_sum;
     b->found += d->live ? d->seen.hash : 0;

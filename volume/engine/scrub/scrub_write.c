@@ -80,7 +80,6 @@ static int write_piece(const struct scrub_run *r, uint64_t pos, const uint8_t *b
         from++;
     while (there != NULL && there[to - 1] == bytes[to - 1])
         to--;
-    known_records_doubt(&r->gen->known, pos - pos % memory_page_bytes(), memory_page_bytes());
     rc = disk_write(r->gen->fd, bytes + from, to - from, pos + from);
     return rc == DFS_EIO && there == NULL ? write_lost_page(r, pos, bytes, n) : rc;
 }

@@ -328,7 +328,7 @@ static int read_at(struct vacuum *r, uint64_t pos, size_t n, const char **out)
 
 static void report_corrupt(struct vacuum *r, const struct idx_row *row, const char *what)
 {
-    known_records_forget(&r->gen->known, needle_offset_bytes(row->offset));
+    file_sums_forget(&r->gen->sums, needle_offset_bytes(row->offset));
     r->corrupt++;
     volume_suspect(r->volume, row->key);
     atomic_fetch_add_explicit(&r->volume->corrupt_count, 1, memory_order_relaxed);

@@ -1,0 +1,219 @@
+/* Computes and compares the checksums of blocks, and caches them in a hash table with a list in the order of use. */
+#include "volume/engine/read/block_sums.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "needle/array.h"
+#include "needle/check.h"
+#include "needle/crc.h"
+
+#define BUCKET_BITS     15u
+/* 2^64 divided by the golden ratio. */
+#define HASH_MULTIPLIER 0x9e3779b97f4a7c15u
+
+struct block_sums {
+    atomic_uint refs;
+    uint64_t data_bytes;
+
+    /* protected by the cache's lock */
+    struct file_sums *file; /* NULL until it is cached */
+    uint64_t pos;
+    LIST_ENTRY(block_sums) in_bucket, in_file;
+    TAILQ_ENTRY(block_sums) in_order;
+
+    uint32_t ends[]; /* the CRC at the end of each block, of which the last may be short */
+};
+
+LIST_HEAD(bucket, block_sums);
+
+static struct {
+    pthread_mutex_t lock;           /* no other lock is taken under it */
+    TAILQ_HEAD(, block_sums) order; /* the least recently used come first */
+    uint64_t memory_bytes;
+} cache = {.lock = PTHREAD_MUTEX_INITIALIZER, .order = TAILQ_HEAD_INITIALIZER(cache.order)};
+static struct bucket buckets[1u << BUCKET_BITS];
+
+/* ---- computing ---- */
+
+static void end_block(struct running_crc *c)
+{
+    bool has_all_earlier = c->count + 1 == c->bytes / SUM_BLOCK_BYTES;
+
+    if (has_all_earlier && ARRAY_RESERVE(c->ends, c->cap, c->count + 1))
+        c->ends[c->count++] = c->crc;
+}
+
+void running_crc_add(struct running_crc *c, struct bytes data)
+{
+    while (data.n > 0) {
+        size_t n = (size_t)min_u64(data.n, SUM_BLOCK_BYTES - c->bytes % SUM_BLOCK_BYTES);
+
+        c->crc = crc32c(c->crc, data.p, n);
+        c->bytes += n;
+        if (c->bytes % SUM_BLOCK_BYTES == 0)
+            end_block(c);
+        data = bytes_of(data.p + n, data.n - n);
+    }
+}
+
+void running_crc_release(struct running_crc *c)
+{
+    free(c->ends);
+    *c = (struct running_crc){0};
+}
+
+/* ---- verifying ---- */
+
+static uint64_t block_count(uint64_t data_bytes)
+{
+    return (data_bytes + SUM_BLOCK_BYTES - 1) / SUM_BLOCK_BYTES;
+}
+
+static size_t memory_for(uint64_t data_bytes)
+{
+    return sizeof(struct block_sums) + (size_t)block_count(data_bytes) * sizeof(uint32_t);
+}
+
+struct block_sums *block_sums_new(const struct running_crc *c)
+{
+    if (c->count != c->bytes / SUM_BLOCK_BYTES)
+        return NULL;
+    struct block_sums *s = calloc(1, memory_for(c->bytes));
+
+    if (s == NULL)
+        return NULL;
+    atomic_init(&s->refs, 1);
+    s->data_bytes = c->bytes;
+    for (uint32_t i = 0; i < c->count; i++)
+        s->ends[i] = c->ends[i];
+    if (c->bytes % SUM_BLOCK_BYTES != 0)
+        s->ends[c->count] = c->crc;
+    return s;
+}
+
+struct block_sums *block_sums_ref(struct block_sums *s)
+{
+    atomic_fetch_add_explicit(&s->refs, 1, memory_order_relaxed);
+    return s;
+}
+
+void block_sums_unref(struct block_sums *s)
+{
+    if (s != NULL && atomic_fetch_sub_explicit(&s->refs, 1, memory_order_acq_rel) == 1)
+        free(s);
+}
+
+uint64_t block_sums_data_bytes(const struct block_sums *s)
+{
+    return s->data_bytes;
+}
+
+uint32_t block_sums_crc_before(const struct block_sums *s, uint64_t off)
+{
+    CHECK(off == s->data_bytes || (off < s->data_bytes && off % SUM_BLOCK_BYTES == 0));
+    if (off == 0)
+        return 0;
+    return s->ends[block_count(off) - 1];
+}
+
+bool block_sums_match(const struct block_sums *s, uint64_t off, struct bytes data)
+{
+    uint32_t crc = crc32c(block_sums_crc_before(s, off), data.p, data.n);
+
+    return crc == block_sums_crc_before(s, off + data.n);
+}
+
+/* ---- the cache ---- */
+
+static struct bucket *bucket_of(const struct file_sums *f, uint64_t pos)
+{
+    uint64_t hash = ((uintptr_t)f * HASH_MULTIPLIER + pos) * HASH_MULTIPLIER;
+
+    return &buckets[hash >> (64 - BUCKET_BITS)];
+}
+
+static struct block_sums *find_locked(const struct file_sums *f, uint64_t pos)
+{
+    struct block_sums *s = LIST_FIRST(bucket_of(f, pos));
+
+    while (s != NULL && (s->file != f || s->pos != pos))
+        s = LIST_NEXT(s, in_bucket);
+    return s;
+}
+
+static void drop_locked(struct block_sums *s)
+{
+    if (s == NULL)
+        return;
+    LIST_REMOVE(s, in_bucket);
+    LIST_REMOVE(s, in_file);
+    TAILQ_REMOVE(&cache.order, s, in_order);
+    s->file->memory_bytes -= memory_for(s->data_bytes);
+    cache.memory_bytes -= memory_for(s->data_bytes);
+    block_sums_unref(s);
+}
+
+void file_sums_put(struct file_sums *f, uint64_t pos, struct block_sums *s, uint64_t limit_bytes)
+{
+    size_t bytes = memory_for(s->data_bytes);
+
+    pthread_mutex_lock(&cache.lock);
+    CHECK(s->file == NULL);
+    drop_locked(find_locked(f, pos));
+    while (!TAILQ_EMPTY(&cache.order) && cache.memory_bytes + bytes > limit_bytes)
+        drop_locked(TAILQ_FIRST(&cache.order));
+    block_sums_ref(s);
+    s->file = f;
+    s->pos = pos;
+    LIST_INSERT_HEAD(bucket_of(f, pos), s, in_bucket);
+    LIST_INSERT_HEAD(&f->list, s, in_file);
+    TAILQ_INSERT_TAIL(&cache.order, s, in_order);
+    f->memory_bytes += bytes;
+    cache.memory_bytes += bytes;
+    pthread_mutex_unlock(&cache.lock);
+}
+
+struct block_sums *file_sums_get(const struct file_sums *f, uint64_t pos)
+{
+    pthread_mutex_lock(&cache.lock);
+    struct block_sums *s = find_locked(f, pos);
+
+    if (s != NULL) {
+        TAILQ_REMOVE(&cache.order, s, in_order);
+        TAILQ_INSERT_TAIL(&cache.order, s, in_order);
+        block_sums_ref(s);
+    }
+    pthread_mutex_unlock(&cache.lock);
+    return s;
+}
+
+void file_sums_forget(const struct file_sums *f, uint64_t pos)
+{
+    pthread_mutex_lock(&cache.lock);
+    drop_locked(find_locked(f, pos));
+    pthread_mutex_unlock(&cache.lock);
+}
+
+/* The lock is taken for each record, so that a large file does not hold up the loops. */
+void file_sums_release(struct file_sums *f)
+{
+    bool is_empty = false;
+
+    while (!is_empty) {
+        pthread_mutex_lock(&cache.lock);
+        is_empty = LIST_EMPTY(&f->list);
+        drop_locked(LIST_FIRST(&f->list));
+        pthread_mutex_unlock(&cache.lock);
+    }
+}
+
+uint64_t file_sums_memory_bytes(const struct file_sums *f)
+{
+    pthread_mutex_lock(&cache.lock);
+    uint64_t bytes = f->memory_bytes;
+
+    pthread_mutex_unlock(&cache.lock);
+    return bytes;
+}
