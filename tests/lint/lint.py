@@ -73,6 +73,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'tools/backup_reader',
     'tools/choice',
     'injected_bugs',
+    'damage_mark',
     'move/store_move',
     'shards/store_shards',
     'coded/store_coded',

@@ -14,6 +14,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.dat import content, key_of, volume_of
+from kit.grpc_client import VOLUME, Peer, message
 from kit.repair.scrub import FIELDS, SEED, Replica, fill
 from kit.system import run
 from kit.wait import eventually
@@ -65,6 +66,26 @@ def what_is_corrupt_everywhere_is_named_and_kept(c):
         s.wait('the next try', lambda: a.is_intact() and a.said().get('Corrupt') == 0)
         for query, want in (('', 202), ('?volumeId=999', 404), ('?volumeId=x', 400), ('?volumeId=4294967297', 400)):
             c.equal(f'/scrub{query}', ask(a.server.volume, '/scrub' + query, 'POST', b'')[0], want)
+
+
+def corruption_stays_known_while_a_volume_is_unmounted(c):
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-scrubDays=0']).up(0) as s:
+        files, (a,) = fill(s, 3, '000')
+        a.flip(next(iter(files)))
+        a.scrub()
+        s.wait('the count', lambda: a.said().get('Corrupt') == 1)
+
+        def call(method):
+            with Peer(f'{a.server.host}:{a.server.grpc}') as peer:
+                peer.unary(VOLUME + method, message({1: a.id}))
+
+        call('VolumeUnmount')
+        c.ok('it is still counted', s.holds(lambda: a.said().get('Corrupt') == 1, 8))
+        a.server.restart().wait_loaded()
+        c.equal('also after a restart', a.said().get('Corrupt'), 1)
+        s.wait('the status of the cluster to say so', lambda: 'corrupt' in run([o.dfs, 'status', f'-master={s.masters}'])[1])
+        call('VolumeDelete')
+        s.wait('it to go with the volume', lambda: not a.said())
 
 
 def a_replaced_replica_supplies_what_was_corrupted_meanwhile(c):
@@ -237,6 +258,6 @@ run_cases(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.
                    what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing,
                    a_replaced_replica_supplies_what_was_corrupted_meanwhile,
                    *((a_replaced_replica_is_kept_although_a_member_reports_no_corruption, x) for x in INTERRUPTIONS),
-                   what_a_reader_found_is_known_after_a_kill,
+                   what_a_reader_found_is_known_after_a_kill, corruption_stays_known_while_a_volume_is_unmounted,
                    a_drain_ends_once_a_record_is_known_to_be_corrupt_everywhere])
 checks.done()

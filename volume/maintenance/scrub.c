@@ -17,6 +17,7 @@
 #include "net/text/jsonw.h"
 #include "volume/base/node.h"
 #include "volume/base/tasks.h"
+#include "volume/engine/damage_mark.h"
 #include "volume/engine/store_health.h"
 #include "volume/maintenance/dir_watch.h"
 #include "volume/maintenance/scrub_state.h"
@@ -83,8 +84,10 @@ static struct scrub_entry *entry_locked(struct scrub *s, const struct volume_inf
     bool is_new = found == NULL || found->is_superseded;
     struct scrub_entry *e = scrub_state_entry(own, v->id);
 
+    if (e != NULL && e->is_unmounted) /* it is back, and counts as not reviewed */
+        e->dat_bytes = 0;
     if (e != NULL)
-        e->is_superseded = false;
+        e->is_superseded = e->is_unmounted = false;
     for (uint32_t i = 0; is_new && e != NULL && i < store_location_count(s->deps.store); i++) {
         const struct scrub_entry *old = scrub_state_find(&s->dirs[i].state_table, v->id);
 
@@ -196,6 +199,50 @@ static int save(struct scrub *s, uint32_t dir_index)
     return rc;
 }
 
+struct mark_search {
+    struct scrub *scrub;
+    uint32_t dir_index;
+    const char *dir;
+};
+
+/* The mark does not say which records are damaged, so the volume counts as having one until a pass has counted them. */
+static int take_damage_mark(const char *name, void *arg)
+{
+    const struct mark_search *m = arg;
+    struct scrub_dir *f = &m->scrub->dirs[m->dir_index];
+    const char *suffix = strrchr(name, '.');
+    char path[PATH_MAX];
+
+    if (suffix == NULL || strcmp(suffix, DAMAGE_MARK_SUFFIX) != 0)
+        return 0;
+    snprintf(path, sizeof path, "%.*s.dat", (int)(suffix - name), name);
+    uint32_t volume_id = store_volume_of_file(bytes_str(path));
+
+    if (volume_id == 0)
+        return 0;
+    pthread_mutex_lock(&m->scrub->lock);
+    struct scrub_entry *e = scrub_state_entry(&f->state_table, volume_id);
+    if (e != NULL) {
+        e->report.corrupt = (uint32_t)max_u64(e->report.corrupt, 1);
+        scrub_entry_recheck(e);
+        require_save_locked(f);
+    }
+    pthread_mutex_unlock(&m->scrub->lock);
+    snprintf(path, sizeof path, "%s/%s", m->dir, name);
+    if (e != NULL && save(m->scrub, m->dir_index) == 0)
+        (void)disk_unlink(path);
+    return 0;
+}
+
+static void take_damage_marks(struct scrub *s, uint32_t dir_index)
+{
+    struct location_info info;
+
+    store_location_info(s->deps.store, dir_index, &info);
+    if (!info.offline)
+        (void)disk_list(info.dir, take_damage_mark, &(struct mark_search){s, dir_index, info.dir});
+}
+
 /* ---- reasons for a pass ---- */
 
 static bool order_pass(struct scrub *s, uint32_t volume_id, uint64_t within_ms)
@@ -292,8 +339,10 @@ static void take_suspects(struct scrub *s, uint32_t dir_index)
     for (uint32_t i = 0; suspicions != f->suspicions && i < f->state_table.count; i++) {
         struct scrub_entry *e = &f->state_table.entries[i];
 
-        if (!e->is_superseded && store_take_suspects(s->deps.store, e->volume_id, &e->part))
+        if (!e->is_superseded && store_take_suspects(s->deps.store, e->volume_id, &e->part)) {
             due_within(&e->part_due_ms, 0);
+            f->unsaved = true;
+        }
     }
     f->suspicions = suspicions;
     pthread_mutex_unlock(&s->lock);
@@ -365,6 +414,55 @@ static void hand_over_moved(struct scrub *s, uint32_t dir_index, bool is_saved[S
         is_saved[i] = has_gained_corruption[i] && save(s, i) == 0;
 }
 
+static int find_volume_file(const char *name, void *volume_id)
+{
+    return store_volume_of_file(bytes_str(name)) == *(uint32_t *)volume_id ? DFS_EEXIST : 0;
+}
+
+/* A directory that cannot be listed may have them. */
+static bool may_have_files(const struct scrub *s, uint32_t volume_id)
+{
+    for (uint32_t i = 0; i < store_location_count(s->deps.store); i++) {
+        struct location_info info;
+
+        store_location_info(s->deps.store, i, &info);
+        if (!info.released && (info.offline || disk_list(info.dir, find_volume_file, &volume_id) != 0))
+            return true;
+    }
+    return false;
+}
+
+/* Returns the lowest id above `after` of a volume that has corrupt records and is not in the store, or 0. */
+static uint32_t next_absent_corrupt(struct scrub *s, const struct scrub_state *l, uint32_t after)
+{
+    uint32_t id = 0;
+
+    pthread_mutex_lock(&s->lock);
+    for (uint32_t i = 0; i < l->count && id == 0; i++) {
+        const struct scrub_entry *e = &l->entries[i];
+
+        if (e->volume_id > after && e->report.corrupt > 0 && !store_volume_facts(s->deps.store, e->volume_id, NULL))
+            id = e->volume_id;
+    }
+    pthread_mutex_unlock(&s->lock);
+    return id;
+}
+
+/* The corruption of a volume stays known for as long as its files may be mounted again. */
+static void note_unmounted(struct scrub *s, uint32_t dir_index)
+{
+    struct scrub_state *l = &s->dirs[dir_index].state_table;
+
+    for (uint32_t id = next_absent_corrupt(s, l, 0); id != 0; id = next_absent_corrupt(s, l, id)) {
+        bool has_files = may_have_files(s, id);
+
+        pthread_mutex_lock(&s->lock);
+        if (scrub_state_find(l, id) != NULL)
+            scrub_state_entry(l, id)->is_unmounted = has_files;
+        pthread_mutex_unlock(&s->lock);
+    }
+}
+
 /* The old directory of a moved volume keeps its corruption until the new one has saved it. */
 static bool is_needed_locked(const struct scrub *s, uint32_t dir_index, const struct scrub_entry *e,
                              const bool is_saved[STORE_LOCATIONS_MAX])
@@ -374,7 +472,7 @@ static bool is_needed_locked(const struct scrub *s, uint32_t dir_index, const st
     if (e->running)
         return true;
     if (!store_volume_info(s->deps.store, e->volume_id, &v))
-        return false;
+        return e->is_unmounted;
     if (v.location_index == dir_index || !e->is_superseded)
         return true;
     return e->report.corrupt > 0 && !is_saved[v.location_index];
@@ -386,6 +484,7 @@ static void forget_gone(struct scrub *s, uint32_t dir_index)
     bool is_saved[STORE_LOCATIONS_MAX];
     uint32_t kept = 0;
 
+    note_unmounted(s, dir_index);
     hand_over_moved(s, dir_index, is_saved);
     pthread_mutex_lock(&s->lock);
     for (uint32_t i = 0; i < l->count; i++)
@@ -605,7 +704,8 @@ static uint32_t pick_locked(const struct scrub *s, uint32_t disk, bool *all)
         const struct scrub_state *l = &s->dirs[dir_index].state_table;
 
         for (uint32_t i = 0; i < l->count && store_disk_of(s->deps.store, dir_index) == disk; i++)
-            if (!l->entries[i].running && is_in_use(s, &l->entries[i]) && !l->entries[i].is_superseded)
+            if (!l->entries[i].running && is_in_use(s, &l->entries[i]) && !l->entries[i].is_superseded &&
+                !l->entries[i].is_unmounted)
                 consider(&p, &l->entries[i]);
     }
     if (p.all == NULL && scrub_schedule_is_due(&p.schedule, s->period_ms, wall_ms()))
@@ -776,8 +876,10 @@ int scrub_new(const struct scrub_deps *deps, struct scrub **out)
     pthread_mutex_init(&s->lock, NULL);
     for (size_t i = 0; i < ARRAY_LEN(s->dirs); i++)
         pthread_mutex_init(&s->dirs[i].save_lock, NULL);
-    for (uint32_t i = 0; i < count; i++)
+    for (uint32_t i = 0; i < count; i++) {
         load(s, i);
+        take_damage_marks(s, i);
+    }
     for (uint32_t i = 0; i < count; i++)
         scrub_report_saved(s, i);
     *out = s;
@@ -792,6 +894,7 @@ int scrub_start(struct scrub *s)
 int scrub_add_dir(struct scrub *s, uint32_t dir_index)
 {
     load(s, dir_index);
+    take_damage_marks(s, dir_index);
     dir_watch_add(s->watch_fd, s->deps.store, dir_index);
     return scrub_start(s);
 }
@@ -801,6 +904,8 @@ void scrub_stop(struct scrub *s)
     if (s == NULL)
         return;
     tasks_stop(sets_tasks(s->deps.sets), TASK_BIT(TASK_SCRUB));
+    for (uint32_t i = 0; i < store_location_count(s->deps.store); i++)
+        take_suspects(s, i); /* their passes are due after the next start */
     dir_watch_take(s->watch_fd, on_touched, s);
 }
 

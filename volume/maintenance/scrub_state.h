@@ -33,6 +33,7 @@ struct scrub_entry {
     uint32_t copying; /* corrupt records that `report` counts and that are still being stored */
     bool has_copied;  /* one was stored since the last pass began */
     bool running;
+    bool is_unmounted;  /* only its files are here, so its corruption is saved and counted, but no pass is scheduled */
     bool is_superseded; /* the volume has moved, so this entry is only saved, and neither scheduled nor counted */
 };
 

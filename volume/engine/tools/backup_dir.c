@@ -10,7 +10,9 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
+#include "net/sys/memory.h"
 #include "net/text/jsonw.h"
+#include "volume/engine/damage_mark.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/tools/point_lengths.h"
@@ -69,6 +71,8 @@ static const struct field volume_fields[] = {
     {"HasCrc", offsetof(struct backup_volume, has_crc), 0, true, false},
     {"DatCrc", offsetof(struct backup_volume, crc[ARRIVAL_DAT]), 0, true, false},
     {"IdxCrc", offsetof(struct backup_volume, crc[ARRIVAL_IDX]), 0, true, false},
+    NEW_FIELD("VerifiedSecond", backup_volume, verified_s),
+    NEW_FIELD("ChangedSecond", backup_volume, changed_s),
     NEW_FIELD("FileId", backup_volume, history.file_id),
     NEW_FIELD("DroppedRows", backup_volume, history.dropped_rows),
     NEW_FIELD("DroppedBytes", backup_volume, history.dropped_bytes),
@@ -200,7 +204,7 @@ int backup_dir_read_saved(const struct backup_dir *s, enum saved_part part, stru
     return rc;
 }
 
-static int read_volume_meta(const struct backup_dir *s, struct backup_volume *n)
+int backup_dir_read_meta(const struct backup_dir *s, struct backup_volume *n)
 {
     char path[PATH_MAX];
     int rc = read_fields(backup_dir_path(s, n, META_SUFFIX, path), volume_fields, n);
@@ -234,7 +238,7 @@ static int take_name(const char *name, void *arg)
     struct backup_volume *more = reallocarray(s->volumes, s->count + 1, sizeof *more);
     if (more == NULL)
         return DFS_ENOMEM;
-    (void)read_volume_meta(s, &n);
+    (void)backup_dir_read_meta(s, &n);
     s->volumes = more;
     s->volumes[s->count++] = n;
     return 0;
@@ -370,6 +374,11 @@ int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct
     return open_for(s, dir, TO_WRITE, c) != 0 ? 1 : list_volumes(s, c);
 }
 
+int backup_dir_open_beside(struct backup_dir *s, const char *dir, struct console *c)
+{
+    return open_for(s, dir, TO_READ, c) != 0 ? 1 : list_volumes(s, c);
+}
+
 int backup_dir_open_to_promote(struct backup_dir *s, const char *dir, struct console *c)
 {
     return open_for(s, dir, TO_PROMOTE, c) != 0 ? 1 : list_volumes(s, c);
@@ -436,7 +445,12 @@ bool backup_volume_prefix(const struct backup_dir *s, const struct backup_volume
     return true;
 }
 
-int backup_file_crc(int fd, uint64_t bytes, uint64_t *crc)
+static int read_all(int fd, void *buf, size_t n, uint64_t pos)
+{
+    return disk_read(fd, buf, n, pos, NULL);
+}
+
+static int compute_crc(int fd, uint64_t bytes, int (*read_piece)(int fd, void *buf, size_t n, uint64_t pos), uint64_t *crc)
 {
     char *piece = malloc(RAW_PIECE_BYTES);
     int rc = piece != NULL ? 0 : DFS_ENOMEM;
@@ -446,11 +460,63 @@ int backup_file_crc(int fd, uint64_t bytes, uint64_t *crc)
     for (uint64_t at = 0; at < bytes && rc == 0; at += RAW_PIECE_BYTES) {
         size_t n = (size_t)min_u64(bytes - at, RAW_PIECE_BYTES);
 
-        if ((rc = disk_read(fd, piece, n, at, NULL)) == 0)
+        if ((rc = read_piece(fd, piece, n, at)) == 0)
             *crc = crc32c((uint32_t)*crc, piece, n);
     }
     free(piece);
     return rc;
+}
+
+int backup_file_crc(int fd, uint64_t bytes, uint64_t *crc)
+{
+    return compute_crc(fd, bytes, read_all, crc);
+}
+
+int backup_file_salvaged_crc(int fd, uint64_t bytes, uint64_t *crc)
+{
+    return compute_crc(fd, bytes, backup_file_salvage, crc);
+}
+
+int backup_file_salvage(int fd, void *buf, size_t n, uint64_t pos)
+{
+    int rc = disk_read(fd, buf, n, pos, NULL);
+
+    if (rc != DFS_EIO)
+        return rc;
+    for (size_t at = 0, part; at < n; at += part) {
+        part = (size_t)min_u64(n - at, memory_page_bytes() - (pos + at) % memory_page_bytes());
+        rc = disk_read(fd, (char *)buf + at, part, pos + at, NULL);
+        if (rc == DFS_EIO)
+            memset((char *)buf + at, 0, part);
+        else if (rc != 0)
+            return rc;
+    }
+    return 0;
+}
+
+bool backup_dir_is_marked(const struct backup_dir *s, const struct backup_volume *n)
+{
+    char path[PATH_MAX];
+    struct stat st;
+
+    return disk_stat(backup_dir_path(s, n, DAMAGE_MARK_SUFFIX, path), &st) == 0;
+}
+
+int backup_dir_mark(const struct backup_dir *s, const struct backup_volume *n)
+{
+    char path[PATH_MAX];
+    int fd = -1;
+    int rc = disk_open(backup_dir_path(s, n, DAMAGE_MARK_SUFFIX, path), O_RDONLY | O_CREAT, &fd);
+
+    disk_close(&fd);
+    return rc != 0 ? rc : disk_sync_folder(s->dir);
+}
+
+int backup_dir_unmark(const struct backup_dir *s, const struct backup_volume *n)
+{
+    char path[PATH_MAX];
+
+    return backup_dir_is_marked(s, n) ? disk_unlink(backup_dir_path(s, n, DAMAGE_MARK_SUFFIX, path)) : 0;
 }
 
 int backup_dir_read_file(const struct backup_dir *s, const struct backup_volume *n, enum arrival_file file, int *fd)
@@ -507,7 +573,7 @@ static int truncate_to(const char *path, uint64_t bytes)
 int backup_dir_recover(const struct backup_dir *s, struct backup_volume *n)
 {
     char path[PATH_MAX];
-    int rc = read_volume_meta(s, n);
+    int rc = backup_dir_read_meta(s, n);
 
     if (n->swapping != 0)
         return backup_dir_commit(s, n);
@@ -523,7 +589,7 @@ int backup_dir_recover(const struct backup_dir *s, struct backup_volume *n)
 int backup_dir_remove(const struct backup_dir *s, const struct backup_volume *n)
 {
     char path[PATH_MAX];
-    int rc = 0;
+    int rc = backup_dir_unmark(s, n);
 
     for (int i = 0; i < ARRIVAL_FILES && rc == 0; i++)
         rc = disk_unlink(backup_dir_path(s, n, backup_suffixes[i], path));

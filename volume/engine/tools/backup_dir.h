@@ -6,6 +6,7 @@
  *   dfs.points/          the recovery points (point_file.h), if it has any; each has its own journals and policies
  *   B.dat, B.idx, B.vif  a volume, copied from one of its replicas
  *   B.backup             its metadata: the verified lengths and the source.  Without this file the volume does not exist
+ *   B.damaged            an empty file: a verification has found B.dat or B.idx changed, and no run has repaired them yet
  *   B.next-dat, ...      replacement files, which are valid as soon as B.backup says "Swapping"
  *
  * dfs.backup and B.backup are JSON, and are replaced atomically.  All calls block. */
@@ -68,6 +69,8 @@ struct backup_volume {
     uint64_t revision, offset_width;
     uint64_t corrupt; /* files that were intact on no replica */
     uint64_t swapping;
+    uint64_t verified_s; /* both files were found intact at this time or later; 0 = never */
+    uint64_t changed_s;  /* when damage was last found that only new records could make up for; earlier points may still have it */
     struct volume_history history;
 
     /* not stored */
@@ -75,6 +78,7 @@ struct backup_volume {
     uint64_t last_point;                                         /* the number of the newest point that lists it */
     enum { VOLUME_CURRENT, VOLUME_OUTDATED, VOLUME_GONE } state; /* after the last run */
     bool cannot_compact;
+    uint64_t checked_s; /* when this process last began to verify it in the background */
 };
 
 struct backup_dir {
@@ -98,6 +102,8 @@ int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct
 /* The same to read. A directory with points appears as it was at the last one up to at_s, or at the newest if that is 0. A mirror
  * may go on appending meanwhile. */
 int backup_dir_open_at(struct backup_dir *s, const char *dir, uint64_t at_s, struct console *c);
+/* The same for the volumes as they are, beside a mirror that has the lock.  It keeps that from compacting them. */
+int backup_dir_open_beside(struct backup_dir *s, const char *dir, struct console *c);
 /* The same with both locks, also if a promotion has begun. No point is selected. */
 int backup_dir_open_to_promote(struct backup_dir *s, const char *dir, struct console *c);
 /* Makes an open directory appear as it was at a point, which it chooses as above. Returns 1 after printing an error. */
@@ -121,6 +127,10 @@ bool backup_volume_prefix(const struct backup_dir *s, const struct backup_volume
                           uint64_t bytes[ARRIVAL_VIF]);
 /* Computes the CRC-32C of the start of a file, from the disk. */
 int backup_file_crc(int fd, uint64_t bytes, uint64_t *crc);
+/* Like disk_read(), but a page that the disk cannot read counts as zeros.  So the CRC of such a file is wrong, but stable. */
+int backup_file_salvage(int fd, void *buf, size_t n, uint64_t pos);
+/* backup_file_crc() with such reads. */
+int backup_file_salvaged_crc(int fd, uint64_t bytes, uint64_t *crc);
 /* Compares struct backup_volume, for qsort() and bsearch(). */
 int backup_volume_compare(const void *a, const void *b);
 
@@ -132,6 +142,12 @@ int backup_dir_read_file(const struct backup_dir *s, const struct backup_volume 
 int backup_dir_commit(const struct backup_dir *s, struct backup_volume *n);
 /* The same if the files have only been appended to. */
 int backup_dir_commit_appended(const struct backup_dir *s, struct backup_volume *n);
+/* Rereads the metadata of n, and changes nothing on disk. */
+int backup_dir_read_meta(const struct backup_dir *s, struct backup_volume *n);
+/* Whether the volume has its B.damaged.  Any process may create that, and the holder of the lock removes it. */
+bool backup_dir_is_marked(const struct backup_dir *s, const struct backup_volume *n);
+int backup_dir_mark(const struct backup_dir *s, const struct backup_volume *n);
+int backup_dir_unmark(const struct backup_dir *s, const struct backup_volume *n);
 /* Rereads the metadata of n. Finishes an interrupted commit, or discards what was written after the last one. */
 int backup_dir_recover(const struct backup_dir *s, struct backup_volume *n);
 int backup_dir_remove(const struct backup_dir *s, const struct backup_volume *n);

@@ -15,6 +15,7 @@
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/map/needle_map.h"
 #include "volume/engine/raw/index_check.h"
+#include "volume/engine/tools/file_repair.h"
 #include "volume/engine/tools/point_bugs.h"
 #include "volume/engine/tools/point_volume.h"
 #include "volume/engine/volume_vif.h"
@@ -492,6 +493,68 @@ static int obtain_all(struct round *r)
     return rc != 0 ? rc : fetch_wanted(r);
 }
 
+/* ---- repairing ---- */
+
+struct repair {
+    struct round *round;
+    struct file_repair file;
+    struct idx_row theirs; /* the source's entry for the record that is being checked */
+};
+
+static int fetch_replacement(void *arg, struct bytes *out)
+{
+    struct repair *p = arg;
+    struct update *u = p->round->update;
+    struct buffer record = {0};
+    uint64_t pos = needle_offset_bytes(p->theirs.offset);
+    int rc = fetch_to_buffer(u, backup_suffixes[ARRIVAL_DAT], pos, pos + record_bytes(u, &p->theirs), &record);
+
+    *out = bytes_of(record.p, record.n);
+    return rc;
+}
+
+static int check_record(uint64_t key, const struct needle_value *value, void *arg)
+{
+    struct repair *p = arg;
+    struct idx_row ours = {key, value->offset, value->size};
+
+    if (file_repair_is_complete(&p->file) || idx_row_deletes(&ours))
+        return 0;
+    if (!find_live(p->round->theirs, key, &p->theirs) || p->theirs.size != ours.size)
+        return 0;
+    return file_repair_check(&p->file, &ours, fetch_replacement, p);
+}
+
+/* If this cannot restore the .dat exactly, `was_changed` stays set.  Only a failure of the source is an error. */
+static int repair_in_place(struct round *r)
+{
+    struct update *u = r->update;
+    const struct backup_volume *old = u->follow->volume;
+    struct repair p = {.round = r,
+                       .file = {.fd = u->fd[ARRIVAL_DAT],
+                                .version = u->source.version,
+                                .bytes = old->bytes[ARRIVAL_DAT],
+                                .stored_crc = (uint32_t)old->crc[ARRIVAL_DAT],
+                                .crc = (uint32_t)u->next.crc[ARRIVAL_DAT]}};
+
+    if (u->next.crc[ARRIVAL_IDX] != old->crc[ARRIVAL_IDX])
+        return 0;
+    int rc = needle_map_each(r->ours, true, check_record, &p);
+    bool writes = rc == 0 && file_repair_is_complete(&p.file);
+
+    if (writes)
+        rc = file_repair_apply(&p.file);
+    file_repair_release(&p.file);
+    if (!writes)
+        return u->follow->why[0] != '\0' ? rc : 0;
+    if (rc != 0) /* some of it may have been written */
+        return backup_file_salvaged_crc(p.file.fd, p.file.bytes, &u->next.crc[ARRIVAL_DAT]);
+    u->next.crc[ARRIVAL_DAT] = old->crc[ARRIVAL_DAT];
+    u->follow->was_changed = false;
+    u->follow->was_repaired = true;
+    return 0;
+}
+
 /* ---- rounds ---- */
 
 /* A record that was unreadable in the last round is corrupt, unless this round has a later entry for its key. */
@@ -522,6 +585,8 @@ static int run_round(struct update *u, uint64_t from, bool is_whole)
         rc = load_entries(&r);
     if (rc == 0)
         rc = judge_unreadable(&r);
+    if (rc == 0 && is_whole && u->follow->was_changed)
+        rc = repair_in_place(&r);
     if (rc == 0 && is_whole) /* what cannot be read there is fetched */
         (void)seed_dirs_find(u->follow->seeds, &u->next, &r.seed_fd, &r.seeded);
     if (rc == 0 && is_whole && (h->live_bytes > 0 || r.seeded != NULL))
@@ -584,26 +649,31 @@ static int fetch_superblock(struct update *u, struct superblock *sb)
     u->next.history = (struct volume_history){.file_id = point_volume_new_file_id()};
     u->next.crc[ARRIVAL_DAT] = u->next.crc[ARRIVAL_IDX] = 0;
     u->next.has_crc = 1;
+    u->next.verified_s = clock_wall_s(); /* commit() reads all of it back */
     u->next.offset_width = POINT_OFFSET_WIDTH;
     u->next.revision = sb->compact_revision;
     return fetch_to_buffer(u, backup_suffixes[ARRIVAL_DAT], SUPERBLOCK_BYTES, superblock_end(sb), dat);
 }
 
-/* A changed .dat may have wrong names or types, so none of its records counts any more. */
+/* A changed .dat may have wrong names or types, so none of its records counts unless repair_in_place() succeeds. */
 static int verify_files(struct update *u)
 {
     int rc = 0;
 
+    u->follow->was_changed = false;
+    u->next.verified_s = clock_wall_s();
     for (int i = ARRIVAL_DAT; i <= ARRIVAL_IDX && rc == 0; i++) {
         uint64_t old_crc = u->next.crc[i], bytes = 0;
 
         if ((rc = disk_size(u->fd[i], &bytes)) == 0 && bytes < u->next.bytes[i])
             rc = disk_truncate(u->fd[i], u->next.bytes[i]);
         if (rc == 0)
-            rc = backup_file_crc(u->fd[i], u->next.bytes[i], &u->next.crc[i]);
+            rc = backup_file_salvaged_crc(u->fd[i], u->next.bytes[i], &u->next.crc[i]);
         u->follow->was_changed |= rc == 0 && u->next.has_crc != 0 && u->next.crc[i] != old_crc;
     }
     u->next.has_crc = 1;
+    if (u->follow->was_changed) /* this run may fail, and a full disk must not prevent the repair */
+        (void)backup_dir_mark(u->follow->backup_dir, &u->next);
     return rc;
 }
 
@@ -700,8 +770,12 @@ int follow_replica(struct follow *f, const struct addr *server, uint64_t stamp)
     if (rc == 0)
         rc = run_rounds(&u);
     u.next.history.stamp = stamp;
+    if (f->was_changed)
+        u.next.changed_s = clock_wall_s();
     if (rc == 0)
         rc = commit(&u);
+    if (rc == 0 && f->verifies)
+        rc = backup_dir_unmark(f->backup_dir, f->volume);
     for (int i = ARRIVAL_DAT; i <= ARRIVAL_IDX; i++) {
         disk_close(&u.fd[i]);
         free(u.pending[i].p);

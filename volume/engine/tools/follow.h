@@ -23,6 +23,7 @@ struct follow {
     /* out */
     uint64_t fetched_bytes, seeded_bytes; /* incremented */
     bool was_changed;                     /* set if the backup's files failed the verification, so that all was fetched again */
+    bool was_repaired;                    /* set if they failed it, and the damaged records were replaced where they are */
     char why[GRPC_WHY_MAX];               /* of a failure of the source; "" after one of the backup's own */
 };
 

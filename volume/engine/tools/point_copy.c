@@ -211,10 +211,11 @@ static int plan_volume(struct copy *c, struct backup_volume *n, bool is_listed)
     const struct point_copy *k = c->result;
     const struct server *s = is_listed ? choose_server(c, n) : NULL;
     bool compares = n->corrupt != 0 && k->retries_corrupt, is_whole = seems_whole(k, n);
+    bool verifies = k->verifies || backup_dir_is_marked(&k->dir->backup_dir, n);
 
     n->state = VOLUME_CURRENT;
     if (s != NULL && is_whole && strcmp(s->name, n->server) == 0 && stamp_of(s, n->id) == n->history.stamp && !compares &&
-        !k->verifies)
+        !verifies)
         return 0;
     if (!ARRAY_RESERVE(c->jobs, c->job_cap, c->job_count + 1))
         return DFS_ENOMEM;
@@ -223,7 +224,7 @@ static int plan_volume(struct copy *c, struct backup_volume *n, bool is_listed)
                                  .seeds = k->seeds,
                                  .caller = k->catalog->caller,
                                  .compares = compares,
-                                 .verifies = k->verifies,
+                                 .verifies = verifies,
                                  .volume = n},
                       .rc = DFS_EAGAIN};
     return s != NULL ? set_replicas(j, &s->addr, 1) : 0;
@@ -306,6 +307,12 @@ static void report_job(struct point_copy *k, const struct job *j)
 
     if (j->follow.was_changed)
         console_error(c, "volume %u has changed in the backup, so its earlier points may be damaged: check the backup disk", n->id);
+    if (j->follow.was_repaired && k->verifies)
+        console_error(c, "volume %u had changed in the backup, and has been repaired: check the backup disk", n->id);
+    else if (j->follow.was_repaired)
+        console_say(c, "Volume %u had changed in the backup, and has been repaired. Check the backup disk.", n->id);
+    if (j->rc == 0 && j->follow.verifies)
+        n->cannot_compact = false;
     if (j->rc == 0)
         return;
     n->state = VOLUME_OUTDATED;
@@ -313,7 +320,7 @@ static void report_job(struct point_copy *k, const struct job *j)
         return;
     if (j->follow.why[0] != '\0')
         console_error(c, "volume %u is not up to date: %s%s%s", n->id, j->asked, j->asked[0] != '\0' ? ": " : "", j->follow.why);
-    else if (j->rc == DFS_ESHORT && !k->verifies)
+    else if (j->rc == DFS_ESHORT && !j->follow.verifies)
         console_error(c, "volume %u is truncated in the backup: check the backup disk, and run once with -verify", n->id);
     else if (j->rc != DFS_EEXIST && j->rc != DFS_ENOTFOUND && j->rc != DFS_ECORRUPT && j->rc != DFS_ESHORT)
         console_error(c, "volume %u is not up to date, because of an error on this machine: %s", n->id, dfs_err_text(j->rc));

@@ -1,5 +1,5 @@
 /* Brings the volumes of a backup with recovery points up to date, several at a time.  It asks each server once for the stamps of
- * its replicas, so an unchanged volume costs no further call and no disk access. */
+ * its replicas, so an unchanged volume costs no further call and reads no file. */
 #ifndef DFS_VOLUME_ENGINE_TOOLS_POINT_COPY_H
 #define DFS_VOLUME_ENGINE_TOOLS_POINT_COPY_H
 

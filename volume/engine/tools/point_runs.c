@@ -11,10 +11,13 @@
 #include "volume/engine/tools/point_bugs.h"
 #include "volume/engine/tools/point_copy.h"
 #include "volume/engine/tools/point_space.h"
+#include "volume/engine/tools/point_verify.h"
 #include "volume/engine/tools/tools.h"
 
-#define RETRY_MS 3600000u /* for files without an intact replica */
-#define SAY_MS   3600000u /* between two lines about runs that went well */
+#define RETRY_MS            3600000u /* for files without an intact replica */
+#define SAY_MS              3600000u /* between two lines about runs that went well */
+/* A mirror whose runs follow each other at once still verifies for this part of their time. */
+#define VERIFY_TIME_DIVISOR 10u
 
 struct point_runs {
     const struct file_tool_options *options;
@@ -23,6 +26,7 @@ struct point_runs {
     struct console console;
     struct point_dir dir;
     struct seed_dirs seeds;
+    struct point_verifier verifier;
     struct mirror_figures figures;
     bool is_foreign, has_verified;
     uint64_t next_retry_ms, next_say_ms;
@@ -318,6 +322,9 @@ static int run_forever(struct point_runs *m)
         run_once(m);
         if (m->is_foreign) /* the other threads are still running */
             _exit(1);
+        uint64_t verify_until_ms = max_u64(next_ms, clock_mono_ms() + m->figures.last_run_ms / VERIFY_TIME_DIVISOR);
+
+        point_verify_until(&m->verifier, &m->dir.backup_dir, verify_until_ms, &m->console);
         clock_sleep_ms(next_ms - min_u64(next_ms, clock_mono_ms()));
     }
 }
@@ -366,6 +373,8 @@ int points_main(const struct file_tool_options *o, const struct point_hooks *hoo
         return point_dir_print(dir, &m.console);
     if (o->accept && o->keep_s == 0)
         return point_dir_accept(dir, &m.console);
+    if (o->verify && o->every_s == 0 && !o->accept && backup_has_points(dir) && point_verify_is_beside(dir))
+        return point_verify_beside(dir, &m.console);
     m.dir = (struct point_dir){.console = &m.console, .keep_s = o->keep_s, .accepts = o->accept, .hooks = hooks};
     if (o->seeds[0] == '\0' || seed_dirs_open(&m.seeds, o->seeds, &m.console) == 0) {
         status = run_in(&m, dir);

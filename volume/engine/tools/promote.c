@@ -190,6 +190,24 @@ static int protect_earlier_points(const struct backup_dir *s, struct console *c)
                                          phrase_time(halved_s).text, advice);
 }
 
+static void say_unverified(const struct backup_dir *s, struct console *c)
+{
+    uint64_t bytes = 0, oldest_s = UINT64_MAX;
+
+    if (s->count == 0)
+        return;
+    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
+        bytes += n->bytes[ARRIVAL_DAT];
+        oldest_s = min_u64(oldest_s, n->verified_s);
+    }
+    console_say(c, "The promotion has not verified the contents of its %s, with %s.",
+                phrase_count(s->count, "volume", "volumes").text, phrase_bytes(bytes).text);
+    if (oldest_s != 0)
+        console_say(c, "The backup has verified each of them since %s.", phrase_time(oldest_s).text);
+    console_say(c, "The new server scrubs them in the background. To wait for that, start it and run: %s",
+                advice_command("dfs scrub").text);
+}
+
 static int promote(struct promotion *p)
 {
     struct backup_dir *s = &p->backup_dir;
@@ -207,8 +225,10 @@ static int promote(struct promotion *p)
     if (rc == 0 && s->info.has_points != 0 && s->info.promotion == PROMOTION_NONE && !p->plan.options->accept &&
         protect_earlier_points(s, &p->console) != 0)
         return 1;
-    if (rc == 0 && (rc = promote_volumes(p)) == 0)
+    if (rc == 0 && (rc = promote_volumes(p)) == 0) {
         restore_say_time(s, &p->console);
+        say_unverified(s, &p->console);
+    }
     return rc != 0 ? rc : clean_up(p);
 }
 

@@ -179,10 +179,22 @@ int restore_source_saved(const struct restore_source *s, enum saved_part part, s
     return backup_dir_read_saved(s->backup_dir, part, out);
 }
 
+static void say_damaged(const struct backup_dir *s, struct console *c)
+{
+    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
+        if (backup_dir_is_marked(s, n))
+            console_say(c, "Volume %u was found damaged in the backup, and has not been repaired.", n->id);
+        else if (n->changed_s > s->point.time_s && s->point.number != 0 && n->bytes[ARRIVAL_DAT] < n->stored_bytes[ARRIVAL_DAT])
+            console_say(c, "Volume %u was found damaged in the backup at %s, and was repaired only for the later points.", n->id,
+                        phrase_time(n->changed_s).text);
+    }
+}
+
 void restore_say_time(const struct backup_dir *s, struct console *c)
 {
     const struct point *p = &s->point;
 
+    say_damaged(s, c);
     if (p->number != 0)
         console_say(c, "This is the recovery point of %s.", phrase_time(p->time_s).text);
     if (p->number != 0 ? p->complete_s == 0 : s->info.complete_s == 0)
