@@ -1,9 +1,9 @@
 /* One process with any of a master, a volume server, and the gateways for NBD, S3 and file systems.
  *
  * The main loop takes signals and accepts the volume server's connections; the master has a loop of its own, so that assigns
- * never wait behind accepts.  At a stop the gateways release their journals first, because they need the servers for that.  Then a
- * master that leads hands over; then the volume server drains (its last heartbeat still reaches the master), then the master, then
- * the loops end; files are closed last. */
+ * never wait behind accepts.  At a stop the gateways release their journals first, because they need the servers for that.  Then
+ * the journals of other gateways leave the journal directories.  Then a master that leads hands over; then the volume server drains
+ * (its last heartbeat still reaches the master), then the master, then the loops end; files are closed last. */
 #include "cli/dfs_server.h"
 
 #include <pthread.h>
@@ -13,11 +13,14 @@
 #include "cli/daemon.h"
 #include "cli/found_dirs.h"
 #include "cli/journal/journal_tool.h"
+#include "cli/journal/ssd_flush.h"
 #include "cli/state_watch.h"
 #include "cli/version.h"
 #include "gateway/fs/fs_server.h"
+#include "gateway/journal/tail_volumes.h"
 #include "gateway/nbd/nbd_server.h"
 #include "gateway/s3/s3_server.h"
+#include "master/journal_roots.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
@@ -50,6 +53,8 @@ struct process {
     struct fs_server *fs;
     uint32_t stopping_gateways;
     struct daemon *daemon;
+    struct ssd_flush ssd_flush;
+    char own_master[ADDR_TEXT_MAX];
     struct loop_msg nbd_stopped, s3_stopped, fs_stopped, hand_over, drain_volume, drain_master, master_drained;
 };
 
@@ -108,12 +113,33 @@ static void on_hand_over(struct loop_msg *msg)
     master_server_hand_over(p->master, on_handed_over, p);
 }
 
-static void stop_servers(struct process *p)
+static void on_ssds_flushed(struct loop_msg *msg)
 {
+    struct process *p = CONTAINER_OF(msg, struct process, ssd_flush.done);
+
+    ssd_flush_release(&p->ssd_flush);
     if (p->master != NULL)
         loop_post(p->master_loop, &p->hand_over);
     else
         on_drain_volume(&p->drain_volume);
+}
+
+static void stop_servers(struct process *p)
+{
+    const struct config *c = p->config;
+
+    p->ssd_flush = (struct ssd_flush){.masters = c->volume.masters,
+                                      .timeout_ms = c->common.stop_timeout_s * 1000,
+                                      .store = p->volume != NULL ? volume_server_store(p->volume) : NULL,
+                                      .master = p->master,
+                                      .master_loop = p->master_loop,
+                                      .loop = p->main_loop,
+                                      .done.run = on_ssds_flushed};
+    if (p->master != NULL) { /* it forwards the request, and the names of the others may not resolve while they are down */
+        addr_join(bytes_str(c->master.ip), (uint16_t)c->master.port, p->own_master);
+        p->ssd_flush.masters = p->own_master;
+    }
+    ssd_flush_start(&p->ssd_flush);
 }
 
 static void on_gateway_stopped(struct process *p)
@@ -208,6 +234,8 @@ static int start_master(struct process *p, bool with_volume)
     }
     if (rc == 0)
         rc = master_server_new(p->master_loop, &o, &p->master);
+    if (rc == 0)
+        master_server_set_root_decoder(p->master, journal_tail_volumes);
     if (rc == 0)
         rc = loop_start(p->master_loop);
     p->is_master_started = rc == 0;
@@ -457,7 +485,10 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     daemon_free(p.daemon);
     loop_free(p.main_loop);
     found_dirs_free(p.dirs);
-    if (rc == 0)
+    if (rc == 0 && p.ssd_flush.why[0] != '\0')
+        log_warning("stopped, but the latest writes may be only in -journalDir, so keep that directory on every node: %s",
+                    p.ssd_flush.why);
+    else if (rc == 0)
         log_info("stopped cleanly");
     return rc == 0 ? 0 : 1;
 }

@@ -85,6 +85,7 @@ struct master_server {
     struct unseen_volumes unseen;
     struct journal_registry journals;
     struct journal_calls journal_calls;
+    struct root_watch *roots;
     struct policies policies;
     struct grower grower;
     struct adoption adoption;

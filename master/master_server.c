@@ -13,6 +13,7 @@
 #include "master/heartbeat/membership.h"
 #include "master/heartbeat/node_reach.h"
 #include "master/inventory/inventory.h"
+#include "master/journals/root_watch.h"
 #include "master/master.h"
 #include "master/repair/repair.h"
 #include "master/sets/controller.h"
@@ -80,6 +81,7 @@ static void on_sweep(void *arg)
     node_reach_sweep(m);
     admin_locks_sweep(m);
     registry_sweep(m);
+    root_watch_step(m);
     adoption_sweep(m);
     assign_sweep(m);
     assign_retry(m); /* those that wait for a server, which may have waited long enough */
@@ -367,6 +369,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     if (rc == 0)
         rc = coding_new(m, &m->coding);
     if (rc == 0)
+        rc = root_watch_new(m);
+    if (rc == 0)
         rc = health_new(m, &m->health);
     if (rc == 0)
         rc = master_page_new(m, &m->page);
@@ -466,6 +470,7 @@ void master_server_free(struct master_server *m)
     policies_stop(m);
     if (m->relay != NULL)
         relay_stop(m->relay);
+    root_watch_stop(m->roots);
     http_client_free(m->client);
     for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
         data_node_close(n);
@@ -485,6 +490,7 @@ void master_server_free(struct master_server *m)
     master_page_free(m->page);
     inventory_free(m->inventory);
     health_free(m->health);
+    root_watch_free(m->roots);
     coding_free(m->coding);
     repair_free(m->repair);
     plans_release(&m->grower.plans);

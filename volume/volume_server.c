@@ -247,6 +247,8 @@ static int open_store(struct volume_server *s, const struct discovery *found)
         rc = store_open(&so, &s->store);
     if (rc == 0 && skips_journal_dir)
         store_note_hanging_journal_dir(s->store, o->journal_dir);
+    if (rc == 0)
+        store_find_unused_journal_dir(s->store);
     return rc;
 }
 

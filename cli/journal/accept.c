@@ -9,6 +9,7 @@
 #include "cli/journal/needles.h"
 #include "needle/err.h"
 #include "net/client/master_survey.h"
+#include "net/cluster/attachment.h"
 #include "net/health/advice.h"
 #include "net/health/findings.h"
 #include "net/sys/clock.h"
@@ -45,7 +46,7 @@ static int preview_accept(struct journal_admin *a, const char *name)
 
 /* A guest must not go on without writes that it believes are stored.  Its gateway may be stalled, so -force does not wait for it.
  */
-static int exclude_guest(struct journal_admin *a, struct journal_open_options *options)
+static int exclude_guest(struct journal_admin *a, struct journal_open_options *options, struct attachment *before)
 {
     struct register_call found;
 
@@ -53,7 +54,22 @@ static int exclude_guest(struct journal_admin *a, struct journal_open_options *o
         return 0;
     options->attachment = options->force ? ATTACHMENT_REVOKE : ATTACHMENT_EXCLUDE;
     int rc = journal_admin_get(a, 0, options->name, &found);
-    return rc != 0 || options->force ? rc : journal_admin_require_detached(a, found.reg.id, false);
+
+    if (rc != 0)
+        return rc;
+    *before = found.reg.attachment;
+    return options->force ? 0 : journal_admin_require_detached(a, found.reg.id, false);
+}
+
+static void explain_fence(struct journal_admin *a, const struct tool_options *o, const char *name, const struct gateway_name *g)
+{
+    struct register_call now;
+
+    if (g->text[0] == '\0' || (journal_admin_get(a, 0, name, &now) == 0 && attachment_find_fence(&now.reg.attachment, g) == NULL))
+        return;
+    printf("The gateway %s is fenced from that disk, because a guest may have cached the lost writes. When that guest has ended "
+           "and the gateway is running, lift the fence: %s\n",
+           g->text, advice_command("dfs nbd migrate -master %s -to %s %s", o->server, g->text, name).text);
 }
 
 /* Returns the exit status. */
@@ -64,7 +80,8 @@ static int accept_one(struct journal_admin *a, const struct tool_options *o, con
     if (o->dry_run)
         return preview_accept(a, name);
     struct journal_open_options options = {.name = name, .force = o->force, .accept_loss = true};
-    int rc = exclude_guest(a, &options);
+    struct attachment before = {0};
+    int rc = exclude_guest(a, &options, &before);
     if (rc == 0)
         rc = journal_admin_hold(a, &options, NULL, 0);
     bool is_missing = rc == DFS_ENOTFOUND && journal_is_partition(name);
@@ -97,6 +114,10 @@ static int accept_one(struct journal_admin *a, const struct tool_options *o, con
         printf("Disk '%s' continues with the writes before the first one that is unavailable. Check its file system before you use "
                "it. To verify its older data, run: %s\n",
                name, advice_command("dfs journal check -master %s %s", o->server, name).text);
+    if (rc == 0) {
+        explain_fence(a, o, name, &before.gateway);
+        explain_fence(a, o, name, &before.target);
+    }
     return status;
 }
 

@@ -32,8 +32,9 @@ int journal_dirs_check_health(struct journal_admin *a, const json_t *health)
     if (!has_faulty_journal_dir(health))
         return 0;
     return journal_admin_fail(a, DFS_EUNAVAILABLE,
-                              "a -journalDir that is full or out of service may have the latest writes. Fix what `dfs status` "
-                              "reports about it. If its SSD is lost, replace it or remove the option, and restart that server");
+                              "a -journalDir that is full, out of service or no longer set may have the latest writes. Fix what "
+                              "`dfs status` reports about it. If its SSD is lost, replace it or remove the option, and restart "
+                              "that server");
 }
 
 int journal_dirs_check(struct journal_admin *a, const char *masters)

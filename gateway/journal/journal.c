@@ -27,6 +27,7 @@ static void stop_parts(struct journal *j)
 
 void journal_free(struct journal *j)
 {
+    ssd_warn_if_abandoned(j);
     stop_parts(j);
     loop_timer_release(&j->timer);
     journal_root_release(&j->root);

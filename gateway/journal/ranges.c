@@ -417,7 +417,7 @@ static void on_sent(struct writer_send *s, int rc)
     if (rc == 0 || (INJECTED(JOURNAL_BUG_ACK_BEFORE_STORED) && w->kind != RANGE_BLOBS && rc != DFS_EUNAVAILABLE)) {
         r->last_stored = max_u64(r->last_stored, w->kind == RANGE_BLOBS ? 1 : w->number);
         if (r->supply == SUPPLY_SSD)
-            ssd_note_record(j);
+            ssd_note_record(j, w->number);
         w->is_stored = true;
         w->stored(w);
         return;

@@ -21,8 +21,11 @@ bool journal_is_full(const struct journal *j)
 
 void space_update(struct journal *j, const struct journal_space *space)
 {
-    if (space->smallest_disk_bytes != 0)
-        j->space.reported = *space;
+    if (space->smallest_disk_bytes == 0)
+        return;
+    j->space.reported = *space;
+    if (!space->has_journal_dirs)
+        ssd_note_unwanted(j);
 }
 
 uint64_t journal_room_bytes(const struct journal *j)

@@ -4,18 +4,23 @@
  * for an assign or a root.  It has a writer of its own, so that a full SSD does not count as a full store. */
 #include "gateway/journal/state.h"
 
+#include "needle/err.h"
 #include "needle/label.h"
 #include "net/sys/backoff.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 
 #define TAIL_AGE_MS     60000u /* bounds what the loss of all SSDs costs */
 #define RETRY_FIRST_MS  1000u
 #define RETRY_ASSIGN_MS 8000u
 #define RETRY_WRITE_MS  60000u /* longer, because a write that fails may delay its record by a timeout */
+#define RESUME_MS       5000u  /* a node that stops keeps the journals off the SSDs, but the next leader does not know that */
 
 /* The reserve of a full store relies on each checkpoint freeing as much as it copies, which a tail on the SSDs does not. */
 bool ssd_is_wanted(const struct journal *j)
 {
+    if (journal_now_ms(j) < j->ssd.resume_ms)
+        return false;
     return j->space.reported.has_journal_dirs && journal_room_bytes(j) > journal_margin_bytes(j);
 }
 
@@ -44,8 +49,25 @@ void ssd_note_failure(struct journal *j, bool is_of_write)
     order->retry_ms = now_ms + backoff_ms(policy, j->ssd.failures);
 }
 
-void ssd_note_record(struct journal *j)
+void ssd_note_unwanted(struct journal *j)
 {
+    j->ssd.resume_ms = journal_now_ms(j) + RESUME_MS;
+}
+
+void ssd_warn_if_abandoned(const struct journal *j)
+{
+    bool was_stopped = !j->is_ending || j->rc == DFS_ECANCELLED;
+
+    if (was_stopped && min_u64(j->ssd.last_record, j->appends.acked) > j->appends.covered)
+        log_warning(
+            "journal '%s' is stopped without a checkpoint, so its latest writes are only in the volume servers' -journalDir; "
+            "keep those directories until a gateway has opened it again",
+            j->root.name);
+}
+
+void ssd_note_record(struct journal *j, uint64_t number)
+{
+    j->ssd.last_record = max_u64(j->ssd.last_record, number);
     if (j->ssd.oldest_record_ms == 0)
         j->ssd.oldest_record_ms = journal_now_ms(j);
 }
@@ -61,7 +83,8 @@ bool ssd_needs_checkpoint(const struct journal *j)
 {
     if (j->ssd.oldest_record_ms == 0)
         return false;
-    if (!j->space.reported.has_journal_dirs) /* the holder's memory may have the only copy */
+    /* The holder's memory may have the only copy, or a node that stops is waiting. */
+    if (!j->space.reported.has_journal_dirs || journal_now_ms(j) < j->ssd.resume_ms)
         return true;
     return journal_now_ms(j) - j->ssd.oldest_record_ms >= clock_interval_ms(TAIL_AGE_MS);
 }

@@ -100,6 +100,8 @@ struct ssd {
     struct writer writer;
     uint32_t failures;         /* of recent assigns and writes */
     uint64_t oldest_record_ms; /* of those on the SSDs that no checkpoint has begun to cover; 0: there is none */
+    uint64_t last_record;      /* the highest one there */
+    uint64_t resume_ms;        /* the SSDs are not used before this time */
 };
 
 struct appends {
@@ -278,7 +280,11 @@ struct writer *ssd_writer(struct journal *j);
 /* Postpones the next assign there, after a failed write or assign. */
 void ssd_note_failure(struct journal *j, bool is_of_write);
 /* A record is stored there. */
-void ssd_note_record(struct journal *j);
+void ssd_note_record(struct journal *j, uint64_t number);
+/* The masters have reported that no journal directory is to be used. */
+void ssd_note_unwanted(struct journal *j);
+/* Logs a warning if the journal is stopped while acknowledged records are only there. */
+void ssd_warn_if_abandoned(const struct journal *j);
 /* A checkpoint of the acknowledged records begins. */
 void ssd_note_checkpoint(struct journal *j);
 /* Whether a record has been only there for too long. */

@@ -1,6 +1,8 @@
-/* The route /journal: decodes a call, lets master/journals/calls.h carry it out, and sends the response. */
+/* The route /journal: decodes a call, lets master/journals/calls.h carry it out, and sends the response.  Also the route
+ * with which a node that stops has the journal directories emptied. */
 #include "master/api/master_req.h"
 #include "master/journals/open_failures.h"
+#include "master/journals/root_watch.h"
 #include "needle/err.h"
 
 static int status_of(int rc)
@@ -74,4 +76,19 @@ void master_journal(struct master_req *q)
     call->arg = q;
     http_req_hold(q->http);
     journal_call_run(q->master, call);
+}
+
+void master_journal_flush(struct master_req *q)
+{
+    struct ssd_tails tails;
+    struct jsonw w;
+
+    root_watch_flush_ssds(q->master, &tails);
+    jsonw_init(&w, master_req_pretty(q));
+    jsonw_object(&w);
+    jsonw_put_u64(&w, "Moving", tails.moving);
+    jsonw_put_u64(&w, "Stranded", tails.stranded);
+    jsonw_put_str(&w, "Name", tails.name);
+    jsonw_object_end(&w);
+    master_reply_json(q, 200, &w);
 }

@@ -433,6 +433,7 @@ static const struct master_route routes[] = {
     {"/disk/drain", PERM_ADMIN, 0, BY_LEADER, master_disk_drain},
     {"/vol/accept", PERM_ADMIN, 0, BY_LEADER, master_accept},
     {"/journal", PERM_ADMIN, 0, BY_LEADER, master_journal},
+    {"/journal/flush", PERM_UPLOAD, 0, BY_LEADER, master_journal_flush},
     {"/backup/report", PERM_ADMIN, 0, BY_LEADER, run_mirror_report},
     {"/col/policy", PERM_ADMIN, 0, BY_LEADER, master_policy},
     {"/ec/status", PERM_STATUS, 0, BY_LEADER, master_coding_status},
@@ -520,7 +521,7 @@ static bool admitted(struct http_req *r, const struct master_route *route)
     struct gate_request q = {
         .permission = route->permission,
         .port = r->server == m->http_admin ? PORT_ADMIN : PORT_MAIN,
-        .is_for_journal = route->run == master_journal,
+        .is_for_journal = route->run == master_journal || route->run == master_journal_flush,
         .client = http_header_get(&r->head, RELAY_CLIENT_HEADER),
     };
 

@@ -99,8 +99,9 @@ void master_coding_encode(struct master_req *q);
 void master_coding_discard(struct master_req *q);
 
 /* ---- journal_http.c ---- */
-/* /journal, on the leader. */
+/* /journal and /journal/flush, on the leader. */
 void master_journal(struct master_req *q);
+void master_journal_flush(struct master_req *q);
 
 /* ---- relay_assign.c ---- */
 /* /dir/assign on a follower: responds from a block of ids, or else acts as master_req_forward(). */

@@ -16,6 +16,7 @@
 #include "master/health/raft_findings.h"
 #include "master/health/s3_health.h"
 #include "master/health/vdisk_health.h"
+#include "master/journals/root_watch.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/sets/session.h"
@@ -150,6 +151,9 @@ static const char *settle(struct health *h, const struct repair_stats *c)
         return "the replicas are being counted";
     if (has_sets && c->with[TRAIT_UNVERIFIED] > 0)
         return "the replicas are being verified";
+    /* A root may stay unreadable, so this wait is bounded too. */
+    if (loop_now_ms(m->loop) < h->reported_ms + SETTLING_MS && root_watch_is_behind(m))
+        return "the journals are being checked";
     h->settled = true;
     return NULL;
 }

@@ -3,15 +3,17 @@
 #include "master/health/journal_dir_health.h"
 
 #include "master/health/vdisk_health.h"
+#include "master/journals/root_watch.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/repair/accept.h"
 #include "net/health/advice.h"
 
-/* The journals that have a live holder. */
 struct journal_tally {
-    uint32_t on_ssd, left_ssd, without_records;
-    struct journal_view example; /* of those without their records */
+    uint32_t on_ssd, left_ssd; /* of those that have a live holder */
+    uint32_t without_records, without_root;
+    const char *without_records_name, *without_root_name; /* of one of each; valid for the current step of the loop */
+    uint32_t lost_volume;                                 /* that the former needs */
 };
 
 static const struct fsm_journals *registers_of(const struct master_server *m)
@@ -19,10 +21,24 @@ static const struct fsm_journals *registers_of(const struct master_server *m)
     return &raft_cluster_fsm(m->raft)->journals;
 }
 
-static bool lacks_records(struct master_server *m, const struct journal_view *view)
+static bool is_absent(struct master_server *m, uint32_t volume_id)
 {
-    return view->report.awaited_volume != 0 && view->report.waiting_ms >= VDISK_WAIT_SHOWN_MS && view->reg.name[0] != '\0' &&
-           topology_find(&m->topology, view->report.awaited_volume) == NULL;
+    return topology_find(&m->topology, volume_id) == NULL;
+}
+
+uint32_t journal_lost_tail_volume(struct master_server *m, const struct journal_view *view)
+{
+    const struct journal_report *report = &view->report;
+    struct root_facts root = root_watch_facts(m, &view->reg);
+
+    if (view->reg.name[0] == '\0' || journal_view_is_served(view))
+        return 0;
+    if (report->awaited_volume != 0 && report->waiting_ms >= VDISK_WAIT_SHOWN_MS && is_absent(m, report->awaited_volume))
+        return report->awaited_volume;
+    for (uint32_t i = 0; i < root.tail_volume_count; i++)
+        if (is_absent(m, root.tail_volumes[i]))
+            return root.tail_volumes[i];
+    return 0;
 }
 
 static void count_journals(struct master_server *m, struct journal_tally *out)
@@ -30,20 +46,35 @@ static void count_journals(struct master_server *m, struct journal_tally *out)
     const struct fsm_journals *j = registers_of(m);
     struct journal_view view;
 
-    out->on_ssd = out->left_ssd = out->without_records = 0;
+    *out = (struct journal_tally){0};
     for (uint32_t i = 0; i < j->count; i++) {
-        if (j->all[i].reg.holder == 0)
-            continue;
-        registry_view(m, &j->all[i].reg, &view);
-        if (view.lease_left_ms == 0)
-            continue;
+        const struct journal_register *reg = &j->all[i].reg;
+
+        registry_view(m, reg, &view);
+        uint32_t lost_volume = journal_lost_tail_volume(m, &view);
+
         out->on_ssd += view.report.is_on_ssd;
         out->left_ssd += view.report.has_left_ssd;
-        if (lacks_records(m, &view)) {
+        if (lost_volume != 0) {
             out->without_records++;
-            out->example = view;
+            out->without_records_name = reg->name;
+            out->lost_volume = lost_volume;
+        }
+        if (reg->name[0] != '\0' && root_watch_facts(m, reg).state == ROOT_MISSING) {
+            out->without_root++;
+            out->without_root_name = reg->name;
         }
     }
+}
+
+bool journals_may_lack_records(struct master_server *m)
+{
+    struct journal_tally tally;
+
+    if (registry_needs_rebuild(m))
+        return true;
+    count_journals(m, &tally);
+    return tally.without_records > 0 || tally.without_root > 0;
 }
 
 /* Only a note, because no data is at risk, and a rolling restart that adds the option passes through this state. */
@@ -72,7 +103,8 @@ static void report_rebuild(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_AT_RISK, "");
 
-    finding_say(f.what, "If every -journalDir was lost with the masters' state, so was about the last minute of writes.");
+    finding_say(f.what,
+                "If every -journalDir was lost or rolled back with the masters' state, about the last minute of writes is lost.");
     finding_say(f.advice, "Only in that case, rebuild without them: %s",
                 advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
     finding_say(f.advice, "Then give them up: %s", accept_command(e).text);
@@ -92,14 +124,40 @@ static void report_lost_records(const struct cluster_check *e, const struct jour
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_UNREADABLE, "");
 
     finding_say(f.what, "The journal '%s' cannot be opened, because its latest writes are in volume %u, which no server has.",
-                t->example.reg.name, t->example.report.awaited_volume);
+                t->without_records_name, t->lost_volume);
     if (t->without_records > 1)
         finding_say(f.what, "The same is true of %s.",
                     phrase_count(t->without_records - 1, "other journal", "other journals").text);
     finding_say(f.advice,
-                "Bring back a disk with that volume. If it was in -journalDir and all those SSDs are lost, give up about the last "
-                "minute of writes: %s",
+                "Bring back a disk with that volume. If it was in -journalDir and all those SSDs are lost or rolled back, stop "
+                "the guests and mounts, and give up about the last minute of writes: %s",
                 accept_command(e).text);
+    findings_add(e->out, &f);
+}
+
+static bool has_journal_dirs(const struct topology *t)
+{
+    struct topology_sums sums;
+
+    topology_sums_on(t, DISK_TYPE_JOURNAL, &sums);
+    return sums.max_volumes > 0;
+}
+
+/* A holder deletes a root only after it has committed the next one.  So the masters' state is outdated, and it is usually on the
+ * same SSDs.  Nothing else shows that if the masters have had no election and no new volume since. */
+static void report_lost_root(const struct cluster_check *e, const struct journal_tally *t)
+{
+    struct finding f = finding_of(FINDING_VDISK_REBUILD, SEVERITY_UNREADABLE, "");
+
+    finding_say(f.what, "The journal '%s' cannot be opened, because the root that the masters know no longer exists.",
+                t->without_root_name);
+    if (t->without_root > 1)
+        finding_say(f.what, "The same is true of %s.", phrase_count(t->without_root - 1, "other journal", "other journals").text);
+    finding_say(
+        f.advice,
+        "Bring back any disk that is missing. If every -journalDir was rolled back with the masters' state, stop the guests "
+        "and mounts, and find the newest roots without those volumes: %s",
+        advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
     findings_add(e->out, &f);
 }
 
@@ -162,7 +220,11 @@ void check_journal_dirs(const struct cluster_check *e)
     count_journals(e->master, &tally);
     if (tally.left_ssd > 0)
         report_left(e, tally.left_ssd);
-    if (tally.without_records > 0 && may_give_up)
+    /* Outdated registers name old roots, so nothing may be given up before they are rebuilt. */
+    may_give_up &= !registry_needs_rebuild(e->master);
+    if (may_give_up && tally.without_root > 0 && has_journal_dirs(&e->master->topology))
+        report_lost_root(e, &tally);
+    else if (may_give_up && tally.without_records > 0)
         report_lost_records(e, &tally);
     check_log_policy(e);
     volume_layout_each(&e->master->topology, check_foreign_volumes, e->out);

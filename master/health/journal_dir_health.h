@@ -4,6 +4,12 @@
 
 #include "master/health/cluster_findings.h"
 
+struct journal_view;
+
+/* A volume that no server has, and without which the journal cannot be opened; or 0. */
+uint32_t journal_lost_tail_volume(struct master_server *m, const struct journal_view *view);
+/* Whether a journal lacks such a volume, or the registers are too outdated to tell.  Only on the leader. */
+bool journals_may_lack_records(struct master_server *m);
 /* Adds the findings.  Only on the leader. */
 void check_journal_dirs(const struct cluster_check *e);
 /* Appends the metrics.  Only on the leader. */

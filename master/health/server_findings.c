@@ -1,6 +1,7 @@
 /* Findings about volume servers. */
 #include "master/health/cluster_findings.h"
 
+#include "master/health/journal_dir_health.h"
 #include "master/health/node_health.h"
 #include "master/master.h"
 #include "master/sets/session.h"
@@ -109,6 +110,9 @@ static void merge_finding(const struct cluster_check *e, struct finding f)
     if (f.kind == FINDING_STALE && c != NULL &&
         c->with[TRAIT_UNDER_REPLICATED] + c->with[TRAIT_UNAVAILABLE] == 0) /* it is a move */
         f.severity = SEVERITY_FINE;
+    if (f.kind == FINDING_JOURNAL_DIR && f.severity == SEVERITY_FINE && master_leads(e->master) &&
+        journals_may_lack_records(e->master)) /* the server was started without a directory that is needed */
+        f.severity = SEVERITY_UNREADABLE;
     findings_add(e->out, &f);
 }
 
@@ -198,7 +202,7 @@ static void report_directory_lost(const struct cluster_check *e, const char *url
     if (findings_find(e->out, f.kind, url) != NULL)
         return;
     finding_say(f.what, "%s has restarted without a data directory that it had before, or has released one with files in it.", url);
-    finding_say(f.advice, "If a disk is not mounted, or is missing from -dir, fix that and restart the server.");
+    finding_say(f.advice, "If a disk is not mounted, or is missing from -dir or -journalDir, fix that and restart the server.");
     if (e->stats == NULL)
         finding_say(f.advice, "If that directory was empty, or is permanently lost: %s",
                     advice_command("dfs cluster repair -now -master %s", e->master->self).text);

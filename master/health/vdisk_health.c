@@ -4,11 +4,14 @@
 #include <stdio.h>
 
 #include "master/health/health.h"
+#include "master/health/journal_dir_health.h"
 #include "master/health/open_findings.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "needle/check.h"
+#include "net/cluster/attachment.h"
 #include "net/health/advice.h"
+#include "net/sys/clock.h"
 
 static const struct fsm_journals *registers_of(const struct master_server *m)
 {
@@ -109,6 +112,14 @@ static void report_waiting(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
+static bool lacks_records(struct master_server *m, const char *name)
+{
+    struct journal_view view;
+
+    registry_view(m, fsm_journals_find_name(registers_of(m), name), &view);
+    return journal_lost_tail_volume(m, &view) != 0;
+}
+
 /* The masters cannot tell a gateway that has stopped from one that cannot reach them.  Either way its clients are stalled. */
 static void report_ended_lease(const struct cluster_check *e, const struct vdisk_status *disk)
 {
@@ -122,9 +133,34 @@ static void report_ended_lease(const struct cluster_check *e, const struct vdisk
     if (others > 0)
         finding_say(f.what, "The same is true of %s.", phrase_count(others, "other disk", "other disks").text);
     finding_say(f.doing, "Its lease has ended, so any gateway may take the disk over.");
-    finding_say(f.advice, "Start that gateway, or fix its network. If no client needs the disk: %s",
-                advice_command("dfs nbd release -master %s %s", e->master->self, disk->name).text);
+    finding_say(f.advice, "Start that gateway, or fix its network.");
+    if (!lacks_records(e->master, disk->name)) /* that command would wait for them */
+        finding_say(f.advice, "If no client needs the disk: %s",
+                    advice_command("dfs nbd release -master %s %s", e->master->self, disk->name).text);
     findings_add(e->out, &f);
+}
+
+/* A command that has discarded writes fences the gateway, because its guest may still have them in its caches. */
+static void check_fences(const struct cluster_check *e)
+{
+    const struct fsm_journals *j = registers_of(e->master);
+
+    for (uint32_t i = 0; i < j->count; i++) {
+        const struct journal_register *reg = &j->all[i].reg;
+
+        if (reg->kind != JOURNAL_KIND_DISK || reg->name[0] == '\0' || attachment_is_active(&reg->attachment))
+            continue;
+        const struct gateway_name *g = gateway_list_all_fenced(&e->master->journals.gateways, &reg->attachment, clock_mono_ms());
+
+        if (g == NULL)
+            continue;
+        struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
+
+        finding_say(f.what, "No running gateway can open the virtual disk '%s', because it was taken from each of them.", reg->name);
+        finding_say(f.advice, "Stop the guest that used it, if that still runs, and then lift the fence: %s",
+                    advice_command("dfs nbd migrate -master %s -to %s %s", e->master->self, g->text, reg->name).text);
+        findings_add(e->out, &f);
+    }
 }
 
 void check_vdisks(const struct cluster_check *e)
@@ -144,6 +180,7 @@ void check_vdisks(const struct cluster_check *e)
     }
     check_roots(e);
     (void)check_open_failures(e, JOURNAL_KIND_DISK, FINDING_VDISK_WAITING);
+    check_fences(e);
     if (s->waiting > 0)
         report_waiting(e);
     if (s->lease_ended > 0)

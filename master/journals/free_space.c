@@ -1,6 +1,7 @@
 /* The estimate only steers background work.  Whether a write fits is decided by the volume server that receives it. */
 #include "master/journals/free_space.h"
 
+#include "master/journals/root_watch.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/topology/disk_report.h"
@@ -37,6 +38,8 @@ static bool is_working_journal_dir(const struct disk_report *d)
  * must give up their ranges there too. */
 static bool has_journal_dirs(const struct master_server *m)
 {
+    if (root_watch_is_flushing(m))
+        return false;
     if (policy_sets(policy_find(m, raft_cluster_fsm(m->raft)->journals.log_collection), POLICY_DISK))
         return false;
     TOPOLOGY_FOREACH_NODE (n, &m->topology)

@@ -64,3 +64,18 @@ int gateway_list_find(const struct gateway_list *l, const char *text, const stru
     append_names(l, count == 0 ? NULL : text, now_ms, error);
     return DFS_EINVAL;
 }
+
+const struct gateway_name *gateway_list_all_fenced(const struct gateway_list *l, const struct attachment *attachment,
+                                                   uint64_t now_ms)
+{
+    const struct gateway_name *fenced = NULL;
+
+    for (uint32_t i = 0; i < l->count; i++) {
+        if (!is_running(&l->v[i], now_ms))
+            continue;
+        if (attachment_find_fence(attachment, &l->v[i].name) == NULL)
+            return NULL;
+        fenced = &l->v[i].name;
+    }
+    return fenced;
+}

@@ -20,5 +20,8 @@ void gateway_list_add(struct gateway_list *l, const struct gateway_name *gateway
  * `error`: there is none, or more than one. */
 int gateway_list_find(const struct gateway_list *l, const char *text, const struct attachment *attachment, uint64_t now_ms,
                       struct gateway_name *out, char error[REGISTER_ERROR_MAX]);
+/* If gateways are running and the attachment fences all of them, returns one.  Otherwise NULL.  Valid until the list changes. */
+const struct gateway_name *gateway_list_all_fenced(const struct gateway_list *l, const struct attachment *attachment,
+                                                   uint64_t now_ms);
 
 #endif

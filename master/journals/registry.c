@@ -135,7 +135,8 @@ void registry_view(const struct master_server *m, const struct journal_register 
     out->was_unused = l->report.clients == 0;
     if (l->report_version == reg->version && l->report.usage.size_bytes != 0) /* a holder that is opening does not know it yet */
         out->reg.usage = l->report.usage;
-    if (out->lease_left_ms != 0)
+    out->has_report = out->lease_left_ms != 0;
+    if (out->has_report)
         out->report = l->report;
 }
 

@@ -44,6 +44,7 @@ struct journal_view {
     struct journal_register reg;  /* with the latest usage */
     struct journal_report report; /* zero unless the holder has renewed at this leader, and its lease has not ended */
     uint64_t lease_left_ms;
+    bool has_report;
     bool was_unused; /* the holder's last report to this leader counted no clients */
 };
 void registry_view(const struct master_server *m, const struct journal_register *reg, struct journal_view *out);

@@ -10,10 +10,11 @@
 
 /* The advice that replaces this command while faulty_journal_dir_may_hold(). */
 #define JOURNAL_DIR_FAULT_ADVICE                                                                                                   \
-    "A -journalDir that is full or out of service may have a current replica, so fix that first. If its SSD is lost, replace it "  \
-    "or remove the option, and restart that server."
+    "A -journalDir that is full, out of service or no longer set may have a current replica, so fix that first. If its SSD is "    \
+    "lost, replace it or remove the option, and restart that server."
 
-/* Whether an online volume server reports that its journal directory is full or out of service.  It needs no planner. */
+/* Whether an online volume server reports that its journal directory is full, out of service or no longer set.  It needs no
+ * planner. */
 bool journal_dirs_have_fault(const struct master_server *m);
 /* Whether the volume is unavailable and could be in such a directory, so that it must not be given up. */
 bool faulty_journal_dir_may_hold(const struct master_server *m, const struct condition *v);

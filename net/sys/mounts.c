@@ -3,10 +3,13 @@
 
 #include <errno.h>
 #include <libgen.h>
+#include <linux/magic.h>
 #include <mntent.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "net/sys/disk.h"
@@ -116,4 +119,11 @@ bool mount_has_own_device(const char *path)
 
     snprintf(parent, sizeof parent, "%s/..", path);
     return disk_stat(path, &own) == 0 && disk_stat(parent, &above) == 0 && own.st_dev != above.st_dev;
+}
+
+bool mount_is_in_memory(const char *path)
+{
+    struct statfs fs;
+
+    return statfs(path, &fs) == 0 && (fs.f_type == TMPFS_MAGIC || (uint32_t)fs.f_type == RAMFS_MAGIC);
 }

@@ -73,6 +73,7 @@ DIFFERENCES = [
     (r'master page /ec/adopt', '200', 'an administrative page of dfs, which has nothing to adopt'),
     (r'master page /col/policy', '200', 'SeaweedFS has no policies; it is an administrative page'),
     (r'key_file: master page /journal', '401', 'SeaweedFS has no journals; only holders of the cluster key may use them'),
+    (r'master page /journal/flush', '200', 'SeaweedFS has no journals; a server that stops asks for it'),
     (r'master page /journal', '400', 'SeaweedFS has no journals; it is an administrative page, and the request names no call'),
     (r'page /favicon.ico', '204', 'dfs has no icon'),
 ]

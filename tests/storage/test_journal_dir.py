@@ -20,6 +20,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
 from kit.fs.faults import test_program
+from kit.gateways.ssd_operator import Snapshot
 from kit.gateways.ssd_site import FILE_SYSTEM, Clients, SsdSite, disk_fault, ssd_journals
 from kit.nbd import BLOCK
 from kit.node import empty_directory
@@ -185,8 +186,10 @@ def follow_advice(site):
             print(f'# dfs {" ".join(words)}: exit status {status} after {time.monotonic() - began:.0f} s')
 
 
-def all_ssds_are_lost(c, count, with_masters):
+def all_ssds_are_lost(c, count, with_masters, how='emptied'):
     with running(count=count) as (site, clients):
+        paths = [node.ssd for node in site.nodes] + [node.mdir for node in site.nodes] * with_masters
+        snapshot = Snapshot(site, paths) if how == 'rolled back' else None
         times = [time.monotonic()] * clients.written
         for _ in range(16):
             time.sleep(5)
@@ -198,6 +201,8 @@ def all_ssds_are_lost(c, count, with_masters):
             empty_directory(node.ssd)
             if with_masters:
                 empty_directory(node.mdir)
+        if snapshot:
+            snapshot.roll_back()
         follow_advice(site.up(0))
         if not c.ok('the advice leads to a healthy status', site.is_healthy(), site.status_text()):
             return
@@ -613,6 +618,7 @@ run_cases(checks, [
     (faulty_ssds, 'slow', 1, 'is slow'), (faulty_ssds, 'hanging', 1, 'Check the disk'), (faulty_ssds, 'hanging', 3, 'Check the disk'),
     (faulty_ssds, 'dead', 1, 'Check the disk'), (faulty_ssds, 'dead', 3, 'Check the disk'),
     (all_ssds_are_lost, 3, False), (all_ssds_are_lost, 3, True), (all_ssds_are_lost, 1, False), (all_ssds_are_lost, 1, True),
+    (all_ssds_are_lost, 3, False, 'rolled back'), (all_ssds_are_lost, 3, True, 'rolled back'),
     all_ssds_die_while_serving, (added_and_removed, 3), (added_and_removed, 1), removed_without_a_drain, a_policy_wins, roots_on_ssds_by_policy,
     (restored, 'with new SSDs'), (restored, 'without an SSD'), (restored, 'beside its old SSD'),
     a_slow_array_is_left_out, reload_without_the_ssd, accept_while_a_server_is_down,

@@ -43,6 +43,7 @@ struct store {
     bool load_started, stopped;
     atomic_bool lacks_journal_dir; /* store_journal_dir_error() */
     char journal_dir_error[DIR_WHY_MAX];
+    char unused_journal_dir[VOLUME_PATH_MAX], unused_journal_uuid[STORE_UUID_MAX]; /* found at the start, or "" */
     struct taken_id *taken; /* taken_ids.h */
     uint32_t taken_count;
     struct key_table guards; /* volume id to its packed guard: store_replica.h */

@@ -6,14 +6,17 @@
 #include <string.h>
 
 #include "net/health/advice.h"
+#include "net/sys/clock.h"
 #include "net/sys/disk_monitor.h"
 #include "volume/disks/disks.h"
+#include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/store_health.h"
 #include "volume/health/sources.h"
 
 #define SPACE_WARNING_DAYS 14
 #define STALLED_S 5u
 #define LOG_EVERY_MS 60000u
+#define ROLLBACK_SHOWN_MS 86400000u
 #define WITHOUT_JOURNAL_DIR                                                                                                        \
     "Writes continue on the other SSDs, or more slowly in the data directories. But a disk, bucket or file system cannot be "      \
     "opened while no SSD with its latest writes is in service."
@@ -225,10 +228,53 @@ static void report_journal_dir_unusable(const struct visit *v)
     add(v, &f);
 }
 
+/* This note and the next have another kind, because the masters give up no write while a server has a finding of that kind. */
+static void report_journal_dir_in_memory(const struct visit *v)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, v->server);
+
+    finding_say(f.what, "The -journalDir '%s' of %s is in memory (tmpfs or ramfs), so a power failure loses about the last minute "
+                        "of acknowledged writes.", v->location.dir_as_given, v->server);
+    finding_say(f.advice, "Set -journalDir to a directory on an SSD, or remove the option. First empty this one: %s",
+                advice_command("dfs disk drain %s %s -master %s", v->server, v->location.dir, v->masters).text);
+    findings_add(v->out, &f);
+}
+
+static void check_journal_dir_rollback(const struct visit *v)
+{
+    uint64_t found_ms = store_journal_dir_rolled_back_ms(v->store, v->index);
+
+    if (found_ms == 0 || clock_mono_ms() >= found_ms + ROLLBACK_SHOWN_MS)
+        return;
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, v->server);
+
+    finding_say(f.what, "The -journalDir '%s' of %s was rolled back to an earlier state, and had lost its latest writes.",
+                v->location.dir_as_given, v->server);
+    finding_say(f.doing, "Its replicas are quarantined, and it is used like an empty directory.");
+    findings_add(v->out, &f);
+}
+
+/* It is a note, because the option may have been removed on purpose.  The leader raises it if a journal needs the directory. */
+static void check_unused_journal_dir(const struct health_sources *s, struct findings *out)
+{
+    const char *path = store_unused_journal_dir(s->store);
+
+    if (path == NULL)
+        return;
+    struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, s->node->self_url);
+
+    finding_say(f.what, "%s was started without -journalDir=%s, which it has used before. That directory still has volumes, which "
+                        "may hold the latest writes.", f.server, path);
+    finding_say(f.advice, "Set the option again, or delete that directory if you have removed the option on purpose and the "
+                          "cluster is healthy. Then restart the server.");
+    findings_add(out, &f);
+}
+
 void journal_dir_check(const struct health_sources *s, struct findings *out)
 {
     const char *error = store_journal_dir_error(s->store);
 
+    check_unused_journal_dir(s, out);
     if (error == NULL)
         return;
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_AT_RISK, s->node->self_url);
@@ -320,6 +366,9 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
         report_journal_dir_unusable(&v);
     if (h->gone || h->disk.state != DISK_HEALTHY)
         return;
+    if (store_journal_dir_is_in_memory(s->store, index))
+        report_journal_dir_in_memory(&v);
+    check_journal_dir_rollback(&v);
     if (v.location.read_only)
         report_read_only(&v);
     if (v.location.low_space && is_journal_dir)

@@ -14,6 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
 #include "volume/engine/append/volume_append.h"
+#include "volume/engine/location/journal_serial.h"
 #include "volume/engine/replica/replica_rules.h"
 
 /* Batches under way in one location; further volumes wait for a turn. */
@@ -343,6 +344,7 @@ static void end_batch(struct append_queue *q, struct volume *v, uint32_t at)
 {
     struct volume_appends *a = &v->appends;
 
+    journal_serial_touch(q->loc->serial);
     q->batch_bytes -= a->flights[at]->end_pos - a->flights[at]->start_pos;
     put_batch(q, a->flights[at]);
     for (a->flight_count--; at < a->flight_count; at++)

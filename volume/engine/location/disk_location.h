@@ -87,6 +87,7 @@ struct disk_location {
     ino_t ino;
     int lock_fd;                    /* one process per folder */
     bool read_only;                 /* nothing can be written here; as found at opening */
+    bool is_in_memory;              /* a journal directory on tmpfs or ramfs */
     uint32_t max_volumes;           /* as given; what it comes to: disk_location_max_volumes() */
     bool max_volumes_auto;
     atomic_uint volume_count;
@@ -117,6 +118,7 @@ struct disk_location {
     struct writer_inbox *inbox;     /* and the way to it */
     struct writeback *writeback;
     struct shard_dir *shards;       /* shards/shard_dir.h */
+    struct journal_serial *serial;  /* journal_serial.h; NULL in a data directory */
     pthread_t loader;
     bool loader_started;
     pthread_mutex_t lock;           /* space and its age */
@@ -208,6 +210,10 @@ void disk_location_set_low(struct disk_location *loc, const struct disk_space *s
 /* ---- location_cluster.c ---- */
 /* At opening: what dfs.cluster says. */
 void location_cluster_read(struct disk_location *loc);
+
+/* ---- location_quarantine.c ---- */
+/* Quarantines one file of a volume that is not listed.  `second` is the wall clock, and the same for all its files.  Blocks. */
+int disk_location_quarantine_file(struct disk_location *loc, const char *name, uint64_t second);
 
 /* ---- location_reserve.c ---- */
 /* -minFreeSpace, with the space that a re-encode of the disk's largest shards needs now. Any thread; no I/O. */

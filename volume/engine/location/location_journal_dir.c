@@ -193,6 +193,11 @@ static int check_readable(const struct disk_location *loc, char why[DIR_WHY_MAX]
     return 0;
 }
 
+bool store_journal_dir_is_in_memory(struct store *s, uint32_t index)
+{
+    return s->locations[index]->is_in_memory;
+}
+
 static void start_without(struct store *s)
 {
     s->lacks_journal_dir = true;

@@ -1,4 +1,5 @@
-/* Keeps a server from waiting for a journal directory (-journalDir) whose disk hangs, and from using its empty mount point. */
+/* Keeps a server from waiting for a journal directory (-journalDir) whose disk hangs, and from using its empty mount point.  Also
+ * tells what else was wrong with that directory when it was opened. */
 #ifndef DFS_VOLUME_ENGINE_LOCATION_LOCATION_JOURNAL_DIR_H
 #define DFS_VOLUME_ENGINE_LOCATION_LOCATION_JOURNAL_DIR_H
 
@@ -15,6 +16,8 @@ struct store;
 /* Whether the disk of the journal directory does not respond, so that a start must not touch the path.  False for "".  The first
  * call blocks for up to JOURNAL_DIR_TIMEOUT_S, and later calls repeat its result.  Main thread. */
 bool journal_dir_hangs(const char *path);
+/* The same without the memory of an earlier call. */
+bool journal_dir_probe_hangs(const char *path);
 /* Sets store_journal_dir_error() for a store that was opened without that directory.  Call it before the server starts. */
 void store_note_hanging_journal_dir(struct store *s, const char *path);
 
@@ -23,5 +26,16 @@ void store_note_hanging_journal_dir(struct store *s, const char *path);
 int store_check_journal_mount(struct store *s, const char *path, char why[DIR_WHY_MAX]);
 /* If the slot has a journal directory, records its mount point for the next start.  A failure is logged.  Blocks. */
 void store_save_journal_mount(struct store *s, uint32_t index);
+
+/* Looks for an earlier journal directory of this server that still has volumes, and that the options do not name.  Call it once,
+ * before the server starts.  Blocks. */
+void store_find_unused_journal_dir(struct store *s);
+/* Its path, which lives as long as the store; NULL if there is none, or if a reload has added it.  This and the next two are for
+ * any thread. */
+const char *store_unused_journal_dir(const struct store *s);
+/* The clock_mono_ms() at which the slot's directory was found to be rolled back, or 0. */
+uint64_t store_journal_dir_rolled_back_ms(struct store *s, uint32_t index);
+/* Whether the slot has a journal directory whose contents a reboot erases. */
+bool store_journal_dir_is_in_memory(struct store *s, uint32_t index);
 
 #endif

@@ -2,20 +2,20 @@
 #include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "needle/err.h"
 #include "net/sys/disk.h"
 #include "net/sys/thread.h"
 #include "volume/engine/location/location_journal_dir.h"
 
-/* It is static, because the thread may never end. */
-static struct {
+/* It is never freed once its thread is abandoned. */
+struct probe {
     char path[PATH_MAX];
-    bool has_started, hangs; /* main thread */
     pthread_mutex_t lock;
     pthread_cond_t ended;
     bool has_ended; /* under the lock */
-} probe = {.lock = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER};
+};
 
 /* Errors are ignored, because opening the directory reports them. */
 static void write_and_flush(const char *dir)
@@ -34,49 +34,64 @@ static void write_and_flush(const char *dir)
 
 static void *probe_main(void *arg)
 {
-    const char *dir = probe.path;
+    struct probe *probe = arg;
+    const char *dir = probe->path;
     struct stat st;
 
-    (void)arg;
     if (disk_stat(dir, &st) == DFS_ENOTFOUND)
-        dir = dirname(probe.path);
+        dir = dirname(probe->path);
     write_and_flush(dir);
-    pthread_mutex_lock(&probe.lock);
-    probe.has_ended = true;
-    pthread_cond_signal(&probe.ended);
-    pthread_mutex_unlock(&probe.lock);
+    pthread_mutex_lock(&probe->lock);
+    probe->has_ended = true;
+    pthread_cond_signal(&probe->ended);
+    pthread_mutex_unlock(&probe->lock);
     return NULL;
 }
 
-static bool ends_in_time(void)
+static bool ends_in_time(struct probe *probe)
 {
     struct timespec deadline = thread_deadline(JOURNAL_DIR_TIMEOUT_S * 1000ull);
     int rc = 0;
 
-    pthread_mutex_lock(&probe.lock);
-    while (!probe.has_ended && rc == 0)
-        rc = thread_wait(&probe.ended, &probe.lock, &deadline);
-    bool has_ended = probe.has_ended;
-    pthread_mutex_unlock(&probe.lock);
+    pthread_mutex_lock(&probe->lock);
+    while (!probe->has_ended && rc == 0)
+        rc = thread_wait(&probe->ended, &probe->lock, &deadline);
+    bool has_ended = probe->has_ended;
+    pthread_mutex_unlock(&probe->lock);
     return has_ended;
+}
+
+bool journal_dir_probe_hangs(const char *path)
+{
+    struct probe *probe = calloc(1, sizeof *probe);
+    pthread_t thread;
+
+    if (probe == NULL)
+        return false;
+    snprintf(probe->path, sizeof probe->path, "%s", path);
+    pthread_mutex_init(&probe->lock, NULL);
+    pthread_cond_init(&probe->ended, NULL);
+    if (thread_start(&thread, probe_main, probe) == 0) {
+        if (!ends_in_time(probe)) {
+            pthread_detach(thread);
+            return true;
+        }
+        pthread_join(thread, NULL);
+    }
+    pthread_cond_destroy(&probe->ended);
+    pthread_mutex_destroy(&probe->lock);
+    free(probe);
+    return false;
 }
 
 bool journal_dir_hangs(const char *path)
 {
-    pthread_t thread;
+    static bool is_known, hangs;
 
     if (path[0] == '\0')
         return false;
-    if (probe.has_started)
-        return probe.hangs;
-    probe.has_started = true;
-    snprintf(probe.path, sizeof probe.path, "%s", path);
-    if (thread_start(&thread, probe_main, NULL) != 0)
-        return false;
-    probe.hangs = !ends_in_time();
-    if (probe.hangs)
-        pthread_detach(thread);
-    else
-        pthread_join(thread, NULL);
-    return probe.hangs;
+    if (!is_known)
+        hangs = journal_dir_probe_hangs(path);
+    is_known = true;
+    return hangs;
 }

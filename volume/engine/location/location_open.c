@@ -9,7 +9,9 @@
 #include "needle/err.h"
 #include "net/cluster/uuid.h"
 #include "net/sys/log.h"
+#include "net/sys/mounts.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/location/journal_serial.h"
 #include "volume/engine/needle_io.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
@@ -205,6 +207,8 @@ static int start_threads(struct disk_location *loc)
         rc = writer_inbox_new(&loc->inbox);
     if (rc == 0)
         rc = append_queue_new(loc, &loc->appends);
+    if (rc == 0)
+        rc = journal_serial_start(loc->serial);
     if (rc != 0)
         log_error("cannot start the threads of data directory '%s': %s", loc->dir_as_given, dfs_err_text(rc));
     return rc;
@@ -251,12 +255,18 @@ int disk_location_open(struct store *store, const struct dir_spec *spec, struct 
         rc = learn_identity(loc, why);
     if (rc == 0)
         rc = take_lock(loc, why);
+    if (rc == 0) {
+        read_or_make_uuid(loc);
+        location_cluster_read(loc);
+    }
+    if (rc == 0 && disk_type_is_journal(loc->disk_type) && !loc->shared->options.look_only) {
+        loc->is_in_memory = mount_is_in_memory(loc->dir);
+        rc = journal_serial_open(loc, why);
+    }
     if (rc != 0) {
         disk_location_free(loc);
         return rc;
     }
-    read_or_make_uuid(loc);
-    location_cluster_read(loc);
     *out = loc;
     return 0;
 }
@@ -322,6 +332,7 @@ void disk_location_stop(struct disk_location *loc)
     loc->loader_started = loc->closer_started = false;
     if (loc->appends != NULL)
         append_queue_stop(loc->appends);
+    journal_serial_stop(loc->serial);
 }
 
 static void free_pool(struct work_pool **pool)
@@ -342,6 +353,7 @@ void disk_location_free(struct disk_location *loc)
     free_pool(&loc->syncers);
     shard_dir_free(loc->shards);
     append_queue_free(loc->appends);
+    journal_serial_free(loc->serial);
     writeback_free(loc->writeback);
     writer_inbox_free(loc->inbox);
     disk_close(&loc->lock_fd);

@@ -90,6 +90,15 @@ static int move_leftover(const char *name, void *arg)
     return move_file(m, bytes_of(name, (size_t)(suffix.p - name)), suffix.p);
 }
 
+int disk_location_quarantine_file(struct disk_location *loc, const char *name, uint64_t second)
+{
+    struct bytes suffix;
+    struct move m = {loc, volume_name_id(bytes_str(name), &suffix), second};
+
+    CHECK(m.volume_id != 0);
+    return move_file(&m, bytes_of(name, (size_t)(suffix.p - name)), suffix.p);
+}
+
 static int move_leftovers(struct store *s, struct move m)
 {
     struct volume_info info;

@@ -1,0 +1,337 @@
+/* Reads the roots of journals from the volume servers, and remembers the volumes of their tails. */
+#include "master/journals/root_watch.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "master/lookup.h"
+#include "master/master.h"
+#include "needle/array.h"
+#include "needle/err.h"
+#include "needle/order.h"
+#include "net/client/object_client.h"
+#include "net/sys/backoff.h"
+#include "net/sys/clock.h"
+
+#define READ_TIMEOUT_MS 2000u
+#define ROOT_BYTES_MAX  (32u << 20)
+#define RETRY_BACKOFF   ((struct backoff){.first_ms = 200, .limit_ms = 10000})
+#define FLUSH_MS        3000u /* longer than the time between two renewals of a lease */
+
+struct watched_root {
+    uint64_t journal_id; /* first: the key */
+    struct fid fid;
+    enum root_state state;
+    uint32_t *volumes, volume_count;
+    uint32_t failures;
+    uint64_t retry_ms;
+};
+
+struct root_watch {
+    struct master_server *master;
+    tail_volumes_fn *decode;
+    struct watched_root *roots; /* by ascending journal id */
+    uint32_t count, cap;
+    uint64_t flush_until_ms;
+    struct loop_timer next_read;
+
+    /* The read in progress, or the last one. */
+    bool is_reading;
+    uint64_t journal_id;
+    struct object_client client;
+    struct object_op op;
+    struct addr server;
+    struct text_buffer needle;
+};
+
+static const struct fsm_journals *registers_of(const struct master_server *m)
+{
+    return &raft_cluster_fsm(m->raft)->journals;
+}
+
+/* ---- the table ---- */
+
+static uint32_t position_of(const struct root_watch *w, uint64_t journal_id)
+{
+    return lower_bound_u64(w->roots, sizeof *w->roots, w->count, journal_id);
+}
+
+static struct watched_root *find_journal(const struct root_watch *w, uint64_t journal_id)
+{
+    uint32_t at = position_of(w, journal_id);
+
+    return at < w->count && w->roots[at].journal_id == journal_id ? &w->roots[at] : NULL;
+}
+
+static bool is_root_of(const struct watched_root *r, const struct journal_register *reg)
+{
+    return r != NULL && r->fid.volume_id == reg->root.volume_id && r->fid.key == reg->root.key;
+}
+
+static struct watched_root *find_root(const struct root_watch *w, const struct journal_register *reg)
+{
+    struct watched_root *r = find_journal(w, reg->id);
+
+    return is_root_of(r, reg) ? r : NULL;
+}
+
+static void drop_removed_journals(struct root_watch *w)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < w->count; i++) {
+        if (fsm_journals_find(registers_of(w->master), w->roots[i].journal_id) != NULL)
+            w->roots[kept++] = w->roots[i];
+        else
+            free(w->roots[i].volumes);
+    }
+    w->count = kept;
+}
+
+/* NULL if out of memory. */
+static struct watched_root *find_or_add_root(struct root_watch *w, const struct journal_register *reg)
+{
+    struct watched_root *r = find_journal(w, reg->id);
+
+    if (is_root_of(r, reg))
+        return r;
+    if (r != NULL) {
+        free(r->volumes);
+    } else {
+        if (w->count >= registers_of(w->master)->count)
+            drop_removed_journals(w);
+        if (!ARRAY_RESERVE(w->roots, w->cap, w->count + 1))
+            return NULL;
+        uint32_t at = position_of(w, reg->id);
+
+        r = &w->roots[at];
+        memmove(r + 1, r, (w->count - at) * sizeof *r);
+        w->count++;
+    }
+    *r = (struct watched_root){.journal_id = reg->id, .fid = reg->root};
+    return r;
+}
+
+struct root_facts root_watch_facts(const struct master_server *m, const struct journal_register *reg)
+{
+    const struct watched_root *r = find_root(m->roots, reg);
+
+    if (r == NULL)
+        return (struct root_facts){.state = ROOT_UNREAD};
+    return (struct root_facts){r->state, r->volumes, r->volume_count};
+}
+
+/* ---- which roots are needed ---- */
+
+bool journal_view_is_served(const struct journal_view *view)
+{
+    return view->has_report && view->report.awaited_volume == 0;
+}
+
+bool master_server_has_ssd_volumes(const struct master_server *m)
+{
+    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+        if (n->up && data_node_disks(n, DISK_TYPE_JOURNAL).volume_count > 0)
+            return true;
+    return false;
+}
+
+static bool is_active(const struct master_server *m)
+{
+    if (m->roots->decode == NULL || !master_leads(m) || m->draining || fsm_journals_need_rebuild(registers_of(m)))
+        return false;
+    return m->topology.volume_count < sequencer_max_volume_id(m->sequencer) || master_server_has_ssd_volumes(m);
+}
+
+static bool is_needed(const struct master_server *m, const struct journal_register *reg)
+{
+    struct journal_view view;
+
+    if (reg->name[0] == '\0' || root_watch_facts(m, reg).state == ROOT_KNOWN)
+        return false;
+    if (root_watch_is_flushing(m))
+        return true;
+    registry_view(m, reg, &view);
+    return !journal_view_is_served(&view);
+}
+
+bool root_watch_is_behind(const struct master_server *m)
+{
+    const struct fsm_journals *j = registers_of(m);
+
+    if (!is_active(m))
+        return false;
+    for (uint32_t i = 0; i < j->count; i++)
+        if (is_needed(m, &j->all[i].reg))
+            return true;
+    return false;
+}
+
+/* ---- reading ---- */
+
+static void note_failure(struct watched_root *r, enum root_state state)
+{
+    r->state = state;
+    r->failures++;
+    r->retry_ms = clock_mono_ms() + backoff_ms(RETRY_BACKOFF, r->failures);
+}
+
+static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
+{
+    struct root_watch *w = op->req.arg;
+
+    if (at == 0)
+        text_release(&w->needle);
+    if (at + in.n > ROOT_BYTES_MAX)
+        return DFS_ETOOBIG;
+    text_append(&w->needle, in);
+    return w->needle.failed ? DFS_ENOMEM : 0;
+}
+
+static void on_read(struct object_op *op, int rc)
+{
+    struct root_watch *w = op->req.arg;
+    struct watched_root *r = find_journal(w, w->journal_id); /* the table does not change during a read */
+
+    if (rc == 0)
+        rc = w->decode(bytes_of(w->needle.data, w->needle.len), &r->volumes, &r->volume_count);
+    if (rc == 0)
+        r->state = ROOT_KNOWN;
+    else
+        note_failure(r, op->is_gone ? ROOT_MISSING : ROOT_UNAVAILABLE);
+    text_release(&w->needle);
+    w->is_reading = false;
+    loop_timer_set(&w->next_read, 0);
+}
+
+/* Each attempt asks another replica. */
+static bool start_read(struct root_watch *w, const struct watched_root *r)
+{
+    const struct topo_volume *v = topology_find(&w->master->topology, r->fid.volume_id);
+
+    if (v == NULL || topo_volume_named(v) == 0)
+        return false;
+    const struct data_node *n = v->replicas[r->failures % topo_volume_named(v)].node;
+
+    if (!n->reachable)
+        return false;
+    w->server = n->reach;
+    w->client = (struct object_client){.loop = w->master->loop, .timeout_ms = READ_TIMEOUT_MS, .http = w->master->client};
+    w->op.req = (struct object_request){.kind = OBJECT_READ,
+                                        .fid = r->fid,
+                                        .addr = &w->server,
+                                        .trusts_absence = true,
+                                        .arg = w,
+                                        .take = on_bytes,
+                                        .done = on_read};
+    w->journal_id = r->journal_id;
+    w->is_reading = object_start(&w->client, &w->op) == 0;
+    return w->is_reading;
+}
+
+/* The journals take turns, so that one whose root changes often does not keep the others waiting. */
+void root_watch_step(struct master_server *m)
+{
+    struct root_watch *w = m->roots;
+    const struct fsm_journals *j = registers_of(m);
+
+    if (w->is_reading || !is_active(m))
+        return;
+    uint32_t last = fsm_journals_position(j, w->journal_id);
+
+    for (uint32_t i = 1; i <= j->count; i++) {
+        const struct journal_register *reg = &j->all[(last + i) % j->count].reg;
+        struct watched_root *r = is_needed(m, reg) ? find_or_add_root(w, reg) : NULL;
+
+        if (r == NULL || clock_mono_ms() < r->retry_ms)
+            continue;
+        if (start_read(w, r))
+            return;
+        note_failure(r, ROOT_UNAVAILABLE);
+    }
+}
+
+static void on_next_read(void *master)
+{
+    root_watch_step(master);
+}
+
+/* ---- emptying the journal directories ---- */
+
+static bool may_have_tail_on_ssd(struct master_server *m, const struct root_facts *root)
+{
+    for (uint32_t i = 0; i < root->tail_volume_count; i++) {
+        const struct topo_volume *v = topology_find(&m->topology, root->tail_volumes[i]);
+
+        for (uint32_t k = 0; v != NULL && k < v->replica_count; k++)
+            if (v->replicas[k].disk_type == DISK_TYPE_JOURNAL)
+                return true;
+    }
+    return root->state != ROOT_KNOWN;
+}
+
+void root_watch_flush_ssds(struct master_server *m, struct ssd_tails *out)
+{
+    const struct fsm_journals *j = registers_of(m);
+    struct journal_view view;
+
+    *out = (struct ssd_tails){0};
+    m->roots->flush_until_ms = clock_mono_ms() + FLUSH_MS;
+    if (!master_server_has_ssd_volumes(m))
+        return;
+    root_watch_step(m);
+    for (uint32_t i = 0; i < j->count; i++) {
+        const struct journal_register *reg = &j->all[i].reg;
+        struct root_facts root = root_watch_facts(m, reg);
+
+        if (reg->name[0] == '\0' || !may_have_tail_on_ssd(m, &root))
+            continue;
+        registry_view(m, reg, &view);
+        if (is_active(m) && (view.lease_left_ms != 0 || root.state == ROOT_UNREAD))
+            out->moving++;
+        else
+            out->stranded++;
+        memcpy(out->name, reg->name, sizeof out->name);
+    }
+}
+
+bool root_watch_is_flushing(const struct master_server *m)
+{
+    return clock_mono_ms() < m->roots->flush_until_ms;
+}
+
+/* ---- lifecycle ---- */
+
+int root_watch_new(struct master_server *m)
+{
+    struct root_watch *w = calloc(1, sizeof *w);
+
+    if (w == NULL)
+        return DFS_ENOMEM;
+    w->master = m;
+    loop_timer_init(&w->next_read, m->loop, on_next_read, m);
+    m->roots = w;
+    return 0;
+}
+
+void master_server_set_root_decoder(struct master_server *m, tail_volumes_fn *decode)
+{
+    m->roots->decode = decode;
+}
+
+void root_watch_stop(struct root_watch *w)
+{
+    if (w != NULL)
+        object_cancel(&w->op);
+}
+
+void root_watch_free(struct root_watch *w)
+{
+    if (w == NULL)
+        return;
+    loop_timer_release(&w->next_read);
+    for (uint32_t i = 0; i < w->count; i++)
+        free(w->roots[i].volumes);
+    free(w->roots);
+    free(w);
+}
