@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/clock_keeper.h"
 #include "cli/daemon.h"
 #include "cli/found_dirs.h"
 #include "cli/journal/journal_tool.h"
@@ -53,6 +54,7 @@ struct process {
     struct fs_server *fs;
     uint32_t stopping_gateways;
     struct daemon *daemon;
+    struct clock_keeper *clock;
     struct ssd_flush ssd_flush;
     char own_master[ADDR_TEXT_MAX];
     struct loop_msg nbd_stopped, s3_stopped, fs_stopped, hand_over, drain_volume, drain_master, master_drained;
@@ -232,6 +234,8 @@ static int start_master(struct process *p, bool with_volume)
         o.more_metrics = show_more_metrics;
         o.more_metrics_arg = p;
     }
+    if (rc == 0)
+        rc = clock_keeper_add_master(p->clock, &o);
     if (rc == 0)
         rc = master_server_new(p->master_loop, &o, &p->master);
     if (rc == 0)
@@ -443,8 +447,12 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     rc = loop_new("dfs-main", &p.main_loop);
     if (rc == 0)
         rc = daemon_new(p.main_loop, c, calls, &p.daemon);
+    if (rc == 0)
+        rc = clock_keeper_new(p.main_loop, &p.clock);
     if (rc == 0 && found_dirs_can_run(p.dirs, CMD_MASTER))
         rc = start_master(&p, with_volume);
+    if (rc == 0 && with_volume)
+        rc = clock_keeper_await_time(p.clock, c->volume.masters);
     if (rc == 0 && with_volume)
         rc = start_volume(&p);
     if (rc == 0)
@@ -480,6 +488,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         loop_stop(p.master_loop);
         loop_join(p.master_loop);
     }
+    clock_keeper_free(p.clock);
     master_server_free(p.master);
     loop_free(p.master_loop);
     daemon_free(p.daemon);

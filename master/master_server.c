@@ -17,6 +17,7 @@
 #include "master/master.h"
 #include "master/repair/repair.h"
 #include "master/sets/controller.h"
+#include "master/sets/server_clocks.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -72,6 +73,7 @@ static void on_sweep(void *arg)
     struct master_server *m = arg;
 
     raft_cluster_set_volume_count(m->raft, m->topology.volume_count);
+    server_clocks_vote(m);
     policies_sweep(m);
     unseen_volumes_sweep(m);
     heartbeat_sweep(m);

@@ -9,6 +9,7 @@
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 
 #define REQUESTS_MAX (2u * JOURNAL_PINS_MAX)
@@ -74,7 +75,7 @@ void pins_request(struct journal *j, const struct journal_request *request)
 static void expire_pin(struct journal *j, const struct journal_pin *pin, uint64_t age_s)
 {
     struct journal_request request = {.kind = JOURNAL_REQUEST_UNPIN};
-    uint64_t now_s = clock_wall_s();
+    uint64_t now_s = cluster_clock_expiry_s();
 
     memcpy(request.name, pin->name, sizeof request.name);
     if (now_s - min_u64(now_s, pin->created_s) < age_s || is_repeated(&j->pin_requests, &request))

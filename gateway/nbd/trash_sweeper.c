@@ -14,7 +14,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "net/sys/clock_guard.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 
 #define DAY_MS         86400000.0
@@ -35,7 +35,6 @@ struct entry {
 struct trash_sweeper {
     struct journal_client client;
     uint64_t keep_ms;
-    struct clock_guard clock;
     struct loop_timer timer;
     enum { SWEEP_IDLE, SWEEP_LISTING, SWEEP_RELEASING, SWEEP_STOPPED } state;
     uint64_t ended_ms;
@@ -109,11 +108,9 @@ static int start_release(struct trash_sweeper *s, const struct entry *e)
 
 static bool has_expired(struct trash_sweeper *s, const struct entry *e)
 {
-    uint64_t span_ns = max_u64(s->keep_ms, (uint64_t)DAY_MS) * NS_PER_MS;
+    uint64_t now_ms = cluster_clock_expiry_ns() / NS_PER_MS;
 
-    if (clock_guard_follow(&s->clock, span_ns))
-        log_warning("the clock has jumped ahead: the trash of the disks ignores the jump for -undoDays, or until a restart");
-    return e->created_s <= (clock_guard_time_ns(&s->clock, span_ns) / NS_PER_MS - s->keep_ms) / 1000;
+    return now_ms >= s->keep_ms && e->created_s <= (now_ms - s->keep_ms) / 1000;
 }
 
 static void release_next(struct trash_sweeper *s)
@@ -250,7 +247,6 @@ int trash_sweeper_new(const struct journal_client *client, double undo_days, str
     snprintf(s->client.address, sizeof s->client.address, CLEANER_ADDRESS_PREFIX "%.*s",
              (int)(sizeof s->client.address - sizeof CLEANER_ADDRESS_PREFIX), client->address);
     s->keep_ms = (uint64_t)(undo_days * DAY_MS);
-    clock_guard_set(&s->clock, clock_wall_s() * NS_PER_S);
     loop_timer_init(&s->timer, client->objects->loop, step, s);
     loop_timer_set(&s->timer, min_u64(pause_ms(s), FIRST_PAUSE_MS));
     *out = s;

@@ -379,7 +379,6 @@ int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
     s->gateway.loop_count = gateway_core_loop_count(&kind, o->loops);
     s->gateway.test_sleep_ms = sleep_ms != NULL ? (uint32_t)strtoul(sleep_ms, NULL, 10) : 0;
     set_endpoint(s);
-    clock_guard_set(&s->gateway.clock, clock_wall_ns());
     loop_timer_init(&s->stop_poll, s->core.loop, on_stop_poll, s);
     loop_timer_init(&s->publish, s->core.loop, publish_gauges, s);
     loop_timer_set(&s->publish, PUBLISH_INTERVAL_MS);

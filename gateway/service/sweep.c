@@ -13,7 +13,6 @@
 
 #define STEP_ROWS  512u
 #define BATCH_MS   100u /* garbage that is due at once is collected for this long */
-#define DAY_S      86400u
 #define OVERDUE_MS (UINT64_C(3600) * 1000)
 
 /* Times are those of clock_mono_ms(). */
@@ -73,16 +72,6 @@ void sweep_note_garbage(struct sweep *s, uint32_t job, uint64_t time_ms)
 }
 
 /* ---- steps ---- */
-
-uint64_t sweep_trusted_time_ms(struct clock_guard *clock, double days, const char *subject)
-{
-    days = days > 1 ? days : 1;
-    uint64_t span_ns = (uint64_t)(days * DAY_S) * NS_PER_S;
-
-    if (clock_guard_follow(clock, span_ns))
-        log_warning("the clock has jumped ahead: %s ignore the jump for %g days, or until a restart", subject, days);
-    return clock_guard_time_ns(clock, span_ns) / NS_PER_MS;
-}
 
 /* Each of the two keeps its own memory for the sums. */
 static void copy_step(const struct sweep *s, struct sweep_step *to, const struct sweep_step *from)

@@ -8,7 +8,6 @@
 
 #include "gateway/map/map.h"
 #include "gateway/service/row_key.h"
-#include "net/sys/clock_guard.h"
 
 /* For this long after its last sign of life, a grant stays open and a body that is being read stays.  A new holder has seen no such
  * signs yet, and waits as long.  Pass it through clock_interval_ms(). */
@@ -78,9 +77,6 @@ struct sweep_step {
     bool has_failed_row;
 };
 
-/* Unix time by a clock that ignores a large jump ahead, so that data which is kept for `days` is not removed early.  `subject` is
- * what "ignore the jump" in the warning. */
-uint64_t sweep_trusted_time_ms(struct clock_guard *clock, double days, const char *subject);
 /* A cursor over the rows that begin with `prefix`, from the step's position on. */
 int sweep_scan(struct map_txn *t, struct bytes prefix, const struct sweep_step *step, struct map_cursor **out);
 /* Ends the step; the next one begins with `row`.  DFS_ECORRUPT: no row has so long a key. */

@@ -4,6 +4,7 @@
 #include "master/journals/open_failures.h"
 #include "master/journals/root_watch.h"
 #include "needle/err.h"
+#include "net/sys/cluster_clock.h"
 
 static int status_of(int rc)
 {
@@ -12,6 +13,7 @@ static int status_of(int rc)
 
 static void reply(struct master_req *q, const struct journal_message *response)
 {
+    char time[CLOCK_READING_TEXT_MAX];
     struct bytes text;
     struct jsonw w;
 
@@ -21,6 +23,8 @@ static void reply(struct master_req *q, const struct journal_message *response)
         http_reply_begin(q->http, status_of(response->rc));
         if (response->rc != 0)
             http_reply_header(q->http, "X-Dfs-Reason", bytes_str(journal_result_word(response->rc)));
+        clock_reading_format(cluster_clock_reading(), time);
+        http_reply_header(q->http, CLOCK_HEADER, bytes_str(time));
         http_reply_header(q->http, "Content-Type", BYTES_LIT("application/json"));
         http_reply_bytes(q->http, text);
     } else {

@@ -9,6 +9,7 @@
 #include "net/auth/gate.h"
 #include "net/http/http_client.h"
 #include "net/http/http_retry.h"
+#include "net/sys/cluster_clock.h"
 #include "net/text/ascii.h"
 
 /* Each relay task that is sent has a connection to itself, and an assign may wait there for a growth. */
@@ -41,7 +42,7 @@ static void refuse(struct http_req *http, int status, const char *word, const ch
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
     static const char *const kept[] = {"X-Dfs-Reason", "Retry-After", "Content-Type", "Cache-Control", "Location",
-                                       "X-Content-Type-Options", STORED_ON_HEADER};
+                                       "X-Content-Type-Options", STORED_ON_HEADER, CLOCK_HEADER};
     struct http_task *h = arg;
     struct bytes reason = head->status == 503 ? http_header_get(head, "X-Dfs-Reason") : BYTES_NONE;
     struct bytes token = http_header_get(head, "Authorization");

@@ -11,6 +11,7 @@
 #include "master/health/replica_status.h"
 #include "master/master.h"
 #include "net/page/html.h"
+#include "net/sys/cluster_clock.h"
 #include "net/text/reporter.h"
 #include "net/tls/setup.h"
 
@@ -44,7 +45,9 @@ static void put_group(const struct master_server *m, struct jsonw *w)
     const struct raft_view *v = raft_view(m->raft);
     const struct fsm *a = raft_cluster_fsm(m->raft);
     struct reporter s = {loop_wall_s(m->loop), report_to_json, w};
+    char time[CLOCK_READING_TEXT_MAX];
 
+    clock_reading_format(cluster_clock_reading(), time);
     jsonw_put_object(w, "Group");
     jsonw_put_array(w, "Summary");
     raft_say_summary(v, &s);
@@ -54,6 +57,7 @@ static void put_group(const struct master_server *m, struct jsonw *w)
     jsonw_put_str(w, "Self", m->self_grpc);
     jsonw_put_str(w, "Role", roles[v->role]);
     jsonw_put_u64(w, "SinceSecond", v->since_s);
+    jsonw_put_str(w, "Time", time);
     jsonw_put_u64(w, "Term", v->term);
     jsonw_put_u64(w, "LastIndex", v->last_index);
     jsonw_put_u64(w, "AppliedIndex", v->applied_index);

@@ -4,11 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/sets/server_clocks.h"
 #include "net/health/findings_format.h"
 #include "net/sys/log.h"
+#include "net/sys/system_clock.h"
 
-/* Longer than a report can be in transit. */
-#define CLOCKS_APART_S 120u
+/* A clock at the limit must not make its server leave and join its replica sets in turn. */
+#define HYSTERESIS_S 10u
 
 struct node_health *node_health_of(struct data_node *n)
 {
@@ -42,15 +44,20 @@ static void keep(struct data_node *n, const struct findings *report, uint32_t pe
 static void compare_clocks(struct data_node *n, struct findings *report, uint64_t now_s)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
-    bool ahead = report->sent_s > now_s, was_off = n->health->clock_off;
-    uint64_t apart_s = ahead ? report->sent_s - now_s : now_s - report->sent_s;
+    uint64_t server_s = server_clock_system_s(n);
+    bool was_off = n->health->clock_off;
 
-    n->health->clock_off = report->sent_s != 0 && apart_s > CLOCKS_APART_S;
+    if (server_s == 0)
+        server_s = report->sent_s;
+    uint64_t apart_s = clock_distance(server_s, now_s);
+
+    n->health->clock_off = server_s != 0 && apart_s > (was_off ? CLOCK_TOLERANCE_S - HYSTERESIS_S : CLOCK_TOLERANCE_S);
+    server_clock_set_wrong(n, n->health->clock_off);
     if (!n->health->clock_off)
         return;
-    finding_say(f.what, "The clock of %s is %s %s the master's: tokens and files with a TTL expire too %s there.", n->url,
-                phrase_span(apart_s).text, ahead ? "ahead of" : "behind", ahead ? "early" : "late");
-    finding_say(f.advice, "Synchronize both clocks with NTP.");
+    finding_say(f.what, "The clock of %s is %s %s the cluster's time.", n->url, phrase_span(clock_round_offset_s(apart_s)).text,
+                server_s > now_s ? "ahead of" : "behind");
+    finding_say(f.advice, "Synchronize the clocks of this server and of the masters with NTP.");
     findings_add(report, &f);
     if (!was_off)
         log_warning("%s", f.what);

@@ -1,13 +1,17 @@
 /* Findings about volume servers. */
 #include "master/health/cluster_findings.h"
 
+#include <stdlib.h>
+
 #include "master/health/journal_dir_health.h"
 #include "master/health/node_health.h"
 #include "master/master.h"
 #include "master/sets/session.h"
 #include "master/topology/disk_report.h"
 #include "needle/err.h"
+#include "net/auth/stale_proofs.h"
 #include "net/health/advice.h"
+#include "net/sys/system_clock.h"
 
 /* A heartbeat that is this late counts as missed. */
 #define LATE_MS 2500u
@@ -290,6 +294,49 @@ bool update_presence(struct master_server *m)
     return changed;
 }
 
+/* Returns the URL of the only offline server on that host, or else the host. */
+static const char *name_offline_server(const struct master_server *m, const char *host)
+{
+    const char *name = host;
+    uint32_t count = 0;
+
+    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+        struct addr at;
+
+        if (n->up || addr_parse(bytes_str(n->url), &at) != 0 || strcmp(at.host, host) != 0)
+            continue;
+        name = n->url;
+        count++;
+    }
+    return count == 1 ? name : host;
+}
+
+static void report_clock(const struct cluster_check *e, const char *name, int64_t offset_s, const char *consequence)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
+    uint64_t rounded_s = clock_round_offset_s((uint64_t)llabs(offset_s));
+
+    finding_say(f.what, "The clock of %s is %s %s the cluster's time. %s", name, phrase_span(rounded_s).text,
+                offset_s > 0 ? "ahead of" : "behind", consequence);
+    finding_say(f.advice, "Synchronize the clocks of this server and of the masters with NTP. If this clock is right, see "
+                          "\"A server's clock is wrong\" in man dfs-master.");
+    findings_add(e->out, &f);
+}
+
+/* The clocks that neither a volume server's report nor a notice of the Raft cluster covers. */
+static void check_other_clocks(const struct cluster_check *e)
+{
+    struct stale_proof proofs[STALE_PROOFS_MAX];
+    uint32_t count = stale_proofs_list(proofs);
+    int64_t own_offset_s = (int64_t)clock_system_s() - (int64_t)clock_wall_s();
+
+    for (const struct stale_proof *p = proofs; p < proofs + count; p++)
+        report_clock(e, name_offline_server(e->master, p->from.host), p->offset_s,
+                     "The masters reject its proofs of the cluster key.");
+    if (raft_view(e->master->raft)->member_count == 1 && llabs(own_offset_s) > CLOCK_TOLERANCE_S)
+        report_clock(e, e->master->self, own_offset_s, "It has jumped, and the master ignores that for up to a day.");
+}
+
 static void check_server(const struct cluster_check *e, const struct data_node *n)
 {
     uint64_t now_ms = loop_now_ms(e->master->loop), quiet_ms = now_ms - min_u64(now_ms, n->last_heartbeat_ms);
@@ -324,6 +371,7 @@ void check_servers(const struct cluster_check *e)
     if (!controller_is_active(e->master->controller))
         check_locations(e);
     check_unseen_volumes(e);
+    check_other_clocks(e);
     if (t->nodes_up == 0 && e->out->verdict != SEVERITY_UNREADABLE)
         report_none_up(e);
 }

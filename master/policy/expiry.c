@@ -11,6 +11,7 @@
 #include "net/cluster/file_version.h"
 #include "net/pb/trash.pb-c.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 
 #define SETS_PER_STEP 1024u
@@ -57,7 +58,7 @@ static uint64_t cutoff_s(struct master_server *m, const struct collection_policy
     if (state == NULL || ttl_to_u32(state->expiry.ttl) != ttl_to_u32(p->ttl) ||
         loop_now_ms(m->loop) < state->expiry.since_ms + SETTLE_MS)
         return 0;
-    uint64_t now_s = clock_guard_time_ns(&state->expiry.clock, ttl_s(p) * NS_PER_S) / NS_PER_S;
+    uint64_t now_s = cluster_clock_expiry_s();
 
     return now_s - min_u64(now_s, ttl_s(p));
 }
@@ -245,18 +246,13 @@ static void on_step(void *arg)
     loop_timer_set(&x->timer, STEP_PAUSE_MS);
 }
 
-/* The guard starts from the clock at this master's start, so that it also detects a jump before the ttl was set. */
-static void follow_clock(const struct master_server *m, const struct collection_policy *p, struct expiry_state *state)
+static void follow_ttl(const struct master_server *m, const struct collection_policy *p, struct expiry_state *state)
 {
     uint64_t now_ms = loop_now_ms(m->loop);
 
-    if (ttl_is_none(state->ttl))
-        clock_guard_set(&state->clock, (m->start_s + (now_ms - m->start_ms) / 1000) * NS_PER_S);
     if (ttl_to_u32(state->ttl) != ttl_to_u32(p->ttl))
         state->since_ms = now_ms;
     state->ttl = p->ttl;
-    if (clock_guard_follow(&state->clock, ttl_s(p) * NS_PER_S))
-        log_warning("the clock has jumped ahead: the ttl of collection '%s' ignores the jump", p->collection);
 }
 
 void expiry_sweep(struct master_server *m)
@@ -269,7 +265,7 @@ void expiry_sweep(struct master_server *m)
         struct policy_state *state = policy_enforces(m, &all->all[i], POLICY_TTL) ? policy_state_of(m, &all->all[i]) : NULL;
 
         if (state != NULL)
-            follow_clock(m, &all->all[i], &state->expiry);
+            follow_ttl(m, &all->all[i], &state->expiry);
         has_ttl |= state != NULL;
     }
     if (!has_ttl || x->is_in_pass || loop_now_ms(m->loop) < x->next_pass_ms)

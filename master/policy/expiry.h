@@ -6,7 +6,6 @@
 
 #include "master/job.h"
 #include "master/raft/fsm_policies.h"
-#include "net/sys/clock_guard.h"
 
 struct master_server;
 
@@ -22,7 +21,6 @@ struct expiry_overdue {
 struct expiry_state {
     struct ttl ttl;
     uint64_t since_ms; /* when this leader first saw that ttl */
-    struct clock_guard clock;
     struct expiry_overdue overdue, counting; /* in the last pass, and in the current one */
 };
 

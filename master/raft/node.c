@@ -179,7 +179,11 @@ void node_status(const struct node *n, struct peer_status *out)
         .has_leader = leader != NULL || node_leads(n),
         .leader = leader != NULL ? leader->status.from : n->options.self,
         .used = node_has_log(n) && (!ids->open || ids->max_volume_id != 0),
-        .progress = {raftlog_last(&n->raftlog), ids->key_high_water, ids->max_volume_id, n->volumes, 0, loop_now_ms(n->loop), 0},
+        .progress = {.last_index = raftlog_last(&n->raftlog),
+                     .key_high_water = ids->key_high_water,
+                     .max_volume_id = ids->max_volume_id,
+                     .volumes = n->volumes,
+                     .clock_ms = loop_now_ms(n->loop)},
     };
     memcpy(out->list_text, n->list.text, sizeof out->list_text);
     memcpy(out->cluster_id, ids->cluster_id, sizeof out->cluster_id);

@@ -77,6 +77,10 @@ void peer_status_code(struct codec *c, struct peer_status *s)
     if (s->min_replicas > MIN_REPLICAS_OPTION_LAST) /* a value of a newer version */
         s->min_replicas = MIN_REPLICAS_AUTO;
     code_version(c, &s->version);
+    if (!c->reads || c->in.n > 0) {
+        codec_u64(c, &s->progress.own_time_ns);
+        codec_u64(c, &s->progress.system_time_ns);
+    }
     codec_require(c, s->raft_cluster_id != 0 || s->progress.last_index == 0);
 }
 

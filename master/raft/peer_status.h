@@ -16,7 +16,7 @@ struct peer_status {
     uint64_t question; /* incremented when it is about to bootstrap; peers echo it */
     bool cannot_write, leaving, halted;
     uint8_t min_replicas; /* its option (MIN_REPLICAS_OPTION()); sent after the progress, from FEATURE_MIN_REPLICAS on */
-    struct node_version version; /* sent last, from release 0.2.0 on */
+    struct node_version version; /* sent after that, from release 0.2.0 on */
 
     /* Its Raft cluster; 0 = none. */
     uint64_t raft_cluster_id, id;
@@ -45,6 +45,8 @@ struct peer_status {
         uint64_t you_have; /* leader only: a shorter log of your_id has lost entries, and must start empty */
         /* From FEATURE_SETS on: the sender's clock, and an echo of the last clock value received from your_incarnation. */
         uint64_t clock_ms, your_clock_ms;
+        /* Sent after the version, by releases after 0.4.0: its own time and its system clock (net/sys/cluster_clock.h). */
+        uint64_t own_time_ns, system_time_ns;
     } progress;
 };
 

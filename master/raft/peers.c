@@ -11,6 +11,7 @@
 #include "needle/err.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "net/sys/sock.h"
 
@@ -189,6 +190,8 @@ void peer_send_status(struct peer *p, struct peer_status *s)
         return;
     p->told_ms = now_ms;
     p->told_digest = digest;
+    s->progress.own_time_ns = cluster_clock_own_ns();
+    s->progress.system_time_ns = clock_system_ns();
     codec_u8(&frame, &(uint8_t){FRAME_STATUS});
     peer_status_code(&frame, s);
     send_frame(p, &frame);

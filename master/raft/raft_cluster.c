@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "master/raft/bootstrap.h"
+#include "master/raft/clock_vote.h"
 #include "master/raft/reconfig.h"
 #include "master/raft/status_report.h"
 #include "needle/check.h"
@@ -285,6 +286,7 @@ static void on_tick(void *arg)
     consensus_set_time(&n->consensus, loop_now_ms(n->loop));
     if (node_runs(n))
         consensus_tick(&n->consensus);
+    clock_vote_step(n);
     loop_timer_set(&g->tick, n->peers.listener != NULL ? min_u64(n->options.election_timeout_ms / 10, TICK_MS_MAX) : NODE_RETRY_MS);
 }
 

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "master/raft/bootstrap.h"
+#include "master/raft/clock_vote.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -325,6 +326,7 @@ bool status_report_update_view(struct node *n, struct status_report *t)
         fill_member(n, t, &self, &r->members[v.member_count], &v.members[v.member_count]);
     fill_notices(n, &self, &v);
     fill_trouble(n, &v);
+    clock_vote_add_notices(n, &v);
     log_members(n, &t->view, &v);
     changed = !bytes_eq(bytes_of(&v, sizeof v), bytes_of(&t->view, sizeof v));
     memcpy(&t->view, &v, sizeof v);

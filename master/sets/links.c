@@ -212,8 +212,41 @@ static void choose_slow(struct controller *k)
     }
 }
 
+static uint32_t count_in_sync_with_right_clock(const struct topo_volume *v)
+{
+    uint32_t count = 0;
+
+    for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++)
+        count += !r->outside && remains(r->node->session) && !r->node->session->has_wrong_clock;
+    return count;
+}
+
+/* A wrong clock must not stop writes, so a server that they need stays, and works with the cluster's time. */
+static bool puts_work_without(const struct data_node *n, enum min_replicas setting)
+{
+    bool has_peers = false;
+
+    for (uint32_t i = 0; i < n->volume_count; i++) {
+        uint32_t wanted = replica_placement_copies(n->volumes[i]->layout->placement);
+
+        if (wanted > 1 && count_in_sync_with_right_clock(n->volumes[i]) < min_replicas_required(setting, wanted))
+            return false;
+        has_peers |= wanted > 1;
+    }
+    return has_peers;
+}
+
+static void choose_wrong_clocks(struct controller *k)
+{
+    TOPOLOGY_FOREACH_NODE (n, k->topology)
+        if (remains(n->session) && n->session->has_wrong_clock && !n->draining && puts_work_without(n, k->fsm->min_replicas))
+            n->session->links.is_chosen = n->session->links.is_chosen_for_clock = true;
+}
+
 static enum exclusion next_exclusion(const struct session *a)
 {
+    if (a->links.is_chosen_for_clock)
+        return EXCLUSION_CLOCK;
     if (a->links.is_chosen_as_slow)
         return EXCLUSION_SLOW;
     if (!a->links.is_chosen)
@@ -232,6 +265,8 @@ static void set_exclusion(struct session *a, enum exclusion next)
                     a->links.other_end->node->url);
     else if (next == EXCLUSION_SLOW)
         log_warning("volume server %s is excluded from writes, because its disks are much slower than its peers'", a->node->url);
+    else if (next == EXCLUSION_CLOCK)
+        log_warning("volume server %s is excluded from writes, because its clock is wrong", a->node->url);
     else if (next == EXCLUSION_NONE && a->exclusion != EXCLUSION_TENTATIVE && session_is_responsive(a))
         log_info("volume server %s is no longer excluded from writes", a->node->url);
     a->exclusion = next;
@@ -245,6 +280,7 @@ void links_review(struct controller *k, void (*changed)(struct session *a))
         return;
     while (choose_one(k, chosen))
         chosen++;
+    choose_wrong_clocks(k);
     choose_slow(k);
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         struct session *a = n->session;
@@ -253,7 +289,7 @@ void links_review(struct controller *k, void (*changed)(struct session *a))
             continue;
         enum exclusion next = next_exclusion(a);
 
-        a->links.is_chosen = a->links.is_chosen_as_slow = false;
+        a->links.is_chosen = a->links.is_chosen_as_slow = a->links.is_chosen_for_clock = false;
         if (next != a->exclusion) {
             set_exclusion(a, next);
             changed(a);

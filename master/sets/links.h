@@ -1,6 +1,6 @@
 /* Broken links between volume servers that both reach the leader.  The leader excludes one end of each, so that writes continue as
- * if that server were down (DESIGN.md, "Partial failures").  It does the same with a server whose disks are very slow.
- *  Internal to this directory; runs on the master's loop. */
+ * if that server were down (DESIGN.md, "Partial failures").  It does the same with a server whose disks are very slow,
+ * or whose clock is wrong.  Internal to this directory; runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_LINKS_H
 #define DFS_MASTER_SETS_LINKS_H
 

@@ -637,7 +637,7 @@ static bool is_out_awaited(const struct set_view *s)
 }
 
 /* An excluded server has a lease, so its full member must step down first.  Until that is needed, it misses no write.  No write
- * asks for the OUT of a slow member, because that still responds. */
+ * asks for the OUT of a member with slow disks or a wrong clock, because that still responds. */
 static void order_excluded_out(const struct set_view *s, struct decision *v, uint32_t staying)
 {
     bool has_enough = (s->set.flags & SET_MAY_DEGRADE) && staying >= s->required;
@@ -646,7 +646,7 @@ static void order_excluded_out(const struct set_view *s, struct decision *v, uin
         v->again |= c->exclusion == EXCLUSION_TENTATIVE;
         if (c->exclusion <= EXCLUSION_TENTATIVE || c->role != ROLE_FULL)
             continue;
-        if (is_out_awaited(s) || (c->exclusion == EXCLUSION_SLOW && has_enough))
+        if (is_out_awaited(s) || (c->exclusion >= EXCLUSION_SLOW && has_enough))
             v->orders[c - s->replicas] = ORDER(STEP_DOWN);
     }
 }

@@ -32,6 +32,8 @@ static const char *why_avoided(const struct session *a)
         return "on a silent server";
     if (a->exclusion == EXCLUSION_SLOW)
         return "on a server with slow disks";
+    if (a->exclusion == EXCLUSION_CLOCK)
+        return "on a server with a wrong clock";
     return a->exclusion != EXCLUSION_NONE ? "on a server that is cut off from a peer" : NULL;
 }
 
@@ -61,6 +63,8 @@ const char *session_why_excluded(const struct data_node *n)
         return NULL;
     if (n->session->exclusion == EXCLUSION_SLOW)
         return "its disks are much slower than those of its peers";
+    if (n->session->exclusion == EXCLUSION_CLOCK)
+        return "its clock is wrong";
     return "the network between it and another volume server has failed";
 }
 
@@ -167,7 +171,7 @@ void session_reset(struct session *a, const char *why)
         soft_state_location(a->controller, a->locations[i])->owner = NULL;
         soft_state_check_location(a->controller, a->locations[i]);
     }
-    a->leaving = a->pinged = a->silent = false;
+    a->leaving = a->pinged = a->silent = a->has_wrong_clock = false;
     a->exclusion = EXCLUSION_NONE;
     review_server(a);
 }
@@ -298,6 +302,9 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
 
     a->heartbeat = b->number;
     a->heartbeat_ms = loop_now_ms(a->controller->loop);
+    a->told_time_ms = a->heartbeat_ms;
+    a->system_time_ns = b->system_time_ns;
+    a->own_time_ns = b->own_time_ns;
     a->background_bytes_per_s = b->background_bytes_per_s;
     a->reports_needs_out = b->reports_needs_out != 0;
     a->supports_moves = b->supports_moves != 0;

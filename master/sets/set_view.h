@@ -39,9 +39,9 @@ struct replica_report {
  * no longer has the source. */
 enum move_state { MOVE_NONE, MOVE_RUNNING, MOVE_FAILED };
 
-/* Whether the leader does without a server because of a broken link or slow disks (links.h).  An excluded server is not live, but
+/* Whether the leader does without a server because of its links, disks or clock (links.h).  An excluded server is not live, but
  * keeps its lease. Its replicas leave their sets only once the exclusion is more than tentative. */
-enum exclusion { EXCLUSION_NONE, EXCLUSION_TENTATIVE, EXCLUSION_CONFIRMED, EXCLUSION_SLOW };
+enum exclusion { EXCLUSION_NONE, EXCLUSION_TENTATIVE, EXCLUSION_CONFIRMED, EXCLUSION_SLOW, EXCLUSION_CLOCK };
 
 struct replica_view {
     uint32_t location;

@@ -34,7 +34,7 @@ struct server_links {
     /* During a review: */
     uint32_t broken;                 /* its links to the servers that are not chosen */
     const struct session *other_end; /* of one of those */
-    bool is_reported, is_chosen, is_chosen_as_slow;
+    bool is_reported, is_chosen, is_chosen_as_slow, is_chosen_for_clock;
 };
 
 /* The state for one volume server, even one that never calls Attend.  Lives as long as the controller. */
@@ -46,6 +46,7 @@ struct session {
     struct grpc_call *stream;             /* Attend, or NULL */
     uint64_t heartbeat, acked_heartbeat;  /* numbers of the last heartbeat, and of the last one responded to */
     uint64_t heartbeat_ms;
+    uint64_t system_time_ns, own_time_ns, told_time_ms; /* its clocks in the last heartbeat, and when that arrived */
     uint64_t timed_out_ms; /* when a peer last reported that a write to this server had timed out */
     uint64_t background_bytes_per_s;
     bool greeted;
@@ -56,6 +57,7 @@ struct session {
     bool shards_listed; /* it has reported all its shard files */
     bool pinged, silent;
     bool was_unreachable; /* a peer has reported that at some time */
+    bool has_wrong_clock;
     enum exclusion exclusion;
     bool dropping;    /* legacy server: a VolumeDelete is in flight */
     uint64_t drop_ms; /* no VolumeDelete before this time */

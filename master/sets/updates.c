@@ -10,6 +10,7 @@
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 
 /* ---- one message ---- */
 
@@ -434,6 +435,11 @@ static void grant_lease(struct session *a, DfsPb__SetUpdate *message)
     message->acked_heartbeat = a->acked_heartbeat = a->heartbeat;
     message->in_force = a->controller->rules;
     message->min_replicas = a->controller->fsm->min_replicas;
+    struct clock_reading reading = cluster_clock_reading();
+
+    message->time_ns = reading.time_ns;
+    message->expiry_ns = reading.expiry_ns;
+    message->time_is_agreed = reading.is_agreed;
 }
 
 /* A source that cannot be written keeps its files, without a generation.  Only its peers, or the drain, tell them from files that

@@ -6,6 +6,7 @@
 
 #include "needle/err.h"
 #include "net/auth/browser.h"
+#include "net/auth/stale_proofs.h"
 #include "net/auth/tokens.h"
 #include "net/grpc/grpc.h"
 #include "net/http/http_server.h"
@@ -429,6 +430,8 @@ static bool call_meets(struct access_check *v, struct grpc_call *call, bool from
 
 static bool reject_call(struct access_check *v, struct grpc_call *call)
 {
+    if (v->proof == PROOF_STALE && v->gate->o.of_master && grpc_call_method(call)->permission == PERM_SERVER)
+        stale_proofs_note(grpc_call_peer(call), grpc_call_proofs(call));
     count_rejection(v, grpc_call_peer(call));
     grpc_call_finish(call, v->rejection == REJECTED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "%s", v->why);
     return false;

@@ -10,6 +10,7 @@
 #include "needle/crc.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
+#include "net/sys/system_clock.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 
@@ -212,7 +213,7 @@ static bool decode(struct bytes hex, size_t tags_at, struct decoded *out)
 /* A proof is valid if one of its tags was made with one of our keys. */
 static enum proof_verdict verify_tags(const struct decoded *given, const uint8_t *own, size_t own_n)
 {
-    uint64_t made_s = be64_get(given->bytes), now_s = clock_wall_s();
+    uint64_t made_s = be64_get(given->bytes);
     bool right = false;
 
     for (size_t g = 0; g < given->tags.n; g += KEYRING_TAG_BYTES)
@@ -220,7 +221,10 @@ static enum proof_verdict verify_tags(const struct decoded *given, const uint8_t
             right |= sodium_memcmp(given->tags.p + g, own + o, KEYRING_TAG_BYTES) == 0;
     if (!right)
         return PROOF_WRONG;
-    return (made_s > now_s ? made_s - now_s : now_s - made_s) <= PROOF_GOOD_S ? PROOF_GOOD : PROOF_STALE;
+    if (clock_distance(made_s, clock_wall_s()) <= PROOF_GOOD_S)
+        return PROOF_GOOD;
+    /* Tools on this machine have only its system clock. */
+    return clock_distance(made_s, clock_system_s()) <= PROOF_GOOD_S ? PROOF_GOOD : PROOF_STALE;
 }
 
 static enum proof_verdict check_legacy(struct bytes text, const struct proof_request *q)

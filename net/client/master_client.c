@@ -10,8 +10,10 @@
 #include "net/client/resolver.h"
 #include "net/health/quota_error.h"
 #include "net/http/http_retry.h"
+#include "net/http/http_util.h"
 #include "net/local_store.h"
 #include "net/sys/backoff.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/rand.h"
 
 #define PLACE_BUCKETS 1024u
@@ -54,12 +56,28 @@ struct master_client {
 
 static int question_send(struct master_question *q);
 
+/* Masters up to release 0.4.0 send only their date. */
+static void take_time(const struct http_head *head)
+{
+    struct clock_reading reading = {.is_agreed = false};
+    uint64_t date_s;
+
+    if (clock_reading_parse(http_header_get(head, CLOCK_HEADER), &reading)) {
+        cluster_clock_hear(reading);
+    } else if (http_date_parse(http_header_get(head, "Date"), &date_s) == 0) {
+        reading.time_ns = reading.expiry_ns = date_s * NS_PER_S;
+        cluster_clock_hear(reading);
+    }
+}
+
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
     struct master_question *q = arg;
     (void)call;
     q->answer_n = 0;
     q->retry_after_ms = http_retry_after_ms(head);
+    if (q->post != NULL && head->status == 200 && loop_now_ms(q->client->o.loop) - q->started_ms <= CLOCK_READING_AGE_MAX_MS)
+        take_time(head);
 }
 
 static int on_body(void *arg, struct http_call *call, struct bytes in)

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "net/sys/system_clock.h"
 #include "net/text/reporter.h"
 
 #define HEIGHT 100
@@ -93,13 +94,13 @@ static void write_chart(const struct timeline_points *p, unsigned index, enum ti
     text_printf(out, "</figure>\n");
 }
 
-void charts_write(struct timeline *t, const struct view *view, uint64_t now_s, struct text_buffer *out)
+void charts_write(struct timeline *t, const struct view *view, struct text_buffer *out)
 {
     enum timeline_span span = strcmp(view->value[VIEW_SPAN], spans[TIMELINE_WEEK].name) == 0 ? TIMELINE_WEEK : TIMELINE_HOUR;
     const char *other = spans[span == TIMELINE_WEEK ? TIMELINE_HOUR : TIMELINE_WEEK].name;
     struct timeline_points points;
 
-    timeline_get(t, span, now_s, &points);
+    timeline_get(t, span, clock_system_s(), &points);
     text_printf(out, "<section id='activity' data-live><header><h2>The last %s</h2>", spans[span].name);
     view_link(view, VIEW_SPAN, other, "activity", out);
     text_printf(out, "Show the %s</a></header><div class='charts'>", other);

@@ -5,7 +5,7 @@
 #include "net/page/timeline.h"
 #include "net/page/view.h"
 
-/* Appends the section, for the span that the view has chosen.  now_s: wall clock. */
-void charts_write(struct timeline *t, const struct view *view, uint64_t now_s, struct text_buffer *out);
+/* Appends the section, for the span that the view has chosen. */
+void charts_write(struct timeline *t, const struct view *view, struct text_buffer *out);
 
 #endif

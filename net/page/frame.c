@@ -154,7 +154,7 @@ void frame_begin(const struct frame *f, struct text_buffer *out)
             table_write(&f->contents[i], out);
     write_capacity(&f->findings->capacity, f->now_s, out);
     table_write(f->locations, out);
-    charts_write(f->timeline, f->view, f->now_s, out);
+    charts_write(f->timeline, f->view, out);
     if (f->collections != NULL)
         table_write(f->collections, out);
     table_write(f->volumes, out);

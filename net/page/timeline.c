@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/sys/system_clock.h"
 
 #define EVERY_MS 2000u
 
@@ -69,7 +70,7 @@ static void on_timer(void *arg)
     t->spec->read(t->arg, now.of);
     pthread_mutex_lock(&t->lock);
     for (unsigned span = 0; span < TIMELINE_SPANS; span++) {
-        uint64_t step = loop_wall_s(t->loop) / spans[span].step_s;
+        uint64_t step = clock_system_s() / spans[span].step_s;
         struct ring *r = &t->rings[span];
         struct point *p = &r->points[step % TIMELINE_POINTS_MAX];
 

@@ -2,10 +2,12 @@
 #include "net/sys/clock.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <time.h>
 
 #include "needle/check.h"
+#include "net/sys/system_clock.h"
 
 static uint64_t read_clock_ns(clockid_t id)
 {
@@ -24,9 +26,34 @@ static void real_sleep_ms(uint64_t ms)
 /* Members that are NULL mean the real clock, so that the usual case costs one predicted branch and no indirect call. */
 static struct clock_ops ops;
 
-uint64_t clock_wall_ns(void)
+uint64_t clock_system_ns(void)
 {
     return __builtin_expect(ops.wall_ns == NULL, 1) ? read_clock_ns(CLOCK_REALTIME) : ops.wall_ns(ops.arg);
+}
+
+uint64_t clock_system_s(void)
+{
+    return clock_system_ns() / NS_PER_S;
+}
+
+/* Unix time minus monotonic time, modulo 2^64; 0 = none. */
+static _Atomic uint64_t anchor_offset_ns;
+
+void clock_set_anchor(uint64_t time_ns, uint64_t mono_ns)
+{
+    atomic_store_explicit(&anchor_offset_ns, time_ns - mono_ns, memory_order_relaxed);
+}
+
+uint64_t clock_wall_ns(void)
+{
+    uint64_t offset_ns = atomic_load_explicit(&anchor_offset_ns, memory_order_relaxed);
+    uint64_t system_ns = clock_system_ns();
+
+    if (offset_ns == 0)
+        return system_ns;
+    uint64_t anchored_ns = clock_mono_ns() + offset_ns;
+
+    return clocks_agree(system_ns, anchored_ns) ? system_ns : anchored_ns;
 }
 
 uint64_t clock_wall_s(void)

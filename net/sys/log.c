@@ -14,6 +14,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log_queue.h"
+#include "net/sys/system_clock.h"
 #include "net/text/ascii.h"
 
 #define LINE_MAX_BYTES 4096u
@@ -28,7 +29,7 @@ static char log_path[PATH_MAX]; /* "" = standard error */
 
 static size_t write_prefix(char *line, enum log_level level, const char *file, int at)
 {
-    uint64_t ns = clock_wall_ns();
+    uint64_t ns = clock_system_ns();
     time_t s = (time_t)(ns / 1000000000u);
     struct tm tm = {0};
     localtime_r(&s, &tm);

@@ -13,6 +13,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/sys/system_clock.h"
 #include "net/text/ascii.h"
 #include "net/tls/ca.h"
 #include "net/tls/policy.h"
@@ -242,7 +243,7 @@ static int64_t warning_time(X509 *cert)
 
 static bool check_dates(struct tls_context *c, const struct setting *s, X509 *cert)
 {
-    int64_t now_s = (int64_t)clock_wall_s(), from_s = unix_time(X509_get0_notBefore(cert));
+    int64_t now_s = (int64_t)clock_system_s(), from_s = unix_time(X509_get0_notBefore(cert));
 
     c->expires_s = unix_time(X509_get0_notAfter(cert));
     c->warn_s = warning_time(cert);
@@ -373,7 +374,7 @@ static struct tls_context *allocate(const struct tls_plan *p)
 
 struct tls_context *tls_context_new(const struct tls_plan *p, const struct tls_context *before)
 {
-    bool replaces_valid = before != NULL && !before->invalid && before->expires_s > (int64_t)clock_wall_s();
+    bool replaces_valid = before != NULL && !before->invalid && before->expires_s > (int64_t)clock_system_s();
     struct tls_context *c = allocate(p);
 
     if (c != NULL) {

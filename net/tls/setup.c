@@ -10,6 +10,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "net/sys/system_clock.h"
 #include "net/text/reporter.h"
 #include "net/tls/context.h"
 #include "net/tls/reload_check.h"
@@ -104,7 +105,7 @@ struct expiry {
 /* One for each setting that names a certificate; returns how many. */
 static size_t list_expiries(struct expiry out[TLS_USES])
 {
-    int64_t now_s = (int64_t)clock_wall_s();
+    int64_t now_s = (int64_t)clock_system_s();
     size_t n = 0;
 
     pthread_mutex_lock(&lock);

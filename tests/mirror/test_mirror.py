@@ -13,6 +13,7 @@ from kit import dat
 from kit.backup.site import loss_option
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, vacuum
+from kit.clocks import WallClock
 from kit.cluster import ReplicaCluster
 from kit.backup.mirror import Mirror, calls_in, files_of, is_killed_before, status_of, stopping_at
 from kit.nbd import Disks, Gateway
@@ -23,8 +24,8 @@ from kit.vdisk.history import Busy, History, journal_command, stamps_of, until_k
 o = arguments(__doc__)
 
 
-def cluster():
-    return ReplicaCluster(o.dfs, servers=1, server_options=['-undoDays=0']).up(0)
+def cluster(env=None):
+    return ReplicaCluster(o.dfs, servers=1, server_options=['-undoDays=0'], env=env).up(0)
 
 
 def lag_at(address):
@@ -103,10 +104,8 @@ def a_busy_disk_keeps_its_guest_and_little_garbage(c):
 
 
 def a_gateway_drops_the_pin_of_a_dead_mirror(c):
-    shift = pathlib.Path(temp_dir(), 'shift')
-    shift.write_bytes(struct.pack('q', 0))
-    env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift), 'DFS_TEST_TIMER_FACTOR': '100'}
-    with cluster() as s, Gateway(o.dfs, s.masters, env=env).start() as gateway:
+    clock = WallClock()
+    with cluster(clock.env) as s, Gateway(o.dfs, s.masters, env={**clock.env, 'DFS_TEST_TIMER_FACTOR': '100'}).start() as gateway:
         m, disks, vm = Mirror(o.dfs, s.masters), Disks(o.dfs, s.masters), History(128)
         disks.create('vm', '512k')
         with gateway.attach('vm') as disk:
@@ -116,7 +115,9 @@ def a_gateway_drops_the_pin_of_a_dead_mirror(c):
             disks.snapshot('vm@later')
             time.sleep(10)
             c.equal('a young pin stays', pin_count(s), 1)
-            shift.write_bytes(struct.pack('q', 2 * 86400))
+            s.end()
+            clock.set(2 * 86400)
+            s.up(0)
             s.wait('the pin to go', lambda: pin_count(s) == 0)
             vm.write(disk, 5)
             m.add_point()

@@ -231,8 +231,10 @@ def a_disk_fills_up(c):
         with ahead.open('r+b') as f:
             f.write(struct.pack('q', 86400))
         pathlib.Path(disk, 'other').write_bytes(bytes(10 << 20))
-        health.expect(AT_RISK, 'space', 'MiB a day, the space lasts for 4 days, until 20', server=(node.volume, AT_RISK, 'space', 200))
+        health.expect(AT_RISK, 'space other', 'MiB a day, the space lasts for 4 days, until 20', server=(node.volume, AT_RISK, 'space', 200))
         c.equal('the days left', int(metric(node.master, 'dfs_cluster_space_days_left')), 4)
+        with ahead.open('r+b') as f:  # the jump is a finding too
+            f.write(bytes(8))
         pathlib.Path(disk, 'other').unlink()
         health.fine(server=node.volume)
 

@@ -16,6 +16,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import BINARY, ask
+from kit.clocks import WallClock
 from kit.cluster import ReplicaCluster
 from kit.dat import records, volume_of
 from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
@@ -216,19 +217,20 @@ def a_request_sets_no_clock_years_ahead(c):
 def a_clock_years_ahead_spoils_no_peer(c):
     with ReplicaCluster(o.dfs, master_options=NEVER) as s:
         intact, wrong = s.volume_nodes
-        clock = pathlib.Path(wrong.directory, 'clock')
-        clock.write_bytes(struct.pack('q', 0))
-        wrong.env = preloaded(wrong, preload('shift_clock'), SHIFT_CLOCK=str(clock))
+        clock = WallClock(wrong)
         fid = s.up().put(b'kept')
         s.converge()
-        with clock.open('r+b', buffering=0) as f:
-            f.write(struct.pack('q', 2 * YEAR_S))
+        clock.set(2 * YEAR_S)
         for through in wrong, intact:
-            s.wait('a rejection that says why', lambda v=through: b'over a year ahead' in ask(v.volume, '/' + fid, 'PUT', b'x', BINARY)[2])
+            s.wait('a write', lambda v=through: v.write(fid, v.name.encode()) == 201)
+        c.equal('both keep their time', [days_ahead(v, volume_of(fid)) for v in s.servers()], [0, 0])
+        s.end()
+        wrong.start().wait_loaded()  # without a master that tells it the time
+        s.start()
+        finding(s, f'The clock of {wrong.volume}')
         c.equal('the peer keeps its time', days_ahead(intact, volume_of(fid)), 0)
-        wrong.end()
-        clock.write_bytes(struct.pack('q', 0))
-        s.start().wait('a write, once the clock is set', lambda: intact.write(fid, b'new') == 201)
+        clock.set(0)
+        s.wait('a write, once the clock is set', lambda: intact.write(fid, b'new') == 201)
         c.equal('both have it', [(v.read(fid), days_ahead(v, volume_of(fid))) for v in s.converge().servers()], [(b'new', 0)] * 2)
 
 

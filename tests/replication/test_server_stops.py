@@ -14,6 +14,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import BINARY, ask, current, json_of, raw
+from kit.clocks import WallClock
 from kit.cluster import Cluster, ReplicaCluster
 from kit.dat import records, volume_of
 from kit.grpc_client import VOLUME, Peer, message
@@ -128,15 +129,11 @@ def deletes_do_not_call_a_stopped_server(c):
 
 def a_volume_expires_while_a_replica_is_stopped(c, replicas):
     with ReplicaCluster(o.dfs, 1, replicas, NO_REPAIR) as s:
-        ahead_s = pathlib.Path(s[0].directory, 'clock')
-        ahead_s.write_bytes(bytes(8))
-        for node in s.everybody():
-            node.env = preloaded(node, SHIFT_CLOCK, SHIFT_CLOCK=str(ahead_s))
+        clock = WallClock(*s.everybody())
         fid = s.up().put(b'x', f'00{replicas - 1}', 'ttl=1m')
         first = s.converge().volume_nodes[0]
         stop(s, first, fid, 'end')
-        with ahead_s.open('r+b') as f:
-            f.write(struct.pack('q', 3600))
+        clock.advance_to(300)
         s.wait('the end of the set', lambda: volume_of(fid) not in s.sets())
         first.start()
         c.ok('its replica goes too', s.wait('its removal', lambda: volume_of(fid) not in first.dats()))

@@ -6,7 +6,6 @@ sim: yes"""
 import concurrent.futures
 import json
 import os
-import pathlib
 import random
 import re
 import struct
@@ -17,6 +16,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, get, split_fid, vacuum, volumes_of
+from kit.clocks import WallClock
 from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
 from kit.grpc_client import MASTER, Peer
@@ -133,14 +133,8 @@ def one_of_the_server_gives_way_to_it(c):
 
 
 def a_volume_whose_ttl_is_over_is_not_made_again(c):
-    ahead = pathlib.Path(temp_dir(), 'ahead')
-    ahead.write_bytes(bytes(8))
-    env = {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(ahead)}
-
-    def shift_minutes(minutes):
-        with open(ahead, 'r+b') as f:
-            f.write(struct.pack('=q', 60 * minutes))
-    with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=3s'], env=env).up() as s:
+    clock = WallClock()
+    with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=3s'], env=clock.env).up() as s:
         fid = s.put(b'short', query='ttl=100m')
         volume_id = volume_of(fid)
         s.converge()
@@ -148,12 +142,12 @@ def a_volume_whose_ttl_is_over_is_not_made_again(c):
         def creations():
             return sum(v.log_text().count(f"volume {volume_id} of collection '' created in ") for v in s.servers())
         made = creations()
-        shift_minutes(105)
+        clock.advance_to(105 * 60)
         s.wait('it to be named no more', lambda: not s.listed(volume_id))
         time.sleep(3)
         s.wait('it not to count as lost', lambda: s.replica_status().get('Unavailable') == 0)
         s.wait('its file to be gone', lambda: [v.read(fid) for v in s.servers()] == [404] * 3)
-        shift_minutes(115)
+        clock.advance_to(115 * 60)
         s.wait('it to go', lambda: volume_id not in s.sets() and not any(volume_id in v.dats() for v in s.servers()))
         c.equal('nothing counts as lost', s.converge().replica_status()['Unavailable'], 0)
         c.ok('no copy was made', creations() == made > 0, f'{made} became {creations()}')

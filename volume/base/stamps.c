@@ -3,6 +3,7 @@
 
 #include "needle/bytes.h"
 #include "net/sys/clock.h"
+#include "net/sys/system_clock.h"
 
 #define AHEAD_MAX_NS (366ull * 24 * 3600 * 1000000000)
 
@@ -40,7 +41,14 @@ bool stamp_is_credible(uint64_t ns)
 
 uint64_t stamps_next(struct stamps *s)
 {
-    return raise_to(&s->last_ns, run_from(s, clock_wall_ns()), 1);
+    uint64_t now_ns = clock_wall_ns();
+
+    /* The wall clock was years ahead, and has been corrected.  No peer has accepted those timestamps. */
+    if (atomic_load_explicit(&s->last_ns, memory_order_relaxed) > now_ns + AHEAD_MAX_NS + CLOCK_TOLERANCE_NS) {
+        atomic_store(&s->base_ns, 0);
+        atomic_store(&s->last_ns, 0);
+    }
+    return raise_to(&s->last_ns, run_from(s, now_ns), 1);
 }
 
 void stamps_seen(struct stamps *s, uint64_t ns)

@@ -7,6 +7,7 @@
 #include "needle/erasure/stub.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/shards/shard_dir.h"
@@ -50,6 +51,33 @@ static void expire(struct store *s, struct volume *v, uint64_t now_s, uint64_t u
         log_info("volume %" PRIu32 " has expired (TTL)", v->id);
     else if (rc != DFS_EBUSY)
         log_warning("cannot remove volume %" PRIu32 ", which has expired (TTL): %s", v->id, dfs_err_text(rc));
+}
+
+/* ---- watermarks ---- */
+
+static int lower_watermark_on_writer(struct volume *v, void *arg)
+{
+    struct digest_state *state = v->digest_state;
+    uint64_t now_ns = clock_wall_ns();
+    uint64_t lowest_ns = max_u64(now_ns, max_u64(state->kept.newest_ns, state->kept.agreed_ns));
+
+    (void)arg;
+    if (append_time_is_plausible(atomic_load(&state->closed_ns), now_ns) || !append_time_is_plausible(lowest_ns, now_ns))
+        return 0;
+    atomic_store(&state->closed_ns, lowest_ns);
+    state->opened_ns = min_u64(state->opened_ns, lowest_ns);
+    digest_state_publish(state);
+    return 0;
+}
+
+/* A volume that was opened while the clock was years ahead has closed a watermark that no peer accepts, and no write exceeds.
+ * Once the time is corrected, this drops it, as the next opening would. */
+static void lower_wrong_watermark(struct volume *v)
+{
+    bool is_loading = (atomic_load(&v->no_write) & VOLUME_LOADING) != 0;
+
+    if (!is_loading && !append_time_is_plausible(atomic_load(&v->digest_state->closed_ns), clock_wall_ns()))
+        (void)volume_on_writer(v, lower_watermark_on_writer, NULL);
 }
 
 /* ---- checkpoints ---- */
@@ -163,7 +191,7 @@ static void count_coded(struct disk_location *loc, struct volume *const *list, u
 
 static void maintain_volumes(struct disk_location *loc)
 {
-    uint64_t now_s = clock_wall_s(), look_until_ms = clock_mono_ms() + EXPIRY_LOOK_MS;
+    uint64_t now_s = cluster_clock_expiry_s(), look_until_ms = clock_mono_ms() + EXPIRY_LOOK_MS;
     struct volume **list;
     uint32_t count;
 
@@ -177,6 +205,7 @@ static void maintain_volumes(struct disk_location *loc)
         volume_map_retry(list[i]);
         store_keep_read_failed(list[i]);
         move_mark_tidy(list[i]);
+        lower_wrong_watermark(list[i]);
         expire(loc->store, list[i], now_s, look_until_ms);
     }
     count_coded(loc, list, own);

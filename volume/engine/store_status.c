@@ -5,6 +5,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
 
@@ -12,7 +13,7 @@ int store_snapshot(struct store *s, struct volume_info **out, uint32_t *count)
 {
     struct volume **list;
     struct volume_info *infos;
-    uint64_t now_s = clock_wall_s();
+    uint64_t now_s = cluster_clock_expiry_s();
     uint32_t all, n = 0;
     int rc = store_volumes(s, &list, &all);
 

@@ -5,6 +5,7 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/thread.h"
 #include "volume/engine/coded/store_coded.h"
 #include "volume/repair/pull.h"
@@ -81,7 +82,7 @@ static int find_rows(struct visit *v)
 static int read_records(struct visit *v)
 {
     struct record_read read = {.offset = v->request->offset,
-                               .now_s = min_u64(v->request->now_s, clock_wall_s()),
+                               .now_s = min_u64(v->request->now_s, cluster_clock_expiry_s()),
                                .more = v->request->more,
                                .salvages = v->request->salvages,
                                .room = min_u64(v->request->bytes_max, repair_step_bytes(v->pair.repairer, v->pair.dir_index))};

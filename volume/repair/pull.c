@@ -7,6 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/repair/fetch.h"
@@ -214,7 +215,7 @@ static int pull_on_terms(struct pull *u, struct replica_entry *rows, uint32_t co
 static int pull(struct pair *p, struct replica_entry *rows, uint32_t count, uint64_t yields_ns)
 {
     bool backfilling = p->view.role == SET_BACKFILLING, timeless = p->version != NEEDLE_V3;
-    struct pull u = {.pair = p, .now_s = backfilling || timeless ? 0 : clock_wall_s()};
+    struct pull u = {.pair = p, .now_s = backfilling || timeless ? 0 : cluster_clock_expiry_s()};
     struct replica_facts facts;
 
     if (count == 0)

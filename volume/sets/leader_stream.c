@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "volume/base/budget.h"
 #include "volume/base/fence.h"
 #include "volume/base/node.h"
@@ -137,6 +138,8 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
     b->m.n_unreachable = link_probes_list(a->probes, b->unreachable);
     b->m.more = a->listed_heartbeat == 0 && c != NULL;
     b->m.leaving = a->leaving;
+    b->m.system_time_ns = clock_system_ns();
+    b->m.own_time_ns = cluster_clock_role() == CLOCK_FOLLOWER ? cluster_clock_own_ns() : 0;
     b->m.reports_needs_out = b->m.supports_degraded_writes = b->m.supports_moves = true;
     b->m.locations = b->sets.member_locations;
     b->m.n_locations = b->sets.location_count;
@@ -300,10 +303,19 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
     t->changed(t);
 }
 
+static void take_time(const struct leader_stream *a, const DfsPb__SetUpdate *m)
+{
+    if (a->heartbeat - m->acked_heartbeat >= LEADER_STREAM_HEARTBEATS_KEPT)
+        return;
+    if (clock_mono_ms() - a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] <= CLOCK_READING_AGE_MAX_MS)
+        cluster_clock_hear((struct clock_reading){m->time_ns, m->expiry_ns, m->time_is_agreed});
+}
+
 static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate *m)
 {
     if (a->listed_heartbeat == 0 || m->acked_heartbeat < a->listed_heartbeat || m->acked_heartbeat > a->heartbeat)
         return;
+    take_time(a, m);
     bool leased = !a->leaving && a->heartbeat - m->acked_heartbeat < LEADER_STREAM_HEARTBEATS_KEPT;
     a->table->min_replicas = m->min_replicas <= MIN_REPLICAS_ONE ? (enum min_replicas)m->min_replicas : MIN_REPLICAS_ALL;
     a->table->shards.briefed_stream = a->stream;

@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/store_quarantine.h"
 
@@ -147,7 +148,7 @@ static void purge(struct set_tasks *h)
         if (!h->purged) /* a crash may have left only some files renamed */
             (void)store_quarantine_leftovers(store, v[i].volume_id);
         struct redundant_replica *r = find_redundant(h, &v[i]);
-        bool is_due = clock_wall_s() > v[i].since_s + h->quarantine_s || (r != NULL && is_low(store, r->dir_index));
+        bool is_due = cluster_clock_expiry_s() > v[i].since_s + h->quarantine_s || (r != NULL && is_low(store, r->dir_index));
         bool is_removed = is_due && !is_still_needed(h->table, v[i].volume_id) && store_remove_quarantined(store, &v[i]) == 0;
         if (r != NULL && !is_removed)
             r->is_present = true;

@@ -9,6 +9,7 @@
 #include "needle/verify.h"
 #include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "volume/base/node.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/sets/leader_stream.h"
@@ -456,6 +457,8 @@ void sets_follow(struct sets *s, struct grpc_channel *leader, bool keeps_sets)
         replica_table_refresh_all(&s->table);
     }
     unlock(s);
+    if (leader != NULL && !keeps_sets) /* such a master tells no time */
+        cluster_clock_hear((struct clock_reading){.time_ns = 0});
     leader_stream_follow(&s->leader_stream, keeps_sets ? leader : NULL);
 }
 

@@ -8,6 +8,7 @@
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/grants.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 
 int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
 {
@@ -34,7 +35,6 @@ void fs_holder_release(struct fs_holder *h)
 
 static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
 {
-    struct fs_store *store = t->holder->store;
     int rc = fs_txn_load_system(t);
 
     if (rc != 0)
@@ -45,7 +45,7 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
         return fs_space_sweep(t, step);
     if (job == FS_JOB_CLIENTS)
         return fs_clients_sweep(t, step);
-    t->rows.now_ms = sweep_trusted_time_ms(&store->clock, store->undo_days, "the trash and removed file systems");
+    t->rows.now_ms = cluster_clock_expiry_ns() / NS_PER_MS;
     if (job == FS_JOB_GARBAGE)
         return fs_trash_sweep(t, step);
     if (job == FS_JOB_SUBVOLUMES)

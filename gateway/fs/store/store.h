@@ -5,7 +5,6 @@
 
 #include "gateway/map/partitions/partitions.h"
 #include "net/pb/fs.pb-c.h"
-#include "net/sys/clock_guard.h"
 
 /* What the partitions of one gateway share.  The owner zeroes it, sets the first fields, and keeps it until the partitions are
  * freed. */
@@ -24,7 +23,6 @@ struct fs_store {
     const struct partitions *partitions; /* which it serves */
 
     /* private */
-    struct clock_guard clock;
     uint64_t room_expected_until_ms; /* by clock_mono_ms() */
 };
 

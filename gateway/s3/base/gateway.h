@@ -9,7 +9,6 @@
 #include "gateway/map/partitions/partitions.h"
 #include "gateway/s3/base/s3_options.h"
 #include "net/auth/whitelist.h"
-#include "net/sys/clock_guard.h"
 
 #define S3_KEY_MAX 1024u
 #define S3_BUCKET_NAME_MAX 63u
@@ -44,7 +43,6 @@ struct s3_gateway {
     struct s3_data *data;       /* gateway/s3/data/data.h */
     struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h; one for all loops */
     struct s3_health *health;   /* gateway/s3/health.h; one for all loops */
-    struct clock_guard clock;   /* of the sweeps */
     LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */
 };
 

@@ -5,6 +5,7 @@
 #include "gateway/s3/store/events.h"
 #include "gateway/s3/store/garbage_queue.h"
 #include "needle/check.h"
+#include "net/sys/cluster_clock.h"
 
 /* On a full store, the rows that deletions add come out of the journal's reserve, and a purge needs some of that too.  Beyond the
  * first of these sizes small versions bypass the trash, and beyond the second no delete marker is added. */
@@ -107,7 +108,9 @@ bool version_is_locked(const struct s3_txn *t, const S3__Object *object, bool by
 
 bool version_is_retained(const struct s3_txn *t, const S3__Object *object, bool bypasses_governance)
 {
-    if (object->lock_mode == S3__LOCK_MODE__UNLOCKED || object->retain_until_ms <= t->now_ms)
+    if (object->lock_mode == S3__LOCK_MODE__UNLOCKED)
+        return false;
+    if (object->retain_until_ms <= min_u64(t->now_ms, cluster_clock_expiry_ns() / NS_PER_MS))
         return false;
     return object->lock_mode != S3__LOCK_MODE__GOVERNANCE || !bypasses_governance;
 }

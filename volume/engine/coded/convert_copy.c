@@ -7,6 +7,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/coded/content.h"
 #include "volume/engine/injected_bugs.h"
@@ -62,7 +63,7 @@ static int replica_has(struct vacuum *r, const struct stub *stub, bool *has)
 
     if (rc == 0)
         rc = version_read(&r->reader, &live, &id);
-    *has = rc == 0 && is_same_version(r, &id, &n) && !needle_expired(NEEDLE_V3, &n, clock_wall_s());
+    *has = rc == 0 && is_same_version(r, &id, &n) && !needle_expired(NEEDLE_V3, &n, cluster_clock_expiry_s());
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
     return r->reader.read_bytes != read_before ? vacuum_breathe(r, r->reader.read_bytes - read_before) : 0;

@@ -5,6 +5,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "volume/engine/coded/content.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/replica_view.h"
@@ -103,7 +104,7 @@ static int visit_key(struct file_listing *l, const struct key_reader *r)
         return DFS_ECORRUPT;
     uint64_t written_ns = version == NEEDLE_V3 ? n.append_at_ns : n.last_modified_s * SECOND_NS;
     bool is_filler = needle_is_filler(&(struct needle_header){n.cookie, n.key, n.body_bytes});
-    if (is_filler || needle_expired(version, &n, clock_wall_s()) || written_ns < l->since_ns ||
+    if (is_filler || needle_expired(version, &n, cluster_clock_expiry_s()) || written_ns < l->since_ns ||
         (l->until_ns != 0 && written_ns >= l->until_ns))
         return 0;
     rc = volume_gen_has_stub(r->gen, row.offset) ? add_texts_from_shards(r, &row, &n) : 0;

@@ -10,6 +10,7 @@
 #include "needle/order.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
 #include "volume/engine/tools/point_expiry.h"
@@ -222,7 +223,6 @@ int point_dir_open(struct point_dir *d, const char *dir)
 {
     struct backup_dir *s = &d->backup_dir;
 
-    clock_guard_set(&d->clock, clock_wall_ns());
     if (backup_dir_open(s, dir, true, d->console) != 0)
         return 1;
     if (d->keep_s == 0 && s->info.keep_s != 0)
@@ -245,13 +245,8 @@ void point_dir_close(struct point_dir *d)
 
 uint64_t point_dir_time(struct point_dir *d)
 {
-    uint64_t span_ns = max_u64(d->keep_s, CLOCKS_DIFFER_S) * NS_PER_S;
+    uint64_t now_ns = cluster_clock_reading().time_ns;
 
-    if (clock_guard_follow(&d->clock, span_ns))
-        console_say(d->console,
-                    "The clock has jumped ahead. Recovery points go by the earlier time until the jump has lasted for %s.",
-                    phrase_span(span_ns / NS_PER_S).text);
-    uint64_t now_ns = clock_guard_time_ns(&d->clock, span_ns);
     if (now_ns / NS_PER_S != d->newest.time_s)
         return now_ns / NS_PER_S;
     clock_sleep_ms((NS_PER_S - now_ns % NS_PER_S) / NS_PER_MS + 1);
@@ -428,7 +423,7 @@ int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, bool
 static int expire_points(struct point_dir *d, uint64_t source_s)
 {
     struct point_list *list = &d->points;
-    uint64_t own_s = clock_guard_time_ns(&d->clock, max_u64(d->keep_s, CLOCKS_DIFFER_S) * NS_PER_S) / NS_PER_S;
+    uint64_t own_s = cluster_clock_reading().time_ns / NS_PER_S;
     struct point_terms terms = {.keep_s = d->keep_s,
                                 .now_s = source_s != 0 ? min_u64(own_s, source_s) : own_s,
                                 .latest_s = max_u64(own_s, source_s),

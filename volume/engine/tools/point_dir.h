@@ -3,7 +3,6 @@
 #ifndef DFS_VOLUME_ENGINE_TOOLS_POINT_DIR_H
 #define DFS_VOLUME_ENGINE_TOOLS_POINT_DIR_H
 
-#include "net/sys/clock_guard.h"
 #include "volume/engine/tools/backup_dir.h"
 
 #define CLOCKS_DIFFER_S 3600u /* beyond this, the clock of one site is wrong */
@@ -22,7 +21,6 @@ struct point_dir {
     struct backup_dir backup_dir;
     struct point_list points;
     struct point newest; /* of the intact ones; its number is 0 if there is none */
-    struct clock_guard clock;
     bool is_expiry_stopped;
     bool is_info_unsaved;
     uint64_t next_search_ms; /* these two belong to point_space.h */

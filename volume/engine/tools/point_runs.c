@@ -6,6 +6,7 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/text/reporter.h"
 #include "volume/engine/tools/backup_lookup.h"
 #include "volume/engine/tools/point_bugs.h"
@@ -340,6 +341,7 @@ static int run_in(struct point_runs *m, const char *dir)
 {
     const struct point *newest = &m->dir.newest;
 
+    cluster_clock_start(CLOCK_ALONE, 0);
     if (point_dir_open(&m->dir, dir) != 0)
         return 1;
     m->figures.has_point = newest->number != 0;

@@ -8,6 +8,7 @@
 
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/epoch.h"
 #include "volume/engine/location/location_names.h"
@@ -46,7 +47,7 @@ const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char 
 
 static uint64_t horizon_ns(const struct disk_location *loc, bool is_content)
 {
-    uint64_t span_ns = loc->shared->options.trash_ns, now_ns = clock_guard_time_ns(&loc->trash_guard.clock, span_ns);
+    uint64_t span_ns = loc->shared->options.trash_ns, now_ns = cluster_clock_expiry_ns();
 
     return span_ns == 0 ? UINT64_MAX : now_ns - min_u64(now_ns, is_content ? min_u64(span_ns, CONTENT_SPAN_NS) : span_ns);
 }
@@ -293,8 +294,6 @@ void trash_dir_evict(struct disk_location *loc, uint64_t bytes)
     struct disk_space space;
     uint64_t span_ns = loc->shared->options.trash_ns;
 
-    if (span_ns != 0 && clock_guard_follow(&loc->trash_guard.clock, span_ns))
-        log_warning("the clock has jumped ahead or the server was long offline: trash expiry in '%s' is postponed", loc->dir);
     (void)epoch_reclaim(loc->shared->epoch); /* this may free the old .dat of a vacuum */
     expire_and_count(loc);
     if (span_ns != 0 && disk_space(loc->dir, &space) == 0)
@@ -309,30 +308,6 @@ static int remove_unfinished(void *arg, const struct trash_file *f)
     return strcmp(f->suffix, TRASH_TEMP_SUFFIX) == 0 && !f->loc->read_only ? disk_unlink(f->path) : 0;
 }
 
-struct ages {
-    uint64_t oldest_ns, newest_ns;
-};
-
-static int note_age(void *arg, const struct trash_file *f)
-{
-    struct ages *a = arg;
-
-    if (strcmp(f->suffix, TRASH_ROLLBACK_SUFFIX) != 0)
-        *a = (struct ages){min_u64(a->oldest_ns, f->time_ns), f->time_ns};
-    return 0;
-}
-
-/* A file that should have expired long ago shows that the clock has jumped since the server last ran. The time of the newest
- * file is then used instead of the clock. */
-static uint64_t time_at_start(struct disk_location *loc)
-{
-    uint64_t now_ns = clock_wall_ns(), span_ns = loc->shared->options.trash_ns;
-    struct ages a = {now_ns, now_ns};
-
-    (void)trash_dir_each(loc, 0, note_age, &a);
-    return now_ns - a.oldest_ns > span_ns + clock_guard_jump_ns(span_ns) ? a.newest_ns : now_ns;
-}
-
 void trash_dir_attach(struct disk_location *loc)
 {
     char dir[TRASH_PATH_MAX];
@@ -342,7 +317,6 @@ void trash_dir_attach(struct disk_location *loc)
         return;
     atomic_store(&loc->has_trash, disk_stat(trash_dir_of(loc, dir), &st) != DFS_ENOTFOUND);
     (void)trash_dir_each(loc, 0, remove_unfinished, NULL);
-    clock_guard_set(&loc->trash_guard.clock, time_at_start(loc));
     pthread_mutex_init(&loc->trash_guard.lock, NULL);
     pthread_rwlock_wrlock(&attached_lock);
     loc->next_trash = attached;

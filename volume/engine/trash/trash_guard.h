@@ -1,5 +1,5 @@
-/* Keeps the trash from being emptied needlessly: after the clock jumps ahead, or when evicting frees no space because a snapshot
- * holds the blocks. Internal to the engine. It does no I/O. */
+/* Keeps the trash from being emptied needlessly, when evicting frees no space because a snapshot holds the blocks.
+ * Internal to the engine. It does no I/O. */
 #ifndef DFS_VOLUME_ENGINE_TRASH_TRASH_GUARD_H
 #define DFS_VOLUME_ENGINE_TRASH_TRASH_GUARD_H
 
@@ -7,11 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/sys/clock_guard.h"
-
 struct trash_guard {
-    struct clock_guard clock; /* its span is -undoDays */
-
     pthread_mutex_t lock;  /* protects the fields below; held during an eviction */
     uint32_t futile_count; /* consecutive evictions that freed too little */
     uint64_t futile_bytes; /* bytes that they should have freed */

@@ -14,6 +14,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/coded/convert_digest.h"
 #include "volume/engine/coded/stub_table.h"
@@ -352,7 +353,7 @@ bool vacuum_let_expire(struct vacuum *r, const struct needle *n)
 {
     struct version_id id = version_id_of(r->gen->version, n);
 
-    if (!needle_expired(r->gen->version, n, clock_wall_s()) || !let_go(r, id.time_ns))
+    if (!needle_expired(r->gen->version, n, cluster_clock_expiry_s()) || !let_go(r, id.time_ns))
         return false;
     r->expired[digest_bucket_of(id.key)] += version_hash(&id, r->inherited_ns);
     return true;

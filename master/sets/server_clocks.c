@@ -1,0 +1,48 @@
+/* Extrapolates the clocks of the volume servers from their last heartbeats. */
+#include "master/sets/server_clocks.h"
+
+#include <stdlib.h>
+
+#include "master/master.h"
+#include "master/sets/soft_state.h"
+#include "needle/array.h"
+#include "net/sys/cluster_clock.h"
+
+/* Returns 0 if the server has no stream, or has told no time. */
+static uint64_t at_present_ns(const struct session *a, uint64_t told_ns)
+{
+    if (a->stream == NULL || told_ns == 0)
+        return 0;
+    return told_ns + (loop_now_ms(a->controller->loop) - a->told_time_ms) * NS_PER_MS;
+}
+
+uint64_t server_clock_system_s(const struct data_node *n)
+{
+    return n->session != NULL ? at_present_ns(n->session, n->session->system_time_ns) / NS_PER_S : 0;
+}
+
+void server_clock_set_wrong(struct data_node *n, bool is_wrong)
+{
+    if (n->session != NULL)
+        n->session->has_wrong_clock = is_wrong;
+}
+
+void server_clocks_vote(const struct master_server *m)
+{
+    struct clock_ballot ballot = {.are_masters = false};
+    uint64_t *others_ns = NULL;
+    uint32_t cap = 0;
+
+    if (raft_view(m->raft)->member_count != 1)
+        return;
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+        uint64_t own_ns = n->session != NULL ? at_present_ns(n->session, n->session->own_time_ns) : 0;
+
+        if (own_ns != 0 && ARRAY_RESERVE(others_ns, cap, ballot.count + 1))
+            others_ns[ballot.count++] = own_ns;
+    }
+    ballot.others_ns = others_ns;
+    ballot.electorate = ballot.count + 1;
+    cluster_clock_vote(&ballot);
+    free(others_ns);
+}

@@ -1,0 +1,379 @@
+/* Keeps the times of the guard running on the monotonic clock, and corrects them by the system clock and by other processes. */
+#include "net/sys/cluster_clock.h"
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdio.h>
+
+#include "needle/bytes.h"
+#include "needle/check.h"
+#include "net/sys/log.h"
+#include "net/text/ascii.h"
+
+/* A jump or a downtime is trusted after as long a time as it skips, but after these times at the latest.  A downtime is
+ * usually real, and a jump is not. */
+#define JUMP_WAIT_MAX_NS     (86400 * NS_PER_S)
+#define DOWNTIME_WAIT_MAX_NS (3600 * NS_PER_S)
+/* A shorter one is trusted at once.  This includes the age of the checkpoint. */
+#define DOWNTIME_MIN_NS      (300 * NS_PER_S)
+/* Readings vary by their time in transit, which must not move the time back and forth. */
+#define JITTER_NS            (2 * NS_PER_S)
+
+/* Unix times are as of mono_ns. */
+static struct guard {
+    enum clock_role role;
+    uint64_t mono_ns, system_ns;
+
+    uint64_t own_ns;
+    uint64_t jump_ns, jump_trusted_ns;         /* how far the system clock is from own_ns, or 0; monotonic */
+    uint64_t downtime_ns, downtime_trusted_ns; /* the part of own_ns that is not trusted yet, or 0; monotonic */
+    bool is_from_checkpoint;                   /* the system clock has been behind the checkpoint since the start */
+
+    bool is_known;      /* the other clocks have been consulted */
+    uint64_t agreed_ns; /* by a majority, or 0 */
+    uint64_t heard_ns;  /* from a master, or 0 */
+    bool has_limit;
+    uint64_t limit_ns;            /* another clock permits no expiry after this */
+    bool was_wrong, was_disputed; /* as last logged */
+} guard;
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+
+static uint64_t wait_ns(uint64_t skipped_ns, uint64_t max_ns)
+{
+    return clock_interval_ms(min_u64(skipped_ns, max_ns) / NS_PER_MS) * NS_PER_MS;
+}
+
+static const char *direction(uint64_t time_ns, uint64_t reference_ns, const char *later, const char *earlier)
+{
+    return time_ns > reference_ns ? later : earlier;
+}
+
+/* ---- the process's own time ---- */
+
+static void trust_system_clock(struct guard *g)
+{
+    g->own_ns = g->system_ns;
+    g->jump_ns = 0;
+    g->is_from_checkpoint = false;
+}
+
+/* Takes the system clock's time, although only known_ns is certain to have been reached. */
+static void resume_from(struct guard *g, uint64_t known_ns)
+{
+    trust_system_clock(g);
+    g->downtime_ns = 0;
+    if (g->system_ns < known_ns + DOWNTIME_MIN_NS)
+        return;
+    g->downtime_ns = g->system_ns - known_ns;
+    uint64_t delay_ns = wait_ns(g->downtime_ns, DOWNTIME_WAIT_MAX_NS);
+
+    g->downtime_trusted_ns = g->mono_ns + delay_ns;
+    log_warning("this master was offline for %" PRIu64 " s, or the clock has jumped ahead: what has expired since is deleted "
+                "in %" PRIu64 " s, or when another server confirms the time",
+                g->downtime_ns / NS_PER_S, delay_ns / NS_PER_S);
+}
+
+static void wait_out_jump(struct guard *g)
+{
+    uint64_t jump_ns = clock_distance(g->system_ns, g->own_ns);
+
+    if (g->jump_ns == 0 || !clocks_agree(jump_ns, g->jump_ns)) {
+        uint64_t delay_ns = wait_ns(jump_ns, JUMP_WAIT_MAX_NS);
+
+        g->jump_ns = jump_ns;
+        g->jump_trusted_ns = g->mono_ns + delay_ns;
+        log_warning("the clock has jumped %s by %" PRIu64 " s: dates, TTLs, locks, the S3 trash and lifecycle rules ignore the "
+                    "jump until it has lasted for %" PRIu64 " s, or another server confirms it",
+                    direction(g->system_ns, g->own_ns, "ahead", "back"), jump_ns / NS_PER_S, delay_ns / NS_PER_S);
+    } else if (g->mono_ns >= g->jump_trusted_ns) {
+        log_warning("the clock's jump of %" PRIu64 " s has lasted, and is no longer ignored", jump_ns / NS_PER_S);
+        trust_system_clock(g);
+    }
+}
+
+static void follow_system_clock(struct guard *g)
+{
+    uint64_t known_ns = g->own_ns - min_u64(g->own_ns, g->downtime_ns);
+    bool is_possible = g->system_ns + CLOCK_TOLERANCE_NS >= known_ns;
+    bool corrects_start = g->is_from_checkpoint || (g->downtime_ns != 0 && g->system_ns < g->own_ns);
+    /* The masters reject the proofs of a process whose time is wrong, so it may not hear them again before it is corrected. */
+    bool is_corrected = g->heard_ns != 0 && clocks_agree(g->system_ns, g->heard_ns);
+
+    if (clocks_agree(g->system_ns, g->own_ns) || !g->is_known || is_corrected)
+        trust_system_clock(g);
+    else if (corrects_start && is_possible)
+        resume_from(g, known_ns);
+    else
+        wait_out_jump(g);
+    if (g->mono_ns >= g->downtime_trusted_ns)
+        g->downtime_ns = 0;
+}
+
+/* A second clock that has not jumped shows that a jump of the system clock was a correction. */
+static void confirm_jump(struct guard *g, uint64_t other_ns)
+{
+    if (g->jump_ns != 0 && clocks_agree(other_ns, g->system_ns))
+        trust_system_clock(g);
+}
+
+/* ---- the two results ---- */
+
+static uint64_t anchor_ns(const struct guard *g)
+{
+    return g->agreed_ns != 0 ? g->agreed_ns : g->own_ns;
+}
+
+static uint64_t time_ns(const struct guard *g)
+{
+    return clocks_agree(g->system_ns, anchor_ns(g)) ? g->system_ns : anchor_ns(g);
+}
+
+static uint64_t expiry_ns(const struct guard *g)
+{
+    uint64_t ns = time_ns(g);
+
+    if (!g->is_known)
+        return 0;
+    if (g->agreed_ns == 0)
+        ns = min_u64(ns - min_u64(ns, g->downtime_ns), g->system_ns);
+    return g->has_limit ? min_u64(ns, g->limit_ns) : ns;
+}
+
+/* Locks the guard, and brings it up to date. */
+static struct guard *enter(void)
+{
+    struct guard *g = &guard;
+
+    pthread_mutex_lock(&lock);
+    g->system_ns = clock_system_ns();
+    if (g->role == CLOCK_UNGUARDED) {
+        g->own_ns = g->system_ns;
+        g->is_known = true;
+        return g;
+    }
+    uint64_t elapsed_ns = clock_mono_ns() - g->mono_ns;
+
+    g->mono_ns += elapsed_ns;
+    g->own_ns += elapsed_ns;
+    g->limit_ns += elapsed_ns;
+    if (g->agreed_ns != 0)
+        g->agreed_ns += elapsed_ns;
+    if (g->heard_ns != 0)
+        g->heard_ns += elapsed_ns;
+    follow_system_clock(g);
+    return g;
+}
+
+static void log_verdict(struct guard *g)
+{
+    bool is_wrong = !clocks_agree(g->system_ns, g->agreed_ns);
+
+    if (is_wrong && !g->was_wrong)
+        log_warning("the clock has jumped, or was wrong at the start: it is %" PRIu64 " s %s the cluster's time, which is used "
+                    "instead; synchronize it with NTP",
+                    clock_distance(g->system_ns, g->agreed_ns) / NS_PER_S,
+                    direction(g->system_ns, g->agreed_ns, "ahead of", "behind"));
+    else if (!is_wrong && g->was_wrong)
+        log_info("this machine's clock agrees with the cluster's time again");
+    g->was_wrong = is_wrong;
+}
+
+static void log_dispute(struct guard *g)
+{
+    bool is_disputed = !clocks_agree(time_ns(g), g->heard_ns);
+
+    if (is_disputed && !g->was_disputed)
+        log_warning("the time differs from the master's by %" PRIu64 " s, and no majority shows whose clock has jumped: data "
+                    "expires by the earlier time; synchronize both clocks with NTP",
+                    clock_distance(time_ns(g), g->heard_ns) / NS_PER_S);
+    g->was_disputed = is_disputed;
+}
+
+static void leave(struct guard *g)
+{
+    if (g->agreed_ns != 0)
+        log_verdict(g);
+    if (g->heard_ns != 0)
+        log_dispute(g);
+    if (g->role != CLOCK_UNGUARDED)
+        clock_set_anchor(anchor_ns(g), g->mono_ns);
+    pthread_mutex_unlock(&lock);
+}
+
+void cluster_clock_start(enum clock_role role, uint64_t checkpoint_ns)
+{
+    struct guard *g = enter();
+
+    *g = (struct guard){.role = role, .mono_ns = clock_mono_ns(), .system_ns = g->system_ns, .is_known = role == CLOCK_ALONE};
+    clock_set_anchor(0, 0);
+    if (checkpoint_ns > g->system_ns + CLOCK_TOLERANCE_NS) {
+        g->own_ns = checkpoint_ns;
+        g->is_from_checkpoint = true;
+    } else {
+        resume_from(g, checkpoint_ns != 0 ? checkpoint_ns : g->system_ns);
+    }
+    leave(g);
+}
+
+enum clock_role cluster_clock_role(void)
+{
+    pthread_mutex_lock(&lock);
+    enum clock_role role = guard.role;
+
+    pthread_mutex_unlock(&lock);
+    return role;
+}
+
+struct clock_reading cluster_clock_reading(void)
+{
+    struct guard *g = enter();
+    struct clock_reading r = {.time_ns = time_ns(g), .expiry_ns = expiry_ns(g), .is_agreed = g->agreed_ns != 0};
+
+    leave(g);
+    return r;
+}
+
+uint64_t cluster_clock_expiry_ns(void)
+{
+    return cluster_clock_reading().expiry_ns;
+}
+
+uint64_t cluster_clock_expiry_s(void)
+{
+    return cluster_clock_expiry_ns() / NS_PER_S;
+}
+
+uint64_t cluster_clock_own_ns(void)
+{
+    struct guard *g = enter();
+    uint64_t ns = g->own_ns;
+
+    leave(g);
+    return ns;
+}
+
+uint64_t cluster_clock_checkpoint_ns(void)
+{
+    struct guard *g = enter();
+    uint64_t ns = g->own_ns - min_u64(g->own_ns, g->downtime_ns);
+
+    leave(g);
+    return ns;
+}
+
+/* ---- other clocks ---- */
+
+static void agree_on(struct guard *g, uint64_t agreed_ns)
+{
+    if (clock_distance(agreed_ns, g->agreed_ns) > JITTER_NS)
+        g->agreed_ns = agreed_ns;
+    g->downtime_ns = 0;
+    g->has_limit = false;
+}
+
+/* A clock that agrees with this one delays no expiry for now, but keeps it from following a later jump. */
+static void limit_expiry(struct guard *g, uint64_t other_ns)
+{
+    uint64_t limit_ns = other_ns;
+
+    if (clocks_agree(other_ns, time_ns(g)))
+        limit_ns += CLOCK_TOLERANCE_NS;
+    if (!g->has_limit || limit_ns < g->limit_ns)
+        g->limit_ns = limit_ns;
+    g->has_limit = true;
+}
+
+static bool has_majority(const struct guard *g, const struct clock_ballot *b, uint64_t candidate_ns)
+{
+    uint32_t votes = clocks_agree(g->own_ns, candidate_ns);
+
+    for (uint32_t i = 0; i < b->count; i++)
+        votes += clocks_agree(b->others_ns[i], candidate_ns);
+    return votes >= 2 && votes > b->electorate / 2;
+}
+
+/* Returns 0 if no time has a majority. */
+static uint64_t find_majority(const struct guard *g, const struct clock_ballot *b)
+{
+    if (has_majority(g, b, g->own_ns))
+        return g->own_ns;
+    for (uint32_t i = 0; b->are_masters && i < b->count; i++)
+        if (has_majority(g, b, b->others_ns[i]))
+            return b->others_ns[i];
+    return 0;
+}
+
+static void count_votes(struct guard *g, const struct clock_ballot *b)
+{
+    for (uint32_t i = 0; i < b->count; i++)
+        confirm_jump(g, b->others_ns[i]);
+    uint64_t majority_ns = find_majority(g, b);
+
+    g->is_known = true;
+    if (majority_ns != 0) {
+        agree_on(g, majority_ns);
+        return;
+    }
+    if (b->are_masters && g->agreed_ns != 0) /* the last majority's time runs on */
+        return;
+    g->agreed_ns = 0;
+    g->has_limit = false;
+    for (uint32_t i = 0; i < b->count; i++)
+        limit_expiry(g, b->others_ns[i]);
+}
+
+void cluster_clock_vote(const struct clock_ballot *b)
+{
+    struct guard *g = enter();
+
+    if (g->role != CLOCK_UNGUARDED)
+        count_votes(g, b);
+    leave(g);
+}
+
+static void take_reading(struct guard *g, struct clock_reading r)
+{
+    g->is_known = true;
+    g->heard_ns = r.time_ns;
+    confirm_jump(g, r.time_ns);
+    if (r.time_ns != 0 && r.is_agreed) {
+        agree_on(g, r.time_ns);
+        return;
+    }
+    if (!clocks_agree(r.time_ns, g->agreed_ns))
+        g->agreed_ns = 0;
+    g->has_limit = false;
+    if (r.time_ns != 0)
+        limit_expiry(g, r.expiry_ns);
+}
+
+void cluster_clock_hear(struct clock_reading r)
+{
+    struct guard *g = enter();
+
+    if (g->role == CLOCK_FOLLOWER)
+        take_reading(g, r);
+    leave(g);
+}
+
+/* ---- as text ---- */
+
+void clock_reading_format(struct clock_reading r, char out[CLOCK_READING_TEXT_MAX])
+{
+    (void)snprintf(out, CLOCK_READING_TEXT_MAX, "%" PRIu64 " %" PRIu64 " %d", r.time_ns, r.expiry_ns, r.is_agreed);
+}
+
+bool clock_reading_parse(struct bytes text, struct clock_reading *out)
+{
+    uint64_t numbers[3];
+
+    for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
+        struct bytes word;
+
+        if (!bytes_split(&text, ' ', &word) || !bytes_u64(word, &numbers[i]))
+            return false;
+    }
+    *out = (struct clock_reading){.time_ns = numbers[0], .expiry_ns = numbers[1], .is_agreed = numbers[2] == 1};
+    return true;
+}

@@ -1,0 +1,63 @@
+/* The guard of the wall clock.  It decides what clock_wall_ns() returns, and up to which time data may expire, so that no single
+ * wrong clock deletes data, ends a lock or stops the cluster.  CLOCKS.md has the rules.
+ *
+ * There is one guard in a process.  Until it is started, both times are the system clock.  Any thread. */
+#ifndef DFS_NET_SYS_CLUSTER_CLOCK_H
+#define DFS_NET_SYS_CLUSTER_CLOCK_H
+
+#include "net/sys/system_clock.h"
+
+/* A reading of another clock is ignored if it may have been in transit for longer. */
+#define CLOCK_READING_AGE_MAX_MS 10000u
+
+enum clock_role {
+    CLOCK_UNGUARDED,
+    CLOCK_ALONE,    /* a master without peers, or a mirror: it needs no other clock */
+    CLOCK_VOTER,    /* a master with peers */
+    CLOCK_FOLLOWER, /* a volume server or a gateway in a process without a master */
+};
+
+/* What a master tells its followers, in Unix time. */
+struct clock_reading {
+    uint64_t time_ns;   /* 0: the master tells no time */
+    uint64_t expiry_ns; /* its cluster_clock_expiry_ns() */
+    bool is_agreed;     /* by a majority, and by at least two clocks */
+};
+
+/* Starts the guard anew.  checkpoint_ns: the last cluster_clock_checkpoint_ns() of the previous process, or 0. */
+void cluster_clock_start(enum clock_role role, uint64_t checkpoint_ns);
+enum clock_role cluster_clock_role(void);
+
+/* The Unix time that has certainly been reached: at most clock_wall_ns(), and 0 while the time is unknown.  Whatever deletes data
+ * or ends a lock because of its age compares with this.  Takes a mutex. */
+uint64_t cluster_clock_expiry_ns(void);
+uint64_t cluster_clock_expiry_s(void);
+
+/* The system clock without the jumps that are not trusted yet.  This is the process's vote, so no majority influences it. */
+uint64_t cluster_clock_own_ns(void);
+/* The same without a downtime that is not trusted yet. */
+uint64_t cluster_clock_checkpoint_ns(void);
+/* What this process would tell a follower. */
+struct clock_reading cluster_clock_reading(void);
+
+struct clock_ballot {
+    const uint64_t *others_ns; /* cluster_clock_own_ns() of other processes */
+    uint32_t count;
+    uint32_t electorate; /* includes this process, and those that are down or tell no time */
+    bool are_masters;    /* volume servers can confirm a master's time, but not replace it */
+};
+
+/* A master counts the votes.  Call it about every second. */
+void cluster_clock_vote(const struct clock_ballot *b);
+/* A follower has received a master's reading.  Other roles ignore it. */
+void cluster_clock_hear(struct clock_reading r);
+
+/* A reading as the value of an HTTP header. */
+#define CLOCK_HEADER           "X-Dfs-Time"
+#define CLOCK_READING_TEXT_MAX 48u
+void clock_reading_format(struct clock_reading r, char out[CLOCK_READING_TEXT_MAX]);
+/* Accepts any bytes.  False, with *out unchanged, if they are no reading. */
+struct bytes;
+bool clock_reading_parse(struct bytes text, struct clock_reading *out);
+
+#endif

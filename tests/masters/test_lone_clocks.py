@@ -1,0 +1,116 @@
+#!/usr/bin/env python3
+"""Wrong clocks where no majority of masters exists (net/sys/CLOCKS.md): a single node, and one master with separate servers.
+sim: yes"""
+import os
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
+from kit.clocks import DAY_S, WallClock
+from kit.cluster import ReplicaCluster
+from kit.dat import volume_of
+from kit.keys import Keys
+from kit.s3.clocks import Dated
+from kit.s3.servers import S3Gateway, S3Server
+from kit.system import run
+
+AHEAD_S = 90 * DAY_S
+
+
+def put(node, data, ttl):
+    fid = node.wait('an id', lambda: node.assign('ttl=' + ttl).get('fid'))
+    node.wait('a write', lambda: node.write(fid, data) == 201)
+    return fid
+
+
+def upload(answer, data):
+    """Whether the file that an assign has named was written."""
+    token = {'Authorization': 'Bearer ' + answer['auth']} if answer.get('auth') else {}
+    return 'fid' in answer and ask(answer['url'], '/' + answer['fid'], 'PUT', data, token)[0] == 201
+
+
+def a_single_node_loses_nothing(c, ahead_s, at_boot):
+    with S3Server(o.dfs, ['-s3.partitions=1']) as node:
+        clock = WallClock(node)
+        fid, dated = put(node.up(), b'kept', '30d'), Dated(node, buckets=1)
+        time.sleep(2)
+        clock.set(ahead_s)
+        for _ in range(2 if at_boot else 0):  # the second start must not trust what the first has seen
+            node.restart()
+            time.sleep(10)
+        time.sleep(10)
+        is_believed = at_boot and ahead_s > 0
+        c.equal('the objects', dated.state(time.time() + ahead_s * is_believed), Dated.KEPT)
+        new = put(node, b'new', '1h')
+        if not is_believed:
+            c.ok('the status names the offset', f'{abs(ahead_s) // DAY_S} days' in (said := node.command('status')[1]), said)
+        clock.set(0)
+        node.wait('a healthy status', lambda: node.command('status')[0] == 0)
+        c.equal('afterwards', (node.read(fid), node.read(new), dated.state()), (b'kept', b'new', Dated.KEPT))
+
+
+def a_single_node_catches_up(c, at_boot):
+    """The timer factor shortens the wait for a downtime to 36 s, and that for a jump of an hour too."""
+    with S3Server(o.dfs, ['-s3.partitions=1'], {'DFS_TEST_TIMER_FACTOR': '100'}) as node:
+        clock = WallClock(node)
+        fid = put(node.up(), b'brief', '10m')
+        time.sleep(2)
+        if at_boot:
+            node.end()
+        clock.set(AHEAD_S if at_boot else 3600)
+        if at_boot:
+            node.start()
+        time.sleep(20)
+        c.ok('the volume is kept at first', volume_of(fid) in node.dats())
+        node.wait('its expiry', lambda: volume_of(fid) not in node.dats())
+
+
+def a_separate_server_starts_with_a_wrong_clock(c, has_key, has_master):
+    keys = [Keys(o.dfs).option] if has_key else []
+    with ReplicaCluster(o.dfs, 1, 3, ['-minReplicas=majority', *keys], keys) as s:
+        def status():
+            return run([o.dfs, 'status', '-master=' + s.masters, *keys])
+        wrong = s.volume_nodes[2]
+        clock = WallClock(wrong)
+        s.start()
+        s.wait('three servers', lambda: len(s[0].nodes()) == 3 and status()[0] == 0)
+        time.sleep(3)  # the servers confirm the master's time
+        answer = s.wait('an id', lambda: 'fid' in (a := s[0].assign('replication=002&ttl=30d')) and a)
+        volume_id = volume_of(answer['fid'])
+        s.wait('a write', lambda: upload(answer, b'kept'))
+        wrong.end()
+        if not has_master:
+            s[0].freeze()
+        clock.set(AHEAD_S)
+        wrong.start().wait('its port', wrong.listens)
+        s[0].thaw()
+        named = f'The clock of {wrong.volume} is 90 days ahead'
+        s.wait('the status to name the offset', lambda: named in status()[1], explain=lambda: status()[1])
+        s.wait('a write without it', lambda: upload(s[0].assign('replication=002&ttl=30d'), b'new') and wrong not in s.full(volume_id))
+        time.sleep(10)
+        c.ok('it keeps its volume', volume_id in wrong.dats())
+        clock.set(0)
+        s.wait('its return', lambda: wrong in s.full(volume_id) and status()[0] == 0, explain=lambda: status()[1])
+
+
+def a_separate_gateway_starts_with_a_wrong_clock(c):
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']) as gateway:
+        clock = WallClock(gateway)
+        dated = Dated(gateway.up(), buckets=1)
+        gateway.end()
+        clock.set(AHEAD_S)
+        gateway.up()
+        time.sleep(10)
+        c.equal('the objects', dated.state(), Dated.KEPT)
+        c.ok('new objects have the right date', dated.error_of_new_dates_s(gateway) < 60)
+
+
+o = arguments(__doc__)
+checks = Checks()
+run_cases(checks, [*((a_single_node_loses_nothing, x, at_boot) for x in (AHEAD_S, -3650 * DAY_S) for at_boot in (False, True)),
+                   (a_single_node_catches_up, False), (a_single_node_catches_up, True),
+                   *((a_separate_server_starts_with_a_wrong_clock, *x) for x in ((False, True), (False, False), (True, True), (True, False))),
+                   a_separate_gateway_starts_with_a_wrong_clock])
+checks.done()

@@ -1,0 +1,59 @@
+#!/usr/bin/env python3
+"""No single wall clock deletes data, ends a lock or stops the cluster (net/sys/CLOCKS.md): three nodes, one clock wrong.
+sim: yes"""
+import os
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.clocks import DAY_S, WallClock
+from kit.dat import volume_of
+from kit.s3.clocks import Dated
+from kit.s3.servers import S3Cluster
+
+
+def one_clock_is_wrong(c, days, is_leader, at_boot):
+    with S3Cluster(o.dfs, ['-master.minReplicas=majority', '-s3.partitions=3']) as s:
+        clocks = {n: WallClock(n) for n in s.nodes}
+        s.up().requires('majority')
+        wrong = s.leader() if is_leader else s.followers()[0]
+        right = s.others(wrong)[0]
+        fid, dated = s.put(b'kept', '002', 'ttl=30d'), Dated(right, buckets=3)
+        if at_boot:
+            wrong.end()
+        clocks[wrong].set(days * DAY_S)
+        s.start()
+        named = f'The clock of {wrong.volume} is {abs(days)} days {"ahead of" if days > 0 else "behind"}'
+        s.wait('the status to name the offset', lambda: named in right.command('status')[1], explain=lambda: right.command('status')[1])
+        s.wait('its replica to leave', lambda: wrong not in s.full(volume_of(fid)))
+        new = s.put(b'new', '002', 'ttl=1h')
+        c.equal('the objects', dated.state(), Dated.KEPT)
+        c.ok('new objects have the right date', dated.error_of_new_dates_s(wrong) < 60)
+        clocks[wrong].set(0)
+        s.wait('a healthy status', lambda: right.command('status')[0] == 0, explain=lambda: right.command('status')[1])
+        s.wait('its replicas to return', lambda: all(wrong in s.full(volume_of(x)) for x in (fid, new)))
+        c.equal('the files', [wrong.read(fid), wrong.read(new)], [b'kept', b'new'])
+
+
+def all_clocks_move(c):
+    with S3Cluster(o.dfs, ['-s3.partitions=1']) as s:
+        clock = WallClock(*s.nodes)
+        fid, dated = s.up().put(b'kept', '002', 'ttl=30d'), Dated(s[0], buckets=1)
+        clock.set(40 * DAY_S)
+        time.sleep(15)
+        clock.set(0)
+        c.equal('a jump of all deletes nothing', (s[0].read(fid), dated.state()), (b'kept', Dated.KEPT))
+        s.end()
+        clock.set(40 * DAY_S)
+        s.start()
+        s.wait('the expiry after a real downtime', lambda: not any(volume_of(fid) in n.dats() for n in s.nodes))
+        s.wait('the end of the objects and of their locks', lambda: dated.state(time.time() + 40 * DAY_S) == Dated.GONE)
+        s.wait('a healthy status', lambda: s[0].command('status')[0] == 0, explain=lambda: s[0].command('status')[1])
+
+
+o = arguments(__doc__)
+checks = Checks()
+run_cases(checks, [(one_clock_is_wrong, 40, False, True), (one_clock_is_wrong, -3650, False, True), (one_clock_is_wrong, 3650, True, False),
+                   all_clocks_move])
+checks.done()

@@ -1,0 +1,182 @@
+/* The rules of the guard of the wall clock, on clocks that the test sets. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "needle/bytes.h"
+#include "net/sys/cluster_clock.h"
+
+#define HOUR_S 3600
+#define DAY_S  86400
+
+/* The true time is START_S + mono_s, and the system clock is ahead of it by error_s. */
+static const int64_t START_S = 1800000000;
+static int64_t mono_s, error_s;
+
+static uint64_t true_ns(int64_t ahead_s)
+{
+    return (uint64_t)(START_S + mono_s + ahead_s) * NS_PER_S;
+}
+
+static uint64_t system_ns(void *arg)
+{
+    (void)arg;
+    return true_ns(error_s);
+}
+
+static uint64_t mono_ns(void *arg)
+{
+    (void)arg;
+    return (uint64_t)mono_s * NS_PER_S;
+}
+
+static void start(enum clock_role role, int64_t ahead_s, uint64_t checkpoint_ns)
+{
+    error_s = ahead_s;
+    cluster_clock_start(role, checkpoint_ns);
+}
+
+static void vote(int64_t first_ahead_s, int64_t second_ahead_s, bool are_masters)
+{
+    const uint64_t others_ns[] = {true_ns(first_ahead_s), true_ns(second_ahead_s)};
+
+    cluster_clock_vote(&(struct clock_ballot){.others_ns = others_ns, .count = 2, .electorate = 3, .are_masters = are_masters});
+}
+
+#define assert_times(ahead_s, expiry_ahead_s)                                                                                      \
+    do {                                                                                                                           \
+        assert_int_equal(cluster_clock_expiry_ns(), true_ns(expiry_ahead_s));                                                      \
+        assert_int_equal(clock_wall_ns(), true_ns(ahead_s));                                                                       \
+    } while (0)
+
+static void a_jump_is_ignored_for_as_long_as_it_is(void **state)
+{
+    (void)state;
+    start(CLOCK_ALONE, 0, 0);
+    error_s = 60;
+    assert_times(60, 60);
+    error_s = 60 + HOUR_S;
+    assert_int_equal(clock_wall_ns(), true_ns(60)); /* before the guard has looked */
+    assert_times(60, 60);
+    mono_s += HOUR_S - 1;
+    assert_times(60, 60);
+    error_s = 90 * DAY_S; /* another jump starts another wait */
+    assert_times(60, 60);
+    mono_s += DAY_S - 1;
+    assert_times(60, 60);
+    mono_s++;
+    assert_times(90 * DAY_S, 90 * DAY_S);
+}
+
+static void a_downtime_postpones_expiry_across_restarts(void **state)
+{
+    (void)state;
+    start(CLOCK_ALONE, 30 * DAY_S, true_ns(0));
+    mono_s += HOUR_S - 1;
+    assert_times(30 * DAY_S, 0);
+    start(CLOCK_ALONE, 30 * DAY_S, cluster_clock_checkpoint_ns());
+    mono_s += HOUR_S - 1;
+    assert_times(30 * DAY_S, 0);
+    mono_s++;
+    assert_times(30 * DAY_S, 30 * DAY_S);
+}
+
+static void a_start_behind_the_checkpoint_follows_the_correction(void **state)
+{
+    (void)state;
+    start(CLOCK_ALONE, -3650 * DAY_S, true_ns(-HOUR_S));
+    assert_times(-HOUR_S, -3650 * DAY_S);
+    error_s = 0;
+    assert_times(0, -HOUR_S);
+}
+
+static void masters_outvote_a_clock(void **state)
+{
+    (void)state;
+    start(CLOCK_VOTER, 40 * DAY_S, 0);
+    assert_int_equal(cluster_clock_expiry_ns(), 0);
+    vote(0, DAY_S, true);
+    assert_times(40 * DAY_S, 0);
+    vote(0, 0, true);
+    assert_times(0, 0);
+    assert_int_equal(cluster_clock_own_ns(), true_ns(40 * DAY_S));
+    vote(0, -DAY_S, true);
+    assert_times(0, 0);
+    error_s = 0;
+    vote(0, -DAY_S, true);
+    assert_int_equal(cluster_clock_own_ns(), true_ns(0));
+}
+
+static void volume_servers_only_confirm_a_master(void **state)
+{
+    (void)state;
+    start(CLOCK_ALONE, 40 * DAY_S, true_ns(-DAY_S));
+    vote(0, 0, false);
+    assert_times(40 * DAY_S, -DAY_S);
+    mono_s += HOUR_S;
+    assert_times(40 * DAY_S, 0);
+    start(CLOCK_ALONE, 0, true_ns(-30 * DAY_S));
+    vote(0, 40 * DAY_S, false);
+    assert_times(0, 0);
+}
+
+static void a_follower_takes_only_an_agreed_time(void **state)
+{
+    (void)state;
+    start(CLOCK_FOLLOWER, 0, 0);
+    assert_int_equal(cluster_clock_expiry_ns(), 0);
+    cluster_clock_hear((struct clock_reading){true_ns(DAY_S), true_ns(DAY_S), false});
+    assert_times(0, 0);
+    cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(-DAY_S), false});
+    assert_times(0, -DAY_S);
+    cluster_clock_hear((struct clock_reading){true_ns(DAY_S), true_ns(DAY_S), true});
+    assert_times(DAY_S, DAY_S);
+    cluster_clock_hear((struct clock_reading){.time_ns = 0});
+    assert_times(0, 0);
+}
+
+static void a_follower_recognizes_a_correction_without_the_masters(void **state)
+{
+    (void)state;
+    start(CLOCK_FOLLOWER, 90 * DAY_S, 0);
+    cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(0), false});
+    mono_s += HOUR_S;
+    assert_times(90 * DAY_S, 0);
+    error_s = 0;
+    assert_times(0, 0);
+}
+
+static void readings_survive_as_text(void **state)
+{
+    struct clock_reading r = {UINT64_MAX, UINT64_MAX - 1, true}, parsed;
+    char text[CLOCK_READING_TEXT_MAX];
+
+    (void)state;
+    clock_reading_format(r, text);
+    assert_true(clock_reading_parse(bytes_str(text), &parsed));
+    assert_true(parsed.time_ns == r.time_ns && parsed.expiry_ns == r.expiry_ns && parsed.is_agreed);
+    assert_false(clock_reading_parse(BYTES_NONE, &parsed));
+    assert_false(clock_reading_parse(BYTES_LIT("1 2"), &parsed));
+    assert_false(clock_reading_parse(BYTES_LIT("1 x 1"), &parsed));
+}
+
+int main(void)
+{
+    static const struct clock_ops ops = {.wall_ns = system_ns, .mono_ns = mono_ns};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_jump_is_ignored_for_as_long_as_it_is),
+        cmocka_unit_test(a_downtime_postpones_expiry_across_restarts),
+        cmocka_unit_test(a_start_behind_the_checkpoint_follows_the_correction),
+        cmocka_unit_test(masters_outvote_a_clock),
+        cmocka_unit_test(volume_servers_only_confirm_a_master),
+        cmocka_unit_test(a_follower_takes_only_an_agreed_time),
+        cmocka_unit_test(a_follower_recognizes_a_correction_without_the_masters),
+        cmocka_unit_test(readings_survive_as_text),
+    };
+
+    clock_set_ops(&ops);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
