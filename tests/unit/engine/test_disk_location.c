@@ -2,6 +2,7 @@
 #include "volume/engine/location/disk_location.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -14,6 +15,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "tests/support/fault.h"
@@ -375,6 +377,35 @@ static bool serves(const char *first, const char *second, uint64_t key, size_t n
     holds = vrig_holds(s, 7, key, n);
     vrig_close(s);
     return holds;
+}
+
+/* A replica was rebuilt in `b` while `a` was missing, and has been written since.  Only the old one has ever been vacuumed. */
+static void test_rebuilt_replica_beats_a_vacuumed_one(void **state)
+{
+    char *a = tmpdir_path(dir, "a"), *b = tmpdir_path(dir, "b"), *old_dat = tmpdir_path(a, "x_7.dat");
+
+    (void)state;
+    assert_int_equal(mkdir(a, 0700) | mkdir(b, 0700), 0);
+    for (int i = 0; i < 2; i++) {
+        struct rig_volume v;
+
+        vrig_volume_init(&v, NEEDLE_V3, 5);
+        vrig_put_n(&v, 1, 100);
+        v.dat[5] = 1; /* the revision */
+        vrig_write(&v, a, "x_7", true);
+        const struct timespec left = {.tv_sec = (time_t)(v.next_ns / NS_PER_S)};
+        assert_int_equal(utimensat(AT_FDCWD, old_dat, (struct timespec[]){left, left}, 0), 0);
+
+        v.dat[5] = 0;
+        v.next_ns += 10 * NS_PER_S;
+        vrig_put_n(&v, 1, 200);
+        vrig_write(&v, b, "x_7", true);
+        vrig_volume_release(&v);
+        assert_true(i == 0 ? serves(a, b, 1, 200) : serves(b, a, 1, 200));
+    }
+    free(old_dat);
+    free(a);
+    free(b);
 }
 
 /* The newer one is not given up because its disk was slow to answer, or its index is to be built anew. */
@@ -786,6 +817,7 @@ int main(void)
         T(test_what_is_served),
         T(test_same_id_twice),
         T(test_newer_of_two_copies),
+        T(test_rebuilt_replica_beats_a_vacuumed_one),
         T(test_what_cannot_be_told_is_not_older),
         T(test_another_volume_of_that_number),
         T(test_unfinished_copy_is_set_aside),

@@ -8,6 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
@@ -210,6 +211,7 @@ struct progress {
     uint16_t revision;           /* vacuums */
     uint64_t last_ns, dat_bytes; /* last_ns 0: that cannot be told */
     uint64_t idx_bytes;
+    uint64_t modified_s;   /* of the .dat; UINT64_MAX: that cannot be told */
     struct move_mark move; /* generation 0: it has no mark */
 };
 
@@ -249,7 +251,7 @@ static struct progress progress_of(const struct volume *v)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct volume_checkpoint ckp;
-    struct progress p = {0};
+    struct progress p = {.modified_s = UINT64_MAX};
     struct superblock sb;
     struct dat_scan scan;
     struct stat st;
@@ -259,6 +261,8 @@ static struct progress progress_of(const struct volume *v)
     if (disk_stat(volume_path(v, ".idx", path), &st) == 0)
         p.idx_bytes = (uint64_t)st.st_size;
     (void)snprintf(path, sizeof path, "%s.dat", v->base);
+    if (disk_stat(path, &st) == 0)
+        p.modified_s = (uint64_t)st.st_mtime;
     rc = disk_open(path, O_RDONLY, &fd);
     if (rc == 0)
         rc = disk_size(fd, &p.dat_bytes);
@@ -292,6 +296,12 @@ static bool may_be_copies(const struct progress *a, const struct progress *b)
            (a->first.key == b->first.key && a->first.cookie == b->first.cookie);
 }
 
+/* Whether `a` has a record that `b` can neither have nor have lost in a vacuum. */
+static bool was_written_after(const struct progress *a, const struct progress *b)
+{
+    return a->last_ns > b->last_ns && a->last_ns / NS_PER_S > b->modified_s;
+}
+
 static bool is_newer(const struct volume *v, const struct volume *than)
 {
     struct progress a = progress_of(v), b = progress_of(than);
@@ -300,6 +310,9 @@ static bool is_newer(const struct volume *v, const struct volume *than)
         return b.unread && a.move.generation > b.move.generation; /* an older one would take the writes */
     if (a.served != b.served && !may_be_copies(&a, &b))
         return a.served;
+    /* A replica that was rebuilt while the other one's disk was missing counts its vacuums anew. */
+    if (was_written_after(&a, &b) || was_written_after(&b, &a))
+        return a.last_ns > b.last_ns;
     if (a.revision != b.revision)
         return (int16_t)(uint16_t)(a.revision - b.revision) > 0;
     if (a.last_ns != b.last_ns && a.last_ns != 0 && b.last_ns != 0)
