@@ -1,204 +1,126 @@
 #!/usr/bin/env python3
-"""Advice names the harmless remedy before one that gives up data, and a journal that cannot be opened reaches the status with its cause
-and a remedy that works.
-sim: yes"""
+"""What `dfs status` suggests works when it is pasted into a shell, and a collection keeps its name while its server is down.
+scale: every"""
 import os
-import pathlib
+import re
 import shutil
 import sys
-import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import dat
-from kit.backup.site import Site, advice_in
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask
+from kit.client import ask, json_of, metric
 from kit.cluster import ReplicaCluster
-from kit.fs.servers import FsGateway
-from kit.nbd import BLOCK, Disks, Gateway, Registers
-from kit.node import empty_directory
-from kit.s3.servers import S3Gateway
-from kit.system import run, temp_dir
-from kit.vdisk.history import journal_needles, until_killed
-from kit.wait import eventually
+from kit.system import free_port, run, temp_dir
+from kit.tls import Site
 
 o = arguments(__doc__)
-UNREADABLE = 2
+HOST = '127.0.0.7'
 
 
-def command(s, *words):
-    return run([o.dfs, *map(str, words)], 400, env={'DFS_MASTER': s.masters})
+def paste(command, cwd):
+    """failglob makes bash reject an unquoted IPv6 address, as zsh does."""
+    return run(['bash', '-O', 'failglob', '-c', f'dfs() {{ "$0" "$@"; }}; {command}', o.dfs], cwd=cwd)
 
 
-def status_with(s, words):
-    """(exit status, text), once the text has those words."""
-    return s.wait(f'"{words}" in the status', lambda: words in (result := command(s, 'status'))[1] and result,
-                  explain=lambda: command(s, 'status')[1])
+def commands_work(c, setup):
+    """With admin ports on loopback.  With TLS the certificates name no address of those, and the operator's files are in a directory
+    that the shell would split."""
+    host, cwd, before, after = '::1' if setup == 'ipv6' else HOST, temp_dir(), [], []
+    with ReplicaCluster(o.dfs, 0, 0, ['-repairDelay=1h']) as s:
+        for _ in range(3):
+            s.add(host).options += [f'-port.admin={free_port()}', '-ip.admin=127.0.0.8', '-key=' + 'k' * 32]
+            s.add_server(host=host)
+        for n in s.everybody() if setup == 'ipv6' else ():
+            n.master, n.full, n.volume = f'[::1]:{n.port}', f'[::1]:{n.port}.{n.grpc}', f'[::1]:{n.port}'
+        s.write_lists()
+        if setup in ('-security', '-config_dir'):
+            site = Site(o.dfs, HOST)
+            for n in s.everybody():
+                n.directory = site.directory
+            own = os.path.join(cwd, "the operator's $files")
+            os.mkdir(own)
+            shutil.copy(site.path('security.toml'), own)
+            for name in ('certs', 'tls'):
+                os.symlink(site.path(name), os.path.join(own, name))
+            before, after = (['-config_dir', own], []) if setup == '-config_dir' else ([], ['-security', own + '/security.toml'])
+
+        def tool(*words):
+            return run([o.dfs, *before, words[0], '-master=' + s.masters, *after, *words[1:]], cwd=cwd)
+        s.start()
+        s.wait('fine', lambda: tool('status')[0] == 0)
+        s.wait('a file', lambda: tool('upload', '-replication=002', __file__)[0] == 0)
+        s.wait('its replicas', lambda: '3 verified replicas' in tool('status')[1])
+        s.volume_nodes[0].kill()
+        for verb in ('cluster repair', 'volume drain'):
+            command = s.wait(verb, lambda verb=verb: re.search(f': (dfs .*{verb} .*)', tool('status')[1]))[1]
+            if verb == 'volume drain':
+                s.add_server(host=host).directory = s.volume_nodes[1].directory
+                s.volume_nodes[-1].start()
+                command += ' -wait=false'
+            s.wait(command, lambda command=command: paste(command, cwd)[0] == 0)
+        server = s.volume_nodes[1]
+        for verb, number in (('scrub', min(server.dats())), ('clear-disk', 0)):
+            c.equal(f'cluster {verb}', [tool('cluster', verb, server.volume, str(n))[0] for n in (number, 999)], [0, 1])
 
 
-def advised(text, *beginning):
-    return next(words for words in advice_in(text) if tuple(words[:len(beginning)]) == beginning)
+def commands_for_a_collection_work(c):
+    """The master is not on the default port, the name looks like an option, and -security must be added before it."""
+    cwd = temp_dir()
+    security = os.path.join(cwd, 'empty.toml')
+    open(security, 'w').close()
+    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+        def tool(*words):
+            return run([o.dfs, *words[:2], '-master=' + s.masters, '-security=' + security, *words[2:]], cwd=cwd)[1]
+
+        def follow(verb, output):
+            command = s.wait(verb, lambda: re.search(f': (dfs {verb} .*)', output()))[1].replace('SIZE', '1g')
+            s.wait(command, lambda: paste(command, cwd)[0] == 0)
+        fid = s.put(b'x', '000', 'collection=-x')
+        tool('volume', 'seal', fid.split(',')[0])
+        tool('collection', 'set', '-quota=1', '--', '-x')
+        for verb in ('volume unseal', 'collection set'):
+            follow(verb, lambda: tool('status', '-json=false'))
+        removal = tool('collection', 'rm', '--', '-x')
+        follow('undo', lambda: removal)
+        c.equal('the file is back', s.wait('the file', lambda: s.volume_nodes[0].read(fid) == b'x'), True)
 
 
-def comes_first(harmless, harmful, text):
-    return harmless in text.partition(harmful)[0] and harmful in text
+def a_collection_keeps_its_name(c, servers):
+    """A single server has no replica sets in the log."""
+    with ReplicaCluster(o.dfs, 1, servers, ['-repairDelay=1h']).up(2 if servers > 1 else 0) as s:
+        master, (fid, owner) = s[0].master, s.assign('000', f'collection=invoices&dataNode={s.volume_nodes[0].volume}')
+        s.wait('a write', lambda: owner.write(fid, b'x') == 201)
+        if servers > 1:
+            s.wait('its set', s.sets)
+        owner.kill()
+        s.wait('503', lambda: b'offline' in ask(master, '/collection/info?collection=invoices')[2])
+        c.equal('its status', ask(master, '/collection/info?collection=invoices')[0], 503)
+        layouts = s[0].get('/dir/status')['Topology']['Layouts']
+        c.equal('the layouts', [(x['collection'], x['writables']) for x in layouts], [('invoices', [])])
+        c.equal('the metrics', metric(master, 'SeaweedFS_master_volume_layout_writable', {'collection': 'invoices'}), 0)
+        s.wait('another name does not exist', lambda: ask(master, '/collection/info?collection=other')[0] == 400)
+        if servers == 1:
+            c.equal('it cannot be deleted', ask(master, '/col/delete?collection=invoices')[0], 503)
+            return
+        s.wait('the page', lambda: re.search(rb'no replica online(?:(?!</tr>).)*invoices', ask(master, '/')[2]))
+        s.wait('the finding', lambda: "of collection 'invoices'" in str(json_of(ask(master, '/cluster/health')[2])['Findings']))
+        s[0].restart()
+        s.wait('a new master knows it from the log', lambda: b'offline' in ask(master, '/collection/info?collection=invoices')[2])
+        c.equal('it can be deleted', ask(master, '/col/delete?collection=invoices')[0], 204)
+        c.equal('and is gone then', ask(master, '/collection/info?collection=invoices')[0], 400)
 
 
-def with_sole_replica(s):
-    """(the server, a file that only it has)"""
-    server = s.volume_nodes[0]
-    fid = s.put(b'kept', '000', f'dataNode={server.volume}')
-    s.converge()
-    return server, fid
-
-
-# ---- dfs volume accept ----
-
-def an_offline_replica_is_not_given_up(c):
-    with ReplicaCluster(o.dfs).up() as s:
-        server, fid = with_sole_replica(s)
-        server.kill()
-        text = status_with(s, 'dfs volume accept')[1]
-        c.ok('the status asks for the server first', comes_first('Start that server', 'dfs volume accept', text), text)
-        status, text = command(s, 'volume', 'accept', dat.volume_of(fid), 'none')
-        c.ok('so does the command, which fails', status == 1 and comes_first('Start that server', '-force', text), text)
-        server.start()
-        write_off = f'/vol/accept?volumeId={dat.volume_of(fid)}&server=none&apply=true'
-        responses = set()
-        s.wait('the file', lambda: responses.add(ask(s[0].master, write_off)[0]) or server.read(fid) == b'kept')
-        c.equal('no write-off succeeds while it starts', responses - {409, 503}, set())
-        s.converge()
-        server.wipe()
-        text = status_with(s, 'dfs volume accept')[1]
-        c.equal('the advice for a lost server works', command(s, *advised(text, 'volume', 'accept'))[0], 0)
-
-
-def a_stale_replica_does_not_replace_an_offline_one(c):
-    with ReplicaCluster(o.dfs).up() as s:
-        fid = s.put(b'old')
-        volume = dat.volume_of(fid)
-        stale, current = s.converge().volume_nodes
-        stale.kill()
-        s.wait('a delete that it misses', lambda: current.delete(fid) in (202, 404))
-        s.wait('one member', lambda: s.full(volume) == [current])
-        current.kill()
-        stale.start()
-        status_with(s, f'dfs volume accept {volume} {stale.volume}')
-        status, text = command(s, 'volume', 'accept', volume, stale.volume)
-        c.ok('the command names the offline server', status == 1 and f'{current.volume} is offline' in text, text)
-        current.start()
-        s.converge()
-        c.equal('the delete is kept', [stale.read(fid), current.read(fid)], [404, 404])
-
-
-def a_missing_directory_is_looked_for_first(c):
-    with ReplicaCluster(o.dfs).up() as s:
-        server, _ = with_sole_replica(s)
-        server.wipe().start()
-        text = status_with(s, 'dfs volume accept')[1]
-        line = next(x for x in text.splitlines() if 'dfs volume accept' in x)
-        c.ok('the sentence about the volume asks for its disk', comes_first('restart that server', 'dfs volume accept', line), line)
-
-
-# ---- journals that cannot be opened ----
-
-def roll_back_master(s, change):
-    """The master loses what change() commits.  No volume is created meanwhile, so it cannot notice that."""
-    snapshot = os.path.join(temp_dir(), 'snapshot')
-    s[0].freeze()
-    shutil.copytree(s[0].mdir, snapshot)
-    s[0].thaw()
-    change()
-    s[0].end()
-    empty_directory(s[0].mdir)
-    shutil.copytree(snapshot, s[0].mdir, dirs_exist_ok=True)
-    s.up(0)
-
-
-def an_outdated_master_is_rebuilt(c):
-    with Site(o.dfs).begin() as s:
-        names = s.create_all()
-        time.sleep(5)
-        roll_back_master(s, lambda: s.write_disk(names[2].text, names[2].content))
-        c.ok('the disk cannot be opened', not s.reads(names[2]))
-        for subject in 'S3 partition', 'file system partition', 'virtual disk':
-            status, text = status_with(s, f"The {subject} '")
-        c.ok('the status names the cause', status == UNREADABLE and "cannot read the journal's root" in text, text)
-        c.ok('it asks for no gateway', 'Start a gateway' not in text, text)
-        status, text = command(s, *advised(text, 'journal', 'rebuild'))
-        c.ok('its command works', status == 0, text)
-        s.wait('a healthy status', s.is_healthy, explain=lambda: command(s, 'status')[1])
-        c.ok('everything reads back', eventually(lambda: not s.unreadable(names)))  # the disk is reserved for its last gateway at first
-
-
-def one_outdated_register_is_rebuilt_beside_running_gateways(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, Gateway(o.dfs, s.masters) as gateway:
-        def write(byte):
-            with gateway.start().attach('vm') as disk:
-                disk.write(0, byte * BLOCK)
-                disk.disconnect()
-            gateway.end()
-        Disks(o.dfs, s.masters).create('vm', '1m')
-        write(b'a')
-        roll_back_master(s, lambda: write(b'b'))
-        with S3Gateway(o.dfs, s.masters, ['-partitions=1']).up():
-            c.ok('the guest is rejected', gateway.start().rejection('vm'))
-            text = status_with(s, "The virtual disk 'vm' cannot be opened")[1]
-            status, text = command(s, *advised(text, 'journal', 'rebuild'))
-            c.ok('the command works although S3 is served', status == 0, text)
-        with gateway.attach('vm') as disk:
-            c.equal('the disk has its last write', disk.read(0, BLOCK), b'b' * BLOCK)
-
-
-def a_lost_register_is_found_again(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as gateway:
-        gateway.create('home')
-        gateway.end()
-        registers = Registers(s)
-        s.wait('the release', lambda: not registers.must('get', name='fs/0').get('leaseLeftMs'))
-        registers.forget(registers.must('get', name='fs/0')['register']['id'])
-        text = status_with(s, "lost the register of the partition 'fs/0'")[1]
-        c.ok('the rebuild comes first', comes_first('journal rebuild', 'journal accept', text), text)
-        status, text = command(s, *advised(text, 'journal', 'rebuild'))
-        c.ok('it works', status == 0, text)
-        c.ok('the file system is listed', 'home' in gateway.up().must('ls'))
-
-
-def a_corrupt_record_is_reported(c):
-    with Site(o.dfs).begin() as s, Gateway(o.dfs, s.masters).start() as gateway:
-        s.must('nbd', 'create', '-size=1m', 'vm')
-        with until_killed(gateway, 'vm') as (disk,):
-            for n in range(5):
-                disk.write(n * BLOCK, bytes([n + 1]) * BLOCK)
-        record = next(x for x in journal_needles([s[0]], 'record') if bytes([4]) * BLOCK in x.data)
-        dat.flip_bit(record.path, record.record)
-        c.ok('the guest is rejected', gateway.start().rejection('vm'))
-        status, text = status_with(s, "The virtual disk 'vm' cannot be opened")
-        c.ok('other replicas come first', status == UNREADABLE and comes_first('Start all volume servers', 'journal accept', text), text)
-        c.equal('the command works', command(s, *advised(text, 'journal', 'accept'))[0], 0)
-        s.wait('the end of the finding', lambda: 'cannot be opened' not in command(s, 'status')[1])
-
-
-def a_gateway_that_waits_is_not_asked_for(c):
-    with Site(o.dfs).begin() as s:
-        names = [s.create('object', 0)]
-        s[0].end()
-        aside = pathlib.Path(temp_dir())
-        for path in list(pathlib.Path(s[0].data).glob('dfs-log_*')):
-            shutil.move(path, aside)
-        s.up(0)
-        text = status_with(s, "cannot open the S3 partition 's3/0'")[1]
-        c.ok('the status asks for no gateway', 'Start a gateway' not in text, text)
-        s[0].end()
-        for path in list(aside.iterdir()):
-            shutil.move(path, s[0].data)
-        s.up(0).wait('a healthy status', s.is_healthy, explain=lambda: command(s, 'status')[1])
-        c.equal('the object is back', s.unreadable(names), [])
+def a_new_leader_knows_the_name(c):
+    with ReplicaCluster(o.dfs, 3, 2, ['-repairDelay=1h']).up() as s:
+        _, owner = s.assign('000', f'collection=invoices&dataNode={s.volume_nodes[0].volume}')
+        s.wait('its set', s.sets)
+        s.wait('every master', lambda: all('invoices' in str(n.get('/dir/status?local=true')) for n in s.nodes))
+        owner.kill()
+        s.leader().kill()
+        c.ok('its page', s.wait('the name', lambda: re.search(rb'no replica online(?:(?!</tr>).)*invoices', ask(s.leader().master, '/')[2])))
 
 
 checks = Checks()
-run_cases(checks, [an_offline_replica_is_not_given_up, a_stale_replica_does_not_replace_an_offline_one,
-                   a_missing_directory_is_looked_for_first, an_outdated_master_is_rebuilt,
-                   one_outdated_register_is_rebuilt_beside_running_gateways, a_lost_register_is_found_again,
-                   a_corrupt_record_is_reported, a_gateway_that_waits_is_not_asked_for])
+run_cases(checks, [a_new_leader_knows_the_name, commands_for_a_collection_work, *((a_collection_keeps_its_name, n) for n in (2, 1)),
+                   *((commands_work, x) for x in ('plain', 'ipv6', '-security', '-config_dir'))], 4)
 checks.done()
