@@ -934,8 +934,6 @@ const struct option option_table[] = {
      "List only the entries that show one of these comma-separated words under STATE.", NULL},
     {"sort", NULL, IN(COLLECTION_LS), OPTION_CHOICE, TOOL(sort), 0, 0, 0, "size|stored|files|volumes|quota|name", "size", NULL,
      "Order of the list. The greatest amount comes first; quota sorts by the share that is used.", NULL},
-    {"force", NULL, IN(ACCEPT), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
-     "Also give up the replicas of offline servers.", NULL},
     {"force", NULL, IN(DISK_REPLACE), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Release the disk even if it is not drained, or may hold the only current replica of a volume. Files may be lost.", NULL},
     {"wait", NULL, IN(DISK_REPLACE), OPTION_BOOL, TOOL(wait), 0, 0, 0, NULL, "true", NULL,

@@ -63,7 +63,6 @@ int tool_accept(const struct tool_options *o, int argc, char **argv)
         return status;
     admin_target_text(&target, "volumeId", argv[0]);
     admin_target_text(&target, "server", server);
-    admin_target_flag(&target, "force", o->force);
     status = post_and_print("volume accept", o, &target); /* the warning comes first */
     admin_target_flag(&target, "apply", true);
     return status != 0 || o->dry_run ? status : post_and_print("volume accept", o, &target);

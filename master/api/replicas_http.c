@@ -273,9 +273,7 @@ void master_accept(struct master_req *q)
         return;
     }
     struct reporter s = planner_speaker(r, &said);
-    struct accept_request request = {
-        .volume_id = (uint32_t)id, .url = server_of(q), .apply = asks(q, "apply"), .force = asks(q, "force")};
-    int rc = accept_replica(r, &request, &s);
+    int rc = accept_replica(r, (uint32_t)id, server_of(q), asks(q, "apply"), &s);
 
     if (rc == DFS_EAGAIN) {
         master_reply_rejected(q, 503, "changing", "%s", said.first[0]);

@@ -5,7 +5,6 @@
 
 #include "master/health/node_health.h"
 #include "needle/err.h"
-#include "net/health/advice.h"
 
 /* A server that has been connected for so long without a health report is not waited for. */
 #define FIRST_REPORT_MS 30000u
@@ -35,37 +34,24 @@ static void say_gateway_risk(struct repair *r, const struct condition *v, const 
                    "Afterwards, run `dfs journal accept` for each one that waits for this volume, and then `dfs journal check`.");
 }
 
-const char *accept_offline_server(const struct condition *v, const char *url)
+/* Names the remedy that loses nothing, before the risks of accepting `url`.  A drain has declared its server lost. */
+static void say_offline_servers(const struct condition *v, const char *url, const struct reporter *s)
 {
     bool gives_up_all = strcmp(url, ACCEPT_NONE) == 0;
 
     if (v->set_view.awaits_restore) /* no server has ever had it in this cluster */
-        return NULL;
+        return;
     FOREACH_REPLICA (c, &v->set_view) {
-        bool may_return = c->away_ms != 0 && !replica_is_lost(c) && !c->draining;
-        bool may_have_it = c->node == NULL || c->replica != NULL;
+        bool may_return = c->node == NULL && !replica_is_lost(c) && !c->draining;
         bool is_needed = c->role == ROLE_FULL || (gives_up_all && c->role == ROLE_EXPECTED);
 
-        if (may_return && may_have_it && is_needed && strcmp(c->url, url) != 0)
-            return c->url;
+        if (may_return && is_needed && strcmp(c->url, url) != 0)
+            reportf(s, "%s is offline, and has a replica of volume %u. Start that server instead, unless it is permanently lost.",
+                    c->url, v->set_view.set.volume_id);
     }
-    return NULL;
 }
 
-/* A dry run names the server too, but succeeds. */
-static int check_offline_servers(struct repair *r, const struct condition *v, const struct accept_request *q,
-                                 const struct reporter *s)
-{
-    const char *offline = accept_offline_server(v, q->url);
-
-    if (offline == NULL || q->force)
-        return 0;
-    reportf(s, "%s is offline, and has a replica of volume %u. Start that server. Only if it is permanently lost, run: %s", offline,
-            q->volume_id, advice_command("dfs volume accept %u %s -master %s -force", q->volume_id, q->url, r->master->self).text);
-    return q->apply ? DFS_EDENIED : 0;
-}
-
-static int write_off(struct repair *r, const struct condition *v, const struct accept_request *q, const struct reporter *s)
+static int write_off(struct repair *r, const struct condition *v, bool apply, const struct reporter *s)
 {
     uint32_t id = v->set_view.set.volume_id;
     int rc;
@@ -76,13 +62,12 @@ static int write_off(struct repair *r, const struct condition *v, const struct a
             return DFS_EDENIED;
         }
     }
-    if (!q->apply) {
+    if (!apply) {
+        say_offline_servers(v, ACCEPT_NONE, s);
         reportf(s, "All files of volume %u will be missing, even if a replica of it comes back.", id);
         say_gateway_risk(r, v, s);
+        return 0;
     }
-    rc = check_offline_servers(r, v, q, s);
-    if (rc != 0 || !q->apply)
-        return rc;
     rc = controller_write_off(r->master->controller, id);
     if (rc == 0)
         planner_note(r, (struct event){EVENT_WRITTEN_OFF, v->set_view.replicas[0].url, id, 1, NULL});
@@ -107,9 +92,8 @@ static void say_risk(const struct condition *v, const struct replica_view *copy,
             reportf(s, "The replica on %s will no longer be used, whatever it holds.", c->url);
 }
 
-static int make_it_count(struct repair *r, const struct condition *v, const struct accept_request *q, const struct reporter *s)
+static int make_it_count(struct repair *r, const struct condition *v, const char *url, bool apply, const struct reporter *s)
 {
-    const char *url = q->url;
     const struct set_record *set = &v->set_view.set;
     const struct replica_view *copy = NULL;
 
@@ -122,22 +106,19 @@ static int make_it_count(struct repair *r, const struct condition *v, const stru
     }
     if (replica_serves(copy) && (set->flags & SET_IS_UNCONFIRMED) == 0 &&
         (!v->unmanaged || set_record_count(set, ROLE_FULL) == 1 || v->legacy)) {
-        reportf(s, "The replica of volume %u on %s is%s authoritative.", set->volume_id, url, q->apply ? "" : " already");
+        reportf(s, "The replica of volume %u on %s is%s authoritative.", set->volume_id, url, apply ? "" : " already");
         return 0;
     }
     if (copy->role != ROLE_FULL && v->full > 0) {
         reportf(s, "Volume %u has an up-to-date replica on a server that is up; the one on %s is not needed.", set->volume_id, url);
         return DFS_EDENIED;
     }
-    if (!q->apply) {
-        say_risk(v, copy, s);
-        say_gateway_risk(r, v, s);
-    }
-    int rc = check_offline_servers(r, v, q, s);
-
-    if (rc != 0 || !q->apply)
-        return rc;
-    return say_proposed(controller_accept(r->master->controller, set->volume_id, copy->location), set->volume_id, s);
+    if (apply)
+        return say_proposed(controller_accept(r->master->controller, set->volume_id, copy->location), set->volume_id, s);
+    say_offline_servers(v, url, s);
+    say_risk(v, copy, s);
+    say_gateway_risk(r, v, s);
+    return 0;
 }
 
 bool journal_dirs_have_fault(const struct master_server *m)
@@ -148,12 +129,26 @@ bool journal_dirs_have_fault(const struct master_server *m)
     return false;
 }
 
-bool faulty_journal_dir_may_hold(const struct master_server *m, const struct condition *v)
+/* An operator stops a server to repair its SSD, so its last report holds until it returns or is drained. */
+static bool has_member_that_left_with_fault(struct master_server *m, const struct condition *v)
+{
+    FOREACH_REPLICA (c, &v->set_view) {
+        const struct data_node *n = topology_node_at(&m->topology, bytes_str(c->url));
+
+        if (c->role != ROLE_OUTSIDE && !c->draining && n != NULL && !n->up && n->has_journal_dir_fault)
+            return true;
+    }
+    return false;
+}
+
+bool faulty_journal_dir_may_hold(struct master_server *m, const struct condition *v)
 {
     const char *log = raft_cluster_fsm(m->raft)->journals.log_collection;
     bool is_log_volume = log[0] != '\0' && v->set_view.collection == fsm_collection_hash(log);
 
-    return is_log_volume && (v->traits & TRAIT(UNAVAILABLE)) != 0 && journal_dirs_have_fault(m);
+    if (!is_log_volume || (v->traits & TRAIT(UNAVAILABLE)) == 0)
+        return false;
+    return journal_dirs_have_fault(m) || has_member_that_left_with_fault(m, v);
 }
 
 static bool has_reported_faults(const struct data_node *n)
@@ -184,24 +179,24 @@ const char *accept_starting_server(struct master_server *m, const struct conditi
     return NULL;
 }
 
-int accept_replica(struct repair *r, const struct accept_request *q, const struct reporter *s)
+int accept_replica(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s)
 {
-    bool none = strcmp(q->url, ACCEPT_NONE) == 0;
+    bool none = strcmp(url, ACCEPT_NONE) == 0;
     struct condition v;
 
-    if (!planner_look(r, q->volume_id, &v)) {
-        reportf(s, "The masters know of no volume %u%s.", q->volume_id, none && q->apply ? " any more" : "");
-        return none && q->apply ? 0 : DFS_ENOTFOUND;
+    if (!planner_look(r, volume_id, &v)) {
+        reportf(s, "The masters know of no volume %u%s.", volume_id, none && apply ? " any more" : "");
+        return none && apply ? 0 : DFS_ENOTFOUND;
     }
     const char *starting = accept_starting_server(r->master, &v);
 
     if (starting != NULL) {
-        reportf(s, "%s is starting, and may have a replica of volume %u: try again.", starting, q->volume_id);
+        reportf(s, "%s is starting, and may have a replica of volume %u: try again.", starting, volume_id);
         return DFS_EAGAIN;
     }
     if (faulty_journal_dir_may_hold(r->master, &v)) {
         reportf(s, JOURNAL_DIR_FAULT_ADVICE);
         return DFS_EDENIED;
     }
-    return none ? write_off(r, &v, q, s) : make_it_count(r, &v, q, s);
+    return none ? write_off(r, &v, apply, s) : make_it_count(r, &v, url, apply, s);
 }

@@ -11,29 +11,21 @@
 /* The advice that replaces this command while faulty_journal_dir_may_hold(). */
 #define JOURNAL_DIR_FAULT_ADVICE                                                                                                   \
     "A -journalDir that is full, out of service or no longer set may have a current replica, so fix that first. If its SSD is "    \
-    "lost, replace it or remove the option, and restart that server."
+    "lost, replace it or remove the option, and restart that server. If the whole server is lost, drain it."
 
 /* Whether an online volume server reports that its journal directory is full, out of service or no longer set.  It needs no
  * planner. */
 bool journal_dirs_have_fault(const struct master_server *m);
-/* Whether the volume is unavailable and could be in such a directory, so that it must not be given up. */
-bool faulty_journal_dir_may_hold(const struct master_server *m, const struct condition *v);
+/* Whether the volume is unavailable and could be in such a directory, so that it must not be given up.  That includes the directory
+ * of a member that went offline with the fault. */
+bool faulty_journal_dir_may_hold(struct master_server *m, const struct condition *v);
 
 /* The URL of a member's server that has connected, and has not reported all its volumes and faults yet; or NULL.  Until then
  * nothing of the volume may be given up.  Valid as long as the view. */
 const char *accept_starting_server(struct master_server *m, const struct condition *v);
-/* The URL of an offline server whose replica would be given up by accepting `url`, and that was not declared lost by a drain; or
- * NULL.  Accepting then needs `force`.  Valid as long as the view. */
-const char *accept_offline_server(const struct condition *v, const char *url);
-
-struct accept_request {
-    uint32_t volume_id;
-    const char *url; /* or ACCEPT_NONE */
-    bool apply, force;
-};
 
 /* Without `apply`, reports what may be missing or reappear afterwards.  With it, returns DFS_EAGAIN until the change is
  * committed, and must be called again.  DFS_ENOTFOUND, DFS_EDENIED, DFS_ENOSPC, DFS_ENOMEM.  Every result is also reported to s. */
-int accept_replica(struct repair *r, const struct accept_request *q, const struct reporter *s);
+int accept_replica(struct repair *r, uint32_t volume_id, const char *url, bool apply, const struct reporter *s);
 
 #endif

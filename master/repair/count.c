@@ -106,12 +106,8 @@ static void count_corrupt(struct repair *r, const struct condition *v, const str
     reportf(&s, "Volume %u has %u of them on %s%s.", v->set_view.set.volume_id, c->report->corrupt, c->url, text);
 }
 
-static struct advice_command advice_to_accept(const struct condition *v, const char *server, const char *master)
+static struct advice_command advice_to_accept(uint32_t volume_id, const char *server, const char *master)
 {
-    uint32_t volume_id = v->set_view.set.volume_id;
-
-    if (accept_offline_server(v, server) != NULL)
-        return advice_command("dfs volume accept %u %s -master %s -force", volume_id, server, master);
     return advice_command("dfs volume accept %u %s -master %s", volume_id, server, master);
 }
 
@@ -130,7 +126,7 @@ static bool say_choice(const struct condition *v, const char *master, const stru
     reportf(s, "Volume %u on %s is %s, or continue with the data of this replica: %s", id, best->url,
             best->restored ? "older than it was, as after a restore from a backup. Start the servers of its other replicas"
                            : "broken, and no intact replica is up. Fix the disks and restart the servers",
-            advice_to_accept(v, best->url, master).text);
+            advice_to_accept(id, best->url, master).text);
     return true;
 }
 
@@ -151,7 +147,7 @@ static bool say_any_will_do(const struct condition *v, const char *master, const
     reportf(s,
             "Volume %u was last on %s, which is offline. Start that server. %s has missed no write either, and can serve alone. If "
             "no replica will return, write the volume off: %s",
-            id, last->url, first->url, advice_to_accept(v, ACCEPT_NONE, master).text);
+            id, last->url, first->url, advice_to_accept(id, ACCEPT_NONE, master).text);
     return true;
 }
 
@@ -211,10 +207,10 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         reportf(&s,
                 "Volume %u%s is in the backup that this cluster was restored from, but no server has reported it yet. Start "
                 "the volume server on the restored directory. If the volume will not be restored, write it off: %s",
-                id, of_collection, advice_to_accept(v, "none", r->master->self).text);
+                id, of_collection, advice_to_accept(id, "none", r->master->self).text);
     else
         reportf(&s, "Volume %u%s was last on %s, %s. %s, %s: %s", id, of_collection, last->url, fate, unless, remedy,
-                advice_to_accept(v, old != NULL ? old->url : "none", r->master->self).text);
+                advice_to_accept(id, old != NULL ? old->url : "none", r->master->self).text);
 }
 
 /* Neither server knows of the other, so neither forwards.  A replica from VolumeCopy is part of a move, and soon the only one. */
@@ -233,7 +229,7 @@ static void say_doubled(struct repair *r, const struct condition *v)
         reportf(&s,
                 "Volume %u has a second replica on %s: reads from it return old files, and files written to it cannot be found. To "
                 "quarantine it: %s",
-                id, other->url, advice_to_accept(v, listed->url, r->master->self).text);
+                id, other->url, advice_to_accept(id, listed->url, r->master->self).text);
 }
 
 /* Returns how many of its records were replaced. */

@@ -151,7 +151,7 @@ def accept_goes_on_without_a_lost_volume(c):
         s.wait('the unavailable volume', lambda: s.replica_status().get('Unavailable'))
         status, text = disks.run('snapshot', '-timeout=3s', 'vm@now')
         c.ok('the disk waits for its tail', status == 1, text)
-        status, text = run([o.dfs, 'volume', 'accept', f'-master={s.masters}', str(volume_id), 'none', '-force'])
+        status, text = run([o.dfs, 'volume', 'accept', f'-master={s.masters}', str(volume_id), 'none'])
         c.ok('writing the volume off advises the command', status == 0 and 'dfs journal accept' in text, text)
         status, text = journal(s, 'accept', '-dryRun', 'vm')
         c.ok('a dry run says what it would do', status == 0 and 'Would take' in text, text)

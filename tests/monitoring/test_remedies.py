@@ -54,26 +54,23 @@ def with_sole_replica(s):
 
 # ---- dfs volume accept ----
 
-def an_offline_replica_is_not_given_up(c):
+def an_offline_server_is_asked_for_first(c):
     with ReplicaCluster(o.dfs).up() as s:
         server, fid = with_sole_replica(s)
         server.kill()
         text = status_with(s, 'dfs volume accept')[1]
         c.ok('the status asks for the server first', comes_first('Start that server', 'dfs volume accept', text), text)
-        status, text = command(s, 'volume', 'accept', dat.volume_of(fid), 'none')
-        c.ok('so does the command, which fails', status == 1 and comes_first('Start that server', '-force', text), text)
+        status, text = command(s, 'volume', 'accept', dat.volume_of(fid), 'none', '-dryRun')
+        c.ok('so does the command', status == 0 and comes_first('Start that server', 'will be missing', text), text)
         server.start()
-        write_off = f'/vol/accept?volumeId={dat.volume_of(fid)}&server=none&apply=true'
-        responses = set()
-        s.wait('the file', lambda: responses.add(ask(s[0].master, write_off)[0]) or server.read(fid) == b'kept')
-        c.equal('no write-off succeeds while it starts', responses - {409, 503}, set())
+        s.wait('the file', lambda: server.read(fid) == b'kept')
         s.converge()
         server.wipe()
         text = status_with(s, 'dfs volume accept')[1]
         c.equal('the advice for a lost server works', command(s, *advised(text, 'volume', 'accept'))[0], 0)
 
 
-def a_stale_replica_does_not_replace_an_offline_one(c):
+def an_offline_replica_is_named_before_a_stale_one(c):
     with ReplicaCluster(o.dfs).up() as s:
         fid = s.put(b'old')
         volume = dat.volume_of(fid)
@@ -84,18 +81,46 @@ def a_stale_replica_does_not_replace_an_offline_one(c):
         current.kill()
         stale.start()
         status_with(s, f'dfs volume accept {volume} {stale.volume}')
-        status, text = command(s, 'volume', 'accept', volume, stale.volume)
-        c.ok('the command names the offline server', status == 1 and f'{current.volume} is offline' in text, text)
+        status, text = command(s, 'volume', 'accept', volume, stale.volume, '-dryRun')
+        c.ok('by the command', status == 0 and comes_first(f'{current.volume} is offline', 'may be back', text), text)
         current.start()
         s.converge()
         c.equal('the delete is kept', [stale.read(fid), current.read(fid)], [404, 404])
+
+
+def a_faulty_journal_directory_is_not_given_up(c):
+    with ReplicaCluster(o.dfs).up() as s:
+        Disks(o.dfs, s.masters).create('vm', '1m')
+        other, faulty = sorted(s.converge().volume_nodes, key=lambda n: any(pathlib.Path(n.data).glob('dfs-log_*.dat')))
+        volume = min(pathlib.Path(faulty.data).glob('dfs-log_*.dat')).stem.rpartition('_')[2]
+        write_off = f'/vol/accept?volumeId={volume}&server=none&apply=true'
+        other.kill()
+        faulty.end()
+        for path in list(pathlib.Path(faulty.data).glob(f'dfs-log_{volume}.*')):
+            path.unlink()
+        faulty.options.append(f'-journalDir={temp_dir()}/unmounted/journal')
+        faulty.start()
+        status_with(s, 'so fix that first')
+        faulty.end()
+        status_with(s, f'{faulty.volume} is down')
+        status, text = command(s, 'volume', 'accept', volume, 'none')
+        c.ok('while its server is down', status == 1 and 'so fix that first' in text, text)
+        faulty.start()
+        responses, until_s = set(), time.monotonic() + 10
+        while time.monotonic() < until_s:
+            responses.add(ask(s[0].master, write_off)[0])
+            time.sleep(0.05)
+        c.equal('while its server starts', responses - {409, 503}, set())
+        faulty.end()
+        command(s, 'volume', 'drain', faulty.volume, '-wait=false')
+        c.ok('a drain declares that server lost', eventually(lambda: command(s, 'volume', 'accept', volume, 'none')[0] == 0))
 
 
 def a_missing_directory_is_looked_for_first(c):
     with ReplicaCluster(o.dfs).up() as s:
         server, _ = with_sole_replica(s)
         server.wipe().start()
-        text = status_with(s, 'dfs volume accept')[1]
+        text = status_with(s, 'which has lost the directory')[1]
         line = next(x for x in text.splitlines() if 'dfs volume accept' in x)
         c.ok('the sentence about the volume asks for its disk', comes_first('restart that server', 'dfs volume accept', line), line)
 
@@ -197,8 +222,8 @@ def a_gateway_that_waits_is_not_asked_for(c):
 
 
 checks = Checks()
-run_cases(checks, [an_offline_replica_is_not_given_up, a_stale_replica_does_not_replace_an_offline_one,
-                   a_missing_directory_is_looked_for_first, an_outdated_master_is_rebuilt,
+run_cases(checks, [an_offline_server_is_asked_for_first, an_offline_replica_is_named_before_a_stale_one,
+                   a_faulty_journal_directory_is_not_given_up, a_missing_directory_is_looked_for_first, an_outdated_master_is_rebuilt,
                    one_outdated_register_is_rebuilt_beside_running_gateways, a_lost_register_is_found_again,
                    a_corrupt_record_is_reported, a_gateway_that_waits_is_not_asked_for])
 checks.done()

@@ -174,8 +174,7 @@ def told(s, text):
 
 def accept(s, fid, server):
     told(s, f'dfs volume accept {volume_of(fid)} {server.volume}')
-    target = f'/vol/accept?volumeId={volume_of(fid)}&server={server.volume}&apply=true&force=true'
-    s.wait('accept', lambda: ask(s[0].master, target)[0] == 200)
+    s.wait('accept', lambda: ask(s[0].master, f'/vol/accept?volumeId={volume_of(fid)}&server={server.volume}&apply=true')[0] == 200)
     s.wait('a plain response', lambda: response(server, fid) == 200)
 
 
