@@ -92,7 +92,7 @@ int mode_reach_master(const struct mode_run *r)
     int rc = sync_client_new(r->o->masters, r->o->timeout_ms, r->o->use_public_url, &c, error);
 
     if (rc == 0) {
-        (void)masters_await_port(r->o->masters);
+        masters_await_port(r->o->masters, r->o->timeout_ms);
         rc = sync_reach_master(c, error);
         if (rc == 0)
             masters_await_service("benchmark", r->o->masters, c);

@@ -33,12 +33,9 @@ void survey_print_lines(const json_t *texts)
 
 int survey_masters(const char *tool, const struct tool_options *o, struct survey **out)
 {
+    masters_await_port(o->server, o->status_timeout_ms);
     int rc = survey_take(o->server, o->status_timeout_ms, out);
 
-    if (rc == 0 && survey_best(*out) == NULL && masters_await_port(o->server)) {
-        survey_free(*out);
-        rc = survey_take(o->server, o->status_timeout_ms, out);
-    }
     if (rc == DFS_EINVAL || rc == DFS_ETOOBIG) {
         tool_usage(tool, "-master takes 1 to 16 masters as host:port");
         return 2;

@@ -142,7 +142,7 @@ static int run(const char *tool, const struct tool_options *o, int argc, char **
         return tool_complain(tool, "%s", dfs_err_text(DFS_ENOMEM));
     d->source = (struct file_source){.tool = tool, .list_path = o->list, .argc = argc, .argv = argv, .is_strict = true};
     d->is_dry_run = o->dry_run;
-    (void)masters_await_port(o->server);
+    masters_await_port(o->server, o->timeout_ms);
     d->client = tool_client(tool, o);
     int status = d->client != NULL ? delete_all(d) : 1;
     sync_client_free(d->client);

@@ -475,7 +475,7 @@ static int run(const char *tool, const struct tool_options *o, int argc, char **
         return tool_usage(tool, "-o and -dir exclude each other");
     if (to_path && (argc != 1 || o->list[0] != '\0' || strcmp(argv[0], "-") == 0))
         return tool_usage(tool, "-o FILE takes exactly one id; use -dir for several files, or -o - to join them");
-    (void)masters_await_port(o->server);
+    masters_await_port(o->server, o->timeout_ms);
     d.client = tool_client(tool, o);
     if (d.client == NULL)
         return 1;

@@ -549,7 +549,7 @@ static int run(const char *tool, bool dash_is_input, const struct tool_options *
         return tool_usage(tool, "name files, - for standard input, or a directory with -dir");
     if (mistake != NULL)
         return tool_usage(tool, mistake);
-    (void)masters_await_port(o->server);
+    masters_await_port(o->server, o->timeout_ms);
     u.client = tool_client(tool, o);
     if (u.client == NULL)
         return 1;

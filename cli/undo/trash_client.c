@@ -345,7 +345,7 @@ bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs
         a->status = tool_usage(a->tool, a->why);
         return false;
     }
-    (void)masters_await_port(a->o->server);
+    masters_await_port(a->o->server, a->o->status_timeout_ms);
     a->client = tool_client(a->tool, a->o);
     a->status = a->client == NULL;
     if (a->client == NULL)

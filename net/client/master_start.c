@@ -55,23 +55,24 @@ static bool all_refuse(const char *masters)
     return addr_list_each(bytes_str(masters), needs_no_wait, NULL) == 0;
 }
 
-bool masters_await_port(const char *masters)
+void masters_await_port(const char *masters, uint32_t timeout_ms)
 {
     static bool was_called;
-    uint64_t until_ms = clock_mono_ms() + PORT_PATIENCE_MS;
     bool is_first = !was_called;
+    uint64_t patience_ms = PORT_PATIENCE_MS;
+
+    if (timeout_ms != 0 && timeout_ms < patience_ms)
+        patience_ms = timeout_ms;
+    uint64_t until_ms = clock_mono_ms() + patience_ms;
 
     was_called = true;
     if (!is_first || !all_refuse(masters))
-        return false;
+        return;
     if (isatty(STDERR_FILENO))
         fprintf(stderr, "dfs: waiting for a master to start at %s\n", masters);
-    while (clock_mono_ms() < until_ms) {
+    do
         clock_sleep_ms(POLL_MS);
-        if (!all_refuse(masters))
-            return true;
-    }
-    return false;
+    while (clock_mono_ms() < until_ms && all_refuse(masters));
 }
 
 /* ---- the service ---- */

@@ -3,13 +3,14 @@
 #ifndef DFS_NET_CLIENT_MASTER_START_H
 #define DFS_NET_CLIENT_MASTER_START_H
 
-#include <stdbool.h>
+#include <stdint.h>
 
 #include "net/client/sync_client.h"
 
-/* While every master of the comma-separated list refuses connections, waits for a few seconds, and says so on a terminal.  Only the
- * first call of a process waits.  Returns whether it has waited and a port has opened; the next request reports any failure. */
-bool masters_await_port(const char *masters);
+/* While every master of the comma-separated list refuses connections, waits for a few seconds, and says so on a terminal.  The
+ * command's `timeout_ms` limits that, unless it is 0.  Only the first call of a process waits.  The next request reports any
+ * failure. */
+void masters_await_port(const char *masters, uint32_t timeout_ms);
 
 /* While the masters report that they have no leader or no volume server, waits for up to ten seconds, and prints that finding.
  * Returns at once if they cannot be asked. */

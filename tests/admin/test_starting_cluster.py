@@ -40,6 +40,8 @@ def a_wrong_address_fails_soon(c):
     for words in (*COMMANDS, ['status']):
         status, text, seconds = command(nobody, words)
         c.ok(' '.join(words), status in (1, 2) and nobody in text and seconds < 15, (status, text, seconds))
+    for words in ['status'], ['upload', 'file']:
+        c.ok(f'{words[0]} keeps its -timeout', command(nobody, [*words, '-timeout=1s'])[2] + 2 < command(nobody, words)[2])
 
 
 def a_missing_leader_is_named(c):

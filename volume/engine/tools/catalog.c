@@ -25,8 +25,6 @@ static int find_leader(struct catalog *k)
     struct sync_client *client;
     int rc = survey_find_master(k->masters, TIMEOUT_MS, true, &k->leader);
 
-    if (rc == DFS_EUNAVAILABLE && masters_await_port(k->masters))
-        rc = survey_find_master(k->masters, TIMEOUT_MS, true, &k->leader);
     snprintf(k->why, sizeof k->why, "%s", k->leader.why);
     if (rc == 0)
         rc = sync_client_new(k->leader.name, TIMEOUT_MS, false, &client, k->why);
@@ -197,6 +195,7 @@ void catalog_recheck_loss(struct catalog *k)
 int catalog_open(struct catalog *k, const char *masters)
 {
     *k = (struct catalog){.masters = masters};
+    masters_await_port(masters, 0);
     int rc = grpc_caller_new(TLS_GRPC_CLIENT, &k->caller);
     if (rc == 0)
         rc = find_leader(k);
