@@ -41,12 +41,14 @@ static bool still_holds(const struct lease *lease, const struct journal_register
 {
     const struct open_failure *f = &lease->failure;
     uint64_t now_ms = clock_mono_ms();
+    bool is_held = lease_left_ms(lease, reg, now_ms) != 0;
+    bool is_recent = now_ms < f->reported_ms + UNREPEATED_MS;
 
     if (!has_root(reg, &f->root))
         return false;
-    if (f->cause != OPEN_FAILURE_OTHER)
-        return true;
-    return f->epoch == reg->epoch && lease_left_ms(lease, reg, now_ms) == 0 && now_ms < f->reported_ms + UNREPEATED_MS;
+    if (f->cause != OPEN_FAILURE_OTHER) /* an idle holder commits no new root, even after the damaged one has been repaired */
+        return is_recent || !is_held;
+    return f->epoch == reg->epoch && !is_held && is_recent;
 }
 
 bool open_failures_next(const struct master_server *m, enum journal_kind kind, uint32_t *cursor, struct failed_journal *out)
