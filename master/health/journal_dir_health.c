@@ -105,7 +105,7 @@ static void report_rebuild(const struct cluster_check *e)
 
     finding_say(f.what,
                 "If every -journalDir was lost or rolled back with the masters' state, about the last minute of writes is lost.");
-    finding_say(f.advice, "Only in that case, rebuild without them: %s",
+    finding_say(f.advice, "Mount any SSD that still has them, and restart its server. If none has, rebuild without them: %s",
                 advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
     finding_say(f.advice, "Then give them up: %s", accept_command(e).text);
     findings_add(e->out, &f);

@@ -62,7 +62,7 @@ static void report_group(const struct cluster_check *e, const struct failure_gro
     if (g->count > 1)
         finding_say(f.what, "The same is true of %s.", phrase_count(g->count - 1, "other", "others").text);
     if (reg->kind == JOURNAL_KIND_DISK)
-        finding_say(f.doing, "This finding ends when a guest or `dfs journal check` has opened the disk.");
+        finding_say(f.doing, "This finding ends when a guest has opened the disk.");
     say_remedy(e, &g->example, &f);
     findings_add(e->out, &f);
 }
