@@ -204,6 +204,20 @@ def the_only_disk_is_missing(c, below):
         check_reads(c, 'the advice for a directory without a disk of its own works', node.start(), {fid: b'x'})
 
 
+def the_home_directory_moves_to_the_root_file_system(c):
+    """A container's home is its data directory, and a laptop's has a partition of its own."""
+    with Bays(1) as bays, ReplicaCluster(o.dfs, servers=1) as s:
+        node, home = s.volume_nodes[0], bays.points[0]
+        node.data, node.env = f'{home}/data', {'HOME': home, 'XDG_STATE_HOME': ''}
+        s.up(0)
+        node.end()
+        c.equal('the disk has no record of itself', bays.files(0), ['data'])
+        shutil.rmtree(node.data)
+        shutil.copytree(bays.unmount(0), home, dirs_exist_ok=True)
+        node.start()
+        c.ok('a new directory is created', eventually(lambda: served(node) == {node.data}))
+
+
 def disk_types_follow_their_disks(c):
     with Bays(2) as bays, ReplicaCluster(o.dfs, servers=1) as s:
         node, dirs = s.volume_nodes[0], bays.dirs()
@@ -326,6 +340,7 @@ run_cases(checks, [
     (a_disk_returns_after_the_rebuild, 'while it runs'), (a_disk_returns_after_the_rebuild, 'at a restart'), disk_types_follow_their_disks,
     *((disks_are_exchanged, layout) for layout in ('two data directories', 'with other names', 'a journal directory',
                                                    'a journal directory of the same name', "the master's own disk", 'an index directory')),
+    the_home_directory_moves_to_the_root_file_system,
     directories_without_records_are_exchanged, an_old_state_is_not_taken_for_the_current_one,
     (one_of_three_masters_lacks_its_disk, 'returns'), (one_of_three_masters_lacks_its_disk, 'is replaced')])
 checks.done()

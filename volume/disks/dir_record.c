@@ -6,7 +6,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
@@ -168,14 +170,34 @@ static bool has_contents(const char *path, const struct text_buffer *wanted)
     return is_equal;
 }
 
-/* Errors are ignored, because the write of the file reports them. */
+/* Under sudo, HOME may be that of another user, who could not use a ~/.local that belongs to root.  Errors are ignored, because the
+ * write of the file reports them. */
 static void make_parents(char path[PATH_MAX])
 {
+    bool is_own = false;
+    struct stat st;
+
     for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
-        (void)disk_mkdir(path);
+        if (is_own)
+            (void)disk_mkdir(path);
+        is_own = disk_stat(path, &st) == 0 && st.st_uid == geteuid();
         *slash = '/';
     }
+}
+
+/* A file on the disk itself could be read only when it is wrong.  Directories for temporary files get new names all the time, so
+ * their records would accumulate. */
+static bool needs_local_file(const struct dir_record *r, const char *file)
+{
+    static const char *const exempt[] = {"", "/tmp", "/var/tmp", "/dev/shm"};
+    char resolved[PATH_MAX];
+
+    for (size_t i = 0; i < ARRAY_LEN(exempt); i++)
+        if (strcmp(r->mount_point, exempt[i]) == 0)
+            return false;
+    path_resolve_existing(file, resolved);
+    return !path_is_within(resolved, r->mount_point);
 }
 
 void dir_record_save_local(const struct dir_record *r)
@@ -186,7 +208,7 @@ void dir_record_save_local(const struct dir_record *r)
 
     if (!find_local_file(r, path))
         return;
-    if (r->mount_point[0] == '\0') {
+    if (!needs_local_file(r, path)) {
         if (disk_stat(path, &st) == 0)
             (void)disk_unlink(path);
         return;

@@ -52,7 +52,7 @@ bool dir_record_path(const char *mount_point, const char *below, char out[PATH_M
 
 /* Reads the record that the system disk has for the resolved path of `now`.  Returns whether there is one.  Blocks. */
 bool dir_record_load_local(const struct dir_record *now, struct dir_record *out);
-/* Stores the record there, or removes it for a directory on the root file system.  A failure is only logged.  Blocks. */
+/* Stores the record there, or removes it if the directory has no disk of its own.  A failure is only logged.  Blocks. */
 void dir_record_save_local(const struct dir_record *r);
 
 #endif
