@@ -307,6 +307,20 @@ def an_old_state_is_not_taken_for_the_current_one(c):
         check_whole(c, 'mounted again', server)
 
 
+def the_operator_copies_the_state(c):
+    first, second = temp_dir(), temp_dir()
+    with server_with_data(f'{first},{second}') as server:
+        server.end()
+        shutil.copy(f'{first}/state', second)
+        shutil.copytree(f'{first}/raft', f'{second}/raft')
+        old = pathlib.Path(first, 'raft/log').read_bytes()
+        server.data = f'{second},{first}'
+        for what in 'copied', 'started again':
+            check_whole(c, what, server)
+            server.end()
+        c.ok('the master uses the copy that the options name', pathlib.Path(first, 'raft/log').read_bytes() == old)
+
+
 def one_of_three_masters_lacks_its_disk(c, end):
     with Bays(2) as bays, Cluster(o.dfs, 3, 'server', ['-pulseSeconds=1', '-volume.max=20', '-volume.minFreeSpace=0',
                                                       *('-master.' + x[1:] for x in MASTER_OPTIONS if 'pulse' not in x)]) as s:
@@ -340,7 +354,7 @@ run_cases(checks, [
     (a_disk_returns_after_the_rebuild, 'while it runs'), (a_disk_returns_after_the_rebuild, 'at a restart'), disk_types_follow_their_disks,
     *((disks_are_exchanged, layout) for layout in ('two data directories', 'with other names', 'a journal directory',
                                                    'a journal directory of the same name', "the master's own disk", 'an index directory')),
-    the_home_directory_moves_to_the_root_file_system,
+    the_home_directory_moves_to_the_root_file_system, the_operator_copies_the_state,
     directories_without_records_are_exchanged, an_old_state_is_not_taken_for_the_current_one,
     (one_of_three_masters_lacks_its_disk, 'returns'), (one_of_three_masters_lacks_its_disk, 'is replaced')])
 checks.done()

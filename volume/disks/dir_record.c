@@ -41,7 +41,8 @@ bool dir_list_decode(struct bytes file, struct dir_list *out)
 {
     char version[sizeof "4294967295"], *end;
 
-    if (!take_text(&file, version, sizeof version) || !take_text(&file, out->state_uuid, sizeof out->state_uuid))
+    if (!take_text(&file, version, sizeof version) || !take_text(&file, out->state_uuid, sizeof out->state_uuid) ||
+        !take_text(&file, out->state_listed, sizeof out->state_listed))
         return false;
     out->version = strtoull(version, &end, 10);
     out->records = file;
@@ -62,10 +63,11 @@ bool dir_record_next(struct bytes *records, struct dir_record *out)
     return out->listed[0] != '\0' && (out->mount_point[0] == '\0' || out->mount_point[0] == '/');
 }
 
-void dir_list_encode(struct text_buffer *file, uint64_t version, const char *state_uuid)
+void dir_list_encode(struct text_buffer *file, uint64_t version, const char *state_uuid, const char *state_listed)
 {
     text_printf(file, "%" PRIu64 "%c", version, '\0');
     put_text(file, state_uuid);
+    put_text(file, state_listed);
 }
 
 void dir_record_encode(struct text_buffer *file, const struct dir_record *r)
@@ -213,7 +215,7 @@ void dir_record_save_local(const struct dir_record *r)
             (void)disk_unlink(path);
         return;
     }
-    dir_list_encode(&file, 0, "");
+    dir_list_encode(&file, 0, "", "");
     dir_record_encode(&file, r);
     if (!file.failed && !has_contents(path, &file)) {
         make_parents(path);

@@ -352,14 +352,16 @@ static const struct wanted_dir *missing_data_dir(const struct discovery *d)
 }
 
 /* An earlier release may have left a second state, so the lists say which one is current.  If the directory that they name is here
- * and has no state, that was removed on purpose. */
+ * and has no state, that was removed on purpose.  An operator who has changed the options to name a state means that one. */
 static int find_in_data_dirs(struct discovery *d, struct wanted_dir *w, const struct wanted_dir *around)
 {
     struct dir_list list;
+    bool has_list = list_of(around->found, &list);
+    bool is_new_path = !has_list || strcmp(list.state_listed, w->probe->now.listed) != 0;
 
-    if (list_of(around->found, &list))
+    if (has_list)
         memcpy(d->state_uuid, list.state_uuid, sizeof d->state_uuid);
-    else if (w->role == ROLE_OF_MASTER && try_in(d, w, around) == 0)
+    if (w->role == ROLE_OF_MASTER && is_new_path && try_in(d, w, around) == 0)
         return 0;
     const struct wanted_dir *holder = data_dir_of_uuid(d, d->state_uuid);
     const struct wanted_dir *missing = missing_data_dir(d);

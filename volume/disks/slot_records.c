@@ -28,7 +28,7 @@ void slot_note_opened(struct disks *d, uint32_t index, const struct dir_spec *sp
 
 struct list_builder {
     struct text_buffer records;
-    const char *state_uuid;
+    const char *state_uuid, *state_listed;
     const struct dir_record *first;
     uint32_t volume_dirs;
     bool has_several_disks, has_journal_dir;
@@ -62,9 +62,12 @@ static void build_list(struct list_builder *b, const struct disks *d)
 {
     for (uint32_t i = 0; i < store_location_count(d->deps.store); i++)
         add_slot(b, d, i);
-    for (const struct wanted_dir *w = d->discovery->dirs; w < d->discovery->dirs + d->discovery->count; w++)
+    for (const struct wanted_dir *w = d->discovery->dirs; w < d->discovery->dirs + d->discovery->count; w++) {
+        if (w->role == ROLE_OF_MASTER)
+            b->state_listed = w->probe->now.listed;
         if (w->has_record && w->role != ROLE_OF_DATA && (w->role != ROLE_OF_JOURNAL || !b->has_journal_dir))
             add_record(b, &w->record);
+    }
 }
 
 /* ---- writing ---- */
@@ -82,7 +85,7 @@ static bool is_same_list(struct bytes a, struct bytes b)
     struct dir_list x, y;
 
     return dir_list_decode(a, &x) && dir_list_decode(b, &y) && strcmp(x.state_uuid, y.state_uuid) == 0 &&
-           bytes_eq(x.records, y.records);
+           strcmp(x.state_listed, y.state_listed) == 0 && bytes_eq(x.records, y.records);
 }
 
 static void run_write(void *arg)
@@ -116,7 +119,7 @@ static bool save_in(struct disks *d, uint32_t index, const char *dir, const stru
     struct list_write w = {.store = d->deps.store, .index = index, .dir = dir, .rc = DFS_ENOMEM};
 
     if (b->volume_dirs > 1 || b->has_several_disks) {
-        dir_list_encode(&w.file, d->list_version, b->state_uuid);
+        dir_list_encode(&w.file, d->list_version, b->state_uuid, b->state_listed);
         text_append(&w.file, bytes_of(b->records.data, b->records.len));
     }
     if (!w.file.failed && !b->records.failed && !store_run_on_disk(d->deps.store, index, &job, &w))
@@ -127,7 +130,7 @@ static bool save_in(struct disks *d, uint32_t index, const char *dir, const stru
 
 bool slots_save_records(struct disks *d)
 {
-    struct list_builder b = {.state_uuid = ""};
+    struct list_builder b = {.state_uuid = "", .state_listed = ""};
     bool everywhere = true;
 
     if (d->discovery == NULL)
