@@ -110,6 +110,11 @@ static bool find_empty_mount_point(const struct discovery *d, const struct dir_r
 {
     struct dir_list list;
 
+    for (uint32_t i = 0; d != NULL && i < d->count; i++) { /* a disk that was dead at the first start is in no list */
+        *out = d->dirs[i].probe->now;
+        if (is_below_empty_mount_point(now, resolved, out))
+            return true;
+    }
     for (uint32_t i = 0; d != NULL && i < 2 * d->count; i++) {
         if (!list_at(d, i, &list))
             continue;
