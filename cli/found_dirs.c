@@ -117,7 +117,7 @@ void found_dirs_take(struct found_dirs *f, const struct found_dirs *later, enum 
 
     CHECK(found_dirs_awaits(f, part) && found_dirs_can_run(later, part));
     memcpy(w->path, later->state_dirs[index_of(part)]->path, sizeof w->path);
-    w->why_missing[0] = '\0';
+    atomic_store(&w->has_returned, true);
 }
 
 /* Without its only master a cluster serves nothing, and cannot report why.  Indexes that have yet to be moved beside their volumes

@@ -321,6 +321,18 @@ def the_operator_copies_the_state(c):
         c.ok('the master uses the copy that the options name', pathlib.Path(first, 'raft/log').read_bytes() == old)
 
 
+def a_gateway_lacks_its_own_disk(c):
+    with Bays(1) as bays, server_with_data(temp_dir(), None, [f'-s3.dir={bays.points[0]}/s3']) as server:
+        server.end()
+        disk = bays.unmount(0)
+        server.start()
+        check_reported(c, server.masters, f'{bays.points[0]}/s3', 'runs without a gateway')
+        c.equal('the mount point stays empty', bays.files(0), [])
+        bays.mount(0, disk)
+        server.wait_serving()
+        check_healthy(c, 'the gateway starts when its disk returns', server.masters)
+
+
 def one_of_three_masters_lacks_its_disk(c, end):
     with Bays(2) as bays, Cluster(o.dfs, 3, 'server', ['-pulseSeconds=1', '-volume.max=20', '-volume.minFreeSpace=0',
                                                       *('-master.' + x[1:] for x in MASTER_OPTIONS if 'pulse' not in x)]) as s:
@@ -354,7 +366,7 @@ run_cases(checks, [
     (a_disk_returns_after_the_rebuild, 'while it runs'), (a_disk_returns_after_the_rebuild, 'at a restart'), disk_types_follow_their_disks,
     *((disks_are_exchanged, layout) for layout in ('two data directories', 'with other names', 'a journal directory',
                                                    'a journal directory of the same name', "the master's own disk", 'an index directory')),
-    the_home_directory_moves_to_the_root_file_system, the_operator_copies_the_state,
+    the_home_directory_moves_to_the_root_file_system, the_operator_copies_the_state, a_gateway_lacks_its_own_disk,
     directories_without_records_are_exchanged, an_old_state_is_not_taken_for_the_current_one,
     (one_of_three_masters_lacks_its_disk, 'returns'), (one_of_three_masters_lacks_its_disk, 'is replaced')])
 checks.done()

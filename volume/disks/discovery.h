@@ -1,8 +1,10 @@
 /* Finds the directories that a daemon's options name, by what they are and not only by their paths: see DESIGN.md, "The start".
  * It runs before anything is opened, and writes nothing.  Everything here blocks.  The result is constant after discovery_run(), so
- * any thread may read it. */
+ * any thread may read it, except that the main thread sets the `path` of a master or a gateway whose directory returns. */
 #ifndef DFS_VOLUME_DISKS_DISCOVERY_H
 #define DFS_VOLUME_DISKS_DISCOVERY_H
+
+#include <stdatomic.h>
 
 #include "volume/base/options.h"
 #include "volume/disks/dir_probe.h"
@@ -20,6 +22,8 @@ struct wanted_dir {
     /* the result */
     char path[PATH_MAX];           /* where it is, or is expected */
     char why_missing[DIR_WHY_MAX]; /* "" unless the path must not be used; a clause without a full stop */
+    atomic_bool has_returned;      /* a master or a gateway has started late, so why_missing no longer holds */
+    bool is_in_data_dir;           /* it holds state, and moves with a data directory */
     bool has_record;
     struct dir_record record; /* the one to be stored, except for the uuid of a new directory */
 
@@ -28,8 +32,7 @@ struct wanted_dir {
     struct dir_probe *probe;   /* of the listed path */
     struct dir_probe *found;   /* of `path`: the probe of one wanted_dir, or `elsewhere` */
     struct dir_probe *elsewhere;
-    bool is_claimed;     /* some wanted_dir has the listed path as its `path` */
-    bool is_in_data_dir; /* it holds state, and moves with a data directory */
+    bool is_claimed; /* some wanted_dir has the listed path as its `path` */
 };
 
 struct discovery {
@@ -55,7 +58,7 @@ void discovery_free(struct discovery *d);
 
 static inline bool wanted_dir_is_missing(const struct wanted_dir *w)
 {
-    return w->why_missing[0] != '\0';
+    return w->why_missing[0] != '\0' && !atomic_load(&w->has_returned);
 }
 
 /* Checks a data directory that is to be taken into use after the start.  DFS_ENOTFOUND: it does not exist, cannot be read, or lies

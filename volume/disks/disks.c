@@ -62,6 +62,11 @@ bool disks_is_missing(struct disks *d, uint32_t index, char why[DIR_WHY_MAX])
     return why[0] != '\0';
 }
 
+const struct discovery *disks_discovery(const struct disks *d)
+{
+    return d->discovery;
+}
+
 /* ---- lifecycle ---- */
 
 static bool is_missing_at_start(const struct disks *d, uint32_t index)

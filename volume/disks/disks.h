@@ -39,6 +39,9 @@ void disks_free(struct disks *d);
 /* Whether the server waits for a directory that was missing at the start; `why` is then a clause.  Any thread. */
 bool disks_is_missing(struct disks *d, uint32_t index, char why[DIR_WHY_MAX]);
 
+/* Returns what the start has found, or NULL.  Any thread. */
+const struct discovery *disks_discovery(const struct disks *d);
+
 /* volume_server_reload_dirs(). */
 void disks_reload(struct disks *d, struct dir_reload *r);
 

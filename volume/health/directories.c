@@ -9,6 +9,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk_monitor.h"
 #include "net/sys/system_clock.h"
+#include "volume/disks/discovery.h"
 #include "volume/disks/disks.h"
 #include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/store_health.h"
@@ -284,6 +285,28 @@ void journal_dir_check(const struct health_sources *s, struct findings *out)
     finding_say(f.doing, WITHOUT_JOURNAL_DIR);
     finding_say(f.advice, "Fix that, and restart the server. If the SSD is lost, replace it or remove the option.");
     findings_add(out, &f);
+}
+
+/* The kind of a missing data directory would make backups and `dfs undo` assume that volumes are hidden. */
+void state_dirs_check(const struct health_sources *s, struct findings *out)
+{
+    const struct discovery *d = disks_discovery(s->disks);
+
+    for (uint32_t i = 0; d != NULL && i < d->count; i++) {
+        const struct wanted_dir *w = &d->dirs[i];
+        bool is_master = w->role == ROLE_OF_MASTER;
+
+        if ((!is_master && w->role != ROLE_OF_GATEWAY) || w->is_in_data_dir || !wanted_dir_is_missing(w))
+            continue;
+        struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, s->node->self_url);
+
+        finding_say(f.what, "%s runs without %s, because its directory '%s' is missing: %s.", f.server,
+                    is_master ? "its master" : "a gateway", w->listed, w->why_missing);
+        finding_say(f.doing, "It starts as soon as the directory is back.");
+        finding_say(f.advice, "Check the disk (dmesg, findmnt) and mount it again. If it is lost, mount a new disk there and "
+                              "create the empty directory.");
+        findings_add(out, &f);
+    }
 }
 
 static void check_space(const struct visit *v)

@@ -26,5 +26,7 @@ struct dir_health {
 void dir_check(const struct health_sources *s, uint32_t index, struct dir_health *dirs, struct findings *out);
 /* Adds a finding if the server has started without its -journalDir. */
 void journal_dir_check(const struct health_sources *s, struct findings *out);
+/* Adds a finding for each master or gateway of this process that waits for a disk without a data directory. */
+void state_dirs_check(const struct health_sources *s, struct findings *out);
 
 #endif

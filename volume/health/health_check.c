@@ -92,6 +92,7 @@ static void on_timer(void *arg)
     for (uint32_t i = 0; i < store_location_count(s->store); i++)
         dir_check(s, i, c->dirs, &c->next);
     journal_dir_check(s, &c->next);
+    state_dirs_check(s, &c->next);
     check_masters(s, &c->next);
     peer_list = peer_probes_check(c->peers, &c->next);
     certificate_check(s->node->self_url, now_s, &c->next);
