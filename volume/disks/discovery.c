@@ -82,8 +82,8 @@ static void find_records(struct discovery *d)
 {
     struct dir_list list;
 
-    FOREACH_DIR(w, d)
-    find_record(d, w);
+    FOREACH_DIR (w, d)
+        find_record(d, w);
     for (uint32_t i = 0; i < 2 * d->count; i++) {
         if (!list_at(d, i, &list) || list.version < d->version)
             continue;
@@ -154,9 +154,9 @@ static int check_readable(const struct dir_probe *p, char why[DIR_WHY_MAX])
 /* Whether a directory of this daemon was found on that disk, which has therefore only moved, and is not new. */
 static bool is_disk_of_other_dir(const struct discovery *d, const char *mount_point)
 {
-    FOREACH_DIR(w, d)
-    if (w->found != NULL && w->found == w->elsewhere && strcmp(w->found->now.mount_point, mount_point) == 0)
-        return true;
+    FOREACH_DIR (w, d)
+        if (w->found != NULL && w->found == w->elsewhere && strcmp(w->found->now.mount_point, mount_point) == 0)
+            return true;
     return false;
 }
 
@@ -182,8 +182,8 @@ static void check_presence(const struct discovery *d, struct wanted_dir *w)
         return;
     if (p->error == ENOENT && (!holds_volumes(w) || may_be_created(d, w)))
         return;
-    FOREACH_DIR(other, d)
-    serves_others |= other->role == ROLE_OF_DATA && other->found->is_used && other->found->error == 0;
+    FOREACH_DIR (other, d)
+        serves_others |= other->role == ROLE_OF_DATA && other->found->is_used && other->found->error == 0;
     if (serves_others || p->error == ETIMEDOUT)
         (void)check_readable(p, w->why_missing);
 }
@@ -194,9 +194,10 @@ static bool is_listed(const struct discovery *d, const char *path)
 {
     char resolved[PATH_MAX];
 
-    FOREACH_DIR(w, d)
-    if (!holds_state(w) && dir_record_path(w->probe->now.mount_point, w->probe->now.below, resolved) && strcmp(resolved, path) == 0)
-        return true;
+    FOREACH_DIR (w, d)
+        if (!holds_state(w) && dir_record_path(w->probe->now.mount_point, w->probe->now.below, resolved) &&
+            strcmp(resolved, path) == 0)
+            return true;
     return false;
 }
 
@@ -206,8 +207,7 @@ static int search_other_disks(const struct discovery *d, struct wanted_dir *w)
     const char *below = w->has_record ? w->record.below : w->probe->now.below;
     char path[PATH_MAX];
 
-    FOREACH_DIR(other, d)
-    {
+    FOREACH_DIR (other, d) {
         const char *mount_point = other->probe->now.mount_point;
         bool is_readable = other->probe->error == 0 || other->probe->error == ENOENT;
 
@@ -255,8 +255,7 @@ static bool needs_own_options(const struct wanted_dir *w, const struct wanted_di
 
 static void follow_to_listed_path(struct discovery *d, struct wanted_dir *w)
 {
-    FOREACH_DIR(owner, d)
-    {
+    FOREACH_DIR (owner, d) {
         if (owner->is_claimed || !has_uuid(owner->probe, w->record.uuid))
             continue;
         d->has_moves = true;
@@ -268,23 +267,22 @@ static void follow_to_listed_path(struct discovery *d, struct wanted_dir *w)
 
 static void take_any_listed_path(struct discovery *d, struct wanted_dir *w)
 {
-    FOREACH_DIR(owner, d)
-    if (w->found == NULL && !holds_state(owner) && !owner->is_claimed)
-        take_listed_path(w, owner);
+    FOREACH_DIR (owner, d)
+        if (w->found == NULL && !holds_state(owner) && !owner->is_claimed)
+            take_listed_path(w, owner);
     CHECK(w->found != NULL);
 }
 
 /* Every listed path that has a directory is served, whatever the records say. */
 static void match_volume_dirs(struct discovery *d)
 {
-    FOREACH_DIR(w, d)
-    if (holds_volumes(w) && w->has_record && has_uuid(w->probe, w->record.uuid))
-        take_listed_path(w, w);
-    FOREACH_DIR(w, d)
-    if (holds_volumes(w) && w->has_record && w->found == NULL)
-        follow_to_listed_path(d, w);
-    FOREACH_DIR(w, d)
-    {
+    FOREACH_DIR (w, d)
+        if (holds_volumes(w) && w->has_record && has_uuid(w->probe, w->record.uuid))
+            take_listed_path(w, w);
+    FOREACH_DIR (w, d)
+        if (holds_volumes(w) && w->has_record && w->found == NULL)
+            follow_to_listed_path(d, w);
+    FOREACH_DIR (w, d) {
         if (holds_state(w) || w->found != NULL || w->is_claimed)
             continue;
         take_listed_path(w, w);
@@ -293,9 +291,9 @@ static void match_volume_dirs(struct discovery *d)
             d->has_moves = true;
         }
     }
-    FOREACH_DIR(w, d)
-    if (!holds_state(w) && w->found == NULL)
-        take_any_listed_path(d, w);
+    FOREACH_DIR (w, d)
+        if (!holds_state(w) && w->found == NULL)
+            take_any_listed_path(d, w);
 }
 
 /* ---- directories without a uuid ---- */
@@ -314,9 +312,9 @@ static int find_on_own_disk(struct discovery *d, struct wanted_dir *w)
 
 static const struct wanted_dir *data_dir_around(const struct discovery *d, const struct wanted_dir *w)
 {
-    FOREACH_DIR(data, d)
-    if (data->role == ROLE_OF_DATA && path_is_within(w->probe->now.listed, data->probe->now.listed))
-        return data;
+    FOREACH_DIR (data, d)
+        if (data->role == ROLE_OF_DATA && path_is_within(w->probe->now.listed, data->probe->now.listed))
+            return data;
     return NULL;
 }
 
@@ -342,17 +340,17 @@ static int try_in(const struct discovery *d, struct wanted_dir *w, const struct 
 
 static const struct wanted_dir *data_dir_of_uuid(const struct discovery *d, const char *uuid)
 {
-    FOREACH_DIR(data, d)
-    if (data->role == ROLE_OF_DATA && !wanted_dir_is_missing(data) && has_uuid(data->found, uuid))
-        return data;
+    FOREACH_DIR (data, d)
+        if (data->role == ROLE_OF_DATA && !wanted_dir_is_missing(data) && has_uuid(data->found, uuid))
+            return data;
     return NULL;
 }
 
 static const struct wanted_dir *missing_data_dir(const struct discovery *d)
 {
-    FOREACH_DIR(data, d)
-    if (data->role == ROLE_OF_DATA && wanted_dir_is_missing(data))
-        return data;
+    FOREACH_DIR (data, d)
+        if (data->role == ROLE_OF_DATA && wanted_dir_is_missing(data))
+            return data;
     return NULL;
 }
 
@@ -379,9 +377,9 @@ static int find_in_data_dirs(struct discovery *d, struct wanted_dir *w, const st
         rc = try_in(d, w, holder);
     if (rc == DFS_ENOTFOUND)
         rc = try_in(d, w, around);
-    FOREACH_DIR(data, d)
-    if (rc == DFS_ENOTFOUND && data->role == ROLE_OF_DATA && (holder == NULL || w->role == ROLE_OF_GATEWAY))
-        rc = try_in(d, w, data);
+    FOREACH_DIR (data, d)
+        if (rc == DFS_ENOTFOUND && data->role == ROLE_OF_DATA && (holder == NULL || w->role == ROLE_OF_GATEWAY))
+            rc = try_in(d, w, data);
     if (rc != DFS_ENOTFOUND)
         return rc;
     if (is_holder_missing)
@@ -445,26 +443,26 @@ static void update_record(const struct discovery *d, struct wanted_dir *w)
 int discovery_run(struct discovery *d, const char *hanging)
 {
     d->is_guarded = d->count > 1 && holds_volumes(&d->dirs[1]);
-    FOREACH_DIR(w, d)
-    if (probe_dir(d, w, hanging) != 0)
-        return DFS_ENOMEM;
+    FOREACH_DIR (w, d)
+        if (probe_dir(d, w, hanging) != 0)
+            return DFS_ENOMEM;
     find_records(d);
-    FOREACH_DIR(w, d)
-    if (holds_volumes(w) && is_blank(w->probe) && search_other_disks(d, w) != 0)
-        return DFS_ENOMEM;
+    FOREACH_DIR (w, d)
+        if (holds_volumes(w) && is_blank(w->probe) && search_other_disks(d, w) != 0)
+            return DFS_ENOMEM;
     find_records(d); /* the directories that were found elsewhere have lists too */
     match_volume_dirs(d);
-    FOREACH_DIR(w, d)
-    if (w->role == ROLE_OF_INDEXES && w->found == w->probe && find_on_own_disk(d, w) != 0)
-        return DFS_ENOMEM;
-    FOREACH_DIR(w, d)
-    if (!holds_state(w))
-        check_presence(d, w);
-    FOREACH_DIR(w, d)
-    if (holds_state(w) && find_state_dir(d, w) != 0)
-        return DFS_ENOMEM;
-    FOREACH_DIR(w, d)
-    update_record(d, w);
+    FOREACH_DIR (w, d)
+        if (w->role == ROLE_OF_INDEXES && w->found == w->probe && find_on_own_disk(d, w) != 0)
+            return DFS_ENOMEM;
+    FOREACH_DIR (w, d)
+        if (!holds_state(w))
+            check_presence(d, w);
+    FOREACH_DIR (w, d)
+        if (holds_state(w) && find_state_dir(d, w) != 0)
+            return DFS_ENOMEM;
+    FOREACH_DIR (w, d)
+        update_record(d, w);
     return 0;
 }
 
@@ -500,8 +498,7 @@ void discovery_free(struct discovery *d)
 {
     if (d == NULL)
         return;
-    FOREACH_DIR(w, d)
-    {
+    FOREACH_DIR (w, d) {
         dir_probe_free(w->probe);
         dir_probe_free(w->elsewhere);
     }

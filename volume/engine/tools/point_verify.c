@@ -16,7 +16,7 @@
 #define PERIOD_MIN_S        5u
 #define PERIOD_MAX_S        (14u * 86400u)
 /* A smaller volume counts as so much, for its seeks. */
-#define VOLUME_BYTES_MIN (64u << 10)
+#define VOLUME_BYTES_MIN    (64u << 10)
 /* The rate while it is being read, unless half of the longest period would be too short for that. */
 #define READ_BYTES_PER_S    (16u << 20)
 /* The time of a verification is stored no more often, so that an idle mirror hardly writes. */
