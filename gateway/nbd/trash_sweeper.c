@@ -108,7 +108,7 @@ static int start_release(struct trash_sweeper *s, const struct entry *e)
 
 static bool has_expired(struct trash_sweeper *s, const struct entry *e)
 {
-    uint64_t now_ms = cluster_clock_expiry_ns() / NS_PER_MS;
+    uint64_t now_ms = cluster_clock_expiry_for_ns(s->keep_ms * NS_PER_MS) / NS_PER_MS;
 
     return now_ms >= s->keep_ms && e->created_s <= (now_ms - s->keep_ms) / 1000;
 }

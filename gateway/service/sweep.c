@@ -9,10 +9,12 @@
 #include "needle/err.h"
 #include "needle/verify.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 
 #define STEP_ROWS  512u
 #define BATCH_MS   100u /* garbage that is due at once is collected for this long */
+#define DAY_S      86400u
 #define OVERDUE_MS (UINT64_C(3600) * 1000)
 
 /* Times are those of clock_mono_ms(). */
@@ -72,6 +74,11 @@ void sweep_note_garbage(struct sweep *s, uint32_t job, uint64_t time_ms)
 }
 
 /* ---- steps ---- */
+
+uint64_t sweep_expiry_time_ms(double undo_days)
+{
+    return cluster_clock_expiry_for_ns((uint64_t)(undo_days * DAY_S) * NS_PER_S) / NS_PER_MS;
+}
 
 /* Each of the two keeps its own memory for the sums. */
 static void copy_step(const struct sweep *s, struct sweep_step *to, const struct sweep_step *from)

@@ -11,7 +11,7 @@
 #include "needle/err.h"
 #include "net/auth/stale_proofs.h"
 #include "net/health/advice.h"
-#include "net/sys/system_clock.h"
+#include "net/sys/cluster_clock.h"
 
 /* A heartbeat that is this late counts as missed. */
 #define LATE_MS 2500u
@@ -323,18 +323,33 @@ static void report_clock(const struct cluster_check *e, const char *name, int64_
     findings_add(e->out, &f);
 }
 
+static void report_step(const struct cluster_check *e, uint64_t step_s)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
+
+    finding_say(f.what, "The clock of %s has jumped ahead by %s. Nothing expires by the new time for up to a day.", e->master->self,
+                phrase_span(clock_round_offset_s(step_s)).text);
+    finding_say(f.advice, "If the new time is wrong, correct it now. If it is right, wait, or restart the master.");
+    findings_add(e->out, &f);
+}
+
 /* The clocks that neither a volume server's report nor a notice of the Raft cluster covers. */
 static void check_other_clocks(const struct cluster_check *e)
 {
     struct stale_proof proofs[STALE_PROOFS_MAX];
     uint32_t count = stale_proofs_list(proofs);
     int64_t own_offset_s = (int64_t)clock_system_s() - (int64_t)clock_wall_s();
+    uint64_t step_s = cluster_clock_omitted_step_ns() / NS_PER_S;
 
     for (const struct stale_proof *p = proofs; p < proofs + count; p++)
         report_clock(e, name_offline_server(e->master, p->from.host), p->offset_s,
                      "The masters reject its proofs of the cluster key.");
-    if (raft_view(e->master->raft)->member_count == 1 && llabs(own_offset_s) > CLOCK_TOLERANCE_S)
-        report_clock(e, e->master->self, own_offset_s, "It has jumped, and the master ignores that for up to a day.");
+    if (raft_view(e->master->raft)->member_count != 1)
+        return;
+    if (llabs(own_offset_s) > CLOCK_TOLERANCE_S)
+        report_clock(e, e->master->self, own_offset_s, "It has jumped, and the master ignores that for now.");
+    else if (step_s != 0)
+        report_step(e, step_s);
 }
 
 static void check_server(const struct cluster_check *e, const struct data_node *n)

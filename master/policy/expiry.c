@@ -58,7 +58,7 @@ static uint64_t cutoff_s(struct master_server *m, const struct collection_policy
     if (state == NULL || ttl_to_u32(state->expiry.ttl) != ttl_to_u32(p->ttl) ||
         loop_now_ms(m->loop) < state->expiry.since_ms + SETTLE_MS)
         return 0;
-    uint64_t now_s = cluster_clock_expiry_s();
+    uint64_t now_s = cluster_clock_expiry_for_ns(ttl_s(p) * NS_PER_S) / NS_PER_S;
 
     return now_s - min_u64(now_s, ttl_s(p));
 }

@@ -10,7 +10,7 @@
 #include "needle/crc.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
-#include "net/sys/system_clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 
@@ -173,7 +173,7 @@ size_t proof_make(const struct proof_request *q, const struct addr *to, uint16_t
     if (to->name[0] != '\0' && strcmp(to->name, to->host) != 0)
         end = stpcpy(stpcpy(end, to->name), ",");
     end = put_learned_nodes(stpcpy(end, to->host), to, port);
-    be64_put(proof, clock_wall_s());
+    be64_put(proof, cluster_clock_proof_s());
     if (body != NULL)
         digest_body(*body, proof + TIME_BYTES);
     size_t n = FIXED_BYTES + tag_current(proof, bytes_of(destination, (size_t)(end - destination)), q, proof + FIXED_BYTES);
@@ -187,7 +187,7 @@ size_t proof_make_legacy(const struct proof_request *q, char out[PROOF_LEGACY_TE
 
     if (keyring_count() == 0 || !(is_heartbeat(q) ? legacy_is_needed() : proof_legacy_in_use()))
         return 0;
-    be64_put(proof, clock_wall_s());
+    be64_put(proof, cluster_clock_proof_s());
     size_t n = TIME_BYTES + tag_legacy(proof, q, proof + TIME_BYTES);
     sodium_bin2hex(out, PROOF_LEGACY_TEXT_MAX, proof, n);
     return 2 * n;

@@ -10,9 +10,12 @@
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 
-/* A jump or a downtime is trusted after as long a time as it skips, but after these times at the latest.  A downtime is
- * usually real, and a jump is not. */
-#define JUMP_WAIT_MAX_NS     (86400 * NS_PER_S)
+/* Each change is trusted after as long a time as it skips, but after these times at the latest.  Data with too early a date expires
+ * too early, so dates follow a jump ahead soon and a jump back late. */
+#define AHEAD_WAIT_MAX_NS    (300 * NS_PER_S)
+#define BACK_WAIT_MAX_NS     (86400 * NS_PER_S)
+/* These are for expiry.  A downtime is usually real, and a step is not. */
+#define STEP_WAIT_MAX_NS     (86400 * NS_PER_S)
 #define DOWNTIME_WAIT_MAX_NS (3600 * NS_PER_S)
 /* A shorter one is trusted at once.  This includes the age of the checkpoint. */
 #define DOWNTIME_MIN_NS      (300 * NS_PER_S)
@@ -29,9 +32,16 @@ static struct guard {
     uint64_t downtime_ns, downtime_trusted_ns; /* the part of own_ns that is not trusted yet, or 0; monotonic */
     bool is_from_checkpoint;                   /* the system clock has been behind the checkpoint since the start */
 
-    bool is_known;      /* the other clocks have been consulted */
-    uint64_t agreed_ns; /* by a majority, or 0 */
-    uint64_t heard_ns;  /* from a master, or 0 */
+    uint64_t last_time_ns;   /* the cluster time when it was last computed; 0 if it was not known */
+    uint64_t before_step_ns; /* the cluster time without its last step ahead, or 0 */
+    uint64_t stepped_ns;     /* monotonic, as is the next */
+    uint64_t step_trusted_ns;
+
+    bool is_known;         /* the other clocks have been consulted */
+    bool is_unaided;       /* the masters tell no time */
+    uint64_t agreed_ns;    /* by a majority, or 0 */
+    uint64_t confirmed_ns; /* when the majority was last seen; monotonic */
+    uint64_t heard_ns;     /* from a master, or 0 */
     bool has_limit;
     uint64_t limit_ns;            /* another clock permits no expiry after this */
     bool was_wrong, was_disputed; /* as last logged */
@@ -62,6 +72,7 @@ static void trust_system_clock(struct guard *g)
 static void resume_from(struct guard *g, uint64_t known_ns)
 {
     trust_system_clock(g);
+    g->last_time_ns = 0; /* this is no step */
     g->downtime_ns = 0;
     if (g->system_ns < known_ns + DOWNTIME_MIN_NS)
         return;
@@ -79,7 +90,7 @@ static void wait_out_jump(struct guard *g)
     uint64_t jump_ns = clock_distance(g->system_ns, g->own_ns);
 
     if (g->jump_ns == 0 || !clocks_agree(jump_ns, g->jump_ns)) {
-        uint64_t delay_ns = wait_ns(jump_ns, JUMP_WAIT_MAX_NS);
+        uint64_t delay_ns = wait_ns(jump_ns, g->system_ns > g->own_ns ? AHEAD_WAIT_MAX_NS : BACK_WAIT_MAX_NS);
 
         g->jump_ns = jump_ns;
         g->jump_trusted_ns = g->mono_ns + delay_ns;
@@ -92,15 +103,21 @@ static void wait_out_jump(struct guard *g)
     }
 }
 
+/* Whether the system clock has moved to a time that is known from elsewhere.  The masters reject the proofs of a process whose time
+ * is wrong, so it may not hear them again before that. */
+static bool is_corrected(const struct guard *g)
+{
+    return (g->heard_ns != 0 && clocks_agree(g->system_ns, g->heard_ns)) ||
+           (g->before_step_ns != 0 && clocks_agree(g->system_ns, g->before_step_ns));
+}
+
 static void follow_system_clock(struct guard *g)
 {
     uint64_t known_ns = g->own_ns - min_u64(g->own_ns, g->downtime_ns);
     bool is_possible = g->system_ns + CLOCK_TOLERANCE_NS >= known_ns;
     bool corrects_start = g->is_from_checkpoint || (g->downtime_ns != 0 && g->system_ns < g->own_ns);
-    /* The masters reject the proofs of a process whose time is wrong, so it may not hear them again before it is corrected. */
-    bool is_corrected = g->heard_ns != 0 && clocks_agree(g->system_ns, g->heard_ns);
 
-    if (clocks_agree(g->system_ns, g->own_ns) || !g->is_known || is_corrected)
+    if (clocks_agree(g->system_ns, g->own_ns) || !g->is_known || g->is_unaided || is_corrected(g))
         trust_system_clock(g);
     else if (corrects_start && is_possible)
         resume_from(g, known_ns);
@@ -129,6 +146,45 @@ static uint64_t time_ns(const struct guard *g)
     return clocks_agree(g->system_ns, anchor_ns(g)) ? g->system_ns : anchor_ns(g);
 }
 
+/* A follower that has an agreed time waits for as long as the leader does, because the step may have been its own correction. */
+static bool omits_step(const struct guard *g)
+{
+    return g->mono_ns < g->step_trusted_ns && !(g->role == CLOCK_FOLLOWER && g->agreed_ns != 0);
+}
+
+/* Call this after every change of the cluster time. */
+static void watch_for_step(struct guard *g)
+{
+    uint64_t now_ns = time_ns(g), last_ns = g->last_time_ns;
+    bool awaits_majority = g->role == CLOCK_VOTER && g->has_limit;
+
+    g->last_time_ns = g->is_known && !awaits_majority ? now_ns : 0;
+    if (last_ns == 0 || clocks_agree(now_ns, last_ns))
+        return;
+    if (g->mono_ns < g->step_trusted_ns)
+        last_ns = min_u64(last_ns, g->before_step_ns);
+    if (now_ns > last_ns + CLOCK_TOLERANCE_NS) {
+        g->before_step_ns = last_ns;
+        g->stepped_ns = g->mono_ns;
+        g->step_trusted_ns = g->mono_ns + wait_ns(now_ns - last_ns, STEP_WAIT_MAX_NS);
+        if (omits_step(g))
+            log_warning("the clock has jumped ahead by %" PRIu64 " s: if that is wrong, correct it within %" PRIu64 " s, or data "
+                        "will expire early",
+                        (now_ns - last_ns) / NS_PER_S, (g->step_trusted_ns - g->mono_ns) / NS_PER_S);
+    } else if (now_ns <= g->before_step_ns + CLOCK_TOLERANCE_NS) { /* the step is undone */
+        g->before_step_ns = 0;
+        g->step_trusted_ns = 0;
+    }
+}
+
+static uint64_t time_for_ns(const struct guard *g, uint64_t span_ns)
+{
+    uint64_t ns = time_ns(g);
+    bool is_large = g->before_step_ns != 0 && ns > g->before_step_ns + span_ns / CLOCK_SPAN_PARTS;
+
+    return is_large && g->mono_ns - g->stepped_ns < span_ns ? g->before_step_ns : ns;
+}
+
 static uint64_t expiry_ns(const struct guard *g)
 {
     uint64_t ns = time_ns(g);
@@ -137,7 +193,16 @@ static uint64_t expiry_ns(const struct guard *g)
         return 0;
     if (g->agreed_ns == 0)
         ns = min_u64(ns - min_u64(ns, g->downtime_ns), g->system_ns);
+    if (omits_step(g))
+        ns = min_u64(ns, g->before_step_ns);
     return g->has_limit ? min_u64(ns, g->limit_ns) : ns;
+}
+
+/* A time of 0 stays 0. */
+static void advance(uint64_t *time_ns, uint64_t elapsed_ns)
+{
+    if (*time_ns != 0)
+        *time_ns += elapsed_ns;
 }
 
 /* Locks the guard, and brings it up to date. */
@@ -157,11 +222,12 @@ static struct guard *enter(void)
     g->mono_ns += elapsed_ns;
     g->own_ns += elapsed_ns;
     g->limit_ns += elapsed_ns;
-    if (g->agreed_ns != 0)
-        g->agreed_ns += elapsed_ns;
-    if (g->heard_ns != 0)
-        g->heard_ns += elapsed_ns;
+    advance(&g->agreed_ns, elapsed_ns);
+    advance(&g->heard_ns, elapsed_ns);
+    advance(&g->last_time_ns, elapsed_ns);
+    advance(&g->before_step_ns, elapsed_ns);
     follow_system_clock(g);
+    watch_for_step(g);
     return g;
 }
 
@@ -196,8 +262,10 @@ static void leave(struct guard *g)
         log_verdict(g);
     if (g->heard_ns != 0)
         log_dispute(g);
-    if (g->role != CLOCK_UNGUARDED)
+    if (g->role != CLOCK_UNGUARDED) {
+        watch_for_step(g);
         clock_set_anchor(anchor_ns(g), g->mono_ns);
+    }
     pthread_mutex_unlock(&lock);
 }
 
@@ -244,6 +312,47 @@ uint64_t cluster_clock_expiry_s(void)
     return cluster_clock_expiry_ns() / NS_PER_S;
 }
 
+uint64_t cluster_clock_time_for_ns(uint64_t span_ns)
+{
+    struct guard *g = enter();
+    uint64_t ns = time_for_ns(g, span_ns);
+
+    leave(g);
+    return ns;
+}
+
+uint64_t cluster_clock_expiry_for_ns(uint64_t span_ns)
+{
+    struct guard *g = enter();
+    uint64_t ns = min_u64(expiry_ns(g), time_for_ns(g, span_ns));
+
+    leave(g);
+    return ns;
+}
+
+uint64_t cluster_clock_omitted_step_ns(void)
+{
+    struct guard *g = enter();
+    uint64_t ns = omits_step(g) ? clock_distance(time_ns(g), g->before_step_ns) : 0;
+
+    leave(g);
+    return ns;
+}
+
+uint64_t cluster_clock_proof_s(void)
+{
+    uint64_t ns = clock_system_ns();
+
+    if (clocks_agree(ns, clock_wall_ns())) /* the usual case needs no lock */
+        return ns / NS_PER_S;
+    struct guard *g = enter();
+
+    if (g->agreed_ns != 0 && g->mono_ns - g->confirmed_ns <= CLOCK_READING_AGE_MAX_MS * NS_PER_MS)
+        ns = time_ns(g);
+    leave(g);
+    return ns / NS_PER_S;
+}
+
 uint64_t cluster_clock_own_ns(void)
 {
     struct guard *g = enter();
@@ -258,6 +367,8 @@ uint64_t cluster_clock_checkpoint_ns(void)
     struct guard *g = enter();
     uint64_t ns = g->own_ns - min_u64(g->own_ns, g->downtime_ns);
 
+    if (omits_step(g))
+        ns = min_u64(ns, g->before_step_ns);
     leave(g);
     return ns;
 }
@@ -268,6 +379,7 @@ static void agree_on(struct guard *g, uint64_t agreed_ns)
 {
     if (clock_distance(agreed_ns, g->agreed_ns) > JITTER_NS)
         g->agreed_ns = agreed_ns;
+    g->confirmed_ns = g->mono_ns;
     g->downtime_ns = 0;
     g->has_limit = false;
 }
@@ -301,6 +413,8 @@ static uint64_t find_majority(const struct guard *g, const struct clock_ballot *
     for (uint32_t i = 0; b->are_masters && i < b->count; i++)
         if (has_majority(g, b, b->others_ns[i]))
             return b->others_ns[i];
+    if (g->agreed_ns != 0 && has_majority(g, b, g->agreed_ns)) /* volume servers can keep a time that their master has left */
+        return g->agreed_ns;
     return 0;
 }
 
@@ -311,6 +425,7 @@ static void count_votes(struct guard *g, const struct clock_ballot *b)
     uint64_t majority_ns = find_majority(g, b);
 
     g->is_known = true;
+    g->is_unaided = b->are_masters && b->count == 0 && b->electorate > 1;
     if (majority_ns != 0) {
         agree_on(g, majority_ns);
         return;
@@ -335,13 +450,12 @@ void cluster_clock_vote(const struct clock_ballot *b)
 static void take_reading(struct guard *g, struct clock_reading r)
 {
     g->is_known = true;
+    g->is_unaided = r.time_ns == 0;
     g->heard_ns = r.time_ns;
     confirm_jump(g, r.time_ns);
-    if (r.time_ns != 0 && r.is_agreed) {
+    if (r.time_ns != 0 && r.is_agreed)
         agree_on(g, r.time_ns);
-        return;
-    }
-    if (!clocks_agree(r.time_ns, g->agreed_ns))
+    else if (!clocks_agree(r.time_ns, g->agreed_ns))
         g->agreed_ns = 0;
     g->has_limit = false;
     if (r.time_ns != 0)

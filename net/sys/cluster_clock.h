@@ -10,6 +10,9 @@
 /* A reading of another clock is ignored if it may have been in transit for longer. */
 #define CLOCK_READING_AGE_MAX_MS 10000u
 
+/* For data that is kept for some span, a step of the time is large if it exceeds the span divided by this. */
+#define CLOCK_SPAN_PARTS 4u
+
 enum clock_role {
     CLOCK_UNGUARDED,
     CLOCK_ALONE,    /* a master without peers, or a mirror: it needs no other clock */
@@ -32,10 +35,20 @@ enum clock_role cluster_clock_role(void);
  * or ends a lock because of its age compares with this.  Takes a mutex. */
 uint64_t cluster_clock_expiry_ns(void);
 uint64_t cluster_clock_expiry_s(void);
+/* The cluster time and the expiry time for data that is kept for span_ns.  They omit a large step ahead for that whole span.  By
+ * then, all data from before the step has expired anyway. */
+uint64_t cluster_clock_time_for_ns(uint64_t span_ns);
+uint64_t cluster_clock_expiry_for_ns(uint64_t span_ns);
+/* The size of the step ahead that the expiry time still omits, or 0. */
+uint64_t cluster_clock_omitted_step_ns(void);
+/* The Unix time for a proof of the cluster key: the cluster time while a majority confirms it, and otherwise the system clock.  If
+ * its machine was paused, a process could not reach the masters with its cluster time, and so would never learn that it is behind.
+ */
+uint64_t cluster_clock_proof_s(void);
 
 /* The system clock without the jumps that are not trusted yet.  This is the process's vote, so no majority influences it. */
 uint64_t cluster_clock_own_ns(void);
-/* The same without a downtime that is not trusted yet. */
+/* The same without a downtime or a step that is not trusted yet. */
 uint64_t cluster_clock_checkpoint_ns(void);
 /* What this process would tell a follower. */
 struct clock_reading cluster_clock_reading(void);

@@ -64,7 +64,25 @@ def a_single_node_catches_up(c, at_boot):
             node.start()
         time.sleep(20)
         c.ok('the volume is kept at first', volume_of(fid) in node.dats())
+        if not at_boot:
+            c.ok('the status names the step', 'has jumped ahead by' in (said := node.command('status')[1]), said)
         node.wait('its expiry', lambda: volume_of(fid) not in node.dats())
+
+
+def a_single_node_that_boots_ahead_keeps_its_trash(c):
+    """The timer factor ends the wait for the new time, but not -undoDays."""
+    with S3Server(o.dfs, ['-s3.partitions=1'], {'DFS_TEST_TIMER_FACTOR': '100'}) as node:
+        clock = WallClock(node)
+        brief = put(node.up(), b'brief', '10m')
+        fid = node.wait('an id', lambda: node.assign('collection=dropped').get('fid'))
+        node.wait('a write', lambda: node.write(fid, b'kept') == 201)
+        c.ok('the drop', ask(node.master, '/col/delete?collection=dropped')[0] < 300)
+        node.end()
+        clock.set(AHEAD_S)
+        node.start().wait('the end of the wait', lambda: volume_of(brief) not in node.dats())
+        time.sleep(10)
+        node.must('undo', '-collection=dropped')
+        c.ok('the file is back', node.wait('the file', lambda: node.read(fid) == b'kept'))
 
 
 def a_separate_server_starts_with_a_wrong_clock(c, has_key, has_master):
@@ -95,6 +113,19 @@ def a_separate_server_starts_with_a_wrong_clock(c, has_key, has_master):
         s.wait('its return', lambda: wrong in s.full(volume_id) and status()[0] == 0, explain=lambda: status()[1])
 
 
+def a_keyed_server_returns_after_a_pause(c):
+    """Its monotonic clock has missed an hour, so it takes the masters' time to be an hour earlier than it is."""
+    keys = [Keys(o.dfs).option]
+    with ReplicaCluster(o.dfs, 1, 1, keys, keys) as s:
+        clock = WallClock(*s.everybody())
+        s.start().wait('the server', lambda: s[0].nodes())
+        time.sleep(3)
+        s[0].end()
+        clock.set(3600)
+        s[0].start()
+        c.ok('a write', s.wait('a write', lambda: upload(s[0].assign('replication=000'), b'new')))
+
+
 def a_separate_gateway_starts_with_a_wrong_clock(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']) as gateway:
         clock = WallClock(gateway)
@@ -110,7 +141,7 @@ def a_separate_gateway_starts_with_a_wrong_clock(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [*((a_single_node_loses_nothing, x, at_boot) for x in (AHEAD_S, -3650 * DAY_S) for at_boot in (False, True)),
-                   (a_single_node_catches_up, False), (a_single_node_catches_up, True),
+                   (a_single_node_catches_up, False), (a_single_node_catches_up, True), a_single_node_that_boots_ahead_keeps_its_trash,
                    *((a_separate_server_starts_with_a_wrong_clock, *x) for x in ((False, True), (False, False), (True, True), (True, False))),
-                   a_separate_gateway_starts_with_a_wrong_clock])
+                   a_keyed_server_returns_after_a_pause, a_separate_gateway_starts_with_a_wrong_clock])
 checks.done()

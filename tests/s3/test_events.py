@@ -287,13 +287,13 @@ def a_correction_resends_rejected_events(c, how):
 
 
 def the_sequencers_of_a_name_only_grow(c, remover):
-    """Each new bucket is in another partition, and finds the clock set back."""
+    """Each new bucket is in another partition, and finds the clock set back.  A larger jump would be ignored."""
     clock = pathlib.Path(temp_dir(), 'clock')
     clock.write_bytes(bytes(8))
     with S3Server(o.dfs, ['-s3.partitions=3'], {'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(clock)}).up() as node:
         webhook, s3 = Webhook(), node.client()
         node.must('s3', 'target', 'new', 'inbox', '-webhook=' + webhook.url, '-buckets=inbox')
-        for i, ahead_s in enumerate([0, 600, 400, 200, 0]):
+        for i, ahead_s in enumerate([0, 110, 75, 40, 0]):
             with clock.open('r+b') as f:
                 f.write(ahead_s.to_bytes(8, sys.byteorder))
             put_rules(s3, s3.create_bucket('inbox'), rule('inbox')).must()
@@ -320,7 +320,7 @@ def the_sequencers_grow_after_an_undo(c):
         webhook, s3 = Webhook(), node.client()
         s3.create_bucket('in-partition-0')
         node.must('s3', 'target', 'new', 'inbox', '-webhook=' + webhook.url, '-buckets=inbox')
-        for i, ahead_s in enumerate([0, 600]):
+        for i, ahead_s in enumerate([0, 110]):
             set_clock(ahead_s)
             put_rules(s3, s3.create_bucket('inbox'), rule('inbox')).must()
             s3.put('inbox', 'a', b'%d' % i).must()

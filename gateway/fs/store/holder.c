@@ -8,7 +8,6 @@
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/grants.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 
 int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
 {
@@ -45,7 +44,7 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
         return fs_space_sweep(t, step);
     if (job == FS_JOB_CLIENTS)
         return fs_clients_sweep(t, step);
-    t->rows.now_ms = cluster_clock_expiry_ns() / NS_PER_MS;
+    t->rows.now_ms = sweep_expiry_time_ms(t->holder->store->undo_days);
     if (job == FS_JOB_GARBAGE)
         return fs_trash_sweep(t, step);
     if (job == FS_JOB_SUBVOLUMES)

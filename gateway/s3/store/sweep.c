@@ -4,7 +4,6 @@
 #include <inttypes.h>
 
 #include "gateway/s3/base/lifecycle.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 
 #define TOTALS_MS 2000u /* the totals are added up at most this often */
@@ -27,7 +26,7 @@ static int run_step(void *arg, uint32_t job, struct map_txn *map, struct sweep_s
 
     s3_txn_init(&t, h, map);
     if (job != SWEEP_GRANTS) {
-        t.now_ms = cluster_clock_expiry_ns() / NS_PER_MS;
+        t.now_ms = sweep_expiry_time_ms(h->gateway->options->undo_days);
         t.now_s = t.now_ms / 1000;
     }
     int rc = h->sweep_jobs[job].step(&t, step);

@@ -9,8 +9,10 @@
 #include "needle/bytes.h"
 #include "net/sys/cluster_clock.h"
 
-#define HOUR_S 3600
-#define DAY_S  86400
+#define HOUR_S       3600
+#define DAY_S        86400
+#define WEEK_NS      (7 * NS_PER_S * DAY_S)
+#define AHEAD_WAIT_S 300
 
 /* The true time is START_S + mono_s, and the system clock is ahead of it by error_s. */
 static const int64_t START_S = 1800000000;
@@ -52,7 +54,7 @@ static void vote(int64_t first_ahead_s, int64_t second_ahead_s, bool are_masters
         assert_int_equal(clock_wall_ns(), true_ns(ahead_s));                                                                       \
     } while (0)
 
-static void a_jump_is_ignored_for_as_long_as_it_is(void **state)
+static void dates_follow_a_jump_ahead_long_before_expiry(void **state)
 {
     (void)state;
     start(CLOCK_ALONE, 0, 0);
@@ -61,14 +63,111 @@ static void a_jump_is_ignored_for_as_long_as_it_is(void **state)
     error_s = 60 + HOUR_S;
     assert_int_equal(clock_wall_ns(), true_ns(60)); /* before the guard has looked */
     assert_times(60, 60);
-    mono_s += HOUR_S - 1;
+    mono_s += AHEAD_WAIT_S - 1;
     assert_times(60, 60);
     error_s = 90 * DAY_S; /* another jump starts another wait */
     assert_times(60, 60);
-    mono_s += DAY_S - 1;
+    mono_s += AHEAD_WAIT_S - 1;
     assert_times(60, 60);
     mono_s++;
+    assert_times(90 * DAY_S, 60);
+    assert_int_equal(cluster_clock_checkpoint_ns(), true_ns(60));
+    mono_s += DAY_S - 1;
+    assert_times(90 * DAY_S, 60);
+    mono_s++;
     assert_times(90 * DAY_S, 90 * DAY_S);
+    assert_int_equal(cluster_clock_expiry_for_ns(53 * WEEK_NS), true_ns(90 * DAY_S)); /* the step is small for that span */
+    mono_s += 6 * DAY_S - 1;
+    assert_int_equal(cluster_clock_expiry_for_ns(WEEK_NS), true_ns(60));
+    mono_s++;
+    assert_int_equal(cluster_clock_expiry_for_ns(WEEK_NS), true_ns(90 * DAY_S));
+}
+
+static void a_jump_back_is_ignored_for_a_day(void **state)
+{
+    (void)state;
+    start(CLOCK_ALONE, 0, 0);
+    error_s = -90 * DAY_S;
+    assert_times(0, -90 * DAY_S);
+    mono_s += DAY_S - 1;
+    assert_times(0, -90 * DAY_S);
+    mono_s++;
+    assert_times(-90 * DAY_S, -90 * DAY_S);
+}
+
+/* The jump has lasted until the own time follows it. */
+static void step_to(int64_t ahead_s)
+{
+    error_s = ahead_s;
+    (void)cluster_clock_own_ns();
+    mono_s += AHEAD_WAIT_S;
+    assert_int_equal(cluster_clock_own_ns(), true_ns(ahead_s));
+}
+
+static void a_step_is_undone_by_a_correction(void **state)
+{
+    (void)state;
+    start(CLOCK_ALONE, 0, 0);
+    step_to(10 * DAY_S);
+    step_to(90 * DAY_S);
+    assert_times(90 * DAY_S, 0);
+    assert_int_equal(cluster_clock_omitted_step_ns(), 90 * NS_PER_S * DAY_S);
+    error_s = 0;
+    assert_times(0, 0);
+    assert_int_equal(cluster_clock_omitted_step_ns(), 0);
+}
+
+static void a_step_of_all_masters_postpones_expiry(void **state)
+{
+    (void)state;
+    start(CLOCK_VOTER, 0, 0);
+    vote(0, 0, true);
+    step_to(90 * DAY_S);
+    vote(90 * DAY_S, 90 * DAY_S, true);
+    assert_times(90 * DAY_S, 0);
+    struct clock_reading reading = cluster_clock_reading();
+
+    start(CLOCK_FOLLOWER, 90 * DAY_S, 0);
+    cluster_clock_hear(reading);
+    assert_times(90 * DAY_S, 0);
+    start(CLOCK_VOTER, -3650 * DAY_S, 0); /* its first majority is no step */
+    vote(0, DAY_S, true);
+    vote(0, 0, true);
+    assert_times(0, 0);
+}
+
+static void volume_servers_keep_the_time_of_a_master_that_jumps(void **state)
+{
+    (void)state;
+    start(CLOCK_ALONE, 0, 0);
+    vote(0, 0, false);
+    step_to(90 * DAY_S);
+    vote(0, 0, false);
+    assert_times(0, 0);
+}
+
+static void a_paused_follower_proves_with_its_system_clock(void **state)
+{
+    (void)state;
+    start(CLOCK_FOLLOWER, 0, 0);
+    cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(0), true});
+    error_s = HOUR_S;
+    assert_int_equal(cluster_clock_proof_s(), true_ns(0) / NS_PER_S);
+    mono_s += CLOCK_READING_AGE_MAX_MS / 1000 + 1;
+    assert_int_equal(cluster_clock_proof_s(), true_ns(HOUR_S) / NS_PER_S);
+    cluster_clock_hear((struct clock_reading){true_ns(HOUR_S), true_ns(HOUR_S), true});
+    assert_times(HOUR_S, HOUR_S);
+}
+
+static void a_follower_of_old_masters_follows_its_clock(void **state)
+{
+    (void)state;
+    start(CLOCK_FOLLOWER, DAY_S, 0);
+    cluster_clock_hear((struct clock_reading){.time_ns = 0});
+    error_s = 0;
+    assert_times(0, 0);
+    error_s = 90 * DAY_S;
+    assert_times(90 * DAY_S, 0);
 }
 
 static void a_downtime_postpones_expiry_across_restarts(void **state)
@@ -167,7 +266,13 @@ int main(void)
 {
     static const struct clock_ops ops = {.wall_ns = system_ns, .mono_ns = mono_ns};
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_jump_is_ignored_for_as_long_as_it_is),
+        cmocka_unit_test(dates_follow_a_jump_ahead_long_before_expiry),
+        cmocka_unit_test(a_jump_back_is_ignored_for_a_day),
+        cmocka_unit_test(a_step_is_undone_by_a_correction),
+        cmocka_unit_test(a_step_of_all_masters_postpones_expiry),
+        cmocka_unit_test(volume_servers_keep_the_time_of_a_master_that_jumps),
+        cmocka_unit_test(a_paused_follower_proves_with_its_system_clock),
+        cmocka_unit_test(a_follower_of_old_masters_follows_its_clock),
         cmocka_unit_test(a_downtime_postpones_expiry_across_restarts),
         cmocka_unit_test(a_start_behind_the_checkpoint_follows_the_correction),
         cmocka_unit_test(masters_outvote_a_clock),

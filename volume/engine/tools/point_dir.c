@@ -243,9 +243,14 @@ void point_dir_close(struct point_dir *d)
 
 /* ---- new points ---- */
 
+static uint64_t own_time_ns(const struct point_dir *d)
+{
+    return cluster_clock_time_for_ns(max_u64(d->keep_s, CLOCKS_DIFFER_S) * NS_PER_S);
+}
+
 uint64_t point_dir_time(struct point_dir *d)
 {
-    uint64_t now_ns = cluster_clock_reading().time_ns;
+    uint64_t now_ns = own_time_ns(d);
 
     if (now_ns / NS_PER_S != d->newest.time_s)
         return now_ns / NS_PER_S;
@@ -423,7 +428,7 @@ int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, bool
 static int expire_points(struct point_dir *d, uint64_t source_s)
 {
     struct point_list *list = &d->points;
-    uint64_t own_s = cluster_clock_reading().time_ns / NS_PER_S;
+    uint64_t own_s = own_time_ns(d) / NS_PER_S;
     struct point_terms terms = {.keep_s = d->keep_s,
                                 .now_s = source_s != 0 ? min_u64(own_s, source_s) : own_s,
                                 .latest_s = max_u64(own_s, source_s),

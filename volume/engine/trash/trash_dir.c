@@ -47,8 +47,11 @@ const char *trash_dir_path(const struct volume *v, uint64_t time_ns, const char 
 
 static uint64_t horizon_ns(const struct disk_location *loc, bool is_content)
 {
-    uint64_t span_ns = loc->shared->options.trash_ns, now_ns = cluster_clock_expiry_ns();
+    uint64_t span_ns = loc->shared->options.trash_ns, mono_ns = clock_mono_ns();
+    uint64_t now_ns = cluster_clock_expiry_for_ns(span_ns);
 
+    if (mono_ns < loc->trash_guard.doubted_until_ns)
+        now_ns = min_u64(now_ns, mono_ns + loc->trash_guard.offset_ns);
     return span_ns == 0 ? UINT64_MAX : now_ns - min_u64(now_ns, is_content ? min_u64(span_ns, CONTENT_SPAN_NS) : span_ns);
 }
 
@@ -308,6 +311,36 @@ static int remove_unfinished(void *arg, const struct trash_file *f)
     return strcmp(f->suffix, TRASH_TEMP_SUFFIX) == 0 && !f->loc->read_only ? disk_unlink(f->path) : 0;
 }
 
+struct ages {
+    uint64_t oldest_ns, newest_ns;
+};
+
+static int note_age(void *arg, const struct trash_file *f)
+{
+    struct ages *a = arg;
+
+    if (strcmp(f->suffix, TRASH_ROLLBACK_SUFFIX) != 0)
+        *a = (struct ages){min_u64(a->oldest_ns, f->time_ns), f->time_ns};
+    return 0;
+}
+
+/* A file that should have expired long ago shows a downtime, or a clock that is ahead. Other clocks may share that error, and to
+ * keep the trash costs only spare space. So for one more span, ages are measured from the newest file. */
+static void doubt_clock_if_overdue(struct disk_location *loc)
+{
+    uint64_t now_ns = clock_wall_ns(), span_ns = loc->shared->options.trash_ns, margin_ns = span_ns / CLOCK_SPAN_PARTS;
+    struct ages a = {now_ns, now_ns};
+
+    (void)trash_dir_each(loc, 0, note_age, &a);
+    if (span_ns == 0 || now_ns - a.oldest_ns <= span_ns + margin_ns || a.newest_ns >= now_ns - margin_ns)
+        return;
+    uint64_t mono_ns = clock_mono_ns();
+
+    loc->trash_guard.offset_ns = a.newest_ns - mono_ns;
+    loc->trash_guard.doubted_until_ns = mono_ns + span_ns;
+    log_warning("the clock has jumped ahead or the server was long offline: trash expiry in '%s' is postponed", loc->dir);
+}
+
 void trash_dir_attach(struct disk_location *loc)
 {
     char dir[TRASH_PATH_MAX];
@@ -317,6 +350,7 @@ void trash_dir_attach(struct disk_location *loc)
         return;
     atomic_store(&loc->has_trash, disk_stat(trash_dir_of(loc, dir), &st) != DFS_ENOTFOUND);
     (void)trash_dir_each(loc, 0, remove_unfinished, NULL);
+    doubt_clock_if_overdue(loc);
     pthread_mutex_init(&loc->trash_guard.lock, NULL);
     pthread_rwlock_wrlock(&attached_lock);
     loc->next_trash = attached;

@@ -1,5 +1,5 @@
-/* Keeps the trash from being emptied needlessly, when evicting frees no space because a snapshot holds the blocks.
- * Internal to the engine. It does no I/O. */
+/* Keeps the trash from being emptied needlessly: after a start with the clock ahead, or when evicting frees no space because a
+ * snapshot holds the blocks. Internal to the engine. It does no I/O. */
 #ifndef DFS_VOLUME_ENGINE_TRASH_TRASH_GUARD_H
 #define DFS_VOLUME_ENGINE_TRASH_TRASH_GUARD_H
 
@@ -8,6 +8,9 @@
 #include <stdint.h>
 
 struct trash_guard {
+    /* Constant once the directory is attached. Until doubted_until_ns, ages are measured by the monotonic clock plus the offset. */
+    uint64_t doubted_until_ns, offset_ns;
+
     pthread_mutex_t lock;  /* protects the fields below; held during an eviction */
     uint32_t futile_count; /* consecutive evictions that freed too little */
     uint64_t futile_bytes; /* bytes that they should have freed */
