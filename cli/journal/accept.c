@@ -103,8 +103,9 @@ static int accept_one(struct journal_admin *a, const struct tool_options *o, con
         status = tool_complain("journal accept", "cannot take %s: %s%s", journal_label(name, 0).text, a->error,
                                rc == DFS_EBUSY && !o->force ? ". Stop that gateway, or add -force" : "");
     else if (is_fs)
-        printf("Partition '%s' continues with the changes before the first one that is unavailable. To verify the file systems, "
-               "start a gateway and run: %s\n",
+        printf("Partition '%s' continues with the changes before the first one that is unavailable. If its file system is still "
+               "mounted, mount it again, because the host may have cached the lost changes. To verify the file systems, start a "
+               "gateway and run: %s\n",
                name, advice_command("dfs fs check -master %s", o->server).text);
     else if (journal_is_partition(name))
         printf("Partition '%s' continues with the changes before the first one that is unavailable. To verify its objects and the "
