@@ -200,8 +200,6 @@ static int open_all(struct plan *p, struct disk_location **opened)
     for (uint32_t i = 0; i < p->added_count; i++)
         for (size_t k = 0; k < ARRAY_LEN(first_files); k++)
             is_new[i][k] = disk_stat(first_file(p->added[i].path, k, path), &st) == DFS_ENOTFOUND;
-    for (uint32_t i = 0; p->request->is_dry_run && i < p->added_count; i++)
-        p->added[i].disk_type = ""; /* opening a journal directory as such empties it if it was rolled back */
     int rc = slots_open(p->disks, p->added, p->added_count, opened, p->request->why);
     if (rc == 0 && !p->request->is_dry_run)
         return 0;

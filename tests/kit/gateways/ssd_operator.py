@@ -1,15 +1,39 @@
 """An operator who follows the advice of dfs after a journal directory is lost, and the events that lead to that."""
+import contextlib
 import pathlib
 import shutil
 import time
+from collections.abc import Iterator
 
 from kit.backup.site import advice_in
-from kit.gateways.ssd_site import SsdSite
+from kit.checks import Checks
+from kit.gateways.ssd_site import Clients, SsdSite
 from kit.node import empty_directory
 from kit.system import temp_dir
+from kit.wait import eventually
 
 ROUNDS = 12
 ROUND_S = 4
+
+
+@contextlib.contextmanager
+def written_site(dfs: str, count: int) -> Iterator[tuple[SsdSite, Clients]]:
+    """One write of each client is on the SSDs.  The creation of the bucket and of the file system is in the data directories."""
+    with SsdSite(dfs, count).begin() as site:
+        site.end()
+        with Clients(site.up(0)) as clients:
+            site.wait_on_ssd()
+            clients.write(1)
+            yield site, clients
+
+
+def crash(site: SsdSite, clients: Clients) -> None:
+    site.stop()
+    clients.close()
+
+
+def check_status(c: Checks, site: SsdSite, words: str) -> None:
+    c.ok(f'the status says "{words}"', eventually(lambda: words in site.status_text()), site.status_text())
 
 
 def follow_status(site: SsdSite) -> list[str]:
@@ -31,6 +55,16 @@ def follow_status(site: SsdSite) -> list[str]:
 
 def has_accepted_loss(transcript: list[str]) -> bool:
     return any(entry.startswith('dfs journal accept') for entry in transcript)
+
+
+def check_steps_after_loss(c: Checks, site: SsdSite, clients: Clients) -> None:
+    transcript = follow_status(site)
+    if not c.ok('the advice leads to a healthy status', site.is_healthy(), [*transcript, site.status_text()]):
+        return
+    c.ok('the loss is accepted by name', has_accepted_loss(transcript), transcript)
+    with Clients(site) as successors:
+        successors.write(clients.written)
+        c.equal('new clients can repeat the writes', successors.missing(clients.written), [])
 
 
 class Snapshot:

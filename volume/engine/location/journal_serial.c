@@ -32,6 +32,7 @@
 #define PAUSE_MS        100u  /* between two numbers; a rollback by less than this may go unnoticed */
 #define FLUSH_MS        5000u /* after which a copy is flushed; a power failure may lose the later ones */
 #define LOG_INTERVAL_MS 60000u
+#define DAMAGE_GAP      (UINT64_C(1) << 40) /* more than a directory counts in its life */
 
 struct dir_record {
     char uuid[STORE_UUID_MAX];
@@ -47,6 +48,7 @@ struct dir_records {
 struct journal_serial {
     struct disk_location *loc;
     struct dir_records records; /* the first is that of `loc`; they belong to the thread while it runs */
+    bool is_name_flushed;       /* of OWN_FILE_NAME; an earlier process may have been killed before it did that */
     uint64_t rolled_back_ms;    /* when that was found; 0: it was not */
     pthread_t thread;
     bool has_thread;
@@ -63,7 +65,7 @@ struct record_file {
     const char *name;
     char text[FILE_BYTES_MAX + 1];
     size_t bytes;
-    bool flushes;
+    bool flushes, flushes_name;
     int rc;
 };
 
@@ -174,6 +176,8 @@ static int overwrite_or_replace(const char *path, const struct record_file *f)
     rc = disk_write(fd, f->text, f->bytes, 0);
     if (rc == 0 && f->flushes)
         rc = disk_datasync(fd);
+    if (rc == 0 && f->flushes_name)
+        rc = disk_sync_folder(f->dir->dir);
     disk_close(&fd);
     return rc;
 }
@@ -207,13 +211,14 @@ static bool write_file(struct disk_location *dir, struct record_file *f)
 
 static bool store_own(struct journal_serial *js, uint64_t serial)
 {
-    struct record_file f = {.name = OWN_FILE_NAME, .flushes = true};
+    struct record_file f = {.name = OWN_FILE_NAME, .flushes = true, .flushes_name = !js->is_name_flushed};
     struct dir_record next = js->records.v[0];
 
     next.serial = serial;
     format_file(&next, 1, &f);
     if (!write_file(js->loc, &f))
         return false;
+    js->is_name_flushed = true;
     js->records.v[0].serial = serial;
     return true;
 }
@@ -327,8 +332,8 @@ void journal_serial_free(struct journal_serial *js)
 /* ---- a directory that was rolled back ---- */
 
 /* A missing file counts as number 0, because the directory may come from a snapshot that is older than the file.  A damaged one is
- * no evidence of a rollback. */
-static uint64_t read_own_serial(struct disk_location *loc, uint64_t if_damaged)
+ * no evidence of a rollback.  Its new number must also exceed the copies in data directories that are missing now. */
+static uint64_t read_own_serial(struct disk_location *loc, uint64_t expected)
 {
     struct dir_records own = {.count = 0};
 
@@ -336,7 +341,7 @@ static uint64_t read_own_serial(struct disk_location *loc, uint64_t if_damaged)
         return 0;
     const struct dir_record *r = find_record(&own, loc->uuid);
 
-    return r != NULL ? r->serial : if_damaged;
+    return r != NULL ? r->serial : expected + DAMAGE_GAP;
 }
 
 /* Only the journals' volumes belong here.  Those of a former data directory stay, because a quarantine ends with their removal. */
@@ -394,13 +399,15 @@ static int empty_directory(struct disk_location *loc)
     return disk_replace_file(path, loc->uuid, UUID_BYTES);
 }
 
-int journal_serial_open(struct disk_location *loc, char why[DIR_WHY_MAX])
+int journal_serial_open(struct disk_location *loc)
 {
+    if (!disk_type_is_journal(loc->disk_type) || loc->shared->options.look_only)
+        return 0;
     struct journal_serial *js = calloc(1, sizeof *js);
     struct dir_records copies;
 
     if (js == NULL)
-        return dir_fail(why, DFS_ENOMEM, "cannot open '%s': out of memory", loc->dir_as_given);
+        return DFS_ENOMEM;
     js->loc = loc;
     pthread_mutex_init(&js->lock, NULL);
     pthread_cond_init(&js->changed, NULL);
@@ -412,14 +419,13 @@ int journal_serial_open(struct disk_location *loc, char why[DIR_WHY_MAX])
     uint64_t serial = read_own_serial(loc, expected);
 
     if (serial < expected) {
+        log_warning("-journalDir '%s' was rolled back to an earlier state (serial number %" PRIu64 " instead of %" PRIu64
+                    "): quarantining its replicas, to use it like an empty directory",
+                    loc->dir_as_given, serial, expected);
         int rc = empty_directory(loc);
 
         if (rc != 0)
-            return dir_fail(why, rc, "'%s' was rolled back to an earlier state, and its replicas cannot be quarantined: %s",
-                            loc->dir_as_given, dfs_err_text(rc));
-        log_warning("-journalDir '%s' was rolled back to an earlier state (serial number %" PRIu64 " instead of %" PRIu64
-                    "): its replicas are quarantined, and it is used like an empty directory",
-                    loc->dir_as_given, serial, expected);
+            return rc;
         js->rolled_back_ms = clock_mono_ms();
     }
     struct dir_record *own = &js->records.v[js->records.count++];
@@ -439,53 +445,11 @@ uint64_t store_journal_dir_rolled_back_ms(struct store *s, uint32_t index)
     return js != NULL ? js->rolled_back_ms : 0;
 }
 
-/* ---- a directory that the options no longer name ---- */
-
-static bool is_open(const struct store *s, const char *path, const char *uuid)
-{
-    for (uint32_t i = 0; i < s->location_count; i++)
-        if (strcmp(s->locations[i]->dir, path) == 0 || strcmp(s->locations[i]->uuid, uuid) == 0)
-            return true;
-    return false;
-}
-
-static int stop_at_data_file(const char *name, void *arg)
-{
-    struct bytes base;
-
-    (void)arg;
-    return name_strip_suffix(bytes_str(name), ".dat", &base) ? DFS_EEXIST : 0;
-}
-
-static bool still_has_volumes(const struct dir_record *r)
-{
-    char uuid[STORE_UUID_MAX];
-
-    if (journal_dir_probe_hangs(r->path) || store_dir_read_uuid(r->path, uuid) != 0 || strcmp(uuid, r->uuid) != 0)
-        return false;
-    return disk_list(r->path, stop_at_data_file, NULL) == DFS_EEXIST;
-}
-
-void store_find_unused_journal_dir(struct store *s)
+void journal_serial_each_recorded(struct store *s, recorded_dir_fn *fn)
 {
     struct dir_records copies;
 
-    if (store_journal_dir_error(s) != NULL)
-        return;
     read_copies(s, &copies);
-    for (const struct dir_record *r = copies.v; r < copies.v + copies.count; r++) {
-        if (is_open(s, r->path, r->uuid) || !still_has_volumes(r))
-            continue;
-        memcpy(s->unused_journal_dir, r->path, sizeof s->unused_journal_dir);
-        memcpy(s->unused_journal_uuid, r->uuid, sizeof s->unused_journal_uuid);
-        log_warning("-journalDir is not set to '%s', which this server has used before and which still has volumes", r->path);
-        return;
-    }
-}
-
-const char *store_unused_journal_dir(const struct store *s)
-{
-    if (s->unused_journal_dir[0] == '\0' || is_open(s, s->unused_journal_dir, s->unused_journal_uuid))
-        return NULL;
-    return s->unused_journal_dir;
+    for (const struct dir_record *r = copies.v; r < copies.v + copies.count; r++)
+        fn(s, r->path, r->uuid);
 }

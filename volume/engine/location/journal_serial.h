@@ -8,10 +8,14 @@
 
 #include "volume/engine/location/disk_location.h"
 
-/* Sets loc->serial for a journal directory that is locked, and whose volumes are not listed yet.  If the directory was rolled back,
- * its replicas are quarantined and it gets a new id, so that the masters treat it like an empty one.  An error sets `why`, and the
- * directory must not be used then.  Blocks. */
-int journal_serial_open(struct disk_location *loc, char why[DIR_WHY_MAX]);
+/* Sets loc->serial if this is a journal directory.  If it was rolled back, its replicas are quarantined and it gets a new id, so
+ * that the masters treat it like an empty one.  Call it after all checks of the directory, and before its volumes are listed.  It
+ * must not be used after an error, which is DFS_ENOMEM or that of the quarantine.  Blocks. */
+int journal_serial_open(struct disk_location *loc);
+
+typedef void recorded_dir_fn(struct store *s, const char *path, const char *uuid);
+/* Calls fn for each journal directory that the data directories have a record of, beginning with the latest.  Blocks. */
+void journal_serial_each_recorded(struct store *s, recorded_dir_fn *fn);
 
 /* The next four accept NULL, which is the serial of a data directory. */
 

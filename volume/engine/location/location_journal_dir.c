@@ -9,6 +9,8 @@
 #include "net/cluster/uuid.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
+#include "volume/engine/location/journal_serial.h"
+#include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
 
 /* A file in the data directories.  It has the -journalDir as given and then its mount point, each ended by a NUL. */
@@ -193,6 +195,18 @@ static int check_readable(const struct disk_location *loc, char why[DIR_WHY_MAX]
     return 0;
 }
 
+static int check_serial(struct disk_location *loc, char why[DIR_WHY_MAX])
+{
+    int rc = journal_serial_open(loc);
+
+    if (rc == 0)
+        return 0;
+    if (rc == DFS_ENOMEM)
+        return dir_fail(why, rc, "cannot open '%s': out of memory", loc->dir_as_given);
+    return dir_fail(why, rc, "'%s' was rolled back to an earlier state, and its replicas cannot be quarantined: %s",
+                    loc->dir_as_given, dfs_err_text(rc));
+}
+
 bool store_journal_dir_is_in_memory(struct store *s, uint32_t index)
 {
     return s->locations[index]->is_in_memory;
@@ -222,6 +236,8 @@ struct disk_location *store_open_journal_dir(struct store *s, const struct dir_s
         rc = check_cluster(loc, why);
     if (rc == 0)
         rc = check_readable(loc, why);
+    if (rc == 0)
+        rc = check_serial(loc, why);
     if (rc != 0) {
         disk_location_free(loc);
         start_without(s);
@@ -229,4 +245,53 @@ struct disk_location *store_open_journal_dir(struct store *s, const struct dir_s
     }
     save_mount_point(loc);
     return loc;
+}
+
+/* ---- a directory that the options no longer name ---- */
+
+static bool is_open(const struct store *s, const char *path, const char *uuid)
+{
+    for (uint32_t i = 0; i < s->location_count; i++)
+        if (strcmp(s->locations[i]->dir, path) == 0 || strcmp(s->locations[i]->uuid, uuid) == 0)
+            return true;
+    return false;
+}
+
+static int stop_at_data_file(const char *name, void *arg)
+{
+    struct bytes base;
+
+    (void)arg;
+    return name_strip_suffix(bytes_str(name), ".dat", &base) ? DFS_EEXIST : 0;
+}
+
+static bool still_has_volumes(const char *path, const char *uuid)
+{
+    char found[STORE_UUID_MAX];
+
+    if (journal_dir_probe_hangs(path) || store_dir_read_uuid(path, found) != 0 || strcmp(found, uuid) != 0)
+        return false;
+    return disk_list(path, stop_at_data_file, NULL) == DFS_EEXIST;
+}
+
+static void note_if_unused(struct store *s, const char *path, const char *uuid)
+{
+    if (s->unused_journal_dir[0] != '\0' || is_open(s, path, uuid) || !still_has_volumes(path, uuid))
+        return;
+    snprintf(s->unused_journal_dir, sizeof s->unused_journal_dir, "%s", path);
+    snprintf(s->unused_journal_uuid, sizeof s->unused_journal_uuid, "%s", uuid);
+    log_warning("-journalDir is not set to '%s', which this server has used before and which still has volumes", path);
+}
+
+void store_find_unused_journal_dir(struct store *s)
+{
+    if (store_journal_dir_error(s) == NULL)
+        journal_serial_each_recorded(s, note_if_unused);
+}
+
+const char *store_unused_journal_dir(const struct store *s)
+{
+    if (s->unused_journal_dir[0] == '\0' || is_open(s, s->unused_journal_dir, s->unused_journal_uuid))
+        return NULL;
+    return s->unused_journal_dir;
 }

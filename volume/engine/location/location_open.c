@@ -255,18 +255,13 @@ int disk_location_open(struct store *store, const struct dir_spec *spec, struct 
         rc = learn_identity(loc, why);
     if (rc == 0)
         rc = take_lock(loc, why);
-    if (rc == 0) {
-        read_or_make_uuid(loc);
-        location_cluster_read(loc);
-    }
-    if (rc == 0 && disk_type_is_journal(loc->disk_type) && !loc->shared->options.look_only) {
-        loc->is_in_memory = mount_is_in_memory(loc->dir);
-        rc = journal_serial_open(loc, why);
-    }
     if (rc != 0) {
         disk_location_free(loc);
         return rc;
     }
+    read_or_make_uuid(loc);
+    location_cluster_read(loc);
+    loc->is_in_memory = disk_type_is_journal(loc->disk_type) && mount_is_in_memory(loc->dir);
     *out = loc;
     return 0;
 }

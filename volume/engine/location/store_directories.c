@@ -13,6 +13,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
+#include "volume/engine/location/journal_serial.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
@@ -155,7 +156,9 @@ int store_dir_publish(struct disk_location *loc, uint32_t index)
 
     CHECK(former != NULL ? former->state == DIR_CLOSED : index == s->location_count && index < STORE_LOCATIONS_MAX);
     loc->state = DIR_JOINING;
-    int rc = disk_location_start(loc, index);
+    int rc = journal_serial_open(loc);
+    if (rc == 0)
+        rc = disk_location_start(loc, index);
     if (rc == 0)
         rc = disk_monitor_start(loc->monitor);
     if (rc != 0) {

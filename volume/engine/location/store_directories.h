@@ -35,7 +35,7 @@ int store_dirs_open(struct store *s, const struct dir_spec *specs, uint32_t coun
                     struct disk_location **out, char why[DIR_WHY_MAX]);
 void store_dir_discard(struct disk_location *loc);
 /* Starts the directory's threads, and puts it into a slot that is CLOSED or is the next new one.  It takes ownership of loc, also
- * on failure.  DFS_ENOMEM, DFS_ENOTHREAD.  Blocks. */
+ * on failure.  DFS_ENOMEM, DFS_ENOTHREAD, or an error of journal_serial_open().  Blocks. */
 int store_dir_publish(struct disk_location *loc, uint32_t index);
 /* Lists the volumes of a JOINING directory, begins to load them, and lets it accept new ones.  After an error,
  * the directory must be released.  Blocks. */
