@@ -82,7 +82,7 @@ static int take_response(struct flush_call *c, int status, struct bytes body)
         c->stranded = json_integer_value(json_object_get(root, "Stranded"));
         snprintf(c->name, sizeof c->name, "%s", survey_text(root, "Name"));
     } else if (status >= 500) {
-        snprintf(c->error, sizeof c->error, "the masters have no leader");
+        snprintf(c->error, sizeof c->error, "the masters have no leader, or are starting");
         rc = DFS_EUNAVAILABLE;
     } else {
         snprintf(c->error, sizeof c->error, "the masters are too old or reject the request (status %d)", status);

@@ -3,6 +3,7 @@
 #include "master/api/master_req.h"
 #include "master/journals/open_failures.h"
 #include "master/journals/root_watch.h"
+#include "master/lookup.h"
 #include "needle/err.h"
 #include "net/sys/cluster_clock.h"
 
@@ -88,6 +89,10 @@ void master_journal_flush(struct master_req *q)
     struct jsonw w;
 
     root_watch_flush_ssds(q->master, &tails);
+    if (lookup_starting(q->master) && !master_server_has_ssd_volumes(q->master)) { /* the counts would be 0 for lack of reports */
+        http_reply_error(q->http, 503, "the volume servers have not registered yet");
+        return;
+    }
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
     jsonw_put_u64(&w, "Moving", tails.moving);
