@@ -156,7 +156,8 @@ static void check_fences(const struct cluster_check *e)
             continue;
         struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
 
-        finding_say(f.what, "No running gateway can open the virtual disk '%s', because it was taken from each of them.", reg->name);
+        finding_say(f.what, "No running gateway can open the virtual disk '%s', because it was taken from each of them.",
+                    reg->name);
         finding_say(f.advice, "Stop the guest that used it, if that still runs, and then lift the fence: %s",
                     advice_command("dfs nbd migrate -master %s -to %s %s", e->master->self, g->text, reg->name).text);
         findings_add(e->out, &f);

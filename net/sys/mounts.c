@@ -3,13 +3,10 @@
 
 #include <errno.h>
 #include <libgen.h>
-#include <linux/magic.h>
 #include <mntent.h>
-#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "net/sys/disk.h"
@@ -121,9 +118,20 @@ bool mount_has_own_device(const char *path)
     return disk_stat(path, &own) == 0 && disk_stat(parent, &above) == 0 && own.st_dev != above.st_dev;
 }
 
-bool mount_is_in_memory(const char *path)
+/* Of several mounts at one point, the last is the visible one. */
+bool mount_is_in_memory(const char *resolved)
 {
-    struct statfs fs;
+    char mount_point[PATH_MAX], line[2 * PATH_MAX];
+    bool is_in_memory = false;
+    struct mntent m;
 
-    return statfs(path, &fs) == 0 && (fs.f_type == TMPFS_MAGIC || (uint32_t)fs.f_type == RAMFS_MAGIC);
+    mount_point_of(MOUNTS_CURRENT, resolved, mount_point);
+    FILE *f = setmntent(MOUNTS_CURRENT, "re");
+    if (f == NULL)
+        return false;
+    while (getmntent_r(f, &m, line, sizeof line) != NULL)
+        if (strcmp(m.mnt_dir, mount_point) == 0)
+            is_in_memory = strcmp(m.mnt_type, "tmpfs") == 0 || strcmp(m.mnt_type, "ramfs") == 0;
+    endmntent(f);
+    return is_in_memory;
 }

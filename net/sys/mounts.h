@@ -31,6 +31,6 @@ bool mount_is_missing(const char *resolved, char out[PATH_MAX]);
 /* Whether a directory is on another device than its parent.  A directory that is bound to itself is not.  Blocks. */
 bool mount_has_own_device(const char *path);
 /* Whether the path is on tmpfs or ramfs.  Blocks. */
-bool mount_is_in_memory(const char *path);
+bool mount_is_in_memory(const char *resolved);
 
 #endif
