@@ -461,7 +461,7 @@ bench-results: deps-reference ## compare dfs with other systems, and write bench
 SCORECARD := build/bench/SCORECARD.md
 BENCH_SECTIONS := writes replicas security masters undelete disks s3 disk_reference file_systems s3_large_bucket
 BENCH_PRINTERS := "s3_sessions.py --dfs dfs" "s3_events.py --dfs dfs" "s3_loops.py --build $(B)" "mirror.py --dfs dfs" \
-                  "subvolumes.py --dfs dfs" "deferred.py --dfs dfs"
+                  "subvolumes.py --dfs dfs" "deferred.py --dfs dfs" "ranges.py --dfs dfs"
 bench: deps-reference ## do that, then measure all other targets, and write build/bench/SCORECARD.md (hours)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET)
 	@rm -f build/bench/TARGETS.md; failed=; $(COMPARE) --whole --minutes 60 || failed=" results"; cp build/bench/TARGETS.md $(SCORECARD); \

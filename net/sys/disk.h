@@ -119,10 +119,7 @@ static inline bool disk_mode_writable(const struct stat *st)
     return (st->st_mode & (S_IWUSR | S_IWGRP | S_IWOTH)) != 0;
 }
 
-/* How far ahead of its readers the kernel reads a file that is opened now on that device (st_dev).  Asks /sys, never a disk. */
-#define DISK_READ_AHEAD_UNKNOWN ((uint64_t)4 << 20) /* as much as btrfs does */
-uint64_t disk_read_ahead_bytes(dev_t dev);
-/* Whether /sys calls that device rotational. */
+/* Whether /sys calls that device (st_dev) rotational. */
 bool disk_claims_rotation(dev_t dev);
 
 struct disk_space {
@@ -168,11 +165,9 @@ struct disk_residency;
 int disk_residency_new(int fd, struct disk_residency **out);
 /* Whether [pos, pos+n) is wholly in the page cache; false when it cannot be told (r is NULL, too).  Never waits for the device. */
 bool disk_resident(struct disk_residency *r, uint64_t pos, uint64_t n);
-/* What the kernel says, without the check that it tells this process the truth.  Costs half, and is enough for asking whether known
- * records lose a page: where the check fails no record is ever known. */
+/* The same at half the cost, but only as a hint: to a process that neither owns the file nor may write to it, the kernel reports
+ * every page as resident. */
 bool disk_said_resident(struct disk_residency *r, uint64_t pos, uint64_t n);
-/* Whether it can be told now: the kernel answers only those who own the file or may write to it. */
-bool disk_residency_tells(struct disk_residency *r);
 void disk_residency_free(struct disk_residency *r);
 
 #endif

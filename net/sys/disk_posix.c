@@ -149,20 +149,6 @@ static bool read_number(const char *path, uint64_t *number)
     return true;
 }
 
-uint64_t disk_read_ahead_bytes(dev_t dev)
-{
-    uint64_t kib = DISK_READ_AHEAD_UNKNOWN >> 10;
-    char path[96];
-
-    (void)snprintf(path, sizeof path, "/sys/class/bdi/%u:%u/read_ahead_kb", major(dev), minor(dev));
-    if (read_number(path, &kib))
-        return kib << 10;
-    /* A partition has none of its own: this is that of its disk.  Of some file systems (btrfs) the number names no device. */
-    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u/../queue/read_ahead_kb", major(dev), minor(dev));
-    (void)read_number(path, &kib);
-    return kib << 10;
-}
-
 bool disk_claims_rotation(dev_t dev)
 {
     uint64_t flag = 0;

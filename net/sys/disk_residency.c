@@ -136,7 +136,7 @@ static char *page_beyond(struct disk_residency *r)
     return p;
 }
 
-bool disk_residency_tells(struct disk_residency *r)
+static bool kernel_tells(struct disk_residency *r)
 {
     unsigned char there = 1;
     char *page = r == NULL ? NULL : page_beyond(r);
@@ -168,7 +168,7 @@ bool disk_said_resident(struct disk_residency *r, uint64_t pos, uint64_t n)
 
 bool disk_resident(struct disk_residency *r, uint64_t pos, uint64_t n)
 {
-    return disk_said_resident(r, pos, n) && disk_residency_tells(r);
+    return disk_said_resident(r, pos, n) && kernel_tells(r);
 }
 
 void disk_residency_free(struct disk_residency *r)

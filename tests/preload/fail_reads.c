@@ -1,5 +1,6 @@
 /* Preloaded into a server: the calls that the file FAIL_READS names ("preadv2", "sendfile") fail with EIO on files that end in .dat;
- * without that file all go through.  "data" fails reads of more than a page, and "page N" those of that page.  For the scripts only. */
+ * without that file all go through.  "data" fails reads of more than a page, and "page N" those of that page.  For the scripts
+ * only. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdio.h>
