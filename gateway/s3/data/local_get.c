@@ -71,6 +71,7 @@ void local_get_unsent(struct local_get *l, uint32_t bytes)
     l->at += l->offered - bytes;
     l->offered = 0;
     l->has_crc = false;
+    l->crc = 0; /* if nothing has been sent, a read by HTTP computes the CRC from the start */
 }
 
 void local_get_end(struct local_get *l)
