@@ -211,7 +211,8 @@ static int plan_volume(struct copy *c, struct backup_volume *n, bool is_listed)
     const struct point_copy *k = c->result;
     const struct server *s = is_listed ? choose_server(c, n) : NULL;
     bool compares = n->corrupt != 0 && k->retries_corrupt, is_whole = seems_whole(k, n);
-    bool verifies = k->verifies || backup_dir_is_marked(&k->dir->backup_dir, n);
+    bool lacks_crc = n->bytes[ARRIVAL_DAT] != 0 && n->has_crc == 0; /* without one it would never be verified */
+    bool verifies = k->verifies || lacks_crc || backup_dir_is_marked(&k->dir->backup_dir, n);
 
     n->state = VOLUME_CURRENT;
     if (s != NULL && is_whole && strcmp(s->name, n->server) == 0 && stamp_of(s, n->id) == n->history.stamp && !compares &&

@@ -6,6 +6,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/tools/point_volume.h"
@@ -76,6 +77,8 @@ static int punch_and_commit(const struct backup_dir *s, struct backup_volume nex
 {
     int punched = 0;
 
+    if (next.has_crc != 0) /* both files have just matched; this also ends a verification in the background */
+        next.verified_s = clock_wall_s();
     next.has_crc = 0;
     next.history.has_holes = 1;
     int rc = backup_dir_commit_appended(s, &next);

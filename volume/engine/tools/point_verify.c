@@ -110,7 +110,7 @@ static struct backup_volume *begin_next(struct point_verifier *v, const struct b
     return next;
 }
 
-/* Returns NULL if there is no current volume, or if a run has rewritten it.  It is due again then. */
+/* Returns NULL if there is no current volume, or if a run has rewritten or verified it.  It is then due by its stored time. */
 static struct backup_volume *find_current(const struct point_verifier *v, const struct backup_dir *s)
 {
     const struct volume_history *old = &v->volume.history;
@@ -121,8 +121,8 @@ static struct backup_volume *find_current(const struct point_verifier *v, const 
 
     if (n == NULL)
         return NULL;
-    if (n->history.file_id == old->file_id && n->history.compactions == old->compactions &&
-        n->history.has_holes == old->has_holes && n->verified_s == v->volume.verified_s)
+    if (n->history.file_id == old->file_id && n->history.compactions == old->compactions && n->has_crc != 0 &&
+        n->verified_s == v->volume.verified_s)
         return n;
     n->checked_s = 0;
     return NULL;
@@ -212,7 +212,7 @@ static int verify_volume(const struct backup_dir *s, struct backup_volume *n, st
 static void report(const struct backup_dir *s, const struct backup_volume *n, int rc, struct console *c)
 {
     if (rc == DFS_EUNSUPPORTED) {
-        console_error(c, "cannot verify volume %u, because its metadata has no checksum: stop the mirror, and repeat this", n->id);
+        console_error(c, "cannot verify volume %u, because it has no checksum yet: repeat this after the next run", n->id);
         return;
     }
     if (rc != DFS_ECORRUPT && rc != DFS_ESHORT) {
