@@ -14,7 +14,9 @@
 #include "volume/engine/volume_vif.h"
 
 /* The kernel drops only whole folios, which may be so large. */
-#define FOLIO_BYTES_MAX (2u << 20)
+#define FOLIO_BYTES_MAX    (2u << 20)
+/* The cached pages of a longer record are dropped unread. */
+#define COMPARED_BYTES_MAX (8u << 20)
 
 static const char *const state_words[] = {
     [RECORD_INTACT] = "has a changed cookie, name or time",     [RECORD_BAD_DATA] = "has a wrong checksum",
@@ -53,16 +55,20 @@ static void drop_damaged_pages(const struct scrub_run *r, const struct idx_row *
     const struct volume_gen *g = r->gen;
     uint64_t pos = needle_offset_bytes(row->offset);
     size_t n = (size_t)scrub_record_bytes(r, row);
-    struct needle_scan_item item = {.kind = NEEDLE_SCAN_RECORD};
+    bool is_intact = false;
 
     if (r->pass->part == NULL || volume_gen_has_stub(g, row->offset) || !disk_resident(g->residency, pos, n))
         return;
-    void *record = malloc(n);
+    void *record = n <= COMPARED_BYTES_MAX ? malloc(n) : NULL;
 
-    if (record != NULL && volume_gen_read_cached(g, record, n, pos) == 0)
+    if (record != NULL && volume_gen_read(g, record, n, pos) == 0) {
+        struct needle_scan_item item;
+
         needle_scan_step(g->version, bytes_of(record, n), 0, n, &item);
+        is_intact = item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header);
+    }
     free(record);
-    if (item.kind != NEEDLE_SCAN_RECORD || (item.record_bytes != 0 && !idx_row_agrees(row, &item.header)))
+    if (!is_intact)
         disk_drop_cache(g->fd, pos - pos % FOLIO_BYTES_MAX, n + 2 * FOLIO_BYTES_MAX);
 }
 
