@@ -23,9 +23,13 @@ RANGES = {'a byte': (MIDDLE, MIDDLE), 'a short range': (MIDDLE - 1000, MIDDLE + 
           'a range that ends there': (1, MIDDLE), 'all': None}
 
 
+def find_record(server, stored):
+    found, = [(path, x) for path in server.dats().values() for x in dat.records(path) if x.data == stored]
+    return found
+
+
 def damage(server, stored):
-    (path, record), = [(path, x) for path in server.dats().values() for x in dat.records(path) if x.data == stored]
-    dat.flip_bit(path, record)
+    dat.flip_bit(*find_record(server, stored))
 
 
 def headers_for(span):
@@ -64,6 +68,17 @@ def blob_reads(c, replication, expected):
         for name, accepted in ('as gzip', 'gzip'), ('decompressed', 'identity'):
             get = damaged(stored := gzip.compress(data := rng.randbytes(SIZE), 1, mtime=0), {'Content-Encoding': 'gzip'})
             c.equal(name, outcome(lambda: get({'Accept-Encoding': accepted}), stored if accepted == 'gzip' else data), expected)
+
+
+def a_repaired_gzip_file_is_decompressed_again(c):
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-scrubDays=0']).up(0) as s:
+        fid, server = s.assign('000')
+        stored = gzip.compress(data := rng.randbytes(SIZE), 1, mtime=0)
+        s.wait('the write', lambda: ask(server.volume, '/' + fid, 'PUT', stored, {'Content-Encoding': 'gzip'})[0] in (201, 204))
+        path, record = find_record(server, stored)
+        for when, expected in ('damaged', 'failed'), ('intact again', 'right'):
+            dat.flip_bit(path, next(x for x in dat.records(path) if x.offset == record.offset))
+            c.equal(when, outcome(lambda: ask(server.volume, '/' + fid, headers={'Accept-Encoding': 'identity'})[::2], data), expected)
 
 
 def s3_reads(c, server, s3, expected):
@@ -113,6 +128,6 @@ def s3_reads_by_a_separate_gateway(c):
 
 
 checks = Checks()
-run_cases(checks, [(blob_reads, '001', 'right'), (blob_reads, '000', 'failed'), s3_reads_in_the_same_process,
-                   s3_reads_of_the_only_replica, s3_reads_by_a_separate_gateway])
+run_cases(checks, [(blob_reads, '001', 'right'), (blob_reads, '000', 'failed'), a_repaired_gzip_file_is_decompressed_again,
+                   s3_reads_in_the_same_process, s3_reads_of_the_only_replica, s3_reads_by_a_separate_gateway])
 checks.done()

@@ -53,7 +53,7 @@ def damage(server, path, data):
 
 
 # ---- reads that fail ----
-for call in ('preadv2', 'data'):
+for call in ('preadv2', 'data', 'sendfile'):
     data = rng.randbytes(1_000_000)
     path = put(data)
     vid = int(split_fid(path)[0])
