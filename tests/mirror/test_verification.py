@@ -2,6 +2,7 @@
 """Damage on a mirror's disk is found in the background or by `-verify` beside the mirror, is repaired from the cluster, and stays known
 until then, also through a promotion.
 sim: yes"""
+import json
 import os
 import random
 import shutil
@@ -72,8 +73,9 @@ def what_cannot_be_repaired_in_place_is_fetched_again(c, kind):
             with open(path.with_suffix('.idx'), 'r+b') as f:
                 f.write(b'\x55')
         m.start('-keep=1h', '-every=5s')
-        m.wait('the report', lambda: 'earlier points may be damaged' in m.log_text())
+        m.wait('the repair', lambda: json.loads(path.with_suffix('.backup').read_text()).get('ChangedSecond'))
         m.next_point()
+        c.ok('the log says so', 'earlier points may be damaged' in m.log_text(), m.log_text())
         c.ok('the newest point is whole', has_files(m, None, files))
         text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].directory}/old', f'-at={time_text(m.points()[0])}', m.path])[1]
         c.ok('a restore of the first one names the damage', 'repaired only for the later points' in text, text)
@@ -110,7 +112,8 @@ def a_promotion_says_what_is_not_verified(c, is_damaged):
         c.equal('and what is known to be damaged', f'Volume {path.stem} was found damaged' in text, is_damaged)
         shutil.copytree(m.path, new.volume_nodes[0].data, dirs_exist_ok=True)
         wait_readable(new.up(0))
-        c.equal('the new cluster knows it without a read', any(x['Corrupt'] for x in new.volume_nodes[0].get('/status')['Scrub']['Copies']), is_damaged)
+        replicas = new.volume_nodes[0].get('/status')['Scrub']['Copies']
+        c.equal('the new cluster knows it without a read', any(x['Corrupt'] for x in replicas), is_damaged)
         if is_damaged:
             new.wait('its status to say so', lambda: 'corrupt' in status_of(new))
 

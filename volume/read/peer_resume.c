@@ -17,6 +17,7 @@
 
 struct peer_resume {
     struct read_op *op;
+    void (*ready)(struct read_op *op);
     struct answer_share share;
     struct relay relay;
     struct addr peers[SET_MEMBERS_MAX]; /* that have not failed; the last one is asked */
@@ -33,7 +34,7 @@ static void on_ready(struct relay *y)
     if (!p->is_awaited)
         return;
     p->is_awaited = false;
-    read_op_arrived(p->op, 0, p->op->after_read);
+    p->ready(p->op);
 }
 
 /* Both forms of a compressed file have entity tags that begin with the CRC of the stored data. */
@@ -131,7 +132,7 @@ int peer_resume_piece(struct peer_resume *p, uint64_t off, uint64_t want, uint64
     return answer_share_note(&p->share, rc);
 }
 
-bool peer_resume_start(struct read_op *op)
+bool peer_resume_start(struct read_op *op, void (*ready)(struct read_op *op))
 {
     struct set_view set;
 
@@ -145,6 +146,7 @@ bool peer_resume_start(struct read_op *op)
         return false;
     }
     p->op = op;
+    p->ready = ready;
     for (; p->peer_count < set.full; p->peer_count++)
         p->peers[p->peer_count] = set.peers[p->peer_count]->at.addr;
     op->resume = p;

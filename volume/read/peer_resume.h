@@ -9,10 +9,10 @@
 #define PEER_RESUME_PARAM "resumed"
 
 /* Sets op->resume.  Returns false if no peer can be asked, or there is no memory. */
-bool peer_resume_start(struct read_op *op);
-/* As read_stored_piece().  After DFS_EAGAIN, the op arrives with op->after_read.  DFS_ECORRUPT: no peer has sent the bytes. */
+bool peer_resume_start(struct read_op *op, void (*ready)(struct read_op *op));
+/* As read_stored_piece().  After DFS_EAGAIN, ready() is called.  DFS_ECORRUPT: no peer has sent the bytes. */
 int peer_resume_piece(struct peer_resume *p, uint64_t off, uint64_t want, uint64_t end, struct http_piece *out);
-/* Whether DFS_EAGAIN was the last result, and the op has not arrived since. */
+/* Whether DFS_EAGAIN was the last result, and ready() has not been called since. */
 bool peer_resume_is_awaited(const struct peer_resume *p);
 /* Cancels the request to the peer. */
 void peer_resume_free(struct peer_resume *p);

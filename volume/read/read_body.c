@@ -75,6 +75,11 @@ void read_set_data(struct read_op *op, struct bytes data)
     op->lasts = false;
 }
 
+static void on_peer_ready(struct read_op *op)
+{
+    read_op_arrived(op, 0, op->after_read);
+}
+
 int read_stored_piece(struct read_op *op, uint64_t off, uint64_t want, uint64_t end, struct http_piece *out)
 {
     if (needle_read_withholds_space(&op->nr)) {
@@ -86,7 +91,7 @@ int read_stored_piece(struct read_op *op, uint64_t off, uint64_t want, uint64_t 
     int rc = op->coded != NULL ? coded_read_piece(op->coded, off, want, end, out) : needle_read_piece(&op->nr, off, want, out);
     if (rc == DFS_ECORRUPT)
         server_metrics_event(&op->l->data->metrics, EVENT_CRC);
-    if ((rc == DFS_ECORRUPT || rc == DFS_EIO) && op->coded == NULL && peer_resume_start(op))
+    if ((rc == DFS_ECORRUPT || rc == DFS_EIO) && op->coded == NULL && peer_resume_start(op, on_peer_ready))
         return peer_resume_piece(op->resume, off, want, end, out);
     return rc;
 }
