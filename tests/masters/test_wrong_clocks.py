@@ -7,10 +7,14 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
 from kit.clocks import DAY_S, WallClock
+from kit.cluster import Cluster
 from kit.dat import volume_of
+from kit.keys import Keys
 from kit.s3.clocks import Dated
 from kit.s3.servers import S3Cluster
+from kit.system import run
 
 
 def one_clock_is_wrong(c, days, is_leader, at_boot):
@@ -36,6 +40,30 @@ def one_clock_is_wrong(c, days, is_leader, at_boot):
         c.equal('the files', [wrong.read(fid), wrong.read(new)], [b'kept', b'new'])
 
 
+def a_keyed_node_boots_behind(c):
+    keys = Keys(o.dfs)
+    with Cluster(o.dfs, 3, 'server', ['-master.minReplicas=majority', keys.option]) as s:
+        def status():
+            return run([o.dfs, 'status', '-master=' + s.masters, keys.option])
+
+        def write():
+            answer = right.assign('replication=002')
+            token = {'Authorization': 'Bearer ' + answer.get('auth', '')}
+            return 'fid' in answer and ask(answer['url'], '/' + answer['fid'], 'PUT', b'new', token)[0] == 201
+        wrong, right = s[0], s[1]
+        clock = WallClock(wrong)
+        s.start().wait('a write', write)
+        s.wait('a healthy status', lambda: status()[0] == 0, explain=lambda: status()[1])
+        wrong.end()
+        clock.set(-3650 * DAY_S)
+        wrong.start()
+        named = f'The clock of {wrong.volume} is 3650 days behind'
+        s.wait('the status to name the offset', lambda: named in status()[1], explain=lambda: status()[1])
+        c.ok('writes continue', s.wait('a write', write))
+        clock.set(0)
+        s.wait('a healthy status', lambda: status()[0] == 0, explain=lambda: status()[1])
+
+
 def all_clocks_move(c):
     with S3Cluster(o.dfs, ['-s3.partitions=1']) as s:
         clock = WallClock(*s.nodes)
@@ -55,5 +83,5 @@ def all_clocks_move(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [(one_clock_is_wrong, 40, False, True), (one_clock_is_wrong, -3650, False, True), (one_clock_is_wrong, 3650, True, False),
-                   all_clocks_move])
+                   a_keyed_node_boots_behind, all_clocks_move])
 checks.done()
