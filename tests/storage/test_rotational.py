@@ -15,7 +15,8 @@ from kit.system import has_namespaces, temp_dir  # noqa: E402
 
 o = arguments(__doc__)
 del os.environ['DFS_TEST_ROTATIONAL']  # the nodes must find it out
-o.server_option, o.mount_option = [], []
+o.server_option = ['-master.growth.copy3=2']  # by default only a high rate of writes adds a second volume
+o.mount_option = []
 BLOB_BYTES = 1000000
 
 
