@@ -104,9 +104,11 @@ def problems_are_findings(c):
         holder = Holder(s)
         holder.create(1)
         c.equal('a missing list', finding(s, 'fs_lost', "'fs/0'")['Severity'], 'unreadable')
+        holder.create(0)
         c.equal('a service that is stopped', finding(s, 'fs_unserved', 'No gateway holds')['Severity'], 'fine')
         c.ok('a partial count is no metric', b'dfs_cluster_file_systems ' not in ask(s[0].master, '/metrics')[2])
-        holder.serve(0, fsLostPartition=2)
+        holder.take(0)
+        holder.report(0, fsCounted='true', fsLostPartition=2)
         c.equal('one without a holder', finding(s, 'fs_unserved', "'fs/1' has no holder")['Severity'], 'at risk')
         c.ok('a lost partition', 'dfs journal rebuild' in finding(s, 'fs_lost', "'fs/2'")['Advice'])
 
