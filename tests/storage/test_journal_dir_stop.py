@@ -4,6 +4,7 @@ sim: yes"""
 import os
 import sys
 import time
+import types
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -11,11 +12,13 @@ from kit.cluster import ReplicaCluster
 from kit.gateways.ssd_site import DISK, Clients, SsdSite, content_of, ssd_journals
 from kit.nbd import BLOCK, Gateway
 from kit.node import empty_directory
+from kit.security.deployment import secured
 from kit.system import run, temp_dir
 
 o = arguments(__doc__)
 checks = Checks()
 WARNING = 'may be only in -journalDir'
+LOOPBACK = types.SimpleNamespace(NET='127.0.0.', hosts=0)
 
 
 def warned(nodes):
@@ -62,6 +65,21 @@ def the_ssds_are_replaced_after_a_stop(c, how):
             empty_directory(node.ssd)
         with Clients(site.up(0)) as successors:
             c.equal('nothing is missing', successors.missing(clients.written), [])
+
+
+def with_keys_and_tls(c):
+    """A follower forwards the request, and the leader reads the roots."""
+    with secured(o.dfs, LOOPBACK), SsdSite(o.dfs).begin() as site:
+        with Gateway(o.dfs, site.masters).start() as gateway, gateway.attach(DISK) as disk:
+            site.wait_on_ssd()
+            disk.write(0, content_of(0))
+            site.others(site.leader())[0].end()
+            site.stop()
+        c.equal('the follower does not warn', warned(site.nodes), [])
+        for node in site.nodes:
+            empty_directory(node.ssd)
+        with Gateway(o.dfs, site.up(0).masters).start() as gateway, gateway.attach(DISK) as disk:
+            c.ok('the block is there', disk.read(0, BLOCK) == content_of(0))
 
 
 def journals_return_after_a_restart(c):
@@ -117,5 +135,6 @@ def after_the_crash_of_a_gateway(c):
 
 run_cases(checks, [
     *((the_ssds_are_replaced_after_a_stop, how) for how in STOPS),
-    journals_return_after_a_restart, separate_daemons_with_the_master_first, without_a_majority, after_the_crash_of_a_gateway])
+    with_keys_and_tls, journals_return_after_a_restart, separate_daemons_with_the_master_first, without_a_majority,
+    after_the_crash_of_a_gateway])
 checks.done()
