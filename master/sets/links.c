@@ -33,6 +33,7 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
         if (n == NULL || n->session == NULL || n->session == a)
             continue;
         n->session->was_unreachable = true;
+        a->controller->has_had_broken_link = true;
         l->unreachable[l->unreachable_count++] = n->session;
     }
     return l->unreachable_count < former_count;

@@ -651,6 +651,25 @@ static void order_excluded_out(const struct set_view *s, struct decision *v, uin
     }
 }
 
+/* Servers reach a new leader in any order, and a full member that is still to come may report a broken link to `c`. */
+static bool awaits_link_reports(const struct set_view *s, const struct replica_view *c)
+{
+    if (c->settled)
+        return false;
+    FOREACH_REPLICA (o, s)
+        if (o->role == ROLE_FULL && !o->heard && !o->fenced && o->exclusion == EXCLUSION_NONE)
+            return true;
+    return false;
+}
+
+static void take_back(const struct set_view *s, struct decision *v, const struct replica_view *c)
+{
+    if (awaits_link_reports(s, c))
+        v->again = true;
+    else
+        put(s, v, c, ROLE_BACKFILLING, CAUSE_BACK);
+}
+
 static void judge_members(const struct set_view *s, struct decision *v, uint32_t staying)
 {
     FOREACH_REPLICA (c, s) {
@@ -661,7 +680,7 @@ static void judge_members(const struct set_view *s, struct decision *v, uint32_t
         else if (c->report->state == STATE(BROUGHT) && !c->retiring && can_be_backfilled(s, c))
             put(s, v, c, ROLE_BACKFILLING, CAUSE_BROUGHT);
         else if (c->role == ROLE_EXPECTED && (staying < s->wanted || may_know_more(s, c)) && can_be_backfilled(s, c))
-            put(s, v, c, ROLE_BACKFILLING, CAUSE_BACK);
+            take_back(s, v, c);
         else if (c->role == ROLE_EXPECTED && (is_deleted(c) || (is_broken(c) && !c->report->stalled)))
             put(s, v, c, ROLE_OUTSIDE, CAUSE_GIVEN_UP);
     }

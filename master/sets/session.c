@@ -299,6 +299,7 @@ static void take_report(struct session *a, const DfsPb__ReplicaReport *r)
 static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
 {
     bool returns = a->was_unreachable && (a->heartbeat == 0 || !session_is_responsive(a));
+    bool arrives = a->heartbeat == 0;
 
     a->heartbeat = b->number;
     a->heartbeat_ms = loop_now_ms(a->controller->loop);
@@ -317,7 +318,8 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     if (b->n_shards > 0) /* they must be reviewed, even if the log that knew them was lost */
         raft_cluster_want_sets(a->controller->raft);
     bool has_regained_link = links_take_report(a, b);
-    if (returns || has_regained_link) /* a server that returns is reviewed before any of its replicas is backfilled */
+    /* A server that returns, also to a new leader, is reviewed before any of its replicas is backfilled. */
+    if (returns || has_regained_link || (arrives && a->controller->has_had_broken_link))
         session_review_links(a->controller);
     review_server(a);
     for (size_t i = 0; i < b->n_sets; i++)

@@ -134,6 +134,7 @@ struct controller {
     uint64_t leader_epoch;
     enum min_replicas min_replicas; /* the setting by which the volumes were last listed */
     bool rules;
+    bool has_had_broken_link; /* a server has reported one at some time */
     bool short_of_memory; /* state is incomplete: no lease is granted until it is rebuilt */
     bool unbound;         /* a server may not be bound to its locations yet */
     uint64_t since_ms, ticked_ms;
