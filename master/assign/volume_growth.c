@@ -154,7 +154,8 @@ static void finish_allocation(struct allocation *a)
         g->made += awaited;
         g->id_taken = false;
         plan_made(a->plan);
-        register_volume(a);
+        if (awaited) /* or else its collection may have been deleted since, and only a heartbeat can tell */
+            register_volume(a);
     }
     if (awaited)
         let_go(a);

@@ -78,7 +78,25 @@ def no_id_is_assigned_during_a_rollback(c):
         c.ok('it is rolled back', eventually(lambda: not any(2 in v.dats() for v in s.volume_nodes[:2])))
 
 
+def a_late_response_revives_no_volume(c):
+    with make_machines(network) as machines, ReplicaCluster(o.dfs, 0, 0) as s:
+        machines.populate(s, 3, ['r1'])
+        s.up(0).put(b'x', '000')
+        old, new, server = s.leader(), s.followers()[0], s.volume_nodes[0]
+
+        def knows_it():
+            return b'"url"' in ask(old.master, '/dir/lookup?volumeId=2')[2]
+        network.cut(server, old, [server.grpc])
+        ask(old.master, '/vol/grow?count=1&replication=000&collection=new', timeout=1)
+        s.wait('the volume', knows_it)
+        s.wait('the next leader', lambda: s.command('transfer', new.master) and s.leader() is new)
+        s.wait('the deletion', lambda: ask(new.master, '/col/delete?collection=new') and 2 not in server.dats() and not knows_it())
+        network.heal()
+        c.ok('the old leader does not list it again', s.holds(lambda: not knows_it(), 20))
+
+
 with make_network() as network:
     run_cases(checks, [*((case, *cluster) for case in (an_assigned_id_outlasts_the_failed_call, an_assigned_id_outlasts_the_leader)
-                         for cluster in ((2, '001'), (3, '002'))), no_id_is_assigned_during_a_rollback])
+                         for cluster in ((2, '001'), (3, '002'))), no_id_is_assigned_during_a_rollback,
+                       a_late_response_revives_no_volume])
 checks.done()
