@@ -178,6 +178,8 @@ static void check_presence(const struct discovery *d, struct wanted_dir *w)
 
     if (check_mount(d, p, w->why_missing) != 0 || p->error == 0 || p->error == ENOTDIR)
         return;
+    if (w->role == ROLE_OF_INDEXES) /* volumes that need it stay closed; without it their indexes would be rebuilt */
+        return;
     if (holds_state(w) && (p->error == EACCES || p->error == ELOOP))
         return;
     if (p->error == ENOENT && (!holds_volumes(w) || may_be_created(d, w)))
