@@ -15,6 +15,7 @@ from kit.s3.faults import S3Rig
 from kit.security.deployment import secured
 from kit.vdisk.checker import LOST
 from kit.vdisk.faults import Rig
+from kit.wait import WaitTimeout
 
 o = arguments(__doc__)
 checks = Checks()
@@ -46,6 +47,12 @@ def mistake(c, name):
         nemesis = DiskSsdNemesis(add_ssds(rig), seed_of('nemesis'))
         try:
             nemesis.run_rounds(EXPOSING_FAULTS[name], ROUNDS_MAX)
+        except WaitTimeout:  # the power cut may damage an unflushed record instead of erasing it, and the disk then does not open
+            if name != 'ssd_no_fsync':
+                raise
+            is_damaged = any("of 'vm' is corrupt" in g.log_text() for g in rig.gateways)
+            c.ok(f'damages a record in round {nemesis.rounds}', is_damaged)
+            return
         finally:
             nemesis.load.stop()
             nemesis.stop_load()
