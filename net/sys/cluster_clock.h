@@ -27,7 +27,7 @@ struct clock_reading {
     bool is_agreed;     /* by a majority, and by at least two clocks */
 };
 
-/* Starts the guard anew.  checkpoint_ns: the last cluster_clock_checkpoint_ns() of the previous process, or 0. */
+/* Restarts the guard.  checkpoint_ns: the last cluster_clock_checkpoint_ns() of the previous process, or 0. */
 void cluster_clock_start(enum clock_role role, uint64_t checkpoint_ns);
 enum clock_role cluster_clock_role(void);
 

@@ -310,7 +310,7 @@ static bool is_newer(const struct volume *v, const struct volume *than)
         return b.unread && a.move.generation > b.move.generation; /* an older one would take the writes */
     if (a.served != b.served && !may_be_copies(&a, &b))
         return a.served;
-    /* A replica that was rebuilt while the other one's disk was missing counts its vacuums anew. */
+    /* A replica that was rebuilt while the other one's disk was missing counts its vacuums from zero. */
     if (was_written_after(&a, &b) || was_written_after(&b, &a))
         return a.last_ns > b.last_ns;
     if (a.revision != b.revision)

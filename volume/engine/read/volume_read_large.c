@@ -183,7 +183,7 @@ static struct block_sums *find_sums(const struct needle_read *r, const struct vo
     return file_sums_get(&g->sums, r->pos);
 }
 
-/* The ends of the record are read anew each time, and may have changed. */
+/* The ends of the record are read again each time, and may have changed. */
 static bool describes(const struct block_sums *sums, const struct needle *n)
 {
     if (block_sums_data_bytes(sums) != n->data_bytes)
