@@ -6,12 +6,14 @@
 #include <stdlib.h>
 
 #include "cli/mirror/pin_check.h"
+#include "cli/mirror/pin_compare.h"
 #include "cli/mirror/point_holds.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
+#include "net/text/reporter.h"
 
 /* A check reads all metadata of a journal.  After its first run, a mirror therefore checks for about CHECK_MS at a time, and then
  * pauses for a multiple of the time that this took. */
@@ -355,6 +357,29 @@ static void inherit_holds(struct pin_set *s, const struct pin_terms *terms)
     }
 }
 
+/* A backup without points has one state of a file system, which must not lose files that it has whole. */
+static bool would_lose_files(struct pin_set *s, uint32_t index, const struct pin_terms *terms)
+{
+    const struct pinned_journal *p = &s->journals[index];
+    const struct pin_job *j = &s->jobs[index];
+    const struct pin_comparison comparison = {j->reg.id, j->kept, j->wanted, terms->lookup};
+    uint64_t count;
+
+    if (has_points(s) || j->reg.kind != JOURNAL_KIND_FS || !p->has_previous_pin || journal_holds_lost(&p->holds) == 0)
+        return false;
+    if (pin_compare(&s->admin, &comparison, &count) != 0) {
+        complain(s, j, s->admin.error);
+        return true;
+    }
+    if (count == 0)
+        return false;
+    console_error(s->console,
+                  "%s is not up to date: the backup keeps its earlier state, which has an intact copy of %s; `dfs fs check` names "
+                  "the damaged files, `dfs restore -overwrite` copies them back, and `dfs purge` removes their damaged versions",
+                  journal_label(j->reg.name, j->reg.id).text, phrase_count(count, "damaged file", "damaged files").text);
+    return true;
+}
+
 /* Without points, an unusable state never replaces the only other one.  Returns 0 if a point may follow. */
 static int choose_state(struct pin_set *s, uint32_t index, const struct pin_terms *terms, struct point_holds *holds)
 {
@@ -365,6 +390,8 @@ static int choose_state(struct pin_set *s, uint32_t index, const struct pin_term
 
     if (p->is_gone)
         return 0;
+    if (previous != NULL && !prefers_previous)
+        prefers_previous = would_lose_files(s, index, terms);
     p->is_new_chosen = p->is_pinned && (!prefers_previous || (!is_previous_whole && has_points(s)));
     if (!is_previous_whole && (!p->is_pinned || terms->holds_back) && !terms->is_overdue)
         return console_error(s->console, "%s has lost the pin of the newest recovery point, so there is no new point",

@@ -14,12 +14,12 @@ import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.mirror import Mirror, lose_volumes
-from kit.backup.modes import in_both_modes
+from kit.backup.modes import PLAIN, in_both_modes
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import BINARY, ask, vacuum
 from kit.cluster import ReplicaCluster
 from kit.dat import key_of
-from kit.fs import trees
+from kit.fs import deferred, trees
 from kit.fs.mounts import Mount, error_of, isolate
 from kit.fs.servers import FsGateway
 from kit.nbd import Registers
@@ -63,6 +63,10 @@ def fill(gateway, name):
     with Mount(gateway, gateway.create(name)) as mount:
         trees.build(mount / 'top', rng, large_bytes=300000)
         return trees.describe(mount)
+
+
+def deferred_bytes(gateway):
+    return json.loads(gateway.must('info', 'home', '-json'))['DeferredBytes']
 
 
 def has_tree(c, what, gateway, source, expected):
@@ -204,6 +208,7 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c, mode):
 def a_lost_volume_is_restored(c, mode):
     with cluster() as (s, gateway):
         expected = fill(gateway, 'home')
+        gateway.wait('the drain', lambda: deferred_bytes(gateway) == 0)
         m = Mirror(o.dfs, s.masters)
         m.must(*mode.options)
         gateway.end()
@@ -212,6 +217,31 @@ def a_lost_volume_is_restored(c, mode):
         c.ok('the next run names the partition', status == 1 and "partition 'fs/1' has lost data" in text, text)
     with m.restored() as r, FsGateway(o.dfs, r.masters).up() as gateway:
         has_tree(c, 'the backup still has the tree', gateway, 'home', expected)
+
+
+def files_that_were_moved_to_a_lost_volume_are_restored(c, mode):
+    """The gateway drains small writes to needles after the first run.  A file system that loses only new files does not stop."""
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s, deferred.Gateway(o.dfs, s.masters) as gateway:
+        expected = fill(gateway, 'home')
+        gateway.create('other')
+        c.ok('small writes wait for the drain', deferred_bytes(gateway) > 0)
+        m = Mirror(o.dfs, s.masters)
+        m.must(*mode.options)
+        gateway.allow_drain()
+        gateway.wait('the drain', lambda: deferred_bytes(gateway) == 0)
+        with Mount(gateway, 'other') as mount:
+            (mount / 'new').write_bytes(rng.randbytes(300000))
+        gateway.end()
+        lose_volumes(s, 'fs')
+        for night in ('the next run', 'the one after it'):
+            status, text = m.command(*mode.options)
+            c.ok(f'{night} names both partitions', status == 1 and text.count('has lost data') == 2, text)
+            c.equal(f'{night} keeps earlier states', text.count('keeps its earlier state'), int(mode is PLAIN))
+    choice = {'options': ['-acceptLoss=fs/2']} if mode is PLAIN else {'at': m.points()[0]}
+    with m.restored(**choice) as r, FsGateway(o.dfs, r.masters).up() as gateway:
+        has_tree(c, 'the backup still has the tree', gateway, 'home', expected)
+        with Mount(gateway, 'other') as mount:
+            c.equal('the state of the other file system', os.listdir(mount), ['new'] if mode is PLAIN else [])
 
 
 def a_lost_needle_must_be_accepted(c, mode):
@@ -273,6 +303,6 @@ def lost_partitions_can_be_given_up(c):
 
 run_cases(checks, [a_snapshot_keeps_its_tree, the_check_finds_lost_and_stray_needles,
                    *in_both_modes(a_busy_cluster_is_restored_after_the_loss_of_all_nodes, a_lost_volume_is_restored,
-                                  a_lost_needle_must_be_accepted),
+                                  files_that_were_moved_to_a_lost_volume_are_restored, a_lost_needle_must_be_accepted),
                    a_rebuild_keeps_every_closed_file, lost_partitions_can_be_given_up])
 checks.done()
