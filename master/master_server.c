@@ -44,6 +44,8 @@ void master_options_init(struct master_options *o)
         .dir = "",
         .peers = "",
         .key = "",
+        .data_center = "",
+        .leader_data_center = "",
         .election_timeout_ms = 500,
         .volume_size_limit_bytes = 30720ull << 20,
         .default_replication = "000",
@@ -114,6 +116,13 @@ struct tuning {
     struct master_options options; /* its strings are gone */
 };
 
+static enum leader_preference leader_preference_of(const char *data_center, const char *preferred)
+{
+    if (preferred[0] == '\0')
+        return LEADER_PREFERRED_NOWHERE;
+    return strcmp(data_center, preferred) == 0 ? LEADER_PREFERRED_HERE : LEADER_PREFERRED_ELSEWHERE;
+}
+
 static void on_tune(struct loop_msg *msg)
 {
     struct tuning *t = CONTAINER_OF(msg, struct tuning, msg);
@@ -145,6 +154,7 @@ void master_server_tune(struct master_server *m, const struct master_options *o)
     }
     *t = (struct tuning){.msg.run = on_tune, .master = m, .options = *o};
     CHECK(replica_placement_parse(bytes_str(o->default_replication), &t->placement) == 0);
+    raft_cluster_set_leader_preference(m->raft, leader_preference_of(m->options.data_center, o->leader_data_center));
     loop_post(m->loop, &t->msg);
 }
 
@@ -162,10 +172,12 @@ static struct raft_options raft_options_of(const struct master_options *o)
         .found = o->found,
         .recover = o->recover,
         .min_replicas = (uint8_t)o->min_replicas,
+        .leader_preference = (uint8_t)leader_preference_of(o->data_center, o->leader_data_center),
         .probe_disk = true,
     };
 
     snprintf(g.self.host, sizeof g.self.host, "%s", o->ip);
+    snprintf(g.data_center, sizeof g.data_center, "%s", o->data_center);
     return g;
 }
 

@@ -34,6 +34,8 @@ struct master_options {
     uint32_t election_timeout_ms;
     uint32_t found;
     bool recover;
+    const char *data_center;        /* as label_text() writes it; "" = unknown */
+    const char *leader_data_center; /* the same; "" = no preference */
 
     uint64_t volume_size_limit_bytes;
     bool volume_preallocate;
