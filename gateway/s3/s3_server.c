@@ -343,7 +343,7 @@ static int create_parts(struct s3_server *s)
     int rc = whitelist_add(&g->proxies, bytes_str(s->options->trusted_proxies), NULL);
 
     if (rc == 0)
-        rc = s3_metrics_new(&g->metrics);
+        rc = s3_metrics_new(s->core.results, &g->metrics);
     if (rc == 0)
         rc = s3_health_new(g, &g->health);
     if (rc == 0)

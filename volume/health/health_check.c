@@ -7,6 +7,7 @@
 #include "net/health/advice.h"
 #include "net/health/certificate.h"
 #include "net/health/own_name.h"
+#include "net/health/request_results.h"
 #include "net/health/security.h"
 #include "net/sys/clock.h"
 #include "volume/health/peers.h"
@@ -46,6 +47,14 @@ static void check_masters(const struct health_sources *s, struct findings *out)
     finding_say(f.advice, "Check this server's log, and check the masters: %s",
                 advice_command("dfs status -master %s", s->node->o.masters).text);
     findings_add(out, &f);
+}
+
+static void check_results(const struct health_sources *s, uint64_t now_s, struct findings *out)
+{
+    struct request_verdict verdict;
+
+    if (request_results_judge(s->data->results, loop_now_ms(s->control), &verdict))
+        request_verdict_report(&verdict, "volume server", s->node->self_url, now_s, out);
 }
 
 static void summarize(const struct volume_totals *t, struct findings *out)
@@ -94,6 +103,7 @@ static void on_timer(void *arg)
     journal_dir_check(s, &c->next);
     state_dirs_check(s, &c->next);
     check_masters(s, &c->next);
+    check_results(s, now_s, &c->next);
     peer_list = peer_probes_check(c->peers, &c->next);
     certificate_check(s->node->self_url, now_s, &c->next);
     security_check(s->node->self_url, &c->next);

@@ -99,6 +99,7 @@ struct data_path {
     struct in_flight image_memory; /* granted to the processes that scale them */
     _Atomic uint64_t answer_bytes; /* shares taken: answer_share.h */
     struct server_metrics metrics;
+    struct request_results *results; /* client_results.h */
     struct slow_requests slow;
 };
 

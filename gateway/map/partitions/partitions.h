@@ -79,6 +79,7 @@ struct partitions_options {
     /* For a service with keys.  The permit is valid during the call. */
     void (*start_task)(void *task_arg, struct partition_task *task, struct bytes permit);
     void *task_arg;
+    struct request_results *results; /* counts the calls at the peer port, if those come from clients; or NULL */
 };
 
 /* Binds the peer port.  The rest happens once the loop runs and the client is open; the masters need not be running.  The options

@@ -5,6 +5,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/request_results.h"
 #include "net/listener.h"
 #include "net/sys/rand.h"
 #include "net/version.h"
@@ -176,12 +177,27 @@ static void note_secret(const struct served_request *q, int rc)
         rotation_note_old_secret(q->partitions, http_req_peer(q->http), q->reader.header.key);
 }
 
+/* A call that must be repeated elsewhere, or that its sender has got wrong, is no failure. */
+static void count_result(const struct served_call *c, int rc)
+{
+    struct request_results *results = c->request->partitions->options.results;
+    enum request_class kind = c->call.ticket.session != 0 ? REQUEST_METADATA_WRITE : REQUEST_METADATA_READ;
+
+    if (c->kind != PEER_CALL || rc == DFS_ESTALE || rc == DFS_ECHANGED || rc == DFS_EDENIED || rc == DFS_EPROTO)
+        return;
+    if (rc == 0)
+        request_results_succeed(results, kind);
+    else
+        request_results_fail(results, kind, &(struct request_failure){.cause = (uint32_t)-rc, .text = dfs_err_text(rc)});
+}
+
 static void on_call_done(struct map_call *call, int rc, struct bytes response)
 {
     struct served_call *c = CONTAINER_OF(call, struct served_call, call);
 
     c->request->part->key_transactions -= has_key(c->request);
     note_secret(c->request, rc);
+    count_result(c, rc);
     add_result(c->request, c->position, rc, response);
 }
 
