@@ -83,10 +83,18 @@ void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list
 const char *node_health_words(const struct finding *f)
 {
     static const char *const words[FINDING_KINDS] = {
-        [FINDING_SERVER_DOWN] = "not responding", [FINDING_DIRECTORY_MISSING] = "directory missing",
-        [FINDING_BROKEN] = "damaged volumes", [FINDING_CORRUPT] = "corrupt records", [FINDING_STALE] = "stale replicas",
-        [FINDING_DISK_FULL] = "disk full", [FINDING_READ_ONLY] = "read-only volumes", [FINDING_SLOW] = "slow",
-        [FINDING_SPACE] = "filling up", [FINDING_CERTIFICATE] = "certificate expiring", [FINDING_UNREACHABLE] = "network fault",
+        [FINDING_SERVER_DOWN] = "not responding",
+        [FINDING_DIRECTORY_MISSING] = "directory missing",
+        [FINDING_BROKEN] = "damaged volumes",
+        [FINDING_CORRUPT] = "corrupt records",
+        [FINDING_STALE] = "stale replicas",
+        [FINDING_DISK_FULL] = "disk full",
+        [FINDING_READ_ONLY] = "read-only volumes",
+        [FINDING_SLOW] = "slow",
+        [FINDING_SPACE] = "filling up",
+        [FINDING_CERTIFICATE] = "certificate expiring",
+        [FINDING_UNREACHABLE] = "network fault",
+        [FINDING_FAILING_REQUESTS] = "failing requests",
     };
 
     return words[f->kind] != NULL ? words[f->kind] : severity_name(f->severity);

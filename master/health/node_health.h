@@ -19,6 +19,7 @@ struct node_health {
     struct sole_files sole, counting; /* the last count while it was up; the count in progress */
     uint64_t down_s;                  /* wall clock; 0 while it responds */
     bool clock_off;                   /* in its last report */
+    uint8_t site;                     /* the number of its data center in the current count of site_loss.c */
     struct node_probe probe;
     uint64_t report_ms;               /* when its last report arrived */
     uint64_t report_up_ms;            /* the fields below belong to the stream that began then */
