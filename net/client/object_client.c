@@ -269,6 +269,7 @@ static void on_attempt_done(void *arg, struct http_call *call, int rc, int statu
     struct object_op *op = arg;
 
     op->resends += http_call_waits(call);
+    op->silence_ms = http_call_longest_silence_ms(call);
     bool succeeded = object_attempt_finish(op, rc, status), is_404 = op->call_rc == 0 && status == 404;
     /* An attempt that seemed to fail in the outage may have deleted the object. */
     if (succeeded || (is_404 && op->req.kind == OBJECT_DELETE && op->outage_ms != 0 && !op->lacks_volume)) {
@@ -474,7 +475,7 @@ int object_start(const struct object_client *c, struct object_op *op)
     op->retries_max = c->retries;
     op->rc = op->status = op->call_rc = op->abort_rc = 0;
     op->is_looked_up = op->is_resumable = op->is_stale = op->is_gone = op->lacks_volume = op->is_submit = false;
-    op->outage_ms = op->elsewhere_ms = op->got_bytes = op->stored_on = 0;
+    op->outage_ms = op->elsewhere_ms = op->got_bytes = op->stored_on = op->moving_ms = 0;
     op->size_bytes = OBJECT_SIZE_UNKNOWN;
     op->etag[0] = '\0';
     op->started_ms = op->progress_ms = loop_now_ms(c->loop);
@@ -512,15 +513,15 @@ void object_resume(struct object_op *op)
     } else if (op->is_paused) {
         op->is_paused = false;
         op->progress_ms = loop_now_ms(op->client->loop);
-        http_call_set_deadline(op->call, op->timeout_ms);
+        http_call_set_silence(op->call, op->timeout_ms);
         http_call_resume(op->call);
     }
 }
 
-void object_set_deadline(struct object_op *op, uint32_t ms)
+void object_set_timeout(struct object_op *op, uint32_t ms)
 {
     if (op->call != NULL && !op->is_paused)
-        http_call_set_deadline(op->call, ms);
+        http_call_set_silence(op->call, ms);
 }
 
 void object_continue(struct object_op *op, int rc)

@@ -10,8 +10,9 @@
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 
-#define TOKEN_WAIT_S 60u /* of a call without a deadline */
+#define TOKEN_WAIT_S        60u /* of a call that may wait in line for an unknown time */
 #define MUX_OFFER_LINE "Connection: " HTTP_MUX_OFFER "\r\n"
+#define PROGRESS_OFFER_LINE "Connection: " HTTP_PROGRESS_OFFER "\r\n"
 
 static const char *const method_texts[] = {
     [HTTP_GET] = "GET", [HTTP_HEAD] = "HEAD", [HTTP_POST] = "POST", [HTTP_PUT] = "PUT", [HTTP_DELETE] = "DELETE",
@@ -52,15 +53,26 @@ static char *put(char *w, const char *s, size_t n)
     return w + n;
 }
 
+static uint32_t token_wait_s(const struct http_call_request *req, uint64_t body_bytes)
+{
+    bool is_large = req->has_large_response || body_bytes >= HTTP_LARGE_CALL_BYTES;
+
+    if (req->deadline_ms != 0)
+        return req->deadline_ms / 1000;
+    if (req->silence_ms == 0 || is_large)
+        return (uint32_t)max_u64(req->silence_ms / 1000, TOKEN_WAIT_S);
+    return req->silence_ms / 1000;
+}
+
 /* A process that has the key signs each of its requests for a file, unless their headers begin with a token.  The text is made
  * once, so the token has to last while the call waits in line or is repeated. */
-static char *put_token(char *w, const struct http_call_request *req)
+static char *put_token(char *w, const struct http_call_request *req, uint64_t body_bytes)
 {
     struct token_grant grant = {
         .use = req->method == HTTP_GET || req->method == HTTP_HEAD ? TOKEN_READ : TOKEN_WRITE,
         .file = bytes_of(req->target.p + 1, req->target.n - 1),
         .submit = req->is_submit,
-        .longer_s = req->deadline_ms != 0 ? req->deadline_ms / 1000 : TOKEN_WAIT_S,
+        .longer_s = token_wait_s(req, body_bytes),
     };
     struct bytes start = BYTES_LIT(TOKEN_LINE_START);
     bool has_one = req->headers.n > start.n && memcmp(req->headers.p, start.p, start.n) == 0;
@@ -119,6 +131,7 @@ static int build_text(struct http_call *call, const struct http_call_request *re
 
     need += TOKEN_LINE_MAX + (with_proofs ? PROOF_LINES_MAX : 0);
     need += req->multiplex ? sizeof MUX_OFFER_LINE : 0;
+    need += req->asks_progress ? sizeof PROGRESS_OFFER_LINE : 0;
     call->multiplex = req->multiplex && need + body_bytes <= MUX_MESSAGE_MAX;
     if (!ARRAY_RESERVE(call->text, call->text_cap, max_u64(need, 512)))
         return DFS_ENOMEM;
@@ -136,9 +149,11 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     }
     if (call->multiplex)
         w = stpcpy(w, MUX_OFFER_LINE);
+    if (req->asks_progress)
+        w = stpcpy(w, PROGRESS_OFFER_LINE);
     w = put(w, req->headers.p, req->headers.n);
     if (foreign == NULL)
-        w = put_token(w, req);
+        w = put_token(w, req, body_bytes);
     call->target_n = req->target.n;
     call->body_is_form = req->body_is_form;
     call->proofs_at = with_proofs ? (size_t)(w - call->text) : 0;

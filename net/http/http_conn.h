@@ -253,6 +253,7 @@ struct http_exchange {
     bool mux_after; /* unless close_after: the connection is multiplexed once the reply is sent */
     char *head_buf; /* buffer that the head's views point into, when it is no longer the connection's */
     uint32_t head_buf_cap;
+    uint64_t reported_ms, reported_bytes; /* the time of the last interim response, or 0, and the body's bytes by then */
     struct exchange_body body;
     struct exchange_out out;
     struct exchange_arena arena;
@@ -419,6 +420,10 @@ void conn_unbound_unsent(struct http_conn *c);
 enum feed body_feed(struct http_conn *c, struct http_exchange *x, struct bytes in, size_t *used);
 /* Reads the socket.  False when nothing came. */
 bool body_read(struct http_conn *c, struct http_exchange *x);
+
+/* ---- http_progress.c ---- */
+/* More of the body has arrived, and it is not complete yet.  May kill the connection. */
+void progress_note_body(struct http_conn *c, struct http_exchange *x);
 
 /* ---- http_out.c ---- */
 enum flush {

@@ -26,6 +26,7 @@ static void init_exchange(struct http_conn *c, struct http_exchange *x)
     x->shown = x->mux_after = false;
     x->close_after = !r->head.keep_alive || c->lane->draining;
     x->head_buf = NULL;
+    x->reported_ms = x->reported_bytes = 0;
     x->body = (struct exchange_body){.left = r->head.content_length};
     x->body.phase = r->head.chunked || r->head.content_length != 0 ? BODY_COMING : BODY_HERE;
     if (r->head.chunked)

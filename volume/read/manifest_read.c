@@ -50,7 +50,7 @@ static void on_client_ended(struct http_req *r)
 {
     struct manifest_read *g = r->client_ended_arg;
     g->client.timeout_ms = RELAY_HURRY_MS;
-    object_set_deadline(&g->reader.op, RELAY_HURRY_MS);
+    object_set_timeout(&g->reader.op, RELAY_HURRY_MS);
 }
 
 static void stop_reader(struct manifest_read *g)

@@ -61,10 +61,10 @@ int pair_pace(struct pair *p, uint64_t bytes);
 struct pair_call {
     struct grpc_sync_call ask;
     struct grpc_stream *stream;
-    uint64_t until_ms;
+    uint32_t silence_ms; /* after which it fails */
 };
 /* Sets member, volume and generation in the request, and sends it. pair_call_end() must follow, also after an error. */
-int pair_call_begin(struct pair *p, const char *path, DfsPb__PeerRequest *request, uint32_t deadline_ms, struct pair_call *call);
+int pair_call_begin(struct pair *p, const char *path, DfsPb__PeerRequest *request, uint32_t silence_ms, struct pair_call *call);
 /* The response is valid until pair_call_end(). */
 int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__PeerResponse **response);
 /* pair_call_begin() followed by pair_call_wait(). */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/health/peer_timing.h"
 #include "net/pb/volume.pb-c.h"
 #include "volume/sets/sets.h"
 
@@ -16,7 +17,7 @@ struct ping {
     const struct peer *peer; /* NULL: free */
     struct grpc_channel *channel;
     uint64_t sent_ms;
-    bool is_answered;
+    bool is_answered, has_other_response;
 };
 
 struct peer_watch {
@@ -35,6 +36,22 @@ static void ping_end(struct ping *p)
     grpc_channel_free(channel);
 }
 
+static uint64_t heard_ms(const struct watched_call *c)
+{
+    return max_u64(c->heard_ms, http_call_heard_ms(c->call));
+}
+
+/* Whether a call has been without progress since before the ping. */
+static bool is_waited_for(const struct ping *p)
+{
+    const struct watched_call *c;
+
+    LIST_FOREACH (c, &p->watch->calls, link)
+        if (c->peer == p->peer && heard_ms(c) < p->sent_ms)
+            return true;
+    return false;
+}
+
 static void on_pong(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct ping *p = arg;
@@ -47,17 +64,18 @@ static void on_pong(void *arg, enum grpc_status status, struct bytes message, co
         return;
     uint64_t now_ms = loop_now_ms(w->loop);
     /* A deadline that is noticed late means that this process stalled, not the peer. */
-    bool silent = status == GRPC_DEADLINE_EXCEEDED && now_ms - p->sent_ms < 2ull * PEER_PING_MS, waited_for = false;
-    LIST_FOREACH(c, &w->calls, link)
-    waited_for |= c->peer == p->peer && c->heard_ms < p->sent_ms;
+    bool is_lost = status == GRPC_DEADLINE_EXCEEDED && now_ms - p->sent_ms < 2ull * PEER_PING_MS;
+    bool is_silent = is_lost && !p->has_other_response && is_waited_for(p);
+
     LIST_FOREACH(c, &w->calls, link) {
         if (c->peer != p->peer)
             continue;
-        c->heard_ms = now_ms;
-        if ((silent && waited_for) || c->is_needless(c))
+        if (!is_lost || is_silent) /* otherwise the next ping follows at once */
+            c->heard_ms = now_ms;
+        if ((is_silent && http_call_heard_ms(c->call) < p->sent_ms) || c->is_needless(c))
             http_call_set_deadline(c->call, 1);
     }
-    if (silent && waited_for)
+    if (is_silent)
         sets_report_silent(w->sets, p->peer->at.url);
     if (status == GRPC_OK)
         p->is_answered = true;
@@ -94,7 +112,7 @@ static void ping(struct peer_watch *w, const struct peer *peer)
     sets_report_no_response(w->sets, peer); /* the ping does not test the port that writes use */
     p->watch = w;
     p->peer = peer;
-    p->is_answered = false;
+    p->is_answered = p->has_other_response = false;
     p->sent_ms = loop_now_ms(w->loop);
     grpc_channel_set_tls(p->channel, TLS_GRPC_VOLUME_CLIENT);
     if (grpc_unary(p->channel, "/volume_server_pb.VolumeServer/Ping", &request.base, &volume_server_pb__ping_response__descriptor,
@@ -122,8 +140,8 @@ static void on_tick(void *arg)
     bool has_connections = close_unused(w);
 
     LIST_FOREACH(c, &w->calls, link)
-    if (loop_now_ms(w->loop) - c->heard_ms >= PEER_QUIET_MS)
-        ping(w, c->peer);
+        if (loop_now_ms(w->loop) - heard_ms(c) >= PEER_QUIET_MS)
+            ping(w, c->peer);
     if (has_connections || !LIST_EMPTY(&w->calls))
         loop_timer_set(&w->timer, TICK_MS);
 }
@@ -158,6 +176,12 @@ void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct p
     LIST_INSERT_HEAD(&w->calls, c, link);
     if (!loop_timer_pending(&w->timer))
         loop_timer_set(&w->timer, TICK_MS);
+}
+
+void peer_watch_note_response(struct peer_watch *w, const struct peer *peer)
+{
+    for (struct ping *p = w->pings; p < w->pings + PINGS_MAX; p++)
+        p->has_other_response |= p->peer == peer;
 }
 
 void peer_watch_remove(struct watched_call *c)

@@ -236,6 +236,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     struct replica_call *s = arg;
     (void)call;
     s->call = NULL;
+    if (rc == 0 && s->peer != NULL)
+        peer_watch_note_response(s->l->watch, s->peer);
     peer_watch_remove(&s->watched);
     s->ended = s->feed.busy;
     s->end_rc = rc;
@@ -258,12 +260,27 @@ static void on_piece(struct stage_send *feed, int rc)
     }
 }
 
-/* The deadline restarts with each piece that the peer accepts, because its disk may be busy with many uploads. */
 static int more(void *arg, struct http_call *call, uint64_t off, struct bytes *out)
 {
     struct replica_call *s = arg;
-    http_call_set_deadline(call, s->deadline_ms);
+    (void)call;
     return stage_send_next(&s->feed, off, out);
+}
+
+/* The write's client is told to go on waiting.  The transfer does not count against the time that the write has for further
+ * rounds, and calls that run side by side account for it only once. */
+static void on_progress(void *arg, uint32_t spent_ms)
+{
+    struct replica_call *s = arg;
+    struct replicated_write *w = s->owner;
+    uint64_t now_ms = loop_now_ms(s->l->loop);
+
+    if (w == NULL)
+        return;
+    w->begun_ms += min_u64(spent_ms, now_ms - max_u64(w->progress_ms, w->begun_ms));
+    w->progress_ms = now_ms;
+    if (w->request != NULL)
+        http_req_report_progress(w->request);
 }
 
 static const struct http_call_ops call_ops = {on_head, on_body, on_done};
@@ -284,7 +301,9 @@ static int build_request(struct replica_call *s, struct request_texts *texts, st
         .method = s->method,
         .target = bytes_of(texts->target, (size_t)(target_end - texts->target)),
         .headers = bytes_str(cluster_key_line(s->l->data->cluster_key, texts->key)), /* for a delete; a body has its own */
-        .deadline_ms = s->deadline_ms,
+        .on_progress = on_progress,
+        .silence_ms = s->deadline_ms,
+        .asks_progress = s->body != NULL,
         .multiplex = !s->relays,
         .more = more,
         .ops = &call_ops,

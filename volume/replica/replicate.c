@@ -816,7 +816,7 @@ struct early_send *replicated_write_early(struct vs_loop *l, const struct fid *f
     struct replica_body body = {0};
     if (replica_body_init(&body, meta, cluster_key_line(s->cluster_key, key), NULL, 0, 0, 0) != 0)
         return NULL;
-    struct early_send *early = early_send_new(l, fid->volume_id, stage, bytes, set.count, REPLICA_BYTES_PER_MS);
+    struct early_send *early = early_send_new(l, fid->volume_id, stage, bytes, set.count);
     struct replica_params terms = {
         .durability = durability_of(s, asked),
         .stamp_ns = early_send_stamp(early),

@@ -436,7 +436,7 @@ static bool send_batch(struct partition *part, struct exchange_queue *queue, con
         return false;
     *b = (struct batch){.peer.done = on_batch_response, .part = part, .holder = route->holder, .sent_ms = partition_now_ms(part)};
     b->counter = counter;
-    b->peer.deadline_ms = is_task ? UINT32_MAX : 0;
+    b->peer.silence_ms = is_task ? PEER_TASK_SILENCE_MS : PEER_SILENCE_MS;
     while (!TAILQ_EMPTY(queue) && b->count < (is_task ? 1 : PEER_ENTRIES_MAX) && b->peer.message.len < BATCH_BYTES)
         add_to_batch(b, TAILQ_FIRST(queue));
     b->peer.asks_to_forward = is_forwarded(part);

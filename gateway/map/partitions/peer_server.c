@@ -18,6 +18,7 @@
 /* Up to this size a request with a key is a part of the cost of its connection.  Only a key that exists gets more. */
 #define UNCOUNTED_BYTES   (8u << 10)
 #define WANTED_MS 300u
+#define REPORT_EVERY_MS   (PEER_SILENCE_MS / 2)
 
 struct served_call {
     struct map_call call;
@@ -45,6 +46,7 @@ struct served_request {
     struct text_buffer response;
     size_t payload_bytes; /* in the response */
     struct peer_call forwarded;
+    struct loop_timer report; /* of a request that moves contents */
 };
 
 static bool has_key(const struct served_request *q)
@@ -497,6 +499,15 @@ static int on_body(struct http_req *r, struct bytes in, size_t *taken)
     return rc;
 }
 
+/* Its contents may take long to reach the volume servers or to come from them, and the sender would send the request again. */
+static void report_progress(void *arg)
+{
+    struct served_request *q = arg;
+
+    http_req_report_progress(q->http);
+    loop_timer_set(&q->report, REPORT_EVERY_MS);
+}
+
 static void on_end(struct http_req *r)
 {
     struct served_request *q = r->user;
@@ -518,6 +529,10 @@ static void on_end(struct http_req *r)
     }
     http_req_hold(r);
     q->unfinished = count;
+    if (r->body_bytes > UNCOUNTED_BYTES || (count > 0 && entries[0].kind == PEER_TASK)) {
+        loop_timer_init(&q->report, r->loop, report_progress, q);
+        loop_timer_set(&q->report, REPORT_EVERY_MS);
+    }
     if (should_forward(q)) {
         forward(q, entries, count);
         return;
@@ -532,6 +547,8 @@ static void on_close(struct http_req *r)
 
     if (q == NULL)
         return;
+    if (loop_timer_pending(&q->report))
+        loop_timer_release(&q->report);
     refund(q, q->charged_bytes);
     peer_reader_release(&q->reader);
     key_watch_release(&q->watch);

@@ -27,11 +27,15 @@
 #define OLD_SECRET_HEADER    "x-dfs-old-secret"
 
 /* A request to the peer port of a gateway.  The caller zeroes it, adds entries to `message`, and sets done(). */
+/* A holder that is gone is noticed by its register.  These timeouts only replace a connection that has silently broken. */
+#define PEER_SILENCE_MS      10000u
+#define PEER_TASK_SILENCE_MS 60000u
+
 struct peer_call {
     struct text_buffer message;
     /* Once, never inside the start.  The entries are valid until peer_call_release(), which done() may call. */
     void (*done)(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count);
-    uint32_t deadline_ms; /* 0: the usual one.  UINT32_MAX: none, as long as bytes move */
+    uint32_t silence_ms;  /* after which it times out; 0: PEER_SILENCE_MS */
     bool asks_to_forward; /* a receiver that is not the holder passes the entries on */
 
     struct partitions *set;

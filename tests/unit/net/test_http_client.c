@@ -559,6 +559,27 @@ static void test_stall(void **state)
     loop_timer_release(&p.resume);
 }
 
+/* A response may take longer than the silence that its call allows. */
+static void test_silence(void **state)
+{
+    (void)state;
+    static struct probe p;
+    static const char *const paths[] = {"/drips/25", "/hang"};
+    static const int rcs[] = {0, DFS_ETIMEOUT};
+    for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
+        int tries = 0;
+        do {
+            memset(&p, 0, sizeof p);
+            struct http_call_request r = request(&p, HTTP_GET, paths[i]);
+            r.deadline_ms = 0;
+            r.silence_ms = 600;
+            assert_int_equal(start_request(&p, &r), 0);
+            run();
+        } while (stood_still(&tries, p.rc, rcs[i]));
+        assert_int_equal(p.rc, rcs[i]);
+    }
+}
+
 /* A deadline that is set, and taken back, while the call runs. */
 static void test_other_deadline(void **state)
 {
@@ -1037,12 +1058,34 @@ static void test_retries_share_a_handshake(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        T(test_keep_alive), T(test_post),          T(test_large),    T(test_fed_body),     T(test_forms),        T(test_cut),
-        T(test_protocol),   T(test_refused_requests), T(test_stale), T(test_idle_close),   T(test_early_answer),
-        T(test_idle_timeout), T(test_stall), T(test_other_deadline), T(test_small_reads), T(test_stale_unsent),
-        T(test_deadline),   T(test_connect),       T(test_cancel),   T(test_body_refused), T(test_pause),
-        T(test_giving_up_resets), T(test_retries_share_a_handshake),
-        T(test_crowd),      T(test_free_busy),     T(test_many_addresses), T(test_retry_after),
+        T(test_keep_alive),
+        T(test_post),
+        T(test_large),
+        T(test_fed_body),
+        T(test_forms),
+        T(test_cut),
+        T(test_protocol),
+        T(test_refused_requests),
+        T(test_stale),
+        T(test_idle_close),
+        T(test_early_answer),
+        T(test_idle_timeout),
+        T(test_stall),
+        T(test_silence),
+        T(test_other_deadline),
+        T(test_small_reads),
+        T(test_stale_unsent),
+        T(test_deadline),
+        T(test_connect),
+        T(test_cancel),
+        T(test_body_refused),
+        T(test_pause),
+        T(test_giving_up_resets),
+        T(test_retries_share_a_handshake),
+        T(test_crowd),
+        T(test_free_busy),
+        T(test_many_addresses),
+        T(test_retry_after),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

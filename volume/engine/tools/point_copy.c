@@ -85,7 +85,7 @@ static void ask_for_stamps(struct copy *c, size_t index)
                                  .path = "/dfs_pb.Files/Stamps",
                                  .request = &q.base,
                                  .response_type = &dfs_pb__stamps_response__descriptor,
-                                 .deadline_ms = STAMPS_MS,
+                                 .silence_ms = STAMPS_MS,
                                  .message_max = STAMPS_BYTES_MAX};
     ProtobufCMessage *response;
 
