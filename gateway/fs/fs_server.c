@@ -143,7 +143,7 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
     loop_timer_init(&s->release_timeout, s->core.loop, on_release_timeout, s);
     loop_timer_init(&s->publish, s->core.loop, publish_gauges, s);
     loop_timer_set(&s->publish, 0);
-    rc = fs_relay_new(&s->core.journals, s->core.results, &s->partitions, &s->relay);
+    rc = fs_relay_new(&s->core.journals, s->core.results, &s->partitions, &s->store, &s->relay);
     if (rc == 0)
         rc = create_partitions(s, o);
     if (rc == 0)

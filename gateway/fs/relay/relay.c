@@ -55,6 +55,7 @@ struct fs_relay {
     const struct journal_client *client;
     struct request_results *results;
     struct partitions *const *partitions;
+    struct fs_store *store;
     struct loop *loop;
     struct loop_timer tick;
     LIST_HEAD(, task) tasks;
@@ -224,6 +225,7 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     if (rc != 0) {
         if (rc == DFS_ENOSPC) /* the grants may have needles whose commits have failed */
             release_holds(w, loop_now_ms(t->relay->loop) + HOLD_MS - FULL_HOLD_MS);
+        fs_store_cancel_needle(t->relay->store, put->partition, t->key, t->message->length);
         granted_id_release(&id);
         end_task(t, rc, BYTES_NONE);
         return;
@@ -251,6 +253,8 @@ static int start_write(struct task *t)
         r->writers[t->peer->index] = w;
         fs_id_source_init(&w->ids, r->client->objects, *r->partitions, 0);
     }
+    if (!fs_store_admit_needle(r->store, t->peer->index, t->key, t->message->length))
+        return DFS_ENOSPC;
     w->ids.file_system = t->key->file_system;
     w->used_ms = note_use(r);
     t->put = (struct chunk_put){
@@ -467,7 +471,7 @@ static void on_tick(void *arg)
 }
 
 int fs_relay_new(const struct journal_client *client, struct request_results *results, struct partitions *const *partitions,
-                 struct fs_relay **out)
+                 struct fs_store *store, struct fs_relay **out)
 {
     struct fs_relay *r = calloc(1, sizeof *r);
 
@@ -476,6 +480,7 @@ int fs_relay_new(const struct journal_client *client, struct request_results *re
     r->client = client;
     r->results = results;
     r->partitions = partitions;
+    r->store = store;
     r->loop = client->objects->loop;
     loop_timer_init(&r->tick, r->loop, on_tick, r);
     *out = r;

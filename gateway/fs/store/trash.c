@@ -148,6 +148,15 @@ static int count_content(struct fs_txn *t, uint64_t subvolume, uint64_t bytes, u
     return 0;
 }
 
+static int add_entry(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *entry, uint64_t *number)
+{
+    int rc = fs_trash_charge(t, entry->subvolume, (int64_t)fs_trash_cost(entry));
+
+    if (rc != 0)
+        return rc;
+    return fs_txn_queue(t, time_ms, entry, number);
+}
+
 int fs_trash_bypass(struct fs_txn *t, struct fs_node *n, uint32_t *budget)
 {
     fs_node_remove(t, n);
@@ -162,13 +171,13 @@ int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
     if (n->inode->links != 0 && bypasses)
         return 0;
     if (n->inode->links != 0)
-        return fs_txn_queue(t, time_of_deletion(t), lost, NULL);
+        return add_entry(t, time_of_deletion(t), lost, NULL);
     if (bypasses)
         return fs_trash_bypass(t, n, &budget);
     n->row->directory = lost->directory;
     n->row->name = lost->name;
     n->row->trash_ms = time_of_deletion(t);
-    return fs_txn_queue(t, n->row->trash_ms, lost, &n->row->trash_number);
+    return add_entry(t, n->row->trash_ms, lost, &n->row->trash_number);
 }
 
 int fs_trash_content(struct fs_txn *t, struct fs_node *n)
@@ -196,7 +205,7 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
                            .row = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__CONTENT, .inode = n->id,
                                              .directory = n->row->directory, .name = n->row->name, .truncated = old,
                                              .subvolume = n->inode->subvolume)};
-    rc = fs_txn_queue(t, g.time_ms, g.row, &g.number);
+    rc = add_entry(t, g.time_ms, g.row, &g.number);
 
     if (rc != 0)
         return rc;
@@ -208,6 +217,8 @@ int fs_trash_take(struct fs_txn *t, const struct fs_garbage *g)
     struct row_key k;
     int rc = fs_txn_load_counters(t);
 
+    if (rc == 0 && g->time_ms != 0)
+        rc = fs_trash_charge(t, g->row->subvolume, -(int64_t)fs_trash_cost(g->row));
     if (rc == 0 && g->row->kind == FS__GARBAGE__KIND__CONTENT)
         rc = count_content(t, g->row->subvolume, g->row->truncated->inode->live_bytes, UINT64_MAX);
     map_delete(t->rows.map, row_of_pair(&k, FS_ROW_GARBAGE, g->time_ms, g->number));
@@ -241,7 +252,8 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
     if (rc != 0)
         return rc;
     fs_node_remove(t, n);
-    t->purged_bytes += n->inode->live_bytes;
+    t->purged.bytes += n->inode->live_bytes;
+    t->purged.metadata_bytes += fs_inode_cost(n->row);
     rc = fs_trash_take(t, g);
     if (rc != 0)
         return rc;
@@ -265,14 +277,12 @@ uint64_t fs_trash_wait_ms(const struct fs_txn *t, const struct sweep_step *step,
 
 static uint64_t trash_bytes_left(const struct fs_txn *t)
 {
-    return t->counters->trash_bytes - min_u64(t->purged_bytes, t->counters->trash_bytes);
+    return fs_trash_size(t->counters, t->purged);
 }
 
 bool fs_trash_is_excessive(const struct fs_txn *t)
 {
-    uint64_t bytes = trash_bytes_left(t);
-
-    return t->system->quota_bytes != 0 && bytes / 2 > t->system->quota_bytes && bytes > t->holder->space.room_bytes;
+    return fs_trash_exceeds(t, t->system->quota_bytes, trash_bytes_left(t));
 }
 
 /* Old trash and large trashes go first, so that the file system that fills the store does not cost the others their undo. */
@@ -336,7 +346,7 @@ static int sweep_entry(struct fs_txn *t, struct sweep_step *step, const struct f
 /* The lost name of a hard link may outlive its subvolume. */
 static int sweep_subvolume_entry(struct fs_txn *t, struct sweep_step *step, const struct fs_garbage *g, uint32_t *budget)
 {
-    uint64_t purged_before = t->purged_bytes;
+    const struct fs_purged before = t->purged;
     struct fs_subvolume *s;
 
     if (g->time_ms == 0 || g->row->subvolume == 0)
@@ -350,7 +360,8 @@ static int sweep_subvolume_entry(struct fs_txn *t, struct sweep_step *step, cons
         return 0;
     step->wait_ms = clock_interval_ms(FS_EXCESS_GRACE_MS / 4); /* for the files that are still open */
     rc = sweep_trash(t, step, g, true, budget);
-    s->purged_bytes += t->purged_bytes - purged_before;
+    s->purged.bytes += t->purged.bytes - before.bytes;
+    s->purged.metadata_bytes += t->purged.metadata_bytes - before.metadata_bytes;
     return rc;
 }
 
