@@ -75,8 +75,12 @@ static void register_client(struct mount *m, struct mount_request *r)
     Fs__Register *client = FS_MESSAGE(Register, register, .host = (char *)(uintptr_t)m->options.host,
                                       .mount_point = (char *)(uintptr_t)m->options.mount_point,
                                       .is_read_only = m->options.is_read_only, .enforces_acls = true);
+    Fs__Exclusion *exclusion =
+        FS_MESSAGE(Exclusion, exclusion, .directory = m->options.exclusive_directory, .owner = m->options.exclusive_owner);
 
     client->top_directory = binary_of(m->options.top_directory);
+    if (exclusion->owner != 0)
+        client->exclusion = exclusion;
     m->is_registering = op != NULL;
     if (op != NULL)
         operation_call(op, FS_CALL(REGISTER_CLIENT, register_client, client), on_registered);
@@ -176,6 +180,13 @@ static void poll_holder(struct mount *m)
         send_poll(m, NULL, 0, 0);
 }
 
+/* Only so that the gateways know which secret the key has, and the mount learns of a rotation. */
+static void poll_snapshot(struct mount *m)
+{
+    if (m->options.has_key && m->polls == 0 && mount_now_ms(m) - m->polled_ms >= IDLE_POLL_MS)
+        send_poll(m, NULL, 0, 0);
+}
+
 static void drop_idle_read_ahead(struct mount *m, struct vnode *v)
 {
     struct mount_handle *h;
@@ -195,6 +206,8 @@ static void on_tick(void *arg)
     operations_resume_stalled(m);
     refresh_tick(m);
     handles_forget_retries(m, mount_now_ms(m) - min_u64(mount_now_ms(m), RETRY_MEMORY_MS));
+    if (m->is_snapshot)
+        poll_snapshot(m);
     if (m->is_snapshot || m->is_registering)
         return;
     if (m->client == 0)
