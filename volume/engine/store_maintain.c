@@ -9,6 +9,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_expiry.h"
@@ -236,6 +237,7 @@ void store_maintain(struct store *s)
     CHECK(loop_current() == NULL);
     if (atomic_load(&s->shared.stopping))
         return;
+    hot_windows_sweep();
     for (uint32_t i = 0; i < s->location_count; i++)
         (void)disk_location_run(s->locations[i], &job, &(struct disk_location *){s->locations[i]});
     if (epoch_reclaim(s->shared.epoch) > 0)

@@ -9,6 +9,7 @@
 #include "needle/needle_scan.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/scrub/scrub_run.h"
 #include "volume/engine/volume_vif.h"
@@ -68,8 +69,10 @@ static void drop_damaged_pages(const struct scrub_run *r, const struct idx_row *
         is_intact = item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header);
     }
     free(record);
-    if (!is_intact)
-        disk_drop_cache(g->fd, pos - pos % FOLIO_BYTES_MAX, n + 2 * FOLIO_BYTES_MAX);
+    if (is_intact)
+        return;
+    hot_windows_release(g);
+    disk_drop_cache(g->fd, pos - pos % FOLIO_BYTES_MAX, n + 2 * FOLIO_BYTES_MAX);
 }
 
 static int read_entry(struct scrub_run *r, const struct idx_row *row, struct suspect *d)
