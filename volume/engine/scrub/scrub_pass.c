@@ -62,12 +62,8 @@ static void drop_damaged_pages(const struct scrub_run *r, const struct idx_row *
         return;
     void *record = n <= COMPARED_BYTES_MAX ? malloc(n) : NULL;
 
-    if (record != NULL && volume_gen_read(g, record, n, pos) == 0) {
-        struct needle_scan_item item;
-
-        needle_scan_step(g->version, bytes_of(record, n), 0, n, &item);
-        is_intact = item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header);
-    }
+    if (record != NULL && volume_gen_read(g, record, n, pos) == 0)
+        is_intact = needle_scan_verifies(g->version, bytes_of(record, n), row);
     free(record);
     if (is_intact)
         return;

@@ -19,14 +19,6 @@ struct replacement {
     struct bytes record; /* owned */
 };
 
-static bool is_intact(const struct file_repair *f, const struct idx_row *row, struct bytes record)
-{
-    struct needle_scan_item item;
-
-    needle_scan_step(f->version, record, 0, record.n, &item);
-    return item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header);
-}
-
 static int replace(struct file_repair *f, const struct idx_row *row, struct bytes old, file_repair_fetch_fn *fetch, void *arg)
 {
     struct replacement r = {.pos = needle_offset_bytes(row->offset)};
@@ -37,7 +29,7 @@ static int replace(struct file_repair *f, const struct idx_row *row, struct byte
         return DFS_ENOMEM;
     int rc = fetch(arg, &r.record);
 
-    if (rc == 0 && (r.record.n != old.n || !is_intact(f, row, r.record)))
+    if (rc == 0 && (r.record.n != old.n || !needle_scan_verifies(f->version, r.record, row)))
         rc = DFS_ECORRUPT;
     if (rc != 0) {
         free((void *)(uintptr_t)r.record.p);
@@ -61,7 +53,7 @@ int file_repair_check(struct file_repair *f, const struct idx_row *row, file_rep
     char *old = malloc(n);
     int rc = old != NULL ? backup_file_salvage(f->fd, old, n, pos) : DFS_ENOMEM;
 
-    if (rc == 0 && !is_intact(f, row, bytes_of(old, n)))
+    if (rc == 0 && !needle_scan_verifies(f->version, bytes_of(old, n), row))
         rc = replace(f, row, bytes_of(old, n), fetch, arg);
     free(old);
     return rc;
