@@ -161,7 +161,7 @@ bool found_dirs_log(const struct found_dirs *f)
 
     if (obstacle != NULL) {
         log_error("cannot start without the %s '%s': %s. Mount its disk, or a new one if it is lost. If it is to have no disk of "
-                  "its own any more, create the empty file '%s/vol_dir.uuid'",
+                  "its own any more, create the empty file '%s/" LOCATION_UUID_NAME "'",
                   found_dirs_role_name(obstacle), obstacle->path, obstacle->why_missing, obstacle->path);
         return false;
     }

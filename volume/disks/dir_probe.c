@@ -12,8 +12,6 @@
 #include "net/sys/guarded_call.h"
 #include "net/sys/mounts.h"
 
-#define ID_NAME       "vol_dir.uuid"
-#define LOCK_NAME     "dfs.lock"
 #define VOLUME_SUFFIX ".dat"
 
 struct job {
@@ -30,8 +28,8 @@ static int note_name(const char *name, void *arg)
     struct dir_probe *p = j->result;
     const char *suffix = strrchr(name, '.');
 
-    p->has_id_file |= strcmp(name, ID_NAME) == 0;
-    p->has_lock_file |= strcmp(name, LOCK_NAME) == 0;
+    p->has_id_file |= strcmp(name, LOCATION_UUID_NAME) == 0;
+    p->has_lock_file |= strcmp(name, LOCATION_LOCK_NAME) == 0;
     if (j->marker != NULL)
         p->is_used |= strcmp(name, j->marker) == 0;
     else
@@ -64,7 +62,7 @@ static void read_files(struct dir_probe *p, const char *dir)
     char path[PATH_MAX + sizeof DIR_LIST_NAME];
     int fd = -1;
 
-    (void)snprintf(path, sizeof path, "%s/" LOCK_NAME, dir);
+    (void)snprintf(path, sizeof path, "%s/" LOCATION_LOCK_NAME, dir);
     if (p->has_lock_file && disk_open(path, O_RDONLY, &fd) == DFS_EIO)
         p->error = EIO;
     disk_close(&fd);

@@ -182,7 +182,7 @@ static int choose_slot(struct plan *p, uint32_t n)
 /* ---- the changes ---- */
 
 /* Opening a directory creates these. */
-static const char *const first_files[] = {"vol_dir.uuid", "dfs.lock"};
+static const char *const first_files[] = {LOCATION_UUID_NAME, LOCATION_LOCK_NAME};
 
 static const char *first_file(const char *dir, size_t number, char out[PATH_MAX])
 {

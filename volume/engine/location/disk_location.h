@@ -33,8 +33,6 @@
 /* Background work slows down after a read that takes longer. */
 #define LOCATION_SLOW_READ_NS 20000000u
 
-#define LOCATION_LOCK_NAME "dfs.lock"
-#define LOCATION_UUID_NAME "vol_dir.uuid"
 #define LOCATION_CLUSTER_NAME "dfs.cluster"
 #define LOCATION_JOURNALS_NAME "dfs.collections"
 /* Blocks held back so that deletes and a small vacuum still go through on a full disk: 262,144 tombstones at most. */

@@ -14,14 +14,14 @@
 /* No further replacement is fetched beyond this. */
 #define MEMORY_BYTES_MAX (256u << 20)
 
-struct replacement {
+struct fetched_record {
     uint64_t pos;
     struct bytes record; /* owned */
 };
 
 static int replace(struct file_repair *f, const struct idx_row *row, struct bytes old, file_repair_fetch_fn *fetch, void *arg)
 {
-    struct replacement r = {.pos = needle_offset_bytes(row->offset)};
+    struct fetched_record r = {.pos = needle_offset_bytes(row->offset)};
 
     if (f->memory_bytes >= MEMORY_BYTES_MAX)
         return DFS_ETOOBIG;
@@ -64,7 +64,7 @@ bool file_repair_is_complete(const struct file_repair *f)
     return f->crc == f->stored_crc;
 }
 
-static int read_back(int fd, const struct replacement *r)
+static int read_back(int fd, const struct fetched_record *r)
 {
     char *copy = malloc(r->record.n);
 
