@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/found_dirs.h"
 #include "master/master_server.h"
 #include "needle/bytes.h"
 #include "needle/check.h"
@@ -38,11 +39,6 @@ struct clock_keeper {
     const char *masters;
     atomic_bool has_asked;
 };
-
-static bool has_peers(const struct master_options *master)
-{
-    return strchr(master->peers, ',') != NULL;
-}
 
 /* Returns 0 if the file is missing or damaged. */
 static uint64_t read_checkpoint(const char *path)
@@ -121,7 +117,7 @@ int clock_keeper_new(struct loop *loop, struct clock_keeper **out)
 
 int clock_keeper_add_master(struct clock_keeper *k, const struct master_options *master)
 {
-    if (has_peers(master)) {
+    if (master_has_peers(master)) {
         cluster_clock_start(CLOCK_VOTER, 0);
         return 0;
     }

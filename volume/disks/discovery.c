@@ -13,11 +13,6 @@
 #define FOREACH_DIR(w, d) for (__typeof__ (&(d)->dirs[0])(w) = (d)->dirs; (w) < (d)->dirs + (d)->count; (w)++)
 #define INDEXES_TYPE      "dfs-indexes"
 
-static bool holds_volumes(const struct wanted_dir *w)
-{
-    return w->role == ROLE_OF_DATA || w->role == ROLE_OF_JOURNAL;
-}
-
 static bool holds_state(const struct wanted_dir *w)
 {
     return w->role == ROLE_OF_MASTER || w->role == ROLE_OF_GATEWAY;
@@ -182,7 +177,7 @@ static void check_presence(const struct discovery *d, struct wanted_dir *w)
         return;
     if (holds_state(w) && (p->error == EACCES || p->error == ELOOP))
         return;
-    if (p->error == ENOENT && (!holds_volumes(w) || may_be_created(d, w)))
+    if (p->error == ENOENT && (!wanted_dir_holds_volumes(w) || may_be_created(d, w)))
         return;
     FOREACH_DIR (other, d)
         serves_others |= other->role == ROLE_OF_DATA && other->found->is_used && other->found->error == 0;
@@ -214,12 +209,12 @@ static int search_other_disks(const struct discovery *d, struct wanted_dir *w)
         bool is_readable = other->probe->error == 0 || other->probe->error == ENOENT;
 
         if (!is_readable || mount_point[0] == '\0' || strcmp(mount_point, w->probe->now.mount_point) == 0 ||
-            !dir_record_path(mount_point, below, path) || (holds_volumes(w) && is_listed(d, path)))
+            !dir_record_path(mount_point, below, path) || (wanted_dir_holds_volumes(w) && is_listed(d, path)))
             continue;
         struct dir_probe *p = dir_probe_run(path, w->marker, d->is_guarded);
         if (p == NULL)
             return DFS_ENOMEM;
-        bool is_other = holds_volumes(w) && w->has_record && !has_uuid(p, w->record.uuid);
+        bool is_other = wanted_dir_holds_volumes(w) && w->has_record && !has_uuid(p, w->record.uuid);
         if (p->error == 0 && !is_other && (p->is_used || w->role == ROLE_OF_INDEXES)) {
             w->elsewhere = p;
             return 0;
@@ -279,10 +274,10 @@ static void take_any_listed_path(struct discovery *d, struct wanted_dir *w)
 static void match_volume_dirs(struct discovery *d)
 {
     FOREACH_DIR (w, d)
-        if (holds_volumes(w) && w->has_record && has_uuid(w->probe, w->record.uuid))
+        if (wanted_dir_holds_volumes(w) && w->has_record && has_uuid(w->probe, w->record.uuid))
             take_listed_path(w, w);
     FOREACH_DIR (w, d)
-        if (holds_volumes(w) && w->has_record && w->found == NULL)
+        if (wanted_dir_holds_volumes(w) && w->has_record && w->found == NULL)
             follow_to_listed_path(d, w);
     FOREACH_DIR (w, d) {
         if (holds_state(w) || w->found != NULL || w->is_claimed)
@@ -444,13 +439,13 @@ static void update_record(const struct discovery *d, struct wanted_dir *w)
 
 int discovery_run(struct discovery *d, const char *hanging)
 {
-    d->is_guarded = d->count > 1 && holds_volumes(&d->dirs[1]);
+    d->is_guarded = d->count > 1 && wanted_dir_holds_volumes(&d->dirs[1]);
     FOREACH_DIR (w, d)
         if (probe_dir(d, w, hanging) != 0)
             return DFS_ENOMEM;
     find_records(d);
     FOREACH_DIR (w, d)
-        if (holds_volumes(w) && is_blank(w->probe) && search_other_disks(d, w) != 0)
+        if (wanted_dir_holds_volumes(w) && is_blank(w->probe) && search_other_disks(d, w) != 0)
             return DFS_ENOMEM;
     find_records(d); /* the directories that were found elsewhere have lists too */
     match_volume_dirs(d);
@@ -488,7 +483,7 @@ struct wanted_dir *discovery_add(struct discovery *d, enum dir_role role, const 
 
 struct wanted_dir *discovery_add_volumes(struct discovery *d, const struct dir_spec *spec)
 {
-    CHECK(d->count == 0 || holds_volumes(&d->dirs[d->count - 1]));
+    CHECK(d->count == 0 || wanted_dir_holds_volumes(&d->dirs[d->count - 1]));
     struct wanted_dir *w =
         discovery_add(d, disk_type_is_journal(spec->disk_type) ? ROLE_OF_JOURNAL : ROLE_OF_DATA, spec->path, NULL);
 

@@ -56,6 +56,11 @@ int discovery_run(struct discovery *d, const char *hanging);
 /* NULL is allowed. */
 void discovery_free(struct discovery *d);
 
+static inline bool wanted_dir_holds_volumes(const struct wanted_dir *w)
+{
+    return w->role == ROLE_OF_DATA || w->role == ROLE_OF_JOURNAL;
+}
+
 static inline bool wanted_dir_is_missing(const struct wanted_dir *w)
 {
     return w->why_missing[0] != '\0' && !atomic_load(&w->has_returned);
