@@ -6,6 +6,7 @@
 #include "master/health/node_health.h"
 #include "master/health/site_loss.h"
 #include "master/master.h"
+#include "master/registers.h"
 #include "master/topology/volume_layout.h"
 
 /* The replicas of a volume that a client could read now. */
@@ -75,7 +76,7 @@ static void count_volume(struct topo_volume *v, void *arg)
 
 static void begin(struct file_count *c, const struct master_server *m)
 {
-    const struct fsm_journals *j = &raft_cluster_fsm(m->raft)->journals;
+    const struct fsm_journals *j = registers_of(m);
 
     c->began_s = loop_wall_s(m->loop);
     c->began_ms = loop_now_ms(m->loop);

@@ -6,6 +6,7 @@
 #include "master/journals/root_watch.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/registers.h"
 #include "master/repair/accept.h"
 #include "net/health/advice.h"
 
@@ -15,11 +16,6 @@ struct journal_tally {
     const char *without_records_name, *without_root_name; /* of one of each; valid for the current step of the loop */
     uint32_t lost_volume;                                 /* that the former needs */
 };
-
-static const struct fsm_journals *registers_of(const struct master_server *m)
-{
-    return &raft_cluster_fsm(m->raft)->journals;
-}
 
 static bool is_absent(struct master_server *m, uint32_t volume_id)
 {

@@ -8,15 +8,11 @@
 #include "master/health/open_findings.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/registers.h"
 #include "needle/check.h"
 #include "net/cluster/attachment.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
-
-static const struct fsm_journals *registers_of(const struct master_server *m)
-{
-    return &raft_cluster_fsm(m->raft)->journals;
-}
 
 /* Sets *out to the next disk from the index *cursor on, including removed disks.  Returns false after the last. */
 static bool next_disk(const struct master_server *m, uint32_t *cursor, struct vdisk_status *out)

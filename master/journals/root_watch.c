@@ -6,6 +6,7 @@
 
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/registers.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
@@ -44,11 +45,6 @@ struct root_watch {
     struct text_buffer needle;
 };
 
-static const struct fsm_journals *registers_of(const struct master_server *m)
-{
-    return &raft_cluster_fsm(m->raft)->journals;
-}
-
 /* ---- the table ---- */
 
 static uint32_t position_of(const struct root_watch *w, uint64_t journal_id)
@@ -63,16 +59,11 @@ static struct watched_root *find_journal(const struct root_watch *w, uint64_t jo
     return at < w->count && w->roots[at].journal_id == journal_id ? &w->roots[at] : NULL;
 }
 
-static bool is_root_of(const struct watched_root *r, const struct journal_register *reg)
-{
-    return r != NULL && r->fid.volume_id == reg->root.volume_id && r->fid.key == reg->root.key;
-}
-
 static struct watched_root *find_root(const struct root_watch *w, const struct journal_register *reg)
 {
     struct watched_root *r = find_journal(w, reg->id);
 
-    return is_root_of(r, reg) ? r : NULL;
+    return r != NULL && register_has_root(reg, &r->fid) ? r : NULL;
 }
 
 static void drop_removed_journals(struct root_watch *w)
@@ -93,7 +84,7 @@ static struct watched_root *find_or_add_root(struct root_watch *w, const struct 
 {
     struct watched_root *r = find_journal(w, reg->id);
 
-    if (is_root_of(r, reg))
+    if (r != NULL && register_has_root(reg, &r->fid))
         return r;
     if (r != NULL) {
         free(r->volumes);
