@@ -19,7 +19,6 @@
 #include "cli/files/stream.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/client/master_start.h"
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
@@ -473,7 +472,6 @@ static int run(const char *tool, const struct tool_options *o, int argc, char **
         return tool_usage(tool, "-o and -dir exclude each other");
     if (to_path && (argc != 1 || o->list[0] != '\0' || strcmp(argv[0], "-") == 0))
         return tool_usage(tool, "-o FILE takes exactly one id; use -dir for several files, or -o - to join them");
-    masters_await_port(o->server, o->timeout_ms);
     d.client = tool_client(tool, o);
     if (d.client == NULL)
         return 1;

@@ -7,7 +7,6 @@
 #include "needle/array.h"
 #include "needle/collection.h"
 #include "needle/err.h"
-#include "net/client/master_start.h"
 #include "net/health/findings.h"
 
 #define RESPONSE_BYTES_MAX (8u << 20)
@@ -345,7 +344,6 @@ bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs
         a->status = tool_usage(a->tool, a->why);
         return false;
     }
-    masters_await_port(a->o->server, a->o->status_timeout_ms);
     a->client = tool_client(a->tool, a->o);
     a->status = a->client == NULL;
     if (a->client == NULL)
