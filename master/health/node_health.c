@@ -8,6 +8,7 @@
 #include "net/health/findings_format.h"
 #include "net/sys/log.h"
 #include "net/sys/system_clock.h"
+#include "net/wrong_clocks.h"
 
 /* A clock at the limit must not make its server leave and join its replica sets in turn. */
 #define HYSTERESIS_S 10u
@@ -55,8 +56,9 @@ static void compare_clocks(struct data_node *n, struct findings *report, uint64_
     server_clock_set_wrong(n, n->health->clock_off);
     if (!n->health->clock_off)
         return;
-    finding_say(f.what, "The clock of %s is %s %s the cluster's time.", n->url, phrase_span(clock_round_offset_s(apart_s)).text,
-                server_s > now_s ? "ahead of" : "behind");
+    int64_t offset_s = (int64_t)min_u64(server_s, INT64_MAX) - (int64_t)now_s;
+
+    finding_say(f.what, "The clock of %s is %s.", n->url, phrase_clock_offset(offset_s).text);
     finding_say(f.advice, "Synchronize the clocks of this server and of the masters with NTP.");
     findings_add(report, &f);
     if (!was_off)

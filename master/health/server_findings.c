@@ -1,6 +1,7 @@
 /* Findings about volume servers. */
 #include "master/health/cluster_findings.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "master/health/journal_dir_health.h"
@@ -9,9 +10,9 @@
 #include "master/sets/session.h"
 #include "master/topology/disk_report.h"
 #include "needle/err.h"
-#include "net/auth/stale_proofs.h"
 #include "net/health/advice.h"
 #include "net/sys/cluster_clock.h"
+#include "net/wrong_clocks.h"
 
 /* A heartbeat that is this late counts as missed. */
 #define LATE_MS 2500u
@@ -314,10 +315,8 @@ static const char *name_offline_server(const struct master_server *m, const char
 static void report_clock(const struct cluster_check *e, const char *name, int64_t offset_s, const char *consequence)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
-    uint64_t rounded_s = clock_round_offset_s((uint64_t)llabs(offset_s));
 
-    finding_say(f.what, "The clock of %s is %s %s the cluster's time. %s", name, phrase_span(rounded_s).text,
-                offset_s > 0 ? "ahead of" : "behind", consequence);
+    finding_say(f.what, "The clock of %s is %s. %s", name, phrase_clock_offset(offset_s).text, consequence);
     finding_say(f.advice, "Synchronize the clocks of this server and of the masters with NTP. If this clock is right, see "
                           "\"A server's clock is wrong\" in man dfs-master.");
     findings_add(e->out, &f);
@@ -333,17 +332,44 @@ static void report_step(const struct cluster_check *e, uint64_t step_s)
     findings_add(e->out, &f);
 }
 
+/* No majority tells which of the two clocks is wrong, and the master's would keep all servers out. */
+static void report_unconfirmed_clock(const struct cluster_check *e, const char *name, int64_t offset_s)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
+
+    finding_say(f.what, "The clock of %s is %s. The master rejects its proofs of the cluster key.", name,
+                phrase_clock_offset(offset_s).text);
+    finding_say(f.what, "That time is %s, by the clock of the master %s, which no server confirms.", phrase_time(e->now_s).text,
+                e->master->self);
+    finding_say(f.advice, "If that time is wrong, correct the master's clock, and otherwise that of %s. Use NTP on both.", name);
+    findings_add(e->out, &f);
+}
+
+static void report_listed_clock(const struct cluster_check *e, const struct wrong_clock *clock)
+{
+    const char *server = name_offline_server(e->master, clock->host);
+    char gateway[ADDR_TEXT_MAX + sizeof "a gateway on "];
+
+    if (clock->source == WRONG_CLOCK_OF_GATEWAY) {
+        (void)snprintf(gateway, sizeof gateway, "a gateway on %.*s", ADDR_HOST_MAX, clock->host);
+        report_clock(e, gateway, clock->offset_s, "Nothing expires early by it.");
+    } else if (raft_view(e->master->raft)->member_count == 1 && !cluster_clock_reading().is_agreed) {
+        report_unconfirmed_clock(e, server, clock->offset_s);
+    } else {
+        report_clock(e, server, clock->offset_s, "The masters reject its proofs of the cluster key.");
+    }
+}
+
 /* The clocks that neither a volume server's report nor a notice of the Raft cluster covers. */
 static void check_other_clocks(const struct cluster_check *e)
 {
-    struct stale_proof proofs[STALE_PROOFS_MAX];
-    uint32_t count = stale_proofs_list(proofs);
+    struct wrong_clock clocks[WRONG_CLOCKS_MAX];
+    uint32_t count = wrong_clocks_list(clocks);
     int64_t own_offset_s = (int64_t)clock_system_s() - (int64_t)clock_wall_s();
     uint64_t step_s = cluster_clock_omitted_step_ns() / NS_PER_S;
 
-    for (const struct stale_proof *p = proofs; p < proofs + count; p++)
-        report_clock(e, name_offline_server(e->master, p->from.host), p->offset_s,
-                     "The masters reject its proofs of the cluster key.");
+    for (uint32_t i = 0; i < count; i++)
+        report_listed_clock(e, &clocks[i]);
     if (raft_view(e->master->raft)->member_count != 1)
         return;
     if (llabs(own_offset_s) > CLOCK_TOLERANCE_S)

@@ -42,6 +42,7 @@ static struct guard {
     uint64_t agreed_ns;    /* by a majority, or 0 */
     uint64_t confirmed_ns; /* when the majority was last seen; monotonic */
     uint64_t heard_ns;     /* from a master, or 0 */
+    int64_t heard_offset_s; /* of the system clock from that reading; 0 if they agreed */
     bool has_limit;
     uint64_t limit_ns;            /* another clock permits no expiry after this */
     bool was_wrong, was_disputed; /* as last logged */
@@ -81,7 +82,7 @@ static void resume_from(struct guard *g, uint64_t known_ns)
 
     g->downtime_trusted_ns = g->mono_ns + delay_ns;
     log_warning("this master was offline for %" PRIu64 " s, or the clock has jumped ahead: what has expired since is deleted "
-                "in %" PRIu64 " s, or when another server confirms the time",
+                "in %" PRIu64 " s, or when a server on another machine confirms the time",
                 g->downtime_ns / NS_PER_S, delay_ns / NS_PER_S);
 }
 
@@ -339,6 +340,24 @@ uint64_t cluster_clock_omitted_step_ns(void)
     return ns;
 }
 
+bool cluster_clock_doubts_downtime(void)
+{
+    struct guard *g = enter();
+    bool doubts = g->downtime_ns != 0;
+
+    leave(g);
+    return doubts;
+}
+
+int64_t cluster_clock_offset_s(void)
+{
+    struct guard *g = enter();
+    int64_t offset_s = g->heard_offset_s;
+
+    leave(g);
+    return offset_s;
+}
+
 uint64_t cluster_clock_proof_s(void)
 {
     uint64_t ns = clock_system_ns();
@@ -452,6 +471,9 @@ static void take_reading(struct guard *g, struct clock_reading r)
     g->is_known = true;
     g->is_unaided = r.time_ns == 0;
     g->heard_ns = r.time_ns;
+    g->heard_offset_s = 0;
+    if (r.time_ns != 0 && !clocks_agree(g->system_ns, r.time_ns))
+        g->heard_offset_s = (int64_t)(g->system_ns / NS_PER_S) - (int64_t)(r.time_ns / NS_PER_S);
     confirm_jump(g, r.time_ns);
     if (r.time_ns != 0 && r.is_agreed)
         agree_on(g, r.time_ns);
