@@ -78,9 +78,9 @@ void site_survey_free(struct site_survey *s)
 
 static uint8_t enter_site(struct site_count *c, const char *name)
 {
-    for (uint8_t i = 1; i <= c->site_count; i++)
+    for (uint32_t i = 1; i <= c->site_count; i++)
         if (strcmp(c->sites[i].name, name) == 0)
-            return i;
+            return (uint8_t)i;
     if (c->site_count == SITES_MAX)
         return NO_SITE;
     c->site_count++;
