@@ -331,8 +331,8 @@ static void describe_writes(const struct cluster_check *e, const struct site_cou
     if (left >= min_replicas_required(MIN_REPLICAS_MAJORITY, copies))
         finding_say(f->advice, "To keep writing, set -minReplicas to majority on all masters.");
     else
-        finding_say(f->advice, "To keep writing, use replication 200 with servers in three data centers, or 101 with at least two "
-                               "servers in each of two.");
+        finding_say(f->advice, "To keep writing, use -minReplicas majority, and replication 200 with servers in three data centers "
+                               "or 101 with at least two servers in each of two.");
 }
 
 static void describe_shards(const struct cluster_check *e, const struct site *site, struct finding *f)
