@@ -362,7 +362,7 @@ static void check_attempt(struct client_conn *conn)
     struct http_client *c = conn->client;
     uint64_t now_ms = loop_now_ms(c->o.loop);
     uint64_t heard_ms = slow_links_heard_ms(&conn->peer->to.v[conn_address(conn)].any);
-    uint64_t due_ms = min_u64(heard_ms, conn->attempt_ms + CLIENT_EXCUSED_TRANSIT_MS) + c->o.connect_timeout_ms;
+    uint64_t due_ms = client_transit_excused_until_ms(conn->attempt_ms, heard_ms) + c->o.connect_timeout_ms;
 
     if (heard_ms > conn->attempt_ms && due_ms > now_ms)
         wheel_set(&c->wheel, &conn->timeout, due_ms - now_ms);

@@ -31,8 +31,7 @@
 #define CLIENT_INTERIM_MAX 16u /* 1xx answers before the real one */
 #define CLIENT_INLINE_PIECES 4u
 #define CLIENT_WAITS_MAX 8u /* of one patient call */
-#define CLIENT_SMALL_CALLS_PART   4u /* of max_per_address: the connections that are added beside large calls */
-#define CLIENT_EXCUSED_TRANSIT_MS 10000u /* on a slow link; TCP needs about as long for five retransmissions */
+#define CLIENT_SMALL_CALLS_PART 4u /* of max_per_address: the connections that are added beside large calls */
 
 enum call_state { CALL_FREE, CALL_IN_LINE, CALL_ON_CONN, CALL_FAILED, CALL_WAITING };
 
@@ -214,6 +213,8 @@ void client_silence_start(struct http_call *call, const struct http_call_request
 void client_silence_restart(struct http_call *call);
 void client_silence_stop(struct http_call *call);
 void client_silence_note_received(struct http_call *call, size_t bytes);
+/* Until when a slow link excuses a connection whose packets do not get through, given when its host was last heard there. */
+uint64_t client_transit_excused_until_ms(uint64_t silent_since_ms, uint64_t host_heard_ms);
 
 /* ---- http_client.c ---- */
 

@@ -12,8 +12,9 @@
 #define PERIOD_MS          200u
 #define LONG_SILENCE_MS    5000u
 #define LONG_PERIOD_MS     1000u
-#define PERIODS_MIN        4u    /* in the silence that a call allows */
-#define EXCUSED_PENDING_MS 3000u /* the response may have been lost a few times, but a disk may also hang */
+#define PERIODS_MIN        4u     /* in the silence that a call allows */
+#define EXCUSED_TRANSIT_MS 15000u /* TCP needs about as long for six retransmissions */
+#define EXCUSED_PENDING_MS 3000u  /* the response may have been lost a few times, but a disk may also hang */
 
 /* How far the bytes of a call have got. */
 struct position {
@@ -97,20 +98,28 @@ static bool look_at_transfer(struct http_call *call)
     return at.is_in_transit;
 }
 
+/* TCP doubles its wait with each loss.  After the other transfers have ended, a connection may thus rest as long again. */
+uint64_t client_transit_excused_until_ms(uint64_t silent_since_ms, uint64_t host_heard_ms)
+{
+    if (host_heard_ms <= silent_since_ms)
+        return host_heard_ms;
+    return silent_since_ms + min_u64(2 * (host_heard_ms - silent_since_ms), EXCUSED_TRANSIT_MS);
+}
+
 static void look(struct http_call *call)
 {
     struct call_silence *s = &call->silence;
     bool is_connected = call->state == CALL_ON_CONN && call->conn->state == CONN_BUSY;
-    uint64_t excused_ms = CLIENT_EXCUSED_TRANSIT_MS;
+    bool is_in_transit = !is_connected || look_at_transfer(call);
+    uint64_t host_ms = slow_links_heard_ms(client_peer_host(call->peer));
 
     if (call->state == CALL_IN_LINE)
         note_progress(call, call->peer->progress_ms);
-    else if (is_connected && !look_at_transfer(call))
-        excused_ms = EXCUSED_PENDING_MS;
-    /* Another thread may have noted a time that this loop has not reached yet. */
-    uint64_t host_ms = min_u64(slow_links_heard_ms(client_peer_host(call->peer)), now_of(call));
+    uint64_t excused_until_ms = min_u64(host_ms, s->progress_ms + EXCUSED_PENDING_MS);
 
-    note_heard(s, min_u64(host_ms, s->progress_ms + excused_ms));
+    if (is_in_transit)
+        excused_until_ms = client_transit_excused_until_ms(s->progress_ms, host_ms);
+    note_heard(s, min_u64(excused_until_ms, now_of(call)));
     if (s->is_default && !is_connected)
         s->since_ms = now_of(call);
 }

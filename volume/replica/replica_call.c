@@ -13,6 +13,7 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
+#include "volume/base/slow_writes.h"
 #include "volume/replica/put_rule.h"
 
 /* ---- which software a peer runs: learned from its responses to writes, and cached per loop ---- */
@@ -268,7 +269,7 @@ static int more(void *arg, struct http_call *call, uint64_t off, struct bytes *o
 }
 
 /* The write's client is told to go on waiting.  The transfer does not count against the time that the write has for further
- * rounds, and calls that run side by side account for it only once. */
+ * rounds, and calls that run side by side account for it only once.  Nor does it hold up the uploads that wait for the disk. */
 static void on_progress(void *arg, uint32_t spent_ms)
 {
     struct replica_call *s = arg;
@@ -279,6 +280,9 @@ static void on_progress(void *arg, uint32_t spent_ms)
         return;
     w->begun_ms += min_u64(spent_ms, now_ms - max_u64(w->progress_ms, w->begun_ms));
     w->progress_ms = now_ms;
+    slow_writes_note(now_ms);
+    if (w->local_was_done && w->stage != NULL)
+        stage_note_stored(w->stage);
     if (w->request != NULL)
         http_req_report_progress(w->request);
 }
