@@ -736,6 +736,8 @@ const struct option option_table[] = {
      "List only the files that were written at this time or later, such as 14:00, 2026-12-24T14:00, 30m, 2h or 3d.", NULL},
     {"until", NULL, IN(LS), OPTION_TEXT, TOOL(until), 0, 0, 0, NULL, "", "time",
      "List only the files that were written before this time.", NULL},
+    {"until", NULL, IN(S3_BUCKET), OPTION_TEXT, TOOL(until), 0, 0, 0, NULL, "", "time",
+     "With abort, keep the uploads that have received a part after this time, such as 14:00 or 2h. The default is 1d.", NULL},
     {"ids", NULL, IN(LS), OPTION_BOOL, TOOL(only_ids), 0, 0, 0, NULL, "false", NULL, "Print only the file ids, one a line.", NULL},
     {"json", NULL, IN(LS), OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL, "Print one JSON object a line.", NULL},
     {"overwrite", NULL, IN(DOWNLOAD), OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,

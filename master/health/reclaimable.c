@@ -2,6 +2,7 @@
 #include "master/health/cluster_findings.h"
 
 #include "master/coding/coding.h"
+#include "master/health/s3_health.h"
 #include "master/master.h"
 #include "net/cluster/vacuum_backoff.h"
 #include "net/health/advice.h"
@@ -72,10 +73,7 @@ static void say_s3_retention(const struct cluster_check *e, struct finding *f)
     if (s3->totals.lock_bytes > 0)
         finding_say(f->what, "Buckets with object lock hold %s, and locked objects cannot be deleted.",
                     phrase_bytes(s3->totals.lock_bytes).text);
-    if (s3->totals.upload_bytes > 0) {
-        finding_say(f->what, "Open multipart uploads take %s for each replica.", phrase_bytes(s3->totals.upload_bytes).text);
-        finding_say(f->advice, "Abort the uploads that were abandoned.");
-    }
+    s3_say_uploads(e, f);
     if (s3->pinned > 0) {
         finding_say(f->what, "A backup or a check has pinned %s, where purged objects keep their space.",
                     phrase_count(s3->pinned, "S3 partition", "S3 partitions").text);

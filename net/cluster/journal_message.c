@@ -93,6 +93,8 @@ static const struct field report_fields[] = {
     FIELD(journal_report, s3.totals.lock_bytes, "lockBytes", U64),
     FIELD(journal_report, s3.totals.full_buckets, "fullBuckets", U64),
     FIELD(journal_report, s3.totals.full_bucket, "fullBucket", TEXT),
+    FIELD(journal_report, s3.totals.upload_bucket, "uploadBucket", TEXT),
+    FIELD(journal_report, s3.totals.upload_bucket_bytes, "uploadBucketBytes", U64),
     FIELD(journal_report, s3.invalid_policies.count, "invalidPolicies", U64),
     FIELD(journal_report, s3.invalid_policies.bucket, "invalidPolicyBucket", TEXT),
     FIELD(journal_report, s3.unprovisioned, "unprovisioned", TEXT),
