@@ -7,6 +7,7 @@
 
 #include "master/api/follower_ids.h"
 #include "master/assign/assign.h"
+#include "master/assign/empty_volumes.h"
 #include "master/coding/coding.h"
 #include "master/health/health.h"
 #include "master/health/page.h"
@@ -82,6 +83,7 @@ static void on_sweep(void *arg)
     min_replicas_update(m);
     jobs_sweep(&m->jobs, m->options.pulse_s);
     volume_growth_sweep(&m->grower);
+    empty_volumes_sweep(m->empty_volumes);
     node_reach_sweep(m);
     admin_locks_sweep(m);
     registry_sweep(m);
@@ -381,6 +383,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     if (rc == 0)
         rc = repair_new(m, &m->repair);
     if (rc == 0)
+        rc = empty_volumes_new(m, &m->empty_volumes);
+    if (rc == 0)
         rc = coding_new(m, &m->coding);
     if (rc == 0)
         rc = root_watch_new(m);
@@ -507,6 +511,7 @@ void master_server_free(struct master_server *m)
     root_watch_free(m->roots);
     coding_free(m->coding);
     repair_free(m->repair);
+    empty_volumes_free(m->empty_volumes);
     plans_release(&m->grower.plans);
     adoption_release(&m->adoption);
     topology_release(&m->topology);

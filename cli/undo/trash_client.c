@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/undo/dropped.h"
 #include "needle/array.h"
 #include "needle/collection.h"
 #include "needle/err.h"
@@ -66,6 +67,8 @@ bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__
     HOLDINGS_EACH(h, volume) {
         if (h->dropped_ns != 0)
             why = "its collection was dropped: name the collection with -collection";
+        if (holding_was_dropped_empty(h) && a->o->dry_run)
+            why = "it was removed without a live file, and only a run without -dryRun mounts it again";
         if (!h->member)
             continue;
         h->versions.count = 0;
@@ -173,6 +176,7 @@ static int visit(struct trash_client *a, struct holdings volume, const struct ve
 {
     if (volume.first == NULL)
         return DFS_ENOVOLUME;
+    dropped_restore_if_empty(a, volume);
     struct holding *own = calloc((size_t)(volume.end - volume.first), sizeof *own), *end = own;
     if (own == NULL)
         return DFS_ENOMEM;

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/assign/empty_volumes.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/raft/fsm_origin.h"
@@ -336,6 +337,10 @@ static int wait_for_growth(struct assign *a)
         a->rounds--;
         return wait_for(a, rc == DFS_EBUSY ? ASSIGN_NEEDS_DELETION : ASSIGN_NEEDS_SERVERS);
     }
+    if (rc == DFS_ENOSPC && empty_volumes_request_slot(a->master->empty_volumes)) {
+        a->rounds--;
+        return wait_for(a, ASSIGN_NEEDS_SLOT);
+    }
     if (rc != 0)
         return refuse(a, rc, rc == DFS_ENOSPC ? 406 : 500, "%s", reason);
     return wait_for(a, ASSIGN_NEEDS_VOLUMES);
@@ -551,7 +556,8 @@ void assign_retry(struct master_server *m)
 {
     for (struct assign *a = LIST_FIRST(&m->waiting), *next; a != NULL; a = next) {
         next = LIST_NEXT(a, link);
-        if (a->needs == ASSIGN_NEEDS_SERVERS || a->needs == ASSIGN_NEEDS_DELETION)
+        if (a->needs == ASSIGN_NEEDS_SERVERS || a->needs == ASSIGN_NEEDS_DELETION ||
+            (a->needs == ASSIGN_NEEDS_SLOT && !empty_volumes_is_in_pass(m->empty_volumes)))
             try_again(a);
     }
 }
@@ -570,6 +576,7 @@ void assign_sweep(struct master_server *m)
     static const char *const missing[] = {
         [ASSIGN_NEEDS_SERVERS] = "no writable volumes, waiting for volume servers",
         [ASSIGN_NEEDS_DELETION] = "no writable volumes, the collection is being deleted",
+        [ASSIGN_NEEDS_SLOT] = "no writable volumes, waiting for the slot of an empty volume",
         [ASSIGN_NEEDS_KEYS] = "no file ids: the state is being written",
         [ASSIGN_NEEDS_VOLUMES] = "no writable volumes, volume growth in progress",
         [ASSIGN_NEEDS_ROOM] = "no writable volumes, volume growth in progress",

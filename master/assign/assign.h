@@ -27,6 +27,7 @@ struct master_server;
 enum assign_need {
     ASSIGN_NEEDS_SERVERS,  /* their volumes, or their room */
     ASSIGN_NEEDS_DELETION, /* of the collection: then its new volumes can be made */
+    ASSIGN_NEEDS_SLOT,     /* the removal of an empty volume */
     ASSIGN_NEEDS_KEYS,
     ASSIGN_NEEDS_VOLUMES,  /* a growth: there is none to write to */
     ASSIGN_NEEDS_ROOM,     /* a growth: there are volumes, nearly full */

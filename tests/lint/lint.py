@@ -55,7 +55,7 @@ ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
     'append', 'coded', 'location', 'map', 'move', 'open', 'raw', 'read', 'replica', 'scrub', 'shards', 'trash', 'vacuum'))}
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
-    'store_health',
+    'store_health', 'store_slots', 'open_files',
     'read/cached_read',
     'location/location_journal_dir',
     'location/location_returned',
@@ -115,7 +115,7 @@ DIRECTORY_MAY_INCLUDE = {
                    'master/topology/disk_name.h', 'master/topology/legacy_shards.h', 'master/journals/open_failures.h',
                    'master/journals/root_watch.h'},
     'master/adoption': {'master', 'master/sets/controller.h', 'master/topology'},
-    'master/assign': {'master', 'master/raft/fsm_origin.h', 'master/topology'},
+    'master/assign': {'master', 'master/raft/fsm_origin.h', 'master/sets/controller.h', 'master/topology'},
     'master/coding': {'master', 'master/policy', 'master/repair', 'master/sets', 'master/topology'},
     'master/inventory': {'master', 'master/coding', 'master/health', 'master/raft', 'master/repair', 'master/topology'},
     'master/journals': {'master', 'master/health/health.h', 'master/health/raft_findings.h', 'master/topology/disk_report.h'},

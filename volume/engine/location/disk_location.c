@@ -75,9 +75,15 @@ void disk_location_found_full(struct disk_location *loc)
         atomic_store(&loc->full_below_bytes, space.free_bytes + FULL_SLACK_BYTES);
 }
 
+bool disk_location_counts_emptied(struct disk_location *loc)
+{
+    return !loc->max_volumes_auto || atomic_load(&loc->emptied_count) > LOCATION_EMPTIED_MAX;
+}
+
 uint32_t disk_location_max_volumes(struct disk_location *loc)
 {
     uint64_t limit = shared_size_limit(loc->shared), coded = atomic_load(&loc->coded_count), count, slots, some;
+    uint64_t emptied = min_u64(atomic_load(&loc->emptied_count), LOCATION_EMPTIED_MAX);
     struct disk_space space;
 
     if (!loc->max_volumes_auto)
@@ -85,7 +91,8 @@ uint32_t disk_location_max_volumes(struct disk_location *loc)
     disk_location_space(loc, &space);
     space.free_bytes += atomic_load(&loc->trash_bytes);
     count = atomic_load_explicit(&loc->volume_count, memory_order_relaxed);
-    count -= min_u64(count, coded);
+    emptied = min_u64(emptied, count);
+    count -= min_u64(count, coded + emptied);
     slots = count + (limit == 0 ? 0 : space.free_bytes / limit);
     some = min_u64(space.total_bytes / LOCATION_SMALL_SLOT_BYTES, LOCATION_SMALL_SLOTS_MAX);
     some = max_u64(some, space.free_bytes / LOCATION_SLOT_BYTES);
@@ -95,7 +102,7 @@ uint32_t disk_location_max_volumes(struct disk_location *loc)
         slots = some;
     if (slots < LOCATION_SLOTS_MIN)
         slots = LOCATION_SLOTS_MIN;
-    return (uint32_t)min_u64(slots + coded, UINT32_MAX);
+    return (uint32_t)min_u64(slots + coded + emptied, UINT32_MAX);
 }
 
 uint32_t disk_location_free_slots(struct disk_location *loc)
