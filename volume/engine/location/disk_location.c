@@ -6,6 +6,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "volume/engine/open_files.h"
 #include "volume/engine/store_internal.h"
 
 /* Space that must be freed before a full disk is written to again. */
@@ -77,10 +78,13 @@ void disk_location_found_full(struct disk_location *loc)
 
 bool disk_location_counts_emptied(struct disk_location *loc)
 {
-    return !loc->max_volumes_auto || atomic_load(&loc->emptied_count) > LOCATION_EMPTIED_MAX;
+    struct open_files files = open_files_of(loc->store);
+
+    return !loc->max_volumes_auto || atomic_load(&loc->emptied_count) > LOCATION_EMPTIED_MAX ||
+           files.volumes + LOCATION_SLOTS_MIN > files.volumes_max;
 }
 
-uint32_t disk_location_max_volumes(struct disk_location *loc)
+static uint32_t slots_by_option_or_space(struct disk_location *loc)
 {
     uint64_t limit = shared_size_limit(loc->shared), coded = atomic_load(&loc->coded_count), count, slots, some;
     uint64_t emptied = min_u64(atomic_load(&loc->emptied_count), LOCATION_EMPTIED_MAX);
@@ -103,6 +107,17 @@ uint32_t disk_location_max_volumes(struct disk_location *loc)
     if (slots < LOCATION_SLOTS_MIN)
         slots = LOCATION_SLOTS_MIN;
     return (uint32_t)min_u64(slots + coded + emptied, UINT32_MAX);
+}
+
+/* The directories share what the limit on open files still allows.  Rounding up lets any of them have the last volume. */
+uint32_t disk_location_max_volumes(struct disk_location *loc)
+{
+    struct open_files files = open_files_of(loc->store);
+    uint64_t left = files.volumes_max - min_u64(files.volumes_max, files.volumes);
+    uint64_t dirs = max_u64(loc->store->location_count, 1);
+    uint64_t share = (left + dirs - 1) / dirs;
+
+    return (uint32_t)min_u64(slots_by_option_or_space(loc), atomic_load(&loc->volume_count) + share);
 }
 
 uint32_t disk_location_free_slots(struct disk_location *loc)
