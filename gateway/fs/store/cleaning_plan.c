@@ -309,7 +309,7 @@ bool fs_cleaning_has_work(struct fs_txn *t)
 
     if (plan->pass.phase == FS_PASS_IDLE)
         begin_pass_if_due(t, plan);
-    return plan->pass.phase != FS_PASS_IDLE || find_quiet_file(plan) != NULL;
+    return plan->pass.phase != FS_PASS_IDLE || find_quiet_file(plan) != NULL || fs_scanned_has_work(t);
 }
 
 int fs_serve_plan_cleaning(struct fs_txn *t)
@@ -319,6 +319,8 @@ int fs_serve_plan_cleaning(struct fs_txn *t)
     struct fs_cleaning_pass pass = plan->pass;
     int rc;
 
+    if (fs_scanned_has_work(t))
+        return fs_scanned_plan(t);
     t->result.has_more = file != NULL || pass.phase != FS_PASS_IDLE;
     if (!t->result.has_more)
         return 0;

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "gateway/fs/store/scanned_ranges.h"
 #include "needle/fid.h"
 
 #define FS_FRAGMENTED_MAX 64u   /* files that wait to be defragmented */
@@ -35,6 +36,7 @@ struct fs_cleaning_plan {
     uint64_t dead_bytes; /* in needles that still exist, added since the last pass began */
     struct fs_cleaning_pass pass;
     struct fs_fragmented_file fragmented[FS_FRAGMENTED_MAX];
+    struct fs_scanned_ranges scanned;
 };
 
 /* The bytes of a file's needles that no extent names. */

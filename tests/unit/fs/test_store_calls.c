@@ -392,6 +392,28 @@ static void a_fragmented_file_is_rewritten_when_it_is_quiet(void **state)
     assert_int_equal(planned_bytes(), 0);
 }
 
+static void report_scan(void)
+{
+    assert_int_equal(RIG_CALL(GET_INODE, GetInode, get_inode, .inode = file, .was_scanned = true)->error, 0);
+}
+
+static void a_scanned_range_is_rewritten_while_its_file_is_written(void **state)
+{
+    const uint32_t piece = 4096, count = 20;
+
+    (void)state;
+    rig_write(file, 0, piece, count, piece);
+    report_scan();
+    assert_int_equal(planned_bytes(), 0);
+    for (uint32_t i = 0; i < count; i++)
+        rig_write(file, (uint64_t)i * piece, piece, 1, 0);
+    assert_int_equal(planned_bytes(), 0);
+    report_scan();
+    rig_write(file, 0, piece, 1, 0);
+    assert_int_equal(planned_bytes(), count * piece);
+    assert_int_equal(planned_bytes(), 0);
+}
+
 static void a_full_store_accepts_only_what_frees_space_or_is_needed(void **state)
 {
     Fs__Lock *lock = FS_MESSAGE(Lock, lock, .type = FS__LOCK_TYPE__SHARED);
@@ -469,6 +491,7 @@ int main(void)
         TEST(the_cleaner_takes_fuller_needles_as_space_runs_out),
         TEST(a_pass_leaves_what_is_pinned_after_it_has_begun),
         TEST(a_fragmented_file_is_rewritten_when_it_is_quiet),
+        TEST(a_scanned_range_is_rewritten_while_its_file_is_written),
         TEST(a_full_store_accepts_only_what_frees_space_or_is_needed),
         TEST(a_snapshot_serves_reads_without_a_holder),
     };

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/journal/defrag_budget.h"
 #include "gateway/journal/read_cache.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/nbd/vdisk/vdisk.h"
@@ -587,6 +588,12 @@ bool journal_is_full(const struct journal *j)
 uint64_t journal_room_bytes(const struct journal *j)
 {
     return journal_is_full(j) ? 0 : store.room_bytes != 0 ? store.room_bytes : UINT64_MAX;
+}
+
+bool journal_has_room_to_defragment(const struct journal *j, uint64_t live_bytes, bool is_inherited)
+{
+    (void)is_inherited;
+    return journal_room_bytes(j) > live_bytes;
 }
 
 uint64_t journal_tail_limit_bytes(const struct journal *j)
