@@ -107,6 +107,7 @@ static void encode_request(const struct register_call *call, struct text_buffer 
         .force = call->force,
         .release = call->release,
         .drop_name = call->drop_name,
+        .is_poll = call->is_poll,
         .attachment = call->attachment,
         .gateway = call->gateway,
     };

@@ -192,6 +192,7 @@ static void read_page(struct idle_cleaner *ic)
 
     ic->next = 0;
     ic->call = (struct register_call){.op = REGISTER_LIST, .reg.id = ic->last_id, .page = ic->page, .arg = ic, .done = on_page};
+    ic->call.is_poll = true;
     /* The gateway opens its client only when the masters' names resolve. */
     int rc = objects->masters != NULL ? register_call_start(objects, &ic->call) : DFS_EUNAVAILABLE;
     if (rc != 0)

@@ -102,12 +102,15 @@ static int await_barrier(struct journal_call *call)
     return WAITING;
 }
 
-/* Whether the state is known to include every change that was committed before the call arrived. */
+/* Whether the state is known to include every change that was committed before the call arrived.  For a poll it is enough that
+ * this held a second ago. */
 static bool is_current(const struct journal_call *call)
 {
     const struct raft_cluster *raft = call->master->raft;
+    bool is_read = call->request.op == REGISTER_GET || call->request.op == REGISTER_LIST;
+    bool needs_no_barrier = raft_view(raft)->member_count == 1 || (is_read && call->request.is_poll);
 
-    return call->synced || (raft_view(raft)->member_count == 1 && raft_cluster_is_confirmed(raft));
+    return call->synced || (needs_no_barrier && raft_cluster_is_confirmed(raft));
 }
 
 static void on_committed(void *arg, int rc, const char *why)

@@ -162,6 +162,7 @@ static const struct field request_fields[] = {
     FIELD(journal_message, force, "force", FLAG),
     FIELD(journal_message, release, "release", FLAG),
     FIELD(journal_message, drop_name, "dropName", FLAG),
+    FIELD(journal_message, is_poll, "poll", FLAG),
     FIELD(journal_message, attachment, "attachment", U32),
     FIELD(journal_message, reg.attachment.serial, "serial", U64),
     FIELD(journal_message, gateway.id, "gatewayId", ID),

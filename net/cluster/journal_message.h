@@ -80,7 +80,7 @@ struct journal_message {
 
     /* Only in requests. */
     enum register_op op;
-    bool force, release, drop_name;
+    bool force, release, drop_name, is_poll;
     enum attachment_event attachment;
     struct gateway_name gateway;
 

@@ -437,6 +437,8 @@ void holder_step(struct partition *part)
     }
     part->existed_at_lookup = part->exists;
     part->lookup = (struct register_call){.op = REGISTER_GET, .arg = part, .done = on_lookup};
+    part->lookup.is_poll = part->is_rechecked && !part->exists && !part->may_be_own && !is_lookup_awaited(part);
+    part->is_rechecked = false;
     memcpy(part->lookup.reg.name, part->name, sizeof part->name);
     int rc = register_call_start(part->set->objects, &part->lookup);
     if (rc != 0)

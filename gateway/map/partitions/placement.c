@@ -434,6 +434,7 @@ static void find_unclaimed(struct partitions *p)
     }
     if (absent != NULL && loop_now_ms(p->loop) >= s->recheck_ms) {
         s->recheck_ms = loop_now_ms(p->loop) + clock_interval_ms(ABSENT_RECHECK_MS);
+        absent->is_rechecked = true;
         set_unclaimed(absent);
     }
 }

@@ -95,6 +95,7 @@ struct partition {
     struct forwarding forwarding;
 
     /* What the register said. */
+    bool is_rechecked; /* its next lookup is the periodic one of a partition that does not exist */
     struct register_call lookup;
     uint32_t lookups; /* since the holder last responded */
     uint64_t next_lookup_ms, looked_up_ms;
