@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/client/waiting_response.h"
 #include "net/sys/clock.h"
 
 /* The leader knows which masters are down, so the others are not waited for much longer. */
@@ -53,6 +54,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     m->group = json_object_get(m->status, "Group");
     if (rc == DFS_EUNAVAILABLE)
         m->error = "no connection";
+    else if (status == 503 && waiting_response_port(bytes_of(m->response, m->response_bytes)) != 0)
+        m->error = "it waits for its directory, which `dfs status` names";
     else if (status == 400)
         m->error = "it is not a master, or requires TLS: see -security";
     else if (status == 401 || is_withheld)
