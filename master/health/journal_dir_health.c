@@ -13,8 +13,8 @@
 struct journal_tally {
     uint32_t on_ssd, left_ssd; /* of those that have a live holder */
     uint32_t without_records, without_root;
-    const char *without_records_name, *without_root_name; /* of one of each; valid for the current step of the loop */
-    uint32_t lost_volume;                                 /* that the former needs */
+    const char *without_records_name; /* of one of the former; valid for the current step of the loop */
+    uint32_t lost_volume;             /* that it needs */
 };
 
 static bool is_absent(struct master_server *m, uint32_t volume_id)
@@ -56,10 +56,8 @@ static void count_journals(struct master_server *m, struct journal_tally *out)
             out->without_records_name = reg->name;
             out->lost_volume = lost_volume;
         }
-        if (reg->name[0] != '\0' && root_watch_facts(m, reg).state == ROOT_MISSING) {
+        if (reg->name[0] != '\0' && root_watch_facts(m, reg).state == ROOT_MISSING)
             out->without_root++;
-            out->without_root_name = reg->name;
-        }
     }
 }
 
@@ -139,24 +137,6 @@ static bool has_journal_dirs(const struct topology *t)
     return sums.max_volumes > 0;
 }
 
-/* A holder deletes a root only after it has committed the next one.  So the masters' state is outdated, and it is usually on the
- * same SSDs.  Nothing else shows that if the masters have had no election and no new volume since. */
-static void report_lost_root(const struct cluster_check *e, const struct journal_tally *t)
-{
-    struct finding f = finding_of(FINDING_VDISK_REBUILD, SEVERITY_UNREADABLE, "");
-
-    finding_say(f.what, "The journal '%s' cannot be opened, because the root that the masters know no longer exists.",
-                t->without_root_name);
-    if (t->without_root > 1)
-        finding_say(f.what, "The same is true of %s.", phrase_count(t->without_root - 1, "other journal", "other journals").text);
-    finding_say(
-        f.advice,
-        "Bring back any disk that is missing. If every -journalDir was rolled back with the masters' state, stop the guests "
-        "and mounts, and find the newest roots without those volumes: %s",
-        advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
-    findings_add(e->out, &f);
-}
-
 static int has_data_on_hdd(struct volume_layout *l, void *arg)
 {
     enum collection_role role = volume_layout_role(l);
@@ -204,6 +184,11 @@ static bool knows_all_volumes(const struct cluster_check *e)
            e->master->topology.nodes_loading == 0 && !lookup_starting(e->master);
 }
 
+bool journal_dirs_may_be_lost(const struct cluster_check *e)
+{
+    return has_journal_dirs(&e->master->topology) && knows_all_volumes(e) && !registry_needs_rebuild(e->master);
+}
+
 void check_journal_dirs(const struct cluster_check *e)
 {
     struct journal_tally tally;
@@ -218,9 +203,8 @@ void check_journal_dirs(const struct cluster_check *e)
         report_left(e, tally.left_ssd);
     /* Outdated registers name old roots, so nothing may be given up before they are rebuilt. */
     may_give_up &= !registry_needs_rebuild(e->master);
-    if (may_give_up && tally.without_root > 0 && has_journal_dirs(&e->master->topology))
-        report_lost_root(e, &tally);
-    else if (may_give_up && tally.without_records > 0)
+    may_give_up &= tally.without_root == 0 || !has_journal_dirs(&e->master->topology);
+    if (may_give_up && tally.without_records > 0)
         report_lost_records(e, &tally);
     check_log_policy(e);
     volume_layout_each(&e->master->topology, check_foreign_volumes, e->out);
