@@ -93,6 +93,8 @@ static int check_found_dir(const struct config *c, const struct found_dirs *foun
         config_error(NULL, where, "note: dfs would start without '%s': %s", w->path, w->why_missing);
     else if (w->role == ROLE_OF_JOURNAL && error != 0 && error != ENOENT && error != ENOTDIR)
         note_unusable_journal_dir(c, strerror(error));
+    else if (w->is_forgotten)
+        config_error(NULL, where, "note: -master.dir is no longer set, but dfs would still use the state in '%s'", w->path);
     else if (strcmp(w->path, w->listed) != 0)
         config_error(NULL, where, "note: the %s '%s' is now at '%s'", found_dirs_role_name(w), w->listed, w->path);
     else if (w->role != ROLE_OF_INDEXES)

@@ -75,6 +75,8 @@ int found_dirs_new(const struct config *listed, const char *hanging, struct foun
     for (size_t i = 0; i < VOLUME_STATE_DIRS; i++)
         if (runs(c, found_dirs_parts[i]))
             f->state_dirs[i] = discovery_add(f->discovery, i == 0 ? ROLE_OF_MASTER : ROLE_OF_GATEWAY, *options[i], markers[i]);
+    if (runs(c, CMD_MASTER) && runs(c, CMD_VOLUME))
+        f->state_dirs[0]->is_default = c->master.dir == c->volume.dirs[0];
     if (discovery_run(f->discovery, hanging) != 0) {
         found_dirs_free(f);
         return DFS_ENOMEM;
@@ -148,7 +150,7 @@ const struct wanted_dir *found_dirs_obstacle(const struct found_dirs *f)
         return missing;
     if (found_dirs_awaits(f, CMD_MASTER) && !master_has_peers(&f->config.master))
         return found_dirs_of(f, CMD_MASTER);
-    if (f->indexes != NULL && wanted_dir_is_missing(f->indexes) && !d->was_opened)
+    if (d->needs_indexes)
         return f->indexes;
     return NULL;
 }
@@ -181,6 +183,13 @@ bool found_dirs_log(const struct found_dirs *f)
             log_error("starting without the %s '%s': %s", found_dirs_role_name(w), w->path, w->why_missing);
         else if (strcmp(w->path, w->listed) != 0)
             log_warning("the %s '%s' is now at '%s', and is used there", found_dirs_role_name(w), w->listed, w->path);
+        if (w->is_emptied)
+            log_warning("the %s '%s' has lost its contents since the last start, and is used as a new one; if its disk was not "
+                        "replaced, stop the server and put its files back",
+                        found_dirs_role_name(w), w->path);
+        if (w->is_forgotten)
+            log_warning("-master.dir=%s is no longer set, but that directory has the master's state, so it is still used",
+                        w->listed);
     }
     return true;
 }

@@ -250,6 +250,8 @@ static int open_store(struct volume_server *s, const struct discovery *found)
         store_note_hanging_journal_dir(s->store, o->journal_dir);
     if (rc == 0)
         store_find_unused_journal_dir(s->store);
+    if (rc == 0)
+        disks_read_history(s->disks, s->store);
     return rc;
 }
 

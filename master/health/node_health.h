@@ -6,6 +6,7 @@
 #include "master/health/file_count.h"
 #include "master/health/probes.h"
 #include "master/topology/data_node.h"
+#include "net/health/dir_history.h"
 #include "net/health/findings.h"
 
 /* Files that have no replica on another server. */
@@ -25,6 +26,7 @@ struct node_health {
     uint64_t report_up_ms;            /* the fields below belong to the stream that began then */
     uint32_t peer_list;               /* the list whose probes the report covers; 0: the server does not probe */
     struct capacity capacity;
+    struct dir_history dirs;
     uint32_t count;
     struct finding list[];
 };

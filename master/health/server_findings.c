@@ -200,6 +200,19 @@ static void check_probes(const struct cluster_check *e, const struct data_node *
         report_token_rejected(e, n);
 }
 
+static void say_emptied_dirs(const struct cluster_check *e, const char *url, struct finding *f)
+{
+    const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(url));
+
+    if (n == NULL || !node_health_is_current(n) || n->health->dirs.emptied_count == 0)
+        return;
+    const struct dir_history *dirs = &n->health->dirs;
+
+    finding_say(f->what, "Its directory '%s' was empty or absent at the start, and is used as a new one.", dirs->emptied);
+    if (dirs->emptied_count > 1)
+        finding_say(f->what, "The same is true of %s.", phrase_count(dirs->emptied_count - 1, "other", "others").text);
+}
+
 static void report_directory_lost(const struct cluster_check *e, const char *url, enum severity severity)
 {
     struct finding f = finding_of(FINDING_DIRECTORY_MISSING, severity, url);
@@ -207,6 +220,7 @@ static void report_directory_lost(const struct cluster_check *e, const char *url
     if (findings_find(e->out, f.kind, url) != NULL)
         return;
     finding_say(f.what, "%s has restarted without a data directory that it had before, or has released one with files in it.", url);
+    say_emptied_dirs(e, url, &f);
     finding_say(f.advice, "If a disk is not mounted, or is missing from -dir or -journalDir, fix that and restart the server.");
     if (e->stats == NULL)
         finding_say(f.advice, "If that directory was empty, or is permanently lost: %s",

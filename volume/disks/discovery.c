@@ -8,6 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/disk.h"
 #include "net/sys/mounts.h"
 
 #define FOREACH_DIR(w, d) for (__typeof__ (&(d)->dirs[0])(w) = (d)->dirs; (w) < (d)->dirs + (d)->count; (w)++)
@@ -396,6 +397,76 @@ static int find_state_dir(struct discovery *d, struct wanted_dir *w)
     return rc;
 }
 
+/* ---- a forgotten -master.dir ---- */
+
+/* A list that lacks the path of its own directory was copied from another server, whose state must not be used. */
+static bool find_last_list(const struct discovery *d, struct dir_list *out)
+{
+    struct dir_record own;
+    struct dir_list list;
+    bool has_list = false;
+
+    FOREACH_DIR (w, d) {
+        if (!wanted_dir_holds_volumes(w) || !list_of(w->probe, &list) || !find_in_list(list, w->probe->now.listed, &own))
+            continue;
+        if (!has_list || list.version > out->version)
+            *out = list;
+        has_list = true;
+    }
+    return has_list;
+}
+
+/* A master does not begin with an empty state while the one that it last used exists.  A data directory that had the state was
+ * the default then, and has left the options together with its disk. */
+static int recall_master_dir(const struct discovery *d, struct wanted_dir *w)
+{
+    struct dir_list last;
+
+    if (!w->is_default || w->probe->is_used || !find_last_list(d, &last))
+        return 0;
+    if (last.state_listed[0] == '\0' || strcmp(last.state_listed, w->probe->now.listed) == 0)
+        return 0;
+    struct dir_probe *p = dir_probe_run(last.state_listed, w->marker, true);
+    if (p == NULL)
+        return DFS_ENOMEM;
+    if (!p->is_used || p->has_id_file) {
+        dir_probe_free(p);
+        return 0;
+    }
+    dir_probe_free(w->probe);
+    w->probe = p;
+    w->listed = p->now.listed;
+    w->is_default = false;
+    w->is_forgotten = true;
+    return 0;
+}
+
+/* ---- a missing -dir.idx ---- */
+
+static int check_has_index(const char *name, void *dir)
+{
+    char path[PATH_MAX + NAME_MAX + 1];
+    const char *suffix = strrchr(name, '.');
+    struct stat st;
+
+    if (suffix == NULL || strcmp(suffix, ".dat") != 0)
+        return 0;
+    (void)snprintf(path, sizeof path, "%s/%.*s.idx", (const char *)dir, (int)(suffix - name), name);
+    return disk_stat(path, &st);
+}
+
+/* The volumes of a directory that is missing may return at any time. */
+static bool may_lack_index(struct discovery *d)
+{
+    FOREACH_DIR (w, d) {
+        if (w->role != ROLE_OF_DATA)
+            continue;
+        if (wanted_dir_is_missing(w) || (w->found->is_used && disk_list(w->path, check_has_index, w->path) != 0))
+            return true;
+    }
+    return false;
+}
+
 /* ---- all of them ---- */
 
 /* A directory in a data directory may have a disk of its own.  It is then not looked for in the other data directories. */
@@ -411,10 +482,11 @@ static int probe_dir(struct discovery *d, struct wanted_dir *w, const char *hang
         dir_probe_free(w->probe);
         w->probe = dir_probe_run(w->listed, w->marker, d->is_guarded);
     }
-    if (w->probe == NULL)
+    if (w->probe == NULL || recall_master_dir(d, w) != 0)
         return DFS_ENOMEM;
+    if (w->is_forgotten)
+        around = data_dir_around(d, w);
     w->is_in_data_dir = around != NULL && strcmp(around->probe->now.mount_point, w->probe->now.mount_point) == 0;
-    d->was_opened |= w->role == ROLE_OF_DATA && w->probe->has_lock_file;
     return 0;
 }
 
@@ -422,7 +494,9 @@ static int probe_dir(struct discovery *d, struct wanted_dir *w, const char *hang
 static void update_record(const struct discovery *d, struct wanted_dir *w)
 {
     bool is_displaced = w->found != w->probe;
+    bool had_id = wanted_dir_holds_volumes(w) && w->has_record && w->record.uuid[0] != '\0';
 
+    w->is_emptied = had_id && !wanted_dir_is_missing(w) && is_blank(w->found);
     if (w->is_in_data_dir) {
         w->has_record = false;
     } else if (w->has_record && (is_displaced || wanted_dir_is_missing(w))) {
@@ -458,6 +532,9 @@ int discovery_run(struct discovery *d, const char *hanging)
     FOREACH_DIR (w, d)
         if (holds_state(w) && find_state_dir(d, w) != 0)
             return DFS_ENOMEM;
+    FOREACH_DIR (w, d)
+        if (w->role == ROLE_OF_INDEXES && wanted_dir_is_missing(w))
+            d->needs_indexes = may_lack_index(d);
     FOREACH_DIR (w, d)
         update_record(d, w);
     return 0;

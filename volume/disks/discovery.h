@@ -18,12 +18,15 @@ struct wanted_dir {
     enum dir_role role;
     const char *listed; /* as in the options */
     const char *marker; /* the file by which the directory of a master or a gateway is recognized */
+    bool is_default;    /* no option names it: it is the master's, and `listed` is the first data directory */
 
     /* the result */
     char path[PATH_MAX];           /* where it is, or is expected */
     char why_missing[DIR_WHY_MAX]; /* "" unless the path must not be used; a clause without a full stop */
     atomic_bool has_returned;      /* a master or a gateway has started late, so why_missing no longer holds */
     bool is_in_data_dir;           /* it holds state, and moves with a data directory */
+    bool is_forgotten;             /* `listed` has become the -master.dir of the previous start, which the options now lack */
+    bool is_emptied;               /* it held volumes at the previous start, and begins as a new directory */
     bool has_record;
     struct dir_record record; /* the one to be stored, except for the uuid of a new directory */
 
@@ -41,7 +44,7 @@ struct discovery {
     uint32_t count;
     bool is_guarded;                 /* the daemon could do without one disk, so none may keep it waiting */
     bool has_moves;                  /* a directory is not where its record says */
-    bool was_opened;                 /* dfs has used one of the data directories */
+    bool needs_indexes;              /* -dir.idx is missing, and may have the index of a volume */
     uint64_t version;                /* the highest of all lists */
     char state_uuid[STORE_UUID_MAX]; /* of the data directory that held the master's state; "" if that is unknown */
 };

@@ -9,9 +9,11 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cluster/uuid.h"
+#include "net/health/dir_history.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
+#include "net/text/jsonw.h"
 #include "volume/base/node.h"
 #include "volume/disks/slots.h"
 
@@ -65,6 +67,26 @@ bool disks_is_missing(struct disks *d, uint32_t index, char why[DIR_WHY_MAX])
 const struct discovery *disks_discovery(const struct disks *d)
 {
     return d->discovery;
+}
+
+void disks_read_history(struct disks *d, struct store *store)
+{
+    d->journal_dir_count = store_read_journal_dir_ids(store, d->journal_dir_ids);
+}
+
+void disks_put_history(const struct disks *d, struct jsonw *w)
+{
+    jsonw_key(w, DIR_HISTORY_JOURNAL_IDS);
+    jsonw_array(w);
+    for (uint32_t i = 0; i < d->journal_dir_count; i++)
+        jsonw_string(w, bytes_str(d->journal_dir_ids[i]));
+    jsonw_array_end(w);
+    jsonw_key(w, DIR_HISTORY_EMPTIED);
+    jsonw_array(w);
+    for (uint32_t i = 0; d->discovery != NULL && i < d->discovery->count; i++)
+        if (d->discovery->dirs[i].is_emptied)
+            jsonw_string(w, bytes_str(d->discovery->dirs[i].path));
+    jsonw_array_end(w);
 }
 
 /* ---- lifecycle ---- */

@@ -9,6 +9,7 @@
 #include "volume/disks/discovery.h"
 #include "volume/disks/disks.h"
 #include "volume/disks/replacements.h"
+#include "volume/engine/location/location_journal_dir.h"
 #include "volume/holder/holder.h"
 
 struct slot {
@@ -30,6 +31,8 @@ struct disks {
     bool unsaved;                                          /* some directory has an outdated list of them, or of the records */
     uint64_t save_again_ms;                                /* when the list is written next, if so */
     char state_dirs[VOLUME_STATE_DIRS][PATH_MAX];          /* volume_options.state_dirs, resolved if they existed */
+    char journal_dir_ids[JOURNAL_DIR_IDS_MAX][STORE_UUID_MAX]; /* these two are constant after the start */
+    uint32_t journal_dir_count;
 
     pthread_mutex_t lock; /* protects `pool` and slot.why_missing; any thread */
     struct work_pool *pool;
@@ -43,6 +46,8 @@ bool slots_submit(struct disks *d, struct work *w);
 
 /* store_dirs_open(), after checking that the disks are mounted. */
 int slots_open(struct disks *d, const struct dir_spec *specs, uint32_t count, struct disk_location **out, char why[DIR_WHY_MAX]);
+/* The same with store_dirs_check(), so that nothing is written. */
+int slots_check(struct disks *d, const struct dir_spec *specs, uint32_t count, char why[DIR_WHY_MAX]);
 /* Puts an open directory into a slot and into use, and tells all parts of the server.  Takes ownership of loc. */
 int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const struct dir_spec *spec, char why[DIR_WHY_MAX]);
 

@@ -230,10 +230,10 @@ static void report_journal_dir_unusable(const struct visit *v)
     add(v, &f);
 }
 
-/* This note and the next have another kind, because the masters give up no write while a server has a finding of that kind. */
+/* This finding and the next have another kind, because the masters give up no write while a server has a finding of that kind. */
 static void report_journal_dir_in_memory(const struct visit *v)
 {
-    struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, v->server);
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, v->server);
 
     finding_say(f.what, "The -journalDir '%s' of %s is in memory (tmpfs or ramfs), so a power failure loses about the last minute "
                         "of acknowledged writes.", v->location.dir_as_given, v->server);
@@ -287,6 +287,17 @@ void journal_dir_check(const struct health_sources *s, struct findings *out)
     findings_add(out, &f);
 }
 
+static void report_forgotten_master_dir(const struct wanted_dir *w, const char *server, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, server);
+
+    finding_say(f.what, "%s was started without -master.dir=%s, which has the state of its master.", server, w->listed);
+    finding_say(f.doing, "The master still uses that directory.");
+    finding_say(f.advice, "Set the option again. If you have removed it on purpose, stop the server, and move `state` and `raft` "
+                          "from there to the first data directory.");
+    findings_add(out, &f);
+}
+
 /* The kind of a missing data directory would make backups and `dfs undo` assume that volumes are hidden. */
 void state_dirs_check(const struct health_sources *s, struct findings *out)
 {
@@ -296,6 +307,8 @@ void state_dirs_check(const struct health_sources *s, struct findings *out)
         const struct wanted_dir *w = &d->dirs[i];
         bool is_master = w->role == ROLE_OF_MASTER;
 
+        if (w->is_forgotten)
+            report_forgotten_master_dir(w, s->node->self_url, out);
         if ((!is_master && w->role != ROLE_OF_GATEWAY) || w->is_in_data_dir || !wanted_dir_is_missing(w))
             continue;
         struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, s->node->self_url);

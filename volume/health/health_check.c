@@ -10,6 +10,7 @@
 #include "net/health/request_results.h"
 #include "net/health/security.h"
 #include "net/sys/clock.h"
+#include "volume/disks/disks.h"
 #include "volume/health/peers.h"
 #include "volume/health/shard_findings.h"
 #include "volume/health/sources.h"
@@ -78,6 +79,7 @@ static void report_to_masters(struct health_check *c, bool again)
     jsonw_object(&w);
     findings_json(&c->shown, c->shown.made_s, &w);
     jsonw_put_u64(&w, "SentSecond", c->shown.made_s);
+    disks_put_history(c->sources->disks, &w);
     jsonw_object_end(&w);
     if (jsonw_done(&w, &json) == 0)
         heartbeat_send_findings(c->sources->heartbeat, json, c->peer_list, again);

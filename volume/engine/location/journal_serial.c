@@ -25,7 +25,7 @@
 #define COPY_FILE_NAME   "dfs.journal-dirs" /* in the data directories */
 #define SET_FILES_PREFIX "dfs.sets"
 
-#define RECORDS_MAX     4u
+#define RECORDS_MAX     JOURNAL_DIR_IDS_MAX
 #define CHECKED_BYTES   (UUID_BYTES + 1u + 20u)
 #define HEAD_BYTES      (CHECKED_BYTES + 1u + 8u + 1u)
 #define FILE_BYTES_MAX  ((size_t)RECORDS_MAX * (HEAD_BYTES + VOLUME_PATH_MAX))
@@ -48,8 +48,8 @@ struct serial_records {
 struct journal_serial {
     struct disk_location *loc;
     struct serial_records records; /* the first is that of `loc`; they belong to the thread while it runs */
-    bool is_name_flushed;       /* of OWN_FILE_NAME; an earlier process may have been killed before it did that */
-    uint64_t rolled_back_ms;    /* when that was found; 0: it was not */
+    bool is_name_flushed;          /* of OWN_FILE_NAME; an earlier process may have been killed before it did that */
+    uint64_t rolled_back_ms;       /* when that was found; 0: it was not */
     pthread_t thread;
     bool has_thread;
     atomic_bool is_touched;
@@ -443,6 +443,29 @@ uint64_t store_journal_dir_rolled_back_ms(struct store *s, uint32_t index)
     const struct journal_serial *js = s->locations[index]->serial;
 
     return js != NULL ? js->rolled_back_ms : 0;
+}
+
+static bool has_become_data_dir(const struct store *s, const struct serial_record *r)
+{
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        const struct disk_location *loc = s->locations[i];
+
+        if (!disk_type_is_journal(loc->disk_type) && (strcmp(loc->uuid, r->uuid) == 0 || strcmp(loc->dir, r->path) == 0))
+            return true;
+    }
+    return false;
+}
+
+uint32_t store_read_journal_dir_ids(struct store *s, char out[JOURNAL_DIR_IDS_MAX][STORE_UUID_MAX])
+{
+    struct serial_records copies;
+    uint32_t count = 0;
+
+    read_copies(s, &copies);
+    for (const struct serial_record *r = copies.v; r < copies.v + copies.count; r++)
+        if (!has_become_data_dir(s, r))
+            memcpy(out[count++], r->uuid, STORE_UUID_MAX);
+    return count;
 }
 
 void journal_serial_each_recorded(struct store *s, recorded_dir_fn *fn)
