@@ -58,6 +58,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store_health', 'store_slots', 'open_files',
     'read/cached_read',
     'location/location_journal_dir',
+    'location/location_preview',
     'location/location_returned',
     'location/store_directories',
     'trash/trash',
