@@ -208,6 +208,7 @@ void client_answer_readable(struct client_conn *conn);
 
 /* ---- http_client_silence.c ---- */
 
+/* Begins to watch a new call, unless it has only a deadline.  The watch lasts until client_silence_stop(). */
 void client_silence_start(struct http_call *call, const struct http_call_request *req);
 /* The silence counts from now. */
 void client_silence_restart(struct http_call *call);

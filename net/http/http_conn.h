@@ -414,16 +414,14 @@ void exchange_fed(struct http_conn *c, struct http_exchange *x, enum feed f);
 /* ---- http_req.c ---- */
 /* The reply that http_req_bound_unsent() was for is sent. */
 void conn_unbound_unsent(struct http_conn *c);
+/* More of the body has arrived, and it is not complete yet.  May kill the connection. */
+void progress_note_body(struct http_conn *c, struct http_exchange *x);
 
 /* ---- http_body.c ---- */
 /* Hands `in` to the handler (or drops it); *used tells how far. */
 enum feed body_feed(struct http_conn *c, struct http_exchange *x, struct bytes in, size_t *used);
 /* Reads the socket.  False when nothing came. */
 bool body_read(struct http_conn *c, struct http_exchange *x);
-
-/* ---- http_progress.c ---- */
-/* More of the body has arrived, and it is not complete yet.  May kill the connection. */
-void progress_note_body(struct http_conn *c, struct http_exchange *x);
 
 /* ---- http_out.c ---- */
 enum flush {
