@@ -288,7 +288,7 @@ const struct option option_table[] = {
      "Default replica placement: x extra replicas in other data centers, y in other racks, z on other servers of the same rack.",
      check_replication},
     {"garbageThreshold", NULL, IN(MASTER) | LIVE, OPTION_DOUBLE, MASTER(garbage_threshold), 0, 0, 1, NULL, "0.3", NULL,
-     "Fraction of deleted data at which a volume is vacuumed.", NULL},
+     "Fraction of deleted data at which a volume is vacuumed; unless it is set, vacuums wait until space is needed.", NULL},
     {"vacuumIntervalSeconds", NULL, IN(MASTER) | LIVE, OPTION_U32, MASTER(vacuum_interval_s), 0, 0, 31536000, NULL, "840", "s",
      "Interval between checks for volumes to vacuum; 0 disables automatic vacuum.", NULL},
     {"repairDelay", NULL, IN(MASTER) | LIVE, OPTION_DURATION, MASTER(repair_delay_ms), 0, 0, 0, NULL, "5m", NULL,

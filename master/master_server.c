@@ -137,6 +137,7 @@ static void on_tune(struct loop_msg *msg)
         loop_timer_set(&m->vacuum_timer, (uint64_t)interval_s * 1000);
     m->options.vacuum_interval_s = interval_s;
     m->options.garbage_threshold = t->options.garbage_threshold;
+    m->options.is_garbage_threshold_set = t->options.is_garbage_threshold_set;
     m->options.repair_delay_ms = t->options.repair_delay_ms;
     m->options.min_replicas = t->options.min_replicas;
     raft_cluster_set_min_replicas_option(m->raft, (uint8_t)t->options.min_replicas);

@@ -15,6 +15,7 @@
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/writer.h"
 #include "net/client/delete_batch.h"
+#include "net/cluster/space_policy.h"
 
 /* Unacknowledged records.  A successor relies on the sum to bound the ids that its predecessor may have used, so no release may
  * raise it without a new format version. */
@@ -191,6 +192,7 @@ struct rollback {
 
 struct space_probe {
     struct journal_space reported; /* by the masters */
+    struct pin_watches pins;
     struct writer_put put;
     uint64_t next_ms;
     uint64_t full_since_ms; /* 0: the user was told that there is space */

@@ -174,6 +174,7 @@ static const struct field response_fields[] = {
     FIELD(journal_message, error, "error", TEXT),
     FIELD(journal_message, lease_left_ms, "leaseLeftMs", U64),
     FIELD(journal_message, space.room_bytes, "roomBytes", U64),
+    FIELD(journal_message, space.capacity_bytes, "capacityBytes", U64),
     FIELD(journal_message, space.smallest_disk_bytes, "smallestDiskBytes", U64),
     FIELD(journal_message, space.has_journal_dirs, "journalDirs", FLAG),
     {0},

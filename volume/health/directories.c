@@ -328,7 +328,7 @@ static void check_space(const struct visit *v)
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_AT_RISK, v->server);
     uint64_t now_s = v->out->made_s, stored_bytes;
     struct capacity c = capacity_of(v, &stored_bytes);
-    uint64_t used_bytes = c.total_bytes - min_u64(c.total_bytes, c.free_bytes + c.trash_bytes);
+    uint64_t used_bytes = c.total_bytes - min_u64(c.total_bytes, c.free_bytes + c.trash_bytes + c.garbage_bytes);
     uint64_t bytes_per_day = usage_trend_note(&v->health->fill, clock_system_s(), used_bytes);
     uint64_t bytes_per_s = recent_growth_note(&v->health->growth, now_s, stored_bytes);
     bool is_drained = l->draining && disk_is_drained(v->store, store_disk_of(v->store, v->index));

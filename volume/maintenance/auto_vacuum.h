@@ -1,5 +1,5 @@
-/* Automatic vacuum. Once per interval, each disk vacuums its volumes that exceed the garbage threshold, the worst first. The
- * leader sets both values, and its last policy stays in effect while there is no leader. Any thread. */
+/* Automatic vacuum. Each disk frees space as net/cluster/SPACE.md says, the worst volume first. The leader sets the interval
+ * and the garbage threshold, and its last policy stays in effect while there is no leader. Any thread. */
 #ifndef DFS_VOLUME_MAINTENANCE_AUTO_VACUUM_H
 #define DFS_VOLUME_MAINTENANCE_AUTO_VACUUM_H
 

@@ -11,7 +11,7 @@
 
 #define DAY_MS               86400000.0
 #define PAUSE_MS             1000u        /* the shortest between two passes, so that a steady flow is swept in batches */
-#define EARLY_BYTES_MAX      (128u << 20) /* in one pass while space is low; freed space shows only after a vacuum */
+#define EARLY_BYTES_MAX      (128u << 20) /* in one pass while space is low; freed space shows only later */
 #define EARLY_BYTES_MIN      4096u        /* that each entry counts as */
 #define LAST_RESORT_MS       5000u        /* in a store that stays full so long, a small and recent trash goes too */
 /* On a full store, the rows that deletions add come out of the journal's reserve.  Beyond this size small files bypass the trash.
@@ -285,12 +285,22 @@ bool fs_trash_is_excessive(const struct fs_txn *t)
     return fs_trash_exceeds(t, t->system->quota_bytes, trash_bytes_left(t));
 }
 
+/* Whether the entry is older than the policy for space allows now. */
+static bool has_outlived_room(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms)
+{
+    struct space_state space = fs_space_state(t);
+
+    if (space_level_of(space) < SPACE_SHORT || step->early_bytes >= space_release_bytes(space))
+        return false;
+    return time_ms + space_retention_ms(space, FS_TRASH_MIN_MS, retention_ms(t)) <= t->rows.now_ms;
+}
+
 /* Old trash and large trashes go first, so that the file system that fills the store does not cost the others their undo. */
 static bool must_make_room(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms)
 {
     uint64_t margin_bytes = max_u64(t->holder->space.margin_bytes, FS_NEEDLE_BYTES);
 
-    if (fs_trash_is_excessive(t))
+    if (fs_trash_is_excessive(t) || has_outlived_room(t, step, time_ms))
         return true;
     if (!fs_space_is_low(t) || step->early_bytes >= min_u64(margin_bytes, EARLY_BYTES_MAX))
         return false;

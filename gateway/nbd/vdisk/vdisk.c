@@ -456,6 +456,7 @@ int vdisk_open(const struct vdisk_options *options, struct vdisk **out)
     vdisk_writer_init(&d->writer, c, &d->reader);
     vdisk_checkpoint_init(&d->checkpoint, c);
     d->checkpoint.cleaner.is_stopped = true; /* clients wait for the checkpoint of a takeover */
+    d->checkpoint.cleaner.spares_pinned = options->spares_pinned;
     if ((rc = start_opening(d, options)) != 0) {
         free(d);
         return rc;
