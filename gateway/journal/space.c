@@ -1,10 +1,10 @@
 /* Keeps track of the store's free space.  The masters report an estimate.  A journal finds out when a full store has space again by
  * writing a tiny needle to each of the two collections without the reserve. */
-#include "gateway/journal/state.h"
+#include "gateway/journal/space.h"
 
 #include <stdlib.h>
 
-#include "gateway/journal/space.h"
+#include "gateway/journal/state.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cluster/space_floor.h"

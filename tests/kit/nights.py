@@ -59,6 +59,7 @@ class Data(abc.ABC):
 
     def restart(self) -> None:
         """Kills and restarts the gateway, if there is one."""
+        return
 
 
 class BlobData(Data):

@@ -63,6 +63,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'location/store_directories',
     'trash/trash',
     'store_quarantine',
+    'store_space',
     'store_speed',
     'store_replica',
     'store_raw',
