@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <setjmp.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdint.h>
 
 struct guard {
@@ -16,22 +17,24 @@ static pthread_once_t install_once = PTHREAD_ONCE_INIT;
 static struct sigaction replaced;
 static bool is_installed;
 
+/* The signal mask is restored here, because saving it in sigsetjmp() would cost a system call in every use. */
 static void on_bus_error(int number, siginfo_t *info, void *context)
 {
+    const ucontext_t *interrupted = context;
     struct guard *g = current;
     bool is_fault = info->si_code > 0; /* a signal from a process has no address */
 
-    (void)context;
-    if (g != NULL && is_fault && (uintptr_t)info->si_addr - (uintptr_t)g->mapped.p < g->mapped.n)
+    if (g != NULL && is_fault && (uintptr_t)info->si_addr - (uintptr_t)g->mapped.p < g->mapped.n) {
+        (void)pthread_sigmask(SIG_SETMASK, &interrupted->uc_sigmask, NULL);
         siglongjmp(g->resume, 1);
+    }
     (void)sigaction(number, &replaced, NULL);
     (void)raise(number);
 }
 
-/* With SA_NODEFER the jump need not restore the signal mask, which saves a system call in every use. */
 static void install(void)
 {
-    const struct sigaction action = {.sa_sigaction = on_bus_error, .sa_flags = SA_SIGINFO | SA_NODEFER};
+    const struct sigaction action = {.sa_sigaction = on_bus_error, .sa_flags = SA_SIGINFO};
 
     is_installed = sigaction(SIGBUS, &action, &replaced) == 0;
 }
@@ -48,8 +51,10 @@ bool bus_guard_call(struct bytes mapped, bus_guard_fn *inspect, const void *arg)
         return false;
     }
     current = &guard;
+    atomic_signal_fence(memory_order_seq_cst);
     bool result = inspect(mapped, arg);
 
+    atomic_signal_fence(memory_order_seq_cst);
     current = NULL;
     return result;
 }
