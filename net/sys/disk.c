@@ -660,7 +660,7 @@ out:;
     return rc;
 }
 
-/* ---- for disk_residency.c ---- */
+/* ---- mappings ---- */
 
 void *disk_map(int fd, uint64_t pos, size_t n)
 {

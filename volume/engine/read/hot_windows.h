@@ -21,8 +21,7 @@ struct volume_gen;
 /* Counts bytes at `pos` that were copied from the page cache only to be verified.  Never waits. */
 void hot_windows_count_copy(const struct volume_gen *g, uint64_t pos, uint32_t bytes);
 /* Calls inspect() on that range of the file, and returns its result.  Also false if the range is not mapped, or not wholly in the
- * page cache, or cannot be read.  Like sendfile(), it waits for the disk only if a page is evicted in the moment after it was seen.
- */
+ * page cache, or cannot be read.  Like sendfile(), it waits for the disk only if a page is evicted just after it was seen. */
 bool hot_windows_inspect(const struct volume_gen *g, uint64_t pos, uint32_t bytes, bus_guard_fn *inspect, const void *arg);
 /* Unmaps the windows of the file: before g is freed, and before its pages are dropped from the cache.  Waits for inspections. */
 void hot_windows_release(const struct volume_gen *g);
