@@ -162,5 +162,6 @@ def s3_reads_by_a_separate_gateway(c):
 
 checks = Checks()
 run_cases(checks, [(blob_reads, '001', 'right'), (blob_reads, '000', 'failed'), a_repaired_gzip_file_is_decompressed_again,
-                   (hot_reads, 'blob'), (hot_reads, 's3'), s3_reads_in_the_same_process, s3_reads_of_the_only_replica, s3_reads_by_a_separate_gateway])
+                   (hot_reads, 'blob'), (hot_reads, 's3'), s3_reads_in_the_same_process, s3_reads_of_the_only_replica,
+                   s3_reads_by_a_separate_gateway])
 checks.done()
