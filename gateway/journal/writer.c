@@ -76,6 +76,7 @@ static int send_assign(struct writer_assign *a)
     object_query_add(a->query, sizeof a->query, "disk", w->disk_type);
     object_query_add(a->query, sizeof a->query, "reserve", a->uses_reserve ? "true" : NULL);
     a->result.query = bytes_str(a->query);
+    a->result.is_repeated = a->skipped > 0;
     return master_assign_start(w->client->masters, &a->result);
 }
 

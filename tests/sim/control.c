@@ -30,6 +30,11 @@ EXPORT void sim_heal_links(void);
 /* Sets the wall clock of a host ahead of the others, or behind them. */
 EXPORT void sim_set_clock(const char *host, int ahead_s);
 
+/* Puts a host into a site, which is not 0. */
+EXPORT void sim_set_site(const char *host, int site);
+/* Returns the KiB that have been sent from one site to another. */
+EXPORT int sim_crossed_kib(void);
+
 /* Makes a directory a simulated disk, and returns the number of that disk. */
 EXPORT int sim_add_disk(const char *path);
 
@@ -92,6 +97,20 @@ void sim_heal_links(void)
 void sim_set_clock(const char *host, int ahead_s)
 {
     host_with(host)->clock_offset_ns = ahead_s * (int64_t)SEC;
+}
+
+void sim_set_site(const char *host, int site)
+{
+    host_with(host)->site = (uint32_t)site;
+}
+
+int sim_crossed_kib(void)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < world->host_count; i++)
+        bytes += world->hosts[i].crossed_bytes;
+    return (int)(bytes / 1024);
 }
 
 int sim_add_disk(const char *path)

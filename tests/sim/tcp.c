@@ -439,6 +439,24 @@ ssize_t tcp_send_room(struct tcp_socket *s)
     return free_bytes(s) > 0 ? (ssize_t)free_bytes(s) : -EAGAIN;
 }
 
+/* NULL unless the address is that of a host in a site. */
+static struct host *host_in_site(uint32_t ip)
+{
+    for (struct host *h = world->hosts; h < world->hosts + world->host_count; h++)
+        if (h->ip == ip && h->site != 0)
+            return h;
+    return NULL;
+}
+
+static void count_crossing(const struct tcp_socket *s, size_t n)
+{
+    struct host *from = host_in_site(s->local.ip);
+    const struct host *to = host_in_site(s->remote.ip);
+
+    if (from != NULL && to != NULL && from->site != to->site)
+        from->crossed_bytes += n;
+}
+
 void tcp_send(struct tcp_socket *s, const void *p, size_t n)
 {
     char *buffer = NET->buffers[s->peer - NET->sockets];
@@ -449,6 +467,7 @@ void tcp_send(struct tcp_socket *s, const void *p, size_t n)
     copy(buffer + at, p, first);
     copy(buffer, (const char *)p + first, n - first);
     s->peer->sent += n;
+    count_crossing(s, n);
     transmit(s);
 }
 

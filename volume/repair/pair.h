@@ -32,6 +32,7 @@ struct pair {
     bool salvages;                    /* ask the peer for the remains of records that it cannot read */
     bool shards_offline;              /* in this pass, a peer could not reach the shards of a record that it was asked for */
 
+    bool is_postponed; /* the task has ended because other volumes have priority */
     uint64_t paced_bytes;
     uint64_t step_more_bytes;         /* fetch.c: what a step fetches beyond the minimum */
     uint64_t stored, given, expired;  /* counts of versions */
