@@ -14,6 +14,7 @@
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
 #include "volume/base/slow_writes.h"
+#include "volume/replica/fan_out.h"
 #include "volume/replica/put_rule.h"
 
 /* ---- which software a peer runs: learned from its responses to writes, and cached per loop ---- */
@@ -63,6 +64,8 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     s->skipped = bytes_eq(reason, BYTES_LIT("skipped"));
     s->no_space = s->skipped || bytes_eq(reason, BYTES_LIT("space"));
     s->replaced = http_header_get(head, "X-Dfs-Replaced").n > 0;
+    struct bytes fanned_out = http_header_get(head, FAN_OUT_HEADER);
+    snprintf(s->fanned_out, sizeof s->fanned_out, "%.*s", BYTES_SHOWN(fanned_out, FAN_OUT_MAX));
     s->has_crc = http_etag_crc(http_header_get(head, "ETag"), &s->crc);
     if (head->status >= 400 && bytes_eq(reason, BYTES_LIT("stale")))
         s->rc = DFS_ESTALE;
@@ -276,6 +279,8 @@ static void on_progress(void *arg, uint32_t spent_ms)
     struct replicated_write *w = s->owner;
     uint64_t now_ms = loop_now_ms(s->l->loop);
 
+    if (s->passes_on != NULL)
+        http_req_report_progress(s->passes_on);
     if (w == NULL)
         return;
     w->begun_ms += min_u64(spent_ms, now_ms - max_u64(w->progress_ms, w->begun_ms));

@@ -20,6 +20,8 @@ struct replica_call {
     void (*done)(struct replica_call *s);
     const struct peer *peer;     /* NULL in an unmanaged set */
     bool relays;                 /* the other server is to replicate the write itself */
+    struct replica_call *head;   /* the call that is carrying this one's write (fan_out.h), or NULL */
+    struct http_req *passes_on;  /* at a head: the request that waits for this call, and is told of its progress */
     struct http_call *call;
     struct watched_call watched;
     bool retried, rejected; /* rejected: the peer responded that it did nothing */
@@ -42,6 +44,7 @@ struct replica_call {
     bool had_other; /* it had another version before the first such round */
     uint32_t crc;
     uint32_t stored_on; /* of a forwarded write: the number of replicas that have it, or 0 */
+    char fanned_out[FAN_OUT_MAX + 1]; /* the value of FAN_OUT_HEADER, or "" */
     struct number_scan size;
     struct replica_query query;
 
