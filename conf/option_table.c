@@ -27,6 +27,9 @@
 #define FILES(field) offsetof(struct config, files.field)
 #define TOOL(field) offsetof(struct config, tool.field)
 
+/* The commands that read or write much data, apart from `dfs put`, whose -dataCenter is a demand. */
+#define IN_DATA_TOOLS (IN(MOUNT) | IN(DOWNLOAD) | IN(BACKUP) | IN(RESTORE) | IN_DISK_COPIES | IN(BENCHMARK) | IN_LOADS | IN(AGENT))
+
 #define MB (1ull << 20)
 
 static const char *check_replication(const char *value)
@@ -186,8 +189,8 @@ const struct option option_table[] = {
      "Address to listen on; 0.0.0.0 and :: mean all IPv4 and IPv6 addresses. If empty, -ip is used.", NULL},
     {"ip.bind.cluster", NULL, IN_DAEMONS | IN_PEERS, OPTION_TEXT, COMMON(ip_bind_cluster), 0, 0, 0, NULL, "", "address",
      "Listen address of the gRPC, Raft and peer ports, which other servers reach at -ip. If empty, -ip.bind is used.", NULL},
-    {"dataCenter", NULL, IN_DAEMONS, OPTION_TEXT, COMMON(data_center), 0, 0, 0, NULL, "", "name", "Data center of this node.",
-     NULL},
+    {"dataCenter", NULL, IN_PROCESS | IN_DATA_TOOLS, OPTION_TEXT, COMMON(data_center), 0, 0, 0, NULL, "", "name",
+     "Data center of this host.", NULL},
     {"rack", NULL, SHARED | IN(VOLUME), OPTION_TEXT, COMMON(rack), 0, 0, 0, NULL, "", "name",
      "Rack of this node, for replica placement.", NULL},
     {"whiteList", NULL, IN_DAEMONS | LIVE, OPTION_TEXT, COMMON(white_list), 0, 0, 0, NULL, "", "address[,network]",
@@ -480,6 +483,8 @@ const struct option option_table[] = {
      "Total memory for XML requests, for XML responses that are not read yet, and for the connections of clients that have shown "
      "no right. Beyond it, those that have stalled for the longest time are rejected or closed.",
      NULL},
+    {"holderDataCenter", NULL, IN(S3), OPTION_TEXT, S3(core.holder_site), 0, 0, 0, NULL, "", "name",
+     "Data center whose gateways are preferred as holders. Set it on every gateway.", NULL},
     {"cacheMB", NULL, IN(S3), OPTION_U64, S3(cache_bytes), MB, 1, 1048576, NULL, "24", "MB",
      "Memory for caching the index of object names.", NULL},
     {"partitions", NULL, IN(S3), OPTION_U32, S3(partitions), 0, 1, PARTITIONS_MAX, NULL, "16", NULL,
@@ -511,6 +516,8 @@ const struct option option_table[] = {
      "How long removed files stay in the trash for `dfs undo`, if space allows. In `dfs server` the default is the volume "
      "server's value.",
      NULL},
+    {"holderDataCenter", NULL, IN(FS), OPTION_TEXT, FS(core.holder_site), 0, 0, 0, NULL, "", "name",
+     "Data center whose gateways are preferred as holders. Set it on every gateway.", NULL},
     {"cacheMB", NULL, IN(FS), OPTION_U64, FS(cache_bytes), MB, 1, 1048576, NULL, "64", "MB",
      "Memory for caching the index of directories, inodes and extents.", NULL},
     {"lease", NULL, IN(FS), OPTION_DURATION, FS(core.lease_ms), 0, 0, 0, NULL, "3s", NULL,

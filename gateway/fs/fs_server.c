@@ -115,6 +115,7 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .peer_host = o->peer_host,
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
+        .holder_site = o->core.holder_site,
         .revision = FS_FORMAT_2,
         .start_task = fs_relay_start_task,
         .task_arg = s->relay,

@@ -219,6 +219,7 @@ static int create_partitions(struct s3_server *s)
         .peer_host = o->peer_host,
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
+        .holder_site = o->core.holder_site,
         .revision = S3_REVISION_RESTRICTIONS,
     };
 

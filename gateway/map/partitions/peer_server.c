@@ -45,6 +45,7 @@ struct served_request {
     uint32_t unfinished;
     struct text_buffer response;
     size_t payload_bytes; /* in the response */
+    struct bytes site;    /* of its sender; empty if it has named none */
     struct peer_call forwarded;
     struct loop_timer report; /* of a request that moves contents */
 };
@@ -193,10 +194,18 @@ static void count_result(const struct served_call *c, int rc)
         request_results_fail(results, kind, &(struct request_failure){.cause = (uint32_t)-rc, .text = dfs_err_text(rc)});
 }
 
+/* Only calls that succeed count, so a removed key cannot move a partition. */
+static void count_use(const struct served_call *c, int rc)
+{
+    if (rc == 0 && (c->kind == PEER_CALL || c->kind == PEER_TASK))
+        sites_count_calls(c->request->part, c->request->site, 1);
+}
+
 static void on_call_done(struct map_call *call, int rc, struct bytes response)
 {
     struct served_call *c = CONTAINER_OF(call, struct served_call, call);
 
+    count_use(c, rc);
     c->request->part->key_transactions -= has_key(c->request);
     note_secret(c->request, rc);
     count_result(c, rc);
@@ -264,6 +273,7 @@ static void on_admitted(struct map_call *call, int rc, struct bytes permit)
     q->part->key_transactions--;
     key_watch_note(q->part, q->reader.header.key, rc);
     note_secret(q, rc);
+    count_use(c, rc);
     c->task = (struct partition_task){q->part->index, c->payload};
     if (rc != 0 || q->part->tenure != TENURE_HELD)
         add_result(q, c->position, rc != 0 ? rc : DFS_ESTALE, BYTES_NONE);
@@ -329,6 +339,16 @@ static void rotate(struct served_request *q, const struct peer_entry *entry)
     add_result(q, entry->position, rc, bytes_str(why));
 }
 
+/* Other callers learn of an unknown site from the masters. */
+static void check_site(struct served_request *q, const struct peer_entry *entry)
+{
+    char known[SITE_LIST_MAX] = "";
+
+    if (has_key(q) && q->charged_bytes + sizeof known <= UNCOUNTED_BYTES) /* a removed key gets no more memory */
+        sites_list_if_unknown(q->partitions, entry->payload, known);
+    add_result(q, entry->position, 0, bytes_str(known));
+}
+
 /* The entries are unknown, and a sender ignores the positions that it has not used. */
 static void refuse_entries(struct served_request *q)
 {
@@ -350,7 +370,7 @@ static bool is_allowed(const struct served_request *q, enum peer_entry_kind kind
         return kind != PEER_TASK;
     if (kind == PEER_LOCATE) /* a removed key gets a response too */
         return q->charged_bytes + PARTITION_GATEWAYS_MAX <= UNCOUNTED_BYTES;
-    return kind == PEER_CALL || kind == PEER_OPEN_SESSION || kind == PEER_TASK;
+    return kind == PEER_CALL || kind == PEER_OPEN_SESSION || kind == PEER_TASK || kind == PEER_SITE;
 }
 
 static void run_entry(struct served_request *q, struct served_call *c, const struct peer_entry *entry)
@@ -364,6 +384,8 @@ static void run_entry(struct served_request *q, struct served_call *c, const str
         locate(q, entry->position);
     } else if (entry->kind == PEER_OFFER) {
         add_result(q, entry->position, placement_serve_offer(part, entry), BYTES_NONE);
+    } else if (entry->kind == PEER_SITE) {
+        check_site(q, entry);
     } else if (entry->kind == PEER_PING) {
         add_result(q, entry->position, 0, BYTES_NONE);
     } else if (part->tenure != TENURE_HELD) {
@@ -537,6 +559,8 @@ static void on_end(struct http_req *r)
         forward(q, entries, count);
         return;
     }
+    if (entries[count - 1].kind == PEER_SITE)
+        q->site = entries[count - 1].payload;
     for (uint32_t i = 0; i < count; i++)
         run_entry(q, &q->calls[i], &entries[i]);
 }
