@@ -10,6 +10,7 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -23,7 +24,6 @@
 #include "cli/csi/placeholder.h"
 #include "cli/csi/spawn.h"
 #include "cli/fs/fs_key_file.h"
-#include "cli/fs/mount_command.h"
 #include "cli/fs/mount_point.h"
 #include "cli/fs/mount_source.h"
 #include "gateway/fs/fuse/flags.h"
@@ -240,7 +240,7 @@ static int create_directories(const struct publication *p)
     return error;
 }
 
-static int start_process(const struct publication *p)
+static int start_process(const struct publication *p, int errno_fd)
 {
     const struct target *t = &p->target;
     char options[MOUNT_OPTIONS_MAX];
@@ -254,41 +254,66 @@ static int start_process(const struct publication *p)
     int error = mount_state_create_log(&t->state, &log_fd);
     if (error != 0)
         return error;
-    error = spawn_detached(argv, log_fd, t->call->options->cgroup_dir);
+    error = spawn_detached(argv, (struct spawn_files){.log_fd = log_fd, .errno_fd = errno_fd}, t->call->options->cgroup_dir);
     close(log_fd);
     return error;
 }
 
-/* If the errno is 0, a process was started, and its log says why it has ended. */
-static enum grpc_status undo_failed_start(const struct target *t, int error)
+static void undo_start(const struct target *t, char last_line[MOUNT_STATE_LINE_MAX])
 {
-    char reason[MOUNT_STATE_LINE_MAX], not_found[MOUNT_STATE_LINE_MAX];
-
     (void)remove_mount_point(t);
-    (void)mount_state_remove(&t->state, reason);
-    if (error != 0)
-        return csi_fail(t->call, GRPC_INTERNAL, "cannot start a mount on '%s' with its state in '%s': %s", t->path, t->state.dir,
-                        strerror(error));
-    if (reason[0] == '\0')
-        return csi_fail(t->call, GRPC_INTERNAL, "the mount of '%s' has ended without a message", t->volume_id);
-    if (strstr(reason, MOUNT_COMMAND_IS_TAKEN) != NULL)
-        return csi_fail(t->call, GRPC_FAILED_PRECONDITION, "its access mode forbids this: %s", reason);
-    snprintf(not_found, sizeof not_found, "'%.200s': %s", t->volume_id, strerror(ENOENT));
-    return csi_fail(t->call, strstr(reason, not_found) != NULL ? GRPC_NOT_FOUND : GRPC_INTERNAL, "%s", reason);
+    (void)mount_state_remove(&t->state, last_line);
 }
 
-static enum grpc_status start_mount(const struct publication *p)
+static enum grpc_status fail_to_start(const struct target *t, int error)
+{
+    char unused[MOUNT_STATE_LINE_MAX];
+
+    undo_start(t, unused);
+    return csi_fail(t->call, GRPC_INTERNAL, "cannot start a mount on '%s' with its state in '%s': %s", t->path, t->state.dir,
+                    strerror(error));
+}
+
+/* For a process that has ended without a mount. */
+static enum grpc_status fail_as_process_did(const struct target *t, int errno_fd)
+{
+    char reason[MOUNT_STATE_LINE_MAX];
+    int error;
+
+    undo_start(t, reason);
+    if (pread(errno_fd, &error, sizeof error, 0) != sizeof error)
+        error = 0;
+    if (reason[0] == '\0')
+        return csi_fail(t->call, GRPC_INTERNAL, "the mount of '%s' has ended without a message", t->volume_id);
+    if (error == EBUSY)
+        return csi_fail(t->call, GRPC_FAILED_PRECONDITION, "its access mode forbids this: %s", reason);
+    return csi_fail(t->call, error == ENOENT ? GRPC_NOT_FOUND : GRPC_INTERNAL, "%s", reason);
+}
+
+static enum grpc_status start_and_await(const struct publication *p, int errno_fd)
 {
     const struct target *t = &p->target;
     int error = create_directories(p);
 
     if (error == 0)
-        error = start_process(p);
+        error = start_process(p, errno_fd);
     if (error != 0)
-        return undo_failed_start(t, error);
+        return fail_to_start(t, error);
     enum grpc_status status = await_mount_or_exit(t);
     if (status == GRPC_OK && !is_mounted(t))
-        return undo_failed_start(t, 0);
+        return fail_as_process_did(t, errno_fd);
+    return status;
+}
+
+static enum grpc_status start_mount(const struct publication *p)
+{
+    int errno_fd = memfd_create("errno", MFD_CLOEXEC);
+
+    if (errno_fd == -1)
+        return fail_to_start(&p->target, errno);
+    enum grpc_status status = start_and_await(p, errno_fd);
+
+    close(errno_fd);
     return status;
 }
 

@@ -239,15 +239,16 @@ static int start_core(struct mount_command *c)
     mount_start(c->mount, begin(&c->starting));
     int error = await_start(c);
     c->is_started = error == 0;
+    if (error == 0)
+        error = find_directory(c);
+    mount_process_report_errno(error);
     if (error == ENODEV)
         return journal_admin_fail(a, DFS_ENOTFOUND, "there is no file system '%s'; `dfs fs ls` lists them", c->source.name);
     if (error == EUSERS)
         return journal_admin_fail(a, DFS_EBUSY, "'%.200s' has too many mounts already; see `dfs fs clients`", c->text);
     if (error == EBUSY)
-        return journal_admin_fail(a, DFS_EBUSY, "'%.200s' " MOUNT_COMMAND_IS_TAKEN "; see `dfs fs clients %s`", c->text,
+        return journal_admin_fail(a, DFS_EBUSY, "'%.200s' is mounted exclusively elsewhere; see `dfs fs clients %s`", c->text,
                                   c->source.name);
-    if (error == 0)
-        error = find_directory(c);
     return error == 0 ? 0 : journal_admin_fail(a, DFS_EIO, "cannot open '%.200s': %s", c->text, strerror(error));
 }
 

@@ -4,9 +4,6 @@
 
 #include "conf/config.h"
 
-/* In the error of a mount that the option `exclusive` has kept out.  The CSI driver has only the log of that process. */
-#define MOUNT_COMMAND_IS_TAKEN "is mounted exclusively elsewhere"
-
 /* argv has the words that are not options, unchecked.  Returns the exit status.  It forks, so no other thread may be running; it
  * calls tls_renewal_start() itself. */
 int mount_command_run(struct config *c, int argc, char **argv);
