@@ -68,6 +68,21 @@ def access_modes_are_enforced(c):
             c.equal(f'mode {mode}: the pod moves', outcome(second, volume, mode), Code.OK)
 
 
+def an_evicted_owner_cannot_write_late(c):
+    """It can register again, as if another owner had come and gone."""
+    def write_late():
+        os.write(fd, b'late')
+        os.fsync(fd)
+    name = server.create('moved')
+    with Mount(server, name, [key_option(server, name), '-o', 'exclusive=first']) as mount:
+        fd = os.open(mount / 'f', os.O_WRONLY | os.O_CREAT)
+        server.must('evict', name, str(server.report('clients', name)['Clients'][0]['Id']))
+        c.equal('a file that was open', error_of(write_late), errno.EIO)
+        error_of(os.close, fd)
+        c.equal('its content', (mount / 'f').read_bytes(), b'')
+        c.equal('a new open', error_of((mount / 'f').write_bytes, b'new'), 0)
+
+
 def the_fs_group_stays_in_its_volume(c):
     name = server.create('grouped')
     server.create('grouped/claim')
@@ -223,7 +238,8 @@ def no_mount_loses_its_secret(c):
 with SecureServer(o.dfs).up() as server:
     key = server.new_key(server.create(FILE_SYSTEM))
     with Controller(server) as controller, NodeDriver(o.dfs, key, '-nodeId=first') as node:
-        run_cases(checks, [access_modes_are_enforced, the_fs_group_stays_in_its_volume, an_outage_holds_up_no_other_call,
-                           a_context_reaches_the_kernel, a_volume_gets_an_id_mapping, (group_0_is_squashed, True),
-                           (group_0_is_squashed, False), a_member_keeps_the_set_group_id_bit, no_mount_loses_its_secret])
+        run_cases(checks, [access_modes_are_enforced, an_evicted_owner_cannot_write_late, the_fs_group_stays_in_its_volume,
+                           an_outage_holds_up_no_other_call, a_context_reaches_the_kernel, a_volume_gets_an_id_mapping,
+                           (group_0_is_squashed, True), (group_0_is_squashed, False), a_member_keeps_the_set_group_id_bit,
+                           no_mount_loses_its_secret])
 checks.done()

@@ -22,6 +22,7 @@
 #define REPORT_MS          240000u /* between two reports of the open files */
 #define READ_AHEAD_IDLE_MS 2000u
 #define RETRY_MEMORY_MS    600000u
+#define TAKEN_LOG_MS       600000u
 #define SPARE_BUFFER_BYTES (64u << 20)
 
 /* Calls visit() for each open file.  It may end other files' references. */
@@ -46,15 +47,20 @@ static void visit_files(struct mount *m, void (*visit)(struct mount *m, struct v
 
 static void on_registered(struct operation *op, const struct outcome *outcome)
 {
+    static struct log_gate gate;
     struct mount *m = op->mount;
+    uint64_t suppressed;
 
     m->is_registering = false;
     if (outcome->error == 0) {
         m->client = outcome->result->client;
+        m->has_exclusion = m->options.exclusive_owner != 0;
         m->polled_ms = mount_now_ms(m);
         m->reported_ms = 0;
         operations_resume(&m->unregistered, 0);
     } else {
+        if (outcome->error == EBUSY && op->request == NULL && log_every(&gate, TAKEN_LOG_MS, &suppressed))
+            log_error("another owner has mounted this directory exclusively, so calls fail with EIO until that mount ends");
         operations_fail_unregistered(m, outcome->error == FS_REMOVED ? ESTALE : EIO);
     }
     if (op->request == NULL) {
@@ -104,10 +110,13 @@ static void drop_writes(struct mount *m, struct vnode *v)
     commits_fail(m, v, EIO);
 }
 
-/* Any write may have relied on a lock, also one to another file. */
+/* Any write may have relied on a lock, also one to another file.  An exclusion is like a lock on all files. */
 static void register_again(struct mount *m)
 {
-    if (lock_owners_hold_any(m) && !INJECTED(FS_BUG_NO_FENCE)) {
+    bool had_exclusion = m->has_exclusion;
+
+    m->has_exclusion = false;
+    if ((had_exclusion || lock_owners_hold_any(m)) && !INJECTED(FS_BUG_NO_FENCE)) {
         log_error(
             "this mount was evicted or has been silent for too long, and has lost its locks: its buffered writes are dropped, "
             "files that are locked or open for writing give EIO until they are closed, and so do all changes by the jobs that "

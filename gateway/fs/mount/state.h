@@ -175,6 +175,7 @@ struct mount {
     struct operation_queue unregistered;
     uint64_t lock_losses; /* expiries that have cost a lock */
     bool is_registering;
+    bool has_exclusion;  /* it has registered with one, and has not noticed an expiry since */
     bool can_store_acls; /* a result has shown format 2 */
     uint32_t polls;      /* under way */
     uint64_t polled_ms, reported_ms, used_ms;
