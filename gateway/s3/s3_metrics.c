@@ -12,6 +12,7 @@
 #include "needle/err.h"
 #include "net/health/request_results.h"
 #include "net/http/access_log.h"
+#include "net/http/http_wait.h"
 #include "net/metrics.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -144,9 +145,10 @@ void s3_metrics_begin(const struct s3_request *r)
     request_results_open(r->gateway->metrics->results, class_of(r->http));
 }
 
-static uint64_t took_ms(const struct http_req *http)
+/* Anybody can make a call of STS wait for a token's issuer, which is no part of the cluster. */
+static bool is_abandoned(const struct s3_request *r)
 {
-    return (clock_mono_ns() - http->start_ns) / 1000000;
+    return http_req_is_abandoned(r->http) && (r->operation == NULL || !(r->operation->flags & S3_IS_STS));
 }
 
 /* Clients without a right are slowed down on purpose. */
@@ -162,7 +164,11 @@ static void count_failure(struct request_results *results, const struct s3_reque
     const struct s3_error_info *info = s3_error_info(r->error);
     char text[REQUEST_ERROR_MAX];
     struct request_failure f = {
-        .cause = r->error, .text = text, .took_ms = took_ms(r->http), .lacks_space = r->error == S3_INSUFFICIENT_STORAGE};
+        .cause = r->error,
+        .text = text,
+        .took_ms = http_req_waited_ms(r->http),
+        .lacks_space = r->error == S3_INSUFFICIENT_STORAGE,
+    };
 
     snprintf(text, sizeof text, "status %d, %s: %s", info->status, info->code, info->text);
     request_results_fail(results, class_of(r->http), &f);
@@ -177,8 +183,8 @@ static void count_result(struct request_results *results, const struct s3_reques
         count_failure(results, r);
     else if (http->replied && (http->status < 400 || http->status == 404))
         request_results_succeed(results, class_of(http));
-    else if (!http->replied && !http->head.chunked && http->body_bytes >= http->head.content_length)
-        request_results_abandon(results, class_of(http), took_ms(http));
+    else if (is_abandoned(r))
+        request_results_abandon(results, class_of(http), http_req_waited_ms(http));
 }
 
 void s3_metrics_record(struct s3_request *r)

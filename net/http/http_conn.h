@@ -254,6 +254,7 @@ struct http_exchange {
     char *head_buf; /* buffer that the head's views point into, when it is no longer the connection's */
     uint32_t head_buf_cap;
     uint64_t reported_ms, reported_bytes; /* the time of the last interim response, or 0, and the body's bytes by then */
+    uint64_t received_ms;                 /* the loop's time when the last part of the request was read */
     struct exchange_body body;
     struct exchange_out out;
     struct exchange_arena arena;

@@ -6,6 +6,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_conn.h"
+#include "net/http/http_wait.h"
 #include "net/slow_links.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
@@ -25,6 +26,20 @@ void http_req_drop(struct http_req *r)
     CHECK(x->holds > 0);
     if (--x->holds == 0)
         conn_run(r->conn);
+}
+
+uint64_t http_req_waited_ms(const struct http_req *r)
+{
+    const struct http_exchange *x = (const struct http_exchange *)r;
+
+    return loop_now_ms(r->loop) - x->received_ms;
+}
+
+bool http_req_is_abandoned(const struct http_req *r)
+{
+    const struct http_exchange *x = (const struct http_exchange *)r;
+
+    return !r->replied && x->body.phase != BODY_COMING;
 }
 
 void http_req_pause(struct http_req *r)

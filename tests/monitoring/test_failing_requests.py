@@ -4,6 +4,8 @@ sim: yes"""
 import contextlib
 import os
 import pathlib
+import socket
+import struct
 import sys
 import time
 
@@ -67,6 +69,30 @@ def requests_that_are_at_fault_themselves(c):
         c.ok('although all were rejected', min(statuses) >= 400 and max(statuses) >= 500, set(statuses))
 
 
+def slow_clients_that_leave(c):
+    with ReplicaCluster(o.dfs).up() as s:
+        fids, (server, peer) = [s.put(b'x') for _ in range(3)], s.volume_nodes
+        s.converge()
+        host, port = server.volume.split(':')
+        clients = [socket.create_connection((host, int(port))) for _ in fids]
+        for client, fid in zip(clients, fids):
+            client.sendall(f'PUT /{fid} HTTP/1.1\r\nHost: x\r\nContent-Length: 13\r\n\r\n'.encode())
+        for _ in range(12):
+            time.sleep(1)
+            for client in clients:
+                client.sendall(b'y')
+        peer.freeze()  # for a moment, so that the clients leave before the response
+        for client in clients:
+            client.sendall(b'y')
+        time.sleep(0.1)
+        for client in clients:
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack('ii', 1, 0))
+            client.close()
+        time.sleep(0.1)
+        peer.thaw()
+        c.equal('the time that they took to send is not held against the server', repeat(s, 2.5), {})
+
+
 def corrupt(server):
     for path in server.dats().values():
         path.write_bytes(path.read_bytes().replace(b'intact!\n', b'damaged\n'))
@@ -113,5 +139,6 @@ def reads_through_every_gateway(c):
 o = arguments(__doc__)
 checks = Checks()
 pace.economize()
-run_cases(checks, [writes_that_fail_among_reads_that_succeed, requests_that_are_at_fault_themselves, reads_through_every_gateway])
+run_cases(checks, [writes_that_fail_among_reads_that_succeed, requests_that_are_at_fault_themselves, slow_clients_that_leave,
+                   reads_through_every_gateway])
 checks.done()

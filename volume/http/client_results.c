@@ -7,8 +7,8 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "net/health/request_results.h"
+#include "net/http/http_wait.h"
 #include "net/submit.h"
-#include "net/sys/clock.h"
 #include "net/text/ascii.h"
 #include "volume/http/handlers.h"
 
@@ -35,11 +35,6 @@ static enum request_class class_of(const struct http_req *r)
     return r->head.method == HTTP_GET || r->head.method == HTTP_HEAD ? REQUEST_READ : REQUEST_WRITE;
 }
 
-static uint64_t took_ms(const struct http_req *r)
-{
-    return (clock_mono_ns() - r->start_ns) / 1000000;
-}
-
 static bool is_server_error(int status, const char *reason)
 {
     for (size_t i = 0; i < ARRAY_LEN(client_reasons); i++)
@@ -62,7 +57,8 @@ void client_results_error(const struct http_req *r, int status, const char *reas
         reason = "";
     if (!is_server_error(status, reason) || !counts(r))
         return;
-    struct request_failure f = {.cause = crc32c((uint32_t)status, reason, strlen(reason)), .text = error, .took_ms = took_ms(r)};
+    struct request_failure f = {
+        .cause = crc32c((uint32_t)status, reason, strlen(reason)), .text = error, .took_ms = http_req_waited_ms(r)};
 
     snprintf(error, sizeof error, "status %d, %.300s", status, text);
     request_results_fail(vs_of(r)->results, class_of(r), &f);
@@ -77,6 +73,6 @@ void client_results_end(const struct http_req *r)
     request_results_close(results, class_of(r));
     if (r->replied && (r->status < 400 || r->status == 404))
         request_results_succeed(results, class_of(r));
-    else if (!r->replied && !r->head.chunked && r->body_bytes >= r->head.content_length)
-        request_results_abandon(results, class_of(r), took_ms(r));
+    else if (http_req_is_abandoned(r))
+        request_results_abandon(results, class_of(r), http_req_waited_ms(r));
 }
