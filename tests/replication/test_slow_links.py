@@ -22,6 +22,7 @@ MBIT, LOSS_PERCENT, DELAY_MS = 4, 1, 15
 DATA = os.urandom(2 << 20)
 ALONE_S = len(DATA) * 8 / (MBIT * 1e6)
 FILE_BYTES = 512 << 10  # the most that a simulated mount takes
+CLIENT_TIMEOUT_S = 30  # that docs/operating.md asks for
 SCRIPT_HOST = '192.0.2.1'
 FAILURES = 'SeaweedFS_volumeServer_replication_failures_total'
 
@@ -132,7 +133,26 @@ def a_server_stops_during_a_slow_write(c):
     s.converge()
 
 
+def late_requests_spare_a_later_write(c):
+    """A slow write, and a delete behind it, last longer than a client must wait, and the file is written again meanwhile."""
+    primary, other = s.followers()
+    fid = s.assign('002')[0]
+    for peer in s.others(primary):
+        simulation.limit_link(primary.host, peer.host, len(DATA) * 8 / (1.5 * CLIENT_TIMEOUT_S * 1e6))
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        write = pool.submit(primary.write, fid, DATA, 3 * CLIENT_TIMEOUT_S)
+        time.sleep(1)
+        pool.submit(primary.delete, fid, 3 * CLIENT_TIMEOUT_S)
+        time.sleep(CLIENT_TIMEOUT_S)
+        c.ok('the first write is still being replicated', not write.done())
+        c.equal('the later write', other.write(fid, b'later'), 201)
+    network.heal()
+    s.converge()
+    c.equal('replicas without the later write', [node.host for node in s.nodes if node.read(fid) != b'later'], [])
+
+
 with make_network() as network, EveryService(o.dfs, network) as s:
     s.up(3).add_clients()
-    run_cases(checks, [large_writes_share_a_link, commands_outlast_their_timeout, a_server_stops_during_a_slow_write])
+    run_cases(checks, [large_writes_share_a_link, commands_outlast_their_timeout, a_server_stops_during_a_slow_write,
+                       late_requests_spare_a_later_write])
 checks.done()

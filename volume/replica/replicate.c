@@ -783,12 +783,30 @@ static bool is_abandoned(const struct replicated_write *w)
     return waited_ms > REPLICA_SET_WAIT_MS && w->request != NULL && (w->client_ended || w->request->dead);
 }
 
+static uint64_t age_limit_ms(const struct replicated_write *w)
+{
+    return REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w);
+}
+
+/* Slow transfers can delay a write for any time, and its client may give up unnoticed.  Only a client that gets interim responses
+ * is known to wait.  A server that has forwarded the write does not pass them on to every client. */
+static bool is_late(const struct replicated_write *w)
+{
+    if (w->request != NULL && w->request->head.wants_progress && !w->asked.relayed)
+        return false;
+    return loop_now_ms(w->l->loop) - w->arrived_ms > max_u64(age_limit_ms(w), REPLICA_LATE_MS);
+}
+
 static void choose(struct replicated_write *w)
 {
     struct set_view set;
     /* After a stall, the process must not give a new timestamp to a write that its client abandoned long ago. */
-    if (w->rounds == REPLICA_ROUNDS_MAX || age_ms(w) > REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w)) {
+    if (w->rounds == REPLICA_ROUNDS_MAX || age_ms(w) > age_limit_ms(w)) {
         fail_because(w, "its replicas did not accept the same version in time");
+        return;
+    }
+    if (is_late(w)) {
+        fail_because(w, "the request has waited too long for slow replicas");
         return;
     }
     if (is_abandoned(w)) {

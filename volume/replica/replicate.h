@@ -33,6 +33,7 @@
 #define REPLICA_ROUNDS_MAX 8u
 #define REPLICA_OUT_WAIT_MS     5000u          /* a delete waits this long for an offline peer's OUT, and any write for a new set */
 #define REPLICA_PUT_WAIT_MS     8000u          /* a degraded put waits this long: an election, and then the leases must end */
+#define REPLICA_LATE_MS         25000u         /* less than the timeout that docs/operating.md asks of clients */
 #define REPLICA_SPILL_BYTES_MAX (512ull << 20) /* total memory for previous versions that are read back for rollbacks */
 #define ROLLBACK_QUEUE_MAX      4096u
 #define ROLLBACK_TRIES_MAX      12u
