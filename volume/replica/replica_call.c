@@ -285,7 +285,8 @@ static void on_progress(void *arg, uint32_t spent_ms)
         return;
     w->begun_ms += min_u64(spent_ms, now_ms - max_u64(w->progress_ms, w->begun_ms));
     w->progress_ms = now_ms;
-    slow_writes_note(now_ms);
+    if (!s->relays) /* the other member may be waiting for memory too, and each would keep the other waiting */
+        slow_writes_note(now_ms);
     if (w->local_was_done && w->stage != NULL)
         stage_note_stored(w->stage);
     if (w->request != NULL)

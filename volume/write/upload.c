@@ -482,7 +482,14 @@ static void on_stage_ready(void *arg)
     http_req_drop(r);
 }
 
-/* The memory that the upload waits for is held by writes on slow links, so its client is told to go on waiting. */
+/* Other servers wait for such an upload, so it does not wait for them.  A relayed one waits for replica writes. */
+static bool is_privileged(const struct upload *u)
+{
+    return u->replicate && !u->terms.relayed;
+}
+
+/* The memory that the upload waits for is held by writes on slow links, so its client is told to go on waiting.  A privileged
+ * upload reports nothing, because two servers would take each other's reports for progress and wait for ever. */
 static void on_paused_look(void *arg)
 {
     struct upload *u = arg;
@@ -498,7 +505,7 @@ static void pause_upload(struct upload *u)
         return;
     u->paused = true;
     u->paused_ns = clock_mono_ns();
-    if (u->r->head.wants_progress) {
+    if (u->r->head.wants_progress && !is_privileged(u)) {
         loop_timer_init(&u->look, u->l->loop, on_paused_look, u);
         loop_timer_set(&u->look, PAUSED_LOOK_MS);
     }
@@ -698,8 +705,7 @@ int upload_begin(struct upload *u)
     }
     if (rc != 0)
         return rc;
-    bool privileged = u->replicate && !u->terms.relayed; /* a relayed one waits for replica writes: not in their lane */
-    rc = stage_new(u->l->data->store, u->path.fid.volume_id, r->loop, privileged, upload_limit_bytes(u), on_stage_ready, u,
+    rc = stage_new(u->l->data->store, u->path.fid.volume_id, r->loop, is_privileged(u), upload_limit_bytes(u), on_stage_ready, u,
                    &u->stage);
     if (rc != 0) {
         upload_reply_failed(u, rc, 0);
