@@ -49,7 +49,6 @@ static void note_progress(struct http_call *call, uint64_t at_ms)
         return;
     s->longest_ms = max_u64(s->longest_ms, at_ms - s->progress_ms);
     s->progress_ms = at_ms;
-    call->peer->progress_ms = max_u64(call->peer->progress_ms, at_ms);
     note_heard(s, at_ms);
 }
 
@@ -86,6 +85,9 @@ static bool look_at_transfer(struct http_call *call)
 
     /* It is not known when the acknowledgement came.  The earliest time does not delay the verdict on a stopped process. */
     if (at.acknowledged_bytes > s->acknowledged_bytes) {
+        /* The host of a stopped process acknowledges the start of every request, which would keep the line waiting for ever. */
+        if (s->acknowledged_bytes > 0)
+            call->peer->progress_ms = max_u64(call->peer->progress_ms, s->looked_ms);
         moved_bytes += at.acknowledged_bytes - s->acknowledged_bytes;
         s->acknowledged_bytes = at.acknowledged_bytes;
         note_progress(call, s->looked_ms);

@@ -24,7 +24,7 @@ struct probe {
     struct http_call *call;
     char body[8192];
     size_t body_n;
-    uint64_t total, mismatches;
+    uint64_t total, mismatches, heard_ms;
     int rc, status, head_status;
     uint32_t heads, bodies, dones;
     char header[64];
@@ -97,6 +97,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     p->dones++;
     p->rc = rc;
     p->status = status;
+    p->heard_ms = http_call_heard_ms(call);
     p->call = NULL;
     if (p->chain > 0) {
         p->chain--;
@@ -578,6 +579,25 @@ static void test_silence(void **state)
         } while (stood_still(&tries, p.rc, rcs[i]));
         assert_int_equal(p.rc, rcs[i]);
     }
+}
+
+/* The second call gets the connection, and the host acknowledges its request.  That is no progress for the third. */
+static void test_line_at_a_silent_server(void **state)
+{
+    (void)state;
+    static const uint32_t silences_ms[] = {300, 1000, 900};
+    struct probe p[ARRAY_LEN(silences_ms)] = {0};
+
+    http_client_free(client);
+    new_client(1, 10);
+    for (size_t i = 0; i < ARRAY_LEN(p); i++) {
+        struct http_call_request r = request(&p[i], HTTP_GET, "/hang");
+        r.silence_ms = silences_ms[i];
+        assert_int_equal(start_request(&p[i], &r), 0);
+    }
+    run();
+    assert_int_equal(p[2].rc, DFS_ETIMEOUT);
+    assert_int_equal(p[2].heard_ms, 0);
 }
 
 /* A deadline that is set, and taken back, while the call runs. */
@@ -1072,6 +1092,7 @@ int main(void)
         T(test_idle_timeout),
         T(test_stall),
         T(test_silence),
+        T(test_line_at_a_silent_server),
         T(test_other_deadline),
         T(test_small_reads),
         T(test_stale_unsent),
