@@ -197,6 +197,7 @@ static void conn_begin(struct client_conn *conn)
     conn->state = CONN_BUSY;
     conn->send_failed = false;
     client_answer_begin(conn);
+    client_request_renew_token(conn->call);
     conn->call->silence.acknowledged_bytes = conn->call->silence.shared_bytes = 0;
     conn_send(conn);
 }

@@ -49,6 +49,14 @@ struct call_silence {
     uint64_t acknowledged_bytes, shared_bytes; /* the position at that look */
 };
 
+/* What is needed to sign a request again. */
+struct call_token {
+    size_t at; /* in the text, before the proofs; 0: this client has not signed it */
+    uint64_t signed_ms;
+    uint32_t longer_s;
+    bool is_submit;
+};
+
 struct http_call {
     struct http_client *client;
     struct client_peer *peer;
@@ -79,6 +87,7 @@ struct http_call {
     char *text; /* request head */
     size_t text_n, text_cap;
     size_t target_n, proofs_at; /* the proofs are its last lines; 0: it has none */
+    struct call_token token;
     struct bytes *pieces; /* the body; few of them inline */
     struct bytes inline_pieces[CLIENT_INLINE_PIECES];
     uint32_t piece_count;
@@ -176,6 +185,8 @@ int client_request_build(struct http_call *call, const struct http_call_request 
 bool client_request_challenged(struct http_call *call, const struct http_head *head);
 /* Replaces the proofs in the text, which must not be on a connection. */
 void client_request_prove_again(struct http_call *call);
+/* Replaces the token of a call that has waited.  Before the first byte is sent. */
+void client_request_renew_token(struct http_call *call);
 
 /* ---- http_client_conn.c ---- */
 

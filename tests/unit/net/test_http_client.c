@@ -6,6 +6,7 @@
 #include <poll.h>
 
 #include "needle/err.h"
+#include "net/auth/tokens.h"
 #include "net/http/http_client_internal.h"
 #include "net/sys/clock.h"
 #include "net/tls/context.h"
@@ -34,6 +35,7 @@ struct probe {
     bool cancel_in_head, cancel_in_body, check_pattern, resume_inside;
     uint32_t chain; /* start so many more from on_done */
     const char *path;
+    char request_text[1024]; /* as it was sent */
 };
 
 static void start(struct probe *p, enum http_method method, const char *path);
@@ -98,6 +100,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     p->rc = rc;
     p->status = status;
     p->heard_ms = http_call_heard_ms(call);
+    snprintf(p->request_text, sizeof p->request_text, "%.*s", (int)call->text_n, call->text);
     p->call = NULL;
     if (p->chain > 0) {
         p->chain--;
@@ -600,6 +603,36 @@ static void test_line_at_a_silent_server(void **state)
     assert_int_equal(p[2].heard_ms, 0);
 }
 
+static void set_read_key(const char *key)
+{
+    struct token_settings none = {.key.text = "", .other_key.text = ""};
+    struct token_settings read = {.key.text = key, .other_key.text = "", .expires_s.number = 10};
+
+    assert_int_equal(tokens_configure(&(struct security_options){.write = none, .read = read}), 0);
+}
+
+/* A call can wait in line for longer than its token lasts. */
+static void test_token_after_the_line(void **state)
+{
+    (void)state;
+    struct probe ahead = {0};
+    struct probe p = {0};
+    char first_text[sizeof p.request_text];
+
+    http_client_free(client);
+    new_client(1, 10);
+    set_read_key("a key that is long enough for tokens");
+    start(&ahead, HTTP_GET, "/slow/1500");
+    start(&p, HTTP_GET, "/3,01637037d6");
+    snprintf(first_text, sizeof first_text, "%.*s", (int)p.call->text_n, p.call->text);
+    run();
+    set_read_key("");
+    assert_int_equal(p.status, 404);
+    assert_non_null(strstr(p.request_text, TOKEN_LINE_START));
+    assert_int_equal(strlen(p.request_text), strlen(first_text));
+    assert_string_not_equal(p.request_text, first_text);
+}
+
 /* A deadline that is set, and taken back, while the call runs. */
 static void test_other_deadline(void **state)
 {
@@ -1093,6 +1126,7 @@ int main(void)
         T(test_stall),
         T(test_silence),
         T(test_line_at_a_silent_server),
+        T(test_token_after_the_line),
         T(test_other_deadline),
         T(test_small_reads),
         T(test_stale_unsent),
