@@ -14,12 +14,13 @@
 
 static _Atomic uint64_t slots[SLOTS];
 
-static uint64_t hash_of_v4(const struct sockaddr_in *host)
+/* Both numbers are in network byte order. */
+static uint64_t hash_of_v4(uint32_t address, uint16_t port)
 {
-    uint64_t ip = ntohl(host->sin_addr.s_addr);
+    uint64_t ip = ntohl(address);
 
     if (ip >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET)
-        ip |= (uint64_t)host->sin_port << 32;
+        ip |= (uint64_t)port << 32;
     return rand_mix64(ip);
 }
 
@@ -27,6 +28,8 @@ static uint64_t hash_of_v6(const struct sockaddr_in6 *host)
 {
     uint64_t halves[2];
 
+    if (IN6_IS_ADDR_V4MAPPED(&host->sin6_addr))
+        return hash_of_v4(host->sin6_addr.s6_addr32[3], host->sin6_port);
     memcpy(halves, &host->sin6_addr, sizeof halves);
     if (IN6_IS_ADDR_LOOPBACK(&host->sin6_addr))
         halves[0] = host->sin6_port;
@@ -37,7 +40,9 @@ static uint64_t hash_of(const struct sockaddr *host)
 {
     if (host->sa_family == AF_INET6)
         return hash_of_v6((const struct sockaddr_in6 *)host);
-    return hash_of_v4((const struct sockaddr_in *)host);
+    const struct sockaddr_in *v4 = (const struct sockaddr_in *)host;
+
+    return hash_of_v4(v4->sin_addr.s_addr, v4->sin_port);
 }
 
 void slow_links_note(const struct sockaddr *host, uint64_t bytes, uint64_t period_ms, uint64_t heard_ms)
