@@ -111,12 +111,13 @@ def volumes_leave_descriptors_for_clients(c):
         server.wrap = ['sh', '-c', f'ulimit -n {count}; exec "$@"', 'sh']
     with ReplicaCluster(o.dfs, 1, 1, server_options=['-max=1000']) as s:
         server, = s.volume_nodes
-        limit_files(200)
+        limit_files(300)
         fid = s.up(0).put(b'first', '000')
-        for _ in range(60):
+        s[0].get('/vol/grow?count=75&collection=many')
+        s.wait('a note before the slots end', lambda: 'limit of 300 open files' in dfs(s, 'status')[1])
+        for _ in range(15):
             s[0].get('/vol/grow?count=1&collection=many')
-        c.equal('they take half of the limit', len(server.dats()), 50)
-        s.wait('the note', lambda: 'limit of 200 open files' in dfs(s, 'status')[1])
+        c.equal('they leave 128 descriptors', len(server.dats()), (300 - 128) // 2)
         c.equal('which is no failure', dfs(s, 'status')[0], 0)
         limit_files(128)
         server.restart()

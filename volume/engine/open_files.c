@@ -13,13 +13,12 @@
 #define FILES_PER_VOLUME  2u
 /* Its lock, log, manifest and info log. */
 #define FILES_PER_LEVELDB 4u
-/* New volumes may take half of the limit.  The rest is for connections, direct writes, the tables of leveldb and background work.
- */
-#define SHARE_DIVISOR     2u
+/* New volumes leave this many descriptors for connections, direct writes, the tables of leveldb and background work. */
+#define CLIENT_FILES_MIN  128u
+/* A server whose volumes leave less than this part of a high limit is at risk too. */
+#define CLIENT_DIVISOR    16u
 /* A start leaves this many descriptors, so that the server can report the problem and serve its other volumes. */
 #define SPARE_FILES       32u
-/* With fewer beside those of the volumes, a handful of clients use them up. */
-#define CLIENT_FILES_MIN  128u
 #define ADVISED_LIMIT     1048576u
 
 /* A limit that is lowered later does not close the files that are open, so the highest one counts. */
@@ -44,9 +43,13 @@ struct open_files open_files_of(struct store *s)
         if (!disk_location_is_released(loc))
             f.volumes += atomic_load(&loc->volume_count);
     }
-    f.volumes_max = f.limit / SHARE_DIVISOR / files_each;
-    f.is_critical = f.volumes > f.volumes_max && f.volumes * files_each + CLIENT_FILES_MIN > f.limit;
-    f.advised = max_u64(ADVISED_LIMIT, 2 * f.volumes * files_each * SHARE_DIVISOR);
+    uint64_t kept = min_u64(CLIENT_FILES_MIN, f.limit / 2);
+    uint64_t taken = f.volumes * files_each;
+
+    f.volumes_max = (f.limit - kept) / files_each;
+    f.is_tight = f.volumes >= f.limit / 2 / files_each;
+    f.is_critical = taken + max_u64(kept, f.limit / CLIENT_DIVISOR) > f.limit;
+    f.advised = max_u64(ADVISED_LIMIT, 4 * taken);
     return f;
 }
 
@@ -56,7 +59,7 @@ bool open_files_admit_volume(struct store *s, const char *dir)
     struct open_files f = open_files_of(s);
     int first = -1, second = -1;
 
-    if (f.volumes <= f.volumes_max)
+    if (!f.is_tight)
         return true;
     int rc = disk_open(dir, O_RDONLY | O_DIRECTORY, &first);
 

@@ -11,7 +11,8 @@ struct open_files {
     uint64_t limit;       /* on the descriptors of the process */
     uint64_t volumes;     /* in all directories */
     uint64_t volumes_max; /* from this number on, no directory has a free slot */
-    bool is_critical;     /* the volumes leave too few descriptors for clients */
+    bool is_tight;        /* the volumes have half of the limit */
+    bool is_critical;     /* they leave too few descriptors for clients */
     uint64_t advised;     /* a limit that leaves room for growth */
 };
 

@@ -120,10 +120,9 @@ static void check_open_files(const struct health_sources *s, struct findings *ou
     struct open_files files = open_files_of(s->store);
     struct finding f = finding_of(FINDING_OTHER, files.is_critical ? SEVERITY_AT_RISK : SEVERITY_FINE, s->node->self_url);
 
-    if (files.volumes < files.volumes_max)
+    if (!files.is_tight)
         return;
-    finding_say(f.what,
-                "%s has %" PRIu64 " volumes, and gets no more, because its limit of %" PRIu64 " open files allows %" PRIu64 ".",
+    finding_say(f.what, "%s has %" PRIu64 " volumes, and its limit of %" PRIu64 " open files allows no more than %" PRIu64 ".",
                 s->node->self_url, files.volumes, files.limit, files.volumes_max);
     if (files.is_critical)
         finding_say(f.what, "Too few descriptors are left for its clients.");
