@@ -67,11 +67,13 @@ static int try_replicas(struct backup *b, struct replica_copy *m, char asked[ADD
     return rc;
 }
 
-/* The leader removes empty and expired volumes at any time.  The next run finds such a volume unlisted. */
+/* The leader removes empty and expired volumes at any time.  The next run finds such a volume unlisted.
+ * Without replica sets, only findings that are newer than its disappearance distinguish it from a lost one. */
 static bool was_deleted_during_run(struct backup *b, const struct backup_volume *listed)
 {
     if (b->has_journals && b->hooks->needs(b->hooks->arg, listed->collection))
         return false;
+    b->catalog.rechecked = false;
     catalog_recheck_loss(&b->catalog);
     return !b->catalog.has_loss && catalog_look_up(&b->catalog, listed->id) == DFS_ENOTFOUND;
 }
