@@ -19,6 +19,8 @@
 #define ID_LIFETIME_S      3600u
 /* A volume none of whose ids is outstanding must still have had no write for this long. */
 #define QUIET_S            2u
+/* A collection that was used this recently keeps a writable volume until an assign needs the slot. */
+#define IN_USE_S           (7u * 86400)
 #define BATCH_MAX          64u
 #define WITHHELD_MAX       16u
 #define PASS_PAUSE_MS      60000u
@@ -101,10 +103,19 @@ static bool needs_its_slot(const struct empty_volumes *e, const struct replica *
     return disk != NULL && disk->state == DISK_REPORT_OK && !disk->draining && is_short_of_slots(e, r->node, r->disk_type);
 }
 
+/* An upload without an id creates no volume, so it would fail from then on. */
+static bool is_kept_for_uploads(const struct empty_volumes *e, const struct topo_volume *v)
+{
+    const struct volume_layout *l = v->layout;
+
+    if (!ttl_is_none(l->ttl) || l->writable_count > v->writable)
+        return false;
+    return l->collection[0] == '\0' || (!e->is_requested && loop_wall_s(e->master->loop) < l->used_s + IN_USE_S);
+}
+
 /* The roots of journals and the grants of gateways name the volumes of their collections, and do so for any length of time. */
 static bool is_candidate(const struct empty_volumes *e, const struct topo_volume *v)
 {
-    const struct volume_layout *l = v->layout;
     bool is_needed = false;
 
     for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++) {
@@ -112,9 +123,7 @@ static bool is_candidate(const struct empty_volumes *e, const struct topo_volume
             return false;
         is_needed |= needs_its_slot(e, r);
     }
-    if (l->collection[0] == '\0' && ttl_is_none(l->ttl) && l->writable_count <= v->writable)
-        return false; /* a plain upload would find no volume */
-    return is_needed && !v->coded && volume_layout_role(l) == COLLECTION_USER;
+    return is_needed && !v->coded && volume_layout_role(v->layout) == COLLECTION_USER && !is_kept_for_uploads(e, v);
 }
 
 /* Whether the replicas in the topology are all that may have a write, and are in sync.  Sets the generation of their set. */
@@ -183,16 +192,33 @@ static void end_hold(struct hold *h)
         job_end(&h->job, 0, "");
 }
 
+/* Repair and drains skip a volume that is held. */
+static bool may_need_repair(struct master_server *m, const struct topo_volume *v)
+{
+    uint32_t generation;
+
+    for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++) {
+        const struct disk_report *disk = data_node_disk(r->node, r->disk_id);
+
+        if (disk == NULL || disk->draining || !data_node_takes_data(r->node))
+            return true;
+    }
+    return v->replica_count < replica_placement_copies(v->layout->placement) || !knows_all_replicas(m, v, &generation);
+}
+
 /* The collection keeps enough volumes to spread its writes. */
 static void withhold(struct empty_volumes *e, struct topo_volume *v)
 {
     struct hold *unused = find_withheld(e, 0);
 
-    if (unused != NULL && v->layout->writable_count > max_u64(v->layout->spread, 1) && has_lifetime_passed(e, e->leads_since_ms))
+    if (unused == NULL || may_need_repair(e->master, v))
+        return;
+    if (v->layout->writable_count > max_u64(v->layout->spread, 1) && has_lifetime_passed(e, e->leads_since_ms))
         (void)begin_hold(e, unused, v);
 }
 
-/* Gives back the volumes that have got a file, whose slots are no longer needed, or whose collection has no other. */
+/* Gives back the volumes that have got a file or need repair, whose slots are no longer needed, or whose collection has no other.
+ */
 static void review_withheld(struct empty_volumes *e)
 {
     for (struct hold *h = e->withheld; h < e->withheld + WITHHELD_MAX; h++) {
@@ -200,7 +226,8 @@ static void review_withheld(struct empty_volumes *e)
             continue;
         const struct topo_volume *v = topology_find(&e->master->topology, h->job.volume_id);
 
-        if (!may_act(e) || v == NULL || v->layout->writable_count == 0 || (!e->is_requested && !is_candidate(e, v)))
+        if (!may_act(e) || v == NULL || v->layout->writable_count == 0 || may_need_repair(e->master, v) ||
+            (!e->is_requested && !is_candidate(e, v)))
             end_hold(h);
     }
 }
