@@ -29,7 +29,7 @@ HEAD = """# Three nodes on modelled RAID10 arrays
 `make bench-production` wrote this page. **The arrays are a timing model, and all nodes and clients share one machine:**
 {machine}
 Rates are per second, and are the medians of {rounds} interleaved round(s) with loads of about {seconds} s.
-[docs/benchmarks.md](../docs/benchmarks.md#three-nodes) has the method and its limits."""
+[DESIGN.md](DESIGN.md#three-nodes) has the method and its limits."""
 FLOORS = """With all three arrays busy, fio writes {write:,.0f} MiB/s to each, and flushes {flush:,.0f} overwrites a second. Together they read
 {read:,.0f} MiB/s, or {random:,.0f} random blocks for 16 clients. One core encrypts {aes:,.0f} MiB/s, and computes the MD5 of {md5:,.0f} MiB/s.
 The floor of dfs + SSD is at most the rate of dfs on the SSD only."""
