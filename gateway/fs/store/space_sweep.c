@@ -4,6 +4,7 @@
 #include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/journal/space.h"
+#include "net/cluster/trash_room.h"
 #include "net/sys/clock.h"
 
 #define PERIOD_MS           1000u
@@ -63,7 +64,9 @@ int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
     if (rc != 0)
         return rc;
     watch_subvolumes(h);
-    if (fs_space_is_low(t) || space_level_of(fs_space_state(t)) >= SPACE_SHORT || fs_trash_is_excessive(t))
+    enum space_level level = space_level_of(trash_room_state(fs_space_state(t), &h->space.pins));
+
+    if (fs_space_is_low(t) || level >= SPACE_SHORT || fs_trash_is_excessive(t))
         sweep_wake(h->sweep, FS_JOB_GARBAGE, 0);
     if (fs_space_is_low(t)) {
         sweep_wake(h->sweep, FS_JOB_REMOVAL, 0);

@@ -7,6 +7,7 @@
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "needle/check.h"
+#include "net/cluster/trash_room.h"
 #include "net/sys/clock.h"
 
 #define DAY_MS               86400000.0
@@ -288,7 +289,7 @@ bool fs_trash_is_excessive(const struct fs_txn *t)
 /* Whether the entry is older than the policy for space allows now. */
 static bool has_outlived_room(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms)
 {
-    struct space_state space = fs_space_state(t);
+    struct space_state space = trash_room_state(fs_space_state(t), &t->holder->space.pins);
 
     if (space_level_of(space) < SPACE_SHORT || step->early_bytes >= space_release_bytes(space))
         return false;

@@ -5,6 +5,7 @@
 
 #include "gateway/journal/space.h"
 #include "gateway/s3/base/lifecycle.h"
+#include "net/cluster/trash_room.h"
 #include "net/sys/log.h"
 
 #define TOTALS_MS 2000u /* the totals are added up at most this often */
@@ -76,7 +77,10 @@ struct space_state sweep_space_state(const struct s3_holder *h)
 {
     if (h->map == NULL)
         return (struct space_state){.room_bytes = UINT64_MAX};
-    return journal_space_state(map_journal(h->map));
+    const struct journal *journal = map_journal(h->map);
+    struct pin_watches pins = journal_pin_watches(journal);
+
+    return trash_room_state(journal_space_state(journal), &pins);
 }
 
 void sweep_report(struct s3_holder *h, struct journal_report *report)

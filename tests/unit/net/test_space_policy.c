@@ -8,6 +8,8 @@
 
 #include <cmocka.h>
 
+#include "net/cluster/trash_room.h"
+
 #define CAPACITY      ((uint64_t)10 << 40)
 #define HOUR_MS       UINT64_C(3600000)
 #define WEEK_MS       (7 * 24 * HOUR_MS)
@@ -29,6 +31,25 @@ static void the_trash_shrinks_with_the_room(void **state)
     assert_int_equal(space_retention_ms(with_room(0.04), HOUR_MS, WEEK_MS), HOUR_MS);
     assert_int_equal(space_retention_ms((struct space_state){.room_bytes = UINT64_MAX}, HOUR_MS, WEEK_MS), WEEK_MS);
     assert_true(space_release_bytes(with_room(0.075)) >= 1u << 30);
+}
+
+static uint64_t trash_kept_ms(double room_share, const struct pin_watches *pins)
+{
+    return space_retention_ms(trash_room_state(with_room(room_share), pins), HOUR_MS, WEEK_MS);
+}
+
+static void a_large_store_keeps_its_trash_while_the_room_lasts(void **state)
+{
+    struct pin_watches pins = {0};
+
+    (void)state;
+    assert_int_equal(trash_kept_ms(0.02, &pins), WEEK_MS);
+    assert_int_equal(trash_kept_ms(0.004, &pins), HOUR_MS);
+    pin_watch_update(&pins.newest, 5, with_room(0.05).room_bytes);
+    assert_int_equal(trash_kept_ms(0.02, &pins), WEEK_MS);
+    pin_watch_update(&pins.newest, 9, with_room(0.05).room_bytes);
+    assert_int_equal(trash_kept_ms(0.04, &pins), WEEK_MS);
+    assert_int_equal(trash_kept_ms(0.02, &pins), HOUR_MS);
 }
 
 static void a_pin_that_stays_gets_only_a_part_of_the_room(void **state)
@@ -156,6 +177,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_trash_shrinks_with_the_room),
+        cmocka_unit_test(a_large_store_keeps_its_trash_while_the_room_lasts),
         cmocka_unit_test(a_pin_that_stays_gets_only_a_part_of_the_room),
         cmocka_unit_test(cleaning_costs_at_most_half_more_than_the_greedy_bound),
         cmocka_unit_test(nightly_pins_never_fill_the_store),
