@@ -399,6 +399,12 @@ static void content_is_punched_only_when_its_space_is_needed(void **state)
 
     assert_true(punched_bytes >= DEAD * HOLE_MIN_BYTES);
     assert_int_equal(restorable_count(&s), 0);
+    double requested, automatic;
+
+    assert_int_equal(store_vacuum_check(s.e.store, VOLUME, &requested), 0);
+    assert_int_equal(store_vacuum_check_beside_holes(s.e.store, VOLUME, &automatic), 0);
+    assert_true(requested == (double)info_of(&s).deleted_bytes / (double)info_of(&s).file_bytes);
+    assert_true(automatic < requested);
     assert_int_equal(engine_delete(&s.e, fid_of(1)), 0);
     engine_close(&s.e);
 

@@ -181,7 +181,7 @@ static double garbage_of(const struct auto_vacuum *w, uint32_t volume_id)
 {
     double garbage;
 
-    return store_vacuum_check(w->deps.store, volume_id, &garbage) == 0 ? garbage : 0;
+    return store_vacuum_check_beside_holes(w->deps.store, volume_id, &garbage) == 0 ? garbage : 0;
 }
 
 static bool needs_vacuum_locked(struct auto_vacuum *w, uint32_t volume_id)
@@ -455,7 +455,8 @@ static bool may_free_space(struct auto_vacuum *w)
     return enabled && may_change_files(w->deps.node);
 }
 
-/* Undo can still restore the deleted content of S3 and of file systems, so that stays while space is ample. */
+/* Undo can still restore the deleted content of S3 and of file systems, so that stays while space is ample.  Under an
+ * older leader, or with a threshold that is set, vacuum frees it as in release 0.4.0. */
 static int punch_volume(struct auto_vacuum *w, const struct volume_info *v)
 {
     if (v->role == COLLECTION_JOURNAL_DATA)
@@ -463,7 +464,7 @@ static int punch_volume(struct auto_vacuum *w, const struct volume_info *v)
     if (v->deleted_bytes == 0)
         return 0;
     pthread_mutex_lock(&w->lock);
-    bool is_needed = may_lower_threshold_locked(w) && level_of(w, v->location_index) != SPACE_AMPLE;
+    bool is_needed = w->follows_need && level_of(w, v->location_index) != SPACE_AMPLE;
     pthread_mutex_unlock(&w->lock);
     return store_punch_content(w->deps.store, v->id, is_needed);
 }

@@ -906,7 +906,7 @@ static double garbage_beside_holes(struct volume *v, const struct volume_info *i
     return left == 0 ? 0 : (double)left / (double)(live_bytes + left);
 }
 
-int store_vacuum_check(struct store *s, uint32_t volume_id, double *garbage_ratio)
+static int check_garbage(struct store *s, uint32_t volume_id, bool spares_content, double *garbage_ratio)
 {
     struct volume *v = store_get(s, volume_id);
     struct volume_info info;
@@ -915,10 +915,22 @@ int store_vacuum_check(struct store *s, uint32_t volume_id, double *garbage_rati
         return DFS_ENOVOLUME;
     volume_info_get(v, &info);
     *garbage_ratio = info.file_bytes == 0 || info.shard_set != 0 ? 0 : (double)info.deleted_bytes / (double)info.file_bytes;
-    if (collection_may_have_holes(info.role) && info.shard_set == 0)
+    bool counts_holes_as_free = spares_content ? collection_may_have_holes(info.role) : info.role == COLLECTION_JOURNAL_DATA;
+
+    if (counts_holes_as_free && info.shard_set == 0)
         *garbage_ratio = garbage_beside_holes(v, &info, *garbage_ratio);
     volume_unref(v);
     return 0;
+}
+
+int store_vacuum_check(struct store *s, uint32_t volume_id, double *garbage_ratio)
+{
+    return check_garbage(s, volume_id, false, garbage_ratio);
+}
+
+int store_vacuum_check_beside_holes(struct store *s, uint32_t volume_id, double *garbage_ratio)
+{
+    return check_garbage(s, volume_id, true, garbage_ratio);
 }
 
 bool store_vacuum_saves_slot(struct store *s, uint32_t volume_id)
