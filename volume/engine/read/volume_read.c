@@ -41,6 +41,8 @@ int needle_read_corrupt(const struct needle_read *r, const struct volume_gen *g,
     uint64_t suppressed;
 
     file_sums_forget(&g->sums, r->pos);
+    if (r->value.deleted && collection_may_have_holes(volume_role(v)))
+        return DFS_ECORRUPT; /* it may have been punched before the holes were counted, which is no damage */
     volume_suspect(v, r->fid.key);
     atomic_fetch_add_explicit(&v->corrupt_count, 1, memory_order_relaxed);
     if (log_every(&gate, LOG_INTERVAL_MS, &suppressed))
@@ -434,6 +436,8 @@ static bool locate_large(struct needle_read *r)
     if (r->volume == NULL || !collection_holds_content(volume_role(r->volume)))
         return false;
     r->gen = volume_gen_ref(r->volume);
+    if (r->gen != NULL)
+        r->section = read_section_enter(&r->volume->read_sections);
     return refusal(r->volume, r->gen) == 0 && !needle_map_may_block(r->gen->map) && locate(r, r->gen) == 0 &&
            needle_read_is_large(r->record_bytes);
 }
