@@ -2,8 +2,10 @@
 """Each kind of data is overwritten for more than the free space, under nightly snapshots and backups.  test_sixty_nights.py has
 all of them in one cluster.
 sim: yes"""
+import json
 import os
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
@@ -58,7 +60,21 @@ def vacuum_waits_until_space_is_needed(c):
         c.equal('wrong data', usage.wrong_now(), [])
 
 
+def garbage_causes_no_warning(c):
+    with SmallStore(o.dfs, 'tmpfs', '96m').up() as s, Usage(s, [BlobData], 0.7, SEED) as usage:
+        def warns():
+            return 'space' in json.loads(s.tool('status', '-json')[1])['Kinds']
+
+        time.sleep(30)  # until the filling no longer counts as growth
+        warned_days = 0
+        for _ in range(6):
+            usage.day(0.05)
+            time.sleep(5)
+            warned_days += warns()
+        c.equal('days on which the status has warned', warned_days, 0)
+
+
 checks = Checks()
 run_cases(checks, [(pins_do_not_stop_the_cleaning, DiskData), (pins_do_not_stop_the_cleaning, FileData),
-                   old_trash_makes_room_for_uploads, vacuum_waits_until_space_is_needed])
+                   old_trash_makes_room_for_uploads, vacuum_waits_until_space_is_needed, garbage_causes_no_warning])
 checks.done()

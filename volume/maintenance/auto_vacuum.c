@@ -70,6 +70,7 @@ struct auto_vacuum {
     pthread_cond_t run_ended;
     bool following;
     bool follows_need; /* the operator has not set the threshold */
+    bool defers_garbage; /* and vacuum is switched on; unlike interval_s, it outlasts a change of leader */
     double threshold;
     uint32_t interval_s;
     uint32_t *left_alone;
@@ -604,6 +605,7 @@ void auto_vacuum_follow(struct auto_vacuum *w, const MasterPb__VacuumPolicy *pol
             ids[i] = policy->left_alone[i];
         w->threshold = policy->garbage_threshold;
         w->follows_need = policy->follows_need;
+        w->defers_garbage = policy->follows_need && policy->interval_seconds != 0;
         w->interval_s = policy->interval_seconds;
         w->left_alone_count = policy->n_left_alone;
         w->left_alone = ids;
@@ -611,6 +613,14 @@ void auto_vacuum_follow(struct auto_vacuum *w, const MasterPb__VacuumPolicy *pol
     }
     pthread_mutex_unlock(&w->lock);
     free(ids);
+}
+
+bool auto_vacuum_defers_garbage(struct auto_vacuum *w)
+{
+    pthread_mutex_lock(&w->lock);
+    bool defers = w->defers_garbage;
+    pthread_mutex_unlock(&w->lock);
+    return defers;
 }
 
 static void fill_result(MasterPb__VacuumResult *m, const struct note *n)

@@ -33,6 +33,9 @@ void auto_vacuum_follow(struct auto_vacuum *w, const MasterPb__VacuumPolicy *pol
 /* Sends the results since the last call, and the current failures, if any. On the loop of the leader's heartbeat stream. */
 void auto_vacuum_report(struct auto_vacuum *w, struct grpc_call *stream);
 
+/* Whether the last policy leaves garbage in place until its space is needed, and then frees it. */
+bool auto_vacuum_defers_garbage(struct auto_vacuum *w);
+
 /* Runs store_vacuum_compact() on request, within the disk's budget. It cancels an automatic vacuum of that volume. Blocks. */
 int auto_vacuum_compact(struct auto_vacuum *w, uint32_t volume_id, uint64_t token, int (*progress)(void *arg, uint64_t bytes),
                         void *arg, struct vacuum_outcome *out);
