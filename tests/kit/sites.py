@@ -17,8 +17,9 @@ from kit.system import run
 class Sites(ReplicaCluster):
     """One master in site a, and a volume server for each letter of `places`."""
 
-    def __init__(self, dfs: str, places: str, replication: str, server_options: Sequence[str] = ()) -> None:
-        super().__init__(dfs, 0, 0, [f'-defaultReplication={replication}'], server_options)
+    def __init__(self, dfs: str, places: str, replication: str, server_options: Sequence[str] = (),
+                 master_options: Sequence[str] = ()) -> None:
+        super().__init__(dfs, 0, 0, [f'-defaultReplication={replication}', *master_options], server_options)
         self.network = Simulated()
         self.network.connect(self.add(self.new_host('a')))
         for site in places.split():

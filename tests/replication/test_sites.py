@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """Reads, writes, drains and backups stay in their site where they can.  The checks count the bytes between sites.
 sim: yes"""
+import contextlib
 import os
 import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import nbd
+from kit import nbd, simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.client import BINARY, ask
 from kit.dat import volume_of
@@ -156,6 +157,38 @@ def a_large_write_crosses_a_link_once(c):
             c.equal(f'{bad} is rejected', ask(head.volume, f'/{fids[0]}?type=replicate&ts_ns=1&{bad}', 'PUT', b'x', BINARY)[0], 400)
 
 
+def a_failure_behind_a_head_costs_one_timeout(c):
+    @contextlib.contextmanager
+    def frozen(node):
+        node.freeze()
+        yield
+        node.thaw()
+
+    def hanging(node):
+        return disks[node].fault('hanging')
+
+    with Sites(o.dfs, 'b a a', '101', master_options=['-minReplicas=all']) as s:
+        primary, head, recipient = s.volume_nodes
+        for node in head, recipient:
+            os.makedirs(node.data, exist_ok=True)
+        disks = {node: simulation.disk_at(node.data) for node in (head, recipient)}
+        fid = s.up().put(b'x', '101')
+        for what, fault, nodes, timeout_s in [('a silent recipient', frozen, [recipient], 0.9),
+                                              ('a silent site', frozen, [head, recipient], 0.9),
+                                              ('a hanging recipient', hanging, [recipient], 2.5),
+                                              ('a hanging head', hanging, [head], 2.5)]:
+            s.converge()
+            s.wait('a write', lambda: primary.write(fid, os.urandom(len(DATA))) == 201)
+            with contextlib.ExitStack() as faults:
+                for node in nodes:
+                    faults.enter_context(fault(node))
+                began = time.monotonic()
+                status, _, error = ask(primary.volume, f'/{fid}', 'PUT', DATA, BINARY)
+                took_s = time.monotonic() - began
+            c.ok(f'{what}: the write fails after one timeout', status == 500 and took_s < 1.5 * timeout_s, (status, took_s))
+            c.ok(f'{what}: the error names it', any(node.volume.encode() in error for node in nodes), error)
+
+
 def a_released_server_works_beside_a_head(c):
     released = released_program('c2cc18f6')
     with Sites(o.dfs, 'b a a', '101') as s:
@@ -169,5 +202,5 @@ def a_released_server_works_beside_a_head(c):
 
 run_cases(checks, [gateways_and_mounts_use_their_site, a_faulty_near_replica_is_avoided_until_it_recovers,
                    tools_and_servers_choose_near_sources, a_single_replica_is_written_in_the_site, a_large_write_crosses_a_link_once,
-                   a_released_server_works_beside_a_head])
+                   a_failure_behind_a_head_costs_one_timeout, a_released_server_works_beside_a_head])
 checks.done()

@@ -6,11 +6,16 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/peer_timing.h"
 #include "net/site.h"
 #include "volume/replica/replica_call.h"
 #include "volume/sets/sets_read.h"
 
 #define UNSUPPORTED_MS 60000u /* then a peer that has ignored the recipients is tried again, because it may have been upgraded */
+#define REPORT_MS      1250u  /* between the interim responses of a head that waits only for its recipients */
+
+_Static_assert(REPORT_MS > PEER_QUIET_MS + PEER_PING_MS, "the primary must get to ping the recipients");
+_Static_assert(2 * REPORT_MS <= REPLICA_DEADLINE_MS, "the primary must not give the head up");
 
 /* ---- peers that cannot be heads: release 0.4.0 stores the put, and ignores the recipients ---- */
 
@@ -39,6 +44,15 @@ static void note_unsupported(struct vs_loop *l, const struct peer *peer)
 static bool is_far(const struct peer *peer)
 {
     return peer->at.data_center[0] != '\0' && !site_is_near(peer->at.data_center);
+}
+
+/* The write that probes a suspected peer goes there directly. */
+static bool has_suspect(const struct vs_loop *l, const struct peer *const *peers, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (replica_suspects_has(&l->suspects, peers[i]->at.url))
+            return true;
+    return false;
 }
 
 /* Otherwise a head could take the confirmation of one member for that of another. */
@@ -72,7 +86,8 @@ static uint32_t choose_head(const struct vs_loop *l, const struct peer *const *p
 
 void fan_out_plan(struct vs_loop *l, const struct peer *const *peers, uint32_t count, uint64_t bytes, struct fan_out_plan *out)
 {
-    bool is_worthwhile = count > 1 && bytes >= FAN_OUT_BYTES_MIN && site_is_set() && have_distinct_names(l, peers, count);
+    bool is_worthwhile = count > 1 && bytes >= FAN_OUT_BYTES_MIN && site_is_set() && have_distinct_names(l, peers, count) &&
+                         !has_suspect(l, peers, count);
     uint32_t recipients[SET_MEMBERS_MAX] = {0};
 
     for (uint32_t i = 0; i < count; i++) {
@@ -104,13 +119,17 @@ bool fan_out_take_result(const struct replica_call *head, uint32_t position, str
 
     if (head->rc == 0 && !has_results)
         note_unsupported(head->l, head->peer);
-    if (result != FAN_OUT_STORED && result != FAN_OUT_REPLACED) {
-        call->in_doubt |= head->rc != DFS_EUNAVAILABLE || head->in_doubt; /* the put may have reached it, or may yet */
-        return false;
+    call->body = head->body;
+    if (result == FAN_OUT_STORED || result == FAN_OUT_REPLACED) {
+        call->rc = 0;
+        call->is_dfs = true;
+        call->replaced = result == FAN_OUT_REPLACED;
+        return true;
     }
-    call->rc = 0;
-    call->is_dfs = call->touched = true;
-    call->replaced = call->had_other = result == FAN_OUT_REPLACED;
+    call->in_doubt |= head->rc != DFS_EUNAVAILABLE || head->in_doubt; /* the put may have reached it, or may yet */
+    if (result != FAN_OUT_HANGS && !call->watched.is_silent)
+        return false;
+    call->rc = DFS_ETIMEOUT;
     return true;
 }
 
@@ -127,6 +146,7 @@ static void release(struct fan_out *f)
         replica_call_release(&f->calls[i].call);
     free(f->calls);
     f->calls = NULL;
+    loop_timer_release(&f->report);
     replica_body_release(&f->body);
 }
 
@@ -137,6 +157,8 @@ static void on_call(struct replica_call *call)
 
     if (call->rc == 0)
         f->results[c - f->calls] = call->replaced ? FAN_OUT_REPLACED : FAN_OUT_STORED;
+    else if (call->hangs)
+        f->results[c - f->calls] = FAN_OUT_HANGS;
     if (--f->running > 0)
         return;
     release(f);
@@ -170,12 +192,26 @@ static void start_calls(struct fan_out *f, const struct set_view *set)
         f->calls[i].owner = f;
         replica_call_init(call, NULL, &peer->at);
         call->peer = peer;
-        call->passes_on = f->request;
+        call->passes_on = f;
         uint32_t wait_ms = REPLICA_DEADLINE_MS + (uint32_t)(f->body.data_bytes / REPLICA_BYTES_PER_MS);
 
         if (replica_call_start(call, f->l, HTTP_POST, bytes_of(target, n), &f->body, wait_ms, on_call) == 0)
             f->running++;
     }
+}
+
+static void report(void *arg)
+{
+    struct fan_out *f = arg;
+
+    http_req_report_progress(f->request);
+    loop_timer_set(&f->report, REPORT_MS);
+}
+
+void fan_out_note_local_end(struct fan_out *f)
+{
+    if (f->running > 0)
+        report(f);
 }
 
 bool fan_out_start(struct fan_out *f)
@@ -189,6 +225,7 @@ bool fan_out_start(struct fan_out *f)
     sets_view(data->sets, f->fid.volume_id, &set);
     if (set.generation != f->terms->generation || f->stage == NULL)
         return false;
+    loop_timer_init(&f->report, f->l->loop, report, f);
     cluster_key_line(data->cluster_key, f->key_line);
     f->calls = calloc(count, sizeof *f->calls);
     if (f->calls != NULL && replica_body_init_staged(&f->body, f->meta, f->key_line, f->stage, stage_bytes(f->stage)) == 0)

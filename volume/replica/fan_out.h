@@ -2,8 +2,8 @@
  * on to the others of its site while it stores it.  Its response says which of them have confirmed the same size and checksum.
  *
  * This changes only the path of a request.  Each member gets the primary's timestamp and generation and checks them itself, and the
- * primary still needs the confirmation of each.  The head reports nothing but confirmations: the primary calls every other member
- * directly, and so judges failures from its own calls alone.  Loop thread. */
+ * primary still needs the confirmation of each.  It calls an unconfirmed member directly, unless that has already timed out: its
+ * own ping has failed, or the head reports that the member hangs.  Loop thread. */
 #ifndef DFS_VOLUME_REPLICA_FAN_OUT_H
 #define DFS_VOLUME_REPLICA_FAN_OUT_H
 
@@ -13,7 +13,7 @@
 
 /* The head's response has this header, with one letter for each recipient. */
 #define FAN_OUT_HEADER "X-Dfs-Fan-Out"
-enum fan_out_result { FAN_OUT_UNCONFIRMED = '-', FAN_OUT_STORED = 's', FAN_OUT_REPLACED = 'r' };
+enum fan_out_result { FAN_OUT_UNCONFIRMED = '-', FAN_OUT_STORED = 's', FAN_OUT_REPLACED = 'r', FAN_OUT_HANGS = 'h' };
 
 /* ---- at the primary ---- */
 
@@ -49,11 +49,14 @@ struct fan_out {
     /* private */
     struct fan_out_call *calls;
     uint32_t running;
+    struct loop_timer report;
     struct replica_body body;
     char key_line[CLUSTER_KEY_LINE_MAX];
 };
 
 /* Passes the put on.  Returns true if done() will be called, once and asynchronously.  Otherwise `results` is final already. */
 bool fan_out_start(struct fan_out *f);
+/* The head's own write has ended.  From now on it tells the primary to wait, so that it is not blamed for its recipients. */
+void fan_out_note_local_end(struct fan_out *f);
 
 #endif

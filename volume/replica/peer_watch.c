@@ -36,9 +36,16 @@ static void ping_end(struct ping *p)
     grpc_channel_free(channel);
 }
 
+static uint64_t progress_ms(const struct watched_call *c)
+{
+    const struct watched_call *sent = c->carrier != NULL ? c->carrier : c;
+
+    return sent->peer != NULL ? http_call_heard_ms(sent->call) : 0;
+}
+
 static uint64_t heard_ms(const struct watched_call *c)
 {
-    return max_u64(c->heard_ms, http_call_heard_ms(c->call));
+    return max_u64(c->heard_ms, progress_ms(c));
 }
 
 /* Whether a call has been without progress since before the ping. */
@@ -72,7 +79,8 @@ static void on_pong(void *arg, enum grpc_status status, struct bytes message, co
             continue;
         if (!is_lost || is_silent) /* otherwise the next ping follows at once */
             c->heard_ms = now_ms;
-        if ((is_silent && http_call_heard_ms(c->call) < p->sent_ms) || c->is_needless(c))
+        c->is_silent = is_silent && progress_ms(c) < p->sent_ms;
+        if (c->carrier == NULL && (c->is_silent || c->is_needless(c)))
             http_call_set_deadline(c->call, 1);
     }
     if (is_silent)
@@ -139,9 +147,11 @@ static void on_tick(void *arg)
     struct watched_call *c;
     bool has_connections = close_unused(w);
 
-    LIST_FOREACH(c, &w->calls, link)
-        if (loop_now_ms(w->loop) - heard_ms(c) >= PEER_QUIET_MS)
+    LIST_FOREACH(c, &w->calls, link) {
+        c->heard_ms = heard_ms(c); /* it outlasts a carrier */
+        if (loop_now_ms(w->loop) - c->heard_ms >= PEER_QUIET_MS)
             ping(w, c->peer);
+    }
     if (has_connections || !LIST_EMPTY(&w->calls))
         loop_timer_set(&w->timer, TICK_MS);
 }
@@ -172,10 +182,20 @@ void peer_watch_free(struct peer_watch *w)
 void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct peer *peer, struct http_call *call,
                     bool (*is_needless)(struct watched_call *c))
 {
-    *c = (struct watched_call){.peer = peer, .call = call, .heard_ms = loop_now_ms(w->loop), .is_needless = is_needless};
+    uint64_t since_ms = c->carrier != NULL ? c->heard_ms : loop_now_ms(w->loop);
+
+    peer_watch_remove(c);
+    *c = (struct watched_call){.peer = peer, .call = call, .heard_ms = since_ms, .is_needless = is_needless};
     LIST_INSERT_HEAD(&w->calls, c, link);
     if (!loop_timer_pending(&w->timer))
         loop_timer_set(&w->timer, TICK_MS);
+}
+
+void peer_watch_add_carried(struct peer_watch *w, struct watched_call *c, const struct peer *peer,
+                            const struct watched_call *carrier)
+{
+    peer_watch_add(w, c, peer, NULL, NULL);
+    c->carrier = carrier;
 }
 
 void peer_watch_note_response(struct peer_watch *w, const struct peer *peer)
@@ -189,4 +209,5 @@ void peer_watch_remove(struct watched_call *c)
     if (c->peer != NULL)
         LIST_REMOVE(c, link);
     c->peer = NULL;
+    c->carrier = NULL;
 }

@@ -18,7 +18,9 @@ struct watched_call {
     LIST_ENTRY(watched_call) link;
     const struct peer *peer; /* NULL: not watched */
     struct http_call *call;
+    const struct watched_call *carrier; /* or NULL; see peer_watch_add_carried() */
     uint64_t heard_ms;
+    bool is_silent; /* the last ping has failed, and nothing else was heard meanwhile */
     bool (*is_needless)(struct watched_call *c); /* if so, an overdue call ends with DFS_ETIMEOUT although the peer is alive */
 };
 
@@ -28,6 +30,10 @@ void peer_watch_free(struct peer_watch *w);                                     
 /* Watches a call until peer_watch_remove(), which must precede freeing the call, and also accepts a call that is not watched. */
 void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct peer *peer, struct http_call *call,
                     bool (*is_needless)(struct watched_call *c));
+/* Watches a peer whose write travels in the call to another, which must outlive c.  The peer is pinged when that call is overdue,
+ * and a failure only sets is_silent.  After a peer_watch_add() of c, the silence so far counts against the new call. */
+void peer_watch_add_carried(struct peer_watch *w, struct watched_call *c, const struct peer *peer,
+                            const struct watched_call *carrier);
 void peer_watch_remove(struct watched_call *c);
 /* A call has got its response, which shows that the peer runs even if a ping is lost or late. */
 void peer_watch_note_response(struct peer_watch *w, const struct peer *peer);

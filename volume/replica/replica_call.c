@@ -240,6 +240,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     struct replica_call *s = arg;
     (void)call;
     s->call = NULL;
+    s->hangs = rc == DFS_ETIMEOUT && !s->watched.is_silent && !replica_call_is_needless(s);
     if (rc == 0 && s->peer != NULL)
         peer_watch_note_response(s->l->watch, s->peer);
     peer_watch_remove(&s->watched);
@@ -280,7 +281,7 @@ static void on_progress(void *arg, uint32_t spent_ms)
     uint64_t now_ms = loop_now_ms(s->l->loop);
 
     if (s->passes_on != NULL)
-        http_req_report_progress(s->passes_on);
+        http_req_report_progress(s->passes_on->request);
     if (w == NULL)
         return;
     w->begun_ms += min_u64(spent_ms, now_ms - max_u64(w->progress_ms, w->begun_ms));
@@ -327,10 +328,13 @@ bool replica_call_is_needless(const struct replica_call *s)
     struct volume_facts v;
     struct set_view set;
 
-    if (s->owner == NULL || s->body == NULL || s->relays || !store_volume_facts(s->l->data->store, s->owner->fid.volume_id, &v))
+    if ((s->owner == NULL && s->passes_on == NULL) || s->body == NULL || s->relays)
         return false;
-    sets_view(s->l->data->sets, s->owner->fid.volume_id, &set);
-    if (set.role != SET_IN_SYNC || set.generation == s->owner->generation)
+    uint32_t volume_id = s->owner != NULL ? s->owner->fid.volume_id : s->passes_on->fid.volume_id;
+    uint32_t generation = s->owner != NULL ? s->owner->generation : s->passes_on->terms->generation;
+
+    sets_view(s->l->data->sets, volume_id, &set);
+    if (set.role != SET_IN_SYNC || set.generation == generation || !store_volume_facts(s->l->data->store, volume_id, &v))
         return false;
     for (uint32_t i = 0; i < set.count; i++)
         if (strcmp(set.peers[i]->at.url, s->url) == 0)

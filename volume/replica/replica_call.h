@@ -13,6 +13,8 @@
 
 #define REPLICA_ERROR_MAX 256u
 
+struct fan_out;
+
 struct replica_call {
     struct replicated_write *owner;
     struct addr addr;
@@ -21,11 +23,12 @@ struct replica_call {
     const struct peer *peer;     /* NULL in an unmanaged set */
     bool relays;                 /* the other server is to replicate the write itself */
     struct replica_call *head;   /* the call that is carrying this one's write (fan_out.h), or NULL */
-    struct http_req *passes_on;  /* at a head: the request that waits for this call, and is told of its progress */
+    struct fan_out *passes_on;   /* at a head: the put that this call passes on */
     struct http_call *call;
     struct watched_call watched;
     bool retried, rejected; /* rejected: the peer responded that it did nothing */
     bool in_doubt;          /* an earlier attempt got no response, and may have been executed */
+    bool hangs;             /* it has timed out, although the peer responds to pings */
     int rc;
     uint64_t last_ns;
     char error[REPLICA_ERROR_MAX];

@@ -256,9 +256,8 @@ static void start_local(struct replicated_write *w, const struct replica_params 
     w->running += w->local_rc == 0;
 }
 
-static void on_replica(struct replica_call *s)
+static void note_result(struct replicated_write *w, struct replica_call *s)
 {
-    struct replicated_write *w = s->owner;
     if (!s->touched) { /* a later round only replaces what this one stored */
         s->had_other = s->replaced;
         s->touched = !replica_call_did_nothing(s);
@@ -269,6 +268,12 @@ static void on_replica(struct replica_call *s)
         replica_suspects_note(&w->l->suspects, s->url, s->rc, w->started_ns / 1000000, clock_mono_ms());
     if (s->rc != 0 && s->rc != DFS_ESTALE)
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
+}
+
+static void on_replica(struct replica_call *s)
+{
+    struct replicated_write *w = s->owner;
+    note_result(w, s);
     settle_recipients(w, s);
     part_done(w);
 }
@@ -323,8 +328,6 @@ static bool send_to(struct replicated_write *w, struct replica_call *t, struct f
     terms.fan_out = recipients;
     size_t n = replica_target(&w->fid, w->is_delete ? NULL : &w->meta, &terms, target);
     uint32_t wait_ms = w->relaying ? 2 * deadline_ms(w) + REPLICA_OUT_WAIT_MS : deadline_ms(w);
-    if (recipients.count > 0) /* a head outwaits its recipients, and must not be blamed for them */
-        wait_ms *= 2;
     t->relays = w->relaying;
     t->rc = replica_call_start(t, w->l, w->is_delete ? HTTP_DELETE : HTTP_POST, bytes_of(target, n), w->is_delete ? NULL : &w->body,
                                wait_ms, on_replica);
@@ -335,7 +338,7 @@ static bool send_to(struct replicated_write *w, struct replica_call *t, struct f
     return true;
 }
 
-/* After a call has ended: calls those of its recipients for which it has brought no confirmation. */
+/* After a call has ended: calls those of its recipients for which it has brought no result. */
 static void settle_recipients(struct replicated_write *w, const struct replica_call *head)
 {
     uint32_t position = 0;
@@ -343,8 +346,11 @@ static void settle_recipients(struct replicated_write *w, const struct replica_c
         if (t->head != head)
             continue;
         t->head = NULL;
-        if (!fan_out_take_result(head, position++, t))
-            send_to(w, t, (struct fan_out_list){0});
+        if (fan_out_take_result(head, position++, t))
+            note_result(w, t);
+        else if (send_to(w, t, (struct fan_out_list){0}))
+            continue; /* the new call has taken the watch over */
+        peer_watch_remove(&t->watched);
     }
 }
 
@@ -361,9 +367,13 @@ static void send_through_heads(struct replicated_write *w)
     for (uint32_t i = 0; i < w->replica_count; i++)
         peers[i] = w->replicas[i].peer;
     fan_out_plan(w->l, peers, w->replica_count, bytes_of_body(w), &plan);
-    for (uint32_t i = 0; i < w->replica_count; i++)
-        if (plan.head[i] != i)
-            w->replicas[i].head = &w->replicas[plan.head[i]];
+    for (uint32_t i = 0; i < w->replica_count; i++) {
+        struct replica_call *t = &w->replicas[i];
+        if (plan.head[i] == i)
+            continue;
+        t->head = &w->replicas[plan.head[i]];
+        peer_watch_add_carried(w->l->watch, &t->watched, t->peer, &t->head->watched);
+    }
     for (uint32_t i = 0; i < w->replica_count; i++)
         if (plan.head[i] == i && !send_to(w, &w->replicas[i], fan_out_recipients(&plan, peers, w->replica_count, i)))
             settle_recipients(w, &w->replicas[i]);

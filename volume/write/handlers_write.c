@@ -595,6 +595,8 @@ static void on_local(struct late_write *late, int rc)
         return;
     }
     op->as_head->local_rc = rc;
+    stage_note_stored(op->u.stage); /* a slow recipient must not hold up the other writes to this disk */
+    fan_out_note_local_end(&op->as_head->fan_out);
     head_part_done(op->as_head);
 }
 
