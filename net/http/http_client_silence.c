@@ -91,6 +91,7 @@ static bool look_at_transfer(struct http_call *call)
         moved_bytes += at.acknowledged_bytes - s->acknowledged_bytes;
         s->acknowledged_bytes = at.acknowledged_bytes;
         note_progress(call, s->looked_ms);
+        s->heard_ms = max_u64(s->heard_ms, s->looked_ms); /* also if that is when the call began */
     }
     if (s->received_bytes > 0)
         slow_links_note(host, moved_bytes, passed_ms, s->progress_ms);

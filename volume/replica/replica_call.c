@@ -238,9 +238,8 @@ static void call_ended(struct replica_call *s, int rc, int status)
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct replica_call *s = arg;
-    (void)call;
     s->call = NULL;
-    s->hangs = rc == DFS_ETIMEOUT && !s->watched.is_silent && !replica_call_is_needless(s);
+    s->hangs = rc == DFS_ETIMEOUT && http_call_heard_ms(call) != 0 && !s->watched.is_silent && !replica_call_is_needless(s);
     if (rc == 0 && s->peer != NULL)
         peer_watch_note_response(s->l->watch, s->peer);
     peer_watch_remove(&s->watched);

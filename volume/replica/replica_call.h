@@ -28,7 +28,7 @@ struct replica_call {
     struct watched_call watched;
     bool retried, rejected; /* rejected: the peer responded that it did nothing */
     bool in_doubt;          /* an earlier attempt got no response, and may have been executed */
-    bool hangs;             /* it has timed out, although the peer responds to pings */
+    bool hangs;             /* it has timed out, although the peer has begun to receive it and responds to pings */
     int rc;
     uint64_t last_ns;
     char error[REPLICA_ERROR_MAX];
