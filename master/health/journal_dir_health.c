@@ -2,6 +2,7 @@
  * servers report the state of each journal directory themselves. */
 #include "master/health/journal_dir_health.h"
 
+#include "master/health/absent_dirs.h"
 #include "master/health/vdisk_health.h"
 #include "master/journals/root_watch.h"
 #include "master/lookup.h"
@@ -99,9 +100,12 @@ static void report_rebuild(const struct cluster_check *e)
 
     finding_say(f.what,
                 "If every -journalDir was lost or rolled back with the masters' state, about the last minute of writes is lost.");
-    finding_say(f.advice, "Mount any SSD that still has them, and restart its server. If none has, rebuild without them: %s",
-                advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
-    finding_say(f.advice, "Then give them up: %s", accept_command(e).text);
+    finding_say(f.advice, "Mount any SSD that still has them, and restart its server.");
+    if (may_advise_giving_up(e, &f)) {
+        finding_say(f.advice, "If none has, rebuild without them: %s",
+                    advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
+        finding_say(f.advice, "Then give them up: %s", accept_command(e).text);
+    }
     findings_add(e->out, &f);
 }
 
@@ -122,10 +126,12 @@ static void report_lost_records(const struct cluster_check *e, const struct jour
     if (t->without_records > 1)
         finding_say(f.what, "The same is true of %s.",
                     phrase_count(t->without_records - 1, "other journal", "other journals").text);
-    finding_say(f.advice,
-                "Bring back a disk with that volume. If it was in -journalDir and all those SSDs are lost or rolled back, stop "
-                "the guests and mounts, and give up about the last minute of writes: %s",
-                accept_command(e).text);
+    finding_say(f.advice, "Bring back a disk with that volume.");
+    if (may_advise_giving_up(e, &f))
+        finding_say(f.advice,
+                    "If it was in -journalDir and all those SSDs are lost or rolled back, stop the guests and mounts, and give up "
+                    "about the last minute of writes: %s",
+                    accept_command(e).text);
     findings_add(e->out, &f);
 }
 

@@ -71,7 +71,7 @@ void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list
 
     if (report != NULL && node_health_of(n) != NULL && findings_parse(json, loop_wall_s(loop), report) == 0) {
         compare_clocks(n, report, loop_wall_s(loop));
-        if (!node_health_is_current(n))
+        if (!node_health_is_current(n) || n->health->dirs.unlisted[0].id[0] != '\0')
             dir_history_parse(json, &n->health->dirs);
         keep(n, report, peer_list, loop_now_ms(loop));
         n->has_failed_disk = false;

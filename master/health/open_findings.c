@@ -1,6 +1,7 @@
 /* Words the cause and the remedy for journals that cannot be opened. */
 #include "master/health/open_findings.h"
 
+#include "master/health/absent_dirs.h"
 #include "master/health/journal_dir_health.h"
 #include "master/journals/open_failures.h"
 #include "master/journals/root_watch.h"
@@ -44,6 +45,8 @@ static void say_remedy(const struct cluster_check *e, const struct failed_journa
         return;
     }
     finding_say(f->advice, "Start all volume servers with all their disks, because another replica may be intact.");
+    if (!may_advise_giving_up(e, f))
+        return;
     if (j->failure->cause == OPEN_FAILURE_NO_ROOT)
         advise_rebuild(e, f);
     else if (j->failure->cause == OPEN_FAILURE_RECORD)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "master/health/absent_dirs.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/node_health.h"
 #include "master/master.h"
@@ -15,11 +16,11 @@
 #include "net/wrong_clocks.h"
 
 /* A heartbeat that is this late counts as missed. */
-#define LATE_MS 2500u
+#define LATE_MS             2500u
 /* Whatever -pulseSeconds is here, dfs sends its findings at this interval, and SeaweedFS its heartbeat. */
 #define DEFAULT_HEARTBEAT_S 5u
 /* How long an offline server that no file depends on remains a note. */
-#define MENTIONED_S 86400u
+#define MENTIONED_S         86400u
 
 /* ---- offline servers ---- */
 
@@ -126,8 +127,8 @@ static void merge_report(const struct cluster_check *e, const struct data_node *
     const struct node_health *h = n->health;
     bool current = node_health_is_current(n);
     struct node_space space = data_node_space(n);
-    struct capacity c = {.total_bytes = space.total_bytes, .available_bytes = space.available_bytes,
-                         .free_bytes = space.free_bytes};
+    struct capacity c = {
+        .total_bytes = space.total_bytes, .available_bytes = space.available_bytes, .free_bytes = space.free_bytes};
 
     if (current)
         c = h->capacity;
@@ -217,7 +218,7 @@ static void report_directory_lost(const struct cluster_check *e, const char *url
 {
     struct finding f = finding_of(FINDING_DIRECTORY_MISSING, severity, url);
 
-    if (findings_find(e->out, f.kind, url) != NULL)
+    if (findings_find(e->out, f.kind, url) != NULL || report_unlisted_dirs(e, url, severity))
         return;
     finding_say(f.what, "%s has restarted without a data directory that it had before, or has released one with files in it.", url);
     say_emptied_dirs(e, url, &f);
@@ -258,9 +259,24 @@ static void check_unseen_volumes(const struct cluster_check *e)
     else
         return;
     finding_say(f.doing, "Requests for unknown volumes fail with 503, and no collection can be removed completely.");
-    finding_say(f.advice, "Start all volume servers with all their disks. If the rest is permanently lost: %s",
-                advice_command("dfs cluster repair -now -master %s", m->self).text);
+    finding_say(f.advice, "Start all volume servers with all their disks.");
+    if (may_advise_giving_up(e, &f))
+        finding_say(f.advice, "If the rest is permanently lost: %s",
+                    advice_command("dfs cluster repair -now -master %s", m->self).text);
     findings_add(e->out, &f);
+}
+
+/* This reports those that no replica set misses.  They are notes while nothing else is missing, because the operator may have
+ * removed them on purpose. */
+static void check_unlisted_dirs(const struct cluster_check *e)
+{
+    enum severity severity = SEVERITY_FINE;
+
+    if (findings_find(e->out, FINDING_DIRECTORY_MISSING, "") != NULL)
+        severity = SEVERITY_AT_RISK;
+    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
+        if (findings_find(e->out, FINDING_DIRECTORY_MISSING, n->url) == NULL)
+            (void)report_unlisted_dirs(e, n->url, severity);
 }
 
 void check_slots(const struct cluster_check *e)
@@ -298,7 +314,7 @@ bool update_presence(struct master_server *m)
 {
     bool changed = false;
 
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         struct node_health *h = node_health_of(n);
 
         if (h == NULL || is_responding(m, n) == (h->down_s == 0))
@@ -315,7 +331,7 @@ static const char *name_offline_server(const struct master_server *m, const char
     const char *name = host;
     uint32_t count = 0;
 
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         struct addr at;
 
         if (n->up || addr_parse(bytes_str(n->url), &at) != 0 || strcmp(at.host, host) != 0)
@@ -417,7 +433,7 @@ void check_servers(const struct cluster_check *e)
 {
     const struct topology *t = &e->master->topology;
 
-    TOPOLOGY_FOREACH_NODE(n, t)
+    TOPOLOGY_FOREACH_NODE (n, t)
         if (n->health != NULL)
             check_server(e, n);
     report_never_seen(e);
@@ -426,6 +442,7 @@ void check_servers(const struct cluster_check *e)
     if (!controller_is_active(e->master->controller))
         check_locations(e);
     check_unseen_volumes(e);
+    check_unlisted_dirs(e);
     check_other_clocks(e);
     if (t->nodes_up == 0 && e->out->verdict != SEVERITY_UNREADABLE)
         report_none_up(e);

@@ -5,11 +5,17 @@
 #include <stdio.h>
 #include <string.h>
 
-static void copy_element(const json_t *array, size_t index, char *out, size_t cap)
+static void copy_text(const json_t *value, char *out, size_t cap)
 {
-    const char *text = json_string_value(json_array_get(array, index));
+    const char *text = json_string_value(value);
 
     (void)snprintf(out, cap, "%s", text != NULL ? text : "");
+}
+
+static void copy_unlisted(const json_t *object, struct dir_history_unlisted *out)
+{
+    copy_text(json_object_get(object, DIR_HISTORY_ID), out->id, sizeof out->id);
+    copy_text(json_object_get(object, DIR_HISTORY_PATH), out->path, sizeof out->path);
 }
 
 void dir_history_parse(struct bytes report, struct dir_history *out)
@@ -17,11 +23,14 @@ void dir_history_parse(struct bytes report, struct dir_history *out)
     json_t *document = json_loadb(report.p, report.n, 0, NULL);
     const json_t *ids = json_object_get(document, DIR_HISTORY_JOURNAL_IDS);
     const json_t *emptied = json_object_get(document, DIR_HISTORY_EMPTIED);
+    const json_t *unlisted = json_object_get(document, DIR_HISTORY_UNLISTED);
 
-    for (size_t i = 0; i < DIR_HISTORY_IDS_MAX; i++)
-        copy_element(ids, i, out->journal_ids[i], sizeof out->journal_ids[i]);
+    for (size_t i = 0; i < DIR_HISTORY_IDS_MAX; i++) {
+        copy_text(json_array_get(ids, i), out->journal_ids[i], sizeof out->journal_ids[i]);
+        copy_unlisted(json_array_get(unlisted, i), &out->unlisted[i]);
+    }
     out->emptied_count = (uint32_t)json_array_size(emptied);
-    copy_element(emptied, 0, out->emptied, sizeof out->emptied);
+    copy_text(json_array_get(emptied, 0), out->emptied, sizeof out->emptied);
     json_decref(document);
 }
 

@@ -1,16 +1,20 @@
 #!/usr/bin/env python3
-"""Between two starts, a directory is removed, its record is damaged, an option is forgotten, or the disk of the indexes or of every
-master is not mounted.  It needs root.
+"""Between two starts, a directory is removed or forgotten, its record is damaged, an option is forgotten, or the disk of the indexes or of
+every master is not mounted.  It needs root.
 sim: yes"""
 import os
 import pathlib
 import shutil
+import signal
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.site import advice_in
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import Cluster, ReplicaCluster
+from kit.node import empty_directory
 from kit.storage.bays import Bays
 from kit.system import run, temp_dir
 from kit.wait import PATIENCE_S, eventually
@@ -27,12 +31,13 @@ def finding_with(s, words):
     return next((x for x in status(s)[1].split('\n\n')[1:] if words in x), '')
 
 
-def server_with_two_directories(s):
+def server_with_two_directories(s, uptime_s=0):
     node, dirs = s.volume_nodes[0], [temp_dir(), temp_dir()]
     node.use_disks(dict.fromkeys(dirs, 'hdd'))
     s.up(0)
     for n in range(4):
         s.put(b'x', '000', f'collection=c{n}')
+    time.sleep(uptime_s)
     node.end()
     return node, dirs
 
@@ -46,6 +51,36 @@ def a_directory_is_removed(c):
         c.ok('so does a warning', any(dirs[1] in x and 'lost its contents' in x for x in node.warnings()), node.warnings())
         c.ok('the other one is not blamed', dirs[0] not in finding_with(s, 'was empty or absent'))
         c.ok('it is used without a step', eventually(lambda: len(node.low_directories()) == 2 and os.listdir(dirs[1])))
+
+
+def a_directory_is_forgotten(c):
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        node, dirs = server_with_two_directories(s, 30)  # each then stores how many there are
+        node.use_disks({dirs[0]: 'hdd'})
+        for how in 'with the state of the master', 'at the next start, without that state':
+            s.start()
+            c.ok(f'{how}: a finding names it', eventually(lambda: finding_with(s, f"-dir lacks '{dirs[1]}'").startswith('AT RISK')), status(s))
+            c.equal('no command is suggested', advice_in(status(s)[1]), [])
+            s.end()
+            empty_directory(s[0].mdir)
+        s.start()
+        c.ok('an operator can still give it up', eventually(lambda: s.command('repair', '-now') and status(s)[0] == 0), status(s))
+        c.ok('which leaves a note', finding_with(s, dirs[1]).startswith('Note'), status(s))
+        node.end()
+        os.rename(dirs[1], os.path.join(temp_dir(), 'old'))
+        node.start()
+        c.ok('the advice for a removal on purpose ends it', eventually(lambda: status(s)[0] == 0) and dirs[1] not in status(s)[1], status(s))
+
+
+def a_forgotten_directory_returns(c):
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        node, dirs = server_with_two_directories(s)
+        node.use_disks({dirs[0]: 'hdd'})
+        node.start()
+        s.wait('the finding', lambda: finding_with(s, dirs[1]))
+        node.use_disks(dict.fromkeys(dirs, 'hdd'))
+        node.p.send_signal(signal.SIGHUP)
+        c.ok('a reload ends the finding', eventually(lambda: status(s)[0] == 0 and dirs[1] not in status(s)[1]), status(s))
 
 
 def a_record_is_damaged(c):
@@ -125,6 +160,6 @@ def every_master_lacks_its_disk(c):
 
 
 checks = Checks()
-run_cases(checks, [a_directory_is_removed, a_record_is_damaged, the_master_directory_is_forgotten, the_index_disk_is_missing,
-                   every_master_lacks_its_disk])
+run_cases(checks, [a_directory_is_removed, a_directory_is_forgotten, a_forgotten_directory_returns, a_record_is_damaged,
+                   the_master_directory_is_forgotten, the_index_disk_is_missing, every_master_lacks_its_disk])
 checks.done()

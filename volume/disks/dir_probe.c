@@ -30,10 +30,11 @@ static int note_name(const char *name, void *arg)
 
     p->has_id_file |= strcmp(name, LOCATION_UUID_NAME) == 0;
     p->has_lock_file |= strcmp(name, LOCATION_LOCK_NAME) == 0;
+    p->has_volumes |= suffix != NULL && strcmp(suffix, VOLUME_SUFFIX) == 0;
     if (j->marker != NULL)
         p->is_used |= strcmp(name, j->marker) == 0;
     else
-        p->is_used |= p->has_id_file || (suffix != NULL && strcmp(suffix, VOLUME_SUFFIX) == 0);
+        p->is_used |= p->has_id_file || p->has_volumes;
     return 0;
 }
 

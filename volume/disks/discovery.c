@@ -88,6 +88,23 @@ static void find_records(struct discovery *d)
     }
 }
 
+/* A list that lacks the path of its own directory was copied from another server, whose state must not be used. */
+bool discovery_last_list(const struct discovery *d, struct dir_list *out)
+{
+    struct dir_record own;
+    struct dir_list list;
+    bool has_list = false;
+
+    FOREACH_DIR (w, d) {
+        if (!wanted_dir_holds_volumes(w) || !list_of(w->probe, &list) || !find_in_list(list, w->probe->now.listed, &own))
+            continue;
+        if (!has_list || list.version > out->version)
+            *out = list;
+        has_list = true;
+    }
+    return has_list;
+}
+
 /* ---- disks that are missing ---- */
 
 /* Whether the path now lies on the file system that has the recorded mount point, and not on a disk that is mounted there.  systemd
@@ -399,30 +416,13 @@ static int find_state_dir(struct discovery *d, struct wanted_dir *w)
 
 /* ---- a forgotten -master.dir ---- */
 
-/* A list that lacks the path of its own directory was copied from another server, whose state must not be used. */
-static bool find_last_list(const struct discovery *d, struct dir_list *out)
-{
-    struct dir_record own;
-    struct dir_list list;
-    bool has_list = false;
-
-    FOREACH_DIR (w, d) {
-        if (!wanted_dir_holds_volumes(w) || !list_of(w->probe, &list) || !find_in_list(list, w->probe->now.listed, &own))
-            continue;
-        if (!has_list || list.version > out->version)
-            *out = list;
-        has_list = true;
-    }
-    return has_list;
-}
-
 /* A master does not begin with an empty state while the one that it last used exists.  A data directory that had the state was
  * the default then, and has left the options together with its disk. */
 static int recall_master_dir(const struct discovery *d, struct wanted_dir *w)
 {
     struct dir_list last;
 
-    if (!w->is_default || w->probe->is_used || !find_last_list(d, &last))
+    if (!w->is_default || w->probe->is_used || !discovery_last_list(d, &last))
         return 0;
     if (last.state_listed[0] == '\0' || strcmp(last.state_listed, w->probe->now.listed) == 0)
         return 0;

@@ -56,6 +56,8 @@ struct wanted_dir *discovery_add_volumes(struct discovery *d, const struct dir_s
 struct wanted_dir *discovery_add(struct discovery *d, enum dir_role role, const char *listed, const char *marker);
 /* Sets the result of each directory.  `hanging` is a listed path that is not to be touched, or NULL.  DFS_ENOMEM. */
 int discovery_run(struct discovery *d, const char *hanging);
+/* Finds the latest list that this daemon has stored.  Returns whether there is one.  It is valid until discovery_free(). */
+bool discovery_last_list(const struct discovery *d, struct dir_list *out);
 /* NULL is allowed. */
 void discovery_free(struct discovery *d);
 

@@ -23,6 +23,7 @@ void slot_note_opened(struct disks *d, uint32_t index, const struct dir_spec *sp
     }
     (void)snprintf(slot->record.uuid, sizeof slot->record.uuid, "%s", dir.uuid);
     slot->has_record = true;
+    unlisted_dirs_note_opened(d, &slot->record);
 }
 
 /* ---- the list ---- */
@@ -70,6 +71,12 @@ static void build_list(struct list_builder *b, const struct disks *d)
         }
         if (w->has_record && w->role != ROLE_OF_DATA && (w->role != ROLE_OF_JOURNAL || !b->has_journal_dir))
             add_record(b, &w->record);
+    }
+    for (const struct unlisted_dir *u = d->unlisted; u != NULL; u = u->next) {
+        if (atomic_load(&u->is_listed_again))
+            continue;
+        b->volume_dirs++;
+        add_record(b, &u->record);
     }
 }
 
