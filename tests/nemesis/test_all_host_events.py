@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Wrong clocks, missing, exchanged and rolled-back disks, lost SSDs and forgotten options (kit/hosts/operator.py).  Every event happens once
-with keys and once without.  The seed chooses which events coincide, and where the masters' state is.
-EVENTS=a,b+c chooses the events instead, of which b and c coincide; each case then has all of them.  SHOW=1 prints what the operator reads.
+with keys and once without.  The seed chooses which events coincide, and where the masters' state is.  Each incident is a case with a new
+cluster.  EVENTS=a,b+c chooses the incidents instead, of which the second has two events; each then runs in all four layouts.  SHOW=1 prints
+what the operator reads.
 sim: yes
 tier: slow"""
 import os
@@ -16,23 +17,20 @@ from kit.network import make_network
 
 
 def whole_plan(rng):
-    plan = {}
-    for security in 'keys', 'plain':
-        incidents = incidents_of(list(EVENTS), rng)
-        plan[Layout(security, 'ssd')], plan[Layout(security, 'default')] = incidents[::2], incidents[1::2]
-    return plan
+    return [(security, rng.choice(['ssd', 'default']), '+'.join(names))
+            for security in ('keys', 'plain') for names in incidents_of(list(EVENTS), rng)]
 
 
-def episode(c, *layout):
+def incident(c, security, state, events):
     with make_network() as network:
-        run_host_operator(c, o.dfs, network, seed, Layout(*layout), plan[layout])
+        run_host_operator(c, o.dfs, network, seed, Layout(security, state), [events.split('+')])
 
 
 o = arguments(__doc__)
 checks, seed = Checks(), seed_of('operator')
 if chosen := os.environ.get('EVENTS'):
-    plan = dict.fromkeys(LAYOUTS, [incident.split('+') for incident in chosen.split(',')])
+    plan = [(*layout, events) for events in chosen.split(',') for layout in LAYOUTS]
 else:
     plan = whole_plan(random.Random(seed))
-run_cases(checks, [(episode, *layout) for layout in plan])
+run_cases(checks, [(incident, *words) for words in plan])
 checks.done()

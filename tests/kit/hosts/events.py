@@ -15,6 +15,7 @@ class Event:
     needs_boot = True
     stop = None  # 'crash' or 'orderly'; by default either
     is_reversible = True
+    hides_volumes = False  # until it is undone
     destroys_since = None  # the time from which the nodes' writes are gone
 
     def __init__(self, nodes: list[Host], rng: random.Random):
@@ -69,6 +70,8 @@ class BootsBehind(ClockJumpsBack):
 # ---- disks and SSDs ----
 
 class DiskIsMissing(Event):
+    hides_volumes = True
+
     def choose(self, node: Host) -> Disk:
         return self.rng.choice(node.data_disks)
 
@@ -143,6 +146,7 @@ class SsdIsReplaced(SsdIsLost):
 
 class JournalDirIsForgotten(Event):
     option, pattern = '-volume.journalDir', r'journalDir|/ssd/journal'
+    hides_volumes = True
 
     def strike(self) -> None:
         for node in self.nodes:
@@ -162,6 +166,7 @@ class DirIsForgotten(JournalDirIsForgotten):
 
 class MasterDirIsForgotten(JournalDirIsForgotten):
     option, pattern = '-master.dir', r'master\.dir|-mdir|/ssd/master'
+    hides_volumes = False
 
 
 # {name: (class, number of nodes)}.  If all hosts boot with a clock that is ahead, nothing can tell that from a long downtime.

@@ -4,6 +4,7 @@ only remedy that it knows is to undo a physical cause, and only after the status
 The rules:
 - The advice leads to a healthy status.  Then every name reads back, unless its loss was accepted, and every node accepts writes.
 - No loss is accepted unless the data of two nodes was destroyed.  A command covers only what it names, and only the latest writes.
+- While a missing or forgotten directory is named, the status does not suggest giving up journals.
 - While one node has a fault, the others accept writes.
 - No node writes below an empty mount point."""
 import collections
@@ -19,7 +20,7 @@ from kit.advice import AdvisedOperator, Violation
 from kit.backup.site import advice_in
 from kit.checks import Checks
 from kit.hosts.clients import Clients, Store, Unavailable
-from kit.hosts.events import EVENTS, LOSSES, ClockJumpsAhead, Event, may_coincide
+from kit.hosts.events import EVENTS, ClockJumpsAhead, Event, may_coincide
 from kit.hosts.site import Host, HostSite
 from kit.network import Network
 from kit.security.deployment import secured
@@ -43,7 +44,7 @@ def set_latency(microseconds: int) -> None:
 
 
 def incidents_of(names: list[str], rng: random.Random) -> list[list[str]]:
-    """Divides the events into pairs and single ones.  Those with a loss come last."""
+    """Divides the events into pairs and single ones."""
     left, incidents = rng.sample(names, len(names)), []
     while left:
         incidents.append([first := left.pop()])
@@ -51,7 +52,7 @@ def incidents_of(names: list[str], rng: random.Random) -> list[list[str]]:
         if partners and rng.random() < PAIRED_SHARE:
             left.remove(partners[0])
             incidents[-1].append(partners[0])
-    return sorted(incidents, key=lambda names: any(x in LOSSES for x in names))
+    return incidents
 
 
 class HostOperator(AdvisedOperator):
@@ -117,6 +118,8 @@ class HostOperator(AdvisedOperator):
         findings += [f'{node.host}: ' + '\n'.join(x for x in node.warnings() if x.startswith('E')) for node in failed]
         self.show('\n'.join(findings) or status_text)
         if named := [event for event in self.causes if any(map(event.is_named_in, findings))]:
+            if any(x.hides_volumes for x in named) and any('-force' in words for words in advice_in(status_text)):
+                self.fail(f'the status suggests giving up journals that an absent directory may hold: {status_text}')
             self.undo(named)
             return
         for node in failed:
@@ -238,7 +241,7 @@ def run_host_operator(c: Checks, dfs: str, network: Network, seed: int, layout: 
     with secured(dfs, network) if layout.security == 'keys' else contextlib.nullcontext():
         evidence = ''
         try:
-            HostOperator(dfs, network, ' '.join([str(seed), *layout]), layout.state == 'ssd').run(incidents)
+            HostOperator(dfs, network, ' '.join([str(seed), *layout, *incidents[0]]), layout.state == 'ssd').run(incidents)
         except Violation as e:
             evidence = ': '.join(e.args)
     c.ok('the rules hold', not evidence, evidence)
