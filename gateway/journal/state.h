@@ -27,6 +27,7 @@
 #define TAIL_BYTES (64u << 20)
 #define TAIL_BYTES_MIN (2u << 20)
 #define TAIL_RECORDS 16384u
+#define LATE_WRITE_S 86400u /* no write arrives later than this after it was sent */
 
 #define INLINE_RUNS_MAX 1024u /* more dead runs than these move from the root to a dead list */
 /* The runs in a new dead list.  It stays below 256 KiB, because only such writes may use the last part of the reserve. */

@@ -15,7 +15,7 @@ import random
 import re
 import time
 
-from kit import dat, simulation
+from kit import dat
 from kit.advice import AdvisedOperator, Violation
 from kit.backup.site import advice_in
 from kit.checks import Checks
@@ -29,18 +29,11 @@ NOTICE_S = 10  # from an event until the operator looks at the status
 BOOT_S = 5  # from a boot until a clock jumps
 CLIENT_PATIENCE_S = 45
 CHECKPOINT_S = 75  # the manual: writes reach the arrays about a minute later
-# After an accepted loss, each journal deletes all ids of its ranges.  On a slow network the episode ends before that has cost much CPU time.
-LATENCY_US, SLOW_LATENCY_US = 200, 25000
 PAIRED_SHARE = 0.8
 SUGGESTIONS_MAX = 3  # of a chain in which each command suggests the next
 
 Layout = collections.namedtuple('Layout', 'security state')  # with keys and TLS or without; where the masters' state is
 LAYOUTS = [Layout(security, state) for security in ('keys', 'plain') for state in ('ssd', 'default')]
-
-
-def set_latency(microseconds: int) -> None:
-    if simulation.ACTIVE:
-        simulation.set_latency(microseconds)
 
 
 def incidents_of(names: list[str], rng: random.Random) -> list[list[str]]:
@@ -92,8 +85,6 @@ class HostOperator(AdvisedOperator):
     def follow_through(self, words: list[str], depth: int = 1) -> None:
         if 'drain' in words or 'remove' in words:
             self.fail(f'the advice retires a node or a disk that is intact: dfs {" ".join(words)}')
-        if words[:2] == ['journal', 'accept']:
-            set_latency(SLOW_LATENCY_US)
         output = self.follow(words)
         if 'Restart the NBD gateways' in output:
             self.clients.blocks.restart_gateway()
@@ -225,7 +216,6 @@ class HostOperator(AdvisedOperator):
     def run(self, incidents: list[list[str]]) -> None:
         """Raises Violation."""
         with self.site, contextlib.ExitStack() as stack:
-            stack.callback(set_latency, LATENCY_US)
             stack.callback(self.clients.power_off)
             for node in self.site.nodes:
                 node.boot()
