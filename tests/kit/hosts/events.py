@@ -181,6 +181,8 @@ LOSSLESS = [name for name in EVENTS if name not in LOSSES]
 
 
 def may_coincide(first: str, second: str) -> bool:
-    """Two wrong clocks are a majority, and a node cannot both crash and stop in order."""
+    """Two wrong clocks are a majority, and a node cannot both crash and stop in order.  An event on all nodes hides the same on one."""
     kinds = [EVENTS[name][0] for name in (first, second)]
+    if kinds[0] is kinds[1]:
+        return False
     return not all(issubclass(x, ClockJumpsAhead) for x in kinds) and {x.stop for x in kinds} != {'crash', 'orderly'}

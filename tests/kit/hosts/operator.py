@@ -29,7 +29,7 @@ NOTICE_S = 10  # from an event until the operator looks at the status
 BOOT_S = 5  # from a boot until a clock jumps
 CLIENT_PATIENCE_S = 45
 CHECKPOINT_S = 75  # the manual: writes reach the arrays about a minute later
-PAIRED_SHARE = 0.8
+PAIRED_SHARE = 0.9
 SUGGESTIONS_MAX = 3  # of a chain in which each command suggests the next
 
 Layout = collections.namedtuple('Layout', 'security state')  # with keys and TLS or without; where the masters' state is
