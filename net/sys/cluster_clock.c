@@ -37,11 +37,11 @@ static struct guard {
     uint64_t stepped_ns;     /* monotonic, as is the next */
     uint64_t step_trusted_ns;
 
-    bool is_known;         /* the other clocks have been consulted */
-    bool is_unaided;       /* the masters tell no time */
-    uint64_t agreed_ns;    /* by a majority, or 0 */
-    uint64_t confirmed_ns; /* when the majority was last seen; monotonic */
-    uint64_t heard_ns;     /* from a master, or 0 */
+    bool is_known;          /* the other clocks have been consulted */
+    bool is_unaided;        /* the masters tell no time */
+    uint64_t agreed_ns;     /* by a majority, or 0 */
+    uint64_t confirmed_ns;  /* when the majority was last seen; monotonic */
+    uint64_t heard_ns;      /* from a master, or 0 */
     int64_t heard_offset_s; /* of the system clock from that reading; 0 if they agreed */
     bool has_limit;
     uint64_t limit_ns;            /* another clock permits no expiry after this */

@@ -40,7 +40,7 @@ struct tcp_socket {
     bool reset_on_close;
 
     uint32_t segment_bytes; /* the most that its next delivery carries */
-    uint64_t cut_since_ns; /* since when what it sends is being lost; 0 if it is not */
+    uint64_t cut_since_ns;  /* since when what it sends is being lost; 0 if it is not */
     uint32_t user_timeout_ms;
     bool keepalive;
     uint32_t keepalive_idle_s, keepalive_interval_s, keepalive_count;

@@ -12,7 +12,7 @@
 #include "net/tls/tls.h"
 
 #define TICK_MS           100u
-#define REPEATED_EVERY_MS 200u  /* a server that has returned gets no writes until the next probe reaches it */
+#define REPEATED_EVERY_MS 200u /* a server that has returned gets no writes until the next probe reaches it */
 #define READ_BYTES        4096u
 
 struct probe {
