@@ -5,8 +5,6 @@
 
 #include "master/health/cluster_findings.h"
 
-/* Whether the current health report of the server names such a directory. */
-bool server_has_absent_dir(struct master_server *m, const struct data_node *n);
 /* If the server at `url` reports directories that -dir no longer names, adds a finding about them.  Returns whether it does. */
 bool report_unlisted_dirs(const struct cluster_check *e, const char *url, enum severity severity);
 /* Returns whether the advice of f may go on to a command that gives up data.  Otherwise it appends the step that comes first. */

@@ -84,6 +84,27 @@ void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list
     free(report);
 }
 
+const struct dir_history_unlisted *node_health_next_unlisted(struct topology *t, const struct data_node *n, uint32_t *index)
+{
+    while (node_health_is_current(n) && *index < DIR_HISTORY_IDS_MAX) {
+        const struct dir_history_unlisted *dir = &n->health->dirs.unlisted[(*index)++];
+
+        if (dir->id[0] != '\0' && topology_uuid_owner(t, NULL, bytes_str(dir->id)) == NULL)
+            return dir;
+    }
+    return NULL;
+}
+
+bool node_health_has_absent_dir(struct topology *t, const struct data_node *n)
+{
+    uint32_t index = 0;
+
+    for (uint32_t i = 0; node_health_is_current(n) && i < n->health->count; i++)
+        if (n->health->list[i].kind == FINDING_DIRECTORY_MISSING)
+            return true;
+    return node_health_next_unlisted(t, n, &index) != NULL;
+}
+
 const char *node_health_words(const struct finding *f)
 {
     static const char *const words[FINDING_KINDS] = {

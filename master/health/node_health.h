@@ -47,6 +47,12 @@ static inline bool node_health_is_unresponsive(const struct data_node *n)
     return n->health != NULL && n->health->down_s != 0;
 }
 
+/* Returns the next directory from *index on that the server's -dir no longer names, or NULL.  One that another server has opened
+ * was only moved, and is left out. */
+const struct dir_history_unlisted *node_health_next_unlisted(struct topology *t, const struct data_node *n, uint32_t *index);
+/* Whether the server reports such a directory, or a data directory that is missing. */
+bool node_health_has_absent_dir(struct topology *t, const struct data_node *n);
+
 /* Names a finding about a server in a few words, such as "disk full".  Static. */
 const char *node_health_words(const struct finding *f);
 /* The same for the worst problem that the server itself reports; NULL if it reports none. */

@@ -4,7 +4,7 @@
  *   no backfill is started that would be the third into a server, or out of one. */
 #include "master/repair/step.h"
 
-#include "master/health/absent_dirs.h"
+#include "master/health/node_health.h"
 #include "master/repair/accept.h"
 #include "master/repair/choice.h"
 #include "master/repair/local_move.h"
@@ -74,7 +74,7 @@ static bool awaits_absent_dir(const struct step *s, const struct replica_view *c
         return false;
     const struct data_node *n = topology_node_at(&m->topology, bytes_str(c->url));
 
-    return n != NULL && (accept_server_is_starting(m, n) || server_has_absent_dir(m, n));
+    return n != NULL && (accept_server_is_starting(m, n) || node_health_has_absent_dir(&m->topology, n));
 }
 
 static bool is_expected(const struct step *s, const struct replica_view *c)
