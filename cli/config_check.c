@@ -179,6 +179,8 @@ static int check_log(const struct config *c, const char *name, const char *path)
     char copy[PATH_MAX];
     struct stat st;
 
+    if (stat(path, &st) == 0 && S_ISDIR(st.st_mode))
+        return config_error(NULL, config_origin(c, name, IN_DAEMONS)->where, "the %s '%s' is a directory", name, path);
     snprintf(copy, sizeof copy, "%s", path);
     const char *directory = dirname(copy);
     if (stat(directory, &st) == 0 || errno != ENOENT || (c->common.service && strcmp(directory, of_units) == 0))

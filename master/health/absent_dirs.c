@@ -19,8 +19,8 @@ bool report_unlisted_dirs(const struct cluster_check *e, const char *url, enum s
     finding_say(f.what, "%s has restarted without a data directory that still has volumes: its -dir lacks '%s'.", url, dir->path);
     while ((dir = node_health_next_unlisted(&e->master->topology, n, &index)) != NULL)
         finding_say(f.what, "The same is true of '%s'.", dir->path);
-    finding_say(f.advice, "Add it to -dir again, and reload. If you have removed it on purpose, rename it or unmount its disk, and "
-                          "restart the server.");
+    finding_say(f.advice, "Add it to the end of -dir, and reload. If you have removed it on purpose, rename it or unmount its "
+                          "disk, and restart the server.");
     findings_add(e->out, &f);
     return true;
 }

@@ -118,6 +118,20 @@ def the_master_directory_is_forgotten(c):
         c.ok('and ends the finding', eventually(lambda: status(s)[0] == 0) and not finding_with(s, '-master.dir'), status(s))
 
 
+def the_directory_with_the_masters_state_is_forgotten(c):
+    with Cluster(o.dfs, 1, 'server') as s:
+        node, second = s[0], temp_dir()
+        first, node.mdir = node.data, None
+        node.options.append(f'-dir={first},{second}')
+        s.up(0)
+        run([o.dfs, 'collection', 'set', '-master=' + s.masters, 'scans', '-quota=7g'])
+        node.end()
+        node.options[-1] = f'-dir={second}'
+        node.start()
+        c.ok('the status names it', eventually(lambda: finding_with(s, f'without -master.dir={first}')), status(s))
+        c.ok('the state is there', '7.0GiB' in run([o.dfs, 'collection', 'ls', '-master=' + s.masters])[1])
+
+
 def the_index_disk_is_missing(c):
     with Bays(1) as bays, ReplicaCluster(o.dfs, servers=1) as s:
         node, indexes = s.volume_nodes[0], bays.dirs()[0]
@@ -161,5 +175,6 @@ def every_master_lacks_its_disk(c):
 
 checks = Checks()
 run_cases(checks, [a_directory_is_removed, a_directory_is_forgotten, a_forgotten_directory_returns, a_record_is_damaged,
-                   the_master_directory_is_forgotten, the_index_disk_is_missing, every_master_lacks_its_disk])
+                   the_master_directory_is_forgotten, the_directory_with_the_masters_state_is_forgotten,
+                   the_index_disk_is_missing, every_master_lacks_its_disk])
 checks.done()

@@ -416,8 +416,8 @@ static int find_state_dir(struct discovery *d, struct wanted_dir *w)
 
 /* ---- a forgotten -master.dir ---- */
 
-/* A master does not begin with an empty state while the one that it last used exists.  A data directory that had the state was
- * the default then, and has left the options together with its disk. */
+/* A master does not begin with an empty state while the one that it last used exists.  That may be in a data directory
+ * that was the first, and has left -dir. */
 static int recall_master_dir(const struct discovery *d, struct wanted_dir *w)
 {
     struct dir_list last;
@@ -429,7 +429,7 @@ static int recall_master_dir(const struct discovery *d, struct wanted_dir *w)
     struct dir_probe *p = dir_probe_run(last.state_listed, w->marker, true);
     if (p == NULL)
         return DFS_ENOMEM;
-    if (!p->is_used || p->has_id_file) {
+    if (!p->is_used) {
         dir_probe_free(p);
         return 0;
     }

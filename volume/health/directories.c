@@ -269,8 +269,8 @@ static void check_unused_journal_dir(const struct health_sources *s, struct find
 
     finding_say(f.what, "%s was started without -journalDir=%s, which it has used before. That directory still has volumes, which "
                         "may hold the latest writes.", f.server, path);
-    finding_say(f.advice, "Set the option again, or delete that directory if you have removed the option on purpose and the "
-                          "cluster is healthy. Then restart the server.");
+    finding_say(f.advice, "Set the option again, and restart the server. To give that directory up, then empty it with "
+                          "`dfs disk drain`. If the cluster is healthy, you may instead delete it and restart.");
     findings_add(out, &f);
 }
 
