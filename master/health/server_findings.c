@@ -358,7 +358,8 @@ static void report_step(const struct cluster_check *e, uint64_t step_s)
 
     finding_say(f.what, "The clock of %s has jumped ahead by %s. Nothing expires by the new time for up to a day.", e->master->self,
                 phrase_span(clock_round_offset_s(step_s)).text);
-    finding_say(f.advice, "If the new time is wrong, correct it now. If it is right, wait, or restart the master.");
+    finding_say(f.advice, "If the new time is wrong, correct it now. If it is right, wait, or stop the master, remove raft/clock "
+                          "from its directory and start it.");
     findings_add(e->out, &f);
 }
 

@@ -163,6 +163,7 @@ def a_master_and_its_servers_boot_ahead_on_one_machine(c):
         s.up(0)
         answer = s.wait('an id', lambda: 'fid' in (a := s[0].assign('replication=001&ttl=30d')) and a)
         s.wait('a write', lambda: upload(answer, b'kept'))
+        time.sleep(2)  # the new master writes its first checkpoint
         for process in s.everybody():
             process.end()
         clock.set(AHEAD_S)
