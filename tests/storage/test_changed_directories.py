@@ -130,6 +130,11 @@ def the_directory_with_the_masters_state_is_forgotten(c):
         node.start()
         c.ok('the status names it', eventually(lambda: finding_with(s, f'without -master.dir={first}')), status(s))
         c.ok('the state is there', '7.0GiB' in run([o.dfs, 'collection', 'ls', '-master=' + s.masters])[1])
+        node.end()
+        node.options[-1] = f'-dir={second},{first}'
+        s.up(0)
+        c.ok('and also in another order', '7.0GiB' in run([o.dfs, 'collection', 'ls', '-master=' + s.masters])[1])
+        c.ok('which is no forgotten option', eventually(lambda: status(s)[0] == 0) and 'without -master.dir' not in status(s)[1], status(s))
 
 
 def the_index_disk_is_missing(c):

@@ -105,6 +105,14 @@ bool discovery_last_list(const struct discovery *d, struct dir_list *out)
     return has_list;
 }
 
+bool discovery_lists_data_dir(const struct discovery *d, const char *listed)
+{
+    FOREACH_DIR (w, d)
+        if (wanted_dir_holds_volumes(w) && strcmp(w->probe->now.listed, listed) == 0)
+            return true;
+    return false;
+}
+
 /* ---- disks that are missing ---- */
 
 /* Whether the path now lies on the file system that has the recorded mount point, and not on a disk that is mounted there.  systemd
@@ -425,6 +433,8 @@ static int recall_master_dir(const struct discovery *d, struct wanted_dir *w)
     if (!w->is_default || w->probe->is_used || !discovery_last_list(d, &last))
         return 0;
     if (last.state_listed[0] == '\0' || strcmp(last.state_listed, w->probe->now.listed) == 0)
+        return 0;
+    if (discovery_lists_data_dir(d, last.state_listed)) /* find_state_dir() looks there */
         return 0;
     struct dir_probe *p = dir_probe_run(last.state_listed, w->marker, true);
     if (p == NULL)

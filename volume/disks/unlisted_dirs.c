@@ -15,14 +15,6 @@ static bool is_in_list(struct dir_list list, const char *uuid)
     return false;
 }
 
-static bool is_in_options(const struct discovery *found, const char *listed)
-{
-    for (const struct wanted_dir *w = found->dirs; w < found->dirs + found->count; w++)
-        if (wanted_dir_holds_volumes(w) && strcmp(w->probe->now.listed, listed) == 0)
-            return true;
-    return false;
-}
-
 static bool is_served(const struct discovery *found, const char *uuid)
 {
     for (const struct wanted_dir *w = found->dirs; w < found->dirs + found->count; w++)
@@ -61,7 +53,7 @@ void unlisted_dirs_find(struct disks *d)
     if (d->discovery == NULL || !discovery_last_list(d->discovery, &list))
         return;
     for (struct bytes rest = list.records; dir_record_next(&rest, &r);)
-        if (r.uuid[0] != '\0' && !disk_type_is_journal(r.type) && !is_in_options(d->discovery, r.listed))
+        if (r.uuid[0] != '\0' && !disk_type_is_journal(r.type) && !discovery_lists_data_dir(d->discovery, r.listed))
             examine(d, list, &r);
 }
 
