@@ -21,12 +21,17 @@ struct state_watch {
     struct found_dirs *later; /* the result of `work`; NULL while something is missing */
 };
 
-/* A new disk belongs to root until the operator has given it to the daemon's user. */
-static bool has_returned(const struct found_dirs *f, enum command_id part)
+static bool is_awaited(const struct found_dirs *f, size_t index)
 {
-    const char *path = found_dirs_of(f, part)->path;
+    return f->state_dirs[index] != NULL && wanted_dir_is_missing(f->state_dirs[index]);
+}
 
-    return !found_dirs_awaits(f, part) && (path_is_writable(path) || path_can_be_created(path));
+/* A new disk belongs to root until the operator has given it to the daemon's user. */
+static bool has_returned(const struct found_dirs *f, size_t index)
+{
+    const char *path = f->state_dirs[index]->path;
+
+    return !is_awaited(f, index) && (path_is_writable(path) || path_can_be_created(path));
 }
 
 static void search(struct work *work)
@@ -36,7 +41,7 @@ static void search(struct work *work)
     bool has_all = found_dirs_new(w->listed, NULL, &later) == 0;
 
     for (size_t i = 0; has_all && i < VOLUME_STATE_DIRS; i++)
-        has_all = !found_dirs_awaits(w->at_start, found_dirs_parts[i]) || has_returned(later, found_dirs_parts[i]);
+        has_all = !is_awaited(w->at_start, i) || has_returned(later, i);
     if (has_all)
         w->later = later;
     else
@@ -69,7 +74,7 @@ int state_watch_new(struct loop *loop, const struct config *listed, const struct
 
     *out = NULL;
     for (size_t i = 0; i < VOLUME_STATE_DIRS; i++)
-        awaits |= found_dirs_awaits(at_start, found_dirs_parts[i]);
+        awaits |= is_awaited(at_start, i);
     if (!awaits)
         return 0;
     struct state_watch *w = calloc(1, sizeof *w);

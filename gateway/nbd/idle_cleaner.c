@@ -5,8 +5,7 @@
 #include <stdlib.h>
 
 #include "gateway/journal/holder_id.h"
-#include "gateway/journal/space.h"
-#include "gateway/nbd/vdisk/vdisk.h"
+#include "gateway/nbd/vdisk/cleaner.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -73,13 +72,9 @@ static bool is_unused(const struct idle_cleaner *ic, const struct journal_regist
 static bool wastes_needed_space(const struct journal_usage *usage, const struct journal_space *space)
 {
     uint64_t waste_bytes = usage->stored_bytes - (usage->live_bytes <= usage->stored_bytes ? usage->live_bytes : 0);
-    struct space_state state = space_state_of(space);
+    uint64_t allowed_bytes = max_u64(2 * space->room_bytes, usage->stored_bytes / CLEANER_WASTE_MIN_DIVISOR);
 
-    if (space_level_of(state) == SPACE_AMPLE)
-        return false;
-    uint64_t allowed_bytes = (uint64_t)((double)state.room_bytes * space_waste_per_room(state, usage->stored_bytes));
-
-    return waste_bytes > max_u64(allowed_bytes, usage->stored_bytes / SPACE_DEAD_DIVISOR_MAX) + WASTE_MIN_BYTES;
+    return space->smallest_disk_bytes != 0 && waste_bytes > allowed_bytes + WASTE_MIN_BYTES;
 }
 
 static bool is_skipped(struct idle_cleaner *ic, const struct journal_register *reg)
@@ -148,7 +143,6 @@ static void start_visit(struct idle_cleaner *ic, const struct journal_register *
     const struct vdisk_options options = {
         .client = &ic->client,
         .journal = {.name = reg->name, .id = reg->id, .next_epoch = reg->epoch + 1},
-        .spares_pinned = true,
         .arg = ic,
         .opened = on_opened,
         .release_requested = on_release_requested,
@@ -198,7 +192,6 @@ static void read_page(struct idle_cleaner *ic)
 
     ic->next = 0;
     ic->call = (struct register_call){.op = REGISTER_LIST, .reg.id = ic->last_id, .page = ic->page, .arg = ic, .done = on_page};
-    ic->call.is_poll = true;
     /* The gateway opens its client only when the masters' names resolve. */
     int rc = objects->masters != NULL ? register_call_start(objects, &ic->call) : DFS_EUNAVAILABLE;
     if (rc != 0)

@@ -5,8 +5,7 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.advice import Violation
-from kit.backup.operator import Operator
+from kit.backup.operator import Operator, Violation
 from kit.checks import Checks, arguments, seed_of
 from kit.release import released_program
 

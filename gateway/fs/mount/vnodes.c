@@ -556,11 +556,8 @@ struct mount_entry vnode_entry(const struct mount *m, const struct vnode *v)
         bytes = min_u64(bytes + f->dirty_bytes, (uint64_t)st.st_size);
     }
     st.st_blocks = (blkcnt_t)((bytes + S_BLKSIZE - 1) / S_BLKSIZE);
-    return (struct mount_entry){.id = v->id,
-                                .attributes = st,
-                                .timeout_ms = attributes_timeout_ms(m, v),
-                                .generation = v->generation,
-                                .is_subvolume = v->subvolume == v->id};
+    return (struct mount_entry){
+        .id = v->id, .attributes = st, .timeout_ms = attributes_timeout_ms(m, v), .generation = v->generation};
 }
 
 struct mount_entry vnode_shown_entry(const struct mount *m, struct vnode *v)

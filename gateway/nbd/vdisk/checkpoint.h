@@ -5,7 +5,6 @@
 
 #include "gateway/nbd/vdisk/cleaner.h"
 #include "gateway/nbd/vdisk/context.h"
-#include "gateway/nbd/vdisk/defragmenter.h"
 #include "gateway/nbd/vdisk/map_writer.h"
 #include "gateway/nbd/vdisk/merge.h"
 
@@ -13,8 +12,6 @@
 enum checkpoint_phase {
     CHECKPOINT_IDLE,
     CHECKPOINT_MERGE_TAIL,
-    CHECKPOINT_DEFRAGMENT,
-    CHECKPOINT_MERGE_DEFRAGMENTED,
     CHECKPOINT_CLEAN,
     CHECKPOINT_MERGE_CLEANED,
     CHECKPOINT_SLICE,
@@ -28,7 +25,6 @@ struct vdisk_checkpoint {
     bool is_uncommitted; /* one has begun; the owner clears it at the commit */
     struct map_writer map_writer;
     struct layer_merge merge;
-    struct defragmenter defragmenter;
     struct segment_cleaner cleaner;
     uint64_t size_bytes;
     uint32_t earlier_blobs;   /* in the manifest when it began */

@@ -1,1 +1,0 @@
-"""Faults of whole hosts, and the operator who meets them."""
