@@ -375,7 +375,8 @@ static bool would_lose_files(struct pin_set *s, uint32_t index, const struct pin
         return false;
     console_error(s->console,
                   "%s is not up to date: the backup keeps its earlier state, which has an intact copy of %s; `dfs fs check` names "
-                  "the damaged files, `dfs restore -overwrite` copies them back, and `dfs purge` removes their damaged versions",
+                  "the damaged files; copy each back with `dfs restore DIR fs://NAME/PATH -overwrite` or remove it, and then run "
+                  "`dfs purge fs://NAME/PATH`",
                   journal_label(j->reg.name, j->reg.id).text, phrase_count(count, "damaged file", "damaged files").text);
     return true;
 }
