@@ -7,21 +7,23 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/found_dirs.h"
 #include "master/master_server.h"
 #include "needle/bytes.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/client/master_survey.h"
-#include "net/sys/cluster_clock.h"
+#include "net/sys/clock_checkpoint.h"
 #include "net/sys/disk.h"
 #include "net/sys/work.h"
 
-/* The file has the Unix time in nanoseconds and a CRC-32C of it, both big-endian. */
-#define TIME_BYTES  8u
-#define FILE_BYTES  12u
+/* The file has the fields of struct clock_checkpoint and a CRC-32C of them, all big-endian. */
+#define BODY_BYTES  40u
+#define FILE_BYTES  44u
 #define SAVE_MS     60000u
-#define RETRY_MS    1000u /* the Raft log creates the directory */
+#define RETRY_MS    100u /* the Raft log creates the directory */
+#define CHECK_MS    1000u
 #define AWAIT_MS    1000u
 #define SURVEY_MS   400u
 #define THREAD_NAME "dfs-clock"
@@ -34,43 +36,54 @@ struct clock_keeper {
     struct work_pool *pool; /* NULL until it is needed */
     struct work work;       /* writes the checkpoint */
     int rc;                 /* of the last write */
+    struct clock_checkpoint saved;
+    uint64_t save_at_ms;
     struct work survey;
     const char *masters;
     atomic_bool has_asked;
 };
 
-static bool has_peers(const struct master_options *master)
+/* Returns zeros if the file is missing or damaged. */
+static struct clock_checkpoint read_checkpoint(const char *path)
 {
-    return strchr(master->peers, ',') != NULL;
-}
-
-/* Returns 0 if the file is missing or damaged. */
-static uint64_t read_checkpoint(const char *path)
-{
-    uint64_t time_ns = 0;
+    struct clock_checkpoint c = {0};
     char *data;
     size_t n;
 
     if (disk_read_file(path, FILE_BYTES, &data, &n) != 0)
-        return 0;
-    if (n == FILE_BYTES && be32_get((uint8_t *)data + TIME_BYTES) == crc32c(0, data, TIME_BYTES))
-        time_ns = be64_get((uint8_t *)data);
+        return c;
+    const uint8_t *p = (const uint8_t *)data;
+
+    if (n == FILE_BYTES && be32_get(p + BODY_BYTES) == crc32c(0, p, BODY_BYTES)) {
+        c.time_ns = be64_get(p);
+        c.before_step_ns = be64_get(p + 8);
+        c.step_ns = be64_get(p + 16);
+        c.step_age_ns = be64_get(p + 24);
+        c.step_wait_ns = be64_get(p + 32);
+    }
     free(data);
-    return time_ns;
+    return c;
 }
 
-/* It is overwritten in place, which needs no free space.  It is not flushed, because an older checkpoint only postpones expiry. */
+/* It is overwritten in place, which needs no free space.  It is flushed only with a step that is still omitted, because an older
+ * checkpoint otherwise only postpones expiry. */
 static void write_checkpoint(struct work *w)
 {
     struct clock_keeper *k = CONTAINER_OF(w, struct clock_keeper, work);
     uint8_t data[FILE_BYTES];
     int fd = -1;
 
-    be64_put(data, cluster_clock_checkpoint_ns());
-    be32_put(data + TIME_BYTES, crc32c(0, data, TIME_BYTES));
+    be64_put(data, k->saved.time_ns);
+    be64_put(data + 8, k->saved.before_step_ns);
+    be64_put(data + 16, k->saved.step_ns);
+    be64_put(data + 24, k->saved.step_age_ns);
+    be64_put(data + 32, k->saved.step_wait_ns);
+    be32_put(data + BODY_BYTES, crc32c(0, data, BODY_BYTES));
     k->rc = disk_open(k->path, O_WRONLY | O_CREAT, &fd);
     if (k->rc == 0)
         k->rc = disk_write(fd, data, sizeof data, 0);
+    if (k->rc == 0 && k->saved.step_wait_ns != 0)
+        k->rc = disk_sync(fd);
     disk_close(&fd);
 }
 
@@ -78,13 +91,26 @@ static void on_written(struct work *w)
 {
     struct clock_keeper *k = CONTAINER_OF(w, struct clock_keeper, work);
 
-    loop_timer_set(&k->timer, k->rc == DFS_ENOTFOUND ? RETRY_MS : SAVE_MS);
+    if (k->rc == DFS_ENOTFOUND) {
+        k->save_at_ms = 0;
+        loop_timer_set(&k->timer, RETRY_MS);
+        return;
+    }
+    k->save_at_ms = clock_mono_ms() + SAVE_MS;
+    loop_timer_set(&k->timer, CHECK_MS);
 }
 
 static void on_timer(void *arg)
 {
     struct clock_keeper *k = arg;
+    struct clock_checkpoint c = cluster_clock_checkpoint();
+    bool has_moved = !clocks_agree(c.time_ns, k->saved.time_ns) || !clocks_agree(c.step_ns, k->saved.step_ns);
 
+    if (!has_moved && clock_mono_ms() < k->save_at_ms) {
+        loop_timer_set(&k->timer, CHECK_MS);
+        return;
+    }
+    k->saved = c;
     k->work = (struct work){.loop = k->loop, .run = write_checkpoint, .done = on_written};
     work_submit(k->pool, &k->work);
 }
@@ -121,12 +147,9 @@ int clock_keeper_new(struct loop *loop, struct clock_keeper **out)
 
 int clock_keeper_add_master(struct clock_keeper *k, const struct master_options *master)
 {
-    if (has_peers(master)) {
-        cluster_clock_start(CLOCK_VOTER, 0);
-        return 0;
-    }
     (void)snprintf(k->path, sizeof k->path, "%s/raft/clock", master->dir);
-    cluster_clock_start(CLOCK_ALONE, read_checkpoint(k->path));
+    k->saved = read_checkpoint(k->path);
+    cluster_clock_resume(master_has_peers(master) ? CLOCK_VOTER : CLOCK_ALONE, &k->saved);
     loop_timer_set(&k->timer, 0);
     return k->pool == NULL ? work_pool_new(THREAD_NAME, 1, &k->pool) : 0;
 }

@@ -72,7 +72,7 @@ static void note_unusable_journal_dir(const struct config *c, const char *why)
 static const char *origin_of(const struct config *c, const struct found_dirs *found, const struct wanted_dir *w)
 {
     for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)
-        if (w == found->state_dirs[1 + gateway - CMD_NBD])
+        if (w == found_dirs_of(found, gateway))
             return config_origin(c, "dir", command_scope(gateway))->where;
     if (w->role == ROLE_OF_MASTER)
         return config_origin(c, "dir", IN(MASTER))->where;
@@ -93,10 +93,12 @@ static int check_found_dir(const struct config *c, const struct found_dirs *foun
         config_error(NULL, where, "note: dfs would start without '%s': %s", w->path, w->why_missing);
     else if (w->role == ROLE_OF_JOURNAL && error != 0 && error != ENOENT && error != ENOTDIR)
         note_unusable_journal_dir(c, strerror(error));
+    else if (w->is_forgotten)
+        config_error(NULL, where, "note: -master.dir is no longer set, but dfs would still use the state in '%s'", w->path);
     else if (strcmp(w->path, w->listed) != 0)
         config_error(NULL, where, "note: the %s '%s' is now at '%s'", found_dirs_role_name(w), w->listed, w->path);
     else if (w->role != ROLE_OF_INDEXES)
-        return check_directory(where, w->path, w->role == ROLE_OF_DATA || w->role == ROLE_OF_JOURNAL);
+        return check_directory(where, w->path, wanted_dir_holds_volumes(w));
     return 0;
 }
 
@@ -141,7 +143,7 @@ static int check_found_dirs(const struct config *c, const struct found_dirs *fou
     const struct wanted_dir *dirs = found->discovery->dirs;
     uint32_t count = found->discovery->count, volume_count = 0;
 
-    while (volume_count < count && (dirs[volume_count].role == ROLE_OF_DATA || dirs[volume_count].role == ROLE_OF_JOURNAL))
+    while (volume_count < count && wanted_dir_holds_volumes(&dirs[volume_count]))
         volume_count++;
     int rc = check_clusters(c, dirs, volume_count);
     for (uint32_t i = 0; i < count; i++) {
@@ -177,6 +179,8 @@ static int check_log(const struct config *c, const char *name, const char *path)
     char copy[PATH_MAX];
     struct stat st;
 
+    if (stat(path, &st) == 0 && S_ISDIR(st.st_mode))
+        return config_error(NULL, config_origin(c, name, IN_DAEMONS)->where, "the %s '%s' is a directory", name, path);
     snprintf(copy, sizeof copy, "%s", path);
     const char *directory = dirname(copy);
     if (stat(directory, &st) == 0 || errno != ENOENT || (c->common.service && strcmp(directory, of_units) == 0))

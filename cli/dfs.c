@@ -26,6 +26,7 @@
 #include "conf/settings_file.h"
 #include "needle/check.h"
 #include "net/health/advice.h"
+#include "net/site.h"
 #include "net/tls/renewal.h"
 #include "volume/read/image_worker.h"
 
@@ -43,6 +44,8 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         return 0; /* the settings may name keys that were lost with the cluster */
     if (rc == 0)
         rc = find_masters(c, cmd);
+    if (rc == 0)
+        site_set(c->common.data_center);
     if (rc == 0 && c->common.security_file[0] != '\0')
         advice_set_security_file(c->common.security_file);
     return rc != 0 ? rc : security_start(c, cmd);

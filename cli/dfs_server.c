@@ -17,6 +17,7 @@
 #include "cli/journal/ssd_flush.h"
 #include "cli/state_watch.h"
 #include "cli/version.h"
+#include "cli/waiting_master.h"
 #include "gateway/fs/fs_server.h"
 #include "gateway/journal/tail_volumes.h"
 #include "gateway/nbd/nbd_server.h"
@@ -40,6 +41,7 @@ struct process {
     const struct config *config; /* that of `dirs` */
     struct found_dirs *dirs;
     struct state_watch *state_watch;
+    struct http_server *waiting_master;
     bool is_master_started, is_stopping;
     int late_rc; /* of start_awaited() */
     struct loop *main_loop, *master_loop;
@@ -302,6 +304,8 @@ static int start_awaited(struct process *p, const struct found_dirs *later)
 
     if (found_dirs_awaits(p->dirs, CMD_MASTER)) {
         found_dirs_take(p->dirs, later, CMD_MASTER);
+        if (p->waiting_master != NULL)
+            http_server_drain(p->waiting_master);
         log_info("starting the master in '%s'", p->config->master.dir);
         rc = restore_is_unfinished(p->config->master.dir) ? DFS_EBUSY : start_master(p, true);
         if (rc == 0)
@@ -463,6 +467,8 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
         rc = state_watch_new(p.main_loop, c, p.dirs, on_state_returned, &p, &p.state_watch);
     if (rc == 0 && serves_tls())
         rc = handshake_slots_start();
+    if (rc == 0 && found_dirs_awaits(p.dirs, CMD_MASTER))
+        p.waiting_master = waiting_master_listen(&p.main_loop, p.config);
     if (rc == 0)
         rc = daemon_started(p.daemon);
     if (rc == 0)
@@ -479,6 +485,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     }
     state_watch_free(p.state_watch);
     handshake_slots_stop();
+    http_server_free(p.waiting_master);
     show_metrics(&p, false);
     fs_server_free(p.fs);
     s3_server_free(p.s3);

@@ -8,6 +8,8 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 
+const enum command_id found_dirs_parts[VOLUME_STATE_DIRS] = {CMD_MASTER, CMD_NBD, CMD_S3, CMD_FS};
+
 /* The files that the master and the gateways leave in their directories, in the order of state_dirs. */
 static const char *const markers[VOLUME_STATE_DIRS] = {"state", "nbd.lock", "s3.lock", "fs.lock"};
 
@@ -66,14 +68,15 @@ int found_dirs_new(const struct config *listed, const char *hanging, struct foun
     }
     struct config *c = &f->config;
     const char **options[VOLUME_STATE_DIRS] = {&c->master.dir, &c->nbd.core.dir, &c->s3.core.dir, &c->fs.core.dir};
-    const enum command_id parts[VOLUME_STATE_DIRS] = {CMD_MASTER, CMD_NBD, CMD_S3, CMD_FS};
 
     *c = *listed;
     if (runs(c, CMD_VOLUME))
         add_volume_dirs(f);
     for (size_t i = 0; i < VOLUME_STATE_DIRS; i++)
-        if (runs(c, parts[i]))
+        if (runs(c, found_dirs_parts[i]))
             f->state_dirs[i] = discovery_add(f->discovery, i == 0 ? ROLE_OF_MASTER : ROLE_OF_GATEWAY, *options[i], markers[i]);
+    if (runs(c, CMD_MASTER) && runs(c, CMD_VOLUME))
+        f->state_dirs[0]->is_default = c->master.dir == c->volume.dirs[0];
     if (discovery_run(f->discovery, hanging) != 0) {
         found_dirs_free(f);
         return DFS_ENOMEM;
@@ -97,16 +100,26 @@ void found_dirs_free(struct found_dirs *f)
 
 /* ---- what can run ---- */
 
+bool master_has_peers(const struct master_options *master)
+{
+    return strchr(master->peers, ',') != NULL;
+}
+
+const struct wanted_dir *found_dirs_of(const struct found_dirs *f, enum command_id part)
+{
+    return f->state_dirs[index_of(part)];
+}
+
 bool found_dirs_can_run(const struct found_dirs *f, enum command_id part)
 {
-    const struct wanted_dir *w = f->state_dirs[index_of(part)];
+    const struct wanted_dir *w = found_dirs_of(f, part);
 
     return w != NULL && !wanted_dir_is_missing(w);
 }
 
 bool found_dirs_awaits(const struct found_dirs *f, enum command_id part)
 {
-    const struct wanted_dir *w = f->state_dirs[index_of(part)];
+    const struct wanted_dir *w = found_dirs_of(f, part);
 
     return w != NULL && wanted_dir_is_missing(w);
 }
@@ -116,7 +129,7 @@ void found_dirs_take(struct found_dirs *f, const struct found_dirs *later, enum 
     struct wanted_dir *w = f->state_dirs[index_of(part)];
 
     CHECK(found_dirs_awaits(f, part) && found_dirs_can_run(later, part));
-    memcpy(w->path, later->state_dirs[index_of(part)]->path, sizeof w->path);
+    memcpy(w->path, found_dirs_of(later, part)->path, sizeof w->path);
     atomic_store(&w->has_returned, true);
 }
 
@@ -135,9 +148,9 @@ const struct wanted_dir *found_dirs_obstacle(const struct found_dirs *f)
     }
     if (!has_data_dir)
         return missing;
-    if (found_dirs_awaits(f, CMD_MASTER) && strchr(f->config.master.peers, ',') == NULL)
-        return f->state_dirs[index_of(CMD_MASTER)];
-    if (f->indexes != NULL && wanted_dir_is_missing(f->indexes) && !d->was_opened)
+    if (found_dirs_awaits(f, CMD_MASTER) && !master_has_peers(&f->config.master))
+        return found_dirs_of(f, CMD_MASTER);
+    if (d->needs_indexes)
         return f->indexes;
     return NULL;
 }
@@ -161,7 +174,7 @@ bool found_dirs_log(const struct found_dirs *f)
 
     if (obstacle != NULL) {
         log_error("cannot start without the %s '%s': %s. Mount its disk, or a new one if it is lost. If it is to have no disk of "
-                  "its own any more, create the empty file '%s/vol_dir.uuid'",
+                  "its own any more, create the empty file '%s/" LOCATION_UUID_NAME "'",
                   found_dirs_role_name(obstacle), obstacle->path, obstacle->why_missing, obstacle->path);
         return false;
     }
@@ -170,6 +183,13 @@ bool found_dirs_log(const struct found_dirs *f)
             log_error("starting without the %s '%s': %s", found_dirs_role_name(w), w->path, w->why_missing);
         else if (strcmp(w->path, w->listed) != 0)
             log_warning("the %s '%s' is now at '%s', and is used there", found_dirs_role_name(w), w->listed, w->path);
+        if (w->is_emptied)
+            log_warning("the %s '%s' has lost its contents since the last start, and is used as a new one; if its disk was not "
+                        "replaced, stop the server and put its files back",
+                        found_dirs_role_name(w), w->path);
+        if (w->is_forgotten)
+            log_warning("-master.dir=%s is no longer set, but that directory has the master's state, so it is still used",
+                        w->listed);
     }
     return true;
 }
@@ -179,6 +199,6 @@ void found_dirs_save(const struct found_dirs *f)
     const struct discovery *d = f->discovery;
 
     for (const struct wanted_dir *w = d->dirs; w < d->dirs + d->count; w++)
-        if (w->role != ROLE_OF_DATA && w->role != ROLE_OF_JOURNAL && w->has_record && !wanted_dir_is_missing(w))
+        if (!wanted_dir_holds_volumes(w) && w->has_record && !wanted_dir_is_missing(w))
             dir_record_save_local(&w->record);
 }

@@ -13,11 +13,18 @@ struct found_dirs {
     struct wanted_dir *indexes;                       /* -dir.idx, or NULL */
 };
 
+/* The parts of a process that keep state, in the order of state_dirs. */
+extern const enum command_id found_dirs_parts[VOLUME_STATE_DIRS];
+
 /* `listed` is borrowed until found_dirs_free().  `hanging` is a path that is not to be touched, or NULL.  DFS_ENOMEM. */
 int found_dirs_new(const struct config *listed, const char *hanging, struct found_dirs **out);
 /* NULL is allowed. */
 void found_dirs_free(struct found_dirs *f);
 
+/* Whether -peers names more than one master. */
+bool master_has_peers(const struct master_options *master);
+/* Returns the directory of that part, which is CMD_MASTER or a gateway, or NULL if the process does not run it. */
+const struct wanted_dir *found_dirs_of(const struct found_dirs *f, enum command_id part);
 /* Returns the directory without which the daemon cannot start, or NULL. */
 const struct wanted_dir *found_dirs_obstacle(const struct found_dirs *f);
 /* Whether the process is to run that part, which is CMD_MASTER or a gateway, and has its directory. */

@@ -21,17 +21,12 @@ struct state_watch {
     struct found_dirs *later; /* the result of `work`; NULL while something is missing */
 };
 
-static bool is_awaited(const struct found_dirs *f, size_t index)
-{
-    return f->state_dirs[index] != NULL && wanted_dir_is_missing(f->state_dirs[index]);
-}
-
 /* A new disk belongs to root until the operator has given it to the daemon's user. */
-static bool has_returned(const struct found_dirs *f, size_t index)
+static bool has_returned(const struct found_dirs *f, enum command_id part)
 {
-    const char *path = f->state_dirs[index]->path;
+    const char *path = found_dirs_of(f, part)->path;
 
-    return !is_awaited(f, index) && (path_is_writable(path) || path_can_be_created(path));
+    return !found_dirs_awaits(f, part) && (path_is_writable(path) || path_can_be_created(path));
 }
 
 static void search(struct work *work)
@@ -41,7 +36,7 @@ static void search(struct work *work)
     bool has_all = found_dirs_new(w->listed, NULL, &later) == 0;
 
     for (size_t i = 0; has_all && i < VOLUME_STATE_DIRS; i++)
-        has_all = !is_awaited(w->at_start, i) || has_returned(later, i);
+        has_all = !found_dirs_awaits(w->at_start, found_dirs_parts[i]) || has_returned(later, found_dirs_parts[i]);
     if (has_all)
         w->later = later;
     else
@@ -74,7 +69,7 @@ int state_watch_new(struct loop *loop, const struct config *listed, const struct
 
     *out = NULL;
     for (size_t i = 0; i < VOLUME_STATE_DIRS; i++)
-        awaits |= is_awaited(at_start, i);
+        awaits |= found_dirs_awaits(at_start, found_dirs_parts[i]);
     if (!awaits)
         return 0;
     struct state_watch *w = calloc(1, sizeof *w);

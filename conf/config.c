@@ -353,6 +353,10 @@ static int finish_master(struct config *c, int cmd)
     m->connections_per_ip = c->common.client_connections;
     m->metrics_port = c->common.metrics_port;
     m->metrics_ip = c->common.metrics_ip;
+    m->data_center = keep_label(c, c->common.data_center);
+    m->leader_data_center = keep_label(c, m->leader_data_center);
+    if (m->data_center == NULL || m->leader_data_center == NULL)
+        return config_error(NULL, NULL, "out of memory");
     if (check_grpc_port(c, CMD_MASTER, prefix_of(cmd, "master."), m->port, m->port_grpc) != 0)
         return -1;
     if (m->dir[0] != '\0')

@@ -135,7 +135,8 @@ static bool is_read_by(const struct config *c, enum command_id cmd, const struct
         return false;
     if (!command_is_daemon(cmd))
         return option_applies(o, cmd) &&
-               (cmd == CMD_PROBE || strcmp(o->name, "security") == 0 || strcmp(o->name, "strictSecurity") == 0);
+               (cmd == CMD_PROBE || strcmp(o->name, "dataCenter") == 0 || strcmp(o->name, "security") == 0 ||
+                strcmp(o->name, "strictSecurity") == 0);
     if (strcmp(o->name, "options") == 0)
         return environment_options_file(cmd)[0] != '\0';
     if (cmd == CMD_S3 && o->offset == offsetof(struct config, common.ip_bind)) /* as it takes the ip.bind of [common] */

@@ -9,8 +9,8 @@
 
 #include "conf/option.h"
 
-/* Sets the options that no other source has set; of a tool, only -security, -strictSecurity and -probeSocket.  Warns of
- * variables that name no option.  Returns 0, or -1 after a line for each invalid value. */
+/* Sets the options that no other source has set; of a tool, only -security, -strictSecurity, -probeSocket and -dataCenter.
+ * Warns of variables that name no option.  Returns 0, or -1 after a line for each invalid value. */
 int environment_read(struct config *c, enum command_id cmd);
 
 /* The file that DFS_OPTIONS names, or "".  It has to be read before the command line. */

@@ -68,8 +68,10 @@ static int take_from_node(struct config *c, enum command_id cmd, const char *pat
     (void)environment_read(&node, CMD_SERVER);
     masters = masters_of_node(&node, cmd);
     *out = masters != NULL ? config_keep(c, masters, strlen(masters)) : NULL;
+    if (c->common.data_center[0] == '\0') /* a command that uses the node's cluster is in the node's site */
+        c->common.data_center = config_keep(c, node.common.data_center, strlen(node.common.data_center));
     config_release(&node);
-    return masters == NULL || *out != NULL ? 0 : config_error(NULL, NULL, "out of memory");
+    return (masters == NULL || *out != NULL) && c->common.data_center != NULL ? 0 : config_error(NULL, NULL, "out of memory");
 }
 
 int find_masters(struct config *c, enum command_id cmd)

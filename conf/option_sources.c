@@ -12,6 +12,8 @@ int option_sources_read(struct config *c, enum command_id cmd, int argc, char **
 
     if (rc == 0)
         rc = environment_read(c, cmd);
+    if (rc == 0)
+        c->master.is_garbage_threshold_set = config_origin(c, "garbageThreshold", IN(MASTER))->value != NULL;
     if (rc == 0 && command_is_daemon(cmd))
         rc = memory_defaults_apply(c, cmd, cgroup_memory("").limit_bytes);
     return rc;

@@ -27,6 +27,9 @@
 #define FILES(field) offsetof(struct config, files.field)
 #define TOOL(field) offsetof(struct config, tool.field)
 
+/* The commands that read or write much data, apart from `dfs put`, whose -dataCenter is a demand. */
+#define IN_DATA_TOOLS (IN(MOUNT) | IN(DOWNLOAD) | IN(BACKUP) | IN(RESTORE) | IN_DISK_COPIES | IN(BENCHMARK) | IN_LOADS | IN(AGENT))
+
 #define MB (1ull << 20)
 
 static const char *check_replication(const char *value)
@@ -186,8 +189,8 @@ const struct option option_table[] = {
      "Address to listen on; 0.0.0.0 and :: mean all IPv4 and IPv6 addresses. If empty, -ip is used.", NULL},
     {"ip.bind.cluster", NULL, IN_DAEMONS | IN_PEERS, OPTION_TEXT, COMMON(ip_bind_cluster), 0, 0, 0, NULL, "", "address",
      "Listen address of the gRPC, Raft and peer ports, which other servers reach at -ip. If empty, -ip.bind is used.", NULL},
-    {"dataCenter", NULL, SHARED | IN(VOLUME), OPTION_TEXT, COMMON(data_center), 0, 0, 0, NULL, "", "name",
-     "Data center of this node, for replica placement.", NULL},
+    {"dataCenter", NULL, IN_PROCESS | IN_DATA_TOOLS, OPTION_TEXT, COMMON(data_center), 0, 0, 0, NULL, "", "name",
+     "Data center of this host.", NULL},
     {"rack", NULL, SHARED | IN(VOLUME), OPTION_TEXT, COMMON(rack), 0, 0, 0, NULL, "", "name",
      "Rack of this node, for replica placement.", NULL},
     {"whiteList", NULL, IN_DAEMONS | LIVE, OPTION_TEXT, COMMON(white_list), 0, 0, 0, NULL, "", "address[,network]",
@@ -267,6 +270,9 @@ const struct option option_table[] = {
     {"electionTimeout", NULL, IN(MASTER) | WAS_IGNORED, OPTION_DURATION, MASTER(election_timeout_ms), 0, 0, 0, NULL, "500ms", NULL,
      "A leader that is silent for one to two times this duration is replaced. The value is clamped to between 100ms and 60s.",
      NULL},
+    {"leaderDataCenter", NULL, IN(MASTER) | LIVE, OPTION_TEXT, MASTER(leader_data_center), 0, 0, 0, NULL, "", "name",
+     "Data center to which leadership returns when a master there has been healthy for 30 s. Use the same value on every master.",
+     NULL},
     {"found", NULL, IN(MASTER), OPTION_U32, MASTER(found), 0, 0, 9, NULL, "0", "masters",
      "Number of masters that must be reachable to bootstrap a new cluster. With 0, all peers must be, because an unreachable peer "
      "may already hold cluster state.",
@@ -285,7 +291,7 @@ const struct option option_table[] = {
      "Default replica placement: x extra replicas in other data centers, y in other racks, z on other servers of the same rack.",
      check_replication},
     {"garbageThreshold", NULL, IN(MASTER) | LIVE, OPTION_DOUBLE, MASTER(garbage_threshold), 0, 0, 1, NULL, "0.3", NULL,
-     "Fraction of deleted data at which a volume is vacuumed.", NULL},
+     "Fraction of deleted data at which a volume is vacuumed; unless it is set, vacuums wait until space is needed.", NULL},
     {"vacuumIntervalSeconds", NULL, IN(MASTER) | LIVE, OPTION_U32, MASTER(vacuum_interval_s), 0, 0, 31536000, NULL, "840", "s",
      "Interval between checks for volumes to vacuum; 0 disables automatic vacuum.", NULL},
     {"repairDelay", NULL, IN(MASTER) | LIVE, OPTION_DURATION, MASTER(repair_delay_ms), 0, 0, 0, NULL, "5m", NULL,
@@ -477,6 +483,8 @@ const struct option option_table[] = {
      "Total memory for XML requests, for XML responses that are not read yet, and for the connections of clients that have shown "
      "no right. Beyond it, those that have stalled for the longest time are rejected or closed.",
      NULL},
+    {"holderDataCenter", NULL, IN(S3), OPTION_TEXT, S3(core.holder_site), 0, 0, 0, NULL, "", "name",
+     "Data center whose gateways are preferred as holders. Set it on every gateway.", NULL},
     {"cacheMB", NULL, IN(S3), OPTION_U64, S3(cache_bytes), MB, 1, 1048576, NULL, "24", "MB",
      "Memory for caching the index of object names.", NULL},
     {"partitions", NULL, IN(S3), OPTION_U32, S3(partitions), 0, 1, PARTITIONS_MAX, NULL, "16", NULL,
@@ -508,6 +516,8 @@ const struct option option_table[] = {
      "How long removed files stay in the trash for `dfs undo`, if space allows. In `dfs server` the default is the volume "
      "server's value.",
      NULL},
+    {"holderDataCenter", NULL, IN(FS), OPTION_TEXT, FS(core.holder_site), 0, 0, 0, NULL, "", "name",
+     "Data center whose gateways are preferred as holders. Set it on every gateway.", NULL},
     {"cacheMB", NULL, IN(FS), OPTION_U64, FS(cache_bytes), MB, 1, 1048576, NULL, "64", "MB",
      "Memory for caching the index of directories, inodes and extents.", NULL},
     {"lease", NULL, IN(FS), OPTION_DURATION, FS(core.lease_ms), 0, 0, 0, NULL, "3s", NULL,
@@ -733,6 +743,8 @@ const struct option option_table[] = {
      "List only the files that were written at this time or later, such as 14:00, 2026-12-24T14:00, 30m, 2h or 3d.", NULL},
     {"until", NULL, IN(LS), OPTION_TEXT, TOOL(until), 0, 0, 0, NULL, "", "time",
      "List only the files that were written before this time.", NULL},
+    {"until", NULL, IN(S3_BUCKET), OPTION_TEXT, TOOL(until), 0, 0, 0, NULL, "", "time",
+     "With abort, keep the uploads that have received a part after this time, such as 14:00 or 2h. The default is 1d.", NULL},
     {"ids", NULL, IN(LS), OPTION_BOOL, TOOL(only_ids), 0, 0, 0, NULL, "false", NULL, "Print only the file ids, one a line.", NULL},
     {"json", NULL, IN(LS), OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL, "Print one JSON object a line.", NULL},
     {"overwrite", NULL, IN(DOWNLOAD), OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,
@@ -880,7 +892,9 @@ const struct option option_table[] = {
     {"survive", NULL, IN_CODE, OPTION_TEXT, TOOL(survive), 0, 0, 0, NULL, "", "number",
      "With -code, the number of failure domains that may be lost together, from 1 to M. If omitted, it is M.", NULL},
     {"domain", NULL, IN_CODE, OPTION_TEXT, TOOL(domain), 0, 0, 0, NULL, "", "kind",
-     "With -code, the kind of failure domain: host, rack or dc. If omitted, it is host.", check_policy_domain},
+     "With -code, the kind of failure domain: host, rack or dc. If omitted, it is the one that the replication spans if the "
+     "code fits, or else host.",
+     check_policy_domain},
     {"quiet", NULL, IN_CODE, OPTION_TEXT, TOOL(quiet), 0, 0, 0, NULL, "", "duration",
      "With -code, the time without a write after which a full volume is encoded. If omitted, it is 24h.", check_policy_quiet},
     {"apply", NULL, IN(EC_POLICY), OPTION_BOOL, TOOL(apply), 0, 0, 0, NULL, "false", NULL,

@@ -21,4 +21,16 @@ void master_server_set_root_decoder(struct master_server *m, tail_volumes_fn *de
 /* Whether an online volume server has volumes in a journal directory (-journalDir).  On the master's loop. */
 bool master_server_has_ssd_volumes(const struct master_server *m);
 
+/* How the journals depend on a volume that holds only the records of tails. */
+enum tail_use {
+    TAIL_UNUSED,  /* no root lists it */
+    TAIL_PENDING, /* a root has yet to be read, or a holder has yet to drop its range there */
+    TAIL_NEEDED,  /* a journal cannot be opened without it, or that cannot be ruled out */
+};
+
+/* Decides that from the roots that the leader has read.  This and the next run on the master's loop. */
+enum tail_use master_server_tail_use(struct master_server *m, uint32_t volume_id);
+/* For the next few seconds, the leader reads all roots, and the holders drop their ranges in the journal directories. */
+void master_server_request_flush(struct master_server *m);
+
 #endif

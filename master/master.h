@@ -88,6 +88,7 @@ struct master_server {
     struct root_watch *roots;
     struct policies policies;
     struct grower grower;
+    struct empty_volumes *empty_volumes;
     struct adoption adoption;
     struct repair *repair;
     struct coding *coding;

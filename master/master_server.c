@@ -7,6 +7,7 @@
 
 #include "master/api/follower_ids.h"
 #include "master/assign/assign.h"
+#include "master/assign/empty_volumes.h"
 #include "master/coding/coding.h"
 #include "master/health/health.h"
 #include "master/health/page.h"
@@ -44,6 +45,8 @@ void master_options_init(struct master_options *o)
         .dir = "",
         .peers = "",
         .key = "",
+        .data_center = "",
+        .leader_data_center = "",
         .election_timeout_ms = 500,
         .volume_size_limit_bytes = 30720ull << 20,
         .default_replication = "000",
@@ -80,6 +83,7 @@ static void on_sweep(void *arg)
     min_replicas_update(m);
     jobs_sweep(&m->jobs, m->options.pulse_s);
     volume_growth_sweep(&m->grower);
+    empty_volumes_sweep(m->empty_volumes);
     node_reach_sweep(m);
     admin_locks_sweep(m);
     registry_sweep(m);
@@ -114,6 +118,13 @@ struct tuning {
     struct master_options options; /* its strings are gone */
 };
 
+static enum leader_preference leader_preference_of(const char *data_center, const char *preferred)
+{
+    if (preferred[0] == '\0')
+        return LEADER_PREFERRED_NOWHERE;
+    return strcmp(data_center, preferred) == 0 ? LEADER_PREFERRED_HERE : LEADER_PREFERRED_ELSEWHERE;
+}
+
 static void on_tune(struct loop_msg *msg)
 {
     struct tuning *t = CONTAINER_OF(msg, struct tuning, msg);
@@ -126,6 +137,7 @@ static void on_tune(struct loop_msg *msg)
         loop_timer_set(&m->vacuum_timer, (uint64_t)interval_s * 1000);
     m->options.vacuum_interval_s = interval_s;
     m->options.garbage_threshold = t->options.garbage_threshold;
+    m->options.is_garbage_threshold_set = t->options.is_garbage_threshold_set;
     m->options.repair_delay_ms = t->options.repair_delay_ms;
     m->options.min_replicas = t->options.min_replicas;
     raft_cluster_set_min_replicas_option(m->raft, (uint8_t)t->options.min_replicas);
@@ -145,6 +157,7 @@ void master_server_tune(struct master_server *m, const struct master_options *o)
     }
     *t = (struct tuning){.msg.run = on_tune, .master = m, .options = *o};
     CHECK(replica_placement_parse(bytes_str(o->default_replication), &t->placement) == 0);
+    raft_cluster_set_leader_preference(m->raft, leader_preference_of(m->options.data_center, o->leader_data_center));
     loop_post(m->loop, &t->msg);
 }
 
@@ -162,10 +175,12 @@ static struct raft_options raft_options_of(const struct master_options *o)
         .found = o->found,
         .recover = o->recover,
         .min_replicas = (uint8_t)o->min_replicas,
+        .leader_preference = (uint8_t)leader_preference_of(o->data_center, o->leader_data_center),
         .probe_disk = true,
     };
 
     snprintf(g.self.host, sizeof g.self.host, "%s", o->ip);
+    snprintf(g.data_center, sizeof g.data_center, "%s", o->data_center);
     return g;
 }
 
@@ -369,6 +384,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     if (rc == 0)
         rc = repair_new(m, &m->repair);
     if (rc == 0)
+        rc = empty_volumes_new(m, &m->empty_volumes);
+    if (rc == 0)
         rc = coding_new(m, &m->coding);
     if (rc == 0)
         rc = root_watch_new(m);
@@ -495,6 +512,7 @@ void master_server_free(struct master_server *m)
     root_watch_free(m->roots);
     coding_free(m->coding);
     repair_free(m->repair);
+    empty_volumes_free(m->empty_volumes);
     plans_release(&m->grower.plans);
     adoption_release(&m->adoption);
     topology_release(&m->topology);

@@ -34,11 +34,14 @@ struct master_options {
     uint32_t election_timeout_ms;
     uint32_t found;
     bool recover;
+    const char *data_center;        /* as label_text() writes it; "" = unknown */
+    const char *leader_data_center; /* the same; "" = no preference */
 
     uint64_t volume_size_limit_bytes;
     bool volume_preallocate;
     const char *default_replication; /* "xyz" */
     double garbage_threshold;        /* 0 .. 1 */
+    bool is_garbage_threshold_set;   /* by the operator */
     uint32_t vacuum_interval_s;      /* 0 = never by itself */
     uint32_t repair_delay_ms; /* a copy that is away is waited for so long */
     int min_replicas;                /* MIN_REPLICAS_OPTION(); the cluster's value is fsm.min_replicas */

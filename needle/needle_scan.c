@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/idx.h"
 
 /* Checksum bytes that a pass may waste: so many for each byte of its file, and so many on top. */
 #define BUDGET_PER_BYTE 8u
@@ -309,4 +310,12 @@ bool needle_resync_next(struct needle_resync *r, uint8_t version, struct bytes w
     }
     *resume = at;
     return false;
+}
+
+bool needle_scan_verifies(uint8_t version, struct bytes record, const struct idx_row *row)
+{
+    struct needle_scan_item item;
+
+    needle_scan_step(version, record, 0, record.n, &item);
+    return item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header);
 }

@@ -82,6 +82,10 @@ bool needle_resync_next(struct needle_resync *r, uint8_t version, struct bytes w
 void needle_resync_step(struct needle_resync *r, uint8_t version, struct bytes window, uint64_t pos, uint64_t file_bytes,
                         struct needle_scan_item *out);
 
+/* Whether these bytes begin with an intact record, and it is the one that the row points at. */
+struct idx_row;
+bool needle_scan_verifies(uint8_t version, struct bytes record, const struct idx_row *row);
+
 /* For a caller that checks a record longer than its window piece by piece: whether the budget allows it (else counted in
  * r->skipped), and what to charge when the checksum was wrong. */
 bool needle_resync_affords(struct needle_resync *r, uint64_t data_bytes);

@@ -13,6 +13,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/local_peer.h"
 #include "net/sys/log.h"
 #include "net/sys/sock.h"
 
@@ -74,18 +75,6 @@ static void run_handover(struct loop_msg *msg)
     free(h);
 }
 
-/* Whether the other end has our address: then it runs on this machine. */
-static bool is_local(int fd, const struct sockaddr_storage *peer)
-{
-    struct sockaddr_storage own;
-    if (sock_name(fd, &own) == -1 || own.ss_family != peer->ss_family)
-        return false;
-    if (own.ss_family == AF_INET)
-        return ((struct sockaddr_in *)&own)->sin_addr.s_addr == ((const struct sockaddr_in *)peer)->sin_addr.s_addr;
-    return own.ss_family == AF_INET6 && memcmp(&((struct sockaddr_in6 *)&own)->sin6_addr,
-                                               &((const struct sockaddr_in6 *)peer)->sin6_addr, sizeof(struct in6_addr)) == 0;
-}
-
 static uint32_t load_of(const struct listener *l, uint32_t i)
 {
     return l->opts.load(l->opts.arg, i) + __atomic_load_n(&l->on_way[i], __ATOMIC_RELAXED);
@@ -100,7 +89,7 @@ static uint32_t choose_loop(struct listener *l, int fd, const struct sockaddr_st
     uint32_t turn = l->turn++ % count, best = first + turn;
     if (l->opts.load == NULL || count == 1)
         return best;
-    if (!apart && l->opts.gather_local > 0 && is_local(fd, peer))
+    if (!apart && l->opts.gather_local > 0 && peer_is_local(fd, peer))
         for (uint32_t i = 0; i < count; i++)
             if (load_of(l, i) < l->opts.gather_local)
                 return i;
@@ -175,7 +164,7 @@ static bool accept_one(struct endpoint *e)
     struct sockaddr_storage peer;
     int fd = sock_accept(e->sock.fd, &peer);
     if (fd != -1) {
-        if (l->remote_algorithm[0] != '\0' && !is_local(fd, &peer))
+        if (l->remote_algorithm[0] != '\0' && !peer_is_local(fd, &peer))
             (void)sock_set_congestion_control(fd, l->remote_algorithm);
         deal(l, fd, &peer);
         return !l->is_stopped; /* on_accept may have stopped us */

@@ -32,6 +32,7 @@ struct local_piece {
     uint32_t offset, wanted_bytes; /* inside the data, and not empty */
     char *buffer;
     uint32_t buffer_bytes;
+    bool is_sent_from_file; /* only the length of `data` is needed, which may then exceed the buffer's */
 
     /* out */
     struct bytes data; /* in the buffer: the first of the wanted bytes, verified */
@@ -47,7 +48,7 @@ struct local_store {
     /* Returns NULL unless this replica may serve reads now, and the needle is large and has block sums.  The caller intends to read
      * `bytes` of it.  Unless that is only a part, the needle must be wholly in the page cache.  Never waits for a disk. */
     struct local_needle *(*open)(struct local_store *s, const struct fid *fid, uint32_t bytes, bool is_partial);
-    /* Copies a piece from the page cache, and verifies the copy.  Never waits for a disk.  After an error, which the server has
+    /* Verifies a piece that is in the page cache.  Never waits for a disk.  After an error, which the server has
      * dealt with, the caller closes the needle. */
     int (*read)(struct local_needle *n, struct local_piece *p);
     void (*close)(struct local_needle *n, uint32_t sent_bytes);

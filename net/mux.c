@@ -47,7 +47,7 @@ struct mux {
     struct mux_channel *open[MUX_CHANNELS_MAX];
 
     struct buffer output;
-    uint64_t sent_bytes;
+    uint64_t sent_bytes, received_bytes;
     bool send_planned;
 
     char header[MUX_HEADER_BYTES]; /* of the frame that is being received */
@@ -349,6 +349,19 @@ const struct sock *mux_carrier(const struct sock *s)
     return mux_is_channel(s) ? &channel_of(s->layer)->mux->sock : s;
 }
 
+struct mux_position mux_position_of(const struct sock *channel)
+{
+    const struct mux_channel *c = channel_of(channel->layer);
+    struct mux *m = c->mux;
+    ssize_t under_way = sock_under_way(&m->sock);
+    struct mux_position at = {.received_bytes = m->received_bytes, .is_inside_frame = m->payload_left > 0};
+
+    if (under_way >= 0)
+        at.acknowledged_bytes = min_u64(m->sent_bytes - min_u64((uint64_t)under_way, m->sent_bytes), c->output_end);
+    at.is_delivered = at.acknowledged_bytes == c->output_end;
+    return at;
+}
+
 /* ---- receiving ---- */
 
 static struct mux_channel *find_channel(const struct mux *m, uint32_t id)
@@ -445,8 +458,10 @@ static void read_socket(struct mux *m, bool send_failed)
     bool has_ended = n == 0 || (n == -1 && errno != EAGAIN);
 
     m->references++;
-    if (n > 0)
+    if (n > 0) {
+        m->received_bytes += (uint64_t)n;
         receive(m, bytes_of(scratch, (size_t)n));
+    }
     if (has_ended || send_failed)
         disconnect(m, true);
     unref(m);

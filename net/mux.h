@@ -57,4 +57,13 @@ bool mux_is_channel(const struct sock *s);
 /* Returns the connection that carries `s`, or `s` itself if it is not a channel. It is closed if the connection has failed. */
 const struct sock *mux_carrier(const struct sock *s);
 
+/* How far the connection that carries a channel has got. */
+struct mux_position {
+    uint64_t acknowledged_bytes; /* of its output, up to the end of the channel's last data */
+    uint64_t received_bytes;
+    bool is_delivered;    /* the other host has all of the channel's data */
+    bool is_inside_frame; /* more input is on its way */
+};
+struct mux_position mux_position_of(const struct sock *channel);
+
 #endif

@@ -358,6 +358,7 @@ def main():
         print('no such step')
         return 2
     if o.list:
+        signal.signal(signal.SIGPIPE, signal.SIG_DFL)
         for s in sorted(todo, key=str):
             print(s, f'({s.tier}, {recorded.of(s):g} s)', '-', ' '.join(s.argv))
         return 0

@@ -41,8 +41,8 @@ class Step:
 
 
 # cmocka has handlers of its own for these signals, and ends the process without a word when another thread than the test's
-# meets one.
-SIGNALS = ':'.join(f'handle_{x}=2' for x in ('segv', 'sigbus', 'sigill', 'sigfpe')) + ':handle_abort=1'
+# meets one.  The program needs its own handler for SIGBUS (net/sys/bus_guard.h), which passes on what it does not expect.
+SIGNALS = ':'.join(f'handle_{x}=2' for x in ('segv', 'sigill', 'sigfpe')) + ':handle_sigbus=1:handle_abort=1'
 ASAN_ENV = {
     'ASAN_OPTIONS': 'detect_leaks=1:abort_on_error=0:exitcode=99:detect_stack_use_after_return=0:verify_asan_link_order=0:' + SIGNALS,
     'UBSAN_OPTIONS': 'print_stacktrace=1:halt_on_error=1',

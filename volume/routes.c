@@ -13,6 +13,7 @@
 #include "volume/health/scrub_run.h"
 #include "volume/health/volume_status.h"
 #include "volume/holder/holder.h"
+#include "volume/http/client_results.h"
 #include "volume/http/phases.h"
 #include "volume/read/handlers_read.h"
 #include "volume/replica/replica_params.h"
@@ -218,16 +219,12 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
     return false;
 }
 
-static bool is_for_file(const struct http_req *r)
-{
-    return (r->head.path.n > 1 && ascii_is_digit(r->head.path.p[1])) || bytes_eq(r->head.path, BYTES_LIT(SUBMIT_PATH));
-}
-
 static void on_request(struct http_req *r)
 {
     struct bytes path;
     r->user = r->notes = NULL;
-    if (is_for_file(r))
+    client_results_begin(r);
+    if (request_is_for_file(r))
         server_metrics_file_begun(&vs_of(r)->metrics, r->head.method);
     if (r->head.expect_other) {
         vs_reply_error(r, 417, "the only supported Expect header is 100-continue");
@@ -277,7 +274,8 @@ static void on_close(struct http_req *r)
         return;
     uint64_t took_ns = clock_mono_ns() - r->start_ns;
     server_metrics_request(&s->metrics, r->head.method, http_logged_status(r), took_ns);
-    if (is_for_file(r))
+    client_results_end(r);
+    if (request_is_for_file(r))
         server_metrics_file_ended(&s->metrics, r->head.method, http_logged_status(r));
     uint32_t slow_ms = __atomic_load_n(&s->node->o.slow_ms, __ATOMIC_RELAXED);
     if (slow_ms != 0 && took_ns / 1000000 >= slow_ms)

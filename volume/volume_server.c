@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc_caller.h"
+#include "net/health/request_results.h"
 #include "net/listener.h"
 #include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
@@ -249,6 +250,8 @@ static int open_store(struct volume_server *s, const struct discovery *found)
         store_note_hanging_journal_dir(s->store, o->journal_dir);
     if (rc == 0)
         store_find_unused_journal_dir(s->store);
+    if (rc == 0)
+        disks_read_history(s->disks, s->store);
     return rc;
 }
 
@@ -449,6 +452,8 @@ int volume_server_new(const struct volume_options *o, const struct discovery *fo
         rc = new_health(s);
     if (rc == 0)
         rc = fid_turns_new(&s->data.turns);
+    if (rc == 0)
+        rc = request_results_new(&s->data.results);
     if (rc != 0) {
         volume_server_free(s);
         return rc;
@@ -868,6 +873,7 @@ void volume_server_free(struct volume_server *s)
     collection_limits_release(&s->limits);
     cluster_key_release(&s->cluster_key);
     stamps_release(&s->stamps);
+    request_results_free(s->data.results);
     in_flight_release(&s->data.uploads);
     in_flight_release(&s->data.downloads);
     in_flight_release(&s->data.image_slots);

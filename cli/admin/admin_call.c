@@ -211,7 +211,7 @@ static void survey_again(struct admin *a)
 
 int admin_open_for_servers(struct admin *a, const char *tool, const struct tool_options *o)
 {
-    *a = (struct admin){.tool = tool, .options = o, .client = tool_client(tool, o)};
+    *a = (struct admin){.tool = tool, .options = o, .client = tool_client_for_servers(tool, o)};
     return a->client == NULL;
 }
 

@@ -8,6 +8,7 @@
 #include "cli/admin/survey.h"
 #include "cli/admin/tool_run.h"
 #include "needle/err.h"
+#include "net/client/waiting_response.h"
 #include "net/health/advice.h"
 #include "net/health/findings_format.h"
 #include "net/sys/clock.h"
@@ -21,13 +22,13 @@ struct report {
 
 /* ---- fetching ---- */
 
-static int fetch(const struct tool_options *o, const struct surveyed *m, struct findings *out)
+static int fetch_from(const struct tool_options *o, const struct addr *at, const char *target, struct findings *out)
 {
-    struct sync_request request = {.addr = &m->at, .method = HTTP_GET, .target = "/cluster/health"};
+    struct sync_request request = {.addr = at, .method = HTTP_GET, .target = target};
     char error[SYNC_ERROR_MAX];
     struct sync_client *client;
     struct sync_answer a;
-    int rc = sync_client_new(m->name, o->status_timeout_ms, false, &client, error);
+    int rc = sync_client_new(NULL, o->status_timeout_ms, false, &client, error);
 
     if (rc != 0)
         return rc;
@@ -38,6 +39,11 @@ static int fetch(const struct tool_options *o, const struct surveyed *m, struct 
     }
     sync_client_free(client);
     return rc;
+}
+
+static int fetch(const struct tool_options *o, const struct surveyed *m, struct findings *out)
+{
+    return fetch_from(o, &m->at, "/cluster/health", out);
 }
 
 /* Release 0.1.0 does not. */
@@ -61,15 +67,49 @@ static void add_own_findings(const struct tool_options *o, const struct surveyed
         memcpy(l->now.summary, l->other.summary, sizeof l->now.summary);
 }
 
+static uint16_t waiting_port_of(const struct surveyed *m)
+{
+    return waiting_response_port(bytes_of(m->response, m->response_bytes));
+}
+
+static const struct surveyed *find_waiting_master(const struct survey *s)
+{
+    for (const struct surveyed *m = s->masters; m < s->masters + s->count; m++)
+        if (waiting_port_of(m) != 0)
+            return m;
+    return NULL;
+}
+
+/* The volume server in the process of a waiting master reports the directory. */
+static void add_causes_of_wait(const struct tool_options *o, const struct surveyed *m, struct report *l)
+{
+    struct addr server = m->at;
+
+    server.role = ADDR_OF_VOLUME_SERVER;
+    server.port = waiting_port_of(m);
+    if (server.port == 0 || fetch_from(o, &server, "/health", &l->other) != 0)
+        return;
+    for (const struct finding *f = l->other.list; f < l->other.list + l->other.count; f++)
+        if (f->kind != FINDING_NO_MASTER && f->severity != SEVERITY_FINE)
+            findings_add(&l->now, f);
+}
+
 /* best: it responded to /cluster/status, but fetching its findings failed with rc; or NULL. */
 static void report_no_response(const struct tool_options *o, const struct survey *s, const struct surveyed *best, int rc,
                                struct report *l)
 {
     struct finding f = finding_of(FINDING_NO_MASTER, SEVERITY_UNREADABLE, "");
     uint64_t now_s = clock_wall_s();
+    const struct surveyed *waiting = find_waiting_master(s);
     char advice[SURVEY_ADVICE_MAX];
 
-    if (best == NULL) {
+    if (best == NULL && waiting != NULL) {
+        finding_say(f.what,
+                    "No master is running, so the state of the cluster is unknown. %s waits for the directory with its state.",
+                    waiting->name);
+        finding_say(f.doing, "A master starts as soon as its directory is back.");
+        finding_say(f.advice, "Mount the missing disks, which the other findings or the servers' logs name.");
+    } else if (best == NULL) {
         finding_say(f.what, "No master responds, so the state of the cluster is unknown. The first one tried was %s: %s.",
                     s->masters[0].name, s->masters[0].error);
         survey_advise(o, advice);
@@ -81,6 +121,8 @@ static void report_no_response(const struct tool_options *o, const struct survey
     }
     findings_clear(&l->now, now_s);
     findings_add(&l->now, &f);
+    for (uint32_t i = 0; best == NULL && i < s->count; i++)
+        add_causes_of_wait(o, &s->masters[i], l);
     findings_date(&l->now, &l->before, now_s);
     findings_summarize(&l->now, "");
 }

@@ -7,6 +7,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "needle/err.h"
+#include "net/client/master_start.h"
 #include "net/health/advice.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
@@ -68,7 +69,7 @@ int tool_parse_volume_id(const char *tool, const char *text, uint32_t *out)
     return 0;
 }
 
-struct sync_client *tool_client(const char *tool, const struct tool_options *o)
+struct sync_client *tool_client_for_servers(const char *tool, const struct tool_options *o)
 {
     char error[SYNC_ERROR_MAX];
     struct sync_client *c;
@@ -82,6 +83,15 @@ struct sync_client *tool_client(const char *tool, const struct tool_options *o)
         return NULL;
     }
     return c;
+}
+
+/* A command's -timeout sets one of the two. */
+struct sync_client *tool_client(const char *tool, const struct tool_options *o)
+{
+    bool is_shorter = o->timeout_ms != 0 && o->timeout_ms < o->status_timeout_ms;
+
+    masters_await_port(o->server, is_shorter ? o->timeout_ms : o->status_timeout_ms);
+    return tool_client_for_servers(tool, o);
 }
 
 int tool_parse_fid(const char *tool, const char *text, struct fid *out)

@@ -19,8 +19,10 @@ int tool_parse_volume_id(const char *tool, const char *text, uint32_t *out);
 /* The last such line, without the tool's name; "" when there was none.  Valid until the next. */
 const char *tool_last_complaint(void);
 
-/* A client of the masters, or a line and NULL. */
+/* A client of the masters, or a line and NULL.  It waits briefly for masters that are starting. */
 struct sync_client *tool_client(const char *tool, const struct tool_options *o);
+/* The same without that wait, for a command that may need no master. */
+struct sync_client *tool_client_for_servers(const char *tool, const struct tool_options *o);
 
 /* Parses a file id from the command line.  Returns 0, or 1 after an error message. */
 int tool_parse_fid(const char *tool, const char *text, struct fid *out);

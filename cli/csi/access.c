@@ -12,6 +12,16 @@
 #define BUFFER_MB_MIN     16u
 #define BUFFER_MB_MAX     1048576u
 
+/* It would swallow the options that follow it. */
+static bool has_open_quote(struct bytes word)
+{
+    bool is_open = false;
+
+    for (size_t i = 0; i < word.n; i++)
+        is_open ^= word.p[i] == '"';
+    return is_open;
+}
+
 static enum grpc_status add_option(struct csi_call *call, struct bytes word, struct csi_access *out)
 {
     struct bytes name, value = word;
@@ -23,9 +33,13 @@ static enum grpc_status add_option(struct csi_call *call, struct bytes word, str
             return csi_fail(call, GRPC_INVALID_ARGUMENT, "bufferMB must be from %u to %u", BUFFER_MB_MIN, BUFFER_MB_MAX);
         return GRPC_OK;
     }
+    if (bytes_eq(word, BYTES_LIT("nofsgroup"))) {
+        out->ignores_group = true;
+        return GRPC_OK;
+    }
     if (used + word.n + 1 >= sizeof out->options)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the list of mount options is too long");
-    if (!mount_flags_apply(&flags, word) || (flags & MOUNT_REMOUNT) != 0)
+    if (has_open_quote(word) || !mount_flags_apply(&flags, word) || (flags & MOUNT_REMOUNT) != 0)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the mount option '%.*s' is not supported; see `man dfs-csi`", (int)word.n,
                         word.p);
     snprintf(out->options + used, sizeof out->options - used, ",%.*s", (int)word.n, word.p);
@@ -36,7 +50,7 @@ static enum grpc_status add_options(struct csi_call *call, struct bytes list, st
 {
     enum grpc_status status = GRPC_OK;
 
-    for (struct bytes word; status == GRPC_OK && bytes_split(&list, ',', &word);)
+    for (struct bytes word; status == GRPC_OK && mount_flags_next(&list, &word);)
         status = add_option(call, word, out);
     return status;
 }
@@ -45,13 +59,27 @@ static bool parse_group(const char *text, struct csi_access *out)
 {
     uint64_t number;
 
-    if (text[0] == '\0')
+    if (text[0] == '\0' || out->ignores_group)
         return true;
     if (!bytes_u64(bytes_str(text), &number) || number >= UINT32_MAX)
         return false;
     out->has_group = true;
     out->group = (gid_t)number;
     return true;
+}
+
+static enum csi_sharing sharing_of(Csi__Mode mode)
+{
+    switch (mode) {
+    case CSI__MODE__SINGLE_NODE_SINGLE_WRITER:
+        return CSI_ONE_POD;
+    case CSI__MODE__SINGLE_NODE_WRITER:
+    case CSI__MODE__SINGLE_NODE_MULTI_WRITER:
+    case CSI__MODE__SINGLE_NODE_READER_ONLY:
+        return CSI_ONE_NODE;
+    default:
+        return CSI_ALL_NODES;
+    }
 }
 
 enum grpc_status csi_access_parse(struct csi_call *call, const Csi__VolumeCapability *capability, bool is_read_only,
@@ -63,7 +91,7 @@ enum grpc_status csi_access_parse(struct csi_call *call, const Csi__VolumeCapabi
     const Csi__MountVolume *mount = capability->mount;
     Csi__Mode mode = capability->access_mode->mode;
 
-    if (mode < CSI__MODE__SINGLE_NODE_WRITER || mode > CSI__MODE__MULTI_NODE_MULTI_WRITER)
+    if (mode < CSI__MODE__SINGLE_NODE_WRITER || mode > CSI__MODE__SINGLE_NODE_MULTI_WRITER)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the access mode %d is not supported", (int)mode);
     if (mount == NULL)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "block volumes are not supported; use volumeMode: Filesystem");
@@ -77,6 +105,7 @@ enum grpc_status csi_access_parse(struct csi_call *call, const Csi__VolumeCapabi
     }
     if (!parse_group(mount->volume_mount_group, out))
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the fsGroup '%.100s' is not a group id", mount->volume_mount_group);
+    out->sharing = sharing_of(mode);
     out->is_read_only = is_read_only || mode == CSI__MODE__SINGLE_NODE_READER_ONLY || mode == CSI__MODE__MULTI_NODE_READER_ONLY;
     if (out->is_read_only) /* it comes last, so that it overrides `rw` */
         return add_option(call, BYTES_LIT("ro"), out);

@@ -6,10 +6,15 @@
 
 #define CSI_MOUNT_OPTIONS_MAX 1024u
 
+/* Who may use the volume at the same time. */
+enum csi_sharing { CSI_ALL_NODES, CSI_ONE_NODE, CSI_ONE_POD };
+
 struct csi_access {
     char options[CSI_MOUNT_OPTIONS_MAX]; /* for -o */
     uint64_t buffer_mb;
     bool is_read_only; /* whatever the mount options say */
+    enum csi_sharing sharing;
+    bool ignores_group;
     bool has_group;
     gid_t group; /* the fsGroup of the pod */
 };

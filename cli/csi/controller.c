@@ -219,6 +219,7 @@ static enum grpc_status get_capabilities(struct csi_call *call)
     Csi__Capability *list[] = {
         CSI_CAPABILITY(feature, CSI__CONTROLLER_RPC__CREATE_DELETE_VOLUME),
         CSI_CAPABILITY(feature, CSI__CONTROLLER_RPC__EXPAND_VOLUME),
+        CSI_CAPABILITY(feature, CSI__CONTROLLER_RPC__CONTROLLER_SINGLE_NODE_MULTI_WRITER),
     };
 
     return csi_reply(call, CSI_MESSAGE(Capabilities, capabilities, .n_capabilities = ARRAY_LEN(list), .capabilities = list));

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,13 +12,15 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/work.h"
 
 #define METHODS_MAX       16u
 #define REQUEST_BYTES_MAX (64u << 10)
-#define THREADS           64u
 #define JOBS_MAX          1024u
+#define CANCEL_WAIT_MS    3000u
+#define CANCEL_POLL_MS    20u
 
 struct job {
     struct csi_call call;
@@ -26,6 +29,7 @@ struct job {
     struct grpc_call *grpc; /* NULL once it is closed; only for the loop */
     struct work work;
     enum grpc_status status;
+    _Atomic bool is_closed, is_cancelled;
     const char *lock_name; /* NULL unless it is among the lock holders */
     LIST_ENTRY(job) link;
 };
@@ -38,6 +42,7 @@ struct csi_server {
     struct grpc_method grpc_methods[METHODS_MAX];
     const struct csi_method *methods[METHODS_MAX]; /* in the same order */
     uint32_t method_count, job_count;
+    _Atomic bool is_stopping;
     pthread_mutex_t mutex; /* for lock_holders */
     LIST_HEAD(, job) lock_holders;
 };
@@ -70,20 +75,31 @@ enum grpc_status csi_reply(struct csi_call *call, const void *message)
     return GRPC_OK;
 }
 
+static struct job *find_holder_locked(const struct csi_server *s, const char *name)
+{
+    struct job *holder = LIST_FIRST(&s->lock_holders);
+
+    while (holder != NULL && strcmp(holder->lock_name, name) != 0)
+        holder = LIST_NEXT(holder, link);
+    return holder;
+}
+
+static const char *lock_name_of(struct csi_call *call, const char *activity, const char *subject)
+{
+    return arena_printf(&call->arena, "%s '%s'", activity, subject);
+}
+
 enum grpc_status csi_lock(struct csi_call *call, const char *activity, const char *subject)
 {
     struct job *job = CONTAINER_OF(call, struct job, call);
     struct csi_server *s = job->server;
-    const char *name = arena_printf(&call->arena, "%s '%s'", activity, subject);
+    const char *name = lock_name_of(call, activity, subject);
 
     CHECK(job->lock_name == NULL);
     if (name == NULL)
         return csi_fail(call, GRPC_UNAVAILABLE, "%s", dfs_err_text(DFS_ENOMEM));
     pthread_mutex_lock(&s->mutex);
-    const struct job *holder = LIST_FIRST(&s->lock_holders);
-    while (holder != NULL && strcmp(holder->lock_name, name) != 0)
-        holder = LIST_NEXT(holder, link);
-    if (holder == NULL) {
+    if (find_holder_locked(s, name) == NULL) {
         job->lock_name = name;
         LIST_INSERT_HEAD(&s->lock_holders, job, link);
     }
@@ -91,6 +107,41 @@ enum grpc_status csi_lock(struct csi_call *call, const char *activity, const cha
     if (job->lock_name == NULL)
         return csi_fail(call, GRPC_ABORTED, "an earlier call is still %s", name);
     return GRPC_OK;
+}
+
+/* Returns whether a cancelled call has the lock. */
+static bool cancel_holder(struct csi_server *s, const char *name, bool spares_awaited)
+{
+    pthread_mutex_lock(&s->mutex);
+    struct job *holder = find_holder_locked(s, name);
+    bool cancels = holder != NULL && (!spares_awaited || holder->is_closed);
+
+    if (cancels)
+        holder->is_cancelled = true;
+    pthread_mutex_unlock(&s->mutex);
+    return cancels;
+}
+
+void csi_cancel(struct csi_call *call, const char *activity, const char *subject, bool spares_awaited)
+{
+    struct csi_server *s = CONTAINER_OF(call, struct job, call)->server;
+    const char *name = lock_name_of(call, activity, subject);
+    uint64_t end_ms = clock_mono_ms() + CANCEL_WAIT_MS;
+
+    while (name != NULL && cancel_holder(s, name, spares_awaited) && clock_mono_ms() < end_ms)
+        clock_sleep_ms(CANCEL_POLL_MS);
+}
+
+bool csi_is_cancelled(const struct csi_call *call)
+{
+    const struct job *job = CONTAINER_OF(call, struct job, call);
+
+    return job->is_cancelled || job->server->is_stopping;
+}
+
+bool csi_is_abandoned(const struct csi_call *call)
+{
+    return CONTAINER_OF(call, struct job, call)->is_closed || csi_is_cancelled(call);
 }
 
 static void run_job(struct work *work)
@@ -145,7 +196,7 @@ static void on_message(struct grpc_call *grpc, struct bytes message)
         .server = s,
         .method = s->methods[grpc_call_method(grpc) - s->grpc_methods],
         .grpc = grpc,
-        .work = {.loop = s->loop, .privileged = true, .run = run_job, .done = finish_job},
+        .work = {.loop = s->loop, .run = run_job, .done = finish_job},
     };
     s->job_count++;
     grpc_call_set_user(grpc, job);
@@ -170,8 +221,10 @@ static void on_closed(struct grpc_call *grpc, enum grpc_status status, struct by
 
     (void)status;
     (void)message;
-    if (job != NULL)
-        job->grpc = NULL;
+    if (job == NULL)
+        return;
+    job->grpc = NULL;
+    job->is_closed = true;
 }
 
 static void add_methods(struct csi_server *s, const struct csi_method *table)
@@ -205,7 +258,8 @@ int csi_server_new(struct loop *loop, const char *socket_path, const struct csi_
         .method_count = s->method_count,
         .arg = s,
     };
-    int rc = work_pool_new("csi", THREADS, &s->pool);
+    /* This loop serves nothing but the calls, so it can afford to start their threads. */
+    int rc = work_pool_new_growing("csi", JOBS_MAX, &s->pool);
     if (rc == 0)
         rc = grpc_server_new(&options, &s->grpc);
     if (rc != 0) {
@@ -221,6 +275,7 @@ int csi_server_new(struct loop *loop, const char *socket_path, const struct csi_
 
 void csi_server_free(struct csi_server *s)
 {
+    s->is_stopping = true;
     loop_run_posted(s->loop);
     grpc_server_free(s->grpc);
     if (s->pool != NULL)

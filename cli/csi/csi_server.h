@@ -1,5 +1,5 @@
-/* Serves the unary methods of a CSI driver at a Unix socket, whose permissions decide who may call.  Each call runs on a thread of
- * a pool, where it may block, and runs to its end even if the caller has given up. */
+/* Serves the unary methods of a CSI driver at a Unix socket, whose permissions decide who may call.  Each call has a thread to
+ * itself, where it may block.  The caller gets its response by its deadline, but the thread goes on until it chooses to end. */
 #ifndef DFS_CLI_CSI_CSI_SERVER_H
 #define DFS_CLI_CSI_CSI_SERVER_H
 
@@ -33,7 +33,7 @@ struct csi_server;
 /* tables: ends with NULL.  The methods and the options are borrowed.  Returns 0 or DFS_E*; errno has the cause.  Main thread. */
 int csi_server_new(struct loop *loop, const char *socket_path, const struct csi_method *const *tables, const struct tool_options *o,
                    struct csi_server **out);
-/* After the loop has ended.  Waits for the calls that are running. */
+/* After the loop has ended.  Cancels the calls that are running, and waits for them. */
 void csi_server_free(struct csi_server *s);
 
 /* The rest is for the thread of a call. */
@@ -47,5 +47,11 @@ enum grpc_status csi_fail(struct csi_call *call, enum grpc_status status, const 
     __attribute__((format(printf, 3, 4)));
 /* Excludes other calls with the same `activity` and `subject` until this one ends, or fails with GRPC_ABORTED.  Once for a call. */
 enum grpc_status csi_lock(struct csi_call *call, const char *activity, const char *subject);
+/* Cancels the call that has that lock, and waits briefly for its end.  With `spares_awaited`, only if it is abandoned. */
+void csi_cancel(struct csi_call *call, const char *activity, const char *subject, bool spares_awaited);
+/* Whether another call, or the end of the driver, has cancelled it. */
+bool csi_is_cancelled(const struct csi_call *call);
+/* Whether it is cancelled, its deadline has passed, or its caller is gone. */
+bool csi_is_abandoned(const struct csi_call *call);
 
 #endif

@@ -6,8 +6,8 @@
 #include <sys/types.h>
 
 /* Unless the directory has this group, gives it and everything below it to the group, for reading and writing, and makes new files
- * inherit it.  A call that was interrupted can be repeated.  A read-only mount, and what the key may not change, are left alone.
- * Returns 0 or an errno.  Blocks; any thread. */
+ * inherit it.  A call that was interrupted can be repeated.  A read-only mount, other subvolumes, and what the key
+ * may not change, are left alone.  Returns 0 or an errno.  EAGAIN: a directory was moved meanwhile.  Blocks; any thread. */
 int fs_group_apply(const char *path, gid_t group);
 
 #endif

@@ -10,12 +10,14 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "cli/csi/access.h"
+#include "cli/csi/child_call.h"
 #include "cli/csi/fs_group.h"
 #include "cli/csi/identity.h"
 #include "cli/csi/mount_state.h"
@@ -24,14 +26,21 @@
 #include "cli/fs/fs_key_file.h"
 #include "cli/fs/mount_point.h"
 #include "cli/fs/mount_source.h"
+#include "gateway/fs/fuse/flags.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
 
-#define POLL_MS       20u
-#define VOLUME_ID_MAX 512u
-#define SECRET_ENTRY  "key"
+#define POLL_MS           20u
+#define VOLUME_ID_MAX     512u
+#define SECRET_ENTRY      "key"
+#define OWNER_BYTES       16u
+#define MOUNT_OPTIONS_MAX (CSI_MOUNT_OPTIONS_MAX + 64u) /* with the owner */
+
+/* The activities for which a target is locked. */
+#define CHANGING  "changing"
+#define MEASURING "measuring"
 
 /* The place where a volume is published. */
 struct target {
@@ -62,7 +71,7 @@ static bool resolve_target(const char *path, char out[PATH_MAX])
     return path_resolve_parent(path, out);
 }
 
-static enum grpc_status lock_target(struct target *t, struct csi_call *call, const char *volume_id, const char *path)
+static enum grpc_status find_target(struct target *t, struct csi_call *call, const char *volume_id, const char *path)
 {
     *t = (struct target){.call = call, .volume_id = volume_id, .deadline_ms = clock_mono_ms() + call->options->timeout_ms};
     if (volume_id[0] == '\0')
@@ -71,7 +80,7 @@ static enum grpc_status lock_target(struct target *t, struct csi_call *call, con
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the target path '%.200s' must be absolute, and end with a name", path);
     mount_state_init(&t->state, call->options->state_dir, t->path);
     mount_state_trim_log(&t->state); /* also while an earlier call hangs */
-    return csi_lock(call, "changing", t->path);
+    return GRPC_OK;
 }
 
 static enum occupant occupant_of(const char *path, const char *volume_id)
@@ -88,21 +97,38 @@ static bool is_mounted(const struct target *t)
     return occupant_of(t->path, t->volume_id) != NO_VOLUME;
 }
 
+static int read_space(const struct child_call *c)
+{
+    return statvfs(c->arg, c->result) == 0 ? 0 : errno;
+}
+
+/* Returns 0 or an errno. */
+static int measure(const struct csi_call *call, const char *path, struct statvfs *out)
+{
+    const struct child_call child = {
+        .run = read_space, .arg = path, .result = out, .result_bytes = sizeof *out, .should_end = csi_is_abandoned};
+
+    *out = (struct statvfs){0};
+    return child_call_run(call, &child);
+}
+
 /* The kernel is asked too, because somebody may have removed the log. */
 static bool is_dead(const struct target *t)
 {
     struct statvfs unused;
 
-    if (mount_state_has_process(&t->state) || statvfs(t->path, &unused) == 0)
+    if (mount_state_has_process(&t->state))
         return false;
-    return errno == ENOTCONN || errno == ECONNABORTED;
+    int error = measure(t->call, t->path, &unused);
+
+    return error == ENOTCONN || error == ECONNABORTED;
 }
 
 /* Waits while there is a process without a mount: one that is starting, or is committing its last writes. */
 static enum grpc_status await_mount_or_exit(const struct target *t)
 {
     while (mount_state_has_process(&t->state) && !is_mounted(t)) {
-        if (clock_mono_ms() >= t->deadline_ms)
+        if (clock_mono_ms() >= t->deadline_ms || csi_is_abandoned(t->call))
             return csi_fail(t->call, GRPC_ABORTED, "the mount of '%s' is still starting or stopping; see '%s' on the node",
                             t->volume_id, t->state.log);
         clock_sleep_ms(POLL_MS);
@@ -162,6 +188,37 @@ static enum grpc_status parse_publication(struct publication *p, const Csi__Publ
     return GRPC_OK;
 }
 
+static const char *node_id(const struct csi_call *call, char host[HOST_NAME_MAX + 1])
+{
+    if (call->options->node_id[0] != '\0')
+        return call->options->node_id;
+    memset(host, 0, HOST_NAME_MAX + 1);
+    (void)gethostname(host, HOST_NAME_MAX);
+    return host;
+}
+
+/* Kubernetes enforces ReadWriteOnce only for drivers that attach volumes, so the holder does it.  The owner is the node or the
+ * target, and must be the same in every release. */
+static void format_options(const struct publication *p, char out[MOUNT_OPTIONS_MAX])
+{
+    unsigned char hash[crypto_hash_sha256_BYTES];
+    char host[HOST_NAME_MAX + 1], owner[2 * OWNER_BYTES + 1];
+    const char *node = node_id(p->target.call, host);
+    crypto_hash_sha256_state state;
+
+    if (p->access.sharing == CSI_ALL_NODES) {
+        snprintf(out, MOUNT_OPTIONS_MAX, "%s", p->access.options);
+        return;
+    }
+    crypto_hash_sha256_init(&state);
+    crypto_hash_sha256_update(&state, (const unsigned char *)node, strlen(node) + 1);
+    if (p->access.sharing == CSI_ONE_POD)
+        crypto_hash_sha256_update(&state, (const unsigned char *)p->target.path, strlen(p->target.path));
+    crypto_hash_sha256_final(&state, hash);
+    sodium_bin2hex(owner, sizeof owner, hash, OWNER_BYTES);
+    snprintf(out, MOUNT_OPTIONS_MAX, "%s," MOUNT_EXCLUSIVE_PREFIX "%s", p->access.options, owner);
+}
+
 /* This and the next one return 0 or an errno. */
 static int create_directories(const struct publication *p)
 {
@@ -183,52 +240,80 @@ static int create_directories(const struct publication *p)
     return error;
 }
 
-static int start_process(const struct publication *p)
+static int start_process(const struct publication *p, int errno_fd)
 {
     const struct target *t = &p->target;
-    const char *options = p->access.options;
+    char options[MOUNT_OPTIONS_MAX];
     char buffer[sizeof "-bufferMB=18446744073709551615"];
     const char *argv[] = {"dfs", "mount", "-foreground", "-keyFile", t->state.key, buffer,
                           "-o",  options, t->volume_id,  t->path,    NULL};
     int log_fd;
 
     snprintf(buffer, sizeof buffer, "-bufferMB=%" PRIu64, p->access.buffer_mb);
+    format_options(p, options);
     int error = mount_state_create_log(&t->state, &log_fd);
     if (error != 0)
         return error;
-    error = spawn_detached(argv, log_fd, t->call->options->cgroup_dir);
+    error = spawn_detached(argv, (struct spawn_files){.log_fd = log_fd, .errno_fd = errno_fd}, t->call->options->cgroup_dir);
     close(log_fd);
     return error;
 }
 
-/* If the errno is 0, a process was started, and its log says why it has ended. */
-static enum grpc_status undo_failed_start(const struct target *t, int error)
+static void undo_start(const struct target *t, char last_line[MOUNT_STATE_LINE_MAX])
 {
-    char reason[MOUNT_STATE_LINE_MAX], not_found[MOUNT_STATE_LINE_MAX];
-
     (void)remove_mount_point(t);
-    (void)mount_state_remove(&t->state, reason);
-    if (error != 0)
-        return csi_fail(t->call, GRPC_INTERNAL, "cannot start a mount on '%s' with its state in '%s': %s", t->path, t->state.dir,
-                        strerror(error));
-    if (reason[0] == '\0')
-        return csi_fail(t->call, GRPC_INTERNAL, "the mount of '%s' has ended without a message", t->volume_id);
-    snprintf(not_found, sizeof not_found, "'%.200s': %s", t->volume_id, strerror(ENOENT));
-    return csi_fail(t->call, strstr(reason, not_found) != NULL ? GRPC_NOT_FOUND : GRPC_INTERNAL, "%s", reason);
+    (void)mount_state_remove(&t->state, last_line);
 }
 
-static enum grpc_status start_mount(const struct publication *p)
+static enum grpc_status fail_to_start(const struct target *t, int error)
+{
+    char unused[MOUNT_STATE_LINE_MAX];
+
+    undo_start(t, unused);
+    return csi_fail(t->call, GRPC_INTERNAL, "cannot start a mount on '%s' with its state in '%s': %s", t->path, t->state.dir,
+                    strerror(error));
+}
+
+/* For a process that has ended without a mount. */
+static enum grpc_status fail_as_process_did(const struct target *t, int errno_fd)
+{
+    char reason[MOUNT_STATE_LINE_MAX];
+    int error;
+
+    undo_start(t, reason);
+    if (pread(errno_fd, &error, sizeof error, 0) != sizeof error)
+        error = 0;
+    if (reason[0] == '\0')
+        return csi_fail(t->call, GRPC_INTERNAL, "the mount of '%s' has ended without a message", t->volume_id);
+    if (error == EBUSY)
+        return csi_fail(t->call, GRPC_FAILED_PRECONDITION, "its access mode forbids this: %s", reason);
+    return csi_fail(t->call, error == ENOENT ? GRPC_NOT_FOUND : GRPC_INTERNAL, "%s", reason);
+}
+
+static enum grpc_status start_and_await(const struct publication *p, int errno_fd)
 {
     const struct target *t = &p->target;
     int error = create_directories(p);
 
     if (error == 0)
-        error = start_process(p);
+        error = start_process(p, errno_fd);
     if (error != 0)
-        return undo_failed_start(t, error);
+        return fail_to_start(t, error);
     enum grpc_status status = await_mount_or_exit(t);
     if (status == GRPC_OK && !is_mounted(t))
-        return undo_failed_start(t, 0);
+        return fail_as_process_did(t, errno_fd);
+    return status;
+}
+
+static enum grpc_status start_mount(const struct publication *p)
+{
+    int errno_fd = memfd_create("errno", MFD_CLOEXEC);
+
+    if (errno_fd == -1)
+        return fail_to_start(&p->target, errno);
+    enum grpc_status status = start_and_await(p, errno_fd);
+
+    close(errno_fd);
     return status;
 }
 
@@ -270,18 +355,32 @@ static enum grpc_status ensure_mount(const struct publication *p)
     return GRPC_OK;
 }
 
-/* Only once for a mount, or pods with different groups would keep changing the volume. */
+static int read_root(const struct child_call *c)
+{
+    struct stat root;
+
+    return stat(c->arg, &root) == 0 ? 0 : errno;
+}
+
+static int apply_group(const struct child_call *c)
+{
+    const struct publication *p = c->arg;
+
+    return fs_group_apply(p->target.path, p->access.group);
+}
+
+/* Only once for a mount, or pods with different groups would keep changing the volume.  That walk goes on after the deadline,
+ * because on a large volume no single call could finish it. */
 static enum grpc_status finish_publication(const struct publication *p)
 {
     const struct target *t = &p->target;
-    struct stat root;
-    int error = 0;
+    int error = child_call_run(t->call, &(struct child_call){.run = read_root, .arg = t->path, .should_end = csi_is_abandoned});
 
-    if (stat(t->path, &root) != 0)
-        return csi_fail(t->call, GRPC_ABORTED, "cannot use the mount of '%s': %m; see '%s' on the node", t->volume_id,
-                        t->state.log);
+    if (error != 0)
+        return csi_fail(t->call, GRPC_ABORTED, "cannot use the mount of '%s': %s; see '%s' on the node", t->volume_id,
+                        strerror(error), t->state.log);
     if (p->access.has_group)
-        error = fs_group_apply(t->path, p->access.group);
+        error = child_call_run(t->call, &(struct child_call){.run = apply_group, .arg = p, .should_end = csi_is_cancelled});
     if (error != 0)
         return csi_fail(t->call, GRPC_ABORTED, "cannot apply the fsGroup to '%s': %s", t->volume_id, strerror(error));
     error = mount_state_mark(&t->state, MARK_PUBLISHED);
@@ -296,8 +395,10 @@ static enum grpc_status publish(struct csi_call *call)
     const Csi__PublishRequest *request = call->request;
     struct publication p;
     const struct target *t = &p.target;
-    enum grpc_status status = lock_target(&p.target, call, request->volume_id, request->target_path);
+    enum grpc_status status = find_target(&p.target, call, request->volume_id, request->target_path);
 
+    if (status == GRPC_OK)
+        status = csi_lock(call, CHANGING, t->path);
     if (status == GRPC_OK)
         status = await_mount_or_exit(t);
     if (status != GRPC_OK)
@@ -319,8 +420,15 @@ static enum grpc_status unpublish(struct csi_call *call)
     const Csi__PublishedVolume *request = call->request;
     char unused[MOUNT_STATE_LINE_MAX];
     struct target t;
-    enum grpc_status status = lock_target(&t, call, request->volume_id, request->path);
+    enum grpc_status status = find_target(&t, call, request->volume_id, request->path);
 
+    if (status != GRPC_OK)
+        return status;
+    if (occupant_of(t.path, t.volume_id) == THIS_VOLUME) { /* the driver's own calls must not keep it busy */
+        csi_cancel(call, CHANGING, t.path, true);
+        csi_cancel(call, MEASURING, t.path, false);
+    }
+    status = csi_lock(call, CHANGING, t.path);
     if (status != GRPC_OK)
         return status;
     enum occupant occupant = occupant_of(t.path, t.volume_id);
@@ -366,11 +474,13 @@ static enum grpc_status get_volume_stats(struct csi_call *call)
     mount_state_init(&state, call->options->state_dir, path);
     mount_state_trim_log(&state);
     /* A mount that hangs takes only one thread. */
-    enum grpc_status status = csi_lock(call, "measuring", path);
+    enum grpc_status status = csi_lock(call, MEASURING, path);
     if (status != GRPC_OK)
         return status;
-    if (statvfs(path, &fs) != 0)
-        return csi_fail(call, GRPC_INTERNAL, "cannot get the usage of '%s': %m", path);
+    int error = measure(call, path, &fs);
+    if (error != 0)
+        return csi_fail(call, error == ECANCELED ? GRPC_ABORTED : GRPC_INTERNAL, "cannot get the usage of '%s': %s", path,
+                        strerror(error));
     Csi__VolumeUsage bytes =
         usage_of(CSI__UNIT__BYTES, fs.f_blocks * fs.f_frsize, fs.f_bfree * fs.f_frsize, fs.f_bavail * fs.f_frsize);
     Csi__VolumeUsage inodes = usage_of(CSI__UNIT__INODES, fs.f_files, fs.f_ffree, fs.f_favail);
@@ -383,6 +493,7 @@ static enum grpc_status get_capabilities(struct csi_call *call)
 {
     Csi__Capability *list[] = {
         CSI_CAPABILITY(feature, CSI__NODE_RPC__GET_VOLUME_STATS),
+        CSI_CAPABILITY(feature, CSI__NODE_RPC__NODE_SINGLE_NODE_MULTI_WRITER),
         CSI_CAPABILITY(feature, CSI__NODE_RPC__VOLUME_MOUNT_GROUP),
     };
 
@@ -391,11 +502,9 @@ static enum grpc_status get_capabilities(struct csi_call *call)
 
 static enum grpc_status get_info(struct csi_call *call)
 {
-    char host[HOST_NAME_MAX + 1] = "";
-    const char *given = call->options->node_id;
+    char host[HOST_NAME_MAX + 1];
 
-    (void)gethostname(host, sizeof host - 1);
-    return csi_reply(call, CSI_MESSAGE(NodeInfo, node_info, .node_id = given[0] != '\0' ? (char *)given : host));
+    return csi_reply(call, CSI_MESSAGE(NodeInfo, node_info, .node_id = (char *)node_id(call, host)));
 }
 
 const struct csi_method csi_node_methods[] = {

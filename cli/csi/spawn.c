@@ -7,15 +7,19 @@
 #include <linux/magic.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "cli/fs/mount_process.h"
 #include "net/sys/mounts.h"
 
 #define GROUP_NAME      "dfs-csi"
 #define HIERARCHIES_MAX 32u
+#define ERRNO_FD        3
+#define ERRNO_FD_TEXT   "3"
 
 /* The file cgroup.procs of the destination in each hierarchy. */
 struct groups {
@@ -108,6 +112,8 @@ int spawn_prepare(const char *cgroup_dir)
     struct groups groups;
 
     signal(SIGCHLD, SIG_IGN); /* so that children leave no zombies */
+    if (setenv(MOUNT_ERRNO_VARIABLE, ERRNO_FD_TEXT, 1) != 0)
+        return errno;
     if (cgroup_dir[0] != '\0')
         enter_cgroup_namespace_of_init();
     int error = open_groups(&groups, cgroup_dir);
@@ -125,18 +131,20 @@ static _Noreturn void exit_with(const char *line)
     _exit(1);
 }
 
-static _Noreturn void run_child(const char *program, const char *const *argv, int log_fd, const struct groups *g)
+static _Noreturn void run_child(const char *program, const char *const *argv, struct spawn_files files, const struct groups *g)
 {
     sigset_t none;
 
-    if (dup2(log_fd, STDOUT_FILENO) == -1 || dup2(log_fd, STDERR_FILENO) == -1)
+    if (dup2(files.log_fd, STDOUT_FILENO) == -1 || dup2(files.log_fd, STDERR_FILENO) == -1)
         exit_with("cannot redirect the standard files\n");
     for (size_t i = 0; i < g->count; i++)
         if (write(g->fds[i], "0", 1) != 1)
             exit_with("cannot leave the control group of the driver, whose pod must be privileged and have hostPID\n");
     setsid();
     close(STDIN_FILENO); /* main() puts /dev/null there */
-    closefrom(STDERR_FILENO + 1);
+    if (dup2(files.errno_fd, ERRNO_FD) == -1 || fcntl(ERRNO_FD, F_SETFD, 0) == -1)
+        exit_with("cannot pass a file to dfs\n");
+    closefrom(ERRNO_FD + 1);
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
     execv(program, (char *const *)argv);
@@ -145,7 +153,7 @@ static _Noreturn void run_child(const char *program, const char *const *argv, in
 
 /* ---- the parent ---- */
 
-static int fork_child(const char *const *argv, int log_fd, const struct groups *g)
+static int fork_child(const char *const *argv, struct spawn_files files, const struct groups *g)
 {
     char resolved[PATH_MAX];
     const char *program = "/proc/self/exe";
@@ -155,17 +163,17 @@ static int fork_child(const char *const *argv, int log_fd, const struct groups *
         program = resolved;
     pid_t child = fork();
     if (child == 0)
-        run_child(program, argv, log_fd, g);
+        run_child(program, argv, files, g);
     return child == -1 ? errno : 0;
 }
 
-int spawn_detached(const char *const *argv, int log_fd, const char *cgroup_dir)
+int spawn_detached(const char *const *argv, struct spawn_files files, const char *cgroup_dir)
 {
     struct groups groups;
     int error = open_groups(&groups, cgroup_dir);
 
     if (error == 0)
-        error = fork_child(argv, log_fd, &groups);
+        error = fork_child(argv, files, &groups);
     close_groups(&groups);
     return error;
 }

@@ -9,8 +9,12 @@
 /* Call it on the main thread, before the threads that spawn are started.  Returns 0, or the errno of opening the groups. */
 int spawn_prepare(const char *cgroup_dir);
 
-/* Runs this program with these arguments, and does not wait.  Its output goes to log_fd, which is borrowed, and so does an error
- * after the fork.  Returns 0 or an errno.  Any thread. */
-int spawn_detached(const char *const *argv, int log_fd, const char *cgroup_dir);
+struct spawn_files {
+    int log_fd;   /* gets the output, and an error after the fork */
+    int errno_fd; /* see MOUNT_ERRNO_VARIABLE */
+};
+
+/* Runs this program with these arguments, and does not wait.  The files are borrowed.  Returns 0 or an errno.  Any thread. */
+int spawn_detached(const char *const *argv, struct spawn_files files, const char *cgroup_dir);
 
 #endif

@@ -10,7 +10,6 @@
 #include "cli/admin/tool_run.h"
 #include "cli/files/file_source.h"
 #include "needle/err.h"
-#include "net/client/master_start.h"
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
@@ -142,7 +141,6 @@ static int run(const char *tool, const struct tool_options *o, int argc, char **
         return tool_complain(tool, "%s", dfs_err_text(DFS_ENOMEM));
     d->source = (struct file_source){.tool = tool, .list_path = o->list, .argc = argc, .argv = argv, .is_strict = true};
     d->is_dry_run = o->dry_run;
-    masters_await_port(o->server, o->timeout_ms);
     d->client = tool_client(tool, o);
     int status = d->client != NULL ? delete_all(d) : 1;
     sync_client_free(d->client);

@@ -19,7 +19,6 @@
 #include "cli/files/stream.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/client/master_start.h"
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
@@ -40,7 +39,6 @@ struct download {
     int dir_fd;
     const char *only_name; /* from -o, or NULL */
     bool overwrite, allow_stale;
-    uint32_t timeout_ms;
     uint8_t *written; /* a Bloom filter of the names that this run wrote, because a list may be of any length */
 };
 
@@ -89,17 +87,14 @@ static int write_at(struct fetch *f, uint64_t at, struct bytes in)
     return 0;
 }
 
-/* The time that the reader of the stream takes does not count against the server. */
-static int write_stream(struct fetch *f, struct object_op *op, struct bytes in)
+/* This blocks the loop, so the time that the reader of the stream takes does not count against the server. */
+static int write_stream(struct fetch *f, struct bytes in)
 {
     if (stream_write(f->fd, in) != 0) {
         f->write_errno = errno;
         stream_exit_if_closed(f->write_errno);
         return DFS_EIO;
     }
-    uint64_t blocked_ms = clock_mono_ms() - loop_now_ms(loop_current()); /* deadlines count from the loop's cached time */
-    object_resume(op); /* inside take() the read counts as paused, and has no deadline to set */
-    object_set_deadline(op, (uint32_t)min_u64(f->download->timeout_ms + blocked_ms, UINT32_MAX));
     return 0;
 }
 
@@ -107,14 +102,14 @@ static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
 {
     struct fetch *f = CONTAINER_OF(op, struct fetch, op);
 
-    return f->is_stream ? write_stream(f, op, in) : write_at(f, at, in);
+    return f->is_stream ? write_stream(f, in) : write_at(f, at, in);
 }
 
 static int on_chunk_bytes(struct chunk_reader *r, uint64_t at, struct bytes in)
 {
     struct fetch *f = CONTAINER_OF(r, struct fetch, chunks);
 
-    return f->is_stream ? write_stream(f, &r->op, in) : write_at(f, at, in);
+    return f->is_stream ? write_stream(f, in) : write_at(f, at, in);
 }
 
 /* Reads the manifest of the version whose headers f->op has seen. */
@@ -464,9 +459,11 @@ static int download_to_path(struct download *d, const char *path)
 
 static int run(const char *tool, const struct tool_options *o, int argc, char **argv)
 {
-    struct download d = {.tool = tool, .source = {.tool = tool, .list_path = o->list, .argc = argc, .argv = argv},
-                         .dir = o->into != NULL && o->into[0] != '\0' ? o->into : ".", .overwrite = o->overwrite,
-                         .allow_stale = o->allow_stale, .timeout_ms = o->timeout_ms};
+    struct download d = {.tool = tool,
+                         .source = {.tool = tool, .list_path = o->list, .argc = argc, .argv = argv},
+                         .dir = o->into != NULL && o->into[0] != '\0' ? o->into : ".",
+                         .overwrite = o->overwrite,
+                         .allow_stale = o->allow_stale};
     bool to_stdout = strcmp(o->output, "-") == 0, to_path = o->output[0] != '\0' && !to_stdout;
 
     if (argc == 0 && o->list[0] == '\0')
@@ -475,7 +472,6 @@ static int run(const char *tool, const struct tool_options *o, int argc, char **
         return tool_usage(tool, "-o and -dir exclude each other");
     if (to_path && (argc != 1 || o->list[0] != '\0' || strcmp(argv[0], "-") == 0))
         return tool_usage(tool, "-o FILE takes exactly one id; use -dir for several files, or -o - to join them");
-    masters_await_port(o->server, o->timeout_ms);
     d.client = tool_client(tool, o);
     if (d.client == NULL)
         return 1;

@@ -20,7 +20,6 @@
 #include "needle/err.h"
 #include "needle/needle.h"
 #include "net/client/chunk_writer.h"
-#include "net/client/master_start.h"
 #include "net/client/object_form.h"
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
@@ -549,7 +548,6 @@ static int run(const char *tool, bool dash_is_input, const struct tool_options *
         return tool_usage(tool, "name files, - for standard input, or a directory with -dir");
     if (mistake != NULL)
         return tool_usage(tool, mistake);
-    masters_await_port(o->server, o->timeout_ms);
     u.client = tool_client(tool, o);
     if (u.client == NULL)
         return 1;

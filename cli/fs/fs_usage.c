@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "gateway/fs/base/metadata_limit.h"
 #include "needle/check.h"
 #include "net/text/reporter.h"
 
@@ -26,6 +27,7 @@ void fs_usage_put(struct jsonw *w, struct fs_usage u)
     jsonw_put_u64(w, "QuotaFiles", u.quota_files);
     jsonw_put_u64(w, "Files", u.counters->files);
     jsonw_put_u64(w, "Bytes", u.counters->bytes);
+    jsonw_put_u64(w, "MetadataBytes", (uint64_t)u.counters->metadata_bytes);
     jsonw_put_u64(w, "TrashFiles", u.counters->trash_files);
     jsonw_put_u64(w, "TrashBytes", u.counters->trash_bytes);
     jsonw_put_u64(w, "Clients", u.counters->clients);
@@ -45,6 +47,8 @@ void fs_usage_print(struct fs_usage u)
 
     print_limited("used", c->bytes, u.quota_bytes, phrase_bytes);
     print_limited("files", c->files, u.quota_files, phrase_number);
+    if (u.quota_bytes != 0)
+        print_limited("metadata", (uint64_t)c->metadata_bytes, fs_metadata_limit(u.quota_bytes, u.quota_files), phrase_bytes);
     printf("  %-10s %s (%s)\n", "trash", phrase_files(c->trash_files).text, phrase_bytes(c->trash_bytes).text);
     printf("  %-10s %" PRIu32 "\n", "mounts", c->clients);
 }

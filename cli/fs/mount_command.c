@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <signal.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -56,16 +57,39 @@ struct mount_command {
 
 static int parse_flags(const char *text, unsigned *flags)
 {
-    for (size_t n; *text != '\0'; text += n + (text[n] == ',')) {
-        n = strcspn(text, ",");
-        const char *objection = mount_flags_objection(bytes_of(text, n));
+    struct bytes list = bytes_str(text);
+
+    for (struct bytes word; mount_flags_next(&list, &word);) {
+        const char *objection = mount_flags_objection(word);
+        int shown = (int)min_u64(word.n, 100);
 
         if (objection != NULL)
-            return tool_usagef(TOOL, "the mount option '%.*s' is not supported: %s", (int)min_u64(n, 100), text, objection);
-        if (!mount_flags_apply(flags, bytes_of(text, n)))
-            return tool_usagef(TOOL, "unknown mount option '%.*s'; `man dfs-mount` lists them", (int)min_u64(n, 100), text);
+            return tool_usagef(TOOL, "the mount option '%.*s' is not supported: %s", shown, word.p, objection);
+        if (!mount_flags_apply(flags, word))
+            return tool_usagef(TOOL, "unknown mount option '%.*s'; `man dfs-mount` lists them", shown, word.p);
     }
     return 0;
+}
+
+/* It is not 0. */
+static uint64_t hash_of(struct bytes text)
+{
+    unsigned char hash[crypto_hash_sha256_BYTES];
+
+    crypto_hash_sha256(hash, (const unsigned char *)text.p, text.n);
+    return be64_get(hash) | 1;
+}
+
+/* The hash of the last word that names one, or 0. */
+static uint64_t exclusive_owner(const char *text)
+{
+    struct bytes list = bytes_str(text);
+    uint64_t owner = 0;
+
+    for (struct bytes word; mount_flags_next(&list, &word);)
+        if (strncmp(word.p, MOUNT_EXCLUSIVE_PREFIX, strlen(MOUNT_EXCLUSIVE_PREFIX)) == 0)
+            owner = hash_of(word);
+    return owner;
 }
 
 static int resolve_mount_point(const char *path, char out[PATH_MAX])
@@ -187,6 +211,8 @@ static int start_core(struct mount_command *c)
         .mount_point = c->mount_point,
         .is_read_only = (c->flags & MOUNT_READ_ONLY) != 0,
         .buffer_bytes = o->buffer_bytes,
+        .exclusive_directory = hash_of(c->source.directory),
+        .exclusive_owner = exclusive_owner(o->mount_options),
         .callers = &fuse_callers,
         .invalidate = fuse_server_invalidate,
         .drop_attributes = fuse_server_drop_attributes,
@@ -200,6 +226,8 @@ static int start_core(struct mount_command *c)
     int rc = mount_source_open(&c->source, is_patient ? a->timeout_ms : 0, &options);
     if (rc != 0)
         return rc;
+    if (options.squashes_root && (c->flags & MOUNT_IDMAP) != 0)
+        return journal_admin_fail(a, DFS_EINVAL, "a key that squashes must know each caller, so leave out the mount option idmap");
     if (options.rejects_changes)
         fuse_server_reject_changes(c->server);
     if (options.squashes_all)
@@ -211,12 +239,16 @@ static int start_core(struct mount_command *c)
     mount_start(c->mount, begin(&c->starting));
     int error = await_start(c);
     c->is_started = error == 0;
+    if (error == 0)
+        error = find_directory(c);
+    mount_process_report_errno(error);
     if (error == ENODEV)
         return journal_admin_fail(a, DFS_ENOTFOUND, "there is no file system '%s'; `dfs fs ls` lists them", c->source.name);
     if (error == EUSERS)
         return journal_admin_fail(a, DFS_EBUSY, "'%.200s' has too many mounts already; see `dfs fs clients`", c->text);
-    if (error == 0)
-        error = find_directory(c);
+    if (error == EBUSY)
+        return journal_admin_fail(a, DFS_EBUSY, "'%.200s' is mounted exclusively elsewhere; see `dfs fs clients %s`", c->text,
+                                  c->source.name);
     return error == 0 ? 0 : journal_admin_fail(a, DFS_EIO, "cannot open '%.200s': %s", c->text, strerror(error));
 }
 
@@ -269,7 +301,13 @@ static int mount_once(struct mount_command *c)
 static int start(struct mount_command *c)
 {
     struct journal_admin *a = &c->source.fs.client.admin;
-    const struct fuse_server_options options = {a->client.objects->loop, c->text, c->mount_point, c->flags, on_ended, c};
+    const struct fuse_server_options options = {.loop = a->client.objects->loop,
+                                                .source = c->text,
+                                                .mount_point = c->mount_point,
+                                                .flags = c->flags,
+                                                .ended = on_ended,
+                                                .arg = c,
+                                                .words = bytes_str(c->config->tool.mount_options)};
     int rc = check_not_mounted(c);
 
     if (rc == 0)

@@ -41,11 +41,15 @@ static bool is_option_of_command(const char *word)
 /* Returns false if there are too many. */
 static bool translate_options(struct translation *t, char *options)
 {
+    struct bytes list = bytes_str(options);
     unsigned flags = 0;
 
     if (strlen(options) >= OPTIONS_BYTES_MAX - 1)
         return false;
-    for (const char *word; (word = strsep(&options, ",")) != NULL;) {
+    for (struct bytes next; mount_flags_next(&list, &next);) {
+        char *word = options + (next.p - options);
+
+        word[next.n] = '\0';
         if (is_option_of_command(word)) {
             if (t->argc == WORDS_MAX - 3)
                 return false;

@@ -2,7 +2,9 @@
 
 #include <event2/event.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
@@ -14,6 +16,7 @@
 #include "net/sys/eintr.h"
 #include "net/sys/log.h"
 #include "net/sys/system_log.h"
+#include "net/text/ascii.h"
 #include "net/tls/renewal.h"
 
 static _Noreturn void wait_for_child(pid_t child, int fd)
@@ -82,6 +85,18 @@ int mount_process_take_signals(struct mount_process *p, struct loop *loop)
         return dfs_err_from_errno(errno);
     p->signals = event_new(loop_base(loop), fd, EV_READ | EV_PERSIST, on_signal, p);
     return p->signals != NULL && event_add(p->signals, NULL) == 0 ? 0 : DFS_ENOMEM;
+}
+
+void mount_process_report_errno(int error)
+{
+    const char *text = getenv(MOUNT_ERRNO_VARIABLE);
+    uint64_t fd;
+
+    if (text == NULL || !bytes_u64(bytes_str(text), &fd) || fd > INT_MAX)
+        return;
+    if (write((int)fd, &error, sizeof error) == -1)
+        log_warning("cannot write to " MOUNT_ERRNO_VARIABLE ": %m");
+    close((int)fd);
 }
 
 void mount_process_ready(struct mount_process *p)

@@ -6,6 +6,9 @@
 
 #include "net/sys/loop.h"
 
+/* The exit status is 1 after any error.  A parent that needs the cause names the descriptor of a file in this variable. */
+#define MOUNT_ERRNO_VARIABLE "MOUNT_ERRNO_FD"
+
 struct mount_process {
     /* The caller sets these before mount_process_take_signals(). */
     void (*signalled)(void *arg, int number); /* SIGTERM, SIGINT or SIGHUP */
@@ -22,6 +25,8 @@ struct mount_process {
 int mount_process_start(struct mount_process *p, bool detaches);
 /* Until then, a signal ends the process.  Returns 0 or DFS_E*. */
 int mount_process_take_signals(struct mount_process *p, struct loop *loop);
+/* If the parent has passed such a file, writes this int to it, and closes it.  It is 0, or why the source cannot be opened. */
+void mount_process_report_errno(int error);
 /* Tells systemd and the parent.  A detached process leaves its session and its standard files. */
 void mount_process_ready(struct mount_process *p);
 /* Before the loop is freed. */

@@ -61,14 +61,48 @@ int content_check_list(struct content_check *c)
     return c->inventory.is_known != NULL ? 0 : out_of_memory(c);
 }
 
+static bool are_all_volumes_online(const struct content_check *c)
+{
+    struct collection_scan scan = {.masters = c->report->options->server};
+
+    return collection_scan_run(&scan) == 0 && scan.incomplete[0] == '\0';
+}
+
+/* The masters cannot look up a volume whose servers are down, either. */
+static bool has_lost_volume(struct content_check *c, const struct fid *fid)
+{
+    return needle_probe(c->admin, fid) == DFS_ENOVOLUME && are_all_volumes_online(c);
+}
+
+/* Adds the needles of volumes that the cluster no longer has to `absent`, so that their owners are named.  DFS_ENOMEM. */
+static int add_needles_of_lost_volumes(struct content_check *c, const struct fid_list *unreadable, struct fid_list *absent)
+{
+    bool is_lost = false;
+    int rc = 0;
+
+    if (unreadable->count == 0 || !are_all_volumes_online(c))
+        return 0;
+    for (size_t i = 0; i < unreadable->count && rc == 0; i++) {
+        const struct fid *fid = &unreadable->v[i];
+
+        if (i == 0 || fid->volume_id != unreadable->v[i - 1].volume_id)
+            is_lost = has_lost_volume(c, fid);
+        if (is_lost)
+            rc = fid_list_add(absent, *fid, 1);
+    }
+    return rc;
+}
+
 int content_check_probe(struct content_check *c, struct fid_list *needles, struct fid_list *absent, struct fid_list *unreadable,
                         struct fid_list *own)
 {
     fid_list_sort(needles);
     if (needles_probe_date(c->admin, needles, absent, unreadable, c->date_s, own) != 0)
         return out_of_memory(c);
-    fid_list_sort(absent);
     fid_list_sort(unreadable);
+    if (add_needles_of_lost_volumes(c, unreadable, absent) != 0)
+        return out_of_memory(c);
+    fid_list_sort(absent);
     if (unreadable->count != 0)
         check_report_add(c->report, FAULT_UNVERIFIED, (struct check_subject){.fid = unreadable->v}, "%s unavailable, such as %s",
                          phrase_count(unreadable->count, "needle is", "needles are").text, needle_name_of(unreadable->v).text);

@@ -40,7 +40,8 @@ struct needle_name needle_name_of(const struct fid *fid);
 /* Fills the inventory. */
 int content_check_list(struct content_check *c);
 /* Sorts the needles, asks for each, and leaves the sorted lists of those that do not exist and of those that could not be asked
- * for. `own` may be NULL, or gets those that the service has written. */
+ * for.  A needle of a volume that the cluster no longer has is in both.  `own` may be NULL, or gets those that the service has
+ * written. */
 int content_check_probe(struct content_check *c, struct fid_list *needles, struct fid_list *absent, struct fid_list *unreadable,
                         struct fid_list *own);
 /* Marks the dead needles of a partition, after its rows.  It also proves that the pin has lasted until now, and so that what was

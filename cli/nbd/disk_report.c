@@ -253,6 +253,17 @@ static void print_holder(const struct root_read *disk)
     }
 }
 
+/* The live bytes of a clone include its parent's, so the difference is only a lower bound. */
+static void print_dead(const struct root_read *disk)
+{
+    const struct journal_usage *usage = &disk->reg.usage;
+    uint64_t dead_bytes = usage->stored_bytes - min_u64(usage->stored_bytes, usage->live_bytes);
+
+    printf("dead:         %s%s of the stored bytes, which cleaning frees", disk->root.parent_id != 0 ? "at least " : "",
+           phrase_bytes(dead_bytes).text);
+    printf("%s\n", disk->root.pins.count != 0 ? " once what is listed below has been removed or replaced" : "");
+}
+
 static void info_as_text(const struct root_read *disk, const struct registers *all)
 {
     static const char *const headings[PIN_USES] = {"snapshot:", "clone:", "backup:", "trash:"};
@@ -272,6 +283,7 @@ static void info_as_text(const struct root_read *disk, const struct registers *a
            disk->root.parent_id != 0 ? ", without the blocks of the parent" : "");
     printf("pinned:       %s per replica that only snapshots, clones, backups and the trash keep\n",
            phrase_bytes(usage->pinned_bytes).text);
+    print_dead(disk);
     for (enum pin_use use = 0; use < PIN_USES; use++) {
         for (uint32_t i = 0; i < pins->count; i++) {
             struct label name;

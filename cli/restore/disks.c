@@ -1,4 +1,6 @@
 /* Restores and lists nbd:// addresses.  cli/nbd/disk_restore.c does the copying. */
+#include <stdio.h>
+
 #include "cli/nbd/disk_copy.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/restore/kinds.h"
@@ -53,6 +55,14 @@ static int check_replaceable(struct worker *w, uint64_t id)
     return rc;
 }
 
+static void print_omitted_snapshots(const struct worker *w, const struct journal_root *root)
+{
+    for (uint32_t i = 0; i < root->pins.count; i++)
+        if (pin_is_snapshot(root->pins.v[i].name))
+            printf("%s a snapshot, which has the address " DISK_SCHEME "%s@%s\n",
+                   w->run->options->dry_run ? "would leave out" : "left out", root->name, root->pins.v[i].name);
+}
+
 static int restore(struct worker *w)
 {
     const struct tool_options *o = w->run->options;
@@ -78,6 +88,8 @@ static int restore(struct worker *w)
         if (rc != 0)
             return rc;
     }
+    if (pin == NULL)
+        print_omitted_snapshots(w, root);
     if (o->dry_run) {
         worker_count_restored(w, pin != NULL ? pin->live_bytes : root->usage.live_bytes);
         return 0;

@@ -1,5 +1,5 @@
-/* Restores fs:// addresses in three jobs: the directories and the files with one name, then the files with several names, and then
- * the times of the directories. */
+/* Restores fs:// addresses in four jobs: the directories and the files with one name, then the files with several names, then
+ * those that have not fitted in a quota before others had shrunk, and then the times of the directories. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -8,6 +8,8 @@
 #include "cli/fs/fs_commands.h"
 #include "cli/restore/inode_copy.h"
 #include "cli/restore/kinds.h"
+#include "cli/restore/omissions.h"
+#include "cli/restore/quota_plan.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -18,6 +20,7 @@
 struct directory {
     STAILQ_ENTRY(directory) link;
     uint64_t saved_id, id;
+    uint64_t subvolume; /* in the target, or 0 */
     bool is_selected;   /* false: it only lies above the address */
     bool is_new;        /* so its names need no lookup */
     bool is_unfinished; /* it is to get its saved times */
@@ -32,7 +35,14 @@ struct name {
 
     /* What has the name now. */
     uint64_t present_id; /* 0: nothing */
+    uint64_t present_bytes;
+    uint32_t present_links;
     bool is_same, is_directory;
+};
+
+struct name_list {
+    struct name *v; /* it owns their texts */
+    size_t count, cap;
 };
 
 struct tree_restore {
@@ -41,15 +51,34 @@ struct tree_restore {
 
     pthread_mutex_t lock; /* for the growth of the two lists */
     STAILQ_HEAD(, directory) directories;
-    struct name *links; /* of the inodes that have several */
-    size_t link_count, link_cap;
+    struct name_list postponed; /* for the next job */
+    struct quota_plan quotas;
 
     /* The position of the present job. */
     struct directory *visited;
     struct saved_scan entries; /* of that directory */
     bool has_entries;
-    size_t next_link;
+    struct name_list names; /* that the job before it has postponed */
+    size_t next_name;
+    bool is_last_chance; /* for those */
 };
+
+static bool ends_with_slash(const char *address)
+{
+    return address[0] != '\0' && address[strlen(address) - 1] == '/';
+}
+
+/* As for cp, the source keeps its name in a target that ends with a slash. */
+static const char *append_name(const struct fs_address *from, struct fs_address *to)
+{
+    const char *name = basename(from->path);
+    size_t used = strlen(to->path);
+
+    if (used + 1 + strlen(name) > FS_TARGET_MAX)
+        return "a path has at most 4,095 bytes";
+    snprintf(to->path + used, sizeof to->path - used, "/%s", name);
+    return NULL;
+}
 
 static const char *parse(const char *address, const struct tool_options *o, struct fs_address *from, struct fs_address *to)
 {
@@ -57,9 +86,13 @@ static const char *parse(const char *address, const struct tool_options *o, stru
 
     if (why == NULL)
         why = fs_address_parse(o->restore_to[0] != '\0' ? o->restore_to : address, to);
-    if (why == NULL && to->path[0] == '\0')
+    if (why != NULL)
+        return why;
+    if (to->path[0] == '\0')
         memcpy(to->path, from->path, sizeof to->path);
-    return why;
+    else if (ends_with_slash(o->restore_to) && !ends_with_slash(address) && from->path[0] != '\0')
+        return append_name(from, to);
+    return NULL;
 }
 
 static const char *check(const char *address, const struct tool_options *o)
@@ -135,9 +168,13 @@ static int examine(struct worker *w, const struct tree_restore *t, const Fs__Ino
         return rc;
     n->present_id = present->id;
     n->is_directory = S_ISDIR(present->mode);
-    n->is_same = looks_the_same(saved, present);
-    if (n->is_same && w->run->options->overwrite)
-        n->is_same = is_unchanged(saved, present) && is_readable(w, t, saved);
+    n->present_bytes = present->live_bytes;
+    n->present_links = present->links;
+    if (!looks_the_same(saved, present))
+        return 0;
+    if (!w->run->options->overwrite)
+        return inode_has_saved_xattrs(w, &t->copy, saved, n->present_id, &n->is_same);
+    n->is_same = is_unchanged(saved, present) && is_readable(w, t, saved);
     return 0;
 }
 
@@ -168,9 +205,76 @@ static int restore_name(struct worker *w, const struct tree_restore *t, const Fs
     return rc == EEXIST ? 0 : rc;
 }
 
-/* Restores an inode that is no directory, with all its selected names. */
-static int restore_file(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, struct name *names, size_t count)
+static int postpone(struct tree_restore *t, const struct name *n)
 {
+    struct name_list *list = &t->postponed;
+    const struct name copy = {.saved_id = n->saved_id, .parent = n->parent, .text = strdup(n->text)};
+
+    pthread_mutex_lock(&t->lock);
+    bool has_room = copy.text != NULL && ARRAY_RESERVE(list->v, list->cap, list->count + 1);
+    if (has_room)
+        list->v[list->count++] = copy;
+    else
+        free(copy.text);
+    pthread_mutex_unlock(&t->lock);
+    return has_room ? 0 : DFS_ENOMEM;
+}
+
+static bool is_written(const struct worker *w, const struct name *n)
+{
+    return !n->is_same && !n->is_directory && (n->present_id == 0 || w->run->options->overwrite);
+}
+
+/* Whether the inode at the last of these names loses its last link with that one. */
+static bool frees_inode(const struct name *names, size_t last)
+{
+    uint32_t lost_links = 1;
+
+    if (names[last].present_id == 0)
+        return false;
+    for (size_t i = 0; i < last && lost_links < names[last].present_links; i++)
+        lost_links += names[i].present_id == names[last].present_id;
+    return lost_links == names[last].present_links;
+}
+
+/* `exists` says that the target has the saved inode already. */
+static struct quota_need need_of(const struct worker *w, const Fs__Inode *saved, const struct name *names, size_t count,
+                                 bool exists)
+{
+    struct quota_need need = {.subvolume = names[0].parent->subvolume};
+
+    for (size_t i = 0; i < count; i++) {
+        if (!is_written(w, &names[i]))
+            continue;
+        if (!exists) {
+            need.bytes += (int64_t)min_u64(saved->live_bytes, FS_FILE_BYTES_MAX);
+            need.files++;
+            exists = true;
+        }
+        if (frees_inode(names, i)) {
+            need.bytes -= (int64_t)min_u64(names[i].present_bytes, FS_FILE_BYTES_MAX);
+            need.files--;
+        }
+    }
+    return need;
+}
+
+static int postpone_or_stop(struct worker *w, struct tree_restore *t, const struct name *names, size_t count)
+{
+    int rc = 0;
+
+    if (t->is_last_chance)
+        return DFS_ECANCELLED;
+    w->cause[0] = '\0';
+    for (size_t i = 0; i < count && rc == 0; i++)
+        rc = postpone(t, &names[i]);
+    return rc;
+}
+
+/* Restores an inode that is no directory, with all its selected names. */
+static int restore_file(struct worker *w, struct tree_restore *t, const Fs__InodeRow *saved, struct name *names, size_t count)
+{
+    bool has_failed = false;
     uint64_t id = 0;
 
     for (size_t i = 0; i < count; i++) {
@@ -181,13 +285,23 @@ static int restore_file(struct worker *w, const struct tree_restore *t, const Fs
         if (names[i].is_same)
             id = names[i].present_id;
     }
-    for (size_t i = 0; i < count; i++) {
-        int rc = restore_name(w, t, saved, &names[i], &id);
+    const struct quota_need need = need_of(w, saved->inode, names, count, id != 0);
+    int rc = quota_plan_reserve(w, &t->copy, &t->quotas, need);
 
+    if (rc == EDQUOT)
+        return postpone_or_stop(w, t, names, count);
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < count; i++) {
+        rc = restore_name(w, t, saved, &names[i], &id);
         if (rc == DFS_ECANCELLED)
             return rc;
+        has_failed |= rc != 0;
         worker_report(w, rc);
     }
+    /* If only some names have failed, the reservation stays. */
+    if (!has_failed || id == 0)
+        quota_plan_settle(&t->quotas, need, !has_failed);
     return 0;
 }
 
@@ -210,17 +324,43 @@ static int add_directory(struct worker *w, struct tree_restore *t, const struct 
     return 0;
 }
 
-/* A directory that exists keeps its attributes, unless an interrupted restore has created it, or it is to be overwritten. */
-static int reuse_directory(struct worker *w, const struct tree_restore *t, const Fs__Inode *saved, struct directory *d)
+static int report_difference(struct worker *w, const struct tree_restore *t, const Fs__Inode *saved, const Fs__Inode *present)
 {
+    bool is_same = saved->mode == present->mode && saved->uid == present->uid && saved->gid == present->gid &&
+                   saved->xattrs == present->xattrs;
     int rc = 0;
 
-    if (w->run->options->dry_run)
-        return 0;
-    if (d->is_selected && w->run->options->overwrite)
-        d->is_unfinished = true;
-    if (!d->is_unfinished)
+    if (is_same)
+        rc = inode_has_saved_xattrs(w, &t->copy, saved, present->id, &is_same);
+    if (rc != 0 || is_same)
+        return rc;
+    if (w->run->options->overwrite)
+        printf("would restore the owner, mode, ACLs and extended attributes of %s\n", w->name);
+    else
+        printf("%s keeps an owner, mode, ACL or extended attribute that differs from the backup; -overwrite restores them\n",
+               w->name);
+    return 0;
+}
+
+/* A directory that exists keeps its attributes, unless an interrupted restore has created it, or it is to be overwritten.  Only the
+ * numbers of `present` are used. */
+static int reuse_directory(struct worker *w, const struct tree_restore *t, const Fs__Inode *saved, const Fs__Inode *present,
+                           struct directory *d)
+{
+    const struct tool_options *o = w->run->options;
+    bool overwrites = d->is_selected && o->overwrite;
+    bool has_xattrs = present->xattrs != 0;
+    int rc = 0;
+
+    if (!d->is_unfinished && has_xattrs)
         rc = directory_is_unfinished(w, &t->copy, d->id, &d->is_unfinished);
+    if (rc == 0 && d->is_selected && !d->is_unfinished && (o->dry_run || !overwrites))
+        rc = report_difference(w, t, saved, present);
+    if (rc != 0 || o->dry_run)
+        return rc;
+    d->is_unfinished |= overwrites;
+    if (overwrites && has_xattrs)
+        rc = directory_remove_other_xattrs(w, &t->copy, saved, d->id);
     if (rc == 0 && d->is_unfinished)
         rc = directory_adopt(w, &t->copy, saved, d->id);
     if (rc == 0 && d->is_selected)
@@ -297,6 +437,27 @@ static int copy_subvolume(struct worker *w, const struct tree_restore *t, const 
     return directory_adopt(w, &t->copy, root, *id);
 }
 
+static int create_directory(struct worker *w, struct tree_restore *t, const Fs__InodeRow *saved, const struct name *n,
+                            struct directory *d)
+{
+    const struct quota_need need = {.subvolume = n->parent->subvolume, .files = 1};
+    int rc = quota_plan_reserve(w, &t->copy, &t->quotas, need);
+
+    if (rc != 0)
+        return rc == EDQUOT ? DFS_ECANCELLED : rc;
+    d->is_new = true;
+    d->is_unfinished = true;
+    if (becomes_subvolume(saved, n, d->is_selected) && !w->run->options->dry_run) {
+        rc = copy_subvolume(w, t, saved->inode, n->text, &d->id);
+        d->subvolume = d->id;
+    } else {
+        rc = inode_copy(w, &t->copy, saved, place_of(n), &d->id);
+        d->subvolume = need.subvolume;
+    }
+    quota_plan_settle(&t->quotas, need, rc == 0);
+    return rc;
+}
+
 static int restore_directory(struct worker *w, struct tree_restore *t, const Fs__InodeRow *saved, const struct name *n,
                              bool is_selected, const struct directory **out)
 {
@@ -309,18 +470,16 @@ static int restore_directory(struct worker *w, struct tree_restore *t, const Fs_
     if (present != NULL && !S_ISDIR(present->mode))
         return worker_reject(w, "it is not a directory: rename it, or use -to with a new name");
     if (present != NULL) {
-        d.id = present->id;
-        if (present->subvolume == present->id && becomes_subvolume(saved, n, is_selected))
+        const Fs__Inode found = *present;
+
+        d.id = found.id;
+        d.subvolume = found.subvolume;
+        if (found.subvolume == found.id && becomes_subvolume(saved, n, is_selected))
             rc = root_is_unused(w, t, d.id, &d.is_unfinished);
         if (rc == 0)
-            rc = reuse_directory(w, t, saved->inode, &d);
+            rc = reuse_directory(w, t, saved->inode, &found, &d);
     } else {
-        d.is_new = true;
-        d.is_unfinished = true;
-        if (becomes_subvolume(saved, n, is_selected) && !w->run->options->dry_run)
-            rc = copy_subvolume(w, t, saved->inode, n->text, &d.id);
-        else
-            rc = inode_copy(w, &t->copy, saved, place_of(n), &d.id);
+        rc = create_directory(w, t, saved, n, &d);
     }
     if (rc == EEXIST)
         return worker_reject(w, "another program has just created it: run the command again");
@@ -375,19 +534,6 @@ static int take_entry(void *arg, struct worker *w, void **item)
     }
 }
 
-static int defer_link(struct tree_restore *t, struct name n)
-{
-    n.text = strdup(n.text);
-    pthread_mutex_lock(&t->lock);
-    bool has_room = n.text != NULL && ARRAY_RESERVE(t->links, t->link_cap, t->link_count + 1);
-    if (has_room)
-        t->links[t->link_count++] = n;
-    else
-        free(n.text);
-    pthread_mutex_unlock(&t->lock);
-    return has_room ? 0 : DFS_ENOMEM;
-}
-
 static int restore_entry(void *arg, struct worker *w, void *item)
 {
     struct tree_restore *t = arg;
@@ -407,7 +553,7 @@ static int restore_entry(void *arg, struct worker *w, void *item)
     if (S_ISDIR(saved->inode->mode))
         return restore_directory(w, t, saved, &n, true, &added);
     if (saved->inode->links > 1)
-        return defer_link(t, n);
+        return postpone(t, &n);
     return restore_file(w, t, saved, &n, 1);
 }
 
@@ -415,26 +561,26 @@ static size_t count_names(const struct tree_restore *t, const struct name *first
 {
     size_t count = 1;
 
-    while (first + count < t->links + t->link_count && first[count].saved_id == first->saved_id)
+    while (first + count < t->names.v + t->names.count && first[count].saved_id == first->saved_id)
         count++;
     return count;
 }
 
-static int take_links(void *arg, struct worker *w, void **item)
+static int take_postponed(void *arg, struct worker *w, void **item)
 {
     struct tree_restore *t = arg;
 
     (void)w;
-    if (t->next_link == t->link_count)
+    if (t->next_name == t->names.count)
         return DFS_ENOTFOUND;
-    *item = &t->links[t->next_link];
-    t->next_link += count_names(t, *item);
+    *item = &t->names.v[t->next_name];
+    t->next_name += count_names(t, *item);
     return 0;
 }
 
-static int restore_links(void *arg, struct worker *w, void *item)
+static int restore_postponed(void *arg, struct worker *w, void *item)
 {
-    const struct tree_restore *t = arg;
+    struct tree_restore *t = arg;
     struct name *first = item;
     Fs__InodeRow *saved;
     int rc = saved_tree_inode(&t->copy.source, first->saved_id, &w->arena, &saved);
@@ -470,13 +616,36 @@ static int finish_directory(void *arg, struct worker *w, void *item)
     return directory_finish(w, &t->copy, saved->inode, d->id);
 }
 
+static void release_names(struct name_list *list)
+{
+    for (size_t i = 0; i < list->count; i++)
+        free(list->v[i].text);
+    free(list->v);
+    *list = (struct name_list){0};
+}
+
+/* The usage is read again, because it has included what an interrupted run had left. */
+static void run_postponed(struct restore_run *run, struct tree_restore *t)
+{
+    if (t->postponed.count == 0)
+        return;
+    t->names = t->postponed;
+    t->next_name = 0;
+    t->postponed = (struct name_list){0};
+    if (!run->options->dry_run)
+        quota_plan_clear(&t->quotas);
+    qsort(t->names.v, t->names.count, sizeof *t->names.v, order_by_u64);
+    restore_run_job(run,
+                    &(struct restore_job){.service = FS_SERVICE, .arg = t, .take = take_postponed, .restore = restore_postponed});
+    release_names(&t->names);
+}
+
 static void run_jobs(struct restore_run *run, struct tree_restore *t)
 {
     restore_run_job(run, &(struct restore_job){.service = FS_SERVICE, .arg = t, .take = take_entry, .restore = restore_entry});
-    if (t->link_count != 0) {
-        qsort(t->links, t->link_count, sizeof *t->links, order_by_u64);
-        restore_run_job(run, &(struct restore_job){.service = FS_SERVICE, .arg = t, .take = take_links, .restore = restore_links});
-    }
+    run_postponed(run, t);
+    t->is_last_chance = true;
+    run_postponed(run, t);
     if (run->options->dry_run)
         return;
     t->visited = NULL;
@@ -517,6 +686,19 @@ static int open_target(struct worker *w, struct tree_restore *t, const Fs__Inode
     return 0;
 }
 
+static int reuse_root(struct worker *w, const struct tree_restore *t, const Fs__Inode *saved, struct directory *d)
+{
+    Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = FS_ROOT_ID);
+    Fs__Inode *present;
+    int rc = tree_call_for_inode(w, &t->copy, FS_CALL(GET_INODE, get_inode, get), 0, &present);
+
+    if (rc != 0)
+        return rc;
+    const Fs__Inode found = *present;
+
+    return reuse_directory(w, t, saved, &found, d);
+}
+
 static int restore_root(struct worker *w, struct tree_restore *t, const Fs__Inode *saved, const struct directory **out)
 {
     struct directory d = {.saved_id = FS_ROOT_ID, .is_selected = t->to.path[0] == '\0'};
@@ -527,8 +709,8 @@ static int restore_root(struct worker *w, struct tree_restore *t, const Fs__Inod
     d.id = d.is_new ? 0 : FS_ROOT_ID;
     if (rc == 0 && d.is_selected && !d.is_new && !d.is_unfinished)
         rc = root_is_unused(w, t, FS_ROOT_ID, &d.is_unfinished);
-    if (rc == 0)
-        rc = reuse_directory(w, t, saved, &d);
+    if (rc == 0 && !d.is_new)
+        rc = reuse_root(w, t, saved, &d);
     if (rc != 0)
         return rc;
     return add_directory(w, t, &d, out);
@@ -577,7 +759,7 @@ static int restore_path(struct worker *w, struct tree_restore *t, const Fs__Inod
     if (rc == 0 && !is_same_path)
         rc = find_strictest_ancestor(w, t, &above);
     while (rc == 0 && rest.n != 0 && bytes_split(&rest, '/', &component)) {
-        struct name n = {.parent = parent, .text = arena_text(&w->arena, component)};
+        struct name n = {.saved_id = top->inode->id, .parent = parent, .text = arena_text(&w->arena, component)};
         bool is_top = rest.n == 0;
 
         if (n.text == NULL)
@@ -595,7 +777,7 @@ static int restore_path(struct worker *w, struct tree_restore *t, const Fs__Inod
 
 static int restore(struct worker *w)
 {
-    struct tree_restore t = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    struct tree_restore t = {.lock = PTHREAD_MUTEX_INITIALIZER, .quotas.lock = PTHREAD_MUTEX_INITIALIZER};
     Fs__InodeRow *top;
 
     STAILQ_INIT(&t.directories);
@@ -607,14 +789,16 @@ static int restore(struct worker *w)
         rc = restore_path(w, &t, top);
     if (rc == 0)
         run_jobs(w->run, &t);
+    if (rc == 0 && !w->run->is_stopped)
+        rc = omissions_print(w, &t.copy, top->inode);
 
     for (struct directory *d = STAILQ_FIRST(&t.directories), *next; d != NULL; d = next) {
         next = STAILQ_NEXT(d, link);
         free(d);
     }
-    for (size_t i = 0; i < t.link_count; i++)
-        free(t.links[i].text);
-    free(t.links);
+    release_names(&t.postponed);
+    quota_plan_clear(&t.quotas);
+    pthread_mutex_destroy(&t.quotas.lock);
     saved_map_close(t.copy.source.rows);
     pthread_mutex_destroy(&t.lock);
     return rc;

@@ -27,6 +27,7 @@ int tree_call(struct worker *w, const struct tree_copy *t, Fs__Call *call, int e
     Fs__Result *result;
     int rc;
 
+    call->ignores_quotas = true;
     for (uint64_t waited_ms = 0;; waited_ms += ROOM_PAUSE_MS) {
         arena_release(&w->cluster.arena);
         rc = fs_admin_call(&w->cluster, &t->target, call, &result);
@@ -38,7 +39,11 @@ int tree_call(struct worker *w, const struct tree_copy *t, Fs__Call *call, int e
         *out = result;
     if (rc == 0 || rc == expected)
         return rc;
-    if (rc < 0 || rc == ENOSPC || rc == EDQUOT || rc == FS_REMOVED)
+    if (rc == EDQUOT)
+        return worker_fail(
+            w, "%s; with a gateway of release 0.4.0, a copy needs room beside the file that it replaces, so raise the quota",
+            strerror(rc));
+    if (rc < 0 || rc == ENOSPC || rc == FS_REMOVED)
         return worker_call_failed(w);
     return worker_reject(w, "%s", w->cluster.client.admin.error);
 }
@@ -99,6 +104,33 @@ static int copy_xattrs(struct inode_pair *p)
     return saved_map_each(p->tree->source.rows, row_of_number(&k, FS_ROW_XATTR, p->saved->id), copy_xattr, p);
 }
 
+/* ENODATA: it differs. */
+static int compare_xattr(void *arg, struct arena *a, struct saved_row row)
+{
+    const struct inode_pair *p = arg;
+    struct bytes name = bytes_of(row.key.p + ROW_HEAD_BYTES, row.key.n - ROW_HEAD_BYTES);
+    Fs__GetXattr *get = FS_MESSAGE(GetXattr, get_xattr, .inode = p->id, .name = fs_binary(name));
+    Fs__Result *result;
+    int rc = tree_call(p->worker, p->tree, FS_CALL(GET_XATTR, get_xattr, get), ENODATA, &result);
+
+    (void)a;
+    if (rc != 0)
+        return rc;
+    return bytes_eq(fs_bytes(result->value), row.value) ? 0 : ENODATA;
+}
+
+int inode_has_saved_xattrs(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id, bool *out)
+{
+    struct inode_pair p = {.worker = w, .tree = t, .saved = saved, .id = id};
+    struct row_key k;
+    int rc = 0;
+
+    if (saved->xattrs != 0)
+        rc = saved_map_each(t->source.rows, row_of_number(&k, FS_ROW_XATTR, saved->id), compare_xattr, &p);
+    *out = rc == 0;
+    return rc == ENODATA ? 0 : rc;
+}
+
 /* ---- directories ---- */
 
 static int set_unfinished(const struct inode_pair *p, bool is_unfinished)
@@ -119,6 +151,44 @@ int directory_adopt(struct worker *w, const struct tree_copy *t, const Fs__Inode
         rc = copy_xattrs(&p);
     if (rc == 0)
         rc = copy_attributes(&p);
+    return rc;
+}
+
+static int remove_unless_saved(const struct inode_pair *p, struct bytes name)
+{
+    Fs__SetXattr *removal = FS_MESSAGE(SetXattr, set_xattr, .inode = p->id, .name = fs_binary(name), .removes = true);
+    struct arena arena = {0};
+    struct bytes value;
+    struct row_key k;
+
+    if (name.n == 0 || name.n > FS_NAME_MAX || bytes_eq(name, BYTES_LIT(UNFINISHED_XATTR)))
+        return 0;
+    int rc = saved_map_get(p->tree->source.rows, row_of_key(&k, FS_ROW_XATTR, p->saved->id, name), &arena, &value);
+
+    arena_release(&arena);
+    if (rc != DFS_ENOTFOUND)
+        return rc;
+    rc = tree_call(p->worker, p->tree, FS_CALL(SET_XATTR, set_xattr, removal), ENODATA, NULL);
+    return rc == ENODATA ? 0 : rc;
+}
+
+/* The mode comes first, because without its ACL the owning group gets the rights of the mask. */
+int directory_remove_other_xattrs(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id)
+{
+    const struct inode_pair p = {.worker = w, .tree = t, .saved = saved, .id = id};
+    Fs__Result *result;
+    int rc = copy_attributes(&p);
+
+    if (rc == 0)
+        rc = tree_call(w, t, FS_CALL(GET_XATTR, get_xattr, FS_MESSAGE(GetXattr, get_xattr, .inode = id)), 0, &result);
+    if (rc != 0 || result->value.len == 0)
+        return rc;
+    struct bytes names = bytes_of(arena_text(&w->arena, fs_bytes(result->value)), result->value.len);
+
+    if (names.p == NULL)
+        return DFS_ENOMEM;
+    for (struct bytes name; rc == 0 && bytes_split(&names, '\0', &name);)
+        rc = remove_unless_saved(&p, name);
     return rc;
 }
 

@@ -17,7 +17,8 @@ struct place {
     struct bytes name;
 };
 
-/* Calls the target.  `expected` is an errno that is returned without a cause, or 0.  The result is valid until the next call. */
+/* Calls the target, which ignores its quotas; see quota_plan.h.  `expected` is an errno that is returned without a cause, or 0. The
+ * result is valid until the next call. */
 int tree_call(struct worker *w, const struct tree_copy *t, Fs__Call *call, int expected, Fs__Result **out);
 /* The same for a call whose result begins with an inode. */
 int tree_call_for_inode(struct worker *w, const struct tree_copy *t, Fs__Call *call, int expected, Fs__Inode **out);
@@ -28,8 +29,13 @@ int inode_copy(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *
 /* The same for a further name of an inode of the target. */
 int inode_link(struct worker *w, const struct tree_copy *t, uint64_t id, struct place to);
 
+/* Whether an inode of the target has all the saved xattrs with their values.  It may have others too. */
+int inode_has_saved_xattrs(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id, bool *out);
+
 /* Marks a directory of the target as unfinished, and gives it the saved attributes and xattrs. */
 int directory_adopt(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id);
+/* Gives it the saved attributes, and removes the xattrs that the saved one lacks, ACLs included, but not the mark. */
+int directory_remove_other_xattrs(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id);
 /* Whether a restore has marked it, and has yet to finish it. */
 int directory_is_unfinished(struct worker *w, const struct tree_copy *t, uint64_t id, bool *out);
 /* Sets its times again, which its new entries have changed, and removes the mark. */

@@ -33,15 +33,36 @@ struct key_restore {
     uint64_t newest_version; /* the number of the newest version there, or UINT64_MAX */
 };
 
+static bool is_folder(const char *key)
+{
+    return key[0] != '\0' && key[strlen(key) - 1] == '/';
+}
+
+/* As for `aws s3 cp`, an object keeps the last part of its key in a target that ends with a slash. */
+static const char *append_name(const struct s3_address *from, struct s3_address *to)
+{
+    const char *name = basename(from->key);
+    size_t used = strlen(to->key);
+
+    if (used + strlen(name) > S3_KEY_MAX)
+        return "a key has at most 1,024 bytes";
+    snprintf(to->key + used, sizeof to->key - used, "%s", name);
+    return NULL;
+}
+
 static const char *parse(const char *address, const struct tool_options *o, struct bucket_copy *out)
 {
     const char *why = s3_address_parse(address, o->is_prefix, &out->from);
 
     if (why == NULL)
         why = s3_address_parse(o->restore_to[0] != '\0' ? o->restore_to : address, o->is_prefix, &out->to);
-    if (why == NULL && out->to.key[0] == '\0')
+    if (why != NULL)
+        return why;
+    if (out->to.key[0] == '\0')
         memcpy(out->to.key, out->from.key, sizeof out->to.key);
-    return why;
+    else if (!out->from.is_prefix && is_folder(out->to.key))
+        return append_name(&out->from, &out->to);
+    return NULL;
 }
 
 static const char *check(const char *address, const struct tool_options *o)

@@ -4,8 +4,10 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/s3/abort_uploads.h"
 #include "cli/s3/command_run.h"
 #include "cli/s3/policy_warnings.h"
+#include "cli/undo/since.h"
 #include "conf/option.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/call.h"
@@ -604,6 +606,27 @@ static int list_buckets(struct command_run *run)
     return rc;
 }
 
+static int abort_old_uploads(struct command_run *run)
+{
+    S3__BucketEntry *entry = NULL;
+    int rc = find_bucket(run, &entry);
+
+    if (rc != 0)
+        return rc;
+    return abort_uploads(run, entry, run->until_s);
+}
+
+static int run_abort(const char *tool, struct command_run *run)
+{
+    const char *text = run->options->until[0] != '\0' ? run->options->until : "1d";
+    time_t until = 0;
+
+    if (since_parse(text, (time_t)clock_wall_s(), &until) != 0)
+        return tool_usage(tool, "-until " SINCE_FORMS);
+    run->until_s = (uint64_t)until;
+    return command_run_step(tool, run, abort_old_uploads);
+}
+
 int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
 {
     static const char tool[] = "s3 bucket";
@@ -611,14 +634,19 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
     bool lists = argc == 0 || (argc == 1 && command_is_verb(argv[0], "list"));
     bool creates = argc == 2 && command_is_verb(argv[0], "new");
     bool removes = argc == 2 && command_is_verb(argv[0], "remove");
+    bool aborts = argc == 2 && strcmp(argv[0], "abort") == 0;
     bool has_settings = o->sets_public || o->sets_quota;
 
-    if (argc > 1 && !creates && !removes)
-        return tool_usage(tool, "expected `BUCKET`, `remove BUCKET`, or no name to list all");
+    if (argc > 1 && !creates && !removes && !aborts)
+        return tool_usage(tool, "expected `BUCKET`, `remove BUCKET`, `abort BUCKET`, or no name to list all");
     if (removes && has_settings)
         return tool_usage(tool, "-public and -quota do not apply to `remove`");
-    if (o->dry_run && !removes)
-        return tool_usage(tool, "-dryRun applies only to `remove`");
+    if (aborts && has_settings)
+        return tool_usage(tool, "-public and -quota do not apply to `abort`");
+    if (o->dry_run && !removes && !aborts)
+        return tool_usage(tool, "-dryRun applies only to `remove` and `abort`");
+    if (o->until[0] != '\0' && !aborts)
+        return tool_usage(tool, "-until applies only to `abort BUCKET`");
     if (lists && has_settings)
         return tool_usage(tool, "-public and -quota need the name of a bucket; for one called 'list', write s3://list");
     if (lists)
@@ -626,6 +654,8 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
     run.bucket_name = bucket_of_argument(argv[argc - 1]);
     if (!s3_is_bucket_name(run.bucket_name))
         return tool_usage(tool, "the name of a bucket has " S3_BUCKET_NAME_RULE);
+    if (aborts)
+        return run_abort(tool, &run);
     if (removes)
         return command_run_step(tool, &run, o->dry_run ? rehearse_removal : remove_bucket);
     run.may_lack_name = argc == 1 && strcmp(argv[0], "remove") == 0;

@@ -9,7 +9,7 @@
 int tool_s3_key(const struct tool_options *o, int argc, char **argv);
 /* argv: a key's name, a bucket and a right. */
 int tool_s3_allow(const struct tool_options *o, int argc, char **argv);
-/* argv: a bucket, "remove" and a bucket, or nothing to list all. */
+/* argv: a bucket, "remove" or "abort" and a bucket, or nothing to list all. */
 int tool_s3_bucket(const struct tool_options *o, int argc, char **argv);
 
 #endif

@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/undo/dropped.h"
 #include "needle/array.h"
 #include "needle/collection.h"
 #include "needle/err.h"
-#include "net/client/master_start.h"
 #include "net/health/findings.h"
 
 #define RESPONSE_BYTES_MAX (8u << 20)
@@ -67,6 +67,8 @@ bool trash_list_versions(struct trash_client *a, struct holdings volume, DfsPb__
     HOLDINGS_EACH(h, volume) {
         if (h->dropped_ns != 0)
             why = "its collection was dropped: name the collection with -collection";
+        if (holding_was_dropped_empty(h) && a->o->dry_run)
+            why = "it was removed without a live file, and only a run without -dryRun mounts it again";
         if (!h->member)
             continue;
         h->versions.count = 0;
@@ -174,6 +176,7 @@ static int visit(struct trash_client *a, struct holdings volume, const struct ve
 {
     if (volume.first == NULL)
         return DFS_ENOVOLUME;
+    dropped_restore_if_empty(a, volume);
     struct holding *own = calloc((size_t)(volume.end - volume.first), sizeof *own), *end = own;
     if (own == NULL)
         return DFS_ENOMEM;
@@ -253,13 +256,14 @@ static int take_legacy(struct trash_client *a, const MasterPb__DataNodeInfo *nod
     return rc;
 }
 
-static int query_server(void *arg, const MasterPb__DataNodeInfo *node)
+static int query_server(void *arg, const MasterPb__DataNodeInfo *node, bool is_near)
 {
     struct trash_client *a = arg;
     DfsPb__TrashRequest q = DFS_PB__TRASH_REQUEST__INIT;
     struct trash_server *s = calloc(1, sizeof *s);
     const char *url = node->address[0] != '\0' ? node->address : node->id;
 
+    (void)is_near;
     if (s == NULL || addr_parse(bytes_str(url), &s->addr) != 0) {
         TRASH_FAIL(a, "cannot query the server '%.100s'", url);
         free(s);
@@ -345,7 +349,6 @@ bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs
         a->status = tool_usage(a->tool, a->why);
         return false;
     }
-    masters_await_port(a->o->server, a->o->status_timeout_ms);
     a->client = tool_client(a->tool, a->o);
     a->status = a->client == NULL;
     if (a->client == NULL)

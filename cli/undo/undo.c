@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/undo/dropped.h"
 #include "cli/undo/since.h"
 #include "cli/undo/trash_client.h"
 #include "needle/check.h"
@@ -11,12 +12,9 @@
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
 
-#define SET_POLLS 300
 #define POLLS_IN_A_DROP 20
-#define SET_PAUSE_MS 100u
 #define REJECTED_S 60u
 #define REJECTED_PAUSE_MS 500u
-#define VERSION_OF_SETS 2 /* the masters' feature version from which each dfs volume has a replica set */
 
 struct undoing {
     struct trash_client trash_client;
@@ -171,76 +169,11 @@ static void undo_recent(struct trash_client *a, struct holdings volume)
 
 /* ---- dropped volumes ---- */
 
-/* The masters accept the volume again only when every replica has been dropped or its server retired. */
-static bool await_drop(struct trash_client *a, uint32_t volume_id)
-{
-    char waited_for[ADDR_TEXT_MAX];
-
-    for (int poll = 0; poll < (a->status == 0 ? SET_POLLS : 1); poll++) {
-        json_t *set = trash_replica_set(a, volume_id), *left = json_object_get(set, "Leftover");
-
-        waited_for[0] = '\0';
-        for (size_t i = 0; i < json_array_size(left); i++) {
-            const char *url = json_string_value(json_array_get(left, i));
-
-            if (url != NULL && !trash_server_is_retired(a, set, url))
-                (void)snprintf(waited_for, sizeof waited_for, "%s", url);
-        }
-        json_decref(set);
-        if (waited_for[0] == '\0')
-            return true;
-        clock_sleep_ms(SET_PAUSE_MS);
-    }
-    TRASH_FAIL(a, "volume %u waits for %s, which may have its newest replica", volume_id, waited_for);
-    return false;
-}
-
-/* True from the moment of the drop, which the servers carry out later, until the masters have accepted the volume again. */
-static bool lacks_set(struct trash_client *a, uint32_t volume_id)
-{
-    json_t *set = trash_replica_set(a, volume_id);
-    bool lacks = json_integer_value(json_object_get(set, "Level")) >= VERSION_OF_SETS &&
-                 json_array_size(json_object_get(set, "Sets")) == 0;
-
-    json_decref(set);
-    return lacks;
-}
-
-static void await_set(struct trash_client *a, uint32_t volume_id)
-{
-    for (int poll = 0; poll < (undoing_of(a)->met_drop ? POLLS_IN_A_DROP : SET_POLLS); poll++) {
-        if (!lacks_set(a, volume_id))
-            return;
-        clock_sleep_ms(SET_PAUSE_MS);
-    }
-    TRASH_FAIL(a, "the masters do not list volume %u yet: see `dfs cluster status`", volume_id);
-}
-
-/* Replicas that were stale stay in the trash; repair creates new ones. */
-static uint32_t restore_equal_replicas(struct trash_client *a, struct holdings volume, const struct holding *best)
-{
-    const struct trash_server *last = NULL;
-    uint32_t replicas = 0;
-
-    HOLDINGS_EACH(h, volume) {
-        if (h->dropped_ns == 0 || h->digest != best->digest || h->files != best->files || h->server == last)
-            continue;
-        DfsPb__TrashRequest q = {.time_ns = h->dropped_ns};
-        last = h->server;
-        h->member = !a->o->dry_run && trash_call(a, h, TRASH_SERVICE "Return", q, NULL, NULL, NULL) == 0;
-        if (h->member || a->o->dry_run)
-            replicas++;
-        else
-            TRASH_FAIL(a, "cannot restore a replica of volume %u: %s", h->volume_id, a->why);
-    }
-    return replicas;
-}
-
 /* Returns whether the volume is served now. */
 static bool undo_drop(struct trash_client *a, struct holdings volume, const struct holding *best)
 {
     uint32_t id = best->volume_id;
-    uint32_t replicas = await_drop(a, id) ? restore_equal_replicas(a, volume, best) : 0;
+    uint32_t replicas = dropped_restore(a, volume, best);
 
     if (replicas == 0)
         return false;
@@ -249,28 +182,20 @@ static bool undo_drop(struct trash_client *a, struct holdings volume, const stru
            phrase_count(best->files, "file", "files").text, phrase_count(replicas, "replica", "replicas").text,
            phrase_time(best->dropped_ns / NS_PER_S).text);
     if (!a->o->dry_run)
-        await_set(a, id);
+        dropped_await_set(a, id, undoing_of(a)->met_drop ? POLLS_IN_A_DROP : DROPPED_SET_POLLS);
     return !a->o->dry_run;
-}
-
-/* A server that was offline has dropped its replica later than the volume was dropped. */
-static bool is_better(const struct holding *h, const struct holding *than)
-{
-    return h->newest_ns != than->newest_ns ? h->newest_ns > than->newest_ns : h->dropped_ns < than->dropped_ns;
 }
 
 static void undo_volume(struct trash_client *a, struct holdings volume)
 {
     uint64_t since_ns = undoing_of(a)->since_ns;
-    const struct holding *best = NULL;
+    const struct holding *best = dropped_best(volume);
     bool served = false, by_dfs = false, is_s3 = false;
 
     HOLDINGS_EACH(h, volume) {
         served |= h->served;
         is_s3 |= h->is_s3;
         by_dfs |= h->served && !h->legacy;
-        if (h->dropped_ns != 0 && (best == NULL || is_better(h, best)))
-            best = h;
     }
     if (is_s3 && a->o->collection[0] == '\0') /* no object refers to its dead needles */
         return;
@@ -278,7 +203,7 @@ static void undo_volume(struct trash_client *a, struct holdings volume)
         TRASH_FAIL(a, "volume %u is not restored, because a gateway now uses the name of its collection", volume.first->volume_id);
         return;
     }
-    if (by_dfs && lacks_set(a, volume.first->volume_id)) {
+    if (by_dfs && dropped_lacks_set(a, volume.first->volume_id)) {
         undoing_of(a)->met_drop = true;
         TRASH_FAIL(a, "volume %u is still being dropped, or is rejected by the masters: run this again", volume.first->volume_id);
         return;

@@ -7,6 +7,7 @@ metadata:
 spec:
   attachRequired: false
   fsGroupPolicy: File
+  seLinuxMount: true
   # kubelet then passes a renewed key to the mounts of running pods.
   requiresRepublish: true
 ---

@@ -5,9 +5,11 @@
 #include <stdio.h>
 #include <sys/resource.h>
 
+#include "gateway/core/result_reporter.h"
 #include "gateway/journal/holder_id.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/request_results.h"
 #include "net/http/http_server.h"
 #include "net/listener.h"
 #include "net/sys/cgroup.h"
@@ -200,8 +202,15 @@ int gateway_core_init(struct gateway_core *core, const struct gateway_kind *kind
     int rc = lock_directory(core);
     if (rc == 0)
         rc = create_loop(core, kind->thread_name);
-    if (rc != 0)
+    if (rc != 0) {
         disk_close(&core->lock_fd);
+        return rc;
+    }
+    rc = request_results_new(&core->results);
+    if (rc == 0)
+        rc = result_reporter_new(core, &core->reporter);
+    if (rc != 0)
+        gateway_core_release(core);
     return rc;
 }
 
@@ -252,9 +261,11 @@ void gateway_core_join(struct gateway_core *core)
 
 void gateway_core_release(struct gateway_core *core)
 {
+    result_reporter_free(core->reporter);
     object_client_close(&core->objects);
     text_release(&core->masters);
     loop_timer_release(&core->resolve);
     loop_free(core->loop);
+    request_results_free(core->results);
     disk_close(&core->lock_fd);
 }

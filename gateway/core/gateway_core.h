@@ -25,6 +25,7 @@ struct gateway_core {
     struct loop *loop;
     struct object_client objects;   /* it is opened on the loop, as soon as most of the masters' names resolve */
     struct journal_client journals; /* the gateway fills in `address` */
+    struct request_results *results; /* net/health/request_results.h; all loops count in that of the first core */
 
     /* private */
     int lock_fd;
@@ -32,6 +33,7 @@ struct gateway_core {
     uint32_t listed_masters, resolved_masters;
     struct loop_timer resolve;
     struct http_server *metrics_port;
+    struct result_reporter *reporter;
     struct loop_msg stop, *stopped;
     struct loop *owner_loop;
     struct gateway_core *awaited_by;

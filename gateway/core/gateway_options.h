@@ -9,6 +9,7 @@ struct gateway_options {
     const char *dir;           /* has the lock file */
     const char *admin_address; /* host:port of the admin port of the master in this process, or NULL */
     const char *admin_name;    /* the host that this master's certificate names */
+    const char *holder_site;   /* of a gateway with partitions; see struct partitions_options */
     const char *metrics_ip;
     uint16_t metrics_port; /* 0: none */
     uint32_t lease_ms;

@@ -115,9 +115,11 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .peer_host = o->peer_host,
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
+        .holder_site = o->core.holder_site,
         .revision = FS_FORMAT_2,
         .start_task = fs_relay_start_task,
         .task_arg = s->relay,
+        .results = s->core.results,
     };
 
     addr_join(bytes_str(o->ip), o->peer_port, s->core.journals.address);
@@ -142,7 +144,7 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
     loop_timer_init(&s->release_timeout, s->core.loop, on_release_timeout, s);
     loop_timer_init(&s->publish, s->core.loop, publish_gauges, s);
     loop_timer_set(&s->publish, 0);
-    rc = fs_relay_new(&s->core.journals, &s->partitions, &s->relay);
+    rc = fs_relay_new(&s->core.journals, s->core.results, &s->partitions, &s->store, &s->relay);
     if (rc == 0)
         rc = create_partitions(s, o);
     if (rc == 0)

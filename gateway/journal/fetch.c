@@ -27,7 +27,7 @@ static int on_head(struct object_op *op, const struct http_head *head)
     if (memory == NULL)
         return DFS_ENOMEM;
     f->needle = bytes_of(memory, op->size_bytes);
-    object_set_deadline(op, attempt_timeout_ms(op->size_bytes, op->failures));
+    object_set_timeout(op, attempt_timeout_ms(op->size_bytes, op->failures));
     return 0;
 }
 

@@ -19,7 +19,6 @@
 #define BATCH_RUNS_MAX 65536u /* so that the ids of a batch can be counted in 32 bits */
 #define DELETES_WORTH_A_COMMIT 4096u /* which keeps a successor from repeating them */
 #define RETRY_S 10u
-#define LATE_WRITE_S 86400u
 #define LIST_PATIENCE_MS 30000u
 #define HANDOVER_PATIENCE_MS 500u
 #define CONTRADICTION_LOG_MS 3600000u

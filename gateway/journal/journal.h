@@ -117,7 +117,7 @@ bool journal_is_full(const struct journal *j);
 bool journal_is_on_ssd(const struct journal *j);
 /* The estimated free space for new data: 0 while the store is full, and UINT64_MAX if the masters have not reported it. */
 uint64_t journal_room_bytes(const struct journal *j);
-/* With less room than this the store is nearly full, and volume servers vacuum early.  0 if the masters have not reported it. */
+/* With less room than this the store is nearly full.  0 if the masters have not reported it. */
 uint64_t journal_margin_bytes(const struct journal *j);
 /* The size of the tail at which a checkpoint begins.  The reserve of a full store holds several times as much. */
 uint64_t journal_tail_limit_bytes(const struct journal *j);
@@ -127,8 +127,6 @@ bool journal_tail_is_long(const struct journal *j);
 uint64_t journal_born(const struct journal *j);
 /* The pins in the committed root. */
 uint32_t journal_pin_count(const struct journal *j);
-/* The newest checkpoint that one of them names, or 0.  Retiring a needle that was born at or before it frees no space. */
-uint64_t journal_newest_pin(const struct journal *j);
 /* Drops the pins whose names begin with `prefix` and that are at least this old. */
 void journal_expire_pins(struct journal *j, const char *prefix, uint64_t age_s);
 /* Handles a request as if a tool had sent it.  journal_close() waits for its effect. */

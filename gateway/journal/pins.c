@@ -23,11 +23,6 @@ uint32_t journal_pin_count(const struct journal *j)
     return j->root.pins.count;
 }
 
-uint64_t journal_newest_pin(const struct journal *j)
-{
-    return j->root.pins.count > 0 ? j->root.pins.v[j->root.pins.count - 1].checkpoint : 0;
-}
-
 static bool is_name(const char text[JOURNAL_NAME_MAX])
 {
     return text[0] != '\0' && strnlen(text, JOURNAL_NAME_MAX) < JOURNAL_NAME_MAX;

@@ -7,6 +7,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/cluster_clock.h"
+#include "net/wrong_clocks.h"
 
 struct register_exchange {
     struct master_call master_call;
@@ -86,6 +88,14 @@ static void on_response(struct master_call *master_call, int rc, int status, str
     call->done(call, rc);
 }
 
+static void add_wrong_clock(struct text_buffer *form)
+{
+    int64_t offset_s = cluster_clock_offset_s();
+
+    if (offset_s != 0)
+        text_printf(form, "&%s=%lld", offset_s > 0 ? CLOCK_AHEAD_PARAMETER : CLOCK_BEHIND_PARAMETER, llabs(offset_s));
+}
+
 static void encode_request(const struct register_call *call, struct text_buffer *form)
 {
     struct journal_message m = {
@@ -97,11 +107,13 @@ static void encode_request(const struct register_call *call, struct text_buffer 
         .force = call->force,
         .release = call->release,
         .drop_name = call->drop_name,
+        .is_poll = call->is_poll,
         .attachment = call->attachment,
         .gateway = call->gateway,
     };
 
     journal_request_encode(&m, form);
+    add_wrong_clock(form);
 }
 
 int register_call_start(const struct object_client *c, struct register_call *call)

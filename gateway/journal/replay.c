@@ -162,10 +162,13 @@ static void on_fetched(struct fetch *f, int rc)
 
 /* When the predecessor sent the last record of the tail, it had acknowledged all but the RECORDS_IN_FLIGHT last ones.  If no write
  * of such a record had failed, the record has exactly one needle.  The record after the tail was never acknowledged, so the
- * predecessor cannot have gone further than RECORDS_IN_FLIGHT beyond it.  Every other id up to there is doubtful. */
+ * predecessor cannot have gone further than RECORDS_IN_FLIGHT beyond it.  Every other id up to there is doubtful.
+ *
+ * After a loss, any later id may have a record too.  Deleting them all takes long, so it is done only once, after late writes. */
 static int list_dead_ids(struct journal *j, bool has_lost_records, struct dead_runs *out)
 {
     uint64_t first = j->appends.covered + 1, last = j->appends.acked;
+    uint64_t late_s = loop_wall_s(j->client->objects->loop) + LATE_WRITE_S;
 
     for (uint32_t i = 0; i < j->ranges.inherited_count; i++) {
         const struct root_range *range = &j->ranges.inherited[i];
@@ -174,8 +177,12 @@ static int list_dead_ids(struct journal *j, bool has_lost_records, struct dead_r
             bool is_known = n > j->replay->last_failed && n + RECORDS_IN_FLIGHT <= last;
             struct dead_run run = {.first = id_of(range, n), .count = 1, .is_doubtful = !is_known, .version = j->root.version};
 
-            if (n > last + RECORDS_IN_FLIGHT && !has_lost_records)
-                break;
+            if (n > last + RECORDS_IN_FLIGHT) {
+                if (!has_lost_records)
+                    break;
+                run.due_s = late_s;
+                run.is_doubtful = false;
+            }
             if ((!is_known || j->replay->found_in[n - first] == i) && dead_runs_add(out, &run) != 0)
                 return DFS_ENOMEM;
         }

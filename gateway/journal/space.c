@@ -1,9 +1,10 @@
 /* Keeps track of the store's free space.  The masters report an estimate.  A journal finds out when a full store has space again by
  * writing a tiny needle to each of the two collections without the reserve. */
-#include "gateway/journal/state.h"
+#include "gateway/journal/space.h"
 
 #include <stdlib.h>
 
+#include "gateway/journal/state.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cluster/space_floor.h"
@@ -28,11 +29,32 @@ void space_update(struct journal *j, const struct journal_space *space)
         ssd_note_unwanted(j);
 }
 
+struct space_state journal_space_state(const struct journal *j)
+{
+    struct space_state state = space_state_of(&j->space.reported);
+
+    if (j->writer.is_full)
+        state.room_bytes = 0;
+    return state;
+}
+
 uint64_t journal_room_bytes(const struct journal *j)
 {
-    if (j->writer.is_full)
-        return 0;
-    return j->space.reported.smallest_disk_bytes != 0 ? j->space.reported.room_bytes : UINT64_MAX;
+    return journal_space_state(j).room_bytes;
+}
+
+struct pin_watches journal_pin_watches(const struct journal *j)
+{
+    const struct journal_pins *pins = &j->root.pins;
+    struct pin_watches watches = j->space.pins;
+    uint64_t now_s = loop_wall_s(j->client->objects->loop);
+
+    if (pins->count == 0)
+        return (struct pin_watches){0};
+    pin_watch_update(&watches.oldest, pins->v[0].checkpoint, journal_room_bytes(j));
+    pin_watch_update(&watches.newest, pins->v[pins->count - 1].checkpoint, journal_room_bytes(j));
+    watches.oldest_age_s = now_s - min_u64(now_s, pins->v[0].created_s);
+    return watches;
 }
 
 uint64_t journal_margin_bytes(const struct journal *j)
@@ -84,6 +106,7 @@ void space_step(struct journal *j)
 {
     struct space_probe *s = &j->space;
 
+    s->pins = journal_pin_watches(j);
     if (!may_be_full(j))
         return;
     if (j->writer.is_full && s->full_since_ms == 0) {

@@ -15,6 +15,7 @@
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/writer.h"
 #include "net/client/delete_batch.h"
+#include "net/cluster/space_policy.h"
 
 /* Unacknowledged records.  A successor relies on the sum to bound the ids that its predecessor may have used, so no release may
  * raise it without a new format version. */
@@ -26,6 +27,7 @@
 #define TAIL_BYTES (64u << 20)
 #define TAIL_BYTES_MIN (2u << 20)
 #define TAIL_RECORDS 16384u
+#define LATE_WRITE_S 86400u /* no write arrives later than this after it was sent */
 
 #define INLINE_RUNS_MAX 1024u /* more dead runs than these move from the root to a dead list */
 /* The runs in a new dead list.  It stays below 256 KiB, because only such writes may use the last part of the reserve. */
@@ -191,6 +193,7 @@ struct rollback {
 
 struct space_probe {
     struct journal_space reported; /* by the masters */
+    struct pin_watches pins;
     struct writer_put put;
     uint64_t next_ms;
     uint64_t full_since_ms; /* 0: the user was told that there is space */

@@ -16,7 +16,7 @@
 #define SENDS_PER_DOUBLING 3u
 #define SKIPS_MAX 8u       /* assigns that are discarded in a row */
 #define REJECTIONS_FULL 3u /* one server may be full while others are not, and the masters learn of it with its next heartbeat */
-#define SLOW_FACTOR 4u     /* a write may take so many times as long as the slowest recent one, on top of the usual timeout */
+#define SLOW_FACTOR        4u /* a write may be silent so many times as long as any recent one, on top of the usual timeout */
 
 /* ---- assigns ---- */
 
@@ -76,6 +76,7 @@ static int send_assign(struct writer_assign *a)
     object_query_add(a->query, sizeof a->query, "disk", w->disk_type);
     object_query_add(a->query, sizeof a->query, "reserve", a->uses_reserve ? "true" : NULL);
     a->result.query = bytes_str(a->query);
+    a->result.is_repeated = a->skipped > 0;
     return master_assign_start(w->client->masters, &a->result);
 }
 
@@ -158,9 +159,9 @@ static void on_sent(struct object_op *op, int rc)
     if (s->is_cancelled)
         return;
     if (rc == 0) {
-        uint64_t took_ms = min_u64(loop_now_ms(w->client->loop) - op->started_ms, MASTER_OUTAGE_MS);
+        uint64_t silence_ms = min_u64(op->silence_ms, MASTER_OUTAGE_MS);
 
-        w->slowest_ms = (uint32_t)max_u64(took_ms, w->slowest_ms * 15u / 16u);
+        w->slowest_ms = (uint32_t)max_u64(silence_ms, w->slowest_ms * 15u / 16u);
         w->rejected_for_space = 0;
     } else {
         learn_from_failure(w, op);
@@ -204,7 +205,7 @@ int writer_send_start(struct writer *w, struct writer_send *s, const struct fid 
     }
     for (uint32_t i = 0; i < s->body_count; i++)
         bytes += s->body[i].n;
-    object_set_deadline(&s->op, attempt_timeout_ms(bytes, s->failures / SENDS_PER_DOUBLING) + SLOW_FACTOR * w->slowest_ms);
+    object_set_timeout(&s->op, attempt_timeout_ms(bytes, s->failures / SENDS_PER_DOUBLING) + SLOW_FACTOR * w->slowest_ms);
     return 0;
 }
 
@@ -250,6 +251,8 @@ static void on_put_sent(struct writer_send *s, int rc)
 {
     struct writer_put *p = CONTAINER_OF(s, struct writer_put, send);
 
+    /* A slow transfer does not use up the patience for an outage. */
+    p->started_ms = min_u64(p->started_ms + s->op.moving_ms, loop_now_ms(p->writer->client->loop));
     if (rc != 0 && rc != DFS_EUNAVAILABLE && p->abandoned != NULL)
         p->abandoned(p, &p->fid);
     attempt_ended(p, rc);

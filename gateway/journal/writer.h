@@ -17,7 +17,7 @@ struct writer {
 
     /* private */
     uint32_t rejected_for_space; /* writes in a row */
-    uint32_t slowest_ms;         /* of the recent writes */
+    uint32_t slowest_ms;         /* the longest silence within the recent writes */
     uint32_t avoided_volume;
     uint64_t avoided_until_ms;
 };

@@ -12,6 +12,7 @@
 #define PENDING_BYTES_MAX (2u << 20)
 #define RETIRE_MS 5000u          /* between checkpoints that only retirements call for */
 #define PRESSED_RETIRE_MS 1000u  /* the same while writers may be waiting for that space */
+#define PRESSED_MARGINS 4u       /* of room, which they could use up before it is free */
 #define RECHECK_MS 1000u
 #define OPEN_MS 1000u            /* a pin waits for the open checkpoint and for the next */
 
@@ -38,7 +39,8 @@ bool lsm_checkpoint_throttles(const struct map *m)
 
 static uint64_t retire_interval_ms(const struct map *m)
 {
-    bool is_pressed = m->log.retirement_count > 0 && journal_room_bytes(m->journal) < journal_margin_bytes(m->journal);
+    bool may_fill_soon = journal_room_bytes(m->journal) < PRESSED_MARGINS * journal_margin_bytes(m->journal);
+    bool is_pressed = m->log.retirement_count > 0 && may_fill_soon;
 
     return clock_interval_ms(is_pressed ? PRESSED_RETIRE_MS : RETIRE_MS);
 }

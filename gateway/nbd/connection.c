@@ -13,6 +13,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/request_results.h"
 #include "net/sys/clock.h"
 #include "net/text/text_buffer.h"
 
@@ -447,12 +448,25 @@ static void put_status(struct request *r)
     r->reply_data_bytes += r->second_chunk_bytes;
 }
 
+static void count_result(const struct request *r, int rc)
+{
+    struct request_results *results = r->connection->set->metrics->results;
+    bool reads = r->wire.command == NBD_CMD_READ || r->wire.command == NBD_CMD_BLOCK_STATUS;
+    enum request_class c = reads ? REQUEST_READ : REQUEST_WRITE;
+
+    if (rc == 0)
+        request_results_succeed(results, c);
+    else if (rc != DFS_EDENIED && r->connection->state != CONNECTION_CLOSED)
+        request_results_fail(results, c, &(struct request_failure){.cause = (uint32_t)-rc, .text = dfs_err_text(rc)});
+}
+
 static void on_disk_done(struct export_request *io, int rc)
 {
     struct request *r = CONTAINER_OF(io, struct request, io);
     struct connection *c = r->connection;
 
     TAILQ_REMOVE(&c->submitted, r, entry);
+    count_result(r, rc);
     if (c->state == CONNECTION_CLOSED || (rc != 0 && rc != DFS_EIO && rc != DFS_EDENIED)) {
         request_free(r);
         close_now(c);

@@ -5,7 +5,8 @@
 #include <stdlib.h>
 
 #include "gateway/journal/holder_id.h"
-#include "gateway/nbd/vdisk/cleaner.h"
+#include "gateway/journal/space.h"
+#include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -72,9 +73,13 @@ static bool is_unused(const struct idle_cleaner *ic, const struct journal_regist
 static bool wastes_needed_space(const struct journal_usage *usage, const struct journal_space *space)
 {
     uint64_t waste_bytes = usage->stored_bytes - (usage->live_bytes <= usage->stored_bytes ? usage->live_bytes : 0);
-    uint64_t allowed_bytes = max_u64(2 * space->room_bytes, usage->stored_bytes / CLEANER_WASTE_MIN_DIVISOR);
+    struct space_state state = space_state_of(space);
 
-    return space->smallest_disk_bytes != 0 && waste_bytes > allowed_bytes + WASTE_MIN_BYTES;
+    if (space_level_of(state) == SPACE_AMPLE)
+        return false;
+    uint64_t allowed_bytes = (uint64_t)((double)state.room_bytes * space_waste_per_room(state, usage->stored_bytes));
+
+    return waste_bytes > max_u64(allowed_bytes, usage->stored_bytes / SPACE_DEAD_DIVISOR_MAX) + WASTE_MIN_BYTES;
 }
 
 static bool is_skipped(struct idle_cleaner *ic, const struct journal_register *reg)
@@ -143,6 +148,7 @@ static void start_visit(struct idle_cleaner *ic, const struct journal_register *
     const struct vdisk_options options = {
         .client = &ic->client,
         .journal = {.name = reg->name, .id = reg->id, .next_epoch = reg->epoch + 1},
+        .spares_pinned = true,
         .arg = ic,
         .opened = on_opened,
         .release_requested = on_release_requested,
@@ -192,6 +198,7 @@ static void read_page(struct idle_cleaner *ic)
 
     ic->next = 0;
     ic->call = (struct register_call){.op = REGISTER_LIST, .reg.id = ic->last_id, .page = ic->page, .arg = ic, .done = on_page};
+    ic->call.is_poll = true;
     /* The gateway opens its client only when the masters' names resolve. */
     int rc = objects->masters != NULL ? register_call_start(objects, &ic->call) : DFS_EUNAVAILABLE;
     if (rc != 0)

@@ -193,6 +193,7 @@ static void on_request(struct http_req *http)
         http_reply_error(http, 503, "out of memory");
         return;
     }
+    s3_metrics_begin(r);
     http_req_pause(http);
     s3_enter(r);
     begin(r);

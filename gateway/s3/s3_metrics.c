@@ -10,7 +10,9 @@
 
 #include "gateway/s3/auth/session.h"
 #include "needle/err.h"
+#include "net/health/request_results.h"
 #include "net/http/access_log.h"
+#include "net/http/http_wait.h"
 #include "net/metrics.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -40,18 +42,20 @@ struct row {
 struct s3_metrics {
     pthread_mutex_t gauges_lock, rows_lock;
     struct s3_gauges gauges;
+    struct request_results *results;
     _Atomic uint32_t row_count, latency_count;
     _Atomic uint16_t slots[SLOTS]; /* open addressing; a row's index plus 1, or 0 */
     struct row rows[ROWS_MAX];
     struct latency latencies[OPERATIONS_MAX];
 };
 
-int s3_metrics_new(struct s3_metrics **out)
+int s3_metrics_new(struct request_results *results, struct s3_metrics **out)
 {
     struct s3_metrics *m = calloc(1, sizeof *m);
 
     if (m == NULL)
         return DFS_ENOMEM;
+    m->results = results;
     pthread_mutex_init(&m->gauges_lock, NULL);
     pthread_mutex_init(&m->rows_lock, NULL);
     *out = m;
@@ -131,6 +135,58 @@ static void log_request(struct s3_request *r, const char *operation, const char 
     http_log_access_by(r->http, sender_format(&r->sender, client), user, more);
 }
 
+static enum request_class class_of(const struct http_req *http)
+{
+    return http->head.method == HTTP_GET || http->head.method == HTTP_HEAD ? REQUEST_READ : REQUEST_WRITE;
+}
+
+void s3_metrics_begin(const struct s3_request *r)
+{
+    request_results_open(r->gateway->metrics->results, class_of(r->http));
+}
+
+/* Anybody can make a call of STS wait for a token's issuer, which is no part of the cluster. */
+static bool is_abandoned(const struct s3_request *r)
+{
+    return http_req_is_abandoned(r->http) && (r->operation == NULL || !(r->operation->flags & S3_IS_STS));
+}
+
+/* Clients without a right are slowed down on purpose. */
+static bool has_failed(const struct s3_request *r)
+{
+    if (r->error == S3_OK || r->error == S3_NOT_IMPLEMENTED || (r->error == S3_SLOW_DOWN && !r->http->is_authorized))
+        return false;
+    return s3_error_info(r->error)->status >= 500;
+}
+
+static void count_failure(struct request_results *results, const struct s3_request *r)
+{
+    const struct s3_error_info *info = s3_error_info(r->error);
+    char text[REQUEST_ERROR_MAX];
+    struct request_failure f = {
+        .cause = r->error,
+        .text = text,
+        .took_ms = http_req_waited_ms(r->http),
+        .lacks_space = r->error == S3_INSUFFICIENT_STORAGE,
+    };
+
+    snprintf(text, sizeof text, "status %d, %s: %s", info->status, info->code, info->text);
+    request_results_fail(results, class_of(r->http), &f);
+}
+
+static void count_result(struct request_results *results, const struct s3_request *r)
+{
+    const struct http_req *http = r->http;
+
+    request_results_close(results, class_of(http));
+    if (has_failed(r))
+        count_failure(results, r);
+    else if (http->replied && (http->status < 400 || http->status == 404))
+        request_results_succeed(results, class_of(http));
+    else if (is_abandoned(r))
+        request_results_abandon(results, class_of(http), http_req_waited_ms(http));
+}
+
 void s3_metrics_record(struct s3_request *r)
 {
     struct s3_metrics *m = r->gateway->metrics;
@@ -139,6 +195,7 @@ void s3_metrics_record(struct s3_request *r)
     int status = http_logged_status(r->http);
     struct row *row = row_of(m, operation, status, bucket, bucket[0] != '\0' ? BUCKET_ROWS_MAX : ROWS_MAX);
 
+    count_result(m->results, r);
     if (log_access_is_open())
         log_request(r, operation, bucket);
     if (row == NULL && (row = row_of(m, operation, status, OTHER_BUCKETS, ROWS_MAX)) == NULL)

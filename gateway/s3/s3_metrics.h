@@ -12,14 +12,18 @@ struct s3_gauges {
     struct http_server_stats http;
 };
 
-/* DFS_ENOMEM. */
-int s3_metrics_new(struct s3_metrics **out);
+struct request_results;
+
+/* `results` is borrowed.  DFS_ENOMEM. */
+int s3_metrics_new(struct request_results *results, struct s3_metrics **out);
 /* NULL is allowed. */
 void s3_metrics_free(struct s3_metrics *m);
 void s3_metrics_publish(struct s3_metrics *m, const struct s3_gauges *gauges);
 /* Appends the metrics in the Prometheus text format.  Any thread. */
 void s3_metrics_write(struct s3_metrics *m, struct text_buffer *out);
 
+/* Notes the start of a request, which must end with s3_metrics_record(). */
+void s3_metrics_begin(const struct s3_request *r);
 /* Counts and logs a request that has ended, before its cleanups run.  Its operation may be NULL. */
 void s3_metrics_record(struct s3_request *r);
 

@@ -219,6 +219,7 @@ static int create_partitions(struct s3_server *s)
         .peer_host = o->peer_host,
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
+        .holder_site = o->core.holder_site,
         .revision = S3_REVISION_RESTRICTIONS,
     };
 
@@ -343,7 +344,7 @@ static int create_parts(struct s3_server *s)
     int rc = whitelist_add(&g->proxies, bytes_str(s->options->trusted_proxies), NULL);
 
     if (rc == 0)
-        rc = s3_metrics_new(&g->metrics);
+        rc = s3_metrics_new(s->core.results, &g->metrics);
     if (rc == 0)
         rc = s3_health_new(g, &g->health);
     if (rc == 0)

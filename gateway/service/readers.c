@@ -27,13 +27,14 @@ static struct reader_slot *find(const struct readers *r, uint64_t body)
 /* Moves the slots that have not expired to a table that they fill at most by half. */
 static bool rebuild(struct readers *r, uint64_t now_ms)
 {
-    struct readers next = {.size = SLOTS_MIN, .all_until_ms = r->all_until_ms};
+    struct readers next = {.size = SLOTS_MIN, .slots_max = r->slots_max, .all_until_ms = r->all_until_ms};
+    uint32_t slots_max = r->slots_max != 0 ? r->slots_max : READERS_SLOTS_MAX;
 
     for (uint32_t i = 0; i < r->size; i++)
         next.used += r->slots[i].until_ms > now_ms;
     while (next.size < 2 * next.used)
         next.size *= 2;
-    if (next.size > READERS_SLOTS_MAX || (next.slots = calloc(next.size, sizeof *next.slots)) == NULL) {
+    if (next.size > slots_max || (next.slots = calloc(next.size, sizeof *next.slots)) == NULL) {
         r->retry_ms = now_ms + RETRY_MS;
         return false;
     }
@@ -65,5 +66,5 @@ bool readers_have(const struct readers *r, uint64_t body, uint64_t now_ms)
 void readers_release(struct readers *r)
 {
     free(r->slots);
-    *r = (struct readers){0};
+    *r = (struct readers){.slots_max = r->slots_max};
 }

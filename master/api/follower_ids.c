@@ -106,6 +106,7 @@ bool follower_ids_assign(struct assign *a, const char *client)
         [ID_DATA_CENTER] = a->filter.data_center,
         [ID_RACK] = a->filter.rack,
         [ID_DATA_NODE] = a->filter.data_node,
+        [ID_SITE] = a->near_data_center,
         [ID_CLIENT] = bytes_str(client),
     };
     struct id_terms terms;

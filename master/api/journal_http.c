@@ -1,11 +1,15 @@
 /* The route /journal: decodes a call, lets master/journals/calls.h carry it out, and sends the response.  Also the route
  * with which a node that stops has the journal directories emptied. */
+#include <stdio.h>
+
 #include "master/api/master_req.h"
+#include "master/api/relay_http.h"
 #include "master/journals/open_failures.h"
 #include "master/journals/root_watch.h"
 #include "master/lookup.h"
 #include "needle/err.h"
 #include "net/sys/cluster_clock.h"
+#include "net/wrong_clocks.h"
 
 static int status_of(int rc)
 {
@@ -59,6 +63,36 @@ static bool take_failure_report(struct master_req *q, const struct journal_call 
     return true;
 }
 
+/* Returns 0 if the parameter is absent or invalid. */
+static int64_t offset_in(const struct master_req *q, const char *parameter)
+{
+    uint64_t seconds;
+
+    if (http_params_u64(&q->params, parameter, 0, &seconds) != 0 || seconds >= JOURNAL_NUMBER_END)
+        return 0;
+    return (int64_t)seconds;
+}
+
+/* A master that relays a request does not always name its client's address. */
+static void take_wrong_clock(const struct master_req *q)
+{
+    int64_t offset_s = offset_in(q, CLOCK_AHEAD_PARAMETER) - offset_in(q, CLOCK_BEHIND_PARAMETER);
+
+    if (offset_s == 0)
+        return;
+    struct bytes client = http_header_get(&q->http->head, RELAY_CLIENT_HEADER);
+    char host[ADDR_HOST_MAX + 1];
+    struct sockaddr_storage numeric;
+    socklen_t length;
+
+    if (client.n == 0)
+        client = bytes_str(http_req_peer(q->http));
+    (void)snprintf(host, sizeof host, "%.*s", BYTES_SHOWN(client, ADDR_HOST_MAX));
+    bool is_address = addr_numeric(host, 1, &numeric, &length) == 0;
+
+    wrong_clocks_note(is_address ? host : "an unknown host", WRONG_CLOCK_OF_GATEWAY, offset_s);
+}
+
 void master_journal(struct master_req *q)
 {
     struct journal_call *call = http_req_alloc(q->http, sizeof *call);
@@ -69,6 +103,7 @@ void master_journal(struct master_req *q)
         reply(q, &call->response);
         return;
     }
+    take_wrong_clock(q);
     if (call != NULL && take_failure_report(q, call))
         return;
     if (call != NULL && call->request.op == REGISTER_LIST)

@@ -10,6 +10,7 @@
 #include "master/assign/assign.h"
 #include "master/assign/assign_error.h"
 #include "master/health/cluster_status.h"
+#include "master/health/gateway_reports.h"
 #include "master/health/health.h"
 #include "master/health/mirror_health.h"
 #include "master/health/page.h"
@@ -187,9 +188,13 @@ static void run_cluster_health(struct master_req *q)
     master_reply_json(q, 200, &w);
 }
 
+/* Only the leader knows the buckets, the file systems and the volumes that are offline, so a follower shows the leader's page. */
 static void run_page(struct master_req *q)
 {
-    master_page_serve(q->master->page, q->http);
+    if (!q->forwarded && !http_params_bool(&q->params, "local", false) && health_agrees_with_leader(q->master))
+        master_req_forward(q, BY_LEADER_IF_ANY);
+    else
+        master_page_serve(q->master->page, q->http);
 }
 
 static void run_metrics(struct master_req *q)
@@ -409,6 +414,16 @@ static void run_mirror_report(struct master_req *q)
         http_reply_error(q->http, 400, "a report needs an id of 8 hexadecimal digits, and its times must be numbers");
 }
 
+static void run_gateway_report(struct master_req *q)
+{
+    int rc = gateway_reports_take(health_gateways(q->master), &q->params, loop_now_ms(q->master->loop));
+
+    if (rc == 0)
+        http_reply_empty(q->http, 204);
+    else
+        http_reply_error(q->http, 400, "a report needs a kind and an address, and its seconds must be a number");
+}
+
 /* ---- routes ---- */
 
 static const struct master_route routes[] = {
@@ -435,6 +450,7 @@ static const struct master_route routes[] = {
     {"/journal", PERM_ADMIN, 0, BY_LEADER, master_journal},
     {"/journal/flush", PERM_UPLOAD, 0, BY_LEADER, master_journal_flush},
     {"/backup/report", PERM_ADMIN, 0, BY_LEADER, run_mirror_report},
+    {"/gateway/report", PERM_ADMIN, 0, BY_LEADER, run_gateway_report},
     {"/col/policy", PERM_ADMIN, 0, BY_LEADER, master_policy},
     {"/ec/status", PERM_STATUS, 0, BY_LEADER, master_coding_status},
     {"/ec/encode", PERM_ADMIN, 0, BY_LEADER, master_coding_encode},
@@ -521,7 +537,7 @@ static bool admitted(struct http_req *r, const struct master_route *route)
     struct gate_request q = {
         .permission = route->permission,
         .port = r->server == m->http_admin ? PORT_ADMIN : PORT_MAIN,
-        .is_for_journal = route->run == master_journal || route->run == master_journal_flush,
+        .is_for_journal = route->run == master_journal || route->run == master_journal_flush || route->run == run_gateway_report,
         .client = http_header_get(&r->head, RELAY_CLIENT_HEADER),
     };
 

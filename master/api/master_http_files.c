@@ -11,6 +11,7 @@
 #include "net/addr.h"
 #include "net/auth/tokens.h"
 #include "net/http/http_util.h"
+#include "net/site.h"
 #include "net/sys/rand.h"
 
 static void put_locations(struct jsonw *w, const struct lookup_servers *at)
@@ -130,6 +131,7 @@ int master_req_assign(struct master_req *q)
     a->filter.data_center = http_params_get(p, "dataCenter");
     a->filter.rack = http_params_get(p, "rack");
     a->filter.data_node = http_params_get(p, "dataNode");
+    a->near_data_center = http_params_get(p, SITE_PARAMETER);
     a->uses_reserve = http_params_bool(p, "reserve", false);
     if (http_params_u64(p, "preallocate", 0, &a->preallocate_bytes) != 0 || a->preallocate_bytes > INT64_MAX) {
         http_reply_error(q->http, 406, "preallocate must be a number of bytes");
@@ -171,6 +173,23 @@ static bool forwards(struct master_req *q, enum handled_by by)
     return true;
 }
 
+/* Lists the data centers if the client names one that has no server, so that it can warn. */
+static void put_known_sites(const struct master_req *q, struct jsonw *w)
+{
+    struct bytes site = http_params_get(&q->params, SITE_PARAMETER);
+    char known[SITE_LIST_MAX] = "";
+
+    if (site.n == 0 || lookup_starting(q->master))
+        return;
+    TOPOLOGY_FOREACH_NODE(n, &q->master->topology)
+        if (bytes_eq(site, bytes_str(n->data_center)))
+            return;
+    TOPOLOGY_FOREACH_NODE(n, &q->master->topology)
+        site_list_add(known, n->data_center);
+    if (known[0] != '\0')
+        jsonw_put_str(w, SITES_MEMBER, known);
+}
+
 /* Writes one result; returns its status. */
 static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
 {
@@ -183,6 +202,7 @@ static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
     jsonw_object(w);
     jsonw_put_string(w, "volumeId", shown);
     jsonw_put_string(w, "volumeOrFileId", shown);
+    put_known_sites(q, w);
     if (rc == 0)
         put_locations(w, &at);
     else if (rc == DFS_EINVAL)
@@ -264,6 +284,21 @@ void master_batch_lookup(struct master_req *q)
     master_reply_json(q, 200, &w);
 }
 
+/* A random server, if possible in the client's data center.  A client that names none is taken to be in that of this master. */
+static const struct data_node *choose_near(const struct master_req *q, const struct lookup_servers *at)
+{
+    struct bytes site = http_params_get(&q->params, SITE_PARAMETER);
+    const struct data_node *chosen = at->v[rand_below(at->count)];
+    uint32_t near = 0;
+
+    if (site.n == 0)
+        site = bytes_str(site_name());
+    for (uint32_t i = 0; i < at->count; i++)
+        if (bytes_eq(site, bytes_str(at->v[i]->data_center)) && rand_below(++near) == 0)
+            chosen = at->v[i];
+    return chosen;
+}
+
 /* /3,01637037d6 and its other forms: to a server that has the volume, with path and query as they came. */
 static void redirect(struct master_req *q, struct bytes path)
 {
@@ -284,7 +319,7 @@ static void redirect(struct master_req *q, struct bytes path)
     } else if (rc != 0) {
         master_reply_rejected(q, 404, "volume", "volume id %u not found", id);
     } else {
-        const struct data_node *n = at.v[rand_below(at.count)];
+        const struct data_node *n = choose_near(q, &at);
 
         to = addr_for_redirect(n->public_url, n->url);
         http_reply_begin(q->http, 308);

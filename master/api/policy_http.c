@@ -311,6 +311,10 @@ static void evaluate(struct policy_request *r)
     r->names_code = (change->replaces & POLICY_CODE) != 0;
     drop_needless_none(m, change);
     policy_effect_of(m, change, &r->effect);
+    if (r->names_code && change->to.code.k != 0 && http_params_get(&r->req->params, "domain").p == NULL) {
+        change->to.code.domain = (uint8_t)code_effect_default_domain(m, &r->effect.after);
+        policy_effect_of(m, change, &r->effect);
+    }
     if (r->names_code)
         code_effect_of(m, &r->effect.after, &r->code_effect);
     if (!check_change(r))

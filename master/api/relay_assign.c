@@ -71,6 +71,7 @@ static int send_task(struct relay_task *e, uint32_t deadline_ms)
     req.data_center = text_of(a->filter.data_center);
     req.rack = text_of(a->filter.rack);
     req.data_node = text_of(a->filter.data_node);
+    req.near_data_center = text_of(a->near_data_center);
     req.expected_data_size = a->expected_bytes;
     req.reserve = a->uses_reserve;
     req.http_client = text_of(bytes_str(http_req_peer(s->req->http)));

@@ -17,6 +17,7 @@
 #include "needle/err.h"
 #include "net/client/delete_batch.h"
 #include "net/http/http_retry.h"
+#include "net/site.h"
 
 #define ANSWER_BYTES_MAX 65536u
 #define UPLOAD_TIMEOUT_MS 120000u
@@ -260,6 +261,7 @@ static int locate(struct object_op *op)
     struct submit *s = CONTAINER_OF(op, struct submit, op);
 
     s->req->assign.rest_ms = op->elsewhere_ms;
+    s->req->assign.near_data_center = op->retries == 0 ? bytes_str(site_name()) : BYTES_NONE;
     int rc = assign_start(&s->req->assign);
     return rc == DFS_EAGAIN ? rc : use_assign(s, rc);
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/assign/empty_volumes.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/raft/fsm_origin.h"
@@ -336,6 +337,10 @@ static int wait_for_growth(struct assign *a)
         a->rounds--;
         return wait_for(a, rc == DFS_EBUSY ? ASSIGN_NEEDS_DELETION : ASSIGN_NEEDS_SERVERS);
     }
+    if (rc == DFS_ENOSPC && empty_volumes_request_slot(a->master->empty_volumes)) {
+        a->rounds--;
+        return wait_for(a, ASSIGN_NEEDS_SLOT);
+    }
     if (rc != 0)
         return refuse(a, rc, rc == DFS_ENOSPC ? 406 : 500, "%s", reason);
     return wait_for(a, ASSIGN_NEEDS_VOLUMES);
@@ -383,17 +388,15 @@ static void grow_ahead(struct assign *a)
         volume_growth_start(&a->master->grower, &r, NULL, reason, sizeof reason);
 }
 
-/* All volumes that match are nearly full: whether the assign now waits for others. */
-static bool hold_back(struct assign *a)
+/* No volume that matches f has room: whether the assign now waits for others. */
+static bool hold_back(struct assign *a, const struct placement_filter *f, enum layout_need need)
 {
-    struct growth_request r = {.layout = a->layout, .filter = a->filter, .count = a->growth_count,
+    struct growth_request r = {.layout = a->layout, .filter = *f, .count = a->growth_count,
                                .preallocate_bytes = a->preallocate_bytes};
-    enum layout_need need;
     char reason[ASSIGN_REASON_MAX];
 
-    if (a->held_rounds >= ASSIGN_HELD_ROUNDS || !volume_growth_hopeful(a->layout, &a->filter, loop_now_ms(a->master->loop)))
+    if (a->held_rounds >= ASSIGN_HELD_ROUNDS || !volume_growth_hopeful(a->layout, f, loop_now_ms(a->master->loop)))
         return false;
-    need = volume_layout_need(a->layout, &a->filter);
     if (need == LAYOUT_NEEDS_NONE || volumes_may_come(a->master, a->layout))
         return false;
     r.can_wait = need == LAYOUT_NEEDS_PERHAPS;
@@ -415,6 +418,33 @@ static struct topo_volume *pick_preferred(struct assign *a, uint64_t count)
     return volume_layout_pick_roomy(a->layout, &f, count, a->expected_bytes, loop_now_ms(a->master->loop));
 }
 
+/* Whether the assign should prefer its client's data center: it has servers, and is not the only one. */
+static bool has_near_servers(const struct assign *a)
+{
+    bool has_near = false, has_far = false;
+
+    if (a->near_data_center.n == 0 || !placement_filter_empty(&a->filter))
+        return false;
+    for (const struct data_node *n = a->master->topology.nodes; n != NULL && !(has_near && has_far); n = n->next) {
+        bool is_near = bytes_eq(a->near_data_center, bytes_str(n->data_center));
+
+        has_near |= n->up && is_near;
+        has_far |= n->up && !is_near;
+    }
+    return has_near && has_far;
+}
+
+/* No volume with room is near: whether the assign now waits for one.  It does so once, and then takes any. */
+static bool awaits_near_volume(struct assign *a, const struct placement_filter *near)
+{
+    struct volume_layout *l = a->layout;
+
+    if (a->held_rounds > 0 || a->rounds > 0 || a->needs_writable ||
+        !volume_growth_can_place(&a->master->grower, l->placement, l->disk_type, near))
+        return false;
+    return hold_back(a, near, volume_layout_reaches(l, near) ? volume_layout_need(l, near) : LAYOUT_NEEDS_SOON);
+}
+
 /* A new volume on a disk with space is better than the reserve of a full one. */
 static bool needs_reserve(struct assign *a)
 {
@@ -425,25 +455,25 @@ static bool needs_reserve(struct assign *a)
 }
 
 /* Keeps the targets that match the filter, or all if none does.  Returns their number. */
-static uint32_t keep_matching(const struct assign *a, uint32_t *targets, uint32_t count)
+static uint32_t keep_matching(const struct assign *a, const struct placement_filter *f, uint32_t *targets, uint32_t count)
 {
     uint32_t matching = 0;
 
     for (uint32_t i = 0; i < count; i++)
-        if (placement_filter_match(&a->filter, a->volume->replicas[targets[i]].node))
+        if (placement_filter_match(f, a->volume->replicas[targets[i]].node))
             targets[matching++] = targets[i];
     return matching > 0 ? matching : count;
 }
 
-/* The index of the replica whose server the client should write to. */
-static uint32_t pick_replica(const struct assign *a)
+/* The index of the replica whose server the client should write to, if possible one that matches f. */
+static uint32_t pick_replica(const struct assign *a, const struct placement_filter *f)
 {
     uint32_t targets[LAYOUT_TARGETS_MAX], count = volume_layout_write_targets(a->volume, targets);
 
     for (uint32_t i = 0; a->preferred_node.n != 0 && i < count; i++)
         if (bytes_eq(a->preferred_node, bytes_str(a->volume->replicas[targets[i]].node->url)))
             return targets[i];
-    count = keep_matching(a, targets, count);
+    count = keep_matching(a, f, targets, count);
     return count > 0 ? targets[count > 1 ? rand_below(count) : 0] : 0;
 }
 
@@ -463,6 +493,8 @@ static int attempt(struct assign *a)
 {
     struct master_server *m = a->master;
     uint64_t count = a->count != 0 ? a->count : 1;
+    const struct placement_filter near = {.data_center = a->near_data_center};
+    bool prefers_near = has_near_servers(a);
     int rc;
 
     if (m->draining || !master_leads(m))
@@ -483,9 +515,13 @@ static int attempt(struct assign *a)
     a->keyed = true;
     do {
         a->volume = pick_preferred(a, count);
+        if (a->volume == NULL && prefers_near)
+            a->volume = volume_layout_pick_roomy(a->layout, &near, count, a->expected_bytes, loop_now_ms(m->loop));
+        if (a->volume == NULL && prefers_near && awaits_near_volume(a, &near))
+            return wait_for(a, ASSIGN_NEEDS_ROOM);
         if (a->volume == NULL)
             a->volume = volume_layout_pick_roomy(a->layout, &a->filter, count, a->expected_bytes, loop_now_ms(m->loop));
-        if (a->volume == NULL && hold_back(a))
+        if (a->volume == NULL && hold_back(a, &a->filter, volume_layout_need(a->layout, &a->filter)))
             return wait_for(a, ASSIGN_NEEDS_ROOM);
         if (a->volume == NULL)
             a->volume = volume_layout_pick(a->layout, &a->filter, count, a->expected_bytes, loop_now_ms(m->loop));
@@ -498,7 +534,7 @@ static int attempt(struct assign *a)
     if (rc != 0)
         return refuse(a, rc, 503, "%s", dfs_err_text(rc));
     grow_ahead(a);
-    a->at = pick_replica(a);
+    a->at = pick_replica(a, prefers_near ? &near : &a->filter);
     a->fid.volume_id = a->volume->id;
     a->fid.cookie = fresh_cookie();
     return 0;
@@ -551,7 +587,8 @@ void assign_retry(struct master_server *m)
 {
     for (struct assign *a = LIST_FIRST(&m->waiting), *next; a != NULL; a = next) {
         next = LIST_NEXT(a, link);
-        if (a->needs == ASSIGN_NEEDS_SERVERS || a->needs == ASSIGN_NEEDS_DELETION)
+        if (a->needs == ASSIGN_NEEDS_SERVERS || a->needs == ASSIGN_NEEDS_DELETION ||
+            (a->needs == ASSIGN_NEEDS_SLOT && !empty_volumes_is_in_pass(m->empty_volumes)))
             try_again(a);
     }
 }
@@ -570,6 +607,7 @@ void assign_sweep(struct master_server *m)
     static const char *const missing[] = {
         [ASSIGN_NEEDS_SERVERS] = "no writable volumes, waiting for volume servers",
         [ASSIGN_NEEDS_DELETION] = "no writable volumes, the collection is being deleted",
+        [ASSIGN_NEEDS_SLOT] = "no writable volumes, waiting for the slot of an empty volume",
         [ASSIGN_NEEDS_KEYS] = "no file ids: the state is being written",
         [ASSIGN_NEEDS_VOLUMES] = "no writable volumes, volume growth in progress",
         [ASSIGN_NEEDS_ROOM] = "no writable volumes, volume growth in progress",

@@ -27,6 +27,7 @@ struct master_server;
 enum assign_need {
     ASSIGN_NEEDS_SERVERS,  /* their volumes, or their room */
     ASSIGN_NEEDS_DELETION, /* of the collection: then its new volumes can be made */
+    ASSIGN_NEEDS_SLOT,     /* the removal of an empty volume */
     ASSIGN_NEEDS_KEYS,
     ASSIGN_NEEDS_VOLUMES,  /* a growth: there is none to write to */
     ASSIGN_NEEDS_ROOM,     /* a growth: there are volumes, nearly full */
@@ -39,6 +40,7 @@ struct assign {
     struct bytes collection, replication, ttl, disk;
     struct placement_filter filter;
     struct bytes preferred_node; /* a server's "host:port": its volumes go first if they match and have room */
+    struct bytes near_data_center; /* of the client; without a filter, a replica there is named if that is possible */
     bool needs_writable;         /* it may cause growth only beside a writable volume; see DESIGN.md, "Blocks of ids" */
     bool uses_reserve;           /* see volume_layout_pick_reserve(); only the collections of journals honour it */
     bool grows; /* for assign_layout() alone: the caller creates volumes, so existing ones do not choose the disk type */

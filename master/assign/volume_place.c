@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/assign/node_fill.h"
 #include "master/assign/volume_growth.h"
 #include "master/raft/fsm_origin.h"
 #include "master/topology/disk_report.h"
@@ -92,31 +93,26 @@ static bool allowed(const struct placing *p, const struct data_node *n, struct r
     return placement_admits(rp, p->chosen[0], p->chosen, p->count, n);
 }
 
-/* A server's score; smaller is better, in this order. */
 struct score {
     bool absent;
-    bool host_taken;   /* by another replica */
-    uint32_t load;     /* volumes of the same layout: they share the writes */
-    double slots_used; /* of 1, once it has this one */
+    bool host_taken; /* by another replica */
+    struct node_fill fill;
 };
 
 static struct score score_of(const struct placing *p, const struct data_node *n)
 {
-    uint64_t free_slots = data_node_free_slots_on(n, p->disk_type), slots = data_node_disks(n, p->disk_type).max_volumes;
-
-    return (struct score){is_absent(p, n), placement_has_host(p->chosen, p->count, n), n->load,
-                          (double)(slots - free_slots + 1) / (double)max_u64(slots, 1)};
+    return (struct score){is_absent(p, n), placement_has_host(p->chosen, p->count, n),
+                          node_fill_of(n, p->disk_type, p->grower->topology->size_limit_bytes)};
 }
 
+/* Negative if a is the better server. */
 static int compare(const struct score *a, const struct score *b)
 {
     if (a->absent != b->absent)
         return a->absent ? 1 : -1;
     if (a->host_taken != b->host_taken)
         return a->host_taken ? 1 : -1;
-    if (a->load != b->load)
-        return a->load > b->load ? 1 : -1;
-    return (a->slots_used > b->slots_used) - (a->slots_used < b->slots_used);
+    return node_fill_compare(&a->fill, &b->fill);
 }
 
 /* The best server that may have the next replica; among equals a random one. */

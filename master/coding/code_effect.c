@@ -7,6 +7,7 @@
 #include "master/coding/space.h"
 #include "master/coding/transcode.h"
 #include "master/topology/collection_totals.h"
+#include "master/topology/volume_layout.h"
 #include "needle/erasure/manifest.h"
 #include "needle/err.h"
 
@@ -51,8 +52,6 @@ static void count_change(struct code_effect *e, const struct topo_volume *v, con
     e->after_bytes += code->k != 0 ? space_coded_bytes(content, code, own) : content.bytes * own;
     e->memory_bytes += ((int64_t)replicas - v->replica_count) * (int64_t)(content.files * CODED_FILE_MEMORY_BYTES);
     e->replicas = (uint32_t)max_u64(e->replicas, replicas);
-    e->widest.other_data_centers |= rp.other_data_centers;
-    e->widest.other_racks |= rp.other_racks;
     *(code->k != 0 ? &e->encode_volumes : &e->decode_volumes) += 1;
 }
 
@@ -79,11 +78,41 @@ static void count_volume(struct topo_volume *v, void *arg)
     }
 }
 
+struct replication_walk {
+    const struct collection_totals *totals;
+    struct replica_placement widest;
+    bool has_volumes;
+};
+
+static int widen(struct volume_layout *l, void *arg)
+{
+    struct replication_walk *w = arg;
+
+    if (l->totals != w->totals || l->volume_count == 0)
+        return 0;
+    w->widest.other_data_centers |= l->placement.other_data_centers;
+    w->widest.other_racks |= l->placement.other_racks;
+    w->has_volumes = true;
+    return 0;
+}
+
+/* The policy's replication, or else the widest of the collection's volumes, or else the default. */
+static struct replica_placement widest_replication(struct master_server *m, const struct collection_policy *p)
+{
+    struct replication_walk w = {.totals = collection_totals_find(&m->topology, p->collection)};
+
+    if (policy_sets(p, POLICY_REPLICATION))
+        return p->replication;
+    volume_layout_each(&m->topology, widen, &w);
+    return w.has_volumes ? w.widest : m->default_placement;
+}
+
 void code_effect_of(struct master_server *m, const struct collection_policy *after, struct code_effect *out)
 {
     struct walk w = {m, out, collection_totals_find(&m->topology, after->collection)};
 
     *out = (struct code_effect){.policy = *after, .replicas = after->code.k != 0 ? code_policy_replicas(&after->code) : 0};
+    out->widest = widest_replication(m, after);
     for (uint32_t cursor = 0; w.totals != NULL && topology_scan(&m->topology, &cursor, count_volume, &w);)
         continue;
     TOPOLOGY_FOREACH_NODE (n, &m->topology)
@@ -136,6 +165,23 @@ static bool can_place(struct master_server *m, const struct code_effect *e, char
     snprintf(missing, cap, "a coded volume needs %u replicas of its index, but only %u servers can take one", e->replicas,
              count_capable_servers(&m->topology));
     return count_capable_servers(&m->topology) >= e->replicas;
+}
+
+enum failure_domain code_effect_default_domain(struct master_server *m, const struct collection_policy *after)
+{
+    const struct collection_policy *before = policy_find(m, after->collection);
+    struct replica_placement rp = widest_replication(m, after);
+    struct code_effect wider = {.policy = *after, .replicas = code_policy_replicas(&after->code)};
+    struct code_policy *code = &wider.policy.code;
+    char missing[POLICY_REJECTION_MAX];
+
+    if (rp.other_data_centers == 0 && rp.other_racks == 0)
+        return DOMAIN_HOST;
+    code->domain = rp.other_data_centers != 0 ? DOMAIN_DATA_CENTER : DOMAIN_RACK;
+    if (policy_sets(before, POLICY_CODE) && before->code.k == code->k && before->code.m == code->m &&
+        before->code.survive == code->survive)
+        return before->code.domain == code->domain ? code->domain : DOMAIN_HOST;
+    return can_place(m, &wider, missing, sizeof missing) ? code->domain : DOMAIN_HOST;
 }
 
 int code_effect_check(struct master_server *m, const struct code_effect *e, char why[POLICY_REJECTION_MAX])

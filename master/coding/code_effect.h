@@ -18,13 +18,17 @@ struct code_effect {
     int64_t memory_bytes;               /* that their indexes need in addition, on all servers */
     uint64_t free_bytes;
     uint32_t replicas;               /* of a coded volume */
-    struct replica_placement widest; /* the most data centers and racks that the replication of one of them spans */
+    struct replica_placement widest; /* whether the collection's replication spans data centers and racks */
 };
 
 /* Whether a volume of the collection with that fsm_collection_hash() lists a shard set. */
 bool code_effect_has_shards(const struct master_server *m, uint64_t collection);
 /* `after` is the policy after the change. */
 void code_effect_of(struct master_server *m, const struct collection_policy *after, struct code_effect *out);
+/* The domain for a code that was given none.  It is the one that the collection's replication spans, if the cluster can store the
+ * code with it and with the same `survive`, which thus never tolerates less.  Otherwise it is the host.  A policy that has this
+ * code already keeps either of the two, so that a repeated command moves no shard. */
+enum failure_domain code_effect_default_domain(struct master_server *m, const struct collection_policy *after);
 /* Returns 0, or writes the cause and returns DFS_EINVAL (the collection cannot have a code), DFS_ENOSPC (the cluster cannot meet
  * it) or DFS_EAGAIN (it cannot now, but servers are still registering). */
 int code_effect_check(struct master_server *m, const struct code_effect *e, char why[POLICY_REJECTION_MAX]);

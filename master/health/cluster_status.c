@@ -30,6 +30,7 @@ static void put_member(struct jsonw *w, const struct raft_view *v, const struct 
     jsonw_put_str(w, "MinReplicas", min_replicas_option_name(m->min_replicas));
     jsonw_put_str(w, "Release", m->version.release);
     jsonw_put_str(w, "Commit", m->version.commit);
+    jsonw_put_str(w, "DataCenter", m->data_center);
     if (!m->up)
         jsonw_put_u64(w, "DownSinceSecond", m->down_since_s);
     jsonw_object_end(w);

@@ -4,7 +4,9 @@
 #include <stdio.h>
 
 #include "master/health/node_health.h"
+#include "master/health/site_loss.h"
 #include "master/master.h"
+#include "master/registers.h"
 #include "master/topology/volume_layout.h"
 
 /* The replicas of a volume that a client could read now. */
@@ -39,15 +41,22 @@ void data_share_add(struct data_share *share, enum collection_role role, uint64_
     share->has_journals |= collection_holds_journals(role);
 }
 
+struct walk {
+    struct file_count *count;
+    struct site_survey *sites;
+};
+
 static void count_volume(struct topo_volume *v, void *arg)
 {
-    struct file_count *c = arg;
+    const struct walk *w = arg;
+    struct file_count *c = w->count;
     uint32_t wanted = replica_placement_copies(v->layout->placement);
     enum collection_role role = volume_layout_role(v->layout);
     struct present p = present_of(v);
 
     if (p.files == 0)
         return;
+    site_survey_add(w->sites, v, p.files);
     data_share_add(&c->all, role, p.files);
     if (p.replicas < wanted)
         data_share_add(&c->under_replicated, role, p.files);
@@ -67,7 +76,7 @@ static void count_volume(struct topo_volume *v, void *arg)
 
 static void begin(struct file_count *c, const struct master_server *m)
 {
-    const struct fsm_journals *j = &raft_cluster_fsm(m->raft)->journals;
+    const struct fsm_journals *j = registers_of(m);
 
     c->began_s = loop_wall_s(m->loop);
     c->began_ms = loop_now_ms(m->loop);
@@ -78,14 +87,18 @@ static void begin(struct file_count *c, const struct master_server *m)
     }
 }
 
-bool file_count_step(struct file_count *c, struct master_server *m)
+bool file_count_step(struct file_count *c, struct master_server *m, struct site_survey *sites)
 {
     struct topology *t = &m->topology;
+    struct walk w = {c, sites};
 
-    if (c->cursor == 0)
+    if (c->cursor == 0) {
         begin(c, m);
-    if (topology_scan(t, &c->cursor, count_volume, c) && c->cursor < t->bucket_count)
+        site_survey_begin(sites);
+    }
+    if (topology_scan(t, &c->cursor, count_volume, &w) && c->cursor < t->bucket_count)
         return false;
+    site_survey_end(sites);
     TOPOLOGY_FOREACH_NODE(n, t) {
         if (n->health == NULL)
             continue;

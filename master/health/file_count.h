@@ -7,6 +7,7 @@
 #include "net/health/findings.h"
 
 struct master_server;
+struct site_survey;
 
 /* A part of the cluster's data.  The masters know its needles, but not which objects, disks or file systems they belong to. */
 struct data_share {
@@ -41,8 +42,9 @@ struct data_phrase data_share_phrase(const struct data_share *share, const struc
 /* What the gateways store in this cluster: "S3 buckets", or "S3 buckets, file systems or virtual disks" with the word "or". */
 struct data_phrase gateway_data_phrase(const struct file_count *c, const char *conjunction);
 
-/* Counts about a thousand volumes.  True: the count is complete, and each server's node_health has its share. */
-bool file_count_step(struct file_count *c, struct master_server *m);
+/* Counts about a thousand volumes.  True: the count is complete, and each server's node_health has its share.  The survey
+ * is shown the same volumes. */
+bool file_count_step(struct file_count *c, struct master_server *m, struct site_survey *sites);
 /* Appends to a finding's text how many replicas the data has, and which server must not fail.  `report` has the numbers of S3
  * objects and virtual disks.  verified: the replicas were compared. */
 void file_count_say(const struct file_count *c, const struct topology *t, const struct findings *report, bool verified, char *text);

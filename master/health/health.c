@@ -2,11 +2,13 @@
 #include "master/health/health.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <sys/queue.h>
 
 #include "master/health/cluster_findings.h"
 #include "master/health/coding_health.h"
 #include "master/health/fs_health.h"
+#include "master/health/gateway_reports.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/min_replicas_status.h"
 #include "master/health/mirror_health.h"
@@ -15,6 +17,7 @@
 #include "master/health/policy_health.h"
 #include "master/health/raft_findings.h"
 #include "master/health/s3_health.h"
+#include "master/health/site_loss.h"
 #include "master/health/vdisk_health.h"
 #include "master/journals/root_watch.h"
 #include "master/lookup.h"
@@ -63,6 +66,8 @@ struct health {
     struct probes probes;
     struct loop_timer probe_timer;
     struct mirror_reports mirrors;
+    struct gateway_reports gateways;
+    struct site_survey *sites;
     uint64_t changed_ms;
     uint64_t reported_ms; /* since when all servers have reported after that change; 0 = they have not */
     bool settled;         /* and their replicas have been counted and verified since */
@@ -204,6 +209,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     char overview[FINDING_TEXT_MAX] = "";
     struct reporter in_overview = finding_reporter(overview, now_s);
     bool known;
+    uint32_t redundant_sites = 0;
 
     findings_clear(e.out, h->files.began_s);
     check_masters(&e);
@@ -227,10 +233,12 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_open_ports(&e);
         check_journal_dirs(&e);
         check_mirrors(&e, &h->mirrors);
+        check_gateway_reports(&e, &h->gateways);
         check_weak_replication(&e);
         check_reclaimable(&e);
         check_settling(h, &e);
         check_slots(&e);
+        redundant_sites = check_site_loss(&e, h->sites);
     } else {
         mirror_reports_clear(&h->mirrors);
     }
@@ -238,6 +246,8 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         file_count_say(e.files, &m->topology, e.out, c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0,
                        overview);
     coding_say_summary(m, &in_overview);
+    if (redundant_sites > 0 && e.out->verdict == SEVERITY_FINE)
+        finding_say(overview, "Any one of the %u data centers may fail.", redundant_sites);
     findings_summarize(e.out, overview);
 }
 
@@ -382,7 +392,7 @@ static void on_timer(void *arg)
 
     if (h->counting.cursor == 0 && update_presence(m))
         invalidate(h);
-    counted = file_count_step(&h->counting, m);
+    counted = file_count_step(&h->counting, m, h->sites);
     loop_timer_set(&h->timer, !counted ? BETWEEN_SLICES_MS : settling ? SETTLING_EVERY_MS : EVERY_MS);
     if (counted) {
         h->files = h->counting;
@@ -407,8 +417,10 @@ int health_new(struct master_server *m, struct health **out)
 {
     struct health *h = calloc(1, sizeof *h);
 
-    if (h == NULL)
+    if (h == NULL || site_survey_new(m, &h->sites) != 0) {
+        free(h);
         return DFS_ENOMEM;
+    }
     h->master = m;
     h->files.began_s = m->start_s;
     h->probes.epoch = 1;
@@ -438,6 +450,7 @@ void health_free(struct health *h)
     loop_timer_release(&h->probe_timer);
     loop_timer_release(&h->wait_timer);
     text_release(&h->response);
+    site_survey_free(h->sites);
     free(h);
 }
 
@@ -472,6 +485,21 @@ void health_metrics(const struct master_server *m, struct text_buffer *out)
     metric_put(f, LABELS("copies", "too_few"), c->under_replicated.needles);
     journal_dir_metrics(m->health->master, out);
     mirror_metrics(m, &m->health->mirrors, out);
+}
+
+bool health_agrees_with_leader(const struct master_server *m)
+{
+    const struct health *h = m->health;
+
+    if (!follows(m) || loop_now_ms(m->loop) >= h->leaders_until_ms)
+        return false;
+    return memcmp(health_findings(m)->of_kind, h->leaders.of_kind, sizeof h->leaders.of_kind) == 0;
+}
+
+struct gateway_reports *health_gateways(const struct master_server *m)
+{
+    m->health->reuse_until_ms = 0;
+    return &m->health->gateways;
 }
 
 struct mirror_reports *health_mirrors(const struct master_server *m)

@@ -8,6 +8,7 @@
 #include "net/health/findings.h"
 
 struct cluster_check;
+struct gateway_reports;
 struct health;
 struct http_req;
 struct master_server;
@@ -29,6 +30,10 @@ const struct findings *health_findings(const struct master_server *m);
 void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s);
 /* The reports of the mirrors, for a caller that changes them. */
 struct mirror_reports *health_mirrors(const struct master_server *m);
+/* The same for the gateways. */
+struct gateway_reports *health_gateways(const struct master_server *m);
+/* Whether this master is a follower that has a current list of the leader, and no problem of its own to add to it. */
+bool health_agrees_with_leader(const struct master_server *m);
 /* A volume server has joined or left, or the leader has changed: earlier reports no longer count. */
 void health_invalidate(struct master_server *m);
 /* For a request that shows the findings: calls serve(r), at once or later, unless the client has gone.  A follower first fetches

@@ -2,24 +2,21 @@
  * servers report the state of each journal directory themselves. */
 #include "master/health/journal_dir_health.h"
 
+#include "master/health/absent_dirs.h"
 #include "master/health/vdisk_health.h"
 #include "master/journals/root_watch.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/registers.h"
 #include "master/repair/accept.h"
 #include "net/health/advice.h"
 
 struct journal_tally {
     uint32_t on_ssd, left_ssd; /* of those that have a live holder */
     uint32_t without_records, without_root;
-    const char *without_records_name, *without_root_name; /* of one of each; valid for the current step of the loop */
-    uint32_t lost_volume;                                 /* that the former needs */
+    const char *without_records_name; /* of one of the former; valid for the current step of the loop */
+    uint32_t lost_volume;             /* that it needs */
 };
-
-static const struct fsm_journals *registers_of(const struct master_server *m)
-{
-    return &raft_cluster_fsm(m->raft)->journals;
-}
 
 static bool is_absent(struct master_server *m, uint32_t volume_id)
 {
@@ -60,10 +57,8 @@ static void count_journals(struct master_server *m, struct journal_tally *out)
             out->without_records_name = reg->name;
             out->lost_volume = lost_volume;
         }
-        if (reg->name[0] != '\0' && root_watch_facts(m, reg).state == ROOT_MISSING) {
+        if (reg->name[0] != '\0' && root_watch_facts(m, reg).state == ROOT_MISSING)
             out->without_root++;
-            out->without_root_name = reg->name;
-        }
     }
 }
 
@@ -105,9 +100,12 @@ static void report_rebuild(const struct cluster_check *e)
 
     finding_say(f.what,
                 "If every -journalDir was lost or rolled back with the masters' state, about the last minute of writes is lost.");
-    finding_say(f.advice, "Mount any SSD that still has them, and restart its server. If none has, rebuild without them: %s",
-                advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
-    finding_say(f.advice, "Then give them up: %s", accept_command(e).text);
+    finding_say(f.advice, "Mount any SSD that still has them, and restart its server.");
+    if (may_advise_giving_up(e, &f)) {
+        finding_say(f.advice, "If none has, rebuild without them: %s",
+                    advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
+        finding_say(f.advice, "Then give them up: %s", accept_command(e).text);
+    }
     findings_add(e->out, &f);
 }
 
@@ -128,10 +126,12 @@ static void report_lost_records(const struct cluster_check *e, const struct jour
     if (t->without_records > 1)
         finding_say(f.what, "The same is true of %s.",
                     phrase_count(t->without_records - 1, "other journal", "other journals").text);
-    finding_say(f.advice,
-                "Bring back a disk with that volume. If it was in -journalDir and all those SSDs are lost or rolled back, stop "
-                "the guests and mounts, and give up about the last minute of writes: %s",
-                accept_command(e).text);
+    finding_say(f.advice, "Bring back a disk with that volume.");
+    if (may_advise_giving_up(e, &f))
+        finding_say(f.advice,
+                    "If it was in -journalDir and all those SSDs are lost or rolled back, stop the guests and mounts, and give up "
+                    "about the last minute of writes: %s",
+                    accept_command(e).text);
     findings_add(e->out, &f);
 }
 
@@ -141,24 +141,6 @@ static bool has_journal_dirs(const struct topology *t)
 
     topology_sums_on(t, DISK_TYPE_JOURNAL, &sums);
     return sums.max_volumes > 0;
-}
-
-/* A holder deletes a root only after it has committed the next one.  So the masters' state is outdated, and it is usually on the
- * same SSDs.  Nothing else shows that if the masters have had no election and no new volume since. */
-static void report_lost_root(const struct cluster_check *e, const struct journal_tally *t)
-{
-    struct finding f = finding_of(FINDING_VDISK_REBUILD, SEVERITY_UNREADABLE, "");
-
-    finding_say(f.what, "The journal '%s' cannot be opened, because the root that the masters know no longer exists.",
-                t->without_root_name);
-    if (t->without_root > 1)
-        finding_say(f.what, "The same is true of %s.", phrase_count(t->without_root - 1, "other journal", "other journals").text);
-    finding_say(
-        f.advice,
-        "Bring back any disk that is missing. If every -journalDir was rolled back with the masters' state, stop the guests "
-        "and mounts, and find the newest roots without those volumes: %s",
-        advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
-    findings_add(e->out, &f);
 }
 
 static int has_data_on_hdd(struct volume_layout *l, void *arg)
@@ -208,6 +190,11 @@ static bool knows_all_volumes(const struct cluster_check *e)
            e->master->topology.nodes_loading == 0 && !lookup_starting(e->master);
 }
 
+bool journal_dirs_may_be_lost(const struct cluster_check *e)
+{
+    return has_journal_dirs(&e->master->topology) && knows_all_volumes(e) && !registry_needs_rebuild(e->master);
+}
+
 void check_journal_dirs(const struct cluster_check *e)
 {
     struct journal_tally tally;
@@ -222,9 +209,8 @@ void check_journal_dirs(const struct cluster_check *e)
         report_left(e, tally.left_ssd);
     /* Outdated registers name old roots, so nothing may be given up before they are rebuilt. */
     may_give_up &= !registry_needs_rebuild(e->master);
-    if (may_give_up && tally.without_root > 0 && has_journal_dirs(&e->master->topology))
-        report_lost_root(e, &tally);
-    else if (may_give_up && tally.without_records > 0)
+    may_give_up &= tally.without_root == 0 || !has_journal_dirs(&e->master->topology);
+    if (may_give_up && tally.without_records > 0)
         report_lost_records(e, &tally);
     check_log_policy(e);
     volume_layout_each(&e->master->topology, check_foreign_volumes, e->out);

@@ -14,5 +14,8 @@ bool journals_may_lack_records(struct master_server *m);
 void check_journal_dirs(const struct cluster_check *e);
 /* Appends the metrics.  Only on the leader. */
 void journal_dir_metrics(struct master_server *m, struct text_buffer *out);
+/* Whether advice may assume that the volumes which are missing were lost with the journal directories, because every server has
+ * reported its volumes and no fault.  Call it after check_servers(). */
+bool journal_dirs_may_be_lost(const struct cluster_check *e);
 
 #endif

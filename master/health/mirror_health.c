@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "master/master.h"
+#include "master/registers.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/health/advice.h"
@@ -110,7 +111,7 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
 
 static bool has_mirror_pins(const struct master_server *m)
 {
-    const struct fsm_journals *j = &raft_cluster_fsm(m->raft)->journals;
+    const struct fsm_journals *j = registers_of(m);
     struct journal_view view;
 
     for (uint32_t i = 0; i < j->count; i++) {

@@ -8,6 +8,7 @@
 #include "net/health/findings_format.h"
 #include "net/sys/log.h"
 #include "net/sys/system_clock.h"
+#include "net/wrong_clocks.h"
 
 /* A clock at the limit must not make its server leave and join its replica sets in turn. */
 #define HYSTERESIS_S 10u
@@ -55,8 +56,9 @@ static void compare_clocks(struct data_node *n, struct findings *report, uint64_
     server_clock_set_wrong(n, n->health->clock_off);
     if (!n->health->clock_off)
         return;
-    finding_say(f.what, "The clock of %s is %s %s the cluster's time.", n->url, phrase_span(clock_round_offset_s(apart_s)).text,
-                server_s > now_s ? "ahead of" : "behind");
+    int64_t offset_s = (int64_t)min_u64(server_s, INT64_MAX) - (int64_t)now_s;
+
+    finding_say(f.what, "The clock of %s is %s.", n->url, phrase_clock_offset(offset_s).text);
     finding_say(f.advice, "Synchronize the clocks of this server and of the masters with NTP.");
     findings_add(report, &f);
     if (!was_off)
@@ -69,6 +71,8 @@ void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list
 
     if (report != NULL && node_health_of(n) != NULL && findings_parse(json, loop_wall_s(loop), report) == 0) {
         compare_clocks(n, report, loop_wall_s(loop));
+        if (!node_health_is_current(n) || n->health->dirs.unlisted[0].id[0] != '\0')
+            dir_history_parse(json, &n->health->dirs);
         keep(n, report, peer_list, loop_now_ms(loop));
         n->has_failed_disk = false;
         n->has_journal_dir_fault = false;
@@ -80,13 +84,42 @@ void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list
     free(report);
 }
 
+const struct dir_history_unlisted *node_health_next_unlisted(struct topology *t, const struct data_node *n, uint32_t *index)
+{
+    while (node_health_is_current(n) && *index < DIR_HISTORY_IDS_MAX) {
+        const struct dir_history_unlisted *dir = &n->health->dirs.unlisted[(*index)++];
+
+        if (dir->id[0] != '\0' && topology_uuid_owner(t, NULL, bytes_str(dir->id)) == NULL)
+            return dir;
+    }
+    return NULL;
+}
+
+bool node_health_has_absent_dir(struct topology *t, const struct data_node *n)
+{
+    uint32_t index = 0;
+
+    for (uint32_t i = 0; node_health_is_current(n) && i < n->health->count; i++)
+        if (n->health->list[i].kind == FINDING_DIRECTORY_MISSING)
+            return true;
+    return node_health_next_unlisted(t, n, &index) != NULL;
+}
+
 const char *node_health_words(const struct finding *f)
 {
     static const char *const words[FINDING_KINDS] = {
-        [FINDING_SERVER_DOWN] = "not responding", [FINDING_DIRECTORY_MISSING] = "directory missing",
-        [FINDING_BROKEN] = "damaged volumes", [FINDING_CORRUPT] = "corrupt records", [FINDING_STALE] = "stale replicas",
-        [FINDING_DISK_FULL] = "disk full", [FINDING_READ_ONLY] = "read-only volumes", [FINDING_SLOW] = "slow",
-        [FINDING_SPACE] = "filling up", [FINDING_CERTIFICATE] = "certificate expiring", [FINDING_UNREACHABLE] = "network fault",
+        [FINDING_SERVER_DOWN] = "not responding",
+        [FINDING_DIRECTORY_MISSING] = "directory missing",
+        [FINDING_BROKEN] = "damaged volumes",
+        [FINDING_CORRUPT] = "corrupt records",
+        [FINDING_STALE] = "stale replicas",
+        [FINDING_DISK_FULL] = "disk full",
+        [FINDING_READ_ONLY] = "read-only volumes",
+        [FINDING_SLOW] = "slow",
+        [FINDING_SPACE] = "filling up",
+        [FINDING_CERTIFICATE] = "certificate expiring",
+        [FINDING_UNREACHABLE] = "network fault",
+        [FINDING_FAILING_REQUESTS] = "failing requests",
     };
 
     return words[f->kind] != NULL ? words[f->kind] : severity_name(f->severity);

@@ -6,6 +6,7 @@
 #include "master/health/file_count.h"
 #include "master/health/probes.h"
 #include "master/topology/data_node.h"
+#include "net/health/dir_history.h"
 #include "net/health/findings.h"
 
 /* Files that have no replica on another server. */
@@ -19,11 +20,13 @@ struct node_health {
     struct sole_files sole, counting; /* the last count while it was up; the count in progress */
     uint64_t down_s;                  /* wall clock; 0 while it responds */
     bool clock_off;                   /* in its last report */
+    uint8_t site;                     /* the number of its data center in the current count of site_loss.c */
     struct node_probe probe;
     uint64_t report_ms;               /* when its last report arrived */
     uint64_t report_up_ms;            /* the fields below belong to the stream that began then */
     uint32_t peer_list;               /* the list whose probes the report covers; 0: the server does not probe */
     struct capacity capacity;
+    struct dir_history dirs;
     uint32_t count;
     struct finding list[];
 };
@@ -43,6 +46,12 @@ static inline bool node_health_is_unresponsive(const struct data_node *n)
 {
     return n->health != NULL && n->health->down_s != 0;
 }
+
+/* Returns the next directory from *index on that the server's -dir no longer names, or NULL.  One that another server has opened
+ * was only moved, and is left out. */
+const struct dir_history_unlisted *node_health_next_unlisted(struct topology *t, const struct data_node *n, uint32_t *index);
+/* Whether the server reports such a directory, or a data directory that is missing. */
+bool node_health_has_absent_dir(struct topology *t, const struct data_node *n);
 
 /* Names a finding about a server in a few words, such as "disk full".  Static. */
 const char *node_health_words(const struct finding *f);

@@ -1,7 +1,10 @@
 /* Words the cause and the remedy for journals that cannot be opened. */
 #include "master/health/open_findings.h"
 
+#include "master/health/absent_dirs.h"
+#include "master/health/journal_dir_health.h"
 #include "master/journals/open_failures.h"
+#include "master/journals/root_watch.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "net/health/advice.h"
@@ -19,6 +22,20 @@ static const char *noun_of(enum journal_kind kind)
     return kind == JOURNAL_KIND_FS ? "file system partition" : "S3 partition";
 }
 
+/* A holder deletes a root only after it has committed the next one, so the masters' state is outdated.  That is usually on the same
+ * SSDs as the journal directories, and a plain rebuild fails without the volumes that were there. */
+static void advise_rebuild(const struct cluster_check *e, struct finding *f)
+{
+    if (journal_dirs_may_be_lost(e))
+        finding_say(f->advice,
+                    "If every -journalDir was rolled back with the masters' state, stop the guests and mounts, and find the newest "
+                    "roots without those volumes: %s",
+                    advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
+    else
+        finding_say(f->advice, "If the masters' state is older than the volumes, as after a rollback, find the current roots: %s",
+                    advice_command("dfs journal rebuild -master %s", e->master->self).text);
+}
+
 static void say_remedy(const struct cluster_check *e, const struct failed_journal *j, struct finding *f)
 {
     const char *master = e->master->self;
@@ -28,9 +45,10 @@ static void say_remedy(const struct cluster_check *e, const struct failed_journa
         return;
     }
     finding_say(f->advice, "Start all volume servers with all their disks, because another replica may be intact.");
+    if (!may_advise_giving_up(e, f))
+        return;
     if (j->failure->cause == OPEN_FAILURE_NO_ROOT)
-        finding_say(f->advice, "If the masters' state is older than the volumes, as after a rollback, find the current roots: %s",
-                    advice_command("dfs journal rebuild -master %s", master).text);
+        advise_rebuild(e, f);
     else if (j->failure->cause == OPEN_FAILURE_RECORD)
         finding_say(f->advice, "If there is none, give up that record and all later writes: %s",
                     advice_command("dfs journal accept -force -master %s %s", master, j->reg->name).text);
@@ -61,21 +79,46 @@ static void report_group(const struct cluster_check *e, const struct failure_gro
         finding_say(f.what, "The %s '%s' cannot be opened: %s.", noun_of(reg->kind), reg->name, failure->error);
     if (g->count > 1)
         finding_say(f.what, "The same is true of %s.", phrase_count(g->count - 1, "other", "others").text);
-    if (reg->kind == JOURNAL_KIND_DISK)
+    if (reg->kind == JOURNAL_KIND_DISK && failure->cause != OPEN_FAILURE_NO_ROOT)
         finding_say(f.doing, "This finding ends when a guest has opened the disk.");
     say_remedy(e, &g->example, &f);
     findings_add(e->out, &f);
+}
+
+/* Nothing else shows a rollback of all SSDs, if the masters have had no election and no new volume since. */
+static struct failure_group find_missing_roots(const struct cluster_check *e, enum journal_kind kind)
+{
+    static const struct open_failure no_root = {.cause = OPEN_FAILURE_NO_ROOT,
+                                                .error = "the root that the masters know no longer exists"};
+    const struct fsm_journals *all = &raft_cluster_fsm(e->master->raft)->journals;
+    struct failure_group g = {.example.failure = &no_root};
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        const struct journal_register *reg = &all->all[i].reg;
+
+        if (reg->kind != kind || reg->name[0] == '\0' || root_watch_facts(e->master, reg).state != ROOT_MISSING)
+            continue;
+        g.example.reg = reg;
+        g.count++;
+    }
+    return g;
 }
 
 bool check_open_failures(const struct cluster_check *e, enum journal_kind kind, enum finding_kind waiting_kind)
 {
     struct failure_group groups[OPEN_FAILURE_CAUSES] = {0};
     struct failed_journal j;
-    bool has_any = false;
+    bool with_own_reads = journal_dirs_may_be_lost(e);
+
+    if (with_own_reads)
+        groups[OPEN_FAILURE_NO_ROOT] = find_missing_roots(e, kind);
+    bool has_any = groups[OPEN_FAILURE_NO_ROOT].count > 0;
 
     for (uint32_t cursor = 0; open_failures_next(e->master, kind, &cursor, &j);) {
         has_any = true;
         if (lookup_is_gone(e->master, j.reg->root.volume_id)) /* check_vdisks() reports that, with another remedy */
+            continue;
+        if (with_own_reads && root_watch_facts(e->master, j.reg).state == ROOT_MISSING) /* it is counted above */
             continue;
         groups[j.failure->cause].example = j;
         groups[j.failure->cause].count++;

@@ -1,4 +1,5 @@
-/* Findings about disks and partitions that a gateway or a command could not open.  Only on the leader; the master's loop. */
+/* Findings about disks and partitions that a gateway or a command could not open, or whose root the leader has not found.
+ * Only on the leader; the master's loop. */
 #ifndef DFS_MASTER_HEALTH_OPEN_FINDINGS_H
 #define DFS_MASTER_HEALTH_OPEN_FINDINGS_H
 

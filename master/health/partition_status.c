@@ -5,6 +5,7 @@
 
 #include "master/health/open_findings.h"
 #include "master/health/vdisk_health.h"
+#include "master/registers.h"
 #include "net/health/advice.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
@@ -29,7 +30,7 @@ static bool is_partition(const struct journal_register *reg, enum journal_kind k
 
 bool partition_status_next(const struct master_server *m, enum journal_kind kind, uint32_t *cursor, struct partition_status *out)
 {
-    const struct fsm_journals *j = &raft_cluster_fsm(m->raft)->journals;
+    const struct fsm_journals *j = registers_of(m);
     uint64_t index = 0;
 
     while (*cursor < j->count && !is_partition(&j->all[*cursor].reg, kind, &index))

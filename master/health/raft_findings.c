@@ -203,12 +203,38 @@ static void check_unhealthy(const struct raft_view *v, uint64_t now_s, struct fi
     findings_add(out, &f);
 }
 
+/* A master that is down may be the preferred one. */
+static void check_leader_preference(const struct raft_view *v, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
+    const struct raft_member *end = v->members + v->member_count;
+    bool is_wanted = false;
+
+    for (const struct raft_member *m = v->members; m < end; m++) {
+        if (!m->up || (m->voter && m->leader_preference == LEADER_PREFERRED_HERE))
+            return;
+        is_wanted |= m->leader_preference != LEADER_PREFERRED_NOWHERE;
+    }
+    if (!is_wanted)
+        return;
+    finding_say(f.what, "-leaderDataCenter has no effect, because no voting master has its own data center as that option.");
+    for (const struct raft_member *m = v->members; m < end; m++) {
+        if (m->data_center[0] != '\0')
+            finding_say(f.what, "%s is in '%s'.", master_name(m->address).text, m->data_center);
+        else
+            finding_say(f.what, "%s has no -dataCenter.", master_name(m->address).text);
+    }
+    finding_say(f.advice, "Give all masters the same -leaderDataCenter, which names the data center of a voter.");
+    findings_add(out, &f);
+}
+
 void raft_check(const struct raft_view *v, uint64_t now_s, struct findings *out)
 {
     struct finding pair = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
 
     if (strcmp(group_health(v), "good") != 0)
         check_unhealthy(v, now_s, out);
+    check_leader_preference(v, out);
     if (v->member_count != 2 || !takes_part(v))
         return;
     finding_say(pair.what, "There are two masters, and they cannot take over from each other.");

@@ -2,6 +2,7 @@
 #include "master/health/cluster_findings.h"
 
 #include "master/coding/coding.h"
+#include "master/health/s3_health.h"
 #include "master/master.h"
 #include "net/cluster/vacuum_backoff.h"
 #include "net/health/advice.h"
@@ -54,6 +55,8 @@ static void report_freeable(const struct cluster_check *e)
         finding_say(f.what, "Overwritten and trimmed blocks of virtual disks take up to %s for each replica.",
                     phrase_bytes(dead_bytes).text);
         finding_say(f.doing, "A gateway frees the dead blocks of the disks that it holds.");
+        if (e->out->vdisks.total.pins > 0)
+            finding_say(f.doing, "Those of a disk with snapshots or backups are freed only when these are removed or replaced.");
     }
     if (f.what[0] == '\0')
         finding_say(f.what, "There is no trash and little or no garbage, so only deleting live data or other files frees space.");
@@ -72,10 +75,7 @@ static void say_s3_retention(const struct cluster_check *e, struct finding *f)
     if (s3->totals.lock_bytes > 0)
         finding_say(f->what, "Buckets with object lock hold %s, and locked objects cannot be deleted.",
                     phrase_bytes(s3->totals.lock_bytes).text);
-    if (s3->totals.upload_bytes > 0) {
-        finding_say(f->what, "Open multipart uploads take %s for each replica.", phrase_bytes(s3->totals.upload_bytes).text);
-        finding_say(f->advice, "Abort the uploads that were abandoned.");
-    }
+    s3_say_uploads(e, f);
     if (s3->pinned > 0) {
         finding_say(f->what, "A backup or a check has pinned %s, where purged objects keep their space.",
                     phrase_count(s3->pinned, "S3 partition", "S3 partitions").text);
@@ -115,7 +115,7 @@ static void report_retained(const struct cluster_check *e)
     say_stopped_vacuums(e, &f);
     say_s3_retention(e, &f);
     if (e->out->fs.pinned > 0) {
-        finding_say(f.what, "Snapshots or backups keep the purged files of %s.",
+        finding_say(f.what, "Snapshots or backups keep the purged files and the overwritten bytes of %s.",
                     phrase_count(e->out->fs.pinned, "file system", "file systems").text);
         finding_say(f.advice, "Remove the snapshots that you no longer need with `dfs fs rm NAME@SNAP`.");
     }

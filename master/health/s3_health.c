@@ -58,6 +58,10 @@ static void add_partition(struct s3_summary *s, const struct partition_status *p
     s->totals.full_buckets += report->totals.full_buckets;
     if (s->totals.full_bucket[0] == '\0')
         memcpy(s->totals.full_bucket, report->totals.full_bucket, sizeof s->totals.full_bucket);
+    if (report->totals.upload_bucket_bytes > s->totals.upload_bucket_bytes) {
+        s->totals.upload_bucket_bytes = report->totals.upload_bucket_bytes;
+        memcpy(s->totals.upload_bucket, report->totals.upload_bucket, sizeof s->totals.upload_bucket);
+    }
 }
 
 /* ---- findings ---- */
@@ -88,6 +92,22 @@ static const struct service_wording wording = {
     .space_advice = "Add space, or delete objects and then run `dfs purge s3://BUCKET`.",
 };
 
+void s3_say_uploads(const struct cluster_check *e, struct finding *f)
+{
+    const struct s3_totals *totals = &e->out->s3.totals;
+    const char *bucket = "BUCKET";
+
+    if (totals->upload_bytes == 0)
+        return;
+    finding_say(f->what, "Open multipart uploads take %s for each replica.", phrase_bytes(totals->upload_bytes).text);
+    if (totals->upload_bucket[0] != '\0') {
+        bucket = totals->upload_bucket;
+        finding_say(f->what, "The bucket '%s' has the most, with %s.", bucket, phrase_bytes(totals->upload_bucket_bytes).text);
+    }
+    finding_say(f->advice, "To abort the uploads that have received no part for a day: %s",
+                advice_command("dfs s3 bucket -master %s abort %s", e->master->self, bucket).text);
+}
+
 static void report_full_buckets(const struct cluster_check *e)
 {
     const struct s3_totals *totals = &e->out->s3.totals;
@@ -100,6 +120,8 @@ static void report_full_buckets(const struct cluster_check *e)
                     phrase_count(totals->full_buckets - 1, "other bucket", "other buckets").text);
     finding_say(f.advice, "Delete objects, old versions or open uploads, or raise the quota: %s",
                 advice_command("dfs s3 bucket -master %s -quota SIZE BUCKET", e->master->self).text);
+    if (strcmp(totals->full_bucket, totals->upload_bucket) == 0)
+        s3_say_uploads(e, &f);
     findings_add(e->out, &f);
 }
 

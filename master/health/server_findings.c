@@ -1,24 +1,26 @@
 /* Findings about volume servers. */
 #include "master/health/cluster_findings.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "master/health/absent_dirs.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/node_health.h"
 #include "master/master.h"
 #include "master/sets/session.h"
 #include "master/topology/disk_report.h"
 #include "needle/err.h"
-#include "net/auth/stale_proofs.h"
 #include "net/health/advice.h"
 #include "net/sys/cluster_clock.h"
+#include "net/wrong_clocks.h"
 
 /* A heartbeat that is this late counts as missed. */
-#define LATE_MS 2500u
+#define LATE_MS             2500u
 /* Whatever -pulseSeconds is here, dfs sends its findings at this interval, and SeaweedFS its heartbeat. */
 #define DEFAULT_HEARTBEAT_S 5u
 /* How long an offline server that no file depends on remains a note. */
-#define MENTIONED_S 86400u
+#define MENTIONED_S         86400u
 
 /* ---- offline servers ---- */
 
@@ -125,8 +127,8 @@ static void merge_report(const struct cluster_check *e, const struct data_node *
     const struct node_health *h = n->health;
     bool current = node_health_is_current(n);
     struct node_space space = data_node_space(n);
-    struct capacity c = {.total_bytes = space.total_bytes, .available_bytes = space.available_bytes,
-                         .free_bytes = space.free_bytes};
+    struct capacity c = {
+        .total_bytes = space.total_bytes, .available_bytes = space.available_bytes, .free_bytes = space.free_bytes};
 
     if (current)
         c = h->capacity;
@@ -199,13 +201,27 @@ static void check_probes(const struct cluster_check *e, const struct data_node *
         report_token_rejected(e, n);
 }
 
+static void say_emptied_dirs(const struct cluster_check *e, const char *url, struct finding *f)
+{
+    const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(url));
+
+    if (n == NULL || !node_health_is_current(n) || n->health->dirs.emptied_count == 0)
+        return;
+    const struct dir_history *dirs = &n->health->dirs;
+
+    finding_say(f->what, "Its directory '%s' was empty or absent at the start, and is used as a new one.", dirs->emptied);
+    if (dirs->emptied_count > 1)
+        finding_say(f->what, "The same is true of %s.", phrase_count(dirs->emptied_count - 1, "other", "others").text);
+}
+
 static void report_directory_lost(const struct cluster_check *e, const char *url, enum severity severity)
 {
     struct finding f = finding_of(FINDING_DIRECTORY_MISSING, severity, url);
 
-    if (findings_find(e->out, f.kind, url) != NULL)
+    if (findings_find(e->out, f.kind, url) != NULL || report_unlisted_dirs(e, url, severity))
         return;
     finding_say(f.what, "%s has restarted without a data directory that it had before, or has released one with files in it.", url);
+    say_emptied_dirs(e, url, &f);
     finding_say(f.advice, "If a disk is not mounted, or is missing from -dir or -journalDir, fix that and restart the server.");
     if (e->stats == NULL)
         finding_say(f.advice, "If that directory was empty, or is permanently lost: %s",
@@ -243,9 +259,24 @@ static void check_unseen_volumes(const struct cluster_check *e)
     else
         return;
     finding_say(f.doing, "Requests for unknown volumes fail with 503, and no collection can be removed completely.");
-    finding_say(f.advice, "Start all volume servers with all their disks. If the rest is permanently lost: %s",
-                advice_command("dfs cluster repair -now -master %s", m->self).text);
+    finding_say(f.advice, "Start all volume servers with all their disks.");
+    if (may_advise_giving_up(e, &f))
+        finding_say(f.advice, "If the rest is permanently lost: %s",
+                    advice_command("dfs cluster repair -now -master %s", m->self).text);
     findings_add(e->out, &f);
+}
+
+/* This reports those that no replica set misses.  They are notes while nothing else is missing, because the operator may have
+ * removed them on purpose. */
+static void check_unlisted_dirs(const struct cluster_check *e)
+{
+    enum severity severity = SEVERITY_FINE;
+
+    if (findings_find(e->out, FINDING_DIRECTORY_MISSING, "") != NULL)
+        severity = SEVERITY_AT_RISK;
+    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
+        if (findings_find(e->out, FINDING_DIRECTORY_MISSING, n->url) == NULL)
+            (void)report_unlisted_dirs(e, n->url, severity);
 }
 
 void check_slots(const struct cluster_check *e)
@@ -283,7 +314,7 @@ bool update_presence(struct master_server *m)
 {
     bool changed = false;
 
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         struct node_health *h = node_health_of(n);
 
         if (h == NULL || is_responding(m, n) == (h->down_s == 0))
@@ -300,7 +331,7 @@ static const char *name_offline_server(const struct master_server *m, const char
     const char *name = host;
     uint32_t count = 0;
 
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         struct addr at;
 
         if (n->up || addr_parse(bytes_str(n->url), &at) != 0 || strcmp(at.host, host) != 0)
@@ -314,10 +345,8 @@ static const char *name_offline_server(const struct master_server *m, const char
 static void report_clock(const struct cluster_check *e, const char *name, int64_t offset_s, const char *consequence)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
-    uint64_t rounded_s = clock_round_offset_s((uint64_t)llabs(offset_s));
 
-    finding_say(f.what, "The clock of %s is %s %s the cluster's time. %s", name, phrase_span(rounded_s).text,
-                offset_s > 0 ? "ahead of" : "behind", consequence);
+    finding_say(f.what, "The clock of %s is %s. %s", name, phrase_clock_offset(offset_s).text, consequence);
     finding_say(f.advice, "Synchronize the clocks of this server and of the masters with NTP. If this clock is right, see "
                           "\"A server's clock is wrong\" in man dfs-master.");
     findings_add(e->out, &f);
@@ -329,21 +358,49 @@ static void report_step(const struct cluster_check *e, uint64_t step_s)
 
     finding_say(f.what, "The clock of %s has jumped ahead by %s. Nothing expires by the new time for up to a day.", e->master->self,
                 phrase_span(clock_round_offset_s(step_s)).text);
-    finding_say(f.advice, "If the new time is wrong, correct it now. If it is right, wait, or restart the master.");
+    finding_say(f.advice, "If the new time is wrong, correct it now. If it is right, wait, or stop the master, remove raft/clock "
+                          "from its directory and start it.");
     findings_add(e->out, &f);
+}
+
+/* No majority tells which of the two clocks is wrong, and the master's would keep all servers out. */
+static void report_unconfirmed_clock(const struct cluster_check *e, const char *name, int64_t offset_s)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
+
+    finding_say(f.what, "The clock of %s is %s. The master rejects its proofs of the cluster key.", name,
+                phrase_clock_offset(offset_s).text);
+    finding_say(f.what, "That time is %s, by the clock of the master %s, which no server confirms.", phrase_time(e->now_s).text,
+                e->master->self);
+    finding_say(f.advice, "If that time is wrong, correct the master's clock, and otherwise that of %s. Use NTP on both.", name);
+    findings_add(e->out, &f);
+}
+
+static void report_listed_clock(const struct cluster_check *e, const struct wrong_clock *clock)
+{
+    const char *server = name_offline_server(e->master, clock->host);
+    char gateway[ADDR_TEXT_MAX + sizeof "a gateway on "];
+
+    if (clock->source == WRONG_CLOCK_OF_GATEWAY) {
+        (void)snprintf(gateway, sizeof gateway, "a gateway on %.*s", ADDR_HOST_MAX, clock->host);
+        report_clock(e, gateway, clock->offset_s, "Nothing expires early by it.");
+    } else if (raft_view(e->master->raft)->member_count == 1 && !cluster_clock_reading().is_agreed) {
+        report_unconfirmed_clock(e, server, clock->offset_s);
+    } else {
+        report_clock(e, server, clock->offset_s, "The masters reject its proofs of the cluster key.");
+    }
 }
 
 /* The clocks that neither a volume server's report nor a notice of the Raft cluster covers. */
 static void check_other_clocks(const struct cluster_check *e)
 {
-    struct stale_proof proofs[STALE_PROOFS_MAX];
-    uint32_t count = stale_proofs_list(proofs);
+    struct wrong_clock clocks[WRONG_CLOCKS_MAX];
+    uint32_t count = wrong_clocks_list(clocks);
     int64_t own_offset_s = (int64_t)clock_system_s() - (int64_t)clock_wall_s();
     uint64_t step_s = cluster_clock_omitted_step_ns() / NS_PER_S;
 
-    for (const struct stale_proof *p = proofs; p < proofs + count; p++)
-        report_clock(e, name_offline_server(e->master, p->from.host), p->offset_s,
-                     "The masters reject its proofs of the cluster key.");
+    for (uint32_t i = 0; i < count; i++)
+        report_listed_clock(e, &clocks[i]);
     if (raft_view(e->master->raft)->member_count != 1)
         return;
     if (llabs(own_offset_s) > CLOCK_TOLERANCE_S)
@@ -377,7 +434,7 @@ void check_servers(const struct cluster_check *e)
 {
     const struct topology *t = &e->master->topology;
 
-    TOPOLOGY_FOREACH_NODE(n, t)
+    TOPOLOGY_FOREACH_NODE (n, t)
         if (n->health != NULL)
             check_server(e, n);
     report_never_seen(e);
@@ -386,6 +443,7 @@ void check_servers(const struct cluster_check *e)
     if (!controller_is_active(e->master->controller))
         check_locations(e);
     check_unseen_volumes(e);
+    check_unlisted_dirs(e);
     check_other_clocks(e);
     if (t->nodes_up == 0 && e->out->verdict != SEVERITY_UNREADABLE)
         report_none_up(e);

@@ -3,20 +3,17 @@
 
 #include <stdio.h>
 
+#include "master/health/absent_dirs.h"
 #include "master/health/health.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/open_findings.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/registers.h"
 #include "needle/check.h"
 #include "net/cluster/attachment.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
-
-static const struct fsm_journals *registers_of(const struct master_server *m)
-{
-    return &raft_cluster_fsm(m->raft)->journals;
-}
 
 /* Sets *out to the next disk from the index *cursor on, including removed disks.  Returns false after the last. */
 static bool next_disk(const struct master_server *m, uint32_t *cursor, struct vdisk_status *out)
@@ -88,9 +85,10 @@ static void check_roots(const struct cluster_check *e)
     if (count > 1)
         finding_say(f.what, "The same is true of %s.",
                     phrase_count(count - 1, "other disk or partition", "other disks or partitions").text);
-    finding_say(f.advice,
-                "Bring the volume back, or restore a backup. To give up all that has lost its root, stop the gateways and run: %s",
-                advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
+    finding_say(f.advice, "Bring the volume back, or restore a backup.");
+    if (may_advise_giving_up(e, &f))
+        finding_say(f.advice, "To give up all that has lost its root, stop the gateways and run: %s",
+                    advice_command("dfs journal rebuild -force -master %s", e->master->self).text);
     findings_add(e->out, &f);
 }
 
@@ -237,9 +235,18 @@ void vdisk_metrics(const struct master_server *m, struct text_buffer *out)
 /* ---- the page ---- */
 
 static const struct table_spec vdisks_spec = {
-    "vdisks", "Virtual disks", "Name, holder or state", VIEW_VDISKS,
-    {{"Disk", COLUMN_TEXT}, {"State", COLUMN_STATE}, {"Holder", COLUMN_TEXT}, {"Size", COLUMN_BYTES}, {"Live", COLUMN_BYTES},
-     {"Stored", COLUMN_BYTES}, {"Pinned", COLUMN_BYTES}, {"Pins", COLUMN_COUNT}},
+    "vdisks",
+    "Virtual disks",
+    "Name, holder or state",
+    VIEW_VDISKS,
+    {{"Disk", COLUMN_TEXT},
+     {"State", COLUMN_STATE},
+     {"Holder", COLUMN_TEXT},
+     {"Size", COLUMN_BYTES},
+     {"Live", COLUMN_BYTES},
+     {"Stored", COLUMN_BYTES},
+     {"Pinned", COLUMN_BYTES},
+     {"Pins", COLUMN_COUNT}},
 };
 
 void page_table_of_vdisks(const struct master_server *m, const struct view *view, struct table *out)
@@ -260,11 +267,17 @@ void page_table_of_vdisks(const struct master_server *m, const struct view *view
         bool is_stalled = disk.report.waiting_ms != 0 || disk.may_have_clients;
         char state[VDISK_STATE_MAX];
         struct table_row row = {
-            .severity = needs_rebuild ? SEVERITY_UNREADABLE : is_stalled ? SEVERITY_AT_RISK : SEVERITY_FINE,
+            .severity = needs_rebuild ? SEVERITY_UNREADABLE
+                        : is_stalled  ? SEVERITY_AT_RISK
+                                      : SEVERITY_FINE,
             .cells = {{.text = disk.name[0] != '\0' ? disk.name : "(removed)"},
-                      {.text = needs_rebuild ? "waiting for a rebuild" : vdisk_state(&disk, state)}, {.text = disk.holder},
-                      {.number = usage->size_bytes}, {.number = usage->live_bytes}, {.number = usage->stored_bytes},
-                      {.number = usage->pinned_bytes}, {.number = usage->pins}},
+                      {.text = needs_rebuild ? "waiting for a rebuild" : vdisk_state(&disk, state)},
+                      {.text = disk.holder},
+                      {.number = usage->size_bytes},
+                      {.number = usage->live_bytes},
+                      {.number = usage->stored_bytes},
+                      {.number = usage->pinned_bytes},
+                      {.number = usage->pins}},
         };
 
         table_offer(out, &row);

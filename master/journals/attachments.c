@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "master/master.h"
+#include "master/registers.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
 #include "net/sys/clock.h"
@@ -11,11 +12,6 @@
 #define RESTART_MS   10000u /* for a gateway that has stopped to start again */
 #define RECONNECT_MS 20000u /* for the guests of a gateway that has started; QEMU pauses for up to 16 s between attempts */
 #define SOURCE_MS    1000u  /* for which a call of a migration's source shows its guest; the command repeats a CANCEL */
-
-static const struct fsm_journals *registers_of(const struct journal_call *call)
-{
-    return &raft_cluster_fsm(call->master->raft)->journals;
-}
 
 static bool is_gateway(const char *holder_address)
 {
@@ -78,7 +74,7 @@ static int explain(struct journal_call *call, const struct journal_register *reg
 static const struct journal_register *find_namesake(const struct journal_call *call, const struct journal_register *reg,
                                                     const struct gateway_name *g)
 {
-    const struct fsm_journals *j = registers_of(call);
+    const struct fsm_journals *j = registers_of(call->master);
 
     for (const struct fsm_journal *other = j->all; other < j->all + j->count; other++) {
         const struct attachment_fence *fence = attachment_find_fence(&other->reg.attachment, g);
@@ -218,7 +214,7 @@ bool attachments_show_effect(const struct journal_call *call, const struct journ
 
 void attachments_announce(struct journal_call *call)
 {
-    const struct fsm_journals *j = registers_of(call);
+    const struct fsm_journals *j = registers_of(call->master);
     const struct gateway_name *g = &call->request.gateway;
     uint64_t now_ms = clock_mono_ms();
 

@@ -14,6 +14,7 @@
 #include "master/journals/lease.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/registers.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
@@ -28,18 +29,13 @@
 
 static void evaluate(struct journal_call *call);
 
-static const struct fsm_journals *registers_of(const struct journal_call *call)
-{
-    return &raft_cluster_fsm(call->master->raft)->journals;
-}
-
 /* The register that the call names, or NULL. */
 static const struct journal_register *register_of(const struct journal_call *call)
 {
     const struct journal_register *named = &call->request.reg;
 
-    return named->id != 0 ? fsm_journals_find(registers_of(call), named->id)
-                          : fsm_journals_find_name(registers_of(call), named->name);
+    return named->id != 0 ? fsm_journals_find(registers_of(call->master), named->id)
+                          : fsm_journals_find_name(registers_of(call->master), named->name);
 }
 
 __attribute__((format(printf, 3, 4))) static int fail(struct journal_call *call, int rc, const char *fmt, ...)
@@ -54,7 +50,7 @@ __attribute__((format(printf, 3, 4))) static int fail(struct journal_call *call,
 
 static void finish(struct journal_call *call, int rc)
 {
-    const struct fsm_journals *j = registers_of(call);
+    const struct fsm_journals *j = registers_of(call->master);
     const struct journal_register *reg = call->request.op != REGISTER_LIST ? register_of(call) : NULL;
     struct journal_message *response = &call->response;
     struct journal_view view;
@@ -106,12 +102,15 @@ static int await_barrier(struct journal_call *call)
     return WAITING;
 }
 
-/* Whether the state is known to include every change that was committed before the call arrived. */
+/* Whether the state is known to include every change that was committed before the call arrived.  For a poll it is enough that
+ * this held a second ago. */
 static bool is_current(const struct journal_call *call)
 {
     const struct raft_cluster *raft = call->master->raft;
+    bool is_read = call->request.op == REGISTER_GET || call->request.op == REGISTER_LIST;
+    bool needs_no_barrier = raft_view(raft)->member_count == 1 || (is_read && call->request.is_poll);
 
-    return call->synced || (raft_view(raft)->member_count == 1 && raft_cluster_is_confirmed(raft));
+    return call->synced || (needs_no_barrier && raft_cluster_is_confirmed(raft));
 }
 
 static void on_committed(void *arg, int rc, const char *why)
@@ -179,7 +178,7 @@ static int reject(struct journal_call *call, int rc)
     switch (rc) {
     case DFS_ELOADING:
         return fail(call, rc,
-                    registers_of(call)->rebuilding
+                    registers_of(call->master)->rebuilding
                         ? "the masters' list of disks and partitions is being rebuilt; if that was interrupted, run "
                           "`dfs journal rebuild` again"
                         : "the masters' state was lost or is outdated, so their list of disks and partitions must be "
@@ -212,7 +211,7 @@ static struct journal_change change_of(const struct journal_call *call, enum jou
 
 static int make_change(struct journal_call *call, const struct journal_change *change)
 {
-    int rc = fsm_journals_check(registers_of(call), change);
+    int rc = fsm_journals_check(registers_of(call->master), change);
 
     if (rc == DFS_EAGAIN && raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_JOURNALS)
         return await_commit(call, change);
@@ -259,7 +258,7 @@ static int reject_old_master(struct journal_call *call, enum feature_version fea
  * with an older version gets no volume of their collection. */
 static int reject_nodes_without_file_systems(struct journal_call *call)
 {
-    if (registers_of(call)->fs_collection[0] != '\0')
+    if (registers_of(call->master)->fs_collection[0] != '\0')
         return 0;
     int rc = reject_old_master(call, FEATURE_FILE_SYSTEMS);
 
@@ -304,7 +303,7 @@ static int raise_feature_version(struct journal_call *call)
  * or "fs". */
 static bool needs_content_name(const struct journal_call *call)
 {
-    const struct fsm_journals *j = registers_of(call);
+    const struct fsm_journals *j = registers_of(call->master);
     enum journal_kind kind = call->request.reg.kind;
 
     return call->request.op == REGISTER_ENABLE && journal_kind_is_map(kind) &&
@@ -362,7 +361,7 @@ static int enable(struct journal_call *call, enum journal_action action)
 
 static int run_enable(struct journal_call *call)
 {
-    const struct fsm_journals *j = registers_of(call);
+    const struct fsm_journals *j = registers_of(call->master);
 
     if (!fsm_journals_enabled(j) || needs_content_name(call))
         return enable(call, JOURNAL_ENABLE);
@@ -385,12 +384,12 @@ static int run_rebuild_put(struct journal_call *call)
     if (change.reg.kind != JOURNAL_KIND_FS)
         return make_change(call, &change);
     memcpy(change.fs_collection, call->request.collections.fs, sizeof change.fs_collection);
-    return lacks_feature(call) && registers_of(call)->rebuilding ? raise_feature_version(call) : make_change(call, &change);
+    return lacks_feature(call) && registers_of(call->master)->rebuilding ? raise_feature_version(call) : make_change(call, &change);
 }
 
 static int run_rebuild_begin(struct journal_call *call)
 {
-    bool enabled = fsm_journals_enabled(registers_of(call));
+    bool enabled = fsm_journals_enabled(registers_of(call->master));
     int rc = enabled ? run_change(call, JOURNAL_REBUILD_BEGIN) : enable(call, JOURNAL_REBUILD_BEGIN);
 
     if (rc != 0)
@@ -418,7 +417,7 @@ static bool holder_is_ahead(const struct journal_call *call)
 /* Returns 0 unless the call of a holder shows that the registers are outdated. */
 static int check_holder(struct journal_call *call)
 {
-    if (!fsm_journals_enabled(registers_of(call)))
+    if (!fsm_journals_enabled(registers_of(call->master)))
         return reject(call, DFS_ELOADING);
     if (!holder_is_ahead(call))
         return 0;
@@ -501,7 +500,7 @@ static int run_take(struct journal_call *call)
     struct journal_change change = change_of(call, JOURNAL_TAKE);
     const struct journal_register *reg = register_of(call);
     struct lease *lease;
-    int rc = fsm_journals_check(registers_of(call), &change);
+    int rc = fsm_journals_check(registers_of(call->master), &change);
 
     if (!call->synced) /* the volume servers may have shown that the log is outdated */
         return await_barrier(call);
@@ -586,14 +585,14 @@ static int run_get(struct journal_call *call)
     if (register_of(call) == NULL && strcmp(call->request.reg.name, "fs/0") == 0 && reject_nodes_without_file_systems(call) != 0)
         return DFS_EUNSUPPORTED;
     if (register_of(call) == NULL) /* a rebuild may yet find it */
-        return reject(call, registers_of(call)->rebuilding ? DFS_ELOADING : DFS_ENOTFOUND);
+        return reject(call, registers_of(call->master)->rebuilding ? DFS_ELOADING : DFS_ENOTFOUND);
     attachments_note_source(call, register_of(call));
     return is_current(call) ? 0 : await_barrier(call);
 }
 
 static int run_list(struct journal_call *call)
 {
-    const struct fsm_journals *j = registers_of(call);
+    const struct fsm_journals *j = registers_of(call->master);
     struct journal_message *response = &call->response;
     uint64_t after = call->request.reg.id;
     struct journal_view view;
@@ -687,7 +686,7 @@ static bool works_during_rebuild(const struct journal_call *call)
     enum register_op op = call->request.op;
 
     if (op == REGISTER_GET || op == REGISTER_LIST)
-        return registers_of(call)->rebuilding;
+        return registers_of(call->master)->rebuilding;
     return op == REGISTER_REBUILD_BEGIN || op == REGISTER_REBUILD_PUT || op == REGISTER_REBUILD_END;
 }
 

@@ -2,26 +2,17 @@
 #include "master/journals/open_failures.h"
 
 #include "master/master.h"
+#include "master/registers.h"
 #include "net/sys/clock.h"
 
 /* Longer than an attempt of a gateway, which waits for an unavailable volume. */
 #define UNREPEATED_MS 90000u
 
-static const struct fsm_journals *registers_of(const struct master_server *m)
-{
-    return &raft_cluster_fsm(m->raft)->journals;
-}
-
-static bool has_root(const struct journal_register *reg, const struct fid *root)
-{
-    return reg->root.volume_id == root->volume_id && reg->root.key == root->key;
-}
-
 void open_failures_note(struct master_server *m, const struct journal_message *report, uint64_t cause)
 {
     const struct journal_register *reg = fsm_journals_find(registers_of(m), report->reg.id);
 
-    if (!master_leads(m) || reg == NULL || !has_root(reg, &report->reg.root))
+    if (!master_leads(m) || reg == NULL || !register_has_root(reg, &report->reg.root))
         return;
     struct lease *lease = registry_lease(m, reg);
 
@@ -44,7 +35,7 @@ static bool still_holds(const struct lease *lease, const struct journal_register
     bool is_held = lease_left_ms(lease, reg, now_ms) != 0;
     bool is_recent = now_ms < f->reported_ms + UNREPEATED_MS;
 
-    if (!has_root(reg, &f->root))
+    if (!register_has_root(reg, &f->root))
         return false;
     if (f->cause != OPEN_FAILURE_OTHER) /* an idle holder commits no new root, even after the damaged one has been repaired */
         return is_recent || !is_held;

@@ -4,15 +4,11 @@
 #include "master/journals/collection_names.h"
 #include "master/journals/lease.h"
 #include "master/master.h"
+#include "master/registers.h"
 #include "needle/array.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-
-static const struct fsm_journals *registers_of(const struct master_server *m)
-{
-    return &raft_cluster_fsm(m->raft)->journals;
-}
 
 void registry_lead(struct master_server *m)
 {

@@ -6,6 +6,7 @@
 
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/registers.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
@@ -16,6 +17,7 @@
 #define READ_TIMEOUT_MS 2000u
 #define ROOT_BYTES_MAX  (32u << 20)
 #define RETRY_BACKOFF   ((struct backoff){.first_ms = 200, .limit_ms = 10000})
+#define READ_ATTEMPTS   6u    /* after which a root no longer counts as merely unread */
 #define FLUSH_MS        3000u /* longer than the time between two renewals of a lease */
 
 struct watched_root {
@@ -44,11 +46,6 @@ struct root_watch {
     struct text_buffer needle;
 };
 
-static const struct fsm_journals *registers_of(const struct master_server *m)
-{
-    return &raft_cluster_fsm(m->raft)->journals;
-}
-
 /* ---- the table ---- */
 
 static uint32_t position_of(const struct root_watch *w, uint64_t journal_id)
@@ -63,16 +60,11 @@ static struct watched_root *find_journal(const struct root_watch *w, uint64_t jo
     return at < w->count && w->roots[at].journal_id == journal_id ? &w->roots[at] : NULL;
 }
 
-static bool is_root_of(const struct watched_root *r, const struct journal_register *reg)
-{
-    return r != NULL && r->fid.volume_id == reg->root.volume_id && r->fid.key == reg->root.key;
-}
-
 static struct watched_root *find_root(const struct root_watch *w, const struct journal_register *reg)
 {
     struct watched_root *r = find_journal(w, reg->id);
 
-    return is_root_of(r, reg) ? r : NULL;
+    return r != NULL && register_has_root(reg, &r->fid) ? r : NULL;
 }
 
 static void drop_removed_journals(struct root_watch *w)
@@ -93,7 +85,7 @@ static struct watched_root *find_or_add_root(struct root_watch *w, const struct 
 {
     struct watched_root *r = find_journal(w, reg->id);
 
-    if (is_root_of(r, reg))
+    if (r != NULL && register_has_root(reg, &r->fid))
         return r;
     if (r != NULL) {
         free(r->volumes);
@@ -270,13 +262,18 @@ static bool may_have_tail_on_ssd(struct master_server *m, const struct root_fact
     return root->state != ROOT_KNOWN;
 }
 
+void master_server_request_flush(struct master_server *m)
+{
+    m->roots->flush_until_ms = clock_mono_ms() + FLUSH_MS;
+}
+
 void root_watch_flush_ssds(struct master_server *m, struct ssd_tails *out)
 {
     const struct fsm_journals *j = registers_of(m);
     struct journal_view view;
 
     *out = (struct ssd_tails){0};
-    m->roots->flush_until_ms = clock_mono_ms() + FLUSH_MS;
+    master_server_request_flush(m);
     if (!master_server_has_ssd_volumes(m))
         return;
     root_watch_step(m);
@@ -293,6 +290,46 @@ void root_watch_flush_ssds(struct master_server *m, struct ssd_tails *out)
             out->stranded++;
         memcpy(out->name, reg->name, sizeof out->name);
     }
+}
+
+static bool lists_volume(const struct watched_root *r, uint32_t volume_id)
+{
+    for (uint32_t i = 0; i < r->volume_count; i++)
+        if (r->volumes[i] == volume_id)
+            return true;
+    return false;
+}
+
+static enum tail_use tail_use_of(struct master_server *m, const struct journal_register *reg, uint32_t volume_id)
+{
+    const struct watched_root *r = find_root(m->roots, reg);
+    struct journal_view view;
+
+    if (r == NULL || (r->state != ROOT_KNOWN && r->failures < READ_ATTEMPTS))
+        return TAIL_PENDING;
+    if (r->state != ROOT_KNOWN)
+        return TAIL_NEEDED;
+    if (!lists_volume(r, volume_id))
+        return TAIL_UNUSED;
+    registry_view(m, reg, &view);
+    return journal_view_is_served(&view) ? TAIL_PENDING : TAIL_NEEDED;
+}
+
+enum tail_use master_server_tail_use(struct master_server *m, uint32_t volume_id)
+{
+    const struct fsm_journals *j = registers_of(m);
+    enum tail_use most = TAIL_UNUSED;
+
+    if (!is_active(m) || registry_needs_rebuild(m))
+        return TAIL_NEEDED;
+    for (uint32_t i = 0; i < j->count; i++) {
+        const struct journal_register *reg = &j->all[i].reg;
+        enum tail_use use = reg->name[0] != '\0' ? tail_use_of(m, reg, volume_id) : TAIL_UNUSED;
+
+        if (use > most)
+            most = use;
+    }
+    return most;
 }
 
 bool root_watch_is_flushing(const struct master_server *m)

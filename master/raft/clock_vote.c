@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "net/sys/cluster_clock.h"
-#include "net/text/reporter.h"
+#include "net/wrong_clocks.h"
 
 /* Releases up to 0.4.0 tell no time. */
 static bool tells_time(const struct peer *p)
@@ -45,11 +45,10 @@ static void check_clock(struct raft_view *v, const char *name, uint64_t system_n
 {
     if (clocks_agree(system_ns, now_ns) || v->notice_count == RAFT_NOTICES_MAX)
         return;
-    uint64_t offset_s = clock_round_offset_s(clock_distance(system_ns, now_ns) / NS_PER_S);
+    int64_t offset_s = (int64_t)(system_ns / NS_PER_S) - (int64_t)(now_ns / NS_PER_S);
 
-    (void)snprintf(v->notices[v->notice_count++], RAFT_TEXT_MAX,
-                   "the clock of master %s is %s %s the cluster's time: synchronize it with NTP", name, phrase_span(offset_s).text,
-                   system_ns > now_ns ? "ahead of" : "behind");
+    (void)snprintf(v->notices[v->notice_count++], RAFT_TEXT_MAX, "the clock of master %s is %s: synchronize it with NTP", name,
+                   phrase_clock_offset(offset_s).text);
 }
 
 void clock_vote_add_notices(const struct node *n, struct raft_view *v)

@@ -168,6 +168,8 @@ void node_status(const struct node *n, struct peer_status *out)
         .halted = n->phase >= NODE_SUPERSEDED,
         .min_replicas = n->options.min_replicas,
         .version = node_version_own(),
+        .leader_preference = n->options.leader_preference,
+        .voters_up = (uint8_t)node_voters_up(n, &n->consensus.member_list, false),
         .raft_cluster_id = n->raftlog.raft_cluster_id,
         .id = n->raftlog.self_id,
         .term = n->raftlog.term,
@@ -186,6 +188,7 @@ void node_status(const struct node *n, struct peer_status *out)
                      .clock_ms = loop_now_ms(n->loop)},
     };
     memcpy(out->list_text, n->list.text, sizeof out->list_text);
+    memcpy(out->data_center, n->options.data_center, sizeof out->data_center);
     memcpy(out->cluster_id, ids->cluster_id, sizeof out->cluster_id);
 }
 

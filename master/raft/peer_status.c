@@ -56,6 +56,20 @@ static void code_version(struct codec *c, struct node_version *v)
         *v = node_version_reported(v->release, v->commit);
 }
 
+static void code_site(struct codec *c, struct peer_status *s)
+{
+    char name[sizeof s->data_center];
+
+    if (c->reads && c->in.n == 0)
+        return;
+    memcpy(name, s->data_center, sizeof name);
+    codec_text(c, name, sizeof name);
+    if (c->reads)
+        label_text(bytes_str(name), s->data_center, sizeof s->data_center);
+    codec_u8(c, &s->leader_preference);
+    codec_u8(c, &s->voters_up);
+}
+
 void peer_status_code(struct codec *c, struct peer_status *s)
 {
     if (c->reads)
@@ -81,6 +95,7 @@ void peer_status_code(struct codec *c, struct peer_status *s)
         codec_u64(c, &s->progress.own_time_ns);
         codec_u64(c, &s->progress.system_time_ns);
     }
+    code_site(c, s);
     codec_require(c, s->raft_cluster_id != 0 || s->progress.last_index == 0);
 }
 

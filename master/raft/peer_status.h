@@ -17,6 +17,10 @@ struct peer_status {
     bool cannot_write, leaving, halted;
     uint8_t min_replicas; /* its option (MIN_REPLICAS_OPTION()); sent after the progress, from FEATURE_MIN_REPLICAS on */
     struct node_version version; /* sent after that, from release 0.2.0 on */
+    /* These three are sent last, by releases after 0.4.0. */
+    char data_center[LABEL_MAX + 1];
+    uint8_t leader_preference; /* enum leader_preference */
+    uint8_t voters_up;         /* as it sees them, including itself */
 
     /* Its Raft cluster; 0 = none. */
     uint64_t raft_cluster_id, id;

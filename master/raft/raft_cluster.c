@@ -9,11 +9,13 @@
 
 #include "master/raft/bootstrap.h"
 #include "master/raft/clock_vote.h"
+#include "master/raft/leader_site.h"
 #include "master/raft/reconfig.h"
 #include "master/raft/status_report.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 
 #define TICK_MS_MAX 100u
 
@@ -56,7 +58,7 @@ struct raft_cluster {
     atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas, wants_journals, wants_policies, wants_shards,
         wants_file_systems;
     _Atomic uint64_t volumes;
-    _Atomic uint8_t min_replicas_option;
+    _Atomic uint8_t min_replicas_option, leader_preference;
 
     /* Set by the Raft thread at each step, in this order. */
     _Atomic uint64_t confirmed_leader_epoch, confirmed_ms;
@@ -66,6 +68,7 @@ struct raft_cluster {
     struct loop_timer tick;
     struct node node;
     struct status_report status_report;
+    struct leader_site leader_site;
     struct codec entries; /* applied, and not yet posted */
     bool from_scratch, has_update;
     /* Incremented when this master starts or stops serving as the leader, so it is odd while it serves.  A term is not enough:
@@ -217,6 +220,21 @@ static void end_requests(struct raft_cluster *g)
     }
 }
 
+/* The transfer is a request like an operator's, for which nobody waits. */
+static void follow_leader_preference(struct raft_cluster *g)
+{
+    const struct peer *successor = leader_site_step(&g->leader_site, &g->node);
+
+    if (successor == NULL || g->reconfig != NULL)
+        return;
+    g->reconfig = malloc(sizeof *g->reconfig);
+    if (g->reconfig == NULL)
+        return;
+    *g->reconfig = (struct request){.raft = g, .reconfig.kind = RECONFIG_TRANSFER, .rc = DFS_EAGAIN};
+    memcpy(g->reconfig->reconfig.address, successor->name, sizeof successor->name);
+    log_info("this master transfers leadership to %s, which is in the preferred data center", successor->name);
+}
+
 static void act(struct raft_cluster *g)
 {
     struct node *n = &g->node;
@@ -229,12 +247,14 @@ static void act(struct raft_cluster *g)
     n->wants_shards = g->wants_shards;
     n->wants_file_systems = g->wants_file_systems;
     n->options.min_replicas = g->min_replicas_option;
+    n->options.leader_preference = g->leader_preference;
     n->volumes = g->volumes;
     if (g->out_of_memory)
         node_halt(n, NODE_HALTED, NODE_NO_MEMORY_TEXT);
     consensus_set_time(&n->consensus, loop_now_ms(n->loop));
     bootstrap_step(n);
     propose_incoming(g);
+    follow_leader_preference(g);
     if (g->reconfig == NULL)
         reconfig_step(n);
     else if (g->reconfig->rc == DFS_EAGAIN)
@@ -409,6 +429,11 @@ void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option
         nudge(g);
 }
 
+void raft_cluster_set_leader_preference(struct raft_cluster *g, enum leader_preference preference)
+{
+    g->leader_preference = (uint8_t)preference;
+}
+
 bool raft_cluster_is_confirmed(const struct raft_cluster *g)
 {
     uint64_t confirmed_ms = g->confirmed_ms;
@@ -454,6 +479,7 @@ int raft_cluster_open(const struct raft_options *o, struct loop *loop, void (*on
     g->on_change = on_change;
     g->arg = arg;
     g->min_replicas_option = o->min_replicas;
+    g->leader_preference = o->leader_preference;
     STAILQ_INIT(&g->incoming);
     STAILQ_INIT(&g->proposed);
     rc = node_init(&g->node, o, g->log_loop, on_applied);

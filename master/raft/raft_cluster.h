@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "master/raft/fsm.h"
+#include "needle/label.h"
 #include "net/addr.h"
 #include "net/cluster/node_version.h"
 
@@ -26,6 +27,9 @@
 struct raft_cluster;
 struct loop;
 
+/* What a master's -leaderDataCenter says about that master.  The masters exchange these numbers. */
+enum leader_preference { LEADER_PREFERRED_NOWHERE, LEADER_PREFERRED_HERE, LEADER_PREFERRED_ELSEWHERE };
+
 /* The strings must outlive the raft_cluster. */
 struct raft_options {
     const char *dir;
@@ -38,6 +42,8 @@ struct raft_options {
     uint32_t found; /* masters needed to bootstrap; 0 = all in the list */
     bool recover;
     uint8_t min_replicas; /* this master's option (MIN_REPLICAS_OPTION()), which the others are told */
+    char data_center[LABEL_MAX + 1]; /* "" = unknown */
+    uint8_t leader_preference;
     bool probe_disk; /* otherwise only Raft's own writes reveal a bad disk */
 };
 
@@ -62,6 +68,8 @@ struct raft_member {
     uint32_t feature_version; /* the highest that it supports */
     uint8_t min_replicas;     /* its option (MIN_REPLICAS_OPTION()), as last reported */
     struct node_version version; /* as last reported; zeroed if it has not reported to this process */
+    char data_center[LABEL_MAX + 1]; /* likewise */
+    uint8_t leader_preference;       /* likewise */
 };
 
 struct raft_view {
@@ -123,6 +131,8 @@ void raft_cluster_want_shards(struct raft_cluster *g, bool wanted);
 void raft_cluster_want_file_systems(struct raft_cluster *g, bool wanted);
 /* Replaces raft_options.min_replicas. */
 void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option);
+/* Replaces raft_options.leader_preference. */
+void raft_cluster_set_leader_preference(struct raft_cluster *g, enum leader_preference preference);
 /* Whether this master is the leader in the view's epoch, and a majority has confirmed that within RAFT_CONFIRMED_MS. */
 bool raft_cluster_is_confirmed(const struct raft_cluster *g);
 

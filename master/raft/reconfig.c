@@ -42,8 +42,7 @@ static int drop(struct node *n, struct member m, const char *message)
     return rc;
 }
 
-/* Whether another member could vote or lead now. */
-static bool is_fit(const struct node *n, const struct member *m)
+bool reconfig_is_fit(const struct node *n, const struct member *m)
 {
     const struct peer *p = node_peer(n, m);
     uint64_t matched = consensus_matched(&n->consensus, m->id);
@@ -93,7 +92,7 @@ static bool promote(struct node *n)
     uint32_t fit = 0;
 
     MEMBERS_EACH(m, r)
-        if (m->role == MEMBER_STANDBY && is_fit(n, m) && member_list_at(r, &m->addr) == m && fit++ == 0)
+        if (m->role == MEMBER_STANDBY && reconfig_is_fit(n, m) && member_list_at(r, &m->addr) == m && fit++ == 0)
             next = m;
     if (next == NULL || fit <= member_list_voters(r) % 2)
         return false;
@@ -147,7 +146,7 @@ static bool drop_former_self(struct node *n, const struct member *m)
 {
     const struct member *former = member_list_at(&n->consensus.member_list, &m->addr);
 
-    return former != m && is_fit(n, m) && drop(n, *former, "has caught up, and its former membership is removed") == 0;
+    return former != m && reconfig_is_fit(n, m) && drop(n, *former, "has caught up, and its former membership is removed") == 0;
 }
 
 /* The fit voter with the most entries, and of those the one seen last; NULL if there is none. */
@@ -160,7 +159,7 @@ static const struct member *best_successor(const struct node *n)
         const struct peer *p = node_peer(n, m);
         uint64_t matched = consensus_matched(&n->consensus, m->id);
 
-        if (p == NULL || m->role != MEMBER_VOTER || !is_fit(n, m) || matched < best_matched ||
+        if (p == NULL || m->role != MEMBER_VOTER || !reconfig_is_fit(n, m) || matched < best_matched ||
             (matched == best_matched && p->heard_ms < best_heard_ms))
             continue;
         best = m;
@@ -244,7 +243,7 @@ static int begin_transfer(struct node *n, struct reconfig *o, const struct membe
         return 0;
     if (successor->role != MEMBER_VOTER)
         return reject(DFS_EDENIED, why, o->address, "is a standby, and cannot be the leader: name a voter");
-    if (!is_fit(n, successor))
+    if (!reconfig_is_fit(n, successor))
         return reject(DFS_EDENIED, why, o->address, "is down, lagging, or cannot write its state: name another master");
     o->successor_id = successor->id;
     o->began_ms = loop_now_ms(n->loop);

@@ -17,6 +17,8 @@ struct reconfig {
     bool acted;            /* submitted to Raft; only waiting remains */
 };
 
+/* Whether another member could vote or lead now.  Only the leader knows. */
+bool reconfig_is_fit(const struct node *n, const struct member *m);
 /* Makes the next change that is due, if this master is the leader. */
 void reconfig_step(struct node *n);
 /* Advances a request.  Call it instead of reconfig_step() while it returns DFS_EAGAIN.  Other errors fill in `why`. */

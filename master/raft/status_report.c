@@ -256,6 +256,8 @@ static void fill_member(const struct node *n, const struct status_report *t, con
     out->feature_version = s->understood;
     out->min_replicas = s->min_replicas;
     out->version = s->version;
+    out->leader_preference = s->leader_preference;
+    memcpy(out->data_center, s->data_center, sizeof out->data_center);
 }
 
 static void fill_leader(const struct node *n, struct status_report *t, const struct peer_status *self, struct raft_view *v)

@@ -161,7 +161,7 @@ static bool has_reported_faults(const struct data_node *n)
     return true;
 }
 
-static bool is_starting(const struct master_server *m, const struct data_node *n)
+bool accept_server_is_starting(const struct master_server *m, const struct data_node *n)
 {
     bool is_new = loop_now_ms(m->loop) < n->up_ms + FIRST_REPORT_MS;
 
@@ -173,7 +173,7 @@ const char *accept_starting_server(struct master_server *m, const struct conditi
     FOREACH_REPLICA (c, &v->set_view) {
         const struct data_node *n = c->node != NULL ? c->node : topology_node_at(&m->topology, bytes_str(c->url));
 
-        if (c->role != ROLE_OUTSIDE && c->replica == NULL && n != NULL && is_starting(m, n))
+        if (c->role != ROLE_OUTSIDE && c->replica == NULL && n != NULL && accept_server_is_starting(m, n))
             return c->url;
     }
     return NULL;

@@ -9,6 +9,7 @@
 #include "master/repair/conversion.h"
 #include "master/repair/disk_drain.h"
 #include "master/repair/drain.h"
+#include "master/repair/lost_tails.h"
 #include "master/repair/step.h"
 #include "master/repair/unmanaged_repair.h"
 #include "net/health/advice.h"
@@ -177,6 +178,10 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     }
     if (starting != NULL) {
         reportf(&s, "Volume %u may be on %s, which is starting. Wait until it has reported its volumes.", id, starting);
+        return;
+    }
+    if (lost_tails_may_resolve(r, v)) {
+        reportf(&s, "Volume %u was in journal directories that are now empty. Wait: it is written off if no journal needs it.", id);
         return;
     }
     if (say_choice(v, r->master->self, &s) || say_any_will_do(v, r->master->self, &s))

@@ -30,6 +30,7 @@ static const struct {
     [EVENT_DRAINED] = {"was drained", NULL, NULL, "", false, false},
     [EVENT_ACCEPTED] = {"had its replica accepted by an operator", NULL, NULL, "", false, false},
     [EVENT_WRITTEN_OFF] = {"had ", "volume", "volumes", " that an operator wrote off", true, false},
+    [EVENT_TAILS_WRITTEN_OFF] = {"had ", "volume", "volumes", " in a lost -journalDir, which no journal needs", true, false},
 };
 
 static void word(const struct history_line *l, char *out, size_t cap)

@@ -26,6 +26,7 @@ enum event_kind {
     EVENT_DRAINED,
     EVENT_ACCEPTED,
     EVENT_WRITTEN_OFF,
+    EVENT_TAILS_WRITTEN_OFF,
 };
 
 struct event {

@@ -8,6 +8,7 @@
 #include "master/repair/balance.h"
 #include "master/repair/conversion.h"
 #include "master/repair/count.h"
+#include "master/repair/lost_tails.h"
 #include "master/repair/step.h"
 #include "master/repair/unmanaged_repair.h"
 #include "needle/check.h"
@@ -209,6 +210,8 @@ static void act_next(struct repair *r)
     struct work_item *c = id_table_next(&r->work_items, r->round.cursor);
 
     r->round.cursor = c != NULL ? c->volume_id : 0;
+    if (c != NULL && r->round.urgency == 1 && (c->traits & TRAIT(UNAVAILABLE)) != 0)
+        lost_tails_step(r, c->volume_id);
     if (c != NULL && c->urgency == r->round.urgency)
         act_on(r, c);
     else if (c == NULL && r->round.urgency++ == URGENCY_CONVERSION)

@@ -4,6 +4,8 @@
  *   no backfill is started that would be the third into a server, or out of one. */
 #include "master/repair/step.h"
 
+#include "master/health/node_health.h"
+#include "master/repair/accept.h"
 #include "master/repair/choice.h"
 #include "master/repair/local_move.h"
 #include "master/repair/unmanaged_repair.h"
@@ -62,6 +64,19 @@ static bool has_vanished(const struct condition *v, const struct replica_view *c
     return (c->role == ROLE_EXPECTED || v->unmanaged) && c->heard && !c->legacy && c->missing && (!c->reported || explained);
 }
 
+/* A sole member that this leader has not verified may come from a backup.  A replica that is rebuilt from it may then displace the
+ * current one, when that returns to the same server. */
+static bool awaits_absent_dir(const struct step *s, const struct replica_view *c)
+{
+    struct master_server *m = s->repair->master;
+
+    if (!c->dir_gone || s->volume->full != 1 || !s->volume->set_view.unverified)
+        return false;
+    const struct data_node *n = topology_node_at(&m->topology, bytes_str(c->url));
+
+    return n != NULL && (accept_server_is_starting(m, n) || node_health_has_absent_dir(&m->topology, n));
+}
+
 static bool is_expected(const struct step *s, const struct replica_view *c)
 {
     if (unmanaged_member_is_listed(s->volume, c))
@@ -69,8 +84,9 @@ static bool is_expected(const struct step *s, const struct replica_view *c)
     if (s->volume->unmanaged && c->role == ROLE_FULL && !c->heard && !c->fenced &&
         !replica_is_lost(c)) /* its lease may still hold */
         return true;
-    if ((replica_is_lost(c) && !c->report->stalled) || has_vanished(s->volume, c) || c->draining ||
-        c->location == s->work_item->unfinished_location)
+    bool is_lost = replica_is_lost(c) && !c->report->stalled && !awaits_absent_dir(s, c);
+
+    if (is_lost || has_vanished(s->volume, c) || c->draining || c->location == s->work_item->unfinished_location)
         return false;
     if (c->away_ms != 0 && s->volume->full > 1 && waits(s, s->repair->mass_failure_ms, MASS_FAILURE_GUARD_MS))
         return true;

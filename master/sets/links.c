@@ -3,10 +3,9 @@
 
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
+#include "net/health/peer_timing.h"
 #include "net/sys/log.h"
 
-/* Within this time the other reports of the same fault arrive, and those about a server that has just returned are withdrawn. */
-#define CONFIRM_MS  1000u
 /* Disks that were only busy are no longer reported as slow this long after their load has ended (net/sys/disk_speed.h). */
 #define RECOVERY_MS 15000u
 /* Such a server would be slow again as soon as it has caught up, so it is not excluded for this long. */
@@ -252,7 +251,7 @@ static enum exclusion next_exclusion(const struct session *a)
         return EXCLUSION_SLOW;
     if (!a->links.is_chosen)
         return EXCLUSION_NONE;
-    if (a->exclusion == EXCLUSION_NONE || loop_now_ms(a->controller->loop) < a->links.excluded_ms + CONFIRM_MS)
+    if (a->exclusion == EXCLUSION_NONE || loop_now_ms(a->controller->loop) < a->links.excluded_ms + PEER_CONFIRM_MS)
         return EXCLUSION_TENTATIVE;
     return EXCLUSION_CONFIRMED;
 }

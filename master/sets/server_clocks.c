@@ -6,7 +6,10 @@
 #include "master/master.h"
 #include "master/sets/soft_state.h"
 #include "needle/array.h"
+#include "net/grpc/grpc.h"
+#include "net/local_peer.h"
 #include "net/sys/cluster_clock.h"
+#include "net/sys/sock.h"
 
 /* Returns 0 if the server has no stream, or has told no time. */
 static uint64_t at_present_ns(const struct session *a, uint64_t told_ns)
@@ -27,6 +30,23 @@ void server_clock_set_wrong(struct data_node *n, bool is_wrong)
         n->session->has_wrong_clock = is_wrong;
 }
 
+static bool is_on_this_machine(const struct session *a)
+{
+    struct sockaddr_storage peer;
+    struct addr from;
+    int fd = grpc_call_fd(a->stream);
+
+    if (addr_parse(bytes_str(grpc_call_peer(a->stream)), &from) == 0 && addr_text_is_loopback(from.host))
+        return true;
+    return sock_other_name(fd, &peer) == 0 && peer_is_local(fd, &peer);
+}
+
+/* A server that has booted with the master's clock cannot tell whether the downtime was real. */
+static bool abstains(const struct session *a, uint64_t own_ns)
+{
+    return cluster_clock_doubts_downtime() && clocks_agree(own_ns, cluster_clock_own_ns()) && is_on_this_machine(a);
+}
+
 void server_clocks_vote(const struct master_server *m)
 {
     struct clock_ballot ballot = {.are_masters = false};
@@ -38,7 +58,7 @@ void server_clocks_vote(const struct master_server *m)
     TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         uint64_t own_ns = n->session != NULL ? at_present_ns(n->session, n->session->own_time_ns) : 0;
 
-        if (own_ns != 0 && ARRAY_RESERVE(others_ns, cap, ballot.count + 1))
+        if (own_ns != 0 && !abstains(n->session, own_ns) && ARRAY_RESERVE(others_ns, cap, ballot.count + 1))
             others_ns[ballot.count++] = own_ns;
     }
     ballot.others_ns = others_ns;

@@ -161,6 +161,7 @@ static void describe_location(struct controller *k, uint32_t number, DfsPb__Loca
     if (n == NULL || !(n->up || n->away))
         return;
     out->public_url = n->public_url;
+    out->data_center = n->data_center;
     out->grpc_port = n->addr.grpc_port;
     out->is_legacy = !n->keeps_sets;
 }

@@ -888,6 +888,8 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
         v->version = r->version;
         v->layout->used_s = max_u64(v->layout->used_s, rep->modified_s);
         count_arrivals(v, size, files);
+        if (!new && most_files(v) > files)
+            v->layout->unwritten_ids -= min_u64(v->layout->unwritten_ids, most_files(v) - files);
     }
     ask_again(v);
     end_change(t, v);

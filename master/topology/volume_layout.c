@@ -506,6 +506,8 @@ static struct topo_volume *pick(struct volume_layout *l, struct wish *w, uint64_
         CHECK(v->layout == l && v->writable); /* an entry must not outlive its volumes */
         hand_out(v, w->count, expected_bytes);
         note_demand(&l->demand, w->count, each, w->now_ms);
+        l->assigned_ms = w->now_ms;
+        l->unwritten_ids += min_u64(w->count, UINT64_MAX - l->unwritten_ids);
     }
     return v;
 }

@@ -59,6 +59,8 @@ struct volume_layout {
     uint32_t least_volume_id, greatest_volume_id; /* among those that it has had; 0: none */
     uint32_t writable_count;
     uint64_t used_s;              /* wall clock: its last assign, or the last write that a server has reported; 0 = unknown */
+    uint64_t assigned_ms;         /* loop time of the last id that this master has assigned; 0 = none */
+    uint64_t unwritten_ids;       /* how many more ids it has assigned than the servers have reported files since */
     uint32_t offline_volume_id;   /* one of its volumes whose server went down, or 0; see collection_layout_exists() */
     uint32_t nearly_full_count;   /* writable ones that report more than 9/10 of the limit */
     uint32_t degraded_count;      /* writable ones that are degraded */

@@ -31,6 +31,7 @@ static void tell(struct master_server *m, struct data_node *n, bool also_unchang
     if (policy.left_alone == NULL)
         return; /* with the next heartbeat */
     policy.garbage_threshold = m->options.garbage_threshold;
+    policy.follows_need = !m->options.is_garbage_threshold_set;
     policy.interval_seconds = m->vacuum_disabled ? 0 : m->options.vacuum_interval_s;
     for (uint32_t i = 0; policy.interval_seconds != 0 && i < n->volume_count; i++)
         if (is_left_alone(n->volumes[i], n))

@@ -308,12 +308,16 @@ static bool respond_to_probe(const struct access_check *v, struct http_req *r, c
     return true;
 }
 
+static struct proof_headers proofs_in(const struct http_head *h)
+{
+    return (struct proof_headers){http_header_get(h, PROOF_HEADER), http_header_get(h, PROOF_LEGACY_HEADER)};
+}
+
 static enum proof_verdict proof_of_request(const struct http_head *h, struct proof_destination *to)
 {
-    struct proof_headers shown = {http_header_get(h, PROOF_HEADER), http_header_get(h, PROOF_LEGACY_HEADER)};
     struct proof_request q = {h->method_text, h->path, h->query, h->chunked ? UINT64_MAX : h->content_length};
 
-    return proof_check(shown, &q, to);
+    return proof_check(proofs_in(h), &q, to);
 }
 
 static bool request_proves_key(struct access_check *v, struct http_req *r)
@@ -379,6 +383,8 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *
     v.lenient = true;
     if (gate_has_optional_key() && request_meets(&v, r, q))
         return tolerate(&v, http_req_peer(r));
+    if (v.proof == PROOF_STALE && g->o.of_master && q->is_for_journal)
+        stale_proofs_note(http_req_peer(r), proofs_in(&r->head));
     return !respond_to_probe(&v, r, q) && reject_request(&v, r);
 }
 
@@ -430,8 +436,11 @@ static bool call_meets(struct access_check *v, struct grpc_call *call, bool from
 
 static bool reject_call(struct access_check *v, struct grpc_call *call)
 {
-    if (v->proof == PROOF_STALE && v->gate->o.of_master && grpc_call_method(call)->permission == PERM_SERVER)
-        stale_proofs_note(grpc_call_peer(call), grpc_call_proofs(call));
+    bool is_of_server = v->gate->o.of_master && grpc_call_method(call)->permission == PERM_SERVER;
+    struct addr from;
+
+    if (v->proof == PROOF_STALE && is_of_server && addr_parse(bytes_str(grpc_call_peer(call)), &from) == 0)
+        stale_proofs_note(from.host, grpc_call_proofs(call));
     count_rejection(v, grpc_call_peer(call));
     grpc_call_finish(call, v->rejection == REJECTED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "%s", v->why);
     return false;

@@ -7,17 +7,21 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/read_times.h"
 #include "net/client/resolver.h"
 #include "net/health/quota_error.h"
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
 #include "net/local_store.h"
+#include "net/site.h"
 #include "net/sys/backoff.h"
 #include "net/sys/cluster_clock.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 
 #define PLACE_BUCKETS 1024u
 #define FORGET_MIN_MS 1000u
+#define REFRESH_FAR_MS 10000u /* a volume in use that has no near replica is looked up again, because one may have returned */
 #define SILENT_SERVERS_MAX 8u
 #define PROBE_MS           2000u /* a probe on a broken connection must not hold up the next one */
 
@@ -28,7 +32,9 @@ struct places {
     uint32_t volume_id;
     uint32_t count;
     const struct addr *addrs[MASTER_PLACES_MAX];
+    uint32_t far;      /* a bit for each of those that is in another site; 0 if this process has no site */
     uint64_t known_ms; /* when it was learnt; 0 = not known */
+    uint64_t asked_ms; /* when the last lookup began */
     bool asking;
     struct master_lookup *waiters, *finishing; /* finishing: their response is here, and they are called one by one */
     struct master_question question;
@@ -45,6 +51,7 @@ struct master_client {
     uint64_t hopeless_until_ms; /* an outage is not waited out until then */
     struct resolver *resolver;
     struct places *places[PLACE_BUCKETS];
+    struct read_times read_times;
     struct silent_server {
         const struct addr *addr;
         uint64_t until_ms;
@@ -283,6 +290,19 @@ static void question_cancel(struct master_question *q)
         http_call_cancel(q->call);
 }
 
+/* Appends the site of this process to the target's query, if there is room. */
+static void name_site(struct master_question *q)
+{
+    char *end = q->target + strlen(q->target);
+
+    if (end + sizeof "&" SITE_PARAMETER "=" + 3 * strlen(site_name()) > q->target + sizeof q->target)
+        return;
+    end = stpcpy(end, "&" SITE_PARAMETER "=");
+    for (const char *p = site_name(); *p != '\0'; p++)
+        end = ascii_put_percent(end, *p);
+    *end = '\0';
+}
+
 /* ---- other calls ---- */
 
 static void on_call_answered(struct master_question *q, int rc, int status)
@@ -358,6 +378,15 @@ static void on_assigned(struct master_question *q, int rc, int status)
     a->done(a, rc);
 }
 
+/* The masters may not know yet that a server is silent, and would name it every time if it is the near one. */
+static bool has_silent_server(const struct master_client *m)
+{
+    for (uint32_t i = 0; i < SILENT_SERVERS_MAX; i++)
+        if (loop_now_ms(m->o.loop) < m->silent[i].until_ms)
+            return true;
+    return false;
+}
+
 int master_assign_start(struct master_client *m, struct master_assign *a)
 {
     struct master_question *q = &a->question;
@@ -373,6 +402,8 @@ int master_assign_start(struct master_client *m, struct master_assign *a)
         if (a->query.n > 0)
             memcpy(q->target + 12, a->query.p, a->query.n);
         q->target[12 + a->query.n] = '\0';
+        if (site_is_set() && !a->is_repeated && !has_silent_server(m))
+            name_site(q);
         rc = question_start(m, q);
     }
     if (rc != 0)
@@ -469,8 +500,30 @@ static uint32_t put_local_last(const struct places *p, const struct addr *out[MA
     return count;
 }
 
+static bool is_far(const struct places *p, const struct addr *server)
+{
+    for (uint32_t i = 0; i < p->count; i++)
+        if (p->addrs[i] == server)
+            return (p->far >> i & 1) != 0;
+    return false;
+}
+
+static void sort_by_site(const struct places *p, const struct addr **servers, uint32_t count)
+{
+    struct master_client *m = p->client;
+    const struct addr *local = master_client_local_replica(m, p->volume_id);
+    uint32_t near = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (servers[i] == local || !is_far(p, servers[i]))
+            near |= 1u << i;
+    read_times_sort(&m->read_times, servers, count, near, loop_now_ms(m->o.loop));
+}
+
 static uint32_t shuffle_places(const struct places *p, const struct addr *out[MASTER_PLACES_MAX])
 {
+    uint32_t silent = 0;
+
     memcpy(out, p->addrs, p->count * sizeof *out);
     for (uint32_t n = p->count; n > 1; n--) {
         uint32_t i = rand_below(n);
@@ -478,22 +531,54 @@ static uint32_t shuffle_places(const struct places *p, const struct addr *out[MA
         out[n - 1] = out[i];
         out[i] = last;
     }
-    for (uint32_t i = 0, front = 0; i < p->count; i++) {
+    for (uint32_t i = 0; i < p->count; i++) {
         const struct addr *server = out[i];
 
         if (master_client_is_silent(p->client, server)) {
-            out[i] = out[front];
-            out[front++] = server;
+            out[i] = out[silent];
+            out[silent++] = server;
         }
     }
-    return put_local_last(p, out);
+    uint32_t count = put_local_last(p, out);
+
+    if (p->far != 0)
+        sort_by_site(p, out + silent, count - silent);
+    return count;
+}
+
+static int places_ask(struct places *p);
+
+/* Nobody waits for this lookup, and what is known stays in use if it fails. */
+static void refresh_if_far(struct places *p)
+{
+    bool are_all_far = (uint32_t)__builtin_popcount(p->far) == p->count;
+
+    if (!are_all_far || p->asking || p->finishing != NULL || loop_now_ms(p->client->o.loop) < p->asked_ms + REFRESH_FAR_MS)
+        return;
+    p->question.no_wait = true;
+    (void)places_ask(p);
 }
 
 uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX])
 {
+    struct places *p = places_find(m, volume_id);
+
+    if (!places_fresh(m, p))
+        return 0;
+    refresh_if_far(p);
+    return shuffle_places(p, out);
+}
+
+bool master_client_is_far(struct master_client *m, uint32_t volume_id, const struct addr *server)
+{
     const struct places *p = places_find(m, volume_id);
 
-    return places_fresh(m, p) ? shuffle_places(p, out) : 0;
+    return p != NULL && is_far(p, server);
+}
+
+struct read_times *master_client_read_times(struct master_client *m)
+{
+    return &m->read_times;
 }
 
 void master_client_forget(struct master_client *m, uint32_t volume_id)
@@ -511,8 +596,11 @@ static int take_places(struct places *p, struct bytes body, bool *is_unknown, ch
     const char *text;
     size_t i;
 
-    p->count = 0;
+    p->count = p->far = 0;
     p->known_ms = 0;
+    text = json_string_value(json_object_get(root, SITES_MEMBER));
+    if (text != NULL)
+        site_warn_unknown("volume server", bytes_str(text));
     json_array_foreach(json_object_get(root, "locations"), i, place) {
         json_int_t grpc_port = json_integer_value(json_object_get(place, "grpcPort"));
         struct addr *addr;
@@ -524,6 +612,8 @@ static int take_places(struct places *p, struct bytes body, bool *is_unknown, ch
             continue;
         if (grpc_port > 0 && grpc_port <= UINT16_MAX)
             addr->grpc_port = (uint16_t)grpc_port;
+        if (site_is_set() && !site_is_near(json_string_value(json_object_get(place, "dataCenter"))))
+            p->far |= 1u << p->count;
         p->addrs[p->count++] = addr;
     }
     if (p->count == 0) {
@@ -536,21 +626,30 @@ static int take_places(struct places *p, struct bytes body, bool *is_unknown, ch
     return is_resolving ? DFS_EAGAIN : p->count > 0 ? 0 : DFS_ENOTFOUND;
 }
 
+static void places_end_asking(struct places *p)
+{
+    free(p->question.answer);
+    p->question.answer = NULL;
+    p->asking = false;
+}
+
 static void on_looked_up(struct master_question *q, int rc, int status)
 {
     struct places *p = CONTAINER_OF(q, struct places, question);
     char error[ASSIGN_ERROR_MAX] = "";
     bool is_unknown = false;
 
+    if ((rc != 0 || status != 200) && p->waiters == NULL && p->known_ms != 0) {
+        places_end_asking(p);
+        return;
+    }
     if (rc != 0) {
         snprintf(error, sizeof error, "no response from a master (%.150s): %s", p->client->o.masters, dfs_err_text(rc));
     } else if ((rc = take_places(p, bytes_of(q->answer, q->answer_n), &is_unknown, error)) == DFS_EAGAIN) {
         wait_for_names(q, status);
         return;
     }
-    free(q->answer);
-    q->answer = NULL;
-    p->asking = false;
+    places_end_asking(p);
     p->finishing = p->waiters;
     p->waiters = NULL;
     p->known_ms = rc == 0 ? loop_now_ms(p->client->o.loop) : 0;
@@ -576,12 +675,13 @@ static int places_ask(struct places *p)
     q->answer_cap = MASTER_LOOKUP_MAX;
     q->answered = on_looked_up;
     snprintf(q->target, sizeof q->target, "/dir/lookup?volumeId=%u", p->volume_id);
+    if (site_is_set() && !site_has_warned() && local_store_get() == NULL) /* its own volume server may not have joined yet */
+        name_site(q);
+    p->asked_ms = loop_now_ms(p->client->o.loop);
+    p->asking = true;
     rc = question_start(p->client, q);
-    if (rc != 0) {
-        free(q->answer);
-        q->answer = NULL;
-    }
-    p->asking = rc == 0;
+    if (rc != 0)
+        places_end_asking(p);
     return rc;
 }
 
@@ -601,10 +701,10 @@ int master_lookup_start(struct master_client *m, struct master_lookup *l)
         p->next = m->places[l->volume_id % PLACE_BUCKETS];
         m->places[l->volume_id % PLACE_BUCKETS] = p;
     }
-    if (!p->asking) {
+    if (p->waiters == NULL)
         p->question.no_wait = l->no_wait;
+    if (!p->asking)
         rc = places_ask(p);
-    }
     if (rc != 0) {
         snprintf(l->error, sizeof l->error, "cannot ask the master: %s", dfs_err_text(rc));
         return rc;

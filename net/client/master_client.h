@@ -41,6 +41,7 @@
 
 struct master_call;
 struct master_client;
+struct read_times;
 
 struct master_client_options {
     struct loop *loop;
@@ -93,6 +94,7 @@ struct master_question {
 struct master_assign {
     /* set by the caller */
     struct bytes query; /* "count=1&collection=x"; borrowed until done */
+    bool is_repeated;   /* an earlier id was of no use, so the site of this process (net/site.h) is not preferred */
     void (*done)(struct master_assign *a, int rc);
     /* for done, when rc is 0 */
     struct assign_reply reply;
@@ -138,16 +140,20 @@ struct master_lookup {
     void (*done)(struct master_lookup *l, int rc);
     bool no_wait;    /* a master that says "later" is not waited for */
     /* for done */
-    const struct addr *places[MASTER_PLACES_MAX]; /* in random order; valid as long as the client */
+    const struct addr *places[MASTER_PLACES_MAX]; /* as from master_client_places(); valid as long as the client */
     uint32_t count;
     bool is_unknown; /* with DFS_ENOTFOUND: the master denies that the volume exists; else its servers may only be offline */
     char error[ASSIGN_ERROR_MAX];
     struct master_lookup *next; /* private */
 };
 
-/* The places of the volume, in an order by chance, but with silent servers in front: callers take them from the end.  Returns
- * how many; 0 when they are not known, and must be looked up. */
+/* The places of the volume, which callers take from the end.  Silent servers are in front, and the others are sorted by site
+ * (read_times.h), and otherwise by chance.  Returns how many; 0 when they are not known, and must be looked up. */
 uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX]);
+/* Whether the last lookup of the volume has placed the server in another site than that of this process. */
+bool master_client_is_far(struct master_client *m, uint32_t volume_id, const struct addr *server);
+/* Where readers note how long their reads take.  It is valid as long as the client. */
+struct read_times *master_client_read_times(struct master_client *m);
 /* done is called once, never inside: 0 (the places are known then), DFS_ENOTFOUND (nobody has the volume), or as above.  Negative:
  * not started. */
 int master_lookup_start(struct master_client *m, struct master_lookup *l);

@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/client/waiting_response.h"
+#include "net/site.h"
 #include "net/sys/clock.h"
 
 /* The leader knows which masters are down, so the others are not waited for much longer. */
@@ -53,6 +55,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     m->group = json_object_get(m->status, "Group");
     if (rc == DFS_EUNAVAILABLE)
         m->error = "no connection";
+    else if (status == 503 && waiting_response_port(bytes_of(m->response, m->response_bytes)) != 0)
+        m->error = "it waits for its directory, which `dfs status` names";
     else if (status == 400)
         m->error = "it is not a master, or requires TLS: see -security";
     else if (status == 401 || is_withheld)
@@ -219,8 +223,20 @@ int survey_find_master(const char *masters, uint32_t timeout_ms, bool needs_lead
     }
 }
 
-int survey_each_server(struct found_master *m, struct grpc_caller *caller, uint32_t timeout_ms,
-                       int (*fn)(void *arg, const MasterPb__DataNodeInfo *node), void *arg)
+static void check_site(const MasterPb__TopologyInfo *t)
+{
+    char known[SITE_LIST_MAX] = "";
+
+    for (size_t c = 0; c < t->n_data_center_infos; c++) {
+        if (site_is_near(t->data_center_infos[c]->id))
+            return;
+        site_list_add(known, t->data_center_infos[c]->id);
+    }
+    if (known[0] != '\0')
+        site_warn_unknown("volume server", bytes_str(known));
+}
+
+int survey_each_server(struct found_master *m, struct grpc_caller *caller, uint32_t timeout_ms, survey_server_fn *fn, void *arg)
 {
     MasterPb__VolumeListRequest request = MASTER_PB__VOLUME_LIST_REQUEST__INIT;
     struct grpc_sync_call call = {.to = &m->addr, .path = "/master_pb.Seaweed/VolumeList", .request = &request.base,
@@ -234,12 +250,14 @@ int survey_each_server(struct found_master *m, struct grpc_caller *caller, uint3
         return rc;
     }
     const MasterPb__TopologyInfo *t = ((const MasterPb__VolumeListResponse *)response)->topology_info;
+    if (t != NULL && site_is_set())
+        check_site(t);
     for (size_t c = 0; t != NULL && c < t->n_data_center_infos; c++)
         for (size_t r = 0; r < t->data_center_infos[c]->n_rack_infos; r++) {
             const MasterPb__RackInfo *rack = t->data_center_infos[c]->rack_infos[r];
 
             for (size_t n = 0; n < rack->n_data_node_infos && rc == 0; n++)
-                rc = fn(arg, rack->data_node_infos[n]);
+                rc = fn(arg, rack->data_node_infos[n], site_is_near(t->data_center_infos[c]->id));
         }
     protobuf_c_message_free_unpacked(response, NULL);
     return rc;

@@ -184,7 +184,7 @@ static uint64_t expected_bytes(const struct object_op *op)
     return op->req.length != 0 ? op->req.length : op->size_bytes - op->req.offset;
 }
 
-static int deliver(struct object_op *op, struct http_call *call, struct bytes in)
+static int deliver(struct object_op *op, struct bytes in)
 {
     uint64_t at = op->got_bytes;
     bool ended = false;
@@ -207,8 +207,6 @@ static int deliver(struct object_op *op, struct http_call *call, struct bytes in
         return 0;
     op->ended = NULL;
     op->is_paused &= rc == DFS_EAGAIN;
-    if (op->is_paused)
-        http_call_set_deadline(call, 0);
     if (rc < 0 && rc != DFS_EAGAIN)
         op->abort_rc = rc;
     return rc;
@@ -219,10 +217,11 @@ int object_attempt_on_body(void *arg, struct http_call *call, struct bytes in)
     struct object_op *op = arg;
     struct bytes *response = op->req.response;
 
+    (void)call;
     if (op->rejected_rc != 0)
         return op->rejected_rc != DFS_EAGAIN ? op->rejected_rc : DFS_ECANCELLED;
     if (op->is_wanted && op->req.kind == OBJECT_READ)
-        return deliver(op, call, in);
+        return deliver(op, in);
     if (!op->is_wanted || op->req.kind == OBJECT_DELETE)
         call_reason_add(&op->reason, in);
     if (response != NULL) {
@@ -304,6 +303,15 @@ static int on_more(void *arg, struct http_call *call, uint64_t at, struct bytes 
         if (op->req.body[i].p == NULL && op->req.body[i].n > at && out->n > op->req.body[i].n - at)
             out->n = op->req.body[i].n - at;
     return rc;
+}
+
+/* A slow transfer does not use up the patience for an outage. */
+static void on_progress(void *arg, uint32_t spent_ms)
+{
+    struct object_op *op = arg;
+
+    op->moving_ms += spent_ms;
+    op->progress_ms = min_u64(op->progress_ms + spent_ms, loop_now_ms(op->client->loop));
 }
 
 static size_t offer_room(void *arg, void **p)
@@ -390,7 +398,10 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         .body_count = r->body_count,
         .more = r->produce != NULL ? on_more : NULL,
         .room = r->room != NULL ? offer_room : NULL,
-        .deadline_ms = op->timeout_ms,
+        .on_progress = on_progress,
+        .silence_ms = op->timeout_ms,
+        .asks_progress = object_has_content(op),
+        .has_large_response = r->kind == OBJECT_READ && r->retry.bytes >= HTTP_LARGE_CALL_BYTES,
         /* The HTTP client repeats a request without a body if a kept connection closes. */
         .fresh_connection = r->once && !has_body(r),
         .multiplex = should_multiplex(op),

@@ -9,9 +9,11 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/object_attempt.h"
+#include "net/client/read_times.h"
 #include "net/client/timing.h"
 #include "net/http/http_retry.h"
 #include "net/local_store.h"
+#include "net/site.h"
 
 #define STOP_POLL_MS 100u /* between calls of stop_waiting() */
 
@@ -66,10 +68,49 @@ static void finish_unless_started(struct object_op *op, int rc)
         finish(op);
 }
 
+static void start_timing(struct object_op *op)
+{
+    struct master_client *masters = op->client->masters;
+
+    op->timed_since_ms = 0;
+    if (!site_is_set() || masters == NULL || !object_is_read(op))
+        return;
+    op->timed_since_ms = loop_now_ms(op->client->loop);
+    read_times_note_start(master_client_read_times(masters), op->addr, op->timed_since_ms);
+}
+
+/* Ends the timing, because the attempt has ended, or the rest of its duration would depend on the caller. */
+static void end_timing(struct object_op *op, bool has_failed)
+{
+    uint64_t since_ms = op->timed_since_ms;
+
+    op->timed_since_ms = 0;
+    if (since_ms == 0 || op->abort_rc != 0)
+        return;
+    struct read_times *times = master_client_read_times(op->client->masters);
+    uint64_t now_ms = loop_now_ms(op->client->loop);
+
+    if (has_failed)
+        read_times_note_failure(times, op->addr, since_ms, now_ms);
+    else
+        read_times_note_response(times, op->addr, op->got_bytes, since_ms, now_ms);
+}
+
+static int on_attempt_body(void *arg, struct http_call *call, struct bytes in)
+{
+    struct object_op *op = arg;
+    int rc = object_attempt_on_body(op, call, in);
+
+    if (rc == DFS_EAGAIN)
+        end_timing(op, false);
+    return rc;
+}
+
 static int send_request(struct object_op *op)
 {
-    static const struct http_call_ops ops = {object_attempt_on_head, object_attempt_on_body, on_attempt_done};
+    static const struct http_call_ops ops = {object_attempt_on_head, on_attempt_body, on_attempt_done};
 
+    start_timing(op);
     return object_attempt_start(op, &ops);
 }
 
@@ -269,7 +310,9 @@ static void on_attempt_done(void *arg, struct http_call *call, int rc, int statu
     struct object_op *op = arg;
 
     op->resends += http_call_waits(call);
+    op->silence_ms = http_call_longest_silence_ms(call);
     bool succeeded = object_attempt_finish(op, rc, status), is_404 = op->call_rc == 0 && status == 404;
+    end_timing(op, op->call_rc != 0 || status >= 500 || status == 429);
     /* An attempt that seemed to fail in the outage may have deleted the object. */
     if (succeeded || (is_404 && op->req.kind == OBJECT_DELETE && op->outage_ms != 0 && !op->lacks_volume)) {
         op->rc = 0;
@@ -314,6 +357,7 @@ static int assign(struct object_op *op)
     int rc;
 
     a->query = op->req.assign_query;
+    a->is_repeated = op->retries > 0 || op->outage_ms != 0;
     a->done = on_assigned;
     op->is_submit = false;
     op->state = OBJECT_ASSIGNING;
@@ -353,7 +397,8 @@ static int look_up(struct object_op *op)
     return rc;
 }
 
-/* The local replica is last in the list, and so is tried first.  While its disk is busy, it comes second, after a random other. */
+/* The local replica is last in the list, and so is tried first.  While its disk is busy, it comes second, after another one of
+ * its site. */
 static void relieve_local_replica(struct object_op *op)
 {
     struct master_client *masters = op->client->masters;
@@ -365,6 +410,7 @@ static void relieve_local_replica(struct object_op *op)
     const struct addr *second = op->replicas[op->replica_count - 2];
 
     if (!store->is_busy_for(store, &op->fid, op->req.offset) || master_client_is_silent(masters, second) ||
+        master_client_is_far(masters, op->fid.volume_id, second) ||
         first != master_client_local_replica(masters, op->fid.volume_id))
         return;
     op->replicas[op->replica_count - 1] = second;
@@ -474,7 +520,7 @@ int object_start(const struct object_client *c, struct object_op *op)
     op->retries_max = c->retries;
     op->rc = op->status = op->call_rc = op->abort_rc = 0;
     op->is_looked_up = op->is_resumable = op->is_stale = op->is_gone = op->lacks_volume = op->is_submit = false;
-    op->outage_ms = op->elsewhere_ms = op->got_bytes = op->stored_on = 0;
+    op->outage_ms = op->elsewhere_ms = op->got_bytes = op->stored_on = op->moving_ms = 0;
     op->size_bytes = OBJECT_SIZE_UNKNOWN;
     op->etag[0] = '\0';
     op->started_ms = op->progress_ms = loop_now_ms(c->loop);
@@ -512,15 +558,15 @@ void object_resume(struct object_op *op)
     } else if (op->is_paused) {
         op->is_paused = false;
         op->progress_ms = loop_now_ms(op->client->loop);
-        http_call_set_deadline(op->call, op->timeout_ms);
+        http_call_set_silence(op->call, op->timeout_ms);
         http_call_resume(op->call);
     }
 }
 
-void object_set_deadline(struct object_op *op, uint32_t ms)
+void object_set_timeout(struct object_op *op, uint32_t ms)
 {
     if (op->call != NULL && !op->is_paused)
-        http_call_set_deadline(op->call, ms);
+        http_call_set_silence(op->call, ms);
 }
 
 void object_continue(struct object_op *op, int rc)

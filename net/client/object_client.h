@@ -21,8 +21,8 @@
  *   volume, the assign is repeated.  If only the response was lost, the content stays under the abandoned id, unreferenced.
  * - A write without an id (`submit`) that a server rejects or redirects is repeated at once with an assign, whatever `retries`
  *   says.  If it gets no response, it counts as an attempt like any other, and op->fid is zero.
- * - Other operations try each replica in random order, and wait for a Retry-After of the last one.  If all fail, the volume is
- *   looked up again, unless that has just been done, and the next round begins.
+ * - Other operations try each replica, the near ones first (read_times.h), and wait for a Retry-After of the last one.  If all
+ *   fail, the volume is looked up again, unless that has just been done, and the next round begins.
  * - A replica whose server has recently timed out is tried last, unless `retries` is 0.
  * - A response that is marked as stale is not accepted.  The other replicas are tried, whatever `retries` says; if none is up to
  *   date, the read fails unless the request has `allow_stale`.
@@ -61,7 +61,7 @@
 /* It must outlive its operations. */
 struct object_client {
     struct loop *loop;
-    uint32_t timeout_ms; /* of one request to a server; for a read it starts again after each pause */
+    uint32_t timeout_ms; /* for which a request to a server may go without progress */
     /* The number of further ids for a write, and of further rounds over all replicas.  With 0, which suits a benchmark, one server
      * is asked once; operations other than writes still wait for a Retry-After. */
     uint32_t retries;
@@ -105,7 +105,7 @@ struct object_retry {
     bool is_persistent;   /* false: there is no policy */
     bool fails_if_denied; /* otherwise a missing key is waited out too */
     uint32_t bytes;       /* that the timeout of a request allows for */
-    uint32_t patience_ms; /* since the start, or since the last progress of a read that can resume; 0: no limit */
+    uint32_t patience_ms; /* without progress: in all, or in a row if the read can resume; 0: no limit */
 };
 
 struct object_op;
@@ -203,6 +203,8 @@ struct object_op {
     uint32_t retries;         /* rounds after the first */
     uint32_t failures;        /* with a retry policy: how often `retries` has begun again since the last progress */
     uint32_t resends;         /* how often a request was sent again, to any server; includes assigns */
+    uint64_t moving_ms;       /* the time that slow requests have spent making progress */
+    uint32_t silence_ms;      /* the longest wait within the last request */
     uint64_t elsewhere_ms;    /* a write was rejected, and another id may be tried after this time; 0: it was not */
 
     /* private */
@@ -213,6 +215,7 @@ struct object_op {
     uint32_t replica_count;
     uint32_t timeout_ms, retries_max; /* the client's, or those of the retry policy */
     uint64_t started_ms, progress_ms, wake_ms;
+    uint64_t timed_since_ms;  /* the start of this attempt; 0: it is not timed, or the caller has paused it */
     uint64_t outage_ms;       /* when it first met an outage; 0: it has not */
     const struct addr *stale_at; /* the server that sent a stale response in this round, or NULL */
     bool takes_stale;         /* this attempt accepts a stale response */
@@ -247,8 +250,8 @@ int object_start(const struct object_client *c, struct object_op *op);
 void object_cancel(struct object_op *op);
 /* Continues after take() or produce() has returned DFS_EAGAIN.  Allowed inside take(), and harmless at any other time. */
 void object_resume(struct object_op *op);
-/* Limits the current request to `ms` from now, unless it is paused. */
-void object_set_deadline(struct object_op *op, uint32_t ms);
+/* Sets the time for which the current request may go without progress, from now on, unless it is paused. */
+void object_set_timeout(struct object_op *op, uint32_t ms);
 /* Delivers the result of locate() or has_volume().  May call done(). */
 void object_continue(struct object_op *op, int rc);
 

@@ -233,7 +233,7 @@ int sync_call(struct sync_client *c, const struct sync_request *req, struct sync
         .headers = req->headers,
         .body = req->body,
         .body_count = req->body_count,
-        .deadline_ms = c->objects.timeout_ms,
+        .silence_ms = c->objects.timeout_ms,
         .patient = true,
         .ops = &ops,
         .arg = &w,

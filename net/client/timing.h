@@ -7,7 +7,8 @@
 #define SILENCE_MS           1000u
 #define SLOWEST_BYTES_PER_MS 8192u
 
-/* The timeout of a request that moves so many bytes, after so many failures of the same operation. */
+/* How long a request for so many bytes may go without progress, after so many failures of the same operation.  The bytes allow
+ * for the server's disk, and for the replicas of a server that sends no interim responses. */
 static inline uint32_t attempt_timeout_ms(uint64_t bytes, uint32_t failures)
 {
     uint32_t first_ms = (uint32_t)(SILENCE_MS + bytes / SLOWEST_BYTES_PER_MS);

@@ -82,6 +82,7 @@ void id_terms_request(const struct id_terms *t, uint32_t count, MasterPb__Assign
     out->data_center = term(t, ID_DATA_CENTER);
     out->rack = term(t, ID_RACK);
     out->data_node = term(t, ID_DATA_NODE);
+    out->near_data_center = term(t, ID_SITE);
     out->http_client = term(t, ID_CLIENT);
     out->expected_data_size = t->file_bytes;
 }

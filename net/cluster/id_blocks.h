@@ -22,7 +22,9 @@
 #define ID_BLOCK_IDS_MAX   256u
 #define ID_TERMS_BYTES_MAX 1024u
 
-enum id_term { ID_COLLECTION, ID_REPLICATION, ID_TTL, ID_DISK, ID_DATA_CENTER, ID_RACK, ID_DATA_NODE, ID_CLIENT, ID_TERMS };
+enum id_term {
+    ID_COLLECTION, ID_REPLICATION, ID_TTL, ID_DISK, ID_DATA_CENTER, ID_RACK, ID_DATA_NODE, ID_SITE, ID_CLIENT, ID_TERMS
+};
 
 /* The parameters of an assign.  ID_CLIENT is the address that the leader checks against its allowlist, or empty. */
 struct id_terms {

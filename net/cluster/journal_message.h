@@ -65,6 +65,7 @@ struct journal_collections {
 /* The free space of the cluster, as of the last heartbeats.  Zero if the masters know of no disk, or are too old to report it. */
 struct journal_space {
     uint64_t room_bytes;          /* for new data with the default replication, counting one replica */
+    uint64_t capacity_bytes;      /* of all disks, counted in the same way; release 0.4.0 does not report it */
     uint64_t smallest_disk_bytes; /* the size of the smallest file system, which has the smallest reserve */
     bool has_journal_dirs;        /* holders should ask for DISK_TYPE_JOURNAL_NAME for their small records */
 };
@@ -80,7 +81,7 @@ struct journal_message {
 
     /* Only in requests. */
     enum register_op op;
-    bool force, release, drop_name;
+    bool force, release, drop_name, is_poll;
     enum attachment_event attachment;
     struct gateway_name gateway;
 

@@ -390,6 +390,8 @@ static bool is_behind(const struct grpc_call *call)
 void call_data(struct grpc_call *call, struct bytes data)
 {
     struct bytes rest = data;
+    if (call->on_bytes != NULL && !call->closed)
+        call->on_bytes(call);
     if (!call->server && !call->headers_seen)
         rest = BYTES_NONE; /* nghttp2 refuses this already */
     else if (!is_behind(call))

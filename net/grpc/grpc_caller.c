@@ -3,14 +3,17 @@
 #include "net/grpc/grpc_caller.h"
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/queue.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/grpc/grpc_internal.h"
 #include "net/grpc/grpc_packed.h"
 #include "net/http/cluster_key.h"
+#include "net/sys/clock.h"
 #include "net/sys/thread.h"
 
 #define SILENCE_MS_DEFAULT 60000u
@@ -53,6 +56,7 @@ struct grpc_stream {
     struct connection *connection;
 
     /* shared */
+    _Atomic uint64_t heard_ms;
     struct loop_msg poke;
     struct grpc_packed_queue unread;
     bool poked, paused, ended, abandoned;
@@ -140,6 +144,12 @@ static void on_message(struct grpc_call *call, struct bytes message)
     pthread_mutex_unlock(&st->caller->lock);
 }
 
+static void on_bytes(struct grpc_call *call)
+{
+    struct grpc_stream *st = grpc_call_user(call);
+    atomic_store_explicit(&st->heard_ms, clock_mono_ms(), memory_order_relaxed);
+}
+
 static void on_closed(struct grpc_call *call, enum grpc_status status, struct bytes message)
 {
     struct grpc_stream *st = grpc_call_user(call);
@@ -159,10 +169,12 @@ static void stream_start(struct grpc_stream *st)
         rc = grpc_call_request(st->connection->channel, st->path, (struct grpc_request){.raw = bytes_of(request->p, request->n)},
                                &ops, st, st->deadline_ms, &st->call);
     }
-    if (rc != 0)
+    if (rc != 0) {
         stream_end(st, GRPC_UNAVAILABLE, bytes_str(dfs_err_text(rc)));
-    else
+    } else {
         st->connection->calls++;
+        st->call->on_bytes = on_bytes;
+    }
     free(request);
 }
 
@@ -224,6 +236,7 @@ int grpc_stream_open(struct grpc_caller *c, struct grpc_sync_call *sc, struct gr
     if (st == NULL)
         return fail(sc, DFS_ENOMEM);
     *st = (struct grpc_stream){.caller = c, .to = *sc->to, .deadline_ms = sc->deadline_ms, .sc = sc, .poke.run = on_poke};
+    st->heard_ms = clock_mono_ms();
     snprintf(st->path, sizeof st->path, "%s", sc->path);
     st->message_max = sc->message_max != 0 ? sc->message_max : GRPC_RESPONSE_MAX_DEFAULT;
     st->request = grpc_packed_new(sc->request);
@@ -243,16 +256,27 @@ int grpc_stream_open(struct grpc_caller *c, struct grpc_sync_call *sc, struct gr
     return 0;
 }
 
-/* Waits for a message or the end of the stream. */
+uint64_t grpc_stream_heard_ms(const struct grpc_stream *st)
+{
+    return atomic_load_explicit(&st->heard_ms, memory_order_relaxed);
+}
+
+/* Waits for a message or the end of the stream, for as long as bytes arrive. */
 static int wait_locked(struct grpc_stream *st)
 {
     struct grpc_caller *c = st->caller;
-    struct timespec until = thread_deadline(st->sc->silence_ms != 0 ? st->sc->silence_ms : SILENCE_MS_DEFAULT);
-    for (bool late = false; !c->stopped; late = thread_wait(&c->changed, &c->lock, &until) != 0) {
+    uint64_t silence_ms = st->sc->silence_ms != 0 ? st->sc->silence_ms : SILENCE_MS_DEFAULT;
+    uint64_t began_ms = clock_mono_ms();
+
+    while (!c->stopped) {
         if (st->unread.first != NULL || st->ended)
             return 0;
-        if (late)
+        uint64_t due_ms = max_u64(began_ms, grpc_stream_heard_ms(st)) + silence_ms;
+        uint64_t now_ms = clock_mono_ms();
+        if (now_ms >= due_ms)
             return DFS_ETIMEOUT;
+        struct timespec until = thread_deadline(due_ms - now_ms);
+        (void)thread_wait(&c->changed, &c->lock, &until);
     }
     return DFS_ECANCELLED;
 }

@@ -20,7 +20,7 @@ struct grpc_sync_call {
     const ProtobufCMessage *request;
     const ProtobufCMessageDescriptor *response_type;
     uint32_t deadline_ms; /* of the whole call; 0 = none */
-    uint32_t silence_ms;  /* the longest wait for one message; 0 = a minute */
+    uint32_t silence_ms;  /* the longest wait for the next bytes of a message; 0 = a minute */
     size_t message_max;   /* 0 = GRPC_RESPONSE_MAX_DEFAULT */
 
     /* After a failure. */
@@ -45,6 +45,8 @@ int grpc_caller_call(struct grpc_caller *c, struct grpc_sync_call *sc, ProtobufC
 int grpc_stream_open(struct grpc_caller *c, struct grpc_sync_call *sc, struct grpc_stream **out);
 /* Waits for the next message, which is valid until the next call on this stream.  0 with NULL: the stream ended successfully. */
 int grpc_stream_next(struct grpc_stream *st, const ProtobufCMessage **message);
+/* When the stream was opened or last received bytes, by clock_mono_ms(). */
+uint64_t grpc_stream_heard_ms(const struct grpc_stream *st);
 /* Cancels the call if it has not ended.  NULL is allowed. */
 void grpc_stream_close(struct grpc_stream *st);
 

@@ -47,6 +47,7 @@ enum call_input {
 };
 
 struct grpc_call {
+    void (*on_bytes)(struct grpc_call *call); /* NULL, or called whenever a part of a message arrives; it must not end the call */
     TAILQ_ENTRY(grpc_call) entry;
     TAILQ_ENTRY(grpc_call) ready_entry;
     struct grpc_conn *conn;

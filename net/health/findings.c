@@ -213,7 +213,9 @@ double capacity_days_left(const struct capacity *c)
 {
     if (c->total_bytes > 0 && c->available_bytes == 0)
         return 0;
-    return c->bytes_per_day > 0 ? (double)c->available_bytes / (double)c->bytes_per_day : (double)INFINITY;
+    if (c->bytes_per_day == 0)
+        return INFINITY;
+    return ((double)c->available_bytes + (double)c->garbage_bytes) / (double)c->bytes_per_day;
 }
 
 const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out[FINDING_TEXT_MAX])

@@ -67,6 +67,8 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(S3_EVENTS, "s3_events", "the events of a bucket do not reach their target")                                                  \
     X(FS_SWEEP, "fs_sweep", "the sweep of a file system's trash is overdue")                                                       \
     X(FS_QUOTA, "fs_quota", "a file system has nearly used its quota")                                                             \
+    X(FAILING_REQUESTS, "failing_requests", "a server fails most of its requests")                                                 \
+    X(SITE_LOSS, "site_loss", "the cluster depends on one data center")                                                            \
     X(VERSIONS, "versions", "the nodes run different versions")                                                                    \
     X(UNKNOWN, "unknown", "the state is not fully known yet")                                                                      \
     X(OTHER, "other", "something needs an operator")

@@ -8,7 +8,7 @@
 #include "net/text/jsonw.h"
 
 #define FINDINGS_JSON_MAX (256u * 1024u)
-#define FINDINGS_BRIEF_MAX 2400u
+#define FINDINGS_BRIEF_MAX 2560u
 
 /* Writes the list's members into an open object. */
 void findings_json(const struct findings *all, uint64_t now_s, struct jsonw *w);

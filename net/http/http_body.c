@@ -169,7 +169,9 @@ bool body_read(struct http_conn *c, struct http_exchange *x)
         exchange_fed(c, x, f);
         if (f == FEED_PAUSED || f == FEED_DONE)
             conn_keep(c, x, bytes_of(scratch + used, (size_t)n - used));
-        if (f != FEED_MORE)
+        if (f == FEED_MORE)
+            progress_note_body(c, x);
+        if (f != FEED_MORE || conn_is_gone(c))
             return true;
         budget -= (size_t)n < budget ? (size_t)n : budget;
     } while (c->more && budget > 0);

@@ -16,7 +16,10 @@
 static void line_push(struct client_peer *peer, struct http_call *call)
 {
     call->state = CALL_IN_LINE;
-    TAILQ_INSERT_TAIL(&peer->line, call, link);
+    if (call->lacks_slot)
+        TAILQ_INSERT_TAIL(&peer->slot_line, call, link);
+    else
+        TAILQ_INSERT_TAIL(&peer->line, call, link);
     peer->client->waiting++;
 }
 
@@ -30,15 +33,47 @@ static void line_push_front(struct client_peer *peer, struct http_call *call)
 
 static void line_remove(struct http_call *call)
 {
-    TAILQ_REMOVE(&call->peer->line, call, link);
+    if (call->lacks_slot)
+        TAILQ_REMOVE(&call->peer->slot_line, call, link);
+    else
+        TAILQ_REMOVE(&call->peer->line, call, link);
     call->client->waiting--;
+}
+
+/* ---- slots for large calls ---- */
+
+static void claim_slot(struct http_call *call, const struct http_call_request *req)
+{
+    bool is_large = req->has_large_response || call->send_bytes >= HTTP_LARGE_CALL_BYTES;
+
+    call->has_slot = is_large && call->peer->large_calls < call->client->o.max_per_address;
+    call->lacks_slot = is_large && !call->has_slot;
+    call->peer->large_calls += call->has_slot;
+}
+
+/* The call that has waited longest for it goes on to the line. */
+static void release_slot(struct http_call *call)
+{
+    struct client_peer *peer = call->peer;
+    struct http_call *next = TAILQ_FIRST(&peer->slot_line);
+
+    if (!call->has_slot)
+        return;
+    call->has_slot = false;
+    if (next == NULL) {
+        peer->large_calls--;
+        return;
+    }
+    line_remove(next);
+    next->lacks_slot = false;
+    next->has_slot = true;
+    line_push(peer, next);
 }
 
 /* ---- memory of calls ---- */
 
 static void on_deadline(struct wheel_node *node);
 static void on_again(struct wheel_node *node);
-static void call_end(struct http_call *call, int rc);
 
 static struct http_call *call_alloc(struct http_client *c)
 {
@@ -91,6 +126,8 @@ void client_call_finish(struct http_call *call, int rc)
     if (call->peer->offer == call)
         call->peer->offer = NULL;
     wheel_cancel(&call->client->wheel, &call->deadline);
+    client_silence_stop(call);
+    release_slot(call);
     call->state = CALL_FREE; /* a cancel from inside on_done is a bug and found */
     call->ops->on_done(call->arg, call, rc, call->status);
     call_free(call);
@@ -105,7 +142,7 @@ static void on_failed_timer(void *arg)
         n++;
     while (n-- > 0 && !TAILQ_EMPTY(&c->failed_calls))
         /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): the last one has left the list */
-        call_end(TAILQ_FIRST(&c->failed_calls), TAILQ_FIRST(&c->failed_calls)->rc);
+        client_call_end(TAILQ_FIRST(&c->failed_calls), TAILQ_FIRST(&c->failed_calls)->rc);
     if (!TAILQ_EMPTY(&c->failed_calls) && !loop_timer_pending(&c->failed_timer))
         loop_timer_set(&c->failed_timer, 0);
 }
@@ -144,7 +181,7 @@ static void call_detach(struct http_call *call)
     }
 }
 
-static void call_end(struct http_call *call, int rc)
+void client_call_end(struct http_call *call, int rc)
 {
     struct client_peer *peer = call->peer;
     call_detach(call);
@@ -154,12 +191,12 @@ static void call_end(struct http_call *call, int rc)
 
 static void on_deadline(struct wheel_node *node)
 {
-    call_end(CONTAINER_OF(node, struct http_call, deadline), DFS_ETIMEOUT);
+    client_call_end(CONTAINER_OF(node, struct http_call, deadline), DFS_ETIMEOUT);
 }
 
 void http_call_cancel(struct http_call *call)
 {
-    call_end(call, DFS_ECANCELLED);
+    client_call_end(call, DFS_ECANCELLED);
 }
 
 void http_call_set_deadline(struct http_call *call, uint32_t ms)
@@ -187,7 +224,9 @@ void http_call_resume(struct http_call *call)
 /* Whether a connection may be opened for a call, making room when an idle one stands in the way. */
 static bool peer_has_room(struct client_peer *peer)
 {
-    if (peer->conns < peer->client->o.max_per_address)
+    uint64_t most = peer->client->o.max_per_address;
+
+    if (peer->conns < most + min_u64(peer->large_calls, most / CLIENT_SMALL_CALLS_PART))
         return true;
     struct client_conn *unused = LIST_EMPTY(&peer->abandoned) ? LIST_FIRST(&peer->idle) : LIST_FIRST(&peer->abandoned);
 
@@ -295,7 +334,7 @@ uint64_t client_call_patience(const struct http_call *call, const struct http_he
 {
     uint64_t ms = call->patient && call->waits < CLIENT_WAITS_MAX ? http_retry_after_ms(head) : 0;
 
-    if (call->timed && loop_now_ms(call->client->o.loop) + ms >= call->deadline.due_ms)
+    if (loop_now_ms(call->client->o.loop) + ms >= call->patient_until_ms)
         return 0;
     return ms;
 }
@@ -311,6 +350,7 @@ void client_call_wait(struct http_call *call)
 
     CHECK(call->conn == NULL);
     call->state = CALL_WAITING;
+    client_silence_stop(call);
     if (call->challenged) {
         call->challenges++;
         client_request_prove_again(call);
@@ -330,6 +370,7 @@ static void on_again(struct wheel_node *node)
     call->sent_bytes = 0;
     call->wait_ms = 0;
     call->status = 0;
+    client_silence_restart(call);
     if (!TAILQ_EMPTY(&call->peer->line) || !call_place(call))
         line_push(call->peer, call);
 }
@@ -372,6 +413,7 @@ static int peer_get(struct http_client *c, const struct addr *addr, struct clien
             peer->client = c;
             peer->offer_timeout.fn = on_offer_timeout;
             TAILQ_INIT(&peer->line);
+            TAILQ_INIT(&peer->slot_line);
             peer->addr = *addr;
             peer->host_n = addr->role == ADDR_OF_S3 ? addr_join(bytes_str(addr_name(addr)), addr->port, peer->host_text)
                                                     : addr_format(addr, peer->host_text);
@@ -407,6 +449,13 @@ bool http_client_is_unreached(struct http_client *c, const struct addr *name)
 
 /* ---- the outside ---- */
 
+static uint64_t patient_until_ms(const struct http_client *c, const struct http_call_request *req)
+{
+    uint64_t timeout_ms = max_u64(req->deadline_ms, req->silence_ms);
+
+    return timeout_ms != 0 ? loop_now_ms(c->o.loop) + timeout_ms : UINT64_MAX;
+}
+
 int http_call_start(struct http_client *c, const struct http_call_request *req, struct http_call **out)
 {
     struct client_peer *peer;
@@ -429,7 +478,10 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->arg = req->arg;
     call->method = req->method;
     call->fresh = req->fresh_connection;
-    call->timed = req->deadline_ms != 0;
+    call->on_progress = req->on_progress;
+    call->asks_progress = req->asks_progress;
+    call->has_slot = false;
+    call->patient_until_ms = patient_until_ms(c, req);
     call->retried = false;
     call->patient = req->patient;
     call->waits = call->challenges = 0;
@@ -440,8 +492,10 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->room = req->room;
     if ((rc = client_request_build(call, req)) != 0)
         goto fail;
+    claim_slot(call, req);
+    client_silence_start(call, req);
     /* Those in line come first: a call that is started while one ends must not overtake them. */
-    if (!TAILQ_EMPTY(&peer->line) || !call_place(call)) {
+    if (call->lacks_slot || !TAILQ_EMPTY(&peer->line) || !call_place(call)) {
         if (c->waiting >= c->o.max_waiting) {
             rc = DFS_EBUSY;
             goto fail;
@@ -457,6 +511,8 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
 fail:
     if (peer->offer == call)
         peer->offer = NULL;
+    client_silence_stop(call);
+    release_slot(call);
     call_free(call);
     return rc;
 }
@@ -503,20 +559,27 @@ struct http_client_stats http_client_stats(const struct http_client *c)
     return s;
 }
 
+static void cancel_lines(struct client_peer *peer)
+{
+    while (!TAILQ_EMPTY(&peer->slot_line))
+        client_call_end(TAILQ_FIRST(&peer->slot_line), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
+    while (!TAILQ_EMPTY(&peer->line))
+        client_call_end(TAILQ_FIRST(&peer->line), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
+}
+
 static void cancel_all(struct http_client *c)
 {
     for (uint32_t i = 0; i < CLIENT_PEER_BUCKETS; i++)
         for (struct client_peer *peer = c->buckets[i]; peer != NULL; peer = peer->next)
-            while (!TAILQ_EMPTY(&peer->line))
-                call_end(TAILQ_FIRST(&peer->line), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
+            cancel_lines(peer);
     while (!TAILQ_EMPTY(&c->failed_calls))
-        call_end(TAILQ_FIRST(&c->failed_calls), DFS_ECANCELLED);
+        client_call_end(TAILQ_FIRST(&c->failed_calls), DFS_ECANCELLED);
     while (!TAILQ_EMPTY(&c->waiting_calls))
-        call_end(TAILQ_FIRST(&c->waiting_calls), DFS_ECANCELLED);
+        client_call_end(TAILQ_FIRST(&c->waiting_calls), DFS_ECANCELLED);
     while (c->all_conns != NULL) {
         struct http_call *call = c->all_conns->call;
         if (call != NULL)
-            call_end(call, DFS_ECANCELLED);
+            client_call_end(call, DFS_ECANCELLED);
         else
             client_conn_close(c->all_conns);
     }

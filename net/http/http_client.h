@@ -1,4 +1,4 @@
-/* An HTTP/1.1 client on one loop: keep-alive connections per address, a deadline per call, bounded.
+/* An HTTP/1.1 client on one loop: keep-alive connections per address, a timeout per call, bounded.
  *
  * Used for replica writes, chunk manifests, proxied reads, the tools and the benchmark.  It connects only where its caller
  * says, and callers never take an address from a request.  All functions belong to the loop's thread. */
@@ -13,18 +13,22 @@
 #include "net/http/http_parse.h"
 #include "net/sys/loop.h"
 
+/* Large calls have a limit of their own, and leave further connections to the others, which thus never wait behind them. */
+#define HTTP_LARGE_CALL_BYTES (256u * 1024u)
+
 struct http_client;
 struct http_call;
 
 struct http_client_options {
     struct loop *loop;
     uint32_t connect_timeout_ms;   /* for each address of a name, one after the other; default 1000 */
-    uint32_t max_per_address;      /* connections open to one address; further calls wait in line; default 64 */
+    uint32_t max_per_address;      /* connections open to one address, and up to a quarter more beside large calls; further calls
+                                      wait in line; default 64 */
     uint32_t max_waiting;          /* calls in line in all; more: DFS_EBUSY; default 65536 */
     uint32_t idle_timeout_ms;      /* of a kept connection; default 20000 */
     uint32_t read_bytes;           /* of one recv(), so of what one on_body brings; default 128 KB */
-    uint32_t stall_timeout_ms;     /* a call without a deadline ends (DFS_ETIMEOUT) when no byte moves for so long; default 60000,
-                                      0 = never.  Time in a pause or in line does not count */
+    uint32_t stall_timeout_ms;     /* the silence_ms of a call that has neither that nor a deadline; default 60000, 0 = never.
+                                      Time in line does not count */
 };
 void http_client_options_init(struct http_client_options *o);
 /* On the loop's thread, or before it runs. */
@@ -63,18 +67,26 @@ struct http_call_request {
     uint32_t body_count;
     /* A piece without memory (p == NULL, n > 0) is asked for as it is sent: *out are the next bytes from `off` on in that piece,
      * valid until the next call.  DFS_EAGAIN: nothing yet; http_call_send_on() follows.  NULL when there is no such piece.  Calls
-     * nothing here but http_call_set_deadline(). */
+     * nothing here. */
     int (*more)(void *arg, struct http_call *call, uint64_t off, struct bytes *out);
     /* May be NULL.  Offers memory at *p for the next bytes of the response, headers included, and returns its size, or 0 for none.
      * What on_body gets then lies in that memory, unless an incomplete head or a pause has delayed it. */
     size_t (*room)(void *arg, void **p);
+    /* May be NULL.  Called a few times a second while a call is slow but not silent, with the time that this accounts for.  It must
+     * not end the call. */
+    void (*on_progress)(void *arg, uint32_t spent_ms);
+    /* The call ends with DFS_ETIMEOUT after so long without progress (http_client_silence.c); 0 = none.  Any call that moves data
+     * uses this.  A deadline is for a peer that is not trusted, or a result that is of no use later. */
+    uint32_t silence_ms;
     uint32_t deadline_ms;           /* whole call, waiting in line included; 0 = none */
+    bool asks_progress;             /* a dfs server is to send interim responses while it receives or passes on the request */
+    bool has_large_response;        /* HTTP_LARGE_CALL_BYTES or more are expected */
     bool body_is_form;              /* one piece in memory, with parameters: the proof of the cluster key covers it */
     bool is_submit;                 /* an upload without an id: its token is the one of net/submit.h */
     bool fresh_connection;          /* do not reuse a kept one */
     bool multiplex;                 /* the response is small: if the request is too, it may share a connection (net/mux.h) */
     bool patient;                   /* an answer 429 or 503 that says Retry-After is not told: the call is made again when it says,
-                                       as far as the deadline allows, 8 times at most */
+                                       as far as its timeout allows, 8 times at most */
     const struct http_call_ops *ops;
     void *arg;
 };
@@ -95,6 +107,12 @@ uint32_t http_call_waits(const struct http_call *call);
 void http_call_send_on(struct http_call *call);
 /* Another deadline, ms from now; 0 = none. */
 void http_call_set_deadline(struct http_call *call, uint32_t ms);
+/* Another silence_ms, which counts from now; 0 = none. */
+void http_call_set_silence(struct http_call *call, uint32_t ms);
+/* The loop's time of the call's last progress or excused silence; 0 if there was none. */
+uint64_t http_call_heard_ms(const struct http_call *call);
+/* The longest time that the call has gone without progress before it made some.  Valid until its done() returns. */
+uint32_t http_call_longest_silence_ms(const struct http_call *call);
 /* on_done is called with DFS_ECANCELLED before this returns; the connection is closed.  Also allowed inside on_head and
  * on_body. */
 void http_call_cancel(struct http_call *call);

@@ -95,6 +95,10 @@ static int take_head(struct client_conn *conn, struct bytes *in)
         return rc;
     conn->scanned = 0;
     *in = bytes_of(in->p + head.head_bytes, in->n - head.head_bytes);
+    if (head.status == 102 && call->asks_progress) {
+        conn->answer_begun = in->n > 0;
+        return 0;
+    }
     if (head.status < 200)
         return head.status == 101 || ++conn->interims > CLIENT_INTERIM_MAX ? DFS_EPROTO : 0;
     call->status = head.status;
@@ -262,6 +266,7 @@ static bool conn_read(struct client_conn *conn)
         return false;
     }
     conn->answer_begun = true;
+    client_silence_note_received(conn->call, (size_t)n);
     struct bytes in = bytes_of(at, (size_t)n);
     if (conn->stash_n > 0) {
         conn->stash_n += (size_t)n;

@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_client_internal.h"
+#include "net/slow_links.h"
 #include "net/tls/tls.h"
 
 static void on_recv(evutil_socket_t fd, short what, void *arg);
@@ -186,7 +187,6 @@ void client_conn_send_on(struct client_conn *conn)
 {
     if (conn->state != CONN_BUSY || conn->sock.waits_send || conn->send_failed)
         return;
-    conn->progress_ms = loop_now_ms(conn->client->o.loop);
     conn_send(conn);
 }
 
@@ -197,10 +197,8 @@ static void conn_begin(struct client_conn *conn)
     conn->state = CONN_BUSY;
     conn->send_failed = false;
     client_answer_begin(conn);
-    if (!conn->call->timed && conn->client->o.stall_timeout_ms != 0) {
-        conn->progress_ms = loop_now_ms(conn->client->o.loop);
-        wheel_set(&conn->client->wheel, &conn->timeout, conn->client->o.stall_timeout_ms);
-    }
+    client_request_renew_token(conn->call);
+    conn->call->silence.acknowledged_bytes = conn->call->silence.shared_bytes = 0;
     conn_send(conn);
 }
 
@@ -269,6 +267,7 @@ static int conn_connect(struct client_conn *conn)
     while (rc != 0 && conn->tried < conn->peer->to.count) {
         sock_close(&conn->sock, false);
         conn->tried++;
+        conn->attempt_ms = loop_now_ms(conn->client->o.loop);
         rc = connect_to(conn, &conn->peer->to.v[conn_address(conn)]);
     }
     return rc;
@@ -358,15 +357,18 @@ static void end_abandoned_handshake(struct client_conn *conn)
     client_conn_idle(conn);
 }
 
-/* Progress only notes the time; the timer is moved here, once a time-out, not with every byte. */
-static void check_stall(struct client_conn *conn)
+/* A host that is heard on a slow link is up.  The link has dropped the SYN, which TCP repeats only after a second. */
+static void check_attempt(struct client_conn *conn)
 {
     struct http_client *c = conn->client;
-    uint64_t now = loop_now_ms(c->o.loop), quiet = conn->paused ? 0 : now - conn->progress_ms;
-    if (quiet >= c->o.stall_timeout_ms)
-        client_conn_fail(conn, DFS_ETIMEOUT);
+    uint64_t now_ms = loop_now_ms(c->o.loop);
+    uint64_t heard_ms = slow_links_heard_ms(&conn->peer->to.v[conn_address(conn)].any);
+    uint64_t due_ms = client_transit_excused_until_ms(conn->attempt_ms, heard_ms) + c->o.connect_timeout_ms;
+
+    if (heard_ms > conn->attempt_ms && due_ms > now_ms)
+        wheel_set(&c->wheel, &conn->timeout, due_ms - now_ms);
     else
-        wheel_set(&c->wheel, &conn->timeout, c->o.stall_timeout_ms - quiet);
+        conn_connect_next(conn);
 }
 
 static void on_timeout(struct wheel_node *node)
@@ -379,10 +381,9 @@ static void on_timeout(struct wheel_node *node)
         break;
     case CONN_CONNECTING:
         if (!tls_is_under_way(&conn->sock))
-            conn_connect_next(conn);
+            check_attempt(conn);
         break;
     case CONN_BUSY:
-        check_stall(conn);
         break;
     }
 }
@@ -394,8 +395,8 @@ void client_conn_resume(struct client_conn *conn)
         return;
     conn->paused = false;
     conn->resumed = true;
-    conn->progress_ms = loop_now_ms(conn->client->o.loop); /* a check of the time may come before the event */
-    /* Should the wait fail, the call's deadline ends it. */
+    client_silence_restart(conn->call);
+    /* Should the wait fail, the call's timeout ends it. */
     sock_wait_recv(&conn->sock, true);
     sock_recv_soon(&conn->sock);
 }
@@ -403,8 +404,6 @@ void client_conn_resume(struct client_conn *conn)
 static void run_step(struct client_conn *conn, void (*step)(struct client_conn *conn))
 {
     conn->depth++;
-    if (conn->state == CONN_BUSY && !conn->call->timed)
-        conn->progress_ms = loop_now_ms(conn->client->o.loop);
     step(conn);
     if (--conn->depth == 0 && conn->dead) /* NOLINT(clang-analyzer-unix.Malloc): depth has kept it */
         conn_recycle(conn);

@@ -1,12 +1,13 @@
 /* What the files of the HTTP client share: http_client.c (calls, addresses, who waits for whom), http_client_request.c (the
- * text of a request), http_client_conn.c (a connection) and http_client_answer.c (what arrives on it).  Only http_foreign.c,
- * which makes a client foreign, also includes this.
+ * text of a request), http_client_conn.c (a connection), http_client_answer.c (what arrives on it) and
+ * http_client_silence.c (timeouts).  Only http_foreign.c, which makes a client foreign, also includes this.
  *
  *   client 1 --- n peer 1 --- n conn 0..1 --- 0..1 call
  *                       1 --- n call   (waiting in line)
  *
  * A call is in exactly one place: on a conn, in its peer's line, in the client's list of calls that failed inside
  * http_call_start() and are told so from the loop, or in that of calls that wait for the time that a Retry-After named.
+ * A large call enters the line only with one of its peer's slots for such calls, and until then waits in a line for those.
  *
  * Invariant: when control is with the loop, a peer with calls in line has all its connections open and busy, an offer, or a call in
  * the failed list whose end will look at the line again. */
@@ -30,8 +31,31 @@
 #define CLIENT_INTERIM_MAX 16u /* 1xx answers before the real one */
 #define CLIENT_INLINE_PIECES 4u
 #define CLIENT_WAITS_MAX 8u /* of one patient call */
+#define CLIENT_SMALL_CALLS_PART 4u /* of max_per_address: the connections that are added beside large calls */
 
 enum call_state { CALL_FREE, CALL_IN_LINE, CALL_ON_CONN, CALL_FAILED, CALL_WAITING };
+
+/* Times are the loop's. */
+struct call_silence {
+    struct wheel_node timer;
+    uint32_t limit_ms;    /* 0: the call is not watched */
+    bool is_default;      /* the limit is the client's, and applies only on an established connection */
+    uint64_t since_ms;    /* from when the limit counts */
+    uint64_t progress_ms; /* when the call began, or last made progress */
+    uint64_t heard_ms;    /* http_call_heard_ms() */
+    uint64_t reported_ms; /* up to when on_progress() has accounted for the time */
+    uint64_t longest_ms;
+    uint64_t looked_ms, received_bytes;        /* the last look, and what has arrived since */
+    uint64_t acknowledged_bytes, shared_bytes; /* the position at that look */
+};
+
+/* What is needed to sign a request again. */
+struct call_token {
+    size_t at; /* in the text, before the proofs; 0: this client has not signed it */
+    uint64_t signed_ms;
+    uint32_t longer_s;
+    bool is_submit;
+};
 
 struct http_call {
     struct http_client *client;
@@ -42,7 +66,10 @@ struct http_call {
     int rc;                        /* CALL_FAILED */
     const struct http_call_ops *ops;
     void *arg;
+    void (*on_progress)(void *arg, uint32_t spent_ms);
     struct wheel_node deadline;
+    struct call_silence silence;
+    uint64_t patient_until_ms;     /* no wait for a Retry-After lasts beyond this */
     struct wheel_node again;       /* CALL_WAITING */
     uint64_t wait_ms;              /* this answer asks for it: nothing of it is told */
     uint32_t waits;
@@ -51,7 +78,8 @@ struct http_call {
 
     enum http_method method;
     bool fresh, retried, patient;
-    bool timed; /* has a deadline; else its connection watches for progress */
+    bool asks_progress;
+    bool lacks_slot, has_slot; /* of a large call */
     bool has_body, body_is_form;
     bool multiplex; /* it fits on a channel, and offers to multiplex any other connection */
     int status;
@@ -59,6 +87,7 @@ struct http_call {
     char *text; /* request head */
     size_t text_n, text_cap;
     size_t target_n, proofs_at; /* the proofs are its last lines; 0: it has none */
+    struct call_token token;
     struct bytes *pieces; /* the body; few of them inline */
     struct bytes inline_pieces[CLIENT_INLINE_PIECES];
     uint32_t piece_count;
@@ -81,7 +110,7 @@ struct client_conn {
     enum conn_state state;
     enum body_state body;
     bool used;             /* an answer came over it before */
-    bool answer_begun;     /* a byte of this answer has come */
+    bool answer_begun;     /* a byte of the final answer may have come */
     bool keep;
     bool mux_after; /* the server has accepted the offer to multiplex */
     bool paused;
@@ -97,8 +126,8 @@ struct client_conn {
     /* Bytes that came and could not be used yet: an incomplete head, or what follows a pause. */
     char *stash;
     size_t stash_from, stash_n, stash_cap;
-    struct wheel_node timeout; /* of connecting, of a stall, of being idle */
-    uint64_t progress_ms;      /* when bytes last moved; kept up only for calls without a deadline */
+    struct wheel_node timeout; /* of connecting, of being idle */
+    uint64_t attempt_ms;       /* when it began to connect to the present address */
     struct sock sock;
 };
 
@@ -118,8 +147,15 @@ struct client_peer {
     uint32_t conns;         /* a channel counts as one */
     LIST_HEAD(, client_conn) idle; /* most recently used first */
     LIST_HEAD(, client_conn) abandoned; /* their calls have ended, and their TLS handshakes continue */
-    TAILQ_HEAD(, http_call) line;
+    TAILQ_HEAD(, http_call) line, slot_line;
+    uint32_t large_calls; /* that have a slot */
+    uint64_t progress_ms; /* of any of its calls */
 };
+
+static inline const struct sockaddr *client_peer_host(const struct client_peer *peer)
+{
+    return &peer->to.v[peer->to.first].any;
+}
 
 struct http_client {
     struct http_client_options o;
@@ -149,6 +185,8 @@ int client_request_build(struct http_call *call, const struct http_call_request 
 bool client_request_challenged(struct http_call *call, const struct http_head *head);
 /* Replaces the proofs in the text, which must not be on a connection. */
 void client_request_prove_again(struct http_call *call);
+/* Replaces the token of a call that has waited.  Before the first byte is sent. */
+void client_request_renew_token(struct http_call *call);
 
 /* ---- http_client_conn.c ---- */
 
@@ -179,8 +217,21 @@ void client_answer_begin(struct client_conn *conn);
 /* Bytes, an end, or a resumed pause: a busy connection's read event.  May close the connection; depth > 0. */
 void client_answer_readable(struct client_conn *conn);
 
+/* ---- http_client_silence.c ---- */
+
+/* Begins to watch a new call, unless it has only a deadline.  The watch lasts until client_silence_stop(). */
+void client_silence_start(struct http_call *call, const struct http_call_request *req);
+/* The silence counts from now. */
+void client_silence_restart(struct http_call *call);
+void client_silence_stop(struct http_call *call);
+void client_silence_note_received(struct http_call *call, size_t bytes);
+/* Until when a slow link excuses a connection whose packets do not get through, given when its host was last heard there. */
+uint64_t client_transit_excused_until_ms(uint64_t silent_since_ms, uint64_t host_heard_ms);
+
 /* ---- http_client.c ---- */
 
+/* Takes the call from wherever it is, tells it, and frees it. */
+void client_call_end(struct http_call *call, int rc);
 /* The call is off its connection: tell it, free it. */
 void client_call_finish(struct http_call *call, int rc);
 /* The same from the loop. */

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "needle/array.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/proof.h"
 #include "net/auth/tokens.h"
@@ -10,8 +11,10 @@
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 
-#define TOKEN_WAIT_S 60u /* of a call without a deadline */
+#define TOKEN_WAIT_S        60u /* of a call whose head may be delayed by a full link */
+#define TOKEN_RENEW_MS      1000u
 #define MUX_OFFER_LINE "Connection: " HTTP_MUX_OFFER "\r\n"
+#define PROGRESS_OFFER_LINE "Connection: " HTTP_PROGRESS_OFFER "\r\n"
 
 static const char *const method_texts[] = {
     [HTTP_GET] = "GET", [HTTP_HEAD] = "HEAD", [HTTP_POST] = "POST", [HTTP_PUT] = "PUT", [HTTP_DELETE] = "DELETE",
@@ -52,23 +55,41 @@ static char *put(char *w, const char *s, size_t n)
     return w + n;
 }
 
-/* A process that has the key signs each of its requests for a file, unless their headers begin with a token.  The text is made
- * once, so the token has to last while the call waits in line or is repeated. */
-static char *put_token(char *w, const struct http_call_request *req)
+static uint32_t token_wait_s(const struct http_call_request *req, uint64_t body_bytes)
 {
+    bool is_large = req->has_large_response || body_bytes >= HTTP_LARGE_CALL_BYTES;
+
+    if (req->deadline_ms != 0)
+        return req->deadline_ms / 1000;
+    if (req->silence_ms == 0 || is_large)
+        return (uint32_t)max_u64(req->silence_ms / 1000, TOKEN_WAIT_S);
+    return req->silence_ms / 1000;
+}
+
+/* Writes the line with the call's token, if this process has the key and the target is a file. */
+static char *put_token(struct http_call *call, char *w)
+{
+    const char *target = call->text + strlen(method_texts[call->method]) + 1;
     struct token_grant grant = {
-        .use = req->method == HTTP_GET || req->method == HTTP_HEAD ? TOKEN_READ : TOKEN_WRITE,
-        .file = bytes_of(req->target.p + 1, req->target.n - 1),
-        .submit = req->is_submit,
-        .longer_s = req->deadline_ms != 0 ? req->deadline_ms / 1000 : TOKEN_WAIT_S,
+        .use = call->method == HTTP_GET || call->method == HTTP_HEAD ? TOKEN_READ : TOKEN_WRITE,
+        .file = bytes_of(target + 1, call->target_n - 1),
+        .submit = call->token.is_submit,
+        .longer_s = call->token.longer_s,
     };
-    struct bytes start = BYTES_LIT(TOKEN_LINE_START);
-    bool has_one = req->headers.n > start.n && memcmp(req->headers.p, start.p, start.n) == 0;
     char token[JWT_TEXT_MAX];
 
-    if (has_one || token_issue(&grant, token) == 0)
+    if (token_issue(&grant, token) == 0)
         return w;
+    call->token.at = (size_t)(w - call->text);
+    call->token.signed_ms = loop_now_ms(call->client->o.loop);
     return stpcpy(stpcpy(stpcpy(w, TOKEN_LINE_START), token), "\r\n");
+}
+
+static bool begins_with_token(struct bytes headers)
+{
+    struct bytes start = BYTES_LIT(TOKEN_LINE_START);
+
+    return headers.n > start.n && memcmp(headers.p, start.p, start.n) == 0;
 }
 
 #define PROOF_LINES_MAX (2 * sizeof PROOF_HEADER ": \r\n" + PROOF_TEXT_MAX + PROOF_LEGACY_TEXT_MAX)
@@ -107,6 +128,20 @@ void client_request_prove_again(struct http_call *call)
     end_text(call, call->text + call->proofs_at, call->send_bytes - call->text_n);
 }
 
+/* A call waits in line for as long as those ahead of it make progress, which can outlast any token. */
+void client_request_renew_token(struct http_call *call)
+{
+    if (call->token.at == 0 || loop_now_ms(call->client->o.loop) - call->token.signed_ms < TOKEN_RENEW_MS)
+        return;
+    uint64_t body_bytes = call->send_bytes - call->text_n;
+    char *w = put_token(call, call->text + call->token.at);
+
+    CHECK(call->sent_bytes == 0);
+    if (call->proofs_at != 0)
+        call->proofs_at = (size_t)(w - call->text);
+    end_text(call, w, body_bytes);
+}
+
 static int build_text(struct http_call *call, const struct http_call_request *req, uint64_t body_bytes)
 {
     const char *method = method_texts[req->method];
@@ -119,6 +154,7 @@ static int build_text(struct http_call *call, const struct http_call_request *re
 
     need += TOKEN_LINE_MAX + (with_proofs ? PROOF_LINES_MAX : 0);
     need += req->multiplex ? sizeof MUX_OFFER_LINE : 0;
+    need += req->asks_progress ? sizeof PROGRESS_OFFER_LINE : 0;
     call->multiplex = req->multiplex && need + body_bytes <= MUX_MESSAGE_MAX;
     if (!ARRAY_RESERVE(call->text, call->text_cap, max_u64(need, 512)))
         return DFS_ENOMEM;
@@ -136,10 +172,13 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     }
     if (call->multiplex)
         w = stpcpy(w, MUX_OFFER_LINE);
+    if (req->asks_progress)
+        w = stpcpy(w, PROGRESS_OFFER_LINE);
     w = put(w, req->headers.p, req->headers.n);
-    if (foreign == NULL)
-        w = put_token(w, req);
     call->target_n = req->target.n;
+    call->token = (struct call_token){.longer_s = token_wait_s(req, body_bytes), .is_submit = req->is_submit};
+    if (foreign == NULL && !begins_with_token(req->headers))
+        w = put_token(call, w);
     call->body_is_form = req->body_is_form;
     call->proofs_at = with_proofs ? (size_t)(w - call->text) : 0;
     end_text(call, w, body_bytes);

@@ -253,6 +253,8 @@ struct http_exchange {
     bool mux_after; /* unless close_after: the connection is multiplexed once the reply is sent */
     char *head_buf; /* buffer that the head's views point into, when it is no longer the connection's */
     uint32_t head_buf_cap;
+    uint64_t reported_ms, reported_bytes; /* the time of the last interim response, or 0, and the body's bytes by then */
+    uint64_t received_ms;                 /* the loop's time when the last part of the request was read */
     struct exchange_body body;
     struct exchange_out out;
     struct exchange_arena arena;
@@ -413,6 +415,8 @@ void exchange_fed(struct http_conn *c, struct http_exchange *x, enum feed f);
 /* ---- http_req.c ---- */
 /* The reply that http_req_bound_unsent() was for is sent. */
 void conn_unbound_unsent(struct http_conn *c);
+/* More of the body has arrived, and it is not complete yet.  May kill the connection. */
+void progress_note_body(struct http_conn *c, struct http_exchange *x);
 
 /* ---- http_body.c ---- */
 /* Hands `in` to the handler (or drops it); *used tells how far. */

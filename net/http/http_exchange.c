@@ -26,6 +26,8 @@ static void init_exchange(struct http_conn *c, struct http_exchange *x)
     x->shown = x->mux_after = false;
     x->close_after = !r->head.keep_alive || c->lane->draining;
     x->head_buf = NULL;
+    x->reported_ms = x->reported_bytes = 0;
+    x->received_ms = loop_now_ms(r->loop);
     x->body = (struct exchange_body){.left = r->head.content_length};
     x->body.phase = r->head.chunked || r->head.content_length != 0 ? BODY_COMING : BODY_HERE;
     if (r->head.chunked)
@@ -103,6 +105,7 @@ void exchange_start(struct http_conn *c, struct http_exchange *x)
 
 void exchange_fed(struct http_conn *c, struct http_exchange *x, enum feed f)
 {
+    x->received_ms = loop_now_ms(x->req.loop);
     switch (f) {
     case FEED_MORE:
     case FEED_PAUSED:

@@ -280,6 +280,7 @@ static int take_header(struct http_head *h, struct framing *f, struct bytes name
             f->close |= http_list_has(value, "close");
             f->keep_alive |= http_list_has(value, "keep-alive");
             h->multiplex |= bytes_eq(value, BYTES_LIT(HTTP_MUX_OFFER));
+            h->wants_progress |= bytes_eq(value, BYTES_LIT(HTTP_PROGRESS_OFFER));
         }
         break;
     case 14:
@@ -336,7 +337,7 @@ static void clear_head(struct http_head *h)
     h->minor = 1;
     h->header_count = 0;
     h->has_length = h->chunked = h->keep_alive = h->connection_keep_alive_sent = false;
-    h->expect_continue = h->expect_other = h->multiplex = false;
+    h->expect_continue = h->expect_other = h->multiplex = h->wants_progress = false;
     h->content_length = 0;
     h->head_bytes = 0;
 }

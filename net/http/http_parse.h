@@ -26,6 +26,8 @@
  * the response, it accepts the offer.  Only the exact value counts, so that an offer does not survive a proxy: most proxies drop
  * the header, but HAProxy removes only the options that it knows, such as keep-alive. */
 #define HTTP_MUX_OFFER "keep-alive, dfs-mux"
+/* In the same way, this asks for any number of "102 Processing", which many proxies and clients would take for the response. */
+#define HTTP_PROGRESS_OFFER "keep-alive, dfs-progress"
 
 enum http_method {
     HTTP_GET, HTTP_HEAD, HTTP_POST, HTTP_PUT, HTTP_DELETE, HTTP_OPTIONS, HTTP_OTHER,
@@ -58,6 +60,7 @@ struct http_head {
     bool keep_alive;      /* by version and Connection */
     bool connection_keep_alive_sent; /* a 1.0 client asked for it: the answer must echo it */
     bool multiplex;                  /* Connection is HTTP_MUX_OFFER */
+    bool wants_progress;             /* Connection is HTTP_PROGRESS_OFFER */
     bool expect_continue;
     bool expect_other; /* an expectation that is not 100-continue */
     struct bytes request_id; /* X-Amz-Request-Id, when it is short and plain enough to be said again; else empty */

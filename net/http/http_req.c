@@ -6,9 +6,14 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_conn.h"
+#include "net/http/http_wait.h"
+#include "net/slow_links.h"
+#include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
 #define ARENA_ALIGN 16u
+#define REPORT_EVERY_MS     150u
+#define UNDER_WAY_BYTES_MAX 1024 /* with no more than that in the socket, it takes a whole report */
 
 void http_req_hold(struct http_req *r)
 {
@@ -21,6 +26,20 @@ void http_req_drop(struct http_req *r)
     CHECK(x->holds > 0);
     if (--x->holds == 0)
         conn_run(r->conn);
+}
+
+uint64_t http_req_waited_ms(const struct http_req *r)
+{
+    const struct http_exchange *x = (const struct http_exchange *)r;
+
+    return loop_now_ms(r->loop) - x->received_ms;
+}
+
+bool http_req_is_abandoned(const struct http_req *r)
+{
+    const struct http_exchange *x = (const struct http_exchange *)r;
+
+    return !r->replied && x->body.phase != BODY_COMING;
 }
 
 void http_req_pause(struct http_req *r)
@@ -179,4 +198,45 @@ struct bytes http_req_trailer(struct http_req *r, const char *name)
         if (line.n > n + 1 && line.p[n] == ':' && bytes_ieq(bytes_of(line.p, n), bytes_str(name)))
             return bytes_trim(bytes_of(line.p + n + 1, line.n - n - 2));
     return BYTES_NONE;
+}
+
+/* ---- interim responses, for a client that has asked for them (HTTP_PROGRESS_OFFER) ---- */
+
+static uint64_t unreported_ms(const struct http_exchange *x)
+{
+    uint64_t since_ms = max_u64(x->reported_ms, x->req.start_ns / NS_PER_MS);
+    uint64_t now_ms = loop_now_ms(x->req.loop);
+
+    return now_ms - min_u64(since_ms, now_ms);
+}
+
+static bool is_report_due(const struct http_conn *c, const struct http_exchange *x)
+{
+    return x->req.head.wants_progress && !x->req.replied && !conn_is_gone(c) && unreported_ms(x) >= REPORT_EVERY_MS;
+}
+
+void http_req_report_progress(struct http_req *r)
+{
+    static const char text[] = "HTTP/1.1 102 Processing\r\n\r\n";
+    struct http_exchange *x = exchange_of(r);
+    struct http_conn *c = r->conn;
+
+    if (!is_report_due(c, x))
+        return;
+    x->reported_ms = loop_now_ms(r->loop);
+    x->reported_bytes = r->body_bytes;
+    if (sock_under_way(&c->sock) > UNDER_WAY_BYTES_MAX)
+        return;
+    if (sock_send(&c->sock, text, sizeof text - 1) != (ssize_t)(sizeof text - 1)) {
+        conn_kill(c, true);
+        lane_make_ready(c);
+    }
+}
+
+void progress_note_body(struct http_conn *c, struct http_exchange *x)
+{
+    if (!is_report_due(c, x))
+        return;
+    slow_links_note(&c->peer.any, x->req.body_bytes - x->reported_bytes, unreported_ms(x), loop_now_ms(x->req.loop));
+    http_req_report_progress(&x->req);
 }

@@ -188,6 +188,9 @@ void http_req_bound_unsent(struct http_req *r, uint32_t bytes);
 /* Accepts the client's offer to multiplex the connection after the reply (HTTP_MUX_OFFER), if it made one and is within its quota.
  * Each channel is then served and counted as a connection of its own.  Before the reply. */
 void http_req_allow_mux(struct http_req *r);
+/* Tells a client that has asked for it (HTTP_PROGRESS_OFFER) that its request makes progress, a few times a second at most.  The
+ * server does so itself while the body arrives.  Calls no handler. */
+void http_req_report_progress(struct http_req *r);
 /* Drop the connection now without (the rest of) a reply. */
 void http_req_abort(struct http_req *r);
 

@@ -7,6 +7,7 @@
 
 #include "needle/bytes.h"
 #include "needle/check.h"
+#include "net/sys/clock_checkpoint.h"
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 
@@ -36,12 +37,14 @@ static struct guard {
     uint64_t before_step_ns; /* the cluster time without its last step ahead, or 0 */
     uint64_t stepped_ns;     /* monotonic, as is the next */
     uint64_t step_trusted_ns;
+    uint64_t resumed_step_ns; /* the size of the checkpoint's step until the cluster time is known, or 0 */
 
-    bool is_known;         /* the other clocks have been consulted */
-    bool is_unaided;       /* the masters tell no time */
-    uint64_t agreed_ns;    /* by a majority, or 0 */
-    uint64_t confirmed_ns; /* when the majority was last seen; monotonic */
-    uint64_t heard_ns;     /* from a master, or 0 */
+    bool is_known;          /* the other clocks have been consulted */
+    bool is_unaided;        /* the masters tell no time */
+    uint64_t agreed_ns;     /* by a majority, or 0 */
+    uint64_t confirmed_ns;  /* when the majority was last seen; monotonic */
+    uint64_t heard_ns;      /* from a master, or 0 */
+    int64_t heard_offset_s; /* of the system clock from that reading; 0 if they agreed */
     bool has_limit;
     uint64_t limit_ns;            /* another clock permits no expiry after this */
     bool was_wrong, was_disputed; /* as last logged */
@@ -81,7 +84,7 @@ static void resume_from(struct guard *g, uint64_t known_ns)
 
     g->downtime_trusted_ns = g->mono_ns + delay_ns;
     log_warning("this master was offline for %" PRIu64 " s, or the clock has jumped ahead: what has expired since is deleted "
-                "in %" PRIu64 " s, or when another server confirms the time",
+                "in %" PRIu64 " s, or when a server on another machine confirms the time",
                 g->downtime_ns / NS_PER_S, delay_ns / NS_PER_S);
 }
 
@@ -116,8 +119,9 @@ static void follow_system_clock(struct guard *g)
     uint64_t known_ns = g->own_ns - min_u64(g->own_ns, g->downtime_ns);
     bool is_possible = g->system_ns + CLOCK_TOLERANCE_NS >= known_ns;
     bool corrects_start = g->is_from_checkpoint || (g->downtime_ns != 0 && g->system_ns < g->own_ns);
+    bool has_no_reference = (!g->is_known && !g->is_from_checkpoint) || g->is_unaided;
 
-    if (clocks_agree(g->system_ns, g->own_ns) || !g->is_known || g->is_unaided || is_corrected(g))
+    if (clocks_agree(g->system_ns, g->own_ns) || has_no_reference || is_corrected(g))
         trust_system_clock(g);
     else if (corrects_start && is_possible)
         resume_from(g, known_ns);
@@ -152,6 +156,23 @@ static bool omits_step(const struct guard *g)
     return g->mono_ns < g->step_trusted_ns && !(g->role == CLOCK_FOLLOWER && g->agreed_ns != 0);
 }
 
+static void forget_step(struct guard *g)
+{
+    g->before_step_ns = 0;
+    g->step_trusted_ns = 0;
+}
+
+/* While the process was down, time has passed, and the step may have been undone in whole or in part. */
+static void resume_step(struct guard *g, uint64_t now_ns)
+{
+    g->before_step_ns = max_u64(g->before_step_ns, now_ns - min_u64(now_ns, g->resumed_step_ns));
+    g->resumed_step_ns = 0;
+    if (now_ns <= g->before_step_ns + CLOCK_TOLERANCE_NS)
+        forget_step(g);
+    else
+        g->step_trusted_ns = min_u64(g->step_trusted_ns, g->mono_ns + wait_ns(now_ns - g->before_step_ns, STEP_WAIT_MAX_NS));
+}
+
 /* Call this after every change of the cluster time. */
 static void watch_for_step(struct guard *g)
 {
@@ -159,6 +180,8 @@ static void watch_for_step(struct guard *g)
     bool awaits_majority = g->role == CLOCK_VOTER && g->has_limit;
 
     g->last_time_ns = g->is_known && !awaits_majority ? now_ns : 0;
+    if (g->last_time_ns != 0 && g->resumed_step_ns != 0)
+        resume_step(g, now_ns);
     if (last_ns == 0 || clocks_agree(now_ns, last_ns))
         return;
     if (g->mono_ns < g->step_trusted_ns)
@@ -172,8 +195,7 @@ static void watch_for_step(struct guard *g)
                         "will expire early",
                         (now_ns - last_ns) / NS_PER_S, (g->step_trusted_ns - g->mono_ns) / NS_PER_S);
     } else if (now_ns <= g->before_step_ns + CLOCK_TOLERANCE_NS) { /* the step is undone */
-        g->before_step_ns = 0;
-        g->step_trusted_ns = 0;
+        forget_step(g);
     }
 }
 
@@ -193,6 +215,8 @@ static uint64_t expiry_ns(const struct guard *g)
         return 0;
     if (g->agreed_ns == 0)
         ns = min_u64(ns - min_u64(ns, g->downtime_ns), g->system_ns);
+    if (g->role == CLOCK_VOTER && g->jump_ns != 0) /* the whole majority may be ignoring a correction */
+        ns = min_u64(ns, g->system_ns);
     if (omits_step(g))
         ns = min_u64(ns, g->before_step_ns);
     return g->has_limit ? min_u64(ns, g->limit_ns) : ns;
@@ -269,19 +293,30 @@ static void leave(struct guard *g)
     pthread_mutex_unlock(&lock);
 }
 
-void cluster_clock_start(enum clock_role role, uint64_t checkpoint_ns)
+void cluster_clock_resume(enum clock_role role, const struct clock_checkpoint *c)
 {
     struct guard *g = enter();
 
     *g = (struct guard){.role = role, .mono_ns = clock_mono_ns(), .system_ns = g->system_ns, .is_known = role == CLOCK_ALONE};
     clock_set_anchor(0, 0);
-    if (checkpoint_ns > g->system_ns + CLOCK_TOLERANCE_NS) {
-        g->own_ns = checkpoint_ns;
+    if (c->time_ns > g->system_ns + CLOCK_TOLERANCE_NS) {
+        g->own_ns = c->time_ns;
         g->is_from_checkpoint = true;
     } else {
-        resume_from(g, checkpoint_ns != 0 ? checkpoint_ns : g->system_ns);
+        resume_from(g, c->time_ns != 0 ? c->time_ns : g->system_ns);
+    }
+    if (c->step_ns != 0) {
+        g->before_step_ns = c->before_step_ns;
+        g->resumed_step_ns = c->step_ns;
+        g->stepped_ns = g->mono_ns - c->step_age_ns; /* may wrap, because it is only subtracted */
+        g->step_trusted_ns = g->mono_ns + min_u64(c->step_wait_ns, STEP_WAIT_MAX_NS);
     }
     leave(g);
+}
+
+void cluster_clock_start(enum clock_role role, uint64_t checkpoint_ns)
+{
+    cluster_clock_resume(role, &(struct clock_checkpoint){.time_ns = checkpoint_ns});
 }
 
 enum clock_role cluster_clock_role(void)
@@ -339,6 +374,24 @@ uint64_t cluster_clock_omitted_step_ns(void)
     return ns;
 }
 
+bool cluster_clock_doubts_downtime(void)
+{
+    struct guard *g = enter();
+    bool doubts = g->downtime_ns != 0;
+
+    leave(g);
+    return doubts;
+}
+
+int64_t cluster_clock_offset_s(void)
+{
+    struct guard *g = enter();
+    int64_t offset_s = g->heard_offset_s;
+
+    leave(g);
+    return offset_s;
+}
+
 uint64_t cluster_clock_proof_s(void)
 {
     uint64_t ns = clock_system_ns();
@@ -362,15 +415,41 @@ uint64_t cluster_clock_own_ns(void)
     return ns;
 }
 
-uint64_t cluster_clock_checkpoint_ns(void)
+/* A restart makes a jump ahead the own time, and a voter's majority would then confirm it as a downtime.  So it counts as a step.
+ */
+static void describe_step(const struct guard *g, struct clock_checkpoint *c)
+{
+    uint64_t now_ns = time_ns(g);
+
+    if (g->role == CLOCK_VOTER && g->jump_ns != 0 && g->system_ns > g->own_ns && g->system_ns > now_ns) {
+        c->before_step_ns = omits_step(g) ? min_u64(now_ns, g->before_step_ns) : now_ns;
+        c->step_ns = g->system_ns - c->before_step_ns;
+        c->step_wait_ns = wait_ns(c->step_ns, STEP_WAIT_MAX_NS);
+    } else if (g->before_step_ns != 0) {
+        c->before_step_ns = g->before_step_ns;
+        c->step_ns = g->resumed_step_ns != 0 ? g->resumed_step_ns : now_ns - min_u64(now_ns, g->before_step_ns);
+        c->step_age_ns = g->mono_ns - g->stepped_ns;
+        c->step_wait_ns = g->step_trusted_ns - min_u64(g->step_trusted_ns, g->mono_ns);
+    }
+}
+
+struct clock_checkpoint cluster_clock_checkpoint(void)
 {
     struct guard *g = enter();
-    uint64_t ns = g->own_ns - min_u64(g->own_ns, g->downtime_ns);
+    struct clock_checkpoint c = {.time_ns = g->own_ns - min_u64(g->own_ns, g->downtime_ns)};
 
+    if (g->role == CLOCK_VOTER && !clocks_agree(g->own_ns, anchor_ns(g))) /* it is outvoted */
+        c.time_ns = anchor_ns(g);
     if (omits_step(g))
-        ns = min_u64(ns, g->before_step_ns);
+        c.time_ns = min_u64(c.time_ns, g->before_step_ns);
+    describe_step(g, &c);
     leave(g);
-    return ns;
+    return c;
+}
+
+uint64_t cluster_clock_checkpoint_ns(void)
+{
+    return cluster_clock_checkpoint().time_ns;
 }
 
 /* ---- other clocks ---- */
@@ -380,7 +459,8 @@ static void agree_on(struct guard *g, uint64_t agreed_ns)
     if (clock_distance(agreed_ns, g->agreed_ns) > JITTER_NS)
         g->agreed_ns = agreed_ns;
     g->confirmed_ns = g->mono_ns;
-    g->downtime_ns = 0;
+    if (g->role != CLOCK_VOTER) /* all voters may have started ahead, and must then recognize the correction */
+        g->downtime_ns = 0;
     g->has_limit = false;
 }
 
@@ -452,6 +532,9 @@ static void take_reading(struct guard *g, struct clock_reading r)
     g->is_known = true;
     g->is_unaided = r.time_ns == 0;
     g->heard_ns = r.time_ns;
+    g->heard_offset_s = 0;
+    if (r.time_ns != 0 && !clocks_agree(g->system_ns, r.time_ns))
+        g->heard_offset_s = (int64_t)(g->system_ns / NS_PER_S) - (int64_t)(r.time_ns / NS_PER_S);
     confirm_jump(g, r.time_ns);
     if (r.time_ns != 0 && r.is_agreed)
         agree_on(g, r.time_ns);

@@ -41,6 +41,10 @@ uint64_t cluster_clock_time_for_ns(uint64_t span_ns);
 uint64_t cluster_clock_expiry_for_ns(uint64_t span_ns);
 /* The size of the step ahead that the expiry time still omits, or 0. */
 uint64_t cluster_clock_omitted_step_ns(void);
+/* Whether a single master still omits its downtime from the expiry time. */
+bool cluster_clock_doubts_downtime(void);
+/* A follower's system clock minus the masters' time when it last heard that; 0 if the two agreed, or if it has heard none. */
+int64_t cluster_clock_offset_s(void);
 /* The Unix time for a proof of the cluster key: the cluster time while a majority confirms it, and otherwise the system clock.  If
  * its machine was paused, a process could not reach the masters with its cluster time, and so would never learn that it is behind.
  */

@@ -17,6 +17,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/sys/disk_writeback.h"
 #include "net/sys/eintr.h"
 #include "net/sys/memory.h"
 
@@ -325,6 +326,15 @@ int disk_writeback_start(int fd, uint64_t pos, uint64_t n)
 int disk_writeback_wait(int fd, uint64_t pos, uint64_t n)
 {
     return sync_range(fd, pos, n, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+}
+
+/* ZFS has a cache of its own, and overlayfs does not pass the call on. */
+bool disk_supports_writeback(int fd)
+{
+    const uint32_t zfs_magic = 0x2fc12fc1;
+    struct statfs fs;
+
+    return fstatfs(fd, &fs) == 0 && (uint32_t)fs.f_type != zfs_magic && fs.f_type != OVERLAYFS_SUPER_MAGIC;
 }
 
 void disk_prefetch(int fd, uint64_t pos, uint64_t n)
@@ -650,7 +660,7 @@ out:;
     return rc;
 }
 
-/* ---- for disk_residency.c ---- */
+/* ---- mappings ---- */
 
 void *disk_map(int fd, uint64_t pos, size_t n)
 {

@@ -39,7 +39,7 @@ struct disk_ops {
     int (*mkdir)(const char *path, mode_t mode);
     int (*rmdir)(const char *path);
     int (*mincore)(void *addr, size_t bytes, unsigned char *vec);
-    void *(*map)(int fd, off_t pos, size_t bytes); /* shared, read only, MAP_FAILED; for mincore alone */
+    void *(*map)(int fd, off_t pos, size_t bytes); /* shared, read only, MAP_FAILED */
     int (*unmap)(void *addr, size_t bytes);
     int (*flock)(int fd, int operation);
     /* Names in a folder but "." and "..", each closed by a zero, in one malloc'd block of *bytes bytes. */
@@ -149,7 +149,7 @@ int disk_lock_existing(const char *path, int *fd);
  * returned.  The names are read before the first call: fn may create and remove files. */
 int disk_list(const char *folder, int (*fn)(const char *name, void *arg), void *arg);
 
-/* A mapping for mincore alone; NULL when it cannot be had. */
+/* A shared, read-only mapping, or NULL.  Read through it only under bus_guard_call(). */
 void *disk_map(int fd, uint64_t pos, size_t n);
 void disk_unmap(void *p, size_t n);
 int disk_mincore(void *p, size_t n, unsigned char *vec);

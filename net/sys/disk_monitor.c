@@ -11,11 +11,14 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/disk_speed.h"
+#include "net/sys/disk_writeback.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/sys/thread.h"
 
 #define PROBE_BYTES 4096u
+/* A disk is idle when it has had no write and no flush for this many probes.  From then on only one in as many probes flushes. */
+#define IDLE_PROBES 15u
 #define ROTATION_MIN_NS  (3 * NS_PER_MS) /* a platter with 15,000 rpm needs 4 ms */
 #define ROTATION_TEST_NS (60 * NS_PER_MS)
 
@@ -99,6 +102,8 @@ struct probe {
     enum disk_io io, failed;
     int error;         /* errno of the last failure of this probe, or 0 */
     bool inconclusive; /* the process lacked descriptors or memory for it */
+    uint64_t real_writes; /* and flushes, as of the last probe */
+    uint64_t idle_probes; /* since that number has changed, or the disk has given cause for doubt */
     bool has_tested_rotation;
     bool has_seen_rotation;
 };
@@ -145,13 +150,18 @@ static bool probe_directory(struct probe *p)
     return true;
 }
 
-/* Returns how long the flush has taken, in nanoseconds. */
-static uint64_t overwrite_block(struct probe *p)
+static void write_block(struct probe *p)
 {
     uint64_t block[PROBE_BYTES / sizeof(uint64_t)] = {rand_u64()}; /* ZFS skips a write that changes nothing */
 
     probe_next_call(p, DISK_IO_WRITE);
     (void)probe_check(p, disk_write(p->fd, block, sizeof block, 0));
+}
+
+/* Returns how long the flush has taken, in nanoseconds. */
+static uint64_t overwrite_block(struct probe *p)
+{
+    write_block(p);
     probe_next_call(p, DISK_IO_FLUSH);
     uint64_t began_ns = clock_mono_ns();
 
@@ -196,6 +206,39 @@ static void test_rotation(struct probe *p, uint64_t flush_ns)
     p->has_tested_rotation = p->error == 0;
 }
 
+/* Counts a probe, and returns whether it may do without a flush. */
+static bool skips_flush(struct probe *p)
+{
+    struct disk_monitor *m = p->monitor;
+    uint64_t real_writes = m->io[DISK_IO_WRITE].begun + m->io[DISK_IO_FLUSH].begun;
+
+    pthread_mutex_lock(&m->lock);
+    bool is_in_doubt = m->state != DISK_HEALTHY || m->history.speed != DISK_FAST || m->sample.probe.errors > 0;
+
+    pthread_mutex_unlock(&m->lock);
+    if (is_in_doubt || real_writes != p->real_writes || !disk_supports_writeback(p->fd))
+        p->idle_probes = 0;
+    p->real_writes = real_writes;
+    p->idle_probes++;
+    return p->idle_probes > IDLE_PROBES && p->idle_probes % IDLE_PROBES != 0;
+}
+
+/* The block reaches the device, which shows its errors and hangs, but the device need not empty its cache. */
+static void write_block_back(struct probe *p)
+{
+    write_block(p);
+    probe_next_call(p, DISK_IO_WRITE);
+    (void)probe_check(p, disk_writeback_wait(p->fd, 0, PROBE_BYTES));
+}
+
+static void flush_block(struct probe *p)
+{
+    uint64_t flush_ns = overwrite_block(p);
+
+    if (p->error == 0)
+        test_rotation(p, flush_ns);
+}
+
 /* The file stays open, and its block is overwritten: that needs no free space, and no commit of the file system's journal. */
 static void probe_file(struct probe *p)
 {
@@ -204,10 +247,10 @@ static void probe_file(struct probe *p)
     probe_next_call(p, DISK_IO_METADATA);
     if (p->fd == -1 && !probe_check(p, disk_open_unnamed(p->monitor->o.dir, &p->fd)))
         return;
-    uint64_t flush_ns = overwrite_block(p);
-
-    if (p->error == 0)
-        test_rotation(p, flush_ns);
+    if (skips_flush(p))
+        write_block_back(p);
+    else
+        flush_block(p);
     probe_next_call(p, DISK_IO_READ);
     disk_drop_cache(p->fd, 0, sizeof block);
     (void)probe_check(p, disk_read(p->fd, block, sizeof block, 0, NULL));

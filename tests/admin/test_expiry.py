@@ -56,7 +56,7 @@ def findings(s):
 
 
 def end_with_old_files(s, clock):
-    """Gives every .dat the age AGE_DAYS, and corrects the clock."""
+    """Gives every .dat the age AGE_DAYS, and corrects the clock.  A single master then deletes nothing for an hour."""
     s.end()
     for path in (path for v in s.volume_nodes for path in v.dats().values()):
         os.utime(path, (time.time() - AGE_DAYS * DAY_S,) * 2)
@@ -77,7 +77,7 @@ def expire(server, collection, fid, apply):
 
 def old_volumes_expire_into_the_trash(c):
     clock = Clock()
-    with ReplicaCluster(o.dfs, servers=3, master_options=['-repairDelay=1h'], env=clock.env) as s:
+    with ReplicaCluster(o.dfs, masters=3, servers=3, master_options=['-repairDelay=1h'], env=clock.env) as s:
         s.up()
         old, single = s.put(b'old', '001', 'collection=logs'), s.put(b'single', '000', 'collection=logs&ttl=1y')
         other = s.put(b'other', '001', 'collection=photos')
@@ -112,7 +112,7 @@ def a_stale_replica_on_a_full_disk_expires(c):
     """The replica cannot catch up, and only its expiry frees the disk."""
     clock, mb = Clock(), 1 << 20
     options = ['-repairDelay=1h', '-minReplicas=majority', '-volumeSizeLimitMB=64']
-    with small_disk('64m') as disk, ReplicaCluster(o.dfs, 1, 3, options, ['-minFreeSpace=16MiB'], env=clock.env) as s:
+    with small_disk('64m') as disk, ReplicaCluster(o.dfs, 3, 3, options, ['-minFreeSpace=16MiB'], env=clock.env) as s:
         a, _, stale = s.volume_nodes
         stale.data = disk
         fid = s.up().requires('majority').put(os.urandom(8 * mb), '002', 'collection=logs')

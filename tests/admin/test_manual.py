@@ -47,8 +47,13 @@ def until(condition):
     return f'until {{ {condition}; }} >/dev/null 2>&1; do sleep 0.1; done\n'
 
 
+def first_commands(c):
+    follow(c, ('the benchmark right after the start', commands('README.md', 'Build, run and test', 1), r'Complete requests: +10000$'),
+           ('the server stops', 'kill %%; wait'))
+
+
 def curl_session(c):
-    start, wait, assign, *requests = commands('README.md', 'Store a file with curl').splitlines(keepends=True)
+    start, wait, assign, *requests = commands('README.md', 'Store a blob with curl').splitlines(keepends=True)
     shown = re.findall(r'^(?:hello|\{"(?:name|size)".*)$', pathlib.Path(ROOT, 'README.md').read_text(), re.M)
     c.equal('the README shows three responses', len(shown), 3)
     follow(c, ('assign', start + wait + f'FID=$({assign.strip()} | {FIRST_ID}); echo $FID', r'^\d+,\w+$'),
@@ -98,5 +103,5 @@ def keys_and_certificates(c):
 
 
 checks = Checks()
-run_cases(checks, [curl_session, cluster, keys_and_certificates])
+run_cases(checks, [first_commands, curl_session, cluster, keys_and_certificates])
 checks.done()

@@ -85,10 +85,12 @@ def a_success_is_predicted(c):
         d, new = Daemon(s), temp_dir()
         d.write([*d.dirs, new], 'rack = r9\nlogLevel = debug')
         offset = len(d.node.log_text())
+        os.utime(new, (1, 1))
         for words in ['server'], []:
             c.ok('the check says so', 'would succeed; a restart is needed for rack.' in d.check(*words)[1], d.check(*words)[1][-600:])
         c.equal('and changes nothing', (os.listdir(new), len(d.node.low_directories()), 'is now' in d.node.log_text()[offset:]),
                 ([], 2, False))
+        c.equal('not even for a moment', os.stat(new).st_mtime, 1)
         c.ok('the check of another daemon does not ask this one', 'running' not in d.check('volume')[1])
         c.ok('the reload agrees', 'rack has changed' in d.reload() and len(d.node.low_directories()) == 3)
         d.write(d.dirs)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Measures dfs as docs/deployment.md sets it up, beside MinIO, SeaweedFS and MooseFS: three nodes, each on a modelled RAID10 array.
-It needs root, FUSE, loop devices and, with the default duration, 16 GB of memory.  docs/benchmarks.md has the method.
+It needs root, FUSE, loop devices and, with the default duration, 16 GB of memory.  bench/DESIGN.md has the method.
 
 The results and the page are saved after each measurement.  The exit status says only whether everything could be measured."""
 import argparse

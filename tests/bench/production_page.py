@@ -12,6 +12,7 @@ NEAR_FLOOR = 0.8
 REBUILD_SHARE = 0.5
 MIXED_PARTS = {'put': 'S3 PUT 256 KiB, 8 clients', 'random': 'mount, random read 4 KiB, 4 processes',
                'flush': 'disk, write 4 KiB and flush'}
+HEADLINE_ROWS = 'blob-write-1k', 'blob-read-1m', 's3-put-4k-64', 's3-put-4m', 'mount-tar', 'mount-fsync'  # with the worst
 DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'dfs': ('dfs', 'three replicas, keys and TLS', 'everything'),
     'baseline': ('baseline', 'another build of dfs', 'everything'),
@@ -28,7 +29,7 @@ HEAD = """# Three nodes on modelled RAID10 arrays
 `make bench-production` wrote this page. **The arrays are a timing model, and all nodes and clients share one machine:**
 {machine}
 Rates are per second, and are the medians of {rounds} interleaved round(s) with loads of about {seconds} s.
-[docs/benchmarks.md](../docs/benchmarks.md#three-nodes) has the method and its limits."""
+[DESIGN.md](DESIGN.md#three-nodes) has the method and its limits."""
 FLOORS = """With all three arrays busy, fio writes {write:,.0f} MiB/s to each, and flushes {flush:,.0f} overwrites a second. Together they read
 {read:,.0f} MiB/s, or {random:,.0f} random blocks for 16 clients. One core encrypts {aes:,.0f} MiB/s, and computes the MD5 of {md5:,.0f} MiB/s.
 The floor of dfs + SSD is at most the rate of dfs on the SSD only."""
@@ -98,19 +99,18 @@ class Page:
         return table(['load', 'rate', 'compared with', 'ratio', 'target', 'floor', 'share of it', 'result'], lines)
 
     def with_headlines(self, readme):
-        """The README with a new table, which has every row whose first target names another system.  It is unchanged if one is missing."""
+        """The README with a new table of the HEADLINE_ROWS.  It is unchanged if one is missing."""
         lines = []
-        for row in ROWS:
-            target = row.targets[0] if row.targets else None
-            if not target or target.peer.startswith('dfs'):
-                continue
-            ours, theirs = self.median(row.name, target.system), self.median(row.name, target.peer)
-            if not ours or not theirs:
+        for row in (row for row in ROWS if row.name in HEADLINE_ROWS):
+            target = row.targets[0]
+            theirs = self.median(row.name, target.peer)
+            if not self.median(row.name, target.system) or not theirs:
                 return readme
+            ours = [self.median(row.name, system) for system in ('dfs', 'dfs-journal')]
             peer = f'{name_of(target.peer)} {number(theirs)}'
-            if theirs > ours:
+            if any(rate and theirs > rate for rate in ours):
                 peer = f'**{peer}**'
-            lines.append([row.title, number(self.median(row.name, 'dfs')), number(self.median(row.name, 'dfs-journal')), peer])
+            lines.append([row.title, *map(number, ours), peer])
         text = table(['modelled arrays, per second', 'dfs', 'dfs + SSD', 'other'], lines)
         return re.sub(r'(?m)^\| modelled arrays.*(\n\|.*)*', lambda _: text, readme)
 

@@ -28,8 +28,8 @@ Line = collections.namedtuple('Line', 'what test targets field less headline pub
 Table = collections.namedtuple('Table', 'heading section text unit peers lines floors field', defaults=({}, 'rate'))
 
 
-def s3_lines(what, test, clients, rate, cpu, source=''):
-    return [Line(f'{what}, {clients} clients', test, {None: rate} if rate else {}, headline=rate and (f'S3 {what}, {clients} clients', source)),
+def s3_lines(what, test, clients, rate, cpu, headline=None):
+    return [Line(f'{what}, {clients} clients', test, {None: rate} if rate else {}, headline=headline),
             Line(f'{what}, CPU ms', test, {None: cpu}, 'cpu_ms', True)]
 
 
@@ -40,8 +40,8 @@ TABLES = [
           CPU is the server's time for one request, with what it still does afterwards, and less is better.
           The floor is the same client against nginx, which checks no signature, computes no hash and does not flush.""",
           'requests/s', ('SeaweedFS', 'MinIO', 'Garage'),
-          [*s3_lines('PUT 4 KiB', 'put-4k', 64, 4.3, 0.2), *s3_lines('GET 4 KiB', 'get-4k', 64, 8.1, 0.15, 'memory'),
-           *s3_lines('PUT 4 MiB', 'put-4m', 8, 1.6, 0.6), *s3_lines('GET 4 MiB', 'get-4m', 8, 2, 0.35, 'memory'),
+          [*s3_lines('PUT 4 KiB', 'put-4k', 64, 4.3, 0.2), *s3_lines('GET 4 KiB', 'get-4k', 64, 8.1, 0.15),
+           *s3_lines('PUT 4 MiB', 'put-4m', 8, 1.6, 0.6), *s3_lines('GET 4 MiB', 'get-4m', 8, 2, 0.35, ('S3 GET 4 MiB, 8 clients', 'memory')),
            *s3_lines('list of 1,000', 'list', 4, None, 0.2), Line('peak MiB under the small loads', 'memory', {}, 'mib', True)],
           {'nginx': 'nginx'}),
     Table('Shared file systems', 'mounts',
@@ -49,25 +49,24 @@ TABLES = [
           `fsync`. Reads use another mount than the writes did, and the servers' files first leave the page cache; the gateway of dfs may
           still hold files of 4 KiB.""",
           'operations/s', ('`weed mount`', 'MooseFS'),
-          [Line('create, 1 process', None, {None: 0.5, '`weed mount`': 1}, headline=('mount, create, 1 process', '')),
+          [Line('create, 1 process', None, {None: 0.5, '`weed mount`': 1}),
            *(Line(x, None, {None: 0.5, '`weed mount`': 1}) for x in ('unlink, 1 process', 'untar, entries')),
-           Line('create, 16 processes', None, {None: 1}, headline=('mount, create, 16 processes', '')),
+           Line('create, 16 processes', None, {None: 1}),
            *(Line(x, None, {None: 1}) for x in ('unlink, 16 processes', 'create, 16 processes on 8 mounts', 'unlink, 16 processes on 8 mounts',
                                                 'create, write 4 KiB, `fsync`, close', '`stat`', 'open and read 4 KiB')),
            Line('random write 4 KiB and `fsync`', None, {None: 0.5}), Line('sequential write 128 KiB', 'write', {None: 1}),
-           Line('sequential read 128 KiB', 'read', {None: 1}, headline=('mount, sequential read 128 KiB, 1 process', 'disk'))]),
+           Line('sequential read 128 KiB', 'read', {None: 1})]),
     Table('Virtual disks', 'disks',
           """fio uses a disk of 512 MiB over a Unix socket or TCP, and Ceph (one OSD) through librbd without its cache. nbdkit serves a local
           file with `cache=none`, and flushes only when fio asks; Ceph flushes every write. Reads come from the disk. Requests of 1 MiB are
           sequential at depth 8, with a flush after 8 writes. nbdkit overwrites blocks, but dfs appends, which is slower on this disk. So the
           floor of writes is fio's flushed direct writes to a new file. That of reads is nbdkit's null plugin, which stores nothing.""",
           'requests/s', ('nbdkit', 'ceph'),
-          [Line('write and flush 4 KiB, depth 1', 'write-4k-1', {'nbdkit': 0.6, 'ceph': 1.5},
-                headline=('virtual disk, write and flush 4 KiB, depth 1', '')),
+          [Line('write and flush 4 KiB, depth 1', 'write-4k-1', {'nbdkit': 0.6, 'ceph': 1.5}),
            Line('random write 4 KiB, depth 32, a flush every 32', 'write-4k-32', {'nbdkit': 0.7, 'ceph': 2}),
-           Line('random read 4 KiB, depth 32', 'read-4k', {'nbdkit': 0.5, 'ceph': 1},
-                headline=('virtual disk, random read 4 KiB, depth 32', 'disk')),
-           Line('write 1 MiB', 'write-1m', {'nbdkit': 0.8, 'ceph': 1}), Line('write 1 MiB, TCP', 'write-1m-tcp', {'nbdkit': 0.8}),
+           Line('random read 4 KiB, depth 32', 'read-4k', {'nbdkit': 0.5, 'ceph': 1}),
+           Line('write 1 MiB', 'write-1m', {'nbdkit': 0.8, 'ceph': 1}),
+           Line('write 1 MiB, TCP', 'write-1m-tcp', {'nbdkit': 0.8}, headline=('virtual disk, write 1 MiB over TCP', '')),
            Line('read 1 MiB', 'read-1m', {'nbdkit': 1, 'ceph': 1}), Line('read 1 MiB, TCP', 'read-1m-tcp', {'nbdkit': 1}),
            Line('read 1 MiB after random overwrites', 'read-1m-overwritten', {'nbdkit': 0.1})],
           {'fio': 'fio', 'null': 'null'}, 'iops'),
@@ -76,10 +75,10 @@ TABLES = [
           `fsync=true`. Two replicas share the disk, so fio's rate is halved for them. fio writes a new file in each round, directly
           or through the page cache, and flushes.""",
           'requests/s', ('weed', 'weed-fsync'),
-          [Line('write 1 KB', '1k', {'weed': 3}, headline=('file by id, write 1 KB, 16 connections', '')),
+          [Line('write 1 KB', '1k', {'weed': 3}),
            Line('write 1 KB, two replicas', '1k-pair', {'weed': 4}), Line('write 1 MB', '1m', {'weed': 1.1}),
            Line('write 1 MB, two replicas', '1m-pair', {'weed': 1, 'fio': 0.6}),
-           Line('read 1 KB, 64 connections', 'read-1k', headline=('file by id, read 1 KB, 64 connections', 'memory')),
+           Line('read 1 KB, 64 connections', 'read-1k', headline=('blob read 1 KB, 64 connections', 'memory')),
            Line('read 1 MB, 16 connections', 'read-1m', {'weed': 3})],
           {'dfs-none': '`-durability none`', 'fio': 'fio direct', 'fio-cached': 'fio cached'}),
     Table('Sustained writes to a slow disk', 'slow_disk',

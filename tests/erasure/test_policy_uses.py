@@ -59,7 +59,7 @@ def shards_follow_the_disk_type(c):
 def expired_volumes_take_their_shards(c):
     rng, shift = random.Random(1), pathlib.Path(temp_dir(), 'shift')
     shift.write_bytes(bytes(8))
-    with CodedCluster(o.dfs, env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift)}).up() as s:
+    with CodedCluster(o.dfs, masters=3, env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(shift)}).up() as s:
         def restart_on_day(day):
             s.end()
             shift.write_bytes(struct.pack('q', day * 86400))

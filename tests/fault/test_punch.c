@@ -13,6 +13,8 @@
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_raw.h"
+#include "volume/engine/store_space.h"
+#include "volume/engine/trash/trash.h"
 
 #define CLUSTER_ID "0f8fad5b-d9cb-469f-a165-70867728950e"
 #define OTHER_CLUSTER_ID "7c9e6679-7425-40de-944b-e07fc1f90ae7"
@@ -68,7 +70,7 @@ static void create_volume(struct scene *s)
 
     open_store(s);
     assert_int_equal(store_join_cluster(s->e.store, &(struct cluster_mark){.id = CLUSTER_ID}, true), 0);
-    store_set_gateway_collections(s->e.store, (struct gateway_collections){"log", "data", "", ""});
+    store_set_gateway_collections(s->e.store, (struct gateway_collections){"log", "data", "objects", ""});
     store_maintain(s->e.store);
     assert_int_equal(store_allocate(s->e.store, VOLUME, bytes_str(s->collection), (struct replica_placement){0}, (struct ttl){0},
                                     NEEDLE_V3, 0, why),
@@ -338,6 +340,82 @@ static void a_raw_copy_keeps_its_records(void **state)
     atomic_store(&v->raw_read_ms, 0); /* as if that were long ago */
     volume_unref(v);
     assert_true(punch(&s) > 0);
+    engine_close(&s.e);
+}
+
+static void visit_raw(struct scene *s, bool begins_copy)
+{
+    struct raw_volume *raw;
+
+    assert_int_equal(raw_open(s->e.store, VOLUME, &raw), 0);
+    raw->begins_copy = begins_copy;
+    raw->ends_copy = !begins_copy;
+    raw_close(raw);
+}
+
+static void punching_goes_on_when_the_last_copy_has_ended(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    set_up(&s, "data");
+    visit_raw(&s, true);
+    visit_raw(&s, true);
+    delete_some(&s);
+    visit_raw(&s, false);
+    assert_int_equal(punch(&s), 0);
+    visit_raw(&s, false);
+    assert_true(punch(&s) > 0);
+    engine_close(&s.e);
+}
+
+static int count_dead(void *count, const struct file_version *version)
+{
+    *(uint32_t *)count += version->kind == VERSION_DEAD;
+    return 0;
+}
+
+static uint32_t restorable_count(struct scene *s)
+{
+    uint32_t count = 0;
+
+    assert_int_equal(trash_each(s->e.store, &(struct trash_query){.volume_id = VOLUME}, count_dead, &count), 0);
+    return count;
+}
+
+static void content_is_punched_only_when_its_space_is_needed(void **state)
+{
+    struct scene s;
+
+    (void)state;
+    set_up(&s, "objects");
+    delete_some(&s);
+    assert_int_equal(store_punch_content(s.e.store, VOLUME, false), 0);
+    assert_int_equal(info_of(&s).punched_bytes, 0);
+    assert_int_equal(restorable_count(&s), DEAD);
+    for (uint32_t round = 0; round < DEAD; round++)
+        assert_int_equal(store_punch_content(s.e.store, VOLUME, true), 0);
+    uint64_t punched_bytes = info_of(&s).punched_bytes;
+
+    assert_true(punched_bytes >= DEAD * HOLE_MIN_BYTES);
+    assert_int_equal(restorable_count(&s), 0);
+    double requested, automatic;
+
+    assert_int_equal(store_vacuum_check(s.e.store, VOLUME, &requested), 0);
+    assert_int_equal(store_vacuum_check_beside_holes(s.e.store, VOLUME, &automatic), 0);
+    assert_true(requested == (double)info_of(&s).deleted_bytes / (double)info_of(&s).file_bytes);
+    assert_true(automatic < requested);
+    assert_int_equal(engine_delete(&s.e, fid_of(1)), 0);
+    engine_close(&s.e);
+
+    open_store(&s);
+    assert_int_equal(store_punch_content(s.e.store, VOLUME, false), 0);
+    assert_int_equal(info_of(&s).punched_bytes, punched_bytes);
+    assert_int_equal(restorable_count(&s), 1);
+    assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, NULL, NULL, NULL), 0);
+    assert_int_equal(store_vacuum_commit(s.e.store, VOLUME, 0, NULL), 0);
+    assert_int_equal(restorable_count(&s), 1);
+    assert_int_equal(engine_check(&s.e, fid_of(KEYS), data + KEYS, DATA_BYTES), 0);
     engine_close(&s.e);
 }
 
@@ -647,6 +725,8 @@ int main(void)
         cmocka_unit_test(vacuum_takes_over_where_holes_are_unsupported),
         cmocka_unit_test(a_read_keeps_its_record),
         cmocka_unit_test(a_raw_copy_keeps_its_records),
+        cmocka_unit_test(punching_goes_on_when_the_last_copy_has_ended),
+        cmocka_unit_test(content_is_punched_only_when_its_space_is_needed),
         cmocka_unit_test(a_copy_may_have_holes_only_in_dead_records),
         cmocka_unit_test(scrub_finds_no_fault_in_holes),
         cmocka_unit_test(scrub_still_finds_a_hole_in_a_live_record),

@@ -244,6 +244,36 @@ def files_that_were_moved_to_a_lost_volume_are_restored(c, mode):
             c.equal('the state of the other file system', os.listdir(mount), ['new'] if mode is PLAIN else [])
 
 
+def the_advice_after_a_loss_lets_the_backup_advance(c):
+    """Until then, -prune keeps the lost volume, which has the only copy of `large`."""
+    contents = {'large': rng.randbytes(300000), 'sparse': bytes(100000) + b'drained after the first run'}
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s, deferred.Gateway(o.dfs, s.masters) as gateway:
+        with Mount(gateway, gateway.create('home')) as mount:
+            (mount / 'large').write_bytes(contents['large'])
+            with (mount / 'sparse').open('wb') as file:
+                file.seek(100000)
+                file.write(contents['sparse'][100000:])
+        m = Mirror(o.dfs, s.masters)
+        m.must()
+        gateway.allow_drain()
+        gateway.wait('the drain', lambda: deferred_bytes(gateway) == 0)
+        gateway.end()
+        lose_volumes(s, 'fs')
+        gateway.up()
+        status, text = m.command('-prune')
+        c.ok('the earlier state stays', status == 1 and 'keeps its earlier state' in text and 'It is removed' not in text, text)
+        text = gateway.fs('check')[1]
+        c.ok('the check names the files', all(f'/{name}' in text for name in contents), text)
+        for words in ['restore', m.path, '-overwrite'], ['purge']:
+            for name in contents:
+                status, text = run([o.dfs, *words, f'-master={s.masters}', f'fs://home/{name}'], PATIENCE_S)
+                c.ok(f'{words[0]} {name}', status == 0, text)
+        status, text = m.command('-prune')
+        c.ok('the backup advances', status == 0 and 'It is removed' in text, text)
+    with m.restored() as r, FsGateway(o.dfs, r.masters).up() as gateway, Mount(gateway, 'home') as mount:
+        c.equal('it has both files', {x.name: x.read_bytes() for x in mount.path.iterdir()}, contents)
+
+
 def a_lost_needle_must_be_accepted(c, mode):
     with cluster() as (s, gateway):
         with Mount(gateway, gateway.create('home')) as mount:
@@ -304,5 +334,5 @@ def lost_partitions_can_be_given_up(c):
 run_cases(checks, [a_snapshot_keeps_its_tree, the_check_finds_lost_and_stray_needles,
                    *in_both_modes(a_busy_cluster_is_restored_after_the_loss_of_all_nodes, a_lost_volume_is_restored,
                                   files_that_were_moved_to_a_lost_volume_are_restored, a_lost_needle_must_be_accepted),
-                   a_rebuild_keeps_every_closed_file, lost_partitions_can_be_given_up])
+                   the_advice_after_a_loss_lets_the_backup_advance, a_rebuild_keeps_every_closed_file, lost_partitions_can_be_given_up])
 checks.done()

@@ -93,6 +93,30 @@ def random_writes_do_not_slow_later_reads(c, has_key):
         c.ok('the gateway defragments the file', eventually(lambda: requests_of_a_read('home') <= 2 * whole), whole)
 
 
+def scans_defragment_a_file_that_is_being_written(c):
+    data = bytearray(rng.randbytes(16 * MIB))
+    piece = 32 << 10  # too large to be deferred
+    with FsServer(o.dfs).up() as server, Mount(server, 'home', create_home(server, False, data)) as m:
+        def overwrite(count):
+            for _ in range(count):
+                at = rng.randrange(len(data) // piece) * piece
+                data[at:at + piece] = rng.randbytes(piece)
+                os.pwrite(fd, data[at:at + piece], at)
+                os.fsync(fd)
+
+        def requests_per_mib():
+            overwrite(1)
+            os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+            before = requests_to(server)
+            assert b''.join(os.pread(fd, MIB, at) for at in range(0, len(data), MIB)) == data
+            return (requests_to(server) - before) * MIB / len(data)
+        with opened(m / 'f') as fd:
+            overwrite(120)  # too few for the rewrite of a quiet file
+            aged = requests_per_mib()
+            c.ok('the first scan is slow', aged > 8, aged)
+            c.ok('a later one is not', eventually(lambda: requests_per_mib() <= 4))
+
+
 def a_long_cached_range_needs_no_reader_thread(c):
     with FsServer(o.dfs).up() as server:
         create_home(server, False, rng.randbytes(4 * MIB))
@@ -110,5 +134,6 @@ def a_long_cached_range_needs_no_reader_thread(c):
 
 
 CASES = [a_small_read_takes_only_its_blocks, a_damaged_block_is_read_from_another_replica, random_writes_do_not_slow_later_reads]
-run_cases(checks, [(case, has_key) for case in CASES for has_key in (False, True)] + [a_long_cached_range_needs_no_reader_thread])
+run_cases(checks, [(case, has_key) for case in CASES for has_key in (False, True)] +
+          [scans_defragment_a_file_that_is_being_written, a_long_cached_range_needs_no_reader_thread])
 checks.done()

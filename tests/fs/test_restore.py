@@ -14,6 +14,7 @@ from kit.backup.mirror import time_text
 from kit.backup.parts import MODES, PartSource
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import trees
+from kit.fs.acls import DEFAULT, set_acl
 from kit.fs.mounts import Mount, isolate
 from kit.fs.servers import FsServer
 from kit.release import released_program
@@ -119,6 +120,63 @@ def nothing_is_overwritten_unless_asked(c, mode):
         c.ok('a corrupt file is named', status == 1 and re.search('fs://copy/top/a/100000: .*corrupt', text), text)
         c.equal('and only it is missing', trees.differences(tree_of(server, 'copy'), before), ["'top/a/100000' is missing"])
         check_rows(c, server)
+
+
+def later_attributes_are_named_or_removed(c):
+    def attributes(path):
+        return os.stat(path).st_mode, {name: os.getxattr(path, name) for name in os.listxattr(path)}
+    with site(MODES[0]) as (server, backup), Mount(server, 'team') as mount:
+        paths = mount.path, mount / 'd', mount / 'd/f'
+        paths[1].mkdir(0o750)
+        paths[2].touch()
+        for path in paths:
+            os.setxattr(path, 'user.saved', b'old')
+        before = [attributes(x) for x in paths]
+        backup.take()
+        for path in paths:
+            os.setxattr(path, 'user.saved', b'new')
+        for path in paths[:2]:
+            os.setxattr(path, 'user.later', b'')
+            set_acl(path, 'u::7 u:2000:7 g::5 m::7 o::0')
+            set_acl(path, 'u::7 u:2000:7 g::5 m::7 o::0', DEFAULT)
+        status, text = backup.restore('fs://team')
+        c.ok('what stays is named', status == 1 and 'fs://team/d keeps' in text and 'fs://team/d/f exists and differs' in text, text)
+        c.ok('also by a dry run', 'attributes of fs://team/d\n' in backup.must_restore('fs://team', '-overwrite', '-dryRun'))
+        backup.must_restore('fs://team', '-overwrite')
+        c.ok('-overwrite leaves none', eventually(lambda: [attributes(x) for x in paths] == before))
+
+
+def only_the_result_needs_quota(c):
+    with site(MODES[0]) as (server, backup), Mount(server, server.create('team/db', '-quota=1m', '-files=2')) as mount:
+        saved = {'a': rng.randbytes(900000), 'b': b'small'}
+        for name, content in saved.items():
+            (mount / name).write_bytes(content)
+        backup.take()
+        (mount / 'a').write_bytes(b'small')
+        (mount / 'b').write_bytes(bytes(900000))
+        backup.must_restore('fs://team/db', '-overwrite', '-dryRun')
+        for more in ['-dryRun'], []:
+            backup.fails(c, 1, 'dfs fs set team/db -quota 1800000', 'fs://team/db/a', '-overwrite', *more)
+            backup.fails(c, 1, 'dfs fs set team/db -files 3', 'fs://team/db/b', '-to=fs://team/db/c', *more)
+        backup.must_restore('fs://team/db', '-overwrite')
+        c.ok('one file shrinks, and then the other grows', eventually(lambda: {x.name: x.read_bytes() for x in mount.path.iterdir()} == saved))
+        check_rows(c, server)
+
+
+def a_slash_names_a_directory_and_omissions_are_named(c):
+    with site(MODES[0]) as (server, backup):
+        with Mount(server, 'team') as mount:
+            (mount / 'd').mkdir()
+            (mount / 'd/f').touch()
+        server.must('key', 'new', 'team', f'-keyFile={temp_dir()}/key')
+        server.must('snapshot', 'team@monday')
+        backup.take()
+        for source, target in ('d/f', 'file/'), ('d', 'directory/'), ('d/', 'contents/'):
+            backup.must_restore(f'fs://team/{source}', f'-to=fs://new/{target}')
+        c.equal('the names', sorted(x for x in tree_of(server, 'new') if x.endswith('/f')), ['contents/f', 'directory/d/f', 'file/f'])
+        c.ok('the original lacks nothing', 'left out' not in backup.must_restore('fs://team'))
+        text = backup.must_restore('fs://team', '-to=fs://copy')
+        c.ok('a copy lacks keys and snapshots', 'left out 1 key' in text and "left out the snapshot 'team@monday'" in text, text)
 
 
 def directories_above_the_address_keep_their_protection(c):
@@ -241,5 +299,6 @@ def backups_of_the_last_release_are_read(c):
 
 CASES = (a_tree_returns_as_it_was, nothing_is_overwritten_unless_asked, a_killed_restore_is_finished)
 run_cases(checks, [*((case, mode) for case in CASES for mode in MODES), a_full_cluster_stops_it, three_nodes_with_keys_and_tls,
-                   backups_of_the_last_release_are_read, directories_above_the_address_keep_their_protection])
+                   backups_of_the_last_release_are_read, directories_above_the_address_keep_their_protection,
+                   later_attributes_are_named_or_removed, only_the_result_needs_quota, a_slash_names_a_directory_and_omissions_are_named])
 checks.done()

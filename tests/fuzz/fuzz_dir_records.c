@@ -6,13 +6,13 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+static void check_file(struct bytes file)
 {
     struct dir_record r, again;
     struct dir_list list;
 
-    if (!dir_list_decode(bytes_of(data, size), &list))
-        return 0;
+    if (!dir_list_decode(file, &list))
+        return;
     while (dir_record_next(&list.records, &r)) {
         struct text_buffer text = {0};
 
@@ -23,5 +23,19 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(strcmp(r.uuid, again.uuid) == 0 && r.has_own_device == again.has_own_device && r.is_displaced == again.is_displaced);
         text_release(&text);
     }
+}
+
+/* The input is also tried with the right checksum, which the fuzzer would not find. */
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct text_buffer file = {0};
+
+    check_file(bytes_of(data, size));
+    if (size == 0)
+        return 0;
+    text_append(&file, bytes_of(data, size));
+    dir_list_finish(&file);
+    check_file(bytes_of(file.data, file.len));
+    text_release(&file);
     return 0;
 }

@@ -11,10 +11,16 @@ from kit.wait import PATIENCE_S, eventually
 
 BINARY = {'Content-Type': 'application/octet-stream'}
 cluster_tls = cluster_key = None  # set by kit.security.deployment: every request then uses HTTPS
+observer = None  # set by kit.status_rule: it gets the address, method, status and headers of every response
 
 
 class NoResponse(Exception):
     """No response arrived: whether the request was done is unknown."""
+
+
+def observe(addr, method, status, headers):
+    if observer:
+        observer(addr, method, status, headers)
 
 
 class Client:
@@ -41,12 +47,14 @@ class Client:
             data = r.read()
             if r.will_close:
                 self.close()
-            return r.status, {k.lower(): v for k, v in r.getheaders()}, data
         except (OSError, http.client.HTTPException) as e:
             self.close()
             if not fresh and method in ('GET', 'HEAD'):
                 return self(method, path, body, headers)
             raise NoResponse(f'{method} {self.addr}{path}: {e!r}') from e
+        received = {k.lower(): v for k, v in r.getheaders()}
+        observe(self.addr, method, r.status, received)
+        return r.status, received, data
 
 
 def ask(addr, path, method='GET', body=None, headers=None, timeout=PATIENCE_S, tls=None):

@@ -37,7 +37,7 @@ class HttpProxy:
                 if between.request:
                     ask = between.request(*ask)
                 method, path, headers, body = ask
-                headers = {k: v for k, v in headers.items() if k not in ('content-length', 'host')}
+                headers = {k: v for k, v in headers.items() if k not in ('connection', 'content-length', 'host')}
                 c = http.client.HTTPConnection(between.behind, timeout=PATIENCE_S)
                 try:
                     c.request(method, path, body, headers)

@@ -8,6 +8,7 @@ import time
 
 from kit import pace, simulation
 from kit.checker import clock
+from kit.status_rule import StatusRule
 
 PAIRED = 0.7  # the share of rounds with two faults, once every fault has been injected
 LATENCIES_US = 50, 200, 200, 1000, 5000
@@ -45,6 +46,7 @@ class Nemesis:
         self.counts, self.struck, self.leader = collections.Counter(), [], None
         self.longest_recovery_s = 0  # from the end of the faults to the end of their round
         self.repeating = False  # whether every fault has been injected once
+        self.status_rule = StatusRule(cluster)
         pace.economize()
         if simulation.ACTIVE:
             simulation.set_latency(latency_us := random.Random(f'latency {seed}').choice(LATENCIES_US))
@@ -105,6 +107,7 @@ class Nemesis:
         self.prepare(faults)
         self.rng, self.struck, self.leader = random.Random(self.plan.random()), [], self.cluster.leader()
         with self.round(faults):
+            self.status_rule.is_suspended = True
             with contextlib.ExitStack() as lasting:
                 for f in sorted(faults, key=lambda f: not f.claims):
                     self.inject(f, lasting)
@@ -113,9 +116,11 @@ class Nemesis:
                 if pace.is_search:
                     self.probe()
             self.network.heal()
+            self.status_rule.is_suspended = False
             healed = time.monotonic()
         self.longest_recovery_s = max(self.longest_recovery_s, time.monotonic() - healed)
         self.linger(RESTS, REST_S)
+        self.status_rule.enforce()
 
     def run(self, faults, seconds):
         """Injects each fault once, in pairs where possible, however long that takes.  Then repeats them until `seconds` have passed."""

@@ -12,6 +12,7 @@ The test itself reaches every node all the time."""
 import contextlib
 import ctypes
 import errno
+import itertools
 import os
 import pathlib
 import shutil
@@ -160,6 +161,11 @@ class Simulated(Network):
 
     def delay(self, a, b, ms):
         simulation.impair_link(a.host, b.host, 0, ms)
+
+    def limit(self, nodes, mbit, loss_percent=0):
+        """Limits each link between these nodes."""
+        for a, b in itertools.permutations(nodes, 2):
+            simulation.limit_link(a.host, b.host, mbit, loss_percent)
 
     def fill(self, node, disk=None):
         if self.has_small_disks:

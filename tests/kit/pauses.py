@@ -1,11 +1,12 @@
 """Measures how long a fault pauses steady clients.  A client is a function that gets the number of its operation, makes one attempt, and
 returns whether that has succeeded."""
 import contextlib
+import copy
 import os
 import threading
 import time
 
-from kit import pace, simulation
+from kit import pace, short_faults, simulation
 from kit.checker import clock
 from kit.client import NoResponse
 
@@ -14,6 +15,8 @@ FIRST_OPERATIONS = 3
 SLOW_S = 1
 NEMESIS_PAUSE_MAX_S = 8
 CONTENT = bytes(20000)
+UPLOADERS = 8
+SLOW_LINK_MBIT, SLOW_UPLOAD_BYTES, SLOW_UPLOAD_TIMEOUT_S = 1, 600000, 120
 
 # ---- clients ----
 
@@ -28,6 +31,11 @@ class BlobClient:
         assigned = self.s[self.failed_assigns % len(self.s.nodes)].assign(self.query, ASSIGN_TIMEOUT_S)
         self.failed_assigns += 'fid' not in assigned
         return 'fid' in assigned and self.s.at(assigned['url']).write(assigned['fid'], CONTENT, BLOB_TIMEOUT_S) == 201
+
+    def upload_slowly(self):
+        """Returns the status of one write that takes seconds on a slow link."""
+        assigned = self.s.wait('an assign', lambda: 'fid' in (x := self.s.leader().assign(self.query, ASSIGN_TIMEOUT_S)) and x)
+        return self.s.at(assigned['url']).write(assigned['fid'], os.urandom(SLOW_UPLOAD_BYTES), SLOW_UPLOAD_TIMEOUT_S)
 
 
 def s3_client(s3, buckets):
@@ -121,6 +129,22 @@ def slow_array(node):
         yield
 
 
+def check_links(c, nemesis, clients):
+    """Short link faults overlap under steady load, and then all links are slow."""
+    s, network = nemesis.cluster, nemesis.network
+    blob_clients = {name: client for name, client in clients.items() if isinstance(client, BlobClient)}
+    uploaders = {f'{name}, {i}': copy.copy(client) for name, client in blob_clients.items() for i in range(UPLOADERS)}
+    server, *peers = nemesis.plan.sample(s.servers(), len(s.servers()))
+    with short_faults.recovery(c.named('short link faults'), s, network, clients, uploaders):
+        short_faults.break_random_links(network, s.nodes + [x for x in s.servers() if x not in s.nodes], nemesis.plan)
+        network.heal()
+        short_faults.break_links_in_turn(network, server, peers)
+    network.limit(s.servers(), SLOW_LINK_MBIT)
+    for name, client in blob_clients.items():
+        c.equal(f'slow links: {name} are written', client.upload_slowly(), 201)
+    network.heal()
+
+
 def check_pauses(c, nemesis, with_slow_array=True):
     """Injects the faults that a cluster must ride out, one at a time and for longer than the bound, while nemesis.steady_clients() work.
     The bound holds only in simulated time without stalls, and a search leaves it out to try more seeds."""
@@ -142,3 +166,4 @@ def check_pauses(c, nemesis, with_slow_array=True):
     for name, fault in faults.items():
         with bounded_pause(c.named(name), s, network, clients, NEMESIS_PAUSE_MAX_S), fault():
             time.sleep(NEMESIS_PAUSE_MAX_S + 2)
+    check_links(c, nemesis, clients)

@@ -26,7 +26,7 @@ from kit.wait import PATIENCE_S, eventually
 from kit.workload import NO_ID, Caller, Mix, StatusCheck, Workers, version_in, watch_machine
 
 REPAIR_DELAY_S = 4
-MASTER_OPTIONS = ['-volumeSizeLimitMB=1', '-vacuumIntervalSeconds=10', f'-repairDelay={REPAIR_DELAY_S}s']
+MASTER_OPTIONS = ['-volumeSizeLimitMB=1', '-vacuumIntervalSeconds=10', '-garbageThreshold=0.3', f'-repairDelay={REPAIR_DELAY_S}s']
 SERVER_OPTIONS = ['-max=100', '-scrubDays=0.0001', '-asideHours=0.001']
 DEFAULT_RESERVE = '-minFreeSpace=auto'  # ReplicaCluster sets 0, with which the ballast would hide a full disk from the puts
 NEW_OPTIONS = ('-repairDelay', '-scrubDays', '-asideHours', '-writeCache', '-minReplicas')  # the release does not know them

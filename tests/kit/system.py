@@ -149,11 +149,12 @@ def require_namespaces():
 
 
 @contextlib.contextmanager
-def small_disk(size='64m', extra=''):
-    """A file system of that size.  Raises Unsupported if this user may not mount."""
+def small_disk(size='64m', extra='', source='tmpfs'):
+    """A file system of that size.  With another source, a simulated daemon sees that it is in memory.
+    Raises Unsupported if this user may not mount."""
     d = tempfile.mkdtemp(prefix='dfs-disk-')
     try:
-        m = subprocess.run(['mount', '-t', 'tmpfs', '-o', f'size={size}{extra}', 'tmpfs', d], capture_output=True, text=True)
+        m = subprocess.run(['mount', '-t', 'tmpfs', '-o', f'size={size}{extra}', source, d], capture_output=True, text=True)
         if m.returncode != 0:
             raise Unsupported(f'it needs root, to mount a tmpfs: {m.stderr.strip()}')
         try:

@@ -89,7 +89,7 @@ def a_separate_server_starts_with_a_wrong_clock(c, has_key, has_master):
     keys = [Keys(o.dfs).option] if has_key else []
     with ReplicaCluster(o.dfs, 1, 3, ['-minReplicas=majority', *keys], keys) as s:
         def status():
-            return run([o.dfs, 'status', '-master=' + s.masters, *keys])
+            return status_of(s, keys)
         wrong = s.volume_nodes[2]
         clock = WallClock(wrong)
         s.start()
@@ -138,10 +138,65 @@ def a_separate_gateway_starts_with_a_wrong_clock(c):
         c.ok('new objects have the right date', dated.error_of_new_dates_s(gateway) < 60)
 
 
+def status_of(s, keys=()):
+    return run([o.dfs, 'status', '-master=' + s.masters, *keys])
+
+
+def the_status_names_the_clock_of_a_gateway(c, has_key, ahead_s, named):
+    keys = [Keys(o.dfs).option] if has_key else []
+    with ReplicaCluster(o.dfs, 1, 1, keys, keys) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1', *keys]) as gateway:
+        clock = WallClock(gateway)
+        s.start().wait('the server', lambda: s[0].nodes())
+        gateway.up().end()
+        clock.set(ahead_s)
+        gateway.start()
+        c.ok('it is named', s.wait(named, lambda: named in status_of(s, keys)[1], explain=lambda: status_of(s, keys)[1]))
+        time.sleep(30)
+        c.ok('and stays so', named in (said := status_of(s, keys)[1]), said)
+        clock.set(0)
+        s.wait('a healthy status', lambda: status_of(s, keys)[0] == 0, explain=lambda: status_of(s, keys)[1])
+
+
+def a_master_and_its_servers_boot_ahead_on_one_machine(c):
+    with ReplicaCluster(o.dfs, 1, 2) as s:
+        clock = WallClock(*s.everybody())
+        s.up(0)
+        answer = s.wait('an id', lambda: 'fid' in (a := s[0].assign('replication=001&ttl=30d')) and a)
+        s.wait('a write', lambda: upload(answer, b'kept'))
+        time.sleep(2)  # the new master writes its first checkpoint
+        for process in s.everybody():
+            process.end()
+        clock.set(AHEAD_S)
+        s.start().wait('the servers', lambda: len(s[0].nodes()) == 2)
+        for ahead_s in AHEAD_S, 0:
+            clock.set(ahead_s)
+            time.sleep(30)
+            c.ok(f'the volume is kept at {ahead_s} s', all(volume_of(answer['fid']) in x.dats() for x in s.volume_nodes))
+        c.equal('the file', ask(answer['url'], '/' + answer['fid'])[::2], (200, b'kept'))
+
+
+def a_single_keyed_master_boots_ahead(c):
+    keys = [Keys(o.dfs).option]
+    with ReplicaCluster(o.dfs, 1, 1, keys, keys) as s:
+        clock = WallClock(s[0])
+        s.start().wait('the server', lambda: s[0].nodes())
+        time.sleep(3)
+        s[0].end()
+        clock.set(AHEAD_S)
+        s[0].start()
+        s.wait('the advice', lambda: "correct the master's clock" in status_of(s, keys)[1], explain=lambda: status_of(s, keys)[1])
+        clock.set(0)
+        c.ok('a write after that', s.wait('a write', lambda: upload(s[0].assign('replication=000'), b'new')))
+
+
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [*((a_single_node_loses_nothing, x, at_boot) for x in (AHEAD_S, -3650 * DAY_S) for at_boot in (False, True)),
                    (a_single_node_catches_up, False), (a_single_node_catches_up, True), a_single_node_that_boots_ahead_keeps_its_trash,
                    *((a_separate_server_starts_with_a_wrong_clock, *x) for x in ((False, True), (False, False), (True, True), (True, False))),
-                   a_keyed_server_returns_after_a_pause, a_separate_gateway_starts_with_a_wrong_clock])
+                   a_keyed_server_returns_after_a_pause, a_separate_gateway_starts_with_a_wrong_clock,
+                   (the_status_names_the_clock_of_a_gateway, False, AHEAD_S, 'a gateway on 127.0.0.1 is 90 days ahead'),
+                   (the_status_names_the_clock_of_a_gateway, False, -AHEAD_S, 'a gateway on 127.0.0.1 is 90 days behind'),
+                   (the_status_names_the_clock_of_a_gateway, True, AHEAD_S, '127.0.0.1 is 90 days ahead'),
+                   a_master_and_its_servers_boot_ahead_on_one_machine, a_single_keyed_master_boots_ahead])
 checks.done()

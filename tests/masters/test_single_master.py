@@ -81,7 +81,8 @@ def each_vacuum_is_a_run_of_its_own(m):
 
 
 def a_vacuum_that_fails_is_tried_less_and_less_often():
-    m = Master(o.dfs, options=['-volumeSizeLimitMB=64', '-growth=1', '-pulseSeconds=1', '-vacuumIntervalSeconds=1'])
+    m = Master(o.dfs, options=['-volumeSizeLimitMB=64', '-growth=1', '-pulseSeconds=1', '-vacuumIntervalSeconds=1',
+                               '-garbageThreshold=0.3'])
     v = VolumeServer(o.dfs, m.full, options=['-max=10', '-pulseSeconds=1'])
     body, head = form(b'x' * 5000)
     fids = [json.loads(ask(m.master, '/submit', 'POST', body, head)[2])['fid'] for _ in range(4)]

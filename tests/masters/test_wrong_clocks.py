@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""No single wall clock deletes data, ends a lock or stops the cluster (net/sys/CLOCKS.md): three nodes, one clock wrong.
+"""No single wall clock deletes data, ends a lock or stops the cluster (net/sys/CLOCKS.md): three nodes with wrong clocks.
 sim: yes"""
 import os
 import sys
@@ -72,6 +72,7 @@ def all_clocks_move(c):
         time.sleep(15)
         clock.set(0)
         c.equal('a jump of all deletes nothing', (s[0].read(fid), dated.state()), (b'kept', Dated.KEPT))
+        time.sleep(2)  # the checkpoints record the correction
         s.end()
         clock.set(40 * DAY_S)
         s.start()
@@ -80,8 +81,46 @@ def all_clocks_move(c):
         s.wait('a healthy status', lambda: s[0].command('status')[0] == 0, explain=lambda: s[0].command('status')[1])
 
 
+def correct(s, clock):
+    clock.set(0)
+    time.sleep(10)  # the masters vote, and the status is up to 5 s old
+    s.wait('a healthy status', lambda: s[0].command('status')[0] == 0, explain=lambda: s[0].command('status')[1])
+
+
+def restarts_follow_a_jump_of_all(c, at_once):
+    with S3Cluster(o.dfs, ['-s3.partitions=1']) as s:
+        clock = WallClock(*s.nodes)
+        fid, dated = s.up().put(b'kept', '002', 'ttl=30d'), Dated(s[0], buckets=1)
+        clock.set(90 * DAY_S)
+        time.sleep(3)
+        for nodes in [s.nodes] if at_once else [[n] for n in s.nodes]:
+            for n in nodes:
+                n.end()
+            s.start()
+            time.sleep(12)
+        c.ok('every replica is kept', all(volume_of(fid) in n.dats() for n in s.nodes))
+        correct(s, clock)
+        c.equal('after the correction', (s[0].read(fid), dated.state()), (b'kept', Dated.KEPT))
+
+
+def a_majority_boots_wrong(c, count, days):
+    with S3Cluster(o.dfs, ['-master.minReplicas=majority', '-s3.partitions=1']) as s:
+        clock = WallClock(*s.nodes[:count])
+        s.up().put(b'old', '002')
+        time.sleep(2)
+        s.end()
+        clock.set(days * DAY_S)
+        s.start()
+        time.sleep(15)
+        fid = s.put(b'new', '002', 'ttl=30d')
+        correct(s, clock)
+        c.equal('the file from before the correction', s[0].read(fid), b'new')
+        c.ok('new objects have the right date', Dated(s[2], buckets=1).error_of_new_dates_s(s[0]) < 60)
+
+
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [(one_clock_is_wrong, 40, False, True), (one_clock_is_wrong, -3650, False, True), (one_clock_is_wrong, 3650, True, False),
-                   a_keyed_node_boots_behind, all_clocks_move])
+                   a_keyed_node_boots_behind, all_clocks_move, (restarts_follow_a_jump_of_all, False), (restarts_follow_a_jump_of_all, True),
+                   (a_majority_boots_wrong, 2, -3650), (a_majority_boots_wrong, 3, 90)])
 checks.done()

@@ -24,8 +24,8 @@ from kit.vdisk.history import Busy, History, journal_command, stamps_of, until_k
 o = arguments(__doc__)
 
 
-def cluster(env=None):
-    return ReplicaCluster(o.dfs, servers=1, server_options=['-undoDays=0'], env=env).up(0)
+def cluster(env=None, masters=1):
+    return ReplicaCluster(o.dfs, masters, servers=1, server_options=['-undoDays=0'], env=env).up(0)
 
 
 def lag_at(address):
@@ -104,8 +104,9 @@ def a_busy_disk_keeps_its_guest_and_little_garbage(c):
 
 
 def a_gateway_drops_the_pin_of_a_dead_mirror(c):
+    """A single master would doubt the downtime for an hour."""
     clock = WallClock()
-    with cluster(clock.env) as s, Gateway(o.dfs, s.masters, env={**clock.env, 'DFS_TEST_TIMER_FACTOR': '100'}).start() as gateway:
+    with cluster(clock.env, masters=3) as s, Gateway(o.dfs, s.masters, env={**clock.env, 'DFS_TEST_TIMER_FACTOR': '100'}).start() as gateway:
         m, disks, vm = Mirror(o.dfs, s.masters), Disks(o.dfs, s.masters), History(128)
         disks.create('vm', '512k')
         with gateway.attach('vm') as disk:

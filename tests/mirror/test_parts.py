@@ -377,6 +377,8 @@ def bad_input_gets_one_line(c, mode):
         c.equal('no bucket was created', s3.get('').texts('Buckets/Bucket/Name'), ['photos'])
         server.must('s3', 'bucket', 'small', '-quota=1k')
         backup.fails(c, 1, 'quota', 's3://photos/d/', '-prefix', '-to=s3://small')
+        backup.must_restore('s3://photos/d/a', '-to=s3://folders/restored/')
+        c.equal('a target with a slash is a folder', s3.keys('folders'), ['restored/a'])
         c.equal('the backup is untouched', backup.listing(), files)
 
         backup.replace_bytes(b'content of d/a', b'CONTENT OF d/a')

@@ -3,6 +3,7 @@
  * The model has three servers, a log of OUT, FILL and IN, and clients that put and delete through any server. One needle stands
  * for all, so a digest is its version. Messages are never taken off the network: each may arrive late, twice or not at all. A
  * server that is down is one that no message reaches. A server's view of the set may be of any age.
+ * A put that a head passes on unchanged (volume/replica/fan_out.h), and the confirmation that it passes back, are such messages.
  * A server that the leader knows to have stopped stays in sync until a delete, the verification of a restarted member, or a put
  * that can do without it, waits for it. So servers may stop in any order, and every one that has missed no write still counts.
  * A put needs a complete set, or as many in-sync members as -minReplicas asks for. Further claims: an acknowledged put survives the

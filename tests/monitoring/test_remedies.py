@@ -148,6 +148,7 @@ def an_outdated_master_is_rebuilt(c):
         c.ok('the disk cannot be opened', not s.reads(names[2]))
         for subject in 'S3 partition', 'file system partition', 'virtual disk':
             status, text = status_with(s, f"The {subject} '")
+        status, text = status_with(s, 'dfs journal rebuild')  # once the server has reported its directories
         c.ok('the status names the cause', status == UNREADABLE and "cannot read the journal's root" in text, text)
         c.ok('it asks for no gateway', 'Start a gateway' not in text, text)
         status, text = command(s, *advised(text, 'journal', 'rebuild'))
@@ -168,7 +169,8 @@ def one_outdated_register_is_rebuilt_beside_running_gateways(c):
         roll_back_master(s, lambda: write(b'b'))
         with S3Gateway(o.dfs, s.masters, ['-partitions=1']).up():
             c.ok('the guest is rejected', gateway.start().rejection('vm'))
-            text = status_with(s, "The virtual disk 'vm' cannot be opened")[1]
+            status_with(s, "The virtual disk 'vm' cannot be opened")
+            text = status_with(s, 'dfs journal rebuild')[1]
             status, text = command(s, *advised(text, 'journal', 'rebuild'))
             c.ok('the command works although S3 is served', status == 0, text)
         with gateway.attach('vm') as disk:

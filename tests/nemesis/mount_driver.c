@@ -2,7 +2,7 @@
  *
  * usage: mount_driver MASTERS FILE_SYSTEM MOUNT_POINT PORT
  *
- * MOUNT_KEY_FILE in the environment has the effect of -keyFile.
+ * MOUNT_KEY_FILE in the environment has the effect of -keyFile, and DFS_DATACENTER that of -dataCenter.
  *
  * Each connection to PORT is a thread of an application, with at most one open file.  It sends the system
  * calls of kit/fs/calls.py.  Like Linux, the driver caches names, sizes and pages for as long as the core allows.  The threads are
@@ -21,6 +21,7 @@
 #include "gateway/fs/base/acl.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/site.h"
 #include "net/sys/clock.h"
 
 #define PAGE_BYTES          4096u
@@ -682,8 +683,10 @@ int main(int argc, char **argv)
                                     .drop_pages = on_expired_pages};
     struct mount_request starting = {.done = on_started};
     const char *key_file = getenv("MOUNT_KEY_FILE");
+    const char *site = getenv("DFS_DATACENTER");
     char why[KEY_FILE_WHY_MAX];
 
+    site_set(site != NULL ? site : "");
     CHECK(key_file == NULL || fs_key_file_read(key_file, &source.key, why) == 0);
     CHECK(fs_admin_open(&source.fs, "driver", &tool) == 0);
     master_client_set_polling(admin->client.objects->masters);

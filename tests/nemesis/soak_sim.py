@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Searches for bugs in the simulation.  It runs the seven nemeses in turn, each time with the next seed and in a process of its own, and
+"""Searches for bugs in the simulation.  It runs the eight nemeses in turn, each time with the next seed and in a process of its own, and
 prints the command that repeats each failure.  Some seeds stall threads."""
 import argparse
 import collections
@@ -18,6 +18,8 @@ from kit import checker, pace, simulation
 from kit.checks import Checks, run_cases, seed_of
 from kit.erasure import faults as erasure
 from kit.fs.faults import run_fs_nemesis
+from kit.hosts import operator as host_operator
+from kit.hosts.events import EVENTS
 from kit.master_faults import run_master_nemesis
 from kit.network import make_network
 from kit.operator_faults import OperatorNemesis, run_operator_nemesis
@@ -69,7 +71,13 @@ def fs(c, network, seed, rng):
     run_fs_nemesis(c, o.dfs, network, seed, GATEWAY_ROUNDS, rng.choice(['001', '002']))
 
 
-NEMESES = {'masters': masters, 'replicas': replicas, 'operator': operator, 'erasure': coded, 'disks': disks, 's3': s3, 'fs': fs}
+def hosts(c, network, seed, rng):
+    layout, incidents = rng.choice(host_operator.LAYOUTS), host_operator.incidents_of(list(EVENTS), rng)
+    host_operator.run_host_operator(c, o.dfs, network, seed, layout, incidents)
+
+
+NEMESES = {'masters': masters, 'replicas': replicas, 'operator': operator, 'erasure': coded, 'disks': disks, 's3': s3, 'fs': fs,
+           'hosts': hosts}
 # The nemesis that meets each injected bug.
 MISTAKES = {mistake: name for name, mistakes in {
     'replicas': 'no_generation_check no_spool returned_replica_serves vacuum_drops_tombstones rollbacks_forgotten digest_blind '

@@ -4,7 +4,8 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.operator import Operator, Violation
+from kit.advice import Violation
+from kit.backup.operator import Operator
 from kit.checks import Checks, arguments, run_cases, seed_of
 
 DISASTERS = 3

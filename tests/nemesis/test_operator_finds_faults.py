@@ -5,7 +5,8 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.operator import Operator, Violation
+from kit.advice import Violation
+from kit.backup.operator import Operator
 from kit.checks import Checks, arguments, seed_of
 from kit.release import released_program
 

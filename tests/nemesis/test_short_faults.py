@@ -2,12 +2,9 @@
 """When short faults that overlap have ended, blobs, S3, disks and file systems work again within 10 s, although their clients never
 stop trying.
 sim: yes"""
-import contextlib
-import itertools
 import os
 import random
 import sys
-import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -16,12 +13,8 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.dat import volume_of
 from kit.every_service import EveryService
 from kit.network import make_network
-from kit.wait import eventually
+from kit.short_faults import RECOVERY_S, SteadyClient, break_links_in_turn, break_random_links, recovery, separate
 
-RECOVERY_S = 10
-WATCHED_S = RECOVERY_S + 3
-SLOW_S = 1  # an operation that takes longer was held up
-PERIOD_S = 1.2
 UPLOADERS = 8
 
 o = arguments(__doc__)
@@ -31,68 +24,21 @@ if not simulation.ACTIVE:
 rng = random.Random(seed_of('test_short_faults'))
 
 
-class SteadyClient(threading.Thread):
-    """Makes an attempt in each period, and records when the last one ended that failed or was held up."""
-
-    def __init__(self, name, client, offset_s, period_s=PERIOD_S):
-        super().__init__(name=name, daemon=True)
-        self.client, self.offset_s, self.period_s = client, offset_s, period_s
-        self.troubled_at, self.successes, self.is_stopping, self.has_finished = 0, 0, False, False
-        self.start()
-
-    def run(self):
-        time.sleep(self.offset_s)
-        while not self.is_stopping:
-            began = time.monotonic()
-            succeeded = self.client(self.successes)
-            self.successes += succeeded
-            if not succeeded or time.monotonic() - began > SLOW_S:
-                self.troubled_at = time.monotonic()
-            time.sleep(self.period_s - (time.monotonic() - began) % self.period_s)
-        self.has_finished = True
-
-
 def uploader(node, fid):
     return lambda _number: node.write(fid, os.urandom(100), RECOVERY_S) == 201
 
 
-@contextlib.contextmanager
 def recovers(c, node):
     """Encloses faults.  Besides the clients of every service, an application uploads to `node` without waiting for its responses."""
-    clients = {f'uploader {i}': uploader(node, fid) for i, fid in enumerate(files)}
-    threads = [SteadyClient(name, client, i * PERIOD_S / len(group))
-               for group in (clients, s.clients_of(s.nodes)) for i, (name, client) in enumerate(group.items())]
-    try:
-        s.wait('the first operations', lambda: all(t.successes for t in threads), RECOVERY_S)
-        yield
-        network.heal()
-        healed_at = time.monotonic()
-        time.sleep(WATCHED_S)
-    finally:
-        for t in threads:
-            t.is_stopping = True
-    eventually(lambda: all(t.has_finished for t in threads), RECOVERY_S)
-    c.equal('no operation hangs', [t.name for t in threads if not t.has_finished], [])
-    delays = {t.name: round(t.troubled_at - healed_at, 1) for t in threads if t.troubled_at > healed_at}
-    print(f'# the last client has recovered {max(delays.values(), default=0)} s after the faults')
-    c.equal(f'every client works again within {RECOVERY_S} s', {name: x for name, x in delays.items() if x > RECOVERY_S}, {})
-    s.converge()
-
-
-def separate(a, b):
-    network.cut(a, b)
-    network.cut(b, a)
+    uploaders = {f'uploader {i}': uploader(node, fid) for i, fid in enumerate(files)}
+    return recovery(c, s, network, uploaders, s.clients_of(s.nodes))
 
 
 def two_links_of_a_node(c):
     """Its peers time out at different moments."""
     node = s.followers()[0]
-    first, second = s.others(node)
     with recovers(c, node):
-        separate(node, first)
-        time.sleep(0.5)
-        separate(node, second)
-        time.sleep(1.2)
+        break_links_in_turn(network, node, s.others(node))
 
 
 def rejected_writes_to_another_volume(c):
@@ -104,20 +50,15 @@ def rejected_writes_to_another_volume(c):
     rejected = SteadyClient('rejected', uploader(node, fid), 0, period_s=0.02)
     with recovers(c, node):
         for peer in s.others(node):
-            separate(node, peer)
+            separate(network, node, peer)
         time.sleep(1.2)
     rejected.is_stopping = True
 
 
 def random_links(c):
     """Links fail in one direction or both, and return, at random moments."""
-    links = list(itertools.permutations(s.nodes, 2))
     with recovers(c, rng.choice(s.nodes)):
-        for _ in range(3):
-            network.heal()
-            for a, b in rng.sample(links, rng.randint(2, 4)):
-                rng.choice([separate, network.cut])(a, b)
-                time.sleep(rng.uniform(0.2, 1))
+        break_random_links(network, s.nodes, rng)
 
 
 def stalls_and_a_link(c):
@@ -128,7 +69,7 @@ def stalls_and_a_link(c):
         second.freeze()
         time.sleep(rng.uniform(1, 2))
         first.thaw()
-        separate(node, first)
+        separate(network, node, first)
         time.sleep(rng.uniform(0.2, 1))
         second.thaw()
         time.sleep(rng.uniform(0.2, 1))

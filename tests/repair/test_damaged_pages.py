@@ -4,6 +4,7 @@ path, and a client gets the right bytes if another replica has them.  Nothing st
 sim: yes"""
 import gzip
 import os
+import pathlib
 import random
 import sys
 
@@ -21,6 +22,9 @@ BUCKET, SIZE = 'pages', MIB + 77
 MIDDLE = SIZE // 2  # which flip_bit() changes
 RANGES = {'a byte': (MIDDLE, MIDDLE), 'a short range': (MIDDLE - 1000, MIDDLE + 999), 'a long range': (3, SIZE - 3),
           'a range that ends there': (1, MIDDLE), 'all': None}
+# Hot pages are verified in four runs of blocks and a rest.  These ranges have the damage in each of the five.
+HOT_RANGES = [*((MIDDLE - x * 65536, SIZE - 1) for x in range(4)), (MIDDLE - 65536, MIDDLE)]
+WINDOW_MAPPING_BYTES = 4 * MIB + MIB // 4
 
 
 def find_record(server, stored):
@@ -112,6 +116,35 @@ def s3_reads(c, server, s3, expected):
     c.equal('a copy of a range', outcome(lambda: copy_part(span), damaged(), span), expected)
 
 
+def has_hot_window(server):
+    lines = [x.split() for x in pathlib.Path(f'/proc/{server.pid}/maps').read_text().splitlines() if '.dat' in x]
+    return WINDOW_MAPPING_BYTES in (int(end, 16) - int(start, 16) for start, end in (x[0].split('-') for x in lines))
+
+
+def hot_reads(c, interface):
+    with S3Server(o.dfs, ['-volume.scrubDays=0']).up() as server, server.client() as s3:
+        def get(span):
+            if interface == 'blob':
+                return ask(server.volume, '/' + fid, headers=headers_for(span))[::2]
+            response = s3.get(BUCKET, 'key', headers_for(span))
+            return response.status, response.body
+
+        s3.create_bucket(BUCKET)
+        for span in HOT_RANGES:
+            data = rng.randbytes(SIZE)
+            if interface == 'blob':
+                fid = server.wait('an id', lambda: server.assign().get('fid'))
+                server.wait('the write', lambda: server.write(fid, data) == 201)
+            else:
+                s3.put(BUCKET, 'key', data).must()
+            c.equal('before', {outcome(lambda: get(None), data) for _ in range(24)}, {'right'})
+            c.ok('its pages are mapped', has_hot_window(server))
+            c.equal('the range before', outcome(lambda: get(span), data, span), 'right')
+            damage(server, data)
+            c.equal(f'damage in {span}', outcome(lambda: get(span), data, span), 'failed')
+            server.wait('idle pages to be unmapped', lambda: not has_hot_window(server))
+
+
 def s3_reads_in_the_same_process(c):
     with S3Cluster(o.dfs, ['-volume.scrubDays=0']).up() as s, s[0].client() as s3:
         s3_reads(c, s[0], s3, 'right')
@@ -129,5 +162,6 @@ def s3_reads_by_a_separate_gateway(c):
 
 checks = Checks()
 run_cases(checks, [(blob_reads, '001', 'right'), (blob_reads, '000', 'failed'), a_repaired_gzip_file_is_decompressed_again,
-                   s3_reads_in_the_same_process, s3_reads_of_the_only_replica, s3_reads_by_a_separate_gateway])
+                   (hot_reads, 'blob'), (hot_reads, 's3'), s3_reads_in_the_same_process, s3_reads_of_the_only_replica,
+                   s3_reads_by_a_separate_gateway])
 checks.done()

@@ -223,7 +223,9 @@ def a_backup_beside_a_peer_that_crashed(c):
         s.agreed()
         s.leave(a)  # which saves its agreed cut
         s.whole()
+        short_lived = s.write()
         backup = s.backup(b)
+        s.delete(short_lived)
         new = s.write_many(3)
         s.write(fids.pop())
         s.delete(fids.pop())

@@ -19,7 +19,7 @@ from kit.system import run, small_disk
 o = arguments(__doc__)
 checks = Checks()
 MB = 1 << 20
-MASTER_OPTIONS = ['-repairDelay=1h', '-volumeSizeLimitMB=64', '-vacuumIntervalSeconds=1']
+MASTER_OPTIONS = ['-repairDelay=1h', '-volumeSizeLimitMB=64', '-vacuumIntervalSeconds=1', '-garbageThreshold=0.3']
 SERVER_OPTIONS = ['-minFreeSpace=16MiB', '-undoDays=0']
 
 

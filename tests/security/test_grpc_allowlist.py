@@ -27,7 +27,7 @@ AT_VOLUME = [VOLUME + x for x in '''
     VacuumVolumeCommit VacuumVolumeCompact VolumeConfigure VolumeConsolidateIndex VolumeCopy VolumeDelete VolumeMarkReadonly
     VolumeMarkWritable VolumeMount VolumeNeedleStatus VolumeServerLeave VolumeTailReceiver VolumeUnmount
     ReceiveFile WriteNeedleBlob'''.split()] + ['/dfs_pb.Attic/Purge', '/dfs_pb.Attic/Restore', '/dfs_pb.Sister/Take',
-                                               '/dfs_pb.Files/List', '/dfs_pb.Attic/Expire']
+                                               '/dfs_pb.Files/List', '/dfs_pb.Attic/Expire', '/dfs_pb.Attic/RemoveEmpty']
 AT_MASTER = [MASTER + x for x in ('RaftAddServer', 'RaftRemoveServer', 'RaftLeadershipTransfer')]
 
 

@@ -23,10 +23,17 @@ EXPORT void sim_set_latency(int us);
 /* Delays what one host sends to another, or drops it if delay_ms is -1.  With -2 new connections are refused.  A port other than 0
  * limits that to its connections. */
 EXPORT void sim_impair_link(const char *from, const char *to, int port, int delay_ms);
+/* Limits the rate of what one host sends to another.  A segment that has to queue is lost with that probability. */
+EXPORT void sim_limit_link(const char *from, const char *to, int bytes_per_s, int loss_percent);
 EXPORT void sim_heal_links(void);
 
 /* Sets the wall clock of a host ahead of the others, or behind them. */
 EXPORT void sim_set_clock(const char *host, int ahead_s);
+
+/* Puts a host into a site, which is not 0. */
+EXPORT void sim_set_site(const char *host, int site);
+/* Returns the KiB that have been sent from one site to another. */
+EXPORT int sim_crossed_kib(void);
 
 /* Makes a directory a simulated disk, and returns the number of that disk. */
 EXPORT int sim_add_disk(const char *path);
@@ -70,7 +77,16 @@ void sim_impair_link(const char *from, const char *to, int port, int delay_ms)
     uint32_t from_ip = host_with(from)->ip;
     uint64_t delay_ns = delay_ms == -2 ? LINK_REFUSES : delay_ms < 0 ? LINK_CUT : (uint64_t)delay_ms * MS;
 
-    tcp_add_rule((struct link_rule){from_ip, host_with(to)->ip, (uint16_t)port, delay_ns});
+    tcp_add_rule((struct link_rule){.from = from_ip, .to = host_with(to)->ip, .port = (uint16_t)port, .delay_ns = delay_ns});
+}
+
+void sim_limit_link(const char *from, const char *to, int bytes_per_s, int loss_percent)
+{
+    struct link_rule rule = {.bytes_per_s = (uint64_t)bytes_per_s, .loss_percent = (uint32_t)loss_percent};
+
+    rule.from = host_with(from)->ip;
+    rule.to = host_with(to)->ip;
+    tcp_add_rule(rule);
 }
 
 void sim_heal_links(void)
@@ -81,6 +97,20 @@ void sim_heal_links(void)
 void sim_set_clock(const char *host, int ahead_s)
 {
     host_with(host)->clock_offset_ns = ahead_s * (int64_t)SEC;
+}
+
+void sim_set_site(const char *host, int site)
+{
+    host_with(host)->site = (uint32_t)site;
+}
+
+int sim_crossed_kib(void)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < world->host_count; i++)
+        bytes += world->hosts[i].crossed_bytes;
+    return (int)(bytes / 1024);
 }
 
 int sim_add_disk(const char *path)

@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <linux/magic.h>
+#include <mntent.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -112,6 +113,17 @@ ALIAS(fopen64, fopen);
 static bool is_shared(const struct statfs *fs)
 {
     return is_simulated() && (fs->f_type != TMPFS_MAGIC || fs->f_blocks * (uint64_t)fs->f_frsize > SMALL_DISK_BYTES);
+}
+
+/* A tmpfs stands for a disk, whose contents outlast a reboot.  A test that means memory gives its mount another source. */
+EXPORT struct mntent *getmntent_r(FILE *table, struct mntent *out, char *buffer, int bytes)
+{
+    static char disk_type[] = "simdisk";
+    struct mntent *m = REAL(getmntent_r)(table, out, buffer, bytes);
+
+    if (m != NULL && is_simulated() && strcmp(m->mnt_type, "tmpfs") == 0 && strcmp(m->mnt_fsname, "tmpfs") == 0)
+        m->mnt_type = disk_type;
+    return m;
 }
 
 off_t bytes_to_allocate(int fd, off_t n)

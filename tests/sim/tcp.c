@@ -16,6 +16,10 @@
 #define RETRANSMIT_LIMIT_NS (3200 * MS)
 #define CONNECT_TIMEOUT_NS  (127 * SEC) /* the defaults of Linux */
 #define SEND_TIMEOUT_NS     (924 * SEC)
+#define SYN_RETRANSMIT_NS   SEC
+#define PACKET_BYTES        1500
+#define SEGMENTS_PER_S      200       /* on a link with a rate limit */
+#define QUEUE_NS            (50 * MS) /* a single packet waits no longer, however many connections fill the link */
 
 #define SOCKETS_EACH(s) for (struct tcp_socket * (s) = NET->sockets; (s) < NET->sockets + NET->socket_count; (s)++)
 
@@ -68,15 +72,57 @@ static void set_due(const struct tcp_socket *s, uint64_t due_ns)
     NET->next_due_ns = min_of(NET->next_due_ns, due_ns);
 }
 
-/* Whatever a socket sends while an earlier segment is in flight arrives with that one. */
-static void transmit(const struct tcp_socket *s)
+static struct link_rule *limit_of(const struct tcp_socket *s)
+{
+    for (struct link_rule *r = NET->rules; r < NET->rules + NET->rule_count; r++)
+        if (r->from == s->local.ip && r->to == s->remote.ip && r->bytes_per_s != 0)
+            return r;
+    return NULL;
+}
+
+static uint64_t retransmissions_ns(const struct tcp_socket *s, const struct link_rule *link)
+{
+    uint64_t wait_ns = s->state == SOCKET_CONNECTING ? SYN_RETRANSMIT_NS : RETRANSMIT_FIRST_NS;
+    uint64_t total_ns = 0;
+
+    while (total_ns < RETRANSMIT_LIMIT_NS && random_between(1, 100) <= link->loss_percent) {
+        total_ns += wait_ns;
+        wait_ns *= 2;
+    }
+    return total_ns;
+}
+
+/* Sizes the socket's next segment, and returns when it has passed the link's rate limit.  A connection has one segment in the queue
+ * at a time, so all get equal shares. */
+static uint64_t queue_segment(struct tcp_socket *s)
+{
+    struct link_rule *link = limit_of(s);
+
+    s->segment_bytes = SOCKET_BUFFER_BYTES;
+    if (link == NULL)
+        return world->now_ns;
+    uint64_t waiting_bytes = s->peer != NULL ? s->peer->sent - s->peer->arrived : 0;
+    uint64_t queued_ns = link->idle_ns - min_of(link->idle_ns, world->now_ns);
+
+    s->segment_bytes = (uint32_t)min_of(waiting_bytes, PACKET_BYTES + link->bytes_per_s / SEGMENTS_PER_S);
+    uint64_t own_ns = s->segment_bytes * SEC / link->bytes_per_s;
+    uint64_t lost_ns = queued_ns > 0 ? retransmissions_ns(s, link) : 0;
+
+    link->idle_ns = world->now_ns + queued_ns + own_ns;
+    if (s->segment_bytes <= PACKET_BYTES)
+        queued_ns = min_of(queued_ns, QUEUE_NS);
+    return world->now_ns + queued_ns + own_ns + lost_ns;
+}
+
+/* Without a rate limit, whatever a socket sends while an earlier segment is in flight arrives with that one. */
+static void transmit(struct tcp_socket *s)
 {
     if (NET->due_ns[s - NET->sockets] != NEVER)
         return;
     uint64_t delay_ns = link_delay_ns(s->local, s->remote);
+    uint64_t sent_ns = queue_segment(s);
 
-    set_due(s,
-            world->now_ns + random_between(NET->latency_ns / 2, NET->latency_ns * 3 / 2) + (delay_ns != LINK_CUT ? delay_ns : 0));
+    set_due(s, sent_ns + random_between(NET->latency_ns / 2, NET->latency_ns * 3 / 2) + (delay_ns != LINK_CUT ? delay_ns : 0));
 }
 
 void tcp_add_rule(struct link_rule rule)
@@ -104,6 +150,7 @@ struct tcp_socket *tcp_new(struct process *owner)
     *s = (struct tcp_socket){.state = SOCKET_NEW,
                              .owner = owner,
                              .references = 1,
+                             .segment_bytes = SOCKET_BUFFER_BYTES,
                              .keepalive_idle_s = 7200,
                              .keepalive_interval_s = 75,
                              .keepalive_count = 9};
@@ -319,11 +366,13 @@ static void deliver_segment(struct tcp_socket *s, struct tcp_socket *to)
         return;
     }
     if (!s->broken) {
-        to->arrived = to->sent;
-        to->fin_arrived |= s->fin_sent;
+        to->arrived = min_of(to->sent, to->arrived + s->segment_bytes);
+        to->fin_arrived |= s->fin_sent && to->arrived == to->sent;
     }
     if (s->reset_sent)
         break_connection(to, to->fin_arrived ? EPIPE : ECONNRESET);
+    else if (to->arrived < to->sent)
+        set_due(s, queue_segment(s));
     announce(to);
 }
 
@@ -390,6 +439,24 @@ ssize_t tcp_send_room(struct tcp_socket *s)
     return free_bytes(s) > 0 ? (ssize_t)free_bytes(s) : -EAGAIN;
 }
 
+/* NULL unless the address is that of a host in a site. */
+static struct host *host_in_site(uint32_t ip)
+{
+    for (struct host *h = world->hosts; h < world->hosts + world->host_count; h++)
+        if (h->ip == ip && h->site != 0)
+            return h;
+    return NULL;
+}
+
+static void count_crossing(const struct tcp_socket *s, size_t n)
+{
+    struct host *from = host_in_site(s->local.ip);
+    const struct host *to = host_in_site(s->remote.ip);
+
+    if (from != NULL && to != NULL && from->site != to->site)
+        from->crossed_bytes += n;
+}
+
 void tcp_send(struct tcp_socket *s, const void *p, size_t n)
 {
     char *buffer = NET->buffers[s->peer - NET->sockets];
@@ -400,6 +467,7 @@ void tcp_send(struct tcp_socket *s, const void *p, size_t n)
     copy(buffer + at, p, first);
     copy(buffer, (const char *)p + first, n - first);
     s->peer->sent += n;
+    count_crossing(s, n);
     transmit(s);
 }
 

@@ -39,17 +39,21 @@ struct tcp_socket {
     bool broken; /* by a reset, a timeout or a failure to connect */
     bool reset_on_close;
 
-    uint64_t cut_since_ns; /* since when what it sends is being lost; 0 if it is not */
+    uint32_t segment_bytes; /* the most that its next delivery carries */
+    uint64_t cut_since_ns;  /* since when what it sends is being lost; 0 if it is not */
     uint32_t user_timeout_ms;
     bool keepalive;
     uint32_t keepalive_idle_s, keepalive_interval_s, keepalive_count;
 };
 
-/* Delays or cuts what one address sends to another, on connections of which one end has the port.  0 matches any port. */
+/* Delays, limits or cuts what one address sends to another, on connections of which one end has the port.  0 matches any port. */
 struct link_rule {
     uint32_t from, to;
     uint16_t port;
-    uint64_t delay_ns; /* or LINK_CUT */
+    uint64_t delay_ns;     /* or LINK_CUT */
+    uint64_t bytes_per_s;  /* which its connections share; 0: no limit */
+    uint32_t loss_percent; /* of the segments that find such a link busy */
+    uint64_t idle_ns;      /* when it will have carried all that is queued */
 };
 
 struct network {

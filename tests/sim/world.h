@@ -35,6 +35,8 @@
 struct host {
     uint32_t ip; /* host byte order */
     int64_t clock_offset_ns;
+    uint32_t site;          /* 0: none */
+    uint64_t crossed_bytes; /* that it has sent to hosts of other sites */
 };
 
 struct process {

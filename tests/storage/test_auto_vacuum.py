@@ -26,7 +26,7 @@ from kit.system import preload, temp_dir
 o = arguments(__doc__)
 checks = Checks()
 seed = seed_of('vacuum')
-EACH_SECOND, SLOW = ['-vacuumIntervalSeconds=1'], ['-backgroundMBps=1']
+EACH_SECOND, SLOW = ['-vacuumIntervalSeconds=1', '-garbageThreshold=0.3'], ['-backgroundMBps=1']
 
 
 def revision(server, volume_id):

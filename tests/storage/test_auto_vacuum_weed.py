@@ -18,7 +18,7 @@ def is_vacuumed(server, volume_id):
 
 o = arguments(__doc__)
 c = Checks()
-with ReplicaCluster(o.dfs, master_options=['-vacuumIntervalSeconds=1', '-pulseSeconds=5']) as s:
+with ReplicaCluster(o.dfs, master_options=['-vacuumIntervalSeconds=1', '-garbageThreshold=0.3', '-pulseSeconds=5']) as s:
     ours, theirs = s.volume_nodes
     theirs.become_weed(weed_binary())
     data = random.Random(seed_of('vacuum')).randbytes(1000)

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """At a start, disks are missing, dead, new, or on each other's mount points.  /etc/fstab does not name them.  It needs root.
 sim: yes"""
-import contextlib
 import os
 import pathlib
 import shutil
@@ -14,45 +13,13 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, json_of
 from kit.cluster import MASTER_OPTIONS, Cluster, ReplicaCluster
 from kit.dat import volume_of
-from kit.network import sh
 from kit.s3.servers import S3Server
-from kit.system import preload, run, small_disk, temp_dir
+from kit.storage.bays import Bays
+from kit.system import preload, run, temp_dir
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 BAD_DISK = preload('bad_disk')
-
-
-class Bays(contextlib.ExitStack):
-    """Mount points, each of which begins with a disk.  A disk is a file system that keeps its files while it is not mounted."""
-
-    def __init__(self, count):
-        super().__init__()
-        top = os.path.realpath(temp_dir())
-        self.points, self.disks = [os.path.join(top, f'disk{i}') for i in range(count)], [None] * count
-        for i, point in enumerate(self.points):
-            os.mkdir(point)
-            self.mount(i)
-            self.callback(run, ['umount', '-l', point])
-
-    def mount(self, i, disk=None):
-        self.disks[i] = disk or self.enter_context(small_disk('200m'))
-        sh('mount', '--bind', self.disks[i], self.points[i])
-
-    def unmount(self, i):
-        sh('umount', '-l', self.points[i])
-        return self.disks[i]
-
-    def exchange(self, i, k):
-        first, second = self.unmount(i), self.unmount(k)
-        self.mount(i, second)
-        self.mount(k, first)
-
-    def dirs(self, below='dfs'):
-        return [os.path.join(point, below).rstrip('/') for point in self.points]
-
-    def files(self, i):
-        return os.listdir(self.points[i])
 
 
 def status(masters):

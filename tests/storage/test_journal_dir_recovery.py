@@ -3,6 +3,7 @@
 sim: yes
 tier: slow"""
 import os
+import re
 import sys
 import time
 
@@ -18,6 +19,16 @@ o = arguments(__doc__)
 checks = Checks()
 
 
+def check_missing_roots(c, site):
+    """The leader has read them all, and the gateways for S3 and file systems report theirs too."""
+    time.sleep(20)
+    text = site.status_text()
+    findings = [x for x in text.split('\n\n')[1:] if 'dfs journal rebuild' in x]
+    c.equal('one finding for each kind of journal', sorted(re.findall(r"'(\w+)[/\d]*' cannot be opened", ''.join(findings))),
+            sorted([DISK, 'fs', 's3']))
+    c.equal('each has the same command', [[words[:3] for words in advice_in(x)] for x in findings], [[['journal', 'rebuild', '-force']]] * 3)
+
+
 def rolled_back_with_the_master(c):
     """test_journal_dir.py does this with three nodes."""
     with written_site(o.dfs, 1) as (site, clients):
@@ -29,6 +40,7 @@ def rolled_back_with_the_master(c):
         crash(site, clients)
         snapshot.roll_back()
         check_status(c, site.up(0), 'was rolled back to an earlier state')
+        check_missing_roots(c, site)
         check_steps_after_loss(c, site, clients)
 
 

@@ -14,6 +14,7 @@ from kit.nbd import BLOCK, Gateway
 from kit.node import empty_directory
 from kit.security.deployment import secured
 from kit.system import run, temp_dir
+from kit.wait import eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -65,6 +66,7 @@ def the_ssds_are_replaced_after_a_stop(c, how):
             empty_directory(node.ssd)
         with Clients(site.up(0)) as successors:
             c.equal('nothing is missing', successors.missing(clients.written), [])
+        c.ok('the status becomes healthy without a step', eventually(site.is_healthy), site.status_text())
 
 
 def with_keys_and_tls(c):

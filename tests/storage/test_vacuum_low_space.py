@@ -146,11 +146,12 @@ def an_early_vacuum_spares_undo(c):
             leave_free(disk, free_bytes)
             return vacuum_count(node)
 
-        node.delete(lost)
-        node.delete(next(iter(small)))
+        for fid in [*list(large)[:2], *list(small)[:3]]:
+            node.delete(fid)
         node.wait('the vacuum of the volume with less garbage', lambda: vacuums(13 * MIB) > 0)
         status, output = command(node, 'undo', lost)
         c.ok('a file that does not fit into the trash can be restored', status == 0 and node.read(lost) == large[lost], output)
+        del large[list(large)[1]]
         node.wait('the vacuum of the other one, when writes need the space', lambda: vacuums(4 * MIB) > 1)
         c.ok('its files are intact', all(node.read(fid) == data for fid, data in large.items()))
 

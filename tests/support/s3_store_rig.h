@@ -25,6 +25,13 @@ static struct store_rig {
     uint64_t grant, next_chunk; /* chunks have the keys 0, 1, 2 and so on */
 } rig;
 
+/* The rig's holder has no map. */
+struct journal *map_journal(const struct map *m)
+{
+    (void)m;
+    abort();
+}
+
 static inline void *rig_alloc(size_t count, size_t size)
 {
     void *p = arena_array(&rig.arena, count, size);

@@ -13,7 +13,7 @@
 /* Later timestamps are invalid: SeaweedFS reads them as signed, and no write could follow them. */
 #define STAMP_MAX_NS ((uint64_t)INT64_MAX / 2)
 /* A smaller write is simply retried if a watermark overtakes it. */
-#define STAMP_HOLD_BYTES (1u << 20)
+#define STAMP_HOLD_BYTES (64u << 10)
 
 /* Embedded in its write, zeroed before use. */
 struct stamp_hold {

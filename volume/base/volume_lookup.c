@@ -217,6 +217,7 @@ static bool add_location(struct volume_locations *to, const MasterPb__Location *
         v->addr.grpc_port = (uint16_t)from->grpc_port;
     snprintf(v->url, sizeof v->url, "%s", from->url);
     snprintf(v->public_url, sizeof v->public_url, "%s", from->public_url);
+    snprintf(v->data_center, sizeof v->data_center, "%s", from->data_center);
     numeric = is_numeric(v->addr.host);
     to->count++;
     return numeric;

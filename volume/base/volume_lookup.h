@@ -13,6 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "needle/label.h"
 #include "net/addr.h"
 #include "net/grpc/grpc.h"
 #include "net/sys/loop.h"
@@ -33,6 +34,7 @@ struct volume_location {
     struct addr addr;                  /* numeric host */
     char url[ADDR_TEXT_MAX];           /* as the master says it: host:port */
     char public_url[ADDR_TEXT_MAX];
+    char data_center[LABEL_MAX + 1];   /* "" if it is not known */
 };
 struct volume_locations {
     uint32_t count;

@@ -6,28 +6,19 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/queue.h>
 
 #include "needle/err.h"
 #include "net/sys/disk.h"
+#include "net/sys/guarded_call.h"
 #include "net/sys/mounts.h"
-#include "net/sys/thread.h"
 
-#define ID_NAME       "vol_dir.uuid"
-#define LOCK_NAME     "dfs.lock"
 #define VOLUME_SUFFIX ".dat"
 
 struct job {
     char path[PATH_MAX];
     const char *marker; /* static */
     struct dir_probe *result;
-    bool has_ended, is_abandoned; /* under the lock; a job that is abandoned frees itself */
-    LIST_ENTRY(job) link;
 };
-
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t ended = PTHREAD_COND_INITIALIZER;
-static LIST_HEAD(, job) abandoned = LIST_HEAD_INITIALIZER(abandoned);
 
 /* ---- the file calls ---- */
 
@@ -37,12 +28,13 @@ static int note_name(const char *name, void *arg)
     struct dir_probe *p = j->result;
     const char *suffix = strrchr(name, '.');
 
-    p->has_id_file |= strcmp(name, ID_NAME) == 0;
-    p->has_lock_file |= strcmp(name, LOCK_NAME) == 0;
+    p->has_id_file |= strcmp(name, LOCATION_UUID_NAME) == 0;
+    p->has_lock_file |= strcmp(name, LOCATION_LOCK_NAME) == 0;
+    p->has_volumes |= suffix != NULL && strcmp(suffix, VOLUME_SUFFIX) == 0;
     if (j->marker != NULL)
         p->is_used |= strcmp(name, j->marker) == 0;
     else
-        p->is_used |= p->has_id_file || (suffix != NULL && strcmp(suffix, VOLUME_SUFFIX) == 0);
+        p->is_used |= p->has_id_file || p->has_volumes;
     return 0;
 }
 
@@ -71,7 +63,7 @@ static void read_files(struct dir_probe *p, const char *dir)
     char path[PATH_MAX + sizeof DIR_LIST_NAME];
     int fd = -1;
 
-    (void)snprintf(path, sizeof path, "%s/" LOCK_NAME, dir);
+    (void)snprintf(path, sizeof path, "%s/" LOCATION_LOCK_NAME, dir);
     if (p->has_lock_file && disk_open(path, O_RDONLY, &fd) == DFS_EIO)
         p->error = EIO;
     disk_close(&fd);
@@ -81,8 +73,9 @@ static void read_files(struct dir_probe *p, const char *dir)
     (void)disk_read_file(path, DIR_LIST_BYTES_MAX, &p->list, &p->list_bytes);
 }
 
-static void examine(struct job *j)
+static void examine(void *arg)
 {
+    struct job *j = arg;
     struct dir_probe *p = j->result;
     struct stat st;
 
@@ -95,67 +88,18 @@ static void examine(struct job *j)
         read_files(p, j->path);
 }
 
-/* ---- the thread ---- */
+/* ---- the probe ---- */
 
-static void *job_main(void *arg)
+static void discard_job(void *arg)
 {
     struct job *j = arg;
 
-    examine(j);
-    pthread_mutex_lock(&lock);
-    j->has_ended = true;
-    if (j->is_abandoned) {
-        LIST_REMOVE(j, link);
-        dir_probe_free(j->result);
-        free(j);
-    }
-    pthread_cond_broadcast(&ended);
-    pthread_mutex_unlock(&lock);
-    return NULL;
-}
-
-static bool still_hangs(const char *path)
-{
-    const struct job *j;
-    bool hangs = false;
-
-    pthread_mutex_lock(&lock);
-    LIST_FOREACH (j, &abandoned, link)
-        hangs |= strcmp(j->path, path) == 0;
-    pthread_mutex_unlock(&lock);
-    return hangs;
-}
-
-/* Returns false if the job was abandoned. */
-static bool run_guarded(struct job *j)
-{
-    struct timespec deadline = thread_deadline(DIR_PROBE_TIMEOUT_S * 1000ull);
-    pthread_t thread;
-    int rc = 0;
-
-    if (thread_start(&thread, job_main, j) != 0) {
-        examine(j);
-        return true;
-    }
-    pthread_mutex_lock(&lock);
-    while (!j->has_ended && rc == 0)
-        rc = thread_wait(&ended, &lock, &deadline);
-    bool has_ended = j->has_ended;
-    j->is_abandoned = !has_ended;
-    if (!has_ended)
-        LIST_INSERT_HEAD(&abandoned, j, link);
-    pthread_mutex_unlock(&lock);
-    if (has_ended)
-        pthread_join(thread, NULL);
-    else
-        pthread_detach(thread);
-    return has_ended;
+    dir_probe_free(j->result);
+    free(j);
 }
 
 struct dir_probe *dir_probe_run(const char *path, const char *marker, bool is_guarded)
 {
-    if (still_hangs(path))
-        return dir_probe_of_hanging(path);
     struct dir_probe *result = calloc(1, sizeof *result);
     struct job *j = calloc(1, sizeof *j);
 
@@ -167,9 +111,12 @@ struct dir_probe *dir_probe_run(const char *path, const char *marker, bool is_gu
     (void)snprintf(j->path, sizeof j->path, "%s", path);
     j->marker = marker;
     j->result = result;
+    struct guarded_call call = {
+        .subject = path, .timeout_ms = DIR_PROBE_TIMEOUT_S * 1000ull, .run = examine, .discard = discard_job, .arg = j};
+
     if (!is_guarded)
         examine(j);
-    else if (!run_guarded(j))
+    else if (!guarded_call_run(&call))
         return dir_probe_of_hanging(path);
     free(j);
     return result;

@@ -11,6 +11,7 @@ struct dir_probe {
     bool can_be_created;   /* with ENOENT */
     bool parent_is_empty;  /* with ENOENT: the parent has no files, and is not a mount point */
     bool is_used;          /* it has the marker file, or without a marker an id or a volume */
+    bool has_volumes;      /* some file has the suffix of a volume */
     bool has_id_file;      /* vol_dir.uuid, which may be empty */
     bool has_lock_file;    /* dfs has opened it as a data directory */
     struct dir_record now; /* its paths and its uuid */

@@ -9,12 +9,14 @@
 #include <unistd.h>
 
 #include "needle/check.h"
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
 
 #define LOCAL_NAME_BYTES 16u
+#define CRC_TEXT_BYTES   9u
 #define OWN_DEVICE       "m"
 #define DISPLACED        "d"
 
@@ -37,10 +39,29 @@ static void put_text(struct text_buffer *file, const char *text)
     text_append(file, bytes_of(text, strlen(text) + 1));
 }
 
+static void format_crc(struct bytes contents, char out[CRC_TEXT_BYTES])
+{
+    (void)snprintf(out, CRC_TEXT_BYTES, "%08" PRIx32, crc32c(0, contents.p, contents.n));
+}
+
+/* Removes the checksum from the end.  Returns whether it is right. */
+static bool take_crc(struct bytes *file)
+{
+    char crc[CRC_TEXT_BYTES];
+
+    if (file->n < sizeof crc)
+        return false;
+    file->n -= sizeof crc;
+    format_crc(*file, crc);
+    return memcmp(file->p + file->n, crc, sizeof crc) == 0;
+}
+
 bool dir_list_decode(struct bytes file, struct dir_list *out)
 {
     char version[sizeof "4294967295"], *end;
 
+    if (!take_crc(&file))
+        return false;
     if (!take_text(&file, version, sizeof version) || !take_text(&file, out->state_uuid, sizeof out->state_uuid) ||
         !take_text(&file, out->state_listed, sizeof out->state_listed))
         return false;
@@ -79,6 +100,16 @@ void dir_record_encode(struct text_buffer *file, const struct dir_record *r)
     put_text(file, r->type);
     put_text(file, r->limits);
     text_printf(file, "%s%s%c", r->has_own_device ? OWN_DEVICE : "", r->is_displaced ? DISPLACED : "", '\0');
+}
+
+void dir_list_finish(struct text_buffer *file)
+{
+    char crc[CRC_TEXT_BYTES];
+
+    if (file->failed)
+        return;
+    format_crc(bytes_of(file->data, file->len), crc);
+    put_text(file, crc);
 }
 
 /* ---- the fields ---- */
@@ -217,6 +248,7 @@ void dir_record_save_local(const struct dir_record *r)
     }
     dir_list_encode(&file, 0, "", "");
     dir_record_encode(&file, r);
+    dir_list_finish(&file);
     if (!file.failed && !has_contents(path, &file)) {
         make_parents(path);
         int rc = disk_replace_file(path, file.data, file.len);

@@ -4,7 +4,7 @@
  * The list of all records is stored as dfs.directories in each data directory.  The record of a directory on a mounted disk is also
  * stored on the system disk, because a daemon may have no other disk.  Both files consist of texts that each end with a NUL: the
  * list's version in decimal, the uuid of the data directory that holds the master's state, the master's directory as in the
- * options, and then the fields of each record in the order of the struct.  Any thread. */
+ * options, the fields of each record in the order of the struct, and the CRC-32C of all that in hexadecimal.  Any thread. */
 #ifndef DFS_VOLUME_DISKS_DIR_RECORD_H
 #define DFS_VOLUME_DISKS_DIR_RECORD_H
 
@@ -40,9 +40,10 @@ struct dir_list {
 bool dir_list_decode(struct bytes file, struct dir_list *out);
 /* Takes the next record from dir_list.records.  Returns false at their end, and at one that is corrupt.  Pure. */
 bool dir_record_next(struct bytes *records, struct dir_record *out);
-/* Append the beginning of a file, and a record.  Pure. */
+/* Append the beginning of a file, a record, and the end.  Pure. */
 void dir_list_encode(struct text_buffer *file, uint64_t version, const char *state_uuid, const char *state_listed);
 void dir_record_encode(struct text_buffer *file, const struct dir_record *r);
+void dir_list_finish(struct text_buffer *file);
 
 /* Sets the three paths and has_own_device to what is true of `path` now.  It need not exist.  Blocks. */
 void dir_record_locate(struct dir_record *r, const char *path);

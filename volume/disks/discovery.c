@@ -8,15 +8,11 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/disk.h"
 #include "net/sys/mounts.h"
 
 #define FOREACH_DIR(w, d) for (__typeof__ (&(d)->dirs[0])(w) = (d)->dirs; (w) < (d)->dirs + (d)->count; (w)++)
 #define INDEXES_TYPE      "dfs-indexes"
-
-static bool holds_volumes(const struct wanted_dir *w)
-{
-    return w->role == ROLE_OF_DATA || w->role == ROLE_OF_JOURNAL;
-}
 
 static bool holds_state(const struct wanted_dir *w)
 {
@@ -90,6 +86,31 @@ static void find_records(struct discovery *d)
         d->version = list.version;
         memcpy(d->state_uuid, list.state_uuid, sizeof d->state_uuid);
     }
+}
+
+/* A list that lacks the path of its own directory was copied from another server, whose state must not be used. */
+bool discovery_last_list(const struct discovery *d, struct dir_list *out)
+{
+    struct dir_record own;
+    struct dir_list list;
+    bool has_list = false;
+
+    FOREACH_DIR (w, d) {
+        if (!wanted_dir_holds_volumes(w) || !list_of(w->probe, &list) || !find_in_list(list, w->probe->now.listed, &own))
+            continue;
+        if (!has_list || list.version > out->version)
+            *out = list;
+        has_list = true;
+    }
+    return has_list;
+}
+
+bool discovery_lists_data_dir(const struct discovery *d, const char *listed)
+{
+    FOREACH_DIR (w, d)
+        if (wanted_dir_holds_volumes(w) && strcmp(w->probe->now.listed, listed) == 0)
+            return true;
+    return false;
 }
 
 /* ---- disks that are missing ---- */
@@ -182,7 +203,7 @@ static void check_presence(const struct discovery *d, struct wanted_dir *w)
         return;
     if (holds_state(w) && (p->error == EACCES || p->error == ELOOP))
         return;
-    if (p->error == ENOENT && (!holds_volumes(w) || may_be_created(d, w)))
+    if (p->error == ENOENT && (!wanted_dir_holds_volumes(w) || may_be_created(d, w)))
         return;
     FOREACH_DIR (other, d)
         serves_others |= other->role == ROLE_OF_DATA && other->found->is_used && other->found->error == 0;
@@ -214,12 +235,12 @@ static int search_other_disks(const struct discovery *d, struct wanted_dir *w)
         bool is_readable = other->probe->error == 0 || other->probe->error == ENOENT;
 
         if (!is_readable || mount_point[0] == '\0' || strcmp(mount_point, w->probe->now.mount_point) == 0 ||
-            !dir_record_path(mount_point, below, path) || (holds_volumes(w) && is_listed(d, path)))
+            !dir_record_path(mount_point, below, path) || (wanted_dir_holds_volumes(w) && is_listed(d, path)))
             continue;
         struct dir_probe *p = dir_probe_run(path, w->marker, d->is_guarded);
         if (p == NULL)
             return DFS_ENOMEM;
-        bool is_other = holds_volumes(w) && w->has_record && !has_uuid(p, w->record.uuid);
+        bool is_other = wanted_dir_holds_volumes(w) && w->has_record && !has_uuid(p, w->record.uuid);
         if (p->error == 0 && !is_other && (p->is_used || w->role == ROLE_OF_INDEXES)) {
             w->elsewhere = p;
             return 0;
@@ -279,10 +300,10 @@ static void take_any_listed_path(struct discovery *d, struct wanted_dir *w)
 static void match_volume_dirs(struct discovery *d)
 {
     FOREACH_DIR (w, d)
-        if (holds_volumes(w) && w->has_record && has_uuid(w->probe, w->record.uuid))
+        if (wanted_dir_holds_volumes(w) && w->has_record && has_uuid(w->probe, w->record.uuid))
             take_listed_path(w, w);
     FOREACH_DIR (w, d)
-        if (holds_volumes(w) && w->has_record && w->found == NULL)
+        if (wanted_dir_holds_volumes(w) && w->has_record && w->found == NULL)
             follow_to_listed_path(d, w);
     FOREACH_DIR (w, d) {
         if (holds_state(w) || w->found != NULL || w->is_claimed)
@@ -401,6 +422,61 @@ static int find_state_dir(struct discovery *d, struct wanted_dir *w)
     return rc;
 }
 
+/* ---- a forgotten -master.dir ---- */
+
+/* A master does not begin with an empty state while the one that it last used exists.  That may be in a data directory
+ * that was the first, and has left -dir. */
+static int recall_master_dir(const struct discovery *d, struct wanted_dir *w)
+{
+    struct dir_list last;
+
+    if (!w->is_default || w->probe->is_used || !discovery_last_list(d, &last))
+        return 0;
+    if (last.state_listed[0] == '\0' || strcmp(last.state_listed, w->probe->now.listed) == 0)
+        return 0;
+    if (discovery_lists_data_dir(d, last.state_listed)) /* find_state_dir() looks there */
+        return 0;
+    struct dir_probe *p = dir_probe_run(last.state_listed, w->marker, true);
+    if (p == NULL)
+        return DFS_ENOMEM;
+    if (!p->is_used) {
+        dir_probe_free(p);
+        return 0;
+    }
+    dir_probe_free(w->probe);
+    w->probe = p;
+    w->listed = p->now.listed;
+    w->is_default = false;
+    w->is_forgotten = true;
+    return 0;
+}
+
+/* ---- a missing -dir.idx ---- */
+
+static int check_has_index(const char *name, void *dir)
+{
+    char path[PATH_MAX + NAME_MAX + 1];
+    const char *suffix = strrchr(name, '.');
+    struct stat st;
+
+    if (suffix == NULL || strcmp(suffix, ".dat") != 0)
+        return 0;
+    (void)snprintf(path, sizeof path, "%s/%.*s.idx", (const char *)dir, (int)(suffix - name), name);
+    return disk_stat(path, &st);
+}
+
+/* The volumes of a directory that is missing may return at any time. */
+static bool may_lack_index(struct discovery *d)
+{
+    FOREACH_DIR (w, d) {
+        if (w->role != ROLE_OF_DATA)
+            continue;
+        if (wanted_dir_is_missing(w) || (w->found->is_used && disk_list(w->path, check_has_index, w->path) != 0))
+            return true;
+    }
+    return false;
+}
+
 /* ---- all of them ---- */
 
 /* A directory in a data directory may have a disk of its own.  It is then not looked for in the other data directories. */
@@ -416,10 +492,11 @@ static int probe_dir(struct discovery *d, struct wanted_dir *w, const char *hang
         dir_probe_free(w->probe);
         w->probe = dir_probe_run(w->listed, w->marker, d->is_guarded);
     }
-    if (w->probe == NULL)
+    if (w->probe == NULL || recall_master_dir(d, w) != 0)
         return DFS_ENOMEM;
+    if (w->is_forgotten)
+        around = data_dir_around(d, w);
     w->is_in_data_dir = around != NULL && strcmp(around->probe->now.mount_point, w->probe->now.mount_point) == 0;
-    d->was_opened |= w->role == ROLE_OF_DATA && w->probe->has_lock_file;
     return 0;
 }
 
@@ -427,7 +504,9 @@ static int probe_dir(struct discovery *d, struct wanted_dir *w, const char *hang
 static void update_record(const struct discovery *d, struct wanted_dir *w)
 {
     bool is_displaced = w->found != w->probe;
+    bool had_id = wanted_dir_holds_volumes(w) && w->has_record && w->record.uuid[0] != '\0';
 
+    w->is_emptied = had_id && !wanted_dir_is_missing(w) && is_blank(w->found);
     if (w->is_in_data_dir) {
         w->has_record = false;
     } else if (w->has_record && (is_displaced || wanted_dir_is_missing(w))) {
@@ -444,13 +523,13 @@ static void update_record(const struct discovery *d, struct wanted_dir *w)
 
 int discovery_run(struct discovery *d, const char *hanging)
 {
-    d->is_guarded = d->count > 1 && holds_volumes(&d->dirs[1]);
+    d->is_guarded = d->count > 1 && wanted_dir_holds_volumes(&d->dirs[1]);
     FOREACH_DIR (w, d)
         if (probe_dir(d, w, hanging) != 0)
             return DFS_ENOMEM;
     find_records(d);
     FOREACH_DIR (w, d)
-        if (holds_volumes(w) && is_blank(w->probe) && search_other_disks(d, w) != 0)
+        if (wanted_dir_holds_volumes(w) && is_blank(w->probe) && search_other_disks(d, w) != 0)
             return DFS_ENOMEM;
     find_records(d); /* the directories that were found elsewhere have lists too */
     match_volume_dirs(d);
@@ -463,6 +542,9 @@ int discovery_run(struct discovery *d, const char *hanging)
     FOREACH_DIR (w, d)
         if (holds_state(w) && find_state_dir(d, w) != 0)
             return DFS_ENOMEM;
+    FOREACH_DIR (w, d)
+        if (w->role == ROLE_OF_INDEXES && wanted_dir_is_missing(w))
+            d->needs_indexes = may_lack_index(d);
     FOREACH_DIR (w, d)
         update_record(d, w);
     return 0;
@@ -488,7 +570,7 @@ struct wanted_dir *discovery_add(struct discovery *d, enum dir_role role, const 
 
 struct wanted_dir *discovery_add_volumes(struct discovery *d, const struct dir_spec *spec)
 {
-    CHECK(d->count == 0 || holds_volumes(&d->dirs[d->count - 1]));
+    CHECK(d->count == 0 || wanted_dir_holds_volumes(&d->dirs[d->count - 1]));
     struct wanted_dir *w =
         discovery_add(d, disk_type_is_journal(spec->disk_type) ? ROLE_OF_JOURNAL : ROLE_OF_DATA, spec->path, NULL);
 

@@ -18,12 +18,15 @@ struct wanted_dir {
     enum dir_role role;
     const char *listed; /* as in the options */
     const char *marker; /* the file by which the directory of a master or a gateway is recognized */
+    bool is_default;    /* no option names it: it is the master's, and `listed` is the first data directory */
 
     /* the result */
     char path[PATH_MAX];           /* where it is, or is expected */
     char why_missing[DIR_WHY_MAX]; /* "" unless the path must not be used; a clause without a full stop */
     atomic_bool has_returned;      /* a master or a gateway has started late, so why_missing no longer holds */
     bool is_in_data_dir;           /* it holds state, and moves with a data directory */
+    bool is_forgotten;             /* `listed` has become the -master.dir of the previous start, which the options now lack */
+    bool is_emptied;               /* it held volumes at the previous start, and begins as a new directory */
     bool has_record;
     struct dir_record record; /* the one to be stored, except for the uuid of a new directory */
 
@@ -41,7 +44,7 @@ struct discovery {
     uint32_t count;
     bool is_guarded;                 /* the daemon could do without one disk, so none may keep it waiting */
     bool has_moves;                  /* a directory is not where its record says */
-    bool was_opened;                 /* dfs has used one of the data directories */
+    bool needs_indexes;              /* -dir.idx is missing, and may have the index of a volume */
     uint64_t version;                /* the highest of all lists */
     char state_uuid[STORE_UUID_MAX]; /* of the data directory that held the master's state; "" if that is unknown */
 };
@@ -53,8 +56,17 @@ struct wanted_dir *discovery_add_volumes(struct discovery *d, const struct dir_s
 struct wanted_dir *discovery_add(struct discovery *d, enum dir_role role, const char *listed, const char *marker);
 /* Sets the result of each directory.  `hanging` is a listed path that is not to be touched, or NULL.  DFS_ENOMEM. */
 int discovery_run(struct discovery *d, const char *hanging);
+/* Finds the latest list that this daemon has stored.  Returns whether there is one.  It is valid until discovery_free(). */
+bool discovery_last_list(const struct discovery *d, struct dir_list *out);
+/* Whether the options name a directory for volumes with that path, in the form of dir_record.listed. */
+bool discovery_lists_data_dir(const struct discovery *d, const char *listed);
 /* NULL is allowed. */
 void discovery_free(struct discovery *d);
+
+static inline bool wanted_dir_holds_volumes(const struct wanted_dir *w)
+{
+    return w->role == ROLE_OF_DATA || w->role == ROLE_OF_JOURNAL;
+}
 
 static inline bool wanted_dir_is_missing(const struct wanted_dir *w)
 {

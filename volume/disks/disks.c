@@ -9,14 +9,16 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cluster/uuid.h"
+#include "net/health/dir_history.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
+#include "net/text/jsonw.h"
 #include "volume/base/node.h"
 #include "volume/disks/slots.h"
 
 #define WATCH_EVERY_MS 1000u
-#define SAVE_AGAIN_MS 60000u
+#define SAVE_AGAIN_MS  60000u
 
 /* ---- watching ---- */
 
@@ -65,6 +67,42 @@ bool disks_is_missing(struct disks *d, uint32_t index, char why[DIR_WHY_MAX])
 const struct discovery *disks_discovery(const struct disks *d)
 {
     return d->discovery;
+}
+
+void disks_read_history(struct disks *d, struct store *store)
+{
+    d->journal_dir_count = store_read_journal_dir_ids(store, d->journal_dir_ids);
+    unlisted_dirs_find(d);
+}
+
+static void put_unlisted(const struct disks *d, struct jsonw *w)
+{
+    jsonw_put_array(w, DIR_HISTORY_UNLISTED);
+    for (const struct unlisted_dir *u = d->unlisted; u != NULL; u = u->next) {
+        if (atomic_load(&u->is_listed_again))
+            continue;
+        jsonw_object(w);
+        jsonw_put_str(w, DIR_HISTORY_ID, u->record.uuid);
+        jsonw_put_str(w, DIR_HISTORY_PATH, u->record.listed);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+}
+
+void disks_put_history(const struct disks *d, struct jsonw *w)
+{
+    jsonw_key(w, DIR_HISTORY_JOURNAL_IDS);
+    jsonw_array(w);
+    for (uint32_t i = 0; i < d->journal_dir_count; i++)
+        jsonw_string(w, bytes_str(d->journal_dir_ids[i]));
+    jsonw_array_end(w);
+    jsonw_key(w, DIR_HISTORY_EMPTIED);
+    jsonw_array(w);
+    for (uint32_t i = 0; d->discovery != NULL && i < d->discovery->count; i++)
+        if (d->discovery->dirs[i].is_emptied)
+            jsonw_string(w, bytes_str(d->discovery->dirs[i].path));
+    jsonw_array_end(w);
+    put_unlisted(d, w);
 }
 
 /* ---- lifecycle ---- */
@@ -193,6 +231,7 @@ void disks_free(struct disks *d)
     loop_timer_release(&d->timer);
     for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
         free(d->replacements[i]);
+    unlisted_dirs_free(d);
     pthread_mutex_destroy(&d->lock);
     free(d);
 }

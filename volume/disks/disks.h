@@ -9,6 +9,7 @@
 
 struct discovery;
 struct disks;
+struct jsonw;
 
 /* All of it is borrowed until disks_free(). */
 struct disks_deps {
@@ -41,6 +42,10 @@ bool disks_is_missing(struct disks *d, uint32_t index, char why[DIR_WHY_MAX]);
 
 /* Returns what the start has found, or NULL.  Any thread. */
 const struct discovery *disks_discovery(const struct disks *d);
+/* Adds the members of net/health/dir_history.h to an open object.  Any thread. */
+void disks_put_history(const struct disks *d, struct jsonw *w);
+/* Reads what that needs from the open store.  Call it once, before the first report.  Blocks. */
+void disks_read_history(struct disks *d, struct store *store);
 
 /* volume_server_reload_dirs(). */
 void disks_reload(struct disks *d, struct dir_reload *r);

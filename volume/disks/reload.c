@@ -6,7 +6,6 @@
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/health/findings.h"
-#include "net/sys/disk.h"
 #include "net/sys/mounts.h"
 #include "volume/base/node.h"
 #include "volume/disks/slots.h"
@@ -181,38 +180,6 @@ static int choose_slot(struct plan *p, uint32_t n)
 
 /* ---- the changes ---- */
 
-/* Opening a directory creates these. */
-static const char *const first_files[] = {"vol_dir.uuid", "dfs.lock"};
-
-static const char *first_file(const char *dir, size_t number, char out[PATH_MAX])
-{
-    (void)snprintf(out, PATH_MAX, "%s/%s", dir, first_files[number]);
-    return out;
-}
-
-/* Directories that are not going to be used are closed again, and left as they were. */
-static int open_all(struct plan *p, struct disk_location **opened)
-{
-    bool is_new[STORE_LOCATIONS_MAX][ARRAY_LEN(first_files)] = {{false}};
-    char path[PATH_MAX];
-    struct stat st;
-
-    for (uint32_t i = 0; i < p->added_count; i++)
-        for (size_t k = 0; k < ARRAY_LEN(first_files); k++)
-            is_new[i][k] = disk_stat(first_file(p->added[i].path, k, path), &st) == DFS_ENOTFOUND;
-    int rc = slots_open(p->disks, p->added, p->added_count, opened, p->request->why);
-    if (rc == 0 && !p->request->is_dry_run)
-        return 0;
-    for (uint32_t i = 0; i < p->added_count; i++) {
-        for (size_t k = 0; k < ARRAY_LEN(first_files); k++)
-            if (is_new[i][k])
-                (void)disk_unlink(first_file(p->added[i].path, k, path));
-        if (rc == 0)
-            store_dir_discard(opened[i]);
-    }
-    return rc;
-}
-
 static int add(struct plan *p, uint32_t n, struct disk_location *loc)
 {
     struct slot *slot = &p->disks->slots[p->added_slots[n]];
@@ -229,9 +196,12 @@ static int add_all(struct plan *p)
 
     for (uint32_t i = 0; rc == 0 && i < p->added_count; i++)
         rc = choose_slot(p, i);
-    if (rc == 0)
-        rc = open_all(p, opened);
-    if (rc != 0 || p->request->is_dry_run)
+    if (rc != 0)
+        return rc;
+    if (p->request->is_dry_run)
+        return slots_check(p->disks, p->added, p->added_count, p->request->why);
+    rc = slots_open(p->disks, p->added, p->added_count, opened, p->request->why);
+    if (rc != 0)
         return rc;
     for (uint32_t i = 0; i < p->added_count; i++) {
         if (rc == 0)

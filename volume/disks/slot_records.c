@@ -5,6 +5,7 @@
 
 #include "needle/err.h"
 #include "net/sys/disk.h"
+#include "net/sys/log.h"
 #include "net/sys/mounts.h"
 #include "volume/disks/slots.h"
 #include "volume/engine/store_health.h"
@@ -22,6 +23,7 @@ void slot_note_opened(struct disks *d, uint32_t index, const struct dir_spec *sp
     }
     (void)snprintf(slot->record.uuid, sizeof slot->record.uuid, "%s", dir.uuid);
     slot->has_record = true;
+    unlisted_dirs_note_opened(d, &slot->record);
 }
 
 /* ---- the list ---- */
@@ -31,7 +33,7 @@ struct list_builder {
     const char *state_uuid, *state_listed;
     const struct dir_record *first;
     uint32_t volume_dirs;
-    bool has_several_disks, has_journal_dir;
+    bool has_several_disks, has_journal_dir, has_master_dir;
 };
 
 static void add_record(struct list_builder *b, const struct dir_record *r)
@@ -63,10 +65,18 @@ static void build_list(struct list_builder *b, const struct disks *d)
     for (uint32_t i = 0; i < store_location_count(d->deps.store); i++)
         add_slot(b, d, i);
     for (const struct wanted_dir *w = d->discovery->dirs; w < d->discovery->dirs + d->discovery->count; w++) {
-        if (w->role == ROLE_OF_MASTER)
+        if (w->role == ROLE_OF_MASTER) {
             b->state_listed = w->probe->now.listed;
+            b->has_master_dir = !w->is_default;
+        }
         if (w->has_record && w->role != ROLE_OF_DATA && (w->role != ROLE_OF_JOURNAL || !b->has_journal_dir))
             add_record(b, &w->record);
+    }
+    for (const struct unlisted_dir *u = d->unlisted; u != NULL; u = u->next) {
+        if (atomic_load(&u->is_listed_again))
+            continue;
+        b->volume_dirs++;
+        add_record(b, &u->record);
     }
 }
 
@@ -88,6 +98,13 @@ static bool is_same_list(struct bytes a, struct bytes b)
            strcmp(x.state_listed, y.state_listed) == 0 && bytes_eq(x.records, y.records);
 }
 
+static bool is_intact(struct bytes file)
+{
+    struct dir_list list;
+
+    return dir_list_decode(file, &list);
+}
+
 static void run_write(void *arg)
 {
     struct list_write *w = arg;
@@ -98,6 +115,8 @@ static void run_write(void *arg)
     int rc = disk_read_file(path, DIR_LIST_BYTES_MAX, &stored, &n);
     bool is_current = rc == 0 && is_same_list(bytes_of(stored, n), bytes_of(w->file.data, w->file.len));
 
+    if (rc == DFS_ETOOBIG || (rc == 0 && !is_intact(bytes_of(stored, n))))
+        log_warning("'%s' is damaged, so it was ignored, and is replaced; check its disk (dmesg, smartctl)", path);
     free(stored);
     w->rc = 0;
     if (is_current || (rc == DFS_ENOTFOUND && w->file.len == 0))
@@ -112,15 +131,16 @@ static void end_write(void *arg)
     text_release(&((struct list_write *)arg)->file);
 }
 
-/* A server with one directory and no other disk has nothing that a list could tell it. */
+/* A server with one directory, no other disk and no -master.dir has nothing that a list could tell it. */
 static bool save_in(struct disks *d, uint32_t index, const char *dir, const struct list_builder *b)
 {
     static const struct disk_job job = {.run = run_write, .release = end_write, .arg_bytes = sizeof(struct list_write)};
     struct list_write w = {.store = d->deps.store, .index = index, .dir = dir, .rc = DFS_ENOMEM};
 
-    if (b->volume_dirs > 1 || b->has_several_disks) {
+    if (b->volume_dirs > 1 || b->has_several_disks || b->has_master_dir) {
         dir_list_encode(&w.file, d->list_version, b->state_uuid, b->state_listed);
         text_append(&w.file, bytes_of(b->records.data, b->records.len));
+        dir_list_finish(&w.file);
     }
     if (!w.file.failed && !b->records.failed && !store_run_on_disk(d->deps.store, index, &job, &w))
         return false;

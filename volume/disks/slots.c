@@ -14,6 +14,7 @@
 #include "volume/base/fence.h"
 #include "volume/base/node.h"
 #include "volume/engine/location/location_journal_dir.h"
+#include "volume/engine/location/location_preview.h"
 #include "volume/engine/location/location_returned.h"
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/maintenance/auto_vacuum.h"
@@ -71,10 +72,8 @@ static int check_mounted(struct disks *d, const struct dir_spec *spec, char why[
     return 0;
 }
 
-int slots_open(struct disks *d, const struct dir_spec *specs, uint32_t count, struct disk_location **out, char why[DIR_WHY_MAX])
+static int check_paths(struct disks *d, const struct dir_spec *specs, uint32_t count, char why[DIR_WHY_MAX])
 {
-    struct fencing_token known = fence_known(d->deps.fence);
-
     for (uint32_t i = 0; i < count; i++) {
         int rc = check_mounted(d, &specs[i], why);
 
@@ -84,7 +83,23 @@ int slots_open(struct disks *d, const struct dir_spec *specs, uint32_t count, st
     for (uint32_t i = 0; i < count; i++)
         if (is_being_restored(specs[i].path))
             return dir_fail(why, DFS_EBUSY, "`dfs restore` has not finished in '%s': run it again", specs[i].path);
-    return store_dirs_open(d->deps.store, specs, count, known.cluster_id, out, why);
+    return 0;
+}
+
+int slots_open(struct disks *d, const struct dir_spec *specs, uint32_t count, struct disk_location **out, char why[DIR_WHY_MAX])
+{
+    struct fencing_token known = fence_known(d->deps.fence);
+    int rc = check_paths(d, specs, count, why);
+
+    return rc != 0 ? rc : store_dirs_open(d->deps.store, specs, count, known.cluster_id, out, why);
+}
+
+int slots_check(struct disks *d, const struct dir_spec *specs, uint32_t count, char why[DIR_WHY_MAX])
+{
+    struct fencing_token known = fence_known(d->deps.fence);
+    int rc = check_paths(d, specs, count, why);
+
+    return rc != 0 ? rc : store_dirs_check(d->deps.store, specs, count, known.cluster_id, why);
 }
 
 /* The replica sets come first, because they decide whether a volume may be served.  The masters must know the directory before

@@ -9,16 +9,24 @@
 #include "volume/disks/discovery.h"
 #include "volume/disks/disks.h"
 #include "volume/disks/replacements.h"
+#include "volume/engine/location/location_journal_dir.h"
 #include "volume/holder/holder.h"
 
 struct slot {
-    char mount_point[PATH_MAX]; /* of the directory when it was opened; "" if that is unknown */
-    uint32_t max_volumes;       /* as given */
-    char waits_for[DIR_WHY_MAX]; /* why the new disk of a replacement is not in use yet */
+    char mount_point[PATH_MAX];    /* of the directory when it was opened; "" if that is unknown */
+    uint32_t max_volumes;          /* as given */
+    char waits_for[DIR_WHY_MAX];   /* why the new disk of a replacement is not in use yet */
     char why_missing[DIR_WHY_MAX]; /* the same for disks_is_missing(), under disks.lock; "" unless it was missing at the start */
     const char *listed;            /* as in the options, if the start has found the directory at another path; else NULL */
     struct dir_record record;
     bool has_record;
+};
+
+/* A data directory of an earlier start that still has volumes, and that -dir does not name.  Any thread may read it. */
+struct unlisted_dir {
+    struct unlisted_dir *next;
+    struct dir_record record;
+    atomic_bool is_listed_again; /* by a reload; the rest is constant after the start */
 };
 
 struct disks {
@@ -26,14 +34,17 @@ struct disks {
     const struct discovery *discovery; /* may be NULL */
     uint64_t list_version;             /* of dfs.directories */
     struct slot slots[STORE_LOCATIONS_MAX];
-    struct replacement *replacements[STORE_LOCATIONS_MAX]; /* by slot; NULL = none is pending */
-    bool unsaved;                                          /* some directory has an outdated list of them, or of the records */
-    uint64_t save_again_ms;                                /* when the list is written next, if so */
-    char state_dirs[VOLUME_STATE_DIRS][PATH_MAX];          /* volume_options.state_dirs, resolved if they existed */
+    struct replacement *replacements[STORE_LOCATIONS_MAX];     /* by slot; NULL = none is pending */
+    bool unsaved;                                              /* some directory has an outdated list of them, or of the records */
+    uint64_t save_again_ms;                                    /* when the list is written next, if so */
+    char state_dirs[VOLUME_STATE_DIRS][PATH_MAX];              /* volume_options.state_dirs, resolved if they existed */
+    char journal_dir_ids[JOURNAL_DIR_IDS_MAX][STORE_UUID_MAX]; /* these two are constant after the start */
+    uint32_t journal_dir_count;
+    struct unlisted_dir *unlisted;
 
     pthread_mutex_t lock; /* protects `pool` and slot.why_missing; any thread */
     struct work_pool *pool;
-    atomic_bool watching; /* there is work for `watch` */
+    atomic_bool watching;    /* there is work for `watch` */
     struct loop_timer timer; /* these two: control loop */
     struct work watch;
 };
@@ -43,6 +54,8 @@ bool slots_submit(struct disks *d, struct work *w);
 
 /* store_dirs_open(), after checking that the disks are mounted. */
 int slots_open(struct disks *d, const struct dir_spec *specs, uint32_t count, struct disk_location **out, char why[DIR_WHY_MAX]);
+/* The same with store_dirs_check(), so that nothing is written. */
+int slots_check(struct disks *d, const struct dir_spec *specs, uint32_t count, char why[DIR_WHY_MAX]);
 /* Puts an open directory into a slot and into use, and tells all parts of the server.  Takes ownership of loc. */
 int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const struct dir_spec *spec, char why[DIR_WHY_MAX]);
 
@@ -75,5 +88,13 @@ int slot_complete_replacement(struct disks *d, uint32_t index, bool old_disk);
 void slot_note_opened(struct disks *d, uint32_t index, const struct dir_spec *spec);
 /* Stores the records wherever they have changed.  Returns false if a directory could not be written. */
 bool slots_save_records(struct disks *d);
+
+/* ---- unlisted_dirs.c ---- */
+/* Sets disks.unlisted at the start, before the records are stored again.  Blocks. */
+void unlisted_dirs_find(struct disks *d);
+/* A directory that has been opened is no longer unlisted, and neither is its path. */
+void unlisted_dirs_note_opened(struct disks *d, const struct dir_record *opened);
+/* Call it when no other thread reads them. */
+void unlisted_dirs_free(struct disks *d);
 
 #endif

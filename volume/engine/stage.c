@@ -746,6 +746,16 @@ int stage_finish(struct stage *s)
     return 0;
 }
 
+void stage_note_stored(struct stage *s)
+{
+    return_admission(s);
+}
+
+bool stage_waits_for_memory(const struct stage *s)
+{
+    return s->chunk_asked;
+}
+
 /* ---- reading it back ---- */
 
 static int other_bytes(const struct stage *s)

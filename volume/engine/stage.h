@@ -51,6 +51,10 @@ struct bytes stage_piece(const struct stage *s, size_t i);
 /* The content is complete.  Not before every spill is done and the body let in: DFS_EAGAIN then, and on_ready, and call again.
  * DFS_ENOSPC, DFS_EIO: a spill failed. */
 int stage_finish(struct stage *s);
+/* The content is in its volume, and the stage is kept only for others to read.  Lets further uploads in, as stage_free() does. */
+void stage_note_stored(struct stage *s);
+/* Whether it waits for a chunk that other uploads hold. */
+bool stage_waits_for_memory(const struct stage *s);
 /* The content from its first byte to its last, as it came: what comes back from a file is held against the CRC of what went into
  * it, and DFS_EIO is said with the last byte when it is not the same.  So a reader may rely on the bytes when it has read all of
  * them, and not before.  After stage_finish(); any thread that may block. */

@@ -13,6 +13,7 @@
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
+#include "volume/engine/store_slots.h"
 #include "volume/engine/trash/intake.h"
 #include "volume/engine/volume_remove.h"
 #include "volume/engine/volume_vif.h"
@@ -461,6 +462,52 @@ int store_expire_volume(struct store *s, uint32_t volume_id, struct expiry_terms
     if (rc != 0 || !apply)
         return rc;
     return close_and_delete(s, volume_id, (struct closing){.may = has_expired, .arg = &terms, .remove = true, .to_trash = true});
+}
+
+static int check_empty(struct volume *v, uint64_t quiet_s)
+{
+    const unsigned harmless = VOLUME_SEALED | VOLUME_DISK_LOW | VOLUME_CLOSING;
+    int64_t written_s = atomic_load(&v->last_modified_mono_s);
+    struct volume_info info;
+
+    volume_info_get(v, &info);
+    if ((info.no_write & ~harmless) != 0 || info.role != COLLECTION_USER || info.shard_set != 0 || atomic_load(&v->in_move) ||
+        digest_state_guard(v->digest_state).backfilling)
+        return DFS_EBUSY;
+    uint64_t age_s = (uint64_t)((int64_t)(clock_mono_ms() / 1000) - written_s);
+
+    return info.live_count == 0 && age_s >= quiet_s ? 0 : DFS_EEXIST;
+}
+
+static bool is_still_empty(struct volume *v, void *arg)
+{
+    const uint64_t *quiet_s = arg;
+
+    return check_empty(v, *quiet_s) == 0;
+}
+
+int store_remove_empty(struct store *s, uint32_t volume_id, uint64_t quiet_s, bool apply)
+{
+    struct volume *v = store_get(s, volume_id);
+    struct volume_info info;
+
+    if (v == NULL)
+        return DFS_ENOVOLUME;
+    volume_info_get(v, &info);
+    int rc = check_empty(v, quiet_s);
+
+    volume_unref(v);
+    if (rc != 0 || !apply)
+        return rc;
+    /* A write that comes after the check is younger than quiet_s, so a volume that was never written has nothing to undelete. */
+    struct closing closing = {.may = is_still_empty, .arg = &quiet_s, .remove = true, .to_trash = volume_is_emptied(&info)};
+
+    return close_and_delete(s, volume_id, closing);
+}
+
+bool store_empty_takes_slot(struct store *s, const struct volume_info *v)
+{
+    return !volume_is_emptied(v) || disk_location_counts_emptied(s->locations[v->location_index]);
 }
 
 int store_delete_volume(struct store *s, uint32_t volume_id, bool only_empty)

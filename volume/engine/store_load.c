@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/open_files.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 
@@ -41,6 +42,15 @@ static int volumes_to_load(struct disk_location *loc, struct volume ***out, uint
     return 0;
 }
 
+static int load_within_limit(struct volume *v)
+{
+    if (open_files_admit_volume(v->location->store, v->location->dir))
+        return volume_load(v);
+    atomic_store(&v->lacks_descriptors, true);
+    volume_set_no_write(v, VOLUME_BROKEN, "'%s.dat' is not opened: too many open files", v->base);
+    return DFS_ENOFILES;
+}
+
 static void load_all(struct disk_location *loc)
 {
     struct volume **list;
@@ -54,7 +64,7 @@ static void load_all(struct disk_location *loc)
     }
     atomic_store(&loc->to_load, count);
     for (uint32_t i = 0; i < count; i++) {
-        if (!atomic_load(&loc->shared->stopping) && !disk_location_is_released(loc) && volume_load(list[i]) != 0)
+        if (!atomic_load(&loc->shared->stopping) && !disk_location_is_released(loc) && load_within_limit(list[i]) != 0)
             broken++; /* the reason is in the log; the other volumes are still opened */
         rows += atomic_load_explicit(&list[i]->idx_rows_replayed, memory_order_relaxed);
         atomic_fetch_add(&loc->loaded, 1);

@@ -9,10 +9,12 @@
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_slots.h"
 
 /* An index checkpoint is made after so many new bytes, or so long after the first of them. */
 #define CHECKPOINT_BYTES ((uint64_t)64 << 20)
@@ -189,6 +191,22 @@ static void count_coded(struct disk_location *loc, struct volume *const *list, u
     atomic_store(&loc->shards->reencode_bytes, largest_bytes);
 }
 
+static void count_emptied(struct disk_location *loc, struct volume *const *list, uint32_t count)
+{
+    uint32_t emptied = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        struct volume_info info;
+
+        volume_info_get(list[i], &info);
+        emptied += (info.no_write & (VOLUME_LOADING | VOLUME_BROKEN)) == 0 && volume_is_emptied(&info);
+    }
+    uint32_t before = atomic_exchange(&loc->emptied_count, emptied);
+
+    if (emptied != before && loc->max_volumes_auto)
+        shared_changed(loc->shared);
+}
+
 static void maintain_volumes(struct disk_location *loc)
 {
     uint64_t now_s = cluster_clock_expiry_s(), look_until_ms = clock_mono_ms() + EXPIRY_LOOK_MS;
@@ -209,6 +227,7 @@ static void maintain_volumes(struct disk_location *loc)
         expire(loc->store, list[i], now_s, look_until_ms);
     }
     count_coded(loc, list, own);
+    count_emptied(loc, list, own);
     make_checkpoints(loc, list, own);
     store_volumes_free(list, own);
 }
@@ -236,6 +255,7 @@ void store_maintain(struct store *s)
     CHECK(loop_current() == NULL);
     if (atomic_load(&s->shared.stopping))
         return;
+    hot_windows_sweep();
     for (uint32_t i = 0; i < s->location_count; i++)
         (void)disk_location_run(s->locations[i], &job, &(struct disk_location *){s->locations[i]});
     if (epoch_reclaim(s->shared.epoch) > 0)

@@ -15,6 +15,7 @@ struct raw_volume {
     struct volume_info info;
     unsigned offset_width;
     uint64_t entry_count, idx_bytes;
+    bool begins_copy, ends_copy; /* the reader may set one; the pause of hole punching ends with the last copy that has begun */
     bool tolerates_holes; /* the reader may set it; hole punching then does not pause after raw_close() */
 };
 int raw_open(struct store *s, uint32_t volume_id, struct raw_volume **out);

@@ -14,6 +14,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
 
 /* How long readers of a closed volume may take to let go of it. */
@@ -70,6 +71,7 @@ static void gen_free(struct volume_gen *g)
 {
     struct volume *v = g->volume;
 
+    hot_windows_release(g);
     disk_residency_free(g->residency);
     needle_map_free(g->map);
     disk_close(&g->direct_fd);

@@ -132,7 +132,9 @@ struct volume {
     atomic_uint read_errors; /* in a row: gen_read.h */
     _Atomic(enum collection_role) role;
     struct read_sections read_sections; /* of the readers that hole punching must wait for */
+    uint32_t raw_copies;                /* that have begun and not ended; under `lock` */
     _Atomic uint64_t raw_read_ms;       /* when a raw reader (store_raw.h) last ended; 0 = never */
+    atomic_bool lacks_descriptors;      /* its last opening has failed for that reason */
     atomic_bool swapping; /* a vacuum exchanges the files: names and the open file differ for a moment */
     atomic_bool in_move;  /* the source or the target of a move that has files in both directories */
     /* After a move: the same volume in its new directory, with a reference.  Writes that still arrive here are passed on to it. */

@@ -218,7 +218,17 @@ static int write_with_digest(const struct volume_gen *g, const struct volume_che
     if (successor != NULL)
         f.successor = *successor;
     (void)volume_end_crc(g, ckp->dat_bytes, &f.end_crc); /* a wrong one costs the digest state, not the checkpoint */
-    return write_file(g->volume->base, ckp, &f);
+    struct disk_call call = disk_call_begin(g->volume->location->monitor, DISK_IO_FLUSH);
+
+    return disk_call_end(call, write_file(g->volume->base, ckp, &f));
+}
+
+/* Appends wait for the flushes of a checkpoint, so the monitor must see those to recognize a slow disk. */
+static int sync_idx(struct volume *v)
+{
+    struct disk_call call = disk_call_begin(v->location->monitor, DISK_IO_FLUSH);
+
+    return disk_call_end(call, disk_datasync(v->idx_fd));
 }
 
 /* The .idx was exchanged behind our back (vacuum): read it once to know its checksum. */
@@ -303,7 +313,7 @@ static int checkpoint(struct volume *v, bool beside_vacuum, const struct digest_
         v->appends.synced_pos = now.dat_bytes;
     if (g->wb.wb != NULL)
         writeback_synced(&g->wb, now.dat_bytes);
-    rc = disk_datasync(v->idx_fd);
+    rc = sync_idx(v);
     /* The next one would say 0, whatever became of the rows. */
     if (rc != 0)
         volume_flush_failed(v, "cannot sync '%s.idx': %s", v->base, dfs_err_text(rc));

@@ -42,6 +42,7 @@ static int send_file_status(struct rpc *c, struct raw_volume *r, void *arg)
     struct replica_facts facts;
     (void)arg;
     r->tolerates_holes = ((const VolumeServerPb__ReadVolumeFileStatusRequest *)c->request)->tolerates_holes;
+    r->begins_copy = true;
     if (!store_volume_files(deps_of(c)->store, r->info.id, &files) ||
         store_replica_facts(deps_of(c)->store, r->info.id, &facts) != 0)
         return DFS_EUNAVAILABLE;
@@ -98,6 +99,7 @@ static int send_file(struct rpc *c, struct raw_volume *r, void *arg)
     struct sending s = {.call = c, .dir_index = r->info.location_index};
     (void)arg;
     r->tolerates_holes = q->tolerates_holes;
+    r->ends_copy = q->ends_copy;
     if (q->compaction_revision != ANY_REVISION && q->compaction_revision != r->info.compact_revision)
         return rpc_fail(c, DFS_ESTALE, "volume %u is compacted", q->volume_id);
     int rc = raw_each_piece(r, q->ext, q->start_offset, q->stop_offset, send_piece, &s);

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/grpc/grpc_caller.h"
 #include "volume/base/budget.h"
+#include "volume/engine/store_space.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
 #include "volume/sets/sets.h"
@@ -112,11 +113,11 @@ static int send_chunk(struct sender *s, struct bytes header, struct bytes body, 
     return rpc_send(s->call, &m.base);
 }
 
-/* A dead record of the data collection may have a hole, so the receiver could not verify it. A later entry replaces it anyway. */
+/* A dead record of a gateway's data may have a hole, so the receiver could not verify it. A later entry replaces it anyway. */
 static bool may_be_punched(struct sender *s, const struct idx_row *row)
 {
     struct idx_row live;
-    if (s->volume->info.role != COLLECTION_JOURNAL_DATA || idx_row_deletes(row))
+    if (!collection_may_have_holes(s->volume->info.role) || idx_row_deletes(row))
         return false;
     int rc = raw_find(s->volume, row->key, &live);
     return rc == DFS_ENOTFOUND || (rc == 0 && live.offset.units8 != row->offset.units8);

@@ -14,6 +14,7 @@
 #include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/store_health.h"
 #include "volume/health/sources.h"
+#include "volume/maintenance/auto_vacuum.h"
 
 #define SPACE_WARNING_DAYS 14
 #define STALLED_S 5u
@@ -25,6 +26,7 @@
 
 struct visit {
     struct store *store;
+    struct auto_vacuum *auto_vacuum;
     uint32_t index;
     struct location_info location;
     struct dir_health *health;
@@ -267,8 +269,8 @@ static void check_unused_journal_dir(const struct health_sources *s, struct find
 
     finding_say(f.what, "%s was started without -journalDir=%s, which it has used before. That directory still has volumes, which "
                         "may hold the latest writes.", f.server, path);
-    finding_say(f.advice, "Set the option again, or delete that directory if you have removed the option on purpose and the "
-                          "cluster is healthy. Then restart the server.");
+    finding_say(f.advice, "Set the option again, and restart the server. To give that directory up, then empty it with "
+                          "`dfs disk drain`. If the cluster is healthy, you may instead delete it and restart.");
     findings_add(out, &f);
 }
 
@@ -287,6 +289,17 @@ void journal_dir_check(const struct health_sources *s, struct findings *out)
     findings_add(out, &f);
 }
 
+static void report_forgotten_master_dir(const struct wanted_dir *w, const char *server, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, server);
+
+    finding_say(f.what, "%s was started without -master.dir=%s, which has the state of its master.", server, w->listed);
+    finding_say(f.doing, "The master still uses that directory.");
+    finding_say(f.advice, "Set the option again. If you have removed it on purpose, stop the server, and move `state` and `raft` "
+                          "from there to the first data directory.");
+    findings_add(out, &f);
+}
+
 /* The kind of a missing data directory would make backups and `dfs undo` assume that volumes are hidden. */
 void state_dirs_check(const struct health_sources *s, struct findings *out)
 {
@@ -296,6 +309,8 @@ void state_dirs_check(const struct health_sources *s, struct findings *out)
         const struct wanted_dir *w = &d->dirs[i];
         bool is_master = w->role == ROLE_OF_MASTER;
 
+        if (w->is_forgotten)
+            report_forgotten_master_dir(w, s->node->self_url, out);
         if ((!is_master && w->role != ROLE_OF_GATEWAY) || w->is_in_data_dir || !wanted_dir_is_missing(w))
             continue;
         struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, s->node->self_url);
@@ -309,32 +324,36 @@ void state_dirs_check(const struct health_sources *s, struct findings *out)
     }
 }
 
+/* A store in use keeps garbage until its space is needed, so that is no reason for a warning. */
 static void check_space(const struct visit *v)
 {
     const struct location_info *l = &v->location;
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_AT_RISK, v->server);
     uint64_t now_s = v->out->made_s, stored_bytes;
     struct capacity c = capacity_of(v, &stored_bytes);
-    uint64_t used_bytes = c.total_bytes - min_u64(c.total_bytes, c.free_bytes + c.trash_bytes);
+    uint64_t used_bytes = c.total_bytes - min_u64(c.total_bytes, c.free_bytes + c.trash_bytes + c.garbage_bytes);
     uint64_t bytes_per_day = usage_trend_note(&v->health->fill, clock_system_s(), used_bytes);
-    uint64_t bytes_per_s = recent_growth_note(&v->health->growth, now_s, stored_bytes);
+    uint64_t bytes_per_s = recent_growth_note(&v->health->growth, now_s, stored_bytes - c.garbage_bytes);
+    uint64_t deferred_bytes = c.available_bytes > 0 && auto_vacuum_defers_garbage(v->auto_vacuum) ? c.garbage_bytes : 0;
+    uint64_t usable_bytes = c.available_bytes + deferred_bytes;
     bool is_drained = l->draining && disk_is_drained(v->store, store_disk_of(v->store, v->index));
     char words[FINDING_TEXT_MAX];
 
     c.bytes_per_day = is_drained ? 0 : bytes_per_day;
     capacity_add(&v->out->capacity, &c);
     bool lasts = !usage_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS;
+    bool is_short = space_is_short(c.total_bytes, stored_bytes - deferred_bytes, usable_bytes, bytes_per_s);
 
-    if (is_drained || l->low_space || (lasts && !space_is_short(c.total_bytes, stored_bytes, c.available_bytes, bytes_per_s)))
+    if (is_drained || l->low_space || (lasts && !is_short))
         return;
-    if (lasts && !space_is_urgent(c.available_bytes, bytes_per_s))
+    if (lasts && !space_is_urgent(usable_bytes, bytes_per_s))
         f.severity = SEVERITY_FINE;
     /* Without available space, the directory is about to release its preallocated blocks or to be marked as full. */
     finding_say(f.what, "The disk of '%s' on %s %s: %s", l->dir_as_given, v->server,
                 c.available_bytes > 0 ? "is filling up" : "has reached its reserve", capacity_describe(&c, now_s, words));
-    if (c.available_bytes > 0 && bytes_per_s > 0 && c.available_bytes / bytes_per_s < SPACE_SHORT_S)
+    if (c.available_bytes > 0 && bytes_per_s > 0 && usable_bytes / bytes_per_s < SPACE_SHORT_S)
         finding_say(f.what, "At the %s/s of the last seconds, it is full in %s.", phrase_bytes(bytes_per_s).text,
-                    phrase_span(c.available_bytes / bytes_per_s + 1).text);
+                    phrase_span(usable_bytes / bytes_per_s + 1).text);
     advise_more_space(v, &c, stored_bytes, &f);
     add(v, &f);
 }
@@ -370,7 +389,8 @@ static void check_speed(const struct visit *v)
 void dir_check(const struct health_sources *s, uint32_t index, struct dir_health *dirs, struct findings *out)
 {
     struct dir_health *h = &dirs[index];
-    struct visit v = {.store = s->store, .index = index, .health = h, .all = dirs, .server = s->node->self_url,
+    struct visit v = {.store = s->store, .auto_vacuum = s->auto_vacuum, .index = index, .health = h, .all = dirs,
+                      .server = s->node->self_url,
                       .masters = s->node->o.masters, .out = out};
     char why[DIR_WHY_MAX];
 

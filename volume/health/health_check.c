@@ -7,8 +7,10 @@
 #include "net/health/advice.h"
 #include "net/health/certificate.h"
 #include "net/health/own_name.h"
+#include "net/health/request_results.h"
 #include "net/health/security.h"
 #include "net/sys/clock.h"
+#include "volume/disks/disks.h"
 #include "volume/health/peers.h"
 #include "volume/health/shard_findings.h"
 #include "volume/health/sources.h"
@@ -48,6 +50,14 @@ static void check_masters(const struct health_sources *s, struct findings *out)
     findings_add(out, &f);
 }
 
+static void check_results(const struct health_sources *s, uint64_t now_s, struct findings *out)
+{
+    struct request_verdict verdict;
+
+    if (request_results_judge(s->data->results, loop_now_ms(s->control), &verdict))
+        request_verdict_report(&verdict, "volume server", s->node->self_url, now_s, out);
+}
+
 static void summarize(const struct volume_totals *t, struct findings *out)
 {
     char text[FINDING_TEXT_MAX] = "";
@@ -69,6 +79,7 @@ static void report_to_masters(struct health_check *c, bool again)
     jsonw_object(&w);
     findings_json(&c->shown, c->shown.made_s, &w);
     jsonw_put_u64(&w, "SentSecond", c->shown.made_s);
+    disks_put_history(c->sources->disks, &w);
     jsonw_object_end(&w);
     if (jsonw_done(&w, &json) == 0)
         heartbeat_send_findings(c->sources->heartbeat, json, c->peer_list, again);
@@ -94,6 +105,7 @@ static void on_timer(void *arg)
     journal_dir_check(s, &c->next);
     state_dirs_check(s, &c->next);
     check_masters(s, &c->next);
+    check_results(s, now_s, &c->next);
     peer_list = peer_probes_check(c->peers, &c->next);
     certificate_check(s->node->self_url, now_s, &c->next);
     security_check(s->node->self_url, &c->next);

@@ -8,12 +8,12 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/peer_probe.h"
+#include "net/health/peer_timing.h"
 #include "net/http/http_client.h"
 #include "net/sys/work.h"
 #include "volume/health/sources.h"
 
 #define EVERY_MS 3000u
-#define DEADLINE_MS 3000u
 #define ATTEMPTS 2u
 
 struct peer_list {
@@ -80,8 +80,12 @@ static void on_response(void *arg, struct http_call *call, int rc, int status)
 static bool start_probe(struct peer *peer)
 {
     static const struct http_call_ops ops = {.on_done = on_response};
-    struct http_call_request request = {.addr = &peer->addr, .method = HTTP_GET, .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
-                                        .deadline_ms = DEADLINE_MS, .ops = &ops, .arg = peer};
+    struct http_call_request request = {.addr = &peer->addr,
+                                        .method = HTTP_GET,
+                                        .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
+                                        .silence_ms = PEER_PROBE_MS,
+                                        .ops = &ops,
+                                        .arg = peer};
 
     peer->attempts++;
     peer->rc = http_call_start(peer->probes->client, &request, NULL);

@@ -6,6 +6,7 @@
 
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
+#include "volume/engine/open_files.h"
 #include "volume/health/sources.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/sets/sets.h"
@@ -107,6 +108,28 @@ struct volume_verdict volume_verdict_of(const struct health_sources *s, const st
     return verdict;
 }
 
+static void advise_higher_limit(const struct health_sources *s, struct finding *f)
+{
+    finding_say(f->advice,
+                "Raise the server's hard limit on open files to %" PRIu64 " (LimitNOFILE, ulimit -n), and restart it.",
+                open_files_of(s->store).advised);
+}
+
+static void check_open_files(const struct health_sources *s, struct findings *out)
+{
+    struct open_files files = open_files_of(s->store);
+    struct finding f = finding_of(FINDING_OTHER, files.is_critical ? SEVERITY_AT_RISK : SEVERITY_FINE, s->node->self_url);
+
+    if (!files.is_tight)
+        return;
+    finding_say(f.what, "%s has %" PRIu64 " volumes, and its limit of %" PRIu64 " open files allows no more than %" PRIu64 ".",
+                s->node->self_url, files.volumes, files.limit, files.volumes_max);
+    if (files.is_critical)
+        finding_say(f.what, "Too few descriptors are left for its clients.");
+    advise_higher_limit(s, &f);
+    findings_add(out, &f);
+}
+
 static void report_problem(const struct health_sources *s, enum problem t, const struct volume_info *first, uint32_t count,
                            struct findings *out)
 {
@@ -123,6 +146,8 @@ static void report_problem(const struct health_sources *s, enum problem t, const
     if (t == READS_FAIL || t == MARKED)
         finding_say(f.advice, "%s: %s", problems[t].advice,
                     advice_command("dfs volume unseal %u -master %s", first->id, s->node->o.masters).text);
+    else if ((t == LOST || t == BROKEN) && open_files_kept_closed(s->store, first->id))
+        advise_higher_limit(s, &f);
     else
         finding_say(f.advice, "%s", problems[t].advice);
     findings_add(out, &f);
@@ -259,6 +284,7 @@ int volumes_check(const struct health_sources *s, struct dir_health *dirs, struc
         if (first[t] != NULL)
             report_problem(s, t, first[t], with[t], out);
     free(all);
+    check_open_files(s, out);
     check_leftovers(s, out);
     check_legacy_shards(s, out);
     check_records(s, out);

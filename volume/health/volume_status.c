@@ -17,6 +17,7 @@
 #include "net/tls/setup.h"
 #include "net/version.h"
 #include "volume/base/tasks.h"
+#include "volume/engine/store_space.h"
 #include "volume/health/health_check.h"
 #include "volume/health/page.h"
 #include "volume/health/sources.h"
@@ -90,7 +91,7 @@ static void put_volume(struct jsonw *w, const struct store *store, const struct 
     jsonw_object_end(w);
     jsonw_put_u64(w, "Size", v->dat_bytes);
     jsonw_put_u64(w, "DeletedByteCount", v->deleted_bytes);
-    if (v->role == COLLECTION_JOURNAL_DATA)
+    if (collection_may_have_holes(v->role))
         jsonw_put_u64(w, "PunchedByteCount", v->punched_bytes);
     jsonw_put_u64(w, "ModifiedAtSecond", v->last_modified_s);
     jsonw_put_u64(w, "Id", v->id);

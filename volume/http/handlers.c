@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "volume/http/client_results.h"
 
 #define ERROR_TEXT_MAX 1024u
 
@@ -109,6 +110,7 @@ static void add_what_helps(const struct http_req *r, int status, char text[ERROR
 /* reason: NULL for none; last_ns: 0 for none. */
 static void refuse(struct http_req *r, int status, const char *reason, uint64_t last_ns, char text[ERROR_TEXT_MAX])
 {
+    client_results_error(r, status, reason, text);
     add_what_helps(r, status, text);
     vs_reply_begin(r, status);
     if (reason != NULL)

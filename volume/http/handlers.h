@@ -12,6 +12,7 @@
 
 #include "needle/fid.h"
 #include "net/auth/gate.h"
+#include "net/client/read_times.h"
 #include "net/http/cluster_key.h"
 #include "net/http/http_client.h"
 #include "net/http/http_server.h"
@@ -65,6 +66,11 @@ struct vs_loop {
     struct rollback_queue *rollbacks;
     struct peer_watch *watch;
     uint32_t early_sends; /* uploads that are being sent to the peers while they arrive */
+    struct read_times read_times; /* of proxied reads */
+    struct no_fan_out {
+        const struct peer *peer; /* it has ignored a request to pass a write on: volume/replica/fan_out.h */
+        uint64_t until_ms;
+    } no_fan_out[32];
     struct replica_suspects suspects;
     struct rejecter {
         uint32_t volume_id;                      /* whose last put or delete was rejected; 0 if the entry is unused */
@@ -99,6 +105,7 @@ struct data_path {
     struct in_flight image_memory; /* granted to the processes that scale them */
     _Atomic uint64_t answer_bytes; /* shares taken: answer_share.h */
     struct server_metrics metrics;
+    struct request_results *results; /* client_results.h */
     struct slow_requests slow;
 };
 

@@ -9,7 +9,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/cluster/space_floor.h"
+#include "net/cluster/space_policy.h"
 #include "net/cluster/vacuum_backoff.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -18,10 +18,11 @@
 #include "volume/base/node.h"
 #include "volume/base/tasks.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_space.h"
 #include "volume/sets/sets_lifecycle.h"
 
 #define LOOK_MS 1000u
-#define PRESSED_LOOK_MS 200u /* for the volumes of journals on a nearly full disk, whose cleaning waits for the holes */
+#define PRESSED_LOOK_MS 200u /* while space is scarce, and the cleaning of gateways waits for the holes */
 /* How long a compaction that a master requested waits for its commit. After that, the master is assumed to be gone. */
 #define COMMIT_AWAITED_MS 600000u
 #define TOLD_MAX 128u
@@ -29,12 +30,13 @@
 #define JOURNAL_INTERVAL_MS 30000u
 /* A failed vacuum is repeated this soon if writes may be waiting for the space. */
 #define URGENT_RETRY_MS 5000u
-/* A directory counts as nearly full for a while longer than it is, because the deletes that relieve it usually go on. */
-#define NEARLY_FULL_LASTS_MS 300000u
 /* For this long after a delete has found no space, any garbage is worth a vacuum. */
 #define REJECTED_DELETE_LASTS_MS 15000u
-/* The garbage threshold is divided by these. A vacuum holds up the writes and the hole punching of a journal. */
-#define NEARLY_FULL_DIVISOR 8
+/* While space is ample, a vacuum that nobody has asked for must free twice as much as it copies. */
+#define AMPLE_THRESHOLD (2.0 / 3)
+/* A vacuum waits for the sake of undo only while the room exceeds this part of the disk. */
+#define UNDO_ROOM_DIVISOR 20u
+/* A full disk divides the garbage threshold by these. A vacuum holds up the writes and the hole punching of a journal. */
 #define FULL_DIVISOR 32
 #define FULL_JOURNAL_DIVISOR 4
 /* A volume of the log collection is cheapest to vacuum just after a checkpoint, so with this much garbage it does not wait. */
@@ -63,12 +65,12 @@ struct auto_vacuum {
     struct auto_vacuum_deps deps;
     uint64_t round_ms[STORE_LOCATIONS_MAX]; /* when the last round began; each disk's task uses its own element */
     uint64_t log_round_ms[STORE_LOCATIONS_MAX], data_round_ms[STORE_LOCATIONS_MAX]; /* the same for the volumes of journals */
-    _Atomic uint64_t nearly_full_until_ms[STORE_LOCATIONS_MAX]; /* by directory */
-    _Atomic uint64_t delete_rejected_ms[STORE_LOCATIONS_MAX];
 
     pthread_mutex_t lock;
     pthread_cond_t run_ended;
     bool following;
+    bool follows_need; /* the operator has not set the threshold */
+    bool defers_garbage; /* and vacuum is switched on; unlike interval_s, it outlasts a change of leader */
     double threshold;
     uint32_t interval_s;
     uint32_t *left_alone;
@@ -79,50 +81,83 @@ struct auto_vacuum {
 
 /* ---- free space ---- */
 
-static void note_free_space(struct auto_vacuum *w, uint32_t dir)
+static struct space_state space_of(const struct auto_vacuum *w, uint32_t dir)
 {
     struct location_info l;
 
     store_location_info(w->deps.store, dir, &l);
-    uint64_t margin = space_margin_bytes(l.total_bytes);
+    if (l.total_bytes == 0)
+        return (struct space_state){.room_bytes = UINT64_MAX};
+    uint64_t free_bytes = l.low_space ? 0 : l.free_bytes + l.trash_bytes;
+    uint64_t room_bytes = free_bytes - min_u64(free_bytes, min_free_bytes(l.min_free, l.total_bytes));
 
-    atomic_store(&w->delete_rejected_ms[dir], l.delete_rejected_ms);
-    if (l.low_space || (l.total_bytes != 0 && l.free_bytes + l.trash_bytes < min_free_bytes(l.min_free, l.total_bytes) + margin))
-        atomic_store(&w->nearly_full_until_ms[dir], clock_mono_ms() + NEARLY_FULL_LASTS_MS);
+    return (struct space_state){.room_bytes = room_bytes, .capacity_bytes = l.total_bytes};
 }
 
-/* A directory that rejects writes is nearly full, too. */
-static bool is_nearly_full(struct auto_vacuum *w, uint32_t dir)
+static enum space_level level_of(const struct auto_vacuum *w, uint32_t dir)
 {
-    return clock_mono_ms() < atomic_load(&w->nearly_full_until_ms[dir]);
+    return space_level_of(space_of(w, dir));
 }
 
-static bool rejects_deletes(struct auto_vacuum *w, uint32_t dir)
+static bool rejects_deletes(const struct auto_vacuum *w, uint32_t dir)
 {
-    uint64_t rejected_ms = atomic_load(&w->delete_rejected_ms[dir]);
+    struct location_info l;
 
-    return rejected_ms != 0 && clock_mono_ms() < rejected_ms + REJECTED_DELETE_LASTS_MS;
+    store_location_info(w->deps.store, dir, &l);
+    return l.delete_rejected_ms != 0 && clock_mono_ms() < l.delete_rejected_ms + REJECTED_DELETE_LASTS_MS;
 }
 
-static double threshold_locked(struct auto_vacuum *w, const struct volume_info *v)
+/* A threshold above the default is the operator's decision to keep deleted data, whatever space there is. */
+static bool may_lower_threshold_locked(const struct auto_vacuum *w)
 {
-    bool is_full = (v->no_write & VOLUME_DISK_LOW) != 0;
+    return w->threshold <= VACUUM_LOWERED_THRESHOLD_MAX;
+}
 
-    if (w->threshold > VACUUM_LOWERED_THRESHOLD_MAX && !collection_holds_journals(v->role))
+static double journal_threshold_locked(const struct auto_vacuum *w, const struct volume_info *v)
+{
+    if ((v->no_write & VOLUME_DISK_LOW) == 0)
         return w->threshold;
-    if (is_full && rejects_deletes(w, v->location_index))
+    if (rejects_deletes(w, v->location_index))
         return 0; /* the garbage cannot grow any further */
-    if (is_full && v->role == COLLECTION_JOURNAL_LOG)
+    if (v->role == COLLECTION_JOURNAL_LOG)
         return fmin(w->threshold / FULL_JOURNAL_DIVISOR, FULL_LOG_GARBAGE_BYTES / (double)(v->dat_bytes + 1));
+    return w->threshold / FULL_JOURNAL_DIVISOR;
+}
+
+/* The share of garbage from which the free space calls for a vacuum. */
+static double needed_threshold_locked(const struct auto_vacuum *w, const struct volume_info *v)
+{
+    struct space_state space = space_of(w, v->location_index);
+
+    if (!may_lower_threshold_locked(w))
+        return INFINITY;
+    if ((v->no_write & VOLUME_DISK_LOW) == 0)
+        return space_level_of(space) == SPACE_AMPLE ? INFINITY : space_dead_share(space);
+    if (v->punched_bytes > v->deleted_bytes / 2) /* punching frees more, and a vacuum would hold it up */
+        return journal_threshold_locked(w, v);
+    return rejects_deletes(w, v->location_index) ? 0 : w->threshold / FULL_DIVISOR;
+}
+
+/* The share from which the periodic round vacuums a volume, whatever space there is. */
+static double periodic_threshold_locked(const struct auto_vacuum *w, const struct volume_info *v)
+{
+    if (!w->follows_need || store_vacuum_saves_slot(w->deps.store, v->id))
+        return w->threshold;
+    return store_vacuum_fills_trash(w->deps.store, v->id) ? INFINITY : AMPLE_THRESHOLD;
+}
+
+/* The lowest threshold that applies to the volume at any time. */
+static double threshold_locked(const struct auto_vacuum *w, const struct volume_info *v)
+{
     if (collection_holds_journals(v->role))
-        return w->threshold / (is_full ? FULL_JOURNAL_DIVISOR : 1);
-    return w->threshold / (is_full ? FULL_DIVISOR : is_nearly_full(w, v->location_index) ? NEARLY_FULL_DIVISOR : 1);
+        return journal_threshold_locked(w, v);
+    return fmin(needed_threshold_locked(w, v), periodic_threshold_locked(w, v));
 }
 
 /* Whether writes may soon wait for the space that a vacuum of the volume frees. */
 static bool is_awaited(struct auto_vacuum *w, const struct volume_info *v)
 {
-    return collection_holds_journals(v->role) || is_nearly_full(w, v->location_index);
+    return collection_holds_journals(v->role) || level_of(w, v->location_index) >= SPACE_SHORT;
 }
 
 /* ---- notes ---- */
@@ -147,7 +182,7 @@ static double garbage_of(const struct auto_vacuum *w, uint32_t volume_id)
 {
     double garbage;
 
-    return store_vacuum_check(w->deps.store, volume_id, &garbage) == 0 ? garbage : 0;
+    return store_vacuum_check_beside_holes(w->deps.store, volume_id, &garbage) == 0 ? garbage : 0;
 }
 
 static bool needs_vacuum_locked(struct auto_vacuum *w, uint32_t volume_id)
@@ -193,11 +228,13 @@ static bool is_outdated(struct auto_vacuum *w, const struct volume_info *start)
            now.deleted_bytes > 2 * start->deleted_bytes;
 }
 
-/* The vacuum of a volume of journals is part of the cost of every write. Writes may also be waiting for a vacuum on a nearly full
- * disk, so only a configured rate applies there. */
+/* The vacuum of a volume of journals is part of the cost of every write. Writes may also be waiting for a vacuum where space is
+ * scarce, so only a configured rate applies there. */
 static bool is_paced(struct auto_vacuum *w, const struct volume_info *v)
 {
-    return !collection_holds_journals(v->role) && (budget_is_configured(w->deps.budget) || !is_nearly_full(w, v->location_index));
+    if (collection_holds_journals(v->role))
+        return false;
+    return budget_is_configured(w->deps.budget) || level_of(w, v->location_index) != SPACE_SCARCE;
 }
 
 /* Data that clients append meanwhile is not paced, or a vacuum that is slower than the clients would never end. */
@@ -419,14 +456,37 @@ static bool may_free_space(struct auto_vacuum *w)
     return enabled && may_change_files(w->deps.node);
 }
 
-static void punch_holes(struct auto_vacuum *w, uint32_t volume_id)
+/* Undo can still restore the deleted content of S3 and of file systems, so that stays while space is ample.  Under an
+ * older leader, or with a threshold that is set, vacuum frees it as in release 0.4.0. */
+static int punch_volume(struct auto_vacuum *w, const struct volume_info *v)
+{
+    if (v->role == COLLECTION_JOURNAL_DATA)
+        return store_punch_holes(w->deps.store, v->id);
+    if (v->deleted_bytes == 0)
+        return 0;
+    pthread_mutex_lock(&w->lock);
+    bool is_needed = w->follows_need && level_of(w, v->location_index) != SPACE_AMPLE;
+    pthread_mutex_unlock(&w->lock);
+    return store_punch_content(w->deps.store, v->id, is_needed);
+}
+
+/* Returns the number of the disk's volumes with that role. */
+static uint32_t punch_holes(struct auto_vacuum *w, uint32_t disk, enum collection_role role)
 {
     static struct log_gate gate;
+    struct volume_info *all = NULL;
+    uint32_t count = 0;
     uint64_t suppressed;
-    int rc = store_punch_holes(w->deps.store, volume_id);
 
-    if (rc != 0 && rc != DFS_ENOVOLUME && log_every(&gate, JOURNAL_INTERVAL_MS, &suppressed))
-        log_warning("cannot free the space of deleted records in volume %" PRIu32 ": %s", volume_id, dfs_err_text(rc));
+    (void)store_journal_volumes(w->deps.store, disk, role, &all, &count);
+    for (uint32_t i = 0; i < count && may_free_space(w); i++) {
+        int rc = punch_volume(w, &all[i]);
+
+        if (rc != 0 && rc != DFS_ENOVOLUME && log_every(&gate, JOURNAL_INTERVAL_MS, &suppressed))
+            log_warning("cannot free the space of deleted records in volume %" PRIu32 ": %s", all[i].id, dfs_err_text(rc));
+    }
+    free(all);
+    return count;
 }
 
 static bool is_urgent(struct auto_vacuum *w, const struct volume_info *v)
@@ -464,34 +524,42 @@ static void vacuum_journal_volumes(struct auto_vacuum *w, uint32_t disk, enum co
 static uint32_t reclaim_step(void *arg, uint32_t disk)
 {
     struct auto_vacuum *w = arg;
-    struct volume_info *all = NULL;
-    uint32_t count = 0;
+    uint32_t count = punch_holes(w, disk, COLLECTION_JOURNAL_DATA);
     bool is_pressed = false;
 
-    (void)store_journal_volumes(w->deps.store, disk, COLLECTION_JOURNAL_DATA, &all, &count);
-    for (uint32_t i = 0; i < count && may_free_space(w); i++)
-        punch_holes(w, all[i].id);
-    free(all);
+    count += punch_holes(w, disk, COLLECTION_S3);
+    count += punch_holes(w, disk, COLLECTION_FS);
     vacuum_journal_volumes(w, disk, COLLECTION_JOURNAL_LOG, &w->log_round_ms[disk]);
     for (uint32_t dir = 0; dir < store_location_count(w->deps.store); dir++) {
         if (store_disk_of(w->deps.store, dir) != disk)
             continue;
-        note_free_space(w, dir);
         store_review_space(w->deps.store, dir);
-        is_pressed |= is_nearly_full(w, dir);
+        is_pressed |= level_of(w, dir) == SPACE_SCARCE;
     }
     return is_pressed && count > 0 ? PRESSED_LOOK_MS : LOOK_MS;
 }
 
-/* A directory that is only nearly full does not sacrifice undo for an early vacuum. */
+/* The share of the volume's disk space that a vacuum would free. */
+static double stored_garbage(const struct volume_info *v)
+{
+    uint64_t dead_bytes = v->deleted_bytes - min_u64(v->deleted_bytes, v->punched_bytes);
+    uint64_t live_bytes = v->file_bytes - min_u64(v->file_bytes, v->deleted_bytes);
+
+    return (double)dead_bytes / (double)max_u64(dead_bytes + live_bytes, 1);
+}
+
 static bool is_its_turn(struct auto_vacuum *w, const struct volume_info *v, bool is_due)
 {
-    if (!is_awaited(w, v))
-        return is_due;
+    struct space_state space = space_of(w, v->location_index);
+    double garbage = garbage_of(w, v->id);
+
     pthread_mutex_lock(&w->lock);
-    bool is_regular = is_due && garbage_of(w, v->id) >= w->threshold, may_be_early = w->threshold <= VACUUM_LOWERED_THRESHOLD_MAX;
+    bool is_periodic = is_due && garbage >= periodic_threshold_locked(w, v);
+    bool is_needed = fmin(garbage, stored_garbage(v)) >= needed_threshold_locked(w, v);
     pthread_mutex_unlock(&w->lock);
-    return is_regular || (may_be_early && !store_vacuum_endangers_undo(w->deps.store, v->id));
+    if (is_periodic || !is_needed)
+        return is_periodic;
+    return space.room_bytes <= space.capacity_bytes / UNDO_ROOM_DIVISOR || !store_vacuum_endangers_undo(w->deps.store, v->id);
 }
 
 static uint32_t step(void *arg, uint32_t disk)
@@ -506,7 +574,7 @@ static uint32_t step(void *arg, uint32_t disk)
         if (store_disk_of(store, dir) != disk)
             continue;
         store_vacuum_resume(store, dir);
-        is_pressed |= is_nearly_full(w, dir) && !store_loading(store);
+        is_pressed |= level_of(w, dir) >= SPACE_SHORT && !store_loading(store);
     }
     vacuum_journal_volumes(w, disk, COLLECTION_JOURNAL_DATA, &w->data_round_ms[disk]);
     bool is_due = round_is_due(w, disk);
@@ -536,6 +604,8 @@ void auto_vacuum_follow(struct auto_vacuum *w, const MasterPb__VacuumPolicy *pol
         for (size_t i = 0; i < policy->n_left_alone; i++)
             ids[i] = policy->left_alone[i];
         w->threshold = policy->garbage_threshold;
+        w->follows_need = policy->follows_need;
+        w->defers_garbage = policy->follows_need && policy->interval_seconds != 0;
         w->interval_s = policy->interval_seconds;
         w->left_alone_count = policy->n_left_alone;
         w->left_alone = ids;
@@ -543,6 +613,14 @@ void auto_vacuum_follow(struct auto_vacuum *w, const MasterPb__VacuumPolicy *pol
     }
     pthread_mutex_unlock(&w->lock);
     free(ids);
+}
+
+bool auto_vacuum_defers_garbage(struct auto_vacuum *w)
+{
+    pthread_mutex_lock(&w->lock);
+    bool defers = w->defers_garbage;
+    pthread_mutex_unlock(&w->lock);
+    return defers;
 }
 
 static void fill_result(MasterPb__VacuumResult *m, const struct note *n)

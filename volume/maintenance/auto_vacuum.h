@@ -1,5 +1,5 @@
-/* Automatic vacuum. Once per interval, each disk vacuums its volumes that exceed the garbage threshold, the worst first. The
- * leader sets both values, and its last policy stays in effect while there is no leader. Any thread. */
+/* Automatic vacuum. Each disk frees space as net/cluster/SPACE.md says, the worst volume first. The leader sets the interval
+ * and the garbage threshold, and its last policy stays in effect while there is no leader. Any thread. */
 #ifndef DFS_VOLUME_MAINTENANCE_AUTO_VACUUM_H
 #define DFS_VOLUME_MAINTENANCE_AUTO_VACUUM_H
 
@@ -32,6 +32,9 @@ void auto_vacuum_free(struct auto_vacuum *w);
 void auto_vacuum_follow(struct auto_vacuum *w, const MasterPb__VacuumPolicy *policy);
 /* Sends the results since the last call, and the current failures, if any. On the loop of the leader's heartbeat stream. */
 void auto_vacuum_report(struct auto_vacuum *w, struct grpc_call *stream);
+
+/* Whether the last policy leaves garbage in place until its space is needed, and then frees it. */
+bool auto_vacuum_defers_garbage(struct auto_vacuum *w);
 
 /* Runs store_vacuum_compact() on request, within the disk's budget. It cancels an automatic vacuum of that volume. Blocks. */
 int auto_vacuum_compact(struct auto_vacuum *w, uint32_t volume_id, uint64_t token, int (*progress)(void *arg, uint64_t bytes),

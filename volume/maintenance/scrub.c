@@ -8,8 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/sys/backoff.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
@@ -414,22 +416,47 @@ static void hand_over_moved(struct scrub *s, uint32_t dir_index, bool is_saved[S
         is_saved[i] = has_gained_corruption[i] && save(s, i) == 0;
 }
 
-static int find_volume_file(const char *name, void *volume_id)
+/* The ids in the names of the files in all directories. */
+struct listed_ids {
+    uint64_t *v; /* ascending, each once */
+    uint32_t count, cap;
+};
+
+static bool has_id(const struct listed_ids *ids, uint32_t id)
 {
-    return store_volume_of_file(bytes_str(name)) == *(uint32_t *)volume_id ? DFS_EEXIST : 0;
+    uint32_t at = lower_bound_u64(ids->v, sizeof *ids->v, ids->count, id);
+
+    return at < ids->count && ids->v[at] == id;
 }
 
-/* A directory that cannot be listed may have them. */
-static bool may_have_files(const struct scrub *s, uint32_t volume_id)
+static int add_id(const char *name, void *arg)
+{
+    struct listed_ids *ids = arg;
+    uint32_t id = store_volume_of_file(bytes_str(name));
+
+    if (has_id(ids, id))
+        return 0;
+    if (!ARRAY_RESERVE(ids->v, ids->cap, ids->count + 1))
+        return DFS_ENOMEM;
+    uint32_t at = lower_bound_u64(ids->v, sizeof *ids->v, ids->count, id);
+
+    memmove(ids->v + at + 1, ids->v + at, (ids->count - at) * sizeof *ids->v);
+    ids->v[at] = id;
+    ids->count++;
+    return 0;
+}
+
+/* Returns false if a directory cannot be listed. */
+static bool list_ids(const struct scrub *s, struct listed_ids *ids)
 {
     for (uint32_t i = 0; i < store_location_count(s->deps.store); i++) {
         struct location_info info;
 
         store_location_info(s->deps.store, i, &info);
-        if (!info.released && (info.offline || disk_list(info.dir, find_volume_file, &volume_id) != 0))
-            return true;
+        if (!info.released && (info.offline || disk_list(info.dir, add_id, ids) != 0))
+            return false;
     }
-    return false;
+    return true;
 }
 
 /* Returns the lowest id above `after` of a volume that has corrupt records and is not in the store, or 0. */
@@ -452,15 +479,17 @@ static uint32_t next_absent_corrupt(struct scrub *s, const struct scrub_state *l
 static void note_unmounted(struct scrub *s, uint32_t dir_index)
 {
     struct scrub_state *l = &s->dirs[dir_index].state_table;
+    struct listed_ids ids = {0};
+    uint32_t id = next_absent_corrupt(s, l, 0);
+    bool is_complete = id != 0 && list_ids(s, &ids);
 
-    for (uint32_t id = next_absent_corrupt(s, l, 0); id != 0; id = next_absent_corrupt(s, l, id)) {
-        bool has_files = may_have_files(s, id);
-
+    for (; id != 0; id = next_absent_corrupt(s, l, id)) {
         pthread_mutex_lock(&s->lock);
         if (scrub_state_find(l, id) != NULL)
-            scrub_state_entry(l, id)->is_unmounted = has_files;
+            scrub_state_entry(l, id)->is_unmounted = !is_complete || has_id(&ids, id);
         pthread_mutex_unlock(&s->lock);
     }
+    free(ids.v);
 }
 
 /* The old directory of a moved volume keeps its corruption until the new one has saved it. */

@@ -5,6 +5,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/request_results.h"
 #include "net/sys/clock.h"
 #include "volume/engine/read/cached_read.h"
 #include "volume/http/handlers.h"
@@ -112,6 +113,7 @@ static void close_needle(struct local_needle *n, uint32_t sent_bytes)
 
     server_metrics_request(m, HTTP_GET, status, clock_mono_ns() - l->start_ns);
     server_metrics_file_ended(m, HTTP_GET, status);
+    request_results_succeed(l->data->results, REQUEST_READ);
     metric_add(&m->bytes_out, sent_bytes);
     in_flight_give(&l->data->downloads, l->counted_bytes);
     needle_read_release(&l->read);

@@ -20,6 +20,7 @@
 #include "volume/http/manifest_load.h"
 #include "volume/read/answer_share.h"
 #include "volume/read/relay.h"
+#include "volume/read/source_order.h"
 #include "volume/sets/sets_read.h"
 
 #define CHUNK_TRIES 3u
@@ -38,7 +39,7 @@ struct manifest_read {
     bool watches;       /* the request's client_ended; a chunk was asked for, so the request outlives this */
     bool asked;         /* a look-up is on its way: the op is pending until it is answered */
     uint64_t pos;       /* of the next byte wanted */
-    uint32_t replica;   /* begins at random and counts up, so that each try asks another one */
+    uint32_t replica;   /* counts up from the best one, so that each try asks another one */
     char why[96];       /* what the client is told */
     char *buffer;       /* holds what one recv() brought: our socket may take it later, or in part */
     size_t buffer_cap;
@@ -50,7 +51,7 @@ static void on_client_ended(struct http_req *r)
 {
     struct manifest_read *g = r->client_ended_arg;
     g->client.timeout_ms = RELAY_HURRY_MS;
-    object_set_deadline(&g->reader.op, RELAY_HURRY_MS);
+    object_set_timeout(&g->reader.op, RELAY_HURRY_MS);
 }
 
 static void stop_reader(struct manifest_read *g)
@@ -105,6 +106,10 @@ static int choose_replica(struct manifest_read *g, const struct volume_locations
     struct data_path *s = g->op->l->data;
     if (at->count == 0)
         return DFS_EUNAVAILABLE;
+    const struct volume_location *order[READ_TIMES_SERVERS_MAX];
+    uint32_t others = g->reader.op.retries == 0 ? source_order(g->op->l, at, order) : 0;
+    if (others > 0) /* a first try */
+        g->replica = (uint32_t)(order[others - 1] - at->v);
     const struct volume_location *v = &at->v[g->replica++ % at->count];
     g->addr = strcmp(v->url, s->node->self_url) == 0 ? s->node->self_addr : v->addr;
     return 0;

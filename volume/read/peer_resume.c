@@ -10,6 +10,7 @@
 #include "needle/err.h"
 #include "volume/read/answer_share.h"
 #include "volume/read/relay.h"
+#include "volume/sets/near_peers.h"
 #include "volume/sets/sets_read.h"
 
 #define TARGET_BYTES_MAX  (FID_TEXT_MAX + 128u)
@@ -135,6 +136,7 @@ int peer_resume_piece(struct peer_resume *p, uint64_t off, uint64_t want, uint64
 bool peer_resume_start(struct read_op *op, void (*ready)(struct read_op *op))
 {
     struct set_view set;
+    uint32_t order[SET_MEMBERS_MAX];
 
     sets_view(op->l->data->sets, op->nr.fid.volume_id, &set);
     if (op->is_resumed || set.full == 0)
@@ -147,8 +149,9 @@ bool peer_resume_start(struct read_op *op, void (*ready)(struct read_op *op))
     }
     p->op = op;
     p->ready = ready;
-    for (; p->peer_count < set.full; p->peer_count++)
-        p->peers[p->peer_count] = set.peers[p->peer_count]->at.addr;
+    set_peers_near_first(&set, 0, order);
+    for (uint32_t i = set.full; i-- > 0;)
+        p->peers[p->peer_count++] = set.peers[order[i]]->at.addr;
     op->resume = p;
     return true;
 }

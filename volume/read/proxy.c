@@ -11,11 +11,11 @@
 #include "needle/err.h"
 #include "net/auth/tokens.h"
 #include "net/http/http_retry.h"
-#include "net/sys/rand.h"
 #include "net/text/ascii.h"
 #include "volume/read/answer_share.h"
 #include "volume/read/coded_read.h"
 #include "volume/read/relay.h"
+#include "volume/read/source_order.h"
 #include "volume/sets/sets_read.h"
 
 #define PROXY_TOKEN_MAX 2048u
@@ -37,6 +37,7 @@ struct proxy {
     bool redirect, held, unknown; /* unknown: the lookup on the masters failed */
     struct addr *left; /* servers not tried yet */
     uint32_t left_count;
+    uint64_t asked_ms; /* when left[left_count] was asked; 0 once it has responded */
     uint32_t in_doubt; /* servers that were tried and did not say that they lack the volume */
     /* A journal's reader gives up a needle that is reported corrupt, so all these peers must first say that they lack it. */
     uint32_t journal_peers, peers_lacking;
@@ -202,10 +203,25 @@ static bool puts_off_stale(struct proxy *p, const struct http_head *head)
     return p->left_count > 0 || p->next_source != FROM_NOWHERE;
 }
 
+/* Only the time until the head counts, because the client sets the pace of the body. */
+static void note_read_time(struct proxy *p, bool has_failed)
+{
+    const struct addr *asked = &p->left[p->left_count];
+    uint64_t now_ms = loop_now_ms(p->l->loop);
+    if (p->asked_ms == 0)
+        return;
+    if (has_failed)
+        read_times_note_failure(&p->l->read_times, asked, p->asked_ms, now_ms);
+    else
+        read_times_note_response(&p->l->read_times, asked, 0, p->asked_ms, now_ms);
+    p->asked_ms = 0;
+}
+
 static void on_relay_head(struct relay *y, const struct http_head *head)
 {
     struct proxy *p = CONTAINER_OF(y, struct proxy, relay);
     struct http_req *r = p->r;
+    note_read_time(p, head->status >= 500 || head->status == 429 || http_header_get(head, STALE_HEADER).n != 0);
     p->in_doubt -= head->status == 404;
     p->peers_lacking += http_reason_lacks_copy(http_header_get(head, "X-Dfs-Reason"));
     if (r->dead || is_of_no_use(p, head) || puts_off_stale(p, head)) {
@@ -232,6 +248,8 @@ static void on_relay_head(struct relay *y, const struct http_head *head)
 static void on_relay_failed(struct relay *y, int rc)
 {
     struct proxy *p = CONTAINER_OF(y, struct proxy, relay);
+    if (loop_is_current(p->l->loop))
+        note_read_time(p, true);
     if (rc == DFS_ETIMEOUT) /* the master would name the same server again */
         p->next_source = FROM_NOWHERE;
     volume_lookup_forget(p->l->lookup, p->fid.volume_id);
@@ -291,6 +309,8 @@ static void try_next(struct proxy *p)
     while (p->headers.p != NULL && p->target.p != NULL && p->left_count > 0) {
         struct addr addr = p->left[--p->left_count];
         p->in_doubt++;
+        p->asked_ms = loop_now_ms(p->l->loop);
+        read_times_note_start(&p->l->read_times, &addr, p->asked_ms);
         p->relay.on_head = on_relay_head;
         p->relay.on_failed = on_relay_failed;
         p->relay.on_ready = on_relay_ready;
@@ -305,23 +325,20 @@ static void try_next(struct proxy *p)
 static void send_away(struct proxy *p, int status, const struct volume_locations *at)
 {
     struct http_req *r = p->r;
-    struct data_path *s = p->l->data;
-    uint32_t first = rand_below(at->count);
-    for (uint32_t i = 0; i < at->count; i++) {
-        const struct volume_location *v = &at->v[(first + i) % at->count];
-        if (strcmp(v->url, s->node->self_url) == 0)
-            continue;
-        const char *host = addr_for_redirect(v->public_url, v->url);
-        vs_reply_begin(r, status);
-        http_reply_header(r, "Cache-Control", BYTES_LIT("no-cache")); /* volumes move, whatever 301 says */
-        http_reply_headerf(r, "Location", "%s%s%.*s?%.*s%s" PROXY_MARK, addr_scheme(host), host, (int)r->head.path.n,
-                           r->head.path.p, (int)r->head.query.n, r->head.query.p, r->head.query.n > 0 ? "&" : "");
-        http_reply_bytes(r, BYTES_NONE);
-        proxy_free(p);
-        http_req_drop(r);
+    const struct volume_location *order[READ_TIMES_SERVERS_MAX];
+    uint32_t count = source_order(p->l, at, order);
+    if (count == 0) {
+        give_up(p);
         return;
     }
-    give_up(p);
+    const char *host = addr_for_redirect(order[count - 1]->public_url, order[count - 1]->url);
+    vs_reply_begin(r, status);
+    http_reply_header(r, "Cache-Control", BYTES_LIT("no-cache")); /* volumes move, whatever 301 says */
+    http_reply_headerf(r, "Location", "%s%s%.*s?%.*s%s" PROXY_MARK, addr_scheme(host), host, (int)r->head.path.n, r->head.path.p,
+                       (int)r->head.query.n, r->head.query.p, r->head.query.n > 0 ? "&" : "");
+    http_reply_bytes(r, BYTES_NONE);
+    proxy_free(p);
+    http_req_drop(r);
 }
 
 static void fetch_away(struct proxy *p, const struct volume_locations *at)
@@ -336,13 +353,11 @@ static void fetch_away(struct proxy *p, const struct volume_locations *at)
         give_up(p);
         return;
     }
-    for (uint32_t i = 0; i < at->count; i++) {
-        if (strcmp(at->v[i].url, s->node->self_url) == 0 || (p->why == PROXY_IN_DOUBT && sets_is_silent(s->sets, at->v[i].url)))
-            continue;
-        uint32_t j = rand_below(p->left_count + 1); /* shuffles while inserting */
-        p->left[p->left_count++] = p->left[j];
-        p->left[j] = at->v[i].addr;
-    }
+    const struct volume_location *order[READ_TIMES_SERVERS_MAX];
+    uint32_t count = source_order(p->l, at, order);
+    for (uint32_t i = 0; i < count; i++)
+        if (p->why != PROXY_IN_DOUBT || !sets_is_silent(s->sets, order[i]->url))
+            p->left[p->left_count++] = order[i]->addr;
     try_next(p);
 }
 

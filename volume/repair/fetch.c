@@ -5,6 +5,7 @@
 
 #include "needle/err.h"
 #include "volume/base/budget.h"
+#include "volume/sets/near_peers.h"
 
 #define STEP_BYTES_MIN (128u << 10)
 
@@ -160,12 +161,14 @@ int fetch_intact_record(struct pair *p, uint32_t but, uint64_t key, int (*use)(v
     struct search search = {.version = p->version, .use = use, .arg = arg};
     struct replica_entry wanted = {.key = key};
     struct pair other = *p;
+    uint32_t peers[SET_MEMBERS_MAX];
     int outcome = DFS_ENOTFOUND;
 
+    set_peers_near_first(&p->view, 0, peers);
     for (uint32_t i = 0; i < p->view.full && !search.used; i++) {
-        if (i == but || p->view.peers[i]->is_legacy)
+        if (peers[i] == but || p->view.peers[peers[i]]->is_legacy)
             continue;
-        pair_with(&other, i);
+        pair_with(&other, peers[i]);
         int rc = fetch_records(&other, &wanted, 1, 0, offer, &search);
         p->shards_offline |= other.shards_offline;
         if (rc != 0)

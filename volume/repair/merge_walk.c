@@ -10,14 +10,14 @@
 #include "volume/repair/pull.h"
 
 /* The limit on the records of one Take call, unless a single record is larger. */
-#define TAKE_BYTES (4u << 20)
+#define TAKE_BYTES            (4u << 20)
 #define TAKE_BYTES_PER_MS_MIN 100u
 /* Fewer variants than this come from retried writes, and are simply copied. */
 #define VARIANTS_MAX          64u
 #define VARIANT_BYTES_MAX     (256u << 20)
 /* These limit the search for a file that both replicas have. */
-#define PROBE_ROWS 32u
-#define PROBE_PAGES 8u
+#define PROBE_ROWS            32u
+#define PROBE_PAGES           8u
 
 struct merge_walk {
     struct pair *pair;
@@ -327,6 +327,31 @@ static int my_page(struct merge_walk *s)
     return rc == 0 ? pull_winners(s, MERGE_LOCAL) : rc;
 }
 
+static int my_deletes_page(struct merge_walk *s)
+{
+    struct pair *p = s->pair;
+    struct entry_page page = {.volume_id = p->id, .count = WIRE_ROWS_MAX, .entries = s->mine};
+    int rc = after_reading(p, &page, store_entries_list(p->store, &s->walk, &page));
+
+    s->count = 0;
+    for (uint32_t i = 0; rc == 0 && i < page.count; i++)
+        if (s->mine[i].kind == ENTRY_TOMBSTONE && s->mine[i].time_ns < p->theirs.opened_ns)
+            s->mine[s->count++] = s->mine[i];
+    if (s->count == 0)
+        return rc;
+    rc = find_theirs(s);
+    if (rc == 0)
+        rc = recall_past(s);
+    return rc == 0 ? give(s) : rc;
+}
+
+static int merge_page(struct merge_walk *s, enum merge_side side)
+{
+    if (side == MERGE_PEER)
+        return their_page(s);
+    return side == MERGE_LOCAL ? my_page(s) : my_deletes_page(s);
+}
+
 int merge_walk(struct pair *p, struct verdict_rules *rules, enum merge_side side, struct entry_walk walk)
 {
     struct merge_walk *s = malloc(sizeof *s); /* not zeroed: most walks touch little of it */
@@ -337,9 +362,10 @@ int merge_walk(struct pair *p, struct verdict_rules *rules, enum merge_side side
     s->pair = p;
     s->rules = rules;
     s->walk = walk;
+    s->walk.keys_only |= side == MERGE_LOCAL_DELETES;
     s->past = (struct version_list){0};
     do
-        rc = side == MERGE_LOCAL ? my_page(s) : their_page(s);
+        rc = merge_page(s, side);
     while (rc == 0 && s->walk.next < s->walk.end);
     free(s->past.v);
     free(s);

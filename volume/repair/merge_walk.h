@@ -6,8 +6,9 @@
 #include "volume/repair/verdict.h"
 
 enum merge_side {
-    MERGE_PEER,  /* walk the peer's entries; only pulls */
-    MERGE_LOCAL, /* walk the local entries; also applies VERDICT_GIVE and VERDICT_YIELD */
+    MERGE_PEER,          /* walk the peer's entries; only pulls */
+    MERGE_LOCAL,         /* walk the local entries; also applies VERDICT_GIVE and VERDICT_YIELD */
+    MERGE_LOCAL_DELETES, /* walk the local tombstones, and read no live record here; applies only VERDICT_GIVE */
 };
 
 /* If the source turns out to have lost versions, rules->source_lost is set, and a key that it lacks no longer counts as deleted.

@@ -86,8 +86,10 @@ int pair_pace(struct pair *p, uint64_t bytes)
         thread_lower_priority();
     }
     if (p->paced_bytes > QUICK_QUEUE_BYTES && p->long_queue != QUEUE_QUICK && p->repair_volume->work_queue != p->long_queue &&
-        !repair_change_queue(p->repairer, p->repair_volume, p->long_queue))
+        !repair_change_queue(p->repairer, p->repair_volume, p->long_queue)) {
+        p->is_postponed = true;
         return pair_fail(p, DFS_EAGAIN, "other volumes have priority");
+    }
     return repair_pace(p->repairer, p->dir_index, bytes) == 0 ? pair_holds(p) : DFS_EAGAIN;
 }
 
@@ -98,9 +100,9 @@ static int call_failed(struct pair *p, const struct pair_call *call, int rc)
     return rc == DFS_EPROTO ? pair_bad_response(p) : pair_fail(p, DFS_EAGAIN, "%s: %s", pair_url(p), call->ask.why);
 }
 
-static int send_request(struct pair *p, struct grpc_sync_call ask, struct pair_call *call)
+static int send_request(struct pair *p, struct grpc_sync_call ask, uint32_t silence_ms, struct pair_call *call)
 {
-    *call = (struct pair_call){.ask = ask, .until_ms = clock_mono_ms() + ask.deadline_ms};
+    *call = (struct pair_call){.ask = ask, .silence_ms = silence_ms};
     call->ask.to = &p->view.peers[p->peer]->at.addr;
     call->ask.silence_ms = GLANCE_MS;
     call->ask.message_max = WIRE_RESPONSE_BYTES_MAX;
@@ -109,7 +111,7 @@ static int send_request(struct pair *p, struct grpc_sync_call ask, struct pair_c
     return rc == 0 ? 0 : call_failed(p, call, rc);
 }
 
-/* A peer that hangs is marked OUT, which ends the wait long before the deadline. */
+/* A peer that hangs is marked OUT, which ends the wait long before the timeout. */
 static int await_response(struct pair *p, struct pair_call *call, const ProtobufCMessage **response)
 {
     for (;;) {
@@ -121,22 +123,22 @@ static int await_response(struct pair *p, struct pair_call *call, const Protobuf
             metric_add(&p->repairer->received_bytes, protobuf_c_message_get_packed_size(*response));
             return 0;
         }
-        bool still_open = rc == DFS_ETIMEOUT && now_ms - began_ms >= GLANCE_MS / 2 && now_ms < call->until_ms;
+        uint64_t until_ms = grpc_stream_heard_ms(call->stream) + call->silence_ms;
+        bool still_open = rc == DFS_ETIMEOUT && now_ms - began_ms >= GLANCE_MS / 2 && now_ms < until_ms;
         rc = still_open ? pair_holds(p) : call_failed(p, call, rc == 0 ? DFS_EPROTO : rc);
         if (rc != 0)
             return rc;
     }
 }
 
-int pair_call_begin(struct pair *p, const char *path, DfsPb__PeerRequest *request, uint32_t deadline_ms, struct pair_call *call)
+int pair_call_begin(struct pair *p, const char *path, DfsPb__PeerRequest *request, uint32_t silence_ms, struct pair_call *call)
 {
-    struct grpc_sync_call ask = {
-        .path = path, .request = &request->base, .response_type = &dfs_pb__peer_response__descriptor, .deadline_ms = deadline_ms};
+    struct grpc_sync_call ask = {.path = path, .request = &request->base, .response_type = &dfs_pb__peer_response__descriptor};
 
     request->member = pb_text(p->repairer->deps.node->self_url);
     request->volume_id = p->id;
     request->generation = p->view.generation;
-    return send_request(p, ask, call);
+    return send_request(p, ask, silence_ms, call);
 }
 
 int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__PeerResponse **response)
@@ -197,7 +199,7 @@ static int compare_within(struct pair *p, DfsPb__Comparison *comparisons, uint32
     request.member = pb_text(p->repairer->deps.node->self_url);
     request.comparisons = list;
     request.n_comparisons = count;
-    int rc = send_request(p, ask, &call);
+    int rc = send_request(p, ask, ms, &call);
     if (rc == 0)
         rc = await_response(p, &call, &response);
     if (response != NULL)

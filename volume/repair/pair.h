@@ -32,6 +32,7 @@ struct pair {
     bool salvages;                    /* ask the peer for the remains of records that it cannot read */
     bool shards_offline;              /* in this pass, a peer could not reach the shards of a record that it was asked for */
 
+    bool is_postponed; /* the task has ended because other volumes have priority */
     uint64_t paced_bytes;
     uint64_t step_more_bytes;         /* fetch.c: what a step fetches beyond the minimum */
     uint64_t stored, given, expired;  /* counts of versions */
@@ -61,10 +62,10 @@ int pair_pace(struct pair *p, uint64_t bytes);
 struct pair_call {
     struct grpc_sync_call ask;
     struct grpc_stream *stream;
-    uint64_t until_ms;
+    uint32_t silence_ms; /* after which it fails */
 };
 /* Sets member, volume and generation in the request, and sends it. pair_call_end() must follow, also after an error. */
-int pair_call_begin(struct pair *p, const char *path, DfsPb__PeerRequest *request, uint32_t deadline_ms, struct pair_call *call);
+int pair_call_begin(struct pair *p, const char *path, DfsPb__PeerRequest *request, uint32_t silence_ms, struct pair_call *call);
 /* The response is valid until pair_call_end(). */
 int pair_call_wait(struct pair *p, struct pair_call *call, const DfsPb__PeerResponse **response);
 /* pair_call_begin() followed by pair_call_wait(). */

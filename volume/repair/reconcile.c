@@ -9,7 +9,7 @@
 #include "volume/repair/digest_compare.h"
 #include "volume/repair/merge_walk.h"
 
-#define PASSES_MAX 8u
+#define PASSES_MAX  8u
 /* This many passes may skip the buckets, as long as they find differences in the recent records (the tail). */
 #define TAIL_PASSES 2u
 /* The digests are suspect only after this many passes without a repair: a client may have overwritten the difference. */
@@ -54,6 +54,11 @@ static int reconcile_tail(struct pair *p, struct verdict_rules *rules, uint64_t 
     int rc = 0;
 
     memset(walk.buckets, 0xff, sizeof walk.buckets);
+    /* The walk of the source would take a key whose delete it has lost for one that this replica lacks. */
+    if (rules->backfilling && !rules->timeless && since_ns < p->theirs.opened_ns)
+        rc = merge_walk(p, rules, MERGE_LOCAL_DELETES, walk);
+    if (rc != 0)
+        return rc;
     if (since_ns == 0)
         return rules->backfilling ? merge_walk(p, rules, MERGE_PEER, walk) : 0;
     if (rules->timeless)

@@ -27,6 +27,7 @@ struct repair_notes {
     uint32_t generation;
     uint64_t opening;
     uint32_t waits, failures; /* consecutive tasks that had to wait, or that failed */
+    uint32_t near_setbacks;   /* consecutive attempts of a backfill that have got nothing from a near source */
     uint64_t retry_ms;
     bool backfilled, differs, check_needs_sum;
     bool waits_for_space; /* the backfill has applied the deletes, and rests while the directory is low on space */

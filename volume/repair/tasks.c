@@ -14,6 +14,7 @@
 #include "volume/repair/reconcile.h"
 #include "volume/repair/seed.h"
 #include "volume/repair/trash_backfill.h"
+#include "volume/sets/near_peers.h"
 
 static void report(struct pair *p, DfsPb__ReplicaState state, const char *why)
 {
@@ -236,14 +237,23 @@ int task_reconcile(struct pair *p)
 
 /* ---- a backfilling member ---- */
 
-/* Different volumes, and successive attempts, start with different sources. */
+/* A near source may need a moment for a new generation, so it is waited for: these attempts take about two seconds. */
+#define NEAR_ATTEMPTS 7u
+
+/* Different volumes, and successive attempts, start with different sources.  At first, far ones are used only if no near one
+ * responds.  Later all peers take turns, so that a faulty near source cannot block the backfill. */
 static int find_source(struct pair *p)
 {
     const struct repair_notes *notes = &p->repair_volume->notes;
+    uint32_t turn = p->id + notes->waits + notes->failures, near_first[SET_MEMBERS_MAX];
+    uint32_t near = set_peers_near_first(&p->view, turn, near_first);
+    bool prefers_near = near > 0 && notes->failures == 0 && notes->near_setbacks < NEAR_ATTEMPTS;
     int rc = DFS_EAGAIN;
 
     for (uint32_t i = 0; i < p->view.full && rc != 0; i++) {
-        pair_with(p, (p->id + notes->waits + notes->failures + i) % p->view.full);
+        if (prefers_near && i == near && p->responded)
+            break;
+        pair_with(p, prefers_near ? near_first[i] : (turn + i) % p->view.full);
         rc = digest_compare_step(p, STEP(LOOK), 0);
         if (rc == 0)
             rc = digest_compare_done(p);
@@ -272,7 +282,7 @@ static int seed_and_compare(struct pair *p, bool *equal)
     return rc == 0 ? digest_compare_at_watermark(p, equal) : rc;
 }
 
-int task_backfill(struct pair *p)
+static int backfill(struct pair *p)
 {
     struct repair_notes *notes = &p->repair_volume->notes;
     uint64_t began_ms = clock_mono_ms();
@@ -318,4 +328,16 @@ int task_backfill(struct pair *p)
     notes->backfilled = true;
     metric_add(&p->repairer->backfills, 1);
     return 0;
+}
+
+int task_backfill(struct pair *p)
+{
+    struct repair_notes *notes = &p->repair_volume->notes;
+    int rc = backfill(p);
+
+    if (rc == 0 || (p->stored > 0 && set_peer_is_near(&p->view, p->peer)))
+        notes->near_setbacks = 0;
+    else if (!p->is_postponed)
+        notes->near_setbacks++;
+    return rc;
 }

@@ -19,7 +19,7 @@ struct early_call {
     /* of the request that has adopted it; ops is NULL until then */
     const struct http_call_ops *ops;
     void *arg;
-    uint32_t deadline_ms;
+    void (*on_progress)(void *arg, uint32_t spent_ms);
 };
 
 struct early_send {
@@ -68,13 +68,11 @@ static int more(void *arg, struct http_call *call, uint64_t off, struct bytes *o
     const struct early_send *e = c->owner;
     bool adopted = c->ops != NULL;
 
+    (void)call;
     if (!adopted && (!is_intact(e) || stage_bytes(e->stage) >= e->bytes))
         return DFS_EAGAIN;
-    if (e->from_file) {
-        if (adopted) /* as for any body in a staging file */
-            http_call_set_deadline(call, c->deadline_ms);
+    if (e->from_file)
         return stage_send_next(&c->feed, off, out);
-    }
     if (off == stage_bytes(e->stage))
         return DFS_EAGAIN;
     struct bytes piece = stage_piece(e->stage, off / CHUNK_BYTES);
@@ -121,6 +119,14 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         c->ops->on_done(c->arg, call, rc, status); /* may free c */
 }
 
+static void on_progress(void *arg, uint32_t spent_ms)
+{
+    struct early_call *c = arg;
+
+    if (c->on_progress != NULL)
+        c->on_progress(c->arg, spent_ms);
+}
+
 void early_send_add(struct early_send *e, const struct http_call_request *req)
 {
     static const struct http_call_ops ops = {on_head, on_body, on_done};
@@ -148,6 +154,8 @@ void early_send_add(struct early_send *e, const struct http_call_request *req)
         .body = &body,
         .body_count = 1,
         .more = more,
+        .on_progress = on_progress,
+        .asks_progress = req->asks_progress,
         .ops = &ops,
         .arg = c,
     };
@@ -170,10 +178,10 @@ bool early_send_adopt(struct early_send *e, const struct http_call_request *req,
             continue;
         c->ops = req->ops;
         c->arg = req->arg;
-        c->deadline_ms = req->deadline_ms;
+        c->on_progress = req->on_progress;
         c->feed.growing = false;
         metric_add(&e->l->data->metrics.early_sends_completed, 1);
-        http_call_set_deadline(c->call, req->deadline_ms);
+        http_call_set_silence(c->call, req->silence_ms);
         http_call_send_on(c->call);
         *out = c->call;
         return true;
@@ -232,8 +240,7 @@ uint64_t early_send_stamp(const struct early_send *e)
     return e != NULL ? e->stamp_ns : 0;
 }
 
-struct early_send *early_send_new(struct vs_loop *l, uint32_t volume_id, struct stage *stage, uint64_t bytes, uint32_t peers,
-                                  uint32_t bytes_per_ms)
+struct early_send *early_send_new(struct vs_loop *l, uint32_t volume_id, struct stage *stage, uint64_t bytes, uint32_t peers)
 {
     struct early_send *e = l->early_sends < EARLY_SENDS_MAX ? malloc(sizeof *e + peers * sizeof e->calls[0]) : NULL;
 
@@ -246,7 +253,7 @@ struct early_send *early_send_new(struct vs_loop *l, uint32_t volume_id, struct 
         .from_file = stage_expects_file(stage),
         .bytes = bytes,
         .stamp_ns = stamps_next(l->data->stamps),
-        .bytes_per_ms = bytes_per_ms,
+        .bytes_per_ms = (uint32_t)min_u64(bytes / EARLY_SEND_SLOWEST_MS + 1, EARLY_SEND_BYTES_PER_MS),
         .due_ms = loop_now_ms(l->loop) + EARLY_SEND_STALL_MS,
         .capacity = peers,
     };

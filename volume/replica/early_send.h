@@ -4,8 +4,8 @@
  * an incomplete request. When the primary has verified the body and builds the real request, an early one that is identical takes
  * its place and is completed. Any other is reset, so a wrong prediction costs only the transfer.
  *
- * All early requests are also reset if the client stalls or falls behind the rate that peers must sustain. They have no effect on
- * what is known about the peer's health. Loop thread. */
+ * All early requests are also reset if the client stalls or falls behind a minimum rate, because they hold back the watermark.
+ * They have no effect on what is known about the peer's health. Loop thread. */
 #ifndef DFS_VOLUME_REPLICA_EARLY_SEND_H
 #define DFS_VOLUME_REPLICA_EARLY_SEND_H
 
@@ -17,14 +17,16 @@
 #define EARLY_SEND_AFTER_NS   1000000u
 
 #define EARLY_SENDS_MAX     16u   /* for each loop, so that most connections to a peer remain for complete writes */
-#define EARLY_SEND_STALL_MS 1000u /* how far the client may fall behind the minimum rate */
+#define EARLY_SEND_STALL_MS     3000u /* how far the client may fall behind the minimum rate */
+/* The minimum rate completes the upload in that time, but is at most 4 MB/s.  An upload that is too slow thus wastes little. */
+#define EARLY_SEND_SLOWEST_MS   60000u
+#define EARLY_SEND_BYTES_PER_MS 4000u
 
 struct early_send;
 
-/* Prepares for up to `peers` requests with a body of `bytes`, which is arriving in the stage, and takes their timestamp. The client
- * must deliver bytes_per_ms. Returns NULL if there is no memory, or the loop has too many early sends. */
-struct early_send *early_send_new(struct vs_loop *l, uint32_t volume_id, struct stage *stage, uint64_t bytes, uint32_t peers,
-                                  uint32_t bytes_per_ms);
+/* Prepares for up to `peers` requests with a body of `bytes`, which is arriving in the stage, and takes their timestamp.
+ * Returns NULL if there is no memory, or the loop has too many early sends. */
+struct early_send *early_send_new(struct vs_loop *l, uint32_t volume_id, struct stage *stage, uint64_t bytes, uint32_t peers);
 /* Starts one request on the loop's client. Only its address, method, target and headers are used. A failure is ignored. */
 void early_send_add(struct early_send *e, const struct http_call_request *req);
 

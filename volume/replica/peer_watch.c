@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/health/peer_timing.h"
 #include "net/pb/volume.pb-c.h"
 #include "volume/sets/sets.h"
 
@@ -16,7 +17,7 @@ struct ping {
     const struct peer *peer; /* NULL: free */
     struct grpc_channel *channel;
     uint64_t sent_ms;
-    bool is_answered;
+    bool is_answered, has_other_response;
 };
 
 struct peer_watch {
@@ -35,6 +36,29 @@ static void ping_end(struct ping *p)
     grpc_channel_free(channel);
 }
 
+static uint64_t progress_ms(const struct watched_call *c)
+{
+    const struct watched_call *sent = c->carrier != NULL ? c->carrier : c;
+
+    return sent->peer != NULL ? http_call_heard_ms(sent->call) : 0;
+}
+
+static uint64_t heard_ms(const struct watched_call *c)
+{
+    return max_u64(c->heard_ms, progress_ms(c));
+}
+
+/* Whether a call has been without progress since before the ping. */
+static bool is_waited_for(const struct ping *p)
+{
+    const struct watched_call *c;
+
+    LIST_FOREACH (c, &p->watch->calls, link)
+        if (c->peer == p->peer && heard_ms(c) < p->sent_ms)
+            return true;
+    return false;
+}
+
 static void on_pong(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct ping *p = arg;
@@ -47,17 +71,19 @@ static void on_pong(void *arg, enum grpc_status status, struct bytes message, co
         return;
     uint64_t now_ms = loop_now_ms(w->loop);
     /* A deadline that is noticed late means that this process stalled, not the peer. */
-    bool silent = status == GRPC_DEADLINE_EXCEEDED && now_ms - p->sent_ms < 2ull * PEER_PING_MS, waited_for = false;
-    LIST_FOREACH(c, &w->calls, link)
-    waited_for |= c->peer == p->peer && c->heard_ms < p->sent_ms;
+    bool is_lost = status == GRPC_DEADLINE_EXCEEDED && now_ms - p->sent_ms < 2ull * PEER_PING_MS;
+    bool is_silent = is_lost && !p->has_other_response && is_waited_for(p);
+
     LIST_FOREACH(c, &w->calls, link) {
         if (c->peer != p->peer)
             continue;
-        c->heard_ms = now_ms;
-        if ((silent && waited_for) || c->is_needless(c))
+        if (!is_lost || is_silent) /* otherwise the next ping follows at once */
+            c->heard_ms = now_ms;
+        c->is_silent = is_silent && progress_ms(c) < p->sent_ms;
+        if (c->carrier == NULL && (c->is_silent || c->is_needless(c)))
             http_call_set_deadline(c->call, 1);
     }
-    if (silent && waited_for)
+    if (is_silent)
         sets_report_silent(w->sets, p->peer->at.url);
     if (status == GRPC_OK)
         p->is_answered = true;
@@ -94,7 +120,7 @@ static void ping(struct peer_watch *w, const struct peer *peer)
     sets_report_no_response(w->sets, peer); /* the ping does not test the port that writes use */
     p->watch = w;
     p->peer = peer;
-    p->is_answered = false;
+    p->is_answered = p->has_other_response = false;
     p->sent_ms = loop_now_ms(w->loop);
     grpc_channel_set_tls(p->channel, TLS_GRPC_VOLUME_CLIENT);
     if (grpc_unary(p->channel, "/volume_server_pb.VolumeServer/Ping", &request.base, &volume_server_pb__ping_response__descriptor,
@@ -121,9 +147,11 @@ static void on_tick(void *arg)
     struct watched_call *c;
     bool has_connections = close_unused(w);
 
-    LIST_FOREACH(c, &w->calls, link)
-    if (loop_now_ms(w->loop) - c->heard_ms >= PEER_QUIET_MS)
-        ping(w, c->peer);
+    LIST_FOREACH(c, &w->calls, link) {
+        c->heard_ms = heard_ms(c); /* it outlasts a carrier */
+        if (loop_now_ms(w->loop) - c->heard_ms >= PEER_QUIET_MS)
+            ping(w, c->peer);
+    }
     if (has_connections || !LIST_EMPTY(&w->calls))
         loop_timer_set(&w->timer, TICK_MS);
 }
@@ -154,10 +182,26 @@ void peer_watch_free(struct peer_watch *w)
 void peer_watch_add(struct peer_watch *w, struct watched_call *c, const struct peer *peer, struct http_call *call,
                     bool (*is_needless)(struct watched_call *c))
 {
-    *c = (struct watched_call){.peer = peer, .call = call, .heard_ms = loop_now_ms(w->loop), .is_needless = is_needless};
+    uint64_t since_ms = c->carrier != NULL ? c->heard_ms : loop_now_ms(w->loop);
+
+    peer_watch_remove(c);
+    *c = (struct watched_call){.peer = peer, .call = call, .heard_ms = since_ms, .is_needless = is_needless};
     LIST_INSERT_HEAD(&w->calls, c, link);
     if (!loop_timer_pending(&w->timer))
         loop_timer_set(&w->timer, TICK_MS);
+}
+
+void peer_watch_add_carried(struct peer_watch *w, struct watched_call *c, const struct peer *peer,
+                            const struct watched_call *carrier)
+{
+    peer_watch_add(w, c, peer, NULL, NULL);
+    c->carrier = carrier;
+}
+
+void peer_watch_note_response(struct peer_watch *w, const struct peer *peer)
+{
+    for (struct ping *p = w->pings; p < w->pings + PINGS_MAX; p++)
+        p->has_other_response |= p->peer == peer;
 }
 
 void peer_watch_remove(struct watched_call *c)
@@ -165,4 +209,5 @@ void peer_watch_remove(struct watched_call *c)
     if (c->peer != NULL)
         LIST_REMOVE(c, link);
     c->peer = NULL;
+    c->carrier = NULL;
 }

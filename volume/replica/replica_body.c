@@ -10,6 +10,7 @@
 #include "net/http/http_util.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
+#include "volume/engine/stage.h"
 #include "volume/http/handlers.h"
 
 #define ESCAPED_MAX (3 * NEEDLE_NAME_MAX + 1)
@@ -166,6 +167,27 @@ int replica_body_init(struct replica_body *b, const struct needle *meta, const c
     b->crc = crc;
     b->compressed = (meta->flags & NEEDLE_COMPRESSED) != 0;
     return 0;
+}
+
+int replica_body_init_staged(struct replica_body *b, const struct needle *meta, const char *more_headers, const struct stage *stage,
+                             uint64_t text_bytes)
+{
+    b->stage = stage;
+    if (stage == NULL)
+        return replica_body_init(b, meta, more_headers, NULL, 0, text_bytes, 0);
+    if (!stage_in_memory(stage)) { /* it is sent from the staging file */
+        struct bytes whole = bytes_of(NULL, stage_bytes(stage));
+        return replica_body_init(b, meta, more_headers, &whole, 1, text_bytes, stage_crc(stage));
+    }
+    uint32_t count = (uint32_t)stage_pieces(stage);
+    struct bytes *data = calloc(count + 1, sizeof *data);
+    if (data == NULL)
+        return DFS_ENOMEM;
+    for (uint32_t i = 0; i < count; i++)
+        data[i] = stage_piece(stage, i);
+    int rc = replica_body_init(b, meta, more_headers, data, count, text_bytes, stage_crc(stage));
+    free(data);
+    return rc;
 }
 
 void replica_body_release(struct replica_body *b)

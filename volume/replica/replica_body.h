@@ -34,6 +34,9 @@ struct replica_body {
 /* b must be zeroed. meta, more_headers and the bytes of the `count` pieces must outlive it. DFS_ENOMEM. */
 int replica_body_init(struct replica_body *b, const struct needle *meta, const char *more_headers, const struct bytes *data,
                       uint32_t count, uint64_t text_bytes, uint32_t crc);
+/* The same for the content of a finished stage, which must outlive it too; NULL is an empty file. */
+int replica_body_init_staged(struct replica_body *b, const struct needle *meta, const char *more_headers, const struct stage *stage,
+                             uint64_t text_bytes);
 void replica_body_release(struct replica_body *b);
 /* Returns the headers and pieces of the request, as a form or as raw bytes. They live as long as the body. DFS_ENOMEM. */
 int replica_body_request(struct replica_body *b, bool bare, struct bytes *headers, const struct bytes **pieces, uint32_t *count);

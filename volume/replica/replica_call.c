@@ -13,6 +13,8 @@
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
+#include "volume/base/slow_writes.h"
+#include "volume/replica/fan_out.h"
 #include "volume/replica/put_rule.h"
 
 /* ---- which software a peer runs: learned from its responses to writes, and cached per loop ---- */
@@ -62,6 +64,8 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     s->skipped = bytes_eq(reason, BYTES_LIT("skipped"));
     s->no_space = s->skipped || bytes_eq(reason, BYTES_LIT("space"));
     s->replaced = http_header_get(head, "X-Dfs-Replaced").n > 0;
+    struct bytes fanned_out = http_header_get(head, FAN_OUT_HEADER);
+    snprintf(s->fanned_out, sizeof s->fanned_out, "%.*s", BYTES_SHOWN(fanned_out, FAN_OUT_MAX));
     s->has_crc = http_etag_crc(http_header_get(head, "ETag"), &s->crc);
     if (head->status >= 400 && bytes_eq(reason, BYTES_LIT("stale")))
         s->rc = DFS_ESTALE;
@@ -234,8 +238,10 @@ static void call_ended(struct replica_call *s, int rc, int status)
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct replica_call *s = arg;
-    (void)call;
     s->call = NULL;
+    s->hangs = rc == DFS_ETIMEOUT && http_call_heard_ms(call) != 0 && !s->watched.is_silent && !replica_call_is_needless(s);
+    if (rc == 0 && s->peer != NULL)
+        peer_watch_note_response(s->l->watch, s->peer);
     peer_watch_remove(&s->watched);
     s->ended = s->feed.busy;
     s->end_rc = rc;
@@ -258,12 +264,33 @@ static void on_piece(struct stage_send *feed, int rc)
     }
 }
 
-/* The deadline restarts with each piece that the peer accepts, because its disk may be busy with many uploads. */
 static int more(void *arg, struct http_call *call, uint64_t off, struct bytes *out)
 {
     struct replica_call *s = arg;
-    http_call_set_deadline(call, s->deadline_ms);
+    (void)call;
     return stage_send_next(&s->feed, off, out);
+}
+
+/* The write's client is told to go on waiting.  The transfer does not count against the time that the write has for further
+ * rounds, and calls that run side by side account for it only once.  Nor does it hold up the uploads that wait for the disk. */
+static void on_progress(void *arg, uint32_t spent_ms)
+{
+    struct replica_call *s = arg;
+    struct replicated_write *w = s->owner;
+    uint64_t now_ms = loop_now_ms(s->l->loop);
+
+    if (s->passes_on != NULL)
+        http_req_report_progress(s->passes_on->request);
+    if (w == NULL)
+        return;
+    w->begun_ms += min_u64(spent_ms, now_ms - max_u64(w->progress_ms, w->begun_ms));
+    w->progress_ms = now_ms;
+    if (!s->relays) /* the other member may be waiting for memory too, and each would keep the other waiting */
+        slow_writes_note(now_ms);
+    if (w->local_was_done && w->stage != NULL)
+        stage_note_stored(w->stage);
+    if (w->request != NULL)
+        http_req_report_progress(w->request);
 }
 
 static const struct http_call_ops call_ops = {on_head, on_body, on_done};
@@ -284,7 +311,9 @@ static int build_request(struct replica_call *s, struct request_texts *texts, st
         .method = s->method,
         .target = bytes_of(texts->target, (size_t)(target_end - texts->target)),
         .headers = bytes_str(cluster_key_line(s->l->data->cluster_key, texts->key)), /* for a delete; a body has its own */
-        .deadline_ms = s->deadline_ms,
+        .on_progress = on_progress,
+        .silence_ms = s->deadline_ms,
+        .asks_progress = s->body != NULL,
         .multiplex = !s->relays,
         .more = more,
         .ops = &call_ops,
@@ -298,10 +327,13 @@ bool replica_call_is_needless(const struct replica_call *s)
     struct volume_facts v;
     struct set_view set;
 
-    if (s->owner == NULL || s->body == NULL || s->relays || !store_volume_facts(s->l->data->store, s->owner->fid.volume_id, &v))
+    if ((s->owner == NULL && s->passes_on == NULL) || s->body == NULL || s->relays)
         return false;
-    sets_view(s->l->data->sets, s->owner->fid.volume_id, &set);
-    if (set.role != SET_IN_SYNC || set.generation == s->owner->generation)
+    uint32_t volume_id = s->owner != NULL ? s->owner->fid.volume_id : s->passes_on->fid.volume_id;
+    uint32_t generation = s->owner != NULL ? s->owner->generation : s->passes_on->terms->generation;
+
+    sets_view(s->l->data->sets, volume_id, &set);
+    if (set.role != SET_IN_SYNC || set.generation == generation || !store_volume_facts(s->l->data->store, volume_id, &v))
         return false;
     for (uint32_t i = 0; i < set.count; i++)
         if (strcmp(set.peers[i]->at.url, s->url) == 0)

@@ -13,6 +13,8 @@
 
 #define REPLICA_ERROR_MAX 256u
 
+struct fan_out;
+
 struct replica_call {
     struct replicated_write *owner;
     struct addr addr;
@@ -20,10 +22,13 @@ struct replica_call {
     void (*done)(struct replica_call *s);
     const struct peer *peer;     /* NULL in an unmanaged set */
     bool relays;                 /* the other server is to replicate the write itself */
+    struct replica_call *head;   /* the call that is carrying this one's write (fan_out.h), or NULL */
+    struct fan_out *passes_on;   /* at a head: the put that this call passes on */
     struct http_call *call;
     struct watched_call watched;
     bool retried, rejected; /* rejected: the peer responded that it did nothing */
     bool in_doubt;          /* an earlier attempt got no response, and may have been executed */
+    bool hangs;             /* it has timed out, although the peer has begun to receive it and responds to pings */
     int rc;
     uint64_t last_ns;
     char error[REPLICA_ERROR_MAX];
@@ -42,6 +47,7 @@ struct replica_call {
     bool had_other; /* it had another version before the first such round */
     uint32_t crc;
     uint32_t stored_on; /* of a forwarded write: the number of replicas that have it, or 0 */
+    char fanned_out[FAN_OUT_MAX + 1]; /* the value of FAN_OUT_HEADER, or "" */
     struct number_scan size;
     struct replica_query query;
 

@@ -44,6 +44,8 @@ size_t replica_target(const struct fid *fid, const struct needle *meta, const st
     w = put_if(w, t->with_chunks, "&chunks=true");
     w = put_if(w, t->any_cookie, "&any_cookie=true");
     w = put_if(w, t->for_client, "&" GATE_FOR_CLIENT);
+    for (uint32_t i = 0; i < t->fan_out.count; i++)
+        w = put_number(w, i == 0 ? "&fan_out=" : ",", t->fan_out.recipients[i]);
     for (uint32_t i = 0; i < t->undo.count; i++)
         w = put_number(w, i == 0 ? "&undo_ns=" : ",", t->undo.stamps_ns[i]);
     w = put_if(w, t->undo.of_delete, "&undo_delete=true");
@@ -76,6 +78,21 @@ static bool parse_rollback(const struct http_params *p, struct needle_undo *out)
         out->count++;
     }
     return http_params_u64(p, "before_ns", 0, &out->before_ns) == 0;
+}
+
+static bool parse_fan_out(const struct http_params *p, struct fan_out_list *out)
+{
+    struct bytes rest = http_params_get(p, "fan_out"), one;
+    uint64_t recipient;
+
+    if (rest.n == 0)
+        return true;
+    while (bytes_split(&rest, ',', &one)) {
+        if (out->count == FAN_OUT_MAX || !bytes_u64(one, &recipient) || recipient > UINT32_MAX)
+            return false;
+        out->recipients[out->count++] = (uint32_t)recipient;
+    }
+    return true;
 }
 
 static struct reserve_claim parse_reserve(const struct http_params *p)
@@ -113,7 +130,13 @@ const char *replica_params_parse(const struct http_params *p, bool replicate, st
     out->relayed = http_params_bool(p, "relayed", false);
     out->with_chunks = out->relayed && http_params_bool(p, "chunks", false);
     out->any_cookie = http_params_bool(p, "any_cookie", false);
-    return parse_rollback(p, &out->undo) ? NULL : "undo_ns is not a list of timestamps";
+    if (!parse_rollback(p, &out->undo))
+        return "undo_ns is not a list of timestamps";
+    if (!parse_fan_out(p, &out->fan_out))
+        return "fan_out is not a list of servers";
+    if (out->fan_out.count > 0 && (out->generation == 0 || out->relayed || out->undo.count > 0))
+        return "fan_out needs a generation, and is not for forwarded writes or rollbacks";
+    return NULL;
 }
 
 void replica_params_apply(const struct replica_params *t, struct needle_write *w)

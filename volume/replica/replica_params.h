@@ -6,6 +6,13 @@
 #include "volume/engine/needle_io.h"
 
 #define REPLICA_TARGET_MAX 496u
+#define FAN_OUT_MAX        8u
+
+/* The members to which the receiver of a put passes it on (fan_out.h), each as replica_recipient() names it. */
+struct fan_out_list {
+    uint32_t count;
+    uint32_t recipients[FAN_OUT_MAX];
+};
 
 struct replica_params {
     enum durability durability; /* what the primary promises: its own mode or a stronger one */
@@ -18,6 +25,7 @@ struct replica_params {
     bool any_cookie;            /* a delete from a trusted batch, without a cookie check */
     bool for_client;            /* formatted only: a forwarded delete that a client has asked for (GATE_FOR_CLIENT) */
     struct needle_undo undo;
+    struct fan_out_list fan_out;  /* empty in a rollback */
     struct reserve_claim reserve; /* reserve=true and remaining=N, which a client may also send */
 };
 

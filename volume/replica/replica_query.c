@@ -51,7 +51,7 @@ static int ask(struct replica_query *q, struct http_client *c, const struct addr
         .method = HTTP_GET,
         .target = target,
         .headers = headers,
-        .deadline_ms = deadline_ms,
+        .silence_ms = deadline_ms,
         .ops = &ops,
         .arg = q,
     };

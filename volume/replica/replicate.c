@@ -11,11 +11,13 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/injected_bugs.h"
+#include "volume/replica/fan_out.h"
 #include "volume/replica/put_rule.h"
 #include "volume/replica/rejecters.h"
 #include "volume/replica/replica_admit.h"
 #include "volume/replica/replica_call.h"
 #include "volume/replica/rollback.h"
+#include "volume/sets/near_peers.h"
 
 /* A write that waits for a peer to be marked OUT retries it at this interval, because the peer may return first. */
 #define AWAY_AGAIN_MS 1500u
@@ -23,6 +25,7 @@
 static void choose(struct replicated_write *w);
 static void judge(struct replicated_write *w);
 static void judge_first(struct replicated_write *w);
+static void settle_recipients(struct replicated_write *w, const struct replica_call *head);
 
 static struct data_path *data_of(struct replicated_write *w)
 {
@@ -253,9 +256,8 @@ static void start_local(struct replicated_write *w, const struct replica_params 
     w->running += w->local_rc == 0;
 }
 
-static void on_replica(struct replica_call *s)
+static void note_result(struct replicated_write *w, struct replica_call *s)
 {
-    struct replicated_write *w = s->owner;
     if (!s->touched) { /* a later round only replaces what this one stored */
         s->had_other = s->replaced;
         s->touched = !replica_call_did_nothing(s);
@@ -266,6 +268,13 @@ static void on_replica(struct replica_call *s)
         replica_suspects_note(&w->l->suspects, s->url, s->rc, w->started_ns / 1000000, clock_mono_ms());
     if (s->rc != 0 && s->rc != DFS_ESTALE)
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
+}
+
+static void on_replica(struct replica_call *s)
+{
+    struct replicated_write *w = s->owner;
+    note_result(w, s);
+    settle_recipients(w, s);
     part_done(w);
 }
 
@@ -285,26 +294,9 @@ static int build_body(struct replicated_write *w)
 {
     if (w->is_delete || w->body.pieces != NULL)
         return 0;
-    /* A body in a staging file is sent from that file. */
-    bool in_memory = w->stage != NULL && stage_in_memory(w->stage);
-    struct bytes whole = bytes_of(NULL, bytes_of_body(w)), *data = &whole;
-    uint32_t count = w->stage != NULL ? 1 : 0;
-    if (in_memory) {
-        count = (uint32_t)stage_pieces(w->stage);
-        data = calloc(count + 1, sizeof *data);
-        if (data == NULL)
-            return DFS_ENOMEM;
-        for (uint32_t i = 0; i < count; i++)
-            data[i] = stage_piece(w->stage, i);
-    }
     cluster_key_line(data_of(w)->cluster_key, w->key_line);
-    int rc =
-        replica_body_init(&w->body, &w->meta, w->key_line, data, count, w->text_bytes, w->stage != NULL ? stage_crc(w->stage) : 0);
-    w->body.stage = w->stage;
     w->body.early = w->early;
-    if (data != &whole)
-        free(data);
-    return rc;
+    return replica_body_init_staged(&w->body, &w->meta, w->key_line, w->stage, w->text_bytes);
 }
 
 static enum durability durability_of(const struct data_path *s, const struct replica_params *asked)
@@ -313,11 +305,9 @@ static enum durability durability_of(const struct data_path *s, const struct rep
     return asked->durability > own ? asked->durability : own;
 }
 
-/* Sends the round's write to its first member, or to all the others. */
-static void round_send(struct replicated_write *w, bool to_first)
+static struct replica_params round_terms(struct replicated_write *w)
 {
-    char target[REPLICA_TARGET_MAX];
-    struct replica_params terms = {
+    return (struct replica_params){
         .durability = durability_of(data_of(w), &w->asked),
         .stamp_ns = w->stamp_ns,
         .generation = w->generation,
@@ -328,22 +318,84 @@ static void round_send(struct replicated_write *w, bool to_first)
         .any_cookie = w->asked.any_cookie,
         .for_client = w->relaying && w->asked.for_client,
     };
+}
+
+/* Returns false if the call has failed at once. */
+static bool send_to(struct replicated_write *w, struct replica_call *t, struct fan_out_list recipients)
+{
+    char target[REPLICA_TARGET_MAX];
+    struct replica_params terms = round_terms(w);
+    terms.fan_out = recipients;
     size_t n = replica_target(&w->fid, w->is_delete ? NULL : &w->meta, &terms, target);
     uint32_t wait_ms = w->relaying ? 2 * deadline_ms(w) + REPLICA_OUT_WAIT_MS : deadline_ms(w);
-    w->sends_to_first = to_first;
-    w->running = 1; /* this function */
+    t->relays = w->relaying;
+    t->rc = replica_call_start(t, w->l, w->is_delete ? HTTP_DELETE : HTTP_POST, bytes_of(target, n), w->is_delete ? NULL : &w->body,
+                               wait_ms, on_replica);
+    if (t->rc != 0)
+        return false;
+    w->running++;
+    replica_suspects_note_sent(&w->l->suspects, t->url, clock_mono_ms());
+    return true;
+}
+
+/* After a call has ended: calls those of its recipients for which it has brought no result. */
+static void settle_recipients(struct replicated_write *w, const struct replica_call *head)
+{
+    uint32_t position = 0;
+    for (struct replica_call *t = w->replicas; t < w->replicas + w->replica_count; t++) {
+        if (t->head != head)
+            continue;
+        t->head = NULL;
+        if (fan_out_take_result(head, position++, t))
+            note_result(w, t);
+        else if (send_to(w, t, (struct fan_out_list){0}))
+            continue; /* the new call has taken the watch over */
+        peer_watch_remove(&t->watched);
+    }
+}
+
+/* Only the first round of a put may use heads, so that nothing about them can keep a write from succeeding. */
+static bool may_fan_out(const struct replicated_write *w)
+{
+    return w->rounds == 1 && w->generation != 0 && w->first == NO_MEMBER && bytes_of_body(w) >= FAN_OUT_BYTES_MIN;
+}
+
+static void send_through_heads(struct replicated_write *w)
+{
+    const struct peer *peers[SET_MEMBERS_MAX] = {0};
+    struct fan_out_plan plan;
+    for (uint32_t i = 0; i < w->replica_count; i++)
+        peers[i] = w->replicas[i].peer;
+    fan_out_plan(w->l, peers, w->replica_count, bytes_of_body(w), &plan);
     for (uint32_t i = 0; i < w->replica_count; i++) {
         struct replica_call *t = &w->replicas[i];
-        if ((i == w->first) != to_first)
+        if (plan.head[i] == i)
             continue;
-        t->relays = w->relaying;
-        t->rc = replica_call_start(t, w->l, w->is_delete ? HTTP_DELETE : HTTP_POST, bytes_of(target, n),
-                                   w->is_delete ? NULL : &w->body, wait_ms, on_replica);
-        if (t->rc != 0)
-            continue;
-        w->running++;
-        replica_suspects_note_sent(&w->l->suspects, t->url, clock_mono_ms());
+        t->head = &w->replicas[plan.head[i]];
+        peer_watch_add_carried(w->l->watch, &t->watched, t->peer, &t->head->watched);
     }
+    for (uint32_t i = 0; i < w->replica_count; i++)
+        if (plan.head[i] == i && !send_to(w, &w->replicas[i], fan_out_recipients(&plan, peers, w->replica_count, i)))
+            settle_recipients(w, &w->replicas[i]);
+}
+
+static void send_directly(struct replicated_write *w, bool to_first)
+{
+    for (uint32_t i = 0; i < w->replica_count; i++)
+        if ((i == w->first) == to_first)
+            send_to(w, &w->replicas[i], (struct fan_out_list){0});
+}
+
+/* Sends the round's write to its first member, or to all the others. */
+static void round_send(struct replicated_write *w, bool to_first)
+{
+    struct replica_params terms = round_terms(w);
+    w->sends_to_first = to_first;
+    w->running = 1; /* this function */
+    if (may_fan_out(w))
+        send_through_heads(w);
+    else
+        send_directly(w, to_first);
     early_send_cancel(w->early);
     if (!w->relaying && (w->replica_count == w->first) == to_first)
         start_local(w, &terms);
@@ -703,8 +755,10 @@ static const struct peer *relay_target(struct replicated_write *w, const struct 
     const char *self_url = data_of(w)->node->self_url;
     uint64_t turn = w->fid.key + w->rounds;
     const struct peer *stopped = NULL, *suspect = NULL;
+    uint32_t near_first[SET_MEMBERS_MAX];
+    set_peers_near_first(set, turn, near_first);
     for (uint32_t i = 0; i < set->full; i++) {
-        uint32_t at = (uint32_t)((turn + i) % set->full);
+        uint32_t at = w->rounds == 0 ? near_first[i] : (uint32_t)((turn + i) % set->full);
         if (set->peers[at]->is_legacy || strcmp(set->peers[at]->at.url, self_url) == 0)
             continue;
         if ((set->stopped >> at & 1) != 0)
@@ -739,12 +793,30 @@ static bool is_abandoned(const struct replicated_write *w)
     return waited_ms > REPLICA_SET_WAIT_MS && w->request != NULL && (w->client_ended || w->request->dead);
 }
 
+static uint64_t age_limit_ms(const struct replicated_write *w)
+{
+    return REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w);
+}
+
+/* Slow transfers can delay a write for any time, and its client may give up unnoticed.  Only a client that gets interim responses
+ * is known to wait.  A server that has forwarded the write does not pass them on to every client. */
+static bool is_late(const struct replicated_write *w)
+{
+    if (w->request != NULL && w->request->head.wants_progress && !w->asked.relayed)
+        return false;
+    return loop_now_ms(w->l->loop) - w->arrived_ms > max_u64(age_limit_ms(w), REPLICA_LATE_MS);
+}
+
 static void choose(struct replicated_write *w)
 {
     struct set_view set;
     /* After a stall, the process must not give a new timestamp to a write that its client abandoned long ago. */
-    if (w->rounds == REPLICA_ROUNDS_MAX || age_ms(w) > REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w)) {
+    if (w->rounds == REPLICA_ROUNDS_MAX || age_ms(w) > age_limit_ms(w)) {
         fail_because(w, "its replicas did not accept the same version in time");
+        return;
+    }
+    if (is_late(w)) {
+        fail_because(w, "the request has waited too long for slow replicas");
         return;
     }
     if (is_abandoned(w)) {
@@ -816,7 +888,7 @@ struct early_send *replicated_write_early(struct vs_loop *l, const struct fid *f
     struct replica_body body = {0};
     if (replica_body_init(&body, meta, cluster_key_line(s->cluster_key, key), NULL, 0, 0, 0) != 0)
         return NULL;
-    struct early_send *early = early_send_new(l, fid->volume_id, stage, bytes, set.count, REPLICA_BYTES_PER_MS);
+    struct early_send *early = early_send_new(l, fid->volume_id, stage, bytes, set.count);
     struct replica_params terms = {
         .durability = durability_of(s, asked),
         .stamp_ns = early_send_stamp(early),
@@ -824,9 +896,15 @@ struct early_send *replicated_write_early(struct vs_loop *l, const struct fid *f
         .explicit_ts = asked->explicit_ts,
         .reserve = asked->reserve,
     };
-    size_t n = replica_target(fid, meta, &terms, target);
-    for (uint32_t i = 0; early != NULL && i < set.count; i++)
+    struct fan_out_plan plan;
+    fan_out_plan(l, set.peers, set.count, bytes, &plan);
+    for (uint32_t i = 0; early != NULL && i < set.count; i++) {
+        if (plan.head[i] != i)
+            continue;
+        terms.fan_out = fan_out_recipients(&plan, set.peers, set.count, i);
+        size_t n = replica_target(fid, meta, &terms, target);
         replica_call_start_early(early, l, set.peers[i], bytes_of(target, n), &body);
+    }
     replica_body_release(&body);
     return early;
 }

@@ -28,11 +28,12 @@
 #include "volume/sets/sets.h"
 
 #define REPLICA_CONNECT_MS 1000u
-#define REPLICA_DEADLINE_MS 2500u
-#define REPLICA_BYTES_PER_MS    4000u /* extends the deadline for a body: 4 MB/s */
+#define REPLICA_DEADLINE_MS     2500u /* without progress */
+#define REPLICA_BYTES_PER_MS    4000u /* extends that for the peer's disk, which has to store the body: 4 MB/s */
 #define REPLICA_ROUNDS_MAX 8u
 #define REPLICA_OUT_WAIT_MS     5000u          /* a delete waits this long for an offline peer's OUT, and any write for a new set */
 #define REPLICA_PUT_WAIT_MS     8000u          /* a degraded put waits this long: an election, and then the leases must end */
+#define REPLICA_LATE_MS         25000u         /* less than the timeout that docs/operating.md asks of clients */
 #define REPLICA_SPILL_BYTES_MAX (512ull << 20) /* total memory for previous versions that are read back for rollbacks */
 #define ROLLBACK_QUEUE_MAX      4096u
 #define ROLLBACK_TRIES_MAX      12u
@@ -63,7 +64,8 @@ struct replicated_write {
 
     /* private */
     struct fid_turn turn;
-    uint64_t arrived_ms, begun_ms; /* when it asked for its turn, and when it got it */
+    uint64_t arrived_ms, begun_ms; /* when it asked for its turn, and when it got it; the latter skips slow transfers */
+    uint64_t progress_ms;          /* when a call to a peer last reported progress */
     uint32_t rounds;
     uint32_t known_generation; /* at the time when the replicas were chosen */
     uint32_t generation;       /* named in the write; 0 unless the set is managed */

@@ -6,14 +6,13 @@
 
 #include "needle/err.h"
 #include "net/health/peer_probe.h"
+#include "net/health/peer_timing.h"
 #include "net/http/http_client.h"
+#include "net/slow_links.h"
 #include "net/tls/tls.h"
 
 #define TICK_MS           100u
-#define TIMELY_MS         800u  /* a write gives up on a silent peer after about as long (peer_watch.h) */
-#define HANDSHAKE_MS      2800u /* a busy peer queues TLS handshakes; over a broken link, the connection fails before that */
-#define DEADLINE_MS       3000u /* a late response still leaves a connection, on which the next probe is faster */
-#define REPEATED_EVERY_MS 200u  /* a server that has returned gets no writes until the next probe reaches it */
+#define REPEATED_EVERY_MS 200u /* a server that has returned gets no writes until the next probe reaches it */
 #define READ_BYTES        4096u
 
 struct probe {
@@ -22,6 +21,7 @@ struct probe {
     struct http_call *call;
     uint64_t sent_ms;
     uint32_t allowed_ms; /* for the call, before the peer counts as unreachable */
+    bool is_excused;     /* the peer was heard on a slow link during the call, so only its failure counts */
     bool is_unreachable;
     bool is_wanted;  /* a write has failed or was overdue, or the peer was stopped, since the last probe was sent */
     bool is_known;   /* a location has its URL */
@@ -61,9 +61,9 @@ static void on_response(void *arg, struct http_call *call, int rc, int status)
     (void)call;
     (void)status;
     p->call = NULL;
-    if (rc == 0 && age_ms(p) < TIMELY_MS)
+    if (rc == 0 && (age_ms(p) < PEER_TIMELY_MS || p->is_excused))
         set_unreachable(p, false);
-    else if (rc != 0 && rc != DFS_ECANCELLED && age_ms(p) < p->allowed_ms)
+    else if (rc != 0 && rc != DFS_ECANCELLED && (age_ms(p) < p->allowed_ms || p->is_excused))
         set_unreachable(p, true);
 }
 
@@ -74,7 +74,7 @@ static void send_probe(struct probe *p)
         .addr = &p->contact->peer.at.addr,
         .method = HTTP_HEAD,
         .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
-        .deadline_ms = DEADLINE_MS,
+        .silence_ms = PEER_PROBE_MS,
         .ops = &ops,
         .arg = p,
     };
@@ -82,11 +82,12 @@ static void send_probe(struct probe *p)
 
     p->sent_ms = loop_now_ms(p->all->loop);
     p->is_wanted = !p->is_running;
+    p->is_excused = false;
     if (http_call_start(p->all->http, &request, &p->call) != 0)
         set_unreachable(p, true);
     bool needs_handshake = http_client_stats(p->all->http).reused == reused && tls_use_towards(request.addr->role) != TLS_NEVER;
 
-    p->allowed_ms = needs_handshake ? HANDSHAKE_MS : TIMELY_MS;
+    p->allowed_ms = needs_handshake ? PEER_HANDSHAKE_MS : PEER_TIMELY_MS;
 }
 
 /* A peer is identified by its URL, because it gets a new contact when its name resolves to another address. */
@@ -137,7 +138,8 @@ static void follow_location(struct link_probes *all, const struct member_locatio
 static void step_probe(struct probe *p, bool has_stalled)
 {
     if (p->call != NULL) {
-        if (age_ms(p) >= p->allowed_ms && !has_stalled)
+        p->is_excused |= slow_links_server_heard_ms(&p->contact->peer.at.addr) > p->sent_ms;
+        if (age_ms(p) >= p->allowed_ms && !has_stalled && !p->is_excused)
             set_unreachable(p, true);
     } else if (!p->is_known || !(p->is_wanted || p->is_unreachable)) {
         set_unreachable(p, false);
@@ -151,7 +153,7 @@ static void step_probe(struct probe *p, bool has_stalled)
 static void on_tick(void *arg)
 {
     struct link_probes *all = arg;
-    bool has_stalled = loop_now_ms(all->loop) - all->planned_ms > TIMELY_MS / 2; /* this process, and not the peer */
+    bool has_stalled = loop_now_ms(all->loop) - all->planned_ms > PEER_TIMELY_MS / 2; /* this process, and not the peer */
 
     for (struct probe *p = all->probes; p < all->probes + PROBED_PEERS_MAX; p++)
         p->is_known = p->is_running = false;

@@ -13,8 +13,8 @@
 /* For a server that is offline, a master may know only the url. */
 static bool is_told_as(const struct peer *s, const DfsPb__Location *m)
 {
-    bool same_details =
-        s->at.addr.grpc_port == m->grpc_port && strcmp(s->at.public_url, m->public_url) == 0 && s->is_legacy == (m->is_legacy != 0);
+    bool same_details = s->at.addr.grpc_port == m->grpc_port && strcmp(s->at.public_url, m->public_url) == 0 &&
+                        s->is_legacy == (m->is_legacy != 0) && strcmp(s->at.data_center, m->data_center) == 0;
     return strcmp(s->at.url, m->url) == 0 && (m->grpc_port == 0 || same_details);
 }
 
@@ -30,6 +30,7 @@ static struct peer resolve(const DfsPb__Location *m)
     struct peer s = {.is_legacy = m->is_legacy != 0};
     snprintf(s.at.url, sizeof s.at.url, "%s", m->url);
     snprintf(s.at.public_url, sizeof s.at.public_url, "%s", m->public_url);
+    snprintf(s.at.data_center, sizeof s.at.data_center, "%s", m->data_center);
     if (addr_parse(bytes_str(m->url), &s.at.addr) != 0 || addr_look_up(&s.at.addr) != 0)
         s.at.addr.host[0] = '\0';
     if (m->grpc_port != 0)
@@ -97,7 +98,7 @@ int member_locations_learn(struct member_locations *all, const DfsPb__Location *
 {
     struct member_location *p = all->first;
     if (strlen(m->uuid) >= LOCATION_UUID_MAX || strlen(m->url) >= ADDR_TEXT_MAX || strlen(m->public_url) >= ADDR_TEXT_MAX ||
-        m->grpc_port > UINT16_MAX)
+        strlen(m->data_center) > LABEL_MAX || m->grpc_port > UINT16_MAX)
         return DFS_EPROTO;
     while (p != NULL && !is_location(p, m))
         p = p->next;
@@ -117,6 +118,7 @@ static DfsPb__Location location_message(struct member_location *p)
     m.uuid = p->uuid;
     m.url = s->at.url;
     m.public_url = s->at.public_url;
+    m.data_center = s->at.data_center;
     m.grpc_port = s->at.addr.grpc_port;
     m.is_legacy = s->is_legacy;
     return m;

@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "needle/verify.h"
 #include "net/grpc/pb_text.h"
+#include "net/site.h"
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
 #include "volume/base/node.h"
@@ -509,6 +510,7 @@ int sets_new(const struct sets_deps *deps, struct sets **out)
     s->set_moves = (struct set_moves){&s->table, &s->tasks, deps->budget};
     self.url = pb_text(deps->node->self_url);
     self.public_url = pb_text(deps->node->public_url);
+    self.data_center = pb_text(site_name());
     self.grpc_port = deps->node->o.port_grpc;
     replica_table_init(&s->table, deps->store, on_table_change);
     s->tasks = (struct tasks){.lock = &s->table.lock, .control = s->control, .changed = on_task_change, .arg = &s->table};

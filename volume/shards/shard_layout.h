@@ -18,6 +18,7 @@ struct shard_layout {
     uint64_t shard_bytes; /* of each shard, without its manifest */
     /* NULL where no holder is known. The addresses are numeric, and must outlive every read, as those of `struct peer` do. */
     const struct addr *holders[SHARD_LAYOUT_MAX];
+    uint32_t near; /* a bit for each holder in the site of this server (net/site.h) */
 };
 
 /* A range of one shard. */

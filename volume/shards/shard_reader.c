@@ -241,11 +241,13 @@ static bool ask_others(struct shard_job *j)
     struct job_part *p = &j->part;
     uint32_t others = ~bit(p->range.shard), shards = erasure_code_shards(j->code), first = j->reader->rotation++ % shards;
 
-    for (uint32_t i = 0; i < 2 * shards; i++) { /* the second round includes the avoided shards */
+    for (uint32_t i = 0; i < 3 * shards; i++) { /* the first round has only near shards, and only the third has avoided ones */
         uint32_t shard = (first + i) % shards;
         if (count_of((p->received | (p->running & ~p->silent)) & others) >= j->code.data)
             return true;
-        if ((p->unasked & others & bit(shard)) != 0 && (i >= shards || !is_avoided(j, shard)))
+        if (i < shards && (j->layout.near & bit(shard)) == 0)
+            continue;
+        if ((p->unasked & others & bit(shard)) != 0 && (i >= 2 * shards || !is_avoided(j, shard)))
             ask(j, shard);
     }
     return count_of((p->received | (p->running & ~p->silent)) & others) >= j->code.data;

@@ -12,6 +12,7 @@
 #include "volume/base/collection_limits.h"
 #include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store_quarantine.h"
+#include "volume/engine/store_slots.h"
 #include "volume/engine/trash/trash.h"
 #include "volume/grpc/access.h"
 #include "volume/grpc/calls.h"
@@ -183,6 +184,29 @@ static int run_expire(struct rpc *c)
     if (rc == DFS_EBUSY)
         return rpc_fail(c, rc, "the replica is busy, damaged or write-protected");
     return rc != 0 ? access_failed(c, q->volume_id, rc) : rpc_send(c, NULL);
+}
+
+static int run_remove_empty(struct rpc *c)
+{
+    const DfsPb__RemoveEmptyRequest *q = c->request;
+    DfsPb__RemoveEmptyResponse m = DFS_PB__REMOVE_EMPTY_RESPONSE__INIT;
+    struct store *store = deps_of(c)->store;
+    struct volume_info info;
+
+    if (!store_volume_info(store, q->volume_id, &info))
+        return access_failed(c, q->volume_id, DFS_ENOVOLUME);
+    if (q->quiet_s == 0 || strcmp(info.collection, q->collection) != 0)
+        return rpc_fail(c, DFS_EINVAL, "the request must have a quiet time, and the collection '%.100s'", info.collection);
+    m.takes_slot = store_empty_takes_slot(store, &info);
+    int rc = store_remove_empty(store, q->volume_id, q->quiet_s, q->apply);
+
+    if (rc == DFS_EEXIST)
+        return rpc_fail(c, rc, "volume %u has a file or a recent write", q->volume_id);
+    if (rc == DFS_EBUSY)
+        return rpc_fail(c, rc, "volume %u is busy, damaged, read-only or a gateway's", q->volume_id);
+    if (rc != 0)
+        return access_failed(c, q->volume_id, rc);
+    return rpc_send(c, &m.base);
 }
 
 /* ---- versions ---- */
@@ -448,6 +472,8 @@ const struct rpc_method trash_calls[] = {
     {TRASH_SERVICE "Restore", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_restore, REQUEST_BYTES_MAX},
     {TRASH_SERVICE "Return", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_return, REQUEST_BYTES_MAX},
     {TRASH_SERVICE "Expire", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, &dfs_pb__expire_request__descriptor, run_expire, 0},
+    {TRASH_SERVICE "RemoveEmpty", PERM_ADMIN, RPC_CHANGES, RPC_ON_STORE, &dfs_pb__remove_empty_request__descriptor,
+     run_remove_empty, 0},
     {TRASH_SERVICE "Purge", PERM_ADMIN, RPC_WRITES, RPC_ON_THREAD, ASKED, run_purge, REQUEST_BYTES_MAX},
     {0},
 };

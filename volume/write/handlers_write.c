@@ -18,6 +18,7 @@
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 #include "volume/http/phases.h"
+#include "volume/replica/fan_out.h"
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_admit.h"
 #include "volume/replica/replicate.h"
@@ -40,6 +41,7 @@ struct write_op {
     struct id_wait id_wait;
     struct early_send *early;
     bool early_decided;
+    struct write_as_head *as_head; /* or NULL */
 
     /* compressing and checking, on the work pool */
     struct work work;
@@ -55,6 +57,14 @@ struct write_op {
 struct write_everywhere {
     struct replicated_write w;
     struct write_op *op;
+};
+
+/* A replica write that is also passed on.  It is answered when both parts have ended. */
+struct write_as_head {
+    struct fan_out fan_out;
+    struct write_op *op;
+    uint32_t running;
+    int local_rc;
 };
 
 static void body_complete(struct write_op *op);
@@ -490,6 +500,8 @@ static void reply_stored(struct write_op *op, bool unchanged, uint32_t crc, uint
         http_reply_headerf(r, "X-Dfs-Last-Ns", "%" PRIu64, op->local.w.last_ns);
     if (op->u.replicate && op->local.w.replaced)
         http_reply_header(r, "X-Dfs-Replaced", BYTES_LIT("true"));
+    if (op->as_head != NULL)
+        http_reply_header(r, FAN_OUT_HEADER, bytes_str(op->as_head->fan_out.results));
     if (unchanged && !op->u.replicate) {
         http_reply_bytes(r, BYTES_NONE);
         return;
@@ -524,6 +536,51 @@ static void reply_failed(struct write_op *op, int rc)
     upload_reply_failed(&op->u, rc, op->u.replicate ? op->local.w.last_ns : 0);
 }
 
+static void end_local(struct write_op *op, int rc)
+{
+    struct http_req *r = op->u.r;
+    if (!r->dead) {
+        if (rc == 0)
+            reply_stored(op, op->local.w.unchanged, op->local.w.data_crc, 0);
+        else if (rc == DFS_EVERSION && !op->u.replicate)
+            store_everywhere(op);
+        else
+            reply_failed(op, rc);
+    }
+    http_req_drop(r);
+}
+
+static void head_part_done(struct write_as_head *h)
+{
+    if (--h->running == 0)
+        end_local(h->op, h->local_rc);
+}
+
+static void on_fanned_out(struct fan_out *f)
+{
+    head_part_done(CONTAINER_OF(f, struct write_as_head, fan_out));
+}
+
+/* Without memory the response confirms no recipient, and the primary calls them itself. */
+static void start_fan_out(struct write_op *op)
+{
+    struct write_as_head *h = http_req_alloc(op->u.r, sizeof *h);
+    if (h == NULL)
+        return;
+    op->as_head = h;
+    h->op = op;
+    h->fan_out = (struct fan_out){.l = op->u.l,
+                                  .request = op->u.r,
+                                  .fid = op->u.path.fid,
+                                  .meta = &op->meta,
+                                  .stage = op->local.w.stage,
+                                  .terms = &op->u.terms,
+                                  .done = on_fanned_out};
+    h->running = 1; /* the local write */
+    if (fan_out_start(&h->fan_out))
+        h->running++;
+}
+
 static void on_local(struct late_write *late, int rc)
 {
     struct write_op *op = CONTAINER_OF(late, struct write_op, local);
@@ -533,15 +590,14 @@ static void on_local(struct late_write *late, int rc)
     metric_observe_ns(&s->metrics.local_write_seconds, clock_mono_ns() - op->started_ns);
     phases_add_disk(r, &w->waits);
     stamps_seen(s->stamps, w->last_ns);
-    if (!r->dead) {
-        if (rc == 0)
-            reply_stored(op, w->unchanged, w->data_crc, 0);
-        else if (rc == DFS_EVERSION && !op->u.replicate)
-            store_everywhere(op);
-        else
-            reply_failed(op, rc);
+    if (op->as_head == NULL) {
+        end_local(op, rc);
+        return;
     }
-    http_req_drop(r);
+    op->as_head->local_rc = rc;
+    stage_note_stored(op->u.stage); /* a slow recipient must not hold up the other writes to this disk */
+    fan_out_note_local_end(&op->as_head->fan_out);
+    head_part_done(op->as_head);
 }
 
 static void on_all(struct replicated_write *w, int rc)
@@ -574,6 +630,8 @@ static void store_here(struct write_op *op)
     replica_params_apply(&op->u.terms, w);
     op->local.done = on_local;
     http_req_hold(op->u.r);
+    if (op->u.terms.fan_out.count > 0)
+        start_fan_out(op);
     int rc = late_write_start(&op->local);
     if (rc != 0)
         on_local(&op->local, rc);

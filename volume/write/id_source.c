@@ -11,6 +11,7 @@
 #include "net/auth/tokens.h"
 #include "net/cluster/id_blocks.h"
 #include "net/health/quota_error.h"
+#include "net/site.h"
 #include "net/submit.h"
 
 /* After this time the next master is asked. */
@@ -240,6 +241,7 @@ static int parse_terms(struct http_req *r, struct id_terms *out)
     static const char *const names[ID_CLIENT] = {
         [ID_COLLECTION] = "collection",  [ID_REPLICATION] = "replication", [ID_TTL] = "ttl",           [ID_DISK] = "disk",
         [ID_DATA_CENTER] = "dataCenter", [ID_RACK] = "rack",               [ID_DATA_NODE] = "dataNode",
+        [ID_SITE] = SITE_PARAMETER,
     };
     struct bytes values[ID_TERMS] = {[ID_CLIENT] = bytes_str(http_req_peer(r))};
     struct http_params *p;

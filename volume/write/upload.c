@@ -16,9 +16,12 @@
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 #include "volume/base/collection_limits.h"
+#include "volume/base/slow_writes.h"
 #include "volume/http/phases.h"
 #include "volume/replica/replica_body.h"
 #include "volume/sets/sets.h"
+
+#define PAUSED_LOOK_MS 200u
 
 /* What stands behind the last dot of a name and is longer is no extension. */
 #define NAME_EXT_MAX 32u
@@ -463,6 +466,8 @@ static void on_stage_ready(void *arg)
     struct upload *u = arg;
     struct http_req *r = u->r;
     u->paused = false;
+    if (loop_timer_pending(&u->look))
+        loop_timer_release(&u->look);
     if (u->paused_ns != 0)
         phases_add(r, PHASE_PACING, clock_mono_ns() - u->paused_ns);
     u->paused_ns = 0;
@@ -477,12 +482,33 @@ static void on_stage_ready(void *arg)
     http_req_drop(r);
 }
 
+/* Other servers wait for such an upload, so it does not wait for them.  A relayed one waits for replica writes. */
+static bool is_privileged(const struct upload *u)
+{
+    return u->replicate && !u->terms.relayed;
+}
+
+/* The memory that the upload waits for is held by writes on slow links, so its client is told to go on waiting.  A privileged
+ * upload reports nothing, because two servers would take each other's reports for progress and wait for ever. */
+static void on_paused_look(void *arg)
+{
+    struct upload *u = arg;
+
+    if (stage_waits_for_memory(u->stage) && slow_writes_are_moving(loop_now_ms(u->l->loop)))
+        http_req_report_progress(u->r);
+    loop_timer_set(&u->look, PAUSED_LOOK_MS);
+}
+
 static void pause_upload(struct upload *u)
 {
     if (u->paused)
         return;
     u->paused = true;
     u->paused_ns = clock_mono_ns();
+    if (u->r->head.wants_progress && !is_privileged(u)) {
+        loop_timer_init(&u->look, u->l->loop, on_paused_look, u);
+        loop_timer_set(&u->look, PAUSED_LOOK_MS);
+    }
     http_req_hold(u->r);
 }
 
@@ -679,8 +705,7 @@ int upload_begin(struct upload *u)
     }
     if (rc != 0)
         return rc;
-    bool privileged = u->replicate && !u->terms.relayed; /* a relayed one waits for replica writes: not in their lane */
-    rc = stage_new(u->l->data->store, u->path.fid.volume_id, r->loop, privileged, upload_limit_bytes(u), on_stage_ready, u,
+    rc = stage_new(u->l->data->store, u->path.fid.volume_id, r->loop, is_privileged(u), upload_limit_bytes(u), on_stage_ready, u,
                    &u->stage);
     if (rc != 0) {
         upload_reply_failed(u, rc, 0);
@@ -778,6 +803,8 @@ void upload_release(struct upload *u)
     if (u->form != NULL)
         multipart_free(u->form);
     u->form = NULL;
+    if (loop_timer_pending(&u->look))
+        loop_timer_release(&u->look);
     stage_free(u->stage);
     u->stage = NULL;
     if (u->counted_bytes != 0)

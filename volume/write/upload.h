@@ -38,6 +38,7 @@ struct upload {
     struct bytes encoding; /* as they call it */
     void *room;         /* where bytes are being received */
     bool paused;        /* waiting for the stage, the request is held */
+    struct loop_timer look; /* while it is paused */
     uint64_t paused_ns; /* since when, while the body comes; or 0 */
     void (*on_stage_ready)(struct upload *u); /* instead of reading on */
     uint64_t counted_bytes; /* in the server's uploads */

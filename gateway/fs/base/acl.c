@@ -160,3 +160,21 @@ bool fs_acl_permits(const struct fs_permissions *p, const struct fs_user *user, 
         return permits_group;
     return includes(p->mode, needed);
 }
+
+bool fs_acl_permits_non_root(const struct fs_permissions *p, uint32_t needed)
+{
+    if (p->uid != 0 || includes(p->mode, needed))
+        return true;
+    if (!includes(p->mode >> GROUP_SHIFT, needed))
+        return false;
+    if (p->acl.n == 0)
+        return p->gid != 0;
+    for (size_t i = 0; i < count_of(p->acl); i++) {
+        struct acl_entry e = entry_at(p->acl, i);
+        bool is_for_non_root = e.tag == ACL_GROUP_OBJ ? p->gid != 0 : (e.tag & NAMED_TAGS) != 0 && e.id != 0;
+
+        if (is_for_non_root && includes(e.rights, needed))
+            return true;
+    }
+    return false;
+}

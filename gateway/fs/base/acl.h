@@ -38,5 +38,7 @@ uint32_t fs_acl_mode(struct bytes acl);
 void fs_acl_set_mode(char *acl, size_t bytes, uint32_t mode);
 /* Whether a user without capabilities has all the rights of `needed`, which combines R_OK, W_OK and X_OK. */
 bool fs_acl_permits(const struct fs_permissions *p, const struct fs_user *user, uint32_t needed);
+/* Whether some user other than root, in groups other than 0, has them or could grant them to itself. */
+bool fs_acl_permits_non_root(const struct fs_permissions *p, uint32_t needed);
 
 #endif

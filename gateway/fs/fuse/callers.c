@@ -129,21 +129,58 @@ static bool may_descend_from(uint32_t thread, uint32_t session)
 
 /* ---- credentials ---- */
 
-static bool lists_group(const char *line, uint32_t group)
+/* Returns what follows the name of the field, or NULL for another line. */
+static const char *groups_in(const char *line)
 {
     static const char field[] = "Groups:";
+
+    return strncmp(line, field, strlen(field)) == 0 ? line + strlen(field) : NULL;
+}
+
+/* Returns false at the end of the list. */
+static bool next_group(const char **list, uint32_t *out)
+{
     char *end;
 
-    if (strncmp(line, field, strlen(field)) != 0)
+    if (*list == NULL)
         return false;
-    for (const char *at = line + strlen(field);; at = end) {
-        unsigned long number = strtoul(at, &end, 10);
+    *out = (uint32_t)strtoul(*list, &end, 10);
+    bool is_number = end != *list;
 
-        if (end == at)
-            return false;
-        if (number == group)
+    *list = end;
+    return is_number;
+}
+
+static bool lists_group(const char *line, uint32_t group)
+{
+    uint32_t listed;
+
+    for (const char *list = groups_in(line); next_group(&list, &listed);)
+        if (listed == group)
             return true;
-    }
+    return false;
+}
+
+static int list_groups(uint32_t thread, uint32_t out[MOUNT_GROUPS_MAX])
+{
+    FILE *f = open_of_thread(thread, "status");
+    const char *list = NULL;
+    char *line = NULL;
+    size_t cap = 0;
+    uint32_t count = 0;
+
+    if (f == NULL)
+        return -1;
+    while (list == NULL && getline(&line, &cap, f) > 0)
+        list = groups_in(line);
+    bool is_known = list != NULL;
+
+    for (uint32_t group; next_group(&list, &group); count++)
+        if (count < MOUNT_GROUPS_MAX)
+            out[count] = group;
+    free(line);
+    fclose(f);
+    return is_known ? (int)count : -1;
 }
 
 /* Its first line, or "". */
@@ -323,5 +360,6 @@ const struct mount_callers fuse_callers = {
     .may_descend_from = may_descend_from,
     .list_mappings = list_mappings,
     .read_credentials = read_credentials,
+    .list_groups = list_groups,
     .has_namespace_over = has_namespace_over,
 };

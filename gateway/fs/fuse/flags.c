@@ -18,10 +18,16 @@ static const struct {
     {MOUNT_SYNC, "sync", "async"},
     {MOUNT_ALLOW_OTHER, "allow_other", "noallow_other"},
     {MOUNT_NO_NAME_CACHE, "lookupcache=none", "lookupcache=positive lookupcache=pos lookupcache=all"},
+    {MOUNT_IDMAP, "idmap", "noidmap"},
     {MOUNT_REMOUNT, "remount", ""},
 };
 
+#define CONTEXT_WORDS "context=* fscontext=* defcontext=* rootcontext=*"
+
 static const char *const ignored_words[] = {
+    /* These have values, and set no flag. */
+    CONTEXT_WORDS,
+    "exclusive=*",
     /* For mount(8) and systemd. */
     "defaults auto noauto _netdev nofail user users nouser owner group silent loud x-* X-* comment=* user=* helper=* uhelper=*",
     /* Reads never change the atime, and changes of directories are always synchronous. */
@@ -64,6 +70,27 @@ static bool is_listed(struct bytes word, const char *list)
     return false;
 }
 
+bool mount_flags_next(struct bytes *list, struct bytes *word)
+{
+    bool is_quoted = false;
+    size_t n = 0;
+
+    if (list->n == 0)
+        return false;
+    for (; n < list->n && (is_quoted || list->p[n] != ','); n++)
+        is_quoted ^= list->p[n] == '"';
+    *word = bytes_of(list->p, n);
+    size_t taken = min_u64(n + 1, list->n);
+
+    *list = bytes_of(list->p + taken, list->n - taken);
+    return true;
+}
+
+bool mount_flags_is_context(struct bytes word)
+{
+    return is_listed(word, CONTEXT_WORDS);
+}
+
 const char *mount_flags_objection(struct bytes word)
 {
     for (size_t i = 0; i < ARRAY_LEN(objections); i++)
@@ -95,6 +122,6 @@ void mount_flags_format(unsigned flags, char out[MOUNT_FLAGS_TEXT_MAX])
 {
     snprintf(out, MOUNT_FLAGS_TEXT_MAX, "subtype=dfs,%snoatime", (flags & MOUNT_ONE_USER) != 0 ? "" : "default_permissions,");
     for (size_t i = 0; i < ARRAY_LEN(switches); i++)
-        if ((flags & switches[i].flag) != 0 && switches[i].flag != MOUNT_NO_NAME_CACHE)
+        if ((flags & switches[i].flag & ~(unsigned)(MOUNT_NO_NAME_CACHE | MOUNT_IDMAP)) != 0)
             snprintf(out + strlen(out), MOUNT_FLAGS_TEXT_MAX - strlen(out), ",%s", switches[i].on);
 }

@@ -17,12 +17,20 @@ enum mount_flag {
     MOUNT_NO_NAME_CACHE = 64,
     MOUNT_REMOUNT = 128,
     MOUNT_ONE_USER = 256, /* no word sets it: the key squashes all users, so the holder checks permissions instead of the kernel */
+    MOUNT_IDMAP = 512,    /* the kernel allows id mappings, and in return names the caller only when an inode is created */
 };
 
-#define MOUNT_FLAGS_TEXT_MAX 128u
+#define MOUNT_FLAGS_TEXT_MAX   128u
 /* Reading this xattr gives EROFS if no remount can make the mount writable, and otherwise EOPNOTSUPP. */
-#define MOUNT_WRITABLE_XATTR "system.dfs.writable"
+#define MOUNT_WRITABLE_XATTR   "system.dfs.writable"
+/* The root of a subvolume has this xattr, which is empty and is not listed. */
+#define MOUNT_SUBVOLUME_XATTR  "system.dfs.subvolume"
+#define MOUNT_EXCLUSIVE_PREFIX "exclusive="
 
+/* Takes the first word from a list.  A comma between double quotes does not end it.  Returns false if the list is empty. */
+bool mount_flags_next(struct bytes *list, struct bytes *word);
+/* Whether the word gives a context of SELinux, which only the kernel reads. */
+bool mount_flags_is_context(struct bytes word);
 /* Applies one word to a set of enum mount_flag.  Words that concern only mount(8), or have no effect here, are accepted.  Returns
  * false if the word is unknown. */
 bool mount_flags_apply(unsigned *flags, struct bytes word);

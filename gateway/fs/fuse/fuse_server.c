@@ -70,10 +70,12 @@ static bool serve_some(struct fuse_server *s)
 {
     int n = 1;
 
-    for (unsigned i = 0; i < REQUESTS_PER_STEP && n > 0; i++) {
+    for (unsigned i = 0; i < REQUESTS_PER_STEP; i++) {
         n = libfuse.session_receive_buf(s->channel.session, &s->buffer);
-        if (n > 0)
-            libfuse.session_process_buf(s->channel.session, &s->buffer);
+        if (n <= 0)
+            break;
+        negotiation_adapt_request(&s->channel, &s->buffer);
+        libfuse.session_process_buf(s->channel.session, &s->buffer);
     }
     return !libfuse.session_exited(s->channel.session) && (n > 0 || n == -EAGAIN || n == -EINTR);
 }
@@ -134,7 +136,23 @@ void fuse_server_reject_changes(struct fuse_server *s)
     s->channel.rejects_changes = true;
 }
 
-static bool open_session(struct fuse_server *s)
+/* Returns false if memory has run out. */
+static bool add_contexts(char **options, struct bytes words)
+{
+    bool is_added = true;
+
+    for (struct bytes word; is_added && mount_flags_next(&words, &word);) {
+        if (!mount_flags_is_context(word))
+            continue;
+        char *text = strndup(word.p, word.n);
+
+        is_added = text != NULL && libfuse.opt_add_opt_escaped(options, text) == 0;
+        free(text);
+    }
+    return is_added;
+}
+
+static bool open_session(struct fuse_server *s, struct bytes words)
 {
     char flags[MOUNT_FLAGS_TEXT_MAX], source[PATH_MAX];
     struct fuse_channel *c = &s->channel;
@@ -142,12 +160,32 @@ static bool open_session(struct fuse_server *s)
     mount_flags_format(s->options.flags, flags);
     snprintf(source, sizeof source, "fsname=%s", s->options.source);
     char *options = strdup(flags);
-    if (options != NULL && libfuse.opt_add_opt_escaped(&options, source) == 0)
+    if (options != NULL && libfuse.opt_add_opt_escaped(&options, source) == 0 && add_contexts(&options, words))
         c->session = libfuse_new_session(options, &fuse_server_operations, c);
     free(options);
     if (c->session == NULL)
         return false;
     return libfuse.session_mount(c->session, s->options.mount_point) == 0;
+}
+
+static bool has_context(struct bytes words)
+{
+    for (struct bytes word; mount_flags_next(&words, &word);)
+        if (mount_flags_is_context(word))
+            return true;
+    return false;
+}
+
+/* A kernel without SELinux rejects a context, which mount(8) therefore leaves out there. */
+static bool open_session_as_mount_does(struct fuse_server *s)
+{
+    if (open_session(s, s->options.words))
+        return true;
+    if (s->channel.session == NULL || !has_context(s->options.words) || kernel_has_selinux())
+        return false;
+    libfuse.session_destroy(s->channel.session);
+    s->channel.session = NULL;
+    return open_session(s, BYTES_NONE);
 }
 
 /* libfuse and fusermount3 explain a failure only on standard error.  `why` gets the first line. */
@@ -159,7 +197,7 @@ static bool open_session_quietly(struct fuse_server *s, char *why, size_t cap)
 
     if (messages != -1 && saved != -1)
         is_caught = dup2(messages, STDERR_FILENO) != -1;
-    bool is_open = open_session(s);
+    bool is_open = open_session_as_mount_does(s);
 
     memset(why, 0, cap);
     if (is_caught && dup2(saved, STDERR_FILENO) != -1) {
@@ -191,7 +229,7 @@ static int start_serving(struct fuse_server *s)
     int rc = work_pool_new("dfs-invalidate", INVALIDATION_THREADS, &s->channel.invalidators);
     if (rc != 0)
         return rc;
-    rc = negotiation_run(s->channel.session, &s->buffer); /* its response would lower the read-ahead again */
+    rc = negotiation_run(&s->channel, &s->buffer); /* its response would lower the read-ahead again */
     if (rc != 0)
         return rc;
     kernel_set_read_ahead(s->channel.connection, MOUNT_IO_BYTES_MAX);
@@ -207,6 +245,7 @@ int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, cha
     s->channel.root = root;
     s->channel.mount_point = s->options.mount_point;
     s->channel.has_one_user = (s->options.flags & MOUNT_ONE_USER) != 0;
+    s->channel.allows_id_mappings = (s->options.flags & MOUNT_IDMAP) != 0;
     s->channel.caches_names = (s->options.flags & MOUNT_NO_NAME_CACHE) == 0;
     if (open_session_quietly(s, why, sizeof why)) {
         s->channel.connection = kernel_connection_on(s->options.mount_point);

@@ -8,6 +8,7 @@
 
 #include <stdint.h>
 
+#include "needle/bytes.h"
 #include "net/sys/loop.h"
 
 #define FUSE_SERVER_ERROR_MAX 512u
@@ -23,6 +24,7 @@ struct fuse_server_options {
     /* The file system was unmounted, or cannot be served any longer.  The server has stopped.  Not after fuse_server_stop(). */
     void (*ended)(void *arg);
     void *arg;
+    struct bytes words; /* of `-o`; those that give a context of SELinux go to the kernel */
 };
 
 /* Loads libfuse.  The options are copied, and what they point to is borrowed.  Returns 0, or a code with one line in `error`. */

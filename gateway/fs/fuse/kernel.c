@@ -74,6 +74,20 @@ uint32_t kernel_connection_on(const char *mount_point)
     return kernel_connection_at(mount_point);
 }
 
+bool kernel_has_selinux(void)
+{
+    FILE *types = fopen("/proc/filesystems", "re");
+    char line[SHORT_PATH_MAX];
+    bool is_listed = false;
+
+    if (types == NULL)
+        return true;
+    while (!is_listed && fgets(line, sizeof line, types) != NULL)
+        is_listed = strstr(line, "\tselinuxfs\n") != NULL;
+    fclose(types);
+    return is_listed;
+}
+
 void kernel_set_read_ahead(uint32_t connection, uint32_t bytes)
 {
     char path[SHORT_PATH_MAX];

@@ -9,6 +9,8 @@
 uint32_t kernel_connection_at(const char *path);
 /* The same for a resolved mount point.  It does not touch a mount of dfs that /proc lists. */
 uint32_t kernel_connection_on(const char *mount_point);
+/* Whether SELinux is enabled; true if that is unknown. */
+bool kernel_has_selinux(void);
 /* Lets the page cache read that far ahead; the protocol can only lower the default of 128 KiB.  Does nothing for an ordinary user.
  */
 void kernel_set_read_ahead(uint32_t connection, uint32_t bytes);

@@ -1,16 +1,22 @@
-/* Since Linux 6.6, a file that bypasses the page cache can be mapped if the server allows it.  libfuse can say so only from version
- * 3.16 on, which Debian 12 lacks.  So its response goes to a temporary file, and gets the flag on its way to the kernel. */
+/* Asks the kernel for features that the libfuse of Debian 12 cannot name.  Its response goes to a temporary file, and gets their
+ * flags on its way to the kernel:
+ *
+ * - Since Linux 6.6, a file that bypasses the page cache can be mapped.
+ * - Since 5.13, an extended SETXATTR says whether an ACL clears the set-group-ID bit.
+ * - Since 6.12, the mount can get an id mapping. */
 #include "gateway/fs/fuse/negotiation.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "needle/err.h"
 
 #define FLAGS2_DIRECT_IO_ALLOW_MMAP (1u << 4) /* an older kernel ignores it */
+#define FLAGS2_ALLOW_IDMAP          (1u << 8) /* likewise */
 
 struct init_response {
     struct fuse_out_header header;
@@ -36,7 +42,7 @@ static int process_into(struct fuse_session *session, const struct fuse_buf *req
     return rc;
 }
 
-static int forward_response(int file, int device)
+static int forward_response(const struct fuse_channel *c, int file)
 {
     struct init_response response;
 
@@ -44,21 +50,47 @@ static int forward_response(int file, int device)
         return DFS_EPROTO;
     response.body.flags |= FUSE_INIT_EXT;
     response.body.flags2 |= FLAGS2_DIRECT_IO_ALLOW_MMAP;
-    if (write(device, &response, sizeof response) == -1)
+    if (c->allows_id_mappings)
+        response.body.flags2 |= FLAGS2_ALLOW_IDMAP;
+    if (c->has_extended_setxattr)
+        response.body.flags |= FUSE_SETXATTR_EXT;
+    if (write(libfuse.session_fd(c->session), &response, sizeof response) == -1)
         return dfs_err_from_errno(errno);
     return 0;
 }
 
-int negotiation_run(struct fuse_session *session, struct fuse_buf *buffer)
+int negotiation_run(struct fuse_channel *c, struct fuse_buf *buffer)
 {
+    struct fuse_session *session = c->session;
+
     if (libfuse.session_receive_buf(session, buffer) <= 0)
         return DFS_EPROTO;
+    const struct fuse_in_header *header = buffer->mem;
+    const struct fuse_init_in *offer = (const void *)(header + 1);
+
+    if (buffer->size < sizeof *header + offsetof(struct fuse_init_in, flags2))
+        return DFS_EPROTO;
+    c->has_extended_setxattr = (offer->flags & FUSE_SETXATTR_EXT) != 0;
     int file = memfd_create("init", MFD_CLOEXEC);
     if (file == -1)
         return dfs_err_from_errno(errno);
     int rc = process_into(session, buffer, file);
     if (rc == 0)
-        rc = forward_response(file, libfuse.session_fd(session));
+        rc = forward_response(c, file);
     close(file);
     return rc;
+}
+
+void negotiation_adapt_request(struct fuse_channel *c, struct fuse_buf *request)
+{
+    struct fuse_in_header *header = request->mem;
+    struct fuse_setxattr_in *set = (void *)(header + 1);
+    const size_t head_bytes = sizeof *header + sizeof *set;
+
+    if (!c->has_extended_setxattr || request->size < head_bytes || header->opcode != FUSE_SETXATTR)
+        return;
+    c->keeps_set_gid = (set->setxattr_flags & FUSE_SETXATTR_ACL_KILL_SGID) == 0;
+    memmove((char *)set + FUSE_COMPAT_SETXATTR_IN_SIZE, set + 1, request->size - head_bytes);
+    request->size -= sizeof *set - FUSE_COMPAT_SETXATTR_IN_SIZE;
+    header->len = (uint32_t)request->size;
 }

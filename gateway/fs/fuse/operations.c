@@ -319,12 +319,33 @@ static int respond_names(struct fuse_request *r)
     return respond_within_size(r, r->buffer, r->used);
 }
 
+static int respond_is_subvolume(struct fuse_request *r)
+{
+    if (!r->core.entry.is_subvolume)
+        return libfuse.reply_err(r->req, ENODATA);
+    return respond_within_size(r, "", 0);
+}
+
+static void get_subvolume_xattr(fuse_req_t req, fuse_ino_t node, size_t size)
+{
+    struct fuse_request *r = request_new(req, respond_is_subvolume, 0);
+
+    if (r == NULL)
+        return;
+    r->size = size;
+    mount_get_attributes(r->channel->mount, &r->core, id_of(r, node));
+}
+
 static void on_getxattr(fuse_req_t req, fuse_ino_t node, const char *name, size_t size)
 {
     const struct fuse_channel *c = libfuse.req_userdata(req);
 
     if (c->rejects_changes && strcmp(name, MOUNT_WRITABLE_XATTR) == 0) {
         libfuse.reply_err(req, EROFS);
+        return;
+    }
+    if (strcmp(name, MOUNT_SUBVOLUME_XATTR) == 0) {
+        get_subvolume_xattr(req, node, size);
         return;
     }
     struct fuse_request *r = xattr_request_new(req, respond_value, name);
@@ -352,6 +373,7 @@ static void change_xattr(fuse_req_t req, fuse_ino_t node, const char *name, cons
 
     if (r == NULL)
         return;
+    r->core.keeps_set_gid = r->channel->keeps_set_gid;
     if (is_acl(name))
         mount_set_acl(r->channel->mount, &r->core, id_of(r, node), name, value);
     else

@@ -20,6 +20,9 @@ struct fuse_channel {
     bool has_one_user;   /* see MOUNT_ONE_USER */
     bool caches_names;   /* the kernel may */
     bool rejects_changes;
+    bool allows_id_mappings;    /* see MOUNT_IDMAP */
+    bool has_extended_setxattr; /* see negotiation.c */
+    bool keeps_set_gid;         /* for the SETXATTR that is being processed */
     bool is_stopping;
     LIST_HEAD(, fuse_request) requests;
     struct loop_timer kill_timer;

@@ -89,7 +89,7 @@ static void change_if_permitted(struct operation *op, struct vnode *v)
         operation_end(op, error);
         return;
     }
-    if ((st.st_mode & S_ISGID) != 0 && !permissions_have_group(m, op->request, st.st_gid, false))
+    if ((st.st_mode & S_ISGID) != 0 && !permissions_have_group(m, op->request, st.st_gid, op->request->keeps_set_gid))
         c->clears_set_gid = !permissions_have_capability(m, op->request, CAP_FSETID);
     if (c->type == FS_ACL_ACCESS && !v->has_access_acl && fs_acl_is_minimal(bytes_of(c->value, c->bytes)))
         change_only_mode(c, st.st_mode);

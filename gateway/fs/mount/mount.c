@@ -22,6 +22,7 @@
 #define REPORT_MS          240000u /* between two reports of the open files */
 #define READ_AHEAD_IDLE_MS 2000u
 #define RETRY_MEMORY_MS    600000u
+#define TAKEN_LOG_MS       600000u
 #define SPARE_BUFFER_BYTES (64u << 20)
 
 /* Calls visit() for each open file.  It may end other files' references. */
@@ -46,15 +47,20 @@ static void visit_files(struct mount *m, void (*visit)(struct mount *m, struct v
 
 static void on_registered(struct operation *op, const struct outcome *outcome)
 {
+    static struct log_gate gate;
     struct mount *m = op->mount;
+    uint64_t suppressed;
 
     m->is_registering = false;
     if (outcome->error == 0) {
         m->client = outcome->result->client;
+        m->has_exclusion = m->options.exclusive_owner != 0;
         m->polled_ms = mount_now_ms(m);
         m->reported_ms = 0;
         operations_resume(&m->unregistered, 0);
     } else {
+        if (outcome->error == EBUSY && op->request == NULL && log_every(&gate, TAKEN_LOG_MS, &suppressed))
+            log_error("another owner has mounted this directory exclusively, so calls fail with EIO until that mount ends");
         operations_fail_unregistered(m, outcome->error == FS_REMOVED ? ESTALE : EIO);
     }
     if (op->request == NULL) {
@@ -75,8 +81,12 @@ static void register_client(struct mount *m, struct mount_request *r)
     Fs__Register *client = FS_MESSAGE(Register, register, .host = (char *)(uintptr_t)m->options.host,
                                       .mount_point = (char *)(uintptr_t)m->options.mount_point,
                                       .is_read_only = m->options.is_read_only, .enforces_acls = true);
+    Fs__Exclusion *exclusion =
+        FS_MESSAGE(Exclusion, exclusion, .directory = m->options.exclusive_directory, .owner = m->options.exclusive_owner);
 
     client->top_directory = binary_of(m->options.top_directory);
+    if (exclusion->owner != 0)
+        client->exclusion = exclusion;
     m->is_registering = op != NULL;
     if (op != NULL)
         operation_call(op, FS_CALL(REGISTER_CLIENT, register_client, client), on_registered);
@@ -100,10 +110,13 @@ static void drop_writes(struct mount *m, struct vnode *v)
     commits_fail(m, v, EIO);
 }
 
-/* Any write may have relied on a lock, also one to another file. */
+/* Any write may have relied on a lock, also one to another file.  An exclusion is like a lock on all files. */
 static void register_again(struct mount *m)
 {
-    if (lock_owners_hold_any(m) && !INJECTED(FS_BUG_NO_FENCE)) {
+    bool had_exclusion = m->has_exclusion;
+
+    m->has_exclusion = false;
+    if ((had_exclusion || lock_owners_hold_any(m)) && !INJECTED(FS_BUG_NO_FENCE)) {
         log_error(
             "this mount was evicted or has been silent for too long, and has lost its locks: its buffered writes are dropped, "
             "files that are locked or open for writing give EIO until they are closed, and so do all changes by the jobs that "
@@ -176,6 +189,13 @@ static void poll_holder(struct mount *m)
         send_poll(m, NULL, 0, 0);
 }
 
+/* Only so that the gateways know which secret the key has, and the mount learns of a rotation. */
+static void poll_snapshot(struct mount *m)
+{
+    if (m->options.has_key && m->polls == 0 && mount_now_ms(m) - m->polled_ms >= IDLE_POLL_MS)
+        send_poll(m, NULL, 0, 0);
+}
+
 static void drop_idle_read_ahead(struct mount *m, struct vnode *v)
 {
     struct mount_handle *h;
@@ -195,6 +215,8 @@ static void on_tick(void *arg)
     operations_resume_stalled(m);
     refresh_tick(m);
     handles_forget_retries(m, mount_now_ms(m) - min_u64(mount_now_ms(m), RETRY_MEMORY_MS));
+    if (m->is_snapshot)
+        poll_snapshot(m);
     if (m->is_snapshot || m->is_registering)
         return;
     if (m->client == 0)

@@ -15,6 +15,8 @@
 #define MOUNT_IO_BYTES_MAX (1u << 20) /* of one read or write */
 #define MOUNT_OUTAGE_MS    8000u      /* of mount_stalled_ms(); longer than the takeover of a gateway */
 #define MOUNT_SIZE_UNKNOWN UINT64_MAX
+#define MOUNT_UID_UNKNOWN  UINT32_MAX /* of most requests if the mount allows id mappings */
+#define MOUNT_GROUPS_MAX   64u
 
 struct mount;
 struct mount_handle; /* an open file or directory */
@@ -42,6 +44,8 @@ struct mount_callers {
     bool (*list_mappings)(uint32_t thread, struct mount_mappings *out);
     /* Leaves the caller's guess in `credentials` if the thread is unknown. */
     void (*read_credentials)(uint32_t thread, uint32_t group, struct mount_credentials *credentials);
+    /* Copies the supplementary groups that fit, and returns the number of all; -1 if the thread is unknown. */
+    int (*list_groups)(uint32_t thread, uint32_t out[MOUNT_GROUPS_MAX]);
     /* Whether the thread is in another user namespace, which may give it privileges over that owner's files. */
     bool (*has_namespace_over)(uint32_t thread, uint32_t owner);
 };
@@ -59,13 +63,14 @@ struct mount_options {
     const char *snapshot_name;
     uint64_t snapshot_tag;
     uint32_t partition;
-    uint64_t file_system;                /* its id */
-    const char *host, *mount_point;      /* for the status */
-    struct bytes top_directory;          /* see Register in fs.proto; may be empty */
-    bool is_read_only;                   /* for the status; the caller enforces it, and may lift it */
-    bool rejects_changes;                /* the key is read-only */
-    const struct mount_callers *callers; /* NULL: they map no files, and have no sessions */
-    uint64_t buffer_bytes;               /* of the writes that are not committed yet; further ones wait */
+    uint64_t file_system;                          /* its id */
+    const char *host, *mount_point;                /* for the status */
+    struct bytes top_directory;                    /* see Register in fs.proto; may be empty */
+    uint64_t exclusive_directory, exclusive_owner; /* see Exclusion in fs.proto; the owner is 0 if there is none */
+    bool is_read_only;                             /* for the status; the caller enforces it, and may lift it */
+    bool rejects_changes;                          /* the key is read-only */
+    const struct mount_callers *callers;           /* NULL: they map no files, and have no sessions */
+    uint64_t buffer_bytes;                         /* of the writes that are not committed yet; further ones wait */
     /* The caller must drop the attributes and pages that it has of this inode, and then call mount_invalidated(), but not inside
      * this callback.  It goes on serving requests meanwhile. */
     void (*invalidate)(void *arg, uint64_t id);
@@ -85,6 +90,7 @@ struct mount_entry {
     struct stat attributes;
     uint32_t timeout_ms, name_timeout_ms;
     uint32_t generation; /* see Inode in fs.proto */
+    bool is_subvolume;   /* the root of one */
 };
 
 struct mount_dirent {
@@ -119,9 +125,10 @@ struct mount_request {
     /* Only for mount_list(): returns false if the entry does not fit, which ends the operation. */
     bool (*add_entry)(struct mount_request *r, const struct mount_dirent *entry);
     uint32_t uid, gid;
-    uint32_t thread;  /* 0: unknown */
-    uint32_t umask;   /* for the mode of a new inode */
-    bool is_squashed; /* see mount_squash() */
+    uint32_t thread;                 /* 0: unknown */
+    uint32_t umask;                  /* for the mode of a new inode */
+    bool is_squashed, loses_group_0; /* see mount_squash() */
+    bool keeps_set_gid;              /* for mount_set_acl(): the kernel has found the user in the file's group, or privileged */
 
     /* The results, as each function names them. */
     struct mount_entry entry;
@@ -145,7 +152,7 @@ struct mount_request {
 /* The options are copied, and what they point to is borrowed.  DFS_ENOMEM. */
 int mount_new(const struct mount_options *o, struct mount **out);
 /* Registers with the holder.  No other operation may start before this has succeeded.  entry: the root.  ENODEV: the file system is
- * removed.  EUSERS: it has FS_CLIENTS_MAX mounts. */
+ * removed.  EUSERS: it has FS_CLIENTS_MAX mounts.  EBUSY: another owner has the directory. */
 void mount_start(struct mount *m, struct mount_request *r);
 /* Invalidates the files that may be mapped, so that the caller writes their dirty pages; it starts no other operation.  Then
  * commits all writes, returns the grants and unregisters.  The error is that of a commit that has failed meanwhile. */
@@ -203,7 +210,8 @@ void mount_set_xattr(struct mount *m, struct mount_request *r, uint64_t id, cons
  * mount that would not enforce the ACL. */
 void mount_get_acl(struct mount *m, struct mount_request *r, uint64_t id, const char *name);
 void mount_set_acl(struct mount *m, struct mount_request *r, uint64_t id, const char *name, const struct bytes *value);
-/* If the key squashes the caller, gives the request the key's user and group, and no further rights.  It precedes the operation. */
+/* If the key squashes the caller, gives the request the key's user and group, and no further rights.  Another caller
+ * gets the key's group in place of group 0.  It precedes the operation. */
 void mount_squash(const struct mount *m, struct mount_request *r);
 /* Asks the holder whether a squashed caller has these rights of access().  EACCES. */
 void mount_check_access(struct mount *m, struct mount_request *r, uint64_t id, uint32_t needed);

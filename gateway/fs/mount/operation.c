@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/mount/lock_owners.h"
+#include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/service/arena.h"
@@ -12,7 +13,7 @@
 #include "net/sys/log.h"
 
 /* The fields of a Call other than its op change with each sending, and are encoded in front of it. */
-#define HEADER_BYTES_MAX    72u
+#define HEADER_BYTES_MAX    (96u + 6u * MOUNT_GROUPS_MAX)
 #define TROUBLE_INTERVAL_MS 10000u
 #define NO_ROOM_PAUSE_MS    500u
 
@@ -431,9 +432,14 @@ static struct bytes add_header(struct operation *op)
 {
     const struct mount *m = op->mount;
     bool is_squashed = op->request != NULL && op->request->is_squashed && op->handle == NULL; /* a handle keeps its rights */
-    const Fs__Call *header = FS_MESSAGE(Call, call, .file_system = m->options.file_system, .client = op->client,
-                                        .time_s = op->time.tv_sec, .time_ns = (uint32_t)op->time.tv_nsec, .feed_id = m->feed_id,
-                                        .feed_position = m->feed_position, .uses_leases = true, .is_by_user = !is_squashed);
+    uint32_t groups[MOUNT_GROUPS_MAX + 1];
+    Fs__Caller *caller = FS_MESSAGE(Caller, caller, .groups = groups);
+    Fs__Call *header = FS_MESSAGE(Call, call, .file_system = m->options.file_system, .client = op->client,
+                                  .time_s = op->time.tv_sec, .time_ns = (uint32_t)op->time.tv_nsec, .feed_id = m->feed_id,
+                                  .feed_position = m->feed_position, .uses_leases = true, .is_by_user = !is_squashed);
+
+    if (op->request != NULL && op->handle == NULL && permissions_describe_caller(m, op->request, caller))
+        header->caller = caller;
     size_t bytes = fs__call__get_packed_size(header);
 
     CHECK(bytes <= HEADER_BYTES_MAX);

@@ -9,15 +9,37 @@
 void mount_squash(const struct mount *m, struct mount_request *r)
 {
     r->is_squashed = m->options.squashes_all || (m->options.squashes_root && r->uid == 0);
-    if (r->is_squashed) {
+    r->loses_group_0 = m->options.squashes_root && !r->is_squashed;
+    if (r->is_squashed)
         r->uid = m->options.squash_uid;
+    if (r->is_squashed || (r->loses_group_0 && r->gid == 0))
         r->gid = m->options.squash_gid;
-    }
+}
+
+/* The groups of a thread in another PID namespace are unknown.  If its own group was 0, it is taken to have no others. */
+bool permissions_describe_caller(const struct mount *m, const struct mount_request *r, Fs__Caller *out)
+{
+    bool has_group_0 = r->gid == m->options.squash_gid;
+    int count = 0;
+
+    if (!r->loses_group_0)
+        return false;
+    if (m->options.callers != NULL)
+        count = m->options.callers->list_groups(r->thread, out->groups);
+    out->uid = r->uid;
+    out->may_have_other_groups = count > (int)MOUNT_GROUPS_MAX || (count < 0 && !has_group_0);
+    out->n_groups = count < 0 ? 0 : min_u64((uint64_t)count, MOUNT_GROUPS_MAX);
+    for (size_t i = 0; i < out->n_groups; i++)
+        has_group_0 |= out->groups[i] == 0;
+    out->groups[out->n_groups++] = r->gid;
+    return has_group_0 || out->may_have_other_groups;
 }
 
 bool permissions_need_check(const struct operation *op)
 {
-    return op->request->uid != 0 && op->request->thread != 0 && op->mount->options.callers != NULL;
+    const struct mount_request *r = op->request;
+
+    return r->uid != 0 && r->uid != MOUNT_UID_UNKNOWN && r->thread != 0 && op->mount->options.callers != NULL;
 }
 
 bool permissions_have_capability(const struct mount *m, const struct mount_request *r, unsigned capability)
@@ -35,9 +57,9 @@ bool permissions_have_group(const struct mount *m, const struct mount_request *r
 
     if (r->gid == group)
         return true;
-    if (r->is_squashed)
+    if (r->is_squashed || (r->loses_group_0 && group == 0))
         return false;
-    if (m->options.callers != NULL)
+    if (m->options.callers != NULL && r->uid != MOUNT_UID_UNKNOWN)
         m->options.callers->read_credentials(r->thread, group, &credentials);
     return credentials.is_in_group;
 }
@@ -74,7 +96,7 @@ static bool has_access(const struct operation *op, const struct vnode *v, uint32
         .user = {.uid = r->uid, .gid = r->gid, .is_in_group = is_in_group}, .op = op, .is_strict = is_strict};
     bool lacks_acl = v->has_access_acl && p.acl.n == 0 && r->uid != p.uid; /* it has changed since the result */
 
-    if (r->uid == 0 || (!lacks_acl && fs_acl_permits(&p, &u.user, needed)))
+    if (r->uid == 0 || r->uid == MOUNT_UID_UNKNOWN || (!lacks_acl && fs_acl_permits(&p, &u.user, needed)))
         return true;
     if (permissions_have_capability(m, r, CAP_DAC_OVERRIDE))
         return true;

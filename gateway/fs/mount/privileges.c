@@ -1,5 +1,7 @@
 #include "gateway/fs/mount/privileges.h"
 
+#include <fcntl.h>
+
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -14,14 +16,14 @@ struct deferred_write {
     char data[];
 };
 
-/* Returns the bits of the mode that a write by this caller clears. */
-static uint32_t cleared_bits(const struct mount *m, const struct mount_request *r, const struct stat *st)
+/* Returns the bits of the mode that a write by this caller clears.  `guess` is that of permissions_have_group(). */
+static uint32_t cleared_bits(const struct mount *m, const struct mount_request *r, const struct stat *st, bool guess)
 {
     uint32_t bits = st->st_mode & (S_ISUID | S_ISGID);
 
     if (bits == 0 || permissions_have_capability(m, r, CAP_FSETID))
         return 0;
-    if ((st->st_mode & S_IXGRP) == 0 && permissions_have_group(m, r, st->st_gid, false))
+    if ((st->st_mode & S_IXGRP) == 0 && permissions_have_group(m, r, st->st_gid, guess))
         return bits & S_ISUID;
     return bits;
 }
@@ -60,7 +62,7 @@ void privileges_adjust(const struct mount *m, const struct mount_request *r, con
 
     if ((st.st_mode & (S_ISGID | S_IXGRP)) != S_ISGID || !removes_privileges(r, v, &st, a))
         return;
-    if ((cleared_bits(m, r, &st) & S_ISGID) == 0)
+    if ((cleared_bits(m, r, &st, false) & S_ISGID) == 0)
         return;
     if ((a->mask & FS_SET_MODE) == 0)
         a->mode = st.st_mode & ALLPERMS;
@@ -69,6 +71,12 @@ void privileges_adjust(const struct mount *m, const struct mount_request *r, con
 }
 
 /* ---- writes ---- */
+
+/* Before a write through its cache, the kernel has already asked to clear the bit if the user is outside the group. */
+static bool has_kernel_checked_group(const struct mount_handle *h, int flags)
+{
+    return !h->appends && (flags & O_DIRECT) == 0;
+}
 
 static void resume_write(struct operation *op)
 {
@@ -85,6 +93,7 @@ static void resume_write(struct operation *op)
 /* Each result has brought the vnode up to date, so a mode that another host has set meanwhile is not overwritten. */
 static void remove_next(struct operation *op, const struct outcome *outcome)
 {
+    const struct deferred_write *w = CONTAINER_OF(op, struct deferred_write, op);
     struct vnode *v = op->vnode;
 
     if (outcome->error != 0 && outcome->error != ENODATA) {
@@ -92,7 +101,7 @@ static void remove_next(struct operation *op, const struct outcome *outcome)
         return;
     }
     const struct stat st = vnode_entry(op->mount, v).attributes;
-    uint32_t bits = cleared_bits(op->mount, op->request, &st);
+    uint32_t bits = cleared_bits(op->mount, op->request, &st, has_kernel_checked_group(op->handle, w->flags));
 
     if (bits != 0) {
         const struct mount_attributes a = {.mask = FS_SET_MODE, .mode = st.st_mode & ALLPERMS & ~bits};
@@ -116,7 +125,8 @@ bool privileges_defer_write(struct mount *m, struct mount_request *r, struct mou
 {
     const struct stat st = vnode_entry(m, h->vnode).attributes;
 
-    if (h->error != 0 || data.n == 0 || (!h->vnode->has_capability && cleared_bits(m, r, &st) == 0))
+    if (h->error != 0 || data.n == 0 ||
+        (!h->vnode->has_capability && cleared_bits(m, r, &st, has_kernel_checked_group(h, flags)) == 0))
         return false;
     struct deferred_write *w = operation_on_handle(m, r, h, sizeof *w + data.n);
     Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = h->vnode->id);

@@ -4,6 +4,7 @@
 
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/needle_read.h"
+#include "gateway/fs/mount/scan_reports.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
@@ -142,6 +143,7 @@ static void respond(struct operation *op)
         if (r->is_dirty[i] != 0)
             r->assembly.buffer[i] = r->dirty[i];
     r->op.request->data = bytes_of(r->assembly.buffer, min_u64(r->length, size - min_u64(size, r->assembly.offset)));
+    scan_reports_send(op->mount, op->handle);
     operation_end(&r->op, 0);
 }
 
@@ -180,6 +182,7 @@ static void use_layout(struct file_read *r, const struct file_layout *l, uint64_
     uint64_t to = min_u64(l->end, r->assembly.offset + r->length);
 
     assembly_add(r->op.mount, &r->assembly, l, r->position, to, &r->op.handle->read_ahead);
+    scan_reports_count(r->op.handle, l, r->position, to);
     r->position = to;
     r->committed_size = size;
 }

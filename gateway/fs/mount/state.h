@@ -125,6 +125,12 @@ struct read_ahead {
     uint64_t used_ms;
 };
 
+/* How much a handle has read in sequence of FS_NEEDLE_BYTES of its file, from a multiple of that on. */
+struct scanned_part {
+    uint64_t offset;
+    uint32_t bytes, extents;
+};
+
 struct mount_handle {
     struct vnode *vnode;
     LIST_ENTRY(mount_handle) link;
@@ -138,6 +144,7 @@ struct mount_handle {
     uint32_t closing_process; /* of the last close() while the file had locks; its thread may end before the release */
     bool was_closed;          /* one of its descriptors; a mapping may be all that is left */
     struct read_ahead read_ahead;
+    struct scanned_part scanned[2]; /* of neighbouring parts, because reads may overtake one another */
     struct directory_cursor *cursor;
 };
 
@@ -168,6 +175,7 @@ struct mount {
     struct operation_queue unregistered;
     uint64_t lock_losses; /* expiries that have cost a lock */
     bool is_registering;
+    bool has_exclusion;  /* it has registered with one, and has not noticed an expiry since */
     bool can_store_acls; /* a result has shown format 2 */
     uint32_t polls;      /* under way */
     uint64_t polled_ms, reported_ms, used_ms;

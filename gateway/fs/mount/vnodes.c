@@ -556,8 +556,11 @@ struct mount_entry vnode_entry(const struct mount *m, const struct vnode *v)
         bytes = min_u64(bytes + f->dirty_bytes, (uint64_t)st.st_size);
     }
     st.st_blocks = (blkcnt_t)((bytes + S_BLKSIZE - 1) / S_BLKSIZE);
-    return (struct mount_entry){
-        .id = v->id, .attributes = st, .timeout_ms = attributes_timeout_ms(m, v), .generation = v->generation};
+    return (struct mount_entry){.id = v->id,
+                                .attributes = st,
+                                .timeout_ms = attributes_timeout_ms(m, v),
+                                .generation = v->generation,
+                                .is_subvolume = v->subvolume == v->id};
 }
 
 struct mount_entry vnode_shown_entry(const struct mount *m, struct vnode *v)

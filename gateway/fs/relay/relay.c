@@ -16,6 +16,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/request_results.h"
 
 #define PATIENCE_MS          30000u /* with an outage; then the mount sends the task again */
 #define TICK_MS              10000u
@@ -52,7 +53,9 @@ struct snapshot {
 
 struct fs_relay {
     const struct journal_client *client;
+    struct request_results *results;
     struct partitions *const *partitions;
+    struct fs_store *store;
     struct loop *loop;
     struct loop_timer tick;
     LIST_HEAD(, task) tasks;
@@ -69,6 +72,9 @@ struct task {
     Fs__Key *key;
     Fs__Task *message;
     struct bytes data;
+    uint64_t began_ms;
+    bool is_counted; /* it reads or writes a needle */
+    enum request_class kind;
 
     char *buffer;
     struct fetch fetch;
@@ -79,11 +85,39 @@ struct task {
     struct map_call call;
 };
 
+static void begin_counting(struct task *t, enum request_class kind)
+{
+    t->is_counted = true;
+    t->kind = kind;
+    t->began_ms = loop_now_ms(t->relay->loop);
+    request_results_open(t->relay->results, kind);
+}
+
+/* A needle that is not found may have been moved, and the mount then asks for the new one. */
+static void count_result(const struct task *t, int rc)
+{
+    struct request_results *results = t->relay->results;
+    struct request_failure f = {.cause = (uint32_t)-rc, .lacks_space = rc == DFS_ENOSPC};
+
+    request_results_close(results, t->kind);
+    if (rc == 0) {
+        request_results_succeed(results, t->kind);
+    } else if (rc != DFS_ENOTFOUND && rc != DFS_ESTALE) {
+        f.text = dfs_err_text(rc);
+        f.took_ms = loop_now_ms(t->relay->loop) - t->began_ms;
+        request_results_fail(results, t->kind, &f);
+        if (rc == DFS_ECORRUPT && !t->message->is_unverified) /* the mount's unverified attempt has only seemed to succeed */
+            request_results_fail(results, t->kind, &f);
+    }
+}
+
 /* DFS_EDENIED would tell the mount that its key is removed. */
 static void end_task(struct task *t, int rc, struct bytes response)
 {
     bool is_outage = rc == DFS_EUNAVAILABLE || rc == DFS_ETIMEOUT || rc == DFS_ECLOSED || rc == DFS_ELOADING;
 
+    if (t->is_counted)
+        count_result(t, rc);
     if (is_outage)
         rc = DFS_ESTALE;
     else if (rc == DFS_EDENIED)
@@ -142,6 +176,7 @@ static int start_read(struct task *t)
         .patience_ms = PATIENCE_MS,
         .done = on_fetched,
     };
+    begin_counting(t, REQUEST_READ);
     journal_fetch_start(t->relay->client->objects, &t->fetch);
     return 0;
 }
@@ -190,6 +225,7 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     if (rc != 0) {
         if (rc == DFS_ENOSPC) /* the grants may have needles whose commits have failed */
             release_holds(w, loop_now_ms(t->relay->loop) + HOLD_MS - FULL_HOLD_MS);
+        fs_store_cancel_needle(t->relay->store, put->partition, t->key, t->message->length);
         granted_id_release(&id);
         end_task(t, rc, BYTES_NONE);
         return;
@@ -217,6 +253,8 @@ static int start_write(struct task *t)
         r->writers[t->peer->index] = w;
         fs_id_source_init(&w->ids, r->client->objects, *r->partitions, 0);
     }
+    if (!fs_store_admit_needle(r->store, t->peer->index, t->key, t->message->length))
+        return DFS_ENOSPC;
     w->ids.file_system = t->key->file_system;
     w->used_ms = note_use(r);
     t->put = (struct chunk_put){
@@ -227,6 +265,7 @@ static int start_write(struct task *t)
         .prepare = seal,
         .done = on_put,
     };
+    begin_counting(t, REQUEST_WRITE);
     chunk_put_start(&w->ids.pool, &t->put);
     return 0;
 }
@@ -431,14 +470,17 @@ static void on_tick(void *arg)
     }
 }
 
-int fs_relay_new(const struct journal_client *client, struct partitions *const *partitions, struct fs_relay **out)
+int fs_relay_new(const struct journal_client *client, struct request_results *results, struct partitions *const *partitions,
+                 struct fs_store *store, struct fs_relay **out)
 {
     struct fs_relay *r = calloc(1, sizeof *r);
 
     if (r == NULL)
         return DFS_ENOMEM;
     r->client = client;
+    r->results = results;
     r->partitions = partitions;
+    r->store = store;
     r->loop = client->objects->loop;
     loop_timer_init(&r->tick, r->loop, on_tick, r);
     *out = r;

@@ -6,9 +6,12 @@
 #include "gateway/map/partitions/partitions.h"
 
 struct fs_relay;
+struct fs_store;
+struct request_results;
 
-/* Both are borrowed.  *partitions may be set later, but before the first task.  DFS_ENOMEM. */
-int fs_relay_new(const struct journal_client *client, struct partitions *const *partitions, struct fs_relay **out);
+/* All four are borrowed.  *partitions may be set later, but before the first task.  DFS_ENOMEM. */
+int fs_relay_new(const struct journal_client *client, struct request_results *results, struct partitions *const *partitions,
+                 struct fs_store *store, struct fs_relay **out);
 /* Ends all tasks.  Call it just before partitions_free(); the loop may have ended.  NULL is allowed. */
 void fs_relay_free(struct fs_relay *r);
 /* For partitions_options.start_task(). */

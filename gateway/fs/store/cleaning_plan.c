@@ -1,13 +1,14 @@
 /* Each PlanCleaning takes one bounded step, and moves its position only if all its reads have succeeded. */
 #include "gateway/fs/store/cleaning_plan.h"
 
+#include <math.h>
+
 #include "gateway/fs/store/extents.h"
 #include "net/sys/clock.h"
 
 #define STEP_ROWS     1024u
-#define USUAL_DIVISOR 2u
-#define SHORT_DIVISOR 3u     /* while a second copy of the file system would not fit */
-#define DIVISOR_MAX   32u    /* in a store that stays full; freeing a byte then costs 31 writes */
+#define USUAL_SHARE   0.5    /* of dead bytes, from which a needle is emptied however much room there is */
+#define SHARE_STEP    0.875  /* a share that has fallen to this part of the last pass's is worth another pass */
 #define ESCALATION_MS 2000u  /* for which a pass must have left the store full, before the next takes fuller needles */
 #define REPEAT_MS     60000u /* between passes while space is low, in case the cleaner has failed */
 #define GROUP_DIVISOR 8u /* a group's live bytes are stored twice for a while, so they get this part of the room or the margin */
@@ -50,7 +51,7 @@ static bool is_victim(const struct fs_cleaning_pass *p, const Fs__NeedleRow *row
 {
     uint32_t dead_bytes = row->size - row->live_bytes;
 
-    return row->born > p->pin && dead_bytes >= FS_BLOCK_BYTES && dead_bytes >= row->size / p->divisor;
+    return row->born > p->pin && dead_bytes >= FS_BLOCK_BYTES && dead_bytes >= row->size * p->dead_share;
 }
 
 static bool precedes(const struct fid *a, const struct fid *b)
@@ -179,9 +180,33 @@ static int step_in_file(struct fs_txn *t, struct fs_cleaning_pass *p)
     return 0;
 }
 
-static bool lacks_room_for_copy(const struct fs_txn *t)
+static struct cleaning_terms terms_of(const struct fs_txn *t)
 {
-    return fs_space_is_low(t) || t->holder->space.room_bytes < t->counters->bytes;
+    const struct pin_watches *pins = &t->holder->space.pins;
+    struct space_state space = room_estimate_apply(&t->holder->cleaning.estimate, fs_space_state(t), pins, clock_mono_ms());
+    struct cleaning_terms terms = space_cleaning_terms(space, pins, t->counters->bytes);
+
+    /* A pass lowers the room until its old needles are deleted.  That must not make it take fuller ones. */
+    if (!terms.is_advance && fs_space_full_ms(t) < ESCALATION_MS)
+        terms.space.room_bytes = max_u64(terms.space.room_bytes, t->holder->space.recent_room_bytes);
+    return terms;
+}
+
+/* Counts the extents of the result against the room, if pins will keep their old needles. */
+static void note_copy(struct fs_txn *t)
+{
+    const Fs__Layout *layout = t->result.layout;
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; layout != NULL && i < layout->n_extents; i++)
+        bytes += layout->extents[i]->length;
+    if (bytes != 0 && terms_of(t).is_advance)
+        room_estimate_spend(&t->holder->cleaning.estimate, fs_space_state(t), &t->holder->space.pins, clock_mono_ms(), bytes);
+}
+
+static double dead_share_of(const struct cleaning_terms *terms)
+{
+    return fmin(space_dead_share(terms->space), USUAL_SHARE);
 }
 
 static int step_pass(struct fs_txn *t, struct fs_cleaning_pass *p)
@@ -190,8 +215,13 @@ static int step_pass(struct fs_txn *t, struct fs_cleaning_pass *p)
 
     if (rc != 0)
         return rc;
-    if (lacks_room_for_copy(t)) /* the room and the pins may have changed since the pass began */
-        p->pin = max_u64(p->pin, t->holder->space.newest_pin);
+    /* Room and pins may have changed since the pass began.  A group is finished, because a part of it frees nothing. */
+    struct cleaning_terms terms = terms_of(t);
+
+    if (p->phase != FS_PASS_AT_EXTENTS) {
+        p->pin = max_u64(p->pin, terms.spared_through);
+        p->dead_share = fmax(p->dead_share, dead_share_of(&terms));
+    }
     if (p->phase != FS_PASS_AT_INODES)
         return step_in_file(t, p);
     rc = fs_open_files_load(t);
@@ -204,26 +234,26 @@ static int step_pass(struct fs_txn *t, struct fs_cleaning_pass *p)
     return 0;
 }
 
-/* Copying a needle that a pin keeps frees nothing yet.  With ample space that is accepted, or a mirror would stop all cleaning. */
+/* A pass does not take the emptiest needles first, so the share is at most halved from one to the next.  A store that is full for
+ * only a moment does not lower it. */
 static void begin_pass_if_due(struct fs_txn *t, struct fs_cleaning_plan *plan)
 {
-    const struct fs_space *space = &t->holder->space;
     const struct fs_cleaning_pass *last = &plan->pass;
+    struct cleaning_terms terms = terms_of(t);
     uint64_t idle_ms = clock_mono_ms() - last->ended_ms;
     uint64_t full_ms = fs_space_full_ms(t);
-    struct fs_cleaning_pass next = {.phase = FS_PASS_AT_INODES, .divisor = USUAL_DIVISOR};
-    bool is_due = plan->dead_bytes > min_u64(t->counters->bytes, space->room_bytes / 2) + FS_NEEDLE_BYTES;
+    double last_share = last->dead_share != 0 ? last->dead_share : USUAL_SHARE;
+    struct fs_cleaning_pass next = {.phase = FS_PASS_AT_INODES, .pin = terms.spared_through};
 
-    if (lacks_room_for_copy(t)) {
-        next.divisor = SHORT_DIVISOR;
-        next.pin = space->newest_pin;
-    }
     if (full_ms >= ESCALATION_MS && idle_ms < ESCALATION_MS)
         return;
-    if (full_ms >= ESCALATION_MS)
-        next.divisor = (uint32_t)min_u64(max_u64(2 * (uint64_t)last->divisor, SHORT_DIVISOR), DIVISOR_MAX);
-    if (fs_space_is_low(t))
-        is_due |= next.divisor > last->divisor || next.pin < last->pin || idle_ms >= REPEAT_MS;
+    next.dead_share = fmax(dead_share_of(&terms), last_share / 2);
+    if (map_is_full(t->rows.map) && full_ms < ESCALATION_MS)
+        next.dead_share = last_share;
+    bool is_due = plan->dead_bytes > min_u64(t->counters->bytes, terms.space.room_bytes / 2) + FS_NEEDLE_BYTES;
+
+    is_due |= next.dead_share < last_share * SHARE_STEP || next.pin < last->pin;
+    is_due |= fs_space_is_low(t) && idle_ms >= REPEAT_MS;
     if (!is_due)
         return;
     plan->pass = next;
@@ -309,7 +339,7 @@ bool fs_cleaning_has_work(struct fs_txn *t)
 
     if (plan->pass.phase == FS_PASS_IDLE)
         begin_pass_if_due(t, plan);
-    return plan->pass.phase != FS_PASS_IDLE || find_quiet_file(plan) != NULL;
+    return plan->pass.phase != FS_PASS_IDLE || find_quiet_file(plan) != NULL || fs_scanned_has_work(t);
 }
 
 int fs_serve_plan_cleaning(struct fs_txn *t)
@@ -319,14 +349,18 @@ int fs_serve_plan_cleaning(struct fs_txn *t)
     struct fs_cleaning_pass pass = plan->pass;
     int rc;
 
+    if (fs_scanned_has_work(t))
+        return fs_scanned_plan(t);
     t->result.has_more = file != NULL || pass.phase != FS_PASS_IDLE;
     if (!t->result.has_more)
         return 0;
     if (file == NULL) {
         rc = step_pass(t, &pass);
-        if (rc == 0)
-            plan->pass = pass;
-        return rc;
+        if (rc != 0)
+            return rc;
+        plan->pass = pass;
+        note_copy(t);
+        return 0;
     }
     rc = step_defragmenting(t, file);
     if (!has_ended(rc))

@@ -6,7 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "gateway/fs/store/scanned_ranges.h"
 #include "needle/fid.h"
+#include "net/cluster/room_estimate.h"
 
 #define FS_FRAGMENTED_MAX 64u   /* files that wait to be defragmented */
 #define FS_QUIET_MS       3000u /* for which such a file must not change */
@@ -17,8 +19,8 @@ struct fs_txn;
 /* A pass over all files.  It takes the needles of a file in groups, and goes through the extents once for each group. */
 struct fs_cleaning_pass {
     enum { FS_PASS_IDLE, FS_PASS_AT_INODES, FS_PASS_AT_NEEDLES, FS_PASS_AT_EXTENTS } phase;
-    uint32_t divisor; /* it empties the needles of which at least one part in so many is dead */
-    uint64_t pin;     /* except those that were born up to this checkpoint */
+    double dead_share; /* it empties the needles of which at least this share is dead */
+    uint64_t pin;      /* except those that were born up to this checkpoint */
     uint64_t inode, offset;
     struct fid after, last; /* the group, in the order of the rows */
     uint64_t ended_ms;      /* 0: there has been none */
@@ -34,7 +36,9 @@ struct fs_fragmented_file {
 struct fs_cleaning_plan {
     uint64_t dead_bytes; /* in needles that still exist, added since the last pass began */
     struct fs_cleaning_pass pass;
+    struct room_estimate estimate;
     struct fs_fragmented_file fragmented[FS_FRAGMENTED_MAX];
+    struct fs_scanned_ranges scanned;
 };
 
 /* The bytes of a file's needles that no extent names. */

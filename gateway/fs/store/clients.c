@@ -9,21 +9,24 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define HOST_MAX 255u
-#define STALL_MS (3 * FS_CLIENTS_PERIOD_MS)
+#define HOST_MAX        255u
+#define UNCHECKED_LOCKS 16u /* of a client; so most calls need not look at the other clients */
+#define STALL_MS        (3 * FS_CLIENTS_PERIOD_MS)
 
 struct fs_heard {
     uint64_t client, time_ms;
     bool uses_leases;       /* and so enforces ACLs, which its row does not say if an older holder has written that */
     uint64_t census;        /* the last for which it has reported */
     bool has_no_open_files; /* as its last call has said */
+    uint64_t subvolume;     /* as in its row */
+    uint64_t locks;         /* the ranges that it has got from this holder */
 };
 
 /* ---- hearing ---- */
 
 void fs_hearing_init(struct fs_hearing *h)
 {
-    *h = (struct fs_hearing){.since_ms = clock_mono_ms(), .awake_ms = clock_mono_ms(), .secret = rand_u64()};
+    *h = (struct fs_hearing){.since_ms = clock_mono_ms(), .awake_ms = clock_mono_ms()};
 }
 
 void fs_hearing_release(struct fs_hearing *h)
@@ -44,9 +47,10 @@ static void hear(struct fs_hearing *h, uint64_t client)
         }
         memmove(h->clients + i + 1, h->clients + i, (h->count - i) * sizeof *h->clients);
         h->count++;
-        h->clients[i].census = 0;
+        h->clients[i] = (struct fs_heard){.client = client};
     }
-    h->clients[i] = (struct fs_heard){.client = client, .time_ms = clock_mono_ms(), .census = h->clients[i].census};
+    h->clients[i].time_ms = clock_mono_ms();
+    h->clients[i].has_no_open_files = false;
 }
 
 /* NULL: this holder has not heard it. */
@@ -108,8 +112,10 @@ int fs_client_enter(struct fs_txn *t, Fs__Client **out)
     hear(&t->holder->hearing, t->call->client);
     struct fs_heard *heard = find_heard(&t->holder->hearing, t->call->client);
 
-    if (heard != NULL)
+    if (heard != NULL) {
         heard->uses_leases = t->call->uses_leases;
+        heard->subvolume = (*out)->subvolume;
+    }
     t->client = t->call->client;
     return 0;
 }
@@ -289,6 +295,73 @@ int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step)
     return visit_clients(t, 0, expire_or_count, &report->mounts);
 }
 
+/* ---- the number of locks ---- */
+
+static uint64_t sum_locks(const struct fs_hearing *h, uint64_t subvolume)
+{
+    uint64_t sum = 0;
+
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->clients[i].subvolume == subvolume)
+            sum += h->clients[i].locks;
+    return sum;
+}
+
+/* A client that was evicted is still remembered for a while. */
+static int forget_evicted_locks(struct fs_txn *t, uint64_t subvolume)
+{
+    struct fs_hearing *h = &t->holder->hearing;
+
+    for (struct fs_heard *heard = h->clients; heard < h->clients + h->count; heard++) {
+        if (heard->subvolume != subvolume || heard->locks == 0)
+            continue;
+        int rc = fs_client_find(t, heard->client);
+
+        if (rc == FS_CLIENT_EXPIRED)
+            heard->locks = 0;
+        else if (rc != 0)
+            return rc;
+    }
+    return 0;
+}
+
+/* ENOLCK. */
+static int check_room_for_locks(struct fs_txn *t, uint64_t subvolume, uint64_t added)
+{
+    const struct fs_hearing *h = &t->holder->hearing;
+    uint64_t quota_bytes;
+    int rc = fs_subvolume_quota_bytes(t, subvolume, &quota_bytes);
+
+    if (rc != 0 || quota_bytes == 0)
+        return rc;
+    uint64_t limit = FS_LOCKS_BASE + quota_bytes / FS_QUOTA_PER_LOCK;
+
+    if (sum_locks(h, subvolume) + added <= limit)
+        return 0;
+    rc = forget_evicted_locks(t, subvolume);
+    if (rc != 0)
+        return rc;
+    return sum_locks(h, subvolume) + added <= limit ? 0 : ENOLCK;
+}
+
+int fs_client_count_locks(struct fs_txn *t, int64_t added)
+{
+    struct fs_heard *heard = find_heard(&t->holder->hearing, t->client);
+    int rc = 0;
+
+    if (heard == NULL)
+        return 0;
+    if (added <= 0) {
+        heard->locks -= min_u64(heard->locks, (uint64_t)-added);
+        return 0;
+    }
+    if (heard->locks >= UNCHECKED_LOCKS)
+        rc = check_room_for_locks(t, heard->subvolume, (uint64_t)added);
+    if (rc == 0)
+        heard->locks += (uint64_t)added;
+    return rc;
+}
+
 /* ---- the census ---- */
 
 void fs_census_begin(struct fs_txn *t)
@@ -298,6 +371,8 @@ void fs_census_begin(struct fs_txn *t)
     h->census = rand_u64() | 1;
     h->census_ms = clock_mono_ms();
     readers_release(&h->open_inodes);
+    for (uint32_t i = 0; i < t->holder->tenants.count; i++)
+        readers_release(&t->holder->tenants.v[i].census);
 }
 
 static int judge_client(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
@@ -318,43 +393,56 @@ int fs_census_judge(struct fs_txn *t, enum fs_census_state *out)
     return visit_clients(t, 0, judge_client, out);
 }
 
-/* The number under which a report of an open inode is noted.  That of a confined key matches only if the inode is in its subvolume,
- * so a Poll need not read the inodes. */
-static uint64_t report_number(const struct fs_hearing *h, uint64_t inode, uint64_t subvolume)
+/* The reports of a confined key count only for the inodes of its subvolume, so a Poll need not read them.  NULL: there are none. */
+static const struct fs_tenant *reporter_of(const struct fs_txn *t, const struct fs_node *n)
 {
-    if (subvolume == 0)
-        return inode;
-    return rand_mix64(rand_mix64(inode ^ h->secret) ^ subvolume);
+    if (n->inode->subvolume == 0)
+        return NULL;
+    return fs_tenant_find(&t->holder->tenants, n->inode->subvolume);
 }
 
 bool fs_was_reported_open(const struct fs_txn *t, const struct fs_node *n)
 {
-    const struct fs_holder *h = t->holder;
+    const struct fs_tenant *tenant = reporter_of(t, n);
 
-    return sweep_is_read(h->sweep, n->id) || sweep_is_read(h->sweep, report_number(&h->hearing, n->id, n->inode->subvolume));
+    return sweep_is_read(t->holder->sweep, n->id) || (tenant != NULL && readers_have(&tenant->reported, n->id, clock_mono_ms()));
 }
 
 bool fs_census_may_be_open(const struct fs_txn *t, enum fs_census_state state, const struct fs_node *n)
 {
-    const struct fs_hearing *h = &t->holder->hearing;
+    const struct fs_tenant *tenant = reporter_of(t, n);
 
-    if (readers_have(&h->open_inodes, n->id, 0) || readers_have(&h->open_inodes, report_number(h, n->id, n->inode->subvolume), 0))
+    if (readers_have(&t->holder->hearing.open_inodes, n->id, 0) || (tenant != NULL && readers_have(&tenant->census, n->id, 0)))
         return true;
     return state != FS_CENSUS_COMPLETE && fs_was_reported_open(t, n);
 }
 
-static void take_report(struct fs_hearing *h, uint64_t client, uint64_t subvolume, const Fs__Poll *poll)
+static int take_report(struct fs_txn *t, const Fs__Poll *poll)
 {
-    struct fs_heard *heard = find_heard(h, client);
+    struct fs_hearing *h = &t->holder->hearing;
+    struct fs_heard *heard = find_heard(h, t->client);
+    bool is_for_census = heard != NULL && h->census != 0 && poll->census == h->census;
+    struct fs_tenant *tenant = NULL;
+    uint64_t now_ms = clock_mono_ms();
 
-    if (heard == NULL)
-        return;
-    heard->has_no_open_files = poll->has_no_open_files;
-    if (poll->census != h->census || h->census == 0)
-        return;
-    heard->census = h->census;
-    for (size_t i = 0; i < poll->n_open_inodes; i++)
-        readers_add(&h->open_inodes, report_number(h, poll->open_inodes[i], subvolume), 0, UINT64_MAX);
+    if (fs_confinement(t) != 0 && poll->n_open_inodes != 0) {
+        tenant = fs_tenant_use(&t->holder->tenants, fs_confinement(t));
+        if (tenant == NULL)
+            return DFS_ENOMEM;
+    }
+    for (size_t i = 0; i < poll->n_open_inodes; i++) {
+        if (tenant != NULL)
+            readers_add(&tenant->reported, poll->open_inodes[i], now_ms, now_ms + clock_interval_ms(SWEEP_SILENCE_MS));
+        else
+            sweep_note_read(t->holder->sweep, poll->open_inodes[i]);
+        if (is_for_census)
+            readers_add(tenant != NULL ? &tenant->census : &h->open_inodes, poll->open_inodes[i], 0, UINT64_MAX);
+    }
+    if (heard != NULL)
+        heard->has_no_open_files = poll->has_no_open_files;
+    if (is_for_census)
+        heard->census = h->census;
+    return 0;
 }
 
 /* ---- calls ---- */
@@ -398,6 +486,33 @@ static int count_client(struct fs_txn *t, uint64_t subvolume)
     return s->counters->clients > FS_CLIENTS_MAX ? EUSERS : 0;
 }
 
+/* EBUSY. */
+static int check_rival(struct fs_txn *t, uint64_t id, struct bytes value, void *arg)
+{
+    const struct fs_client_rights *wanted = arg;
+    struct fs_client_rights other;
+    int rc = fs_client_decode_rights(value, &other);
+
+    if (rc != 0)
+        return rc == DFS_ECORRUPT ? 0 : rc;
+    if (!other.is_exclusive || other.subvolume != wanted->subvolume || other.directory != wanted->directory ||
+        other.owner == wanted->owner)
+        return 0;
+    if (!fs_client_is_silent(t, id) || !may_remove_more(t))
+        return EBUSY;
+    return fs_client_remove(t, id);
+}
+
+/* EBUSY. */
+static int exclude_rivals(struct fs_txn *t, uint64_t subvolume, const Fs__Exclusion *exclusion)
+{
+    if (exclusion == NULL)
+        return 0;
+    struct fs_client_rights wanted = {.subvolume = subvolume, .directory = exclusion->directory, .owner = exclusion->owner};
+
+    return visit_clients(t, 0, check_rival, &wanted);
+}
+
 int fs_serve_register(struct fs_txn *t)
 {
     const Fs__Register *r = t->call->register_client;
@@ -413,6 +528,8 @@ int fs_serve_register(struct fs_txn *t)
         return rc;
     rc = find_subvolume(t, fs_bytes(r->top_directory), &subvolume);
     if (rc == 0)
+        rc = exclude_rivals(t, subvolume, r->exclusion);
+    if (rc == 0)
         rc = count_client(t, subvolume);
     if (rc != 0)
         return rc;
@@ -420,10 +537,17 @@ int fs_serve_register(struct fs_txn *t)
     t->subvolume = subvolume; /* its usage in the result tells the mount that it is in one */
     t->result.client = map_unique(t->rows.map);
     hear(&t->holder->hearing, t->result.client);
-    const Fs__Client *client =
+    Fs__Client *client =
         FS_MESSAGE(Client, client, .host = r->host, .mount_point = r->mount_point, .enforces_acls = r->enforces_acls,
                    .is_read_only = r->is_read_only || (t->key != NULL && t->key->is_read_only), .registered_ms = t->rows.now_ms,
                    .key = t->key != NULL ? t->key->id : 0, .subvolume = subvolume);
+    Fs__Exclusion exclusion = FS__EXCLUSION__INIT; /* a copy without the unknown fields of the call */
+
+    if (r->exclusion != NULL) {
+        exclusion.directory = r->exclusion->directory;
+        exclusion.owner = r->exclusion->owner;
+        client->exclusion = &exclusion;
+    }
     rc = txn_put(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->result.client), &client->base);
     if (rc != 0)
         return rc;
@@ -469,9 +593,9 @@ int fs_serve_poll(struct fs_txn *t)
     int rc = choose_subvolume(t, poll->subvolume);
     if (rc != 0)
         return rc;
-    for (size_t i = 0; i < poll->n_open_inodes; i++)
-        sweep_note_read(t->holder->sweep, report_number(&t->holder->hearing, poll->open_inodes[i], fs_confinement(t)));
-    take_report(&t->holder->hearing, t->client, fs_confinement(t), poll);
+    rc = take_report(t, poll);
+    if (rc != 0)
+        return rc;
     t->result.census = t->holder->hearing.census;
     t->result.format = fs_has_format_2(t) ? FS_FORMAT_2 : FS_FORMAT_1;
     return fs_txn_respond_usage(t);

@@ -9,6 +9,11 @@
 #define FS_CLIENTS_PERIOD_MS 10000u   /* of fs_clients_sweep(), while there are clients */
 #define FS_CENSUS_MS         20000u   /* longer than the time between two polls of an idle mount */
 
+/* Under a quota, the clients of a subvolume together may lock so many ranges, and one more for each FS_QUOTA_PER_LOCK bytes of it.
+ * So may those outside of subvolumes. */
+#define FS_LOCKS_BASE     65536u
+#define FS_QUOTA_PER_LOCK 128u
+
 /* Every client counts as heard now. */
 void fs_hearing_init(struct fs_hearing *h);
 void fs_hearing_release(struct fs_hearing *h);
@@ -25,6 +30,8 @@ int fs_client_remove(struct fs_txn *t, uint64_t id);
 /* The same for all clients of a key, or for all of a subvolume; the other member is 0.  EBUSY, unless it is
  * forced: one of them is not silent.  Those of a key beyond FS_CLIENTS_MAX are left to expire. */
 int fs_clients_remove(struct fs_txn *t, struct fs_client_rights rights, bool is_forced);
+/* Notes that the call's client has that many ranges more, or fewer.  ENOLCK: they would be too many. */
+int fs_client_count_locks(struct fs_txn *t, int64_t added);
 /* The clients that are not silent. */
 int fs_clients_count_mounts(struct fs_txn *t, uint32_t *out);
 /* EOPNOTSUPP: one of the clients does not enforce ACLs. */

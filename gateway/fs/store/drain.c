@@ -3,6 +3,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/store/files.h"
+#include "gateway/fs/store/quotas.h"
 
 /* A content gives no further extent after so many, and a plan takes no further content. */
 #define PLAN_BYTES              (2u << 20)
@@ -23,6 +24,7 @@ struct owner {
     struct fs_node *node;
     struct fs_garbage trash;  /* its row is NULL for an inode */
     struct fs_node truncated; /* what `node` points to otherwise */
+    uint64_t trash_cost;      /* of `trash` when it was read */
 };
 
 /* ---- owners ---- */
@@ -45,6 +47,7 @@ static int load_truncated(struct fs_txn *t, uint64_t content, const Fs__Deferred
         return DFS_ECORRUPT;
     out->truncated = (struct fs_node){.id = queued->inode, .row = row, .inode = row->inode};
     out->node = &out->truncated;
+    out->trash_cost = fs_trash_cost(out->trash.row);
     return 0;
 }
 
@@ -70,10 +73,14 @@ static int save_owner(struct fs_txn *t, const struct owner *o)
 {
     struct row_key k;
 
-    if (o->trash.row != NULL)
-        return txn_put(&t->rows, row_of_pair(&k, FS_ROW_GARBAGE, o->trash.time_ms, o->trash.number), &o->trash.row->base);
-    fs_node_save(t, o->node);
-    return 0;
+    if (o->trash.row == NULL) {
+        fs_node_save(t, o->node);
+        return 0;
+    }
+    int rc = fs_trash_charge(t, o->trash.row->subvolume, (int64_t)(fs_trash_cost(o->trash.row) - o->trash_cost));
+    if (rc != 0)
+        return rc;
+    return txn_put(&t->rows, row_of_pair(&k, FS_ROW_GARBAGE, o->trash.time_ms, o->trash.number), &o->trash.row->base);
 }
 
 /* ---- planning ---- */

@@ -3,6 +3,7 @@
 #include "gateway/fs/store/extents.h"
 
 #include "gateway/fs/store/deferred.h"
+#include "gateway/fs/store/quotas.h"
 #include "needle/check.h"
 
 /* ---- rows ---- */
@@ -37,12 +38,19 @@ static uint64_t content_number(struct fs_content *c)
     return c->node->row->content;
 }
 
+/* The row may be older than the count. */
+static void subtract_cost(struct fs_content *c, uint64_t bytes)
+{
+    c->node->row->content_cost -= min_u64(bytes, c->node->row->content_cost);
+}
+
 /* Stores the part of an extent from `start` to `end`. */
 static int put_part(struct fs_content *c, const struct fs_extent *e, uint64_t start, uint64_t end)
 {
     Fs__ExtentRow row = *e->row;
     struct row_key k;
 
+    c->node->row->content_cost += FS_EXTENT_COST;
     row.length = (uint32_t)(end - start);
     if (row.needle != NULL)
         row.needle_offset += (uint32_t)(start - e->start);
@@ -89,6 +97,7 @@ int fs_content_add_needle(struct fs_content *c, const Fs__Needle *needle, uint32
 
     CHECK(live_bytes != 0 && live_bytes <= needle->size);
     c->node->row->needle_bytes += needle->size;
+    c->node->row->content_cost += fs_needle_cost(row);
     return txn_put(&c->txn->rows, fs_needle_key(&k, content_number(c), &fid), &row->base);
 }
 
@@ -109,10 +118,13 @@ static int release_needle(struct fs_content *c, struct fid fid, uint32_t bytes)
         return rc;
     if (needle.row->live_bytes < bytes)
         return DFS_ECORRUPT;
+    subtract_cost(c, fs_needle_cost(needle.row));
     needle.row->live_bytes -= bytes;
     t->dead_bytes += bytes;
-    if (needle.row->live_bytes != 0)
+    if (needle.row->live_bytes != 0) {
+        c->node->row->content_cost += fs_needle_cost(needle.row);
         return txn_put(&t->rows, key, &needle.row->base);
+    }
     c->node->row->needle_bytes -= needle.row->size;
     t->emptied_bytes += needle.row->size;
     map_retire(t->rows.map, &needle.fid, 1, needle.row->born);
@@ -130,6 +142,7 @@ static int cut(struct fs_content *c, const struct fs_extent *e, uint64_t start, 
     int rc = 0;
 
     CHECK(start < end && e->start < end);
+    subtract_cost(c, FS_EXTENT_COST);
     if (keeps_head)
         rc = put_part(c, e, e->start, start);
     if (rc == 0 && keeps_tail)
@@ -283,6 +296,7 @@ void fs_content_copy(Fs__InodeRow *to, const Fs__InodeRow *from)
     to->inline_bytes = from->inline_bytes;
     to->deferred_bytes = from->deferred_bytes;
     to->new_extents = from->new_extents;
+    to->content_cost = from->content_cost;
 }
 
 /* ---- layouts ---- */

@@ -200,6 +200,8 @@ int fs_serve_get_inode(struct fs_txn *t)
     rc = fs_node_respond(t, n);
     if (rc != 0)
         return rc;
+    if (get->was_scanned && S_ISREG(n->inode->mode))
+        fs_scanned_note(t, n, get->offset);
     if (get->extent_limit == 0 || !S_ISREG(n->inode->mode))
         return 0;
     fs_cleaning_note_use(t, n);

@@ -30,6 +30,7 @@ void fs_holder_release(struct fs_holder *h)
     fs_lock_queue_release(&h->lock_queue);
     fs_leases_release(&h->leases);
     fs_hearing_release(&h->hearing);
+    fs_tenants_release(&h->tenants);
 }
 
 static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)

@@ -111,6 +111,9 @@ static int respond_permit(struct fs_txn *t)
     if (t->system == NULL || t->system->entry->id != permit.file_system || t->system->state != FS__STATE__ACTIVE)
         return DFS_EDENIED;
     permit.name = t->system->entry->name;
+    int rc = fs_subvolume_quota_bytes(t, permit.subvolume, &permit.quota_bytes);
+    if (rc != 0)
+        return rc;
     uint8_t *p = map_respond(t->rows.map, fs__key__get_packed_size(&permit));
     if (p != NULL) /* otherwise the map fails the transaction */
         fs__key__pack(&permit, p);

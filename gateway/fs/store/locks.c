@@ -260,6 +260,9 @@ int fs_serve_set_lock(struct fs_txn *t)
     size_t before = s.own != NULL ? s.own->n_locks : 0;
     if (row.n_locks > before && s.count - before + row.n_locks > FS_LOCKS_MAX)
         return ENOLCK;
+    rc = fs_client_count_locks(t, (int64_t)row.n_locks - (int64_t)before);
+    if (rc != 0)
+        return rc;
     t->result.has_more = has_owner(&row, set->lock);
     t->result.is_for_one_mount = is_for_one_mount(s.node, set->lock);
 

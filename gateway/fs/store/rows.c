@@ -172,6 +172,11 @@ int fs_client_decode_rights(struct bytes value, struct fs_client_rights *out)
     if (client != NULL)
         *out =
             (struct fs_client_rights){.key = client->key, .subvolume = client->subvolume, .enforces_acls = client->enforces_acls};
+    if (client != NULL && client->exclusion != NULL) {
+        out->is_exclusive = true;
+        out->directory = client->exclusion->directory;
+        out->owner = client->exclusion->owner;
+    }
     arena_release(&arena);
     return rc;
 }

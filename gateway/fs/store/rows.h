@@ -130,10 +130,12 @@ struct fs_locks {
 /* The ranges are not validated. */
 int fs_locks_decode(struct arena *a, struct bytes key, struct bytes value, struct fs_locks *out);
 
-/* Both may be 0. */
+/* The key and the subvolume may be 0. */
 struct fs_client_rights {
     uint64_t key, subvolume;
     bool enforces_acls;
+    bool is_exclusive; /* it has an Exclusion, with the next two */
+    uint64_t directory, owner;
 };
 /* Reads them from an FS_ROW_CLIENT.  It keeps no memory, so a transaction can do that for all clients. */
 int fs_client_decode_rights(struct bytes value, struct fs_client_rights *out);

@@ -7,6 +7,14 @@
 #define FREED_BYTES_PER_MS  256u        /* by a slow vacuum, which copies a hundred times as much */
 #define MARGIN_BYTES_PER_MS (16u << 10) /* large disks have large volumes, whose vacuum takes up to four minutes */
 
+struct space_state fs_space_state(const struct fs_txn *t)
+{
+    const struct fs_space *space = &t->holder->space;
+
+    return (struct space_state){.room_bytes = map_is_full(t->rows.map) ? 0 : space->room_bytes,
+                                .capacity_bytes = space->capacity_bytes};
+}
+
 bool fs_space_is_low(const struct fs_txn *t)
 {
     return map_is_full(t->rows.map) || t->holder->space.room_bytes < t->holder->space.margin_bytes;

@@ -3,9 +3,12 @@
 
 #include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/trash.h"
+#include "gateway/journal/space.h"
+#include "net/cluster/trash_room.h"
 #include "net/sys/clock.h"
 
-#define PERIOD_MS 1000u
+#define PERIOD_MS           1000u
+#define RECENT_ROOM_SAMPLES 32u /* over which a peak of the room fades */
 
 static void sample(struct fs_txn *t)
 {
@@ -21,7 +24,11 @@ static void sample(struct fs_txn *t)
 
     space->room_bytes = journal_room_bytes(journal);
     space->margin_bytes = journal_margin_bytes(journal);
-    space->newest_pin = journal_newest_pin(journal);
+    space->recent_room_bytes -= space->recent_room_bytes / RECENT_ROOM_SAMPLES;
+    if (space->room_bytes != UINT64_MAX)
+        space->recent_room_bytes = max_u64(space->recent_room_bytes, space->room_bytes);
+    space->capacity_bytes = journal_space_state(journal).capacity_bytes;
+    space->pins = journal_pin_watches(journal);
     space->is_on_ssd = journal_is_on_ssd(journal);
 }
 
@@ -57,7 +64,9 @@ int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
     if (rc != 0)
         return rc;
     watch_subvolumes(h);
-    if (fs_space_is_low(t) || fs_trash_is_excessive(t))
+    enum space_level level = space_level_of(trash_room_state(fs_space_state(t), &h->space.pins));
+
+    if (fs_space_is_low(t) || level >= SPACE_SHORT || fs_trash_is_excessive(t))
         sweep_wake(h->sweep, FS_JOB_GARBAGE, 0);
     if (fs_space_is_low(t)) {
         sweep_wake(h->sweep, FS_JOB_REMOVAL, 0);

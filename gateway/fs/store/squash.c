@@ -1,5 +1,6 @@
 /* A squashed caller is the key's user, with the key's group and no other.  Any other caller has been checked by the mount's kernel,
- * and is granted here what some user other than root, in groups other than 0, could do. */
+ * and is granted here what some user other than root, in groups other than 0, could do.  That kernel knows nothing of squashing,
+ * so the call names a caller who may have passed as a member of group 0, and who is checked again without that group. */
 #include "gateway/fs/store/squash.h"
 
 #include <unistd.h>
@@ -8,6 +9,7 @@
 #include "gateway/fs/store/names.h"
 
 #define SET_ID_BITS ((uint32_t)(S_ISUID | S_ISGID))
+#define NO_ID       UINT32_MAX
 
 static bool is_squashed(const struct fs_txn *t)
 {
@@ -16,7 +18,13 @@ static bool is_squashed(const struct fs_txn *t)
 
 static bool is_owner(const struct fs_txn *t, const struct fs_node *n)
 {
-    return is_squashed(t) ? n->inode->uid == t->key->uid : n->inode->uid != 0;
+    const Fs__Inode *inode = n->inode;
+
+    if (is_squashed(t))
+        return inode->uid == t->key->uid;
+    if (t->call->caller != NULL && (inode->gid == 0 || inode->has_access_acl) && inode->uid != t->call->caller->uid)
+        return false;
+    return inode->uid != 0;
 }
 
 static bool is_in_group(const struct fs_txn *t, uint32_t gid)
@@ -24,12 +32,36 @@ static bool is_in_group(const struct fs_txn *t, uint32_t gid)
     return is_squashed(t) ? gid == t->key->gid : gid != 0;
 }
 
-/* With an ACL, the bits of the group limit what any named user or group has. */
-static bool some_user_has(const Fs__Inode *inode, uint32_t needed)
+struct named_user {
+    struct fs_user user;
+    const Fs__Caller *caller;
+};
+
+static bool caller_is_in_group(const struct fs_user *user, uint32_t group, bool would_permit)
 {
-    if (inode->uid != 0 || (inode->mode & needed) == needed)
+    const Fs__Caller *caller = ((const struct named_user *)user)->caller;
+
+    if (group == 0)
+        return false;
+    for (size_t i = 0; i < caller->n_groups; i++)
+        if (caller->groups[i] == group)
+            return true;
+    return caller->may_have_other_groups && would_permit;
+}
+
+/* `caller` may be NULL. */
+static bool user_has(const Fs__Caller *caller, const struct fs_permissions *p, uint32_t needed)
+{
+    const struct fs_user of_group_0 = {.uid = NO_ID, .gid = 0, .is_in_group = NULL};
+
+    if (!fs_acl_permits_non_root(p, needed))
+        return false;
+    if (caller == NULL || !fs_acl_permits(p, &of_group_0, needed))
         return true;
-    return (inode->gid != 0 || inode->has_access_acl) && (inode->mode >> 3 & needed) == needed;
+    const struct named_user named = {.user = {.uid = caller->uid, .gid = NO_ID, .is_in_group = caller_is_in_group},
+                                     .caller = caller};
+
+    return fs_acl_permits(p, &named.user, needed);
 }
 
 /* `needed` has R_OK, W_OK and X_OK.  EACCES. */
@@ -37,12 +69,12 @@ static int check_access(struct fs_txn *t, const struct fs_node *n, uint32_t need
 {
     const struct fs_user user = {.uid = t->key->uid, .gid = t->key->gid, .is_in_group = NULL};
     struct fs_permissions permissions = {.mode = n->inode->mode, .uid = n->inode->uid, .gid = n->inode->gid};
-
-    if (!is_squashed(t))
-        return some_user_has(n->inode, needed) ? 0 : EACCES;
     int rc = fs_acl_load(t, n, FS_ACL_ACCESS, &permissions.acl);
+
     if (rc != 0)
         return rc;
+    if (!is_squashed(t))
+        return user_has(t->call->caller, &permissions, needed) ? 0 : EACCES;
     return fs_acl_permits(&permissions, &user, needed) ? 0 : EACCES;
 }
 

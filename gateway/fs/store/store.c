@@ -20,7 +20,8 @@
 #include "gateway/service/grants.h"
 #include "net/sys/clock.h"
 
-#define SNAPSHOT_FEED_ID 1u
+#define SNAPSHOT_FEED_ID  1u
+#define UNCOMMITTED_BYTES (32u << 20) /* that a key may have beyond its quota, however little space is free */
 
 /* Each scope but the first includes the checks of the one before it. */
 enum scope {
@@ -171,7 +172,7 @@ static void reject(struct fs_txn *t, int error)
     map_discard(t->rows.map);
     result.error = (uint32_t)error;
     result.lease_wait_ms = t->result.lease_wait_ms;
-    result.awaits_room = error == ENOSPC && map_is_full(t->rows.map) && fs_space_is_expected(t);
+    result.awaits_room = t->result.awaits_room || (error == ENOSPC && map_is_full(t->rows.map) && fs_space_is_expected(t));
     result.conflict = t->result.conflict;
     result.entry = t->result.entry;
     result.file_system = t->result.file_system;
@@ -225,6 +226,26 @@ static void count_call(struct fs_store *store, const Fs__Call *call, const Fs__R
         store->reads++;
 }
 
+static void settle_needles(const struct fs_txn *t, Fs__Needle *const *needles, size_t count)
+{
+    struct fs_tenant *tenant = fs_tenant_find(&t->holder->tenants, t->key->subvolume);
+
+    for (size_t i = 0; tenant != NULL && i < count; i++)
+        fs_tenant_settle_needle(tenant, needles[i]->size);
+}
+
+static void note_committed_needles(const struct fs_txn *t)
+{
+    const Fs__Call *call = t->call;
+
+    if (t->key == NULL || t->result.error != 0)
+        return;
+    if (call->op_case == FS__CALL__OP_COMMIT)
+        settle_needles(t, call->commit->needles, call->commit->n_needles);
+    if (call->op_case == FS__CALL__OP_MOVE)
+        settle_needles(t, call->move->needles, call->move->n_needles);
+}
+
 static int run_call(struct fs_txn *t)
 {
     const struct call_type *type = type_of(t->call);
@@ -244,6 +265,7 @@ static int run_call(struct fs_txn *t)
             return rc;
     }
     fs_open_files_note_call(t);
+    note_committed_needles(t);
     if (t->key != NULL && t->result.layout != NULL)
         fs_key_prove_layout(t->key, t->result.layout);
     if (!t->holder->is_snapshot)
@@ -295,8 +317,33 @@ int fs_store_serve_snapshot(struct map_txn *t, const Fs__Key *key, struct bytes 
     return serve_with(&(struct fs_holder){.is_snapshot = true, .feed.id = SNAPSHOT_FEED_ID}, t, key, request);
 }
 
+bool fs_store_admit_needle(struct fs_store *store, uint32_t partition, const Fs__Key *permit, uint32_t bytes)
+{
+    struct fs_holder *h = store->holders[partition];
+
+    if (h == NULL || permit->quota_bytes == 0)
+        return true;
+    struct fs_tenant *tenant = fs_tenant_use(&h->tenants, permit->subvolume);
+    uint64_t least_bytes = min_u64(permit->quota_bytes, INT64_MAX) + UNCOMMITTED_BYTES;
+
+    return tenant != NULL && fs_tenant_admit_needle(tenant, bytes, max_u64(least_bytes, h->space.room_bytes / 2));
+}
+
+void fs_store_cancel_needle(struct fs_store *store, uint32_t partition, const Fs__Key *permit, uint32_t bytes)
+{
+    const struct fs_holder *h = store->holders[partition];
+    struct fs_tenant *tenant = h != NULL ? fs_tenant_find(&h->tenants, permit->subvolume) : NULL;
+
+    if (tenant != NULL)
+        fs_tenant_settle_needle(tenant, bytes);
+}
+
 static void released(void *holder)
 {
+    struct fs_holder *h = holder;
+
+    if (h->store->holders[h->index] == h)
+        h->store->holders[h->index] = NULL;
     fs_holder_release(holder);
     free(holder);
 }
@@ -314,6 +361,7 @@ static void *held(void *store, uint32_t index, struct map *map)
         released(h);
         return NULL;
     }
+    h->store->holders[index] = h;
     return h;
 }
 

@@ -24,10 +24,17 @@ struct fs_store {
 
     /* private */
     uint64_t room_expected_until_ms; /* by clock_mono_ms() */
+    struct fs_holder *holders[PARTITIONS_MAX];
 };
 
 /* For partitions_options.service, with a `count` of PARTITIONS_MAX.  Its `arg` is the struct fs_store. */
 extern const struct partition_service fs_store_service;
+
+/* Counts a needle that is about to be written for a key, of which `permit` is that of the task.  Returns false instead if the key
+ * has a quota, and has left too many needles uncommitted. */
+bool fs_store_admit_needle(struct fs_store *store, uint32_t partition, const Fs__Key *permit, uint32_t bytes);
+/* Takes that back, because the write has failed. */
+void fs_store_cancel_needle(struct fs_store *store, uint32_t partition, const Fs__Key *permit, uint32_t bytes);
 
 /* Runs a call that reads in a transaction on a checkpoint, and returns what map_call.run() must.  Call.client is ignored, no lock
  * conflicts, and the feed has the id 1 and stays empty.  A change gets the error EROFS.  `key` is a permit, or NULL. */

@@ -51,6 +51,7 @@ int fs_subvolume_find(struct fs_txn *t, uint64_t id, Fs__State last_state, struc
         return rc;
     if (s->counters == NULL)
         return DFS_ECORRUPT;
+    fs_counters_adopt(s->counters);
     s->stored_counters = *s->counters;
     return 0;
 }
@@ -79,11 +80,24 @@ int fs_subvolume_create(struct fs_txn *t, uint64_t id, struct fs_subvolume **out
     return 0;
 }
 
+int fs_subvolume_quota_bytes(struct fs_txn *t, uint64_t id, uint64_t *out)
+{
+    struct fs_subvolume *s;
+
+    *out = t->system->quota_bytes;
+    if (id == 0)
+        return 0;
+    int rc = fs_subvolume_load(t, id, &s);
+    if (rc != 0)
+        return rc == ENOENT ? DFS_ECORRUPT : rc;
+    if (s->row->quota_bytes != 0)
+        *out = s->row->quota_bytes;
+    return 0;
+}
+
 bool fs_subvolume_has_excess(const struct fs_txn *t, const struct fs_subvolume *s)
 {
-    uint64_t bytes = s->counters->trash_bytes - min_u64(s->purged_bytes, s->counters->trash_bytes);
-
-    return s->row->quota_bytes != 0 && bytes / 2 > s->row->quota_bytes && bytes > t->holder->space.room_bytes;
+    return fs_trash_exceeds(t, s->row->quota_bytes, fs_trash_size(s->counters, s->purged));
 }
 
 /* ---- the end ---- */
@@ -105,42 +119,30 @@ static void count(Fs__Counters *total, const Fs__Subvolume *row, const Fs__Count
         total->trash_files += times * (c->files + 1);
         total->bytes -= times * c->bytes;
         total->trash_bytes += times * c->bytes;
+        total->metadata_bytes -= (int64_t)times * c->metadata_bytes;
+        total->trash_metadata_bytes += (int64_t)times * c->metadata_bytes;
     }
-}
-
-/* An excess that the sweep has not removed in time consists of open files.  EDQUOT. */
-static int limit_trash(struct fs_txn *t, struct fs_subvolume *s)
-{
-    Fs__Counters *now = s->counters;
-    const Fs__Counters *before = &s->stored_counters;
-
-    s->purged_bytes = 0; /* the counters no longer have them */
-    if (!fs_subvolume_has_excess(t, s)) {
-        now->excess_since_ms = 0;
-        return 0;
-    }
-    sweep_wake(t->holder->sweep, FS_JOB_SUBVOLUME_TRASH, EXCESS_PAUSE_MS);
-    if (now->excess_since_ms == 0 || now->trash_bytes < before->trash_bytes / 2)
-        now->excess_since_ms = t->rows.now_ms;
-    bool grows = now->bytes + now->trash_bytes > before->bytes + before->trash_bytes;
-
-    return grows && t->rows.now_ms >= now->excess_since_ms + FS_EXCESS_GRACE_MS ? EDQUOT : 0;
 }
 
 static int save_counters(struct fs_txn *t, struct fs_subvolume *s)
 {
     const Fs__Counters *now = s->counters, *before = &s->stored_counters;
+    const struct fs_account account = {
+        .quota_bytes = s->row->quota_bytes, .quota_files = s->row->quota_files, .before = before, .now = s->counters};
     struct row_key k;
 
-    if (s->stored.state != FS__STATE__NOT_CREATED && now->bytes == before->bytes && now->files == before->files &&
-        now->trash_bytes == before->trash_bytes && now->trash_files == before->trash_files && now->clients == before->clients &&
+    if (s->stored.state != FS__STATE__NOT_CREATED && !fs_account_has_changed(&account) && now->clients == before->clients &&
         now->keys == before->keys)
         return 0;
-    if (fs_exceeds(s->row->quota_bytes, before->bytes, now->bytes) || fs_exceeds(s->row->quota_files, before->files, now->files))
-        return EDQUOT;
-    int rc = limit_trash(t, s);
+    int rc = fs_account_check(t, &account);
     if (rc != 0)
         return rc;
+    bool overruns = fs_account_overruns_trash(t, &account);
+
+    if (now->excess_since_ms != 0)
+        sweep_wake(t->holder->sweep, FS_JOB_SUBVOLUME_TRASH, EXCESS_PAUSE_MS);
+    if (overruns)
+        return EDQUOT;
     return txn_put(&t->rows, row_of_number(&k, FS_ROW_SUBVOLUME_COUNTERS, s->row->id), &now->base);
 }
 
@@ -165,6 +167,7 @@ static int save(struct fs_txn *t, struct fs_subvolume *s)
     const Fs__Subvolume *now = s->row, *before = &s->stored;
     struct row_key k;
 
+    fs_counters_seal(s->counters);
     count(t->counters, before, &s->stored_counters, UINT64_MAX);
     count(t->counters, now, s->counters, 1);
     if (now->state != before->state)

@@ -2,14 +2,12 @@
 #ifndef DFS_GATEWAY_FS_STORE_SUBVOLUME_ROWS_H
 #define DFS_GATEWAY_FS_STORE_SUBVOLUME_ROWS_H
 
-#include "gateway/fs/store/txn.h"
-
-#define FS_EXCESS_GRACE_MS 30000u /* a subvolume whose trash stays excessive for so long cannot grow */
+#include "gateway/fs/store/quotas.h"
 
 struct fs_subvolume {
     Fs__Subvolume *row;     /* may be changed once `counters` is set; the state SWEPT deletes it */
-    Fs__Counters *counters; /* after fs_subvolume_follow(); they leave out its root */
-    uint64_t purged_bytes;  /* as in struct fs_txn */
+    Fs__Counters *counters; /* after fs_subvolume_follow(); its root is not among their files */
+    struct fs_purged purged;
 
     /* private */
     Fs__Subvolume stored;
@@ -25,6 +23,8 @@ int fs_subvolume_follow(struct fs_txn *t, uint64_t id, struct fs_subvolume **out
 int fs_subvolume_find(struct fs_txn *t, uint64_t id, Fs__State last_state, struct fs_subvolume **out);
 /* An ACTIVE one with counters, whose name the caller must set. */
 int fs_subvolume_create(struct fs_txn *t, uint64_t id, struct fs_subvolume **out);
+/* The quota of bytes of a subvolume that a row names.  If it has none, or the id is 0, that of the file system. */
+int fs_subvolume_quota_bytes(struct fs_txn *t, uint64_t id, uint64_t *out);
 /* Whether its trash exceeds both the free space and twice its quota.  It has its counters. */
 bool fs_subvolume_has_excess(const struct fs_txn *t, const struct fs_subvolume *s);
 /* Writes what has changed, and brings the file system's counters, which are loaded, in line with it.  EDQUOT. */

@@ -7,11 +7,12 @@
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "needle/check.h"
+#include "net/cluster/trash_room.h"
 #include "net/sys/clock.h"
 
 #define DAY_MS               86400000.0
 #define PAUSE_MS             1000u        /* the shortest between two passes, so that a steady flow is swept in batches */
-#define EARLY_BYTES_MAX      (128u << 20) /* in one pass while space is low; freed space shows only after a vacuum */
+#define EARLY_BYTES_MAX      (128u << 20) /* in one pass while space is low; freed space shows only later */
 #define EARLY_BYTES_MIN      4096u        /* that each entry counts as */
 #define LAST_RESORT_MS       5000u        /* in a store that stays full so long, a small and recent trash goes too */
 /* On a full store, the rows that deletions add come out of the journal's reserve.  Beyond this size small files bypass the trash.
@@ -148,6 +149,15 @@ static int count_content(struct fs_txn *t, uint64_t subvolume, uint64_t bytes, u
     return 0;
 }
 
+static int add_entry(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *entry, uint64_t *number)
+{
+    int rc = fs_trash_charge(t, entry->subvolume, (int64_t)fs_trash_cost(entry));
+
+    if (rc != 0)
+        return rc;
+    return fs_txn_queue(t, time_ms, entry, number);
+}
+
 int fs_trash_bypass(struct fs_txn *t, struct fs_node *n, uint32_t *budget)
 {
     fs_node_remove(t, n);
@@ -162,13 +172,13 @@ int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
     if (n->inode->links != 0 && bypasses)
         return 0;
     if (n->inode->links != 0)
-        return fs_txn_queue(t, time_of_deletion(t), lost, NULL);
+        return add_entry(t, time_of_deletion(t), lost, NULL);
     if (bypasses)
         return fs_trash_bypass(t, n, &budget);
     n->row->directory = lost->directory;
     n->row->name = lost->name;
     n->row->trash_ms = time_of_deletion(t);
-    return fs_txn_queue(t, n->row->trash_ms, lost, &n->row->trash_number);
+    return add_entry(t, n->row->trash_ms, lost, &n->row->trash_number);
 }
 
 int fs_trash_content(struct fs_txn *t, struct fs_node *n)
@@ -196,7 +206,7 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
                            .row = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__CONTENT, .inode = n->id,
                                              .directory = n->row->directory, .name = n->row->name, .truncated = old,
                                              .subvolume = n->inode->subvolume)};
-    rc = fs_txn_queue(t, g.time_ms, g.row, &g.number);
+    rc = add_entry(t, g.time_ms, g.row, &g.number);
 
     if (rc != 0)
         return rc;
@@ -208,6 +218,8 @@ int fs_trash_take(struct fs_txn *t, const struct fs_garbage *g)
     struct row_key k;
     int rc = fs_txn_load_counters(t);
 
+    if (rc == 0 && g->time_ms != 0)
+        rc = fs_trash_charge(t, g->row->subvolume, -(int64_t)fs_trash_cost(g->row));
     if (rc == 0 && g->row->kind == FS__GARBAGE__KIND__CONTENT)
         rc = count_content(t, g->row->subvolume, g->row->truncated->inode->live_bytes, UINT64_MAX);
     map_delete(t->rows.map, row_of_pair(&k, FS_ROW_GARBAGE, g->time_ms, g->number));
@@ -241,7 +253,8 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
     if (rc != 0)
         return rc;
     fs_node_remove(t, n);
-    t->purged_bytes += n->inode->live_bytes;
+    t->purged.bytes += n->inode->live_bytes;
+    t->purged.metadata_bytes += fs_inode_cost(n->row);
     rc = fs_trash_take(t, g);
     if (rc != 0)
         return rc;
@@ -265,14 +278,22 @@ uint64_t fs_trash_wait_ms(const struct fs_txn *t, const struct sweep_step *step,
 
 static uint64_t trash_bytes_left(const struct fs_txn *t)
 {
-    return t->counters->trash_bytes - min_u64(t->purged_bytes, t->counters->trash_bytes);
+    return fs_trash_size(t->counters, t->purged);
 }
 
 bool fs_trash_is_excessive(const struct fs_txn *t)
 {
-    uint64_t bytes = trash_bytes_left(t);
+    return fs_trash_exceeds(t, t->system->quota_bytes, trash_bytes_left(t));
+}
 
-    return t->system->quota_bytes != 0 && bytes / 2 > t->system->quota_bytes && bytes > t->holder->space.room_bytes;
+/* Whether the entry is older than the policy for space allows now. */
+static bool has_outlived_room(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms)
+{
+    struct space_state space = trash_room_state(fs_space_state(t), &t->holder->space.pins);
+
+    if (space_level_of(space) < SPACE_SHORT || step->early_bytes >= space_release_bytes(space))
+        return false;
+    return time_ms + space_retention_ms(space, FS_TRASH_MIN_MS, retention_ms(t)) <= t->rows.now_ms;
 }
 
 /* Old trash and large trashes go first, so that the file system that fills the store does not cost the others their undo. */
@@ -280,7 +301,7 @@ static bool must_make_room(const struct fs_txn *t, const struct sweep_step *step
 {
     uint64_t margin_bytes = max_u64(t->holder->space.margin_bytes, FS_NEEDLE_BYTES);
 
-    if (fs_trash_is_excessive(t))
+    if (fs_trash_is_excessive(t) || has_outlived_room(t, step, time_ms))
         return true;
     if (!fs_space_is_low(t) || step->early_bytes >= min_u64(margin_bytes, EARLY_BYTES_MAX))
         return false;
@@ -336,7 +357,7 @@ static int sweep_entry(struct fs_txn *t, struct sweep_step *step, const struct f
 /* The lost name of a hard link may outlive its subvolume. */
 static int sweep_subvolume_entry(struct fs_txn *t, struct sweep_step *step, const struct fs_garbage *g, uint32_t *budget)
 {
-    uint64_t purged_before = t->purged_bytes;
+    const struct fs_purged before = t->purged;
     struct fs_subvolume *s;
 
     if (g->time_ms == 0 || g->row->subvolume == 0)
@@ -350,7 +371,8 @@ static int sweep_subvolume_entry(struct fs_txn *t, struct sweep_step *step, cons
         return 0;
     step->wait_ms = clock_interval_ms(FS_EXCESS_GRACE_MS / 4); /* for the files that are still open */
     rc = sweep_trash(t, step, g, true, budget);
-    s->purged_bytes += t->purged_bytes - purged_before;
+    s->purged.bytes += t->purged.bytes - before.bytes;
+    s->purged.metadata_bytes += t->purged.metadata_bytes - before.metadata_bytes;
     return rc;
 }
 

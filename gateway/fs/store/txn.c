@@ -1,6 +1,7 @@
 /* Keeps the inodes and counters that a transaction has read, and writes those that it has changed. */
 #include "gateway/fs/store/txn.h"
 
+#include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
@@ -87,6 +88,7 @@ int fs_txn_load_counters(struct fs_txn *t)
         t->counters = FS_NEW(t, counters);
     if (t->counters == NULL)
         return DFS_ENOMEM;
+    fs_counters_adopt(t->counters);
     t->stored_counters = *t->counters;
     return 0;
 }
@@ -158,22 +160,47 @@ int fs_txn_respond_usage(struct fs_txn *t)
     return respond_subvolume_usage(t);
 }
 
+/* Only the mounts of keys are stopped, and not for the trash that removed subvolumes are.  EDQUOT. */
+static int limit_trash(struct fs_txn *t, const struct fs_account *account)
+{
+    struct row_key k;
+    struct map_cursor *cursor;
+    struct bytes key, value;
+
+    if (!fs_account_overruns_trash(t, account))
+        return 0;
+    int rc = 0;
+
+    if (t->key != NULL)
+        rc = txn_scan(&t->rows, row_begin(&k, FS_ROW_REMOVAL), &cursor);
+    if (t->key != NULL && rc == 0)
+        rc = map_next(cursor, &key, &value);
+    if (rc == 0)
+        t->result.awaits_room = false;
+    return rc == DFS_ENOTFOUND ? EDQUOT : rc;
+}
+
 static int save_counters(struct fs_txn *t)
 {
     const Fs__Counters *now = t->counters, *before = &t->stored_counters;
+    struct fs_account account = {.before = before, .now = t->counters};
     struct row_key k;
     int rc = fs_subvolumes_save(t);
 
     if (rc != 0)
         return rc;
-    if (now->keys == before->keys && now->subvolumes == before->subvolumes && now->full_subvolumes == before->full_subvolumes &&
-        now->bytes == before->bytes && now->files == before->files && now->trash_bytes == before->trash_bytes &&
-        now->trash_files == before->trash_files && now->clients == before->clients && now->last_number == before->last_number &&
-        now->deferred_bytes == before->deferred_bytes)
+    fs_counters_seal(t->counters);
+    if (!fs_account_has_changed(&account) && now->keys == before->keys && now->subvolumes == before->subvolumes &&
+        now->full_subvolumes == before->full_subvolumes && now->clients == before->clients &&
+        now->last_number == before->last_number && now->deferred_bytes == before->deferred_bytes)
         return 0;
-    if (fs_exceeds(t->system->quota_bytes, before->bytes, now->bytes) ||
-        fs_exceeds(t->system->quota_files, before->files, now->files))
-        return EDQUOT;
+    account.quota_bytes = t->system->quota_bytes;
+    account.quota_files = t->system->quota_files;
+    rc = fs_account_check(t, &account);
+    if (rc == 0)
+        rc = limit_trash(t, &account);
+    if (rc != 0)
+        return rc;
     sweep_wake(t->holder->sweep, FS_JOB_CLIENTS, REPORT_MS);
     return txn_put(&t->rows, row_begin(&k, FS_ROW_COUNTERS), &now->base);
 }
@@ -194,6 +221,7 @@ static int add_node(struct fs_txn *t, uint64_t id, Fs__InodeRow *row, struct fs_
     *n = (struct fs_node){.id = id, .row = row, .inode = row->inode, .next_in_bucket = *bucket_of(t, id)};
     n->stored_version = n->inode->version;
     n->stored_live_bytes = n->inode->live_bytes;
+    n->stored_cost = fs_inode_cost(row);
     n->stored_links = n->inode->links;
     n->stored_mode = n->inode->mode;
     n->stored_uid = n->inode->uid;
@@ -394,6 +422,25 @@ Fs__Counters fs_txn_count_subvolume(const struct fs_txn *t, const struct fs_subv
     return c;
 }
 
+static void count_metadata(Fs__Counters *c, uint32_t links, int64_t bytes)
+{
+    if (links != 0)
+        c->metadata_bytes += bytes;
+    else
+        c->trash_metadata_bytes += bytes;
+}
+
+/* `root` is that of the counters' owner.  It is no file of its own, but has metadata. */
+static void count_node(Fs__Counters *c, const struct fs_node *n, uint64_t root)
+{
+    if (n->id != root)
+        count_change(c, n);
+    if (!n->is_new)
+        count_metadata(c, n->stored_links, -(int64_t)n->stored_cost);
+    if (!n->is_removed)
+        count_metadata(c, n->inode->links, (int64_t)fs_inode_cost(n->row));
+}
+
 static int write_node(struct fs_txn *t, const struct fs_node *n)
 {
     struct row_key k;
@@ -402,15 +449,14 @@ static int write_node(struct fs_txn *t, const struct fs_node *n)
 
     if (rc != 0)
         return rc;
-    if (n->id != FS_ROOT_ID)
-        count_change(t->counters, n);
-    if (n->inode->subvolume != 0 && !fs_is_subvolume_root(n)) {
+    count_node(t->counters, n, FS_ROOT_ID);
+    if (n->inode->subvolume != 0) {
         struct fs_subvolume *s;
 
         rc = fs_subvolume_follow(t, n->inode->subvolume, &s);
         if (rc != 0)
             return rc;
-        count_change(s->counters, n);
+        count_node(s->counters, n, s->row->id);
     }
     if (!n->is_removed)
         return txn_put(&t->rows, key, &n->row->base);

@@ -16,6 +16,7 @@
 #include "gateway/fs/store/rows.h"
 #include "gateway/fs/store/space.h"
 #include "gateway/fs/store/store.h"
+#include "gateway/fs/store/tenants.h"
 #include "gateway/service/readers.h"
 #include "gateway/service/sweep.h"
 #include "gateway/service/txn.h"
@@ -39,8 +40,7 @@ struct fs_hearing {
     uint64_t awake_ms; /* when FS_JOB_CLIENTS ran last */
 
     uint64_t census, census_ms; /* the random id of the last one, or 0; when it began */
-    uint64_t secret;            /* random; it hides the numbers under which the reports of confined keys are noted */
-    struct readers open_inodes; /* that were reported for it */
+    struct readers open_inodes; /* that were reported for it, unless with a confined key */
 };
 
 /* The state of a partition that this gateway holds.  That of a snapshot has only `is_snapshot` and the id of its feed. */
@@ -57,6 +57,7 @@ struct fs_holder {
     struct fs_lock_queue lock_queue;
     struct fs_leases leases;
     struct fs_hearing hearing;
+    struct fs_tenants tenants;
     uint64_t reserve_bytes;                       /* of the rows that deletions have added since the store became full */
     uint64_t early_subvolume, early_subvolume_ms; /* the last that a full store has cost its undo; by clock_mono_ms() */
     struct fs_report report;                      /* of the last pass of FS_JOB_CLIENTS */
@@ -71,7 +72,7 @@ struct fs_node {
 
     /* private */
     bool is_new, is_changed, is_removed;
-    uint64_t stored_version, stored_live_bytes;
+    uint64_t stored_version, stored_live_bytes, stored_cost;
     uint32_t stored_links, stored_bytes;
     uint32_t stored_mode, stored_uid, stored_gid;
     uint64_t stored_directory;
@@ -79,6 +80,11 @@ struct fs_node {
 };
 
 #define FS_NODE_BUCKETS 64u
+
+/* Of the inodes that a transaction has deleted from the trash.  The counters have them until its end. */
+struct fs_purged {
+    uint64_t bytes, metadata_bytes;
+};
 
 struct fs_txn {
     struct txn rows;
@@ -94,8 +100,8 @@ struct fs_txn {
     uint64_t reserve_bytes; /* what this transaction adds to the holder's */
     uint64_t dead_bytes;    /* of needles, that it has taken from their extents */
     uint64_t emptied_bytes; /* the sizes of the needles that have lost their last extent in this way */
-    uint64_t purged_bytes;  /* of inodes in the trash, which the counters have until the end */
-    bool has_open_files;    /* after fs_open_files_load() */
+    struct fs_purged purged;
+    bool has_open_files; /* after fs_open_files_load() */
     uint32_t node_count;
 
     /* private */

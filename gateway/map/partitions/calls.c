@@ -301,6 +301,9 @@ static bool start_locally(struct partition_exchange *x)
         return false;
     leave_place(x);
     x->is_in_map = true;
+    /* The calls of a file system's own gateway are background work, which follows the holder. */
+    if (x->kind == PEER_CALL && partitions_kind(x->part->set) != JOURNAL_KIND_FS)
+        sites_count_calls(x->part, bytes_str(site_name()), 1);
     return true;
 }
 
@@ -364,6 +367,8 @@ static void take_entry(struct batch *b, const struct peer_entry *entry)
 {
     struct partition_exchange *x = b->exchanges[entry->position];
 
+    if (entry->position == b->count && entry->kind == PEER_RESULT && entry->rc == 0 && entry->payload.n != 0)
+        site_warn_unknown("gateway", entry->payload); /* the result of PEER_SITE */
     if (x == NULL)
         return;
     if (entry->kind == PEER_CHALLENGE)
@@ -436,9 +441,14 @@ static bool send_batch(struct partition *part, struct exchange_queue *queue, con
         return false;
     *b = (struct batch){.peer.done = on_batch_response, .part = part, .holder = route->holder, .sent_ms = partition_now_ms(part)};
     b->counter = counter;
-    b->peer.deadline_ms = is_task ? UINT32_MAX : 0;
-    while (!TAILQ_EMPTY(queue) && b->count < (is_task ? 1 : PEER_ENTRIES_MAX) && b->peer.message.len < BATCH_BYTES)
+    b->peer.silence_ms = is_task ? PEER_TASK_SILENCE_MS : PEER_SILENCE_MS;
+    uint32_t calls_max = is_task ? 1 : PEER_ENTRIES_MAX - site_is_set();
+
+    while (!TAILQ_EMPTY(queue) && b->count < calls_max && b->peer.message.len < BATCH_BYTES)
         add_to_batch(b, TAILQ_FIRST(queue));
+    if (site_is_set())
+        peer_message_add(&b->peer.message,
+                         &(struct peer_entry){.kind = PEER_SITE, .position = b->count, .payload = bytes_str(site_name())});
     b->peer.asks_to_forward = is_forwarded(part);
     int rc = peer_call_start(part->set, &b->peer, is_forwarded(part) ? part->forwarding.through : route->address, part->index);
     if (rc != 0) {

@@ -82,7 +82,7 @@ void forwarding_step(struct partition *part)
     if (!is_forwarded(part) && !calls_are_stalled(part))
         return;
     f->next_ping_ms = partition_now_ms(part) + PING_EVERY_MS;
-    f->ping = (struct peer_call){.done = on_ping_response, .deadline_ms = PING_TIMEOUT_MS};
+    f->ping = (struct peer_call){.done = on_ping_response, .silence_ms = PING_TIMEOUT_MS};
     peer_message_add(&f->ping.message, &(struct peer_entry){.kind = PEER_PING});
     int rc = peer_call_start(part->set, &f->ping, part->address, part->index);
     if (rc != 0)

@@ -11,6 +11,7 @@
 
 /* After a release, the gateway to which the partition was offered has this long to take it before any other does. */
 #define HANDOVER_MS 200u
+#define SITE_HANDOVER_MS 2000u /* the same for the previous holder, if the receiver is in another site */
 #define HANDOVER_POLL_MS 20u
 /* A tool concludes that no gateway is running when a partition stays without a holder for this long. */
 #define TOOL_PATIENCE_MS 5000u
@@ -323,6 +324,13 @@ static void found_holder(struct partition *part, const struct journal_register *
         calls_route(part, 0, "");
 }
 
+static uint64_t handover_end_ms(const struct partition *part)
+{
+    uint64_t end_ms = part->vacant_since_ms + HANDOVER_MS;
+
+    return part->left_site_ms != 0 ? max_u64(end_ms, part->left_site_ms + SITE_HANDOVER_MS) : end_ms;
+}
+
 static void found_no_holder(struct partition *part, const struct journal_register *reg)
 {
     uint64_t now_ms = partition_now_ms(part);
@@ -332,8 +340,8 @@ static void found_no_holder(struct partition *part, const struct journal_registe
     part->may_be_own = false;
     if (!may_open(part) || !(is_own || is_offered || part->is_unclaimed || is_called(part)))
         return;
-    if (reg->holder == 0 && part->has_had_holder && !is_offered && now_ms < part->vacant_since_ms + HANDOVER_MS) {
-        part->next_lookup_ms = min_u64(part->next_lookup_ms, part->vacant_since_ms + HANDOVER_MS);
+    if (reg->holder == 0 && part->has_had_holder && !is_offered && now_ms < handover_end_ms(part)) {
+        part->next_lookup_ms = min_u64(part->next_lookup_ms, handover_end_ms(part));
         return;
     }
     if (reg->epoch == 0 && needs_mark(part)) {
@@ -437,6 +445,8 @@ void holder_step(struct partition *part)
     }
     part->existed_at_lookup = part->exists;
     part->lookup = (struct register_call){.op = REGISTER_GET, .arg = part, .done = on_lookup};
+    part->lookup.is_poll = part->is_rechecked && !part->exists && !part->may_be_own && !is_lookup_awaited(part);
+    part->is_rechecked = false;
     memcpy(part->lookup.reg.name, part->name, sizeof part->name);
     int rc = register_call_start(part->set->objects, &part->lookup);
     if (rc != 0)

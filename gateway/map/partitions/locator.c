@@ -143,7 +143,7 @@ void locator_step(struct partition *part)
         return;
     if (l->asked[0] == '\0')
         turn_to_next(p);
-    l->call = (struct peer_call){.done = on_located, .deadline_ms = attempt_timeout_ms(0, l->learned[0] == '\0' ? 1 : 0)};
+    l->call = (struct peer_call){.done = on_located, .silence_ms = attempt_timeout_ms(0, l->learned[0] == '\0' ? 1 : 0)};
     peer_message_add(&l->call.message, &(struct peer_entry){.kind = PEER_LOCATE});
     int rc = peer_call_start(p, &l->call, l->asked, part->index);
     if (rc == DFS_EAGAIN) /* its name is being resolved */

@@ -1,6 +1,7 @@
 /* A set of maps, the partitions, that the gateways of one service share.  Each partition is held by one gateway, which runs its
  * transactions; the others send their requests there.  The partitions spread evenly over the running gateways, and those of a lost
- * gateway move to the others.  Everything here runs on the loop of the journal client, or on that of a proxy. */
+ * gateway move to the others.  With several sites, a partition moves to the one that uses it.
+ * Everything here runs on the loop of the journal client, or on that of a proxy. */
 #ifndef DFS_GATEWAY_MAP_PARTITIONS_PARTITIONS_H
 #define DFS_GATEWAY_MAP_PARTITIONS_PARTITIONS_H
 
@@ -71,6 +72,7 @@ struct partitions_options {
     const char *peer_host;
     uint16_t peer_port;
     uint64_t cache_bytes;
+    const char *holder_site; /* NULL or "", or the site (net/site.h) whose gateways the operator prefers as holders */
     uint8_t revision; /* of the service's rules; see partitions_all_have_revision() */
     /* For a tool that runs for long.  Once a call has succeeded, no call fails because no gateway is running or the masters are
      * unreachable, and a timeout of 0 is no limit.  An outage is logged. */
@@ -79,6 +81,7 @@ struct partitions_options {
     /* For a service with keys.  The permit is valid during the call. */
     void (*start_task)(void *task_arg, struct partition_task *task, struct bytes permit);
     void *task_arg;
+    struct request_results *results; /* counts the calls at the peer port, if those come from clients; or NULL */
 };
 
 /* Binds the peer port.  The rest happens once the loop runs and the client is open; the masters need not be running.  The options

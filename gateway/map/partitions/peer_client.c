@@ -6,8 +6,6 @@
 #include "needle/err.h"
 
 #define CONNECTIONS_PER_GATEWAY 1024u
-/* A holder that is gone is noticed by its register.  This timeout only replaces a connection that has silently broken. */
-#define DEADLINE_MS 10000u
 
 int peer_client_init(struct partitions *p)
 {
@@ -86,9 +84,8 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
         .target = c->asks_to_forward ? BYTES_LIT(PEER_ROUTE "?" FORWARD_QUERY) : BYTES_LIT(PEER_ROUTE),
         .body = &body,
         .body_count = 1,
-        .deadline_ms = c->deadline_ms == UINT32_MAX ? 0
-                       : c->deadline_ms != 0        ? c->deadline_ms
-                                                    : DEADLINE_MS,
+        .silence_ms = c->silence_ms != 0 ? c->silence_ms : PEER_SILENCE_MS,
+        .asks_progress = true,
         .ops = &ops,
         .arg = c,
     };

@@ -19,7 +19,8 @@ enum peer_entry_kind {
     PEER_CALL = 1,     /* ticket, payload */
     PEER_OPEN_SESSION, /* ticket.counter: the holder's challenge */
     PEER_HEARTBEAT,    /* payload: the sender, as a member, and its report.  The result lists all members */
-    PEER_OFFER,        /* ticket.session: the receiver's id; ticket.counter: how many partitions the sender holds */
+    PEER_OFFER,        /* ticket.session: the receiver's id; ticket.counter: how many partitions the sender holds.
+                          Payload: nothing, or the partition's home */
     /* In a response. */
     PEER_RESULT,     /* rc, payload */
     PEER_NOT_HOLDER, /* nothing was run */
@@ -33,6 +34,9 @@ enum peer_entry_kind {
      * ticket.counter is its epoch. */
     PEER_LOCATE,
     PEER_ROTATE, /* payload: a struct rotation_request */
+    /* Payload: the site of the sender, from which the other entries of the request come.  If no gateway is in that site, the result
+     * for a key lists those that have one. */
+    PEER_SITE,
 };
 
 struct peer_entry {

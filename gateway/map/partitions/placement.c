@@ -1,6 +1,6 @@
 /* Spreads the partitions over the gateways.  Every gateway sends heartbeats to the holder of partition 0, and learns the other
- * members from the response.  A gateway that holds at least two partitions more than another offers one to it.  Nothing here
- * affects safety, which rests on the registers alone. */
+ * members from the response.  A gateway that holds at least two partitions more than another offers one to it, and it also offers
+ * those that belong in another site (sites.c).  Nothing here affects safety, which rests on the registers alone. */
 #include "gateway/map/partitions/state.h"
 
 #include <stdlib.h>
@@ -23,6 +23,8 @@
 #define UNREACHABLE_MS (MEMBER_EXPIRY_MS + 2 * HEARTBEAT_MS)
 #define CUT_OFF_MS (MEMBER_EXPIRY_MS + 5 * HEARTBEAT_MS) /* a gateway that has ended leaves all lists before then */
 #define DECLINE_MS 60000u /* after a partition could not be taken */
+#define SITE_RETRY_MS 30000u /* if a partition comes back after it was handed over to another site */
+#define ANY_LOAD UINT32_MAX  /* in an offer that the receiver accepts however many partitions it holds */
 
 static bool member_holds(const struct member *m, uint32_t index)
 {
@@ -87,7 +89,6 @@ static void encode_self(const struct partitions *p, struct text_buffer *out)
     for (uint32_t i = 0; i < p->count; i++)
         if (has_tenure(p, i, TENURE_HELD))
             member_add(&self, i);
-    text_release(out);
     member_encode(&self, out);
 }
 
@@ -100,7 +101,7 @@ static struct known_member *find_member(const struct placement *s, uint64_t id)
 }
 
 /* A member for which there is no room gets no offers, but works otherwise. */
-static void record_member(struct partitions *p, const struct member *m, struct member_report report)
+static void record_member(struct partitions *p, const struct member *m, struct member_report report, struct gateway_site site)
 {
     struct placement *s = &p->placement;
     struct known_member *known = find_member(s, m->id);
@@ -112,7 +113,7 @@ static void record_member(struct partitions *p, const struct member *m, struct m
             return;
         known = &s->members[s->member_count++];
     }
-    *known = (struct known_member){.member = *m, .heard_ms = loop_now_ms(p->loop), .report = report};
+    *known = (struct known_member){.member = *m, .site = site, .heard_ms = loop_now_ms(p->loop), .report = report};
 }
 
 static void expire_members(struct partitions *p)
@@ -160,6 +161,14 @@ static void note_unreachable(struct partitions *p, int rc)
     log_warning("cannot hand over a partition: %s", why);
 }
 
+static void note_site_move(struct partition *part)
+{
+    log_info("handing the partition '%s' over to the gateway at %s because of its data center", part->name,
+             part->set->placement.offered_to.address);
+    part->left_site_ms = partition_now_ms(part);
+    partition_home_note_move(&part->home, part->left_site_ms);
+}
+
 static void on_offer_response(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
 {
     struct partitions *p = CONTAINER_OF(c, struct partitions, placement.offer);
@@ -169,6 +178,8 @@ static void on_offer_response(struct peer_call *c, int rc, const struct peer_ent
 
     s->was_declined = !has_arrived || entries[0].kind != PEER_RESULT || entries[0].rc != 0;
     if (!s->was_declined) {
+        if (s->offers_for_site)
+            note_site_move(p->all[s->offered_index]);
         holder_give_up(p->all[s->offered_index]);
         if (receiver != NULL)
             member_add(&receiver->member, s->offered_index);
@@ -180,13 +191,13 @@ static void on_offer_response(struct peer_call *c, int rc, const struct peer_ent
 }
 
 /* The member with the fewest partitions.  After a failure it is any that has too few, so that one member cannot block the rest. */
-static const struct member *choose_receiver(const struct placement *s, uint32_t load)
+static const struct member *choose_receiver(const struct placement *s, uint32_t load, struct site_rule rule)
 {
     const struct member *chosen = NULL;
     uint32_t candidates = 0;
 
     for (const struct known_member *k = s->members; k < s->members + s->member_count; k++) {
-        if (member_load(&k->member) + 2 > load)
+        if (member_load(&k->member) + 2 > load || !site_rule_admits(rule, &k->site))
             continue;
         candidates++;
         if (chosen == NULL || (s->was_declined ? rand_below(candidates) == 0 : member_load(&k->member) < member_load(chosen)))
@@ -195,25 +206,74 @@ static const struct member *choose_receiver(const struct placement *s, uint32_t 
     return chosen;
 }
 
+static void send_offer(struct partition *part, const struct member *receiver, uint32_t load)
+{
+    struct partitions *p = part->set;
+    struct placement *s = &p->placement;
+    struct text_buffer home = {0};
+
+    s->offered_to = *receiver;
+    s->offered_index = part->index;
+    s->offers_for_site = load == ANY_LOAD;
+    s->offer = (struct peer_call){.done = on_offer_response};
+    partition_home_encode(&part->home, s->offers_for_site, &home);
+    peer_message_add(&s->offer.message, &(struct peer_entry){.kind = PEER_OFFER,
+                                                             .ticket = {.session = receiver->id, .counter = load},
+                                                             .payload = bytes_of(home.data, home.failed ? 0 : home.len)});
+    text_release(&home);
+    int rc = peer_call_start(p, &s->offer, receiver->address, part->index);
+    if (rc != 0)
+        on_offer_response(&s->offer, rc, NULL, 0);
+}
+
+static bool is_misplaced(const struct partition *part)
+{
+    if (part->left_site_ms != 0 && partition_now_ms(part) < part->left_site_ms + SITE_RETRY_MS)
+        return false;
+    return !site_rule_admits(sites_rule_for(part), &part->set->placement.site);
+}
+
+/* Returns false if there is nothing to offer.  After a failure any offer may be skipped, so that it cannot block the rest. */
+static bool offer_to_other_site(struct partitions *p)
+{
+    const struct placement *s = &p->placement;
+
+    for (uint32_t i = p->count; i-- > 0;) {
+        if (!has_tenure(p, i, TENURE_HELD) || !is_misplaced(p->all[i]) || (s->was_declined && rand_below(2) == 0))
+            continue;
+        const struct member *receiver = choose_receiver(s, ANY_LOAD, sites_rule_for(p->all[i]));
+
+        CHECK(receiver != NULL); /* a rule admits at least one gateway */
+        send_offer(p->all[i], receiver, ANY_LOAD);
+        return true;
+    }
+    return false;
+}
+
+/* Partition 0 is never moved for this purpose. */
+static void offer_to_even_out(struct partitions *p)
+{
+    uint32_t load = held_count(p);
+
+    for (uint32_t i = p->count - 1; i > 0; i--) {
+        if (!has_tenure(p, i, TENURE_HELD))
+            continue;
+        struct site_rule rule = sites_rule_for(p->all[i]);
+        const struct member *receiver = choose_receiver(&p->placement, load, rule);
+
+        if (receiver != NULL)
+            send_offer(p->all[i], receiver, load);
+        if (receiver != NULL || rule.name == NULL) /* no other partition has more receivers */
+            return;
+    }
+}
+
 static void make_offer(void *arg)
 {
     struct partitions *p = arg;
-    struct placement *s = &p->placement;
-    uint32_t load = held_count(p), index = p->count - 1;
-    const struct member *receiver = s->member_count > 0 ? choose_receiver(s, load) : NULL;
 
-    if (receiver == NULL || loop_now_ms(p->loop) < s->settled_ms)
-        return;
-    while (!has_tenure(p, index, TENURE_HELD)) /* the load is at least 2, so this is never partition 0 */
-        index--;
-    s->offered_to = *receiver;
-    s->offered_index = index;
-    s->offer = (struct peer_call){.done = on_offer_response};
-    peer_message_add(&s->offer.message,
-                     &(struct peer_entry){.kind = PEER_OFFER, .ticket = {.session = receiver->id, .counter = load}});
-    int rc = peer_call_start(p, &s->offer, receiver->address, index);
-    if (rc != 0)
-        on_offer_response(&s->offer, rc, NULL, 0);
+    if (p->placement.member_count > 0 && loop_now_ms(p->loop) >= p->placement.settled_ms && !offer_to_other_site(p))
+        offer_to_even_out(p);
 }
 
 /* Both sides count their own partitions, so every move makes the spread more even, however old the list of members is. */
@@ -230,6 +290,7 @@ int placement_serve_offer(struct partition *part, const struct peer_entry *offer
             return DFS_EBUSY;
     p->placement.declines_ms = now_ms + DECLINE_MS; /* until the masters have responded to this gateway */
     part->offered_ms = now_ms + OFFER_VALID_MS;
+    partition_home_decode(&part->home, offer->payload, now_ms);
     part->next_lookup_ms = 0;
     partition_wake(part, 0);
     return 0;
@@ -267,12 +328,15 @@ void placement_opened(struct partition *part)
 {
     struct partitions *p = part->set;
 
-    if (part->offered_ms != 0)
+    if (part->offered_ms != 0) {
         p->placement.declines_ms = 0;
-    else
+    } else {
         p->placement.settled_ms = partition_now_ms(part) + clock_interval_ms(SETTLE_MS);
+        partition_home_forget(&part->home);
+    }
     part->offered_ms = 0;
     if (part->index == 0) {
+        p->placement.sites_check_ms = partition_now_ms(part) + MEMBER_EXPIRY_MS;
         p->placement.complete_ms = map_epoch(part->map) > 1 ? partition_now_ms(part) + MEMBER_EXPIRY_MS : 0;
         if (map_epoch(part->map) > 1)
             look_up_absent(p);
@@ -366,8 +430,14 @@ int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct
 
     if (!member_decode(&request, &sender))
         return DFS_EPROTO;
-    record_member(p, &sender, decode_report(request));
+    bool has_site = request.n > REPORT_BYTES;
+    struct bytes site = has_site ? bytes_of(request.p + REPORT_BYTES, request.n - REPORT_BYTES) : BYTES_NONE;
+
+    record_member(p, &sender, decode_report(request), gateway_site_decode(&site));
     plan_offer(p, 0);
+    text_release(&s->member_list);
+    if (has_site) /* release 0.4.0 sends none, and could not read the table */
+        sites_encode_table(p, &s->member_list);
     encode_self(p, &s->member_list);
     for (uint32_t i = 0; i < s->member_count; i++)
         member_encode(&s->members[i].member, &s->member_list);
@@ -385,9 +455,11 @@ static void on_heartbeat_response(struct partition_call *call, int rc, struct by
 
     if (rc != 0)
         return;
+    struct bytes sites = sites_take_table(&response);
+
     p->placement.member_count = 0;
     while (member_decode(&response, &m))
-        record_member(p, &m, (struct member_report){0});
+        record_member(p, &m, (struct member_report){0}, sites_find(sites, m.id));
     if (decode_report(response).step != p->keyring.secrets.step)
         peer_keyring_refresh(p);
     plan_offer(p, 0);
@@ -399,8 +471,10 @@ static void send_heartbeat(struct partitions *p)
 
     if (s->heartbeat.exchange != NULL)
         return;
+    text_release(&s->heartbeat_request);
     encode_self(p, &s->heartbeat_request);
     encode_report(p, &s->heartbeat_request);
+    gateway_site_encode(&s->site, &s->heartbeat_request);
     s->heartbeat = (struct partition_call){
         .request = bytes_of(s->heartbeat_request.data, s->heartbeat_request.len),
         .timeout_ms = HEARTBEAT_TIMEOUT_MS,
@@ -434,6 +508,7 @@ static void find_unclaimed(struct partitions *p)
     }
     if (absent != NULL && loop_now_ms(p->loop) >= s->recheck_ms) {
         s->recheck_ms = loop_now_ms(p->loop) + clock_interval_ms(ABSENT_RECHECK_MS);
+        absent->is_rechecked = true;
         set_unclaimed(absent);
     }
 }
@@ -446,6 +521,7 @@ static void on_heartbeat_timer(void *arg)
     expire_members(p);
     peer_keyring_step(p);
     send_ping(p);
+    sites_check_preference(p);
     if (has_tenure(p, 0, TENURE_HELD))
         find_unclaimed(p);
     else
@@ -454,12 +530,14 @@ static void on_heartbeat_timer(void *arg)
 
 void placement_init(struct partitions *p)
 {
+    sites_init(p);
     loop_timer_init(&p->placement.heartbeat_timer, p->loop, on_heartbeat_timer, p);
     loop_timer_init(&p->placement.offer_timer, p->loop, make_offer, p);
 }
 
 void placement_start(struct partitions *p)
 {
+    p->placement.sites_check_ms = loop_now_ms(p->loop) + MEMBER_EXPIRY_MS;
     loop_timer_set(&p->placement.heartbeat_timer, 0);
 }
 

@@ -8,11 +8,13 @@
 
 #include "gateway/journal/failure_report.h"
 #include "gateway/journal/root_ops.h"
+#include "gateway/map/partitions/home.h"
 #include "gateway/map/partitions/peer_message.h"
 #include "gateway/map/partitions/replay_filter.h"
 #include "gateway/map/partitions/secrets.h"
 #include "net/client/resolver.h"
 #include "net/http/http_server.h"
+#include "net/site.h"
 #include "net/sys/backoff.h"
 #include "net/sys/log.h"
 
@@ -27,11 +29,15 @@
 #define OLD_SECRET_HEADER    "x-dfs-old-secret"
 
 /* A request to the peer port of a gateway.  The caller zeroes it, adds entries to `message`, and sets done(). */
+/* A holder that is gone is noticed by its register.  These timeouts only replace a connection that has silently broken. */
+#define PEER_SILENCE_MS      10000u
+#define PEER_TASK_SILENCE_MS 60000u
+
 struct peer_call {
     struct text_buffer message;
     /* Once, never inside the start.  The entries are valid until peer_call_release(), which done() may call. */
     void (*done)(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count);
-    uint32_t deadline_ms; /* 0: the usual one.  UINT32_MAX: none, as long as bytes move */
+    uint32_t silence_ms;  /* after which it times out; 0: PEER_SILENCE_MS */
     bool asks_to_forward; /* a receiver that is not the holder passes the entries on */
 
     struct partitions *set;
@@ -91,6 +97,7 @@ struct partition {
     struct forwarding forwarding;
 
     /* What the register said. */
+    bool is_rechecked; /* its next lookup is the periodic one of a partition that does not exist */
     struct register_call lookup;
     uint32_t lookups; /* since the holder last responded */
     uint64_t next_lookup_ms, looked_up_ms;
@@ -120,6 +127,9 @@ struct partition {
     void *state; /* of the service */
     uint64_t challenge;
     uint32_t key_transactions; /* under way in the map */
+
+    struct partition_home home;
+    uint64_t left_site_ms; /* when this gateway last handed it over because of its site; 0: never */
 };
 
 /* What follows the member in a heartbeat. */
@@ -130,8 +140,14 @@ struct member_report {
     bool needs_old_secret;
 };
 
+struct gateway_site {
+    char name[LABEL_MAX + 1]; /* "" if the gateway has none, or has not said it */
+    bool is_preferred;        /* the operator wants the holders there */
+};
+
 struct known_member {
     struct member member;
+    struct gateway_site site;
     uint64_t heard_ms;
     struct member_report report; /* zeroed unless its own heartbeat has arrived here */
 };
@@ -148,6 +164,7 @@ struct placement {
     struct peer_call offer;
     struct member offered_to;
     uint32_t offered_index;
+    bool offers_for_site; /* and not to even out the counts */
     bool was_declined;
     uint64_t settled_ms;  /* this gateway offers nothing before then */
     uint64_t declines_ms; /* and it accepts nothing before then */
@@ -158,6 +175,10 @@ struct placement {
     uint64_t pinged;        /* the id of a member */
     uint64_t ping_since_ms; /* of the first ping to which that member has not responded, or 0 */
     struct log_gate ping_gate;
+
+    struct gateway_site site;  /* of this gateway */
+    uint64_t sites_check_ms;   /* from then on, all gateways should be known; 0 before the start */
+    bool has_warned_of_site;
 };
 
 /* How a tool with a key finds the holder. */
@@ -397,6 +418,35 @@ void peer_call_explain(const struct peer_call *c, int rc, const char *address, c
 
 /* Binds the peer port, and logs the cause of an error. */
 int peer_server_init(struct partitions *p);
+
+/* ---- sites.c ---- */
+
+/* Sets the site of this gateway from the options. */
+void sites_init(struct partitions *p);
+/* Appends a site to a heartbeat, and decodes it.  An invalid or missing one becomes no site. */
+void gateway_site_encode(const struct gateway_site *site, struct text_buffer *out);
+struct gateway_site gateway_site_decode(struct bytes *in);
+/* Begins the response to a heartbeat with the sites of all gateways. */
+void sites_encode_table(const struct partitions *p, struct text_buffer *out);
+/* Moves past that table if the response has one, and returns its rows. */
+struct bytes sites_take_table(struct bytes *response);
+/* The site of a gateway according to those rows. */
+struct gateway_site sites_find(struct bytes rows, uint64_t id);
+
+/* The gateways that should hold a partition. */
+struct site_rule {
+    bool needs_preferred;
+    const char *name; /* of their site, or NULL for any; valid until the partition's home changes */
+};
+struct site_rule sites_rule_for(const struct partition *part);
+bool site_rule_admits(struct site_rule rule, const struct gateway_site *site);
+
+/* At the holder: counts calls that come from that site. */
+void sites_count_calls(struct partition *part, struct bytes site, uint32_t calls);
+/* Serves a PEER_SITE for a key: lists the sites of the gateways if that one is not among them, or else writes "". */
+void sites_list_if_unknown(const struct partitions *p, struct bytes site, char out[SITE_LIST_MAX]);
+/* Once a second: warns if the site that the operator prefers gets no holders. */
+void sites_check_preference(struct partitions *p);
 
 /* ---- placement.c ---- */
 

@@ -21,6 +21,7 @@ void vdisk_checkpoint_init(struct vdisk_checkpoint *k, struct vdisk_context *con
         .context = context,
         .map_writer.context = context,
         .merge = {.context = context, .map_writer = &k->map_writer},
+        .defragmenter.context = context,
         .cleaner = {.context = context, .room_bytes = UINT64_MAX, .allowed_blocks = UINT64_MAX},
     };
 }
@@ -28,6 +29,7 @@ void vdisk_checkpoint_init(struct vdisk_checkpoint *k, struct vdisk_context *con
 void vdisk_checkpoint_release(struct vdisk_checkpoint *k)
 {
     segment_cleaner_release(&k->cleaner);
+    defragmenter_release(&k->defragmenter);
     layer_merge_release(&k->merge);
     map_writer_release(&k->map_writer);
     k->phase = CHECKPOINT_IDLE;
@@ -52,17 +54,31 @@ static int merge_frozen(struct vdisk_checkpoint *k)
 {
     int rc;
 
-    k->merge.is_optional = k->phase == CHECKPOINT_MERGE_CLEANED;
+    k->merge.is_optional = k->phase != CHECKPOINT_MERGE_TAIL;
     if ((rc = layer_merge_step(&k->merge)) != 0)
         return rc;
     journal_expect_blobs(k->context->journal, 0);
-    if (k->phase == CHECKPOINT_MERGE_TAIL)
+    if (k->phase == CHECKPOINT_MERGE_TAIL && !k->cleaner.is_stopped) {
+        k->phase = CHECKPOINT_DEFRAGMENT;
+        return 0;
+    }
+    if (k->phase != CHECKPOINT_MERGE_CLEANED)
         segment_cleaner_begin(&k->cleaner);
     else
         segment_cleaner_end_batch(&k->cleaner, k->merge.was_rejected);
     k->merge.was_rejected = false;
     k->phase = CHECKPOINT_CLEAN;
     return 0;
+}
+
+/* It comes before the cleaner, which would move the blocks and so outdate their copies. */
+static int defragment(struct vdisk_checkpoint *k)
+{
+    int rc = defragmenter_step(&k->defragmenter);
+
+    if (rc == 0)
+        k->phase = CHECKPOINT_MERGE_DEFRAGMENTED;
+    return rc;
 }
 
 static int clean(struct vdisk_checkpoint *k)
@@ -193,8 +209,14 @@ static int retire_all(struct vdisk_checkpoint *k)
 void vdisk_checkpoint_step(struct vdisk_checkpoint *k)
 {
     static int (*const phases[])(struct vdisk_checkpoint *) = {
-        [CHECKPOINT_MERGE_TAIL] = merge_frozen, [CHECKPOINT_CLEAN] = clean,          [CHECKPOINT_MERGE_CLEANED] = merge_frozen,
-        [CHECKPOINT_SLICE] = write_slice,       [CHECKPOINT_RETIRE] = retire_unused, [CHECKPOINT_RETIRE_ALL] = retire_all,
+        [CHECKPOINT_MERGE_TAIL] = merge_frozen,
+        [CHECKPOINT_DEFRAGMENT] = defragment,
+        [CHECKPOINT_MERGE_DEFRAGMENTED] = merge_frozen,
+        [CHECKPOINT_CLEAN] = clean,
+        [CHECKPOINT_MERGE_CLEANED] = merge_frozen,
+        [CHECKPOINT_SLICE] = write_slice,
+        [CHECKPOINT_RETIRE] = retire_unused,
+        [CHECKPOINT_RETIRE_ALL] = retire_all,
     };
     int rc;
 

@@ -5,6 +5,7 @@
 
 #include "gateway/nbd/vdisk/cleaner.h"
 #include "gateway/nbd/vdisk/context.h"
+#include "gateway/nbd/vdisk/defragmenter.h"
 #include "gateway/nbd/vdisk/map_writer.h"
 #include "gateway/nbd/vdisk/merge.h"
 
@@ -12,6 +13,8 @@
 enum checkpoint_phase {
     CHECKPOINT_IDLE,
     CHECKPOINT_MERGE_TAIL,
+    CHECKPOINT_DEFRAGMENT,
+    CHECKPOINT_MERGE_DEFRAGMENTED,
     CHECKPOINT_CLEAN,
     CHECKPOINT_MERGE_CLEANED,
     CHECKPOINT_SLICE,
@@ -25,6 +28,7 @@ struct vdisk_checkpoint {
     bool is_uncommitted; /* one has begun; the owner clears it at the commit */
     struct map_writer map_writer;
     struct layer_merge merge;
+    struct defragmenter defragmenter;
     struct segment_cleaner cleaner;
     uint64_t size_bytes;
     uint32_t earlier_blobs;   /* in the manifest when it began */

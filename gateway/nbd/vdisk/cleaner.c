@@ -2,6 +2,7 @@
  * journal stalls appends when the tail reaches its limit. */
 #include "gateway/nbd/vdisk/cleaner.h"
 
+#include "gateway/journal/space.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/backoff.h"
@@ -33,27 +34,55 @@ static bool exceeds(const struct segment_cleaner *cl, uint64_t percent, uint64_t
     uint64_t live = t->live_blocks + cl->chosen_blocks;
     uint64_t waste = min_u64(live * percent / 100 + SLACK_BLOCKS, allowed_blocks);
 
-    return t->cost_blocks + packed_cost > live + max_u64(waste, live / CLEANER_WASTE_MIN_DIVISOR + SLACK_BLOCKS);
+    return t->cost_blocks + packed_cost > live + max_u64(waste, live / SPACE_DEAD_DIVISOR_MAX + SLACK_BLOCKS);
 }
 
-/* Whether a second copy of the disk would not fit.  Cleaning must then free more than it takes. */
+/* Whether a second copy of the disk would not fit.  A checkpoint then moves less, so that its space returns sooner. */
 static bool is_space_short(const struct segment_cleaner *cl)
 {
     return journal_room_bytes(cl->context->journal) < cl->context->layers.segments.own_bytes;
 }
 
-/* The waste may take two thirds of the space that live data leaves.  That space is the sum of the free space and the waste, which
- * neither overwrites nor cleaning change, so the result stays valid although the masters' figure is seconds old. */
+static struct cleaning_terms terms_of(const struct segment_cleaner *cl)
+{
+    struct space_state space = journal_space_state(cl->context->journal);
+    struct pin_watches pins = journal_pin_watches(cl->context->journal);
+
+    if (cl->spares_pinned)
+        return (struct cleaning_terms){.space = space, .spared_through = pins.newest.checkpoint};
+    space = room_estimate_apply(&cl->estimate, space, &pins, loop_now_ms(cl->context->loop));
+    return space_cleaning_terms(space, &pins, cl->context->layers.segments.own_bytes);
+}
+
+static void note_copy(struct segment_cleaner *cl, const struct segment_slot *s)
+{
+    const struct journal *j = cl->context->journal;
+    struct pin_watches pins = journal_pin_watches(j);
+    uint64_t bytes = (uint64_t)s->live * VDISK_BLOCK_BYTES;
+
+    if (s->needle.stored.born <= pins.newest.checkpoint && terms_of(cl).is_advance)
+        room_estimate_spend(&cl->estimate, journal_space_state(j), &pins, loop_now_ms(cl->context->loop), bytes);
+}
+
+/* The waste may be a multiple of the room.  That is computed as a share of their sum, which neither overwrites nor cleaning change,
+ * so the result stays valid although the masters' figure is seconds old. */
 static void review_room(struct segment_cleaner *cl)
 {
     const struct segment_table *t = &cl->context->layers.segments;
-    uint64_t room_bytes = journal_room_bytes(cl->context->journal), now_ms = loop_now_ms(cl->context->loop);
+    struct cleaning_terms terms = terms_of(cl);
+    uint64_t room_bytes = terms.space.room_bytes, now_ms = loop_now_ms(cl->context->loop);
+    uint64_t room_blocks = room_bytes / VDISK_BLOCK_BYTES;
+    double multiple = space_waste_per_room(terms.space, t->own_bytes);
+    bool is_current = room_bytes == cl->room_bytes && (room_bytes != 0 || now_ms < cl->room_ms + FULL_REVIEW_MS);
 
-    if (room_bytes == cl->room_bytes && (room_bytes != 0 || now_ms < cl->room_ms + FULL_REVIEW_MS))
+    if (is_current && !terms.is_advance)
         return;
     cl->room_bytes = room_bytes;
     cl->room_ms = now_ms;
-    cl->allowed_blocks = (room_bytes / VDISK_BLOCK_BYTES + t->cost_blocks - t->live_blocks) / 3 * 2;
+    if (terms.is_advance)
+        cl->allowed_blocks = (uint64_t)((double)room_blocks * multiple);
+    else
+        cl->allowed_blocks = (uint64_t)((double)(room_blocks + t->cost_blocks - t->live_blocks) * multiple / (1 + multiple));
 }
 
 void segment_cleaner_adapt(struct segment_cleaner *cl)
@@ -61,7 +90,7 @@ void segment_cleaner_adapt(struct segment_cleaner *cl)
     struct segment_table *t = &cl->context->layers.segments;
     uint32_t slot;
 
-    cl->has_stale_deferrals |= cl->pinned_through > (is_space_short(cl) ? journal_newest_pin(cl->context->journal) : 0);
+    cl->has_stale_deferrals |= cl->pinned_through > terms_of(cl).spared_through;
     for (uint32_t i = 0; cl->has_stale_deferrals && (slot = segment_table_first_deferred(t)) != 0; i++) {
         if (i == RUNS_PER_STEP) {
             vdisk_wake(cl->context);
@@ -124,7 +153,7 @@ static bool fits_in_batch(const struct segment_cleaner *cl, uint32_t live)
 static int choose(struct segment_cleaner *cl, uint32_t *out)
 {
     struct segment_table *t = &cl->context->layers.segments;
-    uint64_t pin = is_space_short(cl) ? journal_newest_pin(cl->context->journal) : 0;
+    uint64_t pin = terms_of(cl).spared_through;
 
     *out = 0;
     for (uint32_t i = 0; cl->budget_blocks > 0 && segment_cleaner_has_work(cl); i++) {
@@ -178,6 +207,7 @@ static int read_next(struct segment_cleaner *cl, struct cleaner_read *r)
     }
     r->slot = slot;
     segment_table_set_state(&c->layers.segments, slot, SEGMENT_EXCLUDED);
+    note_copy(cl, s);
     cl->chosen_blocks += s->live;
     cl->budget_blocks -= min_u64(cl->budget_blocks, max_u64(s->live, SEGMENT_BUDGET_MIN_BLOCKS));
     cl->deadline_ms = loop_now_ms(c->loop) + CLEANER_TIMEOUT_MS;

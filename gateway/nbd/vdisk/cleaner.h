@@ -4,13 +4,12 @@
 #define DFS_GATEWAY_NBD_VDISK_CLEANER_H
 
 #include "gateway/nbd/vdisk/context.h"
+#include "net/cluster/room_estimate.h"
 
 #define CLEANER_READS_MAX 4u
 /* A checkpoint waits this long for the cleaner's reads.  Then it goes on without them, and the cleaner pauses. */
 #define CLEANER_TIMEOUT_MS 3000u
 #define CLEANER_PAUSE_MS 30000u
-/* However full the store is, a disk may waste this fraction of its live bytes.  Freeing less would cost over 30 writes per byte. */
-#define CLEANER_WASTE_MIN_DIVISOR 32u
 
 struct cleaner_read {
     struct journal_read read;
@@ -23,6 +22,7 @@ struct cleaner_read {
 struct segment_cleaner {
     struct vdisk_context *context;
     bool is_stopped;        /* the disk is closing; the owner sets it */
+    bool spares_pinned;     /* see vdisk_options; the owner sets it */
     bool has_cleaned;       /* a batch has been stored */
     uint32_t rejections;    /* of batches in a row */
     uint64_t budget_blocks; /* that this checkpoint may still move */
@@ -34,6 +34,7 @@ struct segment_cleaner {
     uint64_t allowed_blocks;      /* the waste that this free space permits */
     uint64_t pinned_through;      /* segments that were born up to this checkpoint are deferred */
     bool has_stale_deferrals;     /* the deferred segments must be considered again */
+    struct room_estimate estimate;
     struct cleaner_read reads[CLEANER_READS_MAX];
 };
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "gateway/journal/read_cache.h"
+#include "gateway/nbd/vdisk/defragmenter.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -15,7 +16,6 @@
 #define FETCHES_MAX 64u
 #define LARGE_FETCHES_MAX 12u
 #define SMALL_FETCH_BLOCKS 16u /* a larger fetch takes a buffer of the pool */
-#define GAP_BLOCKS_MAX 8u      /* reading this many unwanted blocks is cheaper than another request */
 #define UNWANTED UINT16_MAX
 
 /* A step may do about 200 us of work, counted in copies of a block. */
@@ -39,9 +39,9 @@ struct fetch {
     char small_buffer[];
 };
 
-void vdisk_reader_init(struct vdisk_reader *rd, struct vdisk_context *context)
+void vdisk_reader_init(struct vdisk_reader *rd, struct vdisk_context *context, struct defragmenter *defragmenter)
 {
-    *rd = (struct vdisk_reader){.context = context};
+    *rd = (struct vdisk_reader){.context = context, .defragmenter = defragmenter};
     vdisk_queue_init(&rd->waiting);
     vdisk_queue_init(&rd->started);
     TAILQ_INIT(&rd->running);
@@ -176,6 +176,8 @@ static bool copy_intact_blocks(struct fetch *f)
             continue;
         if (stored_block_is_intact(stored, f->window_block + f->index[i])) {
             copy_block(f->request, f->window_block + f->index[i], stored);
+            if (f->source != SOURCE_CACHE)
+                defragmenter_note_block(f->reader->defragmenter, f->window_block + f->index[i], &f->run.fid, stored);
             f->index[i] = UNWANTED;
         } else {
             are_intact = false;
@@ -386,6 +388,7 @@ static void take_into_window(struct vdisk_reader *rd, struct vdisk_request *r)
     w->count = (uint32_t)((end - 1) / VDISK_BLOCK_BYTES - block + 1);
     w->source = SOURCE_CACHE;
     memset(w->is_wanted, true, w->count);
+    defragmenter_note_read(rd->defragmenter, block, w->count);
     r->taken_bytes = end - r->offset;
     r->parts++;
     vdisk_queue_move(r, r->taken_bytes < r->length ? &rd->waiting : &rd->started);

@@ -6,6 +6,9 @@
 #include "gateway/nbd/vdisk/context.h"
 
 #define WINDOW_BLOCKS 256u
+#define GAP_BLOCKS_MAX 8u      /* reading this many unwanted blocks is cheaper than another request */
+
+struct defragmenter;
 
 /* Where a block is read from.  A block that fails is tried again at the next source. */
 enum read_source { SOURCE_CACHE, SOURCE_RANGE, SOURCE_VERIFIED };
@@ -21,6 +24,7 @@ struct read_window {
 
 struct vdisk_reader {
     struct vdisk_context *context;
+    struct defragmenter *defragmenter;
     struct vdisk_queue waiting; /* requests with blocks that have not been in a window */
     struct vdisk_queue started; /* the other requests */
     struct read_window window;
@@ -29,7 +33,7 @@ struct vdisk_reader {
 };
 
 /* A reader without requests.  It needs no release once it is idle. */
-void vdisk_reader_init(struct vdisk_reader *rd, struct vdisk_context *context);
+void vdisk_reader_init(struct vdisk_reader *rd, struct vdisk_context *context, struct defragmenter *defragmenter);
 /* Queues a read of at least one byte.  It ends with vdisk_finish(). */
 void vdisk_reader_submit(struct vdisk_reader *rd, struct vdisk_request *r);
 /* Ends the request with `rc`, if the reader has it.  Its data is not touched afterwards. */

@@ -358,7 +358,9 @@ static void clean_if_needed(struct vdisk *d)
     if (d->state != DISK_OPEN || d->is_read_only || d->checkpoint.is_uncommitted)
         return;
     segment_cleaner_adapt(&d->checkpoint.cleaner);
-    if (can_free_space(d))
+    bool has_windows = defragmenter_review(&d->checkpoint.defragmenter) && d->goal == GOAL_SERVE;
+
+    if (has_windows || can_free_space(d))
         journal_want_checkpoint(d->context.journal);
 }
 
@@ -450,10 +452,11 @@ int vdisk_open(const struct vdisk_options *options, struct vdisk **out)
     layers_init(&c->layers, &c->pool);
     vdisk_queue_init(&c->finished);
     vdisk_queue_init(&c->awaiting_lease);
-    vdisk_reader_init(&d->reader, c);
+    vdisk_reader_init(&d->reader, c, &d->checkpoint.defragmenter);
     vdisk_writer_init(&d->writer, c, &d->reader);
     vdisk_checkpoint_init(&d->checkpoint, c);
     d->checkpoint.cleaner.is_stopped = true; /* clients wait for the checkpoint of a takeover */
+    d->checkpoint.cleaner.spares_pinned = options->spares_pinned;
     if ((rc = start_opening(d, options)) != 0) {
         free(d);
         return rc;

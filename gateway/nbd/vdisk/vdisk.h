@@ -26,6 +26,8 @@ struct vdisk_options {
     /* Removes the disk instead of serving it.  Only closed() is called.  Segments that no readable map blob names cannot be found,
      * and stay. */
     bool removes;
+    /* The cleaner never copies what a pin keeps.  A short visit cannot tell how much room earlier ones have spent on that. */
+    bool spares_pinned;
     void *arg;
     void (*opened)(void *arg);
     /* A tool wants the disk, or with `is_for_guest` a gateway that has a role in its attachment.  May be NULL. */

@@ -17,17 +17,16 @@ bool local_get_start(struct local_get *l, const struct fid *fid, uint32_t needle
     return l->needle != NULL;
 }
 
-static int read_piece(struct local_get *l, char *buffer, uint32_t buffer_bytes, struct bytes *out)
+static int read_piece(struct local_get *l, struct local_piece *piece)
 {
-    struct local_piece piece = {.offset = l->at, .wanted_bytes = l->to - l->at, .buffer = buffer, .buffer_bytes = buffer_bytes};
-
-    if (local_store_get()->read(l->needle, &piece) != 0) {
+    piece->offset = l->at;
+    piece->wanted_bytes = l->to - l->at;
+    if (local_store_get()->read(l->needle, piece) != 0) {
         local_get_end(l);
         return DFS_EUNAVAILABLE;
     }
     l->has_crc = l->to - l->from == l->needle->data_bytes;
-    l->crc = piece.crc;
-    *out = piece.data;
+    l->crc = piece->crc;
     return 0;
 }
 
@@ -35,12 +34,12 @@ static int read_piece(struct local_get *l, char *buffer, uint32_t buffer_bytes, 
 static int offer_file(struct local_get *l, struct http_piece *out)
 {
     char buffer[LOCAL_BUFFER_BYTES_MAX];
-    struct bytes verified;
-    int rc = read_piece(l, buffer, sizeof buffer, &verified);
+    struct local_piece piece = {.buffer = buffer, .buffer_bytes = sizeof buffer, .is_sent_from_file = true};
+    int rc = read_piece(l, &piece);
 
     if (rc != 0)
         return rc;
-    l->offered = (uint32_t)verified.n;
+    l->offered = (uint32_t)piece.data.n;
     *out = (struct http_piece){.is_file = true, .fd = l->needle->fd, .file_pos = l->needle->data_pos + l->at, .bytes = l->offered};
     return 0;
 }
@@ -58,12 +57,16 @@ int local_get_next(struct local_get *l, bool takes_files, char *buffer, uint32_t
         return DFS_EUNAVAILABLE;
     if (takes_files && l->needle->fd != -1 && l->to - l->at > LOCAL_COPIED_BYTES_MAX)
         return offer_file(l, out);
-    int rc = read_piece(l, buffer, buffer_bytes, &out->mem);
+    struct local_piece piece = {.buffer = buffer, .buffer_bytes = buffer_bytes};
+    int rc = read_piece(l, &piece);
 
+    if (rc != 0)
+        return rc;
+    out->mem = piece.data;
     l->at += (uint32_t)out->mem.n;
     if (l->at == l->to)
         local_get_end(l);
-    return rc;
+    return 0;
 }
 
 void local_get_unsent(struct local_get *l, uint32_t bytes)

@@ -13,8 +13,7 @@
 #define PAUSE_MS 1000u                       /* the shortest between two passes, so that a steady flow is swept in batches */
 #define PART_BYTES ((size_t)S3_PART_CHUNKS_MAX * 64) /* the most that the removal of a part writes */
 #define STEP_ARENA_BYTES (ARENA_MAX / 4)
-#define EARLY_BYTES_MAX (UINT64_C(1) << 30)  /* in one pass; freed space shows only after a vacuum */
-#define EARLY_BYTES_MIN (UINT64_C(64) << 10) /* that each entry counts as */
+#define EARLY_BYTES_MIN (UINT64_C(64) << 10) /* that each entry counts as if it goes early */
 
 enum outcome {
     ENTRY_DONE,
@@ -227,14 +226,24 @@ static uint64_t retention_ms(const struct s3_txn *t, const struct sweep_step *st
 }
 
 /* The time until an entry is due.  Even a full store keeps the trash for an hour, because a shorter GET does not tell the
- * holder.  It does not wait until a new holder has heard from the longer ones. */
+ * holder.  With scarce space, it does not wait until a new holder has heard from the longer ones. */
 static uint64_t wait_ms(const struct s3_txn *t, const struct sweep_step *step, uint64_t time_ms)
 {
-    bool is_urgent = map_is_full(t->map) && step->early_bytes < EARLY_BYTES_MAX;
+    struct space_state space = sweep_space_state(t->holder);
     uint64_t age_ms = t->now_ms - min_u64(time_ms, t->now_ms);
-    uint64_t kept_ms = is_urgent ? s3_read_grace_ms(step->day_s) : retention_ms(t, step);
+    uint64_t kept_ms = retention_ms(t, step);
+    uint64_t settles_in_ms = step->settles_in_ms;
 
-    return time_ms == 0 ? 0 : max_u64(kept_ms - min_u64(age_ms, kept_ms), is_urgent ? 0 : step->settles_in_ms);
+    if (time_ms == 0)
+        return 0;
+    if (map_is_full(t->map))
+        space.room_bytes = 0;
+    if (step->early_bytes < space_release_bytes(space)) {
+        kept_ms = space_retention_ms(space, s3_read_grace_ms(step->day_s), kept_ms);
+        if (space_level_of(space) == SPACE_SCARCE)
+            settles_in_ms = 0;
+    }
+    return max_u64(kept_ms - min_u64(age_ms, kept_ms), settles_in_ms);
 }
 
 static void note_swept(const struct s3_txn *t, struct sweep_step *step, const struct entry *e)

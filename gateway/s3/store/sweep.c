@@ -3,10 +3,13 @@
 
 #include <inttypes.h>
 
+#include "gateway/journal/space.h"
 #include "gateway/s3/base/lifecycle.h"
+#include "net/cluster/trash_room.h"
 #include "net/sys/log.h"
 
 #define TOTALS_MS 2000u /* the totals are added up at most this often */
+#define SHORT_MS  500u  /* the same for the sweep of the trash while space is short */
 
 void sweep_note_totals(struct s3_holder *h)
 {
@@ -70,8 +73,20 @@ int s3_sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_
     return sweep_new(&o, &h->sweep);
 }
 
+struct space_state sweep_space_state(const struct s3_holder *h)
+{
+    if (h->map == NULL)
+        return (struct space_state){.room_bytes = UINT64_MAX};
+    const struct journal *journal = map_journal(h->map);
+    struct pin_watches pins = journal_pin_watches(journal);
+
+    return trash_room_state(journal_space_state(journal), &pins);
+}
+
 void sweep_report(struct s3_holder *h, struct journal_report *report)
 {
+    if (h->sums.totals.trash_bytes > 0 && space_level_of(sweep_space_state(h)) >= SPACE_SHORT)
+        sweep_wake(h->sweep, SWEEP_GARBAGE, SHORT_MS);
     report->s3.is_counted = h->has_totals;
     report->s3.totals = h->sums.totals;
     report->s3.largest = h->sums.largest;

@@ -51,6 +51,10 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
         return rc;
     if (bucket->lock_enabled)
         totals->lock_bytes += usage->bytes + usage->old_bytes;
+    if (usage->upload_bytes > totals->upload_bucket_bytes && bucket->entry != NULL) {
+        totals->upload_bucket_bytes = usage->upload_bytes;
+        snprintf(totals->upload_bucket, sizeof totals->upload_bucket, "%s", bucket->entry->name);
+    }
     if (quota != 0 && usage_bytes(usage) >= quota - quota / 100 * (100 - S3_FULL_PERCENT) && totals->full_buckets++ == 0)
         snprintf(totals->full_bucket, sizeof totals->full_bucket, "%s", bucket->entry != NULL ? bucket->entry->name : "");
     return rc;

@@ -11,18 +11,14 @@ import shutil
 import time
 
 from kit import dat
-from kit.backup.site import KINDS, Site, advice_in, loss_option, new_backup_path, remove_volumes
+from kit.advice import AdvisedOperator
+from kit.backup.site import KINDS, Site, loss_option, new_backup_path, remove_volumes
 from kit.node import empty_directory
 from kit.system import temp_dir
 
-ADVICE_ROUNDS, ADVICE_PAUSE_S = 30, 5
 JOURNAL_KINDS = ('object', 'disk', 'file system')
 
 State = collections.namedtuple('State', 'path names')
-
-
-class Violation(Exception):
-    """Its arguments are the situation and the evidence."""
 
 
 def depends_on(name, volume_id, collection):
@@ -31,21 +27,14 @@ def depends_on(name, volume_id, collection):
     return collection in ('dfs-log', 'dfs-data') or (collection, name.kind) == ('s3', 'object')
 
 
-class Operator:
+class Operator(AdvisedOperator):
     """`names` must be readable in `site`.  `states` are copies of the backup after each complete run."""
 
     def __init__(self, dfs, seed):
         self.dfs, self.rng, self.numbers = dfs, random.Random(seed), itertools.count()
-        self.site, self.names, self.situation = None, [], 'a new cluster'
+        self.site, self.names = None, []
         self.collections, self.sites = {}, []
         self.backup, self.backup_options, self.states = None, [], []
-
-    def note(self, situation):
-        self.situation = situation
-        print(f'# {situation}', flush=True)
-
-    def fail(self, evidence):
-        raise Violation(self.situation, evidence)
 
     def new_site(self, count=None):
         self.sites.append(Site(self.dfs, count or self.rng.choice([1, 1, 3])))
@@ -95,28 +84,13 @@ class Operator:
         else:
             self.names = [x for x in self.names if x.text != loss]
 
-    def follow(self, words):
-        print('#   dfs', *words, flush=True)
+    def note_losses(self, words, _status, _output):
         if words[:2] == ['volume', 'accept']:
             self.accept(words[2])
-        if words[:2] == ['journal', 'rebuild']:
-            words = [*words, '-now']  # all gateways have been restarted
         if '-force' in words:
             self.accept('journals')
-        status, output = self.site.run(*words)
-        if status != 0 and 'root' in output and 'add -force' in output and '-force' not in words:
-            self.follow([*words, '-force'])
 
-    def make_healthy(self):
-        for _ in range(ADVICE_ROUNDS):
-            time.sleep(ADVICE_PAUSE_S)
-            status, output = self.site.run('status')
-            if status == 0 or self.site.lacks_only_replicas():
-                break
-            for words in advice_in(output):
-                self.follow(words)
-        else:
-            self.fail(f'the advice does not lead to a healthy status: {output}')
+    def verify(self):
         lost = self.site.unreadable(self.names)
         if lost:
             self.fail(f'the status is healthy, but {lost} cannot be read')

@@ -12,7 +12,7 @@ from kit.pauses import check_pauses
 
 SERVER_DISK_MB = paced(768, 320)  # filling a simulated disk takes memory and CPU time
 LEASE_S = 2
-MASTER_OPTIONS = ['-volumeSizeLimitMB=16', '-vacuumIntervalSeconds=5', '-repairDelay=10s']
+MASTER_OPTIONS = ['-volumeSizeLimitMB=16', '-vacuumIntervalSeconds=5', '-garbageThreshold=0.3', '-repairDelay=10s']
 SERVER_OPTIONS = ['-max=200', '-asideHours=0.001', '-durability=none']  # the gateway must ask for every flush that it needs
 
 

@@ -24,7 +24,7 @@ import urllib.parse
 import zlib
 from xml.etree import ElementTree
 
-from kit.client import NoResponse
+from kit.client import NoResponse, observe
 from kit.wait import PATIENCE_S
 
 Key = collections.namedtuple('Key', 'id secret')
@@ -292,6 +292,7 @@ class Client:
             raise NoResponse(f'{request.method} {self.address}{request.target[:200]}: {e!r}') from e
         if response.headers.get('connection', '').lower() == 'close':
             self.close()
+        observe(self.address, request.method, response.status, response.headers)
         return response
 
     def request(self, *args, **kwargs):

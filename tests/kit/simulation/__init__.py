@@ -104,6 +104,11 @@ def impair_link(sender: str, receiver: str, port: int = 0, delay_ms: int = -1) -
     control.sim_impair_link(sender.encode(), receiver.encode(), port, delay_ms)
 
 
+def limit_link(sender: str, receiver: str, mbit: float, loss_percent: int = 0) -> None:
+    """Limits the rate of what one address sends to another, until control.sim_heal_links().  Only a busy link loses segments."""
+    control.sim_limit_link(sender.encode(), receiver.encode(), int(mbit * 1e6 / 8), loss_percent)
+
+
 class Disk:
     """A directory that can fail and lose its power.  The faults spare the script itself."""
 

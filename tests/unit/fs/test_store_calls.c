@@ -345,6 +345,10 @@ static uint64_t planned_bytes(void)
     return bytes;
 }
 
+/* It keeps everything, and nearly all room has been used since it was set. */
+static const struct pin_watches costly_pin = {.oldest = {.checkpoint = UINT64_MAX, .peak_room_bytes = 1000},
+                                              .newest = {.checkpoint = UINT64_MAX, .peak_room_bytes = 1000}};
+
 static void the_cleaner_takes_fuller_needles_as_space_runs_out(void **state)
 {
     const uint32_t eighth = FS_NEEDLE_BYTES / 8;
@@ -354,9 +358,9 @@ static void the_cleaner_takes_fuller_needles_as_space_runs_out(void **state)
     rig_write(file, FS_NEEDLE_BYTES, FS_NEEDLE_BYTES, 1, 0);
     RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 2 * eighth, .length = 7 * eighth);
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .newest_pin = UINT64_MAX};
+    rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .pins = costly_pin};
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space.newest_pin = 0;
+    rig.holder.space.pins = (struct pin_watches){0};
     assert_int_equal(planned_bytes(), 2 * eighth);
     memory_map.is_full = true;
     assert_int_equal(planned_bytes(), 0);
@@ -373,9 +377,20 @@ static void a_pass_leaves_what_is_pinned_after_it_has_begun(void **state)
     RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 0, .length = FS_NEEDLE_BYTES / 2);
     rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2};
     rig_pass(FS_JOB_SPACE);
-    rig.holder.space.newest_pin = UINT64_MAX;
+    rig.holder.space.pins = costly_pin;
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space.newest_pin = 0;
+    rig.holder.space.pins = (struct pin_watches){0};
+    assert_int_equal(planned_bytes(), FS_NEEDLE_BYTES / 2);
+}
+
+static void pinned_needles_are_cleaned_when_a_rotation_has_made_room(void **state)
+{
+    (void)state;
+    rig_write(file, 0, FS_NEEDLE_BYTES, 1, 0);
+    RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 0, .length = FS_NEEDLE_BYTES / 2);
+    rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .pins = costly_pin};
+    assert_int_equal(planned_bytes(), 0);
+    rig.holder.space.room_bytes = costly_pin.oldest.peak_room_bytes;
     assert_int_equal(planned_bytes(), FS_NEEDLE_BYTES / 2);
 }
 
@@ -389,6 +404,28 @@ static void a_fragmented_file_is_rewritten_when_it_is_quiet(void **state)
     assert_int_equal(planned_bytes(), 0);
     rig.now_ms++;
     assert_int_equal(planned_bytes(), 30000);
+    assert_int_equal(planned_bytes(), 0);
+}
+
+static void report_scan(void)
+{
+    assert_int_equal(RIG_CALL(GET_INODE, GetInode, get_inode, .inode = file, .was_scanned = true)->error, 0);
+}
+
+static void a_scanned_range_is_rewritten_while_its_file_is_written(void **state)
+{
+    const uint32_t piece = 4096, count = 20;
+
+    (void)state;
+    rig_write(file, 0, piece, count, piece);
+    report_scan();
+    assert_int_equal(planned_bytes(), 0);
+    for (uint32_t i = 0; i < count; i++)
+        rig_write(file, (uint64_t)i * piece, piece, 1, 0);
+    assert_int_equal(planned_bytes(), 0);
+    report_scan();
+    rig_write(file, 0, piece, 1, 0);
+    assert_int_equal(planned_bytes(), count * piece);
     assert_int_equal(planned_bytes(), 0);
 }
 
@@ -467,8 +504,10 @@ int main(void)
         TEST(cleaning_is_due_by_dead_bytes_and_new_extents),
         TEST(shrinking_and_punching_work_in_steps_from_the_end),
         TEST(the_cleaner_takes_fuller_needles_as_space_runs_out),
+        TEST(pinned_needles_are_cleaned_when_a_rotation_has_made_room),
         TEST(a_pass_leaves_what_is_pinned_after_it_has_begun),
         TEST(a_fragmented_file_is_rewritten_when_it_is_quiet),
+        TEST(a_scanned_range_is_rewritten_while_its_file_is_written),
         TEST(a_full_store_accepts_only_what_frees_space_or_is_needed),
         TEST(a_snapshot_serves_reads_without_a_holder),
     };

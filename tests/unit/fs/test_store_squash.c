@@ -9,10 +9,12 @@ enum { ROOT = 0, USER = 1000, ANONYMOUS = 2000 };
 
 static uint64_t public, private_directory, private_file, users_file;
 static bool is_by_user;
+static Fs__Caller *caller;
 
 static Fs__Result *send_call(Fs__Call *call)
 {
     call->is_by_user = is_by_user;
+    call->caller = caller;
     return rig_call(call);
 }
 
@@ -38,6 +40,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
     (void)state;
+    caller = NULL;
     rig_check();
     rig_stop();
     return 0;
@@ -45,7 +48,7 @@ static int tear_down(void **state)
 
 static void use_key(Fs__Squash squash)
 {
-    Fs__Call *registration = FS_CALL(REGISTER_CLIENT, register_client, FS_MESSAGE(Register, register));
+    Fs__Call *registration = FS_CALL(REGISTER_CLIENT, register_client, FS_MESSAGE(Register, register, .enforces_acls = true));
 
     rig_use_no_key();
     rig.key = RIG_CALL(ADD_KEY, AddKey, add_key, .squash = squash, .uid = ANONYMOUS, .gid = ANONYMOUS)->keys[0]->id;
@@ -162,12 +165,35 @@ static void no_program_gets_the_rights_of_root(void **state)
     assert_int_equal(SET(new->id, .mask = FS_SET_MODE, .mode = 02755)->inodes[0]->mode, S_IFREG | 0755);
 }
 
+static void group_0_gives_no_rights(void **state)
+{
+    /* u::rw, u:3000:r, g::rw, m::rw, o:: */
+    static const char acl[] = "\2\0\0\0\1\0\6\0\xff\xff\xff\xff\2\0\4\0\xb8\x0b\0\0\4\0\6\0\xff\xff\xff\xff"
+                              "\x10\0\6\0\xff\xff\xff\xff\x20\0\0\0\xff\xff\xff\xff";
+    uint32_t groups[] = {ROOT};
+
+    (void)state;
+    SEND(SET_XATTR, SetXattr, set_xattr, .inode = private_file, .name = rig_text(FS_ACCESS_ACL_XATTR),
+         .value = fs_binary(bytes_of(acl, sizeof acl - 1)));
+    SET(users_file, .mask = FS_SET_MODE | FS_SET_GID, .mode = 0660, .gid = ROOT);
+    use_key(FS__SQUASH__SQUASH_ROOT);
+    assert_int_equal(open_file(private_file, R_OK), 0);
+    assert_int_equal(open_file(private_file, W_OK), EACCES);
+    caller = FS_MESSAGE(Caller, caller, .uid = USER, .n_groups = 1, .groups = groups, .may_have_other_groups = true);
+    assert_int_equal(write_file(users_file), 0);
+    caller->uid = USER + 1;
+    assert_int_equal(open_file(private_file, R_OK), EACCES);
+    assert_int_equal(open_file(users_file, R_OK), EACCES);
+    assert_int_equal(write_file(users_file), EACCES);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(root_is_the_anonymous_user, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_mount_may_act_as_any_user_but_root, set_up, tear_down),
         cmocka_unit_test_setup_teardown(no_claim_counts_if_all_are_squashed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(group_0_gives_no_rights, set_up, tear_down),
         cmocka_unit_test_setup_teardown(no_program_gets_the_rights_of_root, set_up, tear_down),
     };
 

@@ -334,6 +334,33 @@ static void the_mounts_of_a_shared_key_are_removed_in_batches(void **state)
     assert_int_equal(totals()->clients, 0);
 }
 
+static const Fs__Result *register_exclusively(const char *subvolume, uint64_t directory, uint64_t owner)
+{
+    Fs__Exclusion *exclusion = FS_MESSAGE(Exclusion, exclusion, .directory = directory, .owner = owner);
+    Fs__Register *r = FS_MESSAGE(Register, register, .top_directory = rig_text(subvolume), .exclusion = exclusion);
+
+    return rig_call(FS_CALL(REGISTER_CLIENT, register_client, r));
+}
+
+static void an_exclusive_mount_yields_only_when_it_is_silent(void **state)
+{
+    uint64_t first = register_exclusively("limited", 1, 1)->client;
+
+    (void)state;
+    assert_int_equal(register_exclusively("limited", 1, 1)->error, 0);
+    assert_int_equal(register_exclusively("limited", 1, 2)->error, EBUSY);
+    assert_int_equal(register_exclusively("limited", 2, 2)->error, 0);
+    assert_int_equal(register_exclusively("other", 1, 2)->error, 0);
+    for (uint32_t waited_ms = 0; waited_ms < FS_CLIENT_SILENT_MS; waited_ms += FS_CLIENTS_PERIOD_MS) {
+        rig.now_ms += FS_CLIENTS_PERIOD_MS;
+        rig_pass(FS_JOB_CLIENTS);
+    }
+    assert_int_equal(register_exclusively("limited", 1, 2)->error, 0);
+    rig.client = first;
+    assert_int_equal(rig_create(limited, "f", S_IFREG)->error, FS_CLIENT_EXPIRED);
+    assert_int_equal(register_exclusively("limited", 1, 1)->error, EBUSY);
+}
+
 static void the_sweep_empties_the_queue_of_deferred_writes(void **state)
 {
     Fs__Extent *extent = FS_MESSAGE(Extent, extent, .offset = 2 * FS_INLINE_BYTES, .length = 4, .data = rig_text("data"));
@@ -476,6 +503,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(one_subvolume_cannot_use_up_the_mounts_and_keys, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_mounts_of_a_shared_key_are_removed_in_batches, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_sweep_empties_the_queue_of_deferred_writes, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_exclusive_mount_yields_only_when_it_is_silent, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_listing_has_pages, set_up, tear_down),
         cmocka_unit_test_setup_teardown(random_calls_that_miss_blocks_keep_the_rows_consistent, set_up, tear_down),
     };

@@ -411,7 +411,7 @@ void object_cancel(struct object_op *op)
     fake_respond_object(&(struct fake_event){.owner = op, .rc = DFS_ECANCELLED});
 }
 
-void object_set_deadline(struct object_op *op, uint32_t ms)
+void object_set_timeout(struct object_op *op, uint32_t ms)
 {
     (void)op, (void)ms;
 }

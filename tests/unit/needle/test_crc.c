@@ -4,6 +4,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "needle/crc_streams.h"
+
 static uint32_t crc_by_bits(uint32_t crc, const uint8_t *p, size_t n)
 {
     crc = ~crc;
@@ -103,12 +105,32 @@ static void stays_inside_its_bytes(void **state)
     munmap(p, 3 * page);
 }
 
+static void streams_agree_with_single_runs(void **state)
+{
+    static char data[CRC_STREAMS * 1100 + 1];
+    uint64_t seed = 5;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof data; i++)
+        data[i] = (char)rnd(&seed);
+    for (size_t n = 0; n <= 1100; n++) {
+        const char *p = data + sizeof data - CRC_STREAMS * n;
+        uint32_t before[CRC_STREAMS], crcs[CRC_STREAMS];
+
+        for (size_t i = 0; i < CRC_STREAMS; i++)
+            crcs[i] = before[i] = (uint32_t)rnd(&seed);
+        crc32c_streams(crcs, p, n);
+        for (size_t i = 0; i < CRC_STREAMS; i++)
+            assert_int_equal(crcs[i], crc32c_portable(before[i], p + i * n, n));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(known_values),           cmocka_unit_test(implementations_agree),
         cmocka_unit_test(pieces_and_combination), cmocka_unit_test(masks_round_trip),
-        cmocka_unit_test(stays_inside_its_bytes),
+        cmocka_unit_test(stays_inside_its_bytes), cmocka_unit_test(streams_agree_with_single_runs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,6 +6,7 @@
 #include <poll.h>
 
 #include "needle/err.h"
+#include "net/auth/tokens.h"
 #include "net/http/http_client_internal.h"
 #include "net/sys/clock.h"
 #include "net/tls/context.h"
@@ -24,7 +25,7 @@ struct probe {
     struct http_call *call;
     char body[8192];
     size_t body_n;
-    uint64_t total, mismatches;
+    uint64_t total, mismatches, heard_ms;
     int rc, status, head_status;
     uint32_t heads, bodies, dones;
     char header[64];
@@ -34,6 +35,7 @@ struct probe {
     bool cancel_in_head, cancel_in_body, check_pattern, resume_inside;
     uint32_t chain; /* start so many more from on_done */
     const char *path;
+    char request_text[1024]; /* as it was sent */
 };
 
 static void start(struct probe *p, enum http_method method, const char *path);
@@ -97,6 +99,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     p->dones++;
     p->rc = rc;
     p->status = status;
+    p->heard_ms = http_call_heard_ms(call);
+    snprintf(p->request_text, sizeof p->request_text, "%.*s", (int)call->text_n, call->text);
     p->call = NULL;
     if (p->chain > 0) {
         p->chain--;
@@ -557,6 +561,76 @@ static void test_stall(void **state)
     assert_int_equal(p.rc, 0);
     assert_int_equal(p.total, 3000000);
     loop_timer_release(&p.resume);
+}
+
+/* A response may take longer than the silence that its call allows. */
+static void test_silence(void **state)
+{
+    (void)state;
+    static struct probe p;
+    static const char *const paths[] = {"/drips/25", "/hang"};
+    static const int rcs[] = {0, DFS_ETIMEOUT};
+    for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
+        int tries = 0;
+        do {
+            memset(&p, 0, sizeof p);
+            struct http_call_request r = request(&p, HTTP_GET, paths[i]);
+            r.deadline_ms = 0;
+            r.silence_ms = 600;
+            assert_int_equal(start_request(&p, &r), 0);
+            run();
+        } while (stood_still(&tries, p.rc, rcs[i]));
+        assert_int_equal(p.rc, rcs[i]);
+    }
+}
+
+/* The second call gets the connection, and the host acknowledges its request.  That is no progress for the third. */
+static void test_line_at_a_silent_server(void **state)
+{
+    (void)state;
+    static const uint32_t silences_ms[] = {300, 1000, 900};
+    struct probe p[ARRAY_LEN(silences_ms)] = {0};
+
+    http_client_free(client);
+    new_client(1, 10);
+    for (size_t i = 0; i < ARRAY_LEN(p); i++) {
+        struct http_call_request r = request(&p[i], HTTP_GET, "/hang");
+        r.silence_ms = silences_ms[i];
+        assert_int_equal(start_request(&p[i], &r), 0);
+    }
+    run();
+    assert_int_equal(p[2].rc, DFS_ETIMEOUT);
+    assert_int_equal(p[2].heard_ms, 0);
+}
+
+static void set_read_key(const char *key)
+{
+    struct token_settings none = {.key.text = "", .other_key.text = ""};
+    struct token_settings read = {.key.text = key, .other_key.text = "", .expires_s.number = 10};
+
+    assert_int_equal(tokens_configure(&(struct security_options){.write = none, .read = read}), 0);
+}
+
+/* A call can wait in line for longer than its token lasts. */
+static void test_token_after_the_line(void **state)
+{
+    (void)state;
+    struct probe ahead = {0};
+    struct probe p = {0};
+    char first_text[sizeof p.request_text];
+
+    http_client_free(client);
+    new_client(1, 10);
+    set_read_key("a key that is long enough for tokens");
+    start(&ahead, HTTP_GET, "/slow/1500");
+    start(&p, HTTP_GET, "/3,01637037d6");
+    snprintf(first_text, sizeof first_text, "%.*s", (int)p.call->text_n, p.call->text);
+    run();
+    set_read_key("");
+    assert_int_equal(p.status, 404);
+    assert_non_null(strstr(p.request_text, TOKEN_LINE_START));
+    assert_int_equal(strlen(p.request_text), strlen(first_text));
+    assert_string_not_equal(p.request_text, first_text);
 }
 
 /* A deadline that is set, and taken back, while the call runs. */
@@ -1037,12 +1111,36 @@ static void test_retries_share_a_handshake(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        T(test_keep_alive), T(test_post),          T(test_large),    T(test_fed_body),     T(test_forms),        T(test_cut),
-        T(test_protocol),   T(test_refused_requests), T(test_stale), T(test_idle_close),   T(test_early_answer),
-        T(test_idle_timeout), T(test_stall), T(test_other_deadline), T(test_small_reads), T(test_stale_unsent),
-        T(test_deadline),   T(test_connect),       T(test_cancel),   T(test_body_refused), T(test_pause),
-        T(test_giving_up_resets), T(test_retries_share_a_handshake),
-        T(test_crowd),      T(test_free_busy),     T(test_many_addresses), T(test_retry_after),
+        T(test_keep_alive),
+        T(test_post),
+        T(test_large),
+        T(test_fed_body),
+        T(test_forms),
+        T(test_cut),
+        T(test_protocol),
+        T(test_refused_requests),
+        T(test_stale),
+        T(test_idle_close),
+        T(test_early_answer),
+        T(test_idle_timeout),
+        T(test_stall),
+        T(test_silence),
+        T(test_line_at_a_silent_server),
+        T(test_token_after_the_line),
+        T(test_other_deadline),
+        T(test_small_reads),
+        T(test_stale_unsent),
+        T(test_deadline),
+        T(test_connect),
+        T(test_cancel),
+        T(test_body_refused),
+        T(test_pause),
+        T(test_giving_up_resets),
+        T(test_retries_share_a_handshake),
+        T(test_crowd),
+        T(test_free_busy),
+        T(test_many_addresses),
+        T(test_retry_after),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "needle/bytes.h"
-#include "net/sys/cluster_clock.h"
+#include "net/sys/clock_checkpoint.h"
 
 #define HOUR_S       3600
 #define DAY_S        86400
@@ -134,6 +134,42 @@ static void a_step_of_all_masters_postpones_expiry(void **state)
     vote(0, DAY_S, true);
     vote(0, 0, true);
     assert_times(0, 0);
+}
+
+static void restart_voter(int64_t downtime_s, int64_t ahead_s)
+{
+    struct clock_checkpoint c = cluster_clock_checkpoint();
+
+    mono_s += downtime_s;
+    error_s = ahead_s;
+    cluster_clock_resume(CLOCK_VOTER, &c);
+}
+
+static void the_wait_for_a_step_continues_after_a_restart(void **state)
+{
+    (void)state;
+    start(CLOCK_VOTER, 0, 0);
+    vote(0, 0, true);
+    error_s = 90 * DAY_S;
+    restart_voter(HOUR_S, 90 * DAY_S);
+    vote(90 * DAY_S, 90 * DAY_S, true);
+    assert_times(90 * DAY_S, 0);
+    mono_s += DAY_S - 1;
+    restart_voter(HOUR_S, 0); /* only this clock is corrected */
+    vote(90 * DAY_S, 90 * DAY_S, true);
+    assert_times(90 * DAY_S, 0);
+    mono_s++;
+    assert_times(90 * DAY_S, 90 * DAY_S);
+    assert_int_equal(cluster_clock_expiry_for_ns(WEEK_NS), true_ns(0));
+}
+
+static void a_voter_expires_nothing_by_a_time_that_its_clock_has_left(void **state)
+{
+    (void)state;
+    start(CLOCK_VOTER, 90 * DAY_S, 0);
+    vote(90 * DAY_S, 90 * DAY_S, true);
+    error_s = 0;
+    assert_times(90 * DAY_S, 0);
 }
 
 static void volume_servers_keep_the_time_of_a_master_that_jumps(void **state)
@@ -270,6 +306,8 @@ int main(void)
         cmocka_unit_test(a_jump_back_is_ignored_for_a_day),
         cmocka_unit_test(a_step_is_undone_by_a_correction),
         cmocka_unit_test(a_step_of_all_masters_postpones_expiry),
+        cmocka_unit_test(the_wait_for_a_step_continues_after_a_restart),
+        cmocka_unit_test(a_voter_expires_nothing_by_a_time_that_its_clock_has_left),
         cmocka_unit_test(volume_servers_keep_the_time_of_a_master_that_jumps),
         cmocka_unit_test(a_paused_follower_proves_with_its_system_clock),
         cmocka_unit_test(a_follower_of_old_masters_follows_its_clock),

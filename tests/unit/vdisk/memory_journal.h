@@ -8,8 +8,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/journal/defrag_budget.h"
 #include "gateway/journal/read_cache.h"
 #include "gateway/journal/root_ops.h"
+#include "gateway/journal/space.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -589,6 +591,12 @@ uint64_t journal_room_bytes(const struct journal *j)
     return journal_is_full(j) ? 0 : store.room_bytes != 0 ? store.room_bytes : UINT64_MAX;
 }
 
+bool journal_has_room_to_defragment(const struct journal *j, uint64_t live_bytes, bool is_inherited)
+{
+    (void)is_inherited;
+    return journal_room_bytes(j) > live_bytes;
+}
+
 uint64_t journal_tail_limit_bytes(const struct journal *j)
 {
     CHECK(j->state != CLOSED);
@@ -601,13 +609,21 @@ bool journal_tail_is_long(const struct journal *j)
     return false;
 }
 
-uint64_t journal_newest_pin(const struct journal *j)
+struct space_state journal_space_state(const struct journal *j)
 {
+    return (struct space_state){.room_bytes = journal_room_bytes(j)};
+}
+
+struct pin_watches journal_pin_watches(const struct journal *j)
+{
+    struct pin_watches watches = {0};
     uint64_t newest = 0;
 
     for (const struct pin *p = j->pins; p < j->pins + PINS_MAX; p++)
         newest = max_u64(newest, p->name[0] != '\0' ? p->checkpoint : 0);
-    return newest;
+    pin_watch_update(&watches.newest, newest, store.room_bytes);
+    watches.oldest = watches.newest;
+    return watches;
 }
 
 bool journal_can_append(const struct journal *j, uint32_t bytes)

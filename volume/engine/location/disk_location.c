@@ -6,6 +6,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "volume/engine/open_files.h"
 #include "volume/engine/store_internal.h"
 
 /* Space that must be freed before a full disk is written to again. */
@@ -75,9 +76,18 @@ void disk_location_found_full(struct disk_location *loc)
         atomic_store(&loc->full_below_bytes, space.free_bytes + FULL_SLACK_BYTES);
 }
 
-uint32_t disk_location_max_volumes(struct disk_location *loc)
+bool disk_location_counts_emptied(struct disk_location *loc)
+{
+    struct open_files files = open_files_of(loc->store);
+
+    return !loc->max_volumes_auto || atomic_load(&loc->emptied_count) > LOCATION_EMPTIED_MAX ||
+           files.volumes + LOCATION_SLOTS_MIN > files.volumes_max;
+}
+
+static uint32_t slots_by_option_or_space(struct disk_location *loc)
 {
     uint64_t limit = shared_size_limit(loc->shared), coded = atomic_load(&loc->coded_count), count, slots, some;
+    uint64_t emptied = min_u64(atomic_load(&loc->emptied_count), LOCATION_EMPTIED_MAX);
     struct disk_space space;
 
     if (!loc->max_volumes_auto)
@@ -85,7 +95,8 @@ uint32_t disk_location_max_volumes(struct disk_location *loc)
     disk_location_space(loc, &space);
     space.free_bytes += atomic_load(&loc->trash_bytes);
     count = atomic_load_explicit(&loc->volume_count, memory_order_relaxed);
-    count -= min_u64(count, coded);
+    emptied = min_u64(emptied, count);
+    count -= min_u64(count, coded + emptied);
     slots = count + (limit == 0 ? 0 : space.free_bytes / limit);
     some = min_u64(space.total_bytes / LOCATION_SMALL_SLOT_BYTES, LOCATION_SMALL_SLOTS_MAX);
     some = max_u64(some, space.free_bytes / LOCATION_SLOT_BYTES);
@@ -95,7 +106,18 @@ uint32_t disk_location_max_volumes(struct disk_location *loc)
         slots = some;
     if (slots < LOCATION_SLOTS_MIN)
         slots = LOCATION_SLOTS_MIN;
-    return (uint32_t)min_u64(slots + coded, UINT32_MAX);
+    return (uint32_t)min_u64(slots + coded + emptied, UINT32_MAX);
+}
+
+/* The directories share what the limit on open files still allows.  Rounding up lets any of them have the last volume. */
+uint32_t disk_location_max_volumes(struct disk_location *loc)
+{
+    struct open_files files = open_files_of(loc->store);
+    uint64_t left = files.volumes_max - min_u64(files.volumes_max, files.volumes);
+    uint64_t dirs = max_u64(loc->store->location_count, 1);
+    uint64_t share = (left + dirs - 1) / dirs;
+
+    return (uint32_t)min_u64(slots_by_option_or_space(loc), atomic_load(&loc->volume_count) + share);
 }
 
 uint32_t disk_location_free_slots(struct disk_location *loc)

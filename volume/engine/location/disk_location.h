@@ -33,8 +33,6 @@
 /* Background work slows down after a read that takes longer. */
 #define LOCATION_SLOW_READ_NS 20000000u
 
-#define LOCATION_LOCK_NAME "dfs.lock"
-#define LOCATION_UUID_NAME "vol_dir.uuid"
 #define LOCATION_CLUSTER_NAME "dfs.cluster"
 #define LOCATION_JOURNALS_NAME "dfs.collections"
 /* Blocks held back so that deletes and a small vacuum still go through on a full disk: 262,144 tombstones at most. */
@@ -51,6 +49,8 @@
 #define LOCATION_SLOT_BYTES (1ull << 30)
 #define LOCATION_SMALL_SLOT_BYTES (16u << 20)
 #define LOCATION_SMALL_SLOTS_MAX 64u
+/* There, up to this many volumes whose files are all deleted take no slot. */
+#define LOCATION_EMPTIED_MAX 1024u
 
 /* How much free space a write must leave: see the table in location_reserve.c. */
 enum reserve_level { RESERVE_BLOB, RESERVE_CODED, RESERVE_NONE, RESERVE_LARGE, RESERVE_COPY, RESERVE_SMALL, RESERVE_LEVELS };
@@ -92,6 +92,7 @@ struct disk_location {
     bool max_volumes_auto;
     atomic_uint volume_count;
     atomic_uint coded_count;        /* of those, as of the last maintenance; they take no slot */
+    atomic_uint emptied_count;      /* likewise, those of volume_is_emptied() */
     atomic_uint moves;              /* running moves from or to this directory: store_move.h */
     atomic_uint switches;           /* moves to it that can no longer be cancelled, and whose volume is not in the table yet */
     atomic_bool low_space, offline;
@@ -148,6 +149,8 @@ struct disk_location {
 /* Slots left for new volumes; 0 when low, offline or draining, or when its disk is not healthy. */
 uint32_t disk_location_free_slots(struct disk_location *loc);
 uint32_t disk_location_max_volumes(struct disk_location *loc);
+/* Whether one emptied volume fewer would be one free slot more. */
+bool disk_location_counts_emptied(struct disk_location *loc);
 /* Free and total bytes, at most LOCATION_SPACE_AGE_MS old; on a loop as old as they are (it never asks the file system). */
 void disk_location_space(struct disk_location *loc, struct disk_space *out);
 /* The same from the file system itself, and remembered.  Errors of disk_space().  Never on a loop. */

@@ -25,7 +25,7 @@
 #define COPY_FILE_NAME   "dfs.journal-dirs" /* in the data directories */
 #define SET_FILES_PREFIX "dfs.sets"
 
-#define RECORDS_MAX     4u
+#define RECORDS_MAX     JOURNAL_DIR_IDS_MAX
 #define CHECKED_BYTES   (UUID_BYTES + 1u + 20u)
 #define HEAD_BYTES      (CHECKED_BYTES + 1u + 8u + 1u)
 #define FILE_BYTES_MAX  ((size_t)RECORDS_MAX * (HEAD_BYTES + VOLUME_PATH_MAX))
@@ -34,22 +34,22 @@
 #define LOG_INTERVAL_MS 60000u
 #define DAMAGE_GAP      (UINT64_C(1) << 40) /* more than a directory counts in its life */
 
-struct dir_record {
+struct serial_record {
     char uuid[STORE_UUID_MAX];
     uint64_t serial;
     char path[VOLUME_PATH_MAX];
 };
 
-struct dir_records {
-    struct dir_record v[RECORDS_MAX];
+struct serial_records {
+    struct serial_record v[RECORDS_MAX];
     uint32_t count;
 };
 
 struct journal_serial {
     struct disk_location *loc;
-    struct dir_records records; /* the first is that of `loc`; they belong to the thread while it runs */
-    bool is_name_flushed;       /* of OWN_FILE_NAME; an earlier process may have been killed before it did that */
-    uint64_t rolled_back_ms;    /* when that was found; 0: it was not */
+    struct serial_records records; /* the first is that of `loc`; they belong to the thread while it runs */
+    bool is_name_flushed;          /* of OWN_FILE_NAME; an earlier process may have been killed before it did that */
+    uint64_t rolled_back_ms;       /* when that was found; 0: it was not */
     pthread_t thread;
     bool has_thread;
     atomic_bool is_touched;
@@ -69,24 +69,24 @@ struct record_file {
     int rc;
 };
 
-static void format_head(const struct dir_record *r, char out[HEAD_BYTES + 1])
+static void format_head(const struct serial_record *r, char out[HEAD_BYTES + 1])
 {
     snprintf(out, CHECKED_BYTES + 1, "%.36s %020" PRIu64, r->uuid, r->serial);
     snprintf(out + CHECKED_BYTES, HEAD_BYTES + 1 - CHECKED_BYTES, " %08" PRIx32 " ", crc32c(0, out, CHECKED_BYTES));
 }
 
-static void format_file(const struct dir_record *records, uint32_t count, struct record_file *out)
+static void format_file(const struct serial_record *records, uint32_t count, struct record_file *out)
 {
     char head[HEAD_BYTES + 1];
 
     out->bytes = 0;
-    for (const struct dir_record *r = records; r < records + count; r++) {
+    for (const struct serial_record *r = records; r < records + count; r++) {
         format_head(r, head);
         out->bytes += (size_t)snprintf(out->text + out->bytes, sizeof out->text - out->bytes, "%s%s\n", head, r->path);
     }
 }
 
-static bool parse_line(const char *line, struct dir_record *out)
+static bool parse_line(const char *line, struct serial_record *out)
 {
     char head[HEAD_BYTES + 1];
     size_t bytes = strlen(line);
@@ -101,18 +101,18 @@ static bool parse_line(const char *line, struct dir_record *out)
     return memcmp(head, line, HEAD_BYTES) == 0;
 }
 
-static struct dir_record *find_record(struct dir_records *all, const char *uuid)
+static struct serial_record *find_record(struct serial_records *all, const char *uuid)
 {
-    for (struct dir_record *r = all->v; r < all->v + all->count; r++)
+    for (struct serial_record *r = all->v; r < all->v + all->count; r++)
         if (strcmp(r->uuid, uuid) == 0)
             return r;
     return NULL;
 }
 
 /* Of two records of one directory, the one with the higher number counts. */
-static void merge_record(struct dir_records *all, const struct dir_record *r)
+static void merge_record(struct serial_records *all, const struct serial_record *r)
 {
-    struct dir_record *known = find_record(all, r->uuid);
+    struct serial_record *known = find_record(all, r->uuid);
 
     if (known == NULL && all->count < RECORDS_MAX)
         all->v[all->count++] = *r;
@@ -136,11 +136,11 @@ static void run_read(void *arg)
 }
 
 /* Merges the intact lines of the file into `all`.  DFS_ENOTFOUND: there is no such file. */
-static int read_records(struct disk_location *dir, const char *name, struct dir_records *all)
+static int read_records(struct disk_location *dir, const char *name, struct serial_records *all)
 {
     static const struct disk_job job = {.run = run_read, .arg_bytes = sizeof(struct record_file)};
     struct record_file f = {.dir = dir, .name = name};
-    struct dir_record r;
+    struct serial_record r;
     char *rest = NULL;
 
     if (!disk_location_run(dir, &job, &f))
@@ -153,7 +153,7 @@ static int read_records(struct disk_location *dir, const char *name, struct dir_
     return 0;
 }
 
-static void read_copies(struct store *s, struct dir_records *out)
+static void read_copies(struct store *s, struct serial_records *out)
 {
     out->count = 0;
     for (uint32_t i = 0; i < s->location_count; i++)
@@ -212,7 +212,7 @@ static bool write_file(struct disk_location *dir, struct record_file *f)
 static bool store_own(struct journal_serial *js, uint64_t serial)
 {
     struct record_file f = {.name = OWN_FILE_NAME, .flushes = true, .flushes_name = !js->is_name_flushed};
-    struct dir_record next = js->records.v[0];
+    struct serial_record next = js->records.v[0];
 
     next.serial = serial;
     format_file(&next, 1, &f);
@@ -335,11 +335,11 @@ void journal_serial_free(struct journal_serial *js)
  * no evidence of a rollback.  Its new number must also exceed the copies in data directories that are missing now. */
 static uint64_t read_own_serial(struct disk_location *loc, uint64_t expected)
 {
-    struct dir_records own = {.count = 0};
+    struct serial_records own = {.count = 0};
 
     if (read_records(loc, OWN_FILE_NAME, &own) == DFS_ENOTFOUND)
         return 0;
-    const struct dir_record *r = find_record(&own, loc->uuid);
+    const struct serial_record *r = find_record(&own, loc->uuid);
 
     return r != NULL ? r->serial : expected + DAMAGE_GAP;
 }
@@ -404,7 +404,7 @@ int journal_serial_open(struct disk_location *loc)
     if (!disk_type_is_journal(loc->disk_type) || loc->shared->options.look_only)
         return 0;
     struct journal_serial *js = calloc(1, sizeof *js);
-    struct dir_records copies;
+    struct serial_records copies;
 
     if (js == NULL)
         return DFS_ENOMEM;
@@ -414,7 +414,7 @@ int journal_serial_open(struct disk_location *loc)
     loc->serial = js;
     read_copies(loc->store, &copies);
 
-    const struct dir_record *copy = find_record(&copies, loc->uuid);
+    const struct serial_record *copy = find_record(&copies, loc->uuid);
     uint64_t expected = copy != NULL ? copy->serial : 0;
     uint64_t serial = read_own_serial(loc, expected);
 
@@ -428,7 +428,7 @@ int journal_serial_open(struct disk_location *loc)
             return rc;
         js->rolled_back_ms = clock_mono_ms();
     }
-    struct dir_record *own = &js->records.v[js->records.count++];
+    struct serial_record *own = &js->records.v[js->records.count++];
 
     memcpy(own->uuid, loc->uuid, sizeof own->uuid);
     memcpy(own->path, loc->dir, sizeof own->path);
@@ -445,11 +445,34 @@ uint64_t store_journal_dir_rolled_back_ms(struct store *s, uint32_t index)
     return js != NULL ? js->rolled_back_ms : 0;
 }
 
-void journal_serial_each_recorded(struct store *s, recorded_dir_fn *fn)
+static bool has_become_data_dir(const struct store *s, const struct serial_record *r)
 {
-    struct dir_records copies;
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        const struct disk_location *loc = s->locations[i];
+
+        if (!disk_type_is_journal(loc->disk_type) && (strcmp(loc->uuid, r->uuid) == 0 || strcmp(loc->dir, r->path) == 0))
+            return true;
+    }
+    return false;
+}
+
+uint32_t store_read_journal_dir_ids(struct store *s, char out[JOURNAL_DIR_IDS_MAX][STORE_UUID_MAX])
+{
+    struct serial_records copies;
+    uint32_t count = 0;
 
     read_copies(s, &copies);
-    for (const struct dir_record *r = copies.v; r < copies.v + copies.count; r++)
+    for (const struct serial_record *r = copies.v; r < copies.v + copies.count; r++)
+        if (!has_become_data_dir(s, r))
+            memcpy(out[count++], r->uuid, STORE_UUID_MAX);
+    return count;
+}
+
+void journal_serial_each_recorded(struct store *s, recorded_dir_fn *fn)
+{
+    struct serial_records copies;
+
+    read_copies(s, &copies);
+    for (const struct serial_record *r = copies.v; r < copies.v + copies.count; r++)
         fn(s, r->path, r->uuid);
 }

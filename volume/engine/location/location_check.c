@@ -1,6 +1,7 @@
 /* Checks every few seconds that a data directory still exists, has space, and holds the files that were opened. */
 #include <inttypes.h>
 
+#include "net/cluster/space_policy.h"
 #include "net/sys/log.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/location/disk_location.h"
@@ -80,6 +81,8 @@ static void check_space(struct disk_location *loc)
     if (disk_space(loc->dir, &space) != 0)
         return;
     uint64_t wanted = low_below_bytes(loc, space.total_bytes) + coming_bytes;
+    if (atomic_load(&loc->shared->preallocates)) /* whole volumes of unused blocks must not cost the gateways their trash */
+        wanted += space_target_bytes((struct space_state){.capacity_bytes = space.total_bytes});
     uint64_t freed_bytes = space.free_bytes < wanted ? trim_volumes(loc, wanted - space.free_bytes) : 0;
     if (freed_bytes > 0)
         trimmed_to = space.free_bytes + freed_bytes; /* XFS may preallocate again at once */

@@ -27,6 +27,10 @@ int store_check_journal_mount(struct store *s, const char *path, char why[DIR_WH
 /* If the slot has a journal directory, records its mount point for the next start.  A failure is logged.  Blocks. */
 void store_save_journal_mount(struct store *s, uint32_t index);
 
+#define JOURNAL_DIR_IDS_MAX 4u
+/* Reads the ids of the journal directories that this server has used last, and returns their number.  Blocks. */
+uint32_t store_read_journal_dir_ids(struct store *s, char out[JOURNAL_DIR_IDS_MAX][STORE_UUID_MAX]);
+
 /* Looks for an earlier journal directory of this server that still has volumes, and that the options do not name.  Call it once,
  * before the server starts.  Blocks. */
 void store_find_unused_journal_dir(struct store *s);

@@ -12,6 +12,7 @@
 #include "net/sys/mounts.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/journal_serial.h"
+#include "volume/engine/location/location_preview.h"
 #include "volume/engine/needle_io.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
@@ -32,9 +33,8 @@ int dir_fail(char why[DIR_WHY_MAX], int rc, const char *fmt, ...)
     return rc;
 }
 
-static int resolve_dir(struct disk_location *loc, const char *dir, char why[DIR_WHY_MAX])
+static int create_dir(const char *dir, char why[DIR_WHY_MAX])
 {
-    char resolved[PATH_MAX];
     struct stat st;
     bool missing = disk_stat(dir, &st) == DFS_ENOTFOUND;
     int rc = disk_mkdir(dir);
@@ -43,6 +43,13 @@ static int resolve_dir(struct disk_location *loc, const char *dir, char why[DIR_
         log_info("data directory '%s' did not exist and was created", dir);
     if (rc != 0)
         return dir_fail(why, rc, "cannot create data directory '%s': %s", dir, strerror(errno));
+    return 0;
+}
+
+static int resolve_dir(struct disk_location *loc, const char *dir, char why[DIR_WHY_MAX])
+{
+    char resolved[PATH_MAX];
+
     if (realpath(dir, resolved) == NULL || strlen(resolved) + COLLECTION_NAME_MAX + VOLUME_SUFFIX_MAX >= VOLUME_PATH_MAX ||
         strlen(dir) >= sizeof loc->dir_as_given)
         return dir_fail(why, DFS_EINVAL, "cannot use data directory '%s': %s", dir,
@@ -250,7 +257,9 @@ int disk_location_open(struct store *store, const struct dir_spec *spec, struct 
 
     if (loc == NULL)
         return dir_fail(why, DFS_ENOMEM, "cannot open data directory '%s': out of memory", spec->path);
-    rc = resolve_dir(loc, spec->path, why);
+    rc = create_dir(spec->path, why);
+    if (rc == 0)
+        rc = resolve_dir(loc, spec->path, why);
     if (rc == 0)
         rc = learn_identity(loc, why);
     if (rc == 0)
@@ -262,6 +271,64 @@ int disk_location_open(struct store *store, const struct dir_spec *spec, struct 
     read_or_make_uuid(loc);
     location_cluster_read(loc);
     loc->is_in_memory = disk_type_is_journal(loc->disk_type) && mount_is_in_memory(loc->dir);
+    *out = loc;
+    return 0;
+}
+
+static bool can_be_written(const struct disk_location *loc, const char *lock_path)
+{
+    struct stat st;
+    int fd = -1;
+
+    if (disk_stat(loc->dir, &st) != 0 || !disk_mode_writable(&st) || !path_is_writable(loc->dir))
+        return false;
+    int rc = disk_open(lock_path, O_RDWR, &fd);
+
+    disk_close(&fd);
+    return rc == 0 || rc == DFS_ENOTFOUND;
+}
+
+static bool has_room_for_uuid(const struct disk_location *loc)
+{
+    struct disk_space space;
+
+    return disk_space(loc->dir, &space) == 0 && space.free_bytes > 0;
+}
+
+static int preview_files(struct disk_location *loc, char why[DIR_WHY_MAX])
+{
+    char lock_path[VOLUME_PATH_MAX];
+
+    (void)disk_location_path(loc, LOCATION_LOCK_NAME, lock_path); /* resolve_dir() has left room for it */
+    if (disk_lock_existing(lock_path, &loc->lock_fd) == DFS_EBUSY)
+        return dir_fail(why, DFS_EBUSY, "data directory '%s' is in use by another process", loc->dir_as_given);
+    loc->read_only = !can_be_written(loc, lock_path);
+    int rc = store_dir_read_uuid(loc->dir, loc->uuid);
+
+    if (rc != 0) {
+        uuid_new(loc->uuid);
+        loc->read_only |= (rc != DFS_ENOTFOUND && rc != DFS_ECORRUPT) || !has_room_for_uuid(loc);
+    }
+    location_cluster_read(loc);
+    return 0;
+}
+
+int disk_location_preview(struct store *store, const struct dir_spec *spec, struct disk_location **out, char why[DIR_WHY_MAX])
+{
+    struct disk_location *loc = location_new(store, spec);
+
+    if (loc == NULL)
+        return dir_fail(why, DFS_ENOMEM, "cannot open data directory '%s': out of memory", spec->path);
+    int rc = resolve_dir(loc, spec->path, why);
+
+    if (rc == 0)
+        rc = learn_identity(loc, why);
+    if (rc == 0)
+        rc = preview_files(loc, why);
+    if (rc != 0) {
+        disk_location_free(loc);
+        return rc;
+    }
     *out = loc;
     return 0;
 }

@@ -15,6 +15,7 @@
 #include "net/sys/thread.h"
 #include "volume/engine/location/journal_serial.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/location/location_preview.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
@@ -78,16 +79,22 @@ static int check_not_cloned(const struct disk_location *loc, const struct disk_l
                     ": one is a copy of the other", other->dir_as_given, loc->dir_as_given);
 }
 
-static int check_identity(const struct disk_location *loc, const char *cluster_id, char why[DIR_WHY_MAX])
+static bool has_durable_uuid(const struct disk_location *loc)
+{
+    char stored[STORE_UUID_MAX];
+
+    return store_dir_read_uuid(loc->dir, stored) == 0 && disk_sync_folder(loc->dir) == 0;
+}
+
+static int check_identity(const struct disk_location *loc, const char *cluster_id, bool is_preview, char why[DIR_WHY_MAX])
 {
     const char *own = loc->cluster.id;
-    char stored[STORE_UUID_MAX];
     int rc = 0;
 
     if (own[0] != '\0' && strcmp(own, cluster_id) != 0 && !uuid_succeeds(cluster_id, own))
         return dir_fail(why, DFS_EDENIED, "data directory '%s' belongs to cluster %s, and this server to %s%s",
                         loc->dir_as_given, own, cluster_id[0] != '\0' ? "cluster " : "no cluster yet", cluster_id);
-    if (loc->read_only || store_dir_read_uuid(loc->dir, stored) != 0 || disk_sync_folder(loc->dir) != 0)
+    if (loc->read_only || (!is_preview && !has_durable_uuid(loc)))
         return dir_fail(why, DFS_EREADONLY, "data directory '%s' cannot be written: check its owner, its mount options and "
                         "its free space", loc->dir_as_given);
     for (uint32_t i = 0; rc == 0 && i < loc->store->location_count; i++)
@@ -115,7 +122,7 @@ static int check_path(const char *path, struct disk_location *const *earlier, ui
 
 /* ---- adding ---- */
 
-int store_dirs_open(struct store *s, const struct dir_spec *specs, uint32_t count, const char *cluster_id,
+static int open_all(struct store *s, const struct dir_spec *specs, uint32_t count, const char *cluster_id, bool is_preview,
                     struct disk_location **out, char why[DIR_WHY_MAX])
 {
     struct found_volumes found = {.store = s};
@@ -126,11 +133,13 @@ int store_dirs_open(struct store *s, const struct dir_spec *specs, uint32_t coun
         struct disk_location *loc = NULL;
 
         rc = check_path(specs[opened].path, out, opened, why);
-        if (rc == 0)
+        if (rc == 0 && is_preview)
+            rc = disk_location_preview(s, &specs[opened], &loc, why);
+        else if (rc == 0)
             rc = disk_location_open(s, &specs[opened], &loc, why);
         if (rc != 0)
             break;
-        rc = check_identity(loc, cluster_id, why);
+        rc = check_identity(loc, cluster_id, is_preview, why);
         for (uint32_t i = 0; rc == 0 && i < opened; i++)
             rc = check_not_cloned(loc, out[i], why);
         if (rc == 0)
@@ -141,6 +150,25 @@ int store_dirs_open(struct store *s, const struct dir_spec *specs, uint32_t coun
     while (rc != 0 && opened > 0)
         store_dir_discard(out[--opened]);
     return rc;
+}
+
+int store_dirs_check(struct store *s, const struct dir_spec *specs, uint32_t count, const char *cluster_id, char why[DIR_WHY_MAX])
+{
+    struct disk_location *previews[STORE_LOCATIONS_MAX];
+    int rc = open_all(s, specs, count, cluster_id, true, previews, why);
+
+    for (uint32_t i = 0; rc == 0 && i < count; i++)
+        store_dir_discard(previews[i]);
+    return rc;
+}
+
+/* The check comes first, so that a directory that is rejected is left as it was. */
+int store_dirs_open(struct store *s, const struct dir_spec *specs, uint32_t count, const char *cluster_id,
+                    struct disk_location **out, char why[DIR_WHY_MAX])
+{
+    int rc = store_dirs_check(s, specs, count, cluster_id, why);
+
+    return rc != 0 ? rc : open_all(s, specs, count, cluster_id, false, out, why);
 }
 
 void store_dir_discard(struct disk_location *loc)

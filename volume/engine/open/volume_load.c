@@ -535,6 +535,7 @@ int volume_load(struct volume *v)
 
     CHECK(loop_current() == NULL);
     rc = load_from(v, LOAD_MAP_KEPT, false, why);
+    atomic_store(&v->lacks_descriptors, rc == DFS_ENOFILES);
     if (rc != 0)
         volume_set_no_write(v, VOLUME_BROKEN, "%s", why);
     return rc;

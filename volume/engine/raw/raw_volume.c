@@ -60,12 +60,30 @@ int raw_open(struct store *s, uint32_t volume_id, struct raw_volume **out)
     return rc;
 }
 
+/* Some copies never say that they have ended.  They are forgotten when the pause, PUNCH_PAUSE_AFTER_RAW_MS, has run out. */
+static void pause_punching(struct volume *v, const struct raw_volume *r)
+{
+    uint64_t now_ms = clock_mono_ms() | 1;
+
+    pthread_mutex_lock(&v->lock);
+    if (r->begins_copy && now_ms >= atomic_load(&v->raw_read_ms) + PUNCH_PAUSE_AFTER_RAW_MS)
+        v->raw_copies = 0;
+    bool is_last = r->ends_copy && v->raw_copies == 1;
+
+    if (r->begins_copy)
+        v->raw_copies++;
+    else if (r->ends_copy && v->raw_copies > 0)
+        v->raw_copies--;
+    atomic_store(&v->raw_read_ms, is_last ? 0 : now_ms);
+    pthread_mutex_unlock(&v->lock);
+}
+
 void raw_close(struct raw_volume *r)
 {
     if (r == NULL)
         return;
     if (!r->tolerates_holes)
-        atomic_store(&reader_of(r)->view.volume->raw_read_ms, clock_mono_ms() | 1); /* see PUNCH_PAUSE_AFTER_RAW_MS */
+        pause_punching(reader_of(r)->view.volume, r);
     expanded_dat_close(reader_of(r)->expanded);
     replica_view_close(&reader_of(r)->view);
     free(reader_of(r)->buf);

@@ -1,7 +1,9 @@
-/* Computes and compares the checksums of blocks, and caches them in a hash table with a list in the order of use. */
+/* Computes and compares the checksums of blocks, and caches them in a hash table that approximates
+ * the order of use by second chances.  So a lookup changes no list, and takes no lock that all readers share. */
 #include "volume/engine/read/block_sums.h"
 
 #include <pthread.h>
+#include <stdalign.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 
@@ -10,12 +12,18 @@
 #include "needle/crc.h"
 
 #define BUCKET_BITS     15u
+#define STRIPES         64u
+#define LINE_BYTES      64
+/* How many used entries one insertion passes over at most. */
+#define CHANCES_MAX     64u
 /* 2^64 divided by the golden ratio. */
 #define HASH_MULTIPLIER 0x9e3779b97f4a7c15u
 
 struct block_sums {
     atomic_uint refs;
     uint64_t data_bytes;
+
+    atomic_bool is_used; /* since eviction last passed over it */
 
     /* protected by the cache's lock */
     struct file_sums *file; /* NULL until it is cached */
@@ -29,11 +37,15 @@ struct block_sums {
 LIST_HEAD(bucket, block_sums);
 
 static struct {
-    pthread_mutex_t lock;           /* no other lock is taken under it */
-    TAILQ_HEAD(, block_sums) order; /* the least recently used come first */
+    pthread_mutex_t lock;           /* only the lock of a stripe is taken under it */
+    TAILQ_HEAD(, block_sums) order; /* eviction begins with the first */
     uint64_t memory_bytes;
 } cache = {.lock = PTHREAD_MUTEX_INITIALIZER, .order = TAILQ_HEAD_INITIALIZER(cache.order)};
 static struct bucket buckets[1u << BUCKET_BITS];
+/* A bucket changes under both the cache's lock and that of its stripe, so either one allows a lookup. */
+static struct {
+    alignas(LINE_BYTES) pthread_mutex_t lock;
+} stripes[STRIPES] = {[0 ... STRIPES - 1].lock = PTHREAD_MUTEX_INITIALIZER};
 
 /* ---- computing ---- */
 
@@ -134,6 +146,11 @@ static struct bucket *bucket_of(const struct file_sums *f, uint64_t pos)
     return &buckets[hash >> (64 - BUCKET_BITS)];
 }
 
+static pthread_mutex_t *stripe_of(const struct file_sums *f, uint64_t pos)
+{
+    return &stripes[(size_t)(bucket_of(f, pos) - buckets) % STRIPES].lock;
+}
+
 static struct block_sums *find_locked(const struct file_sums *f, uint64_t pos)
 {
     struct block_sums *s = LIST_FIRST(bucket_of(f, pos));
@@ -147,12 +164,31 @@ static void drop_locked(struct block_sums *s)
 {
     if (s == NULL)
         return;
+    pthread_mutex_lock(stripe_of(s->file, s->pos));
     LIST_REMOVE(s, in_bucket);
+    pthread_mutex_unlock(stripe_of(s->file, s->pos));
     LIST_REMOVE(s, in_file);
     TAILQ_REMOVE(&cache.order, s, in_order);
     s->file->memory_bytes -= memory_for(s->data_bytes);
     cache.memory_bytes -= memory_for(s->data_bytes);
     block_sums_unref(s);
+}
+
+static void make_room_locked(size_t bytes, uint64_t limit_bytes)
+{
+    unsigned chances = 0;
+
+    while (!TAILQ_EMPTY(&cache.order) && cache.memory_bytes + bytes > limit_bytes) {
+        struct block_sums *s = TAILQ_FIRST(&cache.order);
+
+        if (chances < CHANCES_MAX && atomic_exchange_explicit(&s->is_used, false, memory_order_relaxed)) {
+            TAILQ_REMOVE(&cache.order, s, in_order);
+            TAILQ_INSERT_TAIL(&cache.order, s, in_order);
+            chances++;
+        } else {
+            drop_locked(s);
+        }
+    }
 }
 
 void file_sums_put(struct file_sums *f, uint64_t pos, struct block_sums *s, uint64_t limit_bytes)
@@ -162,12 +198,13 @@ void file_sums_put(struct file_sums *f, uint64_t pos, struct block_sums *s, uint
     pthread_mutex_lock(&cache.lock);
     CHECK(s->file == NULL);
     drop_locked(find_locked(f, pos));
-    while (!TAILQ_EMPTY(&cache.order) && cache.memory_bytes + bytes > limit_bytes)
-        drop_locked(TAILQ_FIRST(&cache.order));
+    make_room_locked(bytes, limit_bytes);
     block_sums_ref(s);
     s->file = f;
     s->pos = pos;
+    pthread_mutex_lock(stripe_of(f, pos));
     LIST_INSERT_HEAD(bucket_of(f, pos), s, in_bucket);
+    pthread_mutex_unlock(stripe_of(f, pos));
     LIST_INSERT_HEAD(&f->list, s, in_file);
     TAILQ_INSERT_TAIL(&cache.order, s, in_order);
     f->memory_bytes += bytes;
@@ -177,15 +214,14 @@ void file_sums_put(struct file_sums *f, uint64_t pos, struct block_sums *s, uint
 
 struct block_sums *file_sums_get(const struct file_sums *f, uint64_t pos)
 {
-    pthread_mutex_lock(&cache.lock);
+    pthread_mutex_lock(stripe_of(f, pos));
     struct block_sums *s = find_locked(f, pos);
 
     if (s != NULL) {
-        TAILQ_REMOVE(&cache.order, s, in_order);
-        TAILQ_INSERT_TAIL(&cache.order, s, in_order);
+        atomic_store_explicit(&s->is_used, true, memory_order_relaxed);
         block_sums_ref(s);
     }
-    pthread_mutex_unlock(&cache.lock);
+    pthread_mutex_unlock(stripe_of(f, pos));
     return s;
 }
 

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/sys/memory.h"
 #include "volume/engine/coded/stub_table.h"
+#include "volume/engine/read/salvage.h"
 
 /* A flag next to the count in volume->read_errors: the last error came from a cached read. */
 #define ERROR_OF_MEMORY 0x80000000u
@@ -82,18 +82,14 @@ void volume_gen_prefetch(const struct volume_gen *g, uint64_t pos, uint64_t n)
         disk_prefetch(g->fd, pos, n);
 }
 
+static int read_gen(const void *g, void *buf, size_t n, uint64_t pos)
+{
+    return volume_gen_read(g, buf, n, pos);
+}
+
 int volume_gen_salvage(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)
 {
-    for (size_t at = 0, part; at < n; at += part) {
-        part = (size_t)min_u64(n - at, memory_page_bytes() - (pos + at) % memory_page_bytes());
-        int rc = volume_gen_read(g, (char *)buf + at, part, pos + at);
-
-        if (rc == DFS_EIO)
-            memset((char *)buf + at, 1, part);
-        else if (rc != 0)
-            return rc;
-    }
-    return 0;
+    return salvage_pages(read_gen, g, buf, n, pos, 1);
 }
 
 int volume_gen_read_cached(const struct volume_gen *g, void *buf, size_t n, uint64_t pos)

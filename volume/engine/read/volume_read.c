@@ -21,6 +21,7 @@
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_space.h"
 #include "volume/engine/trash/segment.h"
 
 /* A HEAD reads records up to this whole: that is as cheap as two calls, and tells the CRC for the ETag whatever form is stored. */
@@ -40,6 +41,8 @@ int needle_read_corrupt(const struct needle_read *r, const struct volume_gen *g,
     uint64_t suppressed;
 
     file_sums_forget(&g->sums, r->pos);
+    if (r->value.deleted && collection_may_have_holes(volume_role(v)))
+        return DFS_ECORRUPT; /* it may have been punched before the holes were counted, which is no damage */
     volume_suspect(v, r->fid.key);
     atomic_fetch_add_explicit(&v->corrupt_count, 1, memory_order_relaxed);
     if (log_every(&gate, LOG_INTERVAL_MS, &suppressed))
@@ -383,12 +386,23 @@ static int start(struct needle_read *r)
     return rc == 0 && !r->in_memory && !r->coded ? needle_read_large_ready(r) : rc;
 }
 
+static bool is_being_punched(struct volume *v)
+{
+    const struct volume_gen *g = volume_gen_peek(v);
+
+    return g != NULL && (atomic_load(&g->punch.has_run) || atomic_load(&g->punch.punched_bytes) != 0);
+}
+
 /* Journals have no undo, and the data of a deleted record may be gone. */
 static void apply_role(struct needle_read *r)
 {
     enum collection_role role = volume_role(r->volume);
 
     CHECK(r->range.bytes <= NEEDLE_READ_RANGE_MAX);
+    if (collection_may_have_holes(role))
+        r->section = read_section_enter(&r->volume->read_sections);
+    if (r->read_deleted && collection_holds_content(role) && is_being_punched(r->volume))
+        r->read_deleted = r->meta_only;
     if (!collection_holds_journals(role)) {
         if (role != COLLECTION_FS) /* its readers check a CRC in each block, as those of journals do */
             r->range.bytes = 0;
@@ -397,8 +411,6 @@ static void apply_role(struct needle_read *r)
     r->read_deleted &= r->meta_only;
     r->read_trash = false;
     r->whole_bytes = (uint32_t)max_u64(r->whole_bytes, JOURNAL_WHOLE_MAX);
-    if (role == COLLECTION_JOURNAL_DATA)
-        r->section = read_section_enter(&r->volume->read_sections);
 }
 
 int needle_read_start(struct needle_read *r)
@@ -424,6 +436,8 @@ static bool locate_large(struct needle_read *r)
     if (r->volume == NULL || !collection_holds_content(volume_role(r->volume)))
         return false;
     r->gen = volume_gen_ref(r->volume);
+    if (r->gen != NULL)
+        r->section = read_section_enter(&r->volume->read_sections);
     return refusal(r->volume, r->gen) == 0 && !needle_map_may_block(r->gen->map) && locate(r, r->gen) == 0 &&
            needle_read_is_large(r->record_bytes);
 }

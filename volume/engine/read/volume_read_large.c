@@ -1,9 +1,9 @@
 /* Large records, which are read in pieces: what their ends say, their verification, and the pieces.
  *
- * Every piece is copied from the file and compared with the record's block sums (block_sums.h), just before it is sent.  So
- * it does not matter where its pages have been.  A record without sums is first read through by the reader pool and compared with
- * its CRC, which yields them.  So is one that is wanted whole and is not in the page cache, because damage on the disk is then
- * found before the status of the response is chosen.
+ * Every piece is compared with the record's block sums (block_sums.h) just before it is sent, either as a copy or in the page cache
+ * (hot_windows.h).  So it does not matter where its pages have been.  A record without sums is first read through by the reader
+ * pool and compared with its CRC, which yields them.  So is one that is wanted whole and is not in the page cache, because damage
+ * on the disk is then found before the status of the response is chosen.
  *
  * Reads that come while their record is being checked follow that check and take its result.  Else a hundred clients of one large
  * file would have it read a hundred times. */
@@ -14,11 +14,13 @@
 
 #include "needle/check.h"
 #include "needle/crc.h"
+#include "needle/crc_streams.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/cached_read.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/read/hot_windows.h"
 #include "volume/engine/read/volume_read.h"
 
 /* A piece stays in the CPU's cache between its copy, its CRC and its send. */
@@ -305,28 +307,76 @@ static uint64_t block_start(uint64_t off)
     return off - off % SUM_BLOCK_BYTES;
 }
 
-/* Reads the whole blocks around the start of the wanted range, as many as the buffer holds, and verifies them. */
+/* The whole blocks around the start of a wanted range. */
+struct blocks {
+    const struct block_sums *sums;
+    uint64_t first, end; /* in the data */
+};
+
+static struct blocks blocks_for(const struct needle_read *r, const struct local_piece *p, uint64_t bytes_max)
+{
+    uint64_t first = block_start(p->offset);
+    uint64_t end = min_u64(block_start((uint64_t)p->offset + p->wanted_bytes + SUM_BLOCK_BYTES - 1), r->needle.data_bytes);
+
+    return (struct blocks){.sums = r->large->sums, .first = first, .end = min_u64(end, first + block_start(bytes_max))};
+}
+
+static void set_verified(struct local_piece *p, const struct blocks *b, const char *data)
+{
+    p->data = bytes_of(data, (size_t)min_u64(b->end - p->offset, p->wanted_bytes));
+    p->crc = block_sums_crc_before(b->sums, b->end);
+}
+
+/* Reads as many blocks as the buffer holds, and verifies them. */
 static int read_piece(const struct needle_read *r, struct local_piece *p, bool cached)
 {
-    const struct needle_large *l = r->large;
-
     CHECK(p->buffer_bytes >= SUM_BLOCK_BYTES + COPY_ALIGNMENT);
-    uint64_t wanted_end = (uint64_t)p->offset + p->wanted_bytes;
-    uint64_t first = block_start(p->offset);
-    uint64_t end = min_u64(block_start(wanted_end + SUM_BLOCK_BYTES - 1), r->needle.data_bytes);
-
-    end = min_u64(end, first + block_start(p->buffer_bytes - COPY_ALIGNMENT));
-    uint64_t pos = l->data_pos + first;
+    struct blocks b = blocks_for(r, p, p->buffer_bytes - COPY_ALIGNMENT);
+    uint64_t pos = r->large->data_pos + b.first;
+    size_t bytes = (size_t)(b.end - b.first);
     char *copy = p->buffer + (pos - (uintptr_t)p->buffer) % COPY_ALIGNMENT;
-    int rc = volume_gen_read_either(r->gen, copy, (size_t)(end - first), pos, cached);
+    int rc = volume_gen_read_either(r->gen, copy, bytes, pos, cached);
 
     if (rc != 0)
         return needle_read_failed(r, r->gen, rc);
-    if (!block_sums_match(l->sums, first, bytes_of(copy, (size_t)(end - first))))
+    if (!block_sums_match(b.sums, b.first, bytes_of(copy, bytes)))
         return needle_read_corrupt(r, r->gen, "checksum of a piece");
-    p->data = bytes_of(copy + (p->offset - first), (size_t)(min_u64(end, wanted_end) - p->offset));
-    p->crc = block_sums_crc_before(l->sums, end);
+    set_verified(p, &b, copy + (p->offset - b.first));
     return 0;
+}
+
+/* The sums give the CRC before each block, so runs of blocks can be verified side by side. */
+static bool blocks_match(struct bytes mapped, const void *arg)
+{
+    const struct blocks *b = arg;
+    size_t run_bytes = (size_t)block_start(mapped.n / CRC_STREAMS);
+    size_t done = CRC_STREAMS * run_bytes;
+    uint32_t crcs[CRC_STREAMS];
+
+    for (size_t i = 0; i < CRC_STREAMS; i++)
+        crcs[i] = block_sums_crc_before(b->sums, b->first + i * run_bytes);
+    crc32c_streams(crcs, mapped.p, run_bytes);
+    for (size_t i = 0; i < CRC_STREAMS; i++)
+        if (crcs[i] != block_sums_crc_before(b->sums, b->first + (i + 1) * run_bytes))
+            return false;
+    return block_sums_match(b->sums, b->first + done, bytes_of(mapped.p + done, mapped.n - done));
+}
+
+/* Verifies a cached piece that will be sent from the file.  If that fails in place, the copy tells why. */
+static int verify_file_piece(const struct needle_read *r, struct local_piece *p)
+{
+    struct blocks b = blocks_for(r, p, HOT_RANGE_BYTES_MAX);
+    uint64_t pos = r->large->data_pos + b.first;
+
+    if (hot_windows_inspect(r->gen, pos, (uint32_t)(b.end - b.first), blocks_match, &b)) {
+        set_verified(p, &b, NULL);
+        return 0;
+    }
+    int rc = read_piece(r, p, true);
+
+    if (rc == 0)
+        hot_windows_count_copy(r->gen, pos, (uint32_t)p->data.n);
+    return rc;
 }
 
 void needle_read_fetch_piece(struct needle_read *r)
@@ -419,7 +469,7 @@ static uint64_t prepare_file_piece(struct needle_read *r, uint64_t off, uint64_t
         return disk_resident(r->gen->residency, r->large->data_pos + off, bytes) ? bytes : 0;
     }
     struct local_piece piece = scratch_piece(r, off, want);
-    int rc = read_piece(r, &piece, true);
+    int rc = verify_file_piece(r, &piece);
 
     if (rc != DFS_EAGAIN)
         r->rc = rc;
@@ -473,7 +523,7 @@ struct local_needle cached_read_needle(const struct needle_read *r)
 int cached_read_piece(const struct needle_read *r, struct local_piece *p)
 {
     CHECK(p->wanted_bytes > 0 && (uint64_t)p->offset + p->wanted_bytes <= r->needle.data_bytes);
-    return read_piece(r, p, true);
+    return p->is_sent_from_file ? verify_file_piece(r, p) : read_piece(r, p, true);
 }
 
 void needle_read_unsent(struct needle_read *r, int err)

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/scrub/scrub_run.h"
+#include "volume/engine/store_space.h"
 
 #define DAY_NS (86400 * 1000000000ull)
 /* The year 2010, before any record had a time. */
@@ -29,7 +30,7 @@ bool scrub_data_may_be_gone(const struct scrub_run *r, const struct idx_row *row
 {
     struct needle_value now;
 
-    if (volume_role(r->volume) != COLLECTION_JOURNAL_DATA || idx_row_deletes(row))
+    if (!collection_may_have_holes(volume_role(r->volume)) || idx_row_deletes(row))
         return false;
     epoch_online(r->epoch);
     int rc = volume_gen_find(r->gen, row->key, &now);

@@ -9,6 +9,7 @@
 #include "needle/needle_scan.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/scrub/scrub_run.h"
 #include "volume/engine/volume_vif.h"
@@ -61,15 +62,13 @@ static void drop_damaged_pages(const struct scrub_run *r, const struct idx_row *
         return;
     void *record = n <= COMPARED_BYTES_MAX ? malloc(n) : NULL;
 
-    if (record != NULL && volume_gen_read(g, record, n, pos) == 0) {
-        struct needle_scan_item item;
-
-        needle_scan_step(g->version, bytes_of(record, n), 0, n, &item);
-        is_intact = item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header);
-    }
+    if (record != NULL && volume_gen_read(g, record, n, pos) == 0)
+        is_intact = needle_scan_verifies(g->version, bytes_of(record, n), row);
     free(record);
-    if (!is_intact)
-        disk_drop_cache(g->fd, pos - pos % FOLIO_BYTES_MAX, n + 2 * FOLIO_BYTES_MAX);
+    if (is_intact)
+        return;
+    hot_windows_release(g);
+    disk_drop_cache(g->fd, pos - pos % FOLIO_BYTES_MAX, n + 2 * FOLIO_BYTES_MAX);
 }
 
 static int read_entry(struct scrub_run *r, const struct idx_row *row, struct suspect *d)

@@ -67,6 +67,17 @@ static int try_replicas(struct backup *b, struct replica_copy *m, char asked[ADD
     return rc;
 }
 
+/* The leader removes empty and expired volumes at any time.  The next run finds such a volume unlisted.
+ * Without replica sets, only findings that are newer than its disappearance distinguish it from a lost one. */
+static bool was_deleted_during_run(struct backup *b, const struct backup_volume *listed)
+{
+    if (b->has_journals && b->hooks->needs(b->hooks->arg, listed->collection))
+        return false;
+    b->catalog.rechecked = false;
+    catalog_recheck_loss(&b->catalog);
+    return !b->catalog.has_loss && catalog_look_up(&b->catalog, listed->id) == DFS_ENOTFOUND;
+}
+
 static void back_up_volume(struct backup *b, const struct backup_volume *listed)
 {
     struct replica_copy m = {.backup_dir = &b->backup_dir,
@@ -86,6 +97,10 @@ static void back_up_volume(struct backup *b, const struct backup_volume *listed)
     }
     b->console.done_bytes += m.due_bytes;
     b->fetched_bytes += m.fetched_bytes;
+    if (rc == DFS_ENOTFOUND && was_deleted_during_run(b, listed)) {
+        console_say(&b->console, "Volume %u was deleted from the cluster during this run.", listed->id);
+        return;
+    }
     if (rc != 0) {
         console_error(&b->console, "volume %u is not up to date: %s: %s", listed->id, rc == DFS_ENOSPC ? b->backup_dir.dir : asked,
                       m.why[0] != '\0' ? m.why : dfs_err_text(rc));

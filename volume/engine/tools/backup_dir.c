@@ -10,11 +10,11 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
-#include "net/sys/memory.h"
 #include "net/text/jsonw.h"
 #include "volume/engine/damage_mark.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/read/salvage.h"
 #include "volume/engine/tools/point_lengths.h"
 
 #define FORMAT             1
@@ -477,21 +477,16 @@ int backup_file_salvaged_crc(int fd, uint64_t bytes, uint64_t *crc)
     return compute_crc(fd, bytes, backup_file_salvage, crc);
 }
 
+static int read_fd(const void *fd, void *buf, size_t n, uint64_t pos)
+{
+    return disk_read(*(const int *)fd, buf, n, pos, NULL);
+}
+
 int backup_file_salvage(int fd, void *buf, size_t n, uint64_t pos)
 {
     int rc = disk_read(fd, buf, n, pos, NULL);
 
-    if (rc != DFS_EIO)
-        return rc;
-    for (size_t at = 0, part; at < n; at += part) {
-        part = (size_t)min_u64(n - at, memory_page_bytes() - (pos + at) % memory_page_bytes());
-        rc = disk_read(fd, (char *)buf + at, part, pos + at, NULL);
-        if (rc == DFS_EIO)
-            memset((char *)buf + at, 0, part);
-        else if (rc != 0)
-            return rc;
-    }
-    return 0;
+    return rc == DFS_EIO ? salvage_pages(read_fd, &fd, buf, n, pos, 0) : rc;
 }
 
 bool backup_dir_is_marked(const struct backup_dir *s, const struct backup_volume *n)

@@ -57,18 +57,18 @@ static int take_disk(struct catalog *k, const MasterPb__DiskInfo *disk)
     return 0;
 }
 
-static int take_server(void *arg, const MasterPb__DataNodeInfo *node)
+static int take_server(void *arg, const MasterPb__DataNodeInfo *node, bool is_near)
 {
     struct catalog *k = arg;
     struct addr at;
     int rc = 0;
 
     k->servers++;
-    if (!ARRAY_RESERVE(k->server_addrs, k->server_cap, k->server_count + 1))
+    if (!ARRAY_RESERVE(k->listed_servers, k->server_cap, k->server_count + 1))
         return DFS_ENOMEM;
     if (addr_parse(bytes_str(node->address[0] != '\0' ? node->address : node->id), &at) == 0) {
         at.grpc_port = node->grpc_port != 0 ? (uint16_t)node->grpc_port : at.grpc_port;
-        k->server_addrs[k->server_count++] = at;
+        k->listed_servers[k->server_count++] = (struct catalog_server){at, is_near};
     }
     for (size_t d = 0; d < node->n_disk_infos && rc == 0; d++)
         rc = node->disk_infos[d]->info != NULL ? take_disk(k, node->disk_infos[d]->info) : 0;
@@ -225,7 +225,7 @@ void catalog_close(struct catalog *k)
     sync_client_free(k->client);
     json_decref(k->leader.status);
     free(k->volumes);
-    free(k->server_addrs);
+    free(k->listed_servers);
     free(k->unlisted);
 }
 
@@ -238,7 +238,7 @@ int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALO
         rc = sync_lookup(k->client, &l);
     snprintf(k->why, sizeof k->why, "%s", rc != 0 && rc != DFS_ENOTFOUND ? l.error : "");
     for (*count = 0; rc == 0 && *count < l.count; ++*count)
-        out[*count] = *l.places[*count];
+        out[*count] = *l.places[l.count - 1 - *count]; /* the best one first */
     return rc == DFS_ENOTFOUND && !l.is_unknown ? DFS_EUNAVAILABLE : rc;
 }
 

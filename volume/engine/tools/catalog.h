@@ -19,7 +19,10 @@ struct catalog {
     struct backup_volume *volumes; /* id, collection and length of the .dat; by id */
     size_t count;
     uint64_t servers;
-    struct addr *server_addrs; /* of those servers; a name is not looked up yet */
+    struct catalog_server {
+        struct addr addr; /* a name is not looked up yet */
+        bool is_near;     /* see net/site.h */
+    } *listed_servers;
     size_t server_count, server_cap;
     uint32_t *unlisted; /* the ids that the Raft log has and the list lacks, in ascending order */
     size_t unlisted_count, unlisted_cap;

@@ -14,22 +14,14 @@
 /* No further replacement is fetched beyond this. */
 #define MEMORY_BYTES_MAX (256u << 20)
 
-struct replacement {
+struct fetched_record {
     uint64_t pos;
     struct bytes record; /* owned */
 };
 
-static bool is_intact(const struct file_repair *f, const struct idx_row *row, struct bytes record)
-{
-    struct needle_scan_item item;
-
-    needle_scan_step(f->version, record, 0, record.n, &item);
-    return item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header);
-}
-
 static int replace(struct file_repair *f, const struct idx_row *row, struct bytes old, file_repair_fetch_fn *fetch, void *arg)
 {
-    struct replacement r = {.pos = needle_offset_bytes(row->offset)};
+    struct fetched_record r = {.pos = needle_offset_bytes(row->offset)};
 
     if (f->memory_bytes >= MEMORY_BYTES_MAX)
         return DFS_ETOOBIG;
@@ -37,7 +29,7 @@ static int replace(struct file_repair *f, const struct idx_row *row, struct byte
         return DFS_ENOMEM;
     int rc = fetch(arg, &r.record);
 
-    if (rc == 0 && (r.record.n != old.n || !is_intact(f, row, r.record)))
+    if (rc == 0 && (r.record.n != old.n || !needle_scan_verifies(f->version, r.record, row)))
         rc = DFS_ECORRUPT;
     if (rc != 0) {
         free((void *)(uintptr_t)r.record.p);
@@ -61,7 +53,7 @@ int file_repair_check(struct file_repair *f, const struct idx_row *row, file_rep
     char *old = malloc(n);
     int rc = old != NULL ? backup_file_salvage(f->fd, old, n, pos) : DFS_ENOMEM;
 
-    if (rc == 0 && !is_intact(f, row, bytes_of(old, n)))
+    if (rc == 0 && !needle_scan_verifies(f->version, bytes_of(old, n), row))
         rc = replace(f, row, bytes_of(old, n), fetch, arg);
     free(old);
     return rc;
@@ -72,7 +64,7 @@ bool file_repair_is_complete(const struct file_repair *f)
     return f->crc == f->stored_crc;
 }
 
-static int read_back(int fd, const struct replacement *r)
+static int read_back(int fd, const struct fetched_record *r)
 {
     char *copy = malloc(r->record.n);
 

@@ -18,7 +18,7 @@ struct file_repair {
     uint32_t crc; /* of the file as it is, and then with the replacements so far */
 
     /* private */
-    struct replacement *replacements;
+    struct fetched_record *replacements;
     size_t count, cap;
     uint64_t memory_bytes;
 };

@@ -22,6 +22,7 @@
 
 struct server {
     struct addr addr;
+    bool is_near;
     char name[ADDR_TEXT_MAX];
     DfsPb__StampsResponse *stamps; /* NULL: it has not responded, or is too old for the call */
     uint64_t responded_ms;
@@ -85,11 +86,12 @@ static void ask_for_stamps(struct copy *c, size_t index)
                                  .path = "/dfs_pb.Files/Stamps",
                                  .request = &q.base,
                                  .response_type = &dfs_pb__stamps_response__descriptor,
-                                 .deadline_ms = STAMPS_MS,
+                                 .silence_ms = STAMPS_MS,
                                  .message_max = STAMPS_BYTES_MAX};
     ProtobufCMessage *response;
 
-    s->addr = c->result->catalog->server_addrs[index];
+    s->addr = c->result->catalog->listed_servers[index].addr;
+    s->is_near = c->result->catalog->listed_servers[index].is_near;
     if (addr_look_up(&s->addr) != 0 || grpc_caller_call(c->result->catalog->caller, &ask, &response) != 0)
         return;
     addr_format(&s->addr, s->name);
@@ -116,7 +118,8 @@ static uint64_t stamp_at(const struct copy *c, const char *server, uint32_t volu
     return 0;
 }
 
-/* The server of the last run if it is still current, because that is cheapest.  Other volumes are spread over the servers. */
+/* The server of the last run if it is still current, because that is cheapest.  Other volumes are spread over the near
+ * servers, or else over all. */
 static const struct server *choose_server(const struct copy *c, const struct backup_volume *n)
 {
     const struct server *found = NULL;
@@ -124,7 +127,11 @@ static const struct server *choose_server(const struct copy *c, const struct bac
     for (size_t i = 0; i < c->server_count; i++) {
         const struct server *s = &c->servers[(n->id + i) % c->server_count];
 
-        if (stamp_of(s, n->id) != 0 && (found == NULL || strcmp(s->name, n->server) == 0))
+        if (stamp_of(s, n->id) == 0)
+            continue;
+        if (strcmp(s->name, n->server) == 0)
+            return s;
+        if (found == NULL || (s->is_near && !found->is_near))
             found = s;
     }
     return found;

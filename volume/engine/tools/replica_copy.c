@@ -143,6 +143,7 @@ static int fetch(struct range r)
     q.start_offset = r.pos;
     q.stop_offset = r.end;
     q.ignore_source_file_not_found = is_vif;
+    q.ends_copy = is_vif;
     int rc = r.pos < r.end ? grpc_caller_each(u->copy->caller, &ask, take_piece, &r) : 0;
     return rc == 0 && r.pos < r.end && !is_vif ? failed(u, DFS_ESTALE, "a file has become shorter") : failed(u, rc, ask.why);
 }

@@ -4,6 +4,9 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "needle/hole.h"
+#include "volume/engine/coded/stub_table.h"
+#include "volume/engine/store_space.h"
 
 /* Non-live entries per partition of the keys. Adjacent keys stay together, because they are adjacent in the file. */
 #define PARTITION_ENTRIES    (1u << 18)
@@ -52,6 +55,18 @@ static struct idx_row entry_of(const struct file_version *p)
     return (struct idx_row){p->key, needle_offset_of(p->pos), p->size};
 }
 
+/* The hole that an in-place vacuum has yet to fill is not a punched record. */
+static bool is_punched(const struct replica_view *view, const struct file_version *p)
+{
+    struct needle_hole hole = needle_hole_of(p->pos, p->size);
+
+    if (!collection_may_have_holes(volume_role(view->volume)) || hole.bytes == 0)
+        return false;
+    if (volume_gen_has_stub(view->gen, needle_offset_of(p->pos)) || deferred_covers(view->gen->deferred, p->pos))
+        return false;
+    return disk_is_hole(view->gen->fd, hole.pos, hole.bytes);
+}
+
 /* Skips a version that was replaced by an older one (it was never acknowledged) or by one with the same time (it was damaged). */
 static bool read_dead_version(struct scan *s, struct file_version *p, const struct file_version *next)
 {
@@ -59,6 +74,8 @@ static bool read_dead_version(struct scan *s, struct file_version *p, const stru
     struct version_id id, successor;
 
     if (p->key != next->key || p->pos == next->pos || next->pos < s->recent_pos || idx_row_deletes(&row))
+        return false;
+    if (is_punched(s->view, p))
         return false;
     if (version_read(&s->successors, &next_entry, &successor) != 0 || successor.time_ns < s->since_ns ||
         version_read(&s->view->reader, &row, &id) != 0)

@@ -1,4 +1,4 @@
-/* Frees the disk space of dead records in the data collection of journals by punching holes into the .dat, which copies nothing.
+/* Frees the disk space of dead records in the collections of gateways by punching holes into the .dat, which copies nothing.
  *
  * The header and the end of a record stay (needle/hole.h), so no length, index entry or digest changes. A record is punched only
  * after all of the following have been seen, in this order:
@@ -11,6 +11,7 @@
 #include <fcntl.h>
 
 #include "needle/array.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "needle/hole.h"
 #include "net/sys/clock.h"
@@ -18,11 +19,14 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/raw/index_check.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/store_space.h"
 
 /* When punching has made no progress for this long, the dead records that wait for it count as garbage for vacuum. */
 #define PATIENCE_MS 60000u
 /* A round stops punching after this long, so that the other volumes of the disk get their turn. */
 #define ROUND_MS 1000u
+/* A search for dead records looks up all large ones.  In a volume of content it waits until one in so many may have died. */
+#define CONTENT_BATCH_DIVISOR 256u
 /* The files of a volume in one of these states must not be changed. */
 #define UNTOUCHABLE                                                                                                           \
     (VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_OFFLINE | VOLUME_READS_ONLY)
@@ -224,6 +228,15 @@ static int punch_dead(const struct round *r)
 
 /* ---- a round ---- */
 
+static bool has_new_dead(const struct round *r, const struct needle_map_stats *stats)
+{
+    const struct punch_state *p = r->state;
+
+    if (volume_role(r->volume) == COLLECTION_JOURNAL_DATA || atomic_load(&r->volume->location->low_space))
+        return stats->deleted_count != p->seen_deleted_count;
+    return stats->deleted_count - p->seen_deleted_count > p->count / CONTENT_BATCH_DIVISOR;
+}
+
 /* DFS_EBUSY: nothing can be punched now. */
 static int run(struct round *r, const struct needle_map_stats *stats)
 {
@@ -232,7 +245,7 @@ static int run(struct round *r, const struct needle_map_stats *stats)
 
     if (p->unsupported || !may_change_files(r))
         return DFS_EBUSY;
-    if (p->dead_count == 0 && stats->deleted_count != p->seen_deleted_count)
+    if (p->dead_count == 0 && has_new_dead(r, stats))
         rc = collect_dead(r, stats->deleted_count);
     if (rc != 0 || p->dead_count == 0)
         return rc;
@@ -248,7 +261,7 @@ static int run_and_account(struct round *r)
 
     needle_map_stats(r->gen->map, &stats);
     int rc = run(r, &stats);
-    bool is_complete = p->dead_count == 0 && p->seen_deleted_count == stats.deleted_count;
+    bool is_complete = p->dead_count == 0 && !has_new_dead(r, &stats);
 
     if (rc == 0) {
         p->progress_ms = clock_mono_ms();
@@ -259,20 +272,72 @@ static int run_and_account(struct round *r)
     return rc == DFS_EBUSY || rc == DFS_EUNAVAILABLE ? 0 : rc;
 }
 
-int store_punch_holes(struct store *s, uint32_t volume_id)
+/* Drops the entries of the dead records that have a hole already, and counts their bytes. */
+static int count_holes(struct round *r)
+{
+    struct punch_state *p = r->state;
+    uint32_t dead_count = 0;
+    struct stat st;
+    int rc = disk_fstat(r->gen->fd, &st);
+
+    CHECK(p->dead_count == 0); /* the entries change their places */
+    if (rc != 0 || st.st_blocks * S_BLKSIZE >= st.st_size)
+        return rc;
+    rc = read_new_entries(r);
+    if (rc == 0)
+        rc = select_dead(r, &dead_count);
+    while (dead_count > 0) {
+        struct needle_hole hole = hole_of(&p->unpunched[--dead_count]);
+
+        if (!disk_is_hole(r->gen->fd, hole.pos, hole.bytes))
+            continue;
+        atomic_fetch_add(&p->punched_bytes, hole.bytes);
+        p->unpunched[dead_count] = p->unpunched[--p->count];
+    }
+    return rc;
+}
+
+/* The dead records stay, so they are garbage. */
+static int rest(struct round *r)
+{
+    struct punch_state *p = r->state;
+
+    atomic_store(&p->has_run, false);
+    if (p->progress_ms != 0 || p->dead_count != 0)
+        return 0;
+    int rc = count_holes(r);
+
+    if (rc == 0)
+        p->progress_ms = clock_mono_ms();
+    return rc == DFS_EBUSY || rc == DFS_EUNAVAILABLE ? 0 : rc;
+}
+
+static int visit(struct store *s, uint32_t volume_id, bool is_content, int (*work)(struct round *r))
 {
     struct round r = {.volume = store_get(s, volume_id)};
     int rc = 0;
 
     if (r.volume == NULL)
         return DFS_ENOVOLUME;
-    if (volume_role(r.volume) == COLLECTION_JOURNAL_DATA)
+    enum collection_role role = volume_role(r.volume);
+
+    if (is_content ? collection_holds_content(role) : role == COLLECTION_JOURNAL_DATA)
         r.gen = volume_gen_ref(r.volume);
-    if (r.gen != NULL) {
+    if (r.gen != NULL && r.gen->shard_set == 0) {
         r.state = &r.gen->punch;
-        rc = run_and_account(&r);
+        rc = work(&r);
     }
     volume_gen_unref(r.gen);
     volume_unref(r.volume);
     return rc;
+}
+
+int store_punch_holes(struct store *s, uint32_t volume_id)
+{
+    return visit(s, volume_id, false, run_and_account);
+}
+
+int store_punch_content(struct store *s, uint32_t volume_id, bool is_needed)
+{
+    return visit(s, volume_id, true, is_needed ? run_and_account : rest);
 }

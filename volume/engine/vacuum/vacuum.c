@@ -27,6 +27,7 @@
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_space.h"
 #include "volume/engine/trash/trash.h"
 #include "volume/engine/trash/trash_dir.h"
 #include "volume/engine/vacuum/deferred_copy.h"
@@ -48,6 +49,8 @@
 #define PUNCHED_GARBAGE_RATIO 0.9
 /* Below its size limit, that is done only if so little is live.  Otherwise the copy would double its space for no gain. */
 #define PUNCHED_CHEAP_COPY_BYTES ((uint64_t)32 << 20)
+/* A directory with more free slots than this has enough, however many it has in all. */
+#define FEW_SLOTS_MAX 16u
 
 /* ---- on the writer thread ---- */
 
@@ -875,25 +878,35 @@ static bool can_pause_punching(struct disk_location *loc, uint64_t live_bytes)
     return space.free_bytes >= min_free_bytes(disk_location_min_free(loc), space.total_bytes) + 2 * live_bytes;
 }
 
+static bool needs_slot(struct volume *v)
+{
+    uint64_t limit = shared_size_limit(v->shared);
+    uint64_t few_slots = min_u64(disk_location_max_volumes(v->location) / 4, FEW_SLOTS_MAX);
+
+    return atomic_load(&v->dat_bytes) >= limit - limit / 4 && !atomic_load(&v->location->low_space) &&
+           disk_location_free_slots(v->location) <= few_slots;
+}
+
 /* Holes free the space of dead records, so only what punching leaves is worth a copy.  But a volume also fills by its length, and
  * its successor needs a slot. */
 static double garbage_beside_holes(struct volume *v, const struct volume_info *info, double dead_ratio)
 {
     uint64_t limit = shared_size_limit(v->shared), live_bytes = info->file_bytes - info->deleted_bytes;
     bool is_worth_shortening = info->dat_bytes >= limit - limit / 16 || live_bytes <= PUNCHED_CHEAP_COPY_BYTES;
-    bool needs_slot = info->dat_bytes >= limit - limit / 4 && !atomic_load(&v->location->low_space) &&
-                      disk_location_free_slots(v->location) <= disk_location_max_volumes(v->location) / 4;
+    uint64_t left = info->deleted_bytes - min_u64(info->deleted_bytes, info->punched_bytes);
 
-    if ((dead_ratio >= PUNCHED_GARBAGE_RATIO && is_worth_shortening && can_pause_punching(v->location, live_bytes)) || needs_slot)
+    if ((dead_ratio >= PUNCHED_GARBAGE_RATIO && is_worth_shortening && can_pause_punching(v->location, live_bytes)) ||
+        needs_slot(v))
         return dead_ratio;
     struct volume_gen *g = volume_gen_ref(v);
-    uint64_t left = g != NULL && atomic_load(&g->punch.has_run) ? atomic_load(&g->punch.left_bytes) : info->deleted_bytes;
 
+    if (g != NULL && atomic_load(&g->punch.has_run))
+        left = atomic_load(&g->punch.left_bytes);
     volume_gen_unref(g);
     return left == 0 ? 0 : (double)left / (double)(live_bytes + left);
 }
 
-int store_vacuum_check(struct store *s, uint32_t volume_id, double *garbage_ratio)
+static int check_garbage(struct store *s, uint32_t volume_id, bool spares_content, double *garbage_ratio)
 {
     struct volume *v = store_get(s, volume_id);
     struct volume_info info;
@@ -902,10 +915,50 @@ int store_vacuum_check(struct store *s, uint32_t volume_id, double *garbage_rati
         return DFS_ENOVOLUME;
     volume_info_get(v, &info);
     *garbage_ratio = info.file_bytes == 0 || info.shard_set != 0 ? 0 : (double)info.deleted_bytes / (double)info.file_bytes;
-    if (info.role == COLLECTION_JOURNAL_DATA)
+    bool counts_holes_as_free = spares_content ? collection_may_have_holes(info.role) : info.role == COLLECTION_JOURNAL_DATA;
+
+    if (counts_holes_as_free && info.shard_set == 0)
         *garbage_ratio = garbage_beside_holes(v, &info, *garbage_ratio);
     volume_unref(v);
     return 0;
+}
+
+int store_vacuum_check(struct store *s, uint32_t volume_id, double *garbage_ratio)
+{
+    return check_garbage(s, volume_id, false, garbage_ratio);
+}
+
+int store_vacuum_check_beside_holes(struct store *s, uint32_t volume_id, double *garbage_ratio)
+{
+    return check_garbage(s, volume_id, true, garbage_ratio);
+}
+
+bool store_vacuum_saves_slot(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    bool saves = v != NULL && needs_slot(v);
+
+    volume_unref(v);
+    return saves;
+}
+
+static bool has_recent_changes(struct volume *v, const struct volume_info *info)
+{
+    return info->last_modified_s >= trash_dir_horizon_ns(v) / NS_PER_S;
+}
+
+bool store_vacuum_fills_trash(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    struct volume_info info;
+
+    if (v == NULL)
+        return false;
+    volume_info_get(v, &info);
+    bool fills = volume_has_trash(v) && has_recent_changes(v, &info);
+
+    volume_unref(v);
+    return fills;
 }
 
 /* The content of S3 has spent its time in the trash of S3 before its needles are deleted. */
@@ -918,7 +971,7 @@ bool store_vacuum_endangers_undo(struct store *s, uint32_t volume_id)
         return false;
     volume_info_get(v, &info);
     bool endangers = info.role == COLLECTION_USER && (info.no_write & VOLUME_DISK_LOW) == 0 &&
-                     info.last_modified_s >= trash_dir_horizon_ns(v) / NS_PER_S && crowds_out_trash(v, 0);
+                     has_recent_changes(v, &info) && crowds_out_trash(v, 0);
 
     volume_unref(v);
     return endangers;

@@ -1,6 +1,6 @@
 /* The command `dfs secret`, which rotates the secret of a service's peer port.  It blocks, and can be killed and run again. */
-#ifndef DFS_CLI_JOURNAL_SECRET_COMMAND_H
-#define DFS_CLI_JOURNAL_SECRET_COMMAND_H
+#ifndef DFS_CLI_SECRET_COMMAND_H
+#define DFS_CLI_SECRET_COMMAND_H
 
 #include "conf/tool_options.h"
 

@@ -1,10 +1,11 @@
-#include "cli/journal/secret_command.h"
+#include "cli/secret_command.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <time.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/fs/fs_admin.h"
 #include "cli/journal/needles.h"
 #include "cli/journal/partition_client.h"
 #include "gateway/map/partitions/secrets.h"
@@ -15,12 +16,14 @@
 #define TOOL            "secret"
 #define POLL_MS         200u
 #define QUIET_WAIT_MS   5000u
-#define SESSION_GRACE_S 60u /* gateways take a step a little after it is stored */
+#define WHY_MAX         256u
+#define SILENT_MOUNT_MS 17000u /* an idle mount calls more often, and a gateway remembers an old secret for longer */
+#define SESSION_GRACE_S 60u    /* gateways take a step a little after it is stored */
 
 struct secret_run {
     const struct tool_options *options;
     const char *service;
-    struct partition_client client;
+    struct fs_admin cluster; /* for S3, only its client is used */
     struct peer_secrets secrets;
 };
 
@@ -29,33 +32,75 @@ static int read_secrets(struct secret_run *run)
     struct partition_name first = partition_name(run->service, 0);
     struct root_read read = {.name = first.text, .wants_manifest = true};
     uint32_t count;
-    int rc = journal_admin_read(&run->client.admin, &read);
+    int rc = journal_admin_read(&run->cluster.client.admin, &read);
 
     if (rc == DFS_ENOTFOUND)
-        journal_admin_fail(&run->client.admin, rc, "no gateway for %s has ever run in this cluster", run->service);
+        journal_admin_fail(&run->cluster.client.admin, rc, "no gateway for %s has ever run in this cluster", run->service);
     if (rc == 0) {
         rc = partitions_read_label(read.manifest, &count, &run->secrets);
         if (rc != 0)
-            journal_admin_fail(&run->client.admin, rc, "cannot read the label of '%s': %s", first.text, dfs_err_text(rc));
+            journal_admin_fail(&run->cluster.client.admin, rc, "cannot read the label of '%s': %s", first.text, dfs_err_text(rc));
     }
     root_read_release(&read);
     return rc;
 }
 
+/* Sets `why` if a mount with a key has not called lately, so that no gateway knows which secret it has. */
+static int find_silent_mount(struct fs_admin *a, char why[WHY_MAX])
+{
+    Fs__Result *list, clients;
+    int rc = fs_admin_list_entries(a, &list);
+
+    for (size_t i = 0; rc == 0 && i < list->n_file_systems; i++) {
+        const Fs__Entry *entry = list->file_systems[i];
+
+        if (entry->removed_ms != 0)
+            continue;
+        rc = fs_admin_list_clients(a, entry, 0, &clients);
+        for (size_t j = 0; rc == 0 && j < clients.n_clients; j++) {
+            const Fs__Client *client = clients.clients[j];
+
+            if (client->key != 0 && client->silent_ms >= SILENT_MOUNT_MS)
+                snprintf(why, WHY_MAX,
+                         "a mount with the key %016" PRIx64 " is silent, and may need the old secret; see `dfs fs clients %s`; "
+                         "-force drops it anyway",
+                         client->key, entry->name);
+        }
+        if (rc == FS_REMOVED)
+            rc = 0;
+    }
+    arena_release(&a->arena);
+    return rc;
+}
+
+static bool drops_secret_of_mounts(const struct secret_run *run, uint32_t step)
+{
+    bool is_drop = secrets_phase(&run->secrets) == SECRET_SWITCHED && step == run->secrets.step + 1;
+
+    return is_drop && !run->options->force && strcmp(run->service, FS_SERVICE) == 0;
+}
+
 /* Returns 0 when all running gateways have that step.  Whoever has the old secret can forge a response, but not the label. */
 static int reach_step(struct secret_run *run, uint32_t step)
 {
-    struct partition_client *c = &run->client;
+    struct partition_client *c = &run->cluster.client;
     struct rotation_request request = {.is_forced = run->options->force};
     const struct partition_call call = {.kind = PARTITION_ROTATION, .request = bytes_of(&request, sizeof request)};
     uint64_t end_ms = clock_mono_ms() + c->admin.timeout_ms;
     uint64_t announce_ms = clock_mono_ms() + QUIET_WAIT_MS;
+    bool checks_mounts = drops_secret_of_mounts(run, step);
     struct bytes awaited;
 
     be32_put(request.step, step);
     for (;;) {
-        int rc = partition_client_send(c, c->partitions, &call, &awaited);
+        char why[WHY_MAX] = "";
+        int rc = 0;
 
+        if (checks_mounts)
+            rc = find_silent_mount(&run->cluster, why);
+        awaited = bytes_str(why);
+        if (rc == 0 && awaited.n == 0)
+            rc = partition_client_send(c, c->partitions, &call, &awaited);
         if (rc == DFS_EUNSUPPORTED)
             return journal_admin_fail(&c->admin, rc, "all gateways must be upgraded first");
         if (rc != 0)
@@ -88,7 +133,7 @@ static int add(struct secret_run *run)
 
 static int drop(struct secret_run *run)
 {
-    struct journal_admin *a = &run->client.admin;
+    struct journal_admin *a = &run->cluster.client.admin;
     uint64_t sessions_end_s = run->secrets.changed_s + SESSION_SECONDS_MAX + SESSION_GRACE_S, now_s = clock_wall_s();
 
     if (run->secrets.step == 0 || secrets_phase(&run->secrets) == SECRET_STAGED)
@@ -133,8 +178,8 @@ int tool_secret(const struct tool_options *o, int argc, char **argv)
         return tool_usage(TOOL, "expected add, drop or status, and then s3 or fs");
     if (o->force && !drops)
         return tool_usage(TOOL, "-force applies only to drop");
-    if (partition_client_open(&run.client, run.service, TOOL, o->server, o->timeout_ms) != 0)
-        return tool_complain(TOOL, "%s", run.client.admin.error);
+    if (partition_client_open(&run.cluster.client, run.service, TOOL, o->server, o->timeout_ms) != 0)
+        return tool_complain(TOOL, "%s", run.cluster.client.admin.error);
     int rc = read_secrets(&run);
     if (rc == 0 && adds)
         rc = add(&run);
@@ -143,7 +188,7 @@ int tool_secret(const struct tool_options *o, int argc, char **argv)
     if (rc == 0)
         show(&run);
     else
-        tool_complain(TOOL, "%s", run.client.admin.error);
-    partition_client_close(&run.client);
+        tool_complain(TOOL, "%s", run.cluster.client.admin.error);
+    partition_client_close(&run.cluster.client);
     return rc == 0 ? 0 : 1;
 }

@@ -1,0 +1,58 @@
+/* Rejects every request, and names the volume server's port. */
+#include "cli/waiting_master.h"
+
+#include <stdio.h>
+
+#include "net/client/waiting_response.h"
+#include "net/listener.h"
+#include "net/sys/log.h"
+#include "net/version.h"
+
+static void on_request(struct http_req *r)
+{
+    const struct config *c = r->server_arg;
+    char body[128];
+
+    (void)snprintf(body, sizeof body, "{\"error\":\"this master waits for its directory\",\"" WAITING_VOLUME_PORT "\":%u}",
+                   c->volume.port);
+    http_req_close_after(r); /* the next request may find the master */
+    http_reply_json_text(r, 503, bytes_str(body));
+}
+
+static int on_body(struct http_req *r, struct bytes in, size_t *taken)
+{
+    (void)r;
+    *taken = in.n;
+    return 0;
+}
+
+static void do_nothing(struct http_req *r)
+{
+    (void)r;
+}
+
+struct http_server *waiting_master_listen(struct loop *const *loop, const struct config *c)
+{
+    static const struct http_handler handler = {on_request, on_body, do_nothing, do_nothing};
+    struct http_server_options h;
+    struct http_server *server = NULL;
+
+    http_server_options_init(&h);
+    h.accept_loop = *loop;
+    h.loops = loop;
+    h.loop_count = 1;
+    h.host = c->master.ip_bind;
+    h.port = (uint16_t)c->master.port;
+    h.handler = &handler;
+    h.arg = (void *)c;
+    h.tls = TLS_HTTP_MASTER;
+    h.server_header = DFS_NAME_AND_VERSION;
+    h.max_connections = c->master.max_connections;
+    h.connections_per_ip = c->master.connections_per_ip;
+    int rc = http_server_new(&h, &server);
+
+    if (rc == 0)
+        return server;
+    log_warning("cannot listen at %s:%u (-master.port): %s", h.host, h.port, listener_error_text(rc));
+    return NULL;
+}

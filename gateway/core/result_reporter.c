@@ -1,0 +1,106 @@
+/* Posts the gateway's verdict to the masters' route /gateway/report. */
+#include "gateway/core/result_reporter.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "gateway/core/gateway_core.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/health/request_results.h"
+#include "net/sys/log.h"
+#include "net/text/ascii.h"
+
+struct result_reporter {
+    struct gateway_core *core;
+    struct loop_timer timer;
+    bool is_failing;
+    bool is_sending;
+    bool must_retract; /* the last report has said that it fails */
+    struct master_call call;
+    struct text_buffer form;
+    char response[512];
+};
+
+static void put_field(struct text_buffer *form, const char *name, const char *value)
+{
+    text_printf(form, "&%s=", name);
+    for (const char *c = value; *c != '\0'; c++) {
+        if (ascii_is_alnum(*c))
+            text_append(form, bytes_of(c, 1));
+        else
+            text_printf(form, "%%%02X", (unsigned char)*c);
+    }
+}
+
+/* A lost report needs no retry: the next one follows in a second, and the leader forgets one that is not repeated. */
+static void on_response(struct master_call *call, int rc, int status, struct bytes body)
+{
+    struct result_reporter *r = CONTAINER_OF(call, struct result_reporter, call);
+
+    (void)rc, (void)status, (void)body;
+    r->is_sending = false;
+}
+
+static void send_report(struct result_reporter *r, const struct request_verdict *v)
+{
+    const struct gateway_core *core = r->core;
+
+    text_release(&r->form);
+    text_printf(&r->form, "seconds=%" PRIu64, v->failing_s);
+    put_field(&r->form, "lacksSpace", v->lacks_space ? "true" : "false");
+    put_field(&r->form, "kind", core->kind->name);
+    put_field(&r->form, "address", core->journals.address);
+    put_field(&r->form, "failures", v->text);
+    if (r->form.failed)
+        return;
+    r->call = (struct master_call){
+        .path = "/gateway/report",
+        .form = bytes_of(r->form.data, r->form.len),
+        .response = r->response,
+        .response_cap = sizeof r->response,
+        .is_urgent = true,
+        .done = on_response,
+    };
+    r->is_sending = master_call_start(core->objects.masters, &r->call) == 0;
+    r->must_retract = r->is_failing;
+}
+
+static void on_timer(void *arg)
+{
+    struct result_reporter *r = arg;
+    const struct gateway_core *core = r->core;
+    struct request_verdict v;
+    bool was_failing = r->is_failing;
+
+    loop_timer_set(&r->timer, REQUEST_RESULTS_EVERY_MS);
+    r->is_failing = request_results_judge(core->results, loop_now_ms(core->loop), &v);
+    if (r->is_failing && !was_failing) /* the masters may be out of reach */
+        log_warning("the %s gateway %s", core->kind->name, v.text);
+    if ((r->is_failing || r->must_retract) && !r->is_sending && core->objects.masters != NULL)
+        send_report(r, &v);
+}
+
+int result_reporter_new(struct gateway_core *core, struct result_reporter **out)
+{
+    struct result_reporter *r = calloc(1, sizeof *r);
+
+    if (r == NULL)
+        return DFS_ENOMEM;
+    r->core = core;
+    loop_timer_init(&r->timer, core->loop, on_timer, r);
+    loop_timer_set(&r->timer, REQUEST_RESULTS_EVERY_MS);
+    *out = r;
+    return 0;
+}
+
+void result_reporter_free(struct result_reporter *r)
+{
+    if (r == NULL)
+        return;
+    if (r->is_sending)
+        master_call_cancel(&r->call);
+    loop_timer_release(&r->timer);
+    text_release(&r->form);
+    free(r);
+}

@@ -1,0 +1,178 @@
+/* The cost of a row follows from the row alone, so whoever deletes it subtracts what was added for it, or more if it is older than
+ * the count. */
+#include "gateway/fs/store/quotas.h"
+
+#include "gateway/fs/base/metadata_limit.h"
+#include "gateway/fs/store/subvolume_rows.h"
+#include "net/sys/rand.h"
+
+/* ---- costs ---- */
+
+static uint64_t dead_bytes(const Fs__InodeRow *row)
+{
+    uint64_t stored_bytes = row->needle_bytes + row->inline_bytes;
+
+    return stored_bytes - min_u64(stored_bytes, row->inode->live_bytes);
+}
+
+uint64_t fs_inode_cost(const Fs__InodeRow *row)
+{
+    uint64_t cost = FS_INODE_COST + row->inode->target.len + row->entries * FS_NAME_COST + row->content_cost;
+
+    cost += (uint64_t)row->inode->xattrs * FS_XATTR_COST + row->xattr_name_bytes + row->xattr_value_bytes;
+    if (row->inode->links == 0)
+        cost += dead_bytes(row);
+    return cost;
+}
+
+uint64_t fs_trash_cost(const Fs__Garbage *g)
+{
+    if (g->kind != FS__GARBAGE__KIND__CONTENT)
+        return FS_TRASH_COST;
+    return FS_TRASH_COST + g->truncated->content_cost + dead_bytes(g->truncated);
+}
+
+uint64_t fs_needle_cost(const Fs__NeedleRow *row)
+{
+    uint32_t dead = row->size - row->live_bytes;
+
+    return FS_NEEDLE_COST + (dead < FS_BLOCK_BYTES ? dead : 0);
+}
+
+/* ---- the trash ---- */
+
+/* The lost name of a hard link may outlive its subvolume. */
+int fs_trash_charge(struct fs_txn *t, uint64_t subvolume, int64_t bytes)
+{
+    struct fs_subvolume *s;
+    int rc = fs_txn_load_counters(t);
+
+    if (rc != 0)
+        return rc;
+    t->counters->trash_metadata_bytes += bytes;
+    if (subvolume == 0)
+        return 0;
+    rc = fs_subvolume_find(t, subvolume, FS__STATE__SWEPT, &s);
+    if (rc == 0)
+        s->counters->trash_metadata_bytes += bytes;
+    return rc == ENOENT ? 0 : rc;
+}
+
+static uint64_t not_negative(int64_t number)
+{
+    return number > 0 ? (uint64_t)number : 0;
+}
+
+uint64_t fs_trash_size(const Fs__Counters *c, struct fs_purged purged)
+{
+    uint64_t bytes = c->trash_bytes - min_u64(purged.bytes, c->trash_bytes);
+    uint64_t metadata = not_negative(c->trash_metadata_bytes);
+
+    return bytes + metadata - min_u64(purged.metadata_bytes + FS_METADATA_BASE_BYTES, metadata);
+}
+
+bool fs_trash_exceeds(const struct fs_txn *t, uint64_t quota_bytes, uint64_t size)
+{
+    return quota_bytes != 0 && size / 2 > quota_bytes && size > t->holder->space.room_bytes;
+}
+
+/* ---- counters ---- */
+
+/* Covers the counters that every release keeps. */
+static uint64_t seal_of(const Fs__Counters *c)
+{
+    uint64_t seal = rand_mix64(c->bytes) ^ c->files;
+
+    seal = rand_mix64(seal) ^ c->trash_bytes;
+    return rand_mix64(seal) ^ c->trash_files;
+}
+
+void fs_counters_adopt(Fs__Counters *c)
+{
+    if (c->metadata_seal == seal_of(c))
+        return;
+    c->metadata_bytes = 0;
+    c->trash_metadata_bytes = 0;
+}
+
+void fs_counters_seal(Fs__Counters *c)
+{
+    c->metadata_bytes = (int64_t)not_negative(c->metadata_bytes);
+    c->trash_metadata_bytes = (int64_t)not_negative(c->trash_metadata_bytes);
+    c->metadata_seal = seal_of(c);
+}
+
+/* ---- limits ---- */
+
+bool fs_account_has_changed(const struct fs_account *a)
+{
+    const Fs__Counters *now = a->now, *before = a->before;
+
+    return now->bytes != before->bytes || now->files != before->files || now->metadata_bytes != before->metadata_bytes ||
+           now->trash_bytes != before->trash_bytes || now->trash_files != before->trash_files ||
+           now->trash_metadata_bytes != before->trash_metadata_bytes;
+}
+
+static bool ignores_quotas(const struct fs_txn *t)
+{
+    return t->call != NULL && t->call->ignores_quotas && t->client == 0 && t->key == NULL;
+}
+
+/* A mount can always remove and truncate.  A command restores what an older release may have stored without a limit. */
+static bool is_metadata_limited(const struct fs_txn *t)
+{
+    if (t->client == 0)
+        return false;
+    Fs__Call__OpCase op = t->call->op_case;
+
+    return op != FS__CALL__OP_UNLINK && op != FS__CALL__OP_RENAME && op != FS__CALL__OP_RESIZE;
+}
+
+int fs_account_check(const struct fs_txn *t, const struct fs_account *a)
+{
+    const Fs__Counters *now = a->now, *before = a->before;
+    uint64_t limit = fs_metadata_limit(a->quota_bytes, a->quota_files);
+
+    if (ignores_quotas(t))
+        return 0;
+    if (fs_exceeds(a->quota_bytes, before->bytes, now->bytes) || fs_exceeds(a->quota_files, before->files, now->files))
+        return EDQUOT;
+    if (is_metadata_limited(t) && fs_exceeds(limit, not_negative(before->metadata_bytes), not_negative(now->metadata_bytes)))
+        return EDQUOT;
+    return 0;
+}
+
+static bool grows(const struct fs_txn *t, const struct fs_account *a)
+{
+    const Fs__Counters *now = a->now, *before = a->before;
+
+    if (now->bytes + now->trash_bytes > before->bytes + before->trash_bytes)
+        return true;
+    if (!is_metadata_limited(t) || now->trash_metadata_bytes <= (int64_t)FS_METADATA_BASE_BYTES)
+        return false;
+    return now->metadata_bytes > before->metadata_bytes || now->trash_metadata_bytes > before->trash_metadata_bytes;
+}
+
+bool fs_account_overruns_trash(struct fs_txn *t, const struct fs_account *a)
+{
+    Fs__Counters *now = a->now;
+    uint64_t size = fs_trash_size(now, (struct fs_purged){0});
+
+    if (!fs_trash_exceeds(t, a->quota_bytes, size)) {
+        now->excess_since_ms = 0;
+        return false;
+    }
+    if (now->excess_since_ms == 0 || size < fs_trash_size(a->before, (struct fs_purged){0}) / 2) {
+        now->excess_since_ms = t->rows.now_ms;
+        return false;
+    }
+    if (!grows(t, a))
+        return false;
+    if (t->rows.now_ms >= now->excess_since_ms + FS_EXCESS_GRACE_MS)
+        return true;
+    /* A fast writer could fill the store before the grace has ended. */
+    bool must_wait = t->client != 0 && size > FS_METADATA_BASE_BYTES && size / 2 > t->holder->space.room_bytes;
+
+    t->result.awaits_room = must_wait;
+    return must_wait;
+}

@@ -1,0 +1,21 @@
+/* Runs a call that may never return, as on a disk that hangs, on a thread that the caller can abandon. */
+#ifndef DFS_NET_SYS_GUARDED_CALL_H
+#define DFS_NET_SYS_GUARDED_CALL_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct guarded_call {
+    const char *subject; /* such as a path; it is copied */
+    uint64_t timeout_ms;
+    void (*run)(void *arg);
+    void (*discard)(void *arg); /* frees the argument of an abandoned call, on any thread; may be NULL */
+    void *arg;
+};
+
+/* Returns true once run() has returned.  False: the call is abandoned, and `arg` is no longer the caller's.  That happens after the
+ * timeout, or at once while an abandoned call of the same function has the same subject.  If no thread can be started, it runs
+ * unguarded.  Any thread but a loop. */
+bool guarded_call_run(const struct guarded_call *call);
+
+#endif

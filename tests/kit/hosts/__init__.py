@@ -1,0 +1,1 @@
+"""Faults of whole hosts, and the operator who meets them."""

@@ -1,0 +1,67 @@
+"""The rule that the status is never healthy while requests keep failing.  It sees the responses of all HTTP and S3 clients of the
+script, and asks the masters only when a server has failed every read, or every write, for longer than the status may take."""
+import dataclasses
+import time
+
+from kit import client
+from kit.checker import clock
+from kit.cluster import Cluster
+
+FAILING_S = 15  # the ten seconds of the finding, and its way to the leader
+GAP_S = 4  # after a longer time without a request, the failures may have ended
+STATUS_TIMEOUT_S = 3
+CLIENT_REASONS = 'volume', 'readonly', 'full', 'maintenance', 'stopping', 'gzip', 'manifest'
+
+
+@dataclasses.dataclass
+class Streak:
+    began: float
+    last: float
+    asked: float = 0
+    healthy_at: float = 0
+
+
+class StatusRule:
+    """The newest instance gets the responses.  Set `is_suspended` while a fault may keep a server from reporting to the masters."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster, self.is_suspended = cluster, False
+        self.streaks: dict[tuple[str, str], Streak] = {}
+        self.violations: list[str] = []
+        client.observer = self.observe
+
+    def is_judged(self, address: str) -> bool:
+        """Masters are not, nor are volume servers of other programs."""
+        return not any(n.master == address for n in self.cluster.nodes) and not any(
+            n.volume == address and n.dfs != self.cluster.dfs for n in self.cluster.volume_servers())
+
+    def is_healthy(self) -> bool:
+        verdicts = [n.get('/cluster/health', STATUS_TIMEOUT_S).get('Status') for n in self.cluster.awake()]
+        return set(verdicts) == {0}
+
+    def observe(self, address: str, method: str, status: int, headers: dict[str, str]) -> None:
+        key, now = (address, 'reads' if method in ('GET', 'HEAD') else 'writes'), time.monotonic()
+        if status < 400 or status == 404 or self.is_suspended:
+            self.streaks.pop(key, None)
+            return
+        if status < 500 or status == 501 or headers.get('x-dfs-reason') in CLIENT_REASONS or not self.is_judged(address):
+            return
+        streak = self.streaks.get(key)
+        if streak is None or now > streak.last + GAP_S:
+            streak = self.streaks[key] = Streak(now, now)
+        streak.last = now
+        if streak.healthy_at:  # the failures have outlasted that status
+            self.violations.append(f'{address} has failed all {key[1]} since {clock(streak.began)}, '
+                                   f'but the status was healthy at {clock(streak.healthy_at)}')
+            print('#', self.violations[-1], flush=True)  # the round may end with a timeout instead
+            self.streaks.pop(key, None)
+        elif now > max(streak.began + FAILING_S, streak.asked + GAP_S):
+            streak.asked = now
+            if self.is_healthy():
+                streak.healthy_at = now
+
+    def enforce(self) -> None:
+        """Reports a violation since the last call."""
+        violations, self.violations = self.violations, []
+        if violations:
+            raise RuntimeError(violations[0])

@@ -1,0 +1,82 @@
+/* Derives the number of volumes from RLIMIT_NOFILE. */
+#include "volume/engine/open_files.h"
+
+#include <fcntl.h>
+#include <sys/resource.h>
+
+#include "needle/err.h"
+#include "needle/order.h"
+#include "net/sys/process.h"
+#include "volume/engine/store_internal.h"
+
+/* The .dat and the .idx. */
+#define FILES_PER_VOLUME  2u
+/* Its lock, log, manifest and info log. */
+#define FILES_PER_LEVELDB 4u
+/* New volumes leave this many descriptors for connections, direct writes, the tables of leveldb and background work. */
+#define CLIENT_FILES_MIN  128u
+/* A server whose volumes leave less than this part of a high limit is at risk too. */
+#define CLIENT_DIVISOR    16u
+/* A start leaves this many descriptors, so that the server can report the problem and serve its other volumes. */
+#define SPARE_FILES       32u
+#define ADVISED_LIMIT     1048576u
+
+/* A limit that is lowered later does not close the files that are open, so the highest one counts. */
+static uint64_t highest_limit(void)
+{
+    static _Atomic uint64_t highest;
+
+    atomic_raise_u64(&highest, process_limit(RLIMIT_NOFILE));
+    return atomic_load(&highest);
+}
+
+struct open_files open_files_of(struct store *s)
+{
+    struct open_files f = {.limit = highest_limit()};
+    uint64_t files_each = FILES_PER_VOLUME;
+
+    if (s->shared.options.index_kind != NEEDLE_MAP_MEMORY)
+        files_each += FILES_PER_LEVELDB;
+    for (uint32_t i = 0; i < s->location_count; i++) {
+        struct disk_location *loc = s->locations[i];
+
+        if (!disk_location_is_released(loc))
+            f.volumes += atomic_load(&loc->volume_count);
+    }
+    uint64_t kept = min_u64(CLIENT_FILES_MIN, f.limit / 2);
+    uint64_t taken = f.volumes * files_each;
+
+    f.volumes_max = (f.limit - kept) / files_each;
+    f.is_tight = f.volumes >= f.limit / 2 / files_each;
+    f.is_critical = taken + max_u64(kept, f.limit / CLIENT_DIVISOR) > f.limit;
+    f.advised = max_u64(ADVISED_LIMIT, 4 * taken);
+    return f;
+}
+
+/* The kernel returns the lowest free descriptor, which shows how many are left without a walk over all. */
+bool open_files_admit_volume(struct store *s, const char *dir)
+{
+    struct open_files f = open_files_of(s);
+    int first = -1, second = -1;
+
+    if (!f.is_tight)
+        return true;
+    int rc = disk_open(dir, O_RDONLY | O_DIRECTORY, &first);
+
+    if (rc == 0)
+        rc = disk_open(dir, O_RDONLY | O_DIRECTORY, &second);
+    bool is_short = rc == DFS_ENOFILES || (rc == 0 && (uint64_t)second + SPARE_FILES >= f.limit);
+
+    disk_close(&first);
+    disk_close(&second);
+    return !is_short;
+}
+
+bool open_files_kept_closed(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    bool is_closed = v != NULL && atomic_load(&v->lacks_descriptors);
+
+    volume_unref(v);
+    return is_closed;
+}
