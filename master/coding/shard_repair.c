@@ -244,8 +244,19 @@ static bool watch_transfer(struct coding *c, const struct coded_volume *v, const
 
 /* ---- a shard set that cannot be decoded ---- */
 
+/* A member reports the shard set from the start of its conversion, while its records are still whole.  The heartbeat alone does not
+ * show that, because it may predate the backfill that gave the member its stubs. */
+static bool has_other_form(struct controller *k, const struct shard_set_view *s, const struct replica_view *r)
+{
+    if (r->reported && !replica_uses(r, s->record.id))
+        return true;
+    const struct shard_task_report *task = shard_sets_conversion(k, s->record.volume_id, r);
+
+    return r->replica->coded_kib == 0 && task != NULL && task->state != DFS_PB__SHARD_TASK_STATE__SHARD_TASK_STATE_DONE;
+}
+
 /* The shards are lost unless enough of their holders are expected back.  The volume then returns to a replica that has its records
- * in another form, which first rejoins the replica set if it has left. */
+ * in another form, which first rejoins the replica set if it has left.  A decode that has already begun needs that replica too. */
 static bool fall_back(struct coding *c, const struct coded_volume *v, const struct shard_set_view *s)
 {
     struct controller *k = c->master->controller;
@@ -253,11 +264,11 @@ static bool fall_back(struct coding *c, const struct coded_volume *v, const stru
 
     FOREACH_HOLDER (h, s)
         spare += h->role == HOLDER_ADMITTED && expected_until_ms(c, s, h) != 0;
-    if (spare >= 0 || s != v->current)
+    if (spare >= 0)
         return false;
     FOREACH_REPLICA (r, &v->replicas.set_view)
-        if (replica_serves(r) && (r->replica->coded_kib == 0 || (r->reported && !replica_uses(r, s->record.id))))
-            return shard_sets_decode(k, v->id) == 0;
+        if (replica_serves(r) && has_other_form(k, s, r))
+            return s == v->current && shard_sets_decode(k, v->id) == 0;
     FOREACH_REPLICA (r, &v->replicas.set_view)
         if (replica_is_stray(r) && r->heard && r->reported && !replica_is_lost(r) && !replica_uses(r, s->record.id))
             return controller_backfill(k, v->id, r->location) == 0;

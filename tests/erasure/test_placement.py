@@ -91,31 +91,54 @@ def a_rebuild_exceeds_the_limit_of_a_host_only_until_another_comes(c):
         c.equal('files', s.wrong_files(files), {})
 
 
+def encode_without_an_old_replica(s):
+    """Returns the volume, its files, and a killed server that still has its whole records."""
+    volume_id, files = s.fill(random.Random(seed_of('old replica')))
+    old = s.converge().full(volume_id)[0].kill()
+    s.wait('another replica', lambda: old not in s.full(volume_id) and len(s.full(volume_id)) == 2)
+    s.set_code('2+1')
+    s.encode(volume_id)
+    s.wait_coded(volume_id)
+    deleted = next(iter(files))
+    s.delete(deleted)
+    files[deleted] = 404
+    return volume_id, files, old
+
+
+def kill_and_remove(s, shards):
+    for shard in shards:
+        shard.server.freeze()
+    for shard in shards:
+        shard.server.kill()
+        shard.path.unlink()
+    s.wait('the leader to miss them', lambda: s.ask_leader('/ec/status').get('Coding', {}).get('MissingShards', 0) >= len(shards))
+
+
 def lost_shards_are_replaced_by_an_old_replica(c):
-    rng = random.Random(seed_of('old replica'))
     with CodedCluster(o.dfs, servers=4, master_options=['-repairDelay=0s']).up() as s:
-        volume_id, files = s.fill(rng)
-        old = s.converge().full(volume_id)[0].kill()
-        s.wait('another replica', lambda: old not in s.full(volume_id) and len(s.full(volume_id)) == 2)
-        s.set_code('2+1')
-        s.encode(volume_id)
-        s.wait_coded(volume_id)
-        deleted = next(iter(files))
-        s.delete(deleted)
-        files[deleted] = 404
+        volume_id, files, old = encode_without_an_old_replica(s)
         lost = s.shards()[:2]
-        for shard in lost:
-            shard.server.freeze()
-        for shard in lost:
-            shard.server.kill()
-            shard.path.unlink()
-        s.wait('the leader to miss both', lambda: s.ask_leader('/ec/status').get('Coding', {}).get('MissingShards', 0) >= 2)
+        kill_and_remove(s, lost)
         for shard in lost:
             shard.server.start()
         wait_status(s, 2, 'too few shards', 'is missing')
         old.start()
         s.wait_decoded(volume_id)
         s.wait_no_shards()
+        c.equal('files', s.wrong_files(files), {})
+
+
+def an_old_replica_completes_a_decode_that_lacks_shards(c):
+    """The server that has only a shard stays down, because a surplus replica on it would keep the decode from beginning."""
+    with CodedCluster(o.dfs, servers=4, master_options=['-repairDelay=0s']).up() as s:
+        volume_id, files, old = encode_without_an_old_replica(s)
+        stays, restarts = s.full(volume_id)
+        kill_and_remove(s, [shard for shard in s.shards() if shard.server is not stays])
+        restarts.start()
+        s.set_code('none')
+        wait_status(s, 2, 'is being decoded', 'repeatedly fails to convert')
+        old.start()
+        s.wait_decoded(volume_id)
         c.equal('files', s.wrong_files(files), {})
 
 
@@ -176,5 +199,6 @@ o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [shards_follow_the_failure_domain, a_rebuild_waits_for_the_repair_delay,
                    a_rebuild_exceeds_the_limit_of_a_host_only_until_another_comes, lost_shards_are_replaced_by_an_old_replica,
-                   a_drain_waits_for_the_shards, a_balance_moves_shards, unknown_shards_are_reported_and_can_be_discarded])
+                   a_drain_waits_for_the_shards, a_balance_moves_shards, unknown_shards_are_reported_and_can_be_discarded,
+                   an_old_replica_completes_a_decode_that_lacks_shards])
 checks.done()
