@@ -294,27 +294,25 @@ clang-check: ## compile everything with clang, warnings as errors
 # clang-tidy checks a C file again only when its object file was rebuilt.  The static analyzer takes most of the time, so it is
 # limited to a third of its default number of steps.  Without the injected bugs, it would report their variables as unused.
 TIDY_FLAGS = $(filter-out $(OPT) $(HARDEN),$(CFLAGS_ALL)) -DDFS_INJECTED_BUGS -Xclang -analyzer-config -Xclang max-nodes=75000
-define TIDY
+TIDY = out=$$(clang-tidy --quiet $(1) -- $(TIDY_FLAGS) 2>&1) || { echo "$$out" | grep -v 'warnings generated'; exit 1; }
+$(B)/tidy/%.ok: %.c $(B)/%.o .clang-tidy tests/.clang-tidy
 	@echo "  TIDY  $<"
 	$(Q)mkdir -p $(@D)
-	$(Q)out=$$(clang-tidy --quiet $(1) $< -- $(TIDY_FLAGS) 2>&1) || { echo "$$out"; exit 1; }
+	$(Q)$(call TIDY,$<)
 	$(Q)touch $@
-endef
-# These are two rules, because make assumes that one rule with two patterns creates both files.
-$(B)/tidy/%.ok: %.c $(B)/%.o .clang-tidy tests/.clang-tidy
-	$(call TIDY)
-$(B)/tidy-quick/%.ok: %.c $(B)/%.o .clang-tidy tests/.clang-tidy
-	$(call TIDY,--checks=-clang-analyzer-*)
 
 tidy: ## run clang-tidy on the files that have changed
 	@$(SUBMAKE) -k $(C_SRC:%.c=$(B)/tidy/%.ok)
 
-# The test suite divides the files into parts, which it numbers from 0.
+# The test suite divides the files into parts, which it numbers from 0.  One process checks many files, because its start takes
+# as long as a file.  Those of the tests have a process of their own, because their configuration differs.
 TIDY_PARTS = 1
 TIDY_PART = 0
 TIDY_SRC = $(shell printf '%s\n' $(C_SRC) | awk 'NR % $(TIDY_PARTS) == $(TIDY_PART)')
-tidy-quick: ## run clang-tidy without its static analyzer, which is much faster
-	@$(SUBMAKE) -k $(TIDY_SRC:%.c=$(B)/tidy-quick/%.ok)
+TIDY_QUICK = $(if $(1),$(call TIDY,'--checks=-clang-analyzer-*' $(1)))
+tidy-quick: $(TIDY_SRC:%.c=$(B)/%.o) ## run clang-tidy without its static analyzer, which is much faster; TIDY_SRC=FILES checks only those
+	$(Q)$(call TIDY_QUICK,$(filter-out tests/%,$(TIDY_SRC)))
+	$(Q)$(call TIDY_QUICK,$(filter tests/%,$(TIDY_SRC)))
 
 asan: asan-programs ## run the unit, fuzz and integration tests under AddressSanitizer and UBSan
 	@python3 tests/run.py --build build/asan --asan build/asan --only asan/
