@@ -19,6 +19,7 @@
 #include "needle/order.h"
 #include "net/sys/disk_writeback.h"
 #include "net/sys/eintr.h"
+#include "net/sys/file_cache.h"
 #include "net/sys/memory.h"
 
 /* Zeros are written from one piece of them, many times in a vector. */
@@ -37,6 +38,19 @@ void disk_set_ops(const struct disk_ops *table)
 {
     replaced = table;
 }
+
+/* Evaluates call(fd, ...), where fd may also be a handle of the file cache. */
+#define ON_FILE(use, call, fd, ...)                                                                                                \
+    ({                                                                                                                             \
+        bool is_handle_ = __builtin_expect(file_cache_is_handle(fd), 0);                                                           \
+        int fd_ = is_handle_ ? file_cache_acquire(fd, use) : (fd);                                                                 \
+        __typeof__((call)(fd_, ##__VA_ARGS__)) outcome_ = fd_ == FILE_CACHE_NEEDLESS ? 0 : -1;                                     \
+        if (!is_handle_ || fd_ >= 0)                                                                                               \
+            outcome_ = (call)(fd_, ##__VA_ARGS__);                                                                                 \
+        if (is_handle_ && fd_ >= 0)                                                                                                \
+            file_cache_release(fd, use);                                                                                           \
+        outcome_;                                                                                                                  \
+    })
 
 static _Atomic uint64_t io_errors;
 
@@ -120,7 +134,10 @@ void disk_close(int *fd)
     if (*fd == -1)
         return;
     /* Not repeated after EINTR: Linux has given the descriptor back by then. */
-    ops()->close(*fd);
+    if (file_cache_is_handle(*fd))
+        file_cache_remove(*fd);
+    else
+        ops()->close(*fd);
     *fd = -1;
 }
 
@@ -130,7 +147,7 @@ int disk_read(int fd, void *buf, size_t n, uint64_t pos, size_t *got)
     int rc = 0;
     while (have < n) {
         struct iovec iov = {(char *)buf + have, n - have};
-        ssize_t part = RETRY_EINTR(ops()->preadv2(fd, &iov, 1, (off_t)(pos + have), 0));
+        ssize_t part = RETRY_EINTR(ON_FILE(FILE_READ, ops()->preadv2, fd, &iov, 1, (off_t)(pos + have), 0));
         if (part == -1) {
             rc = failed();
             break;
@@ -151,7 +168,7 @@ int disk_read_direct(int fd, void *buf, size_t n, uint64_t pos, size_t *got)
     /* One call: it falls short only at the end of the file, and a second one could not begin at a place that is no multiple of
      * 4096. */
     struct iovec iov = {buf, n};
-    ssize_t part = RETRY_EINTR(ops()->preadv2(fd, &iov, 1, (off_t)pos, 0));
+    ssize_t part = RETRY_EINTR(ON_FILE(FILE_READ, ops()->preadv2, fd, &iov, 1, (off_t)pos, 0));
 
     if (part == -1)
         return failed();
@@ -162,7 +179,7 @@ int disk_read_direct(int fd, void *buf, size_t n, uint64_t pos, size_t *got)
 int disk_read_cached(int fd, void *buf, size_t n, uint64_t pos)
 {
     struct iovec iov = {buf, n};
-    ssize_t part = ops()->preadv2(fd, &iov, 1, (off_t)pos, RWF_NOWAIT);
+    ssize_t part = ON_FILE(FILE_READ_CACHED, ops()->preadv2, fd, &iov, 1, (off_t)pos, RWF_NOWAIT);
     if (part == (ssize_t)n)
         return 0;
     /* Only a part of it, the end of the file, or a file system without RWF_NOWAIT: a thread that may wait has to read it. */
@@ -231,7 +248,7 @@ static bool room_was_made(int fd)
     bool (*make_room)(dev_t dev) = atomic_load(&on_full);
     int err = errno;
     struct stat st;
-    bool made = (err == ENOSPC || err == EDQUOT) && make_room != NULL && ops()->fstat(fd, &st) == 0 && make_room(st.st_dev);
+    bool made = (err == ENOSPC || err == EDQUOT) && make_room != NULL && disk_fstat(fd, &st) == 0 && make_room(st.st_dev);
 
     errno = err;
     return made;
@@ -246,7 +263,7 @@ int disk_writev(int fd, struct iovec *iov, size_t count, uint64_t pos)
             continue;
         }
         int batch = count < IOV_MAX ? (int)count : IOV_MAX;
-        ssize_t part = RETRY_EINTR(ops()->pwritev(fd, iov, batch, (off_t)pos));
+        ssize_t part = RETRY_EINTR(ON_FILE(FILE_WRITE, ops()->pwritev, fd, iov, batch, (off_t)pos));
         if (part == -1 && room_was_made(fd))
             continue;
         if (part == -1)
@@ -287,7 +304,7 @@ int disk_direct_block(int fd, uint32_t *bytes)
 {
     struct stat st;
 
-    if (ops()->fstat(fd, &st) == -1)
+    if (ON_FILE(FILE_READ, ops()->fstat, fd, &st) == -1)
         return failed();
     uint64_t block = max_u64((uint64_t)st.st_blksize, memory_page_bytes());
     if (only_pretends_direct(fd) || DISK_DIRECT_BLOCK_MAX % block != 0)
@@ -300,12 +317,12 @@ int disk_direct_block(int fd, uint32_t *bytes)
 
 int disk_datasync(int fd)
 {
-    return done_or_failed(ops()->fdatasync(fd));
+    return done_or_failed(ON_FILE(FILE_FLUSH, ops()->fdatasync, fd));
 }
 
 int disk_sync(int fd)
 {
-    return done_or_failed(ops()->fsync(fd));
+    return done_or_failed(ON_FILE(FILE_FLUSH, ops()->fsync, fd));
 }
 
 /* A file system that has no sync_file_range is no failed flush: there the next fdatasync does it all. */
@@ -313,7 +330,7 @@ static int sync_range(int fd, uint64_t pos, uint64_t n, unsigned flags)
 {
     if (n == 0)
         return 0; /* to the kernel 0 means "to the end" */
-    if (ops()->sync_file_range(fd, (off_t)pos, (off_t)n, flags) == 0)
+    if (ON_FILE(FILE_WRITEBACK, ops()->sync_file_range, fd, (off_t)pos, (off_t)n, flags) == 0)
         return 0;
     return errno == ENOSYS || errno == ESPIPE ? 0 : failed();
 }
@@ -344,19 +361,19 @@ void disk_prefetch(int fd, uint64_t pos, uint64_t n)
 
     for (uint64_t end = pos + n, part; pos < end; pos += part) {
         part = min_u64(end - pos, call_bytes - pos % call_bytes);
-        ops()->fadvise(fd, (off_t)pos, (off_t)part, POSIX_FADV_WILLNEED);
+        (void)ON_FILE(FILE_READ, ops()->fadvise, fd, (off_t)pos, (off_t)part, POSIX_FADV_WILLNEED);
     }
 }
 
 void disk_disable_read_ahead(int fd)
 {
-    ops()->fadvise(fd, 0, 0, POSIX_FADV_RANDOM);
+    (void)ON_FILE(FILE_ADVISE_RANDOM, ops()->fadvise, fd, 0, 0, POSIX_FADV_RANDOM);
 }
 
 void disk_drop_cache(int fd, uint64_t pos, uint64_t n)
 {
     if (n > 0)
-        ops()->fadvise(fd, (off_t)pos, (off_t)n, POSIX_FADV_DONTNEED);
+        (void)ON_FILE(FILE_READ, ops()->fadvise, fd, (off_t)pos, (off_t)n, POSIX_FADV_DONTNEED);
 }
 
 /* ---- size ---- */
@@ -365,29 +382,30 @@ int disk_preallocate(int fd, uint64_t pos, uint64_t n)
 {
     if (n == 0)
         return 0;
-    return done_or_failed(RETRY_EINTR(ops()->fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)pos, (off_t)n)));
+    return done_or_failed(RETRY_EINTR(ON_FILE(FILE_WRITE, ops()->fallocate, fd, FALLOC_FL_KEEP_SIZE, (off_t)pos, (off_t)n)));
 }
 
 int disk_punch_hole(int fd, uint64_t pos, uint64_t n)
 {
-    return done_or_failed(RETRY_EINTR(ops()->fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)pos, (off_t)n)));
+    return done_or_failed(
+        RETRY_EINTR(ON_FILE(FILE_WRITE, ops()->fallocate, fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)pos, (off_t)n)));
 }
 
 bool disk_is_hole(int fd, uint64_t pos, uint64_t n)
 {
-    off_t data_pos = lseek(fd, (off_t)pos, SEEK_DATA);
+    off_t data_pos = ON_FILE(FILE_READ, lseek, fd, (off_t)pos, SEEK_DATA);
 
     return data_pos != -1 ? (uint64_t)data_pos >= pos + n : errno == ENXIO; /* no data follows */
 }
 
 int disk_extend(int fd, uint64_t pos, uint64_t n)
 {
-    return done_or_failed(RETRY_EINTR(ops()->fallocate(fd, 0, (off_t)pos, (off_t)n)));
+    return done_or_failed(RETRY_EINTR(ON_FILE(FILE_WRITE, ops()->fallocate, fd, 0, (off_t)pos, (off_t)n)));
 }
 
 int disk_truncate(int fd, uint64_t n)
 {
-    return done_or_failed(RETRY_EINTR(ops()->ftruncate(fd, (off_t)n)));
+    return done_or_failed(RETRY_EINTR(ON_FILE(FILE_WRITE, ops()->ftruncate, fd, (off_t)n)));
 }
 
 int disk_size(int fd, uint64_t *n)
@@ -411,7 +429,9 @@ int disk_stat(const char *path, struct stat *out)
 int disk_fstat(int fd, struct stat *out)
 {
     struct stat st;
-    if (ops()->fstat(fd, &st) == -1)
+    if (file_cache_is_closed(fd) && file_cache_stat(fd, out) == 0)
+        return 0;
+    if (ON_FILE(FILE_READ, ops()->fstat, fd, &st) == -1)
         return failed();
     *out = st;
     return 0;
@@ -424,7 +444,9 @@ int disk_stat_brief(const char *path, struct stat *out)
 
 int disk_fstat_brief(int fd, struct stat *out)
 {
-    return done_or_failed(ops()->stat_brief(fd, NULL, out));
+    if (file_cache_is_closed(fd) && file_cache_stat(fd, out) == 0)
+        return 0;
+    return done_or_failed(ON_FILE(FILE_READ, ops()->stat_brief, fd, NULL, out));
 }
 
 int disk_space(const char *folder, struct disk_space *out)
@@ -441,7 +463,10 @@ int disk_space(const char *folder, struct disk_space *out)
 
 int disk_rename(const char *from, const char *to)
 {
-    return done_or_failed(ops()->rename(from, to));
+    int rc = file_cache_keep_open(from);
+    if (rc == 0)
+        rc = file_cache_keep_open(to);
+    return rc != 0 ? rc : done_or_failed(ops()->rename(from, to));
 }
 
 int disk_link(const char *from, const char *to)
@@ -451,6 +476,9 @@ int disk_link(const char *from, const char *to)
 
 int disk_unlink(const char *path)
 {
+    int rc = file_cache_keep_open(path);
+    if (rc != 0)
+        return rc;
     if (ops()->unlink(path) == 0 || errno == ENOENT)
         return 0;
     return failed();
@@ -662,10 +690,16 @@ out:;
 
 /* ---- mappings ---- */
 
+static int map_file(int fd, uint64_t pos, size_t n, void **out)
+{
+    *out = ops()->map(fd, (off_t)pos, n);
+    return *out == (void *)-1 ? -1 : 0;
+}
+
 void *disk_map(int fd, uint64_t pos, size_t n)
 {
-    void *p = ops()->map(fd, (off_t)pos, n);
-    return p == (void *)-1 ? NULL : p;
+    void *p = NULL;
+    return ON_FILE(FILE_READ, map_file, fd, pos, n, &p) == 0 ? p : NULL;
 }
 
 void disk_unmap(void *p, size_t n)

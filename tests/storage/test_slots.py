@@ -3,13 +3,17 @@
 undelete, and volumes leave descriptors for clients.
 sim: yes"""
 import os
+import pathlib
+import random
 import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
+from kit.client import metric, volumes_of
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
+from kit.erasure.cluster import CodedCluster
 from kit.system import run, small_disk, temp_dir
 
 o = arguments(__doc__)
@@ -106,20 +110,80 @@ def emptied_volumes_take_no_automatic_slot(c):
         c.equal('all are kept', len(server.dats()), 12)
 
 
-def volumes_leave_descriptors_for_clients(c):
-    def limit_files(count):
-        server.wrap = ['sh', '-c', f'ulimit -n {count}; exec "$@"', 'sh']
+def limit_files(server, count):
+    server.wrap = ['sh', '-c', f'ulimit -n {count}; exec "$@"', 'sh']
+
+
+def more_volumes_than_descriptors(c):
     with ReplicaCluster(o.dfs, 1, 1, server_options=['-max=1000']) as s:
         server, = s.volume_nodes
-        limit_files(300)
-        fid = s.up(0).put(b'first', '000')
-        s[0].get('/vol/grow?count=75&collection=many')
-        s.wait('a note before the slots end', lambda: 'limit of 300 open files' in dfs(s, 'status')[1])
-        for _ in range(15):
-            s[0].get('/vol/grow?count=1&collection=many')
-        c.equal('they leave 128 descriptors', len(server.dats()), (300 - 128) // 2)
+
+        def wrong():
+            return [fid for fid, data in files.items() if server.read(fid) != data]
+
+        def scrubbed_bytes():
+            return metric(server.volume, 'dfs_volume_scrub_read_bytes_total')
+        limit_files(server, 160)
+        s.up(0)[0].get('/vol/grow?count=100&collection=many')
+        c.equal('all are created', len(server.dats()), 100)
+        files = {f'{volume},01deadbeef': b'%3d' % volume * (700000 if volume % 40 == 0 else 10) for volume in range(1, 101)}
+        c.equal('written', {server.write(fid, data) for fid, data in files.items()}, {201})
+        c.equal('and read, also from the page cache', wrong() + wrong(), [])
+        s.wait('a note', lambda: 'limit of 160 open files' in dfs(s, 'status')[1])
         c.equal('which is no failure', dfs(s, 'status')[0], 0)
-        limit_files(128)
+
+        dead = [f'{volume},02deadbeef' for volume in range(70, 90)]
+        c.equal('deletes', {(server.write(fid, bytes(100000)), server.delete(fid)) for fid in dead}, {(201, 202)})
+        time.sleep(REPORTED_S)
+        dfs(s, 'vacuum', '-garbageThreshold=0.01')
+        c.equal('vacuums', sum(v['CompactRevision'] for v in volumes_of(server.volume).values()), len(dead))
+        c.equal('a backup', dfs(s, 'backup', temp_dir())[0], 0)
+        c.equal('a scrub', dfs(s, 'scrub')[0], 0)
+        before = scrubbed_bytes()
+        c.equal('reads after those', wrong(), [])
+        time.sleep(15)
+        c.equal('closing a file causes no scrub', scrubbed_bytes(), before)
+        pathlib.Path(server.data, 'many_75.idx').unlink()
+        s.wait('a scrub that misses the closed .idx',
+               lambda: metric(server.volume, 'SeaweedFS_volumeServer_scrub_volume_failures', {'mode': 'FULL'}))
+
+        limit_files(server, 128)
+        server.kill()
+        s.up(0)
+        c.equal('a start with a lower limit serves all', wrong(), [])
+        c.ok('and leaves descriptors for clients', len(os.listdir(f'/proc/{server.pid}/fd')) <= 96)
+        c.equal('undo', (dfs(s, 'undo', dead[0])[0], server.read(dead[0])), (0, bytes(100000)))
+        s[0].get('/col/delete?collection=many')
+        c.equal('all can be removed', server.dats(), {})
+
+
+def shards_give_up_their_descriptors(c):
+    with CodedCluster(o.dfs, server_options=['-max=1000']) as s:
+        def open_shards():
+            links = [link for v in s.volume_nodes for link in pathlib.Path(f'/proc/{v.pid}/fd').iterdir()]
+            return [path for path in map(os.path.realpath, links) if 'dfs.shards/' in path]
+        for server in s.volume_nodes:
+            limit_files(server, 160)
+        s.up()[0].get('/vol/grow?count=30&collection=many&replication=002')
+        _, files = s.coded_volume(random.Random(1), '2+1')
+        s[0].get('/vol/grow?count=25&collection=more&replication=002')
+        c.equal('open shards', open_shards(), [])
+        c.equal('wrong files', s.wrong_files(files), {})
+        c.ok('reads have opened them', open_shards())
+
+
+def leveldb_leaves_descriptors_for_clients(c):
+    with ReplicaCluster(o.dfs, 1, 1, server_options=['-max=1000', '-index=leveldb']) as s:
+        server, = s.volume_nodes
+        limit_files(server, 300)
+        fid = s.up(0).put(b'first', '000')
+        s[0].get(f'/vol/grow?count={25 - len(server.dats())}&collection=many')
+        s.wait('a note before the slots end', lambda: 'limit of 300 open files' in dfs(s, 'status')[1])
+        for _ in range(6):
+            s[0].get('/vol/grow?count=1&collection=many')
+        c.equal('they leave 128 descriptors', len(server.dats()), (300 - 128) // 6)
+        c.equal('which is no failure', dfs(s, 'status')[0], 0)
+        limit_files(server, 128)
         server.restart()
         s.wait('the finding', lambda: 'unreadable' in (said := dfs(s, 'status')[1]) and 'LimitNOFILE' in said)
         c.ok('a lower limit is not blamed on the disk', 'dmesg' not in dfs(s, 'status')[1])
@@ -128,5 +192,6 @@ def volumes_leave_descriptors_for_clients(c):
 
 checks = Checks()
 run_cases(checks, [servers_of_different_sizes_fill_together, one_server_frees_a_slot, two_replicas_free_their_slots,
-                   doubt_keeps_an_empty_volume, emptied_volumes_take_no_automatic_slot, volumes_leave_descriptors_for_clients])
+                   doubt_keeps_an_empty_volume, emptied_volumes_take_no_automatic_slot, more_volumes_than_descriptors,
+                   shards_give_up_their_descriptors, leveldb_leaves_descriptors_for_clients])
 checks.done()

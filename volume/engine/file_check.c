@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/file_cache.h"
 #include "volume/engine/read/gen_read.h"
 
 /* Returns whether another file was written over this one, which usually changes the version in the superblock. The check is
@@ -50,7 +51,7 @@ int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_
                                                                                     : 0;
 }
 
-int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end)
+static int check_by_name(struct volume *v, const struct volume_gen *g, uint64_t end, bool front)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct stat st;
@@ -61,12 +62,26 @@ int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end
     (void)snprintf(path, sizeof path, "%s.dat", v->base);
     rc = disk_stat_brief(path, &st);
     if (rc == 0 && st.st_dev == g->dev && st.st_ino == g->ino)
-        return (uint64_t)st.st_size < end || (end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size) : 0;
+        return (uint64_t)st.st_size < end || (front && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size) : 0;
     /* A vacuum may have started or finished swapping the file meanwhile. */
     if ((rc != 0 && rc != DFS_ENOTFOUND) || atomic_load(&v->swapping) || volume_gen_peek(v) != g)
         return volume_file_check_open(v, g, end, true);
     volume_set_no_write(v, VOLUME_OFFLINE, "'%s' is not the file that was opened", path);
     return DFS_EUNAVAILABLE;
+}
+
+int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end)
+{
+    return check_by_name(v, g, end, end != 0);
+}
+
+/* The periodic review does not open a closed file without cause. */
+static int review_dat(struct volume *v, const struct volume_gen *g)
+{
+    uint64_t end = atomic_load_explicit(&g->end, memory_order_acquire);
+    bool may_read = !file_cache_is_closed(g->fd) || (atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0;
+
+    return check_by_name(v, g, end, end != 0 && may_read);
 }
 
 static void check_modes(struct volume *v)
@@ -92,7 +107,7 @@ void volume_file_review(struct volume *v)
     struct volume_gen *g = volume_gen_ref(v);
 
     CHECK(loop_current() == NULL);
-    if (g != NULL && volume_file_check(v, g, atomic_load_explicit(&g->end, memory_order_acquire)) == 0) {
+    if (g != NULL && review_dat(v, g) == 0) {
         if ((atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0)
             volume_clear_no_write(v, VOLUME_OFFLINE);
         check_modes(v);

@@ -14,6 +14,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/open_files.h"
 #include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
 
@@ -179,6 +180,8 @@ void volume_publish(struct volume *v, struct volume_gen *g)
     struct volume_gen *old;
 
     CHECK(g == NULL || g->volume == v);
+    if (g != NULL)
+        open_files_cache_if_short(g);
     if (g != NULL && v->location->writeback != NULL) {
         g->wb.on_error = on_flush_error;
         writeback_attach(v->location->writeback, &g->wb, g->fd, atomic_load_explicit(&g->end, memory_order_relaxed));

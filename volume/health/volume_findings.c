@@ -122,8 +122,12 @@ static void check_open_files(const struct health_sources *s, struct findings *ou
 
     if (!files.is_tight)
         return;
-    finding_say(f.what, "%s has %" PRIu64 " volumes, and its limit of %" PRIu64 " open files allows no more than %" PRIu64 ".",
-                s->node->self_url, files.volumes, files.limit, files.volumes_max);
+    if (files.volumes_max == UINT32_MAX)
+        finding_say(f.what, "%s has %" PRIu64 " volumes, and its limit of %" PRIu64 " open files makes some of them slower.",
+                    s->node->self_url, files.volumes, files.limit);
+    else
+        finding_say(f.what, "%s has %" PRIu64 " volumes, and its limit of %" PRIu64 " open files allows no more than %" PRIu64 ".",
+                    s->node->self_url, files.volumes, files.limit, files.volumes_max);
     if (files.is_critical)
         finding_say(f.what, "Too few descriptors are left for its clients.");
     advise_higher_limit(s, &f);

@@ -20,6 +20,7 @@
 #include "volume/base/node.h"
 #include "volume/base/tasks.h"
 #include "volume/engine/damage_mark.h"
+#include "volume/engine/open_files.h"
 #include "volume/engine/store_health.h"
 #include "volume/maintenance/dir_watch.h"
 #include "volume/maintenance/scrub_state.h"
@@ -328,6 +329,8 @@ static void on_touched(void *arg, uint32_t volume_id, bool written)
 {
     struct scrub *s = arg;
 
+    if (written && open_files_are_cached(s->deps.store, volume_id))
+        return; /* the server closes these files itself */
     if (written || store_files_changed(s->deps.store, volume_id))
         (void)order_pass(s, volume_id, TOUCHED_DELAY_MS);
 }

@@ -7,6 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/file_cache.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/vacuum/deferred.h"
@@ -120,6 +121,8 @@ bool direct_begin(struct direct *d, struct direct_run *run, struct volume_gen *g
     }
     /* An in-place vacuum writes through the cache until it has finished. */
     if (d->unsupported || atomic_load(&g->volume->appends.direct_pauses) > 0 || deferred_is_unfinished(g->deferred))
+        return false;
+    if (file_cache_is_handle(g->fd)) /* there is no descriptor to spare, and the cache must see every write */
         return false;
     if (d->block_bytes == 0)
         rc = disk_direct_block(g->fd, &d->block_bytes);

@@ -17,6 +17,7 @@
 #include "needle/crc_streams.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/file_cache.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/cached_read.h"
 #include "volume/engine/read/gen_read.h"
@@ -454,10 +455,11 @@ int needle_read_piece(struct needle_read *r, uint64_t off, uint64_t want, struct
 }
 
 /* sendfile() would send the zeros of a hole that an in-place vacuum has yet to fill.  A hole that is punched later in a journal's
- * data would change pages that it has left in a socket. */
+ * data would change pages that it has left in a socket.  It also needs a descriptor that stays open. */
 static bool may_send_file(const struct needle_read *r)
 {
-    return !deferred_covers(r->gen->deferred, r->pos) && volume_role(r->volume) != COLLECTION_JOURNAL_DATA;
+    return !deferred_covers(r->gen->deferred, r->pos) && volume_role(r->volume) != COLLECTION_JOURNAL_DATA &&
+           !file_cache_is_handle(r->gen->fd);
 }
 
 /* Returns how many of the bytes are in the page cache and need no further verification. */

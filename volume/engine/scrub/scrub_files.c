@@ -37,11 +37,15 @@ static int find_changes(struct volume *v, void *arg)
     struct stat own, named;
 
     *out = (struct file_changes){0};
-    if (g == NULL || v->idx_fd < 0 || atomic_load(&v->swapping) || (atomic_load(&v->no_write) & ends_unknown) != 0 ||
-        disk_fstat(v->idx_fd, &own) != 0)
+    if (g == NULL || v->idx_fd < 0 || atomic_load(&v->swapping) || (atomic_load(&v->no_write) & ends_unknown) != 0)
         return 0;
-    int rc = disk_stat(volume_path(v, ".idx", path), &named);
+    int rc = disk_fstat(v->idx_fd, &own);
 
+    if (rc != 0) {
+        out->idx_replaced = rc == DFS_EBUSY; /* while the file cache had it closed */
+        return 0;
+    }
+    rc = disk_stat(volume_path(v, ".idx", path), &named);
     out->idx_replaced = rc == DFS_ENOTFOUND || (rc == 0 && (named.st_dev != own.st_dev || named.st_ino != own.st_ino));
     out->idx_truncated = (uint64_t)own.st_size < v->idx_bytes;
     if (!out->idx_truncated && !v->idx_behind) /* a failed write may have left some of its entries */

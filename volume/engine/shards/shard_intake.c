@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/open_files.h"
 #include "volume/engine/shards/shard_dir.h"
 
 /* A file that gets no write for this long has lost its sender. */
@@ -298,6 +299,7 @@ static int install(struct shard_dir *d, struct stored_shard *f)
     /* The heartbeat that reports the shard must not count its bytes as free. */
     (void)disk_location_ask_space(d->loc, &(struct disk_space){0});
     f->verified_ms = max_u64(clock_wall_ns(), f->changed_ns) / 1000000;
+    open_files_cache_shard_if_short(shard_path(d, f->set_id, f->index, "", to), &f->fd);
     return shard_dir_add(d, f);
 }
 

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/open_files.h"
 #include "volume/engine/shards/shard_dir.h"
 
 #define FOREIGN_FAULT "belongs to another cluster"
@@ -127,6 +128,7 @@ static int reopen(struct shard_dir *d, uint64_t set_id, uint32_t index, const st
         log_error("'%s' %s, and is not served", shard_path(d, set_id, index, "", path), f->fault);
     if (d->loaded)
         f->wanted_ms = clock_wall_ns() / 1000000;
+    open_files_cache_shard_if_short(shard_path(d, set_id, index, "", path), &f->fd);
     return shard_dir_add(d, f);
 }
 
