@@ -52,6 +52,13 @@ def an_idle_disk_that_fails_is_noticed(c):
             control.unlink()
             s.wait('the recovery', lambda: health() == 'healthy')
 
+        fid = s.put(b'first', '000')
+        time.sleep(2 * MINUTE_S)  # its checkpoint is the last write
+        control.write_text('EIO flush')
+        c.ok('no write is acknowledged before the next probe that flushes', server.write(fid, b'second') >= 500)
+        c.ok('and the first one reveals the fault', eventually(lambda: health() != 'healthy', 5))
+        control.unlink()
+
 
 checks = Checks()
 run_cases(checks, [three_idle_nodes_flush_rarely, an_idle_disk_that_fails_is_noticed])
