@@ -13,6 +13,7 @@
 #include "cli/fs/fs_snapshots.h"
 #include "cli/fs/fs_subvolumes.h"
 #include "cli/fs/fs_usage.h"
+#include "cli/journal/needles.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
@@ -70,6 +71,7 @@ static void put_file_system(struct jsonw *w, const Fs__Entry *entry, const Fs__F
 
 static int describe(struct command_run *run, const Fs__Entry *entry)
 {
+    struct register_call partition;
     Fs__Result *result;
     int rc = fs_admin_get_file_system(&run->admin, entry, &result);
 
@@ -82,7 +84,11 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
                              entry->name);
     if (fs->state != FS__STATE__ACTIVE)
         return fs_admin_fail(&run->admin, FS_REMOVED, "the file system '%s' is removed; see `dfs fs ls`", entry->name);
+    rc = journal_admin_get(&run->admin.client.admin, 0, partition_name(FS_SERVICE, entry->partition).text, &partition);
+    if (rc != 0)
+        return rc;
     put_file_system(&run->json, entry, fs, c);
+    jsonw_put_u64(&run->json, "PinnedBytes", partition.reg.usage.pinned_bytes);
     if (run->options->json)
         return fs_snapshots_describe(&run->admin, entry, &run->json, false);
     printf("file system '%s'\n", entry->name);
@@ -91,6 +97,9 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
     printf("  %-10s %" PRIu64 "\n", "format", max_u64(fs->format, FS_FORMAT_1));
     printf("  %-10s %s\n", "ACLs", acl_state(fs));
     fs_usage_print(usage_of(entry, fs, c));
+    if (partition.reg.usage.pins != 0)
+        printf("  %-10s at least %s, freed when its snapshots and backups are removed or replaced\n", "pinned",
+               phrase_bytes(partition.reg.usage.pinned_bytes).text);
     if (c->subvolumes != 0)
         printf("  %-10s %" PRIu64 "; `dfs fs ls %s` lists them\n", "subvolumes", c->subvolumes, entry->name);
     return fs_snapshots_describe(&run->admin, entry, &run->json, true);

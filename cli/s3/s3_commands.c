@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/journal/needles.h"
 #include "cli/s3/abort_uploads.h"
 #include "cli/s3/command_run.h"
 #include "cli/s3/policy_warnings.h"
@@ -451,6 +452,19 @@ static void print_bucket(const S3__Bucket *b, const S3__Usage *u, bool is_new)
     print_usage("trash", u->trash_objects, u->trash_bytes);
 }
 
+/* A pin covers a partition, and what it keeps no longer belongs to a bucket.  The figure is not worth failing the command. */
+static void report_pinned(struct command_run *run, const S3__BucketEntry *entry)
+{
+    struct register_call partition;
+
+    if (journal_admin_get(&run->client.admin, 0, partition_name("s3", entry->partition).text, &partition) != 0)
+        return;
+    jsonw_put_u64(&run->json, "PartitionPinnedBytes", partition.reg.usage.pinned_bytes);
+    if (!run->options->json && partition.reg.usage.pins != 0)
+        printf("  %-13s at least %s of all buckets in %s, freed by the next backup\n", "pinned",
+               phrase_bytes(partition.reg.usage.pinned_bytes).text, partition.reg.name);
+}
+
 /* The name of the other bucket that was most likely meant, or NULL.  The hint is not worth failing the command. */
 static const char *similar_bucket(struct command_run *run)
 {
@@ -512,6 +526,7 @@ static int apply_to_bucket(struct command_run *run)
     jsonw_put_bool(&run->json, "IsNew", is_new);
     if (!run->options->json)
         print_bucket(result->bucket, result->usage, is_new);
+    report_pinned(run, entry);
     if (is_new)
         report_creation(run);
     return policy_warnings_report(&run->client, &run->arena, result->bucket, &run->json, !run->options->json);

@@ -88,11 +88,15 @@ uint64_t journal_born(const struct journal *j)
     return j->checkpoint.committed + 1;
 }
 
-int journal_retire_ids(struct journal *j, const struct fid *first, uint32_t count, uint64_t born)
+int journal_retire_ids(struct journal *j, const struct fid *first, uint32_t count, uint64_t born, uint32_t bytes)
 {
     struct checkpoint *c = &j->checkpoint;
-    struct dead_run run = {
-        .first = *first, .count = count, .born = born, .died = born != 0 ? c->committed + 1 : 0, .is_doubtful = born == 0};
+    struct dead_run run = {.first = *first,
+                           .count = count,
+                           .bytes = bytes,
+                           .born = born,
+                           .died = born != 0 ? c->committed + 1 : 0,
+                           .is_doubtful = born == 0};
 
     CHECK(c->state == CHECKPOINT_WRITING && first->volume_id != 0 && count > 0 && count <= ROOT_RANGE_IDS_MAX);
     return dead_runs_add(&c->dead, &run);

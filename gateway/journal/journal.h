@@ -164,8 +164,9 @@ void journal_expect_blobs(struct journal *j, uint64_t bytes);
  * that began before the commit have ended. */
 int journal_retire(struct journal *j, const struct journal_needle *needle);
 /* The same for 1 to 16,384 consecutive ids that the user has written itself.  `born` is what journal_born() returned when the
- * user began to use them.  It is 0 if no checkpoint has used them; no pin keeps those, and they are deleted again a day later. */
-int journal_retire_ids(struct journal *j, const struct fid *first, uint32_t count, uint64_t born);
+ * user began to use them.  It is 0 if no checkpoint has used them; no pin keeps those, and they are deleted again a day later.
+ * `bytes` is the sum of their payloads, or 0 if that is not known; it is only reported. */
+int journal_retire_ids(struct journal *j, const struct fid *first, uint32_t count, uint64_t born, uint32_t bytes);
 /* Call it after all blobs are done.  The manifest is copied. */
 int journal_checkpoint_finish(struct journal *j, struct bytes manifest);
 

@@ -233,10 +233,12 @@ static void add_change(struct map_txn *t, const struct lsm_change *change)
         return;
     lsm_record_add(&a->changes, change);
     a->writes++;
-    a->has_retirements |= change->kind == LSM_RETIRE;
+    if (change->kind == LSM_RETIRE)
+        lsm_buffer_add_number(&a->sizes, change->retirement.bytes, 4);
     if (change->kind == LSM_PUT)
         lsm_gaps_split(&m->gaps, change->entry.key);
-    if (a->changes.has_failed || (change->kind != LSM_RETIRE && lsm_memtable_put(m->memtable, &change->entry) != 0))
+    if (a->changes.has_failed || a->sizes.has_failed ||
+        (change->kind != LSM_RETIRE && lsm_memtable_put(m->memtable, &change->entry) != 0))
         a->rc = DFS_ENOMEM;
 }
 
@@ -277,7 +279,12 @@ void map_delete(struct map_txn *t, struct bytes key)
 
 void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born)
 {
-    struct lsm_change change = {.kind = LSM_RETIRE, .retirement = {*first, count, born}};
+    map_retire_sized(t, first, count, born, 0);
+}
+
+void map_retire_sized(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born, uint32_t bytes)
+{
+    struct lsm_change change = {.kind = LSM_RETIRE, .retirement = {*first, count, born, bytes}};
 
     if (count == 0)
         return;
@@ -370,8 +377,8 @@ void map_discard(struct map_txn *t)
 
     lsm_memtable_undo(t->map->memtable);
     a->writes++;
-    a->changes.n = 0;
-    a->changes.has_failed = a->has_retirements = false;
+    a->changes.n = a->sizes.n = 0;
+    a->changes.has_failed = a->sizes.has_failed = false;
     a->rc = 0;
     free(t->response);
     t->response = NULL;

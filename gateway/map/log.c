@@ -21,9 +21,10 @@ static int apply_entries(struct map *m, struct bytes changes, uint64_t record)
     return rc;
 }
 
-static int collect_retirements(struct lsm_log *log, struct bytes changes)
+/* A predecessor's record has no sizes, so they read as 0. */
+static int collect_retirements(struct lsm_log *log, struct bytes changes, struct bytes sizes)
 {
-    struct lsm_parser p = {.rest = changes};
+    struct lsm_parser p = {.rest = changes}, size_parser = {.rest = sizes};
     struct lsm_change change;
 
     while (p.rest.n > 0 && lsm_record_take(&p, &change) == 0) {
@@ -31,6 +32,7 @@ static int collect_retirements(struct lsm_log *log, struct bytes changes)
             continue;
         if (!ARRAY_RESERVE(log->retirements, log->retirement_cap, log->retirement_count + 1ull))
             return DFS_ENOMEM;
+        change.retirement.bytes = (uint32_t)lsm_take_number(&size_parser, 4);
         log->retirements[log->retirement_count++] = change.retirement;
     }
     return 0;
@@ -49,7 +51,7 @@ int lsm_log_replay(struct map *m, struct bytes payload)
         m->tree.version = version;
     m->tree.unique = max_u64(m->tree.unique, unique);
     rc = apply_entries(m, p.rest, 0);
-    return rc != 0 ? rc : collect_retirements(&m->log, p.rest);
+    return rc != 0 ? rc : collect_retirements(&m->log, p.rest, BYTES_NONE);
 }
 
 int lsm_log_reapply(struct map *m)
@@ -75,7 +77,7 @@ static int compare_retirements(const void *a, const void *b)
 static bool continues(const struct lsm_retirement *a, const struct lsm_retirement *b)
 {
     return a->first.volume_id == b->first.volume_id && a->first.cookie == b->first.cookie && a->born == b->born &&
-           a->first.key + a->count == b->first.key && a->count + b->count <= MAP_RETIRE_MAX;
+           a->first.key + a->count == b->first.key && a->count + b->count <= MAP_RETIRE_MAX && b->bytes <= UINT32_MAX - a->bytes;
 }
 
 int lsm_log_retire(struct map *m)
@@ -88,9 +90,11 @@ int lsm_log_retire(struct map *m)
     for (uint32_t i = 0; i < log->retirement_count && rc == 0;) {
         struct lsm_retirement run = log->retirements[i++];
 
-        while (i < log->retirement_count && continues(&run, &log->retirements[i]))
-            run.count += log->retirements[i++].count;
-        rc = journal_retire_ids(m->journal, &run.first, run.count, run.born);
+        for (; i < log->retirement_count && continues(&run, &log->retirements[i]); i++) {
+            run.count += log->retirements[i].count;
+            run.bytes += log->retirements[i].bytes;
+        }
+        rc = journal_retire_ids(m->journal, &run.first, run.count, run.born, run.bytes);
     }
     free(log->retirements);
     log->retirements = NULL;
@@ -105,6 +109,7 @@ static void free_record(struct lsm_log *log, struct lsm_record *r)
     TAILQ_REMOVE(&log->pending, r, link);
     log->pending_bytes -= r->changes.n;
     lsm_buffer_release(&r->changes);
+    lsm_buffer_release(&r->sizes);
     free(r);
 }
 
@@ -114,8 +119,8 @@ static void on_acknowledged(struct journal_write *w)
     struct lsm_record *r = w->arg;
     struct map *m = r->map;
 
-    if (r->has_retirements)
-        lsm_succeeded(m, collect_retirements(&m->log, bytes_of(r->changes.p, r->changes.n)));
+    if (r->sizes.n > 0)
+        lsm_succeeded(m, collect_retirements(&m->log, bytes_of(r->changes.p, r->changes.n), bytes_of(r->sizes.p, r->sizes.n)));
     m->log.acked = r->number;
     free_record(&m->log, r);
 }
@@ -151,11 +156,12 @@ uint64_t lsm_log_add(struct map *m)
 
     if (r != NULL)
         lsm_buffer_add(&r->changes, bytes_of(a->changes.p, a->changes.n));
-    if (r == NULL || r->changes.has_failed) {
+    if (r != NULL && a->sizes.n > 0)
+        lsm_buffer_add(&r->sizes, bytes_of(a->sizes.p, a->sizes.n));
+    if (r == NULL || r->changes.has_failed || r->sizes.has_failed) {
         lsm_succeeded(m, DFS_ENOMEM);
         return 0;
     }
-    r->has_retirements |= a->has_retirements;
     m->log.pending_bytes += a->changes.n;
     return r->number;
 }

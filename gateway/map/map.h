@@ -71,6 +71,8 @@ uint64_t map_born(const struct map_txn *t);
  * ids are dead in the root of the checkpoint that covers the transaction, which follows within seconds.
  * Errors as for map_put(). */
 void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born);
+/* The same for needles whose payloads have `bytes` in all, which the journal reports while a pin keeps them. */
+void map_retire_sized(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born, uint32_t bytes);
 
 /* A mark is a numbered flag that is stored outside the user's keys, and is never cleared.  DFS_ENOTFOUND: it is not set. */
 int map_get_mark(struct map_txn *t, uint16_t number);

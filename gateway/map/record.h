@@ -7,11 +7,12 @@
 
 #define LSM_RECORD_HEADER_BYTES 9u
 
-/* The arguments of map_retire(). */
+/* The arguments of map_retire_sized(). */
 struct lsm_retirement {
     struct fid first;
     uint32_t count;
     uint64_t born;
+    uint32_t bytes; /* not stored in a record; 0 if it is not known */
 };
 
 struct lsm_change {

@@ -33,8 +33,9 @@ TAILQ_HEAD(lsm_txn_list, map_txn);
 struct lsm_attempt {
     struct lsm_holds holds;
     struct lsm_buffer changes; /* encoded as in a record */
+    struct lsm_buffer sizes;   /* `bytes` of each retirement among them, as a number of 4 bytes */
     uint32_t writes;
-    bool has_retirements, has_unique;
+    bool has_unique;
     bool lacks_page; /* a read has returned DFS_EAGAIN */
     int rc;          /* the first error of a function that returns none */
     struct map_cursor *cursors;
@@ -56,8 +57,8 @@ struct lsm_record {
     struct map *map;
     uint64_t number;
     char header[LSM_RECORD_HEADER_BYTES];
-    struct lsm_buffer changes;
-    bool has_retirements, is_sent;
+    struct lsm_buffer changes, sizes; /* as in an attempt */
+    bool is_sent;
     struct bytes pieces[2];
     struct journal_write write;
     TAILQ_ENTRY(lsm_record) link;

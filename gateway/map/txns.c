@@ -121,6 +121,7 @@ static void attempt(struct map_txn *t)
         end_attempts(t, &m->txns.ended);
     }
     lsm_holds_clear(&a->holds);
+    lsm_buffer_release(&a->sizes);
     if (a->changes.cap > CHANGES_KEPT_BYTES)
         lsm_buffer_release(&a->changes);
 }

@@ -59,6 +59,7 @@ static void add_partition(struct fs_summary *s, struct survey *v, const struct p
     if (!has_file_system(p))
         return;
     memcpy(fs.holder, p->view.reg.address, sizeof fs.holder);
+    fs.pinned_bytes = report->usage.pinned_bytes;
     fs_summary_add(s, &fs);
     s->pinned += report->usage.pins != 0;
     if (fs_is_nearly_full(&report->fs))

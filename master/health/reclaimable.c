@@ -63,6 +63,12 @@ static void report_freeable(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
+static void say_pinned_bytes(struct finding *f, uint64_t bytes)
+{
+    if (bytes > 0)
+        finding_say(f->what, "That is at least %s for each replica.", phrase_bytes(bytes).text);
+}
+
 static void say_s3_retention(const struct cluster_check *e, struct finding *f)
 {
     const struct s3_summary *s3 = &e->out->s3;
@@ -79,6 +85,7 @@ static void say_s3_retention(const struct cluster_check *e, struct finding *f)
     if (s3->pinned > 0) {
         finding_say(f->what, "A backup or a check has pinned %s, where purged objects keep their space.",
                     phrase_count(s3->pinned, "S3 partition", "S3 partitions").text);
+        say_pinned_bytes(f, s3->pinned_bytes);
         finding_say(f->advice, "The next backup releases that space. To list the pins of backups: %s",
                     advice_command("dfs journal unpin -master %s", e->master->self).text);
     }
@@ -117,6 +124,7 @@ static void report_retained(const struct cluster_check *e)
     if (e->out->fs.pinned > 0) {
         finding_say(f.what, "Snapshots or backups keep the purged files and the overwritten bytes of %s.",
                     phrase_count(e->out->fs.pinned, "file system", "file systems").text);
+        say_pinned_bytes(&f, e->out->fs.pinned_bytes);
         finding_say(f.advice, "Remove the snapshots that you no longer need with `dfs fs rm NAME@SNAP`.");
     }
     if (disks->pins > 0) {

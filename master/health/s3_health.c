@@ -40,6 +40,7 @@ static void add_partition(struct s3_summary *s, const struct partition_status *p
     s->overdue += common->overdue_ms != 0;
     s->counted += report->is_counted;
     s->pinned += p->view.report.usage.pins != 0;
+    s->pinned_bytes += p->view.report.usage.pinned_bytes;
     s->configured = (uint32_t)max_u64(s->configured, common->partitions);
     /* The gateways send their heartbeats to the holder of partition 0, which thus also knows those that hold nothing. */
     s->gateways = (uint32_t)max_u64(max_u64(s->gateways, s->listed), p->index == 0 ? common->gateways : 0);

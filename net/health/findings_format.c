@@ -108,6 +108,7 @@ static void put_s3(const struct s3_summary *s, struct jsonw *w)
     jsonw_put_u64(w, "UploadBytes", min_u64(s->totals.upload_bytes, INT64_MAX));
     jsonw_put_u64(w, "ObjectLockBytes", min_u64(s->totals.lock_bytes, INT64_MAX));
     jsonw_put_u64(w, "Pinned", s->pinned);
+    jsonw_put_u64(w, "PinnedBytes", min_u64(s->pinned_bytes, INT64_MAX));
     put_queues(s, w);
     jsonw_put_array(w, "Holders");
     for (uint32_t i = 0; i < s->listed; i++) {
@@ -136,6 +137,7 @@ static void put_file_system(const struct fs_status *fs, struct jsonw *w)
     jsonw_put_u64(w, "Bytes", fs->report.bytes);
     jsonw_put_u64(w, "TrashFiles", fs->report.trash_files);
     jsonw_put_u64(w, "TrashBytes", fs->report.trash_bytes);
+    jsonw_put_u64(w, "PinnedBytes", min_u64(fs->pinned_bytes, INT64_MAX));
     jsonw_put_u64(w, "QuotaFiles", fs->report.quota_files);
     jsonw_put_u64(w, "QuotaBytes", fs->report.quota_bytes);
     jsonw_put_u64(w, "Subvolumes", fs->report.subvolumes);
@@ -156,6 +158,7 @@ static void put_file_systems(const struct fs_summary *s, struct jsonw *w)
     jsonw_put_u64(w, "Count", s->count);
     jsonw_put_u64(w, "Full", s->full);
     jsonw_put_u64(w, "Pinned", s->pinned);
+    jsonw_put_u64(w, "PinnedBytes", min_u64(s->pinned_bytes, INT64_MAX));
     jsonw_put_u64(w, "Mounts", s->mounts);
     jsonw_put_u64(w, "Files", min_u64(s->files, INT64_MAX));
     jsonw_put_u64(w, "Bytes", min_u64(s->bytes, INT64_MAX));
@@ -317,6 +320,7 @@ static void take_s3(const json_t *object, struct s3_summary *out)
     out->totals.upload_bytes = number_at(object, "UploadBytes");
     out->totals.lock_bytes = number_at(object, "ObjectLockBytes");
     out->pinned = (uint32_t)number_at(object, "Pinned");
+    out->pinned_bytes = number_at(object, "PinnedBytes");
     take_queues(object, out);
     for (; out->listed < json_array_size(list) && out->listed < S3_HOLDERS_LISTED_MAX; out->listed++) {
         const json_t *item = json_array_get(list, out->listed), *partitions = json_object_get(item, "Partitions");
@@ -343,6 +347,7 @@ static void take_file_system(const json_t *object, struct fs_status *out)
     out->report.bytes = number_at(object, "Bytes");
     out->report.trash_files = number_at(object, "TrashFiles");
     out->report.trash_bytes = number_at(object, "TrashBytes");
+    out->pinned_bytes = number_at(object, "PinnedBytes");
     out->report.subvolumes = number_at(object, "Subvolumes");
     out->report.full_subvolumes = number_at(object, "FullSubvolumes");
     out->report.quota_files = number_at(object, "QuotaFiles");
@@ -363,6 +368,7 @@ static void take_file_systems(const json_t *object, struct fs_summary *out)
     out->count = (uint32_t)number_at(object, "Count");
     out->full = (uint32_t)number_at(object, "Full");
     out->pinned = (uint32_t)number_at(object, "Pinned");
+    out->pinned_bytes = number_at(object, "PinnedBytes");
     out->mounts = number_at(object, "Mounts");
     out->files = number_at(object, "Files");
     out->bytes = number_at(object, "Bytes");

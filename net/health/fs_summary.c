@@ -26,6 +26,7 @@ void fs_summary_add(struct fs_summary *s, const struct fs_status *fs)
     s->files += fs->report.files;
     s->trash_bytes += fs->report.trash_bytes;
     s->trash_files += fs->report.trash_files;
+    s->pinned_bytes += fs->pinned_bytes;
     s->mounts += fs->report.mounts;
     while (at > 0 && strverscmp(fs->report.name, s->list[at - 1].report.name) < 0)
         at--;
@@ -45,6 +46,9 @@ const char *fs_summary_describe(const struct fs_summary *s, char out[FS_SUMMARY_
         n += snprintf(out + n, FS_SUMMARY_TEXT_MAX - (size_t)n, " %.48s %.40s (%.20s), and %.40s (%.20s) in the trash.",
                       phrase_count(s->count, "file system has", "file systems have").text, phrase_files(s->files).text,
                       phrase_bytes(s->bytes).text, phrase_files(s->trash_files).text, phrase_bytes(s->trash_bytes).text);
+    if (s->pinned_bytes > 0)
+        n += snprintf(out + n, FS_SUMMARY_TEXT_MAX - (size_t)n, " Snapshots and backups keep at least %.20s more.",
+                      phrase_bytes(s->pinned_bytes).text);
     if (s->counted < s->partitions)
         snprintf(out + n, FS_SUMMARY_TEXT_MAX - (size_t)n, " %.48s not reported.",
                  phrase_count(s->partitions - s->counted, "partition has", "partitions have").text);

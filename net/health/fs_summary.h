@@ -14,6 +14,7 @@ struct fs_status {
     uint32_t partition;
     char holder[ADDR_TEXT_MAX];
     struct fs_report report;
+    uint64_t pinned_bytes; /* a lower bound on what only its snapshots and other pins keep */
 };
 
 /* Zeroed, it describes a cluster that has never run a gateway for file systems. */
@@ -23,7 +24,7 @@ struct fs_summary {
     uint32_t partitions;                      /* that exist, including partition 0 and those of removed file systems */
     uint32_t held, waiting, overdue, counted; /* how many of those are in each state */
     uint32_t count, full, pinned; /* file systems in the counted partitions; those near a quota; those with snapshots or pins */
-    uint64_t bytes, files, trash_bytes, trash_files, mounts; /* their sums */
+    uint64_t bytes, files, trash_bytes, trash_files, pinned_bytes, mounts; /* their sums */
     uint32_t listed;
     struct fs_status list[FILE_SYSTEMS_LISTED_MAX]; /* by name */
     uint64_t unheld_since_ms;                       /* only on the leader: since when some partition has had no holder; or 0 */

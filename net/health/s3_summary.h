@@ -27,7 +27,8 @@ struct s3_summary {
     uint32_t configured; /* the number of partitions, which are created when they are first used; 0: not known */
     uint32_t partitions; /* that exist */
     uint32_t held, waiting, overdue, counted; /* how many of those are in each state; `totals` covers the counted ones */
-    uint32_t pinned; /* held partitions in which a backup or a check keeps the content of purged objects; its size is not known */
+    uint32_t pinned; /* held partitions in which a backup or a check keeps the content of purged objects */
+    uint64_t pinned_bytes; /* a lower bound on what only those pins keep */
     struct s3_totals totals;
     uint32_t queues, queues_listed;
     struct s3_queue queue_total, queue_list[S3_SUMMARY_QUEUES_MAX]; /* as in struct s3_queues */

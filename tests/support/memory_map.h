@@ -276,6 +276,12 @@ uint64_t map_born(const struct map_txn *t)
     return memory_map.commits + 1;
 }
 
+void map_retire_sized(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born, uint32_t bytes)
+{
+    (void)bytes;
+    map_retire(t, first, count, born);
+}
+
 void map_retire(struct map_txn *t, const struct fid *first, uint32_t count, uint64_t born)
 {
     struct memory_map *m = &memory_map;

@@ -82,12 +82,14 @@ int part_retire(struct s3_txn *t, uint64_t body, uint32_t number)
     for (size_t i = 0; rc == 0 && i < part->n_chunks;) {
         const S3__Chunk *chunk = part->chunks[i];
         struct fid first = {.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key};
-        uint32_t count = 1;
+        uint32_t count = 1, bytes = chunk->size;
 
         while (++i < part->n_chunks && (chunk = part->chunks[i])->key == first.key + count && chunk->volume == first.volume_id &&
-               chunk->cookie == first.cookie)
+               chunk->cookie == first.cookie && chunk->size <= UINT32_MAX - bytes) {
             count++;
-        map_retire(t->map, &first, count, part->born);
+            bytes += chunk->size;
+        }
+        map_retire_sized(t->map, &first, count, part->born, bytes);
     }
     return rc;
 }

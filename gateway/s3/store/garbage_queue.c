@@ -73,7 +73,9 @@ int garbage_queue_drop_reference(struct s3_txn *t, const S3__Object *object)
     const S3__Chunk *chunk = object->chunk;
     if (chunk == NULL)
         return object->size != 0 || object->parts != 0 ? garbage_queue_add_body(t, object->body) : 0;
-    map_retire(t->map, &(struct fid){.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key}, 1, object->born);
+    struct fid fid = {.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key};
+
+    map_retire_sized(t->map, &fid, 1, object->born, chunk->size);
     return 0;
 }
 

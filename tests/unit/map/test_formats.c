@@ -107,7 +107,7 @@ static void a_record_is_written_and_read_as_always(void **state)
     const struct lsm_change changes[] = {
         {LSM_PUT, .entry = {BYTES_LIT("k"), .value = BYTES_LIT("vw")}},
         {LSM_DELETE, .entry = {BYTES_LIT("d"), .is_tombstone = true}},
-        {LSM_RETIRE, .retirement = {fid, 4, 5}},
+        {LSM_RETIRE, .retirement = {fid, 4, 5, 0}},
     };
     struct lsm_parser p = {.rest = from_hex(record_hex)};
     struct lsm_buffer out = {0};

@@ -459,7 +459,7 @@ static int expect_needle(void *count, const struct journal_needle *needle)
 
 static void a_pin_keeps_its_tables_and_the_needles_of_its_rows(void **state)
 {
-    struct lsm_retirement pinned = {new_object(), 1, 0}, later = {new_object(), 1, 0}, unnamed = {new_object(), 1, 0};
+    struct lsm_retirement pinned = {new_object(), 1, 0, 0}, later = {new_object(), 1, 0, 0}, unnamed = {new_object(), 1, 0, 0};
     struct root_read read;
     struct map *old;
     int tables = 0;
@@ -536,7 +536,7 @@ static int retire_scattered(struct map_txn *t, void *round)
 static void slow_deletes_delay_no_handover_and_leave_the_root_small(void **state)
 {
     const char *rounds = getenv("DFS_TEST_ROUNDS");
-    struct lsm_retirement object = {new_object(), 1, 1};
+    struct lsm_retirement object = {new_object(), 1, 1, 0};
 
     (void)state;
     fake.holds_deletes = true;
@@ -561,7 +561,7 @@ static int retire_if_full(struct map_txn *t, void *arg)
 
 static void a_full_store_can_be_emptied(void **state)
 {
-    struct lsm_retirement object = {new_object(), 1, 1};
+    struct lsm_retirement object = {new_object(), 1, 1, 0};
 
     (void)state;
     change_rows(0, 400, false);
@@ -658,7 +658,7 @@ static int write_wide_rows(struct map_txn *t, void *arg)
 
 static void the_last_of_the_reserve_is_enough_to_free_space(void **state)
 {
-    struct lsm_retirement object = {new_object(), 1, 1};
+    struct lsm_retirement object = {new_object(), 1, 1, 0};
     struct rows rows[40];
     struct call calls[ARRAY_LEN(rows)];
 
@@ -706,7 +706,7 @@ static int write_long_keys(struct map_txn *t, void *arg)
 
 static void a_large_manifest_may_use_the_last_of_the_reserve(void **state)
 {
-    struct lsm_retirement object = {new_object(), 1, 1};
+    struct lsm_retirement object = {new_object(), 1, 1, 0};
 
     (void)state;
     cache->sizes.level1_bytes = 16u << 20;

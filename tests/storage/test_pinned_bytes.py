@@ -1,0 +1,42 @@
+#!/usr/bin/env python3
+"""The status and the commands say how much only snapshots and backups keep.
+sim: yes"""
+import json
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.full_store import MIB, SmallStore
+from kit.nights import ObjectData, Usage
+
+o = arguments(__doc__)
+METADATA_BYTES = 32 << 10  # at most; a pin also keeps the tables of its checkpoint
+
+
+def wait_for_pinned(s, section, content_bytes):
+    def reported():
+        return json.loads(s.tool('status', '-json')[1])[section]['PinnedBytes']
+    s.wait(f'{content_bytes} pinned bytes', lambda: 0 <= reported() - content_bytes < METADATA_BYTES, explain=lambda: str(reported()))
+
+
+def a_backup_keeps_purged_objects(c):
+    with SmallStore(o.dfs, 'tmpfs', '96m').up() as s, Usage(s, [ObjectData], 0.02, 1) as usage:
+        objects, = usage.data
+        objects.s3.put('reports', 'large', bytes(9 * MIB)).must()
+        usage.night(has_points=False)
+        objects.s3.put('reports', 'later', bytes(MIB)).must()
+        for key in 'large', 'later', '0', '1':
+            objects.s3.delete('reports', key).must()
+        s.must('purge', 's3://reports')
+        wait_for_pinned(s, 'S3', 9 * MIB + 2 * objects.UNIT_BYTES)
+        c.ok('the status', 'Backups keep at least 9.5 MiB more.' in (said := s.tool('status')[1]), said)
+        objects.restart()
+        c.ok('the bucket, after a restart', 'at least 9.5 MiB' in (said := s.tool('s3', 'bucket', 'reports')[1]), said)
+        usage.night(has_points=False)
+        wait_for_pinned(s, 'S3', 0)
+
+
+checks = Checks()
+run_cases(checks, [a_backup_keeps_purged_objects])
+checks.done()
