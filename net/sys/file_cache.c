@@ -3,10 +3,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/queue.h>
 
 #include "needle/array.h"
@@ -22,6 +24,8 @@
 struct cached_file {
     struct device *device;
     ino_t ino;
+    long inode_generation;   /* 0 if it is not known */
+    atomic_bool is_replaced; /* the last opening found another generation */
     int access_mode;
     int fd;          /* -1 while it is closed */
     uint32_t users;  /* calls in progress */
@@ -74,6 +78,14 @@ static int check_identity(int rc, const struct stat *st, dev_t dev, ino_t ino)
     if (rc == DFS_ENOTFOUND || (rc == 0 && (st->st_dev != dev || st->st_ino != ino)))
         return fail_with(EBUSY);
     return rc;
+}
+
+/* A file system may give the inode number of a removed file to the next new one, but with another generation. */
+static long inode_generation_of(int fd)
+{
+    long generation = 0;
+
+    return ioctl(fd, FS_IOC_GETVERSION, &generation) == 0 ? generation : 0;
 }
 
 /* ---- closing and opening; these functions release the lock for a time ---- */
@@ -134,9 +146,12 @@ static int open_by_name(struct cached_file *f, int *fd)
         rc = disk_open(f->path, O_RDONLY, fd);
     if (rc == 0)
         rc = disk_fstat_brief(*fd, &st);
-    if (check_identity(rc, &st, f->device->dev, f->ino) == 0)
+    rc = check_identity(rc, &st, f->device->dev, f->ino);
+    if (rc == 0)
+        f->is_replaced = f->inode_generation != 0 && inode_generation_of(*fd) != f->inode_generation;
+    if (rc == 0 && !f->is_replaced)
         return 0;
-    int error = errno;
+    int error = rc == 0 ? EBUSY : errno;
 
     disk_close(fd);
     return error;
@@ -249,6 +264,8 @@ int file_cache_stat(int handle, struct stat *out)
     const struct cached_file *f = file_of_locked(handle);
 
     pthread_mutex_unlock(&cache.lock);
+    if (f->is_replaced)
+        return fail_with(EBUSY);
     int rc = disk_stat(f->path, &st);
 
     rc = check_identity(rc, &st, f->device->dev, f->ino);
@@ -358,6 +375,7 @@ int file_cache_add(const char *path, int *fd)
         return DFS_ENOMEM;
     memcpy(f->path, path, path_bytes);
     f->ino = own.st_ino;
+    f->inode_generation = inode_generation_of(*fd);
     f->access_mode = fcntl(*fd, F_GETFL) & O_ACCMODE;
     f->is_dirty = f->access_mode != O_RDONLY; /* its earlier writes are not known */
     pthread_mutex_lock(&cache.lock);

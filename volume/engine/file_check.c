@@ -33,6 +33,12 @@ static int mark_truncated(struct volume *v, uint64_t end, uint64_t bytes)
     return DFS_EUNAVAILABLE;
 }
 
+static int mark_replaced(struct volume *v)
+{
+    volume_set_no_write(v, VOLUME_OFFLINE, "'%s.dat' is not the file that was opened", v->base);
+    return DFS_EUNAVAILABLE;
+}
+
 /* An operator may seal a volume by chmod while it is served. */
 static void note_mode(struct volume *v, const struct stat *st, const char *suffix)
 {
@@ -43,15 +49,18 @@ static void note_mode(struct volume *v, const struct stat *st, const char *suffi
 int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_t end, bool front)
 {
     struct stat st;
+    int rc = disk_fstat_brief(g->fd, &st);
 
-    if (disk_fstat_brief(g->fd, &st) != 0)
+    if (rc == DFS_EBUSY) /* the file cache cannot find it again */
+        return mark_replaced(v);
+    if (rc != 0)
         return 0; /* a failed fstat() says nothing about the file */
     note_mode(v, &st, ".dat");
     return (uint64_t)st.st_size < end || (front && end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size)
                                                                                     : 0;
 }
 
-static int check_by_name(struct volume *v, const struct volume_gen *g, uint64_t end, bool front)
+int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end)
 {
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct stat st;
@@ -62,26 +71,21 @@ static int check_by_name(struct volume *v, const struct volume_gen *g, uint64_t 
     (void)snprintf(path, sizeof path, "%s.dat", v->base);
     rc = disk_stat_brief(path, &st);
     if (rc == 0 && st.st_dev == g->dev && st.st_ino == g->ino)
-        return (uint64_t)st.st_size < end || (front && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size) : 0;
+        return (uint64_t)st.st_size < end || (end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size) : 0;
     /* A vacuum may have started or finished swapping the file meanwhile. */
     if ((rc != 0 && rc != DFS_ENOTFOUND) || atomic_load(&v->swapping) || volume_gen_peek(v) != g)
         return volume_file_check_open(v, g, end, true);
-    volume_set_no_write(v, VOLUME_OFFLINE, "'%s' is not the file that was opened", path);
-    return DFS_EUNAVAILABLE;
+    return mark_replaced(v);
 }
 
-int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end)
-{
-    return check_by_name(v, g, end, end != 0);
-}
-
-/* The periodic review does not open a closed file without cause. */
+/* The periodic review does not open a closed file without cause.  The file cache checks its name. */
 static int review_dat(struct volume *v, const struct volume_gen *g)
 {
     uint64_t end = atomic_load_explicit(&g->end, memory_order_acquire);
-    bool may_read = !file_cache_is_closed(g->fd) || (atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0;
 
-    return check_by_name(v, g, end, end != 0 && may_read);
+    if (!file_cache_is_closed(g->fd))
+        return volume_file_check(v, g, end);
+    return volume_file_check_open(v, g, end, (atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0);
 }
 
 static void check_modes(struct volume *v)

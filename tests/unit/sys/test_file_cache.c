@@ -3,11 +3,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/ioctl.h>
 
 #include <cmocka.h>
 
@@ -114,6 +116,23 @@ static void another_file_of_the_same_name_is_not_used(void **state)
     assert_int_equal(first_byte(0), 0);
 }
 
+/* ext4 and XFS usually give the new file the inode number of the old one. */
+static void a_file_that_was_created_again_is_not_used(void **state)
+{
+    int fd = -1;
+
+    (void)state;
+    assert_int_equal(remove(paths[0]), 0);
+    assert_int_equal(disk_open(paths[0], O_RDWR | O_CREAT | O_EXCL, &fd), 0);
+    bool has_generations = ioctl(fd, FS_IOC_GETVERSION, &(long){0}) == 0;
+
+    disk_close(&fd);
+    if (!has_generations)
+        return;
+    assert_int_equal(disk_write(fds[0], "x", 1, 0), DFS_EBUSY);
+    assert_int_equal(disk_size(fds[0], &(uint64_t){0}), DFS_EBUSY);
+}
+
 static void a_file_that_became_read_only_is_read(void **state)
 {
     (void)state;
@@ -173,6 +192,7 @@ int main(void)
         TEST(the_owner_learns_of_a_failed_flush),
         TEST(files_outlive_the_names_that_this_process_changes),
         TEST(another_file_of_the_same_name_is_not_used),
+        TEST(a_file_that_was_created_again_is_not_used),
         TEST(a_file_that_became_read_only_is_read),
         TEST(a_lack_of_descriptors_closes_more_files),
         TEST(threads_share_fewer_descriptors_than_they_are),
