@@ -45,6 +45,8 @@ static int read_stub_version(struct version_reader *r, const struct idx_row *row
     struct stub stub;
     int rc = read_at(r, raw, sizeof raw, needle_offset_bytes(row->offset));
 
+    if (rc == DFS_ENOFILES || rc == DFS_EBUSY) /* the file cache cannot open the file, so the stub may be intact */
+        return rc;
     if (rc == 0 && stub_decode_entry(raw, r->gen->shard_set, row, &stub) == 0) {
         *out = (struct version_id){stub.key, stub.append_at_ns, stub.cookie, stub.body_bytes, stub.checksum};
         return 0;

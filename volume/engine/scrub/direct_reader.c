@@ -7,6 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/file_cache.h"
 #include "volume/engine/read/gen_read.h"
 
 int direct_reader_open(struct direct_reader *p, const char *path)
@@ -39,7 +40,7 @@ static bool read_pages(const struct direct_reader *p, size_t at, size_t n)
 
     if (p->direct)
         return disk_read_direct(p->fd, p->window + at, n, pos, &got) == 0 && got >= needed;
-    if (p->gen != NULL)
+    if (p->gen != NULL && !file_cache_is_handle(p->gen->fd)) /* a failure to open it would count as lost pages */
         return volume_gen_read(p->gen, p->window + at, needed, pos) == 0;
     return disk_read(p->fd, p->window + at, needed, pos, NULL) == 0;
 }
