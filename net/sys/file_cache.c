@@ -53,7 +53,7 @@ static struct {
     struct cached_file **files; /* by handle; NULL if that is free */
     uint32_t count, cap;
     uint32_t first_free; /* no lower handle is free */
-    atomic_uint capacity, device_count;
+    atomic_uint capacity, device_count, kept_count;
     LIST_HEAD(, device) devices;
     LIST_HEAD(, cached_file) inodes[INODE_BUCKETS];
 } cache = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
@@ -295,16 +295,23 @@ int file_cache_keep_open(const char *path)
         return 0;
     pthread_mutex_lock(&cache.lock);
     while (error == 0 && (f = find_unkept_locked(&st)) != NULL) {
-        if (f->is_busy)
+        if (f->is_busy) {
             pthread_cond_wait(&cache.changed, &cache.lock); /* its owner may remove it meanwhile */
-        else if (f->fd == -1)
+        } else if (f->fd == -1) {
             error = open_locked(f);
-        else
+        } else {
             f->is_kept = true;
+            cache.kept_count++;
+        }
     }
     pthread_mutex_unlock(&cache.lock);
     /* After any other error, the handle has nothing to lose. */
     return error == EMFILE || error == ENFILE ? fail_with(error) : 0;
+}
+
+bool file_cache_keeps_too_many(void)
+{
+    return cache.kept_count > cache.capacity / 2;
 }
 
 /* ---- handles ---- */
@@ -397,6 +404,7 @@ void file_cache_remove(int handle)
     while (f->is_busy)
         pthread_cond_wait(&cache.changed, &cache.lock);
     LIST_REMOVE(f, by_inode);
+    cache.kept_count -= f->is_kept;
     f->is_dirty = false;
     if (f->fd != -1)
         close_locked(f);

@@ -103,6 +103,10 @@ static void files_outlive_the_names_that_this_process_changes(void **state)
     assert_int_equal(disk_unlink(paths[2]), 0);
     read_all();
     read_all();
+    assert_true(file_cache_keeps_too_many());
+    disk_close(&fds[0]);
+    disk_close(&fds[1]);
+    assert_false(file_cache_keeps_too_many());
 }
 
 static void another_file_of_the_same_name_is_not_used(void **state)

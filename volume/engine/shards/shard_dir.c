@@ -11,6 +11,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
+#include "net/sys/file_cache.h"
 #include "net/sys/log.h"
 #include "volume/engine/store_internal.h"
 
@@ -221,6 +222,8 @@ static bool is_wanted(const struct stored_shard *f)
     struct stat st;
 
     if (!f->lingers || disk_location_is_released(f->dir->loc) || clock_mono_ms() - used_ms >= LINGER_MS)
+        return false;
+    if (file_cache_is_handle(f->fd) && file_cache_keeps_too_many())
         return false;
     return f->in_trash ? disk_fstat(f->fd, &st) != 0 || st.st_nlink > 0 : !f->dir->loc->low_space;
 }
