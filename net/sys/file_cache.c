@@ -256,6 +256,16 @@ bool file_cache_is_closed(int fd)
     return is_closed;
 }
 
+int file_cache_reopen(int fd)
+{
+    if (!file_cache_is_handle(fd))
+        return 0;
+    if (file_cache_acquire(fd, FILE_READ) == -1)
+        return dfs_err_from_errno(errno);
+    file_cache_release(fd, FILE_READ);
+    return 0;
+}
+
 int file_cache_stat(int handle, struct stat *out)
 {
     struct stat st;

@@ -31,6 +31,8 @@ void file_cache_set_capacity(uint32_t files);
 int file_cache_add(const char *path, int *fd);
 /* Whether fd is a handle whose file is closed at the moment.  Does not block. */
 bool file_cache_is_closed(int fd);
+/* Opens such a file, and ignores any other.  DFS_EBUSY, DFS_ENOFILES or an error of the disk.  It may block. */
+int file_cache_reopen(int fd);
 /* Whether renamed and removed files, which only their owners can close, take over half of the capacity.  Does not block. */
 bool file_cache_keeps_too_many(void);
 

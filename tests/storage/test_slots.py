@@ -143,6 +143,11 @@ def more_volumes_than_descriptors(c):
         c.equal('reads after those', wrong(), [])
         time.sleep(15)
         c.equal('closing a file causes no scrub', scrubbed_bytes(), before)
+        closed = pathlib.Path(server.data, 'many_60.dat')
+        away = closed.rename(closed.with_name('away'))
+        c.ok('a write to a closed .dat that is missing fails', server.write('60,03deadbeef', b'new') >= 400)
+        away.rename(closed)
+        s.wait('a write after its return', lambda: server.write('60,03deadbeef', b'new') == 201)
         pathlib.Path(server.data, 'many_75.idx').unlink()
         s.wait('a scrub that misses the closed .idx',
                lambda: metric(server.volume, 'SeaweedFS_volumeServer_scrub_volume_failures', {'mode': 'FULL'}))

@@ -473,6 +473,8 @@ static int take_back(struct append_batch *b)
         (b->written_pos != b->start_pos || (atomic_load(&v->no_write) & VOLUME_PROTECTED) == 0))
         rc = volume_cut(v, b->gen->fd, b->start_pos);
     writeback_wrote(&b->gen->wb, b->start_pos, false);
+    if (b->route == APPEND_UNDECIDED && (rc == DFS_EBUSY || rc == DFS_ENOFILES))
+        return 0; /* the file cache cannot open the file, and nothing was written */
     return rc;
 }
 

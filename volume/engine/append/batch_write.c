@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/file_cache.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
@@ -209,7 +210,10 @@ static int begin_writing(struct append_batch *b)
         return DFS_EUNAVAILABLE;
     if ((atomic_load_explicit(&b->volume->no_write, memory_order_relaxed) & VOLUME_PROTECTED) != 0)
         return DFS_EREADONLY;
-    rc = volume_index_reserve(b->volume, b->count_ahead + b->count);
+    /* A closed file is opened now, while a failure leaves nothing to take back. */
+    rc = file_cache_reopen(b->gen->fd);
+    if (rc == 0)
+        rc = volume_index_reserve(b->volume, b->count_ahead + b->count);
     if (rc != 0)
         return rc;
     volume_preallocate_ahead(b->volume, b->start_pos, b->end_pos);
