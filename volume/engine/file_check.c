@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/file_cache.h"
 #include "volume/engine/read/gen_read.h"
 
 /* Returns whether another file was written over this one, which usually changes the version in the superblock. The check is
@@ -32,6 +33,12 @@ static int mark_truncated(struct volume *v, uint64_t end, uint64_t bytes)
     return DFS_EUNAVAILABLE;
 }
 
+static int mark_replaced(struct volume *v)
+{
+    volume_set_no_write(v, VOLUME_OFFLINE, "'%s.dat' is not the file that was opened", v->base);
+    return DFS_EUNAVAILABLE;
+}
+
 /* An operator may seal a volume by chmod while it is served. */
 static void note_mode(struct volume *v, const struct stat *st, const char *suffix)
 {
@@ -42,8 +49,11 @@ static void note_mode(struct volume *v, const struct stat *st, const char *suffi
 int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_t end, bool front)
 {
     struct stat st;
+    int rc = disk_fstat_brief(g->fd, &st);
 
-    if (disk_fstat_brief(g->fd, &st) != 0)
+    if (rc == DFS_EBUSY) /* the file cache cannot find it again */
+        return mark_replaced(v);
+    if (rc != 0)
         return 0; /* a failed fstat() says nothing about the file */
     note_mode(v, &st, ".dat");
     return (uint64_t)st.st_size < end || (front && end != 0 && front_is_gone(v, g)) ? mark_truncated(v, end, (uint64_t)st.st_size)
@@ -65,8 +75,17 @@ int volume_file_check(struct volume *v, const struct volume_gen *g, uint64_t end
     /* A vacuum may have started or finished swapping the file meanwhile. */
     if ((rc != 0 && rc != DFS_ENOTFOUND) || atomic_load(&v->swapping) || volume_gen_peek(v) != g)
         return volume_file_check_open(v, g, end, true);
-    volume_set_no_write(v, VOLUME_OFFLINE, "'%s' is not the file that was opened", path);
-    return DFS_EUNAVAILABLE;
+    return mark_replaced(v);
+}
+
+/* The periodic review does not open a closed file without cause.  The file cache checks its name. */
+static int review_dat(struct volume *v, const struct volume_gen *g)
+{
+    uint64_t end = atomic_load_explicit(&g->end, memory_order_acquire);
+
+    if (!file_cache_is_closed(g->fd))
+        return volume_file_check(v, g, end);
+    return volume_file_check_open(v, g, end, (atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0);
 }
 
 static void check_modes(struct volume *v)
@@ -92,7 +111,7 @@ void volume_file_review(struct volume *v)
     struct volume_gen *g = volume_gen_ref(v);
 
     CHECK(loop_current() == NULL);
-    if (g != NULL && volume_file_check(v, g, atomic_load_explicit(&g->end, memory_order_acquire)) == 0) {
+    if (g != NULL && review_dat(v, g) == 0) {
         if ((atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0)
             volume_clear_no_write(v, VOLUME_OFFLINE);
         check_modes(v);
