@@ -92,6 +92,20 @@ def excluded(s):
     return run([o.dfs, 'status', '-master=' + s.masters])[1].count('is excluded from writes')
 
 
+def the_status_and_the_exclusion_agree_without_writes(c):
+    def status():
+        return run([o.dfs, 'status', '-master=' + s.masters])[1]
+
+    with three_replicas() as (s, fid, _):
+        separate(*s.volume_nodes[:2])
+        s.wait('the finding', lambda: 'cannot reach the volume server' in status())
+        s.wait('the exclusion', lambda: excluded(s) == 1)
+        c.equal('no replica steps down before a write needs that', len(in_sync(s, fid)), 3)
+        network.heal()
+        s.wait('the end of the finding', lambda: 'cannot reach the volume server' not in status())
+        c.equal('the exclusion has ended too', excluded(s), 0)
+
+
 def most_servers_stay_if_all_links_fail(c):
     with three_replicas('1') as (s, fid, _):
         for a, b in itertools.combinations(s.volume_nodes, 2):
@@ -128,5 +142,5 @@ def a_rebuild_finishes_on_a_slow_disk(c):
 with make_network() as network:
     run_cases(checks, [one_end_leaves_until_it_is_needed, a_server_that_reaches_no_peer_leaves_itself, nobody_leaves_if_puts_need_all,
                        nobody_leaves_if_two_are_slow, most_servers_stay_if_all_links_fail, a_busy_server_leaves_only_once,
-                       a_rebuild_finishes_on_a_slow_disk])
+                       a_rebuild_finishes_on_a_slow_disk, the_status_and_the_exclusion_agree_without_writes])
 checks.done()

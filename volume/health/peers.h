@@ -1,5 +1,5 @@
-/* Probes of the HTTP ports of the volume servers that this one may have to send replica writes to.  The leader names them.
- * Belongs to the control loop. */
+/* The finding about unreachable volume servers that this one may have to send replica writes to.  The leader names them, and
+ * volume/sets/link_probes.h judges them.  Belongs to the control loop. */
 #ifndef DFS_VOLUME_HEALTH_PEERS_H
 #define DFS_VOLUME_HEALTH_PEERS_H
 

@@ -492,6 +492,11 @@ bool sets_is_dispensable(struct sets *s, uint32_t volume_id)
     return dispensable;
 }
 
+struct link_probes *sets_link_probes(struct sets *s)
+{
+    return s->leader_stream.probes;
+}
+
 void sets_leave(struct sets *s, void (*left)(void *arg), void *arg)
 {
     leader_stream_leave(&s->leader_stream, left, arg);

@@ -31,6 +31,8 @@ void sets_free(struct sets *s);
 
 /* Returns the task runner of the server, which shares the lock of the sets.  sets_stop() stops all its tasks.  Any thread. */
 struct tasks *sets_tasks(struct sets *s);
+/* Returns the server's prober of peers (link_probes.h), which is valid until sets_stop().  Control loop. */
+struct link_probes *sets_link_probes(struct sets *s);
 
 /* Sets the channel to the leader (valid until the next call, or NULL), and whether that leader keeps sets. Control loop. */
 void sets_follow(struct sets *s, struct grpc_channel *leader, bool keeps_sets);
