@@ -201,7 +201,7 @@ static void drop_idle_read_ahead(struct mount *m, struct vnode *v)
     struct mount_handle *h;
 
     LIST_FOREACH (h, &v->file->handles, link)
-        if (mount_now_ms(m) - h->read_ahead.used_ms >= READ_AHEAD_IDLE_MS)
+        if (h->read_ahead.running_reads == 0 && mount_now_ms(m) - h->read_ahead.used_ms >= READ_AHEAD_IDLE_MS)
             read_ahead_clear(m, &h->read_ahead);
 }
 

@@ -377,7 +377,6 @@ void read_ahead_note(struct mount *m, struct read_ahead *ahead, uint64_t offset,
         read_ahead_clear(m, ahead);
         ahead->next_offset = offset + length;
     }
-    ahead->used_ms = mount_now_ms(m);
     while (ahead->range_count > 0 && TAILQ_FIRST(&ahead->ranges)->file_end + length <= offset)
         drop_first(m, ahead);
 }

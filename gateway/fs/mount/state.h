@@ -118,6 +118,7 @@ struct read_queue {
 };
 
 struct read_ahead {
+    uint32_t running_reads;            /* of the handle, which is not idle however long they take */
     TAILQ_HEAD(, needle_range) ranges; /* in the order of the file */
     uint32_t range_count;
     uint64_t next_offset, sequential_bytes; /* of the reads so far */
