@@ -6,13 +6,18 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/slow_links.h"
 #include "volume/shards/holder_request.h"
+
+#define RATE_PERIOD_MS 50u   /* well below the silence after which a reader asks other shards */
+#define EXCUSED_MS     3000u /* a few losses in a row; the holder's disk may also hang */
 
 struct range_fetch {
     struct range_fetch_request q; /* done is NULL after a cancellation */
     struct http_call *call;
     uint8_t *buf;
     uint64_t heard_ms;
+    uint64_t period_ms, period_bytes; /* when the present measurement of the rate began, and what has arrived since */
     uint64_t received_bytes;
     uint64_t call_offset; /* in the range, where the present call began */
     int refusal;          /* why the present response is of no use, or 0 */
@@ -45,6 +50,7 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
 
     (void)call;
     f->heard_ms = loop_now_ms(f->q.loop);
+    f->period_ms = f->heard_ms;
     f->refusal = holder_status_error(head->status);
     if (f->refusal == 0 && (!head->has_length || head->content_length != missing_bytes(f)))
         f->refusal = DFS_EPROTO;
@@ -63,6 +69,25 @@ static size_t offer_room(void *arg, void **p)
     return missing_bytes(f);
 }
 
+static const struct addr *holder_of(const struct range_fetch *f)
+{
+    return f->q.layout->holders[f->q.range.shard];
+}
+
+/* The HTTP client looks at the rate too rarely for a reader's decision to ask other shards. */
+static void note_rate(struct range_fetch *f, size_t bytes)
+{
+    struct addr_sockets host;
+
+    f->period_bytes += bytes;
+    if (f->heard_ms - f->period_ms < RATE_PERIOD_MS)
+        return;
+    if (addr_sockets(holder_of(f), false, &host) == 0)
+        slow_links_note(&host.v[0].any, f->period_bytes, f->heard_ms - f->period_ms, f->heard_ms);
+    f->period_ms = f->heard_ms;
+    f->period_bytes = 0;
+}
+
 static int on_body(void *arg, struct http_call *call, struct bytes in)
 {
     struct range_fetch *f = arg;
@@ -77,6 +102,7 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
         memcpy(at, in.p, in.n);
     f->received_bytes += in.n;
     f->heard_ms = loop_now_ms(f->q.loop);
+    note_rate(f, in.n);
     return 0;
 }
 
@@ -102,7 +128,7 @@ static int call_holder(struct range_fetch *f)
     const struct range_fetch_request *q = &f->q;
     char target[HOLDER_TARGET_MAX], key[CLUSTER_KEY_LINE_MAX];
     struct http_call_request request = {
-        .addr = q->layout->holders[q->range.shard],
+        .addr = holder_of(f),
         .method = HTTP_GET,
         .target = holder_target(target, q->layout->id, q->range.shard, "?offset=%" PRIu64 "&length=%" PRIu64 "%s",
                                 q->range.offset + f->received_bytes, missing_bytes(f), q->verified ? "" : "&verify=0"),
@@ -137,6 +163,18 @@ int range_fetch_start(const struct range_fetch_request *q, struct range_fetch **
 uint64_t range_fetch_heard_ms(const struct range_fetch *f)
 {
     return f->heard_ms;
+}
+
+uint64_t range_fetch_excused_ms(const struct range_fetch *f)
+{
+    uint64_t host_ms = min_u64(slow_links_server_heard_ms(holder_of(f)), loop_now_ms(f->q.loop));
+
+    return max_u64(f->heard_ms, min_u64(host_ms, f->heard_ms + EXCUSED_MS));
+}
+
+bool range_fetch_has_data(const struct range_fetch *f)
+{
+    return f->received_bytes > 0;
 }
 
 void range_fetch_cancel(struct range_fetch *f)

@@ -30,6 +30,10 @@ struct range_fetch_request {
 int range_fetch_start(const struct range_fetch_request *q, struct range_fetch **out);
 /* The loop's time at the start, or when the last bytes arrived. */
 uint64_t range_fetch_heard_ms(const struct range_fetch *f);
+/* The same, or up to 3 s later if its holder was heard in another slow transfer (net/slow_links.h). */
+uint64_t range_fetch_excused_ms(const struct range_fetch *f);
+/* Whether any of its bytes have arrived. */
+bool range_fetch_has_data(const struct range_fetch *f);
 /* Gives the fetch up, without a call of done(). */
 void range_fetch_cancel(struct range_fetch *f);
 

@@ -49,7 +49,7 @@ struct shard_job {
     uint64_t result_bytes;   /* of the parts that are done */
     uint64_t reserved_bytes; /* for the part's reconstruction */
     bool waits;              /* for that reservation */
-    uint64_t wait_end_ms;
+    uint64_t waits_since_ms;
     struct wheel_node timer;
     LIST_ENTRY(shard_job) link;
     TAILQ_ENTRY(shard_job) wait_link;
@@ -62,6 +62,7 @@ struct shard_reader {
     LIST_HEAD(, shard_job) jobs;
     TAILQ_HEAD(, shard_job) waiting;
     uint64_t reserved_bytes;
+    uint64_t progress_ms; /* when bytes last arrived for a slow reconstruction */
     uint32_t rotation; /* spreads reconstructions over the shards */
     struct loop_timer admit_timer;
     struct wheel wheel;
@@ -141,9 +142,17 @@ static bool reserve(struct shard_job *j)
     if (!j->waits) {
         TAILQ_INSERT_TAIL(&s->waiting, j, wait_link);
         j->waits = true;
-        j->wait_end_ms = loop_now_ms(s->o.loop) + s->o.stall_ms;
+        j->waits_since_ms = loop_now_ms(s->o.loop);
     }
     return false;
+}
+
+/* A job waits for as long as the reconstructions ahead of it make progress. */
+static bool may_wait_on(const struct shard_job *j)
+{
+    const struct shard_reader *s = j->reader;
+
+    return loop_now_ms(s->o.loop) < max_u64(j->waits_since_ms, s->progress_ms) + s->o.stall_ms;
 }
 
 static void unreserve(struct shard_job *j)
@@ -262,9 +271,13 @@ static void on_timer(struct wheel_node *node)
 
     for (uint32_t left = p->running; left != 0; left &= left - 1) {
         uint32_t shard = lowest(left);
-        uint64_t silence_ms = now_ms - range_fetch_heard_ms(p->fetches[shard]);
+        uint64_t heard_ms = range_fetch_heard_ms(p->fetches[shard]);
+        uint64_t silence_ms = now_ms - range_fetch_excused_ms(p->fetches[shard]);
+
+        if (j->reserved_bytes != 0 && range_fetch_has_data(p->fetches[shard]))
+            s->progress_ms = max_u64(s->progress_ms, heard_ms);
         /* After a pause of this process, responses get one more period in which to be noticed. */
-        if (silence_ms >= s->o.stall_ms && (p->silent & bit(shard)) != 0) {
+        if (now_ms - heard_ms >= s->o.stall_ms && (p->silent & bit(shard)) != 0) {
             range_fetch_cancel(p->fetches[shard]);
             note_end(j, shard, DFS_ETIMEOUT);
         } else if (silence_ms >= s->o.hedge_ms) {
@@ -371,7 +384,7 @@ static int advance_part(struct shard_job *j)
         ask(j, wanted);
     if (may_reconstruct && (p->running & ~p->silent & bit(wanted)) == 0) {
         if (!reserve(j))
-            return p->running != 0 || loop_now_ms(j->reader->o.loop) < j->wait_end_ms ? DFS_EAGAIN : DFS_EUNAVAILABLE;
+            return p->running != 0 || may_wait_on(j) ? DFS_EAGAIN : DFS_EUNAVAILABLE;
         if (!ask_others(j) && (p->unasked & bit(wanted)) != 0)
             ask(j, wanted);
     }

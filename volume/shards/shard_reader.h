@@ -28,7 +28,7 @@ struct shard_reader_options {
     struct cluster_key *cluster_key;
     struct shard_read_stats *stats;
     uint32_t hedge_ms;     /* the silence after which other shards are asked */
-    uint32_t stall_ms;     /* the silence after which a holder counts as failed, and the longest wait for memory */
+    uint32_t stall_ms;     /* the silence after which a holder counts as failed, and a wait for memory ends */
     uint64_t memory_bytes; /* for the inputs of reconstructions; those that do not fit wait, but one always runs */
 };
 
