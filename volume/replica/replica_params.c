@@ -41,6 +41,8 @@ size_t replica_target(const struct fid *fid, const struct needle *meta, const st
     if (t->reserve.kind == CLAIM_CHECKPOINT)
         w = put_number(w, "&remaining=", t->reserve.remaining_bytes);
     w = put_if(w, t->relayed, "&relayed=true");
+    if (t->waited_ms != 0)
+        w = put_number(w, "&waited_ms=", t->waited_ms);
     w = put_if(w, t->with_chunks, "&chunks=true");
     w = put_if(w, t->any_cookie, "&any_cookie=true");
     w = put_if(w, t->for_client, "&" GATE_FOR_CLIENT);
@@ -124,6 +126,8 @@ const char *replica_params_parse(const struct http_params *p, bool replicate, st
         return "gen is not the generation of a replica set";
     if (http_params_u64(p, "to", 0, &recipient) != 0 || recipient > UINT32_MAX)
         return "to does not identify a server";
+    if (http_params_u64(p, "waited_ms", 0, &out->waited_ms) != 0 || out->waited_ms > UINT32_MAX)
+        return "waited_ms is not a duration";
     out->generation = (uint32_t)generation;
     out->recipient = (uint32_t)recipient;
     out->explicit_ts = http_params_bool(p, "ts_given", false);

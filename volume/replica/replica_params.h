@@ -19,6 +19,7 @@ struct replica_params {
     uint64_t stamp_ns;          /* the timestamp of the version; 0 from SeaweedFS */
     uint32_t generation;        /* of the set; 0 = none */
     uint32_t recipient;         /* parsed only: replica_recipient() of the server that it is meant for; 0 = any */
+    uint64_t waited_ms;         /* by the client of a forwarded write, before it was sent; 0 if that client is known to wait on */
     bool explicit_ts;           /* the modification time was given explicitly */
     bool relayed;               /* the sender is not an in-sync member, so the receiver replicates the write */
     bool with_chunks;           /* a forwarded delete also deletes a manifest's chunks */

@@ -47,6 +47,26 @@ static uint64_t age_ms(const struct replicated_write *w)
     return loop_now_ms(w->l->loop) - w->begun_ms;
 }
 
+/* Only a client that gets interim responses is known to wait.  A server that has forwarded the write does not pass them on to every
+ * client. */
+static bool may_give_up_unnoticed(const struct replicated_write *w)
+{
+    return w->request == NULL || !w->request->head.wants_progress || w->asked.relayed;
+}
+
+/* The time since the client has sent its request, at least 1.  The way through a server that has forwarded it counts only when the
+ * write needs a new timestamp, because the one that it has brought cannot replace a later write. */
+static uint64_t client_waited_ms(const struct replicated_write *w)
+{
+    uint64_t now_ms = loop_now_ms(w->l->loop);
+
+    if (w->request == NULL || w->asked.waited_ms == 0 || w->asked.stamp_ns != 0)
+        return max_u64(now_ms - w->arrived_ms, 1);
+    uint64_t head_ms = min_u64(w->request->start_ns / NS_PER_MS, now_ms);
+
+    return w->asked.waited_ms + now_ms - head_ms;
+}
+
 static unsigned replicas_of_set(struct replicated_write *w, const struct set_view *set)
 {
     struct volume_facts v;
@@ -314,6 +334,7 @@ static struct replica_params round_terms(struct replicated_write *w)
         .explicit_ts = w->asked.explicit_ts,
         .reserve = w->asked.reserve,
         .relayed = w->relaying,
+        .waited_ms = w->relaying && may_give_up_unnoticed(w) ? client_waited_ms(w) : 0,
         .with_chunks = w->relaying && w->asked.with_chunks,
         .any_cookie = w->asked.any_cookie,
         .for_client = w->relaying && w->asked.for_client,
@@ -798,13 +819,10 @@ static uint64_t age_limit_ms(const struct replicated_write *w)
     return REPLICA_OUT_WAIT_MS + 2ull * deadline_ms(w);
 }
 
-/* Slow transfers can delay a write for any time, and its client may give up unnoticed.  Only a client that gets interim responses
- * is known to wait.  A server that has forwarded the write does not pass them on to every client. */
+/* Slow transfers can delay a write for any time. */
 static bool is_late(const struct replicated_write *w)
 {
-    if (w->request != NULL && w->request->head.wants_progress && !w->asked.relayed)
-        return false;
-    return loop_now_ms(w->l->loop) - w->arrived_ms > max_u64(age_limit_ms(w), REPLICA_LATE_MS);
+    return may_give_up_unnoticed(w) && client_waited_ms(w) > max_u64(age_limit_ms(w), REPLICA_LATE_MS);
 }
 
 static void choose(struct replicated_write *w)
