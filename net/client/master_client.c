@@ -248,7 +248,8 @@ static int question_send(struct master_question *q)
         .addr = m->masters[q->master],
         .method = HTTP_GET,
         .target = bytes_str(q->target),
-        .deadline_ms = try_ms(q),
+        .silence_ms = is_urgent(q) ? 0 : try_ms(q),
+        .deadline_ms = is_urgent(q) ? try_ms(q) : 0, /* its result is of no use later */
         .ops = &question_ops,
         .arg = q,
     };

@@ -265,7 +265,7 @@ static int give_rows(struct merge_walk *s, uint32_t count, uint64_t bytes)
 {
     DfsPb__PeerRequest request = DFS_PB__PEER_REQUEST__INIT;
     struct pair_call call = {0};
-    uint32_t deadline_ms = PAIR_CALL_MS + (uint32_t)(bytes / TAKE_BYTES_PER_MS_MIN);
+    uint32_t silence_ms = PAIR_CALL_MS + (uint32_t)(bytes / TAKE_BYTES_PER_MS_MIN);
 
     s->pair->paced_bytes += bytes; /* they are charged to the budget when the peer fetches them */
     request.watermark_ns = s->pair->watermark_ns;
@@ -273,7 +273,8 @@ static int give_rows(struct merge_walk *s, uint32_t count, uint64_t bytes)
     if (rc == 0)
         rc = wire_rows_pack(s->chosen, count, &request.entries);
     if (rc == 0)
-        rc = pair_call_begin(s->pair, PEER_SERVICE "Take", &request, deadline_ms, &call);
+        rc = pair_call_begin(s->pair, PEER_SERVICE "Take", &request, silence_ms, &call);
+    call.peer_fetches = true;
     if (rc == 0)
         rc = await_taken(s, count, &call);
     pair_call_end(&call);

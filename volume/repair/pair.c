@@ -111,6 +111,13 @@ static int send_request(struct pair *p, struct grpc_sync_call ask, uint32_t sile
     return rc == 0 ? 0 : call_failed(p, call, rc);
 }
 
+static uint64_t heard_ms(const struct pair *p, const struct pair_call *call)
+{
+    uint64_t served_ms = call->peer_fetches ? atomic_load(&p->repair_volume->served_ms) : 0;
+
+    return max_u64(grpc_stream_heard_ms(call->stream), served_ms);
+}
+
 /* A peer that hangs is marked OUT, which ends the wait long before the timeout. */
 static int await_response(struct pair *p, struct pair_call *call, const ProtobufCMessage **response)
 {
@@ -123,7 +130,7 @@ static int await_response(struct pair *p, struct pair_call *call, const Protobuf
             metric_add(&p->repairer->received_bytes, protobuf_c_message_get_packed_size(*response));
             return 0;
         }
-        uint64_t until_ms = grpc_stream_heard_ms(call->stream) + call->silence_ms;
+        uint64_t until_ms = heard_ms(p, call) + call->silence_ms;
         bool still_open = rc == DFS_ETIMEOUT && now_ms - began_ms >= GLANCE_MS / 2 && now_ms < until_ms;
         rc = still_open ? pair_holds(p) : call_failed(p, call, rc == 0 ? DFS_EPROTO : rc);
         if (rc != 0)

@@ -63,6 +63,7 @@ struct pair_call {
     struct grpc_sync_call ask;
     struct grpc_stream *stream;
     uint32_t silence_ms; /* after which it fails */
+    bool peer_fetches;   /* the peer responds after it has fetched records from here, so its fetches end the silence too */
 };
 /* Sets member, volume and generation in the request, and sends it. pair_call_end() must follow, also after an error. */
 int pair_call_begin(struct pair *p, const char *path, DfsPb__PeerRequest *request, uint32_t silence_ms, struct pair_call *call);

@@ -89,6 +89,7 @@ static int read_records(struct visit *v)
 
     if (read.room == 0)
         return DFS_EINVAL;
+    atomic_store(&v->pair.repair_volume->served_ms, clock_mono_ms());
     read.buf = malloc(read.room);
     int rc = read.buf == NULL ? DFS_ENOMEM : store_entries_read(v->pair.store, &read, &v->page);
     v->response.records = (ProtobufCBinaryData){read.used, (uint8_t *)read.buf};

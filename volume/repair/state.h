@@ -45,6 +45,7 @@ struct repair_volume {
     uint32_t id;
     atomic_uint repairing_threads; /* threads that may hold fetched versions */
     atomic_bool sum_unverified;
+    _Atomic uint64_t served_ms; /* when a peer last asked for records */
     atomic_bool asking; /* `wait` is in use */
     struct set_wait wait;
 
