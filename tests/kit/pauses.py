@@ -129,13 +129,25 @@ def slow_array(node):
         yield
 
 
-def check_links(c, nemesis, clients):
+def working_clients(c, nemesis):
+    """The bounds hold only in simulated time without stalls, and a search leaves them out to try more seeds.  There are no clients then."""
+    if not simulation.ACTIVE or pace.is_search or int(os.environ.get('SIM_STALLS') or 0) or c.failed:
+        return {}
+    clients = nemesis.steady_clients()
+    nemesis.cluster.wait('a first operation', lambda: all(client(0) for client in clients.values()))
+    return clients
+
+
+def check_links(c, nemesis, clients=None):
     """Short link faults overlap under steady load, and then all links are slow."""
+    clients = clients or working_clients(c, nemesis)
+    if not clients:
+        return
     s, network = nemesis.cluster, nemesis.network
     blob_clients = {name: client for name, client in clients.items() if isinstance(client, BlobClient)}
     uploaders = {f'{name}, {i}': copy.copy(client) for name, client in blob_clients.items() for i in range(UPLOADERS)}
     server, *peers = nemesis.plan.sample(s.servers(), len(s.servers()))
-    with short_faults.recovery(c.named('short link faults'), s, network, clients, uploaders):
+    with short_faults.recovery(c.named('short link faults'), nemesis.status_rule, network, clients, uploaders):
         short_faults.break_random_links(network, s.nodes + [x for x in s.servers() if x not in s.nodes], nemesis.plan)
         network.heal()
         short_faults.break_links_in_turn(network, server, peers)
@@ -146,14 +158,10 @@ def check_links(c, nemesis, clients):
 
 
 def check_pauses(c, nemesis, with_slow_array=True):
-    """Injects the faults that a cluster must ride out, one at a time and for longer than the bound, while nemesis.steady_clients() work.
-    The bound holds only in simulated time without stalls, and a search leaves it out to try more seeds."""
-    if not simulation.ACTIVE or pace.is_search or int(os.environ.get('SIM_STALLS') or 0) or c.failed:
-        return
-    s, network, clients = nemesis.cluster, nemesis.network, nemesis.steady_clients()
+    """Injects the faults that a cluster must ride out, one at a time and for longer than the bound, while nemesis.steady_clients() work."""
+    s, network, clients = nemesis.cluster, nemesis.network, working_clients(c, nemesis)
     if not clients:
         return
-    s.wait('a first operation', lambda: all(client(0) for client in clients.values()))
     newest = max(volume_id for volume_id, x in s.converge().sets().items() if len(x['Full']) > 1)
     server, peer = nemesis.plan.sample(s.full(newest), 2)
     faults = {'a slow array': lambda: slow_array(server),

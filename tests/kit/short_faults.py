@@ -7,9 +7,9 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 
 from kit.checks import Checks
-from kit.cluster import Cluster
 from kit.network import Network
 from kit.node import Node
+from kit.status_rule import FAILING_S, GAP_S, StatusRule
 from kit.wait import eventually
 
 RECOVERY_S = 10
@@ -42,8 +42,9 @@ class SteadyClient(threading.Thread):
 
 
 @contextlib.contextmanager
-def recovery(c: Checks, cluster: Cluster, network: Network, *groups: dict[str, Client]) -> Iterator[None]:
+def recovery(c: Checks, status_rule: StatusRule, network: Network, *groups: dict[str, Client]) -> Iterator[None]:
     """Encloses faults, and heals the network.  The clients of each group take turns, and never stop trying."""
+    cluster = status_rule.cluster
     threads = [SteadyClient(name, client, i * PERIOD_S / len(group)) for group in groups for i, (name, client) in enumerate(group.items())]
     try:
         cluster.wait('the first operations', lambda: all(t.successes for t in threads), RECOVERY_S)
@@ -51,6 +52,8 @@ def recovery(c: Checks, cluster: Cluster, network: Network, *groups: dict[str, C
         network.heal()
         healed_at = time.monotonic()
         time.sleep(WATCHED_S)
+        if any(t.troubled_at > healed_at + RECOVERY_S for t in threads):
+            time.sleep(FAILING_S + GAP_S)  # until the status must report that
     finally:
         for t in threads:
             t.is_stopping = True
@@ -59,6 +62,7 @@ def recovery(c: Checks, cluster: Cluster, network: Network, *groups: dict[str, C
     delays = {t.name: round(t.troubled_at - healed_at, 1) for t in threads if t.troubled_at > healed_at}
     print(f'# the last client has recovered {max(delays.values(), default=0)} s after the faults')
     c.equal(f'every client works again within {RECOVERY_S} s', {name: x for name, x in delays.items() if x > RECOVERY_S}, {})
+    c.equal('the status is never healthy while requests keep failing', status_rule.take_violations(), [])
     cluster.converge()
 
 

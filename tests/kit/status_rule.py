@@ -60,8 +60,11 @@ class StatusRule:
             if self.is_healthy():
                 streak.healthy_at = now
 
-    def enforce(self) -> None:
-        """Reports a violation since the last call."""
+    def take_violations(self) -> list[str]:
+        """Returns those since the last call."""
         violations, self.violations = self.violations, []
-        if violations:
+        return violations
+
+    def enforce(self) -> None:
+        if violations := self.take_violations():
             raise RuntimeError(violations[0])

@@ -15,6 +15,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import NoResponse
 from kit.network import make_network
+from kit.pauses import check_links
 from kit.s3.events import COMPLETE, LOST, TRUTHFUL, Webhook, check_events, put_rules, queues, rule, versions_of
 from kit.s3.faults import REQUEST_TIMEOUT_S, SHORT_INTERVALS, S3Nemesis, S3Rig, loops_of
 from kit.system import ROOT
@@ -70,8 +71,8 @@ class EventNemesis(S3Nemesis):
             time.sleep(rng.uniform(1, 5))
 
     def steady_clients(self):
-        """None, because the feed would not know their events."""
-        return {}
+        """None while the feed is written."""
+        return super().steady_clients() if self.is_over else {}
 
     def run_with(self, c, feed):
         rng, self.is_over = random.Random(self.seed), False
@@ -91,11 +92,13 @@ def nemesis(c):
     with make_network(namespaces=False) as network, \
             S3Rig(o.dfs, network, '002', gateway_env={**SHORT_INTERVALS, **SHORT_QUEUE}, loops=loops_of(seed)) as rig:
         feed = Feed(rig)
-        EventNemesis(rig, seed).run_with(c, feed)
+        driver = EventNemesis(rig, seed)
+        driver.run_with(c, feed)
         c.equal('the events', feed.check(), {})
         print(f'# {len(feed.acknowledged)} changes were acknowledged, the webhook has got {len(feed.webhook.requests)} requests and has '
               f'accepted {len(feed.webhook.accepted)} events, and {sum(r["eventsLostData"]["count"] for r in feed.lost())} are counted as lost')
         c.ok('no loss is of an unknown size', all(record['eventsLostData']['isExact'] for record in feed.lost()))
+        check_links(c, driver)
 
 
 def reads_unacknowledged(feed, first):

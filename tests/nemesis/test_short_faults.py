@@ -14,6 +14,7 @@ from kit.dat import volume_of
 from kit.every_service import EveryService
 from kit.network import make_network
 from kit.short_faults import RECOVERY_S, SteadyClient, break_links_in_turn, break_random_links, recovery, separate
+from kit.status_rule import StatusRule
 
 UPLOADERS = 8
 
@@ -31,7 +32,7 @@ def uploader(node, fid):
 def recovers(c, node):
     """Encloses faults.  Besides the clients of every service, an application uploads to `node` without waiting for its responses."""
     uploaders = {f'uploader {i}': uploader(node, fid) for i, fid in enumerate(files)}
-    return recovery(c, s, network, uploaders, s.clients_of(s.nodes))
+    return recovery(c, StatusRule(s), network, uploaders, s.clients_of(s.nodes))
 
 
 def two_links_of_a_node(c):

@@ -11,6 +11,7 @@ from kit.fs.faults import FsRig
 from kit.gateways.ssd_faults import DiskSsdNemesis, FsSsdNemesis, S3SsdNemesis, add_ssds
 from kit.gateways.ssd_site import mistaken_program
 from kit.network import make_network
+from kit.pauses import check_links
 from kit.s3.faults import S3Rig
 from kit.security.deployment import secured
 from kit.vdisk.checker import LOST
@@ -26,7 +27,9 @@ EXPOSING_FAULTS = {'ssd_no_fsync': [DiskSsdNemesis.cut_all_power],
 
 def run_nemesis(c, rig_class, nemesis_class):
     with rig_class(o.dfs, network, '002') as rig:
-        nemesis_class(add_ssds(rig), seed_of('nemesis')).report(c, nemesis_class.faults_of_storage(), 0, None)
+        nemesis = nemesis_class(add_ssds(rig), seed_of('nemesis'))
+        nemesis.report(c, nemesis_class.faults_of_storage(), 0, None)
+        check_links(c, nemesis)
 
 
 def disks(c):
