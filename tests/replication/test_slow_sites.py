@@ -80,7 +80,7 @@ def coded_files_are_read(c):
     def read_all(what, limit):
         results = []
         at_most(c, s, what, limit, sum(map(len, files.values())),
-                lambda: results.extend(side_by_side(lambda fid: reader.read(fid), list(files))))
+                lambda: results.extend(side_by_side(reader.read, list(files))))
         c.equal(f'{what}: failures', [repr(x)[:40] for x, data in zip(results, files.values()) if x != data], [])
 
     with CodedSites(o.dfs, 'a b c', '200', ['-poolMB=64']).up() as s:
@@ -96,7 +96,7 @@ def coded_files_are_read(c):
         read_all('reads without a shard', 0.7)
 
 
-def backups(c, option, flaps):
+def backups(c, option):
     with Sites(o.dfs, 'a a', '001').up() as s, concurrent.futures.ThreadPoolExecutor(1) as pool:
         fids = [s.put(2 * DATA, '001', f'collection=c{n}') for n in range(4)]
         s.converge()
@@ -108,8 +108,9 @@ def backups(c, option, flaps):
 
         def back_up():
             limit()
-            job = pool.submit(run, [o.dfs, 'backup', *option.split(), temp_dir()], env={'SIM_HOST': host, 'DFS_MASTER': s.masters}, timeout=600)
-            while flaps and not job.done():
+            words = [o.dfs, 'backup', *option.split(), temp_dir()]
+            job = pool.submit(run, words, env={'SIM_HOST': host, 'DFS_MASTER': s.masters}, timeout=600)
+            while not job.done():
                 time.sleep(5)
                 for node in s.everybody():
                     simulation.impair_link(node.host, host, 0)
@@ -148,6 +149,15 @@ def far_gateways(c):
             check(f'reads of mount {1 - i}', lambda x, i=i: mounts[1 - i].connect().read_file(f'{x}{i}'), part)
 
 
+def a_prefetched_chunk_waits_for_a_slow_one(c):
+    with Sites(o.dfs, 'a a', '000').up() as s:
+        gateway, content = s.gateway(S3Gateway, 'b').up(), 13 * DATA
+        s3 = gateway.client()
+        s3.put(s3.create_bucket('photos'), 'large', content).must()
+        s.network.limit([gateway, *s.volume_nodes], 1)
+        at_most(c, s, 'the download', 1.05, len(content), lambda: c.ok('its content', s3.get('photos', 'large').body == content))
+
+
 def make_stale(s, node, peer, fid):
     """The node misses a write, and cannot catch up, because it does not reach that peer."""
     s.converge()
@@ -178,6 +188,6 @@ def a_late_forwarded_write_spares_a_later_one(c):
         c.equal('replicas without it', [node.host for node in (near, far) if node.read(fid) != b'later'], [])
 
 
-run_cases(checks, [backfills_fill_a_link, coded_files_are_read, (backups, '', True), (backups, '-keep=1d', True), far_gateways,
-                   a_late_forwarded_write_spares_a_later_one])
+run_cases(checks, [backfills_fill_a_link, coded_files_are_read, (backups, ''), (backups, '-keep=1d'), far_gateways,
+                   a_prefetched_chunk_waits_for_a_slow_one, a_late_forwarded_write_spares_a_later_one])
 checks.done()

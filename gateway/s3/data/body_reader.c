@@ -79,6 +79,8 @@ static void on_chunk_ready(void *arg)
 
     if (!b->is_awaited)
         return;
+    for (uint32_t i = 1; i < b->read_count; i++)
+        chunk_get_extend_pause(b->reads[i]);
     b->is_awaited = false;
     b->ready(b->arg);
 }

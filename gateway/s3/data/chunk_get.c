@@ -232,6 +232,12 @@ void chunk_get_unsent(struct chunk_get *g, uint64_t bytes)
 
 /* ---- the owner's side ---- */
 
+void chunk_get_extend_pause(struct chunk_get *g)
+{
+    if (g->is_paused && g->window.share != SHARE_NONE && loop_timer_pending(&g->stall))
+        loop_timer_set(&g->stall, PAUSE_MAX_MS);
+}
+
 bool chunk_get_may_prefetch(const struct s3_data *d)
 {
     return chunk_memory_is_ample(&d->memory, SHARE_READ);

@@ -43,6 +43,8 @@ void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *ch
 int chunk_get_next(struct chunk_get *g, struct http_piece *out);
 /* The last `bytes` of the latest piece, which was in a file, were not sent: see unsent() of struct http_source. */
 void chunk_get_unsent(struct chunk_get *g, uint64_t bytes);
+/* A prefetched read waits for the chunk before it, and not for a stalled client, so its pause counts from now. */
+void chunk_get_extend_pause(struct chunk_get *g);
 /* Ends the read in any state.  It may then be started again. */
 void chunk_get_end(struct chunk_get *g);
 
