@@ -9,6 +9,7 @@ import time
 from kit import pace, short_faults, simulation
 from kit.checker import clock
 from kit.client import NoResponse
+from kit.dat import volume_of
 
 THINK_S, RETRY_S, ASSIGN_TIMEOUT_S, BLOB_TIMEOUT_S = 0.7, 0.1, 1, 3
 FIRST_OPERATIONS = 3
@@ -32,9 +33,13 @@ class BlobClient:
         self.failed_assigns += 'fid' not in assigned
         return 'fid' in assigned and self.s.at(assigned['url']).write(assigned['fid'], CONTENT, BLOB_TIMEOUT_S) == 201
 
+    def assign(self, count=1):
+        query = f'{self.query}&count={count}'
+        return self.s.wait('an assign', lambda: 'fid' in (x := self.s.leader().assign(query, ASSIGN_TIMEOUT_S)) and x)
+
     def upload_slowly(self):
         """Returns the status of one write that takes seconds on a slow link."""
-        assigned = self.s.wait('an assign', lambda: 'fid' in (x := self.s.leader().assign(self.query, ASSIGN_TIMEOUT_S)) and x)
+        assigned = self.assign()
         return self.s.at(assigned['url']).write(assigned['fid'], os.urandom(SLOW_UPLOAD_BYTES), SLOW_UPLOAD_TIMEOUT_S)
 
 
@@ -138,6 +143,17 @@ def working_clients(c, nemesis):
     return clients
 
 
+def check_one_primary(c, nemesis, client):
+    """An application keeps writing to one server, whatever the masters think of it, while its links fail in turn."""
+    s = nemesis.cluster
+    first = client.assign(UPLOADERS)
+    primary = s.at(first['url'])
+    peers = [x for x in s.full(volume_of(first['fid'])) if x is not primary]
+    uploaders = {f'uploader {i}': short_faults.uploader(primary, f"{first['fid']}_{i}") for i in range(UPLOADERS)}
+    with short_faults.recovery(c, nemesis.status_rule, nemesis.network, uploaders):
+        short_faults.break_links_in_turn(nemesis.network, primary, peers)
+
+
 def check_links(c, nemesis, clients=None):
     """Short link faults overlap under steady load, and then all links are slow."""
     clients = clients or working_clients(c, nemesis)
@@ -151,6 +167,8 @@ def check_links(c, nemesis, clients=None):
         short_faults.break_random_links(network, s.nodes + [x for x in s.servers() if x not in s.nodes], nemesis.plan)
         network.heal()
         short_faults.break_links_in_turn(network, server, peers)
+    for name, client in blob_clients.items():
+        check_one_primary(c.named(f'{name} at one server'), nemesis, client)
     network.limit(s.servers(), SLOW_LINK_MBIT)
     for name, client in blob_clients.items():
         c.equal(f'slow links: {name} are written', client.upload_slowly(), 201)

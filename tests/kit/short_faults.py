@@ -1,6 +1,7 @@
 """Short link faults that overlap, and the rule that requests succeed again soon after them.  Clients are as in kit.pauses."""
 import contextlib
 import itertools
+import os
 import random
 import threading
 import time
@@ -18,6 +19,10 @@ SLOW_S = 1  # an operation that takes longer was held up
 PERIOD_S = 1.2
 
 Client = Callable[[int], bool]
+
+
+def uploader(node: Node, fid: str) -> Client:
+    return lambda _number: node.write(fid, os.urandom(100), RECOVERY_S) == 201
 
 
 class SteadyClient(threading.Thread):

@@ -13,7 +13,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.dat import volume_of
 from kit.every_service import EveryService
 from kit.network import make_network
-from kit.short_faults import RECOVERY_S, SteadyClient, break_links_in_turn, break_random_links, recovery, separate
+from kit.short_faults import SteadyClient, break_links_in_turn, break_random_links, recovery, separate, uploader
 from kit.status_rule import StatusRule
 
 UPLOADERS = 8
@@ -23,10 +23,6 @@ checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('the limits hold only in simulated time')
 rng = random.Random(seed_of('test_short_faults'))
-
-
-def uploader(node, fid):
-    return lambda _number: node.write(fid, os.urandom(100), RECOVERY_S) == 201
 
 
 def recovers(c, node):

@@ -1,0 +1,51 @@
+#!/usr/bin/env python3
+"""The link faults with which every nemesis ends find the known faults of release 0.4.0: a server rejects writes for good after two
+short link failures while the status is healthy, and uploads fail on a slow link.
+tier: full
+sim: yes"""
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
+from kit.checks import Checks, arguments, seed_of
+from kit.nemesis import Nemesis
+from kit.pauses import BlobClient, check_links
+from kit.release import released_program
+from kit.sites import Sites
+
+RULES = 'works again', 'the status is never healthy', 'slow links'
+EPISODES_MAX = 10
+
+
+class Failures(Checks):
+    """Collects the names of the checks that fail."""
+
+    def __init__(self):
+        super().__init__()
+        self.names = []
+
+    def named(self, _name):
+        return self
+
+    def ok(self, what, good, detail=''):
+        if not good:
+            self.names.append(what)
+            print(f'# broken: {what}: {detail}', flush=True)
+
+    def unbroken_rules(self):
+        return [rule for rule in RULES if not any(rule in name for name in self.names)]
+
+
+arguments(__doc__)
+c, failures = Checks(), Failures()
+if not simulation.ACTIVE:
+    c.skip_all('only the simulation limits the rate of links')
+seed, release = seed_of('nemesis'), released_program('c2cc18f6')
+for number in range(EPISODES_MAX):
+    with Sites(release, 'a b c', '200').up() as s:
+        check_links(failures, Nemesis(s, s.network, f'{seed} {number}'), {'blobs': BlobClient(s)})
+    if not failures.unbroken_rules():
+        break
+c.equal('rules that the release does not break', failures.unbroken_rules(), [])
+c.done()
