@@ -16,6 +16,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import metric
 from kit.erasure.cluster import CodedCluster
 from kit.fs.servers import FsGateway
+from kit.pauses import frozen
 from kit.s3.servers import S3Gateway
 from kit.short_faults import separate
 from kit.sites import Sites
@@ -87,7 +88,8 @@ def coded_files_are_read(c):
         volume_id, files = s.fill(random.Random(1), [len(DATA) // 2] * 40 + [30000] * 40, '200')
         s.network.limit(s.volume_nodes, MBIT, LOSS_PERCENT)
         s.set_code('2+1')
-        at_most(c, s, 'the encoding and its verification', 2.2, sum(map(len, files.values())), lambda: (s.encode(volume_id), s.wait_coded(volume_id)))
+        at_most(c, s, 'the encoding and its verification', 2.2, sum(map(len, files.values())),
+                lambda: (s.encode(volume_id), s.wait_coded(volume_id)))
         reader = next(x.server for x in s.shards()[:2] if x.server in s.readers(volume_id))  # it has half of the content
         read_all('reads', 0.7)
         next(x.server for x in s.shards() if x.server is not reader).kill()
@@ -147,6 +149,11 @@ def far_gateways(c):
         for i in 0, 1:
             check(f'writes of mount {i}', lambda x, i=i: mounts[i].connect().write_file(f'{x}{i}', part), None)
             check(f'reads of mount {1 - i}', lambda x, i=i: mounts[1 - i].connect().read_file(f'{x}{i}'), part)
+        c.equal('warnings of an outage', [x for mount in mounts for x in mount.log_text().splitlines() if 'is unavailable' in x], [])
+        with concurrent.futures.ThreadPoolExecutor(1) as pool, frozen(fs):
+            pool.submit(mounts[1].connect().write_file, 'late', part)
+            time.sleep(15)
+            c.ok('a holder that has stopped is reported', 'is unavailable' in mounts[1].log_text())
 
 
 def a_prefetched_chunk_waits_for_a_slow_one(c):
@@ -156,6 +163,19 @@ def a_prefetched_chunk_waits_for_a_slow_one(c):
         s3.put(s3.create_bucket('photos'), 'large', content).must()
         s.network.limit([gateway, *s.volume_nodes], 1)
         at_most(c, s, 'the download', 1.05, len(content), lambda: c.ok('its content', s3.get('photos', 'large').body == content))
+
+
+def an_idle_node_that_rarely_runs_stays(c):
+    with Sites(o.dfs, 'a b c', '200').up() as s:
+        s.put(b'x', '200')
+        node, rng, statuses = s.converge().volume_nodes[0], random.Random(1), []
+        for _ in range(40):
+            with frozen(node):
+                time.sleep(rng.uniform(0.5, 2))
+                statuses.append(str(s.leader().get('/cluster/health')))
+            time.sleep(0.02)
+        texts = [*statuses, *s.leader().log_text().splitlines()]
+        c.equal('reports of a broken link', [x for x in texts if 'is excluded' in x or 'cannot reach' in x], [])
 
 
 def make_stale(s, node, peer, fid):
@@ -189,5 +209,5 @@ def a_late_forwarded_write_spares_a_later_one(c):
 
 
 run_cases(checks, [backfills_fill_a_link, coded_files_are_read, (backups, ''), (backups, '-keep=1d'), far_gateways,
-                   a_prefetched_chunk_waits_for_a_slow_one, a_late_forwarded_write_spares_a_later_one])
+                   a_prefetched_chunk_waits_for_a_slow_one, an_idle_node_that_rarely_runs_stays, a_late_forwarded_write_spares_a_later_one])
 checks.done()

@@ -243,6 +243,17 @@ static const char *trouble_of(const struct partition *part)
     return p->all[0]->trouble[0] != '\0' ? p->all[0]->trouble : "the masters do not respond";
 }
 
+/* On a slow link, calls grow old although the holder responds.  Only the oldest batch counts, because the host of a stopped
+ * process acknowledges the start of every new one. */
+static bool is_holder_heard(const struct partition *part)
+{
+    const struct batch *oldest = TAILQ_FIRST(&part->calls.batches);
+
+    if (oldest == NULL || part->calls.failures > 0)
+        return false;
+    return partition_now_ms(part) < max_u64(oldest->sent_ms, http_call_heard_ms(oldest->peer.http)) + STALL_MS;
+}
+
 /* A done() may cancel or start other calls, so the calls to fail are first moved to a list of their own. */
 static void fail_calls_due(struct partition *part, uint64_t due_ms, int rc)
 {
@@ -257,7 +268,8 @@ static void fail_calls_due(struct partition *part, uint64_t due_ms, int rc)
             LIST_INSERT_HEAD(&due, x, link);
         }
     }
-    bool is_stalled = part->set->options.waits_out_outages && partition_now_ms(part) >= oldest_ms + STALL_MS;
+    bool is_stalled =
+        part->set->options.waits_out_outages && partition_now_ms(part) >= oldest_ms + STALL_MS && !is_holder_heard(part);
     if ((is_stalled || (!LIST_EMPTY(&due) && is_gateway(part->set))) && log_every(&part->trouble_gate, TROUBLE_LOG_MS, &suppressed))
         log_warning("the partition '%s' is unavailable: %s", part->name, trouble_of(part));
     while (!LIST_EMPTY(&due))
