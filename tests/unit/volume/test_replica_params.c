@@ -57,7 +57,7 @@ static void test_both_ends(void **state)
     struct fid fid = {.volume_id = UINT32_MAX, .key = UINT64_MAX, .cookie = UINT32_MAX};
     struct needle n = sample();
     struct needle_undo undo = {{UINT64_MAX, UINT64_MAX - 1, UINT64_MAX - 2, UINT64_MAX - 3}, 4, true, UINT64_MAX - 4};
-    struct replica_params all = {DURABILITY_GROUP, STAMP_MAX_NS, UINT32_MAX, 0, 0, true, true, true, true, false, undo,
+    struct replica_params all = {DURABILITY_GROUP, STAMP_MAX_NS, UINT32_MAX, 0, UINT32_MAX, true, true, true, true, false, undo,
                                  {0}, {CLAIM_CHECKPOINT, UINT64_MAX}}, got;
 
     (void)state;
@@ -66,6 +66,7 @@ static void test_both_ends(void **state)
     assert_in_range(replica_target(&fid, &n, &all, out), 1, sizeof out - 1);
     assert_null(parse(strchr(out, '?') + 1, true, &got));
     assert_true(got.generation == UINT32_MAX && got.relayed && got.with_chunks && got.any_cookie && got.undo.of_delete);
+    assert_int_equal(got.waited_ms, UINT32_MAX);
     assert_true(got.undo.count == 4 && got.undo.before_ns == undo.before_ns);
     replica_target(&fid, &n, &got, again);
     assert_string_equal(again, out);
@@ -77,7 +78,7 @@ static void test_both_ends(void **state)
 static void test_rejections(void **state)
 {
     static const char *const bad[] = {"undo_ns=1,2,3,4,5", "undo_ns=x", "undo_ns=1,,2", "undo_ns=1&before_ns=-1", "gen=4294967296",
-                                      "gen=x", "to=x", "to=4294967296", "ts_ns=18446744073709551615"};
+                                      "gen=x", "to=x", "to=4294967296", "ts_ns=18446744073709551615", "waited_ms=4294967296"};
     struct replica_params got;
 
     (void)state;
