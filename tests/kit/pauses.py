@@ -10,6 +10,7 @@ from kit import pace, short_faults, simulation
 from kit.checker import clock
 from kit.client import NoResponse
 from kit.dat import volume_of
+from kit.nemesis import Nemesis
 
 THINK_S, RETRY_S, ASSIGN_TIMEOUT_S, BLOB_TIMEOUT_S = 0.7, 0.1, 1, 3
 FIRST_OPERATIONS = 3
@@ -132,6 +133,17 @@ def slow_array(node):
         for directory in node.directories():
             faults.enter_context(simulation.disk_at(directory).fault('slow'))
         yield
+
+
+class LinkNemesis(Nemesis):
+    """Lets a script that injects its own faults use check_links()."""
+
+    def __init__(self, cluster, network, seed, clients):
+        super().__init__(cluster, network, seed)
+        self.clients = clients
+
+    def steady_clients(self):
+        return self.clients
 
 
 def working_clients(c, nemesis):

@@ -16,7 +16,7 @@ PLAIN_INCIDENTS = 3
 
 def episode(c, *layout):
     with make_network() as network:
-        run_host_operator(c, o.dfs, network, seed, Layout(*layout), plan[layout])
+        run_host_operator(c, o.dfs, network, seed, Layout(*layout), plan[layout], breaks_links='plain' in layout)
 
 
 o = arguments(__doc__)

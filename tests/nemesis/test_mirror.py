@@ -23,6 +23,8 @@ from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.backup.mirror import Mirror, RestoreFailed, files_of, time_text
 from kit.nbd import BLOCK, Disks, Gateway
+from kit.network import Simulated
+from kit.pauses import BlobClient, LinkNemesis, check_links
 from kit.s3.servers import S3Gateway
 from kit.system import ROOT, run
 from kit.vdisk.history import journal_command
@@ -61,6 +63,10 @@ class Writer:
         wait_for(f'a write of {self.name}', once, 120)
         self.steps.append(Step(began, time.time()))
 
+    def as_client(self, _number):
+        self.step()
+        return True
+
     def run(self):
         while not self.stop.wait(self.pause_s):
             self.step()
@@ -91,7 +97,8 @@ class Blobs(Writer):
         return status in ((202, 204) if data is None else (201, 204)) or data is None and status == 404 and self.is_gone(key)
 
     def is_gone(self, key):
-        return run([o.dfs, 'rm', f'-master={self.rig.s.masters}', self.fids[key]])[0] == 0
+        status, text = run([o.dfs, 'rm', f'-master={self.rig.s.masters}', self.fids[key]])
+        return status == 0 or '404: no such file' in text  # an attempt that has failed may have deleted it
 
     def read(self, site):
         return {self.fids.index(fid): data for fid, data in files_of(site.s, self.fids).items()}
@@ -183,10 +190,14 @@ class Site(contextlib.ExitStack):
 
 
 class Rig(contextlib.ExitStack):
-    def up(self, seed, mistake):
+    def up(self, seed, mistake, network=None):
         self.rng, self.counts, self.checked = random.Random(seed), collections.Counter(), set()
         options = ['-defaultReplication=001', '-minReplicas=1', '-repairDelay=5s']
-        self.s = self.enter_context(CodedCluster(o.dfs, 1, 3, options, ['-undoDays=0']))
+        self.s = self.enter_context(CodedCluster(o.dfs, *((0, 0) if network else (1, 3)), options, ['-undoDays=0']))
+        if network:
+            network.connect(self.s.add(network.new_host()))
+            for _ in range(3):
+                network.connect(self.s.add_server(host=network.new_host()))
         self.site = self.enter_context(Site(self.s.up())).up(True)
         self.writers = [Blobs(self, 'hot'), ColdBlobs(self, 'cold'), Objects(self, 'pail'), Objects(self, 'tub'), Blocks(self, 'busy', 0.1),
                         Blocks(self, 'slow', 4), Files(self, 'home')]
@@ -314,6 +325,16 @@ def every_point_has_a_state_that_existed(c):
         print('# ' + ', '.join(f'{n} {what}' for what, n in sorted(rig.counts.items())))
 
 
+def the_writers_and_the_mirror_recover(c):
+    with Simulated() as network, Rig() as rig:
+        rig.up(seed := seed_of('mirror'), None, network)
+        clients = {'blobs': BlobClient(rig.s), **{w.name: w.as_client for w in rig.writers}}
+        check_links(c, LinkNemesis(rig.s, network, seed, clients))
+        rig.mirror.next_point()
+        rig.mirror.kill()
+        c.equal('what is wrong with the next point', rig.violation_in(rig.mirror.points()[-1], time.time()), None)
+
+
 def a_bug_is_caught(c, mistake):
     with Rig() as rig:
         c.ok('a point is wrong', found := rig.up(seed_of('mirror'), mistake).first_violation())
@@ -324,5 +345,6 @@ checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('it needs the simulation')
 run_cases(checks, [every_point_has_a_state_that_existed,
-                   *((a_bug_is_caught, x) for x in ('copy_before_pin', 'reuse_any_pin', 'no_tombstones', 'compact_to_newest'))])
+                   *((a_bug_is_caught, x) for x in ('copy_before_pin', 'reuse_any_pin', 'no_tombstones', 'compact_to_newest')),
+                   the_writers_and_the_mirror_recover])
 checks.done()

@@ -23,6 +23,7 @@ from kit.hosts.clients import Clients, Store, Unavailable
 from kit.hosts.events import EVENTS, ClockJumpsAhead, Event, may_coincide
 from kit.hosts.site import Host, HostSite
 from kit.network import Network
+from kit.pauses import BlobClient, LinkNemesis, check_links
 from kit.security.deployment import secured
 
 NOTICE_S = 10  # from an event until the operator looks at the status
@@ -213,8 +214,8 @@ class HostOperator(AdvisedOperator):
             self.undo(list(self.causes))
             self.make_healthy()
 
-    def run(self, incidents: list[list[str]]) -> None:
-        """Raises Violation."""
+    def run(self, incidents: list[list[str]], link_checks: Checks | None) -> None:
+        """Raises Violation.  With `link_checks` it ends with short link faults."""
         with self.site, contextlib.ExitStack() as stack:
             stack.callback(self.clients.power_off)
             for node in self.site.nodes:
@@ -225,13 +226,17 @@ class HostOperator(AdvisedOperator):
             self.checkpointed_at = time.monotonic() + CHECKPOINT_S
             for names in incidents:
                 self.meet(names)
+            if link_checks:
+                check_links(link_checks, LinkNemesis(self.site, self.site.network, self.rng.random(), {'blobs': BlobClient(self.site)}))
 
 
-def run_host_operator(c: Checks, dfs: str, network: Network, seed: int, layout: Layout, incidents: list[list[str]]) -> None:
+def run_host_operator(c: Checks, dfs: str, network: Network, seed: int, layout: Layout, incidents: list[list[str]],
+                      breaks_links: bool = False) -> None:
     with secured(dfs, network) if layout.security == 'keys' else contextlib.nullcontext():
         evidence = ''
         try:
-            HostOperator(dfs, network, ' '.join([str(seed), *layout, *incidents[0]]), layout.state == 'ssd').run(incidents)
+            operator = HostOperator(dfs, network, ' '.join([str(seed), *layout, *incidents[0]]), layout.state == 'ssd')
+            operator.run(incidents, c if breaks_links else None)
         except Violation as e:
             evidence = ': '.join(e.args)
     c.ok('the rules hold', not evidence, evidence)
