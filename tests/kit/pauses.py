@@ -9,6 +9,8 @@ import time
 from kit import pace, short_faults, simulation
 from kit.checker import clock
 from kit.client import NoResponse
+from kit.dat import volume_of
+from kit.nemesis import Nemesis
 
 THINK_S, RETRY_S, ASSIGN_TIMEOUT_S, BLOB_TIMEOUT_S = 0.7, 0.1, 1, 3
 FIRST_OPERATIONS = 3
@@ -32,9 +34,13 @@ class BlobClient:
         self.failed_assigns += 'fid' not in assigned
         return 'fid' in assigned and self.s.at(assigned['url']).write(assigned['fid'], CONTENT, BLOB_TIMEOUT_S) == 201
 
+    def assign(self, count=1):
+        query = f'{self.query}&count={count}'
+        return self.s.wait('an assign', lambda: 'fid' in (x := self.s.leader().assign(query, ASSIGN_TIMEOUT_S)) and x)
+
     def upload_slowly(self):
         """Returns the status of one write that takes seconds on a slow link."""
-        assigned = self.s.wait('an assign', lambda: 'fid' in (x := self.s.leader().assign(self.query, ASSIGN_TIMEOUT_S)) and x)
+        assigned = self.assign()
         return self.s.at(assigned['url']).write(assigned['fid'], os.urandom(SLOW_UPLOAD_BYTES), SLOW_UPLOAD_TIMEOUT_S)
 
 
@@ -129,16 +135,52 @@ def slow_array(node):
         yield
 
 
-def check_links(c, nemesis, clients):
+class LinkNemesis(Nemesis):
+    """Lets a script that injects its own faults use check_links()."""
+
+    def __init__(self, cluster, network, seed, clients):
+        super().__init__(cluster, network, seed)
+        self.clients = clients
+
+    def steady_clients(self):
+        return self.clients
+
+
+def working_clients(c, nemesis):
+    """The bounds hold only in simulated time without stalls, and a search leaves them out to try more seeds.  There are no clients then."""
+    if not simulation.ACTIVE or pace.is_search or int(os.environ.get('SIM_STALLS') or 0) or c.failed:
+        return {}
+    clients = nemesis.steady_clients()
+    nemesis.cluster.wait('a first operation', lambda: all(client(0) for client in clients.values()))
+    return clients
+
+
+def check_one_primary(c, nemesis, client):
+    """An application keeps writing to one server, whatever the masters think of it, while its links fail in turn."""
+    s = nemesis.cluster
+    first = client.assign(UPLOADERS)
+    primary = s.at(first['url'])
+    peers = [x for x in s.full(volume_of(first['fid'])) if x is not primary]
+    uploaders = {f'uploader {i}': short_faults.uploader(primary, f"{first['fid']}_{i}") for i in range(UPLOADERS)}
+    with short_faults.recovery(c, nemesis.status_rule, nemesis.network, uploaders):
+        short_faults.break_links_in_turn(nemesis.network, primary, peers)
+
+
+def check_links(c, nemesis, clients=None):
     """Short link faults overlap under steady load, and then all links are slow."""
+    clients = clients or working_clients(c, nemesis)
+    if not clients:
+        return
     s, network = nemesis.cluster, nemesis.network
     blob_clients = {name: client for name, client in clients.items() if isinstance(client, BlobClient)}
     uploaders = {f'{name}, {i}': copy.copy(client) for name, client in blob_clients.items() for i in range(UPLOADERS)}
     server, *peers = nemesis.plan.sample(s.servers(), len(s.servers()))
-    with short_faults.recovery(c.named('short link faults'), s, network, clients, uploaders):
+    with short_faults.recovery(c.named('short link faults'), nemesis.status_rule, network, clients, uploaders):
         short_faults.break_random_links(network, s.nodes + [x for x in s.servers() if x not in s.nodes], nemesis.plan)
         network.heal()
         short_faults.break_links_in_turn(network, server, peers)
+    for name, client in blob_clients.items():
+        check_one_primary(c.named(f'{name} at one server'), nemesis, client)
     network.limit(s.servers(), SLOW_LINK_MBIT)
     for name, client in blob_clients.items():
         c.equal(f'slow links: {name} are written', client.upload_slowly(), 201)
@@ -146,14 +188,10 @@ def check_links(c, nemesis, clients):
 
 
 def check_pauses(c, nemesis, with_slow_array=True):
-    """Injects the faults that a cluster must ride out, one at a time and for longer than the bound, while nemesis.steady_clients() work.
-    The bound holds only in simulated time without stalls, and a search leaves it out to try more seeds."""
-    if not simulation.ACTIVE or pace.is_search or int(os.environ.get('SIM_STALLS') or 0) or c.failed:
-        return
-    s, network, clients = nemesis.cluster, nemesis.network, nemesis.steady_clients()
+    """Injects the faults that a cluster must ride out, one at a time and for longer than the bound, while nemesis.steady_clients() work."""
+    s, network, clients = nemesis.cluster, nemesis.network, working_clients(c, nemesis)
     if not clients:
         return
-    s.wait('a first operation', lambda: all(client(0) for client in clients.values()))
     newest = max(volume_id for volume_id, x in s.converge().sets().items() if len(x['Full']) > 1)
     server, peer = nemesis.plan.sample(s.full(newest), 2)
     faults = {'a slow array': lambda: slow_array(server),

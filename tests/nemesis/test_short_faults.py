@@ -13,7 +13,8 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.dat import volume_of
 from kit.every_service import EveryService
 from kit.network import make_network
-from kit.short_faults import RECOVERY_S, SteadyClient, break_links_in_turn, break_random_links, recovery, separate
+from kit.short_faults import SteadyClient, break_links_in_turn, break_random_links, recovery, separate, uploader
+from kit.status_rule import StatusRule
 
 UPLOADERS = 8
 
@@ -24,14 +25,10 @@ if not simulation.ACTIVE:
 rng = random.Random(seed_of('test_short_faults'))
 
 
-def uploader(node, fid):
-    return lambda _number: node.write(fid, os.urandom(100), RECOVERY_S) == 201
-
-
 def recovers(c, node):
     """Encloses faults.  Besides the clients of every service, an application uploads to `node` without waiting for its responses."""
     uploaders = {f'uploader {i}': uploader(node, fid) for i, fid in enumerate(files)}
-    return recovery(c, s, network, uploaders, s.clients_of(s.nodes))
+    return recovery(c, StatusRule(s), network, uploaders, s.clients_of(s.nodes))
 
 
 def two_links_of_a_node(c):
