@@ -243,6 +243,19 @@ class Client:
     def write(self, offset, data):
         self.must(WRITE, offset, data=data)
 
+    def write_many(self, offset, data, count, depth=32):
+        """Writes the data so many times in a row, with `depth` requests under way, and flushes."""
+        for n in range(count):
+            self.await_replies(depth - 1)
+            self.submit(WRITE, offset + n * len(data), data=data)
+        self.await_replies(0)
+        self.flush()
+
+    def await_replies(self, pending_max):
+        while len(self.pending) > pending_max:
+            if error := self.reply().error:
+                raise RequestFailed(error)
+
     def trim(self, offset, length):
         self.must(TRIM, offset, length)
 

@@ -1,4 +1,4 @@
-/* Fetches records of any size from a peer in bounded messages, with one request of read-ahead. pair.h lists the errors. */
+/* Fetches records of any size from a peer in bounded messages, and reads ahead. pair.h lists the errors. */
 #ifndef DFS_VOLUME_REPAIR_FETCH_H
 #define DFS_VOLUME_REPAIR_FETCH_H
 

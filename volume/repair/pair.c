@@ -13,10 +13,11 @@
 
 #define QUICK_QUEUE_BYTES (4u << 20)
 /* The interval at which the replica set is checked while a response is awaited. */
-#define GLANCE_MS 100u
+#define GLANCE_MS         100u
 /* The timeout for a peer's first response. After it expires, only one task at a time calls that peer, with COMPARE_MS. */
 #define FIRST_RESPONSE_MS 1000u
-#define COMPARE_MS 15000u
+#define COMPARE_MS        15000u
+#define QUICK_RESPONSE_MS 4u
 
 int pair_open(struct repairer *m, uint32_t volume_id, struct pair *p)
 {
@@ -40,6 +41,8 @@ void pair_with(struct pair *p, uint32_t peer)
     CHECK(peer < p->view.count);
     p->peer = peer;
     p->responded = p->walking = p->salvages = false;
+    p->has_responded_quickly = false;
+    p->more_steps = 0;
     p->watermark_ns = 0;
 }
 
@@ -102,7 +105,7 @@ static int call_failed(struct pair *p, const struct pair_call *call, int rc)
 
 static int send_request(struct pair *p, struct grpc_sync_call ask, uint32_t silence_ms, struct pair_call *call)
 {
-    *call = (struct pair_call){.ask = ask, .silence_ms = silence_ms};
+    *call = (struct pair_call){.ask = ask, .silence_ms = silence_ms, .sent_ms = clock_mono_ms()};
     call->ask.to = &p->view.peers[p->peer]->at.addr;
     call->ask.silence_ms = GLANCE_MS;
     call->ask.message_max = WIRE_RESPONSE_BYTES_MAX;
@@ -121,6 +124,8 @@ static int await_response(struct pair *p, struct pair_call *call, const Protobuf
 
         if (rc == 0 && *response != NULL) {
             metric_add(&p->repairer->received_bytes, protobuf_c_message_get_packed_size(*response));
+            call->took_ms = grpc_stream_heard_ms(call->stream) - call->sent_ms;
+            p->has_responded_quickly |= call->took_ms <= QUICK_RESPONSE_MS;
             return 0;
         }
         uint64_t until_ms = grpc_stream_heard_ms(call->stream) + call->silence_ms;

@@ -24,17 +24,19 @@ struct pair {
 
     uint32_t peer; /* index in the view */
     bool responded;
+    bool has_responded_quickly;        /* at least once, so the link to it is short */
     DfsPb__ReplicaStatus mine, theirs; /* after the last step */
-    uint64_t watermark_ns;            /* the last watermark that both have closed */
-    bool walking;                     /* the peer has more pages to list */
-    bool rejected;                    /* the peer did not accept the versions that it was offered */
-    bool out_of_space;                /* a backfill could not store a record, and goes on with tombstones only */
-    bool salvages;                    /* ask the peer for the remains of records that it cannot read */
-    bool shards_offline;              /* in this pass, a peer could not reach the shards of a record that it was asked for */
+    uint64_t watermark_ns;             /* the last watermark that both have closed */
+    bool walking;                      /* the peer has more pages to list */
+    bool rejected;                     /* the peer did not accept the versions that it was offered */
+    bool out_of_space;                 /* a backfill could not store a record, and goes on with tombstones only */
+    bool salvages;                     /* ask the peer for the remains of records that it cannot read */
+    bool shards_offline;               /* in this pass, a peer could not reach the shards of a record that it was asked for */
 
     bool is_postponed; /* the task has ended because other volumes have priority */
     uint64_t paced_bytes;
     uint64_t step_more_bytes;         /* fetch.c: what a step fetches beyond the minimum */
+    uint32_t more_steps;              /* fetch.c: how many steps may be under way beyond the first */
     uint64_t stored, given, expired;  /* counts of versions */
     uint64_t done_bytes, total_bytes; /* progress of a backfill */
     uint64_t unfit_key;               /* key of the last record that could not be obtained in any form */
@@ -63,6 +65,8 @@ struct pair_call {
     struct grpc_sync_call ask;
     struct grpc_stream *stream;
     uint32_t silence_ms; /* after which it fails */
+    uint64_t sent_ms;
+    uint64_t took_ms; /* until its response had arrived */
 };
 /* Sets member, volume and generation in the request, and sends it. pair_call_end() must follow, also after an error. */
 int pair_call_begin(struct pair *p, const char *path, DfsPb__PeerRequest *request, uint32_t silence_ms, struct pair_call *call);

@@ -1,6 +1,7 @@
 /* Cuts the content of a request or of a copy into chunks, and takes each through its stages: fill, hash, encrypt, write.
  *
- * Two chunks are under way at most.  Hashing follows the filling, and runs beside the write unless the chunk is to be encrypted.
+ * Two chunks are under way, or more while the writes wait for a long link and memory is ample.
+ * Hashing follows the filling, and runs beside the write unless the chunk is to be encrypted.
  * A chunk may begin in a small buffer, and move to larger ones as its bytes arrive.  It can be preempted while it waits for those,
  * and once filled it needs nothing that another request holds, so waiting for a buffer cannot deadlock.  advance() starts whatever
  * can start, and every event ends in it. */
@@ -17,19 +18,26 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-#define SLOTS 2u
-#define INLINE_BYTES_MAX (64u << 10) /* a body up to this size is hashed and encrypted on the loop */
-#define SMALL_BYTES_MAX (256u << 10) /* of a body in SHARE_SMALL */
-#define HASH_BYTES_MIN (256u << 10)  /* that are worth a job while more is arriving */
-#define FIRST_BYTES_MAX (16u << 10)  /* of a buffer outside the pool */
-#define SLOW_BYTES_MAX (512u << 10)  /* of a buffer in SHARE_SLOW, while chunks may be short */
+/* The window is the number of chunks that may be under way.  It grows while their writes take between these two times.  Quicker
+ * writes keep up with the hashing, and slower ones wait in a queue, which further chunks would only lengthen. */
+#define WINDOW_MIN     2u
+#define WINDOW_MAX     8u
+#define QUICK_WRITE_MS 25u
+#define SLOW_WRITE_MS  2500u
+#define SLOTS_MAX      32u /* more than the window, so that later chunks can pass one whose connection is slow */
+
+#define INLINE_BYTES_MAX (64u << 10)  /* a body up to this size is hashed and encrypted on the loop */
+#define SMALL_BYTES_MAX  (256u << 10) /* of a body in SHARE_SMALL */
+#define HASH_BYTES_MIN   (256u << 10) /* that are worth a job while more is arriving */
+#define FIRST_BYTES_MAX  (16u << 10)  /* of a buffer outside the pool */
+#define SLOW_BYTES_MAX   (512u << 10) /* of a buffer in SHARE_SLOW, while chunks may be short */
 
 /* How long an upload may fill a buffer while others wait. */
-#define PAUSE_MS 100u      /* without a byte */
-#define FIRST_FILL_MS 250u /* its bytes add to that */
+#define PAUSE_MS          100u /* without a byte */
+#define FIRST_FILL_MS     250u /* its bytes add to that */
 #define FILL_BYTES_PER_MS 1024u
-#define FILL_MS 2000u
-#define LAST_FILL_MS 60000u /* when no further chunk may be short */
+#define FILL_MS           2000u
+#define LAST_FILL_MS      60000u /* when no further chunk may be short */
 
 /* A chunk of the part.  It is in the request's arena. */
 struct listed_chunk {
@@ -52,7 +60,7 @@ struct slot {
     enum slot_state state;
     struct chunk_buffer buffers[2];
     struct chunk_buffer *buffer, *larger; /* the one with the content, and the one that SLOT_WAITING waits for */
-    uint64_t granted_ms;
+    uint64_t granted_ms, sent_ms;
     uint32_t capacity, filled, hashed; /* bytes of content */
     uint64_t nonce;
     int cipher_rc;
@@ -79,19 +87,20 @@ struct upload {
     uint64_t next_nonce;
     struct digests digests;
     struct hash_job hash;
-    struct slot slots[SLOTS];
+    uint32_t window, slot_count;
+    struct slot slots[];
 };
 
 static void continue_upload(struct upload *u);
 
 static struct slot *filling_slot(struct upload *u)
 {
-    return &u->slots[u->chunk_count % SLOTS];
+    return &u->slots[u->chunk_count % u->slot_count];
 }
 
 static struct slot *hashing_slot(struct upload *u)
 {
-    return &u->slots[u->hashed_chunks % SLOTS];
+    return &u->slots[u->hashed_chunks % u->slot_count];
 }
 
 static uint32_t needle_bytes(const struct upload *u, uint32_t content_bytes)
@@ -108,7 +117,7 @@ static void stop(struct upload *u)
         u->data->hashes.upload_count--;
     u->has_stopped = true;
     hash_pool_hurry(&u->data->hashes, &u->hash);
-    for (struct slot *s = u->slots; s < u->slots + SLOTS; s++) {
+    for (struct slot *s = u->slots; s < u->slots + u->slot_count; s++) {
         chunk_put_cancel(&s->put);
         memory_lease_end(&u->data->memory, &s->larger->lease);
         memory_lease_filled(&u->data->memory, &s->buffer->lease);
@@ -338,6 +347,18 @@ static void add_to_chunk(struct slot *s, uint32_t n)
     }
 }
 
+/* Whether the filling slot can take bytes, or may request a buffer for them.  If not, an event of some slot will follow. */
+static bool may_fill(struct upload *u)
+{
+    uint32_t under_way = 0;
+
+    if (filling_slot(u)->state != SLOT_FREE)
+        return filling_slot(u)->state == SLOT_FILLING;
+    for (const struct slot *s = u->slots; s < u->slots + u->slot_count; s++)
+        under_way += s->state != SLOT_FREE;
+    return under_way < WINDOW_MIN || (under_way < u->window && chunk_memory_is_ample(&u->data->memory, SHARE_LARGE));
+}
+
 /* Returns how many bytes it has taken. */
 static size_t fill(struct upload *u, struct bytes in)
 {
@@ -348,17 +369,18 @@ static size_t fill(struct upload *u, struct bytes in)
     while (taken < in.n && !u->has_stopped) {
         struct slot *s = filling_slot(u);
 
-        if (s->state == SLOT_FREE || (s->state == SLOT_FILLING && s->filled == s->buffer->room)) {
+        if (!may_fill(u)) {
+            u->is_blocked = true;
+            break;
+        }
+        if (s->state == SLOT_FREE || s->filled == s->buffer->room) {
             request_buffer(s, in.n - taken);
-        } else if (s->state == SLOT_FILLING) {
+        } else {
             uint32_t n = (uint32_t)min_u64(in.n - taken, s->buffer->room - s->filled);
 
             memcpy(s->buffer->lease.buffer + s->filled, in.p + taken, n);
             taken += n;
             add_to_chunk(s, n);
-        } else {
-            u->is_blocked = true;
-            break;
         }
     }
     return taken;
@@ -441,6 +463,14 @@ static void on_encrypted(struct work *w)
     on_job_done(s->upload);
 }
 
+static void adapt_window(struct upload *u, uint64_t write_ms)
+{
+    if (write_ms > QUICK_WRITE_MS && write_ms < SLOW_WRITE_MS)
+        u->window = (uint32_t)min_u64(u->window + WINDOW_MIN, WINDOW_MAX);
+    else if (u->window > WINDOW_MIN)
+        u->window--;
+}
+
 static void on_written(struct chunk_put *p, int rc, struct granted_id id)
 {
     struct slot *s = CONTAINER_OF(p, struct slot, put);
@@ -448,6 +478,7 @@ static void on_written(struct chunk_put *p, int rc, struct granted_id id)
     S3__Chunk *chunk = &s->listed->chunk;
 
     s3_enter(r);
+    adapt_window(s->upload, now_ms(s->upload) - s->sent_ms);
     s->state = SLOT_WRITTEN;
     s->listed->id = id;
     chunk->volume = id.fid.volume_id;
@@ -478,6 +509,7 @@ static void advance_slot(struct slot *s)
         fail(u, S3_SLOW_DOWN);
     } else if (s->state == SLOT_READY) {
         s->state = SLOT_WRITING;
+        s->sent_ms = now_ms(u);
         s->put.partition = u->request->bucket->entry->partition;
         s->put.needle = bytes_of(s->buffer->lease.buffer, needle_bytes(u, s->filled));
         s->put.has_crc = true;
@@ -504,7 +536,7 @@ static void advance(struct upload *u)
         if (!u->is_verified)
             stop(u);
     }
-    for (struct slot *s = u->slots; s < u->slots + SLOTS && !u->has_stopped; s++) {
+    for (struct slot *s = u->slots; s < u->slots + u->slot_count && !u->has_stopped; s++) {
         advance_slot(s);
         is_idle &= s->state == SLOT_FREE;
     }
@@ -548,7 +580,7 @@ static void on_source_ready(void *arg)
 static void continue_upload(struct upload *u)
 {
     advance(u);
-    if (u->has_stopped || !u->is_blocked || (filling_slot(u)->state != SLOT_FREE && filling_slot(u)->state != SLOT_FILLING))
+    if (u->has_stopped || !u->is_blocked || !may_fill(u))
         return;
     u->is_blocked = false;
     if (u->source != NULL)
@@ -591,7 +623,8 @@ static void end_body(struct s3_request *r)
 
 static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const struct s3_body_key *key, s3_part_step *next)
 {
-    struct upload *u = bytes_max <= S3_PART_MAX ? calloc(1, sizeof *u) : NULL;
+    uint32_t slot_count = (uint32_t)min_u64(WINDOW_MIN + bytes_max / S3_CHUNK_BYTES, SLOTS_MAX);
+    struct upload *u = bytes_max <= S3_PART_MAX ? calloc(1, sizeof *u + slot_count * sizeof *u->slots) : NULL;
 
     if (u == NULL) {
         s3_fail(r, bytes_max <= S3_PART_MAX ? S3_SLOW_DOWN : S3_ENTITY_TOO_LARGE);
@@ -602,9 +635,11 @@ static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const
     u->data = r->gateway->data;
     u->next = next;
     u->bytes_max = bytes_max;
+    u->window = WINDOW_MIN;
+    u->slot_count = slot_count;
     u->last_chunk = &u->chunks;
     u->hash = (struct hash_job){.digests = &u->digests, .done = on_hashed};
-    for (struct slot *s = u->slots; s < u->slots + SLOTS; s++) {
+    for (struct slot *s = u->slots; s < u->slots + u->slot_count; s++) {
         s->upload = u;
         s->buffer = &s->buffers[0];
         s->larger = &s->buffers[1];

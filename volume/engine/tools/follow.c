@@ -28,6 +28,11 @@
  * has. */
 #define GAP_BYTES          (256u << 10)
 #define COMPARED_GAP_BYTES (32u << 10)
+/* The ranges that are requested before the first of them is read, so that a larger gap does not cost a round trip either.  Each
+ * takes a thread of the server, and a run, which copies several volumes at once, must leave half of those to other calls.
+ * No range is added while so many bytes are still to be read. */
+#define BATCHES_MAX        4u
+#define AHEAD_BYTES        (8u << 20)
 
 struct buffer {
     uint8_t *p;
@@ -148,49 +153,84 @@ struct range {
     uint64_t pos, end;
     int (*take)(void *arg, struct bytes piece);
     void *arg;
-    int own_rc; /* of take() */
+
+    VolumeServerPb__CopyFileRequest request;
+    struct grpc_sync_call ask;
+    struct grpc_stream *stream; /* NULL after its end */
 };
 
-static int take_piece(void *arg, const ProtobufCMessage *message)
+/* It has any length, or is missing. */
+static bool is_vif(const struct range *r)
+{
+    return r->suffix == backup_suffixes[ARRIVAL_VIF];
+}
+
+/* The caller closes r->stream, and does not move the range until then. */
+static int request_range(struct range *r)
+{
+    struct update *u = r->update;
+    VolumeServerPb__CopyFileRequest *q = &r->request;
+
+    volume_server_pb__copy_file_request__init(q);
+    q->volume_id = u->next.id;
+    q->collection = u->next.collection;
+    q->compaction_revision = u->source.revision;
+    q->ext = (char *)(uintptr_t)r->suffix;
+    q->start_offset = r->pos;
+    q->stop_offset = r->end;
+    q->ignore_source_file_not_found = is_vif(r);
+    q->tolerates_holes = true;
+    r->ask = (struct grpc_sync_call){.to = u->server,
+                                     .path = SERVICE "CopyFile",
+                                     .request = &q->base,
+                                     .response_type = &volume_server_pb__copy_file_response__descriptor,
+                                     .silence_ms = SILENCE_MS};
+    int rc = grpc_stream_open(u->follow->caller, &r->ask, &r->stream);
+    return failed(u, rc, r->ask.why);
+}
+
+static int take_piece(struct range *r, const ProtobufCMessage *message)
 {
     const VolumeServerPb__CopyFileResponse *m = (const void *)message;
-    struct range *r = arg;
 
-    if (m->file_content.len == 0 || m->file_content.len > r->end - r->pos)
-        return m->file_content.len == 0 ? 0 : DFS_EPROTO;
+    if (m->file_content.len == 0)
+        return 0;
+    if (m->file_content.len > r->end - r->pos)
+        return failed(r->update, DFS_EPROTO, "");
     r->pos += m->file_content.len;
     r->update->follow->fetched_bytes += m->file_content.len;
-    return r->own_rc = r->take(r->arg, bytes_of(m->file_content.data, m->file_content.len));
+    return r->take(r->arg, bytes_of(m->file_content.data, m->file_content.len));
+}
+
+/* Waits for the next piece, or for the end of the stream. */
+static int receive_piece(struct range *r)
+{
+    const ProtobufCMessage *message;
+    int rc = grpc_stream_next(r->stream, &message);
+
+    if (rc != 0)
+        return failed(r->update, rc, r->ask.why);
+    if (message != NULL)
+        return take_piece(r, message);
+    grpc_stream_close(r->stream);
+    r->stream = NULL;
+    return r->pos < r->end && !is_vif(r) ? failed(r->update, DFS_ESTALE, "a file has become shorter") : 0;
 }
 
 static int fetch(struct range r)
 {
-    struct update *u = r.update;
-    VolumeServerPb__CopyFileRequest q = VOLUME_SERVER_PB__COPY_FILE_REQUEST__INIT;
-    struct grpc_sync_call ask = {.to = u->server,
-                                 .path = SERVICE "CopyFile",
-                                 .request = &q.base,
-                                 .response_type = &volume_server_pb__copy_file_response__descriptor,
-                                 .silence_ms = SILENCE_MS};
-    bool is_vif = r.suffix == backup_suffixes[ARRIVAL_VIF]; /* of any length, or missing */
-
-    q.volume_id = u->next.id;
-    q.collection = u->next.collection;
-    q.compaction_revision = u->source.revision;
-    q.ext = (char *)(uintptr_t)r.suffix;
-    q.start_offset = r.pos;
-    q.stop_offset = r.end;
-    q.ignore_source_file_not_found = is_vif;
-    q.tolerates_holes = true;
-    int rc = r.pos < r.end ? grpc_caller_each(u->follow->caller, &ask, take_piece, &r) : 0;
-    if (r.own_rc != 0)
-        return r.own_rc;
-    return rc == 0 && r.pos < r.end && !is_vif ? failed(u, DFS_ESTALE, "a file has become shorter") : failed(u, rc, ask.why);
+    if (r.pos >= r.end)
+        return 0;
+    int rc = request_range(&r);
+    while (rc == 0 && r.stream != NULL)
+        rc = receive_piece(&r);
+    grpc_stream_close(r.stream);
+    return rc;
 }
 
 static int fetch_to_buffer(struct update *u, const char *suffix, uint64_t from, uint64_t to, struct buffer *out)
 {
-    return fetch((struct range){u, suffix, from, to, append_bytes, out, 0});
+    return fetch((struct range){.update = u, .suffix = suffix, .pos = from, .end = to, .take = append_bytes, .arg = out});
 }
 
 static int add_to_crc(void *crc, struct bytes piece)
@@ -206,8 +246,12 @@ static int fetch_tail_crc(struct update *u, const uint64_t bytes[ARRIVAL_VIF], u
 
     *crc = 0;
     for (int i = ARRIVAL_DAT; i <= ARRIVAL_IDX && rc == 0; i++) /* the superblock is left out, because its placement may change */
-        rc = fetch((struct range){u, backup_suffixes[i], max_u64(bytes[i], TAIL_BYTES + SUPERBLOCK_BYTES) - TAIL_BYTES, bytes[i],
-                                  add_to_crc, crc, 0});
+        rc = fetch((struct range){.update = u,
+                                  .suffix = backup_suffixes[i],
+                                  .pos = max_u64(bytes[i], TAIL_BYTES + SUPERBLOCK_BYTES) - TAIL_BYTES,
+                                  .end = bytes[i],
+                                  .take = add_to_crc,
+                                  .arg = crc});
     return rc;
 }
 
@@ -236,6 +280,8 @@ static int write_pending(struct update *u)
         if (b->n == 0)
             continue;
         rc = disk_write_sparse(u->fd[i], b->p, b->n, u->next.bytes[i]);
+        if (rc == 0 && b->n >= RAW_PIECE_BYTES) /* or the link would be idle while the final flush writes it all */
+            rc = disk_writeback_start(u->fd[i], u->next.bytes[i], b->n);
         u->next.crc[i] = crc32c((uint32_t)u->next.crc[i], b->p, b->n);
         u->next.bytes[i] += b->n;
         b->n = 0;
@@ -327,6 +373,7 @@ struct batch {
     struct round *round;
     const struct idx_row *next, *end;
     uint64_t pos; /* of the next byte to arrive */
+    struct range range;
 };
 
 static int take_records(void *arg, struct bytes piece)
@@ -360,24 +407,65 @@ static int by_offset(const void *a, const void *b)
     return (x->offset.units8 > y->offset.units8) - (x->offset.units8 < y->offset.units8);
 }
 
-static int fetch_wanted(struct round *r)
+/* Requests the wanted records from `row` on, up to the next large gap. */
+static int request_batch(struct round *r, const struct idx_row *row, struct batch *b)
 {
     struct update *u = r->update;
+    const struct idx_row *last = r->wanted.v + r->wanted.count;
     uint64_t gap_bytes = r->fingerprints.n > 0 ? COMPARED_GAP_BYTES : GAP_BYTES;
+    uint64_t end = needle_offset_bytes(row->offset);
+
+    *b = (struct batch){.round = r, .next = row, .pos = end};
+    for (; row < last && needle_offset_bytes(row->offset) - end <= gap_bytes; row++) /* an overlap wraps around */
+        end = needle_offset_bytes(row->offset) + record_bytes(u, row);
+    b->end = row;
+    b->range = (struct range){
+        .update = u, .suffix = backup_suffixes[ARRIVAL_DAT], .pos = b->pos, .end = end, .take = take_records, .arg = b};
+    return request_range(&b->range);
+}
+
+/* The batches that are under way. */
+struct batch_ring {
+    struct batch v[BATCHES_MAX];
+    size_t requested, ended;
+};
+
+static bool may_request(const struct batch_ring *ring)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = ring->ended; i < ring->requested; i++) {
+        const struct range *range = &ring->v[i % BATCHES_MAX].range;
+
+        bytes += range->end - range->pos;
+    }
+    return bytes < AHEAD_BYTES && ring->requested - ring->ended < BATCHES_MAX;
+}
+
+static int fetch_wanted(struct round *r)
+{
+    struct batch_ring ring = {0};
     int rc = 0;
 
     if (r->wanted.count == 0)
         return 0;
     qsort(r->wanted.v, r->wanted.count, sizeof *r->wanted.v, by_offset);
-    for (const struct idx_row *row = r->wanted.v, *last = row + r->wanted.count; row < last && rc == 0;) {
-        struct batch b = {.round = r, .next = row, .pos = needle_offset_bytes(row->offset)};
-        uint64_t end = b.pos;
+    const struct idx_row *row = r->wanted.v, *last = row + r->wanted.count;
+    while (rc == 0 && (row < last || ring.ended < ring.requested)) {
+        if (row < last && may_request(&ring)) {
+            struct batch *b = &ring.v[ring.requested++ % BATCHES_MAX];
 
-        for (; row < last && needle_offset_bytes(row->offset) - end <= gap_bytes; row++) /* an overlap wraps around */
-            end = needle_offset_bytes(row->offset) + record_bytes(u, row);
-        b.end = row;
-        rc = fetch((struct range){u, backup_suffixes[ARRIVAL_DAT], b.pos, end, take_records, &b, 0});
+            rc = request_batch(r, row, b);
+            row = b->end;
+        } else {
+            struct range *first = &ring.v[ring.ended % BATCHES_MAX].range;
+
+            rc = receive_piece(first);
+            ring.ended += first->stream == NULL;
+        }
     }
+    for (size_t i = 0; i < BATCHES_MAX; i++)
+        grpc_stream_close(ring.v[i].range.stream);
     return rc;
 }
 
