@@ -446,11 +446,20 @@ $(B)/tests/bench/raid10: tests/bench/raid10.c
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< -lfuse3 -lm
 
+$(B)/tests/bench/wan: tests/bench/wan.c
+	@echo "  BENCH $<"
+	$(Q)mkdir -p $(@D)
+	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< -lm
+
 # With OPTIONS (see production.py -h), the page goes to build/bench/production instead.
 bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, and write bench/PRODUCTION.md (20 minutes, as root)
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio build/moosefs/usr/sbin/mfsmaster || echo "continuing without MinIO or MooseFS" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/production.py --build $(B) $(or $(OPTIONS),--page bench/PRODUCTION.md --readme README.md)
+
+bench-regions: ## compare clusters over several data centers, and write bench/REGIONS.md (4 minutes, as root); ROWS=a,b selects
+	@$(SUBMAKE) dfs $(B)/tests/bench/wan
+	@python3 tests/bench/regions.py --build $(B) $(if $(ROWS),--rows $(ROWS),--page bench/REGIONS.md) $(OPTIONS)
 
 COMPARE = python3 tests/bench/results.py --build $(B)
 bench-results: deps-reference ## compare dfs with other systems, and write bench/RESULTS.md (20 minutes; run nothing else meanwhile)
@@ -547,7 +556,7 @@ clean: ## remove everything that was built
 help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-production bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-production bench-regions bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .PHONY: FORCE gate test-deps test-step simulator install-docs screenshot asan-programs tsan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d) $(INJECTED_OBJ:.o=.d)
