@@ -28,7 +28,7 @@ def parse_options():
     parser.add_argument('--dfs', type=os.path.abspath, help='the program, if it is not that of the build')
     parser.add_argument('--rows', default=','.join(PARTS), type=lambda text: text.split(','), help='some of %(default)s')
     parser.add_argument('--alone', action='store_true', help='leaves SeaweedFS out')
-    parser.add_argument('--rounds', type=int, default=3, help='for the rates')
+    parser.add_argument('--rounds', type=int, default=2, help='for the rates')
     parser.add_argument('--mib', type=int, default=256, help='the amount of data for each rate')
     parser.add_argument('--page', default='build/bench/REGIONS.md', type=pathlib.Path)
     options = parser.parse_args()

@@ -51,8 +51,8 @@ write {options.mib} blobs. |
 
 Rates are the medians of {options.rounds} rounds.
 """
-LEGEND = """Pairs are for a client in site a and in site b. **dfs flushes every replica before it responds. SeaweedFS flushes nothing**, and copies
-the names of S3 objects to other sites only after it has responded."""
+LEGEND = """Pairs are for a client in site a and in site b. **dfs flushes every replica before it responds. SeaweedFS flushes nothing**,
+and copies the names of S3 objects to other sites only after it has responded."""
 
 
 def cell(values):
