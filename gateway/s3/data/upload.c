@@ -24,7 +24,6 @@
 #define WINDOW_MAX     8u
 #define QUICK_WRITE_MS 25u
 #define SLOW_WRITE_MS  2500u
-#define SLOTS_MAX      32u /* more than the window, so that later chunks can pass one whose connection is slow */
 
 #define INLINE_BYTES_MAX (64u << 10)  /* a body up to this size is hashed and encrypted on the loop */
 #define SMALL_BYTES_MAX  (256u << 10) /* of a body in SHARE_SMALL */
@@ -58,6 +57,7 @@ struct chunk_buffer {
 struct slot {
     struct upload *upload;
     enum slot_state state;
+    uint32_t chunk_index; /* in the part, unless the slot is free */
     struct chunk_buffer buffers[2];
     struct chunk_buffer *buffer, *larger; /* the one with the content, and the one that SLOT_WAITING waits for */
     uint64_t granted_ms, sent_ms;
@@ -88,19 +88,26 @@ struct upload {
     struct digests digests;
     struct hash_job hash;
     uint32_t window, slot_count;
-    struct slot slots[];
+    struct slot *slots[WINDOW_MAX]; /* they are large, so each is allocated when it is first needed */
 };
 
 static void continue_upload(struct upload *u);
 
-static struct slot *filling_slot(struct upload *u)
+/* NULL if the chunk is not under way. */
+static struct slot *slot_of_chunk(struct upload *u, uint32_t chunk_index)
 {
-    return &u->slots[u->chunk_count % u->slot_count];
+    for (uint32_t i = 0; i < u->slot_count; i++)
+        if (u->slots[i]->state != SLOT_FREE && u->slots[i]->chunk_index == chunk_index)
+            return u->slots[i];
+    return NULL;
 }
 
-static struct slot *hashing_slot(struct upload *u)
+/* NULL unless the open chunk has a buffer, and waits for no other. */
+static struct slot *filling_slot(struct upload *u)
 {
-    return &u->slots[u->hashed_chunks % u->slot_count];
+    struct slot *s = slot_of_chunk(u, u->chunk_count);
+
+    return s != NULL && s->state == SLOT_FILLING ? s : NULL;
 }
 
 static uint32_t needle_bytes(const struct upload *u, uint32_t content_bytes)
@@ -117,7 +124,9 @@ static void stop(struct upload *u)
         u->data->hashes.upload_count--;
     u->has_stopped = true;
     hash_pool_hurry(&u->data->hashes, &u->hash);
-    for (struct slot *s = u->slots; s < u->slots + u->slot_count; s++) {
+    for (uint32_t i = 0; i < u->slot_count; i++) {
+        struct slot *s = u->slots[i];
+
         chunk_put_cancel(&s->put);
         memory_lease_end(&u->data->memory, &s->larger->lease);
         memory_lease_filled(&u->data->memory, &s->buffer->lease);
@@ -135,6 +144,8 @@ static void free_if_unused(struct upload *u)
         return;
     digests_release(&u->digests);
     sodium_memzero(&u->key, sizeof u->key);
+    for (uint32_t i = 0; i < u->slot_count; i++)
+        free(u->slots[i]);
     free(u);
 }
 
@@ -185,6 +196,24 @@ static void finish(struct upload *u)
 }
 
 /* ---- filling ---- */
+
+/* Returns a free slot, or NULL for lack of memory. */
+static struct slot *obtain_slot(struct upload *u)
+{
+    for (uint32_t i = 0; i < u->slot_count; i++)
+        if (u->slots[i]->state == SLOT_FREE)
+            return u->slots[i];
+    CHECK(u->slot_count < WINDOW_MAX);
+    struct slot *s = calloc(1, sizeof *s);
+    if (s == NULL)
+        return NULL;
+    s->upload = u;
+    s->buffer = &s->buffers[0];
+    s->larger = &s->buffers[1];
+    s->buffer->slot = s->larger->slot = s;
+    u->slots[u->slot_count++] = s;
+    return s;
+}
 
 static void release_slot(struct slot *s)
 {
@@ -317,6 +346,7 @@ static void request_buffer(struct slot *s, size_t arrived)
     struct chunk_buffer *b = s->larger;
 
     if (s->state == SLOT_FREE) {
+        s->chunk_index = u->chunk_count;
         s->capacity = (uint32_t)min_u64(u->bytes_max - u->bytes, S3_CHUNK_BYTES);
         s->filled = s->hashed = s->put.crc = 0;
     } else if (s->buffer->lease.share == SHARE_NONE) {
@@ -347,15 +377,15 @@ static void add_to_chunk(struct slot *s, uint32_t n)
     }
 }
 
-/* Whether the filling slot can take bytes, or may request a buffer for them.  If not, an event of some slot will follow. */
+/* Whether the open chunk can take bytes, or a new one may begin.  If not, an event of some slot will follow. */
 static bool may_fill(struct upload *u)
 {
     uint32_t under_way = 0;
 
-    if (filling_slot(u)->state != SLOT_FREE)
-        return filling_slot(u)->state == SLOT_FILLING;
-    for (const struct slot *s = u->slots; s < u->slots + u->slot_count; s++)
-        under_way += s->state != SLOT_FREE;
+    if (slot_of_chunk(u, u->chunk_count) != NULL)
+        return filling_slot(u) != NULL;
+    for (uint32_t i = 0; i < u->slot_count; i++)
+        under_way += u->slots[i]->state != SLOT_FREE;
     return under_way < WINDOW_MIN || (under_way < u->window && chunk_memory_is_ample(&u->data->memory, SHARE_LARGE));
 }
 
@@ -373,7 +403,11 @@ static size_t fill(struct upload *u, struct bytes in)
             u->is_blocked = true;
             break;
         }
-        if (s->state == SLOT_FREE || s->filled == s->buffer->room) {
+        if (s == NULL)
+            s = obtain_slot(u);
+        if (s == NULL) {
+            fail(u, S3_SLOW_DOWN);
+        } else if (s->state == SLOT_FREE || s->filled == s->buffer->room) {
             request_buffer(s, in.n - taken);
         } else {
             uint32_t n = (uint32_t)min_u64(in.n - taken, s->buffer->room - s->filled);
@@ -388,9 +422,11 @@ static size_t fill(struct upload *u, struct bytes in)
 
 static void end_content(struct upload *u)
 {
+    struct slot *s = filling_slot(u);
+
     u->has_all = true;
-    if (!u->has_stopped && filling_slot(u)->state == SLOT_FILLING)
-        close_chunk(filling_slot(u));
+    if (!u->has_stopped && s != NULL)
+        close_chunk(s);
 }
 
 /* ---- hashing, encrypting and writing ---- */
@@ -413,8 +449,10 @@ static void on_job_done(struct upload *u)
 static void on_hashed(struct hash_job *j, size_t bytes)
 {
     struct upload *u = CONTAINER_OF(j, struct upload, hash);
+    struct slot *s = slot_of_chunk(u, u->hashed_chunks);
 
-    hashing_slot(u)->hashed += (uint32_t)bytes;
+    CHECK(s != NULL);
+    s->hashed += (uint32_t)bytes;
     u->is_hashing = false;
     on_job_done(u);
 }
@@ -422,10 +460,11 @@ static void on_hashed(struct hash_job *j, size_t bytes)
 static void advance_hashing(struct upload *u)
 {
     for (;;) {
-        struct slot *s = hashing_slot(u);
+        struct slot *s = slot_of_chunk(u, u->hashed_chunks);
         bool is_closed = u->hashed_chunks < u->chunk_count;
 
-        if (!is_closed && (s->state != SLOT_FILLING || s->buffer->room < s->capacity))
+        CHECK(s != NULL || !is_closed);
+        if (!is_closed && (s == NULL || s->state != SLOT_FILLING || s->buffer->room < s->capacity))
             return;
         u->hash.in = bytes_of(s->buffer->lease.buffer + s->hashed, s->filled - s->hashed);
         if (s->state == SLOT_FILLED || s->state == SLOT_WRITTEN)
@@ -536,9 +575,9 @@ static void advance(struct upload *u)
         if (!u->is_verified)
             stop(u);
     }
-    for (struct slot *s = u->slots; s < u->slots + u->slot_count && !u->has_stopped; s++) {
-        advance_slot(s);
-        is_idle &= s->state == SLOT_FREE;
+    for (uint32_t i = 0; i < u->slot_count && !u->has_stopped; i++) {
+        advance_slot(u->slots[i]);
+        is_idle &= u->slots[i]->state == SLOT_FREE;
     }
     if (u->is_verified && is_idle && !u->has_stopped)
         finish(u);
@@ -603,7 +642,7 @@ static size_t offer_room(struct s3_request *r, void **p)
     struct upload *u = r->receiver;
     struct slot *s = filling_slot(u);
 
-    if (u->has_stopped || s->state != SLOT_FILLING)
+    if (u->has_stopped || s == NULL)
         return 0;
     *p = s->buffer->lease.buffer + s->filled;
     return s->buffer->room - s->filled;
@@ -611,7 +650,10 @@ static size_t offer_room(struct s3_request *r, void **p)
 
 static void on_room_filled(struct s3_request *r, size_t n)
 {
-    add_to_chunk(filling_slot(r->receiver), (uint32_t)n);
+    struct slot *s = filling_slot(r->receiver);
+
+    CHECK(s != NULL);
+    add_to_chunk(s, (uint32_t)n);
     advance(r->receiver);
 }
 
@@ -623,8 +665,7 @@ static void end_body(struct s3_request *r)
 
 static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const struct s3_body_key *key, s3_part_step *next)
 {
-    uint32_t slot_count = (uint32_t)min_u64(WINDOW_MIN + bytes_max / S3_CHUNK_BYTES, SLOTS_MAX);
-    struct upload *u = bytes_max <= S3_PART_MAX ? calloc(1, sizeof *u + slot_count * sizeof *u->slots) : NULL;
+    struct upload *u = bytes_max <= S3_PART_MAX ? calloc(1, sizeof *u) : NULL;
 
     if (u == NULL) {
         s3_fail(r, bytes_max <= S3_PART_MAX ? S3_SLOW_DOWN : S3_ENTITY_TOO_LARGE);
@@ -636,15 +677,8 @@ static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const
     u->next = next;
     u->bytes_max = bytes_max;
     u->window = WINDOW_MIN;
-    u->slot_count = slot_count;
     u->last_chunk = &u->chunks;
     u->hash = (struct hash_job){.digests = &u->digests, .done = on_hashed};
-    for (struct slot *s = u->slots; s < u->slots + u->slot_count; s++) {
-        s->upload = u;
-        s->buffer = &s->buffers[0];
-        s->larger = &s->buffers[1];
-        s->buffer->slot = s->larger->slot = s;
-    }
     if (key != NULL) {
         u->is_encrypted = true;
         u->key = *key;
