@@ -153,7 +153,21 @@ def a_mirror_of_a_volume_with_garbage(c):
         c.ok('a comparison finds nothing more to fetch', s.crossings(MIB, lambda: mirror('-verify')) < 0.1)
 
 
+def a_mirror_of_many_volumes_on_a_server_with_a_small_budget(c):
+    with two_sites('000') as s:
+        source = s.volume_nodes[0]
+        source.options += ['-backgroundMBps=1', '-max=100']
+        s.up()
+        for n in range(8):
+            for fid in s.put_together([DATA[:2 * MIB - 1000], DATA[:300000]] * 6, '000', f'collection=c{n}&dataCenter=a')[1::2]:
+                source.delete(fid)
+        began = time.monotonic()
+        status, output = run([o.dfs, 'backup', temp_dir(), '-keep=1d'], env={'DFS_MASTER': s.masters}, timeout=300)
+        took_s = time.monotonic() - began
+        c.ok('96 MiB take little more than 96 s, so no range is repeated', status == 0 and took_s < 100, (took_s, output))
+
+
 connection_bytes_per_s = rate_of_one_connection()
 run_cases(checks, [an_upload, a_disk, a_backfill, a_backfill_from_a_source_that_sends_less_than_is_asked, a_backfill_of_files_that_change,
-                   a_mirror_of_a_volume_with_garbage])
+                   a_mirror_of_a_volume_with_garbage, a_mirror_of_many_volumes_on_a_server_with_a_small_budget])
 checks.done()

@@ -33,6 +33,8 @@
  * No range is added while so many bytes are still to be read. */
 #define BATCHES_MAX        4u
 #define AHEAD_BYTES        (8u << 20)
+/* Such a piece has waited for the link or for the server's budget.  With further ranges, that wait could reach SILENCE_MS. */
+#define SLOW_PIECE_MS      1000u
 
 struct buffer {
     uint8_t *p;
@@ -428,18 +430,36 @@ static int request_batch(struct round *r, const struct idx_row *row, struct batc
 struct batch_ring {
     struct batch v[BATCHES_MAX];
     size_t requested, ended;
+    bool has_received;
+    uint64_t slow_until_ms;
 };
 
 static bool may_request(const struct batch_ring *ring)
 {
     uint64_t bytes = 0;
 
+    if (!ring->has_received || clock_mono_ms() < ring->slow_until_ms)
+        return ring->ended == ring->requested;
     for (size_t i = ring->ended; i < ring->requested; i++) {
         const struct range *range = &ring->v[i % BATCHES_MAX].range;
 
         bytes += range->end - range->pos;
     }
     return bytes < AHEAD_BYTES && ring->requested - ring->ended < BATCHES_MAX;
+}
+
+static int advance_first_batch(struct batch_ring *ring)
+{
+    struct range *first = &ring->v[ring->ended % BATCHES_MAX].range;
+    uint64_t began_ms = clock_mono_ms();
+    int rc = receive_piece(first);
+    uint64_t now_ms = clock_mono_ms();
+
+    if (now_ms - began_ms >= SLOW_PIECE_MS)
+        ring->slow_until_ms = now_ms + SILENCE_MS;
+    ring->has_received = true;
+    ring->ended += first->stream == NULL;
+    return rc;
 }
 
 static int fetch_wanted(struct round *r)
@@ -458,10 +478,7 @@ static int fetch_wanted(struct round *r)
             rc = request_batch(r, row, b);
             row = b->end;
         } else {
-            struct range *first = &ring.v[ring.ended % BATCHES_MAX].range;
-
-            rc = receive_piece(first);
-            ring.ended += first->stream == NULL;
+            rc = advance_first_batch(&ring);
         }
     }
     for (size_t i = 0; i < BATCHES_MAX; i++)
