@@ -37,6 +37,7 @@ struct range {
     uint32_t in_flight;
     uint64_t last_stored; /* the highest record in it; for blobs, 1 if one was stored since the last checkpoint */
     bool has_failed, is_in_reserve, is_obsolete;
+    bool may_be_far; /* its assign followed a failure, and did not name the site */
 };
 
 static bool is_committed(const struct journal *j, const struct range *r)
@@ -61,6 +62,8 @@ static bool is_fresh(const struct journal *j, const struct range *r)
     uint64_t ids = r->ids.kind == RANGE_BLOBS ? BLOB_IDS : ROOT_RANGE_IDS_MAX;
 
     if (r->supply == SUPPLY_SSD && r->bytes > 0 && journal_now_ms(j) >= r->assigned_ms + SSD_RANGE_MS)
+        return false;
+    if (r->may_be_far && r->bytes > 0 && writer_should_return_to_site(&j->writer, r->assigned_ms))
         return false;
     return !r->has_failed && (!r->is_in_reserve || j->writer.is_full) && r->bytes < RANGE_BYTES_MAX &&
            position(r, j->appends.last + 1) + ids / 2 < r->ids.count;
@@ -132,6 +135,7 @@ static void add_range(struct journal *j, unsigned supply, const struct writer_as
     r->supply = supply;
     r->assigned_ms = journal_now_ms(j);
     r->server = a->result.addr;
+    r->may_be_far = a->result.omits_site;
     r->is_in_reserve = a->uses_reserve;
     TAILQ_INSERT_TAIL(&j->ranges.own, r, link);
     j->ranges.own_count++;

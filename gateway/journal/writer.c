@@ -18,6 +18,8 @@
 #define REJECTIONS_FULL 3u /* one server may be full while others are not, and the masters learn of it with its next heartbeat */
 #define SLOW_FACTOR        4u /* a write may be silent so many times as long as any recent one, on top of the usual timeout */
 
+#define ANY_SITE_MS 3000u /* ids that may be far are kept at least so long, because the next ones may be no better */
+
 /* ---- assigns ---- */
 
 static bool should_avoid(const struct writer *w, const struct master_assign *result)
@@ -133,6 +135,11 @@ void writer_assign_cancel(struct writer_assign *a)
     if (a->is_running)
         master_assign_cancel(&a->result);
     a->is_running = false;
+}
+
+bool writer_should_return_to_site(const struct writer *w, uint64_t assigned_ms)
+{
+    return loop_now_ms(w->client->loop) >= assigned_ms + ANY_SITE_MS && !master_client_has_silent_server(w->client->masters);
 }
 
 /* ---- writes under a given id ---- */

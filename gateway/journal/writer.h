@@ -45,6 +45,8 @@ struct writer_assign {
 /* Starts or cancels the assign.  The start returns 0 if done() will be called. */
 int writer_assign_start(struct writer *w, struct writer_assign *a);
 void writer_assign_cancel(struct writer_assign *a);
+/* Whether it is time to replace the ids that an assign with result.omits_site got at that time of the loop. */
+bool writer_should_return_to_site(const struct writer *w, uint64_t assigned_ms);
 
 /* One durable write under a given id.  A replica in this process is the primary in place of the server that the assign has named.
  */

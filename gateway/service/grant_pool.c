@@ -34,7 +34,8 @@ struct open_grant {
     uint64_t opened_ms, renewed_ms;
     enum { UPDATE_NONE, UPDATE_RENEWS, UPDATE_RETURNS } update; /* what the running UpdateGrants does with it */
     bool is_usable, has_failed;
-    bool is_closed; /* by the holder */
+    bool is_closed;  /* by the holder */
+    bool may_be_far; /* its assign followed a failure, and did not name the site */
     TAILQ_ENTRY(open_grant) link, usable_link;
 };
 
@@ -79,6 +80,8 @@ static bool is_needed(const struct grant_supply *s)
 
 static bool is_old(const struct open_grant *g)
 {
+    if (g->may_be_far && writer_should_return_to_site(g->supply->pool->writer, g->opened_ms))
+        return true;
     return now_ms(g->supply) - g->opened_ms >= clock_interval_ms(USABLE_MS);
 }
 
@@ -222,7 +225,7 @@ static void on_assigned(struct writer_assign *a, int rc)
         open_failed(s, rc, s->pool->writer->trouble);
         return;
     }
-    *s->opening = (struct open_grant){.supply = s, .first = *first, .server = a->result.addr};
+    *s->opening = (struct open_grant){.supply = s, .first = *first, .server = a->result.addr, .may_be_far = a->result.omits_site};
     grant.volume = first->volume_id;
     grant.first_key = first->key;
     grant.cookie = first->cookie;

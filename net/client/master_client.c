@@ -378,8 +378,7 @@ static void on_assigned(struct master_question *q, int rc, int status)
     a->done(a, rc);
 }
 
-/* The masters may not know yet that a server is silent, and would name it every time if it is the near one. */
-static bool has_silent_server(const struct master_client *m)
+bool master_client_has_silent_server(const struct master_client *m)
 {
     for (uint32_t i = 0; i < SILENT_SERVERS_MAX; i++)
         if (loop_now_ms(m->o.loop) < m->silent[i].until_ms)
@@ -402,7 +401,9 @@ int master_assign_start(struct master_client *m, struct master_assign *a)
         if (a->query.n > 0)
             memcpy(q->target + 12, a->query.p, a->query.n);
         q->target[12 + a->query.n] = '\0';
-        if (site_is_set() && !a->is_repeated && !has_silent_server(m))
+        /* The masters may not know yet that a server is silent, and would name it every time if it is the near one. */
+        a->omits_site = site_is_set() && (a->is_repeated || master_client_has_silent_server(m));
+        if (site_is_set() && !a->omits_site)
             name_site(q);
         rc = question_start(m, q);
     }

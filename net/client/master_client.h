@@ -95,6 +95,7 @@ struct master_assign {
     /* set by the caller */
     struct bytes query; /* "count=1&collection=x"; borrowed until done */
     bool is_repeated;   /* an earlier id was of no use, so the site of this process (net/site.h) is not preferred */
+    bool omits_site;    /* set by the start instead: the process has a site, but the masters are not told of it */
     void (*done)(struct master_assign *a, int rc);
     /* for done, when rc is 0 */
     struct assign_reply reply;
@@ -169,5 +170,7 @@ void master_client_mark_silent(struct master_client *m, const struct addr *serve
 void master_client_probe(struct master_client *m, const struct addr *server);
 /* Whether the server counts as silent. */
 bool master_client_is_silent(const struct master_client *m, const struct addr *server);
+/* Whether any server does.  Assigns then omit the site. */
+bool master_client_has_silent_server(const struct master_client *m);
 
 #endif

@@ -87,6 +87,23 @@ def a_faulty_near_replica_is_avoided_until_it_recovers(c):
         c.ok('it is used again after a restart', s.wait('near reads', is_near_again, 30))
 
 
+def writes_return_to_the_site_after_a_timeout(c):
+    with Sites(o.dfs, 'a b c', '200').up() as s:
+        s3, near = s3_client(s, 'b'), s.volume_nodes[1]
+        nbd.Disks(o.dfs, s.masters).create('vm', '64m')
+        disk = s.gateway(nbd.Gateway, 'b', '-whiteList=192.0.2.0/24,127.0.0.1').start().connect('vm')
+        writes = {'S3': each(lambda n: s3.put('photos', str(n), DATA).must()), 'disk': each(lambda n: disk.write(n << 20, DATA))}
+        for gateway, (what, write) in zip(s.extras, writes.items()):
+            write()
+            s.network.cut(gateway, near, [near.port])
+            c.ok(f'{what} writes go to another site meanwhile', s.crossings(ALL_BYTES, write) > 2.9)
+            s.network.heal()
+            time.sleep(25)  # a server counts as silent for 20 s
+            write()  # an idle journal replaces no range
+            time.sleep(1)
+            at_most(c, s, f'later {what} writes', 2.2, write)
+
+
 def tools_and_servers_choose_near_sources(c):
     with Sites(o.dfs, 'a b c', '200').up() as s:
         fids = [s.put(DATA, '200', f'collection=c{n % 4}') for n in range(COUNT)]
@@ -202,5 +219,5 @@ def a_released_server_works_beside_a_head(c):
 
 run_cases(checks, [gateways_and_mounts_use_their_site, a_faulty_near_replica_is_avoided_until_it_recovers,
                    tools_and_servers_choose_near_sources, a_single_replica_is_written_in_the_site, a_large_write_crosses_a_link_once,
-                   a_failure_behind_a_head_costs_one_timeout, a_released_server_works_beside_a_head])
+                   a_failure_behind_a_head_costs_one_timeout, a_released_server_works_beside_a_head, writes_return_to_the_site_after_a_timeout])
 checks.done()

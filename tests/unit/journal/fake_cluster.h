@@ -449,6 +449,12 @@ void master_client_mark_silent(struct master_client *m, const struct addr *serve
     (void)m, (void)server;
 }
 
+bool master_client_has_silent_server(const struct master_client *m)
+{
+    (void)m;
+    return false;
+}
+
 void master_client_probe(struct master_client *m, const struct addr *server)
 {
     (void)m, (void)server;
