@@ -1,6 +1,7 @@
 /* Cuts the content of a request or of a copy into chunks, and takes each through its stages: fill, hash, encrypt, write.
  *
- * Two chunks are under way at most.  Hashing follows the filling, and runs beside the write unless the chunk is to be encrypted.
+ * Two chunks are under way, or more while the writes wait for a long link and memory is ample.
+ * Hashing follows the filling, and runs beside the write unless the chunk is to be encrypted.
  * A chunk may begin in a small buffer, and move to larger ones as its bytes arrive.  It can be preempted while it waits for those,
  * and once filled it needs nothing that another request holds, so waiting for a buffer cannot deadlock.  advance() starts whatever
  * can start, and every event ends in it. */
@@ -17,19 +18,25 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-#define SLOTS 2u
-#define INLINE_BYTES_MAX (64u << 10) /* a body up to this size is hashed and encrypted on the loop */
-#define SMALL_BYTES_MAX (256u << 10) /* of a body in SHARE_SMALL */
-#define HASH_BYTES_MIN (256u << 10)  /* that are worth a job while more is arriving */
-#define FIRST_BYTES_MAX (16u << 10)  /* of a buffer outside the pool */
-#define SLOW_BYTES_MAX (512u << 10)  /* of a buffer in SHARE_SLOW, while chunks may be short */
+/* The window is the number of chunks that may be under way.  It grows while their writes take between these two times.  Quicker
+ * writes keep up with the hashing, and slower ones wait in a queue, which further chunks would only lengthen. */
+#define WINDOW_MIN     2u
+#define WINDOW_MAX     8u
+#define QUICK_WRITE_MS 25u
+#define SLOW_WRITE_MS  2500u
+
+#define INLINE_BYTES_MAX (64u << 10)  /* a body up to this size is hashed and encrypted on the loop */
+#define SMALL_BYTES_MAX  (256u << 10) /* of a body in SHARE_SMALL */
+#define HASH_BYTES_MIN   (256u << 10) /* that are worth a job while more is arriving */
+#define FIRST_BYTES_MAX  (16u << 10)  /* of a buffer outside the pool */
+#define SLOW_BYTES_MAX   (512u << 10) /* of a buffer in SHARE_SLOW, while chunks may be short */
 
 /* How long an upload may fill a buffer while others wait. */
-#define PAUSE_MS 100u      /* without a byte */
-#define FIRST_FILL_MS 250u /* its bytes add to that */
+#define PAUSE_MS          100u /* without a byte */
+#define FIRST_FILL_MS     250u /* its bytes add to that */
 #define FILL_BYTES_PER_MS 1024u
-#define FILL_MS 2000u
-#define LAST_FILL_MS 60000u /* when no further chunk may be short */
+#define FILL_MS           2000u
+#define LAST_FILL_MS      60000u /* when no further chunk may be short */
 
 /* A chunk of the part.  It is in the request's arena. */
 struct listed_chunk {
@@ -50,9 +57,10 @@ struct chunk_buffer {
 struct slot {
     struct upload *upload;
     enum slot_state state;
+    uint32_t chunk_index; /* in the part, unless the slot is free */
     struct chunk_buffer buffers[2];
     struct chunk_buffer *buffer, *larger; /* the one with the content, and the one that SLOT_WAITING waits for */
-    uint64_t granted_ms;
+    uint64_t granted_ms, sent_ms;
     uint32_t capacity, filled, hashed; /* bytes of content */
     uint64_t nonce;
     int cipher_rc;
@@ -79,19 +87,27 @@ struct upload {
     uint64_t next_nonce;
     struct digests digests;
     struct hash_job hash;
-    struct slot slots[SLOTS];
+    uint32_t window, slot_count;
+    struct slot *slots[WINDOW_MAX]; /* they are large, so each is allocated when it is first needed */
 };
 
 static void continue_upload(struct upload *u);
 
-static struct slot *filling_slot(struct upload *u)
+/* NULL if the chunk is not under way. */
+static struct slot *slot_of_chunk(struct upload *u, uint32_t chunk_index)
 {
-    return &u->slots[u->chunk_count % SLOTS];
+    for (uint32_t i = 0; i < u->slot_count; i++)
+        if (u->slots[i]->state != SLOT_FREE && u->slots[i]->chunk_index == chunk_index)
+            return u->slots[i];
+    return NULL;
 }
 
-static struct slot *hashing_slot(struct upload *u)
+/* NULL unless the open chunk has a buffer, and waits for no other. */
+static struct slot *filling_slot(struct upload *u)
 {
-    return &u->slots[u->hashed_chunks % SLOTS];
+    struct slot *s = slot_of_chunk(u, u->chunk_count);
+
+    return s != NULL && s->state == SLOT_FILLING ? s : NULL;
 }
 
 static uint32_t needle_bytes(const struct upload *u, uint32_t content_bytes)
@@ -108,7 +124,9 @@ static void stop(struct upload *u)
         u->data->hashes.upload_count--;
     u->has_stopped = true;
     hash_pool_hurry(&u->data->hashes, &u->hash);
-    for (struct slot *s = u->slots; s < u->slots + SLOTS; s++) {
+    for (uint32_t i = 0; i < u->slot_count; i++) {
+        struct slot *s = u->slots[i];
+
         chunk_put_cancel(&s->put);
         memory_lease_end(&u->data->memory, &s->larger->lease);
         memory_lease_filled(&u->data->memory, &s->buffer->lease);
@@ -126,6 +144,8 @@ static void free_if_unused(struct upload *u)
         return;
     digests_release(&u->digests);
     sodium_memzero(&u->key, sizeof u->key);
+    for (uint32_t i = 0; i < u->slot_count; i++)
+        free(u->slots[i]);
     free(u);
 }
 
@@ -176,6 +196,24 @@ static void finish(struct upload *u)
 }
 
 /* ---- filling ---- */
+
+/* Returns a free slot, or NULL for lack of memory. */
+static struct slot *obtain_slot(struct upload *u)
+{
+    for (uint32_t i = 0; i < u->slot_count; i++)
+        if (u->slots[i]->state == SLOT_FREE)
+            return u->slots[i];
+    CHECK(u->slot_count < WINDOW_MAX);
+    struct slot *s = calloc(1, sizeof *s);
+    if (s == NULL)
+        return NULL;
+    s->upload = u;
+    s->buffer = &s->buffers[0];
+    s->larger = &s->buffers[1];
+    s->buffer->slot = s->larger->slot = s;
+    u->slots[u->slot_count++] = s;
+    return s;
+}
 
 static void release_slot(struct slot *s)
 {
@@ -308,6 +346,7 @@ static void request_buffer(struct slot *s, size_t arrived)
     struct chunk_buffer *b = s->larger;
 
     if (s->state == SLOT_FREE) {
+        s->chunk_index = u->chunk_count;
         s->capacity = (uint32_t)min_u64(u->bytes_max - u->bytes, S3_CHUNK_BYTES);
         s->filled = s->hashed = s->put.crc = 0;
     } else if (s->buffer->lease.share == SHARE_NONE) {
@@ -338,6 +377,18 @@ static void add_to_chunk(struct slot *s, uint32_t n)
     }
 }
 
+/* Whether the open chunk can take bytes, or a new one may begin.  If not, an event of some slot will follow. */
+static bool may_fill(struct upload *u)
+{
+    uint32_t under_way = 0;
+
+    if (slot_of_chunk(u, u->chunk_count) != NULL)
+        return filling_slot(u) != NULL;
+    for (uint32_t i = 0; i < u->slot_count; i++)
+        under_way += u->slots[i]->state != SLOT_FREE;
+    return under_way < WINDOW_MIN || (under_way < u->window && chunk_memory_is_ample(&u->data->memory, SHARE_LARGE));
+}
+
 /* Returns how many bytes it has taken. */
 static size_t fill(struct upload *u, struct bytes in)
 {
@@ -348,17 +399,22 @@ static size_t fill(struct upload *u, struct bytes in)
     while (taken < in.n && !u->has_stopped) {
         struct slot *s = filling_slot(u);
 
-        if (s->state == SLOT_FREE || (s->state == SLOT_FILLING && s->filled == s->buffer->room)) {
+        if (!may_fill(u)) {
+            u->is_blocked = true;
+            break;
+        }
+        if (s == NULL)
+            s = obtain_slot(u);
+        if (s == NULL) {
+            fail(u, S3_SLOW_DOWN);
+        } else if (s->state == SLOT_FREE || s->filled == s->buffer->room) {
             request_buffer(s, in.n - taken);
-        } else if (s->state == SLOT_FILLING) {
+        } else {
             uint32_t n = (uint32_t)min_u64(in.n - taken, s->buffer->room - s->filled);
 
             memcpy(s->buffer->lease.buffer + s->filled, in.p + taken, n);
             taken += n;
             add_to_chunk(s, n);
-        } else {
-            u->is_blocked = true;
-            break;
         }
     }
     return taken;
@@ -366,9 +422,11 @@ static size_t fill(struct upload *u, struct bytes in)
 
 static void end_content(struct upload *u)
 {
+    struct slot *s = filling_slot(u);
+
     u->has_all = true;
-    if (!u->has_stopped && filling_slot(u)->state == SLOT_FILLING)
-        close_chunk(filling_slot(u));
+    if (!u->has_stopped && s != NULL)
+        close_chunk(s);
 }
 
 /* ---- hashing, encrypting and writing ---- */
@@ -391,8 +449,10 @@ static void on_job_done(struct upload *u)
 static void on_hashed(struct hash_job *j, size_t bytes)
 {
     struct upload *u = CONTAINER_OF(j, struct upload, hash);
+    struct slot *s = slot_of_chunk(u, u->hashed_chunks);
 
-    hashing_slot(u)->hashed += (uint32_t)bytes;
+    CHECK(s != NULL);
+    s->hashed += (uint32_t)bytes;
     u->is_hashing = false;
     on_job_done(u);
 }
@@ -400,10 +460,11 @@ static void on_hashed(struct hash_job *j, size_t bytes)
 static void advance_hashing(struct upload *u)
 {
     for (;;) {
-        struct slot *s = hashing_slot(u);
+        struct slot *s = slot_of_chunk(u, u->hashed_chunks);
         bool is_closed = u->hashed_chunks < u->chunk_count;
 
-        if (!is_closed && (s->state != SLOT_FILLING || s->buffer->room < s->capacity))
+        CHECK(s != NULL || !is_closed);
+        if (!is_closed && (s == NULL || s->state != SLOT_FILLING || s->buffer->room < s->capacity))
             return;
         u->hash.in = bytes_of(s->buffer->lease.buffer + s->hashed, s->filled - s->hashed);
         if (s->state == SLOT_FILLED || s->state == SLOT_WRITTEN)
@@ -441,6 +502,14 @@ static void on_encrypted(struct work *w)
     on_job_done(s->upload);
 }
 
+static void adapt_window(struct upload *u, uint64_t write_ms)
+{
+    if (write_ms > QUICK_WRITE_MS && write_ms < SLOW_WRITE_MS)
+        u->window = (uint32_t)min_u64(u->window + WINDOW_MIN, WINDOW_MAX);
+    else if (u->window > WINDOW_MIN)
+        u->window--;
+}
+
 static void on_written(struct chunk_put *p, int rc, struct granted_id id)
 {
     struct slot *s = CONTAINER_OF(p, struct slot, put);
@@ -448,6 +517,7 @@ static void on_written(struct chunk_put *p, int rc, struct granted_id id)
     S3__Chunk *chunk = &s->listed->chunk;
 
     s3_enter(r);
+    adapt_window(s->upload, now_ms(s->upload) - s->sent_ms);
     s->state = SLOT_WRITTEN;
     s->listed->id = id;
     chunk->volume = id.fid.volume_id;
@@ -478,6 +548,7 @@ static void advance_slot(struct slot *s)
         fail(u, S3_SLOW_DOWN);
     } else if (s->state == SLOT_READY) {
         s->state = SLOT_WRITING;
+        s->sent_ms = now_ms(u);
         s->put.partition = u->request->bucket->entry->partition;
         s->put.needle = bytes_of(s->buffer->lease.buffer, needle_bytes(u, s->filled));
         s->put.has_crc = true;
@@ -504,9 +575,9 @@ static void advance(struct upload *u)
         if (!u->is_verified)
             stop(u);
     }
-    for (struct slot *s = u->slots; s < u->slots + SLOTS && !u->has_stopped; s++) {
-        advance_slot(s);
-        is_idle &= s->state == SLOT_FREE;
+    for (uint32_t i = 0; i < u->slot_count && !u->has_stopped; i++) {
+        advance_slot(u->slots[i]);
+        is_idle &= u->slots[i]->state == SLOT_FREE;
     }
     if (u->is_verified && is_idle && !u->has_stopped)
         finish(u);
@@ -548,7 +619,7 @@ static void on_source_ready(void *arg)
 static void continue_upload(struct upload *u)
 {
     advance(u);
-    if (u->has_stopped || !u->is_blocked || (filling_slot(u)->state != SLOT_FREE && filling_slot(u)->state != SLOT_FILLING))
+    if (u->has_stopped || !u->is_blocked || !may_fill(u))
         return;
     u->is_blocked = false;
     if (u->source != NULL)
@@ -571,7 +642,7 @@ static size_t offer_room(struct s3_request *r, void **p)
     struct upload *u = r->receiver;
     struct slot *s = filling_slot(u);
 
-    if (u->has_stopped || s->state != SLOT_FILLING)
+    if (u->has_stopped || s == NULL)
         return 0;
     *p = s->buffer->lease.buffer + s->filled;
     return s->buffer->room - s->filled;
@@ -579,7 +650,10 @@ static size_t offer_room(struct s3_request *r, void **p)
 
 static void on_room_filled(struct s3_request *r, size_t n)
 {
-    add_to_chunk(filling_slot(r->receiver), (uint32_t)n);
+    struct slot *s = filling_slot(r->receiver);
+
+    CHECK(s != NULL);
+    add_to_chunk(s, (uint32_t)n);
     advance(r->receiver);
 }
 
@@ -602,14 +676,9 @@ static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const
     u->data = r->gateway->data;
     u->next = next;
     u->bytes_max = bytes_max;
+    u->window = WINDOW_MIN;
     u->last_chunk = &u->chunks;
     u->hash = (struct hash_job){.digests = &u->digests, .done = on_hashed};
-    for (struct slot *s = u->slots; s < u->slots + SLOTS; s++) {
-        s->upload = u;
-        s->buffer = &s->buffers[0];
-        s->larger = &s->buffers[1];
-        s->buffer->slot = s->larger->slot = s;
-    }
     if (key != NULL) {
         u->is_encrypted = true;
         u->key = *key;
