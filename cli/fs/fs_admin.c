@@ -148,6 +148,17 @@ int fs_admin_get_file_system(struct fs_admin *a, const Fs__Entry *entry, Fs__Res
     return rc;
 }
 
+int fs_admin_require_active(struct fs_admin *a, const Fs__Entry *entry)
+{
+    Fs__Result *found;
+    int rc = fs_admin_get_file_system(a, entry, &found);
+
+    if (rc == 0 && found->file_system->state != FS__STATE__ACTIVE)
+        return fs_admin_fail(a, FS_REMOVED, "the file system '%s' is removed, or its creation was interrupted; see `dfs fs ls`",
+                             entry->name);
+    return rc;
+}
+
 int fs_admin_get_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name, Fs__Subvolume **out)
 {
     Fs__GetSubvolume *get = FS_MESSAGE(GetSubvolume, get_subvolume, .name = (char *)name);

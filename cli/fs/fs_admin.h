@@ -34,6 +34,8 @@ int fs_admin_get_entry(struct fs_admin *a, const char *name, Fs__Entry **out);
 int fs_admin_list_entries(struct fs_admin *a, Fs__Result **out);
 /* The result has file_system, in any state, and counters. */
 int fs_admin_get_file_system(struct fs_admin *a, const Fs__Entry *entry, Fs__Result **out);
+/* FS_REMOVED: the file system is not ACTIVE. */
+int fs_admin_require_active(struct fs_admin *a, const Fs__Entry *entry);
 /* The ACTIVE subvolume of that name, with its counters.  ENOENT. */
 int fs_admin_get_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name, Fs__Subvolume **out);
 /* Calls visit() for the subvolumes of that name, or for all if it is empty, in the order of ListSubvolumes, and stops with its

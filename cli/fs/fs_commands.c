@@ -84,7 +84,7 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
         return fs_admin_fail(&run->admin, FS_REMOVED, "the file system '%s' is removed; see `dfs fs ls`", entry->name);
     put_file_system(&run->json, entry, fs, c);
     if (run->options->json)
-        return fs_snapshots_describe(&run->admin, entry, &run->json, false);
+        return fs_snapshots_describe(&run->admin, entry, NULL, &run->json, false);
     printf("file system '%s'\n", entry->name);
     printf("  %-10s %s\n", "created", phrase_time(fs->created_ms / 1000).text);
     printf("  %-10s " FS_SERVICE "/%" PRIu32 "\n", "partition", entry->partition);
@@ -93,7 +93,7 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
     fs_usage_print(usage_of(entry, fs, c));
     if (c->subvolumes != 0)
         printf("  %-10s %" PRIu64 "; `dfs fs ls %s` lists them\n", "subvolumes", c->subvolumes, entry->name);
-    return fs_snapshots_describe(&run->admin, entry, &run->json, true);
+    return fs_snapshots_describe(&run->admin, entry, NULL, &run->json, true);
 }
 
 static int show_file_system(struct command_run *run)

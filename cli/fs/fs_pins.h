@@ -48,8 +48,9 @@ int fs_pin_get(struct fs_admin *a, const Fs__Entry *entry, struct fs_pin *pin);
  * `directory` may be empty.  ENOENT. */
 int fs_pin_resolve(struct fs_admin *a, const Fs__Entry *entry, const char *text, const char *directory, struct fs_pin *out);
 
-/* Pins a state with every change that was acknowledged before the call, and fills in the results.  EEXIST: the pin existed, and the
- * results are its own.  ENOENT: the subvolume is not active.  FS_REMOVED.  DFS_ETOOBIG: there are too many pins. */
+/* Pins a state with every change that was acknowledged before the call, and fills in the results.  A tag of 0 is replaced with a
+ * random one.  EEXIST: the pin existed with another tag, and the results are its own.  ENOENT: the subvolume is not active.
+ * FS_REMOVED.  DFS_ETOOBIG: there are too many pins. */
 int fs_pin_take(struct fs_admin *a, const Fs__Entry *entry, struct fs_pin *pin);
 /* The same for the state of `source`, which has the same subvolume or none.  ENOENT: there is no such source. */
 int fs_pin_copy(struct fs_admin *a, const Fs__Entry *entry, const struct fs_pin *source, struct fs_pin *pin);

@@ -1,181 +1,198 @@
-/* Takes, lists and removes snapshots.  Each pin has a random tag, so that a repeated or delayed request never takes another
- * snapshot of the same name for its own. */
+/* Takes, lists and removes snapshots for the commands. */
 #include "cli/fs/fs_snapshots.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/journal/needles.h"
+#include "cli/fs/fs_address.h"
+#include "cli/fs/fs_pins.h"
 #include "needle/err.h"
-#include "net/sys/rand.h"
 #include "net/text/reporter.h"
 
 struct snapshot_run {
     const struct tool_options *options;
-    const char *subject; /* NAME@SNAP */
-    struct disk_name name;
+    const char *subject; /* as the user has written it */
+    struct fs_address address;
+    struct fs_pin pin;
     struct fs_admin admin;
     Fs__Entry *entry;
-    struct root_read read; /* of the partition, from before the step */
 };
 
-/* The caller releases *out after any outcome.  A partition that was never created has no pins. */
-static int read_pins(struct fs_admin *a, const Fs__Entry *entry, struct root_read *out)
-{
-    struct partition_name name = partition_name(FS_SERVICE, entry->partition);
+struct listing {
+    struct fs_pin_list pins;
+    char (*subvolumes)[FS_SUBVOLUME_NAME_MAX + 1]; /* for each pin; "" if it has none, or a removed one */
+};
 
-    *out = (struct root_read){.name = name.text};
-    int rc = journal_admin_read(&a->client.admin, out);
-    out->name = NULL;
-    return rc == DFS_ENOTFOUND && out->reg.id == 0 ? 0 : rc;
+static const char *const kind_names[] = {[FS_PIN_SNAPSHOT] = "snapshot", [FS_PIN_CLAIM] = "claim", [FS_PIN_CLONE] = "clone"};
+
+/* ---- listing ---- */
+
+static int note_subvolume(void *listing, const Fs__Subvolume *s)
+{
+    struct listing *l = listing;
+
+    for (uint32_t i = 0; i < l->pins.count && s->state == FS__STATE__ACTIVE; i++)
+        if (l->pins.v[i].subvolume == s->id)
+            snprintf(l->subvolumes[i], sizeof l->subvolumes[i], "%s", s->name);
+    return 0;
 }
 
-static int drop_pin(struct fs_admin *a, uint64_t journal_id, const struct journal_pin *pin)
+static int name_subvolumes(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvolume *only, struct listing *l)
 {
-    struct journal_request request = {.kind = JOURNAL_REQUEST_UNPIN, .value = pin->tag};
-
-    memcpy(request.name, pin->name, sizeof request.name);
-    return journal_admin_apply(&a->client.admin, journal_id, &request);
+    l->subvolumes = calloc(l->pins.count + 1, sizeof *l->subvolumes);
+    if (l->subvolumes == NULL)
+        return fs_admin_fail(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    if (only != NULL)
+        return note_subvolume(l, only);
+    for (uint32_t i = 0; i < l->pins.count; i++)
+        if (l->pins.v[i].subvolume != 0)
+            return fs_admin_each_subvolume(a, entry, "", note_subvolume, l);
+    return 0;
 }
 
-/* ---- for the other commands ---- */
-
-int fs_snapshots_describe(struct fs_admin *a, const Fs__Entry *entry, struct jsonw *json, bool prints)
+static void print_pin(const Fs__Entry *entry, const struct fs_pin *pin, const char *subvolume)
 {
-    struct root_read read;
-    int rc = read_pins(a, entry, &read);
+    printf("  %-10s ", kind_names[pin->kind]);
+    if (pin->kind == FS_PIN_SNAPSHOT && subvolume[0] != '\0')
+        printf("%s/%s@%s", entry->name, subvolume, pin->name);
+    else
+        printf("%s@%s", entry->name, fs_pin_format(pin).text);
+    if (pin->subvolume != 0 && subvolume[0] == '\0')
+        printf(", of a removed subvolume");
+    printf(", %s %s\n", pin->kind == FS_PIN_CLONE ? "unfinished, begun" : "taken", phrase_time(pin->created_s).text);
+}
 
+int fs_snapshots_describe(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvolume *only, struct jsonw *json, bool prints)
+{
+    struct listing l = {0};
+    int rc = fs_pins_list(a, entry, &l.pins);
+
+    if (rc == 0)
+        rc = name_subvolumes(a, entry, only, &l);
     jsonw_put_array(json, "Snapshots");
-    for (uint32_t i = 0; rc == 0 && i < read.root.pins.count; i++) {
-        const struct journal_pin *pin = &read.root.pins.v[i];
+    for (uint32_t i = 0; rc == 0 && i < l.pins.count; i++) {
+        const struct fs_pin *pin = &l.pins.v[i];
+        struct fs_pin_text full = fs_pin_format(pin);
 
-        if (!pin_is_snapshot(pin->name))
+        if (only != NULL && pin->subvolume != only->id)
             continue;
         jsonw_object(json);
-        jsonw_put_str(json, "Name", pin->name);
+        jsonw_put_str(json, "Name", only != NULL && pin->kind == FS_PIN_SNAPSHOT ? pin->name : full.text);
         jsonw_put_u64(json, "Created", pin->created_s);
+        jsonw_put_str(json, "Kind", kind_names[pin->kind]);
+        jsonw_put_str(json, "Subvolume", l.subvolumes[i]);
         jsonw_object_end(json);
         if (prints)
-            printf("  %-10s %s@%s, taken %s\n", "snapshot", entry->name, pin->name, phrase_time(pin->created_s).text);
+            print_pin(entry, pin, l.subvolumes[i]);
     }
     jsonw_array_end(json);
-    root_read_release(&read);
+    free(l.subvolumes);
+    free(l.pins.v);
     return rc;
 }
 
+/* ---- the removal of a file system ---- */
+
 int fs_snapshots_require_none(struct fs_admin *a, const Fs__Entry *entry)
 {
-    struct root_read read;
-    int rc = read_pins(a, entry, &read);
+    struct fs_pin_list pins;
+    int rc = fs_pins_list(a, entry, &pins);
 
-    for (uint32_t i = 0; rc == 0 && i < read.root.pins.count; i++)
-        if (pin_is_snapshot(read.root.pins.v[i].name))
-            rc = fs_admin_fail(a, EEXIST, "the file system '%s' has snapshots: remove them first, beginning with `dfs fs rm %s@%s`",
-                               entry->name, entry->name, read.root.pins.v[i].name);
-    root_read_release(&read);
+    if (rc == 0 && pins.count > 0)
+        rc = fs_admin_fail(a, EEXIST, "the file system '%s' has snapshots: remove them first, beginning with `dfs fs rm %s@%s`",
+                           entry->name, entry->name, fs_pin_format(&pins.v[0]).text);
+    free(pins.v);
     return rc;
 }
 
 /* The state is read after the pins, so none of them belongs to a file system that has got the partition since. */
 int fs_snapshots_drop_stale(struct fs_admin *a, const Fs__Entry *entry)
 {
-    struct root_read read;
+    struct fs_pin_list pins;
     Fs__Result *found;
-    int rc = read_pins(a, entry, &read);
+    int rc = fs_pins_list(a, entry, &pins);
 
-    for (uint32_t i = 0; rc == 0 && i < read.root.pins.count; i++)
-        if (pin_is_snapshot(read.root.pins.v[i].name) && (rc = fs_admin_get_file_system(a, entry, &found)) == 0 &&
-            found->file_system->state == FS__STATE__SWEPT)
-            rc = drop_pin(a, read.reg.id, &read.root.pins.v[i]);
-    root_read_release(&read);
+    for (uint32_t i = 0; rc == 0 && i < pins.count; i++) {
+        rc = fs_admin_get_file_system(a, entry, &found);
+        if (rc == 0 && found->file_system->state == FS__STATE__SWEPT)
+            rc = fs_pin_drop(a, &pins.v[i]);
+    }
+    free(pins.v);
     return rc;
 }
 
 /* ---- the commands ---- */
 
-static int require_active(struct snapshot_run *run)
-{
-    Fs__Result *found;
-    int rc = fs_admin_get_file_system(&run->admin, run->entry, &found);
-
-    if (rc == 0 && found->file_system->state != FS__STATE__ACTIVE)
-        return fs_admin_fail(&run->admin, FS_REMOVED,
-                             "the file system '%s' is removed, or its creation was interrupted; see `dfs fs ls`", run->entry->name);
-    return rc;
-}
-
 static int take_snapshot(struct snapshot_run *run)
 {
-    struct journal_admin *a = &run->admin.client.admin;
-    struct journal_request request = {.kind = JOURNAL_REQUEST_PIN, .value = rand_u64() % (JOURNAL_NUMBER_END - 1) + 1};
-    struct root_read after = {.id = run->read.reg.id};
+    struct fs_admin *a = &run->admin;
+    int rc = fs_pin_take(a, run->entry, &run->pin);
 
-    memcpy(request.name, run->name.snapshot, sizeof request.name);
-    int rc = journal_admin_apply(a, after.id, &request);
-    if (rc == 0)
-        rc = journal_admin_read(a, &after);
-    const struct journal_pin *pin = rc == 0 ? journal_pins_find(&after.root.pins, request.name) : NULL;
-
+    if (rc == EEXIST)
+        return fs_admin_fail(a, rc, "the snapshot '%s' already exists", run->subject);
     if (rc != 0)
-        journal_admin_fail(a, rc, "cannot take the snapshot '%s': %s", run->subject, a->error);
-    else if (pin == NULL)
-        rc = journal_admin_fail(a, DFS_ESTALE, "the snapshot '%s' was removed meanwhile", run->subject);
-    else if (pin->tag != request.value) /* it may lack changes that were acknowledged before this command began */
-        rc = journal_admin_fail(a, DFS_EEXIST, "the snapshot '%s' already exists", run->subject);
-    else if (require_active(run) > 0 && (rc = drop_pin(&run->admin, after.id, pin)) == 0)
-        rc = journal_admin_fail(a, DFS_ESTALE, "the file system '%s' was removed meanwhile", run->entry->name);
-    if (rc == 0)
-        printf("took the snapshot '%s'; `dfs mount %s DIR` mounts it\n", run->subject, run->subject);
-    root_read_release(&after);
-    return rc;
+        return fs_admin_fail(a, rc, "cannot take the snapshot '%s': %s", run->subject, a->client.admin.error);
+    printf("took the snapshot '%s'; `dfs mount %s@%s%s%s DIR` mounts it\n", run->subject, run->entry->name, run->pin.name,
+           run->pin.subvolume != 0 ? "/" : "", run->address.path);
+    return 0;
 }
 
 static int remove_snapshot(struct snapshot_run *run)
 {
-    const struct journal_pin *pin = journal_pins_find(&run->read.root.pins, run->name.snapshot);
+    int rc = fs_admin_require_active(&run->admin, run->entry);
 
-    if (pin == NULL)
-        return fs_admin_fail(&run->admin, ENOENT, "there is no snapshot '%s'; `dfs fs info %s` lists them", run->subject,
+    if (rc == 0)
+        rc = fs_pin_get(&run->admin, run->entry, &run->pin);
+    if (rc == ENOENT)
+        return fs_admin_fail(&run->admin, rc, "there is no snapshot '%s'; `dfs fs info %s` lists them", run->subject,
                              run->entry->name);
-    int rc = run->options->dry_run ? 0 : drop_pin(&run->admin, run->read.reg.id, pin);
+    if (rc == 0 && !run->options->dry_run)
+        rc = fs_pin_drop(&run->admin, &run->pin);
     if (rc == 0)
         printf("%s the snapshot '%s'\n", run->options->dry_run ? "would remove" : "removed", run->subject);
     return rc;
 }
 
-/* The name of a snapshot follows the rule of a disk's. */
-static bool parse_name(const char *text, struct disk_name *out)
+/* Returns NULL, or why the subject is invalid. */
+static const char *parse_subject(struct snapshot_run *run, bool accepts_id)
 {
-    struct disk_name snapshot;
-    size_t n = strcspn(text, "@");
+    char place[FS_SYSTEM_NAME_MAX + 1 + FS_SUBVOLUME_NAME_MAX + 1];
+    size_t length = strcspn(run->subject, "@");
 
-    if (text[n] != '@' || n >= sizeof out->disk || !disk_name_parse(text + n + 1, &snapshot) || snapshot.snapshot[0] != '\0')
-        return false;
-    snprintf(out->disk, sizeof out->disk, "%.*s", (int)n, text);
-    memcpy(out->snapshot, snapshot.disk, sizeof out->snapshot);
-    return fs_is_valid_name(out->disk);
+    if (run->subject[length] != '@' || length >= sizeof place || !fs_pin_parse(run->subject + length + 1, &run->pin) ||
+        (run->pin.subvolume != 0 && (!accepts_id || strchr(run->subject, '/') != NULL)))
+        return "expected NAME[/DIR]@SNAP, where SNAP has " FS_PIN_NAME_RULE;
+    snprintf(place, sizeof place, "%.*s", (int)length, run->subject);
+    return fs_address_parse_subvolume(place, &run->address);
+}
+
+static int find_subject(struct snapshot_run *run)
+{
+    Fs__Subvolume *s;
+    int rc = fs_admin_get_entry(&run->admin, run->address.name, &run->entry);
+
+    if (rc != 0 || run->address.path[0] == '\0')
+        return rc;
+    rc = fs_admin_get_subvolume(&run->admin, run->entry, run->address.path, &s);
+    if (rc == 0)
+        run->pin.subvolume = s->id;
+    return rc;
 }
 
 static int run_command(const char *tool, const struct tool_options *o, int argc, char **argv, int (*step)(struct snapshot_run *run))
 {
     struct snapshot_run run = {.options = o, .subject = argc == 1 ? argv[0] : ""};
+    const char *why = parse_subject(&run, step == remove_snapshot);
 
-    if (strchr(run.subject, '/') != NULL)
-        return tool_usage(tool, "expected NAME@SNAP without a path, because a snapshot covers the whole file system");
-    if (!parse_name(run.subject, &run.name))
-        return tool_usage(tool, "expected NAME@SNAP, where SNAP has 1 to 100 letters, digits, '.', '_' and '-', and begins with a "
-                                "letter or a digit");
+    if (why != NULL)
+        return tool_usage(tool, why);
     if (fs_admin_open(&run.admin, tool, o) != 0)
         return 1;
-    int rc = fs_admin_get_entry(&run.admin, run.name.disk, &run.entry);
-    if (rc == 0)
-        rc = require_active(&run);
-    if (rc == 0)
-        rc = read_pins(&run.admin, run.entry, &run.read);
+    int rc = find_subject(&run);
     if (rc == 0)
         rc = step(&run);
     int status = rc == 0 ? 0 : tool_complain(tool, "%s", run.admin.client.admin.error);
-    root_read_release(&run.read);
     fs_admin_close(&run.admin);
     return status;
 }

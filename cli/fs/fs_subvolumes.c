@@ -1,6 +1,7 @@
 /* Creates, lists, changes and removes subvolumes.  Each command makes one change, so a kill leaves nothing unfinished. */
 #include "cli/fs/fs_subvolumes.h"
 
+#include "cli/fs/fs_snapshots.h"
 #include "cli/fs/fs_usage.h"
 #include "needle/err.h"
 #include "net/text/reporter.h"
@@ -40,11 +41,11 @@ int subvolume_show(struct command_run *run)
         return rc;
     fs_usage_put(&run->json, usage_of(s));
     if (run->options->json)
-        return 0;
+        return fs_snapshots_describe(&run->admin, entry, s, &run->json, false);
     printf("subvolume '%s/%s'\n", run->name, s->name);
     printf("  %-10s %s\n", "created", phrase_time(s->created_ms / 1000).text);
     fs_usage_print(usage_of(s));
-    return 0;
+    return fs_snapshots_describe(&run->admin, entry, s, &run->json, true);
 }
 
 int subvolume_create(struct command_run *run)

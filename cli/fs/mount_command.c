@@ -224,6 +224,8 @@ static int start_core(struct mount_command *c)
 
     (void)gethostname(c->host, sizeof c->host - 1);
     int rc = mount_source_open(&c->source, is_patient ? a->timeout_ms : 0, &options);
+    if (c->source.snapshot[0] != '\0' && (rc == ENOENT || rc == DFS_ENOTFOUND))
+        mount_process_report_errno(ENOENT);
     if (rc != 0)
         return rc;
     if (options.squashes_root && (c->flags & MOUNT_IDMAP) != 0)

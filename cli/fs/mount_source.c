@@ -1,9 +1,10 @@
 #include "cli/fs/mount_source.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 
+#include "cli/fs/fs_pins.h"
 #include "gateway/fs/base/task.h"
+#include "gateway/journal/pin_scope.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
@@ -36,19 +37,59 @@ bool mount_source_parse(struct mount_source *s, const char *text)
     return *text == '\0' || *text == '/';
 }
 
-static int open_snapshot(struct mount_source *s, uint32_t partition)
+static struct bytes top_directory(const struct mount_source *s)
 {
-    struct journal_admin *a = &s->fs.client.admin;
-    char journal[JOURNAL_NAME_MAX];
-    struct root_read read = {.name = journal, .wants_manifest = true, .pin = s->snapshot};
+    const char *path = s->directory.p + strspn(s->directory.p, "/");
 
-    snprintf(journal, sizeof journal, FS_SERVICE "/%" PRIu32, partition);
-    int rc = journal_admin_read(a, &read);
-    if (rc == DFS_ENOTFOUND)
-        journal_admin_fail(a, rc, "there is no snapshot '%s@%s'", s->name, s->snapshot);
-    if (rc == 0 && ((rc = map_cache_new(SNAPSHOT_CACHE_BYTES, &s->cache)) != 0 ||
-                    (rc = map_open_checkpoint(&a->client, read.manifest, s->cache, &s->map)) != 0))
-        journal_admin_fail(a, rc, "cannot open the snapshot: %s", dfs_err_text(rc));
+    return bytes_of(path, strcspn(path, "/"));
+}
+
+/* A confined key or snapshot begins at the root of its subvolume.  Returns false if the directory is elsewhere. */
+static bool skip_subvolume(struct mount_source *s, const char *name)
+{
+    struct bytes top = top_directory(s);
+
+    s->directory = bytes_str(top.p + top.n);
+    return top.n == 0 || bytes_eq(top, bytes_str(name));
+}
+
+static int enter_scope(struct mount_source *s, const struct fs_pin *pin)
+{
+    Fs__Subvolume *subvolume;
+    int rc = fs_pin_get_subvolume(&s->fs, pin, "", &subvolume);
+
+    if (rc == 0 && !skip_subvolume(s, subvolume->name))
+        return fs_admin_fail(&s->fs, ENOENT, "the snapshot is only for the subvolume '%s/%s'", s->name, subvolume->name);
+    return rc;
+}
+
+static int open_checkpoint(struct mount_source *s, struct bytes manifest)
+{
+    int rc = map_cache_new(SNAPSHOT_CACHE_BYTES, &s->cache);
+
+    if (rc == 0)
+        rc = map_open_checkpoint(&s->fs.client.admin.client, manifest, s->cache, &s->map);
+    return rc == 0 ? 0 : fs_admin_fail(&s->fs, rc, "cannot open the snapshot: %s", dfs_err_text(rc));
+}
+
+static int open_snapshot(struct mount_source *s, const Fs__Entry *entry, struct mount_options *o)
+{
+    char directory[FS_NAME_MAX + 1];
+    struct fs_pin pin;
+
+    snprintf(directory, sizeof directory, "%.*s", (int)o->top_directory.n, o->top_directory.p);
+    int rc = fs_pin_resolve(&s->fs, entry, s->snapshot, directory, &pin);
+    if (rc == 0 && pin.subvolume != 0)
+        rc = enter_scope(s, &pin);
+    if (rc != 0)
+        return rc;
+    struct fs_pin_text name = fs_pin_format(&pin);
+    struct root_read read = {.id = pin.journal_id, .wants_manifest = true, .pin = name.text};
+
+    o->subvolume = pin.subvolume;
+    rc = journal_admin_read(&s->fs.client.admin, &read);
+    if (rc == 0)
+        rc = open_checkpoint(s, read.manifest);
     root_read_release(&read);
     return rc;
 }
@@ -64,27 +105,12 @@ static int open_partitions(struct mount_source *s)
     return rc == 0 ? 0 : fs_admin_fail(&s->fs, rc, "%s", dfs_err_text(rc));
 }
 
-static struct bytes top_directory(const struct mount_source *s)
-{
-    const char *path = s->directory.p + strspn(s->directory.p, "/");
-
-    return bytes_of(path, strcspn(path, "/"));
-}
-
-/* A confined key begins at the root of its subvolume.  Returns false if the directory is elsewhere. */
-static bool skip_subvolume(struct mount_source *s, const char *name)
-{
-    struct bytes top = top_directory(s);
-
-    s->directory = bytes_str(top.p + top.n);
-    return top.n == 0 || bytes_eq(top, bytes_str(name));
-}
-
 static int attach(struct mount_source *s, struct mount_options *o)
 {
     char head[FS_TASK_HEAD_MAX];
     struct bytes request = fs_task_encode(FS_MESSAGE(Task, task, .snapshot = s->snapshot), head, sizeof head), response;
-    const struct partition_call call = {.index = s->key.index, .request = request, .kind = PARTITION_TASK};
+    const struct partition_call call = {
+        .index = s->key.index, .request = request, .kind = PARTITION_TASK, .data = o->top_directory};
     int rc = partition_client_send(&s->fs.client, s->partitions, &call, &response);
 
     if (rc == DFS_ENOTFOUND)
@@ -96,8 +122,12 @@ static int attach(struct mount_source *s, struct mount_options *o)
         return fs_admin_fail(&s->fs, DFS_EPROTO, "cannot decode the gateway's response");
     if (strcmp(key->name, s->name) != 0)
         return fs_admin_fail(&s->fs, DFS_EDENIED, "the key is for the file system '%s', not for '%s'", key->name, s->name);
+    uint64_t scope = pin_scope(s->snapshot);
+    if (scope != 0 && key->subvolume != scope) /* release 0.4.0 would serve the other subvolumes too */
+        return fs_admin_fail(&s->fs, DFS_EUNSUPPORTED, "the gateway is too old for the snapshot of a subvolume: upgrade it");
     if (key->subvolume != 0 && !skip_subvolume(s, key->subvolume_name))
-        return fs_admin_fail(&s->fs, DFS_EDENIED, "the key is only for the subvolume '%s/%s'", key->name, key->subvolume_name);
+        return fs_admin_fail(&s->fs, DFS_EDENIED, "the %s is only for the subvolume '%s/%s'", scope != 0 ? "snapshot" : "key",
+                             key->name, key->subvolume_name);
     o->subvolume = key->subvolume;
     o->squashes_root = key->squash != FS__SQUASH__SQUASH_NONE;
     o->squashes_all = key->squash == FS__SQUASH__SQUASH_ALL;
@@ -137,7 +167,7 @@ int mount_source_open(struct mount_source *s, uint32_t patience_ms, struct mount
         return open_with_key(s, end_ms, o);
     while ((rc = fs_admin_get_entry(&s->fs, s->name, &entry)) < 0 && clock_mono_ms() < end_ms)
         sync_wait_for(a->sync, &(struct sync_wait){0}, RETRY_MS);
-    if (rc != 0 || (rc = s->snapshot[0] != '\0' ? open_snapshot(s, entry->partition) : open_partitions(s)) != 0)
+    if (rc != 0 || (rc = s->snapshot[0] != '\0' ? open_snapshot(s, entry, o) : open_partitions(s)) != 0)
         return rc;
     o->objects = a->client.objects;
     o->partitions = s->partitions;

@@ -301,3 +301,17 @@ int root_list_pinned(const struct journal_root *root, const struct journal_pins 
             rc = fid_list_add(out, root->dead.v[i].first, root->dead.v[i].count);
     return rc;
 }
+
+int root_list_snapshots(const struct journal_root *root, struct fid_list *out)
+{
+    struct journal_pins snapshots = {.v = calloc(root->pins.count + 1, sizeof *snapshots.v)};
+
+    if (snapshots.v == NULL)
+        return DFS_ENOMEM;
+    for (uint32_t i = 0; i < root->pins.count; i++)
+        if (pin_is_snapshot(root->pins.v[i].name))
+            snapshots.v[snapshots.count++] = root->pins.v[i];
+    int rc = root_list_pinned(root, &snapshots, out);
+    free(snapshots.v);
+    return rc;
+}

@@ -76,5 +76,7 @@ int needle_store(struct journal_admin *a, const struct journal_collections *coll
 int root_load_dead_lists(struct journal_admin *a, struct journal_root *root);
 /* Appends the needles in root->dead that one of these pins keeps.  DFS_ENOMEM. */
 int root_list_pinned(const struct journal_root *root, const struct journal_pins *pins, struct fid_list *out);
+/* The same for all snapshots of the root.  A needle that many of them keep is added once. */
+int root_list_snapshots(const struct journal_root *root, struct fid_list *out);
 
 #endif

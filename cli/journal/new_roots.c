@@ -57,11 +57,27 @@ static int probe_pin(const struct journal_root *root, struct journal_pin *pin, c
     return rc;
 }
 
+/* The same for all snapshots together, because thousands of them may keep the same needles. */
+static int probe_snapshots(const struct journal_root *root, const struct needle_access *access, bool *are_whole)
+{
+    struct fid_list needles = {0};
+    int rc = root_list_snapshots(root, &needles);
+
+    for (uint32_t i = 0; i < root->pins.count && rc == 0; i++)
+        if (pin_is_snapshot(root->pins.v[i].name))
+            rc = fid_list_add(&needles, root->pins.v[i].manifest.fid, 1);
+    if (rc == 0 && needles.count > 0)
+        rc = access->probe(access->arg, root, &needles, are_whole);
+    free(needles.v);
+    return rc;
+}
+
 /* A snapshot that was removed after the backup had pinned its disk may have lost needles before they were copied.  The trash is
  * not restored. */
 int new_root_restore(const struct saved_journals *roots, struct journal_root *root, const struct needle_access *access)
 {
-    int rc = 0;
+    bool are_whole = false;
+    int rc = root->is_removed ? 0 : probe_snapshots(root, access, &are_whole);
 
     root->epoch = restored_epoch(root);
     for (uint32_t i = root->pins.count; i-- > 0 && rc == 0;) {
@@ -71,6 +87,8 @@ int new_root_restore(const struct saved_journals *roots, struct journal_root *ro
 
         if (clone_pin_parse(pin->name, &clone_id))
             keep = saved_journals_find(roots, clone_id) != NULL;
+        else if (are_whole)
+            keep = pin_is_snapshot(pin->name);
         else if (pin_is_snapshot(pin->name) && !root->is_removed && (rc = probe_pin(root, pin, access, &keep)) == 0 && !keep)
             printf("Snapshot '%s@%s' is not restored, because the backup has only a part of it.\n", root->name, pin->name);
         if (!keep)

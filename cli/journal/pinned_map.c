@@ -52,22 +52,88 @@ int pinned_map_open(struct pinned_map *m, struct journal_admin *admin, const cha
     return rc != 0 ? rc : journal_admin_apply(admin, m->journal_id, &request);
 }
 
+/* ---- transactions ---- */
+
+struct reader {
+    int (*run)(void *arg, struct map_txn *t);
+    void *arg;
+    bool repeats; /* until a transaction ends with DFS_ENOTFOUND */
+    struct map_call call;
+    struct sync_wait step;
+};
+
+static int run_transaction(struct map_call *call, struct map_txn *t)
+{
+    const struct reader *r = CONTAINER_OF(call, struct reader, call);
+
+    return r->run(r->arg, t);
+}
+
+static void on_transaction_done(struct map_call *call, int rc, struct bytes response)
+{
+    (void)response;
+    sync_finish(&CONTAINER_OF(call, struct reader, call)->step, rc);
+}
+
+static int run_transactions(struct journal_admin *a, struct reader *r, struct map *map)
+{
+    int rc;
+
+    do {
+        r->call = (struct map_call){.run = run_transaction, .done = on_transaction_done};
+        r->step.is_done = false;
+        rc = caught_signal == 0 ? map_start(map, &r->call) : DFS_ECANCELLED;
+        if (rc == 0)
+            rc = sync_wait_for(a->sync, &r->step, a->timeout_ms) ? r->step.rc : DFS_ETIMEOUT;
+    } while (rc == 0 && r->repeats);
+    return rc == DFS_ENOTFOUND && r->repeats ? 0 : rc;
+}
+
+static int read_manifest(struct journal_admin *a, struct bytes manifest, struct reader *r)
+{
+    struct map_cache *cache = NULL;
+    struct map *map = NULL;
+    int rc = map_cache_new(CACHE_BYTES, &cache);
+
+    if (rc == 0)
+        rc = map_open_checkpoint(&a->client, manifest, cache, &map);
+    if (rc == 0)
+        rc = run_transactions(a, r, map);
+    map_free(map);
+    map_cache_free(cache);
+    return rc == 0 ? 0 : journal_admin_fail(a, rc, "cannot read its rows: %s", dfs_err_text(rc));
+}
+
+static int read_checkpoint(struct pinned_map *m, struct reader *r)
+{
+    struct root_read read = {.id = m->journal_id, .wants_manifest = true, .pin = m->pin};
+    int rc = journal_admin_read(m->admin, &read);
+
+    if (rc == 0)
+        rc = read_manifest(m->admin, read.manifest, r);
+    root_read_release(&read);
+    return rc;
+}
+
+int pinned_map_transact(struct pinned_map *m, int (*run)(void *arg, struct map_txn *t), void *arg)
+{
+    return read_checkpoint(m, &(struct reader){.run = run, .arg = arg});
+}
+
 /* ---- scanning ---- */
 
 struct scan {
     int (*take)(void *arg, struct bytes row, struct bytes value);
     void *arg;
     struct bytes end;
-    struct map_call call;
-    struct sync_wait step;
     size_t next_bytes;
     char next[MAP_KEY_MAX + 1]; /* the lowest key that has not been taken */
 };
 
 /* The checkpoint never changes, so an attempt that follows a missing block goes on where the last one has stopped. */
-static int scan_some(struct map_call *call, struct map_txn *t)
+static int scan_some(void *scan, struct map_txn *t)
 {
-    struct scan *s = CONTAINER_OF(call, struct scan, call);
+    struct scan *s = scan;
     struct map_cursor *cursor;
     struct bytes row, value;
     int rc = map_scan(t, bytes_of(s->next, s->next_bytes), s->end, &cursor);
@@ -84,45 +150,14 @@ static int scan_some(struct map_call *call, struct map_txn *t)
     return rc;
 }
 
-static void on_scanned(struct map_call *call, int rc, struct bytes response)
-{
-    (void)response;
-    sync_finish(&CONTAINER_OF(call, struct scan, call)->step, rc);
-}
-
-static int scan_all(struct journal_admin *a, struct scan *s, struct map *map)
-{
-    int rc = 0;
-
-    while (rc == 0) {
-        s->call = (struct map_call){.run = scan_some, .done = on_scanned};
-        s->step.is_done = false;
-        rc = caught_signal == 0 ? map_start(map, &s->call) : DFS_ECANCELLED;
-        if (rc == 0)
-            rc = sync_wait_for(a->sync, &s->step, a->timeout_ms) ? s->step.rc : DFS_ETIMEOUT;
-    }
-    return rc == DFS_ENOTFOUND ? 0 : rc;
-}
-
 int pinned_map_scan_range(struct pinned_map *m, struct bytes from, struct bytes to,
                           int (*take)(void *arg, struct bytes row, struct bytes value), void *arg)
 {
-    struct journal_admin *a = m->admin;
-    struct root_read read = {.id = m->journal_id, .wants_manifest = true, .pin = m->pin};
     struct scan scan = {.take = take, .arg = arg, .end = to, .next_bytes = from.n};
-    struct map_cache *cache = NULL;
-    struct map *map = NULL;
-    int rc = journal_admin_read(a, &read);
 
     CHECK(from.n <= MAP_KEY_MAX);
     memcpy(scan.next, from.p, from.n);
-    if (rc == 0 && ((rc = map_cache_new(CACHE_BYTES, &cache)) != 0 ||
-                    (rc = map_open_checkpoint(&a->client, read.manifest, cache, &map)) != 0 || (rc = scan_all(a, &scan, map)) != 0))
-        journal_admin_fail(a, rc, "cannot read its rows: %s", dfs_err_text(rc));
-    map_free(map);
-    map_cache_free(cache);
-    root_read_release(&read);
-    return rc;
+    return read_checkpoint(m, &(struct reader){.run = scan_some, .arg = &scan, .repeats = true});
 }
 
 int pinned_map_scan(struct pinned_map *m, int (*take)(void *arg, struct bytes row, struct bytes value), void *arg)

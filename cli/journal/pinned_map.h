@@ -22,6 +22,9 @@ int pinned_map_scan(struct pinned_map *m, int (*take)(void *arg, struct bytes ro
 /* The same from the key `from` up to and excluding `to`, as in map_scan(). */
 int pinned_map_scan_range(struct pinned_map *m, struct bytes from, struct bytes to,
                           int (*take)(void *arg, struct bytes row, struct bytes value), void *arg);
+/* Runs one transaction on the checkpoint.  run() is repeated and returns as map_call.run() does.  DFS_ENOTFOUND: the pin is gone.
+ */
+int pinned_map_transact(struct pinned_map *m, int (*run)(void *arg, struct map_txn *t), void *arg);
 /* Reads the present root, with its dead lists.  DFS_ESTALE: the pin is gone.  Release *out in any case. */
 int pinned_map_read_root(struct pinned_map *m, struct root_read *out);
 /* Drops the pin.  A SIGINT or SIGTERM since the opening has stopped the scan, and ends the process now. */

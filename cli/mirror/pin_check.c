@@ -97,11 +97,8 @@ static int check_content(struct journal_admin *a, const struct journal_root *roo
 static int check_snapshots(const struct journal_root *root, struct losses *l)
 {
     struct fid_list needles = {0};
-    int rc = 0;
+    int rc = root_list_snapshots(root, &needles);
 
-    for (uint32_t i = 0; i < root->pins.count && rc == 0; i++)
-        if (pin_is_snapshot(root->pins.v[i].name))
-            rc = root_list_pinned(root, &(struct journal_pins){.v = &root->pins.v[i], .count = 1}, &needles);
     fid_list_sort(&needles);
     for (size_t i = 0; i < needles.count && rc == 0; i++)
         if (backup_lookup_find(l->lookup, &needles.v[i]) != DFS_ENOTFOUND)

@@ -195,6 +195,8 @@ bool checkpoint_is_due(const struct journal *j)
         return true;
     if (j->checkpoint.is_wanted || pins_need_checkpoint(j))
         return j->goal != GOAL_REMOVE;
+    if (j->phase == PHASE_SERVING && j->goal == GOAL_SERVE && pins_keep_other_scopes(j))
+        return true;
     if (has_tail && ssd_needs_checkpoint(j))
         return true;
     return has_tail && (a->acked - a->covered >= TAIL_RECORDS || a->acked_bytes - a->covered_bytes >= journal_tail_limit_bytes(j) ||

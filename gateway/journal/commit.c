@@ -21,6 +21,8 @@ static void committed(struct journal *j)
         free(j->root.pins.v);
         j->root.pins = c->pins;
         c->pins = (struct journal_pins){0};
+        free(j->scopes.v);
+        j->scopes = (struct scope_index){0};
     }
     if (c->has_name) {
         memcpy(j->reg.name, j->root.name, sizeof j->reg.name);

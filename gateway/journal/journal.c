@@ -32,6 +32,7 @@ void journal_free(struct journal *j)
     loop_timer_release(&j->timer);
     journal_root_release(&j->root);
     free(j->pin_requests.v);
+    free(j->scopes.v);
     free(j);
 }
 

@@ -122,6 +122,7 @@ static void on_root(struct root_read *r, int rc)
     const struct journal_root *root = &r->root;
     bool is_held = r->lease_left_ms > 0, is_unpin = request->kind == JOURNAL_REQUEST_UNPIN;
     bool is_half_removed = root->is_removed && root->pins.count == 0 && !is_held && !s->has_held;
+    const char *limit = is_unpin ? NULL : journal_pins_limit(&root->pins, root->kind, request->name);
 
     if (rc != 0)
         finish(s, rc == DFS_ENOTFOUND && is_unpin ? 0 : rc, r->error);
@@ -131,8 +132,10 @@ static void on_root(struct root_read *r, int rc)
         finish(s, DFS_ENOTFOUND, "the journal has been removed");
     else if (request->kind == JOURNAL_REQUEST_COPY_PIN && journal_pins_find(&root->pins, request->source) == NULL)
         finish(s, DFS_ENOTFOUND, "the pin to be copied does not exist");
-    else if (!is_unpin && root->pins.count == JOURNAL_PINS_MAX)
-        finish(s, DFS_ETOOBIG, "the journal has the maximum number of pins");
+    else if (request->kind == JOURNAL_REQUEST_COPY_PIN && !pin_may_copy(request->source, request->name))
+        finish(s, DFS_EINVAL, "the pin to be copied has another scope");
+    else if (limit != NULL)
+        finish(s, DFS_ETOOBIG, limit);
     else if (is_held)
         ask_holder(s);
     else if (request->kind == JOURNAL_REQUEST_PIN && journal_root_may_have_tail(root))

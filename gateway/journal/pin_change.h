@@ -14,8 +14,8 @@ struct pin_change {
     void *arg;
     /* Once, never inside the start.  It is no error if a pin to be set exists, or a pin to be dropped or its journal does not.
      * DFS_EAGAIN, only for JOURNAL_REQUEST_PIN: the last holder crashed, so the caller must open the journal with its user, and
-     * call journal_apply_request().  DFS_ENOTFOUND: no such journal or source.  DFS_ETOOBIG: JOURNAL_PINS_MAX.  Those of
-     * root_read. */
+     * call journal_apply_request().  DFS_ENOTFOUND: no such journal or source.  DFS_ETOOBIG: see journal_pins_limit().
+     * DFS_EINVAL: see pin_may_copy().  Those of root_read. */
     void (*done)(struct pin_change *p, int rc);
 
     char error[JOURNAL_ERROR_MAX];

@@ -23,6 +23,26 @@ uint32_t journal_pin_count(const struct journal *j)
     return j->root.pins.count;
 }
 
+/* A pin that is not committed yet names the committed checkpoint or a later one, or copies a pin that covers no less. */
+uint64_t journal_scoped_born(struct journal *j, uint64_t scope, uint64_t born)
+{
+    if (scope == 0 || born == 0 || born >= j->checkpoint.committed)
+        return born;
+    if (j->scopes.v == NULL && scope_index_build(&j->root.pins, &j->scopes) != 0)
+        return born;
+    return min_u64(scope_index_oldest(&j->scopes, scope, born), j->checkpoint.committed);
+}
+
+bool pins_keep_other_scopes(const struct journal *j)
+{
+    const struct journal_pins *pins = &j->root.pins;
+
+    for (uint32_t i = pins->count; i > 0 && pins->v[i - 1].checkpoint == j->root.checkpoint; i--)
+        if (pin_scope(pins->v[i - 1].name) != 0)
+            return true;
+    return false;
+}
+
 static bool is_name(const char text[JOURNAL_NAME_MAX])
 {
     return text[0] != '\0' && strnlen(text, JOURNAL_NAME_MAX) < JOURNAL_NAME_MAX;
@@ -183,10 +203,12 @@ static bool carry_out(const struct journal *j, struct journal_pins *pins, const 
 
     if (request->kind == JOURNAL_REQUEST_UNPIN)
         return drop_pin(pins, request);
+    if (journal_pins_limit(pins, root->kind, request->name) != NULL)
+        return false;
     if (request->kind == JOURNAL_REQUEST_COPY_PIN) {
         const struct journal_pin *source = journal_pins_find(pins, request->source);
 
-        return source != NULL && add_pin(pins, *source, request);
+        return source != NULL && pin_may_copy(source->name, request->name) && add_pin(pins, *source, request);
     }
     return !root->is_removed && j->ranges.inherited_count == 0 && add_pin(pins, pin_of_checkpoint(root), request);
 }

@@ -90,6 +90,8 @@ void report_fill(struct journal *j, struct journal_report *out)
         out->usage.pinned_bytes = garbage_pinned_bytes(j);
         for (uint32_t i = 0; i < j->root.pins.count; i++)
             out->has_mirror_pin |= journal_pin_has_suffix(&j->root.pins.v[i], PIN_SUFFIX_MIRROR);
+        if (j->root.kind == JOURNAL_KIND_FS)
+            out->fs.pins = journal_pins_count(&j->root.pins, 0);
     }
     if (j->phase == PHASE_SERVING && journal_has_user(j) && j->space.reported.has_journal_dirs) {
         out->is_on_ssd = journal_is_on_ssd(j);

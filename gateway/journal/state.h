@@ -11,6 +11,7 @@
 #include "gateway/journal/failure_report.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_change.h"
+#include "gateway/journal/pin_scope.h"
 #include "gateway/journal/repeated_call.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/writer.h"
@@ -238,6 +239,7 @@ struct journal {
     struct appends appends;
     struct checkpoint checkpoint;
     struct pin_requests pin_requests;
+    struct scope_index scopes; /* of root.pins; its `v` is NULL until it is needed */
     struct commit commit;
     struct garbage garbage;
     struct undo undo;
@@ -362,6 +364,8 @@ void pins_request(struct journal *j, const struct journal_request *request);
 void pins_step(struct journal *j);
 /* Whether the oldest request needs a checkpoint first. */
 bool pins_need_checkpoint(const struct journal *j);
+/* Whether a pin with a scope names the checkpoint of j->root, and would so keep all that other scopes retire. */
+bool pins_keep_other_scopes(const struct journal *j);
 /* Prepares the undo pin, if one is wanted, just before a checkpoint replaces that of j->root. */
 void pins_prepare_undo(struct journal *j);
 /* Carries out the requests that j->root permits.  Returns true if the pins have changed; the caller then owns *out. */

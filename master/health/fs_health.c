@@ -172,6 +172,21 @@ static void put_subvolumes(const struct master_server *m, struct metric_family f
     }
 }
 
+static void put_pins(const struct master_server *m, struct metric_family f)
+{
+    struct partition_status p;
+
+    PARTITIONS_EACH (m, &p) {
+        const struct fs_report *r = &p.view.report.fs;
+
+        if (!has_file_system(&p))
+            continue;
+        metric_put(f, LABELS("fs", r->name, "partition", p.view.reg.name, "kind", "snapshot"), r->pins.snapshots);
+        metric_put(f, LABELS("fs", r->name, "partition", p.view.reg.name, "kind", "claim"), r->pins.claims);
+        metric_put(f, LABELS("fs", r->name, "partition", p.view.reg.name, "kind", "clone"), r->pins.clones);
+    }
+}
+
 void fs_cluster_metrics(const struct master_server *m, struct text_buffer *out)
 {
     const struct fs_summary *s = &health_findings(m)->fs;
@@ -196,6 +211,8 @@ void fs_cluster_metrics(const struct master_server *m, struct text_buffer *out)
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_subvolumes",
                       "Subvolumes, and those that have used nearly all of a quota.");
     put_subvolumes(m, f);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_fs_snapshots", "Snapshots, read-only claims and unfinished clones.");
+    put_pins(m, f);
 }
 
 /* ---- the page ---- */

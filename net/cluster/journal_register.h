@@ -187,6 +187,11 @@ struct s3_report {
 
 #define FS_FULL_PERCENT 95u
 
+/* The pins that the users of a file system have made.  Claims are read-only, and clones are unfinished. */
+struct fs_pin_counts {
+    uint32_t snapshots, claims, clones;
+};
+
 /* Zero unless the kind is JOURNAL_KIND_FS. */
 struct fs_report {
     bool is_counted;             /* the holder has read the state of the partition, so the fields down to `mounts` are known */
@@ -198,6 +203,7 @@ struct fs_report {
     uint64_t subvolumes, full_subvolumes; /* the latter have FS_FULL_PERCENT of a quota */
     uint32_t mounts;
     uint32_t lost_partition; /* one above 0 that has existed and has no register, as far as the holder knows; or 0 */
+    struct fs_pin_counts pins;
 };
 
 /* What a holder sends with each renewal, for the status.  The leader keeps it in memory. */

@@ -140,6 +140,9 @@ static void put_file_system(const struct fs_status *fs, struct jsonw *w)
     jsonw_put_u64(w, "QuotaBytes", fs->report.quota_bytes);
     jsonw_put_u64(w, "Subvolumes", fs->report.subvolumes);
     jsonw_put_u64(w, "FullSubvolumes", fs->report.full_subvolumes);
+    jsonw_put_u64(w, "Snapshots", fs->report.pins.snapshots);
+    jsonw_put_u64(w, "ReadOnlyClaims", fs->report.pins.claims);
+    jsonw_put_u64(w, "UnfinishedClones", fs->report.pins.clones);
     jsonw_object_end(w);
 }
 
@@ -345,6 +348,9 @@ static void take_file_system(const json_t *object, struct fs_status *out)
     out->report.trash_bytes = number_at(object, "TrashBytes");
     out->report.subvolumes = number_at(object, "Subvolumes");
     out->report.full_subvolumes = number_at(object, "FullSubvolumes");
+    out->report.pins.snapshots = (uint32_t)number_at(object, "Snapshots");
+    out->report.pins.claims = (uint32_t)number_at(object, "ReadOnlyClaims");
+    out->report.pins.clones = (uint32_t)number_at(object, "UnfinishedClones");
     out->report.quota_files = number_at(object, "QuotaFiles");
     out->report.quota_bytes = number_at(object, "QuotaBytes");
 }

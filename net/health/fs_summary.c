@@ -53,11 +53,22 @@ const char *fs_summary_describe(const struct fs_summary *s, char out[FS_SUMMARY_
     return out;
 }
 
+static void append_count(char out[FS_SUMMARY_TEXT_MAX], uint32_t count, const char *one, const char *many)
+{
+    size_t length = strlen(out);
+
+    if (count != 0)
+        snprintf(out + length, FS_SUMMARY_TEXT_MAX - length, ", %.40s", phrase_count(count, one, many).text);
+}
+
 const char *fs_usage_describe(const struct fs_report *r, char out[FS_SUMMARY_TEXT_MAX])
 {
     snprintf(out, FS_SUMMARY_TEXT_MAX, "%.40s%s%.40s, %.20s%s%.20s, %.40s", phrase_files(r->files).text,
              r->quota_files != 0 ? " of " : "", r->quota_files != 0 ? phrase_number(r->quota_files).text : "",
              phrase_bytes(r->bytes).text, r->quota_bytes != 0 ? " of " : "",
              r->quota_bytes != 0 ? phrase_bytes(r->quota_bytes).text : "", phrase_count(r->mounts, "mount", "mounts").text);
+    append_count(out, r->pins.snapshots, "snapshot", "snapshots");
+    append_count(out, r->pins.claims, "read-only claim", "read-only claims");
+    append_count(out, r->pins.clones, "unfinished clone", "unfinished clones");
     return out;
 }

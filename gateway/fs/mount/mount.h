@@ -57,7 +57,7 @@ struct mount_options {
     struct map *snapshot;
     /* The partitions have a key, so the holder also moves the contents.  A snapshot is then given by its name and tag. */
     bool has_key;
-    uint64_t subvolume;               /* to which the key is confined, or 0 */
+    uint64_t subvolume;               /* to which the key or the snapshot is confined, or 0 */
     bool squashes_root, squashes_all; /* the key gives these callers the next two ids; the second implies the first */
     uint32_t squash_uid, squash_gid;
     const char *snapshot_name;

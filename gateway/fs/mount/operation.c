@@ -387,7 +387,9 @@ static void on_holder_response(struct partition_call *call, int rc, struct bytes
 
 static int run_on_snapshot(struct map_call *call, struct map_txn *t)
 {
-    return fs_store_serve_snapshot(t, NULL, CONTAINER_OF(call, struct operation, snapshot_call)->call.request);
+    const struct operation *op = CONTAINER_OF(call, struct operation, snapshot_call);
+
+    return fs_store_serve_snapshot(t, NULL, op->mount->options.subvolume, op->call.request);
 }
 
 static void on_snapshot_response(struct map_call *call, int rc, struct bytes response)

@@ -11,6 +11,7 @@
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/journal/fetch.h"
+#include "gateway/journal/pin_scope.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/service/chunk_put.h"
 #include "needle/array.h"
@@ -43,7 +44,7 @@ struct relay_writer {
 
 struct snapshot {
     uint32_t partition;
-    char name[JOURNAL_NAME_MAX];
+    char name[JOURNAL_NAME_MAX]; /* of its pin */
     uint64_t tag;
     struct map *map;
     uint32_t calls;
@@ -80,6 +81,9 @@ struct task {
     struct fetch fetch;
     struct chunk_put put;
     char journal[JOURNAL_NAME_MAX];
+    struct partition_call lookup; /* of `subvolume` */
+    uint64_t subvolume;           /* whose own snapshot an ATTACH prefers, or 0 */
+    char pin[JOURNAL_NAME_MAX];
     struct root_read root;
     struct snapshot *snapshot;
     struct map_call call;
@@ -126,6 +130,7 @@ static void end_task(struct task *t, int rc, struct bytes response)
     journal_fetch_release(&t->fetch);
     if (t->put.done != NULL)
         chunk_put_cancel(&t->put);
+    partition_cancel(&t->lookup);
     root_read_cancel(&t->root);
     root_read_release(&t->root);
     LIST_REMOVE(t, link);
@@ -293,12 +298,24 @@ static void free_writer(struct fs_relay *r, uint32_t partition)
 
 /* ---- snapshots ---- */
 
+/* Whether the task names the pin, with or without its scope, and may read it.  The tag tells it from a later one of that name. */
+static bool is_wanted(const struct task *t, const char *pin, uint64_t tag)
+{
+    size_t length = strlen(t->message->snapshot);
+
+    if (tag != t->message->snapshot_tag || strncmp(pin, t->message->snapshot, length) != 0)
+        return false;
+    if (pin[length] != '\0' && pin[length] != PIN_SCOPE_MARK)
+        return false;
+    return t->key->subvolume == 0 || pin_scope(pin) == 0 || pin_scope(pin) == t->key->subvolume;
+}
+
 static struct snapshot *find_snapshot(const struct task *t)
 {
     struct snapshot *s;
 
     LIST_FOREACH (s, &t->relay->snapshots, link)
-        if (s->partition == t->peer->index && s->tag == t->message->snapshot_tag && strcmp(s->name, t->message->snapshot) == 0)
+        if (s->partition == t->peer->index && is_wanted(t, s->name, s->tag))
             break;
     return s;
 }
@@ -316,7 +333,7 @@ static int open_snapshot(struct task *t)
     if (s == NULL)
         return DFS_ENOMEM;
     *s = (struct snapshot){.partition = t->peer->index, .tag = t->message->snapshot_tag, .used_ms = note_use(r)};
-    snprintf(s->name, sizeof s->name, "%s", t->message->snapshot);
+    snprintf(s->name, sizeof s->name, "%s", t->pin);
     rc = map_open_checkpoint(r->client, t->root.manifest, r->cache, &s->map);
     if (rc != 0) {
         free(s);
@@ -334,11 +351,39 @@ static void free_snapshot(struct snapshot *s)
     free(s);
 }
 
+static void end_attach(struct task *t, uint64_t snapshot_tag)
+{
+    const Fs__Key *key =
+        FS_MESSAGE(Key, key, .id = t->key->id, .file_system = t->key->file_system, .is_read_only = t->key->is_read_only,
+                   .name = t->key->name, .snapshot_tag = snapshot_tag, .subvolume = t->key->subvolume,
+                   .subvolume_name = t->key->subvolume_name, .squash = t->key->squash, .uid = t->key->uid, .gid = t->key->gid);
+
+    end_with_message(t, &key->base);
+}
+
+/* The mount then behaves as it does with a key of that subvolume. */
+static int confine_key(struct task *t, struct map_txn *txn, uint64_t scope)
+{
+    Fs__Subvolume *s;
+    int rc = fs_store_read_subvolume(txn, scope, "", &t->arena, &s);
+
+    if (rc != 0)
+        return rc;
+    if (s == NULL)
+        return DFS_ENOTFOUND;
+    t->key->subvolume = s->id;
+    t->key->subvolume_name = s->name;
+    return 0;
+}
+
 static int run_call(struct map_call *call, struct map_txn *txn)
 {
-    const struct task *t = CONTAINER_OF(call, struct task, call);
+    struct task *t = CONTAINER_OF(call, struct task, call);
+    uint64_t scope = pin_scope(t->snapshot->name);
 
-    return fs_store_serve_snapshot(txn, t->key, t->data);
+    if (t->message->kind == FS__TASK__KIND__SNAPSHOT_CALL)
+        return fs_store_serve_snapshot(txn, t->key, scope, t->data);
+    return scope != 0 ? confine_key(t, txn, scope) : 0;
 }
 
 static void on_call_done(struct map_call *call, int rc, struct bytes response)
@@ -346,7 +391,10 @@ static void on_call_done(struct map_call *call, int rc, struct bytes response)
     struct task *t = CONTAINER_OF(call, struct task, call);
 
     t->snapshot->calls--;
-    end_task(t, rc, response);
+    if (rc == 0 && t->message->kind == FS__TASK__KIND__ATTACH)
+        end_attach(t, t->snapshot->tag);
+    else
+        end_task(t, rc, response);
 }
 
 static int start_call(struct task *t)
@@ -360,27 +408,22 @@ static int start_call(struct task *t)
     return rc;
 }
 
-static void end_attach(struct task *t, uint64_t snapshot_tag)
+/* Among the pins that the task has read. */
+static const struct journal_pin *find_pin(const struct task *t)
 {
-    const Fs__Key *key =
-        FS_MESSAGE(Key, key, .id = t->key->id, .file_system = t->key->file_system, .is_read_only = t->key->is_read_only,
-                   .name = t->key->name, .snapshot_tag = snapshot_tag, .subvolume = t->key->subvolume,
-                   .subvolume_name = t->key->subvolume_name, .squash = t->key->squash, .uid = t->key->uid, .gid = t->key->gid);
+    const struct journal_pins *pins = &t->root.root.pins;
 
-    end_with_message(t, &key->base);
+    for (uint32_t i = 0; i < pins->count; i++)
+        if (is_wanted(t, pins->v[i].name, pins->v[i].tag))
+            return &pins->v[i];
+    return NULL;
 }
 
-/* The tag tells a snapshot from a later one of the same name. */
-static void on_root_read(struct root_read *root, int rc)
+static void on_manifest_read(struct root_read *root, int rc)
 {
     struct task *t = root->arg;
-    const struct journal_pin *pin = rc == 0 ? journal_pins_find(&root->root.pins, t->message->snapshot) : NULL;
 
-    if (pin != NULL && t->message->kind == FS__TASK__KIND__ATTACH) {
-        end_attach(t, pin->tag);
-        return;
-    }
-    if (rc == 0 && (pin == NULL || pin->tag != t->message->snapshot_tag))
+    if (rc == 0 && journal_pins_find(&root->root.pins, t->pin)->tag != t->message->snapshot_tag)
         rc = DFS_ENOTFOUND;
     if (rc == 0)
         t->snapshot = find_snapshot(t);
@@ -392,14 +435,85 @@ static void on_root_read(struct root_read *root, int rc)
         end_task(t, rc, BYTES_NONE);
 }
 
-static int read_root(struct task *t)
+static int read_manifest(struct task *t)
+{
+    const struct journal_pin *pin = find_pin(t);
+
+    if (pin == NULL)
+        return DFS_ENOTFOUND;
+    memcpy(t->pin, pin->name, sizeof t->pin);
+    root_read_release(&t->root);
+    t->root = (struct root_read){.name = t->journal, .wants_manifest = true, .pin = t->pin, .arg = t, .done = on_manifest_read};
+    return root_read_start(t->relay->client->objects, &t->root);
+}
+
+/* Gives an ATTACH the tag with which the mount will name the snapshot. */
+static int choose_tag(struct task *t)
+{
+    const struct journal_pins *pins = &t->root.root.pins;
+    const struct journal_pin *pin = NULL;
+
+    if (t->subvolume != 0)
+        pin = journal_pins_find_scoped(pins, t->message->snapshot, t->subvolume);
+    if (pin == NULL)
+        pin = journal_pins_find(pins, t->message->snapshot);
+    if (pin == NULL)
+        return DFS_ENOTFOUND;
+    t->message->snapshot_tag = pin->tag;
+    return 0;
+}
+
+static void on_pins_read(struct root_read *root, int rc)
+{
+    struct task *t = root->arg;
+
+    if (rc == 0 && t->message->kind == FS__TASK__KIND__ATTACH)
+        rc = choose_tag(t);
+    if (rc == 0)
+        rc = read_manifest(t);
+    if (rc != 0)
+        end_task(t, rc, BYTES_NONE);
+}
+
+static int read_pins(struct task *t)
 {
     if (!partition_task_reserve(t->peer, ROOT_READ_BYTES))
         return DFS_ESTALE;
     snprintf(t->journal, sizeof t->journal, FS_SERVICE "/%" PRIu32, t->peer->index);
-    t->root =
-        (struct root_read){.name = t->journal, .wants_manifest = true, .pin = t->message->snapshot, .arg = t, .done = on_root_read};
+    t->root = (struct root_read){.name = t->journal, .arg = t, .done = on_pins_read};
     return root_read_start(t->relay->client->objects, &t->root);
+}
+
+static void on_looked_up(struct partition_call *call, int rc, struct bytes response)
+{
+    struct task *t = CONTAINER_OF(call, struct task, lookup);
+    const Fs__Result *result = rc == 0 ? arena_unpack(&t->arena, &fs__result__descriptor, response) : NULL;
+
+    if (rc == 0 && result == NULL)
+        rc = DFS_EPROTO;
+    if (rc == 0 && result->n_subvolumes == 1)
+        t->subvolume = result->subvolumes[0]->id;
+    if (rc == 0)
+        rc = read_pins(t);
+    if (rc != 0)
+        end_task(t, rc, BYTES_NONE);
+}
+
+static int attach_to_snapshot(struct task *t)
+{
+    char name[FS_SUBVOLUME_NAME_MAX + 1] = "";
+    Fs__Call *call = FS_CALL(GET_SUBVOLUME, get_subvolume, FS_MESSAGE(GetSubvolume, get_subvolume, .name = name));
+
+    t->subvolume = t->key->subvolume;
+    if (t->subvolume != 0 || t->data.n == 0 || t->data.n >= sizeof name)
+        return read_pins(t);
+    memcpy(name, t->data.p, t->data.n);
+    call->file_system = t->key->file_system;
+    t->lookup = (struct partition_call){.index = t->peer->index, .timeout_ms = PATIENCE_MS, .done = on_looked_up};
+    t->lookup.request = arena_pack(&t->arena, &call->base);
+    if (t->lookup.request.p == NULL)
+        return DFS_ENOMEM;
+    return partition_start(*t->relay->partitions, &t->lookup);
 }
 
 /* ---- the relay ---- */
@@ -420,11 +534,10 @@ static int start(struct task *t, struct bytes permit)
         return start_write(t);
     if (t->message->kind == FS__TASK__KIND__SNAPSHOT_CALL) {
         t->snapshot = find_snapshot(t);
-        if (t->snapshot != NULL)
-            return start_call(t);
+        return t->snapshot != NULL ? start_call(t) : read_pins(t);
     }
     if (t->message->snapshot[0] != '\0')
-        return read_root(t);
+        return attach_to_snapshot(t);
     end_attach(t, 0);
     return 0;
 }

@@ -47,11 +47,14 @@ static int respond(struct fs_txn *t, const struct fs_node *n, Fs__Layout *layout
 
 /* ---- dead bytes ---- */
 
-static bool is_victim(const struct fs_cleaning_pass *p, const Fs__NeedleRow *row)
+/* The snapshots of other subvolumes are no reason to spare a needle. */
+static bool is_victim(const struct fs_txn *t, const struct fs_cleaning_pass *p, const struct fs_node *n, const Fs__NeedleRow *row)
 {
     uint32_t dead_bytes = row->size - row->live_bytes;
 
-    return row->born > p->pin && dead_bytes >= FS_BLOCK_BYTES && dead_bytes >= row->size * p->dead_share;
+    if (dead_bytes < FS_BLOCK_BYTES || dead_bytes < row->size * p->dead_share)
+        return false;
+    return fs_txn_born(t, fs_scope_of(n->inode->subvolume), row) > p->pin;
 }
 
 static bool precedes(const struct fid *a, const struct fid *b)
@@ -112,7 +115,7 @@ static int find_group(struct fs_txn *t, struct fs_cleaning_pass *p, const struct
         if (rc != 0)
             break;
         p->last = needle.fid;
-        if (is_victim(p, needle.row))
+        if (is_victim(t, p, n, needle.row))
             live_bytes += needle.row->live_bytes;
     }
     if (live_bytes == 0 || (rc != 0 && rc != DFS_ENOTFOUND))
@@ -122,7 +125,8 @@ static int find_group(struct fs_txn *t, struct fs_cleaning_pass *p, const struct
     return 0;
 }
 
-static int judge_needle(struct fs_txn *t, const struct fs_cleaning_pass *p, uint64_t content, struct fid fid, bool *is_chosen)
+static int judge_needle(struct fs_txn *t, const struct fs_cleaning_pass *p, const struct fs_node *n, struct fid fid,
+                        bool *is_chosen)
 {
     struct row_key k;
     struct fs_needle needle;
@@ -130,12 +134,12 @@ static int judge_needle(struct fs_txn *t, const struct fs_cleaning_pass *p, uint
 
     if (!precedes(&p->after, &fid) || precedes(&p->last, &fid))
         return 0;
-    struct bytes key = fs_needle_key(&k, content, &fid);
+    struct bytes key = fs_needle_key(&k, n->row->content, &fid);
     int rc = map_get(t->rows.map, key, &value);
     if (rc == 0)
         rc = fs_needle_decode(&t->arena, key, value, &needle);
     if (rc == 0)
-        *is_chosen = is_victim(p, needle.row);
+        *is_chosen = is_victim(t, p, n, needle.row);
     return rc;
 }
 
@@ -147,7 +151,7 @@ static int find_extents(struct fs_txn *t, struct fs_cleaning_pass *p, const stru
     int rc = fs_content_layout(t, n, p->offset, FS_LAYOUT_EXTENTS_MAX, &layout);
 
     for (size_t i = 0; rc == 0 && i < layout->n_needles; i++)
-        rc = judge_needle(t, p, n->row->content, fs_needle_fid(layout->needles[i]), &is_needle_chosen[1 + i]);
+        rc = judge_needle(t, p, n, fs_needle_fid(layout->needles[i]), &is_needle_chosen[1 + i]);
     if (rc != 0)
         return rc;
     for (size_t i = 0; i < layout->n_extents; i++)

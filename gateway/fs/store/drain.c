@@ -215,7 +215,7 @@ int fs_serve_drain(struct fs_txn *t)
     int rc = load_owner(t, drain->content, &owner);
     if (rc < 0)
         return rc;
-    struct fs_content c = {.txn = t, .node = owner.node};
+    struct fs_content c = {.txn = t, .node = owner.node, .is_truncated = owner.trash.row != NULL};
 
     rc = fs_file_move(&c, move);
     if (rc != 0 || owner.node == NULL)

@@ -127,7 +127,8 @@ static int release_needle(struct fs_content *c, struct fid fid, uint32_t bytes)
     }
     c->node->row->needle_bytes -= needle.row->size;
     t->emptied_bytes += needle.row->size;
-    map_retire(t->rows.map, &needle.fid, 1, needle.row->born);
+    uint64_t scope = c->is_truncated ? 0 : fs_scope_of(c->node->inode->subvolume);
+    map_retire(t->rows.map, &needle.fid, 1, fs_txn_born(t, scope, needle.row));
     map_delete(t->rows.map, key);
     return 0;
 }

@@ -15,6 +15,7 @@ struct fs_content {
     struct fs_node *node;
     uint32_t visited; /* extents */
     bool defers;      /* new extents with data join the queue of deferred writes */
+    bool is_truncated; /* `node` stands for an entry of the trash, and names no subvolume */
 };
 
 /* Stores the row of a needle of which extents are about to name, or have just named, so many bytes. */

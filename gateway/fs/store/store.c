@@ -18,6 +18,7 @@
 #include "gateway/fs/store/undo.h"
 #include "gateway/fs/store/xattrs.h"
 #include "gateway/service/grants.h"
+#include "needle/check.h"
 #include "net/sys/clock.h"
 
 #define SNAPSHOT_FEED_ID  1u
@@ -312,9 +313,31 @@ static int serve_key(void *holder, struct map_txn *map, uint64_t key, struct byt
     return rc;
 }
 
-int fs_store_serve_snapshot(struct map_txn *t, const Fs__Key *key, struct bytes request)
+int fs_store_serve_snapshot(struct map_txn *t, const Fs__Key *key, uint64_t scope, struct bytes request)
 {
-    return serve_with(&(struct fs_holder){.is_snapshot = true, .feed.id = SNAPSHOT_FEED_ID}, t, key, request);
+    CHECK(key == NULL || key->subvolume == 0 || scope == 0 || key->subvolume == scope);
+    return serve_with(&(struct fs_holder){.is_snapshot = true, .scope = scope, .feed.id = SNAPSHOT_FEED_ID}, t, key, request);
+}
+
+int fs_store_read_subvolume(struct map_txn *map, uint64_t id, const char *name, struct arena *arena, Fs__Subvolume **out)
+{
+    struct fs_holder holder = {.is_snapshot = true};
+    struct fs_txn t;
+
+    *out = NULL;
+    fs_txn_init(&t, &holder, map);
+    t.call = FS_CALL(GET_SUBVOLUME, get_subvolume, FS_MESSAGE(GetSubvolume, get_subvolume, .id = id, .name = (char *)name));
+    int rc = fs_serve_get_subvolume(&t);
+    if (rc == 0 && t.result.subvolumes[0]->state == FS__STATE__ACTIVE) {
+        struct bytes packed = arena_pack(arena, &t.result.subvolumes[0]->base);
+
+        if (packed.p != NULL)
+            *out = arena_unpack(arena, &fs__subvolume__descriptor, packed);
+        if (*out == NULL)
+            rc = DFS_ENOMEM;
+    }
+    arena_release(&t.arena);
+    return rc == ENOENT ? 0 : rc;
 }
 
 bool fs_store_admit_needle(struct fs_store *store, uint32_t partition, const Fs__Key *permit, uint32_t bytes)

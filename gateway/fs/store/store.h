@@ -4,6 +4,7 @@
 #define DFS_GATEWAY_FS_STORE_STORE_H
 
 #include "gateway/map/partitions/partitions.h"
+#include "gateway/service/arena.h"
 #include "net/pb/fs.pb-c.h"
 
 /* What the partitions of one gateway share.  The owner zeroes it, sets the first fields, and keeps it until the partitions are
@@ -37,7 +38,11 @@ bool fs_store_admit_needle(struct fs_store *store, uint32_t partition, const Fs_
 void fs_store_cancel_needle(struct fs_store *store, uint32_t partition, const Fs__Key *permit, uint32_t bytes);
 
 /* Runs a call that reads in a transaction on a checkpoint, and returns what map_call.run() must.  Call.client is ignored, no lock
- * conflicts, and the feed has the id 1 and stays empty.  A change gets the error EROFS.  `key` is a permit, or NULL. */
-int fs_store_serve_snapshot(struct map_txn *t, const Fs__Key *key, struct bytes request);
+ * conflicts, and the feed has the id 1 and stays empty.  A change gets the error EROFS.  `key` is a permit, or NULL.  The call is
+ * confined to `scope`, the subvolume of the checkpoint's pin, unless that is 0.  The key is of no other subvolume. */
+int fs_store_serve_snapshot(struct map_txn *t, const Fs__Key *key, uint64_t scope, struct bytes request);
+/* Reads the ACTIVE subvolume with that id, or for 0 with that name, in such a transaction.  *out is in the arena and has its
+ * counters, or is NULL if there is none.  Returns what map_call.run() must. */
+int fs_store_read_subvolume(struct map_txn *map, uint64_t id, const char *name, struct arena *arena, Fs__Subvolume **out);
 
 #endif

@@ -231,7 +231,7 @@ static int delete_rows(struct fs_txn *t, struct sweep_step *step)
     int rc = 0;
 
     for (size_t i = 0; i < sizeof types / sizeof *types && rc == 0; i++)
-        rc = fs_rows_delete(t, row_begin(&k, types[i]), &budget);
+        rc = fs_rows_delete(t, row_begin(&k, types[i]), 0, &budget);
     step->continues = rc == FS_UNFINISHED;
     if (rc != 0)
         return step->continues ? 0 : rc;

@@ -24,7 +24,7 @@
 /* ---- deleting rows ---- */
 
 /* The needle of a row that cannot be decoded is left for `dfs fs check`, which finds it as an orphan. */
-static int delete_row(struct fs_txn *t, struct bytes key, struct bytes value)
+static int delete_row(struct fs_txn *t, struct bytes key, struct bytes value, uint64_t scope)
 {
     struct fs_needle needle;
     struct row_key k;
@@ -35,7 +35,7 @@ static int delete_row(struct fs_txn *t, struct bytes key, struct bytes value)
         if (rc == DFS_ENOMEM)
             return rc;
         if (rc == 0) {
-            map_retire(t->rows.map, &needle.fid, 1, needle.row->born);
+            map_retire(t->rows.map, &needle.fid, 1, fs_txn_born(t, scope, needle.row));
             fs_space_expect(t, needle.row->size);
         }
     }
@@ -48,7 +48,7 @@ static int delete_row(struct fs_txn *t, struct bytes key, struct bytes value)
     return 0;
 }
 
-int fs_rows_delete(struct fs_txn *t, struct bytes prefix, uint32_t *budget)
+int fs_rows_delete(struct fs_txn *t, struct bytes prefix, uint64_t scope, uint32_t *budget)
 {
     struct map_cursor *cursor;
     struct bytes key, value;
@@ -62,7 +62,7 @@ int fs_rows_delete(struct fs_txn *t, struct bytes prefix, uint32_t *budget)
         if (*budget == 0 || !fs_txn_has_room(t))
             return FS_UNFINISHED;
         --*budget;
-        rc = delete_row(t, key, value);
+        rc = delete_row(t, key, value, scope);
     }
     if (rc == DFS_ENOTFOUND)
         return 0;
@@ -83,14 +83,14 @@ static int delete_remains(struct fs_txn *t, const Fs__Garbage *g, uint32_t *budg
 
     for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes && rc == 0; i++)
         if (prefixes[i].number != 0)
-            rc = fs_rows_delete(t, row_of_number(&k, prefixes[i].type, prefixes[i].number), budget);
+            rc = fs_rows_delete(t, row_of_number(&k, prefixes[i].type, prefixes[i].number), g->subvolume, budget);
     return rc;
 }
 
-static int discard(struct fs_txn *t, uint64_t inode, Fs__InodeRow *row, uint32_t *budget)
+static int discard(struct fs_txn *t, uint64_t subvolume, uint64_t inode, Fs__InodeRow *row, uint32_t *budget)
 {
-    const Fs__Garbage *g =
-        FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__REMAINS, .inode = inode, .content = row->content);
+    const Fs__Garbage *g = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__REMAINS, .inode = inode, .content = row->content,
+                                      .subvolume = fs_scope_of(subvolume));
 
     fs_deferred_subtract(t, row, row->deferred_bytes);
     int rc = delete_remains(t, g, budget);
@@ -161,7 +161,7 @@ static int add_entry(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *entr
 int fs_trash_bypass(struct fs_txn *t, struct fs_node *n, uint32_t *budget)
 {
     fs_node_remove(t, n);
-    return discard(t, n->id, n->row, budget);
+    return discard(t, n->inode->subvolume, n->id, n->row, budget);
 }
 
 int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
@@ -196,7 +196,7 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
     if (!has_extents)
         return 0;
     if (bypasses)
-        return discard(t, 0, old, &budget);
+        return discard(t, n->inode->subvolume, 0, old, &budget);
     n->row->restored_ms = 0;
     n->row->restored_number = 0;
     int rc = count_content(t, n->inode->subvolume, old->inode->live_bytes, 1);
@@ -245,7 +245,7 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
         rc = fs_trash_take(t, g);
         if (rc != 0)
             return rc;
-        return discard(t, 0, g->row->truncated, budget);
+        return discard(t, g->row->subvolume, 0, g->row->truncated, budget);
     }
     rc = fs_trash_load_inode(t, g, &n);
     if (rc == ESTALE)
@@ -258,7 +258,7 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
     rc = fs_trash_take(t, g);
     if (rc != 0)
         return rc;
-    return discard(t, n->id, n->row, budget);
+    return discard(t, n->inode->subvolume, n->id, n->row, budget);
 }
 
 /* ---- the sweep ---- */

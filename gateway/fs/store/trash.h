@@ -31,8 +31,8 @@ int fs_trash_sweep(struct fs_txn *t, struct sweep_step *step);
 /* Another: purges the trash of subvolumes that are SWEEPING, and the oldest of those that have an excess. */
 int fs_trash_sweep_subvolumes(struct fs_txn *t, struct sweep_step *step);
 
-/* Deletes the rows that begin with `prefix`, and takes their number from the budget.  It retires the needle of an FS_ROW_NEEDLE,
- * and deletes both rows of a client's locks.  FS_UNFINISHED. */
-int fs_rows_delete(struct fs_txn *t, struct bytes prefix, uint32_t *budget);
+/* Deletes the rows that begin with `prefix`, and takes their number from the budget.  It retires the needle of an FS_ROW_NEEDLE
+ * in that scope (see fs_txn_born()), and deletes both rows of a client's locks.  FS_UNFINISHED. */
+int fs_rows_delete(struct fs_txn *t, struct bytes prefix, uint64_t scope, uint32_t *budget);
 
 #endif

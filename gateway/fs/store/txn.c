@@ -3,6 +3,7 @@
 
 #include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
+#include "gateway/journal/pin_scope.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
 
@@ -40,6 +41,13 @@ uint64_t fs_txn_version(struct fs_txn *t)
     if (t->version == 0)
         t->version = map_unique(t->rows.map);
     return t->version;
+}
+
+uint64_t fs_txn_born(const struct fs_txn *t, uint64_t scope, const Fs__NeedleRow *row)
+{
+    if (t->holder->map == NULL || !t->system->has_subvolumes)
+        return row->born;
+    return journal_scoped_born(map_journal(t->holder->map), scope, row->born);
 }
 
 int fs_txn_queue(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *garbage, uint64_t *number)

@@ -43,11 +43,12 @@ struct fs_hearing {
     struct readers open_inodes; /* that were reported for it, unless with a confined key */
 };
 
-/* The state of a partition that this gateway holds.  That of a snapshot has only `is_snapshot` and the id of its feed. */
+/* The state of a partition that this gateway holds.  That of a snapshot has only `is_snapshot`, `scope` and the id of its feed. */
 struct fs_holder {
     struct fs_store *store;
     uint32_t index;
     bool is_snapshot;
+    uint64_t scope; /* the only subvolume whose needles the snapshot keeps, or 0 */
     struct map *map;
     struct sweep *sweep;
     struct fs_space space;
@@ -115,10 +116,16 @@ struct fs_txn {
 /* An initialised message in the arena, or NULL: FS_NEW(t, inode_row). */
 #define FS_NEW(t, type) arena_message(&(t)->arena, &fs__##type##__descriptor)
 
-/* The subvolume to which the call's key is confined, or 0. */
+/* The subvolume to which the call's key or the snapshot is confined, or 0. */
 static inline uint64_t fs_confinement(const struct fs_txn *t)
 {
-    return t->key != NULL ? t->key->subvolume : 0;
+    return t->key != NULL && t->key->subvolume != 0 ? t->key->subvolume : t->holder->scope;
+}
+
+/* The scope of the needles of a subvolume, or for 0 of the files outside all subvolumes (gateway/journal/pin_scope.h). */
+static inline uint64_t fs_scope_of(uint64_t subvolume)
+{
+    return subvolume != 0 ? subvolume : FS_ROOT_ID;
 }
 
 static inline bool fs_is_subvolume_root(const struct fs_node *n)
@@ -159,10 +166,12 @@ int fs_txn_load_counters(struct fs_txn *t);
 Fs__Counters fs_txn_count_subvolume(const struct fs_txn *t, const struct fs_subvolume *s);
 /* The version that this transaction gives to inodes and extents. */
 uint64_t fs_txn_version(struct fs_txn *t);
+/* The `born` with which the needle would be retired now.  The scope is a result of fs_scope_of(), or 0 if it is unknown. */
+uint64_t fs_txn_born(const struct fs_txn *t, uint64_t scope, const Fs__NeedleRow *row);
 /* Adds an entry to the garbage queue, with a new number, and returns that number unless `number` is NULL. */
 int fs_txn_queue(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *garbage, uint64_t *number);
 
-/* Whether a mount may use the inode.  ESTALE: it is outside the subvolume of the key, or in one that is removed. */
+/* Whether a mount may use the inode.  ESTALE: it is outside fs_confinement(), or in a subvolume that is removed. */
 int fs_node_admit(struct fs_txn *t, const struct fs_node *n);
 /* Every id that a call names must pass through this, which confines keys.  ESTALE: there is no such inode, or it is not admitted.
  */

@@ -50,7 +50,7 @@ static int serve_snapshot(void *request, struct map_txn *t)
     uint8_t secret[FS_PROOF_SECRET_BYTES] = {0};
     const Fs__Key *key = FS_MESSAGE(Key, key, .id = rig.key, .file_system = rig.system, .proof_secret = {sizeof secret, secret});
 
-    return fs_store_serve_snapshot(t, key, *(struct bytes *)request);
+    return fs_store_serve_snapshot(t, key, 0, *(struct bytes *)request);
 }
 
 static void send_calls(const uint8_t *data, size_t size, enum sender sender)

@@ -457,7 +457,7 @@ static void a_full_store_accepts_only_what_frees_space_or_is_needed(void **state
 
 static int serve_snapshot(void *request, struct map_txn *t)
 {
-    return fs_store_serve_snapshot(t, NULL, *(struct bytes *)request);
+    return fs_store_serve_snapshot(t, NULL, 0, *(struct bytes *)request);
 }
 
 static Fs__Result *on_snapshot(Fs__Call *call)

@@ -57,7 +57,7 @@ static Fs__Key *get_permit(void)
 
 static int serve_snapshot(void *request, struct map_txn *t)
 {
-    return fs_store_serve_snapshot(t, permit, *(struct bytes *)request);
+    return fs_store_serve_snapshot(t, permit, 0, *(struct bytes *)request);
 }
 
 static Fs__Result *send_call(Fs__Call *call)
