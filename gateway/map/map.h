@@ -107,6 +107,9 @@ struct map_call {
     struct map_ticket ticket;
     /* Instead of run() and a ticket: opens a session, whose id is the response (8 bytes, big-endian). */
     bool opens_session;
+    /* If `session_limit` is not 0, the owner has at most so many sessions, and the new one may end one that has long been idle. */
+    uint32_t session_limit;
+    uint64_t session_owner;
 
     /* private */
     struct map_txn *txn;

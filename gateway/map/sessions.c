@@ -18,7 +18,10 @@
 #define KEPT_SESSIONS 16384u
 #define IN_USE_HOURS  25u /* a sender replaces a session that it has not used for a day */
 
-enum { SESSION_KEY_BYTES = 10, SLOT_KEY_BYTES = 12, OUTCOME_HEADER_BYTES = 12 };
+#define PLACE_CHOICES 32u
+#define PLACE_SLOT    MAP_SESSION_SLOTS /* no ticket has it; its row has the key of the session's place */
+
+enum { SESSION_KEY_BYTES = 10, SLOT_KEY_BYTES = 12, PLACE_KEY_BYTES = 14, OUTCOME_HEADER_BYTES = 12 };
 
 static struct bytes session_key(char out[SESSION_KEY_BYTES], uint64_t session)
 {
@@ -37,6 +40,15 @@ static struct bytes slot_key(char out[SLOT_KEY_BYTES], uint64_t session, uint32_
     return bytes_of(out, SLOT_KEY_BYTES);
 }
 
+static struct bytes place_key(char out[PLACE_KEY_BYTES], uint64_t owner, uint32_t place)
+{
+    out[0] = '\0';
+    out[1] = 'o';
+    be64_put(out + 2, owner);
+    be32_put(out + 10, place);
+    return bytes_of(out, PLACE_KEY_BYTES);
+}
+
 static void touch(struct map_txn *t, uint64_t session)
 {
     char key[SESSION_KEY_BYTES], now_s[8];
@@ -53,17 +65,88 @@ static uint64_t idle_s(const struct map_txn *t, struct bytes row)
     return now_s - min_u64(now_s, row.n == 8 ? be64_get(row.p) : 0);
 }
 
+/* ---- opening and ending ---- */
+
+static int end_session(struct map_txn *t, uint64_t session)
+{
+    char own[SESSION_KEY_BYTES], from[SLOT_KEY_BYTES], to[SLOT_KEY_BYTES], place[SLOT_KEY_BYTES];
+    struct bytes key, row, place_slot = slot_key(place, session, PLACE_SLOT);
+    struct map_cursor *c;
+
+    lsm_delete(t, session_key(own, session));
+    int rc = lsm_scan(t, slot_key(from, session, 0), slot_key(to, session, PLACE_SLOT + 1), &c);
+    while (rc == 0) {
+        rc = map_next(c, &key, &row);
+        if (rc != 0)
+            break;
+        if (bytes_eq(key, place_slot) && row.n == PLACE_KEY_BYTES && memcmp(row.p, "\0o", 2) == 0)
+            lsm_delete(t, row);
+        lsm_delete(t, key);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* Each session of an owner has one of the owner's numbered places. */
+struct place {
+    uint32_t number;
+    uint64_t session; /* 0: none */
+    uint64_t idle_s;  /* UINT64_MAX: it is free */
+};
+
+/* A holder of release 0.4.0 ends a session without freeing its place. */
+static int read_place(struct map_txn *t, uint32_t number, struct place *out)
+{
+    char key[PLACE_KEY_BYTES];
+    struct bytes row;
+    int rc = lsm_get(t, place_key(key, t->call->session_owner, number), &row);
+
+    *out = (struct place){.number = number, .idle_s = UINT64_MAX};
+    if (rc == 0 && row.n == sizeof out->session) {
+        out->session = be64_get(row.p);
+        rc = lsm_get(t, session_key(key, out->session), &row);
+        if (rc == 0)
+            out->idle_s = idle_s(t, row);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* Takes the best of some random places.  Every attempt looks at the same ones, so that it finds the blocks that were fetched. */
+static int take_place(struct map_txn *t, uint64_t session)
+{
+    char place[PLACE_KEY_BYTES], slot[SLOT_KEY_BYTES], id[sizeof session];
+    struct place best = {0}, next;
+    uint64_t choice = session;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < PLACE_CHOICES && best.idle_s != UINT64_MAX && rc == 0; i++) {
+        choice *= UINT64_C(0x9e3779b97f4a7c15);
+        rc = read_place(t, (uint32_t)(choice >> 32) % t->call->session_limit, &next);
+        if (next.idle_s >= best.idle_s)
+            best = next;
+    }
+    if (rc == 0 && best.session != 0)
+        rc = end_session(t, best.session);
+    if (rc != 0)
+        return rc;
+    struct bytes key = place_key(place, t->call->session_owner, best.number);
+
+    be64_put(id, session);
+    lsm_put(t, key, bytes_of(id, sizeof id));
+    lsm_put(t, slot_key(slot, session, PLACE_SLOT), key);
+    return 0;
+}
+
 /* The id is random, so that a map which is restored from a backup does not give out an id that a gateway still uses. */
 static int open_session(struct map_call *call, struct map_txn *t)
 {
-    uint64_t session = rand_u64() | 1;
     char *response = map_respond(t, 8);
 
-    (void)call;
+    if (t->new_session == 0)
+        t->new_session = rand_u64() | 1;
     if (response != NULL)
-        be64_put(response, session);
-    touch(t, session);
-    return 0;
+        be64_put(response, t->new_session);
+    touch(t, t->new_session);
+    return call->session_limit != 0 ? take_place(t, t->new_session) : 0;
 }
 
 /* ---- tickets ---- */
@@ -140,18 +223,6 @@ int lsm_sessions_run(struct map_txn *t, int (*run)(struct map_call *call, struct
 
 /* ---- expiry ---- */
 
-static int delete_slots(struct map_txn *t, uint64_t session)
-{
-    char from[SLOT_KEY_BYTES], to[SLOT_KEY_BYTES];
-    struct map_cursor *c;
-    struct bytes key, row;
-    int rc = lsm_scan(t, slot_key(from, session, 0), slot_key(to, session, MAP_SESSION_SLOTS), &c);
-
-    while (rc == 0 && (rc = map_next(c, &key, &row)) == 0)
-        lsm_delete(t, key);
-    return rc == DFS_ENOTFOUND ? 0 : rc;
-}
-
 void map_keep_sessions(struct map *m)
 {
     m->keeps_sessions = true;
@@ -193,8 +264,7 @@ int lsm_sessions_expire(struct map_txn *t, bool *has_more)
     while (rc == 0 && count < SESSIONS_PER_EXPIRY && (rc = map_next(c, &key, &row)) == 0) {
         if (key.n != SESSION_KEY_BYTES || idle_s(t, row) < limit_s)
             continue;
-        lsm_delete(t, key);
-        rc = delete_slots(t, be64_get(key.p + 2));
+        rc = end_session(t, be64_get(key.p + 2));
         count++;
     }
     *has_more = rc == 0;

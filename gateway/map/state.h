@@ -17,6 +17,7 @@
 struct map_txn {
     struct map *map;
     struct map_call *call;
+    uint64_t new_session; /* the id that every attempt to open a session uses */
     TAILQ_ENTRY(map_txn) link;
     struct lsm_holds holds; /* of its last attempt */
 

@@ -134,6 +134,16 @@ int fs_key_admit(void *holder, struct map_txn *map, uint64_t id)
     return rc;
 }
 
+uint32_t fs_key_session_limit(struct bytes permit)
+{
+    struct arena arena = {0};
+    const Fs__Key *key = arena_unpack(&arena, &fs__key__descriptor, permit);
+    uint32_t clients = key != NULL && key->subvolume != 0 ? FS_CLIENTS_MAX : FS_FORMAT_2_CLIENTS_MAX;
+
+    arena_release(&arena);
+    return 2 * clients;
+}
+
 /* ---- the calls of commands ---- */
 
 static int respond_key(struct fs_txn *t, Fs__Key *key)

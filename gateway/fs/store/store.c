@@ -406,6 +406,7 @@ const struct partition_service fs_store_service = {
     .serve = serve,
     .serve_key = serve_key,
     .admit_key = fs_key_admit,
+    .session_limit = fs_key_session_limit,
     .report = report,
     .releasing = releasing,
     .released = released,

@@ -54,6 +54,8 @@ struct partition_service {
     int (*serve_key)(void *state, struct map_txn *t, uint64_t key, struct bytes request);
     /* Only reads, before a key opens a session or starts a task.  Its response is the task's permit.  DFS_EDENIED. */
     int (*admit_key)(void *state, struct map_txn *t, uint64_t key);
+    /* The map_call.session_limit of the key with that permit.  May be NULL. */
+    uint32_t (*session_limit)(struct bytes permit);
     /* See map_events.report(). */
     void (*report)(void *state, struct journal_report *report);
     /* The map is about to close or has closed, and the service must start no further transaction. */

@@ -264,6 +264,16 @@ static int run_admission(struct map_call *call, struct map_txn *t)
     return q->partitions->options.service->admit_key(q->part->state, t, q->reader.header.key);
 }
 
+static void open_key_session(struct served_call *c, struct bytes permit)
+{
+    const struct partition_service *service = c->request->partitions->options.service;
+    struct map_call call = {.done = on_call_done, .opens_session = true, .session_owner = c->request->reader.header.key};
+
+    if (service->session_limit != NULL)
+        call.session_limit = service->session_limit(permit);
+    start_transaction(c, call);
+}
+
 static void on_admitted(struct map_call *call, int rc, struct bytes permit)
 {
     struct served_call *c = CONTAINER_OF(call, struct served_call, call);
@@ -280,7 +290,7 @@ static void on_admitted(struct map_call *call, int rc, struct bytes permit)
     else if (c->kind == PEER_TASK)
         o->start_task(o->task_arg, &c->task, permit);
     else
-        start_transaction(c, (struct map_call){.done = on_call_done, .opens_session = true});
+        open_key_session(c, permit);
 }
 
 static void start_call(struct served_request *q, struct served_call *c, const struct peer_entry *entry)

@@ -345,6 +345,39 @@ static void a_kept_session_ends_after_30_days(void **state)
     }
 }
 
+static uint64_t open_owned_session(uint64_t owner, uint32_t limit)
+{
+    struct call c = {.call = {.opens_session = true, .session_owner = owner, .session_limit = limit}};
+
+    assert_int_equal(complete(holder.map, &c), 0);
+    return c.response;
+}
+
+static void an_owner_ends_only_its_own_idle_sessions(void **state)
+{
+    enum { LIMIT = 8, ROWS_PER_SESSION = 4 };
+    struct call foreign = {.call.ticket = {.session = open_owned_session(1, LIMIT), .counter = 1}, .run = take_unique};
+    struct call busy = {.call.ticket = {.session = open_owned_session(2, LIMIT)}, .run = take_unique};
+    int count;
+
+    (void)state;
+    reopen(map_close); /* so that attempts miss blocks */
+    map_keep_sessions(holder.map);
+    for (int i = 0; i < 10 * LIMIT; i++) {
+        skipped_ms += 6 * 60000ull;
+        busy.call.ticket.counter++;
+        assert_int_equal(complete(holder.map, &busy), 0);
+        struct call brief = {.call.ticket = {.session = open_owned_session(2, LIMIT), .counter = 1}, .run = take_unique};
+        assert_int_equal(complete(holder.map, &brief), 0);
+    }
+    assert_int_equal(complete(holder.map, &foreign), 0);
+    assert_int_equal(transact(holder.map, count_own_keys, &count), 0);
+    assert_int_equal(count, (1 + LIMIT) * ROWS_PER_SESSION);
+    RUN_UNTIL(!holder.map->expiry.is_running);
+    skipped_ms += 31 * 86400000ull;
+    RUN_UNTIL(transact(holder.map, count_own_keys, &count) == 0 && count == 0);
+}
+
 static int add_sessions(struct map_txn *t, void *arg)
 {
     uint64_t *last = arg;
@@ -879,6 +912,7 @@ int main(void)
         TEST(a_ticket_takes_effect_once),
         TEST(an_idle_session_ends),
         TEST(a_kept_session_ends_after_30_days),
+        TEST(an_owner_ends_only_its_own_idle_sessions),
         TEST(many_idle_sessions_end_only_those_that_were_out_of_use),
         TEST(a_pin_keeps_its_tables_and_the_needles_of_its_rows),
         TEST(many_retirements_leave_the_root_small),
