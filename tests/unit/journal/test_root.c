@@ -1,6 +1,7 @@
 /* The stored forms of a journal.  The needles below follow gateway/DESIGN.md and must never change: every release must read them. */
 #include "tests/unit/bench/unit.h"
 
+#include "gateway/journal/pin_scope.h"
 #include "gateway/journal/root.h"
 #include "needle/err.h"
 
@@ -183,6 +184,37 @@ static void only_equal_unpinnable_runs_are_joined(void **state)
     free(runs.v);
 }
 
+static void the_oldest_covering_pin_is_found(void **state)
+{
+    struct journal_pin v[] = {{.name = "a+8", .checkpoint = 2},      {.name = "a+7", .checkpoint = 3},
+                              {.name = "backup:x", .checkpoint = 5}, {.name = "claim=b+7", .checkpoint = 6},
+                              {.name = "odd+07", .checkpoint = 7},   {.name = "b+8", .checkpoint = 8}};
+    const uint64_t expected[] = {3, 3, 3, 3, 5, 5, 6, 7, UINT64_MAX};
+    struct scope_index index;
+
+    (void)state;
+    assert_int_equal(scope_index_build(&(struct journal_pins){.v = v, .count = ARRAY_LEN(v)}, &index), 0);
+    for (uint64_t born = 0; born < ARRAY_LEN(expected); born++)
+        assert_int_equal(scope_index_oldest(&index, 7, born), expected[born]);
+    assert_int_equal(scope_index_oldest(&index, 9, 6), 7);
+    free(index.v);
+}
+
+static void users_leave_pins_for_backups(void **state)
+{
+    static struct journal_pin v[FS_USER_PINS_MAX];
+    struct journal_pins pins = {.v = v, .count = FS_USER_PINS_MAX - 1};
+
+    (void)state;
+    for (uint32_t i = 0; i < FS_USER_PINS_MAX; i++)
+        snprintf(v[i].name, sizeof v[i].name, "s+%u", i + 1);
+    assert_null(journal_pins_limit(&pins, JOURNAL_KIND_FS, "t+1"));
+    pins.count++;
+    assert_non_null(journal_pins_limit(&pins, JOURNAL_KIND_FS, "t"));
+    assert_non_null(journal_pins_limit(&pins, JOURNAL_KIND_FS, "claim=t+1"));
+    assert_null(journal_pins_limit(&pins, JOURNAL_KIND_FS, "backup:x"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -190,6 +222,8 @@ int main(void)
         cmocka_unit_test(any_damage_is_rejected),
         cmocka_unit_test(only_the_root_of_a_file_system_has_the_flag),
         cmocka_unit_test(a_pin_keeps_what_its_checkpoint_could_use),
+        cmocka_unit_test(the_oldest_covering_pin_is_found),
+        cmocka_unit_test(users_leave_pins_for_backups),
         cmocka_unit_test(only_equal_unpinnable_runs_are_joined),
     };
 
