@@ -15,6 +15,7 @@
 #include "cli/nbd/disk_commands.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/probe.h"
+#include "cli/restore/clone_command.h"
 #include "cli/restore/restore_command.h"
 #include "cli/restore/saved_check.h"
 #include "cli/s3/address.h"
@@ -130,6 +131,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return mode_agent(&c->mode, argc, argv);
     case CMD_PLOT:
         return plot_main(&c->plot, argc, argv);
+    case CMD_FS_CLONE:
+        return tool_fs_clone(&c->tool, argc, argv);
     case CMD_MOUNT:
         return mount_command_run(c, argc, argv);
     case CMD_CSI_CONTROLLER:

@@ -671,7 +671,7 @@ int config_finish(struct config *c, int cmd)
         c->tool.sets_public = config_given(c, "public", IN(S3_BUCKET));
         c->tool.sets_quota = config_given(c, "quota", IN(S3_BUCKET));
     }
-    if (cmd == CMD_FS_CREATE || cmd == CMD_FS_SET) {
+    if (cmd == CMD_FS_CREATE || cmd == CMD_FS_SET || cmd == CMD_FS_CLONE) {
         c->tool.sets_quota = config_given(c, "quota", IN(FS_SET));
         c->tool.sets_files = config_given(c, "files", IN(FS_SET));
     }

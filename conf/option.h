@@ -87,6 +87,7 @@ enum command_id {
     CMD_FS_EVICT,
     CMD_FS_KEY,
     CMD_FS_SNAPSHOT,
+    CMD_FS_CLONE,
     CMD_FS_CHECK,
     CMD_MOUNT,
     CMD_CSI_CONTROLLER,

@@ -1,8 +1,9 @@
-/* Creates, lists, changes and removes subvolumes.  Each command makes one change, so a kill leaves nothing unfinished. */
+/* Creates, lists, changes and removes subvolumes.  A command that was killed can be run again. */
 #include "cli/fs/fs_subvolumes.h"
 
 #include "cli/fs/fs_snapshots.h"
 #include "cli/fs/fs_usage.h"
+#include "cli/fs/unfinished_clone.h"
 #include "needle/err.h"
 #include "net/text/reporter.h"
 
@@ -125,12 +126,30 @@ int subvolume_change(struct command_run *run)
     return subvolume_show(run);
 }
 
+/* A killed clone or removal may have left a pin without a subvolume. */
+static int remove_lone_pin(struct command_run *run, const Fs__Entry *entry)
+{
+    struct fs_pin unused;
+    int rc = clone_pin_find(&run->admin, entry, run->subvolume, 0, &unused);
+
+    if (rc == ENOENT)
+        return fs_admin_fail(&run->admin, rc, "there is no subvolume '%s/%s'; `dfs fs ls %s` lists them", run->name, run->subvolume,
+                             run->name);
+    if (rc == 0 && !run->options->dry_run)
+        rc = clone_pins_drop(&run->admin, entry, run->subvolume);
+    if (rc == 0)
+        printf("%s the unfinished clone '%s/%s'\n", run->options->dry_run ? "would remove" : "removed", run->name, run->subvolume);
+    return rc;
+}
+
 int subvolume_remove(struct command_run *run)
 {
-    Fs__Entry *entry;
+    Fs__Entry *entry = NULL;
     Fs__Subvolume *s;
     int rc = find(run, &entry, &s);
 
+    if (rc == ENOENT && entry != NULL)
+        return remove_lone_pin(run, entry);
     if (rc != 0)
         return rc;
     if (run->options->dry_run) {
@@ -144,6 +163,8 @@ int subvolume_remove(struct command_run *run)
     if (rc == EBUSY)
         return fs_admin_fail(&run->admin, rc, "the subvolume is mounted: unmount what `dfs fs clients %s/%s` lists, or add -force",
                              run->name, s->name);
+    if (rc == 0)
+        rc = clone_pins_drop(&run->admin, entry, run->subvolume);
     if (rc == 0)
         printf("removed the subvolume and its keys; `dfs undo fs://%s/%s` restores its files\n", run->name, s->name);
     return rc;

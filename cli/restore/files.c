@@ -1,12 +1,13 @@
 /* Restores fs:// addresses in four jobs: the directories and the files with one name, then the files with several names, then
  * those that have not fitted in a quota before others had shrunk, and then the times of the directories. */
+#include "cli/restore/files.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_commands.h"
-#include "cli/restore/inode_copy.h"
 #include "cli/restore/kinds.h"
 #include "cli/restore/omissions.h"
 #include "cli/restore/quota_plan.h"
@@ -104,7 +105,7 @@ static const char *check(const char *address, const struct tool_options *o)
 
 static struct place place_of(const struct name *n)
 {
-    return (struct place){.directory = n->parent->id, .name = bytes_str(n->text)};
+    return (struct place){.directory = n->parent->id, .name = bytes_str(n->text), .is_free = n->present_id == 0};
 }
 
 /* Makes it the worker's present item.  *out is NULL if the name is free, and otherwise valid until the next call. */
@@ -158,7 +159,7 @@ static bool is_readable(struct worker *w, const struct tree_restore *t, const Fs
 }
 
 /* A program can change a file and set its mtime back, and a lost volume changes no metadata.  So -overwrite spares a file only if
- * it is certain to be the same. */
+ * it is certain to be the same.  What a clone has was written by an earlier run from the same source. */
 static int examine(struct worker *w, const struct tree_restore *t, const Fs__Inode *saved, struct name *n)
 {
     Fs__Inode *present;
@@ -172,7 +173,7 @@ static int examine(struct worker *w, const struct tree_restore *t, const Fs__Ino
     n->present_links = present->links;
     if (!looks_the_same(saved, present))
         return 0;
-    if (!w->run->options->overwrite)
+    if (!w->run->options->overwrite || w->run->is_clone)
         return inode_has_saved_xattrs(w, &t->copy, saved, n->present_id, &n->is_same);
     n->is_same = is_unchanged(saved, present) && is_readable(w, t, saved);
     return 0;
@@ -266,6 +267,7 @@ static int postpone_or_stop(struct worker *w, struct tree_restore *t, const stru
     if (t->is_last_chance)
         return DFS_ECANCELLED;
     w->cause[0] = '\0';
+    w->lacks_space = false;
     for (size_t i = 0; i < count && rc == 0; i++)
         rc = postpone(t, &names[i]);
     return rc;
@@ -653,6 +655,47 @@ static void run_jobs(struct restore_run *run, struct tree_restore *t)
                     &(struct restore_job){.service = FS_SERVICE, .arg = t, .take = take_unfinished, .restore = finish_directory});
 }
 
+static void tree_restore_init(struct tree_restore *t)
+{
+    *t = (struct tree_restore){.lock = PTHREAD_MUTEX_INITIALIZER, .quotas.lock = PTHREAD_MUTEX_INITIALIZER};
+    STAILQ_INIT(&t->directories);
+}
+
+static void tree_restore_release(struct tree_restore *t)
+{
+    for (struct directory *d = STAILQ_FIRST(&t->directories), *next; d != NULL; d = next) {
+        next = STAILQ_NEXT(d, link);
+        free(d);
+    }
+    release_names(&t->postponed);
+    quota_plan_clear(&t->quotas);
+    pthread_mutex_destroy(&t->quotas.lock);
+    pthread_mutex_destroy(&t->lock);
+}
+
+int files_copy_subvolume(struct worker *w, const struct tree_copy *copy, struct subvolume_pair roots)
+{
+    const struct directory root = {
+        .saved_id = roots.source, .id = roots.target, .subvolume = roots.target, .is_selected = true, .is_new = roots.is_empty};
+    const struct directory *added;
+    struct tree_restore t;
+    Fs__InodeRow *saved;
+    int rc = saved_tree_inode(&copy->source, roots.source, &w->arena, &saved);
+
+    tree_restore_init(&t);
+    t.copy = *copy;
+    if (rc == 0 && !roots.is_empty)
+        rc = remove_temporary_names(w, copy, (struct place){.directory = roots.target, .name = BYTES_LIT("")});
+    if (rc == 0)
+        rc = add_directory(w, &t, &root, &added);
+    if (rc == 0)
+        run_jobs(w->run, &t);
+    if (rc == 0 && !w->run->is_stopped)
+        rc = directory_adopt(w, copy, saved->inode, roots.target);
+    tree_restore_release(&t);
+    return rc;
+}
+
 /* ---- the address ---- */
 
 /* Finds or creates the file system.  Its id stays 0 if a dry run has not created it. */
@@ -777,10 +820,10 @@ static int restore_path(struct worker *w, struct tree_restore *t, const Fs__Inod
 
 static int restore(struct worker *w)
 {
-    struct tree_restore t = {.lock = PTHREAD_MUTEX_INITIALIZER, .quotas.lock = PTHREAD_MUTEX_INITIALIZER};
+    struct tree_restore t;
     Fs__InodeRow *top;
 
-    STAILQ_INIT(&t.directories);
+    tree_restore_init(&t);
     (void)parse(w->run->address, w->run->options, &t.from, &t.to);
     int rc = saved_tree_open(w, t.from.name, &t.copy.source);
     if (rc == 0)
@@ -791,16 +834,8 @@ static int restore(struct worker *w)
         run_jobs(w->run, &t);
     if (rc == 0 && !w->run->is_stopped)
         rc = omissions_print(w, &t.copy, top->inode);
-
-    for (struct directory *d = STAILQ_FIRST(&t.directories), *next; d != NULL; d = next) {
-        next = STAILQ_NEXT(d, link);
-        free(d);
-    }
-    release_names(&t.postponed);
-    quota_plan_clear(&t.quotas);
-    pthread_mutex_destroy(&t.quotas.lock);
     saved_map_close(t.copy.source.rows);
-    pthread_mutex_destroy(&t.lock);
+    tree_restore_release(&t);
     return rc;
 }
 

@@ -29,6 +29,9 @@ int tree_call(struct worker *w, const struct tree_copy *t, Fs__Call *call, int e
 
     call->ignores_quotas = true;
     for (uint64_t waited_ms = 0;; waited_ms += ROOM_PAUSE_MS) {
+        rc = w->run->before_call != NULL ? w->run->before_call(w) : 0;
+        if (rc != 0)
+            return rc;
         arena_release(&w->cluster.arena);
         rc = fs_admin_call(&w->cluster, &t->target, call, &result);
         if (rc != ENOSPC || !result->awaits_room || waited_ms >= w->run->options->timeout_ms)
@@ -39,6 +42,7 @@ int tree_call(struct worker *w, const struct tree_copy *t, Fs__Call *call, int e
         *out = result;
     if (rc == 0 || rc == expected)
         return rc;
+    w->lacks_space = rc == EDQUOT || rc == ENOSPC;
     if (rc == EDQUOT)
         return worker_fail(
             w, "%s; with a gateway of release 0.4.0, a copy needs room beside the file that it replaces, so raise the quota",
@@ -137,6 +141,9 @@ static int set_unfinished(const struct inode_pair *p, bool is_unfinished)
 {
     Fs__SetXattr *set =
         FS_MESSAGE(SetXattr, set_xattr, .inode = p->id, .name = fs_binary(BYTES_LIT(UNFINISHED_XATTR)), .removes = !is_unfinished);
+
+    if (p->worker->run->is_clone) /* the mark of its root covers all directories */
+        return 0;
     int rc = tree_call(p->worker, p->tree, FS_CALL(SET_XATTR, set_xattr, set), ENODATA, NULL);
 
     return rc == ENODATA ? 0 : rc;
@@ -336,9 +343,9 @@ static int read_extent(struct worker *w, const Fs__ExtentRow *e, struct arena *a
 
     if (range.buffer == NULL || data == NULL)
         return DFS_ENOMEM;
-    int rc = backup_reader_read_range(w->run->reader, &range);
+    int rc = worker_read_range(w, &range);
     if (rc != 0)
-        return worker_unreadable(w, &range.fid, rc);
+        return rc;
     fs_blocks_read(range.buffer, e->needle_offset - start, data, e->length);
     *out = bytes_of(data, e->length);
     return 0;
@@ -458,27 +465,31 @@ static int fill_inode(struct inode_pair *p, uint64_t content)
     return copy_attributes(p);
 }
 
-/* Until it is complete, the inode belongs to root and has no permissions. */
+/* Until it is complete, the inode belongs to root and has no permissions.  Nobody uses an unfinished clone, so that needs no
+ * temporary name: the next run sees by its attributes that the inode is incomplete, and replaces it. */
 int inode_copy(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct place to, uint64_t *id)
 {
     struct inode_pair p = {.worker = w, .tree = t, .saved = saved->inode};
     char name[TEMPORARY_BYTES + 1];
     Fs__Create *create = FS_MESSAGE(Create, create, .directory = to.directory, .name = temporary_name(to.name, name),
                                     .mode = p.saved->mode & S_IFMT, .device = p.saved->device, .target = p.saved->target);
+    bool is_in_place = w->run->is_clone && to.is_free;
     Fs__Inode *created;
 
     if (w->run->options->dry_run)
         return 0;
+    if (is_in_place)
+        create->name = fs_binary(to.name);
     int rc = tree_call_for_inode(w, t, FS_CALL(CREATE, create, create), 0, &created);
     if (rc != 0)
         return rc;
     p.id = created->id;
     rc = fill_inode(&p, saved->content);
-    if (rc == 0)
+    if (rc == 0 && !is_in_place)
         rc = rename_into_place(w, t, create->name, to, w->run->options->overwrite && !S_ISDIR(create->mode));
     if (rc == 0)
         *id = p.id;
-    else
+    else if (!is_in_place)
         try_to_unlink(w, t, to.directory, create->name, create->mode);
     return rc;
 }

@@ -1,5 +1,5 @@
 /* Copies single inodes from a file system in the backup to one in the cluster, with the calls that a mount uses.  An inode gets its
- * name by a rename, once it is complete.  The functions block, and fail as run.h describes; any thread. */
+ * name by a rename, once it is complete, except in a clone.  The functions block, and fail as run.h describes; any thread. */
 #ifndef DFS_CLI_RESTORE_INODE_COPY_H
 #define DFS_CLI_RESTORE_INODE_COPY_H
 
@@ -15,6 +15,7 @@ struct tree_copy {
 struct place {
     uint64_t directory;
     struct bytes name;
+    bool is_free; /* as far as the run knows */
 };
 
 /* Calls the target, which ignores its quotas; see quota_plan.h.  `expected` is an errno that is returned without a cause, or 0. The

@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
+#include "cli/fs/fs_pins.h"
 #include "cli/journal/needles.h"
-#include "gateway/nbd/disk_names.h"
 #include "needle/err.h"
 #include "net/text/reporter.h"
 
@@ -55,7 +55,7 @@ static int print_keys(struct worker *w, const struct tree_copy *t, uint64_t subv
     return rc;
 }
 
-static int print_snapshots(struct worker *w, const struct tree_copy *t)
+static int print_snapshots(struct worker *w, const struct tree_copy *t, uint64_t subvolume)
 {
     const Fs__Entry *entry = t->source.system->entry;
     struct partition_name name = partition_name(FS_SERVICE, entry->partition);
@@ -70,8 +70,11 @@ static int print_snapshots(struct worker *w, const struct tree_copy *t)
     for (uint32_t i = 0; rc == 0 && i < saved->pins.count; i++) {
         const struct journal_pin *pin = &saved->pins.v[i];
         const struct journal_pin *namesake = journal_pins_find(&present.root.pins, pin->name);
+        struct fs_pin parsed;
 
-        if (pin_is_snapshot(pin->name) && (namesake == NULL || namesake->tag != pin->tag))
+        if (!fs_pin_parse(pin->name, &parsed) || (subvolume != 0 && parsed.subvolume != subvolume))
+            continue;
+        if (namesake == NULL || namesake->tag != pin->tag)
             printf("%s the snapshot '%s@%s', which only the restore of a whole cluster brings back\n", verb_of(w), entry->name,
                    pin->name);
     }
@@ -81,12 +84,10 @@ static int print_snapshots(struct worker *w, const struct tree_copy *t)
 
 int omissions_print(struct worker *w, const struct tree_copy *t, const Fs__Inode *top)
 {
-    if (top->subvolume == top->id)
-        return print_keys(w, t, top->id);
-    if (top->id != FS_ROOT_ID)
+    if (top->id != FS_ROOT_ID && top->id != top->subvolume)
         return 0;
-    int rc = print_keys(w, t, 0);
+    int rc = print_keys(w, t, top->subvolume);
     if (rc != 0)
         return rc;
-    return print_snapshots(w, t);
+    return print_snapshots(w, t, top->subvolume);
 }

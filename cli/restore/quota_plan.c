@@ -82,6 +82,7 @@ static int check_quota(struct worker *w, const char *name, const char *option, u
         return 0;
     worker_set_cause(w, "%s: remove files, or raise the quota at least with `dfs fs set %s -%s %" PRIu64 "`", strerror(EDQUOT),
                      name, option, needed);
+    w->lacks_space = true;
     return EDQUOT;
 }
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/restore/cluster_range.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -26,7 +27,8 @@ int worker_open(struct worker *w, struct restore_run *run, const char *service)
 {
     *w = (struct worker){.run = run};
     worker_set_name(w, "%s", run->address);
-    if (partition_client_open(&w->cluster.client, service, RESTORE_TOOL, run->options->server, run->options->timeout_ms) != 0)
+    if (partition_client_open(&w->cluster.client, service, run->is_clone ? "fs clone" : RESTORE_TOOL, run->options->server,
+                              run->options->timeout_ms) != 0)
         return worker_call_failed(w);
     return 0;
 }
@@ -73,10 +75,26 @@ int worker_put(struct worker *w, const struct chunk_put *put, struct granted_id 
     b.put.done = on_put;
     chunk_put_start(w->grants, &b.put);
     int rc = sync_await(w->cluster.client.admin.sync, &b.wait, 0);
+    w->lacks_space = rc == DFS_ENOSPC;
     if (rc != 0)
         return worker_fail(w, "the cluster does not store its content (%s): %s", dfs_err_text(rc), w->grants->writer->trouble);
     *out = b.id;
     return 0;
+}
+
+int worker_read_range(struct worker *w, const struct backup_range *range)
+{
+    struct journal_admin *cluster = &w->cluster.client.admin;
+    int rc;
+
+    if (!w->run->is_clone) {
+        rc = backup_reader_read_range(w->run->reader, range);
+        return rc == 0 ? 0 : worker_unreadable(w, &range->fid, rc);
+    }
+    rc = cluster_range_read(cluster, range);
+    if (rc != 0)
+        worker_set_cause(w, "its source is %s: %s", rc == DFS_ECORRUPT ? "corrupt" : "unavailable", cluster->error);
+    return rc;
 }
 
 static bool is_unavailable(struct restore_run *run, uint32_t volume_id)
@@ -147,6 +165,15 @@ void worker_blame_needle(struct worker *w, const struct fid *fid, int rc)
         worker_set_cause(w, "cannot read %s in the backup: %s", text, dfs_err_text(rc));
 }
 
+static void stop_clone_locked(const struct worker *w, int rc)
+{
+    struct restore_run *run = w->run;
+
+    snprintf(run->error_line, sizeof run->error_line, "%.*s: %.400s", SHOWN_MAX, w->name, w->cause);
+    run->error = w->lacks_space ? ENOSPC : rc;
+    run->is_stopped = true;
+}
+
 void worker_report(struct worker *w, int rc)
 {
     struct restore_run *run = w->run;
@@ -154,8 +181,10 @@ void worker_report(struct worker *w, int rc)
     if (rc == 0)
         return;
     if (w->cause[0] == '\0')
-        worker_set_cause(w, "cannot read its metadata in the backup: %s", dfs_err_text(rc));
+        worker_set_cause(w, "cannot read its metadata in the %s: %s", run->is_clone ? "source" : "backup", dfs_err_text(rc));
     pthread_mutex_lock(&run->lock);
+    if (!run->is_stopped && run->is_clone)
+        stop_clone_locked(w, rc);
     if (!run->is_stopped)
         tool_complain(RESTORE_TOOL, "%.*s: %s", SHOWN_MAX, w->name, w->cause);
     run->failed++;

@@ -11,17 +11,24 @@
 #define RESTORE_TOOL     "restore"
 #define RESTORE_NAME_MAX 4200u /* of an address in a message */
 
-/* The restore or the listing of one address. */
+struct worker;
+
+/* The restore or the listing of one address, or the copy of a clone. */
 struct restore_run {
     const struct tool_options *options;
     struct backup_reader *reader;
     const struct saved_journals *journals;
     const char *address;
+    /* A clone reads from the cluster, has its target to itself, and stops at its first error, which is not printed. */
+    bool is_clone;
+    int (*before_call)(struct worker *w); /* may be NULL; an error prevents a call to the file system */
 
     pthread_mutex_t lock; /* for the rest, and for the output */
     uint64_t restored, bytes, present, kept, failed;
     uint64_t shown_ms;
     bool is_stopped; /* by an error that all further items would have too */
+    int error;       /* that has stopped a clone; ENOSPC if the cluster or a quota is full */
+    char error_line[JOURNAL_ADMIN_ERROR_MAX];
 
     uint32_t *unavailable_volumes; /* of the cluster; owned */
     size_t unavailable_count, unavailable_cap;
@@ -36,6 +43,8 @@ struct worker {
     void *grants_owner;
     char name[RESTORE_NAME_MAX];         /* the address of the present item */
     char cause[JOURNAL_ADMIN_ERROR_MAX]; /* "" unless worker_fail() has set it */
+    bool lacks_space;                    /* the cause is a full cluster or quota */
+    uint64_t confirmed_until_ms;         /* for before_call() */
 };
 
 /* Sends nothing yet.  `service` is "s3" or "fs".  *w must not move.  Call worker_close() in any case. */
@@ -62,6 +71,8 @@ void worker_count_kept(struct worker *w);
 
 /* Writes a needle under an id of w->grants.  The caller has set what `put` says about the needle, and releases *out. */
 int worker_put(struct worker *w, const struct chunk_put *put, struct granted_id *out);
+/* Reads content from the backup, or for a clone from the cluster. */
+int worker_read_range(struct worker *w, const struct backup_range *range);
 /* Whether the cluster can serve the needle.  A volume that was once unavailable is not asked again during the run. */
 bool worker_can_read(struct worker *w, const struct fid *fid);
 

@@ -1,10 +1,11 @@
-/* Merges the tables of a saved checkpoint as a map does, but reads their pages from the backup, at once and without a loop. */
+/* Merges the tables of a saved checkpoint as a map does, but blocks while it reads their pages. */
 #include "cli/restore/saved_map.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 
 #include "cli/journal/needles.h"
+#include "cli/restore/cluster_range.h"
 #include "gateway/service/row_key.h"
 #include "needle/check.h"
 #include "needle/crc.h"
@@ -15,7 +16,8 @@
 
 struct saved_map {
     struct backup_reader *reader;
-    pthread_mutex_t lock; /* for the rest */
+    pthread_mutex_t lock;          /* for the rest */
+    struct journal_admin *cluster; /* instead of the reader */
     struct lsm_manifest tree;
     struct lsm_fetcher fetcher;
 };
@@ -25,19 +27,21 @@ static int absence_as_corruption(int rc)
     return rc == DFS_ENOTFOUND || rc == DFS_ENOVOLUME ? DFS_ECORRUPT : rc;
 }
 
-static int read_manifest(struct saved_map *m, const struct fid *fid)
+static int open_manifest(struct bytes manifest, struct saved_map **out)
 {
-    struct backup_record record;
-    struct journal_header header;
-    struct bytes payload;
-    int rc = backup_reader_read(m->reader, fid, BACKUP_WRITTEN_ONCE, &record);
+    struct saved_map *m = calloc(1, sizeof *m);
 
-    if (rc != 0)
-        return absence_as_corruption(rc);
-    rc = journal_header_decode(record.data, &header, &payload);
+    if (m == NULL)
+        return DFS_ENOMEM;
+    pthread_mutex_init(&m->lock, NULL);
+    TAILQ_INIT(&m->fetcher.queue);
+    int rc = map_cache_new(CACHE_BYTES, &m->fetcher.cache);
     if (rc == 0)
-        rc = lsm_manifest_decode(payload, &m->tree);
-    free(record.memory);
+        rc = lsm_manifest_decode(manifest, &m->tree);
+    if (rc == 0)
+        *out = m;
+    else
+        saved_map_close(m);
     return rc;
 }
 
@@ -53,20 +57,28 @@ int saved_map_open(struct backup_reader *reader, const struct saved_journals *jo
 
 int saved_map_open_root(struct backup_reader *reader, const struct journal_root *root, struct saved_map **out)
 {
-    struct saved_map *m = calloc(1, sizeof *m);
+    struct backup_record record;
+    struct journal_header header;
+    struct bytes payload;
+    int rc = backup_reader_read(reader, &root->manifest.fid, BACKUP_WRITTEN_ONCE, &record);
 
-    if (m == NULL)
-        return DFS_ENOMEM;
-    m->reader = reader;
-    pthread_mutex_init(&m->lock, NULL);
-    TAILQ_INIT(&m->fetcher.queue);
-    int rc = map_cache_new(CACHE_BYTES, &m->fetcher.cache);
+    if (rc != 0)
+        return absence_as_corruption(rc);
+    rc = journal_header_decode(record.data, &header, &payload);
     if (rc == 0)
-        rc = read_manifest(m, &root->manifest.fid);
+        rc = open_manifest(payload, out);
     if (rc == 0)
-        *out = m;
-    else
-        saved_map_close(m);
+        (*out)->reader = reader;
+    free(record.memory);
+    return rc;
+}
+
+int saved_map_open_pinned(struct journal_admin *cluster, struct bytes manifest, struct saved_map **out)
+{
+    int rc = open_manifest(manifest, out);
+
+    if (rc == 0)
+        (*out)->cluster = cluster;
     return rc;
 }
 
@@ -92,8 +104,9 @@ static bool page_is_intact(const struct backup_range *range)
     return crc32c(0, range->buffer, range->length) == part->crc;
 }
 
-static int read_page(void *reader, struct lsm_page *page)
+static int read_page(void *arg, struct lsm_page *page)
 {
+    struct saved_map *m = arg;
     const struct backup_range range = {.fid = page->table->needle.fid,
                                        .offset = JOURNAL_HEADER_BYTES + page->part.offset,
                                        .length = page->part.bytes,
@@ -101,7 +114,9 @@ static int read_page(void *reader, struct lsm_page *page)
                                        .is_intact = page_is_intact,
                                        .arg = &page->part};
 
-    return absence_as_corruption(backup_reader_read_range(reader, &range));
+    if (m->cluster != NULL)
+        return cluster_range_read(m->cluster, &range);
+    return absence_as_corruption(backup_reader_read_range(m->reader, &range));
 }
 
 /* ---- rows ---- */
@@ -160,7 +175,7 @@ int saved_map_next(struct saved_map *m, struct saved_scan *s, struct arena *a, s
         struct lsm_bound before = s->from;
 
         rc = merge_next(m, &holds, s, a, out);
-        lsm_fetcher_drain(&m->fetcher, read_page, m->reader);
+        lsm_fetcher_drain(&m->fetcher, read_page, m);
         if (holds.bytes > HELD_BYTES_MAX && !bytes_eq(lsm_bound_get(&before), lsm_bound_get(&s->from))) {
             lsm_holds_clear(&holds);
             lsm_holds_begin(&holds, &m->fetcher, UINT64_MAX);

@@ -1,9 +1,10 @@
-/* The rows of a partition, as a backup has saved them.  Only the blocks that a lookup needs are read.  All calls block; between the
- * opening and the close, any thread.  Each may fail with DFS_ECORRUPT, DFS_ENOMEM or an error of the disk; a needle that the backup
- * lacks is DFS_ECORRUPT, and never an absent row. */
+/* The rows of a partition, as a backup or a pin has them.  Only the blocks that a lookup needs are read.  All calls block; between
+ * the opening and the close, any thread.  Each may fail with DFS_ECORRUPT, DFS_ENOMEM or an error of the disk; a needle that the
+ * backup lacks is DFS_ECORRUPT, and never an absent row. */
 #ifndef DFS_CLI_RESTORE_SAVED_MAP_H
 #define DFS_CLI_RESTORE_SAVED_MAP_H
 
+#include "cli/journal/journal_admin.h"
 #include "cli/journal/saved.h"
 #include "gateway/map/merge.h"
 #include "gateway/service/arena.h"
@@ -16,6 +17,9 @@ int saved_map_open(struct backup_reader *reader, const struct saved_journals *jo
                    struct saved_map **out);
 /* The same for the checkpoint of a saved root. */
 int saved_map_open_root(struct backup_reader *reader, const struct journal_root *root, struct saved_map **out);
+/* The same for the manifest of a pin in a running cluster.  The client is borrowed, and nothing else may use it during a call of
+ * the map, which may also fail as cluster_range_read() does. */
+int saved_map_open_pinned(struct journal_admin *cluster, struct bytes manifest, struct saved_map **out);
 /* NULL is allowed. */
 void saved_map_close(struct saved_map *m);
 

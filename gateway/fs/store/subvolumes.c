@@ -39,6 +39,7 @@ static int create(struct fs_txn *t, const Fs__CreateSubvolume *wanted, struct fs
     s->row->name = wanted->name;
     s->row->quota_bytes = wanted->quota_bytes;
     s->row->quota_files = wanted->quota_files;
+    s->row->origin = wanted->origin != 0 ? wanted->origin : FS__ORIGIN__ORIGIN_EMPTY;
     rc = fs_name_add(t, top, bytes_str(wanted->name), root);
     if (rc == 0 && !t->system->has_subvolumes) {
         t->system->has_subvolumes = true;

@@ -1,0 +1,30 @@
+/* A writable clone: a new subvolume with a copy of another one of the same file system.  Either step may be killed and repeated.
+ * Both block, return as the functions of fs_admin.h do, and run on the thread of `a`. */
+#ifndef DFS_CLI_RESTORE_CLONE_H
+#define DFS_CLI_RESTORE_CLONE_H
+
+#include "cli/fs/pin_source.h"
+
+struct clone_request {
+    struct pin_source source;
+    const char *target;
+    bool sets_quota, sets_files;       /* otherwise it gets the source's quota */
+    uint64_t quota_bytes, quota_files; /* 0: none */
+};
+
+/* Pins the source and creates the target, or finds them.  *out is in the arena.  EALREADY, with *out: the clone is complete, or
+ * release 0.4.0 has created the target.  EEXIST: the target is something else.  The errors of pin_source.h. */
+int clone_prepare(struct fs_admin *a, const Fs__Entry *entry, struct clone_request *request, Fs__Subvolume **out);
+
+struct clone_copy {
+    const struct tool_options *options; /* for the clients of its threads */
+    const char *target;
+    _Atomic bool is_cancelled; /* any thread may set it */
+    uint64_t files, bytes;     /* that this run has copied */
+};
+
+/* Completes a prepared clone, and makes an earlier run for it stop.  It is no error if the subvolume is complete.  ENOSPC: the
+ * cluster or a quota is full.  EBADMSG: the source is corrupt or incomplete.  ENOENT: the target or its pin was removed. */
+int clone_copy_run(struct fs_admin *a, const Fs__Entry *entry, struct clone_copy *copy);
+
+#endif

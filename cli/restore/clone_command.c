@@ -1,0 +1,103 @@
+/* Checks the command line of a clone, runs its two steps, and reports the outcome. */
+#include "cli/restore/clone_command.h"
+
+#include <stdio.h>
+
+#include "cli/admin/tool_run.h"
+#include "cli/fs/fs_address.h"
+#include "cli/fs/unfinished_clone.h"
+#include "cli/restore/clone.h"
+#include "net/sys/log.h"
+#include "net/text/reporter.h"
+
+#define TOOL "fs clone"
+
+static int copy_files(struct fs_admin *a, const struct tool_options *o, const Fs__Entry *entry, const char *target)
+{
+    struct clone_copy copy = {.options = o, .target = target};
+    int rc = clone_copy_run(a, entry, &copy);
+
+    if (rc == 0)
+        printf("copied %s (%s); the clone '%s/%s' is complete\n", phrase_files(copy.files).text, phrase_bytes(copy.bytes).text,
+               entry->name, target);
+    if (rc == 0 || rc == ENOENT)
+        return rc;
+    return fs_admin_fail(a, rc, "%s; the same command resumes the clone, and `dfs fs rm %s/%s` removes it", a->client.admin.error,
+                         entry->name, target);
+}
+
+static int report_existing(struct fs_admin *a, const struct clone_request *r, const Fs__Subvolume *target)
+{
+    if (target->origin == FS__ORIGIN__ORIGIN_UNKNOWN)
+        return fs_admin_fail(a, EEXIST, "the subvolume '%s/%s' already exists", r->source.file_system, r->target);
+    printf("copied nothing: '%s/%s' was already cloned from '%s' at %s\n", r->source.file_system, r->target, r->source.text,
+           phrase_time(target->created_ms / 1000).text);
+    return 0;
+}
+
+static int create(struct fs_admin *a, const struct tool_options *o, const Fs__Entry *entry, struct clone_request *r)
+{
+    Fs__Subvolume *target;
+    int rc = clone_prepare(a, entry, r, &target);
+
+    if (rc == EALREADY)
+        return report_existing(a, r, target);
+    if (rc != 0)
+        return rc;
+    return copy_files(a, o, entry, r->target);
+}
+
+static int resume(struct fs_admin *a, const struct tool_options *o, const Fs__Entry *entry, const char *target)
+{
+    struct fs_pin unused;
+    int rc = clone_pin_find(a, entry, target, 0, &unused);
+
+    if (rc != 0)
+        return rc;
+    return copy_files(a, o, entry, target);
+}
+
+/* Returns NULL, or why the words are invalid. */
+static const char *parse(int argc, char **argv, struct clone_request *r, struct fs_address *target)
+{
+    if (argc < 1 || argc > 2 || strchr(argv[argc - 1], '@') != NULL || strchr(argv[argc - 1], '/') == NULL)
+        return "expected a source and a new subvolume, such as team@monday/web team/web2";
+    const char *why = fs_address_parse_subvolume(argv[argc - 1], target);
+
+    if (why != NULL)
+        return why;
+    if (argc == 1)
+        return r->sets_quota || r->sets_files ? "`dfs fs set` changes the quotas of a clone that exists" : NULL;
+    if (!pin_source_parse(argv[0], &r->source))
+        return "the source is a subvolume: NAME/DIR, NAME@SNAP/DIR or NAME@SNAP+ID";
+    if (strcmp(r->source.file_system, target->name) != 0)
+        return "a clone must be in the file system of its source";
+    return NULL;
+}
+
+int tool_fs_clone(const struct tool_options *o, int argc, char **argv)
+{
+    struct fs_address target;
+    struct clone_request request = {.target = target.path,
+                                    .sets_quota = o->sets_quota,
+                                    .sets_files = o->sets_files,
+                                    .quota_bytes = o->quota_bytes,
+                                    .quota_files = o->quota_files};
+    struct fs_admin admin;
+    Fs__Entry *entry;
+    const char *why = parse(argc, argv, &request, &target);
+
+    if (why != NULL)
+        return tool_usage(TOOL, why);
+    log_threshold = LOG_ERROR; /* a write that is repeated is no concern of the operator */
+    if (fs_admin_open(&admin, TOOL, o) != 0)
+        return 1;
+    int rc = fs_admin_get_entry(&admin, target.name, &entry);
+
+    if (rc == 0)
+        rc = argc == 2 ? create(&admin, o, entry, &request) : resume(&admin, o, entry, target.path);
+    int status = rc == 0 ? 0 : tool_complain(TOOL, "%s", admin.client.admin.error);
+
+    fs_admin_close(&admin);
+    return status;
+}
