@@ -111,3 +111,16 @@ enum grpc_status csi_access_parse(struct csi_call *call, const Csi__VolumeCapabi
         return add_option(call, BYTES_LIT("ro"), out);
     return GRPC_OK;
 }
+
+enum grpc_status csi_access_check_all(struct csi_call *call, Csi__VolumeCapability *const *list, size_t count, bool *is_read_only)
+{
+    enum grpc_status status = GRPC_OK;
+    struct csi_access access;
+
+    *is_read_only = true;
+    for (size_t i = 0; i < count && status == GRPC_OK; i++) {
+        status = csi_access_parse(call, list[i], false, &access);
+        *is_read_only &= access.is_read_only;
+    }
+    return status;
+}

@@ -22,5 +22,7 @@ struct csi_access {
 /* Fails with GRPC_INVALID_ARGUMENT if the capability is NULL, or if no mount can provide it. */
 enum grpc_status csi_access_parse(struct csi_call *call, const Csi__VolumeCapability *capability, bool is_read_only,
                                   struct csi_access *out);
+/* The same check for each of a list.  *is_read_only says that none of them allows writes. */
+enum grpc_status csi_access_check_all(struct csi_call *call, Csi__VolumeCapability *const *list, size_t count, bool *is_read_only);
 
 #endif

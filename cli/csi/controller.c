@@ -1,168 +1,227 @@
-/* Creates, expands and removes subvolumes.  Each call has a client of the cluster to itself, as a command has. */
+/* Creates, expands and removes volumes. */
 #include "cli/csi/controller.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "cli/csi/access.h"
+#include "cli/csi/clone_queue.h"
 #include "cli/csi/identity.h"
-#include "cli/csi/volume_spec.h"
-#include "cli/fs/fs_admin.h"
+#include "cli/fs/unfinished_clone.h"
+#include "cli/restore/clone.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
 
-struct operation {
-    struct csi_call *call;
-    struct volume_spec spec;
-    struct fs_admin admin;
-    Fs__Entry *entry;
-    const Fs__Subvolume *subvolume; /* from the latest result */
-};
-
-/* ---- calls to the cluster ---- */
-
-/* The provisioner forgets a volume after most errors.  So whenever the outcome is unknown, the status is GRPC_UNAVAILABLE, after
- * which it repeats the call even if the claim is gone. */
-static enum grpc_status status_of(struct operation *op, int rc)
-{
-    const char *id = op->spec.id, *why = op->admin.client.admin.error;
-
-    switch (rc) {
-    case 0:
-        return GRPC_OK;
-    case ENOENT:
-    case FS_REMOVED:
-        return csi_fail(op->call, GRPC_NOT_FOUND, "'%s': %s", id, why);
-    case EEXIST:
-        return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists, and is not a subvolume", id);
-    case EDQUOT:
-    case ENOSPC:
-        return csi_fail(op->call, GRPC_RESOURCE_EXHAUSTED, "'%s': %s", id, why);
-    case FS_OLD_FORMAT:
-        return csi_fail(op->call, GRPC_FAILED_PRECONDITION, "'%s': %s", id, why);
-    default:
-        return csi_fail(op->call, GRPC_UNAVAILABLE, "'%s': %s", id, why);
-    }
-}
-
-/* For the calls that return one subvolume. */
-static enum grpc_status call_holder(struct operation *op, Fs__Call *call)
-{
-    Fs__Result *result;
-    int rc = fs_admin_call(&op->admin, op->entry, call, &result);
-
-    if (rc != 0)
-        return status_of(op, rc);
-    if (result->n_subvolumes != 1)
-        return csi_fail(op->call, GRPC_UNAVAILABLE, "cannot decode the gateway's response");
-    op->subvolume = result->subvolumes[0];
-    return GRPC_OK;
-}
-
-static enum grpc_status find_subvolume(struct operation *op)
+/* Sets op->subvolume, or for a read-only claim the results of its pin. */
+static enum grpc_status find_volume(struct csi_op *op)
 {
     Fs__GetSubvolume *get = FS_MESSAGE(GetSubvolume, get_subvolume, .name = op->spec.subvolume);
 
-    return call_holder(op, FS_CALL(GET_SUBVOLUME, get_subvolume, get));
+    if (op->spec.is_pin)
+        return csi_op_status(op, fs_pin_get(&op->admin, op->entry, &op->spec.pin));
+    return csi_op_call(op, FS_CALL(GET_SUBVOLUME, get_subvolume, get));
 }
 
-/* Locks the volume, finds its file system, and runs the step. */
-static enum grpc_status run_step(struct operation *op, enum grpc_status (*step)(struct operation *op))
+/* A volume without a quota is as large as anybody requires. */
+static uint64_t capacity_of(const struct csi_op *op)
 {
-    enum grpc_status status = csi_lock(op->call, "using", op->spec.id);
-
-    if (status != GRPC_OK)
-        return status;
-    if (fs_admin_open(&op->admin, "csi controller", op->call->options) != 0)
-        return csi_fail(op->call, GRPC_UNAVAILABLE, "%s", op->admin.client.admin.error);
-    int rc = fs_admin_get_entry(&op->admin, op->spec.file_system, &op->entry);
-    status = status_of(op, rc);
-    if (status == GRPC_OK)
-        status = step(op);
-    fs_admin_close(&op->admin);
-    return status;
-}
-
-/* ---- the methods ---- */
-
-/* A subvolume without a quota is as large as anybody requires. */
-static uint64_t capacity_of(const struct operation *op)
-{
-    uint64_t quota = op->subvolume->quota_bytes;
+    uint64_t quota = op->spec.is_pin ? 0 : op->subvolume->quota_bytes;
 
     return quota != 0 ? min_u64(quota, INT64_MAX) : op->spec.required_bytes;
 }
 
-static enum grpc_status check_capabilities(struct csi_call *call, Csi__VolumeCapability *const *list, size_t count)
-{
-    enum grpc_status status = GRPC_OK;
-    struct csi_access unused;
+/* ---- removing ---- */
 
-    for (size_t i = 0; i < count && status == GRPC_OK; i++)
-        status = csi_access_parse(call, list[i], false, &unused);
-    return status;
+/* It is forced, because Kubernetes deletes no volume that a pod uses, and a mount on a failed node is still registered. */
+static enum grpc_status remove_subvolume(struct csi_op *op, bool purges)
+{
+    Fs__RemoveSubvolume *removal =
+        FS_MESSAGE(RemoveSubvolume, remove_subvolume, .id = op->subvolume->id, .is_forced = true, .purges = purges);
+
+    return csi_op_call(op, FS_CALL(REMOVE_SUBVOLUME, remove_subvolume, removal));
 }
 
-static enum grpc_status create_subvolume(struct operation *op)
+static enum grpc_status drop_clone_pins(struct csi_op *op)
+{
+    return csi_op_status(op, clone_pins_drop(&op->admin, op->entry, op->spec.subvolume));
+}
+
+static enum grpc_status remove_volume(struct csi_op *op)
+{
+    enum grpc_status status = csi_op_status(op, clone_queue_cancel(op));
+
+    if (status == GRPC_OK)
+        status = find_volume(op);
+    if (status == GRPC_OK)
+        status = remove_subvolume(op, false);
+    if (status == GRPC_OK)
+        log_info("removed '%s'; `dfs undo fs://%s` restores it", op->spec.id, op->spec.id);
+    if (status != GRPC_OK && status != GRPC_NOT_FOUND)
+        return status;
+    return drop_clone_pins(op);
+}
+
+static enum grpc_status delete_volume(struct csi_call *call)
+{
+    const Csi__Reference *request = call->request;
+    struct csi_op op = {.call = call};
+    enum grpc_status status = volume_spec_from_id(call, request->id, &op.spec);
+
+    if (status == GRPC_OK) {
+        csi_cancel(call, CSI_OP_LOCK, op.spec.id, false); /* a call may be waiting for its copy */
+        status = csi_op_run(&op, op.spec.is_pin ? csi_op_drop_pin : remove_volume);
+    }
+    return status == GRPC_NOT_FOUND ? GRPC_OK : status;
+}
+
+/* ---- creating ---- */
+
+static enum grpc_status reply_with_volume(struct csi_op *op, char *id)
+{
+    const Csi__CreateRequest *request = op->call->request;
+    Csi__Volume *volume = CSI_MESSAGE(Volume, volume, .capacity_bytes = (int64_t)capacity_of(op), .volume_id = id,
+                                      .content_source = request->volume_content_source);
+
+    log_info("provisioned '%s'", id);
+    return csi_reply(op->call, CSI_MESSAGE(CreateResponse, create_response, .volume = volume));
+}
+
+static enum grpc_status check_quotas(struct csi_op *op)
+{
+    const struct volume_spec *spec = &op->spec;
+    uint64_t quota = op->subvolume->quota_bytes != 0 ? op->subvolume->quota_bytes : UINT64_MAX;
+
+    if (quota < spec->required_bytes || quota > spec->limit_bytes || op->subvolume->quota_files != spec->quota_files)
+        return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists with another quota", spec->id);
+    return GRPC_OK;
+}
+
+static enum grpc_status create_empty(struct csi_op *op)
 {
     struct volume_spec *spec = &op->spec;
     Fs__CreateSubvolume *create = FS_MESSAGE(CreateSubvolume, create_subvolume, .name = spec->subvolume, .mode = spec->mode,
                                              .quota_bytes = spec->quota_bytes, .quota_files = spec->quota_files);
-    enum grpc_status status = call_holder(op, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create));
+    enum grpc_status status = csi_op_call(op, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create));
+
+    if (status == GRPC_OK)
+        status = check_quotas(op);
+    if (status != GRPC_OK)
+        return status;
+    if (op->subvolume->origin > FS__ORIGIN__ORIGIN_EMPTY)
+        return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists, and is a clone", spec->id);
+    return reply_with_volume(op, spec->id);
+}
+
+/* Kubernetes never deletes a volume whose creation has failed, so a clone that cannot be completed is removed here. */
+static enum grpc_status discard_clone(struct csi_op *op)
+{
+    char why[JOURNAL_ADMIN_ERROR_MAX];
+
+    memcpy(why, op->admin.client.admin.error, sizeof why);
+    if (remove_subvolume(op, true) != GRPC_OK || drop_clone_pins(op) != GRPC_OK)
+        return GRPC_UNAVAILABLE;
+    return csi_fail(op->call, GRPC_DATA_LOSS, "%s", why);
+}
+
+static enum grpc_status create_clone(struct csi_op *op)
+{
+    struct volume_spec *spec = &op->spec;
+    struct clone_request request = {.source = spec->source,
+                                    .target = spec->subvolume,
+                                    .sets_quota = true,
+                                    .sets_files = true,
+                                    .quota_bytes = spec->quota_bytes,
+                                    .quota_files = spec->quota_files};
+    int rc = clone_prepare(&op->admin, op->entry, &request, &op->subvolume);
+
+    if (rc != 0 && rc != EALREADY)
+        return csi_op_status(op, rc);
+    enum grpc_status status = check_quotas(op);
 
     if (status != GRPC_OK)
         return status;
-    uint64_t quota = op->subvolume->quota_bytes != 0 ? op->subvolume->quota_bytes : UINT64_MAX;
-    if (quota < spec->required_bytes || quota > spec->limit_bytes || op->subvolume->quota_files != spec->quota_files)
-        return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists with another quota", spec->id);
-    log_info("provisioned '%s'", spec->id);
-    Csi__Volume *volume = CSI_MESSAGE(Volume, volume, .capacity_bytes = (int64_t)capacity_of(op), .volume_id = spec->id);
-    return csi_reply(op->call, CSI_MESSAGE(CreateResponse, create_response, .volume = volume));
+    rc = rc == EALREADY ? clone_queue_cancel(op) : clone_queue_await(op);
+    if (rc == EBADMSG)
+        return discard_clone(op);
+    if (rc != 0)
+        return csi_op_status(op, rc);
+    return reply_with_volume(op, spec->id);
+}
+
+/* Completes spec.pin if an earlier call has created the claim, and otherwise leaves it without a subvolume. */
+static int find_claim(struct csi_op *op)
+{
+    struct fs_pin_list pins;
+    int rc = fs_pins_list(&op->admin, op->entry, &pins);
+
+    for (uint32_t i = 0; rc == 0 && i < pins.count; i++)
+        if (pins.v[i].kind == FS_PIN_CLAIM && strcmp(pins.v[i].name, op->spec.pin.name) == 0)
+            op->spec.pin = pins.v[i];
+    free(pins.v);
+    return rc;
+}
+
+static int pin_new_claim(struct csi_op *op)
+{
+    struct volume_spec *spec = &op->spec;
+    int rc = pin_source_find(&op->admin, op->entry, &spec->source);
+
+    if (rc == 0)
+        rc = pin_source_check_size(&op->admin, spec->source.subvolume, spec->quota_bytes, spec->quota_files);
+    if (rc == 0)
+        rc = pin_source_pin(&op->admin, op->entry, &spec->source, &spec->pin);
+    return rc;
+}
+
+/* A claim outlives its source, so it is no error if that is gone. */
+static int compare_claim(struct csi_op *op)
+{
+    struct pin_source *source = &op->spec.source;
+    const struct fs_pin *claim = &op->spec.pin;
+    int rc = pin_source_find(&op->admin, op->entry, source);
+
+    if (rc != 0)
+        return rc == ENOENT ? 0 : rc;
+    if (source->subvolume->id != claim->subvolume || (source->has_pin && source->pin.checkpoint != claim->checkpoint))
+        return fs_admin_fail(&op->admin, EEXIST, "it exists with another source");
+    return 0;
+}
+
+static enum grpc_status create_claim(struct csi_op *op)
+{
+    int rc = find_claim(op);
+
+    if (rc == 0)
+        rc = op->spec.pin.subvolume == 0 ? pin_new_claim(op) : compare_claim(op);
+    if (rc != 0)
+        return csi_op_status(op, rc);
+    struct volume_id id = volume_id_of_pin(op->spec.file_system, &op->spec.pin);
+
+    return reply_with_volume(op, id.text);
 }
 
 static enum grpc_status create_volume(struct csi_call *call)
 {
     const Csi__CreateRequest *request = call->request;
-    struct operation op = {.call = call};
+    struct csi_op op = {.call = call};
 
     if (request->n_volume_capabilities == 0)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume capabilities are missing");
     enum grpc_status status = volume_spec_from_request(call, request, &op.spec);
-    if (status == GRPC_OK)
-        status = check_capabilities(call, request->volume_capabilities, request->n_volume_capabilities);
-    if (status == GRPC_OK)
-        status = run_step(&op, create_subvolume);
+    if (status != GRPC_OK)
+        return status;
+    if (op.spec.has_source)
+        return csi_op_run(&op, op.spec.is_pin ? create_claim : create_clone);
+    status = csi_op_run(&op, create_empty);
     /* For this method, the first status would be about a data source, and not about the file system. */
     return status == GRPC_NOT_FOUND ? GRPC_FAILED_PRECONDITION : status;
 }
 
-/* It is forced, because Kubernetes deletes no volume that a pod uses, and a mount on a failed node is still registered. */
-static enum grpc_status remove_subvolume(struct operation *op)
+/* ---- the other methods ---- */
+
+static enum grpc_status raise_quota(struct csi_op *op)
 {
-    enum grpc_status status = find_subvolume(op);
-
-    if (status != GRPC_OK)
-        return status;
-    Fs__RemoveSubvolume *removal = FS_MESSAGE(RemoveSubvolume, remove_subvolume, .id = op->subvolume->id, .is_forced = true);
-    status = call_holder(op, FS_CALL(REMOVE_SUBVOLUME, remove_subvolume, removal));
-    if (status == GRPC_OK)
-        log_info("removed '%s'; `dfs undo fs://%s` restores it", op->spec.id, op->spec.id);
-    return status;
-}
-
-static enum grpc_status delete_volume(struct csi_call *call)
-{
-    const Csi__DeleteRequest *request = call->request;
-    struct operation op = {.call = call};
-    enum grpc_status status = volume_spec_from_id(call, request->volume_id, &op.spec);
-
-    if (status == GRPC_OK)
-        status = run_step(&op, remove_subvolume);
-    return status == GRPC_NOT_FOUND ? GRPC_OK : status;
-}
-
-static enum grpc_status raise_quota(struct operation *op)
-{
-    enum grpc_status status = find_subvolume(op);
+    enum grpc_status status = find_volume(op);
 
     if (status != GRPC_OK)
         return status;
@@ -172,7 +231,7 @@ static enum grpc_status raise_quota(struct operation *op)
         Fs__SetQuota *set =
             FS_MESSAGE(SetQuota, set_quota, .subvolume = op->subvolume->id, .sets_bytes = true, .bytes = op->spec.quota_bytes);
 
-        status = call_holder(op, FS_CALL(SET_QUOTA, set_quota, set));
+        status = csi_op_call(op, FS_CALL(SET_QUOTA, set_quota, set));
         if (status != GRPC_OK)
             return status;
         log_info("expanded '%s' to %" PRIu64 " bytes", op->spec.id, op->spec.quota_bytes);
@@ -183,7 +242,7 @@ static enum grpc_status raise_quota(struct operation *op)
 static enum grpc_status expand_volume(struct csi_call *call)
 {
     const Csi__ExpandRequest *request = call->request;
-    struct operation op = {.call = call};
+    struct csi_op op = {.call = call};
 
     if (request->capacity_range == NULL)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the capacity range is missing");
@@ -191,23 +250,27 @@ static enum grpc_status expand_volume(struct csi_call *call)
     if (status == GRPC_OK)
         status = volume_spec_set_size(call, request->capacity_range, &op.spec);
     if (status == GRPC_OK)
-        status = run_step(&op, raise_quota);
+        status = csi_op_run(&op, raise_quota);
     return status;
 }
 
 static enum grpc_status validate_volume(struct csi_call *call)
 {
     const Csi__ValidateRequest *request = call->request;
-    struct operation op = {.call = call};
+    struct csi_op op = {.call = call};
+    bool is_read_only;
 
     if (request->n_volume_capabilities == 0)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume capabilities are missing");
     enum grpc_status status = volume_spec_from_id(call, request->volume_id, &op.spec);
     if (status == GRPC_OK)
-        status = run_step(&op, find_subvolume);
+        status = csi_op_run(&op, find_volume);
     if (status != GRPC_OK)
         return status;
-    if (check_capabilities(call, request->volume_capabilities, request->n_volume_capabilities) != GRPC_OK)
+    status = csi_access_check_all(call, request->volume_capabilities, request->n_volume_capabilities, &is_read_only);
+    if (status == GRPC_OK && op.spec.is_pin && !is_read_only)
+        status = csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume is read-only");
+    if (status != GRPC_OK)
         return csi_reply(call, CSI_MESSAGE(ValidateResponse, validate_response, .message = call->error));
     Csi__Confirmed *confirmed = CSI_MESSAGE(Confirmed, confirmed, .n_volume_capabilities = request->n_volume_capabilities,
                                             .volume_capabilities = request->volume_capabilities);
@@ -218,6 +281,9 @@ static enum grpc_status get_capabilities(struct csi_call *call)
 {
     Csi__Capability *list[] = {
         CSI_CAPABILITY(feature, CSI__CONTROLLER_RPC__CREATE_DELETE_VOLUME),
+        CSI_CAPABILITY(feature, CSI__CONTROLLER_RPC__CREATE_DELETE_SNAPSHOT),
+        CSI_CAPABILITY(feature, CSI__CONTROLLER_RPC__LIST_SNAPSHOTS),
+        CSI_CAPABILITY(feature, CSI__CONTROLLER_RPC__CLONE_VOLUME),
         CSI_CAPABILITY(feature, CSI__CONTROLLER_RPC__EXPAND_VOLUME),
         CSI_CAPABILITY(feature, CSI__CONTROLLER_RPC__CONTROLLER_SINGLE_NODE_MULTI_WRITER),
     };
@@ -225,13 +291,13 @@ static enum grpc_status get_capabilities(struct csi_call *call)
     return csi_reply(call, CSI_MESSAGE(Capabilities, capabilities, .n_capabilities = ARRAY_LEN(list), .capabilities = list));
 }
 
-#define SERVICE "/csi.v1.Controller/"
-
 const struct csi_method csi_controller_methods[] = {
-    {.path = SERVICE "CreateVolume", .request_type = &csi__create_request__descriptor, .run = create_volume},
-    {.path = SERVICE "DeleteVolume", .request_type = &csi__delete_request__descriptor, .run = delete_volume},
-    {.path = SERVICE "ControllerExpandVolume", .request_type = &csi__expand_request__descriptor, .run = expand_volume},
-    {.path = SERVICE "ValidateVolumeCapabilities", .request_type = &csi__validate_request__descriptor, .run = validate_volume},
-    {.path = SERVICE "ControllerGetCapabilities", .request_type = &csi__empty__descriptor, .run = get_capabilities},
+    {.path = CONTROLLER_SERVICE "CreateVolume", .request_type = &csi__create_request__descriptor, .run = create_volume},
+    {.path = CONTROLLER_SERVICE "DeleteVolume", .request_type = &csi__reference__descriptor, .run = delete_volume},
+    {.path = CONTROLLER_SERVICE "ControllerExpandVolume", .request_type = &csi__expand_request__descriptor, .run = expand_volume},
+    {.path = CONTROLLER_SERVICE "ValidateVolumeCapabilities",
+     .request_type = &csi__validate_request__descriptor,
+     .run = validate_volume},
+    {.path = CONTROLLER_SERVICE "ControllerGetCapabilities", .request_type = &csi__empty__descriptor, .run = get_capabilities},
     {.path = NULL},
 };

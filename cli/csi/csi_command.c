@@ -6,10 +6,12 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/csi/clone_queue.h"
 #include "cli/csi/controller.h"
 #include "cli/csi/identity.h"
 #include "cli/csi/mount_state.h"
 #include "cli/csi/node.h"
+#include "cli/csi/snapshots.h"
 #include "cli/csi/spawn.h"
 #include "cli/fs/mount_process.h"
 #include "conf/security.h"
@@ -80,12 +82,19 @@ static int run(struct driver *d, const char *path)
 
 int csi_controller_run(struct config *config, int argc, char **argv)
 {
-    static const struct csi_method *const tables[] = {csi_identity_methods, csi_controller_methods, NULL};
+    static const struct csi_method *const tables[] = {csi_identity_methods, csi_controller_methods, csi_snapshot_methods, NULL};
     struct driver d = {.tool = "csi controller", .config = config, .tables = tables, .has_security = true};
 
     if (argc != 1)
         return tool_usage(d.tool, SOCKET_USAGE);
-    return run(&d, argv[0]);
+    int rc = clone_queue_start();
+
+    if (rc != 0)
+        return tool_complain(d.tool, "cannot start: %s", dfs_err_text(rc));
+    int status = run(&d, argv[0]);
+
+    clone_queue_stop();
+    return status;
 }
 
 int csi_node_run(struct config *config, int argc, char **argv)

@@ -14,6 +14,7 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "cli/csi/access.h"
@@ -26,6 +27,7 @@
 #include "cli/fs/fs_key_file.h"
 #include "cli/fs/mount_point.h"
 #include "cli/fs/mount_source.h"
+#include "cli/fs/unfinished_clone.h"
 #include "gateway/fs/fuse/flags.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
@@ -355,11 +357,14 @@ static enum grpc_status ensure_mount(const struct publication *p)
     return GRPC_OK;
 }
 
+/* EINPROGRESS: it is an unfinished clone, as a bound volume can be after the restore of a cluster. */
 static int read_root(const struct child_call *c)
 {
     struct stat root;
 
-    return stat(c->arg, &root) == 0 ? 0 : errno;
+    if (stat(c->arg, &root) != 0)
+        return errno;
+    return getxattr(c->arg, CLONE_MARK_XATTR, NULL, 0) != -1 ? EINPROGRESS : 0;
 }
 
 static int apply_group(const struct child_call *c)
@@ -376,6 +381,9 @@ static enum grpc_status finish_publication(const struct publication *p)
     const struct target *t = &p->target;
     int error = child_call_run(t->call, &(struct child_call){.run = read_root, .arg = t->path, .should_end = csi_is_abandoned});
 
+    if (error == EINPROGRESS)
+        return csi_fail(t->call, GRPC_ABORTED, "'%s' is an unfinished clone; `dfs fs clone %s` completes it", t->volume_id,
+                        t->volume_id);
     if (error != 0)
         return csi_fail(t->call, GRPC_ABORTED, "cannot use the mount of '%s': %s; see '%s' on the node", t->volume_id,
                         strerror(error), t->state.log);

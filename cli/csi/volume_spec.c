@@ -1,18 +1,46 @@
-/* Parses volume ids, sizes and the parameters of a storage class. */
+/* Parses ids, sizes, content sources and the parameters of classes. */
 #include "cli/csi/volume_spec.h"
 
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/csi/access.h"
+#include "cli/fs/unfinished_clone.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
 
 #define ID_MAX              128u /* the specification's limit for a string */
+#define PIN_ID_OVERHEAD     (sizeof "@claim=+18446744073709551615" - 1)
 #define NAME_HASH_BYTES     20u
 #define DEFAULT_FILE_SYSTEM "kubernetes"
 #define DEFAULT_MODE        0755u
 #define RESERVED_PREFIX     "csi.storage.k8s.io/" /* of the parameters that Kubernetes adds */
+
+struct volume_id volume_id_of_pin(const char *file_system, const struct fs_pin *pin)
+{
+    struct volume_id id;
+
+    snprintf(id.text, sizeof id.text, "%s@%s", file_system, fs_pin_format(pin).text);
+    return id;
+}
+
+static bool is_pin_id(const struct pin_source *parsed, enum fs_pin_kind kind)
+{
+    return parsed->has_pin && parsed->pin.kind == kind && parsed->directory[0] == '\0';
+}
+
+bool volume_spec_from_pin_id(const char *id, enum fs_pin_kind kind, struct volume_spec *out)
+{
+    struct pin_source parsed;
+
+    if (!pin_source_parse(id, &parsed) || !is_pin_id(&parsed, kind))
+        return false;
+    *out = (struct volume_spec){.is_pin = true, .pin = parsed.pin};
+    memcpy(out->file_system, parsed.file_system, sizeof out->file_system);
+    memcpy(out->id, parsed.text, sizeof out->id);
+    return true;
+}
 
 enum grpc_status volume_spec_from_id(struct csi_call *call, const char *id, struct volume_spec *out)
 {
@@ -21,6 +49,8 @@ enum grpc_status volume_spec_from_id(struct csi_call *call, const char *id, stru
     *out = (struct volume_spec){0};
     if (id[0] == '\0')
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume id is missing");
+    if (volume_spec_from_pin_id(id, FS_PIN_CLAIM, out))
+        return GRPC_OK;
     if (id[slash] == '/' && slash <= FS_SYSTEM_NAME_MAX)
         memcpy(out->file_system, id, slash);
     if (!fs_is_valid_name(out->file_system) || !fs_is_valid_subvolume_name(id + slash + 1))
@@ -51,6 +81,11 @@ static bool parse_mode(const char *text, uint32_t *out)
     return (digits == 3 || digits == 4) && text[digits] == '\0';
 }
 
+static bool is_reserved(const char *key)
+{
+    return strncmp(key, RESERVED_PREFIX, strlen(RESERVED_PREFIX)) == 0;
+}
+
 static enum grpc_status apply_parameter(struct csi_call *call, const char *key, const char *value, struct volume_spec *spec)
 {
     bool is_valid = true;
@@ -62,7 +97,7 @@ static enum grpc_status apply_parameter(struct csi_call *call, const char *key, 
         is_valid = bytes_u64(bytes_str(value), &spec->quota_files);
     } else if (strcmp(key, "mode") == 0) {
         is_valid = parse_mode(value, &spec->mode);
-    } else if (strncmp(key, RESERVED_PREFIX, strlen(RESERVED_PREFIX)) != 0) {
+    } else if (!is_reserved(key)) {
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter '%.100s'; there are fileSystem, files and mode", key);
     }
     if (!is_valid)
@@ -93,13 +128,54 @@ static void choose_name(const Csi__CreateRequest *request, struct volume_spec *s
     CHECK(fs_is_valid_subvolume_name(name) && strlen(name) <= room);
 }
 
+static void choose_pin(struct volume_spec *spec, enum fs_pin_kind kind, const char *name)
+{
+    spec->is_pin = true;
+    spec->pin.kind = kind;
+    pin_derive_name(&spec->pin, name, ID_MAX - PIN_ID_OVERHEAD - strlen(spec->file_system));
+}
+
+static enum grpc_status parse_source(struct csi_call *call, const Csi__ContentSource *content, struct volume_spec *spec)
+{
+    const Csi__Reference *named = content->snapshot != NULL ? content->snapshot : content->volume;
+
+    if (named == NULL || named->id[0] == '\0')
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the content source names neither a snapshot nor a volume");
+    spec->has_source = pin_source_parse(named->id, &spec->source);
+    if (content->snapshot != NULL && !(spec->has_source && is_pin_id(&spec->source, FS_PIN_SNAPSHOT)))
+        return csi_fail(call, GRPC_NOT_FOUND, "'%.200s' is not the id of a snapshot", named->id);
+    if (!spec->has_source) {
+        bool is_directory = strchr(named->id, '/') != NULL || strcmp(named->id, spec->file_system) == 0;
+
+        return csi_fail(call, is_directory ? GRPC_INVALID_ARGUMENT : GRPC_NOT_FOUND, "'%.200s' is not a subvolume", named->id);
+    }
+    if (strcmp(spec->source.file_system, spec->file_system) != 0)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "'%s' needs a class with the fileSystem '%s'", named->id,
+                        spec->source.file_system);
+    return GRPC_OK;
+}
+
+/* A volume with a source is a read-only claim if none of its access modes allows writes. */
+static enum grpc_status parse_content(struct csi_call *call, const Csi__CreateRequest *request, struct volume_spec *spec)
+{
+    bool is_read_only;
+    enum grpc_status status =
+        csi_access_check_all(call, request->volume_capabilities, request->n_volume_capabilities, &is_read_only);
+
+    if (status != GRPC_OK || request->volume_content_source == NULL)
+        return status;
+    if (is_read_only)
+        choose_pin(spec, FS_PIN_CLAIM, spec->subvolume);
+    return parse_source(call, request->volume_content_source, spec);
+}
+
 enum grpc_status volume_spec_from_request(struct csi_call *call, const Csi__CreateRequest *request, struct volume_spec *out)
 {
     *out = (struct volume_spec){.file_system = DEFAULT_FILE_SYSTEM, .mode = DEFAULT_MODE};
     if (request->name[0] == '\0')
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the name is missing");
-    if (request->volume_content_source != NULL || request->n_mutable_parameters != 0)
-        return csi_fail(call, GRPC_INVALID_ARGUMENT, "data sources and volume attributes classes are not supported");
+    if (request->n_mutable_parameters != 0)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "volume attributes classes are not supported");
     for (size_t i = 0; i < request->n_parameters; i++) {
         enum grpc_status status = apply_parameter(call, request->parameters[i]->key, request->parameters[i]->value, out);
 
@@ -108,5 +184,27 @@ enum grpc_status volume_spec_from_request(struct csi_call *call, const Csi__Crea
     }
     choose_name(request, out);
     snprintf(out->id, sizeof out->id, "%s/%s", out->file_system, out->subvolume);
-    return volume_spec_set_size(call, request->capacity_range, out);
+    enum grpc_status status = volume_spec_set_size(call, request->capacity_range, out);
+
+    if (status != GRPC_OK)
+        return status;
+    return parse_content(call, request, out);
+}
+
+enum grpc_status volume_spec_from_snapshot_request(struct csi_call *call, const Csi__SnapshotRequest *request,
+                                                   struct volume_spec *out)
+{
+    *out = (struct volume_spec){.has_source = true};
+    if (request->name[0] == '\0')
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the name is missing");
+    if (!pin_source_parse(request->source_volume_id, &out->source) || out->source.has_pin)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the source '%.200s' is not a writable subvolume", request->source_volume_id);
+    for (size_t i = 0; i < request->n_parameters; i++)
+        if (!is_reserved(request->parameters[i]->key))
+            return csi_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter '%.100s'; a snapshot class has none",
+                            request->parameters[i]->key);
+    memcpy(out->file_system, out->source.file_system, sizeof out->file_system);
+    choose_pin(out, FS_PIN_SNAPSHOT, request->name);
+    memcpy(out->id, volume_id_of_pin(out->file_system, &out->pin).text, sizeof out->id);
+    return GRPC_OK;
 }

@@ -1,24 +1,40 @@
-/* Derives the name and the settings of a subvolume from the requests to the controller.  Any thread. */
+/* Derives the name and the settings of a volume or a snapshot from the requests to the controller.  Any thread. */
 #ifndef DFS_CLI_CSI_VOLUME_SPEC_H
 #define DFS_CLI_CSI_VOLUME_SPEC_H
 
 #include "cli/csi/csi_server.h"
-#include "gateway/fs/base/call.h"
+#include "cli/fs/pin_source.h"
+
+struct volume_id {
+    char text[PIN_SOURCE_TEXT_MAX];
+};
 
 struct volume_spec {
     char file_system[FS_SYSTEM_NAME_MAX + 1], subvolume[FS_SUBVOLUME_NAME_MAX + 1];
-    char id[FS_SYSTEM_NAME_MAX + FS_SUBVOLUME_NAME_MAX + 2];
+    char id[PIN_SOURCE_TEXT_MAX];
+    bool is_pin; /* a snapshot or a read-only claim; the id and the pin of a new one still lack the subvolume */
+    struct fs_pin pin;
+    bool has_source;
+    struct pin_source source;
     uint64_t required_bytes, limit_bytes; /* the bounds of its size; the second is UINT64_MAX if there is none */
     uint64_t quota_bytes, quota_files;    /* to be set; 0: none */
     uint32_t mode;
 };
 
-/* All three may fail with GRPC_INVALID_ARGUMENT.  This one sets all fields.  The same request always gives the same id, in every
- * release: otherwise a repeated call would leak a subvolume. */
+/* All may fail with GRPC_INVALID_ARGUMENT.  This one sets all fields.  The same request always gives the same id, in every
+ * release: otherwise a repeated call would leak a subvolume.  GRPC_NOT_FOUND: nothing can have the id of the source. */
 enum grpc_status volume_spec_from_request(struct csi_call *call, const Csi__CreateRequest *request, struct volume_spec *out);
-/* Sets the names, and clears the rest.  GRPC_NOT_FOUND: no subvolume can have this id. */
+/* The same for a snapshot, which has no size. */
+enum grpc_status volume_spec_from_snapshot_request(struct csi_call *call, const Csi__SnapshotRequest *request,
+                                                   struct volume_spec *out);
+/* Sets the names, and clears the rest.  GRPC_NOT_FOUND: no volume can have this id. */
 enum grpc_status volume_spec_from_id(struct csi_call *call, const char *id, struct volume_spec *out);
 /* Sets the bounds and quota_bytes.  The range may be NULL. */
 enum grpc_status volume_spec_set_size(struct csi_call *call, const Csi__CapacityRange *range, struct volume_spec *spec);
+
+/* The id of a snapshot or a read-only claim. */
+struct volume_id volume_id_of_pin(const char *file_system, const struct fs_pin *pin);
+/* The reverse, which clears the rest.  Returns false unless it is the id of a pin of that kind, and of one subvolume. */
+bool volume_spec_from_pin_id(const char *id, enum fs_pin_kind kind, struct volume_spec *out);
 
 #endif

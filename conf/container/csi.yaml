@@ -126,6 +126,12 @@ spec:
           resources: *small
           securityContext: *unprivileged
           volumeMounts: *socket
+        - name: snapshotter
+          image: longhornio/csi-snapshotter:v8.3.0-20250709
+          args: [--csi-address=/csi/csi.sock, --timeout=150s]
+          resources: *small
+          securityContext: *unprivileged
+          volumeMounts: *socket
       volumes:
         - {name: socket, emptyDir: {}}
 ---
@@ -146,6 +152,9 @@ rules:
   - {apiGroups: [""], resources: [events], verbs: [create, update, patch]}
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch]}
   - {apiGroups: [storage.k8s.io], resources: [storageclasses], verbs: [get, list, watch]}
+  - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshots, volumesnapshotclasses], verbs: [get, list, watch]}
+  - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshotcontents], verbs: [get, list, watch, update, patch]}
+  - {apiGroups: [snapshot.storage.k8s.io], resources: [volumesnapshotcontents/status], verbs: [update, patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

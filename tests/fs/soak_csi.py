@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""docs/kubernetes.md on a real Kubernetes with the standard sidecars.  Each case goes on where the one before has ended."""
+"""docs/kubernetes.md on a real Kubernetes with the standard sidecars.  Each case goes on where the one before has ended,
+except that ONLY=postgresql works alone."""
 import collections
 import json
 import os
@@ -11,9 +12,9 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.fs.csi_programs import program
+from kit.fs.csi_programs import program, snapshot_definitions
 from kit.image.isolation import HOST_NAME, isolate, must
-from kit.image.kubernetes import Kubernetes
+from kit.image.kubernetes import KUBECONFIG, Kubernetes
 from kit.image.podman import FILES, IMAGE, build, image_from_program
 from kit.manual import commands
 from kit.system import ROOT, run, temp_dir
@@ -35,10 +36,18 @@ until [ -e /shared/stop ]; do
     echo $i $(date +%s)
     sleep 0.3
 done'''
+POSTGRES_IMAGE = 'postgres:1'
+POSTGRES = '''[ -e $PGDATA ] || initdb --data-checksums --no-locale
+chmod 700 $PGDATA
+rm -f $PGDATA/postmaster.pid
+exec postgres -k /tmp -c listen_addresses= -c jit=off'''
+# Each transaction of pgbench adds the same amount to all four.
+SUMS = '''select (select sum(abalance) from pgbench_accounts), (select sum(tbalance) from pgbench_tellers),
+    (select sum(bbalance) from pgbench_branches), (select sum(delta) from pgbench_history)'''
 
 o = arguments(__doc__)
 checks = Checks()
-isolate(checks, download=lambda: [program(name) for name in SIDECARS])
+isolate(checks, download=lambda: [*map(program, [*SIDECARS, 'snapshot-controller']), snapshot_definitions()])
 
 
 def load_sidecars():
@@ -93,8 +102,6 @@ def set_driver_image(image):
 
 
 def the_guide_gives_two_pods_one_volume(c):
-    shell(commands('docs/kubernetes.md', 'Install the driver'))
-    await_rollout('deployment/writers')
     log = mounts()[0] / 'log'
     k.wait('lines of both pods', lambda: log.exists() and len(set(log.read_text().split())) == 2)
     c.equal('fsGroup', (log.stat().st_uid, log.stat().st_gid), (1000, 2000))
@@ -111,7 +118,11 @@ def the_claim_is_expanded(c):
     k.kubectl('patch', 'pvc', 'shared', '-p', json.dumps({'spec': {'resources': {'requests': {'storage': '2Gi'}}}}))
     k.wait('the new size', lambda: k.get(f'{API}/persistentvolumeclaims/shared')['status']['capacity']['storage'] == '2Gi')
     k.wait("kubelet's statistics", lambda: 2 * GB in capacities())
-    for sidecar in 'provisioner', 'resizer':
+    check_permissions(c, 'provisioner', 'resizer')
+
+
+def check_permissions(c, *sidecars):
+    for sidecar in sidecars:
         log = k.kubectl('logs', 'deployment/dfs-csi-controller', '-c', sidecar)
         c.ok(f'the {sidecar} lacks no permission', 'forbidden' not in log, log[-2000:])
 
@@ -187,10 +198,99 @@ def a_deleted_claim_is_undone(c):
     c.equal('no process is left', run(['pgrep', '-af', '^dfs mount']), (1, ''))
 
 
+def load_postgres():
+    """The image has the PostgreSQL of this machine."""
+    home, context = max(pathlib.Path('/usr/lib/postgresql').iterdir()), temp_dir()
+    programs = [home / 'bin' / name for name in ('initdb', 'postgres', 'psql', 'pgbench', 'pg_amcheck')]
+    modules = [home / 'lib' / f'{name}.so' for name in ('plpgsql', 'dict_snowball', 'amcheck')]
+    libraries = set(re.findall(r'=> (/\S+)', must('ldd', *programs)))
+    must('cp', '-rL', '--parents', *programs, *modules, *libraries, f'/usr/share/postgresql/{home.name}', context)
+    build(POSTGRES_IMAGE, f'FROM {IMAGE}\nCOPY . /\nENV PATH={home}/bin:/usr/bin PGDATA=/volume/db PGHOST=/tmp PGDATABASE=postgres\n', context)
+    k.load_image(POSTGRES_IMAGE)
+
+
+def start_with_claim(name, script, mode='ReadWriteOnce', source=None):
+    """Creates a claim and a pod of that name."""
+    k.apply({'apiVersion': 'v1', 'kind': 'PersistentVolumeClaim', 'metadata': {'name': name},
+             'spec': {'storageClassName': 'dfs', 'accessModes': [mode], 'resources': {'requests': {'storage': '1Gi'}}, 'dataSource': source}})
+    container = {'name': 'main', 'image': POSTGRES_IMAGE, 'command': ['sh', '-ec', script],
+                 'volumeMounts': [{'name': 'v', 'mountPath': '/volume'}]}
+    k.apply({'apiVersion': 'v1', 'kind': 'Pod', 'metadata': {'name': name},
+             'spec': {'restartPolicy': 'Never', 'terminationGracePeriodSeconds': 1, 'securityContext': {'fsGroup': 10001},
+                      'containers': [container], 'volumes': [{'name': 'v', 'persistentVolumeClaim': {'claimName': name}}]}})
+
+
+def await_postgres(pod):
+    k.wait(f'the start of {pod}', lambda: phase_of(pod) != 'Pending')
+    k.wait(f'PostgreSQL in {pod}', lambda: phase_of(pod) != 'Running' or run(['kubectl', 'exec', pod, '--', 'psql', '-c', ''])[0] == 0)
+    assert phase_of(pod) == 'Running', k.kubectl('logs', pod)
+
+
+def sql(pod, query):
+    return [int(x) for x in k.kubectl('exec', pod, '--', 'psql', '-Atc', query).split('|')]
+
+
+def transactions(pod):
+    return sql(pod, 'select count(*) from pgbench_history')[0]
+
+
+def delete_with_claim(name):
+    volume = k.get(f'{API}/persistentvolumeclaims/{name}')['spec']['volumeName']
+    k.kubectl('delete', f'pod/{name}', f'pvc/{name}')
+    k.wait(f'the deletion of {name}', lambda: not k.get(f'/api/v1/persistentvolumes/{volume}'))
+
+
+def take_snapshot(name, claim):
+    """Returns it as a data source."""
+    group = 'snapshot.storage.k8s.io'
+    path = f'/apis/{group}/v1/namespaces/default/volumesnapshots/{name}'
+    k.apply({'apiVersion': f'{group}/v1', 'kind': 'VolumeSnapshot', 'metadata': {'name': name},
+             'spec': {'source': {'persistentVolumeClaimName': claim}}})
+    k.wait('the snapshot', lambda: k.get(path).get('status', {}).get('readyToUse'))
+    return {'apiGroup': group, 'kind': 'VolumeSnapshot', 'name': name}
+
+
+def postgresql_starts_from_a_snapshot(c):
+    k.kubectl('apply', '-f', snapshot_definitions())
+    k.kubectl('wait', '--for=condition=Established', '--timeout=-1s', '-f', snapshot_definitions())
+    k.kubectl('apply', '-f', FILES / 'snapshot-class.yaml')
+    k.start(program('snapshot-controller'), f'--kubeconfig={KUBECONFIG}')
+    load_postgres()
+    start_with_claim('db', POSTGRES)
+    await_postgres('db')
+    k.kubectl('exec', 'db', '--', 'sh', '-ec', 'pgbench -i; pgbench -n -c 4 -R 100 -T 3600 >/tmp/load 2>&1 &')
+    least = k.wait('the load', lambda: (count := transactions('db')) >= 500 and count)
+    snapshot = take_snapshot('busy', 'db')
+    most = transactions('db') + 4  # each client may have a commit that is not yet visible
+    k.wait('further transactions', lambda: transactions('db') > most)
+    delete_with_claim('db')
+    k.kubectl('exec', 'dfs-0', '--', 'dfs', 'purge', 'fs://kubernetes')
+    k.wait('the end of its subvolume', lambda: not any(x.startswith('default.db.') for x in subvolumes()))
+
+    start_with_claim('db2', POSTGRES, source=snapshot)
+    start_with_claim('view', 'ls $PGDATA; touch /volume/x', 'ReadOnlyMany', snapshot)
+    await_postgres('db2')
+    c.ok('it recovers as after a crash', 'automatic recovery in progress' in k.kubectl('logs', 'db2'))
+    count = transactions('db2')
+    c.ok(f'its {count} transactions are between {least} and {most}', least <= count <= most)
+    k.kubectl('exec', 'db2', '--', 'sh', '-ec', 'pg_amcheck --install-missing --heapallindexed; pgbench -n -t 100')
+    c.ok('the balances agree, after further transactions', len(set(sums := sql('db2', SUMS))) == 1, sums)
+    _, output = outcome_of('view')
+    c.ok('a read-only claim', 'PG_VERSION' in output and 'Read-only file system' in output, output)
+    c.equal('it has no subvolume', [x for x in subvolumes() if x.startswith('default.view.')], [])
+    for name in 'db2', 'view':
+        delete_with_claim(name)
+    k.kubectl('delete', 'volumesnapshot', 'busy')
+    k.wait('the last pin to go', lambda: '@' not in k.kubectl('exec', 'dfs-0', '--', 'dfs', 'fs', 'info', 'kubernetes'))
+    check_permissions(c, 'provisioner', 'snapshotter')
+
+
 image_from_program(o.dfs)
 k = Kubernetes()
 load_sidecars()
 keys = k.deploy_dfs(ready_after_s=20)
+shell(commands('docs/kubernetes.md', 'Install the driver'))
+await_rollout('deployment/writers')
 run_cases(checks, [the_guide_gives_two_pods_one_volume, the_claim_is_expanded, writers_notice_no_update, a_crashed_mount_is_reported,
-                   a_deleted_claim_is_undone])
+                   a_deleted_claim_is_undone, postgresql_starts_from_a_snapshot])
 checks.done()

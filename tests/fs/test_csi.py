@@ -15,7 +15,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.fs.csi import FILE_SYSTEM, MANY_READERS, MB, WRITABLE, Controller, NodeDriver, SecureServer, capability
+from kit.fs.csi import FILE_SYSTEM, MANY_READERS, MB, WRITABLE, Controller, NodeDriver, SecureServer, capability, target
 from kit.fs.mounts import NOBODY, as_user, error_of, isolate, mount_point, opened, processes_of, table_entry
 from kit.grpc_client import fields_of, message
 from kit.grpcio import Code
@@ -27,23 +27,6 @@ o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 BLOCK = message({1: b'', 3: message({1: 1})})
-
-
-def target():
-    """kubelet creates only the parent."""
-    path = mount_point()
-    path.rmdir()
-    return path
-
-
-@contextlib.contextmanager
-def published(volume, **more):
-    path = target()
-    node.publish(volume, path, **more).result()
-    try:
-        yield path
-    finally:
-        node.unpublish(volume, path).result()
 
 
 def check_nothing_is_left(c, what, path, driver):
@@ -83,7 +66,7 @@ def the_driver_describes_itself(c):
         c.equal('name', driver.peer.unary('/csi.v1.Identity/GetPluginInfo')[1], [b'dfs.csi'])
         c.equal('probe', driver.peer.code('/csi.v1.Identity/Probe'), Code.OK)
         c.equal('services', features(driver.peer.begin('/csi.v1.Identity/GetPluginCapabilities')), [(1, 1), (2, 1)])
-    c.equal('controller', features(controller.call('ControllerGetCapabilities', {})), [(1, 1), (1, 9), (1, 13)])
+    c.equal('controller', features(controller.call('ControllerGetCapabilities', {})), [(1, 1), (1, 5), (1, 6), (1, 7), (1, 9), (1, 13)])
     c.equal('node', features(node.call('NodeGetCapabilities', {})), [(1, 2), (1, 5), (1, 6)])
     c.equal('its id', node.peer.unary('/csi.v1.Node/NodeGetInfo'), {1: [b'worker']})
     c.equal('registration', node.peer.unary('/pluginregistration.Registration/GetInfo'), {1: [b'CSIPlugin'], 2: [b'dfs.csi'], 4: [b'1.0.0']})
@@ -92,7 +75,7 @@ def the_driver_describes_itself(c):
 
 def pods_share_a_volume_up_to_its_size(c):
     volume = controller.new_volume('shared', parameters={'files': '100'})
-    with published(volume) as a, published(volume) as b, published(controller.new_volume('other')) as other:
+    with node.published(volume) as a, node.published(volume) as b, node.published(controller.new_volume('other')) as other:
         (a / 'f').write_bytes(bytes(3 * MB))
         c.equal('the second pod reads it', (b / 'f').read_bytes() == bytes(3 * MB), True)
         want = {'bytes': (3 * MB, 5 * MB, 8 * MB), 'inodes': (1, 99, 100)}
@@ -114,10 +97,10 @@ def access_is_limited(c):
             'a mount option': {'use': capability(options=['noexec,ro', 'bufferMB=16'])},
             'a read-only key of the subvolume': {'key': server.new_key(volume, '-readOnly')}}
     for what, way in ways.items():
-        with published(volume, **way) as path:
+        with node.published(volume, **way) as path:
             c.equal(what, error_of((path / 'f').touch), errno.EROFS)
             c.equal('repeated', node.publish(volume, path, **way).code(), Code.OK)
-    with published(volume, key='\ufeff' + key.replace('\n', '\r\n')) as path:
+    with node.published(volume, key='\ufeff' + key.replace('\n', '\r\n')) as path:
         with as_user():
             c.equal('the mode keeps a user out', error_of(os.listdir, path), errno.EACCES)
         (path / 'f').touch()
@@ -132,21 +115,21 @@ def the_fs_group_gets_access(c):
     def owners():
         return [(x.stat().st_gid, x.stat().st_mode & 0o7777) for x in (path, path / 'd', path / 'd/f', path / 'pipe', outside)]
     volume, outside, use = controller.new_volume('grouped'), pathlib.Path(temp_dir()), capability(group=NOBODY)
-    with published(volume) as path:
+    with node.published(volume) as path:
         (path / 'd').mkdir(0o700)
         (path / 'd/f').touch(0o400)
         (path / 'link').symlink_to(outside)
         os.mkfifo(path / 'pipe', 0o600)
         before = owners()
-    with published(volume, use=use, read_only=True) as path:
+    with node.published(volume, use=use, read_only=True) as path:
         c.equal('a read-only pod changes nothing', owners(), before)
-    c.ok('the first attempt is killed', is_killed(node, '/chown', 2, lambda: node.publish(volume, path, use=use)))
+    c.ok('the first attempt is killed', node.is_killed('/chown', 2, lambda: node.publish(volume, path, use=use)))
     node.publish(volume, path, use=use).result()
     c.equal('all but the target of a link', owners(), [(NOBODY, 0o2775), (NOBODY, 0o2770), (NOBODY, 0o660), (NOBODY, 0o660), before[-1]])
     with as_user():
         c.equal('a member writes', error_of((path / 'd/f').write_text, 'x'), 0)
     (path / 'd/f').chmod(0o600)
-    with published(volume, use=use):
+    with node.published(volume, use=use):
         path.chmod(0o700)
     node.publish(volume, path, use=use).result()
     c.equal('a second pod and a repeated call change nothing', [mode for _, mode in owners()[:3]], [0o700, 0o2770, 0o600])
@@ -156,7 +139,7 @@ def the_fs_group_gets_access(c):
 def a_running_mount_gets_a_renewed_key(c):
     def secret(verb):
         return run([o.dfs, 'secret', verb, 'fs', '-master=' + own.masters, own.security])[0]
-    with SecureServer(o.dfs).up() as own, published(FILE_SYSTEM, key=own.new_key(own.create(FILE_SYSTEM))) as path:
+    with SecureServer(o.dfs).up() as own, node.published(FILE_SYSTEM, key=own.new_key(own.create(FILE_SYSTEM))) as path:
         c.equal('a new secret', secret('add'), 0)
         renewed = own.must('key', 'renew', FILE_SYSTEM, own.report('key', 'ls', FILE_SYSTEM)['Keys'][0]['Id'], '-keyFile=-')
         node.publish(FILE_SYSTEM, path, key=renewed).result()
@@ -188,14 +171,14 @@ def names_are_unique_and_show_the_claim(c):
 
 def a_deleted_claim_is_undone(c):
     volume = controller.new_volume('undone')
-    with published(volume) as path:
+    with node.published(volume) as path:
         (path / 'f').write_text('kept')
     c.equal('deleted twice', [controller.delete(volume).code() for _ in range(2)], [Code.OK] * 2)
     c.equal('it cannot be mounted', node.publish(volume, path).code(), Code.NOT_FOUND)
     c.equal('or expanded', controller.expand(volume, 16 * MB).code(), Code.NOT_FOUND)
     status, output = run([o.dfs, 'undo', '-master=' + server.masters, server.security, 'fs://' + volume])
     c.ok('undo', status == 0, output)
-    with published(volume) as path:
+    with node.published(volume) as path:
         c.equal('its file', (path / 'f').read_text(), 'kept')
 
 
@@ -204,7 +187,7 @@ def bad_input_changes_nothing(c):
         c.ok(words, call.code() == code and words in call.details(), (call.code(), call.details()))
     invalid = functools.partial(fails, Code.INVALID_ARGUMENT)
     volume, path = controller.new_volume('target'), target()
-    with published(FILE_SYSTEM) as root:
+    with node.published(FILE_SYSTEM) as root:
         (root / 'plain').mkdir()
     before = server.subvolumes()
     invalid('name is missing', controller.create(''))
@@ -213,7 +196,7 @@ def bad_input_changes_nothing(c):
     invalid('block volumes', controller.create('x', use=BLOCK))
     invalid('access mode 99', controller.create('x', use=capability(99)))
     invalid('ext4', controller.create('x', use=capability(fs_type='ext4')))
-    invalid('data sources', controller.call('CreateVolume', {1: 'x', 3: WRITABLE, 6: message({2: message({1: volume})})}))
+    invalid('content source', controller.call('CreateVolume', {1: 'x', 3: WRITABLE, 6: message({2: b''})}))
     for name, value in ('filesystem', 'a'), ('fileSystem', 'a' * 64), ('files', '-1'), ('mode', '888'):
         invalid(name, controller.create('x', parameters={name: value}))
     fails(Code.FAILED_PRECONDITION, "no file system 'none'", controller.create('x', parameters={'fileSystem': 'none'}))
@@ -254,7 +237,7 @@ def a_dead_mount_is_replaced_or_removed(c):
         with ending_mount(path):
             os.kill(mounts_of(path)[0], signal.SIGKILL)
     volume, path = controller.new_volume('dead'), target()
-    c.ok('a call is killed', is_killed(node, '/chown', 1, lambda: node.publish(volume, path, use=capability(group=NOBODY))))
+    c.ok('a call is killed', node.is_killed('/chown', 1, lambda: node.publish(volume, path, use=capability(group=NOBODY))))
     kill_mount()
     c.equal('a mount that no pod has is replaced', node.publish(volume, path).code(), Code.OK)
     with opened(path / 'f'):
@@ -271,7 +254,7 @@ def a_dead_mount_is_replaced_or_removed(c):
 def an_ended_mount_does_not_expose_the_node(c):
     volume = controller.new_volume('ended')
     for what, end in ('SIGTERM', lambda: os.kill(mounts_of(path)[0], signal.SIGTERM)), ('umount', lambda: run(['umount', path])):
-        with published(volume) as path:
+        with node.published(volume) as path:
             with ending_mount(path):
                 end()
             c.equal(f'{what}: root cannot write', error_of((path / 'f').touch), errno.EROFS)
@@ -302,7 +285,7 @@ def mounts_propagate_from_the_container_of_the_driver(c):
 
 def a_large_log_is_emptied(c):
     volume = controller.new_volume('verbose')
-    with published(volume) as path:
+    with node.published(volume) as path:
         log, = pathlib.Path(node.state).glob('*/log')
         for call in node.publish, node.stats:
             with log.open('a') as file:
@@ -370,19 +353,8 @@ def a_mount_outlives_the_pod_of_the_driver(c):
         c.equal('the third keeps the mount', mounts_of(path), processes)
         worker.unpublish(volume, path).result()
         check_nothing_is_left(c, 'afterwards', path, worker)
-    with published(volume) as path:
+    with node.published(volume) as path:
         c.equal('the writes', (path / 'f').read_text(), 'abc')
-
-
-def is_killed(driver, system_call, nth, begin):
-    """Makes a call, during which the driver or its child is killed before a thread's nth such system call.  Restarts the driver."""
-    injection = ['--detach-on=execve', f'--inject={system_call}:signal=KILL:when={nth}']
-    trace = Strace(driver.pid, system_call, driver.directory, injection)
-    code = begin().code()
-    driver.abort()
-    trace.p.wait(PATIENCE_S)
-    driver.up()
-    return code != Code.OK
 
 
 def a_killed_node_leaks_nothing(c):
@@ -396,7 +368,7 @@ def a_killed_node_leaks_nothing(c):
             publish().result()
         elif system_call == 'clock_nanosleep':
             server.freeze()  # so that the driver has to wait for the mount
-        c.ok(f'{what}: killed', is_killed(node, system_call, nth, call))
+        c.ok(f'{what}: killed', node.is_killed(system_call, nth, call))
         server.thaw()
         if is_wanted:
             publish().result()
@@ -415,7 +387,7 @@ def a_killed_controller_leaks_nothing(c):
     for _ in range(100):
         for call, added in calls:
             nth = next_read[call]
-            was_killed = is_killed(controller, '/^recv', nth, call)
+            was_killed = controller.is_killed('/^recv', nth, call)
             next_read[call] = nth + 1 if was_killed else max(1, nth - 1)  # the number of reads varies, so a round can miss the last one
             if was_killed:
                 interrupted.add((call.func.__name__, server.subvolumes() == before | added))

@@ -167,7 +167,7 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/nbd/vdisk': {'gateway', 'gateway/journal'},
     'cli': {'cli/admin', 'cli/csi', 'cli/files', 'cli/fs', 'cli/journal', 'cli/mirror', 'cli/nbd', 'cli/restore', 'cli/s3', 'cli/undo'},
     'cli/admin': set(),
-    'cli/csi': {'cli/admin', 'cli/fs'},
+    'cli/csi': {'cli/admin', 'cli/fs', 'cli/restore/clone.h'},
     'cli/files': {'cli/admin', 'cli/undo/since.h'},
     'cli/fs': {'cli/admin', 'cli/journal', 'cli/notify.h', 'cli/undo'},
     'cli/journal': {'cli/admin', 'cli/undo/since.h'},

@@ -1,16 +1,20 @@
 """The two roles of `dfs csi`, and their calls by grpcio.  Messages are put together from the specification's field numbers, so that a
 wrong number in csi.proto fails a test.  The script must have called mounts.isolate()."""
+import contextlib
 import json
 import os
 import pathlib
 import socket
 
+from kit.fs.mounts import mount_point
 from kit.fs.servers import FsServer
 from kit.grpc_client import fields_of, message
-from kit.grpcio import Peer
+from kit.grpcio import Code, Peer
 from kit.process import Process
+from kit.strace import Strace
 from kit.system import temp_dir
 from kit.tokens import KEYS, certificates, cluster_key, write_toml
+from kit.wait import PATIENCE_S, wait_for
 
 FILE_SYSTEM = 'kubernetes'
 MANY_READERS, MANY_WRITERS = 3, 5
@@ -25,7 +29,27 @@ def capability(mode=MANY_WRITERS, options=(), fs_type='', group=''):
     return message({2: message({1: fs_type, 2: list(options), 3: str(group)}), 3: message({1: mode})})
 
 
-WRITABLE = capability()
+WRITABLE, READ_ONLY = capability(), capability(MANY_READERS)
+
+
+def from_snapshot(name):
+    return message({1: message({1: name})})
+
+
+def from_volume(name):
+    return message({2: message({1: name})})
+
+
+def outcome(begin):
+    """Repeats a call while its work is pending, as the sidecars do, and returns the last one."""
+    return wait_for('the end of the operation', lambda: (call := begin()).code() != Code.ABORTED and call)
+
+
+def target():
+    """kubelet creates only the parent."""
+    path = mount_point()
+    path.rmdir()
+    return path
 
 
 class SecureServer(FsServer):
@@ -84,17 +108,27 @@ class Driver(Process):
     def call(self, method, fields):
         return self.peer.begin(f'/csi.v1.{self.name.title()}/{method}', message(fields))
 
+    def is_killed(self, system_call, nth, begin):
+        """Makes a call, during which the driver or its child is killed before a thread's nth such system call.  Restarts the driver."""
+        injection = ['--detach-on=execve', f'--inject={system_call}:signal=KILL:when={nth}']
+        trace = Strace(self.pid, system_call, self.directory, injection)
+        code = begin().code()
+        self.abort()
+        trace.p.wait(PATIENCE_S)
+        self.up()
+        return code != Code.OK
+
 
 class Controller(Driver):
     def __init__(self, server, *options):
         super().__init__(server.dfs, 'controller', ['-master=' + server.masters, server.security, *options])
 
-    def create(self, name, size=8 * MB, limit=0, parameters=None, use=WRITABLE):
-        return self.call('CreateVolume', {1: name, 2: message({1: size, 2: limit}), 3: use, 4: pairs(parameters or {})})
+    def create(self, name, size=8 * MB, limit=0, parameters=None, use=WRITABLE, source=None):
+        return self.call('CreateVolume', {1: name, 2: message({1: size, 2: limit}), 3: use, 4: pairs(parameters or {}), 6: source or []})
 
     def new_volume(self, name, **more):
         """Returns its id."""
-        volume = fields_of(self.create(name, **more).result())[1][0]
+        volume = fields_of(outcome(lambda: self.create(name, **more)).result())[1][0]
         return fields_of(volume)[2][0].decode()
 
     def expand(self, volume, size, limit=0):
@@ -102,6 +136,22 @@ class Controller(Driver):
 
     def delete(self, volume):
         return self.call('DeleteVolume', {1: volume})
+
+    def snapshot(self, name, volume, parameters=None):
+        return self.call('CreateSnapshot', {1: volume, 2: name, 4: pairs(parameters or {})})
+
+    def new_snapshot(self, name, volume):
+        """Returns its id."""
+        return fields_of(fields_of(self.snapshot(name, volume).result())[1][0])[2][0].decode()
+
+    def delete_snapshot(self, snapshot):
+        return self.call('DeleteSnapshot', {1: snapshot})
+
+    def snapshots(self, limit=0, token='', volume='', snapshot=''):
+        """([(id, source, bytes)], the next token)."""
+        page = fields_of(self.call('ListSnapshots', {1: limit, 2: token, 3: volume, 4: snapshot}).result())
+        listed = [fields_of(fields_of(entry)[1][0]) for entry in page.get(1, [])]
+        return [(x[2][0].decode(), x[3][0].decode(), x.get(1, [0])[0]) for x in listed], page.get(2, [b''])[0].decode()
 
 
 class NodeDriver(Driver):
@@ -117,6 +167,15 @@ class NodeDriver(Driver):
 
     def unpublish(self, volume, path):
         return self.call('NodeUnpublishVolume', {1: volume, 2: str(path)})
+
+    @contextlib.contextmanager
+    def published(self, volume, **more):
+        path = target()
+        self.publish(volume, path, **more).result()
+        try:
+            yield path
+        finally:
+            self.unpublish(volume, path).result()
 
     def stats(self, volume, path):
         return self.call('NodeGetVolumeStats', {1: volume, 2: str(path)})

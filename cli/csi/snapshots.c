@@ -1,0 +1,252 @@
+/* Takes, removes and lists snapshots.  A snapshot outlives its subvolume, so its source and size are read from its own rows. */
+#include "cli/csi/snapshots.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/csi/csi_op.h"
+#include "needle/array.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+
+/* It must not move, because the messages point into it. */
+struct description {
+    Csi__SnapshotEntry entry;
+    Csi__Snapshot snapshot;
+    Csi__Timestamp created;
+    struct volume_id id, source;
+};
+
+static bool is_snapshot(const struct fs_pin *pin)
+{
+    return pin->kind == FS_PIN_SNAPSHOT && pin->subvolume != 0;
+}
+
+/* ENOENT: the pin was dropped meanwhile. */
+static int describe(struct csi_op *op, const struct fs_pin *pin, struct description *d)
+{
+    Fs__Subvolume *s;
+    int rc = fs_pin_get_subvolume(&op->admin, pin, "", &s);
+
+    if (rc != 0)
+        return rc;
+    d->id = volume_id_of_pin(op->entry->name, pin);
+    snprintf(d->source.text, sizeof d->source.text, "%s/%s", op->entry->name, s->name);
+    d->created = *CSI_MESSAGE(Timestamp, timestamp, .seconds = (int64_t)pin->created_s);
+    d->snapshot =
+        *CSI_MESSAGE(Snapshot, snapshot, .size_bytes = (int64_t)min_u64(s->counters->bytes, INT64_MAX), .snapshot_id = d->id.text,
+                     .source_volume_id = d->source.text, .creation_time = &d->created, .ready_to_use = true);
+    d->entry = *CSI_MESSAGE(SnapshotEntry, snapshot_entry, .snapshot = &d->snapshot);
+    return 0;
+}
+
+/* ---- taking and removing ---- */
+
+/* Finds the result of an earlier call, whose source may be gone by now.  ENOENT.  EEXIST. */
+static int find_taken(struct csi_op *op, struct description *out)
+{
+    struct fs_pin_list pins;
+    int rc = fs_pins_list(&op->admin, op->entry, &pins);
+
+    if (rc != 0)
+        return rc;
+    rc = ENOENT;
+    for (uint32_t i = 0; i < pins.count && (rc == ENOENT || rc == EEXIST); i++) {
+        if (!is_snapshot(&pins.v[i]) || strcmp(pins.v[i].name, op->spec.pin.name) != 0)
+            continue;
+        rc = describe(op, &pins.v[i], out);
+        if (rc == 0 && strcmp(out->source.text, op->spec.source.text) != 0)
+            rc = fs_admin_fail(&op->admin, EEXIST, "it is a snapshot of another volume");
+    }
+    free(pins.v);
+    return rc;
+}
+
+static int take_new(struct csi_op *op, struct description *out)
+{
+    struct volume_spec *spec = &op->spec;
+    int rc = pin_source_find(&op->admin, op->entry, &spec->source);
+
+    if (rc == 0)
+        rc = pin_source_pin(&op->admin, op->entry, &spec->source, &spec->pin);
+    if (rc == 0)
+        rc = describe(op, &spec->pin, out);
+    if (rc == 0)
+        log_info("took the snapshot '%s' of '%s'", out->id.text, out->source.text);
+    return rc;
+}
+
+static enum grpc_status take_snapshot(struct csi_op *op)
+{
+    struct description d;
+    int rc = find_taken(op, &d);
+
+    if (rc == ENOENT)
+        rc = take_new(op, &d);
+    if (rc != 0)
+        return csi_op_status(op, rc);
+    return csi_reply(op->call, &d.entry);
+}
+
+static enum grpc_status create_snapshot(struct csi_call *call)
+{
+    struct csi_op op = {.call = call};
+    enum grpc_status status = volume_spec_from_snapshot_request(call, call->request, &op.spec);
+
+    if (status != GRPC_OK)
+        return status;
+    return csi_op_run(&op, take_snapshot);
+}
+
+static enum grpc_status delete_snapshot(struct csi_call *call)
+{
+    const Csi__Reference *request = call->request;
+    struct csi_op op = {.call = call};
+
+    if (request->id[0] == '\0')
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the snapshot id is missing");
+    if (!volume_spec_from_pin_id(request->id, FS_PIN_SNAPSHOT, &op.spec))
+        return GRPC_OK;
+    enum grpc_status status = csi_op_run(&op, csi_op_drop_pin);
+
+    return status == GRPC_NOT_FOUND ? GRPC_OK : status;
+}
+
+/* ---- listing ---- */
+
+/* The order is by file system, subvolume and name.  A token is the id at which the next page begins, and stays valid if that
+ * snapshot is removed. */
+struct listing {
+    struct csi_op op; /* its spec has the only file system to list, or "" */
+    const Csi__ListSnapshotsRequest *request;
+    struct volume_spec first;
+    uint64_t skipped_subvolume; /* of the present file system: it is not the wanted source */
+    Csi__SnapshotEntry **entries;
+    size_t count, cap;
+    struct volume_id next;
+};
+
+static int order_entries(const void *a, const void *b)
+{
+    const Fs__Entry *const *x = a, *const *y = b;
+
+    return strcmp((*x)->name, (*y)->name);
+}
+
+static int order_pins(const void *a, const void *b)
+{
+    const struct fs_pin *x = a, *y = b;
+
+    if (x->subvolume != y->subvolume)
+        return x->subvolume < y->subvolume ? -1 : 1;
+    return strcmp(x->name, y->name);
+}
+
+static bool wants_file_system(const struct listing *l, const Fs__Entry *entry)
+{
+    const char *only = l->op.spec.file_system;
+
+    if (entry->removed_ms != 0 || l->next.text[0] != '\0' || strcmp(entry->name, l->first.file_system) < 0)
+        return false;
+    return only[0] == '\0' || strcmp(only, entry->name) == 0;
+}
+
+static bool wants_pin(const struct listing *l, const struct fs_pin *pin)
+{
+    if (!is_snapshot(pin) || l->next.text[0] != '\0' || pin->subvolume == l->skipped_subvolume)
+        return false;
+    if (strcmp(l->op.entry->name, l->first.file_system) == 0 && order_pins(pin, &l->first.pin) < 0)
+        return false;
+    return l->request->snapshot_id[0] == '\0' || order_pins(pin, &l->op.spec.pin) == 0;
+}
+
+static int list_pin(struct listing *l, const struct fs_pin *pin)
+{
+    const Csi__ListSnapshotsRequest *request = l->request;
+    struct description *d = arena_alloc(&l->op.call->arena, sizeof *d);
+
+    if (d == NULL || !ARRAY_RESERVE(l->entries, l->cap, l->count + 1))
+        return fs_admin_fail(&l->op.admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    if (csi_is_abandoned(l->op.call))
+        return fs_admin_fail(&l->op.admin, DFS_ECANCELLED, "%s", dfs_err_text(DFS_ECANCELLED));
+    int rc = describe(&l->op, pin, d);
+
+    if (rc != 0)
+        return rc == ENOENT ? 0 : rc;
+    if (request->source_volume_id[0] != '\0' && strcmp(request->source_volume_id, d->source.text) != 0)
+        l->skipped_subvolume = pin->subvolume;
+    else if (request->max_entries != 0 && l->count == (size_t)request->max_entries)
+        l->next = d->id;
+    else
+        l->entries[l->count++] = &d->entry;
+    return 0;
+}
+
+static int list_file_system(struct listing *l, Fs__Entry *entry)
+{
+    struct fs_pin_list pins;
+    int rc = fs_pins_list(&l->op.admin, entry, &pins);
+
+    l->op.entry = entry;
+    l->skipped_subvolume = 0;
+    if (rc == 0 && pins.count != 0)
+        qsort(pins.v, pins.count, sizeof *pins.v, order_pins);
+    for (uint32_t i = 0; rc == 0 && i < pins.count; i++)
+        if (wants_pin(l, &pins.v[i]))
+            rc = list_pin(l, &pins.v[i]);
+    free(pins.v);
+    return rc;
+}
+
+static enum grpc_status list_all(struct listing *l)
+{
+    Fs__Result *all;
+    int rc = fs_admin_list_entries(&l->op.admin, &all);
+
+    if (rc == 0 && all->n_file_systems != 0)
+        qsort(all->file_systems, all->n_file_systems, sizeof(Fs__Entry *), order_entries);
+    for (size_t i = 0; rc == 0 && i < all->n_file_systems; i++)
+        if (wants_file_system(l, all->file_systems[i]))
+            rc = list_file_system(l, all->file_systems[i]);
+    if (rc != 0)
+        return csi_fail(l->op.call, GRPC_UNAVAILABLE, "%s", l->op.admin.client.admin.error);
+    return csi_reply(l->op.call, CSI_MESSAGE(ListSnapshotsResponse, list_snapshots_response, .n_entries = l->count,
+                                             .entries = l->entries, .next_token = l->next.text));
+}
+
+/* Returns false if nothing can match. */
+static bool parse_filter(struct listing *l)
+{
+    if (l->request->snapshot_id[0] != '\0')
+        return volume_spec_from_pin_id(l->request->snapshot_id, FS_PIN_SNAPSHOT, &l->op.spec);
+    if (l->request->source_volume_id[0] != '\0')
+        return volume_spec_from_id(l->op.call, l->request->source_volume_id, &l->op.spec) == GRPC_OK;
+    return true;
+}
+
+static enum grpc_status list_snapshots(struct csi_call *call)
+{
+    struct listing l = {.op.call = call, .request = call->request};
+    const char *token = l.request->starting_token;
+
+    if (l.request->max_entries < 0)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the number of entries is negative");
+    if (token[0] != '\0' && !volume_spec_from_pin_id(token, FS_PIN_SNAPSHOT, &l.first))
+        return csi_fail(call, GRPC_ABORTED, "the token '%.200s' is not from an earlier response", token);
+    if (!parse_filter(&l))
+        return GRPC_OK;
+    if (fs_admin_open(&l.op.admin, CONTROLLER_TOOL, call->options) != 0)
+        return csi_fail(call, GRPC_UNAVAILABLE, "%s", l.op.admin.client.admin.error);
+    enum grpc_status status = list_all(&l);
+
+    free(l.entries);
+    fs_admin_close(&l.op.admin);
+    return status;
+}
+
+const struct csi_method csi_snapshot_methods[] = {
+    {.path = CONTROLLER_SERVICE "CreateSnapshot", .request_type = &csi__snapshot_request__descriptor, .run = create_snapshot},
+    {.path = CONTROLLER_SERVICE "DeleteSnapshot", .request_type = &csi__reference__descriptor, .run = delete_snapshot},
+    {.path = CONTROLLER_SERVICE "ListSnapshots", .request_type = &csi__list_snapshots_request__descriptor, .run = list_snapshots},
+    {.path = NULL},
+};

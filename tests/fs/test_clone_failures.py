@@ -1,0 +1,209 @@
+#!/usr/bin/env python3
+"""Snapshots and clones of claims under kills, a full cluster, corruption and a restore.
+It cannot be simulated, because it mounts, and calls by grpcio."""
+import concurrent.futures
+import contextlib
+import functools
+import itertools
+import os
+import pathlib
+import random
+import shutil
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.fs import trees
+from kit.fs.clones import Site
+from kit.fs.csi import FILE_SYSTEM, MB, READ_ONLY, from_snapshot, from_volume, outcome
+from kit.fs.mounts import isolate, mount_point
+from kit.grpcio import Code
+from kit.strace import Strace
+from kit.system import run, small_disk, temp_dir
+from kit.wait import PATIENCE_S
+
+o = arguments(__doc__)
+checks = Checks()
+isolate(checks)
+rng = random.Random(seed_of('clone failures'))
+
+
+def check_is_clean(c, s):
+    c.ok('the check is clean', (report := s.server.fs('check'))[0] == 0, report)
+
+
+@contextlib.contextmanager
+def stalled_copies(controller):
+    """Each copy hangs while it starts its workers.  No other thread starts that many."""
+    trace = Strace(controller.pid, '/^clone', controller.directory, ['--inject=/^clone:delay_enter=3600s:when=7'])
+    try:
+        yield
+    finally:
+        trace.p.kill()
+        trace.p.wait()
+
+
+def files_of(s, name):
+    status, _ = s.server.fs('info', f'kubernetes/{name}')
+    return s.server.report('info', f'kubernetes/{name}')['Files'] if status == 0 else 0
+
+
+def a_killed_command_is_resumed_or_removed(c):
+    def interrupt(nth):
+        target = f'kubernetes/clone{nth}'
+        status, _ = run(['strace', '-o/dev/null', f'--inject=/^recv:signal=KILL:when={nth}', *s.command('fs', 'clone', volume, target)],
+                        PATIENCE_S)
+        if nth % 3 == 0:
+            s.server.fs('rm', target)
+        else:
+            s.server.must('clone', volume, target)
+            c.equal(f'resumed after read {nth}', trees.differences(s.path(target), tree), [])
+        return status != 0
+
+    with Site(o.dfs) as s, concurrent.futures.ThreadPoolExecutor(8) as pool:
+        volume, tree = s.filled('source', rng)
+        reads, kills = itertools.count(rng.randrange(1, 5), 4), []
+        while all(kills):
+            kills += pool.map(interrupt, itertools.islice(reads, 8))
+        c.ok('it was killed', any(kills))
+        c.equal('no pin is left', s.pins(), [])
+        check_is_clean(c, s)
+
+
+def a_killed_controller_leaks_nothing(c):
+    def interrupt(begin, *values, **more):
+        call = functools.partial(begin, *values, **more)
+        kills = next(i for i in itertools.count() if not controller.is_killed('/^recv', 5 + 7 * i, lambda: outcome(call)))
+        c.ok(f'{begin.__name__} {values[0]} was killed', kills > 0)
+
+    with Site(o.dfs) as s:
+        controller = s.controller
+        volume, tree = s.filled('source', rng)
+        before = s.state()
+        interrupt(controller.snapshot, 'snapshot', volume)
+        [(snapshot, _, _)], _ = controller.snapshots()
+        interrupt(controller.create, 'reader', use=READ_ONLY, source=from_snapshot(snapshot))
+        interrupt(controller.create, 'clone', source=from_snapshot(snapshot))
+        c.equal('the clone', trees.differences(s.root / 'clone', tree), [])
+        c.equal('the pins', len(s.pins()), 2)
+        interrupt(controller.delete, controller.new_volume('reader', use=READ_ONLY, source=from_snapshot(snapshot)))
+        interrupt(controller.delete, 'kubernetes/clone')
+        interrupt(controller.delete_snapshot, snapshot)
+        c.equal('nothing is left', s.state(), before)
+
+
+def copies_run_in_the_background(c):
+    with Site(o.dfs) as s:
+        controller = s.controller
+        volume, tree = s.filled('source', rng)
+        create = functools.partial(controller.create, source=from_volume(volume))
+        with stalled_copies(controller):
+            c.equal('two calls', [x.code() for x in (create('deleted'), create('taken'))], [Code.ABORTED] * 2)
+            controller.wait('their copies', lambda: files_of(s, 'deleted') and files_of(s, 'taken'))
+            for call in create('withdrawn'), create('queued'):
+                c.ok('another one waits', call.code() == Code.ABORTED and 'other clones' in call.details(), call.details())
+            (s.path(volume) / 'later').touch()
+            c.equal('one that waits is deleted at once', controller.delete('kubernetes/withdrawn').code(), Code.OK)
+            c.equal('a running one must stop first', controller.delete('kubernetes/deleted').code(), Code.ABORTED)
+            c.equal('an unfinished clone is no source', controller.snapshot('x', 'kubernetes/taken').code(), Code.ABORTED)
+            s.server.must('clone', 'kubernetes/taken')
+            c.equal('the command takes a copy over', trees.differences(s.root / 'taken', tree), [])
+            shutil.rmtree(s.root / 'taken/top/a')
+            changed = trees.describe(s.root / 'taken')
+            s.server.abort()
+        s.server.up()
+        outcome(lambda: controller.delete('kubernetes/deleted')).result()
+        controller.wait('the last copy, without a call', lambda: not s.pins())
+        c.equal('the calls succeed', [outcome(functools.partial(create, x)).code() for x in ('taken', 'queued')], [Code.OK] * 2)
+        c.equal('the copy has outlasted a kill of the holder', trees.differences(s.root / 'queued', tree), [])
+        c.equal('the one that was taken over has written no more', trees.differences(s.root / 'taken', changed), [])
+        c.equal('the subvolumes', set(s.server.subvolumes()), {volume, 'kubernetes/taken', 'kubernetes/queued'})
+        c.equal('the controller stops', controller.end(), 0)
+        check_is_clean(c, s)
+
+
+def a_copy_resumes_after_a_full_cluster(c):
+    s = Site(o.dfs)
+    s.server.options.append('-volume.minFreeSpace=50')
+    with small_disk('256m') as s.server.data, s:
+        volume, tree = s.filled('source', rng, large_bytes=100 * MB, size=200 * MB)
+        snapshot = s.controller.new_snapshot('snapshot', volume)
+        create = functools.partial(s.controller.create, 'clone', 200 * MB, source=from_snapshot(snapshot))
+        c.ok('the copy fails', (call := outcome(create)).code() == Code.RESOURCE_EXHAUSTED, call.details())
+        c.equal('the snapshot can be removed', s.controller.delete_snapshot(snapshot).code(), Code.OK)
+        run(['mount', '-o', 'remount,size=2g', s.server.data])
+        s.controller.wait('the clone', lambda: create().code() == Code.OK)
+        c.equal('its tree', trees.differences(s.root / 'clone', tree), [])
+        c.equal('no pin is left', s.pins(), [])
+
+
+def a_corrupt_source_is_never_published(c):
+    with Site(o.dfs) as s:
+        volume, content = s.controller.new_volume('source'), rng.randbytes(2 * MB)
+        (s.path(volume) / 'ledger').write_bytes(content)
+        before = s.state()
+        for path in pathlib.Path(s.server.data).glob('fs_*.dat'):
+            path_bytes = path.read_bytes()
+            with path.open('r+b') as file:
+                file.write(path_bytes.replace(content[MB:MB + 32], bytes(32)))
+        call = outcome(lambda: s.controller.create('clone', source=from_volume(volume)))
+        c.ok('the call names the file', call.code() == Code.DATA_LOSS and 'ledger' in call.details(), call.details())
+        c.equal('it leaves nothing', s.state(), before)
+        for _ in range(2):
+            status, output = s.server.fs('clone', volume, 'kubernetes/clone')
+            c.ok('the command names it', status == 1 and 'ledger' in output and 'corrupt' in output, output)
+        s.server.must('snapshot', 'kubernetes@all')
+        status, output = s.server.fs('clone', 'kubernetes@all/clone', 'kubernetes/second')
+        c.ok('a snapshot of its clone is no source', status == 1 and 'unfinished' in output, output)
+        for name in 'kubernetes@all', 'kubernetes/second', 'kubernetes/clone':
+            s.server.must('rm', name)
+        c.equal('their removal leaves nothing', s.state(), before)
+        s.must('undo', 'fs://kubernetes/clone')
+        status, output = s.server.fs('clone', volume, 'kubernetes/clone')
+        c.ok('an undo does not make it complete', status == 1 and 'unfinished' in output, output)
+
+
+def a_restored_cluster_resumes_its_clones(c):
+    backup = temp_dir()
+    with Site(o.dfs) as s:
+        volume, tree = s.filled('source', rng)
+        early = s.controller.new_snapshot('early', volume)
+        (s.path(volume) / 'more').write_bytes(rng.randbytes(MB))
+        cloned = trees.describe(s.path(volume))
+        s.server.must('set', FILE_SYSTEM, '-quota=2m')
+        call = outcome(lambda: s.controller.create('clone', source=from_volume(volume)))
+        c.ok("the file system's quota stops the copy", call.code() == Code.RESOURCE_EXHAUSTED, call.details())
+        (s.path(volume) / 'more').unlink()
+        s.must('purge', 'fs://kubernetes')
+        s.server.must('set', FILE_SYSTEM, '-quota=0')
+        s.must('backup', backup)
+        late = s.controller.new_snapshot('late', volume)
+    s = Site(o.dfs)
+    status, output = run([o.dfs, 'restore', f'-dir={s.server.data}', f'-mdir={s.server.mdir}', backup], PATIENCE_S)
+    c.ok('the restore', status == 0, output)
+    with s:
+        path = mount_point()
+        call = s.node.publish('kubernetes/clone', path)
+        c.ok('no pod gets the clone', call.code() == Code.ABORTED and 'unfinished' in call.details(), call.details())
+        s.controller.new_volume('clone', source=from_volume(volume))
+        s.node.publish('kubernetes/clone', path).result()
+        c.equal('until it is complete', trees.differences(path, cloned), [])
+        s.node.unpublish('kubernetes/clone', path).result()
+        c.equal('the earlier snapshot', trees.differences(s.path(s.controller.new_volume('a', source=from_snapshot(early))), tree), [])
+        c.equal('the later one', (s.controller.create('b', source=from_snapshot(late)).code(), s.controller.delete_snapshot(late).code()),
+                (Code.NOT_FOUND, Code.OK))
+
+
+def a_claim_has_at_most_256_snapshots(c):
+    with Site(o.dfs) as s:
+        volume, codes = s.controller.new_volume('source'), []
+        for first in range(0, 260, 65):
+            codes += [call.code() for call in [s.controller.snapshot(f's{i}', volume) for i in range(first, first + 65)]]
+        c.equal('the outcomes', (codes.count(Code.OK), codes.count(Code.RESOURCE_EXHAUSTED)), (256, 4))
+        c.equal('it can still be cloned', outcome(lambda: s.controller.create('clone', source=from_volume(volume))).code(), Code.OK)
+
+
+run_cases(checks, [a_killed_command_is_resumed_or_removed, a_killed_controller_leaks_nothing, copies_run_in_the_background,
+                   a_copy_resumes_after_a_full_cluster, a_corrupt_source_is_never_published, a_restored_cluster_resumes_its_clones,
+                   a_claim_has_at_most_256_snapshots])
+checks.done()
