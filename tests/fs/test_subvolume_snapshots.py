@@ -6,10 +6,12 @@ import errno
 import json
 import os
 import random
+import subprocess
 import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
 from kit.backup.mirror import Mirror
 from kit.backup.modes import in_both_modes
 from kit.checks import Checks, arguments, run_cases, seed_of
@@ -210,6 +212,20 @@ def the_holder_enforces_the_limits(c):
             lambda: '257 snapshots, 1 read-only claim, 1 unfinished clone' in run([o.dfs, 'status', f'-master={s.masters}'])[1]))
 
 
+def many_snapshots_share_their_commits(c):
+    with team() as (s, gateway), mounted(gateway, 'team') as calls:
+        for count, limit_s in ((1, 2), (100, 5)):
+            write(calls, 'web/f')
+            time.sleep(2)  # until then the holder asks for requests more often
+            began = time.monotonic()
+            commands = [subprocess.Popen([o.dfs, 'fs', 'snapshot', f'-master={s.masters}', f'team/web@{count}.{i}'], stdout=subprocess.DEVNULL)
+                        for i in range(count)]
+            c.equal(f'{count} at once succeed', {x.wait() for x in commands}, {0})
+            print(f'# in {(took_s := time.monotonic() - began):.2f} s')
+            if simulation.ACTIVE:
+                c.ok(f'within {limit_s} s', took_s < limit_s)
+
+
 def a_backup_has_the_snapshot(c, mode):
     with team() as (s, gateway), mounted(gateway, 'team') as calls:
         write(calls, 'db/f')
@@ -249,5 +265,6 @@ def a_holder_of_0_4_0_keeps_the_snapshot(c):
 
 
 run_cases(checks, [a_snapshot_keeps_only_its_own_data, a_mount_prefers_the_snapshot_of_its_subvolume, mistakes_get_one_line,
-                   the_holder_enforces_the_limits, *in_both_modes(a_backup_has_the_snapshot), a_holder_of_0_4_0_keeps_the_snapshot])
+                   the_holder_enforces_the_limits, many_snapshots_share_their_commits, *in_both_modes(a_backup_has_the_snapshot),
+                   a_holder_of_0_4_0_keeps_the_snapshot])
 checks.done()
