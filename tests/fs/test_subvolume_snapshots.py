@@ -163,7 +163,7 @@ def a_mount_prefers_the_snapshot_of_its_subvolume(c):
             c.ok('which reaches no other directory', 'only for the subvolume' in rejection(gateway, full + '/db', key))
         c.ok('the whole snapshot is as it was', all(read(gateway, 'team@s', 'web/f', key) == old for key in (None, whole)))
         c.ok('and serves the other subvolume', read(gateway, 'team@s/db', 'f', db) == read(gateway, 'team@s/db', 'db/f', whole) == other)
-        c.equal("for another subvolume's key it is missing", rejection(gateway, full, db).replace(full[5:], 'x'), rejection(gateway, 'team@x', db))
+        c.equal("another key finds none", rejection(gateway, full, db).replace(full[5:], 'x'), rejection(gateway, 'team@x', db))
 
         client, stranger = peer.KeyClient(whole, gateway), peer.KeyClient(db, gateway)
         attached = peer.fields_of(client.task({6: b's'}, b'web')[1])

@@ -13,8 +13,8 @@
 struct fs_content {
     struct fs_txn *txn;
     struct fs_node *node;
-    uint32_t visited; /* extents */
-    bool defers;      /* new extents with data join the queue of deferred writes */
+    uint32_t visited;  /* extents */
+    bool defers;       /* new extents with data join the queue of deferred writes */
     bool is_truncated; /* `node` stands for an entry of the trash, and names no subvolume */
 };
 
