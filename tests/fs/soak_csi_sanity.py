@@ -13,7 +13,7 @@ from kit.fs.csi_programs import program
 from kit.fs.mounts import isolate
 from kit.system import run, temp_dir
 
-SPECS_MIN = 30  # it skips those of the capabilities that the driver does not announce
+SPECS_MIN = 55  # it skips those of the capabilities that the driver does not announce
 
 o = arguments(__doc__)
 checks = Checks()
@@ -29,4 +29,5 @@ with SecureServer(o.dfs).up() as server:
         print(output)
         checks.ok('csi-sanity passes', status == 0 and int(re.search(r'(\d+) Passed', output)[1]) >= SPECS_MIN)
         checks.equal('no subvolume or mount is left', (server.subvolumes(), os.listdir(node.state)), ({}, []))
+        checks.equal('no pin is left', server.report('info', FILE_SYSTEM)['Snapshots'], [])
 checks.done()
