@@ -201,7 +201,8 @@ static void show_progress_locked(struct restore_run *run)
     if (now_ms < run->shown_ms + PROGRESS_MS || run->options->dry_run)
         return;
     run->shown_ms = now_ms;
-    fprintf(stderr, "%s done so far, %s copied\n", phrase_number(run->restored + run->present).text, phrase_bytes(run->bytes).text);
+    fprintf(stderr, "%s done so far, %s copied%s%s\n", phrase_number(run->restored + run->present).text,
+            phrase_bytes(run->bytes).text, run->is_clone ? " to " : "", run->is_clone ? run->address : "");
 }
 
 void worker_count_restored(struct worker *w, uint64_t bytes)

@@ -109,6 +109,6 @@ o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 with SecureServer(o.dfs).up() as server, Controller(server) as controller:
-    run_cases(checks, [many_subvolumes, (clone_against_cp, 10000, 4096, 3), (clone_against_cp, 8, 128 * MB, 0.9),
-                       (snapshots_and_read_only_clones, 1, 2), (snapshots_and_read_only_clones, 100, 5)])
+    run_cases(checks, [many_subvolumes, (clone_against_cp, 4000, 4096, 3), (clone_against_cp, 8, 64 * MB, 0.9),
+                       (clone_against_cp, 1, 512 * MB, 0.9), (snapshots_and_read_only_clones, 1, 2), (snapshots_and_read_only_clones, 100, 5)])
 checks.done()

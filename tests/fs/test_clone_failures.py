@@ -18,6 +18,7 @@ from kit.fs.clones import Site
 from kit.fs.csi import FILE_SYSTEM, MB, READ_ONLY, from_snapshot, from_volume, outcome
 from kit.fs.mounts import isolate, mount_point
 from kit.grpcio import Code
+from kit.release import released_program
 from kit.strace import Strace
 from kit.system import run, small_disk, temp_dir
 from kit.wait import PATIENCE_S
@@ -118,7 +119,14 @@ def copies_run_in_the_background(c):
         c.equal('the copy has outlasted a kill of the holder', trees.differences(s.root / 'queued', tree), [])
         c.equal('the one that was taken over has written no more', trees.differences(s.root / 'taken', changed), [])
         c.equal('the subvolumes', set(s.server.subvolumes()), {volume, 'kubernetes/taken', 'kubernetes/queued'})
-        c.equal('the controller stops', controller.end(), 0)
+        with stalled_copies(controller):
+            c.equal('three more', [call.code() for call in [create(name) for name in 'abc']], [Code.ABORTED] * 3)
+            controller.p.terminate()
+        c.equal('the controller stops during its copies', controller.p.wait(PATIENCE_S), 0)
+        controller.up()
+        for name in 'abc':
+            outcome(functools.partial(create, name)).result()
+            c.equal('the next one completes it', trees.differences(s.root / name, s.path(volume)), [])
         check_is_clean(c, s)
 
 
@@ -203,7 +211,21 @@ def a_claim_has_at_most_256_snapshots(c):
         c.equal('it can still be cloned', outcome(lambda: s.controller.create('clone', source=from_volume(volume))).code(), Code.OK)
 
 
+def a_holder_of_0_4_0_serves_a_clone(c):
+    s = Site(o.dfs)
+    s.server.dfs = released_program('c2cc18f6')
+    with s:
+        volume, tree = s.filled('source', rng)
+        s.server.dfs = o.dfs
+        s.server.must('set', FILE_SYSTEM, '-quota=600k')
+        c.ok('a quota stops the copy', 'resumes' in (output := s.server.fs('clone', volume, 'kubernetes/clone')[1]), output)
+        s.server.must('set', FILE_SYSTEM, '-quota=0')
+        s.server.must('clone', volume, 'kubernetes/clone')
+        c.equal('it is resumed', (trees.differences(s.root / 'clone', tree), s.pins()), ([], []))
+        c.equal('another subvolume is no target', s.server.fs('clone', 'kubernetes/clone', volume)[0], 1)
+
+
 run_cases(checks, [a_killed_command_is_resumed_or_removed, a_killed_controller_leaks_nothing, copies_run_in_the_background,
                    a_copy_resumes_after_a_full_cluster, a_corrupt_source_is_never_published, a_restored_cluster_resumes_its_clones,
-                   a_claim_has_at_most_256_snapshots])
+                   a_claim_has_at_most_256_snapshots, a_holder_of_0_4_0_serves_a_clone])
 checks.done()
