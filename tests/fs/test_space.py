@@ -113,6 +113,33 @@ def parts_of_files_make_room_without_a_mount(c):
             c.ok('the rest is intact', all((m / str(i)).read_bytes() == expected[i % 2] for i in range(FILES)))
 
 
+def the_snapshot_of_a_subvolume_can_leave_a_full_store(c):
+    with small_store(c) as store, Mount(store, store.create('home/web')) as web, Mount(store, 'other') as other:
+        paths = write_files(web)
+        store.must('snapshot', 'home/web@before')
+        for path in paths:
+            path.unlink()
+        c.equal('the snapshot is live data', error_of(write_files, other), errno.ENOSPC)
+        store.must('rm', 'home/web@before')
+        store.wait('room', lambda: error_of(write_files, other) == 0)
+
+
+def cleaning_ignores_the_snapshots_of_other_subvolumes(c):
+    """The bytes die in a full store, where the cleaner copies nothing that a pin would keep."""
+    with small_store(c) as store, Mount(store, 'home') as m, Mount(store, 'other') as other:
+        store.create('home/web')
+        store.create('home/db')
+        paths = write_files(m / 'web', 1) + write_files(m / 'db')
+        store.must('snapshot', 'home/web@before')
+        c.equal('the store fills up', error_of(write_files, other), errno.ENOSPC)
+        for path in paths:
+            os.truncate(path, 100000)
+        store.wait('room', lambda: error_of(write_files, other) == 0)
+        c.ok('the rest is intact', all(path.read_bytes() == DATA[:100000] for path in paths))
+        with Mount(store, 'home@before/web') as snapshot:
+            c.ok('so is the snapshot', (snapshot / '0').read_bytes() == DATA)
+
+
 def a_removed_file_system_makes_room(c):
     with small_store(c) as store:
         with Mount(store, 'home') as m:
@@ -186,5 +213,6 @@ def a_server_that_restarts_does_not_make_space_low(c):
 run_cases(checks, [(a_file_can_be_overwritten_at_random, 1, False), (a_file_can_be_overwritten_at_random, 3, True),
                    (the_trash_makes_room, 1, True), (the_trash_makes_room, 3, False), parts_of_files_make_room_without_a_mount,
                    a_removed_file_system_makes_room, (failed_commits_make_room, False), (failed_commits_make_room, True),
-                   subvolumes_make_room, only_open_files_outlast_a_full_store, a_server_that_restarts_does_not_make_space_low])
+                   subvolumes_make_room, only_open_files_outlast_a_full_store, a_server_that_restarts_does_not_make_space_low,
+                   the_snapshot_of_a_subvolume_can_leave_a_full_store, cleaning_ignores_the_snapshots_of_other_subvolumes])
 checks.done()

@@ -149,6 +149,27 @@ def a_snapshot_keeps_only_its_own_data(c):
         c.ok('its removal frees its needles', eventually(lambda: not own & needles(s)))
 
 
+def an_undo_keeps_the_scope(c):
+    with team() as (s, gateway), mounted(gateway, 'team') as calls:
+        files = {name: write(calls, f'web/{name}') for name in ('removed', 'truncated', 'renamed')}
+        own = needles(s)
+        gateway.must('snapshot', 'team/web@monday')
+        write(calls, 'web/later')
+        calls.unlink('web/removed')
+        calls.rename('web/renamed', 'web/moved')
+        with calls.opened('web/truncated', os.O_WRONLY):
+            calls.truncate(0)
+        gateway.must('rm', 'team/web')
+        for path in ('web', 'web/removed', 'web/truncated'):
+            status, text = run([o.dfs, 'undo', f'-master={s.masters}', f'fs://team/{path}'])
+            c.ok(f'{path} is restored', status == 0, text)
+        c.equal('the subvolume has its snapshot again', names(gateway, 'team/web'), ['monday'])
+        gateway.must('rm', 'team/web')
+        purge(s)
+        s.wait('the deletion of the subvolume', lambda: needles(s) <= own)
+        c.ok('which is intact', needles(s) == own and has_files(gateway, 'team@' + names(gateway)[0], files))
+
+
 def a_mount_prefers_the_snapshot_of_its_subvolume(c):
     with team() as (_, gateway), mounted(gateway, 'team') as calls:
         whole, web, db = (new_key(gateway, name) for name in ('team', 'team/web', 'team/db'))
@@ -266,5 +287,5 @@ def a_holder_of_0_4_0_keeps_the_snapshot(c):
 
 run_cases(checks, [a_snapshot_keeps_only_its_own_data, a_mount_prefers_the_snapshot_of_its_subvolume, mistakes_get_one_line,
                    the_holder_enforces_the_limits, many_snapshots_share_their_commits, *in_both_modes(a_backup_has_the_snapshot),
-                   a_holder_of_0_4_0_keeps_the_snapshot])
+                   an_undo_keeps_the_scope, a_holder_of_0_4_0_keeps_the_snapshot])
 checks.done()
