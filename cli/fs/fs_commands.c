@@ -90,7 +90,7 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
     put_file_system(&run->json, entry, fs, c);
     jsonw_put_u64(&run->json, "PinnedBytes", partition.reg.usage.pinned_bytes);
     if (run->options->json)
-        return fs_snapshots_describe(&run->admin, entry, &run->json, false);
+        return fs_snapshots_describe(&run->admin, entry, NULL, &run->json, false);
     printf("file system '%s'\n", entry->name);
     printf("  %-10s %s\n", "created", phrase_time(fs->created_ms / 1000).text);
     printf("  %-10s " FS_SERVICE "/%" PRIu32 "\n", "partition", entry->partition);
@@ -102,7 +102,7 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
                phrase_bytes(partition.reg.usage.pinned_bytes).text);
     if (c->subvolumes != 0)
         printf("  %-10s %" PRIu64 "; `dfs fs ls %s` lists them\n", "subvolumes", c->subvolumes, entry->name);
-    return fs_snapshots_describe(&run->admin, entry, &run->json, true);
+    return fs_snapshots_describe(&run->admin, entry, NULL, &run->json, true);
 }
 
 static int show_file_system(struct command_run *run)
