@@ -8,7 +8,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.full_store import MIB, SmallStore
-from kit.nights import ObjectData, Usage
+from kit.nights import FileData, ObjectData, Usage
 
 o = arguments(__doc__)
 METADATA_BYTES = 32 << 10  # at most; a pin also keeps the tables of its checkpoint
@@ -37,6 +37,23 @@ def a_backup_keeps_purged_objects(c):
         wait_for_pinned(s, 'S3', 0)
 
 
+def a_snapshot_keeps_overwritten_and_purged_files(c):
+    with SmallStore(o.dfs, 'tmpfs', '96m').up() as s, Usage(s, [FileData], 0.02, 1) as usage:
+        files, = usage.data
+        file_bytes = files.PARTS * files.UNIT_BYTES
+        files.snapshot('@first', '')
+        for unit in range(files.PARTS):
+            files.write(unit, 0)
+        wait_for_pinned(s, 'FileSystems', file_bytes)
+        files.calls.unlink(str(files.PARTS))
+        s.must('purge', 'fs://home')
+        wait_for_pinned(s, 'FileSystems', 2 * file_bytes)
+        c.ok('the status', 'keep at least 1.0 MiB more.' in (said := s.tool('status')[1]), said)
+        c.ok('info', 'at least 1.0 MiB' in (said := s.tool('fs', 'info', 'home')[1]), said)
+        files.gateway.must('rm', 'home@first')
+        wait_for_pinned(s, 'FileSystems', 0)
+
+
 checks = Checks()
-run_cases(checks, [a_backup_keeps_purged_objects])
+run_cases(checks, [a_backup_keeps_purged_objects, a_snapshot_keeps_overwritten_and_purged_files])
 checks.done()

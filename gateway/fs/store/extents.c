@@ -128,7 +128,7 @@ static int release_needle(struct fs_content *c, struct fid fid, uint32_t bytes)
     c->node->row->needle_bytes -= needle.row->size;
     t->emptied_bytes += needle.row->size;
     uint64_t scope = c->is_truncated ? 0 : fs_scope_of(c->node->inode->subvolume);
-    map_retire(t->rows.map, &needle.fid, 1, fs_txn_born(t, scope, needle.row));
+    map_retire_sized(t->rows.map, &needle.fid, 1, fs_txn_born(t, scope, needle.row), needle.row->size);
     map_delete(t->rows.map, key);
     return 0;
 }

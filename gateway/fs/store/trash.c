@@ -35,7 +35,7 @@ static int delete_row(struct fs_txn *t, struct bytes key, struct bytes value, ui
         if (rc == DFS_ENOMEM)
             return rc;
         if (rc == 0) {
-            map_retire(t->rows.map, &needle.fid, 1, fs_txn_born(t, scope, needle.row));
+            map_retire_sized(t->rows.map, &needle.fid, 1, fs_txn_born(t, scope, needle.row), needle.row->size);
             fs_space_expect(t, needle.row->size);
         }
     }
