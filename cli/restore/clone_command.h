@@ -1,4 +1,4 @@
-/* `dfs fs clone [SOURCE] NAME/DIR`. */
+/* The command `dfs fs clone`, which creates a writable clone of a subvolume, or resumes one that is unfinished. */
 #ifndef DFS_CLI_RESTORE_CLONE_COMMAND_H
 #define DFS_CLI_RESTORE_CLONE_COMMAND_H
 

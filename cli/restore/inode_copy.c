@@ -223,13 +223,44 @@ int directory_finish(struct worker *w, const struct tree_copy *t, const Fs__Inod
 /* The live bytes of a file are packed into new needles, so the copy has its holes but none of its dead bytes. */
 struct batch {
     struct inode_pair pair;
-    uint64_t end;        /* of the last extent so far */
-    uint64_t live_bytes; /* so far */
+    uint64_t end; /* of the last extent so far */
+    struct pending_put put;
     Fs__Extent extents[BATCH_EXTENTS];
     uint32_t extent_count;
     uint32_t used, capacity; /* bytes of content */
     char stored[];           /* the next needle */
 };
+
+/* While the needle of one batch is written, the batch before it is committed, and the next one is read. */
+struct content_copy {
+    struct batch *open;
+    struct batch *sent;  /* NULL until the first is full */
+    uint64_t live_bytes; /* so far */
+};
+
+static struct batch *batch_new(const struct inode_pair *p)
+{
+    uint32_t capacity = (uint32_t)min_u64(p->saved->size, FS_NEEDLE_BYTES);
+    struct batch *b = calloc(1, sizeof *b + fs_stored_bytes(capacity));
+
+    if (b == NULL)
+        return NULL;
+    b->pair = *p;
+    b->capacity = capacity;
+    return b;
+}
+
+static void batch_free(struct batch *b)
+{
+    if (b != NULL)
+        worker_put_cancel(&b->put);
+    free(b);
+}
+
+static bool needs_needle(const struct batch *b)
+{
+    return b->end > FS_INLINE_BYTES;
+}
 
 static void seal(struct chunk_put *put, const struct fid *fid)
 {
@@ -239,7 +270,7 @@ static void seal(struct chunk_put *put, const struct fid *fid)
     fs_blocks_seal((char *)put->needle.p, stored_bytes - blocks * (FS_STORED_BLOCK_BYTES - FS_BLOCK_BYTES), fid->key);
 }
 
-static int write_needle(const struct batch *b, struct granted_id *out)
+static int start_needle(struct batch *b)
 {
     struct worker *w = b->pair.worker;
     const struct chunk_put put = {.partition = b->pair.tree->target.partition,
@@ -256,13 +287,14 @@ static int write_needle(const struct batch *b, struct granted_id *out)
         w->grants = &ids->pool;
         w->grants_owner = ids;
     }
-    return worker_put(w, &put, out);
+    worker_put_start(w, &put, &b->put);
+    return 0;
 }
 
 /* `attributes` may be NULL. */
 static int commit_batch(struct batch *b, Fs__Attributes *attributes)
 {
-    bool has_needle = b->end > FS_INLINE_BYTES;
+    bool has_needle = needs_needle(b);
     char inline_data[FS_INLINE_BYTES];
     Fs__Extent *extents[BATCH_EXTENTS];
     struct granted_id id = {0};
@@ -270,7 +302,7 @@ static int commit_batch(struct batch *b, Fs__Attributes *attributes)
 
     CHECK(b->used <= b->end);
     if (has_needle)
-        rc = write_needle(b, &id);
+        rc = worker_put_await(b->pair.worker, &b->put, &id);
     else
         fs_blocks_read(b->stored, 0, inline_data, b->used);
     if (rc != 0)
@@ -297,22 +329,48 @@ static int commit_batch(struct batch *b, Fs__Attributes *attributes)
     return rc;
 }
 
-static int add_bytes(struct batch *b, uint64_t offset, struct bytes data)
+/* Afterwards only the open batch has yet to be committed. */
+static int send_open_batch(struct content_copy *c)
+{
+    int rc = needs_needle(c->open) ? start_needle(c->open) : 0;
+
+    if (rc != 0 || c->sent == NULL)
+        return rc;
+    return commit_batch(c->sent, NULL);
+}
+
+static int open_next_batch(struct content_copy *c)
+{
+    int rc = send_open_batch(c);
+
+    if (rc != 0)
+        return rc;
+    struct batch *next = c->sent != NULL ? c->sent : batch_new(&c->open->pair);
+
+    if (next == NULL)
+        return DFS_ENOMEM;
+    c->sent = c->open;
+    c->open = next;
+    return 0;
+}
+
+static int add_bytes(struct content_copy *c, uint64_t offset, struct bytes data)
 {
     while (data.n != 0) {
-        if (b->used == b->capacity || b->extent_count == BATCH_EXTENTS) {
-            int rc = commit_batch(b, NULL);
+        if (c->open->used == c->open->capacity || c->open->extent_count == BATCH_EXTENTS) {
+            int rc = open_next_batch(c);
 
             if (rc != 0)
                 return rc;
         }
+        struct batch *b = c->open;
         uint32_t n = (uint32_t)min_u64(data.n, b->capacity - b->used);
         if (b->extent_count == 0 || offset != b->end)
             b->extents[b->extent_count++] = *FS_MESSAGE(Extent, extent, .offset = offset, .needle_offset = b->used);
         b->extents[b->extent_count - 1].length += n;
         fs_blocks_write(b->stored, b->used, data.p, n);
         b->used += n;
-        b->live_bytes += n;
+        c->live_bytes += n;
         offset += n;
         b->end = offset;
         data = bytes_of(data.p + n, data.n - n);
@@ -353,7 +411,8 @@ static int read_extent(struct worker *w, const Fs__ExtentRow *e, struct arena *a
 
 static int copy_extent(void *arg, struct arena *a, struct saved_row row)
 {
-    struct batch *b = arg;
+    struct content_copy *c = arg;
+    const struct batch *b = c->open;
     struct fs_extent e;
     int rc = fs_extent_decode(a, row.key, row.value, &e);
 
@@ -366,30 +425,30 @@ static int copy_extent(void *arg, struct arena *a, struct saved_row row)
         rc = read_extent(b->pair.worker, e.row, a, &data);
     if (rc != 0)
         return rc;
-    return add_bytes(b, e.start, data);
+    return add_bytes(c, e.start, data);
 }
 
 /* The last commit also sets the attributes. */
 static int copy_content(const struct inode_pair *p, uint64_t content)
 {
-    uint32_t capacity = (uint32_t)min_u64(p->saved->size, FS_NEEDLE_BYTES);
-    struct batch *b = calloc(1, sizeof *b + fs_stored_bytes(capacity));
+    struct content_copy c = {.open = batch_new(p)};
     Fs__Resize *resize = FS_MESSAGE(Resize, resize, .inode = p->id, .size = p->saved->size);
     Fs__Attributes attributes = attributes_of(p->saved);
     struct row_key k;
 
-    if (b == NULL)
+    if (c.open == NULL)
         return DFS_ENOMEM;
-    b->pair = *p;
-    b->capacity = capacity;
-    int rc = saved_map_each(p->tree->source.rows, row_of_number(&k, FS_ROW_EXTENT, content), copy_extent, b);
-    if (rc == 0 && b->live_bytes != p->saved->live_bytes) /* a missing extent must not become a hole */
+    int rc = saved_map_each(p->tree->source.rows, row_of_number(&k, FS_ROW_EXTENT, content), copy_extent, &c);
+    if (rc == 0 && c.live_bytes != p->saved->live_bytes) /* a missing extent must not become a hole */
         rc = DFS_ECORRUPT;
-    if (rc == 0 && b->end < p->saved->size)
+    if (rc == 0)
+        rc = send_open_batch(&c);
+    if (rc == 0 && c.open->end < p->saved->size)
         rc = tree_call(p->worker, p->tree, FS_CALL(RESIZE, resize, resize), 0, NULL);
     if (rc == 0)
-        rc = commit_batch(b, &attributes);
-    free(b);
+        rc = commit_batch(c.open, &attributes);
+    batch_free(c.open);
+    batch_free(c.sent);
     return rc;
 }
 

@@ -53,33 +53,47 @@ void worker_close(struct worker *w)
         fs_admin_close(&w->cluster);
 }
 
-struct blocking_put {
-    struct chunk_put put;
-    struct sync_wait wait;
-    struct granted_id id;
-};
-
 static void on_put(struct chunk_put *put, int rc, struct granted_id id)
 {
-    struct blocking_put *b = CONTAINER_OF(put, struct blocking_put, put);
+    struct pending_put *p = CONTAINER_OF(put, struct pending_put, put);
 
-    b->id = id;
-    sync_finish(&b->wait, rc);
+    if (rc == 0)
+        p->id = id;
+    sync_finish(&p->wait, rc);
+}
+
+void worker_put_start(struct worker *w, const struct chunk_put *put, struct pending_put *p)
+{
+    *p = (struct pending_put){.put = *put};
+    p->put.patience_ms = w->run->options->timeout_ms;
+    p->put.done = on_put;
+    chunk_put_start(w->grants, &p->put);
+}
+
+int worker_put_await(struct worker *w, struct pending_put *p, struct granted_id *out)
+{
+    int rc = sync_await(w->cluster.client.admin.sync, &p->wait, 0);
+
+    w->lacks_space = rc == DFS_ENOSPC;
+    if (rc != 0)
+        return worker_fail(w, "the cluster does not store its content (%s): %s", dfs_err_text(rc), w->grants->writer->trouble);
+    *out = p->id;
+    p->id = (struct granted_id){0};
+    return 0;
+}
+
+void worker_put_cancel(struct pending_put *p)
+{
+    chunk_put_cancel(&p->put);
+    granted_id_release(&p->id);
 }
 
 int worker_put(struct worker *w, const struct chunk_put *put, struct granted_id *out)
 {
-    struct blocking_put b = {.put = *put};
+    struct pending_put p;
 
-    b.put.patience_ms = w->run->options->timeout_ms;
-    b.put.done = on_put;
-    chunk_put_start(w->grants, &b.put);
-    int rc = sync_await(w->cluster.client.admin.sync, &b.wait, 0);
-    w->lacks_space = rc == DFS_ENOSPC;
-    if (rc != 0)
-        return worker_fail(w, "the cluster does not store its content (%s): %s", dfs_err_text(rc), w->grants->writer->trouble);
-    *out = b.id;
-    return 0;
+    worker_put_start(w, put, &p);
+    return worker_put_await(w, &p, out);
 }
 
 int worker_read_range(struct worker *w, const struct backup_range *range)

@@ -71,6 +71,20 @@ void worker_count_kept(struct worker *w);
 
 /* Writes a needle under an id of w->grants.  The caller has set what `put` says about the needle, and releases *out. */
 int worker_put(struct worker *w, const struct chunk_put *put, struct granted_id *out);
+
+/* The same in two steps.  In between, it must not move, and makes progress whenever the worker waits for the cluster.
+ * Its end stops the loop, so meanwhile the worker must not use sync_object() or worker_can_read(). */
+struct pending_put {
+    struct chunk_put put;
+    struct sync_wait wait;
+    struct granted_id id;
+};
+/* The first step, and the second. */
+void worker_put_start(struct worker *w, const struct chunk_put *put, struct pending_put *p);
+int worker_put_await(struct worker *w, struct pending_put *p, struct granted_id *out);
+/* Replaces the second step.  It does nothing after that step, or to zeroed memory. */
+void worker_put_cancel(struct pending_put *p);
+
 /* Reads content from the backup, or for a clone from the cluster. */
 int worker_read_range(struct worker *w, const struct backup_range *range);
 /* Whether the cluster can serve the needle.  A volume that was once unavailable is not asked again during the run. */
