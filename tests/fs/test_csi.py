@@ -19,7 +19,6 @@ from kit.fs.csi import FILE_SYSTEM, MANY_READERS, MB, WRITABLE, Controller, Node
 from kit.fs.mounts import NOBODY, as_user, error_of, isolate, mount_point, opened, processes_of, table_entry
 from kit.grpc_client import fields_of, message
 from kit.grpcio import Code
-from kit.strace import Strace
 from kit.system import run, small_disk, temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
