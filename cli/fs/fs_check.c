@@ -186,7 +186,6 @@ static int mark_needle(void *inventory, struct bytes key, struct bytes value)
 
 static int mark_snapshots_of(struct content_check *c, uint32_t partition)
 {
-    const char from = FS_ROW_NEEDLE, to = FS_ROW_NEEDLE + 1;
     struct partition_name name = partition_name(FS_SERVICE, partition);
     struct root_read read = {.name = name.text};
     int rc = journal_admin_read(c->admin, &read);
@@ -195,8 +194,7 @@ static int mark_snapshots_of(struct content_check *c, uint32_t partition)
         struct pinned_map map = {.admin = c->admin, .service = FS_SERVICE, .journal_id = read.reg.id};
 
         memcpy(map.pin, read.root.pins.v[i].name, sizeof map.pin);
-        if (pin_is_snapshot(map.pin) &&
-            (rc = pinned_map_scan_range(&map, bytes_of(&from, 1), bytes_of(&to, 1), mark_needle, &c->inventory)) != 0)
+        if (pin_is_snapshot(map.pin) && (rc = pinned_map_scan_type(&map, FS_ROW_NEEDLE, mark_needle, &c->inventory)) != 0)
             journal_admin_fail(c->admin, rc, "the snapshot '%s' of '%s': %s", map.pin, name.text, c->admin->error);
     }
     root_read_release(&read);

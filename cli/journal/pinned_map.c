@@ -130,6 +130,13 @@ int pinned_map_scan(struct pinned_map *m, int (*take)(void *arg, struct bytes ro
     return pinned_map_scan_range(m, BYTES_LIT(""), BYTES_NONE, take, arg);
 }
 
+int pinned_map_scan_type(struct pinned_map *m, char type, int (*take)(void *arg, struct bytes row, struct bytes value), void *arg)
+{
+    const char next = (char)(type + 1);
+
+    return pinned_map_scan_range(m, bytes_of(&type, 1), bytes_of(&next, 1), take, arg);
+}
+
 /* ---- the root ---- */
 
 /* A commit may dissolve a dead list while it is being read. */

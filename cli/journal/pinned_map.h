@@ -22,6 +22,8 @@ int pinned_map_scan(struct pinned_map *m, int (*take)(void *arg, struct bytes ro
 /* The same from the key `from` up to and excluding `to`, as in map_scan(). */
 int pinned_map_scan_range(struct pinned_map *m, struct bytes from, struct bytes to,
                           int (*take)(void *arg, struct bytes row, struct bytes value), void *arg);
+/* The same for the rows of one type, which is the first byte of their keys and less than 127. */
+int pinned_map_scan_type(struct pinned_map *m, char type, int (*take)(void *arg, struct bytes row, struct bytes value), void *arg);
 /* Reads the present root, with its dead lists.  DFS_ESTALE: the pin is gone.  Release *out in any case. */
 int pinned_map_read_root(struct pinned_map *m, struct root_read *out);
 /* Drops the pin.  A SIGINT or SIGTERM since the opening has stopped the scan, and ends the process now. */

@@ -17,6 +17,7 @@
 
 struct losses {
     struct backup_lookup *lookup;
+    struct damaged_contents *damaged; /* or NULL */
     uint64_t missing, only_in_backup;
     uint32_t missing_volume, gone_volume; /* an example of each */
 };
@@ -79,15 +80,30 @@ int visit_fs_row(void *visitor, struct bytes key, struct bytes value)
     return rc;
 }
 
+static int check_fs_row(void *losses, struct bytes key, struct bytes value)
+{
+    struct losses *l = losses;
+    uint64_t missing_before = l->missing;
+    struct arena arena = {0};
+    struct fs_needle needle = {0};
+    int rc = fs_needle_decode(&arena, key, value, &needle);
+
+    if (rc == 0)
+        rc = look_up(l, &needle.fid);
+    if (l->missing > missing_before && l->damaged != NULL)
+        rc = damaged_contents_add(l->damaged, needle.content);
+    arena_release(&arena);
+    return rc == DFS_ENOMEM ? rc : 0;
+}
+
 static int check_content(struct journal_admin *a, const struct journal_root *root, const char *pin, struct losses *l)
 {
-    const char from = FS_ROW_NEEDLE, to = FS_ROW_NEEDLE + 1;
     struct pinned_map map = {.admin = a, .journal_id = root->id};
     struct needle_visitor visitor = {.visit = look_up, .arg = l};
 
     snprintf(map.pin, sizeof map.pin, "%s", pin);
     if (root->kind == JOURNAL_KIND_FS)
-        return pinned_map_scan_range(&map, bytes_of(&from, 1), bytes_of(&to, 1), visit_fs_row, &visitor);
+        return pinned_map_scan_type(&map, FS_ROW_NEEDLE, check_fs_row, l);
     return pinned_map_scan(&map, visit_s3_row, &visitor);
 }
 
@@ -139,9 +155,10 @@ static void describe(struct journal_admin *a, const struct losses *l)
         journal_admin_fail(a, DFS_ENOVOLUME, "it needs volume %u, which only the backup still has", l->gone_volume);
 }
 
-uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, const char *pin, struct backup_lookup *lookup)
+uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, const char *pin, struct backup_lookup *lookup,
+                   struct damaged_contents *damaged)
 {
-    struct losses l = {.lookup = lookup};
+    struct losses l = {.lookup = lookup, .damaged = damaged};
 
     int rc = look_up(&l, &root->manifest.fid);
     if (rc == 0 && l.missing + l.only_in_backup > 0) { /* reading it would only time out */

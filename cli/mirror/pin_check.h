@@ -4,13 +4,16 @@
 #define DFS_CLI_MIRROR_PIN_CHECK_H
 
 #include "cli/journal/journal_admin.h"
+#include "cli/mirror/pin_compare.h"
 #include "volume/engine/tools/tools.h"
 
 /* The state is unusable, because a block or a table is missing, or the checkpoint cannot be read.  The value is stored. */
 #define LOST_STATE UINT32_MAX
 
-/* Returns LOST_STATE, or the number of needles that the cluster has lost.  Unless that is 0, a->error has one line. */
-uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, const char *pin, struct backup_lookup *lookup);
+/* Returns LOST_STATE, or the number of needles that the cluster has lost.  Unless that is 0, a->error has one line.  Adds the
+ * damaged contents of a file system to `damaged`, unless that is NULL. */
+uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, const char *pin, struct backup_lookup *lookup,
+                   struct damaged_contents *damaged);
 
 struct needle_visitor {
     int (*visit)(void *arg, const struct fid *fid);

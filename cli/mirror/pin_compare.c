@@ -1,4 +1,4 @@
-/* Lists the contents that are damaged in the later state, and looks for them in the earlier one. */
+/* Looks in the earlier state for the contents that are damaged in the later one. */
 #include "cli/mirror/pin_compare.h"
 
 #include <stdio.h>
@@ -12,13 +12,6 @@
 struct damaged_content {
     uint64_t id;
     bool has_existed, was_damaged; /* in the earlier state */
-};
-
-/* The contents are in the order of their ids, as their rows are. */
-struct damaged_contents {
-    struct backup_lookup *lookup;
-    struct damaged_content *v;
-    size_t count, cap;
 };
 
 /* Sets *content to that of the needle row if the backup lacks its needle, and otherwise to 0.  DFS_ENOMEM. */
@@ -49,14 +42,10 @@ static struct damaged_content *find_content(const struct damaged_contents *list,
     return bsearch(&id, list->v, list->count, sizeof *list->v, order_contents);
 }
 
-static int take_later_needle(void *contents, struct bytes key, struct bytes value)
+int damaged_contents_add(struct damaged_contents *list, uint64_t id)
 {
-    struct damaged_contents *list = contents;
-    uint64_t id;
-    int rc = find_damage(list->lookup, key, value, &id);
-
-    if (id == 0 || (list->count > 0 && list->v[list->count - 1].id == id))
-        return rc;
+    if (list->count > 0 && list->v[list->count - 1].id == id)
+        return 0;
     if (!ARRAY_RESERVE(list->v, list->cap, list->count + 1))
         return DFS_ENOMEM;
     list->v[list->count] = (struct damaged_content){.id = id};
@@ -64,12 +53,12 @@ static int take_later_needle(void *contents, struct bytes key, struct bytes valu
     return 0;
 }
 
-static int take_earlier_needle(void *contents, struct bytes key, struct bytes value)
+static int take_earlier_needle(void *comparison, struct bytes key, struct bytes value)
 {
-    struct damaged_contents *list = contents;
+    const struct pin_comparison *c = comparison;
     uint64_t id;
-    int rc = find_damage(list->lookup, key, value, &id);
-    struct damaged_content *content = find_content(list, id);
+    int rc = find_damage(c->lookup, key, value, &id);
+    struct damaged_content *content = find_content(c->damaged, id);
 
     if (content != NULL)
         content->was_damaged = true;
@@ -91,30 +80,19 @@ static int take_earlier_extent(void *contents, struct bytes key, struct bytes va
     return rc == DFS_ENOMEM ? rc : 0;
 }
 
-static int scan_rows(struct pinned_map *map, enum fs_row_type type, int (*take)(void *arg, struct bytes key, struct bytes value),
-                     struct damaged_contents *list)
-{
-    const char from = (char)type, to = (char)(type + 1);
-
-    return pinned_map_scan_range(map, bytes_of(&from, 1), bytes_of(&to, 1), take, list);
-}
-
 int pin_compare(struct journal_admin *a, const struct pin_comparison *c, uint64_t *count)
 {
-    struct pinned_map earlier = {.admin = a, .journal_id = c->journal_id}, later = earlier;
-    struct damaged_contents list = {.lookup = c->lookup};
+    struct pinned_map earlier = {.admin = a, .journal_id = c->journal_id};
+    struct pin_comparison comparison = *c;
+    struct damaged_contents *list = c->damaged;
 
     snprintf(earlier.pin, sizeof earlier.pin, "%s", c->earlier_pin);
-    snprintf(later.pin, sizeof later.pin, "%s", c->later_pin);
-    int rc = scan_rows(&later, FS_ROW_NEEDLE, take_later_needle, &list);
-    if (rc == 0 && list.count > 0)
-        rc = scan_rows(&earlier, FS_ROW_NEEDLE, take_earlier_needle, &list);
-    if (rc == 0 && list.count > 0)
-        rc = scan_rows(&earlier, FS_ROW_EXTENT, take_earlier_extent, &list);
+    int rc = pinned_map_scan_type(&earlier, FS_ROW_NEEDLE, take_earlier_needle, &comparison);
+    if (rc == 0)
+        rc = pinned_map_scan_type(&earlier, FS_ROW_EXTENT, take_earlier_extent, list);
     *count = 0;
-    for (size_t i = 0; i < list.count; i++)
-        if (list.v[i].has_existed && !list.v[i].was_damaged)
+    for (size_t i = 0; i < list->count; i++)
+        if (list->v[i].has_existed && !list->v[i].was_damaged)
             (*count)++;
-    free(list.v);
     return rc;
 }

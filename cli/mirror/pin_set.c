@@ -26,6 +26,7 @@ struct pinned_journal {
     bool is_pinned, is_gone;
     bool has_previous_pin; /* as far as is known */
     bool is_new_chosen, is_checked;
+    bool loses_files; /* by its check in this run, which a backup without points never omits */
     struct journal_holds holds;
     uint64_t version;
 };
@@ -282,17 +283,44 @@ static bool can_check(const struct pinned_journal *p)
     return p->is_pinned && !p->is_gone && !p->root.is_removed && !p->is_checked;
 }
 
+/* A backup without points has one state of a file system, which must not lose files that it has whole. */
+static bool would_lose_files(struct pin_set *s, uint32_t index, const struct pin_terms *terms, struct damaged_contents *damaged)
+{
+    const struct pinned_journal *p = &s->journals[index];
+    const struct pin_job *j = &s->jobs[index];
+    const struct pin_comparison comparison = {j->reg.id, j->kept, damaged, terms->lookup};
+    uint64_t count;
+
+    if (damaged->count == 0 || !p->has_previous_pin || saved_journals_find(&s->previous, j->reg.id) == NULL)
+        return false;
+    if (pin_compare(&s->admin, &comparison, &count) != 0) {
+        complain(s, j, s->admin.error);
+        return true;
+    }
+    if (count == 0)
+        return false;
+    console_error(s->console,
+                  "%s is not up to date: the backup keeps its earlier state, which has an intact copy of %s; `dfs fs check` names "
+                  "the damaged files; copy each back with `dfs restore DIR fs://NAME/PATH -overwrite` or remove it, and then run "
+                  "`dfs purge fs://NAME/PATH`",
+                  journal_label(j->reg.name, j->reg.id).text, phrase_count(count, "damaged file", "damaged files").text);
+    return true;
+}
+
 static void check_journal(struct pin_set *s, uint32_t index, const struct pin_terms *terms)
 {
     struct pinned_journal *p = &s->journals[index];
+    struct damaged_contents damaged = {0};
 
     if (!can_check(p))
         return;
-    uint32_t lost = pin_check(&s->admin, &p->root, s->jobs[index].wanted, terms->lookup);
+    uint32_t lost = pin_check(&s->admin, &p->root, s->jobs[index].wanted, terms->lookup, has_points(s) ? NULL : &damaged);
     journal_holds_add(&p->holds, (struct point_hold){.journal_id = p->root.id, .point = terms->next_point, .lost = lost});
     p->is_checked = true;
     if (lost != 0)
         report_loss(s, index, s->admin.error);
+    p->loses_files = lost != LOST_STATE && would_lose_files(s, index, terms, &damaged);
+    free(damaged.v);
 }
 
 static uint64_t end_of_pause(uint64_t began_ms, unsigned factor)
@@ -357,42 +385,17 @@ static void inherit_holds(struct pin_set *s, const struct pin_terms *terms)
     }
 }
 
-/* A backup without points has one state of a file system, which must not lose files that it has whole. */
-static bool would_lose_files(struct pin_set *s, uint32_t index, const struct pin_terms *terms)
-{
-    const struct pinned_journal *p = &s->journals[index];
-    const struct pin_job *j = &s->jobs[index];
-    const struct pin_comparison comparison = {j->reg.id, j->kept, j->wanted, terms->lookup};
-    uint64_t count;
-
-    if (has_points(s) || j->reg.kind != JOURNAL_KIND_FS || !p->has_previous_pin || journal_holds_lost(&p->holds) == 0)
-        return false;
-    if (pin_compare(&s->admin, &comparison, &count) != 0) {
-        complain(s, j, s->admin.error);
-        return true;
-    }
-    if (count == 0)
-        return false;
-    console_error(s->console,
-                  "%s is not up to date: the backup keeps its earlier state, which has an intact copy of %s; `dfs fs check` names "
-                  "the damaged files; copy each back with `dfs restore DIR fs://NAME/PATH -overwrite` or remove it, and then run "
-                  "`dfs purge fs://NAME/PATH`",
-                  journal_label(j->reg.name, j->reg.id).text, phrase_count(count, "damaged file", "damaged files").text);
-    return true;
-}
-
 /* Without points, an unusable state never replaces the only other one.  Returns 0 if a point may follow. */
 static int choose_state(struct pin_set *s, uint32_t index, const struct pin_terms *terms, struct point_holds *holds)
 {
     struct pinned_journal *p = &s->journals[index];
     struct journal_root *previous = saved_journals_find(&s->previous, s->jobs[index].reg.id);
     bool is_previous_whole = previous == NULL || previous->is_removed || p->has_previous_pin;
-    bool prefers_previous = terms->holds_back || (previous != NULL && journal_holds_lost(&p->holds) == LOST_STATE);
+    bool prefers_previous =
+        terms->holds_back || p->loses_files || (previous != NULL && journal_holds_lost(&p->holds) == LOST_STATE);
 
     if (p->is_gone)
         return 0;
-    if (previous != NULL && !prefers_previous)
-        prefers_previous = would_lose_files(s, index, terms);
     p->is_new_chosen = p->is_pinned && (!prefers_previous || (!is_previous_whole && has_points(s)));
     if (!is_previous_whole && (!p->is_pinned || terms->holds_back) && !terms->is_overdue)
         return console_error(s->console, "%s has lost the pin of the newest recovery point, so there is no new point",
