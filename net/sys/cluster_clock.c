@@ -18,6 +18,8 @@
 /* These are for expiry.  A downtime is usually real, and a step is not. */
 #define STEP_WAIT_MAX_NS     (86400 * NS_PER_S)
 #define DOWNTIME_WAIT_MAX_NS (3600 * NS_PER_S)
+/* If all masters agree on a downtime, they wait only for NTP to correct clocks that were wrong at the boot. */
+#define UNANIMOUS_WAIT_MAX_NS (300 * NS_PER_S)
 /* A shorter one is trusted at once.  This includes the age of the checkpoint. */
 #define DOWNTIME_MIN_NS      (300 * NS_PER_S)
 /* Readings vary by their time in transit, which must not move the time back and forth. */
@@ -32,6 +34,9 @@ static struct guard {
     uint64_t jump_ns, jump_trusted_ns;         /* how far the system clock is from own_ns, or 0; monotonic */
     uint64_t downtime_ns, downtime_trusted_ns; /* the part of own_ns that is not trusted yet, or 0; monotonic */
     bool is_from_checkpoint;                   /* the system clock has been behind the checkpoint since the start */
+
+    uint64_t certain_ns; /* a voter's checkpoint plus its uptime; 0 once it trusts the majority about its downtime */
+    uint64_t started_ns; /* monotonic */
 
     uint64_t last_time_ns;   /* the cluster time when it was last computed; 0 if it was not known */
     uint64_t before_step_ns; /* the cluster time without its last step ahead, or 0 */
@@ -84,7 +89,7 @@ static void resume_from(struct guard *g, uint64_t known_ns)
 
     g->downtime_trusted_ns = g->mono_ns + delay_ns;
     log_warning("this master was offline for %" PRIu64 " s, or the clock has jumped ahead: what has expired since is deleted "
-                "in %" PRIu64 " s, or when a server on another machine confirms the time",
+                "in %" PRIu64 " s, or sooner if servers on other machines confirm the time",
                 g->downtime_ns / NS_PER_S, delay_ns / NS_PER_S);
 }
 
@@ -207,6 +212,12 @@ static uint64_t time_for_ns(const struct guard *g, uint64_t span_ns)
     return is_large && g->mono_ns - g->stepped_ns < span_ns ? g->before_step_ns : ns;
 }
 
+/* A majority may have booted with its clocks ahead. */
+static bool omits_agreed_downtime(const struct guard *g)
+{
+    return g->certain_ns != 0 && g->agreed_ns != 0 && time_ns(g) >= g->certain_ns + DOWNTIME_MIN_NS;
+}
+
 static uint64_t expiry_ns(const struct guard *g)
 {
     uint64_t ns = time_ns(g);
@@ -219,6 +230,8 @@ static uint64_t expiry_ns(const struct guard *g)
         ns = min_u64(ns, g->system_ns);
     if (omits_step(g))
         ns = min_u64(ns, g->before_step_ns);
+    if (omits_agreed_downtime(g))
+        ns = min_u64(ns, g->certain_ns);
     return g->has_limit ? min_u64(ns, g->limit_ns) : ns;
 }
 
@@ -247,11 +260,14 @@ static struct guard *enter(void)
     g->own_ns += elapsed_ns;
     g->limit_ns += elapsed_ns;
     advance(&g->agreed_ns, elapsed_ns);
+    advance(&g->certain_ns, elapsed_ns);
     advance(&g->heard_ns, elapsed_ns);
     advance(&g->last_time_ns, elapsed_ns);
     advance(&g->before_step_ns, elapsed_ns);
     follow_system_clock(g);
     watch_for_step(g);
+    if (g->mono_ns - g->started_ns >= DOWNTIME_WAIT_MAX_NS)
+        g->certain_ns = 0;
     return g;
 }
 
@@ -305,6 +321,9 @@ void cluster_clock_resume(enum clock_role role, const struct clock_checkpoint *c
     } else {
         resume_from(g, c->time_ns != 0 ? c->time_ns : g->system_ns);
     }
+    if (role == CLOCK_VOTER)
+        g->certain_ns = c->time_ns;
+    g->started_ns = g->mono_ns;
     if (c->step_ns != 0) {
         g->before_step_ns = c->before_step_ns;
         g->resumed_step_ns = c->step_ns;
@@ -442,6 +461,8 @@ struct clock_checkpoint cluster_clock_checkpoint(void)
         c.time_ns = anchor_ns(g);
     if (omits_step(g))
         c.time_ns = min_u64(c.time_ns, g->before_step_ns);
+    if (omits_agreed_downtime(g))
+        c.time_ns = min_u64(c.time_ns, g->certain_ns);
     describe_step(g, &c);
     leave(g);
     return c;
@@ -476,12 +497,19 @@ static void limit_expiry(struct guard *g, uint64_t other_ns)
     g->has_limit = true;
 }
 
-static bool has_majority(const struct guard *g, const struct clock_ballot *b, uint64_t candidate_ns)
+static uint32_t votes_for(const struct guard *g, const struct clock_ballot *b, uint64_t candidate_ns)
 {
     uint32_t votes = clocks_agree(g->own_ns, candidate_ns);
 
     for (uint32_t i = 0; i < b->count; i++)
         votes += clocks_agree(b->others_ns[i], candidate_ns);
+    return votes;
+}
+
+static bool has_majority(const struct guard *g, const struct clock_ballot *b, uint64_t candidate_ns)
+{
+    uint32_t votes = votes_for(g, b, candidate_ns);
+
     return votes >= 2 && votes > b->electorate / 2;
 }
 
@@ -498,6 +526,16 @@ static uint64_t find_majority(const struct guard *g, const struct clock_ballot *
     return 0;
 }
 
+static void wait_out_agreed_downtime(struct guard *g, const struct clock_ballot *b)
+{
+    uint64_t max_ns = votes_for(g, b, g->agreed_ns) == b->electorate ? UNANIMOUS_WAIT_MAX_NS : DOWNTIME_WAIT_MAX_NS;
+
+    if (g->is_from_checkpoint) /* the downtime shows only when the clock is corrected */
+        return;
+    if (!omits_agreed_downtime(g) || g->mono_ns - g->started_ns >= wait_ns(time_ns(g) - g->certain_ns, max_ns))
+        g->certain_ns = 0;
+}
+
 static void count_votes(struct guard *g, const struct clock_ballot *b)
 {
     for (uint32_t i = 0; i < b->count; i++)
@@ -508,6 +546,7 @@ static void count_votes(struct guard *g, const struct clock_ballot *b)
     g->is_unaided = b->are_masters && b->count == 0 && b->electorate > 1;
     if (majority_ns != 0) {
         agree_on(g, majority_ns);
+        wait_out_agreed_downtime(g, b);
         return;
     }
     if (b->are_masters && g->agreed_ns != 0) /* the last majority's time runs on */

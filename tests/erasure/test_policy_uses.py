@@ -63,6 +63,8 @@ def expired_volumes_take_their_shards(c):
         def restart_on_day(day):
             s.end()
             shift.write_bytes(struct.pack('q', day * 86400))
+            for master in s.nodes:  # they doubt a downtime for five minutes
+                master.env = {**master.env, 'DFS_TEST_TIMER_FACTOR': '100'}
             s.up()
         _, files = s.coded_volume(rng, '2+1')
         s.must('collection', 'set', COLLECTION, '-ttl=10d')

@@ -75,6 +75,8 @@ def all_clocks_move(c):
         time.sleep(2)  # the checkpoints record the correction
         s.end()
         clock.set(40 * DAY_S)
+        for n in s.nodes:
+            n.env['DFS_TEST_TIMER_FACTOR'] = '20'  # the masters wait for five minutes
         s.start()
         s.wait('the expiry after a real downtime', lambda: not any(volume_of(fid) in n.dats() for n in s.nodes))
         s.wait('the end of the objects and of their locks', lambda: dated.state(time.time() + 40 * DAY_S) == Dated.GONE)
@@ -106,7 +108,7 @@ def restarts_follow_a_jump_of_all(c, at_once):
 def a_majority_boots_wrong(c, count, days):
     with S3Cluster(o.dfs, ['-master.minReplicas=majority', '-s3.partitions=1']) as s:
         clock = WallClock(*s.nodes[:count])
-        s.up().put(b'old', '002')
+        old, dated = s.up().put(b'old', '002', 'ttl=30d&collection=old'), Dated(s[0], buckets=1)
         time.sleep(2)
         s.end()
         clock.set(days * DAY_S)
@@ -114,13 +116,14 @@ def a_majority_boots_wrong(c, count, days):
         time.sleep(15)
         fid = s.put(b'new', '002', 'ttl=30d')
         correct(s, clock)
+        c.equal('the data from before the boot', (s[0].read(old), dated.state()), (b'old', Dated.KEPT))
         c.equal('the file from before the correction', s[0].read(fid), b'new')
-        c.ok('new objects have the right date', Dated(s[2], buckets=1).error_of_new_dates_s(s[0]) < 60)
+        c.ok('new objects have the right date', dated.error_of_new_dates_s(s[0]) < 60)
 
 
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [(one_clock_is_wrong, 40, False, True), (one_clock_is_wrong, -3650, False, True), (one_clock_is_wrong, 3650, True, False),
                    a_keyed_node_boots_behind, all_clocks_move, (restarts_follow_a_jump_of_all, False), (restarts_follow_a_jump_of_all, True),
-                   (a_majority_boots_wrong, 2, -3650), (a_majority_boots_wrong, 3, 90)])
+                   (a_majority_boots_wrong, 2, -3650), (a_majority_boots_wrong, 2, 90), (a_majority_boots_wrong, 3, 90)])
 checks.done()

@@ -6,6 +6,7 @@
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/store/uploads.h"
 #include "gateway/s3/store/versions.h"
+#include "net/sys/system_clock.h"
 
 #define POLL_MS (UINT64_C(3600) * 1000) /* the longest wait for midnight, in case the clock is set */
 #define STEP_ARENA_BYTES (ARENA_MAX / 4)
@@ -275,6 +276,8 @@ int expiry_step(struct s3_txn *t, struct sweep_step *step)
     bool is_stored = rc == 0 && s.pass != NULL && !s.pass->is_complete;
 
     step->wait_ms = min_u64(day_ms - t->now_ms % day_ms, POLL_MS);
+    if (!clocks_agree(t->now_ms * NS_PER_MS, clock_wall_ns())) /* the expiry time may catch up at any moment */
+        step->wait_ms = min_u64(step->wait_ms, clock_interval_ms(SWEEP_POLL_MS));
     if (rc != 0 || (!is_stored && s.pass != NULL && s.pass->began_s == midnight_s))
         return rc;
     if (!is_stored) {

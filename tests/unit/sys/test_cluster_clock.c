@@ -13,6 +13,7 @@
 #define DAY_S        86400
 #define WEEK_NS      (7 * NS_PER_S * DAY_S)
 #define AHEAD_WAIT_S 300
+#define UNANIMOUS_WAIT_S 300
 
 /* The true time is START_S + mono_s, and the system clock is ahead of it by error_s. */
 static const int64_t START_S = 1800000000;
@@ -153,14 +154,37 @@ static void the_wait_for_a_step_continues_after_a_restart(void **state)
     error_s = 90 * DAY_S;
     restart_voter(HOUR_S, 90 * DAY_S);
     vote(90 * DAY_S, 90 * DAY_S, true);
-    assert_times(90 * DAY_S, 0);
-    mono_s += DAY_S - 1;
+    assert_times(90 * DAY_S, -HOUR_S);
+    mono_s += DAY_S - 2 * HOUR_S;
     restart_voter(HOUR_S, 0); /* only this clock is corrected */
     vote(90 * DAY_S, 90 * DAY_S, true);
+    mono_s += 2 * HOUR_S - 1;
     assert_times(90 * DAY_S, 0);
     mono_s++;
     assert_times(90 * DAY_S, 90 * DAY_S);
     assert_int_equal(cluster_clock_expiry_for_ns(WEEK_NS), true_ns(0));
+}
+
+static void check_wait_of_majority(int64_t second_ahead_s, int64_t wait_s)
+{
+    mono_s += wait_s - 1;
+    vote(90 * DAY_S, second_ahead_s, true);
+    assert_times(90 * DAY_S, 0);
+    assert_int_equal(cluster_clock_checkpoint_ns(), true_ns(0));
+    mono_s++;
+    vote(90 * DAY_S, second_ahead_s, true);
+    assert_times(90 * DAY_S, 90 * DAY_S);
+}
+
+static void a_majority_that_starts_ahead_postpones_expiry(void **state)
+{
+    (void)state;
+    start(CLOCK_VOTER, 90 * DAY_S, true_ns(0));
+    check_wait_of_majority(90 * DAY_S, UNANIMOUS_WAIT_S);
+    start(CLOCK_VOTER, 90 * DAY_S, true_ns(0));
+    check_wait_of_majority(0, HOUR_S);
+    start(CLOCK_VOTER, 0, true_ns(0)); /* it is outvoted */
+    check_wait_of_majority(90 * DAY_S, HOUR_S);
 }
 
 static void a_voter_expires_nothing_by_a_time_that_its_clock_has_left(void **state)
@@ -307,6 +331,7 @@ int main(void)
         cmocka_unit_test(a_step_is_undone_by_a_correction),
         cmocka_unit_test(a_step_of_all_masters_postpones_expiry),
         cmocka_unit_test(the_wait_for_a_step_continues_after_a_restart),
+        cmocka_unit_test(a_majority_that_starts_ahead_postpones_expiry),
         cmocka_unit_test(a_voter_expires_nothing_by_a_time_that_its_clock_has_left),
         cmocka_unit_test(volume_servers_keep_the_time_of_a_master_that_jumps),
         cmocka_unit_test(a_paused_follower_proves_with_its_system_clock),
