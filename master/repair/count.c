@@ -181,7 +181,10 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         return;
     }
     if (lost_tails_may_resolve(r, v)) {
-        reportf(&s, "Volume %u was in journal directories that are now empty. Wait: it is written off if no journal needs it.", id);
+        reportf(&s,
+                "Volume %u was in journal directories that are now empty. It is written off as soon as no journal needs it. Wait, "
+                "or follow the advice about journals.",
+                id);
         return;
     }
     if (say_choice(v, r->master->self, &s) || say_any_will_do(v, r->master->self, &s))

@@ -38,7 +38,7 @@ static enum tail_use use_of(struct master_server *m, const struct condition *v)
 
 bool lost_tails_may_resolve(struct repair *r, const struct condition *v)
 {
-    return use_of(r->master, v) != TAIL_NEEDED;
+    return holds_only_tails(r->master, v);
 }
 
 void lost_tails_step(struct repair *r, uint32_t volume_id)

@@ -62,6 +62,7 @@ def check_steps_after_loss(c: Checks, site: SsdSite, clients: Clients) -> None:
     if not c.ok('the advice leads to a healthy status', site.is_healthy(), [*transcript, site.status_text()]):
         return
     c.ok('the loss is accepted by name', has_accepted_loss(transcript), transcript)
+    c.equal('and no volume has to be', [x for x in transcript if x.startswith('dfs volume accept')], [])
     with Clients(site) as successors:
         successors.write(clients.written)
         c.equal('new clients can repeat the writes', successors.missing(clients.written), [])
