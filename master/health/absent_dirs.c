@@ -3,7 +3,6 @@
 
 #include "master/health/node_health.h"
 #include "master/master.h"
-#include "master/repair/accept.h"
 
 /* A note has another kind, because backups take a missing directory for a sign that volumes are hidden. */
 bool report_unlisted_dirs(const struct cluster_check *e, const char *url, enum severity severity)
@@ -29,7 +28,7 @@ bool report_unlisted_dirs(const struct cluster_check *e, const char *url, enum s
 bool may_advise_giving_up(const struct cluster_check *e, struct finding *f)
 {
     TOPOLOGY_FOREACH_NODE (n, &e->master->topology) {
-        if (accept_server_is_starting(e->master, n)) {
+        if (node_health_is_starting(e->master, n)) {
             finding_say(f->advice, "First wait until %s has reported its directories and volumes.", n->url);
             return false;
         }

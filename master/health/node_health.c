@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/master.h"
 #include "master/sets/server_clocks.h"
 #include "net/health/findings_format.h"
 #include "net/sys/log.h"
@@ -12,6 +13,8 @@
 
 /* A clock at the limit must not make its server leave and join its replica sets in turn. */
 #define HYSTERESIS_S 10u
+/* A server that has been connected for so long without a health report is not waited for. */
+#define FIRST_REPORT_MS 30000u
 
 struct node_health *node_health_of(struct data_node *n)
 {
@@ -103,6 +106,28 @@ bool node_health_has_absent_dir(struct topology *t, const struct data_node *n)
         if (n->health->list[i].kind == FINDING_DIRECTORY_MISSING)
             return true;
     return node_health_next_unlisted(t, n, &index) != NULL;
+}
+
+static bool has_reported_faults(const struct data_node *n)
+{
+    if (!node_health_is_current(n))
+        return false;
+    for (uint32_t i = 0; i < n->health->count; i++)
+        if (n->health->list[i].kind == FINDING_UNKNOWN)
+            return false;
+    return true;
+}
+
+bool node_health_is_starting(const struct master_server *m, const struct data_node *n)
+{
+    bool is_new = loop_now_ms(m->loop) < n->up_ms + FIRST_REPORT_MS;
+
+    return n->up && (n->loading || (n->keeps_sets && is_new && !has_reported_faults(n)));
+}
+
+bool node_health_may_lack_dir(struct master_server *m, const struct data_node *n)
+{
+    return node_health_is_starting(m, n) || node_health_has_absent_dir(&m->topology, n);
 }
 
 const char *node_health_words(const struct finding *f)

@@ -52,6 +52,10 @@ static inline bool node_health_is_unresponsive(const struct data_node *n)
 const struct dir_history_unlisted *node_health_next_unlisted(struct topology *t, const struct data_node *n, uint32_t *index);
 /* Whether the server reports such a directory, or a data directory that is missing. */
 bool node_health_has_absent_dir(struct topology *t, const struct data_node *n);
+/* Whether the server has connected, and has not reported all its volumes and faults yet. */
+bool node_health_is_starting(const struct master_server *m, const struct data_node *n);
+/* Whether either of those two holds. */
+bool node_health_may_lack_dir(struct master_server *m, const struct data_node *n);
 
 /* Names a finding about a server in a few words, such as "disk full".  Static. */
 const char *node_health_words(const struct finding *f);

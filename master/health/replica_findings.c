@@ -1,6 +1,8 @@
 /* Findings about the replicas of volumes, from the counts of the repair planner. */
 #include "master/health/cluster_findings.h"
 
+#include "master/health/node_health.h"
+#include "master/master.h"
 #include "net/health/advice.h"
 
 static void say_count(char *text, uint64_t n, const char *one, const char *many, const char *rest)
@@ -171,10 +173,14 @@ static void check_expected_back(const struct cluster_check *e)
 
     if (s->volumes == 0)
         return;
-    finding_say(f.what, "%s tombstones and expired files until %s is back and its replicas are verified.",
-                phrase_count(s->volumes, "volume keeps", "volumes keep").text, s->url);
-    finding_say(f.advice, "Start that server. If it is permanently lost: %s",
-                advice_command("dfs volume drain %s -master %s", s->url, e->stats->master).text);
+    const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(s->url));
+    bool lacks_dir = n != NULL && node_health_may_lack_dir(e->master, n);
+
+    finding_say(f.what, "%s tombstones and expired files until %s%s is back and its replicas are verified.",
+                phrase_count(s->volumes, "volume keeps", "volumes keep").text, lacks_dir ? "a data directory of " : "", s->url);
+    if (!lacks_dir)
+        finding_say(f.advice, "Start that server. If it is permanently lost: %s",
+                    advice_command("dfs volume drain %s -master %s", s->url, e->stats->master).text);
     findings_add(e->out, &f);
 }
 

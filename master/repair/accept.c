@@ -6,9 +6,6 @@
 #include "master/health/node_health.h"
 #include "needle/err.h"
 
-/* A server that has been connected for so long without a health report is not waited for. */
-#define FIRST_REPORT_MS 30000u
-
 static int say_proposed(int rc, uint32_t volume_id, const struct reporter *s)
 {
     if (rc != 0 && rc != DFS_EBUSY) {
@@ -151,29 +148,12 @@ bool faulty_journal_dir_may_hold(struct master_server *m, const struct condition
     return journal_dirs_have_fault(m) || has_member_that_left_with_fault(m, v);
 }
 
-static bool has_reported_faults(const struct data_node *n)
-{
-    if (!node_health_is_current(n))
-        return false;
-    for (uint32_t i = 0; i < n->health->count; i++)
-        if (n->health->list[i].kind == FINDING_UNKNOWN)
-            return false;
-    return true;
-}
-
-bool accept_server_is_starting(const struct master_server *m, const struct data_node *n)
-{
-    bool is_new = loop_now_ms(m->loop) < n->up_ms + FIRST_REPORT_MS;
-
-    return n->up && (n->loading || (n->keeps_sets && is_new && !has_reported_faults(n)));
-}
-
 const char *accept_starting_server(struct master_server *m, const struct condition *v)
 {
     FOREACH_REPLICA (c, &v->set_view) {
         const struct data_node *n = c->node != NULL ? c->node : topology_node_at(&m->topology, bytes_str(c->url));
 
-        if (c->role != ROLE_OUTSIDE && c->replica == NULL && n != NULL && accept_server_is_starting(m, n))
+        if (c->role != ROLE_OUTSIDE && c->replica == NULL && n != NULL && node_health_is_starting(m, n))
             return c->url;
     }
     return NULL;

@@ -20,8 +20,6 @@ bool journal_dirs_have_fault(const struct master_server *m);
  * of a member that went offline with the fault. */
 bool faulty_journal_dir_may_hold(struct master_server *m, const struct condition *v);
 
-/* Whether the server has connected, and has not reported all its volumes and faults yet.  It needs no planner. */
-bool accept_server_is_starting(const struct master_server *m, const struct data_node *n);
 /* The URL of such a server that has a member, or NULL.  Until it has reported, nothing of the volume may be given up.  Valid as
  * long as the view. */
 const char *accept_starting_server(struct master_server *m, const struct condition *v);

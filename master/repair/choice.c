@@ -132,11 +132,19 @@ static bool is_too_old(const struct choice *c, const struct data_node *n)
     return v != NULL && !data_node_supports(n, volume_layout_role(v->layout));
 }
 
+static bool has_awaited_dir(const struct condition *v, const struct data_node *n)
+{
+    FOREACH_REPLICA (copy, &v->set_view)
+        if (condition_awaits_dir(v, copy) && strcmp(copy->url, n->url) == 0)
+            return true;
+    return false;
+}
+
 bool choice_allows(const struct choice *c, const struct repair_node *d)
 {
     const struct replica_view *there;
 
-    if (!repair_node_is_open(d) || d->node == c->without || is_too_old(c, d->node) ||
+    if (!repair_node_is_open(d) || d->node == c->without || is_too_old(c, d->node) || has_awaited_dir(c->volume, d->node) ||
         !(d->node->keeps_sets ? controller_sees_live(d->node) : c->by_volume_copy))
         return false;
     there = condition_replica_at(c->volume, d->node);

@@ -61,6 +61,17 @@ bool replica_is_absent(const struct replica_view *c)
     return c->role == ROLE_EXPECTED || (c->role == ROLE_FULL && !replica_serves(c));
 }
 
+bool condition_awaits_dir(const struct condition *v, const struct replica_view *c)
+{
+    uint32_t absent = 0;
+
+    if (!c->dir_may_return || c->draining || !replica_is_absent(c) || !v->set_view.unverified)
+        return false;
+    FOREACH_REPLICA (o, &v->set_view)
+        absent += replica_is_absent(o);
+    return v->full == 1 || absent + 1 >= v->set_view.wanted;
+}
+
 uint8_t condition_disk_type(const struct condition *v)
 {
     if (v->wanted_disk_type != DISK_TYPE_ANY)

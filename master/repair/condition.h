@@ -56,6 +56,9 @@ bool replica_is_in_the_way(const struct replica_view *c);
 bool replica_has_just_moved(const struct replica_view *c);
 /* A member, full or expected, that does not serve. */
 bool replica_is_absent(const struct replica_view *c);
+/* Whether c is in a missing or unlisted directory, and may be newer than all that serve, because they stem from one member that may
+ * come from a backup.  A replica that was rebuilt on c's server would displace it when it returns. */
+bool condition_awaits_dir(const struct condition *v, const struct replica_view *c);
 /* Whether it is known that it will not serve again: its directory is gone, or its files are broken. */
 bool replica_is_lost(const struct replica_view *c);
 

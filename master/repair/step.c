@@ -4,8 +4,6 @@
  *   no backfill is started that would be the third into a server, or out of one. */
 #include "master/repair/step.h"
 
-#include "master/health/node_health.h"
-#include "master/repair/accept.h"
 #include "master/repair/choice.h"
 #include "master/repair/local_move.h"
 #include "master/repair/unmanaged_repair.h"
@@ -64,19 +62,6 @@ static bool has_vanished(const struct condition *v, const struct replica_view *c
     return (c->role == ROLE_EXPECTED || v->unmanaged) && c->heard && !c->legacy && c->missing && (!c->reported || explained);
 }
 
-/* A sole member that this leader has not verified may come from a backup.  A replica that is rebuilt from it may then displace the
- * current one, when that returns to the same server. */
-static bool awaits_absent_dir(const struct step *s, const struct replica_view *c)
-{
-    struct master_server *m = s->repair->master;
-
-    if (!c->dir_gone || s->volume->full != 1 || !s->volume->set_view.unverified)
-        return false;
-    const struct data_node *n = topology_node_at(&m->topology, bytes_str(c->url));
-
-    return n != NULL && (accept_server_is_starting(m, n) || node_health_has_absent_dir(&m->topology, n));
-}
-
 static bool is_expected(const struct step *s, const struct replica_view *c)
 {
     if (unmanaged_member_is_listed(s->volume, c))
@@ -84,7 +69,7 @@ static bool is_expected(const struct step *s, const struct replica_view *c)
     if (s->volume->unmanaged && c->role == ROLE_FULL && !c->heard && !c->fenced &&
         !replica_is_lost(c)) /* its lease may still hold */
         return true;
-    bool is_lost = replica_is_lost(c) && !c->report->stalled && !awaits_absent_dir(s, c);
+    bool is_lost = replica_is_lost(c) && !c->report->stalled && !condition_awaits_dir(s->volume, c);
 
     if (is_lost || has_vanished(s->volume, c) || c->draining || c->location == s->work_item->unfinished_location)
         return false;
@@ -478,6 +463,20 @@ static bool stay_on_server(const struct step *s, unsigned *outcome)
 
 /* ---- choosing the step ---- */
 
+static bool report_awaited_dir(const struct step *s)
+{
+    FOREACH_REPLICA (c, &s->volume->set_view) {
+        if (condition_awaits_dir(s->volume, c)) {
+            reportf(&s->blocked,
+                    "Volume %u is not rebuilt on %s, because the data directory that it lacks may have the newest replica. Follow "
+                    "the advice about that directory.",
+                    s->id, c->url);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* `now` has too few replicas, or two on one host. */
 static unsigned improve(const struct step *s, struct choice *choice, const struct placement *now)
 {
@@ -506,6 +505,8 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
         return outcome;
     if (awaits_absent_server(s))
         return TRAIT(WAITING);
+    if (report_awaited_dir(s))
+        return TRAIT(BLOCKED);
     if (s->examples->count < STATS_EXAMPLES_MAX)
         choice_say_missing(s->repair, choice, &goal, &s->blocked);
     else

@@ -204,12 +204,23 @@ static void conclude(const struct set_view *s, struct decision *v)
         check_managed(s, v);
 }
 
+/* A server has one replica of a volume, so it quarantines the returning one if that was rebuilt on another of its disks. */
+static bool may_return_with_dir(const struct set_view *s, const struct replica_view *c)
+{
+    FOREACH_REPLICA (o, s)
+        if (o != c && o->role <= ROLE_BACKFILLING && strcmp(o->url, c->url) == 0)
+            return false;
+    return c->dir_may_return;
+}
+
 /* The replica may be the only one with files that a backup lacks.  While it is expected, the members keep their tombstones, so
  * its backfill can tell those files from deleted ones.  The set must keep room for a backfilling replica. */
 static bool may_know_more(const struct set_view *s, const struct replica_view *c)
 {
-    if (!s->unverified || c->retiring || c->draining || c->dir_gone || s->set.count == FSM_MEMBERS_MAX)
+    if (!s->unverified || c->retiring || c->draining || s->set.count == FSM_MEMBERS_MAX)
         return false;
+    if (c->dir_gone)
+        return may_return_with_dir(s, c);
     return !c->heard || (is_of_use(c) && !c->legacy && !c->elsewhere && (c->reported || !c->missing));
 }
 

@@ -109,6 +109,7 @@ static void add_replica(struct controller *k, struct set_view *s, uint32_t locat
         .legacy = state & LOCATION_LEGACY,
         .missing = state & LOCATION_NAMED_ALL,
         .dir_gone = state & LOCATION_GONE,
+        .dir_may_return = state & LOCATION_MAY_RETURN,
         .draining = state & LOCATION_OUT_OF_USE,
         .disk_draining = fsm_location_disk_drains(&k->fsm->locations[location - 1]),
         .fenced = state & LOCATION_FENCED,

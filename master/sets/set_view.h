@@ -62,6 +62,7 @@ struct replica_view {
     bool legacy;                         /* its server is up and does not support generations */
     bool missing;                        /* its server has listed all its volumes, and not this one */
     bool dir_gone;                    /* a server is up at its address, without that directory */
+    bool dir_may_return;              /* that server reports a directory as missing or unlisted, or may yet do so */
     bool draining;                    /* its server or its directory is being drained */
     bool disk_draining;               /* its directory is, whether or not the whole server is too */
     bool leaving;                     /* controller_replace() has marked it */

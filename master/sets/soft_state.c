@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/health/node_health.h"
 #include "master/sets/shard_notes.h"
 #include "master/sets/updates.h"
 #include "needle/array.h"
@@ -301,12 +302,15 @@ static bool is_fenced(const struct controller *k, const struct location_note *p)
     return a->silent || k->ticked_ms >= a->heartbeat_ms + SESSION_LOST_MS;
 }
 
-static bool is_gone(struct controller *k, const struct fsm_location *location)
+/* The bits that say whether the server is up without that directory. */
+static unsigned absence_of(struct controller *k, const struct fsm_location *location)
 {
     const struct data_node *n = topology_node_at(k->topology, bytes_str(location->server));
 
-    return n != NULL && n->session != NULL && n->session->location_count > 0 &&
-           topology_uuid_owner(k->topology, NULL, bytes_str(location->uuid)) == NULL;
+    if (n == NULL || n->session == NULL || n->session->location_count == 0 ||
+        topology_uuid_owner(k->topology, NULL, bytes_str(location->uuid)) != NULL)
+        return 0;
+    return LOCATION_GONE | (node_health_may_lack_dir(k->master, n) ? LOCATION_MAY_RETURN : 0);
 }
 
 unsigned soft_state_location_state(struct controller *k, uint32_t location)
@@ -317,7 +321,7 @@ unsigned soft_state_location_state(struct controller *k, uint32_t location)
     unsigned state = committed->use != LOCATION_IN_USE ? LOCATION_OUT_OF_USE : 0;
 
     if (n == NULL)
-        return state | (is_fenced(k, p) ? LOCATION_FENCED | LOCATION_STOPPED : 0) | (is_gone(k, committed) ? LOCATION_GONE : 0);
+        return state | (is_fenced(k, p) ? LOCATION_FENCED | LOCATION_STOPPED : 0) | absence_of(k, committed);
     state |= LOCATION_UP | (!n->named_all || n->loading || p->owner->leaving ? 0 : LOCATION_NAMED_ALL);
     if (!n->keeps_sets)
         return state | LOCATION_LEGACY | LOCATION_HEARD;
@@ -349,7 +353,7 @@ void soft_state_check_location(struct controller *k, uint32_t location)
         p->away_ms = loop_now_ms(k->loop);
     if ((state ^ p->state) & LOCATION_STOPPED)
         updates_add_location(k, location);
-    p->state = (uint8_t)state;
+    p->state = (uint16_t)state;
     for (uint32_t i = 0; i < p->volumes.count; i++)
         soft_state_touch(k, p->volumes.ids[i]);
     soft_state_touch_shards(k, location);

@@ -107,6 +107,7 @@ enum location_state {
     LOCATION_GONE = 32,
     LOCATION_OUT_OF_USE = 64,
     LOCATION_STOPPED = 128,
+    LOCATION_MAY_RETURN = 256,
 };
 
 struct location_note {
@@ -118,7 +119,7 @@ struct location_note {
     uint64_t broken_ms;      /* of the last heartbeat of a stream that has ended */
     uint64_t away_ms;
     uint32_t outs; /* OUT changes in flight */
-    uint8_t state; /* when its volumes were last touched for it */
+    uint16_t state; /* when its volumes were last touched for it */
     bool left;     /* all its server's replicas have stepped down, and it has not reconnected since */
 };
 
