@@ -22,6 +22,11 @@
 
 /* ---- watching ---- */
 
+static bool are_marks_due(const struct disks *d)
+{
+    return atomic_load(&d->marks.is_periodic) && clock_mono_ms() >= d->mark_again_ms;
+}
+
 static void run_watch(struct work *w)
 {
     struct disks *d = CONTAINER_OF(w, struct disks, watch);
@@ -35,6 +40,10 @@ static void run_watch(struct work *w)
         d->unsaved = !everywhere;
         d->save_again_ms = everywhere ? 0 : clock_mono_ms() + SAVE_AGAIN_MS;
     }
+    if (are_marks_due(d)) {
+        write_marks_update(d);
+        d->mark_again_ms = clock_mono_ms() + WRITE_MARKS_EVERY_MS;
+    }
     d->watching = pending || d->unsaved;
 }
 
@@ -47,7 +56,7 @@ static void on_timer(void *arg)
 {
     struct disks *d = arg;
 
-    if (!d->watching || !slots_submit(d, &d->watch))
+    if (!(d->watching || are_marks_due(d)) || !slots_submit(d, &d->watch))
         disks_watch(d);
 }
 
@@ -62,6 +71,11 @@ bool disks_is_missing(struct disks *d, uint32_t index, char why[DIR_WHY_MAX])
     memcpy(why, d->slots[index].why_missing, DIR_WHY_MAX);
     pthread_mutex_unlock(&d->lock);
     return why[0] != '\0';
+}
+
+uint64_t disks_lost_write_ns(const struct disks *d, uint32_t index)
+{
+    return atomic_load(&d->slots[index].lost_write_ns);
 }
 
 const struct discovery *disks_discovery(const struct disks *d)
@@ -203,6 +217,7 @@ int disks_start(struct disks *d, const struct disks_deps *deps)
     }
     if (!slots_save_records(d))
         d->watching = d->unsaved = true;
+    write_marks_load(d);
     int rc = work_pool_new("vs-disks", 1, &pool);
     if (rc != 0)
         return rc;
@@ -221,7 +236,10 @@ void disks_stop(struct disks *d)
 
     d->pool = NULL;
     pthread_mutex_unlock(&d->lock);
+    if (pool == NULL)
+        return;
     work_pool_free(pool);
+    write_marks_update(d);
 }
 
 void disks_free(struct disks *d)

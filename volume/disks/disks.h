@@ -40,6 +40,10 @@ void disks_free(struct disks *d);
 /* Whether the server waits for a directory that was missing at the start; `why` is then a clause.  Any thread. */
 bool disks_is_missing(struct disks *d, uint32_t index, char why[DIR_WHY_MAX]);
 
+/* If the slot's directory was rolled back, returns the Unix time of the newest write that it is known to have lost, and otherwise
+ * 0. Any thread. */
+uint64_t disks_lost_write_ns(const struct disks *d, uint32_t index);
+
 /* Returns what the start has found, or NULL.  Any thread. */
 const struct discovery *disks_discovery(const struct disks *d);
 /* Adds the members of net/health/dir_history.h to an open object.  Any thread. */

@@ -85,6 +85,12 @@ static void clear(struct disk_request *q)
             q->status = dir_fail(q->error, 409, "the old disk cannot return to service: %s", d->slots[index].waits_for);
         return;
     }
+    if (q->dir.disk.state == DISK_HEALTHY) { /* otherwise the operator means the failure, and has not been told of a rollback */
+        int rc = write_marks_accept(d, index);
+
+        if (rc != 0)
+            q->status = dir_fail(q->error, 409, "cannot record that the rollback is accepted: %s", dfs_err_text(rc));
+    }
     store_clear_disk(d->deps.store, index);
     store_location_info(d->deps.store, index, &q->dir);
     if (q->dir.disk.state != DISK_HEALTHY)

@@ -9,6 +9,7 @@
 #include "volume/disks/discovery.h"
 #include "volume/disks/disks.h"
 #include "volume/disks/replacements.h"
+#include "volume/disks/write_marks.h"
 #include "volume/engine/location/location_journal_dir.h"
 #include "volume/holder/holder.h"
 
@@ -20,6 +21,7 @@ struct slot {
     const char *listed;            /* as in the options, if the start has found the directory at another path; else NULL */
     struct dir_record record;
     bool has_record;
+    _Atomic uint64_t lost_write_ns; /* for disks_lost_write_ns() */
 };
 
 /* A data directory of an earlier start that still has volumes, and that -dir does not name.  Any thread may read it. */
@@ -41,6 +43,8 @@ struct disks {
     char journal_dir_ids[JOURNAL_DIR_IDS_MAX][STORE_UUID_MAX]; /* these two are constant after the start */
     uint32_t journal_dir_count;
     struct unlisted_dir *unlisted;
+    struct write_marks marks;
+    uint64_t mark_again_ms; /* passes between the threads with `watch` */
 
     pthread_mutex_t lock; /* protects `pool` and slot.why_missing; any thread */
     struct work_pool *pool;

@@ -258,6 +258,22 @@ static void check_journal_dir_rollback(const struct visit *v)
     findings_add(v->out, &f);
 }
 
+static void check_data_dir_rollback(const struct visit *v, uint64_t lost_write_ns)
+{
+    if (lost_write_ns == 0)
+        return;
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The data directory '%s' of %s was rolled back to an earlier state.", v->location.dir_as_given, v->server);
+    finding_say(f.what, "Its unreplicated volumes have lost the writes and deletes from then until %s.",
+                phrase_time(lost_write_ns / NS_PER_S).text);
+    finding_say(f.advice,
+                "If its newer state still exists, stop the server now and put that back. Keep this one if clients have written to "
+                "it since. Otherwise accept the loss: %s",
+                advice_command("dfs disk clear %s %s", v->server, v->location.dir).text);
+    add(v, &f);
+}
+
 /* It is a note, because the option may have been removed on purpose.  The leader raises it if a journal needs the directory. */
 static void check_unused_journal_dir(const struct health_sources *s, struct findings *out)
 {
@@ -413,6 +429,7 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
     if (store_journal_dir_is_in_memory(s->store, index))
         report_journal_dir_in_memory(&v);
     check_journal_dir_rollback(&v);
+    check_data_dir_rollback(&v, disks_lost_write_ns(s->disks, index));
     if (v.location.read_only)
         report_read_only(&v);
     if (v.location.low_space && is_journal_dir)
