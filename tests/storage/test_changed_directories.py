@@ -94,9 +94,10 @@ def a_record_is_damaged(c):
             c.equal(f'{how or "the new file"}: warnings', node.last_log_text().count(f"'{path}' is damaged"), int(bool(how)))
 
 
-def the_master_directory_is_forgotten(c):
+def the_master_directory_is_forgotten(c, place):
     with Cluster(o.dfs, 1, 'server') as s:
         node, state_dir = s[0], s[0].mdir
+        node.options += [f'-volume.journalDir={state_dir}'] * (place == 'in the journal directory')
         s.up(0)
         run([o.dfs, 'collection', 'set', '-master=' + s.masters, 'scans', '-quota=7g'])
         node.end()
@@ -106,6 +107,8 @@ def the_master_directory_is_forgotten(c):
             c.ok(f'{start} start: the state is there', '7.0GiB' in run([o.dfs, 'collection', 'ls', '-master=' + s.masters])[1])
             c.ok('the status names the option', eventually(lambda: finding_with(s, f'without -master.dir={state_dir}')), status(s))
             node.end()
+        if place != 'alone':
+            return
         original, node.data = node.data, shutil.copytree(node.data, os.path.join(temp_dir(), 'copy'))
         s.up(0)
         c.ok('a copy of the data directory gets a state of its own', os.path.exists(f'{node.data}/state'))
@@ -180,6 +183,7 @@ def every_master_lacks_its_disk(c):
 
 checks = Checks()
 run_cases(checks, [a_directory_is_removed, a_directory_is_forgotten, a_forgotten_directory_returns, a_record_is_damaged,
-                   the_master_directory_is_forgotten, the_directory_with_the_masters_state_is_forgotten,
+                   (the_master_directory_is_forgotten, 'alone'), (the_master_directory_is_forgotten, 'in the journal directory'),
+                   the_directory_with_the_masters_state_is_forgotten,
                    the_index_disk_is_missing, every_master_lacks_its_disk])
 checks.done()

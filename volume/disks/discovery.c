@@ -105,12 +105,12 @@ bool discovery_last_list(const struct discovery *d, struct dir_list *out)
     return has_list;
 }
 
-bool discovery_lists_data_dir(const struct discovery *d, const char *listed)
+const struct wanted_dir *discovery_find_listed(const struct discovery *d, const char *listed)
 {
     FOREACH_DIR (w, d)
         if (wanted_dir_holds_volumes(w) && strcmp(w->probe->now.listed, listed) == 0)
-            return true;
-    return false;
+            return w;
+    return NULL;
 }
 
 /* ---- disks that are missing ---- */
@@ -434,7 +434,8 @@ static int recall_master_dir(const struct discovery *d, struct wanted_dir *w)
         return 0;
     if (last.state_listed[0] == '\0' || strcmp(last.state_listed, w->probe->now.listed) == 0)
         return 0;
-    if (discovery_lists_data_dir(d, last.state_listed)) /* find_state_dir() looks there */
+    const struct wanted_dir *holder = discovery_find_listed(d, last.state_listed);
+    if (holder != NULL && holder->role == ROLE_OF_DATA) /* find_state_dir() looks there */
         return 0;
     struct dir_probe *p = dir_probe_run(last.state_listed, w->marker, true);
     if (p == NULL)

@@ -58,8 +58,8 @@ struct wanted_dir *discovery_add(struct discovery *d, enum dir_role role, const 
 int discovery_run(struct discovery *d, const char *hanging);
 /* Finds the latest list that this daemon has stored.  Returns whether there is one.  It is valid until discovery_free(). */
 bool discovery_last_list(const struct discovery *d, struct dir_list *out);
-/* Whether the options name a directory for volumes with that path, in the form of dir_record.listed. */
-bool discovery_lists_data_dir(const struct discovery *d, const char *listed);
+/* The data or journal directory that the options name by that path, in the form of dir_record.listed; or NULL. */
+const struct wanted_dir *discovery_find_listed(const struct discovery *d, const char *listed);
 /* NULL is allowed. */
 void discovery_free(struct discovery *d);
 

@@ -53,7 +53,7 @@ void unlisted_dirs_find(struct disks *d)
     if (d->discovery == NULL || !discovery_last_list(d->discovery, &list))
         return;
     for (struct bytes rest = list.records; dir_record_next(&rest, &r);)
-        if (r.uuid[0] != '\0' && !disk_type_is_journal(r.type) && !discovery_lists_data_dir(d->discovery, r.listed))
+        if (r.uuid[0] != '\0' && !disk_type_is_journal(r.type) && discovery_find_listed(d->discovery, r.listed) == NULL)
             examine(d, list, &r);
 }
 
