@@ -10,7 +10,9 @@
 #include <nmmintrin.h>
 
 #define LINE_BYTES     64u
-#define PREFETCH_BYTES 512u
+#define PREFETCH_BYTES    2048u
+/* Into the second-level cache, which can have more reads in flight than the first. */
+#define PREFETCH_LOCALITY 2
 
 static uint64_t word_at(const char *p)
 {
@@ -33,7 +35,7 @@ __attribute__((target("sse4.2"))) static void interleave(uint32_t crcs[CRC_STREA
         for (size_t i = 0; i < CRC_STREAMS; i++) {
             const char *run = p + i * run_bytes;
 
-            __builtin_prefetch(run + ahead);
+            __builtin_prefetch(run + ahead, 0, PREFETCH_LOCALITY);
 #pragma GCC unroll 8
             for (size_t at = 0; at < LINE_BYTES; at += sizeof(uint64_t))
                 state[i] = _mm_crc32_u64(state[i], word_at(run + line + at));

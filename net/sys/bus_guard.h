@@ -7,7 +7,8 @@
 
 #include "needle/bytes.h"
 
-/* It may be abandoned at any access to `mapped`, so it must not lock, allocate, or change anything but its own variables. */
+/* It may be abandoned at any access to `mapped`, so it must not lock, allocate, or change anything but its own variables and a
+ * buffer whose contents then do not count. */
 typedef bool bus_guard_fn(struct bytes mapped, const void *arg);
 
 /* Returns the result of inspect(), or false if it has met such a page in `mapped`.  The first call installs a handler, which leaves

@@ -22,8 +22,8 @@ BUCKET, SIZE = 'pages', MIB + 77
 MIDDLE = SIZE // 2  # which flip_bit() changes
 RANGES = {'a byte': (MIDDLE, MIDDLE), 'a short range': (MIDDLE - 1000, MIDDLE + 999), 'a long range': (3, SIZE - 3),
           'a range that ends there': (1, MIDDLE), 'all': None}
-# Hot pages are verified in four runs of blocks and a rest.  These ranges have the damage in each of the five.
-HOT_RANGES = [*((MIDDLE - x * 65536, SIZE - 1) for x in range(4)), (MIDDLE - 65536, MIDDLE)]
+# Hot pages are verified in four runs of blocks and a rest.  These ranges have the damage in each of the five.  A short range is copied.
+HOT_RANGES = [*((MIDDLE - x * 65536, SIZE - 1) for x in range(4)), (MIDDLE - 65536, MIDDLE), RANGES['a short range']]
 WINDOW_MAPPING_BYTES = 4 * MIB + MIB // 4
 
 

@@ -1,4 +1,4 @@
-/* Mappings of the parts of .dat files that are read again and again, so that their pages can be verified without a copy.
+/* Mappings of the parts of .dat files that are read again and again, so that their pages can be verified or copied without a read.
  *
  * Mapping a page costs about as much as copying it, so a window of a file is mapped only after twice its size has been copied from
  * it between two sweeps.  Mapped pages count in the resident size of the process, and the kernel does not drop them on request.  So
@@ -18,7 +18,7 @@
 
 struct volume_gen;
 
-/* Counts bytes at `pos` that were copied from the page cache only to be verified.  Never waits. */
+/* Counts bytes at `pos` that were copied from the page cache by a read.  Never waits. */
 void hot_windows_count_copy(const struct volume_gen *g, uint64_t pos, uint32_t bytes);
 /* Calls inspect() on that range of the file, and returns its result.  Also false if the range is not mapped, or not wholly in the
  * page cache, or cannot be read.  Like sendfile(), it waits for the disk only if a page is evicted just after it was seen. */

@@ -28,6 +28,10 @@
 /* A copy has the page offset of its source.  On some AMD processors it takes four times as long if it is 1 to 31 bytes ahead. */
 #define COPY_ALIGNMENT     4096u
 #define PIECE_BUFFER_BYTES (PIECE_BYTES + COPY_ALIGNMENT)
+/* A copy from a mapping prefetches each line into the second-level cache. */
+#define LINE_BYTES         64u
+#define COPY_AHEAD_BYTES   4096u
+#define COPY_LOCALITY      2
 /* What one work item reads: others have their turn in between. */
 #define CHECK_PART_BYTES (16u << 20)
 /* More pages than this are not asked about on a loop. */
@@ -327,20 +331,54 @@ static void set_verified(struct local_piece *p, const struct blocks *b, const ch
     p->crc = block_sums_crc_before(b->sums, b->end);
 }
 
+/* sendfile() would send the zeros of a hole that an in-place vacuum has yet to fill.  A hole that is punched later in a journal's
+ * data would change pages that it has left in a socket. */
+static bool may_send_file(const struct needle_read *r)
+{
+    return !deferred_covers(r->gen->deferred, r->pos) && volume_role(r->volume) != COLLECTION_JOURNAL_DATA;
+}
+
+struct piece_copy {
+    const struct blocks *blocks;
+    char *to;
+};
+
+/* The prefetches make this about a quarter faster than one memcpy(), because the pages are rarely in the CPU's cache. */
+static bool copy_and_match(struct bytes mapped, const void *arg)
+{
+    const struct piece_copy *c = arg;
+    size_t done = 0;
+
+    for (; done + COPY_AHEAD_BYTES < mapped.n; done += LINE_BYTES) {
+        __builtin_prefetch(mapped.p + done + COPY_AHEAD_BYTES, 0, COPY_LOCALITY);
+        memcpy(c->to + done, mapped.p + done, LINE_BYTES);
+    }
+    memcpy(c->to + done, mapped.p + done, mapped.n - done);
+    return block_sums_match(c->blocks->sums, c->blocks->first, bytes_of(c->to, mapped.n));
+}
+
 /* Reads as many blocks as the buffer holds, and verifies them. */
 static int read_piece(const struct needle_read *r, struct local_piece *p, bool cached)
 {
     CHECK(p->buffer_bytes >= SUM_BLOCK_BYTES + COPY_ALIGNMENT);
-    struct blocks b = blocks_for(r, p, p->buffer_bytes - COPY_ALIGNMENT);
+    struct blocks b = blocks_for(r, p, min_u64(p->buffer_bytes - COPY_ALIGNMENT, HOT_RANGE_BYTES_MAX));
     uint64_t pos = r->large->data_pos + b.first;
     size_t bytes = (size_t)(b.end - b.first);
     char *copy = p->buffer + (pos - (uintptr_t)p->buffer) % COPY_ALIGNMENT;
+    bool may_map = cached && may_send_file(r);
+
+    if (may_map && hot_windows_inspect(r->gen, pos, (uint32_t)bytes, copy_and_match, &(struct piece_copy){&b, copy})) {
+        set_verified(p, &b, copy + (p->offset - b.first));
+        return 0;
+    }
     int rc = volume_gen_read_either(r->gen, copy, bytes, pos, cached);
 
     if (rc != 0)
         return needle_read_failed(r, r->gen, rc);
     if (!block_sums_match(b.sums, b.first, bytes_of(copy, bytes)))
         return needle_read_corrupt(r, r->gen, "checksum of a piece");
+    if (may_map)
+        hot_windows_count_copy(r->gen, pos, (uint32_t)bytes);
     set_verified(p, &b, copy + (p->offset - b.first));
     return 0;
 }
@@ -372,11 +410,7 @@ static int verify_file_piece(const struct needle_read *r, struct local_piece *p)
         set_verified(p, &b, NULL);
         return 0;
     }
-    int rc = read_piece(r, p, true);
-
-    if (rc == 0)
-        hot_windows_count_copy(r->gen, pos, (uint32_t)p->data.n);
-    return rc;
+    return read_piece(r, p, true);
 }
 
 void needle_read_fetch_piece(struct needle_read *r)
@@ -451,13 +485,6 @@ int needle_read_piece(struct needle_read *r, uint64_t off, uint64_t want, struct
     l->sent = true;
     *out = (struct http_piece){.mem = cached.data};
     return rc;
-}
-
-/* sendfile() would send the zeros of a hole that an in-place vacuum has yet to fill.  A hole that is punched later in a journal's
- * data would change pages that it has left in a socket. */
-static bool may_send_file(const struct needle_read *r)
-{
-    return !deferred_covers(r->gen->deferred, r->pos) && volume_role(r->volume) != COLLECTION_JOURNAL_DATA;
 }
 
 /* Returns how many of the bytes are in the page cache and need no further verification. */
