@@ -9,7 +9,7 @@
 
 #include <nmmintrin.h>
 
-#define LINE_BYTES     64u
+#define LINE_BYTES        64u
 #define PREFETCH_BYTES    2048u
 /* Into the second-level cache, which can have more reads in flight than the first. */
 #define PREFETCH_LOCALITY 2

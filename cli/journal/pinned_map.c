@@ -10,8 +10,8 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-#define ROOT_TRIES 10u
-#define CACHE_BYTES (16u << 20)
+#define ROOT_TRIES        10u
+#define CACHE_BYTES       (16u << 20)
 #define TRANSACTION_BYTES (1u << 20) /* of the rows that one transaction takes */
 
 static volatile sig_atomic_t caught_signal;

@@ -12,7 +12,7 @@
 #include "net/wrong_clocks.h"
 
 /* A clock at the limit must not make its server leave and join its replica sets in turn. */
-#define HYSTERESIS_S 10u
+#define HYSTERESIS_S    10u
 /* A server that has been connected for so long without a health report is not waited for. */
 #define FIRST_REPORT_MS 30000u
 

@@ -22,9 +22,9 @@ struct node_health {
     bool clock_off;                   /* in its last report */
     uint8_t site;                     /* the number of its data center in the current count of site_loss.c */
     struct node_probe probe;
-    uint64_t report_ms;               /* when its last report arrived */
-    uint64_t report_up_ms;            /* the fields below belong to the stream that began then */
-    uint32_t peer_list;               /* the list whose probes the report covers; 0: the server does not probe */
+    uint64_t report_ms;    /* when its last report arrived */
+    uint64_t report_up_ms; /* the fields below belong to the stream that began then */
+    uint32_t peer_list;    /* the list whose probes the report covers; 0: the server does not probe */
     struct capacity capacity;
     struct dir_history dirs;
     uint32_t count;

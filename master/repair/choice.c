@@ -302,9 +302,8 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
                  disk_types_shown(&r->master->topology.disk_types, disk_type));
     others = closed + legacy + full + old + elsewhere + other_type + failed;
     describe_rule(v, rule, sizeof rule);
-    reportf(s, "Volume %u (%s) can place only %u of %s: %s. %s up%s%s%s%s%s%s%s. %s%s.",
-            v->set_view.set.volume_id, phrase_bytes(v->bytes).text, goal->count,
-            phrase_count(v->set_view.wanted, "replica", "replicas").text, rule,
+    reportf(s, "Volume %u (%s) can place only %u of %s: %s. %s up%s%s%s%s%s%s%s. %s%s.", v->set_view.set.volume_id,
+            phrase_bytes(v->bytes).text, goal->count, phrase_count(v->set_view.wanted, "replica", "replicas").text, rule,
             others > 0 ? phrase_count(others, "further server is", "further servers are").text : "No further server is",
             without_type, phrase_more(full, " without room").text, phrase_more(closed, " accepting no new data").text,
             phrase_more(legacy, " running SeaweedFS or an older dfs").text, phrase_more(old, " with a stale replica").text,

@@ -19,13 +19,13 @@ struct condition {
     struct set_view set_view;
     const struct collection_policy *policy; /* of its collection, or NULL; read only if the set has a coding */
     struct replica_placement rp;
-    struct spread spread; /* replaces rp for a coded volume; its count is 0 otherwise */
+    struct spread spread;       /* replaces rp for a coded volume; its count is 0 otherwise */
     uint32_t full, backfilling; /* members that are up */
-    uint64_t bytes;         /* of the largest full one */
-    unsigned traits;        /* repair_stats.h; those that follow from the view alone */
-    bool shares_host;       /* its placement is exact, but two replicas share a host */
-    bool legacy;            /* a full member that is up does not support generations */
-    bool brought;           /* an operator has made one of its replicas */
+    uint64_t bytes;             /* of the largest full one */
+    unsigned traits;            /* repair_stats.h; those that follow from the view alone */
+    bool shares_host;           /* its placement is exact, but two replicas share a host */
+    bool legacy;                /* a full member that is up does not support generations */
+    bool brought;               /* an operator has made one of its replicas */
     bool unmanaged;
     /* Only conversion_aim() sets these two; otherwise they are CONVERTING_NOTHING and DISK_TYPE_ANY. */
     enum converting converting;

@@ -12,15 +12,15 @@
 #include "needle/err.h"
 
 /* The backfills into a server are abandoned when all have stalled for this long. */
-#define STALL_MS     900000u
+#define STALL_MS       900000u
 /* A backfill that the volume can do without is abandoned when it has stalled for this long, if writes cannot reach its server. */
 #define UNREACHABLE_MS 30000u
 /* An operator who copies a replica may be about to delete another, and gets at least this long, whatever the repair delay. */
-#define BROUGHT_MS   120000u
+#define BROUGHT_MS     120000u
 /* Searches for a target in one round.  Volumes that find none skip some rounds, so that all get their turn. */
-#define SEARCHES_MAX 2000u
-#define DISK_DRAINED "its disk is being drained"
-#define UNMOUNTED    "it is only unmounted; remove its files there once the others are scrubbed and intact"
+#define SEARCHES_MAX   2000u
+#define DISK_DRAINED   "its disk is being drained"
+#define UNMOUNTED      "it is only unmounted; remove its files there once the others are scrubbed and intact"
 
 struct step {
     struct repair *repair;
@@ -302,8 +302,8 @@ static unsigned forget_absent_member(const struct step *s)
             return controller_abandon(s->repair->master->controller, s->id, c->location) == 0 ? TRAIT(CHANGING) : 0;
         reportf(&s->blocked,
                 "Volume %u has a second replica on %s, which is offline and may be the newer one. Start that server, or "
-                "see `dfs volume accept`.", s->id,
-                c->url);
+                "see `dfs volume accept`.",
+                s->id, c->url);
         return TRAIT(BLOCKED);
     }
     return TRAIT(WAITING);

@@ -8,7 +8,7 @@
 #include "net/pb/sets.pb-c.h"
 
 #define VIEW_REPLICAS_MAX (FSM_MEMBERS_MAX + 16u)
-#define REPORT_KEYS_MAX 8u
+#define REPORT_KEYS_MAX   8u
 
 struct controller;
 
@@ -46,40 +46,40 @@ enum exclusion { EXCLUSION_NONE, EXCLUSION_TENTATIVE, EXCLUSION_CONFIRMED, EXCLU
 struct replica_view {
     uint32_t location;
     enum replica_role role;
-    const char *url;                  /* of its server, current or last known */
-    struct data_node *node;           /* that has the directory and is up; or NULL */
-    uint32_t dir;                     /* with a node: the directory, as an index into its uuids */
-    const struct replica *replica;    /* from the heartbeats; NULL if they do not list it */
+    const char *url;                     /* of its server, current or last known */
+    struct data_node *node;              /* that has the directory and is up; or NULL */
+    uint32_t dir;                        /* with a node: the directory, as an index into its uuids */
+    const struct replica *replica;       /* from the heartbeats; NULL if they do not list it */
     const struct replica_report *report; /* never NULL; zeros if its server is offline or has not reported it */
     uint64_t away_ms;                    /* loop time since its server is not live, at the earliest when this leader took over; 0 =
                                           * live */
     enum exclusion exclusion;
     enum move_state move;
-    uint32_t move_to;                    /* the target location, unless MOVE_NONE */
-    DfsPb__OrderKind move_order;         /* ORDER_MOVE or ORDER_CANCEL_MOVE, until its server has acknowledged it */
-    uint64_t timed_out_ms;               /* when a peer last reported that a write to its server had timed out, or 0 */
-    bool heard;                          /* live: its server is up, responds, has reported all its sets, and is not stopping */
-    bool legacy;                         /* its server is up and does not support generations */
-    bool missing;                        /* its server has listed all its volumes, and not this one */
-    bool dir_gone;                    /* a server is up at its address, without that directory */
-    bool dir_may_return;              /* that server reports a directory as missing or unlisted, or may yet do so */
-    bool draining;                    /* its server or its directory is being drained */
-    bool disk_draining;               /* its directory is, whether or not the whole server is too */
-    bool leaving;                     /* controller_replace() has marked it */
-    bool retiring;                    /* controller_retire() is under way */
-    bool brought;                     /* created by an operator's VolumeCopy */
+    uint32_t move_to;            /* the target location, unless MOVE_NONE */
+    DfsPb__OrderKind move_order; /* ORDER_MOVE or ORDER_CANCEL_MOVE, until its server has acknowledged it */
+    uint64_t timed_out_ms;       /* when a peer last reported that a write to its server had timed out, or 0 */
+    bool heard;                  /* live: its server is up, responds, has reported all its sets, and is not stopping */
+    bool legacy;                 /* its server is up and does not support generations */
+    bool missing;                /* its server has listed all its volumes, and not this one */
+    bool dir_gone;               /* a server is up at its address, without that directory */
+    bool dir_may_return;         /* that server reports a directory as missing or unlisted, or may yet do so */
+    bool draining;               /* its server or its directory is being drained */
+    bool disk_draining;          /* its directory is, whether or not the whole server is too */
+    bool leaving;                /* controller_replace() has marked it */
+    bool retiring;               /* controller_retire() is under way */
+    bool brought;                /* created by an operator's VolumeCopy */
     bool reported;
-    bool elsewhere;                   /* its server has the volume in another directory */
-    bool settled;                     /* its server has been up for more than a heartbeat interval */
-    bool fenced;                      /* its server is lost or stopping, and holds no lease any more */
-    bool stopped;                     /* fenced because its server is down or stopping, not because it hangs */
-    bool reports_needs_out;           /* its server says when a delete needs the OUT of another member */
-    bool supports_degraded_writes;    /* its server has announced that it follows -minReplicas */
-    bool supports_moves;              /* its server has announced that it follows ORDER_MOVE */
-    bool supports_shards;             /* its server has announced that it can open coded volumes */
-    bool out_deferred;                /* when it was last seen intact, the OUT of a stopped member was being deferred */
-    bool returned;                    /* a full member that was stopped, and has had no new generation since */
-    bool restored;                    /* a full member that has regressed, while all who may have the newer data are offline */
+    bool elsewhere;                /* its server has the volume in another directory */
+    bool settled;                  /* its server has been up for more than a heartbeat interval */
+    bool fenced;                   /* its server is lost or stopping, and holds no lease any more */
+    bool stopped;                  /* fenced because its server is down or stopping, not because it hangs */
+    bool reports_needs_out;        /* its server says when a delete needs the OUT of another member */
+    bool supports_degraded_writes; /* its server has announced that it follows -minReplicas */
+    bool supports_moves;           /* its server has announced that it follows ORDER_MOVE */
+    bool supports_shards;          /* its server has announced that it can open coded volumes */
+    bool out_deferred;             /* when it was last seen intact, the OUT of a stopped member was being deferred */
+    bool returned;                 /* a full member that was stopped, and has had no new generation since */
+    bool restored;                 /* a full member that has regressed, while all who may have the newer data are offline */
 };
 
 struct set_view {
@@ -88,17 +88,17 @@ struct set_view {
     uint64_t collection;        /* these three: as its full members have them now, else as in the set */
     uint8_t replication;
     bool expires;
-    bool being_made;            /* its plan is open */
-    uint32_t wanted;            /* replicas: set_coding_replicas() */
-    uint32_t required;          /* in-sync members that a put needs by -minReplicas, if the set has SET_MAY_DEGRADE */
-    bool log_has_min_replicas;  /* the log is at FEATURE_MIN_REPLICAS, so it can store that flag */
-    bool log_may_lack_sets;     /* a deleted set must then stay in the log, to tell its volume from one that is not seen yet */
-    bool changing;              /* a change of the set is in flight */
-    bool awaits_restore;        /* no server has reported the volume since `dfs restore` */
-    bool is_restored_alone;     /* a restored cluster has one server, and -minReplicas lets one replica take writes */
-    bool partial;               /* a replica is left out: its directory is not known yet */
-    bool unverified;            /* no full member is known to be good (member_history.h): all may come from a backup */
-    bool undecodable;           /* too few shards are found of its current shard set, or of one that a full member uses */
+    bool being_made;           /* its plan is open */
+    uint32_t wanted;           /* replicas: set_coding_replicas() */
+    uint32_t required;         /* in-sync members that a put needs by -minReplicas, if the set has SET_MAY_DEGRADE */
+    bool log_has_min_replicas; /* the log is at FEATURE_MIN_REPLICAS, so it can store that flag */
+    bool log_may_lack_sets;    /* a deleted set must then stay in the log, to tell its volume from one that is not seen yet */
+    bool changing;             /* a change of the set is in flight */
+    bool awaits_restore;       /* no server has reported the volume since `dfs restore` */
+    bool is_restored_alone;    /* a restored cluster has one server, and -minReplicas lets one replica take writes */
+    bool partial;              /* a replica is left out: its directory is not known yet */
+    bool unverified;           /* no full member is known to be good (member_history.h): all may come from a backup */
+    bool undecodable;          /* too few shards are found of its current shard set, or of one that a full member uses */
     uint32_t count;
     struct replica_view replicas[VIEW_REPLICAS_MAX]; /* set.members in their order, then those outside */
 };

@@ -11,9 +11,9 @@
 #include "needle/check.h"
 #include "needle/order.h"
 
-#define WHY_BYTES_MAX 300u
+#define WHY_BYTES_MAX     300u
 #define REPLICA_NOTES_MAX (3ull * TOPOLOGY_VOLUMES_MAX)
-#define BLOCK_IDS 32u
+#define BLOCK_IDS         32u
 
 struct touched_block {
     uint32_t number; /* volume id / BLOCK_IDS + 1 */

@@ -43,11 +43,11 @@ struct session {
     struct data_node *node;
     uint32_t locations[DATA_NODE_UUIDS_MAX]; /* of its directories */
     uint32_t location_count;                 /* 0 until the log has them all at this server */
-    struct grpc_call *stream;             /* Attend, or NULL */
-    uint64_t heartbeat, acked_heartbeat;  /* numbers of the last heartbeat, and of the last one responded to */
+    struct grpc_call *stream;                /* Attend, or NULL */
+    uint64_t heartbeat, acked_heartbeat;     /* numbers of the last heartbeat, and of the last one responded to */
     uint64_t heartbeat_ms;
     uint64_t system_time_ns, own_time_ns, told_time_ms; /* its clocks in the last heartbeat, and when that arrived */
-    uint64_t timed_out_ms; /* when a peer last reported that a write to this server had timed out */
+    uint64_t timed_out_ms;                              /* when a peer last reported that a write to this server had timed out */
     uint64_t background_bytes_per_s;
     bool greeted;
     bool listed;  /* its first list of replicas is complete */
@@ -69,7 +69,7 @@ struct session {
     uint32_t removal_count, removal_cap, restore_count, restore_cap;
     LIST_HEAD(, shard_note) shard_notes;
     struct shard_usage shard_usage[DATA_NODE_UUIDS_MAX];
-    bool overflowed;                    /* something is missing from those, or from its notes */
+    bool overflowed; /* something is missing from those, or from its notes */
     bool due;
     SLIST_ENTRY(session) next_due;
     struct server_links links;
@@ -111,16 +111,16 @@ enum location_state {
 };
 
 struct location_note {
-    struct session *owner;   /* NULL: its server is down */
-    struct id_list volumes;  /* whose sets name it */
+    struct session *owner;        /* NULL: its server is down */
+    struct id_list volumes;       /* whose sets name it */
     struct id_list shard_volumes; /* once for each holder in their shard sets that names it */
-    struct id_table histories; /* member_history.c */
-    uint64_t promised_ms;    /* no OUT before */
-    uint64_t broken_ms;      /* of the last heartbeat of a stream that has ended */
+    struct id_table histories;    /* member_history.c */
+    uint64_t promised_ms;         /* no OUT before */
+    uint64_t broken_ms;           /* of the last heartbeat of a stream that has ended */
     uint64_t away_ms;
-    uint32_t outs; /* OUT changes in flight */
+    uint32_t outs;  /* OUT changes in flight */
     uint16_t state; /* when its volumes were last touched for it */
-    bool left;     /* all its server's replicas have stepped down, and it has not reconnected since */
+    bool left;      /* all its server's replicas have stepped down, and it has not reconnected since */
 };
 
 struct controller {
@@ -136,8 +136,8 @@ struct controller {
     enum min_replicas min_replicas; /* the setting by which the volumes were last listed */
     bool rules;
     bool has_had_broken_link; /* a server has reported one at some time */
-    bool short_of_memory; /* state is incomplete: no lease is granted until it is rebuilt */
-    bool unbound;         /* a server may not be bound to its locations yet */
+    bool short_of_memory;     /* state is incomplete: no lease is granted until it is rebuilt */
+    bool unbound;             /* a server may not be bound to its locations yet */
     uint64_t since_ms, ticked_ms;
     uint32_t last_move_id;
     struct loop_timer work, tick;

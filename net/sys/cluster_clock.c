@@ -13,17 +13,17 @@
 
 /* Each change is trusted after as long a time as it skips, but after these times at the latest.  Data with too early a date expires
  * too early, so dates follow a jump ahead soon and a jump back late. */
-#define AHEAD_WAIT_MAX_NS    (300 * NS_PER_S)
-#define BACK_WAIT_MAX_NS     (86400 * NS_PER_S)
+#define AHEAD_WAIT_MAX_NS     (300 * NS_PER_S)
+#define BACK_WAIT_MAX_NS      (86400 * NS_PER_S)
 /* These are for expiry.  A downtime is usually real, and a step is not. */
-#define STEP_WAIT_MAX_NS     (86400 * NS_PER_S)
-#define DOWNTIME_WAIT_MAX_NS (3600 * NS_PER_S)
+#define STEP_WAIT_MAX_NS      (86400 * NS_PER_S)
+#define DOWNTIME_WAIT_MAX_NS  (3600 * NS_PER_S)
 /* If all masters agree on a downtime, they wait only for NTP to correct clocks that were wrong at the boot. */
 #define UNANIMOUS_WAIT_MAX_NS (300 * NS_PER_S)
 /* A shorter one is trusted at once.  This includes the age of the checkpoint. */
-#define DOWNTIME_MIN_NS      (300 * NS_PER_S)
+#define DOWNTIME_MIN_NS       (300 * NS_PER_S)
 /* Readings vary by their time in transit, which must not move the time back and forth. */
-#define JITTER_NS            (2 * NS_PER_S)
+#define JITTER_NS             (2 * NS_PER_S)
 
 /* Unix times are as of mono_ns. */
 static struct guard {

@@ -57,8 +57,8 @@ static bool find_dir(struct disk_request *q)
 
     for (uint32_t i = 0; i < store_location_count(store); i++) {
         store_location_info(store, i, &q->dir);
-        bool named = q->path[0] != '\0' ? is_same_path(q->path, q->dir.dir) || is_same_path(q->path, q->dir.dir_as_given)
-                                        : q->number == i;
+        bool named =
+            q->path[0] != '\0' ? is_same_path(q->path, q->dir.dir) || is_same_path(q->path, q->dir.dir_as_given) : q->number == i;
         if (named && location_is_listed(&q->dir)) {
             q->number = i;
             return true;
@@ -117,11 +117,15 @@ static int check_server(struct disk_request *q)
     const char *path = q->dir.dir_as_given, *state_dir = slot_state_dir(q->disks, &q->dir);
 
     if (state_dir != NULL)
-        return dir_fail(q->error, 409, "'%s' cannot be released, because the master or a gateway uses '%s': stop the server, swap "
-                        "the disk, and start it", path, state_dir);
+        return dir_fail(q->error, 409,
+                        "'%s' cannot be released, because the master or a gateway uses '%s': stop the server, swap "
+                        "the disk, and start it",
+                        path, state_dir);
     if (!has_other_dir(q))
-        return dir_fail(q->error, 409, "the server has no working data directory besides '%s': stop it, swap the disk, and "
-                        "start it", path);
+        return dir_fail(q->error, 409,
+                        "the server has no working data directory besides '%s': stop it, swap the disk, and "
+                        "start it",
+                        path);
     if (q->disks->slots[q->number].mount_point[0] == '\0')
         return dir_fail(q->error, 409, "the server cannot read " MOUNTS_CURRENT ", so it could not recognize the new disk");
     return 200;
@@ -138,23 +142,28 @@ static int check_contents(struct disk_request *q)
         return dir_fail(q->error, 409, "'%s' works and holds %s; drain it first: %s", path, slot_phrase_held(&has).text,
                         advice_command("dfs disk drain %s %s -master %s", server, q->dir.dir, q->disks->deps.node->o.masters).text);
     if (has.needed > 0 && !q->force)
-        return dir_fail(q->error, 409, "'%s' may hold the only current replica of %s, such as %u; mount or repair the disk, or "
+        return dir_fail(q->error, 409,
+                        "'%s' may hold the only current replica of %s, such as %u; mount or repair the disk, or "
                         "copy their files to another. If that is impossible, -force gives them up",
                         path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);
     if (has.stake.needed && !q->force)
-        return dir_fail(q->error, 409, "'%s' holds shard %s, and too few other shards are confirmed to rebuild it; start all "
+        return dir_fail(q->error, 409,
+                        "'%s' holds shard %s, and too few other shards are confirmed to rebuild it; start all "
                         "volume servers, or repair the disk. If that is impossible, -force gives up its files",
                         path, has.stake.needed_name);
     if (has.unserved > 0 && !q->force)
-        return dir_fail(q->error, 409, "'%s' holds %s that the server does not serve (see /status); move those files away "
+        return dir_fail(q->error, 409,
+                        "'%s' holds %s that the server does not serve (see /status); move those files away "
                         "first. Otherwise -force gives them up",
                         path, phrase_count(has.unserved, "volume", "volumes").text);
     if (has.unserved > 0)
         say(q, "WARNING: the files of %s that the server does not serve leave with this disk.",
             phrase_count(has.unserved, "volume", "volumes").text);
     if (has.needed > 0)
-        say(q, "WARNING: '%s' may hold the only current replica of %s, such as %u. Files that no other server has are lost with "
-               "this disk.", path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);
+        say(q,
+            "WARNING: '%s' may hold the only current replica of %s, such as %u. Files that no other server has are lost with "
+            "this disk.",
+            path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);
     if (has.replicas > has.needed)
         say(q, "%s there can be rebuilt from current replicas on other servers.",
             phrase_count(has.replicas - has.needed, "replica", "replicas").text);

@@ -17,9 +17,9 @@
 #include "volume/maintenance/auto_vacuum.h"
 
 #define SPACE_WARNING_DAYS 14
-#define STALLED_S 5u
-#define LOG_EVERY_MS 60000u
-#define ROLLBACK_SHOWN_MS 86400000u
+#define STALLED_S          5u
+#define LOG_EVERY_MS       60000u
+#define ROLLBACK_SHOWN_MS  86400000u
 #define WITHOUT_JOURNAL_DIR                                                                                                        \
     "Writes continue on the other SSDs, or more slowly in the data directories. But a disk, bucket or file system cannot be "      \
     "opened while no SSD with its latest writes is in service."
@@ -105,8 +105,10 @@ static void report_disk(const struct visit *v)
     else if (d->recover_ms > 0)
         finding_say(f.doing, "It passes its probes now, and returns to service in %s.", phrase_span(d->recover_ms / 1000 + 1).text);
     else
-        finding_say(f.doing, "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere%s, "
-                             "if another replica and a suitable server exist.", d->error == 0 ? " after -repairDelay" : "");
+        finding_say(f.doing,
+                    "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere%s, "
+                    "if another replica and a suitable server exist.",
+                    d->error == 0 ? " after -repairDelay" : "");
     finding_say(f.advice, "Check the disk (dmesg, smartctl).");
     if (d->recover_ms > 0)
         finding_say(f.advice, "If it has been fixed, return it to service now: %s",
@@ -237,8 +239,10 @@ static void report_journal_dir_in_memory(const struct visit *v)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, v->server);
 
-    finding_say(f.what, "The -journalDir '%s' of %s is in memory (tmpfs or ramfs), so a power failure loses about the last minute "
-                        "of acknowledged writes.", v->location.dir_as_given, v->server);
+    finding_say(f.what,
+                "The -journalDir '%s' of %s is in memory (tmpfs or ramfs), so a power failure loses about the last minute "
+                "of acknowledged writes.",
+                v->location.dir_as_given, v->server);
     finding_say(f.advice, "Set -journalDir to a directory on an SSD, or remove the option. First empty this one: %s",
                 advice_command("dfs disk drain %s %s -master %s", v->server, v->location.dir, v->masters).text);
     findings_add(v->out, &f);
@@ -283,8 +287,10 @@ static void check_unused_journal_dir(const struct health_sources *s, struct find
         return;
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, s->node->self_url);
 
-    finding_say(f.what, "%s was started without -journalDir=%s, which it has used before. That directory still has volumes, which "
-                        "may hold the latest writes.", f.server, path);
+    finding_say(f.what,
+                "%s was started without -journalDir=%s, which it has used before. That directory still has volumes, which "
+                "may hold the latest writes.",
+                f.server, path);
     finding_say(f.advice, "Set the option again, and restart the server. To give that directory up, then empty it with "
                           "`dfs disk drain`. If the cluster is healthy, you may instead delete it and restart.");
     findings_add(out, &f);
@@ -405,9 +411,14 @@ static void check_speed(const struct visit *v)
 void dir_check(const struct health_sources *s, uint32_t index, struct dir_health *dirs, struct findings *out)
 {
     struct dir_health *h = &dirs[index];
-    struct visit v = {.store = s->store, .auto_vacuum = s->auto_vacuum, .index = index, .health = h, .all = dirs,
+    struct visit v = {.store = s->store,
+                      .auto_vacuum = s->auto_vacuum,
+                      .index = index,
+                      .health = h,
+                      .all = dirs,
                       .server = s->node->self_url,
-                      .masters = s->node->o.masters, .out = out};
+                      .masters = s->node->o.masters,
+                      .out = out};
     char why[DIR_WHY_MAX];
 
     store_location_info(s->store, index, &v.location);

@@ -8,7 +8,7 @@
 #include "gateway/s3/store/versions.h"
 #include "net/sys/system_clock.h"
 
-#define POLL_MS (UINT64_C(3600) * 1000) /* the longest wait for midnight, in case the clock is set */
+#define POLL_MS          (UINT64_C(3600) * 1000) /* the longest wait for midnight, in case the clock is set */
 #define STEP_ARENA_BYTES (ARENA_MAX / 4)
 
 /* The scans of a bucket, in their order. */

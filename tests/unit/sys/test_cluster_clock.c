@@ -9,10 +9,10 @@
 #include "needle/bytes.h"
 #include "net/sys/clock_checkpoint.h"
 
-#define HOUR_S       3600
-#define DAY_S        86400
-#define WEEK_NS      (7 * NS_PER_S * DAY_S)
-#define AHEAD_WAIT_S 300
+#define HOUR_S           3600
+#define DAY_S            86400
+#define WEEK_NS          (7 * NS_PER_S * DAY_S)
+#define AHEAD_WAIT_S     300
 #define UNANIMOUS_WAIT_S 300
 
 /* The true time is START_S + mono_s, and the system clock is ahead of it by error_s. */

@@ -24,7 +24,7 @@
 #include "volume/engine/read/volume_read.h"
 
 /* A piece stays in the CPU's cache between its copy, its CRC and its send. */
-#define PIECE_BYTES (128u << 10)
+#define PIECE_BYTES        (128u << 10)
 /* A copy has the page offset of its source.  On some AMD processors it takes four times as long if it is 1 to 31 bytes ahead. */
 #define COPY_ALIGNMENT     4096u
 #define PIECE_BUFFER_BYTES (PIECE_BYTES + COPY_ALIGNMENT)
@@ -33,13 +33,13 @@
 #define COPY_AHEAD_BYTES   4096u
 #define COPY_LOCALITY      2
 /* What one work item reads: others have their turn in between. */
-#define CHECK_PART_BYTES (16u << 20)
+#define CHECK_PART_BYTES   (16u << 20)
 /* More pages than this are not asked about on a loop. */
-#define PROBE_LOOP_MAX (16u << 20)
+#define PROBE_LOOP_MAX     (16u << 20)
 /* The kernel's readahead fetches the rest of a longer record. */
 #define PREFETCH_BYTES_MAX (9u << 20)
 /* How long a download may keep a replaced .dat from being freed while the directory rejects writes. */
-#define REPLACED_GRACE_MS 10000u
+#define REPLACED_GRACE_MS  10000u
 
 _Static_assert(PIECE_BUFFER_BYTES <= LOOP_SCRATCH_BYTES, "a cached piece is read into the loop's scratch buffer");
 
@@ -249,7 +249,7 @@ static bool follow_or_lead(struct needle_read *r)
 
     r->queued_ns = clock_mono_ns();
     pthread_mutex_lock(&checks_lock);
-    LIST_FOREACH(leader, &r->gen->checks, entry)
+    LIST_FOREACH (leader, &r->gen->checks, entry)
         if (leader->data_pos == l->data_pos)
             break;
     l->leads = leader == NULL;
