@@ -118,7 +118,8 @@ def the_other_disks_are_missing(c, spare_servers, when):
         s.command('repair', '-now')
         time.sleep(20)
         c.equal('only other servers get new replicas', set(s.full(volume_of(fid))), {outdated, *s.volume_nodes[3:]})
-        c.ok('the status says what waits', ('may have the newest replica' if spare_servers < 2 else 'a data directory of') in status(s)[1], status(s))
+        words = 'may have the newest replica' if spare_servers < 2 else 'a data directory of'
+        c.ok('the status says what waits', words in status(s)[1], status(s))
         c.equal('and suggests no command', advice_in(status(s)[1]), [])
         for i, node in enumerate(others):
             if when == 'at a restart':
@@ -135,5 +136,6 @@ o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [(a_single_node_loses_writes, 'the master on another disk', 'crash'), (a_single_node_loses_writes, 'two data disks', 'crash'),
                    (a_single_node_loses_writes, 'one disk', 'orderly'), a_single_node_loses_nothing,
-                   *((the_other_disks_are_missing, *x) for x in [(0, 'while it runs'), (0, 'never'), (1, 'at a restart'), (2, 'while it runs')])])
+                   *((the_other_disks_are_missing, *x)
+                     for x in [(0, 'while it runs'), (0, 'never'), (1, 'at a restart'), (2, 'while it runs')])])
 checks.done()
