@@ -95,6 +95,13 @@ def a_single_node_loses_nothing(c):
             check_start(c, s, name)
 
 
+def stop_in_sync(s, fid):
+    """The master stops first, so that it marks no replica as stale."""
+    s.wait('three replicas', lambda: len(s.full(volume_of(fid))) == 3)
+    s[0].end()
+    s.end()
+
+
 def the_other_disks_are_missing(c, spare_servers, when):
     with Bays(2) as bays, ReplicaCluster(o.dfs, servers=3 + spare_servers, master_options=['-repairDelay=2s']) as s:
         outdated, *others = s.volume_nodes[:3]
@@ -103,14 +110,14 @@ def the_other_disks_are_missing(c, spare_servers, when):
         for node in s[0], outdated, *others:
             node.start()
         fid = s.put(b'old', '002')
-        s.end()
+        stop_in_sync(s, fid)
         older = snapshot(outdated.data)
         for node, path in zip(others, bays.dirs()):
             node.use_disks({path: 'hdd', temp_dir(): 'hdd'})
         for node in s[0], outdated, *others:
             node.start()
         s.wait('a write', lambda: outdated.write(fid, b'new') == 201)
-        s.end()
+        stop_in_sync(s, fid)
         older()
         disks = [bays.unmount(i) for i in range(2)]
         s.start()
