@@ -56,8 +56,10 @@ def findings(s):
 
 
 def end_with_old_files(s, clock):
-    """Gives every .dat the age AGE_DAYS, and corrects the clock.  A single master then deletes nothing for an hour."""
+    """Gives every .dat the age AGE_DAYS, and corrects the clock.  The masters lose their checkpoints, or they would postpone expiry."""
     s.end()
+    for master in s.nodes:
+        pathlib.Path(master.mdir, 'raft', 'clock').unlink(missing_ok=True)
     for path in (path for v in s.volume_nodes for path in v.dats().values()):
         os.utime(path, (time.time() - AGE_DAYS * DAY_S,) * 2)
     clock.shift(0)
