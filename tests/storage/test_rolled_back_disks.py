@@ -6,6 +6,7 @@ import contextlib
 import os
 import pathlib
 import shutil
+import signal
 import sys
 import time
 
@@ -95,6 +96,22 @@ def a_single_node_loses_nothing(c):
             check_start(c, s, name)
 
 
+def a_disk_is_added_while_another_is_unmounted(c):
+    with Bays(2) as bays, ReplicaCluster(o.dfs, servers=1) as s:
+        node, disks = s.volume_nodes[0], dict(zip(bays.dirs(), ('hdd', 'ssd')))
+        node.use_disks(disks)
+        fid = s.up(0).put(b'old', '000')
+        time.sleep(MARKED_S)
+        disk = bays.unmount(0)
+        node.use_disks({**disks, temp_dir(): 'ssd'})
+        node.p.send_signal(signal.SIGHUP)
+        s.wait('the reload', lambda: 'options reloaded' in node.log_text())
+        bays.mount(0, disk)
+        s.wait('a write', lambda: node.write(fid, b'new') == 201)
+        time.sleep(MARKED_S)
+        c.ok('that is no rollback', 'rolled back' not in status(s)[1], status(s))
+
+
 def stop_in_sync(s, fid):
     """The master stops first, so that it marks no replica as stale."""
     s.wait('three replicas', lambda: len(s.full(volume_of(fid))) == 3)
@@ -143,6 +160,7 @@ o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [(a_single_node_loses_writes, 'the master on another disk', 'crash'), (a_single_node_loses_writes, 'two data disks', 'crash'),
                    (a_single_node_loses_writes, 'one disk', 'orderly'), a_single_node_loses_nothing,
+                   a_disk_is_added_while_another_is_unmounted,
                    *((the_other_disks_are_missing, *x)
                      for x in [(0, 'while it runs'), (0, 'never'), (1, 'at a restart'), (2, 'while it runs')])])
 checks.done()

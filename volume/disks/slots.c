@@ -133,6 +133,7 @@ int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const 
     }
     store_save_journal_mount(d->deps.store, index);
     slot_note_opened(d, index, spec);
+    slot->is_mark_loaded = false;
     write_marks_load(d);
     log_info("data directory '%s' is in use as number %u", dir.dir_as_given, index);
     d->watching = d->unsaved = true; /* it needs the list of replacements, and may have brought an old one */

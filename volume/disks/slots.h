@@ -21,6 +21,7 @@ struct slot {
     const char *listed;            /* as in the options, if the start has found the directory at another path; else NULL */
     struct dir_record record;
     bool has_record;
+    bool is_mark_loaded;            /* since its directory was opened */
     _Atomic uint64_t lost_write_ns; /* for disks_lost_write_ns() */
 };
 

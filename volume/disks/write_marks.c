@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/cluster/uuid.h"
@@ -29,19 +30,36 @@
 
 /* ---- the table ---- */
 
-/* Adds it if necessary, in a full table in the place of the oldest mark. */
-static struct write_mark *mark_of(struct write_marks *all, const char *uuid)
+static bool has_slot(const struct disks *d, const struct write_mark *m)
 {
-    struct write_mark *place = all->v;
+    for (uint32_t i = 0; i < store_location_count(d->deps.store); i++)
+        if (strcmp(d->slots[i].record.uuid, m->uuid) == 0)
+            return true;
+    return false;
+}
 
-    for (struct write_mark *m = all->v; m < all->v + all->count; m++) {
+/* The table is full, so it has more marks than there are slots. */
+static struct write_mark *oldest_without_slot(struct disks *d)
+{
+    struct write_mark *oldest = NULL;
+
+    for (struct write_mark *m = d->marks.v; m < d->marks.v + d->marks.count; m++)
+        if ((oldest == NULL || m->known_ns < oldest->known_ns) && !has_slot(d, m))
+            oldest = m;
+    CHECK(oldest != NULL);
+    return oldest;
+}
+
+/* Adds it if necessary. */
+static struct write_mark *mark_of(struct disks *d, const char *uuid)
+{
+    struct write_marks *all = &d->marks;
+
+    for (struct write_mark *m = all->v; m < all->v + all->count; m++)
         if (strncmp(m->uuid, uuid, UUID_BYTES) == 0)
             return m;
-        if (m->known_ns < place->known_ns)
-            place = m;
-    }
-    if (all->count < WRITE_MARKS_MAX)
-        place = &all->v[all->count++];
+    struct write_mark *place = all->count < WRITE_MARKS_MAX ? &all->v[all->count++] : oldest_without_slot(d);
+
     *place = (struct write_mark){0};
     memcpy(place->uuid, uuid, strnlen(uuid, UUID_BYTES));
     return place;
@@ -81,7 +99,7 @@ static void encode(const struct write_marks *all, const struct write_mark *owner
 }
 
 /* Returns whether the file is intact.  So is a missing one, because a snapshot may be older than the first mark. */
-static bool decode(struct write_marks *all, const struct write_mark *owner, const struct mark_file *f)
+static bool decode(struct disks *d, const struct write_mark *owner, const struct mark_file *f)
 {
     bool is_intact = f->rc == DFS_ENOTFOUND || (f->bytes > 0 && f->bytes % RECORD_BYTES == 0);
 
@@ -92,7 +110,7 @@ static bool decode(struct write_marks *all, const struct write_mark *owner, cons
             is_intact = false;
             continue;
         }
-        struct write_mark *m = mark_of(all, record);
+        struct write_mark *m = mark_of(d, record);
         uint64_t ns = be64_get(record + UUID_BYTES);
 
         m->known_ns = max_u64(m->known_ns, ns);
@@ -155,7 +173,7 @@ static void load_from_master(struct disks *d, const struct wanted_dir *master)
 
     file_init(&f, master->path);
     run_guarded(run_read, &f);
-    (void)decode(&d->marks, NULL, &f);
+    (void)decode(d, NULL, &f);
 }
 
 static void store_at_master(const struct disks *d, const struct wanted_dir *master)
@@ -180,9 +198,17 @@ static bool is_data_dir(const struct disks *d, uint32_t index)
     return dir.state == DIR_IN_USE && !disk_type_is_journal(store_disk_type(d->deps.store, index));
 }
 
+static bool can_keep_copy(const struct disks *d, uint32_t index)
+{
+    struct location_info dir;
+
+    store_location_info(d->deps.store, index, &dir);
+    return is_data_dir(d, index) && !dir.offline && !dir.read_only && dir.disk.state == DISK_HEALTHY;
+}
+
 static struct write_mark *mark_of_slot(struct disks *d, uint32_t index)
 {
-    return mark_of(&d->marks, d->slots[index].record.uuid);
+    return mark_of(d, d->slots[index].record.uuid);
 }
 
 static const char *path_of_slot(const struct disks *d, uint32_t index)
@@ -204,7 +230,7 @@ static uint32_t slot_of_copy(const struct disks *d, uint32_t index)
     uint32_t found = NO_SLOT;
 
     for (uint32_t i = 0; i < store_location_count(d->deps.store); i++) {
-        if (i == index || !is_data_dir(d, i))
+        if (i == index || !can_keep_copy(d, i))
             continue;
         if (is_on_other_disk(&d->slots[index], &d->slots[i].record))
             return i;
@@ -213,6 +239,7 @@ static uint32_t slot_of_copy(const struct disks *d, uint32_t index)
     return found;
 }
 
+/* It is read only once, because the file of a directory that has vanished since would count as a mark of 0. */
 static void load_from_slot(struct disks *d, uint32_t index)
 {
     static const struct disk_job job = {.run = run_read, .arg_bytes = sizeof(struct mark_file)};
@@ -222,7 +249,8 @@ static void load_from_slot(struct disks *d, uint32_t index)
     file_init(&f, path_of_slot(d, index));
     (void)store_run_on_disk(d->deps.store, index, &job, &f);
     m->own_ns = 0;
-    m->is_unknown = !decode(&d->marks, m, &f);
+    m->is_unknown = !decode(d, m, &f);
+    d->slots[index].is_mark_loaded = true;
 }
 
 struct slot_write {
@@ -270,14 +298,16 @@ static int advance(struct disks *d, uint32_t index, uint64_t ns)
 
 /* ---- all of them ---- */
 
-static bool has_copy_on_other_disk(const struct disks *d, uint32_t index)
+static bool has_other_disk(const struct disks *d, uint32_t index)
 {
     const struct wanted_dir *master = master_dir(d);
-    uint32_t copy = slot_of_copy(d, index);
 
     if (master != NULL && is_on_other_disk(&d->slots[index], &master->record))
         return true;
-    return copy != NO_SLOT && is_on_other_disk(&d->slots[index], &d->slots[copy].record);
+    for (uint32_t i = 0; i < store_location_count(d->deps.store); i++)
+        if (is_data_dir(d, i) && is_on_other_disk(&d->slots[index], &d->slots[i].record))
+            return true;
+    return false;
 }
 
 void write_marks_load(struct disks *d)
@@ -290,13 +320,13 @@ void write_marks_load(struct disks *d)
     if (master != NULL)
         load_from_master(d, master);
     for (uint32_t i = 0; i < count; i++)
-        if (is_data_dir(d, i))
+        if (is_data_dir(d, i) && !d->slots[i].is_mark_loaded)
             load_from_slot(d, i);
     for (uint32_t i = 0; i < count; i++) {
         const struct write_mark *m = is_data_dir(d, i) ? mark_of_slot(d, i) : NULL;
 
         atomic_store(&d->slots[i].lost_write_ns, m != NULL && is_rolled_back(m) ? m->known_ns : 0);
-        if (m != NULL && (is_rolled_back(m) || has_copy_on_other_disk(d, i)))
+        if (m != NULL && (is_rolled_back(m) || has_other_disk(d, i)))
             atomic_store(&d->marks.is_periodic, true);
     }
 }
