@@ -187,7 +187,6 @@ static int mark_needle(void *inventory, struct bytes key, struct bytes value)
 /* The snapshot of a subvolume has the rows of the others too.  Their needles may be gone, which is no fault. */
 static int mark_snapshots_of(struct content_check *c, uint32_t partition)
 {
-    const char from = FS_ROW_NEEDLE, to = FS_ROW_NEEDLE + 1;
     struct partition_name name = partition_name(FS_SERVICE, partition);
     struct root_read read = {.name = name.text};
     uint64_t marked_checkpoint = UINT64_MAX;
@@ -201,7 +200,7 @@ static int mark_snapshots_of(struct content_check *c, uint32_t partition)
             continue;
         marked_checkpoint = pin->checkpoint;
         memcpy(map.pin, pin->name, sizeof map.pin);
-        rc = pinned_map_scan_range(&map, bytes_of(&from, 1), bytes_of(&to, 1), mark_needle, &c->inventory);
+        rc = pinned_map_scan_type(&map, FS_ROW_NEEDLE, mark_needle, &c->inventory);
         if (rc != 0)
             journal_admin_fail(c->admin, rc, "the snapshot '%s' of '%s': %s", map.pin, name.text, c->admin->error);
     }

@@ -10,8 +10,8 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-#define ROOT_TRIES 10u
-#define CACHE_BYTES (16u << 20)
+#define ROOT_TRIES        10u
+#define CACHE_BYTES       (16u << 20)
 #define TRANSACTION_BYTES (1u << 20) /* of the rows that one transaction takes */
 
 static volatile sig_atomic_t caught_signal;
@@ -163,6 +163,13 @@ int pinned_map_scan_range(struct pinned_map *m, struct bytes from, struct bytes 
 int pinned_map_scan(struct pinned_map *m, int (*take)(void *arg, struct bytes row, struct bytes value), void *arg)
 {
     return pinned_map_scan_range(m, BYTES_LIT(""), BYTES_NONE, take, arg);
+}
+
+int pinned_map_scan_type(struct pinned_map *m, char type, int (*take)(void *arg, struct bytes row, struct bytes value), void *arg)
+{
+    const char next = (char)(type + 1);
+
+    return pinned_map_scan_range(m, bytes_of(&type, 1), bytes_of(&next, 1), take, arg);
 }
 
 /* ---- the root ---- */

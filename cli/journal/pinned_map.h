@@ -22,6 +22,8 @@ int pinned_map_scan(struct pinned_map *m, int (*take)(void *arg, struct bytes ro
 /* The same from the key `from` up to and excluding `to`, as in map_scan(). */
 int pinned_map_scan_range(struct pinned_map *m, struct bytes from, struct bytes to,
                           int (*take)(void *arg, struct bytes row, struct bytes value), void *arg);
+/* The same for the rows of one type, which is the first byte of their keys and less than 127. */
+int pinned_map_scan_type(struct pinned_map *m, char type, int (*take)(void *arg, struct bytes row, struct bytes value), void *arg);
 /* Runs one transaction on the checkpoint.  run() is repeated and returns as map_call.run() does.  DFS_ENOTFOUND: the pin is gone.
  */
 int pinned_map_transact(struct pinned_map *m, int (*run)(void *arg, struct map_txn *t), void *arg);

@@ -22,9 +22,9 @@ struct node_health {
     bool clock_off;                   /* in its last report */
     uint8_t site;                     /* the number of its data center in the current count of site_loss.c */
     struct node_probe probe;
-    uint64_t report_ms;               /* when its last report arrived */
-    uint64_t report_up_ms;            /* the fields below belong to the stream that began then */
-    uint32_t peer_list;               /* the list whose probes the report covers; 0: the server does not probe */
+    uint64_t report_ms;    /* when its last report arrived */
+    uint64_t report_up_ms; /* the fields below belong to the stream that began then */
+    uint32_t peer_list;    /* the list whose probes the report covers; 0: the server does not probe */
     struct capacity capacity;
     struct dir_history dirs;
     uint32_t count;
@@ -52,6 +52,10 @@ static inline bool node_health_is_unresponsive(const struct data_node *n)
 const struct dir_history_unlisted *node_health_next_unlisted(struct topology *t, const struct data_node *n, uint32_t *index);
 /* Whether the server reports such a directory, or a data directory that is missing. */
 bool node_health_has_absent_dir(struct topology *t, const struct data_node *n);
+/* Whether the server has connected, and has not reported all its volumes and faults yet. */
+bool node_health_is_starting(const struct master_server *m, const struct data_node *n);
+/* Whether either of those two holds. */
+bool node_health_may_lack_dir(struct master_server *m, const struct data_node *n);
 
 /* Names a finding about a server in a few words, such as "disk full".  Static. */
 const char *node_health_words(const struct finding *f);

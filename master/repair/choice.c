@@ -132,11 +132,19 @@ static bool is_too_old(const struct choice *c, const struct data_node *n)
     return v != NULL && !data_node_supports(n, volume_layout_role(v->layout));
 }
 
+static bool has_awaited_dir(const struct condition *v, const struct data_node *n)
+{
+    FOREACH_REPLICA (copy, &v->set_view)
+        if (condition_awaits_dir(v, copy) && strcmp(copy->url, n->url) == 0)
+            return true;
+    return false;
+}
+
 bool choice_allows(const struct choice *c, const struct repair_node *d)
 {
     const struct replica_view *there;
 
-    if (!repair_node_is_open(d) || d->node == c->without || is_too_old(c, d->node) ||
+    if (!repair_node_is_open(d) || d->node == c->without || is_too_old(c, d->node) || has_awaited_dir(c->volume, d->node) ||
         !(d->node->keeps_sets ? controller_sees_live(d->node) : c->by_volume_copy))
         return false;
     there = condition_replica_at(c->volume, d->node);
@@ -294,9 +302,8 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
                  disk_types_shown(&r->master->topology.disk_types, disk_type));
     others = closed + legacy + full + old + elsewhere + other_type + failed;
     describe_rule(v, rule, sizeof rule);
-    reportf(s, "Volume %u (%s) can place only %u of %s: %s. %s up%s%s%s%s%s%s%s. %s%s.",
-            v->set_view.set.volume_id, phrase_bytes(v->bytes).text, goal->count,
-            phrase_count(v->set_view.wanted, "replica", "replicas").text, rule,
+    reportf(s, "Volume %u (%s) can place only %u of %s: %s. %s up%s%s%s%s%s%s%s. %s%s.", v->set_view.set.volume_id,
+            phrase_bytes(v->bytes).text, goal->count, phrase_count(v->set_view.wanted, "replica", "replicas").text, rule,
             others > 0 ? phrase_count(others, "further server is", "further servers are").text : "No further server is",
             without_type, phrase_more(full, " without room").text, phrase_more(closed, " accepting no new data").text,
             phrase_more(legacy, " running SeaweedFS or an older dfs").text, phrase_more(old, " with a stale replica").text,

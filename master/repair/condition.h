@@ -19,13 +19,13 @@ struct condition {
     struct set_view set_view;
     const struct collection_policy *policy; /* of its collection, or NULL; read only if the set has a coding */
     struct replica_placement rp;
-    struct spread spread; /* replaces rp for a coded volume; its count is 0 otherwise */
+    struct spread spread;       /* replaces rp for a coded volume; its count is 0 otherwise */
     uint32_t full, backfilling; /* members that are up */
-    uint64_t bytes;         /* of the largest full one */
-    unsigned traits;        /* repair_stats.h; those that follow from the view alone */
-    bool shares_host;       /* its placement is exact, but two replicas share a host */
-    bool legacy;            /* a full member that is up does not support generations */
-    bool brought;           /* an operator has made one of its replicas */
+    uint64_t bytes;             /* of the largest full one */
+    unsigned traits;            /* repair_stats.h; those that follow from the view alone */
+    bool shares_host;           /* its placement is exact, but two replicas share a host */
+    bool legacy;                /* a full member that is up does not support generations */
+    bool brought;               /* an operator has made one of its replicas */
     bool unmanaged;
     /* Only conversion_aim() sets these two; otherwise they are CONVERTING_NOTHING and DISK_TYPE_ANY. */
     enum converting converting;
@@ -56,6 +56,9 @@ bool replica_is_in_the_way(const struct replica_view *c);
 bool replica_has_just_moved(const struct replica_view *c);
 /* A member, full or expected, that does not serve. */
 bool replica_is_absent(const struct replica_view *c);
+/* Whether c is in a missing or unlisted directory, and may be newer than all that serve, because they stem from one member that may
+ * come from a backup.  A replica that was rebuilt on c's server would displace it when it returns. */
+bool condition_awaits_dir(const struct condition *v, const struct replica_view *c);
 /* Whether it is known that it will not serve again: its directory is gone, or its files are broken. */
 bool replica_is_lost(const struct replica_view *c);
 

@@ -17,9 +17,9 @@
 #include "volume/maintenance/auto_vacuum.h"
 
 #define SPACE_WARNING_DAYS 14
-#define STALLED_S 5u
-#define LOG_EVERY_MS 60000u
-#define ROLLBACK_SHOWN_MS 86400000u
+#define STALLED_S          5u
+#define LOG_EVERY_MS       60000u
+#define ROLLBACK_SHOWN_MS  86400000u
 #define WITHOUT_JOURNAL_DIR                                                                                                        \
     "Writes continue on the other SSDs, or more slowly in the data directories. But a disk, bucket or file system cannot be "      \
     "opened while no SSD with its latest writes is in service."
@@ -105,8 +105,10 @@ static void report_disk(const struct visit *v)
     else if (d->recover_ms > 0)
         finding_say(f.doing, "It passes its probes now, and returns to service in %s.", phrase_span(d->recover_ms / 1000 + 1).text);
     else
-        finding_say(f.doing, "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere%s, "
-                             "if another replica and a suitable server exist.", d->error == 0 ? " after -repairDelay" : "");
+        finding_say(f.doing,
+                    "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere%s, "
+                    "if another replica and a suitable server exist.",
+                    d->error == 0 ? " after -repairDelay" : "");
     finding_say(f.advice, "Check the disk (dmesg, smartctl).");
     if (d->recover_ms > 0)
         finding_say(f.advice, "If it has been fixed, return it to service now: %s",
@@ -237,8 +239,10 @@ static void report_journal_dir_in_memory(const struct visit *v)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, v->server);
 
-    finding_say(f.what, "The -journalDir '%s' of %s is in memory (tmpfs or ramfs), so a power failure loses about the last minute "
-                        "of acknowledged writes.", v->location.dir_as_given, v->server);
+    finding_say(f.what,
+                "The -journalDir '%s' of %s is in memory (tmpfs or ramfs), so a power failure loses about the last minute "
+                "of acknowledged writes.",
+                v->location.dir_as_given, v->server);
     finding_say(f.advice, "Set -journalDir to a directory on an SSD, or remove the option. First empty this one: %s",
                 advice_command("dfs disk drain %s %s -master %s", v->server, v->location.dir, v->masters).text);
     findings_add(v->out, &f);
@@ -258,6 +262,22 @@ static void check_journal_dir_rollback(const struct visit *v)
     findings_add(v->out, &f);
 }
 
+static void check_data_dir_rollback(const struct visit *v, uint64_t lost_write_ns)
+{
+    if (lost_write_ns == 0)
+        return;
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, v->server);
+
+    finding_say(f.what, "The data directory '%s' of %s was rolled back to an earlier state.", v->location.dir_as_given, v->server);
+    finding_say(f.what, "Its unreplicated volumes have lost the writes and deletes from then until %s.",
+                phrase_time(lost_write_ns / NS_PER_S).text);
+    finding_say(f.advice,
+                "If its newer state still exists, stop the server now and put that back. Keep this one if clients have written to "
+                "it since. Otherwise accept the loss: %s",
+                advice_command("dfs disk clear %s %s", v->server, v->location.dir).text);
+    add(v, &f);
+}
+
 /* It is a note, because the option may have been removed on purpose.  The leader raises it if a journal needs the directory. */
 static void check_unused_journal_dir(const struct health_sources *s, struct findings *out)
 {
@@ -267,8 +287,10 @@ static void check_unused_journal_dir(const struct health_sources *s, struct find
         return;
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, s->node->self_url);
 
-    finding_say(f.what, "%s was started without -journalDir=%s, which it has used before. That directory still has volumes, which "
-                        "may hold the latest writes.", f.server, path);
+    finding_say(f.what,
+                "%s was started without -journalDir=%s, which it has used before. That directory still has volumes, which "
+                "may hold the latest writes.",
+                f.server, path);
     finding_say(f.advice, "Set the option again, and restart the server. To give that directory up, then empty it with "
                           "`dfs disk drain`. If the cluster is healthy, you may instead delete it and restart.");
     findings_add(out, &f);
@@ -389,9 +411,14 @@ static void check_speed(const struct visit *v)
 void dir_check(const struct health_sources *s, uint32_t index, struct dir_health *dirs, struct findings *out)
 {
     struct dir_health *h = &dirs[index];
-    struct visit v = {.store = s->store, .auto_vacuum = s->auto_vacuum, .index = index, .health = h, .all = dirs,
+    struct visit v = {.store = s->store,
+                      .auto_vacuum = s->auto_vacuum,
+                      .index = index,
+                      .health = h,
+                      .all = dirs,
                       .server = s->node->self_url,
-                      .masters = s->node->o.masters, .out = out};
+                      .masters = s->node->o.masters,
+                      .out = out};
     char why[DIR_WHY_MAX];
 
     store_location_info(s->store, index, &v.location);
@@ -413,6 +440,7 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
     if (store_journal_dir_is_in_memory(s->store, index))
         report_journal_dir_in_memory(&v);
     check_journal_dir_rollback(&v);
+    check_data_dir_rollback(&v, disks_lost_write_ns(s->disks, index));
     if (v.location.read_only)
         report_read_only(&v);
     if (v.location.low_space && is_journal_dir)
