@@ -194,6 +194,32 @@ static void the_result_is_that_of_a_whole_copy(void **state)
     free(b);
 }
 
+/* A whole copy, or a single step, would fit in half of the free space, but the directory would then reject writes. */
+static void it_leaves_the_room_that_writes_need(void **state)
+{
+    const uint64_t reserve_bytes = DISK_BYTES / 4;
+    struct store_options o;
+    struct scene s;
+    struct stat st;
+
+    (void)state;
+    write_volume(&s);
+    engine_options(&o, s.dir);
+    store_options_min_free(&o, (struct min_free){.bytes = reserve_bytes});
+    engine_open(&s.e, &o, 1);
+    fill_disk(disk_system_ops());
+    free_bytes += reserve_bytes;
+    assert_int_equal(store_vacuum_compact(s.e.store, VOLUME, 0, NULL, NULL, NULL), 0);
+    fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FTRUNCATE), .first = 1, .every = 1, .err = EIO});
+    assert_int_equal(store_vacuum_commit(s.e.store, VOLUME, 0, NULL), DFS_EIO);
+    fault_remove();
+    assert_true(exists(&s, ".cpo"));
+    assert_int_equal(stat(path_of(&s, ".dat"), &st), 0);
+    assert_in_range(st.st_blocks * S_BLKSIZE, 1, FREE_BYTES);
+    engine_close(&s.e);
+    expect_recovery(&s);
+}
+
 struct collected {
     char *bytes;
     size_t n;
@@ -772,6 +798,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_result_is_that_of_a_whole_copy),
+        cmocka_unit_test(it_leaves_the_room_that_writes_need),
         cmocka_unit_test(an_unfinished_one_serves_everything_and_goes_on),
         cmocka_unit_test(a_read_that_is_overtaken_is_repeated),
         cmocka_unit_test(a_reader_of_the_old_file_keeps_it_whole),

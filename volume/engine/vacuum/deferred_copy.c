@@ -20,7 +20,7 @@
 #include "volume/engine/store_internal.h"
 
 #define BUF_BYTES         ((size_t)1 << 20)
-/* A step takes half of the free space, but no more than this. */
+/* A step takes deferred_copy_spare_bytes(), but no more than this. */
 #define STEP_BYTES_MAX    ((uint64_t)32 << 20)
 /* The unit of truncation if space has become scarcer than deferred_copy_room() during a restart, which closes the sockets. */
 #define SCARCE_UNIT_BYTES ((uint64_t)64 << 10)
@@ -44,6 +44,18 @@ uint64_t deferred_copy_room(void)
     uint64_t page_bytes = memory_page_bytes();
 
     return page_bytes * (page_bytes == 4096 ? 512 : 2048);
+}
+
+uint64_t deferred_copy_spare_bytes(const struct volume *v, const struct disk_space *space)
+{
+    uint64_t half_bytes = space->free_bytes / 2;
+
+    if (atomic_load(&v->location->low_space))
+        return half_bytes;
+    uint64_t reserve_bytes = min_free_bytes(disk_location_min_free(v->location), space->total_bytes);
+    uint64_t room_bytes = space->free_bytes - min_u64(space->free_bytes, reserve_bytes);
+
+    return min_u64(half_bytes, max_u64(room_bytes / 2, deferred_copy_room()));
 }
 
 int deferred_copy_range(const struct deferred *d, int new_fd, uint64_t from, uint64_t to)
@@ -122,7 +134,9 @@ static uint64_t step_bytes(const struct copy *c)
 {
     struct disk_space space;
 
-    return disk_location_ask_space(c->volume->location, &space) == 0 ? min_u64(space.free_bytes / 2, STEP_BYTES_MAX) : 0;
+    if (disk_location_ask_space(c->volume->location, &space) != 0)
+        return 0;
+    return min_u64(deferred_copy_spare_bytes(c->volume, &space), STEP_BYTES_MAX);
 }
 
 /* The flush lets the file system reuse the blocks at once. */

@@ -432,7 +432,7 @@ static bool crowds_out_trash(struct volume *v, uint64_t bytes)
            bytes + info.deleted_bytes + info.delete_count * VERSION_ENTRY_BYTES > trash_dir_spare_bytes(v->location);
 }
 
-/* A whole copy is preferred, because other programs can read the files at any time. It may take half of the free space: the rest
+/* A whole copy is preferred, because other programs can read the files at any time. It may take half of the room: the rest
  * is for the deletes and writes that go on meanwhile. A file with other hard links would keep its blocks, and must not change.
  * If it returns true, it has filled *space. */
 static bool works_in_place(const struct vacuum *r, uint64_t whole_bytes, uint64_t least_bytes, struct disk_space *space)
@@ -440,7 +440,7 @@ static bool works_in_place(const struct vacuum *r, uint64_t whole_bytes, uint64_
     struct stat st;
 
     return least_bytes < whole_bytes && disk_space(r->volume->location->dir, space) == 0 &&
-           (whole_bytes > space->free_bytes / 2 || crowds_out_trash(r->volume, whole_bytes)) &&
+           (whole_bytes > deferred_copy_spare_bytes(r->volume, space) || crowds_out_trash(r->volume, whole_bytes)) &&
            disk_fstat(r->gen->fd, &st) == 0 && st.st_nlink == 1;
 }
 
