@@ -44,6 +44,10 @@
 #define LOG_GARBAGE_RATIO 0.75
 /* On a full disk, checkpoints wait for the tails that others have freed, however many live tails share the volume. */
 #define FULL_LOG_GARBAGE_BYTES (4u << 20)
+/* Nor does it wait with this part of the room, which the cleaners would otherwise have to free at a far higher cost. */
+#define LOG_ROOM_DIVISOR 4u
+/* With holes of so many times its live bytes, the vacuum of a volume adds little to what has been written to it. */
+#define HOLES_PER_LIVE_BYTE 4u
 /* Less garbage in a volume of journals waits for its round even on a full disk, or each root would cause a vacuum. */
 #define URGENT_GARBAGE_BYTES_MIN (64u << 10)
 
@@ -113,8 +117,19 @@ static bool may_lower_threshold_locked(const struct auto_vacuum *w)
     return w->threshold <= VACUUM_LOWERED_THRESHOLD_MAX;
 }
 
+/* Each punched record keeps about a block.  On a disk that is much smaller than the size limit of a volume, these blocks would take
+ * the room long before the volume is full. */
+static bool should_drop_holes(const struct auto_vacuum *w, const struct volume_info *v)
+{
+    uint64_t live_bytes = v->file_bytes - min_u64(v->file_bytes, v->deleted_bytes);
+
+    return v->punched_bytes > HOLES_PER_LIVE_BYTE * live_bytes && level_of(w, v->location_index) >= SPACE_SHORT;
+}
+
 static double journal_threshold_locked(const struct auto_vacuum *w, const struct volume_info *v)
 {
+    if (should_drop_holes(w, v) && !rejects_deletes(w, v->location_index))
+        return fmin(w->threshold, 1.0 / SPACE_DEAD_DIVISOR_MAX);
     if ((v->no_write & VOLUME_DISK_LOW) == 0)
         return w->threshold;
     if (rejects_deletes(w, v->location_index))
@@ -131,7 +146,7 @@ static double needed_threshold_locked(const struct auto_vacuum *w, const struct 
 
     if (!may_lower_threshold_locked(w))
         return INFINITY;
-    if ((v->no_write & VOLUME_DISK_LOW) == 0)
+    if ((v->no_write & VOLUME_DISK_LOW) == 0 && !should_drop_holes(w, v))
         return space_level_of(space) == SPACE_AMPLE ? INFINITY : space_dead_share(space);
     if (v->punched_bytes > v->deleted_bytes / 2) /* punching frees more, and a vacuum would hold it up */
         return journal_threshold_locked(w, v);
@@ -493,9 +508,11 @@ static bool is_urgent(struct auto_vacuum *w, const struct volume_info *v)
 {
     bool is_mostly_garbage = (double)v->deleted_bytes >= LOG_GARBAGE_RATIO * (double)v->file_bytes;
     bool would_help = v->deleted_bytes >= v->punched_bytes + URGENT_GARBAGE_BYTES_MIN || rejects_deletes(w, v->location_index);
+    uint64_t share_bytes = space_of(w, v->location_index).room_bytes / LOG_ROOM_DIVISOR;
+    uint64_t log_limit_bytes = min_u64(max_u64(share_bytes, FULL_LOG_GARBAGE_BYTES), LOG_GARBAGE_BYTES);
 
     return ((v->no_write & VOLUME_DISK_LOW) != 0 && would_help) ||
-           (v->role == COLLECTION_JOURNAL_LOG && v->deleted_bytes >= LOG_GARBAGE_BYTES && is_mostly_garbage);
+           (v->role == COLLECTION_JOURNAL_LOG && v->deleted_bytes >= log_limit_bytes && is_mostly_garbage);
 }
 
 static void vacuum_journal_volumes(struct auto_vacuum *w, uint32_t disk, enum collection_role role, uint64_t *round_ms)
