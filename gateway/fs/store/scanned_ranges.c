@@ -10,11 +10,11 @@
 /* Reports that are this close extend one range.  What lies between them has usually been read too, and was not fragmented. */
 #define JOIN_BYTES           (16u * FS_NEEDLE_BYTES)
 
-static bool has_room(const struct fs_txn *t, const struct fs_node *n)
+static bool has_room(const struct fs_txn *t, uint64_t live_bytes)
 {
     if (fs_space_is_low(t))
         return false;
-    return t->holder->map == NULL || journal_has_room_to_defragment(map_journal(t->holder->map), n->inode->live_bytes, false);
+    return t->holder->map == NULL || journal_has_room_to_defragment(map_journal(t->holder->map), live_bytes, false);
 }
 
 void fs_scanned_note(struct fs_txn *t, const struct fs_node *n, uint64_t offset)
@@ -22,7 +22,7 @@ void fs_scanned_note(struct fs_txn *t, const struct fs_node *n, uint64_t offset)
     struct fs_scanned_range *ranges = t->holder->cleaning.scanned.ranges;
     struct fs_scanned_range *unused = NULL;
 
-    if (t->holder->is_snapshot || offset >= n->inode->size || !has_room(t, n))
+    if (t->holder->is_snapshot || offset >= n->inode->size)
         return;
     uint64_t end = offset + FS_NEEDLE_BYTES;
 
@@ -50,11 +50,12 @@ static uint32_t next_range(const struct fs_scanned_ranges *s)
     return FS_SCANNED_MAX;
 }
 
+/* The rewriting itself takes room until a pass has emptied the old needles, so the ranges wait while there is none. */
 bool fs_scanned_has_work(const struct fs_txn *t)
 {
     const struct fs_scanned_ranges *s = &t->holder->cleaning.scanned;
 
-    return next_range(s) < FS_SCANNED_MAX && defrag_budget_allows(&s->budget, clock_mono_ms());
+    return next_range(s) < FS_SCANNED_MAX && has_room(t, 0) && defrag_budget_allows(&s->budget, clock_mono_ms());
 }
 
 /* Counts the requests that a mount makes for the extents which begin before layout->end. */
@@ -108,7 +109,7 @@ static int step_in_range(struct fs_txn *t, struct fs_scanned_range *r, struct de
         return rc;
     uint64_t end = min_u64(r->end, n->inode->size);
 
-    if (n->inode->links == 0 || r->offset >= end || !has_room(t, n))
+    if (n->inode->links == 0 || r->offset >= end || !has_room(t, n->inode->live_bytes))
         return DFS_ENOTFOUND;
     rc = fs_content_layout(t, n, r->offset, FS_LAYOUT_EXTENTS_MAX, &layout);
     if (rc == 0)

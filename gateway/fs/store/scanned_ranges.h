@@ -24,7 +24,7 @@ struct fs_scanned_ranges {
 
 /* Queues the FS_NEEDLE_BYTES of a regular file from `offset` on, unless the queue is full. */
 void fs_scanned_note(struct fs_txn *t, const struct fs_node *n, uint64_t offset);
-/* Whether a range is queued, and the budget allows a step. */
+/* Whether a range is queued, and the room and the budget allow a step. */
 bool fs_scanned_has_work(const struct fs_txn *t);
 /* Serves a PlanCleaning, if that is true.  The result has extents if the next part of a range is still fragmented. */
 int fs_scanned_plan(struct fs_txn *t);

@@ -429,6 +429,20 @@ static void a_scanned_range_is_rewritten_while_its_file_is_written(void **state)
     assert_int_equal(planned_bytes(), 0);
 }
 
+static void a_scanned_range_waits_for_room(void **state)
+{
+    const uint32_t piece = 4096, count = 20;
+
+    (void)state;
+    for (uint32_t i = 0; i < count; i++)
+        rig_write(file, (uint64_t)i * piece, piece, 1, 0);
+    rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2};
+    report_scan();
+    assert_int_equal(planned_bytes(), 0);
+    rig.holder.space.room_bytes = UINT64_MAX;
+    assert_int_equal(planned_bytes(), count * piece);
+}
+
 static void a_full_store_accepts_only_what_frees_space_or_is_needed(void **state)
 {
     Fs__Lock *lock = FS_MESSAGE(Lock, lock, .type = FS__LOCK_TYPE__SHARED);
@@ -507,6 +521,7 @@ int main(void)
         TEST(pinned_needles_are_cleaned_when_a_rotation_has_made_room),
         TEST(a_pass_leaves_what_is_pinned_after_it_has_begun),
         TEST(a_fragmented_file_is_rewritten_when_it_is_quiet),
+        TEST(a_scanned_range_waits_for_room),
         TEST(a_scanned_range_is_rewritten_while_its_file_is_written),
         TEST(a_full_store_accepts_only_what_frees_space_or_is_needed),
         TEST(a_snapshot_serves_reads_without_a_holder),
