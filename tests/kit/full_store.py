@@ -110,6 +110,10 @@ class SmallStore(Cluster):
         """What remains of offered_bytes beside the default reserve."""
         return self.offered_bytes - max(self.offered_bytes // 20, min(self.offered_bytes // 8, 64 * MIB))
 
+    def room_bytes(self):
+        """The free space above the default reserve."""
+        return self.free_bytes() - (self.offered_bytes - self.usable_bytes())
+
     def excess_bytes(self):
         """How much of the default reserve, and of the blocks for root, the first node uses."""
         return max(0, shutil.disk_usage(self[0].disk).used - self.empty_bytes - self.usable_bytes())

@@ -13,25 +13,62 @@ import os
 import random
 import shutil
 import time
-from collections.abc import Sequence
+import types
+from collections.abc import Iterator, Sequence
 from typing import Any
 
+from kit import client
 from kit.backup.mirror import Mirror
-from kit.client import ask
+from kit.client import BINARY, ask, json_of, volumes_of
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
-from kit.full_store import MIB, SmallStore
+from kit.full_store import MIB, Objects, SmallStore
 from kit.nbd import Disks, Gateway
 from kit.s3.client import UNSIGNED
-from kit.s3.servers import S3Gateway
+from kit.s3.servers import S3Gateway, S3Server
+from kit.security.deployment import secured
+from kit.system import free_port, run, temp_dir
 
 DAY_S = 12
+SHORT_DAYS = {'DFS_TEST_S3_DAY_S': str(DAY_S)}
 NOISE = random.Random(1).randbytes(2 * MIB)
 State = dict[int, Any]  # what each unit must contain
 
 
+class GatewayStore(SmallStore):
+    """Its nodes also serve S3, whose days are short, and file systems."""
+
+    def __init__(self, dfs: str, size: str, nodes: int = 1, options: Sequence[str] = ()) -> None:
+        super().__init__(dfs, 'tmpfs', size, nodes, Objects, options)
+
+    def add(self, host: str | None = None, kind: str | None = None) -> S3Server:
+        node = super().add(host, kind)
+        node.options += ['-fs', f'-fs.port.peer={free_port()}']
+        node.env |= SHORT_DAYS
+        return node
+
+    def up(self, feature_version: int = 0) -> 'GatewayStore':
+        super().up(feature_version)
+        for node in self.nodes:
+            node.wait_serving()
+        self.wait('the gateways for file systems', lambda: self.tool('fs', 'ls')[0] == 0)
+        return self
+
+
+@contextlib.contextmanager
+def deployment(dfs: str, size: str) -> Iterator[GatewayStore]:
+    """The three nodes of docs/deployment.md, with keys and TLS.  Their arrays have that size, and their SSDs are large."""
+    loopback = types.SimpleNamespace(NET='127.0.0.', hosts=0)
+    with secured(dfs, loopback), GatewayStore(dfs, size, 3, ['-master.minReplicas=majority']) as s:
+        for node in s.nodes:
+            node.mdir = temp_dir()
+            node.options.append(f'-volume.journalDir={node.mdir}/journal')
+        yield s.up()
+
+
 class Data(abc.ABC):
-    """Units of UNIT_BYTES, each a part of NOISE.  `state` has their offsets in it.  A new one reads what the cluster already has."""
+    """Units of UNIT_BYTES, each a part of NOISE.  `state` has their offsets in it.  A new one reads what the cluster already has.
+    It starts a gateway unless the nodes have one."""
     UNIT_BYTES = 64 << 10
 
     def __init__(self, cluster: Any, stack: contextlib.ExitStack) -> None:
@@ -58,24 +95,39 @@ class Data(abc.ABC):
         return False
 
     def restart(self) -> None:
-        """Kills and restarts the gateway, if there is one."""
+        """Follows the restart of a node of a GatewayStore.  A gateway outside the nodes is killed and restarted too."""
         return
 
 
 class BlobData(Data):
     UNIT_BYTES = 256 << 10
 
+    def __init__(self, cluster: Any, stack: contextlib.ExitStack) -> None:
+        super().__init__(cluster, stack)
+        self.master = stack.enter_context(contextlib.closing(client.Client(cluster[0].master)))
+        self.volume = stack.enter_context(contextlib.closing(client.Client(cluster.servers()[0].volume)))
+
+    def ask_master(self, path: str) -> tuple[dict[str, Any], dict[str, str]]:
+        """Returns the response, and the header with its token if the cluster has keys."""
+        _, headers, body = self.master('GET', path)
+        return json_of(body), {name: value for name, value in headers.items() if name == 'authorization'}
+
     def write(self, unit: int, offset: int) -> None:
-        given = self.s.ask_leader('/dir/assign')
+        given, token = self.ask_master('/dir/assign')
         assert 'fid' in given, given
-        assert (status := self.s.at(given['url']).write(given['fid'], self.content(offset))) == 201, status
+        assert (response := ask(given['url'], '/' + given['fid'], 'PUT', self.content(offset), BINARY | token))[0] == 201, response
         if unit in self.state:
-            assert (status := self.s[0].delete(self.state[unit][0])) == 202, status
+            old, _ = self.state[unit]
+            _, token = self.ask_master(f'/dir/lookup?fileId={old}')
+            assert (response := ask(given['url'], '/' + old, 'DELETE', None, token))[0] == 202, response
         self.state[unit] = given['fid'], offset
 
+    def read(self, fid: str) -> bytes:
+        _, token = self.ask_master(f'/dir/lookup?fileId={fid}&read=yes')
+        return self.volume('GET', '/' + fid, None, token)[2]
+
     def wrong(self, state: State, snapshot: str = '') -> list[int]:
-        server = self.s.servers()[0].volume
-        return [unit for unit, (fid, offset) in state.items() if ask(server, '/' + fid)[2] != self.content(offset)]
+        return [unit for unit, (fid, offset) in state.items() if self.read(fid) != self.content(offset)]
 
 
 class ObjectData(Data):
@@ -83,11 +135,16 @@ class ObjectData(Data):
 
     def __init__(self, cluster: Any, stack: contextlib.ExitStack) -> None:
         super().__init__(cluster, stack)
-        self.gateway = stack.enter_context(S3Gateway(cluster.dfs, cluster.masters, ['-partitions=1'], {'DFS_TEST_S3_DAY_S': str(DAY_S)}))
-        self.s3 = self.gateway.up().client()
+        if isinstance(cluster, GatewayStore):
+            self.gateway = cluster[0]
+        else:
+            self.gateway = stack.enter_context(S3Gateway(cluster.dfs, cluster.masters, ['-partitions=1'], SHORT_DAYS)).up()
+        self.s3 = self.gateway.client()
 
     def fill(self, units: int, rng: random.Random) -> None:
         self.s3.create_bucket('reports')
+        if client.cluster_key:
+            self.s3 = self.gateway.client(self.gateway.new_key('app', reports='write'))
         super().fill(units, rng)
 
     def write(self, unit: int, offset: int) -> None:
@@ -98,8 +155,7 @@ class ObjectData(Data):
         return [unit for unit, offset in state.items() if self.s3.get('reports', str(unit)).body != self.content(offset)]
 
     def restart(self) -> None:
-        self.gateway.kill()
-        self.s3 = self.gateway.up().client()
+        self.s3.close()
 
 
 class DiskData(Data):
@@ -140,11 +196,17 @@ class FileData(Data):
 
     def __init__(self, cluster: Any, stack: contextlib.ExitStack) -> None:
         super().__init__(cluster, stack)
-        self.gateway = stack.enter_context(FsGateway(cluster.dfs, cluster.masters)).up()
+        if not isinstance(cluster, GatewayStore):
+            stack.enter_context(FsGateway(cluster.dfs, cluster.masters)).up()
         self.calls: Any = None
+        self.mount_env: dict[str, str] = {}
 
     def mount(self, stack: contextlib.ExitStack, source: str) -> Any:
-        mount = DrivenMount(self.s, source, None)
+        if client.cluster_key and not self.mount_env:
+            self.mount_env['MOUNT_KEY_FILE'] = key_file = os.path.join(temp_dir(), 'home.key')
+            status, output = run([self.s.dfs, 'fs', 'key', 'new', 'home', f'-keyFile={key_file}', f'-master={self.s.masters}'])
+            assert status == 0, output
+        mount = DrivenMount(self.s, source, self.mount_env)
         stack.callback(mount.abort)
         mount.up()
         return stack.enter_context(contextlib.closing(mount.connect()))
@@ -153,7 +215,8 @@ class FileData(Data):
         return b''.join(self.content(state[first + part]) for part in range(self.PARTS))
 
     def fill(self, units: int, rng: random.Random) -> None:
-        self.calls = self.mount(self.stack, self.gateway.create('home'))
+        self.s.must('fs', 'create', 'home')
+        self.calls = self.mount(self.stack, 'home')
         self.state = {unit: rng.randrange(MIB) for unit in range(units - units % self.PARTS)}
         for first in range(0, len(self.state), self.PARTS):
             self.calls.write_file(str(first), self.file(self.state, first))
@@ -169,23 +232,21 @@ class FileData(Data):
             return [first for first in range(0, len(state), self.PARTS) if calls.read_file(str(first)) != self.file(state, first)]
 
     def snapshot(self, name: str, old: str) -> bool:
-        self.gateway.must('snapshot', 'home' + name)
+        self.s.must('fs', 'snapshot', 'home' + name)
         if old:
-            self.gateway.must('rm', 'home' + old)
+            self.s.must('fs', 'rm', 'home' + old)
         return True
-
-    def restart(self) -> None:
-        self.gateway.kill()
-        self.gateway.up()
 
 
 class Usage(contextlib.ExitStack):
-    """The kinds share `fill` of the room of the empty store equally.  `longest_s` is the duration of the slowest write of a day."""
+    """The kinds share `fill` of the room of the empty store equally, or by their `weights`.
+    `longest_s` is the duration of the slowest write of a day."""
 
-    def __init__(self, store: SmallStore, kinds: Sequence[type[Data]], fill: float, seed: int) -> None:
+    def __init__(self, store: SmallStore, kinds: Sequence[type[Data]], fill: float, seed: int, weights: Sequence[int] = ()) -> None:
         super().__init__()
         self.s, self.kinds, self.rng = store, kinds, random.Random(seed)
-        self.live_bytes = int((store.free_bytes() - (store.offered_bytes - store.usable_bytes())) * fill)
+        self.live_bytes = int(store.room_bytes() * fill)
+        self.weights = weights or [1] * len(kinds)
         self.backup = Mirror(store.dfs, store.masters)
         self.data: list[Data] = []
         self.points: dict[int, list[State]] = {}
@@ -194,9 +255,9 @@ class Usage(contextlib.ExitStack):
 
     def __enter__(self) -> 'Usage':
         with contextlib.ExitStack() as stack:
-            for kind in self.kinds:
+            for kind, weight in zip(self.kinds, self.weights):
                 self.data.append(kind(self.s, stack))
-                self.data[-1].fill(self.live_bytes // len(self.kinds) // kind.UNIT_BYTES, self.rng)
+                self.data[-1].fill(self.live_bytes * weight // sum(self.weights) // kind.UNIT_BYTES, self.rng)
             self.push(stack.pop_all())
         return self
 
@@ -224,7 +285,7 @@ class Usage(contextlib.ExitStack):
         time.sleep(DAY_S / 2)
 
     def restart(self) -> None:
-        """Kills and restarts the gateways and one of the nodes."""
+        """Kills and restarts one of the nodes and the NBD gateway."""
         self.rng.choice(self.s.nodes).restart()
         self.s.up()
         if len(self.s.nodes) > 1:
@@ -235,10 +296,16 @@ class Usage(contextlib.ExitStack):
     def used_bytes(self) -> int:
         return max(shutil.disk_usage(node.disk).used for node in self.s.nodes)
 
+    def vacuums(self, collection: str) -> int:
+        return sum(v['CompactRevision'] for v in volumes_of(self.s[0].volume).values() if v['Collection'] == collection)
+
+    def wrong_in_snapshots(self) -> list[int]:
+        return [unit for data, state in self.snapshots for unit in data.wrong(state, self.snapshot_name)]
+
     def wrong_now(self) -> list[int]:
         """The wrong units of the current data and of the snapshots."""
         wrong = [unit for data in self.data for unit in data.wrong(data.state)]
-        return wrong + [unit for data, state in self.snapshots for unit in data.wrong(state, self.snapshot_name)]
+        return wrong + self.wrong_in_snapshots()
 
     def wrong_at(self, point: int) -> list[int]:
         with self.backup.restored(point) as restored, contextlib.ExitStack() as stack:

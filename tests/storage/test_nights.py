@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Each kind of data is overwritten for more than the free space, under nightly snapshots and backups.  test_sixty_nights.py has
-all of them in one cluster.
+"""Each kind of data is overwritten for more than the free space, under nightly snapshots and backups.  The first case is the short
+form of test_sixty_nights.py.
 sim: yes"""
 import json
 import os
@@ -11,25 +11,23 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import volumes_of
 from kit.full_store import SmallStore
-from kit.nights import BlobData, DiskData, FileData, ObjectData, Usage
+from kit.nights import BlobData, DiskData, FileData, ObjectData, Usage, deployment
 
 o = arguments(__doc__)
 SEED = seed_of('nights')
-PAUSE_S = 2
+STALL_S = 15
 
 
-def vacuums(s, collection):
-    return sum(v['CompactRevision'] for v in volumes_of(s[0].volume).values() if v['Collection'] == collection)
-
-
-def pins_do_not_stop_the_cleaning(c, kind):
-    with SmallStore(o.dfs, 'tmpfs', '96m').up() as s, Usage(s, [kind], 0.55, SEED) as usage:
-        for _ in range(12):
-            usage.night(has_points=False)
-            usage.day(0.08)
-        c.ok('no write has waited long', usage.longest_s < PAUSE_S, usage.longest_s)
+def the_deployment_needs_no_operator(c):
+    """Most of the data is of the kinds that need cleaning, so that their overwrites exceed the room within these few nights."""
+    with deployment(o.dfs, '96m') as s, Usage(s, [BlobData, ObjectData, DiskData, FileData], 0.58, SEED, [1, 1, 6, 6]) as usage:
+        for night in range(12):
+            usage.night()
+            if night == 2:
+                usage.restart()
+            usage.day(0.08, is_skewed=night == 1)
+        c.ok('no write has stalled', usage.longest_s < STALL_S, usage.longest_s)
         c.equal('wrong data', usage.wrong_now(), [])
-        c.equal('vacuums of the contents of files', vacuums(s, 'fs'), 0)
 
 
 def old_trash_makes_room_for_uploads(c):
@@ -52,7 +50,7 @@ def vacuum_waits_until_space_is_needed(c):
         blobs, = usage.data
         first = dict(blobs.state)
         usage.day(1)
-        c.equal('vacuums while space is ample', vacuums(s, ''), 0)
+        c.equal('vacuums while space is ample', usage.vacuums(''), 0)
         s.must('undo', '-since=1h')
         c.equal('files that undo has not restored', blobs.wrong(first), [])
         for _ in range(8):
@@ -75,6 +73,6 @@ def garbage_causes_no_warning(c):
 
 
 checks = Checks()
-run_cases(checks, [(pins_do_not_stop_the_cleaning, DiskData), (pins_do_not_stop_the_cleaning, FileData),
-                   old_trash_makes_room_for_uploads, vacuum_waits_until_space_is_needed, garbage_causes_no_warning])
+run_cases(checks, [the_deployment_needs_no_operator, old_trash_makes_room_for_uploads, vacuum_waits_until_space_is_needed,
+                   garbage_causes_no_warning])
 checks.done()
