@@ -105,7 +105,7 @@ def a_disk_is_added_while_another_is_unmounted(c):
         disk = bays.unmount(0)
         node.use_disks({**disks, temp_dir(): 'ssd'})
         node.p.send_signal(signal.SIGHUP)
-        s.wait('the reload', lambda: 'options reloaded' in node.log_text())
+        s.wait('the reload', lambda: len(s.ask_leader(f'/disk/ls?node={node.volume}').get('Disks', [])) == 3)
         bays.mount(0, disk)
         s.wait('a write', lambda: node.write(fid, b'new') == 201)
         time.sleep(MARKED_S)
