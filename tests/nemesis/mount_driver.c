@@ -3,6 +3,7 @@
  * usage: mount_driver MASTERS FILE_SYSTEM MOUNT_POINT PORT
  *
  * MOUNT_KEY_FILE in the environment has the effect of -keyFile, and DFS_DATACENTER that of -dataCenter.
+ * MOUNT_BUFFER_BYTES sets the size of the write buffer.  A file of more than FILE_BYTES_MAX must be opened with O_DIRECT.
  *
  * Each connection to PORT is a thread of an application, with at most one open file.  It sends the system
  * calls of kit/fs/calls.py.  Like Linux, the driver caches names, sizes and pages for as long as the core allows.  The threads are
@@ -26,6 +27,7 @@
 
 #define PAGE_BYTES          4096u
 #define FILE_BYTES_MAX      (512u << 10)
+#define INODE_BUCKETS       4093u
 #define READ_PAGES          32u
 #define STACK_BYTES         (512u << 10)
 #define BUFFER_BYTES        (256u << 10) /* so small that some writes wait for room */
@@ -52,7 +54,8 @@ enum call_kind {
     CALL_FSYNC,
     CALL_SET_ATTRIBUTES,
     CALL_GET_ACL,
-    CALL_SET_ACL
+    CALL_SET_ACL,
+    CALL_READ_DIRECT
 };
 
 /* `bytes` of data follow.  In a response, `argument` is the errno. */
@@ -97,7 +100,7 @@ struct thread {
 static struct event_base *base;
 static struct mount *mount;
 static struct thread *running;
-static struct inode *inodes;
+static struct inode *inodes[INODE_BUCKETS];
 static struct name *names;
 static uint64_t root_id; /* of the file system or of the subvolume */
 static uint64_t last_event, rename_event;
@@ -146,14 +149,16 @@ static struct mount_request *begin(struct thread *t)
 
 static struct inode *inode_of(uint64_t id)
 {
+    struct inode **bucket = &inodes[id % INODE_BUCKETS];
     struct inode *n;
 
-    for (n = inodes; n != NULL; n = n->next)
+    for (n = *bucket; n != NULL; n = n->next)
         if (n->id == id)
             return n;
     n = allocate(sizeof *n);
-    *n = (struct inode){id, .pages = allocate(FILE_BYTES_MAX), .next = inodes};
-    return inodes = n;
+    *n = (struct inode){id, .pages = allocate(FILE_BYTES_MAX), .next = *bucket};
+    *bucket = n;
+    return n;
 }
 
 static struct name *name_of(uint64_t directory, const char *text, size_t length)
@@ -240,7 +245,7 @@ static struct inode *take_attributes(const struct thread *t)
     n->size = (uint64_t)e->attributes.st_size;
     n->valid_until_ms = clock_mono_ms() + e->timeout_ms;
     n->attributes_event = ++last_event;
-    CHECK(n->size <= FILE_BYTES_MAX);
+    CHECK(n->size <= FILE_BYTES_MAX || (t->flags & O_DIRECT) != 0);
     return n;
 }
 
@@ -421,14 +426,26 @@ static int read_file(struct thread *t, uint32_t *end)
     }
 }
 
+static int read_direct(struct thread *t, uint64_t offset, uint32_t *response_bytes)
+{
+    if (AWAIT(t, mount_read, t->handle, offset, sizeof t->fetched) != 0)
+        return t->error;
+    memcpy(t->data, t->fetched, t->fetched_bytes);
+    *response_bytes = t->fetched_bytes;
+    return 0;
+}
+
 static int write_file(struct thread *t, uint64_t offset, struct bytes data)
 {
     struct inode *n = t->inode;
     bool appends = (t->flags & O_APPEND) != 0;
+    bool is_direct = (t->flags & O_DIRECT) != 0;
 
     offset = appends ? n->size : offset;
-    CHECK(offset + data.n <= FILE_BYTES_MAX);
-    if (!appends) {
+    CHECK(offset + data.n <= FILE_BYTES_MAX || is_direct);
+    if (is_direct) {
+        drop_pages(n);
+    } else if (!appends) {
         memcpy(n->pages + offset, data.p, data.n);
         n->pages_event = ++last_event;
     }
@@ -575,6 +592,8 @@ static int run_call(struct thread *t, const struct message *call, uint32_t *resp
         return open_file(t, t->data, (int)call->argument);
     case CALL_READ:
         return read_file(t, response_bytes);
+    case CALL_READ_DIRECT:
+        return read_direct(t, call->argument, response_bytes);
     case CALL_WRITE:
         return write_file(t, call->argument, bytes_of(t->data, call->bytes));
     case CALL_LOCK:
@@ -684,8 +703,11 @@ int main(int argc, char **argv)
     struct mount_request starting = {.done = on_started};
     const char *key_file = getenv("MOUNT_KEY_FILE");
     const char *site = getenv("DFS_DATACENTER");
+    const char *buffer_bytes = getenv("MOUNT_BUFFER_BYTES");
     char why[KEY_FILE_WHY_MAX];
 
+    if (buffer_bytes != NULL)
+        options.buffer_bytes = strtoull(buffer_bytes, NULL, 10);
     site_set(site != NULL ? site : "");
     CHECK(key_file == NULL || fs_key_file_read(key_file, &source.key, why) == 0);
     CHECK(fs_admin_open(&source.fs, "driver", &tool) == 0);

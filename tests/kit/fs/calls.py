@@ -10,10 +10,12 @@ import struct
 import subprocess
 import sys
 
-OPEN, READ, WRITE, LOCK, CLOSE, RENAME, TRUNCATE, LOCK_RANGE, UNLINK, MKDIR, RMDIR, FSYNC, SET_ATTRIBUTES, GET_ACL, SET_ACL = range(15)
+(OPEN, READ, WRITE, LOCK, CLOSE, RENAME, TRUNCATE, LOCK_RANGE, UNLINK, MKDIR, RMDIR, FSYNC, SET_ATTRIBUTES, GET_ACL, SET_ACL,
+ READ_DIRECT) = range(16)
 ACL_NAMES = 'system.posix_acl_access', 'system.posix_acl_default'
 HEADER = struct.Struct('III')  # the call, its argument and the length of its data; in a response the argument is the errno
 FILE_BYTES_MAX = 512 << 10
+DIRECT_READ_BYTES = 128 << 10
 
 
 def send(connection, kind, argument, data):
@@ -54,9 +56,12 @@ class Calls:
             raise OSError(error, os.strerror(error))
         return data
 
+    def open(self, name: str, flags: int) -> None:
+        self.call(OPEN, flags, name.encode())
+
     @contextlib.contextmanager
     def opened(self, name, flags):
-        self.call(OPEN, flags, name.encode())
+        self.open(name, flags)
         try:
             yield
         finally:
@@ -65,6 +70,10 @@ class Calls:
     def read(self):
         """Reads from the start until read() returns nothing."""
         return self.call(READ)
+
+    def read_direct(self, offset: int) -> bytes:
+        """Reads DIRECT_READ_BYTES of a file that was opened with O_DIRECT."""
+        return self.call(READ_DIRECT, offset)
 
     def write(self, data, offset=0):
         self.call(WRITE, offset, data)
@@ -133,6 +142,8 @@ def serve(mount_point):
             elif kind == READ:
                 while more := os.pread(fd, FILE_BYTES_MAX, len(content)):
                     content += more
+            elif kind == READ_DIRECT:
+                content = os.pread(fd, DIRECT_READ_BYTES, argument)
             elif kind == WRITE:
                 while data:
                     written = os.pwrite(fd, data, argument)
