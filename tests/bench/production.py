@@ -56,7 +56,7 @@ def parse_options():
             parser.error(f'no row matches {pattern}')
     for name in set(options.systems) - {'floors', *SYSTEMS}:
         parser.error(f'there is no system {name}')
-    if 'baseline' in options.systems and not options.baseline:
+    if any(name.startswith('baseline') for name in options.systems) and not options.baseline:
         parser.error('the system baseline needs --baseline')
     if min(options.rounds, options.seconds) < 1:
         parser.error('--rounds and --seconds must be positive')
@@ -64,7 +64,7 @@ def parse_options():
 
 
 def rows_of(system_name, options):
-    if system_name == 'baseline' and not options.baseline:
+    if system_name.startswith('baseline') and not options.baseline:
         return []
     if options.rows:
         rows = [row for row in ROWS if any(fnmatch.fnmatch(row.name, pattern) for pattern in options.rows)]

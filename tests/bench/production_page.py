@@ -16,6 +16,7 @@ HEADLINE_ROWS = 'blob-write-1k', 'blob-read-1m', 's3-put-4k-64', 's3-put-4m', 'm
 DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'dfs': ('dfs', 'three replicas, keys and TLS', 'everything'),
     'baseline': ('baseline', 'another build of dfs', 'everything'),
+    'baseline-journal': ('baseline + SSD', 'that build with `-volume.journalDir`', 'everything'),
     'dfs-journal': ('dfs + SSD', 'dfs with `-volume.journalDir`', 'everything'),
     'dfs-undeferred': ('dfs + SSD, format 1', 'the same without deferred writes', 'everything'),
     'dfs-fast': ('dfs, SSD only', "dfs with all nodes on the machine's own disk", 'everything'),

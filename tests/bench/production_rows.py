@@ -7,7 +7,7 @@ from production_site import KIB, MIB
 
 MB = 1000000
 WRITE_HOPS = 3  # from the client, and to two peers
-DFS = 'dfs', 'baseline', 'dfs-journal', 'dfs-fast', 'dfs-plain', 'dfs-undeferred'
+DFS = 'dfs', 'baseline', 'dfs-journal', 'baseline-journal', 'dfs-fast', 'dfs-plain', 'dfs-undeferred'
 PEERS = {'blob': ('seaweedfs',), 's3': ('minio', 'seaweedfs'), 'mount': ('moosefs',)}
 
 Target = collections.namedtuple('Target', 'system factor peer')
@@ -40,6 +40,7 @@ class Row:
             systems |= {target.system, target.peer}
             if target.system == 'dfs-journal':
                 systems.add('dfs-fast')  # its floor
+                systems.add('baseline-journal')
         return systems
 
 

@@ -177,6 +177,10 @@ class Baseline(Dfs):
         return []
 
 
+class BaselineJournal(DfsJournal, Baseline):
+    pass
+
+
 class Minio(System):
     has_tls = True
 
@@ -244,5 +248,5 @@ class Moosefs(System):
         self.wait('all chunk servers', has_all_replicas)
 
 
-SYSTEMS = {'dfs': Dfs, 'baseline': Baseline, 'minio': Minio, 'dfs-journal': DfsJournal, 'moosefs': Moosefs, 'dfs-fast': DfsFast,
-           'seaweedfs': Seaweedfs, 'dfs-plain': DfsPlain, 'dfs-undeferred': DfsUndeferred}
+SYSTEMS = {'dfs': Dfs, 'baseline': Baseline, 'minio': Minio, 'dfs-journal': DfsJournal, 'baseline-journal': BaselineJournal,
+           'moosefs': Moosefs, 'dfs-fast': DfsFast, 'seaweedfs': Seaweedfs, 'dfs-plain': DfsPlain, 'dfs-undeferred': DfsUndeferred}
