@@ -118,6 +118,8 @@ def a_gateway_drops_the_pin_of_a_dead_mirror(c):
             c.equal('a young pin stays', pin_count(s), 1)
             s.end()
             clock.set(2 * 86400)
+            for master in s.nodes:  # they doubt a downtime for five minutes
+                master.env = {**master.env, 'DFS_TEST_TIMER_FACTOR': '100'}
             s.up(0)
             s.wait('the pin to go', lambda: pin_count(s) == 0)
             vm.write(disk, 5)
