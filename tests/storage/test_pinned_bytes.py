@@ -50,7 +50,7 @@ def a_snapshot_keeps_overwritten_and_purged_files(c):
         wait_for_pinned(s, 'FileSystems', 2 * file_bytes)
         c.ok('the status', 'keep at least 1.0 MiB more.' in (said := s.tool('status')[1]), said)
         c.ok('info', 'at least 1.0 MiB' in (said := s.tool('fs', 'info', 'home')[1]), said)
-        files.gateway.must('rm', 'home@first')
+        s.must('fs', 'rm', 'home@first')
         wait_for_pinned(s, 'FileSystems', 0)
 
 
