@@ -249,6 +249,17 @@ def disks_are_exchanged(c, layout):
             c.equal('nothing was begun a second time', [files_named(bays, name) for name in ('state', 's3.lock', 'vol_dir.uuid')], before)
 
 
+def every_disk_moves_to_the_next_mount_point(c):
+    with Bays(4) as bays, server_with_data(','.join(bays.dirs()[:3]), bays.dirs('master')[3]) as server:
+        before = files_named(bays, 'vol_dir.uuid')
+        for turn in range(4):
+            server.kill()
+            for i in range(3):
+                bays.exchange(i, i + 1)
+            check_whole(c, f'turn {turn}', server)
+            c.equal('nothing was begun a second time', files_named(bays, 'vol_dir.uuid'), before)
+
+
 def directories_without_records_are_exchanged(c):
     """As release 0.4.0 leaves them."""
     with Bays(2) as bays, server_with_data(','.join(bays.dirs())) as server:
@@ -334,6 +345,6 @@ run_cases(checks, [
     *((disks_are_exchanged, layout) for layout in ('two data directories', 'with other names', 'a journal directory',
                                                    'a journal directory of the same name', "the master's own disk", 'an index directory')),
     the_home_directory_moves_to_the_root_file_system, the_operator_copies_the_state, a_gateway_lacks_its_own_disk,
-    directories_without_records_are_exchanged, an_old_state_is_not_taken_for_the_current_one,
+    directories_without_records_are_exchanged, an_old_state_is_not_taken_for_the_current_one, every_disk_moves_to_the_next_mount_point,
     (one_of_three_masters_lacks_its_disk, 'returns'), (one_of_three_masters_lacks_its_disk, 'is replaced')])
 checks.done()

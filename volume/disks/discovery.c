@@ -224,6 +224,19 @@ static bool is_listed(const struct discovery *d, const char *path)
     return false;
 }
 
+/* Whether the listed path has no directory, or another one of this daemon. */
+static bool may_have_moved(const struct discovery *d, const struct wanted_dir *w)
+{
+    if (is_blank(w->probe))
+        return true;
+    if (!w->has_record || has_uuid(w->probe, w->record.uuid))
+        return false;
+    FOREACH_DIR (other, d)
+        if (wanted_dir_holds_volumes(other) && other->has_record && has_uuid(w->probe, other->record.uuid))
+            return true;
+    return false;
+}
+
 /* Looks where the directory would be if its disk had the mount point of another directory.  Sets w->elsewhere if one is there. */
 static int search_other_disks(const struct discovery *d, struct wanted_dir *w)
 {
@@ -276,13 +289,23 @@ static bool needs_own_options(const struct wanted_dir *w, const struct wanted_di
     return strcmp(w->options.limits, had->limits) == 0 && strcmp(owner->options.limits, had->limits) != 0;
 }
 
+static bool is_at_other_path(const struct wanted_dir *w)
+{
+    return w->elsewhere != NULL && w->has_record && has_uuid(w->elsewhere, w->record.uuid);
+}
+
+/* If a directory is at an unlisted path, all others are followed, so that it can take the place of the path that is left blank. */
 static void follow_to_listed_path(struct discovery *d, struct wanted_dir *w)
 {
+    bool must_follow = false;
+
+    FOREACH_DIR (other, d)
+        must_follow |= is_at_other_path(other);
     FOREACH_DIR (owner, d) {
         if (owner->is_claimed || !has_uuid(owner->probe, w->record.uuid))
             continue;
         d->has_moves = true;
-        if (needs_own_options(w, owner))
+        if (must_follow || needs_own_options(w, owner))
             take_listed_path(w, owner);
         return;
     }
@@ -305,18 +328,18 @@ static void match_volume_dirs(struct discovery *d)
     FOREACH_DIR (w, d)
         if (wanted_dir_holds_volumes(w) && w->has_record && w->found == NULL)
             follow_to_listed_path(d, w);
+    FOREACH_DIR (w, d)
+        if (!holds_state(w) && w->found == NULL && !w->is_claimed)
+            take_listed_path(w, w);
+    FOREACH_DIR (w, d)
+        if (!holds_state(w) && w->found == NULL)
+            take_any_listed_path(d, w);
     FOREACH_DIR (w, d) {
-        if (holds_state(w) || w->found != NULL || w->is_claimed)
-            continue;
-        take_listed_path(w, w);
-        if (w->elsewhere != NULL && w->has_record && has_uuid(w->elsewhere, w->record.uuid)) {
+        if (is_at_other_path(w) && is_blank(w->found)) {
             take_other_path(w);
             d->has_moves = true;
         }
     }
-    FOREACH_DIR (w, d)
-        if (!holds_state(w) && w->found == NULL)
-            take_any_listed_path(d, w);
 }
 
 /* ---- directories without a uuid ---- */
@@ -530,7 +553,7 @@ int discovery_run(struct discovery *d, const char *hanging)
             return DFS_ENOMEM;
     find_records(d);
     FOREACH_DIR (w, d)
-        if (wanted_dir_holds_volumes(w) && is_blank(w->probe) && search_other_disks(d, w) != 0)
+        if (wanted_dir_holds_volumes(w) && may_have_moved(d, w) && search_other_disks(d, w) != 0)
             return DFS_ENOMEM;
     find_records(d); /* the directories that were found elsewhere have lists too */
     match_volume_dirs(d);
