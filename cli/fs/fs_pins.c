@@ -123,6 +123,14 @@ static bool has_scoped_namesake(const struct fs_pin_list *list, const struct fs_
     return false;
 }
 
+static int fail_as_scoped(struct fs_admin *a, const Fs__Entry *entry, const char *text)
+{
+    return fs_admin_fail(a, ENOENT,
+                         "there is no snapshot '%s@%s' of that directory, only of another or a removed subvolume; "
+                         "`dfs fs info %s` lists the name to use",
+                         entry->name, text, entry->name);
+}
+
 /* ENOENT. */
 static int choose(struct fs_admin *a, const Fs__Entry *entry, const struct fs_pin_list *list, const char *directory,
                   struct fs_pin *pin)
@@ -147,11 +155,14 @@ int fs_pin_resolve(struct fs_admin *a, const Fs__Entry *entry, const char *text,
     if (!fs_pin_parse(text, &pin))
         return fail_as_missing(a, entry, text);
     int rc = fs_pins_list(a, entry, &list);
+    bool lacks_scope = rc == 0 && pin.subvolume == 0 && has_scoped_namesake(&list, &pin);
     if (rc == 0)
         rc = choose(a, entry, &list, directory, &pin);
     free(list.v);
     if (rc == 0)
         *out = pin;
+    if (rc == ENOENT && lacks_scope)
+        return fail_as_scoped(a, entry, text);
     return rc == ENOENT ? fail_as_missing(a, entry, text) : rc;
 }
 
