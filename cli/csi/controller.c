@@ -112,12 +112,20 @@ static enum grpc_status create_empty(struct csi_op *op)
     return reply_with_volume(op, spec->id);
 }
 
-/* Kubernetes never deletes a volume whose creation has failed, so a clone that cannot be completed is removed here. */
+/* Kubernetes never deletes a volume whose creation has failed, so a clone that cannot be completed is removed here.  The
+ * failure may be old, and a command may have completed the clone since. */
 static enum grpc_status discard_clone(struct csi_op *op)
 {
     char why[JOURNAL_ADMIN_ERROR_MAX];
+    uint64_t writer;
 
     memcpy(why, op->admin.client.admin.error, sizeof why);
+    int rc = clone_mark_get(&op->admin, op->entry, op->subvolume->id, &writer);
+
+    if (rc == ENODATA || (rc == 0 && writer == 0))
+        return csi_fail(op->call, GRPC_ABORTED, "'%s' was completed or replaced after its copy had failed", op->spec.id);
+    if (rc != 0)
+        return csi_op_status(op, rc);
     if (remove_subvolume(op, true) != GRPC_OK || drop_clone_pins(op) != GRPC_OK)
         return GRPC_UNAVAILABLE;
     return csi_fail(op->call, GRPC_DATA_LOSS, "%s", why);

@@ -111,8 +111,12 @@ static int fill_target(struct fs_admin *a, struct clone_run *c)
     if (rc == 0)
         rc = run_workers(a, c);
     saved_map_close(c->tree.source.rows);
-    if (rc == 0)
-        rc = confirm_target(a, c);
+    if (rc == 0 || rc == EBADMSG) { /* the source also looks corrupt once a removal or another run has dropped its pin */
+        int target_rc = confirm_target(a, c);
+
+        if (target_rc != 0)
+            return target_rc;
+    }
     if (rc == 0)
         rc = clone_mark_remove(a, &c->tree.target, c->roots.target);
     return rc == ENODATA ? 0 : rc; /* another run has completed it */
@@ -128,7 +132,7 @@ static int complete(struct fs_admin *a, struct clone_run *c, const Fs__Subvolume
     if (rc == 0 || rc == ENOENT)
         rc = clone_mark_ensure(a, &c->tree.target, target, has_pin, &last_writer);
     if (rc == ENODATA)
-        return has_pin ? fs_pin_drop(a, &c->pin) : 0;
+        return clone_pins_drop(a, &c->tree.target, target->name);
     if (rc != 0)
         return rc;
     if (!has_pin)
