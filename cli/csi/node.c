@@ -364,7 +364,9 @@ static int read_root(const struct child_call *c)
 
     if (stat(c->arg, &root) != 0)
         return errno;
-    return getxattr(c->arg, CLONE_MARK_XATTR, NULL, 0) != -1 ? EINPROGRESS : 0;
+    if (getxattr(c->arg, CLONE_MARK_XATTR, NULL, 0) != -1)
+        return EINPROGRESS;
+    return errno == ENODATA || errno == EACCES || errno == EPERM ? 0 : errno; /* a key that squashes cannot see the mark */
 }
 
 static int apply_group(const struct child_call *c)
