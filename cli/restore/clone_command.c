@@ -47,14 +47,27 @@ static int create(struct fs_admin *a, const struct tool_options *o, const Fs__En
     return copy_files(a, o, entry, r->target);
 }
 
+/* A run that was killed early has left only its pin, and the name may have gone to another subvolume since. */
 static int resume(struct fs_admin *a, const struct tool_options *o, const Fs__Entry *entry, const char *target)
 {
     struct fs_pin unused;
+    Fs__Subvolume *s;
     int rc = clone_pin_find(a, entry, target, 0, &unused);
 
     if (rc != 0)
         return rc;
-    return copy_files(a, o, entry, target);
+    rc = fs_admin_get_subvolume(a, entry, target, &s);
+    if (rc == ENOENT)
+        return fs_admin_fail(a, rc, "the clone has no subvolume yet: name its source too, or run `dfs fs rm %s/%s`", entry->name,
+                             target);
+    if (rc != 0)
+        return rc;
+    if (s->origin != FS__ORIGIN__ORIGIN_EMPTY)
+        return copy_files(a, o, entry, target);
+    rc = clone_pins_drop(a, entry, target);
+    if (rc != 0)
+        return rc;
+    return fs_admin_fail(a, EEXIST, "'%s/%s' is no clone, so the unfinished clone of that name was removed", entry->name, target);
 }
 
 /* Returns NULL, or why the words are invalid. */

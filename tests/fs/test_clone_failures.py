@@ -49,12 +49,19 @@ def files_of(s, name):
     return s.server.report('info', f'kubernetes/{name}')['Files'] if status == 0 else 0
 
 
+def await_requests(s, name):
+    """The masters may still have a killed command's request for a pin.  The holder gets it before these two."""
+    s.server.must('snapshot', f'kubernetes@{name}')
+    s.server.must('rm', f'kubernetes@{name}')
+
+
 def a_killed_command_is_resumed_or_removed(c):
     def interrupt(nth):
         target = f'kubernetes/clone{nth}'
         status, _ = run(['strace', '-o/dev/null', f'--inject=/^recv:signal=KILL:when={nth}', *s.command('fs', 'clone', volume, target)],
                         PATIENCE_S)
         if nth % 3 == 0:
+            await_requests(s, f'after{nth}')
             s.server.fs('rm', target)
         else:
             s.server.must('clone', volume, target)
@@ -69,6 +76,21 @@ def a_killed_command_is_resumed_or_removed(c):
         c.ok('it was killed', any(kills))
         c.equal('no pin is left', s.pins(), [])
         check_is_clean(c, s)
+
+
+def a_lone_pin_makes_no_clone(c):
+    with Site(o.dfs) as s:
+        volume, target = s.controller.new_volume('source'), 'kubernetes/clone'
+        for nth in itertools.count(5, 4):
+            run(['strace', '-o/dev/null', f'--inject=/^recv:signal=KILL:when={nth}', *s.command('fs', 'clone', volume, target)], PATIENCE_S)
+            await_requests(s, f'after{nth}')
+            if s.pins() or target in s.server.subvolumes():
+                break
+        c.ok('the source is needed', 'name its source' in (output := s.server.fs('clone', target)[1]), output)
+        s.server.must('create', target)
+        status, output = s.server.fs('clone', target)
+        c.ok('a namesake is not reported as complete', status == 1 and 'no clone' in output, output)
+        c.ok('it stays', target in s.server.subvolumes())
 
 
 def a_killed_controller_leaks_nothing(c):
@@ -227,5 +249,5 @@ def a_holder_of_0_4_0_serves_a_clone(c):
 
 run_cases(checks, [a_killed_command_is_resumed_or_removed, a_killed_controller_leaks_nothing, copies_run_in_the_background,
                    a_copy_resumes_after_a_full_cluster, a_corrupt_source_is_never_published, a_restored_cluster_resumes_its_clones,
-                   a_claim_has_at_most_256_snapshots, a_holder_of_0_4_0_serves_a_clone])
+                   a_claim_has_at_most_256_snapshots, a_holder_of_0_4_0_serves_a_clone, a_lone_pin_makes_no_clone])
 checks.done()
