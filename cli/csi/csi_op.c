@@ -55,7 +55,7 @@ enum grpc_status csi_op_call(struct csi_op *op, Fs__Call *call)
 
 enum grpc_status csi_op_drop_pin(struct csi_op *op)
 {
-    int rc = fs_pin_get(&op->admin, op->entry, &op->spec.pin);
+    int rc = fs_pin_get_settled(&op->admin, op->entry, &op->spec.pin);
 
     if (rc == 0)
         rc = fs_pin_drop(&op->admin, &op->spec.pin);

@@ -58,6 +58,8 @@ static bool is_complete(const Fs__Call *call, const Fs__Result *r)
         return !r->has_more || r->n_subvolumes != 0;
     case FS__CALL__OP_LIST_CLIENTS:
         return !r->has_more || r->n_clients != 0;
+    case FS__CALL__OP_AWAIT_PINS:
+        return !r->has_more || r->await_pins != NULL;
     case FS__CALL__OP_LIST_KEYS:
         return !r->has_more || r->n_keys != 0;
     default:

@@ -12,7 +12,11 @@
 #include "gateway/journal/pin_scope.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/rand.h"
+
+#define FIRST_PAUSE_MS 2u
+#define PAUSE_MAX_MS   200u
 
 static const char *const prefixes[] = {
     [FS_PIN_SNAPSHOT] = "", [FS_PIN_CLAIM] = PIN_PREFIX_CLAIM, [FS_PIN_CLONE] = PIN_PREFIX_CLONE};
@@ -113,6 +117,40 @@ static bool find(const struct fs_pin_list *list, uint64_t subvolume, struct fs_p
 int fs_pin_get(struct fs_admin *a, const Fs__Entry *entry, struct fs_pin *pin)
 {
     return fs_pin_resolve(a, entry, fs_pin_format(pin).text, "", pin);
+}
+
+int fs_pins_await(struct fs_admin *a, const Fs__Entry *entry, const struct fs_pin *stem)
+{
+    char prefix[JOURNAL_NAME_MAX];
+    Fs__AwaitPins *barrier = FS_MESSAGE(AwaitPins, await_pins, .prefix = prefix);
+    uint64_t pause_ms = FIRST_PAUSE_MS;
+
+    snprintf(prefix, sizeof prefix, "%s%s", prefixes[stem->kind], stem->name);
+    for (uint64_t waited_ms = 0; waited_ms <= a->client.admin.timeout_ms;) {
+        Fs__Result *result;
+        int rc = fs_admin_call(a, entry, FS_CALL(AWAIT_PINS, await_pins, barrier), &result);
+
+        if (rc != 0 || !result->has_more)
+            return rc == ENOSYS ? 0 : rc;
+        barrier = result->await_pins;
+        clock_sleep_ms(pause_ms);
+        waited_ms += pause_ms;
+        pause_ms = min_u64(2 * pause_ms, PAUSE_MAX_MS);
+    }
+    return fs_admin_fail(a, DFS_ETIMEOUT, "timed out behind earlier requests for '%s@%s'; see `dfs status`", entry->name, prefix);
+}
+
+/* A pin that exists needs no wait, because the request to drop it stays behind the others for its name. */
+int fs_pin_get_settled(struct fs_admin *a, const Fs__Entry *entry, struct fs_pin *pin)
+{
+    int rc = fs_pin_get(a, entry, pin);
+
+    if (rc != ENOENT)
+        return rc;
+    rc = fs_pins_await(a, entry, pin);
+    if (rc != 0)
+        return rc;
+    return fs_pin_get(a, entry, pin);
 }
 
 static bool has_scoped_namesake(const struct fs_pin_list *list, const struct fs_pin *pin)

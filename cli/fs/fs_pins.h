@@ -44,6 +44,11 @@ bool fs_pin_parse(const char *text, struct fs_pin *out);
 int fs_pins_list(struct fs_admin *a, const Fs__Entry *entry, struct fs_pin_list *out);
 /* Fills in the results.  ENOENT. */
 int fs_pin_get(struct fs_admin *a, const Fs__Entry *entry, struct fs_pin *pin);
+/* Waits until no earlier request, such as that of a killed command, can still add a pin of that kind whose name begins with that of
+ * `stem`.  It writes nothing.  A holder of release 0.4.0 cannot tell, and is not waited for.  DFS_ETIMEOUT. */
+int fs_pins_await(struct fs_admin *a, const Fs__Entry *entry, const struct fs_pin *stem);
+/* Like fs_pin_get(), but it waits in that way before it reports ENOENT.  Removals use it. */
+int fs_pin_get_settled(struct fs_admin *a, const Fs__Entry *entry, struct fs_pin *pin);
 /* Finds what NAME@SNAP/DIR means: the snapshot of the present subvolume `directory`, or else the pin that `text` names by itself.
  * `directory` may be empty.  ENOENT. */
 int fs_pin_resolve(struct fs_admin *a, const Fs__Entry *entry, const char *text, const char *directory, struct fs_pin *out);

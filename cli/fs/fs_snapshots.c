@@ -143,7 +143,7 @@ static int remove_snapshot(struct snapshot_run *run)
     int rc = fs_admin_require_active(&run->admin, run->entry);
 
     if (rc == 0)
-        rc = fs_pin_get(&run->admin, run->entry, &run->pin);
+        rc = fs_pin_get_settled(&run->admin, run->entry, &run->pin);
     if (rc == ENOENT)
         return fs_admin_fail(&run->admin, rc, "there is no snapshot '%s'; `dfs fs info %s` lists them", run->subject,
                              run->entry->name);

@@ -130,7 +130,7 @@ int subvolume_change(struct command_run *run)
 static int remove_lone_pin(struct command_run *run, const Fs__Entry *entry)
 {
     struct fs_pin unused;
-    int rc = clone_pin_find(&run->admin, entry, run->subvolume, 0, &unused);
+    int rc = clone_pin_find_settled(&run->admin, entry, run->subvolume, &unused);
 
     if (rc == ENOENT)
         return fs_admin_fail(&run->admin, rc, "there is no subvolume '%s/%s'; `dfs fs ls %s` lists them", run->name, run->subvolume,

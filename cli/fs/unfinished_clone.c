@@ -72,6 +72,20 @@ int clone_pin_find(struct fs_admin *a, const Fs__Entry *entry, const char *targe
     return is_found ? 0 : fs_admin_fail(a, ENOENT, "there is no unfinished clone '%s/%s'", entry->name, target);
 }
 
+int clone_pin_find_settled(struct fs_admin *a, const Fs__Entry *entry, const char *target, struct fs_pin *out)
+{
+    struct fs_pin stem = clone_pin_of(target, 0);
+    int rc = clone_pin_find(a, entry, target, 0, out);
+
+    if (rc != ENOENT)
+        return rc;
+    stem.name[strlen(stem.name) - ORIGIN_DIGITS] = '\0';
+    rc = fs_pins_await(a, entry, &stem);
+    if (rc != 0)
+        return rc;
+    return clone_pin_find(a, entry, target, 0, out);
+}
+
 int clone_pins_drop(struct fs_admin *a, const Fs__Entry *entry, const char *target)
 {
     int rc = 0;
@@ -79,7 +93,7 @@ int clone_pins_drop(struct fs_admin *a, const Fs__Entry *entry, const char *targ
     while (rc == 0) {
         struct fs_pin pin;
 
-        rc = clone_pin_find(a, entry, target, 0, &pin);
+        rc = clone_pin_find_settled(a, entry, target, &pin);
         if (rc == 0)
             rc = fs_pin_drop(a, &pin);
     }

@@ -18,6 +18,8 @@ uint64_t clone_origin(const char *source);
 struct fs_pin clone_pin_of(const char *target, uint64_t origin);
 /* Finds that pin.  With the origin 0, it finds any pin for the target.  ENOENT. */
 int clone_pin_find(struct fs_admin *a, const Fs__Entry *entry, const char *target, uint64_t origin, struct fs_pin *out);
+/* Finds any pin for the target, and waits as fs_pins_await() does before it reports ENOENT. */
+int clone_pin_find_settled(struct fs_admin *a, const Fs__Entry *entry, const char *target, struct fs_pin *out);
 /* Drops all pins for a target that is complete or removed, also those that killed runs have taken of other sources. */
 int clone_pins_drop(struct fs_admin *a, const Fs__Entry *entry, const char *target);
 

@@ -52,7 +52,7 @@ static int resume(struct fs_admin *a, const struct tool_options *o, const Fs__En
 {
     struct fs_pin unused;
     Fs__Subvolume *s;
-    int rc = clone_pin_find(a, entry, target, 0, &unused);
+    int rc = clone_pin_find_settled(a, entry, target, &unused);
 
     if (rc != 0)
         return rc;

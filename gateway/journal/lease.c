@@ -67,6 +67,7 @@ static void renewed(struct journal *j, const struct register_call *call)
 
     /* The masters count from a later moment than the sending.  Requests may be waiting for the lease even if it ends only now. */
     l->ends_ms = l->sent_ms + lease_ms * (100 - DRIFT_PERCENT) / 100;
+    l->granted++;
     j->has_progress = true;
     space_update(j, &call->space);
     j->reg.attachment = call->reg.attachment;

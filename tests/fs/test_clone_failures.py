@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import functools
 import itertools
+import json
 import os
 import pathlib
 import random
@@ -15,18 +16,22 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import trees
 from kit.fs.clones import Site
-from kit.fs.csi import FILE_SYSTEM, MB, READ_ONLY, from_snapshot, from_volume, outcome
+from kit.fs.csi import FILE_SYSTEM, MB, READ_ONLY, Controller, from_snapshot, from_volume, outcome
 from kit.fs.mounts import isolate, mount_point
+from kit.fs.servers import FsServer
 from kit.grpcio import Code
+from kit.nbd import ask_registers
 from kit.release import released_program
 from kit.strace import Strace
 from kit.system import run, small_disk, temp_dir
+from kit.tokens import write_toml
 from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 rng = random.Random(seed_of('clone failures'))
+PIN = 1  # enum journal_request_kind
 
 
 def check_is_clean(c, s):
@@ -49,19 +54,12 @@ def files_of(s, name):
     return s.server.report('info', f'kubernetes/{name}')['Files'] if status == 0 else 0
 
 
-def await_requests(s, name):
-    """The masters may still have a killed command's request for a pin.  The holder gets it before these two."""
-    s.server.must('snapshot', f'kubernetes@{name}')
-    s.server.must('rm', f'kubernetes@{name}')
-
-
 def a_killed_command_is_resumed_or_removed(c):
     def interrupt(nth):
         target = f'kubernetes/clone{nth}'
         status, _ = run(['strace', '-o/dev/null', f'--inject=/^recv:signal=KILL:when={nth}', *s.command('fs', 'clone', volume, target)],
                         PATIENCE_S)
         if nth % 3 == 0:
-            await_requests(s, f'after{nth}')
             s.server.fs('rm', target)
         else:
             s.server.must('clone', volume, target)
@@ -78,13 +76,36 @@ def a_killed_command_is_resumed_or_removed(c):
         check_is_clean(c, s)
 
 
+def a_removal_follows_earlier_requests(c):
+    """Each request is sent once, as by a command that is then killed."""
+    def pins():
+        return {x['Name'] for x in json.loads(server.must('info', FILE_SYSTEM, '-json'))['Snapshots']}
+
+    server = FsServer(o.dfs)
+    server.security = '-security=' + write_toml(temp_dir(), {})
+    with server.up(), Controller(server) as controller:
+        server.create(FILE_SYSTEM)
+        scope = controller.new_snapshot('first', controller.new_volume('source')).split('+')[1]
+        journal = ask_registers(server.master, 'get', name='fs/1')['register']['id']
+        remove = functools.partial(server.fs, 'rm')
+        delete, delete_snapshot = (lambda x: controller.delete(x).result()), (lambda x: controller.delete_snapshot(x).result())
+        for pin, removal, subject in ((f'clone=a.{7:016x}', remove, '/a'), (f'clone=b.{7:016x}', delete, '/b'), ('c', remove, '/source@c'),
+                                      ('d', delete_snapshot, f'@d+{scope}'), ('claim=e', delete, f'@claim=e+{scope}')):
+            before = pins()
+            response = ask_registers(server.master, 'request', id=journal, request_kind=PIN, request_name=f'{pin}+{scope}')
+            c.equal('the masters have the request', response['result'], 'ok')
+            removal(FILE_SYSTEM + subject)
+            server.must('snapshot', 'kubernetes@later')
+            c.equal(f'{pin} does not outlive its removal', pins() - before, {'later'})
+            server.must('rm', 'kubernetes@later')
+
+
 def a_lone_pin_makes_no_clone(c):
     with Site(o.dfs) as s:
         volume, target = s.controller.new_volume('source'), 'kubernetes/clone'
         for nth in itertools.count(5, 4):
             run(['strace', '-o/dev/null', f'--inject=/^recv:signal=KILL:when={nth}', *s.command('fs', 'clone', volume, target)], PATIENCE_S)
-            await_requests(s, f'after{nth}')
-            if s.pins() or target in s.server.subvolumes():
+            if s.server.fs('rm', '-dryRun', target)[0] == 0:
                 break
         c.ok('the source is needed', 'name its source' in (output := s.server.fs('clone', target)[1]), output)
         s.server.must('create', target)
@@ -249,5 +270,6 @@ def a_holder_of_0_4_0_serves_a_clone(c):
 
 run_cases(checks, [a_killed_command_is_resumed_or_removed, a_killed_controller_leaks_nothing, copies_run_in_the_background,
                    a_copy_resumes_after_a_full_cluster, a_corrupt_source_is_never_published, a_restored_cluster_resumes_its_clones,
-                   a_claim_has_at_most_256_snapshots, a_holder_of_0_4_0_serves_a_clone, a_lone_pin_makes_no_clone])
+                   a_claim_has_at_most_256_snapshots, a_holder_of_0_4_0_serves_a_clone, a_lone_pin_makes_no_clone,
+                   a_removal_follows_earlier_requests])
 checks.done()

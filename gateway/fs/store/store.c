@@ -100,6 +100,7 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_CHECK_GATEWAYS] = {.serve = fs_serve_check_gateways, .scope = LIST},
     [FS__CALL__OP_CREATE_FILE_SYSTEM] = {.serve = fs_serve_create_file_system, .scope = PARTITION},
     [FS__CALL__OP_GET_FILE_SYSTEM] = {.serve = fs_serve_get_file_system, .scope = PARTITION},
+    [FS__CALL__OP_AWAIT_PINS] = {.serve = fs_serve_await_pins, .scope = PARTITION},
     [FS__CALL__OP_REMOVE_FILE_SYSTEM] = {.serve = fs_serve_remove_file_system, .scope = PARTITION},
     [FS__CALL__OP_SET_FORMAT] = {.serve = fs_serve_set_format, .scope = CLIENT},
     [FS__CALL__OP_SET_QUOTA] = {.serve = fs_serve_set_quota, .scope = CLIENT},

@@ -7,6 +7,7 @@
 #include "gateway/fs/store/keys.h"
 #include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/trash.h"
+#include "gateway/journal/pin_barrier.h"
 #include "net/sys/clock.h"
 
 #define FORMAT_2_MAP_VERSION 2u
@@ -137,6 +138,24 @@ int fs_serve_get_file_system(struct fs_txn *t)
     rc = fs_txn_respond_usage(t);
     t->result.counters = t->counters;
     return rc;
+}
+
+int fs_serve_await_pins(struct fs_txn *t)
+{
+    const Fs__AwaitPins *call = t->call->await_pins;
+    struct pin_barrier barrier = {.epoch = call->epoch, .renewal = call->renewal};
+
+    if (t->holder->is_snapshot || t->holder->map == NULL)
+        return EINVAL;
+    Fs__AwaitPins *next = FS_NEW(t, await_pins);
+    if (next == NULL)
+        return DFS_ENOMEM;
+    t->result.has_more = !pin_barrier_poll(map_journal(t->holder->map), call->prefix, &barrier);
+    next->prefix = call->prefix;
+    next->epoch = barrier.epoch;
+    next->renewal = barrier.renewal;
+    t->result.await_pins = next;
+    return 0;
 }
 
 int fs_serve_remove_file_system(struct fs_txn *t)

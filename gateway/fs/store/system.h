@@ -10,6 +10,7 @@ int fs_system_sweep(struct fs_txn *t, struct sweep_step *step);
 /* The calls of net/pb/fs.proto. */
 int fs_serve_create_file_system(struct fs_txn *t);
 int fs_serve_get_file_system(struct fs_txn *t);
+int fs_serve_await_pins(struct fs_txn *t);
 int fs_serve_remove_file_system(struct fs_txn *t);
 int fs_serve_check_gateways(struct fs_txn *t);
 int fs_serve_set_format(struct fs_txn *t);
