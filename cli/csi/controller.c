@@ -160,8 +160,11 @@ static enum grpc_status create_clone(struct csi_op *op)
 static int find_claim(struct csi_op *op)
 {
     struct fs_pin_list pins;
-    int rc = fs_pins_list(&op->admin, op->entry, &pins);
+    int rc = fs_pins_await(&op->admin, op->entry, &op->spec.pin);
 
+    if (rc != 0)
+        return rc;
+    rc = fs_pins_list(&op->admin, op->entry, &pins);
     for (uint32_t i = 0; rc == 0 && i < pins.count; i++)
         if (pins.v[i].kind == FS_PIN_CLAIM && strcmp(pins.v[i].name, op->spec.pin.name) == 0)
             op->spec.pin = pins.v[i];
@@ -169,11 +172,37 @@ static int find_claim(struct csi_op *op)
     return rc;
 }
 
+static enum grpc_status create_writable(struct csi_op *op)
+{
+    int rc = find_claim(op);
+
+    if (rc != 0)
+        return csi_op_status(op, rc);
+    if (op->spec.pin.subvolume != 0)
+        return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists, and is read-only", op->spec.id);
+    return op->spec.has_source ? create_clone(op) : create_empty(op);
+}
+
+/* An interrupted clone may have only its pin. */
+static int reject_writable_namesake(struct csi_op *op)
+{
+    struct fs_pin unused;
+    int rc = clone_pin_find_settled(&op->admin, op->entry, op->spec.subvolume, &unused);
+
+    if (rc == ENOENT)
+        rc = fs_admin_get_subvolume(&op->admin, op->entry, op->spec.subvolume, &op->subvolume);
+    if (rc == 0)
+        return fs_admin_fail(&op->admin, EEXIST, "it exists, and is writable");
+    return rc == ENOENT ? 0 : rc;
+}
+
 static int pin_new_claim(struct csi_op *op)
 {
     struct volume_spec *spec = &op->spec;
-    int rc = pin_source_find(&op->admin, op->entry, &spec->source);
+    int rc = reject_writable_namesake(op);
 
+    if (rc == 0)
+        rc = pin_source_find(&op->admin, op->entry, &spec->source);
     if (rc == 0)
         rc = pin_source_check_size(&op->admin, spec->source.subvolume, spec->quota_bytes, spec->quota_files);
     if (rc == 0)
@@ -219,8 +248,8 @@ static enum grpc_status create_volume(struct csi_call *call)
     if (status != GRPC_OK)
         return status;
     if (op.spec.has_source)
-        return csi_op_run(&op, op.spec.is_pin ? create_claim : create_clone);
-    status = csi_op_run(&op, create_empty);
+        return csi_op_run(&op, op.spec.is_pin ? create_claim : create_writable);
+    status = csi_op_run(&op, create_writable);
     /* For this method, the first status would be about a data source, and not about the file system. */
     return status == GRPC_NOT_FOUND ? GRPC_FAILED_PRECONDITION : status;
 }

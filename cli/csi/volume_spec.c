@@ -130,7 +130,6 @@ static void choose_name(const Csi__CreateRequest *request, struct volume_spec *s
 
 static void choose_pin(struct volume_spec *spec, enum fs_pin_kind kind, const char *name)
 {
-    spec->is_pin = true;
     spec->pin.kind = kind;
     pin_derive_name(&spec->pin, name, ID_MAX - PIN_ID_OVERHEAD - strlen(spec->file_system));
 }
@@ -164,8 +163,7 @@ static enum grpc_status parse_content(struct csi_call *call, const Csi__CreateRe
 
     if (status != GRPC_OK || request->volume_content_source == NULL)
         return status;
-    if (is_read_only)
-        choose_pin(spec, FS_PIN_CLAIM, spec->subvolume);
+    spec->is_pin = is_read_only;
     return parse_source(call, request->volume_content_source, spec);
 }
 
@@ -183,6 +181,7 @@ enum grpc_status volume_spec_from_request(struct csi_call *call, const Csi__Crea
             return status;
     }
     choose_name(request, out);
+    choose_pin(out, FS_PIN_CLAIM, out->subvolume);
     snprintf(out->id, sizeof out->id, "%s/%s", out->file_system, out->subvolume);
     enum grpc_status status = volume_spec_set_size(call, request->capacity_range, out);
 
@@ -204,6 +203,7 @@ enum grpc_status volume_spec_from_snapshot_request(struct csi_call *call, const 
             return csi_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter '%.100s'; a snapshot class has none",
                             request->parameters[i]->key);
     memcpy(out->file_system, out->source.file_system, sizeof out->file_system);
+    out->is_pin = true;
     choose_pin(out, FS_PIN_SNAPSHOT, request->name);
     memcpy(out->id, volume_id_of_pin(out->file_system, &out->pin).text, sizeof out->id);
     return GRPC_OK;

@@ -12,8 +12,8 @@ struct volume_id {
 struct volume_spec {
     char file_system[FS_SYSTEM_NAME_MAX + 1], subvolume[FS_SUBVOLUME_NAME_MAX + 1];
     char id[PIN_SOURCE_TEXT_MAX];
-    bool is_pin; /* a snapshot or a read-only claim; the id and the pin of a new one still lack the subvolume */
-    struct fs_pin pin;
+    bool is_pin;       /* a snapshot or a read-only claim; the id and the pin of a new one still lack the subvolume */
+    struct fs_pin pin; /* for a new writable volume: that of a read-only claim of the same name */
     bool has_source;
     struct pin_source source;
     uint64_t required_bytes, limit_bytes; /* the bounds of its size; the second is UINT64_MAX if there is none */

@@ -145,6 +145,10 @@ def bad_input_changes_nothing(c):
     fails(Code.ALREADY_EXISTS, 'is a clone', controller.create, 'clone')
     fails(Code.ALREADY_EXISTS, 'another quota', controller.create, 'clone', 16 * MB, source=source)
     fails(Code.ALREADY_EXISTS, 'another source', controller.create, 'view', use=READ_ONLY, source=from_volume(other))
+    for content in None, from_volume(volume):
+        fails(Code.ALREADY_EXISTS, 'is read-only', controller.create, 'view', source=content)
+    for name in 'clone', 'other':
+        fails(Code.ALREADY_EXISTS, 'is writable', controller.create, name, use=READ_ONLY, source=source)
     c.equal('a wrong token', controller.call('ListSnapshots', {2: 'x'}).code(), Code.ABORTED)
     for name in volume, 'kubernetes@taken', 'none@a+5', f'{snapshot}/source', '@', 'x' * 5000:
         c.equal(f'the snapshot {name[:40]}', (controller.snapshots(snapshot=name)[0], controller.delete_snapshot(name).code()), ([], Code.OK))
