@@ -12,6 +12,7 @@
 #include "tests/unit/engine/unit.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/read/hot_windows.h"
 #include "volume/engine/volume.h"
 
 #define DATA_MAX (20u << 20)
@@ -87,6 +88,13 @@ static int open_dat(const struct fixture *f)
     return fd;
 }
 
+/* The kernel drops no mapped page on request, and a mapped piece passes no hook for reads.  A sweep spares what was just used. */
+static void unmap_windows(void)
+{
+    hot_windows_sweep();
+    hot_windows_sweep();
+}
+
 /* On the disk only: no page of the file is in memory afterwards. */
 static void flip_on_disk(struct fixture *f, uint64_t pos)
 {
@@ -97,6 +105,7 @@ static void flip_on_disk(struct fixture *f, uint64_t pos)
     byte ^= 0x10;
     assert_int_equal(pwrite(fd, &byte, 1, (off_t)pos), 1);
     assert_int_equal(fsync(fd), 0);
+    unmap_windows();
     assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
     close(fd);
 }
@@ -571,6 +580,7 @@ static void what_comes_back_during_a_look_is_not_sent(void **state)
         for (int i = 0; i < pieces; i++)
             assert_int_equal(step(&s), 0);
         at = place_of(f, 1) + 20 + s.at + 1000; /* in the next piece */
+        unmap_windows();
         atomic_store(&back_at, at);
         while (s.rc == 0 && s.at < n)
             (void)step(&s);
