@@ -402,17 +402,21 @@ static bool blocks_match(struct bytes mapped, const void *arg)
     return block_sums_match(b->sums, b->first + done, bytes_of(mapped.p + done, mapped.n - done));
 }
 
-/* Verifies a cached piece that will be sent from the file.  If that fails in place, the copy tells why. */
-static int verify_file_piece(const struct needle_read *r, struct local_piece *p)
+static bool verify_in_place(const struct needle_read *r, struct local_piece *p)
 {
     struct blocks b = blocks_for(r, p, HOT_RANGE_BYTES_MAX);
     uint64_t pos = r->large->data_pos + b.first;
 
-    if (hot_windows_inspect(r->gen, pos, (uint32_t)(b.end - b.first), blocks_match, &b)) {
-        set_verified(p, &b, NULL);
-        return 0;
-    }
-    return read_piece(r, p, true);
+    if (!hot_windows_inspect(r->gen, pos, (uint32_t)(b.end - b.first), blocks_match, &b))
+        return false;
+    set_verified(p, &b, NULL);
+    return true;
+}
+
+/* Verifies a cached piece that will be sent from the file.  If that fails in place, the copy tells why. */
+static int verify_file_piece(const struct needle_read *r, struct local_piece *p)
+{
+    return verify_in_place(r, p) ? 0 : read_piece(r, p, true);
 }
 
 void needle_read_fetch_piece(struct needle_read *r)
@@ -492,12 +496,15 @@ int needle_read_piece(struct needle_read *r, uint64_t off, uint64_t want, struct
 /* Returns how many of the bytes are in the page cache and need no further verification. */
 static uint64_t prepare_file_piece(struct needle_read *r, uint64_t off, uint64_t want)
 {
+    struct local_piece piece = scratch_piece(r, off, want);
+
+    if (want <= LOCAL_COPIED_BYTES_MAX) /* if it needs a copy, that is sent */
+        return verify_in_place(r, &piece) ? piece.data.n : 0;
     if (r->is_checked_by_reader) {
         uint64_t bytes = min_u64(want, CHUNK_BYTES);
 
         return disk_resident(r->gen->residency, r->large->data_pos + off, bytes) ? bytes : 0;
     }
-    struct local_piece piece = scratch_piece(r, off, want);
     int rc = verify_file_piece(r, &piece);
 
     if (rc != DFS_EAGAIN)
@@ -509,7 +516,7 @@ bool needle_read_file_piece(struct needle_read *r, uint64_t off, uint64_t want, 
 {
     struct needle_large *l = r->large;
 
-    if (l == NULL || r->rc != 0 || want <= LOCAL_COPIED_BYTES_MAX || has_piece(l, off) || !may_send_file(r))
+    if (l == NULL || r->rc != 0 || want <= SUM_BLOCK_BYTES || has_piece(l, off) || !may_send_file(r))
         return false;
     uint64_t bytes = prepare_file_piece(r, off, want);
 
