@@ -249,7 +249,10 @@ class Run:
         for offset in range(0, self.load.live_bytes, MIB):
             read(offset)
             time.sleep(1 / SCAN_MIB_PER_S)
-        return (self.reads() - before) * MIB / self.load.live_bytes
+        count = self.reads() - before
+        if count == 0:
+            raise RuntimeError('the volume server has counted no reads during a scan')
+        return count * MIB / self.load.live_bytes
 
 
 def judged(value: float | None, target: float | None, digits: int) -> str:
@@ -258,6 +261,7 @@ def judged(value: float | None, target: float | None, digits: int) -> str:
 
 
 def measure(o: argparse.Namespace, name: str, fill: int) -> list[str]:
+    rng.seed(1)  # a row has the same load whichever rows precede it
     port = free_port()
     mib = o.mib or (LOADS[name].HALF_FULL_MIB if fill <= 50 else STORE_MIB)
     with GatewayStore(o.dfs, f'{mib}m', options=[f'-metricsPort={port}', *o.options.split()]).up() as s:
