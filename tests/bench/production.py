@@ -72,7 +72,7 @@ def rows_of(system_name, options):
         rows = [row for row in ROWS if not row.is_optional]
     if not options.systems:
         return [row for row in rows if system_name in row.default_systems()]
-    if system_name in (*options.systems, 'baseline'):
+    if system_name in options.systems or system_name.replace('baseline', 'dfs') in options.systems:
         return [row for row in rows if system_name in row.possible_systems()]
     return []
 
