@@ -10,6 +10,7 @@
 #include "needle/err.h"
 #include "net/addr.h"
 #include "net/sys/clock.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
@@ -147,6 +148,8 @@ static int verify_peer(X509_STORE_CTX *chain, void *context)
     const char *host = SSL_get_ex_data(ssl, HOST_SLOT);
     X509 *cert = X509_STORE_CTX_get0_cert(chain);
 
+    /* By a wrong system clock, a gateway would renew its leases over open connections, and could open none for its data. */
+    X509_STORE_CTX_set_time(chain, 0, (time_t)cluster_clock_proof_s());
     if (X509_verify_cert(chain) != 1)
         return 0;
     if (host != NULL ? accepts_host(context, cert, host) : has_allowed_name(context, cert))

@@ -11,9 +11,12 @@ from kit.client import ask
 from kit.clocks import DAY_S, WallClock
 from kit.cluster import Cluster
 from kit.dat import volume_of
+from kit.hosts.site import HostSite
 from kit.keys import Keys
+from kit.network import make_network
 from kit.s3.clocks import Dated
 from kit.s3.servers import S3Cluster
+from kit.security.deployment import secured
 from kit.system import run
 
 
@@ -38,6 +41,21 @@ def one_clock_is_wrong(c, days, is_leader, at_boot):
         s.wait('a healthy status', lambda: right.command('status')[0] == 0, explain=lambda: right.command('status')[1])
         s.wait('its replicas to return', lambda: all(wrong in s.full(volume_of(x)) for x in (fid, new)))
         c.equal('the files', [wrong.read(fid), wrong.read(new)], [b'kept', b'new'])
+
+
+def a_wrong_clock_accepts_the_certificates_of_peers(c, days):
+    """The gateway's own replicas have left their sets, and its idle connections have closed, so it needs new handshakes."""
+    with make_network() as network, secured(o.dfs, network), HostSite(o.dfs, network, False) as s:
+        for node in s.nodes:
+            node.boot()
+        s.up()
+        s[1].set_clock(days * DAY_S)
+        time.sleep(30)
+        content = os.urandom(100000)
+        with s[1].client() as s3:
+            s3.create_bucket('new')
+            s3.put('new', 'key', content).must()
+            c.ok('its gateway works', s3.get('new', 'key').must().body == content)
 
 
 def a_keyed_node_boots_behind(c):
@@ -125,5 +143,6 @@ o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [(one_clock_is_wrong, 40, False, True), (one_clock_is_wrong, -3650, False, True), (one_clock_is_wrong, 3650, True, False),
                    a_keyed_node_boots_behind, all_clocks_move, (restarts_follow_a_jump_of_all, False), (restarts_follow_a_jump_of_all, True),
-                   (a_majority_boots_wrong, 2, -3650), (a_majority_boots_wrong, 2, 90), (a_majority_boots_wrong, 3, 90)])
+                   (a_majority_boots_wrong, 2, -3650), (a_majority_boots_wrong, 2, 90), (a_majority_boots_wrong, 3, 90),
+                   (a_wrong_clock_accepts_the_certificates_of_peers, -40), (a_wrong_clock_accepts_the_certificates_of_peers, 7300)])
 checks.done()
