@@ -45,9 +45,9 @@ uint64_t cluster_clock_omitted_step_ns(void);
 bool cluster_clock_doubts_downtime(void);
 /* A follower's system clock minus the masters' time when it last heard that; 0 if the two agreed, or if it has heard none. */
 int64_t cluster_clock_offset_s(void);
-/* The Unix time for a proof of the cluster key: the cluster time while a majority confirms it, and otherwise the system clock.  If
- * its machine was paused, a process could not reach the masters with its cluster time, and so would never learn that it is behind.
- */
+/* The Unix time for a proof of the cluster key, and for a peer's certificate: the cluster time while a majority confirms it, and
+ * otherwise the system clock.  If its machine was paused, a process could not reach the masters with its cluster time, and so
+ * would never learn that it is behind. */
 uint64_t cluster_clock_proof_s(void);
 
 /* The system clock without the jumps that are not trusted yet.  This is the process's vote, so no majority influences it. */

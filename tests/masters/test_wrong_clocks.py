@@ -6,6 +6,7 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.clocks import DAY_S, WallClock
@@ -17,7 +18,7 @@ from kit.network import make_network
 from kit.s3.clocks import Dated
 from kit.s3.servers import S3Cluster
 from kit.security.deployment import secured
-from kit.system import run
+from kit.system import Unsupported, run
 
 
 def one_clock_is_wrong(c, days, is_leader, at_boot):
@@ -45,6 +46,8 @@ def one_clock_is_wrong(c, days, is_leader, at_boot):
 
 def a_wrong_clock_accepts_the_certificates_of_peers(c, days):
     """The gateway's own replicas have left their sets, and its idle connections have closed, so it needs new handshakes."""
+    if not simulation.ACTIVE:
+        raise Unsupported("only the simulation can set a host's clock")
     with make_network() as network, secured(o.dfs, network), HostSite(o.dfs, network, False) as s:
         for node in s.nodes:
             node.boot()
