@@ -6,6 +6,7 @@ The results and the page are saved after each measurement.  The exit status says
 import argparse
 import contextlib
 import fnmatch
+import itertools
 import json
 import os
 import pathlib
@@ -18,8 +19,8 @@ import time
 import production_floors
 import report
 from production_page import Page, number
-from production_rows import ROWS
-from production_site import MIB, Site, cpu_s
+from production_rows import CONTROLLER, ROWS, SETUPS, SYSTEM_OPENSSL, Setup
+from production_site import MIB, Site, command, cpu_s
 from production_systems import SYSTEMS
 from kit.process import Process
 from kit.system import has_namespaces, weed_binary
@@ -37,6 +38,10 @@ def parse_options():
     parser.add_argument('--baseline', type=os.path.abspath, help='another dfs program, which runs the same rows')
     parser.add_argument('--rows', help="names or patterns, with commas, such as 's3-*,mixed'; by default those with a target")
     parser.add_argument('--systems', help=f'some of floors,{",".join(SYSTEMS)}; by default those that the targets of a row name')
+    parser.add_argument('--setups', help='some of ' + ','.join(setup.name for setup in SETUPS))
+    parser.add_argument('--openssl', default='build/openssl/lib', type=pathlib.Path,
+                        help="if it exists, all servers and clients load OpenSSL from this directory, except in the setup system-openssl")
+    parser.add_argument('--slowdown', type=int, default=1, help='multiplies the times of the arrays, so that CPU time matters less')
     parser.add_argument('--rounds', type=int, default=3)
     parser.add_argument('--seconds', type=int, default=5, help='the duration of a load; amounts of data grow with it')
     parser.add_argument('--server-option', action='append', default=[], help='is added to `dfs server`')
@@ -58,20 +63,29 @@ def parse_options():
         parser.error(f'there is no system {name}')
     if any(name.startswith('baseline') for name in options.systems) and not options.baseline:
         parser.error('the system baseline needs --baseline')
-    if min(options.rounds, options.seconds) < 1:
-        parser.error('--rounds and --seconds must be positive')
+    if min(options.rounds, options.seconds, options.slowdown) < 1:
+        parser.error('--rounds, --seconds and --slowdown must be positive')
+    setups = {setup.name: setup for setup in SETUPS if setup is not SYSTEM_OPENSSL or options.openssl.is_dir()}
+    try:
+        options.setups = [setups[name] for name in (options.setups.split(',') if options.setups else setups)]
+    except KeyError as error:
+        parser.error(f'there is no setup {error}')
     return options
 
 
-def rows_of(system_name, options):
+def rows_of(system_name, setup, options):
+    if setup is SYSTEM_OPENSSL and not SYSTEMS[system_name].has_tls:
+        return []
     if system_name.startswith('baseline') and not options.baseline:
         return []
     if options.rows:
         rows = [row for row in ROWS if any(fnmatch.fnmatch(row.name, pattern) for pattern in options.rows)]
+    elif setup.rows:
+        rows = [row for row in ROWS if row.name in setup.rows]
     else:
         rows = [row for row in ROWS if not row.is_optional]
     if not options.systems:
-        return [row for row in rows if system_name in row.default_systems()]
+        return [row for row in rows if system_name in row.default_systems(setup)]
     if system_name in options.systems or system_name.replace('baseline', 'dfs') in options.systems:
         return [row for row in rows if system_name in row.possible_systems()]
     return []
@@ -97,12 +111,13 @@ def profiled(system, path):
 class Run:
     def __init__(self, options):
         self.options = options
+        self.setup = None
         self.began = time.monotonic()
         self.results = {'machine': report.machine(tempfile.gettempdir()), 'versions': peer_versions(), 'seconds': options.seconds,
-                        'floors': [], 'measurements': [], 'failures': []}
+                        'slowdown': options.slowdown, 'openssl': {}, 'floors': [], 'measurements': [], 'failures': []}
 
     def save(self, news):
-        print(f'{time.monotonic() - self.began:4.0f} s  {news}', flush=True)
+        print(f'{time.monotonic() - self.began:4.0f} s  {self.setup.name} {news}', flush=True)
         (self.options.dir / 'results.json').write_text(json.dumps(self.results, indent=1))
         self.options.page.write_text(Page(self.results).text())
 
@@ -112,27 +127,27 @@ class Run:
         try:
             yield
         except FAILURES as error:
-            self.results['failures'].append(what)
+            self.results['failures'].append(f'{self.setup.name}, {what}')
             self.save(f'FAILED: {what}: {error}')
 
     def measure_row(self, system, name, row, round_number):
         load = row.load(system, self.options.seconds, *row.arguments)
         with contextlib.ExitStack() as stack:
             if self.options.profile:
-                stack.enter_context(profiled(system, self.options.dir / f'{row.name}.{name}.perf'))
+                stack.enter_context(profiled(system, self.options.dir / f'{row.name}.{name}.{self.setup.name}.perf'))
             before = counters(system)
             figures = load()
             used = {counter: value - before[counter] for counter, value in counters(system).items()}
         if not isinstance(figures, dict):
             figures = {'rate': figures}
-        self.results['measurements'].append({'row': row.name, 'system': name, 'round': round_number, 'peak_mib': system.peak_mib(),
-                                             **figures, **used})
+        self.results['measurements'].append({'setup': self.setup.name, 'row': row.name, 'system': name, 'round': round_number,
+                                             'peak_mib': system.peak_mib(), **figures, **used})
         rates = ', '.join(f'{figure} {number(value)}' for figure, value in figures.items())
         self.save(f'{name} {row.name}: {rates}; in {used["seconds"]:.1f} s: CPU s of nodes {used["nodes_cpu_s"]:.2f}, clients '
                   f'{used["clients_cpu_s"]:.2f}, model {used["arrays_cpu_s"]:.2f}; {used["flushes"]} flushes, {used["seeks"]} seeks, '
                   f'MiB read {used["read"] // MIB}, written {used["written"] // MIB}; {used["connections"]} connections; '
                   f'peak {system.peak_mib():.0f} MiB')
-        system.site.sync()
+        system.site.settle()
 
     def measure_system(self, site, name, rows, round_number):
         with self.attempt(f'{name}, round {round_number}'), SYSTEMS[name](site, self.options) as system:
@@ -144,9 +159,17 @@ class Run:
 
     def measure_floors(self, site, round_number):
         with self.attempt(f'floors, round {round_number}'):
-            floors = production_floors.measure(site)
-            self.results['floors'].append(floors)
-            self.save('floors: ' + ', '.join(f'{name} {number(value)}' for name, value in floors.items()))
+            floors = production_floors.measure(site, self.options)
+            self.results['floors'].append({'setup': self.setup.name, 'figures': floors})
+            self.save('floors: ' + ', '.join(f'{name} {value:.3g}' for name, value in floors.items()))
+
+    def select(self, site: Site, setup: Setup) -> None:
+        self.setup = setup
+        site.set_model(setup is CONTROLLER, self.options.slowdown)
+        os.environ.pop('LD_LIBRARY_PATH', None)
+        if setup is not SYSTEM_OPENSSL and self.options.openssl.is_dir():
+            os.environ['LD_LIBRARY_PATH'] = str(self.options.openssl.resolve())
+        self.results['openssl'][setup.name] = command('openssl', 'version').rpartition('OpenSSL ')[2].split()[0]  # the library's
 
 
 def resident_mib(plan, seconds):
@@ -169,19 +192,20 @@ def main():
         return 0
     if not has_namespaces():
         sys.exit('this benchmark needs root')
-    plan = {name: rows_of(name, options) for name in SYSTEMS}
-    if plan['seaweedfs']:
+    plan = {(setup, name): rows_of(name, setup, options) for setup in options.setups for name in SYSTEMS}
+    if any(plan[setup, 'seaweedfs'] for setup in options.setups):
         weed_binary()  # it cannot be installed from within the private network
     options.dir.mkdir(parents=True, exist_ok=True)
     with contextlib.ExitStack() as stack:
         site = Site(stack, os.path.join(options.build, 'tests/bench/raid10'), resident_mib(plan, options.seconds))
         run = Run(options)
-        for round_number in range(1, options.rounds + 1):
+        for round_number, setup in itertools.product(range(1, options.rounds + 1), options.setups):
+            run.select(site, setup)
             if not options.systems or 'floors' in options.systems:
                 run.measure_floors(site, round_number)
-            for name, rows in plan.items():
-                if rows:
-                    run.measure_system(site, name, rows, round_number)
+            for name in SYSTEMS:
+                if plan[setup, name]:
+                    run.measure_system(site, name, plan[setup, name], round_number)
     render(options)
     print(f'The results are in {options.page}.')
     return 1 if run.results['failures'] else 0

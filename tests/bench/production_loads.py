@@ -10,10 +10,11 @@ import statistics
 import tarfile
 import tempfile
 import time
+from collections.abc import Callable
 
 import clients
 from production_site import KIB, MIB, at_once, command, fio
-from production_systems import BUCKET
+from production_systems import BUCKET, System
 from kit.s3.client import UNSIGNED
 
 # For each second of a load:
@@ -34,10 +35,10 @@ def rate_of(count, function, *arguments):
 # ---- blobs ----
 
 def benchmark_s(system, size, count, *options):
-    """The duration of one phase of `dfs benchmark`, without the client's start."""
+    """The duration of the last phase of `dfs benchmark`, without the client's start."""
     system.command(system.options.dfs, 'benchmark', f'-server={system.masters}', f'-n={count}', f'-size={size}', f'-list=ids-{size}',
                    '-replication=002', '-json=report.json', *options)
-    return json.loads((system.home / 'report.json').read_text())['phases'][0]['seconds']
+    return json.loads((system.home / 'report.json').read_text())['phases'][-1]['seconds']
 
 
 def blob_count(size, seconds):
@@ -61,6 +62,13 @@ def blob_read(system, seconds, size):
         blob_write(system, seconds, size)()
     system.site.evict()
     return lambda: count / benchmark_s(system, size, count, '-readOnly', '-readSequentially')
+
+
+def blob_read_new(system: System, seconds: int, size: int) -> Callable[[], float]:
+    """The second phase of one run of `dfs benchmark`.  The counters of this row include the writes."""
+    count = blob_count(size, seconds)
+    benchmark_s(system, 100, 100, '-writeOnly')
+    return lambda: count / benchmark_s(system, size, count)
 
 
 # ---- S3 ----

@@ -10,8 +10,19 @@ WRITE_HOPS = 3  # from the client, and to two peers
 DFS = 'dfs', 'baseline', 'dfs-journal', 'baseline-journal', 'dfs-fast', 'dfs-plain', 'dfs-undeferred'
 PEERS = {'blob': ('seaweedfs',), 's3': ('minio', 'seaweedfs'), 'mount': ('moosefs',)}
 
-Target = collections.namedtuple('Target', 'system factor peer')
-DEFERRING_PAYS = Target('dfs-journal', 2, 'dfs-undeferred')
+DEPLOYED = 'dfs-journal'  # what docs/deployment.md builds
+LARGE_ROWS = 'blob-write-1m', 'blob-read-1m', 's3-get-4m-cold', 's3-get-4m', 's3-put-4m', 'mount-write', 'mount-read'
+# These wait for the journal, so they also run without an SSD, and on the SSD alone.
+JOURNAL_ROWS = 's3-put-4k-1', 'mount-tar', 'mount-rm', 'mount-fsync', 'disk-flush'
+
+Setup = collections.namedtuple('Setup', 'name title rows')  # without `rows`, all run by default
+PLAIN = Setup('plain', 'Plain disks', ())
+CONTROLLER = Setup('controller', 'Behind a controller', (*LARGE_ROWS, 'blob-read-new', 'mount-tar', 'mount-random'))
+SYSTEM_OPENSSL = Setup('system-openssl', "Plain disks, with the system's library", LARGE_ROWS)
+SETUPS = PLAIN, CONTROLLER, SYSTEM_OPENSSL
+
+Target = collections.namedtuple('Target', 'system factor peer')  # without a factor, it is only a comparison
+DEFERRING_PAYS = Target(DEPLOYED, 2, 'dfs-undeferred')
 
 
 @dataclasses.dataclass
@@ -34,13 +45,12 @@ class Row:
             return set(DFS) - {'dfs-fast'}
         return {*DFS, *PEERS.get(self.name.partition('-')[0], ())}
 
-    def default_systems(self):
-        systems = {'dfs', 'baseline'}
-        for target in self.targets:
+    def default_systems(self, setup: Setup) -> set[str]:
+        systems = {DEPLOYED, 'baseline-journal'}
+        for target in self.targets if setup is PLAIN else self.targets[:1]:
             systems |= {target.system, target.peer}
-            if target.system == 'dfs-journal':
-                systems.add('dfs-fast')  # its floor
-                systems.add('baseline-journal')
+        if setup is PLAIN and self.name in JOURNAL_ROWS:
+            systems |= {'dfs', 'baseline', 'dfs-fast'}
         return systems
 
 
@@ -50,36 +60,38 @@ def put_row(name, title, size, clients, *targets):
 
 
 ROWS = [
-    Row('blob-write-1k', 'blob write 1 KB, 16 clients', loads.blob_write, (KIB,), [Target('dfs', 0.7, 'seaweedfs')],
+    Row('blob-write-1k', 'blob write 1 KB, 16 clients', loads.blob_write, (KIB,), [Target(DEPLOYED, 0.7, 'seaweedfs')],
         limit='flush', size=KIB, clients=16, hops=WRITE_HOPS),
-    Row('blob-write-1m', 'blob write 1 MB, 16 clients', loads.blob_write, (MB,), [Target('dfs', 1.3, 'seaweedfs')],
+    Row('blob-write-1m', 'blob write 1 MB, 16 clients', loads.blob_write, (MB,), [Target(DEPLOYED, 1.4, 'seaweedfs')],
         limit='write', size=MB, hops=WRITE_HOPS),
     Row('blob-read-1m', 'blob read 1 MB, 16 clients, from disk', loads.blob_read, (MB,),
-        [Target('dfs', 0.9, 'seaweedfs'), Target('dfs-plain', 1.2, 'seaweedfs')], limit='read', size=MB, hops=1),
-    Row('s3-get-4m-cold', 'S3 GET 4 MiB, 16 clients, from disk', loads.s3_get_cold, (4 * MIB,), [Target('dfs', 1.3, 'minio')],
+        [Target(DEPLOYED, 1, 'seaweedfs'), Target('dfs-plain', 1.2, 'seaweedfs')], limit='read', size=MB, hops=1),
+    Row('blob-read-new', 'blob read 1 MB, 16 clients, just written', loads.blob_read_new, (MB,), [Target(DEPLOYED, None, 'seaweedfs')],
+        size=MB, hops=1),
+    Row('s3-get-4m-cold', 'S3 GET 4 MiB, 16 clients, from disk', loads.s3_get_cold, (4 * MIB,), [Target(DEPLOYED, 1.6, 'minio')],
         limit='read', size=4 * MIB, hops=1),
-    Row('s3-get-4m', 'S3 GET 4 MiB, 8 clients, repeated', loads.s3_get_repeated, (4 * MIB, 8), [Target('dfs', 2, 'minio')],
+    Row('s3-get-4m', 'S3 GET 4 MiB, 8 clients, repeated', loads.s3_get_repeated, (4 * MIB, 8), [Target(DEPLOYED, 1.8, 'minio')],
         size=4 * MIB, hops=1),
     Row('s3-get-4k', 'S3 GET 4 KiB, 64 clients, repeated', loads.s3_get_repeated, (4 * KIB, 64), is_optional=True),
-    put_row('s3-put-4k-1', 'S3 PUT 4 KiB, 1 client', 4 * KIB, 1, Target('dfs-journal', 2, 'minio')),
-    put_row('s3-put-256k-1', 'S3 PUT 256 KiB, 1 client', 256 * KIB, 1, Target('dfs-journal', 1.2, 'minio')),
+    put_row('s3-put-4k-1', 'S3 PUT 4 KiB, 1 client', 4 * KIB, 1, Target(DEPLOYED, 2, 'minio')),
+    put_row('s3-put-256k-1', 'S3 PUT 256 KiB, 1 client', 256 * KIB, 1, Target(DEPLOYED, 1.2, 'minio')),
     put_row('s3-put-256k-16', 'S3 PUT 256 KiB, 16 clients', 256 * KIB, 16),
-    put_row('s3-put-4k-64', 'S3 PUT 4 KiB, 64 clients', 4 * KIB, 64, Target('dfs', 6, 'minio')),
-    put_row('s3-put-4m', 'S3 PUT 4 MiB, 8 clients', 4 * MIB, 8, Target('dfs', 1.2, 'minio')),
-    Row('mount-tar', 'mount, `tar x`, files', loads.untar, targets=[Target('dfs-journal', 1, 'moosefs')]),
+    put_row('s3-put-4k-64', 'S3 PUT 4 KiB, 64 clients', 4 * KIB, 64, Target(DEPLOYED, 6, 'minio')),
+    put_row('s3-put-4m', 'S3 PUT 4 MiB, 8 clients', 4 * MIB, 8, Target(DEPLOYED, 1.3, 'minio')),
+    Row('mount-tar', 'mount, `tar x`, files', loads.untar, targets=[Target(DEPLOYED, 1, 'moosefs')]),
     Row('mount-read-tree', 'mount, read that tree on another mount, files', loads.read_tree, is_optional=True),
-    Row('mount-rm', 'mount, `rm -r`, files', loads.remove_tree, targets=[Target('dfs-journal', 0.8, 'dfs-fast')]),
-    Row('mount-write', 'mount, write 1 MiB', loads.file_write, targets=[Target('dfs', 1.1, 'moosefs')],
+    Row('mount-rm', 'mount, `rm -r`, files', loads.remove_tree, targets=[Target(DEPLOYED, 0.8, 'dfs-fast')]),
+    Row('mount-write', 'mount, write 1 MiB', loads.file_write, targets=[Target(DEPLOYED, 1, 'moosefs')],
         limit='write', size=MIB, hops=WRITE_HOPS),
-    Row('mount-read', 'mount, read 1 MiB, from disk', loads.file_read, targets=[Target('dfs', 1.3, 'moosefs')],
+    Row('mount-read', 'mount, read 1 MiB, from disk', loads.file_read, targets=[Target(DEPLOYED, 1.8, 'moosefs')],
         limit='read', size=MIB, hops=1),
     Row('mount-random', 'mount, random read 4 KiB, 16 processes, from disk', loads.file_read_random,
-        targets=[Target('dfs', 1.5, 'moosefs')], limit='random', size=4 * KIB, hops=1),
+        targets=[Target(DEPLOYED, 2, 'moosefs')], limit='random', size=4 * KIB, hops=1),
     Row('mount-32k', 'mount, create a file of 32 KiB', loads.create_files, (32 * KIB,), [DEFERRING_PAYS], is_optional=True),
-    Row('mount-fsync', 'mount, write 4 KiB and `fsync`', loads.file_fsync, targets=[Target('dfs-journal', 3, 'moosefs'), DEFERRING_PAYS]),
+    Row('mount-fsync', 'mount, write 4 KiB and `fsync`', loads.file_fsync, targets=[Target(DEPLOYED, 3, 'moosefs'), DEFERRING_PAYS]),
     Row('disk-write', 'disk, write 1 MiB', loads.disk_write, is_optional=True),
     Row('disk-read', 'disk, read 1 MiB, from disk', loads.disk_read, is_optional=True),
-    Row('disk-flush', 'disk, write 4 KiB and flush', loads.disk_flush, targets=[Target('dfs-journal', 0.8, 'dfs-fast')]),
+    Row('disk-flush', 'disk, write 4 KiB and flush', loads.disk_flush, targets=[Target(DEPLOYED, 0.8, 'dfs-fast')]),
     Row('mixed', 'mixed load', loads.mixed),
     Row('rebuild', 'mixed load during a rebuild', loads.rebuild),
 ]

@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import shutil
+import time
 
 import servers  # noqa: F401 (it puts the kit on the path)
 from kit.network import Namespaces
@@ -109,15 +110,26 @@ class Site:
         for machine in self.machines:
             machine.attach_array(stack)
 
+    def set_model(self, has_controller: bool, slowdown: int = 1) -> None:
+        for machine in self.machines:
+            os.truncate(machine.array / 'controller', int(has_controller))
+            os.truncate(machine.array / 'slowdown', slowdown)
+
     def erase(self, uses_arrays=True):
         at_once(lambda machine: machine.erase(uses_arrays), self.machines)
+        self.settle()
 
     def sync(self):
         at_once(lambda machine: command('sync', '--file-system', machine.data), self.machines)
 
+    def settle(self) -> None:
+        """Also waits until the controllers have written their caches, so that no load pays for the one before it."""
+        self.sync()
+        time.sleep(max((machine.array / 'backlog').stat().st_size for machine in self.machines) / 1000)
+
     def evict(self):
         """Afterwards the nodes' files are read from their disks."""
-        self.sync()
+        self.settle()
         for machine in self.machines:
             machine.evict()
 

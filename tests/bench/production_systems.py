@@ -248,5 +248,5 @@ class Moosefs(System):
         self.wait('all chunk servers', has_all_replicas)
 
 
-SYSTEMS = {'dfs': Dfs, 'baseline': Baseline, 'minio': Minio, 'dfs-journal': DfsJournal, 'baseline-journal': BaselineJournal,
-           'moosefs': Moosefs, 'dfs-fast': DfsFast, 'seaweedfs': Seaweedfs, 'dfs-plain': DfsPlain, 'dfs-undeferred': DfsUndeferred}
+SYSTEMS = {'dfs-journal': DfsJournal, 'baseline-journal': BaselineJournal, 'minio': Minio, 'moosefs': Moosefs, 'seaweedfs': Seaweedfs,
+           'dfs': Dfs, 'baseline': Baseline, 'dfs-fast': DfsFast, 'dfs-plain': DfsPlain, 'dfs-undeferred': DfsUndeferred}

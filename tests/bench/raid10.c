@@ -4,9 +4,11 @@
  *
  * This is a model, and was not calibrated against real hardware.  There are two mirrored pairs with chunks of 512 KiB.  A write
  * returns once it is in the disks' caches, where it may merge with an adjacent one.  A flush waits for the caches.  Requests are
- * not reordered.
+ * not reordered.  Behind a controller, a cache with a battery takes one second of the disks' work, and a flush does not wait.
  *
- * DIRECTORY/disk is the array.  Truncating it leaves its content undefined.  The sizes of the other files are counters.
+ * DIRECTORY/disk is the array.  Truncating it leaves its content undefined.  The sizes of two files are settings:
+ * `controller` is 0 or 1, and `slowdown` multiplies all times.  That of `backlog` is the milliseconds until the caches are
+ * written, and those of the other files are counters.
  *
  * The content is in memory, so that several arrays do not share one real disk.  A real array needs no CPU time, so the model takes
  * as little as it can: it has one thread, touches RESIDENT_MIB at its start, and reuses its memory after a truncation. */
@@ -28,13 +30,24 @@
 #define HALF_TURN_S    0.0042
 #define BYTES_PER_S    150e6
 #define CACHE_S        0.1 /* how long a disk needs to write its full cache */
+#define CONTROLLER_S   1.0 /* the same for the cache of a controller */
 #define CACHED_RUNS    32
 #define DISKS          4
 #define QUEUE_DEPTH    32
 #define REPLIES_MAX    256
 #define REQUEST_CHUNKS 16 /* more than a request of FUSE spans */
 
-enum file { FILE_DISK = FUSE_ROOT_ID + 1, FILE_FLUSHES, FILE_SEEKS, FILE_READ, FILE_WRITTEN, FILE_END };
+enum file {
+    FILE_DISK = FUSE_ROOT_ID + 1,
+    FILE_FLUSHES,
+    FILE_SEEKS,
+    FILE_READ,
+    FILE_WRITTEN,
+    FILE_BACKLOG,
+    FILE_CONTROLLER,
+    FILE_SLOWDOWN,
+    FILE_END
+};
 enum operation { READ, WRITE, FLUSH };
 
 struct run {
@@ -59,8 +72,9 @@ struct reply {
 };
 
 static const char *const names[FILE_END] = {
-    [FILE_DISK] = "disk", [FILE_FLUSHES] = "flushes", [FILE_SEEKS] = "seeks", [FILE_READ] = "read", [FILE_WRITTEN] = "written"};
-static off_t sizes[FILE_END];
+    [FILE_DISK] = "disk",       [FILE_FLUSHES] = "flushes", [FILE_SEEKS] = "seeks",           [FILE_READ] = "read",
+    [FILE_WRITTEN] = "written", [FILE_BACKLOG] = "backlog", [FILE_CONTROLLER] = "controller", [FILE_SLOWDOWN] = "slowdown"};
+static off_t sizes[FILE_END] = {[FILE_SLOWDOWN] = 1};
 static struct disk disks[DISKS];
 static struct reply replies[REPLIES_MAX];
 static unsigned reply_count;
@@ -106,7 +120,7 @@ static double transfer(struct disk *d, off_t at, off_t bytes, bool seeks)
         sizes[FILE_SEEKS]++;
     }
     d->head = at + bytes;
-    d->busy_until = fmax(d->busy_until, now()) + cost_s;
+    d->busy_until = fmax(d->busy_until, now()) + cost_s * (double)sizes[FILE_SLOWDOWN];
     return d->busy_until;
 }
 
@@ -134,8 +148,18 @@ static double read_pair(struct disk pair[2], off_t at, off_t bytes)
     return transfer(d, at, bytes, llabs(at - d->head) > CHUNK_BYTES);
 }
 
+static double all_clean_at(void)
+{
+    double clean_at = now();
+
+    for (int i = 0; i < DISKS; i++)
+        clean_at = fmax(clean_at, disks[i].clean_at);
+    return clean_at;
+}
+
 static double schedule(enum operation operation, off_t offset, off_t end)
 {
+    double cache_s = (sizes[FILE_CONTROLLER] != 0 ? CONTROLLER_S : CACHE_S) * (double)sizes[FILE_SLOWDOWN];
     double done_at = 0;
 
     while (offset < end) {
@@ -146,8 +170,8 @@ static double schedule(enum operation operation, off_t offset, off_t end)
         if (operation == READ) {
             done_at = fmax(done_at, read_pair(pair, at, bytes));
         } else {
-            done_at = fmax(done_at, write_disk(&pair[0], at, bytes) - CACHE_S);
-            done_at = fmax(done_at, write_disk(&pair[1], at, bytes) - CACHE_S);
+            done_at = fmax(done_at, write_disk(&pair[0], at, bytes) - cache_s);
+            done_at = fmax(done_at, write_disk(&pair[1], at, bytes) - cache_s);
         }
         offset += bytes;
     }
@@ -237,8 +261,8 @@ static void on_fsync(fuse_req_t request, fuse_ino_t inode, int is_data_only, str
     (void)is_data_only;
     (void)file;
     sizes[FILE_FLUSHES]++;
-    for (int i = 0; i < DISKS; i++)
-        reply.due_at = fmax(reply.due_at, disks[i].clean_at);
+    if (sizes[FILE_CONTROLLER] == 0)
+        reply.due_at = all_clean_at();
     replies[reply_count++] = reply;
 }
 
@@ -246,6 +270,7 @@ static struct stat attributes_of(fuse_ino_t inode)
 {
     mode_t mode = inode == FUSE_ROOT_ID ? S_IFDIR | 0700 : S_IFREG | 0600;
 
+    sizes[FILE_BACKLOG] = (off_t)fmax(0, (all_clean_at() - now()) * 1000);
     return (struct stat){.st_ino = inode, .st_mode = mode, .st_nlink = 1, .st_size = sizes[inode]};
 }
 
@@ -271,8 +296,11 @@ static void on_getattr(fuse_req_t request, fuse_ino_t inode, struct fuse_file_in
 
 static void on_setattr(fuse_req_t request, fuse_ino_t inode, struct stat *attributes, int changed, struct fuse_file_info *file)
 {
-    (void)attributes;
-    if (inode == FILE_DISK && (changed & FUSE_SET_ATTR_SIZE) != 0) {
+    bool is_truncated = (changed & FUSE_SET_ATTR_SIZE) != 0;
+
+    if (is_truncated && (inode == FILE_CONTROLLER || inode == FILE_SLOWDOWN))
+        sizes[inode] = attributes->st_size;
+    if (is_truncated && inode == FILE_DISK) {
         memset(chunks, 0, (size_t)(sizes[FILE_DISK] / CHUNK_BYTES) * sizeof *chunks);
         memory_used = 0;
     }
