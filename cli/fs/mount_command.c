@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/fs/export_guard.h"
 #include "cli/fs/fs_key_file.h"
 #include "cli/fs/mount_point.h"
 #include "cli/fs/mount_process.h"
@@ -44,9 +45,11 @@ struct mount_command {
     unsigned flags;
     struct mount_process process;
     struct mount_source source;
+    struct export_guard guard;
     struct fuse_server *server;
     struct mount *mount;
     bool is_started;
+    bool can_write;                    /* if only after a remount */
     struct awaited starting, stopping; /* they may never end, so they live as long as the mount */
     struct sync_wait serving;
     uint64_t signal_ms; /* of the first one that asks for the end; 0: none */
@@ -116,6 +119,10 @@ static int parse(struct mount_command *c, int argc, char **argv)
     int status = parse_flags(o->mount_options, &c->flags);
     if (status != 0)
         return status;
+    const char *objection = (c->flags & MOUNT_EXPORT) != 0 ? export_guard_objection(c->flags) : NULL;
+
+    if (objection != NULL)
+        return tool_complain(TOOL, "cannot use the mount option export: %s", objection);
     if ((c->flags & MOUNT_REMOUNT) != 0) /* as for a disk, the source is ignored */
         return resolve_mount_point(argv[1], c->mount_point);
     c->text = argv[0];
@@ -230,6 +237,10 @@ static int start_core(struct mount_command *c)
         return rc;
     if (options.squashes_root && (c->flags & MOUNT_IDMAP) != 0)
         return journal_admin_fail(a, DFS_EINVAL, "a key that squashes must know each caller, so leave out the mount option idmap");
+    if (options.squashes_root && (c->flags & MOUNT_EXPORT) != 0)
+        return journal_admin_fail(a, DFS_EINVAL,
+                                  "cannot use the mount option export with a key that squashes; let the NFS server squash");
+    c->can_write = !options.rejects_changes && c->source.snapshot[0] == '\0';
     if (options.rejects_changes)
         fuse_server_reject_changes(c->server);
     if (options.squashes_all)
@@ -252,6 +263,20 @@ static int start_core(struct mount_command *c)
         return journal_admin_fail(a, DFS_EBUSY, "'%.200s' is mounted exclusively elsewhere; see `dfs fs clients %s`", c->text,
                                   c->source.name);
     return error == 0 ? 0 : journal_admin_fail(a, DFS_EIO, "cannot open '%.200s': %s", c->text, strerror(error));
+}
+
+static int start_export(struct mount_command *c)
+{
+    struct journal_admin *a = &c->source.fs.client.admin;
+    char why[EXPORT_WHY_MAX];
+    int rc = mount_export(c->mount, c->starting.request.entry.id);
+
+    if (rc != 0)
+        return journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
+    export_guard_watch(&c->guard, a->client.objects->loop, c->mount_point);
+    if (c->can_write && !export_guard_mark(&c->guard, c->source.name, why))
+        return journal_admin_fail(a, DFS_EBUSY, "%s", why);
+    return 0;
 }
 
 static void on_ended(void *arg)
@@ -316,6 +341,8 @@ static int start(struct mount_command *c)
         rc = fuse_server_new(&options, &c->server, a->error);
     if (rc == 0)
         rc = start_core(c);
+    if (rc == 0 && (c->flags & MOUNT_EXPORT) != 0)
+        rc = start_export(c);
     if (rc != 0)
         return rc;
     c->process.signalled = on_signal;
@@ -370,8 +397,10 @@ static int run(struct mount_command *c)
         sync_await(a->sync, &c->serving, 0);
         notify("STOPPING=1");
     }
-    if (c->is_started)
+    if (c->is_started) {
         status |= stop_core(c);
+        export_guard_release(&c->guard, mount_dirty_bytes(c->mount) != 0 || mount_has_unreported_errors(c->mount));
+    }
     if (c->server != NULL)
         fuse_server_unmount(c->server);
     mount_source_close(&c->source, c->mount);

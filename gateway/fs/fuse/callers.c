@@ -18,6 +18,7 @@
 #define PROC_PATH_MAX 64u
 #define UID_MAP_MAX   64u
 #define ANCESTORS_MAX 256u
+#define KTHREADD      2u /* the parent of all threads of the kernel */
 
 #define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
 #define SIGNALS_THAT_DO_NOT_KILL                                                                                                   \
@@ -29,6 +30,8 @@ struct thread_status {
     uint32_t process;
     uint32_t parent; /* 0: none in this PID namespace */
     bool has_memory;
+    bool is_root; /* by its real uid */
+    bool is_named_nfsd, is_named_ganesha;
 };
 
 /* A /proc that was mounted for another PID namespace has other threads under the same ids. */
@@ -75,6 +78,9 @@ static bool read_status(uint32_t thread, struct thread_status *out)
         out->process |= (uint32_t)value_of(line, "Tgid:", 10);
         out->parent |= (uint32_t)value_of(line, "PPid:", 10);
         out->has_memory |= value_of(line, "VmSize:", 10) != 0;
+        out->is_root |= strncmp(line, "Uid:\t0\t", strlen("Uid:\t0\t")) == 0;
+        out->is_named_nfsd |= strcmp(line, "Name:\tnfsd\n") == 0;
+        out->is_named_ganesha |= strcmp(line, "Name:\tganesha.nfsd\n") == 0;
     }
     bool is_complete = ferror(f) == 0;
     fclose(f);
@@ -92,6 +98,32 @@ enum caller_state caller_state_of(uint32_t thread)
     if ((status.pending_signals & ~status.harmless_signals) != 0)
         return CALLER_KILLED;
     return status.has_memory ? CALLER_RUNNING : CALLER_EXITING;
+}
+
+/* ---- NFS servers ----
+ * Any user can give a thread any name, so the name alone does not count. */
+
+static bool shows_kernel_server(const struct thread_status *status)
+{
+    return status->is_named_nfsd && status->parent == KTHREADD && !status->has_memory;
+}
+
+static bool is_kernel_nfs_server(uint32_t thread)
+{
+    struct thread_status status;
+
+    return read_status(thread, &status) && shows_kernel_server(&status);
+}
+
+bool caller_serves_nfs(uint32_t thread)
+{
+    struct thread_status status;
+
+    if (!read_status(thread, &status))
+        return false;
+    if (status.process != thread && !read_status(status.process, &status))
+        return false;
+    return shows_kernel_server(&status) || (status.is_named_ganesha && status.is_root && status.has_memory);
 }
 
 /* ---- processes and sessions ---- */
@@ -362,4 +394,5 @@ const struct mount_callers fuse_callers = {
     .read_credentials = read_credentials,
     .list_groups = list_groups,
     .has_namespace_over = has_namespace_over,
+    .is_kernel_nfs_server = is_kernel_nfs_server,
 };

@@ -19,6 +19,7 @@ static const struct {
     {MOUNT_ALLOW_OTHER, "allow_other", "noallow_other"},
     {MOUNT_NO_NAME_CACHE, "lookupcache=none", "lookupcache=positive lookupcache=pos lookupcache=all"},
     {MOUNT_IDMAP, "idmap", "noidmap"},
+    {MOUNT_EXPORT, "export", ""},
     {MOUNT_REMOUNT, "remount", ""},
 };
 
@@ -122,6 +123,6 @@ void mount_flags_format(unsigned flags, char out[MOUNT_FLAGS_TEXT_MAX])
 {
     snprintf(out, MOUNT_FLAGS_TEXT_MAX, "subtype=dfs,%snoatime", (flags & MOUNT_ONE_USER) != 0 ? "" : "default_permissions,");
     for (size_t i = 0; i < ARRAY_LEN(switches); i++)
-        if ((flags & switches[i].flag & ~(unsigned)(MOUNT_NO_NAME_CACHE | MOUNT_IDMAP)) != 0)
+        if ((flags & switches[i].flag & ~(unsigned)(MOUNT_NO_NAME_CACHE | MOUNT_IDMAP | MOUNT_EXPORT)) != 0)
             snprintf(out + strlen(out), MOUNT_FLAGS_TEXT_MAX - strlen(out), ",%s", switches[i].on);
 }

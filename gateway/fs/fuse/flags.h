@@ -18,6 +18,7 @@ enum mount_flag {
     MOUNT_REMOUNT = 128,
     MOUNT_ONE_USER = 256, /* no word sets it: the key squashes all users, so the holder checks permissions instead of the kernel */
     MOUNT_IDMAP = 512,    /* the kernel allows id mappings, and in return names the caller only when an inode is created */
+    MOUNT_EXPORT = 1024,  /* an NFS server may export the mount */
 };
 
 #define MOUNT_FLAGS_TEXT_MAX   128u

@@ -246,6 +246,7 @@ int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, cha
     s->channel.mount_point = s->options.mount_point;
     s->channel.has_one_user = (s->options.flags & MOUNT_ONE_USER) != 0;
     s->channel.allows_id_mappings = (s->options.flags & MOUNT_IDMAP) != 0;
+    s->channel.is_exported = (s->options.flags & MOUNT_EXPORT) != 0;
     s->channel.caches_names = (s->options.flags & MOUNT_NO_NAME_CACHE) == 0;
     if (open_session_quietly(s, why, sizeof why)) {
         s->channel.connection = kernel_connection_on(s->options.mount_point);

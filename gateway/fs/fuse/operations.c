@@ -6,14 +6,19 @@
 #include <unistd.h>
 
 #include "gateway/fs/base/acl.h"
+#include "gateway/fs/fuse/callers.h"
 #include "gateway/fs/fuse/flags.h"
 #include "gateway/fs/fuse/moves.h"
 #include "gateway/fs/fuse/request.h"
 #include "gateway/fs/fuse/shrinks.h"
 #include "needle/check.h"
+#include "net/sys/log.h"
 
 /* Read-ahead, asynchronous direct I/O and releases.  Each may take 1 MiB beyond the write buffer. */
 #define BACKGROUND_REQUESTS_MAX 64u
+
+#define SAMPLE_MS     100u /* between two opens whose callers are examined */
+#define EXPORT_LOG_MS 3600000u
 
 static void on_init(void *arg, struct fuse_conn_info *connection)
 {
@@ -25,6 +30,10 @@ static void on_init(void *arg, struct fuse_conn_info *connection)
          FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
     if (channel->has_one_user) /* this would make the kernel check all permissions */
         connection->want &= ~(unsigned)FUSE_CAP_POSIX_ACL;
+    if (channel->is_exported) {
+        connection->want |= FUSE_CAP_EXPORT_SUPPORT;
+        connection->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO; /* the server looks up every name that it lists */
+    }
     connection->max_write = (unsigned)min_u64(connection->max_write, MOUNT_IO_BYTES_MAX);
     connection->max_background = BACKGROUND_REQUESTS_MAX;
 }
@@ -43,6 +52,8 @@ static struct mount_handle *handle_of(const struct fuse_file_info *file)
 
 static double attributes_timeout_s(const struct fuse_request *r, const struct mount_entry *e)
 {
+    if (r->channel->is_exported && S_ISREG(e->attributes.st_mode)) /* see mount_export() */
+        return 0;
     return moves_await_getattr(r->channel, e->id) ? 0 : e->timeout_ms / 1000.0;
 }
 
@@ -50,8 +61,10 @@ static struct fuse_entry_param entry_for_kernel(const struct fuse_request *r, co
 {
     double timeout_s = attributes_timeout_s(r, e);
     double name_timeout_s = r->channel->caches_names ? e->name_timeout_ms / 1000.0 : 0;
+    fuse_ino_t node = channel_node(r->channel, e->id);
+    uint32_t generation = node == FUSE_ROOT_ID ? 0 : e->generation; /* with any other, the kernel would give up its root */
 
-    return (struct fuse_entry_param){channel_node(r->channel, e->id), e->generation, e->attributes, timeout_s, name_timeout_s};
+    return (struct fuse_entry_param){node, generation, e->attributes, timeout_s, name_timeout_s};
 }
 
 static struct fuse_file_info file_for_kernel(const struct mount_request *core)
@@ -110,6 +123,12 @@ static int respond_found(struct fuse_request *r)
 
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
+    const struct fuse_channel *c = libfuse.req_userdata(req);
+
+    if (parent == c->root) { /* only a file handle from another mount has this node id */
+        libfuse.reply_err(req, ESTALE);
+        return;
+    }
     struct fuse_request *r = request_new(req, respond_found, strlen(name) + 1);
 
     if (r == NULL)
@@ -392,12 +411,27 @@ static void on_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
 
 /* ---- handles ---- */
 
+static void warn_of_export(struct fuse_channel *c, uint32_t thread)
+{
+    uint64_t now_ms = loop_now_ms(c->loop);
+
+    if (c->is_exported || now_ms < c->next_sample_ms)
+        return;
+    c->next_sample_ms = now_ms + SAMPLE_MS;
+    if (!caller_serves_nfs(thread))
+        return;
+    c->next_sample_ms = now_ms + EXPORT_LOG_MS;
+    log_error("an NFS server uses '%s', whose listings and file handles will fail; mount it with `-o export`", c->mount_point);
+}
+
 static void on_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *file)
 {
     struct fuse_request *r = request_new(req, respond_opened, 0);
 
-    if (r != NULL)
-        mount_open(r->channel->mount, &r->core, id_of(r, node), file->flags);
+    if (r == NULL)
+        return;
+    warn_of_export(r->channel, r->core.thread);
+    mount_open(r->channel->mount, &r->core, id_of(r, node), file->flags);
 }
 
 static void on_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *file)

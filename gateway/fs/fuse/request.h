@@ -23,6 +23,8 @@ struct fuse_channel {
     bool allows_id_mappings;    /* see MOUNT_IDMAP */
     bool has_extended_setxattr; /* see negotiation.c */
     bool keeps_set_gid;         /* for the SETXATTR that is being processed */
+    bool is_exported;           /* see MOUNT_EXPORT */
+    uint64_t next_sample_ms;    /* from then on, an open is checked for coming from an NFS server */
     bool is_stopping;
     LIST_HEAD(, fuse_request) requests;
     struct loop_timer kill_timer;

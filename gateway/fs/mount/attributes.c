@@ -3,6 +3,7 @@
 #include <sys/xattr.h>
 
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/privileges.h"
@@ -45,8 +46,13 @@ static bool may_precede_denial(const struct mount *m, const struct mount_request
 
 void mount_get_attributes(struct mount *m, struct mount_request *r, uint64_t id)
 {
+    struct vnode *exported = m->export != NULL ? vnode_find(m, id) : NULL;
     struct vnode *v = find_fresh(m, id);
 
+    if (exported != NULL && S_ISREG(exported->mode)) {
+        export_get_attributes(m, r, exported);
+        return;
+    }
     if (v == NULL || may_precede_denial(m, r, v)) {
         get_inode(m, r, id, operation_end_with_attributes);
         return;

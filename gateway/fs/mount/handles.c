@@ -1,4 +1,4 @@
-/* Opens and releases handles.  An open always calls the holder, and so learns whether the kernel has reached the inode by a name
+/* Opens and releases handles.  An open calls the holder, and so learns whether the kernel has reached the inode by a name
  * that is outdated, or has outdated pages of it. */
 #include "gateway/fs/mount/handles.h"
 
@@ -174,6 +174,8 @@ static void on_opened(struct operation *op, const struct outcome *outcome)
         return;
     int error = outcome->error;
 
+    if (error == 0 && op->mount->export != NULL && outcome->vnode->links == 0) /* the client then looks the name up again */
+        error = ESTALE;
     if (error == 0 && has_just_lost_access(o, outcome->vnode))
         error = EACCES;
     if (error == 0)
@@ -198,12 +200,23 @@ static struct opening *begin_opening(struct mount *m, struct mount_request *r, i
         return NULL;
     o->flags = flags;
     o->arrived_ms = mount_now_ms(m);
-    o->may_be_repeated = is_first_attempt(m, r->thread, creates);
+    o->may_be_repeated = m->export == NULL && is_first_attempt(m, r->thread, creates);
     if ((creates || writes(flags)) && (m->options.rejects_changes || m->is_snapshot)) {
         operation_end(&o->op, EROFS);
         return NULL;
     }
     return o;
+}
+
+/* An NFS server opens a directory for each part of a listing.  Its lease protects all that the call would check. */
+static void open_leased_directory(struct opening *o, struct vnode *v)
+{
+    int error = add_handle(o, v);
+
+    if (error != 0)
+        operation_end(&o->op, error);
+    else
+        await_pages(&o->op);
 }
 
 void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags)
@@ -217,6 +230,10 @@ void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags
         return;
     struct vnode *v = vnode_find(m, id);
 
+    if (m->export != NULL && vnode_is_fresh(m, v) && S_ISDIR(v->mode) && v->links != 0) {
+        open_leased_directory(o, v);
+        return;
+    }
     if (v != NULL && vnode_ref(m, v) == 0) /* so that a change of its permissions is noted */
         o->op.vnode = v;
     call->opens = needed_rights(flags);
@@ -321,7 +338,7 @@ void handle_end(struct mount *m, struct mount_handle *h)
     h->vnode->file->paged_handles -= uses_pages(h);
     h->vnode->file->cached_io_handles -= caches_io(h);
     read_ahead_clear(m, &h->read_ahead);
-    directory_cursor_free(h->cursor);
+    directory_cursor_free(m, h->cursor);
     h->cursor = NULL;
     handle_unref(m, h);
 }

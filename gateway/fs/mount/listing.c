@@ -1,10 +1,13 @@
 /* Lists a directory by pages, each of which continues after a name.  A handle keeps a log of the names that it has fetched, and an
- * offset is a position in that log, so that seekdir() also continues by name. */
+ * offset is a position in that log, so that seekdir() also continues by name.  An NFS server opens a new handle for each
+ * request, so the offsets of an exported mount are those of offset_cache.h. */
 #include "gateway/fs/mount/listing.h"
 
 #include <stdlib.h>
 
+#include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/name_log.h"
+#include "gateway/fs/mount/offset_cache.h"
 #include "gateway/fs/mount/operation.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
@@ -13,9 +16,11 @@
 #define LOG_BYTES_MAX (256u << 20) /* the older half is then dropped, and its offsets are invalid */
 
 enum { OFFSET_START, OFFSET_AFTER_DOT, OFFSET_AFTER_DOTS, OFFSET_LOG };
+_Static_assert(NAME_OFFSET_MIN == OFFSET_LOG, "the offsets of names follow those of the dots");
 
 struct listed_entry {
-    uint64_t offset; /* OFFSET_LOG and the position of its name */
+    uint64_t offset;
+    uint64_t position; /* of its name in the log */
     uint64_t id;
     uint32_t type;
 };
@@ -29,6 +34,12 @@ struct directory_cursor {
     bool has_page, has_more, has_inodes;
     uint32_t count;
     struct listed_entry entries[PAGE_ENTRIES];
+
+    /* The last response, as indexes into the page.  Only an exported mount uses these. */
+    uint32_t response_start, response_end;
+    uint32_t next_to_take; /* see listing_take_entry() */
+    uint32_t thread;
+    LIST_ENTRY(directory_cursor) link;
 };
 
 struct list_operation {
@@ -37,31 +48,89 @@ struct list_operation {
     bool wants_attributes;
 };
 
-void directory_cursor_free(struct directory_cursor *c)
+/* ---- cursors ---- */
+
+static struct directory_cursor *new_cursor(struct mount *m)
 {
-    if (c != NULL)
-        name_log_release(&c->log);
+    struct directory_cursor *c = calloc(1, sizeof *c);
+
+    if (c != NULL && m->export != NULL)
+        LIST_INSERT_HEAD(&m->export->cursors, c, link);
+    return c;
+}
+
+static void cache_response(struct mount_export *e, const struct directory_cursor *c, bool is_preferred)
+{
+    for (uint32_t i = c->response_start; i < c->response_end; i++)
+        offset_cache_add(e->offsets, c->entries[i].offset, name_log_at(&c->log, c->entries[i].position), is_preferred);
+}
+
+/* The NFS server's own response has ended somewhere in the last one of its handle, and the client will continue there. */
+void directory_cursor_free(struct mount *m, struct directory_cursor *c)
+{
+    if (c == NULL)
+        return;
+    if (m->export != NULL) {
+        cache_response(m->export, c, true);
+        LIST_REMOVE(c, link);
+    }
+    name_log_release(&c->log);
     free(c);
 }
 
-/* The name after which a listing continues at that offset.  NULL: the offset is invalid. */
-static const char *name_at(const struct directory_cursor *c, uint64_t offset)
+bool listing_take_entry(struct mount *m, uint32_t thread, uint64_t id)
 {
-    if (offset < OFFSET_LOG)
-        return "";
-    return name_log_at(&c->log, offset - OFFSET_LOG);
+    struct directory_cursor *c;
+
+    LIST_FOREACH (c, &m->export->cursors, link) {
+        if (thread == 0 || c->thread != thread)
+            continue;
+        for (uint32_t i = c->next_to_take; i < c->response_end; i++) {
+            if (c->entries[i].id == id) {
+                c->next_to_take = i + 1;
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
-static int add_to_page(struct directory_cursor *c, const Fs__DirectoryEntry *e)
+/* The name after which the listing continues.  NULL: its offset is unknown. */
+static const char *previous_name(const struct list_operation *l)
 {
+    const struct directory_cursor *c = l->op.handle->cursor;
+    const struct mount_export *e = l->op.mount->export;
+
+    if (l->offset < OFFSET_LOG)
+        return "";
+    if (e == NULL)
+        return name_log_at(&c->log, l->offset - OFFSET_LOG);
+    for (uint32_t i = 0; i < c->count; i++)
+        if (c->entries[i].offset == l->offset)
+            return name_log_at(&c->log, c->entries[i].position);
+    return offset_cache_find(e->offsets, l->op.vnode->id, l->offset);
+}
+
+/* ---- pages ---- */
+
+static struct bytes name_of(const Fs__DirectoryEntry *e)
+{
+    return bytes_of(e->name.data, e->name.len);
+}
+
+static int add_to_page(struct list_operation *l, const Fs__DirectoryEntry *e)
+{
+    struct directory_cursor *c = l->op.handle->cursor;
     uint64_t position;
 
     if (e->name.len == 0 || e->name.len > FS_NAME_MAX || memchr(e->name.data, '\0', e->name.len) != NULL)
         return DFS_EPROTO;
-    int rc = name_log_add(&c->log, bytes_of(e->name.data, e->name.len), &position);
+    int rc = name_log_add(&c->log, name_of(e), &position);
     if (rc != 0)
         return rc;
-    c->entries[c->count++] = (struct listed_entry){.offset = OFFSET_LOG + position, .id = e->id, .type = e->type & S_IFMT};
+    uint64_t offset = l->op.mount->export != NULL ? name_offset(l->op.vnode->id, name_of(e)) : OFFSET_LOG + position;
+
+    c->entries[c->count++] = (struct listed_entry){.offset = offset, .position = position, .id = e->id, .type = e->type & S_IFMT};
     return 0;
 }
 
@@ -70,10 +139,11 @@ static int take_page(struct list_operation *l, const Fs__Result *result)
     struct directory_cursor *c = l->op.handle->cursor;
     int rc = result->n_entries <= PAGE_ENTRIES && (result->n_entries > 0 || !result->has_more) ? 0 : DFS_EPROTO;
 
-    name_log_trim(&c->log, LOG_BYTES_MAX);
+    name_log_trim(&c->log, l->op.mount->export != NULL ? 0 : LOG_BYTES_MAX); /* an export needs only the page's names */
     c->count = 0;
+    c->response_end = 0;
     for (size_t i = 0; rc == 0 && i < result->n_entries; i++) {
-        rc = add_to_page(c, result->entries[i]);
+        rc = add_to_page(l, result->entries[i]);
         if (result->entries[i]->inode != NULL)
             (void)vnode_learn(l->op.mount, result->entries[i]->inode, result->feed, l->op.sent_ms, false);
     }
@@ -106,7 +176,7 @@ static bool add_listed(struct list_operation *l, const struct listed_entry *e)
 {
     struct mount *m = l->op.mount;
     const struct directory_cursor *c = l->op.handle->cursor;
-    const char *name = name_at(c, e->offset);
+    const char *name = name_log_at(&c->log, e->position);
     struct vnode *v = NULL;
 
     if (l->wants_attributes)
@@ -118,18 +188,34 @@ static bool add_listed(struct list_operation *l, const struct listed_entry *e)
     return l->op.request->add_entry(l->op.request, &(struct mount_dirent){name, e->offset, entry});
 }
 
+/* After an empty response, a client still continues from the one before it. */
+static void note_response(struct list_operation *l, uint32_t start, uint32_t end)
+{
+    struct directory_cursor *c = l->op.handle->cursor;
+
+    if (l->op.mount->export == NULL || start == end)
+        return;
+    c->response_start = start;
+    c->response_end = end;
+    c->next_to_take = start;
+    c->thread = l->op.request->thread;
+    cache_response(l->op.mount->export, c, false);
+}
+
 static void respond(struct list_operation *l, uint32_t index)
 {
     const struct directory_cursor *c = l->op.handle->cursor;
     const struct vnode *v = l->op.vnode;
     bool has_room = true;
+    uint32_t end = index;
 
     if (l->offset == OFFSET_START)
         has_room = add_plain(l->op.request, ".", OFFSET_AFTER_DOT, v->id, S_IFDIR);
     if (has_room && l->offset <= OFFSET_AFTER_DOT)
         has_room = add_plain(l->op.request, "..", OFFSET_AFTER_DOTS, v->parent, S_IFDIR);
-    for (; has_room && index < c->count; index++)
-        has_room = add_listed(l, &c->entries[index]);
+    while (has_room && end < c->count && add_listed(l, &c->entries[end]))
+        end++;
+    note_response(l, index, end);
     operation_end(&l->op, 0);
 }
 
@@ -152,6 +238,76 @@ static void on_page(struct operation *op, const struct outcome *outcome)
         respond(l, 0);
 }
 
+static void fetch_page(struct list_operation *l, struct bytes after)
+{
+    Fs__List *list = FS_MESSAGE(List, list, .directory = l->op.vnode->id, .after = binary_of(after), .limit = PAGE_ENTRIES,
+                                .wants_inodes = l->wants_attributes);
+
+    operation_call(&l->op, FS_CALL(LIST, list, list), on_page);
+}
+
+/* ---- scans for an offset that an exported mount has not cached ---- */
+
+static void on_scanned(struct operation *op, const struct outcome *outcome);
+
+static void scan_after(struct operation *op, struct bytes name)
+{
+    Fs__List *list = FS_MESSAGE(List, list, .directory = op->vnode->id, .after = binary_of(name));
+
+    if (op->request->is_abandoned)
+        operation_end(op, EINTR);
+    else
+        operation_call(op, FS_CALL(LIST, list, list), on_scanned);
+}
+
+static void on_scanned(struct operation *op, const struct outcome *outcome)
+{
+    struct list_operation *l = CONTAINER_OF(op, struct list_operation, op);
+    const Fs__Result *result = outcome->result;
+    struct bytes name = BYTES_NONE;
+
+    if (outcome->error != 0) {
+        operation_end(op, outcome->error);
+        return;
+    }
+    for (size_t i = 0; i < result->n_entries; i++) {
+        name = name_of(result->entries[i]);
+        if (name_offset(op->vnode->id, name) == l->offset) {
+            fetch_page(l, name);
+            return;
+        }
+    }
+    if (result->has_more && name.n != 0)
+        scan_after(op, name);
+    else
+        operation_end(op, EINVAL);
+}
+
+static void end_scan(struct operation *op)
+{
+    struct mount_export *e = op->mount->export;
+
+    e->is_scanning = false;
+    if (!op->mount->is_freeing)
+        operations_resume(&e->scan_waiters, 0);
+}
+
+/* One runs at a time, so that invented offsets cannot keep the holder busy. */
+static void begin_scan(struct operation *op)
+{
+    struct mount_export *e = op->mount->export;
+
+    if (e->is_scanning) {
+        operation_wait(op, &e->scan_waiters, 0, begin_scan);
+        return;
+    }
+    e->is_scanning = true;
+    op->release = end_scan;
+    scan_after(op, BYTES_NONE);
+}
+
+/* ---- requests ---- */
+
 void mount_list(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, bool wants_attributes)
 {
     struct list_operation *l = operation_on_handle(m, r, h, sizeof *l);
@@ -162,22 +318,22 @@ void mount_list(struct mount *m, struct mount_request *r, struct mount_handle *h
     l->offset = offset;
     l->wants_attributes = wants_attributes;
     if (h->cursor == NULL)
-        h->cursor = calloc(1, sizeof *h->cursor);
+        h->cursor = new_cursor(m);
     if (h->cursor == NULL) {
         operation_end(&l->op, ENOMEM);
         return;
     }
     const struct directory_cursor *c = h->cursor;
-    const char *after = name_at(c, offset);
-    Fs__List *list = FS_MESSAGE(List, list, .directory = h->vnode->id, .limit = PAGE_ENTRIES, .wants_inodes = wants_attributes);
+    const char *after = previous_name(l);
 
-    if (after == NULL) {
+    if (after == NULL && m->export != NULL && offset <= NAME_OFFSET_MAX) {
+        begin_scan(&l->op);
+    } else if (after == NULL) {
         operation_end(&l->op, EINVAL);
     } else if (offset != OFFSET_START && find_in_page(c, offset, &index) && mount_now_ms(m) - c->fetched_ms < CACHE_LEASE_MS &&
                (c->has_inodes || !wants_attributes)) {
         respond(l, index);
     } else {
-        list->after = binary_of(bytes_str(after));
-        operation_call(&l->op, FS_CALL(LIST, list, list), on_page);
+        fetch_page(l, bytes_str(after));
     }
 }

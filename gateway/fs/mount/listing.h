@@ -2,9 +2,14 @@
 #ifndef DFS_GATEWAY_FS_MOUNT_LISTING_H
 #define DFS_GATEWAY_FS_MOUNT_LISTING_H
 
+#include "gateway/fs/mount/mount.h"
+
 struct directory_cursor;
 
 /* NULL is allowed. */
-void directory_cursor_free(struct directory_cursor *c);
+void directory_cursor_free(struct mount *m, struct directory_cursor *c);
+/* For an exported mount: whether the inode is in the last response of a directory that the thread is still listing.  Each entry
+ * counts once, and only in their order. */
+bool listing_take_entry(struct mount *m, uint32_t thread, uint64_t id);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/handles.h"
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/needle_read.h"
@@ -348,6 +349,7 @@ void mount_free(struct mount *m)
     visit_files(m, free_handles);
     needle_writes_release(m);
     vnodes_release(m);
+    export_free(m->export);
     buffer_pool_release(&m->buffers);
     loop_timer_release(&m->tick);
     free(m->retrying);

@@ -48,6 +48,8 @@ struct mount_callers {
     int (*list_groups)(uint32_t thread, uint32_t out[MOUNT_GROUPS_MAX]);
     /* Whether the thread is in another user namespace, which may give it privileges over that owner's files. */
     bool (*has_namespace_over)(uint32_t thread, uint32_t owner);
+    /* Such a thread acts for a client, and the functions above show root's credentials.  Only an exported mount calls this. */
+    bool (*is_kernel_nfs_server)(uint32_t thread);
 };
 
 struct mount_options {
@@ -154,6 +156,9 @@ int mount_new(const struct mount_options *o, struct mount **out);
 /* Registers with the holder.  No other operation may start before this has succeeded.  entry: the root.  ENODEV: the file system is
  * removed.  EUSERS: it has FS_CLIENTS_MAX mounts.  EBUSY: another owner has the directory. */
 void mount_start(struct mount *m, struct mount_request *r);
+/* Prepares the mount for an NFS server, before the first open.  `root` is the mounted directory, which an operation has just
+ * returned.  The caller must not cache the attributes of regular files.  DFS_ENOMEM. */
+int mount_export(struct mount *m, uint64_t root);
 /* Invalidates the files that may be mapped, so that the caller writes their dirty pages; it starts no other operation.  Then
  * commits all writes, returns the grants and unregisters.  The error is that of a commit that has failed meanwhile. */
 void mount_stop(struct mount *m, struct mount_request *r);
@@ -179,10 +184,12 @@ bool mount_abandon(struct mount *m, struct mount_request *r);
 uint64_t mount_stalled_ms(const struct mount *m);
 /* The bytes that were written and are not committed. */
 uint64_t mount_dirty_bytes(const struct mount *m);
+/* For an exported mount: whether a commit has failed, and no fsync() has reported that. */
+bool mount_has_unreported_errors(const struct mount *m);
 
 /* ---- names ---- */
 
-/* entry, new_parent. */
+/* entry, new_parent.  An exported mount also finds `.` in any inode, and `..`; ESTALE if it is removed or is not exported. */
 void mount_lookup(struct mount *m, struct mount_request *r, uint64_t directory, const char *name);
 /* Creates an inode of any type, which is part of `mode`.  `target` is NULL except for a symbolic link.  entry. */
 void mount_make(struct mount *m, struct mount_request *r, uint64_t directory, const char *name, uint32_t mode, uint32_t device,
@@ -230,7 +237,7 @@ void mount_create(struct mount *m, struct mount_request *r, uint64_t directory, 
 void mount_release(struct mount *m, struct mount_handle *h);
 
 /* Calls add_entry() for the entries from `offset` on, `.` and `..` first.  No entry means the end.  An offset is 0 or one that this
- * handle has returned. */
+ * handle has returned; if the mount is exported, one that any exported mount has returned for the directory.  EINVAL. */
 void mount_list(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, bool wants_attributes);
 
 /* data, which is shorter only at the end of the file. */

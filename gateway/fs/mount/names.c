@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/handles.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
@@ -45,6 +46,10 @@ static void end_with_entry(struct operation *op, const struct outcome *outcome)
 
 void mount_lookup(struct mount *m, struct mount_request *r, uint64_t directory, const char *name)
 {
+    if (m->export != NULL && (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)) {
+        export_lookup(m, r, directory, name[1] == '.');
+        return;
+    }
     struct naming *n = begin_naming(m, r, directory, name);
     Fs__Lookup *lookup = FS_MESSAGE(Lookup, lookup, .directory = directory, .name = binary_of(bytes_str(name)));
 

@@ -35,18 +35,29 @@ bool permissions_describe_caller(const struct mount *m, const struct mount_reque
     return has_group_0 || out->may_have_other_groups;
 }
 
+/* That server has made its own checks, and lets owners write their read-only files. */
+static bool is_by_nfs_server(const struct mount *m, const struct mount_request *r)
+{
+    return m->export != NULL && m->options.callers != NULL && m->options.callers->is_kernel_nfs_server(r->thread);
+}
+
+static bool can_read_credentials(const struct mount *m, const struct mount_request *r)
+{
+    return m->options.callers != NULL && !is_by_nfs_server(m, r);
+}
+
 bool permissions_need_check(const struct operation *op)
 {
     const struct mount_request *r = op->request;
 
-    return r->uid != 0 && r->uid != MOUNT_UID_UNKNOWN && r->thread != 0 && op->mount->options.callers != NULL;
+    return r->uid != 0 && r->uid != MOUNT_UID_UNKNOWN && r->thread != 0 && can_read_credentials(op->mount, r);
 }
 
 bool permissions_have_capability(const struct mount *m, const struct mount_request *r, unsigned capability)
 {
     struct mount_credentials credentials = {.capabilities = r->uid == 0 ? UINT64_MAX : 0, .is_in_group = false};
 
-    if (m->options.callers != NULL && !r->is_squashed)
+    if (!r->is_squashed && can_read_credentials(m, r))
         m->options.callers->read_credentials(r->thread, r->gid, &credentials);
     return (credentials.capabilities & (UINT64_C(1) << capability)) != 0;
 }
@@ -59,7 +70,7 @@ bool permissions_have_group(const struct mount *m, const struct mount_request *r
         return true;
     if (r->is_squashed || (r->loses_group_0 && group == 0))
         return false;
-    if (m->options.callers != NULL && r->uid != MOUNT_UID_UNKNOWN)
+    if (r->uid != MOUNT_UID_UNKNOWN && can_read_credentials(m, r))
         m->options.callers->read_credentials(r->thread, group, &credentials);
     return credentials.is_in_group;
 }
@@ -102,7 +113,7 @@ static bool has_access(const struct operation *op, const struct vnode *v, uint32
         return true;
     if (needed == R_OK && permissions_have_capability(m, r, CAP_DAC_READ_SEARCH))
         return true;
-    return !is_strict && (lacks_acl || has_namespace_over(op, p.uid));
+    return !is_strict && (lacks_acl || is_by_nfs_server(m, r) || has_namespace_over(op, p.uid));
 }
 
 int permissions_check_access(const struct operation *op, const struct vnode *v, uint32_t needed)

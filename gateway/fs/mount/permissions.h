@@ -11,7 +11,7 @@
 
 typedef void permission_step(struct operation *op, struct vnode *v);
 
-/* Whether the caller is known, and is not root. */
+/* Whether the caller is known, and is neither root nor the kernel's NFS server. */
 bool permissions_need_check(const struct operation *op);
 /* Resumes the operation with the current permissions, or fails it.  Under a lease, that takes no call. */
 void permissions_await(struct operation *op, uint64_t id, permission_step *resume);

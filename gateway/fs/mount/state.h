@@ -168,7 +168,8 @@ struct mount {
     struct loop_timer tick;
     bool is_stopping, is_unregistering, is_freeing;
     bool is_snapshot;
-    struct bytes snapshot_task; /* with a key: what precedes each call to the snapshot */
+    struct mount_export *export; /* NULL unless it is exported */
+    struct bytes snapshot_task;  /* with a key: what precedes each call to the snapshot */
     char snapshot_task_bytes[FS_TASK_HEAD_MAX];
 
     /* The session with the holder. */
@@ -208,6 +209,7 @@ struct mount {
     LIST_HEAD(, vnode) buckets[VNODE_BUCKETS];
     TAILQ_HEAD(, vnode) unused; /* the least recently used first */
     uint32_t unused_count;
+    TAILQ_HEAD(, vnode) failed; /* of an exported mount: the unused ones with an unreported error, which are not evicted */
     LIST_HEAD(, open_file) files;
     struct loop_timer eviction;
     size_t layout_bytes;

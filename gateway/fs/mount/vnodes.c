@@ -27,6 +27,22 @@ static size_t bucket_of(uint64_t id)
     return fs_inode_number(id) % VNODE_BUCKETS;
 }
 
+/* An NFS server may close a file long before a client commits it.  The error changes only while the vnode has references. */
+static bool keeps_error(const struct mount *m, const struct vnode *v)
+{
+    return m->export != NULL && v->unreported_error != 0;
+}
+
+bool mount_has_unreported_errors(const struct mount *m)
+{
+    const struct open_file *f;
+
+    LIST_FOREACH (f, &m->files, link)
+        if (keeps_error(m, f->vnode))
+            return true;
+    return !TAILQ_EMPTY(&m->failed);
+}
+
 struct vnode *vnode_find(struct mount *m, uint64_t id)
 {
     struct vnode *v;
@@ -34,7 +50,7 @@ struct vnode *vnode_find(struct mount *m, uint64_t id)
     LIST_FOREACH (v, &m->buckets[bucket_of(id)], bucket_link)
         if (v->id == id)
             break;
-    if (v != NULL && v->references == 0) {
+    if (v != NULL && v->references == 0 && !keeps_error(m, v)) {
         TAILQ_REMOVE(&m->unused, v, unused_link);
         TAILQ_INSERT_TAIL(&m->unused, v, unused_link);
     }
@@ -43,6 +59,10 @@ struct vnode *vnode_find(struct mount *m, uint64_t id)
 
 static void add_unused(struct mount *m, struct vnode *v)
 {
+    if (keeps_error(m, v)) {
+        TAILQ_INSERT_TAIL(&m->failed, v, unused_link);
+        return;
+    }
     TAILQ_INSERT_TAIL(&m->unused, v, unused_link);
     m->unused_count++;
     if (m->unused_count > UNUSED_MAX && !loop_timer_pending(&m->eviction))
@@ -51,6 +71,10 @@ static void add_unused(struct mount *m, struct vnode *v)
 
 static void remove_unused(struct mount *m, struct vnode *v)
 {
+    if (keeps_error(m, v)) {
+        TAILQ_REMOVE(&m->failed, v, unused_link);
+        return;
+    }
     TAILQ_REMOVE(&m->unused, v, unused_link);
     m->unused_count--;
 }
@@ -128,6 +152,7 @@ void vnode_unref(struct mount *m, struct vnode *v)
 void vnodes_init(struct mount *m)
 {
     TAILQ_INIT(&m->unused);
+    TAILQ_INIT(&m->failed);
     loop_timer_init(&m->eviction, m->loop, evict, m);
 }
 
@@ -139,6 +164,8 @@ void vnodes_release(struct mount *m)
         CHECK(v->references == 1 && v->file->running_invalidation != 0);
         vnode_unref(m, v);
     }
+    while (!TAILQ_EMPTY(&m->failed))
+        free_unused(m, TAILQ_FIRST(&m->failed));
     while (!TAILQ_EMPTY(&m->unused))
         free_unused(m, TAILQ_FIRST(&m->unused));
     acl_cache_clear(&m->acls);
