@@ -71,7 +71,7 @@ static bool is_server_running(void)
         const char *process = processes.gl_pathv[i];
         uint32_t id = (uint32_t)strtoul(basename(process), NULL, 10);
 
-        is_running = caller_serves_nfs(id) && network_of(process) == network;
+        is_running = caller_nfs_server(id) != NFS_SERVER_NONE && network_of(process) == network;
     }
     globfree(&processes);
     return is_running;

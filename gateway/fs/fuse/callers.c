@@ -100,30 +100,18 @@ enum caller_state caller_state_of(uint32_t thread)
     return status.has_memory ? CALLER_RUNNING : CALLER_EXITING;
 }
 
-/* ---- NFS servers ----
- * Any user can give a thread any name, so the name alone does not count. */
-
-static bool shows_kernel_server(const struct thread_status *status)
-{
-    return status->is_named_nfsd && status->parent == KTHREADD && !status->has_memory;
-}
-
-static bool is_kernel_nfs_server(uint32_t thread)
-{
-    struct thread_status status;
-
-    return read_status(thread, &status) && shows_kernel_server(&status);
-}
-
-bool caller_serves_nfs(uint32_t thread)
+/* Any user can give a thread any name, so the name alone does not count. */
+enum nfs_server caller_nfs_server(uint32_t thread)
 {
     struct thread_status status;
 
     if (!read_status(thread, &status))
-        return false;
+        return NFS_SERVER_NONE;
     if (status.process != thread && !read_status(status.process, &status))
-        return false;
-    return shows_kernel_server(&status) || (status.is_named_ganesha && status.is_root && status.has_memory);
+        return NFS_SERVER_NONE;
+    if (!status.has_memory)
+        return status.is_named_nfsd && status.parent == KTHREADD ? NFS_SERVER_KERNEL : NFS_SERVER_NONE;
+    return status.is_named_ganesha && status.is_root ? NFS_SERVER_GANESHA : NFS_SERVER_NONE;
 }
 
 /* ---- processes and sessions ---- */
@@ -394,5 +382,5 @@ const struct mount_callers fuse_callers = {
     .read_credentials = read_credentials,
     .list_groups = list_groups,
     .has_namespace_over = has_namespace_over,
-    .is_kernel_nfs_server = is_kernel_nfs_server,
+    .nfs_server_of = caller_nfs_server,
 };

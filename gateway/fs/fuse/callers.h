@@ -13,8 +13,8 @@ enum caller_state {
 
 /* It never waits for the mount, so the loop may call it. */
 enum caller_state caller_state_of(uint32_t thread);
-/* Whether the thread belongs to the kernel's NFS server or to NFS-Ganesha.  The loop may call it. */
-bool caller_serves_nfs(uint32_t thread);
+/* The NFS server that the thread belongs to.  The loop may call this too. */
+enum nfs_server caller_nfs_server(uint32_t thread);
 
 /* For mount_options.callers. */
 extern const struct mount_callers fuse_callers;

@@ -418,7 +418,7 @@ static void warn_of_export(struct fuse_channel *c, uint32_t thread)
     if (c->is_exported || now_ms < c->next_sample_ms)
         return;
     c->next_sample_ms = now_ms + SAMPLE_MS;
-    if (!caller_serves_nfs(thread))
+    if (caller_nfs_server(thread) == NFS_SERVER_NONE)
         return;
     c->next_sample_ms = now_ms + EXPORT_LOG_MS;
     log_error("an NFS server uses '%s', whose listings and file handles will fail; mount it with `-o export`", c->mount_point);

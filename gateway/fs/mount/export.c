@@ -37,6 +37,13 @@ void export_free(struct mount_export *e)
     free(e);
 }
 
+enum nfs_server export_server_of(const struct mount *m, uint32_t thread)
+{
+    if (m->export == NULL || m->options.callers == NULL)
+        return NFS_SERVER_NONE;
+    return m->options.callers->nfs_server_of(thread);
+}
+
 static void get_inode(struct operation *op, uint64_t id, operation_result *on_result)
 {
     operation_call(op, FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = id)), on_result);

@@ -209,7 +209,16 @@ static struct opening *begin_opening(struct mount *m, struct mount_request *r, i
 }
 
 /* An NFS server opens a directory for each part of a listing.  Its lease protects all that the call would check. */
-static void open_leased_directory(struct opening *o, struct vnode *v)
+static bool may_open_from_cache(const struct opening *o, const struct vnode *v)
+{
+    const struct mount *m = o->op.mount;
+
+    if (m->export == NULL || !vnode_is_fresh(m, v) || v->links == 0 || writes(o->flags))
+        return false;
+    return S_ISDIR(v->mode) || listing_is_examining(m, o->op.request->thread, v->id);
+}
+
+static void open_from_cache(struct opening *o, struct vnode *v)
 {
     int error = add_handle(o, v);
 
@@ -230,8 +239,8 @@ void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags
         return;
     struct vnode *v = vnode_find(m, id);
 
-    if (m->export != NULL && vnode_is_fresh(m, v) && S_ISDIR(v->mode) && v->links != 0) {
-        open_leased_directory(o, v);
+    if (may_open_from_cache(o, v)) {
+        open_from_cache(o, v);
         return;
     }
     if (v != NULL && vnode_ref(m, v) == 0) /* so that a change of its permissions is noted */

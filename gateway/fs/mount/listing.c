@@ -35,10 +35,12 @@ struct directory_cursor {
     uint32_t count;
     struct listed_entry entries[PAGE_ENTRIES];
 
-    /* The last response, as indexes into the page.  Only an exported mount uses these. */
+    /* The last response, as indexes into the page, and its thread.  Only an exported mount uses these. */
     uint32_t response_start, response_end;
     uint32_t next_to_take; /* see listing_take_entry() */
+    uint64_t taken_id;
     uint32_t thread;
+    bool is_of_ganesha;
     LIST_ENTRY(directory_cursor) link;
 };
 
@@ -78,16 +80,29 @@ void directory_cursor_free(struct mount *m, struct directory_cursor *c)
     free(c);
 }
 
+bool listing_is_examining(const struct mount *m, uint32_t thread, uint64_t id)
+{
+    const struct directory_cursor *c;
+
+    LIST_FOREACH (c, &m->export->cursors, link)
+        if (c->is_of_ganesha && c->thread == thread && c->taken_id == id)
+            return true;
+    return false;
+}
+
 bool listing_take_entry(struct mount *m, uint32_t thread, uint64_t id)
 {
     struct directory_cursor *c;
 
+    if (listing_is_examining(m, thread, id))
+        return true;
     LIST_FOREACH (c, &m->export->cursors, link) {
         if (thread == 0 || c->thread != thread)
             continue;
         for (uint32_t i = c->next_to_take; i < c->response_end; i++) {
             if (c->entries[i].id == id) {
                 c->next_to_take = i + 1;
+                c->taken_id = id;
                 return true;
             }
         }
@@ -198,6 +213,8 @@ static void note_response(struct list_operation *l, uint32_t start, uint32_t end
     c->response_start = start;
     c->response_end = end;
     c->next_to_take = start;
+    if (c->thread != l->op.request->thread)
+        c->is_of_ganesha = export_server_of(l->op.mount, l->op.request->thread) == NFS_SERVER_GANESHA;
     c->thread = l->op.request->thread;
     cache_response(l->op.mount->export, c, false);
 }

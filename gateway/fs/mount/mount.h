@@ -33,6 +33,9 @@ struct mount_credentials {
     bool is_in_group;      /* the file's group is among the supplementary ones */
 };
 
+/* The server to which a thread belongs.  One of the kernel shows root's credentials, whichever client it acts for. */
+enum nfs_server { NFS_SERVER_NONE, NFS_SERVER_KERNEL, NFS_SERVER_GANESHA };
+
 /* What the core needs to know about the threads that use it.  A session is that of setsid(). */
 struct mount_callers {
     /* 0: unknown. */
@@ -48,8 +51,8 @@ struct mount_callers {
     int (*list_groups)(uint32_t thread, uint32_t out[MOUNT_GROUPS_MAX]);
     /* Whether the thread is in another user namespace, which may give it privileges over that owner's files. */
     bool (*has_namespace_over)(uint32_t thread, uint32_t owner);
-    /* Such a thread acts for a client, and the functions above show root's credentials.  Only an exported mount calls this. */
-    bool (*is_kernel_nfs_server)(uint32_t thread);
+    /* Only an exported mount calls this. */
+    enum nfs_server (*nfs_server_of)(uint32_t thread);
 };
 
 struct mount_options {

@@ -1,6 +1,7 @@
 #include "gateway/fs/mount/permissions.h"
 
 #include "gateway/fs/base/acl.h"
+#include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 
@@ -35,10 +36,10 @@ bool permissions_describe_caller(const struct mount *m, const struct mount_reque
     return has_group_0 || out->may_have_other_groups;
 }
 
-/* That server has made its own checks, and lets owners write their read-only files. */
+/* The kernel's server has made its own checks, and lets owners write their read-only files. */
 static bool is_by_nfs_server(const struct mount *m, const struct mount_request *r)
 {
-    return m->export != NULL && m->options.callers != NULL && m->options.callers->is_kernel_nfs_server(r->thread);
+    return export_server_of(m, r->thread) == NFS_SERVER_KERNEL;
 }
 
 static bool can_read_credentials(const struct mount *m, const struct mount_request *r)
