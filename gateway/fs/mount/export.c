@@ -9,6 +9,9 @@
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 
+#define STREAM_BYTES (8u << 20) /* that a handle has read in sequence */
+#define STREAM_MS    50u        /* between two calls for the attributes of its file */
+
 int mount_export(struct mount *m, uint64_t root)
 {
     const struct vnode *v = vnode_find(m, root);
@@ -118,14 +121,38 @@ static void on_attributes(struct operation *op, const struct outcome *outcome)
         end_after_invalidation(op, outcome->vnode);
 }
 
-/* The server also asks before and after each write, and for each entry of a listing.  Those must not cost a call. */
+static bool is_streaming(const struct mount *m, const struct vnode *v)
+{
+    const struct mount_handle *h;
+
+    if (v->file == NULL)
+        return false;
+    LIST_FOREACH (h, &v->file->handles, link) {
+        const struct read_ahead *a = &h->read_ahead;
+
+        if (a->sequential_bytes >= STREAM_BYTES && a->next_offset < v->size && mount_now_ms(m) - a->used_ms < STREAM_MS)
+            return true;
+    }
+    return false;
+}
+
+/* The server also asks before and after each read and write, and for each entry of a listing. */
+static bool may_use_cache(struct mount *m, const struct mount_request *r, const struct vnode *v)
+{
+    if (!vnode_is_fresh(m, v))
+        return false;
+    if (listing_take_entry(m, r->thread, v->id) || m->is_snapshot || vnode_is_dirty(v))
+        return true;
+    return is_streaming(m, v) && mount_now_ms(m) - v->learned_ms < STREAM_MS;
+}
+
 void export_get_attributes(struct mount *m, struct mount_request *r, struct vnode *v)
 {
     struct operation *op = operation_new(m, r, sizeof *op);
 
     if (op == NULL)
         return;
-    if (vnode_is_fresh(m, v) && (m->is_snapshot || vnode_is_dirty(v) || listing_take_entry(m, r->thread, v->id)))
+    if (may_use_cache(m, r, v))
         end_after_invalidation(op, v);
     else
         get_inode(op, v->id, on_attributes);
