@@ -391,6 +391,7 @@ soak-disks soak-s3: soak-%: dfs
 soak-fs: dfs deps-soak
 	@python3 tests/fs/soak_programs.py
 	@DFS_TEST_WHOLE=1 python3 tests/fs/test_two_mounts.py
+	@DFS_TEST_WHOLE=1 ONLY=two_calls python3 tests/fs/test_export.py
 
 soak-s3-clients: dfs deps-soak
 	@python3 tests/s3/soak_clients.py
@@ -468,7 +469,7 @@ bench-results: deps-reference ## compare dfs with other systems, and write bench
 SCORECARD := build/bench/SCORECARD.md
 BENCH_SECTIONS := writes replicas security masters undelete aging disks s3 disk_reference file_systems s3_large_bucket
 BENCH_PRINTERS := "s3_sessions.py --dfs dfs" "s3_events.py --dfs dfs" "s3_loops.py --build $(B)" "mirror.py --dfs dfs" \
-                  "subvolumes.py --dfs dfs" "deferred.py --dfs dfs" "ranges.py --dfs dfs"
+                  "subvolumes.py --dfs dfs" "deferred.py --dfs dfs" "ranges.py --dfs dfs" "nfs.py --dfs dfs"
 bench: deps-reference ## do that, then measure all other targets, and write build/bench/SCORECARD.md (hours)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MOUNT_DRIVER)
 	@rm -f build/bench/TARGETS.md; failed=; $(COMPARE) --whole --minutes 60 || failed=" results"; cp build/bench/TARGETS.md $(SCORECARD); \

@@ -6,6 +6,7 @@ import os
 import subprocess
 
 import steps
+from kit.fs.ganesha import ganesha_files
 from kit.release import BEFORE_SETS, COMMIT, released_program
 from kit.s3.programs import boto3_directory
 from kit.system import FIXTURES, ROOT, built_preload, ruff_binary, schema_tools, weed_binary
@@ -25,6 +26,8 @@ importlib.import_module('kit.grpcio')
 subprocess.run(['sh', os.path.join(FIXTURES, 'clients', 'run.sh'), '--install', os.path.join(ROOT, 'build', 'clients')], check=True)
 for source in os.listdir(os.path.join(ROOT, 'tests/preload')):
     built_preload(source.removesuffix('.c'))
+if tier != 'quick':
+    ganesha_files()
 if tier not in steps.GATE_TIERS:
     for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d', 'db243ccb':
         released_program(commit)

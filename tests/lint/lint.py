@@ -254,6 +254,8 @@ DOORS = {
     'gateway/fs/fuse/shrinks.c': (['statx', 'close'], 'a file of its own mount'),
     'gateway/fs/fuse/fuse_server.c': (['pread', 'close'], "a file in memory, for libfuse's messages"),
     'cli/fs/mount_point.c': (['statx', 'open', 'flock', 'close'], 'the mount point'),
+    'cli/fs/export_guard.c': (['open', 'fopen', 'stat', 'fstat', 'flock', 'glob', 'mkdir', 'pwrite', 'unlink', 'close'],
+                              "the NFS server's state in /proc, and markers in /run"),
     'gateway/fs/fuse/negotiation.c': (['pread', 'write', 'close'], "the FUSE device, and a file in memory for libfuse's response"),
     'cli/fs/fs_keys.c': (['stat'], 'whether the key file to renew exists'),
     'cli/fs/mount_process.c': (['open', 'read', 'write', 'close'], 'signalfd, /dev/null, and the pipe to the parent'),
