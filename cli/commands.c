@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cli/admin/tool.h"
+#include "cli/backup/mirror_command.h"
 #include "cli/cert.h"
 #include "cli/csi/csi_command.h"
 #include "cli/dfs_server.h"
@@ -11,7 +12,6 @@
 #include "cli/fs/fs_undo.h"
 #include "cli/fs/mount_command.h"
 #include "cli/journal/journal_tool.h"
-#include "cli/mirror/mirror_command.h"
 #include "cli/nbd/disk_commands.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/probe.h"

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "cli/journal/saved.h"
+#include "cli/backup/saved.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"

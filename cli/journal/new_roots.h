@@ -3,8 +3,8 @@
 #ifndef DFS_CLI_JOURNAL_NEW_ROOTS_H
 #define DFS_CLI_JOURNAL_NEW_ROOTS_H
 
+#include "cli/backup/saved.h"
 #include "cli/journal/needles.h"
-#include "cli/journal/saved.h"
 
 struct needle_access {
     void *arg;

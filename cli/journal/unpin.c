@@ -4,7 +4,7 @@
 
 #include "cli/admin/backup_report.h"
 #include "cli/admin/tool_run.h"
-#include "cli/journal/backup_pins.h"
+#include "cli/backup/backup_pins.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/needles.h"
 #include "needle/err.h"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/journal/saved.h"
+#include "cli/backup/saved.h"
 #include "cli/nbd/disk_copy.h"
 #include "gateway/nbd/vdisk/disk_manifest.h"
 #include "gateway/nbd/vdisk/layers.h"

@@ -1,7 +1,7 @@
 /* Walks the block map of a saved disk, or the rows of a saved partition. */
 #include "cli/restore/saved_check.h"
 
-#include "cli/mirror/pin_check.h"
+#include "cli/backup/pin_check.h"
 #include "cli/nbd/disk_copy.h"
 #include "cli/restore/saved_map.h"
 #include "gateway/fs/store/rows.h"

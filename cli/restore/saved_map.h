@@ -4,11 +4,11 @@
 #ifndef DFS_CLI_RESTORE_SAVED_MAP_H
 #define DFS_CLI_RESTORE_SAVED_MAP_H
 
+#include "cli/backup/saved.h"
 #include "cli/journal/journal_admin.h"
-#include "cli/journal/saved.h"
 #include "gateway/map/merge.h"
 #include "gateway/service/arena.h"
-#include "volume/engine/tools/backup_reader.h"
+#include "volume/engine/backup/backup_reader.h"
 
 struct saved_map;
 

@@ -1,7 +1,7 @@
 /* The file dfs.journals of a backup.  What decodes can be encoded, and then decodes again. */
 #include <stdlib.h>
 
-#include "cli/journal/saved.h"
+#include "cli/backup/saved.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 

@@ -1,4 +1,4 @@
-/* The recovery points of cli/mirror/DESIGN.md.  The source has two volumes, one file, and one journal whose checkpoint c needs the
+/* The recovery points of cli/backup/DESIGN.md.  The source has two volumes, one file, and one journal whose checkpoint c needs the
  * needle c in volume c % 2.  A dead needle is punched, which changes its record without changing any length.  The journal also
  * stands for a partition of file systems: each of its writes belongs to a new one, which the first partition has listed before. */
 #include <stdint.h>

@@ -161,7 +161,7 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c, mode):
 
 
 def saved_journals(directory):
-    """{name: its bytes in dfs.journals}; see cli/journal/saved.h."""
+    """{name: its bytes in dfs.journals}; see cli/backup/saved.h."""
     data, journals, start, at = read_journals(directory), {}, SAVED_HEAD_BYTES, SAVED_HEAD_BYTES
     while at < len(data) - 4:
         length, = struct.unpack_from('>I', data, at)

@@ -6,7 +6,7 @@ from kit.legacy_volumes import crc32c
 from kit.system import run
 from kit.wait import PATIENCE_S
 
-POINT_HEAD_BYTES, POINT_VOLUME_BYTES, POINT_COUNT_AT, POINT_JOURNALS_LENGTH_AT = 72, 32, 12, 64  # volume/engine/tools/point_file.h
+POINT_HEAD_BYTES, POINT_VOLUME_BYTES, POINT_COUNT_AT, POINT_JOURNALS_LENGTH_AT = 72, 32, 12, 64  # volume/engine/backup/point_file.h
 
 
 class Mode:
@@ -44,7 +44,7 @@ def _journals_in(point):
 
 
 def read_journals(directory):
-    """The saved journals of the last run; see cli/journal/saved.h."""
+    """The saved journals of the last run; see cli/backup/saved.h."""
     data = journals_file(directory).read_bytes()
     return data[_journals_in(data)] if data.startswith(b'DFSPOINT') else data
 

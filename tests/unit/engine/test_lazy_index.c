@@ -4,7 +4,7 @@
 #include "needle/err.h"
 #include "net/sys/disk.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/tools/lazy_index.h"
+#include "volume/engine/backup/lazy_index.h"
 
 #define ROWS  50000u
 #define WIDTH 5u

@@ -4,8 +4,8 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/tools/backup_dir.h"
-#include "volume/engine/tools/point_expiry.h"
+#include "volume/engine/backup/backup_dir.h"
+#include "volume/engine/backup/point_expiry.h"
 
 #define HOUR_S 3600u
 #define DAY_S  86400u

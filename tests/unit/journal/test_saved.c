@@ -1,7 +1,7 @@
 /* The journals that a backup saves: rolling a root back to a pin, and the file format. */
 #include "tests/unit/bench/unit.h"
 
-#include "cli/journal/saved.h"
+#include "cli/backup/saved.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 

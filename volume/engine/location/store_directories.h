@@ -60,7 +60,7 @@ void store_dir_await(struct store *s, uint32_t index, bool awaited);
 
 /* Reads the id of a directory that is not open.  DFS_ENOTFOUND: it has none.  DFS_ECORRUPT, or the error of a file call. */
 int store_dir_read_uuid(const char *path, char out[STORE_UUID_MAX]);
-/* No server uses a directory that has this file (tools/restore_target.h). */
+/* No server uses a directory that has this file (backup/restore_target.h). */
 #define RESTORE_MARKER_NAME "dfs.restoring"
 /* Returns whether such a directory belongs to a cluster. */
 bool store_dir_read_cluster(const char *path, struct cluster_mark *out);

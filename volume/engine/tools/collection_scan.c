@@ -2,7 +2,7 @@
 #include "needle/err.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/text/reporter.h"
-#include "volume/engine/tools/catalog.h"
+#include "volume/engine/backup/catalog.h"
 #include "volume/engine/tools/tools.h"
 
 struct replica_scan {

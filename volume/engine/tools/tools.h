@@ -118,7 +118,7 @@ struct mirror_figures {
     char trouble[FIRST_ERROR_MAX];
 };
 
-/* The same for a backup with recovery points.  cli/mirror/pin_set.h describes the first four.  An error on the console makes the
+/* The same for a backup with recovery points.  cli/backup/pin_set.h describes the first four.  An error on the console makes the
  * point incomplete. */
 struct point_hooks {
     void *arg;

@@ -14,9 +14,9 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/writer_inbox.h"
+#include "volume/engine/backup/backup_dir.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
-#include "volume/engine/tools/backup_dir.h"
 #include "volume/engine/tools/choice.h"
 #include "volume/engine/vacuum/deferred_copy.h"
 

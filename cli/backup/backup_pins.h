@@ -1,0 +1,22 @@
+/* What backups with and without recovery points share about their pins, which are named backup:ID:RUN[:SUFFIX].  One thread. */
+#ifndef DFS_CLI_BACKUP_BACKUP_PINS_H
+#define DFS_CLI_BACKUP_BACKUP_PINS_H
+
+#include "cli/backup/saved.h"
+#include "cli/journal/journal_admin.h"
+
+#define BACKUP_PIN_PREFIX "backup:"
+
+/* The id of the backup directory that owns the pin; not NUL-terminated.  NULL for other pins. */
+const char *backup_pin_owner(const struct journal_pin *pin);
+/* Whether that is this id. */
+bool backup_pin_belongs_to(const struct journal_pin *pin, const char *id);
+/* Reads a root together with its dead lists.  Blocks.  The caller releases the read after any outcome. */
+int backup_pin_read_root(struct journal_admin *a, uint64_t id, struct root_read *read);
+/* Rolls such a root back to the named pin, and drops all other backups' pins from it.  *partition_runs counts the dead runs that a
+ * run has kept of partitions.  DFS_ESTALE, with a line in a->error. */
+int backup_pin_trim_root(struct journal_admin *a, struct journal_root *root, const char *name, uint32_t *partition_runs);
+/* Prints the clones whose parents are not saved.  Returns the exit status. */
+int backup_report_orphans(const struct saved_journals *s);
+
+#endif

@@ -1,0 +1,28 @@
+/* Verifies that a backup has every needle that a pinned journal names: blocks, tables, and the content of objects and files.  It
+ * reads the checkpoint from the cluster, and only indexes from the backup.  Blocks; main thread. */
+#ifndef DFS_CLI_BACKUP_PIN_CHECK_H
+#define DFS_CLI_BACKUP_PIN_CHECK_H
+
+#include "cli/backup/pin_compare.h"
+#include "cli/journal/journal_admin.h"
+#include "volume/engine/tools/tools.h"
+
+/* The state is unusable, because a block or a table is missing, or the checkpoint cannot be read.  The value is stored. */
+#define LOST_STATE UINT32_MAX
+
+/* Returns LOST_STATE, or the number of needles that the cluster has lost.  Unless that is 0, a->error has one line.  Adds the
+ * damaged contents of a file system to `damaged`, unless that is NULL. */
+uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, const char *pin, struct backup_lookup *lookup,
+                   struct damaged_contents *damaged);
+
+struct needle_visitor {
+    int (*visit)(void *arg, const struct fid *fid);
+    void *arg;
+};
+
+/* Passes the content that any row of S3 names to a struct needle_visitor, and stops with its first error. */
+int visit_s3_row(void *visitor, struct bytes key, struct bytes value);
+/* The same for a row of the type FS_ROW_NEEDLE. */
+int visit_fs_row(void *visitor, struct bytes key, struct bytes value);
+
+#endif
