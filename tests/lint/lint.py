@@ -622,7 +622,7 @@ def tracked_texts():
     """Every file of the tree that people read, but this one (which has to name what it looks for)."""
     p = subprocess.run(['git', 'ls-files', '-z'], cwd=ROOT, capture_output=True, check=False)
     names = p.stdout.decode().split('\0') if p.returncode == 0 else []
-    ends = ('.c', '.h', '.md', '.py', '.sh', '.1', '.5', '.8', '.proto', '.ini', '.service', '.txt', 'Makefile', '.yml')
+    ends = ('.c', '.h', '.md', '.py', '.sh', '.1', '.5', '.8', '.proto', '.ini', '.service', '.txt', 'Makefile', '.mk', '.yml')
     return [n for n in names if n.endswith(ends) and os.path.exists(os.path.join(ROOT, n)) and n != 'tests/lint/lint.py' and
             not n.startswith('tests/fuzz/corpus/')]
 

@@ -1,0 +1,65 @@
+# The benchmarks.  The Makefile at the top of the tree includes this file.
+# Baselines and tools for the benchmarks.  They are not part of dfs.
+BENCH_BIN := $(B)/tests/bench/floor $(B)/tests/bench/grow_map $(B)/tests/bench/make_volume $(B)/tests/bench/small_files
+$(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
+	@echo "  BENCH $<"
+	$(Q)mkdir -p $(@D)
+	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< $(LIBDFS) $(LIBS)
+
+$(B)/tests/bench/raid10: tests/bench/raid10.c
+	@echo "  BENCH $<"
+	$(Q)mkdir -p $(@D)
+	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< -lfuse3 -lm
+
+$(B)/tests/bench/wan: tests/bench/wan.c
+	@echo "  BENCH $<"
+	$(Q)mkdir -p $(@D)
+	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< -lm
+
+# With OPTIONS (see production.py -h), the page goes to build/bench/production instead.
+bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, and write bench/PRODUCTION.md (20 minutes, as root)
+	@$(SUBMAKE) -s -k build/s3-servers/bin/minio build/moosefs/usr/sbin/mfsmaster || echo "continuing without MinIO or MooseFS" >&2
+	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
+	@python3 tests/bench/production.py --build $(B) $(or $(OPTIONS),--page bench/PRODUCTION.md --readme README.md)
+
+bench-regions: ## compare clusters over several data centers, and write bench/REGIONS.md (4 minutes, as root); ROWS=a,b selects
+	@$(SUBMAKE) dfs $(B)/tests/bench/wan
+	@python3 tests/bench/regions.py --build $(B) $(if $(ROWS),--rows $(ROWS),--page bench/REGIONS.md) $(OPTIONS)
+
+COMPARE = python3 tests/bench/results.py --build $(B)
+bench-results: deps-reference ## compare dfs with other systems, and write bench/RESULTS.md (20 minutes; run nothing else meanwhile)
+	@$(SUBMAKE) dfs $(B)/tests/bench/small_files
+	@$(COMPARE) $(ONLY:%=--only %)
+
+# The first scripts append their sections to the scorecard, and the others only print their figures.
+SCORECARD := build/bench/SCORECARD.md
+BENCH_SECTIONS := writes replicas security masters undelete aging disks s3 disk_reference file_systems s3_large_bucket
+BENCH_PRINTERS := "s3_sessions.py --dfs dfs" "s3_events.py --dfs dfs" "s3_loops.py --build $(B)" "mirror.py --dfs dfs" \
+                  "subvolumes.py --dfs dfs" "deferred.py --dfs dfs" "ranges.py --dfs dfs"
+bench: deps-reference ## do that, then measure all other targets, and write build/bench/SCORECARD.md (hours)
+	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MOUNT_DRIVER)
+	@rm -f build/bench/TARGETS.md; failed=; $(COMPARE) --whole --minutes 60 || failed=" results"; cp build/bench/TARGETS.md $(SCORECARD); \
+	timed() { began=$$(date +%s); python3 tests/bench/$$1 || failed="$$failed $${1%%.py*}"; \
+		echo "== $${1%%.py*}: $$(($$(date +%s) - began)) s" >&2; }; \
+	for s in bench $(BENCH_SECTIONS); do timed "$$s.py --build $(B) --results $(SCORECARD)"; done; \
+	for s in $(BENCH_PRINTERS); do printf '\n## %s\n\n```text\n' "$${s%% *}"; timed "$$s"; echo '```'; done >>$(SCORECARD); \
+	test -z "$$failed" || { printf '\nThese sections failed:%s\n' "$$failed" | tee -a $(SCORECARD); exit 1; }
+
+bench-quick: deps-bench ## run one round of the main comparison; BASELINE=COMMIT compares with that commit, and ROUNDS=N repeats
+	@$(SUBMAKE) dfs $(BENCH_BIN)
+	@python3 tests/bench/bench.py --build $(B) --quick $(BASELINE:%=--baseline %) $(ROUNDS:%=--rounds %)
+
+# A subject may have sections in results.py, a script of its own, or both.
+BENCH_SCRIPTS := $(BENCH_SECTIONS) s3_loops large
+BENCH_PARTS := $(addprefix bench-,$(BENCH_SCRIPTS) erasure reference)
+bench-disks bench-s3 bench-reference bench-disk_reference bench-file_systems: deps-reference
+bench-disks bench-s3 bench-erasure bench-reference: COMPARED = $*
+bench-file_systems: COMPARED = mounts
+$(BENCH_PARTS): bench-%: deps-bench
+	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MOUNT_DRIVER)
+	@$(if $(COMPARED),$(COMPARE) --whole --minutes 60 --dir build/bench/$* --only $(COMPARED))
+	@$(if $(filter $*,$(BENCH_SCRIPTS)),python3 tests/bench/$*.py --build $(B))
+
+bench-fleet:
+	@$(SUBMAKE) dfs $(FLEET)
+	@python3 tests/scale/measure.py --build $(B)

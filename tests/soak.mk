@@ -1,0 +1,101 @@
+# The soak tests.  The Makefile at the top of the tree includes this file.
+SAMPLED = $(basename $(shell grep -l vrig_is_tried $(UNIT_SRC)))
+soak-damage: ## test every damaged volume under AddressSanitizer; `make test-full` samples one in four
+	@$(ASAN_MAKE) $(SAMPLED:%=build/asan/%)
+	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
+
+SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
+	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
+SOAKS += soak-sim soak-erasure soak-full soak-disks soak-fs soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
+SOAKS += soak-csi
+SOAK_SECONDS ?= 3600
+soak: deps ## run all soak tests (eight hours); tests/README.md lists the target of each
+	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
+
+deps-soak:
+	@$(call FIND_MISSING,$(DEPS_SOAK)); $(INSTALL_MISSING)
+
+soak-deploy: dfs deps-soak
+	@DFS_TEST_WHOLE=1 python3 tests/admin/test_deployment.py
+
+# No target depends on this one, because Debian's containerd starts a service, and replaces that of Docker's own packages.
+deps-container: deps
+	@$(call FIND_MISSING,$(DEPS_CONTAINER)); $(INSTALL_MISSING)
+
+soak-container: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/admin/soak_containers.py
+
+soak-csi: dfs
+	@python3 tests/fs/soak_csi_sanity.py
+	@python3 tests/fs/soak_csi.py
+
+soak-array: deps-soak
+	@python3 tests/admin/soak_array.py
+
+soak-sim: dfs simulator $(MOUNT_DRIVER) ## search for bugs with new seeds of the nemeses, for SOAK_HOURS simulated hours
+	@python3 tests/nemesis/soak_sim.py --hours $(or $(SOAK_HOURS),24)
+
+soak-million: dfs
+	@python3 tests/storage/soak_million.py --dfs ./dfs
+
+soak-full: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/storage/test_full_store.py
+	@SIM=0 python3 tests/s3/test_full_store.py
+
+soak-models: $(MODEL_BIN)
+	@for model in $^; do $$model long || exit 1; done
+
+soak-rolling soak-upgrade soak-kills soak-nemesis: soak-%: dfs
+	@python3 tests/nemesis/soak_masters.py $* --seconds $(SOAK_SECONDS)
+
+soak-restarts: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/replication/test_rolling_restart.py
+
+soak-degraded: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/replication/test_degraded_writes.py
+
+soak-shell: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/seaweedfs/test_shell.py
+
+soak-copies: dfs
+	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS)
+
+soak-erasure: dfs
+	@DFS_TEST_WHOLE=1 python3 tests/nemesis/test_erasure_crashes.py
+	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS) --cluster coded-2+1 coded-4+2
+
+soak-disks soak-s3: soak-%: dfs
+	@python3 tests/nemesis/soak_gateways.py $*
+
+soak-fs: dfs deps-soak
+	@python3 tests/fs/soak_programs.py
+	@DFS_TEST_WHOLE=1 python3 tests/fs/test_two_mounts.py
+
+soak-s3-clients: dfs deps-soak
+	@python3 tests/s3/soak_clients.py
+	@python3 tests/s3/soak_applications.py
+	@python3 tests/s3/soak_credentials.py
+
+soak-s3-minio: dfs
+	@python3 tests/s3/conformance/minio_go.py
+
+soak-s3-port: dfs
+	@SIM=0 DFS_TEST_WHOLE=1 python3 tests/s3/test_proxies.py
+	@DFS_TEST_WHOLE=1 python3 tests/s3/test_budgets.py
+
+soak-copies-weed: dfs
+	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS) --weed
+
+soak-copies-asan soak-copies-tsan: soak-copies-%:
+	@$(if $(filter asan,$*),$(ASAN_MAKE),$(TSAN_MAKE)) build/$*/dfs
+	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS) --stretch --dfs build/$*/dfs
+
+soak-assertions: $(B)/dfs-assertions
+	@python3 tests/nemesis/soak_masters.py nemesis --seconds $(SOAK_SECONDS) --dfs $<
+
+$(B)/dfs-assertions: $(B)/cli/dfs.o $(LIBDFS) build/raft-assertions/libraft.a
+	@echo "  LD    $@"
+	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(filter-out $(RAFT_LIBS),$(LIBS))
+
+build/raft-assertions/libraft.a: | deps-soak
+	@tests/nemesis/raft_with_assertions.sh $(@D)
