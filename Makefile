@@ -59,7 +59,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 # What a bare Debian 12 or 13 needs: libraries first, then what only the tests use.
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev libexpat1-dev libxxhash-dev \
-	libfuse3-dev
+	libfuse3-dev protobuf-compiler
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
 	chromium clang-format e2fsprogs iproute2 nftables openssl
 DEPS_TEST += ca-certificates dpkg-dev lintian systemd procps tzdata xfsprogs zsh
@@ -119,11 +119,13 @@ raft-check:
 	@$(HAVE_RAFT) || { echo "C-Raft 0.22.1 or a later 0.22 is needed, found $$(pkg-config --modversion raft 2>/dev/null || echo none)" \
 		"(0.15 can lose committed entries): \`make deps\` installs it" >&2; exit 1; }
 
+# Both run the same generator, but Debian 13 deprecates protoc-c.
+PROTOC ?= $(if $(shell command -v protoc),protoc,protoc-c)
 $(B)/gen/%.pb-c.c: %.proto
 	@echo "  PROTO $<"
-	$(Q)command -v protoc-c >/dev/null || { echo "protoc-c is missing: \`make deps\` installs all that building needs" >&2; exit 1; }
+	$(Q)command -v protoc-gen-c >/dev/null || { echo "protoc-gen-c is missing: \`make deps\` installs all that building needs" >&2; exit 1; }
 	$(Q)mkdir -p $(B)/gen
-	$(Q)protoc-c --c_out=$(B)/gen $<
+	$(Q)$(PROTOC) --c_out=$(B)/gen $<
 
 # The file is replaced only when the commit has changed.  `make COMMIT=WORD` names the commit of a tree that cannot tell it.
 COMMIT = $(shell sh conf/package/commit.sh)
@@ -131,7 +133,7 @@ $(B)/gen/commit.c: FORCE
 	$(Q)mkdir -p $(@D)
 	$(Q)text='const char version_commit[] = "$(COMMIT)";'; test "$$text" = "$$(cat $@ 2>/dev/null)" || echo "$$text" >$@
 
-# protoc-c writes the header with the source.  This rule makes the files that include the header rebuild too.
+# The generator writes the header with the source.  This rule makes the files that include the header rebuild too.
 $(PBC:.c=.h): %.h: %.c ;
 
 # One schema includes another's header.
