@@ -146,7 +146,7 @@ $(B)/gen/%.o: $(B)/gen/%.c
 # Tests are compiled and linked in separate steps, so that a change to the program only relinks them.
 $(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/support/tsan.o $(LIBSUPPORT) $(LIBDFS)
 	@echo "  TEST  $@"
-	$(Q)$(CC) $(LDFLAGS_TEST) -o $@ $^ -lcmocka $(LIBS)
+	$(Q)$(CC) $(LDFLAGS_TEST) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka $(LIBS)
 
 $(FUZZ_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/fuzz/standalone_main.o $(LIBDFS)
 	@echo "  FUZZ  $@"
@@ -161,11 +161,12 @@ $(B)/tests/model/replicas: $(B)/tests/model/replicas_fold.o
 MISTAKEN := $(B)/tests/nemesis/mistaken
 MOUNT_DRIVER := $(B)/tests/nemesis/mount_driver
 # These objects have the deliberate bugs.  They precede the library, so the linker takes them instead of its own.
-INJECTED_OBJ := $(patsubst %.c,$(B)/injected/%.o,$(shell grep -lw INJECTED $(SRC)))
+INJECTED_OBJ := $(patsubst %.c,$(B)/injected/%.o,$(shell grep -lw -e INJECTED -e INJECTED_SETTING $(SRC)))
 $(INJECTED_OBJ): $(B)/injected/%.o: %.c | $(PBC) raft-check
 	@echo "  CC    $< with injected bugs"
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) -Og -DDFS_INJECTED_BUGS -c -o $@ $<
+$(B)/tests/fault/test_crash: $(B)/injected/volume/engine/append/append_queue.o
 $(MISTAKEN): $(MISTAKEN).o $(B)/cli/dfs.o $(INJECTED_OBJ) $(LIBDFS)
 $(MOUNT_DRIVER): $(MOUNT_DRIVER).o $(MISTAKEN).o $(INJECTED_OBJ) $(LIBDFS)
 $(MISTAKEN) $(MOUNT_DRIVER):

@@ -12,6 +12,9 @@ SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (eight hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
 
+# These shorten the days of S3, which the release does not allow.
+soak-sim soak-full soak-s3: $(MISTAKEN)
+
 deps-soak:
 	@$(call FIND_MISSING,$(DEPS_SOAK)); $(INSTALL_MISSING)
 

@@ -20,6 +20,7 @@
 #include "gateway/s3/store/store.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/injected.h"
 #include "net/health/process_metrics.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
@@ -28,12 +29,12 @@
 #include "net/sys/process.h"
 #include "net/version.h"
 
-#define SERVER_HEADER "dfs S3 " DFS_VERSION
-#define FILES_PER_CONNECTION 4u      /* the client's socket, two to volume servers, and a share for everything else */
+#define SERVER_HEADER          "dfs S3 " DFS_VERSION
+#define FILES_PER_CONNECTION   4u    /* the client's socket, two to volume servers, and a share for everything else */
 #define CONNECTIONS_PER_SERVER 4096u /* a paused download keeps one, and the journals must still find a free one */
-#define PUBLISH_INTERVAL_MS 1000u
-#define STOP_POLL_MS 10u
-#define RELEASE_TIMEOUT_MS 3000u /* for each of the last two phases, which cannot complete during an outage */
+#define PUBLISH_INTERVAL_MS    1000u
+#define STOP_POLL_MS           10u
+#define RELEASE_TIMEOUT_MS     3000u /* for each of the last two phases, which cannot complete during an outage */
 
 /* A gateway that stops goes through these in order.  Each phase needs the parts that the later ones stop. */
 enum phase { SERVING, DRAINING, RETURNING_GRANTS, RELEASING_PARTITIONS, STOPPED };
@@ -367,7 +368,7 @@ int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
     static const struct gateway_kind kind = {
         "S3", "dfs-s3", "s3.lock", SERVER_HEADER, CONNECTIONS_PER_SERVER, write_metrics, on_stop,
     };
-    const char *sleep_ms = getenv("DFS_TEST_S3_SLEEP_MS");
+    const char *sleep_ms = INJECTED_SETTING("DFS_TEST_S3_SLEEP_MS");
     struct s3_server *s = calloc(1, sizeof *s);
     int rc = s != NULL ? gateway_core_init(&s->core, &kind, &o->core) : DFS_ENOMEM;
 

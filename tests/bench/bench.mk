@@ -37,7 +37,7 @@ BENCH_SECTIONS := writes replicas security masters undelete aging disks s3 disk_
 BENCH_PRINTERS := "s3_sessions.py --dfs dfs" "s3_events.py --dfs dfs" "s3_loops.py --build $(B)" "mirror.py --dfs dfs" \
                   "subvolumes.py --dfs dfs" "deferred.py --dfs dfs" "ranges.py --dfs dfs"
 bench: deps-reference ## do that, then measure all other targets, and write build/bench/SCORECARD.md (hours)
-	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MOUNT_DRIVER)
+	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MISTAKEN) $(MOUNT_DRIVER)
 	@rm -f build/bench/TARGETS.md; failed=; $(COMPARE) --whole --minutes 60 || failed=" results"; cp build/bench/TARGETS.md $(SCORECARD); \
 	timed() { began=$$(date +%s); python3 tests/bench/$$1 || failed="$$failed $${1%%.py*}"; \
 		echo "== $${1%%.py*}: $$(($$(date +%s) - began)) s" >&2; }; \
@@ -56,7 +56,7 @@ bench-disks bench-s3 bench-reference bench-disk_reference bench-file_systems: de
 bench-disks bench-s3 bench-erasure bench-reference: COMPARED = $*
 bench-file_systems: COMPARED = mounts
 $(BENCH_PARTS): bench-%: deps-bench
-	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MOUNT_DRIVER)
+	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MISTAKEN) $(MOUNT_DRIVER)
 	@$(if $(COMPARED),$(COMPARE) --whole --minutes 60 --dir build/bench/$* --only $(COMPARED))
 	@$(if $(filter $*,$(BENCH_SCRIPTS)),python3 tests/bench/$*.py --build $(B))
 

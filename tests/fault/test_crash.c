@@ -24,6 +24,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/injected.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
@@ -374,6 +375,13 @@ struct totals {
     uint32_t acks, vacuums, damaged;
 };
 
+static atomic_bool publishes_early;
+
+bool bug_is_injected(const char *constant)
+{
+    return publishes_early && strcmp(constant, "BUG_PUBLISHES_EARLY") == 0;
+}
+
 /* How many promises were broken. */
 static uint32_t run_once(uint64_t seed, unsigned lies, bool publish_early, bool say, struct totals *t)
 {
@@ -384,7 +392,7 @@ static uint32_t run_once(uint64_t seed, unsigned lies, bool publish_early, bool 
 
     CHECK(r != NULL && disk_mkdir(root) == 0);
     run_init(r, seed);
-    append_publish_early_for_tests = publish_early;
+    publishes_early = publish_early;
     r->sim = simdisk_new(root);
     simdisk_lie(r->sim, lies);
     simdisk_activate(r->sim);
@@ -411,7 +419,7 @@ static uint32_t run_once(uint64_t seed, unsigned lies, bool publish_early, bool 
             if (publish_early)
                 fault_remove();
             simdisk_activate(NULL);
-            append_publish_early_for_tests = false;
+            publishes_early = false;
         }
         free(into);
     }

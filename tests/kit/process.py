@@ -9,7 +9,7 @@ import signal
 import subprocess
 
 from kit import simulation
-from kit.system import kill_at_exit, temp_dir
+from kit.system import ROOT, kill_at_exit, temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
 TCP_LISTEN = '0A'  # the state in /proc/net/tcp
@@ -17,6 +17,7 @@ SANITIZER_STATUSES = (98, 99)  # set in steps.py
 CRASH_SIGNALS = (signal.SIGABRT, signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
 CRASH_STATUSES = {*SANITIZER_STATUSES, *(-x for x in CRASH_SIGNALS), *(128 + x for x in CRASH_SIGNALS)}  # the last are a shell's
 CRASH_LOG_BYTES = 3000
+INJECTED_SETTINGS = {'DFS_TEST_S3_SLEEP_MS', 'DFS_TEST_S3_QUEUE_ROWS'}  # see needle/injected.h
 
 _starts = []  # (Process, Popen, the path of the log, its size before the start)
 
@@ -42,6 +43,21 @@ def daemon_environment(extra=None):
     return {**os.environ, 'XDG_STATE_HOME': state_home(), **(extra or {})}
 
 
+def with_injected_settings(word):
+    """Maps a release build of this tree to its twin that obeys INJECTED_SETTINGS.  Any other word of a command line stays."""
+    if os.path.basename(word) != 'dfs':
+        return word
+    build = pathlib.Path(word).parent.resolve()
+    if build == pathlib.Path(ROOT).resolve():
+        build /= 'build/release'
+    library, twin = build / 'libdfs.a', build / 'tests/nemesis/mistaken'
+    if build.name in ('asan', 'tsan') or not library.exists():
+        return word
+    if not twin.exists() or twin.stat().st_mtime < library.stat().st_mtime:
+        raise RuntimeError(f'a program of the tests is missing or outdated: make {os.path.relpath(twin, ROOT)}')
+    return str(twin)
+
+
 class Process:
     """A program that runs in `folder` and appends its output to NAME.log there.  It is started at once unless argv is None.
     `p` is the Popen of the latest start.  `running` is true from a start until kill() or end(), even if the program has exited.
@@ -61,6 +77,8 @@ class Process:
         return hash(self.name)  # unlike an address, it gives a set the same order in every run of a seed
 
     def spawn(self, argv):
+        if INJECTED_SETTINGS.intersection(self.env or ()):
+            argv = [with_injected_settings(word) for word in argv]
         path = os.path.join(self.directory, self.name + '.log')
         with open(path, 'ab') as log:
             self.log_start = log.tell()

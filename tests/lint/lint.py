@@ -186,6 +186,9 @@ NEEDLE_HEADERS = {'assert.h', 'ctype.h', 'endian.h', 'errno.h', 'inttypes.h', 'i
                   'pthread.h', 'stdatomic.h', 'stdarg.h', 'stdbool.h', 'stddef.h', 'stdint.h', 'stdio.h', 'stdlib.h', 'string.h',
                   'strings.h', 'sys/auxv.h', 'arm_acle.h', 'cpuid.h'}
 
+# The tests' variables that `dfs` itself obeys.
+RELEASE_TEST_VARIABLES = {'DFS_TEST_S3_DAY_S', 'DFS_TEST_ROTATIONAL', 'DFS_TEST_TIMER_FACTOR', 'DFS_TEST_VERIFY'}
+
 LINE_MAX = 132
 LINE_MAX_TESTS = 144  # tables of cases
 MAN_EXAMPLE_MAX = 67  # what man leaves of 80 columns
@@ -423,6 +426,19 @@ def check_seams_in_objects(t):
                     yield f'{path}: {name}: {what} outside its door'
     if not used:
         yield f'no objects below {t.build}'
+
+
+def check_test_hooks(t):
+    """the release obeys only RELEASE_TEST_VARIABLES, and has no switch for a deliberate bug"""
+    for path in t.c_files(*MODULES):
+        code = csource.strip(t.text[path], strings=False)
+        for name in set(re.findall(r'(?<!INJECTED_SETTING\()"(DFS_TEST_\w+)"', code)) - RELEASE_TEST_VARIABLES:
+            yield f'{path}: read {name} with INJECTED_SETTING()'
+    defined, used = symbols(t)
+    for name, (kind, path) in defined.items():
+        if kind != 'T' and name.endswith('_for_tests'):
+            yield f'{path}: replace {name} by INJECTED()'
+    yield from (f'{path}: the release has its deliberate bugs' for path in used if 'bug_is_injected' in used[path])
 
 
 def check_banned_calls(t):
@@ -745,8 +761,9 @@ def told_knots(t):
 
 
 def check_unused(t):
-    """what is public is called from another file, be it a test"""
+    """what is public is called from another file, be it a test or a deliberate bug"""
     tests = ' '.join(csource.strip(t.text[p]) for p in t.c_files('tests'))
+    tests += ' '.join(bug for p in t.c_files(*MODULES, suffix='.c') for bug in re.findall(r'\bINJECTED\([^;]*;', t.text[p]))
     for path, name in called_from_nowhere_else(t):
         if not re.search(rf'\b{name}\b', tests):
             yield f'{path}: {name}() is called from other files by nobody'

@@ -13,7 +13,7 @@ import links
 import lint
 
 ROOT = pathlib.Path(lint.ROOT)
-CHECKS = 'include_direction,walls,seams,knots,sizes,initializers'
+CHECKS = 'include_direction,walls,seams,knots,sizes,initializers,test_hooks'
 SERVER, ENGINE, MASTER = 'volume/probe.c', 'volume/engine/append/probe.c', 'master/probe.c'
 
 
@@ -55,6 +55,9 @@ def probes():
         yield f'{call}() in {path}', {path: function('probe', call)}, f'{call}(): {what} outside its door'
         hidden = f'#define HIDDEN {call}\n' + function('probe', 'HIDDEN')
         yield f'{call}() behind a macro', {path: hidden}, f'{call}: {what} outside its door'
+    yield 'a variable of the tests', {MASTER: 'const char *name = "DFS_TEST_YEAR_S";\n'}, 'with INJECTED_SETTING()'
+    yield 'a switch for a bug', {MASTER: 'int skips_flush_for_tests;\n'}, 'by INJECTED()'
+    yield 'a bug in the release', {MASTER: function('probe', 'bug_is_injected')}, 'has its deliberate bugs'
     n = lint.KNOT_FILES_MAX + 1
     yield 'a ring through several folders', ring(sorted(lint.ENGINE)[:n]), f'{n} files in a ring'
     yield 'a folder without a rule', {'volume/other/extra.h': '\n'}, 'volume/other: a new folder'

@@ -16,6 +16,7 @@ enum injected_bug_kind {
     BUG_MOVE_DROPS_LAST_WRITES,  /* a local move switches without its last round, and without comparing the two sides */
     BUG_STUBS_OLD_VERSION,       /* a conversion takes the catalog's stub for any version of a key, and ignores the digest */
     BUG_NO_VERIFICATION,         /* the verifier accepts a shard set without reading it */
+    BUG_PUBLISHES_EARLY,         /* readers see a write before it is flushed */
 };
 
 #endif

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "needle/injected.h"
+
 #define QUEUE_ROWS_MAX 1000000u
 
 bool queue_id_set(struct queue_id *out, uint64_t bucket, struct bytes target)
@@ -37,7 +39,7 @@ uint64_t event_queue_limit(void)
     static uint64_t limit;
 
     if (limit == 0) {
-        const char *text = getenv("DFS_TEST_S3_QUEUE_ROWS");
+        const char *text = INJECTED_SETTING("DFS_TEST_S3_QUEUE_ROWS");
         uint64_t rows = text != NULL ? strtoull(text, NULL, 10) : 0;
 
         limit = rows != 0 && rows < QUEUE_ROWS_MAX ? rows : QUEUE_ROWS_MAX;
