@@ -187,7 +187,7 @@ NEEDLE_HEADERS = {'assert.h', 'ctype.h', 'endian.h', 'errno.h', 'inttypes.h', 'i
                   'strings.h', 'sys/auxv.h', 'arm_acle.h', 'cpuid.h'}
 
 # The tests' variables that `dfs` itself obeys.
-RELEASE_TEST_VARIABLES = {'DFS_TEST_S3_DAY_S', 'DFS_TEST_ROTATIONAL', 'DFS_TEST_TIMER_FACTOR', 'DFS_TEST_VERIFY'}
+RELEASE_TEST_VARIABLES = {'DFS_TEST_ROTATIONAL', 'DFS_TEST_TIMER_FACTOR', 'DFS_TEST_VERIFY'}
 
 LINE_MAX = 132
 LINE_MAX_TESTS = 144  # tables of cases

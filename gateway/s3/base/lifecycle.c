@@ -4,11 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/injected.h"
+
 #define NEVER UINT64_MAX
 
 uint32_t s3_day_s(void)
 {
-    const char *text = getenv("DFS_TEST_S3_DAY_S");
+    const char *text = INJECTED_SETTING("DFS_TEST_S3_DAY_S");
     unsigned long day_s = text != NULL ? strtoul(text, NULL, 10) : 0;
 
     return day_s == 0 || day_s >= S3_DAY_S ? S3_DAY_S : (uint32_t)day_s;
