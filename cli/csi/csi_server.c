@@ -196,7 +196,7 @@ static void on_message(struct grpc_call *grpc, struct bytes message)
         .server = s,
         .method = s->methods[grpc_call_method(grpc) - s->grpc_methods],
         .grpc = grpc,
-        .work = {.loop = s->loop, .run = run_job, .done = finish_job},
+        .work = {.loop = s->loop, .adds_threads = true, .run = run_job, .done = finish_job},
     };
     s->job_count++;
     grpc_call_set_user(grpc, job);
@@ -258,8 +258,7 @@ int csi_server_new(struct loop *loop, const char *socket_path, const struct csi_
         .method_count = s->method_count,
         .arg = s,
     };
-    /* This loop serves nothing but the calls, so it can afford to start their threads. */
-    int rc = work_pool_new_growing("csi", JOBS_MAX, &s->pool);
+    int rc = work_pool_new_elastic("csi", 1, JOBS_MAX, &s->pool);
     if (rc == 0)
         rc = grpc_server_new(&options, &s->grpc);
     if (rc != 0) {

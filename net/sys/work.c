@@ -142,7 +142,7 @@ static void *worker_main(void *arg)
     for (;;) {
         struct work *w = next_work_locked(self);
         if (w != NULL) {
-            if (w->adds_threads && pool->normal.head != NULL && pool->idle_general == NULL && may_grow_locked(pool))
+            if (w->adds_threads && pool->idle_general == NULL && may_grow_locked(pool))
                 (void)start_worker(pool, false);
             pthread_mutex_unlock(&pool->lock);
             run_one(pool, w);
@@ -232,8 +232,11 @@ void work_submit(struct work_pool *pool, struct work *w)
         worker = take_idle_locked(&pool->idle_privileged);
     if (worker == NULL)
         worker = take_idle_locked(&pool->idle_general);
-    if (worker == NULL && !pool->elastic && may_grow_locked(pool))
-        (void)start_worker(pool, false);
+    if (!pool->elastic && may_grow_locked(pool)) {
+        CHECK(loop_current() == NULL);
+        if (worker == NULL)
+            (void)start_worker(pool, false);
+    }
     pthread_mutex_unlock(&pool->lock);
     if (worker != NULL)
         pthread_cond_signal(&worker->wake);

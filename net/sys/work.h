@@ -31,7 +31,7 @@ int work_pool_new_low_priority(const char *name, uint32_t threads, struct work_p
 /* The same, but the pool begins with one thread, and work_submit() starts another whenever all are busy, up to `threads`.  If it
  * cannot, the item waits for a running thread.  No thread is reserved for privileged items.  Do not submit from a loop. */
 int work_pool_new_growing(const char *name, uint32_t threads, struct work_pool **out);
-/* Like work_pool_new() with `initial` threads.  A thread that takes an item with adds_threads while others are waiting first starts
+/* Like work_pool_new() with `initial` threads.  A thread that takes an item with adds_threads while no other is idle first starts
  * another thread, up to `threads`.  Loops may submit, because they never start one. */
 int work_pool_new_elastic(const char *name, uint32_t initial, uint32_t threads, struct work_pool **out);
 

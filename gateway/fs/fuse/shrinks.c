@@ -158,7 +158,7 @@ bool shrinks_start(struct fuse_channel *c, uint64_t id)
 {
     if (c->is_stopping)
         return false;
-    if (c->watchers == NULL && work_pool_new_growing("dfs-watch-size", OWN_INODES_THREADS, &c->watchers) != 0)
+    if (c->watchers == NULL && work_pool_new_elastic("dfs-watch-size", 1, OWN_INODES_THREADS, &c->watchers) != 0)
         return false;
     struct shrink *s = malloc(sizeof *s);
 
@@ -174,7 +174,7 @@ bool shrinks_start(struct fuse_channel *c, uint64_t id)
         .wanted_size = (uint64_t)attributes.st_size,
         .reader = find_reader(c, id),
         .unfinished = 1,
-        .watch = {.loop = c->loop, .run = run_watch, .done = on_watched},
+        .watch = {.loop = c->loop, .adds_threads = true, .run = run_watch, .done = on_watched},
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .fd = -1,
         .last_size = MOUNT_SIZE_UNKNOWN,

@@ -152,6 +152,24 @@ static void a_growing_pool_starts_threads_up_to_its_limit(void **state)
     assert_int_equal(ran_now(), 20);
 }
 
+static void an_elastic_pool_serves_an_item_that_comes_after_blocked_ones(void **state)
+{
+    (void)state;
+    struct work_pool *pool;
+    struct item item[5];
+    assert_int_equal(work_pool_new_elastic("test", 1, 4, &pool), 0);
+    for (unsigned i = 0; i < 5; i++) {
+        wait_ran(i);
+        item[i] = (struct item){.work = {.adds_threads = true, .run = run_held}};
+        work_submit(pool, &item[i].work);
+    }
+    clock_sleep_ms(20);
+    assert_int_equal(ran_now(), 4);
+    set_gate(true);
+    work_pool_free(pool);
+    assert_int_equal(ran_now(), 5);
+}
+
 static void privileged_items_use_every_thread(void **state)
 {
     (void)state;
@@ -320,6 +338,7 @@ int main(void)
         cmocka_unit_test_setup(a_share_is_kept_for_privileged_items, setup),
         cmocka_unit_test_setup(privileged_items_use_every_thread, setup),
         cmocka_unit_test_setup(a_growing_pool_starts_threads_up_to_its_limit, setup),
+        cmocka_unit_test_setup(an_elastic_pool_serves_an_item_that_comes_after_blocked_ones, setup),
         cmocka_unit_test_setup(kinds_take_turns_on_one_thread, setup),
         cmocka_unit_test_setup(results_come_to_the_asking_loop, setup),
         cmocka_unit_test_setup(items_without_done_may_free_themselves, setup),
