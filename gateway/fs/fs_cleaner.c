@@ -5,21 +5,18 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "gateway/fs/base/id_source.h"
 #include "gateway/fs/base/rewrite.h"
+#include "gateway/fs/rewriter.h"
 #include "gateway/fs/store/rows.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/service/chunk_put.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/sys/clock.h"
 #include "net/sys/log.h"
 
 #define READS_MAX     4u
-#define PATIENCE_MS   10000u /* with an outage */
-#define FULL_PAUSE_MS 250u   /* after the reserve has rejected a needle */
+#define FULL_PAUSE_MS 250u /* after the reserve has rejected a needle */
 #define FULL_TRIES    40u
-#define IDLE_MS       600000u /* after a write; by then the pool has returned its grants, if it can */
 
 /* A read of the blocks of one needle, from the first that the batch needs to the last. */
 struct source {
@@ -42,12 +39,9 @@ struct batch {
 };
 
 struct fs_cleaner {
-    const struct object_client *objects;
-    struct partitions *partitions;
-    uint64_t wanted[PARTITIONS_MAX];          /* the id of a file system that has work, or 0 */
-    struct fs_id_source *ids[PARTITIONS_MAX]; /* NULL until the first write */
-    bool has_written[PARTITIONS_MAX];         /* since `idle` was set */
-    struct loop_timer next, retry, idle;
+    struct fs_rewriter rewriter;
+    uint64_t wanted[PARTITIONS_MAX]; /* the id of a file system that has work, or 0 */
+    struct loop_timer next, retry;
 
     uint32_t partition;
     uint64_t file_system; /* 0: no batch is running */
@@ -81,6 +75,7 @@ static void end_batch(struct fs_cleaner *c, int rc)
             log_warning("fs partition %" PRIu32 ": cannot clean a file: %s", c->partition, dfs_err_text(rc));
     }
     release_batch(&c->batch);
+    fs_rewriter_set_idle(&c->rewriter, c->partition);
     c->file_system = 0;
     loop_timer_set(&c->next, 0);
 }
@@ -89,16 +84,10 @@ static void call_holder(struct fs_cleaner *c, Fs__Call *call,
                         void (*done)(struct partition_call *call, int rc, struct bytes response))
 {
     struct batch *b = &c->batch;
-    int rc = DFS_ENOMEM;
 
     call->file_system = c->file_system;
-    b->call = (struct partition_call){.index = c->partition,
-                                      .request = arena_pack(&b->arena, &call->base),
-                                      .changes = fs_call_changes(call),
-                                      .timeout_ms = PATIENCE_MS,
-                                      .done = done};
-    if (b->call.request.p != NULL)
-        rc = partition_start(c->partitions, &b->call);
+    b->call = (struct partition_call){.index = c->partition, .done = done};
+    int rc = fs_rewriter_call(&c->rewriter, &b->call, call, &b->arena);
     if (rc != 0)
         end_batch(c, rc);
 }
@@ -154,60 +143,19 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
         end_batch(c, rc);
 }
 
-static void free_ids(struct fs_cleaner *c, uint32_t partition)
-{
-    if (c->ids[partition] != NULL)
-        grant_pool_release(&c->ids[partition]->pool);
-    free(c->ids[partition]);
-    c->ids[partition] = NULL;
-}
-
-/* The pool of a removed file system would try for ever to return its grants. */
-static void free_idle_ids(void *arg)
-{
-    struct fs_cleaner *c = arg;
-
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        bool has_batch = c->file_system != 0 && c->partition == i;
-
-        if (c->has_written[i] || has_batch)
-            loop_timer_set(&c->idle, clock_interval_ms(IDLE_MS));
-        else
-            free_ids(c, i);
-        c->has_written[i] = false;
-    }
-}
-
 static void write_needle(void *arg)
 {
     struct fs_cleaner *c = arg;
     struct batch *b = &c->batch;
-    struct fs_id_source *ids = c->ids[c->partition];
 
     CHECK(b->running_reads == 0 && b->started_needles == b->plan->layout->n_needles);
-    if (ids == NULL) {
-        ids = malloc(sizeof *ids);
-        if (ids == NULL) {
-            end_batch(c, DFS_ENOMEM);
-            return;
-        }
-        fs_id_source_init(ids, c->objects, c->partitions, 0);
-        grant_pool_use_reserve(&ids->pool);
-        c->ids[c->partition] = ids;
-    }
-    ids->file_system = c->file_system;
-    c->has_written[c->partition] = true;
-    if (!loop_timer_pending(&c->idle))
-        loop_timer_set(&c->idle, clock_interval_ms(IDLE_MS));
     granted_id_release(&b->id);
     b->tries++;
-    b->put = (struct chunk_put){.partition = c->partition,
-                                .needle = bytes_of(b->stored, fs_stored_bytes(b->bytes)),
-                                .date_s = FS_NEEDLE_DATE_S,
-                                .patience_ms = PATIENCE_MS,
-                                .prepare = seal,
-                                .done = on_put};
-    chunk_put_start(&ids->pool, &b->put);
+    b->put = (struct chunk_put){
+        .partition = c->partition, .needle = bytes_of(b->stored, fs_stored_bytes(b->bytes)), .prepare = seal, .done = on_put};
+    int rc = fs_rewriter_put(&c->rewriter, c->file_system, &b->put);
+    if (rc != 0)
+        end_batch(c, rc);
 }
 
 /* ---- reading ---- */
@@ -243,7 +191,7 @@ static void on_fetched(struct fetch *f, int rc)
         rc = DFS_ECORRUPT;
     if (rc == DFS_ECORRUPT && f->req.is_unverified) {
         f->req.is_unverified = false;
-        journal_fetch_start(c->objects, f);
+        journal_fetch_start(c->rewriter.objects, f);
         return;
     }
     if (rc != 0) {
@@ -285,12 +233,12 @@ static int start_read(struct fs_cleaner *c, struct source *s, uint32_t number)
                                           .offset = fs_stored_bytes(s->start),
                                           .length = fs_stored_bytes(s->bytes),
                                           .is_unverified = true,
-                                          .patience_ms = PATIENCE_MS,
+                                          .patience_ms = FS_REWRITE_PATIENCE_MS,
                                           .done = on_fetched};
     if (s->fetch.req.buffer == NULL)
         return DFS_ENOMEM;
     c->batch.running_reads++;
-    journal_fetch_start(c->objects, &s->fetch);
+    journal_fetch_start(c->rewriter.objects, &s->fetch);
     return 0;
 }
 
@@ -389,11 +337,9 @@ int fs_cleaner_new(const struct object_client *objects, struct partitions *parti
 
     if (c == NULL)
         return DFS_ENOMEM;
-    c->objects = objects;
-    c->partitions = partitions;
+    c->rewriter = (struct fs_rewriter){.objects = objects, .partitions = partitions, .uses_reserve = true};
     loop_timer_init(&c->next, objects->loop, begin_batch, c);
     loop_timer_init(&c->retry, objects->loop, write_needle, c);
-    loop_timer_init(&c->idle, objects->loop, free_idle_ids, c);
     *out = c;
     return 0;
 }
@@ -403,9 +349,7 @@ void fs_cleaner_free(struct fs_cleaner *c)
     if (c == NULL)
         return;
     release_batch(&c->batch);
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
-        free_ids(c, i);
-    loop_timer_release(&c->idle);
+    fs_rewriter_release(&c->rewriter);
     loop_timer_release(&c->next);
     loop_timer_release(&c->retry);
     free(c);

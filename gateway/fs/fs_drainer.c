@@ -8,17 +8,15 @@
 
 #include "gateway/fs/base/call.h"
 #include "gateway/fs/base/format.h"
-#include "gateway/fs/base/id_source.h"
 #include "gateway/fs/base/rewrite.h"
+#include "gateway/fs/rewriter.h"
 #include "gateway/service/chunk_put.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
-#define PATIENCE_MS 10000u  /* with an outage */
-#define PAUSE_MS    5000u   /* after a failure */
-#define IDLE_MS     600000u /* after a pass; by then the pool has returned its grants, if it can */
+#define PAUSE_MS 5000u /* after a failure */
 
 /* The drain of one content. */
 struct transfer {
@@ -46,18 +44,17 @@ struct round {
 struct worker {
     struct fs_drainer *drainer;
     uint32_t partition;
-    struct fs_id_source ids;
+    uint64_t file_system;
     bool is_running;
     bool is_due_again;     /* the last Drain has left enough for another pass */
     uint64_t next_content; /* 0 at the end of the queue */
     uint64_t paused_until_ms;
-    struct loop_timer next, idle;
+    struct loop_timer next;
     struct round round;
 };
 
 struct fs_drainer {
-    const struct object_client *objects;
-    struct partitions *partitions;
+    struct fs_rewriter rewriter;
     struct worker *workers[PARTITIONS_MAX];
     _Atomic uint64_t drained_bytes, failures;
 };
@@ -65,16 +62,10 @@ struct fs_drainer {
 static int call_holder(struct worker *w, struct partition_call *call, Fs__Call *message,
                        void (*done)(struct partition_call *call, int rc, struct bytes response))
 {
-    message->file_system = w->ids.file_system;
+    message->file_system = w->file_system;
     message->feed_id = w->round.feed_id;
-    *call = (struct partition_call){.index = w->partition,
-                                    .request = arena_pack(&w->round.arena, &message->base),
-                                    .changes = fs_call_changes(message),
-                                    .timeout_ms = PATIENCE_MS,
-                                    .done = done};
-    if (call->request.p == NULL)
-        return DFS_ENOMEM;
-    return partition_start(w->drainer->partitions, call);
+    *call = (struct partition_call){.index = w->partition, .done = done};
+    return fs_rewriter_call(&w->drainer->rewriter, call, message, &w->round.arena);
 }
 
 /* DFS_ECHANGED: the grant is closed.  DFS_ESTALE: the holder has changed, or the file system is removed.  DFS_EPROTO. */
@@ -134,7 +125,7 @@ static void end_round(struct worker *w, int rc)
     if (w->is_running)
         loop_timer_set(&w->next, 0);
     else
-        loop_timer_set(&w->idle, clock_interval_ms(IDLE_MS));
+        fs_rewriter_set_idle(&w->drainer->rewriter, w->partition);
 }
 
 /* ---- transfers ---- */
@@ -253,16 +244,11 @@ static int start_transfer(struct worker *w, Fs__Drain *drain)
     int rc = build_needle(t, &r->arena);
     if (rc != 0)
         return rc;
-    t->put = (struct chunk_put){.partition = w->partition,
-                                .needle = bytes_of(t->stored, fs_stored_bytes(t->bytes)),
-                                .date_s = FS_NEEDLE_DATE_S,
-                                .patience_ms = PATIENCE_MS,
-                                .prepare = seal,
-                                .done = on_put};
+    t->put = (struct chunk_put){
+        .partition = w->partition, .needle = bytes_of(t->stored, fs_stored_bytes(t->bytes)), .prepare = seal, .done = on_put};
     r->count++;
     r->running++;
-    chunk_put_start(&w->ids.pool, &t->put);
-    return 0;
+    return fs_rewriter_put(&w->drainer->rewriter, w->file_system, &t->put);
 }
 
 /* ---- planning ---- */
@@ -311,15 +297,10 @@ static void begin_round(void *arg)
 
 /* ---- workers ---- */
 
-static void free_worker(void *arg)
+static void free_worker(struct worker *w)
 {
-    struct worker *w = arg;
-
     release_round(&w->round);
-    grant_pool_release(&w->ids.pool);
     loop_timer_release(&w->next);
-    loop_timer_release(&w->idle);
-    w->drainer->workers[w->partition] = NULL;
     free(w);
 }
 
@@ -332,9 +313,7 @@ static struct worker *new_worker(struct fs_drainer *d, uint32_t partition)
         return NULL;
     w->drainer = d;
     w->partition = partition;
-    fs_id_source_init(&w->ids, d->objects, d->partitions, 0);
-    loop_timer_init(&w->next, d->objects->loop, begin_round, w);
-    loop_timer_init(&w->idle, d->objects->loop, free_worker, w);
+    loop_timer_init(&w->next, d->rewriter.objects->loop, begin_round, w);
     return w;
 }
 
@@ -349,8 +328,7 @@ void fs_drainer_wake(void *drainer, uint32_t partition, uint64_t file_system)
     if (w == NULL || w->is_running || clock_mono_ms() < w->paused_until_ms)
         return;
     w->is_running = true;
-    w->ids.file_system = file_system;
-    loop_timer_cancel(&w->idle);
+    w->file_system = file_system;
     loop_timer_set(&w->next, 0);
 }
 
@@ -366,8 +344,7 @@ int fs_drainer_new(const struct object_client *objects, struct partitions *parti
 
     if (d == NULL)
         return DFS_ENOMEM;
-    d->objects = objects;
-    d->partitions = partitions;
+    d->rewriter = (struct fs_rewriter){.objects = objects, .partitions = partitions};
     *out = d;
     return 0;
 }
@@ -379,5 +356,6 @@ void fs_drainer_free(struct fs_drainer *d)
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
         if (d->workers[i] != NULL)
             free_worker(d->workers[i]);
+    fs_rewriter_release(&d->rewriter);
     free(d);
 }
