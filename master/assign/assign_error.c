@@ -35,8 +35,7 @@ static void say_try_again(struct assign *a)
     size_t n = strlen(a->reason);
 
     a->http_status = 503;
-    if (strstr(a->reason, "try again") == NULL)
-        snprintf(a->reason + n, sizeof a->reason - n, "; try again");
+    snprintf(a->reason + n, sizeof a->reason - n, "; try again");
 }
 
 static struct assign_error judge(const struct assign *a, int rc)
@@ -82,6 +81,8 @@ struct assign_error assign_error_of(struct assign *a, int rc)
 {
     struct assign_error r = judge(a, rc);
 
+    if (rc == DFS_ENOTFOUND && a->http_status == 503) /* the reason ends with LOOKUP_STARTING */
+        return r;
     if (r.grpc == GRPC_RESOURCE_EXHAUSTED || r.grpc == GRPC_UNAVAILABLE)
         say_try_again(a);
     return r;

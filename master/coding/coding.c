@@ -47,6 +47,7 @@ static void begin_round(struct coding *c)
     c->cursor = c->searches = c->task_count = c->load_count = c->balance_moves = 0;
     c->work_ns = 0;
     c->now.stats = (struct coding_stats){0};
+    memset(c->now.blocked_causes, 0, sizeof c->now.blocked_causes);
     c->now.collection_count = 0;
     c->now.codes_digest = digest_codes(c->master);
     c->now.wakes = c->wakes;
@@ -121,8 +122,8 @@ static void end_round(struct coding *c)
 
 static void act_on(struct coding *c, uint32_t volume_id)
 {
-    struct reporter waits = coding_reporter(c, &c->now.stats.waits);
     const struct repair_stats *repair = &c->master->repair->repair_stats;
+    struct reporter waits = coding_reporter(c, &c->now.stats.waits, repair->locked ? 0 : volume_id);
     struct coded_volume v;
 
     if (!coded_volume_get(c->master, volume_id, &v) || v.replicas.set_view.changing || c->master->draining)

@@ -164,7 +164,7 @@ static bool is_beginning(const struct coding *c, const struct coded_volume *v, c
 void coding_count_volume(struct coding *c, uint32_t volume_id)
 {
     struct coding_stats *stats = &c->now.stats;
-    struct reporter waits = coding_reporter(c, &stats->waits);
+    struct reporter waits = coding_reporter(c, &stats->waits, volume_id);
     struct coded_volume v;
     bool is_stuck;
 
@@ -173,7 +173,7 @@ void coding_count_volume(struct coding *c, uint32_t volume_id)
     transcode_observe(c, &v);
 
     struct coding_counts n = coding_count_of(c, &v, &waits, &is_stuck);
-    struct reporter missing = coding_reporter(c, n.unreadable ? &stats->unreadable : &stats->missing);
+    struct reporter missing = coding_reporter(c, n.unreadable ? &stats->unreadable : &stats->missing, volume_id);
 
     add_to_collection(&c->now, v.replicas.set_view.collection, &n);
     book(c, &v, (n.encoding + n.decoding > 0 && !is_stuck) || is_beginning(c, &v, &n));

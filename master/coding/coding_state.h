@@ -46,8 +46,9 @@ struct coding_tally {
     struct coding_stats stats;
     struct collection_counts *collections; /* by ascending hash */
     uint32_t collection_count, collection_cap;
-    uint32_t codes_digest; /* of the policies when it began */
-    uint32_t wakes;        /* coding.wakes when it began */
+    uint32_t codes_digest;                                   /* of the policies when it began */
+    char blocked_causes[STATS_EXAMPLES_MAX][CODING_WHY_MAX]; /* of stats.blocked; "" unless a shard has no place */
+    uint32_t wakes;                                          /* coding.wakes when it began */
 };
 
 /* A volume that may need a step.  A lower urgency goes first, and then a larger share of garbage. */
@@ -99,7 +100,8 @@ void coding_book_transcode(struct coding *c, const struct coded_volume *v, bool 
 struct coding_note *coding_note(struct coding *c, uint32_t volume_id);
 /* A copy of the note; zeros if there is none. */
 struct coding_note coding_note_of(const struct coding *c, uint32_t volume_id);
-/* A reporter that stores its sentences in e. */
-struct reporter coding_reporter(const struct coding *c, struct stats_examples *e);
+/* A reporter that stores its sentences in e, as being about that volume, or about none if it is 0.  It is valid until e gets
+ * another reporter. */
+struct reporter coding_reporter(const struct coding *c, struct stats_examples *e, uint32_t volume_id);
 
 #endif

@@ -163,7 +163,7 @@ static struct shard_site find_target(const struct coding *c, struct shard_placem
 /* Names only the first shard for each cause. */
 static void say_blocked(struct coding *c, const struct shard_placement *p, uint32_t shard, enum shard_need need)
 {
-    struct reporter blocked = coding_reporter(c, &c->now.stats.blocked);
+    struct reporter blocked = coding_reporter(c, &c->now.stats.blocked, p->set->record.volume_id);
     char missing[CODING_WHY_MAX];
 
     c->now.stats.blocked_shards++;
@@ -171,8 +171,9 @@ static void say_blocked(struct coding *c, const struct shard_placement *p, uint3
         return;
     shard_placement_explain(c, p, missing, sizeof missing);
     for (uint32_t i = 0; i < c->now.stats.blocked.count; i++)
-        if (strstr(c->now.stats.blocked.first[i], missing) != NULL)
+        if (strcmp(c->now.blocked_causes[i], missing) == 0)
             return;
+    memcpy(c->now.blocked_causes[c->now.stats.blocked.count], missing, sizeof missing);
     reportf(&blocked, "Shard %u of volume %u cannot be %s: %s. Add a server or a disk.", shard, p->set->record.volume_id,
             need == SHARD_IS_MISSING ? "rebuilt" : "moved", missing);
 }
@@ -219,7 +220,7 @@ static bool has_failed(const struct holder_view *incoming)
 static bool watch_transfer(struct coding *c, const struct coded_volume *v, const struct shard_set_view *s,
                            const struct holder_view *incoming)
 {
-    struct reporter blocked = coding_reporter(c, &c->now.stats.blocked);
+    struct reporter blocked = coding_reporter(c, &c->now.stats.blocked, v->id);
     bool is_lost = !incoming->heard && (incoming->away_ms != 0 || expected_until_ms(c, s, incoming) == 0);
     struct coding_note *note;
 

@@ -68,12 +68,10 @@ static void describe_shard_set(const struct shard_set_view *s, const struct repo
 /* The round keeps only its first few sentences, so there may be none about this volume.  Returns whether there is one. */
 static bool repeat_examples(const struct stats_examples *e, uint32_t volume_id, const struct reporter *s)
 {
-    char name[32];
     bool is_found = false;
 
-    snprintf(name, sizeof name, "olume %u ", volume_id);
     for (uint32_t i = 0; i < e->count; i++) {
-        if (strstr(e->first[i], name) == NULL)
+        if (e->volume_ids[i] != volume_id)
             continue;
         s->say(s->arg, e->first[i]);
         is_found = true;
@@ -102,7 +100,7 @@ static void describe_stage(const struct coding *c, const struct coded_volume *v,
 struct coding_counts volume_report_describe(const struct coding *c, const struct coded_volume *v, const struct reporter *s)
 {
     struct stats_examples stuck = {.count = 0};
-    struct reporter waits = coding_reporter(c, &stuck);
+    struct reporter waits = coding_reporter(c, &stuck, v->id);
     bool is_stuck;
     struct coding_counts n = coding_count_of(c, v, &waits, &is_stuck);
 

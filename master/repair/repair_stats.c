@@ -24,6 +24,7 @@ void repair_stats_keep_example(void *examples, const char *text)
 
     if (e->count == STATS_EXAMPLES_MAX)
         return;
+    e->volume_ids[e->count] = e->next_volume_id;
     snprintf(e->first[e->count], STATS_EXAMPLE_BYTES, "%s", text);
     sentence_trim(e->first[e->count++], STATS_EXAMPLE_BYTES);
 }

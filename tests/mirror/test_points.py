@@ -298,15 +298,26 @@ def no_point_is_complete_while_a_file_of_the_backup_is_lost(c):
         has_files(c, '-verify fetches the volume again', copy, None, files, files)
 
 
+def write_marker_of_0_4_0(path):
+    fields = dict(line.split('=', 1) for line in path.read_text().splitlines() if '=' in line)
+    path.write_text('`dfs restore` has not finished in this directory. Run it again.\n'
+                    "It creates the cluster {cluster} from the {volumes} volumes of '{backup}'.\n"
+                    "With -at '{at}', it has chosen the recovery point of second {point_time_s}.\n".format(**fields))
+
+
 def an_interrupted_restore_continues_with_its_point(c):
     with cluster() as s:
         m, files = Mirror(o.dfs, s.masters), put_files(s, 3)
         put_files(s, 1, query='collection=late')
-        for options in [], ['-at=0s']:
+        for options, has_old_marker in ([], False), (['-at=0s'], False), (['-at=0s'], True):
+            directories = temp_dir(), temp_dir()
             at, (path,) = m.add_point(), m.path.glob('late_*.dat')
-            restore = [o.dfs, 'restore', f'-dir={temp_dir()},{temp_dir()}', *options, str(m.path)]
+            restore = [o.dfs, 'restore', '-dir=' + ','.join(directories), *options, str(m.path)]
             hidden = path.rename(path.with_name('hidden'))
             c.equal('the first attempt leaves a volume out', run(restore)[0], 1)
+            if has_old_marker:
+                for directory in directories:
+                    write_marker_of_0_4_0(pathlib.Path(directory, 'dfs.restoring'))
             hidden.rename(path)
             files = delete(s, files, list(files)[:1])
             m.add_point()

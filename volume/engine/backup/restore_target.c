@@ -18,7 +18,9 @@
 #define FINISHED_NAME    "dfs.restored"
 #define MARKER_BYTES_MAX 1024u
 #define MARKER_TEXT      "`dfs restore` has not finished in this directory. Run it again.\n"
-#define POINT_NOTE       "With -at '%.100s', it has chosen the recovery point of second "
+#define POINT_FIELDS     "\nat=%.100s\npoint_time_s="
+/* What release 0.4.0 wrote in place of those fields. */
+#define OLD_POINT_NOTE   "With -at '%.100s', it has chosen the recovery point of second "
 
 static const char *path_in(const char *dir, const char *name, char out[PATH_MAX])
 {
@@ -189,16 +191,28 @@ int restore_target_reserve(const struct restore_target *t)
     return status;
 }
 
+/* 0 if the marker does not have the key. */
+static uint64_t number_after(const char *marker, const char *key)
+{
+    const char *found = strstr(marker, key);
+
+    return found != NULL ? strtoull(found + strlen(key), NULL, 10) : 0;
+}
+
 uint64_t restore_target_noted_time(const struct restore_target *t, const char *at)
 {
-    char marker[MARKER_BYTES_MAX], note[MARKER_BYTES_MAX];
+    char marker[MARKER_BYTES_MAX], key[MARKER_BYTES_MAX], old_key[MARKER_BYTES_MAX];
 
-    snprintf(note, sizeof note, POINT_NOTE, at);
+    snprintf(key, sizeof key, POINT_FIELDS, at);
+    snprintf(old_key, sizeof old_key, OLD_POINT_NOTE, at);
     for (uint32_t i = 0; i < t->dir_count; i++) {
         read_text(t->dirs[i], RESTORE_MARKER_NAME, marker, sizeof marker);
-        const char *found = strstr(marker, note);
-        if (found != NULL)
-            return strtoull(found + strlen(note), NULL, 10);
+        uint64_t time_s = number_after(marker, key);
+
+        if (time_s == 0)
+            time_s = number_after(marker, old_key);
+        if (time_s != 0)
+            return time_s;
     }
     return 0;
 }
@@ -276,10 +290,10 @@ static int record_plan(const struct restore_target *t, const char *dir, const st
         rc = discard_attempt(dir);
     if (rc != 0)
         return report_write(t->console, dir, rc);
-    int n = snprintf(marker, sizeof marker, MARKER_TEXT "It creates the cluster %s from the %" PRIu64 " volumes of '%.300s'.\n",
-                     plan->cluster_id, s->info.volumes, s->dir);
+    int n = snprintf(marker, sizeof marker, MARKER_TEXT "\nbackup=%.300s\nvolumes=%" PRIu64 "\ncluster=%s\n", s->dir,
+                     s->info.volumes, plan->cluster_id);
     if (s->point.number != 0 && (!plan->is_doubtful || restore_plan_accepts(plan, LOSS_INCOMPLETE)))
-        snprintf(marker + n, sizeof marker - (size_t)n, POINT_NOTE "%" PRIu64 ".\n", plan->options->at, s->point.time_s);
+        snprintf(marker + n, sizeof marker - (size_t)n, POINT_FIELDS "%" PRIu64 "\n", plan->options->at, s->point.time_s);
     return write_text(dir, RESTORE_MARKER_NAME, marker, t->console);
 }
 

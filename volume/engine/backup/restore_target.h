@@ -1,6 +1,7 @@
 /* The directories that a restore writes, and the files that keep servers off them.
  *
- *   dfs.restoring   A restore has failed or is under way.  The file is empty until the backup has been read, and then has the plan.
+ *   dfs.restoring   A restore has failed or is under way.  The file is empty until the backup has been read, and then has the plan
+ *                   as lines of NAME=VALUE, below a sentence for the operator.
  *   dfs.restored    In a data directory, until the first start: the path of the master's state that belongs to it.
  *
  * Main thread; all calls block.  Those that return an int print their errors, and return the exit status. */
