@@ -12,8 +12,9 @@
 #include "net/sys/backoff.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
+#include "net/wire_phrases.h"
 
-#define RETRY_EVERY_MS 250u
+#define RETRY_EVERY_MS    250u
 #define POLL_BACKOFF      ((struct backoff){.first_ms = 50, .limit_ms = 500})
 #define PROGRESS_EVERY_MS 2000u
 
@@ -98,7 +99,7 @@ static int on_body(void *arg, struct bytes in)
 static bool is_unknown_route(int status, const char *error)
 {
     return (status == 404 && error[0] == '\0') ||
-           (status == 400 && (strstr(error, "not a file id") != NULL || strstr(error, "strconv.ParseUint") != NULL));
+           (status == 400 && (strstr(error, WIRE_NOT_A_FILE_ID) != NULL || strstr(error, WIRE_WEED_NOT_A_FILE_ID) != NULL));
 }
 
 static void take_response(struct attempt *t, const char *name, const struct sync_answer *answer)
@@ -156,7 +157,7 @@ static void call_server(struct attempt *t, const char *server)
 
 static bool is_rejected_by_port(const struct admin *a)
 {
-    return a->http_status == 401 || (a->http_status == 404 && strstr(a->error, "runs with -disableHttp") != NULL);
+    return a->http_status == 401 || (a->http_status == 404 && strstr(a->error, WIRE_HTTP_DISABLED) != NULL);
 }
 
 /* A request that the HTTP port rejects goes to the admin port of any master: a follower forwards it. */

@@ -25,6 +25,7 @@
 #include "net/http/access_log.h"
 #include "net/http/http_form.h"
 #include "net/sys/process.h"
+#include "net/wire_phrases.h"
 
 /* SeaweedFS looks at the method on few routes only, and its clients use any: DELETE for a vacuum, POST to assign. */
 enum route_flag {
@@ -262,8 +263,7 @@ static void reply_grown(struct master_req *q)
 
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
-    jsonw_put_u64(&w, "count",
-                  (uint64_t)volume_growth_made(q->grow_layout) * replica_placement_copies(q->grow_layout->placement));
+    jsonw_put_u64(&w, "count", (uint64_t)volume_growth_made(q->grow_layout) * replica_placement_copies(q->grow_layout->placement));
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
 }
@@ -311,8 +311,8 @@ static void run_grow(struct master_req *q)
     topology_sums_on(&q->master->topology, q->grow_layout->disk_type, &sums);
     uint64_t wanted = count * replica_placement_copies(q->grow_layout->placement);
     if (wanted > sums.free_slots) {
-        volume_growth_explain(&q->master->grower, q->grow_layout->placement, q->grow_layout->disk_type, &q->assign.filter,
-                              reason, sizeof reason);
+        volume_growth_explain(&q->master->grower, q->grow_layout->placement, q->grow_layout->disk_type, &q->assign.filter, reason,
+                              sizeof reason);
         http_reply_error(q->http, 406, "only %llu volumes left, not enough for %llu: %s", (unsigned long long)sums.free_slots,
                          (unsigned long long)wanted, reason);
         return;
@@ -584,7 +584,7 @@ static void on_request(struct http_req *r)
 
     m->counts[COUNT_HTTP]++;
     if (is_disabled(r, route)) {
-        http_reply_error(r, 404, "this master runs with -disableHttp: use gRPC");
+        http_reply_error(r, 404, "this master " WIRE_HTTP_DISABLED ": use gRPC");
         return;
     }
     /* All other paths are files.  A page of another origin follows a redirect to one only when the redirect allows it, too. */

@@ -13,6 +13,7 @@
 #include "net/http/http_util.h"
 #include "net/site.h"
 #include "net/sys/rand.h"
+#include "net/wire_phrases.h"
 
 static void put_locations(struct jsonw *w, const struct lookup_servers *at)
 {
@@ -181,10 +182,10 @@ static void put_known_sites(const struct master_req *q, struct jsonw *w)
 
     if (site.n == 0 || lookup_starting(q->master))
         return;
-    TOPOLOGY_FOREACH_NODE(n, &q->master->topology)
+    TOPOLOGY_FOREACH_NODE (n, &q->master->topology)
         if (bytes_eq(site, bytes_str(n->data_center)))
             return;
-    TOPOLOGY_FOREACH_NODE(n, &q->master->topology)
+    TOPOLOGY_FOREACH_NODE (n, &q->master->topology)
         site_list_add(known, n->data_center);
     if (known[0] != '\0')
         jsonw_put_str(w, SITES_MEMBER, known);
@@ -212,7 +213,7 @@ static int lookup_one(struct master_req *q, struct bytes text, struct jsonw *w)
     else if (rc == DFS_EUNAVAILABLE)
         jsonw_put_printf(w, "error", "volume id %u: " LOOKUP_AWAY, id);
     else
-        jsonw_put_printf(w, "error", "volume id %u not found", id);
+        jsonw_put_printf(w, "error", "volume id %u " WIRE_NOT_FOUND, id);
     jsonw_object_end(w);
     return rc == 0 ? 200 : rc == DFS_EAGAIN || rc == DFS_EUNAVAILABLE ? 503 : 404;
 }

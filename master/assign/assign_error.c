@@ -8,6 +8,7 @@
 #include "master/master.h"
 #include "needle/err.h"
 #include "net/health/quota_error.h"
+#include "net/wire_phrases.h"
 
 /* Whether servers were lost recently, so that slots and volumes may return.  After a lost state or a migration from SeaweedFS
  * their number is unknown, and once the warm-up is over no more are expected. */
@@ -35,7 +36,7 @@ static void say_try_again(struct assign *a)
     size_t n = strlen(a->reason);
 
     a->http_status = 503;
-    snprintf(a->reason + n, sizeof a->reason - n, "; try again");
+    snprintf(a->reason + n, sizeof a->reason - n, "; " WIRE_TRY_AGAIN);
 }
 
 static struct assign_error judge(const struct assign *a, int rc)

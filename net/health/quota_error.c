@@ -7,10 +7,13 @@
 void quota_error_text(const char *collection, uint64_t used_bytes, uint64_t quota_bytes, char out[QUOTA_ERROR_MAX])
 {
     struct advice_command raise = advice_command("dfs collection set -quota SIZE %s", collection);
-
-    if (snprintf(out, QUOTA_ERROR_MAX,
+    int n =
+        snprintf(out, QUOTA_ERROR_MAX,
                  QUOTA_ERROR_PREFIX "collection '%.100s' uses %s, and its quota is %s (a quota may be exceeded by the writes of "
-                                    "one heartbeat interval). Delete files, or raise the quota: %s",
-                 collection, phrase_bytes(used_bytes).text, phrase_bytes(quota_bytes).text, raise.text) >= (int)QUOTA_ERROR_MAX)
-        strstr(out, "raise the quota: dfs")[sizeof "raise the quota" - 1] = '\0'; /* a truncated command must not be suggested */
+                                    "one heartbeat interval). Delete files, or raise the quota",
+                 collection, phrase_bytes(used_bytes).text, phrase_bytes(quota_bytes).text);
+    int room = (int)QUOTA_ERROR_MAX - n;
+
+    if (room > 0 && snprintf(out + n, (size_t)room, ": %s", raise.text) >= room)
+        out[n] = '\0'; /* a truncated command must not be suggested */
 }

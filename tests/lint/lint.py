@@ -428,6 +428,14 @@ def check_seams_in_objects(t):
         yield f'no objects below {t.build}'
 
 
+def check_wording(t):
+    """no message is searched for a literal phrase; net/wire_phrases.h has those that the protocol needs"""
+    search = re.compile(r'\b(?:strstr|strcasestr|memmem)\([^,;]*(?:error|message|reason|trouble|why)[^,;]*,(?:[^,;()]*,)?\s*"')
+    for path in t.c_files(*MODULES):
+        for m in search.finditer(csource.strip(t.text[path], strings=False)):
+            yield f'{path}:{t.text[path].count(chr(10), 0, m.start()) + 1}: decide from a status or a field, not from the wording'
+
+
 def check_test_hooks(t):
     """the release obeys only RELEASE_TEST_VARIABLES, and has no switch for a deliberate bug"""
     for path in t.c_files(*MODULES):

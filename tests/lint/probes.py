@@ -13,7 +13,7 @@ import links
 import lint
 
 ROOT = pathlib.Path(lint.ROOT)
-CHECKS = 'include_direction,walls,seams,knots,sizes,initializers,test_hooks'
+CHECKS = 'include_direction,walls,seams,knots,sizes,initializers,test_hooks,wording'
 SERVER, ENGINE, MASTER = 'volume/probe.c', 'volume/engine/append/probe.c', 'master/probe.c'
 
 
@@ -56,6 +56,7 @@ def probes():
         hidden = f'#define HIDDEN {call}\n' + function('probe', 'HIDDEN')
         yield f'{call}() behind a macro', {path: hidden}, f'{call}: {what} outside its door'
     yield 'a variable of the tests', {MASTER: 'const char *name = "DFS_TEST_YEAR_S";\n'}, 'with INJECTED_SETTING()'
+    yield 'a message is searched', {'master/extra.h': '#define IS_FULL(a) strstr(a->error, "is full")\n'}, 'not from the wording'
     yield 'a switch for a bug', {MASTER: 'int skips_flush_for_tests;\n'}, 'by INJECTED()'
     yield 'a bug in the release', {MASTER: function('probe', 'bug_is_injected')}, 'has its deliberate bugs'
     n = lint.KNOT_FILES_MAX + 1

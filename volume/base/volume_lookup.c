@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/pb/master.pb-c.h"
+#include "net/wire_phrases.h"
 
 #define BUCKETS 1024u
 
@@ -59,8 +60,8 @@ struct volume_lookup_asker {
     struct work_pool *pool;
     volume_lookup_channel_fn *channel;
     void *arg;
-    uint64_t silent_until_ms; /* the master did not answer */
-    uint64_t new_until_ms;    /* it may not have heard of all servers yet */
+    uint64_t silent_until_ms;                      /* the master did not answer */
+    uint64_t new_until_ms;                         /* it may not have heard of all servers yet */
     struct known known[VOLUME_LOOKUP_ENTRIES_MAX]; /* by id; volumes that share a place take it from each other */
 };
 
@@ -233,7 +234,7 @@ static void take_reply(struct ask *q, const MasterPb__LookupVolumeResponse__Volu
     }
     q->found->count = 0;
     q->found->fewer = false;
-    q->found->no_such_volume = n == 0 && strstr(at->error, "unavailable") == NULL;
+    q->found->no_such_volume = n == 0 && strstr(at->error, WIRE_UNAVAILABLE) == NULL;
     bool numeric = true;
     for (size_t i = 0; i < n; i++)
         numeric &= add_location(q->found, at->locations[i]);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/wire_phrases.h"
 #include "volume/http/client_results.h"
 
 #define ERROR_TEXT_MAX 1024u
@@ -96,11 +97,11 @@ void vs_reply_json(struct http_req *r, int status, struct bytes json)
  * certain words for a passing cause.  So every such refusal ends with them. */
 static void add_what_helps(const struct http_req *r, int status, char text[ERROR_TEXT_MAX])
 {
-    static const char words[] = "; unavailable now, try again";
+    static const char words[] = "; " WIRE_UNAVAILABLE " now, " WIRE_TRY_AGAIN;
     bool changes = r->head.method != HTTP_GET && r->head.method != HTTP_HEAD;
     bool passes = status == 429 || (status >= 500 && status != 501);
     size_t n = strlen(text);
-    if (!changes || !passes || strstr(text, "try again") != NULL)
+    if (!changes || !passes || strstr(text, WIRE_TRY_AGAIN) != NULL)
         return;
     if (n > ERROR_TEXT_MAX - sizeof words)
         n = ERROR_TEXT_MAX - sizeof words;
@@ -123,8 +124,8 @@ static void refuse(struct http_req *r, int status, const char *reason, uint64_t 
     http_reply_error_body(r, status, bytes_str(text));
 }
 
-__attribute__((format(printf, 4, 0)))
-static void reply_refused_v(struct http_req *r, int status, const char *reason, const char *fmt, va_list ap)
+__attribute__((format(printf, 4, 0))) static void reply_refused_v(struct http_req *r, int status, const char *reason,
+                                                                  const char *fmt, va_list ap)
 {
     char text[ERROR_TEXT_MAX] = "";
     vsnprintf(text, sizeof text, fmt, ap);

@@ -6,6 +6,7 @@
 
 #include "needle/err.h"
 #include "needle/fid.h"
+#include "net/wire_phrases.h"
 #include "volume/base/volume_service.h"
 
 #define SILENCE_MS 15000u
@@ -190,7 +191,7 @@ int legacy_replica_live(struct legacy_replica *f, uint64_t key, struct legacy_me
         ask(f, SERVICE "VolumeNeedleStatus", &q.base, RESPONSE(volume_needle_status), &rc);
     if (m != NULL)
         *out = (struct legacy_meta){0, m->last_modified, m->cookie, m->crc, m->ttl[0] != '\0'};
-    else if (strstr(f->why, "not found") != NULL || strstr(f->why, "deleted") != NULL)
+    else if (strstr(f->why, WIRE_NOT_FOUND) != NULL || strstr(f->why, WIRE_WEED_DELETED) != NULL)
         rc = DFS_ENOTFOUND; /* SeaweedFS reports this only in the error text */
     return done(m, rc);
 }

@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
+#include "net/wire_phrases.h"
 #include "volume/http/legacy_source.h"
 #include "volume/http/manifest_load.h"
 #include "volume/http/phases.h"
@@ -230,7 +231,7 @@ static struct read_op *op_of_request(struct http_req *r, struct bytes path)
 {
     struct fid_path fp;
     if (fid_parse_path(path, &fp) != 0) {
-        vs_reply_error(r, 400, "not a file id: '%.*s'%s", BYTES_SHOWN(path, 200),
+        vs_reply_error(r, 400, WIRE_NOT_A_FILE_ID ": '%.*s'%s", BYTES_SHOWN(path, 200),
                        path.n <= 1 ? "; the status page is at /ui/index.html" : "");
         return NULL;
     }

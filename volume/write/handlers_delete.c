@@ -11,6 +11,7 @@
 #include "net/http/http_retry.h"
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
+#include "net/wire_phrases.h"
 #include "volume/http/manifest_load.h"
 #include "volume/http/phases.h"
 #include "volume/replica/late_write.h"
@@ -387,7 +388,7 @@ void vs_delete_request(struct http_req *r, struct bytes path)
     struct fid_path fp;
     struct http_params *p;
     if (fid_parse_path(path, &fp) != 0) {
-        vs_reply_error(r, 400, "not a file id: '%.*s'", BYTES_SHOWN(path, 200));
+        vs_reply_error(r, 400, WIRE_NOT_A_FILE_ID ": '%.*s'", BYTES_SHOWN(path, 200));
         return;
     }
     if (vs_params(r, &p) != 0)
