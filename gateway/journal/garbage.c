@@ -14,14 +14,14 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 
-#define DELETES_IN_FLIGHT 24u /* the writes need connections too */
-#define DELETE_TIMEOUT_MS 10000u
-#define BATCH_RUNS_MAX 65536u /* so that the ids of a batch can be counted in 32 bits */
-#define DELETES_WORTH_A_COMMIT 4096u /* which keeps a successor from repeating them */
-#define RETRY_S 10u
-#define LIST_PATIENCE_MS 30000u
-#define HANDOVER_PATIENCE_MS 500u
-#define CONTRADICTION_LOG_MS 3600000u
+#define DELETES_IN_FLIGHT      24u /* the writes need connections too */
+#define DELETE_TIMEOUT_MS      10000u
+#define BATCH_RUNS_MAX         65536u /* so that the ids of a batch can be counted in 32 bits */
+#define DELETES_WORTH_A_COMMIT 4096u  /* which keeps a successor from repeating them */
+#define RETRY_S                10u
+#define LIST_PATIENCE_MS       30000u
+#define HANDOVER_PATIENCE_MS   500u
+#define CONTRADICTION_LOG_MS   3600000u
 
 static uint64_t now_s(const struct journal *j)
 {
@@ -57,6 +57,7 @@ static bool choose(struct journal *j, bool (*qualifies)(const struct journal *j,
     struct garbage *g = &j->garbage;
     const struct dead_runs *dead = &j->root.dead;
 
+    CHECK(g->state == GARBAGE_IDLE);
     g->chosen_count = 0;
     for (uint32_t i = 0; dead->count >= min && i < dead->count && g->chosen_count < max; i++) {
         if (!qualifies(j, &dead->v[i]))
@@ -66,6 +67,12 @@ static bool choose(struct journal *j, bool (*qualifies)(const struct journal *j,
         g->chosen[g->chosen_count++] = (struct chosen_run){.index = i, .count = dead->v[i].count};
     }
     return g->chosen_count >= min;
+}
+
+static void begin_job(struct garbage *g, enum garbage_state job)
+{
+    CHECK(g->state == GARBAGE_IDLE && job != GARBAGE_IDLE);
+    g->state = job;
 }
 
 /* Removes the runs that have no ids left, and looks for the next job. */
@@ -78,6 +85,7 @@ static void end_job(struct journal *j)
         if (dead->v[i].count > 0)
             dead->v[kept++] = dead->v[i];
     dead->count = kept;
+    CHECK(j->garbage.state != GARBAGE_IDLE);
     j->garbage.state = GARBAGE_IDLE;
     journal_wake(j);
 }
@@ -113,6 +121,7 @@ static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t slot
     const struct dead_run *run = &j->root.dead.v[chosen->index];
 
     (void)index, (void)slot;
+    CHECK(g->state == GARBAGE_DELETING && g->next_run < g->chosen_count);
     CHECK(g->next_id < run->count && run->version <= reads_oldest_version(j));
     chosen->has_failed = chosen->has_failed || is_still_needed(j, run);
     req->fid = run->first;
@@ -186,7 +195,7 @@ static void start_deleting(struct journal *j)
         (struct delete_batch){.window = DELETES_IN_FLIGHT, .prepare = prepare_delete, .result = on_deleted, .done = on_batch_done};
     for (uint32_t i = 0; i < g->chosen_count; i++)
         g->batch.count += g->chosen[i].count;
-    g->state = GARBAGE_DELETING;
+    begin_job(g, GARBAGE_DELETING);
 
     int rc = delete_batch_start(&g->client, &g->batch);
     if (rc != DFS_EAGAIN && journal_allocated(j, rc))
@@ -216,7 +225,7 @@ static void on_list_written(struct writer_put *p, int rc)
     struct dead_lists *lists = &j->root.lists;
     struct dead_list list = {.fid = p->fid, .due_s = DEAD_NEVER, .version = j->reg.version};
 
-    CHECK(rc == 0);
+    CHECK(rc == 0 && g->state == GARBAGE_WRITING);
     if (!journal_allocated(j, ARRAY_RESERVE(lists->v, lists->cap, lists->count + 1ull) ? 0 : DFS_ENOMEM))
         return;
     for (const struct chosen_run *chosen = g->chosen; chosen < g->chosen + g->chosen_count; chosen++) {
@@ -242,7 +251,7 @@ static void start_writing(struct journal *j)
     free(runs);
     if (!journal_allocated(j, rc))
         return;
-    g->state = GARBAGE_WRITING;
+    begin_job(g, GARBAGE_WRITING);
     g->put.abandoned = on_list_abandoned;
     g->put.done = on_list_written;
     writer_put_start(&j->writer, &g->put);
@@ -265,6 +274,7 @@ static void on_list_read(struct fetch *f, int rc)
     struct dead_list *list = &j->root.lists.v[j->garbage.list];
     struct dead_runs runs = {0};
 
+    CHECK(j->garbage.state == GARBAGE_READING);
     if (rc == 0)
         rc = dead_list_decode(&j->root, f->needle, &runs);
     if (rc == 0) {
@@ -295,7 +305,7 @@ static void start_reading(struct journal *j)
         const struct dead_list *list = &j->root.lists.v[g->list];
 
         if (is_due(j, list->due_s) && list->version <= reads_oldest_version(j)) {
-            g->state = GARBAGE_READING;
+            begin_job(g, GARBAGE_READING);
             g->fetch.req = (struct fetch_request){.fid = list->fid, .patience_ms = LIST_PATIENCE_MS, .done = on_list_read};
             journal_fetch_start(j->client->objects, &g->fetch);
             return;

@@ -5,6 +5,7 @@
 #include "needle/check.h"
 #include "net/health/peer_timing.h"
 #include "net/sys/log.h"
+#include "net/sys/loop_check.h"
 
 /* Disks that were only busy are no longer reported as slow this long after their load has ended (net/sys/disk_speed.h). */
 #define RECOVERY_MS 15000u
@@ -23,6 +24,7 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
     struct server_links *l = &a->links;
     uint32_t former_count = l->unreachable_count;
 
+    CHECK_NO_OTHER_LOOP(a->controller->loop);
     l->disks_are_slow = b->disks_are_slow != 0;
     l->disks_are_fast = b->disks_are_fast != 0;
     l->unreachable_count = 0;
@@ -135,6 +137,7 @@ static bool choose_one(struct controller *k, uint32_t chosen)
     }
     if (!has_peers || servers <= best.required || servers - 1 < chosen + 1)
         return false;
+    CHECK(!best.session->links.is_chosen && best.session->links.broken > 0);
     best.session->links.is_chosen = true;
     return true;
 }
@@ -245,6 +248,8 @@ static void choose_wrong_clocks(struct controller *k)
 
 static enum exclusion next_exclusion(const struct session *a)
 {
+    CHECK(!a->links.is_chosen_for_clock || !a->links.is_chosen_as_slow);
+    CHECK(a->links.is_chosen || (!a->links.is_chosen_for_clock && !a->links.is_chosen_as_slow));
     if (a->links.is_chosen_for_clock)
         return EXCLUSION_CLOCK;
     if (a->links.is_chosen_as_slow)
@@ -258,6 +263,13 @@ static enum exclusion next_exclusion(const struct session *a)
 
 static void set_exclusion(struct session *a, enum exclusion next)
 {
+    CHECK(next != a->exclusion);
+    if (next == EXCLUSION_CONFIRMED) {
+        CHECK(a->exclusion != EXCLUSION_NONE); /* one review never suffices */
+        CHECK(a->links.other_end != NULL && a->links.other_end != a);
+    }
+    if (next == EXCLUSION_SLOW || next == EXCLUSION_CLOCK)
+        CHECK(!a->node->draining);
     if (next == EXCLUSION_TENTATIVE || next == EXCLUSION_SLOW)
         a->links.excluded_ms = loop_now_ms(a->controller->loop);
     if (next == EXCLUSION_CONFIRMED)

@@ -46,15 +46,18 @@ static void start_next(struct delete_slot *s)
 
 static void free_slots(struct delete_batch *b)
 {
+    CHECK(b->running == 0);
     free(b->slots);
     b->slots = NULL;
 }
 
 static void drop_running(struct delete_batch *b)
 {
+    CHECK(b->running > 0);
     if (--b->running > 0)
         return;
     free_slots(b);
+    CHECK(b->next == b->count);
     b->done(b, b->is_cancelled ? DFS_ECANCELLED : 0);
 }
 

@@ -1,5 +1,7 @@
 /* Runs a replicated write: chooses the replicas, writes to all in parallel, evaluates the responses, and then succeeds, retries
- * or rolls back. */
+ * or rolls back.
+ *
+ * A write stays on one loop.  Its rounds never overlap, and it neither ends nor rolls back while a part of a round is running. */
 #include "volume/replica/replicate.h"
 
 #include <inttypes.h>
@@ -10,6 +12,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/loop_check.h"
 #include "volume/engine/injected_bugs.h"
 #include "volume/replica/fan_out.h"
 #include "volume/replica/put_rule.h"
@@ -84,6 +87,7 @@ static unsigned replicas_wanted(struct replicated_write *w)
 
 static void forget_replicas(struct replicated_write *w)
 {
+    CHECK(w->running == 0);
     for (uint32_t i = 0; i < w->replica_count; i++)
         replica_call_release(&w->replicas[i]);
     free(w->replicas);
@@ -105,6 +109,7 @@ static void finish(struct replicated_write *w, int rc)
 
 static void fail(struct replicated_write *w, int rc)
 {
+    CHECK(rc != 0 && w->running == 0);
     w->rc = rc;
     if (rc == DFS_EUNAVAILABLE)
         server_metrics_event(&data_of(w)->metrics, EVENT_WRITE_REPLICAS);
@@ -163,6 +168,7 @@ static uint32_t patience_ms(const struct replicated_write *w)
 
 static void await_set(struct replicated_write *w, uint32_t generation)
 {
+    CHECK(w->running == 0);
     w->set_wait = (struct set_wait){
         .loop = w->l->loop,
         .volume_id = w->fid.volume_id,
@@ -229,6 +235,7 @@ static void replica_is_away(struct replicated_write *w, uint32_t away)
 /* ---- one round ---- */
 static void part_done(struct replicated_write *w)
 {
+    CHECK(w->running > 0);
     if (--w->running > 0)
         return;
     if (w->sends_to_first)
@@ -262,6 +269,7 @@ static void on_local(struct late_write *late, int rc)
 static void start_local(struct replicated_write *w, const struct replica_params *terms)
 {
     struct needle_write *n = &w->local.w;
+    CHECK(!w->relaying && w->running > 0);
     memset(&w->local, 0, sizeof w->local);
     n->store = data_of(w)->store;
     n->loop = w->l->loop;
@@ -385,6 +393,7 @@ static void send_through_heads(struct replicated_write *w)
 {
     const struct peer *peers[SET_MEMBERS_MAX] = {0};
     struct fan_out_plan plan;
+    CHECK(w->replica_count <= SET_MEMBERS_MAX);
     for (uint32_t i = 0; i < w->replica_count; i++)
         peers[i] = w->replicas[i].peer;
     fan_out_plan(w->l, peers, w->replica_count, bytes_of_body(w), &plan);
@@ -411,6 +420,7 @@ static void send_directly(struct replicated_write *w, bool to_first)
 static void round_send(struct replicated_write *w, bool to_first)
 {
     struct replica_params terms = round_terms(w);
+    CHECK(w->running == 0);
     w->sends_to_first = to_first;
     w->running = 1; /* this function */
     if (may_fan_out(w))
@@ -425,6 +435,8 @@ static void round_send(struct replicated_write *w, bool to_first)
 
 static void round_start(struct replicated_write *w)
 {
+    CHECK(w->rounds < REPLICA_ROUNDS_MAX);
+    CHECK(!w->relaying || (w->replica_count == 1 && w->generation == 0));
     int rc = build_body(w);
     if (rc != 0) {
         fail(w, rc);
@@ -519,6 +531,7 @@ static void finish_relayed(struct replicated_write *w, const struct replica_call
 static void judge_first(struct replicated_write *w)
 {
     uint32_t skipped = 0;
+    CHECK(w->first != NO_MEMBER && w->rounds == 1);
     if (rejecter_find(w, space_verdict(w, &skipped) == REJECTED) == NO_MEMBER) {
         rejecter_forget(w);
         round_send(w, false);
@@ -550,6 +563,7 @@ static void judge(struct replicated_write *w)
     }
     for (uint32_t i = 0; i < w->replica_count; i++) {
         const struct replica_call *t = &w->replicas[i];
+        CHECK(t->head == NULL); /* each recipient has a result of its own */
         enum verdict v = t->rc != 0 && t->no_space && of_full != REJECTED ? of_full : replica_verdict(w, t);
         if (v == AWAY && INJECTED(BUG_SILENT_PEER_COUNTS))
             v = STORED;
@@ -566,6 +580,7 @@ static void judge(struct replicated_write *w)
     }
     switch (all) {
     case STORED:
+        CHECK(here == STORED && away == 0);
         w->stored_on = w->replica_count + 1 - (uint32_t)__builtin_popcount(w->duplicates | skipped);
         finish(w, w->local_rc);
         return;
@@ -882,6 +897,8 @@ static void on_client_ended(struct http_req *r)
 
 void replicated_write_start(struct replicated_write *w)
 {
+    CHECK_NO_OTHER_LOOP(w->l->loop);
+    CHECK(w->rounds == 0 && w->running == 0 && w->replicas == NULL);
     if (w->request != NULL) {
         w->request->client_ended = on_client_ended;
         w->request->client_ended_arg = w;
@@ -897,6 +914,7 @@ struct early_send *replicated_write_early(struct vs_loop *l, const struct fid *f
     struct data_path *s = l->data;
     struct set_view set;
     struct volume_facts v;
+    CHECK_NO_OTHER_LOOP(l->loop);
     sets_view(s->sets, fid->volume_id, &set);
     if (set.role != SET_IN_SYNC || set.count == 0 || !store_volume_facts(s->store, fid->volume_id, &v) || v.no_write != 0 ||
         rejecter_exists_for_puts(l, fid->volume_id) ||

@@ -43,6 +43,7 @@ static void batch_more(struct batch_delete *b);
 
 static void batch_result(struct batch_slot *t, int status, uint32_t size, const char *error)
 {
+    CHECK(t->busy && t->owner->running > 0);
     t->owner->results[t->index] = (struct batch_result){status, size, error};
     t->busy = false;
     t->owner->running--;
@@ -98,6 +99,7 @@ static void on_written(struct needle_write *w, int rc)
 static bool batch_write(struct batch_slot *t)
 {
     struct needle_write *w = &t->write;
+    CHECK(!t->in_set);
     memset(w, 0, sizeof *w);
     w->store = t->owner->l->data->store;
     w->loop = t->owner->l->loop;
@@ -129,8 +131,8 @@ static void on_everywhere(struct replicated_write *w, int rc)
 static void batch_write_everywhere(struct batch_slot *t)
 {
     struct replica_params asked = {.any_cookie = t->owner->rights.skip_cookie, .for_client = t->owner->rights.lacks_key};
-    t->everywhere = (struct replicated_write){
-        .l = t->owner->l, .fid = t->fid, .is_delete = true, .asked = asked, .done = on_everywhere};
+    t->everywhere =
+        (struct replicated_write){.l = t->owner->l, .fid = t->fid, .is_delete = true, .asked = asked, .done = on_everywhere};
     replicated_write_start(&t->everywhere);
 }
 
@@ -251,6 +253,7 @@ static void batch_more(struct batch_delete *b)
     }
     if (b->running > 0)
         return;
+    CHECK(b->next == b->count);
     b->msg.run = on_batch_end;
     loop_post(b->caller, &b->msg);
 }

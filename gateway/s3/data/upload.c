@@ -16,6 +16,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/sys/loop_check.h"
 #include "net/sys/rand.h"
 
 /* The window is the number of chunks that may be under way.  It grows while their writes take between these two times.  Quicker
@@ -92,6 +93,42 @@ struct upload {
 };
 
 static void continue_upload(struct upload *u);
+
+static bool may_follow(enum slot_state from, enum slot_state to)
+{
+    bool is_open = from == SLOT_WAITING || from == SLOT_FILLING;
+
+    switch (to) {
+    case SLOT_FREE:
+        return is_open || from == SLOT_WRITTEN;
+    case SLOT_WAITING:
+        return from == SLOT_FREE || from == SLOT_FILLING;
+    case SLOT_FILLING:
+        return from == SLOT_WAITING;
+    case SLOT_FILLED:
+        return is_open;
+    case SLOT_ENCRYPTING:
+        return from == SLOT_FILLED;
+    case SLOT_READY:
+        return is_open || from == SLOT_FILLED || from == SLOT_ENCRYPTING;
+    case SLOT_WRITING:
+        return from == SLOT_READY;
+    case SLOT_WRITTEN:
+        return from == SLOT_WRITING;
+    }
+    return false;
+}
+
+static void set_state(struct slot *s, enum slot_state next)
+{
+    CHECK(may_follow(s->state, next));
+    CHECK(s->hashed <= s->filled && s->filled <= s->capacity);
+    if (next == SLOT_READY) /* no chunk skips its encryption */
+        CHECK(s->upload->is_encrypted == (s->state == SLOT_FILLED || s->state == SLOT_ENCRYPTING));
+    if (next == SLOT_FREE) /* no byte is dropped */
+        CHECK(s->filled == 0 || (s->state == SLOT_WRITTEN && s->hashed == s->filled));
+    s->state = next;
+}
 
 /* NULL if the chunk is not under way. */
 static struct slot *slot_of_chunk(struct upload *u, uint32_t chunk_index)
@@ -177,6 +214,7 @@ static void finish(struct upload *u)
     S3__Chunk **chunks = arena_array(&r->arena, u->chunk_count + 1, sizeof(S3__Chunk *));
     S3__Checksum *checksum = type != NULL ? arena_message(&r->arena, &s3__checksum__descriptor) : NULL;
 
+    CHECK(u->has_all && u->is_verified && u->hashed_chunks == u->chunk_count);
     if (part == NULL || chunks == NULL || (type != NULL && checksum == NULL)) {
         fail(u, S3_SLOW_DOWN);
         return;
@@ -218,7 +256,7 @@ static struct slot *obtain_slot(struct upload *u)
 static void release_slot(struct slot *s)
 {
     memory_lease_end(&s->upload->data->memory, &s->buffer->lease);
-    s->state = SLOT_FREE;
+    set_state(s, SLOT_FREE);
 }
 
 /* Nothing is added to the chunk any more. */
@@ -241,7 +279,7 @@ static void close_chunk(struct slot *s)
     *u->last_chunk = s->listed;
     u->last_chunk = &s->listed->next;
     u->chunk_count++;
-    s->state = u->is_encrypted ? SLOT_FILLED : SLOT_READY;
+    set_state(s, u->is_encrypted ? SLOT_FILLED : SLOT_READY);
     memory_lease_filled(&u->data->memory, &s->buffer->lease);
 }
 
@@ -285,7 +323,7 @@ static void move_to_larger_buffer(struct slot *s)
     if (s->filled != 0)
         memcpy(s->buffer->lease.buffer, smaller->lease.buffer, s->filled);
     memory_lease_end(&s->upload->data->memory, &smaller->lease);
-    s->state = SLOT_FILLING;
+    set_state(s, SLOT_FILLING);
     s->granted_ms = now_ms(s->upload);
     set_deadline(s);
 }
@@ -355,7 +393,7 @@ static void request_buffer(struct slot *s, size_t arrived)
     b->lease = (struct memory_lease){.granted = on_buffer_granted, .preempted = on_preempted};
     b->lease.share = choose_buffer(s, arrived, &b->room);
     b->lease.bytes = needle_bytes(u, b->room);
-    s->state = SLOT_WAITING;
+    set_state(s, SLOT_WAITING);
     if (memory_lease_start(&u->data->memory, &b->lease) != DFS_EAGAIN)
         move_to_larger_buffer(s);
 }
@@ -366,6 +404,7 @@ static void add_to_chunk(struct slot *s, uint32_t n)
 {
     struct upload *u = s->upload;
 
+    CHECK(s->state == SLOT_FILLING && n <= s->buffer->room - s->filled);
     if (!u->is_encrypted)
         s->put.crc = crc32c(s->put.crc, s->buffer->lease.buffer + s->filled, n);
     s->filled += n;
@@ -435,6 +474,7 @@ static void on_job_done(struct upload *u)
 {
     struct s3_request *r = u->request;
 
+    CHECK(u->jobs > 0);
     u->jobs--;
     if (r == NULL) {
         stop(u);
@@ -489,6 +529,7 @@ static void encrypt_chunk(struct work *w)
 {
     struct slot *s = CONTAINER_OF(w, struct slot, encryption);
 
+    CHECK(s->hashed == s->filled);
     s->cipher_rc = cipher_encrypt_chunk(&s->upload->key, s->nonce, s->buffer->lease.buffer, s->filled);
     if (s->cipher_rc == 0)
         s->put.crc = crc32c(0, s->buffer->lease.buffer, cipher_stored_bytes(s->filled));
@@ -498,7 +539,7 @@ static void on_encrypted(struct work *w)
 {
     struct slot *s = CONTAINER_OF(w, struct slot, encryption);
 
-    s->state = SLOT_READY;
+    set_state(s, SLOT_READY);
     on_job_done(s->upload);
 }
 
@@ -518,7 +559,7 @@ static void on_written(struct chunk_put *p, int rc, struct granted_id id)
 
     s3_enter(r);
     adapt_window(s->upload, now_ms(s->upload) - s->sent_ms);
-    s->state = SLOT_WRITTEN;
+    set_state(s, SLOT_WRITTEN);
     s->listed->id = id;
     chunk->volume = id.fid.volume_id;
     chunk->key = id.fid.key;
@@ -537,9 +578,9 @@ static void advance_slot(struct slot *s)
 
     if (s->state == SLOT_FILLED && is_hashed && u->bytes <= INLINE_BYTES_MAX) {
         encrypt_chunk(&s->encryption);
-        s->state = SLOT_READY;
+        set_state(s, SLOT_READY);
     } else if (s->state == SLOT_FILLED && is_hashed) {
-        s->state = SLOT_ENCRYPTING;
+        set_state(s, SLOT_ENCRYPTING);
         s->encryption = (struct work){.run = encrypt_chunk, .done = on_encrypted};
         u->jobs++;
         hash_pool_run(&u->data->hashes, &s->encryption);
@@ -547,7 +588,7 @@ static void advance_slot(struct slot *s)
     if (s->state == SLOT_READY && s->cipher_rc != 0) {
         fail(u, S3_SLOW_DOWN);
     } else if (s->state == SLOT_READY) {
-        s->state = SLOT_WRITING;
+        set_state(s, SLOT_WRITING);
         s->sent_ms = now_ms(u);
         s->put.partition = u->request->bucket->entry->partition;
         s->put.needle = bytes_of(s->buffer->lease.buffer, needle_bytes(u, s->filled));
@@ -667,6 +708,7 @@ static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const
 {
     struct upload *u = bytes_max <= S3_PART_MAX ? calloc(1, sizeof *u) : NULL;
 
+    CHECK_NO_OTHER_LOOP(r->gateway->loop);
     if (u == NULL) {
         s3_fail(r, bytes_max <= S3_PART_MAX ? S3_SLOW_DOWN : S3_ENTITY_TOO_LARGE);
         return NULL;

@@ -1,6 +1,7 @@
 /* Removes the side of a move that is no longer needed: after the switch, after a failure, and after a crash. */
 #include <inttypes.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/location_names.h"
@@ -18,6 +19,7 @@ static int remove_trash_file(void *arg, const struct trash_file *f)
 
 static int remove_trash(const struct volume *v)
 {
+    CHECK(loop_current() == NULL);
     int rc = trash_dir_each(v->location, v->id, remove_trash_file, NULL);
 
     return rc == 0 && atomic_load(&v->location->has_trash) ? trash_dir_sync(v->location) : rc;
@@ -45,6 +47,7 @@ void move_remove_target(struct volume *target)
 
 void move_finish_source(struct volume *v, struct volume *source)
 {
+    CHECK(source->id == v->id && source->location != v->location);
     int rc = volume_remove_files(source);
 
     if (rc == 0)
