@@ -5,6 +5,7 @@
 
 #include "gateway/s3/base/grant_service.h"
 #include "gateway/s3/store/rows.h"
+#include "gateway/service/outcome.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 
@@ -31,7 +32,7 @@ static int change(struct worker *w, const struct bucket_copy *b, S3__Call *call,
         return rc;
     if (rc == S3_NOT_IMPLEMENTED)
         return worker_fail(w, "the gateway that holds the bucket is of an earlier release: upgrade all gateways");
-    if (rc < 0 || rc == S3_INSUFFICIENT_STORAGE || rc == S3_QUOTA_EXCEEDED || rc == S3_NO_SUCH_BUCKET)
+    if (outcome_is_failure(rc) || rc == S3_INSUFFICIENT_STORAGE || rc == S3_QUOTA_EXCEEDED || rc == S3_NO_SUCH_BUCKET)
         return worker_call_failed(w);
     return worker_reject(w, "%s", w->cluster.client.admin.error);
 }

@@ -2,6 +2,7 @@
 #include "cli/restore/clone.h"
 
 #include "cli/fs/unfinished_clone.h"
+#include "gateway/service/outcome.h"
 
 struct preparation {
     struct fs_admin *admin;
@@ -93,7 +94,7 @@ static int find_or_create_target(struct preparation *p)
 
     if (rc == ENOENT) {
         rc = create_target(p);
-        if (rc > 0) /* after any other error, the subvolume may exist */
+        if (outcome_is_rejection(rc)) /* after any other error, the subvolume may exist */
             return give_up(p, rc);
     }
     if (rc == 0 && p->target->origin != p->origin && p->target->origin != FS__ORIGIN__ORIGIN_UNKNOWN)

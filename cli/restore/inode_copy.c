@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "gateway/fs/base/id_source.h"
+#include "gateway/service/outcome.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
@@ -47,7 +48,7 @@ int tree_call(struct worker *w, const struct tree_copy *t, Fs__Call *call, int e
         return worker_fail(
             w, "%s; with a gateway of release 0.4.0, a copy needs room beside the file that it replaces, so raise the quota",
             strerror(rc));
-    if (rc < 0 || rc == ENOSPC || rc == FS_REMOVED)
+    if (outcome_is_failure(rc) || rc == ENOSPC || rc == FS_REMOVED)
         return worker_call_failed(w);
     return worker_reject(w, "%s", w->cluster.client.admin.error);
 }

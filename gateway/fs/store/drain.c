@@ -4,6 +4,7 @@
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/store/files.h"
 #include "gateway/fs/store/quotas.h"
+#include "gateway/service/outcome.h"
 
 /* A content gives no further extent after so many, and a plan takes no further content. */
 #define PLAN_BYTES              (2u << 20)
@@ -64,7 +65,7 @@ static int load_owner(struct fs_txn *t, uint64_t content, struct owner *out)
     if (queued == NULL)
         return ESTALE;
     rc = fs_node_load(t, queued->inode, &out->node);
-    if (rc < 0 || (rc == 0 && out->node->row->content == content))
+    if (outcome_is_failure(rc) || (rc == 0 && out->node->row->content == content))
         return rc;
     return load_truncated(t, content, queued, out);
 }
@@ -213,7 +214,8 @@ int fs_serve_drain(struct fs_txn *t)
     if (INJECTED(FS_BUG_DRAIN_REPLACES_NEWER))
         move->version = fs_txn_version(t);
     int rc = load_owner(t, drain->content, &owner);
-    if (rc < 0)
+    /* A content that has left the queue has no node, so the move only retires the needle. */
+    if (rc != 0 && rc != ESTALE)
         return rc;
     struct fs_content c = {.txn = t, .node = owner.node, .is_truncated = owner.trash.row != NULL};
 

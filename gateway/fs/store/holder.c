@@ -7,6 +7,7 @@
 #include "gateway/fs/store/system.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/grants.h"
+#include "gateway/service/outcome.h"
 #include "net/sys/clock.h"
 
 int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
@@ -63,7 +64,7 @@ int fs_holder_step(void *holder, uint32_t job, struct map_txn *map, struct sweep
     int rc = run_job(&t, job, step);
     rc = fs_txn_finish(&t, rc);
     arena_release(&t.arena);
-    return rc > 0 ? DFS_ECORRUPT : rc;
+    return outcome_is_rejection(rc) ? DFS_ECORRUPT : rc;
 }
 
 static void on_pass_completed(void *holder, uint32_t job, const struct sweep_step *step)

@@ -18,6 +18,7 @@
 #include "gateway/fs/store/undo.h"
 #include "gateway/fs/store/xattrs.h"
 #include "gateway/service/grants.h"
+#include "gateway/service/outcome.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
 
@@ -254,9 +255,9 @@ static int run_call(struct fs_txn *t)
     int rc = dispatch(t, type);
 
     rc = fs_txn_finish(t, rc);
-    if (rc < 0)
+    if (outcome_is_failure(rc))
         return rc;
-    if (rc > 0)
+    if (outcome_is_rejection(rc))
         reject(t, rc);
     rc = fs_acl_respond(t); /* a change that has succeeded lists its inodes only later, and gets none */
     if (rc != 0)

@@ -6,6 +6,7 @@
 #include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/subvolume_rows.h"
+#include "gateway/service/outcome.h"
 #include "needle/check.h"
 #include "net/cluster/trash_room.h"
 #include "net/sys/clock.h"
@@ -320,7 +321,7 @@ static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct f
     } else {
         int rc = fs_trash_load_inode(t, g, &n);
 
-        if (rc < 0)
+        if (outcome_is_failure(rc))
             return rc;
         if (rc == 0) {
             bytes = n->row->needle_bytes;

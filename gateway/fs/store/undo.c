@@ -7,6 +7,7 @@
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
+#include "gateway/service/outcome.h"
 
 /* The limits of one call.  Its changes are stored with its ticket. */
 #define VISITED_MAX           4096u
@@ -374,7 +375,7 @@ static int restore_ancestors(struct walk *w, struct fs_node **out)
         if (n->inode->links == 0)
             rc = fs_name_find(w->txn, (*out)->id, fs_bytes(n->row->name), &present);
         if (rc != 0)
-            return rc > 0 ? DFS_ECORRUPT : rc;
+            return outcome_is_rejection(rc) ? DFS_ECORRUPT : rc;
         if (present != NULL && !S_ISDIR(present->inode->mode))
             return EEXIST;
         if (present != NULL && present->inode->subvolume != n->inode->subvolume)
