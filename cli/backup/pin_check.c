@@ -70,30 +70,26 @@ int visit_s3_row(void *visitor, struct bytes key, struct bytes value)
 int visit_fs_row(void *visitor, struct bytes key, struct bytes value)
 {
     const struct needle_visitor *v = visitor;
-    struct arena arena = {0};
-    struct fs_needle needle;
-    int rc = 0;
+    struct content_needle needle;
+    int rc = content_needle_decode(key, value, &needle);
 
-    if (fs_needle_decode(&arena, key, value, &needle) == 0)
-        rc = v->visit(v->arg, &needle.fid);
-    arena_release(&arena);
-    return rc;
+    if (rc != 0 || !needle.is_valid)
+        return rc;
+    return v->visit(v->arg, &needle.fid);
 }
 
 static int check_fs_row(void *losses, struct bytes key, struct bytes value)
 {
     struct losses *l = losses;
     uint64_t missing_before = l->missing;
-    struct arena arena = {0};
-    struct fs_needle needle = {0};
-    int rc = fs_needle_decode(&arena, key, value, &needle);
+    struct content_needle needle;
+    int rc = content_needle_decode(key, value, &needle);
 
-    if (rc == 0)
+    if (needle.is_valid)
         rc = look_up(l, &needle.fid);
     if (l->missing > missing_before && l->damaged != NULL)
         rc = damaged_contents_add(l->damaged, needle.content);
-    arena_release(&arena);
-    return rc == DFS_ENOMEM ? rc : 0;
+    return rc;
 }
 
 static int check_content(struct journal_admin *a, const struct journal_root *root, const char *pin, struct losses *l)

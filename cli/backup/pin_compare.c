@@ -14,18 +14,13 @@ struct damaged_content {
     bool has_existed, was_damaged; /* in the earlier state */
 };
 
-/* Sets *content to that of the needle row if the backup lacks its needle, and otherwise to 0.  DFS_ENOMEM. */
-static int find_damage(struct backup_lookup *lookup, struct bytes key, struct bytes value, uint64_t *content)
+int content_needle_decode(struct bytes key, struct bytes value, struct content_needle *out)
 {
     struct arena arena = {0};
-    struct fs_needle needle;
+    struct fs_needle needle = {0};
     int rc = fs_needle_decode(&arena, key, value, &needle);
 
-    *content = 0;
-    if (rc == 0)
-        rc = backup_lookup_find(lookup, &needle.fid);
-    if (rc == DFS_ENOTFOUND)
-        *content = needle.content;
+    *out = (struct content_needle){.is_valid = rc == 0, .content = needle.content, .fid = needle.fid};
     arena_release(&arena);
     return rc == DFS_ENOMEM ? rc : 0;
 }
@@ -56,13 +51,18 @@ int damaged_contents_add(struct damaged_contents *list, uint64_t id)
 static int take_earlier_needle(void *comparison, struct bytes key, struct bytes value)
 {
     const struct pin_comparison *c = comparison;
-    uint64_t id;
-    int rc = find_damage(c->lookup, key, value, &id);
-    struct damaged_content *content = find_content(c->damaged, id);
+    struct content_needle needle;
+    int rc = content_needle_decode(key, value, &needle);
 
-    if (content != NULL)
-        content->was_damaged = true;
-    return rc;
+    if (!needle.is_valid)
+        return rc;
+    struct damaged_content *content = find_content(c->damaged, needle.content);
+
+    if (content == NULL)
+        return 0;
+    rc = backup_lookup_find(c->lookup, &needle.fid);
+    content->was_damaged |= rc == DFS_ENOTFOUND;
+    return rc == DFS_ENOMEM ? rc : 0;
 }
 
 static int take_earlier_extent(void *contents, struct bytes key, struct bytes value)

@@ -26,4 +26,14 @@ struct pin_comparison {
  * truncated to nothing in between is another file.  Returns 0, or a code with one line in the admin's `error`. */
 int pin_compare(struct journal_admin *a, const struct pin_comparison *c, uint64_t *count);
 
+/* What a row of the type FS_ROW_NEEDLE says. */
+struct content_needle {
+    bool is_valid; /* false: the row cannot be decoded, which `dfs fs check` reports */
+    uint64_t content;
+    struct fid fid;
+};
+
+/* Sets *out after any outcome.  DFS_ENOMEM. */
+int content_needle_decode(struct bytes key, struct bytes value, struct content_needle *out);
+
 #endif

@@ -6,9 +6,6 @@
 #include "needle/err.h"
 #include "net/client/master_survey.h"
 #include "net/health/findings.h"
-#include "net/sys/clock.h"
-
-#define POLL_MS 200u
 
 /* Whether a volume server reports one.  The list may be incomplete, so this subtracts the leader's own findings from the count. */
 static bool has_faulty_journal_dir(const json_t *health)
@@ -41,14 +38,10 @@ int journal_dirs_check(struct journal_admin *a, const char *masters)
 {
     struct found_master leader = {0};
     char why[CALL_REASON_TEXT_MAX];
-    uint64_t deadline_ms = clock_mono_ms() + a->first_contact_ms;
-    int rc;
+    int rc = survey_await_leader(masters, a->first_contact_ms, &leader);
 
-    while (survey_find_master(masters, a->first_contact_ms, true, &leader) != 0) { /* a master may be restarting */
-        if (clock_mono_ms() >= deadline_ms)
-            return journal_admin_fail(a, DFS_EUNAVAILABLE, "cannot query the masters: %s", leader.why);
-        clock_sleep_ms(POLL_MS);
-    }
+    if (rc != 0)
+        return journal_admin_fail(a, DFS_EUNAVAILABLE, "cannot query the masters: %s", leader.why);
     json_t *health = sync_get_json(a->sync, &leader.addr, "/cluster/health", why);
 
     if (health == NULL)

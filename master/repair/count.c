@@ -180,7 +180,7 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         reportf(&s, "Volume %u may be on %s, which is starting. Wait until it has reported its volumes.", id, starting);
         return;
     }
-    if (lost_tails_may_resolve(r, v)) {
+    if (lost_tails_may_resolve(r->master, v)) {
         reportf(&s,
                 "Volume %u was in journal directories that are now empty. It is written off as soon as no journal needs it. Wait, "
                 "or follow the advice about journals.",

@@ -14,7 +14,7 @@ static bool was_in_lost_journal_dir(struct master_server *m, const struct replic
 }
 
 /* A volume of the log collection with a member in a data directory may also hold roots and checkpoints. */
-static bool holds_only_tails(struct master_server *m, const struct condition *v)
+bool lost_tails_may_resolve(struct master_server *m, const struct condition *v)
 {
     const char *log = raft_cluster_fsm(m->raft)->journals.log_collection;
     uint32_t members = 0;
@@ -31,14 +31,9 @@ static bool holds_only_tails(struct master_server *m, const struct condition *v)
 
 static enum tail_use use_of(struct master_server *m, const struct condition *v)
 {
-    if (!holds_only_tails(m, v) || faulty_journal_dir_may_hold(m, v) || accept_starting_server(m, v) != NULL)
+    if (!lost_tails_may_resolve(m, v) || faulty_journal_dir_may_hold(m, v) || accept_starting_server(m, v) != NULL)
         return TAIL_NEEDED;
     return master_server_tail_use(m, v->set_view.set.volume_id);
-}
-
-bool lost_tails_may_resolve(struct repair *r, const struct condition *v)
-{
-    return holds_only_tails(r->master, v);
 }
 
 void lost_tails_step(struct repair *r, uint32_t volume_id)

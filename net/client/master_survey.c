@@ -11,9 +11,9 @@
 #include "net/sys/clock.h"
 
 /* The leader knows which masters are down, so the others are not waited for much longer. */
-#define AFTER_LEADER_MS 1000u
-#define ELECTION_TRIES 20
-#define ELECTION_PAUSE_MS 500u
+#define AFTER_LEADER_MS    1000u
+#define ELECTION_TRIES     20
+#define ELECTION_PAUSE_MS  500u
 #define TOPOLOGY_BYTES_MAX (1u << 30)
 
 const char *survey_text(const json_t *object, const char *key)
@@ -97,8 +97,12 @@ static int add_master(struct bytes entry, void *arg)
 static void ask(struct surveyed *m, uint32_t timeout_ms)
 {
     static const struct http_call_ops ops = {.on_body = on_body, .on_done = on_done};
-    struct http_call_request call = {.addr = &m->at, .method = HTTP_GET, .target = BYTES_LIT("/cluster/status"),
-                                     .deadline_ms = timeout_ms, .ops = &ops, .arg = m};
+    struct http_call_request call = {.addr = &m->at,
+                                     .method = HTTP_GET,
+                                     .target = BYTES_LIT("/cluster/status"),
+                                     .deadline_ms = timeout_ms,
+                                     .ops = &ops,
+                                     .arg = m};
     int rc = http_call_start(m->survey->client, &call, NULL);
 
     if (rc == 0)
@@ -195,9 +199,11 @@ struct addr survey_grpc_address(const struct surveyed *m)
     return at;
 }
 
-int survey_find_master(const char *masters, uint32_t timeout_ms, bool needs_leader, struct found_master *out)
+/* Until `until_ms`, it tries again even if no master responds. */
+static int find_best_master(const char *masters, uint32_t timeout_ms, bool needs_leader, uint64_t until_ms,
+                            struct found_master *out)
 {
-    for (int tries = 0;; tries++) {
+    for (int tries = 0;;) {
         struct survey *s;
         int rc = survey_take(masters, timeout_ms, &s);
 
@@ -206,8 +212,10 @@ int survey_find_master(const char *masters, uint32_t timeout_ms, bool needs_lead
             return rc;
         }
         const struct surveyed *best = survey_best(s), *named = best != NULL ? best : &s->masters[0];
-        bool is_found = best != NULL && (leads(best) || !needs_leader), may_wait = best != NULL && tries < ELECTION_TRIES;
+        bool is_found = best != NULL && (leads(best) || !needs_leader);
+        bool may_wait = (best != NULL && tries < ELECTION_TRIES) || clock_mono_ms() < until_ms;
 
+        tries += best != NULL;
         snprintf(out->why, sizeof out->why, "%s: %s", named->name, best != NULL ? "there is no leader" : named->error);
         if (is_found) {
             out->addr = survey_grpc_address(best);
@@ -221,6 +229,16 @@ int survey_find_master(const char *masters, uint32_t timeout_ms, bool needs_lead
             return is_found ? 0 : DFS_EUNAVAILABLE;
         clock_sleep_ms(ELECTION_PAUSE_MS);
     }
+}
+
+int survey_find_master(const char *masters, uint32_t timeout_ms, bool needs_leader, struct found_master *out)
+{
+    return find_best_master(masters, timeout_ms, needs_leader, 0, out);
+}
+
+int survey_await_leader(const char *masters, uint32_t timeout_ms, struct found_master *out)
+{
+    return find_best_master(masters, timeout_ms, true, clock_mono_ms() + timeout_ms, out);
 }
 
 static void check_site(const MasterPb__TopologyInfo *t)
@@ -239,8 +257,11 @@ static void check_site(const MasterPb__TopologyInfo *t)
 int survey_each_server(struct found_master *m, struct grpc_caller *caller, uint32_t timeout_ms, survey_server_fn *fn, void *arg)
 {
     MasterPb__VolumeListRequest request = MASTER_PB__VOLUME_LIST_REQUEST__INIT;
-    struct grpc_sync_call call = {.to = &m->addr, .path = "/master_pb.Seaweed/VolumeList", .request = &request.base,
-                                  .response_type = &master_pb__volume_list_response__descriptor, .silence_ms = timeout_ms,
+    struct grpc_sync_call call = {.to = &m->addr,
+                                  .path = "/master_pb.Seaweed/VolumeList",
+                                  .request = &request.base,
+                                  .response_type = &master_pb__volume_list_response__descriptor,
+                                  .silence_ms = timeout_ms,
                                   .message_max = TOPOLOGY_BYTES_MAX};
     ProtobufCMessage *response;
     int rc = grpc_caller_call(caller, &call, &response);

@@ -55,11 +55,12 @@ struct found_master {
 /* Takes a survey and keeps the best master.  needs_leader: waits up to ten seconds for an election.  After a failure
  * (DFS_EUNAVAILABLE, or as survey_take()) only out->why has changed. */
 int survey_find_master(const char *masters, uint32_t timeout_ms, bool needs_leader, struct found_master *out);
+/* The same with needs_leader, but it also waits up to timeout_ms for a master that is restarting. */
+int survey_await_leader(const char *masters, uint32_t timeout_ms, struct found_master *out);
 /* Receives a volume server, and whether it is in the site of this process (net/site.h). */
 typedef int survey_server_fn(void *arg, const MasterPb__DataNodeInfo *node, bool is_near);
 /* Calls fn for each volume server that the master lists, until fn returns a code, which is returned.  Other errors are those of
  * grpc_caller_call(), and are described in m->why.  timeout_ms 0 means a minute. */
-int survey_each_server(struct found_master *m, struct grpc_caller *caller, uint32_t timeout_ms,
-                       survey_server_fn *fn, void *arg);
+int survey_each_server(struct found_master *m, struct grpc_caller *caller, uint32_t timeout_ms, survey_server_fn *fn, void *arg);
 
 #endif

@@ -27,13 +27,13 @@
 #include "volume/maintenance/scrub_volume.h"
 #include "volume/sets/sets_lifecycle.h"
 
-#define LOOK_MS 1000u
-#define PASS_GAP_MS 10u
-#define REVIEW_MS clock_interval_ms(60000u)
-#define SAVE_MS clock_interval_ms(5000u)
+#define LOOK_MS          1000u
+#define PASS_GAP_MS      10u
+#define REVIEW_MS        clock_interval_ms(60000u)
+#define SAVE_MS          clock_interval_ms(5000u)
 /* The delay before a volume's first pass. It restarts while the volume grows by GROWING_BYTES between two reviews. */
-#define NEW_DELAY_MS 180000u
-#define GROWING_BYTES (64u << 20)
+#define NEW_DELAY_MS     180000u
+#define GROWING_BYTES    (64u << 20)
 /* The process that changed a file may not have finished yet. */
 #define TOUCHED_DELAY_MS clock_interval_ms(5000u)
 /* Errors are retried with exponential backoff, and the retries use only a fraction of the time. */
@@ -104,6 +104,16 @@ static struct scrub_entry *entry_locked(struct scrub *s, const struct volume_inf
     return e;
 }
 
+/* entry_locked() for a volume that has the entry `known`, perhaps in its former directory.  A running pass keeps that one in use.
+ */
+static const struct scrub_entry *follow_move_locked(struct scrub *s, struct scrub_entry *known, const struct volume_info *v)
+{
+    const struct scrub_entry *e = entry_locked(s, v);
+
+    known->is_superseded = e != NULL && e != known && !known->running;
+    return e;
+}
+
 /* ---- the scrub state files ---- */
 
 static bool state_path(const struct scrub *s, uint32_t dir_index, char path[PATH_MAX])
@@ -156,12 +166,10 @@ void scrub_report_saved(struct scrub *s, uint32_t dir_index)
     for (uint32_t i = 0; i < l->count; i++) {
         if (l->entries[i].report.corrupt == 0 || !store_volume_info(s->deps.store, l->entries[i].volume_id, &v))
             continue;
-        const struct scrub_entry *e = entry_locked(s, &v);
+        const struct scrub_entry *e = follow_move_locked(s, &l->entries[i], &v);
 
-        if (e == NULL)
-            continue;
-        l->entries[i].is_superseded = v.location_index != dir_index && !l->entries[i].running;
-        sets_report_scrub(s->deps.sets, v.id, &e->report);
+        if (e != NULL)
+            sets_report_scrub(s->deps.sets, v.id, &e->report);
     }
     pthread_mutex_unlock(&s->lock);
 }
@@ -407,9 +415,7 @@ static void hand_over_moved(struct scrub *s, uint32_t dir_index, bool is_saved[S
     for (uint32_t i = 0; i < l->count; i++) {
         if (!store_volume_info(s->deps.store, l->entries[i].volume_id, &v) || v.location_index == dir_index)
             continue;
-        bool has_new_entry = entry_locked(s, &v) != NULL;
-
-        l->entries[i].is_superseded = has_new_entry && !l->entries[i].running;
+        (void)follow_move_locked(s, &l->entries[i], &v);
         if (l->entries[i].running)
             s->dirs[dir_index].reviewed_ms = 0; /* the next step looks again */
         has_gained_corruption[v.location_index] |= l->entries[i].report.corrupt > 0;

@@ -10,14 +10,13 @@
 #include "volume/repair/pull.h"
 
 /* The limit on the records of one Take call, unless a single record is larger. */
-#define TAKE_BYTES            (4u << 20)
-#define TAKE_BYTES_PER_MS_MIN 100u
+#define TAKE_BYTES        (4u << 20)
 /* Fewer variants than this come from retried writes, and are simply copied. */
-#define VARIANTS_MAX          64u
-#define VARIANT_BYTES_MAX     (256u << 20)
+#define VARIANTS_MAX      64u
+#define VARIANT_BYTES_MAX (256u << 20)
 /* These limit the search for a file that both replicas have. */
-#define PROBE_ROWS            32u
-#define PROBE_PAGES           8u
+#define PROBE_ROWS        32u
+#define PROBE_PAGES       8u
 
 struct merge_walk {
     struct pair *pair;
@@ -265,7 +264,6 @@ static int give_rows(struct merge_walk *s, uint32_t count, uint64_t bytes)
 {
     DfsPb__PeerRequest request = DFS_PB__PEER_REQUEST__INIT;
     struct pair_call call = {0};
-    uint32_t silence_ms = PAIR_CALL_MS + (uint32_t)(bytes / TAKE_BYTES_PER_MS_MIN);
 
     s->pair->paced_bytes += bytes; /* they are charged to the budget when the peer fetches them */
     request.watermark_ns = s->pair->watermark_ns;
@@ -273,7 +271,7 @@ static int give_rows(struct merge_walk *s, uint32_t count, uint64_t bytes)
     if (rc == 0)
         rc = wire_rows_pack(s->chosen, count, &request.entries);
     if (rc == 0)
-        rc = pair_call_begin(s->pair, PEER_SERVICE "Take", &request, silence_ms, &call);
+        rc = pair_call_begin(s->pair, PEER_SERVICE "Take", &request, PAIR_CALL_MS, &call);
     call.peer_fetches = true;
     if (rc == 0)
         rc = await_taken(s, count, &call);

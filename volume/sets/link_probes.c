@@ -46,7 +46,7 @@ struct link_probes {
     void (*changed)(void *arg);
     void *arg;
     uint64_t planned_ms; /* when the timer was set */
-    uint32_t suspects;
+    uint32_t used_slots, suspects;
     uint32_t survey_pending; /* peers that have attempts left */
     void (*survey_done)(void *arg);
     void *survey_arg;
@@ -152,9 +152,15 @@ static void send_probe(struct probe *p)
 /* A peer is identified by its URL, because it gets a new contact when its name resolves to another address. */
 static struct probe *find_probe(struct link_probes *all, const char *url)
 {
-    for (struct probe *p = all->probes; p < all->probes + PROBED_PEERS_MAX; p++)
-        if (p->all != NULL && strcmp(p->peer.url, url) == 0)
+    uint32_t left = all->used_slots;
+
+    for (struct probe *p = all->probes; left > 0; p++) {
+        if (p->all == NULL)
+            continue;
+        if (strcmp(p->peer.url, url) == 0)
             return p;
+        left--;
+    }
     return NULL;
 }
 
@@ -167,6 +173,7 @@ static struct probe *add_probe(struct link_probes *all, const char *url)
         CHECK(p < all->probes + PROBED_PEERS_MAX);
     }
     p->all = all;
+    all->used_slots++;
     snprintf(p->peer.url, sizeof p->peer.url, "%s", url);
     return p;
 }
@@ -178,6 +185,7 @@ static void remove_if_unused(struct probe *p)
     if (p->call != NULL)
         http_call_cancel(p->call);
     set_verdict(p, 0);
+    p->all->used_slots--;
     *p = (struct probe){0};
 }
 
