@@ -98,14 +98,19 @@ static int write_if_changed(const struct visit *v, struct bytes content, uint32_
     int rc = store_replace_file(v->holder->deps.store, v->dir_index, v->state_path, content);
 
     v->state->saved_crc = rc == 0 ? crc : CRC_UNKNOWN;
+    v->state->failed_saves = rc == 0 ? 0 : v->state->failed_saves + 1;
+    if (rc != 0)
+        v->state->save_at_ms = clock_mono_ms() + clock_interval_ms(backoff_ms(retries, v->state->failed_saves));
     return rc;
 }
 
-/* After a failure, the next visit tries again. */
+/* After a failure, a later visit tries again. */
 static void save(const struct visit *v, uint64_t version)
 {
     size_t n = 0;
 
+    if (v->state->failed_saves > 0 && clock_mono_ms() < v->state->save_at_ms)
+        return;
     if (v->count == 0) {
         (void)write_if_changed(v, BYTES_LIT(""), 0);
         return;
@@ -276,7 +281,7 @@ static bool visit_dir(struct visit *v, uint64_t period_ms)
         return false;
     if (strcmp(state->uuid, dir.uuid) != 0) {
         (void)snprintf(state->uuid, sizeof state->uuid, "%s", dir.uuid);
-        state->saved_version = state->saved_crc = 0;
+        state->saved_version = state->saved_crc = state->failed_saves = 0;
         load(v);
         return true;
     }

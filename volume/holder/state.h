@@ -20,7 +20,8 @@ struct dir_scrub {
     uint32_t saved_crc;          /* of the state file as it was last written */
     uint64_t faults;             /* bad blocks and damaged files that the last round of repairs has left */
     uint32_t setbacks;           /* consecutive rounds that have left any */
-    uint64_t repair_at_ms, scrub_at_ms;
+    uint32_t failed_saves;       /* consecutive ones */
+    uint64_t save_at_ms, repair_at_ms, scrub_at_ms;
 };
 
 struct saved_key {
