@@ -15,7 +15,7 @@
 #include "volume/engine/store_quarantine.h"
 
 #define FILE_BYTES_MAX (STORE_LOCATIONS_MAX * sizeof(struct replacement))
-#define FILE_PATH_MAX (PATH_MAX + sizeof REPLACEMENTS_NAME)
+#define FILE_PATH_MAX  (PATH_MAX + sizeof REPLACEMENTS_NAME)
 
 /* ---- reading ---- */
 
@@ -99,44 +99,20 @@ int replacement_check(const struct replacement *r, char why[DIR_WHY_MAX])
 
 /* ---- writing ---- */
 
-struct list_write {
-    struct store *store;
-    uint32_t index;
-    const char *dir;
-    struct text_buffer file;
-    int rc;
-};
-
-static void run_write(void *arg)
-{
-    struct list_write *w = arg;
-    char name[FILE_PATH_MAX];
-
-    (void)snprintf(name, sizeof name, "%s/" REPLACEMENTS_NAME, w->dir);
-    w->rc = store_dir_writable(w->store, w->index);
-    if (w->rc == 0 && w->file.len > 0)
-        w->rc = disk_replace_file(name, w->file.data, w->file.len);
-    else if (w->rc == 0 && (w->rc = disk_unlink(name)) == 0)
-        w->rc = disk_sync_folder(w->dir);
-}
-
-static void end_write(void *arg)
-{
-    text_release(&((struct list_write *)arg)->file);
-}
-
 static bool save_in(struct store *s, uint32_t index, const char *dir, struct replacement *const *list)
 {
-    static const struct disk_job job = {.run = run_write, .release = end_write, .arg_bytes = sizeof(struct list_write)};
-    struct list_write w = {.store = s, .index = index, .dir = dir, .rc = DFS_ENOMEM};
+    struct text_buffer file = {0};
+    char path[FILE_PATH_MAX];
+    int rc = DFS_ENOMEM;
 
     for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
         if (list[i] != NULL && !list[i]->is_missing)
-            text_printf(&w.file, "%s%c%s%c%s%c", list[i]->uuid, '\0', list[i]->mount_point, '\0', list[i]->path, '\0');
-    if (!w.file.failed && !store_run_on_disk(s, index, &job, &w))
-        return false;
-    end_write(&w);
-    return w.rc == 0;
+            text_printf(&file, "%s%c%s%c%s%c", list[i]->uuid, '\0', list[i]->mount_point, '\0', list[i]->path, '\0');
+    (void)snprintf(path, sizeof path, "%s/" REPLACEMENTS_NAME, dir);
+    if (!file.failed)
+        rc = store_replace_file(s, index, path, bytes_of(file.data, file.len));
+    text_release(&file);
+    return rc == 0;
 }
 
 bool replacements_save(struct store *s, struct replacement *const list[STORE_LOCATIONS_MAX], bool *everywhere)
@@ -150,7 +126,7 @@ bool replacements_save(struct store *s, struct replacement *const list[STORE_LOC
         store_location_info(s, i, &dir);
         if (dir.state != DIR_IN_USE || dir.read_only)
             continue;
-        bool ok = save_in(s, i, dir.dir, list);
+        bool ok = dir.disk.state == DISK_HEALTHY && save_in(s, i, dir.dir, list);
         saved |= ok;
         *everywhere &= ok;
     }

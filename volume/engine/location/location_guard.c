@@ -140,6 +140,7 @@ bool store_run_on_disk(struct store *s, uint32_t index, const struct disk_job *j
 }
 
 struct file_replacement {
+    struct disk_location *loc;
     char *path, *content;
     size_t bytes;
     int rc;
@@ -149,10 +150,16 @@ static void run_replacement(void *arg)
 {
     struct file_replacement *r = arg;
 
-    if (r->bytes == 0)
-        r->rc = disk_unlink(r->path);
-    else
+    r->rc = disk_location_verify(r->loc);
+    if (r->rc != 0)
+        return;
+    if (r->bytes != 0) {
         r->rc = disk_replace_file(r->path, r->content, r->bytes);
+        return;
+    }
+    r->rc = disk_unlink(r->path);
+    if (r->rc == 0)
+        r->rc = disk_sync_folder(r->loc->dir);
 }
 
 static void release_replacement(void *arg)
@@ -172,13 +179,15 @@ int store_replace_file(struct store *s, uint32_t index, const char *path, struct
         .timeout_ms = REPLACE_TIMEOUT_MS,
         .is_ordered = true,
     };
-    struct file_replacement r = {.path = strdup(path), .content = malloc(content.n + 1), .bytes = content.n};
+    struct file_replacement r = {
+        .loc = s->locations[index], .path = strdup(path), .content = malloc(content.n + 1), .bytes = content.n};
 
     if (r.path == NULL || r.content == NULL) {
         release_replacement(&r);
         return DFS_ENOMEM;
     }
-    memcpy(r.content, content.p, content.n);
+    if (content.n != 0)
+        memcpy(r.content, content.p, content.n);
     if (!store_run_on_disk(s, index, &job, &r))
         return DFS_EUNAVAILABLE;
     release_replacement(&r);

@@ -58,35 +58,37 @@ static void run_mount_read(void *arg)
     free(text);
 }
 
-static bool is_already_saved(const struct mount_file *wanted)
+/* Returns false if the disk hangs. */
+static bool read_mount_file(struct mount_file *f)
 {
-    struct mount_file saved = {.data_dir = wanted->data_dir};
+    static const struct disk_job job = {.run = run_mount_read, .arg_bytes = sizeof(struct mount_file)};
 
-    run_mount_read(&saved);
-    if (wanted->bytes == 0)
-        return saved.read_rc == DFS_ENOTFOUND;
-    return saved.read_rc == 0 && saved.bytes == wanted->bytes && memcmp(saved.text, wanted->text, saved.bytes) == 0;
+    return disk_location_run(f->data_dir, &job, f);
 }
 
-static void run_mount_write(void *arg)
+static bool is_already_saved(const struct mount_file *wanted, const struct mount_file *saved)
 {
-    const struct mount_file *w = arg;
+    if (wanted->bytes == 0)
+        return saved->read_rc == DFS_ENOTFOUND;
+    return saved->read_rc == 0 && saved->bytes == wanted->bytes && memcmp(saved->text, wanted->text, saved->bytes) == 0;
+}
+
+static void write_mount_file(const struct mount_file *w, uint32_t dir_index)
+{
+    struct mount_file saved = {.data_dir = w->data_dir};
     char path[VOLUME_PATH_MAX];
 
-    if (is_already_saved(w))
+    if (!read_mount_file(&saved) || is_already_saved(w, &saved))
         return;
     int rc = disk_location_path(w->data_dir, MOUNT_FILE_NAME, path);
     if (rc == 0)
-        rc = disk_location_verify(w->data_dir);
-    if (rc == 0)
-        rc = w->bytes != 0 ? disk_replace_file(path, w->text, w->bytes) : disk_unlink(path);
+        rc = store_replace_file(w->data_dir->store, dir_index, path, bytes_of(w->text, w->bytes));
     if (rc != 0)
         log_warning("cannot write '%s', which records the mount point of -journalDir: %s", path, dfs_err_text(rc));
 }
 
 static void save_mount_point(const struct disk_location *loc)
 {
-    static const struct disk_job job = {.run = run_mount_write, .arg_bytes = sizeof(struct mount_file)};
     char mount_point[VOLUME_PATH_MAX];
 
     find_mount_point(loc, mount_point);
@@ -97,7 +99,7 @@ static void save_mount_point(const struct disk_location *loc)
             continue;
         if (mount_point[0] != '\0' && w.data_dir->dev != loc->dev)
             w.bytes = (size_t)snprintf(w.text, sizeof w.text, "%s%c%s", loc->dir_as_given, '\0', mount_point) + 1;
-        (void)disk_location_run(w.data_dir, &job, &w);
+        write_mount_file(&w, i);
     }
 }
 
@@ -133,10 +135,9 @@ static int check_used_before(const char *path, const struct disk_location *data_
 
 static int check_saved_mount(struct disk_location *data_dir, const char *path, const char *resolved, char why[DIR_WHY_MAX])
 {
-    static const struct disk_job job = {.run = run_mount_read, .arg_bytes = sizeof(struct mount_file)};
     struct mount_file saved = {.data_dir = data_dir};
 
-    if (!disk_location_run(data_dir, &job, &saved) || saved.read_rc == DFS_ENOTFOUND)
+    if (!read_mount_file(&saved) || saved.read_rc == DFS_ENOTFOUND)
         return 0;
     const char *mount_point = saved_mount_point(&saved);
     if (mount_point == NULL)
