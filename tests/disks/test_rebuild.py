@@ -2,18 +2,16 @@
 over.
 sim: yes"""
 import contextlib
-import http.server
 import os
 import sys
-import threading
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit import dat
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.vdisk.history import Busy, History, journal_command, journal_needles, stamps_of, until_killed, wait_readable
 from kit.grpc_client import VOLUME, Peer, message
+from kit.master_proxy import master_proxy
 from kit.nbd import Disks, Gateway, Registers, live_needles
 from kit.process import Process
 from kit.system import run, temp_dir
@@ -181,36 +179,16 @@ def accept_goes_on_before_a_corrupt_record(c):
         c.equal('the disk has the writes before the corrupt one', vm.prefix_of(read(gateway, 'vm')), 6)
 
 
-class MasterWithoutFindings(http.server.BaseHTTPRequestHandler):
-    """Passes on every request but /cluster/health."""
-
-    def respond(self):
-        request = self.rfile.read(int(self.headers.get('Content-Length', 0)))
-        if self.path == '/cluster/health':
-            status, body = 503, b'{"error": "busy"}'
-        else:
-            status, _, body = ask(self.server.master, self.path, self.command, request or None)
-        self.send_response(status)
-        self.send_header('Content-Length', str(len(body)))
-        self.send_header('Connection', 'close')
-        self.end_headers()
-        self.wfile.write(body)
-
-    do_GET = do_POST = respond
-
-    def log_message(self, *_):
-        pass
+def without_findings(path, forward):
+    return (503, b'{"error": "busy"}') if path == '/cluster/health' else forward()
 
 
 def no_write_is_given_up_without_the_findings(c):
-    with cluster() as (s, disks, _), http.server.ThreadingHTTPServer(('127.0.0.1', 0), MasterWithoutFindings) as proxy:
+    with cluster() as (s, disks, _), master_proxy(s.leader(), without_findings) as proxy:
         disks.create('vm', SIZE)
-        proxy.master = s.leader().master
-        threading.Thread(target=proxy.serve_forever, daemon=True).start()
         for words in ('accept', 'vm'), ('rebuild', '-now'):
-            status, text = journal_command(o.dfs, f'127.0.0.1:{proxy.server_port}.{s.leader().grpc}', *words, '-force')
+            status, text = journal_command(o.dfs, proxy, *words, '-force')
             c.ok(f'{words[0]} is rejected', status == 1 and 'cannot ask the leader' in text, text)
-        proxy.shutdown()
         c.equal('with the findings, accept succeeds', journal(s, 'accept', 'vm', '-force')[0], 0)
 
 

@@ -1,19 +1,17 @@
 #!/usr/bin/env python3
 """A purge that meets an encode or a change of leader: when it succeeds, no file on any disk has the purged bytes.
 sim: yes"""
-import http.server
 import json
 import os
 import random
 import subprocess
 import sys
-import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.client import ask
 from kit.erasure.cluster import CodedCluster
+from kit.master_proxy import master_proxy
 from kit.system import run
 from kit.wait import PATIENCE_S
 
@@ -63,44 +61,35 @@ def a_purge_outlasts_its_leader(c):
         c.equal('wrong files', s.wrong_files(files | {secret: 404}), {})
 
 
-class RejectingMaster(http.server.BaseHTTPRequestHandler):
-    """Forwards to server.master, but rejects two encodes.  Between them it reports an encode that lasts for REJECTED_S and is then given up."""
+class RejectingMaster:
+    """Rejects two encodes.  Between them it reports an encode that lasts for REJECTED_S and is then given up."""
 
-    def respond(self):
-        rejections = self.server.rejections
-        if self.path.startswith('/ec/encode') and len(rejections) < 2:
-            rejections.append(time.monotonic())
-            status, body = 409, b'{"error": "no space"}'
-        else:
-            status, _, body = ask(self.server.master, self.path, self.command)
-        if self.path.startswith('/ec/status') and len(rejections) == 1:
-            self.server.encoding_until = self.server.encoding_until or time.monotonic() + REJECTED_S
-            if time.monotonic() < self.server.encoding_until and status == 200:
+    def __init__(self):
+        self.rejections, self.encoding_until = [], None
+
+    def respond(self, path, forward):
+        if path.startswith('/ec/encode') and len(self.rejections) < 2:
+            self.rejections.append(time.monotonic())
+            return 409, b'{"error": "no space"}'
+        status, body = forward()
+        if path.startswith('/ec/status') and len(self.rejections) == 1:
+            self.encoding_until = self.encoding_until or time.monotonic() + REJECTED_S
+            if time.monotonic() < self.encoding_until and status == 200:
                 document = json.loads(body)
                 document['Volume']['Stage'] = 'encoding'
                 body = json.dumps(document).encode()
-        self.send_response(status)
-        self.send_header('Content-Length', str(len(body)))
-        self.send_header('Connection', 'close')
-        self.end_headers()
-        self.wfile.write(body)
-
-    do_GET = do_POST = respond
-
-    def log_message(self, *_):
-        pass
+        return status, body
 
 
 def a_rejection_after_an_encode_is_repeated(c):
-    with CodedCluster(o.dfs).up() as s, http.server.ThreadingHTTPServer(('127.0.0.1', 0), RejectingMaster) as proxy:
+    with CodedCluster(o.dfs).up() as s:
         volume_id, _, secret, data = with_a_secret(s, [5000] + [100_000] * 6)
         s.must('ec', 'encode', volume_id, '-wait')
         s.wait_coded(volume_id)
         s.delete(secret)
-        proxy.master, proxy.rejections, proxy.encoding_until = s.leader().master, [], None
-        threading.Thread(target=proxy.serve_forever, daemon=True).start()
-        status, said = run([o.dfs, 'purge', secret, f'-master=127.0.0.1:{proxy.server_port}.{s.leader().grpc}'])
-        proxy.shutdown()
+        proxy = RejectingMaster()
+        with master_proxy(s.leader(), proxy.respond) as address:
+            status, said = run([o.dfs, 'purge', secret, f'-master={address}'])
         c.ok('it succeeds after both rejections', status == 0 and len(proxy.rejections) == 2, (said, proxy.rejections))
         c.equal('files with the purged bytes', s.files_with(data), [])
 

@@ -2,10 +2,8 @@
 """Mounts that have only the key of one file system, in a cluster with a cluster key, tokens, an allowlist and mutual TLS.
 scale: asan"""
 import concurrent.futures
-import contextlib
 import errno
 import fcntl
-import glob
 import json
 import os
 import pathlib
@@ -82,12 +80,7 @@ def edited(key, pattern, replacement):
 
 
 def connected_ports(process):
-    own = set()
-    for path in glob.glob(f'/proc/{process.pid}/fd/*'):
-        with contextlib.suppress(OSError):
-            own.add(os.readlink(path))
-    rows = [x.split() for x in pathlib.Path('/proc/net/tcp').read_text().splitlines()[1:]]
-    return {int(x[2][-4:], 16) for x in rows if f'socket:[{x[9]}]' in own}
+    return {x.remote_port for x in process.tcp_sockets()}
 
 
 def check(gateway):

@@ -1,4 +1,5 @@
 """The class that starts, signals and stops every long-running program of a test."""
+import collections
 import contextlib
 import glob
 import functools
@@ -12,7 +13,7 @@ from kit import simulation
 from kit.system import ROOT, kill_at_exit, temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
-TCP_LISTEN = '0A'  # the state in /proc/net/tcp
+TCP_ESTABLISHED, TCP_LISTEN = '01', '0A'  # the states in /proc/net/tcp
 SANITIZER_STATUSES = (98, 99)  # set in steps.py
 CRASH_SIGNALS = (signal.SIGABRT, signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, signal.SIGFPE)
 CRASH_STATUSES = {*SANITIZER_STATUSES, *(-x for x in CRASH_SIGNALS), *(128 + x for x in CRASH_SIGNALS)}  # the last are a shell's
@@ -20,6 +21,17 @@ CRASH_LOG_BYTES = 3000
 INJECTED_SETTINGS = {'DFS_TEST_S3_DAY_S', 'DFS_TEST_S3_SLEEP_MS', 'DFS_TEST_S3_QUEUE_ROWS'}  # see needle/injected.h
 
 _starts = []  # (Process, Popen, the path of the log, its size before the start)
+
+
+TcpSocket = collections.namedtuple('TcpSocket', 'local_port remote_port state queued_bytes inode')
+
+
+def tcp_table(pid='self'):
+    """Yields a TcpSocket for each one in the network namespace of the process.  queued_bytes counts both directions."""
+    for path in glob.glob(f'/proc/{pid}/net/tcp*'):
+        for line in pathlib.Path(path).read_text().splitlines()[1:]:
+            _, local, remote, state, queues, _, _, _, _, inode, *_ = line.split()
+            yield TcpSocket(int(local[-4:], 16), int(remote[-4:], 16), state, sum(int(n, 16) for n in queues.split(':')), inode)
 
 
 def crashes():
@@ -160,11 +172,17 @@ class Process:
         """Whether the program has a listening TCP socket, on that port if one is given.  No connection is made."""
         if simulation.ACTIVE:
             return bool(simulation.control.sim_listens(self.pid, port or 0))
-        with contextlib.suppress(OSError):  # the program may close a descriptor, or exit
-            own = {os.readlink(path) for path in glob.glob(f'/proc/{self.pid}/fd/*')}
-            rows = [x.split() for path in glob.glob(f'/proc/{self.pid}/net/tcp*') for x in pathlib.Path(path).read_text().splitlines()[1:]]
-            return any(x[3] == TCP_LISTEN and f'socket:[{x[9]}]' in own and port in (None, int(x[1][-4:], 16)) for x in rows)
-        return False
+        return any(x.state == TCP_LISTEN and port in (None, x.local_port) for x in self.tcp_sockets())
+
+    def tcp_sockets(self):
+        """Those that the program has open, on the real kernel."""
+        own = set()
+        for path in glob.glob(f'/proc/{self.pid}/fd/*'):
+            with contextlib.suppress(OSError):  # the program may close a descriptor
+                own.add(os.readlink(path))
+        with contextlib.suppress(OSError):  # or exit
+            return [x for x in tcp_table(self.pid) if f'socket:[{x.inode}]' in own]
+        return []
 
     def wait(self, what, test, seconds=PATIENCE_S):
         """wait_for() that fails at once if the program exits."""

@@ -3,7 +3,6 @@
 scale: asan"""
 import contextlib
 import os
-import pathlib
 import socket
 import struct
 import sys
@@ -12,6 +11,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.fs import peer
 from kit.fs.servers import FsServer
+from kit.process import TCP_ESTABLISHED, tcp_table
 from kit.system import temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
@@ -39,11 +39,10 @@ def large_task(client):
 def queued_bytes(ports):
     """In both directions, and at both ends, of the established TCP connections that have one of the ports."""
     total = 0
-    for line in pathlib.Path('/proc/net/tcp').read_text().splitlines()[1:]:
-        _, local, remote, state, queues, *_ = line.split()
-        ends = {int(address.split(':')[1], 16) for address in (local, remote)}
-        if state == '01' and server.peer_port in ends and ends & ports:
-            total += sum(int(count, 16) for count in queues.split(':'))
+    for x in tcp_table():
+        ends = {x.local_port, x.remote_port}
+        if x.state == TCP_ESTABLISHED and server.peer_port in ends and ends & ports:
+            total += x.queued_bytes
     return total
 
 
