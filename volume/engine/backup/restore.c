@@ -212,7 +212,10 @@ static void report_failure(struct restore *r, const struct arrival *a, int rc)
 
 static void bring(struct restore *r, const struct backup_volume *n)
 {
-    struct arrival a = {.store = r->store, .volume_id = n->id, .collection = n->collection, .cancelled = never,
+    struct arrival a = {.store = r->store,
+                        .volume_id = n->id,
+                        .collection = n->collection,
+                        .cancelled = never,
                         .expected_bytes = n->bytes[ARRIVAL_DAT] + n->bytes[ARRIVAL_IDX]};
     bool changed = false;
     int rc = copy_volume(r, n, &a, &changed);
