@@ -59,7 +59,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 # What a bare Debian 12 or 13 needs: libraries first, then what only the tests use.
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev libexpat1-dev libxxhash-dev \
-	libfuse3-dev
+	libfuse3-dev protobuf-compiler
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
 	chromium clang-format e2fsprogs iproute2 nftables openssl
 DEPS_TEST += ca-certificates dpkg-dev lintian systemd procps tzdata xfsprogs zsh
@@ -119,11 +119,13 @@ raft-check:
 	@$(HAVE_RAFT) || { echo "C-Raft 0.22.1 or a later 0.22 is needed, found $$(pkg-config --modversion raft 2>/dev/null || echo none)" \
 		"(0.15 can lose committed entries): \`make deps\` installs it" >&2; exit 1; }
 
+# Both run the same generator, but Debian 13 deprecates protoc-c.
+PROTOC ?= $(if $(shell command -v protoc),protoc,protoc-c)
 $(B)/gen/%.pb-c.c: %.proto
 	@echo "  PROTO $<"
-	$(Q)command -v protoc-c >/dev/null || { echo "protoc-c is missing: \`make deps\` installs all that building needs" >&2; exit 1; }
+	$(Q)command -v protoc-gen-c >/dev/null || { echo "protoc-gen-c is missing: \`make deps\` installs all that building needs" >&2; exit 1; }
 	$(Q)mkdir -p $(B)/gen
-	$(Q)protoc-c --c_out=$(B)/gen $<
+	$(Q)$(PROTOC) --c_out=$(B)/gen $<
 
 # The file is replaced only when the commit has changed.  `make COMMIT=WORD` names the commit of a tree that cannot tell it.
 COMMIT = $(shell sh conf/package/commit.sh)
@@ -131,7 +133,7 @@ $(B)/gen/commit.c: FORCE
 	$(Q)mkdir -p $(@D)
 	$(Q)text='const char version_commit[] = "$(COMMIT)";'; test "$$text" = "$$(cat $@ 2>/dev/null)" || echo "$$text" >$@
 
-# protoc-c writes the header with the source.  This rule makes the files that include the header rebuild too.
+# The generator writes the header with the source.  This rule makes the files that include the header rebuild too.
 $(PBC:.c=.h): %.h: %.c ;
 
 # One schema includes another's header.
@@ -144,7 +146,7 @@ $(B)/gen/%.o: $(B)/gen/%.c
 # Tests are compiled and linked in separate steps, so that a change to the program only relinks them.
 $(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/support/tsan.o $(LIBSUPPORT) $(LIBDFS)
 	@echo "  TEST  $@"
-	$(Q)$(CC) $(LDFLAGS_TEST) -o $@ $^ -lcmocka $(LIBS)
+	$(Q)$(CC) $(LDFLAGS_TEST) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka $(LIBS)
 
 $(FUZZ_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/fuzz/standalone_main.o $(LIBDFS)
 	@echo "  FUZZ  $@"
@@ -159,11 +161,12 @@ $(B)/tests/model/replicas: $(B)/tests/model/replicas_fold.o
 MISTAKEN := $(B)/tests/nemesis/mistaken
 MOUNT_DRIVER := $(B)/tests/nemesis/mount_driver
 # These objects have the deliberate bugs.  They precede the library, so the linker takes them instead of its own.
-INJECTED_OBJ := $(patsubst %.c,$(B)/injected/%.o,$(shell grep -lw INJECTED $(SRC)))
+INJECTED_OBJ := $(patsubst %.c,$(B)/injected/%.o,$(shell grep -lw -e INJECTED -e INJECTED_SETTING $(SRC)))
 $(INJECTED_OBJ): $(B)/injected/%.o: %.c | $(PBC) raft-check
 	@echo "  CC    $< with injected bugs"
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) -Og -DDFS_INJECTED_BUGS -c -o $@ $<
+$(B)/tests/fault/test_crash: $(B)/injected/volume/engine/append/append_queue.o
 $(MISTAKEN): $(MISTAKEN).o $(B)/cli/dfs.o $(INJECTED_OBJ) $(LIBDFS)
 $(MOUNT_DRIVER): $(MOUNT_DRIVER).o $(MISTAKEN).o $(INJECTED_OBJ) $(LIBDFS)
 $(MISTAKEN) $(MOUNT_DRIVER):
@@ -320,108 +323,6 @@ asan: asan-programs ## run the unit, fuzz and integration tests under AddressSan
 tsan: tsan-programs ## run the tests under ThreadSanitizer
 	@python3 tests/run.py --build build/tsan --tsan build/tsan --only tsan/
 
-SAMPLED = $(basename $(shell grep -l vrig_is_tried $(UNIT_SRC)))
-soak-damage: ## test every damaged volume under AddressSanitizer; `make test-full` samples one in four
-	@$(ASAN_MAKE) $(SAMPLED:%=build/asan/%)
-	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
-
-SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
-	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
-SOAKS += soak-sim soak-erasure soak-full soak-disks soak-fs soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
-SOAKS += soak-csi
-SOAK_SECONDS ?= 3600
-soak: deps ## run all soak tests (eight hours); tests/README.md lists the target of each
-	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
-
-deps-soak:
-	@$(call FIND_MISSING,$(DEPS_SOAK)); $(INSTALL_MISSING)
-
-soak-deploy: dfs deps-soak
-	@DFS_TEST_WHOLE=1 python3 tests/admin/test_deployment.py
-
-# No target depends on this one, because Debian's containerd starts a service, and replaces that of Docker's own packages.
-deps-container: deps
-	@$(call FIND_MISSING,$(DEPS_CONTAINER)); $(INSTALL_MISSING)
-
-soak-container: dfs
-	@DFS_TEST_WHOLE=1 python3 tests/admin/soak_containers.py
-
-soak-csi: dfs
-	@python3 tests/fs/soak_csi_sanity.py
-	@python3 tests/fs/soak_csi.py
-
-soak-array: deps-soak
-	@python3 tests/admin/soak_array.py
-
-soak-sim: dfs simulator $(MOUNT_DRIVER) ## search for bugs with new seeds of the nemeses, for SOAK_HOURS simulated hours
-	@python3 tests/nemesis/soak_sim.py --hours $(or $(SOAK_HOURS),24)
-
-soak-million: dfs
-	@python3 tests/storage/soak_million.py --dfs ./dfs
-
-soak-full: dfs
-	@DFS_TEST_WHOLE=1 python3 tests/storage/test_full_store.py
-	@SIM=0 python3 tests/s3/test_full_store.py
-
-soak-models: $(MODEL_BIN)
-	@for model in $^; do $$model long || exit 1; done
-
-soak-rolling soak-upgrade soak-kills soak-nemesis: soak-%: dfs
-	@python3 tests/nemesis/soak_masters.py $* --seconds $(SOAK_SECONDS)
-
-soak-restarts: dfs
-	@DFS_TEST_WHOLE=1 python3 tests/replication/test_rolling_restart.py
-
-soak-degraded: dfs
-	@DFS_TEST_WHOLE=1 python3 tests/replication/test_degraded_writes.py
-
-soak-shell: dfs
-	@DFS_TEST_WHOLE=1 python3 tests/seaweedfs/test_shell.py
-
-soak-copies: dfs
-	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS)
-
-soak-erasure: dfs
-	@DFS_TEST_WHOLE=1 python3 tests/nemesis/test_erasure_crashes.py
-	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS) --cluster coded-2+1 coded-4+2
-
-soak-disks soak-s3: soak-%: dfs
-	@python3 tests/nemesis/soak_gateways.py $*
-
-soak-fs: dfs deps-soak
-	@python3 tests/fs/soak_programs.py
-	@DFS_TEST_WHOLE=1 python3 tests/fs/test_two_mounts.py
-	@DFS_TEST_WHOLE=1 ONLY=two_calls python3 tests/fs/test_export.py
-
-soak-s3-clients: dfs deps-soak
-	@python3 tests/s3/soak_clients.py
-	@python3 tests/s3/soak_applications.py
-	@python3 tests/s3/soak_credentials.py
-
-soak-s3-minio: dfs
-	@python3 tests/s3/conformance/minio_go.py
-
-soak-s3-port: dfs
-	@SIM=0 DFS_TEST_WHOLE=1 python3 tests/s3/test_proxies.py
-	@DFS_TEST_WHOLE=1 python3 tests/s3/test_budgets.py
-
-soak-copies-weed: dfs
-	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS) --weed
-
-soak-copies-asan soak-copies-tsan: soak-copies-%:
-	@$(if $(filter asan,$*),$(ASAN_MAKE),$(TSAN_MAKE)) build/$*/dfs
-	@python3 tests/nemesis/soak_replicas.py --seconds $(SOAK_SECONDS) --stretch --dfs build/$*/dfs
-
-soak-assertions: $(B)/dfs-assertions
-	@python3 tests/nemesis/soak_masters.py nemesis --seconds $(SOAK_SECONDS) --dfs $<
-
-$(B)/dfs-assertions: $(B)/cli/dfs.o $(LIBDFS) build/raft-assertions/libraft.a
-	@echo "  LD    $@"
-	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(filter-out $(RAFT_LIBS),$(LIBS))
-
-build/raft-assertions/libraft.a: | deps-soak
-	@tests/nemesis/raft_with_assertions.sh $(@D)
-
 FUZZ_SECONDS ?= 60
 fuzz: ## run libFuzzer on each target for FUZZ_SECONDS
 	@for source in $(FUZZ_SRC); do t=$$(basename $${source#*fuzz_} .c); echo "  $$t"; \
@@ -433,70 +334,8 @@ fuzz: ## run libFuzzer on each target for FUZZ_SECONDS
 		build/fuzz/fuzz_$$t -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 build/fuzz/corpus/$$t \
 			tests/fuzz/corpus/$$t || exit 1; done
 
-# Baselines and tools for the benchmarks.  They are not part of dfs.
-BENCH_BIN := $(B)/tests/bench/floor $(B)/tests/bench/grow_map $(B)/tests/bench/make_volume $(B)/tests/bench/small_files
-$(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
-	@echo "  BENCH $<"
-	$(Q)mkdir -p $(@D)
-	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< $(LIBDFS) $(LIBS)
-
-$(B)/tests/bench/raid10: tests/bench/raid10.c
-	@echo "  BENCH $<"
-	$(Q)mkdir -p $(@D)
-	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< -lfuse3 -lm
-
-$(B)/tests/bench/wan: tests/bench/wan.c
-	@echo "  BENCH $<"
-	$(Q)mkdir -p $(@D)
-	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< -lm
-
-# With OPTIONS (see production.py -h), the page goes to build/bench/production instead.
-bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, and write bench/PRODUCTION.md (20 minutes, as root)
-	@$(SUBMAKE) -s -k build/s3-servers/bin/minio build/moosefs/usr/sbin/mfsmaster || echo "continuing without MinIO or MooseFS" >&2
-	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
-	@python3 tests/bench/production.py --build $(B) $(or $(OPTIONS),--page bench/PRODUCTION.md --readme README.md)
-
-bench-regions: ## compare clusters over several data centers, and write bench/REGIONS.md (4 minutes, as root); ROWS=a,b selects
-	@$(SUBMAKE) dfs $(B)/tests/bench/wan
-	@python3 tests/bench/regions.py --build $(B) $(if $(ROWS),--rows $(ROWS),--page bench/REGIONS.md) $(OPTIONS)
-
-COMPARE = python3 tests/bench/results.py --build $(B)
-bench-results: deps-reference ## compare dfs with other systems, and write bench/RESULTS.md (20 minutes; run nothing else meanwhile)
-	@$(SUBMAKE) dfs $(B)/tests/bench/small_files
-	@$(COMPARE) $(ONLY:%=--only %)
-
-# The first scripts append their sections to the scorecard, and the others only print their figures.
-SCORECARD := build/bench/SCORECARD.md
-BENCH_SECTIONS := writes replicas security masters undelete aging disks s3 disk_reference file_systems s3_large_bucket
-BENCH_PRINTERS := "s3_sessions.py --dfs dfs" "s3_events.py --dfs dfs" "s3_loops.py --build $(B)" "mirror.py --dfs dfs" \
-                  "subvolumes.py --dfs dfs" "deferred.py --dfs dfs" "ranges.py --dfs dfs" "nfs.py --dfs dfs"
-bench: deps-reference ## do that, then measure all other targets, and write build/bench/SCORECARD.md (hours)
-	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MOUNT_DRIVER)
-	@rm -f build/bench/TARGETS.md; failed=; $(COMPARE) --whole --minutes 60 || failed=" results"; cp build/bench/TARGETS.md $(SCORECARD); \
-	timed() { began=$$(date +%s); python3 tests/bench/$$1 || failed="$$failed $${1%%.py*}"; \
-		echo "== $${1%%.py*}: $$(($$(date +%s) - began)) s" >&2; }; \
-	for s in bench $(BENCH_SECTIONS); do timed "$$s.py --build $(B) --results $(SCORECARD)"; done; \
-	for s in $(BENCH_PRINTERS); do printf '\n## %s\n\n```text\n' "$${s%% *}"; timed "$$s"; echo '```'; done >>$(SCORECARD); \
-	test -z "$$failed" || { printf '\nThese sections failed:%s\n' "$$failed" | tee -a $(SCORECARD); exit 1; }
-
-bench-quick: deps-bench ## run one round of the main comparison; BASELINE=COMMIT compares with that commit, and ROUNDS=N repeats
-	@$(SUBMAKE) dfs $(BENCH_BIN)
-	@python3 tests/bench/bench.py --build $(B) --quick $(BASELINE:%=--baseline %) $(ROUNDS:%=--rounds %)
-
-# A subject may have sections in results.py, a script of its own, or both.
-BENCH_SCRIPTS := $(BENCH_SECTIONS) s3_loops large
-BENCH_PARTS := $(addprefix bench-,$(BENCH_SCRIPTS) erasure reference)
-bench-disks bench-s3 bench-reference bench-disk_reference bench-file_systems: deps-reference
-bench-disks bench-s3 bench-erasure bench-reference: COMPARED = $*
-bench-file_systems: COMPARED = mounts
-$(BENCH_PARTS): bench-%: deps-bench
-	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MOUNT_DRIVER)
-	@$(if $(COMPARED),$(COMPARE) --whole --minutes 60 --dir build/bench/$* --only $(COMPARED))
-	@$(if $(filter $*,$(BENCH_SCRIPTS)),python3 tests/bench/$*.py --build $(B))
-
-bench-fleet:
-	@$(SUBMAKE) dfs $(FLEET)
-	@python3 tests/scale/measure.py --build $(B)
+# The container's build installs its packages with this file alone, so these two may be absent.
+-include tests/soak.mk tests/bench/bench.mk
 
 lint: $(B)/dfs tidy ## run clang-tidy, ruff and shellcheck, and check the dependency rules and the manual
 	@python3 tests/lint/lint.py --build $(B)

@@ -72,7 +72,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store_entries',
     'replica/file_listing',
     'tools/tools',
-    'tools/backup_reader',
+    'backup/backup_reader',
     'tools/choice',
     'injected_bugs',
     'damage_mark',
@@ -107,7 +107,8 @@ DIRECTORY_MAY_INCLUDE = {
     'net/tls': {'net', 'net/auth/security_notes.h', 'net/auth/security_options.h', 'net/sys', 'net/text'},
     **{folder: {*SERVER_ORDER[:i]} | ENGINE_FACE for i, folder in enumerate(SERVER_ORDER)},
     **dict.fromkeys(ENGINE - {'volume/engine/map'}, ENGINE),
-    'volume/engine/tools': ENGINE,
+    'volume/engine/backup': {*ENGINE, *(f'volume/engine/tools/{name}.h' for name in ('choice', 'console', 'tools'))},
+    'volume/engine/tools': {*ENGINE, 'volume/engine/backup/backup_dir.h', 'volume/engine/backup/catalog.h'},
     'volume/engine/map': {'volume/engine/epoch.h', 'volume/engine/needle_value.h'},
     'master': {'master/adoption/adoption.h', 'master/api/follower_ids.h', 'master/assign', 'master/raft', 'master/health',
                'master/heartbeat', 'master/journals', 'master/coding/coding.h', 'master/inventory/inventory.h', 'master/policy',
@@ -166,15 +167,16 @@ DIRECTORY_MAY_INCLUDE = {
                    'gateway/service'},
     'gateway/nbd': {'gateway', 'gateway/core', 'gateway/journal', 'gateway/nbd/vdisk'},
     'gateway/nbd/vdisk': {'gateway', 'gateway/journal'},
-    'cli': {'cli/admin', 'cli/csi', 'cli/files', 'cli/fs', 'cli/journal', 'cli/mirror', 'cli/nbd', 'cli/restore', 'cli/s3', 'cli/undo'},
+    'cli': {'cli/admin', 'cli/csi', 'cli/files', 'cli/fs', 'cli/journal', 'cli/backup', 'cli/nbd', 'cli/restore', 'cli/s3', 'cli/undo'},
     'cli/admin': set(),
+    'cli/backup': {'cli/admin', 'cli/journal', 'cli/s3', 'cli/undo/since.h'},
     'cli/csi': {'cli/admin', 'cli/fs', 'cli/restore/clone.h'},
     'cli/files': {'cli/admin', 'cli/undo/since.h'},
     'cli/fs': {'cli/admin', 'cli/journal', 'cli/notify.h', 'cli/undo'},
-    'cli/journal': {'cli/admin', 'cli/undo/since.h'},
-    'cli/mirror': {'cli/admin', 'cli/journal', 'cli/s3'},
-    'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/journal/saved.h', 'cli/undo/since.h'},
-    'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/mirror/pin_check.h', 'cli/nbd', 'cli/s3', 'cli/undo/since.h'},
+    'cli/journal': {'cli/admin', 'cli/backup/backup_pins.h', 'cli/backup/saved.h', 'cli/undo/since.h'},
+    'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/backup/saved.h', 'cli/undo/since.h'},
+    'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/backup/pin_check.h', 'cli/backup/saved.h', 'cli/nbd', 'cli/s3',
+                    'cli/undo/since.h'},
     'cli/s3': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/undo'},
     'cli/undo': {'cli/admin'},
 }
@@ -183,6 +185,9 @@ NEEDLE_HEADERS = {'assert.h', 'ctype.h', 'endian.h', 'errno.h', 'inttypes.h', 'i
                   'isa-l/erasure_code.h',
                   'pthread.h', 'stdatomic.h', 'stdarg.h', 'stdbool.h', 'stddef.h', 'stdint.h', 'stdio.h', 'stdlib.h', 'string.h',
                   'strings.h', 'sys/auxv.h', 'arm_acle.h', 'cpuid.h'}
+
+# The tests' variables that `dfs` itself obeys.
+RELEASE_TEST_VARIABLES = {'DFS_TEST_ROTATIONAL', 'DFS_TEST_TIMER_FACTOR', 'DFS_TEST_VERIFY'}
 
 LINE_MAX = 132
 LINE_MAX_TESTS = 144  # tables of cases
@@ -425,6 +430,27 @@ def check_seams_in_objects(t):
         yield f'no objects below {t.build}'
 
 
+def check_wording(t):
+    """no message is searched for a literal phrase; net/wire_phrases.h has those that the protocol needs"""
+    search = re.compile(r'\b(?:strstr|strcasestr|memmem)\([^,;]*(?:error|message|reason|trouble|why)[^,;]*,(?:[^,;()]*,)?\s*"')
+    for path in t.c_files(*MODULES):
+        for m in search.finditer(csource.strip(t.text[path], strings=False)):
+            yield f'{path}:{t.text[path].count(chr(10), 0, m.start()) + 1}: decide from a status or a field, not from the wording'
+
+
+def check_test_hooks(t):
+    """the release obeys only RELEASE_TEST_VARIABLES, and has no switch for a deliberate bug"""
+    for path in t.c_files(*MODULES):
+        code = csource.strip(t.text[path], strings=False)
+        for name in set(re.findall(r'(?<!INJECTED_SETTING\()"(DFS_TEST_\w+)"', code)) - RELEASE_TEST_VARIABLES:
+            yield f'{path}: read {name} with INJECTED_SETTING()'
+    defined, used = symbols(t)
+    for name, (kind, path) in defined.items():
+        if kind != 'T' and name.endswith('_for_tests'):
+            yield f'{path}: replace {name} by INJECTED()'
+    yield from (f'{path}: the release has its deliberate bugs' for path in used if 'bug_is_injected' in used[path])
+
+
 def check_banned_calls(t):
     """calls that cannot be used right, and parts of libevent that the data path must not touch"""
     for path in t.c_files(*MODULES):
@@ -622,7 +648,7 @@ def tracked_texts():
     """Every file of the tree that people read, but this one (which has to name what it looks for)."""
     p = subprocess.run(['git', 'ls-files', '-z'], cwd=ROOT, capture_output=True, check=False)
     names = p.stdout.decode().split('\0') if p.returncode == 0 else []
-    ends = ('.c', '.h', '.md', '.py', '.sh', '.1', '.5', '.8', '.proto', '.ini', '.service', '.txt', 'Makefile', '.yml')
+    ends = ('.c', '.h', '.md', '.py', '.sh', '.1', '.5', '.8', '.proto', '.ini', '.service', '.txt', 'Makefile', '.mk', '.yml')
     return [n for n in names if n.endswith(ends) and os.path.exists(os.path.join(ROOT, n)) and n != 'tests/lint/lint.py' and
             not n.startswith('tests/fuzz/corpus/')]
 
@@ -745,8 +771,9 @@ def told_knots(t):
 
 
 def check_unused(t):
-    """what is public is called from another file, be it a test"""
+    """what is public is called from another file, be it a test or a deliberate bug"""
     tests = ' '.join(csource.strip(t.text[p]) for p in t.c_files('tests'))
+    tests += ' '.join(bug for p in t.c_files(*MODULES, suffix='.c') for bug in re.findall(r'\bINJECTED\([^;]*;', t.text[p]))
     for path, name in called_from_nowhere_else(t):
         if not re.search(rf'\b{name}\b', tests):
             yield f'{path}: {name}() is called from other files by nobody'
