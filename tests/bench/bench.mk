@@ -16,9 +16,14 @@ $(B)/tests/bench/wan: tests/bench/wan.c
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< -lm
 
+# The OpenSSL of Debian 13, for a system that has an older one.
+build/openssl/lib/libssl.so.3:
+	@pkg-config --atleast-version=3.5 openssl || micromamba create -y -q -p $(CURDIR)/build/openssl -c conda-forge openssl=3.5
+
 # With OPTIONS (see production.py -h), the page goes to build/bench/production instead.
-bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, and write bench/PRODUCTION.md (20 minutes, as root)
+bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, and write bench/PRODUCTION.md (30 minutes, as root)
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio build/moosefs/usr/sbin/mfsmaster || echo "continuing without MinIO or MooseFS" >&2
+	@$(SUBMAKE) -s build/openssl/lib/libssl.so.3 || echo "continuing with the OpenSSL of this system" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/production.py --build $(B) $(or $(OPTIONS),--page bench/PRODUCTION.md --readme README.md)
 
