@@ -14,6 +14,12 @@ static uint32_t rest_of_block(uint32_t offset, uint32_t end)
     return (uint32_t)min_u64(end - offset, FS_BLOCK_BYTES - offset % FS_BLOCK_BYTES);
 }
 
+/* gcc turns a memcpy() of at most a block into `rep movsq`, which takes up to half as long again on these unaligned addresses. */
+static void copy_part(char *to, const char *from, uint32_t n)
+{
+    memmove(to, from, n);
+}
+
 void fs_blocks_write(char *stored, uint32_t offset, const char *from, uint32_t n)
 {
     uint32_t end = offset + n;
@@ -21,7 +27,7 @@ void fs_blocks_write(char *stored, uint32_t offset, const char *from, uint32_t n
     while (offset < end) {
         uint32_t part = rest_of_block(offset, end);
 
-        memcpy(stored + stored_offset(offset), from, part);
+        copy_part(stored + stored_offset(offset), from, part);
         offset += part;
         from += part;
     }
@@ -34,7 +40,7 @@ void fs_blocks_read(const char *stored, uint32_t offset, char *to, uint32_t n)
     while (offset < end) {
         uint32_t part = rest_of_block(offset, end);
 
-        memcpy(to, stored + stored_offset(offset), part);
+        copy_part(to, stored + stored_offset(offset), part);
         offset += part;
         to += part;
     }
