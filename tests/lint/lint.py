@@ -146,7 +146,7 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/journal': set(),
     'gateway/core': {'gateway/journal'},
     'gateway/map': {'gateway/journal'},
-    'gateway/map/partitions': {'gateway/journal', 'gateway/map'},
+    'gateway/map/partitions': {'gateway/buffer_pool.h', 'gateway/journal', 'gateway/map'},
     'gateway/service': {'gateway/journal', 'gateway/map', 'gateway/map/partitions'},
     'gateway/s3': {*S3_BASE, 'gateway/core', 'gateway/s3/api', 'gateway/s3/auth', 'gateway/s3/data', 'gateway/s3/store',
                    'gateway/s3/ui'},

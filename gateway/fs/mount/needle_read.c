@@ -6,6 +6,7 @@
 
 #include "gateway/fs/mount/relayed_call.h"
 #include "gateway/journal/fetch.h"
+#include "gateway/map/partitions/peer_buffer.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
 
@@ -25,11 +26,13 @@ struct needle_range {
     uint32_t references;
     struct fid fid;
     uint32_t start, bytes; /* of the needle's content; whole blocks */
-    char *stored;
+    const char *stored;    /* in `buffer` or in `response` */
+    char *buffer;          /* if the mount has no key */
     enum { RANGE_QUEUED, RANGE_RUNNING, RANGE_DONE } state;
     int rc;
     struct fetch fetch;
-    struct relayed_call task; /* these three if the mount has a key */
+    struct relayed_call task; /* these four if it has one */
+    struct peer_buffer *response;
     uint32_t needle_bytes;
     uint64_t proof;
     LIST_HEAD(, assembly_piece) pieces;
@@ -60,8 +63,11 @@ static void on_task_done(struct partition_call *call, int rc, struct bytes respo
 
     if (rc == 0 && response.n != r->fetch.req.length)
         rc = DFS_EPROTO;
-    if (rc == 0)
-        memcpy(r->stored, response.p, response.n);
+    if (rc == 0) {
+        peer_buffer_unref(r->response); /* of a read that has found a wrong checksum */
+        r->response = partitions_keep_response(r->mount->options.partitions);
+        r->stored = response.p;
+    }
     on_fetched(&r->fetch, rc);
 }
 
@@ -80,7 +86,7 @@ static void fetch_range(struct needle_range *r, bool is_unverified)
 {
     r->fetch.req = (struct fetch_request){
         .fid = r->fid,
-        .buffer = r->stored,
+        .buffer = r->buffer,
         .offset = fs_stored_bytes(r->start),
         .length = fs_stored_bytes(r->bytes),
         .is_unverified = is_unverified,
@@ -127,10 +133,13 @@ static struct needle_range *new_range(struct mount *m, const struct file_extent 
                                .state = RANGE_QUEUED};
     r->needle_bytes = e->needle_bytes;
     r->proof = e->proof;
-    r->stored = buffer_pool_get(&m->buffers, fs_stored_bytes(r->bytes));
-    if (r->stored == NULL) {
-        free(r);
-        return NULL;
+    if (!m->options.has_key) {
+        r->buffer = buffer_pool_get(&m->buffers, fs_stored_bytes(r->bytes));
+        if (r->buffer == NULL) {
+            free(r);
+            return NULL;
+        }
+        r->stored = r->buffer;
     }
     TAILQ_INSERT_TAIL(&queue_of(r)->waiting, r, queue_link);
     start_queued(m, queue_of(r));
@@ -151,7 +160,8 @@ static void unref_range(struct needle_range *r)
         q->running--;
     journal_fetch_release(&r->fetch);
     relayed_call_cancel(&r->task);
-    buffer_pool_put(&m->buffers, r->stored, fs_stored_bytes(r->bytes));
+    peer_buffer_unref(r->response);
+    buffer_pool_put(&m->buffers, r->buffer, fs_stored_bytes(r->bytes));
     free(r);
     start_queued(m, q);
 }

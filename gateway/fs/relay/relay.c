@@ -13,6 +13,7 @@
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_scope.h"
 #include "gateway/journal/root_ops.h"
+#include "gateway/map/partitions/peer_buffer.h"
 #include "gateway/service/chunk_put.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -77,7 +78,7 @@ struct task {
     bool is_counted; /* it reads or writes a needle */
     enum request_class kind;
 
-    char *buffer;
+    struct peer_buffer *buffer;
     struct fetch fetch;
     struct chunk_put put;
     char journal[JOURNAL_NAME_MAX];
@@ -135,7 +136,7 @@ static void end_task(struct task *t, int rc, struct bytes response)
     root_read_release(&t->root);
     LIST_REMOVE(t, link);
     arena_release(&t->arena);
-    free(t->buffer);
+    peer_buffer_unref(t->buffer);
     free(t);
 }
 
@@ -160,7 +161,7 @@ static void on_fetched(struct fetch *f, int rc)
 {
     struct task *t = CONTAINER_OF(f, struct task, fetch);
 
-    end_task(t, rc, bytes_of(t->buffer, t->message->length));
+    end_task(t, rc, bytes_of(t->buffer->data, t->message->length));
 }
 
 static int start_read(struct task *t)
@@ -169,12 +170,12 @@ static int start_read(struct task *t)
 
     if (!partition_task_reserve(t->peer, m->length))
         return DFS_ESTALE;
-    t->buffer = malloc(m->length);
+    t->buffer = peer_buffer_new(partitions_buffer_pool(*t->relay->partitions), m->length);
     if (t->buffer == NULL)
         return DFS_ENOMEM;
     t->fetch.req = (struct fetch_request){
         .fid = {.volume_id = m->needle->volume, .cookie = m->needle->cookie, .key = m->needle->key},
-        .buffer = t->buffer,
+        .buffer = t->buffer->data,
         .offset = m->offset,
         .length = m->length,
         .is_unverified = m->is_unverified,

@@ -12,16 +12,16 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-#define BATCHES_MAX 16u /* under way to one partition; further calls collect for the next batch */
-#define TASKS_MAX               64u /* the same for tasks.  Each has a batch of its own, because it may take long */
-#define BATCH_BYTES (256u << 10) /* a batch that has this size takes no further call */
-#define SILENT_MS 500u /* the register is looked up while a batch is older */
-#define EXPIRY_CHECK_MS 100u
+#define BATCHES_MAX             16u          /* under way to one partition; further calls collect for the next batch */
+#define TASKS_MAX               64u          /* the same for tasks.  Each has a batch of its own, because it may take long */
+#define BATCH_BYTES             (256u << 10) /* a batch that has this size takes no further call */
+#define SILENT_MS               500u         /* the register is looked up while a batch is older */
+#define EXPIRY_CHECK_MS         100u
 #define OPEN_SESSION_TIMEOUT_MS 30000u
 /* The holder ends a session after an idle hour.  One that is replaced well before that never leaves a call in doubt. */
-#define SESSION_IDLE_MS (20u * 60000u)
+#define SESSION_IDLE_MS         (20u * 60000u)
 #define STALL_MS                5000u /* a tool that waits out outages logs a call that is older */
-#define SPARES_MAX 1024u
+#define SPARES_MAX              1024u
 #define KEY_REMOVED             "the key has been removed"
 
 #define KEPT_SESSION_IDLE_MS (24u * 3600000u) /* instead of SESSION_IDLE_MS; see map_keep_sessions() */
@@ -371,6 +371,7 @@ static void fail_batch(struct batch *b, int rc, bool may_have_run)
 
     if (route != NULL)
         peer_call_explain(&b->peer, rc, route->address, b->part->trouble);
+    b->part->calls.uses_aes = false; /* an earlier release may have been started at that address */
     pause_sending(b->part);
     free_batch(b, may_have_run);
 }
@@ -408,6 +409,7 @@ static void on_batch_response(struct peer_call *peer, int rc, const struct peer_
         return;
     }
     partitions_note_company(part->set);
+    part->calls.uses_aes = part->set->has_aes && peer->response.header.offers_aes;
     for (uint32_t i = 0; i < count; i++)
         is_from_holder &= entries[i].kind != PEER_NOT_HOLDER && entries[i].rc != DFS_ESTALE;
     if (is_from_holder) {
@@ -421,8 +423,10 @@ static void on_batch_response(struct peer_call *peer, int rc, const struct peer_
         else if (peer->response.header.sender != b->holder && part->holder != 0)
             peer_call_explain(peer, 0, part->address, part->trouble);
     }
+    part->set->response = peer->response.body;
     for (uint32_t i = 0; i < count; i++)
         take_entry(b, &entries[i]);
+    part->set->response = NULL;
     free_batch(b, true);
 }
 
@@ -435,7 +439,7 @@ static void add_to_batch(struct batch *b, struct partition_exchange *x)
         entry.ticket.counter = b->part->calls.challenge;
     if (x->kind == PEER_TASK)
         entry.ticket.counter = b->part->calls.task_window;
-    peer_message_add(&b->peer.message, &entry);
+    peer_message_lend(&b->peer.message, &entry);
     leave_place(x);
     x->in_batch = &b->exchanges[b->count++];
     *x->in_batch = x;
@@ -456,11 +460,12 @@ static bool send_batch(struct partition *part, struct exchange_queue *queue, con
     b->peer.silence_ms = is_task ? PEER_TASK_SILENCE_MS : PEER_SILENCE_MS;
     uint32_t calls_max = is_task ? 1 : PEER_ENTRIES_MAX - site_is_set();
 
-    while (!TAILQ_EMPTY(queue) && b->count < calls_max && b->peer.message.len < BATCH_BYTES)
+    while (!TAILQ_EMPTY(queue) && b->count < calls_max && peer_message_bytes(&b->peer.message) < BATCH_BYTES)
         add_to_batch(b, TAILQ_FIRST(queue));
     if (site_is_set())
         peer_message_add(&b->peer.message,
                          &(struct peer_entry){.kind = PEER_SITE, .position = b->count, .payload = bytes_str(site_name())});
+    b->peer.uses_aes = c->uses_aes;
     b->peer.asks_to_forward = is_forwarded(part);
     int rc = peer_call_start(part->set, &b->peer, is_forwarded(part) ? part->forwarding.through : route->address, part->index);
     if (rc != 0) {
@@ -494,6 +499,7 @@ void calls_redirect(struct partition *part)
         unlink_batch(b);
         free_batch(b, true);
     }
+    c->uses_aes = false;
     c->failures = 0;
     c->resume_ms = 0;
 }

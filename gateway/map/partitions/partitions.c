@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "gateway/map/partitions/state.h"
+#include "needle/check.h"
 #include "needle/err.h"
 
 #define STOP_POLL_MS 5u
@@ -71,6 +72,18 @@ struct partitions_view partitions_view(const struct partitions *p)
     return p->proxy != NULL ? proxy_view(p->proxy) : placement_view(p);
 }
 
+struct buffer_pool *partitions_buffer_pool(struct partitions *p)
+{
+    return &p->buffers;
+}
+
+struct peer_buffer *partitions_keep_response(struct partitions *p)
+{
+    CHECK(p->response != NULL);
+    p->response->references++;
+    return p->response;
+}
+
 /* ---- stopping ---- */
 
 static bool has_maps(const struct partitions *p)
@@ -128,6 +141,7 @@ static void release_owner(struct partitions *p)
         free(p->all[i]);
     }
     calls_free_spares(p);
+    buffer_pool_release(&p->buffers);
     map_cache_free(p->cache);
     loop_timer_release(&p->stop_timer);
 }
@@ -176,7 +190,8 @@ static int check_options(const struct partitions_options *o)
     }
     if (addr_text_is_any(own.host))
         log_warning("gateways and commands on other hosts cannot reach this gateway at %s: set -ip to an address of this host, and "
-                    "use -ip.bind for the address to listen on", address);
+                    "use -ip.bind for the address to listen on",
+                    address);
     return 0;
 }
 
@@ -194,6 +209,8 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
         p->loop = p->objects->loop;
         snprintf(p->name, sizeof p->name, "%s", o->name);
         loop_timer_init(&p->stop_timer, p->loop, on_stop_poll, p);
+        p->has_aes = peer_cipher_has_aes();
+        buffer_pool_init(&p->buffers, p->loop, 0);
         label_init(p, start_partitions);
         peer_keyring_init(p);
         placement_init(p);

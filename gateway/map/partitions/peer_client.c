@@ -43,6 +43,13 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     return c->status == 200 ? peer_reader_feed(&c->response, in) : DFS_EPROTO;
 }
 
+static size_t offer_room(void *arg, void **p)
+{
+    const struct peer_call *c = arg;
+
+    return peer_reader_room(&c->response, p);
+}
+
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct peer_call *c = arg;
@@ -71,19 +78,20 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
         return rc;
     c->header = (struct peer_header){.partition = index, .sender = is_gateway(p) ? p->options.client->holder : 0};
     c->header.key = p->options.key != NULL ? p->options.key->id : 0;
+    c->header.uses_aes = c->uses_aes;
     c->set = p;
     memcpy(c->secret, p->keyring.secrets.current, sizeof c->secret);
-    c->response = (struct peer_reader){.secret = c->secret, .request = &c->header};
-    rc = peer_message_seal(&c->message, c->secret, &c->header, NULL);
+    c->response = (struct peer_reader){.pool = &p->buffers, .secret = c->secret, .request = &c->header};
+    rc = peer_message_seal(&c->message, &p->buffers, c->secret, &c->header, NULL);
     if (rc != 0)
         return rc;
-    struct bytes body = bytes_of(c->message.data, c->message.len);
     struct http_call_request request = {
         .addr = addr,
         .method = HTTP_POST,
         .target = c->asks_to_forward ? BYTES_LIT(PEER_ROUTE "?" FORWARD_QUERY) : BYTES_LIT(PEER_ROUTE),
-        .body = &body,
+        .body = &c->message.sealed,
         .body_count = 1,
+        .room = offer_room,
         .silence_ms = c->silence_ms != 0 ? c->silence_ms : PEER_SILENCE_MS,
         .asks_progress = true,
         .ops = &ops,
@@ -100,7 +108,7 @@ void peer_call_release(struct peer_call *c)
     c->http = NULL;
     if (http != NULL)
         http_call_cancel(http);
-    text_release(&c->message);
+    peer_message_release(&c->message);
     peer_reader_release(&c->response);
 }
 

@@ -5,21 +5,20 @@
 
 #include "gateway/map/partitions/state.h"
 #include "gateway/map/relabel.h"
-#include "net/sys/thread.h"
+#include "needle/check.h"
+#include "net/sys/work.h"
 
 #define PAUSE_MS            500u /* between two reads, because anybody can cause one */
-#define FILE_POLL_MS        20u
 /* A gateway also reads the label without a reason, because whoever has an old secret can fake the responses to heartbeats. */
 #define ROUTINE_MS          60000u
 #define ROTATING_ROUTINE_MS 5000u
 
-/* Reads the file of a key on a thread of its own. */
+/* Reads the file of a key, which may block. */
 struct key_reader {
-    pthread_t thread;
-    const struct partition_key *old;
+    struct work work;
+    struct partitions *set;
     struct partition_key key;
     bool is_valid;
-    _Atomic bool has_ended;
 };
 
 /* ---- using the secrets ---- */
@@ -105,34 +104,20 @@ static void read_label(struct partitions *p)
     (void)root_read_start(p->objects, r); /* the reason for this read will come again */
 }
 
-static void *read_file(void *arg)
+static void read_file(struct work *w)
 {
-    struct key_reader *r = arg;
+    struct key_reader *r = CONTAINER_OF(w, struct key_reader, work);
+    const struct partition_key *old = r->set->options.key;
 
-    r->is_valid = r->old->read_again(r->old->file, &r->key) && r->key.id == r->old->id && r->key.index == r->old->index;
-    r->has_ended = true;
-    return NULL;
+    r->is_valid = old->read_again(old->file, &r->key) && r->key.id == old->id && r->key.index == old->index;
 }
 
-static void start_reader(struct partitions *p)
+static void on_file_read(struct work *w)
 {
-    struct key_reader *r = calloc(1, sizeof *r);
-
-    if (r == NULL)
-        return;
-    r->old = p->options.key;
-    if (thread_start(&r->thread, read_file, r) == 0)
-        p->keyring.reader = r;
-    else
-        free(r);
-}
-
-static void end_reader(struct partitions *p)
-{
-    struct key_reader *r = p->keyring.reader;
+    struct key_reader *r = CONTAINER_OF(w, struct key_reader, work);
+    struct partitions *p = r->set;
     struct peer_secrets secrets;
 
-    pthread_join(r->thread, NULL);
     if (r->is_valid && !p->is_freeing) {
         secrets_init(&secrets, r->key.secret);
         peer_keyring_set(p, &secrets);
@@ -140,6 +125,21 @@ static void end_reader(struct partitions *p)
     sodium_memzero(r, sizeof *r);
     free(r);
     p->keyring.reader = NULL;
+}
+
+/* After a failure, the reason for this read will come again. */
+static void start_reader(struct partitions *p)
+{
+    struct peer_keyring *k = &p->keyring;
+
+    if (k->pool == NULL && work_pool_new("dfs-key-file", 1, &k->pool) != 0)
+        return;
+    k->reader = calloc(1, sizeof *k->reader);
+    if (k->reader == NULL)
+        return;
+    k->reader->set = p;
+    k->reader->work = (struct work){.loop = p->loop, .run = read_file, .done = on_file_read};
+    work_submit(k->pool, &k->reader->work);
 }
 
 static void on_timer(void *arg)
@@ -152,10 +152,6 @@ static void on_timer(void *arg)
         read_label(p);
     else if (k->reader == NULL && p->options.key->read_again != NULL)
         start_reader(p);
-    else if (k->reader != NULL && k->reader->has_ended)
-        end_reader(p);
-    if (k->reader != NULL)
-        loop_timer_set(&k->timer, FILE_POLL_MS);
 }
 
 void peer_keyring_refresh(struct partitions *p)
@@ -214,8 +210,9 @@ void peer_keyring_release(struct partitions *p)
 {
     struct peer_keyring *k = &p->keyring;
 
+    work_pool_free(k->pool);
     if (k->reader != NULL)
-        end_reader(p);
+        loop_run_posted(p->loop);
     root_read_cancel(&k->read);
     root_read_release(&k->read);
     loop_timer_release(&k->timer);

@@ -1,59 +1,42 @@
-/* Encodes, seals, opens and decodes the messages of the peer port, with XChaCha20-Poly1305. */
+/* Encodes, seals, opens and decodes the messages of the peer port. */
 #include "gateway/map/partitions/peer_message.h"
 
 #include <sodium.h>
 #include <stdlib.h>
 
-#include "gateway/map/partitions/peer_cipher.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-#define VERSION 1u
+#define VERSION      1u
 #define KEY_VERSION  (0x8000u | VERSION) /* the header has the id of a key in place of the sender */
-#define TAG_BYTES crypto_aead_xchacha20poly1305_ietf_ABYTES
-#define NONCE_AT 16u
-#define TAG_AT (NONCE_AT + PEER_NONCE_BYTES)
+#define OFFERS_AES   0x8000u             /* in the partition of a response, which release 0.4.0 ignores */
+#define USES_AES     0x80000000u         /* in the length, which release 0.4.0 then rejects without doubting the secret */
+#define NONCE_AT     16u
+#define TAG_AT       (NONCE_AT + PEER_NONCE_BYTES)
 #define MEMBER_BYTES (8u + PARTITIONS_MAX / 8 + 2u) /* without the address */
 
-#define ALLOCATE_AFTER_BYTES (256u << 10)
-#define ALLOCATE_RATIO_MAX   8u /* of the allocated bytes to the received ones, which are all that the server's limits count */
+#define ALLOCATE_RATIO_MAX 8u /* of the allocated bytes to the received ones, which are all that the server's limits count */
 
-_Static_assert(PEER_SECRET_BYTES == crypto_aead_xchacha20poly1305_ietf_KEYBYTES &&
-                   PEER_NONCE_BYTES == crypto_aead_xchacha20poly1305_ietf_NPUBBYTES && PEER_HEADER_BYTES == TAG_AT + TAG_BYTES,
-               "the sizes are those of the cipher");
+_Static_assert(PEER_HEADER_BYTES == TAG_AT + PEER_TAG_BYTES, "the header ends with its tag");
 
 /* The header and the body have a tag each, under nonces that differ in one bit. */
 enum part { PART_HEADER, PART_BODY };
 
-struct cipher_input {
-    uint8_t nonce[PEER_NONCE_BYTES];
-    uint8_t associated[TAG_AT + PEER_NONCE_BYTES];
-    size_t associated_bytes;
-};
-
 /* Both tags of a response also cover the nonce of its request, so it cannot pass for a request or for another response. */
-static struct cipher_input cipher_input_of(const uint8_t *head, const struct peer_header *request, enum part part)
+static struct peer_cipher cipher_of(const uint8_t *secret, const uint8_t *head, const struct peer_header *request, enum part part)
 {
-    struct cipher_input in = {.associated_bytes = request != NULL ? sizeof in.associated : TAG_AT};
+    struct peer_cipher c = {.secret = secret, .associated_bytes = TAG_AT, .uses_aes = (be32_get(head + 4) & USES_AES) != 0};
 
-    memcpy(in.nonce, head + NONCE_AT, sizeof in.nonce);
-    in.nonce[0] ^= (uint8_t)part;
-    memcpy(in.associated, head, TAG_AT);
-    if (request != NULL)
-        memcpy(in.associated + TAG_AT, request->nonce, PEER_NONCE_BYTES);
-    return in;
-}
-
-/* Both work in place on `bytes` bytes, which the tag follows. */
-static void seal_part(uint8_t *text, size_t bytes, struct cipher_input in, const uint8_t *secret)
-{
-    peer_cipher_seal(text, bytes, bytes_of(in.associated, in.associated_bytes), in.nonce, secret);
-}
-
-static bool open_part(uint8_t *text, size_t bytes, struct cipher_input in, const uint8_t *secret)
-{
-    return peer_cipher_open(text, bytes, bytes_of(in.associated, in.associated_bytes), in.nonce, secret);
+    _Static_assert(sizeof c.associated >= TAG_AT + PEER_NONCE_BYTES, "both parts fit");
+    memcpy(c.nonce, head + NONCE_AT, sizeof c.nonce);
+    c.nonce[0] ^= (uint8_t)part;
+    memcpy(c.associated, head, TAG_AT);
+    if (request != NULL) {
+        memcpy(c.associated + TAG_AT, request->nonce, PEER_NONCE_BYTES);
+        c.associated_bytes += PEER_NONCE_BYTES;
+    }
+    return c;
 }
 
 void peer_key_derive(const uint8_t secret[PEER_SECRET_BYTES], uint32_t partition, uint64_t id, uint8_t out[PEER_SECRET_BYTES])
@@ -70,7 +53,7 @@ void peer_key_derive(const uint8_t secret[PEER_SECRET_BYTES], uint32_t partition
 
 static const char zeros[PEER_HEADER_BYTES];
 
-void peer_message_add(struct text_buffer *message, const struct peer_entry *entry)
+static void add_fields(struct peer_message *m, const struct peer_entry *entry)
 {
     uint8_t fields[PEER_ENTRY_BYTES] = {(uint8_t)entry->kind, (uint8_t)-entry->rc, (uint8_t)entry->position,
                                         (uint8_t)entry->ticket.slot};
@@ -79,32 +62,100 @@ void peer_message_add(struct text_buffer *message, const struct peer_entry *entr
     be32_put(fields + 4, (uint32_t)(entry->payload.n + entry->data.n));
     be64_put(fields + 8, entry->ticket.session);
     be64_put(fields + 16, entry->ticket.counter);
-    if (message->len == 0)
-        text_append(message, bytes_of(zeros, PEER_HEADER_BYTES));
-    text_append(message, bytes_of(fields, sizeof fields));
-    text_append(message, entry->payload);
-    text_append(message, entry->data);
+    if (m->text.len == 0)
+        text_append(&m->text, bytes_of(zeros, PEER_HEADER_BYTES));
+    text_append(&m->text, bytes_of(fields, sizeof fields));
 }
 
-int peer_message_seal(struct text_buffer *message, const uint8_t secret[PEER_SECRET_BYTES], struct peer_header *header,
-                      const struct peer_header *request)
+void peer_message_add(struct peer_message *m, const struct peer_entry *entry)
 {
-    text_append(message, bytes_of(zeros, TAG_BYTES));
-    if (message->failed)
-        return DFS_ENOMEM;
-    uint8_t *head = (uint8_t *)message->data;
-    size_t body_bytes = message->len - PEER_HEADER_BYTES - TAG_BYTES;
+    add_fields(m, entry);
+    text_append(&m->text, entry->payload);
+    text_append(&m->text, entry->data);
+}
 
+/* A message with lent bytes is sealed into a second buffer, which pays only if they are most of it. */
+static void lend_or_copy(struct peer_message *m, struct bytes bytes)
+{
+    if (m->lent.n != 0 || bytes.n < PEER_LONG_TEXT_BYTES || bytes.n < m->text.len) {
+        text_append(&m->text, bytes);
+        return;
+    }
+    m->lent = bytes;
+    m->lent_at = m->text.len;
+}
+
+void peer_message_lend(struct peer_message *m, const struct peer_entry *entry)
+{
+    add_fields(m, entry);
+    lend_or_copy(m, entry->payload);
+    lend_or_copy(m, entry->data);
+}
+
+size_t peer_message_bytes(const struct peer_message *m)
+{
+    return m->text.len + m->lent.n;
+}
+
+static void encode_header(const struct peer_header *header, size_t body_bytes, uint8_t *head)
+{
     CHECK(body_bytes <= PEER_BODY_MAX);
-    rand_bytes(header->nonce, sizeof header->nonce);
     be16_put(head, header->key != 0 ? KEY_VERSION : VERSION);
-    be16_put(head + 2, (uint16_t)header->partition);
-    be32_put(head + 4, (uint32_t)body_bytes);
+    be16_put(head + 2, (uint16_t)(header->partition | (header->offers_aes ? OFFERS_AES : 0)));
+    be32_put(head + 4, (uint32_t)body_bytes | (header->uses_aes ? USES_AES : 0));
     be64_put(head + 8, header->key != 0 ? header->key : header->sender);
     memcpy(head + NONCE_AT, header->nonce, sizeof header->nonce);
-    seal_part(head + TAG_AT, 0, cipher_input_of(head, request, PART_HEADER), secret);
-    seal_part(head + PEER_HEADER_BYTES, body_bytes, cipher_input_of(head, request, PART_BODY), secret);
-    return 0;
+}
+
+static int seal_body(const struct peer_message *m, const struct peer_cipher *cipher, uint8_t *out)
+{
+    size_t end = m->text.len - PEER_TAG_BYTES;
+    size_t gap = m->lent.n != 0 ? m->lent_at : end;
+    struct bytes pieces[] = {
+        bytes_of(m->text.data + PEER_HEADER_BYTES, gap - PEER_HEADER_BYTES),
+        m->lent,
+        bytes_of(m->text.data + gap, end - gap),
+    };
+
+    return peer_cipher_seal(cipher, pieces, ARRAY_LEN(pieces), out);
+}
+
+int peer_message_seal(struct peer_message *m, struct buffer_pool *pool, const uint8_t secret[PEER_SECRET_BYTES],
+                      struct peer_header *header, const struct peer_header *request)
+{
+    CHECK(m->sealed.n == 0 && (request != NULL || !header->offers_aes));
+    text_append(&m->text, bytes_of(zeros, PEER_TAG_BYTES));
+    if (m->text.failed)
+        return DFS_ENOMEM;
+    size_t bytes = peer_message_bytes(m);
+    uint8_t *head = (uint8_t *)m->text.data;
+
+    if (m->lent.n != 0) {
+        m->buffer = peer_buffer_new(pool, bytes);
+        if (m->buffer == NULL)
+            return DFS_ENOMEM;
+        head = (uint8_t *)m->buffer->data;
+    }
+    rand_bytes(header->nonce, sizeof header->nonce);
+    encode_header(header, bytes - PEER_HEADER_BYTES - PEER_TAG_BYTES, head);
+    struct peer_cipher header_cipher = cipher_of(secret, head, request, PART_HEADER);
+    struct peer_cipher body_cipher = cipher_of(secret, head, request, PART_BODY);
+    int rc = peer_cipher_seal(&header_cipher, NULL, 0, head + TAG_AT);
+
+    if (rc == 0)
+        rc = seal_body(m, &body_cipher, head + PEER_HEADER_BYTES);
+    if (rc == 0)
+        m->sealed = bytes_of(head, bytes);
+    if (m->buffer != NULL)
+        text_release(&m->text);
+    return rc;
+}
+
+void peer_message_release(struct peer_message *m)
+{
+    text_release(&m->text);
+    peer_buffer_unref(m->buffer);
+    *m = (struct peer_message){0};
 }
 
 /* ---- reading ---- */
@@ -117,11 +168,14 @@ static bool try_secret(struct peer_reader *r, const uint8_t *secret, bool has_ke
         peer_key_derive(secret, be16_get(r->head + 2), be64_get(r->head + 8), r->key_secret);
     r->matched_secret = secret;
     r->secret = has_key ? r->key_secret : secret;
-    return open_part(r->head + TAG_AT, 0, cipher_input_of(r->head, r->request, PART_HEADER), r->secret);
+    struct peer_cipher cipher = cipher_of(r->secret, r->head, r->request, PART_HEADER);
+
+    return peer_cipher_open(&cipher, r->head + TAG_AT, 0) == 0;
 }
 
 static int open_header(struct peer_reader *r)
 {
+    uint32_t length = be32_get(r->head + 4);
     uint64_t id = be64_get(r->head + 8);
     bool has_key = r->accepts_keys && be16_get(r->head) == KEY_VERSION && id != 0;
 
@@ -129,11 +183,54 @@ static int open_header(struct peer_reader *r)
         return DFS_EDENIED;
     if (!has_key && be16_get(r->head) != VERSION)
         return DFS_EVERSION;
-    if (be32_get(r->head + 4) > PEER_BODY_MAX)
+    if ((length & ~USES_AES) > PEER_BODY_MAX)
         return DFS_EPROTO;
     r->header = (struct peer_header){.partition = be16_get(r->head + 2), .sender = has_key ? 0 : id, .key = has_key ? id : 0};
     memcpy(r->header.nonce, r->head + NONCE_AT, sizeof r->header.nonce);
-    r->body_bytes = be32_get(r->head + 4) + TAG_BYTES;
+    r->header.uses_aes = (length & USES_AES) != 0;
+    if (r->request != NULL) {
+        r->header.offers_aes = (r->header.partition & OFFERS_AES) != 0;
+        r->header.partition &= ~OFFERS_AES;
+    }
+    r->body_bytes = (length & ~USES_AES) + PEER_TAG_BYTES;
+    return 0;
+}
+
+/* Makes room for at least so many bytes of the body.  A response has been asked for, so it gets all its memory at once. */
+static int grow_body(struct peer_reader *r, size_t arrived_bytes)
+{
+    size_t bytes = r->body_bytes;
+
+    while (r->request == NULL && bytes > ALLOCATE_RATIO_MAX * arrived_bytes)
+        bytes = (bytes + ALLOCATE_RATIO_MAX - 1) / ALLOCATE_RATIO_MAX;
+    if (r->body != NULL && r->body->bytes >= bytes)
+        return 0;
+    struct peer_buffer *body = peer_buffer_new(r->pool, bytes);
+
+    if (body == NULL)
+        return DFS_ENOMEM;
+    if (r->body != NULL)
+        memcpy(body->data, r->body->data, r->received_bytes);
+    peer_buffer_unref(r->body);
+    r->body = body;
+    return 0;
+}
+
+static int take_body(struct peer_reader *r, struct bytes in)
+{
+    if (in.n > r->body_bytes - r->received_bytes)
+        return DFS_EPROTO;
+    if (r->body != NULL && r->received_bytes < r->body->bytes && in.p == r->body->data + r->received_bytes) {
+        r->received_bytes += in.n;
+        (void)grow_body(r, r->received_bytes); /* if this fails, the next bytes find no room, and report it */
+        return 0;
+    }
+    int rc = grow_body(r, r->received_bytes + in.n);
+
+    if (rc != 0)
+        return rc;
+    memmove(r->body->data + r->received_bytes, in.p, in.n); /* a chunk of HTTP lies further on in the room */
+    r->received_bytes += in.n;
     return 0;
 }
 
@@ -148,14 +245,15 @@ int peer_reader_feed(struct peer_reader *r, struct bytes in)
         if (rc != 0)
             return rc;
     }
-    if (in.n - n > r->body_bytes - r->body.len)
-        return DFS_EPROTO;
-    size_t threshold_bytes = max_u64(ALLOCATE_AFTER_BYTES, r->body_bytes / ALLOCATE_RATIO_MAX);
-    if (r->body.len + in.n >= threshold_bytes)
-        text_reserve(&r->body, r->body_bytes);
-    if (in.n > n)
-        text_append(&r->body, bytes_of(in.p + n, in.n - n));
-    return r->body.failed ? DFS_ENOMEM : 0;
+    return in.n > n ? take_body(r, bytes_of(in.p + n, in.n - n)) : 0;
+}
+
+size_t peer_reader_room(const struct peer_reader *r, void **p)
+{
+    if (r->body == NULL)
+        return 0;
+    *p = r->body->data + r->received_bytes;
+    return r->body->bytes - r->received_bytes;
 }
 
 static bool decode_entry(struct bytes *in, struct peer_entry *out)
@@ -179,12 +277,14 @@ int peer_reader_finish(struct peer_reader *r, struct peer_entry entries[PEER_ENT
 {
     uint32_t n = 0;
 
-    if (r->body_bytes == 0 || r->body.len != r->body_bytes)
+    if (r->body == NULL || r->received_bytes != r->body_bytes)
         return DFS_EPROTO;
-    struct bytes rest = bytes_of(r->body.data, r->body.len - TAG_BYTES);
+    struct bytes rest = bytes_of(r->body->data, r->body_bytes - PEER_TAG_BYTES);
+    struct peer_cipher cipher = cipher_of(r->secret, r->head, r->request, PART_BODY);
+    int rc = peer_cipher_open(&cipher, (uint8_t *)r->body->data, rest.n);
 
-    if (!open_part((uint8_t *)r->body.data, rest.n, cipher_input_of(r->head, r->request, PART_BODY), r->secret))
-        return DFS_EDENIED;
+    if (rc != 0)
+        return rc;
     do {
         if (n == PEER_ENTRIES_MAX || !decode_entry(&rest, &entries[n++]))
             return DFS_EPROTO;
@@ -195,7 +295,9 @@ int peer_reader_finish(struct peer_reader *r, struct peer_entry entries[PEER_ENT
 
 void peer_reader_release(struct peer_reader *r)
 {
-    text_release(&r->body);
+    peer_buffer_unref(r->body);
+    r->body = NULL;
+    r->received_bytes = 0;
 }
 
 /* ---- members ---- */

@@ -1,18 +1,18 @@
 /* The messages on the peer port: a header and a list of entries, sealed with the secret of the service.  DESIGN.md has the format.
- * Pure, except for the random nonce; any thread. */
+ * The thread of the pool that has their buffers. */
 #ifndef DFS_GATEWAY_MAP_PARTITIONS_PEER_MESSAGE_H
 #define DFS_GATEWAY_MAP_PARTITIONS_PEER_MESSAGE_H
 
 #include "gateway/map/partitions/partitions.h"
+#include "gateway/map/partitions/peer_buffer.h"
+#include "gateway/map/partitions/peer_cipher.h"
 #include "net/text/text_buffer.h"
 
-#define PEER_ROUTE "/partitions"
-#define PEER_SECRET_BYTES 32u
-#define PEER_NONCE_BYTES 24u
+#define PEER_ROUTE        "/partitions"
 #define PEER_HEADER_BYTES 56u
-#define PEER_ENTRY_BYTES 24u /* without the payload */
-#define PEER_ENTRIES_MAX 64u
-#define PEER_BODY_MAX (MAP_RESPONSE_MAX + PEER_ENTRIES_MAX * PEER_ENTRY_BYTES)
+#define PEER_ENTRY_BYTES  24u /* without the payload */
+#define PEER_ENTRIES_MAX  64u
+#define PEER_BODY_MAX     (MAP_RESPONSE_MAX + PEER_ENTRIES_MAX * PEER_ENTRY_BYTES)
 
 enum peer_entry_kind {
     /* In a request. */
@@ -53,40 +53,64 @@ struct peer_header {
     uint64_t sender; /* its holder id; 0 for a tool */
     uint64_t key;    /* the id of the key with which a tool's request is sealed, or 0 */
     uint8_t nonce[PEER_NONCE_BYTES];
+    bool uses_aes;   /* a long body has AES-GCM.  A request may set it only after an offer, and its response sets it too */
+    bool offers_aes; /* only in a response */
 };
 
 /* The secret of a key, which reveals nothing about that of the service or of another key. */
 void peer_key_derive(const uint8_t secret[PEER_SECRET_BYTES], uint32_t partition, uint64_t id, uint8_t out[PEER_SECRET_BYTES]);
 
-/* Appends an entry to a message, which begins as an empty buffer.  message->failed reports failure. */
-void peer_message_add(struct text_buffer *message, const struct peer_entry *entry);
-/* Encrypts a message that has an entry, and sets header->nonce.  `request` is the header of the request to which this message
- * responds, or NULL.  DFS_ENOMEM. */
-int peer_message_seal(struct text_buffer *message, const uint8_t secret[PEER_SECRET_BYTES], struct peer_header *header,
-                      const struct peer_header *request);
+/* A message that is being written.  Zeroed, it is empty. */
+struct peer_message {
+    struct text_buffer text; /* room for the header, and the entries without `lent` */
+    struct bytes sealed;     /* what is to be sent; valid until the release */
+
+    /* private */
+    struct bytes lent;
+    size_t lent_at; /* in `text` */
+    struct peer_buffer *buffer;
+};
+
+/* Appends a copy of an entry.  peer_message_seal() reports a failure. */
+void peer_message_add(struct peer_message *m, const struct peer_entry *entry);
+/* The same, but the entry's bytes must stay until the message is sealed.  That saves a copy for one large entry of a message. */
+void peer_message_lend(struct peer_message *m, const struct peer_entry *entry);
+/* Its size so far, before it is sealed. */
+size_t peer_message_bytes(const struct peer_message *m);
+/* Encrypts a message that has an entry, once, and sets m->sealed and header->nonce.  `request` is the header of the request to
+ * which this message responds, or NULL.  DFS_ENOMEM. */
+int peer_message_seal(struct peer_message *m, struct buffer_pool *pool, const uint8_t secret[PEER_SECRET_BYTES],
+                      struct peer_header *header, const struct peer_header *request);
+/* Leaves it empty. */
+void peer_message_release(struct peer_message *m);
 
 /* Collects a message as it arrives.  It allocates nothing before the header has proved to be authentic.  Zero it, and set the first
- * two fields as for peer_message_seal(). */
+ * three fields as for peer_message_seal(). */
 struct peer_reader {
+    struct buffer_pool *pool;
     const uint8_t *secret;
     const struct peer_header *request;
-    bool accepts_keys; /* if the header names a key, `secret` then points to the secret of that */
+    bool accepts_keys;           /* if the header names a key, `secret` then points to the secret of that */
     const uint8_t *other_secret; /* is tried after `secret`, unless it is NULL */
 
     struct peer_header header;
-    size_t head_bytes; /* of the header, so far */
-    size_t body_bytes; /* with the tag; 0 until the header is known */
+    size_t head_bytes;             /* of the header, so far */
+    size_t body_bytes;             /* with the tag; 0 until the header is known */
     const uint8_t *matched_secret; /* the one of those two that has opened the header */
+    struct peer_buffer *body;      /* has the payloads */
 
     /* private */
     uint8_t key_secret[PEER_SECRET_BYTES];
     uint8_t head[PEER_HEADER_BYTES];
-    struct text_buffer body;
+    size_t received_bytes; /* of the body */
 };
 
 /* DFS_EDENIED: not authentic.  DFS_EVERSION, DFS_EPROTO, DFS_ENOMEM.  After an error only the release is allowed. */
 int peer_reader_feed(struct peer_reader *r, struct bytes in);
-/* Decrypts and decodes the complete message, once.  The payloads are valid until the release.  DFS_EDENIED, DFS_EPROTO. */
+/* Returns how many of the next bytes may be received at *p, from where peer_reader_feed() takes them without a copy. */
+size_t peer_reader_room(const struct peer_reader *r, void **p);
+/* Decrypts and decodes the complete message, once.  The payloads are valid until the release.  DFS_EDENIED, DFS_EPROTO,
+ * DFS_ENOMEM. */
 int peer_reader_finish(struct peer_reader *r, struct peer_entry entries[PEER_ENTRIES_MAX], uint32_t *count);
 void peer_reader_release(struct peer_reader *r);
 

@@ -10,14 +10,14 @@
 #include "net/sys/rand.h"
 #include "net/version.h"
 
-#define CONNECTIONS_MAX 4096u
+#define CONNECTIONS_MAX   4096u
 #define REQUEST_BYTES_MAX (64u << 20) /* of all requests together */
 /* Requests with a key carry the contents of files, so they have a limit of their own.  Its last quarter is for small requests. */
 #define KEY_BYTES_MAX     (256u << 20)
 #define SMALL_BYTES       (256u << 10)
 /* Up to this size a request with a key is a part of the cost of its connection.  Only a key that exists gets more. */
 #define UNCOUNTED_BYTES   (8u << 10)
-#define WANTED_MS 300u
+#define WANTED_MS         300u
 #define REPORT_EVERY_MS   (PEER_SILENCE_MS / 2)
 
 struct served_call {
@@ -43,7 +43,7 @@ struct served_request {
     size_t charged_bytes;
     struct served_call *calls;
     uint32_t unfinished;
-    struct text_buffer response;
+    struct peer_message response;
     size_t payload_bytes; /* in the response */
     struct bytes site;    /* of its sender; empty if it has named none */
     struct peer_call forwarded;
@@ -129,13 +129,15 @@ static void respond(struct served_request *q)
     struct partitions *p = q->partitions;
     struct peer_header header = {.partition = q->part->index, .sender = p->options.client->holder};
 
+    header.uses_aes = q->reader.header.uses_aes;
+    header.offers_aes = p->has_aes;
     if (q->reader.header.sender != 0)
         partitions_note_company(p);
-    if (peer_message_seal(&q->response, q->reader.secret, &header, &q->reader.header) == 0) {
+    if (peer_message_seal(&q->response, &p->buffers, q->reader.secret, &header, &q->reader.header) == 0) {
         http_reply_begin(q->http, 200);
         if (has_old_secret(q))
             http_reply_header(q->http, OLD_SECRET_HEADER, BYTES_LIT("1"));
-        http_reply_bytes(q->http, bytes_of(q->response.data, q->response.len));
+        http_reply_bytes(q->http, q->response.sealed);
     } else {
         http_reply_empty(q->http, 503);
     }
@@ -149,9 +151,13 @@ static void add_response(struct served_request *q, struct peer_entry entry)
     if (has_key(q) && entry.payload.n != 0 && !charge(q, entry.payload.n))
         entry = (struct peer_entry){.kind = PEER_RESULT, .rc = DFS_ESTALE, .position = entry.position};
     q->payload_bytes += entry.payload.n;
-    peer_message_add(&q->response, &entry);
-    if (--q->unfinished == 0)
-        respond(q);
+    q->unfinished--;
+    if (q->unfinished != 0) {
+        peer_message_add(&q->response, &entry);
+        return;
+    }
+    peer_message_lend(&q->response, &entry);
+    respond(q);
 }
 
 static void add_result(struct served_request *q, uint32_t position, int rc, struct bytes payload)
@@ -464,8 +470,32 @@ static int reject(struct http_req *r, int rc)
     return rc;
 }
 
+static size_t offer_room(struct http_req *r, void **p)
+{
+    const struct served_request *q = r->user;
+
+    return peer_reader_room(&q->reader, p);
+}
+
+/* Bytes that exceed a limit are left to on_body(), which rejects the request. */
+static size_t on_filled(struct http_req *r, size_t n)
+{
+    struct served_request *q = r->user;
+    void *room = NULL;
+    size_t room_bytes = peer_reader_room(&q->reader, &room);
+
+    CHECK(n <= room_bytes);
+    if (!charge(q, n))
+        return 0;
+    int rc = peer_reader_feed(&q->reader, bytes_of(room, n));
+
+    CHECK(rc == 0); /* the room ends with the body */
+    return n;
+}
+
 static void on_request(struct http_req *r)
 {
+    static const struct http_direct direct = {offer_room, on_filled};
     struct partitions *p = r->server_arg;
 
     if (r->head.method != HTTP_POST || !bytes_eq(r->head.path, BYTES_LIT(PEER_ROUTE))) {
@@ -479,10 +509,12 @@ static void on_request(struct http_req *r)
         return;
     }
     *q = (struct served_request){.partitions = p, .http = r, .secrets = p->keyring.secrets};
+    q->reader.pool = &p->buffers;
     q->reader.secret = q->secrets.current;
     q->reader.other_secret = secrets_phase(&q->secrets) != SECRET_SINGLE ? q->secrets.other : NULL;
     q->reader.accepts_keys = p->options.service->serve_key != NULL;
     r->user = q;
+    r->direct = &direct;
 }
 
 /* Takes what belongs to the header, which decides whether the rest is kept, and under which limit. */
@@ -494,7 +526,7 @@ static int take_header(struct served_request *q, struct bytes in, size_t *taken)
     int rc = peer_reader_feed(&q->reader, bytes_of(in.p, *taken));
     if (rc != 0 || q->reader.body_bytes == 0)
         return rc;
-    if (q->reader.header.partition >= p->count)
+    if (q->reader.header.partition >= p->count || (q->reader.header.uses_aes && !p->has_aes))
         return DFS_EPROTO;
     q->part = p->all[q->reader.header.partition];
     if (q->part == NULL)
@@ -586,7 +618,7 @@ static void on_close(struct http_req *r)
     refund(q, q->charged_bytes);
     peer_reader_release(&q->reader);
     key_watch_release(&q->watch);
-    text_release(&q->response);
+    peer_message_release(&q->response);
 }
 
 int peer_server_init(struct partitions *p)

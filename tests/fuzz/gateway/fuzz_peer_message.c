@@ -7,13 +7,14 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static const uint8_t secret[PEER_SECRET_BYTES] = {1};
+static struct buffer_pool pool;
 
 /* Returns the entries of the message, encoded again and not sealed; an empty buffer if it is rejected. */
 static struct text_buffer decode(struct bytes message)
 {
-    struct peer_reader r = {.secret = secret, .accepts_keys = true};
+    struct peer_reader r = {.pool = &pool, .secret = secret, .accepts_keys = true};
     struct peer_entry entries[PEER_ENTRIES_MAX];
-    struct text_buffer again = {0};
+    struct peer_message again = {0};
     size_t half = message.n / 2;
     uint32_t count;
 
@@ -25,24 +26,25 @@ static struct text_buffer decode(struct bytes message)
         }
     }
     peer_reader_release(&r);
-    return again;
+    return again.text;
 }
 
 static void decode_as_body(struct bytes body, uint64_t key)
 {
     uint8_t key_secret[PEER_SECRET_BYTES];
     static const char header[PEER_HEADER_BYTES];
-    struct text_buffer message = {0};
+    struct peer_message message = {0};
 
-    text_append(&message, bytes_of(header, sizeof header));
-    text_append(&message, body);
+    text_append(&message.text, bytes_of(header, sizeof header));
+    text_append(&message.text, body);
     peer_key_derive(secret, 0, key, key_secret);
-    CHECK(peer_message_seal(&message, key != 0 ? key_secret : secret, &(struct peer_header){.key = key}, NULL) == 0);
-    struct text_buffer again = decode(bytes_of(message.data, message.len));
+    CHECK(peer_message_seal(&message, &pool, key != 0 ? key_secret : secret,
+                            &(struct peer_header){.key = key, .uses_aes = key != 0}, NULL) == 0);
+    struct text_buffer again = decode(message.sealed);
 
     CHECK(again.len == 0 || bytes_eq(bytes_of(again.data + sizeof header, again.len - sizeof header), body));
     text_release(&again);
-    text_release(&message);
+    peer_message_release(&message);
 }
 
 static void decode_as_members(struct bytes list)

@@ -8,11 +8,11 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define PARTITIONS 6u
-#define CALLS_MAX 20000u
-#define PATIENCE_S 300u
+#define PARTITIONS    6u
+#define CALLS_MAX     20000u
+#define PATIENCE_S    300u
 #define NO_TIMEOUT_MS UINT32_MAX
-#define LARGE_BYTES (MAP_RESPONSE_MAX / 2 + 1)
+#define LARGE_BYTES   (MAP_RESPONSE_MAX / 2 + 1)
 
 /* ---- time ---- */
 
@@ -45,9 +45,9 @@ static void turn(void)
     loop_run(loop);
 }
 
-#define RUN_UNTIL(condition)                                \
-    for (uint64_t start_ = real_ns(); !(condition); turn()) \
-        if (real_ns() - start_ > PATIENCE_S * NS_PER_S)     \
+#define RUN_UNTIL(condition)                                                                                                       \
+    for (uint64_t start_ = real_ns(); !(condition); turn())                                                                        \
+        if (real_ns() - start_ > PATIENCE_S * NS_PER_S)                                                                            \
     fail_msg("timed out waiting for %s", #condition)
 
 /* ---- the service ---- */
@@ -338,6 +338,29 @@ static void a_replayed_request_opens_no_session(void **state)
     assert_int_equal(send_to_holder(open), PEER_CHALLENGE);
 }
 
+/* Reads a large response, and returns whether the first attempt has asked for AES-GCM. */
+static bool reads_with_aes(void)
+{
+    bool uses_aes = b->p->all[0]->calls.uses_aes;
+
+    assert_int_equal(result_of(begin_within(b, 0, READ_LARGE, 0, NO_TIMEOUT_MS)), 0);
+    return uses_aes;
+}
+
+static void aes_is_used_only_while_both_ends_have_it(void **state)
+{
+    static const bool ends[][2] = {{true, true}, {false, true}, {true, true}, {true, false}, {false, false}};
+
+    (void)state;
+    start_pair();
+    for (size_t i = 0; i < ARRAY_LEN(ends); i++) {
+        a->p->has_aes = ends[i][0];
+        b->p->has_aes = ends[i][1];
+        (void)reads_with_aes(); /* it begins with the previous choice */
+        assert_int_equal(reads_with_aes(), ends[i][0] && ends[i][1]);
+    }
+}
+
 static void a_gateway_is_alone_only_if_no_other_can_have_cached_a_result(void **state)
 {
     (void)state;
@@ -612,6 +635,7 @@ int main(void)
         TEST(calls_beyond_the_slots_wait_and_large_responses_arrive),
         TEST(an_ended_session_leaves_only_sent_calls_in_doubt),
         TEST(a_replayed_request_opens_no_session),
+        TEST(aes_is_used_only_while_both_ends_have_it),
         TEST(a_gateway_is_alone_only_if_no_other_can_have_cached_a_result),
         TEST(an_unreachable_holder_keeps_its_partition_until_its_lease_ends),
         TEST(a_lost_partition_is_not_replaced_by_an_empty_one),
