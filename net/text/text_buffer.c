@@ -20,12 +20,6 @@ static bool grow_to(struct text_buffer *t, size_t cap)
     return true;
 }
 
-void text_reserve(struct text_buffer *t, size_t length)
-{
-    if (length >= t->cap && length < TEXT_BUFFER_MAX)
-        (void)grow_to(t, length + 1);
-}
-
 /* Makes room for n bytes and the terminating NUL. */
 static bool text_room(struct text_buffer *t, size_t n)
 {

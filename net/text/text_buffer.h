@@ -13,8 +13,6 @@ struct text_buffer {
     int failed; /* an allocation failed, or the text would exceed TEXT_BUFFER_MAX; nothing is appended from then on */
 };
 
-/* Allocates for a text of that length at once, which saves the copies of growing.  After a failure, the text grows as usual. */
-void text_reserve(struct text_buffer *t, size_t length);
 /* Both append; the caller checks `failed` once, at the end. */
 void text_append(struct text_buffer *t, struct bytes more);
 void text_printf(struct text_buffer *t, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
