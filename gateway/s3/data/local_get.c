@@ -57,7 +57,7 @@ int local_get_next(struct local_get *l, bool takes_files, char *buffer, uint32_t
         return DFS_EUNAVAILABLE;
     if (takes_files && l->needle->fd != -1 && l->to - l->at > LOCAL_COPIED_BYTES_MAX)
         return offer_file(l, out);
-    struct local_piece piece = {.buffer = buffer, .buffer_bytes = buffer_bytes};
+    struct local_piece piece = {.buffer = buffer, .buffer_bytes = buffer_bytes, .may_map = takes_files};
     int rc = read_piece(l, &piece);
 
     if (rc != 0)

@@ -18,6 +18,7 @@
 #define POS         (2 * HOT_WINDOW_BYTES - 1001)
 
 static struct volume_gen gen;
+static uint64_t limit_bytes;
 static char *dir, content[RANGE_BYTES];
 
 static void fill(char byte)
@@ -29,6 +30,7 @@ static void fill(char byte)
 static int setup(void **state)
 {
     (void)state;
+    limit_bytes = UINT64_MAX;
     dir = tmpdir_new("windows");
     char *path = tmpdir_path(dir, "1.dat");
 
@@ -63,7 +65,7 @@ static bool shows_content(void)
 static void copy_window(uint64_t pos, unsigned times)
 {
     for (unsigned i = 0; i < times * (HOT_WINDOW_BYTES / RANGE_BYTES); i++)
-        hot_windows_count_copy(&gen, pos, RANGE_BYTES);
+        hot_windows_count_copy(&gen, pos, RANGE_BYTES, limit_bytes);
 }
 
 static void only_what_is_read_again_soon_is_mapped(void **state)
@@ -102,6 +104,19 @@ static void other_hot_windows_do_not_displace_it(void **state)
     copy_window(POS, 2);
     for (uint64_t i = 2; i < 1000; i++)
         copy_window(i * HOT_WINDOW_BYTES, 2);
+    assert_true(shows_content());
+}
+
+static void no_window_is_mapped_beyond_the_limit(void **state)
+{
+    (void)state;
+    limit_bytes = HOT_WINDOW_BYTES;
+    copy_window(0, 2);
+    copy_window(POS, 2);
+    assert_false(shows_content());
+    hot_windows_sweep();
+    hot_windows_sweep();
+    copy_window(POS, 2);
     assert_true(shows_content());
 }
 
@@ -176,6 +191,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(only_what_is_read_again_soon_is_mapped, setup, teardown),
         cmocka_unit_test_setup_teardown(it_is_unmapped_when_idle_or_released, setup, teardown),
         cmocka_unit_test_setup_teardown(other_hot_windows_do_not_displace_it, setup, teardown),
+        cmocka_unit_test_setup_teardown(no_window_is_mapped_beyond_the_limit, setup, teardown),
         cmocka_unit_test_setup_teardown(absent_pages_are_not_touched, setup, teardown),
     };
 

@@ -23,6 +23,7 @@ static int setup(void **state)
 {
     struct fixture *f = fixture_new("again", DATA_MAX);
 
+    f->o.write_cache = WRITE_CACHE_ON; /* or else first reads would bypass the pages */
     fixture_open(f, 2);
     *state = f;
     return 0;

@@ -1,22 +1,32 @@
-/* One region that is never freed, and a bit for each of its buffers.  The lowest free one is taken, so few are ever touched. */
+/* One region that is never freed.  A buffer is the lowest free run of its slots, so a light load touches few pages. */
 #include "volume/engine/read/direct_buffer.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 
+#include "needle/bytes.h"
+#include "needle/check.h"
 #include "net/sys/memory.h"
 
 #define HUGE_PAGE_BYTES ((size_t)2 << 20)
-#define REGION_BYTES    (8 * HUGE_PAGE_BYTES)
-#define BUFFER_BYTES    ((size_t)(1024 + 128) << 10) /* a segment of a virtual disk, rounded out to pages of up to 64 KiB */
-#define BUFFERS         (REGION_BYTES / BUFFER_BYTES)
+#define REGION_BYTES    (24 * HUGE_PAGE_BYTES)
+#define SLOT_BYTES      ((size_t)128 << 10)
+#define SLOTS           (REGION_BYTES / SLOT_BYTES)
+#define POOL_EIGHTHS    3u
+
+struct run {
+    uint16_t slots; /* 0: no buffer begins here */
+    bool is_kept;   /* it is from direct_buffer_new() */
+};
 
 static char *_Atomic region;
 static pthread_once_t region_once = PTHREAD_ONCE_INIT;
-static atomic_uint taken;
+static _Atomic uint64_t shortages;
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* of the next two; no other lock is taken under it */
+static struct run runs[SLOTS];
+static size_t kept_slots;
 
 static void allocate_region(void)
 {
@@ -28,23 +38,78 @@ static void allocate_region(void)
     region = memory;
 }
 
-void *direct_buffer_new(size_t bytes)
+static void *place_locked(struct run run, size_t usable_slots)
 {
-    void *memory;
+    size_t first = 0, end = 0; /* of the free slots that were passed last */
 
+    while (end - first < run.slots && end < usable_slots) {
+        if (runs[end].slots == 0) {
+            end++;
+        } else {
+            end += runs[end].slots;
+            first = end;
+        }
+    }
+    if (end - first < run.slots) {
+        atomic_fetch_add(&shortages, 1);
+        return NULL;
+    }
+    runs[first] = run;
+    if (run.is_kept)
+        kept_slots += run.slots;
+    return region + first * SLOT_BYTES;
+}
+
+static void *take(size_t bytes, uint64_t pool_bytes, bool is_kept)
+{
+    size_t usable_slots = (size_t)min_u64(pool_bytes / 8 * POOL_EIGHTHS / SLOT_BYTES, SLOTS);
+    size_t slots = (bytes + SLOT_BYTES - 1) / SLOT_BYTES;
+    void *buffer = NULL;
+
+    CHECK(bytes > 0);
     pthread_once(&region_once, allocate_region);
-    for (unsigned i = 0; i < BUFFERS && bytes <= BUFFER_BYTES && region != NULL; i++)
-        if ((atomic_fetch_or(&taken, 1u << i) & 1u << i) == 0)
-            return region + i * BUFFER_BYTES;
-    return posix_memalign(&memory, memory_page_bytes(), bytes) == 0 ? memory : NULL;
+    if (region == NULL || slots > usable_slots)
+        return NULL;
+    pthread_mutex_lock(&lock);
+    if (!is_kept || kept_slots + slots <= usable_slots / 2)
+        buffer = place_locked((struct run){.slots = (uint16_t)slots, .is_kept = is_kept}, usable_slots);
+    pthread_mutex_unlock(&lock);
+    return buffer;
+}
+
+void *direct_buffer_new(size_t bytes, uint64_t pool_bytes)
+{
+    void *buffer = take(bytes, pool_bytes, true);
+
+    if (buffer != NULL)
+        return buffer;
+    return posix_memalign(&buffer, memory_page_bytes(), bytes) == 0 ? buffer : NULL;
+}
+
+void *direct_buffer_borrow(size_t bytes, uint64_t pool_bytes)
+{
+    return take(bytes, pool_bytes, false);
+}
+
+uint64_t direct_buffer_shortages(void)
+{
+    return atomic_load(&shortages);
 }
 
 void direct_buffer_free(void *buffer)
 {
     uintptr_t start = (uintptr_t)region, offset = (uintptr_t)buffer - start;
 
-    if (start != 0 && offset < REGION_BYTES)
-        atomic_fetch_and(&taken, ~(1u << offset / BUFFER_BYTES));
-    else
+    if (start == 0 || offset >= REGION_BYTES) {
         free(buffer);
+        return;
+    }
+    struct run *run = &runs[offset / SLOT_BYTES];
+
+    pthread_mutex_lock(&lock);
+    CHECK(run->slots != 0);
+    if (run->is_kept)
+        kept_slots -= run->slots;
+    *run = (struct run){0};
+    pthread_mutex_unlock(&lock);
 }

@@ -34,6 +34,7 @@ struct window_set {
 };
 
 static struct window_set sets[SETS] = {[0 ... SETS - 1].lock = PTHREAD_RWLOCK_WRITER_NONRECURSIVE_INITIALIZER_NP};
+static _Atomic uint64_t covered_bytes; /* by the mapped windows */
 
 static uint64_t start_of(uint64_t pos)
 {
@@ -66,24 +67,31 @@ static struct window *add_locked(struct window_set *s, const struct volume_gen *
     return coldest;
 }
 
-static void map_locked(struct window *w)
+static void map_locked(struct window *w, uint64_t limit_bytes)
 {
+    uint64_t others_bytes = atomic_fetch_add(&covered_bytes, HOT_WINDOW_BYTES);
+
     w->copied_bytes = 0;
-    w->mapping = disk_map(w->gen->fd, w->start, MAPPING_BYTES);
-    if (w->mapping == NULL)
+    if (others_bytes + HOT_WINDOW_BYTES <= limit_bytes)
+        w->mapping = disk_map(w->gen->fd, w->start, MAPPING_BYTES);
+    if (w->mapping == NULL) {
+        atomic_fetch_sub(&covered_bytes, HOT_WINDOW_BYTES);
         return;
+    }
     (void)madvise(w->mapping, MAPPING_BYTES, MADV_RANDOM); /* or else a page fault could start readahead */
     atomic_store_explicit(&w->is_used, true, memory_order_relaxed);
 }
 
 static void clear_locked(struct window *w)
 {
-    if (w->mapping != NULL)
+    if (w->mapping != NULL) {
         disk_unmap(w->mapping, MAPPING_BYTES);
+        atomic_fetch_sub(&covered_bytes, HOT_WINDOW_BYTES);
+    }
     *w = (struct window){0};
 }
 
-void hot_windows_count_copy(const struct volume_gen *g, uint64_t pos, uint32_t bytes)
+void hot_windows_count_copy(const struct volume_gen *g, uint64_t pos, uint32_t bytes, uint64_t limit_bytes)
 {
     struct window_set *s = set_of(g, pos);
 
@@ -96,7 +104,7 @@ void hot_windows_count_copy(const struct volume_gen *g, uint64_t pos, uint32_t b
     if (w != NULL && w->mapping == NULL) {
         w->copied_bytes += bytes;
         if (w->copied_bytes >= HOT_BYTES)
-            map_locked(w);
+            map_locked(w, limit_bytes);
     }
     pthread_rwlock_unlock(&s->lock);
 }

@@ -2,7 +2,7 @@
  *
  * Mapping a page costs about as much as copying it, so a window of a file is mapped only after twice its size has been copied from
  * it between two sweeps.  Mapped pages count in the resident size of the process, and the kernel does not drop them on request.  So
- * the windows of all files together cover at most about 1 GiB, and a sweep unmaps those that are idle.
+ * the windows of all files together have a limit, which is at most 1 GiB, and a sweep unmaps those that are idle.
  *
  * No read depends on a window: whenever one declines, the caller copies.  Any thread, except where loops are excluded. */
 #ifndef DFS_VOLUME_ENGINE_READ_HOT_WINDOWS_H
@@ -18,8 +18,9 @@
 
 struct volume_gen;
 
-/* Counts bytes at `pos` that were copied from the page cache by a read.  Never waits. */
-void hot_windows_count_copy(const struct volume_gen *g, uint64_t pos, uint32_t bytes);
+/* Counts bytes at `pos` that were copied from the page cache by a read.  Their window is not mapped if all windows would then
+ * cover more than limit_bytes.  Never waits. */
+void hot_windows_count_copy(const struct volume_gen *g, uint64_t pos, uint32_t bytes, uint64_t limit_bytes);
 /* Calls inspect() on that range of the file, and returns its result.  Also false if the range is not mapped, or not wholly in the
  * page cache, or cannot be read.  Like sendfile(), it waits for the disk only if a page is evicted just after it was seen. */
 bool hot_windows_inspect(const struct volume_gen *g, uint64_t pos, uint32_t bytes, bus_guard_fn *inspect, const void *arg);

@@ -32,13 +32,15 @@ void needle_read_submit(struct needle_read *r, enum needle_read_step step);
 int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached);
 
 /* ---- volume_read_large.c ---- */
-/* Reads header and trailer into r.  cached: DFS_EAGAIN rather than wait for the disk. */
+/* Reads header and trailer into r.  cached: DFS_EAGAIN rather than wait for the disk.  Otherwise it may also read and verify the
+ * data, with the same request to the disk. */
 int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s);
 /* After needle_read_ends(), on a loop: 0 when its pieces can be verified one by one; DFS_EAGAIN: the pool checks. */
 int needle_read_large_ready(struct needle_read *r);
 /* The rest of cached_read_open(), once the record is located. */
 bool needle_read_open_cached(struct needle_read *r);
-/* Whether the located record is large, has block sums and is wholly in the page cache, so that it needs no pool.  Never blocks. */
+/* Whether the located record is large, has block sums, and seems to have r->range in the page cache.  This is only a hint, because
+ * each piece is probed before it is sent.  Never blocks. */
 bool needle_read_can_send_at_once(const struct needle_read *r, const struct volume_gen *g);
 /* Pool: the next part of the check; sets r->step to NEEDLE_READ_READY when it is through, and r->rc. */
 void needle_read_check_part(struct needle_read *r);

@@ -3,7 +3,8 @@
  * Every piece is compared with the record's block sums (block_sums.h) just before it is sent, either as a copy or in the page cache
  * (hot_windows.h).  So it does not matter where its pages have been.  A record without sums is first read through by the reader
  * pool and compared with its CRC, which yields them.  So is one that is wanted whole and is not in the page cache, because damage
- * on the disk is then found before the status of the response is chosen.
+ * on the disk is then found before the status of the response is chosen.  If that read bypasses the cache (direct_read.h), the
+ * pieces come from its buffer for as long as it has one.
  *
  * Reads that come while their record is being checked follow that check and take its result.  Else a hundred clients of one large
  * file would have it read a hundred times. */
@@ -20,6 +21,7 @@
 #include "net/sys/file_cache.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/cached_read.h"
+#include "volume/engine/read/direct_read.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/hot_windows.h"
 #include "volume/engine/read/volume_read.h"
@@ -41,8 +43,18 @@
 #define PREFETCH_BYTES_MAX (9u << 20)
 /* How long a download may keep a replaced .dat from being freed while the directory rejects writes. */
 #define REPLACED_GRACE_MS  10000u
+/* The hot windows may cover this multiple of -poolMB. */
+#define WINDOWS_POOL_TIMES 2u
 
 _Static_assert(PIECE_BUFFER_BYTES <= LOOP_SCRATCH_BYTES, "a cached piece is read into the loop's scratch buffer");
+
+/* Where the copy of a piece comes from. */
+enum piece_source {
+    FROM_CACHE,         /* a read that does not wait */
+    FROM_CACHE_COUNTED, /* the same, and it counts toward mapping a hot window */
+    FROM_WINDOW,        /* a hot window, or else as FROM_CACHE_COUNTED */
+    FROM_DISK,          /* a read that may block */
+};
 
 struct needle_large {
     uint64_t data_pos;        /* in the file */
@@ -50,6 +62,11 @@ struct needle_large {
     struct running_crc check; /* while the pool reads it through */
     bool sent;                /* cached pieces were taken, and nobody has complained */
     struct local_piece piece; /* that the pool reads, into a buffer of its own; it is there if `data` is not empty */
+    enum piece_source source; /* of the next piece on the loop; only needle_read_file_piece() changes it */
+    bool was_resident;        /* all of the record was in the page cache when its ends were read on the loop */
+
+    struct direct_record direct;
+    bool has_bypassed_cache; /* and the rest has not been requested from the disk again */
 
     struct needle_read *read;
     bool leads;                     /* it is among the checks of its generation */
@@ -69,12 +86,33 @@ void needle_read_large_release(struct needle_read *r)
         volume_gen_read_good(r->gen, true);
     block_sums_unref(l->sums);
     running_crc_release(&l->check);
+    direct_record_release(&l->direct);
     free(l->piece.buffer);
     free(l);
     r->large = NULL;
 }
 
+static int add_large(struct needle_read *r, const struct volume_gen *g)
+{
+    if (r->large != NULL)
+        return 0;
+    r->large = calloc(1, sizeof *r->large);
+    if (r->large == NULL)
+        return DFS_ENOMEM;
+    r->large->read = r;
+    r->large->data_pos = r->pos + needle_data_offset(g->version);
+    return 0;
+}
+
 /* ---- header and trailer ---- */
+
+static int read_in_record(const struct needle_read *r, const struct volume_gen *g, void *buf, size_t n, uint64_t off, bool cached)
+{
+    if (r->large == NULL || r->large->direct.bytes == NULL)
+        return volume_gen_read_either(g, buf, n, r->pos + off, cached);
+    memcpy(buf, r->large->direct.bytes + off, n);
+    return 0;
+}
 
 static int read_trailer(struct needle_read *r, const struct volume_gen *g, struct bytes head, bool cached, struct needle *n)
 {
@@ -92,7 +130,7 @@ static int read_trailer(struct needle_read *r, const struct volume_gen *g, struc
     r->buf = malloc(trail_bytes);
     if (r->buf == NULL)
         return DFS_ENOMEM;
-    rc = volume_gen_read_either(g, r->buf, trail_bytes, r->pos + trail_at, cached);
+    rc = read_in_record(r, g, r->buf, trail_bytes, trail_at, cached);
     if (rc != 0)
         return needle_read_failed(r, g, rc);
     rc = needle_decode_split(g->version, head, bytes_of(r->buf, trail_bytes), n);
@@ -103,7 +141,7 @@ static int read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
 {
     char head[NEEDLE_HEADER_BYTES + 4];
     struct needle n;
-    int rc = volume_gen_read_either(g, head, sizeof head, r->pos, cached);
+    int rc = read_in_record(r, g, head, sizeof head, 0, cached);
 
     if (rc != 0)
         return needle_read_failed(r, g, rc);
@@ -112,31 +150,11 @@ static int read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
         rc = needle_read_judge(r, g, &n, now_s);
     if (rc != 0)
         return rc;
-    if (!r->meta_only && r->large == NULL) {
-        r->large = calloc(1, sizeof *r->large);
-        if (r->large == NULL)
-            return DFS_ENOMEM;
-        r->large->read = r;
-        r->large->data_pos = r->pos + needle_data_offset(g->version);
-    }
     r->version = g->version;
     r->needle = n;
     /* The form that records of this version are written in; a check finds the other one. */
     r->data_crc = g->version == NEEDLE_V3 ? n.checksum : crc32c_unmask(n.checksum);
     return 0;
-}
-
-int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
-{
-    if (!r->meta_only && volume_is_rotational(r->volume)) {
-        uint64_t bytes = min_u64(r->record_bytes, PREFETCH_BYTES_MAX);
-
-        if (!cached)
-            volume_gen_prefetch(g, r->pos, bytes);
-        else if (!disk_said_resident(g->residency, r->pos, bytes))
-            return DFS_EAGAIN; /* even a read that does not wait would cost a seek for each end */
-    }
-    return read_ends(r, g, cached, now_s);
 }
 
 /* ---- the check ---- */
@@ -205,7 +223,9 @@ static bool take_cached_sums(struct needle_read *r)
 
     if (sums == NULL)
         return false;
-    if (describes(sums, &r->needle) && (r->is_partial || disk_resident(r->gen->residency, r->pos, r->record_bytes))) {
+    bool needs_probe = !r->is_partial && !r->large->was_resident;
+
+    if (describes(sums, &r->needle) && (!needs_probe || disk_resident(r->gen->residency, r->pos, r->record_bytes))) {
         set_sums(r, sums);
         return true;
     }
@@ -218,6 +238,12 @@ static bool may_decide_on_loop(const struct needle_read *r)
     return r->is_partial || r->record_bytes <= PROBE_LOOP_MAX;
 }
 
+/* Even a read that does not wait would start to load an absent page, which may then not be needed. */
+static bool has_cached_ends(const struct needle_read *r, const struct volume_gen *g)
+{
+    return disk_said_resident(g->residency, r->pos, 1) && disk_said_resident(g->residency, r->pos + r->record_bytes - 1, 1);
+}
+
 bool needle_read_can_send_at_once(const struct needle_read *r, const struct volume_gen *g)
 {
     if (!needle_read_is_large(r->record_bytes) || r->record_bytes > PROBE_LOOP_MAX)
@@ -226,7 +252,11 @@ bool needle_read_can_send_at_once(const struct needle_read *r, const struct volu
     bool has_sums = sums != NULL;
 
     block_sums_unref(sums);
-    return has_sums && disk_resident(g->residency, r->pos, r->record_bytes);
+    if (!has_sums || r->range.first >= r->record_bytes)
+        return false;
+    uint64_t bytes = min_u64(r->range.bytes, r->record_bytes - r->range.first);
+
+    return disk_resident(g->residency, r->pos + r->range.first + bytes / 2, 1) && has_cached_ends(r, g);
 }
 
 void needle_read_check_part(struct needle_read *r)
@@ -239,6 +269,60 @@ void needle_read_check_part(struct needle_read *r)
 
     r->rc = buf == NULL ? DFS_ENOMEM : check_some(r, buf);
     free(buf);
+}
+
+/* ---- the first step ---- */
+
+/* Absent ends are left to the pool, which fetches them together with the data. */
+static int read_ends_on_loop(struct needle_read *r, const struct volume_gen *g, uint64_t now_s)
+{
+    bool needs_all_pages = !r->is_partial && may_decide_on_loop(r);
+    bool is_cached = true;
+
+    if (needs_all_pages)
+        is_cached = disk_resident(g->residency, r->pos, r->record_bytes);
+    else if (volume_is_rotational(r->volume) && !r->is_checked_by_reader)
+        is_cached = disk_said_resident(g->residency, r->pos, min_u64(r->record_bytes, PREFETCH_BYTES_MAX));
+    int rc = is_cached ? read_ends(r, g, true, now_s) : DFS_EAGAIN;
+
+    r->large->was_resident = rc == 0 && needs_all_pages;
+    return rc;
+}
+
+static const char *direct_data(const struct needle_read *r)
+{
+    return r->large->direct.bytes + needle_data_offset(r->version);
+}
+
+static int check_direct(struct needle_read *r, const struct volume_gen *g, uint64_t now_s)
+{
+    struct needle_large *l = r->large;
+    int rc = read_ends(r, g, false, now_s);
+
+    if (rc == 0) {
+        running_crc_add(&l->check, bytes_of(direct_data(r), r->needle.data_bytes));
+        rc = check_end(r);
+    }
+    l->has_bypassed_cache = rc == 0;
+    if (rc != 0)
+        direct_record_release(&l->direct);
+    return rc;
+}
+
+int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
+{
+    if (r->meta_only)
+        return read_ends(r, g, cached, now_s);
+    int rc = add_large(r, g);
+
+    if (rc != 0)
+        return rc;
+    if (cached)
+        return read_ends_on_loop(r, g, now_s);
+    if (!r->is_partial && direct_record_load(&r->large->direct, g, r->pos, r->record_bytes))
+        return check_direct(r, g, now_s);
+    volume_gen_prefetch(g, r->pos, min_u64(r->record_bytes, PREFETCH_BYTES_MAX));
+    return read_ends(r, g, false, now_s);
 }
 
 /* ---- one check for many reads ---- */
@@ -297,9 +381,14 @@ void needle_read_check_over(struct needle_read *r)
 
 int needle_read_large_ready(struct needle_read *r)
 {
-    if (!r->meta_only)
-        write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
-    if (r->meta_only || (may_decide_on_loop(r) && take_cached_sums(r)))
+    if (r->meta_only)
+        return 0;
+    write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
+    if (r->large->has_bypassed_cache) {
+        direct_record_attach(&r->large->direct, r->loop);
+        return 0;
+    }
+    if (may_decide_on_loop(r) && take_cached_sums(r))
         return 0;
     begin_check(r);
     return DFS_EAGAIN;
@@ -360,27 +449,27 @@ static bool copy_and_match(struct bytes mapped, const void *arg)
 }
 
 /* Reads as many blocks as the buffer holds, and verifies them. */
-static int read_piece(const struct needle_read *r, struct local_piece *p, bool cached)
+static int read_piece(const struct needle_read *r, struct local_piece *p, enum piece_source source)
 {
     CHECK(p->buffer_bytes >= SUM_BLOCK_BYTES + COPY_ALIGNMENT);
     struct blocks b = blocks_for(r, p, min_u64(p->buffer_bytes - COPY_ALIGNMENT, HOT_RANGE_BYTES_MAX));
     uint64_t pos = r->large->data_pos + b.first;
     size_t bytes = (size_t)(b.end - b.first);
     char *copy = p->buffer + (pos - (uintptr_t)p->buffer) % COPY_ALIGNMENT;
-    bool may_map = cached && may_send_file(r);
 
-    if (may_map && hot_windows_inspect(r->gen, pos, (uint32_t)bytes, copy_and_match, &(struct piece_copy){&b, copy})) {
+    if (source == FROM_WINDOW &&
+        hot_windows_inspect(r->gen, pos, (uint32_t)bytes, copy_and_match, &(struct piece_copy){&b, copy})) {
         set_verified(p, &b, copy + (p->offset - b.first));
         return 0;
     }
-    int rc = volume_gen_read_either(r->gen, copy, bytes, pos, cached);
+    int rc = volume_gen_read_either(r->gen, copy, bytes, pos, source != FROM_DISK);
 
     if (rc != 0)
         return needle_read_failed(r, r->gen, rc);
     if (!block_sums_match(b.sums, b.first, bytes_of(copy, bytes)))
         return needle_read_corrupt(r, r->gen, "checksum of a piece");
-    if (may_map)
-        hot_windows_count_copy(r->gen, pos, (uint32_t)bytes);
+    if (source == FROM_WINDOW || source == FROM_CACHE_COUNTED)
+        hot_windows_count_copy(r->gen, pos, (uint32_t)bytes, WINDOWS_POOL_TIMES * r->volume->shared->options.pool_bytes);
     set_verified(p, &b, copy + (p->offset - b.first));
     return 0;
 }
@@ -416,16 +505,20 @@ static bool verify_in_place(const struct needle_read *r, struct local_piece *p)
 /* Verifies a cached piece that will be sent from the file.  If that fails in place, the copy tells why. */
 static int verify_file_piece(const struct needle_read *r, struct local_piece *p)
 {
-    return verify_in_place(r, p) ? 0 : read_piece(r, p, true);
+    return verify_in_place(r, p) ? 0 : read_piece(r, p, FROM_CACHE_COUNTED);
 }
 
 void needle_read_fetch_piece(struct needle_read *r)
 {
-    struct local_piece *p = &r->large->piece;
+    struct needle_large *l = r->large;
+    struct local_piece *p = &l->piece;
 
+    if (l->has_bypassed_cache)
+        volume_gen_prefetch(r->gen, l->data_pos + block_start(p->offset), r->needle.data_bytes - block_start(p->offset));
+    l->has_bypassed_cache = false;
     p->buffer_bytes = PIECE_BUFFER_BYTES;
     p->buffer = malloc(p->buffer_bytes);
-    r->rc = p->buffer == NULL ? DFS_ENOMEM : read_piece(r, p, false);
+    r->rc = p->buffer == NULL ? DFS_ENOMEM : read_piece(r, p, FROM_DISK);
     if (r->rc == 0)
         volume_gen_read_good(r->gen, false);
 }
@@ -472,6 +565,10 @@ int needle_read_piece(struct needle_read *r, uint64_t off, uint64_t want, struct
     }
     if (r->rc != 0)
         return r->rc;
+    if (l->direct.bytes != NULL) {
+        mem_piece(direct_data(r) + off, (size_t)min_u64(want, CHUNK_BYTES), out);
+        return 0;
+    }
     if (has_piece(l, off)) {
         size_t skipped = (size_t)(off - l->piece.offset);
 
@@ -480,7 +577,7 @@ int needle_read_piece(struct needle_read *r, uint64_t off, uint64_t want, struct
     }
     drop_piece(l);
     struct local_piece cached = scratch_piece(r, off, want);
-    int rc = read_piece(r, &cached, true);
+    int rc = l->has_bypassed_cache ? DFS_EAGAIN : read_piece(r, &cached, l->source);
 
     if (rc == DFS_EAGAIN) {
         l->piece = (struct local_piece){.offset = cached.offset, .wanted_bytes = cached.wanted_bytes};
@@ -516,8 +613,13 @@ bool needle_read_file_piece(struct needle_read *r, uint64_t off, uint64_t want, 
 {
     struct needle_large *l = r->large;
 
-    if (l == NULL || r->rc != 0 || want <= SUM_BLOCK_BYTES || has_piece(l, off) || !may_send_file(r))
+    if (l == NULL || r->rc != 0 || l->has_bypassed_cache || has_piece(l, off) || !may_send_file(r))
         return false;
+    if (want <= SUM_BLOCK_BYTES) {
+        l->source = FROM_WINDOW;
+        return false;
+    }
+    l->source = FROM_CACHE_COUNTED; /* a copy is needed only if the window has declined */
     uint64_t bytes = prepare_file_piece(r, off, want);
 
     if (bytes == 0)
@@ -530,17 +632,9 @@ bool needle_read_file_piece(struct needle_read *r, uint64_t off, uint64_t want, 
 
 /* ---- pieces that others take ---- */
 
-/* A read of an absent page would start to load it, although the gateway may then choose another replica. */
-static bool has_cached_ends(const struct needle_read *r)
-{
-    struct disk_residency *pages = r->gen->residency;
-
-    return disk_said_resident(pages, r->pos, 1) && disk_said_resident(pages, r->pos + r->record_bytes - 1, 1);
-}
-
 bool needle_read_open_cached(struct needle_read *r)
 {
-    if (!may_decide_on_loop(r) || !has_cached_ends(r))
+    if (!may_decide_on_loop(r) || (r->is_partial && !has_cached_ends(r, r->gen)))
         return false;
     if (needle_read_ends(r, r->gen, true, clock_wall_s()) != 0 || !take_cached_sums(r))
         return false;
@@ -559,12 +653,14 @@ struct local_needle cached_read_needle(const struct needle_read *r)
 int cached_read_piece(const struct needle_read *r, struct local_piece *p)
 {
     CHECK(p->wanted_bytes > 0 && (uint64_t)p->offset + p->wanted_bytes <= r->needle.data_bytes);
-    return p->is_sent_from_file ? verify_file_piece(r, p) : read_piece(r, p, true);
+    if (p->is_sent_from_file)
+        return verify_file_piece(r, p);
+    return read_piece(r, p, p->may_map && may_send_file(r) ? FROM_WINDOW : FROM_CACHE);
 }
 
 void needle_read_unsent(struct needle_read *r, int err)
 {
-    drop_piece(r->large); /* a slow client holds no memory */
+    drop_piece(r->large); /* a slow client holds no memory that others need */
     if (err == 0)
         return;
     r->large->sent = false;

@@ -1,12 +1,10 @@
 /* Reads a range of a record's data without verifying it, for journals and file systems, whose readers check their own checksums.
  *
  * Only the header and the range are read. The metadata after the data is not, so the bytes are returned as they are stored. */
-#include <fcntl.h>
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/sys/memory.h"
-#include "volume/engine/read/direct_buffer.h"
+#include "volume/engine/read/direct_read.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
 
@@ -38,29 +36,6 @@ static int read_header(struct needle_read *r, struct volume_gen *g, bool cached)
     return 0;
 }
 
-/* Reading past the page cache halves the server's CPU time for a long range.  Returns false after any failure: the buffered read
- * that follows works on every file system, and counts and reports errors. */
-static bool read_direct(struct needle_read *r, const struct volume_gen *g, uint64_t pos, size_t n)
-{
-    size_t page_bytes = memory_page_bytes(), skip = (size_t)(pos % page_bytes), got = 0;
-    size_t aligned_bytes = (skip + n + page_bytes - 1) / page_bytes * page_bytes;
-    char *buf = direct_buffer_new(aligned_bytes);
-    int fd = -1;
-
-    if (buf == NULL)
-        return false;
-    if (!deferred_covers(g->deferred, pos) && volume_gen_open_direct(g, O_RDONLY, &fd) == 0)
-        (void)disk_read_direct(fd, buf, aligned_bytes, pos - skip, &got);
-    disk_close(&fd);
-    if (got < skip + n) {
-        direct_buffer_free(buf);
-        return false;
-    }
-    r->buf = buf;
-    r->data = bytes_of(buf + skip, n);
-    return true;
-}
-
 static int read_buffered(struct needle_read *r, const struct volume_gen *g, uint64_t pos, size_t n, bool cached)
 {
     void *buf = cached ? loop_scratch(r->loop) : (r->buf = malloc(n + 1));
@@ -85,9 +60,13 @@ int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached)
         return rc;
     uint64_t first = min_u64(r->range.first, r->needle.data_bytes), pos = r->pos + needle_data_offset(g->version) + first;
     size_t n = (size_t)min_u64(r->range.bytes, r->needle.data_bytes - first);
-    bool tries_direct = n > NEEDLE_READ_SMALL_MAX && volume_avoids_page_cache(r->volume) && !disk_resident(g->residency, pos, n);
+    const char *direct = n > NEEDLE_READ_SMALL_MAX ? direct_read_range(g, pos, n, &r->buf) : NULL;
 
-    if ((!tries_direct || !read_direct(r, g, pos, n)) && (rc = read_buffered(r, g, pos, n, cached)) != 0)
+    if (direct != NULL)
+        r->data = bytes_of(direct, n);
+    else
+        rc = read_buffered(r, g, pos, n, cached);
+    if (rc != 0)
         return rc;
     volume_gen_read_good(g, cached);
     r->in_memory = true;

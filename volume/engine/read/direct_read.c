@@ -1,0 +1,108 @@
+/* Chooses the reads that bypass the page cache, makes them, and takes buffers back from slow clients. */
+#include "volume/engine/read/direct_read.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+
+#include "net/sys/clock.h"
+#include "net/sys/memory.h"
+#include "net/sys/rand.h"
+#include "volume/engine/read/direct_buffer.h"
+#include "volume/engine/read/read_history.h"
+
+/* A longer record would leave room for too few others. */
+#define RECORD_BYTES_MAX (9u << 20)
+
+static pthread_mutex_t history_lock = PTHREAD_MUTEX_INITIALIZER; /* no other lock is taken under it */
+static struct read_history history;
+
+static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64_t n)
+{
+    if (g->volume->shared->options.write_cache == WRITE_CACHE_ON || deferred_covers(g->deferred, pos))
+        return false;
+    if (volume_avoids_page_cache(g->volume))
+        return !disk_resident(g->residency, pos, n);
+    if (disk_said_resident(g->residency, pos + n / 2, 1)) /* the pages at the ends may be there for the sake of other records */
+        return false;
+    uint64_t id = rand_mix64(rand_mix64(g->volume->id) ^ pos);
+
+    pthread_mutex_lock(&history_lock);
+    bool bypasses = read_history_add(&history, id, clock_mono_ms());
+
+    pthread_mutex_unlock(&history_lock);
+    return bypasses;
+}
+
+static size_t bytes_of_pages(uint64_t pos, size_t n)
+{
+    size_t page_bytes = memory_page_bytes();
+
+    return ((size_t)(pos % page_bytes) + n + page_bytes - 1) / page_bytes * page_bytes;
+}
+
+/* Reads the pages around the range, and returns where it begins in the buffer, or NULL. */
+static const char *read_pages(const struct volume_gen *g, char *buffer, uint64_t pos, size_t n)
+{
+    size_t skip = (size_t)(pos % memory_page_bytes()), got = 0;
+    int fd = -1;
+
+    if (buffer == NULL || volume_gen_open_direct(g, O_RDONLY, &fd) != 0)
+        return NULL;
+    (void)disk_read_direct(fd, buffer, bytes_of_pages(pos, n), pos - skip, &got);
+    disk_close(&fd);
+    return got >= skip + n ? buffer + skip : NULL;
+}
+
+const char *direct_read_range(const struct volume_gen *g, uint64_t pos, size_t n, void **buffer)
+{
+    if (!should_bypass_cache(g, pos, n))
+        return NULL;
+    char *pages = direct_buffer_new(bytes_of_pages(pos, n), g->volume->shared->options.pool_bytes);
+    const char *bytes = read_pages(g, pages, pos, n);
+
+    if (bytes != NULL)
+        *buffer = pages;
+    else
+        direct_buffer_free(pages);
+    return bytes;
+}
+
+/* ---- whole records ---- */
+
+bool direct_record_load(struct direct_record *d, const struct volume_gen *g, uint64_t pos, uint64_t n)
+{
+    if (n > RECORD_BYTES_MAX || !should_bypass_cache(g, pos, n))
+        return false;
+    d->buffer = direct_buffer_borrow(bytes_of_pages(pos, (size_t)n), g->volume->shared->options.pool_bytes);
+    d->bytes = read_pages(g, d->buffer, pos, (size_t)n);
+    if (d->bytes == NULL)
+        direct_record_release(d);
+    return d->bytes != NULL;
+}
+
+static void on_held(void *arg)
+{
+    struct direct_record *d = arg;
+
+    if (direct_buffer_shortages() != d->shortages)
+        direct_record_release(d);
+    else
+        loop_timer_set(&d->timer, DIRECT_RECORD_HOLD_MS);
+}
+
+void direct_record_attach(struct direct_record *d, struct loop *loop)
+{
+    if (!loop_is_current(loop)) /* the server has stopped */
+        return;
+    d->shortages = direct_buffer_shortages();
+    loop_timer_init(&d->timer, loop, on_held, d);
+    loop_timer_set(&d->timer, DIRECT_RECORD_HOLD_MS);
+}
+
+void direct_record_release(struct direct_record *d)
+{
+    loop_timer_release(&d->timer);
+    direct_buffer_free(d->buffer);
+    d->buffer = NULL;
+    d->bytes = NULL;
+}
