@@ -87,7 +87,8 @@ int list_file_create(struct list_file *f, const char *path, uint64_t size_bytes,
     f->fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
     if (f->fd == -1) {
         saved = errno;
-        return list_fail(error, dfs_err_from_errno(saved), "cannot write list '%s': %s", path, strerror(saved));
+        return list_fail(error, dfs_err_from_errno(saved), "cannot write list '%s': %s; choose another file with -list", path,
+                         strerror(saved));
     }
     /* Locked before it is emptied: the loser of two runs must not destroy the winner's list. */
     if (flock(f->fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
@@ -234,7 +235,8 @@ int list_read(struct list *l, const char *path, char error[LIST_FILE_ERROR_MAX])
 
     if (in == NULL) {
         int saved = errno;
-        return list_fail(error, dfs_err_from_errno(saved), "cannot read list '%s': %s", path, strerror(saved));
+        return list_fail(error, dfs_err_from_errno(saved), "cannot read list '%s': %s; name the list of a run with -list", path,
+                         strerror(saved));
     }
     while (rc == 0 && fgets(line, sizeof line, in) != NULL) {
         size_t n = strlen(line);

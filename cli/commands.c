@@ -8,6 +8,7 @@
 #include "cli/csi/csi_command.h"
 #include "cli/dfs_server.h"
 #include "cli/fs/fs_commands.h"
+#include "cli/fs/fs_ls.h"
 #include "cli/fs/fs_undo.h"
 #include "cli/fs/mount_command.h"
 #include "cli/journal/journal_tool.h"
@@ -140,6 +141,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_CSI_NODE:
         return csi_node_run(c, argc, argv);
     case CMD_LS:
+        if (names_scheme(FS_SCHEME, argc, argv))
+            return tool_ls_directory(&c->tool, argc, argv);
         return argc != 0 ? tool_s3_ls(&c->tool, argc, argv) : tool_ls(&c->tool, argc, argv);
     case CMD_UNDO:
         if (names_scheme(DISK_SCHEME, argc, argv))

@@ -84,8 +84,8 @@ const struct command command_table[CMD_COUNT] = {
                   .group = GROUP_BENCHMARKS,
                   .mixed = true},
     [CMD_LS] = {.name = "ls",
-                .args = "[s3://[BUCKET[/PREFIX]]]",
-                .summary = "list the files, or S3 buckets or objects",
+                .args = "[s3://[BUCKET[/PREFIX]] | fs://NAME[/PATH]]",
+                .summary = "list the files, S3 buckets or objects, or a directory",
                 .example = "dfs ls -collection photos -since 2h",
                 .group = GROUP_FILES,
                 .mixed = true},
@@ -544,7 +544,10 @@ const struct command command_table[CMD_COUNT] = {
     [CMD_RESTORE] = {.name = "restore",
                      .args = "BACKUP [ADDRESS ...]",
                      .summary = "restore a cluster, or a part of one, from a backup",
-                     .example = "dfs restore /backup/dfs -dir ./data",
+                     .example = "dfs restore /backup/dfs -list -depth 1 fs://team    # shows one directory\n"
+                                "  dfs restore /backup/dfs fs://team/docs              # into the running cluster\n"
+                                "  dfs restore /backup/dfs s3://photos -to s3://old    # under another name\n"
+                                "  dfs restore /backup/dfs -dir ./data                 # a whole cluster",
                      .group = GROUP_RECOVERY,
                      .mixed = true,
                      .is_destructive = true},

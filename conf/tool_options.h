@@ -31,6 +31,7 @@ struct tool_options {
     bool reconnects;                 /* nbd resize */
     const char *restore_to;          /* restore: -to, or "" */
     bool lists_backup;               /* restore: -list */
+    uint32_t list_depth;             /* restore: -depth, or 0 */
     bool is_admin, may_create;       /* s3 key new */
     const char *trust, *issuer, *audience, *subject, *jwks, *issuer_ca; /* s3 role; "" if not given */
     bool is_public, sets_public, sets_quota; /* s3 bucket */

@@ -24,7 +24,8 @@
 static int fail_errno(char *error, const char *what, const char *path)
 {
     int saved = errno;
-    return list_fail(error, dfs_err_from_errno(saved), "cannot %s '%s': %s", what, path, strerror(saved));
+    return list_fail(error, dfs_err_from_errno(saved), "cannot %s '%s': %s; -listDir sets the directory of the lists", what, path,
+                     strerror(saved));
 }
 
 void object_list_init(struct object_list *l)

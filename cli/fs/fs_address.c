@@ -32,8 +32,28 @@ const char *fs_address_parse(const char *url, struct fs_address *out)
     return NULL;
 }
 
+const char *fs_address_skip_scheme(const char *text)
+{
+    return strncmp(text, FS_SCHEME, strlen(FS_SCHEME)) == 0 ? text + strlen(FS_SCHEME) : text;
+}
+
+struct fs_snapshot_address fs_address_reorder(const char *text, char first, char second)
+{
+    struct fs_snapshot_address out;
+
+    text = fs_address_skip_scheme(text);
+    const char *front = strchr(text, second), *back = strchr(text, first);
+
+    if (front == NULL || back == NULL || back < front || strpbrk(back + 1, "@/") != NULL)
+        snprintf(out.text, sizeof out.text, "%s", text);
+    else
+        snprintf(out.text, sizeof out.text, "%.*s%s%.*s", (int)(front - text), text, back, (int)(back - front), front);
+    return out;
+}
+
 const char *fs_address_parse_subvolume(const char *text, struct fs_address *out)
 {
+    text = fs_address_skip_scheme(text);
     size_t length = strcspn(text, "/");
 
     snprintf(out->name, sizeof out->name, "%.*s", (int)length, text);

@@ -12,10 +12,19 @@ struct fs_address {
     char path[FS_TARGET_MAX + 1]; /* with single slashes between its names, and none around them */
 };
 
+struct fs_snapshot_address {
+    char text[512]; /* longer than any valid one */
+};
+
 /* Returns NULL, or a constant text that says why the argument is invalid. */
 const char *fs_address_parse(const char *url, struct fs_address *out);
-/* The same for the NAME[/DIR] of `dfs fs`, whose path is empty or the name of a subvolume. */
+/* The same for the [fs://]NAME[/DIR] of `dfs fs`, whose path is empty or the name of a subvolume. */
 const char *fs_address_parse_subvolume(const char *text, struct fs_address *out);
+/* The text after fs://, or else all of it. */
+const char *fs_address_skip_scheme(const char *text);
+/* Turns NAME/DIR@SNAP and NAME@SNAP/DIR into the form that has the separators '@' and '/' in the given order, without fs://.  Any
+ * other text is kept. */
+struct fs_snapshot_address fs_address_reorder(const char *text, char first, char second);
 /* Reads UID:GID.  Returns false if it is invalid. */
 bool fs_owner_parse(const char *text, uint32_t *uid, uint32_t *gid);
 

@@ -2,6 +2,7 @@
 #include "cli/fs/fs_admin.h"
 
 #include "cli/admin/tool_run.h"
+#include "gateway/fs/base/format.h"
 #include "gateway/service/txn.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -267,6 +268,13 @@ int fs_admin_highest_format(struct fs_admin *a, uint32_t *out)
         clock_sleep_ms(POLL_MS);
     }
     return fs_admin_fail(a, DFS_ETIMEOUT, "cannot tell which gateways are running; see `dfs status`");
+}
+
+int fs_admin_set_owner(struct fs_admin *a, const Fs__Entry *entry, uint64_t inode, uint32_t uid, uint32_t gid)
+{
+    Fs__Attributes *owner = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_UID | FS_SET_GID, .uid = uid, .gid = gid);
+
+    return fs_admin_call(a, entry, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = inode, .attributes = owner)), NULL);
 }
 
 int fs_admin_remove_entry(struct fs_admin *a, Fs__Entry *entry)

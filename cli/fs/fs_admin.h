@@ -47,6 +47,8 @@ int fs_admin_list_clients(struct fs_admin *a, const Fs__Entry *entry, uint64_t s
 int fs_admin_list_keys(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out);
 /* The highest format that all running gateways can hold.  It takes a few seconds after a takeover of the list. */
 int fs_admin_highest_format(struct fs_admin *a, uint32_t *out);
+/* Changes the owner of one inode. */
+int fs_admin_set_owner(struct fs_admin *a, const Fs__Entry *entry, uint64_t inode, uint32_t uid, uint32_t gid);
 /* Frees the entry's name, after its partition has reported the file system as removed. */
 int fs_admin_remove_entry(struct fs_admin *a, Fs__Entry *entry);
 

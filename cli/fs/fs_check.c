@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/fs/fs_address.h"
 #include "cli/fs/fs_admin.h"
 #include "cli/fs/fs_audit.h"
 #include "cli/journal/content_check.h"
@@ -243,7 +244,7 @@ static int choose(struct check *c, int argc, char **argv)
     for (int i = 0; i < argc && rc == 0; i++) {
         Fs__Entry *entry;
 
-        if ((rc = fs_admin_get_entry(&c->admin, argv[i], &entry)) == 0)
+        if ((rc = fs_admin_get_entry(&c->admin, fs_address_skip_scheme(argv[i]), &entry)) == 0)
             c->is_chosen[entry->partition] = true;
     }
     return rc;
@@ -271,7 +272,7 @@ int tool_fs_check(const struct tool_options *o, int argc, char **argv)
     int status;
 
     for (int i = 0; i < argc; i++)
-        if (!fs_is_valid_name(argv[i]))
+        if (!fs_is_valid_name(fs_address_skip_scheme(argv[i])))
             return tool_usage(service.tool, "the name of a file system has " FS_SYSTEM_NAME_RULE);
     if (fs_admin_open(&c.admin, service.tool, o) != 0)
         return 1;

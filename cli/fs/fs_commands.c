@@ -292,6 +292,14 @@ static int set_format(struct command_run *run)
     return rc;
 }
 
+static int set_owner(struct command_run *run)
+{
+    Fs__Entry *entry;
+    int rc = fs_admin_get_entry(&run->admin, run->name, &entry);
+
+    return rc != 0 ? rc : fs_admin_set_owner(&run->admin, entry, FS_ROOT_ID, run->uid, run->gid);
+}
+
 static int change_file_system(struct command_run *run)
 {
     const struct tool_options *o = run->options;
@@ -305,6 +313,8 @@ static int change_file_system(struct command_run *run)
         rc = enable_acls(run);
     if (rc == 0)
         rc = call_named(run, FS_CALL(SET_QUOTA, set_quota, set), NULL);
+    if (rc == 0 && o->owner[0] != '\0')
+        rc = set_owner(run);
     return rc != 0 ? rc : show_file_system(run);
 }
 
@@ -506,14 +516,14 @@ int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char
                                            : "the name of a file system, and a client that `dfs fs clients` lists");
     if (argc > 0)
         why = fs_address_parse_subvolume(argv[0], &address);
-    if (why == NULL && cmd == CMD_FS_CREATE)
+    if (why == NULL && (cmd == CMD_FS_CREATE || cmd == CMD_FS_SET))
         why = parse_root(&run);
     if (why != NULL)
         return tool_usage(tool, why);
     if (argc > 1 && !bytes_u64(bytes_str(argv[1]), &run.client))
         return tool_usagef(tool, "'%.100s' is not a client: write the number that `dfs fs clients %s` shows", argv[1], run.name);
-    if (cmd == CMD_FS_SET && !o->sets_quota && !o->sets_files && wanted_format(o) == 0)
-        return tool_usage(tool, "there is nothing to set: give -quota, -files, -format or -acl");
+    if (cmd == CMD_FS_SET && !o->sets_quota && !o->sets_files && o->owner[0] == '\0' && wanted_format(o) == 0)
+        return tool_usage(tool, "there is nothing to set: give -quota, -files, -owner, -format or -acl");
     if (o->enables_acls && o->fs_format == FS_FORMAT_1)
         return tool_usage(tool, "-acl needs format 2");
     if (run.subvolume[0] == '\0' && argc == sub->words)

@@ -13,6 +13,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/health/advice.h"
 #include "net/text/jsonw.h"
 
 #define TOOL      "fs key"
@@ -102,6 +103,40 @@ static int add_key(struct key_run *run, Fs__Key **out)
     return fs_admin_fail(&run->admin, FS_OLD_FORMAT, FS_OLD_FORMAT_ADVICE, run->entry->name);
 }
 
+/* An ACL may admit anybody.  A key that squashes only root also serves the other users and groups. */
+static bool may_write_in(const Fs__Key *key, const Fs__Inode *directory)
+{
+    if (directory->has_access_acl || (directory->mode & S_IWOTH) != 0)
+        return true;
+    bool group_writes = (directory->mode & S_IWGRP) != 0;
+
+    if (key->squash == FS__SQUASH__SQUASH_ROOT)
+        return directory->uid != 0 || (group_writes && directory->gid != 0);
+    return directory->uid == key->uid || (group_writes && directory->gid == key->gid);
+}
+
+/* The key exists by now, so a failure of this check is none of the command. */
+static void warn_if_unwritable(struct key_run *run, const Fs__Key *key)
+{
+    Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = run->subvolume != 0 ? run->subvolume : FS_ROOT_ID);
+    Fs__Result *result;
+
+    if (key->squash == FS__SQUASH__SQUASH_NONE || key->is_read_only)
+        return;
+    if (fs_admin_call(&run->admin, run->entry, FS_CALL(GET_INODE, get_inode, get), &result) != 0 || result->n_inodes == 0)
+        return;
+    const Fs__Inode *root = result->inodes[0];
+
+    if (may_write_in(key, root))
+        return;
+    struct advice_command command =
+        advice_command("dfs fs set -master %s -owner %u:%u %s", run->options->server, key->uid, key->gid, run->target);
+
+    fflush(stdout); /* both streams may go to one file */
+    fprintf(stderr, "This key cannot create files in the root of '%s', which belongs to %u:%u. To change that: %s\n", run->target,
+            root->uid, root->gid, command.text);
+}
+
 /* A command that is killed may leave a key without a file, which nobody can use. */
 static int create_key(struct key_run *run)
 {
@@ -126,9 +161,10 @@ static int create_key(struct key_run *run)
     }
     put_key(&run->json, added);
     jsonw_put_str(&run->json, "File", path);
-    if (!run->options->json && !prints_key(run->options))
-        printf("wrote the key " FS_KEY_ID_FORMAT " to %s; `dfs mount -keyFile %s %s DIR` uses it\n", key.id, path, path,
-               run->target);
+    if (run->options->json || prints_key(run->options))
+        return 0;
+    printf("wrote the key " FS_KEY_ID_FORMAT " to %s; `dfs mount -keyFile %s %s DIR` uses it\n", key.id, path, path, run->target);
+    warn_if_unwritable(run, added);
     return 0;
 }
 
@@ -312,7 +348,7 @@ int tool_fs_key(const struct tool_options *o, int argc, char **argv)
     else
         return tool_usage(TOOL,
                           "expected new NAME, ls NAME, renew NAME ID or rm NAME ID, where NAME is a file system or subvolume");
-    run.target = argv[1];
+    run.target = fs_address_skip_scheme(argv[1]);
     const char *why = fs_address_parse_subvolume(run.target, &run.address);
     if (why == NULL)
         why = parse_owner(&run);

@@ -12,7 +12,7 @@
 
 struct snapshot_run {
     const struct tool_options *options;
-    const char *subject; /* as the user has written it */
+    const char *subject; /* NAME[/DIR]@SNAP */
     struct fs_address address;
     struct fs_pin pin;
     struct fs_admin admin;
@@ -182,7 +182,8 @@ static int find_subject(struct snapshot_run *run)
 
 static int run_command(const char *tool, const struct tool_options *o, int argc, char **argv, int (*step)(struct snapshot_run *run))
 {
-    struct snapshot_run run = {.options = o, .subject = argc == 1 ? argv[0] : ""};
+    struct fs_snapshot_address subject = fs_address_reorder(argc == 1 ? argv[0] : "", '/', '@');
+    struct snapshot_run run = {.options = o, .subject = subject.text};
     const char *why = parse_subject(&run, step == remove_snapshot);
 
     if (why != NULL)

@@ -121,6 +121,8 @@ int subvolume_change(struct command_run *run)
     Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .subvolume = s->id, .sets_bytes = o->sets_quota, .bytes = o->quota_bytes,
                                    .sets_files = o->sets_files, .files = o->quota_files);
     rc = fs_admin_call(&run->admin, entry, FS_CALL(SET_QUOTA, set_quota, set), NULL);
+    if (rc == 0 && o->owner[0] != '\0')
+        rc = fs_admin_set_owner(&run->admin, entry, s->id, run->uid, run->gid);
     if (rc != 0)
         return rc;
     return subvolume_show(run);

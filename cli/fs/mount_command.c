@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/fs/fs_address.h"
 #include "cli/fs/fs_key_file.h"
 #include "cli/fs/mount_point.h"
 #include "cli/fs/mount_process.h"
@@ -28,6 +29,7 @@
 #define TOOL               "mount"
 #define REQUEST_TIMEOUT_MS 10000u /* then another server is tried */
 #define UNUSED_MASTER      "127.0.0.1:9333"
+#define SLOW_START_MS      3000u
 #define STOP_STEP_MS       5000u
 #define SAME_SIGNAL_MS     1000u /* timeout(1) signals the process and then its group */
 
@@ -118,7 +120,7 @@ static int parse(struct mount_command *c, int argc, char **argv)
         return status;
     if ((c->flags & MOUNT_REMOUNT) != 0) /* as for a disk, the source is ignored */
         return resolve_mount_point(argv[1], c->mount_point);
-    c->text = argv[0];
+    c->text = fs_address_skip_scheme(argv[0]);
     if (!mount_source_parse(&c->source, c->text))
         return tool_usagef(TOOL, "'%.200s' does not name a file system: write [HOSTS:/]NAME[@SNAP][/DIR]", c->text);
     if (c->source.masters.n != 0 && (o->server = config_keep(c->config, c->source.masters.p, c->source.masters.n)) == NULL)
@@ -179,8 +181,11 @@ static struct mount_request *begin(struct awaited *a)
 static int await_start(struct mount_command *c)
 {
     const struct journal_admin *a = &c->source.fs.client.admin;
+    uint64_t silent_ms = min_u64(a->timeout_ms, SLOW_START_MS);
 
-    return sync_wait_for(a->sync, &c->starting.outcome, a->timeout_ms) ? c->starting.outcome.rc : ETIMEDOUT;
+    if (!sync_wait_for(a->sync, &c->starting.outcome, silent_ms) && isatty(STDERR_FILENO))
+        fprintf(stderr, "dfs: waiting for a gateway to open '%s'; `dfs status` shows why\n", c->text);
+    return sync_wait_for(a->sync, &c->starting.outcome, a->timeout_ms - silent_ms) ? c->starting.outcome.rc : ETIMEDOUT;
 }
 
 /* Leaves the directory in `starting`.  Symbolic links are not followed.  Returns an errno. */
@@ -200,6 +205,19 @@ static int find_directory(struct mount_command *c)
             error = ENOTDIR;
     }
     return error;
+}
+
+/* A directory may have '@' in its name, so NAME/DIR@SNAP cannot stand for a snapshot here.  Returns rc. */
+static int suggest_snapshot(struct mount_command *c, int rc)
+{
+    struct journal_admin *a = &c->source.fs.client.admin;
+    const char *source = c->source.masters.n != 0 ? c->text + c->source.masters.n + strlen(":/") : c->text;
+    struct fs_snapshot_address snapshot = fs_address_reorder(source, '@', '/');
+
+    if (strcmp(snapshot.text, source) == 0)
+        return rc;
+    return journal_admin_fail(a, rc, "%s; to mount a snapshot, write '%.*s%s'", a->error, (int)(source - c->text), c->text,
+                              snapshot.text);
 }
 
 static int start_core(struct mount_command *c)
@@ -227,7 +245,7 @@ static int start_core(struct mount_command *c)
     if (c->source.snapshot[0] != '\0' && (rc == ENOENT || rc == DFS_ENOTFOUND))
         mount_process_report_errno(ENOENT);
     if (rc != 0)
-        return rc;
+        return rc == DFS_EDENIED ? suggest_snapshot(c, rc) : rc;
     if (options.squashes_root && (c->flags & MOUNT_IDMAP) != 0)
         return journal_admin_fail(a, DFS_EINVAL, "a key that squashes must know each caller, so leave out the mount option idmap");
     if (options.rejects_changes)
@@ -251,7 +269,10 @@ static int start_core(struct mount_command *c)
     if (error == EBUSY)
         return journal_admin_fail(a, DFS_EBUSY, "'%.200s' is mounted exclusively elsewhere; see `dfs fs clients %s`", c->text,
                                   c->source.name);
-    return error == 0 ? 0 : journal_admin_fail(a, DFS_EIO, "cannot open '%.200s': %s", c->text, strerror(error));
+    if (error == 0)
+        return 0;
+    rc = journal_admin_fail(a, DFS_EIO, "cannot open '%.200s': %s", c->text, strerror(error));
+    return error == ENOENT ? suggest_snapshot(c, rc) : rc;
 }
 
 static void on_ended(void *arg)

@@ -1,13 +1,17 @@
 /* Runs one call to a partition at a time, and turns the client's loop while it waits. */
 #include "cli/journal/partition_client.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/journal/empty_partition.h"
 #include "cli/journal/needles.h"
 #include "needle/check.h"
 #include "needle/err.h"
+
+#define SLOW_CALL_MS 3000u
 
 struct blocking_call {
     struct partition_call call;
@@ -83,6 +87,9 @@ int partition_client_send(struct partition_client *c, struct partitions *partiti
     int rc = partition_start(partitions, &b.call);
     if (rc != 0)
         return journal_admin_fail(&c->admin, rc, "cannot send the request: %s", dfs_err_text(rc));
+    if (!sync_wait_for(c->admin.sync, &b.outcome, SLOW_CALL_MS) && isatty(STDERR_FILENO))
+        fprintf(stderr, "dfs: waiting for the gateway of the partition '%s'; `dfs status` shows why\n",
+                partition_name(c->service, call->index).text);
     return sync_await(c->admin.sync, &b.outcome, 0);
 }
 

@@ -73,7 +73,7 @@ static int resume(struct fs_admin *a, const struct tool_options *o, const Fs__En
 /* Returns NULL, or why the words are invalid. */
 static const char *parse(int argc, char **argv, struct clone_request *r, struct fs_address *target)
 {
-    if (argc < 1 || argc > 2 || strchr(argv[argc - 1], '@') != NULL || strchr(argv[argc - 1], '/') == NULL)
+    if (argc < 1 || argc > 2 || strchr(argv[argc - 1], '@') != NULL || strchr(fs_address_skip_scheme(argv[argc - 1]), '/') == NULL)
         return "expected a source and a new subvolume, such as team@monday/web team/web2";
     const char *why = fs_address_parse_subvolume(argv[argc - 1], target);
 
@@ -81,7 +81,7 @@ static const char *parse(int argc, char **argv, struct clone_request *r, struct 
         return why;
     if (argc == 1)
         return r->sets_quota || r->sets_files ? "`dfs fs set` changes the quotas of a clone that exists" : NULL;
-    if (!pin_source_parse(argv[0], &r->source))
+    if (!pin_source_parse(fs_address_reorder(argv[0], '@', '/').text, &r->source))
         return "the source is a subvolume: NAME/DIR, NAME@SNAP/DIR or NAME@SNAP+ID";
     if (strcmp(r->source.file_system, target->name) != 0)
         return "a clone must be in the file system of its source";

@@ -30,7 +30,7 @@ static bool has_write_options(const struct tool_options *o)
 
 bool restore_is_partial(const struct config *c, int argc)
 {
-    return argc > 1 || c->tool.lists_backup || c->tool.is_prefix || has_write_options(&c->tool) ||
+    return argc > 1 || c->tool.lists_backup || c->tool.list_depth != 0 || c->tool.is_prefix || has_write_options(&c->tool) ||
            config_origin(c, "master", IN(RESTORE))->value != NULL;
 }
 
@@ -79,6 +79,8 @@ static int check_command_line(const struct config *c, int argc, char **argv)
         return tool_usage(RESTORE_TOOL, "-to and -at cannot be empty");
     if (o->lists_backup && has_write_options(o))
         return tool_usage(RESTORE_TOOL, "-list restores nothing, so it takes none of -to, -overwrite, -replication and -dryRun");
+    if (o->list_depth != 0 && (!o->lists_backup || argc != 2 || kind_of(argv[1]) != &restore_files))
+        return tool_usage(RESTORE_TOOL, "-depth needs -list and one fs:// address");
     if (argc > 2 && o->restore_to[0] != '\0' && kind_of(o->restore_to) != &restore_blobs)
         return tool_usage(RESTORE_TOOL, "with -to, specify one address");
     for (int i = 1; i < argc; i++) {

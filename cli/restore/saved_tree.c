@@ -100,15 +100,17 @@ int saved_tree_resolve(struct worker *w, const struct saved_tree *t, uint64_t di
 struct listed_directory {
     uint64_t id;
     char *address;
+    uint32_t depth; /* below the address of the listing */
 };
 
 struct listing {
     struct saved_tree tree;
     struct listed_directory *directories; /* in the order in which they are listed */
     size_t count, cap, next;
+    uint32_t depth_max; /* 0: there is no limit */
 };
 
-static int print_inode(struct listing *l, const Fs__Inode *inode, const char *address)
+static int print_inode(struct listing *l, const Fs__Inode *inode, uint32_t depth, const char *address)
 {
     if (address == NULL)
         return DFS_ENOMEM;
@@ -117,12 +119,14 @@ static int print_inode(struct listing *l, const Fs__Inode *inode, const char *ad
         return 0;
     }
     restore_print_entry(inode->mtime_s, 0, "%s/", address);
+    if (l->depth_max != 0 && depth == l->depth_max)
+        return 0;
     if (!ARRAY_RESERVE(l->directories, l->cap, l->count + 1))
         return DFS_ENOMEM;
     char *copy = strndup(address, RESTORE_NAME_MAX);
     if (copy == NULL)
         return DFS_ENOMEM;
-    l->directories[l->count++] = (struct listed_directory){.id = inode->id, .address = copy};
+    l->directories[l->count++] = (struct listed_directory){.id = inode->id, .address = copy, .depth = depth};
     return 0;
 }
 
@@ -137,12 +141,15 @@ static int print_name(void *arg, struct arena *a, struct saved_row row)
         rc = saved_tree_follow(&l->tree, &name, a, &child);
     if (rc != 0)
         return rc;
-    return print_inode(l, child->inode, arena_printf(a, "%s/%.*s", l->directories[l->next].address, (int)name.name.n, name.name.p));
+    const struct listed_directory *parent = &l->directories[l->next];
+
+    return print_inode(l, child->inode, parent->depth + 1,
+                       arena_printf(a, "%s/%.*s", parent->address, (int)name.name.n, name.name.p));
 }
 
 int saved_tree_list(struct worker *w)
 {
-    struct listing l = {0};
+    struct listing l = {.depth_max = w->run->options->list_depth};
     struct fs_address at;
     Fs__InodeRow *top;
     struct row_key k;
@@ -152,7 +159,7 @@ int saved_tree_list(struct worker *w)
     if (rc == 0)
         rc = saved_tree_resolve(w, &l.tree, FS_ROOT_ID, bytes_str(at.path), &top);
     if (rc == 0)
-        rc = print_inode(&l, top->inode,
+        rc = print_inode(&l, top->inode, 0,
                          arena_printf(&w->arena, FS_SCHEME "%s%s%s", at.name, at.path[0] != '\0' ? "/" : "", at.path));
     for (; l.next < l.count; l.next++) {
         worker_set_name(w, "%s", l.directories[l.next].address);

@@ -148,7 +148,8 @@ int tool_s3_ls(const struct tool_options *o, int argc, char **argv)
     struct s3_address address;
 
     if (argc != 1 || strncmp(argv[0], S3_SCHEME, strlen(S3_SCHEME)) != 0)
-        return tool_usage(TOOL, "the only argument is s3:// or s3://BUCKET[/PREFIX]; to select files, use -collection or -volumes");
+        return tool_usage(TOOL, "the only argument is s3://, s3://BUCKET[/PREFIX] or fs://NAME[/PATH]; to select files, use "
+                                "-collection or -volumes, and for disks `dfs nbd ls`");
     if (o->names_collection || o->volumes[0] != '\0' || o->only_ids)
         return tool_usage(TOOL, "an s3:// address cannot be combined with -collection, -volumes or -ids");
     bool lists_buckets = strcmp(argv[0], S3_SCHEME) == 0;

@@ -78,7 +78,12 @@ static void report_mirror(const struct cluster_check *e, const struct mirror_rep
     bool is_at_risk = lags || r->is_expiry_stopped || r->held_s != 0 || r->is_space_low;
     struct finding f = finding_of(FINDING_MIRROR, is_at_risk ? SEVERITY_AT_RISK : SEVERITY_FINE, r->host);
 
-    if (r->has_point)
+    if (r->every_s == 0 && r->has_point)
+        finding_say(f.what, "The last backup on %s (id %s) is %s old.", r->host, r->id, phrase_span(lag_s).text);
+    else if (r->every_s == 0)
+        finding_say(f.what, "The backup on %s (id %s) has no recovery point yet, after %s.", r->host, r->id,
+                    phrase_span(lag_s).text);
+    else if (r->has_point)
         finding_say(f.what, "The mirror %s on %s has a lag of %s.", r->id, r->host, phrase_span(lag_s).text);
     else
         finding_say(f.what, "The mirror %s on %s has no recovery point yet, after %s.", r->id, r->host, phrase_span(lag_s).text);

@@ -137,6 +137,8 @@ static void put_master(struct list_page *p, const struct raft_view *v, const str
         jsonw_put_str(&p->w, "Problem", "cannot write its log");
     if (m->version.release[0] != '\0')
         put_version(&p->w, &m->version);
+    if (m->data_center[0] != '\0')
+        jsonw_put_str(&p->w, "DataCenter", m->data_center);
     jsonw_object_end(&p->w);
 }
 

@@ -94,6 +94,30 @@ static void describe(struct peer_list *l)
     snprintf(l->text, sizeof l->text, "%.*s%s", (int)sizeof l->text - 4, text, n > sizeof l->text - 4 ? "..." : "");
 }
 
+static bool overlap(const struct addr_sockets *a, const struct addr_sockets *b)
+{
+    for (uint32_t i = 0; i < a->count; i++)
+        for (uint32_t k = 0; k < b->count; k++)
+            if (memcmp(&a->v[i], &b->v[k], addr_socket_len(&a->v[i])) == 0)
+                return true;
+    return false;
+}
+
+static bool find_sockets(struct addr a, struct addr_sockets *out)
+{
+    return addr_look_up(&a) == 0 && addr_sockets(&a, false, out) == 0;
+}
+
+/* Only loopback counts, because any other name may be that of another master, with a stale DNS record. */
+static bool is_loopback_alias(const struct addr *a, const struct addr *self)
+{
+    struct addr_sockets named, own;
+
+    if (!addr_text_is_loopback(a->host) || !addr_text_is_loopback(self->host))
+        return false;
+    return find_sockets(*a, &named) && find_sockets(*self, &own) && overlap(&named, &own);
+}
+
 int peer_list_parse(const struct raft_options *o, struct peer_list *out, char why[RAFT_TEXT_MAX])
 {
     struct parse p = {.list = out, .why = why};
@@ -101,6 +125,8 @@ int peer_list_parse(const struct raft_options *o, struct peer_list *out, char wh
 
     out->count = 0;
     rc = addr_list_each(bytes_str(o->peers), add_entry, &p);
+    if (out->count == 1 && !peer_list_has(out, &o->self) && is_loopback_alias(&out->all[0], &o->self))
+        out->all[0] = o->self;
     out->names_self = peer_list_has(out, &o->self);
     if (rc == 0 && !out->names_self)
         rc = add(&p, &o->self);
@@ -113,15 +139,6 @@ int peer_list_parse(const struct raft_options *o, struct peer_list *out, char wh
 }
 
 /* ---- whether it can work ---- */
-
-static bool overlap(const struct addr_sockets *a, const struct addr_sockets *b)
-{
-    for (uint32_t i = 0; i < a->count; i++)
-        for (uint32_t k = 0; k < b->count; k++)
-            if (memcmp(&a->v[i], &b->v[k], addr_socket_len(&a->v[i])) == 0)
-                return true;
-    return false;
-}
 
 static bool can_move(const struct addr *a)
 {
@@ -137,9 +154,7 @@ static int check_names(const struct peer_list *l, char why[RAFT_TEXT_MAX])
     struct addr_sockets found[RAFT_MASTERS_MAX] = {0};
 
     for (uint32_t i = 0; i < l->count; i++) {
-        struct addr numeric = l->all[i];
-
-        if (addr_look_up(&numeric) != 0 || addr_sockets(&numeric, false, &found[i]) != 0)
+        if (!find_sockets(l->all[i], &found[i]))
             continue;
         for (uint32_t k = 0; k < i; k++)
             if (overlap(&found[i], &found[k]) && !(l->names_self && can_move(&l->all[i]) && can_move(&l->all[k])))

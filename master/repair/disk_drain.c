@@ -98,6 +98,7 @@ struct stats_server disk_drain_left(const struct repair *r, const struct repair_
     if (disk != NULL)
         left.volumes = (uint32_t)min_u64(max_u64(left.volumes, (uint64_t)disk->volumes + disk->unserved), UINT32_MAX);
     left.holds_master = disk != NULL && disk->holds_master;
+    left.is_journal_dir = disk != NULL && disk->disk_type == DISK_TYPE_JOURNAL;
     /* Until the server knows of the drain, it may create another volume there. */
     left.is_unconfirmed = !t->counted || disk == NULL || !disk->draining || d->node->loading || !planner_knows_shards(r);
     return left;

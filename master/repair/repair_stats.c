@@ -39,6 +39,9 @@ void repair_stats_say_drain(const struct stats_server *server, const struct repo
     else if (server->shards > 0)
         reportf(s, "%s%s is being drained: %s and %s are left.", disk, server->url,
                 phrase_count(server->volumes, "replica", "replicas").text, phrase_count(server->shards, "shard", "shards").text);
+    else if (server->volumes == 0 && server->is_journal_dir)
+        reportf(s, "%s%s is drained, so -journalDir may be removed from its options.%s", disk, server->url,
+                server->holds_master ? " Keep the device, which the master uses too." : "");
     else if (server->volumes == 0 && server->holds_master)
         reportf(s,
                 "%s%s is drained. Its device also holds the master's state, and may be removed only after you have moved "

@@ -41,6 +41,7 @@ struct stats_server {
     uint32_t disk;    /* with is_disk: the number of the one directory that is drained */
     bool is_disk;
     bool holds_master;   /* as in its disk_report */
+    bool is_journal_dir;
     bool is_unconfirmed; /* its replicas are not counted yet, or its server has not learned of the drain */
 };
 

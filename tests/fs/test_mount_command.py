@@ -19,7 +19,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.fs import trees
 from kit.fs.mounts import NOBODY, Mount, error_of, force_unmount, isolate, mount_point, processes_of, table_entry
-from kit.fs.servers import FsServer
+from kit.fs.servers import FsGateway, FsServer
 from kit.keys import Keys
 from kit.node import Server
 from kit.process import Process
@@ -76,6 +76,7 @@ def a_bad_command_line_fails_with_one_line(c):
             *(([name, path], 2, 'does not name a file system') for name in ('', '/home', 'a b', 'n' * 64, 'home@', 'home@check:1')),
             (['home', path, '-o', 'ro,fast'], 2, "unknown mount option 'fast'"), (['home', path / 'none'], 1, 'No such file'),
             (['home', ''], 1, 'No such file'), (['home', path.parent / 'file'], 1, 'Not a directory'),
+            (['home/web@monday', path], 1, "write 'home@monday/web'"), (['fs://other', path], 1, "there is no file system 'other'"),
             (['other', path], 1, "there is no file system 'other'"), (['home@never', path], 1, "there is no snapshot 'home@never'"),
             (['home/none', path], 1, 'No such file'), (['home/hello', path], 1, 'Not a directory'),
             (['home/' + 'n' * 256, path], 1, 'too long'), (['nonsense:/home', path], 1, "'nonsense' has no port"),
@@ -100,6 +101,21 @@ def a_cluster_without_a_gateway_is_an_error(c):
         c.equal('with -timeout it waits for the cluster', (booting.p.wait(PATIENCE_S), booting.output(), os.listdir(path)), (0, '', []))
         force_unmount(path)
         c.ok('it ends', is_gone(path))
+
+
+def a_wait_is_explained_on_a_terminal(c):
+    other = Server(o.dfs)
+    with FsGateway(o.dfs, other.full).up() as gateway:
+        gateway.create('home')
+        gateway.freeze()
+        screen, terminal = os.openpty()
+        with subprocess.Popen([o.dfs, 'mount', '-foreground', f'{other.full}:/home', mount_point()], stderr=terminal) as waiting:
+            os.close(terminal)
+            text = os.read(screen, 4096).decode()
+            waiting.kill()
+        os.close(screen)
+        c.ok('while the gateway hangs', 'waiting for the gateway' in text, text)
+    other.abort()
 
 
 def a_wrong_key_is_an_error(c):
@@ -286,5 +302,5 @@ with FsServer(o.dfs).up() as server:
         *((the_mount_goes_into_the_background, stop) for stop in ('umount', 'SIGTERM', 'SIGKILL')), a_lazy_unmount_spares_the_next_mount,
         options_reach_the_kernel, a_snapshot_stays_as_it_was, an_ordinary_user_mounts, fstab_mounts, only_a_mount_needs_libfuse,
         (a_remount_changes_the_flags, 'without a key'), (a_remount_changes_the_flags, 'with a key'), a_remount_gives_no_rights,
-        mounts_do_not_stack, harmless_options_of_nfs_are_accepted])
+        mounts_do_not_stack, harmless_options_of_nfs_are_accepted, a_wait_is_explained_on_a_terminal])
 checks.done()

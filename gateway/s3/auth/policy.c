@@ -293,7 +293,7 @@ static bool accept_partial_allow(const struct policy_parser *p, struct policy *p
     if (s->denies || memcmp(&s->actions, &(struct action_set){0}, sizeof s->actions) == 0)
         return false;
     if (policy->warning[0] == '\0')
-        snprintf(policy->warning, sizeof policy->warning, "%.200s The statement does not allow that action.", p->why);
+        snprintf(policy->warning, sizeof policy->warning, "%.216s The statement does not allow that action.", p->why);
     policy->has_inapplicable = false;
     return true;
 }
@@ -379,6 +379,8 @@ static bool parse_statement(struct policy_parser *p, json_t *object, struct poli
     bool excludes_actions;
 
     s->denies = is_text(effect, "Deny");
+    if (!s->denies && !is_text(effect, "Allow") && json_is_string(effect))
+        return policy_reject(p, "Effect must be \"Allow\" or \"Deny\", unlike \"%.100s\".", json_string_value(effect));
     if (!s->denies && !is_text(effect, "Allow"))
         return policy_reject(p, "A statement must be an object whose Effect is Allow or Deny.");
     if (p->bucket == NULL && has_no_effect(object, policy, s))
@@ -404,6 +406,7 @@ static bool parse_document(struct policy_parser *p, json_t *root, struct policy 
         return false;
     p->has_variables = !is_text(version, "2008-10-17");
     for (size_t i = 0; i < policy->count; i++) {
+        p->statement = i + 1;
         if (!parse_statement(p, element_at(statements, i), policy, &policy->statements[i]))
             return false;
         policy->keys |= policy->statements[i].conditions.keys;

@@ -8,7 +8,7 @@
 #include "net/pb/s3.pb-c.h"
 
 #define POLICY_TEXT_MAX (20u * 1024u)
-#define POLICY_WHY_MAX 256u
+#define POLICY_WHY_MAX     272u
 #define POLICY_ASSUME_ROLE "sts:AssumeRole"
 #define ANONYMOUS_ID "anonymous" /* aws:userid of a request without a signature */
 

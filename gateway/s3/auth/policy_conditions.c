@@ -155,10 +155,11 @@ static bool parse_operand(struct policy_parser *p, struct condition *c, size_t i
     case TYPE_NUMBER:
         return bytes_u64(bytes_str(text), &c->operands[i].number) || policy_reject(p, "\"%.100s\" is not a whole number.", text);
     case TYPE_DATE:
-        return parse_date(text, &c->operands[i].number) || policy_reject(p, "\"%.100s\" is not a date.", text);
+        return parse_date(text, &c->operands[i].number) ||
+               policy_reject(p, "\"%.100s\" is not a date. Write 2030-03-04T00:00:00Z, 2030-03-04 or Unix seconds.", text);
     case TYPE_ADDRESS:
         return parse_network(text, &c->operands[i].network) ||
-               policy_reject(p, "\"%.100s\" is neither an IP address nor a network.", text);
+               policy_reject(p, "\"%.100s\" is neither an IP address nor a network. Write 192.0.2.1 or 192.0.2.0/24.", text);
     default:
         return strcasecmp(text, "true") == 0 || strcasecmp(text, "false") == 0 ||
                policy_reject(p, "The value of %s must be true or false.", c->op->name);

@@ -24,8 +24,12 @@
 bool policy_reject(struct policy_parser *p, const char *fmt, ...)
 {
     va_list ap;
+    size_t used = 0;
+
+    if (p->statement != 0)
+        used = (size_t)snprintf(p->why, POLICY_WHY_MAX, "Statement %zu: ", p->statement);
     va_start(ap, fmt);
-    vsnprintf(p->why, POLICY_WHY_MAX, fmt, ap);
+    vsnprintf(p->why + used, POLICY_WHY_MAX - used, fmt, ap);
     va_end(ap);
     return false;
 }

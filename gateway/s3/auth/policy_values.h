@@ -14,6 +14,7 @@ struct policy_parser {
     char *why;          /* POLICY_WHY_MAX bytes */
     bool has_variables; /* the policy's version does */
     size_t scans;       /* how often all patterns so far may read a text */
+    size_t statement;   /* the number of the one that is being parsed, from 1; or 0 */
 };
 
 struct strings {

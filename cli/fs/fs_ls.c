@@ -1,0 +1,125 @@
+/* Resolves a path at the holder, and prints its entries a page at a time. */
+#include "cli/fs/fs_ls.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+
+#include "cli/admin/table.h"
+#include "cli/admin/tool_run.h"
+#include "cli/fs/fs_address.h"
+#include "cli/fs/fs_admin.h"
+#include "gateway/fs/store/rows.h"
+#include "needle/check.h"
+#include "needle/err.h"
+
+#define TOOL "ls"
+
+struct listing {
+    struct fs_address address;
+    struct fs_admin admin;
+    Fs__Entry *entry;
+    struct table table;
+    char last[FS_NAME_MAX + 1]; /* the name that was printed last */
+};
+
+static const struct table_column columns[] = {{"SIZE", TABLE_RIGHT}, {"WRITTEN", TABLE_LEFT}, {"NAME", TABLE_LEFT}};
+
+static int fail_to_decode(struct listing *l)
+{
+    return fs_admin_fail(&l->admin, DFS_EPROTO, "cannot decode the gateway's response");
+}
+
+static int print_entry(struct listing *l, struct bytes name, const Fs__Inode *inode)
+{
+    char shown[FS_NAME_MAX + sizeof "/"];
+
+    if (inode == NULL || name.n == 0 || name.n > FS_NAME_MAX)
+        return fail_to_decode(l);
+    snprintf(l->last, sizeof l->last, "%.*s", (int)name.n, name.p);
+    snprintf(shown, sizeof shown, "%s%s", l->last, S_ISDIR(inode->mode) ? "/" : "");
+    table_bytes(&l->table, S_ISDIR(inode->mode) ? 0 : inode->size);
+    table_time(&l->table, inode->mtime_s > 0 ? (uint64_t)inode->mtime_s : 0);
+    table_name(&l->table, bytes_str(shown));
+    return 0;
+}
+
+static int print_directory(struct listing *l, uint64_t id)
+{
+    struct arena kept = l->admin.arena;
+    bool has_more = true;
+    int rc = 0;
+
+    while (rc == 0 && has_more) {
+        Fs__List *list = FS_MESSAGE(List, list, .directory = id, .after = fs_binary(bytes_str(l->last)), .limit = FS_LIST_MAX,
+                                    .wants_inodes = true);
+        Fs__Result *page;
+
+        l->admin.arena = (struct arena){0};
+        rc = fs_admin_call(&l->admin, l->entry, FS_CALL(LIST, list, list), &page);
+        has_more = rc == 0 && page->has_more && page->n_entries > 0;
+        for (size_t i = 0; rc == 0 && i < page->n_entries; i++) {
+            const Fs__DirectoryEntry *e = page->entries[i];
+
+            rc = print_entry(l, bytes_of(e->name.data, e->name.len), e->inode);
+        }
+        arena_release(&l->admin.arena);
+    }
+    l->admin.arena = kept;
+    return rc;
+}
+
+/* Symbolic links are not followed. */
+static int print_path(struct listing *l)
+{
+    uint64_t id = FS_ROOT_ID;
+
+    for (const char *rest = l->address.path; *rest != '\0'; rest += strspn(rest, "/")) {
+        struct bytes name = bytes_of(rest, strcspn(rest, "/"));
+        Fs__Lookup *lookup = FS_MESSAGE(Lookup, lookup, .directory = id, .name = fs_binary(name));
+        Fs__Result *found;
+        int rc = fs_admin_call(&l->admin, l->entry, FS_CALL(LOOKUP, lookup, lookup), &found);
+
+        if (rc != 0)
+            return rc;
+        if (found->n_inodes == 0)
+            return fail_to_decode(l);
+        rest += name.n;
+        if (*rest == '\0' && !S_ISDIR(found->inodes[0]->mode))
+            return print_entry(l, name, found->inodes[0]);
+        id = found->inodes[0]->id;
+    }
+    return print_directory(l, id);
+}
+
+static bool has_options(const struct tool_options *o)
+{
+    return o->names_collection || o->volumes[0] != '\0' || o->only_ids || o->json || o->since[0] != '\0' || o->until[0] != '\0';
+}
+
+int tool_ls_directory(const struct tool_options *o, int argc, char **argv)
+{
+    struct listing l = {0};
+
+    if (argc != 1 || has_options(o))
+        return tool_usage(
+            TOOL, "an fs:// address takes no other address, and none of -collection, -volumes, -ids, -json, -since and -until");
+    if (strcmp(argv[0], FS_SCHEME) == 0)
+        return tool_usage(TOOL, "name a file system after fs://; `dfs fs ls` lists them");
+    const char *why = fs_address_parse(argv[0], &l.address);
+
+    if (why != NULL)
+        return tool_usage(TOOL, why);
+    if (fs_admin_open(&l.admin, TOOL, o) != 0)
+        return 1;
+    table_begin(&l.table, stdout, columns, ARRAY_LEN(columns));
+    int rc = fs_admin_get_entry(&l.admin, l.address.name, &l.entry);
+
+    if (rc == 0)
+        rc = print_path(&l);
+    if (table_end(&l.table) != 0)
+        rc = fs_admin_fail(&l.admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    int status = rc == 0 ? 0 : tool_complain(TOOL, "cannot list '%.200s': %s", argv[0], l.admin.client.admin.error);
+
+    fs_admin_close(&l.admin);
+    return status;
+}

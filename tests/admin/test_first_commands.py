@@ -1,0 +1,85 @@
+#!/usr/bin/env python3
+"""What a new user is likely to type works, or its message names the thing, the cause and the remedy.
+sim: yes"""
+import json
+import os
+import re
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.site import Site, advice_in
+from kit.checks import Checks, arguments
+from kit.fs.faults import DrivenMount
+from kit.system import run, temp_dir
+
+o = arguments(__doc__)
+c = Checks()
+FILES = sorted(f'f{x}' for x in range(1030))  # more than one response lists
+
+
+def says(s, words, wanted, status=0):
+    result = s.run(*words.split())
+    c.ok(words, result[0] == status and wanted in result[1], result)
+    return result[1]
+
+
+def addresses(s):
+    says(s, 'fs create fs://team', "'team'")
+    says(s, 'fs create fs://team/web -owner=0:0', "'team/web'")
+    says(s, 'fs info fs://team', "file system 'team'")
+    says(s, 'fs check fs://team', 'Checked 1 file system')
+    says(s, 'nbd create nbd://vm1 -size=1m', "'vm1'")
+    says(s, 'fs snapshot team@monday/web', "'team/web@monday'")
+    says(s, 'fs clone team/web@monday team/web2', 'is complete')
+    says(s, 'fs clone team@monday/web fs://team/web2', 'already cloned')
+    says(s, 'fs rm team@monday/web', "removed the snapshot 'team/web@monday'")
+
+
+def listings(s):
+    s.extras.append(mount := DrivenMount(s, 'team', {}))
+    mount.up()
+    calls = mount.connect()
+    for name in FILES:
+        with calls.opened('web/' + name, os.O_WRONLY | os.O_CREAT):
+            pass
+    says(s, 'ls fs://team', 'web2/')
+    c.equal('a large directory', re.findall(r' (f\d+)$', s.must('ls', 'fs://team/web'), re.M), FILES)
+    says(s, 'ls fs://team/web/f7', ' f7\n')
+    says(s, 'ls fs://team/none', "'fs://team/none': No such file", 1)
+    backup = temp_dir()
+    s.must('backup', backup, '-keep=7d')
+    says(s, 'status', 'The last backup on')
+    for depth, count in (1, 3), (2, 3 + len(FILES)):
+        c.equal(f'-depth {depth}', s.must('restore', backup, '-list', f'-depth={depth}', 'fs://team').count('fs://team/'), count)
+    says(s, f'restore {backup} -depth=1 fs://team', '-depth needs -list', 2)
+
+
+def owners(s):
+    for target in 'team', 'team/web':
+        new_key = f'fs key new {target} -squash=all -owner=4711:4711 -keyFile={temp_dir()}/key'
+        advice, = advice_in(says(s, new_key, 'cannot create files'))
+        c.equal('the advice works', run([o.dfs, *advice])[0], 0)
+        c.ok('and ends the warning', 'cannot' not in says(s, new_key + '2', 'wrote the key'))
+
+
+def policies(s):
+    s3 = s[0].client()
+    s3.create_bucket('photos')
+    good = {'Effect': 'Deny', 'Principal': '*', 'Action': 's3:GetObject', 'Resource': 'arn:aws:s3:::photos/*'}
+    for change, wanted in (({'Effect': 'allow'}, 'unlike .*allow'),
+                           ({'Condition': {'DateLessThan': {'aws:CurrentTime': 'soon'}}}, 'Write 2030-03-04T00:00:00Z')):
+        body = s3.request('PUT', 'photos', query={'policy': ''}, body=json.dumps({'Statement': [good, good | change]}).encode()).body
+        c.ok(f'a policy with {change}', re.search('Statement 2: .*' + wanted, body.decode()), body)
+
+
+with Site(o.dfs) as site:
+    node, journal_dir = site[0], temp_dir()
+    node.peers = [f'localhost:{node.port}.{node.grpc}']  # the only peer, by another name than -ip
+    node.options += ['-dataCenter=north', f'-volume.journalDir={journal_dir}']
+    node.up()
+    c.ok('a master has its data center', re.search('master .* north', site.must('node', 'ls')))
+    says(site, f'benchmark -n=1 -list={temp_dir()}', 'choose another file with -list', 1)
+    for check in addresses, listings, owners, policies:
+        check(site)
+    says(site, f'disk drain {node.volume} {journal_dir}', '-journalDir may be removed')
+c.done()
