@@ -10,6 +10,7 @@
 #include "needle/err.h"
 #include "net/client/waiting_response.h"
 #include "net/health/advice.h"
+#include "net/health/events.h"
 #include "net/health/findings_format.h"
 #include "net/sys/clock.h"
 
@@ -163,13 +164,28 @@ static void print_part(const char *label, const char *text)
     }
 }
 
-static void print_finding(const struct finding *f, uint64_t now_s)
+static void print_consequences(const struct findings *all, const struct finding *cause)
+{
+    const char *heading = "  Consequences:\n";
+
+    for (const struct finding *f = all->list; f < all->list + all->count; f++) {
+        if (findings_cause_of(all, f) != cause)
+            continue;
+        printf("%s  - %s\n", heading, f->what);
+        print_part("  Meanwhile: ", f->doing);
+        print_part("  To do: ", f->advice);
+        heading = "";
+    }
+}
+
+static void print_finding(const struct findings *all, const struct finding *f, uint64_t now_s)
 {
     static const char *const heads[] = {"Note", "AT RISK", "UNREADABLE"};
 
     printf("\n%s %s\n  %s\n", heads[f->severity], phrase_since(&(struct reporter){.now_s = now_s}, f->since_s).text, f->what);
     print_part("Meanwhile: ", f->doing);
     print_part("To do: ", f->advice);
+    print_consequences(all, f);
 }
 
 static void print_vdisks(const struct vdisk_summary *s)
@@ -229,7 +245,8 @@ static void print_text(const struct report *l)
     if (age_s > FINDINGS_OLD_S)
         printf("This may be out of date: some information is %s old.\n", phrase_span(age_s).text);
     for (uint32_t i = 0; i < l->now.count; i++)
-        print_finding(&l->now.list[i], now_s);
+        if (findings_cause_of(&l->now, &l->now.list[i]) == NULL)
+            print_finding(&l->now, &l->now.list[i], now_s);
     if (l->now.left_out > 0)
         printf("\n%s left out, none of them more severe.\n",
                phrase_count(l->now.left_out, "more finding is", "more findings are").text);

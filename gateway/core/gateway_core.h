@@ -5,6 +5,7 @@
 
 #include "gateway/core/gateway_options.h"
 #include "gateway/journal/journal.h"
+#include "net/health/traffic.h"
 #include "net/text/text_buffer.h"
 
 struct gateway_core;
@@ -17,6 +18,7 @@ struct gateway_kind {
     /* Both run on the loop.  stop() begins to stop the gateway, which calls gateway_core_stopped() in the end. */
     void (*write_metrics)(struct gateway_core *core, struct text_buffer *out);
     void (*stop)(struct gateway_core *core);
+    enum interface interface;
 };
 
 struct gateway_core {

@@ -1,4 +1,4 @@
-/* Posts the gateway's verdict to the masters' route /gateway/report. */
+/* Posts the gateway's verdict and traffic to the masters' route /gateway/report. */
 #include "gateway/core/result_reporter.h"
 
 #include <inttypes.h>
@@ -17,6 +17,8 @@ struct result_reporter {
     bool is_failing;
     bool is_sending;
     bool must_retract; /* the last report has said that it fails */
+    struct traffic reported;
+    uint64_t reported_ms;
     struct master_call call;
     struct text_buffer form;
     char response[512];
@@ -33,13 +35,36 @@ static void put_field(struct text_buffer *form, const char *name, const char *va
     }
 }
 
-/* A lost report needs no retry: the next one follows in a second, and the leader forgets one that is not repeated. */
+/* A lost report needs no retry: the next verdict follows in a second, and the leader forgets one that is not repeated.  Its traffic
+ * is missing from the charts. */
 static void on_response(struct master_call *call, int rc, int status, struct bytes body)
 {
     struct result_reporter *r = CONTAINER_OF(call, struct result_reporter, call);
 
     (void)rc, (void)status, (void)body;
     r->is_sending = false;
+}
+
+static void put_traffic(struct result_reporter *r)
+{
+    struct traffic now = request_results_traffic(r->core->results);
+    struct traffic increase = traffic_since(&now, &r->reported);
+
+    text_printf(&r->form, "&interface=%u", (unsigned)r->core->kind->interface);
+    for (enum traffic_count i = 0; i < TRAFFIC_COUNTS; i++)
+        text_printf(&r->form, "&%s=%" PRIu64, traffic_count_name(i), increase.count[i]);
+    r->reported = now;
+    r->reported_ms = loop_now_ms(r->core->loop);
+}
+
+static bool is_traffic_due(const struct result_reporter *r)
+{
+    if (loop_now_ms(r->core->loop) < r->reported_ms + UINT64_C(1000) * TRAFFIC_REPORT_S)
+        return false;
+    struct traffic now = request_results_traffic(r->core->results);
+    struct traffic increase = traffic_since(&now, &r->reported);
+
+    return !traffic_is_zero(&increase);
 }
 
 static void send_report(struct result_reporter *r, const struct request_verdict *v)
@@ -52,6 +77,7 @@ static void send_report(struct result_reporter *r, const struct request_verdict 
     put_field(&r->form, "kind", core->kind->name);
     put_field(&r->form, "address", core->journals.address);
     put_field(&r->form, "failures", v->text);
+    put_traffic(r);
     if (r->form.failed)
         return;
     r->call = (struct master_call){
@@ -77,7 +103,7 @@ static void on_timer(void *arg)
     r->is_failing = request_results_judge(core->results, loop_now_ms(core->loop), &v);
     if (r->is_failing && !was_failing) /* the masters may be out of reach */
         log_warning("the %s gateway %s", core->kind->name, v.text);
-    if ((r->is_failing || r->must_retract) && !r->is_sending && core->objects.masters != NULL)
+    if ((r->is_failing || r->must_retract || is_traffic_due(r)) && !r->is_sending && core->objects.masters != NULL)
         send_report(r, &v);
 }
 

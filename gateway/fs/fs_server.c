@@ -129,7 +129,7 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
 int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
 {
     static const struct gateway_kind kind = {
-        "file system", "dfs-fs", "fs.lock", "dfs FS " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop,
+        "file system", "dfs-fs", "fs.lock", "dfs FS " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_FS,
     };
     struct fs_server *s = calloc(1, sizeof *s);
 
@@ -140,7 +140,7 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
         free(s);
         return rc;
     }
-    s->store = (struct fs_store){.loop = s->core.loop, .undo_days = o->undo_days};
+    s->store = (struct fs_store){.loop = s->core.loop, .undo_days = o->undo_days, .results = s->core.results};
     loop_timer_init(&s->release_timeout, s->core.loop, on_release_timeout, s);
     loop_timer_init(&s->publish, s->core.loop, publish_gauges, s);
     loop_timer_set(&s->publish, 0);

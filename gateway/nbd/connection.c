@@ -454,6 +454,10 @@ static void count_result(const struct request *r, int rc)
     bool reads = r->wire.command == NBD_CMD_READ || r->wire.command == NBD_CMD_BLOCK_STATUS;
     enum request_class c = reads ? REQUEST_READ : REQUEST_WRITE;
 
+    if (rc == 0 && r->wire.command == NBD_CMD_READ)
+        request_results_add_bytes(results, r->wire.length, 0);
+    if (rc == 0 && r->wire.command == NBD_CMD_WRITE)
+        request_results_add_bytes(results, 0, r->wire.length);
     if (rc == 0)
         request_results_succeed(results, c);
     else if (rc != DFS_EDENIED && r->connection->state != CONNECTION_CLOSED)

@@ -365,7 +365,7 @@ static int create_parts(struct s3_server *s)
 int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
 {
     static const struct gateway_kind kind = {
-        "S3", "dfs-s3", "s3.lock", SERVER_HEADER, CONNECTIONS_PER_SERVER, write_metrics, on_stop,
+        "S3", "dfs-s3", "s3.lock", SERVER_HEADER, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_S3,
     };
     const char *sleep_ms = getenv("DFS_TEST_S3_SLEEP_MS");
     struct s3_server *s = calloc(1, sizeof *s);

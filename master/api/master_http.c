@@ -10,7 +10,6 @@
 #include "master/assign/assign.h"
 #include "master/assign/assign_error.h"
 #include "master/health/cluster_status.h"
-#include "master/health/gateway_reports.h"
 #include "master/health/health.h"
 #include "master/health/mirror_health.h"
 #include "master/health/page.h"
@@ -416,12 +415,14 @@ static void run_mirror_report(struct master_req *q)
 
 static void run_gateway_report(struct master_req *q)
 {
-    int rc = gateway_reports_take(health_gateways(q->master), &q->params, loop_now_ms(q->master->loop));
+    int rc = health_take_gateway_report(q->master, &q->params);
 
+    if (rc == 0)
+        rc = master_page_take_traffic(q->master->page, &q->params);
     if (rc == 0)
         http_reply_empty(q->http, 204);
     else
-        http_reply_error(q->http, 400, "a report needs a kind and an address, and its seconds must be a number");
+        http_reply_error(q->http, 400, "a report needs a kind and an address, and its seconds and counts must be numbers");
 }
 
 /* ---- routes ---- */

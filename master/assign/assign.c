@@ -12,6 +12,7 @@
 #include "master/raft/fsm_origin.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/label.h"
 #include "net/cookie.h"
 #include "net/health/quota_error.h"
 #include "net/keyring.h"
@@ -563,7 +564,7 @@ int assign_start(struct assign *a)
     if (rc == DFS_EAGAIN) {
         a->until_ms = a->begin_ms + ASSIGN_WAIT_MS;
         link_waiting(a);
-    } else if (rc != 0) {
+    } else if (rc != 0 && !bytes_eq(a->disk, bytes_str(DISK_TYPE_JOURNAL_NAME))) { /* a journal then uses the data directories */
         m->counts[COUNT_ASSIGN_REFUSED]++;
     }
     return rc;

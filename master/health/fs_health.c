@@ -1,6 +1,7 @@
 /* Turns the registers of the service `fs` into a summary, findings, metrics and a table. */
 #include "master/health/fs_health.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "master/health/health.h"
@@ -38,6 +39,22 @@ static struct partition_subject subject_of(const struct partition_status *p)
         snprintf(s.text, sizeof s.text, "The file system '%s'", p->view.report.fs.name);
     else if (p->index != 0)
         snprintf(s.text, sizeof s.text, "The file system in the partition 'fs/%u'", p->index);
+    return s;
+}
+
+/* A subvolume, in the terms of a file system. */
+struct subvolume_status {
+    char name[2 * JOURNAL_NAME_MAX + 1]; /* NAME/DIR */
+    struct fs_report usage;
+};
+
+static struct subvolume_status subvolume_at(const struct partition_status *p, uint32_t index)
+{
+    const struct subvolume_usage *u = &p->view.report.subvolumes.list[index];
+    struct subvolume_status s = {
+        .usage = {.bytes = u->bytes, .files = u->files, .quota_bytes = u->quota_bytes, .quota_files = u->quota_files}};
+
+    snprintf(s.name, sizeof s.name, "%.127s/%.128s", p->view.report.fs.name, u->name);
     return s;
 }
 
@@ -88,6 +105,21 @@ static const struct service_wording wording = {
     .space_advice = "Add space, or remove files and then run `dfs purge fs://NAME`.",
 };
 
+static void advise_higher_quota(const struct cluster_check *e, const char *name, const struct fs_report *r, struct finding *f)
+{
+    const struct fs_report only_bytes = {.bytes = r->bytes, .quota_bytes = r->quota_bytes};
+    struct advice_command command;
+    char files[24];
+
+    snprintf(files, sizeof files, "%" PRIu64, 2 * max_u64(r->quota_files, r->files));
+    if (fs_is_nearly_full(&only_bytes))
+        command = advice_command("dfs fs set -master %s -quota %s %s", e->master->self,
+                                 advice_size(2 * max_u64(r->quota_bytes, r->bytes)).text, name);
+    else
+        command = advice_command("dfs fs set -master %s -files %s %s", e->master->self, files, name);
+    finding_say(f->advice, "Remove files, or raise the quota: %s", command.text);
+}
+
 static void report_full(const struct cluster_check *e, const struct partition_status *p)
 {
     struct finding f = finding_of(FINDING_FS_QUOTA, SEVERITY_FINE, "");
@@ -96,18 +128,23 @@ static void report_full(const struct cluster_check *e, const struct partition_st
     finding_say(f.what, "%s has used at least %u %% of a quota (%s), and rejects what would exceed it.", subject_of(p).text,
                 FS_FULL_PERCENT, fs_usage_describe(&p->view.report.fs, usage));
     partition_say_others(&wording, e->out->fs.full, &f);
-    finding_say(f.advice, "Remove files, or raise the quota: %s",
-                advice_command("dfs fs set -master %s -quota SIZE -files N NAME", e->master->self).text);
+    advise_higher_quota(e, p->view.report.fs.name, &p->view.report.fs, &f);
     findings_add(e->out, &f);
 }
 
 static void report_full_subvolumes(const struct cluster_check *e, const struct partition_status *p)
 {
     struct finding f = finding_of(FINDING_FS_QUOTA, SEVERITY_FINE, "");
+    struct subvolume_status fullest = subvolume_at(p, 0);
 
     finding_say(f.what, "%s has %s at %u %% of a quota or more.", subject_of(p).text,
                 phrase_count(p->view.report.fs.full_subvolumes, "subvolume", "subvolumes").text, FS_FULL_PERCENT);
-    finding_say(f.advice, "List their usage: %s", advice_command("dfs fs ls -master %s NAME", e->master->self).text);
+    if (fs_is_nearly_full(&fullest.usage)) { /* the list lags the count, and release 0.4.0 sends none */
+        finding_say(f.what, "The fullest is '%s'.", fullest.name);
+        advise_higher_quota(e, fullest.name, &fullest.usage, &f);
+    }
+    finding_say(f.advice, "List their usage: %s",
+                advice_command("dfs fs ls -master %s %s", e->master->self, p->view.report.fs.name).text);
     findings_add(e->out, &f);
 }
 
@@ -127,7 +164,7 @@ void check_file_systems(const struct cluster_check *e, const struct fs_summary *
     s->unheld_since_ms = check_partitions(e, &wording, &v.worst, before->unheld_since_ms);
     if (s->full > 0)
         report_full(e, &v.full);
-    else if (v.with_full_subvolumes.view.report.fs.full_subvolumes > 0)
+    if (v.with_full_subvolumes.view.report.fs.full_subvolumes > 0)
         report_full_subvolumes(e, &v.with_full_subvolumes);
 }
 
@@ -267,5 +304,51 @@ void page_table_of_file_systems(const struct master_server *m, const struct view
         row.cells[1].text = partition_row_state(m, &p, &row, state);
         if (has_file_system(&p) || !is_counted(&p) || row.severity != SEVERITY_FINE)
             table_offer(out, &row);
+    }
+}
+
+static const struct table_spec subvolumes_spec = {
+    .id = "subvolumes",
+    .title = "Subvolumes",
+    .hint = "Name or state",
+    .choices = VIEW_SUBVOLUMES,
+    .columns = {{"Subvolume", COLUMN_TEXT},
+                {"State", COLUMN_STATE},
+                {"Files", COLUMN_COUNT},
+                {"Size", COLUMN_BYTES},
+                {"Quota", COLUMN_TEXT}},
+};
+
+static void offer_subvolume(struct table *table, struct subvolume_status s)
+{
+    bool is_full = fs_is_nearly_full(&s.usage);
+    char quota[FS_SUMMARY_TEXT_MAX];
+    struct table_row row = {
+        .severity = is_full ? SEVERITY_AT_RISK : SEVERITY_FINE,
+        .cells = {{.text = s.name},
+                  {.text = is_full ? "nearly full" : "ok"},
+                  {.number = s.usage.files},
+                  {.number = s.usage.bytes},
+                  {.text = quota_text(&s.usage, quota)}},
+    };
+
+    table_offer(table, &row);
+}
+
+void page_table_of_subvolumes(const struct master_server *m, const struct view *view, struct table *out)
+{
+    struct partition_status p;
+
+    PARTITIONS_EACH (m, &p) {
+        const struct journal_report *r = &p.view.report;
+
+        if (!has_file_system(&p) || r->fs.subvolumes == 0)
+            continue;
+        if (out->spec == NULL)
+            table_init(out, &subvolumes_spec, view);
+        for (uint32_t i = 0; i < r->subvolumes.listed; i++)
+            offer_subvolume(out, subvolume_at(&p, i));
+        if (r->subvolumes.listed < r->fs.subvolumes)
+            out->caveat = "There are more, because gateways report only the fullest. `dfs fs ls NAME` lists all of a file system.";
     }
 }

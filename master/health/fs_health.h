@@ -13,5 +13,7 @@ void check_file_systems(const struct cluster_check *e, const struct fs_summary *
 void fs_cluster_metrics(const struct master_server *m, struct text_buffer *out);
 /* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster has no partitions. */
 void page_table_of_file_systems(const struct master_server *m, const struct view *view, struct table *out);
+/* The same for the subvolumes that the holders report. */
+void page_table_of_subvolumes(const struct master_server *m, const struct view *view, struct table *out);
 
 #endif

@@ -26,7 +26,7 @@ static struct gateway_report *entry_for(struct gateway_reports *all, const struc
     return unused;
 }
 
-int gateway_reports_take(struct gateway_reports *all, const struct http_params *params, uint64_t now_ms)
+int gateway_reports_take(struct gateway_reports *all, const struct http_params *params, uint64_t now_ms, bool *is_news)
 {
     struct gateway_report report = {.verdict.lacks_space = http_params_bool(params, "lacksSpace", false)};
 
@@ -41,7 +41,8 @@ int gateway_reports_take(struct gateway_reports *all, const struct http_params *
         report.until_ms = now_ms + REPORT_LIFE_MS;
     struct gateway_report *entry = entry_for(all, &report, now_ms);
 
-    if (entry != NULL)
+    *is_news = entry != NULL && (report.until_ms != 0 || now_ms < entry->until_ms);
+    if (*is_news)
         *entry = report;
     return 0;
 }

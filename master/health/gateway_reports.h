@@ -20,8 +20,9 @@ struct gateway_reports {
     } v[GATEWAY_REPORTS_MAX];
 };
 
-/* Stores or retracts a report, as the parameters of /gateway/report say.  A full table ignores further gateways.  DFS_EINVAL. */
-int gateway_reports_take(struct gateway_reports *all, const struct http_params *params, uint64_t now_ms);
+/* Stores or retracts a report, as the parameters of /gateway/report say.  A full table ignores further gateways.  *is_news tells
+ * whether the findings may have changed.  DFS_EINVAL. */
+int gateway_reports_take(struct gateway_reports *all, const struct http_params *params, uint64_t now_ms, bool *is_news);
 /* Adds a finding for each report.  Call it on the leader, after check_policies(). */
 void check_gateway_reports(const struct cluster_check *e, const struct gateway_reports *all);
 

@@ -25,6 +25,7 @@
 #include "master/sets/session.h"
 #include "needle/err.h"
 #include "net/health/certificate.h"
+#include "net/health/events.h"
 #include "net/health/findings_format.h"
 #include "net/health/own_name.h"
 #include "net/health/security.h"
@@ -248,6 +249,9 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     coding_say_summary(m, &in_overview);
     if (redundant_sites > 0 && e.out->verdict == SEVERITY_FINE)
         finding_say(overview, "Any one of the %u data centers may fail.", redundant_sites);
+    e.out->capacity.replicas = replica_placement_copies(m->default_placement);
+    findings_date(e.out, &h->shown, now_s);
+    findings_group(e.out);
     findings_summarize(e.out, overview);
 }
 
@@ -259,6 +263,7 @@ static void repeat_leader(struct health *h, uint64_t now_s)
     security_check(h->master->self, &h->next);
     if (findings_find(&h->next, FINDING_VERSIONS, "") == NULL)
         check_versions(h->master, &h->next);
+    findings_date(&h->next, &h->shown, now_s);
     if (h->next.verdict != h->leaders.verdict)
         findings_summarize(&h->next, h->leaders.summary);
 }
@@ -280,7 +285,6 @@ static struct write_dry_run make_list(struct health *h)
     check_all(h, now_s, &writes);
     if (follows(m) && loop_now_ms(m->loop) < h->leaders_until_ms)
         repeat_leader(h, now_s);
-    findings_date(&h->next, &h->shown, now_s);
     findings_copy(&h->shown, &h->next);
     h->reuse_until_ms = loop_now_ms(m->loop) + 1 + REUSE_FACTOR * (clock_mono_ms() - began_ms);
     return writes;
@@ -496,10 +500,14 @@ bool health_agrees_with_leader(const struct master_server *m)
     return memcmp(health_findings(m)->of_kind, h->leaders.of_kind, sizeof h->leaders.of_kind) == 0;
 }
 
-struct gateway_reports *health_gateways(const struct master_server *m)
+int health_take_gateway_report(const struct master_server *m, const struct http_params *params)
 {
-    m->health->reuse_until_ms = 0;
-    return &m->health->gateways;
+    bool is_news = false;
+    int rc = gateway_reports_take(&m->health->gateways, params, loop_now_ms(m->loop), &is_news);
+
+    if (is_news)
+        m->health->reuse_until_ms = 0;
+    return rc;
 }
 
 struct mirror_reports *health_mirrors(const struct master_server *m)

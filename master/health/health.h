@@ -8,8 +8,8 @@
 #include "net/health/findings.h"
 
 struct cluster_check;
-struct gateway_reports;
 struct health;
+struct http_params;
 struct http_req;
 struct master_server;
 struct mirror_reports;
@@ -30,8 +30,8 @@ const struct findings *health_findings(const struct master_server *m);
 void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s);
 /* The reports of the mirrors, for a caller that changes them. */
 struct mirror_reports *health_mirrors(const struct master_server *m);
-/* The same for the gateways. */
-struct gateway_reports *health_gateways(const struct master_server *m);
+/* Takes the verdict in the parameters of /gateway/report.  DFS_EINVAL. */
+int health_take_gateway_report(const struct master_server *m, const struct http_params *params);
 /* Whether this master is a follower that has a current list of the leader, and no problem of its own to add to it. */
 bool health_agrees_with_leader(const struct master_server *m);
 /* A volume server has joined or left, or the leader has changed: earlier reports no longer count. */

@@ -80,6 +80,8 @@ static void report_left(const struct cluster_check *e, uint32_t journals)
 
     TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
         usable += data_node_free_slots_on(n, DISK_TYPE_JOURNAL) > 0;
+    if (usable >= e->master->topology.nodes_up) /* otherwise the option is missing somewhere, or an SSD is at fault */
+        f.follows = FAULT_DOWN | FAULT_EXCLUDED;
     finding_say(f.what, "Small writes are slower, because %s the data directories instead of the SSDs.",
                 phrase_count(journals, "journal uses", "journals use").text);
     finding_say(f.what, "The -journalDir is usable on %u of %s.", usable,

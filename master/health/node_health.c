@@ -39,6 +39,7 @@ static void keep(struct data_node *n, const struct findings *report, uint32_t pe
     h->report_up_ms = n->up_ms;
     h->peer_list = peer_list;
     h->capacity = report->capacity;
+    h->traffic = report->traffic;
     h->count = report->count;
     memcpy(h->list, report->list, report->count * sizeof *h->list);
     for (uint32_t i = 0; i < h->count; i++)
@@ -61,6 +62,7 @@ static void compare_clocks(struct data_node *n, struct findings *report, uint64_
         return;
     int64_t offset_s = (int64_t)min_u64(server_s, INT64_MAX) - (int64_t)now_s;
 
+    f.faults = FAULT_CLOCK;
     finding_say(f.what, "The clock of %s is %s.", n->url, phrase_clock_offset(offset_s).text);
     finding_say(f.advice, "Synchronize the clocks of this server and of the masters with NTP.");
     findings_add(report, &f);
@@ -68,14 +70,17 @@ static void compare_clocks(struct data_node *n, struct findings *report, uint64_
         log_warning("%s", f.what);
 }
 
-void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop)
+struct traffic node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop)
 {
     struct findings *report = malloc(sizeof *report);
+    struct traffic increase = {0};
 
     if (report != NULL && node_health_of(n) != NULL && findings_parse(json, loop_wall_s(loop), report) == 0) {
         compare_clocks(n, report, loop_wall_s(loop));
         if (!node_health_is_current(n) || n->health->dirs.unlisted[0].id[0] != '\0')
             dir_history_parse(json, &n->health->dirs);
+        if (node_health_is_current(n))
+            increase = traffic_since(&report->traffic, &n->health->traffic);
         keep(n, report, peer_list, loop_now_ms(loop));
         n->has_failed_disk = false;
         n->has_journal_dir_fault = false;
@@ -85,6 +90,7 @@ void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list
         }
     }
     free(report);
+    return increase;
 }
 
 const struct dir_history_unlisted *node_health_next_unlisted(struct topology *t, const struct data_node *n, uint32_t *index)

@@ -26,6 +26,7 @@ struct node_health {
     uint64_t report_up_ms; /* the fields below belong to the stream that began then */
     uint32_t peer_list;    /* the list whose probes the report covers; 0: the server does not probe */
     struct capacity capacity;
+    struct traffic traffic;
     struct dir_history dirs;
     uint32_t count;
     struct finding list[];
@@ -35,8 +36,9 @@ struct node_health {
 struct node_health *node_health_of(struct data_node *n);
 /* Whether a health report has arrived on the server's current heartbeat stream. */
 bool node_health_is_current(const struct data_node *n);
-/* Stores the health report of a heartbeat; one that cannot be parsed is ignored. */
-void node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop);
+/* Stores the health report of a heartbeat; one that cannot be parsed is ignored.  Returns the traffic since the previous
+ * report on the same stream. */
+struct traffic node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop);
 
 /* Whether the server's heartbeats are on time at this moment. */
 bool node_health_is_heard(const struct master_server *m, const struct data_node *n);

@@ -23,6 +23,7 @@ struct reader {
     struct http_req *r;
     struct view view;
     struct collection_table collections;
+    struct disk_table disks;
     struct volume_walk walk;
     STAILQ_ENTRY(reader) entry;
 };
@@ -31,6 +32,7 @@ struct master_page {
     struct master_server *master;
     struct timeline *timeline;
     struct metric_histogram response_seconds;
+    struct traffic_sum traffic[INTERFACES];
     struct loop_timer timer;
     STAILQ_HEAD(, reader) waiting;
     uint32_t waiting_count;
@@ -38,13 +40,21 @@ struct master_page {
 
 /* ---- history ---- */
 
-enum { ASKED, FAILED, TIMES };
+/* Each interface has a chart for each pair of its counts.  The master's own charts follow. */
+enum { INTERFACE_CHARTS = TRAFFIC_COUNTS / CHART_LINES, ASKED = INTERFACES * INTERFACE_CHARTS, FAILED, TIMES };
+_Static_assert(TIMES < TIMELINE_CHARTS_MAX, "all charts fit");
 
 static void read_counters(void *arg, struct chart_reading *out)
 {
-    const struct master_page *p = arg;
+    struct master_page *p = arg;
     const uint64_t *counts = p->master->counts;
 
+    for (unsigned interface = 0; interface < INTERFACES; interface++) {
+        const struct traffic *total = traffic_sum_total(&p->traffic[interface], loop_now_ms(p->master->loop));
+
+        for (unsigned i = 0; i < TRAFFIC_COUNTS; i++)
+            out[interface * INTERFACE_CHARTS + i / CHART_LINES].count[i % CHART_LINES] = total->count[i];
+    }
     out[ASKED] = (struct chart_reading){.count = {counts[COUNT_ASSIGN], counts[COUNT_LOOKUP]}};
     out[FAILED] = (struct chart_reading){.count = {counts[COUNT_ASSIGN_REFUSED], counts[COUNT_LOOKUP_FAILED]}};
     histogram_snapshot_add(&out[TIMES].times, &p->response_seconds);
@@ -52,9 +62,21 @@ static void read_counters(void *arg, struct chart_reading *out)
 
 static const struct timeline_spec history = {
     read_counters,
-    {[ASKED] = {"Requests", CHART_PER_SECOND, {"assigns", "lookups"}},
-     [FAILED] = {"Failures", CHART_PER_SECOND, {"assigns", "lookups"}},
-     [TIMES] = {"HTTP latency", CHART_SECONDS, {NULL}}},
+    {[INTERFACE_BLOBS * INTERFACE_CHARTS] = {"Blobs: throughput", CHART_BYTES_PER_SECOND, {"read", "written"}},
+     {"Blobs: requests", CHART_PER_SECOND, {"reads", "writes"}},
+     {"Blobs: errors", CHART_PER_SECOND, {"reads", "writes"}},
+     [INTERFACE_S3 * INTERFACE_CHARTS] = {"S3: throughput", CHART_BYTES_PER_SECOND, {"read", "written"}},
+     {"S3: requests", CHART_PER_SECOND, {"reads", "writes"}},
+     {"S3: errors", CHART_PER_SECOND, {"reads", "writes"}},
+     [INTERFACE_FS * INTERFACE_CHARTS] = {"File systems: throughput", CHART_BYTES_PER_SECOND, {"read", "written"}},
+     {"File systems: requests", CHART_PER_SECOND, {"reads", "writes"}},
+     {"File systems: errors", CHART_PER_SECOND, {"reads", "writes"}},
+     [INTERFACE_NBD * INTERFACE_CHARTS] = {"Virtual disks: throughput", CHART_BYTES_PER_SECOND, {"read", "written"}},
+     {"Virtual disks: requests", CHART_PER_SECOND, {"reads", "writes"}},
+     {"Virtual disks: errors", CHART_PER_SECOND, {"reads", "writes"}},
+     [ASKED] = {"Master: requests", CHART_PER_SECOND, {"assigns", "lookups"}},
+     [FAILED] = {"Master: errors", CHART_PER_SECOND, {"assigns", "lookups"}},
+     [TIMES] = {"Master: HTTP latency", CHART_SECONDS, {NULL}}},
 };
 
 void master_page_time(struct master_page *p, const struct http_req *r)
@@ -62,9 +84,43 @@ void master_page_time(struct master_page *p, const struct http_req *r)
     metric_observe_ns(&p->response_seconds, clock_mono_ns() - r->start_ns);
 }
 
+void master_page_add_traffic(struct master_page *p, enum interface interface, const struct traffic *increase)
+{
+    traffic_sum_add(&p->traffic[interface], increase, loop_now_ms(p->master->loop));
+}
+
+int master_page_take_traffic(struct master_page *p, const struct http_params *params)
+{
+    struct traffic increase;
+    uint64_t interface;
+
+    if (http_params_u64(params, "interface", INTERFACES, &interface) != 0)
+        return DFS_EINVAL;
+    for (enum traffic_count i = 0; i < TRAFFIC_COUNTS; i++)
+        if (http_params_u64(params, traffic_count_name(i), 0, &increase.count[i]) != 0)
+            return DFS_EINVAL;
+    if (interface < INTERFACES)
+        master_page_add_traffic(p, (enum interface)interface, &increase);
+    return 0;
+}
+
+/* The charts of gateways appear with their first request. */
+static uint32_t unused_charts(const struct master_page *p)
+{
+    uint32_t unused = 0;
+
+    for (unsigned chart = 0; chart < ASKED; chart++) {
+        unsigned interface = chart / INTERFACE_CHARTS;
+
+        if (interface != INTERFACE_BLOBS && traffic_is_zero(&p->traffic[interface].total))
+            unused |= 1u << chart;
+    }
+    return unused;
+}
+
 /* ---- requests ---- */
 
-enum { BUCKETS, FILE_SYSTEMS, VDISKS, CONTENT_TABLES };
+enum { BUCKETS, FILE_SYSTEMS, SUBVOLUMES, VDISKS, CONTENT_TABLES };
 
 static void respond(struct master_page *p, struct reader *reader)
 {
@@ -72,14 +128,26 @@ static void respond(struct master_page *p, struct reader *reader)
     struct master_server *m = p->master;
     struct text_buffer text = {0};
     struct table servers, contents[CONTENT_TABLES] = {0};
-    struct frame f = {.role = "master", .server = m->self, .start_s = m->start_s, .now_s = loop_wall_s(m->loop),
-                      .view = &reader->view, .findings = health_findings(m), .timeline = p->timeline, .locations = &servers,
-                      .collections = &reader->collections.table, .volumes = &reader->walk.table, .documents = documents,
-                      .contents = contents, .content_count = CONTENT_TABLES};
+    struct frame f = {.role = "master",
+                      .server = m->self,
+                      .start_s = m->start_s,
+                      .now_s = loop_wall_s(m->loop),
+                      .view = &reader->view,
+                      .findings = health_findings(m),
+                      .timeline = p->timeline,
+                      .locations = &servers,
+                      .collections = &reader->collections.table,
+                      .volumes = &reader->walk.table,
+                      .documents = documents,
+                      .contents = contents,
+                      .content_count = CONTENT_TABLES,
+                      .disks = &reader->disks.table,
+                      .hidden_charts = unused_charts(p)};
 
     page_table_of_servers(m, f.view, &servers);
     page_table_of_buckets(m, f.view, &contents[BUCKETS]);
     page_table_of_file_systems(m, f.view, &contents[FILE_SYSTEMS]);
+    page_table_of_subvolumes(m, f.view, &contents[SUBVOLUMES]);
     page_table_of_vdisks(m, f.view, &contents[VDISKS]);
     frame_begin(&f, &text);
     s3_cluster_page(m, f.view, &text);
@@ -100,6 +168,7 @@ static void release_tables(struct reader *reader)
 {
     collection_walk_release(&reader->collections.walk);
     table_release(&reader->collections.table);
+    table_release(&reader->disks.table);
     table_release(&reader->walk.table);
 }
 
@@ -119,6 +188,7 @@ static bool advance(struct master_page *p, struct reader *reader)
     if (reader->r->dead)
         return true;
     if (!page_table_of_collections(p->master, &reader->view, &reader->collections) ||
+        !page_table_of_disks(p->master, &reader->view, &reader->disks) ||
         !page_table_of_volumes(p->master, &reader->view, &reader->walk))
         return false;
     respond(p, reader);

@@ -3,6 +3,9 @@
 #ifndef DFS_MASTER_HEALTH_PAGE_H
 #define DFS_MASTER_HEALTH_PAGE_H
 
+#include "net/health/traffic.h"
+
+struct http_params;
 struct http_req;
 struct master_page;
 struct master_server;
@@ -18,5 +21,9 @@ void master_page_free(struct master_page *p);
 void master_page_serve(struct master_page *p, struct http_req *r);
 /* Records the latency of an assign or a lookup for the charts. */
 void master_page_time(struct master_page *p, const struct http_req *r);
+/* Adds what a server has served since its last report to the charts of the cluster. */
+void master_page_add_traffic(struct master_page *p, enum interface interface, const struct traffic *increase);
+/* The same from the parameters of /gateway/report.  An absent or unknown interface is ignored.  DFS_EINVAL. */
+int master_page_take_traffic(struct master_page *p, const struct http_params *params);
 
 #endif

@@ -8,6 +8,7 @@
 #include "master/health/health.h"
 #include "master/health/node_health.h"
 #include "master/inventory/inventory.h"
+#include "master/inventory/list_page.h"
 #include "master/master.h"
 #include "master/raft/raft_cluster.h"
 #include "master/sets/controller.h"
@@ -18,6 +19,7 @@
 #include "net/sys/clock.h"
 
 #define SETS_PER_STEP 1024u
+#define DISKS_PER_STEP      1024u
 #define STATE_MAX 128u
 #define COLLECTION_CELL_MAX 256u
 
@@ -26,6 +28,21 @@ static const struct table_spec servers_spec = {
     {{"Server", COLUMN_SERVER}, {"State", COLUMN_STATE}, {"Data center", COLUMN_TEXT}, {"Rack", COLUMN_TEXT},
      {"Volumes", COLUMN_COUNT}, {"Free slots", COLUMN_COUNT}, {"Stored", COLUMN_BYTES}, {"Available", COLUMN_BYTES},
      {"Disks used", COLUMN_PERCENT}, {"Version", COLUMN_TEXT}},
+};
+
+static const struct table_spec disks_spec = {
+    "directories",
+    "Disks",
+    "Server, state, path, type",
+    VIEW_DISKS,
+    {{"Server", COLUMN_SERVER},
+     {"State", COLUMN_STATE},
+     {"Directory", COLUMN_TEXT},
+     {"Type", COLUMN_TEXT},
+     {"Volumes", COLUMN_COUNT},
+     {"Size", COLUMN_BYTES},
+     {"Available", COLUMN_BYTES},
+     {"Used", COLUMN_PERCENT}},
 };
 
 static const struct table_spec volumes_spec = {
@@ -91,6 +108,53 @@ void page_table_of_servers(struct master_server *m, const struct view *view, str
 
         table_offer(out, &row);
     }
+}
+
+/* ---- disks ---- */
+
+static void offer_disk(const struct master_server *m, const struct data_node *n, const struct disk_report *d, struct table *table)
+{
+    bool is_online = n->up && !node_health_is_unresponsive(n);
+    bool works = d->state == DISK_REPORT_OK || d->state == DISK_REPORT_LOADING;
+    struct table_row row = {
+        .severity = works ? SEVERITY_FINE : SEVERITY_AT_RISK,
+        .unmeasured = !is_online || d->state == DISK_REPORT_MISSING,
+        .cells = {{.text = n->url},
+                  {.text = inventory_disks.states[d->state]},
+                  {.text = d->path},
+                  {.text = disk_types_shown(&m->topology.disk_types, d->disk_type)},
+                  {.number = d->volumes},
+                  {.number = d->total_bytes},
+                  {.number = data_node_available_on(n, d)},
+                  {.number = percent_used(d->free_bytes, d->total_bytes)}},
+    };
+    char state[STATE_MAX];
+
+    if (!is_online) {
+        row.severity = server_state(m, n, state);
+        row.cells[1].text = state;
+    } else if (works && (d->draining || n->draining)) {
+        row.cells[1].text = "being drained";
+    }
+    table_offer(table, &row);
+}
+
+bool page_table_of_disks(struct master_server *m, const struct view *view, struct disk_table *d)
+{
+    const struct topology *t = &m->topology;
+
+    if (d->table.spec == NULL)
+        table_init(&d->table, &disks_spec, view);
+    for (uint32_t offered = 0; d->node < t->node_count && offered < DISKS_PER_STEP; d->node++) {
+        const struct data_node *n = t->node_array[d->node];
+
+        for (uint32_t i = 0; i < n->disk_count; i++)
+            offer_disk(m, n, &n->disks[i], &d->table);
+        if (n->up && n->disk_count == 0)
+            d->table.caveat = "Some servers do not report their disks.";
+        offered += n->disk_count;
+    }
+    return d->node >= t->node_count;
 }
 
 /* ---- volumes ---- */

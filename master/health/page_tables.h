@@ -1,4 +1,4 @@
-/* The tables of servers, volumes and collections on the master's web page.  Belongs to the master's loop. */
+/* The tables of servers, disks, volumes and collections on the master's web page.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_HEALTH_PAGE_TABLES_H
 #define DFS_MASTER_HEALTH_PAGE_TABLES_H
 
@@ -20,10 +20,18 @@ struct collection_table {
     bool is_complete;
 };
 
+/* Zeroed, it is at its start.  The caller releases the table. */
+struct disk_table {
+    struct table table;
+    uint32_t node; /* the next index into topology.node_array */
+};
+
 /* Builds the table; the caller releases it. */
 void page_table_of_servers(struct master_server *m, const struct view *view, struct table *out);
 /* Adds about a thousand more volumes; true when all are in.  Anything may change between calls. */
 bool page_table_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w);
+/* The same for the data and journal directories of all servers. */
+bool page_table_of_disks(struct master_server *m, const struct view *view, struct disk_table *d);
 /* Adds collections for one slice of time; true when all are in. */
 bool page_table_of_collections(struct master_server *m, const struct view *view, struct collection_table *c);
 

@@ -7,6 +7,7 @@
 #include "master/health/vdisk_health.h"
 #include "master/registers.h"
 #include "net/health/advice.h"
+#include "net/health/events.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
@@ -110,6 +111,8 @@ static void report_unserved(const struct cluster_check *e, const struct service_
     }
     if (reg->holder != 0 && reg->address[0] != '\0')
         finding_say(f.what, "The last holder, %.100s, has stopped or cannot reach the masters.", reg->address);
+    if (reg->holder != 0)
+        finding_follows_host(&f, FAULT_DOWN, reg->address);
     finding_say(f.doing, "%s", words->while_unheld);
     findings_add(e->out, &f);
 }

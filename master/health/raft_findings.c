@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "net/health/advice.h"
+#include "net/health/events.h"
 
 /* ---- members ---- */
 
@@ -173,6 +174,25 @@ static void advise_recovery(const struct raft_view *v, struct finding *f, struct
     finding_advise(out, f, advice);
 }
 
+/* The finding covers all problems of the masters, so it belongs to the event on a host only if there is just one. */
+static void set_origin(const struct raft_view *v, struct finding *f)
+{
+    const struct raft_member *down = NULL;
+    uint32_t problems = v->notice_count;
+
+    for (const struct raft_member *m = v->members; m < v->members + v->member_count; m++) {
+        problems += !m->up || m->cannot_write || entries_behind(v, m) != 0;
+        if (!m->up)
+            down = m;
+    }
+    if (problems != 1 || f->kind == FINDING_NO_LEADER)
+        return;
+    if (down != NULL)
+        finding_follows_host(f, FAULT_DOWN, down->address);
+    else
+        finding_follows_host(f, FAULT_CLOCK, v->wrong_clock);
+}
+
 static void check_unhealthy(const struct raft_view *v, uint64_t now_s, struct findings *out)
 {
     struct finding f = finding_of(v->leader[0] == '\0' ? FINDING_NO_LEADER : FINDING_MASTERS, SEVERITY_AT_RISK, "");
@@ -200,6 +220,7 @@ static void check_unhealthy(const struct raft_view *v, uint64_t now_s, struct fi
         finding_advise(out, &f, v->notices[i]);
     if (f.what[0] == '\0')
         finding_say(f.what, "The Raft cluster of the masters is degraded.");
+    set_origin(v, &f);
     findings_add(out, &f);
 }
 

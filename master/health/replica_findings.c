@@ -4,6 +4,7 @@
 #include "master/health/node_health.h"
 #include "master/master.h"
 #include "net/health/advice.h"
+#include "net/health/events.h"
 
 static void say_count(char *text, uint64_t n, const char *one, const char *many, const char *rest)
 {
@@ -118,6 +119,8 @@ static void check_consistency(const struct cluster_check *e)
     const uint32_t *with = e->stats->with;
     struct finding f = finding_of(FINDING_STALE, with[TRAIT_INCONSISTENT] > 0 ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
 
+    if (with[TRAIT_INCONSISTENT] == 0)
+        f.follows = FAULT_REPLICAS;
     say_count(f.what, with[TRAIT_INCONSISTENT], "volume has", "volumes have", "inconsistent replicas, which are being repaired");
     say_count(f.what, with[TRAIT_UNVERIFIED], "volume has", "volumes have", "a replica that has not been verified yet");
     if (f.what[0] != '\0')
@@ -176,6 +179,7 @@ static void check_expected_back(const struct cluster_check *e)
     const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(s->url));
     bool lacks_dir = n != NULL && node_health_may_lack_dir(e->master, n);
 
+    finding_follows_server(&f, FAULT_DOWN | FAULT_REPLICAS, s->url);
     finding_say(f.what, "%s tombstones and expired files until %s%s is back and its replicas are verified.",
                 phrase_count(s->volumes, "volume keeps", "volumes keep").text, lacks_dir ? "a data directory of " : "", s->url);
     if (!lacks_dir)

@@ -109,6 +109,21 @@ void s3_say_uploads(const struct cluster_check *e, struct finding *f)
                 advice_command("dfs s3 bucket -master %s abort %s", e->master->self, bucket).text);
 }
 
+/* Twice the present quota, which is known only of the largest buckets. */
+static struct advice_command higher_quota(const struct master_server *m, const char *bucket)
+{
+    struct partition_status p;
+
+    for (uint32_t cursor = 0; partition_status_next(m, JOURNAL_KIND_MAP, &cursor, &p);) {
+        const struct s3_largest_buckets *largest = &p.view.report.s3.largest;
+
+        for (const struct s3_bucket_usage *b = largest->list; b < largest->list + largest->listed; b++)
+            if (strcmp(b->name, bucket) == 0)
+                return advice_size(2 * max_u64(b->quota_bytes, b->bytes));
+    }
+    return (struct advice_command){"SIZE"};
+}
+
 static void report_full_buckets(const struct cluster_check *e)
 {
     const struct s3_totals *totals = &e->out->s3.totals;
@@ -120,7 +135,9 @@ static void report_full_buckets(const struct cluster_check *e)
         finding_say(f.what, "The same is true of %s.",
                     phrase_count(totals->full_buckets - 1, "other bucket", "other buckets").text);
     finding_say(f.advice, "Delete objects, old versions or open uploads, or raise the quota: %s",
-                advice_command("dfs s3 bucket -master %s -quota SIZE BUCKET", e->master->self).text);
+                advice_command("dfs s3 bucket -master %s -quota %s %s", e->master->self,
+                               higher_quota(e->master, totals->full_bucket).text, totals->full_bucket)
+                    .text);
     if (strcmp(totals->full_bucket, totals->upload_bucket) == 0)
         s3_say_uploads(e, &f);
     findings_add(e->out, &f);
@@ -134,7 +151,7 @@ static void report_invalid_policies(const struct cluster_check *e, const struct 
     if (invalid->count > 1)
         finding_say(f.what, "The same is true of %s.", phrase_count(invalid->count - 1, "other bucket", "other buckets").text);
     finding_say(f.advice, "Correct the policy, and put it again. This shows what is wrong: %s",
-                advice_command("dfs s3 bucket -master %s BUCKET", e->master->self).text);
+                advice_command("dfs s3 bucket -master %s %s", e->master->self, invalid->bucket).text);
     findings_add(e->out, &f);
 }
 

@@ -12,6 +12,7 @@
 #include "master/topology/disk_report.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
+#include "net/health/events.h"
 #include "net/sys/cluster_clock.h"
 #include "net/wrong_clocks.h"
 
@@ -50,6 +51,9 @@ static void report_down(const struct cluster_check *e, const struct data_node *n
     bool expected_back = down_for_s < e->master->options.repair_delay_ms / 1000 && (d == NULL || !d->last.draining);
 
     f.since_s = n->health->down_s;
+    f.follows = FAULT_CLOCK;
+    if (missed || n->health->sole.data.needles > 0)
+        f.faults = FAULT_REPLICAS;
     finding_say(f.what, "The volume server %s %s.", n->url, n->up ? "does not respond" : "is down");
     if (holds_only_replicas(e, n, missed)) {
         f.severity = SEVERITY_UNREADABLE;
@@ -77,6 +81,7 @@ static void report_never_seen(const struct cluster_check *e)
         if ((d->node != NULL && (d->node->up || d->node->away)) || d->last.absent == 0)
             continue;
         f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, d->url);
+        f.faults = FAULT_REPLICAS;
         finding_say(f.what, "The volume server %s is down.", d->url);
         say_remedy(e, &f);
         findings_add(e->out, &f);
@@ -99,6 +104,7 @@ static void report_none_up(const struct cluster_check *e)
     bool has_usual_ports = m->options.port_grpc == m->options.port + ADDR_GRPC_PORT_STEP;
     struct finding f = finding_of(FINDING_SERVER_DOWN, had_volumes ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, "");
 
+    f.follows = FAULT_DOWN;
     finding_say(f.what, "No volume server is online: nothing can be read or written.");
     finding_say(f.advice, "Start them, each with its own -dir and -ip: %s",
                 advice_command("dfs volume -master %s", has_usual_ports ? m->self : m->self_grpc).text);
@@ -186,6 +192,8 @@ static void check_exclusion(const struct cluster_check *e, const struct data_nod
         return;
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
 
+    f.faults = FAULT_EXCLUDED | FAULT_REPLICAS;
+    f.follows = FAULT_CLOCK | FAULT_SLOW;
     finding_say(f.what, "The volume server %s is excluded from writes, because %s.", n->url, why);
     finding_say(f.advice, "Fix that fault; the server then catches up by itself.");
     findings_add(e->out, &f);
@@ -342,9 +350,20 @@ static const char *name_offline_server(const struct master_server *m, const char
     return count == 1 ? name : host;
 }
 
-static void report_clock(const struct cluster_check *e, const char *name, int64_t offset_s, const char *consequence)
+/* `origin` is the server or host that has the clock.  The processes of a host share it, so one of their findings is the cause. */
+static struct finding finding_of_clock(const char *origin)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
+
+    f.faults = FAULT_CLOCK;
+    finding_follows_server(&f, FAULT_CLOCK, origin);
+    return f;
+}
+
+static void report_clock(const struct cluster_check *e, const char *name, const char *origin, int64_t offset_s,
+                         const char *consequence)
+{
+    struct finding f = finding_of_clock(origin);
 
     finding_say(f.what, "The clock of %s is %s. %s", name, phrase_clock_offset(offset_s).text, consequence);
     finding_say(f.advice, "Synchronize the clocks of this server and of the masters with NTP. If this clock is right, see "
@@ -366,7 +385,7 @@ static void report_step(const struct cluster_check *e, uint64_t step_s)
 /* No majority tells which of the two clocks is wrong, and the master's would keep all servers out. */
 static void report_unconfirmed_clock(const struct cluster_check *e, const char *name, int64_t offset_s)
 {
-    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, "");
+    struct finding f = finding_of_clock(name);
 
     finding_say(f.what, "The clock of %s is %s. The master rejects its proofs of the cluster key.", name,
                 phrase_clock_offset(offset_s).text);
@@ -383,11 +402,11 @@ static void report_listed_clock(const struct cluster_check *e, const struct wron
 
     if (clock->source == WRONG_CLOCK_OF_GATEWAY) {
         (void)snprintf(gateway, sizeof gateway, "a gateway on %.*s", ADDR_HOST_MAX, clock->host);
-        report_clock(e, gateway, clock->offset_s, "Nothing expires early by it.");
+        report_clock(e, gateway, clock->host, clock->offset_s, "Nothing expires early by it.");
     } else if (raft_view(e->master->raft)->member_count == 1 && !cluster_clock_reading().is_agreed) {
         report_unconfirmed_clock(e, server, clock->offset_s);
     } else {
-        report_clock(e, server, clock->offset_s, "The masters reject its proofs of the cluster key.");
+        report_clock(e, server, server, clock->offset_s, "The masters reject its proofs of the cluster key.");
     }
 }
 
@@ -404,7 +423,7 @@ static void check_other_clocks(const struct cluster_check *e)
     if (raft_view(e->master->raft)->member_count != 1)
         return;
     if (llabs(own_offset_s) > CLOCK_TOLERANCE_S)
-        report_clock(e, e->master->self, own_offset_s, "It has jumped, and the master ignores that for now.");
+        report_clock(e, e->master->self, e->master->self, own_offset_s, "It has jumped, and the master ignores that for now.");
     else if (step_s != 0)
         report_step(e, step_s);
 }

@@ -13,6 +13,7 @@
 #include "master/assign/assign.h"
 #include "master/health/health.h"
 #include "master/health/node_health.h"
+#include "master/health/page.h"
 #include "master/heartbeat/duplicates.h"
 #include "master/heartbeat/heartbeat_response.h"
 #include "master/heartbeat/membership.h"
@@ -498,10 +499,13 @@ static void take_message(struct grpc_call *call, struct bytes message)
     /* Before a node is bound, a beat without an address (SeaweedFS's report of shards) says nothing. */
     if (n == NULL && hb->ip[0] != '\0')
         n = bind_node(m, call, hb);
-    if (n != NULL && hb->health_check.len > 0)
-        node_health_take(n, bytes_of(hb->health_check.data, hb->health_check.len), hb->peer_list, m->loop);
-    else if (n != NULL && review(m, n, hb) && follow_directories(m, n, hb))
+    if (n != NULL && hb->health_check.len > 0) {
+        struct traffic served = node_health_take(n, bytes_of(hb->health_check.data, hb->health_check.len), hb->peer_list, m->loop);
+
+        master_page_add_traffic(m->page, INTERFACE_BLOBS, &served);
+    } else if (n != NULL && review(m, n, hb) && follow_directories(m, n, hb)) {
         take_heartbeat(m, n, hb);
+    }
     protobuf_c_message_free_unpacked(&hb->base, NULL);
 }
 

@@ -47,6 +47,7 @@ static void check_clock(struct raft_view *v, const char *name, uint64_t system_n
         return;
     int64_t offset_s = (int64_t)(system_ns / NS_PER_S) - (int64_t)(now_ns / NS_PER_S);
 
+    (void)snprintf(v->wrong_clock, sizeof v->wrong_clock, "%s", name);
     (void)snprintf(v->notices[v->notice_count++], RAFT_TEXT_MAX, "the clock of master %s is %s: synchronize it with NTP", name,
                    phrase_clock_offset(offset_s).text);
 }

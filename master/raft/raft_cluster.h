@@ -86,6 +86,7 @@ struct raft_view {
     char trouble[RAFT_TEXT_MAX];                   /* why there is no leader or nothing can be committed; "" = healthy */
     char notices[RAFT_NOTICES_MAX][RAFT_TEXT_MAX]; /* a wrong key, another list of peers, another cluster */
     uint32_t notice_count;
+    char wrong_clock[ADDR_TEXT_MAX]; /* a master whose clock has one of the notices; or "" */
     uint64_t leader_changes;
     uint64_t refused_connections; /* at the Raft port */
 };

@@ -145,6 +145,16 @@ static const struct field bucket_fields[] = {
     {0},
 };
 
+/* Only in requests, after "report.subvolumeN.". */
+static const struct field subvolume_fields[] = {
+    FIELD(subvolume_usage, name, "name", TEXT),
+    FIELD(subvolume_usage, bytes, "bytes", U64),
+    FIELD(subvolume_usage, files, "files", U64),
+    FIELD(subvolume_usage, quota_bytes, "quotaBytes", U64),
+    FIELD(subvolume_usage, quota_files, "quotaFiles", U64),
+    {0},
+};
+
 static const struct field tool_request_fields[] = {
     FIELD(journal_request, kind, "kind", U32),
     FIELD(journal_request, name, "name", NAME),
@@ -366,6 +376,8 @@ void journal_request_encode(const struct journal_message *m, struct text_buffer 
         put_form(out, entry_prefix("queue", i, prefix), queue_fields, &m->report.s3.queues.list[i]);
     for (uint32_t i = 0; i < m->report.s3.largest.listed; i++)
         put_form(out, entry_prefix("bucket", i, prefix), bucket_fields, &m->report.s3.largest.list[i]);
+    for (uint32_t i = 0; i < m->report.subvolumes.listed; i++)
+        put_form(out, entry_prefix("subvolume", i, prefix), subvolume_fields, &m->report.subvolumes.list[i]);
     put_form(out, "request.", tool_request_fields, &m->requests[0]);
     put_form(out, "collections.", collection_fields, &m->collections);
 }
@@ -414,6 +426,22 @@ static bool get_buckets(const struct http_params *form, struct s3_largest_bucket
     return true;
 }
 
+static bool get_subvolumes(const struct http_params *form, struct fullest_subvolumes *out, char error[REGISTER_ERROR_MAX])
+{
+    char prefix[FIELD_NAME_MAX];
+
+    while (out->listed < SUBVOLUMES_LISTED_MAX) {
+        struct subvolume_usage subvolume = {0};
+
+        if (!get_form(form, entry_prefix("subvolume", out->listed, prefix), subvolume_fields, &subvolume, error))
+            return false;
+        if (subvolume.name[0] == '\0')
+            break;
+        out->list[out->listed++] = subvolume;
+    }
+    return true;
+}
+
 int journal_request_decode(const struct http_params *form, struct journal_message *out)
 {
     struct bytes name = http_params_get(form, "op");
@@ -430,6 +458,7 @@ int journal_request_decode(const struct http_params *form, struct journal_messag
     if (!get_form(form, "", request_fields, out, out->error) || !get_form(form, "", register_fields, &out->reg, out->error) ||
         !get_form(form, "report.", report_fields, &out->report, out->error) ||
         !get_queues(form, &out->report.s3.queues, out->error) || !get_buckets(form, &out->report.s3.largest, out->error) ||
+        !get_subvolumes(form, &out->report.subvolumes, out->error) ||
         !get_form(form, "request.", tool_request_fields, &out->requests[0], out->error) ||
         !get_form(form, "collections.", collection_fields, &out->collections, out->error))
         return DFS_EINVAL;

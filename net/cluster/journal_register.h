@@ -206,6 +206,19 @@ struct fs_report {
     struct fs_pin_counts pins;
 };
 
+struct subvolume_usage {
+    char name[129];
+    uint64_t bytes, files, quota_bytes, quota_files; /* as in fs_report */
+};
+
+#define SUBVOLUMES_LISTED_MAX 16u
+
+/* The subvolumes of a file system that have used most of a quota, and then the largest, in that order. */
+struct fullest_subvolumes {
+    uint32_t listed;
+    struct subvolume_usage list[SUBVOLUMES_LISTED_MAX];
+};
+
 /* What a holder sends with each renewal, for the status.  The leader keeps it in memory. */
 struct journal_report {
     struct journal_usage usage;
@@ -219,6 +232,7 @@ struct journal_report {
     uint32_t awaited_volume;             /* from which its takeover waits for a record, or 0 */
     struct s3_report s3;
     struct fs_report fs;
+    struct fullest_subvolumes subvolumes;
 };
 
 #endif

@@ -1,6 +1,7 @@
 /* Builds suggested commands, and completes them where a tool prints them. */
 #include "net/health/advice.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdbool.h>
 #include <string.h>
@@ -134,4 +135,16 @@ void advice_print(FILE *out, const char *line, size_t length)
     if (is_command && given.security_file != NULL)
         fputs(advice_command(" -security %s", given.security_file).text, out);
     printable_write(out, bytes_of(line + tail, length - tail));
+}
+
+struct advice_command advice_size(uint64_t bytes)
+{
+    static const char *const units[] = {"", "k", "m", "g", NULL};
+    struct advice_command size;
+    size_t unit = 0;
+
+    for (; bytes != 0 && bytes % 1024 == 0 && units[unit + 1] != NULL; unit++)
+        bytes /= 1024;
+    snprintf(size.text, sizeof size.text, "%" PRIu64 "%s", bytes, units[unit]);
+    return size;
 }

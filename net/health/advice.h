@@ -3,6 +3,7 @@
 #ifndef DFS_NET_HEALTH_ADVICE_H
 #define DFS_NET_HEALTH_ADVICE_H
 
+#include <stdint.h>
 #include <stdio.h>
 
 #define ADVICE_COMMAND_MAX 1024u
@@ -15,6 +16,8 @@ struct advice_command {
  * with a dash belongs last, where it gets "--" before it.  A result that does not fit is replaced by a remark, because a truncated
  * command might do something else. */
 struct advice_command advice_command(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
+/* A size as options take it, in the largest unit that divides it: "20g". */
+struct advice_command advice_size(uint64_t bytes);
 
 /* For tools: the file or directory from which this process takes its keys and certificates, which a server cannot know.  Either
  * may be NULL.  Borrowed for the life of the process.  Call before any thread starts. */

@@ -147,9 +147,12 @@ void findings_date(struct findings *all, const struct findings *before, uint64_t
 void findings_summarize(struct findings *all, const char *overview)
 {
     char worst[FINDING_TEXT_MAX] = "";
+    uint32_t first = 0;
 
+    while (first + 1 < all->count && all->list[first].is_consequence)
+        first++;
     if (all->verdict != SEVERITY_FINE)
-        append(worst, all->list[0].what);
+        append(worst, all->list[first].what);
     snprintf(all->summary, sizeof all->summary, "%s%s%s", worst, worst[0] != '\0' && overview[0] != '\0' ? " " : "", overview);
 }
 
@@ -235,6 +238,9 @@ const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out
     else /* an older server has not reported the details */
         finding_say(out, "%s of %s are available for new data.", phrase_bytes(c->available_bytes).text,
                     phrase_bytes(c->total_bytes).text);
+    if (c->replicas > 1 && c->available_bytes > 0)
+        finding_say(out, "With the default of %u replicas, that is room for up to %s of files.", c->replicas,
+                    phrase_bytes(c->available_bytes / c->replicas).text);
     if (left_s > 0)
         finding_say(out, "At %s a day, the space lasts for %s, until %.10s.", phrase_bytes(c->bytes_per_day).text,
                     phrase_span(left_s).text, phrase_time(now_s + left_s).text);

@@ -10,6 +10,7 @@
 #include "net/addr.h"
 #include "net/health/fs_summary.h"
 #include "net/health/s3_summary.h"
+#include "net/health/traffic.h"
 #include "net/health/vdisk_summary.h"
 #include "net/text/reporter.h"
 
@@ -76,6 +77,17 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
 #define FINDING_ENUM(id, name, words) FINDING_##id,
 enum finding_kind { FINDING_KINDS_EACH(FINDING_ENUM) FINDING_KINDS };
 
+/* The faults of a server that explain other findings (events.h). */
+enum fault {
+    FAULT_DOWN = 1 << 0,
+    FAULT_CLOCK = 1 << 1,
+    FAULT_SLOW = 1 << 2,
+    FAULT_EXCLUDED = 1 << 3, /* from writes */
+    FAULT_DISK = 1 << 4,     /* it has failed or is missing */
+    FAULT_FULL = 1 << 5,
+    FAULT_REPLICAS = 1 << 6, /* some of its replicas are out of service */
+};
+
 /* The texts are complete sentences without markup, and may contain any bytes of a path.  A command ends its line. */
 struct finding {
     enum finding_kind kind;
@@ -86,6 +98,13 @@ struct finding {
     char what[FINDING_TEXT_MAX];
     char doing[FINDING_TEXT_MAX];  /* what dfs does about it, and how long that takes; or "" */
     char advice[FINDING_TEXT_MAX]; /* what to do or to type; or "" */
+
+    /* A check may set these for findings_group(). */
+    unsigned faults, follows;   /* enum fault: those that it reports, and those that would explain it */
+    char origin[ADDR_TEXT_MAX]; /* the "host:port" or host that has these faults, if that is not `server`; or "" */
+
+    uint32_t event;      /* a cause and its consequences have the same number; 0: it stands alone */
+    bool is_consequence; /* it is shown beneath its cause */
 };
 
 /* Findings suggest no vacuum for less.  Journals always leave a few dead records. */
@@ -100,6 +119,7 @@ struct capacity {
     uint64_t reserved_bytes;  /* the part of the free space and the trash that new data cannot use */
     uint64_t trash_bytes;
     uint64_t garbage_bytes;   /* of deleted files, which a vacuum frees */
+    uint32_t replicas;        /* of the default replication; 0 except for a whole cluster */
 };
 
 /* Zeroed, it is empty.  Too large for a stack. */
@@ -109,6 +129,7 @@ struct findings {
     enum severity verdict;              /* the highest severity */
     char summary[2 * FINDING_TEXT_MAX]; /* the first line of the report */
     struct capacity capacity;
+    struct traffic traffic;             /* in a parsed list: that of the sending volume server, since its start */
     char min_replicas[16];              /* the cluster's -minReplicas, once it has had two volume servers; else "" */
     struct vdisk_summary vdisks;        /* only in the list of a cluster */
     struct s3_summary s3;               /* the same */
@@ -143,7 +164,7 @@ void findings_add(struct findings *all, const struct finding *f);
 const struct finding *findings_find(const struct findings *all, enum finding_kind kind, const char *server);
 /* Findings without a time get the one that they have in `before`, or else now_s. */
 void findings_date(struct findings *all, const struct findings *before, uint64_t now_s);
-/* Sets the summary to the most severe problem, if there is one, followed by `overview`. */
+/* Sets the summary to the most severe problem that is no consequence, if there is one, followed by `overview`. */
 void findings_summarize(struct findings *all, const char *overview);
 /* Reports the texts of all findings, one line per call. */
 void findings_report(const struct findings *all, const struct reporter *s);
@@ -155,7 +176,7 @@ uint64_t findings_age_s(const struct findings *all, uint64_t now_s);
 /* The bytes of a file system that new data can use.  The trash counts, because it is emptied when its space is needed.  A full
  * disk has none, even above its reserve, until it accepts writes again. */
 uint64_t space_available(uint64_t free_bytes, uint64_t trash_bytes, uint64_t reserve_bytes, bool is_full);
-/* Adds every figure of `c` to `sum`. */
+/* Adds every size and rate of `c` to `sum`. */
 void capacity_add(struct capacity *sum, const struct capacity *c);
 /* Days until the space is used up at the current rate; infinite if usage is not growing. */
 double capacity_days_left(const struct capacity *c);

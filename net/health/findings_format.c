@@ -21,6 +21,12 @@ static void put_finding(const struct finding *f, struct jsonw *w)
     jsonw_put_str(w, "What", f->what);
     jsonw_put_str(w, "Doing", f->doing);
     jsonw_put_str(w, "Advice", f->advice);
+    if (f->origin[0] != '\0')
+        jsonw_put_str(w, "Origin", f->origin);
+    if (f->event != 0) {
+        jsonw_put_u64(w, "Event", f->event);
+        jsonw_put_bool(w, "Consequence", f->is_consequence);
+    }
     jsonw_object_end(w);
 }
 
@@ -37,6 +43,8 @@ static void put_capacity(const struct capacity *c, uint64_t now_s, struct jsonw 
     jsonw_put_u64(w, "TrashBytes", min_u64(c->trash_bytes, INT64_MAX));
     jsonw_put_u64(w, "GarbageBytes", min_u64(c->garbage_bytes, INT64_MAX));
     jsonw_put_u64(w, "BytesPerDay", min_u64(c->bytes_per_day, INT64_MAX));
+    if (c->replicas != 0)
+        jsonw_put_u64(w, "Replicas", c->replicas);
     jsonw_put_double(w, "DaysLeft", capacity_days_left(c));
     jsonw_put_str(w, "Words", capacity_describe(c, now_s, words));
     jsonw_object_end(w);
@@ -237,6 +245,9 @@ static void take_finding(const json_t *object, struct findings *out)
     take_text(object, "What", f.what, sizeof f.what);
     take_text(object, "Doing", f.doing, sizeof f.doing);
     take_text(object, "Advice", f.advice, sizeof f.advice);
+    take_text(object, "Origin", f.origin, sizeof f.origin);
+    f.event = (uint32_t)number_at(object, "Event");
+    f.is_consequence = json_is_true(json_object_get(object, "Consequence"));
     findings_add(out, &f);
 }
 
@@ -250,6 +261,7 @@ static struct capacity take_capacity(const json_t *object)
         .reserved_bytes = number_at(object, "ReservedBytes"),
         .trash_bytes = number_at(object, "TrashBytes"),
         .garbage_bytes = number_at(object, "GarbageBytes"),
+        .replicas = (uint32_t)number_at(object, "Replicas"),
     };
 }
 
@@ -403,6 +415,8 @@ int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
     for (enum finding_kind k = 0; k < FINDING_KINDS && out->left_out > 0; k++)
         out->of_kind[k] = (uint32_t)number_at(json_object_get(document, "Kinds"), finding_kind_name(k));
     out->capacity = take_capacity(room);
+    for (enum traffic_count i = 0; i < TRAFFIC_COUNTS; i++)
+        out->traffic.count[i] = number_at(json_object_get(document, "Traffic"), traffic_count_name(i));
     take_vdisks(json_object_get(document, "VirtualDisks"), &out->vdisks);
     take_s3(json_object_get(document, "S3"), &out->s3);
     take_file_systems(json_object_get(document, "FileSystems"), &out->fs);

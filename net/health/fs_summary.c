@@ -16,6 +16,34 @@ bool fs_is_nearly_full(const struct fs_report *r)
     return is_near(r->bytes, r->quota_bytes) || is_near(r->files, r->quota_files);
 }
 
+static double used_share(const struct subvolume_usage *s)
+{
+    double of_bytes = s->quota_bytes != 0 ? (double)s->bytes / (double)s->quota_bytes : 0;
+    double of_files = s->quota_files != 0 ? (double)s->files / (double)s->quota_files : 0;
+
+    return of_bytes > of_files ? of_bytes : of_files;
+}
+
+static bool is_fuller(const struct subvolume_usage *a, const struct subvolume_usage *b)
+{
+    if (used_share(a) < used_share(b))
+        return false;
+    return used_share(a) > used_share(b) || a->bytes > b->bytes;
+}
+
+void fullest_subvolumes_add(struct fullest_subvolumes *all, const struct subvolume_usage *s)
+{
+    uint32_t at = all->listed;
+
+    while (at > 0 && is_fuller(s, &all->list[at - 1]))
+        at--;
+    if (at == SUBVOLUMES_LISTED_MAX)
+        return;
+    all->listed += all->listed < SUBVOLUMES_LISTED_MAX;
+    memmove(&all->list[at + 1], &all->list[at], (all->listed - 1 - at) * sizeof *s);
+    all->list[at] = *s;
+}
+
 void fs_summary_add(struct fs_summary *s, const struct fs_status *fs)
 {
     uint32_t at = s->listed;

@@ -32,6 +32,8 @@ struct fs_summary {
 
 /* Whether a file system has used at least FS_FULL_PERCENT of its quota of bytes or of files. */
 bool fs_is_nearly_full(const struct fs_report *r);
+/* Lists the subvolume if it is among the fullest. */
+void fullest_subvolumes_add(struct fullest_subvolumes *all, const struct subvolume_usage *s);
 /* Counts the file system, and lists it if it is among the first. */
 void fs_summary_add(struct fs_summary *s, const struct fs_status *fs);
 /* Sentences with the gateways and the totals.  Returns out. */

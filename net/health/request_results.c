@@ -45,6 +45,7 @@ struct class_results {
 
     /* Under the lock.  The first two count from the last sample. */
     uint64_t failed, took_ms;
+    uint64_t ever_failed;
     struct cause causes[CAUSES_MAX];
 
     /* The judging thread. */
@@ -55,6 +56,7 @@ struct class_results {
 
 struct request_results {
     struct class_results classes[REQUEST_CLASSES];
+    struct metric_counter read_bytes, written_bytes;
     pthread_mutex_t lock;
     uint64_t sampled_ms;
 };
@@ -126,6 +128,7 @@ void request_results_fail(struct request_results *r, enum request_class c, const
     cause->lacks_space = f->lacks_space;
     snprintf(cause->text, sizeof cause->text, "%s", f->text);
     k->failed++;
+    k->ever_failed++;
     k->took_ms = max_u64(k->took_ms, f->took_ms);
     pthread_mutex_unlock(&r->lock);
 }
@@ -136,6 +139,34 @@ void request_results_abandon(struct request_results *r, enum request_class c, ui
 
     if (took_ms >= REQUEST_ABANDONED_MS)
         request_results_fail(r, c, &f);
+}
+
+void request_results_add_bytes(struct request_results *r, uint64_t read_bytes, uint64_t written_bytes)
+{
+    if (r == NULL)
+        return;
+    if (read_bytes != 0)
+        metric_add(&r->read_bytes, read_bytes);
+    if (written_bytes != 0)
+        metric_add(&r->written_bytes, written_bytes);
+}
+
+struct traffic request_results_traffic(struct request_results *r)
+{
+    struct traffic t = {0};
+
+    t.count[TRAFFIC_READ_BYTES] = metric_value(&r->read_bytes);
+    t.count[TRAFFIC_WRITTEN_BYTES] = metric_value(&r->written_bytes);
+    pthread_mutex_lock(&r->lock);
+    for (enum request_class c = 0; c < REQUEST_CLASSES; c++) {
+        const struct class_results *k = &r->classes[c];
+        bool reads = c == REQUEST_READ || c == REQUEST_METADATA_READ;
+
+        t.count[reads ? TRAFFIC_READS : TRAFFIC_WRITES] += metric_value(&k->succeeded) + k->ever_failed;
+        t.count[reads ? TRAFFIC_FAILED_READS : TRAFFIC_FAILED_WRITES] += k->ever_failed;
+    }
+    pthread_mutex_unlock(&r->lock);
+    return t;
 }
 
 /* ---- judging ---- */

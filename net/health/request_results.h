@@ -11,6 +11,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "net/health/traffic.h"
+
 #define REQUEST_RESULTS_EVERY_MS 1000u
 /* Most requests must have failed for this long. */
 #define REQUEST_FAILING_MS       10000u
@@ -52,6 +54,10 @@ void request_results_abandon(struct request_results *r, enum request_class c, ui
  * for their end. */
 void request_results_open(struct request_results *r, enum request_class c);
 void request_results_close(struct request_results *r, enum request_class c);
+/* Counts the data that clients have read and written.  It has no effect on the verdict. */
+void request_results_add_bytes(struct request_results *r, uint64_t read_bytes, uint64_t written_bytes);
+/* All that was counted since the start. */
+struct traffic request_results_traffic(struct request_results *r);
 
 /* Call it at least every REQUEST_RESULTS_EVERY_MS, with the monotonic time.  Returns true, and fills *out, while the server fails
  * most requests of some class. */

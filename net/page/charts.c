@@ -94,7 +94,7 @@ static void write_chart(const struct timeline_points *p, unsigned index, enum ti
     text_printf(out, "</figure>\n");
 }
 
-void charts_write(struct timeline *t, const struct view *view, struct text_buffer *out)
+void charts_write(struct timeline *t, uint32_t hidden, const struct view *view, struct text_buffer *out)
 {
     enum timeline_span span = strcmp(view->value[VIEW_SPAN], spans[TIMELINE_WEEK].name) == 0 ? TIMELINE_WEEK : TIMELINE_HOUR;
     const char *other = spans[span == TIMELINE_WEEK ? TIMELINE_HOUR : TIMELINE_WEEK].name;
@@ -105,7 +105,8 @@ void charts_write(struct timeline *t, const struct view *view, struct text_buffe
     view_link(view, VIEW_SPAN, other, "activity", out);
     text_printf(out, "Show the %s</a></header><div class='charts'>", other);
     for (unsigned i = 0; points.charts[i].title != NULL; i++)
-        write_chart(&points, i, span, out);
+        if ((hidden & 1u << i) == 0)
+            write_chart(&points, i, span, out);
     text_printf(
         out, "</div><p class='note'>Each point covers %s. This history is kept in memory, so a restart clears it.</p></section>\n",
         phrase_span(points.step_s).text);

@@ -5,7 +5,7 @@
 #include "net/page/timeline.h"
 #include "net/page/view.h"
 
-/* Appends the section, for the span that the view has chosen. */
-void charts_write(struct timeline *t, const struct view *view, struct text_buffer *out);
+/* Appends the section, for the span that the view has chosen.  `hidden` has a bit for each chart that is left out. */
+void charts_write(struct timeline *t, uint32_t hidden, const struct view *view, struct text_buffer *out);
 
 #endif

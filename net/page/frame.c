@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "net/health/events.h"
 #include "net/page/charts.h"
 #include "net/page/embed.h"
 #include "net/page/html.h"
@@ -48,6 +49,7 @@ static void write_head(const struct frame *f, struct text_buffer *out)
     for (size_t i = 0; i < f->content_count; i++)
         write_link(&f->contents[i], out);
     write_link(f->locations, out);
+    write_link(f->disks, out);
     text_printf(out, "<a href='#activity'>Activity</a> ");
     write_link(f->collections, out);
     write_link(f->volumes, out);
@@ -94,8 +96,25 @@ static void write_remedy(const char *title, const char *text, struct text_buffer
     text_printf(out, "</dd>");
 }
 
+static void write_consequences(const struct findings *all, const struct finding *cause, struct text_buffer *out)
+{
+    const char *heading = "<dt>consequences</dt>";
+
+    for (const struct finding *f = all->list; f < all->list + all->count; f++) {
+        if (findings_cause_of(all, f) != cause)
+            continue;
+        text_printf(out, "%s<dd class='consequence'>", heading);
+        html_text(out, "", f->what, "<dl class='note'>");
+        write_remedy("meanwhile", f->doing, out);
+        write_remedy("what to do", f->advice, out);
+        text_printf(out, "</dl></dd>");
+        heading = "";
+    }
+}
+
 /* in_summary: the summary just above already contains f->what. */
-static void write_finding(const struct finding *f, bool in_summary, uint64_t now_s, struct text_buffer *out)
+static void write_finding(const struct findings *all, const struct finding *f, bool in_summary, uint64_t now_s,
+                          struct text_buffer *out)
 {
     text_printf(out, "<article class='%s'>", html_class(f->severity));
     if (!in_summary)
@@ -104,12 +123,14 @@ static void write_finding(const struct finding *f, bool in_summary, uint64_t now
                 phrase_since(&(struct reporter){.now_s = now_s}, f->since_s).text);
     write_remedy("meanwhile", f->doing, out);
     write_remedy("what to do", f->advice, out);
+    write_consequences(all, f, out);
     text_printf(out, "</dl></article>\n");
 }
 
 static void write_health(const struct findings *all, const char *caveat, uint64_t now_s, struct text_buffer *out)
 {
     uint64_t age_s = findings_age_s(all, now_s);
+    bool is_first = true;
 
     text_printf(out,
                 "<section id='health' class='%s%s' data-live><div class='verdict'><header><h2>%s%s</h2>"
@@ -122,8 +143,12 @@ static void write_health(const struct findings *all, const char *caveat, uint64_
     if (caveat != NULL)
         html_text(out, "<p class='note'>", caveat, "</p>");
     text_printf(out, "</div>\n");
-    for (uint32_t i = 0; i < all->count; i++)
-        write_finding(&all->list[i], i == 0 && strstr(all->summary, all->list[0].what) != NULL, now_s, out);
+    for (const struct finding *f = all->list; f < all->list + all->count; f++) {
+        if (findings_cause_of(all, f) != NULL)
+            continue;
+        write_finding(all, f, is_first && strstr(all->summary, f->what) != NULL, now_s, out);
+        is_first = false;
+    }
     if (all->left_out > 0)
         text_printf(out, "<article>%s left out.</article>",
                     phrase_count(all->left_out, "more finding is", "more findings are").text);
@@ -154,7 +179,9 @@ void frame_begin(const struct frame *f, struct text_buffer *out)
             table_write(&f->contents[i], out);
     write_capacity(&f->findings->capacity, f->now_s, out);
     table_write(f->locations, out);
-    charts_write(f->timeline, f->view, out);
+    if (f->disks != NULL)
+        table_write(f->disks, out);
+    charts_write(f->timeline, f->hidden_charts, f->view, out);
     if (f->collections != NULL)
         table_write(f->collections, out);
     table_write(f->volumes, out);

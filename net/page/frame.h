@@ -15,9 +15,11 @@ struct frame {
     const struct findings *findings;
     const char *caveat; /* what the findings do not cover; or NULL */
     struct timeline *timeline;
+    uint32_t hidden_charts; /* as for charts_write() */
     struct table *contents; /* what users have made; a zeroed table is left out */
     size_t content_count;
     struct table *locations, *volumes;
+    struct table *disks;          /* or NULL */
     struct table *collections;    /* or NULL */
     const char *const *documents; /* paths of its JSON documents, ending with NULL */
 };

@@ -6,7 +6,7 @@
 #include "net/metrics.h"
 #include "net/sys/loop.h"
 
-#define TIMELINE_CHARTS_MAX 6u
+#define TIMELINE_CHARTS_MAX 15u
 #define TIMELINE_POINTS_MAX 168u
 #define CHART_LINES 2u
 

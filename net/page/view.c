@@ -10,10 +10,10 @@
 const char *view_name(unsigned choice)
 {
     static const char *const names[VIEW_CHOICES] = {
-        "placeFind", "placeSort",      "placeRows",      "find",           "sort",          "rows",   "diskFind",
-        "diskSort",  "diskRows",       "partitionFind",  "partitionSort",  "partitionRows", "fsFind", "fsSort",
-        "fsRows",    "collectionFind", "collectionSort", "collectionRows", "bucketFind",     "bucketSort",    "bucketRows",
-        "span"};
+        "placeFind",     "placeSort",      "placeRows",      "find",           "sort",          "rows",       "diskFind",
+        "diskSort",      "diskRows",       "partitionFind",  "partitionSort",  "partitionRows", "fsFind",     "fsSort",
+        "fsRows",        "collectionFind", "collectionSort", "collectionRows", "bucketFind",    "bucketSort", "bucketRows",
+        "subvolumeFind", "subvolumeSort",  "subvolumeRows",  "dirFind",        "dirSort",       "dirRows",    "span"};
 
     return names[choice];
 }

@@ -77,7 +77,7 @@ def usage_is_shown(c):
         holder, odd = Holder(s), '<b>"\\%s\x1b'
         holder.serve(0, gateways=2)
         holder.serve(1, fsName='home', fsBytes=2048, fsFiles=3, fsQuotaBytes=4096, fsTrashBytes=30, fsTrashFiles=1, fsMounts=2)
-        holder.serve(2, fsName=odd, fsFiles=1)
+        holder.serve(2, fsName=odd, fsFiles=1, fsSubvolumes=10000, **{'subvolume0.name': odd})
         holder.serve(3, fsName='gone', fsRemoved='true', fsBytes=5)
         s.put(b'x', '000', 'collection=fs')
         want = {'Collection': 'fs', 'Gateways': 2, 'Partitions': 4, 'Held': 4, 'Count': 2, 'Files': 4, 'Bytes': 2048, 'TrashBytes': 30,
@@ -88,6 +88,7 @@ def usage_is_shown(c):
         c.ok('the text', '  home at gateway:1: 3 files, 2.0 KiB of 4.0 KiB, 2 mounts\n' in text and odd[:-1] + '?' in text, text)
         page, metrics = ask(s[0].master, '/')[2], ask(s[0].master, '/metrics')[2]
         c.ok('the page shows text as text', b'home' in page and b'&#60;b&#62;' in page and b'<b>"' not in page and b'gone' not in page)
+        c.ok('also for subvolumes, of which it admits to list only some', b'/&#60;b&#62;' in page and b'only the fullest' in page)
         c.ok('so do the metrics', rb'dfs_cluster_fs_mounts{fs="<b>\"\\%s?",partition="fs/2"} 0' in metrics, metrics[-2000:])
         c.equal('the metrics', [metric(s[0].master, 'dfs_cluster_fs_bytes', {'fs': 'home', 'kind': x}) for x in ('live', 'trash', 'quota')],
                 [2048, 30, 4096])

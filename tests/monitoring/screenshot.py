@@ -29,14 +29,14 @@ def fill(site, mount, disk):
             s3.put(bucket, str(number), CONTENT).must()
     site.must('s3', 'bucket', 'photos', '-quota=50g')
     for number in range(FILES):
-        (mount / str(number)).write_bytes(CONTENT)
+        (mount / f'web/{number}').write_bytes(CONTENT)
     for number in range(DISK_WRITES):
         disk.write(number * len(CONTENT), CONTENT)
 
 
 def is_all_counted(site):
     page = ask(site.leader().master, '/')[2].decode()
-    return 'verified replicas' in page and all(f'>{count}<' in page for count in (*OBJECTS.values(), FILES))
+    return 'verified replicas' in page and all(f'>{count}<' in page for count in (*OBJECTS.values(), FILES, FILES + 1))
 
 
 def capture(address):
@@ -51,6 +51,7 @@ def main(program):
     with Site(program, 3).up() as site:
         site[0].wait_serving()
         site.must('fs', 'create', 'team', '-quota=10g')
+        site.must('fs', 'create', 'team/web', '-quota=2g')
         site.must('nbd', 'create', 'vm1', '-size=20g')
         with Mount(site, 'team') as mount, Gateway(program, site.masters).start() as gateway, gateway.attach('vm1') as disk:
             fill(site, mount, disk)

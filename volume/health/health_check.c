@@ -70,6 +70,16 @@ static void summarize(const struct volume_totals *t, struct findings *out)
     findings_summarize(out, text);
 }
 
+static void put_traffic(const struct health_sources *s, struct jsonw *w)
+{
+    struct traffic traffic = request_results_traffic(s->data->results);
+
+    jsonw_put_object(w, "Traffic");
+    for (enum traffic_count i = 0; i < TRAFFIC_COUNTS; i++)
+        jsonw_put_u64(w, traffic_count_name(i), traffic.count[i]);
+    jsonw_object_end(w);
+}
+
 static void report_to_masters(struct health_check *c, bool again)
 {
     struct bytes json;
@@ -79,6 +89,7 @@ static void report_to_masters(struct health_check *c, bool again)
     jsonw_object(&w);
     findings_json(&c->shown, c->shown.made_s, &w);
     jsonw_put_u64(&w, "SentSecond", c->shown.made_s);
+    put_traffic(c->sources, &w);
     disks_put_history(c->sources->disks, &w);
     jsonw_object_end(&w);
     if (jsonw_done(&w, &json) == 0)

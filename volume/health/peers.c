@@ -30,6 +30,7 @@ struct peer_probes {
     /* The result of the last complete round. */
     uint32_t probed_id, failed;
     char first_failure[ADDR_TEXT_MAX + 100];
+    char failed_url[ADDR_TEXT_MAX]; /* of one of them */
 };
 
 static void end_round(void *arg)
@@ -45,6 +46,8 @@ static void end_round(void *arg)
         if (rc != 0 && failed == 0)
             snprintf(p->first_failure, sizeof p->first_failure, "%s (%s)", url,
                      rc == DFS_ENOTFOUND ? "its name does not resolve" : dfs_err_text(rc));
+        if (rc != 0)
+            snprintf(p->failed_url, sizeof p->failed_url, "%s", url);
         failed += rc != 0;
     }
     p->is_in_round = false;
@@ -113,6 +116,8 @@ uint32_t peer_probes_check(const struct peer_probes *p, struct findings *out)
                 p->first_failure);
     if (p->failed > 1)
         finding_say(f.what, "%s unreachable from it, too.", phrase_count(p->failed - 1, "more server is", "more servers are").text);
+    else
+        memcpy(f.origin, p->failed_url, sizeof f.origin);
     finding_say(f.advice, "Volume servers must reach each other at their HTTP and gRPC ports. Check routes, firewalls and -ip.");
     findings_add(out, &f);
     return p->probed_id;

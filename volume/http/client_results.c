@@ -71,6 +71,7 @@ void client_results_end(const struct http_req *r)
     if (!counts(r))
         return;
     request_results_close(results, class_of(r));
+    request_results_add_bytes(results, class_of(r) == REQUEST_READ ? r->sent_bytes : 0, r->body_bytes);
     if (r->replied && (r->status < 400 || r->status == 404))
         request_results_succeed(results, class_of(r));
     else if (http_req_is_abandoned(r))

@@ -151,6 +151,10 @@ static void send_poll(struct mount *m, uint64_t *open_inodes, size_t count, uint
 
     if (op == NULL)
         return;
+    poll->read_bytes = m->read_bytes;
+    poll->written_bytes = m->written_bytes;
+    m->read_bytes = 0;
+    m->written_bytes = 0;
     m->polls++;
     m->polled_ms = mount_now_ms(m);
     operation_call(op, FS_CALL(POLL, poll, poll), on_polled);

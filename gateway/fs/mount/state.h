@@ -180,7 +180,8 @@ struct mount {
     bool can_store_acls; /* a result has shown format 2 */
     uint32_t polls;      /* under way */
     uint64_t polled_ms, reported_ms, used_ms;
-    uint64_t census; /* the last for which the holder has asked */
+    uint64_t read_bytes, written_bytes; /* that no Poll has reported yet */
+    uint64_t census;                    /* the last for which the holder has asked */
     struct subvolume_quotas subvolume_quotas;
     Fs__Usage usage;
     uint64_t usage_ms; /* when it has arrived */

@@ -135,6 +135,8 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
         commits_make_room(m, h->vnode);
     int error = buffer_write(m, h, offset, data, appends);
 
+    if (error == 0)
+        m->written_bytes += data.n;
     if (error == 0 && (appends || bypasses_pages))
         outdate_pages(m, h->vnode);
     if (error != 0)

@@ -3,6 +3,7 @@
 
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/space_sweep.h"
+#include "gateway/fs/store/subvolume_survey.h"
 #include "gateway/fs/store/subvolume_sweep.h"
 #include "gateway/fs/store/system.h"
 #include "gateway/fs/store/trash.h"
@@ -45,6 +46,8 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
         return fs_space_sweep(t, step);
     if (job == FS_JOB_CLIENTS)
         return fs_clients_sweep(t, step);
+    if (job == FS_JOB_SUBVOLUME_SURVEY)
+        return fs_subvolume_survey(t, step);
     t->rows.now_ms = sweep_expiry_time_ms(t->holder->store->undo_days);
     if (job == FS_JOB_GARBAGE)
         return fs_trash_sweep(t, step);
@@ -70,6 +73,8 @@ static void on_pass_completed(void *holder, uint32_t job, const struct sweep_ste
 {
     if (job == FS_JOB_CLIENTS)
         ((struct fs_holder *)holder)->report = *(const struct fs_report *)step->sums;
+    if (job == FS_JOB_SUBVOLUME_SURVEY)
+        ((struct fs_holder *)holder)->subvolumes = *(const struct fullest_subvolumes *)step->sums;
 }
 
 int fs_holder_start(struct fs_holder *h, struct map *map)
@@ -84,9 +89,10 @@ int fs_holder_start(struct fs_holder *h, struct map *map)
                  [FS_JOB_CLIENTS] = "count the mounts",
                  [FS_JOB_REMOVAL] = "delete the removed file system",
                  [FS_JOB_SUBVOLUMES] = "delete the removed subvolumes",
+                 [FS_JOB_SUBVOLUME_SURVEY] = "find the fullest subvolumes",
                  [FS_JOB_SUBVOLUME_TRASH] = "sweep the trash of subvolumes",
                  [FS_JOB_SPACE] = "watch the free space"},
-        .sums_bytes = sizeof(struct fs_report),
+        .sums_bytes = max_u64(sizeof(struct fs_report), sizeof(struct fullest_subvolumes)),
         .step = fs_holder_step,
         .completed = on_pass_completed,
         .arg = h,

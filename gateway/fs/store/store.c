@@ -19,6 +19,7 @@
 #include "gateway/fs/store/xattrs.h"
 #include "gateway/service/grants.h"
 #include "needle/check.h"
+#include "net/health/request_results.h"
 #include "net/sys/clock.h"
 
 #define SNAPSHOT_FEED_ID  1u
@@ -222,6 +223,8 @@ static void count_call(struct fs_store *store, const Fs__Call *call, const Fs__R
 {
     if (call->op_case == FS__CALL__OP_COMMIT && call->commit->defers && result->error == 0)
         store->deferred_commits++;
+    if (call->op_case == FS__CALL__OP_POLL && result->error == 0)
+        request_results_add_bytes(store->results, call->poll->read_bytes, call->poll->written_bytes);
     if (fs_call_changes(call))
         store->changes++;
     else
@@ -394,6 +397,8 @@ static void report(void *holder, struct journal_report *out)
     const struct fs_holder *h = holder;
 
     out->fs = h->report;
+    if (h->report.subvolumes != 0)
+        out->subvolumes = h->subvolumes;
     out->common.overdue_ms = max_u64(out->common.overdue_ms, sweep_overdue_ms(h->sweep, FS_JOB_GARBAGE));
 }
 

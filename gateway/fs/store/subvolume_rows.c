@@ -1,6 +1,8 @@
 /* Compares each subvolume of a transaction with what was read, and derives all writes from the difference. */
 #include "gateway/fs/store/subvolume_rows.h"
 
+#include "gateway/fs/store/subvolume_survey.h"
+
 #define EXCESS_PAUSE_MS 1000u /* so that a steady flow is swept in batches */
 
 static int add(struct fs_txn *t, Fs__Subvolume *row, struct fs_subvolume **out)
@@ -143,6 +145,7 @@ static int save_counters(struct fs_txn *t, struct fs_subvolume *s)
         sweep_wake(t->holder->sweep, FS_JOB_SUBVOLUME_TRASH, EXCESS_PAUSE_MS);
     if (overruns)
         return EDQUOT;
+    fs_subvolume_survey_wake(t);
     return txn_put(&t->rows, row_of_number(&k, FS_ROW_SUBVOLUME_COUNTERS, s->row->id), &now->base);
 }
 
@@ -183,6 +186,7 @@ static int save(struct fs_txn *t, struct fs_subvolume *s)
     if (now->state == before->state && now->quota_bytes == before->quota_bytes && now->quota_files == before->quota_files &&
         now->swept_directory == before->swept_directory)
         return 0;
+    fs_subvolume_survey_wake(t);
     return txn_put(&t->rows, row_of_number(&k, FS_ROW_SUBVOLUME, now->id), &now->base);
 }
 

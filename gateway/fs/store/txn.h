@@ -29,6 +29,7 @@ enum fs_job {
     FS_JOB_REMOVAL,
     FS_JOB_SPACE,
     FS_JOB_SUBVOLUMES,
+    FS_JOB_SUBVOLUME_SURVEY,
     FS_JOB_SUBVOLUME_TRASH
 };
 
@@ -62,6 +63,7 @@ struct fs_holder {
     uint64_t reserve_bytes;                       /* of the rows that deletions have added since the store became full */
     uint64_t early_subvolume, early_subvolume_ms; /* the last that a full store has cost its undo; by clock_mono_ms() */
     struct fs_report report;                      /* of the last pass of FS_JOB_CLIENTS */
+    struct fullest_subvolumes subvolumes;         /* the same for FS_JOB_SUBVOLUME_SURVEY */
 };
 
 /* An inode that a transaction has read or created.  It has one for each id, and writes the changed ones when it ends. */

@@ -121,6 +121,32 @@ static void quotas_are_exact_and_stop_no_other(void **state)
     assert_int_equal(rig_write(file, QUOTA_BYTES, 1, 1, 0)->subvolume_usage->quota_bytes, 2 * QUOTA_BYTES);
 }
 
+static void a_survey_finds_the_fullest_of_many_in_steps(void **state)
+{
+    struct fullest_subvolumes found = {0};
+    struct rig_step s = {FS_JOB_SUBVOLUME_SURVEY, .after = {.limit = 512, .sums = &found}};
+    uint32_t steps = 0;
+    char name[16];
+
+    (void)state;
+    for (uint32_t i = 1; i <= 300; i++) {
+        snprintf(name, sizeof name, "s%u", i);
+        make_file(rig_subvolume(name, QUOTA_BYTES, 0), "f", i);
+    }
+    make_file(limited, "f", 1);
+    make_file(other, "f", QUOTA_BYTES);
+    do {
+        s.before = s.after;
+        assert_int_equal(memory_map_run(rig_run_step, &s), 0);
+        steps++;
+    } while (s.after.continues);
+    assert_int_equal(steps, 3);
+    assert_int_equal(found.listed, SUBVOLUMES_LISTED_MAX);
+    assert_string_equal(found.list[0].name, "limited");
+    for (uint32_t i = 1; i < found.listed; i++)
+        assert_int_equal(found.list[i].bytes, 301 - i);
+}
+
 static void nothing_crosses_a_boundary(void **state)
 {
     uint64_t file = rig_make(other, "f", S_IFREG);
@@ -492,6 +518,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(creation_is_validated_and_can_be_repeated, set_up, tear_down),
         cmocka_unit_test_setup_teardown(quotas_are_exact_and_stop_no_other, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_survey_finds_the_fullest_of_many_in_steps, set_up, tear_down),
         cmocka_unit_test_setup_teardown(nothing_crosses_a_boundary, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_undo_goes_on_after_a_full_subvolume, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_excessive_trash_costs_only_its_own_subvolume, set_up, tear_down),

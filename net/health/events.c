@@ -1,0 +1,144 @@
+/* Finds the cause of each finding from its kind, its place and its time. */
+#include "net/health/events.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* A consequence may be noticed this long before its cause. */
+#define EARLIER_S 60u
+
+/* What holds for every finding of a kind.  The checks add what they know of a single one. */
+static const struct {
+    unsigned faults;
+    unsigned follows_there;    /* if the finding has a place */
+    unsigned follows_anywhere; /* if it is a problem of the whole cluster */
+} rules[FINDING_KINDS] = {
+    [FINDING_SERVER_DOWN] = {.faults = FAULT_DOWN},
+    [FINDING_UNREACHABLE] = {.follows_there = FAULT_DOWN | FAULT_CLOCK},
+    [FINDING_DISK_FAILED] = {.faults = FAULT_DISK | FAULT_REPLICAS},
+    [FINDING_DIRECTORY_MISSING] = {.faults = FAULT_DISK | FAULT_REPLICAS},
+    [FINDING_BROKEN] = {.faults = FAULT_REPLICAS},
+    [FINDING_UNREADABLE] = {.follows_anywhere = FAULT_REPLICAS},
+    [FINDING_STALE] = {.follows_there = FAULT_EXCLUDED | FAULT_DISK | FAULT_FULL},
+    [FINDING_UNDER_REPLICATED] = {.follows_anywhere = FAULT_REPLICAS},
+    [FINDING_FEW_SHARDS] = {.follows_anywhere = FAULT_DOWN | FAULT_DISK},
+    [FINDING_DEGRADED] = {.follows_anywhere = FAULT_REPLICAS},
+    [FINDING_DISK_FULL] = {.faults = FAULT_FULL},
+    [FINDING_READ_ONLY] = {.follows_there = FAULT_DISK | FAULT_FULL},
+    [FINDING_NO_WRITES] = {.follows_there = FAULT_CLOCK, .follows_anywhere = FAULT_DOWN | FAULT_REPLICAS | FAULT_FULL},
+    [FINDING_VDISK_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL},
+    [FINDING_S3_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL},
+    [FINDING_FS_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL},
+    [FINDING_SLOW] = {.faults = FAULT_SLOW},
+    [FINDING_FAILING_REQUESTS] = {.follows_there = FAULT_EXCLUDED | FAULT_DISK | FAULT_FULL},
+};
+
+void finding_follows_server(struct finding *f, unsigned faults, const char *address)
+{
+    f->follows = faults;
+    snprintf(f->origin, sizeof f->origin, "%s", address);
+}
+
+void finding_follows_host(struct finding *f, unsigned faults, const char *address)
+{
+    struct addr at;
+
+    if (addr_parse(bytes_str(address), &at) == 0)
+        finding_follows_server(f, faults, at.host);
+}
+
+static const char *place_of(const struct finding *f)
+{
+    return f->origin[0] != '\0' ? f->origin : f->server;
+}
+
+static bool is_within(const char *address, const char *place)
+{
+    struct addr at;
+
+    if (place[0] == '\0' || strcmp(address, place) == 0)
+        return true;
+    return addr_parse(bytes_str(address), &at) == 0 && strcmp(at.host, place) == 0;
+}
+
+static unsigned faults_followed_by(const struct finding *f)
+{
+    if (place_of(f)[0] != '\0')
+        return f->follows | rules[f->kind].follows_there;
+    if (f->severity != SEVERITY_FINE)
+        return f->follows | rules[f->kind].follows_anywhere;
+    return f->follows;
+}
+
+static bool explains(const struct finding *cause, const struct finding *f)
+{
+    unsigned faults = cause->faults | rules[cause->kind].faults;
+
+    if (cause == f || (faults & faults_followed_by(f)) == 0)
+        return false;
+    if (cause->severity == SEVERITY_FINE || cause->severity < f->severity || cause->since_s > f->since_s + EARLIER_S)
+        return false;
+    return place_of(cause)[0] != '\0' && is_within(place_of(cause), place_of(f));
+}
+
+/* Returns the root of the only event that explains finding i, or else i. */
+static uint32_t find_root(const struct findings *all, const uint32_t *roots, uint32_t i)
+{
+    uint32_t root = i;
+
+    for (uint32_t k = 0; k < all->count; k++) {
+        if (roots[k] == i || !explains(&all->list[k], &all->list[i]))
+            continue;
+        if (root != i && root != roots[k])
+            return i;
+        root = roots[k];
+    }
+    return root;
+}
+
+/* Moves each event that another one explains into that one.  Returns whether any has moved. */
+static bool merge_events(const struct findings *all, uint32_t *roots)
+{
+    bool has_merged = false;
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        if (roots[i] != i)
+            continue;
+        uint32_t root = find_root(all, roots, i);
+
+        for (uint32_t k = 0; k < all->count; k++)
+            if (roots[k] == i)
+                roots[k] = root;
+        has_merged |= root != i;
+    }
+    return has_merged;
+}
+
+void findings_group(struct findings *all)
+{
+    uint32_t roots[FINDINGS_MAX] = {0}; /* for each finding, the index of the cause of its event */
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        roots[i] = i;
+        all->list[i].event = 0;
+    }
+    while (merge_events(all, roots))
+        continue;
+    for (uint32_t i = 0; i < all->count; i++) {
+        all->list[i].is_consequence = roots[i] != i;
+        if (roots[i] == i)
+            continue;
+        all->list[i].event = roots[i] + 1;
+        all->list[roots[i]].event = roots[i] + 1;
+    }
+}
+
+const struct finding *findings_cause_of(const struct findings *all, const struct finding *f)
+{
+    if (!f->is_consequence || f->event == 0)
+        return NULL;
+    for (const struct finding *cause = all->list; cause < all->list + all->count; cause++)
+        if (cause->event == f->event && !cause->is_consequence)
+            return cause;
+    return NULL;
+}

@@ -1,0 +1,104 @@
+/* Tests which findings are grouped into one event, and which must stand alone. */
+#include "tests/unit/net/unit.h"
+
+#include "net/health/events.h"
+
+#define NOW_S 1000u
+
+static struct findings all;
+
+static int set_up(void **state)
+{
+    (void)state;
+    findings_clear(&all, NOW_S);
+    return 0;
+}
+
+static struct finding problem(enum finding_kind kind, const char *server, unsigned faults, unsigned follows)
+{
+    struct finding f = finding_of(kind, SEVERITY_AT_RISK, server);
+
+    f.since_s = NOW_S;
+    f.faults = faults;
+    f.follows = follows;
+    finding_say(f.what, "%s", finding_kind_name(kind));
+    return f;
+}
+
+static void add(struct finding f)
+{
+    findings_add(&all, &f);
+    findings_group(&all);
+}
+
+static uint32_t count_events(void)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < all.count; i++)
+        count += findings_cause_of(&all, &all.list[i]) == NULL;
+    return count;
+}
+
+static void a_chain_has_one_cause_which_leads_the_summary(void **state)
+{
+    (void)state;
+    add(problem(FINDING_DEGRADED, "", 0, 0));
+    add(problem(FINDING_SERVER_DOWN, "a:1", FAULT_REPLICAS, FAULT_CLOCK));
+    add(problem(FINDING_OTHER, "a:1", FAULT_CLOCK, 0));
+    assert_int_equal(count_events(), 1);
+    findings_summarize(&all, "");
+    assert_string_equal(all.summary, "other");
+}
+
+static void two_possible_causes_explain_nothing(void **state)
+{
+    (void)state;
+    add(problem(FINDING_UNDER_REPLICATED, "", 0, 0));
+    add(problem(FINDING_DISK_FAILED, "a:1", 0, 0));
+    assert_int_equal(count_events(), 1);
+    add(problem(FINDING_DISK_FAILED, "b:1", 0, 0));
+    assert_int_equal(count_events(), 3);
+}
+
+static void what_is_older_graver_or_elsewhere_stands_alone(void **state)
+{
+    struct finding older = problem(FINDING_DEGRADED, "", 0, 0), graver = older;
+    struct finding master = problem(FINDING_MASTERS, "", 0, 0);
+
+    (void)state;
+    older.since_s = 1;
+    graver.severity = SEVERITY_UNREADABLE;
+    finding_follows_host(&master, FAULT_DOWN, "b:2");
+    add(problem(FINDING_SERVER_DOWN, "a:1", FAULT_REPLICAS, 0));
+    add(older);
+    add(graver);
+    add(master);
+    assert_int_equal(count_events(), 4);
+    finding_follows_host(&master, FAULT_DOWN, "a:2");
+    add(master);
+    assert_int_equal(count_events(), 4);
+}
+
+static void no_finding_is_hidden_by_a_cycle_or_a_missing_cause(void **state)
+{
+    (void)state;
+    add(problem(FINDING_OTHER, "a:1", FAULT_CLOCK, FAULT_CLOCK));
+    add(problem(FINDING_OTHER, "a:1", FAULT_CLOCK, FAULT_CLOCK));
+    assert_int_equal(count_events(), 1);
+    all.list[0].is_consequence = true;
+    all.list[1].is_consequence = true;
+    assert_int_equal(count_events(), 2);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(a_chain_has_one_cause_which_leads_the_summary, set_up),
+        cmocka_unit_test_setup(two_possible_causes_explain_nothing, set_up),
+        cmocka_unit_test_setup(what_is_older_graver_or_elsewhere_stands_alone, set_up),
+        cmocka_unit_test_setup(no_finding_is_hidden_by_a_cycle_or_a_missing_cause, set_up),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
