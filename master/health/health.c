@@ -249,7 +249,8 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     coding_say_summary(m, &in_overview);
     if (redundant_sites > 0 && e.out->verdict == SEVERITY_FINE)
         finding_say(overview, "Any one of the %u data centers may fail.", redundant_sites);
-    e.out->capacity.replicas = replica_placement_copies(m->default_placement);
+    if (m->topology.nodes_up >= replica_placement_copies(m->default_placement)) /* else new files get fewer replicas */
+        e.out->capacity.replicas = replica_placement_copies(m->default_placement);
     findings_date(e.out, &h->shown, now_s);
     findings_group(e.out);
     findings_summarize(e.out, overview);
