@@ -101,7 +101,7 @@ DIRECTORY_MAY_INCLUDE = {
     'net/health': {'net', 'net/auth/gate.h', 'net/auth/security_notes.h', 'net/cluster/journal_register.h', 'net/sys/log.h',
                    'net/sys/guarded_call.h', 'net/sys/process.h', 'net/text', 'net/tls/setup.h'},
     'net/http': {'net', 'net/auth/proof.h', 'net/auth/tokens.h', 'net/sys', 'net/text', 'net/tls/context.h', 'net/tls/tls.h'},
-    'net/page': {'net', 'net/health/findings.h', 'net/http/http_util.h', 'net/sys', 'net/text'},
+    'net/page': {'net', 'net/health/events.h', 'net/health/findings.h', 'net/http/http_util.h', 'net/sys', 'net/text'},
     'net/sys': {'net/text/ascii.h'},
     'net/text': set(),
     'net/tls': {'net', 'net/auth/security_notes.h', 'net/auth/security_options.h', 'net/sys', 'net/text'},
