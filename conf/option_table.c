@@ -348,6 +348,10 @@ const struct option option_table[] = {
      "Whether files of 256 KB or more are written through the page cache. With auto, they are while memory is free or while they "
      "are read back soon. Bulk uploads to S3 are cached only if they are read back soon.",
      NULL},
+    {"diskReads", NULL, IN(VOLUME), OPTION_CHOICE, VOLUME(disk_reads), 0, 0, 0, "auto|fast|slow", "auto", NULL,
+     "Whether random reads in -dir are slow, as on hard disks. With auto, each directory is measured.", NULL},
+    {"diskFlushes", NULL, IN(VOLUME), OPTION_CHOICE, VOLUME(disk_flushes), 0, 0, 0, "auto|fast|slow", "auto", NULL,
+     "Whether flushes in -dir are slow, as without a protected cache. With auto, each directory is measured.", NULL},
     {"zeroAheadMB", NULL, IN(VOLUME), OPTION_U64, VOLUME(zero_ahead_bytes), MB, 0, 64, NULL, "1", "MB",
      "Maximum size of the area that is zeroed ahead of a volume's data, to speed up small flushed writes; 0 disables this.", NULL},
     {"stageMB", NULL, IN(VOLUME), OPTION_U64, VOLUME(stage_bytes), MB, 1, 1024, NULL, "16", "MB",

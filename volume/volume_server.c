@@ -232,6 +232,8 @@ static int open_store(struct volume_server *s, const struct discovery *found)
     so.offset_width = o->offset_width;
     so.dirty_bytes = o->dirty_bytes;
     so.write_cache = o->write_cache;
+    so.disk_reads = o->disk_reads;
+    so.disk_flushes = o->disk_flushes;
     so.zero_ahead_bytes = o->zero_ahead_bytes;
     so.stage_bytes = o->stage_bytes;
     so.pool_bytes = o->pool_bytes;

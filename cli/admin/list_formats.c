@@ -134,6 +134,7 @@ const struct list_format node_format = {"Nodes", node_columns, ARRAY_LEN(node_co
 static const struct table_column disk_columns[] = {
     {"SERVER", TABLE_LEFT}, {"DISK", TABLE_RIGHT}, {"PATH", TABLE_LEFT}, {"TYPE", TABLE_LEFT}, {"STATE", TABLE_LEFT},
     {"VOLUMES", TABLE_RIGHT}, {"SIZE", TABLE_RIGHT}, {"FREE", TABLE_RIGHT}, {"USED", TABLE_RIGHT}, {"AVAILABLE", TABLE_RIGHT},
+    {"READS", TABLE_LEFT}, {"FLUSHES", TABLE_LEFT},
 };
 
 static void print_disk(struct table *t, const struct list_entry *e, struct text_buffer *s)
@@ -146,6 +147,8 @@ static void print_disk(struct table *t, const struct list_entry *e, struct text_
     put_number(t, e, "Volumes");
     put_space(t, e);
     put_bytes(t, e, "AvailableBytes");
+    put_text(t, e, "Reads", s);
+    put_text(t, e, "Flushes", s);
 }
 
 const struct list_format disk_format = {"Disks", disk_columns, ARRAY_LEN(disk_columns), print_disk};

@@ -255,6 +255,12 @@ static bool is_draining(struct master_server *m, const struct data_node *n, cons
 }
 
 /* d->path is NULL for a server that reports only the uuids of its directories. */
+static void put_latency(struct jsonw *w, const char *name, enum disk_latency latency)
+{
+    if (latency != DISK_LATENCY_UNKNOWN)
+        jsonw_put_str(w, name, latency == DISK_LATENCY_SLOW ? "slow" : "fast");
+}
+
 static void put_disk(struct list_page *p, const struct data_node *n, const struct disk_report *d)
 {
     uint32_t states = STATE_BIT(n->up ? (unsigned)d->state : DISK_DOWN);
@@ -289,6 +295,8 @@ static void put_disk(struct list_page *p, const struct data_node *n, const struc
         jsonw_put_u64(w, "FreeBytes", d->free_bytes);
         jsonw_put_u64(w, "TrashBytes", d->trash_bytes);
         jsonw_put_u64(w, "AvailableBytes", data_node_available_on(n, d));
+        put_latency(w, "Reads", d->latencies.reads);
+        put_latency(w, "Flushes", d->latencies.flushes);
     }
     jsonw_object_end(w);
 }

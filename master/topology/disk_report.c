@@ -25,6 +25,11 @@ static const char *keep_path(char **space, const char *path)
     return kept;
 }
 
+static enum disk_latency latency_of(MasterPb__DiskLatency reported)
+{
+    return (uint32_t)reported <= DISK_LATENCY_SLOW ? (enum disk_latency)reported : DISK_LATENCY_UNKNOWN;
+}
+
 void data_node_set_disks(struct data_node *n, struct disk_types *types, MasterPb__DiskReport *const *reports, size_t count)
 {
     size_t kept = min_u64(count, DATA_NODE_UUIDS_MAX), bytes = kept * sizeof *n->disks;
@@ -55,7 +60,8 @@ void data_node_set_disks(struct data_node *n, struct disk_types *types, MasterPb
             .reserve_bytes = r->reserve_bytes,
             .draining = r->draining != 0,
             .holds_master = r->holds_master != 0,
-            .rotational = r->rotational != 0,
+            .latencies.reads = latency_of(r->reads),
+            .latencies.flushes = r->rotational ? DISK_LATENCY_SLOW : latency_of(r->flushes),
             .unserved = r->unserved,
         };
         if (uuid_is_text(bytes_str(r->uuid)))

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "master/topology/data_node.h"
+#include "net/sys/disk_latency.h"
 
 /* A longer path is truncated as by label_text(). */
 #define DISK_REPORT_PATH_MAX 1023u
@@ -39,7 +40,7 @@ struct disk_report {
     uint64_t reserve_bytes;           /* that new data must leave free; 0 from dfs 0.2.0 */
     bool draining;                    /* the server has learned of its drain */
     bool holds_master;                /* the master in its server's process has its directory on the same device */
-    bool rotational;                  /* its reads and flushes wait for platters */
+    struct disk_latencies latencies;  /* dfs 0.4.0 reports only slow flushes */
     uint32_t unserved;                /* while draining: volumes that are unmounted, erasure-coded or on a remote tier */
 };
 

@@ -119,9 +119,6 @@ static inline bool disk_mode_writable(const struct stat *st)
     return (st->st_mode & (S_IWUSR | S_IWGRP | S_IWOTH)) != 0;
 }
 
-/* Whether /sys calls that device (st_dev) rotational. */
-bool disk_claims_rotation(dev_t dev);
-
 struct disk_space {
     uint64_t total_bytes, free_bytes; /* free to us (f_bavail) */
 };

@@ -8,10 +8,10 @@
 #include <string.h>
 
 #include "needle/err.h"
-#include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/disk_speed.h"
 #include "net/sys/disk_writeback.h"
+#include "net/sys/latency_probe.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/sys/thread.h"
@@ -19,8 +19,9 @@
 #define PROBE_BYTES 4096u
 /* A disk is idle when it has had no write and no flush for this many probes.  From then on only one in as many probes flushes. */
 #define IDLE_PROBES 15u
-#define ROTATION_MIN_NS  (3 * NS_PER_MS) /* a platter with 15,000 rpm needs 4 ms */
-#define ROTATION_TEST_NS (60 * NS_PER_MS)
+/* The latencies are measured after each of the first probes.  Later they are once a minute, if the disk is in use. */
+#define FIRST_MEASUREMENTS     3u
+#define PROBES_PER_MEASUREMENT 30u
 
 struct monitor_thread {
     pthread_t id;
@@ -49,7 +50,7 @@ struct disk_monitor {
     _Atomic enum disk_state state;
     atomic_bool hangs;
     atomic_int create_error;
-    atomic_bool is_rotational;
+    _Atomic enum disk_latency read_latency, flush_latency;
 };
 
 static atomic_uint hanging_disks;
@@ -104,8 +105,9 @@ struct probe {
     bool inconclusive; /* the process lacked descriptors or memory for it */
     uint64_t real_writes; /* and flushes, as of the last probe */
     uint64_t idle_probes; /* since that number has changed, or the disk has given cause for doubt */
-    bool has_tested_rotation;
-    bool has_seen_rotation;
+    struct latency_verdict reads, flushes;
+    uint64_t healthy_probes;
+    uint64_t measured_calls; /* real calls of all kinds, as of the last measurement */
 };
 
 static void probe_next_call(struct probe *p, enum disk_io io)
@@ -158,54 +160,6 @@ static void write_block(struct probe *p)
     (void)probe_check(p, disk_write(p->fd, block, sizeof block, 0));
 }
 
-/* Returns how long the flush has taken, in nanoseconds. */
-static uint64_t overwrite_block(struct probe *p)
-{
-    write_block(p);
-    probe_next_call(p, DISK_IO_FLUSH);
-    uint64_t began_ns = clock_mono_ns();
-
-    (void)probe_check(p, disk_datasync(p->fd));
-    return clock_mono_ns() - began_ns;
-}
-
-/* A block that has just been written is under the head again after a whole rotation, so faster flushes rule out a platter.  One is
- * not enough, because the platter also turns while this thread waits for a core. */
-static bool waits_for_rotations(struct probe *p)
-{
-    unsigned fast_flushes = 0;
-
-    for (uint64_t total_ns = 0; total_ns < ROTATION_TEST_NS;) {
-        uint64_t flush_ns = overwrite_block(p);
-
-        if (flush_ns < ROTATION_MIN_NS)
-            fast_flushes++;
-        if (fast_flushes > 1 || p->error != 0)
-            return false;
-        total_ns += flush_ns;
-    }
-    return true;
-}
-
-/* Load can make the test err either way.  So for a disk that has passed once, it is repeated after each probe that contradicts its
- * result.  Tests dictate the result, so that they do not depend on their machine's disk. */
-static void test_rotation(struct probe *p, uint64_t flush_ns)
-{
-    struct disk_monitor *m = p->monitor;
-    const char *dictated = getenv("DFS_TEST_ROTATIONAL");
-    bool was_slow = flush_ns >= ROTATION_MIN_NS;
-
-    if (dictated != NULL) {
-        m->is_rotational = strcmp(dictated, "1") == 0;
-        return;
-    }
-    if (p->has_tested_rotation && (!p->has_seen_rotation || was_slow == m->is_rotational))
-        return;
-    m->is_rotational = disk_claims_rotation(p->dir.st_dev) && waits_for_rotations(p);
-    p->has_seen_rotation |= m->is_rotational;
-    p->has_tested_rotation = p->error == 0;
-}
-
 /* Counts a probe, and returns whether it may do without a flush. */
 static bool skips_flush(struct probe *p)
 {
@@ -233,10 +187,9 @@ static void write_block_back(struct probe *p)
 
 static void flush_block(struct probe *p)
 {
-    uint64_t flush_ns = overwrite_block(p);
-
-    if (p->error == 0)
-        test_rotation(p, flush_ns);
+    write_block(p);
+    probe_next_call(p, DISK_IO_FLUSH);
+    (void)probe_check(p, disk_datasync(p->fd));
 }
 
 /* The file stays open, and its block is overwritten: that needs no free space, and no commit of the file system's journal. */
@@ -275,6 +228,64 @@ static int probe_creation(struct probe *p)
     return 0;
 }
 
+static bool on_measuring_call(void *arg, enum disk_io io)
+{
+    struct probe *p = arg;
+    struct disk_monitor *m = p->monitor;
+
+    probe_next_call(p, io);
+    pthread_mutex_lock(&m->lock);
+    bool goes_on = !m->prober.stop && m->state == DISK_HEALTHY;
+
+    pthread_mutex_unlock(&m->lock);
+    return goes_on;
+}
+
+static void measure_reads(struct probe *p, const struct latency_probe *test)
+{
+    struct disk_monitor *m = p->monitor;
+    enum latency_result result = latency_probe_stored_reads(test);
+    bool is_settled = p->healthy_probes > FIRST_MEASUREMENTS && p->reads.latency != DISK_LATENCY_UNKNOWN;
+
+    /* New blocks may come from the device's cache, so they must not overrule what stored data has shown. */
+    if (result == LATENCY_NONE && !is_settled && !m->o.read_only)
+        result = latency_probe_scratch_reads(test);
+    latency_verdict_add(&p->reads, result);
+    m->read_latency = p->reads.latency;
+}
+
+static void measure_flushes(struct probe *p, const struct latency_probe *test)
+{
+    struct disk_monitor *m = p->monitor;
+    uint64_t ended_before = m->io[DISK_IO_WRITE].ended + m->io[DISK_IO_FLUSH].ended;
+    enum latency_result result = latency_probe_flushes(test, p->fd);
+    uint64_t begun = m->io[DISK_IO_WRITE].begun + m->io[DISK_IO_FLUSH].begun;
+
+    if (result == LATENCY_SLOW && begun != ended_before)
+        result = LATENCY_BUSY;
+    latency_verdict_add(&p->flushes, result);
+    m->flush_latency = p->flushes.latency;
+}
+
+/* Follows each probe that has passed, and measures what is due. */
+static void measure_latencies(struct probe *p)
+{
+    struct disk_monitor *m = p->monitor;
+    struct latency_probe test = {.dir = m->o.dir, .on_call = on_measuring_call, .arg = p};
+    uint64_t real_calls = m->io[DISK_IO_READ].begun + m->io[DISK_IO_WRITE].begun + m->io[DISK_IO_FLUSH].begun;
+
+    p->healthy_probes++;
+    bool is_routine = p->healthy_probes % PROBES_PER_MEASUREMENT == 0 && real_calls != p->measured_calls;
+    bool is_due = is_routine || p->healthy_probes <= FIRST_MEASUREMENTS;
+
+    if (is_due)
+        p->measured_calls = real_calls;
+    if (m->o.given.flushes == DISK_LATENCY_UNKNOWN && p->fd != -1 && (is_due || p->flushes.is_contradicted))
+        measure_flushes(p, &test);
+    if (m->o.given.reads == DISK_LATENCY_UNKNOWN && (is_due || p->reads.is_contradicted))
+        measure_reads(p, &test);
+}
+
 static void probe_once(struct probe *p)
 {
     struct disk_monitor *m = p->monitor;
@@ -286,6 +297,8 @@ static void probe_once(struct probe *p)
     if (found && !m->o.read_only)
         probe_file(p);
     m->create_error = found && !m->o.read_only && p->error == 0 ? probe_creation(p) : 0;
+    if (m->o.measures_latencies && found && p->error == 0 && m->state == DISK_HEALTHY)
+        measure_latencies(p);
     if (!found || p->error != 0) /* the next probe uses another block, so that one bad sector does not fail the disk */
         disk_close(&p->fd);
     pthread_mutex_lock(&m->lock);
@@ -403,9 +416,9 @@ enum disk_speed disk_monitor_speed(struct disk_monitor *m)
     return speed;
 }
 
-bool disk_monitor_is_rotational(const struct disk_monitor *m)
+struct disk_latencies disk_monitor_latencies(const struct disk_monitor *m)
 {
-    return atomic_load_explicit(&m->is_rotational, memory_order_relaxed);
+    return (struct disk_latencies){.reads = m->read_latency, .flushes = m->flush_latency};
 }
 
 enum disk_state disk_monitor_state(const struct disk_monitor *m)
@@ -440,6 +453,8 @@ int disk_monitor_new(const struct disk_monitor_options *o, struct disk_monitor *
         return DFS_ENOMEM;
     m->o = *o;
     m->phase = 1;
+    m->read_latency = o->given.reads;
+    m->flush_latency = o->given.flushes;
     pthread_mutex_init(&m->lock, NULL);
     pthread_cond_init(&m->wake, NULL);
     *out = m;

@@ -12,6 +12,7 @@
 #include <stddef.h>
 
 #include "net/sys/disk_health.h"
+#include "net/sys/disk_latency.h"
 
 #define DISK_PROBE_EVERY_MS 2000u
 #define DISK_STATUS_TEXT_MAX 128u
@@ -21,6 +22,8 @@ struct disk_monitor;
 struct disk_monitor_options {
     const char *dir;              /* borrowed for the life of the monitor */
     bool read_only;               /* the probe only asks the file system about the directory */
+    bool measures_latencies;      /* those that are not given */
+    struct disk_latencies given;
     void (*on_change)(void *arg); /* `state` has changed; on any thread, and must not block.  May be NULL. */
     void *arg;
 };
@@ -50,6 +53,8 @@ struct disk_status disk_monitor_status(struct disk_monitor *m);
 /* Fields of that status, without a lock. */
 enum disk_state disk_monitor_state(const struct disk_monitor *m);
 bool disk_monitor_hangs(const struct disk_monitor *m);
+/* A latency that was not given is unknown until it has been measured, and can change later.  Takes no lock. */
+struct disk_latencies disk_monitor_latencies(const struct disk_monitor *m);
 /* The operator declares that the disk works: see disk_health_clear().  New failures count as before. */
 void disk_monitor_clear(struct disk_monitor *m);
 /* Whether the disk of any monitor in this process hangs. */

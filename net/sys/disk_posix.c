@@ -134,33 +134,6 @@ static const struct disk_ops posix_ops = {
     .list = posix_list,
 };
 
-static bool read_number(const char *path, uint64_t *number)
-{
-    char text[24];
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd == -1 ? -1 : read(fd, text, sizeof text - 1);
-
-    if (fd != -1)
-        close(fd);
-    if (n <= 0)
-        return false;
-    text[n] = '\0';
-    *number = strtoull(text, NULL, 10);
-    return true;
-}
-
-bool disk_claims_rotation(dev_t dev)
-{
-    uint64_t flag = 0;
-    char path[96];
-
-    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u/queue/rotational", major(dev), minor(dev));
-    if (read_number(path, &flag))
-        return flag != 0;
-    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u/../queue/rotational", major(dev), minor(dev));
-    return read_number(path, &flag) && flag != 0;
-}
-
 const struct disk_ops *disk_system_ops(void)
 {
     return &posix_ops;

@@ -24,8 +24,5 @@ struct disk_speed_history {
 void disk_speed_tick(struct disk_speed_history *s, const struct disk_health *h);
 /* The present speed of a monitored disk.  Any thread. */
 enum disk_speed disk_monitor_speed(struct disk_monitor *m);
-/* Whether the kernel calls the disk rotational, and its flushes really wait for a platter.  Many virtual disks only claim to be,
- * and a controller may have a protected cache.  False until the first probe has ended.  Any thread; takes no lock. */
-bool disk_monitor_is_rotational(const struct disk_monitor *m);
 
 #endif

@@ -74,7 +74,8 @@ def a_healthy_cluster(c):
     with ReplicaCluster(o.dfs, servers=['r1', 'r1', 'dc2/r2']) as s:
         a, b, far = s.volume_nodes
         directories = [far.data, temp_dir()]
-        far.data, far.options = ','.join(directories), [*far.options, '-disk=hdd,ssd']
+        far.data, far.options = ','.join(directories), [*far.options, '-disk=hdd,ssd', '-diskReads=slow', '-diskFlushes=fast']
+        b.options = [*b.options, '-diskReads=fast', '-diskFlushes=slow']
         m = s.up().masters
         pair = volume_of(s.put(b'x' * 100_000, '001', 'collection=photos'))
         fast = [s.put(b'y' * 1000, '000', 'collection=logs&disk=ssd&ttl=3d') for _ in range(4)]
@@ -99,6 +100,8 @@ def a_healthy_cluster(c):
                 shutil.disk_usage(directories[0]).total)
         c.equal('disks', [(r['DISK'], r['PATH'], r['TYPE'], r['STATE']) for r in rows(m, 'disk', far.volume)],
                 [('0', directories[0], 'hdd', 'ok'), ('1', directories[1], 'ssd', 'ok')])
+        c.equal('slow reads', [(r['READS'], r['FLUSHES']) for r in rows(m, 'disk', far.volume)], [('slow', 'fast')] * 2)
+        c.equal('slow flushes', [(e['Reads'], e['Flushes']) for e in entries(m, 'disk', b.volume)], [('fast', 'slow')])
         c.equal('disks of a type', [(e['Node'], e['Volumes']) for e in entries(m, 'disk', '-disk=ssd')], [(far.volume, 1)])
 
         ssd = volume_of(fast[0])

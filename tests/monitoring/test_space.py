@@ -73,8 +73,9 @@ def a_disk_fills(c):
         c.equal('advice to vacuum a few dead records', [t for t in texts(doc) if re.search(r'free the [\d.]+ (bytes|KiB)', t)], [])
         c.equal('texts that end in the middle of a sentence', [t for t in texts(doc) if not re.search(r'(\.|\]|: dfs .*)$', t)], [])
         node.wait('figures that agree', lambda: figures_agree(node))
-        c.equal('the column is the last', [node.command(x, 'ls')[1].splitlines()[0].split()[-2:] for x in ('node', 'disk')],
-                [['PROBLEM', 'AVAILABLE'], ['USED', 'AVAILABLE']])
+        c.equal('new columns are the last',
+                [node.command(x, 'ls')[1].splitlines()[0].split()[-count:] for x, count in (('node', 2), ('disk', 4))],
+                [['PROBLEM', 'AVAILABLE'], ['USED', 'AVAILABLE', 'READS', 'FLUSHES']])
         node.must('purge', 's3://photos')
         node.wait('the garbage of the purge', lambda: report(node)['Capacity']['GarbageBytes'] >= 4 * MIB)
         commands = re.findall(r': dfs (.*)', '\n'.join(texts(said(node, 'A vacuum can free', 'To vacuum now'))))

@@ -263,8 +263,6 @@ static int open_at(int directory_fd, const char *name, int flags, mode_t mode)
 
     if (!is_simulated())
         return REAL(openat)(directory_fd, name, flags, mode);
-    if (strstr(name, "/queue/rotational") != NULL) /* the schedule must not depend on the machine's disk */
-        name = "/dev/null";
     if (fails(locate(directory_fd, name, &at), 0))
         return -1;
     bool creates = (flags & O_CREAT) != 0 && faccessat(directory_fd, name, F_OK, 0) == -1;

@@ -74,6 +74,8 @@ struct volume_options {
     enum durability durability;  /* -durability none|paced|group */
     uint64_t dirty_bytes;        /* -dirtyMB */
     int write_cache;             /* enum write_cache_mode */
+    int disk_reads;              /* enum disk_latency */
+    int disk_flushes;            /* likewise */
     uint64_t zero_ahead_bytes;   /* -zeroAheadMB */
     uint64_t stage_bytes;        /* -stageMB */
     uint64_t pool_bytes;         /* -poolMB */

@@ -58,6 +58,7 @@ struct store_options {
     uint32_t leveldb_cache_bytes; /* each volume */
     int durability;               /* enum durability */
     int write_cache;              /* enum write_cache_mode */
+    int disk_reads, disk_flushes; /* enum disk_latency of the data directories; unknown = measured */
     unsigned offset_width;        /* of new volumes: 4 or 5 */
     uint64_t dirty_bytes;         /* -dirtyMB */
     uint64_t zero_ahead_bytes;    /* -zeroAheadMB */

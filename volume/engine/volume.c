@@ -10,7 +10,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "net/sys/disk_speed.h"
 #include "net/sys/log.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
@@ -450,7 +449,12 @@ void volume_info_get(struct volume *v, struct volume_info *out)
     current_reason(v, out->no_write, out->reason);
 }
 
-bool volume_is_rotational(const struct volume *v)
+bool volume_has_slow_reads(const struct volume *v)
 {
-    return v->location->monitor != NULL && disk_monitor_is_rotational(v->location->monitor);
+    return v->location->monitor != NULL && disk_monitor_latencies(v->location->monitor).reads == DISK_LATENCY_SLOW;
+}
+
+bool volume_flushes_seek(const struct volume *v)
+{
+    return volume_has_slow_reads(v) && disk_monitor_latencies(v->location->monitor).flushes == DISK_LATENCY_SLOW;
 }

@@ -257,8 +257,10 @@ static inline bool volume_avoids_page_cache(const struct volume *v)
     return volume_role(v) == COLLECTION_JOURNAL_DATA && v->shared->options.write_cache != WRITE_CACHE_ON;
 }
 
-/* See disk_monitor_is_rotational().  Any thread. */
-bool volume_is_rotational(const struct volume *v);
+/* Whether random reads of its disk are known to be slow.  Any thread. */
+bool volume_has_slow_reads(const struct volume *v);
+/* Whether its flushes are slow as well, so that they wait for the heads to move.  Any thread. */
+bool volume_flushes_seek(const struct volume *v);
 
 static inline bool volume_writable(const struct volume *v)
 {

@@ -25,6 +25,13 @@ static uint32_t volumes_of(const struct location_info *loc)
     return loc->volumes == 0 && loc->draining && loc->has_moves && loc->disk.state == DISK_HEALTHY ? 1 : loc->volumes;
 }
 
+static void put_latencies(MasterPb__DiskReport *r, struct disk_latencies latencies)
+{
+    r->reads = (MasterPb__DiskLatency)latencies.reads;
+    r->flushes = (MasterPb__DiskLatency)latencies.flushes;
+    r->rotational = latencies.flushes == DISK_LATENCY_SLOW;
+}
+
 void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_device, struct disk_reports *storage)
 {
     m->disks = storage->pointers;
@@ -55,7 +62,7 @@ void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_
         r->reserve_bytes = min_free_bytes(loc.min_free, loc.total_bytes);
         r->draining = loc.draining;
         r->unserved = loc.draining ? store_count_unserved(s, i) : 0;
-        r->rotational = store_disk_is_rotational(s, i);
+        put_latencies(r, store_disk_latencies(s, i));
         r->holds_master = master_device != 0 && store_device_of(s, i) == master_device;
         m->disks[m->n_disks++] = r;
     }

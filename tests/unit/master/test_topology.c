@@ -368,7 +368,7 @@ static unsigned volumes_picked(struct volume_layout *l)
 
 static void volumes_on_the_same_rotational_disks_fill_in_turn(void **state)
 {
-    struct disk_report disk = {.number = 0, .rotational = true};
+    struct disk_report disk = {.number = 0, .latencies.flushes = DISK_LATENCY_SLOW};
     struct data_node *nodes[3];
 
     (void)state;

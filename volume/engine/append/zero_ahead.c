@@ -18,15 +18,15 @@
 /* The same for a journal's log.  It takes every small write to a virtual disk, and zeros would double what those cost the device;
  * up to this length, a commit of the file system's journal would cost it more. */
 #define JOURNAL_BATCH_MAX ((uint64_t)16 << 10)
-/* Either of these on a rotational disk, where that commit takes two seeks, and so as long as some megabytes of zeros. */
-#define ROTATIONAL_BATCH_MAX ((uint64_t)512 << 10)
+/* Either of these where that commit waits for two seeks, and so takes as long as some megabytes of zeros. */
+#define SEEKING_BATCH_MAX ((uint64_t)512 << 10)
 /* Nor are so many after it: where long and short ones mix, the long ones would cover the zeros, and be written twice. */
 #define PAUSE_BATCHES 16u
 
 static uint64_t batch_max(const struct volume *v)
 {
-    if (volume_is_rotational(v))
-        return ROTATIONAL_BATCH_MAX;
+    if (volume_flushes_seek(v))
+        return SEEKING_BATCH_MAX;
     return collection_holds_journals(volume_role(v)) ? JOURNAL_BATCH_MAX : BATCH_MAX;
 }
 

@@ -25,7 +25,7 @@
 #define LOCATION_READERS 4
 /* Readers of all locations together. */
 #define LOCATION_READERS_ALL 32
-/* Reads of gateways, and all reads of a rotational disk, start more readers on demand, up to this many in one location. */
+/* Reads of gateways, and all reads of a disk with slow reads, start more readers on demand, up to this many per location. */
 #define LOCATION_READERS_MAX 32
 /* At most this many volumes are flushed at once, in one location and in all together.  The threads start on demand. */
 #define LOCATION_SYNCERS 64

@@ -178,9 +178,30 @@ static void on_disk_change(void *arg)
     shared_changed(arg);
 }
 
+/* The options do not apply to the journal directory, which is on another kind of disk.  Tests dictate what would be measured, so
+ * that they do not depend on their machine. */
+static enum disk_latency given_latency(const struct disk_location *loc, int option)
+{
+    const char *dictated = getenv("DFS_TEST_ROTATIONAL");
+
+    if (option != DISK_LATENCY_UNKNOWN && !disk_type_is_journal(loc->disk_type))
+        return (enum disk_latency)option;
+    if (dictated == NULL)
+        return DISK_LATENCY_UNKNOWN;
+    return strcmp(dictated, "1") == 0 ? DISK_LATENCY_SLOW : DISK_LATENCY_FAST;
+}
+
 static int new_monitor(struct disk_location *loc)
 {
-    struct disk_monitor_options o = {.dir = loc->dir, .read_only = loc->read_only, .on_change = on_disk_change, .arg = loc->shared};
+    struct disk_monitor_options o = {
+        .dir = loc->dir,
+        .read_only = loc->read_only,
+        .measures_latencies = true,
+        .given.reads = given_latency(loc, loc->shared->options.disk_reads),
+        .given.flushes = given_latency(loc, loc->shared->options.disk_flushes),
+        .on_change = on_disk_change,
+        .arg = loc->shared,
+    };
 
     return disk_monitor_new(&o, &loc->monitor);
 }

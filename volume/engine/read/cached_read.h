@@ -14,7 +14,7 @@ bool cached_read_open(struct needle_read *r);
 struct local_needle cached_read_needle(const struct needle_read *r);
 /* As read() of struct local_store. */
 int cached_read_piece(const struct needle_read *r, struct local_piece *p);
-/* Whether a read of that record's data at `off` would have to queue for a rotational disk.  This is only a hint. */
+/* Whether a read of that record's data at `off` would have to queue for a disk with slow reads.  This is only a hint. */
 bool cached_read_would_queue(struct store *s, const struct fid *fid, uint64_t off);
 
 #endif

@@ -78,7 +78,7 @@ int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t po
 
 void volume_gen_prefetch(const struct volume_gen *g, uint64_t pos, uint64_t n)
 {
-    if (volume_is_rotational(g->volume))
+    if (volume_has_slow_reads(g->volume))
         disk_prefetch(g->fd, pos, n);
 }
 

@@ -15,7 +15,7 @@
 
 /* Like disk_read() of the whole range; may block. */
 int volume_gen_read(const struct volume_gen *g, void *buf, size_t n, uint64_t pos);
-/* On a rotational disk, asks for a long range at once, before it is read in parts.  The kernel's readahead would fetch it in
+/* Where reads are slow, asks for a long range at once, before it is read in parts.  The kernel's readahead would fetch it in
  * several steps with a seek each, and go on into other records.  May block. */
 void volume_gen_prefetch(const struct volume_gen *g, uint64_t pos, uint64_t n);
 /* Like volume_gen_read(), but fills an unreadable page with bytes of value 1. Zeros would verify as an empty file. These bytes

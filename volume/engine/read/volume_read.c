@@ -309,7 +309,7 @@ void needle_read_submit(struct needle_read *r, enum needle_read_step step)
     r->rc = 0;
     r->queued_ns = clock_mono_ns();
     r->work = (struct work){.loop = r->loop, .run = run_step, .done = on_step};
-    r->work.adds_threads = volume_role(r->volume) != COLLECTION_USER || volume_is_rotational(r->volume);
+    r->work.adds_threads = volume_role(r->volume) != COLLECTION_USER || volume_has_slow_reads(r->volume);
     work_submit(r->volume->location->readers, &r->work);
 }
 
@@ -459,7 +459,7 @@ static bool would_queue(struct volume *v, uint64_t key, uint64_t off)
     const struct volume_gen *g = volume_gen_peek(v);
     struct needle_value value;
 
-    if (refusal(v, g) != 0 || !volume_is_rotational(v) || work_pending(v->location->readers) < BUSY_READS)
+    if (refusal(v, g) != 0 || !volume_has_slow_reads(v) || work_pending(v->location->readers) < BUSY_READS)
         return false;
     if (needle_map_may_block(g->map))
         return true;

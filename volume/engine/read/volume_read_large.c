@@ -128,7 +128,7 @@ static int read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
 
 int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
 {
-    if (!r->meta_only && volume_is_rotational(r->volume)) {
+    if (!r->meta_only && volume_has_slow_reads(r->volume)) {
         uint64_t bytes = min_u64(r->record_bytes, PREFETCH_BYTES_MAX);
 
         if (!cached)

@@ -58,9 +58,9 @@ int store_disk_error(struct store *s, uint32_t index)
     return disk_monitor_status(s->locations[index]->monitor).error;
 }
 
-bool store_disk_is_rotational(struct store *s, uint32_t index)
+struct disk_latencies store_disk_latencies(struct store *s, uint32_t index)
 {
-    return disk_monitor_is_rotational(s->locations[index]->monitor);
+    return disk_monitor_latencies(s->locations[index]->monitor);
 }
 
 enum disk_speed store_disk_speed(struct store *s, uint32_t index)
