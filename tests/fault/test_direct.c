@@ -329,6 +329,32 @@ static void batches_written_during_a_flush_wait_for_the_next(void **state)
     }
 }
 
+static void nothing_is_written_during_a_flush_that_seeks(void **state)
+{
+    (void)state;
+    for (int flushes = DISK_LATENCY_FAST; flushes <= DISK_LATENCY_SLOW; flushes++) {
+        prepare();
+        s.o.disk_reads = DISK_LATENCY_SLOW;
+        s.o.disk_flushes = flushes;
+        open_store(HELD_FLUSHED);
+        put(1, ONE_PIECE);
+        await_held(HELD_FLUSHED, 1);
+        put(2, ONE_PIECE);
+        put(3, ONE_PIECE);
+        if (flushes == DISK_LATENCY_SLOW) {
+            AWAIT(look().writes_waiting == 2);
+            assert_published(0);
+            assert_int_equal(look().batches, 1);
+            held_disk_end(HELD_FLUSHED, 0, WELL);
+            AWAIT(look().written == 2);
+            assert_int_equal(look().batches, 1);
+        } else {
+            AWAIT(look().written == 3);
+        }
+        end_with_failures(0);
+    }
+}
+
 static void many_small_records_are_written_during_a_flush(void **state)
 {
     (void)state;
@@ -906,6 +932,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(eight_pieces_are_under_way_and_land_backwards),
         cmocka_unit_test(batches_written_during_a_flush_wait_for_the_next),
+        cmocka_unit_test(nothing_is_written_during_a_flush_that_seeks),
         cmocka_unit_test(many_small_records_are_written_during_a_flush),
         cmocka_unit_test(a_key_stands_in_one_batch_at_a_time),
         cmocka_unit_test(the_seal_truncates_nothing_in_flight),

@@ -242,6 +242,8 @@ static bool is_ready(const struct append_queue *q, const struct volume *v)
         return false;
     if (last == NULL)
         return true;
+    if (volume_flushes_seek(v)) /* a write during a sync would move the heads between the data and the file system's log */
+        return false;
     if (a->head->run != append_queue_run_write || last->state == APPEND_WRITING || last->state == APPEND_FAILED ||
         a->flight_count == APPEND_FLIGHTS_MAX || batches_under_way(q) >= BATCHES_MAX / 2)
         return false;
