@@ -33,7 +33,7 @@ struct load {
     uint64_t pause_ms;
     uint64_t read_each, read_after; /* every n-th is read ten times, so many writes later; 0: none is */
     uint64_t readers_until;         /* 0: they stay */
-    bool needs_credit;
+    enum write_cache_need need;
 };
 
 /* How many of the last 1,000 of 4,000 go through the cache. */
@@ -44,11 +44,11 @@ static uint64_t cached(const struct fixture *f, struct load l)
 
     write_cache_init(c, f->dir);
     for (uint64_t key = 1; key <= 4000; key++) {
-        bool takes = write_cache_takes(c, MB, l.needs_credit, key * l.pause_ms);
+        bool takes = write_cache_takes(c, MB, l.need, key * l.pause_ms);
         bool reads = l.read_each != 0 && key % l.read_each == 0 && (l.readers_until == 0 || key < l.readers_until);
 
-        assert_true(takes || key > BURST);
-        write_cache_watch(c, VOLUME, key);
+        assert_true(takes || key > BURST || l.need == CACHE_NEEDS_READERS);
+        write_cache_watch(c, VOLUME, key, l.need);
         for (int i = 0; reads && i < 10; i++)
             write_cache_asked(c, VOLUME, key - l.read_after, MB);
         count += takes && key > 3000;
@@ -68,9 +68,20 @@ static void only_a_heavy_load_on_memory_in_use_goes_past(void **state)
 
 static void some_records_need_credit_while_memory_is_unused(void **state)
 {
-    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .needs_credit = true}), 0);
-    assert_int_equal(cached(*state, (struct load){.pause_ms = 100, .needs_credit = true}), 1000);
-    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .read_each = 3, .read_after = 1000, .needs_credit = true}), 1000);
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .need = CACHE_NEEDS_CREDIT}), 0);
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 100, .need = CACHE_NEEDS_CREDIT}), 1000);
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .read_each = 3, .read_after = 1000, .need = CACHE_NEEDS_CREDIT}), 1000);
+}
+
+static void some_records_need_readers_even_under_a_light_load(void **state)
+{
+    struct load l = {.pause_ms = 100, .need = CACHE_NEEDS_READERS};
+
+    assert_int_equal(cached(*state, l), 0);
+    l.read_each = 3;
+    assert_int_equal(cached(*state, l), 1000);
+    l.readers_until = 1900;
+    assert_int_equal(cached(*state, l), 0);
 }
 
 /* No time passes, so the kernel's figures are read only once. A quarter of the available memory stays free. */
@@ -144,11 +155,66 @@ static void the_engine_follows_its_readers(void **state)
     if (disk_direct_block(volume_gen_peek(store_find(f->e.store, VOLUME))->fd, &(uint32_t){0}) != 0)
         skip(); /* temporary files are in memory here */
     /* All credit is spent in a far future, so that the time which this test takes earns none. */
-    assert_true(write_cache_takes(c, WRITE_CACHE_BURST_BYTES, false, (uint64_t)1 << 44));
+    assert_true(write_cache_takes(c, WRITE_CACHE_BURST_BYTES, CACHE_NEEDS_MEMORY_OR_CREDIT, (uint64_t)1 << 44));
     assert_true(put_goes_direct(f, 2));
     assert_true(put_goes_direct(f, 3));
     assert_int_equal(engine_check(&f->e, fid_of(2), f->data, MB), 0);
     assert_false(put_goes_direct(f, 4));
+}
+
+static bool replica_write_goes_direct(struct fixture *f, uint64_t key)
+{
+    const struct disk_location *loc = f->e.store->locations[0];
+    uint64_t before = atomic_load(&loc->direct_bytes);
+    struct engine_op put = {.kind = ENGINE_PUT, .fid = fid_of(key), .data = f->data, .n = MB, .write.privileged = true};
+
+    engine_start(&f->e, 0, &put);
+    assert_int_equal(engine_wait(&put), 0);
+    engine_release(&put);
+    return atomic_load(&loc->direct_bytes) > before;
+}
+
+static void a_peer_caches_the_data_of_gateways_only_for_readers(void **state)
+{
+    struct fixture *f = *state;
+    struct volume *v = store_find(f->e.store, VOLUME);
+    struct engine_op get = {.kind = ENGINE_GET, .fid = fid_of(5), .read.range.bytes = MB};
+
+    if (disk_direct_block(volume_gen_peek(v)->fd, &(uint32_t){0}) != 0)
+        skip(); /* temporary files are in memory here */
+    assert_false(replica_write_goes_direct(f, 1));
+    volume_set_role(v, COLLECTION_S3);
+    assert_false(put_goes_direct(f, 2));
+    for (uint64_t key = 1; key <= 2; key++) /* reads of other kinds do not count */
+        assert_int_equal(engine_check(&f->e, fid_of(key), f->data, MB), 0);
+    assert_true(replica_write_goes_direct(f, 3));
+    volume_set_role(v, COLLECTION_FS);
+    assert_false(put_goes_direct(f, 4));
+    assert_true(replica_write_goes_direct(f, 5));
+    engine_start(&f->e, 0, &get);
+    assert_int_equal(engine_wait(&get), 0);
+    engine_release(&get);
+    assert_false(replica_write_goes_direct(f, 6));
+}
+
+static void bulk_writes_of_a_file_system_go_direct_if_it_is_replicated(void **state)
+{
+    struct fixture *f = *state;
+    struct volume *v = store_find(f->e.store, VOLUME);
+    struct write_cache *c = &f->e.store->shared.write_cache;
+
+    if (disk_direct_block(volume_gen_peek(v)->fd, &(uint32_t){0}) != 0)
+        skip(); /* temporary files are in memory here */
+    c->root = f->dir;
+    assert_true(write_cache_takes(c, WRITE_CACHE_BURST_BYTES, CACHE_NEEDS_CREDIT, (uint64_t)1 << 44));
+    volume_set_role(v, COLLECTION_FS);
+    assert_false(put_goes_direct(f, 1));
+    pthread_mutex_lock(&v->lock);
+    v->sb.placement.same_rack = 2;
+    pthread_mutex_unlock(&v->lock);
+    assert_true(put_goes_direct(f, 2));
+    volume_set_role(v, COLLECTION_USER);
+    assert_false(put_goes_direct(f, 3));
 }
 
 int main(void)
@@ -156,10 +222,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(only_a_heavy_load_on_memory_in_use_goes_past, setup, fixture_free),
         cmocka_unit_test_setup_teardown(some_records_need_credit_while_memory_is_unused, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(some_records_need_readers_even_under_a_light_load, setup, fixture_free),
         cmocka_unit_test_setup_teardown(a_burst_takes_no_more_than_the_unused_memory, setup, fixture_free),
         cmocka_unit_test_setup_teardown(readers_bring_the_cache_back, setup, fixture_free),
         cmocka_unit_test_setup_teardown(control_groups_limit_memory, setup, fixture_free),
         cmocka_unit_test_setup_teardown(the_engine_follows_its_readers, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(a_peer_caches_the_data_of_gateways_only_for_readers, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(bulk_writes_of_a_file_system_go_direct_if_it_is_replicated, setup, fixture_free),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -309,8 +309,10 @@ static int place(struct append_batch *b, struct needle_write *w, uint64_t now_ns
     }
     b->end_pos += r->record_bytes;
     b->count++;
-    if (needle_read_is_large(r->record_bytes))
+    if (needle_read_is_large(r->record_bytes)) {
         b->large_bytes += r->record_bytes;
+        b->large_peer_bytes += w->privileged ? r->record_bytes : 0;
+    }
     promise(b, w, r->record_bytes);
     return 0;
 }
@@ -559,7 +561,7 @@ static void publish_large(const struct append_batch *b, const struct append_reco
         header_cache_put(&b->gen->headers, r->pos, &r->n);
     else if (r->w->merged == NULL || r->w->merged->intact)
         keep_sums(b, r);
-    write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key);
+    write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key, b->cache_need);
 }
 
 static int publish_record(struct append_batch *b, struct append_record *r)

@@ -139,10 +139,30 @@ static bool is_mostly_large(const struct append_batch *b)
     return b->large_bytes > (b->end_pos - b->start_pos) / 2;
 }
 
+static bool is_replicated(struct volume *v)
+{
+    pthread_mutex_lock(&v->lock);
+    bool has_peers = replica_placement_copies(v->sb.placement) > 1;
+
+    pthread_mutex_unlock(&v->lock);
+    return has_peers;
+}
+
+/* volume/write/DESIGN.md gives the reasons. */
+static enum write_cache_need cache_need(const struct append_batch *b)
+{
+    enum collection_role role = volume_role(b->volume);
+
+    if (role != COLLECTION_S3 && role != COLLECTION_FS)
+        return CACHE_NEEDS_MEMORY_OR_CREDIT;
+    if (b->large_peer_bytes == b->large_bytes)
+        return CACHE_NEEDS_READERS;
+    return role == COLLECTION_S3 || is_replicated(b->volume) ? CACHE_NEEDS_CREDIT : CACHE_NEEDS_MEMORY_OR_CREDIT;
+}
+
 static bool goes_direct(const struct append_batch *b)
 {
     struct store_shared *s = b->volume->shared;
-    bool needs_credit = volume_role(b->volume) == COLLECTION_S3;
 
     if (!is_mostly_large(b) || s->options.write_cache == WRITE_CACHE_ON)
         return false;
@@ -150,7 +170,7 @@ static bool goes_direct(const struct append_batch *b)
         return true;
     /* A write that is acknowledged before its flush must not wait for the disk. */
     return b->sync && (volume_avoids_page_cache(b->volume) ||
-                       !write_cache_takes(&s->write_cache, b->large_bytes, needs_credit, clock_mono_ms()));
+                       !write_cache_takes(&s->write_cache, b->large_bytes, b->cache_need, clock_mono_ms()));
 }
 
 void append_batch_end_run(struct append_batch *b)
@@ -219,6 +239,8 @@ static int begin_writing(struct append_batch *b)
     volume_preallocate_ahead(b->volume, b->start_pos, b->end_pos);
     if (b->sync)
         zero_ahead_extend(b->volume, b->start_pos, b->end_pos, b->volume->shared->options.zero_ahead_bytes);
+    if (b->large_bytes > 0)
+        b->cache_need = cache_need(b);
     b->route = APPEND_CACHED;
     if (goes_direct(b) && direct_begin(b->direct, &b->run, b->gen, b->start_pos, b->end_pos)) {
         b->route = APPEND_DIRECT;

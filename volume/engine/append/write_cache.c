@@ -14,7 +14,8 @@ void write_cache_init(struct write_cache *c, const char *root)
 {
     pthread_mutex_init(&c->lock, NULL);
     c->root = root;
-    c->credit_bytes = WRITE_CACHE_BURST_BYTES;
+    c->accounts[CACHE_NEEDS_MEMORY_OR_CREDIT].credit_bytes = WRITE_CACHE_BURST_BYTES;
+    c->accounts[CACHE_NEEDS_CREDIT].credit_bytes = WRITE_CACHE_BURST_BYTES;
 }
 
 void write_cache_release(struct write_cache *c)
@@ -22,9 +23,9 @@ void write_cache_release(struct write_cache *c)
     pthread_mutex_destroy(&c->lock);
 }
 
-static void earn_locked(struct write_cache *c, uint64_t bytes, uint64_t up_to)
+static void earn_locked(struct write_cache_account *a, uint64_t bytes, uint64_t up_to)
 {
-    c->credit_bytes = max_u64(c->credit_bytes, min_u64(c->credit_bytes + bytes, up_to));
+    a->credit_bytes = max_u64(a->credit_bytes, min_u64(a->credit_bytes + bytes, up_to));
 }
 
 static void look_at_memory_locked(struct write_cache *c, uint64_t now_ms)
@@ -41,26 +42,33 @@ static bool fits_unused_memory_locked(const struct write_cache *c, uint64_t byte
     return c->memory.free_bytes >= c->memory.available_bytes / RESERVE_PART + bytes;
 }
 
-bool write_cache_takes(struct write_cache *c, uint64_t bytes, bool needs_credit, uint64_t now_ms)
+bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_need need, uint64_t now_ms)
 {
+    struct write_cache_account *a = &c->accounts[need];
+
     pthread_mutex_lock(&c->lock);
     look_at_memory_locked(c, now_ms);
-    if (now_ms > c->credit_at_ms) {
-        earn_locked(c, (now_ms - c->credit_at_ms) * (WRITE_CACHE_BYTES_PER_S / 1000), WRITE_CACHE_BURST_BYTES);
-        c->credit_at_ms = now_ms;
+    if (need != CACHE_NEEDS_READERS && now_ms > a->credit_at_ms) {
+        earn_locked(a, (now_ms - a->credit_at_ms) * (WRITE_CACHE_BYTES_PER_S / 1000), WRITE_CACHE_BURST_BYTES);
+        a->credit_at_ms = now_ms;
     }
-    earn_locked(c, READ_EARNS * atomic_exchange(&c->asked_bytes, 0), READ_BURSTS * WRITE_CACHE_BURST_BYTES);
-    bool takes =
-        c->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES) || (!needs_credit && fits_unused_memory_locked(c, bytes));
+    earn_locked(a, READ_EARNS * atomic_exchange(&a->asked_bytes, 0), READ_BURSTS * WRITE_CACHE_BURST_BYTES);
+    bool has_credit = a->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES);
+    bool takes = has_credit || (need == CACHE_NEEDS_MEMORY_OR_CREDIT && fits_unused_memory_locked(c, bytes));
+
     if (takes) /* until the kernel is asked again */
         c->memory.free_bytes -= min_u64(c->memory.free_bytes, bytes);
-    c->credit_bytes -= min_u64(c->credit_bytes, bytes);
+    a->credit_bytes -= min_u64(a->credit_bytes, bytes);
     atomic_fetch_add(&c->written_bytes, bytes);
     pthread_mutex_unlock(&c->lock);
     return takes;
 }
 
 /* ---- tracking reads of recent records ---- */
+
+/* The lower half of a slot has the need above so many bits of written_mb(). */
+#define MB_BITS 30u
+#define MB_MASK ((1u << MB_BITS) - 1)
 
 /* The upper half of the hash is never 0. */
 static uint64_t hash_of(uint32_t volume_id, uint64_t key)
@@ -76,14 +84,14 @@ static _Atomic uint64_t *slot_of(struct write_cache *c, uint64_t hash)
 /* Wraps; only differences are used. */
 static uint32_t written_mb(const struct write_cache *c)
 {
-    return (uint32_t)(atomic_load(&c->written_bytes) >> 20);
+    return (uint32_t)(atomic_load(&c->written_bytes) >> 20) & MB_MASK;
 }
 
-void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key)
+void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key, enum write_cache_need need)
 {
     uint64_t hash = hash_of(volume_id, key);
 
-    atomic_store(slot_of(c, hash), hash >> 32 << 32 | written_mb(c));
+    atomic_store(slot_of(c, hash), hash >> 32 << 32 | (uint64_t)need << MB_BITS | written_mb(c));
 }
 
 void write_cache_asked(struct write_cache *c, uint32_t volume_id, uint64_t key, uint64_t bytes)
@@ -92,6 +100,9 @@ void write_cache_asked(struct write_cache *c, uint32_t volume_id, uint64_t key, 
 
     if (seen >> 32 != hash >> 32 || !atomic_compare_exchange_strong(slot_of(c, hash), &seen, 0))
         return;
-    if ((uint64_t)(written_mb(c) - (uint32_t)seen) << 20 <= atomic_load(&c->reach_bytes))
-        atomic_fetch_add(&c->asked_bytes, bytes);
+    uint64_t later_mb = (written_mb(c) - (uint32_t)seen) & MB_MASK;
+    uint32_t need = (uint32_t)seen >> MB_BITS;
+
+    if (later_mb << 20 <= atomic_load(&c->reach_bytes))
+        atomic_fetch_add(&c->accounts[need].asked_bytes, bytes);
 }

@@ -4,8 +4,8 @@
  * its length, whichever way it goes.  Credit comes from
  *   time      a light load, and the start of a burst, stay in memory
  *   readers   a record that is read while memory could still hold it earns four times its length, once
- * So a heavy load bypasses the cache when memory is in use, unless a quarter of it is read again soon.  The chunks of S3
- * always need credit: bulk uploads are common there, and filling unused memory can cost more than all their other work.
+ * So a heavy load bypasses the cache when memory is in use, unless a quarter of it is read again soon.  Some records
+ * always need credit, or even credit from readers: volume/write/DESIGN.md says which.
  *
  * One per store, since its directories share the memory.  Any thread; nothing here waits for a disk.  Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_WRITE_CACHE_H
@@ -23,27 +23,32 @@
 /* Approximately this many recent records are watched for reads. */
 #define WRITE_CACHE_WATCHED 8192u
 
+/* What records need in order to be cached.  Each kind has its own credit, because reads of one say nothing about the others. */
+enum write_cache_need { CACHE_NEEDS_MEMORY_OR_CREDIT, CACHE_NEEDS_CREDIT, CACHE_NEEDS_READERS, CACHE_NEED_COUNT };
+
 /* All fields are private. */
 struct write_cache {
     pthread_mutex_t lock; /* taken alone, and by writers only */
     const char *root;
     struct memory_room memory;
     uint64_t memory_until_ms;
-    uint64_t credit_bytes, credit_at_ms;
-    _Atomic uint64_t written_bytes, asked_bytes;
+    struct write_cache_account {
+        uint64_t credit_bytes, credit_at_ms;
+        _Atomic uint64_t asked_bytes;
+    } accounts[CACHE_NEED_COUNT];
+    _Atomic uint64_t written_bytes;
     _Atomic uint64_t reach_bytes;                  /* bytes of later writes that a record would survive in memory */
-    _Atomic uint64_t watched[WRITE_CACHE_WATCHED]; /* a hash of the record, and the MB written before it; 0 = none */
+    _Atomic uint64_t watched[WRITE_CACHE_WATCHED]; /* a hash of the record, its need, and the MB written before it; 0 = none */
 };
 
 /* c must be zeroed. root is borrowed, and is passed to memory_room(). */
 void write_cache_init(struct write_cache *c, const char *root);
 void write_cache_release(struct write_cache *c);
 
-/* Returns whether `bytes` of large records should go through the cache. needs_credit: even while memory is unused. now_ms is
- * monotonic. */
-bool write_cache_takes(struct write_cache *c, uint64_t bytes, bool needs_credit, uint64_t now_ms);
+/* Returns whether `bytes` of large records should go through the cache. now_ms is monotonic. */
+bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_need need, uint64_t now_ms);
 /* Reports that a large record was stored, by either path. */
-void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key);
+void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key, enum write_cache_need need);
 /* Reports a client's read of a large record. Takes no lock, and writes shared memory only for the record's first read. */
 void write_cache_asked(struct write_cache *c, uint32_t volume_id, uint64_t key, uint64_t bytes);
 

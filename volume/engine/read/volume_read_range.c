@@ -91,5 +91,7 @@ int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached)
         return rc;
     volume_gen_read_good(g, cached);
     r->in_memory = true;
+    if (volume_role(r->volume) == COLLECTION_FS)
+        write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
     return 0;
 }
