@@ -281,7 +281,7 @@ static int read_ends_on_loop(struct needle_read *r, const struct volume_gen *g, 
 
     if (needs_all_pages)
         is_cached = disk_resident(g->residency, r->pos, r->record_bytes);
-    else if (volume_is_rotational(r->volume) && !r->is_checked_by_reader)
+    else if (volume_has_slow_reads(r->volume) && !r->is_checked_by_reader)
         is_cached = disk_said_resident(g->residency, r->pos, min_u64(r->record_bytes, PREFETCH_BYTES_MAX));
     int rc = is_cached ? read_ends(r, g, true, now_s) : DFS_EAGAIN;
 
