@@ -216,6 +216,7 @@ static int start_core(struct mount_command *c)
         .callers = &fuse_callers,
         .invalidate = fuse_server_invalidate,
         .drop_attributes = fuse_server_drop_attributes,
+        .expire_name = fuse_server_expire_name,
         .drop_pages = fuse_server_drop_pages,
         .lower_size = fuse_server_lower_size,
         .arg = c->server,

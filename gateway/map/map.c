@@ -149,6 +149,7 @@ static struct map *new_map(const struct journal_client *client, struct map_cache
     TAILQ_INIT(&m->txns.oversized);
     TAILQ_INIT(&m->txns.ended);
     TAILQ_INIT(&m->txns.late);
+    TAILQ_INIT(&m->txns.waiting);
     loop_timer_init(&m->timer, m->loop, run_steps, m);
     return m;
 }

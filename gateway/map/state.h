@@ -20,6 +20,9 @@ struct map_txn {
     uint64_t new_session; /* the id that every attempt to open a session uses */
     TAILQ_ENTRY(map_txn) link;
     struct lsm_holds holds; /* of its last attempt */
+    uint64_t event;         /* see map_await() */
+    struct loop_timer event_timer;
+    bool has_waited;
 
     /* The outcome of its last attempt. */
     int rc;
@@ -36,6 +39,7 @@ struct lsm_attempt {
     struct lsm_buffer changes; /* encoded as in a record */
     struct lsm_buffer sizes;   /* `bytes` of each retirement among them, as a number of 4 bytes */
     uint32_t writes;
+    uint32_t wait_ms; /* of map_await(), or 0 */
     bool has_unique;
     bool lacks_page; /* a read has returned DFS_EAGAIN */
     int rc;          /* the first error of a function that returns none */
@@ -49,7 +53,9 @@ struct lsm_txns {
     struct lsm_txn_list oversized; /* they need more pages than the cache has room for, and wait to become `large` */
     struct lsm_txn_list ended;     /* they wait for their records and for the lease */
     struct lsm_txn_list late;      /* they were started after map_close() */
+    struct lsm_txn_list waiting;   /* for an event */
     struct map_txn *large;         /* the only one that may exceed the cache */
+    uint32_t waiting_count;
     bool has_fetched;
 };
 

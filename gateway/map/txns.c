@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "gateway/journal/injected_bugs.h"
+#include "gateway/map/events.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -38,6 +39,59 @@ static void finish(struct map_txn *t, int rc)
     lsm_holds_release(&t->holds);
     free(t->response);
     free(t);
+}
+
+/* ---- events ---- */
+
+static void end_wait(struct map_txn *t)
+{
+    struct lsm_txns *txns = &t->map->txns;
+
+    loop_timer_release(&t->event_timer);
+    TAILQ_REMOVE(&txns->waiting, t, link);
+    txns->waiting_count--;
+    TAILQ_INSERT_TAIL(&txns->runnable, t, link);
+}
+
+static void end_all_waits(struct map *m)
+{
+    while (!TAILQ_EMPTY(&m->txns.waiting))
+        end_wait(TAILQ_FIRST(&m->txns.waiting));
+}
+
+static void on_wait_timeout(void *arg)
+{
+    struct map_txn *t = arg;
+
+    end_wait(t);
+    lsm_wake(t->map);
+}
+
+static void begin_wait(struct map_txn *t, uint32_t timeout_ms)
+{
+    t->has_waited = true;
+    t->map->txns.waiting_count++;
+    loop_timer_init(&t->event_timer, t->map->loop, on_wait_timeout, t);
+    loop_timer_set(&t->event_timer, timeout_ms);
+}
+
+void map_await(struct map_txn *t, uint64_t event, uint32_t timeout_ms)
+{
+    struct map *m = t->map;
+
+    if (t->has_waited || t->call->ticket.session != 0 || m->state != MAP_OPEN || m->txns.waiting_count == MAP_WAITERS_MAX)
+        return;
+    t->event = event;
+    m->attempt.wait_ms = timeout_ms;
+}
+
+void map_signal(struct map_txn *t, uint64_t event)
+{
+    for (struct map_txn *waiter = TAILQ_FIRST(&t->map->txns.waiting), *next; waiter != NULL; waiter = next) {
+        next = TAILQ_NEXT(waiter, link);
+        if (waiter->event == event)
+            end_wait(waiter);
+    }
 }
 
 /* ---- attempts ---- */
@@ -113,6 +167,10 @@ static void attempt(struct map_txn *t)
     } else if (writes && is_throttled) {
         lsm_discard(t);
         end_attempts(t, &m->txns.throttled);
+    } else if (!writes && t->rc == 0 && a->wait_ms != 0) {
+        begin_wait(t, a->wait_ms);
+        lsm_discard(t);
+        end_attempts(t, &m->txns.waiting);
     } else {
         if (writes)
             commit(t);
@@ -188,6 +246,8 @@ void lsm_txns_step(struct map *m)
 {
     if (m->txns.has_fetched)
         resume_fetched(&m->txns);
+    if (m->state != MAP_OPEN)
+        end_all_waits(m);
     run_attempts(m);
     lsm_log_step(m);
     complete(m);
@@ -198,7 +258,7 @@ bool lsm_txns_are_done(const struct map *m)
     const struct lsm_txns *t = &m->txns;
 
     return TAILQ_EMPTY(&t->runnable) && TAILQ_EMPTY(&t->fetching) && TAILQ_EMPTY(&t->throttled) && TAILQ_EMPTY(&t->oversized) &&
-           TAILQ_EMPTY(&t->ended);
+           TAILQ_EMPTY(&t->ended) && TAILQ_EMPTY(&t->waiting);
 }
 
 void lsm_txns_stop(struct map *m)
@@ -207,6 +267,7 @@ void lsm_txns_stop(struct map *m)
     struct lsm_txn_list *lists[] = {&txns->ended,    &txns->throttled, &txns->oversized,
                                     &txns->fetching, &txns->runnable, &txns->late};
 
+    end_all_waits(m);
     for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
         for (struct map_txn *t = TAILQ_FIRST(lists[i]), *next; t != NULL; t = next) {
             next = TAILQ_NEXT(t, link);

@@ -246,6 +246,33 @@ def a_frozen_mount_blocks_no_change(c):
     c.ok('and sees it afterwards', not (b / 'd/f').exists())
 
 
+def a_returned_lease_leaves_no_name(c):
+    """An attempt that has taken a second shows nothing, because the leases have then ended by time."""
+    def attempt():
+        time.sleep(3.1)  # new directories get whole leases again
+        a, b = directories()
+        start = time.monotonic()
+        for name in 'file', 'left':
+            (b / name).touch()
+        os.link(b / 'file', b / 'link')
+        os.rename(b / 'left', b / 'renamed')
+        (a / 'listed').mkdir()
+        os.listdir(b)
+        (b / 'held').mkdir()
+        with opened(b / 'held', os.O_RDONLY) as fd:
+            for name in 'file', 'link', 'renamed', 'listed':
+                os.rename(a / name, a / f'{name}.old')
+                outdated.extend([name] * (b / name).exists())
+            os.chmod(a / 'held', 0o700)
+            held.add((os.fstat(fd).st_mode & 0o777, os.path.basename(os.readlink(f'/proc/self/fd/{fd}'))))
+        return time.monotonic() - start < 1
+
+    outdated, held = [], set()
+    c.ok('changes need not wait for the end of a lease', eventually(attempt))
+    c.equal('no old name is found', outdated, [])
+    c.equal('an open directory has its new mode, and keeps its path', held, {(0o700, 'held')})
+
+
 def an_undo_replaces_a_cached_name(c):
     with Mount(server, server.create('undone')) as mount:
         (mount / 'f').write_text('first')
@@ -470,6 +497,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
             (a_squashing_mount_follows_a_private_directory, 'root', 77), (a_squashing_mount_follows_a_private_directory, 'all', NOBODY),
             a_former_owner_has_no_rights, rights_without_ownership_remain, capabilities_count_after_a_chmod, an_owner_needs_no_lease,
             a_change_of_a_busy_file_is_not_buffered, a_chmod_outlives_a_failed_commit, a_frozen_mount_blocks_no_change,
+            *[a_returned_lease_leaves_no_name] * (kernel_version() >= (6, 2)),
             names_that_nobody_changes_stay_cached, followers_read_only_what_was_written, sendfile_follows_a_file,
             appending_may_begin_after_the_open, *[a_file_that_appends_can_be_mapped] * (kernel_version() >= (6, 6)),
             *[unmapping_commits_a_closed_file] * (kernel_version() >= (6, 16)), a_stop_commits_mapped_writes, pages_expire_during_an_outage,

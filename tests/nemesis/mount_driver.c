@@ -222,6 +222,38 @@ static void on_outdated_attributes(void *arg, uint64_t id)
     drop_attributes(inode_of(id));
 }
 
+struct expiry {
+    struct name *name;
+    struct mount_recall *recall;
+};
+
+/* Like Linux, it waits for the lock of the directory. */
+static void on_expiry_due(int fd, short events, void *arg)
+{
+    const struct timeval delay = {.tv_usec = LOCK_POLL_US};
+    struct expiry *e = arg;
+
+    (void)fd, (void)events;
+    if (inode_of(e->name->directory)->is_locked) {
+        CHECK(event_base_once(base, -1, EV_TIMEOUT, on_expiry_due, e, &delay) == 0);
+        return;
+    }
+    e->name->valid_until_ms = 0;
+    mount_name_expired(e->recall, true);
+    free(e);
+}
+
+static bool expire_name(void *arg, uint64_t directory, const char *text, struct mount_recall *recall)
+{
+    const struct timeval delay = {.tv_usec = randombytes_uniform(INVALIDATION_US_MAX)};
+    struct expiry *e = allocate(sizeof *e);
+
+    (void)arg;
+    *e = (struct expiry){.name = name_of(directory, text, strlen(text)), .recall = recall};
+    CHECK(event_base_once(base, -1, EV_TIMEOUT, on_expiry_due, e, &delay) == 0);
+    return true;
+}
+
 static void on_expired_pages(void *arg, uint64_t id, uint64_t offset, uint64_t end)
 {
     struct inode *n = inode_of(id);
@@ -699,6 +731,7 @@ int main(int argc, char **argv)
                                     .buffer_bytes = BUFFER_BYTES,
                                     .invalidate = invalidate,
                                     .drop_attributes = on_outdated_attributes,
+                                    .expire_name = expire_name,
                                     .drop_pages = on_expired_pages};
     struct mount_request starting = {.done = on_started};
     const char *key_file = getenv("MOUNT_KEY_FILE");

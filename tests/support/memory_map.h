@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/map/events.h"
 #include "gateway/map/map.h"
 #include "gateway/map/partitions/partitions.h"
 #include "needle/check.h"
@@ -295,6 +296,17 @@ bool map_is_full(const struct map_txn *t)
 {
     (void)t;
     return memory_map.is_full;
+}
+
+/* No transaction waits, as in a map that has too many waiters. */
+void map_await(struct map_txn *t, uint64_t event, uint32_t timeout_ms)
+{
+    (void)t, (void)event, (void)timeout_ms;
+}
+
+void map_signal(struct map_txn *t, uint64_t event)
+{
+    (void)t, (void)event;
 }
 
 /* No other gateway exists. */

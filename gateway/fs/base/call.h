@@ -12,6 +12,8 @@
 #define FS_SYSTEM_NAME_MAX    63u
 #define FS_SUBVOLUME_NAME_MAX 128u
 
+#define FS_WATCH_MS 300u /* see WatchLeases; after half a second, a sender would look for another holder */
+
 /* Release 0.3.0 can hold only the first.  The highest that a gateway can hold is its partitions_options.revision. */
 #define FS_FORMAT_1 1u
 #define FS_FORMAT_2 2u
@@ -35,6 +37,8 @@ static inline bool fs_call_changes(const Fs__Call *call)
 {
     switch (call->op_case) {
     case FS__CALL__OP_POLL:
+    case FS__CALL__OP_WATCH_LEASES:
+    case FS__CALL__OP_RETURN_LEASE:
     case FS__CALL__OP_LOOKUP:
     case FS__CALL__OP_GET_INODE:
     case FS__CALL__OP_LIST:

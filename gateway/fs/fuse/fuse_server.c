@@ -109,6 +109,13 @@ void fuse_server_drop_attributes(void *server, uint64_t id)
     channel_drop_attributes(&s->channel, id);
 }
 
+bool fuse_server_expire_name(void *server, uint64_t directory, const char *name, struct mount_recall *recall)
+{
+    struct fuse_server *s = server;
+
+    return channel_expire_name(&s->channel, directory, name, recall);
+}
+
 void fuse_server_drop_pages(void *server, uint64_t id, uint64_t offset, uint64_t end)
 {
     struct fuse_server *s = server;
@@ -279,6 +286,7 @@ void fuse_server_unmount(struct fuse_server *s)
     if (c->own_callers != NULL)
         work_pool_free(c->own_callers);
     work_pool_free(c->watchers);
+    work_pool_free(c->expirers);
     moves_release(c);
     if (s->readable != NULL)
         event_free(s->readable);
@@ -289,6 +297,7 @@ void fuse_server_unmount(struct fuse_server *s)
     c->invalidators = NULL;
     c->own_callers = NULL;
     c->watchers = NULL;
+    c->expirers = NULL;
     c->session = NULL;
     s->readable = NULL;
 }

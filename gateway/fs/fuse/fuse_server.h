@@ -15,6 +15,7 @@
 
 struct fuse_server;
 struct mount;
+struct mount_recall;
 
 struct fuse_server_options {
     struct loop *loop;
@@ -38,6 +39,7 @@ int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, cha
 /* The callbacks of mount_options, with the server as their argument. */
 void fuse_server_invalidate(void *server, uint64_t id);
 void fuse_server_drop_attributes(void *server, uint64_t id);
+bool fuse_server_expire_name(void *server, uint64_t directory, const char *name, struct mount_recall *recall);
 void fuse_server_drop_pages(void *server, uint64_t id, uint64_t offset, uint64_t end);
 bool fuse_server_lower_size(void *server, uint64_t id);
 /* The running requests fail with ENOTCONN, and so do new ones, except the writes of mapped pages. */

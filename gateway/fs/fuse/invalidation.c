@@ -90,3 +90,57 @@ void channel_drop_attributes(struct fuse_channel *c, uint64_t id)
     if (c->invalidators != NULL)
         libfuse.lowlevel_notify_inval_inode(c->session, channel_node(c, id), no_pages, 0);
 }
+
+/* ---- names ---- */
+
+#define EXPIRY_THREADS 4u
+
+struct expiry {
+    struct work work;
+    struct fuse_channel *channel;
+    struct mount_recall *recall;
+    uint64_t directory;
+    bool has_succeeded;
+    char name[];
+};
+
+static void run_expiry(struct work *w)
+{
+    struct expiry *e = CONTAINER_OF(w, struct expiry, work);
+    const struct fuse_channel *c = e->channel;
+
+    if (c->caches_names)
+        e->has_succeeded = kernel_expire_name(libfuse.session_fd(c->session), channel_node(c, e->directory), e->name);
+    else
+        e->has_succeeded = true;
+}
+
+static void on_expired(struct work *w)
+{
+    struct expiry *e = CONTAINER_OF(w, struct expiry, work);
+
+    e->channel->invalidations--;
+    if (e->channel->mount != NULL)
+        mount_name_expired(e->recall, e->has_succeeded);
+    free(e);
+}
+
+bool channel_expire_name(struct fuse_channel *c, uint64_t directory, const char *name, struct mount_recall *recall)
+{
+    size_t name_bytes = strlen(name) + 1;
+
+    if (c->invalidators == NULL || c->is_stopping || (c->caches_names && !c->expires_names))
+        return false;
+    if (c->expirers == NULL && work_pool_new("dfs-expire", EXPIRY_THREADS, &c->expirers) != 0)
+        return false;
+    struct expiry *e = malloc(sizeof *e + name_bytes);
+
+    if (e == NULL)
+        return false;
+    *e = (struct expiry){.channel = c, .recall = recall, .directory = directory};
+    e->work = (struct work){.loop = c->loop, .privileged = true, .run = run_expiry, .done = on_expired};
+    memcpy(e->name, name, name_bytes);
+    c->invalidations++;
+    work_submit(c->expirers, &e->work);
+    return true;
+}

@@ -10,5 +10,7 @@ int channel_invalidate(struct fuse_channel *c, uint64_t id, bool is_for_core);
 void channel_drop_pages(struct fuse_channel *c, uint64_t id, uint64_t offset, uint64_t end);
 /* Has it drop only the attributes.  That waits for no request, and is done when this returns.  Any thread. */
 void channel_drop_attributes(struct fuse_channel *c, uint64_t id);
+/* Does what mount_options.expire_name() asks for. */
+bool channel_expire_name(struct fuse_channel *c, uint64_t directory, const char *name, struct mount_recall *recall);
 
 #endif

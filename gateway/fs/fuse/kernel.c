@@ -192,3 +192,25 @@ void kernel_raise_size(int fd, uint64_t node, uint64_t size)
     if (unreadable != MAP_FAILED)
         (void)!writev(fd, parts, 3);
 }
+
+/* ---- names ---- */
+
+#define EXPIRE_ONLY 1u
+
+/* The headers of Debian 12 lack the flags of fuse_notify_inval_entry_out. */
+struct entry_notification {
+    uint64_t parent;
+    uint32_t name_bytes, flags;
+};
+
+bool kernel_expire_name(int fd, uint64_t node, const char *name)
+{
+    struct entry_notification entry = {.parent = node, .name_bytes = (uint32_t)strlen(name), .flags = EXPIRE_ONLY};
+    struct fuse_out_header header = {.len = (uint32_t)(sizeof header + sizeof entry) + entry.name_bytes + 1,
+                                     .error = FUSE_NOTIFY_INVAL_ENTRY};
+    const struct iovec parts[] = {
+        {&header, sizeof header}, {&entry, sizeof entry}, {(char *)(uintptr_t)name, entry.name_bytes + 1}};
+    ssize_t written = writev(fd, parts, 3);
+
+    return written != -1 || errno == ENOENT;
+}

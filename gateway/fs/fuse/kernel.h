@@ -1,4 +1,4 @@
-/* What a FUSE server needs from the kernel beside libfuse.  The loop may make all these calls but the first and the last. */
+/* What a FUSE server needs from the kernel beside libfuse.  The loop may make all these calls but the first and the last two. */
 #ifndef DFS_GATEWAY_FS_FUSE_KERNEL_H
 #define DFS_GATEWAY_FS_FUSE_KERNEL_H
 
@@ -19,5 +19,8 @@ int kernel_abort_at_exit(uint32_t connection);
 /* Raises the kernel's size of a file to `size` > 0, if it is lower, and changes no data.  `fd` is the device.  If the last page was
  * not cached, it is left there without content.  This waits for the lock of that page, so it must not run on the loop. */
 void kernel_raise_size(int fd, uint64_t node, uint64_t size);
+/* Ends the timeout of a name in the directory `node`, and returns whether the kernel will look it up again.  It needs
+ * protocol 7.38. This waits for the lock of the directory, so it must not run on the loop. */
+bool kernel_expire_name(int fd, uint64_t node, const char *name);
 
 #endif

@@ -17,6 +17,7 @@
 
 #define FLAGS2_DIRECT_IO_ALLOW_MMAP (1u << 4) /* an older kernel ignores it */
 #define FLAGS2_ALLOW_IDMAP          (1u << 8) /* likewise */
+#define MINOR_WITH_EXPIRY           38u       /* of the protocol; Linux 6.2 */
 
 struct init_response {
     struct fuse_out_header header;
@@ -71,6 +72,7 @@ int negotiation_run(struct fuse_channel *c, struct fuse_buf *buffer)
     if (buffer->size < sizeof *header + offsetof(struct fuse_init_in, flags2))
         return DFS_EPROTO;
     c->has_extended_setxattr = (offer->flags & FUSE_SETXATTR_EXT) != 0;
+    c->expires_names = offer->minor >= MINOR_WITH_EXPIRY;
     int file = memfd_create("init", MFD_CLOEXEC);
     if (file == -1)
         return dfs_err_from_errno(errno);

@@ -19,6 +19,7 @@ struct fuse_channel {
     uint32_t connection; /* see kernel_connection_at() */
     bool has_one_user;   /* see MOUNT_ONE_USER */
     bool caches_names;   /* the kernel may */
+    bool expires_names;  /* it can end the timeout of a name without removing it */
     bool rejects_changes;
     bool allows_id_mappings;    /* see MOUNT_IDMAP */
     bool has_extended_setxattr; /* see negotiation.c */
@@ -30,6 +31,7 @@ struct fuse_channel {
     uint32_t invalidations;         /* that have not ended, with the work of own_inodes.h */
     struct work_pool *own_callers;  /* for that work; NULL until it is needed */
     struct work_pool *watchers;     /* of shrinks.c, for which that work waits; likewise */
+    struct work_pool *expirers;     /* of names, which wait for requests that wait for `invalidators`; likewise */
     LIST_HEAD(, shrink) shrinks;
     LIST_HEAD(, move) moves;
 };

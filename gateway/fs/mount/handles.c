@@ -26,6 +26,7 @@ struct opening {
     uint64_t arrived_ms;
     bool may_be_repeated; /* by the kernel, after ESTALE */
     uint32_t name_hash;
+    struct entry_name name; /* of a new file */
 };
 
 /* ---- the kernel's second attempt ---- */
@@ -196,6 +197,7 @@ static struct opening *begin_opening(struct mount *m, struct mount_request *r, i
 
     if (o == NULL)
         return NULL;
+    leased_names_note_request(&m->names, r->thread);
     o->flags = flags;
     o->arrived_ms = mount_now_ms(m);
     o->may_be_repeated = is_first_attempt(m, r->thread, creates);
@@ -295,6 +297,7 @@ static void on_created(struct operation *op, const struct outcome *outcome)
         return;
     }
     op->request->entry = vnode_named_entry(op->mount, op->vnode, outcome->result->feed, o->name_hash);
+    leased_names_add(&op->mount->names, op->request->thread, &op->request->entry, o->name.directory, o->name.text);
     end_opened(op);
 }
 
@@ -308,6 +311,7 @@ void mount_create(struct mount *m, struct mount_request *r, uint64_t directory, 
         FS_MESSAGE(Create, create, .directory = directory, .name = binary_of(bytes_str(name)),
                    .mode = S_IFREG | (mode & ALLPERMS & ~r->umask), .masked_bits = mode & r->umask, .uid = r->uid, .gid = r->gid);
 
+    entry_name_set(&o->name, directory, name);
     o->name_hash = vnode_name_hash(directory, name);
     operation_call(&o->op, FS_CALL(CREATE, create, create), on_created);
 }

@@ -115,6 +115,7 @@ static bool add_listed(struct list_operation *l, const struct listed_entry *e)
         return add_plain(l->op.request, name, e->offset, e->id, e->type);
     struct mount_entry entry = vnode_named_entry(m, v, &c->feed, vnode_name_hash(l->op.vnode->id, name));
 
+    leased_names_add(&m->names, l->op.request->thread, &entry, l->op.vnode->id, name);
     return l->op.request->add_entry(l->op.request, &(struct mount_dirent){name, e->offset, entry});
 }
 
@@ -159,6 +160,7 @@ void mount_list(struct mount *m, struct mount_request *r, struct mount_handle *h
 
     if (l == NULL)
         return;
+    leased_names_note_request(&m->names, r->thread);
     l->offset = offset;
     l->wants_attributes = wants_attributes;
     if (h->cursor == NULL)

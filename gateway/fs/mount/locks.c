@@ -418,6 +418,7 @@ void mount_close(struct mount *m, struct mount_request *r, struct mount_handle *
     const struct mount_lock all = {.type = F_UNLCK, .owner = lock_owner, .last = INT64_MAX};
     bool may_have_locks = lock_owner_find(h->vnode, &all) != NULL || has_attempt(h->vnode->file, &all, false);
 
+    leased_names_note_request(&m->names, r->thread);
     r->is_close = true;
     h->was_closed = true;
     if (m->options.callers != NULL && !LIST_EMPTY(&h->vnode->file->lock_owners))

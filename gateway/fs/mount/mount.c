@@ -9,6 +9,7 @@
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/needle_read.h"
 #include "gateway/fs/mount/needle_write.h"
+#include "gateway/fs/mount/recalls.h"
 #include "gateway/fs/mount/refresh.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/array.h"
@@ -214,6 +215,7 @@ static void on_tick(void *arg)
         visit_files(m, drop_idle_read_ahead);
     operations_resume_stalled(m);
     refresh_tick(m);
+    leased_names_trim(&m->names, mount_now_ms(m));
     handles_forget_retries(m, mount_now_ms(m) - min_u64(mount_now_ms(m), RETRY_MEMORY_MS));
     if (m->is_snapshot)
         poll_snapshot(m);
@@ -322,6 +324,7 @@ int mount_new(const struct mount_options *o, struct mount **out)
     buffer_pool_init(&m->buffers, m->loop, o->buffer_bytes + SPARE_BUFFER_BYTES);
     vnodes_init(m);
     refresh_init(m);
+    recalls_init(m);
     needle_writes_init(m);
     *out = m;
     return 0;
@@ -347,6 +350,7 @@ void mount_free(struct mount *m)
     visit_files(m, commits_drop);
     visit_files(m, free_handles);
     needle_writes_release(m);
+    recalls_release(m);
     vnodes_release(m);
     buffer_pool_release(&m->buffers);
     loop_timer_release(&m->tick);

@@ -20,6 +20,7 @@
 
 struct mount;
 struct mount_handle; /* an open file or directory */
+struct mount_recall; /* the return of a lease */
 
 /* The st_ino of some files, in an array from malloc(). */
 struct mount_mappings {
@@ -76,6 +77,9 @@ struct mount_options {
     void (*invalidate)(void *arg, uint64_t id);
     /* The caller must drop only the attributes and ACLs, before it returns. */
     void (*drop_attributes)(void *arg, uint64_t id);
+    /* The caller ends the timeout of that name, which it copies, and then calls mount_name_expired(), but not inside this callback.
+     * It goes on serving requests meanwhile.  Or it returns false. */
+    bool (*expire_name)(void *arg, uint64_t directory, const char *name, struct mount_recall *recall);
     /* The caller must soon drop the pages from `offset` up to `end`, and does not report that. */
     void (*drop_pages)(void *arg, uint64_t id, uint64_t offset, uint64_t end);
     /* The caller tries to lower its size of the file to that of mount_cached_attributes(), without waiting for its reads, and calls
@@ -168,6 +172,8 @@ const _Atomic uint64_t *mount_least_size(struct mount *m, uint64_t id);
 void mount_outdate(struct mount *m, uint64_t id);
 /* See mount_options.invalidate(). */
 void mount_invalidated(struct mount *m, uint64_t id);
+/* See mount_options.expire_name(). */
+void mount_name_expired(struct mount_recall *recall, bool has_succeeded);
 /* Only from mount_options.lower_size() until the next function. */
 struct stat mount_cached_attributes(struct mount *m, uint64_t id);
 /* `size` is what the caller has now, or MOUNT_SIZE_UNKNOWN. */

@@ -12,6 +12,7 @@ struct naming {
     struct operation op;
     uint32_t name_hash;
     uint32_t old_name_hashes[2]; /* of a rename: the source, and in an exchange the target */
+    struct entry_name name, old_name;
 };
 
 static struct naming *begin_naming(struct mount *m, struct mount_request *r, uint64_t directory, const char *name)
@@ -22,8 +23,11 @@ static struct naming *begin_naming(struct mount *m, struct mount_request *r, uin
     }
     struct naming *n = operation_new(m, r, sizeof *n);
 
-    if (n != NULL)
-        n->name_hash = vnode_name_hash(directory, name);
+    if (n == NULL)
+        return NULL;
+    n->name_hash = vnode_name_hash(directory, name);
+    entry_name_set(&n->name, directory, name);
+    leased_names_note_request(&m->names, r->thread);
     return n;
 }
 
@@ -40,6 +44,7 @@ static void end_with_entry(struct operation *op, const struct outcome *outcome)
     op->request->new_parent = outcome->vnode->has_moved ? outcome->vnode->parent : 0;
     outcome->vnode->has_moved = false;
     op->request->entry = vnode_named_entry(op->mount, outcome->vnode, outcome->result->feed, n->name_hash);
+    leased_names_add(&op->mount->names, op->request->thread, &op->request->entry, n->name.directory, n->name.text);
     operation_end_with_entry(op, outcome->vnode);
 }
 
@@ -103,6 +108,10 @@ static void on_renamed(struct operation *op, const struct outcome *outcome)
     for (size_t i = 0; outcome->error == 0 && i < outcome->result->n_inodes; i++) {
         struct vnode *v = vnode_find(op->mount, outcome->result->inodes[i]->id);
 
+        if (i == 0)
+            leased_names_rename(&op->mount->names, op->request->thread, v->id, &n->old_name, &n->name);
+        else /* it may have been exchanged */
+            leased_names_rename(&op->mount->names, op->request->thread, v->id, &n->name, &n->old_name);
         if (i == 0) {
             v->name_hash = n->name_hash;
             v->has_moved = false;
@@ -146,6 +155,7 @@ void mount_rename(struct mount *m, struct mount_request *r, uint64_t directory, 
 
     if (n == NULL)
         return;
+    entry_name_set(&n->old_name, directory, name);
     n->old_name_hashes[0] = vnode_name_hash(directory, name);
     n->old_name_hashes[1] = rename->exchanges ? n->name_hash : n->old_name_hashes[0];
     operation_prepare(&n->op, FS_CALL(RENAME, rename, rename), on_renamed);

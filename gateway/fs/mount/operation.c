@@ -30,6 +30,7 @@ static void end_pause(void *arg)
 {
     struct operation *op = arg;
 
+    op->awaits_leases = false;
     op->resume(op);
 }
 
@@ -162,6 +163,8 @@ void operation_end_with_attributes(struct operation *op, const struct outcome *o
         return;
     }
     op->request->entry = vnode_shown_entry(op->mount, outcome->vnode);
+    if (op->changes && S_ISDIR(outcome->vnode->mode)) /* the kernel may store these even after a recall has dropped them */
+        op->request->entry.timeout_ms = 0;
     operation_end_with_entry(op, outcome->vnode);
 }
 
@@ -347,6 +350,24 @@ static void take_expiry(struct operation *op)
     operation_send(op);
 }
 
+/* The notice of their return may have overtaken the result. */
+static void await_leases(struct operation *op, uint32_t wait_ms)
+{
+    op->awaits_leases = true;
+    mount_watch_leases(op->mount, wait_ms);
+    operation_pause(op, op->lease_returns == op->mount->lease_returns ? wait_ms : 0, operation_send);
+}
+
+void operations_repeat_leased(struct mount *m)
+{
+    struct operation *op;
+
+    m->lease_returns++;
+    LIST_FOREACH (op, &m->operations, link)
+        if (op->awaits_leases)
+            operation_pause(op, 0, operation_send);
+}
+
 static int decode_result(struct arena *arena, struct bytes response, const Fs__Result **out)
 {
     *out = arena_unpack(arena, &fs__result__descriptor, response);
@@ -370,7 +391,7 @@ static void take_response(struct operation *op, int rc, struct bytes response, c
     } else if (outcome.result->error == FS_CLIENT_EXPIRED && op->client != 0 && !op->mount->is_unregistering) {
         take_expiry(op);
     } else if (outcome.result->error == FS_LEASED) {
-        operation_pause(op, outcome.result->lease_wait_ms, operation_send);
+        await_leases(op, outcome.result->lease_wait_ms);
     } else if (outcome.result->awaits_room) {
         operation_pause(op, NO_ROOM_PAUSE_MS, operation_send);
     } else {
@@ -405,6 +426,7 @@ static bool is_about_inode(const Fs__Call *call)
     switch (call->op_case) {
     case FS__CALL__OP_UNREGISTER_CLIENT:
     case FS__CALL__OP_POLL:
+    case FS__CALL__OP_RETURN_LEASE:
     case FS__CALL__OP_MOVE:
     case FS__CALL__OP_RENAME: /* of two links of one inode, which changes nothing */
     case FS__CALL__OP_TEST_LOCK:
@@ -490,6 +512,7 @@ void operation_send(struct operation *op)
         return;
     }
     op->client = m->client;
+    op->lease_returns = m->lease_returns;
     op->sent_ms = mount_now_ms(m);
     op->call = (struct partition_call){
         .index = m->options.partition,

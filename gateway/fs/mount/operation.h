@@ -46,6 +46,8 @@ struct operation {
     bool changes_files;       /* or names, unlike a call about locks or the session */
     bool is_abandoned_change; /* it counts in mount.abandoned_changes */
     bool is_calling;
+    bool awaits_leases;     /* of other clients, in a pause */
+    uint64_t lease_returns; /* of the mount, when the call was sent */
     struct loop_timer pause;
     uint64_t sent_ms;
     struct partition_call call;
@@ -77,6 +79,8 @@ void operation_prepare(struct operation *op, const Fs__Call *call, operation_res
 void operation_send(struct operation *op);
 /* Both. */
 void operation_call(struct operation *op, const Fs__Call *call, operation_result *on_result);
+/* Sends the changes again that wait for the leases of other clients, because some were returned. */
+void operations_repeat_leased(struct mount *m);
 /* Fails the calls that wait for the mount to register. */
 void operations_fail_unregistered(struct mount *m, int error);
 /* Callbacks that end the operation with the call's error.  The second returns the inode's attributes. */

@@ -10,6 +10,7 @@
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/mount/acl_cache.h"
 #include "gateway/fs/mount/layout.h"
+#include "gateway/fs/mount/leased_names.h"
 #include "gateway/fs/mount/mount.h"
 #include "gateway/fs/mount/subvolume_quotas.h"
 #include "needle/err.h"
@@ -18,6 +19,8 @@
 #define VNODE_BUCKETS           (1u << 17)
 #define READ_QUEUES             251u
 #define CHANGE_SLOTS            (1u << 14)
+#define RECALL_SLOTS            256u
+#define WATCH_BYTES_MAX         64u
 #define CHANGED_DIRECTORIES_MAX 256u
 
 TAILQ_HEAD(operation_queue, operation);
@@ -161,6 +164,16 @@ struct feed_mark {
     uint64_t id, position;
 };
 
+/* See WatchLeases in fs.proto. */
+struct lease_watch {
+    uint64_t until_ms, sent_ms;
+    bool is_active; /* the call is under way, or the timer will send it */
+    struct loop_timer timer;
+    uint64_t feed_id, number; /* of the last notice */
+    struct partition_call call;
+    uint8_t request[WATCH_BYTES_MAX];
+};
+
 struct mount {
     struct mount_options options;
     struct loop *loop;
@@ -215,6 +228,13 @@ struct mount {
     struct retrying_thread *retrying;
     uint32_t retrying_count, retrying_cap;
 
+    /* Leases. */
+    struct leased_names names;
+    struct lease_watch watch;
+    uint64_t recalled_ms[RECALL_SLOTS]; /* by the hash of an id: a call that was sent until then brings no lease */
+    uint32_t recalls;                   /* under way */
+    uint64_t lease_returns;             /* how often the holder has reported those of other clients */
+
     /* Writing. */
     struct buffer_pool buffers;
     struct fs_id_source ids;
@@ -244,6 +264,15 @@ struct mount {
 static inline uint64_t mount_now_ms(const struct mount *m)
 {
     return loop_now_ms(m->loop);
+}
+
+/* Has the mount ask for notices about leases for at least so long. */
+static inline void mount_watch_leases(struct mount *m, uint32_t ms)
+{
+    m->watch.until_ms = max_u64(m->watch.until_ms, mount_now_ms(m) + ms);
+    if (!m->watch.is_active)
+        loop_timer_set(&m->watch.timer, 0);
+    m->watch.is_active = true;
 }
 
 /* The errno for a DFS_E* code that has ended an operation. */

@@ -386,6 +386,15 @@ uint32_t vnode_lease_ms(const struct mount *m, const struct vnode *v)
     return (uint32_t)(v->leased_until_ms - min_u64(v->leased_until_ms, clock_mono_ms()));
 }
 
+void vnodes_give_up_lease(struct mount *m, uint64_t id)
+{
+    struct vnode *v = vnode_find(m, id);
+
+    m->recalled_ms[hash_of(id) % RECALL_SLOTS] = mount_now_ms(m);
+    if (v != NULL)
+        v->leased_until_ms = 0;
+}
+
 /* The lookup of a file's name brings its permissions, but a path may begin at a directory without any lookup. */
 static uint32_t attributes_timeout_ms(const struct mount *m, const struct vnode *v)
 {
@@ -493,8 +502,11 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
     if (is_latest && inode->version == v->version) {
         v->is_current = true;
         v->is_from_old_feed = false;
-        v->leased_until_ms = max_u64(v->leased_until_ms, sent_ms + inode->lease_ms);
+        if (sent_ms > m->recalled_ms[hash_of(v->id) % RECALL_SLOTS])
+            v->leased_until_ms = max_u64(v->leased_until_ms, sent_ms + inode->lease_ms);
     }
+    if (inode->lease_ms > 0)
+        mount_watch_leases(m, inode->lease_ms);
     return v;
 }
 

@@ -28,6 +28,8 @@ bool vnode_is_as_in_result(const struct mount *m, const struct vnode *v, const F
 bool vnode_is_fresh(const struct mount *m, const struct vnode *v);
 /* For how long no other mount can change the inode's names, mode and owner; 0 if it has no lease. */
 uint32_t vnode_lease_ms(const struct mount *m, const struct vnode *v);
+/* Stops using the lease on an inode, also one that a call which is under way may bring. */
+void vnodes_give_up_lease(struct mount *m, uint64_t id);
 /* The access ACL; no bytes if there is none, or if it is not cached.  Valid until the next result. */
 struct bytes vnode_acl(const struct mount *m, const struct vnode *v);
 

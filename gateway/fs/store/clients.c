@@ -98,7 +98,7 @@ bool fs_client_is_silent(struct fs_txn *t, uint64_t id)
 
 /* ---- rows ---- */
 
-int fs_client_enter(struct fs_txn *t, Fs__Client **out)
+int fs_client_load(struct fs_txn *t, Fs__Client **out)
 {
     struct row_key k;
     int rc = txn_get(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->call->client), &fs__client__descriptor, out);
@@ -107,8 +107,15 @@ int fs_client_enter(struct fs_txn *t, Fs__Client **out)
         return rc;
     if (*out == NULL)
         return FS_CLIENT_EXPIRED;
-    if (t->key != NULL && (*out)->key != t->key->id)
-        return EPERM;
+    return t->key != NULL && (*out)->key != t->key->id ? EPERM : 0;
+}
+
+int fs_client_enter(struct fs_txn *t, Fs__Client **out)
+{
+    int rc = fs_client_load(t, out);
+
+    if (rc != 0)
+        return rc;
     hear(&t->holder->hearing, t->call->client);
     struct fs_heard *heard = find_heard(&t->holder->hearing, t->call->client);
 
@@ -276,6 +283,7 @@ int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step)
     int rc = fs_txn_load_counters(t);
 
     wake_up(&t->holder->hearing);
+    fs_leases_trim(&t->holder->leases, clock_mono_ms());
     report->is_counted = true;
     if (rc != 0 || t->system == NULL || t->system->state == FS__STATE__SWEPT)
         return rc;

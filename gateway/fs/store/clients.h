@@ -18,7 +18,9 @@
 void fs_hearing_init(struct fs_hearing *h);
 void fs_hearing_release(struct fs_hearing *h);
 
-/* Reads the row of the call's client, and notes that it was heard.  FS_CLIENT_EXPIRED.  EPERM: it is not of the call's key. */
+/* Reads the row of the call's client.  FS_CLIENT_EXPIRED.  EPERM: it is not of the call's key. */
+int fs_client_load(struct fs_txn *t, Fs__Client **out);
+/* The same, and notes that it was heard. */
 int fs_client_enter(struct fs_txn *t, Fs__Client **out);
 /* Notes in that row that a read-only mount has sent a change, and so was remounted.  Only a key restricts a client. */
 int fs_client_mark_writable(struct fs_txn *t, Fs__Client *client);

@@ -57,6 +57,8 @@ static int check_op(const Fs__Key *key, const Fs__Call *call)
     case FS__CALL__OP_REGISTER_CLIENT:
     case FS__CALL__OP_UNREGISTER_CLIENT:
     case FS__CALL__OP_POLL:
+    case FS__CALL__OP_WATCH_LEASES:
+    case FS__CALL__OP_RETURN_LEASE:
     case FS__CALL__OP_LOOKUP:
     case FS__CALL__OP_GET_INODE:
     case FS__CALL__OP_LIST:

@@ -1,9 +1,10 @@
-/* Keeps the leases in a table of fixed size, and shortens them where they would make clients wait for each other. */
+/* Keeps the leases in a hash table, recalls them, and shortens them where they would make clients wait for each other. */
 #include "gateway/fs/store/leases.h"
 
 #include <stdlib.h>
 
 #include "gateway/fs/base/format.h"
+#include "needle/array.h"
 #include "needle/bytes.h"
 #include "needle/err.h"
 
@@ -13,10 +14,15 @@
 #define GENERAL_CONTENTION_MS   3000u
 #define RECALL_MS               1000u /* within which a change that has waited is expected again */
 
+/* It stays for RECENT_USE_MS after its end.  One of length 0 only records a use. */
+struct fs_lease {
+    uint64_t inode, client, until_ms;
+    LIST_ENTRY(fs_lease) slot_link;
+    TAILQ_ENTRY(fs_lease) age_link;
+};
+
 struct fs_lease_slot {
-    uint64_t client;             /* that has asked last */
-    uint64_t until_ms;           /* the end of its lease */
-    uint64_t others_until_ms;    /* the end of those that were granted before it took the slot */
+    LIST_HEAD(, fs_lease) leases;
     uint64_t recalled_until_ms;  /* no lease is granted before then */
     uint64_t contended_until_ms; /* of a directory */
     uint64_t creator, created_ms;
@@ -25,18 +31,67 @@ struct fs_lease_slot {
 int fs_leases_init(struct fs_leases *l)
 {
     *l = (struct fs_leases){.slots = calloc(SLOTS, sizeof *l->slots)};
+    TAILQ_INIT(&l->by_age);
     return l->slots != NULL ? 0 : DFS_ENOMEM;
 }
 
 void fs_leases_release(struct fs_leases *l)
 {
+    fs_leases_trim(l, UINT64_MAX);
     free(l->slots);
-    l->slots = NULL;
+    free(l->notices);
+    *l = (struct fs_leases){0};
 }
 
 static struct fs_lease_slot *slot_of(const struct fs_leases *l, uint64_t id)
 {
     return &l->slots[fs_inode_number(id) % SLOTS];
+}
+
+/* ---- granting ---- */
+
+void fs_leases_trim(struct fs_leases *l, uint64_t now_ms)
+{
+    for (struct fs_lease *lease = TAILQ_FIRST(&l->by_age), *next; lease != NULL; lease = next) {
+        if (now_ms < lease->until_ms + (l->count < FS_LEASES_MAX ? RECENT_USE_MS : 0))
+            return;
+        next = TAILQ_NEXT(lease, age_link);
+        TAILQ_REMOVE(&l->by_age, lease, age_link);
+        LIST_REMOVE(lease, slot_link);
+        l->count--;
+        free(lease);
+    }
+}
+
+static struct fs_lease *find_lease(const struct fs_leases *l, uint64_t inode, uint64_t client)
+{
+    struct fs_lease *lease;
+
+    LIST_FOREACH (lease, &slot_of(l, inode)->leases, slot_link)
+        if (lease->inode == inode && lease->client == client)
+            break;
+    return lease;
+}
+
+/* Returns false if there is no room. */
+static bool extend_lease(struct fs_leases *l, const struct fs_lease_request *r, uint64_t until_ms)
+{
+    struct fs_lease *lease = find_lease(l, r->inode, r->client);
+
+    if (lease != NULL) {
+        TAILQ_REMOVE(&l->by_age, lease, age_link);
+    } else {
+        if (l->count < FS_LEASES_MAX)
+            lease = malloc(sizeof *lease);
+        if (lease == NULL)
+            return false;
+        *lease = (struct fs_lease){.inode = r->inode, .client = r->client};
+        LIST_INSERT_HEAD(&slot_of(l, r->inode)->leases, lease, slot_link);
+        l->count++;
+    }
+    lease->until_ms = max_u64(lease->until_ms, until_ms);
+    TAILQ_INSERT_TAIL(&l->by_age, lease, age_link);
+    return true;
 }
 
 uint32_t fs_leases_grant(struct fs_leases *l, const struct fs_lease_request *r, uint32_t contended_ms)
@@ -53,14 +108,87 @@ uint32_t fs_leases_grant(struct fs_leases *l, const struct fs_lease_request *r, 
         slot->creator = r->client;
         slot->created_ms = r->now_ms;
     }
-    if (slot->client != r->client) {
-        slot->others_until_ms = max_u64(slot->others_until_ms, slot->until_ms);
-        slot->client = r->client;
-        slot->until_ms = 0;
-    }
-    slot->until_ms = max_u64(slot->until_ms, r->now_ms + length_ms + margin_ms);
+    fs_leases_trim(l, r->now_ms);
+    if (!extend_lease(l, r, r->now_ms + length_ms + margin_ms))
+        return 0;
     return length_ms;
 }
+
+/* ---- notices ---- */
+
+static void drop_ended_notices(struct fs_leases *l, uint64_t now_ms)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < l->notice_count; i++)
+        if (now_ms < l->notices[i].until_ms)
+            l->notices[kept++] = l->notices[i];
+    l->notice_count = kept;
+}
+
+/* Without room for it, a change waits for the end of the lease. */
+static void add_notice(struct fs_leases *l, struct fs_lease_notice notice)
+{
+    if (l->notice_count == FS_LEASE_NOTICES_MAX || !ARRAY_RESERVE(l->notices, l->notice_cap, l->notice_count + 1))
+        return;
+    l->last_notice++;
+    notice.number = l->last_notice;
+    l->notices[l->notice_count++] = notice;
+}
+
+static bool is_recalled_for(const struct fs_leases *l, uint64_t inode, uint64_t waiter, uint64_t now_ms)
+{
+    for (uint32_t i = 0; i < l->notice_count; i++)
+        if (l->notices[i].inode == inode && l->notices[i].waiter == waiter && now_ms < l->notices[i].until_ms)
+            return true;
+    return false;
+}
+
+static void announce_recall(struct fs_leases *l, const struct fs_lease_request *r)
+{
+    const struct fs_lease *lease;
+
+    drop_ended_notices(l, r->now_ms);
+    if (is_recalled_for(l, r->inode, r->client, r->now_ms))
+        return;
+    LIST_FOREACH (lease, &slot_of(l, r->inode)->leases, slot_link) {
+        const struct fs_lease_notice notice = {
+            .client = lease->client, .inode = r->inode, .waiter = r->client, .until_ms = lease->until_ms};
+
+        if (lease->inode == r->inode && lease->client != r->client && r->now_ms < lease->until_ms)
+            add_notice(l, notice);
+    }
+}
+
+/* No lease is granted on an inode while it has a notice, so this finds none that is newer than the notice.  May be NULL. */
+static struct fs_lease *find_recalled(const struct fs_leases *l, uint64_t client, uint64_t number)
+{
+    for (uint32_t i = 0; i < l->notice_count; i++)
+        if (l->notices[i].number == number && l->notices[i].client == client)
+            return find_lease(l, l->notices[i].inode, client);
+    return NULL;
+}
+
+void fs_leases_return(struct fs_leases *l, uint64_t client, uint64_t number, uint64_t now_ms)
+{
+    drop_ended_notices(l, now_ms);
+    struct fs_lease *lease = find_recalled(l, client, number);
+
+    if (lease == NULL)
+        return;
+    lease->until_ms = now_ms;
+    for (uint32_t i = 0; i < l->notice_count; i++) {
+        const struct fs_lease_notice recall = l->notices[i];
+
+        if (recall.inode != lease->inode || recall.client != client)
+            continue;
+        l->notices[i].until_ms = now_ms;
+        if (recall.waiter != 0 && !is_recalled_for(l, recall.inode, recall.waiter, now_ms))
+            add_notice(l, (struct fs_lease_notice){.client = recall.waiter, .until_ms = recall.until_ms});
+    }
+}
+
+/* ---- recalling ---- */
 
 /* A program that works through a tree would otherwise wait once in each directory. */
 static void note_general_contention(struct fs_leases *l, const struct fs_lease_request *r)
@@ -85,17 +213,19 @@ static void note_contention(struct fs_leases *l, const struct fs_lease_request *
 uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r)
 {
     struct fs_lease_slot *slot = slot_of(l, r->inode);
-    uint64_t until_ms = slot->others_until_ms;
+    const struct fs_lease *lease;
+    uint64_t until_ms = 0;
 
-    if (slot->client != r->client)
-        until_ms = max_u64(until_ms, slot->until_ms);
+    LIST_FOREACH (lease, &slot->leases, slot_link)
+        if (lease->inode == r->inode && lease->client != r->client)
+            until_ms = max_u64(until_ms, lease->until_ms);
     if (until_ms != 0 && r->now_ms < until_ms + RECENT_USE_MS)
         note_contention(l, r);
     if (until_ms <= r->now_ms)
         return 0;
-    /* Even in a contended directory, an inode may share its slot with one of a tree that another client is scanning. */
     if (until_ms - r->now_ms > FS_SHORT_LEASE_MS + FS_LEASE_MARGIN_MS)
         note_general_contention(l, r);
     slot->recalled_until_ms = max_u64(slot->recalled_until_ms, until_ms + RECALL_MS);
+    announce_recall(l, r);
     return (uint32_t)(until_ms - r->now_ms);
 }

@@ -1,19 +1,35 @@
 /* The leases under which mounts cache names and permissions.  While a client has a lease on an inode, no other client takes a name
- * from that inode, or changes its permissions.  Leases are only in the holder's memory, and end by time alone.  Times are those
- * of clock_mono_ms().  One thread. */
+ * from that inode, or changes its permissions.  Leases are only in the holder's memory, and end by time unless they are
+ * returned.  Times are those of clock_mono_ms().  One thread. */
 #ifndef DFS_GATEWAY_FS_STORE_LEASES_H
 #define DFS_GATEWAY_FS_STORE_LEASES_H
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #define FS_LEASE_MS        1000u
 #define FS_SHORT_LEASE_MS  100u /* on a directory whose parent is contended */
 /* The kernel rounds a timeout up to its ticks, and starts it only when the calling thread runs again. */
 #define FS_LEASE_MARGIN_MS 100u
 
+#define FS_LEASES_MAX        262144u /* further ones are not granted */
+#define FS_LEASE_NOTICES_MAX 4096u   /* further leases end by time */
+
+/* See LeaseNotice in fs.proto. */
+struct fs_lease_notice {
+    uint64_t number, client, inode;
+    uint64_t waiter;   /* the client whose change has caused a recall */
+    uint64_t until_ms; /* the end of the lease, and so of the notice */
+};
+
 struct fs_leases {
-    struct fs_lease_slot *slots;     /* inodes may share one, which only causes needless waits */
+    struct fs_lease_slot *slots;   /* inodes may share one, which only shortens their leases */
+    TAILQ_HEAD(, fs_lease) by_age; /* in the order of their last grants */
+    uint32_t count;
+    struct fs_lease_notice *notices; /* in the order of their numbers; some may have ended */
+    uint32_t notice_count, notice_cap;
+    uint64_t last_notice;
     uint64_t inherited_until_ms;     /* the end of the leases that an earlier holder may have granted */
     uint64_t contended_until_ms;     /* until then, every directory counts as contended */
     uint64_t new_contended_until_ms; /* the same for the lease of a creator, once such a lease has been in the way */
@@ -35,7 +51,12 @@ void fs_leases_release(struct fs_leases *l);
 /* Grants a lease, and returns its length in milliseconds, which may be 0.  In a contended directory it is `contended_ms`. */
 uint32_t fs_leases_grant(struct fs_leases *l, const struct fs_lease_request *r, uint32_t contended_ms);
 /* Returns for how many milliseconds a change must wait for the leases that this holder has granted to other clients, or 0.  While
- * it waits, the inode gets no further lease. */
+ * it waits, the inode gets no further lease.  Adds a notice for each of those clients. */
 uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r);
+/* Ends the lease that the client's notice with that number has recalled, if it still lasts.  Adds a notice for each client that now
+ * waits for no other lease on the inode. */
+void fs_leases_return(struct fs_leases *l, uint64_t client, uint64_t number, uint64_t now_ms);
+/* Frees the leases that have no effect any longer. */
+void fs_leases_trim(struct fs_leases *l, uint64_t now_ms);
 
 #endif

@@ -292,6 +292,8 @@ int fs_squash_check_call(struct fs_txn *t)
         return call->is_by_user ? 0 : EPROTONOSUPPORT;
     case FS__CALL__OP_UNREGISTER_CLIENT:
     case FS__CALL__OP_POLL:
+    case FS__CALL__OP_WATCH_LEASES:
+    case FS__CALL__OP_RETURN_LEASE:
         return 0;
     case FS__CALL__OP_LOOKUP:
         return load_permitted(t, call->lookup->directory, X_OK, &n);

@@ -10,6 +10,7 @@
 #include "gateway/fs/store/files.h"
 #include "gateway/fs/store/holder.h"
 #include "gateway/fs/store/keys.h"
+#include "gateway/fs/store/lease_notices.h"
 #include "gateway/fs/store/locks.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/squash.h"
@@ -73,6 +74,8 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_REGISTER_CLIENT] = {.serve = serve_register, .scope = SYSTEM},
     [FS__CALL__OP_UNREGISTER_CLIENT] = {.serve = fs_serve_unregister, .scope = CLIENT},
     [FS__CALL__OP_POLL] = {.serve = fs_serve_poll, .scope = CLIENT},
+    [FS__CALL__OP_WATCH_LEASES] = {.serve = fs_serve_watch_leases, .scope = SYSTEM},
+    [FS__CALL__OP_RETURN_LEASE] = {.serve = fs_serve_return_lease, .scope = CLIENT},
     [FS__CALL__OP_LOOKUP] = {.serve = fs_serve_lookup, .scope = CLIENT},
     [FS__CALL__OP_GET_INODE] = {.serve = fs_serve_get_inode, .scope = CLIENT},
     [FS__CALL__OP_LIST] = {.serve = fs_serve_list, .scope = CLIENT},
@@ -190,7 +193,7 @@ static int complete_result(struct fs_txn *t, enum scope scope)
 {
     bool changes = fs_call_changes(t->call);
 
-    if (scope == LIST || (changes && t->result.error != 0))
+    if (scope == LIST || t->call->op_case == FS__CALL__OP_WATCH_LEASES || (changes && t->result.error != 0))
         return 0;
     Fs__Feed *feed = FS_NEW(t, feed);
     if (feed == NULL)
@@ -224,7 +227,7 @@ static void count_call(struct fs_store *store, const Fs__Call *call, const Fs__R
         store->deferred_commits++;
     if (fs_call_changes(call))
         store->changes++;
-    else
+    else if (call->op_case != FS__CALL__OP_WATCH_LEASES) /* it runs twice, and mostly waits */
         store->reads++;
 }
 
@@ -251,9 +254,11 @@ static void note_committed_needles(const struct fs_txn *t)
 static int run_call(struct fs_txn *t)
 {
     const struct call_type *type = type_of(t->call);
+    uint64_t last_notice = t->holder->leases.last_notice;
     int rc = dispatch(t, type);
 
     rc = fs_txn_finish(t, rc);
+    fs_lease_notices_signal(t, last_notice);
     if (rc < 0)
         return rc;
     if (rc > 0)

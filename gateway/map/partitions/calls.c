@@ -70,7 +70,7 @@ static void enqueue(struct partition_exchange *x)
     struct calls *c = &x->part->calls;
 
     leave_place(x);
-    if (x->kind == PEER_TASK)
+    if (x->kind == PEER_TASK || x->call->awaits_event)
         x->queue = &c->tasks;
     else if (!x->call->changes)
         x->queue = &c->reads;

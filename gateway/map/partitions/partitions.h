@@ -148,6 +148,7 @@ struct partition_call {
     uint32_t index;
     struct bytes request;
     bool changes;        /* the request takes effect at most once, however often it is sent; false if it only reads */
+    bool awaits_event;   /* only for a read of a tool: the holder may delay it, so it shares no request with other calls */
     uint32_t timeout_ms; /* for which the call waits for a holder, and is repeated */
     /* Called once, and never inside partition_start().  The response is valid during the call.  DFS_ETIMEOUT: the outcome is
      * unknown; a change also gets it without a limit, if its session has ended.

@@ -155,7 +155,8 @@ static void each_call_is_closed_or_confined(void **state)
 {
     for (unsigned i = 0; i < fs__call__descriptor.n_fields; i++) {
         const ProtobufCFieldDescriptor *op = &fs__call__descriptor.fields[i];
-        bool has_own_test = op->id == FS__CALL__OP_REGISTER_CLIENT || op->id == FS__CALL__OP_UNREGISTER_CLIENT;
+        bool has_own_test = op->id == FS__CALL__OP_REGISTER_CLIENT || op->id == FS__CALL__OP_UNREGISTER_CLIENT ||
+                            op->id == FS__CALL__OP_WATCH_LEASES || op->id == FS__CALL__OP_RETURN_LEASE;
 
         if ((op->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0 || has_own_test)
             continue;
@@ -221,6 +222,45 @@ static void it_delays_no_other_with_a_lease(void **state)
     assert_int_equal(rig_call(remove)->error, FS_LEASED);
 }
 
+static void it_sees_and_returns_only_its_own_leases(void **state)
+{
+    Fs__Call *look = FS_CALL(LOOKUP, lookup, FS_MESSAGE(Lookup, lookup, .directory = neighbour.directory, .name = rig_text("f")));
+    Fs__Call *remove = FS_CALL(UNLINK, unlink, FS_MESSAGE(Unlink, unlink, .directory = neighbour.directory, .name = rig_text("f")));
+    Fs__Call *watch = FS_CALL(WATCH_LEASES, watch_leases, FS_MESSAGE(WatchLeases, watch_leases));
+    uint64_t key = rig.key, client = rig.client;
+
+    (void)state;
+    look->uses_leases = true;
+    remove->uses_leases = true;
+    rig.key = 0;
+    rig.client = trusted_client;
+    rig_call(look);
+    rig.client = 0;
+    assert_int_equal(rig_call(remove)->error, FS_LEASED);
+    rig.client = trusted_client;
+    const Fs__LeaseNotice *notice = rig_call(watch)->lease_notices[0];
+    Fs__Call *give_back = FS_CALL(RETURN_LEASE, return_lease,
+                                  FS_MESSAGE(ReturnLease, return_lease, .feed_id = notice->feed_id, .number = notice->number));
+
+    rig.key = key;
+    expect_only(rig_call(watch), EPERM);
+    expect_only(rig_call(give_back), EPERM);
+    rig.client = client;
+    expect_only(rig_call(watch), 0);
+    expect_only(rig_call(give_back), 0);
+    permit = get_permit();
+    expect_only(send_call(watch), EINVAL);
+    expect_only(send_call(give_back), 0);
+    permit = NULL;
+    rig.key = 0;
+    rig.client = 0;
+    assert_int_equal(rig_call(remove)->error, FS_LEASED);
+    rig.client = trusted_client;
+    rig_call(give_back);
+    rig.client = 0;
+    assert_int_equal(rig_call(remove)->error, 0);
+}
+
 static void it_keeps_only_its_own_files_open(void **state)
 {
     uint64_t open_inodes[] = {own.file, neighbour.file, top.file};
@@ -281,6 +321,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(it_registers_at_its_own_root_and_unregisters_only_itself, set_up, tear_down),
         cmocka_unit_test_setup_teardown(its_feed_has_only_its_own_inodes, set_up, tear_down),
         cmocka_unit_test_setup_teardown(it_delays_no_other_with_a_lease, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(it_sees_and_returns_only_its_own_leases, set_up, tear_down),
         cmocka_unit_test_setup_teardown(it_keeps_only_its_own_files_open, set_up, tear_down),
         cmocka_unit_test_setup_teardown(it_neither_reads_nor_commits_the_needle_of_another, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_snapshot_without_its_subvolume_shows_nothing, set_up, tear_down),

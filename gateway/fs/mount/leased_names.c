@@ -1,0 +1,132 @@
+/* Keeps the names in a hash table by inode, and in the order in which the kernel has got them. */
+#include "gateway/fs/mount/leased_names.h"
+
+#include <stdlib.h>
+
+#include "gateway/fs/store/leases.h"
+#include "net/sys/clock.h"
+
+#define PROBES_MAX 32u /* a file may have thousands of links, and its older names are then stored repeatedly */
+
+void entry_name_set(struct entry_name *name, uint64_t directory, const char *text)
+{
+    size_t length = strnlen(text, FS_NAME_MAX);
+
+    name->directory = directory;
+    memcpy(name->text, text, length);
+    name->text[length] = '\0';
+}
+
+void leased_names_init(struct leased_names *l)
+{
+    TAILQ_INIT(&l->by_age);
+}
+
+void leased_names_trim(struct leased_names *l, uint64_t now_ms)
+{
+    for (struct leased_name *name = TAILQ_FIRST(&l->by_age), *next; name != NULL && name->until_ms <= now_ms; name = next) {
+        next = TAILQ_NEXT(name, age_link);
+        TAILQ_REMOVE(&l->by_age, name, age_link);
+        LIST_REMOVE(name, bucket_link);
+        free(name);
+    }
+}
+
+static size_t bucket_of(uint64_t inode)
+{
+    return fs_inode_number(inode) % LEASED_NAME_BUCKETS;
+}
+
+static bool is_same(const struct leased_name *name, uint64_t inode, uint64_t directory, const char *text)
+{
+    return name->inode == inode && name->directory == directory && strcmp(name->text, text) == 0;
+}
+
+/* NULL: out of memory. */
+static struct leased_name *find_or_add(struct leased_names *l, uint64_t inode, uint64_t directory, const char *text)
+{
+    struct leased_name *name = LIST_FIRST(&l->buckets[bucket_of(inode)]);
+    size_t text_bytes = strlen(text) + 1;
+
+    for (uint32_t i = 0; i < PROBES_MAX && name != NULL; i++) {
+        if (is_same(name, inode, directory, text))
+            return name;
+        name = LIST_NEXT(name, bucket_link);
+    }
+    name = malloc(sizeof *name + text_bytes);
+    if (name == NULL)
+        return NULL;
+    *name = (struct leased_name){.inode = inode, .directory = directory};
+    memcpy(name->text, text, text_bytes);
+    LIST_INSERT_HEAD(&l->buckets[bucket_of(inode)], name, bucket_link);
+    TAILQ_INSERT_TAIL(&l->by_age, name, age_link);
+    return name;
+}
+
+/* Takes a result of find_or_add(). */
+static void give_to_thread(struct leased_names *l, struct leased_name *name, uint32_t thread, uint64_t until_ms)
+{
+    if (name == NULL) {
+        l->incomplete_until_ms = max_u64(l->incomplete_until_ms, until_ms);
+        return;
+    }
+    name->others_pending_until_ms = leased_name_pending_until_ms(l, name);
+    name->pending_until_ms = clock_mono_ms() + FS_LEASE_MARGIN_MS;
+    name->thread = thread;
+    name->until_ms = max_u64(name->until_ms, until_ms);
+    l->last_serial++;
+    name->serial = l->last_serial;
+    TAILQ_REMOVE(&l->by_age, name, age_link);
+    TAILQ_INSERT_TAIL(&l->by_age, name, age_link);
+}
+
+void leased_names_add(struct leased_names *l, uint32_t thread, const struct mount_entry *entry, uint64_t directory,
+                      const char *text)
+{
+    if (entry->name_timeout_ms == 0)
+        return;
+    struct leased_name *name = find_or_add(l, entry->id, directory, text);
+
+    give_to_thread(l, name, thread, clock_mono_ms() + entry->name_timeout_ms + FS_LEASE_MARGIN_MS);
+}
+
+void leased_names_rename(struct leased_names *l, uint32_t thread, uint64_t inode, const struct entry_name *from,
+                         const struct entry_name *to)
+{
+    const struct leased_name *old;
+
+    LIST_FOREACH (old, &l->buckets[bucket_of(inode)], bucket_link) {
+        if (!is_same(old, inode, from->directory, from->text))
+            continue;
+        struct leased_name *name = find_or_add(l, inode, to->directory, to->text);
+
+        give_to_thread(l, name, thread, old->until_ms);
+        if (name != NULL)
+            name->others_pending_until_ms = max_u64(name->others_pending_until_ms, leased_name_pending_until_ms(l, old));
+    }
+}
+
+void leased_names_note_request(struct leased_names *l, uint32_t thread)
+{
+    if (thread != 0)
+        l->threads[thread % THREAD_SLOTS] = (struct thread_progress){.thread = thread, .serial = l->last_serial};
+}
+
+const struct leased_name *leased_names_next(const struct leased_names *l, uint64_t inode, uint64_t after)
+{
+    const struct leased_name *first = NULL;
+    const struct leased_name *name;
+
+    LIST_FOREACH (name, &l->buckets[bucket_of(inode)], bucket_link)
+        if (name->inode == inode && name->serial > after && (first == NULL || name->serial < first->serial))
+            first = name;
+    return first;
+}
+
+uint64_t leased_name_pending_until_ms(const struct leased_names *l, const struct leased_name *name)
+{
+    const struct thread_progress *progress = &l->threads[name->thread % THREAD_SLOTS];
+    bool is_stored = progress->thread == name->thread && progress->serial >= name->serial;
+
+    return max_u64(name->others_pending_until_ms, is_stored ? 0 : name->pending_until_ms);
+}

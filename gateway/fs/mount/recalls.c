@@ -1,0 +1,151 @@
+/* Keeps one WatchLeases under way while the mount has a lease or waits for one, and runs an operation for each recall.  The watch
+ * is no operation, because it neither keeps the mount busy nor shows an outage. */
+#include "gateway/fs/mount/recalls.h"
+
+#include "gateway/fs/mount/operation.h"
+#include "gateway/fs/mount/vnodes.h"
+#include "gateway/fs/store/leases.h"
+#include "needle/check.h"
+#include "net/sys/clock.h"
+
+#define PENDING_POLL_MS 5u
+
+struct mount_recall {
+    struct operation op;
+    uint64_t feed_id, number, inode; /* of the notice */
+    uint64_t until_ms;               /* by then the lease has ended anyway */
+    uint64_t serial;                 /* of the last name that was expired */
+};
+
+/* ---- one recall ---- */
+
+/* The attributes of a file need no lease, because each lookup of its name brings them. */
+static void return_lease(struct mount_recall *r)
+{
+    struct mount *m = r->op.mount;
+    const struct vnode *v = vnode_find(m, r->inode);
+    Fs__ReturnLease *returned = FS_MESSAGE(ReturnLease, return_lease, .feed_id = r->feed_id, .number = r->number);
+
+    if (v == NULL || S_ISDIR(v->mode))
+        m->options.drop_attributes(m->options.arg, r->inode);
+    operation_call(&r->op, FS_CALL(RETURN_LEASE, return_lease, returned), operation_end_with_error);
+}
+
+static void expire_next_name(struct operation *op)
+{
+    struct mount_recall *r = CONTAINER_OF(op, struct mount_recall, op);
+    struct mount *m = op->mount;
+    const struct leased_name *name = leased_names_next(&m->names, r->inode, r->serial);
+    uint64_t now_ms = clock_mono_ms();
+
+    if (m->is_stopping || now_ms >= r->until_ms || now_ms < m->names.incomplete_until_ms) {
+        operation_free(op);
+    } else if (name == NULL) {
+        return_lease(r);
+    } else if (now_ms < leased_name_pending_until_ms(&m->names, name)) {
+        operation_pause(op, PENDING_POLL_MS, expire_next_name);
+    } else {
+        r->serial = name->serial;
+        if (!m->options.expire_name(m->options.arg, name->directory, name->text, r))
+            operation_free(op);
+    }
+}
+
+void mount_name_expired(struct mount_recall *recall, bool has_succeeded)
+{
+    if (has_succeeded)
+        expire_next_name(&recall->op);
+    else
+        operation_free(&recall->op);
+}
+
+static void release_recall(struct operation *op)
+{
+    op->mount->recalls--;
+}
+
+static void start_recall(struct mount *m, const Fs__LeaseNotice *notice)
+{
+    if (m->recalls == FS_LEASE_NOTICES_MAX)
+        return;
+    struct mount_recall *r = operation_new(m, NULL, sizeof *r);
+
+    if (r == NULL)
+        return;
+    m->recalls++;
+    r->op.release = release_recall;
+    r->feed_id = notice->feed_id;
+    r->number = notice->number;
+    r->inode = notice->inode;
+    r->until_ms = clock_mono_ms() + FS_LEASE_MS;
+    vnodes_give_up_lease(m, r->inode);
+    expire_next_name(&r->op);
+}
+
+/* ---- the watch ---- */
+
+static void take_notices(struct mount *m, const Fs__Result *result)
+{
+    for (size_t i = 0; i < result->n_lease_notices; i++) {
+        const Fs__LeaseNotice *notice = result->lease_notices[i];
+
+        m->watch.feed_id = notice->feed_id;
+        m->watch.number = notice->number;
+        if (notice->inode != 0)
+            start_recall(m, notice);
+        else
+            operations_repeat_leased(m);
+    }
+}
+
+/* If the holder has not waited, the mount does. */
+static void on_watched(struct partition_call *call, int rc, struct bytes response)
+{
+    struct mount *m = CONTAINER_OF(call, struct mount, watch.call);
+    uint64_t pause_ms = FS_WATCH_MS - min_u64(FS_WATCH_MS, mount_now_ms(m) - m->watch.sent_ms);
+    struct arena arena = {0};
+    const Fs__Result *result = NULL;
+
+    if (rc == 0)
+        result = arena_unpack(&arena, &fs__result__descriptor, response);
+    if (result != NULL && result->n_lease_notices > 0) {
+        take_notices(m, result);
+        pause_ms = 0;
+    }
+    arena_release(&arena);
+    loop_timer_set(&m->watch.timer, pause_ms);
+}
+
+static void send_watch(void *arg)
+{
+    struct mount *m = arg;
+    struct lease_watch *w = &m->watch;
+    Fs__WatchLeases *watch = FS_MESSAGE(WatchLeases, watch_leases, .feed_id = w->feed_id, .number = w->number);
+    Fs__Call *call = FS_CALL(WATCH_LEASES, watch_leases, watch);
+
+    w->is_active = false;
+    if (m->client == 0 || m->is_unregistering || mount_now_ms(m) >= w->until_ms)
+        return;
+    call->file_system = m->options.file_system;
+    call->client = m->client;
+    CHECK(fs__call__get_packed_size(call) <= sizeof w->request);
+    size_t bytes = fs__call__pack(call, w->request);
+
+    w->call = (struct partition_call){
+        .index = m->options.partition, .request = bytes_of(w->request, bytes), .awaits_event = true, .done = on_watched};
+    w->sent_ms = mount_now_ms(m);
+    w->is_active = partition_start(m->options.partitions, &w->call) == 0;
+}
+
+void recalls_init(struct mount *m)
+{
+    leased_names_init(&m->names);
+    loop_timer_init(&m->watch.timer, m->loop, send_watch, m);
+}
+
+void recalls_release(struct mount *m)
+{
+    partition_cancel(&m->watch.call);
+    loop_timer_release(&m->watch.timer);
+    leased_names_trim(&m->names, UINT64_MAX);
+}
