@@ -6,8 +6,6 @@
 
 #include "cli/fs/fs_pins.h"
 
-#define CLONE_MARK_XATTR "trusted.dfs.cloning"
-
 /* Gives the pin a name of at most `room` bytes, from 32 on: the text itself, or else as much of it as fits beside its hash.  The
  * result is the same in every release. */
 void pin_derive_name(struct fs_pin *pin, const char *text, size_t room);

@@ -14,6 +14,8 @@
 
 #define FS_WATCH_MS 300u /* see WatchLeases; after half a second, a sender would look for another holder */
 
+#define CLONE_MARK_XATTR "trusted.dfs.cloning" /* on the root of a clone until its copy is complete */
+
 /* Release 0.3.0 can hold only the first.  The highest that a gateway can hold is its partitions_options.revision. */
 #define FS_FORMAT_1 1u
 #define FS_FORMAT_2 2u

@@ -261,6 +261,8 @@ static int check_get_xattr(struct fs_txn *t, const Fs__GetXattr *get)
 
     if (rc != 0)
         return rc;
+    if (bytes_eq(fs_bytes(get->name), BYTES_LIT(CLONE_MARK_XATTR))) /* the CSI driver reads it through the mount */
+        return 0;
     return is_in_namespace(get->name, "trusted.") ? ENODATA : 0;
 }
 

@@ -187,6 +187,20 @@ static void group_0_gives_no_rights(void **state)
     assert_int_equal(write_file(users_file), EACCES);
 }
 
+static void the_mark_of_a_clone_is_the_only_trusted_xattr_that_shows(void **state)
+{
+    const ProtobufCBinaryData mark = rig_text(CLONE_MARK_XATTR), other = rig_text("trusted.other");
+
+    (void)state;
+    assert_int_equal(SEND(SET_XATTR, SetXattr, set_xattr, .inode = private_directory, .name = mark)->error, 0);
+    assert_int_equal(SEND(SET_XATTR, SetXattr, set_xattr, .inode = private_directory, .name = other)->error, 0);
+    SET(private_directory, .mask = FS_SET_MODE, .mode = 0);
+    use_key(FS__SQUASH__SQUASH_ALL);
+    assert_int_equal(SEND(GET_XATTR, GetXattr, get_xattr, .inode = private_directory, .name = mark)->error, 0);
+    assert_int_equal(SEND(GET_XATTR, GetXattr, get_xattr, .inode = private_directory, .name = other)->error, ENODATA);
+    assert_int_equal(SEND(SET_XATTR, SetXattr, set_xattr, .inode = private_directory, .name = mark, .removes = true)->error, EPERM);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -195,6 +209,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(no_claim_counts_if_all_are_squashed, set_up, tear_down),
         cmocka_unit_test_setup_teardown(group_0_gives_no_rights, set_up, tear_down),
         cmocka_unit_test_setup_teardown(no_program_gets_the_rights_of_root, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_mark_of_a_clone_is_the_only_trusted_xattr_that_shows, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
