@@ -12,11 +12,11 @@
 #include "gateway/journal/pin_scope.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/backoff.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define FIRST_PAUSE_MS 2u
-#define PAUSE_MAX_MS   200u
+#define AWAIT_BACKOFF ((struct backoff){.first_ms = 2, .limit_ms = 200})
 
 static const char *const prefixes[] = {
     [FS_PIN_SNAPSHOT] = "", [FS_PIN_CLAIM] = PIN_PREFIX_CLAIM, [FS_PIN_CLONE] = PIN_PREFIX_CLONE};
@@ -123,7 +123,7 @@ int fs_pins_await(struct fs_admin *a, const Fs__Entry *entry, const struct fs_pi
 {
     char prefix[JOURNAL_NAME_MAX];
     Fs__AwaitPins *barrier = FS_MESSAGE(AwaitPins, await_pins, .prefix = prefix);
-    uint64_t pause_ms = FIRST_PAUSE_MS;
+    uint32_t polls = 0;
 
     snprintf(prefix, sizeof prefix, "%s%s", prefixes[stem->kind], stem->name);
     for (uint64_t waited_ms = 0; waited_ms <= a->client.admin.timeout_ms;) {
@@ -133,9 +133,11 @@ int fs_pins_await(struct fs_admin *a, const Fs__Entry *entry, const struct fs_pi
         if (rc != 0 || !result->has_more)
             return rc == ENOSYS ? 0 : rc;
         barrier = result->await_pins;
+        polls++;
+        uint32_t pause_ms = backoff_ms(AWAIT_BACKOFF, polls);
+
         clock_sleep_ms(pause_ms);
         waited_ms += pause_ms;
-        pause_ms = min_u64(2 * pause_ms, PAUSE_MAX_MS);
     }
     return fs_admin_fail(a, DFS_ETIMEOUT, "timed out behind earlier requests for '%s@%s'; see `dfs status`", entry->name, prefix);
 }
