@@ -50,11 +50,25 @@ struct fs_pin clone_pin_of(const char *target, uint64_t origin)
     return pin;
 }
 
+static bool is_like(const struct fs_pin *pin, const struct fs_pin *wanted, bool compares_origin)
+{
+    size_t length = strlen(wanted->name);
+    size_t compared = compares_origin ? length : length - ORIGIN_DIGITS;
+
+    return pin->kind == FS_PIN_CLONE && strlen(pin->name) == length && memcmp(pin->name, wanted->name, compared) == 0;
+}
+
+static int await_pins(struct fs_admin *a, const Fs__Entry *entry, const char *target)
+{
+    struct fs_pin stem = clone_pin_of(target, 0);
+
+    stem.name[strlen(stem.name) - ORIGIN_DIGITS] = '\0';
+    return fs_pins_await(a, entry, &stem);
+}
+
 int clone_pin_find(struct fs_admin *a, const Fs__Entry *entry, const char *target, uint64_t origin, struct fs_pin *out)
 {
     const struct fs_pin wanted = clone_pin_of(target, origin);
-    size_t length = strlen(wanted.name);
-    size_t compared = origin != 0 ? length : length - ORIGIN_DIGITS;
     struct fs_pin_list pins;
     bool is_found = false;
     int rc = fs_pins_list(a, entry, &pins);
@@ -64,7 +78,7 @@ int clone_pin_find(struct fs_admin *a, const Fs__Entry *entry, const char *targe
     for (uint32_t i = 0; i < pins.count && !is_found; i++) {
         const struct fs_pin *pin = &pins.v[i];
 
-        is_found = pin->kind == FS_PIN_CLONE && strlen(pin->name) == length && memcmp(pin->name, wanted.name, compared) == 0;
+        is_found = is_like(pin, &wanted, origin != 0);
         if (is_found)
             *out = *pin;
     }
@@ -74,30 +88,32 @@ int clone_pin_find(struct fs_admin *a, const Fs__Entry *entry, const char *targe
 
 int clone_pin_find_settled(struct fs_admin *a, const Fs__Entry *entry, const char *target, struct fs_pin *out)
 {
-    struct fs_pin stem = clone_pin_of(target, 0);
     int rc = clone_pin_find(a, entry, target, 0, out);
 
     if (rc != ENOENT)
         return rc;
-    stem.name[strlen(stem.name) - ORIGIN_DIGITS] = '\0';
-    rc = fs_pins_await(a, entry, &stem);
+    rc = await_pins(a, entry, target);
     if (rc != 0)
         return rc;
     return clone_pin_find(a, entry, target, 0, out);
 }
 
+/* The pins are dropped even if an earlier request is stuck, because it may need the room that they keep. */
 int clone_pins_drop(struct fs_admin *a, const Fs__Entry *entry, const char *target)
 {
-    int rc = 0;
+    const struct fs_pin wanted = clone_pin_of(target, 0);
+    struct fs_pin_list pins;
+    int await_rc = await_pins(a, entry, target);
 
-    while (rc == 0) {
-        struct fs_pin pin;
+    if (await_rc != 0 && await_rc != DFS_ETIMEOUT)
+        return await_rc;
+    int rc = fs_pins_list(a, entry, &pins);
 
-        rc = clone_pin_find_settled(a, entry, target, &pin);
-        if (rc == 0)
-            rc = fs_pin_drop(a, &pin);
-    }
-    return rc == ENOENT ? 0 : rc;
+    for (uint32_t i = 0; i < pins.count && rc == 0; i++)
+        if (is_like(&pins.v[i], &wanted, false))
+            rc = fs_pin_drop(a, &pins.v[i]);
+    free(pins.v);
+    return rc != 0 ? rc : await_rc;
 }
 
 /* ---- the mark ---- */
