@@ -46,7 +46,7 @@ static void count_name(struct fs_pin_counts *counts, const char *name)
         counts->claims++;
     else if (strncmp(name, PIN_PREFIX_CLONE, strlen(PIN_PREFIX_CLONE)) == 0)
         counts->clones++;
-    else if (strchr(name, ':') == NULL)
+    else if (pin_is_snapshot(name))
         counts->snapshots++;
 }
 

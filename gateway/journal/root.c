@@ -295,6 +295,11 @@ const struct journal_pin *journal_pins_find(const struct journal_pins *pins, con
     return NULL;
 }
 
+bool pin_is_snapshot(const char *pin)
+{
+    return strchr(pin, ':') == NULL;
+}
+
 bool journal_pin_is_undo(const char *name)
 {
     return strncmp(name, JOURNAL_UNDO_PREFIX, strlen(JOURNAL_UNDO_PREFIX)) == 0;
@@ -313,7 +318,7 @@ void journal_pins_drop_trash(struct journal_pins *pins)
     uint32_t kept = 0;
 
     for (uint32_t i = 0; i < pins->count; i++)
-        if (strchr(pins->v[i].name, ':') != NULL && !journal_pin_is_undo(pins->v[i].name))
+        if (!pin_is_snapshot(pins->v[i].name) && !journal_pin_is_undo(pins->v[i].name))
             pins->v[kept++] = pins->v[i];
     pins->count = kept;
 }

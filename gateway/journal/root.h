@@ -121,6 +121,8 @@ int journal_pins_encode(const struct journal_root *owner, const struct journal_p
 int journal_pins_decode(const struct journal_root *owner, struct bytes needle, struct journal_pins *out);
 /* The pin with that name, or NULL. */
 const struct journal_pin *journal_pins_find(const struct journal_pins *pins, const char *name);
+/* Whether the name has no colon, which the pins of backups, checks, undos and the clones of disks have. */
+bool pin_is_snapshot(const char *pin);
 /* Whether the name is that of an undo pin, which keeps the checkpoint before a removal or a rollback. */
 bool journal_pin_is_undo(const char *name);
 /* The undo pin of the root's removal among `pins`, or NULL.  A removed journal is in the trash for as long as it has that pin. */

@@ -32,11 +32,6 @@ bool disk_name_parse(const char *text, struct disk_name *out)
     return rest != NULL && rest[0] == '\0';
 }
 
-bool pin_is_snapshot(const char *pin)
-{
-    return strchr(pin, ':') == NULL;
-}
-
 void clone_pin_format(uint64_t clone_id, char out[JOURNAL_NAME_MAX])
 {
     snprintf(out, JOURNAL_NAME_MAX, CLONE_PREFIX "%016" PRIx64, clone_id);

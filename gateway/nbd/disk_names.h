@@ -34,8 +34,6 @@ struct disk_name {
 /* Returns false if a part is not a valid name.  Valid names need no quoting in a shell or a URI. */
 bool disk_name_parse(const char *text, struct disk_name *out);
 
-/* False for the pins of clones and backups, which are not exported. */
-bool pin_is_snapshot(const char *pin);
 /* The name of the pin that a clone has in its parent. */
 void clone_pin_format(uint64_t clone_id, char out[JOURNAL_NAME_MAX]);
 /* Returns false if the pin is not that of a clone. */

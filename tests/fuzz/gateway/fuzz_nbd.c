@@ -2,6 +2,7 @@
  * lie within its buffer or within the export. */
 #include <stdlib.h>
 
+#include "gateway/journal/root.h"
 #include "gateway/nbd/catalog.h"
 #include "gateway/nbd/protocol.h"
 #include "needle/check.h"
