@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "gateway/fs/store/leases.h"
+#include "gateway/fs/base/lease_limits.h"
 #include "net/sys/clock.h"
 
 #define PROBES_MAX 32u /* a file may have thousands of links, and its older names are then stored repeatedly */

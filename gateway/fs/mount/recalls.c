@@ -2,9 +2,9 @@
  * is no operation, because it neither keeps the mount busy nor shows an outage. */
 #include "gateway/fs/mount/recalls.h"
 
+#include "gateway/fs/base/lease_limits.h"
 #include "gateway/fs/mount/operation.h"
 #include "gateway/fs/mount/vnodes.h"
-#include "gateway/fs/store/leases.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
 

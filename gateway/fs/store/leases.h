@@ -8,13 +8,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#define FS_LEASE_MS        1000u
-#define FS_SHORT_LEASE_MS  100u /* on a directory whose parent is contended */
-/* The kernel rounds a timeout up to its ticks, and starts it only when the calling thread runs again. */
-#define FS_LEASE_MARGIN_MS 100u
-
-#define FS_LEASES_MAX        262144u /* further ones are not granted */
-#define FS_LEASE_NOTICES_MAX 4096u   /* further leases end by time */
+#include "gateway/fs/base/lease_limits.h"
 
 /* See LeaseNotice in fs.proto. */
 struct fs_lease_notice {

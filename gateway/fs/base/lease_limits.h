@@ -1,0 +1,13 @@
+/* The lengths and numbers of leases (gateway/fs/store/leases.h), on which both holders and mounts rely. */
+#ifndef DFS_GATEWAY_FS_BASE_LEASE_LIMITS_H
+#define DFS_GATEWAY_FS_BASE_LEASE_LIMITS_H
+
+#define FS_LEASE_MS        1000u
+#define FS_SHORT_LEASE_MS  100u /* on a directory whose parent is contended */
+/* The kernel rounds a timeout up to its ticks, and starts it only when the calling thread runs again. */
+#define FS_LEASE_MARGIN_MS 100u
+
+#define FS_LEASES_MAX        262144u /* further ones are not granted */
+#define FS_LEASE_NOTICES_MAX 4096u   /* further leases end by time */
+
+#endif
