@@ -10,9 +10,9 @@
 #include "net/grpc/grpc.h"
 #include "net/http/http_client.h"
 
-#define RETRY_MS    50u
+#define RETRY_MS 50u
 #define LEADERS_MAX 4u
-#define DAY_MS      86400000u
+#define DAY_MS 86400000u
 
 /* The deadlines cover a leader that is still in office but unreachable on this path.  The leader has shorter ones of its own for
  * everything but a vacuum. */
@@ -20,8 +20,11 @@ static const struct {
     uint32_t deadline_ms;
     uint32_t former_ms; /* the time that a former leader gets to respond */
 } patience[] = {
-    [BY_LEADER_IF_ANY] = {500, 0},     [BY_LEADER_FIRST] = {RELAY_WAIT_MS, 0},     [BY_LEADER] = {30000, 0},
-    [BY_LEADER_LONG] = {DAY_MS, 1000}, [BY_LEADER_ONCE] = {DAY_MS, RELAY_WAIT_MS},
+    [BY_LEADER_IF_ANY] = {500, 0},
+    [BY_LEADER_FIRST] = {RELAY_WAIT_MS, 0},
+    [BY_LEADER] = {30000, 0},
+    [BY_LEADER_LONG] = {DAY_MS, 1000},
+    [BY_LEADER_ONCE] = {DAY_MS, RELAY_WAIT_MS},
 };
 
 /* ---- one relay task ---- */

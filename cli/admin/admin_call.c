@@ -14,7 +14,7 @@
 #include "net/text/ascii.h"
 #include "net/wire_phrases.h"
 
-#define RETRY_EVERY_MS    250u
+#define RETRY_EVERY_MS 250u
 #define POLL_BACKOFF      ((struct backoff){.first_ms = 50, .limit_ms = 500})
 #define PROGRESS_EVERY_MS 2000u
 

@@ -14,14 +14,14 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 
-#define DELETES_IN_FLIGHT      24u /* the writes need connections too */
-#define DELETE_TIMEOUT_MS      10000u
-#define BATCH_RUNS_MAX         65536u /* so that the ids of a batch can be counted in 32 bits */
-#define DELETES_WORTH_A_COMMIT 4096u  /* which keeps a successor from repeating them */
-#define RETRY_S                10u
-#define LIST_PATIENCE_MS       30000u
-#define HANDOVER_PATIENCE_MS   500u
-#define CONTRADICTION_LOG_MS   3600000u
+#define DELETES_IN_FLIGHT 24u /* the writes need connections too */
+#define DELETE_TIMEOUT_MS 10000u
+#define BATCH_RUNS_MAX 65536u /* so that the ids of a batch can be counted in 32 bits */
+#define DELETES_WORTH_A_COMMIT 4096u /* which keeps a successor from repeating them */
+#define RETRY_S 10u
+#define LIST_PATIENCE_MS 30000u
+#define HANDOVER_PATIENCE_MS 500u
+#define CONTRADICTION_LOG_MS 3600000u
 
 static uint64_t now_s(const struct journal *j)
 {

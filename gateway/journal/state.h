@@ -22,17 +22,17 @@
  * raise it without a new format version. */
 #define SMALL_RECORDS_IN_FLIGHT 2u
 #define LARGE_RECORDS_IN_FLIGHT 8u
-#define RECORDS_IN_FLIGHT       (SMALL_RECORDS_IN_FLIGHT + LARGE_RECORDS_IN_FLIGHT)
+#define RECORDS_IN_FLIGHT (SMALL_RECORDS_IN_FLIGHT + LARGE_RECORDS_IN_FLIGHT)
 
 /* A checkpoint begins at this size of the tail, or earlier on small disks, and appends wait at twice the size. */
-#define TAIL_BYTES     (64u << 20)
+#define TAIL_BYTES (64u << 20)
 #define TAIL_BYTES_MIN (2u << 20)
-#define TAIL_RECORDS   16384u
-#define LATE_WRITE_S   86400u /* no write arrives later than this after it was sent */
+#define TAIL_RECORDS 16384u
+#define LATE_WRITE_S 86400u /* no write arrives later than this after it was sent */
 
 #define INLINE_RUNS_MAX 1024u /* more dead runs than these move from the root to a dead list */
 /* The runs in a new dead list.  It stays below 256 KiB, because only such writes may use the last part of the reserve. */
-#define LIST_RUNS       4096u
+#define LIST_RUNS 4096u
 
 /* In the order in which a journal passes through them. */
 enum journal_phase {
@@ -41,8 +41,8 @@ enum journal_phase {
     PHASE_REPLAYING,  /* reads the tail */
     PHASE_RECOVERING, /* commits a root without the predecessor's ids */
     PHASE_SERVING,
-    PHASE_RELEASING, /* the last call to the register is under way, and the lease no longer counts */
-    PHASE_RELEASED,  /* deletes the last garbage */
+    PHASE_RELEASING,  /* the last call to the register is under way, and the lease no longer counts */
+    PHASE_RELEASED,   /* deletes the last garbage */
 };
 
 enum journal_goal { GOAL_SERVE, GOAL_CLOSE, GOAL_REMOVE };
@@ -74,11 +74,11 @@ struct lease {
 
 struct takeover {
     struct repeated_call call;
-    uint64_t next_epoch;              /* as in struct journal_open_options */
+    uint64_t next_epoch;   /* as in struct journal_open_options */
     enum attachment_event attachment; /* the same */
     char name[JOURNAL_NAME_MAX];      /* that the journal must still have, or "" */
-    uint64_t lease_end_ms;            /* of the present holder, at the latest */
-    uint32_t renewals;                /* by the present holder, seen while waiting */
+    uint64_t lease_end_ms; /* of the present holder, at the latest */
+    uint32_t renewals;     /* by the present holder, seen while waiting */
     struct root_read read;
 };
 
@@ -138,7 +138,7 @@ struct pin_requests {
     struct pin_request {
         struct journal_request request;
         uint64_t last_record; /* that a new pin must cover */
-    } * v;
+    } *v;
     uint32_t count, cap;
     uint64_t next_review_ms;      /* of the mirrors' pins */
     uint64_t superseded_since_ms; /* since when one of those is older than the checkpoint; 0: none is */
@@ -168,14 +168,14 @@ struct garbage {
     struct chosen_run {
         uint32_t index, count;
         bool has_failed;
-    } * chosen;
+    } *chosen;
     uint32_t chosen_count, chosen_cap;
 
     struct object_client client;
     struct delete_batch batch;
-    uint32_t next_run, next_id;                /* of the batch */
+    uint32_t next_run, next_id; /* of the batch */
     uint32_t failed_volumes[64], failed_count; /* the rest of the batch skips these */
-    uint32_t list;                             /* the index of the one that is being read */
+    uint32_t list; /* the index of the one that is being read */
     struct fetch fetch;
     struct writer_put put;
 };

@@ -29,12 +29,12 @@
 #include "net/sys/process.h"
 #include "net/version.h"
 
-#define SERVER_HEADER          "dfs S3 " DFS_VERSION
-#define FILES_PER_CONNECTION   4u    /* the client's socket, two to volume servers, and a share for everything else */
+#define SERVER_HEADER "dfs S3 " DFS_VERSION
+#define FILES_PER_CONNECTION 4u      /* the client's socket, two to volume servers, and a share for everything else */
 #define CONNECTIONS_PER_SERVER 4096u /* a paused download keeps one, and the journals must still find a free one */
-#define PUBLISH_INTERVAL_MS    1000u
-#define STOP_POLL_MS           10u
-#define RELEASE_TIMEOUT_MS     3000u /* for each of the last two phases, which cannot complete during an outage */
+#define PUBLISH_INTERVAL_MS 1000u
+#define STOP_POLL_MS 10u
+#define RELEASE_TIMEOUT_MS 3000u /* for each of the last two phases, which cannot complete during an outage */
 
 /* A gateway that stops goes through these in order.  Each phase needs the parts that the later ones stop. */
 enum phase { SERVING, DRAINING, RETURNING_GRANTS, RELEASING_PARTITIONS, STOPPED };

@@ -131,8 +131,7 @@ static struct assign assign_of(struct grpc_call *call, const MasterPb__AssignReq
         .replication = bytes_str(req->replication),
         .ttl = bytes_str(req->ttl),
         .disk = bytes_str(req->disk_type),
-        .filter = {.data_center = bytes_str(req->data_center),
-                   .rack = bytes_str(req->rack),
+        .filter = {.data_center = bytes_str(req->data_center), .rack = bytes_str(req->rack),
                    .data_node = bytes_str(req->data_node)},
         .preferred_node = bytes_str(req->upload_server),
         .near_data_center = bytes_str(req->near_data_center),
@@ -381,8 +380,7 @@ static const struct leader_method assign_method = {
     {.on_message = on_assign_at_any_master, .on_closed = leader_method_closed}, &assign_ops, BY_LEADER};
 static const struct leader_method stream_assign_method = {
     {.on_message = on_stream_assign_at_any_master, .on_half_close = on_stream_half_close, .on_closed = leader_method_closed},
-    &stream_assign_ops,
-    BY_LEADER};
+    &stream_assign_ops, BY_LEADER};
 static const struct grpc_call_ops lookup_ops = {.on_message = on_lookup, .on_closed = grpc_ignore_closed};
 static const struct grpc_call_ops configuration_ops = {.on_message = on_configuration, .on_closed = grpc_ignore_closed};
 

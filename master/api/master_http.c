@@ -262,7 +262,8 @@ static void reply_grown(struct master_req *q)
 
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
-    jsonw_put_u64(&w, "count", (uint64_t)volume_growth_made(q->grow_layout) * replica_placement_copies(q->grow_layout->placement));
+    jsonw_put_u64(&w, "count",
+                  (uint64_t)volume_growth_made(q->grow_layout) * replica_placement_copies(q->grow_layout->placement));
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
 }
@@ -310,8 +311,8 @@ static void run_grow(struct master_req *q)
     topology_sums_on(&q->master->topology, q->grow_layout->disk_type, &sums);
     uint64_t wanted = count * replica_placement_copies(q->grow_layout->placement);
     if (wanted > sums.free_slots) {
-        volume_growth_explain(&q->master->grower, q->grow_layout->placement, q->grow_layout->disk_type, &q->assign.filter, reason,
-                              sizeof reason);
+        volume_growth_explain(&q->master->grower, q->grow_layout->placement, q->grow_layout->disk_type, &q->assign.filter,
+                              reason, sizeof reason);
         http_reply_error(q->http, 406, "only %llu volumes left, not enough for %llu: %s", (unsigned long long)sums.free_slots,
                          (unsigned long long)wanted, reason);
         return;

@@ -182,10 +182,10 @@ static void put_known_sites(const struct master_req *q, struct jsonw *w)
 
     if (site.n == 0 || lookup_starting(q->master))
         return;
-    TOPOLOGY_FOREACH_NODE (n, &q->master->topology)
+    TOPOLOGY_FOREACH_NODE(n, &q->master->topology)
         if (bytes_eq(site, bytes_str(n->data_center)))
             return;
-    TOPOLOGY_FOREACH_NODE (n, &q->master->topology)
+    TOPOLOGY_FOREACH_NODE(n, &q->master->topology)
         site_list_add(known, n->data_center);
     if (known[0] != '\0')
         jsonw_put_str(w, SITES_MEMBER, known);

@@ -278,7 +278,7 @@ static void propose_plan(struct allocation *a)
 /* How many volumes of the layout each server has that take writes, or are to. */
 static void count_loads(const struct volume_growth *g)
 {
-    TOPOLOGY_FOREACH_NODE (n, g->grower->topology)
+    TOPOLOGY_FOREACH_NODE(n, g->grower->topology)
         n->load = 0;
     volume_layout_add_loads(g->layout);
     for (const struct allocation *a = g->awaited; a != NULL; a = a->next)
@@ -361,7 +361,7 @@ static bool has_spare_slots(const struct grower *g, const struct volume_layout *
 {
     uint64_t spare = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, g->topology) {
+    TOPOLOGY_FOREACH_NODE(n, g->topology) {
         spare += data_node_free_slots_on(n, l->disk_type) - data_node_kept_slots(n, l->disk_type);
         if (spare >= replica_placement_copies(l->placement))
             return true;
@@ -385,7 +385,7 @@ uint32_t volume_growth_spread(const struct grower *g, const struct volume_layout
 
     if (given_step(g, l) != 0)
         return 0;
-    TOPOLOGY_FOREACH_NODE (n, g->topology)
+    TOPOLOGY_FOREACH_NODE(n, g->topology)
         if (n->reachable && data_node_free_slots_on(n, l->disk_type) > 0)
             disks += count_disks(n, l->disk_type);
     volumes = (disks + copies - 1) / copies;

@@ -24,7 +24,7 @@ void status_report_send(struct node *n, const struct status_report *t)
         return;
     node_status(n, &s);
     s.leads_since_s = s.leads ? t->view.since_s : 0;
-    PEERS_EACH (p, &n->peers) {
+    PEERS_EACH(p, &n->peers) {
         s.to = p->addr;
         s.your_incarnation = p->status.incarnation;
         s.your_question = p->status.question;
@@ -124,7 +124,7 @@ static void fill_notices(struct node *n, const struct peer_status *self, struct 
             n->options.dir, strerror(create_error));
     if (n->peers.misnamed[0] != '\0')
         say(v->notices[v->notice_count++], "%s", n->peers.misnamed);
-    PEERS_EACH (p, &n->peers) {
+    PEERS_EACH(p, &n->peers) {
         char text[RAFT_TEXT_MAX] = "";
         enum notice notice = notice_of(n, self, p, text);
 
@@ -156,7 +156,7 @@ static void why_seeking(const struct node *n, struct raft_view *v)
     }
     const char *opening = v->notice_count > 0 ? "waiting for " : "Start ";
 
-    PEERS_EACH (p, &n->peers)
+    PEERS_EACH(p, &n->peers)
         if (!peer_up(p) && peer_list_has(&n->list, &p->addr))
             say(v->trouble, "%s%s (Raft port %u)", missing++ == 0 ? opening : ", ", p->name, peer_raft_port(&n->options, &p->addr));
     if (v->notice_count > 0)

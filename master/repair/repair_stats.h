@@ -26,7 +26,7 @@ enum trait {
     TRAIT_WAITING,  /* for the repair delay or the mass-failure guard */
     TRAIT_CHANGING, /* a change of its set is in flight */
     TRAIT_CORRUPT,
-    TRAIT_DEGRADED,   /* under-replicated, but -minReplicas lets it accept puts */
+    TRAIT_DEGRADED, /* under-replicated, but -minReplicas lets it accept puts */
     TRAIT_CONVERTING, /* it does not follow its collection's policy yet */
     TRAITS,
 };
@@ -38,7 +38,7 @@ struct stats_server {
     uint64_t since_s; /* absent ones */
     uint64_t bytes;   /* from here on: drained ones */
     uint32_t shards;
-    uint32_t disk; /* with is_disk: the number of the one directory that is drained */
+    uint32_t disk;    /* with is_disk: the number of the one directory that is drained */
     bool is_disk;
     bool holds_master;   /* as in its disk_report */
     bool is_journal_dir;

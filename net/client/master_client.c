@@ -20,9 +20,9 @@
 #include "net/text/ascii.h"
 #include "net/wire_phrases.h"
 
-#define PLACE_BUCKETS      1024u
-#define FORGET_MIN_MS      1000u
-#define REFRESH_FAR_MS     10000u /* a volume in use that has no near replica is looked up again, because one may have returned */
+#define PLACE_BUCKETS 1024u
+#define FORGET_MIN_MS 1000u
+#define REFRESH_FAR_MS 10000u /* a volume in use that has no near replica is looked up again, because one may have returned */
 #define SILENT_SERVERS_MAX 8u
 #define PROBE_MS           2000u /* a probe on a broken connection must not hold up the next one */
 
@@ -374,7 +374,8 @@ static void on_assigned(struct master_question *q, int rc, int status)
         }
         a->addr = addr;
         if (rc != 0)
-            snprintf(a->reply.error, sizeof a->reply.error, "cannot use the server's address '%.100s': %s", url, dfs_err_text(rc));
+            snprintf(a->reply.error, sizeof a->reply.error, "cannot use the server's address '%.100s': %s", url,
+                     dfs_err_text(rc));
     }
     a->done(a, rc);
 }
@@ -603,7 +604,7 @@ static int take_places(struct places *p, struct bytes body, bool *is_unknown, ch
     text = json_string_value(json_object_get(root, SITES_MEMBER));
     if (text != NULL)
         site_warn_unknown("volume server", bytes_str(text));
-    json_array_foreach (json_object_get(root, "locations"), i, place) {
+    json_array_foreach(json_object_get(root, "locations"), i, place) {
         json_int_t grpc_port = json_integer_value(json_object_get(place, "grpcPort"));
         struct addr *addr;
 

@@ -11,9 +11,9 @@
 #include "net/sys/clock.h"
 
 /* The leader knows which masters are down, so the others are not waited for much longer. */
-#define AFTER_LEADER_MS    1000u
-#define ELECTION_TRIES     20
-#define ELECTION_PAUSE_MS  500u
+#define AFTER_LEADER_MS 1000u
+#define ELECTION_TRIES 20
+#define ELECTION_PAUSE_MS 500u
 #define TOPOLOGY_BYTES_MAX (1u << 30)
 
 const char *survey_text(const json_t *object, const char *key)
@@ -97,12 +97,8 @@ static int add_master(struct bytes entry, void *arg)
 static void ask(struct surveyed *m, uint32_t timeout_ms)
 {
     static const struct http_call_ops ops = {.on_body = on_body, .on_done = on_done};
-    struct http_call_request call = {.addr = &m->at,
-                                     .method = HTTP_GET,
-                                     .target = BYTES_LIT("/cluster/status"),
-                                     .deadline_ms = timeout_ms,
-                                     .ops = &ops,
-                                     .arg = m};
+    struct http_call_request call = {.addr = &m->at, .method = HTTP_GET, .target = BYTES_LIT("/cluster/status"),
+                                     .deadline_ms = timeout_ms, .ops = &ops, .arg = m};
     int rc = http_call_start(m->survey->client, &call, NULL);
 
     if (rc == 0)
@@ -257,11 +253,8 @@ static void check_site(const MasterPb__TopologyInfo *t)
 int survey_each_server(struct found_master *m, struct grpc_caller *caller, uint32_t timeout_ms, survey_server_fn *fn, void *arg)
 {
     MasterPb__VolumeListRequest request = MASTER_PB__VOLUME_LIST_REQUEST__INIT;
-    struct grpc_sync_call call = {.to = &m->addr,
-                                  .path = "/master_pb.Seaweed/VolumeList",
-                                  .request = &request.base,
-                                  .response_type = &master_pb__volume_list_response__descriptor,
-                                  .silence_ms = timeout_ms,
+    struct grpc_sync_call call = {.to = &m->addr, .path = "/master_pb.Seaweed/VolumeList", .request = &request.base,
+                                  .response_type = &master_pb__volume_list_response__descriptor, .silence_ms = timeout_ms,
                                   .message_max = TOPOLOGY_BYTES_MAX};
     ProtobufCMessage *response;
     int rc = grpc_caller_call(caller, &call, &response);

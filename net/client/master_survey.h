@@ -61,6 +61,7 @@ int survey_await_leader(const char *masters, uint32_t timeout_ms, struct found_m
 typedef int survey_server_fn(void *arg, const MasterPb__DataNodeInfo *node, bool is_near);
 /* Calls fn for each volume server that the master lists, until fn returns a code, which is returned.  Other errors are those of
  * grpc_caller_call(), and are described in m->why.  timeout_ms 0 means a minute. */
-int survey_each_server(struct found_master *m, struct grpc_caller *caller, uint32_t timeout_ms, survey_server_fn *fn, void *arg);
+int survey_each_server(struct found_master *m, struct grpc_caller *caller, uint32_t timeout_ms,
+                       survey_server_fn *fn, void *arg);
 
 #endif

@@ -60,8 +60,8 @@ struct volume_lookup_asker {
     struct work_pool *pool;
     volume_lookup_channel_fn *channel;
     void *arg;
-    uint64_t silent_until_ms;                      /* the master did not answer */
-    uint64_t new_until_ms;                         /* it may not have heard of all servers yet */
+    uint64_t silent_until_ms; /* the master did not answer */
+    uint64_t new_until_ms;    /* it may not have heard of all servers yet */
     struct known known[VOLUME_LOOKUP_ENTRIES_MAX]; /* by id; volumes that share a place take it from each other */
 };
 

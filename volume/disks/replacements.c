@@ -15,7 +15,7 @@
 #include "volume/engine/store_quarantine.h"
 
 #define FILE_BYTES_MAX (STORE_LOCATIONS_MAX * sizeof(struct replacement))
-#define FILE_PATH_MAX  (PATH_MAX + sizeof REPLACEMENTS_NAME)
+#define FILE_PATH_MAX (PATH_MAX + sizeof REPLACEMENTS_NAME)
 
 /* ---- reading ---- */
 

@@ -124,8 +124,8 @@ static void refuse(struct http_req *r, int status, const char *reason, uint64_t 
     http_reply_error_body(r, status, bytes_str(text));
 }
 
-__attribute__((format(printf, 4, 0))) static void reply_refused_v(struct http_req *r, int status, const char *reason,
-                                                                  const char *fmt, va_list ap)
+__attribute__((format(printf, 4, 0)))
+static void reply_refused_v(struct http_req *r, int status, const char *reason, const char *fmt, va_list ap)
 {
     char text[ERROR_TEXT_MAX] = "";
     vsnprintf(text, sizeof text, fmt, ap);

@@ -27,13 +27,13 @@
 #include "volume/maintenance/scrub_volume.h"
 #include "volume/sets/sets_lifecycle.h"
 
-#define LOOK_MS          1000u
-#define PASS_GAP_MS      10u
-#define REVIEW_MS        clock_interval_ms(60000u)
-#define SAVE_MS          clock_interval_ms(5000u)
+#define LOOK_MS 1000u
+#define PASS_GAP_MS 10u
+#define REVIEW_MS clock_interval_ms(60000u)
+#define SAVE_MS clock_interval_ms(5000u)
 /* The delay before a volume's first pass. It restarts while the volume grows by GROWING_BYTES between two reviews. */
-#define NEW_DELAY_MS     180000u
-#define GROWING_BYTES    (64u << 20)
+#define NEW_DELAY_MS 180000u
+#define GROWING_BYTES (64u << 20)
 /* The process that changed a file may not have finished yet. */
 #define TOUCHED_DELAY_MS clock_interval_ms(5000u)
 /* Errors are retried with exponential backoff, and the retries use only a fraction of the time. */

@@ -12,11 +12,11 @@
 /* The limit on the records of one Take call, unless a single record is larger. */
 #define TAKE_BYTES        (4u << 20)
 /* Fewer variants than this come from retried writes, and are simply copied. */
-#define VARIANTS_MAX      64u
-#define VARIANT_BYTES_MAX (256u << 20)
+#define VARIANTS_MAX          64u
+#define VARIANT_BYTES_MAX     (256u << 20)
 /* These limit the search for a file that both replicas have. */
-#define PROBE_ROWS        32u
-#define PROBE_PAGES       8u
+#define PROBE_ROWS            32u
+#define PROBE_PAGES           8u
 
 struct merge_walk {
     struct pair *pair;

@@ -131,8 +131,8 @@ static void on_everywhere(struct replicated_write *w, int rc)
 static void batch_write_everywhere(struct batch_slot *t)
 {
     struct replica_params asked = {.any_cookie = t->owner->rights.skip_cookie, .for_client = t->owner->rights.lacks_key};
-    t->everywhere =
-        (struct replicated_write){.l = t->owner->l, .fid = t->fid, .is_delete = true, .asked = asked, .done = on_everywhere};
+    t->everywhere = (struct replicated_write){
+        .l = t->owner->l, .fid = t->fid, .is_delete = true, .asked = asked, .done = on_everywhere};
     replicated_write_start(&t->everywhere);
 }
 

@@ -12,16 +12,16 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-#define BATCHES_MAX             16u          /* under way to one partition; further calls collect for the next batch */
-#define TASKS_MAX               64u          /* the same for tasks.  Each has a batch of its own, because it may take long */
-#define BATCH_BYTES             (256u << 10) /* a batch that has this size takes no further call */
-#define SILENT_MS               500u         /* the register is looked up while a batch is older */
-#define EXPIRY_CHECK_MS         100u
+#define BATCHES_MAX 16u /* under way to one partition; further calls collect for the next batch */
+#define TASKS_MAX               64u /* the same for tasks.  Each has a batch of its own, because it may take long */
+#define BATCH_BYTES (256u << 10) /* a batch that has this size takes no further call */
+#define SILENT_MS 500u /* the register is looked up while a batch is older */
+#define EXPIRY_CHECK_MS 100u
 #define OPEN_SESSION_TIMEOUT_MS 30000u
 /* The holder ends a session after an idle hour.  One that is replaced well before that never leaves a call in doubt. */
-#define SESSION_IDLE_MS         (20u * 60000u)
+#define SESSION_IDLE_MS (20u * 60000u)
 #define STALL_MS                5000u /* a tool that waits out outages logs a call that is older */
-#define SPARES_MAX              1024u
+#define SPARES_MAX 1024u
 #define KEY_REMOVED             "the key has been removed"
 
 #define KEPT_SESSION_IDLE_MS (24u * 3600000u) /* instead of SESSION_IDLE_MS; see map_keep_sessions() */

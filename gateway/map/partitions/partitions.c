@@ -190,8 +190,7 @@ static int check_options(const struct partitions_options *o)
     }
     if (addr_text_is_any(own.host))
         log_warning("gateways and commands on other hosts cannot reach this gateway at %s: set -ip to an address of this host, and "
-                    "use -ip.bind for the address to listen on",
-                    address);
+                    "use -ip.bind for the address to listen on", address);
     return 0;
 }
 

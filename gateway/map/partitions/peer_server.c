@@ -10,14 +10,14 @@
 #include "net/sys/rand.h"
 #include "net/version.h"
 
-#define CONNECTIONS_MAX   4096u
+#define CONNECTIONS_MAX 4096u
 #define REQUEST_BYTES_MAX (64u << 20) /* of all requests together */
 /* Requests with a key carry the contents of files, so they have a limit of their own.  Its last quarter is for small requests. */
 #define KEY_BYTES_MAX     (256u << 20)
 #define SMALL_BYTES       (256u << 10)
 /* Up to this size a request with a key is a part of the cost of its connection.  Only a key that exists gets more. */
 #define UNCOUNTED_BYTES   (8u << 10)
-#define WANTED_MS         300u
+#define WANTED_MS 300u
 #define REPORT_EVERY_MS   (PEER_SILENCE_MS / 2)
 
 struct served_call {

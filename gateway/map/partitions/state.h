@@ -18,10 +18,10 @@
 #include "net/sys/backoff.h"
 #include "net/sys/log.h"
 
-#define TROUBLE_MAX          768u
-#define TROUBLE_LOG_MS       30000u
+#define TROUBLE_MAX 768u
+#define TROUBLE_LOG_MS 30000u
 /* partitions_view() reports other gateways for this long after any sign of one. */
-#define COMPANY_MS           2000u
+#define COMPANY_MS 2000u
 /* Of one partition.  Each keeps blocks or a response in the map while it waits, which the peer port's limits do not count. */
 #define KEY_TRANSACTIONS_MAX 512u
 #define VALID_KEYS           1021u /* a prime, because the ids of keys are odd */
@@ -55,11 +55,11 @@ LIST_HEAD(exchange_list, partition_exchange);
 /* The calls of this process to one partition. */
 struct calls {
     struct exchange_list all;
-    struct exchange_queue unticketed;            /* changes that wait for the session or for a slot */
+    struct exchange_queue unticketed; /* changes that wait for the session or for a slot */
     struct exchange_queue reads, changes, tasks; /* ready to be sent */
-    TAILQ_HEAD(, batch) batches;                 /* sent to the holder, the oldest first */
-    uint32_t batch_count, task_count;            /* of those with transactions, and with a task */
-    uint32_t failures;                           /* of batches, in a row */
+    TAILQ_HEAD(, batch) batches;          /* sent to the holder, the oldest first */
+    uint32_t batch_count, task_count;     /* of those with transactions, and with a task */
+    uint32_t failures; /* of batches, in a row */
     uint64_t resume_ms, expire_ms;
     bool uses_aes; /* the last response has offered it, and no batch has failed since */
 
@@ -116,9 +116,9 @@ struct partition {
     bool is_marked;
 
     /* Reasons to look the register up, other than calls of this process. */
-    bool may_be_own;     /* the previous process with this holder id may have held it */
-    bool is_unclaimed;   /* no member reports that it holds it */
-    uint64_t wanted_ms;  /* until then, because a call of a peer has arrived here */
+    bool may_be_own;    /* the previous process with this holder id may have held it */
+    bool is_unclaimed;  /* no member reports that it holds it */
+    uint64_t wanted_ms; /* until then, because a call of a peer has arrived here */
     uint64_t offered_ms; /* until then, because its holder hands it over to this gateway */
 
     enum tenure tenure;
@@ -168,8 +168,8 @@ struct placement {
     uint32_t offered_index;
     bool offers_for_site; /* and not to even out the counts */
     bool was_declined;
-    uint64_t settled_ms;                           /* this gateway offers nothing before then */
-    uint64_t declines_ms;                          /* and it accepts nothing before then */
+    uint64_t settled_ms;  /* this gateway offers nothing before then */
+    uint64_t declines_ms; /* and it accepts nothing before then */
     uint64_t unreachable_since_ms, unreachable_ms; /* the first and last of a series of offers that have not arrived */
     struct log_gate offer_gate;
 
@@ -178,8 +178,8 @@ struct placement {
     uint64_t ping_since_ms; /* of the first ping to which that member has not responded, or 0 */
     struct log_gate ping_gate;
 
-    struct gateway_site site; /* of this gateway */
-    uint64_t sites_check_ms;  /* from then on, all gateways should be known; 0 before the start */
+    struct gateway_site site;  /* of this gateway */
+    uint64_t sites_check_ms;   /* from then on, all gateways should be known; 0 before the start */
     bool has_warned_of_site;
 };
 
@@ -248,7 +248,7 @@ struct partitions {
     struct placement placement;
     struct locator locator;
     uint64_t unreachable_holder; /* the last to which calls could not be sent for lack of a connection */
-    uint64_t company_ms;         /* until then another gateway may use a result that it has cached */
+    uint64_t company_ms; /* until then another gateway may use a result that it has cached */
 
     bool has_aes; /* see peer_cipher_has_aes() */
     struct buffer_pool buffers;

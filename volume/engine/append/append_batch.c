@@ -294,8 +294,7 @@ static int place(struct append_batch *b, struct needle_write *w, uint64_t now_ns
     if (w->is_delete)
         w->old_body_bytes = w->old.value.size;
     if (w->is_delete)
-        r->n = (struct needle){.cookie = w->old.live ? w->old.cookie : NEEDLE_COOKIE_CATCH_UP,
-                               .key = w->fid.key,
+        r->n = (struct needle){.cookie = w->old.live ? w->old.cookie : NEEDLE_COOKIE_CATCH_UP, .key = w->fid.key,
                                .checksum = needle_tombstone_checksum(w->old.checksum)};
     else
         r->n = w->meta;
@@ -470,7 +469,8 @@ static int take_back(struct append_batch *b)
     int rc = disk_size(b->gen->fd, &bytes);
 
     /* Nothing was written to a protected one, and its zeros are part of what is to stay. */
-    if (rc == 0 && bytes > b->start_pos && (b->written_pos != b->start_pos || (atomic_load(&v->no_write) & VOLUME_PROTECTED) == 0))
+    if (rc == 0 && bytes > b->start_pos &&
+        (b->written_pos != b->start_pos || (atomic_load(&v->no_write) & VOLUME_PROTECTED) == 0))
         rc = volume_cut(v, b->gen->fd, b->start_pos);
     writeback_wrote(&b->gen->wb, b->start_pos, false);
     if (b->route == APPEND_UNDECIDED && (rc == DFS_EBUSY || rc == DFS_ENOFILES))

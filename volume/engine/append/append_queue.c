@@ -19,20 +19,20 @@
 #include "volume/engine/replica/replica_rules.h"
 
 /* Batches under way in one location; further volumes wait for a turn. */
-#define BATCHES_MAX        64u
+#define BATCHES_MAX 64u
 /* Batches kept for the next use. */
-#define BATCHES_KEPT       8u
+#define BATCHES_KEPT 8u
 /* Less than this is written in no time: it waits for the end of the sync before it, and saves the calls of a batch. */
-#define OVERLAP_MIN_BYTES  (64u << 10)
+#define OVERLAP_MIN_BYTES (64u << 10)
 /* Loops whose answers are chained; more are posted one by one. */
-#define CHAINS_MAX         32u
+#define CHAINS_MAX 32u
 /* Twice as many as a batch has records; a power of two. */
-#define KEY_SLOTS          (APPEND_BATCH_RECORDS_MAX * 4u)
-#define STARVED_SLEEP_MS   10u
+#define KEY_SLOTS (APPEND_BATCH_RECORDS_MAX * 4u)
+#define STARVED_SLEEP_MS 10u
 /* A lone sync that takes longer is handed over, so that another volume's writes need not wait for it. */
-#define SYNC_HERE_MAX_NS   1000000u
+#define SYNC_HERE_MAX_NS 1000000u
 /* A batch with no more than this to write may use all of the window of dirty bytes; larger ones leave a part of it to those. */
-#define SMALL_BATCH_BYTES  CHUNK_BYTES
+#define SMALL_BATCH_BYTES CHUNK_BYTES
 /* Once a large batch has waited so long, small ones leave that part free, too. */
 #define LARGE_ASIDE_MAX_NS 10000000000u
 /* Rounds between two looks at what the epoch lets us free. */
@@ -60,11 +60,11 @@ struct append_queue {
     struct volume *listed, *listed_last; /* each with a reference */
     struct append_batch *unsynced;       /* written in this round */
     uint32_t unsynced_count;
-    uint64_t sync_ns; /* how long the last one took */
+    uint64_t sync_ns;                    /* how long the last one took */
     uint32_t batches, kept, held;
-    bool starved;                      /* a volume in the list has to wait for a batch to become free */
-    struct volume *aside, *aside_last; /* whose batch has to wait for the disk */
-    uint64_t large_aside_ns;           /* when a large one was put aside, and none has gone on since; 0 = none was */
+    bool starved;                        /* a volume in the list has to wait for a batch to become free */
+    struct volume *aside, *aside_last;   /* whose batch has to wait for the disk */
+    uint64_t large_aside_ns;             /* when a large one was put aside, and none has gone on since; 0 = none was */
     struct append_batch *free;
     struct answer_chain chains[CHAINS_MAX];
     uint32_t chain_count;
