@@ -123,7 +123,8 @@ def s3_get_cold(system, seconds, size):
 
 def s3_get_repeated(system, seconds, size, connections):
     names = stored_objects(system, seconds, size)[:32]
-    curl(system, 'GET', names)()
+    for _ in range(2):  # a server may cache only what is read twice
+        curl(system, 'GET', names)()
     return wrk(system, seconds, 'GET', names, 0, connections)
 
 

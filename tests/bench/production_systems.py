@@ -3,6 +3,7 @@ import contextlib
 import functools
 import os
 import pathlib
+import re
 import shutil
 import ssl
 import time
@@ -126,6 +127,11 @@ class Dfs(System):
             (machine.ssd / 'master').mkdir()
             self.start_node(machine)
         self.wait('the cluster', lambda: self.is_healthy() and self.command(self.dfs, 'node', 'ls').count(':8080') >= NODES)
+        if self.uses_arrays:
+            self.wait('the verdicts on the arrays', self.knows_arrays)
+
+    def knows_arrays(self) -> bool:
+        return len(re.findall(r'"Reads": ?"slow"', self.command(self.dfs, 'disk', 'ls', '-json'))) >= NODES
 
     def replace_array(self, machine):
         self.servers[machine].pop().end()
@@ -175,6 +181,9 @@ class Baseline(Dfs):
 
     def node_options(self, _machine):
         return []
+
+    def knows_arrays(self) -> bool:
+        return True  # release 0.4.0 shows no verdicts
 
 
 class BaselineJournal(DfsJournal, Baseline):
