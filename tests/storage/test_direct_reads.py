@@ -12,6 +12,7 @@ import pathlib
 import random
 import socket
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
@@ -26,6 +27,7 @@ from kit.wait import eventually, wait_for
 o = arguments(__doc__)
 DATA = random.Random(3).randbytes(8 * MIB + 77)  # more than the sockets of a stalled client hold
 SHORT = DATA[:MIB + 5]
+IDLE_S = 2  # DIRECT_READ_IDLE_S
 
 
 def serving(*options, scheme='http'):
@@ -40,6 +42,7 @@ def serving(*options, scheme='http'):
 def put(server, data, headers=None):
     target = '/' + json.loads(ask(server.master, '/dir/assign', tls=server.tls)[2])['fid']
     assert ask(server.volume, target, 'PUT', data, headers or {}, tls=server.tls)[0] == 201
+    server.idle_at = time.monotonic() + IDLE_S
     return target
 
 
@@ -67,6 +70,8 @@ def large_dats(server):
 
 
 def evict(server):
+    """Also waits until the volume of the last put() no longer counts as being written."""
+    time.sleep(max(0, server.idle_at - time.monotonic()))
     wait_for('the eviction', lambda: all(drop_pages(path) for path in large_dats(server)))
 
 

@@ -43,13 +43,22 @@ static int setup(void **state)
     return 0;
 }
 
+static void put_with_age(struct fixture *f, uint64_t key, int64_t age_s)
+{
+    struct volume *v = store_get(f->e.store, VOLUME);
+
+    assert_int_equal(engine_put(&f->e, fid_of(key), f->data, DATA_BYTES), 0);
+    atomic_fetch_sub(&v->last_modified_mono_s, age_s);
+    volume_unref(v);
+}
+
 /* Stores a new record, reads it under the rule, and returns how often that has applied. */
 static uint64_t hits_of_first_read(struct fixture *f, struct fault_rule rule)
 {
     static uint64_t key;
 
     key++;
-    assert_int_equal(engine_put(&f->e, fid_of(key), f->data, DATA_BYTES), 0);
+    put_with_age(f, key, DIRECT_READ_IDLE_S);
     direct_opens = 0;
     rule.path_has = ".dat";
     int id = fault_add(&rule);
@@ -86,6 +95,16 @@ static void a_failure_loses_neither_the_read_nor_its_buffer(void **state)
     direct_buffer_free(region);
 }
 
+static void a_volume_that_is_being_written_uses_the_cache(void **state)
+{
+    struct fixture *f = *state;
+
+    put_with_age(f, 99, -3600); /* so that the write stays recent on a slow machine */
+    direct_opens = 0;
+    assert_int_equal(engine_check(&f->e, fid_of(99), f->data, DATA_BYTES), 0);
+    assert_int_equal(direct_opens, 0);
+}
+
 static void a_range_bypasses_the_cache_once(void **state)
 {
     struct fixture *f = *state;
@@ -94,7 +113,7 @@ static void a_range_bypasses_the_cache_once(void **state)
     uint64_t pos = atomic_load(&g->end) + needle_data_offset(g->version);
     void *buffer = NULL;
 
-    assert_int_equal(engine_put(&f->e, fid_of(100), f->data, DATA_BYTES), 0);
+    put_with_age(f, 100, DIRECT_READ_IDLE_S);
     const char *bytes = direct_read_range(g, pos, DATA_BYTES, &buffer);
 
     assert_non_null(bytes);
@@ -110,6 +129,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_record_takes_one_read),
         cmocka_unit_test(a_failure_loses_neither_the_read_nor_its_buffer),
+        cmocka_unit_test(a_volume_that_is_being_written_uses_the_cache),
         cmocka_unit_test(a_range_bypasses_the_cache_once),
     };
 

@@ -16,12 +16,23 @@
 static pthread_mutex_t history_lock = PTHREAD_MUTEX_INITIALIZER; /* no other lock is taken under it */
 static struct read_history history;
 
+/* A direct read holds the inode's lock until the disk has answered.  An append waits for that lock, and with it all writes of the
+ * directory. */
+static bool is_being_written(const struct volume *v)
+{
+    int64_t now_s = (int64_t)(clock_mono_ms() / 1000);
+
+    return now_s - atomic_load_explicit(&v->last_modified_mono_s, memory_order_relaxed) < DIRECT_READ_IDLE_S;
+}
+
 static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64_t n)
 {
     if (g->volume->shared->options.write_cache == WRITE_CACHE_ON || deferred_covers(g->deferred, pos))
         return false;
     if (volume_avoids_page_cache(g->volume))
         return !disk_resident(g->residency, pos, n);
+    if (is_being_written(g->volume))
+        return false;
     if (disk_said_resident(g->residency, pos + n / 2, 1)) /* the pages at the ends may be there for the sake of other records */
         return false;
     uint64_t id = rand_mix64(rand_mix64(g->volume->id) ^ pos);
