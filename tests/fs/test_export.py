@@ -120,6 +120,24 @@ def handles_follow_other_hosts(c):
         c.equal('a directory outside the mount', resolve(m, handle_of(other / 'big')), errno.ESTALE)
 
 
+def a_restored_directory_can_be_exported(c):
+    """An undo gives it a generation, which the kernel's root must not get.  After a move, the response for `..` is held back.
+    A recent kernel only logs a wrong generation, and an older one fails the mount."""
+    top = other / 'restored'
+    top.mkdir()
+    top.rmdir()
+    c.equal('the undo', run([o.dfs, 'undo', 'fs://team/restored', '-since=1h', '-master=' + server.masters])[0], 0)
+    (top / 'old/moved').mkdir(parents=True)
+    (top / 'uncached').mkdir()
+    handle = handle_of(top / 'uncached')
+    with export('team/restored') as m, opened(m, os.O_RDONLY) as root:
+        (m / 'old/moved').stat()
+        (top / 'old/moved').rename(top / 'moved')
+        (m / 'moved').stat()
+        os.close(c_call('open_by_handle_at', root, handle, os.O_RDONLY))
+        c.equal('its names', sorted(os.listdir(m)), ['moved', 'old', 'uncached'])
+
+
 def a_file_that_the_server_keeps_open_is_current(c):
     (other / 'kept').mkdir()
     with export() as m, opened(m / 'kept/f') as fd:
@@ -351,5 +369,5 @@ with FsServer(o.dfs, [f'-fs.metricsPort={metrics_port}']).up() as server, Mount(
         (commits_of_a_small_file, 3, 3), (commits_of_a_small_file, 4, 4), ganesha_serves_a_snapshot_of_a_subvolume,
         a_mount_without_the_option_names_it, handles_follow_other_hosts, a_file_that_the_server_keeps_open_is_current, bad_options,
         unsafe_settings, *((a_killed_mount_needs_a_restart_of_the_server, x) for x in ('kernel', 'ganesha')),
-        *((so_does_one_whose_commit_has_failed, x) for x in (True, False))])
+        *((so_does_one_whose_commit_has_failed, x) for x in (True, False)), a_restored_directory_can_be_exported])
 checks.done()

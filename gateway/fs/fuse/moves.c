@@ -30,8 +30,9 @@ static void free_move(struct move *m)
 
 static void respond(struct move *m)
 {
+    fuse_ino_t node = channel_node(m->channel, m->parent.id);
     const struct fuse_entry_param entry = {
-        .ino = channel_node(m->channel, m->parent.id), .generation = m->parent.generation, .attr = m->parent.attributes};
+        .ino = node, .generation = node_generation(node, m->parent.generation), .attr = m->parent.attributes};
 
     if (m->held == NULL)
         return;

@@ -62,7 +62,7 @@ static struct fuse_entry_param entry_for_kernel(const struct fuse_request *r, co
     double timeout_s = attributes_timeout_s(r, e);
     double name_timeout_s = r->channel->caches_names ? e->name_timeout_ms / 1000.0 : 0;
     fuse_ino_t node = channel_node(r->channel, e->id);
-    uint32_t generation = node == FUSE_ROOT_ID ? 0 : e->generation; /* with any other, the kernel would give up its root */
+    uint32_t generation = node_generation(node, e->generation);
 
     return (struct fuse_entry_param){node, generation, e->attributes, timeout_s, name_timeout_s};
 }

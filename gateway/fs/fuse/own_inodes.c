@@ -27,7 +27,7 @@ bool own_inodes_submit(struct fuse_channel *c, struct work *w)
 static int open_by_node(uint64_t node, uint32_t generation)
 {
     static atomic_flag has_warned = ATOMIC_FLAG_INIT;
-    const uint32_t words[] = {(uint32_t)(node >> 32), (uint32_t)node, node == FUSE_ROOT_ID ? 0 : generation};
+    const uint32_t words[] = {(uint32_t)(node >> 32), (uint32_t)node, node_generation(node, generation)};
     union {
         struct file_handle handle;
         char bytes[sizeof(struct file_handle) + sizeof words];

@@ -63,6 +63,12 @@ static inline fuse_ino_t channel_node(const struct fuse_channel *c, uint64_t id)
     return id == c->root ? FUSE_ROOT_ID : id;
 }
 
+/* The generation that the kernel has for a node.  If a response gave its root any other, it would fail all further requests. */
+static inline uint32_t node_generation(fuse_ino_t node, uint32_t generation)
+{
+    return node == FUSE_ROOT_ID ? 0 : generation;
+}
+
 /* For zeroed memory. */
 void channel_init(struct fuse_channel *c, struct loop *loop);
 /* Responds with ENOTCONN to the requests that are running.  Their operations go on. */
