@@ -88,8 +88,8 @@ def comparison(o):
 
     def get_large(server):
         fill(LARGE)
-        with Client(address, KEY) as s3:  # a server may have written them past the page cache
-            for name in keys(READ_OBJECTS[LARGE]):
+        with Client(address, KEY) as s3:  # a server may have written them past the page cache, and may cache only a second read
+            for name in 2 * list(keys(READ_OBJECTS[LARGE])):
                 s3.get(f'read{LARGE}', name).must()
         return load(server, 'get-4m', 8, 2 * o.scale, 0, LARGE)
 

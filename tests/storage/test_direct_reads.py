@@ -27,7 +27,7 @@ from kit.wait import eventually, wait_for
 o = arguments(__doc__)
 DATA = random.Random(3).randbytes(8 * MIB + 77)  # more than the sockets of a stalled client hold
 SHORT = DATA[:MIB + 5]
-IDLE_S = 2  # DIRECT_READ_IDLE_S
+IDLE_S = 0.3  # more than DIRECT_READ_IDLE_MS
 
 
 def serving(*options, scheme='http'):

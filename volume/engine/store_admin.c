@@ -442,7 +442,7 @@ static int check_expired(struct volume *v, const struct expiry_terms *t)
     if ((info.no_write & in_doubt) != 0 || (digest_state_guard(v->digest_state).backfilling && !t->may_be_partial))
         return DFS_EBUSY;
     uint64_t written_s = max_u64(info.last_modified_s, info.last_append_ns / NS_PER_S), now_s = clock_wall_s();
-    int64_t written_mono_s = atomic_load(&v->last_modified_mono_s); /* before the clock is read, so the age is not negative */
+    int64_t written_mono_s = atomic_load(&v->last_modified_mono_ms) / 1000; /* before the clock is read: no negative age */
     uint64_t age_s = min_u64(now_s - min_u64(now_s, written_s), (uint64_t)((int64_t)(clock_mono_ms() / 1000) - written_mono_s));
 
     return written_s < t->cutoff_s && age_s > t->ttl_s ? 0 : DFS_EEXIST;
@@ -467,7 +467,7 @@ int store_expire_volume(struct store *s, uint32_t volume_id, struct expiry_terms
 static int check_empty(struct volume *v, uint64_t quiet_s)
 {
     const unsigned harmless = VOLUME_SEALED | VOLUME_DISK_LOW | VOLUME_CLOSING;
-    int64_t written_s = atomic_load(&v->last_modified_mono_s);
+    int64_t written_s = atomic_load(&v->last_modified_mono_ms) / 1000;
     struct volume_info info;
 
     volume_info_get(v, &info);

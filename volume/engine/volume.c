@@ -398,7 +398,7 @@ static void current_reason(struct volume *v, unsigned no_write, char out[sizeof 
 void volume_note_write(struct volume *v)
 {
     atomic_store_explicit(&v->last_modified_s, clock_wall_s(), memory_order_relaxed);
-    atomic_store_explicit(&v->last_modified_mono_s, (int64_t)(clock_mono_ms() / 1000), memory_order_relaxed);
+    atomic_store_explicit(&v->last_modified_mono_ms, (int64_t)clock_mono_ms(), memory_order_relaxed);
 }
 
 void volume_info_get(struct volume *v, struct volume_info *out)

@@ -43,12 +43,12 @@ static int setup(void **state)
     return 0;
 }
 
-static void put_with_age(struct fixture *f, uint64_t key, int64_t age_s)
+static void put_with_age(struct fixture *f, uint64_t key, int64_t age_ms)
 {
     struct volume *v = store_get(f->e.store, VOLUME);
 
     assert_int_equal(engine_put(&f->e, fid_of(key), f->data, DATA_BYTES), 0);
-    atomic_fetch_sub(&v->last_modified_mono_s, age_s);
+    atomic_fetch_sub(&v->last_modified_mono_ms, age_ms);
     volume_unref(v);
 }
 
@@ -58,7 +58,7 @@ static uint64_t hits_of_first_read(struct fixture *f, struct fault_rule rule)
     static uint64_t key;
 
     key++;
-    put_with_age(f, key, DIRECT_READ_IDLE_S);
+    put_with_age(f, key, DIRECT_READ_IDLE_MS);
     direct_opens = 0;
     rule.path_has = ".dat";
     int id = fault_add(&rule);
@@ -99,7 +99,7 @@ static void a_volume_that_is_being_written_uses_the_cache(void **state)
 {
     struct fixture *f = *state;
 
-    put_with_age(f, 99, -3600); /* so that the write stays recent on a slow machine */
+    put_with_age(f, 99, -3600000); /* so that the write stays recent on a slow machine */
     direct_opens = 0;
     assert_int_equal(engine_check(&f->e, fid_of(99), f->data, DATA_BYTES), 0);
     assert_int_equal(direct_opens, 0);
@@ -113,7 +113,7 @@ static void a_range_bypasses_the_cache_once(void **state)
     uint64_t pos = atomic_load(&g->end) + needle_data_offset(g->version);
     void *buffer = NULL;
 
-    put_with_age(f, 100, DIRECT_READ_IDLE_S);
+    put_with_age(f, 100, DIRECT_READ_IDLE_MS);
     const char *bytes = direct_read_range(g, pos, DATA_BYTES, &buffer);
 
     assert_non_null(bytes);

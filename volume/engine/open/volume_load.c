@@ -375,7 +375,7 @@ static int publish(struct load *l)
     atomic_store(&v->last_append_seen_ns, v->last_append_ns);
     atomic_store(&v->last_modified_s, l->modified_s);
     uint64_t now_s = clock_wall_s(), age_s = now_s - min_u64(now_s, max_u64(l->modified_s, l->last_append_ns / NS_PER_S));
-    atomic_store(&v->last_modified_mono_s, (int64_t)(clock_mono_ms() / 1000) - (int64_t)age_s);
+    atomic_store(&v->last_modified_mono_ms, (int64_t)clock_mono_ms() - (int64_t)age_s * 1000);
     atomic_store(&v->expire_at_s, l->vif.expire_at_s);
     if (l->again)
         expiry_moved(v, v->idx_bytes);

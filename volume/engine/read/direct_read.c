@@ -20,9 +20,9 @@ static struct read_history history;
  * directory. */
 static bool is_being_written(const struct volume *v)
 {
-    int64_t now_s = (int64_t)(clock_mono_ms() / 1000);
+    int64_t now_ms = (int64_t)clock_mono_ms();
 
-    return now_s - atomic_load_explicit(&v->last_modified_mono_s, memory_order_relaxed) < DIRECT_READ_IDLE_S;
+    return now_ms - atomic_load_explicit(&v->last_modified_mono_ms, memory_order_relaxed) < DIRECT_READ_IDLE_MS;
 }
 
 static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64_t n)

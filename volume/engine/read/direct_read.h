@@ -8,8 +8,8 @@
 
 /* A record is looked at this often, and gives its buffer up if another read has found no room meanwhile. */
 #define DIRECT_RECORD_HOLD_MS 1000u
-/* A volume is read through the cache for up to this long after a write, unless it holds a journal's data. */
-#define DIRECT_READ_IDLE_S    2
+/* A volume is read through the cache for this long after a write, unless it holds a journal's data. */
+#define DIRECT_READ_IDLE_MS   250
 
 /* A whole record in a borrowed buffer.  Zeroed, it has none. */
 struct direct_record {
