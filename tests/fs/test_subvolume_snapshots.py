@@ -203,7 +203,7 @@ def mistakes_get_one_line(c):
                 ('snapshot', 'team/web@' + 's' * 100, 1, 'already exists'), ('snapshot', 'team/plain@s', 1, 'there is no subvolume'),
                 ('rm', 'team/db@' + 's' * 100, 1, 'there is no snapshot'), ('rm', 'team@' + 's' * 100, 1, 'there is no snapshot'),
                 ('snapshot', 'team/web/a@s', 2, 'directly below the root'),
-                *(('snapshot', x, 2, 'expected NAME') for x in ('team/web', 'team@s/web', 'team@s+5', 'team/web@' + 's' * 101)),
+                *(('snapshot', x, 2, 'expected NAME') for x in ('team/web', 'team@s/web/a', 'team@s+5', 'team/web@' + 's' * 101)),
                 *(('rm', x, 2, 'expected NAME') for x in ('team/web@s+5', 'team@s+05', 'team@s+' + '9' * 20, 'team@claim=s', 'team@a:b'))):
             got, text = gateway.fs(command, subject)
             c.ok(f'{command} {subject[:30]}', got == status and words in text and text.count('\n') == 1, text)
