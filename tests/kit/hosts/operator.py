@@ -106,7 +106,8 @@ class HostOperator(AdvisedOperator):
 
     def respond_to(self, status_text: str) -> None:
         failed = [node for node in self.site.nodes if node.has_exited()]
-        findings = [x for x in status_text.split('\n\n') if x.startswith(('Note', 'AT RISK', 'UNREADABLE'))]
+        paragraphs = [x for x in status_text.split('\n\n') if x.startswith(('Note', 'AT RISK', 'UNREADABLE'))]
+        findings = [finding for x in paragraphs for finding in x.split('\n  - ')]  # each consequence is a finding of its own
         findings += [f'{node.host}: ' + '\n'.join(x for x in node.warnings() if x.startswith('E')) for node in failed]
         self.show('\n'.join(findings) or status_text)
         if named := [event for event in self.causes if any(map(event.is_named_in, findings))]:
