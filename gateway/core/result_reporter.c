@@ -11,6 +11,9 @@
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 
+/* Masters up to release 0.4.0 lack the route, and each 404 moves all requests of the gateway to the next master. */
+#define OLD_MASTER_PAUSE_MS 60000u
+
 struct result_reporter {
     struct gateway_core *core;
     struct loop_timer timer;
@@ -18,7 +21,7 @@ struct result_reporter {
     bool is_sending;
     bool must_retract; /* the last report has said that it fails */
     struct traffic reported;
-    uint64_t reported_ms;
+    uint64_t traffic_due_ms;
     struct master_call call;
     struct text_buffer form;
     char response[512];
@@ -41,8 +44,10 @@ static void on_response(struct master_call *call, int rc, int status, struct byt
 {
     struct result_reporter *r = CONTAINER_OF(call, struct result_reporter, call);
 
-    (void)rc, (void)status, (void)body;
+    (void)body;
     r->is_sending = false;
+    if (rc == 0 && status == 404)
+        r->traffic_due_ms = loop_now_ms(r->core->loop) + OLD_MASTER_PAUSE_MS;
 }
 
 static void put_traffic(struct result_reporter *r)
@@ -54,12 +59,12 @@ static void put_traffic(struct result_reporter *r)
     for (enum traffic_count i = 0; i < TRAFFIC_COUNTS; i++)
         text_printf(&r->form, "&%s=%" PRIu64, traffic_count_name(i), increase.count[i]);
     r->reported = now;
-    r->reported_ms = loop_now_ms(r->core->loop);
+    r->traffic_due_ms = loop_now_ms(r->core->loop) + UINT64_C(1000) * TRAFFIC_REPORT_S;
 }
 
 static bool is_traffic_due(const struct result_reporter *r)
 {
-    if (loop_now_ms(r->core->loop) < r->reported_ms + UINT64_C(1000) * TRAFFIC_REPORT_S)
+    if (loop_now_ms(r->core->loop) < r->traffic_due_ms)
         return false;
     struct traffic now = request_results_traffic(r->core->results);
     struct traffic increase = traffic_since(&now, &r->reported);
