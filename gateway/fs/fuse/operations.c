@@ -46,9 +46,16 @@ static double attributes_timeout_s(const struct fuse_request *r, const struct mo
     return moves_await_getattr(r->channel, e->id) ? 0 : e->timeout_ms / 1000.0;
 }
 
+/* The kernel ignores the invalidation of an inode that it is about to create, and a recall waits only for entries with a leased
+ * name.  Any other entry of a directory could therefore keep its permissions cached after the return of its lease. */
+static bool could_outlast_recall(const struct mount_entry *e)
+{
+    return S_ISDIR(e->attributes.st_mode) && e->name_timeout_ms == 0;
+}
+
 static struct fuse_entry_param entry_for_kernel(const struct fuse_request *r, const struct mount_entry *e)
 {
-    double timeout_s = attributes_timeout_s(r, e);
+    double timeout_s = could_outlast_recall(e) ? 0 : attributes_timeout_s(r, e);
     double name_timeout_s = r->channel->caches_names ? e->name_timeout_ms / 1000.0 : 0;
 
     return (struct fuse_entry_param){channel_node(r->channel, e->id), e->generation, e->attributes, timeout_s, name_timeout_s};
