@@ -16,6 +16,7 @@ from kit.system import preload, temp_dir
 from kit.wait import eventually
 
 o = arguments(__doc__)
+del os.environ['DFS_TEST_ROTATIONAL']  # the servers measure their disks, as in production
 MINUTE_S = 60
 
 
