@@ -228,6 +228,7 @@ static int probe_creation(struct probe *p)
     return 0;
 }
 
+/* A test ends once a call has waited throughout a tick, because a series of such calls would make a busy disk count as slow. */
 static bool on_measuring_call(void *arg, enum disk_io io)
 {
     struct probe *p = arg;
@@ -235,7 +236,7 @@ static bool on_measuring_call(void *arg, enum disk_io io)
 
     probe_next_call(p, io);
     pthread_mutex_lock(&m->lock);
-    bool goes_on = !m->prober.stop && m->state == DISK_HEALTHY;
+    bool goes_on = !m->prober.stop && m->state == DISK_HEALTHY && m->health.probe_age_ms == 0;
 
     pthread_mutex_unlock(&m->lock);
     return goes_on;

@@ -3,13 +3,15 @@
 sim: yes"""
 import json
 import os
+import pathlib
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.simulation import disk_at
-from kit.system import run, temp_dir
+from kit.system import preload, run, temp_dir
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -41,6 +43,20 @@ def flushes_change_as_with_a_battery(c):
             expect(c, s, 'it has failed', ('fast', 'slow'))
 
 
+def an_overloaded_disk_is_measured_later(c):
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        node = s.volume_nodes[0]
+        control = pathlib.Path(temp_dir(), 'disk-fault')
+        node.env = {'LD_PRELOAD': preload('bad_disk'), 'BAD_DISK': str(control), 'BAD_DISK_DIR': os.path.realpath(node.data)}
+        control.write_text('slow read')
+        s.up(0)
+        time.sleep(100)  # a whole test of such reads would take 80 s
+        c.equal('the reads have no verdict', verdicts(s)[0][0], None)
+        control.unlink()
+        s.put(b'x', '000')
+        expect(c, s, 'the load has ended', ('fast', 'fast'))
+
+
 def an_option_overrules_one_verdict_of_data_directories(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         node = s.volume_nodes[0]
@@ -50,5 +66,6 @@ def an_option_overrules_one_verdict_of_data_directories(c):
 
 
 checks = Checks()
-run_cases(checks, [flushes_change_as_with_a_battery, an_option_overrules_one_verdict_of_data_directories])
+run_cases(checks, [flushes_change_as_with_a_battery, an_overloaded_disk_is_measured_later,
+                   an_option_overrules_one_verdict_of_data_directories])
 checks.done()
