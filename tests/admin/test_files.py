@@ -212,7 +212,7 @@ def the_manual(c):
     dfs = Shell(s.master)
     (dfs.dir / 'notes').mkdir()
     (dfs.dir / 'notes/a.txt').write_text('a')
-    block = commands('docs/administration.md', 'List, put, get and remove files')
+    block = commands('docs/administration.md', 'List, put, get and remove blobs')
     p = subprocess.run(['bash', '-euo', 'pipefail', '-c', f'dfs() {{ "{DFS}" "$@"; }}\n{block}'], cwd=dfs.dir, env=dfs.env,
                        capture_output=True, timeout=PATIENCE_S, check=False)
     c.ok('the commands succeed', p.returncode == 0 and b'notes/a.txt' in p.stdout and dfs.ids() == [], p)

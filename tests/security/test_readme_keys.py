@@ -20,7 +20,7 @@ directory = temp_dir()
 os.symlink(o.dfs, directory + '/dfs')
 
 starting = commands('docs/getting-started.md', 'Start a server')
-first_file = commands('docs/getting-started.md', 'Store a file by id')
+first_file = commands('docs/getting-started.md', 'Store a blob')
 text = shell(starting + wait_until_ready('http') + first_file + 'echo from the open store > old.txt; ./dfs upload old.txt', directory)
 c.equal('the file is read before its delete and after its undelete', text.count('hello\n'), 2)
 old = re.findall(r'"fid": ?"(.*?)"', text)[-1]
