@@ -4,8 +4,8 @@
 usage: options.py --dfs PROGRAM [--write]
 
 A page has a line `.\\" BEGIN OPTIONS COMMAND, ...` and a line `.\\" END OPTIONS`; what stands between them comes from
-`dfs help -man COMMAND`.  A block describes each option once.  Those that at least two thirds of its commands have alike are
-its shared options, and come first.  The commands of other pages refer to dfs.1 for the shared options of that page.
+`dfs help -man COMMAND`.  A block describes each option once.  Those that two thirds of its commands, or SHARED_USES of them,
+have alike are its shared options, and come first.  The commands of other pages refer to dfs.1 for the most common options of that page.
 dfs-server.8 describes the options that several daemons have alike, and the page of each daemon describes its other ones.
 --write brings pages and file up to date, else those that differ are named.
 """
@@ -13,6 +13,7 @@ import argparse
 import collections
 import functools
 import glob
+import math
 import os
 import re
 import subprocess
@@ -24,6 +25,7 @@ ITEM = re.compile(r'^\.It .*?(?=^\.It |^\.El)', re.M | re.S)
 INI = 'conf/dfs.ini'
 MAIN_PAGE = 'docs/man/dfs.1'
 DAEMONS = ('master', 'volume', 'nbd', 's3', 'fs')
+SHARED_USES = 4
 
 
 def pages():
@@ -66,10 +68,10 @@ def name_of(item):
     return item.split()[2]
 
 
-def shared_items(dfs, block_commands):
-    """The options that at least two thirds of the commands have alike."""
+def shared_items(dfs, block_commands, enough=SHARED_USES):
+    """The options that at least two thirds of the commands have alike, or at least `enough` commands."""
     uses = collections.Counter(item for command in block_commands for item in items_of(dfs, command))
-    return [item for item, count in uses.items() if 3 * count >= 2 * len(block_commands)]
+    return [item for item, count in uses.items() if count >= enough or 3 * count >= 2 * len(block_commands)]
 
 
 def references_to_pages(dfs, path, command):
@@ -80,7 +82,7 @@ def references_to_pages(dfs, path, command):
         owners = {item: page_of_server_item(dfs, item) for item in items_of(dfs, 'server')}
         return {item: f'Described in\n.Xr dfs-{owner} 8 :' for item, owner in owners.items() if owner != command}
     main_commands = BLOCK.search(read(MAIN_PAGE))[2].split(', ')
-    return dict.fromkeys(shared_items(dfs, main_commands), 'Described in\n.Xr dfs 1 :')
+    return dict.fromkeys(shared_items(dfs, main_commands, math.inf), 'Described in\n.Xr dfs 1 :')
 
 
 def option_list(items, references):
@@ -109,6 +111,9 @@ def shared_section(dfs, block_commands, references):
 def option_block(dfs, path, block_commands):
     """The options of one command, or the sections for several."""
     references = references_to_pages(dfs, path, block_commands[0])
+    if block_commands == ['server']:
+        # The page says once how the options of a single daemon are named.
+        return item_list([item for item in items_of(dfs, 'server') if item not in references])
     if len(block_commands) == 1:
         return option_list(items_of(dfs, block_commands[0]), references)
     shared = shared_items(dfs, block_commands)
