@@ -10,7 +10,6 @@
 #include "master/assign/assign.h"
 #include "master/assign/assign_error.h"
 #include "master/health/cluster_status.h"
-#include "master/health/gateway_reports.h"
 #include "master/health/health.h"
 #include "master/health/mirror_health.h"
 #include "master/health/page.h"
@@ -263,7 +262,8 @@ static void reply_grown(struct master_req *q)
 
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
-    jsonw_put_u64(&w, "count", (uint64_t)volume_growth_made(q->grow_layout) * replica_placement_copies(q->grow_layout->placement));
+    jsonw_put_u64(&w, "count",
+                  (uint64_t)volume_growth_made(q->grow_layout) * replica_placement_copies(q->grow_layout->placement));
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
 }
@@ -311,8 +311,8 @@ static void run_grow(struct master_req *q)
     topology_sums_on(&q->master->topology, q->grow_layout->disk_type, &sums);
     uint64_t wanted = count * replica_placement_copies(q->grow_layout->placement);
     if (wanted > sums.free_slots) {
-        volume_growth_explain(&q->master->grower, q->grow_layout->placement, q->grow_layout->disk_type, &q->assign.filter, reason,
-                              sizeof reason);
+        volume_growth_explain(&q->master->grower, q->grow_layout->placement, q->grow_layout->disk_type, &q->assign.filter,
+                              reason, sizeof reason);
         http_reply_error(q->http, 406, "only %llu volumes left, not enough for %llu: %s", (unsigned long long)sums.free_slots,
                          (unsigned long long)wanted, reason);
         return;
@@ -416,12 +416,14 @@ static void run_mirror_report(struct master_req *q)
 
 static void run_gateway_report(struct master_req *q)
 {
-    int rc = gateway_reports_take(health_gateways(q->master), &q->params, loop_now_ms(q->master->loop));
+    int rc = health_take_gateway_report(q->master, &q->params);
 
+    if (rc == 0)
+        rc = master_page_take_traffic(q->master->page, &q->params);
     if (rc == 0)
         http_reply_empty(q->http, 204);
     else
-        http_reply_error(q->http, 400, "a report needs a kind and an address, and its seconds must be a number");
+        http_reply_error(q->http, 400, "a report needs a kind and an address, and its seconds and counts must be numbers");
 }
 
 /* ---- routes ---- */

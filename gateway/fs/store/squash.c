@@ -261,6 +261,8 @@ static int check_get_xattr(struct fs_txn *t, const Fs__GetXattr *get)
 
     if (rc != 0)
         return rc;
+    if (bytes_eq(fs_bytes(get->name), BYTES_LIT(CLONE_MARK_XATTR))) /* the CSI driver reads it through the mount */
+        return 0;
     return is_in_namespace(get->name, "trusted.") ? ENODATA : 0;
 }
 
@@ -292,6 +294,8 @@ int fs_squash_check_call(struct fs_txn *t)
         return call->is_by_user ? 0 : EPROTONOSUPPORT;
     case FS__CALL__OP_UNREGISTER_CLIENT:
     case FS__CALL__OP_POLL:
+    case FS__CALL__OP_WATCH_LEASES:
+    case FS__CALL__OP_RETURN_LEASE:
         return 0;
     case FS__CALL__OP_LOOKUP:
         return load_permitted(t, call->lookup->directory, X_OK, &n);

@@ -28,17 +28,18 @@
 /* In the response to a request that was sealed with the previous secret.  It is only a hint, and is not authenticated. */
 #define OLD_SECRET_HEADER    "x-dfs-old-secret"
 
-/* A request to the peer port of a gateway.  The caller zeroes it, adds entries to `message`, and sets done(). */
 /* A holder that is gone is noticed by its register.  These timeouts only replace a connection that has silently broken. */
 #define PEER_SILENCE_MS      10000u
 #define PEER_TASK_SILENCE_MS 60000u
 
+/* A request to the peer port of a gateway.  The caller zeroes it, adds entries to `message`, and sets done(). */
 struct peer_call {
-    struct text_buffer message;
+    struct peer_message message;
     /* Once, never inside the start.  The entries are valid until peer_call_release(), which done() may call. */
     void (*done)(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count);
     uint32_t silence_ms;  /* after which it times out; 0: PEER_SILENCE_MS */
     bool asks_to_forward; /* a receiver that is not the holder passes the entries on */
+    bool uses_aes;        /* the receiver has offered it */
 
     struct partitions *set;
     uint8_t secret[PEER_SECRET_BYTES]; /* of the request, and so of its response */
@@ -60,6 +61,7 @@ struct calls {
     uint32_t batch_count, task_count;     /* of those with transactions, and with a task */
     uint32_t failures; /* of batches, in a row */
     uint64_t resume_ms, expire_ms;
+    bool uses_aes; /* the last response has offered it, and no batch has failed since */
 
     uint64_t session, session_used_ms, counter, challenge;
     uint64_t task_window; /* of the holder's replay filter */
@@ -199,8 +201,9 @@ struct peer_keyring {
     struct loop_timer timer;
     uint64_t read_ms;
     struct root_read read;
-    struct key_reader *reader;
-    uint64_t old_used_ms; /* when a client may last have called with the previous secret */
+    struct work_pool *pool;    /* NULL until the file of a key is read */
+    struct key_reader *reader; /* while it is */
+    uint64_t old_used_ms;      /* when a client may last have called with the previous secret */
     struct log_gate old_gate;
 };
 
@@ -247,6 +250,9 @@ struct partitions {
     uint64_t unreachable_holder; /* the last to which calls could not be sent for lack of a connection */
     uint64_t company_ms; /* until then another gateway may use a result that it has cached */
 
+    bool has_aes; /* see peer_cipher_has_aes() */
+    struct buffer_pool buffers;
+    struct peer_buffer *response; /* whose results are being delivered, or NULL */
     struct http_client *http;
     struct resolver *resolver;
     uint64_t resolve_since_ms;

@@ -294,8 +294,7 @@ static int place(struct append_batch *b, struct needle_write *w, uint64_t now_ns
     if (w->is_delete)
         w->old_body_bytes = w->old.value.size;
     if (w->is_delete)
-        r->n = (struct needle){.cookie = w->old.live ? w->old.cookie : NEEDLE_COOKIE_CATCH_UP,
-                               .key = w->fid.key,
+        r->n = (struct needle){.cookie = w->old.live ? w->old.cookie : NEEDLE_COOKIE_CATCH_UP, .key = w->fid.key,
                                .checksum = needle_tombstone_checksum(w->old.checksum)};
     else
         r->n = w->meta;
@@ -308,8 +307,10 @@ static int place(struct append_batch *b, struct needle_write *w, uint64_t now_ns
     }
     b->end_pos += r->record_bytes;
     b->count++;
-    if (needle_read_is_large(r->record_bytes))
+    if (needle_read_is_large(r->record_bytes)) {
         b->large_bytes += r->record_bytes;
+        b->large_peer_bytes += w->privileged ? r->record_bytes : 0;
+    }
     promise(b, w, r->record_bytes);
     return 0;
 }
@@ -468,7 +469,8 @@ static int take_back(struct append_batch *b)
     int rc = disk_size(b->gen->fd, &bytes);
 
     /* Nothing was written to a protected one, and its zeros are part of what is to stay. */
-    if (rc == 0 && bytes > b->start_pos && (b->written_pos != b->start_pos || (atomic_load(&v->no_write) & VOLUME_PROTECTED) == 0))
+    if (rc == 0 && bytes > b->start_pos &&
+        (b->written_pos != b->start_pos || (atomic_load(&v->no_write) & VOLUME_PROTECTED) == 0))
         rc = volume_cut(v, b->gen->fd, b->start_pos);
     writeback_wrote(&b->gen->wb, b->start_pos, false);
     if (b->route == APPEND_UNDECIDED && (rc == DFS_EBUSY || rc == DFS_ENOFILES))
@@ -557,7 +559,7 @@ static void publish_large(const struct append_batch *b, const struct append_reco
         header_cache_put(&b->gen->headers, r->pos, &r->n);
     else if (r->w->merged == NULL || r->w->merged->intact)
         keep_sums(b, r);
-    write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key);
+    write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key, b->cache_need);
 }
 
 static int publish_record(struct append_batch *b, struct append_record *r)
