@@ -345,7 +345,7 @@ const struct option option_table[] = {
     {"dirtyMB", NULL, IN(VOLUME), OPTION_U64, VOLUME(dirty_bytes), MB, 4, 65536, NULL, "64", "MB",
      "Maximum data per directory that may be waiting for writeback.", NULL},
     {"writeCache", NULL, IN(VOLUME) | WAS_IGNORED, OPTION_CHOICE, VOLUME(write_cache), 0, 0, 0, "auto|on|off", "auto", NULL,
-     "Whether files of 256 KB or more are written through the page cache. With auto, they are while memory is free or while they "
+     "Whether blobs of 256 KB or more are written through the page cache. With auto, they are while memory is free or while they "
      "are read back soon. Bulk writes to S3 and replicated file systems are cached only if they are read back soon.",
      NULL},
     {"diskReads", NULL, IN(VOLUME), OPTION_CHOICE, VOLUME(disk_reads), 0, 0, 0, "auto|fast|slow", "auto", NULL,

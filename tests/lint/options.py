@@ -25,7 +25,7 @@ ITEM = re.compile(r'^\.It .*?(?=^\.It |^\.El)', re.M | re.S)
 INI = 'conf/dfs.ini'
 MAIN_PAGE = 'docs/man/dfs.1'
 DAEMONS = ('master', 'volume', 'nbd', 's3', 'fs')
-SHARED_USES = 4
+SHARED_USES = 6
 
 
 def pages():
