@@ -169,7 +169,7 @@ static void a_conversion_is_a_note_unless_it_cannot_add_replicas(void **state)
     static struct repair_stats stats = {
         .volumes = 9,
         .with = {[TRAIT_CONVERTING] = 9, [TRAIT_BACKFILLING] = 2},
-        .conversions = {.collections = 2, .left = {{"Nine are left."}, 1}},
+        .conversions = {.collections = 2, .left = {.first = {"Nine are left."}, .count = 1}},
     };
     static const struct file_count files;
     static struct findings all;
