@@ -270,7 +270,7 @@ def with_keys_and_tls(c):
         c.equal('none without the settings', run(command, cwd=directory)[0], 1)
         points = [o.dfs, 'backup', '-keep=1h', '-master=' + s.full, temp_dir()]
         says(c, 'a recovery point is made', run(points, cwd=cwd), 0, 'is complete')
-        wait_for('its report', lambda s=s, cwd=cwd: 'mirror' in run([o.dfs, 'status', '-master=' + s.full], cwd=cwd)[1])
+        wait_for('its report', lambda s=s, cwd=cwd: 'The last backup' in run([o.dfs, 'status', '-master=' + s.full], cwd=cwd)[1])
         s.end()
     says(c, 'the file is there', run([o.dfs, 'show', directory, path]), 0, 'live')
 
