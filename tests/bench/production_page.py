@@ -21,7 +21,7 @@ DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'baseline': ('baseline, no SSD', 'that build without `-volume.journalDir`', 'everything'),
     'dfs-undeferred': ('dfs, format 1', 'dfs without deferred writes', 'everything'),
     'dfs-fast': ('dfs, SSD only', "dfs with all nodes on the machine's own disk", 'everything'),
-    'dfs-plain': ('dfs, no TLS', 'dfs without keys and TLS', 'everything'),
+    'dfs-plain': ('dfs, no TLS', 'dfs without keys, TLS and `-volume.journalDir`', 'everything'),
     'minio': ('MinIO', 'TLS and a 2+1 code, so it writes half as many bytes', 'objects'),
     'seaweedfs': ('SeaweedFS', 'three replicas, no encryption', 'nothing; blob writes are timed until a final `sync`'),
     'moosefs': ('MooseFS', 'three replicas, one master, no encryption', 'nothing, not even for `fsync`, as is its default'),
@@ -31,6 +31,7 @@ HEAD = """# Three nodes on modelled RAID10 arrays
 `make bench-production` wrote this page. **The arrays are a timing model, and all nodes and clients share one machine:**
 {machine}
 Rates are per second, and are the medians of {rounds} interleaved round(s) with loads of about {seconds} s.
+The floor "SSD only" is dfs itself without arrays, so a rate near it shows only that the arrays are not the limit.
 [DESIGN.md](DESIGN.md#three-nodes) has the method and its limits."""
 FLOORS = """With all three arrays busy, fio writes {write:,.0f} MiB/s to each, and flushes {flush:,.0f} overwrites a second. Together they read
 {read:,.0f} MiB/s, or {random:,.0f} random blocks for 16 clients. A MiB takes {write_cost:.2f} ms of CPU time to write to one array,
