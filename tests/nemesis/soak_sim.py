@@ -88,9 +88,9 @@ MISTAKES = {mistake: name for name, mistakes in {
     's3': 'reads_unacknowledged no_conditions',
     'fs': 'close_does_not_wait no_invalidation opens_old_name appends_at_own_size no_fence new_ticket drain_replaces_newer '
           'no_drain'}.items() for mistake in mistakes.split()}
-# The search leaves these bugs to test_injected_journal_bugs.py, test_s3_events.py, test_mirror.py and test_ssd.py.
+# The search leaves these bugs to test_injected_journal_bugs.py, test_s3_events.py, test_mirror.py, test_ssd.py and test_crash.c.
 UNSEARCHED_MISTAKES = ('ignores_fence', 'writes_unclaimed', 'resumes_blindly', 'remove_when_sent', 'loss_not_counted', 'copy_before_pin',
-                       'reuse_any_pin', 'no_tombstones', 'compact_to_newest', 'ssd_no_fsync', 'ssd_full_is_stored')
+                       'reuse_any_pin', 'no_tombstones', 'compact_to_newest', 'ssd_no_fsync', 'ssd_full_is_stored', 'publishes_early')
 
 
 def run_one(name):

@@ -132,7 +132,7 @@ BUGS = {reads_unacknowledged: TRUTHFUL, remove_when_sent: COMPLETE, loss_not_cou
 
 def play(c, name, has_bug):
     scenario, = (x for x in BUGS if x.__name__ == name)
-    gateway = MISTAKEN if has_bug else o.dfs, {'MISTAKE': name, **SHORT_QUEUE}
+    gateway = MISTAKEN if has_bug else o.dfs, {'MISTAKE': name, **SHORT_QUEUE} if has_bug else SHORT_QUEUE
     with make_network(namespaces=False) as network, S3Rig(o.dfs, network, '000', 1, 1, 1, *gateway, []) as rig:
         feed = Feed(rig)
         feed.change(rig.gateways[0], 'a')

@@ -8,11 +8,11 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define PARTITIONS 6u
-#define CALLS_MAX 20000u
-#define PATIENCE_S 300u
+#define PARTITIONS    6u
+#define CALLS_MAX     20000u
+#define PATIENCE_S    300u
 #define NO_TIMEOUT_MS UINT32_MAX
-#define LARGE_BYTES (MAP_RESPONSE_MAX / 2 + 1)
+#define LARGE_BYTES   (MAP_RESPONSE_MAX / 2 + 1)
 
 /* ---- time ---- */
 
@@ -45,9 +45,9 @@ static void turn(void)
     loop_run(loop);
 }
 
-#define RUN_UNTIL(condition)                                \
-    for (uint64_t start_ = real_ns(); !(condition); turn()) \
-        if (real_ns() - start_ > PATIENCE_S * NS_PER_S)     \
+#define RUN_UNTIL(condition)                                                                                                       \
+    for (uint64_t start_ = real_ns(); !(condition); turn())                                                                        \
+        if (real_ns() - start_ > PATIENCE_S * NS_PER_S)                                                                            \
     fail_msg("timed out waiting for %s", #condition)
 
 /* ---- the service ---- */
@@ -186,7 +186,8 @@ static struct test_call *begin_within(struct gateway *g, uint32_t index, enum ve
 
     assert_true(call_count <= CALLS_MAX);
     snprintf(t->request, sizeof t->request, "%c%u", verb, key);
-    t->call = (struct partition_call){index, bytes_str(t->request), verb == ADD, timeout_ms, .done = on_done};
+    t->call = (struct partition_call){
+        .index = index, .request = bytes_str(t->request), .changes = verb == ADD, .timeout_ms = timeout_ms, .done = on_done};
     assert_int_equal(partition_start(g->p, &t->call), 0);
     assert_false(t->is_done);
     return t;
