@@ -2,6 +2,7 @@
 import ctypes
 import errno
 import fcntl
+import itertools
 import mmap
 import multiprocessing
 import os
@@ -53,13 +54,20 @@ class SystemCalls:
     umask, access = os.umask, os.access
 
     def __init__(self):
-        self.fds, self.mappings = {}, {}
+        self.fds, self.mappings, self.listing = {}, {}, None
 
     def rename(self, old, new, flags):
         c_call('renameat2', AT_FDCWD, old, AT_FDCWD, new, flags)
 
     def listdir(self, path):
         return sorted(os.listdir(path))
+
+    def opendir(self, path):
+        self.listing = os.scandir(path)
+
+    def readdir(self, count):
+        """The next names, or with None all that remain."""
+        return [x.name for x in itertools.islice(self.listing, count)]
 
     def lstat(self, path, with_mtime):
         return attributes(os.lstat(path), with_mtime)

@@ -29,15 +29,16 @@ class Difference(Exception):
 class Actor:
     """A process on one mount, and its twin in the local directory."""
 
-    def __init__(self, host, user, mounted, local):
-        self.host, self.user, self.directories = host, user, (mounted, local)
+    def __init__(self, host, user, mounted, local, new_agent):
+        self.host, self.user, self.directories, self.new_agent = host, user, (mounted, local), new_agent
         self.start()
 
     def __str__(self):
         return f'user {self.user} on {"AB"[self.host]}'
 
     def start(self):
-        self.mounted, self.local = (Agent(x, self.user) for x in self.directories)
+        self.mounted = self.new_agent(self.directories[0], self.user)
+        self.local = Agent(self.directories[1], self.user)
 
     def end(self):
         self.mounted.end()
@@ -65,11 +66,13 @@ class Handle:
 
 
 class Sequence:
-    """`mounted` has the paths of one empty directory on the two mounts.  `local` is on a file system that reuses no inode numbers."""
+    """`mounted` has the paths of one empty directory on the two mounts.  `local` is on a file system that reuses no inode numbers.
+    `new_agents` start the processes on the mounts."""
+    lock_kinds = ('flock', 'posix', 'ofd')
 
-    def __init__(self, rng, mounted, local):
+    def __init__(self, rng, mounted, local, new_agents=(Agent, Agent)):
         self.rng, self.local = rng, local
-        self.actors = [Actor(host, user, path, local) for host, path in enumerate(mounted) for user in USERS]
+        self.actors = [Actor(host, user, path, local, new_agents[host]) for host, path in enumerate(mounted) for user in USERS]
         self.files = collections.defaultdict(File)  # by their local inode numbers
         self.mounted_inodes, self.local_inodes = {}, {}  # each by the other
         self.handles, self.history = [], []
@@ -374,7 +377,7 @@ def set_id_bits(s):
 
 def lock(s):
     if h := s.any_handle():
-        kind, how = s.rng.choice(('flock', 'posix', 'ofd')), s.rng.choice(('shared', 'exclusive', 'unlock'))
+        kind, how = s.rng.choice(s.lock_kinds), s.rng.choice(('shared', 'exclusive', 'unlock'))
         start, length = s.rng.randrange(8), s.rng.randint(1, 8)
         if kind == 'flock':  # a conversion that fails may or may not keep the old lock
             s.lock(h, kind, 'unlock')
@@ -412,7 +415,7 @@ def store(s):
 def kill_job(s):
     """Nothing else fails, so the next holder of the lock finds all writes of the job."""
     if h := s.any_handle('RDWR', 'WRONLY'):
-        kind, successor = s.rng.choice(('flock', 'posix', 'ofd')), s.other_host(h.actor)
+        kind, successor = s.rng.choice(s.lock_kinds), s.other_host(h.actor)
         s.take_job_lock(h.actor, kind)
         s.change(h, 'pwrite', 0, s.rng.choice((100, 70000, LARGE_BYTES)), len(s.history))
         s.restart(h.actor, s.rng.choice((signal.SIGKILL, signal.SIGTERM)))
