@@ -8,10 +8,10 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import manual
 from kit.backup.site import KINDS, Site
 from kit.checks import Checks, arguments, run_cases
 from kit.client import NoResponse
+from kit.manual import commands
 from kit.network import Namespaces
 from kit.process import Process
 from kit.s3.client import ADMIN, Client
@@ -21,8 +21,8 @@ from kit.wait import PATIENCE_S
 
 SERVICE = '127.0.0.1:8333'
 KEYS = {'AWS_ACCESS_KEY_ID': ADMIN.id, 'AWS_SECRET_ACCESS_KEY': ADMIN.secret}
-NIGHTLY = manual.commands('docs/backup.md', 'Keep a backup in another S3 service')
-RESTORE = manual.commands('docs/backup.md', 'Keep a backup in another S3 service', 1)
+NIGHTLY = commands('docs/backup.md', 'Keep a backup in another S3 service')
+RESTORE = commands('docs/backup.md', 'Keep a backup in another S3 service', 1)
 
 o = arguments(__doc__)
 checks = Checks()

@@ -6,15 +6,15 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import manual
 from kit.checks import Checks, arguments, run_cases
 from kit.guest_host import GuestHost, guest_network
+from kit.manual import commands
 
 SECRET = 'these words must not reach the device'
 STALL_S = 35  # the kernel's default timeout is 30 s
 FORMAT = 'echo passphrase | cryptsetup luksFormat -q --pbkdf pbkdf2 --pbkdf-force-iterations 1000 /dev/vda'
 UNLOCK = 'modprobe -a dm-crypt xts; mkdir -p /data; echo passphrase | DM_DISABLE_UDEV=1 cryptsetup open /dev/vda data'
-ATTACH_AND_FORMAT = manual.commands('docs/disks.md', 'A file system on a host')
+ATTACH_AND_FORMAT = commands('docs/disks.md', 'A file system on a host')
 ATTACH = ''.join(x for x in ATTACH_AND_FORMAT.splitlines(keepends=True) if not x.startswith('mkfs'))
 DETACH = 'umount /mnt; nbd-client -d /dev/nbd0'
 
