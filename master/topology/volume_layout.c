@@ -416,15 +416,15 @@ static bool have_same_disks(const struct topo_volume *a, const struct topo_volum
     return topo_volume_named(a) == topo_volume_named(b);
 }
 
-/* Each further file that a disk appends to needs flushes of its own.  If these are slow, then of the volumes that have room and are
- * on the same disks as the best one, the oldest takes all writes. */
+/* Each further file that a disk appends to needs flushes of its own, and later seeks.  If either is slow, then of the volumes that
+ * have room and are on the same disks as the best one, the oldest takes all writes. */
 static struct topo_volume *avoid_seeks(const struct best *best, const struct wish *w)
 {
     const struct disk_entry *disk_entry = best->disk_entry;
     const struct disk_report *disk = data_node_disk(disk_entry->node, disk_entry->disk_id);
     struct topo_volume *oldest = best->volume;
 
-    if (disk == NULL || disk->latencies.flushes != DISK_LATENCY_SLOW)
+    if (disk == NULL || (disk->latencies.flushes != DISK_LATENCY_SLOW && disk->latencies.reads != DISK_LATENCY_SLOW))
         return oldest;
     for (uint32_t i = 0; i < disk_entry->count && i < LAYOUT_VOLUMES_SEEN; i++) {
         struct topo_volume *v = disk_entry->volumes[i];

@@ -386,6 +386,9 @@ static void volumes_on_the_same_rotational_disks_fill_in_turn(void **state)
         nodes[i]->disk_count = 1;
     }
     assert_int_equal(volumes_picked(layout("", "001")), 1 << 1 | 1 << 3);
+    for (unsigned i = 0; i < 3; i++) /* behind a controller */
+        nodes[i]->disks->latencies = (struct disk_latencies){.reads = DISK_LATENCY_SLOW, .flushes = DISK_LATENCY_FAST};
+    assert_int_equal(volumes_picked(layout("", "001")), 1 << 1 | 1 << 3);
     assert_int_equal(report(nodes[0], 1, "", "001", LIMIT - 1, false), 0);
     assert_int_equal(volumes_picked(layout("", "001")), 1 << 2 | 1 << 3);
 }
