@@ -101,7 +101,7 @@ class Figures:
             verdict = ''
         elif ours >= target.factor * theirs:
             verdict = 'met'
-        elif floor and ours >= NEAR_FLOOR * floor[0]:
+        elif floor and floor[1] != 'SSD only' and ours >= NEAR_FLOOR * floor[0]:
             verdict = 'missed, near the floor'
         else:
             verdict = '**missed**'

@@ -21,6 +21,7 @@ S3_PORT = 8333
 BUCKET = 'bench'
 START_S = 60
 MINIO_RECONNECT_S = 2
+DISK_TESTS_S = 6  # after its start, dfs measures each disk three times
 
 
 class System(contextlib.ExitStack):
@@ -37,6 +38,7 @@ class System(contextlib.ExitStack):
         self.env = {**ENVIRONMENT, 'DFS_MASTER': self.masters, 'AWS_EC2_METADATA_DISABLED': 'true', 'HOME': str(self.home)}
         self.servers = {machine: [] for machine in site.machines}
         self.clients = []  # mounts and NBD gateways
+        self.started_at = time.monotonic()
         self.prepared = set()  # the data that loads have stored for each other
 
     def command(self, *argv):
@@ -131,6 +133,7 @@ class Dfs(System):
             self.wait('the verdicts on the arrays', self.knows_arrays)
 
     def knows_arrays(self) -> bool:
+        time.sleep(max(0, self.started_at + DISK_TESTS_S - time.monotonic()))
         return len(re.findall(r'"Reads": ?"slow"', self.command(self.dfs, 'disk', 'ls', '-json'))) >= NODES
 
     def replace_array(self, machine):
