@@ -175,6 +175,8 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     if (req->asks_progress)
         w = stpcpy(w, PROGRESS_OFFER_LINE);
     w = put(w, req->headers.p, req->headers.n);
+    bool is_lent = bytes_eq(req->headers, BYTES_LIT(HTTP_LOAN_LINES));
+    call->loan_token_at = is_lent ? (size_t)(w - call->text) - strlen("\r\n") - RAND_TEXT_BYTES : 0;
     call->target_n = req->target.n;
     call->token = (struct call_token){.longer_s = token_wait_s(req, body_bytes), .is_submit = req->is_submit};
     if (foreign == NULL && !begins_with_token(req->headers))
