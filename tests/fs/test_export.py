@@ -334,9 +334,9 @@ def a_killed_mount_needs_a_restart_of_the_server(c, kind):
     c.equal('no marker is left', os.listdir('/run/dfs-export'), [])
 
 
-def so_does_one_whose_commit_has_failed(c, is_reported):
+def so_does_one_whose_commit_has_failed(c, sequel):
     """A client's COMMIT is an fsync(), and may come after the server has closed the file."""
-    name = f'failed{int(is_reported)}'
+    name = f'failed-{sequel}'
     with export(server.create(f'team/{name}', '-quota=1m')) as m:
         with kernel_server(m):
             fd = os.open(m / 'f', os.O_WRONLY | os.O_CREAT)
@@ -344,13 +344,15 @@ def so_does_one_whose_commit_has_failed(c, is_reported):
             m.freeze()
             (other / name / 'first').write_bytes(bytes(600000))
             m.thaw()
-            if is_reported:
+            if sequel == 'fsync':
                 c.equal('fsync', error_of(os.fsync, fd), errno.EDQUOT)
             c.equal('close', error_of(os.close, fd), errno.EDQUOT)
+            if sequel == 'removal':
+                (m / 'f').unlink()
             m.unmount()
-            if not is_reported:
+            if sequel == 'nothing':
                 check_rejected(c, 'the next mount', 'stop the NFS server', '-o', 'export', path=m.path)
-            c.equal('markers', len(os.listdir('/run/dfs-export')), 0 if is_reported else 1)
+            c.equal('markers', len(os.listdir('/run/dfs-export')), 1 if sequel == 'nothing' else 0)
         m.up()
 
 
@@ -369,5 +371,5 @@ with FsServer(o.dfs, [f'-fs.metricsPort={metrics_port}']).up() as server, Mount(
         (commits_of_a_small_file, 3, 3), (commits_of_a_small_file, 4, 4), ganesha_serves_a_snapshot_of_a_subvolume,
         a_mount_without_the_option_names_it, handles_follow_other_hosts, a_file_that_the_server_keeps_open_is_current, bad_options,
         unsafe_settings, *((a_killed_mount_needs_a_restart_of_the_server, x) for x in ('kernel', 'ganesha')),
-        *((so_does_one_whose_commit_has_failed, x) for x in (True, False)), a_restored_directory_can_be_exported])
+        *((so_does_one_whose_commit_has_failed, x) for x in ('fsync', 'removal', 'nothing')), a_restored_directory_can_be_exported])
 checks.done()

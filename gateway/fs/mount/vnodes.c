@@ -27,10 +27,11 @@ static size_t bucket_of(uint64_t id)
     return fs_inode_number(id) % VNODE_BUCKETS;
 }
 
-/* An NFS server may close a file long before a client commits it.  The error changes only while the vnode has references. */
+/* An NFS server may close a file long before a client commits it.  After the file's removal, that commit gets ESTALE.
+ * The error changes only while the vnode has references. */
 static bool keeps_error(const struct mount *m, const struct vnode *v)
 {
-    return m->export != NULL && v->unreported_error != 0;
+    return m->export != NULL && v->unreported_error != 0 && v->links != 0;
 }
 
 bool mount_has_unreported_errors(const struct mount *m)
@@ -77,6 +78,18 @@ static void remove_unused(struct mount *m, struct vnode *v)
     }
     TAILQ_REMOVE(&m->unused, v, unused_link);
     m->unused_count--;
+}
+
+/* The count decides which list an unused vnode with an error is in. */
+static void set_links(struct mount *m, struct vnode *v, uint32_t links)
+{
+    bool may_change_list = v->references == 0 && v->unreported_error != 0;
+
+    if (may_change_list)
+        remove_unused(m, v);
+    v->links = links;
+    if (may_change_list)
+        add_unused(m, v);
 }
 
 static void free_unused(struct mount *m, struct vnode *v)
@@ -456,7 +469,7 @@ static void note_permissions(const struct mount *m, struct vnode *v, const Fs__I
     v->must_repeat_attributes |= has_other_acls && v->version != 0;
 }
 
-static void copy_inode(struct vnode *v, const Fs__Inode *in)
+static void copy_inode(struct mount *m, struct vnode *v, const Fs__Inode *in)
 {
     v->has_moved |= v->version != 0 && in->parent != v->parent;
     v->version = in->version;
@@ -470,7 +483,7 @@ static void copy_inode(struct vnode *v, const Fs__Inode *in)
     v->mode = in->mode;
     v->uid = in->uid;
     v->gid = in->gid;
-    v->links = in->links;
+    set_links(m, v, in->links);
     v->device = in->device;
     v->parent = in->parent;
     v->generation = in->generation;
@@ -510,7 +523,7 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
             m->reported_ms = 0;
         if (v->file != NULL && has_shrunk)
             v->file->has_shrunk = true;
-        copy_inode(v, inode);
+        copy_inode(m, v, inode);
         if (v->file != NULL && v->file->running_invalidation != 0 && v->size < v->file->least_size) {
             v->file->least_size = v->size;
             keeps_pages = false; /* the caller may have taken the greater size already */
