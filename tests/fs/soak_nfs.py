@@ -28,6 +28,7 @@ expect() {
 }
 '''
 FILE_TIMEOUT_S = 3600
+BASIC_FILE = 'tests/mkdir/00.t'
 
 o = arguments(__doc__)
 checks = Checks()
@@ -45,6 +46,13 @@ def run_file(top, file):
     return len(results), {int(m[2]): m[0] for m in results if m[1]}
 
 
+def require_passes(top):
+    """A suite that cannot execute fails alike on both exports."""
+    count, failures = run_file(top, BASIC_FILE)
+    if len(failures) >= count / 2:
+        raise RuntimeError(f'{len(failures)} of the {count} checks of {BASIC_FILE} fail in {top}: {failures}')
+
+
 def pjdfstest(c, version, file):
     count, failures = run_file(f'/nfs/{version}', file)
     reference = run_file(f'/reference/{version}', file)[1] if failures else {}
@@ -56,6 +64,8 @@ with nfs_site(o.dfs, checks, {'pjdfstest': SUITE}) as site:
     site.server.export_ext4()
     site.client.mount('/ext4', '/reference')
     site.client.must(f"cat >>/pjdfstest/tests/misc.sh <<'END'{SHORTCUTS}END")
+    for version in VERSIONS:
+        require_passes(f'/reference/{version}')
     files = sorted(x.relative_to(SUITE) for x in SUITE.glob('tests/*/*.t'))
     run_cases(checks, [(pjdfstest, version, file) for version in reversed(VERSIONS) for file in files], at_once=8)
 checks.done()

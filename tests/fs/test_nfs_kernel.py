@@ -4,12 +4,14 @@ tier: full"""
 import contextlib
 import errno
 import fcntl
+import functools
 import json
 import os
 import random
 import re
 import stat
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -26,6 +28,7 @@ SIZE = 100000
 NAMES = [f'{i:0250}' for i in range(400)]  # a process reads a third of them at once
 SMALL_FILES = 10
 COMMIT_INTERVAL_S = 5
+EARLIEST_COMMIT_S = 2.5  # after a write; OPEN_MS in gateway/fs/mount/commits.c
 EAGER = '/eager'  # the mounts there send each write at once, and commit it only at fsync() or close()
 
 o = arguments(__doc__)
@@ -93,7 +96,17 @@ class Clients(contextlib.AbstractContextManager):
 
     def write_uncommitted(self, name, seed):
         """Below EAGER, the server has acknowledged these writes as unstable.  The file stays open."""
-        self.must(('open', name, name, 'RDWR CREAT'), ('pwrite', name, 0, SIZE, seed))
+        self.must(('open', name, name, 'RDWR CREAT'))
+        self.commit_due = time.monotonic() + EARLIEST_COMMIT_S
+        self.must(('pwrite', name, 0, SIZE, seed))
+
+    def check_lost(self, name, failed_at):
+        """The failure must have come before the mount's own commit of write_uncommitted()."""
+        sizes = [len(x.read_bytes()) for x in self.paths(name)]
+        if any(sizes) and failed_at >= self.commit_due:
+            self.c.skip('the cluster lacks the writes', 'this machine was too slow to prevent their commit')
+        else:
+            self.equal('the cluster lacks the writes', sizes, 0)
 
 
 def lock_call(how):
@@ -184,12 +197,17 @@ def listing_responses():
     return sum(int(count) for part in statistics.split('device ') if ' on /nfs/' in part for count in re.findall(r'READDIR\w*: (\d+)', part))
 
 
+def check_listing(c, agent, version):
+    names = agent.call('readdir', None)
+    c.equal(f'it has all names ({version})', names if isinstance(names, str) else sorted(names) == NAMES, True)
+
+
 def a_listing_takes_no_call_for_each_name(c):
     """A response takes two, and more if the emulator is so slow that the attributes of its entries expire meanwhile."""
     for version in VERSIONS:
         agent, before = site.client.agent(f'/nfs/{version}/names'), listing_responses()
-        agent.call('opendir', '.')
-        calls = sum(calls_during('read', lambda agent=agent: agent.call('readdir', None)).values())
+        c.equal(f'the directory opens ({version})', agent.call('opendir', '.'), None)
+        calls = sum(calls_during('read', functools.partial(check_listing, c, agent, version)).values())
         responses = listing_responses() - before
         c.ok(f'{calls:.0f} for {responses} responses ({version})', 0 < calls < len(NAMES) / 4)
         agent.end()
@@ -225,7 +243,7 @@ def the_address_moves_after_a_power_cut(c):
     second = NfsServer(o.dfs, site.network, 'second', site.keys).up()
     with work_in_progress(c) as clients:
         site.server.kill()
-        print('# bytes that the cluster has:', *(len(x.read_bytes()) for x in clients.paths('open')))
+        clients.check_lost('open', time.monotonic())
         clients.begin('fsync', 'open')
         clients.check_waiting()
         site.server = second
@@ -238,6 +256,7 @@ def the_mount_is_killed(c):
         clients.write('closed', 1)
         clients.write_uncommitted('open', 2)
         site.server.stop_daemon('mount', 'KILL')
+        clients.check_lost('open', time.monotonic())
         clients.equal('requests fail', clients.call('mkdir', 'd'), 'EIO')
         clients.check_stored('a closed file is whole', 'closed', 1)
         site.server.must('umount -l /mnt')
@@ -344,12 +363,18 @@ def a_late_fsync_reports_lost_writes(c, cause):
             site.nodes.must('set', 'team', '-quota=1k')
         else:
             evict_exports()
+        failed_at = time.monotonic()
         site.server.must(f'sleep {2 * COMMIT_INTERVAL_S}')
         clients.call('close', 'lock')
         site.server.must('exportfs -f; echo 2 >/proc/sys/vm/drop_caches')
         site.nodes.must('set', 'team', '-quota=1t')
+        clients.check_lost('f', failed_at)
+        expected = 'EDQUOT' if cause == 'quota' else 'EIO'
         for version, error, path in zip(VERSIONS, clients.call('fsync', 'f'), clients.paths('f')):
-            c.ok(f'it fails or the file is whole ({version}): {error}', error or path.read_bytes() == content(2))
+            if error:
+                c.equal(f'it reports the cause ({version})', error, expected)
+            else:
+                c.ok(f'it succeeds, and the file is whole ({version})', path.read_bytes() == content(2))
 
 
 def the_cluster_is_backed_up_and_restored(c):
