@@ -2,6 +2,7 @@
 """The manual's recipe for a backup in another S3 service, which is SeaweedFS.  It cannot be simulated, because it runs that and restic.
 tier: full"""
 import contextlib
+import json
 import os
 import re
 import shutil
@@ -37,32 +38,43 @@ def service_stores():
     return False
 
 
-def a_cluster_returns_from_the_bucket_alone(c, mode):
+def a_cluster_without_keys_returns(c, mode):
     top = temp_dir()
 
-    def shell(what, script):
+    def shell(what, script, expected=0):
         variables = {**KEYS, 'RESTIC_REPOSITORY': f's3:http://{SERVICE}/vault/{mode}', 'RESTIC_PASSWORD': 'secret', 'DFS_MASTER': s.masters}
         script = re.sub(r'/backup\b|/srv\b', lambda m: top + m[0], script)
         status, text = run([*isolated(programs, temp_dir()), *map('='.join, variables.items()), 'sh', '-ec', script], 5 * PATIENCE_S, top)
-        c.ok(what, status == 0, text)
+        c.ok(what, status == expected, text)
+        return text
+
+    def snapshots(path):
+        return len(json.loads(shell('a listing', f'restic snapshots --quiet --json --path {path}')))
 
     nightly = NIGHTLY.replace('dfs backup', 'dfs backup -keep 7d') if mode == 'points' else NIGHTLY
     with Site(o.dfs).begin() as s:
         names = s.create_all()
         shell('the first night', f'mkdir /backup /srv; restic init; {nightly}')
         names += s.create_all(len(KINDS))
+        shell('other data', 'mkdir /srv/other; for i in 1 2 3; do echo $i >/srv/other/f; restic backup /srv/other; done')
         shell('the second night', nightly)
+        c.equal('it keeps the snapshots of other data', snapshots('/srv/other'), 3)
+        names += s.create_all(2 * len(KINDS))
+        before = snapshots('/backup/dfs')
+        shell('a night on which dfs exits with 1 fails', 'dfs() { command dfs "$@"; return 1; }; ' + nightly, 1)
+        c.equal('it is uploaded, and nothing expires', snapshots('/backup/dfs'), before + 1)
+        shell('the latest snapshot has other data', 'restic backup /srv/other')
     shutil.rmtree(top + '/backup')
     with Site(o.dfs) as s:
         shell('the restore', RESTORE)
         s[0].data, s[0].mdir = top + '/srv/new', None
         s.up(0)[0].wait_serving()
-        c.equal('it has the data of both nights', s.unreadable(names), [])
+        c.equal('it has the data of all nights', s.unreadable(names), [])
 
 
 with Namespaces():
     service = Process([weed, '-logdir=.', 'server', '-dir=.', '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-volume.max=100',
                        '-master.telemetry=false', '-s3'], temp_dir(), 'weed', KEYS)
     service.wait('the other service', service_stores)
-    run_cases(checks, [(a_cluster_returns_from_the_bucket_alone, mode) for mode in ('plain', 'points')])
+    run_cases(checks, [(a_cluster_without_keys_returns, mode) for mode in ('plain', 'points')])
 checks.done()
