@@ -113,8 +113,7 @@ class Ganesha(Process):
         self.abort()
 
     def url(self, path):
-        top = '/team' if self.version == 4 else self.exported
-        return f'nfs://127.0.0.1{top}/{path}?version={self.version}&nfsport={self.port}&mountport={self.mount_port}'
+        return f'nfs://127.0.0.1{self.exported}/{path}?version={self.version}&nfsport={self.port}&mountport={self.mount_port}'
 
     def client(self, program, *arguments, stdout=subprocess.PIPE):
         """The output of a program of libnfs.  Raises OSError if it fails."""
