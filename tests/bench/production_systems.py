@@ -39,7 +39,6 @@ class System(contextlib.ExitStack):
         self.env['XDG_STATE_HOME'] = str(self.home / 'state')  # dfs must not expect the disks of the system before it
         self.servers = {machine: [] for machine in site.machines}
         self.clients = []  # mounts and NBD gateways
-        self.started_at = time.monotonic()
         self.prepared = set()  # the data that loads have stored for each other
 
     def command(self, *argv):
@@ -113,6 +112,7 @@ class Dfs(System):
         return self.options.server_option
 
     def start_node(self, machine):
+        self.started_at = time.monotonic()
         tls = ['-s3.cert.file=tls/node.crt', '-s3.key.file=tls/node.key'] if self.has_tls else []
         self.serve(machine, self.dfs, 'server', f'-ip={machine.host}', f'-ip.bind={machine.host}', f'-dir={machine.data}',
                    f'-whiteList={self.site.subnet}', f'-master.dir={machine.ssd}/master', f'-master.peers={self.masters}',
