@@ -31,7 +31,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: dfs
-          image: dfs:0.4.0 # replace it with the name under which you have pushed the image
+          image: dfs:0.5.0 # replace it with the name under which you have pushed the image
           args: [volume]
           envFrom:
             - secretRef: {name: dfs}

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Three nodes with the installed package of release 0.3.0, keys and TLS follow docs/upgrading.md, while clients write and read files,
-S3 objects, a virtual disk, and two mounts of the old release.  The first node is also downgraded once.  No acknowledged write is lost, and
-the new features work afterwards.  With FROM=0.2.0 it begins at that release, which has no mounts.
+"""Three nodes with the installed package of release 0.4.0, journal directories, keys and TLS follow docs/upgrading.md, while clients write
+and read blobs, S3 objects, a virtual disk, and two mounts of the old release.  The first node is also downgraded once.  No acknowledged
+write is lost, and the new features work afterwards.  FROM=0.3.0 begins without journal directories, and FROM=0.2.0 also without mounts.
 tier: full"""
 import concurrent.futures
 import json
@@ -24,9 +24,10 @@ from kit.systemd.container import Container, output
 from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, fetch, released_package, trust, write
 from kit.wait import wait_for
 
-OLD = os.environ.get('FROM', '0.3.0')
-OLD_COMMIT = {'0.2.0': '0961982d', '0.3.0': 'db243ccb'}[OLD]
+OLD = os.environ.get('FROM', '0.4.0')
+OLD_COMMIT = {'0.2.0': '0961982d', '0.3.0': 'db243ccb', '0.4.0': 'c2cc18f6'}[OLD]
 HAS_MOUNTS = OLD != '0.2.0'
+HAS_JOURNAL_DIRS = OLD not in ('0.2.0', '0.3.0')
 SOCKET = '/run/dfs-nbd/socket'
 BLOCK, BLOCKS = 4096, 4096
 
@@ -179,7 +180,8 @@ def configure(node):
     """As in the guide, without what the old release lacks, and with a socket for this script."""
     copy_keys(first, node)
     start = commands('docs/deployment.md', '6. Configure and start').replace('IP=10.0.0.11', f'IP={node.host}')
-    start = re.sub(r'journalDir = .*\n', '', start)
+    if not HAS_JOURNAL_DIRS:
+        start = re.sub(r'journalDir = .*\n', '', start)
     if not HAS_MOUNTS:
         start = start.replace('fs = true\n', '')
     node.type(commands('docs/deployment.md', '5. Generate keys and certificates', 1) +
@@ -233,7 +235,10 @@ def upgrade():
     c.ok('so a downgrade is still possible', level() <= (7 if HAS_MOUNTS else 6), level())
     under_load(first, commands('docs/upgrading.md', 'Upgrade a cluster', 1))
     c.equal('the new NBD gateway raises the feature version', (running(first, 'dfs-nbd'), level()), (NEW, 7))
-    if HAS_MOUNTS:
+    if HAS_JOURNAL_DIRS:
+        c.equal('nodes without volumes in their journal directories',
+                [node.host for node in nodes if not any(node.path('/var/lib/dfs/journal').glob('*.dat'))], [])
+    elif HAS_MOUNTS:
         under_load(first, commands('docs/upgrading.md', 'From 0.3.0'))
     else:
         for node in nodes:
@@ -245,7 +250,7 @@ def new_features():
     c.equal('one release', re.findall(r'"Release": ?"(.*?)"', first.type('dfs node ls -json')), [NEW] * 6)
     status = json.loads(first.type('until dfs status >/dev/null; do sleep 1; done; dfs status -json'))
     c.equal('no note about versions', [f for f in status['Findings'] if f['Kind'] == 'versions'], [])
-    first.type('dfs fs create team/project -quota 1g; dfs fs check team')
+    first.type('dfs fs create team/project -quota 1g; dfs fs snapshot team/project@first; dfs fs check team')
     c.equal('a mount with a key', first.type('umount /mnt/team; mount /mnt/team; cat /mnt/team/h.txt'), 'hello')
     first.type('dfs s3 role new tables -trust app; dfs backup backup -keep 1d; dfs s3 check')
     disk.connection.disconnect()
