@@ -80,6 +80,7 @@ struct http_call_request {
     uint32_t silence_ms;
     uint32_t deadline_ms;           /* whole call, waiting in line included; 0 = none */
     bool asks_progress;             /* a dfs server is to send interim responses while it receives or passes on the request */
+    bool lends_body;                /* a server in this process may copy the body, which is all in memory (http_loan.h) */
     bool has_large_response;        /* HTTP_LARGE_CALL_BYTES or more are expected */
     bool body_is_form;              /* one piece in memory, with parameters: the proof of the cluster key covers it */
     bool is_submit;                 /* an upload without an id: its token is the one of net/submit.h */

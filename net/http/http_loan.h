@@ -15,8 +15,6 @@
 #include "net/sys/rand.h"
 
 #define HTTP_LOAN_HEADER "X-Dfs-Loan"
-/* A call with exactly these headers lends its body, which must be in memory.  The client replaces the zeros by the token. */
-#define HTTP_LOAN_LINES  "Expect: 100-continue\r\n" HTTP_LOAN_HEADER ": 00000000000000000000000000000000\r\n"
 
 /* The lender owns it.  It begins zeroed. */
 struct http_loan {

@@ -86,7 +86,7 @@ static void put(struct put *p, uint16_t port, const char *path)
         .addr = &addr,
         .method = HTTP_PUT,
         .target = bytes_str(path),
-        .headers = BYTES_LIT(HTTP_LOAN_LINES),
+        .lends_body = true,
         .body = pieces,
         .body_count = 2,
         .ops = &ops,
