@@ -33,7 +33,7 @@ struct load {
     uint64_t pause_ms;
     uint64_t read_each, read_after; /* every n-th is read ten times, so many writes later; 0: none is */
     uint64_t readers_until;         /* 0: they stay */
-    enum write_cache_need need;
+    enum write_cache_kind kind;
 };
 
 /* How many of the last 1,000 of 4,000 go through the cache. */
@@ -44,11 +44,11 @@ static uint64_t cached(const struct fixture *f, struct load l)
 
     write_cache_init(c, f->dir);
     for (uint64_t key = 1; key <= 4000; key++) {
-        bool takes = write_cache_takes(c, MB, l.need, key * l.pause_ms);
+        bool takes = write_cache_takes(c, MB, l.kind, key * l.pause_ms);
         bool reads = l.read_each != 0 && key % l.read_each == 0 && (l.readers_until == 0 || key < l.readers_until);
 
-        assert_true(takes || key > BURST || l.need == CACHE_NEEDS_READERS);
-        write_cache_watch(c, VOLUME, key, l.need);
+        assert_true(takes || key > BURST || l.kind == CACHE_S3_FROM_PEER);
+        write_cache_watch(c, VOLUME, key, l.kind);
         for (int i = 0; reads && i < 10; i++)
             write_cache_asked(c, VOLUME, key - l.read_after, MB);
         count += takes && key > 3000;
@@ -68,14 +68,14 @@ static void only_a_heavy_load_on_memory_in_use_goes_past(void **state)
 
 static void some_records_need_credit_while_memory_is_unused(void **state)
 {
-    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .need = CACHE_NEEDS_CREDIT}), 0);
-    assert_int_equal(cached(*state, (struct load){.pause_ms = 100, .need = CACHE_NEEDS_CREDIT}), 1000);
-    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .read_each = 3, .read_after = 1000, .need = CACHE_NEEDS_CREDIT}), 1000);
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .kind = CACHE_S3}), 0);
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 100, .kind = CACHE_S3}), 1000);
+    assert_int_equal(cached(*state, (struct load){.pause_ms = 2, .read_each = 3, .read_after = 1000, .kind = CACHE_S3}), 1000);
 }
 
 static void some_records_need_readers_even_under_a_light_load(void **state)
 {
-    struct load l = {.pause_ms = 100, .need = CACHE_NEEDS_READERS};
+    struct load l = {.pause_ms = 100, .kind = CACHE_S3_FROM_PEER};
 
     assert_int_equal(cached(*state, l), 0);
     l.read_each = 3;
@@ -155,7 +155,7 @@ static void the_engine_follows_its_readers(void **state)
     if (disk_direct_block(volume_gen_peek(store_find(f->e.store, VOLUME))->fd, &(uint32_t){0}) != 0)
         skip(); /* temporary files are in memory here */
     /* All credit is spent in a far future, so that the time which this test takes earns none. */
-    assert_true(write_cache_takes(c, WRITE_CACHE_BURST_BYTES, CACHE_NEEDS_MEMORY_OR_CREDIT, (uint64_t)1 << 44));
+    assert_true(write_cache_takes(c, WRITE_CACHE_BURST_BYTES, CACHE_DEFAULT, (uint64_t)1 << 44));
     assert_true(put_goes_direct(f, 2));
     assert_true(put_goes_direct(f, 3));
     assert_int_equal(engine_check(&f->e, fid_of(2), f->data, MB), 0);
@@ -188,6 +188,7 @@ static void a_peer_caches_the_data_of_gateways_only_for_readers(void **state)
     for (uint64_t key = 1; key <= 2; key++) /* reads of other kinds do not count */
         assert_int_equal(engine_check(&f->e, fid_of(key), f->data, MB), 0);
     assert_true(replica_write_goes_direct(f, 3));
+    assert_int_equal(engine_check(&f->e, fid_of(3), f->data, MB), 0);
     volume_set_role(v, COLLECTION_FS);
     assert_false(put_goes_direct(f, 4));
     assert_true(replica_write_goes_direct(f, 5));
@@ -206,7 +207,7 @@ static void bulk_writes_of_a_file_system_go_direct_if_it_is_replicated(void **st
     if (disk_direct_block(volume_gen_peek(v)->fd, &(uint32_t){0}) != 0)
         skip(); /* temporary files are in memory here */
     c->root = f->dir;
-    assert_true(write_cache_takes(c, WRITE_CACHE_BURST_BYTES, CACHE_NEEDS_CREDIT, (uint64_t)1 << 44));
+    assert_true(write_cache_takes(c, WRITE_CACHE_BURST_BYTES, CACHE_FS, (uint64_t)1 << 44));
     volume_set_role(v, COLLECTION_FS);
     assert_false(put_goes_direct(f, 1));
     pthread_mutex_lock(&v->lock);
@@ -215,6 +216,12 @@ static void bulk_writes_of_a_file_system_go_direct_if_it_is_replicated(void **st
     assert_true(put_goes_direct(f, 2));
     volume_set_role(v, COLLECTION_USER);
     assert_false(put_goes_direct(f, 3));
+
+    volume_set_role(v, COLLECTION_S3); /* it has its own credit, and its readers earn none for file systems */
+    assert_false(put_goes_direct(f, 4));
+    assert_int_equal(engine_check(&f->e, fid_of(4), f->data, MB), 0);
+    volume_set_role(v, COLLECTION_FS);
+    assert_true(put_goes_direct(f, 5));
 }
 
 int main(void)

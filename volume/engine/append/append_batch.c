@@ -559,7 +559,7 @@ static void publish_large(const struct append_batch *b, const struct append_reco
         header_cache_put(&b->gen->headers, r->pos, &r->n);
     else if (r->w->merged == NULL || r->w->merged->intact)
         keep_sums(b, r);
-    write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key, b->cache_need);
+    write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key, b->cache_kind);
 }
 
 static int publish_record(struct append_batch *b, struct append_record *r)

@@ -149,15 +149,18 @@ static bool is_replicated(struct volume *v)
 }
 
 /* volume/write/DESIGN.md gives the reasons. */
-static enum write_cache_need cache_need(const struct append_batch *b)
+static enum write_cache_kind cache_kind(const struct append_batch *b)
 {
     enum collection_role role = volume_role(b->volume);
+    bool is_from_peer = b->large_peer_bytes == b->large_bytes;
 
-    if (role != COLLECTION_S3 && role != COLLECTION_FS)
-        return CACHE_NEEDS_MEMORY_OR_CREDIT;
-    if (b->large_peer_bytes == b->large_bytes)
-        return CACHE_NEEDS_READERS;
-    return role == COLLECTION_S3 || is_replicated(b->volume) ? CACHE_NEEDS_CREDIT : CACHE_NEEDS_MEMORY_OR_CREDIT;
+    if (role == COLLECTION_S3)
+        return is_from_peer ? CACHE_S3_FROM_PEER : CACHE_S3;
+    if (role != COLLECTION_FS)
+        return CACHE_DEFAULT;
+    if (is_from_peer)
+        return CACHE_FS_FROM_PEER;
+    return is_replicated(b->volume) ? CACHE_FS : CACHE_DEFAULT;
 }
 
 static bool goes_direct(const struct append_batch *b)
@@ -170,7 +173,7 @@ static bool goes_direct(const struct append_batch *b)
         return true;
     /* A write that is acknowledged before its flush must not wait for the disk. */
     return b->sync && (volume_avoids_page_cache(b->volume) ||
-                       !write_cache_takes(&s->write_cache, b->large_bytes, b->cache_need, clock_mono_ms()));
+                       !write_cache_takes(&s->write_cache, b->large_bytes, b->cache_kind, clock_mono_ms()));
 }
 
 void append_batch_end_run(struct append_batch *b)
@@ -240,7 +243,7 @@ static int begin_writing(struct append_batch *b)
     if (b->sync)
         zero_ahead_extend(b->volume, b->start_pos, b->end_pos, b->volume->shared->options.zero_ahead_bytes);
     if (b->large_bytes > 0)
-        b->cache_need = cache_need(b);
+        b->cache_kind = cache_kind(b);
     b->route = APPEND_CACHED;
     if (goes_direct(b) && direct_begin(b->direct, &b->run, b->gen, b->start_pos, b->end_pos)) {
         b->route = APPEND_DIRECT;

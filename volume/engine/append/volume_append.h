@@ -85,7 +85,7 @@ struct append_batch {
     uint64_t start_pos, end_pos, written_pos;
     uint64_t large_bytes; /* of large records */
     uint64_t large_peer_bytes; /* of those among them that another server has sent */
-    enum write_cache_need cache_need; /* of its large records; set when writing begins */
+    enum write_cache_kind cache_kind; /* of its large records; set when writing begins */
     uint64_t end_ns;      /* last append time with it */
     enum append_state state;
     int rc;     /* why it has failed */

@@ -23,8 +23,15 @@
 /* Approximately this many recent records are watched for reads. */
 #define WRITE_CACHE_WATCHED 8192u
 
-/* What records need in order to be cached.  Each kind has its own credit, because reads of one say nothing about the others. */
-enum write_cache_need { CACHE_NEEDS_MEMORY_OR_CREDIT, CACHE_NEEDS_CREDIT, CACHE_NEEDS_READERS, CACHE_NEED_COUNT };
+/* Each kind of record has its own credit, because reads of one say nothing about the others. */
+enum write_cache_kind {
+    CACHE_DEFAULT, /* only these may fill unused memory without credit */
+    CACHE_S3,
+    CACHE_FS,
+    CACHE_S3_FROM_PEER, /* these two get no credit from time */
+    CACHE_FS_FROM_PEER,
+    CACHE_KIND_COUNT,
+};
 
 /* All fields are private. */
 struct write_cache {
@@ -35,10 +42,10 @@ struct write_cache {
     struct write_cache_account {
         uint64_t credit_bytes, credit_at_ms;
         _Atomic uint64_t asked_bytes;
-    } accounts[CACHE_NEED_COUNT];
+    } accounts[CACHE_KIND_COUNT];
     _Atomic uint64_t written_bytes;
     _Atomic uint64_t reach_bytes;                  /* bytes of later writes that a record would survive in memory */
-    _Atomic uint64_t watched[WRITE_CACHE_WATCHED]; /* a hash of the record, its need, and the MB written before it; 0 = none */
+    _Atomic uint64_t watched[WRITE_CACHE_WATCHED]; /* a hash of the record, its kind, and the MB written before it; 0 = none */
 };
 
 /* c must be zeroed. root is borrowed, and is passed to memory_room(). */
@@ -46,9 +53,9 @@ void write_cache_init(struct write_cache *c, const char *root);
 void write_cache_release(struct write_cache *c);
 
 /* Returns whether `bytes` of large records should go through the cache. now_ms is monotonic. */
-bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_need need, uint64_t now_ms);
+bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_kind kind, uint64_t now_ms);
 /* Reports that a large record was stored, by either path. */
-void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key, enum write_cache_need need);
+void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key, enum write_cache_kind kind);
 /* Reports a client's read of a large record. Takes no lock, and writes shared memory only for the record's first read. */
 void write_cache_asked(struct write_cache *c, uint32_t volume_id, uint64_t key, uint64_t bytes);
 
