@@ -101,7 +101,7 @@ static void end_with_success(struct operation *op)
     operation_end(op, 0);
 }
 
-/* The server keeps files open between requests.  A client that got old pages after new attributes would keep them for good. */
+/* The server keeps files open between requests.  A client that got old pages after new attributes would keep them permanently. */
 static void end_after_invalidation(struct operation *op, struct vnode *v)
 {
     op->request->entry = vnode_entry(op->mount, v);
