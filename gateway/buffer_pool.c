@@ -82,6 +82,8 @@ char *buffer_pool_get(struct buffer_pool *p, uint32_t bytes)
     p->mapped_bytes += bytes_of_class(size_class);
     if (p->limit_bytes != 0)
         unmap_spares_above(p, p->limit_bytes);
+    if (p->spare_limit_bytes != 0)
+        unmap_spares_above(p, p->mapped_bytes - p->spare_bytes + p->spare_limit_bytes);
     return fresh;
 }
 

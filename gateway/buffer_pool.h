@@ -23,6 +23,9 @@ struct buffer_pool {
     } spares[BUFFER_CLASSES];
     uint64_t mapped_bytes, spare_bytes;
     uint64_t limit_bytes;
+    /* The owner may set it; 0: no limit.  A pool that has to map a buffer keeps at most this much of its spare ones.  It does not
+     * apply when buffers are returned, because those that are returned together are often needed again at once. */
+    uint64_t spare_limit_bytes;
     struct loop_timer timer;
 };
 

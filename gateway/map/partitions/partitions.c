@@ -210,6 +210,7 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
         loop_timer_init(&p->stop_timer, p->loop, on_stop_poll, p);
         p->has_aes = peer_cipher_has_aes();
         buffer_pool_init(&p->buffers, p->loop, 0);
+        p->buffers.spare_limit_bytes = PEER_SPARE_BYTES;
         label_init(p, start_partitions);
         peer_keyring_init(p);
         placement_init(p);

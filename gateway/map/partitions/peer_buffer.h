@@ -7,7 +7,7 @@
 
 #include "gateway/buffer_pool.h"
 
-/* A pool that has to map a buffer keeps at most this much of its spare ones. */
+/* The spare_limit_bytes of the peer port's pool. */
 #define PEER_SPARE_BYTES (4u << 20)
 
 struct partitions;
@@ -19,7 +19,7 @@ struct peer_buffer {
     char data[];
 };
 
-/* Returns a buffer with any content and one reference, or NULL if memory has run out.  The pool has no limit of its own. */
+/* Returns a buffer with any content and one reference, or NULL if memory has run out. */
 struct peer_buffer *peer_buffer_new(struct buffer_pool *pool, size_t bytes);
 /* NULL is allowed. */
 void peer_buffer_unref(struct peer_buffer *b);

@@ -182,7 +182,7 @@ static void the_offer_and_the_choice_of_aes_are_authenticated(void **state)
 
 static void buffers_are_kept_but_their_sizes_do_not_add_up(void **state)
 {
-    struct buffer_pool own = {0};
+    struct buffer_pool own = {.spare_limit_bytes = PEER_SPARE_BYTES};
     struct peer_buffer *buffers[8];
 
     (void)state;
