@@ -70,8 +70,7 @@ struct coding_note coding_note_of(const struct coding *c, uint32_t volume_id)
     return note != NULL ? *note : (struct coding_note){.volume_id = volume_id};
 }
 
-struct reporter coding_reporter(const struct coding *c, struct stats_examples *e, uint32_t volume_id)
+struct reporter coding_reporter_for(const struct coding *c, struct volume_examples *e)
 {
-    e->next_volume_id = volume_id;
-    return (struct reporter){loop_wall_s(c->master->loop), repair_stats_keep_example, e};
+    return (struct reporter){loop_wall_s(c->master->loop), repair_stats_keep_volume_example, e};
 }

@@ -100,8 +100,9 @@ void coding_book_transcode(struct coding *c, const struct coded_volume *v, bool 
 struct coding_note *coding_note(struct coding *c, uint32_t volume_id);
 /* A copy of the note; zeros if there is none. */
 struct coding_note coding_note_of(const struct coding *c, uint32_t volume_id);
-/* A reporter that stores its sentences in e, as being about that volume, or about none if it is 0.  It is valid until e gets
- * another reporter. */
-struct reporter coding_reporter(const struct coding *c, struct stats_examples *e, uint32_t volume_id);
+/* A reporter that stores its sentences through e, which it borrows. */
+struct reporter coding_reporter_for(const struct coding *c, struct volume_examples *e);
+/* The same for the members of a struct volume_examples.  The reporter is valid until the end of the caller's block. */
+#define coding_reporter(c, examples, volume_id) coding_reporter_for(c, &(struct volume_examples){(examples), (volume_id)})
 
 #endif

@@ -18,15 +18,21 @@ bool repair_stats_needs_operator(const struct repair_stats *c)
            (c->locked && c->with[TRAIT_UNDER_REPLICATED] > 0);
 }
 
-void repair_stats_keep_example(void *examples, const char *text)
+void repair_stats_keep_volume_example(void *volume_examples, const char *text)
 {
-    struct stats_examples *e = examples;
+    const struct volume_examples *v = volume_examples;
+    struct stats_examples *e = v->examples;
 
     if (e->count == STATS_EXAMPLES_MAX)
         return;
-    e->volume_ids[e->count] = e->next_volume_id;
+    e->volume_ids[e->count] = v->volume_id;
     snprintf(e->first[e->count], STATS_EXAMPLE_BYTES, "%s", text);
     sentence_trim(e->first[e->count++], STATS_EXAMPLE_BYTES);
+}
+
+void repair_stats_keep_example(void *examples, const char *text)
+{
+    repair_stats_keep_volume_example(&(struct volume_examples){.examples = examples}, text);
 }
 
 void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s)

@@ -53,7 +53,6 @@ struct stats_servers {
 
 struct stats_examples {
     uint32_t volume_ids[STATS_EXAMPLES_MAX]; /* that each sentence is about, or 0 */
-    uint32_t next_volume_id;                 /* the same for the sentences that are added from now on */
     char first[STATS_EXAMPLES_MAX][STATS_EXAMPLE_BYTES];
     uint32_t count;
 };
@@ -101,5 +100,13 @@ static inline bool stats_server_is_drained(const struct stats_server *server)
 void repair_stats_say_drain(const struct stats_server *server, const struct reporter *s);
 /* A reporter's `say`: stores the sentence in a struct stats_examples, if that has room. */
 void repair_stats_keep_example(void *examples, const char *text);
+
+struct volume_examples {
+    struct stats_examples *examples;
+    uint32_t volume_id; /* that the sentences are about, or 0 */
+};
+
+/* Like repair_stats_keep_example(), but takes a struct volume_examples, and stores its volume id with the sentence. */
+void repair_stats_keep_volume_example(void *volume_examples, const char *text);
 
 #endif
