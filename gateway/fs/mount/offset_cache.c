@@ -68,40 +68,52 @@ static struct name_queue *queue_of(struct offset_cache *c, const struct cached_n
     return n->is_preferred ? &c->preferred : &c->ordinary;
 }
 
-static void remove_name(struct name_queue *q, struct cached_name *n)
+static void detach_name(struct name_queue *q, struct cached_name *n)
 {
     q->bytes -= charged_bytes(n);
     TAILQ_REMOVE(&q->names, n, queue_link);
     LIST_REMOVE(n, bucket_link);
-    free(n);
 }
 
 static void shrink(struct name_queue *q, size_t bytes_max)
 {
     for (struct cached_name *n = TAILQ_FIRST(&q->names), *next; n != NULL && q->bytes > bytes_max; n = next) {
         next = TAILQ_NEXT(n, queue_link);
-        remove_name(q, n);
+        detach_name(q, n);
+        free(n);
     }
+}
+
+static struct cached_name *name_new(uint64_t offset, const char *name)
+{
+    size_t name_bytes = strlen(name) + 1;
+    struct cached_name *n = malloc(sizeof *n + name_bytes);
+
+    if (n == NULL)
+        return NULL;
+    n->offset = offset;
+    memcpy(n->name, name, name_bytes);
+    return n;
 }
 
 void offset_cache_add(struct offset_cache *c, uint64_t offset, const char *name, bool is_preferred)
 {
-    size_t name_bytes = strlen(name) + 1;
     struct cached_name *earlier = find(c, offset);
-    struct cached_name *n = malloc(sizeof *n + name_bytes);
+    bool is_cached = earlier != NULL && strcmp(earlier->name, name) == 0;
+    struct cached_name *n = is_cached ? earlier : name_new(offset, name);
 
     if (n == NULL)
         return;
-    n->offset = offset;
+    if (earlier != NULL)
+        detach_name(queue_of(c, earlier), earlier);
     n->is_preferred = is_preferred || (earlier != NULL && earlier->is_preferred);
-    memcpy(n->name, name, name_bytes);
+    if (!is_cached)
+        free(earlier);
     struct name_queue *q = queue_of(c, n);
 
     LIST_INSERT_HEAD(&c->buckets[offset % BUCKETS], n, bucket_link);
     TAILQ_INSERT_TAIL(&q->names, n, queue_link);
     q->bytes += charged_bytes(n);
-    if (earlier != NULL)
-        remove_name(queue_of(c, earlier), earlier);
     shrink(&c->preferred, OFFSET_CACHE_BYTES / 2);
     shrink(&c->ordinary, OFFSET_CACHE_BYTES - sizeof *c - c->preferred.bytes);
 }

@@ -55,11 +55,29 @@ static void test_preferred_names_outlast_others(void **state)
     offset_cache_free(c);
 }
 
+static void test_cached_name_is_reused(void **state)
+{
+    struct offset_cache *c = offset_cache_new();
+
+    (void)state;
+    assert_non_null(c);
+    uint64_t offset = add(c, "name", false);
+    const char *copy = offset_cache_find(c, FS_ROOT_ID, offset);
+
+    (void)add(c, "name", true);
+    fill(c, false);
+    assert_ptr_equal(offset_cache_find(c, FS_ROOT_ID, offset), copy);
+    offset_cache_add(c, offset, "collision", false);
+    assert_null(offset_cache_find(c, FS_ROOT_ID, offset));
+    offset_cache_free(c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_offsets_never_change),
         cmocka_unit_test(test_preferred_names_outlast_others),
+        cmocka_unit_test(test_cached_name_is_reused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
