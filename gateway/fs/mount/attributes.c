@@ -196,7 +196,7 @@ static void start_change(struct attribute_change *c, uint64_t id)
 {
     struct operation *op = &c->op;
     struct mount *m = op->mount;
-    const struct mount_request *r = op->request;
+    struct mount_request *r = op->request;
     struct vnode *v = vnode_find(m, id);
     struct mount_attributes a = with_time(c->wanted, op->time);
 

@@ -40,11 +40,14 @@ void export_free(struct mount_export *e)
     free(e);
 }
 
-enum nfs_server export_server_of(const struct mount *m, uint32_t thread)
+enum nfs_server export_server_of(const struct mount *m, struct mount_request *r)
 {
     if (m->export == NULL || m->options.callers == NULL)
         return NFS_SERVER_NONE;
-    return m->options.callers->nfs_server_of(thread);
+    if (!r->knows_nfs_server)
+        r->nfs_server = m->options.callers->nfs_server_of(r->thread);
+    r->knows_nfs_server = true;
+    return r->nfs_server;
 }
 
 static void get_inode(struct operation *op, uint64_t id, operation_result *on_result)

@@ -12,8 +12,8 @@ struct mount_export {
     struct operation_queue scan_waiters;
 };
 
-/* NFS_SERVER_NONE also if the mount is not exported. */
-enum nfs_server export_server_of(const struct mount *m, uint32_t thread);
+/* NFS_SERVER_NONE also if the mount is not exported.  Only the request keeps the result, because thread ids are reused. */
+enum nfs_server export_server_of(const struct mount *m, struct mount_request *r);
 /* mount_lookup() for `.` or `..`, by which the kernel resolves a file handle. */
 void export_lookup(struct mount *m, struct mount_request *r, uint64_t id, bool wants_parent);
 /* mount_get_attributes() for a regular file.  An NFS client decides by the response whether its cached content is current. */

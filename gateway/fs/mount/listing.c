@@ -215,7 +215,7 @@ static void note_response(struct list_operation *l, uint32_t start, uint32_t end
     c->response_end = end;
     c->next_to_take = start;
     if (c->thread != l->op.request->thread)
-        c->is_of_ganesha = export_server_of(l->op.mount, l->op.request->thread) == NFS_SERVER_GANESHA;
+        c->is_of_ganesha = export_server_of(l->op.mount, l->op.request) == NFS_SERVER_GANESHA;
     c->thread = l->op.request->thread;
     cache_response(l->op.mount->export, c, false);
 }

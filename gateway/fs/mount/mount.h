@@ -153,6 +153,8 @@ struct mount_request {
 
     /* private */
     bool is_abandoned;
+    bool knows_nfs_server;
+    enum nfs_server nfs_server; /* of the thread; see export_server_of() */
     struct lock_attempt *attempt;
 };
 

@@ -37,24 +37,24 @@ bool permissions_describe_caller(const struct mount *m, const struct mount_reque
 }
 
 /* The kernel's server has made its own checks, and lets owners write their read-only files. */
-static bool is_by_nfs_server(const struct mount *m, const struct mount_request *r)
+static bool is_by_nfs_server(const struct mount *m, struct mount_request *r)
 {
-    return export_server_of(m, r->thread) == NFS_SERVER_KERNEL;
+    return export_server_of(m, r) == NFS_SERVER_KERNEL;
 }
 
-static bool can_read_credentials(const struct mount *m, const struct mount_request *r)
+static bool can_read_credentials(const struct mount *m, struct mount_request *r)
 {
     return m->options.callers != NULL && !is_by_nfs_server(m, r);
 }
 
 bool permissions_need_check(const struct operation *op)
 {
-    const struct mount_request *r = op->request;
+    struct mount_request *r = op->request;
 
     return r->uid != 0 && r->uid != MOUNT_UID_UNKNOWN && r->thread != 0 && can_read_credentials(op->mount, r);
 }
 
-bool permissions_have_capability(const struct mount *m, const struct mount_request *r, unsigned capability)
+bool permissions_have_capability(const struct mount *m, struct mount_request *r, unsigned capability)
 {
     struct mount_credentials credentials = {.capabilities = r->uid == 0 ? UINT64_MAX : 0, .is_in_group = false};
 
@@ -63,7 +63,7 @@ bool permissions_have_capability(const struct mount *m, const struct mount_reque
     return (credentials.capabilities & (UINT64_C(1) << capability)) != 0;
 }
 
-bool permissions_have_group(const struct mount *m, const struct mount_request *r, uint32_t group, bool guess)
+bool permissions_have_group(const struct mount *m, struct mount_request *r, uint32_t group, bool guess)
 {
     struct mount_credentials credentials = {.capabilities = 0, .is_in_group = guess};
 
@@ -101,7 +101,7 @@ static bool is_in_group(const struct fs_user *user, uint32_t group, bool would_p
 static bool has_access(const struct operation *op, const struct vnode *v, uint32_t needed, bool is_strict)
 {
     const struct mount *m = op->mount;
-    const struct mount_request *r = op->request;
+    struct mount_request *r = op->request;
     const struct stat st = vnode_entry(m, v).attributes;
     const struct fs_permissions p = {.mode = st.st_mode, .uid = st.st_uid, .gid = st.st_gid, .acl = vnode_acl(m, v)};
     const struct checked_user u = {

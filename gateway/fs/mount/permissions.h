@@ -27,8 +27,8 @@ int permissions_check_change(const struct operation *op, const struct vnode *v, 
 /* Returns whether the holder must check the caller again without group 0.  out->groups has room for MOUNT_GROUPS_MAX + 1. */
 bool permissions_describe_caller(const struct mount *m, const struct mount_request *r, Fs__Caller *out);
 /* Whether the caller has a capability such as CAP_FSETID.  One that is unknown has all if it is root, and otherwise none. */
-bool permissions_have_capability(const struct mount *m, const struct mount_request *r, unsigned capability);
+bool permissions_have_capability(const struct mount *m, struct mount_request *r, unsigned capability);
 /* Whether the caller is in the group.  If its supplementary groups are unknown, the guess stands for them. */
-bool permissions_have_group(const struct mount *m, const struct mount_request *r, uint32_t group, bool guess);
+bool permissions_have_group(const struct mount *m, struct mount_request *r, uint32_t group, bool guess);
 
 #endif

@@ -17,7 +17,7 @@ struct deferred_write {
 };
 
 /* Returns the bits of the mode that a write by this caller clears.  `guess` is that of permissions_have_group(). */
-static uint32_t cleared_bits(const struct mount *m, const struct mount_request *r, const struct stat *st, bool guess)
+static uint32_t cleared_bits(const struct mount *m, struct mount_request *r, const struct stat *st, bool guess)
 {
     uint32_t bits = st->st_mode & (S_ISUID | S_ISGID);
 
@@ -54,7 +54,7 @@ static bool removes_privileges(const struct mount_request *r, const struct vnode
     return a->mask == 0 && (r->uid == st->st_uid || is_open_for_writing(v));
 }
 
-void privileges_adjust(const struct mount *m, const struct mount_request *r, const struct vnode *v, struct mount_attributes *a)
+void privileges_adjust(const struct mount *m, struct mount_request *r, const struct vnode *v, struct mount_attributes *a)
 {
     if (v == NULL || S_ISDIR(v->mode))
         return;

@@ -7,7 +7,7 @@
 
 /* The kernel leaves the set-group-ID bit of a file that its group may not execute.  This adds its removal to the attributes, if
  * they call for that.  `v` may be NULL. */
-void privileges_adjust(const struct mount *m, const struct mount_request *r, const struct vnode *v, struct mount_attributes *a);
+void privileges_adjust(const struct mount *m, struct mount_request *r, const struct vnode *v, struct mount_attributes *a);
 /* The kernel removes nothing for a write that bypasses its pages.  If there is something to remove, this takes the request over
  * and returns true.  It calls retry() with the same arguments when the removal is committed. */
 bool privileges_defer_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
