@@ -422,11 +422,13 @@ static void warn_of_export(struct fuse_channel *c, uint32_t thread)
 {
     uint64_t now_ms = loop_now_ms(c->loop);
 
-    if (c->is_exported || now_ms < c->next_sample_ms)
+    if (c->is_exported || now_ms < c->next_sample_ms || thread == c->ordinary_thread)
         return;
     c->next_sample_ms = now_ms + SAMPLE_MS;
-    if (caller_nfs_server(thread) == NFS_SERVER_NONE)
+    if (caller_nfs_server(thread) == NFS_SERVER_NONE) {
+        c->ordinary_thread = thread;
         return;
+    }
     c->next_sample_ms = now_ms + EXPORT_LOG_MS;
     log_error("an NFS server uses '%s', whose listings and file handles will fail; mount it with `-o export`", c->mount_point);
 }

@@ -26,6 +26,7 @@ struct fuse_channel {
     bool keeps_set_gid;         /* for the SETXATTR that is being processed */
     bool is_exported;           /* see MOUNT_EXPORT */
     uint64_t next_sample_ms;    /* from then on, an open is checked for coming from an NFS server */
+    uint32_t ordinary_thread;   /* the last one checked that was not of an NFS server; it affects only the warning */
     bool is_stopping;
     LIST_HEAD(, fuse_request) requests;
     struct loop_timer kill_timer;
