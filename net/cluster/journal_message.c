@@ -410,34 +410,33 @@ static bool get_queues(const struct http_params *form, struct s3_queues *out, ch
     return true;
 }
 
-static bool get_buckets(const struct http_params *form, struct s3_largest_buckets *out, char error[REGISTER_ERROR_MAX])
+/* A list that ends before the first entry without a name.  The name is the first of the fields. */
+struct named_list {
+    const char *kind;
+    const struct field *fields;
+    size_t entry_bytes;
+    uint32_t entries_max;
+};
+
+static const struct named_list bucket_list = {"bucket", bucket_fields, sizeof(struct s3_bucket_usage), S3_BUCKETS_LISTED_MAX};
+static const struct named_list subvolume_list = {"subvolume", subvolume_fields, sizeof(struct subvolume_usage),
+                                                 SUBVOLUMES_LISTED_MAX};
+
+/* The entries and the count must be zero before. */
+static bool get_named_list(const struct http_params *form, const struct named_list *list, void *entries, uint32_t *count,
+                           char error[REGISTER_ERROR_MAX])
 {
     char prefix[FIELD_NAME_MAX];
 
-    while (out->listed < S3_BUCKETS_LISTED_MAX) {
-        struct s3_bucket_usage bucket = {0};
+    for (; *count < list->entries_max; (*count)++) {
+        char *entry = (char *)entries + *count * list->entry_bytes;
 
-        if (!get_form(form, entry_prefix("bucket", out->listed, prefix), bucket_fields, &bucket, error))
+        if (!get_form(form, entry_prefix(list->kind, *count, prefix), list->fields, entry, error))
             return false;
-        if (bucket.name[0] == '\0')
+        if (entry[list->fields[0].offset] == '\0') {
+            memset(entry, 0, list->entry_bytes);
             break;
-        out->list[out->listed++] = bucket;
-    }
-    return true;
-}
-
-static bool get_subvolumes(const struct http_params *form, struct fullest_subvolumes *out, char error[REGISTER_ERROR_MAX])
-{
-    char prefix[FIELD_NAME_MAX];
-
-    while (out->listed < SUBVOLUMES_LISTED_MAX) {
-        struct subvolume_usage subvolume = {0};
-
-        if (!get_form(form, entry_prefix("subvolume", out->listed, prefix), subvolume_fields, &subvolume, error))
-            return false;
-        if (subvolume.name[0] == '\0')
-            break;
-        out->list[out->listed++] = subvolume;
+        }
     }
     return true;
 }
@@ -457,8 +456,9 @@ int journal_request_decode(const struct http_params *form, struct journal_messag
     out->op = (enum register_op)op;
     if (!get_form(form, "", request_fields, out, out->error) || !get_form(form, "", register_fields, &out->reg, out->error) ||
         !get_form(form, "report.", report_fields, &out->report, out->error) ||
-        !get_queues(form, &out->report.s3.queues, out->error) || !get_buckets(form, &out->report.s3.largest, out->error) ||
-        !get_subvolumes(form, &out->report.subvolumes, out->error) ||
+        !get_queues(form, &out->report.s3.queues, out->error) ||
+        !get_named_list(form, &bucket_list, out->report.s3.largest.list, &out->report.s3.largest.listed, out->error) ||
+        !get_named_list(form, &subvolume_list, out->report.subvolumes.list, &out->report.subvolumes.listed, out->error) ||
         !get_form(form, "request.", tool_request_fields, &out->requests[0], out->error) ||
         !get_form(form, "collections.", collection_fields, &out->collections, out->error))
         return DFS_EINVAL;
