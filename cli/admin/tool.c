@@ -59,6 +59,11 @@ int tool_parse_server(const char *tool, const char *text, char out[ADDR_TEXT_MAX
     return 0;
 }
 
+const char *tool_skip_scheme(const char *text, const char *scheme)
+{
+    return strncmp(text, scheme, strlen(scheme)) == 0 ? text + strlen(scheme) : text;
+}
+
 int tool_parse_volume_id(const char *tool, const char *text, uint32_t *out)
 {
     uint64_t id;

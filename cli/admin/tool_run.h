@@ -15,6 +15,8 @@ int tool_usagef(const char *tool, const char *fmt, ...) __attribute__((format(pr
 /* Parse a word of the command line: "host:port", which is normalized, or a volume id.  They return 0, or 2 after a message. */
 int tool_parse_server(const char *tool, const char *text, char out[ADDR_TEXT_MAX]);
 int tool_parse_volume_id(const char *tool, const char *text, uint32_t *out);
+/* The part of the text after a scheme such as "fs://", or all of it if it does not begin with that. */
+const char *tool_skip_scheme(const char *text, const char *scheme);
 
 /* The last such line, without the tool's name; "" when there was none.  Valid until the next. */
 const char *tool_last_complaint(void);

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "cli/admin/tool_run.h"
 #include "cli/fs/fs_admin.h"
 #include "net/text/ascii.h"
 
@@ -34,7 +35,7 @@ const char *fs_address_parse(const char *url, struct fs_address *out)
 
 const char *fs_address_skip_scheme(const char *text)
 {
-    return strncmp(text, FS_SCHEME, strlen(FS_SCHEME)) == 0 ? text + strlen(FS_SCHEME) : text;
+    return tool_skip_scheme(text, FS_SCHEME);
 }
 
 struct fs_snapshot_address fs_address_reorder(const char *text, char first, char second)

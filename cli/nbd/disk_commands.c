@@ -528,12 +528,6 @@ static bool check_size(const struct invocation *v, bool is_number, const char *e
     return false;
 }
 
-/* `dfs undo` and `dfs restore` name a disk with the scheme. */
-static const char *skip_scheme(const char *word)
-{
-    return strncmp(word, DISK_SCHEME, strlen(DISK_SCHEME)) == 0 ? word + strlen(DISK_SCHEME) : word;
-}
-
 static bool parse_words(struct invocation *v, enum command_id cmd, int argc, char **argv)
 {
     const struct verb *verb = &verbs[cmd];
@@ -546,7 +540,7 @@ static bool parse_words(struct invocation *v, enum command_id cmd, int argc, cha
     }
     if (argc == 0)
         return true;
-    v->subject = skip_scheme(argv[path_is_first]);
+    v->subject = tool_skip_scheme(argv[path_is_first], DISK_SCHEME); /* `dfs undo` and `dfs restore` name a disk with it */
     v->path = argv[path_is_first ? 0 : argc - 1];
     if (!parse_name(v, v->subject, v->options->with_snapshots ? A_DISK : verb->subjects, &v->name))
         return false;
@@ -559,7 +553,7 @@ static bool parse_words(struct invocation *v, enum command_id cmd, int argc, cha
         return false;
     }
     if (has_new_name)
-        return parse_name(v, skip_scheme(argv[argc - 1]), A_DISK, &v->new_name);
+        return parse_name(v, tool_skip_scheme(argv[argc - 1], DISK_SCHEME), A_DISK, &v->new_name);
     if (cmd == CMD_NBD_RESIZE)
         return check_size(v, size_parse_bytes(argv[1], &v->size_bytes), "20g");
     v->size_bytes = v->options->size_bytes;
