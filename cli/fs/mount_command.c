@@ -30,7 +30,6 @@
 #define TOOL               "mount"
 #define REQUEST_TIMEOUT_MS 10000u /* then another server is tried */
 #define UNUSED_MASTER      "127.0.0.1:9333"
-#define SLOW_START_MS      3000u
 #define STOP_STEP_MS       5000u
 #define SAME_SIGNAL_MS     1000u /* timeout(1) signals the process and then its group */
 
@@ -187,12 +186,10 @@ static struct mount_request *begin(struct awaited *a)
 /* Returns an errno. */
 static int await_start(struct mount_command *c)
 {
-    const struct journal_admin *a = &c->source.fs.client.admin;
-    uint64_t silent_ms = min_u64(a->timeout_ms, SLOW_START_MS);
+    struct partition_client *client = &c->source.fs.client;
+    uint64_t left_ms = partition_client_announce_wait(client, &c->starting.outcome, "a gateway to open", c->text);
 
-    if (!sync_wait_for(a->sync, &c->starting.outcome, silent_ms) && isatty(STDERR_FILENO))
-        fprintf(stderr, "dfs: waiting for a gateway to open '%s'; `dfs status` shows why\n", c->text);
-    return sync_wait_for(a->sync, &c->starting.outcome, a->timeout_ms - silent_ms) ? c->starting.outcome.rc : ETIMEDOUT;
+    return sync_wait_for(client->admin.sync, &c->starting.outcome, left_ms) ? c->starting.outcome.rc : ETIMEDOUT;
 }
 
 /* Leaves the directory in `starting`.  Symbolic links are not followed.  Returns an errno. */

@@ -77,6 +77,16 @@ static int reach_masters(struct partition_client *c)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+uint64_t partition_client_announce_wait(struct partition_client *c, struct sync_wait *w, const char *what, const char *name)
+{
+    uint64_t silent_ms = min_u64(c->admin.timeout_ms, SLOW_CALL_MS);
+    uint64_t left_ms = c->admin.timeout_ms - silent_ms;
+
+    if (!sync_wait_for(c->admin.sync, w, silent_ms) && left_ms > 0 && isatty(STDERR_FILENO))
+        fprintf(stderr, "dfs: waiting for %s '%s'; `dfs status` shows why\n", what, name);
+    return left_ms;
+}
+
 int partition_client_send(struct partition_client *c, struct partitions *partitions, const struct partition_call *call,
                           struct bytes *response)
 {
@@ -87,9 +97,8 @@ int partition_client_send(struct partition_client *c, struct partitions *partiti
     int rc = partition_start(partitions, &b.call);
     if (rc != 0)
         return journal_admin_fail(&c->admin, rc, "cannot send the request: %s", dfs_err_text(rc));
-    if (!sync_wait_for(c->admin.sync, &b.outcome, SLOW_CALL_MS) && isatty(STDERR_FILENO))
-        fprintf(stderr, "dfs: waiting for the gateway of the partition '%s'; `dfs status` shows why\n",
-                partition_name(c->service, call->index).text);
+    (void)partition_client_announce_wait(c, &b.outcome, "the gateway of the partition",
+                                         partition_name(c->service, call->index).text);
     return sync_await(c->admin.sync, &b.outcome, 0);
 }
 

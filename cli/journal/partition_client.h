@@ -34,5 +34,8 @@ int partition_client_call(struct partition_client *c, uint32_t index, struct byt
  * copy of the call, and does not look for the masters first. */
 int partition_client_send(struct partition_client *c, struct partitions *partitions, const struct partition_call *call,
                           struct bytes *response);
+/* Waits a few seconds for the operation.  Unless it or the timeout has ended, tells a terminal that the command is waiting for
+ * `what`, followed by the quoted name.  Returns the rest of the timeout, in milliseconds. */
+uint64_t partition_client_announce_wait(struct partition_client *c, struct sync_wait *w, const char *what, const char *name);
 
 #endif
