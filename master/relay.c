@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
 #include "net/http/http_client.h"
+#include "net/wire_phrases.h"
 
 #define RETRY_MS 50u
 #define LEADERS_MAX 4u
@@ -62,11 +63,12 @@ const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX])
     const char *trouble = r->view->trouble[0] != '\0' ? r->view->trouble : "the masters are electing one";
 
     if (r->stopping)
-        snprintf(out, RELAY_WHY_MAX, "the master is stopping: it is unavailable, try again");
+        snprintf(out, RELAY_WHY_MAX, "the master is stopping: it is " WIRE_UNAVAILABLE ", " WIRE_TRY_AGAIN);
     else if (r->leader[0] != '\0')
-        snprintf(out, RELAY_WHY_MAX, "the leader %s does not respond to this master: it is unavailable, try again", r->leader);
+        snprintf(out, RELAY_WHY_MAX, "the leader %s does not respond to this master: it is " WIRE_UNAVAILABLE ", " WIRE_TRY_AGAIN,
+                 r->leader);
     else
-        snprintf(out, RELAY_WHY_MAX, "no leader: %s (unavailable now, try again)", trouble);
+        snprintf(out, RELAY_WHY_MAX, "no leader: %s (" WIRE_UNAVAILABLE " now, " WIRE_TRY_AGAIN ")", trouble);
     return out;
 }
 
@@ -82,7 +84,7 @@ static void give_up(struct relay_task *e, enum relay_task_failure failure)
         e->ops->fail(e, failure,
                      "the leader was lost before it responded: check whether the request took effect before you repeat it");
     else if (failure == RELAY_TOO_MANY)
-        e->ops->fail(e, failure, "too many requests are waiting for the leader; try again");
+        e->ops->fail(e, failure, "too many requests are waiting for the leader; " WIRE_TRY_AGAIN);
     else
         e->ops->fail(e, failure, relay_why_not(e->relay, why));
 }
