@@ -256,13 +256,13 @@ static bool is_draining(struct master_server *m, const struct data_node *n, cons
     return location != NULL && (fsm_location_server_drains(location) || fsm_location_disk_drains(location));
 }
 
-/* d->path is NULL for a server that reports only the uuids of its directories. */
 static void put_latency(struct jsonw *w, const char *name, enum disk_latency latency)
 {
     if (latency != DISK_LATENCY_UNKNOWN)
         jsonw_put_str(w, name, latency == DISK_LATENCY_SLOW ? "slow" : "fast");
 }
 
+/* d->path is NULL for a server that reports only the uuids of its directories. */
 static void put_disk(struct list_page *p, const struct data_node *n, const struct disk_report *d)
 {
     uint32_t states = STATE_BIT(n->up ? (unsigned)d->state : DISK_DOWN);
