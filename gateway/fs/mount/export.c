@@ -40,11 +40,14 @@ void export_free(struct mount_export *e)
     free(e);
 }
 
-enum nfs_server export_server_of(const struct mount *m, uint32_t thread)
+enum nfs_server export_server_of(const struct mount *m, struct mount_request *r)
 {
     if (m->export == NULL || m->options.callers == NULL)
         return NFS_SERVER_NONE;
-    return m->options.callers->nfs_server_of(thread);
+    if (!r->knows_nfs_server)
+        r->nfs_server = m->options.callers->nfs_server_of(r->thread);
+    r->knows_nfs_server = true;
+    return r->nfs_server;
 }
 
 static void get_inode(struct operation *op, uint64_t id, operation_result *on_result)
@@ -101,7 +104,7 @@ static void end_with_success(struct operation *op)
     operation_end(op, 0);
 }
 
-/* The server keeps files open between requests.  A client that got old pages after new attributes would keep them for good. */
+/* The server keeps files open between requests.  A client that got old pages after new attributes would keep them permanently. */
 static void end_after_invalidation(struct operation *op, struct vnode *v)
 {
     op->request->entry = vnode_entry(op->mount, v);
