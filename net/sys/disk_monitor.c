@@ -19,9 +19,12 @@
 #define PROBE_BYTES 4096u
 /* A disk is idle when it has had no write and no flush for this many probes.  From then on only one in as many probes flushes. */
 #define IDLE_PROBES 15u
-/* The latencies are measured after each of the first probes.  Later they are once a minute, if the disk is in use. */
+/* The latencies are measured after each of the first probes.  Later they are at most once a minute, if the disk is in use. */
 #define FIRST_MEASUREMENTS     3u
 #define PROBES_PER_MEASUREMENT 30u
+/* The longest intervals, in multiples of that.  Flushes change with a controller's battery, and their test is the cheaper one. */
+#define FLUSH_INTERVAL_MAX 8u
+#define READ_INTERVAL_MAX 64u
 
 struct monitor_thread {
     pthread_t id;
@@ -95,6 +98,11 @@ static bool sleep_locked(struct disk_monitor *m, const struct monitor_thread *t,
 
 /* ---- the probe ---- */
 
+struct measurement {
+    struct latency_verdict verdict;
+    uint64_t healthy_probes, real_calls; /* as of its last test */
+};
+
 struct probe {
     struct disk_monitor *monitor;
     struct stat dir; /* as the first probe found it */
@@ -105,9 +113,8 @@ struct probe {
     bool inconclusive; /* the process lacked descriptors or memory for it */
     uint64_t real_writes; /* and flushes, as of the last probe */
     uint64_t idle_probes; /* since that number has changed, or the disk has given cause for doubt */
-    struct latency_verdict reads, flushes;
+    struct measurement reads, flushes;
     uint64_t healthy_probes;
-    uint64_t measured_calls; /* real calls of all kinds, as of the last measurement */
 };
 
 static void probe_next_call(struct probe *p, enum disk_io io)
@@ -246,13 +253,13 @@ static void measure_reads(struct probe *p, const struct latency_probe *test)
 {
     struct disk_monitor *m = p->monitor;
     enum latency_result result = latency_probe_stored_reads(test);
-    bool is_settled = p->healthy_probes > FIRST_MEASUREMENTS && p->reads.latency != DISK_LATENCY_UNKNOWN;
+    bool is_settled = p->healthy_probes > FIRST_MEASUREMENTS && p->reads.verdict.latency != DISK_LATENCY_UNKNOWN;
 
     /* New blocks may come from the device's cache, so they must not overrule what stored data has shown. */
     if (result == LATENCY_NONE && !is_settled && !m->o.read_only)
         result = latency_probe_scratch_reads(test);
-    latency_verdict_add(&p->reads, result);
-    m->read_latency = p->reads.latency;
+    latency_verdict_add(&p->reads.verdict, result);
+    m->read_latency = p->reads.verdict.latency;
 }
 
 static void measure_flushes(struct probe *p, const struct latency_probe *test)
@@ -264,8 +271,24 @@ static void measure_flushes(struct probe *p, const struct latency_probe *test)
 
     if (result == LATENCY_SLOW && begun != ended_before)
         result = LATENCY_BUSY;
-    latency_verdict_add(&p->flushes, result);
-    m->flush_latency = p->flushes.latency;
+    latency_verdict_add(&p->flushes.verdict, result);
+    m->flush_latency = p->flushes.verdict.latency;
+}
+
+/* Returns whether a test is due, and records it unless it only repeats a contradicting one. */
+static bool begin_test_if_due(const struct probe *p, struct measurement *last, uint32_t interval_max)
+{
+    const struct disk_monitor *m = p->monitor;
+    uint64_t real_calls = m->io[DISK_IO_READ].begun + m->io[DISK_IO_WRITE].begun + m->io[DISK_IO_FLUSH].begun;
+    uint64_t passed = p->healthy_probes / PROBES_PER_MEASUREMENT - last->healthy_probes / PROBES_PER_MEASUREMENT;
+    bool has_waited = passed >= latency_verdict_interval(&last->verdict, interval_max);
+    bool is_routine = p->healthy_probes % PROBES_PER_MEASUREMENT == 0 && has_waited && real_calls != last->real_calls;
+
+    if (!is_routine && p->healthy_probes > FIRST_MEASUREMENTS)
+        return last->verdict.is_contradicted;
+    last->healthy_probes = p->healthy_probes;
+    last->real_calls = real_calls;
+    return true;
 }
 
 /* Follows each probe that has passed, and measures what is due. */
@@ -273,17 +296,11 @@ static void measure_latencies(struct probe *p)
 {
     struct disk_monitor *m = p->monitor;
     struct latency_probe test = {.dir = m->o.dir, .on_call = on_measuring_call, .arg = p};
-    uint64_t real_calls = m->io[DISK_IO_READ].begun + m->io[DISK_IO_WRITE].begun + m->io[DISK_IO_FLUSH].begun;
 
     p->healthy_probes++;
-    bool is_routine = p->healthy_probes % PROBES_PER_MEASUREMENT == 0 && real_calls != p->measured_calls;
-    bool is_due = is_routine || p->healthy_probes <= FIRST_MEASUREMENTS;
-
-    if (is_due)
-        p->measured_calls = real_calls;
-    if (m->o.given.flushes == DISK_LATENCY_UNKNOWN && p->fd != -1 && (is_due || p->flushes.is_contradicted))
+    if (m->o.given.flushes == DISK_LATENCY_UNKNOWN && p->fd != -1 && begin_test_if_due(p, &p->flushes, FLUSH_INTERVAL_MAX))
         measure_flushes(p, &test);
-    if (m->o.given.reads == DISK_LATENCY_UNKNOWN && (is_due || p->reads.is_contradicted))
+    if (m->o.given.reads == DISK_LATENCY_UNKNOWN && begin_test_if_due(p, &p->reads, READ_INTERVAL_MAX))
         measure_reads(p, &test);
 }
 

@@ -28,11 +28,15 @@
 #define FAST_FLUSHES_MIN 3u
 #define SLOW_FLUSH_NS    (3 * NS_PER_MS) /* a rotation at 15,000 rpm takes 4 ms */
 
+#define SETTLED_RESULTS 4u /* up to so many steady results, the interval is the shortest */
+
 void latency_verdict_add(struct latency_verdict *v, enum latency_result result)
 {
     enum disk_latency measured = result == LATENCY_FAST ? DISK_LATENCY_FAST : DISK_LATENCY_SLOW;
     bool is_first = v->latency == DISK_LATENCY_UNKNOWN;
 
+    if (result != LATENCY_NONE)
+        v->steady_results = measured == v->latency ? v->steady_results + 1 : 0;
     if (result == LATENCY_NONE || (result == LATENCY_BUSY && !is_first)) {
         v->is_contradicted = false;
         return;
@@ -40,6 +44,15 @@ void latency_verdict_add(struct latency_verdict *v, enum latency_result result)
     if (is_first || v->is_contradicted)
         v->latency = measured;
     v->is_contradicted = v->latency != measured;
+}
+
+uint32_t latency_verdict_interval(const struct latency_verdict *v, uint32_t limit)
+{
+    uint32_t interval = 1;
+
+    for (uint32_t i = SETTLED_RESULTS; i < v->steady_results && interval < limit; i++)
+        interval *= 2;
+    return interval;
 }
 
 /* ---- pairs of reads ---- */

@@ -16,11 +16,15 @@ enum latency_result {
 /* Zeroed, it is unknown. */
 struct latency_verdict {
     enum disk_latency latency;
-    bool is_contradicted; /* by the last result */
+    bool is_contradicted;    /* by the last result */
+    uint32_t steady_results; /* how many results in a row have agreed with it */
 };
 
 /* The first result sets the verdict, and two in a row change it.  LATENCY_BUSY counts only as a first result.  Pure. */
 void latency_verdict_add(struct latency_verdict *v, enum latency_result result);
+/* Returns the time from one routine test to the next, in multiples of the shortest.  Once the verdict is settled, each
+ * steady result doubles it, up to `limit`, which is a power of two.  Pure. */
+uint32_t latency_verdict_interval(const struct latency_verdict *v, uint32_t limit);
 
 struct latency_probe {
     const char *dir;

@@ -43,6 +43,26 @@ def flushes_change_as_with_a_battery(c):
             expect(c, s, 'it has failed', ('fast', 'slow'))
 
 
+def write_for(s, minutes):
+    for _ in range(minutes):
+        s.put(b'x', '000')
+        time.sleep(60)
+
+
+def a_settled_verdict_is_tested_less_often(c):
+    """The disk is idle for the first minute, so its flushes are tested after 2, 3, 4, 6, 10 and 18 minutes."""
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        node = s.volume_nodes[0]
+        node.data = temp_dir()
+        disk = disk_at(node.data)
+        write_for(s.up(0), minutes=11)
+        with disk.fault('spinning'):
+            write_for(s, minutes=3)
+            c.equal('no test runs for some minutes', verdicts(s), [('fast', 'fast')])
+            write_for(s, minutes=5)
+            c.equal('a failed battery is noticed within 8', verdicts(s), [('fast', 'slow')])
+
+
 def an_overloaded_disk_is_measured_later(c):
     with ReplicaCluster(o.dfs, servers=1) as s:
         node = s.volume_nodes[0]
@@ -66,6 +86,6 @@ def an_option_overrules_one_verdict_of_data_directories(c):
 
 
 checks = Checks()
-run_cases(checks, [flushes_change_as_with_a_battery, an_overloaded_disk_is_measured_later,
+run_cases(checks, [flushes_change_as_with_a_battery, a_settled_verdict_is_tested_less_often, an_overloaded_disk_is_measured_later,
                    an_option_overrules_one_verdict_of_data_directories])
 checks.done()

@@ -183,6 +183,26 @@ static void a_verdict_changes_after_two_clear_results(void **state)
     }
 }
 
+static void a_settled_verdict_is_tested_less_often(void **state)
+{
+    static const uint32_t intervals[] = {1, 1, 1, 1, 1, 2, 4, 8, 8};
+    struct latency_verdict fast = {0};
+    struct latency_verdict slow = {0};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof intervals / sizeof *intervals; i++) {
+        latency_verdict_add(&fast, LATENCY_FAST);
+        latency_verdict_add(&fast, LATENCY_NONE);
+        latency_verdict_add(&slow, LATENCY_BUSY);
+        assert_int_equal(latency_verdict_interval(&fast, 8), intervals[i]);
+        assert_int_equal(latency_verdict_interval(&slow, 8), intervals[i]);
+    }
+    latency_verdict_add(&fast, LATENCY_BUSY);
+    latency_verdict_add(&slow, LATENCY_FAST);
+    assert_int_equal(latency_verdict_interval(&fast, 8), 1);
+    assert_int_equal(latency_verdict_interval(&slow, 8), 1);
+}
+
 int main(void)
 {
     static const struct clock_ops clock = {.wall_ns = read_clock, .mono_ns = read_clock};
@@ -194,6 +214,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_full_disk_gets_no_scratch_file, setup, teardown),
         cmocka_unit_test_setup_teardown(an_error_or_a_stop_gives_no_result, setup, teardown),
         cmocka_unit_test(a_verdict_changes_after_two_clear_results),
+        cmocka_unit_test(a_settled_verdict_is_tested_less_often),
     };
 
     ops = *disk_system_ops();
