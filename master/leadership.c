@@ -3,6 +3,7 @@
 
 #include "master/assign/assign.h"
 #include "master/health/health.h"
+#include "master/journals/root_watch.h"
 #include "master/repair/repair.h"
 #include "master/sets/controller.h"
 
@@ -22,6 +23,7 @@ static void on_gained(struct master_server *m)
     sequencer_lead(m->sequencer);
     admin_locks_take_over(m);
     registry_lead(m);
+    root_watch_lead(m);
     heartbeat_take_over(m);
     plans_take_over(&m->grower.plans);
     health_invalidate(m);

@@ -25,8 +25,7 @@ void space_update(struct journal *j, const struct journal_space *space)
     if (space->smallest_disk_bytes == 0)
         return;
     j->space.reported = *space;
-    if (!space->has_journal_dirs)
-        ssd_note_unwanted(j);
+    ssd_update_pause(j);
 }
 
 struct space_state journal_space_state(const struct journal *j)

@@ -49,9 +49,12 @@ void ssd_note_failure(struct journal *j, bool is_of_write)
     order->retry_ms = now_ms + backoff_ms(policy, j->ssd.failures);
 }
 
-void ssd_note_unwanted(struct journal *j)
+void ssd_update_pause(struct journal *j)
 {
-    j->ssd.resume_ms = journal_now_ms(j) + RESUME_MS;
+    if (!j->space.reported.has_journal_dirs)
+        j->ssd.resume_ms = journal_now_ms(j) + RESUME_MS;
+    else if (j->space.reported.is_stop_over)
+        j->ssd.resume_ms = 0;
 }
 
 void ssd_warn_if_abandoned(const struct journal *j)

@@ -289,8 +289,8 @@ struct writer *ssd_writer(struct journal *j);
 void ssd_note_failure(struct journal *j, bool is_of_write);
 /* A record is stored there. */
 void ssd_note_record(struct journal *j, uint64_t number);
-/* The masters have reported that no journal directory is to be used. */
-void ssd_note_unwanted(struct journal *j);
+/* Begins or ends the pause in the use of the SSDs.  Call it after each report of the masters. */
+void ssd_update_pause(struct journal *j);
 /* Logs a warning if the journal is stopped while acknowledged records are only there. */
 void ssd_warn_if_abandoned(const struct journal *j);
 /* A checkpoint of the acknowledged records begins. */

@@ -95,5 +95,6 @@ struct journal_space journal_free_space(const struct master_server *m)
     return (struct journal_space){.room_bytes = min_u64(room_bytes, JOURNAL_NUMBER_END - 1),
                                   .capacity_bytes = min_u64(capacity_bytes, JOURNAL_NUMBER_END - 1),
                                   .smallest_disk_bytes = smallest_bytes,
-                                  .has_journal_dirs = has_journal_dirs(m)};
+                                  .has_journal_dirs = has_journal_dirs(m),
+                                  .is_stop_over = root_watch_is_stop_over(m)};
 }

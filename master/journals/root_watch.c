@@ -35,6 +35,7 @@ struct root_watch {
     struct watched_root *roots; /* by ascending journal id */
     uint32_t count, cap;
     uint64_t flush_until_ms;
+    uint64_t last_request_ms; /* the latest time at which any leader may have been asked for a flush */
     struct loop_timer next_read;
 
     /* The read in progress, or the last one. */
@@ -120,10 +121,15 @@ bool journal_view_is_served(const struct journal_view *view)
     return view->has_report && view->report.awaited_volume == 0;
 }
 
+static bool has_ssd_volumes(const struct data_node *n)
+{
+    return n->up && data_node_disks(n, DISK_TYPE_JOURNAL).volume_count > 0;
+}
+
 bool master_server_has_ssd_volumes(const struct master_server *m)
 {
     TOPOLOGY_FOREACH_NODE (n, &m->topology)
-        if (n->up && data_node_disks(n, DISK_TYPE_JOURNAL).volume_count > 0)
+        if (has_ssd_volumes(n))
             return true;
     return false;
 }
@@ -265,6 +271,7 @@ static bool may_have_tail_on_ssd(struct master_server *m, const struct root_fact
 void master_server_request_flush(struct master_server *m)
 {
     m->roots->flush_until_ms = clock_mono_ms() + FLUSH_MS;
+    m->roots->last_request_ms = clock_mono_ms();
 }
 
 void root_watch_flush_ssds(struct master_server *m, struct ssd_tails *out)
@@ -334,7 +341,22 @@ enum tail_use master_server_tail_use(struct master_server *m, uint32_t volume_id
 
 bool root_watch_is_flushing(const struct master_server *m)
 {
-    return clock_mono_ms() < m->roots->flush_until_ms;
+    return clock_mono_ms() < m->roots->flush_until_ms && !root_watch_is_stop_over(m);
+}
+
+bool root_watch_is_stop_over(const struct master_server *m)
+{
+    if (!master_leads(m))
+        return false;
+    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+        if (n->up_ms > m->roots->last_request_ms && n->avoided == NULL && has_ssd_volumes(n))
+            return true;
+    return false;
+}
+
+void root_watch_lead(struct master_server *m)
+{
+    m->roots->last_request_ms = clock_mono_ms();
 }
 
 /* ---- lifecycle ---- */

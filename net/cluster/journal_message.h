@@ -68,6 +68,7 @@ struct journal_space {
     uint64_t capacity_bytes;      /* of all disks, counted in the same way; release 0.4.0 does not report it */
     uint64_t smallest_disk_bytes; /* the size of the smallest file system, which has the smallest reserve */
     bool has_journal_dirs;        /* holders should ask for DISK_TYPE_JOURNAL_NAME for their small records */
+    bool is_stop_over;            /* holders need not pause any longer after has_journal_dirs was false */
 };
 
 /* A request or a response.  In every text, a decoder replaces the bytes that are not printable ASCII with '?'; in a name it

@@ -19,6 +19,7 @@ from kit.wait import eventually
 o = arguments(__doc__)
 checks = Checks()
 WARNING = 'may be only in -journalDir'
+RETURN_MAX_S = 4
 LOOPBACK = types.SimpleNamespace(NET='127.0.0.', hosts=0)
 
 
@@ -84,13 +85,20 @@ def with_keys_and_tls(c):
             c.ok('the block is there', disk.read(0, BLOCK) == content_of(0))
 
 
-def journals_return_after_a_restart(c):
-    with SsdSite(o.dfs).begin() as site, Clients(site) as clients:
+def journals_return_after_a_restart(c, role):
+    """The node has a new array.  The times are those of the simulation."""
+    with SsdSite(o.dfs).begin() as site, Gateway(o.dfs, site.masters).start() as gateway, gateway.attach(DISK) as disk:
         site.wait_on_ssd()
-        site[0].end()
+        leader = site.leader()
+        node = leader if role == 'leader' else site.others(leader)[0]
+        node.end()
+        empty_directory(node.data)
+        began = time.monotonic()
         site.up(0).wait_on_ssd()
-        clients.write(1)
-        c.equal('the writes go on', clients.missing(1), [])
+        took_s = time.monotonic() - began
+        c.ok(f'the start ends the pause, after {took_s:.1f} s', took_s < RETURN_MAX_S)
+        disk.write(0, content_of(0))
+        c.ok('the writes go on', disk.read(0, BLOCK) == content_of(0))
 
 
 def separate_daemons_with_the_master_first(c):
@@ -137,6 +145,6 @@ def after_the_crash_of_a_gateway(c):
 
 run_cases(checks, [
     *((the_ssds_are_replaced_after_a_stop, how) for how in STOPS),
-    with_keys_and_tls, journals_return_after_a_restart, separate_daemons_with_the_master_first, without_a_majority,
-    after_the_crash_of_a_gateway])
+    with_keys_and_tls, (journals_return_after_a_restart, 'follower'), (journals_return_after_a_restart, 'leader'),
+    separate_daemons_with_the_master_first, without_a_majority, after_the_crash_of_a_gateway])
 checks.done()
