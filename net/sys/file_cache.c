@@ -319,6 +319,16 @@ int file_cache_keep_open(const char *path)
     return error == EMFILE || error == ENFILE ? fail_with(error) : 0;
 }
 
+bool file_cache_lost_file(int rc)
+{
+    return rc == DFS_EBUSY;
+}
+
+bool file_cache_failed_to_reopen(int rc)
+{
+    return file_cache_lost_file(rc) || rc == DFS_ENOFILES;
+}
+
 bool file_cache_keeps_too_many(void)
 {
     return cache.kept_count > cache.capacity / 2;

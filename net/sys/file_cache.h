@@ -33,6 +33,10 @@ int file_cache_add(const char *path, int *fd);
 bool file_cache_is_closed(int fd);
 /* Opens such a file, and ignores any other.  DFS_EBUSY, DFS_ENOFILES or an error of the disk.  It may block. */
 int file_cache_reopen(int fd);
+/* Whether rc, from a call of disk.h on an open file, means that the cache has not found the file under its name again. */
+bool file_cache_lost_file(int rc);
+/* Whether such a call has failed for that reason or for lack of descriptors.  It has then read and written nothing. */
+bool file_cache_failed_to_reopen(int rc);
 /* Whether renamed and removed files, which only their owners can close, take over half of the capacity.  Does not block. */
 bool file_cache_keeps_too_many(void);
 

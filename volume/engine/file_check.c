@@ -51,7 +51,7 @@ int volume_file_check_open(struct volume *v, const struct volume_gen *g, uint64_
     struct stat st;
     int rc = disk_fstat_brief(g->fd, &st);
 
-    if (rc == DFS_EBUSY) /* the file cache cannot find it again */
+    if (file_cache_lost_file(rc))
         return mark_replaced(v);
     if (rc != 0)
         return 0; /* a failed fstat() says nothing about the file */

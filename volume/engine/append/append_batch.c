@@ -12,6 +12,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/file_cache.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/append/zero_ahead.h"
@@ -473,8 +474,8 @@ static int take_back(struct append_batch *b)
         (b->written_pos != b->start_pos || (atomic_load(&v->no_write) & VOLUME_PROTECTED) == 0))
         rc = volume_cut(v, b->gen->fd, b->start_pos);
     writeback_wrote(&b->gen->wb, b->start_pos, false);
-    if (b->route == APPEND_UNDECIDED && (rc == DFS_EBUSY || rc == DFS_ENOFILES))
-        return 0; /* the file cache cannot open the file, and nothing was written */
+    if (b->route == APPEND_UNDECIDED && file_cache_failed_to_reopen(rc))
+        return 0; /* nothing was written */
     return rc;
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/sys/file_cache.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/read/gen_read.h"
 
@@ -45,7 +46,7 @@ static int read_stub_version(struct version_reader *r, const struct idx_row *row
     struct stub stub;
     int rc = read_at(r, raw, sizeof raw, needle_offset_bytes(row->offset));
 
-    if (rc == DFS_ENOFILES || rc == DFS_EBUSY) /* the file cache cannot open the file, so the stub may be intact */
+    if (file_cache_failed_to_reopen(rc)) /* the stub may be intact */
         return rc;
     if (rc == 0 && stub_decode_entry(raw, r->gen->shard_set, row, &stub) == 0) {
         *out = (struct version_id){stub.key, stub.append_at_ns, stub.cookie, stub.body_bytes, stub.checksum};

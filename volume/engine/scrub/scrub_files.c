@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/sys/file_cache.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
@@ -42,7 +43,7 @@ static int find_changes(struct volume *v, void *arg)
     int rc = disk_fstat(v->idx_fd, &own);
 
     if (rc != 0) {
-        out->idx_replaced = rc == DFS_EBUSY; /* while the file cache had it closed */
+        out->idx_replaced = file_cache_lost_file(rc);
         return 0;
     }
     rc = disk_stat(volume_path(v, ".idx", path), &named);
