@@ -100,8 +100,6 @@ static uint64_t pause_after_round_ms(const struct coding *c)
 
     if (is_busy)
         return BUSY_MS + BUSY_FACTOR * work_ms;
-    if (n->degraded > 0) /* the rebuild should start as soon as a server can take the shard, but that may take days */
-        return BUSY_MS + IDLE_FACTOR * work_ms;
     return IDLE_MS + IDLE_FACTOR * work_ms;
 }
 
@@ -215,6 +213,16 @@ static void on_timer(void *arg)
     loop_timer_set(&c->timer, BETWEEN_SLICES_MS);
 }
 
+/* A rebuild should start as soon as a server can take the shard. */
+static void on_server_live(void *arg)
+{
+    struct coding *c = arg;
+    const struct coding_stats *stats = coding_stats(c);
+
+    if (stats != NULL && stats->all.degraded > 0)
+        coding_wake(c);
+}
+
 int coding_new(struct master_server *m, struct coding **out)
 {
     struct coding *c = calloc(1, sizeof *c);
@@ -224,6 +232,7 @@ int coding_new(struct master_server *m, struct coding **out)
     c->master = m;
     loop_timer_init(&c->timer, m->loop, on_timer, c);
     loop_timer_set(&c->timer, IDLE_MS);
+    controller_watch_live(m->controller, on_server_live, c);
     *out = c;
     return 0;
 }

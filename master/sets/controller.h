@@ -45,6 +45,9 @@ int controller_new(struct master_server *m, struct controller **out);
 void controller_free(struct controller *k);
 /* One watcher; w is copied. */
 void controller_watch(struct controller *k, const struct controller_watch *w);
+/* One watcher.  on_live(arg) is called when a data directory's server has become live, possibly from inside a function of this
+ * header.  It must not change the controller. */
+void controller_watch_live(struct controller *k, void (*on_live)(void *arg), void *arg);
 /* The Raft cluster's view or state has changed. */
 void controller_update(struct controller *k);
 /* The server has come up or gone down. */

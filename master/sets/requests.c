@@ -13,6 +13,12 @@ void controller_watch(struct controller *k, const struct controller_watch *w)
     k->watch = *w;
 }
 
+void controller_watch_live(struct controller *k, void (*on_live)(void *arg), void *arg)
+{
+    k->on_live = on_live;
+    k->on_live_arg = arg;
+}
+
 bool controller_is_active(const struct controller *k)
 {
     return k->rules;

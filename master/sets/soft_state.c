@@ -342,6 +342,11 @@ void soft_state_touch_shards(struct controller *k, uint32_t location)
         soft_state_touch(k, n->volume_id);
 }
 
+static bool is_live(unsigned state)
+{
+    return (state & LOCATION_HEARD) && (state & LOCATION_NAMED_ALL);
+}
+
 void soft_state_check_location(struct controller *k, uint32_t location)
 {
     struct location_note *p = soft_state_location(k, location);
@@ -353,6 +358,8 @@ void soft_state_check_location(struct controller *k, uint32_t location)
         p->away_ms = loop_now_ms(k->loop);
     if ((state ^ p->state) & LOCATION_STOPPED)
         updates_add_location(k, location);
+    if (is_live(state) && !is_live(p->state) && k->on_live != NULL)
+        k->on_live(k->on_live_arg);
     p->state = (uint16_t)state;
     for (uint32_t i = 0; i < p->volumes.count; i++)
         soft_state_touch(k, p->volumes.ids[i]);

@@ -131,6 +131,8 @@ struct controller {
     struct topology *topology;
     struct locations *locations;
     struct controller_watch watch;
+    void (*on_live)(void *arg);
+    void *on_live_arg;
 
     uint64_t leader_epoch;
     enum min_replicas min_replicas; /* the setting by which the volumes were last listed */
