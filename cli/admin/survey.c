@@ -3,11 +3,15 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/admin/tool_run.h"
 #include "needle/err.h"
 #include "net/client/master_start.h"
 #include "net/health/advice.h"
+#include "net/sys/clock.h"
+
+#define START_POLL_MS 100u
 
 uint64_t survey_number(const json_t *object, const char *key)
 {
@@ -43,6 +47,38 @@ int survey_masters(const char *tool, const struct tool_options *o, struct survey
     if (rc != 0)
         tool_complain(tool, "cannot query the masters: %s", dfs_err_text(rc));
     return rc != 0;
+}
+
+static bool is_starting(const struct survey *s)
+{
+    const struct surveyed *best = survey_best(s);
+
+    return best != NULL && json_is_true(json_object_get(best->group, "Starting"));
+}
+
+void survey_await_start(const char *tool, const struct tool_options *o, uint64_t began_ms, struct survey **s)
+{
+    uint64_t until_ms = began_ms + o->status_timeout_ms;
+
+    if (is_starting(*s) && isatty(STDERR_FILENO))
+        fprintf(stderr, "dfs %s: waiting for the cluster to start\n", tool);
+    while (is_starting(*s)) {
+        uint64_t next_ms = clock_mono_ms() + START_POLL_MS;
+        struct survey *next;
+
+        if (next_ms >= until_ms)
+            return;
+        clock_sleep_ms(START_POLL_MS);
+        if (survey_take(o->server, (uint32_t)(until_ms - next_ms), &next) != 0)
+            return;
+        /* A survey that the deadline has cut short may lack masters that are up. */
+        if (clock_mono_ms() >= until_ms || survey_best(next) == NULL || survey_best(next)->group == NULL) {
+            survey_free(next);
+            return;
+        }
+        survey_free(*s);
+        *s = next;
+    }
 }
 
 void survey_advise(const struct tool_options *o, char out[SURVEY_ADVICE_MAX])

@@ -11,6 +11,9 @@
 int survey_masters(const char *tool, const struct tool_options *o, struct survey **out);
 /* The same, but it is an error unless survey_best() is a master of a Raft cluster. */
 int survey_group(const char *tool, const struct tool_options *o, struct survey **out);
+/* While the best master of *s reports that the cluster is starting, frees *s and replaces it by a newer survey.  Says so on a
+ * terminal.  Gives up o->status_timeout_ms after began_ms, which is a time of clock_mono_ms(). */
+void survey_await_start(const char *tool, const struct tool_options *o, uint64_t began_ms, struct survey **s);
 
 #define SURVEY_ADVICE_MAX 400u
 /* What the user should do when no master responds: one sentence in lower case, without a period. */

@@ -55,6 +55,7 @@ static void put_group(const struct master_server *m, struct jsonw *w)
     health_report(m, check_masters, &s);
     jsonw_array_end(w);
     jsonw_put_str(w, "Health", group_health(v));
+    jsonw_put_bool(w, "Starting", health_is_starting(m));
     jsonw_put_str(w, "Self", m->self_grpc);
     jsonw_put_str(w, "Role", roles[v->role]);
     jsonw_put_u64(w, "SinceSecond", v->since_s);

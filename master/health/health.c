@@ -44,6 +44,8 @@
 #define SETTLING_MS 5000u
 /* A list is reused for this many times as long as it took to build. */
 #define REUSE_FACTOR 10u
+/* A cluster that has not started after this time needs an operator. */
+#define STARTING_MS 60000u
 
 /* A request on a follower, held until the leader's list is here. */
 struct waiter {
@@ -62,6 +64,7 @@ struct health {
     struct findings shown, next;
     uint64_t reuse_until_ms; /* of `shown` */
     uint64_t rest_until_ms;  /* the same limit for the timer, which also retries growths */
+    uint64_t starting_until_ms; /* 0 once the cluster has started */
 
     /* on the leader */
     struct probes probes;
@@ -274,6 +277,22 @@ static bool follows(const struct master_server *m)
     return !master_leads(m) && m->leader[0] != '\0';
 }
 
+/* Whether the list shows a state that a normal start passes through. */
+static bool shows_start(const struct health *h)
+{
+    const struct master_server *m = h->master;
+
+    if (m->leader[0] == '\0' || group_is_forming(raft_view(m->raft)))
+        return true;
+    if (h->shown.verdict == SEVERITY_FINE)
+        return false;
+    for (uint32_t i = 0; i < h->shown.count; i++)
+        if (h->shown.list[i].kind == FINDING_UNKNOWN)
+            return true;
+    /* Any other finding may be due to a server that has not registered yet. */
+    return loop_now_ms(m->loop) < h->changed_ms + SETTLING_MS;
+}
+
 /* A follower runs the checks too, so that it knows since when a server is down if it becomes the leader. */
 static struct write_dry_run make_list(struct health *h)
 {
@@ -287,6 +306,8 @@ static struct write_dry_run make_list(struct health *h)
     if (follows(m) && loop_now_ms(m->loop) < h->leaders_until_ms)
         repeat_leader(h, now_s);
     findings_copy(&h->shown, &h->next);
+    if (health_is_starting(m) && !shows_start(h))
+        h->starting_until_ms = 0;
     h->reuse_until_ms = loop_now_ms(m->loop) + 1 + REUSE_FACTOR * (clock_mono_ms() - began_ms);
     return writes;
 }
@@ -428,6 +449,7 @@ int health_new(struct master_server *m, struct health **out)
     }
     h->master = m;
     h->files.began_s = m->start_s;
+    h->starting_until_ms = m->start_ms + STARTING_MS;
     h->probes.epoch = 1;
     findings_init(&h->shown, m->self, m->start_s);
     STAILQ_INIT(&h->waiters);
@@ -464,6 +486,11 @@ const struct findings *health_findings(const struct master_server *m)
     if (loop_now_ms(m->loop) >= m->health->reuse_until_ms)
         make_list(m->health);
     return &m->health->shown;
+}
+
+bool health_is_starting(const struct master_server *m)
+{
+    return loop_now_ms(m->loop) < m->health->starting_until_ms;
 }
 
 void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s)

@@ -102,7 +102,7 @@ static bool takes_part(const struct raft_view *v)
 }
 
 /* Standbys become voters two at a time. */
-static bool is_forming(const struct raft_view *v)
+bool group_is_forming(const struct raft_view *v)
 {
     return (int)v->member_count - count(v).voters >= 2 || (v->member_count % 2 == 1 && count(v).voters % 2 == 0);
 }
@@ -111,7 +111,7 @@ const char *group_health(const struct raft_view *v)
 {
     if (v->leader[0] == '\0' || (takes_part(v) && group_losses_left(v) < 0))
         return "down";
-    if (!takes_part(v) || !count(v).all_well || is_forming(v))
+    if (!takes_part(v) || !count(v).all_well || group_is_forming(v))
         return "degraded";
     return v->notice_count == 0 && v->trouble[0] == '\0' ? "good" : "degraded";
 }
@@ -159,7 +159,7 @@ static void say_tolerance(const struct raft_view *v, const struct reporter *s)
     else
         reportf(s, "%d of %d voters are working: any %d of them may fail, and file ids are still assigned.", t.able, t.voters,
                 left);
-    if (is_forming(v))
+    if (group_is_forming(v))
         reportf(s, "Standby masters become voters when they have caught up.");
     else if (v->member_count == 4)
         reportf(s, "Four masters tolerate one failure, as three do. With a fifth, any two may fail.");

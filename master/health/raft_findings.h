@@ -26,6 +26,8 @@ const char *member_state(const struct raft_view *v, const struct raft_member *m)
 
 /* How many more voters may fail before the quorum is lost; negative if it is lost already. */
 int group_losses_left(const struct raft_view *v);
+/* Whether some standby masters have yet to become voters. */
+bool group_is_forming(const struct raft_view *v);
 /* "good"; "degraded": ids are assigned, but something needs an operator; "down".  Static. */
 const char *group_health(const struct raft_view *v);
 

@@ -35,6 +35,30 @@ def commands_wait_for_the_server(c):
     node.end()
 
 
+def the_status_waits_for_all_masters(c):
+    nodes = [Node(o.dfs, f'node{i}', 'server', ['-master.defaultReplication=002']) for i in range(3)]
+    for node in nodes:
+        node.peers = [peer.full for peer in nodes]
+    masters = ','.join(nodes[0].peers)
+    nodes[0].start().wait('the master', nodes[0].status)
+    status, text, _ = command(masters, ['cluster', 'status', '-timeout=1s'])
+    c.ok('after -timeout it names the missing masters', status == 1 and nodes[1].master in text, text)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        results = [pool.submit(command, masters, [*words, '-timeout=1m']) for words in (['status'], ['cluster', 'status'])]
+        for node in nodes[1:]:
+            time.sleep(1)
+            node.start()
+        for status, text, _ in (result.result() for result in results):
+            c.ok('the first report is that of the complete cluster', status == 0 and '-master.found' not in text, text)
+    nodes[0].wait('the end of the start', lambda: not nodes[0].status()['Group']['Starting'])
+    for node in nodes[1:]:
+        node.end()
+    nodes[0].wait('the loss of the leader', lambda: not nodes[0].status()['Leader'])
+    status, text, seconds = command(masters, ['cluster', 'status', '-timeout=1m'])
+    c.ok('a later failure is reported at once', status == 1 and seconds < 15, (text, seconds))
+    nodes[0].end()
+
+
 def a_wrong_address_fails_soon(c):
     nobody = f'127.0.0.1:{free_port()}'
     for words in (*COMMANDS, ['status']):
@@ -63,5 +87,6 @@ def a_missing_volume_server_is_named(c):
 
 
 checks = Checks()
-run_cases(checks, [commands_wait_for_the_server, a_wrong_address_fails_soon, a_missing_leader_is_named, a_missing_volume_server_is_named])
+run_cases(checks, [commands_wait_for_the_server, the_status_waits_for_all_masters, a_wrong_address_fails_soon, a_missing_leader_is_named,
+                   a_missing_volume_server_is_named])
 checks.done()
