@@ -31,9 +31,13 @@ static int read_secrets(struct secret_run *run)
 {
     struct partition_name first = partition_name(run->service, 0);
     struct root_read read = {.name = first.text, .wants_manifest = true};
+    struct register_call get;
     uint32_t count;
-    int rc = journal_admin_read(&run->cluster.client.admin, &read);
+    /* Unlike the read, this call reports a wrong address soon. */
+    int rc = journal_admin_get(&run->cluster.client.admin, 0, first.text, &get);
 
+    if (rc == 0)
+        rc = journal_admin_read(&run->cluster.client.admin, &read);
     if (rc == DFS_ENOTFOUND)
         journal_admin_fail(&run->cluster.client.admin, rc, "no gateway for %s has ever run in this cluster", run->service);
     if (rc == 0) {

@@ -61,7 +61,7 @@ def the_status_waits_for_all_masters(c):
 
 def a_wrong_address_fails_soon(c):
     nobody = f'127.0.0.1:{free_port()}'
-    for words in (*COMMANDS, ['status']):
+    for words in (*COMMANDS, ['status'], ['secret', 'status', 's3']):
         status, text, seconds = command(nobody, words)
         c.ok(' '.join(words), status in (1, 2) and nobody in text and seconds < 15, (status, text, seconds))
     for words in ['status'], ['upload', 'file']:
