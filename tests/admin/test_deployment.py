@@ -93,7 +93,6 @@ def three_nodes():
     list(pool.map(configure, nodes))
     # Step 7 stops this node.  If it were still competing to store the admin key, it would keep the file of a key that has lost.
     wait_for('the S3 gateway', lambda: call(f'{first.host}:8333', '/-/ready')[0] == 200)
-    first.type('until dfs status; do sleep 1; done')  # a slow machine may take longer than the guide waits
     first.type(commands('docs/deployment.md', '7. Store a blob'))
     c.equal('the options are not for everybody', first.type(f'stat -c "%a %U %G" {INI}'), '640 root dfs')
     c.equal('nor are the keys', {node.type('cd /etc/dfs; stat -c "%a %U" cluster.key security.toml tls/node.key | uniq') for node in nodes},
