@@ -406,6 +406,7 @@ int volume_server_new(const struct volume_options *o, const struct discovery *fo
     s->node.o = *o;
     s->accept_loop = accept_loop;
     s->node.start_s = clock_wall_s();
+    s->node.start_mono_ms = clock_mono_ms();
     cluster_key_init(&s->cluster_key);
     collection_limits_init(&s->limits);
     stamps_init(&s->stamps);

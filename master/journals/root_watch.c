@@ -349,7 +349,7 @@ bool root_watch_is_stop_over(const struct master_server *m)
     if (!master_leads(m))
         return false;
     TOPOLOGY_FOREACH_NODE (n, &m->topology)
-        if (n->up_ms > m->roots->last_request_ms && n->avoided == NULL && has_ssd_volumes(n))
+        if (n->started_ms > m->roots->last_request_ms && n->avoided == NULL && has_ssd_volumes(n))
             return true;
     return false;
 }

@@ -56,7 +56,7 @@ struct ssd_tails {
 void root_watch_flush_ssds(struct master_server *m, struct ssd_tails *out);
 /* Whether that request is in force. */
 bool root_watch_is_flushing(const struct master_server *m);
-/* Whether a server with volumes in a journal directory has registered since the last such request.  That ends the request, because
+/* Whether a server with volumes in a journal directory has started since the last such request.  That ends the request, because
  * the server will make its own when it stops. */
 bool root_watch_is_stop_over(const struct master_server *m);
 /* Call it when this master becomes the leader.  The former leader may have received a request until now. */

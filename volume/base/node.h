@@ -15,6 +15,7 @@ struct volume_node {
     char public_url[ADDR_TEXT_MAX];
     struct addr self_addr; /* the numeric address at which this process reaches itself */
     uint64_t start_s;
+    uint64_t start_mono_ms;
 
     atomic_bool stopping;
     atomic_bool maintenance;   /* set by the gRPC call SetState: the server accepts no new data */

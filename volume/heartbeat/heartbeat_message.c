@@ -9,6 +9,7 @@
 #include "net/cluster/heartbeat_digest.h"
 #include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/version.h"
 #include "volume/base/node.h"
@@ -147,6 +148,7 @@ static void fill_node(MasterPb__Heartbeat *m, const struct heartbeat_deps *deps)
     m->id = pb_text(deps->node->o.id);
     m->release = pb_text(DFS_VERSION);
     m->commit = pb_text(version_commit);
+    m->uptime_ms = clock_mono_ms() - deps->node->start_mono_ms + 1;
 }
 
 static MasterPb__Leadership leadership_message(const struct heartbeat_leadership *a)
