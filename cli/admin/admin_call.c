@@ -219,7 +219,7 @@ int admin_open_for_servers(struct admin *a, const char *tool, const struct tool_
 int admin_open(struct admin *a, const char *tool, const struct tool_options *o)
 {
     struct survey *s;
-    int status = survey_group(tool, o, &s);
+    int status = survey_group(tool, o, false, &s);
 
     if (status != 0)
         return status;

@@ -10,7 +10,6 @@
 #include "net/grpc/grpc.h"
 #include "net/health/advice.h"
 #include "net/pb/master.pb-c.h"
-#include "net/sys/clock.h"
 
 #define EXIT_DEGRADED 3
 #define CHANGE_TIMEOUT_MS 60000u
@@ -205,13 +204,10 @@ static int run_transfer(struct cluster_run *o)
 static int survey_and_run(struct cluster_run *o, int (*run)(struct cluster_run *o))
 {
     struct survey *s;
-    uint64_t began_ms = clock_mono_ms();
-    int status = survey_group("cluster", o->options, &s);
+    int status = survey_group("cluster", o->options, run == run_status, &s);
 
     if (status != 0)
         return status;
-    if (run == run_status)
-        survey_await_start("cluster", o->options, began_ms, &s);
     o->survey = s;
     o->best = survey_best(s);
     status = run(o);

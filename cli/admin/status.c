@@ -133,13 +133,10 @@ static int fetch_report(const struct tool_options *o, struct report *l)
 {
     const struct surveyed *best;
     struct survey *s;
-    uint64_t began_ms = clock_mono_ms();
-    int rc = survey_masters("status", o, &s);
+    int rc = o->watch ? survey_masters("status", o, &s) : survey_started_masters("status", o, &s);
 
     if (rc != 0)
         return rc;
-    if (!o->watch)
-        survey_await_start("status", o, began_ms, &s);
     findings_copy(&l->before, &l->now);
     best = survey_best(s);
     rc = best != NULL ? fetch(o, best, &l->now) : DFS_EUNAVAILABLE;

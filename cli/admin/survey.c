@@ -56,29 +56,19 @@ static bool is_starting(const struct survey *s)
     return best != NULL && json_is_true(json_object_get(best->group, "Starting"));
 }
 
-void survey_await_start(const char *tool, const struct tool_options *o, uint64_t began_ms, struct survey **s)
+int survey_started_masters(const char *tool, const struct tool_options *o, struct survey **out)
 {
-    uint64_t until_ms = began_ms + o->status_timeout_ms;
+    uint64_t until_ms = clock_mono_ms() + o->status_timeout_ms;
+    int status = survey_masters(tool, o, out);
 
-    if (is_starting(*s) && isatty(STDERR_FILENO))
+    if (status == 0 && is_starting(*out) && isatty(STDERR_FILENO))
         fprintf(stderr, "dfs %s: waiting for the cluster to start\n", tool);
-    while (is_starting(*s)) {
-        uint64_t next_ms = clock_mono_ms() + START_POLL_MS;
-        struct survey *next;
-
-        if (next_ms >= until_ms)
-            return;
+    while (status == 0 && is_starting(*out) && clock_mono_ms() + START_POLL_MS < until_ms) {
+        survey_free(*out);
         clock_sleep_ms(START_POLL_MS);
-        if (survey_take(o->server, (uint32_t)(until_ms - next_ms), &next) != 0)
-            return;
-        /* A survey that the deadline has cut short may lack masters that are up. */
-        if (clock_mono_ms() >= until_ms || survey_best(next) == NULL || survey_best(next)->group == NULL) {
-            survey_free(next);
-            return;
-        }
-        survey_free(*s);
-        *s = next;
+        status = survey_masters(tool, o, out);
     }
+    return status;
 }
 
 void survey_advise(const struct tool_options *o, char out[SURVEY_ADVICE_MAX])
@@ -111,11 +101,11 @@ void survey_explain_failure(const char *tool, const struct tool_options *o)
     survey_free(s);
 }
 
-int survey_group(const char *tool, const struct tool_options *o, struct survey **out)
+int survey_group(const char *tool, const struct tool_options *o, bool awaits_start, struct survey **out)
 {
     struct survey *s = NULL;
     const struct surveyed *best;
-    int status = survey_masters(tool, o, &s);
+    int status = awaits_start ? survey_started_masters(tool, o, &s) : survey_masters(tool, o, &s);
 
     if (status != 0)
         return status;

@@ -9,11 +9,11 @@
 /* Surveys o->server within o->status_timeout_ms.  Returns 0 even if no master responds; the caller frees *out.  Otherwise prints an
  * error in the name of `tool` and returns the exit status. */
 int survey_masters(const char *tool, const struct tool_options *o, struct survey **out);
-/* The same, but it is an error unless survey_best() is a master of a Raft cluster. */
-int survey_group(const char *tool, const struct tool_options *o, struct survey **out);
-/* While the best master of *s reports that the cluster is starting, frees *s and replaces it by a newer survey.  Says so on a
- * terminal.  Gives up o->status_timeout_ms after began_ms, which is a time of clock_mono_ms(). */
-void survey_await_start(const char *tool, const struct tool_options *o, uint64_t began_ms, struct survey **s);
+/* The same, but repeats the survey while the cluster is starting, and says so on a terminal.  The last survey begins within
+ * o->status_timeout_ms. */
+int survey_started_masters(const char *tool, const struct tool_options *o, struct survey **out);
+/* One of those two, but it is an error unless survey_best() is a master of a Raft cluster. */
+int survey_group(const char *tool, const struct tool_options *o, bool awaits_start, struct survey **out);
 
 #define SURVEY_ADVICE_MAX 400u
 /* What the user should do when no master responds: one sentence in lower case, without a period. */
