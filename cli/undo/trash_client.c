@@ -8,6 +8,7 @@
 #include "needle/array.h"
 #include "needle/collection.h"
 #include "needle/err.h"
+#include "net/client/master_start.h"
 #include "net/health/findings.h"
 
 #define RESPONSE_BYTES_MAX (8u << 20)
@@ -353,6 +354,7 @@ bool trash_client_open(struct trash_client *a, int argc, char **argv, bool needs
     a->status = a->client == NULL;
     if (a->client == NULL)
         return false;
+    masters_await_service(a->tool, a->o->server, a->client);
     if (a->named.v == NULL || grpc_caller_new(TLS_GRPC_CLIENT, &a->caller) != 0 ||
         survey_find_master(a->o->server, a->o->status_timeout_ms, false, &a->master) != 0 ||
         survey_each_server(&a->master, a->caller, a->o->timeout_ms, query_server, a) != 0) {

@@ -9,7 +9,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.node import Master, Node
+from kit.node import Master, Node, VolumeServer
 from kit.system import free_port, run, temp_dir
 
 o = arguments(__doc__)
@@ -33,6 +33,17 @@ def commands_wait_for_the_server(c):
         for words, result in zip(COMMANDS, results, strict=True):
             c.ok(' '.join(words), result.result()[0] == 0, result.result())
     node.end()
+
+
+def a_purge_waits_for_a_volume_server(c):
+    master = Master(o.dfs)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        result = pool.submit(command, master.full, ['purge', '-all', '-dryRun'])
+        time.sleep(3)
+        server = VolumeServer(o.dfs, master.full)
+        c.ok('it succeeds', result.result()[0] == 0, result.result())
+    server.end()
+    master.end()
 
 
 def the_status_waits_for_all_masters(c):
@@ -88,5 +99,5 @@ def a_missing_volume_server_is_named(c):
 
 checks = Checks()
 run_cases(checks, [commands_wait_for_the_server, the_status_waits_for_all_masters, a_wrong_address_fails_soon, a_missing_leader_is_named,
-                   a_missing_volume_server_is_named])
+                   a_missing_volume_server_is_named, a_purge_waits_for_a_volume_server])
 checks.done()
