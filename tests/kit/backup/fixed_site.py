@@ -3,9 +3,11 @@ import contextlib
 import ctypes
 import os
 import pathlib
+import pprint
 import shutil
 from collections.abc import Iterator
 
+from kit import simulation
 from kit.backup.mirror import Mirror, time_text
 from kit.fixed_cluster import FixedCluster
 from kit.fs.calls import Calls
@@ -14,7 +16,7 @@ from kit.fs.mounts import Mount
 from kit.fs.servers import FsGateway
 from kit.nbd import Disks
 from kit.network import CLONE_NEWNET, sh
-from kit.system import run, temp_dir
+from kit.system import ROOT, run, temp_dir
 
 HOST, WEBHOOK_PORT, FS_PORT, NBD_PORTS = '127.184.0.9', 7500, 7503, {'a': 7501, 'b': 7502}  # the stored state names them
 KEEP = '-keep=36500d'
@@ -24,6 +26,16 @@ def isolate_network():
     """The other fixed clusters have the same addresses, and may run at the same time."""
     if ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:
         sh('ip', 'link', 'set', 'lo', 'up')
+
+
+@simulation.paused()
+def pack(root: pathlib.Path, facts: dict, fixture: pathlib.Path, local_paths: list) -> None:
+    """Creates a fixture from a stopped site.  No file may contain one of the local paths, or that of the source tree."""
+    for path in filter(pathlib.Path.is_file, root.rglob('*')):
+        assert not any(os.fsencode(x) in path.read_bytes() for x in (ROOT, *local_paths)), f'{path} contains a local path'
+    fixture.mkdir()
+    sh('tar', '--sparse', '--sort=name', '--numeric-owner', '-cJf', str(fixture / 'site.tar.xz'), '-C', str(root), '.')
+    (fixture / 'facts.txt').write_text(pprint.pformat(facts, width=144) + '\n')
 
 
 def unpack(fixture):
