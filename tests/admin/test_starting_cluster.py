@@ -70,6 +70,19 @@ def the_status_waits_for_all_masters(c):
     nodes[0].end()
 
 
+def masters_die_while_the_status_waits(c):
+    node = Node(o.dfs, 'server', 'server')
+    node.peers = [node.full, *(f'127.0.0.1:{free_port()}' for _ in range(2))]
+    node.start().wait('the master', node.status)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        result = pool.submit(command, node.full, ['cluster', 'status', '-timeout=1m'])
+        time.sleep(2)
+        c.ok('the command waits for the start', not result.done())
+        node.kill()
+        status, text, _ = result.result()
+    c.ok('it reports that no master responds', status == 1 and 'no master responds' in text, (status, text))
+
+
 def a_wrong_address_fails_soon(c):
     nobody = f'127.0.0.1:{free_port()}'
     for words in (*COMMANDS, ['status'], ['secret', 'status', 's3']):
@@ -99,5 +112,5 @@ def a_missing_volume_server_is_named(c):
 
 checks = Checks()
 run_cases(checks, [commands_wait_for_the_server, the_status_waits_for_all_masters, a_wrong_address_fails_soon, a_missing_leader_is_named,
-                   a_missing_volume_server_is_named, a_purge_waits_for_a_volume_server])
+                   a_missing_volume_server_is_named, a_purge_waits_for_a_volume_server, masters_die_while_the_status_waits])
 checks.done()
