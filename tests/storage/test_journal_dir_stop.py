@@ -101,6 +101,19 @@ def journals_return_after_a_restart(c, role):
         c.ok('the writes go on', disk.read(0, BLOCK) == content_of(0))
 
 
+def a_reconnection_does_not_end_the_pause(c):
+    """The stop of the master begins the pause.  The volume server keeps running, and registers again."""
+    with ReplicaCluster(o.dfs, servers=1, server_options=[f'-journalDir={temp_dir()}']).up(0) as s:
+        run([o.dfs, 'nbd', 'create', f'-master={s.masters}', '-size=1m', DISK])
+        with Gateway(o.dfs, s.masters).start() as gateway, gateway.attach(DISK):
+            s.wait('the SSD', lambda: ssd_journals(s)['active'] == 1)
+            s[0].end()
+            began = time.monotonic()
+            s.up(0).wait('the return to the SSD', lambda: ssd_journals(s).get('active') == 1)
+            took_s = time.monotonic() - began
+            c.ok(f'the pause lasts for its full time, {took_s:.1f} s', took_s > RETURN_MAX_S)
+
+
 def separate_daemons_with_the_master_first(c):
     ssd = temp_dir()
     with ReplicaCluster(o.dfs, servers=1, server_options=[f'-journalDir={ssd}']).up(0) as s:
@@ -146,5 +159,5 @@ def after_the_crash_of_a_gateway(c):
 run_cases(checks, [
     *((the_ssds_are_replaced_after_a_stop, how) for how in STOPS),
     with_keys_and_tls, (journals_return_after_a_restart, 'follower'), (journals_return_after_a_restart, 'leader'),
-    separate_daemons_with_the_master_first, without_a_majority, after_the_crash_of_a_gateway])
+    a_reconnection_does_not_end_the_pause, separate_daemons_with_the_master_first, without_a_majority, after_the_crash_of_a_gateway])
 checks.done()
