@@ -164,7 +164,8 @@ static void why_seeking(const struct node *n, struct raft_view *v)
     else if (missing > 0)
         say(v->trouble,
             " or, if they are running, open their Raft ports to this master. A new cluster waits for all of -master.peers, "
-            "because a missing master may hold an existing cluster. Only if none does and you cannot start them, set -master.found=%u",
+            "because a missing master may hold an existing cluster. "
+            "Only if none does and you cannot start them, set -master.found=%u",
             n->list.count / 2 + 1);
     else
         say(v->trouble, "the masters are bootstrapping their cluster");
