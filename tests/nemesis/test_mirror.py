@@ -307,6 +307,7 @@ class Rig(contextlib.ExitStack):
 
     def first_violation(self):
         faults = self.rng.sample(self.FAULTS, len(self.FAULTS)) + self.rng.sample(self.FAULTS, len(self.FAULTS))
+        faults.insert(0, faults.pop(faults.index(Rig.vacuum_unseen)))  # after other faults, a vacuum may have to keep tombstones
         for n in range(ROUNDS):
             self.strike(faults[n * FAULTS_PER_ROUND:][:FAULTS_PER_ROUND])
             if found := self.violation():
