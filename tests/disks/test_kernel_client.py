@@ -17,6 +17,7 @@ UNLOCK = 'modprobe -a dm-crypt xts; mkdir -p /data; echo passphrase | DM_DISABLE
 ATTACH_AND_FORMAT = commands('docs/disks.md', 'A file system on a host')
 ATTACH = ''.join(x for x in ATTACH_AND_FORMAT.splitlines(keepends=True) if not x.startswith('mkfs'))
 DETACH = 'umount /mnt; nbd-client -d /dev/nbd0'
+HAS_UNREAD_REQUEST = "netstat -tn | awk '$2 > 0 && $4 ~ /:10809$/' | grep ."
 
 o = arguments(__doc__)
 checks = Checks()
@@ -74,13 +75,29 @@ def an_unmount_is_not_enough(c):
     host.must(f'nbd-client -d /dev/nbd0; {ATTACH}')
 
 
-def the_gateway_restarts_under_the_file_system(c, signal):
-    host.must(write(signal))
-    host.stop_daemon('nbd', signal)
+def recover(c, flushed_file):
+    """The kernel keeps a request that was in flight until the device is disconnected, and an unmount would wait for it."""
+    host.must('nbd-client -d /dev/nbd0')
+    c.ok('the write fails', host.wait_daemon('writer') != 0)
+    host.must(f'umount /mnt; {ATTACH}')
+    check_file(c, flushed_file)
+
+
+def the_gateway_restarts_under_the_file_system(c):
+    host.must(write('stopped'))
+    host.stop_daemon('nbd')
+    host.start_daemon('writer', write('rejected'))
     start_gateway()
-    c.ok('a write fails', host.run(write('rejected'))[0] != 0)
-    host.must(f'{DETACH}; {ATTACH}')
-    check_file(c, signal)
+    recover(c, 'stopped')
+
+
+def the_gateway_dies_during_a_request(c):
+    host.must(f'{write("killed")}; kill -STOP $(cat /tmp/nbd.pid)')
+    host.start_daemon('writer', write('unanswered'))
+    c.equal('a request has been sent', host.wait_daemon('writer', HAS_UNREAD_REQUEST), None)
+    host.stop_daemon('nbd', 'KILL')
+    start_gateway()
+    recover(c, 'killed')
 
 
 def luks_keeps_flushed_writes_and_hides_them(c):
@@ -101,6 +118,6 @@ with guest_network(checks) as network, GuestHost(o.dfs, network, 'node') as host
     start_node()
     host.must(f'dfs nbd create -size 32m vm1; {ATTACH_AND_FORMAT}')
     run_cases(checks, [a_stall_is_no_error, the_gateway_restarts_while_the_disk_is_detached, an_unmount_is_not_enough,
-                       *((the_gateway_restarts_under_the_file_system, x) for x in ('TERM', 'KILL')),
+                       the_gateway_restarts_under_the_file_system, the_gateway_dies_during_a_request,
                        luks_keeps_flushed_writes_and_hides_them])
 checks.done()
