@@ -1,5 +1,6 @@
 """What a test takes from its machine: ports, temporary directories, file systems, commands and installed packages."""
 import atexit
+import collections
 import contextlib
 import fcntl
 import functools
@@ -28,7 +29,8 @@ RUFF_VERSION = '0.14.14'
 WEED_VERSION = '4.48'
 
 
-_given, _giving = set(), threading.Lock()
+_given = collections.deque(maxlen=900)  # a lane has 1,000 ports, so a long script gets its oldest ones again
+_giving = threading.Lock()
 
 
 def free_port():
@@ -36,7 +38,7 @@ def free_port():
     anybody.  A script that runs beside this one should have a range of its own.  The probe covers all local addresses, because many
     nodes listen on another than 127.0.0.1; it accepts no connection."""
     lane = int(os.environ.get('DFS_TEST_LANE', '0'))
-    while True:
+    for _ in range(10000):
         p = 20000 + lane % 6 * 2000 + random.randrange(0, 2000, 2)
         with _giving, socket.socket() as s:
             if p in _given:
@@ -46,8 +48,9 @@ def free_port():
                 s.bind(('', p))
             except OSError:
                 continue
-            _given.add(p)
+            _given.append(p)
         return p
+    raise RuntimeError(f'lane {lane} has no free port')
 
 
 _temporary = []
