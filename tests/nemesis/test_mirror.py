@@ -15,7 +15,7 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import simulation
+from kit import dat, simulation
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import NoResponse, ask
 from kit.erasure.cluster import CodedCluster
@@ -218,11 +218,24 @@ class Rig(contextlib.ExitStack):
         ask(self.s[0].master, '/vol/vacuum?garbageThreshold=0')
 
     def vacuum_unseen(self):
-        """The mirror never sees the tombstones."""
+        """The mirror never sees the tombstones that this drops."""
         self.mirror.kill()
         time.sleep(ColdBlobs.pause_s + 1)
         self.vacuum()
         time.sleep(3)
+        self.start_mirror()
+
+    def drop_tombstone_unseen(self):
+        """A vacuum keeps a tombstone until the replicas have agreed on it, so this repeats it.  The volume must not be coded yet."""
+        def is_dropped():
+            self.vacuum()
+            time.sleep(3)
+            return not any(key in dat.last_records(server.dats()[cold.volume]) for server in holders)
+        self.mirror.kill()
+        cold = self.writers[1]
+        key = dat.key_of(cold.fids[(len(cold.steps) + 1) % cold.COUNT])
+        holders = wait_for('the replicas', lambda: self.s.full(cold.volume))
+        wait_for('a vacuum that drops the tombstone', is_dropped)
         self.start_mirror()
 
     def move(self):
@@ -307,7 +320,8 @@ class Rig(contextlib.ExitStack):
 
     def first_violation(self):
         faults = self.rng.sample(self.FAULTS, len(self.FAULTS)) + self.rng.sample(self.FAULTS, len(self.FAULTS))
-        faults.insert(0, faults.pop(faults.index(Rig.vacuum_unseen)))  # after other faults, a vacuum may have to keep tombstones
+        faults.remove(Rig.vacuum_unseen)
+        faults.insert(0, Rig.drop_tombstone_unseen)
         for n in range(ROUNDS):
             self.strike(faults[n * FAULTS_PER_ROUND:][:FAULTS_PER_ROUND])
             if found := self.violation():
