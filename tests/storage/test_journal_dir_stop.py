@@ -87,7 +87,7 @@ def with_keys_and_tls(c):
 
 def journals_return_after_a_restart(c, role):
     """The node has a new array.  The times are those of the simulation."""
-    with SsdSite(o.dfs).begin() as site, Gateway(o.dfs, site.masters).start() as gateway, gateway.attach(DISK) as disk:
+    with SsdSite(o.dfs).begin() as site, Clients(site) as clients:
         site.wait_on_ssd()
         leader = site.leader()
         node = leader if role == 'leader' else site.others(leader)[0]
@@ -97,8 +97,8 @@ def journals_return_after_a_restart(c, role):
         site.up(0).wait_on_ssd()
         took_s = time.monotonic() - began
         c.ok(f'the start ends the pause, after {took_s:.1f} s', took_s < RETURN_MAX_S)
-        disk.write(0, content_of(0))
-        c.ok('the writes go on', disk.read(0, BLOCK) == content_of(0))
+        clients.write(1)
+        c.equal('the writes of all interfaces go on', clients.missing(1), [])
 
 
 def a_reconnection_does_not_end_the_pause(c):
