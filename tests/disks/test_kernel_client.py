@@ -17,6 +17,7 @@ UNLOCK = 'modprobe -a dm-crypt xts; mkdir -p /data; echo passphrase | DM_DISABLE
 ATTACH_AND_FORMAT = commands('docs/disks.md', 'A file system on a host')
 ATTACH = ''.join(x for x in ATTACH_AND_FORMAT.splitlines(keepends=True) if not x.startswith('mkfs'))
 DETACH = 'umount /mnt; nbd-client -d /dev/nbd0'
+DIRECT_READ = 'dd if=/dev/nbd0 of=/dev/null bs=4k count=1 iflag=direct'
 HAS_UNREAD_REQUEST = "netstat -tn | awk '$2 > 0 && $4 ~ /:10809$/' | grep ."
 
 o = arguments(__doc__)
@@ -77,9 +78,12 @@ def an_unmount_is_not_enough(c):
 
 def recover(c, flushed_file):
     """The kernel keeps a request that was in flight until the device is disconnected, and an unmount would wait for it."""
+    status, text = host.run(DIRECT_READ)
+    c.ok('a new request fails, although the gateway is back', status != 0 and 'Input/output error' in text, text)
     host.must('nbd-client -d /dev/nbd0')
     c.ok('the write fails', host.wait_daemon('writer') != 0)
     host.must(f'umount /mnt; {ATTACH}')
+    host.must(DIRECT_READ)
     check_file(c, flushed_file)
 
 
