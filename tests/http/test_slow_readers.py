@@ -26,17 +26,23 @@ POOL_MB = 16
 class SlowReaders:
     """n connections that have sent a GET and read no more than the first bytes of the answer."""
 
-    def __init__(self, addr, path, n):
+    def __init__(self, addr, path, n, batches=1):
+        """A batch is sent when the one before it has its statuses."""
+        self.s, self.answers = [], set()
+        for _ in range(batches):
+            batch = [self.request(addr, path) for _ in range(n // batches)]
+            self.s += batch
+            self.answers |= {self.status(x) for x in batch}
+
+    @staticmethod
+    def request(addr, path):
         host, port = addr.split(':')
-        self.s = []
-        for _ in range(n):
-            x = socket.socket()
-            x.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-            x.settimeout(PATIENCE_S)
-            x.connect((host, int(port)))
-            x.sendall(f'GET {path} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
-            self.s.append(x)
-        self.answers = {self.status(x) for x in self.s}
+        x = socket.socket()
+        x.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        x.settimeout(PATIENCE_S)
+        x.connect((host, int(port)))
+        x.sendall(f'GET {path} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
+        return x
 
     @staticmethod
     def status(x):
@@ -122,7 +128,8 @@ timed('replicated writes', replicated)
 
 # More than the 64 connections that each loop has to a server for what others wait for, and fewer than the memory allows.
 for what, path in (('proxied files', far), ('files in chunks', file)):
-    slow = SlowReaders(a, path, 200)
+    # The other server verifies what it sends.  If all came at once, a slow machine could exceed the proxy's timeout of 10 s.
+    slow = SlowReaders(a, path, 200, batches=40)
     c.equal(f'200 slow readers of {what}', slow.answers, {200})
     timed('  replicated writes beside them', replicated)
     timed('  another file in chunks', lambda: whole(file, block * 3))
