@@ -1,6 +1,7 @@
 """Turns the saved records of results.py into bench/RESULTS.md, the README's table, and the targets of the comparisons."""
 import collections
 import contextlib
+import math
 import pathlib
 import re
 import statistics
@@ -23,7 +24,7 @@ is not touched beforehand: every server gets the same pause before its large wri
 peer, with the range of the rounds. A floor does only part of the work. **Bold marks each peer that beats dfs.** KB means 1,024 bytes, and MB
 1,000,000. [DESIGN.md](DESIGN.md#the-projects-own-measurements) has the rest of the method, and the commands."""
 
-# `targets` has ratios by peer, and None stands for the best one.  `headline` has the first two cells in the README.
+# `targets` has ratios by peer, and None stands for the best one.  `headline` is the line's name in the README.
 Line = collections.namedtuple('Line', 'what test targets field less headline published', defaults=(None, {}, None, False, None, None))
 Table = collections.namedtuple('Table', 'heading section text unit peers lines floors field', defaults=({}, 'rate'))
 
@@ -41,7 +42,7 @@ TABLES = [
           The floor is the same client against nginx, which checks no signature, computes no hash and does not flush.""",
           'requests/s', ('SeaweedFS', 'MinIO', 'Garage'),
           [*s3_lines('PUT 4 KiB', 'put-4k', 64, 4.3, 0.2), *s3_lines('GET 4 KiB', 'get-4k', 64, 8.1, 0.15),
-           *s3_lines('PUT 4 MiB', 'put-4m', 8, 1.6, 0.6), *s3_lines('GET 4 MiB', 'get-4m', 8, 2, 0.35, ('S3 GET 4 MiB, 8 clients', 'memory')),
+           *s3_lines('PUT 4 MiB', 'put-4m', 8, 1.6, 0.6), *s3_lines('GET 4 MiB', 'get-4m', 8, 2, 0.35, 'S3 GET 4 MiB, 8 clients, from memory'),
            *s3_lines('list of 1,000', 'list', 4, None, 0.2), Line('peak MiB under the small loads', 'memory', {}, 'mib', True)],
           {'nginx': 'nginx'}),
     Table('Shared file systems', 'mounts',
@@ -66,7 +67,7 @@ TABLES = [
            Line('random write 4 KiB, depth 32, a flush every 32', 'write-4k-32', {'nbdkit': 0.7, 'ceph': 2}),
            Line('random read 4 KiB, depth 32', 'read-4k', {'nbdkit': 0.5, 'ceph': 1}),
            Line('write 1 MiB', 'write-1m', {'nbdkit': 0.8, 'ceph': 1}),
-           Line('write 1 MiB, TCP', 'write-1m-tcp', {'nbdkit': 0.8}, headline=('virtual disk, write 1 MiB over TCP', '')),
+           Line('write 1 MiB, TCP', 'write-1m-tcp', {'nbdkit': 0.8}),
            Line('read 1 MiB', 'read-1m', {'nbdkit': 1, 'ceph': 1}), Line('read 1 MiB, TCP', 'read-1m-tcp', {'nbdkit': 1}),
            Line('read 1 MiB after random overwrites', 'read-1m-overwritten', {'nbdkit': 0.1})],
           {'fio': 'fio', 'null': 'null'}, 'iops'),
@@ -78,7 +79,7 @@ TABLES = [
           [Line('write 1 KB', '1k', {'weed': 3}),
            Line('write 1 KB, two replicas', '1k-pair', {'weed': 4}), Line('write 1 MB', '1m', {'weed': 1.1}),
            Line('write 1 MB, two replicas', '1m-pair', {'weed': 1, 'fio': 0.6}),
-           Line('read 1 KB, 64 connections', 'read-1k', headline=('blob read 1 KB, 64 connections', 'memory')),
+           Line('read 1 KB, 64 connections', 'read-1k', headline='blob read 1 KB, 64 connections, from memory'),
            Line('read 1 MB, 16 connections', 'read-1m', {'weed': 3})],
           {'dfs-none': '`-durability none`', 'fio': 'fio direct', 'fio-cached': 'fio cached'}),
     Table('Sustained writes to a slow disk', 'slow_disk',
@@ -159,6 +160,16 @@ class Result:
 
     def ratio(self, kind, of='dfs'):
         return report.quotient(self.medians.get(of), self.medians.get(kind))
+
+    def lead(self) -> float:
+        """How many times better dfs is than the best peer.  Infinite if there is no such ratio."""
+        if not self.peers:
+            return math.inf
+        ratio = self.ratio('dfs', of=self.peers[0]) if self.line.less else self.ratio(self.peers[0])
+        return math.inf if ratio is None else ratio
+
+    def headline(self) -> str:
+        return self.line.headline or f'{self.table.heading} ({self.line.what})'
 
     def beats_dfs(self, kind):
         ours, theirs = self.medians.get('dfs'), self.medians.get(kind)
@@ -252,11 +263,13 @@ def scorecard(saved):
 
 
 def with_headlines(readme, saved):
-    """Replaces the README's table whose first column is "workload"."""
+    """Replaces the README's table whose first column is "workload" with the lines that have a headline, and the worst line."""
     names = {kind: name_of(kind) for table in TABLES for kind in table.peers} | {'nbdkit': 'nbdkit on a local file', 'ceph': 'Ceph RBD'}
-    rows = [[*x.line.headline, x.figure('dfs'), '; '.join(x.figure(kind, names[kind] + ' ') for kind in x.peers)]
-            for table in TABLES for x in results_of(table, saved) if x.line.headline]
-    text = '\n'.join(report.table(['workload', 'reads come from', 'dfs, requests per second', 'others'], rows))
+    measured = [x for table in TABLES for x in results_of(table, saved)]
+    worst = min(measured, key=Result.lead)
+    rows = [[x.headline(), x.figure('dfs'), '; '.join(x.figure(kind, names[kind] + ' ') for kind in x.peers)]
+            for x in measured if x.line.headline or x is worst]
+    text = '\n'.join(report.table(['workload', 'dfs', 'others'], rows))
     readme, count = re.subn(r'^\| workload \|.*(\n\|.*)+', lambda _: text, readme, count=1, flags=re.M)
     if count == 0:
         raise SystemExit('README.md has no table whose first column is "workload"')
