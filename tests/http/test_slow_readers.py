@@ -26,11 +26,11 @@ POOL_MB = 16
 class SlowReaders:
     """n connections that have sent a GET and read no more than the first bytes of the answer."""
 
-    def __init__(self, addr, path, n, batches=1):
-        """A batch is sent when the one before it has its statuses."""
+    def __init__(self, addr, path, n, at_once=None):
+        """Each batch of `at_once` requests is sent when the one before it has its statuses."""
         self.s, self.answers = [], set()
-        for _ in range(batches):
-            batch = [self.request(addr, path) for _ in range(n // batches)]
+        while missing := n - len(self.s):
+            batch = [self.request(addr, path) for _ in range(min(missing, at_once or n))]
             self.s += batch
             self.answers |= {self.status(x) for x in batch}
 
@@ -129,7 +129,7 @@ timed('replicated writes', replicated)
 # More than the 64 connections that each loop has to a server for what others wait for, and fewer than the memory allows.
 for what, path in (('proxied files', far), ('files in chunks', file)):
     # The other server verifies what it sends.  If all came at once, a slow machine could exceed the proxy's timeout of 10 s.
-    slow = SlowReaders(a, path, 200, batches=40)
+    slow = SlowReaders(a, path, 200, at_once=5)
     c.equal(f'200 slow readers of {what}', slow.answers, {200})
     timed('  replicated writes beside them', replicated)
     timed('  another file in chunks', lambda: whole(file, block * 3))
