@@ -169,7 +169,9 @@ class Result:
         return math.inf if ratio is None else ratio
 
     def headline(self) -> str:
-        return self.line.headline or f'{self.table.heading} ({self.line.what})'
+        load = self.line.what.removeprefix('Sheepdog: ')  # the row would seem to measure that system
+        name = self.line.headline or f'{self.table.heading}: {load}'
+        return name if len(self.rounds.get('dfs', ())) != 1 else f'{name} (one run)'
 
     def beats_dfs(self, kind):
         ours, theirs = self.medians.get('dfs'), self.medians.get(kind)

@@ -53,13 +53,13 @@ c.ok('its complete rounds stay, and the winner is bold', '| GET 4 MiB, 8 clients
 c.ok('a lower rate is a loss', '| S3 | PUT 4 KiB, 64 clients | 400 | MinIO 800 | 0.50 |' in page, page)
 c.ok('so is more CPU time', '|  | PUT 4 KiB, CPU ms | 400 | SeaweedFS 200 | 2.00 |' in page, page)
 c.ok('the README shows the loss',
-     '| S3 GET 4 MiB, 8 clients, from memory | 400 | **MinIO 800**; SeaweedFS 200; Garage 200 |' in readme, readme)
+     '| S3 GET 4 MiB, 8 clients, from memory (one run) | 400 | **MinIO 800**; SeaweedFS 200; Garage 200 |' in readme, readme)
 
 for worst, figure in ('list of 1,000, 4 clients', 20), ('list of 1,000, CPU ms', 2000):
     ours = {'PUT 4 KiB, 64 clients': 100, worst: figure}
-    save(s3, lambda kind, line, ours=ours: [ours.get(line.what, 200) if kind == 'dfs' else 200])
+    save(s3, lambda kind, line, ours=ours: [ours.get(line.what, 200) if kind == 'dfs' else 200] * 2)
     status, page, readme = render()
-    c.ok(f'the README adds only the worst line: {worst}', f'| S3 ({worst}) | {figure:,} |' in readme and readme.count('| S3 (') == 1, readme)
+    c.ok(f'the README adds only the worst line: {worst}', f'| S3: {worst} | {figure:,} |' in readme and readme.count('| S3: ') == 1, readme)
 
 save(s3, lambda *_: [1], program='another')
 c.equal('figures of two programs are refused', render(), (1, page, readme))
