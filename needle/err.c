@@ -42,6 +42,11 @@ bool dfs_err_retryable(int rc)
     return err_row(rc)->retryable;
 }
 
+bool dfs_err_is_unwritable(int rc)
+{
+    return rc == DFS_EREADONLY || rc == DFS_EACCES;
+}
+
 int dfs_err_from_errno(int err)
 {
     switch (err) {
@@ -50,9 +55,10 @@ int dfs_err_from_errno(int err)
     case EFBIG: /* RLIMIT_FSIZE or the file system's own limit: no byte more fits here */
         return DFS_ENOSPC;
     case EROFS:
+        return DFS_EREADONLY;
     case EPERM:
     case EACCES:
-        return DFS_EREADONLY;
+        return DFS_EACCES;
     case ENOMEM:
     case ENOBUFS:
         return DFS_ENOMEM;

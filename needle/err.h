@@ -40,7 +40,8 @@
     X(DFS_EUNAVAILABLE, -25, "unavailable", true)                                                                                  \
     X(DFS_ENOFILES, -26, "too many open files", true)                                                                              \
     X(DFS_ENOTHREAD, -27, "cannot start a thread: check the memory and process limits", true)                                      \
-    X(DFS_ECHANGED, -28, "the object has changed", false)
+    X(DFS_ECHANGED, -28, "the object has changed", false)                                                                          \
+    X(DFS_EACCES, -29, "permission denied", false)
 
 enum dfs_err {
 #define X(name, value, text, retryable) name = value,
@@ -57,7 +58,10 @@ const char *dfs_err_text(int rc);
 /* Whether the same call may succeed later without anyone changing it. */
 bool dfs_err_retryable(int rc);
 
-/* The code for an errno value: ENOSPC, EDQUOT, EFBIG -> DFS_ENOSPC; EROFS, EPERM, EACCES -> DFS_EREADONLY; and so on;
+/* Whether rc says that a file may not be written: it is read-only, or this process lacks the permission. */
+bool dfs_err_is_unwritable(int rc);
+
+/* The code for an errno value: ENOSPC, EDQUOT, EFBIG -> DFS_ENOSPC; EPERM, EACCES -> DFS_EACCES; and so on;
  * anything not named is DFS_EIO.  Never returns 0. */
 int dfs_err_from_errno(int err);
 

@@ -165,7 +165,7 @@ int state_dir_read_log(struct state_dir *f, struct raftlog *j, struct fsm *state
     else
         log_error("cannot read the Raft log '%s': %s; fix that, or move the log away to continue without it", path,
                   rc == DFS_EINVAL      ? "it is not a file"
-                  : rc == DFS_EREADONLY ? "permission denied"
+                  : rc == DFS_EACCES    ? "permission denied"
                                         : dfs_err_text(rc));
     return *damaged ? 0 : rc;
 }

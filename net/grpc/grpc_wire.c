@@ -289,6 +289,7 @@ enum grpc_status grpc_status_from_err(int rc)
         return GRPC_NOT_FOUND;
     case DFS_EEXIST:
         return GRPC_ALREADY_EXISTS;
+    case DFS_EACCES:
     case DFS_EREADONLY:
     case DFS_EVERSION:
     case DFS_ESTALE:

@@ -74,6 +74,7 @@ int http_status_from_err(int rc)
         return 413;
     case DFS_EIO:
     case DFS_ECORRUPT:
+    case DFS_EACCES:
     case DFS_EREADONLY: /* clients of SeaweedFS take 500 as "try another volume" */
     case DFS_EVERSION:
         return 500;

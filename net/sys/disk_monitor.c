@@ -132,7 +132,7 @@ static void probe_next_call(struct probe *p, enum disk_io io)
 static bool probe_check(struct probe *p, int rc)
 {
     if (rc == DFS_EIO || rc == DFS_ESTALE || rc == DFS_ECLOSED || rc == DFS_ETIMEOUT || rc == DFS_EUNAVAILABLE ||
-        (rc == DFS_EREADONLY && errno == EROFS)) {
+        rc == DFS_EREADONLY) {
         p->error = errno;
         p->failed = p->io;
     }

@@ -141,8 +141,8 @@ static int open_by_name(struct cached_file *f, int *fd)
     struct stat st;
     int rc = disk_open(f->path, f->access_mode, fd);
 
-    f->write_errno = rc == DFS_EREADONLY ? errno : 0;
-    if (rc == DFS_EREADONLY)
+    f->write_errno = dfs_err_is_unwritable(rc) ? errno : 0;
+    if (dfs_err_is_unwritable(rc))
         rc = disk_open(f->path, O_RDONLY, fd);
     if (rc == 0)
         rc = disk_fstat_brief(*fd, &st);

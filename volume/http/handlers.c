@@ -167,6 +167,7 @@ int vs_write_status(int rc, const char **reason)
     case DFS_ELOADING:
         *reason = "loading";
         return 503;
+    case DFS_EACCES:
     case DFS_EREADONLY:
         *reason = "readonly";
         return 500;
@@ -207,6 +208,9 @@ void vs_write_failed_text(struct data_path *s, uint32_t volume_id, int rc, char 
     case DFS_ELOADING:
         snprintf(out, cap, "volume %u is still loading", volume_id);
         return;
+    case DFS_EACCES:
+        snprintf(out, cap, "volume %u is read only: %s", volume_id, dfs_err_text(rc));
+        return;
     case DFS_EREADONLY:
         snprintf(out, cap, "volume %u is read only%s%s", volume_id, info.reason[0] != '\0' ? ": " : "", info.reason);
         return;
@@ -245,7 +249,7 @@ void vs_reply_write_failed(struct http_req *r, uint32_t volume_id, int rc, uint6
     char text[ERROR_TEXT_MAX];
     const char *reason;
     int status = vs_write_status(rc, &reason);
-    bool refused = status < 500 || rc == DFS_ENOVOLUME || rc == DFS_EREADONLY;
+    bool refused = status < 500 || rc == DFS_ENOVOLUME || dfs_err_is_unwritable(rc);
     vs_write_failed_text(vs_of(r), volume_id, rc, text, sizeof text);
     server_metrics_event(&vs_of(r)->metrics, refused ? EVENT_WRITE_REFUSED : EVENT_WRITE_LOCAL);
     refuse(r, status, reason, last_ns, text);

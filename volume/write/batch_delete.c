@@ -56,6 +56,7 @@ static const char *failed_text(int rc)
     switch (rc) {
     case DFS_ENOVOLUME:
         return "the volume is not on this server: look it up and try again";
+    case DFS_EACCES:
     case DFS_EREADONLY:
         return "the volume is read only: try again later";
     case DFS_ELOADING:

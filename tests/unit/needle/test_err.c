@@ -29,7 +29,7 @@ static void codes_are_dense_and_texts_plain(void **state)
 
 static void unknown_values(void **state)
 {
-    static const int values[] = {1, 2, -29, -30, -1000, INT32_MAX, INT32_MIN};
+    static const int values[] = {1, 2, -30, -31, -1000, INT32_MAX, INT32_MIN};
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(values); i++) {
@@ -45,7 +45,7 @@ static void from_errno(void **state)
         int err, rc;
     } rows[] = {
         {ENOSPC, DFS_ENOSPC},    {EDQUOT, DFS_ENOSPC},      {EFBIG, DFS_ENOSPC},       {EROFS, DFS_EREADONLY},
-        {EPERM, DFS_EREADONLY},  {EACCES, DFS_EREADONLY},   {EIO, DFS_EIO},            {ENOENT, DFS_ENOTFOUND},
+        {EPERM, DFS_EACCES},     {EACCES, DFS_EACCES},      {EIO, DFS_EIO},            {ENOENT, DFS_ENOTFOUND},
         {EEXIST, DFS_EEXIST},    {EAGAIN, DFS_EAGAIN},      {EINTR, DFS_EAGAIN},       {ENOMEM, DFS_ENOMEM},
         {EMFILE, DFS_ENOFILES},  {ECONNRESET, DFS_ECLOSED}, {ETIMEDOUT, DFS_ETIMEOUT}, {ECONNREFUSED, DFS_EUNAVAILABLE},
         {EINVAL, DFS_EINVAL},    {ENOSYS, DFS_EUNSUPPORTED}, {EBUSY, DFS_EBUSY},       {EUCLEAN, DFS_EIO},

@@ -300,7 +300,7 @@ static int open_for(struct backup_dir *s, const char *dir, enum use use, struct 
         return console_error(c, "'%s' is a data directory, not a backup: if it was a backup, its promotion is complete", dir);
     if (rc != 0 && (rc != DFS_ENOTFOUND || !to_write))
         return console_error(c, "cannot read '%s', which every backup has: %s", path_of(s, BACKUP_INFO_NAME, path),
-                             rc == DFS_EREADONLY ? "no permission" : dfs_err_text(rc));
+                             rc == DFS_EACCES ? "no permission" : dfs_err_text(rc));
     if (s->info.promotion != PROMOTION_NONE && use != TO_PROMOTE)
         return console_error(c, "the promotion of '%s' has begun: run `dfs restore -inPlace` again to finish it", dir);
     return 0;

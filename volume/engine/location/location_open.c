@@ -110,7 +110,7 @@ static int take_lock(struct disk_location *loc, char why[DIR_WHY_MAX])
     }
     if (rc == 0)
         rc = disk_lock(path, &loc->lock_fd);
-    if (rc == DFS_EREADONLY)
+    if (dfs_err_is_unwritable(rc))
         return serve_read_only(loc, path, why);
     if (rc == DFS_EBUSY)
         return dir_fail(why, rc, "data directory '%s' is in use by another process", loc->dir_as_given);

@@ -46,7 +46,7 @@ static int open_file(struct load *l, const char *suffix, int *fd)
     if (sealed)
         volume_set_no_write(l->v, VOLUME_PROTECTED, NULL);
     rc = sealed || l->v->location->read_only ? DFS_EREADONLY : disk_open(path, O_RDWR, fd);
-    if (rc != DFS_EREADONLY)
+    if (!dfs_err_is_unwritable(rc))
         return rc;
     if (l->can_write)
         load_remark(l, true, "'%s' is read-only: it had no write permission when it was opened", path);

@@ -239,10 +239,10 @@ static int put(struct volume *v, struct version_list *list, trash_source_fn *sou
         return 0;
     trash_dir_evict(v->location, keep_what_fits(list, name_fits(v) ? trash_dir_capacity(v->location) : 0));
     int rc = list->count > 0 ? segment_write(v, list, source, arg) : 0;
-    bool lasts = rc == DFS_ENOSPC || rc == DFS_EREADONLY; /* waiting for these to clear would stop every vacuum and repair */
+    bool lasts = rc == DFS_ENOSPC || dfs_err_is_unwritable(rc); /* waiting for these to clear would stop every vacuum and repair */
     size_t lost = lasts ? wanted : wanted - list->count;
     if (lost > 0) {
-        const char *why = rc == DFS_EREADONLY ? "dfs.attic cannot be written" : "there is not enough space";
+        const char *why = dfs_err_is_unwritable(rc) ? "dfs.attic cannot be written" : "there is not enough space";
 
         atomic_fetch_add(&v->location->trash_losses, 1);
         log_warning("%zu deleted or overwritten files of '%s' are not saved in the trash: %s", lost, v->base,
@@ -303,7 +303,7 @@ static int take(void *arg, struct version_list *dead)
     int rc =
         dead->count == 0 ? t->pace(t->arg, 0) : segment_each(t->view.volume, earliest_died_ns(dead), NULL, drop_if_present, dead);
 
-    return rc == 0 || rc == DFS_EREADONLY ? put(t->view.volume, dead, read_paced, t) : rc;
+    return rc == 0 || dfs_err_is_unwritable(rc) ? put(t->view.volume, dead, read_paced, t) : rc;
 }
 
 int trash_take_dead(struct volume *v, bool tolerates_outage, int (*pace)(void *arg, uint64_t bytes), void *arg)
