@@ -19,7 +19,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import NoResponse, ask, metric
 from kit.s3.client import MIB
 from kit.s3.servers import S3Cluster, S3Server
-from kit.system import temp_dir
+from kit.system import run, temp_dir
 from kit.tls import Site
 from kit.wait import eventually
 
@@ -139,6 +139,16 @@ def a_changed_page_never_completes_a_response(c, scheme):
         c.equal('the volume server then verifies the chunk', outcome_of_get(s3), (500, 'InternalError'))
 
 
+def a_hole_does_not_change_what_was_sent(c):
+    """A hole zeroes a part of a cached page in place, so a socket must hold a copy."""
+    with serving() as (server, s3), kept_in_cache(server, s3), stalled_get(s3) as finish:
+        early = DATA[20000:21000]
+        for path in server.dats().values():
+            if (offset := path.read_bytes().find(early)) >= 0:
+                c.equal('the hole', run(['fallocate', '--punch-hole', '-o', str(offset), '-l', str(len(early)), path]), (0, ''))
+        c.equal('the response', finish(), 'right')
+
+
 def a_read_outlasts_the_cache(c, scheme):
     with serving(scheme=scheme) as (server, s3):
         with stalled_get(s3) as finish:
@@ -229,5 +239,5 @@ if o.scale == 'full':
     for case in cached_chunks_need_no_request, a_changed_page_never_completes_a_response, a_stalled_client_holds_no_file:
         run_cases(checks, [(case, 'http'), (case, 'https')])
     run_cases(checks, [a_check_of_every_read_is_not_bypassed, a_read_outlasts_a_vacuum, other_replicas_take_over,
-                       no_chunk_overtakes_another_under_a_limit_of_downloads])
+                       no_chunk_overtakes_another_under_a_limit_of_downloads, a_hole_does_not_change_what_was_sent])
 checks.done()

@@ -20,7 +20,7 @@ struct body_reader {
     void *arg;
     uint64_t began_ns; /* the start of the request, which precedes the lookup of the object */
     enum s3_error error;
-    bool takes_files, is_awaited;
+    bool is_awaited;
 
     struct chunk_get *reads[READS_MAX]; /* the first is the current one */
     uint32_t read_count;
@@ -102,7 +102,6 @@ static void start_read(struct body_reader *b)
     uint32_t length = (uint32_t)min_u64(chunk->size - skipped, b->end - b->offset);
 
     (*g)->key = b->extent.key;
-    (*g)->takes_files = b->takes_files;
     (*g)->ready = on_chunk_ready;
     (*g)->arg = b;
     chunk_get_start(b->request->gateway->data, *g, chunk, skipped, length);
@@ -176,11 +175,6 @@ int body_reader_next(struct body_reader *b, struct http_piece *out)
     return rc;
 }
 
-void body_reader_unsent(struct body_reader *b, uint64_t bytes)
-{
-    chunk_get_unsent(b->reads[0], bytes);
-}
-
 enum s3_error body_reader_error(const struct body_reader *b)
 {
     return b->error;
@@ -201,7 +195,7 @@ static void release_reader(struct s3_cleanup *cleanup)
     body_reader_end(CONTAINER_OF(cleanup, struct body_reader, cleanup));
 }
 
-struct body_reader *body_reader_start(struct s3_request *r, const struct s3_extent *from, bool takes_files,
+struct body_reader *body_reader_start(struct s3_request *r, const struct s3_extent *from,
                                       void (*ready)(void *arg), void *arg)
 {
     struct body_reader *b = s3_alloc(r, sizeof *b);
@@ -214,7 +208,6 @@ struct body_reader *body_reader_start(struct s3_request *r, const struct s3_exte
     b->request = r;
     b->began_ns = r->http->start_ns;
     b->extent = *from;
-    b->takes_files = takes_files;
     b->ready = ready;
     b->arg = arg;
     b->offset = from->offset;

@@ -8,14 +8,12 @@
 struct body_reader;
 
 /* Starts to read.  After DFS_EAGAIN, ready() is called when body_reader_next() may return something else, and never inside a
- * function of this header.  The reader ends with the request.  Without `takes_files`, all pieces are in memory.  Returns NULL after
+ * function of this header.  The reader ends with the request.  All pieces are in memory.  Returns NULL after
  * it has responded with an error. */
-struct body_reader *body_reader_start(struct s3_request *r, const struct s3_extent *from, bool takes_files,
+struct body_reader *body_reader_start(struct s3_request *r, const struct s3_extent *from,
                                       void (*ready)(void *arg), void *arg);
 /* 0: *out is the next piece, which is valid until the next call.  1: the extent has ended.  DFS_EAGAIN.  Other codes are final. */
 int body_reader_next(struct body_reader *b, struct http_piece *out);
-/* The last `bytes` of the latest piece, which was in a file, were not sent: see unsent() of struct http_source. */
-void body_reader_unsent(struct body_reader *b, uint64_t bytes);
 /* What the client is told after such a final code. */
 enum s3_error body_reader_error(const struct body_reader *b);
 /* Ends the read early, and releases its buffers. */

@@ -157,9 +157,7 @@ static void on_stall(void *arg)
 {
     struct chunk_get *g = arg;
 
-    if (g->is_local && g->local.offered != 0)
-        loop_timer_set(&g->stall, PAUSE_MAX_MS);
-    else if (g->is_local)
+    if (g->is_local)
         local_get_end(&g->local);
     else if (g->is_paused)
         object_cancel(&g->op);
@@ -187,7 +185,7 @@ static bool start_local(struct chunk_get *g)
         return false;
     g->window.share = SHARE_NONE;
     g->window.bytes = LOCAL_BUFFER_BYTES;
-    if (!g->takes_files && chunk_memory_is_ample(&g->data->memory, SHARE_READ)) {
+    if (chunk_memory_is_ample(&g->data->memory, SHARE_READ)) {
         g->window.share = SHARE_READ;
         g->window.bytes = LOCAL_BUFFER_BYTES_MAX;
     }
@@ -214,7 +212,8 @@ static void continue_by_http(struct chunk_get *g)
 
 static int next_local_piece(struct chunk_get *g, struct http_piece *out)
 {
-    int rc = local_get_next(&g->local, g->takes_files, g->window.buffer, g->window.bytes, out);
+    *out = (struct http_piece){0};
+    int rc = local_get_next(&g->local, g->window.buffer, g->window.bytes, &out->mem);
 
     if (rc == DFS_EUNAVAILABLE) {
         continue_by_http(g);
@@ -223,11 +222,6 @@ static int next_local_piece(struct chunk_get *g, struct http_piece *out)
     }
     loop_timer_set(&g->stall, PAUSE_MAX_MS);
     return rc;
-}
-
-void chunk_get_unsent(struct chunk_get *g, uint64_t bytes)
-{
-    local_get_unsent(&g->local, (uint32_t)bytes);
 }
 
 /* ---- the owner's side ---- */

@@ -10,7 +10,6 @@
 /* Its owner zeroes it once. */
 struct chunk_get {
     const struct s3_body_key *key; /* borrowed */
-    bool takes_files;              /* the owner accepts pieces that are ranges of a file */
     /* After DFS_EAGAIN, chunk_get_next() may now return something else.  The owner may end the read in here. */
     void (*ready)(void *arg);
     void *arg;
@@ -41,8 +40,6 @@ void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *ch
  * 1: the range has ended.  DFS_EAGAIN: ready() will be called.  DFS_ENOTFOUND: no replica has the chunk.  DFS_EUNAVAILABLE:
  * there was no progress for S3_OUTAGE_MS.  DFS_ECORRUPT, DFS_EDENIED, DFS_ENOMEM. */
 int chunk_get_next(struct chunk_get *g, struct http_piece *out);
-/* The last `bytes` of the latest piece, which was in a file, were not sent: see unsent() of struct http_source. */
-void chunk_get_unsent(struct chunk_get *g, uint64_t bytes);
 /* A prefetched read waits for the chunk before it, and not for a stalled client, so its pause counts from now. */
 void chunk_get_extend_pause(struct chunk_get *g);
 /* Ends the read in any state.  It may then be started again. */

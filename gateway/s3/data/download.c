@@ -19,12 +19,6 @@ struct download {
     bool has_begun, is_bounded;
 };
 
-static void on_unsent(struct http_source *source, uint64_t bytes, int err)
-{
-    (void)err; /* the response ends then */
-    body_reader_unsent(CONTAINER_OF(source, struct download, source)->reader, bytes);
-}
-
 /* After an error, the HTTP server closes the connection before the announced length is reached. */
 static int next_piece(struct http_source *source, struct http_piece *out)
 {
@@ -34,7 +28,6 @@ static int next_piece(struct http_source *source, struct http_piece *out)
     d->first = (struct http_piece){0};
 
     int rc = http_piece_bytes(out) != 0 ? 0 : body_reader_next(d->reader, out);
-    source->unsent = rc == 0 && out->is_file ? on_unsent : NULL;
     if (rc == 0 && out->mem.n >= LOCAL_COPIED_BYTES_MAX && !d->is_bounded) {
         d->is_bounded = true;
         http_req_bound_unsent(d->request->http, UNSENT_BYTES_MAX);
@@ -89,7 +82,7 @@ void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step
         return;
     *d = (struct download){.request = r, .length = from->length, .begin = begin};
     d->source = (struct http_source){.next = next_piece, .free = end_source};
-    d->reader = body_reader_start(r, from, !http_req_is_tls(r->http), on_ready, d);
+    d->reader = body_reader_start(r, from, on_ready, d);
     if (d->reader != NULL)
         begin_response(d);
 }

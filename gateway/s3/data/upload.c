@@ -752,7 +752,7 @@ void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__Che
 
     if (u == NULL || !digests_begin(&u->digests, r, true, checksum))
         return;
-    u->source = body_reader_start(r, from, false, on_source_ready, u);
+    u->source = body_reader_start(r, from, on_source_ready, u);
     if (u->source != NULL)
         read_source(u);
 }

@@ -8,7 +8,7 @@
 #define DATA_BYTES  (4 * PIECE_BYTES)
 
 static char data[DATA_BYTES];
-static struct local_needle needle = {.fd = 0, .data_bytes = DATA_BYTES};
+static struct local_needle needle = {.data_bytes = DATA_BYTES};
 
 static struct local_needle *open_needle(struct local_store *s, const struct fid *fid, uint32_t bytes, bool is_partial)
 {
@@ -35,25 +35,21 @@ static void close_needle(struct local_needle *n, uint32_t sent_bytes)
 
 static void the_crc_is_that_of_what_was_sent(void **state)
 {
-    static const uint32_t unsent[] = {1, PIECE_BYTES / 2, PIECE_BYTES};
     struct local_store store = {.open = open_needle, .read = read_piece, .close = close_needle};
-    struct http_piece piece;
+    struct bytes piece;
     struct local_get l;
 
     (void)state;
     memset(data, 'x', sizeof data);
     local_store_set(&store);
-    for (uint32_t pieces = 1; pieces <= 2; pieces++) {
-        for (size_t i = 0; i < sizeof unsent / sizeof *unsent; i++) {
-            assert_true(local_get_start(&l, &(struct fid){0}, DATA_BYTES, 0, DATA_BYTES));
-            for (uint32_t k = 0; k < pieces; k++)
-                assert_int_equal(local_get_next(&l, true, NULL, 0, &piece), 0);
-            local_get_unsent(&l, unsent[i]);
-            local_get_end(&l);
-            assert_int_equal(l.at, pieces * PIECE_BYTES - unsent[i]);
-            if (l.has_crc || l.at == 0) /* a read of the whole needle always computes it */
-                assert_int_equal(l.crc, crc32c(0, data, l.at));
-        }
+    for (uint32_t pieces = 0; pieces <= 2; pieces++) {
+        assert_true(local_get_start(&l, &(struct fid){0}, DATA_BYTES, 0, DATA_BYTES));
+        for (uint32_t k = 0; k < pieces; k++)
+            assert_int_equal(local_get_next(&l, NULL, 0, &piece), 0);
+        local_get_end(&l);
+        assert_int_equal(l.at, pieces * PIECE_BYTES);
+        assert_true(l.has_crc);
+        assert_int_equal(l.crc, crc32c(0, data, l.at));
     }
     local_store_set(NULL);
 }

@@ -644,18 +644,13 @@ bool needle_read_open_cached(struct needle_read *r)
 
 struct local_needle cached_read_needle(const struct needle_read *r)
 {
-    return (struct local_needle){.fd = may_send_file(r) ? r->gen->fd : -1,
-                                 .data_pos = r->large->data_pos,
-                                 .data_bytes = r->needle.data_bytes,
-                                 .crc = r->data_crc};
+    return (struct local_needle){.data_bytes = r->needle.data_bytes, .crc = r->data_crc};
 }
 
 int cached_read_piece(const struct needle_read *r, struct local_piece *p)
 {
     CHECK(p->wanted_bytes > 0 && (uint64_t)p->offset + p->wanted_bytes <= r->needle.data_bytes);
-    if (p->is_sent_from_file)
-        return verify_file_piece(r, p);
-    return read_piece(r, p, p->may_map && may_send_file(r) ? FROM_WINDOW : FROM_CACHE);
+    return read_piece(r, p, FROM_CACHE);
 }
 
 void needle_read_unsent(struct needle_read *r, int err)
