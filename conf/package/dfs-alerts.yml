@@ -12,7 +12,7 @@ groups:
         expr: max by (job) (dfs_master_has_leader) < 1
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "The masters have no leader, so no file ids are assigned."}
+        annotations: {summary: "The masters have no leader, so no file ids are assigned, and all gateways stop."}
       - alert: DfsNoWrites
         expr: max by (job) (dfs_cluster_findings{kind="no_writes"}) > 0
         for: 1m

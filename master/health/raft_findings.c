@@ -140,6 +140,11 @@ static void check_member(const struct raft_view *v, const struct raft_member *m,
         finding_advise(out, f, advice);
 }
 
+const char *majority_loss_effects(void)
+{
+    return "no file ids are assigned, no replica is repaired, and S3, file systems and virtual disks stop even for reads";
+}
+
 static void say_tolerance(const struct raft_view *v, const struct reporter *s)
 {
     struct tally t = count(v);
@@ -150,12 +155,12 @@ static void say_tolerance(const struct raft_view *v, const struct reporter *s)
     else if (left < 0)
         reportf(s, "Too few masters can write: new files are rejected once the reserved ids are used up.");
     else if (v->member_count == 1)
-        reportf(s,
-                "It is the only master: while it is down, no file ids are assigned. With three (-master.peers), any one may fail.");
+        reportf(s, "It is the only master: while it is down, %s. With three (-master.peers), any one may fail.",
+                majority_loss_effects());
     else if (t.voters == 1)
-        reportf(s, "Only one master votes: while it is down, no file ids are assigned, but files can still be read.");
+        reportf(s, "Only one master votes: while it is down, %s.", majority_loss_effects());
     else if (left == 0)
-        reportf(s, "If one more master fails, no file ids are assigned, but files can still be read.");
+        reportf(s, "If one more master fails, %s.", majority_loss_effects());
     else
         reportf(s, "%d of %d voters are working: any %d of them may fail, and file ids are still assigned.", t.able, t.voters,
                 left);
@@ -201,9 +206,8 @@ static void check_unhealthy(const struct raft_view *v, uint64_t now_s, struct fi
     bool no_quorum = takes_part(v) && t.up < t.quorum;
 
     if (f.kind == FINDING_NO_LEADER) {
-        finding_say(f.what, "The masters have had no leader since %s: no file ids are assigned, and no replica is repaired.",
-                    phrase_time(v->since_s).text);
-        finding_say(f.doing, "Files can still be read. Replicas are not counted, so a missing volume may go unreported.");
+        finding_say(f.what, "The masters have had no leader since %s: %s.", phrase_time(v->since_s).text, majority_loss_effects());
+        finding_say(f.doing, "Blobs can still be read. Replicas are not counted, so a missing volume may go unreported.");
     }
     if (v->role == MASTER_REMOVED)
         finding_say(f.what, "The master that reports this was removed from the Raft cluster, and may be stopped.");

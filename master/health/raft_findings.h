@@ -31,6 +31,9 @@ bool group_is_forming(const struct raft_view *v);
 /* "good"; "degraded": ids are assigned, but something needs an operator; "down".  Static. */
 const char *group_health(const struct raft_view *v);
 
+/* What stops without a majority of the masters, for all four interfaces: a clause without a full stop.  Static. */
+const char *majority_loss_effects(void);
+
 /* Adds the findings about the masters.  now_s: wall clock. */
 void raft_check(const struct raft_view *v, uint64_t now_s, struct findings *out);
 /* Reports what is not a finding: which master is the leader and, if all is well, how many may fail. */

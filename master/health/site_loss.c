@@ -309,7 +309,7 @@ static void describe_masters(const struct site_count *c, const struct site *site
         finding_say(f->what, "It has the only voting master.");
     else
         finding_say(f->what, "It has %u of the %u voting masters, and the others would have no majority.", site->voters, c->voters);
-    finding_say(f->what, "New files, repair, S3, file systems and virtual disks would stop.");
+    finding_say(f->what, "Without a majority, %s.", majority_loss_effects());
     finding_say(f->advice, "Spread the masters over three data centers, so that none has half of them.");
 }
 

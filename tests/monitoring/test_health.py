@@ -146,7 +146,8 @@ def masters_go(c):
     with store(3).up() as s:
         health, server = HealthCheck(c, s), s.servers()[0].volume
         first = s.leader().kill()
-        health.expect(AT_RISK, 'masters', f'The master {first.master} has been down', 'If one more master fails')
+        health.expect(AT_RISK, 'masters', f'The master {first.master} has been down', 'If one more master fails',
+                      'S3, file systems and virtual disks stop even for reads')
         s.leader().kill()
         health.expect(AT_RISK, 'no_leader', 'have had no leader', 'There is no quorum', '-recover', ready=503,
                       server=(server, AT_RISK, 'no_leader', 200))
