@@ -40,7 +40,8 @@ int fuse_server_new(const struct fuse_server_options *o, struct fuse_server **ou
     if (why == NULL)
         s = calloc(1, sizeof *s);
     if (s == NULL) {
-        snprintf(error, FUSE_SERVER_ERROR_MAX, "cannot load libfuse (install the package fuse3): %s",
+        snprintf(error, FUSE_SERVER_ERROR_MAX,
+                 "cannot load libfuse: %s.  Install the package fuse3.  If it has no " LIBFUSE_FILE ", build dfs on this system",
                  why != NULL ? why : strerror(ENOMEM));
         return DFS_EUNAVAILABLE;
     }

@@ -4,15 +4,16 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <linux/fuse.h>
+#include <linux/mount.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -102,17 +103,18 @@ void kernel_set_read_ahead(uint32_t connection, uint32_t bytes)
 
 /* ---- aborting ---- */
 
-/* Containers often lack the control file system.  Root can use it without a mount point. */
+/* Containers often lack the control file system.  Root can use it without a mount point.  These system calls have
+ * no wrappers before glibc 2.36. */
 static int open_detached(const char *name)
 {
-    int context = fsopen("fusectl", FSOPEN_CLOEXEC);
+    int context = (int)syscall(SYS_fsopen, "fusectl", FSOPEN_CLOEXEC);
 
     if (context == -1)
         return -1;
     int root = -1;
 
-    if (fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0)
-        root = fsmount(context, FSMOUNT_CLOEXEC, 0);
+    if (syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0)
+        root = (int)syscall(SYS_fsmount, context, FSMOUNT_CLOEXEC, 0);
     close(context);
     if (root == -1)
         return -1;
