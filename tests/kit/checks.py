@@ -23,6 +23,12 @@ from kit.process import crashes
 from kit.system import ROOT, LeftOut, Unsupported
 
 
+def calling_line():
+    """The place and the source of the check, which shows its condition."""
+    frame = next(f for f in reversed(traceback.extract_stack()) if f.filename != __file__)
+    return f'[{os.path.basename(frame.filename)}:{frame.lineno}: {frame.line}]'
+
+
 class Checks:
     """Prints a line for each check and counts it.  Any thread may use it."""
 
@@ -47,7 +53,7 @@ class Checks:
         what = f'{self.name}: {what}' if self.name else what
         with self.lock:
             self.counts['passed' if good else 'failed'] += 1
-            print(*(('PASS', what) if good else ('FAIL', what, detail)), flush=True)
+            print(*(('PASS', what) if good else ('FAIL', what, detail, calling_line())), flush=True)
         return bool(good)
 
     def equal(self, what, got, want):
