@@ -5,11 +5,9 @@ CC ?= gcc
 V ?= 0
 Q := $(if $(filter 1,$(V)),,@)
 B ?= build/release
-VARIANT ?=
 # Trying the built-in rules on every source and header would take nine tenths of the time that make itself needs.
 MAKEFLAGS += --no-builtin-rules
 
-PKGS := libevent_core leveldb libsodium openssl libnghttp2 libprotobuf-c jansson zlib
 PKG_CFLAGS := $(shell pkg-config --cflags libnghttp2 libprotobuf-c jansson zlib libsodium openssl 2>/dev/null; \
 	pkg-config --cflags raft 2>/dev/null)
 # C-Raft is linked statically, so that dfs never loads Debian 12's version 0.15, which loses committed entries.
