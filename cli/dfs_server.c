@@ -26,6 +26,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/health/file_error.h"
 #include "net/health/own_name.h"
 #include "net/health/process_metrics.h"
 #include "net/keyring.h"
@@ -411,8 +412,12 @@ static bool admit_restored_dirs(const struct found_dirs *found, bool with_volume
     for (uint32_t i = 0; with_master && i < dir_count; i++)
         if (restore_lacks_its_master(dirs[i], c->master.dir, restore_owner_of_state))
             return false;
-    for (uint32_t i = 0; i < dir_count; i++)
+    for (uint32_t i = 0; i < dir_count; i++) {
         restore_note_start(dirs[i]);
+        warn_of_root_in(dirs[i]);
+    }
+    if (with_master && (dir_count == 0 || strcmp(c->master.dir, dirs[0]) != 0))
+        warn_of_root_in(c->master.dir);
     return true;
 }
 

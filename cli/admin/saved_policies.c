@@ -8,6 +8,7 @@
 #include "cli/admin/tool_run.h"
 #include "master/restore/policy_file.h"
 #include "needle/err.h"
+#include "net/health/file_error.h"
 #include "net/text/reporter.h"
 
 /* The master sends "Code" before its details. */
@@ -131,10 +132,14 @@ int saved_policies_load(const struct restore_source *source, struct fsm_policies
 
     rc = rc == 0 ? policy_file_decode(content, out) : rc == DFS_ENOTFOUND ? 0 : rc;
     free((void *)(uintptr_t)content.p);
-    if (rc != 0)
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/" POLICY_FILE_IN_BACKUP, source->dir);
+    if (file_error_is_damage(rc) || rc == DFS_EVERSION)
         tool_complain("restore",
-                      "cannot read '%s/" POLICY_FILE_IN_BACKUP "': %s. If you move that file away, the restore goes on "
-                      "without the collections' policies",
-                      source->dir, dfs_err_text(rc));
+                      "cannot read '%s': %s. If you move that file away, the restore goes on without the collections' policies",
+                      path, dfs_err_text(rc));
+    else if (rc != 0)
+        tool_complain("restore", "cannot read '%s': %s", path, phrase_file_error(source->dir, path, rc).text);
     return rc;
 }

@@ -9,6 +9,7 @@
 #include "gateway/journal/holder_id.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/file_error.h"
 #include "net/health/request_results.h"
 #include "net/http/http_server.h"
 #include "net/listener.h"
@@ -167,7 +168,7 @@ static int lock_directory(struct gateway_core *core)
         log_error("another %s gateway uses the directory '%s': give each gateway its own -dir", name, dir);
     else if (rc != 0)
         log_error("cannot use '%s' as the %s gateway's directory: %s", dir, name,
-                  rc == DFS_ETOOBIG ? "name too long" : strerror(errno));
+                  rc == DFS_ETOOBIG ? "name too long" : phrase_file_errno(dir, path, errno).text);
     return rc;
 }
 

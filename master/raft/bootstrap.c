@@ -1,10 +1,13 @@
 /* Opens the Raft log at start, and decides whether to bootstrap, join, recover or leave a Raft cluster. */
 #include "master/raft/bootstrap.h"
 
+#include <limits.h>
+
 #include "master/raft/link.h"
 #include "master/raft/safety_margin.h"
 #include "master/restore/policy_file.h"
 #include "needle/err.h"
+#include "net/health/file_error.h"
 #include "net/keyring.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
@@ -129,6 +132,18 @@ static int open_port(struct node *n)
     return peers_listen(&n->peers);
 }
 
+static void log_unreadable_policies(const char *dir, int rc)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s/" POLICY_FILE_IN_STATE_DIR, dir);
+    if (file_error_is_damage(rc))
+        log_error("cannot read '%s': %s.  Fix or restore that file, or remove it to start without the collections' policies",
+                  path, dfs_err_text(rc));
+    else
+        log_error("cannot read '%s': %s", path, phrase_file_error(dir, path, rc).text);
+}
+
 /* `state` has the ids from the file of that name.  A restore of release 0961982d may have left policies beside it. */
 static int bootstrap_from_files(struct node *n, struct fsm *state)
 {
@@ -136,9 +151,7 @@ static int bootstrap_from_files(struct node *n, struct fsm *state)
 
     state->feature_version = fsm_policies_feature_version(&state->policies);
     if (rc != 0)
-        log_error("cannot read '%s/" POLICY_FILE_IN_STATE_DIR "': %s.  Fix or restore that file, or remove it to start without "
-                  "the collections' policies",
-                  n->options.dir, dfs_err_text(rc));
+        log_unreadable_policies(n->options.dir, rc);
     else if (state->policies.count > 0 && !n->next.quarantine) /* the first write replaces `state` before it writes the log */
         rc = state_dir_write_seed(&n->state_dir, state);
     if (rc == 0)

@@ -9,6 +9,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/file_error.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
@@ -86,6 +87,10 @@ int state_dir_open(struct state_dir *f, const char *dir)
         log_error("another master uses directory '%s'", dir);
         return rc;
     }
+    if (rc == DFS_EACCES) {
+        log_error("cannot open '%s' for the master's state: %s", path, phrase_file_error(dir, path, rc).text);
+        return rc;
+    }
     if (rc == 0)
         rc = disk_size(f->lock_fd, &lock_bytes);
     f->used = lock_bytes > 0;
@@ -125,6 +130,10 @@ int state_dir_read_state(struct state_dir *f, enum state_found *found, struct fs
         *found = f->used ? STATE_GONE : STATE_NONE;
         return 0;
     }
+    if (rc != 0 && !file_error_is_damage(rc)) {
+        log_error("cannot read the master's state '%s': %s", path, phrase_file_error(f->dir, path, rc).text);
+        return rc;
+    }
     *found = rc == 0 ? state_file_parse(text, ids) : STATE_UNRECOGNIZED;
     free(text);
     if (*found == STATE_DAMAGED)
@@ -162,11 +171,11 @@ int state_dir_read_log(struct state_dir *f, struct raftlog *j, struct fsm *state
         log_error("the Raft log '%s' was written by a newer version of dfs; this version supports only feature version %d: run the "
                   "newer version; the log is left unchanged",
                   path, FEATURE_LATEST);
-    else
+    else if (file_error_is_damage(rc))
         log_error("cannot read the Raft log '%s': %s; fix that, or move the log away to continue without it", path,
-                  rc == DFS_EINVAL      ? "it is not a file"
-                  : rc == DFS_EACCES    ? "permission denied"
-                                        : dfs_err_text(rc));
+                  rc == DFS_EINVAL ? "it is not a file" : dfs_err_text(rc));
+    else
+        log_error("cannot read the Raft log '%s': %s", path, phrase_file_error(f->dir, path, rc).text);
     return *damaged ? 0 : rc;
 }
 

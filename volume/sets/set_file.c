@@ -8,7 +8,9 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/health/file_error.h"
 #include "net/sys/disk.h"
+#include "net/sys/log.h"
 
 #define MAGIC "dfssets1"
 #define AT_CRC 8u
@@ -54,6 +56,8 @@ static struct found read_one(const struct set_file *f, unsigned which)
     char path[PATH_MAX];
     size_t n = 0;
     x.rc = disk_read_file(path_of(f, which, path), FILE_MAX, &x.file, &n);
+    if (x.rc == DFS_EACCES)
+        log_warning("cannot read '%s': %s", path, phrase_file_error(f->dir, path, x.rc).text);
     if (x.rc == 0)
         x.rc = set_file_decode(bytes_of(x.file, n), &x.serial, &x.body);
     return x;
@@ -67,6 +71,8 @@ int set_file_read(struct set_file *f, char **body, size_t *bytes)
     free(other->file);
     if (best->rc != 0) {
         free(best->file);
+        if (a.rc == DFS_EACCES || b.rc == DFS_EACCES)
+            return DFS_EACCES;
         return a.rc == DFS_ENOTFOUND && b.rc == DFS_ENOTFOUND ? DFS_ENOTFOUND : DFS_ECORRUPT;
     }
     f->serial = best->serial;

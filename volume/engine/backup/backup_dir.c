@@ -9,6 +9,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/health/file_error.h"
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
 #include "volume/engine/backup/point_lengths.h"
@@ -292,15 +293,18 @@ static int open_for(struct backup_dir *s, const char *dir, enum use use, struct 
     if (rc == 0 && !(has_points && use == TO_READ))
         rc = (to_write ? disk_lock : disk_lock_existing)(path_of(s, LOCATION_LOCK_NAME, path), &s->lock_fd);
     if (rc == DFS_EBUSY || (rc != 0 && to_write))
-        return console_error(c, "cannot use '%s': %s", dir, rc == DFS_EBUSY ? "another process has locked it" : strerror(errno));
+        return console_error(c, "cannot use '%s': %s", dir,
+                             rc == DFS_EBUSY ? "another process has locked it" : phrase_file_errno(dir, path, errno).text);
     if (has_points && lock_points(s, use == TO_READ, c) != 0)
         return 1;
     rc = backup_dir_read_info(dir, &s->info);
     if (rc == DFS_ENOTFOUND && use == TO_PROMOTE && disk_stat(path_of(s, LOCATION_UUID_NAME, path), &(struct stat){0}) == 0)
         return console_error(c, "'%s' is a data directory, not a backup: if it was a backup, its promotion is complete", dir);
+    path_of(s, BACKUP_INFO_NAME, path);
+    if (rc == DFS_EACCES)
+        return console_error(c, "there is no permission to read '%s': %s", path, phrase_file_error(dir, path, rc).text);
     if (rc != 0 && (rc != DFS_ENOTFOUND || !to_write))
-        return console_error(c, "cannot read '%s', which every backup has: %s", path_of(s, BACKUP_INFO_NAME, path),
-                             rc == DFS_EACCES ? "no permission" : dfs_err_text(rc));
+        return console_error(c, "cannot read '%s', which every backup has: %s", path, dfs_err_text(rc));
     if (s->info.promotion != PROMOTION_NONE && use != TO_PROMOTE)
         return console_error(c, "the promotion of '%s' has begun: run `dfs restore -inPlace` again to finish it", dir);
     return 0;

@@ -11,6 +11,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cluster/fencing_token.h"
+#include "net/health/file_error.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
@@ -42,7 +43,8 @@ void location_cluster_read(struct disk_location *loc)
     if (rc == 0 && !parse(text, &loc->cluster))
         log_warning("'%s' does not contain a cluster id: the directory is treated as belonging to no cluster", path);
     else if (rc != 0 && rc != DFS_ENOTFOUND)
-        log_warning("cannot read '%s', so the directory is treated as belonging to no cluster: %s", path, dfs_err_text(rc));
+        log_warning("cannot read '%s', so the directory is treated as belonging to no cluster: %s", path,
+                    phrase_file_error(loc->dir, path, rc).text);
     free(text);
 }
 

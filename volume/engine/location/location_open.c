@@ -8,6 +8,7 @@
 
 #include "needle/err.h"
 #include "net/cluster/uuid.h"
+#include "net/health/file_error.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
 #include "volume/engine/location/disk_location.h"
@@ -67,7 +68,8 @@ static int learn_identity(struct disk_location *loc, char why[DIR_WHY_MAX])
     if (rc == 0)
         rc = disk_fstat(loc->dir_fd, &st);
     if (rc != 0)
-        return dir_fail(why, rc, "cannot open data directory '%s': %s", loc->dir, strerror(errno));
+        return dir_fail(why, rc, "cannot open data directory '%s': %s", loc->dir,
+                        phrase_file_errno(loc->dir, loc->dir, errno).text);
     loc->dev = st.st_dev;
     loc->ino = st.st_ino;
     for (uint32_t i = 0; i < loc->store->location_count; i++) {
@@ -91,8 +93,8 @@ static int serve_read_only(struct disk_location *loc, const char *lock_path, cha
     loc->read_only = true;
     if (loc->shared->options.look_only || loc->store->load_started) /* a running store rejects such a directory */
         return 0;
-    log_warning("data directory '%s' cannot be written: %s; its volumes are served read-only until the next start",
-                loc->dir_as_given, strerror(err));
+    log_warning("data directory '%s' cannot be written, so its volumes are served read-only until the next start: %s",
+                loc->dir_as_given, phrase_file_errno(loc->dir, lock_path, err).text);
     return 0;
 }
 
@@ -161,7 +163,8 @@ static void read_or_make_uuid(struct disk_location *loc)
     (void)disk_location_path(loc, LOCATION_UUID_NAME, path); /* resolve_dir() has left room for it */
     uuid_new(loc->uuid);
     if (rc != DFS_ENOTFOUND && rc != DFS_ECORRUPT) {
-        log_warning("cannot read '%s', so the directory has a temporary id until the next start: %s", path, strerror(error));
+        log_warning("cannot read '%s', so the directory has a temporary id until the next start: %s", path,
+                    phrase_file_errno(loc->dir, path, error).text);
         return;
     }
     if (loc->read_only)
@@ -170,7 +173,8 @@ static void read_or_make_uuid(struct disk_location *loc)
         log_warning("'%s' does not contain an id: generating a new one", path);
     sync_parent(loc);
     if (disk_replace_file(path, loc->uuid, UUID_BYTES) != 0) /* a full disk must not keep its volumes from being read */
-        log_warning("cannot write '%s', so the directory keeps its id only until the next start: %s", path, strerror(errno));
+        log_warning("cannot write '%s', so the directory keeps its id only until the next start: %s", path,
+                    phrase_file_errno(loc->dir, loc->dir, errno).text);
 }
 
 static void on_disk_change(void *arg)

@@ -10,6 +10,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/file_error.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/coded/stub_table.h"
@@ -28,6 +29,13 @@
 #define REOPEN_GAIN_MIN_BYTES ((uint64_t)256 << 10)
 
 /* ---- files ---- */
+
+/* The reason of a volume has no room for the remedy. */
+static void log_if_denied(const struct load *l, const char *path, int rc)
+{
+    if (rc == DFS_EACCES)
+        log_warning("cannot open '%s': %s", path, phrase_file_error(l->v->location->dir, path, rc).text);
+}
 
 /* For reading and writing, or where that may not be for reading alone.  The mode says what may be, also to root, whom the
  * kernel does not refuse. */
@@ -48,6 +56,7 @@ static int open_file(struct load *l, const char *suffix, int *fd)
     rc = sealed || l->v->location->read_only ? DFS_EREADONLY : disk_open(path, O_RDWR, fd);
     if (!dfs_err_is_unwritable(rc))
         return rc;
+    log_if_denied(l, path, rc);
     if (l->can_write)
         load_remark(l, true, "'%s' is read-only: it had no write permission when it was opened", path);
     l->can_write = false;
@@ -119,6 +128,7 @@ static void read_vif(struct load *l)
     rc = volume_vif_read(path, &l->vif);
     if (rc != 0) {
         volume_vif_init(&l->vif);
+        log_if_denied(l, path, rc);
         load_remark(l, true, "'%s' cannot be read: %s%s", path, dfs_err_text(rc),
                     rc == DFS_ECORRUPT ? "; it must be JSON in UTF-8: fix it and mount the volume again" : "");
         return;
