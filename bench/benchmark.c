@@ -341,6 +341,7 @@ static int run_all(struct bench *b)
         status |= read_phase(b);
     bench_around_end(&b->run);
     bench_around_print(stderr, &b->run);
+    load_print_servers(stderr, b->load);
     status |= write_profile(b);
     return b->run.phase_count > 0 ? mode_run_finish(&b->run.mode, status == 0) : 1;
 }

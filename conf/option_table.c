@@ -653,7 +653,8 @@ const struct option option_table[] = {
     {"n", NULL, IN(MIX), OPTION_U64, MODE(preload), 0, 0, 1e9, NULL, "1000", NULL,
      "Number of objects to write before the measurement starts.", NULL},
     {"endpoint", NULL, IN(BENCHMARK_S3), OPTION_TEXT, MODE(s3_endpoint), 0, 0, 0, NULL, "http://127.0.0.1:8333", "url",
-     "URL of the S3 service. The access key is taken from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.", NULL},
+     "URL of the S3 service, or a comma-separated list of its gateways. The access key is taken from AWS_ACCESS_KEY_ID and "
+     "AWS_SECRET_ACCESS_KEY.", NULL},
     {"region", NULL, IN(BENCHMARK_S3), OPTION_TEXT, MODE(s3_region), 0, 0, 0, NULL, "us-east-1", "name",
      "Region for which requests are signed.", NULL},
     {"bucket", NULL, IN(BENCHMARK_S3), OPTION_TEXT, MODE(s3_bucket), 0, 0, 0, NULL, "benchmark", "name",

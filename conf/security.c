@@ -185,8 +185,6 @@ static int apply_tls(struct security_settings *s, const struct config *c, tls_st
     /* No other tool uses gRPC, and its user may have no access to these files. */
     if ((command_scope(started.cmd) & (IN(CLUSTER) | IN(BACKUP) | IN(LS) | IN(UNDO) | IN(PURGE) | IN_JOURNALS)) == 0)
         grpc->cert.text = grpc->key.text = grpc->client_cert.text = grpc->client_key.text = "";
-    if (started.cmd == CMD_BENCHMARK_S3)
-        s->options.https_client_enabled.number = mode_s3_uses_https(&c->mode);
     const char *why = step(&s->options, master ? c->master.ip : NULL, volume ? c->volume.ip : NULL, s->strict);
     return why == NULL ? 0 : security_settings_fail(s, "%s", why);
 }
@@ -286,11 +284,28 @@ static bool is_relative(const char *path)
     return path != NULL && path[0] != '/';
 }
 
+/* An S3 client uses none of the cluster's settings, and trusts the system's certificate authorities. */
+static int start_https_client(void)
+{
+    struct security_settings *s = malloc(sizeof *s);
+
+    if (s == NULL)
+        return config_error(NULL, NULL, "out of memory");
+    security_settings_init(s);
+    s->options.https_client_enabled.number = 1;
+    const char *why = tls_setup(&s->options, NULL, NULL, s->strict);
+
+    free(s);
+    return why == NULL ? 0 : config_error(NULL, NULL, "%s", why);
+}
+
 int security_start(struct config *c, enum command_id cmd)
 {
     struct reading *r;
     bool fine;
 
+    if (cmd == CMD_BENCHMARK_S3 && mode_s3_uses_https(&c->mode))
+        return start_https_client();
     if (!has_settings(cmd))
         return 0;
     started.cmd = cmd;

@@ -27,6 +27,7 @@ struct load {
     struct load_worker *workers[LOAD_LOOPS_MAX];
     uint32_t worker_count;
     struct load_phase *phase; /* atomic: under way */
+    struct server_bytes servers;
 };
 
 const char *load_kind_name(enum load_kind kind)
@@ -142,7 +143,13 @@ void load_free(struct load *l)
         return;
     for (uint32_t i = 0; i < l->worker_count; i++)
         load_worker_free(l->workers[i]);
+    server_bytes_release(&l->servers);
     free(l);
+}
+
+void load_print_servers(FILE *out, const struct load *l)
+{
+    server_bytes_print(out, &l->servers);
 }
 
 void load_stop(struct load *l)
@@ -354,7 +361,7 @@ static void phase_start(struct load *l, struct load_phase *p)
 
 int load_run(struct load *l, const struct load_plan *plan, struct load_result *out)
 {
-    struct load_phase p = {.plan = plan, .ended_fd = -1};
+    struct load_phase p = {.plan = plan, .ended_fd = -1, .servers = &l->servers};
     struct rusage before, after;
     int rc = result_prepare(out);
 

@@ -23,6 +23,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include "bench/load/latency.h"
 #include "bench/load/load_s3.h"
@@ -171,6 +172,8 @@ void load_free(struct load *l);
 /* One phase; blocks until the last operation under way has been answered.  *out is initialised and filled.  0; DFS_ENOMEM,
  * DFS_EUNAVAILABLE: not begun.  Failed operations are no error here: look at *out. */
 int load_run(struct load *l, const struct load_plan *plan, struct load_result *out);
+/* Prints each server's share of the content of all phases, if there were several servers.  Not during a phase. */
+void load_print_servers(FILE *out, const struct load *l);
 /* Any thread, while load_run() is under way and until it returns: begin nothing more. */
 void load_stop(struct load *l);
 

@@ -11,6 +11,7 @@
 
 #include "bench/load/arrivals.h"
 #include "bench/load/load.h"
+#include "bench/load/server_bytes.h"
 #include "net/auth/sigv4.h"
 #include "net/client/object_form.h"
 #include "net/text/text_buffer.h"
@@ -34,6 +35,7 @@ struct load_slot {
 
     struct load_op op;
     struct object_op object; /* the same, as the store is asked for it */
+    const struct addr *server; /* that has responded; valid in load_slot_ended() after a success */
     bool corrupt;
     uint32_t retries;        /* of this operation */
     uint64_t content_key;
@@ -71,6 +73,7 @@ struct load_phase {
     bool stopped;                   /* atomic: begin nothing more */
 
     pthread_mutex_t mutex; /* of what follows, and of the source */
+    struct server_bytes *servers;
     struct arrivals arrivals;
     uint64_t begun;
     uint64_t missed;

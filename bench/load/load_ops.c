@@ -115,6 +115,7 @@ static void on_done(struct object_op *object, int rc)
     struct load_phase *p = s->worker->phase;
 
     s->op.fid = object->fid;
+    s->server = object->addr;
     s->retries = object->resends;
     if (rc == 0 && s->op.kind == LOAD_WRITE)
         s->op.size_bytes = upload_bytes(s);

@@ -125,8 +125,9 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
 /* ---- the request ---- */
 
 /* Writes the headers of the signature.  Path and query are in their canonical forms. */
-static struct bytes sign(struct load_worker *w, const char *method, const char *path, const char *query, char out[TEXT_MAX])
+static struct bytes sign(const struct load_slot *s, const char *method, const char *path, const char *query, char out[TEXT_MAX])
 {
+    struct load_worker *w = s->worker;
     const struct load_s3 *s3 = w->o->s3;
     struct sigv4_signer *signer = &w->signer;
     uint64_t now_s = loop_wall_s(w->loop);
@@ -139,7 +140,7 @@ static struct bytes sign(struct load_worker *w, const char *method, const char *
         sigv4_derive_key(&signer->key, bytes_str(s3->secret), signer->scope);
         w->signer_s = now_s;
     }
-    addr_join(bytes_str(addr_name(&s3->addr)), s3->addr.port, host);
+    addr_join(bytes_str(addr_name(s->server)), s->server->port, host);
     int n = snprintf(out, TEXT_MAX, "%s\n%s\n%s\nhost:%s\nx-amz-content-sha256:" SIGV4_UNSIGNED_PAYLOAD "\nx-amz-date:%s\n\n"
                      SIGNED_HEADERS "\n" SIGV4_UNSIGNED_PAYLOAD, method, path, query, host, signer->time);
     sigv4_sign_request(signer, bytes_of(out, (size_t)n));
@@ -161,6 +162,7 @@ void load_s3_begin(struct load_slot *s)
 
     if (op->kind == LOAD_WRITE)
         op->fid.key = atomic_fetch_add(&s3->last_number, 1) + 1;
+    s->server = &s3->addrs[s->number % s3->addr_count];
     s->content_key = content_key(s);
     s->is_content = reads && op->target == LOAD_S3_OBJECT;
     s->got_bytes = s->response.len = 0;
@@ -172,10 +174,10 @@ void load_s3_begin(struct load_slot *s)
     snprintf(target, sizeof target, "%s%s%s", path, query[0] != '\0' ? "?" : "", query);
 
     const struct http_call_request request = {
-        .addr = &s3->addr,
+        .addr = s->server,
         .method = reads ? HTTP_GET : deletes ? HTTP_DELETE : HTTP_PUT,
         .target = bytes_str(target),
-        .headers = sign(w, reads ? "GET" : deletes ? "DELETE" : "PUT", path, query, headers),
+        .headers = sign(s, reads ? "GET" : deletes ? "DELETE" : "PUT", path, query, headers),
         .body = &s->parts[1],
         .body_count = op->kind == LOAD_WRITE,
         .deadline_ms = w->o->timeout_ms,

@@ -13,10 +13,12 @@
 
 #define LOAD_S3_PAGE 1000u    /* keys of one list */
 #define LOAD_S3_TEXT_MAX 101u /* of each text below, with its NUL */
+#define LOAD_S3_ENDPOINTS_MAX 64u
 
 /* The caller fills it in, and it outlives the engine.  Bucket and prefix need no escaping. */
 struct load_s3 {
-    struct addr addr; /* looked up */
+    struct addr addrs[LOAD_S3_ENDPOINTS_MAX]; /* looked up; each slot uses one of them */
+    uint32_t addr_count;
     const char *region, *key_id, *secret, *bucket, *prefix;
     atomic_uint_least64_t last_number; /* each LOAD_WRITE takes the next */
 };

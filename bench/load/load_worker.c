@@ -128,6 +128,8 @@ void load_slot_ended(struct load_slot *s, int rc)
     w->end_ns = now;
     pthread_mutex_lock(&p->mutex);
     note_outcome(p, s, rc, now / 1000000u);
+    if (rc == 0 && s->server != NULL)
+        server_bytes_add(p->servers, s->server, s->op.kind == LOAD_READ ? TRANSFER_READ : TRANSFER_WRITE, content_bytes(&s->op));
     if (source->done != NULL)
         source->done(source->arg, s->number, &s->op, rc, now);
     pthread_mutex_unlock(&p->mutex);

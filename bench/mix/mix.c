@@ -231,6 +231,7 @@ int mode_mix(const struct mode_options *o, int argc, char **argv)
         good = preload(&m);
         good = good && run_load(&m);
         good = clean_up(&m) && good;
+        load_print_servers(stderr, m.load);
         rc = mode_run_finish(&m.run, good);
     }
     load_free(m.load);

@@ -269,6 +269,7 @@ static int run(struct objects *b)
     good = report(b);
     good = is_good(b) && good;
     good = end_list(b) && good;
+    load_print_servers(stderr, b->load);
     return mode_run_finish(&b->run, good);
 }
 

@@ -77,23 +77,43 @@ static bool is_plain(const char *text)
     return text[n] == '\0' && n < LOAD_S3_TEXT_MAX;
 }
 
-static int read_endpoint(struct s3_benchmark *b)
+static int add_endpoint(struct bytes url, void *arg)
 {
-    const char *url = b->o->s3_endpoint;
+    struct s3_benchmark *b = arg;
     bool is_https = mode_s3_uses_https(b->o);
+    struct bytes scheme = bytes_str(is_https ? "https://" : "http://");
     char address[ADDR_TEXT_MAX];
+    struct addr addr;
 
-    if (!is_https && !bytes_has_iprefix(bytes_str(url), BYTES_LIT("http://")))
-        return mode_complain(MODE, "-endpoint '%.100s' must begin with http:// or https://", url);
-    const char *host = strstr(url, "//") + 2, *end = strchrnul(host, '/');
-    struct bytes given = bytes_of(host, (size_t)(end - host));
-    snprintf(address, sizeof address, "%.*s:%d", BYTES_SHOWN(given, ADDR_HOST_MAX), is_https ? 443 : 80);
-    if ((*end != '\0' && end[1] != '\0') ||
-        (addr_parse(given, &b->endpoint.addr) != 0 && addr_parse(bytes_str(address), &b->endpoint.addr) != 0))
-        return mode_complain(MODE, "-endpoint '%.100s' is not of the form http://host:port", url);
-    if (addr_look_up(&b->endpoint.addr) != 0)
-        return mode_complain(MODE, "cannot resolve the host of -endpoint '%.100s'", url);
-    b->endpoint.addr.role = ADDR_OF_S3;
+    if (b->endpoint.addr_count == LOAD_S3_ENDPOINTS_MAX)
+        return mode_complain(MODE, "-endpoint takes at most %u URLs", LOAD_S3_ENDPOINTS_MAX);
+    if (!bytes_has_iprefix(url, scheme))
+        return mode_complain(MODE, "-endpoint '%.*s' must begin with http:// or https://, the same for all URLs",
+                             BYTES_SHOWN(url, 100));
+    struct bytes host = bytes_of(url.p + scheme.n, url.n - scheme.n);
+
+    if (host.n > 0 && host.p[host.n - 1] == '/')
+        host.n--;
+    snprintf(address, sizeof address, "%.*s:%d", BYTES_SHOWN(host, ADDR_HOST_MAX), is_https ? 443 : 80);
+    bool has_path = memchr(host.p, '/', host.n) != NULL;
+
+    if (has_path || (addr_parse(host, &addr) != 0 && addr_parse(bytes_str(address), &addr) != 0))
+        return mode_complain(MODE, "-endpoint '%.*s' is not of the form http://host:port", BYTES_SHOWN(url, 100));
+    if (addr_look_up(&addr) != 0)
+        return mode_complain(MODE, "cannot resolve the host of -endpoint '%.*s'", BYTES_SHOWN(url, 100));
+    addr.role = ADDR_OF_S3;
+    b->endpoint.addrs[b->endpoint.addr_count++] = addr;
+    return 0;
+}
+
+static int read_endpoints(struct s3_benchmark *b)
+{
+    if (addr_list_each(bytes_str(b->o->s3_endpoint), add_endpoint, b) != 0)
+        return 1;
+    if (b->endpoint.addr_count == 0)
+        return mode_complain(MODE, "-endpoint needs a URL such as http://host:port");
+    if (b->o->slots < b->endpoint.addr_count)
+        return mode_complain(MODE, "%u endpoints need at least as many requests at once", b->endpoint.addr_count);
     return 0;
 }
 
@@ -115,7 +135,7 @@ static int read_settings(struct s3_benchmark *b)
                              LOAD_S3_TEXT_MAX - 1);
     if (b->o->s3_runtime_ms == 0)
         return mode_complain(MODE, "-runtime must be above 0");
-    return read_endpoint(b);
+    return read_endpoints(b);
 }
 
 static enum load_next next_creation(void *arg, uint32_t slot, struct load_op *op)
@@ -298,6 +318,7 @@ static bool run(struct s3_benchmark *b)
     printf("Client CPU:             %.0f%% of a core in its busiest thread, %.2f s in all\n", client->client_cpu_share * 100,
            client->cpu_user_s + client->cpu_system_s);
     fflush(stdout);
+    load_print_servers(stderr, b->load);
     client_warn(stderr, client->client_cpu_share, "try -loops or -no-verify");
     if (b->order[0] == PUT && !b->o->no_cleanup && b->objects.live_count != 0)
         good = run_phase(b, DELETE, true) && good;

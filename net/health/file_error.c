@@ -116,6 +116,6 @@ void warn_of_root_in(const char *dir)
 
     if (geteuid() != 0 || disk_stat(dir, &st) != 0 || st.st_uid == 0 || !may_change_owner(dir))
         return;
-    log_warning("dfs runs as root, but '%s' belongs to %s; before that user runs dfs there again, restore the owner: %s",
-                dir, user_name(st.st_uid).text, chown_command(st.st_uid, dir).text);
+    log_warning("dfs runs as root, but '%s' belongs to %s; before that user runs dfs there again, restore the owner: %s", dir,
+                user_name(st.st_uid).text, chown_command(st.st_uid, dir).text);
 }

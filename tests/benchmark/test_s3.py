@@ -3,13 +3,15 @@
 sim: yes"""
 import json
 import os
+import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.checks import Checks, arguments
-from kit.s3.servers import ADMIN_ENVIRONMENT, S3Server
+from kit.s3.servers import ADMIN_ENVIRONMENT, S3Cluster, S3Server
 from kit.system import free_port, run
+from kit.tls import Site
 
 o = arguments(__doc__)
 simulation.set_latency(2000)  # so that a load for some time has few requests
@@ -67,6 +69,38 @@ def bad_input(server):
         c.equal(f'{words[0]} is a usage error', benchmark(server, *words)[0], 2)
 
 
+def check_shares(what, output, servers):
+    rows = re.findall(r'^share of (\S+): ([\d.]+)% of the bytes written, ([\d.]+)%', output, re.M)
+    c.equal(f'the {what} with a share', sorted(row[0] for row in rows), sorted(servers))
+    for column in 1, 2:
+        c.equal('their shares add up', round(sum(float(row[column]) for row in rows)), 100)
+
+
+def several_servers():
+    with S3Cluster(o.dfs).up() as cluster:
+        first = cluster.nodes[0]
+        status, output, _ = benchmark(first, 'put', 'get', '-n=60', endpoint=','.join(f'http://{n.s3}/' for n in cluster.nodes))
+        c.ok('a run on three gateways succeeds', status == 0, output)
+        check_shares('gateways', output, [n.s3 for n in cluster.nodes])
+        output = run([o.dfs, 'benchmark', f'-server={first.master}', '-n=100', '-replication=002', f'-list={first.directory}/list'])[1]
+        check_shares('volume servers', output, [n.volume for n in cluster.nodes])
+        for wrong in ',', f'http://{first.s3},https://{first.s3}', ','.join([f'http://{first.s3}'] * 65):
+            c.equal('a wrong list of endpoints', benchmark(first, endpoint=wrong)[0], 2)
+
+
+def https():
+    site = Site(o.dfs)
+    server = S3Server(o.dfs, [f'-s3.cert.file={site.path("tls/node.crt")}', f'-s3.key.file={site.path("tls/node.key")}'])
+    server.tls = site.trust
+    with server.up():
+        url = f'https://{server.s3}'
+        status, output, _ = benchmark(server, 'put', '-n=5', endpoint=url, SSL_CERT_FILE=site.path('tls/ca.crt'))
+        c.ok('a run with TLS succeeds', status == 0, output)
+        c.equal('an unknown authority fails it', benchmark(server, 'put', '-n=5', endpoint=url)[0], 1)
+
+
+several_servers()
+https()
 with S3Server(o.dfs).up() as gateway, gateway.client() as client:
     all_phases(gateway, client)
     verification(gateway, client)

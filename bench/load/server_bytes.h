@@ -1,0 +1,26 @@
+/* Counts the content that the benchmark exchanges with each server, which shows whether a load uses the whole cluster.
+ * The caller serializes all calls. */
+#ifndef DFS_BENCH_LOAD_SERVER_BYTES_H
+#define DFS_BENCH_LOAD_SERVER_BYTES_H
+
+#include <stdio.h>
+
+#include "net/addr.h"
+
+enum transfer { TRANSFER_WRITE, TRANSFER_READ, TRANSFERS };
+
+/* Zeroed, it is empty. */
+struct server_bytes {
+    struct server_row *rows; /* sorted by host and port */
+    uint32_t count, cap;
+    uint64_t total_bytes[TRANSFERS];
+};
+
+/* Without memory for another server, its bytes count only in the total. */
+void server_bytes_add(struct server_bytes *t, const struct addr *server, enum transfer direction, uint64_t bytes);
+/* Prints each server's share.  Prints nothing for fewer than two servers. */
+void server_bytes_print(FILE *out, const struct server_bytes *t);
+/* Leaves it empty. */
+void server_bytes_release(struct server_bytes *t);
+
+#endif
