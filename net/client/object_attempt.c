@@ -394,6 +394,7 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         .target = format_target(op, target),
         .is_submit = op->is_submit,
         .headers = r->headers,
+        .tenant = r->tenant,
         .body = r->body,
         .body_count = r->body_count,
         .lends_body = r->lends_body,
@@ -401,7 +402,7 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         .room = r->room != NULL ? offer_room : NULL,
         .on_progress = on_progress,
         .silence_ms = op->timeout_ms,
-        .asks_progress = object_has_content(op),
+        .asks_progress = true,
         .has_large_response = r->kind == OBJECT_READ && r->retry.bytes >= HTTP_LARGE_CALL_BYTES,
         /* The HTTP client repeats a request without a body if a kept connection closes. */
         .fresh_connection = r->once && !has_body(r),

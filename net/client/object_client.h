@@ -117,6 +117,7 @@ struct object_request {
     const struct addr *addr;  /* the server to try first, or NULL.  For a write, `fid` is then an id that is already assigned */
     struct bytes query;       /* with its question mark: "?fsync=true"; at most OBJECT_QUERY_MAX bytes */
     struct bytes headers;     /* "Content-Type: text/plain\r\n"; not for reads */
+    const char *tenant;       /* whose turn it takes at the disks (net/load/tenant.h); NULL or "": the collection's */
     bool once;                /* a volume server gets one request at most; after a failure its outcome is unknown */
     bool trusts_absence;      /* end as soon as one replica sets op->is_gone */
     const char *verb;         /* for error messages: "store" gives "cannot store 3,01..."; NULL: derived from the kind */

@@ -63,6 +63,7 @@ struct http_call_request {
     enum http_method method;
     struct bytes target;            /* path and query, already encoded; copied */
     struct bytes headers;           /* raw "Name: value\r\n" lines; copied.  Host and Content-Length are set by the client */
+    const char *tenant;             /* net/load/tenant.h; copied.  NULL, or a name that no gateway has, is not sent */
     const struct bytes *body;       /* pieces: the array is copied, the bytes are borrowed until on_done */
     uint32_t body_count;
     /* A piece without memory (p == NULL, n > 0) is asked for as it is sent: *out are the next bytes from `off` on in that piece,
@@ -79,7 +80,7 @@ struct http_call_request {
      * uses this.  A deadline is for a peer that is not trusted, or a result that is of no use later. */
     uint32_t silence_ms;
     uint32_t deadline_ms;           /* whole call, waiting in line included; 0 = none */
-    bool asks_progress;             /* a dfs server is to send interim responses while it receives or passes on the request */
+    bool asks_progress;             /* a dfs server is to send interim responses while the request makes progress */
     bool lends_body;                /* a server in this process may copy the body, which is all in memory (http_loan.h) */
     bool has_large_response;        /* HTTP_LARGE_CALL_BYTES or more are expected */
     bool body_is_form;              /* one piece in memory, with parameters: the proof of the cluster key covers it */

@@ -8,6 +8,7 @@
 #include "net/auth/tokens.h"
 #include "net/http/http_client_internal.h"
 #include "net/keyring.h"
+#include "net/load/tenant.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 
@@ -15,6 +16,7 @@
 #define TOKEN_RENEW_MS      1000u
 #define MUX_OFFER_LINE "Connection: " HTTP_MUX_OFFER "\r\n"
 #define PROGRESS_OFFER_LINE "Connection: " HTTP_PROGRESS_OFFER "\r\n"
+#define TENANT_LINE_START TENANT_HEADER ": "
 
 static const char *const method_texts[] = {
     [HTTP_GET] = "GET", [HTTP_HEAD] = "HEAD", [HTTP_POST] = "POST", [HTTP_PUT] = "PUT", [HTTP_DELETE] = "DELETE",
@@ -162,10 +164,12 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     size_t need = strlen(method) + req->target.n + host.n + req->headers.n + NUMBER_TEXT_MAX + 64;
     bool with_proofs = foreign == NULL && keyring_count() != 0;
     bool with_length = call->has_body || req->method == HTTP_POST || req->method == HTTP_PUT;
+    bool with_tenant = req->tenant != NULL && tenant_is_of_gateway(bytes_str(req->tenant));
 
     need += TOKEN_LINE_MAX + (with_proofs ? PROOF_LINES_MAX : 0);
     need += req->multiplex ? sizeof MUX_OFFER_LINE : 0;
     need += req->asks_progress ? sizeof PROGRESS_OFFER_LINE : 0;
+    need += with_tenant ? sizeof TENANT_LINE_START "\r\n" + strlen(req->tenant) : 0;
     need += req->lends_body ? sizeof LOAN_LINES_START "\r\n" + RAND_TEXT_BYTES : 0;
     call->multiplex = req->multiplex && !req->lends_body && need + body_bytes <= MUX_MESSAGE_MAX;
     if (!ARRAY_RESERVE(call->text, call->text_cap, max_u64(need, 512)))
@@ -186,6 +190,11 @@ static int build_text(struct http_call *call, const struct http_call_request *re
         w = stpcpy(w, MUX_OFFER_LINE);
     if (req->asks_progress)
         w = stpcpy(w, PROGRESS_OFFER_LINE);
+    if (with_tenant) {
+        w = stpcpy(w, TENANT_LINE_START);
+        w = stpcpy(w, req->tenant);
+        w = stpcpy(w, "\r\n");
+    }
     w = put(w, req->headers.p, req->headers.n);
     call->loan_token_at = 0;
     if (req->lends_body)
