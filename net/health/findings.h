@@ -62,6 +62,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(UNKNOWN_SHARDS, "unknown_shards", "shards belong to no volume")                                                              \
     X(QUOTA, "quota", "a collection has reached its quota")                                                                        \
     X(EXPIRY, "expiry", "expired volumes cannot be deleted")                                                                       \
+    X(SCRUB_LATE, "scrub_late", "the scrub has fallen behind its period")                                                          \
     X(S3_SWEEP, "s3_sweep", "the sweep of the S3 trash is overdue")                                                                \
     X(S3_QUOTA, "s3_quota", "a bucket has reached its quota")                                                                      \
     X(S3_POLICY, "s3_policy", "the policy of a bucket is invalid")                                                                 \

@@ -479,6 +479,7 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->method = req->method;
     call->fresh = req->fresh_connection;
     call->on_progress = req->on_progress;
+    call->on_interim = req->on_interim;
     call->asks_progress = req->asks_progress;
     call->has_slot = false;
     call->patient_until_ms = patient_until_ms(c, req);

@@ -76,6 +76,8 @@ struct http_call_request {
     /* May be NULL.  Called a few times a second while a call is slow but not silent, with the time that this accounts for.  It must
      * not end the call. */
     void (*on_progress)(void *arg, uint32_t spent_ms);
+    /* May be NULL.  Called for each interim response that asks_progress brings.  It must not end the call. */
+    void (*on_interim)(void *arg);
     /* The call ends with DFS_ETIMEOUT after so long without progress (http_client_silence.c); 0 = none.  Any call that moves data
      * uses this.  A deadline is for a peer that is not trusted, or a result that is of no use later. */
     uint32_t silence_ms;

@@ -108,6 +108,8 @@ static int take_head(struct client_conn *conn, struct bytes *in)
     *in = bytes_of(in->p + head.head_bytes, in->n - head.head_bytes);
     if (head.status == 102 && call->asks_progress) {
         conn->answer_begun = in->n > 0;
+        if (call->on_interim != NULL)
+            call->on_interim(call->arg);
         return 0;
     }
     if (head.status == 100 && call->loan.is_offered) {

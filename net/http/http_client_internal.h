@@ -79,6 +79,7 @@ struct http_call {
 
     enum http_method method;
     bool fresh, retried, patient;
+    void (*on_interim)(void *arg);
     bool asks_progress;
     bool lacks_slot, has_slot; /* of a large call */
     bool has_body, body_is_form;

@@ -93,7 +93,8 @@ static bool look_at_transfer(struct http_call *call)
         note_progress(call, s->looked_ms);
         s->heard_ms = max_u64(s->heard_ms, s->looked_ms); /* also if that is when the call began */
     }
-    if (s->received_bytes > 0)
+    /* The interim responses to a read tell of a busy disk, which must not excuse the silence of the host's other disks. */
+    if (s->received_bytes > 0 && (call->has_body || call->conn->answer_begun))
         slow_links_note(host, moved_bytes, passed_ms, s->progress_ms);
     if (s->shared_bytes != 0 && at.shared_bytes > s->shared_bytes)
         slow_links_note(host, at.shared_bytes - s->shared_bytes, passed_ms, now_of(call));
