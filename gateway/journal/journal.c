@@ -102,7 +102,7 @@ int journal_open(const struct journal_client *client, const struct journal_open_
     j->reg.id = options->id;
     snprintf(j->reg.name, sizeof j->reg.name, "%s", name);
     TAILQ_INIT(&j->reads);
-    TAILQ_INIT(&j->ranges.own);
+    ranges_init(j);
     TAILQ_INIT(&j->checkpoint.blobs);
     loop_timer_init(&j->timer, client->objects->loop, run_steps, j);
     takeover_start(j);

@@ -21,7 +21,7 @@
 #define FULL_PAUSE_DIVISOR 8u /* a write that the reserve rejects pauses for this fraction of the time that it has waited */
 #define FULL_PAUSE_MAX_MS 30000u
 
-/* Several ranges spread large writes over volumes. */
+/* Several ranges spread large writes over volumes.  A stream of large records may have more. */
 static const uint32_t wanted_ranges[SUPPLIES] = {
     [RANGE_SMALL_RECORDS] = 1, [RANGE_LARGE_RECORDS] = 4, [RANGE_BLOBS] = 2, [SUPPLY_SSD] = 1};
 
@@ -35,6 +35,7 @@ struct range {
     uint64_t bytes;       /* sent to it */
     uint32_t used;        /* blob ids since the last checkpoint */
     uint32_t in_flight;
+    uint32_t plan_version; /* of the writer when it was ordered */
     uint64_t last_stored; /* the highest record in it; for blobs, 1 if one was stored since the last checkpoint */
     bool has_failed, is_in_reserve, is_obsolete;
     bool may_be_far; /* its assign followed a failure, and did not name the site */
@@ -62,6 +63,8 @@ static bool is_fresh(const struct journal *j, const struct range *r)
     uint64_t ids = r->ids.kind == RANGE_BLOBS ? BLOB_IDS : ROOT_RANGE_IDS_MAX;
 
     if (r->supply == SUPPLY_SSD && r->bytes > 0 && journal_now_ms(j) >= r->assigned_ms + SSD_RANGE_MS)
+        return false;
+    if (r->supply == RANGE_LARGE_RECORDS && r->plan_version != j->writer.plan.version)
         return false;
     if (r->may_be_far && r->bytes > 0 && writer_should_return_to_site(&j->writer, r->assigned_ms))
         return false;
@@ -133,6 +136,7 @@ static void add_range(struct journal *j, unsigned supply, const struct writer_as
     /* It covers the records in flight too, because one of them may need another attempt. */
     r->ids = (struct root_range){kind, a->result.reply.fid, a->count, kind == RANGE_BLOBS ? 0 : j->appends.acked + 1, j->reg.epoch};
     r->supply = supply;
+    r->plan_version = j->ranges.orders[supply].plan_version;
     r->assigned_ms = journal_now_ms(j);
     r->server = a->result.addr;
     r->may_be_far = a->result.omits_site;
@@ -166,9 +170,33 @@ static bool needs_range(const struct journal *j, unsigned supply)
 
     if (supply == SUPPLY_SSD && (j->goal != GOAL_SERVE || !ssd_is_wanted(j)))
         return false;
+    if (j->goal == GOAL_SERVE && supply == RANGE_LARGE_RECORDS)
+        return fresh < write_stream_width(&j->ranges.stream, wanted_ranges[supply]);
     if (j->goal == GOAL_SERVE)
         return fresh < wanted_ranges[supply];
     return fresh == 0 && (kind == RANGE_BLOBS ? !TAILQ_EMPTY(&j->checkpoint.blobs) : j->appends.in_flight[kind] > 0);
+}
+
+static struct stripe_volumes stripe_of(const struct journal *j, unsigned supply)
+{
+    struct stripe_volumes stripe = {0};
+    const struct range *r;
+
+    TAILQ_FOREACH (r, &j->ranges.own, link)
+        if (r->supply == supply && is_fresh(j, r))
+            stripe_volumes_add(&stripe, r->ids.first.volume_id);
+    return stripe;
+}
+
+static void on_planned(struct write_stream *stream)
+{
+    journal_wake(CONTAINER_OF(stream, struct journal, ranges.stream));
+}
+
+void ranges_init(struct journal *j)
+{
+    TAILQ_INIT(&j->ranges.own);
+    j->ranges.stream = (struct write_stream){.writer = &j->writer, .planned = on_planned};
 }
 
 void ranges_step(struct journal *j)
@@ -196,6 +224,9 @@ void ranges_step(struct journal *j)
         order->assign.is_data = kind != RANGE_SMALL_RECORDS;
         order->assign.count = kind == RANGE_BLOBS ? BLOB_IDS : ROOT_RANGE_IDS_MAX;
         order->assign.avoids_reserve = supply == SUPPLY_SSD;
+        order->assign.is_for_stream = supply == RANGE_LARGE_RECORDS;
+        order->assign.stripe = stripe_of(j, supply);
+        order->plan_version = j->writer.plan.version;
         order->assign.done = on_assigned;
         int rc = writer_assign_start(writer_of(j, supply), &order->assign);
         if (rc != 0)
@@ -348,6 +379,7 @@ void ranges_stop(struct journal *j)
 
     for (unsigned supply = 0; supply < SUPPLIES; supply++)
         writer_assign_cancel(&j->ranges.orders[supply].assign);
+    write_stream_stop(&j->ranges.stream);
     for (struct range *r = TAILQ_FIRST(&j->ranges.own); r != NULL; r = next) {
         next = TAILQ_NEXT(r, link);
         free(r);
@@ -473,6 +505,8 @@ void range_write_init(struct range_write *w, enum journal_needle_kind kind)
     w->started_ms = journal_now_ms(j);
     w->retry_ms = 0;
     w->is_stored = false;
+    if (w->kind == RANGE_LARGE_RECORDS)
+        write_stream_note(&w->journal->ranges.stream, user->needle.bytes);
 }
 
 void range_write_step(struct range_write *w)

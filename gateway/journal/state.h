@@ -14,6 +14,7 @@
 #include "gateway/journal/pin_scope.h"
 #include "gateway/journal/repeated_call.h"
 #include "gateway/journal/root_ops.h"
+#include "gateway/journal/stream.h"
 #include "gateway/journal/writer.h"
 #include "net/client/delete_batch.h"
 #include "net/cluster/space_policy.h"
@@ -97,7 +98,9 @@ struct ranges {
         struct writer_assign assign;
         uint64_t started_ms, retry_ms;
         uint32_t failures;
+        uint32_t plan_version;
     } orders[SUPPLIES];
+    struct write_stream stream; /* of the large records */
 };
 
 struct ssd {
@@ -324,6 +327,7 @@ void range_write_step(struct range_write *w);
 /* Checks the ranges against the writes that use them. */
 void ranges_verify(const struct journal *j);
 /* After all writes have been cancelled. */
+void ranges_init(struct journal *j);
 void ranges_stop(struct journal *j);
 
 /* ---- the other parts, each in the file of its name ---- */

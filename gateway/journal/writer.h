@@ -11,6 +11,8 @@ struct writer {
     struct journal_collections collections;
     char replication[4];
     const char *disk_type; /* static; NULL: the masters choose */
+    const char *own_host;  /* borrowed; if set, data goes to volumes with a replica on that host where possible */
+    struct stripe_plan plan; /* the last one: stream.h */
 
     bool is_full;                    /* set here; requests use the reserve until the owner clears it */
     char trouble[JOURNAL_ERROR_MAX]; /* the last failure; placement_error_of() tells the causes of DFS_ENOSPC apart */
@@ -27,6 +29,8 @@ struct writer_assign {
     bool is_data; /* for the data collection, not the log */
     uint32_t count;
     uint64_t data_bytes; /* what all ids together are expected to store; 0: unknown */
+    struct stripe_volumes stripe; /* the caller uses these volumes in turn with the new one */
+    bool is_for_stream;           /* the plan applies */
     bool avoids_reserve;
     /* Once, never inside the start.  DFS_ENOSPC: no volume is writable or can be created.  DFS_EINVAL, DFS_EDENIED, or an
      * outage. */
@@ -39,17 +43,21 @@ struct writer_assign {
     struct writer *writer;
     uint32_t skipped;
     bool was_rejected; /* without the reserve */
-    char query[JOURNAL_NAME_MAX + 128];
+    bool asks_for_plan;
+    char query[JOURNAL_NAME_MAX + ADDR_TEXT_MAX + 320];
 };
 
 /* Starts or cancels the assign.  The start returns 0 if done() will be called. */
 int writer_assign_start(struct writer *w, struct writer_assign *a);
 void writer_assign_cancel(struct writer_assign *a);
+/* Starts a->result as a request for the plan of a stream.  It is not repeated, and its failure is not noted.  Returns
+ * 0 if done() will be called. */
+int writer_plan_start(struct writer *w, struct writer_assign *a, void (*done)(struct master_assign *result, int rc));
 /* Whether it is time to replace the ids that an assign with result.omits_site got at that time of the loop. */
 bool writer_should_return_to_site(const struct writer *w, uint64_t assigned_ms);
 
 /* One durable write under a given id.  A replica in this process is the primary in place of the server that the assign has named.
- */
+ * Without one, the replicas take turns as the primary of large needles. */
 struct writer_send {
     struct bytes body[1 + JOURNAL_PIECES_MAX]; /* borrowed until done() */
     uint32_t body_count;

@@ -1,5 +1,7 @@
 /* Each partition has a supply of grants.  A grant is usable until it has lent all its ids or GRANT_BYTES, has failed, or has been
- * replaced because of its age.  It is then retired, and is returned when the last of its ids is released. */
+ * replaced because of its age.  It is then retired, and is returned when the last of its ids is released.
+ *
+ * While a supply takes part in a stream, its grants form a stripe, and are replaced when the plan changes. */
 #include "gateway/service/grant_pool.h"
 
 #include <stdio.h>
@@ -16,6 +18,7 @@
 #define FRESH_GRANTS    2u              /* that a supply keeps ahead of use */
 #define SPREAD_BYTES    (1u << 20)      /* needles from this size on take turns among the grants; smaller ones share flushes */
 #define USABLE_MS       ID_POOL_LIFE_MS /* the masters cannot recall ids when their volume fills up or is drained */
+#define WIDEN_MS        1500u           /* how long the first needles of a stream wait for its stripe */
 #define IDLE_MS         300000u
 #define RENEW_MS        60000u
 #define TICK_MS         1000u
@@ -31,6 +34,8 @@ struct open_grant {
     const struct addr *server;
     uint32_t lent_ids, holds;
     uint64_t lent_bytes;
+    uint32_t plan_version; /* of the writer when it was ordered */
+    bool has_lent_large;
     uint64_t opened_ms, renewed_ms;
     enum { UPDATE_NONE, UPDATE_RENEWS, UPDATE_RETURNS } update; /* what the running UpdateGrants does with it */
     bool is_usable, has_failed;
@@ -52,6 +57,8 @@ struct grant_supply {
     uint64_t needed_until_ms;
     uint32_t mean_bytes;   /* of the recent needles */
     uint64_t recent_bytes; /* of all needles; halved with each tick */
+    uint64_t streams_until_ms;
+    struct loop_timer widening; /* pending from the start of a stream until its stripe is complete */
 
     struct open_grant *opening; /* from the assign until the holder has responded */
     struct writer_assign assign;
@@ -78,11 +85,29 @@ static bool is_needed(const struct grant_supply *s)
     return !TAILQ_EMPTY(&s->claims) || (!is_stopping(s) && now_ms(s) < s->needed_until_ms);
 }
 
+static bool is_streaming(const struct grant_supply *s)
+{
+    return now_ms(s) < s->streams_until_ms;
+}
+
+static uint32_t wanted_grants(const struct grant_supply *s)
+{
+    return is_streaming(s) ? write_stream_width(&s->pool->stream, FRESH_GRANTS) : FRESH_GRANTS;
+}
+
 static bool is_old(const struct open_grant *g)
 {
+    if (is_streaming(g->supply) && g->plan_version != g->supply->pool->writer->plan.version)
+        return true;
     if (g->may_be_far && writer_should_return_to_site(g->supply->pool->writer, g->opened_ms))
         return true;
     return now_ms(g->supply) - g->opened_ms >= clock_interval_ms(USABLE_MS);
+}
+
+/* Whether it needs no successor yet. */
+static bool is_fresh(const struct open_grant *g)
+{
+    return g->lent_ids < GRANT_IDS / 2 && g->lent_bytes < GRANT_BYTES / 2 && !is_old(g);
 }
 
 static void retire(struct open_grant *g)
@@ -132,6 +157,22 @@ static void release_call(struct grant_call *c)
 
 /* ---- lending ids ---- */
 
+/* A writer claims the ids for its whole buffer at once.  They would all be of the first grants if it did not wait. */
+static bool can_lend(const struct grant_supply *s, const struct id_claim *c)
+{
+    const struct open_grant *next = TAILQ_FIRST(&s->usable);
+
+    if (next == NULL)
+        return false;
+    if (c->bytes < SPREAD_BYTES || !loop_timer_pending(&s->widening))
+        return true;
+    if (s->pool->stream.is_asking)
+        return false;
+    bool is_widening = s->opening != NULL && s->pool->writer->plan.width > 0;
+
+    return !is_widening || (!next->has_lent_large && !is_old(next));
+}
+
 static void lend(struct grant_supply *s, struct id_claim *c)
 {
     struct open_grant *g = TAILQ_FIRST(&s->usable);
@@ -140,6 +181,7 @@ static void lend(struct grant_supply *s, struct id_claim *c)
     c->id = (struct granted_id){.grant = g, .grant_id = g->id, .fid = g->first, .server = g->server};
     c->id.fid.key += g->lent_ids++;
     g->lent_bytes += c->bytes;
+    g->has_lent_large |= c->bytes >= SPREAD_BYTES;
     g->holds++;
     if (g->lent_ids == GRANT_IDS || g->lent_bytes >= GRANT_BYTES) {
         retire(g);
@@ -153,12 +195,24 @@ static void end_claims(struct grant_supply *s, int rc)
 {
     struct id_claim *c;
 
-    while ((c = TAILQ_FIRST(&s->claims)) != NULL && (rc != 0 || !TAILQ_EMPTY(&s->usable))) {
+    while ((c = TAILQ_FIRST(&s->claims)) != NULL && (rc != 0 || can_lend(s, c))) {
         id_claim_cancel(c);
         if (rc == 0)
             lend(s, c);
         c->done(c, rc);
     }
+}
+
+static void serve_claims(void *arg)
+{
+    struct grant_supply *s = arg;
+
+    if (loop_timer_pending(&s->widening))
+        replenish(s);
+    if (s->opening == NULL && !s->pool->stream.is_asking)
+        loop_timer_cancel(&s->widening);
+    end_claims(s, 0);
+    replenish(s);
 }
 
 /* ---- opening ---- */
@@ -175,6 +229,10 @@ static void open_failed(struct grant_supply *s, int rc, const char *why)
     s->opening = NULL;
     s->needed_until_ms = 0; /* only claims keep the attempts going */
     loop_timer_set(&s->retry, retry_pause_ms(++s->open_failures));
+    if (loop_timer_pending(&s->widening))
+        loop_timer_set(&s->widening, 0);
+    if (!TAILQ_EMPTY(&s->usable)) /* the claims have only waited for a wider stripe */
+        return;
     if (rc == DFS_ENOSPC || rc == DFS_EDENIED || rc == DFS_EINVAL)
         end_claims(s, rc);
 }
@@ -194,7 +252,10 @@ static void add_grant(struct grant_supply *s, uint64_t id)
     g->opened_ms = g->renewed_ms = now_ms(s);
     g->is_usable = true;
     TAILQ_INSERT_TAIL(&s->grants, g, link);
-    TAILQ_INSERT_TAIL(&s->usable, g, usable_link);
+    if (is_streaming(s) && s->pool->writer->plan.width > 0)
+        TAILQ_INSERT_HEAD(&s->usable, g, usable_link);
+    else
+        TAILQ_INSERT_TAIL(&s->usable, g, usable_link);
     if (!loop_timer_pending(&s->tick))
         loop_timer_set(&s->tick, clock_interval_ms(TICK_MS));
 }
@@ -210,8 +271,7 @@ static void on_opened(struct partition_call *call, int rc, struct bytes response
         return;
     }
     add_grant(s, result.id);
-    end_claims(s, 0);
-    replenish(s);
+    serve_claims(s);
 }
 
 static void on_assigned(struct writer_assign *a, int rc)
@@ -225,7 +285,9 @@ static void on_assigned(struct writer_assign *a, int rc)
         open_failed(s, rc, s->pool->writer->trouble);
         return;
     }
-    *s->opening = (struct open_grant){.supply = s, .first = *first, .server = a->result.addr, .may_be_far = a->result.omits_site};
+    s->opening->first = *first;
+    s->opening->server = a->result.addr;
+    s->opening->may_be_far = a->result.omits_site;
     grant.volume = first->volume_id;
     grant.first_key = first->key;
     grant.cookie = first->cookie;
@@ -236,20 +298,26 @@ static void on_assigned(struct writer_assign *a, int rc)
         open_failed(s, DFS_EUNAVAILABLE, dfs_err_text(rc));
 }
 
+static struct stripe_volumes fresh_volumes(const struct grant_supply *s)
+{
+    struct stripe_volumes fresh = {0};
+    const struct open_grant *g;
+
+    TAILQ_FOREACH (g, &s->usable, usable_link)
+        if (is_fresh(g))
+            stripe_volumes_add(&fresh, g->first.volume_id);
+    return fresh;
+}
+
 static bool has_enough(const struct grant_supply *s)
 {
-    const struct open_grant *g;
-    uint32_t fresh = 0;
-
-    TAILQ_FOREACH(g, &s->usable, usable_link)
-    fresh += g->lent_ids < GRANT_IDS / 2 && g->lent_bytes < GRANT_BYTES / 2 && !is_old(g);
-    return fresh >= FRESH_GRANTS;
+    return fresh_volumes(s).count >= wanted_grants(s);
 }
 
 /* What a new grant will store soon.  The masters create volumes for it, so a light load must not announce a whole grant. */
 static uint64_t expected_bytes(const struct grant_supply *s)
 {
-    return max_u64(min_u64(min_u64((uint64_t)s->mean_bytes * GRANT_IDS, GRANT_BYTES), s->recent_bytes / FRESH_GRANTS), 1);
+    return max_u64(min_u64(min_u64((uint64_t)s->mean_bytes * GRANT_IDS, GRANT_BYTES), s->recent_bytes / wanted_grants(s)), 1);
 }
 
 /* Calls no claim's done(). */
@@ -271,13 +339,18 @@ static void replenish(struct grant_supply *s)
         .is_data = true,
         .count = GRANT_IDS,
         .data_bytes = expected_bytes(s),
+        .stripe = fresh_volumes(s),
+        .is_for_stream = is_streaming(s),
         .avoids_reserve = !s->pool->uses_reserve,
         .done = on_assigned,
     };
     s->opening = malloc(sizeof *s->opening);
-    if (s->opening == NULL)
+    if (s->opening == NULL) {
         open_failed(s, DFS_ENOMEM, NULL);
-    else if (writer_assign_start(w, &s->assign) != 0)
+        return;
+    }
+    *s->opening = (struct open_grant){.supply = s, .plan_version = is_streaming(s) ? w->plan.version : 0};
+    if (writer_assign_start(w, &s->assign) != 0)
         open_failed(s, DFS_EUNAVAILABLE, w->trouble);
 }
 
@@ -398,6 +471,7 @@ static struct grant_supply *supply_in_need(struct grant_pool *p, uint32_t partit
         TAILQ_INIT(&s->usable);
         TAILQ_INIT(&s->claims);
         loop_timer_init(&s->retry, p->loop, on_retry, s);
+        loop_timer_init(&s->widening, p->loop, serve_claims, s);
         loop_timer_init(&s->tick, p->loop, on_tick, s);
         p->supplies[partition] = s;
     }
@@ -418,6 +492,28 @@ bool grant_pool_has_id(const struct grant_pool *p, uint32_t partition)
     return partition < PARTITIONS_MAX && p->supplies[partition] != NULL && !TAILQ_EMPTY(&p->supplies[partition]->usable);
 }
 
+static void on_planned(struct write_stream *stream)
+{
+    struct grant_pool *p = CONTAINER_OF(stream, struct grant_pool, stream);
+
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (p->supplies[i] != NULL && is_streaming(p->supplies[i]))
+            serve_claims(p->supplies[i]);
+}
+
+static void note_large_claim(struct grant_supply *s, uint32_t bytes)
+{
+    if (s->pool->writer->collections.data[0] == '\0') /* a request for a plan needs the name */
+        replenish(s);
+    if (s->pool->writer->collections.data[0] != '\0')
+        write_stream_note(&s->pool->stream, bytes);
+    if (!write_stream_is_active(&s->pool->stream))
+        return;
+    if (!is_streaming(s))
+        loop_timer_set(&s->widening, WIDEN_MS);
+    s->streams_until_ms = now_ms(s) + STREAM_GAP_MS;
+}
+
 int id_claim_start(struct grant_pool *p, struct id_claim *c)
 {
     if (c->partition >= PARTITIONS_MAX)
@@ -426,9 +522,12 @@ int id_claim_start(struct grant_pool *p, struct id_claim *c)
     if (s == NULL)
         return DFS_ENOMEM;
 
-    bool waits = TAILQ_EMPTY(&s->usable);
     s->mean_bytes = (15 * s->mean_bytes + c->bytes + 15) / 16;
     s->recent_bytes += c->bytes;
+    if (c->bytes >= SPREAD_BYTES)
+        note_large_claim(s, c->bytes);
+
+    bool waits = !can_lend(s, c);
     if (waits) {
         c->waits_at = s;
         TAILQ_INSERT_TAIL(&s->claims, c, link);
@@ -496,6 +595,7 @@ void grant_pool_init(struct grant_pool *p, struct writer *w, struct partitions *
                      const struct grant_service *service, void *arg)
 {
     *p = (struct grant_pool){.writer = w, .loop = w->client->loop, .partitions = partitions, .service = service, .arg = arg};
+    p->stream = (struct write_stream){.writer = w, .planned = on_planned};
     loop_timer_init(&p->stop_timer, p->loop, on_stop_timer, p);
 }
 
@@ -520,6 +620,7 @@ static void free_supply(struct grant_supply *s)
     release_call(&s->update);
     loop_timer_release(&s->retry);
     loop_timer_release(&s->tick);
+    loop_timer_release(&s->widening);
     for (struct open_grant *g = TAILQ_FIRST(&s->grants), *next; g != NULL; g = next) {
         next = TAILQ_NEXT(g, link);
         CHECK(g->holds == 0);
@@ -534,5 +635,6 @@ void grant_pool_release(struct grant_pool *p)
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
         if (p->supplies[i] != NULL)
             free_supply(p->supplies[i]);
+    write_stream_stop(&p->stream);
     loop_timer_release(&p->stop_timer);
 }

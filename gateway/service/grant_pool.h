@@ -5,7 +5,7 @@
 
 #include <sys/queue.h>
 
-#include "gateway/journal/writer.h"
+#include "gateway/journal/stream.h"
 #include "gateway/map/partitions/partitions.h"
 #include "gateway/service/arena.h"
 #include "net/pb/grants.pb-c.h"
@@ -43,6 +43,7 @@ struct grant_pool {
     const struct grant_service *service;
     void *arg;
     struct grant_supply *supplies[PARTITIONS_MAX]; /* NULL until the partition gets its first claim */
+    struct write_stream stream;
     void (*stopped)(void *arg);
     void *stopped_arg;
     uint64_t stop_by_ms; /* 0: the pool is not stopping */
@@ -84,7 +85,7 @@ void grant_pool_release(struct grant_pool *p);
 
 /* A claim for that partition will follow. */
 void grant_pool_prepare(struct grant_pool *p, uint32_t partition);
-/* Whether id_claim_start() for that partition would return 0 now. */
+/* Whether id_claim_start() for that partition would return 0 now, or wait only for a wider stripe. */
 bool grant_pool_has_id(const struct grant_pool *p, uint32_t partition);
 /* Sets c->id.  DFS_EAGAIN: done() will be called.  DFS_EINVAL, DFS_ENOMEM. */
 int id_claim_start(struct grant_pool *p, struct id_claim *c);

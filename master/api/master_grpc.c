@@ -134,6 +134,7 @@ static struct assign assign_of(struct grpc_call *call, const MasterPb__AssignReq
         .filter = {.data_center = bytes_str(req->data_center), .rack = bytes_str(req->rack),
                    .data_node = bytes_str(req->data_node)},
         .preferred_node = bytes_str(req->upload_server),
+        .is_upload = req->upload_server[0] != '\0',
         .near_data_center = bytes_str(req->near_data_center),
         .needs_writable = req->upload_server[0] != '\0' && !req->upload_has_token,
         .uses_reserve = req->reserve,

@@ -13,6 +13,7 @@
 #include "net/http/http_util.h"
 #include "net/site.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 #include "net/wire_phrases.h"
 
 static void put_locations(struct jsonw *w, const struct lookup_servers *at)
@@ -63,6 +64,39 @@ static void reply_with_token(struct master_req *q, int status, struct jsonw *w, 
 
 /* ---- /dir/assign ---- */
 
+static void put_primaries(struct jsonw *w, const struct assign *a)
+{
+    uint32_t targets[LAYOUT_TARGETS_MAX];
+    uint32_t count = assign_primaries(a, targets);
+    char list[PRIMARIES_TEXT_MAX] = "";
+    char *end = list;
+
+    for (uint32_t i = 0; i < count; i++) {
+        const char *url = a->volume->replicas[targets[i]].node->url;
+
+        if (strlen(url) + sizeof "," > (size_t)(list + sizeof list - end))
+            break;
+        if (i > 0)
+            *end++ = ',';
+        end = stpcpy(end, url);
+    }
+    jsonw_put_str(w, PRIMARIES_PARAMETER, list);
+}
+
+/* Followers forward such requests by HTTP, so q->assign has been served here. */
+static void put_stripe_members(struct jsonw *w, const struct master_req *q)
+{
+    const struct assign *a = &q->assign;
+
+    if (a->volume != NULL && http_params_bool(&q->params, PRIMARIES_PARAMETER, false))
+        put_primaries(w, a);
+    if (!a->wants_plan)
+        return;
+    jsonw_put_u64(w, STRIPE_WIDTH_MEMBER, a->plan.width);
+    jsonw_put_u64(w, STRIPE_VERSION_MEMBER, a->plan.version);
+    jsonw_put_u64(w, STRIPE_LOCAL_MEMBER, a->plan.is_local);
+}
+
 void master_reply_assigned(struct master_req *q, struct bytes fid, const char *url, const char *public_url, uint64_t count)
 {
     char token[JWT_TEXT_MAX];
@@ -74,6 +108,7 @@ void master_reply_assigned(struct master_req *q, struct bytes fid, const char *u
     jsonw_put_str(&w, "url", url);
     jsonw_put_str(&w, "publicUrl", public_url);
     jsonw_put_u64(&w, "count", count);
+    put_stripe_members(&w, q);
     if (issue(q, (struct token_grant){.use = TOKEN_WRITE, .file = fid, .count = count, .no_chunks = true}, token) != 0)
         jsonw_put_str(&w, "auth", token);
     jsonw_object_end(&w);
@@ -115,6 +150,22 @@ static void on_assigned(struct assign *a, int rc)
     http_req_drop(q->http);
 }
 
+/* These are only hints, so anything that is not a volume id is skipped. */
+static void take_stripe_parameters(struct assign *a, const struct http_params *p)
+{
+    struct bytes rest = http_params_get(p, STRIPE_PARAMETER);
+    struct bytes text;
+    uint64_t id;
+
+    a->stripe.count = 0;
+    while (bytes_split(&rest, ',', &text))
+        if (bytes_u64(text, &id) && id <= UINT32_MAX)
+            stripe_volumes_add(&a->stripe, (uint32_t)id);
+    a->wants_plan = http_params_bool(p, STRIPE_PLAN_PARAMETER, false);
+    a->stream_node = http_params_get(p, STREAM_NODE_PARAMETER);
+    a->preferred_node = http_params_get(p, PREFERRED_NODE_PARAMETER);
+}
+
 int master_req_assign(struct master_req *q)
 {
     const struct http_params *p = &q->params;
@@ -154,6 +205,7 @@ void master_assign(struct master_req *q)
 
     if (rc != 0)
         return;
+    take_stripe_parameters(&q->assign, &q->params);
     q->assign.done = on_assigned;
     rc = assign_start(&q->assign);
     if (rc == DFS_EAGAIN) {

@@ -97,11 +97,16 @@ static void pass_on_by_http(struct relay_task *e)
     http_req_drop(q->http);
 }
 
-/* Requests from another master, and growth parameters, are left to HTTP. */
+/* Requests from another master, and the parameters of growth and of stripes, are left to HTTP. */
 static bool is_plain(const struct master_req *q)
 {
-    return http_header_get(&q->http->head, RELAY_CLIENT_HEADER).p == NULL && http_params_get(&q->params, "preallocate").n == 0 &&
-           http_params_get(&q->params, "writableVolumeCount").n == 0;
+    static const char *const special[] = {"preallocate", "writableVolumeCount", STRIPE_PARAMETER,
+                                          STRIPE_PLAN_PARAMETER, PRIMARIES_PARAMETER, PREFERRED_NODE_PARAMETER};
+
+    for (size_t i = 0; i < ARRAY_LEN(special); i++)
+        if (http_params_get(&q->params, special[i]).n != 0)
+            return false;
+    return http_header_get(&q->http->head, RELAY_CLIENT_HEADER).p == NULL;
 }
 
 void master_assign_forward(struct master_req *q)

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "master/assign/empty_volumes.h"
+#include "master/assign/spread.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/raft/fsm_origin.h"
@@ -18,6 +19,9 @@
 #include "net/keyring.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+
+#define HEAVY_ID_BYTES 4096u /* a grant that announces so much for each of its ids is in heavy use */
+#define FRESH_SURVEY_NODES_MAX 100u /* in a larger cluster, a plan uses the last periodic survey */
 
 static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...)
@@ -133,7 +137,7 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     if (ttl_parse(a->ttl, &ttl) != 0)
         return refuse(a, DFS_EINVAL, 406, "invalid ttl '%.*s': use 1..255 with a unit m, h, d, w, M or y", BYTES_SHOWN(a->ttl, 40));
     enum collection_role role = topology_collection_role(&m->topology, collection);
-    if (collection_holds_journals(role) && a->preferred_node.n != 0 && keyring_enforced()) /* a volume server's /submit */
+    if (collection_holds_journals(role) && a->is_upload && keyring_enforced())
         return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and takes no uploads", collection);
     a->filter.role = role;
     if (role != COLLECTION_USER && !ttl_is_none(ttl))
@@ -354,18 +358,63 @@ static int wait_for_keys(struct assign *a)
     return wait_for(a, ASSIGN_NEEDS_KEYS);
 }
 
-/* Whether many write to a collection that has not a volume on each disk. */
-static bool wants_more_disks(const struct assign *a, uint64_t now_ms)
+static void survey(struct assign *a, bool is_in_demand, uint64_t now_ms)
 {
     struct volume_layout *l = a->layout;
 
-    if (!volume_layout_busy(l, now_ms) || !placement_filter_empty(&a->filter))
-        return false;
-    if (now_ms >= l->spread_until_ms) {
+    spread_survey(l, now_ms);
+    if (is_in_demand)
         l->spread = volume_growth_spread(&a->master->grower, l);
-        l->spread_until_ms = now_ms + ASSIGN_AHEAD_MS + a->master->topology.node_count; /* that has walked them all */
-    }
-    return l->writable_count < l->spread;
+    l->spread_until_ms = now_ms + ASSIGN_AHEAD_MS + a->master->topology.node_count; /* that has walked them all */
+}
+
+/* Gateways take hundreds of ids at once however little they write, so their layouts always seem busy. */
+static bool is_heavy(const struct assign *a, uint64_t now_ms)
+{
+    if (a->wants_plan)
+        return true;
+    if (a->filter.role == COLLECTION_USER)
+        return volume_layout_busy(a->layout, now_ms);
+    return a->expected_bytes >= HEAVY_ID_BYTES;
+}
+
+/* Whether to create a volume so that more disks share the writes, and where. */
+static bool wants_more_disks(struct assign *a, uint64_t now_ms, struct placement_filter *where)
+{
+    struct volume_layout *l = a->layout;
+    bool is_busy = a->wants_plan || volume_layout_busy(l, now_ms);
+    bool has_slow_server = a->master->topology.nodes_slow > 0;
+    bool has_choice = l->open.count > replica_placement_copies(l->placement);
+    bool is_due = now_ms >= l->spread_until_ms && (is_busy || has_slow_server || has_choice);
+
+    if (is_due)
+        survey(a, is_busy || has_slow_server, now_ms);
+    if (!placement_filter_empty(&a->filter) || l->spread == 0)
+        return false;
+    if (is_busy && l->writable_count < l->spread)
+        return true;
+    bool has_only_slow_volumes = has_slow_server && l->survey.servers == 0;
+
+    if (!is_due || !(is_busy || has_only_slow_volumes))
+        return false;
+    return spread_wants_volume(&a->master->grower, l, is_heavy(a, now_ms), where);
+}
+
+/* Whether a request for a plan now waits for a volume that widens the stripe. */
+static bool awaits_more_disks(struct assign *a)
+{
+    struct growth_request r = {.layout = a->layout, .filter = a->filter, .can_wait = true};
+    uint64_t now_ms = loop_now_ms(a->master->loop);
+    char reason[ASSIGN_REASON_MAX];
+
+    if (a->master->topology.node_count <= FRESH_SURVEY_NODES_MAX)
+        a->layout->spread_until_ms = 0;
+    if (!wants_more_disks(a, now_ms, &r.filter) || now_ms >= a->begin_ms + ASSIGN_PLAN_MS)
+        return false;
+    if (!volume_growth_hopeful(a->layout, &r.filter, now_ms) || volumes_may_come(a->master, a->layout))
+        return false;
+    a->growth_wait.fn = on_grown;
+    return volume_growth_start(&a->master->grower, &r, &a->growth_wait, reason, sizeof reason) == 0;
 }
 
 /* Growing begins before the last volume is full, or for more disks; its outcome shows in the next assigns. */
@@ -381,7 +430,7 @@ static void grow_ahead(struct assign *a)
         return;
     if (volume_layout_crowded(a->layout, &a->filter)) /* it may have to look at many */
         need = volume_layout_need(a->layout, &a->filter);
-    else if (!wants_more_disks(a, now_ms))
+    else if (!wants_more_disks(a, now_ms, &r.filter) || !volume_growth_hopeful(a->layout, &r.filter, now_ms))
         return;
     a->layout->growth_tried_ms = now_ms;
     r.can_wait = need == LAYOUT_NEEDS_PERHAPS;
@@ -408,15 +457,58 @@ static bool hold_back(struct assign *a, const struct placement_filter *f, enum l
     return true;
 }
 
+static struct topo_volume *pick_roomy(struct assign *a, const struct placement_filter *f, uint64_t count)
+{
+    uint64_t now_ms = loop_now_ms(a->master->loop);
+
+    if (a->stripe.count > 0)
+        return volume_layout_pick_for_stripe(a->layout, f, &a->stripe, count, a->expected_bytes, now_ms);
+    return volume_layout_pick_roomy(a->layout, f, count, a->expected_bytes, now_ms);
+}
+
+static bool has_name(const struct data_node *n, struct bytes name)
+{
+    return bytes_eq(name, bytes_str(n->url)) || bytes_eq(name, bytes_str(n->addr.host));
+}
+
+/* The server with that address, or a random one on that host, or NULL. */
+static struct data_node *find_node(struct topology *t, struct bytes name)
+{
+    uint32_t seen = 0;
+
+    if (name.n == 0)
+        return NULL;
+    struct data_node *found = topology_node_at(t, name);
+    if (found != NULL)
+        return found;
+    TOPOLOGY_FOREACH_NODE (n, t)
+        if (n->up && has_name(n, name) && rand_below(++seen) == 0)
+            found = n;
+    return found;
+}
+
 /* A preference, unlike a filter, does not influence growth: where volumes are created stays the master's decision. */
 static struct topo_volume *pick_preferred(struct assign *a, uint64_t count)
 {
+    const struct data_node *n = find_node(&a->master->topology, a->preferred_node);
     struct placement_filter f = a->filter;
 
-    if (a->preferred_node.n == 0 || f.data_node.n != 0)
+    if (n == NULL || f.data_node.n != 0)
         return NULL;
-    f.data_node = a->preferred_node;
-    return volume_layout_pick_roomy(a->layout, &f, count, a->expected_bytes, loop_now_ms(a->master->loop));
+    f.data_node = bytes_str(n->url);
+
+    struct topo_volume *v = pick_roomy(a, &f, count);
+    bool has_quicker = v != NULL && volume_layout_is_slow(v) && a->layout->survey.servers > 0;
+
+    return has_quicker ? NULL : v;
+}
+
+static void plan_stripe(struct assign *a)
+{
+    bool stays = a->preferred_node.n != 0;
+    struct data_node *own = find_node(&a->master->topology, stays ? a->preferred_node : a->stream_node);
+
+    a->plan = spread_plan_stripe(a->layout, own, stays, loop_now_ms(a->master->loop));
 }
 
 /* Whether the assign should prefer its client's data center: it has servers, and is not the only one. */
@@ -466,15 +558,37 @@ static uint32_t keep_matching(const struct assign *a, const struct placement_fil
     return matching > 0 ? matching : count;
 }
 
-/* The index of the replica whose server the client should write to, if possible one that matches f. */
-static uint32_t pick_replica(const struct assign *a, const struct placement_filter *f)
+/* Keeps the targets whose servers are not slow, or all if there are none.  Returns their number. */
+static uint32_t keep_quick(const struct assign *a, uint32_t *targets, uint32_t count)
 {
-    uint32_t targets[LAYOUT_TARGETS_MAX], count = volume_layout_write_targets(a->volume, targets);
+    uint32_t quick = 0;
 
-    for (uint32_t i = 0; a->preferred_node.n != 0 && i < count; i++)
-        if (bytes_eq(a->preferred_node, bytes_str(a->volume->replicas[targets[i]].node->url)))
-            return targets[i];
-    count = keep_matching(a, f, targets, count);
+    for (uint32_t i = 0; i < count; i++)
+        if (!a->volume->replicas[targets[i]].node->is_slow)
+            targets[quick++] = targets[i];
+    return quick > 0 ? quick : count;
+}
+
+uint32_t assign_primaries(const struct assign *a, uint32_t out[LAYOUT_TARGETS_MAX])
+{
+    const struct placement_filter near = {.data_center = a->near_data_center};
+    uint32_t count = volume_layout_write_targets(a->volume, out);
+
+    for (uint32_t i = 0; a->preferred_node.n != 0 && i < count; i++) {
+        if (has_name(a->volume->replicas[out[i]].node, a->preferred_node)) {
+            out[0] = out[i];
+            return 1;
+        }
+    }
+    count = keep_matching(a, placement_filter_empty(&a->filter) ? &near : &a->filter, out, count);
+    return keep_quick(a, out, count);
+}
+
+/* The index of the replica whose server the client should write to. */
+static uint32_t pick_replica(const struct assign *a)
+{
+    uint32_t targets[LAYOUT_TARGETS_MAX], count = assign_primaries(a, targets);
+
     return count > 0 ? targets[count > 1 ? rand_below(count) : 0] : 0;
 }
 
@@ -514,14 +628,16 @@ static int attempt(struct assign *a)
     if (rc != 0)
         return refuse(a, rc, 406, "count %llu: %s", (unsigned long long)count, dfs_err_text(rc));
     a->keyed = true;
+    if (a->wants_plan && awaits_more_disks(a))
+        return wait_for(a, ASSIGN_NEEDS_ROOM);
     do {
         a->volume = pick_preferred(a, count);
         if (a->volume == NULL && prefers_near)
-            a->volume = volume_layout_pick_roomy(a->layout, &near, count, a->expected_bytes, loop_now_ms(m->loop));
+            a->volume = pick_roomy(a, &near, count);
         if (a->volume == NULL && prefers_near && awaits_near_volume(a, &near))
             return wait_for(a, ASSIGN_NEEDS_ROOM);
         if (a->volume == NULL)
-            a->volume = volume_layout_pick_roomy(a->layout, &a->filter, count, a->expected_bytes, loop_now_ms(m->loop));
+            a->volume = pick_roomy(a, &a->filter, count);
         if (a->volume == NULL && hold_back(a, &a->filter, volume_layout_need(a->layout, &a->filter)))
             return wait_for(a, ASSIGN_NEEDS_ROOM);
         if (a->volume == NULL)
@@ -535,7 +651,9 @@ static int attempt(struct assign *a)
     if (rc != 0)
         return refuse(a, rc, 503, "%s", dfs_err_text(rc));
     grow_ahead(a);
-    a->at = pick_replica(a, prefers_near ? &near : &a->filter);
+    if (a->wants_plan)
+        plan_stripe(a);
+    a->at = pick_replica(a);
     a->fid.volume_id = a->volume->id;
     a->fid.cookie = fresh_cookie();
     return 0;

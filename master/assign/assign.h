@@ -22,6 +22,8 @@ struct master_server;
 #define ASSIGN_HELD_ROUNDS 32u
 /* The least time between two tries to grow before there is need. */
 #define ASSIGN_AHEAD_MS 50u
+/* A request for the plan of a stripe starts no further growth after this time. */
+#define ASSIGN_PLAN_MS 1000u
 
 /* What an assign waits for.  The first two are looked at again with each heartbeat and each sweep; the others call back. */
 enum assign_need {
@@ -39,7 +41,11 @@ struct assign {
     uint64_t count; /* 0 = 1 */
     struct bytes collection, replication, ttl, disk;
     struct placement_filter filter;
-    struct bytes preferred_node; /* a server's "host:port": its volumes go first if they match and have room */
+    struct bytes preferred_node; /* a server's "host:port" or host: its volumes go first if they match and have room */
+    bool is_upload;              /* that server asks for an upload without an id */
+    struct stripe_volumes stripe; /* these three: net/cluster/stripe.h */
+    bool wants_plan;
+    struct bytes stream_node;
     struct bytes near_data_center; /* of the client; without a filter, a replica there is named if that is possible */
     bool needs_writable;         /* it may cause growth only beside a writable volume; see DESIGN.md, "Blocks of ids" */
     bool uses_reserve;           /* see volume_layout_pick_reserve(); only the collections of journals honour it */
@@ -55,6 +61,7 @@ struct assign {
     struct fid fid;
     struct topo_volume *volume;
     uint32_t at;                /* its replica to write to: any of them, so that no server takes all first copies */
+    struct stripe_plan plan;    /* if it was wanted */
     int http_status;            /* when it failed: 400, 406, 429, 503 ... */
     char reason[ASSIGN_REASON_MAX];
 
@@ -73,6 +80,8 @@ struct assign {
  * 0: out is filled.  DFS_EAGAIN: done() will be called.  DFS_ESTALE, here or there: ask the leader.  Other negative: refused, see
  * http_status and reason. */
 int assign_start(struct assign *a);
+/* After success: stores the indexes of the replicas that are as good to write to as a->at, and returns their number. */
+uint32_t assign_primaries(const struct assign *a, uint32_t out[LAYOUT_TARGETS_MAX]);
 /* The caller is going away while the assign waits: done() will not be called. */
 void assign_cancel(struct assign *a);
 /* Servers have come or the warm-up is over: parked assigns try again. */

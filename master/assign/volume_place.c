@@ -96,12 +96,13 @@ static bool allowed(const struct placing *p, const struct data_node *n, struct r
 struct score {
     bool absent;
     bool host_taken; /* by another replica */
+    bool is_slow;
     struct node_fill fill;
 };
 
 static struct score score_of(const struct placing *p, const struct data_node *n)
 {
-    return (struct score){is_absent(p, n), placement_has_host(p->chosen, p->count, n),
+    return (struct score){is_absent(p, n), placement_has_host(p->chosen, p->count, n), n->is_slow,
                           node_fill_of(n, p->disk_type, p->grower->topology->size_limit_bytes)};
 }
 
@@ -112,6 +113,8 @@ static int compare(const struct score *a, const struct score *b)
         return a->absent ? 1 : -1;
     if (a->host_taken != b->host_taken)
         return a->host_taken ? 1 : -1;
+    if (a->is_slow != b->is_slow)
+        return a->is_slow ? 1 : -1;
     return node_fill_compare(&a->fill, &b->fill);
 }
 

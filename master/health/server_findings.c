@@ -199,6 +199,19 @@ static void check_exclusion(const struct cluster_check *e, const struct data_nod
     findings_add(e->out, &f);
 }
 
+/* This is a note, because no data is at risk. */
+static void check_speed(const struct cluster_check *e, const struct data_node *n)
+{
+    if (!session_is_slow(n) || session_why_excluded(n) != NULL || findings_find(e->out, FINDING_SLOW, n->url) != NULL)
+        return;
+    struct finding f = finding_of(FINDING_SLOW, SEVERITY_FINE, n->url);
+
+    finding_say(f.what, "The volume server %s is much slower than its peers.", n->url);
+    finding_say(f.doing, "New data goes to other servers where the replication allows it.");
+    finding_say(f.advice, "Check the speed of its network link, its disks, and what else runs on it.");
+    findings_add(e->out, &f);
+}
+
 static void check_probes(const struct cluster_check *e, const struct data_node *n)
 {
     if (n->ping_fails)
@@ -437,6 +450,7 @@ static void check_server(const struct cluster_check *e, const struct data_node *
     if (n->health->down_s == 0) {
         merge_report(e, n);
         check_exclusion(e, n);
+        check_speed(e, n);
         if (master_leads(e->master))
             check_probes(e, n);
         if (e->stats != NULL && n->repair_node != NULL && n->repair_node->last.lost > 0)

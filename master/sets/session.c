@@ -37,6 +37,27 @@ static const char *why_avoided(const struct session *a)
     return a->exclusion != EXCLUSION_NONE ? "on a server that is cut off from a peer" : NULL;
 }
 
+static void review_speed(struct session *a)
+{
+    struct data_node *n = a->node;
+    bool is_slow = server_speed_is_avoided(&a->speed, loop_now_ms(a->controller->loop));
+
+    if (is_slow == n->is_slow)
+        return;
+    n->is_slow = is_slow;
+    if (is_slow) {
+        a->controller->topology->nodes_slow++;
+        log_warning("volume server %s is much slower than its peers, so new data goes elsewhere if possible", n->url);
+    } else {
+        a->controller->topology->nodes_slow--;
+    }
+}
+
+bool session_is_slow(const struct data_node *n)
+{
+    return n->session != NULL && server_speed_is_slow(&n->session->speed, loop_now_ms(n->session->controller->loop));
+}
+
 static void review_server(struct session *a)
 {
     struct data_node *n = a->node;
@@ -101,6 +122,7 @@ static void ping(struct session *a)
 void session_tick(struct session *a, uint64_t paused_ms)
 {
     a->heartbeat_ms = min_u64(a->heartbeat_ms + paused_ms, a->controller->ticked_ms);
+    review_speed(a);
     if (a->silent)
         ping(a);
     if (a->heartbeat != a->acked_heartbeat)
@@ -173,6 +195,8 @@ void session_reset(struct session *a, const char *why)
     }
     a->leaving = a->pinged = a->silent = a->has_wrong_clock = false;
     a->exclusion = EXCLUSION_NONE;
+    a->speed = (struct server_speed){0};
+    review_speed(a);
     review_server(a);
 }
 
@@ -181,6 +205,16 @@ static struct session *session_at(struct controller *k, const char *url)
     const struct data_node *n = topology_node_at(k->topology, bytes_str(url));
 
     return n != NULL && n->up ? n->session : NULL;
+}
+
+static void take_put_times(struct session *a, const DfsPb__SetHeartbeat *b)
+{
+    for (size_t i = 0; i < b->n_put_times; i++) {
+        struct session *peer = session_at(a->controller, b->put_times[i]->url);
+
+        if (peer != NULL && peer != a)
+            server_speed_note(&a->speed, &peer->speed, b->put_times[i]->took_ms, loop_now_ms(a->controller->loop));
+    }
 }
 
 static struct session *admit(struct controller *k, struct grpc_call *call, const char *url)
@@ -317,6 +351,7 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     a->overflowed |= !shard_notes_take(a, b);
     if (b->n_shards > 0) /* they must be reviewed, even if the log that knew them was lost */
         raft_cluster_want_sets(a->controller->raft);
+    take_put_times(a, b);
     bool has_regained_link = links_take_report(a, b);
     /* A server that returns, also to a new leader, is reviewed before any of its replicas is backfilled. */
     if (returns || has_regained_link || (arrives && a->controller->has_had_broken_link))

@@ -7,6 +7,7 @@
 
 #include "master/locations.h"
 #include "master/sets/shard_sets.h"
+#include "master/sets/slow_servers.h"
 
 /* A heartbeat response promises that no replica of that server goes OUT for this long.  A lease ends 2 s after its heartbeat was
  * sent, and a deposed leader responds for at most RAFT_CONFIRMED_MS, so this is also how long a new leader waits. */
@@ -73,6 +74,7 @@ struct session {
     bool due;
     SLIST_ENTRY(session) next_due;
     struct server_links links;
+    struct server_speed speed;
 };
 
 /* A server's report of one replica.  Freed when its stream ends. */

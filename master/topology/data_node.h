@@ -112,6 +112,8 @@ struct data_node {
     bool has_journal_dir_fault;    /* the last health report of this stream says that -journalDir is full or out of service */
     bool maintenance;              /* it takes no new data: neither ids nor volumes */
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
+    bool is_slow;                  /* it gets new data only if no other can: master/sets/slow_servers.h */
+    uint64_t streams_until_ms;     /* a gateway on its node counts as writing a stream: master/assign/spread.h */
     bool supports_degraded_writes; /* it has said so on its open Attend stream, which only the leader serves */
     bool keeps_sets;               /* it supports replica sets and generations */
     bool supports_journals;        /* it may hold volumes of the gateway collections */

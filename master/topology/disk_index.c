@@ -96,7 +96,7 @@ static struct disk_entry *open_disk_entry(struct disk_index *s, struct data_node
 
     if (disk_entry == NULL)
         return NULL;
-    *disk_entry = (struct disk_entry){.set = s, .node = n, .disk_id = disk_id};
+    *disk_entry = (struct disk_entry){.set = s, .node = n, .disk_id = disk_id, .weight = 1};
     if (!ARRAY_RESERVE(disk_entry->volumes, disk_entry->cap, 2) || !grow_set(s)) {
         free_disk_entry(disk_entry);
         return NULL;

@@ -26,6 +26,7 @@ struct disk_entry {
     uint32_t look_at; /* where in volumes the search for the next run begins */
     struct topo_volume **volumes;
     uint32_t turns[DISK_ORDERS + 1]; /* of the ranges that begin here: one per order, and the data center's */
+    double weight, recent_assigns;   /* see disk_shares.h; the weight is above 0, and at most 1 */
     /* the current run of ids */
     uint32_t left;
     struct topo_volume *current; /* or NULL */

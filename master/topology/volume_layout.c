@@ -6,6 +6,7 @@
 
 #include "master/topology/collection_totals.h"
 #include "master/topology/disk_report.h"
+#include "master/topology/disk_shares.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
@@ -242,6 +243,8 @@ void volume_layout_remove(struct volume_layout *l, struct topo_volume *v)
         l->newest = NULL;
     if (l->uncrowded == v)
         l->uncrowded = NULL;
+    if (l->weighted == v)
+        l->weighted = NULL;
 }
 
 void volume_layout_update(struct topology *t, struct topo_volume *v)
@@ -266,8 +269,17 @@ enum room_class { ROOMY, GUESSED_FULL, FULL };
 struct rank {
     enum room_class class;
     bool passed_over; /* it is degraded, and the layout has volumes that are not */
+    bool is_slow;
     uint64_t expected_bytes, size_bytes;
 };
+
+bool volume_layout_is_slow(const struct topo_volume *v)
+{
+    for (uint32_t i = 0; v->layout->topology->nodes_slow > 0 && i < topo_volume_named(v); i++)
+        if (v->replicas[i].node->is_slow)
+            return true;
+    return false;
+}
 
 static uint64_t expected_of(const struct topo_volume *v)
 {
@@ -286,6 +298,7 @@ static struct rank rank_of(const struct topo_volume *v, uint64_t more_bytes)
     struct rank r = {.expected_bytes = expected_of(v), .size_bytes = size};
 
     r.passed_over = v->degraded && v->layout->degraded_count < v->layout->writable_count;
+    r.is_slow = v->layout->survey.servers > 0 && volume_layout_is_slow(v); /* if all are, they take turns as usual */
     if (size + r.expected_bytes + doubt_of(v) + more_bytes < almost_full_bytes(v->layout))
         return r;
     /* A server reports at once when a volume enters its last quarter, so any other volume is full only by estimate. */
@@ -301,6 +314,8 @@ static bool before(const struct rank *a, const struct rank *b)
         return a->class < b->class;
     if (a->passed_over != b->passed_over)
         return b->passed_over;
+    if (a->is_slow != b->is_slow)
+        return b->is_slow;
     if (a->expected_bytes != b->expected_bytes)
         return a->expected_bytes < b->expected_bytes;
     return a->size_bytes < b->size_bytes;
@@ -309,6 +324,7 @@ static bool before(const struct rank *a, const struct rank *b)
 /* What is wanted of a volume. */
 struct wish {
     const struct placement_filter *filter;
+    const struct stripe_disks *stripe; /* or NULL */
     uint64_t count, more_bytes, now_ms;
     bool roomy_only;
     bool long_turns; /* see LAYOUT_TURN_IDS */
@@ -332,9 +348,14 @@ static bool found_room(const struct best *best)
     return best->volume != NULL && best->rank.class == ROOMY;
 }
 
+static bool is_first_choice(struct rank r)
+{
+    return r.class == ROOMY && !r.passed_over && !r.is_slow;
+}
+
 static bool found_best(const struct best *best)
 {
-    return found_room(best) && !best->rank.passed_over;
+    return best->volume != NULL && is_first_choice(best->rank);
 }
 
 /* The volume of the last run competes, too: it may be the only one with room among very many. */
@@ -436,11 +457,53 @@ static struct topo_volume *avoid_seeks(const struct best *best, const struct wis
     return oldest;
 }
 
+/* A degraded volume must not be cheaper for having fewer disks. */
+static double cost_of(const struct topo_volume *v, const struct wish *w)
+{
+    double cost = w->stripe != NULL ? stripe_disks_cost(w->stripe, v) : disk_shares_cost(v);
+
+    return cost / topo_volume_named(v);
+}
+
+/* Replaces the volume whose turn it is with one that uses the disks more evenly (disk_shares.h). */
+static void consider_shares(struct best *best, struct disk_index *set, const struct wish *w)
+{
+    struct disk_range range = disk_index_range(set, w->filter);
+    uint32_t disks = (uint32_t)min_u64(range.count, LAYOUT_DISKS_SEEN);
+    double least = cost_of(best->volume, w);
+
+    for (uint32_t i = 0; i < disks; i++) {
+        struct disk_entry *disk_entry = disk_range_at(&range, *range.turn * disks + i);
+        uint32_t volumes = (uint32_t)min_u64(disk_entry->count, LAYOUT_WEIGHED_MAX / disks);
+
+        if (!placement_filter_match(w->filter, disk_entry->node))
+            continue;
+        for (uint32_t k = 1; k <= volumes; k++) {
+            struct topo_volume *v = disk_entry->volumes[disk_entry->count - k];
+            double cost = cost_of(v, w);
+
+            if (cost >= least || !is_first_choice(rank_of(v, w->more_bytes)))
+                continue;
+            *best = (struct best){v, disk_entry, rank_of(v, w->more_bytes)};
+            least = cost;
+        }
+    }
+}
+
+static bool weighted_turn_continues(const struct volume_layout *l, const struct wish *w)
+{
+    if (!w->long_turns || l->weighted == NULL || l->weighted_left == 0)
+        return false;
+    return first_match(l->weighted, w->filter) != NULL && is_first_choice(rank_of(l->weighted, 0));
+}
+
 static struct topo_volume *choose(struct volume_layout *l, const struct wish *w)
 {
     struct best best = {0};
 
     consider_disks(&best, &l->open, w);
+    if (found_best(&best) && (w->stripe != NULL || l->survey.is_unequal))
+        consider_shares(&best, &l->open, w);
     if (!found_best(&best) && l->newest != NULL && first_match(l->newest, w->filter) != NULL) {
         struct rank r = rank_of(l->newest, w->more_bytes);
 
@@ -455,6 +518,19 @@ static struct topo_volume *choose(struct volume_layout *l, const struct wish *w)
         return best.volume;
     best.disk_entry->left -= w->count < best.disk_entry->left ? (uint32_t)w->count : best.disk_entry->left;
     return avoid_seeks(&best, w);
+}
+
+static struct topo_volume *choose_among_unequal(struct volume_layout *l, const struct wish *w)
+{
+    if (weighted_turn_continues(l, w)) {
+        l->weighted_left--;
+        return l->weighted;
+    }
+    l->weighted = choose(l, w);
+    l->weighted_left = LAYOUT_TURN_IDS - 1;
+    if (l->weighted != NULL)
+        disk_shares_note_assign(&l->open, l->weighted);
+    return l->weighted;
 }
 
 /* Without memory the ids are not counted: the volume may end a little larger. */
@@ -501,7 +577,7 @@ static struct topo_volume *pick(struct volume_layout *l, struct wish *w, uint64_
         w->more_bytes = half;
     w->long_turns = w->count == 1 && each <= LAYOUT_SMALL_BYTES && replica_placement_copies(l->placement) > 1 &&
                     !volume_layout_holds_journals(l) && l->demand.ids >= max_u64(LAYOUT_BUSY_IDS, w->now_ms - l->demand.since_ms);
-    v = choose(l, w);
+    v = l->survey.is_unequal ? choose_among_unequal(l, w) : choose(l, w);
     if (v != NULL) {
         CHECK(v->layout == l && v->writable); /* an entry must not outlive its volumes */
         hand_out(v, w->count, expected_bytes);
@@ -525,6 +601,17 @@ struct topo_volume *volume_layout_pick_roomy(struct volume_layout *l, const stru
 {
     struct wish w = {.filter = f, .count = count, .now_ms = now_ms, .roomy_only = true};
 
+    return pick(l, &w, expected_bytes);
+}
+
+struct topo_volume *volume_layout_pick_for_stripe(struct volume_layout *l, const struct placement_filter *f,
+                                                  const struct stripe_volumes *stripe, uint64_t count,
+                                                  uint64_t expected_bytes, uint64_t now_ms)
+{
+    struct stripe_disks disks;
+    struct wish w = {.filter = f, .stripe = &disks, .count = count, .now_ms = now_ms, .roomy_only = true};
+
+    stripe_disks_init(&disks, l->topology, stripe);
     return pick(l, &w, expected_bytes);
 }
 
@@ -609,16 +696,21 @@ bool volume_layout_reaches(struct volume_layout *l, const struct placement_filte
     return any_disk_in(&l->open, f) || any_disk_in(&l->almost_full, f);
 }
 
-static void add_loads(const struct disk_index *set)
+static void add_loads(const struct topology *t, const struct disk_index *set)
 {
-    for (uint32_t i = 0; i < set->count; i++)
-        set->sorted[DISKS_BY_URL][i]->node->load += set->sorted[DISKS_BY_URL][i]->count;
+    for (uint32_t i = 0; i < set->count; i++) {
+        const struct disk_entry *disk_entry = set->sorted[DISKS_BY_URL][i];
+
+        disk_entry->node->load += disk_entry->count;
+        for (uint32_t k = 0; t->nodes_slow > 0 && k < disk_entry->count; k++)
+            disk_entry->node->load -= volume_layout_is_slow(disk_entry->volumes[k]);
+    }
 }
 
 void volume_layout_add_loads(const struct volume_layout *l)
 {
-    add_loads(&l->open);
-    add_loads(&l->almost_full);
+    add_loads(l->topology, &l->open);
+    add_loads(l->topology, &l->almost_full);
 }
 
 static bool guessed_full(const struct topo_volume *v)

@@ -17,6 +17,7 @@
 #include "master/topology/disk_index.h"
 #include "master/topology/placement_filter.h"
 #include "master/topology/topology.h"
+#include "net/cluster/stripe.h"
 
 #define LAYOUT_RUN_IDS 64u
 #define LAYOUT_RUN_MS 5u
@@ -28,6 +29,7 @@
  * layout "none has room" means none of these, nor the newest volume. */
 #define LAYOUT_DISKS_SEEN   32u
 #define LAYOUT_VOLUMES_SEEN 16u
+#define LAYOUT_WEIGHED_MAX  128u /* volumes of all those disks whose costs are compared */
 /* Growth begins when each volume has less left than 1/10 of the limit, or less than this.  Small volumes fill quickly, so this
  * is capped at 1/4 of the limit. */
 #define LAYOUT_AHEAD_BYTES (64ull << 20)
@@ -45,6 +47,16 @@ struct volume_growth;
 struct layout_demand {
     uint64_t since_ms, busy_until_ms;
     uint64_t ids, bytes; /* handed out since then */
+};
+
+/* Where its open volumes are, apart from those that a slow server holds up: master/assign/spread.h. */
+struct layout_survey {
+    uint32_t servers, disks, replicas;
+    uint32_t streaming_servers;
+    uint64_t digest;      /* of those servers and their numbers of disks */
+    double greatest_room; /* of a server, in bytes */
+    bool has_overlap;     /* the volumes of some disk are not all on the same servers */
+    bool is_unequal;      /* the disks have different weights */
 };
 
 struct volume_layout {
@@ -75,6 +87,9 @@ struct volume_layout {
     uint64_t growth_tried_ms;     /* when growing ahead was last tried */
     uint32_t spread;              /* volumes that it should have while it is busy */
     uint64_t spread_until_ms;     /* when that is computed again */
+    struct layout_survey survey;  /* of the same time */
+    struct topo_volume *weighted; /* the last one that was picked by the weights, if it is writable; or NULL */
+    uint32_t weighted_left;       /* the ids that remain of its long turn */
     struct room_sizes sizes;      /* of what arrived in its volumes */
     struct layout_demand demand;
     struct volume_layout *next;
@@ -98,7 +113,7 @@ static inline bool volume_layout_holds_journals(const struct volume_layout *l)
 
 /* Whether a writable volume has a replica that matches. */
 bool volume_layout_reaches(struct volume_layout *l, const struct placement_filter *f);
-/* Adds to each server's `load` how many of the writable volumes it has. */
+/* Adds to each server's `load` how many of the writable volumes it has, apart from slow ones. */
 void volume_layout_add_loads(const struct volume_layout *l);
 
 /* A writable volume with a replica that matches, or NULL.  expected_bytes of each id (0 = by what arrived lately).  Roomy ones go
@@ -109,6 +124,13 @@ struct topo_volume *volume_layout_pick(struct volume_layout *l, const struct pla
 /* The same, but NULL when no volume that matches is roomy, so that all of the ids may go to it without one being rejected. */
 struct topo_volume *volume_layout_pick_roomy(struct volume_layout *l, const struct placement_filter *f, uint64_t count,
                                              uint64_t expected_bytes, uint64_t now_ms);
+
+/* The same, for a writer that also uses the volumes of `stripe`: the result is on the disks that those use least. */
+struct topo_volume *volume_layout_pick_for_stripe(struct volume_layout *l, const struct placement_filter *f,
+                                                  const struct stripe_volumes *stripe, uint64_t count,
+                                                  uint64_t expected_bytes, uint64_t now_ms);
+/* Whether a replica is on a slow server.  Such a volume is picked only if no other has room and all its replicas. */
+bool volume_layout_is_slow(const struct topo_volume *v);
 
 /* A random volume that may accept a write with reserve=true although none is writable, or NULL.  Heartbeats do not say whether a
  * volume accepts only deletes for lack of space or by an operator's mark, so the write may still fail.  Walks all replicas. */

@@ -8,8 +8,8 @@
 #include "needle/err.h"
 
 struct fields {
-    struct bytes fid, url, public_url, error;
-    uint64_t count;
+    struct bytes fid, url, public_url, primaries, error;
+    uint64_t count, stripe_width, stripe_version, stripe_local;
 };
 
 static const char *skip_blanks(const char *p, const char *end)
@@ -51,7 +51,20 @@ static struct bytes *field_of(struct fields *f, struct bytes key)
         return &f->url;
     if (bytes_eq(key, BYTES_LIT("publicUrl")))
         return &f->public_url;
+    if (bytes_eq(key, BYTES_LIT(PRIMARIES_PARAMETER)))
+        return &f->primaries;
     return bytes_eq(key, BYTES_LIT("error")) ? &f->error : NULL;
+}
+
+static uint64_t *number_of(struct fields *f, struct bytes key)
+{
+    if (bytes_eq(key, BYTES_LIT("count")))
+        return &f->count;
+    if (bytes_eq(key, BYTES_LIT(STRIPE_WIDTH_MEMBER)))
+        return &f->stripe_width;
+    if (bytes_eq(key, BYTES_LIT(STRIPE_VERSION_MEMBER)))
+        return &f->stripe_version;
+    return bytes_eq(key, BYTES_LIT(STRIPE_LOCAL_MEMBER)) ? &f->stripe_local : NULL;
 }
 
 static const char *take_member(const char *p, const char *end, struct fields *f)
@@ -70,7 +83,8 @@ static const char *take_member(const char *p, const char *end, struct fields *f)
         struct bytes *to = field_of(f, key);
         return take_string(p, end, to != NULL ? to : &text);
     }
-    return take_number(p, end, bytes_eq(key, BYTES_LIT("count")) ? &f->count : &number);
+    uint64_t *known = number_of(f, key);
+    return take_number(p, end, known != NULL ? known : &number);
 }
 
 /* False when the object is not of the plain kind. */
@@ -111,6 +125,14 @@ static int take_fields(const struct fields *f, struct assign_reply *out)
     copy_text(f->url, out->url, sizeof out->url);
     copy_text(f->public_url.n > 0 ? f->public_url : f->url, out->public_url, sizeof out->public_url);
     out->count = f->count > 0 ? f->count : 1;
+    out->primaries[0] = '\0';
+    if (f->primaries.n < sizeof out->primaries) /* a truncated address would name another server */
+        copy_text(f->primaries, out->primaries, sizeof out->primaries);
+    out->plan = (struct stripe_plan){
+        .width = (uint32_t)min_u64(f->stripe_width, STRIPE_WIDTH_MAX),
+        .version = (uint32_t)f->stripe_version,
+        .is_local = f->stripe_local != 0,
+    };
     return 0;
 }
 
@@ -118,6 +140,12 @@ static struct bytes json_text(const json_t *object, const char *key)
 {
     const json_t *v = json_object_get(object, key);
     return json_is_string(v) ? bytes_of(json_string_value(v), json_string_length(v)) : BYTES_NONE;
+}
+
+static uint64_t json_count(const json_t *object, const char *key)
+{
+    json_int_t count = json_integer_value(json_object_get(object, key));
+    return count > 0 ? (uint64_t)count : 0;
 }
 
 static int parse_any(struct bytes body, struct assign_reply *out)
@@ -129,13 +157,16 @@ static int parse_any(struct bytes body, struct assign_reply *out)
         snprintf(out->error, sizeof out->error, "the master's answer is no JSON object: '%.*s'", BYTES_SHOWN(body, 80));
         rc = DFS_EPROTO;
     } else {
-        json_int_t count = json_integer_value(json_object_get(root, "count"));
         struct fields f = {
             .fid = json_text(root, "fid"),
             .url = json_text(root, "url"),
             .public_url = json_text(root, "publicUrl"),
             .error = json_text(root, "error"),
-            .count = count > 0 ? (uint64_t)count : 0,
+            .primaries = json_text(root, PRIMARIES_PARAMETER),
+            .count = json_count(root, "count"),
+            .stripe_width = json_count(root, STRIPE_WIDTH_MEMBER),
+            .stripe_version = json_count(root, STRIPE_VERSION_MEMBER),
+            .stripe_local = json_count(root, STRIPE_LOCAL_MEMBER),
         };
         rc = take_fields(&f, out);
     }

@@ -9,6 +9,7 @@
 #include "needle/bytes.h"
 #include "needle/fid.h"
 #include "net/addr.h"
+#include "net/cluster/stripe.h"
 
 #define ASSIGN_ERROR_MAX 512 /* why there is no volume to be had takes a master 400 */
 
@@ -17,6 +18,8 @@ struct assign_reply {
     uint64_t count; /* at least 1 */
     char url[ADDR_TEXT_MAX];
     char public_url[ADDR_TEXT_MAX];
+    char primaries[PRIMARIES_TEXT_MAX]; /* these two are empty unless they were asked for */
+    struct stripe_plan plan;
     char error[ASSIGN_ERROR_MAX]; /* what the master says; "" when it assigned */
 };
 

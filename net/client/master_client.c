@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/client/read_times.h"
 #include "net/client/resolver.h"
+#include "net/client/server_loads.h"
 #include "net/health/quota_error.h"
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
@@ -25,6 +26,7 @@
 #define REFRESH_FAR_MS 10000u /* a volume in use that has no near replica is looked up again, because one may have returned */
 #define SILENT_SERVERS_MAX 8u
 #define PROBE_MS           2000u /* a probe on a broken connection must not hold up the next one */
+#define DISTRUST_MS        600000u /* a server that was silent takes no turns as the primary for so long */
 
 /* What is known of one volume, or being asked. */
 struct places {
@@ -36,6 +38,8 @@ struct places {
     uint32_t far;      /* a bit for each of those that is in another site; 0 if this process has no site */
     uint64_t known_ms; /* when it was learnt; 0 = not known */
     uint64_t asked_ms; /* when the last lookup began */
+    const struct addr *primaries[MASTER_PLACES_MAX]; /* of its last assign that has listed them */
+    uint32_t primary_count, primary_turn;
     bool asking;
     struct master_lookup *waiters, *finishing; /* finishing: their response is here, and they are called one by one */
     struct master_question question;
@@ -53,12 +57,39 @@ struct master_client {
     struct resolver *resolver;
     struct places *places[PLACE_BUCKETS];
     struct read_times read_times;
+    struct server_loads loads;
+    const char *preferred_host; /* or NULL */
     struct silent_server {
         const struct addr *addr;
         uint64_t until_ms;
         struct http_call *probe;
     } silent[SILENT_SERVERS_MAX];
 };
+
+static struct places *places_find(struct master_client *m, uint32_t volume_id)
+{
+    struct places *p = m->places[volume_id % PLACE_BUCKETS];
+    while (p != NULL && p->volume_id != volume_id)
+        p = p->next;
+    return p;
+}
+
+/* Finds or adds the volume.  NULL without memory. */
+static struct places *places_get(struct master_client *m, uint32_t volume_id)
+{
+    struct places *p = places_find(m, volume_id);
+
+    if (p != NULL)
+        return p;
+    p = calloc(1, sizeof *p);
+    if (p == NULL)
+        return NULL;
+    p->client = m;
+    p->volume_id = volume_id;
+    p->next = m->places[volume_id % PLACE_BUCKETS];
+    m->places[volume_id % PLACE_BUCKETS] = p;
+    return p;
+}
 
 /* ---- questions ---- */
 
@@ -346,6 +377,54 @@ void master_client_set_polling(struct master_client *m)
 
 /* ---- assign ---- */
 
+/* A server whose name is not resolved yet is left out until the next assign. */
+static void take_primaries(struct master_client *m, const struct master_assign *a)
+{
+    struct bytes rest = bytes_str(a->reply.primaries);
+    struct bytes url;
+    struct addr *server;
+
+    if (rest.n == 0 || m->o.use_public_url)
+        return;
+    struct places *p = places_get(m, a->reply.fid.volume_id);
+    if (p == NULL)
+        return;
+    p->primary_count = 0;
+    while (p->primary_count < MASTER_PLACES_MAX && bytes_split(&rest, ',', &url))
+        if (resolver_get(m->resolver, url, ADDR_OF_VOLUME_SERVER, a->question.started_ms, &server) == 0)
+            p->primaries[p->primary_count++] = server;
+}
+
+/* Only this client may be cut off from it, and each further try would cost a timeout. */
+static bool was_silent_lately(const struct master_client *m, const struct addr *server)
+{
+    for (const struct silent_server *s = m->silent; s < m->silent + SILENT_SERVERS_MAX; s++)
+        if (s->addr == server)
+            return s->until_ms != 0 && loop_now_ms(m->o.loop) < s->until_ms + DISTRUST_MS;
+    return false;
+}
+
+const struct addr *master_client_next_primary(struct master_client *m, uint32_t volume_id, const struct addr *assigned)
+{
+    struct places *p = places_find(m, volume_id);
+    const struct addr *usable[MASTER_PLACES_MAX];
+    uint32_t count = 0;
+
+    if (p == NULL)
+        return assigned;
+    if (p->primary_turn == 0) /* or all clients would begin with the same server */
+        p->primary_turn = rand_below(UINT16_MAX);
+    p->primary_turn++;
+    for (uint32_t i = 0; i < p->primary_count; i++) {
+        const struct addr *server = p->primaries[(p->primary_turn + i) % p->primary_count];
+
+        if (!was_silent_lately(m, server))
+            usable[count++] = server;
+    }
+    server_loads_sort(&m->loads, usable, count);
+    return count > 0 ? usable[count - 1] : assigned;
+}
+
 static void on_assigned(struct master_question *q, int rc, int status)
 {
     struct master_assign *a = CONTAINER_OF(q, struct master_assign, question);
@@ -367,6 +446,7 @@ static void on_assigned(struct master_question *q, int rc, int status)
         const char *url = m->o.use_public_url ? a->reply.public_url : a->reply.url;
         struct addr *addr = NULL;
 
+        take_primaries(m, a);
         rc = server_address(q, url, &addr);
         if (rc == DFS_EAGAIN) {
             wait_for_names(q, status);
@@ -420,14 +500,6 @@ void master_assign_cancel(struct master_assign *a)
 }
 
 /* ---- lookup ---- */
-
-static struct places *places_find(struct master_client *m, uint32_t volume_id)
-{
-    struct places *p = m->places[volume_id % PLACE_BUCKETS];
-    while (p != NULL && p->volume_id != volume_id)
-        p = p->next;
-    return p;
-}
 
 static bool places_fresh(const struct master_client *m, const struct places *p)
 {
@@ -523,6 +595,24 @@ static void sort_by_site(const struct places *p, const struct addr **servers, ui
     read_times_sort(&m->read_times, servers, count, near, loop_now_ms(m->o.loop));
 }
 
+static void put_preferred_host_last(const struct master_client *m, const struct addr **servers, uint32_t count)
+{
+    for (uint32_t i = count; m->preferred_host != NULL && i > 0; i--) {
+        const struct addr *server = servers[i - 1];
+
+        if (strcmp(server->host, m->preferred_host) == 0) {
+            memmove(&servers[i - 1], &servers[i], (count - i) * sizeof *servers);
+            servers[count - 1] = server;
+            return;
+        }
+    }
+}
+
+void master_client_prefer_host(struct master_client *m, const char *host)
+{
+    m->preferred_host = host;
+}
+
 static uint32_t shuffle_places(const struct places *p, const struct addr *out[MASTER_PLACES_MAX])
 {
     uint32_t silent = 0;
@@ -542,6 +632,9 @@ static uint32_t shuffle_places(const struct places *p, const struct addr *out[MA
             out[silent++] = server;
         }
     }
+    server_loads_sort(&p->client->loads, out + silent, p->count - silent);
+    put_preferred_host_last(p->client, out + silent, p->count - silent);
+
     uint32_t count = put_local_last(p, out);
 
     if (p->far != 0)
@@ -582,6 +675,11 @@ bool master_client_is_far(struct master_client *m, uint32_t volume_id, const str
 struct read_times *master_client_read_times(struct master_client *m)
 {
     return &m->read_times;
+}
+
+struct server_loads *master_client_loads(struct master_client *m)
+{
+    return &m->loads;
 }
 
 void master_client_forget(struct master_client *m, uint32_t volume_id)
@@ -690,19 +788,12 @@ static int places_ask(struct places *p)
 
 int master_lookup_start(struct master_client *m, struct master_lookup *l)
 {
-    struct places *p = places_find(m, l->volume_id);
+    struct places *p = places_get(m, l->volume_id);
     int rc = 0;
 
     if (p == NULL) {
-        p = calloc(1, sizeof *p);
-        if (p == NULL) {
-            snprintf(l->error, sizeof l->error, "%s", dfs_err_text(DFS_ENOMEM));
-            return DFS_ENOMEM;
-        }
-        p->client = m;
-        p->volume_id = l->volume_id;
-        p->next = m->places[l->volume_id % PLACE_BUCKETS];
-        m->places[l->volume_id % PLACE_BUCKETS] = p;
+        snprintf(l->error, sizeof l->error, "%s", dfs_err_text(DFS_ENOMEM));
+        return DFS_ENOMEM;
     }
     if (p->waiters == NULL)
         p->question.no_wait = l->no_wait;

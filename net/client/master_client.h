@@ -42,6 +42,7 @@
 struct master_call;
 struct master_client;
 struct read_times;
+struct server_loads;
 
 struct master_client_options {
     struct loop *loop;
@@ -61,6 +62,11 @@ void master_client_free(struct master_client *m);
 void master_client_set_polling(struct master_client *m);
 /* The volume server in this process (net/local_store.h), if it has a usable replica of the volume and is not silent; else NULL. */
 const struct addr *master_client_local_replica(struct master_client *m, uint32_t volume_id);
+/* Makes reads prefer the replicas on that host, however busy they are.  The name is borrowed. */
+void master_client_prefer_host(struct master_client *m, const char *host);
+/* The server for the next large write to the volume: the least busy of the primaries that its last assign has listed
+ * (net/cluster/stripe.h), or else `assigned`.  Equals take turns. */
+const struct addr *master_client_next_primary(struct master_client *m, uint32_t volume_id, const struct addr *assigned);
 
 /* Whether there are several masters. */
 bool master_client_has_group(const struct master_client *m);
@@ -75,7 +81,7 @@ struct master_question {
     struct master_client *client;
     struct http_call *call;
     struct loop_timer again;
-    char target[512];
+    char target[1024];
     const struct master_call *post; /* NULL for a GET */
     uint32_t master;      /* which one is asked */
     uint32_t unanswered;  /* masters that failed since one answered */
@@ -149,12 +155,15 @@ struct master_lookup {
 };
 
 /* The places of the volume, which callers take from the end.  Silent servers are in front, and the others are sorted by site
- * (read_times.h), and otherwise by chance.  Returns how many; 0 when they are not known, and must be looked up. */
+ * (read_times.h), then by their outstanding work, and then by chance.
+ * Returns how many; 0 when they are not known, and must be looked up. */
 uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX]);
 /* Whether the last lookup of the volume has placed the server in another site than that of this process. */
 bool master_client_is_far(struct master_client *m, uint32_t volume_id, const struct addr *server);
 /* Where readers note how long their reads take.  It is valid as long as the client. */
 struct read_times *master_client_read_times(struct master_client *m);
+/* Where requests are noted while they are outstanding.  It is valid as long as the client. */
+struct server_loads *master_client_loads(struct master_client *m);
 /* done is called once, never inside: 0 (the places are known then), DFS_ENOTFOUND (nobody has the volume), or as above.  Negative:
  * not started. */
 int master_lookup_start(struct master_client *m, struct master_lookup *l);

@@ -96,6 +96,22 @@ static void end_timing(struct object_op *op, bool has_failed)
         read_times_note_response(times, op->addr, op->got_bytes, since_ms, now_ms);
 }
 
+static void add_load(struct object_op *op)
+{
+    uint64_t bytes = max_u64(op->req.length, op->req.retry.bytes);
+
+    for (uint32_t i = 0; i < op->req.body_count; i++)
+        bytes += op->req.body[i].n;
+    if (op->client->masters != NULL)
+        op->load = server_loads_add(master_client_loads(op->client->masters), op->addr, bytes);
+}
+
+static void remove_load(struct object_op *op)
+{
+    if (op->client->masters != NULL)
+        server_loads_remove(master_client_loads(op->client->masters), &op->load);
+}
+
 static int on_attempt_body(void *arg, struct http_call *call, struct bytes in)
 {
     struct object_op *op = arg;
@@ -111,7 +127,11 @@ static int send_request(struct object_op *op)
     static const struct http_call_ops ops = {object_attempt_on_head, on_attempt_body, on_attempt_done};
 
     start_timing(op);
-    return object_attempt_start(op, &ops);
+    int rc = object_attempt_start(op, &ops);
+
+    if (rc == 0)
+        add_load(op);
+    return rc;
 }
 
 static int try_next_replica(struct object_op *op)
@@ -309,6 +329,7 @@ static void on_attempt_done(void *arg, struct http_call *call, int rc, int statu
 {
     struct object_op *op = arg;
 
+    remove_load(op);
     op->resends += http_call_waits(call);
     op->silence_ms = http_call_longest_silence_ms(call);
     bool succeeded = object_attempt_finish(op, rc, status), is_404 = op->call_rc == 0 && status == 404;

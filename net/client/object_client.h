@@ -43,6 +43,7 @@
 #include "net/client/call_reason.h"
 #include "net/client/id_pool.h"
 #include "net/client/master_client.h"
+#include "net/client/server_loads.h"
 #include "net/client/submit_servers.h"
 #include "net/http/http_client.h"
 #include "net/sys/loop.h"
@@ -217,6 +218,7 @@ struct object_op {
     uint32_t replica_count;
     uint32_t timeout_ms, retries_max; /* the client's, or those of the retry policy */
     uint64_t started_ms, progress_ms, wake_ms;
+    struct server_load load;  /* what this attempt adds to the work of its server */
     uint64_t timed_since_ms;  /* the start of this attempt; 0: it is not timed, or the caller has paused it */
     uint64_t outage_ms;       /* when it first met an outage; 0: it has not */
     const struct addr *stale_at; /* the server that sent a stale response in this round, or NULL */

@@ -27,14 +27,31 @@ struct allocation {
     uint64_t preallocate_bytes;
 };
 
-/* The location with the most free slots of those not tried yet. */
-static struct disk_location *pick_location(struct store *s, const bool *tried)
+/* Adds the writable volumes of the collection to the count of their location.  Without memory it adds none. */
+static void count_writable(struct store *s, struct bytes collection, uint32_t counts[STORE_LOCATIONS_MAX])
+{
+    struct volume **volumes;
+    uint32_t count;
+
+    if (s->location_count == 1 || store_volumes(s, &volumes, &count) != 0)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        if (atomic_load(&volumes[i]->no_write) == 0 && bytes_eq(bytes_str(volumes[i]->collection), collection))
+            counts[volumes[i]->location->index]++;
+    store_volumes_free(volumes, count);
+}
+
+/* Of the locations not tried yet, the one with the most free slots for each of its writable volumes of the collection.
+ * Smaller disks thus take their share of the writes too. */
+static struct disk_location *pick_location(struct store *s, struct bytes collection, const bool *tried)
 {
     struct disk_location *best = NULL;
-    uint32_t best_slots = 0;
+    uint32_t writable[STORE_LOCATIONS_MAX] = {0};
+    double best_slots = 0;
 
+    count_writable(s, collection, writable);
     for (uint32_t i = 0; i < s->location_count; i++) {
-        uint32_t slots = tried[i] ? 0 : disk_location_free_slots(s->locations[i]);
+        double slots = tried[i] ? 0 : disk_location_free_slots(s->locations[i]) / (writable[i] + 1.0);
 
         if (slots > best_slots) {
             best = s->locations[i];
@@ -54,7 +71,7 @@ static int take_slot(struct store *s, const struct allocation *a, const bool *tr
     int rc;
 
     pthread_mutex_lock(&choosing);
-    *loc = pick_location(s, tried);
+    *loc = pick_location(s, a->collection, tried);
     rc = *loc != NULL ? volume_new(*loc, a->id, a->collection, &v) : DFS_ENOSPC;
     if (rc == 0) {
         v->offset_width = disk_location_offset_width(*loc);

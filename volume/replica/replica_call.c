@@ -147,6 +147,8 @@ static void judge_write(struct replica_call *s, int status)
     const struct replica_body *b = s->body;
     bool same_size = status == 204 || s->size.first == b->data_bytes || (b->compressed && s->size.first == b->text_bytes);
     if (s->has_crc && s->crc == b->crc && same_size) {
+        if (s->peer != NULL && !s->relays)
+            sets_report_put_time(s->l->data->sets, s->peer, b->data_bytes, loop_now_ms(s->l->loop) - s->sent_ms);
         end(s, 0);
         return;
     }
@@ -356,6 +358,7 @@ static int call_now(struct replica_call *s, bool fresh)
     s->rc = 0;
     s->rejected = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
     s->no_space = s->skipped = false;
+    s->sent_ms = loop_now_ms(s->l->loop);
     s->error_len = 0;
     s->error[0] = '\0';
     s->size = (struct number_scan){.key = "\"size\":"};

@@ -25,6 +25,7 @@ struct replica_call {
     struct replica_call *head;   /* the call that is carrying this one's write (fan_out.h), or NULL */
     struct fan_out *passes_on;   /* at a head: the put that this call passes on */
     struct http_call *call;
+    uint64_t sent_ms;
     struct watched_call watched;
     bool retried, rejected; /* rejected: the peer responded that it did nothing */
     bool in_doubt;          /* an earlier attempt got no response, and may have been executed */

@@ -19,6 +19,7 @@
 #include "volume/sets/set_moves.h"
 
 #define REPORTS_MAX       512u /* in one heartbeat */
+#define PUT_TIMES_MAX     64u
 #define UNSENT_MAX (8u << 20)
 #define REDIAL_MS 100u
 #define GATHER_MS 2u
@@ -35,6 +36,7 @@ struct set_heartbeat {
     DfsPb__ShardTaskReport tasks[REPORTS_MAX], *task_pointers[REPORTS_MAX];
     char *silent[LEADER_STREAM_SILENT_MAX];
     char *unreachable[PROBED_PEERS_MAX];
+    DfsPb__PutTime put_times[PUT_TIMES_MAX], *put_time_pointers[PUT_TIMES_MAX];
     struct set_list sets;
 };
 
@@ -148,6 +150,23 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
     return add_shards_locked(a, b) || c != NULL;
 }
 
+static void add_put_times(struct leader_stream *a, struct set_heartbeat *b)
+{
+    b->m.put_times = b->put_time_pointers;
+    for (struct contact *c = a->table->member_locations.contacts; c != NULL; c = c->next) {
+        uint32_t took_ms = atomic_exchange(&c->quickest_put_ms, 0);
+
+        if (took_ms == 0 || b->m.n_put_times == PUT_TIMES_MAX)
+            continue;
+        DfsPb__PutTime *put = &b->put_times[b->m.n_put_times];
+
+        dfs_pb__put_time__init(put);
+        put->url = c->peer.at.url;
+        put->took_ms = took_ms;
+        b->put_time_pointers[b->m.n_put_times++] = put;
+    }
+}
+
 static int send_heartbeat(struct leader_stream *a, const struct set_heartbeat *b)
 {
     a->heartbeat = b->m.number;
@@ -214,6 +233,8 @@ static void send_reports(struct leader_stream *a, bool even_empty)
         b->m.background_bytes_per_s = disks.background_bytes_per_s;
         b->m.disks_are_slow = disks.count > 0 && disks.slow == disks.count;
         b->m.disks_are_fast = disks.fast == disks.count;
+        if (even_empty)
+            add_put_times(a, b);
         if (even_empty || a->probes_changed || b->m.n_reports + b->m.n_silent + b->m.n_shards + b->m.n_shard_tasks > 0)
             rc = send_heartbeat(a, b);
         pthread_mutex_unlock(&a->table->lock);

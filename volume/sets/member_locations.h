@@ -20,6 +20,7 @@ struct contact {
     atomic_bool silent;
     atomic_bool has_failed; /* a write got no response; link_probes.c clears it */
     atomic_bool is_unreachable; /* the verdict of link_probes.c */
+    _Atomic uint32_t quickest_put_ms; /* since the last heartbeat; 0: there was no large put */
     bool probing;
     uint64_t wanted_ms;
     struct grpc_channel *channel;

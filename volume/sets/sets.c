@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/site.h"
 #include "needle/verify.h"
 #include "net/grpc/pb_text.h"
 #include "net/site.h"
@@ -25,6 +26,9 @@
  * one, which must outlast the time that the leader needs to notice a server that has just been killed. */
 #define NEEDS_OUT_WRITE_MS  2500u
 #define NEEDS_OUT_CHANGE_MS 5000u
+
+#define TIMED_PUT_BYTES_MIN  (128u << 10)
+#define TIMED_PUT_UNIT_BYTES (1u << 20)
 
 struct sets {
     struct replica_table table;
@@ -379,6 +383,20 @@ void sets_report_no_response(struct sets *s, const struct peer *peer)
         if (&c->peer == peer)
             c->has_failed = true;
     on_table_change(&s->table);
+}
+
+/* Small puts are quick on a slow link too, and links between sites are expected to be slow.  If two loops race, either
+ * time will do. */
+void sets_report_put_time(struct sets *s, const struct peer *peer, uint64_t bytes, uint64_t took_ms)
+{
+    if (bytes < TIMED_PUT_BYTES_MIN || (site_is_set() && !site_is_near(peer->at.data_center)))
+        return;
+    uint64_t scaled_ms = took_ms * TIMED_PUT_UNIT_BYTES / max_u64(bytes, TIMED_PUT_UNIT_BYTES);
+    uint32_t put_ms = (uint32_t)min_u64(scaled_ms + 1, UINT32_MAX);
+
+    for (struct contact *c = s->table.member_locations.contacts; c != NULL; c = c->next)
+        if (&c->peer == peer && (c->quickest_put_ms == 0 || put_ms < c->quickest_put_ms))
+            c->quickest_put_ms = put_ms;
 }
 
 bool sets_is_unreachable(struct sets *s, const struct peer *peer)

@@ -116,5 +116,7 @@ void sets_report_local_change(struct sets *s, uint32_t volume_id);
 void sets_report_silent(struct sets *s, const char *url);
 /* Reports that a write to this peer of a set_view got no response. The peer is then probed until it responds. */
 void sets_report_no_response(struct sets *s, const struct peer *peer);
+/* Reports how long this peer of a set_view took to store a put, so that the leader can find slow servers. */
+void sets_report_put_time(struct sets *s, const struct peer *peer, uint64_t bytes, uint64_t took_ms);
 
 #endif

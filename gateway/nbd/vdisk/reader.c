@@ -14,7 +14,7 @@
 #include "net/sys/log.h"
 
 #define FETCHES_MAX 64u
-#define LARGE_FETCHES_MAX 12u
+#define LARGE_FETCHES_MAX 32u
 #define SMALL_FETCH_BLOCKS 16u /* a larger fetch takes a buffer of the pool */
 #define UNWANTED UINT16_MAX
 

@@ -467,6 +467,12 @@ const struct addr *master_client_local_replica(struct master_client *m, uint32_t
     return NULL;
 }
 
+const struct addr *master_client_next_primary(struct master_client *m, uint32_t volume_id, const struct addr *assigned)
+{
+    (void)m, (void)volume_id;
+    return assigned;
+}
+
 bool master_client_is_silent(const struct master_client *m, const struct addr *server)
 {
     (void)m, (void)server;

@@ -1,0 +1,301 @@
+/* Surveys which disks have the open volumes of a layout, and draws the conclusions for growth and for streams. */
+#include "master/assign/spread.h"
+
+#include "master/assign/node_fill.h"
+#include "master/topology/disk_report.h"
+#include "needle/check.h"
+#include "net/sys/rand.h"
+
+/* Weights are fractions of the greatest. */
+#define SIMILAR_WEIGHT 0.8        /* from this on, a disk gets a full share */
+#define LOCAL_WEIGHT   0.5        /* below this, a server would fill too early with the streams of its own gateway */
+#define GROWTH_WEIGHT  (1.0 / 16) /* below this, no volume is created for a server's sake */
+#define LEAST_WEIGHT   (1.0 / 1024)
+
+#define EVEN_DISKS_MAX    64u /* with more disks, an even load is not worth three times the open volumes */
+#define SERVERS_TRIED_MAX 8u
+#define STREAM_MS         (5 * STRIPE_ASK_MS) /* a node has a stream for so long after it has asked for a plan */
+
+/* ---- one server ---- */
+
+/* Its open volumes of the layout, without those that a slow server holds up. */
+struct holdings {
+    struct disk_range disks;
+    uint32_t volumes;
+    uint32_t used_disks;
+    bool has_unlocated; /* it has not reported the disk of a new replica yet */
+    bool has_overlap;   /* the volumes of a disk are not all on the same servers */
+};
+
+static bool have_same_servers(struct topo_volume *a, const struct topo_volume *b)
+{
+    for (uint32_t i = 0; i < topo_volume_named(b); i++)
+        if (topo_volume_replica(a, b->replicas[i].node) == NULL)
+            return false;
+    return true;
+}
+
+static void add_disk(struct holdings *h, const struct disk_entry *disk)
+{
+    struct topo_volume *first = NULL;
+
+    for (uint32_t i = 1; i <= disk->count && i <= LAYOUT_VOLUMES_SEEN; i++) {
+        struct topo_volume *v = disk->volumes[disk->count - i];
+
+        if (volume_layout_is_slow(v))
+            continue;
+        if (first == NULL)
+            first = v;
+        h->volumes++;
+        h->has_unlocated |= !topo_volume_replica(v, disk->node)->located;
+        h->has_overlap |= !have_same_servers(first, v);
+    }
+    h->used_disks += first != NULL;
+}
+
+static struct disk_range disks_of(struct volume_layout *l, const struct data_node *n)
+{
+    return disk_index_range(&l->open, &(struct placement_filter){.data_node = bytes_str(n->url)});
+}
+
+static struct holdings holdings_of(struct volume_layout *l, const struct data_node *n)
+{
+    struct holdings h = {.disks = disks_of(l, n)};
+
+    for (uint32_t i = 0; i < h.disks.count; i++)
+        add_disk(&h, h.disks.disk_index[i]);
+    return h;
+}
+
+/* In bytes, and never 0.  It includes what the server's volumes can still take. */
+static double room_of(const struct volume_layout *l, const struct data_node *n)
+{
+    uint64_t limit_bytes = l->topology->size_limit_bytes;
+    struct node_fill fill = node_fill_of(n, l->disk_type, limit_bytes);
+    double room = fill.slot_bytes + fill.unfilled * (double)limit_bytes;
+
+    if (fill.available_bytes >= 0 && fill.available_bytes < room)
+        room = fill.available_bytes;
+    return room + 1;
+}
+
+/* ---- the survey ---- */
+
+/* Never 0. */
+static double available_on(const struct disk_entry *disk)
+{
+    const struct disk_report *report = data_node_disk(disk->node, disk->disk_id);
+
+    return report != NULL ? (double)data_node_available_on(disk->node, report) + 1 : 1;
+}
+
+/* Divides the room of a server among those of its disks that take writes. */
+static void divide_room(struct disk_range disks, double room)
+{
+    double available = 0;
+
+    for (uint32_t i = 0; i < disks.count; i++)
+        available += available_on(disks.disk_index[i]);
+    for (uint32_t i = 0; i < disks.count; i++)
+        disks.disk_index[i]->weight = room * available_on(disks.disk_index[i]) / available;
+}
+
+static double weight_of(double room, double greatest)
+{
+    double weight = room / greatest;
+
+    if (weight >= SIMILAR_WEIGHT)
+        return 1;
+    return weight > LEAST_WEIGHT ? weight : LEAST_WEIGHT;
+}
+
+/* Turns the rooms of the disks into weights, and returns whether those differ. */
+static bool normalize_weights(struct disk_index *open)
+{
+    struct disk_entry **disks = open->sorted[DISKS_BY_URL];
+    double greatest = 0;
+    bool differ = false;
+
+    for (uint32_t i = 0; i < open->count; i++)
+        if (disks[i]->weight > greatest)
+            greatest = disks[i]->weight;
+    for (uint32_t i = 0; i < open->count; i++) {
+        disks[i]->weight = weight_of(disks[i]->weight, greatest);
+        differ |= disks[i]->weight < 1;
+    }
+    return differ;
+}
+
+void spread_survey(struct volume_layout *l, uint64_t now_ms)
+{
+    struct layout_survey s = {.greatest_room = 1};
+
+    TOPOLOGY_FOREACH_NODE (n, l->topology) {
+        struct holdings h = holdings_of(l, n);
+
+        if (h.disks.count == 0)
+            continue;
+        double room = room_of(l, n);
+
+        divide_room(h.disks, room);
+        if (room > s.greatest_room)
+            s.greatest_room = room;
+        if (h.volumes == 0)
+            continue;
+        s.servers++;
+        s.streaming_servers += now_ms < n->streams_until_ms;
+        s.disks += h.used_disks;
+        s.replicas += h.volumes;
+        s.has_overlap |= h.has_overlap;
+        s.digest += rand_mix64((uint64_t)n->number << 32 | h.used_disks);
+    }
+    s.is_unequal = normalize_weights(&l->open) && s.disks > replica_placement_copies(l->placement);
+    l->survey = s;
+}
+
+/* ---- growth ---- */
+
+static bool can_spare_slot(const struct volume_layout *l, const struct data_node *n)
+{
+    return !n->is_slow && data_node_free_slots_on(n, l->disk_type) > data_node_kept_slots(n, l->disk_type);
+}
+
+static bool includes_disk(struct disk_range disks, uint32_t disk_id)
+{
+    for (uint32_t i = 0; i < disks.count; i++)
+        if (disks.disk_index[i]->disk_id == disk_id)
+            return true;
+    return false;
+}
+
+static uint32_t count_idle_disks(const struct volume_layout *l, const struct data_node *n, const struct holdings *h)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < n->disk_count; i++) {
+        const struct disk_report *d = &n->disks[i];
+        bool takes_volume = d->state == DISK_REPORT_OK && !d->draining && d->free_slots > 0;
+
+        count += takes_volume && d->disk_type == l->disk_type && !includes_disk(h->disks, d->number);
+    }
+    return count;
+}
+
+/* A disk that is in two replica sets, while its peers are in one, gets twice their load.  With as many volumes as
+ * disks, any number of disks has an even load. */
+static bool is_uneven(const struct volume_layout *l)
+{
+    const struct layout_survey *s = &l->survey;
+    uint32_t copies = replica_placement_copies(l->placement);
+
+    return s->has_overlap && s->disks <= EVEN_DISKS_MAX && s->replicas / copies < s->disks + copies;
+}
+
+static bool lacks_volume(struct volume_layout *l, const struct data_node *n, bool is_heavy)
+{
+    if (!can_spare_slot(l, n) || n->loading)
+        return false;
+    double weight = weight_of(room_of(l, n), l->survey.greatest_room);
+    struct holdings h = holdings_of(l, n);
+
+    if (weight < GROWTH_WEIGHT)
+        return false;
+    if (h.volumes == 0)
+        return true;
+    if (is_heavy && is_uneven(l) && h.volumes < weight * replica_placement_copies(l->placement))
+        return true;
+
+    /* The server chooses the disk, and may never choose a small one. */
+    uint32_t idle = count_idle_disks(l, n, &h);
+    uint32_t disks = h.disks.count + idle;
+    uint32_t volumes_max = h.has_unlocated ? disks : 2 * disks;
+
+    return idle > 0 && h.volumes < volumes_max;
+}
+
+static bool would_help(struct grower *g, struct volume_layout *l, bool is_heavy, const struct placement_filter *where)
+{
+    struct data_node *chosen[GROWTH_REPLICAS_MAX];
+    uint32_t count;
+    char reason[128];
+    bool helps = false;
+
+    if (volume_growth_place_prompt(g, l->placement, l->disk_type, where, chosen, &count, reason, sizeof reason) != 0)
+        return false;
+    for (uint32_t i = 0; i < count; i++) {
+        if (!can_spare_slot(l, chosen[i]))
+            return false;
+        helps |= lacks_volume(l, chosen[i], is_heavy);
+    }
+    return helps;
+}
+
+bool spread_wants_volume(struct grower *g, struct volume_layout *l, bool is_heavy, struct placement_filter *where)
+{
+    struct data_node *lacking[SERVERS_TRIED_MAX];
+    uint32_t count = 0;
+
+    if (l->degraded_count > 0) /* a server that is catching up only seems to have no volume */
+        return false;
+    TOPOLOGY_FOREACH_NODE (n, l->topology) {
+        n->load = 0;
+        if (count < ARRAY_LEN(lacking) && lacks_volume(l, n, is_heavy))
+            lacking[count++] = n;
+    }
+    if (count == 0)
+        return false;
+    volume_layout_add_loads(l);
+    if (would_help(g, l, is_heavy, where))
+        return true;
+    for (uint32_t i = 0; i < count; i++) {
+        struct placement_filter there = {.data_node = bytes_str(lacking[i]->url), .role = where->role};
+
+        if (would_help(g, l, is_heavy, &there)) {
+            *where = there;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- stripes ---- */
+
+static uint32_t width_of(const struct volume_layout *l)
+{
+    const struct layout_survey *s = &l->survey;
+    uint32_t copies = replica_placement_copies(l->placement);
+
+    if (s->is_unequal) /* the larger disks occur several times */
+        return STRIPE_WIDTH_MAX;
+    if (s->has_overlap || s->disks % copies != 0)
+        return s->replicas / copies;
+    return s->disks / copies;
+}
+
+/* A replica on the writer's node saves a transfer, but confines the stream to the peers of that node.  That is a gain
+ * only if the other nodes have streams of their own. */
+static bool should_stay(const struct volume_layout *l, const struct data_node *own)
+{
+    const struct layout_survey *s = &l->survey;
+
+    return 3 * s->streaming_servers >= 2 * s->servers && room_of(l, own) >= LOCAL_WEIGHT * s->greatest_room;
+}
+
+struct stripe_plan spread_plan_stripe(struct volume_layout *l, struct data_node *own, bool stays, uint64_t now_ms)
+{
+    struct stripe_plan plan = {.width = width_of(l)};
+
+    if (l->open.count <= replica_placement_copies(l->placement) || plan.width == 0)
+        return (struct stripe_plan){0};
+    if (own != NULL) {
+        struct holdings h = holdings_of(l, own);
+
+        own->streams_until_ms = now_ms + STREAM_MS;
+        plan.is_local = h.volumes > 0 && (stays || should_stay(l, own));
+        if (plan.is_local)
+            plan.width = h.has_overlap ? h.volumes : h.used_disks;
+    }
+    plan.width = (uint32_t)min_u64(plan.width, STRIPE_WIDTH_MAX);
+    plan.version = (uint32_t)rand_mix64(l->survey.digest + 2 * plan.width + plan.is_local) | 1;
+    return plan;
+}
