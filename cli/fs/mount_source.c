@@ -162,6 +162,7 @@ int mount_source_open(struct mount_source *s, uint32_t patience_ms, struct mount
     Fs__Entry *entry;
     int rc;
 
+    o->name = s->name;
     o->top_directory = top_directory(s);
     if (s->key.id != 0)
         return open_with_key(s, end_ms, o);

@@ -67,6 +67,7 @@ void journal_fetch_start(const struct object_client *c, struct fetch *f)
     f->op.req = (struct object_request){
         .kind = OBJECT_READ,
         .fid = f->req.fid,
+        .tenant = f->req.tenant,
         .query = f->req.is_unverified ? BYTES_LIT("?verify=false") : BYTES_NONE,
         .trusts_absence = f->req.trusts_absence,
         .offset = f->req.offset,

@@ -8,6 +8,7 @@ struct fetch;
 
 struct fetch_request {
     struct fid fid;
+    const char *tenant; /* net/load/tenant.h; borrowed.  NULL: the collection */
     void *buffer; /* receives `length` bytes from `offset`, counted from the needle's start.  NULL: all of it goes to `needle` */
     uint32_t offset, length;
     bool is_unverified;   /* the server reads only the range */

@@ -178,6 +178,7 @@ struct journal_read {
     /* False: the server reads only the range, and the user checks a checksum of its own.  True: the server checks the whole needle,
      * finds a sound replica and starts the repair of a corrupt one. */
     bool verify;
+    const char *tenant; /* net/load/tenant.h; borrowed.  NULL: that of the journal */
     void *arg;
     void (*done)(struct journal_read *r, int rc); /* DFS_ENOTFOUND, DFS_ECORRUPT: on every replica */
 

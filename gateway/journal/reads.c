@@ -42,6 +42,9 @@ int journal_read_start(const struct journal_client *client, struct journal *j, s
                                           .length = r->length,
                                           .is_unverified = !r->verify,
                                           .done = on_fetched};
+    s->fetch.req.tenant = r->tenant;
+    if (r->tenant == NULL && j != NULL)
+        s->fetch.req.tenant = j->writer.tenant;
     journal_fetch_start(client->objects, &s->fetch);
     return 0;
 }

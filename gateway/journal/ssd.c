@@ -31,6 +31,7 @@ struct writer *ssd_writer(struct journal *j)
     if (w->client == NULL) {
         w->client = j->writer.client;
         w->collections = j->writer.collections;
+        w->tenant = j->writer.tenant;
         w->disk_type = DISK_TYPE_JOURNAL_NAME;
         memcpy(w->replication, j->writer.replication, sizeof w->replication);
     }

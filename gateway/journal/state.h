@@ -18,6 +18,7 @@
 #include "gateway/journal/writer.h"
 #include "net/client/delete_batch.h"
 #include "net/cluster/space_policy.h"
+#include "net/load/tenant.h"
 
 /* Unacknowledged records.  A successor relies on the sum to bound the ids that its predecessor may have used, so no release may
  * raise it without a new format version. */
@@ -234,6 +235,7 @@ struct journal {
     struct journal_register reg; /* as the masters have it: version and root are the committed ones */
     /* The next root.  Its pins are the committed ones, and its version is that of the next root to be encoded. */
     struct journal_root root;
+    char tenant[TENANT_NAME_MAX]; /* only of a disk; the metadata of all partitions counts as its collection */
     struct writer writer;
     TAILQ_HEAD(, journal_read_state) reads; /* the oldest first */
 

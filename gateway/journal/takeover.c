@@ -70,6 +70,8 @@ static void read_root(struct journal *j, const struct register_call *taken)
     j->reg = taken->reg;
     j->writer.client = j->client->objects;
     j->writer.collections = taken->collections;
+    if (j->reg.kind == JOURNAL_KIND_DISK)
+        j->writer.tenant = tenant_name(TENANT_DISK, bytes_str(j->reg.name), j->tenant);
     space_update(j, &taken->space);
     j->phase = PHASE_LOADING;
     *r = (struct root_read){.known = &j->reg, .arg = j, .done = on_root};

@@ -10,6 +10,7 @@ struct writer {
     const struct object_client *client;
     struct journal_collections collections;
     char replication[4];
+    const char *tenant; /* net/load/tenant.h; borrowed.  NULL: the collection */
     const char *disk_type; /* static; NULL: the masters choose */
     const char *own_host;  /* borrowed; if set, data goes to volumes with a replica on that host where possible */
     struct stripe_plan plan; /* the last one: stream.h */
@@ -62,6 +63,7 @@ struct writer_send {
     struct bytes body[1 + JOURNAL_PIECES_MAX]; /* borrowed until done() */
     uint32_t body_count;
     const uint32_t *crc; /* see struct object_request */
+    const char *tenant;  /* NULL: the writer's */
     uint64_t date_s;     /* the needle's modification time; 0: now */
     bool avoids_reserve;
     /* Set if a checkpoint or a commit cannot do without this needle.  It may then take more of the reserve, provided that the
@@ -90,7 +92,8 @@ void writer_send_cancel(struct writer_send *s);
 struct writer_put {
     struct bytes needle; /* taken, unless is_borrowed: it is freed before done() and by a cancel */
     bool is_borrowed;
-    const uint32_t *crc; /* these two as in struct writer_send */
+    const uint32_t *crc; /* these three as in struct writer_send */
+    const char *tenant;
     uint64_t date_s;
     bool is_data;
     bool avoids_reserve;        /* and fail with DFS_ENOSPC if the store is full */

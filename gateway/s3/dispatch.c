@@ -11,6 +11,8 @@
 #include "gateway/s3/base/object_key.h"
 #include "gateway/s3/data/data.h"
 #include "gateway/s3/health.h"
+#include "gateway/s3/load/backlog.h"
+#include "gateway/s3/load/waits.h"
 #include "gateway/s3/s3_metrics.h"
 #include "gateway/s3/ui/ui.h"
 #include "needle/err.h"
@@ -107,6 +109,8 @@ static bool is_admitted(struct s3_request *r, const S3__Bucket *bucket)
     if (!s3_preauthorize(r))
         return false;
     r->http->is_authorized = has_shown_right(r);
+    if (bucket != NULL)
+        tenant_name(TENANT_BUCKET, bytes_str(r->bucket_name), r->tenant);
     return true;
 }
 
@@ -118,10 +122,17 @@ static void find_bucket(struct s3_request *r, void (*next)(struct s3_request *r,
         next(r, NULL);
 }
 
+static void run_handler(struct s3_request *r)
+{
+    if (r->gateway->test_sleep_ms != 0)
+        clock_sleep_ms(r->gateway->test_sleep_ms);
+    r->operation->run(r);
+}
+
 static void run(struct s3_request *r, const S3__Bucket *bucket)
 {
     if (is_admitted(r, bucket))
-        r->operation->run(r);
+        s3_await_cpu(r, run_handler);
 }
 
 static void on_current_signer(struct s3_request *r)
@@ -160,7 +171,7 @@ static void on_cors_rules(struct s3_request *r, const S3__Bucket *bucket)
 {
     r->bucket = bucket;
     if (r->http->head.method == HTTP_OPTIONS || (r->operation->flags & S3_IS_STS) != 0)
-        r->operation->run(r);
+        run_handler(r);
     else
         s3_authenticate(r, on_sender);
 }
@@ -184,8 +195,6 @@ static void on_request(struct http_req *http)
 
     if (g->per_loop != NULL)
         g = &g->per_loop[loop_index(http->loop)];
-    if (g->test_sleep_ms != 0)
-        clock_sleep_ms(g->test_sleep_ms);
     if (bucket_of_host(http).n == 0 && (s3_serve_health(http) || s3_serve_ui(http)))
         return;
     struct s3_request *r = s3_request_new(g, http);
@@ -194,6 +203,7 @@ static void on_request(struct http_req *http)
         return;
     }
     s3_metrics_begin(r);
+    s3_watch_client(r);
     http_req_pause(http);
     s3_enter(r);
     begin(r);

@@ -15,6 +15,7 @@
 #include "gateway/s3/data/data.h"
 #include "gateway/s3/dispatch.h"
 #include "gateway/s3/health.h"
+#include "gateway/s3/load/backlog.h"
 #include "gateway/s3/provisioner.h"
 #include "gateway/s3/s3_metrics.h"
 #include "gateway/s3/store/store.h"
@@ -324,6 +325,8 @@ static int create_loop_parts(struct s3_gateway *g)
     if (rc == 0)
         rc = s3_catalog_new(g, &g->catalog);
     if (rc == 0)
+        rc = s3_backlog_new(g->loop, &g->backlog);
+    if (rc == 0)
         rc = s3_auth_new(main != NULL ? main->auth : NULL, &g->auth);
     if (rc == 0)
         rc = s3_issuers_new(g->loop, main != NULL ? main->issuers : NULL, &g->issuers);
@@ -333,6 +336,7 @@ static int create_loop_parts(struct s3_gateway *g)
 static void free_loop_parts(struct s3_gateway *g)
 {
     s3_catalog_free(g->catalog);
+    s3_backlog_free(g->backlog);
     s3_auth_free(g->auth);
     s3_issuers_free(g->issuers);
     s3_data_free(g->data);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/export.h"
@@ -72,6 +73,8 @@ static void on_registered(struct operation *op, const struct outcome *outcome)
     if (outcome->error == 0) {
         if (outcome->result->subvolume_usage == NULL) /* an ordinary directory can be renamed, and a subvolume take its name */
             m->options.top_directory = BYTES_NONE;
+        if (m->options.name != NULL)
+            fs_tenant_name(m->options.name, m->options.top_directory, m->tenant);
         loop_timer_set(&m->tick, TICK_MS);
     }
     operation_end_with_attributes(op, outcome);

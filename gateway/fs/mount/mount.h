@@ -70,6 +70,7 @@ struct mount_options {
     uint64_t snapshot_tag;
     uint32_t partition;
     uint64_t file_system;                          /* its id */
+    const char *name;                              /* of the file system, for its tenant; may be NULL */
     const char *host, *mount_point;                /* for the status */
     struct bytes top_directory;                    /* see Register in fs.proto; may be empty */
     uint64_t exclusive_directory, exclusive_owner; /* see Exclusion in fs.proto; the owner is 0 if there is none */

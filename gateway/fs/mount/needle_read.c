@@ -86,6 +86,7 @@ static void fetch_range(struct needle_range *r, bool is_unverified)
 {
     r->fetch.req = (struct fetch_request){
         .fid = r->fid,
+        .tenant = r->mount->ids.writer.tenant,
         .buffer = r->buffer,
         .offset = fs_stored_bytes(r->start),
         .length = fs_stored_bytes(r->bytes),

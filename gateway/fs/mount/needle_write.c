@@ -1,6 +1,7 @@
 /* Writes needles itself, or has the holder write them if the mount has a key, and limits how many needles are sent at a time. */
 #include "gateway/fs/mount/needle_write.h"
 
+#include "gateway/fs/base/fs_tenant.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
 
@@ -11,6 +12,8 @@
 void needle_writes_init(struct mount *m)
 {
     fs_id_source_init(&m->ids, m->options.objects, m->options.partitions, m->options.file_system);
+    if (m->options.name != NULL)
+        m->ids.writer.tenant = fs_tenant_name(m->options.name, BYTES_NONE, m->tenant);
     TAILQ_INIT(&m->queued_writes);
 }
 

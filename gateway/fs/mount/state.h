@@ -14,6 +14,7 @@
 #include "gateway/fs/mount/mount.h"
 #include "gateway/fs/mount/subvolume_quotas.h"
 #include "needle/err.h"
+#include "net/load/tenant.h"
 
 #define CACHE_LEASE_MS          1000u /* the cache may be used for this long after a reading call was sent */
 #define VNODE_BUCKETS           (1u << 17)
@@ -197,6 +198,7 @@ struct mount {
     uint64_t read_bytes, written_bytes; /* that no Poll has reported yet */
     uint64_t census;                    /* the last for which the holder has asked */
     struct subvolume_quotas subvolume_quotas;
+    char tenant[TENANT_NAME_MAX]; /* of a mount without a key; ids.writer.tenant points to it once it is known */
     Fs__Usage usage;
     uint64_t usage_ms; /* when it has arrived */
 

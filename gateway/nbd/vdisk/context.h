@@ -6,6 +6,7 @@
 #include "gateway/nbd/vdisk/disk_manifest.h"
 #include "gateway/nbd/vdisk/layers.h"
 #include "gateway/nbd/vdisk/vdisk.h"
+#include "net/load/tenant.h"
 #include "net/sys/loop.h"
 
 /* The runs of the map that one part handles in one step. */
@@ -21,6 +22,7 @@ struct vdisk_context {
     struct journal *journal;  /* NULL for a snapshot, and after the journal has ended */
     struct read_cache *cache; /* or NULL */
     char name[2 * JOURNAL_NAME_MAX]; /* for the log */
+    char tenant[TENANT_NAME_MAX];
 
     struct buffer_pool pool;
     struct layers layers;

@@ -262,6 +262,7 @@ static int start_from_server(struct fetch *f)
         .length = f->run.count * STORED_BLOCK_BYTES,
         .buffer = f->buffer,
         .verify = f->source == SOURCE_VERIFIED,
+        .tenant = c->tenant,
         .arg = f,
         .done = on_server_read,
     };

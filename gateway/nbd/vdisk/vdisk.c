@@ -421,6 +421,7 @@ static int start_opening(struct vdisk *d, const struct vdisk_options *options)
     if (!copy_name(d->journal_name, options->journal.name) || !copy_name(d->snapshot, options->snapshot))
         return DFS_EINVAL;
     snprintf(id, sizeof id, "%016" PRIx64, options->journal.id);
+    tenant_name(TENANT_DISK, bytes_str(d->journal_name), c->tenant);
     snprintf(c->name, sizeof c->name, "%s%s%s", d->journal_name[0] != '\0' ? d->journal_name : id,
              options->snapshot != NULL ? "@" : "", d->snapshot);
     if (!d->is_read_only)

@@ -41,6 +41,7 @@ struct s3_gateway {
     struct s3_auth *auth;       /* gateway/s3/auth/auth.h */
     struct s3_issuers *issuers; /* gateway/s3/auth/issuers.h */
     struct s3_data *data;       /* gateway/s3/data/data.h */
+    struct s3_backlog *backlog; /* gateway/s3/load/backlog.h */
     struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h; one for all loops */
     struct s3_health *health;   /* gateway/s3/health.h; one for all loops */
     LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */

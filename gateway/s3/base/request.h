@@ -15,6 +15,7 @@
 #include "gateway/service/arena.h"
 #include "net/http/http_server.h"
 #include "net/http/http_util.h"
+#include "net/load/tenant.h"
 #include "net/pb/s3.pb-c.h"
 
 struct s3_request;
@@ -61,6 +62,14 @@ struct s3_cleanup {
     struct s3_cleanup *next;
 };
 
+/* Private to gateway/s3/load/waits.c. */
+struct s3_waits {
+    struct s3_cleanup cleanup;
+    struct loop_timer poll;
+    uint32_t queues; /* in which the request is now */
+    uint64_t since_ms, past_ms;
+};
+
 #define S3_LENGTH_UNKNOWN UINT64_MAX
 
 struct s3_request {
@@ -85,11 +94,15 @@ struct s3_request {
     const uint8_t *content_sha256; /* 32 bytes that the content must hash to, or NULL.  Whoever receives the content checks it */
     struct bytes document;
 
+    char tenant[TENANT_NAME_MAX]; /* that of `bucket`, once the request is admitted; or "" */
+    bool has_transferred;         /* it has begun to read or write a chunk */
+
     void *state;    /* the handler's */
     void *receiver; /* the sink's */
 
     /* private */
     struct s3_cleanup *cleanups;
+    struct s3_waits waits;
     struct s3_authentication *authentication;
     struct s3_payload *payload;
     struct s3_slow_response *slow;

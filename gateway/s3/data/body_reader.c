@@ -101,6 +101,7 @@ static void start_read(struct body_reader *b)
     uint32_t skipped = (uint32_t)(b->offset - b->chunk_offset);
     uint32_t length = (uint32_t)min_u64(chunk->size - skipped, b->end - b->offset);
 
+    (*g)->request = b->request;
     (*g)->key = b->extent.key;
     (*g)->ready = on_chunk_ready;
     (*g)->arg = b;

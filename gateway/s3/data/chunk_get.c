@@ -47,6 +47,7 @@ static void record_failure(struct chunk_get *g, int rc, const char *why)
     if (log_every(&gate, TROUBLE_LOG_MS, &more))
         log_at(rc == DFS_ECORRUPT || rc == DFS_ENOTFOUND ? LOG_ERROR : LOG_WARNING, "cannot read the S3 chunk %s: %s", fid, why);
     g->rc = rc;
+    s3_turn_cancel(&g->data->reads, &g->turn);
     object_cancel(&g->op);
 }
 
@@ -97,6 +98,8 @@ static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
 
     /* The first bytes are kept back until the window is full, so a small chunk is verified before any of it is used. */
     bool pauses = g->is_paused = is_full(g);
+    if (pauses || g->at == g->to)
+        s3_turn_done(&g->data->reads, &g->turn);
     if (pauses)
         loop_timer_set(&g->stall, g->window.share == SHARE_NONE ? TIGHT_PAUSE_MAX_MS : PAUSE_MAX_MS);
     if (g->at < g->to && (pauses || g->has_handed)) {
@@ -139,6 +142,7 @@ static void read_rest(struct chunk_get *g)
     g->op.req = (struct object_request){
         .kind = OBJECT_READ,
         .fid = g->fid,
+        .tenant = g->request->tenant,
         .offset = g->at,
         .length = is_whole ? 0 : g->to - g->at,
         .resume = OBJECT_RESUME_ONLY,
@@ -176,6 +180,24 @@ static void start_receiving(struct chunk_get *g)
         read_rest(g);
 }
 
+static void on_turn(struct s3_turn *turn)
+{
+    struct chunk_get *g = CONTAINER_OF(turn, struct chunk_get, turn);
+
+    start_receiving(g);
+    if (g->rc != 0)
+        notify(g);
+}
+
+/* The turn lasts until the window is full.  From then on the client sets the pace. */
+static void receive_in_turn(struct chunk_get *g)
+{
+    g->turn.request = g->request;
+    g->turn.granted = on_turn;
+    if (s3_turn_take(&g->data->reads, &g->turn, g->to - g->at))
+        start_receiving(g);
+}
+
 /* ---- reading from a file ---- */
 
 /* A chunk that fits into a window is received, because it is then verified before any of it is sent. */
@@ -207,7 +229,7 @@ static void continue_by_http(struct chunk_get *g)
     g->promised_crc = l->stored_crc;
     loop_timer_cancel(&g->stall);
     memory_lease_end(&g->data->memory, &g->window);
-    start_receiving(g);
+    receive_in_turn(g);
 }
 
 static int next_local_piece(struct chunk_get *g, struct http_piece *out)
@@ -234,7 +256,7 @@ void chunk_get_extend_pause(struct chunk_get *g)
 
 bool chunk_get_may_prefetch(const struct s3_data *d)
 {
-    return chunk_memory_is_ample(&d->memory, SHARE_READ);
+    return d->reads.queue.waiting == 0 && chunk_memory_is_ample(&d->memory, SHARE_READ);
 }
 
 void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *chunk, uint32_t offset, uint32_t length)
@@ -258,12 +280,14 @@ void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *ch
     loop_timer_init(&g->stall, d->gateway->loop, on_stall, g);
     g->is_local = start_local(g);
     if (!g->is_local)
-        start_receiving(g);
+        receive_in_turn(g);
 }
 
 /* The owner has used all that it has had, so what is left in the window moves to its front. */
 static void make_room(struct chunk_get *g)
 {
+    if (g->window.buffer == NULL) /* the read waits for its turn */
+        return;
     memmove(g->window.buffer, g->window.buffer + g->handed, g->filled - g->handed);
     g->released -= g->handed;
     g->filled -= g->handed;
@@ -314,6 +338,7 @@ void chunk_get_end(struct chunk_get *g)
 {
     if (g->data == NULL)
         return;
+    s3_turn_cancel(&g->data->reads, &g->turn);
     object_cancel(&g->op);
     local_get_end(&g->local);
     loop_timer_release(&g->stall);

@@ -9,6 +9,7 @@
 
 /* Its owner zeroes it once. */
 struct chunk_get {
+    struct s3_request *request;
     const struct s3_body_key *key; /* borrowed */
     /* After DFS_EAGAIN, chunk_get_next() may now return something else.  The owner may end the read in here. */
     void (*ready)(void *arg);
@@ -27,12 +28,13 @@ struct chunk_get {
     uint32_t mismatches;
     int rc;
     bool has_promise, has_handed, is_paused, is_awaited, is_local;
+    struct s3_turn turn;
     struct local_get local;
     struct object_op op;
     struct loop_timer stall;
 };
 
-/* Whether memory allows a read that is not needed yet. */
+/* Whether memory and the load allow a read that is not needed yet. */
 bool chunk_get_may_prefetch(const struct s3_data *d);
 /* Starts to read `length` > 0 bytes of content from `offset` on, which lie inside the chunk.  It never waits for memory. */
 void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *chunk, uint32_t offset, uint32_t length);

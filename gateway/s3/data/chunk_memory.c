@@ -1,4 +1,4 @@
-/* Grants buffers in the order of arrival, and preempts the clients that fill theirs too slowly.
+/* Grants buffers to the buckets in turn, and preempts the clients that fill theirs too slowly.
  *
  * A client that has stalled is recognized only after it has had a buffer.  While preemptions occur, every second buffer therefore
  * goes to the newest request, which would otherwise wait until all stalled ones have had their turn.
@@ -109,9 +109,16 @@ static struct memory_lease *first_overdue(const struct memory_lease_list *fillin
     return l;
 }
 
+static bool is_turn_of_newest(const struct memory_queue *q, uint64_t now_ms)
+{
+    return now_ms < q->stalls_until_ms && !q->served_newest;
+}
+
 static struct memory_lease *next_in_turn(const struct memory_queue *q, uint64_t now_ms)
 {
-    return now_ms < q->stalls_until_ms && !q->served_newest ? TAILQ_LAST(&q->waiting, memory_lease_list) : TAILQ_FIRST(&q->waiting);
+    if (TAILQ_EMPTY(&q->waiting) || is_turn_of_newest(q, now_ms))
+        return TAILQ_LAST(&q->waiting, memory_lease_list);
+    return CONTAINER_OF(fair_queue_peek(&q->turns, now_ms), struct memory_lease, ticket);
 }
 
 static void leave_queue_locked(struct memory_queue *q, struct memory_lease *l)
@@ -134,7 +141,8 @@ static struct memory_lease *choose_locked(struct chunk_memory *m, enum memory_sh
         return NULL;
     }
     if (l->memory == m && reserve(q, l->bytes)) {
-        q->served_newest = l != TAILQ_FIRST(&q->waiting);
+        q->served_newest = is_turn_of_newest(q, now_ms) && l != TAILQ_FIRST(&q->waiting);
+        fair_queue_start(&q->turns, &l->ticket, now_ms);
         leave_queue_locked(q, l);
     } else if ((l = first_overdue(&m->filling[share], now_ms)) != NULL) {
         q->stalls_until_ms = now_ms + STALLS_MS;
@@ -176,8 +184,10 @@ static void join_queue(struct chunk_memory *m, struct memory_lease *l)
 
     l->state = LEASE_WAITING;
     l->memory = m;
+    l->ticket = (struct fair_ticket){.tenant = l->tenant, .cost = l->bytes};
     pthread_mutex_lock(&m->budget->lock);
     TAILQ_INSERT_TAIL(&q->waiting, l, link);
+    fair_queue_add(&q->turns, &l->ticket);
     bool is_first = q->waiting_count++ == 0;
     pthread_mutex_unlock(&m->budget->lock);
     for (struct chunk_memory *other = m->budget->users; is_first && other != NULL; other = other->next_user)
@@ -185,6 +195,22 @@ static void join_queue(struct chunk_memory *m, struct memory_lease *l)
             loop_signal_raise(&other->wake);
     if (!loop_timer_pending(&m->timer))
         loop_timer_set(&m->timer, 0);
+}
+
+static void return_ticket(struct chunk_memory *m, struct memory_lease *l, bool is_abandoned)
+{
+    if (l->ticket.state == FAIR_IDLE)
+        return;
+    struct memory_queue *q = &m->budget->queues[l->share];
+
+    pthread_mutex_lock(&m->budget->lock);
+    if (l->ticket.state == FAIR_WAITING)
+        leave_queue_locked(q, l);
+    if (is_abandoned)
+        fair_queue_abandon(&q->turns, &l->ticket, loop_now_ms(m->timer.loop));
+    else
+        fair_queue_remove(&q->turns, &l->ticket);
+    pthread_mutex_unlock(&m->budget->lock);
 }
 
 /* ---- the interface ---- */
@@ -199,6 +225,7 @@ void memory_budget_init(struct memory_budget *b, uint64_t limit_bytes)
     for (size_t i = 0; i < ARRAY_LEN(b->queues); i++) {
         b->queues[i].limit_bytes = limit_bytes / 8 * eighths[i];
         TAILQ_INIT(&b->queues[i].waiting);
+        fair_queue_init(&b->queues[i].turns, (struct fair_queue_options){0});
     }
 }
 
@@ -264,16 +291,18 @@ void memory_lease_filled(struct chunk_memory *m, struct memory_lease *l)
     l->state = LEASE_HELD;
 }
 
+void memory_lease_abandon(struct chunk_memory *m, struct memory_lease *l)
+{
+    return_ticket(m, l, true);
+}
+
 void memory_lease_end(struct chunk_memory *m, struct memory_lease *l)
 {
     memory_lease_filled(m, l);
+    return_ticket(m, l, false);
     if (l->state == LEASE_IDLE)
         return;
-    if (l->state == LEASE_WAITING) {
-        pthread_mutex_lock(&m->budget->lock);
-        leave_queue_locked(&m->budget->queues[l->share], l);
-        pthread_mutex_unlock(&m->budget->lock);
-    } else {
+    if (l->state != LEASE_WAITING) {
         put_buffer(m, l->buffer, l->bytes);
         unreserve(m, l);
         l->buffer = NULL;

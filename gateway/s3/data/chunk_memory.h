@@ -7,6 +7,7 @@
 #include <sys/queue.h>
 
 #include "gateway/buffer_pool.h"
+#include "net/load/fair_queue.h"
 #include "net/sys/loop_signal.h"
 
 enum memory_share {
@@ -21,6 +22,7 @@ enum memory_share {
 struct memory_lease {
     enum memory_share share;
     uint32_t bytes;
+    uint64_t tenant; /* tenant_id(), for a lease that may wait */
     /* The wait has ended.  `buffer` is NULL if memory has run out.  Never called inside a function of this header.
      * A lease without it never waits, so it may exceed the share if another loop has just taken the room that its owner saw. */
     void (*granted)(struct memory_lease *l);
@@ -34,6 +36,7 @@ struct memory_lease {
     /* private */
     enum { LEASE_IDLE, LEASE_WAITING, LEASE_FILLING, LEASE_HELD } state;
     struct chunk_memory *memory; /* of the loop on which it waits */
+    struct fair_ticket ticket;   /* from the start of a wait until the lease ends */
     TAILQ_ENTRY(memory_lease) link;
 };
 
@@ -45,7 +48,8 @@ struct memory_budget {
         uint64_t limit_bytes;
         _Atomic uint64_t used_bytes;
         _Atomic uint32_t waiting_count;
-        struct memory_lease_list waiting;
+        struct memory_lease_list waiting; /* by age */
+        struct fair_queue turns;          /* the same leases; only its order is used */
         uint64_t stalls_until_ms; /* until then, the queue is assumed to have clients that have stalled */
         bool served_newest;
     } queues[SHARE_NONE];
@@ -83,6 +87,8 @@ bool chunk_memory_is_ample(const struct chunk_memory *m, enum memory_share share
 int memory_lease_start(struct chunk_memory *m, struct memory_lease *l);
 /* The owner no longer depends on its client to release the buffer, so it is not preempted. */
 void memory_lease_filled(struct chunk_memory *m, struct memory_lease *l);
+/* The owner's client has timed out: see fair_queue_abandon().  Ends a wait, but keeps a buffer. */
+void memory_lease_abandon(struct chunk_memory *m, struct memory_lease *l);
 /* Releases the buffer, or ends the wait.  Does nothing if there is neither. */
 void memory_lease_end(struct chunk_memory *m, struct memory_lease *l);
 

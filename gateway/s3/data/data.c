@@ -12,6 +12,8 @@
 #include "net/tls/openssl.h"
 
 #define POOL_BYTES_MIN (UINT64_C(16) << 20)
+#define READ_WINDOW_MIN_BYTES (32u << 20)
+#define WRITE_WINDOW_MIN_BYTES (16u << 20)
 
 /* A burst of uploads fills the pool, so in a small container the default size would get the process killed. */
 static uint64_t pool_limit_bytes(const struct s3_options *o)
@@ -63,6 +65,8 @@ int s3_data_new(struct s3_gateway *g, struct s3_data **out)
     }
     int rc = g->main == NULL ? init_shared(d) : 0;
     chunk_memory_init(&d->memory, &d->budgets->chunks, g->loop);
+    s3_turns_init(&d->reads, g->loop, READ_WINDOW_MIN_BYTES);
+    s3_turns_init(&d->writes, g->loop, WRITE_WINDOW_MIN_BYTES);
     TAILQ_INIT(&d->evicted);
     loop_signal_init(&d->has_evicted, g->loop, documents_reject_evicted, d);
     hash_pool_init(&d->hashes, &d->budgets->hashing, g->loop);
@@ -85,6 +89,8 @@ void s3_data_free(struct s3_data *d)
         return;
     hash_pool_release(&d->hashes); /* first: an upload keeps its buffers until its last job has returned */
     chunk_memory_release(&d->memory);
+    s3_turns_release(&d->reads);
+    s3_turns_release(&d->writes);
     grant_pool_release(&d->grants);
     loop_signal_release(&d->has_evicted);
     if (d->budgets == &d->own_budgets) {

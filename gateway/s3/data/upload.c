@@ -12,6 +12,7 @@
 #include "gateway/s3/data/body_reader.h"
 #include "gateway/s3/data/context.h"
 #include "gateway/s3/data/data.h"
+#include "gateway/s3/load/waits.h"
 #include "gateway/service/chunk_put.h"
 #include "needle/check.h"
 #include "needle/crc.h"
@@ -67,6 +68,7 @@ struct slot {
     int cipher_rc;
     struct listed_chunk *listed;
     struct work encryption;
+    struct s3_turn turn;
     struct chunk_put put;
 };
 
@@ -127,6 +129,10 @@ static void set_state(struct slot *s, enum slot_state next)
         CHECK(s->upload->is_encrypted == (s->state == SLOT_FILLED || s->state == SLOT_ENCRYPTING));
     if (next == SLOT_FREE) /* no byte is dropped */
         CHECK(s->filled == 0 || (s->state == SLOT_WRITTEN && s->hashed == s->filled));
+    if (s->state == SLOT_WAITING)
+        s3_queue_leave(s->upload->request);
+    if (next == SLOT_WAITING)
+        s3_queue_enter(s->upload->request);
     s->state = next;
 }
 
@@ -157,6 +163,8 @@ static uint32_t needle_bytes(const struct upload *u, uint32_t content_bytes)
 /* Releases all that the request no longer needs and no thread uses. */
 static void stop(struct upload *u)
 {
+    bool has_timed_out = !u->has_stopped && s3_has_timed_out(u->request);
+
     if (!u->has_stopped && u->bytes_max > INLINE_BYTES_MAX)
         u->data->hashes.upload_count--;
     u->has_stopped = true;
@@ -165,6 +173,11 @@ static void stop(struct upload *u)
         struct slot *s = u->slots[i];
 
         chunk_put_cancel(&s->put);
+        s3_turn_cancel(&u->data->writes, &s->turn);
+        if (has_timed_out) {
+            memory_lease_abandon(&u->data->memory, &s->buffer->lease);
+            memory_lease_abandon(&u->data->memory, &s->larger->lease);
+        }
         memory_lease_end(&u->data->memory, &s->larger->lease);
         memory_lease_filled(&u->data->memory, &s->buffer->lease);
         if (u->jobs == 0)
@@ -391,6 +404,7 @@ static void request_buffer(struct slot *s, size_t arrived)
         u->is_slow |= now_ms(u) - s->granted_ms >= PAUSE_MS;
     }
     b->lease = (struct memory_lease){.granted = on_buffer_granted, .preempted = on_preempted};
+    b->lease.tenant = tenant_id(u->request->tenant);
     b->lease.share = choose_buffer(s, arrived, &b->room);
     b->lease.bytes = needle_bytes(u, b->room);
     set_state(s, SLOT_WAITING);
@@ -558,6 +572,8 @@ static void on_written(struct chunk_put *p, int rc, struct granted_id id)
     S3__Chunk *chunk = &s->listed->chunk;
 
     s3_enter(r);
+    if (rc == 0)
+        s3_turn_done(&s->upload->data->writes, &s->turn);
     adapt_window(s->upload, now_ms(s->upload) - s->sent_ms);
     set_state(s, SLOT_WRITTEN);
     s->listed->id = id;
@@ -569,6 +585,21 @@ static void on_written(struct chunk_put *p, int rc, struct granted_id id)
         fail(s->upload, s3_error_of_cause(rc, rc == DFS_ENOSPC ? s->upload->data->writer.trouble : NULL));
     continue_upload(s->upload);
     s3_leave(r);
+}
+
+static void start_write(struct s3_turn *turn)
+{
+    struct slot *s = CONTAINER_OF(turn, struct slot, turn);
+    struct upload *u = s->upload;
+
+    s->put.partition = u->request->bucket->entry->partition;
+    s->put.tenant = u->request->tenant;
+    s->put.needle = bytes_of(s->buffer->lease.buffer, needle_bytes(u, s->filled));
+    s->put.has_crc = true;
+    s->put.date_s = S3_CHUNK_DATE_S;
+    s->put.patience_ms = S3_OUTAGE_MS;
+    s->put.done = on_written;
+    chunk_put_start(&u->data->grants, &s->put);
 }
 
 static void advance_slot(struct slot *s)
@@ -587,16 +618,14 @@ static void advance_slot(struct slot *s)
     }
     if (s->state == SLOT_READY && s->cipher_rc != 0) {
         fail(u, S3_SLOW_DOWN);
+    } else if (s->state == SLOT_READY && s3_drop_if_timed_out(u->request)) {
+        stop(u);
     } else if (s->state == SLOT_READY) {
         set_state(s, SLOT_WRITING);
         s->sent_ms = now_ms(u);
-        s->put.partition = u->request->bucket->entry->partition;
-        s->put.needle = bytes_of(s->buffer->lease.buffer, needle_bytes(u, s->filled));
-        s->put.has_crc = true;
-        s->put.date_s = S3_CHUNK_DATE_S;
-        s->put.patience_ms = S3_OUTAGE_MS;
-        s->put.done = on_written;
-        chunk_put_start(&u->data->grants, &s->put);
+        s->turn = (struct s3_turn){.request = u->request, .granted = start_write};
+        if (s3_turn_take(&u->data->writes, &s->turn, s->filled))
+            start_write(&s->turn);
     } else if (s->state == SLOT_WRITTEN && is_hashed) {
         release_slot(s);
     }

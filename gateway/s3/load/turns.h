@@ -1,0 +1,41 @@
+/* Gives the buckets turns for the large transfers between one loop and the volume servers.  That also bounds the
+ * connections to those, and keeps the backlog here, where dropping a request costs nothing.  The gateway's loop. */
+#ifndef DFS_GATEWAY_S3_LOAD_TURNS_H
+#define DFS_GATEWAY_S3_LOAD_TURNS_H
+
+#include "gateway/s3/base/request.h"
+#include "net/load/fair_queue.h"
+
+/* A transfer's place in the queue.  Its owner zeroes it once. */
+struct s3_turn {
+    struct s3_request *request;
+    /* Called between s3_enter() and s3_leave(), never inside a function of this header, and not if the client has
+     * timed out. */
+    void (*granted)(struct s3_turn *t);
+
+    /* private */
+    struct fair_ticket ticket;
+    TAILQ_ENTRY(s3_turn) link;
+};
+
+struct s3_turns {
+    struct fair_queue queue;
+    TAILQ_HEAD(, s3_turn) running; /* the oldest first */
+    struct loop_timer timer;
+    bool is_due; /* the timer is set to 0 ms, and setting it again would postpone it */
+    uint64_t hurried_tenant, hurried_until_ms; /* the last one that had a client time out */
+};
+
+/* So many bytes may be in flight however long they take. */
+void s3_turns_init(struct s3_turns *q, struct loop *loop, uint64_t window_min_bytes);
+/* After all turns have ended. */
+void s3_turns_release(struct s3_turns *q);
+
+/* Returns true if the transfer may begin now, as a small one always may.  Otherwise granted() follows. */
+bool s3_turn_take(struct s3_turns *q, struct s3_turn *t, uint32_t bytes);
+/* The volume server has served the transfer.  A turn must end before it would depend on the client's speed. */
+void s3_turn_done(struct s3_turns *q, struct s3_turn *t);
+/* Ends a turn in any state. */
+void s3_turn_cancel(struct s3_turns *q, struct s3_turn *t);
+
+#endif

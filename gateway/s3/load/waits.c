@@ -1,0 +1,73 @@
+/* Polls the socket of a request that takes long, because the HTTP server does not read while a body is paused. */
+#include "gateway/s3/load/waits.h"
+
+#include "needle/check.h"
+#include "net/http/http_wait.h"
+
+#define POLL_MS 250u
+
+void s3_queue_enter(struct s3_request *r)
+{
+    if (r->waits.queues++ == 0)
+        r->waits.since_ms = loop_now_ms(r->gateway->loop);
+}
+
+void s3_queue_leave(struct s3_request *r)
+{
+    CHECK(r->waits.queues > 0);
+    if (--r->waits.queues == 0)
+        r->waits.past_ms += loop_now_ms(r->gateway->loop) - r->waits.since_ms;
+}
+
+uint64_t s3_queued_ms(const struct s3_request *r)
+{
+    if (r->waits.queues == 0)
+        return r->waits.past_ms;
+    return r->waits.past_ms + loop_now_ms(r->gateway->loop) - r->waits.since_ms;
+}
+
+bool s3_has_timed_out(const struct s3_request *r)
+{
+    uint64_t waited_ms = http_req_waited_ms(r->http);
+
+    if (!r->has_transferred) /* its body may have been read only after the wait */
+        waited_ms = max_u64(waited_ms, s3_queued_ms(r));
+    return !r->http->replied && waited_ms >= S3_HALF_CLOSE_MS && http_req_is_lost(r->http);
+}
+
+bool s3_drop_if_timed_out(struct s3_request *r)
+{
+    if (!s3_has_timed_out(r))
+        return false;
+    http_req_abort(r->http);
+    return true;
+}
+
+static void on_poll(void *arg)
+{
+    struct s3_request *r = arg;
+    bool is_overdue = r->waits.queues > 0 && !r->has_transferred && s3_queued_ms(r) >= S3_QUEUED_MAX_MS;
+
+    loop_timer_set(&r->waits.poll, POLL_MS);
+    if (s3_has_ended(r) && !r->http->dead) /* s3_leave() would restart the timeout of a client that does not read */
+        return;
+    if (!is_overdue && !r->http->dead && !s3_has_timed_out(r))
+        return;
+    s3_enter(r);
+    if (!s3_drop_if_timed_out(r) && is_overdue)
+        s3_fail(r, S3_SLOW_DOWN);
+    s3_leave(r);
+}
+
+static void end_watch(struct s3_cleanup *cleanup)
+{
+    loop_timer_release(&CONTAINER_OF(cleanup, struct s3_waits, cleanup)->poll);
+}
+
+void s3_watch_client(struct s3_request *r)
+{
+    r->waits.cleanup.run = end_watch;
+    s3_add_cleanup(r, &r->waits.cleanup);
+    loop_timer_init(&r->waits.poll, r->gateway->loop, on_poll, r);
+    loop_timer_set(&r->waits.poll, S3_HALF_CLOSE_MS);
+}
