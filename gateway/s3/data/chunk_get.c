@@ -14,6 +14,7 @@
 #define COPIED_BYTES_MAX (64u << 10) /* copying so much costs less than receiving it apart from the headers */
 #define PAUSE_MAX_MS 10000u          /* then the connection is closed, so that a stalled client holds nothing at a volume server */
 #define TIGHT_PAUSE_MAX_MS 500u      /* the same while so many reads are under way that their share of memory is used up */
+#define TURN_PAUSES_MS 20u           /* in all; then the client sets the pace, and the read goes on without its turn */
 #define MISMATCHES_MAX 2u
 
 static void read_rest(struct chunk_get *g);
@@ -79,6 +80,27 @@ static size_t offer_room(struct object_op *op, void **p)
     return g->to - g->at <= min_u64(room(g), COPIED_BYTES_MAX) ? 0 : room(g);
 }
 
+static void time_pause(struct chunk_get *g)
+{
+    g->pause_began_ms = loop_now_ms(g->stall.loop);
+    if (g->paused_ms >= TURN_PAUSES_MS)
+        s3_turn_done(&g->data->reads, &g->turn);
+    if (s3_turn_is_running(&g->turn))
+        loop_timer_set(&g->stall, TURN_PAUSES_MS - g->paused_ms);
+    else
+        loop_timer_set(&g->stall, g->window.share == SHARE_NONE ? TIGHT_PAUSE_MAX_MS : PAUSE_MAX_MS);
+}
+
+static void on_long_pause(struct chunk_get *g)
+{
+    if (s3_turn_is_running(&g->turn)) {
+        s3_turn_done(&g->data->reads, &g->turn);
+        time_pause(g);
+    } else {
+        object_cancel(&g->op);
+    }
+}
+
 static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
 {
     struct chunk_get *g = op->req.arg;
@@ -98,10 +120,10 @@ static int on_bytes(struct object_op *op, uint64_t at, struct bytes in)
 
     /* The first bytes are kept back until the window is full, so a small chunk is verified before any of it is used. */
     bool pauses = g->is_paused = is_full(g);
-    if (pauses || g->at == g->to)
+    if (g->at == g->to)
         s3_turn_done(&g->data->reads, &g->turn);
     if (pauses)
-        loop_timer_set(&g->stall, g->window.share == SHARE_NONE ? TIGHT_PAUSE_MAX_MS : PAUSE_MAX_MS);
+        time_pause(g);
     if (g->at < g->to && (pauses || g->has_handed)) {
         g->released = g->filled;
         notify(g);
@@ -164,7 +186,7 @@ static void on_stall(void *arg)
     if (g->is_local)
         local_get_end(&g->local);
     else if (g->is_paused)
-        object_cancel(&g->op);
+        on_long_pause(g);
 }
 
 static void start_receiving(struct chunk_get *g)
@@ -189,9 +211,9 @@ static void on_turn(struct s3_turn *turn)
         notify(g);
 }
 
-/* The turn lasts until the window is full.  From then on the client sets the pace. */
 static void receive_in_turn(struct chunk_get *g)
 {
+    g->paused_ms = 0;
     g->turn.request = g->request;
     g->turn.granted = on_turn;
     if (s3_turn_take(&g->data->reads, &g->turn, g->to - g->at))
@@ -250,7 +272,7 @@ static int next_local_piece(struct chunk_get *g, struct http_piece *out)
 
 void chunk_get_extend_pause(struct chunk_get *g)
 {
-    if (g->is_paused && g->window.share != SHARE_NONE && loop_timer_pending(&g->stall))
+    if (g->is_paused && g->window.share != SHARE_NONE && loop_timer_pending(&g->stall) && !s3_turn_is_running(&g->turn))
         loop_timer_set(&g->stall, PAUSE_MAX_MS);
 }
 
@@ -295,6 +317,7 @@ static void make_room(struct chunk_get *g)
     if (!g->is_paused)
         return;
     g->is_paused = false;
+    g->paused_ms += loop_now_ms(g->stall.loop) - g->pause_began_ms;
     if (g->op.state == OBJECT_IDLE)
         read_rest(g);
     else

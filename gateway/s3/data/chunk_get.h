@@ -29,6 +29,7 @@ struct chunk_get {
     int rc;
     bool has_promise, has_handed, is_paused, is_awaited, is_local;
     struct s3_turn turn;
+    uint64_t pause_began_ms, paused_ms; /* the latter: in all earlier pauses */
     struct local_get local;
     struct object_op op;
     struct loop_timer stall;

@@ -6,9 +6,9 @@
 
 #define WINDOW_MAX_BYTES (UINT64_C(1) << 30)
 /* The window serves many disks.  It tolerates more delay than theirs, or the busiest disk would idle the others. */
-#define DELAY_MS (4 * FAIR_DELAY_MS)
+#define DELAY_MS         (4 * FAIR_DELAY_MS)
 /* A transfer then goes on outside the window, so that those which wait out an outage do not stop the others. */
-#define TURN_MAX_MS 3000u
+#define TURN_MAX_MS      3000u
 
 static void begin_turn(struct s3_turns *q, struct s3_turn *t)
 {

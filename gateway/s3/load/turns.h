@@ -22,7 +22,7 @@ struct s3_turns {
     struct fair_queue queue;
     TAILQ_HEAD(, s3_turn) running; /* the oldest first */
     struct loop_timer timer;
-    bool is_due; /* the timer is set to 0 ms, and setting it again would postpone it */
+    bool is_due;                               /* the timer is set to 0 ms, and setting it again would postpone it */
     uint64_t hurried_tenant, hurried_until_ms; /* the last one that had a client time out */
 };
 
@@ -33,6 +33,11 @@ void s3_turns_release(struct s3_turns *q);
 
 /* Returns true if the transfer may begin now, as a small one always may.  Otherwise granted() follows. */
 bool s3_turn_take(struct s3_turns *q, struct s3_turn *t, uint32_t bytes);
+/* Whether the turn has begun and not ended. */
+static inline bool s3_turn_is_running(const struct s3_turn *t)
+{
+    return t->ticket.state == FAIR_RUNNING;
+}
 /* The volume server has served the transfer.  A turn must end before it would depend on the client's speed. */
 void s3_turn_done(struct s3_turns *q, struct s3_turn *t);
 /* Ends a turn in any state. */
