@@ -160,6 +160,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return key_command(c->common.key_file, argc, argv);
     case CMD_STATUS:
         return tool_status(&c->tool);
+    case CMD_TOP:
+        return tool_top(&c->tool);
     case CMD_BALANCE:
         return tool_balance(&c->tool);
     case CMD_JOURNAL_REBUILD:

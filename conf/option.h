@@ -93,6 +93,7 @@ enum command_id {
     CMD_CSI_CONTROLLER,
     CMD_CSI_NODE,
     CMD_STATUS,
+    CMD_TOP,
     CMD_NODE_LS,
     CMD_DISK_LS,
     CMD_VOLUME_LS,
@@ -157,7 +158,7 @@ typedef __uint128_t option_scope;
 /* The administration commands that have -dryRun, and all of them. */
 #define IN_CHANGES \
     (IN_MOVES | IN(ACCEPT) | IN(SEAL) | IN(UNSEAL) | IN(VACUUM) | IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(DISK_REPLACE))
-#define IN_ADMIN (IN_CHANGES | IN_EC | IN_LISTS | IN(STATUS) | IN(CLUSTER) | IN(SCRUB) | IN(DISK_CLEAR))
+#define IN_ADMIN (IN_CHANGES | IN_EC | IN_LISTS | IN(STATUS) | IN(TOP) | IN(CLUSTER) | IN(SCRUB) | IN(DISK_CLEAR))
 #define IN_DISK_COPIES (IN(NBD_IMPORT) | IN(NBD_EXPORT) | IN(NBD_RESTORE))
 #define IN_DISKS IN_RANGE(NBD_CREATE, NBD_RESTORE)
 #define IN_S3_TOOLS IN_RANGE(S3_KEY, S3_CHECK)

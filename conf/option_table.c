@@ -959,6 +959,8 @@ const struct option option_table[] = {
      "Release the disk even if it is not drained, or may hold the only current replica of a volume. Blobs may be lost.", NULL},
     {"wait", NULL, IN(DISK_REPLACE), OPTION_BOOL, TOOL(wait), 0, 0, 0, NULL, "true", NULL,
      "Wait until the new disk is in use. The server takes it into use either way.", NULL},
+    {"by", NULL, IN(TOP), OPTION_CHOICE, TOOL(load_view), 0, 0, 0, "tenant|key|client", "tenant", NULL,
+     "What each row stands for. Only gateways count keys and clients.", NULL},
     {"watch", NULL, IN(STATUS), OPTION_BOOL, TOOL(watch), 0, 0, 0, NULL, "false", NULL,
      "Refresh every 2 s until interrupted. If the output is a pipe, print only changes.", NULL},
     {"now", NULL, IN(CLUSTER), OPTION_BOOL, TOOL(now), 0, 0, 0, NULL, "false", NULL,

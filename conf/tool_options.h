@@ -23,6 +23,7 @@ struct tool_options {
     uint64_t max_bytes;      /* upload: larger files are cut into chunks of this size; 0 = never */
     const char *rack, *state; /* filters of the lists, or "" */
     int sort;                /* collection ls: enum collection_order */
+    int load_view;           /* top: enum load_view */
     const char *since;       /* undo, ls; -at of nbd restore */
     const char *gateway;     /* nbd migrate: -to, or "" */
     uint64_t size_bytes;     /* nbd create; 0: not given */

@@ -17,6 +17,8 @@ int tool_rm(const struct tool_options *o, int argc, char **argv);
 int tool_ls(const struct tool_options *o, int argc, char **argv);
 /* Returns 0 if the cluster is healthy, 1 if data is at risk, and 2 if some data is unreadable. */
 int tool_status(const struct tool_options *o);
+/* On a terminal, and without -json, it returns only after an error. */
+int tool_top(const struct tool_options *o);
 /* The lists.  argv: nothing (node); at most one server (disk); volume ids; at most one name (collection). */
 int tool_node_ls(const struct tool_options *o, int argc, char **argv);
 int tool_disk_ls(const struct tool_options *o, int argc, char **argv);

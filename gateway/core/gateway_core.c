@@ -209,6 +209,8 @@ int gateway_core_init(struct gateway_core *core, const struct gateway_kind *kind
     }
     rc = request_results_new(&core->results);
     if (rc == 0)
+        rc = client_load_init(&core->load);
+    if (rc == 0)
         rc = result_reporter_new(core, &core->reporter);
     if (rc != 0)
         gateway_core_release(core);
@@ -267,6 +269,7 @@ void gateway_core_release(struct gateway_core *core)
     text_release(&core->masters);
     loop_timer_release(&core->resolve);
     loop_free(core->loop);
+    client_load_release(&core->load);
     request_results_free(core->results);
     disk_close(&core->lock_fd);
 }

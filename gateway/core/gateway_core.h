@@ -3,6 +3,7 @@
 #ifndef DFS_GATEWAY_CORE_GATEWAY_CORE_H
 #define DFS_GATEWAY_CORE_GATEWAY_CORE_H
 
+#include "gateway/client_load.h"
 #include "gateway/core/gateway_options.h"
 #include "gateway/journal/journal.h"
 #include "net/health/traffic.h"
@@ -28,6 +29,7 @@ struct gateway_core {
     struct object_client objects;   /* it is opened on the loop, as soon as most of the masters' names resolve */
     struct journal_client journals; /* the gateway fills in `address` */
     struct request_results *results; /* net/health/request_results.h; all loops count in that of the first core */
+    struct client_load load;         /* likewise */
 
     /* private */
     int lock_fd;

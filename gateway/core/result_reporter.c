@@ -1,4 +1,4 @@
-/* Posts the gateway's verdict and traffic to the masters' route /gateway/report. */
+/* Posts the gateway's verdict, traffic and load to the masters' route /gateway/report. */
 #include "gateway/core/result_reporter.h"
 
 #include <inttypes.h>
@@ -20,6 +20,7 @@ struct result_reporter {
     bool is_failing;
     bool is_sending;
     bool must_retract; /* the last report has said that it fails */
+    bool had_load;     /* in the last report, so the masters expect another */
     struct traffic reported;
     uint64_t traffic_due_ms;
     struct master_call call;
@@ -62,6 +63,16 @@ static void put_traffic(struct result_reporter *r)
     r->traffic_due_ms = loop_now_ms(r->core->loop) + UINT64_C(1000) * TRAFFIC_REPORT_S;
 }
 
+static void put_load(struct result_reporter *r)
+{
+    struct text_buffer load = {0};
+
+    client_load_report(&r->core->load, loop_now_ms(r->core->loop), &load);
+    r->had_load = load.len != 0 && !load.failed;
+    put_field(&r->form, "load", r->had_load ? load.data : "");
+    text_release(&load);
+}
+
 static bool is_traffic_due(const struct result_reporter *r)
 {
     if (loop_now_ms(r->core->loop) < r->traffic_due_ms)
@@ -69,7 +80,7 @@ static bool is_traffic_due(const struct result_reporter *r)
     struct traffic now = request_results_traffic(r->core->results);
     struct traffic increase = traffic_since(&now, &r->reported);
 
-    return !traffic_is_zero(&increase);
+    return r->had_load || !traffic_is_zero(&increase);
 }
 
 static void send_report(struct result_reporter *r, const struct request_verdict *v)
@@ -83,6 +94,7 @@ static void send_report(struct result_reporter *r, const struct request_verdict 
     put_field(&r->form, "address", core->journals.address);
     put_field(&r->form, "failures", v->text);
     put_traffic(r);
+    put_load(r);
     if (r->form.failed)
         return;
     r->call = (struct master_call){

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/client_load.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/request_results.h"
@@ -71,6 +72,7 @@ struct connection {
     size_t moved_bytes;   /* since then */
     bool seems_stalled;   /* a check has found no progress since then */
     char client[SOCK_ADDRESS_TEXT_MAX];
+    char host[SOCK_ADDRESS_TEXT_MAX]; /* the same without the port */
 
     uint32_t request_count;
     struct payload_account memory;
@@ -464,6 +466,23 @@ static void count_result(const struct request *r, int rc)
         request_results_fail(results, c, &(struct request_failure){.cause = (uint32_t)-rc, .text = dfs_err_text(rc)});
 }
 
+static void count_load(const struct request *r)
+{
+    const struct connection *c = r->connection;
+    struct requester who = {.tenant = export_tenant(&c->export), .address = c->host};
+    struct tenant_counts counts = {0};
+
+    if (r->wire.command == NBD_CMD_READ || r->wire.command == NBD_CMD_BLOCK_STATUS)
+        counts.reads = 1;
+    else
+        counts.writes = 1;
+    if (r->wire.command == NBD_CMD_READ)
+        counts.read_bytes = r->wire.length;
+    if (r->wire.command == NBD_CMD_WRITE)
+        counts.written_bytes = r->wire.length;
+    client_load_add(c->set->metrics->load, who, &counts, loop_now_ms(c->set->loop));
+}
+
 static void on_disk_done(struct export_request *io, int rc)
 {
     struct request *r = CONTAINER_OF(io, struct request, io);
@@ -471,6 +490,8 @@ static void on_disk_done(struct export_request *io, int rc)
 
     TAILQ_REMOVE(&c->submitted, r, entry);
     count_result(r, rc);
+    if (rc == 0)
+        count_load(r);
     if (c->state == CONNECTION_CLOSED || (rc != 0 && rc != DFS_EIO && rc != DFS_EDENIED)) {
         request_free(r);
         close_now(c);
@@ -751,6 +772,8 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
     c->export.lost = on_export_lost;
     c->export.outgrown = on_outgrown;
     snprintf(c->client, sizeof c->client, "%s", client);
+    const char *port = strrchr(client, ':');
+    memcpy(c->host, c->client, min_u64(port != NULL ? (size_t)(port - client) : SIZE_MAX, sizeof c->host - 1));
     TAILQ_INIT(&c->submitted);
     TAILQ_INIT(&c->replies);
     loop_timer_init(&c->watch, set->loop, on_watch, c);

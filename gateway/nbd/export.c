@@ -107,6 +107,11 @@ static void dismiss_users(struct export *e, bool keeps_connections, int rc, cons
     }
 }
 
+const char *export_tenant(const struct export_user *u)
+{
+    return u->export->tenant;
+}
+
 bool export_is_joinable(const struct export *e)
 {
     return e->state <= EXPORT_SUSPENDED;
@@ -566,6 +571,7 @@ int export_open(struct exports *x, const struct export_name *name, const struct 
     if (e == NULL)
         return DFS_ENOMEM;
     *e = (struct export){.exports = x, .name = *name, .id = found->id, .checkpoint = found->checkpoint};
+    tenant_name(TENANT_DISK, bytes_str(name->parts.disk), e->tenant);
     TAILQ_INIT(&e->waiting);
     if (found->attachment != NULL)
         e->attachment = *found->attachment;

@@ -5,6 +5,7 @@
 
 #include "gateway/nbd/exports.h"
 #include "net/cluster/attachment.h"
+#include "net/load/tenant.h"
 
 enum export_state {
     EXPORT_OPENING,
@@ -22,6 +23,7 @@ struct export
     struct exports *exports;
     LIST_ENTRY(export) entry;
     struct export_name name;
+    char tenant[TENANT_NAME_MAX];
     struct loop_claim claim;
     uint64_t id, checkpoint;
     enum export_state state;

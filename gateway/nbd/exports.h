@@ -74,6 +74,8 @@ struct export_request {
 int export_attach(struct exports *x, struct export_user *u, const struct export_name *name, bool info_only);
 /* Attaches a second user to the open export of the first, without a call of attached(). */
 void export_share(struct export_user *u, const struct export_user *first);
+/* The tenant of an attached user (net/load/tenant.h).  Valid as long as the export. */
+const char *export_tenant(const struct export_user *u);
 /* Whether two users have the same export. */
 bool export_is_same(const struct export_user *a, const struct export_user *b);
 /* As vdisk_submit() and vdisk_cancel(), but a request also waits while another process has borrowed the disk. */

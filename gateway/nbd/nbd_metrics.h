@@ -24,6 +24,7 @@ struct nbd_metrics {
     atomic_uint exports, deposed_disks;
     struct read_cache *cache; /* or NULL */
     struct request_results *results; /* net/health/request_results.h; or NULL */
+    struct client_load *load;        /* gateway/client_load.h; or NULL */
 };
 
 /* Counts a closed connection, and logs the reason at a limited rate. */

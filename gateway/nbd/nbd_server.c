@@ -259,6 +259,7 @@ int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
     struct gateway_core *first = &s->loops[0].core;
     s->options = o;
     s->metrics.results = first->results;
+    s->metrics.load = &first->load;
     client_hints_address(o, first->journals.address);
     announcer_load_name(o->core.dir, first->journals.address, &first->journals.gateway);
     announcer_start(&s->announcer, &first->journals);

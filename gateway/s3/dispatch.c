@@ -12,6 +12,7 @@
 #include "gateway/s3/data/data.h"
 #include "gateway/s3/health.h"
 #include "gateway/s3/load/backlog.h"
+#include "gateway/s3/load/counts.h"
 #include "gateway/s3/load/waits.h"
 #include "gateway/s3/s3_metrics.h"
 #include "gateway/s3/ui/ui.h"
@@ -239,6 +240,7 @@ static void on_close(struct http_req *http)
     if (r == NULL)
         return;
     s3_metrics_record(r);
+    s3_count_load(r, s3_queued_ms(r));
     s3_request_release(r);
 }
 

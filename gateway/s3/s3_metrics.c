@@ -179,7 +179,6 @@ static void count_result(struct request_results *results, const struct s3_reques
     const struct http_req *http = r->http;
 
     request_results_close(results, class_of(http));
-    request_results_add_bytes(results, class_of(http) == REQUEST_READ ? http->sent_bytes : 0, http->body_bytes);
     if (has_failed(r))
         count_failure(results, r);
     else if (http->replied && (http->status < 400 || http->status == 404))

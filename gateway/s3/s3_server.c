@@ -382,6 +382,8 @@ int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
     }
     s->options = o;
     s->gateway = (struct s3_gateway){.options = &o->service, .loop = s->core.loop, .objects = &s->core.objects};
+    s->gateway.results = s->core.results;
+    s->gateway.load = &s->core.load;
     s->gateway.loop_count = gateway_core_loop_count(&kind, o->loops);
     s->gateway.test_sleep_ms = sleep_ms != NULL ? (uint32_t)strtoul(sleep_ms, NULL, 10) : 0;
     set_endpoint(s);

@@ -13,6 +13,7 @@
 #include "master/health/health.h"
 #include "master/health/mirror_health.h"
 #include "master/health/page.h"
+#include "master/health/top.h"
 #include "master/inventory/inventory.h"
 #include "master/lookup.h"
 #include "master/master.h"
@@ -426,6 +427,26 @@ static void run_gateway_report(struct master_req *q)
         http_reply_error(q->http, 400, "a report needs a kind and an address, and its seconds and counts must be numbers");
 }
 
+static void run_top(struct master_req *q)
+{
+    struct bytes by = http_params_get(&q->params, "by"), text;
+    enum load_view view = LOAD_BY_TENANT;
+    struct jsonw w;
+
+    while (by.n != 0 && view < LOAD_VIEWS && !bytes_eq(by, bytes_str(load_view_name(view))))
+        view++;
+    if (view == LOAD_VIEWS) {
+        http_reply_error(q->http, 400, "by must be tenant, key or client");
+        return;
+    }
+    jsonw_init(&w, false);
+    if (top_json(q->master, master_page_load(q->master->page), view, &w) == 0 && jsonw_done(&w, &text) == 0)
+        http_reply_json_text(q->http, 200, text);
+    else
+        http_reply_error(q->http, 503, "out of memory");
+    jsonw_release(&w);
+}
+
 /* ---- routes ---- */
 
 static const struct master_route routes[] = {
@@ -465,6 +486,7 @@ static const struct master_route routes[] = {
     {"/collection/info", PERM_CLIENT, 0, BY_LEADER, run_collection_info},
     {"/cluster/status", PERM_PROBE, 0, BY_ANY, run_cluster_status},
     {"/cluster/health", PERM_STATUS, ROUTE_HEALTH, BY_ANY, run_cluster_health},
+    {"/cluster/top", PERM_ADMIN, 0, BY_LEADER, run_top},
     {"/cluster/healthz", PERM_PUBLIC, 0, BY_ANY, run_cluster_healthz},
     {"/healthz", PERM_PUBLIC, 0, BY_ANY, run_healthz},
     {"/readyz", PERM_PUBLIC, ROUTE_HEALTH, BY_ANY, run_readyz},

@@ -10,6 +10,7 @@
 #include "master/health/page_tables.h"
 #include "master/health/replica_status.h"
 #include "master/health/s3_page.h"
+#include "master/health/top.h"
 #include "master/health/vdisk_health.h"
 #include "master/master.h"
 #include "needle/err.h"
@@ -33,6 +34,7 @@ struct master_page {
     struct timeline *timeline;
     struct metric_histogram response_seconds;
     struct traffic_sum traffic[INTERFACES];
+    struct load_sources load;
     struct loop_timer timer;
     STAILQ_HEAD(, reader) waiting;
     uint32_t waiting_count;
@@ -101,7 +103,13 @@ int master_page_take_traffic(struct master_page *p, const struct http_params *pa
             return DFS_EINVAL;
     if (interface < INTERFACES)
         master_page_add_traffic(p, (enum interface)interface, &increase);
+    load_sources_take_gateway(&p->load, params, loop_now_ms(p->master->loop));
     return 0;
+}
+
+struct load_sources *master_page_load(struct master_page *p)
+{
+    return &p->load;
 }
 
 /* The charts of gateways appear with their first request. */
@@ -120,7 +128,7 @@ static uint32_t unused_charts(const struct master_page *p)
 
 /* ---- requests ---- */
 
-enum { BUCKETS, FILE_SYSTEMS, SUBVOLUMES, VDISKS, CONTENT_TABLES };
+enum { TENANTS, BUCKETS, FILE_SYSTEMS, SUBVOLUMES, VDISKS, CONTENT_TABLES };
 
 static void respond(struct master_page *p, struct reader *reader)
 {
@@ -145,6 +153,7 @@ static void respond(struct master_page *p, struct reader *reader)
                       .hidden_charts = unused_charts(p)};
 
     page_table_of_servers(m, f.view, &servers);
+    page_table_of_tenants(m, &p->load, f.view, &contents[TENANTS]);
     page_table_of_buckets(m, f.view, &contents[BUCKETS]);
     page_table_of_file_systems(m, f.view, &contents[FILE_SYSTEMS]);
     page_table_of_subvolumes(m, f.view, &contents[SUBVOLUMES]);
@@ -258,6 +267,7 @@ void master_page_free(struct master_page *p)
     if (p == NULL)
         return;
     loop_timer_release(&p->timer);
+    load_sources_release(&p->load);
     timeline_free(p->timeline);
     free(p);
 }

@@ -25,5 +25,7 @@ void master_page_time(struct master_page *p, const struct http_req *r);
 void master_page_add_traffic(struct master_page *p, enum interface interface, const struct traffic *increase);
 /* The same from the parameters of /gateway/report.  An absent or unknown interface is ignored.  DFS_EINVAL. */
 int master_page_take_traffic(struct master_page *p, const struct http_params *params);
+/* The load reports (load_sources.h), to which that call also adds.  Valid as long as the page. */
+struct load_sources *master_page_load(struct master_page *p);
 
 #endif

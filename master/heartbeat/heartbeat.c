@@ -12,6 +12,7 @@
 #include "master/api/grpc_serve.h"
 #include "master/assign/assign.h"
 #include "master/health/health.h"
+#include "master/health/load_sources.h"
 #include "master/health/node_health.h"
 #include "master/health/page.h"
 #include "master/heartbeat/duplicates.h"
@@ -501,9 +502,11 @@ static void take_message(struct grpc_call *call, struct bytes message)
     if (n == NULL && hb->ip[0] != '\0')
         n = bind_node(m, call, hb);
     if (n != NULL && hb->health_check.len > 0) {
-        struct traffic served = node_health_take(n, bytes_of(hb->health_check.data, hb->health_check.len), hb->peer_list, m->loop);
+        struct bytes health = bytes_of(hb->health_check.data, hb->health_check.len);
+        struct traffic served = node_health_take(n, health, hb->peer_list, m->loop);
 
         master_page_add_traffic(m->page, INTERFACE_BLOBS, &served);
+        load_sources_take_server(master_page_load(m->page), n->url, health, loop_now_ms(m->loop));
     } else if (n != NULL && review(m, n, hb) && follow_directories(m, n, hb)) {
         take_heartbeat(m, n, hb);
     }

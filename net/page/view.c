@@ -13,7 +13,8 @@ const char *view_name(unsigned choice)
         "placeFind",     "placeSort",      "placeRows",      "find",           "sort",          "rows",       "diskFind",
         "diskSort",      "diskRows",       "partitionFind",  "partitionSort",  "partitionRows", "fsFind",     "fsSort",
         "fsRows",        "collectionFind", "collectionSort", "collectionRows", "bucketFind",    "bucketSort", "bucketRows",
-        "subvolumeFind", "subvolumeSort",  "subvolumeRows",  "dirFind",        "dirSort",       "dirRows",    "span"};
+        "subvolumeFind", "subvolumeSort",  "subvolumeRows",  "dirFind",        "dirSort",       "dirRows",    "tenantFind",
+        "tenantSort",    "tenantRows",     "span"};
 
     return names[choice];
 }

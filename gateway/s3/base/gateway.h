@@ -43,6 +43,8 @@ struct s3_gateway {
     struct s3_data *data;       /* gateway/s3/data/data.h */
     struct s3_backlog *backlog; /* gateway/s3/load/backlog.h */
     struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h; one for all loops */
+    struct request_results *results; /* these two are those of gateway/core/gateway_core.h */
+    struct client_load *load;
     struct s3_health *health;   /* gateway/s3/health.h; one for all loops */
     LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */
 };

@@ -15,7 +15,7 @@
 #include "gateway/service/arena.h"
 #include "net/http/http_server.h"
 #include "net/http/http_util.h"
-#include "net/load/tenant.h"
+#include "net/load/tenant_load.h"
 #include "net/pb/s3.pb-c.h"
 
 struct s3_request;
@@ -103,6 +103,7 @@ struct s3_request {
     /* private */
     struct s3_cleanup *cleanups;
     struct s3_waits waits;
+    struct tenant_counts counted; /* by s3_count_load() */
     struct s3_authentication *authentication;
     struct s3_payload *payload;
     struct s3_slow_response *slow;

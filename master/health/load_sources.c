@@ -1,0 +1,104 @@
+/* A sorted array of the servers that have reported in the last minute. */
+#include "master/health/load_sources.h"
+
+#include <jansson.h>
+#include <stdio.h>
+
+#include "needle/array.h"
+#include "needle/label.h"
+#include "needle/order.h"
+#include "net/health/findings_format.h"
+#include "net/http/http_util.h"
+
+#define SOURCES_MAX      16384u
+#define REPORT_BYTES_MAX (64u << 10)
+#define CURRENT_MS       12000u /* one report may be lost */
+#define FORGET_MS        60000u
+
+static int compare_with_source(const void *name, const void *source)
+{
+    return strcmp(name, ((const struct load_source *)source)->name);
+}
+
+static size_t position_of(const struct load_sources *all, const char *name)
+{
+    return lower_bound(name, all->v, all->count, sizeof *all->v, compare_with_source);
+}
+
+const struct load_source *load_sources_find(const struct load_sources *all, const char *name)
+{
+    size_t at = position_of(all, name);
+
+    return at < all->count && strcmp(all->v[at].name, name) == 0 ? &all->v[at] : NULL;
+}
+
+bool load_source_is_current(const struct load_source *s, uint64_t now_ms)
+{
+    bool is_idle_gateway = s->is_gateway && s->report.len == 0; /* it sends nothing more */
+
+    return !s->is_old && (is_idle_gateway || now_ms < s->heard_ms + CURRENT_MS);
+}
+
+static void prune(struct load_sources *all, uint64_t now_ms)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        if (now_ms < all->v[i].heard_ms + FORGET_MS)
+            all->v[kept++] = all->v[i];
+        else
+            text_release(&all->v[i].report);
+    }
+    all->count = kept;
+    all->pruned_ms = now_ms;
+}
+
+static void store(struct load_sources *all, struct load_source *source, struct bytes report)
+{
+    if (source->heard_ms >= all->pruned_ms + CURRENT_MS)
+        prune(all, source->heard_ms);
+    size_t at = position_of(all, source->name);
+
+    if (load_sources_find(all, source->name) != NULL)
+        text_release(&all->v[at].report);
+    else if (all->count < SOURCES_MAX && ARRAY_RESERVE(all->v, all->cap, all->count + 1))
+        ARRAY_INSERT(all->v, all->count, at, *source);
+    else
+        return;
+    source->is_old = report.p == NULL;
+    if (report.n != 0)
+        text_append(&source->report, bytes_of(report.p, min_u64(report.n, REPORT_BYTES_MAX)));
+    all->v[at] = *source;
+}
+
+void load_sources_take_server(struct load_sources *all, const char *address, struct bytes health, uint64_t now_ms)
+{
+    struct load_source source = {.heard_ms = now_ms};
+
+    if (health.n > FINDINGS_JSON_MAX)
+        return;
+    json_t *document = json_loadb(health.p, health.n, 0, NULL);
+    const json_t *report = json_object_get(document, LOAD_REPORT_MEMBER);
+
+    snprintf(source.name, sizeof source.name, "%s", address);
+    store(all, &source, bytes_of(json_string_value(report), json_string_length(report)));
+    json_decref(document);
+}
+
+void load_sources_take_gateway(struct load_sources *all, const struct http_params *params, uint64_t now_ms)
+{
+    struct load_source source = {.is_gateway = true, .heard_ms = now_ms};
+    char kind[32], address[ADDR_TEXT_MAX];
+
+    label_text(http_params_get(params, "kind"), kind, sizeof kind);
+    label_text(http_params_get(params, "address"), address, sizeof address);
+    snprintf(source.name, sizeof source.name, "%s gateway %s", kind, address);
+    store(all, &source, http_params_get(params, "load"));
+}
+
+void load_sources_release(struct load_sources *all)
+{
+    prune(all, UINT64_MAX);
+    free(all->v);
+    *all = (struct load_sources){0};
+}
