@@ -667,6 +667,10 @@ int config_finish(struct config *c, int cmd)
         c->tool.names_collection = config_given(c, "collection", IN(EC_POLICY));
     if (check_not_empty(c, cmd) != 0)
         return -1;
+    if ((IN_LIMITS >> cmd & 1) != 0) {
+        c->tool.sets_rate = config_given(c, "rate", IN(NBD_SET));
+        c->tool.sets_iops = config_given(c, "iops", IN(NBD_SET));
+    }
     if (cmd == CMD_S3_BUCKET) {
         c->tool.sets_public = config_given(c, "public", IN(S3_BUCKET));
         c->tool.sets_quota = config_given(c, "quota", IN(S3_BUCKET));

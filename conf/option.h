@@ -61,6 +61,7 @@ enum command_id {
     CMD_NBD_LS,
     CMD_NBD_INFO,
     CMD_NBD_RESIZE,
+    CMD_NBD_SET,
     CMD_NBD_RELEASE,
     CMD_NBD_MIGRATE,
     CMD_NBD_RM,
@@ -162,6 +163,7 @@ typedef __uint128_t option_scope;
 #define IN_DISK_COPIES (IN(NBD_IMPORT) | IN(NBD_EXPORT) | IN(NBD_RESTORE))
 #define IN_DISKS IN_RANGE(NBD_CREATE, NBD_RESTORE)
 #define IN_S3_TOOLS IN_RANGE(S3_KEY, S3_CHECK)
+#define IN_LIMITS (IN(S3_BUCKET) | IN(S3_KEY) | IN(NBD_CREATE) | IN(NBD_SET) | IN(FS_CREATE) | IN(FS_SET))
 #define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_KEY) | IN(FS_CHECK))
 #define IN_FS_TOOLS IN_RANGE(FS_CREATE, CSI_CONTROLLER)
 #define IN_JOURNALS                                                                                                                \

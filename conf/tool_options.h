@@ -39,6 +39,9 @@ struct tool_options {
     uint64_t quota_bytes;                    /* s3 bucket; fs create, fs set */
     const char *webhook, *token_file, *ca_file, *buckets; /* s3 target new, or "" */
     uint64_t quota_files;                    /* fs create, fs set */
+    uint64_t rate_bytes; /* per second */
+    uint32_t iops;
+    bool sets_rate, sets_iops;
     bool sets_files, enables_acls;
     uint32_t fs_format;        /* fs create, fs set; 0 if it is not given */
     const char *owner, *mode;  /* fs create, and the first for fs key new; "" if not given */

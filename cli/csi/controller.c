@@ -76,12 +76,28 @@ static enum grpc_status delete_volume(struct csi_call *call)
 
 /* ---- creating ---- */
 
+/* A read-only claim has the limit of its source. */
+static enum grpc_status set_limit(struct csi_op *op)
+{
+    const struct volume_spec *spec = &op->spec;
+
+    if (spec->is_pin || (spec->rate_bytes == 0 && spec->iops == 0))
+        return GRPC_OK;
+    Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .subvolume = op->subvolume->id, .sets_rate = true,
+                                   .rate_bytes = spec->rate_bytes, .sets_iops = true, .iops = spec->iops);
+
+    return csi_op_call(op, FS_CALL(SET_QUOTA, set_quota, set));
+}
+
 static enum grpc_status reply_with_volume(struct csi_op *op, char *id)
 {
     const Csi__CreateRequest *request = op->call->request;
     Csi__Volume *volume = CSI_MESSAGE(Volume, volume, .capacity_bytes = (int64_t)capacity_of(op), .volume_id = id,
                                       .content_source = request->volume_content_source);
+    enum grpc_status status = set_limit(op);
 
+    if (status != GRPC_OK)
+        return status;
     log_info("provisioned '%s'", id);
     return csi_reply(op->call, CSI_MESSAGE(CreateResponse, create_response, .volume = volume));
 }

@@ -7,6 +7,7 @@
 
 #include "cli/csi/access.h"
 #include "cli/fs/unfinished_clone.h"
+#include "conf/size.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
 
@@ -95,10 +96,15 @@ static enum grpc_status apply_parameter(struct csi_call *call, const char *key, 
         snprintf(spec->file_system, sizeof spec->file_system, "%s", value);
     } else if (strcmp(key, "files") == 0) {
         is_valid = bytes_u64(bytes_str(value), &spec->quota_files);
+    } else if (strcmp(key, "rate") == 0) {
+        is_valid = size_parse_bytes(value, &spec->rate_bytes) && spec->rate_bytes <= INT64_MAX;
+    } else if (strcmp(key, "iops") == 0) {
+        is_valid = bytes_u64(bytes_str(value), &spec->iops) && spec->iops <= UINT32_MAX;
     } else if (strcmp(key, "mode") == 0) {
         is_valid = parse_mode(value, &spec->mode);
     } else if (!is_reserved(key)) {
-        return csi_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter '%.100s'; there are fileSystem, files and mode", key);
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter '%.100s'; there are fileSystem, files, mode, rate and iops",
+                        key);
     }
     if (!is_valid)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the parameter %s cannot be '%.100s'; see `man dfs-csi`", key, value);

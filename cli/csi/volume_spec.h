@@ -18,6 +18,7 @@ struct volume_spec {
     struct pin_source source;
     uint64_t required_bytes, limit_bytes; /* the bounds of its size; the second is UINT64_MAX if there is none */
     uint64_t quota_bytes, quota_files;    /* to be set; 0: none */
+    uint64_t rate_bytes, iops;            /* likewise */
     uint32_t mode;
 };
 

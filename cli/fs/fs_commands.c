@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "cli/admin/limit_options.h"
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
@@ -522,8 +523,12 @@ int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char
         return tool_usage(tool, why);
     if (argc > 1 && !bytes_u64(bytes_str(argv[1]), &run.client))
         return tool_usagef(tool, "'%.100s' is not a client: write the number that `dfs fs clients %s` shows", argv[1], run.name);
-    if (cmd == CMD_FS_SET && !o->sets_quota && !o->sets_files && o->owner[0] == '\0' && wanted_format(o) == 0)
-        return tool_usage(tool, "there is nothing to set: give -quota, -files, -owner, -format or -acl");
+    if (limit_is_given(o) && run.subvolume[0] == '\0')
+        return tool_usage(tool, "-rate and -iops apply only to a subvolume, such as home/alice");
+    bool sets_amount = o->sets_quota || o->sets_files || limit_is_given(o);
+
+    if (cmd == CMD_FS_SET && !sets_amount && o->owner[0] == '\0' && wanted_format(o) == 0)
+        return tool_usage(tool, "there is nothing to set: give -quota, -files, -rate, -iops, -owner, -format or -acl");
     if (o->enables_acls && o->fs_format == FS_FORMAT_1)
         return tool_usage(tool, "-acl needs format 2");
     if (run.subvolume[0] == '\0' && argc == sub->words)

@@ -1,6 +1,8 @@
 /* Creates, lists, changes and removes subvolumes.  A command that was killed can be run again. */
 #include "cli/fs/fs_subvolumes.h"
 
+#include "cli/admin/limit_options.h"
+#include "cli/admin/tool_run.h"
 #include "cli/fs/fs_snapshots.h"
 #include "cli/fs/fs_usage.h"
 #include "cli/fs/unfinished_clone.h"
@@ -20,6 +22,7 @@ static struct fs_usage usage_of(const Fs__Subvolume *s)
                              .removed_ms = s->removed_ms,
                              .quota_bytes = s->quota_bytes,
                              .quota_files = s->quota_files,
+                             .limit = {s->rate_bytes, s->iops},
                              .counters = s->counters};
 }
 
@@ -49,11 +52,28 @@ int subvolume_show(struct command_run *run)
     return fs_snapshots_describe(&run->admin, entry, s, &run->json, true);
 }
 
+/* Takes the outcome of a call that may have had a limit, and says who would ignore that. */
+static int explain_limit(struct command_run *run, int rc)
+{
+    Fs__Call *check = FS_CALL(CHECK_GATEWAYS, check_gateways, FS_MESSAGE(CheckGateways, check_gateways));
+    Fs__Result *result;
+
+    if (rc == ENOSYS && limit_is_given(run->options))
+        return fs_admin_fail(&run->admin, rc, "the gateway of '%s' is too old for -rate and -iops: upgrade it", run->name);
+    if (rc != 0 || (run->options->rate_bytes == 0 && run->options->iops == 0))
+        return rc;
+    tool_complain("fs", "note: the limit applies only to mounts with a key of '%s/%s'", run->name, run->subvolume);
+    if (fs_admin_call(&run->admin, NULL, check, &result) == 0 && !result->has_more && !result->all_enforce_limits)
+        tool_complain("fs", "warning: a gateway of an earlier release is running, and would ignore the limit");
+    return 0;
+}
+
 int subvolume_create(struct command_run *run)
 {
     Fs__CreateSubvolume *create =
         FS_MESSAGE(CreateSubvolume, create_subvolume, .name = (char *)run->subvolume, .uid = run->uid, .gid = run->gid,
-                   .mode = run->mode, .quota_bytes = run->options->quota_bytes, .quota_files = run->options->quota_files);
+                   .mode = run->mode, .quota_bytes = run->options->quota_bytes, .quota_files = run->options->quota_files,
+                   .rate_bytes = run->options->rate_bytes, .iops = run->options->iops);
     Fs__Entry *entry;
     Fs__Result *result;
     int rc = fs_admin_get_entry(&run->admin, run->name, &entry);
@@ -61,6 +81,7 @@ int subvolume_create(struct command_run *run)
     if (rc != 0)
         return rc;
     rc = fs_admin_call(&run->admin, entry, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), &result);
+    rc = explain_limit(run, rc);
     if (rc == EEXIST)
         return fs_admin_fail(&run->admin, rc,
                              "'%s/%s' exists, and a subvolume begins empty: rename it, and copy its files afterwards", run->name,
@@ -119,8 +140,10 @@ int subvolume_change(struct command_run *run)
     if (rc != 0)
         return rc;
     Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .subvolume = s->id, .sets_bytes = o->sets_quota, .bytes = o->quota_bytes,
-                                   .sets_files = o->sets_files, .files = o->quota_files);
+                                   .sets_files = o->sets_files, .files = o->quota_files, .sets_rate = o->sets_rate,
+                                   .rate_bytes = o->rate_bytes, .sets_iops = o->sets_iops, .iops = o->iops);
     rc = fs_admin_call(&run->admin, entry, FS_CALL(SET_QUOTA, set_quota, set), NULL);
+    rc = explain_limit(run, rc);
     if (rc == 0 && o->owner[0] != '\0')
         rc = fs_admin_set_owner(&run->admin, entry, s->id, run->uid, run->gid);
     if (rc != 0)

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "cli/admin/limit_options.h"
 #include "gateway/fs/base/metadata_limit.h"
 #include "needle/check.h"
 #include "net/text/reporter.h"
@@ -25,6 +26,7 @@ void fs_usage_put(struct jsonw *w, struct fs_usage u)
     jsonw_put_u64(w, "Removed", u.state != FS__STATE__ACTIVE ? u.removed_ms / 1000 : 0);
     jsonw_put_u64(w, "QuotaBytes", u.quota_bytes);
     jsonw_put_u64(w, "QuotaFiles", u.quota_files);
+    limit_put(w, u.limit);
     jsonw_put_u64(w, "Files", u.counters->files);
     jsonw_put_u64(w, "Bytes", u.counters->bytes);
     jsonw_put_u64(w, "MetadataBytes", (uint64_t)u.counters->metadata_bytes);
@@ -49,6 +51,8 @@ void fs_usage_print(struct fs_usage u)
     print_limited("files", c->files, u.quota_files, phrase_number);
     if (u.quota_bytes != 0)
         print_limited("metadata", (uint64_t)c->metadata_bytes, fs_metadata_limit(u.quota_bytes, u.quota_files), phrase_bytes);
+    if (rate_limit_is_set(u.limit))
+        printf("  %-10s %s\n", "limit", limit_describe(u.limit).text);
     printf("  %-10s %s (%s)\n", "trash", phrase_files(c->trash_files).text, phrase_bytes(c->trash_bytes).text);
     printf("  %-10s %" PRIu32 "\n", "mounts", c->clients);
 }

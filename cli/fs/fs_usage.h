@@ -3,6 +3,7 @@
 #define DFS_CLI_FS_FS_USAGE_H
 
 #include "cli/admin/table.h"
+#include "net/load/rate_limit.h"
 #include "net/pb/fs.pb-c.h"
 #include "net/text/jsonw.h"
 
@@ -13,6 +14,7 @@ struct fs_usage {
     Fs__State state;
     uint64_t created_ms, removed_ms; /* Unix time */
     uint64_t quota_bytes, quota_files;
+    struct rate_limit limit; /* only of a subvolume */
     const Fs__Counters *counters;
 };
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/limit_options.h"
 #include "cli/admin/tool_run.h"
 #include "cli/journal/journal_admin.h"
 #include "cli/nbd/disk_copy.h"
@@ -122,6 +123,33 @@ static int create_journal(struct invocation *v, struct journal_create *create, i
     return rc == 0 ? 0 : journal_admin_fail(a, rc, "cannot create '%s': %s", create->name, a->error);
 }
 
+static int limit_disk(struct invocation *v)
+{
+    const struct tool_options *o = v->options;
+    struct register_call found;
+    int rc = find_disk(v, &found);
+
+    if (rc != 0)
+        return rc;
+    struct register_call call = {.op = REGISTER_LIMIT, .reg = {.id = found.reg.id, .limit = found.reg.limit}};
+
+    if (o->sets_rate)
+        call.reg.limit.bytes_per_s = o->rate_bytes;
+    if (o->sets_iops)
+        call.reg.limit.iops = o->iops;
+    struct rate_limit limit = call.reg.limit;
+
+    rc = journal_admin_call(&v->admin, &call);
+    if (rc == DFS_EINVAL)
+        journal_admin_fail(&v->admin, rc, "the leader runs a version without limits of disks: upgrade all masters first");
+    if (rc != 0)
+        return cannot(v, rc, "limit");
+    printf("the limit of '%s' is now: %s\n", v->subject, limit_describe(limit).text);
+    if (rate_limit_is_set(limit) && found.report.clients != 0 && !found.report.knows_limits)
+        tool_complain(v->tool, "warning: the gateway %s runs an earlier release, and ignores the limit", found.reg.address);
+    return 0;
+}
+
 static int create_disk(struct invocation *v)
 {
     struct journal_create create = {.name = v->name.disk,
@@ -136,6 +164,8 @@ static int create_disk(struct invocation *v)
         rc = create_journal(v, &create, vdisk_manifest_empty(v->size_bytes, &create.manifest));
     if (rc == 0)
         printf("created the disk '%s' of %s\n", create.name, phrase_bytes(v->size_bytes).text);
+    if (rc == 0 && limit_is_given(v->options))
+        rc = limit_disk(v);
     return rc;
 }
 
@@ -489,6 +519,7 @@ static const struct verb {
     [CMD_NBD_LS] = {list_disks, 0, NO_SUBJECT},
     [CMD_NBD_INFO] = {show_disk, 1, A_DISK},
     [CMD_NBD_RESIZE] = {resize_disk, 2, A_DISK},
+    [CMD_NBD_SET] = {limit_disk, 1, A_DISK},
     [CMD_NBD_RELEASE] = {release_disk, 1, A_DISK},
     [CMD_NBD_MIGRATE] = {migrate_disk, 1, A_DISK},
     [CMD_NBD_RM] = {remove_subject, 1, A_DISK | A_SNAPSHOT},
@@ -550,6 +581,10 @@ static bool parse_words(struct invocation *v, enum command_id cmd, int argc, cha
     }
     if (cmd == CMD_NBD_MIGRATE && v->options->cancel == (v->options->gateway[0] != '\0')) {
         tool_complain(v->tool, "give either -to or -cancel; for example: %s", command_table[cmd].example);
+        return false;
+    }
+    if (cmd == CMD_NBD_SET && !limit_is_given(v->options)) {
+        tool_complain(v->tool, "there is nothing to set: give -rate or -iops");
         return false;
     }
     if (has_new_name)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/limit_options.h"
 #include "gateway/nbd/disk_names.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
@@ -80,6 +81,7 @@ static void put_register(struct jsonw *w, const struct journal_register *reg)
     jsonw_put_u64(w, "StoredBytes", reg->usage.stored_bytes);
     jsonw_put_u64(w, "PinnedBytes", reg->usage.pinned_bytes);
     jsonw_put_u64(w, "Pins", reg->usage.pins);
+    limit_put(w, reg->limit);
     jsonw_put_str(w, "Holder", reg->holder != 0 ? reg->address : "");
     jsonw_put_u64(w, "Epoch", reg->epoch);
     jsonw_put_str(w, "Attached", attachment_is_active(a) ? a->gateway.text : "");
@@ -272,6 +274,7 @@ static void info_as_text(const struct root_read *disk, const struct registers *a
 
     printf("name:         %s\nid:           %016" PRIx64 "\n", disk->reg.name, disk->reg.id);
     printf("size:         %s (%" PRIu64 " bytes)\n", phrase_bytes(usage->size_bytes).text, usage->size_bytes);
+    printf("limit:        %s\n", limit_describe(disk->reg.limit).text);
     printf("replication:  %s, unless a collection's policy overrides it\n",
            disk->root.replication[0] != '\0' ? disk->root.replication : "the masters' default");
     if (disk->root.parent_id != 0)

@@ -414,7 +414,7 @@ static int fit_quotas(struct worker *w, const struct tree_restore *t, struct byt
     return 0;
 }
 
-/* As inode_copy().  The subvolume gets its saved quotas, but no keys. */
+/* As inode_copy().  The subvolume gets its saved quotas and limit, but no keys. */
 static int copy_subvolume(struct worker *w, const struct tree_restore *t, const Fs__Inode *root, char *name, uint64_t *id)
 {
     struct row_key k;
@@ -428,6 +428,8 @@ static int copy_subvolume(struct worker *w, const struct tree_restore *t, const 
     Fs__CreateSubvolume *create =
         FS_MESSAGE(CreateSubvolume, create_subvolume, .name = name, .uid = root->uid, .gid = root->gid,
                    .mode = root->mode & ALLPERMS, .quota_bytes = saved->quota_bytes, .quota_files = saved->quota_files);
+    create->rate_bytes = saved->rate_bytes;
+    create->iops = saved->iops;
     rc = fit_quotas(w, t, row_of_number(&k, FS_ROW_SUBVOLUME_COUNTERS, root->id), name, &create->quota_bytes, &create->quota_files);
     if (rc == 0)
         rc = tree_call(w, &t->copy, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), EEXIST, &result);

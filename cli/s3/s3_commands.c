@@ -3,11 +3,13 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "cli/admin/limit_options.h"
 #include "cli/admin/tool_run.h"
 #include "cli/journal/needles.h"
 #include "cli/s3/abort_uploads.h"
 #include "cli/s3/command_run.h"
 #include "cli/s3/policy_warnings.h"
+#include "cli/s3/s3_limits.h"
 #include "cli/undo/since.h"
 #include "conf/option.h"
 #include "gateway/s3/base/bucket_name.h"
@@ -79,6 +81,11 @@ static int list_entries(struct command_run *run, S3__Result **out)
 
 /* ---- dfs s3 key ---- */
 
+static struct rate_limit limit_of_key(const S3__AccessKey *key)
+{
+    return (struct rate_limit){key->rate_bytes, key->iops};
+}
+
 static void put_key(struct jsonw *w, const S3__AccessKey *key)
 {
     jsonw_put_str(w, "Name", key->name);
@@ -86,6 +93,7 @@ static void put_key(struct jsonw *w, const S3__AccessKey *key)
     jsonw_put_bool(w, "Admin", key->admin);
     jsonw_put_bool(w, "MayCreate", key->admin || key->may_create);
     jsonw_put_u64(w, "Created", key->created_s);
+    limit_put(w, limit_of_key(key));
 }
 
 /* The key is stored, unless it exists exactly like this, so that a script can repeat an import. */
@@ -158,6 +166,21 @@ static const char *read_secret(char out[S3_SECRET_FILE_MAX])
     return fault;
 }
 
+static int limit_key(struct command_run *run)
+{
+    S3__Result *result = NULL;
+    int rc = s3_limits_store(run, NULL, &result);
+
+    if (rc != 0)
+        return rc;
+    if (result->access_key == NULL)
+        return command_incomplete(run);
+    put_key(&run->json, result->access_key);
+    if (!run->options->json)
+        printf("the limit of the key '%s' is now: %s\n", run->key_name, limit_describe(limit_of_key(result->access_key)).text);
+    return 0;
+}
+
 static int remove_key(struct command_run *run)
 {
     int rc = command_remove_key(run);
@@ -205,6 +228,8 @@ static void show_key(struct command_run *run, const S3__AccessKey *key, const S3
         if (as_text)
             printf(" %s:%s", buckets->entries[i]->name, right);
     }
+    if (as_text && rate_limit_is_set(limit_of_key(key)))
+        printf(" (%s)", limit_describe(limit_of_key(key)).text);
     if (as_text)
         putchar('\n');
     jsonw_object_end(&run->json);
@@ -235,6 +260,7 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
     static const char tool[] = "s3 key";
     struct command_run run = {.options = o, .key_name = argc >= 2 ? argv[1] : NULL};
     bool is_new = argc == 2 && command_is_verb(argv[0], "new"), is_import = argc > 0 && strcmp(argv[0], "import") == 0;
+    bool is_set = argc == 2 && strcmp(argv[0], "set") == 0;
     struct s3_credentials generated;
     char secret[S3_SECRET_FILE_MAX];
 
@@ -242,12 +268,16 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, "expected `import NAME ID`, with the secret on standard input");
     if (!is_new && !is_import && (o->is_admin || o->may_create))
         return tool_usage(tool, "-admin and -create apply only to `dfs s3 key new` and `dfs s3 key import`");
+    if (is_set != limit_is_given(o))
+        return tool_usage(tool, "a key is limited with `set NAME`, and -rate, -iops or both");
     if (argc == 1 && command_is_verb(argv[0], "list"))
         return command_run_step(tool, &run, show_keys);
-    if (!is_new && !is_import && (argc != 2 || !command_is_verb(argv[0], "remove")))
-        return tool_usage(tool, "expected `new NAME`, `import NAME ID`, `list` or `remove NAME`");
+    if (!is_new && !is_import && !is_set && (argc != 2 || !command_is_verb(argv[0], "remove")))
+        return tool_usage(tool, "expected `new NAME`, `import NAME ID`, `set NAME`, `list` or `remove NAME`");
     if (!s3_is_key_name(run.key_name))
         return tool_usage(tool, "the name of a key has " S3_KEY_NAME_RULE);
+    if (is_set)
+        return command_run_step(tool, &run, limit_key);
     if (is_new) {
         s3_credentials_generate(&generated);
         run.key_id = generated.id;
@@ -424,6 +454,7 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u)
     jsonw_put_bool(w, "HasPolicy", b->policy[0] != '\0');
     jsonw_put_str(w, "Versioning", versioning_of(b));
     jsonw_put_u64(w, "QuotaBytes", b->quota_bytes);
+    limit_put(w, (struct rate_limit){b->rate_bytes, b->iops});
     jsonw_put_u64(w, "Objects", u->objects);
     jsonw_put_u64(w, "Bytes", u->bytes);
     jsonw_put_u64(w, "OldVersions", u->old_objects);
@@ -446,6 +477,7 @@ static void print_bucket(const S3__Bucket *b, const S3__Usage *u, bool is_new)
     printf("  %-13s %s\n", "public", publicity_of(b).text);
     printf("  %-13s %s\n", "versioning", versioning_of(b));
     printf("  %-13s %s\n", "quota", b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "none");
+    printf("  %-13s %s\n", "limit", limit_describe((struct rate_limit){b->rate_bytes, b->iops}).text);
     print_usage("objects", u->objects, u->bytes);
     print_usage("old versions", u->old_objects, u->old_bytes);
     print_usage("open uploads", u->uploads, u->upload_bytes);
@@ -514,10 +546,14 @@ static int apply_to_bucket(struct command_run *run)
     if (run->is_usage_error)
         return command_fail(run, DFS_EINVAL,
                             "`remove` needs the name of a bucket; to create a bucket called 'remove', write s3://remove");
+    if (is_new && limit_is_given(run->options) && !run->is_creation)
+        return command_fail(run, rc, "there is no bucket '%s'; `new BUCKET` creates one with a limit", run->bucket_name);
     if (is_new)
         rc = create_bucket(run, &entry);
     if (rc == 0 && run->options->sets_quota)
         rc = change_setting(run, entry, S3__SETTING__QUOTA);
+    if (rc == 0 && limit_is_given(run->options))
+        rc = s3_limits_store(run, entry, &result);
     if (rc == 0 && run->options->sets_public)
         rc = change_setting(run, entry, S3__SETTING__PUBLIC);
     if (rc != 0 || (rc = read_bucket(run, entry, &result)) != 0)
@@ -654,6 +690,8 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
 
     if (argc > 1 && !creates && !removes && !aborts)
         return tool_usage(tool, "expected `BUCKET`, `remove BUCKET`, `abort BUCKET`, or no name to list all");
+    if ((lists || removes || aborts) && limit_is_given(o))
+        return tool_usage(tool, "-rate and -iops apply only to `BUCKET` and `new BUCKET`");
     if (removes && has_settings)
         return tool_usage(tool, "-public and -quota do not apply to `remove`");
     if (aborts && has_settings)
@@ -673,6 +711,7 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
         return run_abort(tool, &run);
     if (removes)
         return command_run_step(tool, &run, o->dry_run ? rehearse_removal : remove_bucket);
+    run.is_creation = creates;
     run.may_lack_name = argc == 1 && strcmp(argv[0], "remove") == 0;
     return command_run_step(tool, &run, apply_to_bucket);
 }

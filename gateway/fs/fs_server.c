@@ -6,10 +6,12 @@
 
 #include "gateway/core/gateway_core.h"
 #include "gateway/fs/base/call.h"
+#include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/fs_cleaner.h"
 #include "gateway/fs/fs_drainer.h"
 #include "gateway/fs/relay/relay.h"
 #include "gateway/fs/store/store.h"
+#include "gateway/throttles.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/process_metrics.h"
@@ -116,7 +118,7 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
         .holder_site = o->core.holder_site,
-        .revision = FS_FORMAT_2,
+        .revision = FS_REVISION_LIMITS,
         .start_task = fs_relay_start_task,
         .task_arg = s->relay,
         .results = s->core.results,
@@ -144,7 +146,10 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
     loop_timer_init(&s->release_timeout, s->core.loop, on_release_timeout, s);
     loop_timer_init(&s->publish, s->core.loop, publish_gauges, s);
     loop_timer_set(&s->publish, 0);
-    rc = fs_relay_new(&s->core.journals, s->core.results, &s->partitions, &s->store, &s->relay);
+    s->store.load = &s->core.load;
+    rc = throttles_new(&s->store.throttles);
+    if (rc == 0)
+        rc = fs_relay_new(&s->core.journals, s->core.results, &s->core.load, &s->partitions, &s->store, &s->relay);
     if (rc == 0)
         rc = create_partitions(s, o);
     if (rc == 0)
@@ -184,6 +189,7 @@ void fs_server_free(struct fs_server *s)
     partitions_free(s->partitions);
     loop_timer_release(&s->publish);
     loop_timer_release(&s->release_timeout);
+    throttles_free(s->store.throttles);
     gateway_core_release(&s->core);
     free(s);
 }

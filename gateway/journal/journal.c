@@ -141,6 +141,11 @@ uint64_t journal_id(const struct journal *j)
     return j->reg.id;
 }
 
+struct rate_limit journal_limit(const struct journal *j)
+{
+    return j->reg.limit;
+}
+
 const struct attachment *journal_attachment(const struct journal *j)
 {
     return &j->reg.attachment;

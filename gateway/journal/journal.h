@@ -109,6 +109,8 @@ uint64_t journal_id(const struct journal *j);
 uint64_t journal_epoch(const struct journal *j);
 /* As of the TAKE or of the last renewal. */
 const struct attachment *journal_attachment(const struct journal *j);
+/* The limit of a disk, as of the last renewal. */
+struct rate_limit journal_limit(const struct journal *j);
 /* Reads the clock.  A user checks this after it has read its state and before it responds to a read. */
 bool journal_has_lease(const struct journal *j);
 /* Whether the store is out of space.  The journal then writes to the reserve, so the user appends only records that free space. */

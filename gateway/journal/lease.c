@@ -71,6 +71,7 @@ static void renewed(struct journal *j, const struct register_call *call)
     j->has_progress = true;
     space_update(j, &call->space);
     j->reg.attachment = call->reg.attachment;
+    j->reg.limit = call->reg.limit;
     if (call->request_count > 0 || attachment_is_shared(&j->reg.attachment))
         l->eager_until_ms = now_ms + EAGER_MS;
     l->next_ms = l->sent_ms + (now_ms < l->eager_until_ms ? EAGER_RENEW_MS : min_u64(RENEW_MS, lease_ms / RENEWALS_PER_LEASE));
@@ -106,6 +107,7 @@ void lease_step(struct journal *j)
         return;
     l->call = (struct register_call){.op = REGISTER_RENEW, .reg = j->reg, .arg = j, .done = on_response};
     report_fill(j, &l->call.report);
+    l->call.report.knows_limits = true;
     l->sent_ms = clock_mono_ms();
     l->is_renewing = true;
 

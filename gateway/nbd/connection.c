@@ -470,7 +470,7 @@ static void count_load(const struct request *r)
 {
     const struct connection *c = r->connection;
     struct requester who = {.tenant = export_tenant(&c->export), .address = c->host};
-    struct tenant_counts counts = {0};
+    struct tenant_counts counts = {.wait_us = 1000 * r->io.waited_ms};
 
     if (r->wire.command == NBD_CMD_READ || r->wire.command == NBD_CMD_BLOCK_STATUS)
         counts.reads = 1;

@@ -137,6 +137,31 @@ static bool may_submit(const struct export *e, const struct export_request *r)
     return e->state == EXPORT_OPEN && (e->role != ROLE_TARGET || !changes_data(r) || INJECTED(JOURNAL_BUG_WRITES_UNCLAIMED));
 }
 
+/* If not, the waiting requests are served again when it is.  A request that waited at the target of a migration would
+ * claim the disk, and a gateway that stops has little time, so neither applies the limit. */
+static bool is_within_limit(struct export *e)
+{
+    uint64_t debt_ms = token_bucket_debt_ms(&e->tokens, now_ms(e));
+
+    if (debt_ms == 0 || e->role == ROLE_TARGET || e->exports->stopping)
+        return true;
+    if (!loop_timer_pending(&e->refill))
+        loop_timer_set(&e->refill, min_u64(debt_ms, STEP_MS));
+    return false;
+}
+
+static void pass_to_disk(struct export *e, struct export_request *r)
+{
+    struct token_claim claim = {.operations = 1};
+
+    if (r->io.op == VDISK_READ || r->io.op == VDISK_WRITE)
+        claim.bytes = r->io.length;
+    if (e->role != ROLE_TARGET)
+        token_bucket_claim(&e->tokens, &claim, now_ms(e));
+    r->waited_ms = now_ms(e) - r->arrived_ms;
+    vdisk_submit(e->disk, &r->io);
+}
+
 static void enqueue(struct export *e, struct export_request *r)
 {
     r->is_waiting = true;
@@ -162,9 +187,9 @@ void export_submit(struct export_user *u, struct export_request *r)
     r->user = u;
     r->io.done = on_request_done;
     r->is_waiting = r->is_cancelled = false;
-    e->active_ms = now_ms(e);
-    if (may_submit(e, r) && TAILQ_EMPTY(&e->waiting)) {
-        vdisk_submit(e->disk, &r->io);
+    e->active_ms = r->arrived_ms = now_ms(e);
+    if (may_submit(e, r) && TAILQ_EMPTY(&e->waiting) && is_within_limit(e)) {
+        pass_to_disk(e, r);
     } else {
         enqueue(e, r);
         export_wake(e);
@@ -187,15 +212,20 @@ static void serve_waiting(struct export *e, int rc)
 {
     for (struct export_request *r = TAILQ_FIRST(&e->waiting), *next; r != NULL; r = next) {
         next = TAILQ_NEXT(r, entry);
-        if (rc == 0 && !r->is_cancelled && !may_submit(e, r))
+        if (rc == 0 && !r->is_cancelled && (!may_submit(e, r) || !is_within_limit(e)))
             continue;
         TAILQ_REMOVE(&e->waiting, r, entry);
         r->is_waiting = false;
         if (rc != 0 || r->is_cancelled)
             r->done(r, r->is_cancelled ? DFS_ECANCELLED : rc);
         else
-            vdisk_submit(e->disk, &r->io);
+            pass_to_disk(e, r);
     }
+}
+
+static void on_refill(void *arg)
+{
+    serve_waiting(arg, 0);
 }
 
 /* ---- the attachment ---- */
@@ -338,8 +368,10 @@ static void learn_from_journal(struct export *e)
 {
     const struct journal *journal = vdisk_journal(e->disk);
 
-    if (journal != NULL)
-        export_learn(e, journal_attachment(journal));
+    if (journal == NULL)
+        return;
+    token_bucket_set(&e->tokens, journal_limit(journal), now_ms(e));
+    export_learn(e, journal_attachment(journal));
 }
 
 static void on_opened(void *arg)
@@ -527,6 +559,7 @@ static void free_export(struct export *e)
     CHECK(e->disk == NULL && e->user_count == 0 && TAILQ_EMPTY(&e->waiting));
     register_call_cancel(&e->call);
     loop_timer_release(&e->step);
+    loop_timer_release(&e->refill);
     LIST_REMOVE(e, entry);
     if (e->is_deposed) {
         e->claim.disk_id = 0;
@@ -591,6 +624,7 @@ int export_open(struct exports *x, const struct export_name *name, const struct 
         return rc;
     }
     loop_timer_init(&e->step, x->loop, step, e);
+    loop_timer_init(&e->refill, x->loop, on_refill, e);
     LIST_INSERT_HEAD(&x->open, e, entry);
     x->metrics->exports++;
     *out = e;

@@ -62,10 +62,12 @@ struct export_request {
     struct vdisk_request io;
     /* The codes of a vdisk_request, and DFS_EDENIED: the disk has migrated to another gateway. */
     void (*done)(struct export_request *r, int rc);
+    uint64_t waited_ms; /* before it was passed to the disk */
 
     /* private */
     struct export_user *user;
     TAILQ_ENTRY(export_request) entry;
+    uint64_t arrived_ms;
     bool is_waiting, is_cancelled;
 };
 

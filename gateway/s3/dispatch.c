@@ -13,6 +13,7 @@
 #include "gateway/s3/health.h"
 #include "gateway/s3/load/backlog.h"
 #include "gateway/s3/load/counts.h"
+#include "gateway/s3/load/limits.h"
 #include "gateway/s3/load/waits.h"
 #include "gateway/s3/s3_metrics.h"
 #include "gateway/s3/ui/ui.h"
@@ -130,10 +131,19 @@ static void run_handler(struct s3_request *r)
     r->operation->run(r);
 }
 
+static void on_within_limits(void *request)
+{
+    if (!s3_has_ended(request))
+        s3_await_cpu(request, run_handler);
+}
+
 static void run(struct s3_request *r, const S3__Bucket *bucket)
 {
-    if (is_admitted(r, bucket))
-        s3_await_cpu(r, run_handler);
+    if (!is_admitted(r, bucket))
+        return;
+    /* A read of an object is charged after its lookup. */
+    if (!r->http->is_authorized || s3_await_limits(r, 1, 0, on_within_limits, r))
+        on_within_limits(r);
 }
 
 static void on_current_signer(struct s3_request *r)

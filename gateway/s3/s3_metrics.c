@@ -179,6 +179,8 @@ static void count_result(struct request_results *results, const struct s3_reques
     const struct http_req *http = r->http;
 
     request_results_close(results, class_of(http));
+    if (r->was_limited && (r->error == S3_SLOW_DOWN || is_abandoned(r))) /* the operator has asked for that */
+        return;
     if (has_failed(r))
         count_failure(results, r);
     else if (http->replied && (http->status < 400 || http->status == 404))

@@ -19,6 +19,7 @@
 #include "gateway/s3/provisioner.h"
 #include "gateway/s3/s3_metrics.h"
 #include "gateway/s3/store/store.h"
+#include "gateway/throttles.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/injected.h"
@@ -222,7 +223,7 @@ static int create_partitions(struct s3_server *s)
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
         .holder_site = o->core.holder_site,
-        .revision = S3_REVISION_RESTRICTIONS,
+        .revision = S3_REVISION_LIMITS,
     };
 
     addr_join(bytes_str(o->ip), o->peer_port, s->core.journals.address);
@@ -351,6 +352,8 @@ static int create_parts(struct s3_server *s)
     if (rc == 0)
         rc = s3_metrics_new(s->core.results, &g->metrics);
     if (rc == 0)
+        rc = throttles_new(&g->throttles);
+    if (rc == 0)
         rc = s3_health_new(g, &g->health);
     if (rc == 0)
         rc = create_loops(s);
@@ -435,6 +438,7 @@ void s3_server_free(struct s3_server *s)
         gateway_core_release(&s->further[i]);
     free(s->further);
     free(s->gateway.per_loop);
+    throttles_free(s->gateway.throttles);
     s3_metrics_free(s->gateway.metrics);
     whitelist_release(&s->gateway.proxies);
     loop_timer_release(&s->publish);

@@ -163,6 +163,7 @@ static void on_poll(void *arg)
     if (LIST_EMPTY(&m->journal_calls.polling) && !m->draining) { /* a failed request must not raise the feature version later */
         raft_cluster_want_journals(m->raft, false);
         raft_cluster_want_file_systems(m->raft, false);
+        raft_cluster_want_disk_limits(m->raft, false);
     }
 }
 
@@ -239,6 +240,8 @@ static const char *feature_text(const struct journal_call *call, enum feature_ve
 {
     if (call->request.op == REGISTER_RENAME)
         return "the renaming of disks";
+    if (feature == FEATURE_DISK_LIMITS)
+        return "limits of disks";
     return feature == FEATURE_FILE_SYSTEMS ? "file systems" : "virtual disks and S3";
 }
 
@@ -564,6 +567,21 @@ static int run_attach(struct journal_call *call)
     return rc != 0 ? rc : await_commit(call, &change);
 }
 
+static int run_limit(struct journal_call *call)
+{
+    bool has_feature = raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_DISK_LIMITS;
+
+    if (has_feature || register_of(call) == NULL || !rate_limit_is_set(call->request.reg.limit))
+        return run_change(call, JOURNAL_LIMIT);
+    int rc = reject_old_master(call, FEATURE_DISK_LIMITS);
+
+    if (rc == 0)
+        rc = await_poll(call, "the first limit of a disk needs all masters to be up");
+    if (rc == WAITING)
+        raft_cluster_want_disk_limits(call->master->raft, true);
+    return rc;
+}
+
 static int run_request(struct journal_call *call)
 {
     const struct journal_register *reg = register_of(call);
@@ -644,6 +662,7 @@ static const char *missing_parameter(const struct journal_message *request)
         return reg->name[0] != '\0' && (reg->id == 0 || (reg->holder != 0 && reg->root.volume_id != 0))
                    ? NULL
                    : "name, and with an id also holder and root";
+    case REGISTER_LIMIT:
     case REGISTER_REMOVE:
         return reg->id != 0 ? NULL : "id";
     case REGISTER_ATTACH:
@@ -735,6 +754,8 @@ static int step(struct journal_call *call)
         return run_change(call, JOURNAL_REBUILD_END);
     case REGISTER_RENAME:
         return run_rename(call);
+    case REGISTER_LIMIT:
+        return run_limit(call);
     }
     return DFS_EINVAL;
 }

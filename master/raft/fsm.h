@@ -36,7 +36,8 @@ enum feature_version {
     FEATURE_POLICIES,     /* policies of collections, and drains of single directories */
     FEATURE_SHARDS,       /* erasure coding: shard sets, and codes in policies */
     FEATURE_FILE_SYSTEMS, /* the collection of file systems */
-    FEATURE_LATEST = FEATURE_FILE_SYSTEMS,
+    FEATURE_DISK_LIMITS,  /* -rate and -iops of virtual disks */
+    FEATURE_LATEST = FEATURE_DISK_LIMITS,
 };
 
 #define ENTRY_HEAD_BYTES 8u

@@ -36,15 +36,17 @@ static void code_gateway(struct codec *c, struct gateway_name *g)
     codec_text(c, g->text, sizeof g->text);
 }
 
-/* It ends its entry, and is stored only if its serial is not 0. */
-static void code_attachment(struct codec *c, struct attachment *a)
+static void code_limit(struct codec *c, struct rate_limit *limit)
+{
+    codec_u64(c, &limit->bytes_per_s);
+    codec_u64(c, &limit->iops);
+}
+
+static void code_attachment_fields(struct codec *c, struct attachment *a)
 {
     uint32_t count = 0;
 
-    if (c->reads ? c->in.n == 0 : a->serial == 0)
-        return;
     codec_u64(c, &a->serial);
-    codec_require(c, a->serial != 0);
     code_gateway(c, &a->gateway);
     codec_bool(c, &a->is_released);
     code_gateway(c, &a->target);
@@ -60,6 +62,15 @@ static void code_attachment(struct codec *c, struct attachment *a)
         codec_bool(c, &f->is_only_for_id);
         codec_bool(c, &f->ends_with_clients);
     }
+}
+
+/* It ends its entry, and is stored only if its serial is not 0. */
+static void code_attachment(struct codec *c, struct attachment *a)
+{
+    if (c->reads ? c->in.n == 0 : a->serial == 0)
+        return;
+    code_attachment_fields(c, a);
+    codec_require(c, a->serial != 0);
 }
 
 /* The names end their entry, and the last one that is stored is not "".  The entries of a cluster without S3, or without file
@@ -81,7 +92,7 @@ void journal_change_code(struct codec *c, struct journal_change *change)
     uint8_t action = (uint8_t)change->action;
 
     codec_u8(c, &action);
-    codec_require(c, action >= JOURNAL_ENABLE && action <= JOURNAL_ATTACH);
+    codec_require(c, action >= JOURNAL_ENABLE && action <= JOURNAL_LIMIT);
     change->action = action;
     code_register(c, &change->reg);
     codec_bool(c, &change->release);
@@ -90,6 +101,8 @@ void journal_change_code(struct codec *c, struct journal_change *change)
     codec_text(c, change->data_collection, sizeof change->data_collection);
     if (action == JOURNAL_TAKE || action == JOURNAL_ATTACH)
         code_attachment(c, &change->reg.attachment);
+    else if (action == JOURNAL_LIMIT)
+        code_limit(c, &change->reg.limit);
     else
         code_content_collections(c, change->s3_collection, change->fs_collection);
 }
@@ -107,11 +120,21 @@ void fsm_journals_code_header(struct codec *c, struct fsm_journals *j)
     code_content_collections(c, j->s3_collection, j->fs_collection);
 }
 
+/* The attachment and the limit end the entry, and the last one that is stored is not empty. */
 void fsm_journal_code(struct codec *c, struct fsm_journal *journal)
 {
-    code_register(c, &journal->reg);
+    struct journal_register *r = &journal->reg;
+
+    code_register(c, r);
     codec_bool(c, &journal->rebuilt);
-    code_attachment(c, &journal->reg.attachment);
+    if (c->reads ? c->in.n == 0 : r->attachment.serial == 0 && !rate_limit_is_set(r->limit))
+        return;
+    code_attachment_fields(c, &r->attachment);
+    bool has_limit = c->reads ? c->in.n != 0 : rate_limit_is_set(r->limit);
+
+    if (has_limit)
+        code_limit(c, &r->limit);
+    codec_require(c, has_limit ? rate_limit_is_set(r->limit) : r->attachment.serial != 0);
 }
 
 /* ---- lookups ---- */
@@ -227,6 +250,10 @@ static int check_register(const struct fsm_journals *j, const struct journal_cha
         if (have == NULL || have->holder == 0 || !same_state(have, want))
             return DFS_ESTALE;
         return change->action == JOURNAL_RENAME && fsm_journals_find_name(j, want->name) != NULL ? DFS_EEXIST : DFS_EAGAIN;
+    case JOURNAL_LIMIT:
+        if (have == NULL)
+            return DFS_ENOTFOUND;
+        return rate_limit_equals(have->limit, want->limit) ? 0 : DFS_EAGAIN;
     case JOURNAL_REMOVE:
         if (have == NULL) /* remembering the id fences a JOURNAL_CREATE that is still to come */
             return !fsm_journals_enabled(j) || was_removed(j, want->id) ? 0 : DFS_EAGAIN;
@@ -337,13 +364,14 @@ static void begin_rebuild(struct fsm_journals *j, const struct journal_change *c
     j->stale = j->tentative = true;
 }
 
-/* No root has the attachment, so the last known one stays. */
+/* No root has the attachment or the limit, so the last known ones stay. */
 static int put_rebuilt(struct fsm_journals *j, const struct journal_register *want)
 {
     const struct journal_register *have = fsm_journals_find(j, want->id);
     struct fsm_journal journal = {.reg = *want, .rebuilt = true};
 
     journal.reg.attachment = have != NULL ? have->attachment : (struct attachment){0};
+    journal.reg.limit = have != NULL ? have->limit : (struct rate_limit){0};
     return fsm_journals_restore(j, &journal);
 }
 
@@ -390,6 +418,9 @@ int fsm_journals_apply(struct fsm_journals *j, const struct journal_change *chan
     case JOURNAL_COMMIT:
     case JOURNAL_RENAME:
         commit(&j->all[at].reg, change);
+        break;
+    case JOURNAL_LIMIT:
+        j->all[at].reg.limit = change->reg.limit;
         break;
     case JOURNAL_REMOVE:
         remove_register(j, change->reg.id);

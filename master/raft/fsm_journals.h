@@ -49,6 +49,7 @@ enum journal_action {
     JOURNAL_REBUILD_END,
     JOURNAL_RENAME, /* as JOURNAL_COMMIT, and reg.name; from FEATURE_FILE_SYSTEMS on */
     JOURNAL_ATTACH, /* reg: id, epoch, attachment, which replaces the one whose serial is one less; likewise */
+    JOURNAL_LIMIT,  /* reg: id, limit; from FEATURE_DISK_LIMITS on */
 };
 
 struct journal_change {

@@ -43,6 +43,8 @@ static const struct field register_fields[] = {
     FIELD(journal_register, version, "version", U64),
     FIELD(journal_register, root, "root", FID),
     USAGE_FIELDS(journal_register),
+    FIELD(journal_register, limit.bytes_per_s, "rateBytes", U64),
+    FIELD(journal_register, limit.iops, "iops", U64),
     {0},
 };
 
@@ -78,6 +80,7 @@ static const struct field report_fields[] = {
     FIELD(journal_report, common.gateways, "gateways", U32),
     FIELD(journal_report, is_on_ssd, "onSsd", FLAG),
     FIELD(journal_report, has_left_ssd, "leftSsd", FLAG),
+    FIELD(journal_report, knows_limits, "knowsLimits", FLAG),
     FIELD(journal_report, awaited_volume, "awaitedVolume", U32),
     FIELD(journal_report, s3.endpoint, "endpoint", TEXT),
     FIELD(journal_report, common.overdue_ms, "overdueMs", U64),
@@ -210,6 +213,7 @@ static const char *const op_names[] = {
     [REGISTER_REBUILD_PUT] = "rebuildPut",
     [REGISTER_REBUILD_END] = "rebuildEnd",
     [REGISTER_RENAME] = "rename",
+    [REGISTER_LIMIT] = "limit",
 };
 
 /* The last row stands for every other code and word. */

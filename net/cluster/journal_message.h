@@ -49,6 +49,7 @@ enum register_op {
     REGISTER_REBUILD_END,   /* drops the registers that were not put, and accepts calls again.  DFS_ESTALE: begin again */
     REGISTER_RENAME, /* a COMMIT that also sets reg.name.  With the id 0, it only raises the feature version and looks for the name.
                       * DFS_EEXIST, DFS_ESTALE */
+    REGISTER_LIMIT,  /* reg: id, limit.  DFS_ENOTFOUND */
 };
 
 /* What the masters say with every response. */

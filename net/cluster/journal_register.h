@@ -8,6 +8,7 @@
 
 #include "needle/fid.h"
 #include "net/addr.h"
+#include "net/load/rate_limit.h"
 
 #define JOURNAL_NAME_MAX 128u /* of a journal or a pin, with the NUL */
 #define JOURNAL_WAIT_TEXT_MAX 256u
@@ -96,6 +97,7 @@ struct journal_register {
     struct fid root;
     struct journal_usage usage;  /* as of the last commit, or of the last renewal that the leader received */
     struct attachment attachment; /* only of a disk */
+    struct rate_limit limit;      /* likewise */
 };
 
 /* What a tool asks of a holder.  Requests are not logged and may be lost or repeated, so each is idempotent: the tool repeats it
@@ -228,6 +230,7 @@ struct journal_report {
     bool has_mirror_pin;                 /* a `dfs backup -every` has pinned the journal */
     struct partition_report common;
     bool is_on_ssd;                      /* its small records go to journal directories */
+    bool knows_limits;                   /* release 0.5.0 ignores the limit of a register */
     bool has_left_ssd;                   /* they should, but that has failed or the cluster is nearly full */
     uint32_t awaited_volume;             /* from which its takeover waits for a record, or 0 */
     struct s3_report s3;

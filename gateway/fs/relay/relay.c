@@ -5,10 +5,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/client_load.h"
 #include "gateway/fs/base/call.h"
 #include "gateway/fs/base/format.h"
+#include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/base/id_source.h"
 #include "gateway/fs/base/task.h"
+#include "gateway/fs/relay/task_limit.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_scope.h"
@@ -60,6 +63,8 @@ struct fs_relay {
     struct fs_store *store;
     struct loop *loop;
     struct loop_timer tick;
+    struct client_load *load;
+    struct task_limits limits;
     LIST_HEAD(, task) tasks;
     struct relay_writer *writers[PARTITIONS_MAX];
     LIST_HEAD(, snapshot) snapshots;
@@ -74,7 +79,9 @@ struct task {
     Fs__Key *key;
     Fs__Task *message;
     struct bytes data;
-    uint64_t began_ms;
+    char tenant[TENANT_NAME_MAX];
+    struct task_limit limit;
+    uint64_t arrived_ms, began_ms;
     bool is_counted; /* it reads or writes a needle */
     enum request_class kind;
 
@@ -98,6 +105,21 @@ static void begin_counting(struct task *t, enum request_class kind)
     request_results_open(t->relay->results, kind);
 }
 
+static void count_load(const struct task *t)
+{
+    struct tenant_counts counts = {.wait_us = 1000 * (t->began_ms - t->arrived_ms)};
+    struct requester who = {.tenant = t->tenant, .address = partition_task_sender(t->peer)};
+
+    if (t->kind == REQUEST_READ) {
+        counts.reads = 1;
+        counts.read_bytes = t->message->length;
+    } else {
+        counts.writes = 1;
+        counts.written_bytes = t->message->length;
+    }
+    client_load_add(t->relay->load, who, &counts, loop_now_ms(t->relay->loop));
+}
+
 /* A needle that is not found may have been moved, and the mount then asks for the new one. */
 static void count_result(const struct task *t, int rc)
 {
@@ -107,6 +129,7 @@ static void count_result(const struct task *t, int rc)
     request_results_close(results, t->kind);
     if (rc == 0) {
         request_results_succeed(results, t->kind);
+        count_load(t);
     } else if (rc != DFS_ENOTFOUND && rc != DFS_ESTALE) {
         f.text = dfs_err_text(rc);
         f.took_ms = loop_now_ms(t->relay->loop) - t->began_ms;
@@ -134,6 +157,7 @@ static void end_task(struct task *t, int rc, struct bytes response)
     partition_cancel(&t->lookup);
     root_read_cancel(&t->root);
     root_read_release(&t->root);
+    task_limit_cancel(&t->limit);
     LIST_REMOVE(t, link);
     arena_release(&t->arena);
     peer_buffer_unref(t->buffer);
@@ -176,6 +200,7 @@ static int start_read(struct task *t)
     t->fetch.req = (struct fetch_request){
         .fid = {.volume_id = m->needle->volume, .cookie = m->needle->cookie, .key = m->needle->key},
         .buffer = t->buffer->data,
+        .tenant = t->tenant,
         .offset = m->offset,
         .length = m->length,
         .is_unverified = m->is_unverified,
@@ -250,8 +275,6 @@ static int start_write(struct task *t)
     struct fs_relay *r = t->relay;
     struct relay_writer *w = r->writers[t->peer->index];
 
-    if (!partition_task_is_new(t->peer))
-        return DFS_ESTALE;
     if (w == NULL) {
         w = calloc(1, sizeof *w);
         if (w == NULL)
@@ -266,6 +289,7 @@ static int start_write(struct task *t)
     t->put = (struct chunk_put){
         .partition = t->peer->index,
         .needle = t->data,
+        .tenant = t->tenant,
         .date_s = FS_NEEDLE_DATE_S,
         .patience_ms = PATIENCE_MS,
         .prepare = seal,
@@ -517,6 +541,49 @@ static int attach_to_snapshot(struct task *t)
     return partition_start(*t->relay->partitions, &t->lookup);
 }
 
+/* ---- limits ---- */
+
+static bool is_limited(const struct task *t)
+{
+    return t->key->rate_bytes != 0 || t->key->iops != 0;
+}
+
+static int start_transfer(struct task *t)
+{
+    return t->message->kind == FS__TASK__KIND__READ ? start_read(t) : start_write(t);
+}
+
+static void on_within_limit(struct task_limit *limit)
+{
+    struct task *t = CONTAINER_OF(limit, struct task, limit);
+    int rc = start_transfer(t);
+
+    if (rc != 0)
+        end_task(t, rc, BYTES_NONE);
+}
+
+static int admit_transfer(struct task *t)
+{
+    fs_tenant_name(t->key->name, bytes_str(t->key->subvolume_name), t->tenant);
+    t->arrived_ms = loop_now_ms(t->relay->loop);
+    if (t->message->kind == FS__TASK__KIND__WRITE && !partition_task_is_new(t->peer))
+        return DFS_ESTALE;
+    if (!is_limited(t))
+        return start_transfer(t);
+    if (t->relay->limits.throttles == NULL) /* the holder has the only token bucket, and the mount turns to it */
+        return DFS_EUNSUPPORTED;
+    t->limit = (struct task_limit){
+        .claim = {.name = t->tenant, .tokens = {.bytes = t->message->length, .operations = 1}},
+        .held_bytes = TASK_BYTES + t->data.n,
+        .passed = on_within_limit,
+    };
+    int rc = task_limit_await(&t->relay->limits, &t->limit);
+
+    if (rc == 0)
+        return start_transfer(t);
+    return rc == DFS_EAGAIN ? 0 : rc;
+}
+
 /* ---- the relay ---- */
 
 /* Returns 0 if the task will end, or has ended. */
@@ -529,10 +596,8 @@ static int start(struct task *t, struct bytes permit)
 
     if (rc != 0)
         return rc;
-    if (t->message->kind == FS__TASK__KIND__READ)
-        return start_read(t);
-    if (t->message->kind == FS__TASK__KIND__WRITE)
-        return start_write(t);
+    if (t->message->kind == FS__TASK__KIND__READ || t->message->kind == FS__TASK__KIND__WRITE)
+        return admit_transfer(t);
     if (t->message->kind == FS__TASK__KIND__SNAPSHOT_CALL) {
         t->snapshot = find_snapshot(t);
         return t->snapshot != NULL ? start_call(t) : read_pins(t);
@@ -584,8 +649,8 @@ static void on_tick(void *arg)
     }
 }
 
-int fs_relay_new(const struct journal_client *client, struct request_results *results, struct partitions *const *partitions,
-                 struct fs_store *store, struct fs_relay **out)
+int fs_relay_new(const struct journal_client *client, struct request_results *results, struct client_load *load,
+                 struct partitions *const *partitions, struct fs_store *store, struct fs_relay **out)
 {
     struct fs_relay *r = calloc(1, sizeof *r);
 
@@ -596,6 +661,9 @@ int fs_relay_new(const struct journal_client *client, struct request_results *re
     r->partitions = partitions;
     r->store = store;
     r->loop = client->objects->loop;
+    r->load = load;
+    if (store != NULL)
+        r->limits = (struct task_limits){.loop = r->loop, .throttles = store->throttles};
     loop_timer_init(&r->tick, r->loop, on_tick, r);
     *out = r;
     return 0;

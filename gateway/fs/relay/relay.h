@@ -5,13 +5,14 @@
 
 #include "gateway/map/partitions/partitions.h"
 
+struct client_load;
 struct fs_relay;
 struct fs_store;
 struct request_results;
 
-/* All four are borrowed.  *partitions may be set later, but before the first task.  DFS_ENOMEM. */
-int fs_relay_new(const struct journal_client *client, struct request_results *results, struct partitions *const *partitions,
-                 struct fs_store *store, struct fs_relay **out);
+/* All five are borrowed.  *partitions may be set later, but before the first task.  DFS_ENOMEM. */
+int fs_relay_new(const struct journal_client *client, struct request_results *results, struct client_load *load,
+                 struct partitions *const *partitions, struct fs_store *store, struct fs_relay **out);
 /* Ends all tasks.  Call it just before partitions_free(); the loop may have ended.  NULL is allowed. */
 void fs_relay_free(struct fs_relay *r);
 /* For partitions_options.start_task(). */

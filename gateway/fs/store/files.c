@@ -5,6 +5,7 @@
 
 #include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/deferred.h"
+#include "gateway/fs/store/limits.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/grants.h"
@@ -125,6 +126,8 @@ static int admit_batch(struct fs_txn *t, const struct batch *b)
     struct grant_use ids[FS_COMMIT_NEEDLES_MAX];
     int rc = check_batch(t, b);
 
+    if (rc == 0 && b->defers)
+        rc = fs_limit_check_deferral(t);
     if (rc != 0)
         return rc;
     for (size_t i = 0; i < b->needle_count; i++)

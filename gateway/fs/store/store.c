@@ -11,6 +11,7 @@
 #include "gateway/fs/store/holder.h"
 #include "gateway/fs/store/keys.h"
 #include "gateway/fs/store/lease_notices.h"
+#include "gateway/fs/store/limits.h"
 #include "gateway/fs/store/locks.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/squash.h"
@@ -277,6 +278,8 @@ static int run_call(struct fs_txn *t)
     }
     fs_open_files_note_call(t);
     note_committed_needles(t);
+    if (t->key != NULL && t->call->op_case == FS__CALL__OP_COMMIT && t->result.error == 0)
+        fs_limit_note_commit(t);
     if (t->key != NULL && t->result.layout != NULL)
         fs_key_prove_layout(t->key, t->result.layout);
     if (!t->holder->is_snapshot)

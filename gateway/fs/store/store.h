@@ -23,6 +23,8 @@ struct fs_store {
     _Atomic uint64_t deferred_bytes;     /* of all partitions, as of their last fs_space_sweep() */
     const struct partitions *partitions; /* which it serves */
     struct request_results *results;     /* gets the bytes that the mounts report; may be NULL */
+    struct client_load *load;            /* gateway/client_load.h; may be NULL */
+    struct throttles *throttles;         /* gateway/throttles.h, for the subvolumes; may be NULL */
 
     /* private */
     uint64_t room_expected_until_ms; /* by clock_mono_ms() */

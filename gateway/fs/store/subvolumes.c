@@ -4,6 +4,7 @@
 
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/keys.h"
+#include "gateway/fs/store/limits.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/subvolume_rows.h"
 
@@ -39,6 +40,8 @@ static int create(struct fs_txn *t, const Fs__CreateSubvolume *wanted, struct fs
     s->row->name = wanted->name;
     s->row->quota_bytes = wanted->quota_bytes;
     s->row->quota_files = wanted->quota_files;
+    s->row->rate_bytes = wanted->rate_bytes;
+    s->row->iops = wanted->iops;
     s->row->origin = wanted->origin != 0 ? wanted->origin : FS__ORIGIN__ORIGIN_EMPTY;
     rc = fs_name_add(t, top, bytes_str(wanted->name), root);
     if (rc == 0 && !t->system->has_subvolumes) {
@@ -133,6 +136,11 @@ int fs_serve_set_subvolume_quota(struct fs_txn *t)
         s->row->quota_bytes = set->bytes;
     if (set->sets_files)
         s->row->quota_files = set->files;
+    if (set->sets_rate)
+        s->row->rate_bytes = set->rate_bytes;
+    if (set->sets_iops)
+        s->row->iops = set->iops;
+    fs_limit_apply(t, s->row); /* a mount whose tasks all wait asks for no permit */
     return respond(t, set->subvolume);
 }
 

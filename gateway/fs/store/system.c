@@ -2,6 +2,7 @@
  * generation always finds that it is too late. */
 #include "gateway/fs/store/system.h"
 
+#include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/entries.h"
 #include "gateway/fs/store/keys.h"
@@ -203,6 +204,7 @@ int fs_serve_check_gateways(struct fs_txn *t)
 
     t->result.has_more = !partitions_all_have_revision(partitions, 0);
     t->result.format = partitions_all_have_revision(partitions, FS_FORMAT_2) ? FS_FORMAT_2 : FS_FORMAT_1;
+    t->result.all_enforce_limits = partitions_all_have_revision(partitions, FS_REVISION_LIMITS);
     return 0;
 }
 

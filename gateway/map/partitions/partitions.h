@@ -36,6 +36,8 @@ struct partition_task {
     uint32_t index;
     struct bytes request; /* the service may change its bytes; valid until the task ends */
 };
+/* The address of its sender, without the port.  Valid until the task ends. */
+const char *partition_task_sender(struct partition_task *task);
 /* Counts memory that the task needs until it ends.  Returns false if the peer port has no room. */
 bool partition_task_reserve(struct partition_task *task, size_t bytes);
 /* Call it once, before a task has an effect.  False: its message may be a replay, and the task must end with DFS_ESTALE. */

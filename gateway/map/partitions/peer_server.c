@@ -241,6 +241,11 @@ bool partition_task_reserve(struct partition_task *task, size_t bytes)
 }
 
 /* A sender seals each attempt with a new nonce. */
+const char *partition_task_sender(struct partition_task *task)
+{
+    return http_req_peer(CONTAINER_OF(task, struct served_call, task)->request->http);
+}
+
 bool partition_task_is_new(struct partition_task *task)
 {
     const struct served_call *c = CONTAINER_OF(task, struct served_call, task);

@@ -5,6 +5,7 @@
 #include "gateway/s3/api/fields.h"
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/base/etag.h"
+#include "gateway/s3/load/limits.h"
 
 bool s3_may_list(const struct s3_request *r, const S3__Bucket *bucket, const char *key)
 {
@@ -39,26 +40,44 @@ static bool may_see_result(struct s3_request *r, const S3__Result *result)
     return result->error == S3_NO_SUCH_BUCKET || s3_authorize(r, result->object, NULL);
 }
 
+struct object_lookup {
+    s3_result_step *next;
+    S3__Result *result;
+};
+
+static void pass_result(void *request)
+{
+    struct s3_request *r = request;
+    const struct object_lookup *lookup = r->state;
+
+    if (s3_has_ended(r))
+        return;
+    if (lookup->result->error != S3_OK)
+        fail_with_result(r, lookup->result);
+    else
+        lookup->next(r, lookup->result);
+}
+
 static void on_result(struct s3_request *r, S3__Result *result)
 {
-    s3_result_step **next = r->state;
+    struct object_lookup *lookup = r->state;
+    bool shows_right = !r->http->is_authorized && result->error != S3_NO_SUCH_BUCKET;
 
     if (!may_see_result(r, result))
         return;
-    r->http->is_authorized |= result->error != S3_NO_SUCH_BUCKET;
-    if (result->error != S3_OK)
-        fail_with_result(r, result);
-    else
-        (*next)(r, result);
+    r->http->is_authorized |= shows_right;
+    lookup->result = result;
+    if (!shows_right || s3_await_limits(r, 1, 0, pass_result, r))
+        pass_result(r);
 }
 
 void s3_look_up_parts(struct s3_request *r, S3__GetObject *get, s3_result_step *next)
 {
-    s3_result_step **state = s3_new_state(r, sizeof *state);
+    struct object_lookup *state = s3_new_state(r, sizeof *state);
 
     if (state == NULL || !s3_version_argument(r, s3_param(r, "versionId"), &get->version))
         return;
-    *state = next;
+    state->next = next;
     get->key = r->key;
     s3_try_call(r, r->bucket, S3_CALL(GET_OBJECT, get_object, get), on_result);
 }

@@ -9,6 +9,8 @@
 /* A gateway's partitions_options.revision.  From this one on, it enforces ownership controls, the public access block, the blocking
  * of SSE-C, and the policies of keys, and it knows roles, sessions and notifications.  Release 0.2.0 has revision 0. */
 #define S3_REVISION_RESTRICTIONS 1u
+/* From this one on, it enforces -rate and -iops. */
+#define S3_REVISION_LIMITS 2u
 /* The call check_gateways may fail for this long in a cluster that is upgraded: see partitions_all_have_revision(). */
 #define S3_UPGRADE_CHECKS        11u
 #define S3_UPGRADE_PAUSE_MS      500u

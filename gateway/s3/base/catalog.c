@@ -12,6 +12,7 @@
 #include <xxhash.h>
 
 #include "gateway/s3/base/background_call.h"
+#include "gateway/throttles.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -288,6 +289,21 @@ static void fail_fetch(struct entry *e, enum s3_error error, const char *why)
     finish_fetch(e, NULL, error);
 }
 
+static void apply_limit(const struct entry *e, const S3__Result *result)
+{
+    char name[TENANT_NAME_MAX];
+    struct rate_limit limit;
+
+    if (e->kind == KEY) {
+        tenant_name(TENANT_KEY, bytes_str(result->access_key->name), name);
+        limit = (struct rate_limit){result->access_key->rate_bytes, result->access_key->iops};
+    } else {
+        tenant_name(TENANT_BUCKET, bytes_str(e->name), name);
+        limit = (struct rate_limit){result->bucket->rate_bytes, result->bucket->iops};
+    }
+    throttles_set(e->catalog->gateway->throttles, name, limit, clock_mono_ms());
+}
+
 static void keep_value(struct entry *e, struct background_outcome *outcome)
 {
     struct value *v = malloc(sizeof *v);
@@ -298,6 +314,8 @@ static void keep_value(struct entry *e, struct background_outcome *outcome)
     }
     *v = (struct value){.arena = outcome->arena, .result = outcome->result, .references = 1};
     outcome->arena = (struct arena){0};
+    if (e->catalog->gateway->throttles != NULL)
+        apply_limit(e, v->result);
     finish_fetch(e, v, S3_OK);
 }
 
@@ -369,6 +387,27 @@ void s3_find_key(struct s3_request *r, const char *id, void (*next)(struct s3_re
 void s3_find_bucket(struct s3_request *r, const char *name, void (*next)(struct s3_request *r, const S3__Bucket *bucket))
 {
     find(r, BUCKET, name, &(struct lookup){.with_bucket = next});
+}
+
+static void refresh(struct s3_catalog *c, enum kind kind, const char *name)
+{
+    struct entry *e = find_entry(c, kind, name);
+
+    if (e == NULL)
+        e = add_entry(c, kind, name);
+    if (e == NULL)
+        return;
+    notice_changes(e);
+    if (e->value == NULL || clock_mono_ms() >= e->expires_ms)
+        fetch(e);
+}
+
+void s3_catalog_refresh_limits(const struct s3_request *r)
+{
+    if (r->bucket != NULL)
+        refresh(r->gateway->catalog, BUCKET, r->bucket_name);
+    if (r->signer != NULL)
+        refresh(r->gateway->catalog, KEY, r->signer->id);
 }
 
 /* ---- changes ---- */

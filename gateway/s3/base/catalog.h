@@ -22,6 +22,9 @@ void s3_catalog_free(struct s3_catalog *c);
 void s3_find_key(struct s3_request *r, const char *id, void (*next)(struct s3_request *r, const S3__AccessKey *key));
 void s3_find_bucket(struct s3_request *r, const char *name, void (*next)(struct s3_request *r, const S3__Bucket *bucket));
 
+/* For a long request: fetches its bucket and key again if they have expired, so that a new limit applies to it. */
+void s3_catalog_refresh_limits(const struct s3_request *r);
+
 /* The request has changed its bucket, or its signer's rights.  Calls `next` once no gateway uses what it had cached before. */
 void s3_catalog_changed(struct s3_request *r, s3_step *next);
 

@@ -46,6 +46,7 @@ struct s3_gateway {
     struct request_results *results; /* these two are those of gateway/core/gateway_core.h */
     struct client_load *load;
     struct s3_health *health;   /* gateway/s3/health.h; one for all loops */
+    struct throttles *throttles; /* gateway/throttles.h; one for all loops.  The catalogs set its limits */
     LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */
 };
 

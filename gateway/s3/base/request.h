@@ -96,6 +96,7 @@ struct s3_request {
 
     char tenant[TENANT_NAME_MAX]; /* that of `bucket`, once the request is admitted; or "" */
     bool has_transferred;         /* it has begun to read or write a chunk */
+    bool was_limited;             /* it has waited for the -rate or -iops of its bucket or key */
 
     void *state;    /* the handler's */
     void *receiver; /* the sink's */
@@ -103,6 +104,7 @@ struct s3_request {
     /* private */
     struct s3_cleanup *cleanups;
     struct s3_waits waits;
+    struct s3_limit_wait *limit_wait;
     struct tenant_counts counted; /* by s3_count_load() */
     struct s3_authentication *authentication;
     struct s3_payload *payload;

@@ -4,6 +4,7 @@
 #include "gateway/s3/base/background_call.h"
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/data/chunk_get.h"
+#include "gateway/s3/load/limits.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -113,10 +114,39 @@ static void start_read(struct body_reader *b)
     b->chunk_count--;
 }
 
+static void start_reads(struct body_reader *b);
+
+static void on_within_limits(void *arg)
+{
+    struct body_reader *b = arg;
+
+    if (!b->is_limited) /* the reader has ended */
+        return;
+    b->is_limited = false;
+    start_reads(b);
+    on_chunk_ready(b);
+}
+
+/* Returns whether the next chunk may be read now.  A copy is charged for what it writes. */
+static bool charge_next_chunk(struct body_reader *b)
+{
+    if (b->request->http->head.method == HTTP_GET && !b->is_limited && b->charged_until <= b->offset) {
+        b->charged_until = max_u64(b->offset, min_u64(b->chunk_offset + b->chunks[0]->size, b->end));
+        b->is_limited = !s3_await_limits(b->request, 0, b->charged_until - b->offset, on_within_limits, b);
+    }
+    return !b->is_limited;
+}
+
+static bool wants_read(const struct body_reader *b)
+{
+    if (b->error != S3_OK || b->offset >= b->end || b->chunk_count == 0)
+        return false;
+    return b->read_count == 0 || (b->read_count < READS_MAX && chunk_get_may_prefetch(b->request->gateway->data));
+}
+
 static void start_reads(struct body_reader *b)
 {
-    while (b->error == S3_OK && b->offset < b->end && b->chunk_count > 0 &&
-           (b->read_count == 0 || (b->read_count < READS_MAX && chunk_get_may_prefetch(b->request->gateway->data))))
+    while (wants_read(b) && charge_next_chunk(b))
         start_read(b);
     if (b->error == S3_OK && b->offset < b->end && b->chunk_count == 0 && !b->wants_page) {
         int rc = locate(b, b->offset, b->end - b->offset);
@@ -186,6 +216,7 @@ void body_reader_end(struct body_reader *b)
     for (uint32_t i = 0; i < b->read_count; i++)
         chunk_get_end(b->reads[i]);
     b->read_count = 0;
+    b->is_limited = false;
     background_call_cancel(&b->call);
     loop_timer_release(&b->timer);
     arena_release(&b->page);

@@ -12,6 +12,7 @@
 #include "gateway/s3/data/body_reader.h"
 #include "gateway/s3/data/context.h"
 #include "gateway/s3/data/data.h"
+#include "gateway/s3/load/limits.h"
 #include "gateway/s3/load/waits.h"
 #include "gateway/service/chunk_put.h"
 #include "needle/check.h"
@@ -81,6 +82,8 @@ struct upload {
     struct body_reader *source; /* of a copy */
     struct http_piece unused;   /* of the source's last piece */
     uint64_t bytes, bytes_max;
+    uint64_t charged_bytes; /* to the limits */
+    bool is_limited;        /* it waits for them */
     uint32_t chunk_count; /* that have been filled */
     uint32_t hashed_chunks;
     uint32_t jobs; /* on other threads */
@@ -435,11 +438,36 @@ static bool may_fill(struct upload *u)
 {
     uint32_t under_way = 0;
 
+    if (u->is_limited)
+        return false;
     if (slot_of_chunk(u, u->chunk_count) != NULL)
         return filling_slot(u) != NULL;
     for (uint32_t i = 0; i < u->slot_count; i++)
         under_way += u->slots[i]->state != SLOT_FREE;
     return under_way < WINDOW_MIN || (under_way < u->window && chunk_memory_is_ample(&u->data->memory, SHARE_LARGE));
+}
+
+static void on_within_limits(void *arg)
+{
+    struct upload *u = arg;
+
+    u->is_limited = false;
+    continue_upload(u);
+}
+
+/* Returns whether a new chunk may begin now.  It waits before it has a buffer, which others could use meanwhile.  Content
+ * of unknown length is charged as far as it has arrived. */
+static bool charge_next_chunk(struct upload *u, size_t arrived)
+{
+    uint64_t due_bytes = min_u64(u->bytes + S3_CHUNK_BYTES, u->bytes_max);
+
+    if (u->bytes_max == S3_PART_MAX)
+        due_bytes = u->bytes + arrived;
+    if (u->charged_bytes > u->bytes)
+        return true;
+    u->is_limited = !s3_await_limits(u->request, 0, due_bytes - u->charged_bytes, on_within_limits, u);
+    u->charged_bytes = due_bytes;
+    return !u->is_limited;
 }
 
 /* Returns how many bytes it has taken. */
@@ -452,7 +480,7 @@ static size_t fill(struct upload *u, struct bytes in)
     while (taken < in.n && !u->has_stopped) {
         struct slot *s = filling_slot(u);
 
-        if (!may_fill(u)) {
+        if (!may_fill(u) || (s == NULL && !charge_next_chunk(u, in.n - taken))) {
             u->is_blocked = true;
             break;
         }
@@ -478,6 +506,8 @@ static void end_content(struct upload *u)
     struct slot *s = filling_slot(u);
 
     u->has_all = true;
+    if (u->bytes > u->charged_bytes)
+        s3_charge_limits(u->request, u->bytes - u->charged_bytes);
     if (!u->has_stopped && s != NULL)
         close_chunk(s);
 }

@@ -1,6 +1,7 @@
 /* Polls the socket of a request that takes long, because the HTTP server does not read while a body is paused. */
 #include "gateway/s3/load/waits.h"
 
+#include "gateway/s3/base/catalog.h"
 #include "gateway/s3/load/counts.h"
 #include "needle/check.h"
 #include "net/http/http_wait.h"
@@ -50,8 +51,10 @@ static void on_poll(void *arg)
     bool is_overdue = r->waits.queues > 0 && !r->has_transferred && s3_queued_ms(r) >= S3_QUEUED_MAX_MS;
 
     loop_timer_set(&r->waits.poll, POLL_MS);
-    if (r->http->is_authorized)
+    if (r->http->is_authorized) {
         s3_count_load(r, s3_queued_ms(r));
+        s3_catalog_refresh_limits(r);
+    }
     if (s3_has_ended(r) && !r->http->dead) /* s3_leave() would restart the timeout of a client that does not read */
         return;
     if (!is_overdue && !r->http->dead && !s3_has_timed_out(r))

@@ -157,11 +157,23 @@ int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
     return rc == 0 && call->set_bucket->setting == S3__SETTING__NOTIFICATIONS ? events_update_queues(t) : rc;
 }
 
+int s3_serve_set_bucket_limit(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__SetLimit *set = call->set_bucket_limit;
+
+    if (set->sets_rate)
+        t->bucket->rate_bytes = set->rate_bytes;
+    if (set->sets_iops)
+        t->bucket->iops = set->iops;
+    return write_bucket(t, t->bucket);
+}
+
 int s3_serve_check_gateways(struct s3_txn *t, const S3__Call *call)
 {
     const struct partitions *partitions = t->holder->gateway->partitions;
 
     (void)call;
+    t->result.all_enforce_limits = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_LIMITS);
     return partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_RESTRICTIONS) ? 0 : S3_NOT_IMPLEMENTED;
 }
 

@@ -282,6 +282,24 @@ int s3_serve_set_key_policy(struct s3_txn *t, const S3__Call *call)
     return save_key(t, key, secret);
 }
 
+int s3_serve_set_key_limit(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__SetLimit *set = call->set_key_limit;
+    S3__AccessKey *key = NULL;
+    int rc = find_named(t, set->key_name, &key);
+
+    if (rc != 0)
+        return rc;
+    if (set->sets_rate)
+        key->rate_bytes = set->rate_bytes;
+    if (set->sets_iops)
+        key->iops = set->iops;
+    rc = save_key(t, key, s3_key_secret(key));
+    key->secret = (char *)protobuf_c_empty_string;
+    t->result.access_key = key;
+    return rc;
+}
+
 int s3_serve_remove_key(struct s3_txn *t, const S3__Call *call)
 {
     S3__AccessKey *key = NULL;
