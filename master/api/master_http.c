@@ -486,7 +486,7 @@ static const struct master_route routes[] = {
     {"/collection/info", PERM_CLIENT, 0, BY_LEADER, run_collection_info},
     {"/cluster/status", PERM_PROBE, 0, BY_ANY, run_cluster_status},
     {"/cluster/health", PERM_STATUS, ROUTE_HEALTH, BY_ANY, run_cluster_health},
-    {"/cluster/top", PERM_ADMIN, 0, BY_LEADER, run_top},
+    {"/cluster/top", PERM_CLIENT, 0, BY_LEADER, run_top},
     {"/cluster/healthz", PERM_PUBLIC, 0, BY_ANY, run_cluster_healthz},
     {"/healthz", PERM_PUBLIC, 0, BY_ANY, run_healthz},
     {"/readyz", PERM_PUBLIC, ROUTE_HEALTH, BY_ANY, run_readyz},

@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/label.h"
+#include "net/text/ascii.h"
 
 /* A greater count is lowered to this, so that no sum overflows. */
 #define COUNT_MAX (UINT64_C(1) << 46)

@@ -72,6 +72,11 @@ def the_driver_describes_itself(c):
     c.equal('a node deletes no volumes', node.peer.code('/csi.v1.Controller/DeleteVolume'), Code.UNIMPLEMENTED)
 
 
+def a_class_limits_its_volumes(c):
+    volume = controller.new_volume('limited', parameters={'rate': '10m', 'iops': '500'})
+    c.ok('`dfs fs info` shows the limit', '10.0 MiB/s, 500 IOPS' in server.must('info', volume))
+
+
 def pods_share_a_volume_up_to_its_size(c):
     volume = controller.new_volume('shared', parameters={'files': '100'})
     with node.published(volume) as a, node.published(volume) as b, node.published(controller.new_volume('other')) as other:
@@ -404,5 +409,5 @@ with SecureServer(o.dfs).up() as server:
                            bad_input_changes_nothing, a_dead_mount_is_replaced_or_removed, a_mount_outlives_the_pod_of_the_driver,
                            the_fs_group_gets_access, a_full_state_directory_is_reported, calls_are_repeated_after_an_outage,
                            a_running_mount_gets_a_renewed_key, an_ended_mount_does_not_expose_the_node, a_large_log_is_emptied,
-                           mounts_propagate_from_the_container_of_the_driver])
+                           mounts_propagate_from_the_container_of_the_driver, a_class_limits_its_volumes])
 checks.done()

@@ -22,6 +22,8 @@ struct body_reader {
     uint64_t began_ns; /* the start of the request, which precedes the lookup of the object */
     enum s3_error error;
     bool is_awaited;
+    bool is_limited;        /* it waits for the limits */
+    uint64_t charged_until; /* the offset up to which they have been charged */
 
     struct chunk_get *reads[READS_MAX]; /* the first is the current one */
     uint32_t read_count;

@@ -301,6 +301,24 @@ static void an_attachment_follows_its_serial(void **state)
 #define TEST(f) cmocka_unit_test_teardown(f, teardown)
 #define TEST_ENABLED(f) cmocka_unit_test_setup_teardown(f, enable, teardown)
 
+static void a_limit_is_stored_with_or_without_an_attachment(void **state)
+{
+    (void)state;
+    for (uint64_t serial = 0; serial <= 1; serial++) {
+        struct fsm_journal stored = {.reg = {.id = 1, .attachment.serial = serial, .limit.iops = 500}}, read = {0};
+        struct codec out = {0};
+
+        fsm_journal_code(&out, &stored);
+        struct codec in = {.reads = true, .in = codec_written(&out)};
+
+        fsm_journal_code(&in, &read);
+        assert_int_equal(in.rc, 0);
+        assert_int_equal(read.reg.attachment.serial, serial);
+        assert_int_equal(read.reg.limit.iops, 500);
+        codec_release(&out);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -311,6 +329,7 @@ int main(void)
         TEST_ENABLED(each_service_names_only_its_own_collection),
         TEST(the_content_collections_end_an_entry),
         TEST_ENABLED(an_attachment_follows_its_serial),
+        TEST_ENABLED(a_limit_is_stored_with_or_without_an_attachment),
         TEST_ENABLED(a_removed_journal_stays_removed),
         TEST_ENABLED(their_number_is_limited),
         TEST_ENABLED(outdated_registers_wait_for_a_rebuild),
