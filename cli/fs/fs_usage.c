@@ -32,6 +32,8 @@ void fs_usage_put(struct jsonw *w, struct fs_usage u)
     jsonw_put_u64(w, "MetadataBytes", (uint64_t)u.counters->metadata_bytes);
     jsonw_put_u64(w, "TrashFiles", u.counters->trash_files);
     jsonw_put_u64(w, "TrashBytes", u.counters->trash_bytes);
+    jsonw_put_u64(w, "UnnamedFiles", u.counters->unnamed_files);
+    jsonw_put_u64(w, "UnnamedBytes", u.counters->unnamed_bytes);
     jsonw_put_u64(w, "Clients", u.counters->clients);
 }
 
@@ -47,8 +49,11 @@ void fs_usage_print(struct fs_usage u)
 {
     const Fs__Counters *c = u.counters;
 
-    print_limited("used", c->bytes, u.quota_bytes, phrase_bytes);
-    print_limited("files", c->files, u.quota_files, phrase_number);
+    print_limited("used", c->bytes + c->unnamed_bytes, u.quota_bytes, phrase_bytes);
+    print_limited("files", c->files + c->unnamed_files, u.quota_files, phrase_number);
+    if (c->unnamed_files != 0)
+        printf("  %-10s %s (%s), removed but still open\n", "of these", phrase_files(c->unnamed_files).text,
+               phrase_bytes(c->unnamed_bytes).text);
     if (u.quota_bytes != 0)
         print_limited("metadata", (uint64_t)c->metadata_bytes, fs_metadata_limit(u.quota_bytes, u.quota_files), phrase_bytes);
     if (rate_limit_is_set(u.limit))

@@ -27,6 +27,8 @@
 #define FS_COMMIT_NEEDLES_MAX 16u
 #define FS_COMMIT_DATA_MAX    (128u << 10)
 #define FS_POLL_INODES_MAX    65536u
+#define FS_POLL_UNNAMED_MAX   128u
+#define FS_UNNAMED_EXPIRY_MS  60000u
 #define FS_DRAINS_MAX         64u
 
 /* An extent that ends within so many bytes is stored in its row.  So is a short append that was expected to. */

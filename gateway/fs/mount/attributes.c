@@ -412,10 +412,14 @@ static void end_with_space(struct operation *op, const struct outcome *outcome)
 
 static void ask_for_space(struct operation *op, const struct outcome *outcome)
 {
-    if (outcome->error != 0)
+    if (outcome->error != 0) {
         operation_end(op, outcome->error);
-    else
-        operation_call(op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .subvolume = outcome->vnode->subvolume)), end_with_space);
+        return;
+    }
+    Fs__Poll *poll = FS_MESSAGE(Poll, poll, .subvolume = outcome->vnode->subvolume);
+
+    operation_prepare(op, FS_CALL(POLL, poll, poll), end_with_space);
+    operation_await_unnamed(op, operation_send);
 }
 
 /* An inode never leaves its subvolume, so any state of it will do. */

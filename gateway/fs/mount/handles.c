@@ -120,8 +120,11 @@ static int add_handle(struct opening *o, struct vnode *v)
     h->may_be_mapped = (o->flags & O_ACCMODE) == O_RDWR;
     TAILQ_INIT(&h->read_ahead.ranges);
     LIST_INSERT_HEAD(&v->file->handles, h, link);
+    v->file->open_handles++;
     v->file->paged_handles += uses_pages(h);
     v->file->cached_io_handles += caches_io(h);
+    if (v->links == 0)
+        vnode_report_unnamed(o->op.mount, v);
     o->op.handle = h;
     if (o->op.vnode == NULL)
         operation_use_vnode(&o->op, v);
@@ -348,6 +351,9 @@ void handle_end(struct mount *m, struct mount_handle *h)
 {
     CHECK(!h->is_released);
     h->is_released = true;
+    h->vnode->file->open_handles--;
+    if (h->vnode->file->open_handles == 0)
+        vnode_report_unnamed(m, h->vnode);
     h->vnode->file->paged_handles -= uses_pages(h);
     h->vnode->file->cached_io_handles -= caches_io(h);
     read_ahead_clear(m, &h->read_ahead);

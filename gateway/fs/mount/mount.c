@@ -13,6 +13,7 @@
 #include "gateway/fs/mount/needle_write.h"
 #include "gateway/fs/mount/recalls.h"
 #include "gateway/fs/mount/refresh.h"
+#include "gateway/fs/mount/unnamed_reports.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -233,6 +234,7 @@ static void on_tick(void *arg)
         register_again(m);
     else if (m->polls == 0)
         poll_holder(m);
+    unnamed_reports_tick(m);
     commits_tick(m);
     needle_writes_resume(m);
 }
@@ -333,6 +335,7 @@ int mount_new(const struct mount_options *o, struct mount **out)
     vnodes_init(m);
     refresh_init(m);
     recalls_init(m);
+    unnamed_reports_init(m);
     needle_writes_init(m);
     *out = m;
     return 0;
@@ -359,6 +362,7 @@ void mount_free(struct mount *m)
     visit_files(m, free_handles);
     needle_writes_release(m);
     recalls_release(m);
+    unnamed_reports_release(m);
     vnodes_release(m);
     export_free(m->export);
     buffer_pool_release(&m->buffers);

@@ -76,6 +76,20 @@ void mount_make(struct mount *m, struct mount_request *r, uint64_t directory, co
     operation_call(&n->op, FS_CALL(CREATE, create, create), end_with_entry);
 }
 
+static void end_with_success(struct operation *op)
+{
+    operation_end(op, 0);
+}
+
+/* If an open file has lost its name, the next write must not take the room that the result's usage shows. */
+static void end_removal(struct operation *op, const struct outcome *outcome)
+{
+    if (outcome->error != 0)
+        operation_end(op, outcome->error);
+    else
+        operation_await_unnamed(op, end_with_success);
+}
+
 void mount_unlink(struct mount *m, struct mount_request *r, uint64_t directory, const char *name, bool is_directory)
 {
     struct naming *n = begin_naming(m, r, directory, name);
@@ -83,7 +97,7 @@ void mount_unlink(struct mount *m, struct mount_request *r, uint64_t directory, 
         FS_MESSAGE(Unlink, unlink, .directory = directory, .name = binary_of(bytes_str(name)), .is_directory = is_directory);
 
     if (n != NULL)
-        operation_call(&n->op, FS_CALL(UNLINK, unlink, unlink), operation_end_with_error);
+        operation_call(&n->op, FS_CALL(UNLINK, unlink, unlink), end_removal);
 }
 
 /* ---- new names for a file ----
@@ -124,7 +138,7 @@ static void on_renamed(struct operation *op, const struct outcome *outcome)
             v->name_hash = n->old_name_hashes[0];
         }
     }
-    operation_end(op, outcome->error);
+    end_removal(op, outcome);
 }
 
 /* Waits for the open files one after the other, in the order of their ids. */

@@ -215,6 +215,17 @@ void operation_await_invalidation(struct operation *op, operation_step *resume)
         operation_wait(op, &f->invalidation_waiters, f->wanted_invalidation, resume);
 }
 
+void operation_await_unnamed(struct operation *op, operation_step *resume)
+{
+    struct unnamed_reports *u = &op->mount->unnamed;
+
+    op->has_awaited_report = true;
+    if (u->count == 0)
+        resume(op);
+    else
+        operation_wait(op, &u->waiters, u->reported + u->count, resume);
+}
+
 void mount_invalidated(struct mount *m, uint64_t id)
 {
     struct vnode *v = vnode_find(m, id);
@@ -392,6 +403,8 @@ static void take_response(struct operation *op, int rc, struct bytes response, c
         take_expiry(op);
     } else if (outcome.result->error == FS_LEASED) {
         await_leases(op, outcome.result->lease_wait_ms);
+    } else if (outcome.result->error == EDQUOT && op->may_precede_report) { /* a close may just have made room */
+        operation_await_unnamed(op, operation_send);
     } else if (outcome.result->awaits_room) {
         operation_pause(op, NO_ROOM_PAUSE_MS, operation_send);
     } else {
@@ -513,6 +526,7 @@ void operation_send(struct operation *op)
     }
     op->client = m->client;
     op->lease_returns = m->lease_returns;
+    op->may_precede_report = m->unnamed.count > 0 && !op->has_awaited_report;
     op->sent_ms = mount_now_ms(m);
     op->call = (struct partition_call){
         .index = m->options.partition,

@@ -46,6 +46,7 @@ struct operation {
     bool changes_files;       /* or names, unlike a call about locks or the session */
     bool is_abandoned_change; /* it counts in mount.abandoned_changes */
     bool is_calling;
+    bool may_precede_report, has_awaited_report; /* about files without a name */
     bool awaits_leases;     /* of other clients, in a pause */
     uint64_t lease_returns; /* of the mount, when the call was sent */
     struct loop_timer pause;
@@ -97,6 +98,8 @@ void operations_resume(struct operation_queue *queue, uint64_t reached);
 void operations_resume_stalled(struct mount *m);
 /* Resumes the operation, possibly at once, when no change is running whose caller has gone. */
 void operation_await_abandoned(struct operation *op, operation_step *resume);
+/* Resumes the operation, possibly at once, when the holder knows which files without a name are open now. */
+void operation_await_unnamed(struct operation *op, operation_step *resume);
 /* Resumes the operation, possibly at once, when the kernel has dropped all of its vnode that is known to be outdated. */
 void operation_await_invalidation(struct operation *op, operation_step *resume);
 

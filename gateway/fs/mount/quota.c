@@ -5,6 +5,7 @@
 #include <fcntl.h>
 
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 
 /* The mount's regular polls do not bring the usage of subvolumes, so writes ask for it. */
@@ -113,7 +114,8 @@ static void on_usage(struct operation *op, const struct outcome *outcome)
 
 static void ask_for_usage(struct operation *op)
 {
-    operation_call(op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .subvolume = op->vnode->subvolume)), on_usage);
+    operation_prepare(op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .subvolume = op->vnode->subvolume)), on_usage);
+    operation_await_unnamed(op, operation_send);
 }
 
 static void on_refreshed(struct operation *op, const struct outcome *outcome)
@@ -138,6 +140,8 @@ static void refresh_quota(struct mount *m, const struct vnode *v)
 void quota_admit(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags,
                  quota_writer *admitted)
 {
+    if (h->vnode->links == 0 && !h->vnode->file->may_be_unnamed)
+        vnode_report_unnamed(m, h->vnode);
     refresh_quota(m, h->vnode);
     if (h->error != 0 || surely_fits(m, h->vnode, offset, data.n, flags)) {
         admitted(m, r, h, offset, data, flags);

@@ -78,9 +78,11 @@ struct open_file {
     struct vnode *vnode;
     LIST_ENTRY(open_file) link;
     LIST_HEAD(, mount_handle) handles;
+    uint32_t open_handles;      /* those that are not released */
     uint32_t paged_handles;     /* those through which the kernel may cache pages, if only for a mapping */
     uint32_t cached_io_handles; /* those whose reads and writes use these pages too */
     uint64_t access_changed_ms; /* when the mount has learned of other permissions, or 0 */
+    bool may_be_unnamed;        /* and it has open handles; the holder is told */
     struct layout_cache layouts;
 
     /* Invalidations are numbered.  One runs at a time, and covers all that were wanted before it began. */
@@ -175,6 +177,17 @@ struct lease_watch {
     uint8_t request[WATCH_BYTES_MAX];
 };
 
+/* See unnamed_reports.h. */
+struct unnamed_reports {
+    uint64_t *ids; /* of the files that must be reported as open or as closed, the oldest first */
+    uint32_t count, cap;
+    uint32_t sending;  /* the first so many are under way */
+    uint64_t reported; /* how many have left the queue */
+    struct operation_queue waiters;
+    struct loop_timer timer;
+    uint64_t renewed_ms, feed_id, client; /* of the last renewal */
+};
+
 struct mount {
     struct mount_options options;
     struct loop *loop;
@@ -199,6 +212,7 @@ struct mount {
     uint64_t census;                    /* the last for which the holder has asked */
     struct subvolume_quotas subvolume_quotas;
     char tenant[TENANT_NAME_MAX]; /* of a mount without a key; ids.writer.tenant points to it once it is known */
+    struct unnamed_reports unnamed;
     Fs__Usage usage;
     uint64_t usage_ms; /* when it has arrived */
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/base/injected_bugs.h"
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "net/sys/clock.h"
@@ -185,6 +186,32 @@ void vnodes_release(struct mount *m)
     loop_timer_release(&m->eviction);
 }
 
+/* ---- open files without a name ---- */
+
+void vnode_report_unnamed(struct mount *m, struct vnode *v)
+{
+    struct unnamed_reports *u = &m->unnamed;
+    bool is_open = v->file->open_handles > 0 && S_ISREG(v->mode);
+
+    if (!is_open && !v->file->may_be_unnamed)
+        return;
+    v->file->may_be_unnamed = is_open;
+    if (!ARRAY_RESERVE(u->ids, u->cap, u->count + 1))
+        return;
+    u->ids[u->count++] = v->id;
+    loop_timer_set(&u->timer, 0);
+}
+
+/* An NFS server keeps files open that no client uses, so those of an export count only once they are written again. */
+static void note_lost_name(struct mount *m, struct vnode *v)
+{
+    if (v->file == NULL)
+        return;
+    m->reported_ms = 0; /* in case a purge cannot reach the mount */
+    if (m->export == NULL)
+        vnode_report_unnamed(m, v);
+}
+
 /* ---- invalidations ---- */
 
 /* A short read lowers the kernel's size only if no invalidation overtakes it.  Otherwise the kernel returns zeros up to its old
@@ -337,10 +364,10 @@ static void apply_entries(struct mount *m, const uint64_t *ids, size_t count, bo
             continue;
         outdate_attributes(m, v);
         vnode_outdate_content(m, v); /* the feed has no sizes, and the file may have shrunk */
-        if (have_lost_names)
+        if (have_lost_names) {
             m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
-        if (have_lost_names && v->file != NULL) /* in case a purge cannot reach the mount */
-            m->reported_ms = 0;
+            note_lost_name(m, v);
+        }
     }
 }
 
@@ -519,8 +546,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
             keeps_pages = true;
         if (!is_change || inode->previous_version != v->version)
             note_permissions(m, v, inode);
-        if (v->file != NULL && v->links != 0 && inode->links == 0)
-            m->reported_ms = 0;
+        if (v->links != 0 && inode->links == 0)
+            note_lost_name(m, v);
         if (v->file != NULL && has_shrunk)
             v->file->has_shrunk = true;
         copy_inode(m, v, inode);

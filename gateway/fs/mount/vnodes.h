@@ -15,6 +15,8 @@ struct vnode *vnode_find(struct mount *m, uint64_t id);
 /* Takes a reference, which gives the vnode its `file`.  DFS_ENOMEM. */
 int vnode_ref(struct mount *m, struct vnode *v);
 void vnode_unref(struct mount *m, struct vnode *v);
+/* Queues a report that a file may have no name, or that its last handle was released since.  It has a reference. */
+void vnode_report_unnamed(struct mount *m, struct vnode *v);
 
 /* Applies the feed of a call that only reads, and that was sent at that time. */
 void vnodes_follow_feed(struct mount *m, const Fs__Feed *feed, uint64_t sent_ms);

@@ -172,6 +172,7 @@ int fs_client_remove(struct fs_txn *t, uint64_t id)
     if (rc != 0)
         return rc;
     t->counters->clients--;
+    fs_unnamed_expire(&t->holder->unnamed, id, 0);
     map_delete(t->rows.map, row_of_number(&k, FS_ROW_CLIENT, id));
     return fs_txn_queue(t, 0, FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__LOCKS, .client = id), NULL);
 }
@@ -283,6 +284,7 @@ int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step)
     int rc = fs_txn_load_counters(t);
 
     wake_up(&t->holder->hearing);
+    fs_unnamed_expire(&t->holder->unnamed, 0, clock_mono_ms() - min_u64(clock_mono_ms(), FS_UNNAMED_EXPIRY_MS));
     fs_leases_trim(&t->holder->leases, clock_mono_ms());
     report->is_counted = true;
     if (rc != 0 || t->system == NULL || t->system->state == FS__STATE__SWEPT)
@@ -453,6 +455,42 @@ static int take_report(struct fs_txn *t, const Fs__Poll *poll)
     return 0;
 }
 
+/* ---- open files without a name ---- */
+
+static int count_unnamed(struct fs_txn *t, uint64_t id)
+{
+    struct fs_node *n;
+    int rc = fs_node_load(t, id, &n);
+
+    if (rc != 0 && rc != ESTALE)
+        return fs_txn_defer(t, rc);
+    if (rc == ESTALE || !fs_node_is_in_trash(n)) {
+        fs_unnamed_close(&t->holder->unnamed, id, t->client);
+        return 0;
+    }
+    const struct fs_unnamed_file file = {.inode = id,
+                                         .client = t->client,
+                                         .subvolume = n->inode->subvolume,
+                                         .bytes = n->inode->live_bytes,
+                                         .reported_ms = clock_mono_ms()};
+
+    return fs_unnamed_open(&t->holder->unnamed, file);
+}
+
+static int take_unnamed(struct fs_txn *t, const Fs__Poll *poll)
+{
+    size_t most = t->client != 0 ? FS_POLL_UNNAMED_MAX : 0;
+    int rc = 0;
+
+    if (poll->n_unnamed_inodes > most || poll->n_closed_inodes > most)
+        return EINVAL;
+    for (size_t i = 0; i < poll->n_closed_inodes; i++)
+        fs_unnamed_close(&t->holder->unnamed, poll->closed_inodes[i], t->client);
+    for (size_t i = 0; i < poll->n_unnamed_inodes && rc == 0; i++)
+        rc = count_unnamed(t, poll->unnamed_inodes[i]);
+    return rc;
+}
+
 /* ---- calls ---- */
 
 /* The subvolume of a client that registers, or 0. */
@@ -602,6 +640,8 @@ int fs_serve_poll(struct fs_txn *t)
     if (rc != 0)
         return rc;
     rc = take_report(t, poll);
+    if (rc == 0)
+        rc = take_unnamed(t, poll);
     if (rc != 0)
         return rc;
     t->result.census = t->holder->hearing.census;

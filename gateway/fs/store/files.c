@@ -211,7 +211,7 @@ int fs_serve_get_inode(struct fs_txn *t)
     return fs_content_layout(t, n, get->offset, (uint32_t)min_u64(get->extent_limit, FS_LAYOUT_EXTENTS_MAX), &t->result.layout);
 }
 
-/* The trash does not count, but a file cannot grow in it by more than it could with a name. */
+/* Even a file that no mount has reported as unnamed cannot grow in the trash by more than it could with a name. */
 static int check_quota_in_trash(struct fs_txn *t, const Fs__Inode *inode, uint64_t earlier_bytes)
 {
     struct fs_subvolume *s;

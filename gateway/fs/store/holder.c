@@ -28,6 +28,7 @@ void fs_holder_release(struct fs_holder *h)
     h->store->deferred_bytes -= h->space.deferred_bytes;
     sweep_free(h->sweep);
     fs_open_files_release(&h->open_files);
+    fs_unnamed_release(&h->unnamed);
     fs_feed_release(&h->feed);
     fs_lock_queue_release(&h->lock_queue);
     fs_leases_release(&h->leases);

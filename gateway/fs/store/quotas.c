@@ -128,6 +128,33 @@ static bool is_metadata_limited(const struct fs_txn *t)
     return op != FS__CALL__OP_UNLINK && op != FS__CALL__OP_RENAME && op != FS__CALL__OP_RESIZE;
 }
 
+struct fs_unnamed_usage fs_txn_count_unnamed(const struct fs_txn *t, uint64_t subvolume)
+{
+    struct fs_unnamed_usage usage = fs_unnamed_usage_of(&t->holder->unnamed, subvolume);
+
+    for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed) {
+        bool is_inside = subvolume == 0 || n->inode->subvolume == subvolume;
+
+        if (!is_inside || !fs_unnamed_has(&t->holder->unnamed, n->id))
+            continue;
+        if (fs_node_is_in_trash(n))
+            usage.bytes += n->inode->live_bytes;
+        else
+            usage.files--;
+        usage.bytes -= min_u64(usage.bytes, n->stored_live_bytes);
+    }
+    return usage;
+}
+
+static bool exceeds_quotas(const struct fs_txn *t, const struct fs_account *a)
+{
+    struct fs_unnamed_usage before = fs_unnamed_usage_of(&t->holder->unnamed, a->subvolume);
+    struct fs_unnamed_usage now = fs_txn_count_unnamed(t, a->subvolume);
+
+    return fs_exceeds(a->quota_bytes, a->before->bytes + before.bytes, a->now->bytes + now.bytes) ||
+           fs_exceeds(a->quota_files, a->before->files + before.files, a->now->files + now.files);
+}
+
 int fs_account_check(const struct fs_txn *t, const struct fs_account *a)
 {
     const Fs__Counters *now = a->now, *before = a->before;
@@ -135,7 +162,7 @@ int fs_account_check(const struct fs_txn *t, const struct fs_account *a)
 
     if (ignores_quotas(t))
         return 0;
-    if (fs_exceeds(a->quota_bytes, before->bytes, now->bytes) || fs_exceeds(a->quota_files, before->files, now->files))
+    if (exceeds_quotas(t, a))
         return EDQUOT;
     if (is_metadata_limited(t) && fs_exceeds(limit, not_negative(before->metadata_bytes), not_negative(now->metadata_bytes)))
         return EDQUOT;

@@ -34,8 +34,12 @@ void fs_counters_adopt(Fs__Counters *c);
 /* For counters that are about to be written.  Metadata that was removed without ever having been counted leaves them at 0. */
 void fs_counters_seal(Fs__Counters *c);
 
+/* What the open files without a name would take if the transaction ended now; see fs_unnamed_usage_of(). */
+struct fs_unnamed_usage fs_txn_count_unnamed(const struct fs_txn *t, uint64_t subvolume);
+
 /* The counters of a file system or a subvolume at the end of a transaction. */
 struct fs_account {
+    uint64_t subvolume; /* 0: the file system */
     uint64_t quota_bytes, quota_files;
     const Fs__Counters *before;
     Fs__Counters *now;

@@ -129,8 +129,11 @@ static void count(Fs__Counters *total, const Fs__Subvolume *row, const Fs__Count
 static int save_counters(struct fs_txn *t, struct fs_subvolume *s)
 {
     const Fs__Counters *now = s->counters, *before = &s->stored_counters;
-    const struct fs_account account = {
-        .quota_bytes = s->row->quota_bytes, .quota_files = s->row->quota_files, .before = before, .now = s->counters};
+    const struct fs_account account = {.subvolume = s->row->id,
+                                       .quota_bytes = s->row->quota_bytes,
+                                       .quota_files = s->row->quota_files,
+                                       .before = before,
+                                       .now = s->counters};
     struct row_key k;
 
     if (s->stored.state != FS__STATE__NOT_CREATED && !fs_account_has_changed(&account) && now->clients == before->clients &&

@@ -20,7 +20,9 @@ static int respond(struct fs_txn *t, uint64_t id)
     if (rc != 0)
         return rc;
     *copy = *s->row;
-    copy->counters = s->counters;
+    copy->counters = fs_txn_export_counters(t, s->counters, id);
+    if (copy->counters == NULL)
+        return DFS_ENOMEM;
     return txn_append(&t->rows, &t->result.subvolumes, &t->result.n_subvolumes, copy);
 }
 

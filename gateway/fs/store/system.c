@@ -137,8 +137,10 @@ int fs_serve_get_file_system(struct fs_txn *t)
     if (rc != 0)
         return rc;
     rc = fs_txn_respond_usage(t);
-    t->result.counters = t->counters;
-    return rc;
+    if (rc != 0)
+        return rc;
+    t->result.counters = fs_txn_export_counters(t, t->counters, 0);
+    return t->result.counters != NULL ? 0 : DFS_ENOMEM;
 }
 
 int fs_serve_await_pins(struct fs_txn *t)

@@ -121,6 +121,27 @@ static uint64_t effective_quota(uint64_t used, uint64_t quota, uint64_t total, u
     return quota != 0 ? min_u64(quota, reachable) : reachable;
 }
 
+Fs__Counters *fs_txn_export_counters(struct fs_txn *t, const Fs__Counters *c, uint64_t subvolume)
+{
+    struct fs_unnamed_usage unnamed = fs_unnamed_usage_of(&t->holder->unnamed, subvolume);
+    Fs__Counters *copy = FS_NEW(t, counters);
+
+    if (copy == NULL)
+        return NULL;
+    *copy = *c;
+    copy->unnamed_bytes = unnamed.bytes;
+    copy->unnamed_files = unnamed.files;
+    return copy;
+}
+
+static void set_used(const struct fs_txn *t, const Fs__Counters *c, Fs__Usage *usage)
+{
+    struct fs_unnamed_usage unnamed = fs_unnamed_usage_of(&t->holder->unnamed, usage->subvolume);
+
+    usage->bytes = c->bytes + unnamed.bytes;
+    usage->files = c->files + unnamed.files;
+}
+
 static int respond_subvolume_usage(struct fs_txn *t)
 {
     const Fs__Usage *total = t->result.usage;
@@ -134,8 +155,7 @@ static int respond_subvolume_usage(struct fs_txn *t)
         return rc;
     *usage = *total;
     usage->subvolume = t->subvolume;
-    usage->bytes = s->counters->bytes;
-    usage->files = s->counters->files;
+    set_used(t, s->counters, usage);
     usage->quota_bytes = effective_quota(usage->bytes, s->row->quota_bytes, total->bytes, total->quota_bytes);
     usage->quota_files = effective_quota(usage->files, s->row->quota_files, total->files, total->quota_files);
     if (fs_confinement(t) != 0)
@@ -155,8 +175,7 @@ int fs_txn_respond_usage(struct fs_txn *t)
     if (rc != 0)
         return rc;
     t->result.usage = usage;
-    usage->bytes = t->counters->bytes;
-    usage->files = t->counters->files;
+    set_used(t, t->counters, usage);
     usage->quota_bytes = t->system != NULL ? t->system->quota_bytes : 0;
     usage->quota_files = t->system != NULL ? t->system->quota_files : 0;
     usage->expects_room = fs_space_is_expected(t);
@@ -519,6 +538,16 @@ static void account_space(const struct fs_txn *t)
         fs_space_expect(t, t->counters->trash_bytes - t->stored_counters.trash_bytes);
 }
 
+static void update_unnamed(const struct fs_txn *t)
+{
+    for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed) {
+        if (fs_node_is_in_trash(n))
+            fs_unnamed_resize(&t->holder->unnamed, n->id, n->inode->live_bytes);
+        else
+            fs_unnamed_forget(&t->holder->unnamed, n->id);
+    }
+}
+
 int fs_txn_finish(struct fs_txn *t, int rc)
 {
     if (t->has_missed)
@@ -535,6 +564,7 @@ int fs_txn_finish(struct fs_txn *t, int rc)
         if (!n->is_new && n->inode->version != n->stored_version) /* no mount has cached a new inode */
             fs_feed_add(&t->holder->feed, n->id, n->inode->subvolume, t->client, n->has_lost_name);
     account_space(t);
+    update_unnamed(t);
     t->holder->reserve_bytes = map_is_full(t->rows.map) ? t->holder->reserve_bytes + t->reserve_bytes : 0;
     return 0;
 }

@@ -17,6 +17,7 @@
 #include "gateway/fs/store/space.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/fs/store/tenants.h"
+#include "gateway/fs/store/unnamed_files.h"
 #include "gateway/service/readers.h"
 #include "gateway/service/sweep.h"
 #include "gateway/service/txn.h"
@@ -54,6 +55,7 @@ struct fs_holder {
     struct sweep *sweep;
     struct fs_space space;
     struct fs_open_files open_files;
+    struct fs_unnamed_files unnamed;
     struct fs_cleaning_plan cleaning;
     struct fs_feed feed;
     struct fs_lock_queue lock_queue;
@@ -135,6 +137,11 @@ static inline bool fs_is_subvolume_root(const struct fs_node *n)
     return n->inode->subvolume == n->id;
 }
 
+static inline bool fs_node_is_in_trash(const struct fs_node *n)
+{
+    return n->inode->links == 0 && !n->is_removed;
+}
+
 /* Whether a counter has risen above its quota. */
 static inline bool fs_exceeds(uint64_t quota, uint64_t before, uint64_t after)
 {
@@ -166,6 +173,8 @@ int fs_txn_respond_usage(struct fs_txn *t);
 int fs_txn_load_counters(struct fs_txn *t);
 /* The counters that a subvolume would have if the transaction ended now.  It takes time for each changed inode. */
 Fs__Counters fs_txn_count_subvolume(const struct fs_txn *t, const struct fs_subvolume *s);
+/* A copy for a result of the counters of that subvolume, or for 0 of the file system.  NULL: memory has run out. */
+Fs__Counters *fs_txn_export_counters(struct fs_txn *t, const Fs__Counters *c, uint64_t subvolume);
 /* The version that this transaction gives to inodes and extents. */
 uint64_t fs_txn_version(struct fs_txn *t);
 /* The `born` with which the needle would be retired now.  The scope is a result of fs_scope_of(), or 0 if it is unknown. */

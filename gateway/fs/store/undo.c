@@ -316,7 +316,11 @@ static int check_quota(struct fs_txn *t, uint64_t subvolume, uint64_t bytes, uin
     int rc = fs_subvolume_follow(t, subvolume, &s);
     if (rc != 0)
         return rc;
-    const Fs__Counters c = fs_txn_count_subvolume(t, s);
+    Fs__Counters c = fs_txn_count_subvolume(t, s);
+    struct fs_unnamed_usage unnamed = fs_txn_count_unnamed(t, subvolume);
+
+    c.bytes += unnamed.bytes;
+    c.files += unnamed.files;
     if (fs_exceeds(s->row->quota_bytes, c.bytes, c.bytes + bytes) || fs_exceeds(s->row->quota_files, c.files, c.files + files))
         return EDQUOT;
     return 0;
@@ -330,7 +334,7 @@ static uint64_t growth(const Fs__Inode *restored, const Fs__Inode *replaced)
 /* The same for giving a name to `n`, in place of `present` if that is not NULL. */
 static int check_quota_of_name(struct fs_txn *t, const struct fs_node *n, const struct fs_node *present)
 {
-    if (n->inode->links != 0)
+    if (n->inode->links != 0 || fs_unnamed_has(&t->holder->unnamed, n->id))
         return 0;
     if (present != NULL && present->inode->links == 1)
         return check_quota(t, n->inode->subvolume, growth(n->inode, present->inode), 0);

@@ -348,6 +348,92 @@ static void uncommitted_needles_are_limited(void **state)
     assert_true(fs_store_admit_needle(&rig.store, 1, permit, QUOTA_BYTES));
 }
 
+/* ---- open files without a name ---- */
+
+static void report_open(uint64_t id)
+{
+    assert_int_equal(RIG_CALL(POLL, Poll, poll, .n_unnamed_inodes = 1, .unnamed_inodes = &id)->error, 0);
+}
+
+static void report_closed(uint64_t id)
+{
+    assert_int_equal(RIG_CALL(POLL, Poll, poll, .n_closed_inodes = 1, .closed_inodes = &id)->error, 0);
+}
+
+static uint64_t make_unnamed(uint64_t directory, uint32_t bytes)
+{
+    uint64_t id = rig_make(directory, "scratch", S_IFREG);
+
+    assert_int_equal(rig_write(id, 0, bytes, 1, 0)->error, 0);
+    assert_int_equal(rig_unlink(directory, "scratch", false)->error, 0);
+    report_open(id);
+    return id;
+}
+
+static uint64_t used_bytes(void)
+{
+    return RIG_CALL(POLL, Poll, poll, .subvolume = 0)->usage->bytes;
+}
+
+static void unnamed_files_share_the_quota_until_they_are_closed(void **state)
+{
+    uint64_t first = make_unnamed(tenant, QUOTA_BYTES - 2), second = make_unnamed(tenant, 1);
+
+    (void)state;
+    assert_int_equal(rig_write(second, 1, 1, 1, 0)->subvolume_usage->bytes, QUOTA_BYTES);
+    assert_int_equal(rig_write(second, 2, 1, 1, 0)->error, EDQUOT);
+    assert_int_equal(rig_write(file, 0, 1, 1, 0)->error, EDQUOT);
+    assert_int_equal(rig_write(first, 0, 1, 1, 0)->error, 0);
+    assert_int_equal(counters_of(tenant)->unnamed_bytes, QUOTA_BYTES);
+    make_unnamed(other, QUOTA_BYTES);
+    RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_files = true, .files = 6);
+    assert_int_equal(add_empty_file(0), EDQUOT);
+    report_closed(first);
+    assert_int_equal(add_empty_file(0), 0);
+    assert_int_equal(rig_write(file, 0, QUOTA_BYTES - 2, 1, 0)->error, 0);
+}
+
+static void an_undo_does_not_count_an_open_file_twice(void **state)
+{
+    uint64_t id = make_unnamed(tenant, QUOTA_BYTES);
+
+    (void)state;
+    assert_int_equal(rig_undo("tenant/scratch", 0, false)->changes[0]->error, 0);
+    report_open(id);
+    assert_int_equal(used_bytes(), QUOTA_BYTES);
+    assert_int_equal(counters_of(tenant)->unnamed_files, 0);
+}
+
+static void an_unnamed_file_counts_until_its_last_mount_is_gone(void **state)
+{
+    uint64_t id = make_unnamed(tenant, 1000), first_client = rig.client;
+
+    (void)state;
+    rig_confine(tenant);
+    report_open(id);
+    assert_int_equal(used_bytes(), 1000);
+    rig_use_no_key();
+    RIG_CALL(EVICT, Evict, evict, .client = first_client);
+    assert_int_equal(used_bytes(), 1000);
+    rig.now_ms += FS_UNNAMED_EXPIRY_MS + 1;
+    rig_pass(FS_JOB_CLIENTS);
+    assert_int_equal(used_bytes(), 0);
+    rig_confine(other);
+    report_open(id);
+    rig_use_no_key();
+    assert_int_equal(used_bytes(), 0);
+}
+
+static void one_subvolume_cannot_fill_the_table_of_unnamed_files(void **state)
+{
+    (void)state;
+    for (uint64_t id = 2; id < FS_UNNAMED_MAX + 2; id++)
+        fs_unnamed_open(&rig.holder.unnamed, (struct fs_unnamed_file){.inode = id, .client = 1, .subvolume = other});
+    assert_int_equal(counters_of(other)->unnamed_files, FS_SUBVOLUME_UNNAMED_MAX);
+    make_unnamed(tenant, 1000);
+    assert_int_equal(used_bytes(), 1000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -362,6 +448,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_mounts_of_a_subvolume_share_a_limit_of_locks, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_flood_of_reports_keeps_only_its_own_trash, set_up, tear_down),
         cmocka_unit_test_setup_teardown(uncommitted_needles_are_limited, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(unnamed_files_share_the_quota_until_they_are_closed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_undo_does_not_count_an_open_file_twice, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_unnamed_file_counts_until_its_last_mount_is_gone, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(one_subvolume_cannot_fill_the_table_of_unnamed_files, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
