@@ -418,7 +418,7 @@ static int run(struct mount_command *c)
     }
     if (c->is_started) {
         status |= stop_core(c);
-        export_guard_release(&c->guard, mount_dirty_bytes(c->mount) != 0 || mount_has_unreported_errors(c->mount));
+        export_guard_release(&c->guard, mount_dirty_bytes(c->mount) != 0 || mount_has_lost_writes(c->mount));
     }
     if (c->server != NULL)
         fuse_server_unmount(c->server);

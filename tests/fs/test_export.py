@@ -335,7 +335,7 @@ def a_killed_mount_needs_a_restart_of_the_server(c, kind):
 
 
 def so_does_one_whose_commit_has_failed(c, sequel):
-    """A client's COMMIT is an fsync(), and may come after the server has closed the file."""
+    """A client's COMMIT is an fsync(), and may come after the server has closed the file, or after that of another client."""
     name = f'failed-{sequel}'
     with export(server.create(f'team/{name}', '-quota=1m')) as m:
         with kernel_server(m):
@@ -350,9 +350,9 @@ def so_does_one_whose_commit_has_failed(c, sequel):
             if sequel == 'removal':
                 (m / 'f').unlink()
             m.unmount()
-            if sequel == 'nothing':
+            if sequel != 'removal':
                 check_rejected(c, 'the next mount', 'stop the NFS server', '-o', 'export', path=m.path)
-            c.equal('markers', len(os.listdir('/run/dfs-export')), 1 if sequel == 'nothing' else 0)
+            c.equal('markers', len(os.listdir('/run/dfs-export')), 0 if sequel == 'removal' else 1)
         m.up()
 
 

@@ -367,14 +367,15 @@ def a_late_fsync_reports_lost_writes(c, cause):
         site.server.must(f'sleep {2 * COMMIT_INTERVAL_S}')
         clients.call('close', 'lock')
         site.server.must('exportfs -f; echo 2 >/proc/sys/vm/drop_caches')
-        site.nodes.must('set', 'team', '-quota=1t')
         clients.check_lost('f', failed_at)
-        expected = 'EDQUOT' if cause == 'quota' else 'EIO'
+        site.nodes.must('set', 'team', '-quota=1t')
         for version, error, path in zip(VERSIONS, clients.call('fsync', 'f'), clients.paths('f')):
-            if error:
-                c.equal(f'it reports the cause ({version})', error, expected)
+            if error and cause != 'quota':
+                c.equal(f'it reports the loss ({version})', error, 'EIO')
             else:
-                c.ok(f'it succeeds, and the file is whole ({version})', path.read_bytes() == content(2))
+                c.ok(f'it succeeds, and the file is whole ({version})', not error and path.read_bytes() == content(2))
+        clients.call('close', 'f')
+        clients.equal('the file can be saved again', clients.write('f', 3), None)
 
 
 def the_cluster_is_backed_up_and_restored(c):

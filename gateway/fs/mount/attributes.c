@@ -4,6 +4,7 @@
 
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/export.h"
+#include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/privileges.h"
@@ -113,14 +114,15 @@ static void on_resized(struct operation *op, const struct outcome *outcome)
     operation_end(op, outcome->error);
 }
 
-static void prepare_resize(struct operation *op, uint64_t id, struct mount_attributes a, bool only_grows)
+static void prepare_resize(struct operation *op, uint64_t id, struct mount_attributes a, bool only_grows,
+                           operation_result *on_result)
 {
     a = with_time(a, op->time);
     Fs__Attributes attributes = commits_encode_attributes(&a);
     Fs__Resize *resize =
         FS_MESSAGE(Resize, resize, .inode = id, .size = a.size, .only_grows = only_grows, .attributes = &attributes);
 
-    operation_prepare(op, FS_CALL(RESIZE, resize, resize), on_resized);
+    operation_prepare(op, FS_CALL(RESIZE, resize, resize), on_result);
 }
 
 struct attribute_change {
@@ -128,9 +130,23 @@ struct attribute_change {
     struct mount_attributes wanted;
 };
 
-static bool is_same_time(struct timespec a, struct timespec b)
+static void on_truncated(struct operation *op, const struct outcome *outcome)
 {
-    return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+    const struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
+
+    if (outcome->error == 0 && !outcome->result->has_more)
+        lost_writes_remove(&op->mount->lost, outcome->vnode->id, c->wanted.size, FS_FILE_BYTES_MAX);
+    on_resized(op, outcome);
+}
+
+/* After the file's commits. */
+static void send_change(struct operation *op)
+{
+    const struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
+
+    if (op->vnode != NULL)
+        held_writes_yield(op->mount, op->vnode, &c->wanted);
+    operation_send(op);
 }
 
 /* The part of the mask in which the committed attributes differ from `a`. */
@@ -170,7 +186,7 @@ static void on_joined_commit(struct operation *op)
     const struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
 
     if (differences(op->vnode, &c->wanted) != 0)
-        operation_send(op);
+        send_change(op);
     else
         end_with_cached(op, op->vnode);
 }
@@ -209,15 +225,17 @@ static void start_change(struct attribute_change *c, uint64_t id)
     }
     c->wanted = a;
     if (a.sets_size)
-        prepare_resize(op, id, a, false);
+        prepare_resize(op, id, a, false, on_truncated);
     else
         operation_prepare(op, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = id, .attributes = &attributes)),
                           operation_end_with_attributes);
+    bool has_next_commit = vnode_is_dirty(v) && held_writes_error(v) == 0;
+
     /* With a key that squashes, the holder may reject the change, which must not fail the buffered writes. */
-    if (!a.sets_size && vnode_is_dirty(v) && !m->options.squashes_root && !lock_owners_fence(m, r->thread))
+    if (!a.sets_size && has_next_commit && !m->options.squashes_root && !lock_owners_fence(m, r->thread))
         join_commit(c, v);
     else
-        commits_await_inode(op, id, operation_send);
+        commits_await_inode(op, id, send_change);
 }
 
 static void change_if_permitted(struct operation *op, struct vnode *v)
@@ -275,10 +293,13 @@ static void continue_allocation(struct operation *op)
 
     if (op->handle->error != 0 || (a->unpunched_bytes == 0 && (a->mode & FALLOC_FL_KEEP_SIZE) != 0)) {
         operation_end(op, op->handle->error);
+    } else if (held_writes_error(op->vnode) != 0) {
+        operation_end(op, held_writes_error(op->vnode));
     } else if (a->unpunched_bytes > 0) {
         operation_call(op, FS_CALL(PUNCH, punch, punch), on_punched);
     } else {
-        prepare_resize(op, op->vnode->id, (struct mount_attributes){.sets_size = true, .size = a->offset + a->length}, true);
+        prepare_resize(op, op->vnode->id, (struct mount_attributes){.sets_size = true, .size = a->offset + a->length}, true,
+                       on_resized);
         operation_send(op);
     }
 }
@@ -310,7 +331,7 @@ void mount_allocate(struct mount *m, struct mount_request *r, struct mount_handl
     a->offset = offset;
     a->length = length;
     a->unpunched_bytes = (mode & zeroing) != 0 ? length : 0;
-    commits_await(&a->op, continue_allocation);
+    held_writes_settle(&a->op, continue_allocation);
 }
 
 /* ---- xattrs ---- */

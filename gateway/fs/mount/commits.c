@@ -20,8 +20,8 @@
 
 struct batch {
     struct vnode *vnode;
-    uint64_t number, serial; /* within its file, and within the mount */
-    enum { BATCH_OPEN, BATCH_STORING, BATCH_READY } state;
+    uint64_t number, serial;                                           /* within its file, and within the mount */
+    enum { BATCH_OPEN, BATCH_STORING, BATCH_READY, BATCH_HELD } state; /* a file has only held ones, or none */
     bool appends;
     bool is_deferred;       /* its bytes go into the commit, although they end beyond FS_INLINE_BYTES */
     uint64_t append_offset; /* at which the mount expects its first byte */
@@ -43,7 +43,10 @@ static void account(struct mount *m, struct batch *b, uint32_t charged_bytes)
 {
     struct open_file *f = b->vnode->file;
 
-    m->buffered_bytes = m->buffered_bytes - b->charged_bytes + charged_bytes;
+    if (b->state == BATCH_HELD)
+        m->held_bytes = m->held_bytes - b->charged_bytes + charged_bytes;
+    else
+        m->buffered_bytes = m->buffered_bytes - b->charged_bytes + charged_bytes;
     if (b->state == BATCH_OPEN)
         m->open_bytes = m->open_bytes - b->charged_bytes + charged_bytes;
     f->dirty_bytes = f->dirty_bytes - b->counted_bytes + b->write.data.used;
@@ -70,7 +73,7 @@ static void on_stored(struct needle_write *w, int error)
 }
 
 /* The caller puts it in the queues of its file and of the mount. */
-static struct batch *new_batch(struct mount *m, struct vnode *v, uint64_t number)
+static struct batch *new_batch(struct mount *m, struct vnode *v)
 {
     struct batch *b = calloc(1, sizeof *b);
 
@@ -78,7 +81,6 @@ static struct batch *new_batch(struct mount *m, struct vnode *v, uint64_t number
         return NULL;
     *b = (struct batch){
         .vnode = v,
-        .number = number,
         .state = BATCH_OPEN,
         .opened_ms = mount_now_ms(m),
         .write = {.data.pool = &m->buffers, .done = on_stored},
@@ -105,7 +107,8 @@ static void free_batch(struct mount *m, struct batch *b)
     dirty_release(&b->write.data);
     account(m, b, 0);
     TAILQ_REMOVE(&b->vnode->file->batches, b, link);
-    TAILQ_REMOVE(&m->all_batches, b, all_link);
+    if (b->state != BATCH_HELD)
+        TAILQ_REMOVE(&m->all_batches, b, all_link);
     vnode_unref(m, b->vnode);
     free(b);
 }
@@ -250,21 +253,28 @@ void commits_await_all(struct operation *op, operation_step *resume)
 
 /* ---- buffering ---- */
 
-static struct batch *open_batch(struct mount *m, struct vnode *v)
+/* Makes the batch the last for which operations wait. */
+static void give_numbers(struct mount *m, struct batch *b)
 {
-    struct open_file *f = v->file;
-    struct batch *b = open_batch_of(v);
-
-    if (b != NULL)
-        return b;
-    b = new_batch(m, v, f->last_batch + 1);
-    if (b == NULL)
-        return NULL;
-    f->last_batch++;
-    TAILQ_INSERT_TAIL(&f->batches, b, link);
+    b->vnode->file->last_batch++;
+    b->number = b->vnode->file->last_batch;
     m->last_serial++;
     b->serial = m->last_serial;
     TAILQ_INSERT_TAIL(&m->all_batches, b, all_link);
+}
+
+/* NULL: out of memory, or a commit has failed in the middle of a write, and the batches are held. */
+static struct batch *open_batch(struct mount *m, struct vnode *v)
+{
+    struct batch *b = open_batch_of(v);
+
+    if (b != NULL || v->file->hold.error != 0)
+        return b;
+    b = new_batch(m, v);
+    if (b == NULL)
+        return NULL;
+    TAILQ_INSERT_TAIL(&v->file->batches, b, link);
+    give_numbers(m, b);
     return b;
 }
 
@@ -385,6 +395,21 @@ uint64_t commits_end(const struct vnode *v)
     return end;
 }
 
+uint64_t commits_bytes_beyond(const struct vnode *v, uint64_t offset)
+{
+    const struct batch *b;
+    uint64_t bytes = 0;
+
+    TAILQ_FOREACH (b, &v->file->batches, link) {
+        for (uint32_t i = 0; i < b->write.data.range_count; i++) {
+            const struct dirty_range *r = &b->write.data.ranges[i];
+
+            bytes += max_u64(r->offset + r->length, offset) - max_u64(r->offset, offset);
+        }
+    }
+    return bytes;
+}
+
 /* ---- the end of batches ---- */
 
 /* The serial number up to which all batches of the mount have ended. */
@@ -395,18 +420,31 @@ static uint64_t done_serial(const struct mount *m)
     return oldest != NULL ? oldest->serial - 1 : m->last_serial;
 }
 
+static void end_hold(struct mount *m, struct open_file *f)
+{
+    if (f->hold.error != 0)
+        TAILQ_REMOVE(&m->held_files, f, hold.link);
+    f->hold.error = 0;
+}
+
+/* Frees the first so many batches, and resumes the operations that need not wait any longer. */
 static void finish_batches(struct mount *m, struct vnode *v, uint32_t count)
 {
     struct open_file *f = v->file;
 
     for (; count > 0 && !TAILQ_EMPTY(&f->batches); count--)
         free_batch(m, TAILQ_FIRST(&f->batches));
-    f->done_batch = TAILQ_EMPTY(&f->batches) ? f->last_batch : TAILQ_FIRST(&f->batches)->number - 1;
+    if (TAILQ_EMPTY(&f->batches) || f->hold.error != 0)
+        f->done_batch = f->last_batch;
+    else
+        f->done_batch = TAILQ_FIRST(&f->batches)->number - 1;
     f->sending.mask = 0;
     if (TAILQ_EMPTY(&f->batches)) {
         f->dirty_size = 0;
         f->unsent.mask = 0;
         f->commits_singly = false;
+        end_hold(m, f);
+        f->hold = (struct write_hold){0};
     }
     operations_resume(&f->flush_waiters, f->done_batch);
     operations_resume(&m->flush_waiters, done_serial(m));
@@ -414,31 +452,80 @@ static void finish_batches(struct mount *m, struct vnode *v, uint32_t count)
         operations_resume(&m->throttled, 0);
 }
 
-void commits_fail(struct mount *m, struct vnode *v, int error)
+/* Visits the ranges of the file from that offset on, in a batch that has no appends. */
+static void visit_ranges(struct mount *m, const struct batch *b, uint64_t offset,
+                         void (*visit)(struct lost_writes *l, uint64_t inode, uint64_t start, uint64_t end))
+{
+    for (uint32_t i = 0; i < b->write.data.range_count && !b->appends; i++) {
+        const struct dirty_range *r = &b->write.data.ranges[i];
+
+        if (r->offset + r->length > offset)
+            visit(&m->lost, b->vnode->id, max_u64(r->offset, offset), r->offset + r->length);
+    }
+}
+
+static void finish_committed(struct mount *m, struct vnode *v, uint32_t count)
+{
+    const struct batch *b = TAILQ_FIRST(&v->file->batches);
+
+    for (uint32_t i = 0; i < count && m->lost.count > 0; i++) {
+        visit_ranges(m, b, 0, lost_writes_remove);
+        b = TAILQ_NEXT(b, link);
+    }
+    finish_batches(m, v, count);
+}
+
+static bool has_appends(const struct open_file *f)
+{
+    return f->last_append_batch > f->done_batch;
+}
+
+static void note_failure(const struct vnode *v, int error, const char *consequence)
 {
     static struct log_gate gate;
-    struct mount_handle *h;
     uint64_t suppressed;
 
-    if (!vnode_is_dirty(v))
-        return;
+    v->file->failures++;
+    v->file->last_failure = error;
     if (log_every(&gate, GRANT_TROUBLE_LOG_MS, &suppressed))
-        log_error("cannot commit %" PRIu64 " bytes that were written to the inode %" PRIu64 ": %s", v->file->dirty_bytes,
-                  fs_inode_number(v->id), strerror(error));
-    m->last_commit_error = error;
-    v->unreported_error = error;
+        log_error("cannot commit %" PRIu64 " bytes that were written to the inode %" PRIu64 ": %s%s", v->file->dirty_bytes,
+                  fs_inode_number(v->id), strerror(error), consequence);
+}
+
+/* Appends have no known range, but they come only from local programs. */
+static void report_loss(struct mount *m, struct vnode *v, int error)
+{
+    bool is_reported_once = m->export == NULL || has_appends(v->file);
+    struct mount_handle *h;
+    const struct batch *b;
+
+    TAILQ_FOREACH (b, &v->file->batches, link)
+        if (m->export != NULL && b->number <= v->file->last_accepted_batch)
+            visit_ranges(m, b, 0, lost_writes_add);
+    if (is_reported_once)
+        v->unreported_error = error;
     LIST_FOREACH (h, &v->file->handles, link) {
-        h->sync_error = error;
-        if (h->is_writable && h->error == 0)
+        if (is_reported_once)
+            h->sync_error = error;
+        if (h->is_writable && !h->is_shared && h->error == 0)
             h->error = error;
     }
+}
+
+void commits_fail(struct mount *m, struct vnode *v, int error)
+{
+    if (!vnode_is_dirty(v))
+        return;
+    note_failure(v, error, "");
+    report_loss(m, v, error);
+    m->last_commit_error = error;
     if (v->file->commit != NULL)
         v->file->commit->batch_count = 0;
     vnode_outdate(m, v);
     finish_batches(m, v, UINT32_MAX);
 }
 
-int commits_take_error(struct mount_handle *h)
+int commits_take_error(const struct mount *m, struct mount_handle *h)
 {
     int error = h->error;
 
@@ -446,6 +533,10 @@ int commits_take_error(struct mount_handle *h)
         error = h->sync_error;
     if (error == 0)
         error = h->vnode->unreported_error;
+    if (error == 0)
+        error = h->vnode->file->hold.error;
+    if (error == 0 && lost_writes_affect(&m->lost, h->vnode->id))
+        error = EIO;
     h->sync_error = 0;
     h->vnode->unreported_error = 0;
     return error;
@@ -457,6 +548,83 @@ void commits_drop(struct mount *m, struct vnode *v)
         free_batch(m, TAILQ_FIRST(&v->file->batches));
 }
 
+/* ---- held batches ---- */
+
+/* An append must not be repeated after an unknown outcome, and reads could not place it. */
+static bool may_hold(const struct mount *m, const struct vnode *v, int error)
+{
+    bool may_pass = error == EDQUOT || error == ENOSPC || error == EIO || error == EACCES || error == EROFS;
+
+    return may_pass && m->export != NULL && !m->is_stopping && v->links != 0 && !has_appends(v->file);
+}
+
+static void hold_batch(struct mount *m, struct batch *b)
+{
+    end_opening(m, b);
+    needle_write_reset(&b->write);
+    TAILQ_REMOVE(&m->all_batches, b, all_link);
+    account(m, b, 0);
+    b->state = BATCH_HELD;
+    b->error = 0;
+    recharge(m, b);
+}
+
+/* Writes that wait for their commit get the error, and changes of attributes that have joined it are sent alone. */
+static void hold_or_fail(struct mount *m, struct vnode *v, int error)
+{
+    struct open_file *f = v->file;
+
+    CHECK(f->commit == NULL && f->hold.error == 0);
+    if (!may_hold(m, v, error)) {
+        commits_fail(m, v, error);
+        return;
+    }
+    note_failure(v, error, "; the export keeps those that it has accepted, and tries again");
+    for (struct batch *b = TAILQ_FIRST(&f->batches), *next; b != NULL; b = next) {
+        next = TAILQ_NEXT(b, link);
+        if (b->number > f->last_accepted_batch || b->write.data.range_count == 0)
+            free_batch(m, b);
+        else
+            hold_batch(m, b);
+    }
+    f->hold.error = error;
+    f->hold.version = 0;
+    TAILQ_INSERT_HEAD(&m->held_files, f, hold.link);
+    f->unsent.mask &= FS_SET_MTIME;
+    f->dirty_size = commits_end(v);
+    vnode_outdate(m, v);
+    finish_batches(m, v, 0);
+}
+
+void commits_retry_held(struct mount *m, struct vnode *v)
+{
+    struct batch *b;
+
+    end_hold(m, v->file);
+    TAILQ_FOREACH (b, &v->file->batches, link) {
+        CHECK(b->state == BATCH_HELD);
+        account(m, b, 0);
+        give_numbers(m, b);
+        store(m, b);
+    }
+    v->file->last_accepted_batch = v->file->last_batch;
+    commits_advance(m, v);
+}
+
+void commits_truncate_held(struct mount *m, struct vnode *v, uint64_t size)
+{
+    for (struct batch *b = TAILQ_FIRST(&v->file->batches), *next; b != NULL; b = next) {
+        CHECK(b->state == BATCH_HELD);
+        next = TAILQ_NEXT(b, link);
+        visit_ranges(m, b, size, lost_writes_add);
+        dirty_truncate(&b->write.data, size);
+        if (b->write.data.range_count == 0)
+            free_batch(m, b);
+    }
+    v->file->dirty_size = commits_end(v);
+    finish_batches(m, v, 0);
+}
+
 /* ---- committing ---- */
 
 /* Both halves keep the number, so that nobody takes the first for the whole. */
@@ -464,11 +632,12 @@ static int halve(struct mount *m, struct batch *b)
 {
     if (b->write.data.used <= 1 || b->appends)
         return EIO;
-    struct batch *second = new_batch(m, b->vnode, b->number);
+    struct batch *second = new_batch(m, b->vnode);
 
     if (second == NULL)
         return EIO;
     TAILQ_INSERT_AFTER(&b->vnode->file->batches, b, second, link);
+    second->number = b->number;
     second->serial = b->serial;
     TAILQ_INSERT_AFTER(&m->all_batches, b, second, all_link);
     if (dirty_split(&b->write.data, &second->write.data) != 0)
@@ -532,16 +701,16 @@ static void on_committed(struct operation *op, const struct outcome *outcome)
     v->file->commit = NULL;
     if (outcome->error == 0 && outcome->result->inodes[0]->version < v->version) /* reads have put the batches over newer bytes */
         vnode_outdate(m, v);
-    if (v->file->last_append_batch > v->file->done_batch) /* they may end beyond the size that the kernel was given for them */
+    if (has_appends(v->file)) /* they may end beyond the size that the kernel was given for them */
         vnode_outdate(m, v);
     if (c->batch_count == 0)
         vnode_outdate(m, v);
     else if (outcome->error == 0)
-        finish_batches(m, v, c->batch_count);
+        finish_committed(m, v, c->batch_count);
     else
         error = prepare_retry(c, outcome->error);
     if (error != 0)
-        commits_fail(m, v, error);
+        hold_or_fail(m, v, error);
     if (outcome->error == 0)
         cleaning_consider(m, v, outcome->result->cleaning);
     commits_advance(m, v);
@@ -613,7 +782,7 @@ void commits_advance(struct mount *m, struct vnode *v)
         (f->is_cleaning_overdue && !f->may_commit_while_overdue))
         return;
     if (first->error != 0) {
-        commits_fail(m, v, first->error);
+        hold_or_fail(m, v, first->error);
         return;
     }
     struct commit *c = new_commit(m, v);

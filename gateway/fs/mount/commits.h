@@ -20,6 +20,8 @@ int commits_add_attributes(struct mount *m, struct vnode *v, const struct mount_
 bool commits_copy(const struct vnode *v, uint64_t offset, uint32_t length, char *to, char *is_set);
 /* The end of the last buffered byte that is no append, or 0. */
 uint64_t commits_end(const struct vnode *v);
+/* The sum of the buffered bytes from that offset on, in a file without appends. */
+uint64_t commits_bytes_beyond(const struct vnode *v, uint64_t offset);
 /* Converts attributes for a call. */
 Fs__Attributes commits_encode_attributes(const struct mount_attributes *a);
 
@@ -27,7 +29,7 @@ Fs__Attributes commits_encode_attributes(const struct mount_attributes *a);
 void commits_flush(struct mount *m, struct vnode *v);
 /* The same only if it could otherwise be sealed for its age or size within the next write of MOUNT_IO_BYTES_MAX. */
 void commits_make_room(struct mount *m, struct vnode *v);
-/* Resumes the operation, possibly at once, when the batches that its vnode has now are committed or have failed. */
+/* Resumes the operation, possibly at once, when the batches that its vnode has now are committed, dropped or held. */
 void commits_await(struct operation *op, operation_step *resume);
 /* The same, but an outage ends the wait too. */
 void commits_await_unless_stalled(struct operation *op, operation_step *resume);
@@ -43,12 +45,16 @@ void commits_await_size(struct operation *op, operation_step *resume);
 void commits_tick(struct mount *m);
 /* Sends the file's next commit, if it can. */
 void commits_advance(struct mount *m, struct vnode *v);
-/* Drops the file's batches, and gives the error to its writable handles. */
+/* Drops the file's batches, and gives the error to its writable handles.  An export notes them as lost. */
 void commits_fail(struct mount *m, struct vnode *v, int error);
 /* Only drops them, after all operations were freed. */
 void commits_drop(struct mount *m, struct vnode *v);
+/* Stores and commits the batches of a file whose writes are held. */
+void commits_retry_held(struct mount *m, struct vnode *v);
+/* Drops their bytes from `size` on.  Those count as lost until the caller knows that the file was truncated. */
+void commits_truncate_held(struct mount *m, struct vnode *v, uint64_t size);
 /* The errno for an fsync() whose commits have ended.  As in Linux, a failure reaches each handle that was open then, and a later
- * one if no fsync() has reported it yet. */
-int commits_take_error(struct mount_handle *h);
+ * one if no fsync() has reported it yet.  On an export it reaches all, for as long as the writes are missing. */
+int commits_take_error(const struct mount *m, struct mount_handle *h);
 
 #endif

@@ -178,6 +178,17 @@ int dirty_split(struct dirty *d, struct dirty *second)
     return rc;
 }
 
+void dirty_truncate(struct dirty *d, uint64_t size)
+{
+    uint32_t i = find(d, size);
+
+    if (i < d->range_count && d->ranges[i].offset < size) {
+        d->ranges[i].length = (uint32_t)(size - d->ranges[i].offset);
+        i++;
+    }
+    d->range_count = i;
+}
+
 void dirty_release(struct dirty *d)
 {
     if (d->stored != NULL)

@@ -37,6 +37,8 @@ uint64_t dirty_end(const struct dirty *d);
 int dirty_pack(struct dirty *d);
 /* Moves the second half of a packed buffer to an empty one.  DFS_ENOMEM: nothing has changed. */
 int dirty_split(struct dirty *d, struct dirty *second);
+/* Drops the bytes from that offset on.  They count in `used` until it is packed. */
+void dirty_truncate(struct dirty *d, uint64_t size);
 /* Leaves it empty. */
 void dirty_release(struct dirty *d);
 

@@ -7,6 +7,8 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/export.h"
+#include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/listing.h"
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/locks.h"
@@ -117,6 +119,7 @@ static int add_handle(struct opening *o, struct vnode *v)
     }
     *h = (struct mount_handle){.vnode = v, .references = 2, .is_writable = writes(o->flags)};
     h->appends = h->is_writable && (o->flags & O_APPEND) != 0;
+    h->is_shared = h->is_writable && export_server_of(o->op.mount, o->op.request) != NFS_SERVER_NONE;
     h->may_be_mapped = (o->flags & O_ACCMODE) == O_RDWR;
     TAILQ_INIT(&h->read_ahead.ranges);
     LIST_INSERT_HEAD(&v->file->handles, h, link);
@@ -268,12 +271,20 @@ static void on_taken_file_ready(struct operation *op, const struct outcome *outc
     if (outcome->error == 0 && outcome->result->has_more) {
         operation_send(op);
     } else if (outcome->error == 0) {
+        if (op->changes)
+            lost_writes_remove(&op->mount->lost, op->vnode->id, 0, FS_FILE_BYTES_MAX);
         vnode_outdate(op->mount, op->vnode);
         operation_await_invalidation(op, end_created);
     } else {
         mount_release(op->mount, op->handle);
         operation_end(op, outcome->error);
     }
+}
+
+static void send_for_taken_file(struct operation *op)
+{
+    held_writes_yield(op->mount, op->vnode, &(struct mount_attributes){.sets_size = op->changes});
+    operation_send(op);
 }
 
 /* This may deny more than the kernel would. */
@@ -302,7 +313,7 @@ static void open_taken_file(struct opening *o, struct vnode *v)
     v->name_hash = o->name_hash;
     operation_prepare(&o->op, (o->flags & O_TRUNC) != 0 ? FS_CALL(RESIZE, resize, truncation) : FS_CALL(GET_INODE, get_inode, get),
                       on_taken_file_ready);
-    commits_await(&o->op, operation_send);
+    commits_await(&o->op, send_for_taken_file);
 }
 
 static void on_created(struct operation *op, const struct outcome *outcome)

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 
@@ -71,6 +72,21 @@ static void continue_search(struct operation *op)
     operation_call(op, FS_CALL(GET_INODE, get_inode, get), on_layout);
 }
 
+static void end_without_holes(struct search *s)
+{
+    uint64_t size = (uint64_t)vnode_entry(s->op.mount, s->op.vnode).attributes.st_size;
+
+    end_search(s, s->wants_data ? s->offset : size, size);
+}
+
+static void begin_search(struct operation *op)
+{
+    if (held_writes_error(op->vnode) != 0)
+        end_without_holes(CONTAINER_OF(op, struct search, op));
+    else
+        continue_search(op);
+}
+
 /* The kernel may have pages of a shared mapping that it has not written yet. */
 static bool may_have_unwritten_pages(const struct vnode *v)
 {
@@ -85,7 +101,6 @@ static bool may_have_unwritten_pages(const struct vnode *v)
 void mount_seek(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, bool wants_data)
 {
     struct search *s = operation_on_handle(m, r, h, sizeof *s);
-    uint64_t size = (uint64_t)vnode_entry(m, h->vnode).attributes.st_size;
 
     if (s == NULL)
         return;
@@ -93,7 +108,7 @@ void mount_seek(struct mount *m, struct mount_request *r, struct mount_handle *h
     s->offset = offset;
     s->block = block_of(offset);
     if (offset >= FS_FILE_BYTES_MAX || may_have_unwritten_pages(h->vnode))
-        end_search(s, wants_data ? offset : size, size);
+        end_without_holes(s);
     else
-        commits_await(&s->op, continue_search);
+        commits_await(&s->op, begin_search);
 }

@@ -17,6 +17,22 @@ struct lock_owner *lock_owner_find(const struct vnode *v, const struct mount_loc
     return o;
 }
 
+/* An NFS server would not open the files again. */
+static void lift_shared_fences(struct mount *m)
+{
+    const struct open_file *f;
+    struct mount_handle *h;
+
+    LIST_FOREACH (f, &m->files, link) {
+        LIST_FOREACH (h, &f->handles, link) {
+            if (h->is_shared) {
+                h->is_fenced = false;
+                h->error = 0;
+            }
+        }
+    }
+}
+
 void lock_owner_remove(struct mount *m, struct lock_owner *o)
 {
     if (o == NULL)
@@ -24,6 +40,8 @@ void lock_owner_remove(struct mount *m, struct lock_owner *o)
     LIST_REMOVE(o, link);
     if (o->is_lost)
         LIST_REMOVE(o, lost_link);
+    if (o->is_lost && LIST_EMPTY(&m->lost_owners))
+        lift_shared_fences(m);
     handle_unref(m, o->handle);
     free(o);
 }

@@ -8,6 +8,7 @@
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/barrier.h"
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/refresh.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -88,6 +89,13 @@ static void on_set(struct operation *op, const struct outcome *outcome)
     vnode_unref(m, v);
 }
 
+static bool has_exclusive_lock(const struct lock_attempt *a)
+{
+    const struct lock_owner *o = owner_of(a);
+
+    return o != NULL && o->bound.type == F_WRLCK;
+}
+
 /* An owner has one such call at a time, because only the last result says whether it still has a lock. */
 static void call_set(struct lock_attempt *a, short type, operation_result *on_result)
 {
@@ -98,6 +106,9 @@ static void call_set(struct lock_attempt *a, short type, operation_result *on_re
     if (a->waiter_id != 0 && type != F_UNLCK)
         set->waiter = &waiter;
     a->on_set = on_result;
+    /* Held writes must not arrive while another host has the lock. */
+    if (type != F_WRLCK && has_exclusive_lock(a) && held_writes_error(a->op.vnode) != 0)
+        commits_fail(a->op.mount, a->op.vnode, held_writes_error(a->op.vnode));
     operation_call(&a->op, FS_CALL(SET_LOCK, set_lock, set), on_set);
 }
 
@@ -118,7 +129,7 @@ static bool may_weaken(const struct mount_lock *lock, const struct lock_owner *o
 
 static void send_after_commits(struct operation *op)
 {
-    commits_await(op, send_lock);
+    held_writes_settle(op, send_lock);
 }
 
 /* The barrier searches for mappings while the file's commit is under way. */
@@ -265,7 +276,13 @@ static void on_locked(struct operation *op, const struct outcome *outcome)
 /* The lock is released even if the writes under it have failed. */
 static void end_unlocked(struct lock_attempt *a, int error)
 {
-    operation_end(&a->op, a->op.handle->error != 0 ? a->op.handle->error : error);
+    const struct mount_handle *h = a->op.handle;
+
+    if (h->error != 0)
+        error = h->error;
+    if (error == 0 && h->is_writable)
+        error = held_writes_error(h->vnode);
+    operation_end(&a->op, error);
 }
 
 static bool covers(const struct mount_lock *lock, const struct lock_owner *o)

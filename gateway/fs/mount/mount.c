@@ -8,6 +8,7 @@
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/handles.h"
+#include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/needle_read.h"
 #include "gateway/fs/mount/needle_write.h"
@@ -236,6 +237,7 @@ static void on_tick(void *arg)
         poll_holder(m);
     unnamed_reports_tick(m);
     commits_tick(m);
+    held_writes_tick(m);
     needle_writes_resume(m);
 }
 
@@ -277,17 +279,21 @@ static void commit_next_file(struct operation *op)
     struct mount *m = op->mount;
     const struct open_file *f;
 
+    if (held_writes_error(op->vnode) != 0)
+        commits_fail(m, op->vnode, held_writes_error(op->vnode));
     vnode_unref(m, op->vnode);
     op->vnode = NULL;
     LIST_FOREACH (f, &m->files, link)
         if (vnode_is_dirty(f->vnode))
             break;
-    if (f != NULL)
-        commits_await_inode(op, f->vnode->id, commit_next_file);
-    else if (m->is_snapshot)
+    if (f != NULL) {
+        operation_use_vnode(op, f->vnode);
+        held_writes_settle(op, commit_next_file);
+    } else if (m->is_snapshot) {
         operation_end(op, 0);
-    else
+    } else {
         grant_pool_stop(&m->ids.pool, unregister, op);
+    }
 }
 
 static void commit_all_files(struct operation *op)
@@ -325,6 +331,7 @@ int mount_new(const struct mount_options *o, struct mount **out)
     TAILQ_INIT(&m->unregistered);
     TAILQ_INIT(&m->open_batches);
     TAILQ_INIT(&m->all_batches);
+    TAILQ_INIT(&m->held_files);
     TAILQ_INIT(&m->throttled);
     TAILQ_INIT(&m->flush_waiters);
     TAILQ_INIT(&m->abandoned_waiters);
@@ -368,6 +375,7 @@ void mount_free(struct mount *m)
     buffer_pool_release(&m->buffers);
     loop_timer_release(&m->tick);
     free(m->retrying);
+    free(m->lost.v);
     free(m->subvolume_quotas.v);
     free(m);
 }

@@ -196,8 +196,8 @@ bool mount_abandon(struct mount *m, struct mount_request *r);
 uint64_t mount_stalled_ms(const struct mount *m);
 /* The bytes that were written and are not committed. */
 uint64_t mount_dirty_bytes(const struct mount *m);
-/* For an exported mount: whether a commit has failed, and no fsync() has reported that. */
-bool mount_has_unreported_errors(const struct mount *m);
+/* For an exported mount: whether it has dropped writes that an NFS client may still commit. */
+bool mount_has_lost_writes(const struct mount *m);
 
 /* ---- names ---- */
 

@@ -30,6 +30,7 @@ struct operation {
     struct timespec time;          /* for the inodes that its calls change */
     uint64_t client;               /* that its last call has named */
     bool resumes_in_outage;        /* from its wait in a queue */
+    operation_step *settled;       /* what follows held_writes_settle() */
     operation_step *release;       /* frees its own state; may be NULL */
 
     /* private */
@@ -47,8 +48,8 @@ struct operation {
     bool is_abandoned_change; /* it counts in mount.abandoned_changes */
     bool is_calling;
     bool may_precede_report, has_awaited_report; /* about files without a name */
-    bool awaits_leases;     /* of other clients, in a pause */
-    uint64_t lease_returns; /* of the mount, when the call was sent */
+    bool awaits_leases;                          /* of other clients, in a pause */
+    uint64_t lease_returns;                      /* of the mount, when the call was sent */
     struct loop_timer pause;
     uint64_t sent_ms;
     struct partition_call call;

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 
@@ -68,7 +69,7 @@ static uint64_t quota_left(const struct mount *m, const struct vnode *v)
 }
 
 /* The most that the buffer and a further write to `v` add to the usage.  Other subvolumes count only if the file system is near its
- * own quota. */
+ * own quota.  Held writes do not count, because no wait would end them. */
 static uint64_t most_growth(const struct mount *m, const struct vnode *v, size_t length, uint64_t growth)
 {
     uint64_t total = growth + most_filling(v, v->file->dirty_bytes + length - growth);
@@ -76,7 +77,7 @@ static uint64_t most_growth(const struct mount *m, const struct vnode *v, size_t
     const struct open_file *f;
 
     LIST_FOREACH (f, &m->files, link)
-        if (f != v->file && (counts_all || f->vnode->subvolume == v->subvolume))
+        if (f != v->file && f->hold.error == 0 && (counts_all || f->vnode->subvolume == v->subvolume))
             total += most_filling(f->vnode, f->dirty_bytes);
     return total;
 }
@@ -101,6 +102,8 @@ static void on_usage(struct operation *op, const struct outcome *outcome)
         operation_end(op, outcome->error);
     } else if (r->is_abandoned) {
         operation_end(op, EINTR);
+    } else if (held_writes_error(op->vnode) != 0) {
+        operation_end(op, held_writes_error(op->vnode));
     } else if (least_growth(op->vnode, w->offset, w->length, w->flags) > quota_left(m, op->vnode)) {
         operation_end(op, EDQUOT);
     } else if (!fits && most_growth(m, op->vnode, 0, 0) > 0) { /* it must not take the room of writes that were accepted since */
@@ -143,7 +146,9 @@ void quota_admit(struct mount *m, struct mount_request *r, struct mount_handle *
     if (h->vnode->links == 0 && !h->vnode->file->may_be_unnamed)
         vnode_report_unnamed(m, h->vnode);
     refresh_quota(m, h->vnode);
-    if (h->error != 0 || surely_fits(m, h->vnode, offset, data.n, flags)) {
+    bool is_held = held_writes_error(h->vnode) != 0;
+
+    if (h->error != 0 || (!is_held && surely_fits(m, h->vnode, offset, data.n, flags))) {
         admitted(m, r, h, offset, data, flags);
         return;
     }
@@ -156,7 +161,9 @@ void quota_admit(struct mount *m, struct mount_request *r, struct mount_handle *
     w->flags = flags;
     w->length = data.n;
     memcpy(w->data, data.p, data.n);
-    if (has_own_quota(m, h->vnode)) /* a full subvolume should not keep flushing the writes to others */
+    if (is_held)
+        held_writes_settle(&w->op, ask_for_usage);
+    else if (has_own_quota(m, h->vnode)) /* a full subvolume should not keep flushing the writes to others */
         ask_for_usage(&w->op);
     else
         commits_await_all(&w->op, ask_for_usage);

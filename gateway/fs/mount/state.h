@@ -11,6 +11,7 @@
 #include "gateway/fs/mount/acl_cache.h"
 #include "gateway/fs/mount/layout.h"
 #include "gateway/fs/mount/leased_names.h"
+#include "gateway/fs/mount/lost_writes.h"
 #include "gateway/fs/mount/mount.h"
 #include "gateway/fs/mount/subvolume_quotas.h"
 #include "needle/err.h"
@@ -35,6 +36,7 @@ struct vnode {
 
     /* The newest committed state that a result has shown. */
     uint64_t version; /* 0: none */
+    uint64_t emptied_version;
     uint64_t subvolume;
     uint64_t size, live_bytes;
     struct timespec atime, mtime, ctime;
@@ -73,6 +75,17 @@ struct running_read {
     uint64_t overtaken_size; /* of the file when its pages expired during the read, or 0; the read cannot lower that size */
 };
 
+/* Of a file whose batches an exported mount keeps after a failed commit.  It is zeroed when no batch is left. */
+struct write_hold {
+    int error; /* of that commit; 0: the batches are not held now */
+    TAILQ_ENTRY(open_file) link;
+    uint64_t version;      /* of the inode when it was first read after the failure, or 0 */
+    struct timespec mtime; /* that it had then, or has got from this mount */
+    uint32_t tries;
+    uint64_t next_try_ms;
+    uint64_t tried_left_bytes; /* of the quota, at the last try */
+};
+
 /* The part of a vnode that only open files need.  It exists while the vnode has references. */
 struct open_file {
     struct vnode *vnode;
@@ -105,6 +118,10 @@ struct open_file {
     struct mount_attributes unsent, sending; /* the attributes that the next commit sets, and those of `commit` */
     struct timespec changed;                 /* the ctime that they give the file */
     uint64_t dirty_size, dirty_bytes;        /* the size that the batches give the file, and the sum of their bytes */
+    uint64_t last_accepted_batch;            /* later ones have only writes that wait for their commit */
+    uint64_t failures;                       /* of commits */
+    int last_failure;                        /* its errno */
+    struct write_hold hold;
 
     struct cleaning *cleaning;
     bool is_cleaning_overdue, may_commit_while_overdue;
@@ -143,6 +160,7 @@ struct mount_handle {
     LIST_ENTRY(mount_handle) link;
     uint32_t references; /* the caller's until mount_release(), and those of operations */
     bool is_writable, appends, is_released;
+    bool is_shared; /* an NFS server writes through it for all its clients, so it keeps no error */
     bool is_fenced; /* the mount has lost its locks, so reads fail too */
     int error;      /* of a commit that has failed while the handle was open */
     int sync_error; /* the same also if it only reads, until its next fsync() */
@@ -239,7 +257,6 @@ struct mount {
     LIST_HEAD(, vnode) buckets[VNODE_BUCKETS];
     TAILQ_HEAD(, vnode) unused; /* the least recently used first */
     uint32_t unused_count;
-    TAILQ_HEAD(, vnode) failed; /* of an exported mount: the unused ones with an unreported error, which are not evicted */
     LIST_HEAD(, open_file) files;
     struct loop_timer eviction;
     size_t layout_bytes;
@@ -270,6 +287,12 @@ struct mount {
     bool refuses_writes; /* it is stopping, and has the last pages of mappings */
     uint32_t cleaning_passes;
 
+    /* The failed commits of an exported mount. */
+    TAILQ_HEAD(file_queue, open_file) held_files;
+    uint64_t held_bytes;  /* the memory of their batches, which is not part of buffered_bytes */
+    uint32_t held_checks; /* in the background */
+    struct lost_writes lost;
+
     /* Waiting for space in a full store.  The next tick tries again. */
     bool are_writes_paused;
     uint64_t no_room_since_ms; /* 0: the last needle was stored */
@@ -292,6 +315,11 @@ static inline void mount_watch_leases(struct mount *m, uint32_t ms)
     if (!m->watch.is_active)
         loop_timer_set(&m->watch.timer, 0);
     m->watch.is_active = true;
+}
+
+static inline bool is_same_time(struct timespec a, struct timespec b)
+{
+    return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
 }
 
 /* The errno for a DFS_E* code that has ended an operation. */

@@ -28,23 +28,6 @@ static size_t bucket_of(uint64_t id)
     return fs_inode_number(id) % VNODE_BUCKETS;
 }
 
-/* An NFS server may close a file long before a client commits it.  After the file's removal, that commit gets ESTALE.
- * The error changes only while the vnode has references. */
-static bool keeps_error(const struct mount *m, const struct vnode *v)
-{
-    return m->export != NULL && v->unreported_error != 0 && v->links != 0;
-}
-
-bool mount_has_unreported_errors(const struct mount *m)
-{
-    const struct open_file *f;
-
-    LIST_FOREACH (f, &m->files, link)
-        if (keeps_error(m, f->vnode))
-            return true;
-    return !TAILQ_EMPTY(&m->failed);
-}
-
 struct vnode *vnode_find(struct mount *m, uint64_t id)
 {
     struct vnode *v;
@@ -52,7 +35,7 @@ struct vnode *vnode_find(struct mount *m, uint64_t id)
     LIST_FOREACH (v, &m->buckets[bucket_of(id)], bucket_link)
         if (v->id == id)
             break;
-    if (v != NULL && v->references == 0 && !keeps_error(m, v)) {
+    if (v != NULL && v->references == 0) {
         TAILQ_REMOVE(&m->unused, v, unused_link);
         TAILQ_INSERT_TAIL(&m->unused, v, unused_link);
     }
@@ -61,10 +44,6 @@ struct vnode *vnode_find(struct mount *m, uint64_t id)
 
 static void add_unused(struct mount *m, struct vnode *v)
 {
-    if (keeps_error(m, v)) {
-        TAILQ_INSERT_TAIL(&m->failed, v, unused_link);
-        return;
-    }
     TAILQ_INSERT_TAIL(&m->unused, v, unused_link);
     m->unused_count++;
     if (m->unused_count > UNUSED_MAX && !loop_timer_pending(&m->eviction))
@@ -73,24 +52,15 @@ static void add_unused(struct mount *m, struct vnode *v)
 
 static void remove_unused(struct mount *m, struct vnode *v)
 {
-    if (keeps_error(m, v)) {
-        TAILQ_REMOVE(&m->failed, v, unused_link);
-        return;
-    }
     TAILQ_REMOVE(&m->unused, v, unused_link);
     m->unused_count--;
 }
 
-/* The count decides which list an unused vnode with an error is in. */
-static void set_links(struct mount *m, struct vnode *v, uint32_t links)
+/* Once a file is removed and closed, the COMMIT of an NFS client gets ESTALE. */
+static void forget_losses_if_gone(struct mount *m, const struct vnode *v)
 {
-    bool may_change_list = v->references == 0 && v->unreported_error != 0;
-
-    if (may_change_list)
-        remove_unused(m, v);
-    v->links = links;
-    if (may_change_list)
-        add_unused(m, v);
+    if (v->links == 0 && v->references == 0)
+        lost_writes_remove(&m->lost, v->id, 0, FS_FILE_BYTES_MAX);
 }
 
 static void free_unused(struct mount *m, struct vnode *v)
@@ -160,13 +130,13 @@ void vnode_unref(struct mount *m, struct vnode *v)
     LIST_REMOVE(v->file, link);
     free(v->file);
     v->file = NULL;
+    forget_losses_if_gone(m, v);
     add_unused(m, v);
 }
 
 void vnodes_init(struct mount *m)
 {
     TAILQ_INIT(&m->unused);
-    TAILQ_INIT(&m->failed);
     loop_timer_init(&m->eviction, m->loop, evict, m);
 }
 
@@ -178,8 +148,6 @@ void vnodes_release(struct mount *m)
         CHECK(v->references == 1 && v->file->running_invalidation != 0);
         vnode_unref(m, v);
     }
-    while (!TAILQ_EMPTY(&m->failed))
-        free_unused(m, TAILQ_FIRST(&m->failed));
     while (!TAILQ_EMPTY(&m->unused))
         free_unused(m, TAILQ_FIRST(&m->unused));
     acl_cache_clear(&m->acls);
@@ -510,7 +478,7 @@ static void copy_inode(struct mount *m, struct vnode *v, const Fs__Inode *in)
     v->mode = in->mode;
     v->uid = in->uid;
     v->gid = in->gid;
-    set_links(m, v, in->links);
+    v->links = in->links;
     v->device = in->device;
     v->parent = in->parent;
     v->generation = in->generation;
@@ -519,6 +487,8 @@ static void copy_inode(struct mount *m, struct vnode *v, const Fs__Inode *in)
     v->has_access_acl = in->has_access_acl;
     v->has_default_acl = in->has_default_acl;
     v->acl_version = in->acl_version;
+    v->emptied_version = in->emptied_version;
+    forget_losses_if_gone(m, v);
 }
 
 static bool is_later(struct timespec a, struct timespec b)

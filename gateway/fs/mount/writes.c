@@ -1,18 +1,33 @@
 /* Accepts writes into the buffer, and responds when there is room for more. */
 #include <fcntl.h>
+#include <inttypes.h>
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/quota.h"
 #include "gateway/fs/mount/vnodes.h"
+#include "needle/check.h"
+#include "net/sys/log.h"
 
 #define PAGE_BYTES_MIN  4096u
 #define MAPPED_PAUSE_MS 1u /* in which the other writes of a writeback arrive, which then share a commit */
 
-static void end_with_handle_error(struct operation *op)
+struct file_write {
+    struct operation op;
+    uint64_t failures; /* of the file's commits, before this write */
+};
+
+static void end_write(struct operation *op)
 {
-    operation_end(op, op->handle->error);
+    const struct file_write *w = CONTAINER_OF(op, struct file_write, op);
+    const struct open_file *f = op->vnode->file;
+
+    if (op->handle->error == 0 && f->failures != w->failures)
+        operation_end(op, f->last_failure);
+    else
+        operation_end(op, op->handle->error);
 }
 
 /* The holder decides at the commit.  This only spares the application from learning it late. */
@@ -42,6 +57,8 @@ static int buffer_write(struct mount *m, struct mount_handle *h, uint64_t offset
         return ENOTCONN;
     if (h->error != 0)
         return h->error;
+    if (held_writes_error(h->vnode) != 0)
+        return held_writes_error(h->vnode);
     if (data.n == 0)
         return 0;
     if (data.n > MOUNT_IO_BYTES_MAX)
@@ -94,9 +111,9 @@ static void await_room(struct operation *op)
     struct mount *m = op->mount;
 
     if (m->buffered_bytes > m->options.buffer_bytes)
-        operation_wait(op, &m->throttled, 0, end_with_handle_error);
+        operation_wait(op, &m->throttled, 0, end_write);
     else
-        end_with_handle_error(op);
+        end_write(op);
 }
 
 /* No signal ends the kernel's wait for such a write. */
@@ -109,9 +126,9 @@ static void await_commit(struct operation *op)
 static void await_pages(struct operation *op)
 {
     if (op->vnode->file->cached_io_handles > 0)
-        operation_await_invalidation(op, end_with_handle_error);
+        operation_await_invalidation(op, end_write);
     else
-        end_with_handle_error(op);
+        end_write(op);
 }
 
 static void write_admitted(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
@@ -122,14 +139,20 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
 
     if (bypasses_pages && privileges_defer_write(m, r, h, offset, data, flags, mount_write))
         return;
-    struct operation *op = operation_on_handle(m, r, h, sizeof *op);
+    struct file_write *w = operation_on_handle(m, r, h, sizeof *w);
 
-    if (op == NULL)
+    if (w == NULL)
         return;
+    struct operation *op = &w->op;
+
+    w->failures = h->vnode->file->failures;
     h->vnode->has_known_pages |= !h->appends;
     bool appends = (flags & O_APPEND) != 0;
     bool may_continue = appends && may_be_first_part(h, offset, data.n);
-    operation_step *finish = bypasses_pages ? await_pages : end_with_handle_error;
+    bool may_hold_more = m->held_bytes < m->options.buffer_bytes;
+    /* The kernel follows a write to its pages with an fsync(). */
+    bool awaits_commit = ((flags & O_DSYNC) != 0 || !may_hold_more) && !may_continue;
+    operation_step *finish = bypasses_pages ? await_pages : end_write;
 
     if (may_continue)
         commits_make_room(m, h->vnode);
@@ -137,11 +160,13 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
 
     if (error == 0)
         m->written_bytes += data.n;
+    if (error == 0 && !awaits_commit)
+        h->vnode->file->last_accepted_batch = h->vnode->file->last_batch;
     if (error == 0 && (appends || bypasses_pages))
         outdate_pages(m, h->vnode);
     if (error != 0)
         operation_end(op, error);
-    else if ((flags & O_DSYNC) != 0 && !may_continue) /* the kernel follows a write to its pages with an fsync() */
+    else if (awaits_commit)
         commits_await(op, finish);
     else if (is_mapped && may_end_mapping(h->vnode->file))
         operation_pause(op, MAPPED_PAUSE_MS, await_commit);
@@ -158,10 +183,17 @@ void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *
 
 static void end_sync(struct operation *op)
 {
+    static struct log_gate gate;
+    uint64_t suppressed;
+
+    if (lost_writes_affect(&op->mount->lost, op->vnode->id) && log_every(&gate, GRANT_TROUBLE_LOG_MS, &suppressed))
+        log_error("fsync() fails for the inode %" PRIu64 ", because writes were lost: write the file again, or restart "
+                  "the mount and the NFS server",
+                  fs_inode_number(op->vnode->id));
     if (op->request->is_abandoned) /* the error is left to the next one */
         operation_end(op, EINTR);
     else
-        operation_end(op, commits_take_error(op->handle));
+        operation_end(op, commits_take_error(op->mount, op->handle));
 }
 
 void mount_sync(struct mount *m, struct mount_request *r, struct mount_handle *h)
@@ -169,7 +201,12 @@ void mount_sync(struct mount *m, struct mount_request *r, struct mount_handle *h
     struct operation *op = operation_on_handle(m, r, h, sizeof *op);
 
     if (op != NULL)
-        commits_await(op, end_sync);
+        held_writes_settle(op, end_sync);
+}
+
+bool mount_has_lost_writes(const struct mount *m)
+{
+    return m->lost.count > 0 || m->lost.has_overflowed;
 }
 
 uint64_t mount_dirty_bytes(const struct mount *m)

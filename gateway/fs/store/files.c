@@ -352,6 +352,8 @@ int fs_serve_resize(struct fs_txn *t)
         rc = fs_content_punch(&c, size, inode->size, &reached);
     if (rc != 0)
         return rc;
+    if (size == 0)
+        inode->emptied_version = fs_txn_version(t);
     inode->size = reached;
     t->result.has_more = reached != size;
     return set_attributes(t, c.node, resize->attributes);
