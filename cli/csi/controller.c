@@ -147,6 +147,16 @@ static enum grpc_status discard_clone(struct csi_op *op)
     return csi_fail(op->call, GRPC_DATA_LOSS, "%s", why);
 }
 
+/* The provisioner takes RESOURCE_EXHAUSTED to mean that nothing is left to delete. */
+static enum grpc_status abandon_clone(struct csi_op *op)
+{
+    int rc = clone_queue_cancel(op);
+
+    if (rc == 0)
+        rc = clone_pins_abandon(&op->admin, op->entry, op->spec.subvolume);
+    return csi_op_status(op, rc);
+}
+
 static enum grpc_status create_clone(struct csi_op *op)
 {
     struct volume_spec *spec = &op->spec;
@@ -158,6 +168,8 @@ static enum grpc_status create_clone(struct csi_op *op)
                                     .quota_files = spec->quota_files};
     int rc = clone_prepare(&op->admin, op->entry, &request, &op->subvolume);
 
+    if (rc == ENOSPC || rc == EDQUOT)
+        return abandon_clone(op);
     if (rc != 0 && rc != EALREADY)
         return csi_op_status(op, rc);
     enum grpc_status status = check_quotas(op);
@@ -165,6 +177,8 @@ static enum grpc_status create_clone(struct csi_op *op)
     if (status != GRPC_OK)
         return status;
     rc = rc == EALREADY ? clone_queue_cancel(op) : clone_queue_await(op);
+    if (rc == ENOSPC || rc == EDQUOT)
+        return abandon_clone(op);
     if (rc == EBADMSG)
         return discard_clone(op);
     if (rc != 0)

@@ -33,9 +33,9 @@ static int describe(struct csi_op *op, const struct fs_pin *pin, struct descript
     d->id = volume_id_of_pin(op->entry->name, pin);
     snprintf(d->source.text, sizeof d->source.text, "%s/%s", op->entry->name, s->name);
     d->created = *CSI_MESSAGE(Timestamp, timestamp, .seconds = (int64_t)pin->created_s);
-    d->snapshot =
-        *CSI_MESSAGE(Snapshot, snapshot, .size_bytes = (int64_t)min_u64(s->counters->bytes, INT64_MAX), .snapshot_id = d->id.text,
-                     .source_volume_id = d->source.text, .creation_time = &d->created, .ready_to_use = true);
+    d->snapshot = *CSI_MESSAGE(Snapshot, snapshot, .size_bytes = (int64_t)min_u64(pin_source_least_quota(s), INT64_MAX),
+                               .snapshot_id = d->id.text, .source_volume_id = d->source.text, .creation_time = &d->created,
+                               .ready_to_use = true);
     d->entry = *CSI_MESSAGE(SnapshotEntry, snapshot_entry, .snapshot = &d->snapshot);
     return 0;
 }
@@ -62,11 +62,43 @@ static int find_taken(struct csi_op *op, struct description *out)
     return rc;
 }
 
+/* EEXIST. */
+static int reject_namesake_in(struct csi_op *op, const Fs__Entry *entry)
+{
+    const Csi__SnapshotRequest *request = op->call->request;
+    const struct fs_pin wanted = volume_pin_of(entry->name, FS_PIN_SNAPSHOT, request->name);
+    struct fs_pin_list pins;
+    int rc = fs_pins_list(&op->admin, entry, &pins);
+
+    for (uint32_t i = 0; rc == 0 && i < pins.count; i++)
+        if (is_snapshot(&pins.v[i]) && strcmp(pins.v[i].name, wanted.name) == 0)
+            rc = fs_admin_fail(&op->admin, EEXIST, "it is a snapshot of another volume, in '%s'", entry->name);
+    free(pins.v);
+    return rc;
+}
+
+/* A name is unique for the driver.  Another file system that cannot be read must not stop the snapshots of this one. */
+static int reject_foreign_namesakes(struct csi_op *op)
+{
+    Fs__Result *all;
+    int rc = fs_admin_list_entries(&op->admin, &all);
+
+    for (size_t i = 0; rc == 0 && i < all->n_file_systems; i++) {
+        const Fs__Entry *entry = all->file_systems[i];
+
+        if (entry->removed_ms == 0 && entry->id != op->entry->id && reject_namesake_in(op, entry) == EEXIST)
+            rc = EEXIST;
+    }
+    return rc;
+}
+
 static int take_new(struct csi_op *op, struct description *out)
 {
     struct volume_spec *spec = &op->spec;
     int rc = pin_source_find(&op->admin, op->entry, &spec->source);
 
+    if (rc == 0)
+        rc = reject_foreign_namesakes(op);
     if (rc == 0)
         rc = pin_source_pin(&op->admin, op->entry, &spec->source, &spec->pin);
     if (rc == 0)

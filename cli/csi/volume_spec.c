@@ -134,10 +134,12 @@ static void choose_name(const Csi__CreateRequest *request, struct volume_spec *s
     CHECK(fs_is_valid_subvolume_name(name) && strlen(name) <= room);
 }
 
-static void choose_pin(struct volume_spec *spec, enum fs_pin_kind kind, const char *name)
+struct fs_pin volume_pin_of(const char *file_system, enum fs_pin_kind kind, const char *name)
 {
-    spec->pin.kind = kind;
-    pin_derive_name(&spec->pin, name, ID_MAX - PIN_ID_OVERHEAD - strlen(spec->file_system));
+    struct fs_pin pin = {.kind = kind};
+
+    pin_derive_name(&pin, name, ID_MAX - PIN_ID_OVERHEAD - strlen(file_system));
+    return pin;
 }
 
 static enum grpc_status parse_source(struct csi_call *call, const Csi__ContentSource *content, struct volume_spec *spec)
@@ -187,7 +189,7 @@ enum grpc_status volume_spec_from_request(struct csi_call *call, const Csi__Crea
             return status;
     }
     choose_name(request, out);
-    choose_pin(out, FS_PIN_CLAIM, out->subvolume);
+    out->pin = volume_pin_of(out->file_system, FS_PIN_CLAIM, out->subvolume);
     snprintf(out->id, sizeof out->id, "%s/%s", out->file_system, out->subvolume);
     enum grpc_status status = volume_spec_set_size(call, request->capacity_range, out);
 
@@ -210,7 +212,7 @@ enum grpc_status volume_spec_from_snapshot_request(struct csi_call *call, const 
                             request->parameters[i]->key);
     memcpy(out->file_system, out->source.file_system, sizeof out->file_system);
     out->is_pin = true;
-    choose_pin(out, FS_PIN_SNAPSHOT, request->name);
+    out->pin = volume_pin_of(out->file_system, FS_PIN_SNAPSHOT, request->name);
     memcpy(out->id, volume_id_of_pin(out->file_system, &out->pin).text, sizeof out->id);
     return GRPC_OK;
 }

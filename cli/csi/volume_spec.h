@@ -35,6 +35,8 @@ enum grpc_status volume_spec_set_size(struct csi_call *call, const Csi__Capacity
 
 /* The id of a snapshot or a read-only claim. */
 struct volume_id volume_id_of_pin(const char *file_system, const struct fs_pin *pin);
+/* The kind and the name of the pin that a request for that name gets in that file system. */
+struct fs_pin volume_pin_of(const char *file_system, enum fs_pin_kind kind, const char *name);
 /* The reverse, which clears the rest.  Returns false unless it is the id of a pin of that kind, and of one subvolume. */
 bool volume_spec_from_pin_id(const char *id, enum fs_pin_kind kind, struct volume_spec *out);
 

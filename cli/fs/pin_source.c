@@ -79,6 +79,13 @@ int pin_source_pin(struct fs_admin *a, const Fs__Entry *entry, const struct pin_
     return rc == EEXIST ? 0 : rc;
 }
 
+uint64_t pin_source_least_quota(const Fs__Subvolume *s)
+{
+    uint64_t metadata_bytes = max_u64((uint64_t)s->counters->metadata_bytes, FS_METADATA_BASE_BYTES);
+
+    return max_u64(s->counters->bytes, metadata_bytes - FS_METADATA_BASE_BYTES);
+}
+
 /* The holder does not limit the metadata that a command writes, so a small clone could otherwise store any amount of it. */
 int pin_source_check_size(struct fs_admin *a, const Fs__Subvolume *s, uint64_t quota_bytes, uint64_t quota_files)
 {
@@ -91,7 +98,7 @@ int pin_source_check_size(struct fs_admin *a, const Fs__Subvolume *s, uint64_t q
         return fs_admin_fail(a, ERANGE, "the source has %" PRIu64 " files, which exceed the quota of %" PRIu64, used->files,
                              quota_files);
     if (quota_bytes != 0 && used->metadata_bytes > (int64_t)fs_metadata_limit(quota_bytes, quota_files))
-        return fs_admin_fail(a, ERANGE, "the source has %" PRId64 " bytes of metadata, which need a quota above %" PRIu64,
-                             used->metadata_bytes, quota_bytes);
+        return fs_admin_fail(a, ERANGE, "the source has %" PRId64 " bytes of metadata, which need a quota of %" PRIu64,
+                             used->metadata_bytes, pin_source_least_quota(s));
     return 0;
 }

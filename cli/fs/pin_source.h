@@ -24,6 +24,8 @@ int pin_source_find(struct fs_admin *a, const Fs__Entry *entry, struct pin_sourc
 /* Pins the source that was found, with the kind and the name of `pin`, and fills in the rest.  It is no error if that pin exists.
  * The other errors are those of fs_pin_take(). */
 int pin_source_pin(struct fs_admin *a, const Fs__Entry *entry, const struct pin_source *s, struct fs_pin *pin);
+/* The lowest quota of bytes in which the contents and the metadata of the subvolume fit. */
+uint64_t pin_source_least_quota(const Fs__Subvolume *s);
 /* ERANGE: the usage of the subvolume exceeds these quotas, of which 0 means none. */
 int pin_source_check_size(struct fs_admin *a, const Fs__Subvolume *s, uint64_t quota_bytes, uint64_t quota_files);
 

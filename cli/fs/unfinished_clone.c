@@ -116,6 +116,23 @@ int clone_pins_drop(struct fs_admin *a, const Fs__Entry *entry, const char *targ
     return rc != 0 ? rc : await_rc;
 }
 
+int clone_pins_abandon(struct fs_admin *a, const Fs__Entry *entry, const char *target)
+{
+    char why[JOURNAL_ADMIN_ERROR_MAX];
+    Fs__Subvolume *unused;
+
+    memcpy(why, a->client.admin.error, sizeof why);
+    int rc = fs_admin_get_subvolume(a, entry, target, &unused);
+
+    if (rc == 0)
+        return fs_admin_fail(a, EBUSY, "%s", why);
+    if (rc == ENOENT)
+        rc = clone_pins_drop(a, entry, target);
+    if (rc != 0)
+        return rc;
+    return fs_admin_fail(a, ENOSPC, "%s", why);
+}
+
 /* ---- the mark ---- */
 
 int clone_mark_get(struct fs_admin *a, const Fs__Entry *entry, uint64_t root, uint64_t *writer)

@@ -20,6 +20,9 @@ int clone_pin_find(struct fs_admin *a, const Fs__Entry *entry, const char *targe
 int clone_pin_find_settled(struct fs_admin *a, const Fs__Entry *entry, const char *target, struct fs_pin *out);
 /* Drops all pins for a target that is complete or removed, also those that killed runs have taken of other sources. */
 int clone_pins_drop(struct fs_admin *a, const Fs__Entry *entry, const char *target);
+/* The same after a clone has failed for a lack of room.  It returns ENOSPC and keeps the error line.  EBUSY: the
+ * subvolume still exists, and so do its pins. */
+int clone_pins_abandon(struct fs_admin *a, const Fs__Entry *entry, const char *target);
 
 /* The mark has the random number of the run that may write to the clone, or 0 before the first.  ENODATA: there is no mark. */
 int clone_mark_get(struct fs_admin *a, const Fs__Entry *entry, uint64_t root, uint64_t *writer);

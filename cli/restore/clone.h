@@ -10,10 +10,12 @@ struct clone_request {
     const char *target;
     bool sets_quota, sets_files;       /* otherwise it gets the source's quota */
     uint64_t quota_bytes, quota_files; /* 0: none */
+    bool is_source_gone;               /* a result: only the pin of an earlier run may still have it */
 };
 
 /* Pins the source and creates the target, or finds them.  *out is in the arena.  EALREADY, with *out: the clone is complete, or
- * release 0.4.0 has created the target.  EEXIST: the target is something else.  The errors of pin_source.h. */
+ * release 0.4.0 has created the target.  EEXIST: the target is something else, or a clone of an earlier source of that
+ * name.  ENOSPC: it would not fit.  The errors of pin_source.h. */
 int clone_prepare(struct fs_admin *a, const Fs__Entry *entry, struct clone_request *request, Fs__Subvolume **out);
 
 struct clone_copy {
@@ -24,7 +26,8 @@ struct clone_copy {
 };
 
 /* Completes a prepared clone, and makes an earlier run for it stop.  It is no error if the subvolume is complete.  ENOSPC: the
- * cluster or a quota is full.  EBADMSG: the source is corrupt or incomplete.  ENOENT: the target or its pin was removed. */
+ * cluster or a quota has no room, so the subvolume was purged; the pin stays.  EBADMSG: the source is corrupt or
+ * incomplete.  ENOENT: the target or its pin was removed. */
 int clone_copy_run(struct fs_admin *a, const Fs__Entry *entry, struct clone_copy *copy);
 
 #endif

@@ -20,10 +20,35 @@ static int copy_files(struct fs_admin *a, const struct tool_options *o, const Fs
     if (rc == 0)
         printf("copied %s (%s); the clone '%s/%s' is complete\n", phrase_files(copy.files).text, phrase_bytes(copy.bytes).text,
                entry->name, target);
-    if (rc == 0 || rc == ENOENT)
+    if (rc == 0 || rc == ENOENT || rc == ENOSPC)
         return rc;
     return fs_admin_fail(a, rc, "%s; the same command resumes the clone, and `dfs fs rm %s/%s` removes it", a->client.admin.error,
                          entry->name, target);
+}
+
+static int report_kept_pin(struct fs_admin *a, const Fs__Entry *entry, const char *target)
+{
+    return fs_admin_fail(a, ENOSPC, "%s; its source stays pinned: repeat the first command later, or run `dfs fs rm %s/%s`",
+                         a->client.admin.error, entry->name, target);
+}
+
+/* The pin stays if the source was removed meanwhile, because nothing else has its data. */
+static int end_without_room(struct fs_admin *a, const Fs__Entry *entry, struct clone_request *r)
+{
+    char why[JOURNAL_ADMIN_ERROR_MAX];
+
+    memcpy(why, a->client.admin.error, sizeof why);
+    bool has_source = pin_source_find(a, entry, &r->source) == 0;
+
+    memcpy(a->client.admin.error, why, sizeof why);
+    if (!has_source)
+        return report_kept_pin(a, entry, r->target);
+    return clone_pins_abandon(a, entry, r->target);
+}
+
+static bool has_other_quotas(const struct clone_request *r, const Fs__Subvolume *target)
+{
+    return (r->sets_quota && r->quota_bytes != target->quota_bytes) || (r->sets_files && r->quota_files != target->quota_files);
 }
 
 static int report_existing(struct fs_admin *a, const struct clone_request *r, const Fs__Subvolume *target)
@@ -40,11 +65,14 @@ static int create(struct fs_admin *a, const struct tool_options *o, const Fs__En
     Fs__Subvolume *target;
     int rc = clone_prepare(a, entry, r, &target);
 
+    if ((rc == 0 || rc == EALREADY) && has_other_quotas(r, target))
+        return fs_admin_fail(a, EEXIST, "'%s/%s' already exists with another quota; `dfs fs set` changes it", entry->name,
+                             r->target);
     if (rc == EALREADY)
         return report_existing(a, r, target);
-    if (rc != 0)
-        return rc;
-    return copy_files(a, o, entry, r->target);
+    if (rc == 0)
+        rc = copy_files(a, o, entry, r->target);
+    return rc == ENOSPC ? end_without_room(a, entry, r) : rc;
 }
 
 /* A run that was killed early has left only its pin, and the name may have gone to another subvolume since. */
@@ -62,8 +90,10 @@ static int resume(struct fs_admin *a, const struct tool_options *o, const Fs__En
                              target);
     if (rc != 0)
         return rc;
-    if (s->origin != FS__ORIGIN__ORIGIN_EMPTY)
-        return copy_files(a, o, entry, target);
+    if (s->origin != FS__ORIGIN__ORIGIN_EMPTY) {
+        rc = copy_files(a, o, entry, target);
+        return rc == ENOSPC ? report_kept_pin(a, entry, target) : rc;
+    }
     rc = clone_pins_drop(a, entry, target);
     if (rc != 0)
         return rc;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "cli/fs/unfinished_clone.h"
+#include "cli/restore/clone_room.h"
 #include "cli/restore/files.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -19,11 +20,12 @@ struct clone_run {
     struct tree_copy tree;
     struct subvolume_pair roots;
     struct fs_pin pin;
+    Fs__Counters source; /* as the pin has it */
     uint64_t writer;
 };
 
 /* The holder lets a command write even to a subvolume that is removed. */
-static int confirm_target(struct fs_admin *a, const struct clone_run *c)
+static int confirm_target(struct fs_admin *a, const struct clone_run *c, Fs__Subvolume **out)
 {
     Fs__Subvolume *target;
     uint64_t writer = 0;
@@ -35,6 +37,8 @@ static int confirm_target(struct fs_admin *a, const struct clone_run *c)
         rc = clone_mark_get(a, &c->tree.target, target->id, &writer);
     if (rc == ENODATA || (rc == 0 && writer != c->writer))
         return fs_admin_fail(a, EBUSY, "another process has taken over the clone");
+    if (rc == 0)
+        *out = target;
     return rc;
 }
 
@@ -42,12 +46,18 @@ static int before_call(struct worker *w)
 {
     const struct clone_run *c = CONTAINER_OF(w->run, struct clone_run, run);
     uint64_t now_ms = clock_mono_ms();
+    Fs__Subvolume *target;
 
     if (c->copy->is_cancelled)
         return worker_fail(w, "the copy was cancelled");
     if (now_ms < w->confirmed_until_ms)
         return 0;
-    if (confirm_target(&w->cluster, c) != 0)
+    int rc = confirm_target(&w->cluster, c, &target);
+
+    if (rc == 0)
+        rc = clone_room_confirm(&w->cluster, &c->tree.target, &c->source, target);
+    w->lacks_space = rc == ENOSPC;
+    if (rc != 0)
         return worker_call_failed(w);
     w->confirmed_until_ms = now_ms + CONFIRM_MS;
     return 0;
@@ -100,19 +110,60 @@ static int run_workers(struct fs_admin *a, struct clone_run *c)
     return fs_admin_fail(a, c->run.error == DFS_ECORRUPT ? EBADMSG : c->run.error, "%s", c->run.error_line);
 }
 
-static int fill_target(struct fs_admin *a, struct clone_run *c)
+static int await_room(struct fs_admin *a, struct clone_run *c)
 {
+    Fs__Subvolume *source, *target;
+    int rc = confirm_target(a, c, &target);
+
+    if (rc == 0)
+        rc = fs_pin_get_subvolume(a, &c->pin, "", &source);
+    if (rc != 0)
+        return rc;
+    c->source = *source->counters;
+    return clone_room_await(a, &c->tree.target, &c->source, target, &c->copy->is_cancelled);
+}
+
+/* Returns ENOSPC with the present error line only once the subvolume is gone. */
+static int give_space_back(struct fs_admin *a, const struct clone_run *c)
+{
+    char why[JOURNAL_ADMIN_ERROR_MAX];
+    Fs__RemoveSubvolume *removal =
+        FS_MESSAGE(RemoveSubvolume, remove_subvolume, .id = c->roots.target, .is_forced = true, .purges = true);
+    Fs__Subvolume *target;
+
+    memcpy(why, a->client.admin.error, sizeof why);
+    int rc = confirm_target(a, c, &target);
+
+    if (rc != 0)
+        return rc;
+    if (target->counters->clients != 0)
+        return fs_admin_fail(a, EBUSY, "%s; it keeps its space, because it is mounted", why);
+    rc = fs_admin_call(a, &c->tree.target, FS_CALL(REMOVE_SUBVOLUME, remove_subvolume, removal), NULL);
+    if (rc != 0)
+        return rc;
+    return fs_admin_fail(a, ENOSPC, "%s; the partial copy was removed", why);
+}
+
+static int fill_target(struct fs_admin *a, struct clone_run *c, uint64_t last_writer)
+{
+    Fs__Subvolume *target;
     int rc = clone_mark_set(a, &c->tree.target, c->roots.target, c->writer);
 
+    if (rc == ENOSPC) /* a full store takes no new mark, so the old one must show that no other run has begun */
+        c->writer = last_writer;
     if (rc == 0 && !c->roots.is_empty)
         sync_wait_for(a->client.admin.sync, &(struct sync_wait){0}, TAKEOVER_MS);
+    if (rc == 0)
+        rc = await_room(a, c);
     if (rc == 0)
         rc = open_source(a, c);
     if (rc == 0)
         rc = run_workers(a, c);
     saved_map_close(c->tree.source.rows);
+    if (rc == ENOSPC)
+        return give_space_back(a, c);
     if (rc == 0 || rc == EBADMSG) { /* the source also looks corrupt once a removal or another run has dropped its pin */
-        int target_rc = confirm_target(a, c);
+        int target_rc = confirm_target(a, c, &target);
 
         if (target_rc != 0)
             return target_rc;
@@ -138,7 +189,7 @@ static int complete(struct fs_admin *a, struct clone_run *c, const Fs__Subvolume
     if (!has_pin)
         return fs_admin_fail(a, ENOENT, "'%s' is an unfinished clone whose source is gone; remove it", c->run.address);
     c->roots = (struct subvolume_pair){.source = c->pin.subvolume, .target = target->id, .is_empty = last_writer == 0};
-    rc = fill_target(a, c);
+    rc = fill_target(a, c, last_writer);
     if (rc != 0)
         return rc;
     return clone_pins_drop(a, &c->tree.target, target->name);

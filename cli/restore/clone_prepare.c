@@ -2,6 +2,7 @@
 #include "cli/restore/clone.h"
 
 #include "cli/fs/unfinished_clone.h"
+#include "cli/restore/clone_room.h"
 #include "gateway/service/outcome.h"
 
 struct preparation {
@@ -40,17 +41,21 @@ static int take_pin(struct preparation *p)
     if (rc == 0)
         rc = choose_quotas(p, source->subvolume);
     if (rc == 0)
+        rc = clone_room_check(p->admin, p->entry, source->subvolume->counters);
+    if (rc == 0)
         rc = pin_source_pin(p->admin, p->entry, source, &p->pin);
     p->has_pin = rc == 0;
     return rc;
 }
 
-/* Drops the pin of a clone that will not exist, and keeps the error that says why. */
+/* Drops the pin of a clone that will not exist, and keeps the error that says why.  A lack of room does not cost
+ * the last copy of the source. */
 static int give_up(const struct preparation *p, int cause)
 {
     char why[JOURNAL_ADMIN_ERROR_MAX];
+    bool lacks_room = cause == ENOSPC || cause == EDQUOT;
 
-    if (!p->has_pin)
+    if (!p->has_pin || (lacks_room && p->request->is_source_gone))
         return cause;
     memcpy(why, p->admin->client.admin.error, sizeof why);
     int rc = fs_pin_drop(p->admin, &p->pin);
@@ -64,6 +69,67 @@ static int reject_target(const struct preparation *p)
                          p->request->source.text);
 }
 
+/* ---- a source whose name was used again ---- */
+
+/* For a repetition, which does not need the source. */
+static int find_source_if_any(const struct preparation *p)
+{
+    int rc = pin_source_find(p->admin, p->entry, &p->request->source);
+
+    p->request->is_source_gone = rc == ENOENT || rc == ENOTDIR;
+    return p->request->is_source_gone ? 0 : rc;
+}
+
+/* Whether the name of the source now means something else than that state of that subvolume. */
+static bool is_replaced(const struct preparation *p, uint64_t subvolume, uint64_t checkpoint)
+{
+    const struct pin_source *source = &p->request->source;
+
+    if (p->request->is_source_gone)
+        return false;
+    return source->subvolume->id != subvolume || (source->has_pin && source->pin.checkpoint != checkpoint);
+}
+
+/* Releases up to 0.5.0 have stored only the name, but no source is younger than its clone. */
+static bool is_target_outdated(const struct preparation *p)
+{
+    const struct pin_source *source = &p->request->source;
+    const Fs__Subvolume *target = p->target;
+
+    if (target->source != 0)
+        return is_replaced(p, target->source, target->source_checkpoint);
+    if (p->has_pin)
+        return is_replaced(p, p->pin.subvolume, p->pin.checkpoint);
+    if (p->request->is_source_gone || target->origin == FS__ORIGIN__ORIGIN_UNKNOWN)
+        return false;
+    return source->subvolume->id > target->id || (source->has_pin && source->pin.created_s > target->created_ms / 1000);
+}
+
+static int require_same_source(const struct preparation *p)
+{
+    int rc = find_source_if_any(p);
+
+    if (rc != 0 || !is_target_outdated(p))
+        return rc;
+    return fs_admin_fail(p->admin, EEXIST, "'%s/%s' already exists, and is a clone of an earlier '%s'; remove it first",
+                         p->entry->name, p->request->target, p->request->source.text);
+}
+
+/* A killed run may have left a pin, or the request for one. */
+static int ensure_current_pin(struct preparation *p)
+{
+    int rc = p->has_pin ? find_source_if_any(p) : take_pin(p);
+
+    if (rc != 0 || !is_replaced(p, p->pin.subvolume, p->pin.checkpoint))
+        return rc;
+    rc = fs_pin_drop(p->admin, &p->pin);
+    if (rc != 0)
+        return rc;
+    return take_pin(p);
+}
+
+/* ---- the target ---- */
+
 /* The size is checked again, because a live source may have grown before it was pinned.  The root has no permissions until the
  * copy is complete. */
 static int create_target(struct preparation *p)
@@ -71,16 +137,20 @@ static int create_target(struct preparation *p)
     const struct clone_request *r = p->request;
     Fs__Subvolume *source;
     Fs__Result *result;
-    int rc = p->has_pin ? 0 : take_pin(p);
+    bool had_pin = p->has_pin;
+    int rc = ensure_current_pin(p);
 
     if (rc == 0)
         rc = fs_pin_get_subvolume(p->admin, &p->pin, "", &source);
     if (rc == 0)
         rc = choose_quotas(p, source);
+    if (rc == 0 && had_pin)
+        rc = clone_room_check(p->admin, p->entry, source->counters);
     if (rc != 0)
         return rc;
-    Fs__CreateSubvolume *create = FS_MESSAGE(CreateSubvolume, create_subvolume, .name = (char *)r->target, .origin = p->origin,
-                                             .quota_bytes = r->quota_bytes, .quota_files = r->quota_files);
+    Fs__CreateSubvolume *create =
+        FS_MESSAGE(CreateSubvolume, create_subvolume, .name = (char *)r->target, .origin = p->origin, .quota_bytes = r->quota_bytes,
+                   .quota_files = r->quota_files, .source = p->pin.subvolume, .source_checkpoint = p->pin.checkpoint);
 
     rc = fs_admin_call(p->admin, p->entry, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), &result);
     if (rc == 0)
@@ -91,6 +161,7 @@ static int create_target(struct preparation *p)
 static int find_or_create_target(struct preparation *p)
 {
     int rc = fs_admin_get_subvolume(p->admin, p->entry, p->request->target, &p->target);
+    bool is_repeated = rc == 0;
 
     if (rc == ENOENT) {
         rc = create_target(p);
@@ -99,7 +170,7 @@ static int find_or_create_target(struct preparation *p)
     }
     if (rc == 0 && p->target->origin != p->origin && p->target->origin != FS__ORIGIN__ORIGIN_UNKNOWN)
         return give_up(p, reject_target(p));
-    return rc;
+    return is_repeated ? require_same_source(p) : rc;
 }
 
 int clone_prepare(struct fs_admin *a, const Fs__Entry *entry, struct clone_request *request, Fs__Subvolume **out)

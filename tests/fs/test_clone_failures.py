@@ -173,19 +173,80 @@ def copies_run_in_the_background(c):
         check_is_clean(c, s)
 
 
-def a_copy_resumes_after_a_full_cluster(c):
+def leave_unfinished(s, name, *values, **more):
+    with stalled_copies(s.controller):
+        s.controller.create(name, *values, **more).code()
+        s.controller.wait('its copy', lambda: files_of(s, name))
+        s.controller.p.kill()
+    s.controller.abort()
+    s.controller.up()
+
+
+def free_bytes(s):
+    space = os.statvfs(s.root)
+    return space.f_bavail * space.f_frsize
+
+
+def a_clone_leaves_room_for_other_tenants(c):
     s = Site(o.dfs)
-    s.server.options.append('-volume.minFreeSpace=50')
-    with small_disk('256m') as s.server.data, s:
-        volume, tree = s.filled('source', rng, large_bytes=100 * MB, size=200 * MB)
+    with small_disk('384m') as s.server.data, s:
+        volume, web = s.controller.new_volume('db', size=200 * MB), s.path(s.server.create('kubernetes/web'))
+        (web / 'page').write_bytes(bytes(MB))
+        (web / 'page').unlink()
+        (s.path(volume) / 'table').write_bytes(bytes(140 * MB))
+        status, output = s.server.fs('clone', volume, 'kubernetes/copy')
+        c.ok('the command is rejected, although the source is new', status == 1 and 'needs' in output, output)
+        call = outcome(lambda: s.controller.create('clone', 200 * MB, source=from_volume(volume)))
+        c.equal('so is the call', call.code(), Code.RESOURCE_EXHAUSTED)
+        c.equal('they leave nothing', (set(s.server.subvolumes()), s.pins()), ({volume, 'kubernetes/web'}, []))
+        c.equal('another tenant writes', (web / 'upload').write_bytes(bytes(16 * MB)), 16 * MB)
+        s.must('undo', 'fs://kubernetes/web/page')
+        s.server.must('clone', 'kubernetes/web', 'kubernetes/small')
+
+
+def a_copy_that_loses_its_room_is_removed(c):
+    s = Site(o.dfs)
+    with small_disk('2g') as s.server.data, s:
+        volume, tree = s.filled('source', rng)
         snapshot = s.controller.new_snapshot('snapshot', volume)
-        create = functools.partial(s.controller.create, 'clone', 200 * MB, source=from_snapshot(snapshot))
-        c.ok('the copy fails', (call := outcome(create)).code() == Code.RESOURCE_EXHAUSTED, call.details())
-        c.equal('the snapshot can be removed', s.controller.delete_snapshot(snapshot).code(), Code.OK)
+        before = s.state()
+        create = functools.partial(s.controller.create, 'clone', source=from_snapshot(snapshot))
+        with stalled_copies(s.controller):
+            create().code()
+            s.controller.wait('its copy', lambda: files_of(s, 'clone'))
+            run(['mount', '-o', 'remount,size=128m', s.server.data])
+            pathlib.Path(s.server.data, 'filler').write_bytes(bytes(90 * MB))
+            s.controller.wait('little room', lambda: free_bytes(s) < 25 * MB)
+        s.controller.wait('its removal, without a call', lambda: s.server.subvolumes() == before[0])
+        c.ok('the call fails', (call := outcome(create)).code() == Code.RESOURCE_EXHAUSTED, call.details())
+        c.equal('it leaves nothing', s.state(), before)
         run(['mount', '-o', 'remount,size=2g', s.server.data])
         s.controller.wait('the clone', lambda: create().code() == Code.OK)
         c.equal('its tree', trees.differences(s.root / 'clone', tree), [])
-        c.equal('no pin is left', s.pins(), [])
+
+
+def an_unfinished_clone_keeps_its_claim_and_its_source(c):
+    def check_fails(words, *line):
+        status, output = s.server.fs('clone', *line)
+        c.ok(words, status == 1 and words in output, output)
+
+    with Site(o.dfs) as s:
+        volume, tree = s.filled('source', rng)
+        used, snapshot = s.server.report('info', volume)['Bytes'], s.controller.new_snapshot('night', volume)
+        leave_unfinished(s, 'clone', source=from_snapshot(snapshot))
+        s.server.must('set', FILE_SYSTEM, f'-quota={3 * used - 1}')
+        check_fails("unfinished ones such as 'kubernetes/clone'", volume, 'kubernetes/second')
+        s.server.must('rm', snapshot)
+        (s.path(volume) / 'later').touch()
+        s.controller.new_snapshot('night', volume)
+        check_fails('clone of an earlier', snapshot, 'kubernetes/clone')
+        s.server.must('rm', snapshot)
+        s.server.must('set', FILE_SYSTEM, f'-quota={used}')
+        for _ in range(2):
+            check_fails('stays pinned', snapshot, 'kubernetes/clone')
+        s.server.must('set', FILE_SYSTEM, '-quota=0')
+        s.server.must('clone', snapshot, 'kubernetes/clone')
+        c.equal('it is completed', (trees.differences(s.root / 'clone', tree), s.pins()), ([], []))
 
 
 def a_corrupt_source_is_never_published(c):
@@ -221,12 +282,9 @@ def a_restored_cluster_resumes_its_clones(c):
         early = s.controller.new_snapshot('early', volume)
         (s.path(volume) / 'more').write_bytes(rng.randbytes(MB))
         cloned = trees.describe(s.path(volume))
-        s.server.must('set', FILE_SYSTEM, '-quota=2m')
-        call = outcome(lambda: s.controller.create('clone', source=from_volume(volume)))
-        c.ok("the file system's quota stops the copy", call.code() == Code.RESOURCE_EXHAUSTED, call.details())
+        leave_unfinished(s, 'clone', source=from_volume(volume))
         (s.path(volume) / 'more').unlink()
         s.must('purge', 'fs://kubernetes')
-        s.server.must('set', FILE_SYSTEM, '-quota=0')
         s.must('backup', backup)
         late = s.controller.new_snapshot('late', volume)
     s = Site(o.dfs)
@@ -261,15 +319,18 @@ def a_holder_of_0_4_0_serves_a_clone(c):
         volume, tree = s.filled('source', rng)
         s.server.dfs = o.dfs
         s.server.must('set', FILE_SYSTEM, '-quota=600k')
-        c.ok('a quota stops the copy', 'resumes' in (output := s.server.fs('clone', volume, 'kubernetes/clone')[1]), output)
+        c.ok('a quota stops the copy', 'quota leaves' in (output := s.server.fs('clone', volume, 'kubernetes/clone')[1]), output)
         s.server.must('set', FILE_SYSTEM, '-quota=0')
+        leave_unfinished(s, 'clone', source=from_volume(volume))
         s.server.must('clone', volume, 'kubernetes/clone')
         c.equal('it is resumed', (trees.differences(s.root / 'clone', tree), s.pins()), ([], []))
         c.equal('another subvolume is no target', s.server.fs('clone', 'kubernetes/clone', volume)[0], 1)
 
 
 run_cases(checks, [a_killed_command_is_resumed_or_removed, a_killed_controller_leaks_nothing, copies_run_in_the_background,
-                   a_copy_resumes_after_a_full_cluster, a_corrupt_source_is_never_published, a_restored_cluster_resumes_its_clones,
+                   a_clone_leaves_room_for_other_tenants, a_copy_that_loses_its_room_is_removed,
+                   an_unfinished_clone_keeps_its_claim_and_its_source,
+                   a_corrupt_source_is_never_published, a_restored_cluster_resumes_its_clones,
                    a_claim_has_at_most_256_snapshots, a_holder_of_0_4_0_serves_a_clone, a_lone_pin_makes_no_clone,
                    a_removal_follows_earlier_requests])
 checks.done()

@@ -50,12 +50,32 @@ def the_command_copies_everything(c):
             (1, 'no snapshot', 'kubernetes@none/web', 'kubernetes/x'), (1, 'no unfinished clone', volume),
             (1, 'already exists', volume, volume), (1, 'already exists', volume, 'kubernetes/a'),
             (1, 'already exists', volume, 'kubernetes/plain'), (1, 'exceed', 'kubernetes@monday/web', 'kubernetes/x', '-quota=1m'),
-            (1, 'exceed', volume, 'kubernetes/x', '-files=2')]:
+            (1, 'exceed', volume, 'kubernetes/x', '-files=2'), (1, 'another quota', volume, 'kubernetes/c', '-quota=1g')]:
         got, output = server.fs('clone', *line)
         c.ok(f'{line}: {words}', got == status and words in output, output)
     c.equal('bad input leaves nothing', s.state(), before)
     server.must('rm', f'{volume}@monday')
     c.equal('no pin is left', s.pins(), [])
+
+
+def a_replaced_source_is_another_source(c):
+    def check_rejected(source, target):
+        status, output = server.fs('clone', source, target)
+        c.ok(source, status == 1 and 'clone of an earlier' in output, output)
+
+    volume = server.create('kubernetes/daily')
+    clones = ('kubernetes@night/daily', 'kubernetes/of-snapshot'), (volume, 'kubernetes/of-subvolume')
+    server.must('snapshot', f'{volume}@night')
+    for clone in clones * 2:
+        server.must('clone', *clone)
+    (s.path(volume) / 'tuesday').touch()
+    server.must('rm', f'{volume}@night')
+    server.must('snapshot', f'{volume}@night')
+    check_rejected(*clones[0])
+    server.must('rm', f'{volume}@night')
+    server.must('rm', volume)
+    server.create(volume)
+    check_rejected(*clones[1])
 
 
 def a_snapshot_outlives_its_claim(c):
@@ -121,6 +141,10 @@ def bad_input_changes_nothing(c):
         (s.path(other) / str(i // 15)).touch()
         os.setxattr(s.path(other) / str(i // 15), f'user.{i}', bytes(60000))
     snapshot = controller.new_snapshot('taken', volume)
+    [(heavy, _, size)], _ = controller.snapshots(snapshot=controller.new_snapshot('heavy', other))
+    c.ok('the size of a snapshot covers its metadata', size > 0)
+    controller.new_volume('exact', size=size, use=READ_ONLY, source=from_snapshot(heavy))
+    foreign = controller.new_volume('foreign', parameters={'fileSystem': server.create('second')})
     source = from_snapshot(snapshot)
     reader = controller.new_volume('view', use=READ_ONLY, source=from_volume(volume))
     controller.new_volume('clone', source=source)
@@ -133,6 +157,10 @@ def bad_input_changes_nothing(c):
     fails(Code.INVALID_ARGUMENT, 'unknown parameter', controller.snapshot, 'x', volume, {'a': 'b'})
     fails(Code.NOT_FOUND, 'no subvolume', controller.snapshot, 'x', 'kubernetes/none')
     fails(Code.ALREADY_EXISTS, 'another volume', controller.snapshot, 'taken', other)
+    fails(Code.ALREADY_EXISTS, 'another volume', controller.snapshot, 'taken', foreign)
+    server.must('set', FILE_SYSTEM, f'-quota={server.report("info", FILE_SYSTEM)["Bytes"] + 100000}')
+    fails(Code.RESOURCE_EXHAUSTED, "file system's quota", controller.create, 'x', source=source)
+    server.must('set', FILE_SYSTEM, '-quota=0')
     for use in WRITABLE, READ_ONLY:
         fails(Code.INVALID_ARGUMENT, 'fileSystem', controller.create, 'x', use=use, source=source, parameters={'fileSystem': 'other'})
         fails(Code.OUT_OF_RANGE, 'bytes', controller.create, 'x', 1000, use=use, source=source)
@@ -157,6 +185,7 @@ def bad_input_changes_nothing(c):
 
 with Site(o.dfs) as s:
     server, controller = s.server, s.controller
-    run_cases(checks, [the_command_copies_everything, a_snapshot_outlives_its_claim, snapshots_are_listed_in_pages, bad_input_changes_nothing])
+    run_cases(checks, [the_command_copies_everything, a_replaced_source_is_another_source, a_snapshot_outlives_its_claim,
+                       snapshots_are_listed_in_pages, bad_input_changes_nothing])
     checks.ok('the check is clean', (report := server.fs('check'))[0] == 0, report)
 checks.done()

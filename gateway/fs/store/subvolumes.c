@@ -45,6 +45,8 @@ static int create(struct fs_txn *t, const Fs__CreateSubvolume *wanted, struct fs
     s->row->rate_bytes = wanted->rate_bytes;
     s->row->iops = wanted->iops;
     s->row->origin = wanted->origin != 0 ? wanted->origin : FS__ORIGIN__ORIGIN_EMPTY;
+    s->row->source = wanted->source;
+    s->row->source_checkpoint = wanted->source_checkpoint;
     rc = fs_name_add(t, top, bytes_str(wanted->name), root);
     if (rc == 0 && !t->system->has_subvolumes) {
         t->system->has_subvolumes = true;

@@ -165,6 +165,12 @@ static int respond_subvolume_usage(struct fs_txn *t)
     return 0;
 }
 
+/* Below the target, the trash is given up early. */
+static uint64_t kept_bytes(const struct fs_txn *t)
+{
+    return space_target_bytes(fs_space_state(t));
+}
+
 int fs_txn_respond_usage(struct fs_txn *t)
 {
     Fs__Usage *usage = FS_NEW(t, usage);
@@ -178,6 +184,7 @@ int fs_txn_respond_usage(struct fs_txn *t)
     set_used(t, t->counters, usage);
     usage->quota_bytes = t->system != NULL ? t->system->quota_bytes : 0;
     usage->quota_files = t->system != NULL ? t->system->quota_files : 0;
+    usage->kept_bytes = kept_bytes(t);
     usage->expects_room = fs_space_is_expected(t);
     usage->deferrable_bytes = fs_space_deferrable_bytes(t);
     usage->is_full = map_is_full(t->rows.map) && !usage->expects_room;

@@ -1,0 +1,205 @@
+/* Nothing is reserved.  What a clone still needs is the difference between its pinned source and its subvolume, so
+ * every process finds the same claims, in the order of the subvolumes' ids. */
+#include "cli/restore/clone_room.h"
+
+#include <stdlib.h>
+
+#include "cli/fs/unfinished_clone.h"
+#include "gateway/fs/store/rows.h"
+#include "needle/err.h"
+#include "net/text/reporter.h"
+
+#define ROOM_LAG_MS     10000u                /* after which the figure of the room has a write */
+#define ROOM_LAG_BYTES  (UINT64_C(16) << 30)  /* that may be written in that time */
+#define IN_FLIGHT_BYTES (UINT64_C(128) << 20) /* that the workers may have stored, and not committed */
+#define CANCEL_POLL_MS  250u
+
+struct clone_need {
+    uint64_t bytes, metadata_bytes, files;
+};
+
+struct room_survey {
+    struct fs_admin *admin;
+    const Fs__Entry *entry;
+    const Fs__Counters *source;
+    const Fs__Subvolume *target; /* or NULL */
+
+    const Fs__Usage *usage;
+    struct fs_pin_list pins;
+    struct clone_need need;                  /* of this clone and the earlier ones */
+    char earlier[FS_SUBVOLUME_NAME_MAX + 1]; /* one of those, or "" */
+};
+
+static uint64_t excess(uint64_t amount, uint64_t base)
+{
+    return amount - min_u64(amount, base);
+}
+
+static void add_need(struct clone_need *need, const Fs__Counters *source, const Fs__Subvolume *target)
+{
+    static const Fs__Counters nothing = FS__COUNTERS__INIT;
+    const Fs__Counters *copied = target != NULL ? target->counters : &nothing;
+
+    need->bytes += excess(source->bytes, copied->bytes);
+    need->metadata_bytes += excess((uint64_t)source->metadata_bytes, (uint64_t)copied->metadata_bytes);
+    need->files += excess(source->files, copied->files);
+}
+
+static int get_usage(struct fs_admin *a, const Fs__Entry *entry, const Fs__Usage **out)
+{
+    Fs__Result *result;
+    int rc = fs_admin_get_file_system(a, entry, &result);
+
+    if (rc != 0)
+        return rc;
+    if (result->usage == NULL)
+        return fs_admin_fail(a, DFS_EPROTO, "cannot decode the gateway's response");
+    *out = result->usage;
+    return 0;
+}
+
+static uint64_t spare_bytes(const Fs__Usage *usage)
+{
+    return excess(usage->room_bytes, usage->kept_bytes);
+}
+
+/* ---- earlier clones ---- */
+
+static bool is_pin_of(const struct fs_pin *pin, const Fs__Subvolume *s)
+{
+    return pin->kind == FS_PIN_CLONE && strcmp(pin->name, clone_pin_of(s->name, s->origin).name) == 0;
+}
+
+static int add_if_earlier(void *arg, const Fs__Subvolume *s)
+{
+    struct room_survey *survey = arg;
+    bool is_earlier = survey->target == NULL || s->id < survey->target->id;
+
+    if (!is_earlier || s->state != FS__STATE__ACTIVE || s->origin <= FS__ORIGIN__ORIGIN_EMPTY)
+        return 0;
+    for (uint32_t i = 0; i < survey->pins.count; i++) {
+        Fs__Subvolume *source;
+
+        if (!is_pin_of(&survey->pins.v[i], s))
+            continue;
+        int rc = fs_pin_get_subvolume(survey->admin, &survey->pins.v[i], "", &source);
+
+        if (rc != 0)
+            return rc == ENOENT ? 0 : rc;
+        add_need(&survey->need, source->counters, s);
+        snprintf(survey->earlier, sizeof survey->earlier, "%s", s->name);
+    }
+    return 0;
+}
+
+static bool has_other_clones(const struct room_survey *survey)
+{
+    for (uint32_t i = 0; i < survey->pins.count; i++) {
+        const struct fs_pin *pin = &survey->pins.v[i];
+
+        if (pin->kind == FS_PIN_CLONE && (survey->target == NULL || !is_pin_of(pin, survey->target)))
+            return true;
+    }
+    return false;
+}
+
+static int add_earlier_clones(struct room_survey *survey)
+{
+    int rc = fs_pins_list(survey->admin, survey->entry, &survey->pins);
+
+    if (rc == 0 && has_other_clones(survey))
+        rc = fs_admin_each_subvolume(survey->admin, survey->entry, "", add_if_earlier, survey);
+    free(survey->pins.v);
+    survey->pins = (struct fs_pin_list){0};
+    return rc;
+}
+
+/* ---- the verdict ---- */
+
+static uint64_t needed_room(const struct room_survey *survey)
+{
+    return survey->need.bytes + survey->need.metadata_bytes;
+}
+
+static int reject(const struct room_survey *survey, struct phrase needed, const char *limit, struct phrase left)
+{
+    if (survey->earlier[0] == '\0')
+        return fs_admin_fail(survey->admin, ENOSPC, "the clone needs %s, but %s only %s", needed.text, limit, left.text);
+    return fs_admin_fail(survey->admin, ENOSPC, "the clone and unfinished ones such as '%s/%s' need %s, but %s only %s",
+                         survey->entry->name, survey->earlier, needed.text, limit, left.text);
+}
+
+static int judge(const struct room_survey *survey)
+{
+    static const char quota[] = "the file system's quota leaves";
+    static const char room[] = "beside the space for clients and their trash, the cluster has";
+    const Fs__Usage *usage = survey->usage;
+    uint64_t left_bytes = excess(usage->quota_bytes, usage->bytes);
+    uint64_t left_files = excess(usage->quota_files, usage->files);
+
+    if (usage->quota_bytes != 0 && survey->need.bytes > left_bytes)
+        return reject(survey, phrase_bytes(survey->need.bytes), quota, phrase_bytes(left_bytes));
+    if (usage->quota_files != 0 && survey->need.files > left_files)
+        return reject(survey, phrase_files(survey->need.files), quota, phrase_files(left_files));
+    if (needed_room(survey) > spare_bytes(usage))
+        return reject(survey, phrase_bytes(needed_room(survey)), room, phrase_bytes(spare_bytes(usage)));
+    return 0;
+}
+
+/* The usage is read first, so that what another clone copies meanwhile does not count twice. */
+static int take_survey(struct room_survey *survey)
+{
+    survey->need = (struct clone_need){.files = survey->target == NULL}; /* its root */
+    survey->earlier[0] = '\0';
+    add_need(&survey->need, survey->source, survey->target);
+    int rc = get_usage(survey->admin, survey->entry, &survey->usage);
+
+    if (rc == 0)
+        rc = add_earlier_clones(survey);
+    if (rc == 0)
+        rc = judge(survey);
+    return rc;
+}
+
+int clone_room_check(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source)
+{
+    return take_survey(&(struct room_survey){.admin = a, .entry = entry, .source = source});
+}
+
+/* Whether recent writes to this file system, such as those of the source, could change the verdict. */
+static bool is_narrow(const struct room_survey *survey)
+{
+    return spare_bytes(survey->usage) - needed_room(survey) < min_u64(survey->usage->bytes, ROOM_LAG_BYTES);
+}
+
+int clone_room_await(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source, const Fs__Subvolume *target,
+                     const _Atomic bool *is_cancelled)
+{
+    struct room_survey survey = {.admin = a, .entry = entry, .source = source, .target = target};
+    uint64_t earlier_need = UINT64_MAX;
+    int rc = take_survey(&survey);
+
+    while (rc == 0 && is_narrow(&survey) && needed_room(&survey) < earlier_need) { /* it falls while others copy */
+        earlier_need = needed_room(&survey);
+        for (uint32_t waited_ms = 0; waited_ms < ROOM_LAG_MS && !*is_cancelled; waited_ms += CANCEL_POLL_MS)
+            sync_wait_for(a->client.admin.sync, &(struct sync_wait){0}, CANCEL_POLL_MS);
+        if (*is_cancelled)
+            return fs_admin_fail(a, DFS_ECANCELLED, "the copy was cancelled");
+        rc = take_survey(&survey);
+    }
+    return rc;
+}
+
+int clone_room_confirm(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source, const Fs__Subvolume *target)
+{
+    struct clone_need need = {0};
+    const Fs__Usage *usage;
+    int rc = get_usage(a, entry, &usage);
+
+    add_need(&need, source, target);
+    if (rc != 0 || (need.bytes == 0 && need.files == 0))
+        return rc;
+    if (excess(need.bytes, IN_FLIGHT_BYTES) < spare_bytes(usage))
+        return 0;
+    return fs_admin_fail(a, ENOSPC, "the cluster has no space left for the remaining %s", phrase_bytes(need.bytes).text);
+}
