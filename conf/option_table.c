@@ -371,8 +371,8 @@ const struct option option_table[] = {
     {"compactionMBps", NULL, IN(VOLUME), OPTION_U64, VOLUME(vacuum_bytes_per_s), MB, 0, 1048576, NULL, "0", "MB/s",
      "Rate limit for vacuum. With 0, only -backgroundMBps applies.", NULL},
     {"backgroundMBps", NULL, IN(VOLUME) | LIVE, OPTION_U64, VOLUME(background_bytes_per_s), MB, 0, 1048576, NULL, "0", "MB/s",
-     "Combined rate limit per disk for repair, moves, vacuum and scrub. With 0, they run as fast as they can without delaying "
-     "clients.",
+     "Combined rate limit per disk for repair, moves, vacuum and scrub. With 0, they get a fair share "
+     "of the disk.",
      NULL},
     {"scrubDays", NULL, IN(VOLUME) | LIVE, OPTION_DOUBLE, VOLUME(scrub_days), 0, 0, 3650, NULL, "14", "days",
      "Period in which every record is read from disk and verified, and repaired if it is corrupt; 0 disables scrubbing.", NULL},

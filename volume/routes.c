@@ -6,6 +6,7 @@
 #include "net/health/peer_probe.h"
 #include "net/http/access_log.h"
 #include "net/keyring.h"
+#include "net/load/tenant.h"
 #include "net/submit.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
@@ -15,6 +16,7 @@
 #include "volume/holder/holder.h"
 #include "volume/http/client_results.h"
 #include "volume/http/phases.h"
+#include "volume/http/request_tenant.h"
 #include "volume/read/handlers_read.h"
 #include "volume/replica/replica_params.h"
 #include "volume/write/handlers_write.h"
@@ -219,6 +221,25 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
     return false;
 }
 
+static void take_tenant(struct http_req *r, const struct route *route, struct bytes path)
+{
+    struct bytes name = http_header_get(&r->head, TENANT_HEADER);
+
+    if (name.n == 0 || vs_port_of(r)->kind != PORT_MAIN)
+        return;
+    if (route->run_below == serve_shard || names_gateway_needle(vs_of(r), path))
+        request_tenant_accept(r, name);
+}
+
+/* An upload without an id is counted by its handler. */
+static void count_load(const struct http_req *r)
+{
+    struct fid_path file;
+
+    if (r->status != 401 && fid_parse_path(r->head.path, &file) == 0)
+        request_tenant_count(r, file.fid.volume_id);
+}
+
 static void on_request(struct http_req *r)
 {
     struct bytes path;
@@ -239,6 +260,7 @@ static void on_request(struct http_req *r)
     }
     if (!admitted(r, route, path))
         return;
+    take_tenant(r, route, path);
     if (r->head.multiplex && vs_port_of(r)->kind == PORT_MAIN && names_gateway_needle(vs_of(r), path))
         http_req_allow_mux(r);
     if (route->run != NULL)
@@ -275,6 +297,7 @@ static void on_close(struct http_req *r)
     uint64_t took_ns = clock_mono_ns() - r->start_ns;
     server_metrics_request(&s->metrics, r->head.method, http_logged_status(r), took_ns);
     client_results_end(r);
+    count_load(r);
     if (request_is_for_file(r))
         server_metrics_file_ended(&s->metrics, r->head.method, http_logged_status(r));
     uint32_t slow_ms = __atomic_load_n(&s->node->o.slow_ms, __ATOMIC_RELAXED);

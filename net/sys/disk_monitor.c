@@ -434,6 +434,15 @@ enum disk_speed disk_monitor_speed(struct disk_monitor *m)
     return speed;
 }
 
+bool disk_monitor_has_old_call(struct disk_monitor *m)
+{
+    pthread_mutex_lock(&m->lock);
+    bool has_old_call = m->health.oldest_age_ms > 0;
+
+    pthread_mutex_unlock(&m->lock);
+    return has_old_call;
+}
+
 struct disk_latencies disk_monitor_latencies(const struct disk_monitor *m)
 {
     return (struct disk_latencies){.reads = m->read_latency, .flushes = m->flush_latency};

@@ -53,6 +53,8 @@ struct disk_status disk_monitor_status(struct disk_monitor *m);
 /* Fields of that status, without a lock. */
 enum disk_state disk_monitor_state(const struct disk_monitor *m);
 bool disk_monitor_hangs(const struct disk_monitor *m);
+/* Whether a call of its user has waited throughout the last tick. */
+bool disk_monitor_has_old_call(struct disk_monitor *m);
 /* A latency that was not given is unknown until it has been measured, and can change later.  Takes no lock. */
 struct disk_latencies disk_monitor_latencies(const struct disk_monitor *m);
 /* The operator declares that the disk works: see disk_health_clear().  New failures count as before. */

@@ -41,6 +41,12 @@ EXPORT int sim_add_disk(const char *path);
 /* `faults` is a set of enum disk_fault. */
 EXPORT void sim_set_disk_faults(int disk, int faults);
 
+/* With bytes_per_s 0, the disk has no limit. */
+EXPORT void sim_set_disk_capacity(int disk, int seek_us, int bytes_per_s);
+
+/* What has been read from the disk since its capacity was set. */
+EXPORT int sim_disk_read_kib(int disk);
+
 /* Makes everything on the disk durable. */
 EXPORT void sim_sync_disk(int disk);
 
@@ -124,6 +130,16 @@ int sim_add_disk(const char *path)
 void sim_set_disk_faults(int disk, int faults)
 {
     world->disks[disk].faults = (uint32_t)faults;
+}
+
+void sim_set_disk_capacity(int disk, int seek_us, int bytes_per_s)
+{
+    world->disks[disk].capacity = (struct disk_capacity){.seek_ns = (uint64_t)seek_us * 1000, .bytes_per_s = (uint64_t)bytes_per_s};
+}
+
+int sim_disk_read_kib(int disk)
+{
+    return (int)(world->disks[disk].capacity.read_bytes >> 10);
 }
 
 void sim_sync_disk(int disk)

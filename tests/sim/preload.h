@@ -54,6 +54,9 @@ static inline void watch(uint32_t bit)
 /* One in eight reads finds that its bytes are not in the page cache. */
 static inline bool misses_cache(void)
 {
+    for (const struct disk *disk = world->disks; disk < world->disks + world->disk_count; disk++)
+        if (disk->capacity.bytes_per_s != 0)
+            return true; /* mincore() cannot tell which disk it is asked about */
     return random_between(1, 8) == 1;
 }
 

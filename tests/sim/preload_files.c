@@ -76,6 +76,49 @@ static bool fails(const struct disk *disk, uint32_t faults)
     return (disk->faults & faults & DISK_FULL) != 0 && result_of(-ENOSPC) == -1;
 }
 
+/* ---- capacity ---- */
+
+/* NULL if the file's disk has no limit. */
+static struct disk_capacity *capacity_of(int fd)
+{
+    struct disk *disk = descriptor_of(fd)->disk;
+
+    return disk != NULL && disk->capacity.bytes_per_s != 0 && !is_script() ? &disk->capacity : NULL;
+}
+
+static void occupy(struct disk_capacity *c, uint64_t bytes)
+{
+    if (c->busy_until_ns < world->now_ns)
+        c->busy_until_ns = world->now_ns;
+    c->busy_until_ns += c->seek_ns + bytes * 1000 * MS / c->bytes_per_s;
+    sleep_for(c->busy_until_ns - world->now_ns, "busy disk");
+}
+
+static struct prefetch range_of(int fd, off_t pos, uint64_t bytes)
+{
+    struct stat st = {0};
+
+    (void)REAL(fstat)(fd, &st);
+    return (struct prefetch){st.st_ino, (uint64_t)pos, (uint64_t)pos + bytes};
+}
+
+static void occupy_for_read(struct disk_capacity *c, struct prefetch range)
+{
+    for (const struct prefetch *p = c->prefetches; p < c->prefetches + PREFETCHES_MAX; p++)
+        if (p->inode == range.inode && p->from <= range.from && range.from < p->to)
+            return;
+    c->read_bytes += range.to - range.from;
+    occupy(c, range.to - range.from);
+}
+
+static void occupy_for_flush(struct disk_capacity *c)
+{
+    uint64_t bytes = c->unflushed_bytes;
+
+    c->unflushed_bytes = 0;
+    occupy(c, bytes);
+}
+
 /* ---- flushes ---- */
 
 static int flush(int fd)
@@ -86,6 +129,8 @@ static int flush(int fd)
 
     if (REAL(fstat)(fd, &st) == -1)
         return -1;
+    if (capacity_of(fd) != NULL)
+        occupy_for_flush(capacity_of(fd));
     sleep_for(random_between(FLUSH_LEAST_NS, FLUSH_MOST_NS), "fsync");
     if (disk != NULL && (disk->faults & DISK_SPINNING) != 0)
         sleep_for(SPINNING_FLUSH_NS, "spinning disk");
@@ -130,7 +175,17 @@ EXPORT int syncfs(int fd)
 
 EXPORT int posix_fadvise(int fd, off_t pos, off_t n, int advice)
 {
-    return is_simulated_file(fd) ? 0 : REAL(posix_fadvise)(fd, pos, n, advice);
+    if (!is_simulated_file(fd))
+        return REAL(posix_fadvise)(fd, pos, n, advice);
+    struct disk_capacity *c = capacity_of(fd);
+
+    if (c != NULL && advice == POSIX_FADV_WILLNEED) {
+        struct prefetch range = range_of(fd, pos, (uint64_t)n);
+
+        occupy_for_read(c, range);
+        c->prefetches[c->prefetch_count++ % PREFETCHES_MAX] = range;
+    }
+    return 0;
 }
 ALIAS(posix_fadvise64, posix_fadvise);
 
@@ -144,6 +199,8 @@ ssize_t file_read(int fd, const struct iovec *iov, int count, off_t pos)
 
     if (n > 0 && is_simulated() && !is_script()) /* the sizes of Python's modules differ between machines */
         spend_on_bytes((size_t)n, "read");
+    if (n > 0 && capacity_of(fd) != NULL)
+        occupy_for_read(capacity_of(fd), range_of(fd, pos, (uint64_t)n));
     return n;
 }
 
@@ -188,6 +245,8 @@ ssize_t file_write(int fd, const struct iovec *iov, int count, off_t pos)
     if (n <= 0 || !is_simulated_file(fd))
         return n;
     file_touch(fd);
+    if (capacity_of(fd) != NULL)
+        capacity_of(fd)->unflushed_bytes += (uint64_t)n;
     if (!is_script())
         spend_on_bytes((size_t)n, "write");
     return d->is_synchronous && flush(fd) == -1 ? -1 : n;

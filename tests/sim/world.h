@@ -72,7 +72,20 @@ struct thread {
 
 enum disk_fault { DISK_FULL = 1, DISK_SLOW = 2, DISK_FAILING = 4, DISK_HANGING = 8, DISK_DEAD = 16, DISK_SPINNING = 32 };
 
+#define PREFETCHES_MAX 64
+
+/* A disk with a capacity serves one read or flush at a time, in their order.  Its cache holds only recent prefetches. */
+struct disk_capacity {
+    uint64_t seek_ns, bytes_per_s; /* bytes_per_s 0: there is no limit */
+    uint64_t busy_until_ns, unflushed_bytes, read_bytes;
+    uint32_t prefetch_count;
+    struct prefetch {
+        uint64_t inode, from, to;
+    } prefetches[PREFETCHES_MAX];
+};
+
 struct disk {
+    struct disk_capacity capacity;
     char path[PATH_BYTES];
     uint32_t faults;     /* a set of enum disk_fault */
     uint64_t rotated_ns; /* when its current undo log was begun */

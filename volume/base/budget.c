@@ -1,16 +1,16 @@
-/* A rate limiter with priorities for each disk, whose rate can adapt to the load from clients. */
+/* A rate limiter with priorities for each disk, before the disk's fair queues. */
 #include "volume/base/budget.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_tenants.h"
 
 /* The most that is charged at once, so that a large amount neither starves others nor ignores a change of the rate. */
 #define SLICE_BYTES (1u << 20)
@@ -18,21 +18,23 @@
 #define CREDIT_NS (250 * NS_PER_MS)
 /* A slice yields to more urgent work for at most this long. Hours of backfill must not block a vacuum that frees space. */
 #define YIELD_NS    (250 * NS_PER_MS)
-/* After a pause this long, the measured load from clients is out of date. */
-#define IDLE_NS (10 * NS_PER_S)
 #define NAP_MS 20u
+/* A turn is charged after it has begun, so the work that follows overlaps with the others' turns. */
+#define TURN_BYTES (4u << 20)
+/* However many tenants wait, they get together at most so many times the share of each kind of work. */
+#define REPAIR_PARTS      2u
+#define MAINTENANCE_PARTS 8u
+#define IDLE_BYTES_PER_S  (128ull << 20)
+#define BUSY_BYTES_PER_S  (32ull << 20)
 
 struct disk_budget {
-    uint64_t bytes_per_s;
     uint64_t booked_until_ns;
     uint32_t waiting[BUDGET_SCRUB + 1];
-    uint64_t judged_ns, hold_ups; /* when the rate was last set, and store_disk_contention() at that time */
-    uint64_t spent_bytes;         /* since then */
 };
 
 struct budget {
     struct store *store;
-    bool automatic;
+    _Atomic uint64_t bytes_per_s; /* 0: no cap; changed under the lock */
     atomic_bool stopping;
     pthread_mutex_t lock;
     struct disk_budget disks[STORE_LOCATIONS_MAX]; /* by store_disk_of() */
@@ -54,9 +56,7 @@ int budget_new(struct store *store, uint64_t bytes_per_s, struct budget **out)
 void budget_set(struct budget *b, uint64_t bytes_per_s)
 {
     pthread_mutex_lock(&b->lock);
-    b->automatic = bytes_per_s == 0;
-    for (size_t i = 0; i < ARRAY_LEN(b->disks); i++)
-        b->disks[i].bytes_per_s = b->automatic ? BUDGET_FIRST_BYTES_PER_S : bytes_per_s;
+    b->bytes_per_s = bytes_per_s;
     pthread_mutex_unlock(&b->lock);
 }
 
@@ -74,43 +74,17 @@ void budget_free(struct budget *b)
     free(b);
 }
 
-/* A rate that was not fully used does not grow, or halving it would not help the clients for many seconds. */
-static uint64_t next_rate(const struct disk_budget *d, uint64_t passed_ns, bool held_up)
-{
-    uint64_t rate = d->bytes_per_s, used = d->spent_bytes * 1000 / (passed_ns / NS_PER_MS);
-
-    if (passed_ns >= IDLE_NS)
-        return BUDGET_FIRST_BYTES_PER_S;
-    if (held_up)
-        return rate / 2 > BUDGET_LEAST_BYTES_PER_S ? rate / 2 : BUDGET_LEAST_BYTES_PER_S;
-    return rate < BUDGET_FIRST_BYTES_PER_S || used >= rate - rate / 8 ? rate + rate / 8 : rate;
-}
-
-static void judge_locked(struct budget *b, uint32_t disk, uint64_t now_ns)
-{
-    struct disk_budget *d = &b->disks[disk];
-    uint64_t hold_ups;
-
-    if (!b->automatic || now_ns - d->judged_ns < NS_PER_S)
-        return;
-    hold_ups = store_disk_contention(b->store, disk);
-    d->bytes_per_s = next_rate(d, now_ns - d->judged_ns, hold_ups != d->hold_ups);
-    d->judged_ns = now_ns;
-    d->hold_ups = hold_ups;
-    d->spent_bytes = 0;
-}
-
 /* Returns the time until which the caller must sleep. */
 static uint64_t book_locked(struct budget *b, uint32_t disk, uint64_t bytes)
 {
     struct disk_budget *d = &b->disks[disk];
     uint64_t now_ns = clock_mono_ns();
 
-    judge_locked(b, disk, now_ns);
+    if (b->bytes_per_s == 0)
+        return now_ns;
     if (d->booked_until_ns + CREDIT_NS < now_ns)
         d->booked_until_ns = now_ns - CREDIT_NS;
-    d->booked_until_ns += bytes * NS_PER_S / d->bytes_per_s;
-    d->spent_bytes += bytes;
+    d->booked_until_ns += bytes * NS_PER_S / b->bytes_per_s;
     return d->booked_until_ns;
 }
 
@@ -136,14 +110,14 @@ static bool nap_locked(struct budget *b, uint64_t until_ns)
     return true;
 }
 
-int budget_spend(struct budget *b, uint32_t dir_index, enum budget_use use, uint64_t bytes)
+static void obey_cap(struct budget *b, uint32_t dir_index, enum budget_use use, uint64_t bytes)
 {
     uint32_t disk = store_disk_of(b->store, dir_index);
     struct disk_budget *d = &b->disks[disk];
 
     pthread_mutex_lock(&b->lock);
     d->waiting[use]++;
-    while (bytes > 0 && !atomic_load(&b->stopping)) {
+    while (bytes > 0 && budget_is_configured(b) && !atomic_load(&b->stopping)) {
         uint64_t slice = bytes < SLICE_BYTES ? bytes : SLICE_BYTES;
         uint64_t until_ns = clock_mono_ns() + YIELD_NS * slice / SLICE_BYTES;
 
@@ -156,15 +130,32 @@ int budget_spend(struct budget *b, uint32_t dir_index, enum budget_use use, uint
     }
     d->waiting[use]--;
     pthread_mutex_unlock(&b->lock);
+}
+
+static void take_turns(struct budget *b, uint32_t dir_index, enum budget_use use, uint64_t bytes)
+{
+    const char *tenant = use == BUDGET_REPAIR ? TENANT_REPAIR : TENANT_MAINTENANCE;
+    uint32_t parts = use == BUDGET_REPAIR ? REPAIR_PARTS : MAINTENANCE_PARTS;
+
+    while (bytes > 0 && !atomic_load(&b->stopping)) {
+        struct tenant_counts counts = {.disk_cost = min_u64(bytes, TURN_BYTES)};
+
+        store_wait_for_turn(b->store, dir_index, tenant, counts.disk_cost, parts);
+        tenant_load_add(store_tenant_load(b->store, dir_index), tenant, &counts, clock_mono_ms());
+        bytes -= counts.disk_cost;
+    }
+}
+
+int budget_spend(struct budget *b, uint32_t dir_index, enum budget_use use, uint64_t bytes)
+{
+    obey_cap(b, dir_index, use, bytes);
+    take_turns(b, dir_index, use, bytes);
     return atomic_load(&b->stopping) ? DFS_EUNAVAILABLE : 0;
 }
 
 bool budget_is_configured(struct budget *b)
 {
-    pthread_mutex_lock(&b->lock);
-    bool is_configured = !b->automatic;
-    pthread_mutex_unlock(&b->lock);
-    return is_configured;
+    return b->bytes_per_s != 0;
 }
 
 int budget_spend_to_free(struct budget *b, uint32_t dir_index, uint64_t bytes)
@@ -176,13 +167,11 @@ int budget_spend_to_free(struct budget *b, uint32_t dir_index, uint64_t bytes)
 
 uint64_t budget_rate(struct budget *b, uint32_t dir_index)
 {
-    const struct disk_budget *d = &b->disks[store_disk_of(b->store, dir_index)];
-    uint64_t rate;
+    uint64_t cap = b->bytes_per_s;
 
-    pthread_mutex_lock(&b->lock);
-    rate = b->automatic && clock_mono_ns() - d->judged_ns >= IDLE_NS ? BUDGET_FIRST_BYTES_PER_S : d->bytes_per_s;
-    pthread_mutex_unlock(&b->lock);
-    return rate;
+    if (cap != 0)
+        return cap;
+    return store_has_backlog(b->store, dir_index) ? BUSY_BYTES_PER_S : IDLE_BYTES_PER_S;
 }
 
 bool budget_goes_unused(struct budget *b, uint32_t dir_index)
@@ -191,7 +180,7 @@ bool budget_goes_unused(struct budget *b, uint32_t dir_index)
     bool unused;
 
     pthread_mutex_lock(&b->lock);
-    unused = d->booked_until_ns + CREDIT_NS < clock_mono_ns();
+    unused = b->bytes_per_s == 0 || d->booked_until_ns + CREDIT_NS < clock_mono_ns();
     pthread_mutex_unlock(&b->lock);
     return unused;
 }

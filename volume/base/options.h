@@ -88,7 +88,7 @@ struct volume_options {
 
     /* maintenance */
     uint64_t vacuum_bytes_per_s;     /* -compactionMBps; 0 = no separate limit */
-    uint64_t background_bytes_per_s; /* -backgroundMBps, each disk; 0 = automatic */
+    uint64_t background_bytes_per_s; /* -backgroundMBps, each disk; 0 = no cap */
     double scrub_days;               /* -scrubDays; 0 = never */
     double undo_days;                /* -undoDays; 0 = nothing is kept */
     double quarantine_hours;         /* -asideHours: how long a retired replica stays in quarantine */

@@ -14,11 +14,16 @@ static uint32_t find(const struct replica_suspects *t, const char *url)
     return i;
 }
 
-bool replica_suspects_hold(struct replica_suspects *t, const char *url, uint64_t now_ms, uint64_t *silent_ms)
+static bool covers(const struct replica_suspects *t, uint32_t i, enum suspect_scope scope)
+{
+    return i < t->count && (t->v[i].scope & scope) != 0;
+}
+
+bool replica_suspects_hold(struct replica_suspects *t, const char *url, enum suspect_scope scope, uint64_t now_ms, uint64_t *silent_ms)
 {
     uint32_t i = find(t, url);
 
-    if (i == t->count)
+    if (!covers(t, i, scope))
         return false;
     if (now_ms - t->v[i].probe_ms >= REPLICA_SUSPECT_MS) {
         t->v[i] = t->v[--t->count];
@@ -30,11 +35,11 @@ bool replica_suspects_hold(struct replica_suspects *t, const char *url, uint64_t
     return true;
 }
 
-void replica_suspects_note_sent(struct replica_suspects *t, const char *url, uint64_t now_ms)
+void replica_suspects_note_sent(struct replica_suspects *t, const char *url, enum suspect_scope scope, uint64_t now_ms)
 {
     uint32_t i = find(t, url);
 
-    if (i < t->count)
+    if (covers(t, i, scope))
         t->v[i].probe_ms = now_ms;
 }
 
@@ -53,16 +58,17 @@ static uint32_t longest(const struct replica_suspects *t)
     return found;
 }
 
-void replica_suspects_note(struct replica_suspects *t, const char *url, int rc, uint64_t start_ms, uint64_t now_ms)
+void replica_suspects_note(struct replica_suspects *t, const char *url, enum suspect_scope scope, int rc, uint64_t start_ms, uint64_t now_ms)
 {
     uint32_t i = find(t, url);
 
     if (rc != DFS_ETIMEOUT) {
-        if (i < t->count)
+        if (covers(t, i, scope))
             t->v[i] = t->v[--t->count];
         return;
     }
     if (i < t->count) {
+        t->v[i].scope |= scope;
         t->v[i].probe_ms = now_ms;
         return;
     }
@@ -72,6 +78,7 @@ void replica_suspects_note(struct replica_suspects *t, const char *url, int rc, 
         t->count++;
     (void)strncpy(t->v[i].url, url, sizeof t->v[i].url - 1);
     t->v[i].url[sizeof t->v[i].url - 1] = '\0';
+    t->v[i].scope = scope;
     t->v[i].since_ms = start_ms;
     t->v[i].probe_ms = now_ms;
 }

@@ -13,6 +13,7 @@
 #include "needle/needle.h"
 #include "net/http/http_server.h"
 #include "net/sys/work.h"
+#include "volume/engine/disk_queue.h"
 #include "volume/engine/needle_value.h"
 #include "volume/engine/stage.h"
 #include "volume/engine/store.h"
@@ -29,6 +30,7 @@ void needle_prefetch(struct store *s, const struct fid *fid);
 /* The time that a read or a write has spent in each phase, and the data directory that it used. */
 struct disk_waits {
     uint64_t queue_ns, read_ns, write_ns, flush_ns;
+    uint64_t read_cost; /* of its turns in the queue of reads */
     uint32_t dir_index;
 };
 
@@ -43,6 +45,8 @@ struct needle_read {
     bool read_trash;   /* and after that, while it is kept for undo */
     bool skip_cookie;  /* caller is trusted (BatchDelete with skip_cookie_check, manifests) */
     bool is_partial;   /* only ranges of the data are wanted, so the rest need not be read */
+    bool is_download;  /* otherwise a write or a delete waits for it, so it goes before its tenant's downloads */
+    uint64_t tenant;   /* tenant_id(); 0: the collection */
     uint32_t whole_bytes; /* a record up to this comes in memory although it is no small one; 0 = small ones only */
     /* If bytes is not 0, `data` is only this part of the stored data, cut to its end, and is not verified. `needle` then has no
      * metadata, and data_crc is not set. needle_read_start() clears the range where it does not apply (volume/read/DESIGN.md). */
@@ -74,6 +78,8 @@ struct needle_read {
     void *buf;                  /* the record, or what stands behind the data of a large one */
     struct needle_large *large; /* volume_read_large.c */
     bool is_checked_by_reader;  /* `range` was cleared, because sendfile() is cheaper */
+    bool has_turn;              /* or waits for it */
+    struct disk_turn turn;
     struct work work;
     int rc;
     uint8_t step;
@@ -81,6 +87,11 @@ struct needle_read {
 /* 0: ready.  DFS_EAGAIN: done() will be called.  DFS_ENOVOLUME, DFS_ELOADING, DFS_ENOTFOUND (also deleted, expired), DFS_ECOOKIE,
  * DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE (closing, or its files are gone), DFS_ENOMEM. */
 int needle_read_start(struct needle_read *r);
+/* Between DFS_EAGAIN and done(): whether the disk has made progress since that time of the loop.  Loop thread. */
+bool needle_read_is_moving(const struct needle_read *r, uint64_t since_ms);
+/* At the same time: if the read waits for its turn at the disk, done() is called with DFS_ECANCELLED before this
+ * returns.  Otherwise nothing happens.  Loop thread. */
+void needle_read_cancel(struct needle_read *r);
 /* The next piece of the data at [off, off + want), which must be inside and not empty: at most 256 KB of memory that has just been
  * verified.  It may lie in the loop's scratch buffer, so it must be used at once.  DFS_EAGAIN: done() will be called, then ask
  * again.  DFS_ECORRUPT, DFS_EIO, DFS_ENOMEM: the rest cannot be had. */

@@ -11,7 +11,10 @@
  * dirty pages in a moment, and letting in no more of them than the disk takes keeps the others on their sockets.  A small body, or
  * the first MB of a large one, is let in whole; an upload that has brought that is let in with all the rest.  One that turns out
  * slow gives its admission back, because its bytes are not about to become dirty pages but stay in memory, which the pool bounds;
- * until it is whole it only asks at each chunk whether the gate is open. */
+ * until it is whole it only asks at each chunk whether the gate is open.
+ *
+ * Before it asks for admission, a body that is neither tiny nor slow waits for its tenant's TURN (disk_queue.h).  The turn
+ * lasts as long as the admission, so the queue's window also follows the disks of the peer replicas. */
 #include "volume/engine/stage.h"
 
 #include <errno.h>
@@ -26,6 +29,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/work.h"
 #include "volume/engine/location/disk_location.h"
@@ -49,6 +53,10 @@
 #define SLOW_REST_MS 250u
 /* Slow uploads are looked at so often: they move to their files when the pool runs short. */
 #define SLOW_LOOK_MS 1000u
+/* Smaller bodies take no turn: hundreds of them share one flush, and the roots of journals are among them. */
+#define TURN_FROM_BYTES (32u << 10)
+/* A write that only waits for its peers keeps its turn for this long at most, because their link may be slow. */
+#define TURN_FOR_PEERS_MS 2000u
 
 enum stage_state {
     STAGE_MEMORY,       /* in memory mode, and more may come */
@@ -86,6 +94,10 @@ struct stage {
     struct writeback_waiter admit;
     uint64_t let_in_next; /* once that is admitted */
     bool admit_asked;     /* its run is still to come */
+    enum { TURN_NONE, TURN_AWAITED, TURN_HELD } turn_state; /* admit_asked is set while it is awaited */
+    struct disk_turn turn; /* in the queue of admit.lane; its cost is the admission that is wanted */
+    struct loop_msg turn_msg;
+    uint64_t turn_asked_ms;
     struct loop_timer slow_timer;
     uint64_t slow_from; /* bytes when it was armed */
     bool slow;
@@ -136,6 +148,7 @@ static struct chunk_pool *pool_of(const struct stage *s)
 /* ---- life ---- */
 
 static void on_admitted(struct loop_msg *msg);
+static void post_turn(struct disk_turn *turn);
 static void on_slow(void *arg);
 static void on_chunk(struct loop_msg *msg);
 
@@ -165,6 +178,7 @@ int stage_new(struct store *store, uint32_t volume_id, struct loop *loop, bool p
     loop_timer_init(&s->slow_timer, loop, on_slow, s);
     body_init(&s->body, store->chunks, privileged);
     s->admit = (struct writeback_waiter){.loop = loop, .msg.run = on_admitted};
+    s->turn = (struct disk_turn){.ticket.tenant = volume_tenant_id(v), .start = post_turn};
     s->chunk = (struct chunk_waiter){.loop = loop, .privileged = privileged, .msg.run = on_chunk};
     *out = s;
     return 0;
@@ -175,11 +189,44 @@ void stage_expect(struct stage *s, uint64_t bytes)
     s->expect_bytes = bytes;
 }
 
-static void return_admission(struct stage *s)
+void stage_set_tenant(struct stage *s, uint64_t tenant)
+{
+    if (tenant != 0)
+        s->turn.ticket.tenant = tenant;
+}
+
+static struct disk_queue *queue_of(const struct stage *s)
+{
+    return &s->loc->upload_queues[s->admit.lane];
+}
+
+static void end_turn(struct stage *s)
+{
+    if (s->turn_state != TURN_HELD)
+        return;
+    s->turn_state = TURN_NONE;
+    disk_queue_leave(queue_of(s), &s->turn);
+}
+
+static void return_admitted_bytes(struct stage *s)
 {
     if (s->admitted > 0)
         writeback_return(s->loc->writeback, s->admitted, s->admit.lane);
     s->admitted = 0;
+}
+
+static void return_admission(struct stage *s)
+{
+    return_admitted_bytes(s);
+    end_turn(s);
+}
+
+/* False: the wait has just ended, and its message is on the way. */
+static bool cancel_admission(struct stage *s)
+{
+    if (s->turn_state == TURN_AWAITED)
+        return disk_queue_cancel(queue_of(s), &s->turn);
+    return writeback_cancel(s->loc->writeback, &s->admit);
 }
 
 static void put_chunks(struct stage *s, void **chunks, uint32_t count)
@@ -248,7 +295,7 @@ void stage_free(struct stage *s)
     go_to(s, STAGE_FREED);
     s->waiting = false;
     loop_timer_release(&s->slow_timer);
-    if (s->admit_asked && writeback_cancel(s->loc->writeback, &s->admit))
+    if (s->admit_asked && cancel_admission(s))
         s->admit_asked = false;
     if (s->chunk_asked && chunk_pool_unwait(pool_of(s), &s->chunk))
         s->chunk_asked = false;
@@ -291,15 +338,54 @@ static void take_admission(struct stage *s, uint64_t n)
         return_admission(s);
 }
 
+static void end_admission_wait(struct stage *s, uint64_t admitted)
+{
+    s->admit_asked = false;
+    take_admission(s, admitted);
+    if (s->state == STAGE_FREED || in_file(s))
+        return_admission(s);
+    ready(s);
+}
+
 static void on_admitted(struct loop_msg *msg)
 {
     struct stage *s = CONTAINER_OF(msg, struct stage, admit.msg);
 
-    s->admit_asked = false;
-    take_admission(s, s->admit.bytes);
-    if (s->state == STAGE_FREED || in_file(s))
-        return_admission(s);
-    ready(s);
+    end_admission_wait(s, s->admit.bytes);
+}
+
+static void on_turn(struct loop_msg *msg)
+{
+    struct stage *s = CONTAINER_OF(msg, struct stage, turn_msg);
+    uint64_t wanted = s->turn.ticket.cost;
+
+    s->turn_state = TURN_HELD;
+    s->loc->upload_wait_ns += (clock_mono_ms() - s->turn_asked_ms) * NS_PER_MS;
+    if (s->state == STAGE_FREED)
+        end_admission_wait(s, 0);
+    else if (writeback_admit(s->loc->writeback, &s->admit, wanted))
+        end_admission_wait(s, wanted);
+}
+
+static void post_turn(struct disk_turn *turn)
+{
+    struct stage *s = CONTAINER_OF(turn, struct stage, turn);
+
+    s->turn_msg.run = on_turn;
+    loop_post(s->loop, &s->turn_msg);
+}
+
+/* False: on_turn() will be called.  No seek is charged, because writes are appended in batches. */
+static bool take_turn(struct stage *s, uint64_t wanted)
+{
+    CHECK(s->turn_state == TURN_NONE);
+    if (s->slow || wanted < TURN_FROM_BYTES)
+        return true;
+    s->turn.ticket.cost = wanted;
+    s->turn.ticket.is_continued = s->admit.begun;
+    s->turn_asked_ms = clock_mono_ms();
+    s->turn_state = disk_queue_enter(queue_of(s), &s->turn) ? TURN_HELD : TURN_AWAITED;
+    return s->turn_state == TURN_HELD;
 }
 
 /* Bytes that are still to come once those before `pos` are here; of a body of unknown length, at least one. */
@@ -395,7 +481,7 @@ static int ask_admission(struct stage *s, uint64_t wanted)
     s->admit.begun = s->bytes > 0;
     /* It stands for the whole of the body so far, unless that is too much for one. */
     s->let_in_next = wanted > s->bytes && !s->slow ? wanted : s->bytes + wanted;
-    if (!writeback_admit(s->loc->writeback, &s->admit, wanted)) {
+    if (!take_turn(s, wanted) || !writeback_admit(s->loc->writeback, &s->admit, wanted)) {
         s->admit_asked = true;
         return wait_for_it(s);
     }
@@ -748,12 +834,19 @@ int stage_finish(struct stage *s)
 
 void stage_note_stored(struct stage *s)
 {
-    return_admission(s);
+    return_admitted_bytes(s);
+    if (s->privileged || loop_now_ms(s->loop) >= s->turn.ticket.started_ms + TURN_FOR_PEERS_MS)
+        end_turn(s);
 }
 
-bool stage_waits_for_memory(const struct stage *s)
+bool stage_waits_for_uploads(const struct stage *s)
 {
-    return s->chunk_asked;
+    return s->chunk_asked || (s->turn_state == TURN_AWAITED && !disk_monitor_has_old_call(s->loc->monitor));
+}
+
+bool stage_waits_for_admission(const struct stage *s)
+{
+    return s->admit_asked;
 }
 
 /* ---- reading it back ---- */

@@ -29,6 +29,8 @@ int stage_new(struct store *store, uint32_t volume_id, struct loop *loop, bool p
 /* The body's length is known (Content-Length): admission is asked for once, and a body that will not stay in memory goes to the
  * file at once.  Only a hint: any number of bytes may follow.  Before the first append. */
 void stage_expect(struct stage *s, uint64_t bytes);
+/* The tenant_id() whose turns the body takes at the disk; 0: the collection.  Before the first append. */
+void stage_set_tenant(struct stage *s, uint64_t tenant);
 /* 0: all taken.  DFS_EAGAIN: *taken bytes were; wait for on_ready.  DFS_ETOOBIG, DFS_ENOSPC, DFS_ENOMEM, DFS_EIO. */
 int stage_append(struct stage *s, struct bytes in, size_t *taken);
 /* The same without a copy, where that can be now: memory for the next bytes in *p, and how much of it; 0: stage_append() is to
@@ -53,8 +55,10 @@ struct bytes stage_piece(const struct stage *s, size_t i);
 int stage_finish(struct stage *s);
 /* The content is in its volume, and the stage is kept only for others to read.  Lets further uploads in, as stage_free() does. */
 void stage_note_stored(struct stage *s);
-/* Whether it waits for a chunk that other uploads hold. */
-bool stage_waits_for_memory(const struct stage *s);
+/* Whether it waits for a chunk or a turn that other uploads hold, and not for a call to the disk that takes long. */
+bool stage_waits_for_uploads(const struct stage *s);
+/* Whether it waits for its turn or for admission, so that stage_free() would spare the disk its body. */
+bool stage_waits_for_admission(const struct stage *s);
 /* The content from its first byte to its last, as it came: what comes back from a file is held against the CRC of what went into
  * it, and DFS_EIO is said with the last byte when it is not the same.  So a reader may rely on the bytes when it has read all of
  * them, and not before.  After stage_finish(); any thread that may block. */

@@ -209,6 +209,8 @@ void store_stop(struct store *s)
     if (s->stopped)
         return;
     s->stopped = true;
+    for (uint32_t i = 0; i < s->location_count; i++)
+        location_queues_drain(s->locations[i]);
     close_volumes(s);
     /* What waits there is told that the store is closing; what runs may still need a writer. */
     work_pool_free(s->admin);

@@ -16,8 +16,6 @@ uint32_t store_disk_of(const struct store *s, uint32_t dir_index);
 uint64_t store_device_of(const struct store *s, uint32_t dir_index);
 /* Whether no directory with a lower index uses the same device. */
 bool store_is_first_on_disk(const struct store *s, uint32_t dir_index);
-/* Returns a counter that increases whenever a client's write is throttled on the disk, or a read from it is slow. */
-uint64_t store_disk_contention(struct store *s, uint32_t disk);
 
 /* ---- disks that hang or fail; `index` is that of a data directory ---- */
 /* Starts a monitor for each directory (net/sys/disk_monitor.h); without one a disk counts as healthy.  store_free() ends them.

@@ -174,6 +174,8 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
     disk_location_space(loc, &space);
     if (loc->writeback != NULL)
         writeback_stats(loc->writeback, &wb);
+    wb.waiting += location_queued_uploads(loc);
+    wb.paced_ns += loc->upload_wait_ns;
     *out = (struct location_info){
         .state = state,
         .released_uuid = loc->former != NULL ? loc->former->uuid : NULL,

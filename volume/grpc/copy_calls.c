@@ -16,7 +16,7 @@
 #define LISTED_STEP_MS 1000u
 /* The replica's digest is computed before a set accepts it. */
 #define LISTED_WAIT_MS 20000u
-#define LISTED_BYTES_PER_MS (BUDGET_LEAST_BYTES_PER_S / 1000)
+#define LISTED_BYTES_PER_MS ((5u << 20) / 1000)
 
 struct copy {
     struct rpc *call;

@@ -13,6 +13,7 @@
 #include "volume/disks/disks.h"
 #include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_tenants.h"
 #include "volume/health/sources.h"
 #include "volume/maintenance/auto_vacuum.h"
 
@@ -386,6 +387,23 @@ static void say_latency(char *text, const char *what, struct latency_trend *p, c
         finding_say(text, "%s is %" PRIu64 " ms.", what, p->mean_ms);
 }
 
+static void say_busiest_tenant(const struct visit *v, struct finding *f)
+{
+    struct tenant_row rows[TENANT_LOAD_ROWS_MAX];
+    uint32_t count = tenant_load_busiest(store_tenant_load(v->store, v->index), clock_mono_ms(), rows, TENANT_LOAD_ROWS_MAX);
+    const struct tenant_row *busiest = rows;
+    uint64_t cost = 0;
+
+    for (const struct tenant_row *row = rows; row < rows + count; row++) {
+        cost += row->counts.disk_cost;
+        if (row->counts.disk_cost > busiest->counts.disk_cost)
+            busiest = row;
+    }
+    if (cost > 0)
+        finding_say(f->what, "Its busiest tenant is '%s', with %" PRIu64 " %% of the load.", busiest->name,
+                    100 * busiest->counts.disk_cost / cost);
+}
+
 static void check_speed(const struct visit *v)
 {
     const struct location_info *l = &v->location;
@@ -401,6 +419,7 @@ static void check_speed(const struct visit *v)
     if (times[0] == '\0')
         return;
     finding_say(f.what, "The disk of '%s' on %s is slow. %s", l->dir_as_given, v->server, times);
+    say_busiest_tenant(v, &f);
     finding_say(f.doing, "Clients are throttled to its speed.");
     finding_say(f.advice, "Check whether it is overloaded (iostat -x 1) or failing (dmesg, smartctl, the controller's battery).");
     add(v, &f);

@@ -185,6 +185,21 @@ static void check_records(const struct health_sources *s, struct findings *out)
     findings_add(out, &f);
 }
 
+static void check_scrub(const struct health_sources *s, struct findings *out)
+{
+    const uint64_t day_ms = 86400000;
+    struct scrub_delay delay = scrub_delay(s->scrub);
+    bool is_risk = delay.longest_ms >= max_u64(delay.period_ms, day_ms);
+    struct finding f = finding_of(FINDING_SCRUB_LATE, is_risk ? SEVERITY_AT_RISK : SEVERITY_FINE, s->node->self_url);
+
+    if (delay.volumes == 0)
+        return;
+    finding_say(f.what, "The scrub on %s is %s behind its period: %s not verified in time.", s->node->self_url,
+                phrase_span(delay.longest_ms / 1000).text, phrase_count(delay.volumes, "volume was", "volumes were").text);
+    finding_say(f.advice, "Raise or remove -backgroundMBps, lower the load on its disks, or raise -scrubDays.");
+    findings_add(out, &f);
+}
+
 /* The masters report this for a volume that has a replica set. */
 static bool has_lost_its_dat(const struct health_sources *s, const struct taken_id *t)
 {
@@ -292,5 +307,6 @@ int volumes_check(const struct health_sources *s, struct dir_health *dirs, struc
     check_leftovers(s, out);
     check_legacy_shards(s, out);
     check_records(s, out);
+    check_scrub(s, out);
     return 0;
 }

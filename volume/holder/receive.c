@@ -27,7 +27,7 @@ static void reply_result(struct holder_request *q)
 static void finish_with(struct holder_request *q, int (*run)(struct holder_request *q))
 {
     q->resume = reply_result;
-    int rc = holder_request_work(q, NULL, run);
+    int rc = holder_request_work(q, run);
     if (rc != DFS_EAGAIN)
         holder_request_fail(q, rc);
 }
@@ -51,7 +51,7 @@ static int on_body(struct http_req *r, struct bytes in, size_t *taken)
         *taken = (size_t)min_u64(in.n, CHUNK_BYTES - q->filled);
         memcpy(q->chunk + q->filled, in.p, *taken);
         q->filled += *taken;
-        rc = *taken < in.n ? holder_request_work(q, NULL, write_chunk) : 0;
+        rc = *taken < in.n ? holder_request_work(q, write_chunk) : 0;
     }
     if (rc != 0 && rc != DFS_EAGAIN)
         holder_request_fail(q, rc);

@@ -3,6 +3,11 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/load/tenant_load.h"
+#include "volume/http/request_tenant.h"
+
+/* A holder does not know the collection of a shard. */
+#define TENANT_OF_BLOBS "collection:(coded)"
 
 static struct chunk_pool *chunks_of(const struct holder_request *q)
 {
@@ -53,6 +58,7 @@ static void wake(struct holder_request *q)
 {
     struct http_req *r = q->r;
 
+    disk_wait_stop(&q->wait);
     if (!r->dead)
         q->resume(q);
     http_req_drop(r);
@@ -92,17 +98,23 @@ static void on_work_ended(struct loop_msg *msg)
 }
 
 /* The request counts as working until it is posted, because the readers of a disk are joined only after the ports are freed. */
-static void run_work(struct work *w)
+static void end_work(struct holder_request *q)
 {
-    struct holder_request *q = CONTAINER_OF(w, struct holder_request, work);
     struct holder *h = q->holder;
 
-    q->rc = q->run(q);
     loop_post(q->r->loop, &q->ended);
     pthread_mutex_lock(&h->requests_lock);
     if (--h->working == 0)
         pthread_cond_signal(&h->work_ended);
     pthread_mutex_unlock(&h->requests_lock);
+}
+
+static void run_work(struct work *w)
+{
+    struct holder_request *q = CONTAINER_OF(w, struct holder_request, work);
+
+    q->rc = q->run(q);
+    end_work(q);
 }
 
 static void run_dispatch(struct work *w)
@@ -112,21 +124,82 @@ static void run_dispatch(struct work *w)
     work_submit(q->holder->workers, &q->work);
 }
 
-int holder_request_work(struct holder_request *q, struct work_pool *pool, int (*run)(struct holder_request *q))
+/* Returns false if the server stops. */
+static bool begin_work(struct holder_request *q, int (*run)(struct holder_request *q))
 {
     struct holder *h = q->holder;
 
     if (h->workers == NULL)
-        return DFS_EUNAVAILABLE;
+        return false;
     q->run = run;
-    q->work = (struct work){.run = run_work};
-    q->dispatch = (struct work){.run = run_dispatch};
     q->ended = (struct loop_msg){.run = on_work_ended};
     http_req_hold(q->r);
     pthread_mutex_lock(&h->requests_lock);
     h->working++;
     pthread_mutex_unlock(&h->requests_lock);
-    work_submit(pool != NULL ? pool : h->dispatcher, pool != NULL ? &q->work : &q->dispatch);
+    return true;
+}
+
+int holder_request_work(struct holder_request *q, int (*run)(struct holder_request *q))
+{
+    if (!begin_work(q, run))
+        return DFS_EUNAVAILABLE;
+    q->work = (struct work){.run = run_work};
+    q->dispatch = (struct work){.run = run_dispatch};
+    work_submit(q->holder->dispatcher, &q->dispatch);
+    return DFS_EAGAIN;
+}
+
+static void run_read(struct work *w)
+{
+    struct holder_request *q = CONTAINER_OF(w, struct holder_request, work);
+
+    q->rc = q->run(q);
+    disk_queue_leave(stored_shard_queue(q->shard), &q->turn);
+    end_work(q);
+}
+
+static void on_turn(struct disk_turn *turn)
+{
+    struct holder_request *q = CONTAINER_OF(turn, struct holder_request, turn);
+
+    work_submit(stored_shard_readers(q->shard), &q->work);
+}
+
+static bool is_moving(struct disk_wait *w, uint64_t since_ms)
+{
+    struct holder_request *q = CONTAINER_OF(w, struct holder_request, wait);
+
+    return disk_queue_is_moving(stored_shard_queue(q->shard), &q->turn, since_ms);
+}
+
+static void drop(struct disk_wait *w)
+{
+    struct holder_request *q = CONTAINER_OF(w, struct holder_request, wait);
+
+    if (!disk_queue_cancel(stored_shard_queue(q->shard), &q->turn))
+        return;
+    http_req_abort(q->r);
+    end_work(q);
+}
+
+int holder_request_read(struct holder_request *q, uint64_t bytes, int (*run)(struct holder_request *q))
+{
+    static const struct disk_wait_ops wait_ops = {is_moving, drop};
+    const char *tenant = request_tenant(q->r) != NULL ? request_tenant(q->r) : TENANT_OF_BLOBS;
+    struct tenant_counts counts = {.disk_cost = FAIR_SEEK_COST + bytes};
+
+    if (!begin_work(q, run))
+        return DFS_EUNAVAILABLE;
+    q->work = (struct work){.run = run_read};
+    q->turn = (struct disk_turn){
+        .ticket = {.tenant = tenant_id(tenant), .cost = counts.disk_cost, .is_continued = q->r->replied},
+        .start = on_turn,
+    };
+    tenant_load_add(stored_shard_tenants(q->shard), tenant, &counts, loop_now_ms(q->r->loop));
+    disk_wait_start(&q->wait, q->r, &wait_ops);
+    if (disk_queue_enter(stored_shard_queue(q->shard), &q->turn))
+        on_turn(&q->turn);
     return DFS_EAGAIN;
 }
 

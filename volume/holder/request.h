@@ -3,7 +3,9 @@
 #ifndef DFS_VOLUME_HOLDER_REQUEST_H
 #define DFS_VOLUME_HOLDER_REQUEST_H
 
+#include "volume/engine/disk_queue.h"
 #include "volume/holder/state.h"
+#include "volume/http/disk_wait.h"
 #include "volume/http/handlers.h"
 
 struct holder_request {
@@ -27,6 +29,8 @@ struct holder_request {
     int rc; /* of `run` */
     struct chunk_waiter waiter;
     LIST_ENTRY(holder_request) link; /* in holder->waiting */
+    struct disk_turn turn;
+    struct disk_wait wait;
     struct work dispatch, work;
     struct loop_msg ended;
 };
@@ -40,9 +44,10 @@ int holder_request_get_chunk(struct holder_request *q);
 int holder_request_try_chunk(struct holder_request *q);
 /* Gives q->chunk back, if it is set. */
 void holder_request_put_chunk(struct holder_request *q);
-/* Calls `run` on a thread of `pool`, or on one of the holder's if that is NULL.  Returns DFS_EAGAIN, or DFS_EUNAVAILABLE if the
- * server stops. */
-int holder_request_work(struct holder_request *q, struct work_pool *pool, int (*run)(struct holder_request *q));
+/* Calls `run` on one of the holder's threads.  Returns DFS_EAGAIN, or DFS_EUNAVAILABLE if the server stops. */
+int holder_request_work(struct holder_request *q, int (*run)(struct holder_request *q));
+/* The same on a reader of q->shard's disk, when it is the turn of the request's tenant to read so many bytes. */
+int holder_request_read(struct holder_request *q, uint64_t bytes, int (*run)(struct holder_request *q));
 /* Responds with the status for that error. */
 void holder_request_fail(const struct holder_request *q, int rc);
 

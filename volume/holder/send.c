@@ -54,7 +54,7 @@ static int fill_chunk(struct holder_request *q)
         return rc;
     if (!q->keeps_chunk)
         holder_request_put_chunk(q);
-    return holder_request_work(q, stored_shard_readers(q->shard), read_piece);
+    return holder_request_read(q, piece_bytes(q), read_piece);
 }
 
 static int next_piece(struct http_source *source, struct http_piece *out)
@@ -86,16 +86,31 @@ static void on_ready(struct holder_request *q)
     http_source_ready(q->r);
 }
 
+/* The response begins only with its first piece, because no interim response can be sent afterwards. */
+static void await_first_piece(struct holder_request *q)
+{
+    int rc = q->filled != 0 ? q->rc : fill_chunk(q);
+
+    if (rc == DFS_EAGAIN)
+        return;
+    if (rc != 0) {
+        holder_request_fail(q, rc);
+        return;
+    }
+    q->source = (struct http_source){.next = next_piece, .free = free_source};
+    q->resume = on_ready;
+    begin_reply(q->r);
+    http_reply_source(q->r, &q->source, q->length);
+}
+
 static void send_pieces(const struct holder_request *parsed)
 {
     struct holder_request *q = holder_request_keep(parsed);
 
     if (q == NULL)
         return;
-    q->source = (struct http_source){.next = next_piece, .free = free_source};
-    q->resume = on_ready;
-    begin_reply(q->r);
-    http_reply_source(q->r, &q->source, q->length);
+    q->resume = await_first_piece;
+    await_first_piece(q);
 }
 
 static bool send_small(const struct holder_request *q)
@@ -175,7 +190,7 @@ void holder_confirm(struct holder_request *parsed)
     if (q == NULL)
         return;
     q->resume = on_confirmed;
-    int rc = holder_request_work(q, NULL, run_confirm);
+    int rc = holder_request_work(q, run_confirm);
     if (rc != DFS_EAGAIN)
         holder_request_fail(q, rc);
 }

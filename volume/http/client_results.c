@@ -21,7 +21,7 @@ bool request_is_for_file(const struct http_req *r)
     return (r->head.path.n > 1 && ascii_is_digit(r->head.path.p[1])) || bytes_eq(r->head.path, BYTES_LIT(SUBMIT_PATH));
 }
 
-static bool counts(const struct http_req *r)
+bool request_is_of_client(const struct http_req *r)
 {
     struct bytes query = r->head.query, from_peer = BYTES_LIT("type=replicate");
 
@@ -45,7 +45,7 @@ static bool is_server_error(int status, const char *reason)
 
 void client_results_begin(const struct http_req *r)
 {
-    if (counts(r))
+    if (request_is_of_client(r))
         request_results_open(vs_of(r)->results, class_of(r));
 }
 
@@ -55,7 +55,7 @@ void client_results_error(const struct http_req *r, int status, const char *reas
 
     if (reason == NULL)
         reason = "";
-    if (!is_server_error(status, reason) || !counts(r))
+    if (!is_server_error(status, reason) || !request_is_of_client(r))
         return;
     struct request_failure f = {
         .cause = crc32c((uint32_t)status, reason, strlen(reason)), .text = error, .took_ms = http_req_waited_ms(r)};
@@ -68,7 +68,7 @@ void client_results_end(const struct http_req *r)
 {
     struct request_results *results = vs_of(r)->results;
 
-    if (!counts(r))
+    if (!request_is_of_client(r))
         return;
     request_results_close(results, class_of(r));
     request_results_add_bytes(results, class_of(r) == REQUEST_READ ? r->sent_bytes : 0, r->body_bytes);

@@ -9,6 +9,8 @@ struct http_req;
 
 /* Whether the path names a file, or the route that stores one without an id. */
 bool request_is_for_file(const struct http_req *r);
+/* The same, unless it is a replica write or a preflight. */
+bool request_is_of_client(const struct http_req *r);
 
 /* Call the first and the last once for each request, and the second with each error response.  `reason` is its X-Dfs-Reason, or
  * NULL. */

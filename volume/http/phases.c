@@ -12,22 +12,16 @@
 
 static const char *const names[PHASES] = {"limit", "receive", "pacing", "queue", "read", "write", "flush", "replicas", "rest"};
 
-struct phases {
-    uint64_t ns[PHASES];
-    uint32_t slot; /* directory + 1, or 0 */
-};
-
 /* ---- a request ---- */
 
-/* Returns NULL if memory is exhausted. */
-static struct phases *phases_of(struct http_req *r)
+struct request_notes *request_notes_of(struct http_req *r)
 {
     if (r->notes == NULL)
-        r->notes = http_req_alloc(r, sizeof(struct phases));
+        r->notes = http_req_alloc(r, sizeof(struct request_notes));
     return r->notes;
 }
 
-static uint64_t unexplained_ns(const struct phases *p, uint64_t ns)
+static uint64_t unexplained_ns(const struct request_notes *p, uint64_t ns)
 {
     for (enum phase i = 0; i < PHASES; i++)
         ns -= min_u64(ns, p->ns[i]);
@@ -36,7 +30,7 @@ static uint64_t unexplained_ns(const struct phases *p, uint64_t ns)
 
 void phases_add(struct http_req *r, enum phase phase, uint64_t ns)
 {
-    struct phases *p = phases_of(r);
+    struct request_notes *p = request_notes_of(r);
 
     if (p != NULL)
         p->ns[phase] += ns;
@@ -44,11 +38,12 @@ void phases_add(struct http_req *r, enum phase phase, uint64_t ns)
 
 void phases_add_disk(struct http_req *r, struct disk_waits *waits)
 {
-    struct phases *p = waits->queue_ns != 0 ? phases_of(r) : NULL;
+    struct request_notes *p = waits->queue_ns != 0 ? request_notes_of(r) : NULL;
 
     if (p == NULL)
         return;
     p->slot = waits->dir_index + 1;
+    p->read_cost += waits->read_cost;
     p->ns[PHASE_QUEUE] += waits->queue_ns;
     p->ns[PHASE_READ] += waits->read_ns;
     p->ns[PHASE_WRITE] += waits->write_ns;
@@ -58,7 +53,7 @@ void phases_add_disk(struct http_req *r, struct disk_waits *waits)
 
 void phases_received(struct http_req *r, uint64_t now_ns)
 {
-    struct phases *p = phases_of(r);
+    struct request_notes *p = request_notes_of(r);
 
     if (p != NULL)
         p->ns[PHASE_RECEIVE] += unexplained_ns(p, now_ns - r->start_ns);
@@ -74,7 +69,7 @@ static struct location_info dir_of(struct data_path *s, uint32_t slot)
 }
 
 /* A file is named without its cookie, which would let the log's readers fetch it. */
-static void log_slow(struct http_req *r, const struct phases *p, uint64_t took_ns, uint64_t more)
+static void log_slow(struct http_req *r, const struct request_notes *p, uint64_t took_ns, uint64_t more)
 {
     struct text_buffer t = {0};
     struct bytes id = http_req_id(r);
@@ -105,7 +100,7 @@ static void log_slow(struct http_req *r, const struct phases *p, uint64_t took_n
 
 void phases_report_slow(struct http_req *r, uint64_t took_ns)
 {
-    struct phases p = r->notes != NULL ? *(struct phases *)r->notes : (struct phases){.slot = 0};
+    struct request_notes p = r->notes != NULL ? *(struct request_notes *)r->notes : (struct request_notes){.slot = 0};
     struct slow_requests *slow = &vs_of(r)->slow;
     enum phase longest = PHASE_REST;
     uint64_t more;

@@ -21,12 +21,22 @@ enum phase {
     PHASES,
 };
 
+/* What http_req.notes points to, if it is set. */
+struct request_notes {
+    uint64_t ns[PHASES];
+    uint32_t slot;      /* directory + 1, or 0 */
+    uint64_t read_cost; /* struct disk_waits */
+    const char *tenant; /* request_tenant.h */
+};
+
 /* Zeroed at first. */
 struct slow_requests {
     _Atomic uint64_t count[STORE_LOCATIONS_MAX + 1][PHASES]; /* by directory + 1 (0: no disk was used) and longest phase */
     struct log_gate gates[PHASES];
 };
 
+/* Creates them if necessary.  Returns NULL if memory is exhausted.  On the request's loop. */
+struct request_notes *request_notes_of(struct http_req *r);
 /* On the request's loop.  phases_add_disk() clears *waits. */
 void phases_add(struct http_req *r, enum phase phase, uint64_t ns);
 void phases_add_disk(struct http_req *r, struct disk_waits *waits);

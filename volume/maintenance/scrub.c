@@ -40,6 +40,7 @@
 static const struct backoff retries = {.first_ms = 2000, .limit_ms = 256000};
 #define RETRY_PAUSE_FACTOR 20u
 #define PASS_POLL_MS       50u
+#define LATE_MIN_MS        10000u
 
 struct scrub_dir {
     struct scrub_state state_table; /* protected by the lock, like the next two */
@@ -54,6 +55,7 @@ struct scrub {
     struct scrub_deps deps;
     _Atomic double days;
     _Atomic uint64_t period_ms; /* 0 = scrub only on request, or after a read has found an error */
+    _Atomic uint64_t period_since_ms; /* of the monotonic clock */
     _Atomic int watch_fd;
     pthread_mutex_t lock; /* also held for sets_report_scrub(), so that no report overwrites a later one */
     uint64_t passes, faulty_passes, read_bytes, repaired, last_s;
@@ -373,6 +375,8 @@ static void judge_file(const struct scrub *s, struct scrub_entry *e, const struc
             due_within(&e->all_due_ms, new_delay_ms); /* a vacuum has made a new file */
         return;
     }
+    if (e->first_seen_ms == 0)
+        e->first_seen_ms = clock_mono_ms();
     if (v->dat_bytes > e->dat_bytes + GROWING_BYTES && e->all_due_ms > clock_mono_ms() + TOUCHED_DELAY_MS)
         e->all_due_ms = 0;
     due_within(&e->all_due_ms, new_delay_ms);
@@ -867,6 +871,39 @@ bool scrub_has_faults(struct scrub *s, const struct volume_info *v)
     return has;
 }
 
+/* The time since the last pass began, or since the volume was first seen. */
+static uint64_t unverified_ms(const struct scrub_entry *e, uint64_t now_ms, uint64_t now_wall_ms)
+{
+    if (e->scrubbed_ms != 0)
+        return now_wall_ms - min_u64(now_wall_ms, e->scrubbed_ms);
+    return e->first_seen_ms != 0 ? now_ms - min_u64(now_ms, e->first_seen_ms) : 0;
+}
+
+struct scrub_delay scrub_delay(struct scrub *s)
+{
+    struct scrub_delay delay = {.period_ms = s->period_ms};
+    uint64_t since_ms = s->period_since_ms;
+    uint64_t now_ms = clock_mono_ms(), now_wall_ms = wall_ms();
+
+    if (delay.period_ms == 0)
+        return delay;
+    pthread_mutex_lock(&s->lock);
+    for (const struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++)
+        for (uint32_t i = 0; i < f->state_table.count; i++) {
+            const struct scrub_entry *e = &f->state_table.entries[i];
+            uint64_t age_ms = unverified_ms(e, now_ms, now_wall_ms);
+            uint64_t late_ms = min_u64(age_ms - min_u64(age_ms, delay.period_ms), now_ms - since_ms);
+            bool is_late = late_ms > max_u64(delay.period_ms / 10, LATE_MIN_MS);
+
+            if (!is_late || e->is_superseded || e->is_unmounted || !is_in_use(s, e))
+                continue;
+            delay.volumes++;
+            delay.longest_ms = max_u64(delay.longest_ms, late_ms);
+        }
+    pthread_mutex_unlock(&s->lock);
+    return delay;
+}
+
 void scrub_metrics(struct scrub *s, struct text_buffer *out)
 {
     uint64_t corrupt = 0, lagging = 0, now_ms = wall_ms();
@@ -895,6 +932,8 @@ void scrub_metrics(struct scrub *s, struct text_buffer *out)
 
 void scrub_set_days(struct scrub *s, double days)
 {
+    if (days < s->days || s->period_ms == 0)
+        s->period_since_ms = clock_mono_ms();
     s->days = days;
     s->period_ms = days > 0 ? (uint64_t)(days * 86400e3) + 1 : 0;
     if (days > 0 && s->watch_fd == -1)

@@ -77,6 +77,14 @@ struct scrub_faults scrub_faults(struct scrub *s);
 /* Whether that volume has such an error. Any thread. */
 bool scrub_has_faults(struct scrub *s, const struct volume_info *v);
 
+/* The volumes whose scrub is overdue by more than a tenth of -scrubDays. Time before the start of the server, or before
+ * a change of that option, does not count. Any thread. */
+struct scrub_delay {
+    uint32_t volumes;
+    uint64_t longest_ms, period_ms;
+};
+struct scrub_delay scrub_delay(struct scrub *s);
+
 struct scrub_order {
     uint32_t volume_id;
     bool index_only;                            /* check only the index entries, and read no record */

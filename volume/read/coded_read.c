@@ -71,6 +71,7 @@ static int fetch(struct coded_read *c, struct shard_read *read, uint64_t at, uin
     (void)shard_layout_find(c->l->data->sets, c->layout.id, &c->layout);
     read->range = (struct shard_range){SHARD_CONTENT, c->stub.content_offset + at, bytes};
     read->flags = flags;
+    read->request = c->r;
     read->done = done;
     int rc = shard_read_start(c->l->shards, &c->layout, read);
     return rc != 0 ? rc : DFS_EAGAIN;

@@ -12,6 +12,7 @@
 #include "volume/http/legacy_source.h"
 #include "volume/http/manifest_load.h"
 #include "volume/http/phases.h"
+#include "volume/http/request_tenant.h"
 #include "volume/read/coded_read.h"
 #include "volume/read/image_response.h"
 #include "volume/read/peer_resume.h"
@@ -122,8 +123,29 @@ void vs_read_loop_release(struct vs_loop *l)
 }
 
 /* ---- the request ---- */
+static bool is_moving(struct disk_wait *w, uint64_t since_ms)
+{
+    return needle_read_is_moving(&CONTAINER_OF(w, struct read_op, wait)->nr, since_ms);
+}
+
+static void drop(struct disk_wait *w)
+{
+    needle_read_cancel(&CONTAINER_OF(w, struct read_op, wait)->nr);
+}
+
+static void reply_dropped(struct read_op *op, int rc)
+{
+    struct http_req *r = op->r;
+    (void)rc;
+    read_op_release(op);
+    disk_wait_reply_dropped(r);
+}
+
 static void start(struct read_op *op)
 {
+    static const struct disk_wait_ops wait_ops = {is_moving, drop};
+    op->nr.tenant = request_tenant_id(op->r);
+    op->nr.is_download = true;
     op->nr.store = op->l->data->store;
     op->nr.loop = op->l->loop;
     op->nr.done = on_read;
@@ -132,10 +154,12 @@ static void start(struct read_op *op)
     op->lasts = false;
     int rc = needle_read_start(&op->nr);
     op->pending = rc == DFS_EAGAIN;
-    if (op->pending)
-        read_op_hold(op);
-    else
+    if (!op->pending) {
         finish(op, rc);
+        return;
+    }
+    read_op_hold(op);
+    disk_wait_start(&op->wait, op->r, &wait_ops);
 }
 
 static void on_coded(void *arg, int rc)
@@ -318,6 +342,9 @@ static void on_read(struct needle_read *nr, int rc)
     op->lasts = true;
     if (!op->orphan)
         phases_add_disk(op->r, &nr->waits);
+    disk_wait_stop(&op->wait);
+    if (rc == DFS_ECANCELLED && op->legacy == NULL)
+        op->after_read = reply_dropped;
     read_op_arrived(op, rc, op->after_read != NULL ? op->after_read : finish);
 }
 

@@ -311,6 +311,7 @@ static void try_next(struct proxy *p)
         p->in_doubt++;
         p->asked_ms = loop_now_ms(p->l->loop);
         read_times_note_start(&p->l->read_times, &addr, p->asked_ms);
+        p->relay.request = p->r;
         p->relay.on_head = on_relay_head;
         p->relay.on_failed = on_relay_failed;
         p->relay.on_ready = on_relay_ready;

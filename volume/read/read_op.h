@@ -7,6 +7,7 @@
 #define DFS_VOLUME_READ_READ_OP_H
 
 #include "net/sys/rand.h"
+#include "volume/http/disk_wait.h"
 #include "volume/http/handlers.h"
 #include "volume/read/read_eligibility.h"
 
@@ -52,6 +53,7 @@ struct read_op {
     bool orphan;  /* nobody waits any more: release when pending ends */
 
     struct needle_read nr;
+    struct disk_wait wait; /* until nr has its first result */
     void (*after_read)(struct read_op *op, int rc); /* what goes on when nr brings something; NULL = the answer */
 
     /* the body */

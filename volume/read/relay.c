@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "volume/http/request_tenant.h"
 
 static void tell_ready(struct relay *y)
 {
@@ -69,6 +70,13 @@ static void on_call_done(void *arg, struct http_call *call, int rc, int status)
         tell_ready(y);
 }
 
+static void on_interim(void *arg)
+{
+    struct relay *y = arg;
+    if (y->request != NULL)
+        http_req_report_progress(y->request);
+}
+
 static const struct http_call_ops call_ops = {on_call_head, on_call_body, on_call_done};
 
 int relay_start(struct relay *y, struct http_client *c, const struct addr *addr, struct bytes target, struct bytes headers)
@@ -81,6 +89,9 @@ int relay_start(struct relay *y, struct http_client *c, const struct addr *addr,
         .method = HTTP_GET,
         .target = target,
         .headers = headers,
+        .tenant = request_tenant(y->request),
+        .asks_progress = true,
+        .on_interim = on_interim,
         .ops = &call_ops,
         .arg = y,
     };

@@ -22,6 +22,7 @@ struct relay {
     void (*on_head)(struct relay *y, const struct http_head *head); /* status and headers, views valid until return */
     void (*on_failed)(struct relay *y, int rc);                     /* before a head came */
     void (*on_ready)(struct relay *y);                              /* take again; may be NULL when nobody waits */
+    struct http_req *request; /* whose tenant the fetch has, and which gets its interim responses; may be NULL */
 
     /* private */
     struct http_call *call;

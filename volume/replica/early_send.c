@@ -151,6 +151,7 @@ void early_send_add(struct early_send *e, const struct http_call_request *req)
         .method = req->method,
         .target = req->target,
         .headers = req->headers,
+        .tenant = req->tenant,
         .body = &body,
         .body_count = 1,
         .more = more,

@@ -130,6 +130,7 @@ bool fan_out_take_result(const struct replica_call *head, uint32_t position, str
     if (result != FAN_OUT_HANGS && !call->watched.is_silent)
         return false;
     call->rc = DFS_ETIMEOUT;
+    call->hangs = !call->watched.is_silent;
     return true;
 }
 

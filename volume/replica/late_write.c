@@ -7,8 +7,25 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "volume/base/stamps.h"
+#include "volume/engine/store_tenants.h"
 
 static void on_written(struct needle_write *w, int rc);
+
+static bool is_moving(struct disk_wait *wait, uint64_t since_ms)
+{
+    struct late_write *l = CONTAINER_OF(wait, struct late_write, wait);
+    return store_writes_are_moving(l->w.store, l->w.fid.volume_id, since_ms);
+}
+
+/* It is never dropped from here on, because other replicas may have it already. */
+static int start_write(struct late_write *l)
+{
+    static const struct disk_wait_ops wait_ops = {.is_moving = is_moving};
+    int rc = needle_write_start(&l->w);
+    if (rc == 0)
+        disk_wait_start(&l->wait, l->request, &wait_ops);
+    return rc;
+}
 
 static void again(struct late_write *l)
 {
@@ -31,7 +48,7 @@ static void again(struct late_write *l)
     };
     l->reordered = true;
     l->w = w;
-    int rc = needle_write_start(&l->w);
+    int rc = start_write(l);
     if (rc != 0)
         l->done(l, rc);
 }
@@ -55,6 +72,7 @@ static void on_looked(struct needle_read *look, int rc)
 static void on_written(struct needle_write *w, int rc)
 {
     struct late_write *l = CONTAINER_OF(w, struct late_write, w);
+    disk_wait_stop(&l->wait);
     if (rc != DFS_ESTALE || l->reordered) {
         l->done(l, rc);
         return;
@@ -76,5 +94,5 @@ int late_write_start(struct late_write *l)
     l->given_ns = l->w.append_at_ns;
     l->reordered = l->given_ns == 0 || l->w.generation != 0; /* nothing can be late; or the writer goes by the needle itself */
     l->w.done = on_written;
-    return needle_write_start(&l->w);
+    return start_write(l);
 }

@@ -8,10 +8,13 @@
 #define DFS_VOLUME_REPLICA_LATE_WRITE_H
 
 #include "volume/engine/needle_io.h"
+#include "volume/http/disk_wait.h"
 
 struct late_write {
     struct needle_write w; /* in and out as for needle_write; but its done is ours: */
     void (*done)(struct late_write *l, int rc);
+    struct http_req *request; /* gets interim responses while the disk works, and is held until done(); may be NULL */
+    struct disk_wait wait;
     bool reordered; /* out: it was late for the volume, not for the needle */
     struct needle_read look;
     uint64_t given_ns;

@@ -14,6 +14,7 @@
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
 #include "volume/base/slow_writes.h"
+#include "volume/http/request_tenant.h"
 #include "volume/replica/fan_out.h"
 #include "volume/replica/put_rule.h"
 
@@ -302,6 +303,13 @@ struct request_texts {
     char key[CLUSTER_KEY_LINE_MAX], target[REPLICA_TARGET_MAX + REPLICA_RECIPIENT_MAX];
 };
 
+static const char *tenant_of(const struct replica_call *s)
+{
+    if (s->passes_on != NULL)
+        return request_tenant(s->passes_on->request);
+    return s->owner != NULL ? request_tenant(s->owner->request) : NULL;
+}
+
 static int build_request(struct replica_call *s, struct request_texts *texts, struct http_call_request *req)
 {
     char *target_end = mempcpy(texts->target, s->target, s->target_len);
@@ -315,7 +323,8 @@ static int build_request(struct replica_call *s, struct request_texts *texts, st
         .headers = bytes_str(cluster_key_line(s->l->data->cluster_key, texts->key)), /* for a delete; a body has its own */
         .on_progress = on_progress,
         .silence_ms = s->deadline_ms,
-        .asks_progress = s->body != NULL,
+        .asks_progress = true,
+        .tenant = tenant_of(s),
         .multiplex = !s->relays,
         .more = more,
         .ops = &call_ops,
@@ -398,16 +407,18 @@ int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_meth
     return call_now(s, false);
 }
 
-void replica_call_start_early(struct early_send *early, struct vs_loop *l, const struct peer *peer, struct bytes target,
+void replica_call_start_early(struct early_send *early, struct http_req *request, const struct peer *peer, struct bytes target,
                               struct replica_body *body)
 {
-    struct replica_call s = {.addr = peer->at.addr, .peer = peer, .l = l, .method = HTTP_POST, .body = body};
+    struct replica_call s = {.addr = peer->at.addr, .peer = peer, .l = vs_loop_of(request), .method = HTTP_POST, .body = body};
     struct request_texts texts;
     struct http_call_request req;
     s.target_len = target.n;
     memcpy(s.target, target.p, target.n);
-    if (build_request(&s, &texts, &req) == 0 && s.bare)
-        early_send_add(early, &req);
+    if (build_request(&s, &texts, &req) != 0 || !s.bare)
+        return;
+    req.tenant = request_tenant(request);
+    early_send_add(early, &req);
 }
 
 void replica_call_release(struct replica_call *s)

@@ -14,6 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/loop_check.h"
 #include "volume/engine/injected_bugs.h"
+#include "volume/engine/store_tenants.h"
 #include "volume/replica/fan_out.h"
 #include "volume/replica/put_rule.h"
 #include "volume/replica/rejecters.h"
@@ -280,8 +281,15 @@ static void start_local(struct replicated_write *w, const struct replica_params 
     n->want_replaced = true;
     replica_params_apply(terms, n);
     w->local.done = on_local;
+    w->local.request = w->request;
     w->local_rc = late_write_start(&w->local);
     w->running += w->local_rc == 0;
+}
+
+/* The replicas of a volume are on the same kind of disk. */
+static enum suspect_scope scope_of(struct replicated_write *w)
+{
+    return store_is_in_journal_dir(data_of(w)->store, w->fid.volume_id) ? SUSPECT_JOURNAL : SUSPECT_DATA;
 }
 
 static void note_result(struct replicated_write *w, struct replica_call *s)
@@ -291,9 +299,11 @@ static void note_result(struct replicated_write *w, struct replica_call *s)
         s->touched = !replica_call_did_nothing(s);
     }
     stamps_seen(data_of(w)->stamps, s->last_ns);
+    bool is_server_silent = s->rc == DFS_ETIMEOUT && !s->hangs;
+    enum suspect_scope scope = is_server_silent ? SUSPECT_SERVER : scope_of(w);
     /* A needless call is ended early.  Its peer may be alive, and the writes to other volumes may need it. */
     if (s->rc != DFS_ETIMEOUT || !replica_call_is_needless(s))
-        replica_suspects_note(&w->l->suspects, s->url, s->rc, w->started_ns / 1000000, clock_mono_ms());
+        replica_suspects_note(&w->l->suspects, s->url, scope, s->rc, w->started_ns / 1000000, clock_mono_ms());
     if (s->rc != 0 && s->rc != DFS_ESTALE)
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
 }
@@ -363,7 +373,7 @@ static bool send_to(struct replicated_write *w, struct replica_call *t, struct f
     if (t->rc != 0)
         return false;
     w->running++;
-    replica_suspects_note_sent(&w->l->suspects, t->url, clock_mono_ms());
+    replica_suspects_note_sent(&w->l->suspects, t->url, scope_of(w), clock_mono_ms());
     return true;
 }
 
@@ -642,7 +652,7 @@ static uint32_t silent_replicas(struct replicated_write *w)
         const char *url = w->replicas[i].url;
         uint64_t silent_ms;
 
-        if (!replica_suspects_hold(&w->l->suspects, url, clock_mono_ms(), &silent_ms))
+        if (!replica_suspects_hold(&w->l->suspects, url, scope_of(w), clock_mono_ms(), &silent_ms))
             continue;
         snprintf(w->error, sizeof w->error, "the replica of volume %u at %s has not responded for %" PRIu64 " ms", w->fid.volume_id,
                  url, silent_ms);
@@ -908,9 +918,10 @@ void replicated_write_start(struct replicated_write *w)
 }
 
 /* ---- before the body is complete ---- */
-struct early_send *replicated_write_early(struct vs_loop *l, const struct fid *fid, const struct needle *meta,
+struct early_send *replicated_write_early(struct http_req *request, const struct fid *fid, const struct needle *meta,
                                           const struct replica_params *asked, struct stage *stage, uint64_t bytes)
 {
+    struct vs_loop *l = vs_loop_of(request);
     struct data_path *s = l->data;
     struct set_view set;
     struct volume_facts v;
@@ -939,7 +950,7 @@ struct early_send *replicated_write_early(struct vs_loop *l, const struct fid *f
             continue;
         terms.fan_out = fan_out_recipients(&plan, set.peers, set.count, i);
         size_t n = replica_target(fid, meta, &terms, target);
-        replica_call_start_early(early, l, set.peers[i], bytes_of(target, n), &body);
+        replica_call_start_early(early, request, set.peers[i], bytes_of(target, n), &body);
     }
     replica_body_release(&body);
     return early;

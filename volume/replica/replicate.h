@@ -110,7 +110,7 @@ void replicated_write_start(struct replicated_write *w);
 
 /* Begins to send a client's upload to the peers while it arrives in the stage, on the assumption that it will have that metadata
  * and length. Returns NULL unless this server is an in-sync member of a managed set that takes puts. The caller owns the result. */
-struct early_send *replicated_write_early(struct vs_loop *l, const struct fid *fid, const struct needle *meta,
+struct early_send *replicated_write_early(struct http_req *request, const struct fid *fid, const struct needle *meta,
                                           const struct replica_params *asked, struct stage *stage, uint64_t bytes);
 
 /* The rollbacks that peers have not acknowledged yet. Each loop has one queue. DFS_ENOMEM. */

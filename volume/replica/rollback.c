@@ -11,6 +11,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/coded/store_coded.h"
 #include "volume/engine/store_replica.h"
+#include "volume/http/request_tenant.h"
 #include "volume/replica/replica_call.h"
 
 /* ---- the memory limit for versions that are read back ---- */
@@ -85,6 +86,7 @@ void rollback_prepare(struct replicated_write *w, void (*done)(struct replicated
     w->before.store = w->l->data->store;
     w->before.loop = w->l->loop;
     w->before.fid = w->fid;
+    w->before.tenant = request_tenant_id(w->request);
     w->before.skip_cookie = w->asked.any_cookie;
     w->before.meta_only = is_final_delete(w);
     w->before.done = on_before;

@@ -6,7 +6,10 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/load/tenant.h"
 #include "net/slow_links.h"
+#include "volume/http/disk_wait.h"
+#include "volume/http/request_tenant.h"
 #include "volume/shards/holder_request.h"
 
 #define RATE_PERIOD_MS 50u   /* well below the silence after which a reader asks other shards */
@@ -17,6 +20,7 @@ struct range_fetch {
     struct http_call *call;
     uint8_t *buf;
     uint64_t heard_ms;
+    uint64_t queued_until_ms;         /* when the next interim response is due */
     uint64_t period_ms, period_bytes; /* when the present measurement of the rate began, and what has arrived since */
     uint64_t received_bytes;
     uint64_t call_offset; /* in the range, where the present call began */
@@ -88,6 +92,21 @@ static void note_rate(struct range_fetch *f, size_t bytes)
     f->period_bytes = 0;
 }
 
+/* The holder's disk is busy. Asking k other shards instead would multiply the load, so this also excuses the fetches
+ * from that holder which are too young for an interim response of their own. */
+static void on_interim(void *arg)
+{
+    struct range_fetch *f = arg;
+    struct addr_sockets host;
+
+    f->heard_ms = loop_now_ms(f->q.loop);
+    f->queued_until_ms = f->heard_ms + DISK_WAIT_LOOK_MS;
+    if (addr_sockets(holder_of(f), false, &host) == 0)
+        slow_links_note(&host.v[0].any, 0, DISK_WAIT_LOOK_MS, f->heard_ms);
+    if (f->q.request != NULL)
+        http_req_report_progress(f->q.request);
+}
+
 static int on_body(void *arg, struct http_call *call, struct bytes in)
 {
     struct range_fetch *f = arg;
@@ -133,6 +152,9 @@ static int call_holder(struct range_fetch *f)
         .target = holder_target(target, q->layout->id, q->range.shard, "?offset=%" PRIu64 "&length=%" PRIu64 "%s",
                                 q->range.offset + f->received_bytes, missing_bytes(f), q->verified ? "" : "&verify=0"),
         .headers = bytes_str(cluster_key_line(q->cluster_key, key)),
+        .tenant = q->request != NULL ? request_tenant(q->request) : TENANT_MAINTENANCE,
+        .asks_progress = true,
+        .on_interim = on_interim,
         .room = offer_room,
         .multiplex = missing_bytes(f) <= RANGE_FETCH_MULTIPLEX_MAX,
         .ops = &ops,
@@ -167,7 +189,8 @@ uint64_t range_fetch_heard_ms(const struct range_fetch *f)
 
 uint64_t range_fetch_excused_ms(const struct range_fetch *f)
 {
-    uint64_t host_ms = min_u64(slow_links_server_heard_ms(holder_of(f)), loop_now_ms(f->q.loop));
+    uint64_t excuse_ms = max_u64(slow_links_server_heard_ms(holder_of(f)), f->queued_until_ms);
+    uint64_t host_ms = min_u64(excuse_ms, loop_now_ms(f->q.loop));
 
     return max_u64(f->heard_ms, min_u64(host_ms, f->heard_ms + EXCUSED_MS));
 }

@@ -20,6 +20,7 @@ struct range_fetch_request {
     const struct shard_layout *layout; /* must stay valid until the fetch has ended or is cancelled */
     struct shard_range range;
     bool verified;
+    struct http_req *request; /* as in struct shard_read */
     /* Called once, and never inside range_fetch_start(). The fetch is freed by then. On success `data` is from `buffers`, and is
      * the callee's. The errors are those of holder_status_error(), and DFS_ENOMEM. */
     void (*done)(void *arg, uint32_t shard, int rc, uint8_t *data);

@@ -229,6 +229,7 @@ static void ask(struct shard_job *j, uint32_t shard)
         .layout = &j->layout,
         .range = {shard, p->range.offset, p->range.bytes},
         .verified = (j->read->flags & SHARD_UNVERIFIED) == 0,
+        .request = j->read->request,
         .done = on_fetched,
         .arg = j,
     };

@@ -49,6 +49,7 @@ struct shard_read {
     /* in */
     struct shard_range range; /* of 1 to SHARD_READ_MAX bytes */
     unsigned flags;           /* enum shard_read_flag */
+    struct http_req *request; /* gives the tenant, and gets the holders' interim responses; NULL: background work */
     /* DFS_EUNAVAILABLE: too few shards can be reached. DFS_ECORRUPT: too few are intact in this range. DFS_ENOMEM,
      * DFS_ECANCELLED. With SHARD_STORED, also DFS_ENOTFOUND: the holder does not have the shard. */
     void (*done)(struct shard_read *r, int rc);

@@ -168,6 +168,7 @@ static void remove_here(struct delete_op *op)
     w->privileged = op->replicate;
     replica_params_apply(&op->terms, w);
     op->local.done = on_local;
+    op->local.request = op->r;
     http_req_hold(op->r);
     int rc = late_write_start(&op->local);
     if (rc != 0)

@@ -18,6 +18,7 @@
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 #include "volume/http/phases.h"
+#include "volume/http/request_tenant.h"
 #include "volume/replica/fan_out.h"
 #include "volume/replica/late_write.h"
 #include "volume/replica/replica_admit.h"
@@ -78,6 +79,8 @@ static void on_close(struct http_req *r)
     struct write_op *op = r->user;
     if (op->is_submit && op->u.path.fid.volume_id != 0 && http_logged_status(r) >= 500)
         id_source_drop_volume(op->u.l->ids, op->u.path.fid.volume_id);
+    if (op->is_submit)
+        request_tenant_count(r, op->u.path.fid.volume_id);
     stamps_let_go(vs_of(r)->stamps, &op->hold);
     early_send_free(op->early);
     body_check_release(&op->check);
@@ -629,6 +632,7 @@ static void store_here(struct write_op *op)
     w->privileged = op->u.replicate;
     replica_params_apply(&op->u.terms, w);
     op->local.done = on_local;
+    op->local.request = op->u.r;
     http_req_hold(op->u.r);
     if (op->u.terms.fan_out.count > 0)
         start_fan_out(op);
@@ -671,7 +675,7 @@ static void send_early(struct write_op *op, uint64_t taken)
     if (!stage_expects_file(u->stage) && may_compress(u))
         return;
     fill_meta(op);
-    op->early = replicated_write_early(u->l, &u->path.fid, &op->meta, &u->terms, u->stage, stage_bytes(u->stage) + rest);
+    op->early = replicated_write_early(u->r, &u->path.fid, &op->meta, &u->terms, u->stage, stage_bytes(u->stage) + rest);
 }
 
 static void store_needle(struct write_op *op)

@@ -6,6 +6,7 @@
 #define DFS_VOLUME_WRITE_UPLOAD_H
 
 #include "net/http/multipart.h"
+#include "volume/http/disk_wait.h"
 #include "volume/http/handlers.h"
 #include "volume/replica/replica_params.h"
 
@@ -38,7 +39,7 @@ struct upload {
     struct bytes encoding; /* as they call it */
     void *room;         /* where bytes are being received */
     bool paused;        /* waiting for the stage, the request is held */
-    struct loop_timer look; /* while it is paused */
+    struct disk_wait wait; /* while it is paused */
     uint64_t paused_ns; /* since when, while the body comes; or 0 */
     void (*on_stage_ready)(struct upload *u); /* instead of reading on */
     uint64_t counted_bytes; /* in the server's uploads */

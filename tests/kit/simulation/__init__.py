@@ -126,6 +126,14 @@ class Disk:
             self.faults.remove(DISK_FAULTS[name])
             control.sim_set_disk_faults(self.number, sum(set(self.faults)))
 
+    def set_capacity(self, seek_ms: float, bytes_per_s: int):
+        """From now on, reads and flushes queue for the disk, and the page cache misses.  A rate of 0 ends that."""
+        control.sim_set_disk_capacity(self.number, int(seek_ms * 1000), bytes_per_s)
+
+    def read_bytes(self) -> int:
+        """Since set_capacity()."""
+        return control.sim_disk_read_kib(self.number) << 10
+
     def cut_power(self) -> bool:
         """Call it after the processes that use the disk were killed.  Returns whether anything was lost."""
         lost = power_cut.cut_power(self.path, self.number, random.Random(os.urandom(8)))

@@ -40,7 +40,6 @@ static void dirs_of_one_disk_share_a_fixed_rate(void **state)
 
     assert_int_equal(budget_new(f->e.store, 10 * MB, &b), 0);
     for (uint32_t i = 0; i < 1000; i++) {
-        f->e.store->locations[0]->slow_reads++;
         assert_int_equal(budget_spend(b, i % 2, (enum budget_use)(i % 3), MB / 10), 0);
         now_ms += 4; /* the work */
     }
@@ -50,27 +49,15 @@ static void dirs_of_one_disk_share_a_fixed_rate(void **state)
     budget_free(b);
 }
 
-static uint64_t rate_after(struct fixture *f, struct budget *b, uint64_t ms, bool clients_wait)
-{
-    for (uint64_t until_ms = now_ms + ms; now_ms < until_ms;) {
-        f->e.store->locations[1]->slow_reads += clients_wait;
-        assert_int_equal(budget_spend(b, 0, BUDGET_REPAIR, MB / 16), 0);
-    }
-    return budget_rate(b, 0);
-}
-
-static void the_automatic_rate_gives_way_to_clients(void **state)
+static void without_a_cap_an_idle_disk_delays_nothing(void **state)
 {
     struct fixture *f = *state;
+    uint64_t began_ms = now_ms;
     struct budget *b;
 
     assert_int_equal(budget_new(f->e.store, 0, &b), 0);
-    assert_int_equal(rate_after(f, b, 1500, false), BUDGET_FIRST_BYTES_PER_S * 9 / 8);
-    assert_int_equal(rate_after(f, b, 1000, true), BUDGET_FIRST_BYTES_PER_S * 9 / 16);
-    assert_int_equal(rate_after(f, b, 10000, true), BUDGET_LEAST_BYTES_PER_S);
-    assert_true(rate_after(f, b, 40000, false) > 2 * BUDGET_FIRST_BYTES_PER_S);
-    now_ms += 60000;
-    assert_int_equal(budget_rate(b, 1), BUDGET_FIRST_BYTES_PER_S);
+    assert_int_equal(budget_spend(b, 0, BUDGET_SCRUB, 1000 * MB), 0);
+    assert_int_equal(now_ms, began_ms);
     budget_free(b);
 }
 
@@ -152,7 +139,7 @@ int main(void)
     static const struct clock_ops clock = {read_clock, read_clock, move_clock, NULL};
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(dirs_of_one_disk_share_a_fixed_rate, two_dirs, fixture_free),
-        cmocka_unit_test_setup_teardown(the_automatic_rate_gives_way_to_clients, two_dirs, fixture_free),
+        cmocka_unit_test_setup_teardown(without_a_cap_an_idle_disk_delays_nothing, two_dirs, fixture_free),
         cmocka_unit_test(passes_are_spread_and_none_is_late),
         cmocka_unit_test(a_damaged_scrub_state_counts_as_none),
         cmocka_unit_test(corrupt_records_are_saved_and_rechecked),

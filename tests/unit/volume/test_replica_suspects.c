@@ -17,15 +17,15 @@ static void only_silence_counts(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof fine / sizeof fine[0]; i++) {
-        replica_suspects_note(&t, "a:1", fine[i], 1000, 1001);
-        assert_false(replica_suspects_hold(&t, "a:1", 1002, &silent_ms));
+        replica_suspects_note(&t, "a:1", SUSPECT_DATA, fine[i], 1000, 1001);
+        assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, 1002, &silent_ms));
     }
-    replica_suspects_note(&t, "a:1", DFS_ETIMEOUT, 1000, 3500);
-    assert_true(replica_suspects_hold(&t, "a:1", 3501, &silent_ms));
+    replica_suspects_note(&t, "a:1", SUSPECT_DATA, DFS_ETIMEOUT, 1000, 3500);
+    assert_true(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, 3501, &silent_ms));
     assert_int_equal(silent_ms, 2501);
-    assert_false(replica_suspects_hold(&t, "b:1", 3501, &silent_ms));
-    replica_suspects_note(&t, "a:1", 0, 3000, 3502);
-    assert_false(replica_suspects_hold(&t, "a:1", 3503, &silent_ms));
+    assert_false(replica_suspects_hold(&t, "b:1", SUSPECT_DATA, 3501, &silent_ms));
+    replica_suspects_note(&t, "a:1", SUSPECT_DATA, 0, 3000, 3502);
+    assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, 3503, &silent_ms));
 }
 
 static void one_finds_out(void **state)
@@ -34,16 +34,16 @@ static void one_finds_out(void **state)
     uint64_t silent_ms, now = 3500;
 
     (void)state;
-    replica_suspects_note(&t, "a:1", DFS_ETIMEOUT, 1000, now);
+    replica_suspects_note(&t, "a:1", SUSPECT_DATA, DFS_ETIMEOUT, 1000, now);
     for (int round = 0; round < 3; round++) {
-        assert_true(replica_suspects_hold(&t, "a:1", now + REPLICA_PROBE_MS - 1, &silent_ms));
+        assert_true(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now + REPLICA_PROBE_MS - 1, &silent_ms));
         now += REPLICA_PROBE_MS;
-        assert_false(replica_suspects_hold(&t, "a:1", now, &silent_ms));
-        replica_suspects_note_sent(&t, "a:1", now);
-        assert_true(replica_suspects_hold(&t, "a:1", now, &silent_ms));
+        assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now, &silent_ms));
+        replica_suspects_note_sent(&t, "a:1", SUSPECT_DATA, now);
+        assert_true(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now, &silent_ms));
         now += 2500;
-        replica_suspects_note(&t, "a:1", DFS_ETIMEOUT, now - 2500, now);
-        assert_true(replica_suspects_hold(&t, "a:1", now, &silent_ms));
+        replica_suspects_note(&t, "a:1", SUSPECT_DATA, DFS_ETIMEOUT, now - 2500, now);
+        assert_true(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now, &silent_ms));
         assert_int_equal(silent_ms, now - 1000);
     }
 }
@@ -55,13 +55,13 @@ static void a_probe_stays_due_until_it_is_sent(void **state)
     uint64_t silent_ms, first_ms = 3500, second_ms = 4000;
 
     (void)state;
-    replica_suspects_note(&t, "a:1", DFS_ETIMEOUT, 1000, first_ms);
-    replica_suspects_note(&t, "b:1", DFS_ETIMEOUT, 1500, second_ms);
+    replica_suspects_note(&t, "a:1", SUSPECT_DATA, DFS_ETIMEOUT, 1000, first_ms);
+    replica_suspects_note(&t, "b:1", SUSPECT_DATA, DFS_ETIMEOUT, 1500, second_ms);
     for (uint64_t now = second_ms; now <= second_ms + REPLICA_PROBE_MS; now += 50) {
-        assert_int_equal(replica_suspects_hold(&t, "a:1", now, &silent_ms), now < first_ms + REPLICA_PROBE_MS);
-        assert_int_equal(replica_suspects_hold(&t, "b:1", now, &silent_ms), now < second_ms + REPLICA_PROBE_MS);
+        assert_int_equal(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now, &silent_ms), now < first_ms + REPLICA_PROBE_MS);
+        assert_int_equal(replica_suspects_hold(&t, "b:1", SUSPECT_DATA, now, &silent_ms), now < second_ms + REPLICA_PROBE_MS);
     }
-    replica_suspects_note_sent(&t, "c:1", second_ms);
+    replica_suspects_note_sent(&t, "c:1", SUSPECT_DATA, second_ms);
     assert_false(replica_suspects_has(&t, "c:1"));
 }
 
@@ -72,14 +72,14 @@ static void old_news_do_not_count(void **state)
     uint64_t silent_ms, now = 3500;
 
     (void)state;
-    replica_suspects_note(&t, "a:1", DFS_ETIMEOUT, 1000, now);
+    replica_suspects_note(&t, "a:1", SUSPECT_DATA, DFS_ETIMEOUT, 1000, now);
     now += REPLICA_PROBE_MS;
-    assert_false(replica_suspects_hold(&t, "a:1", now, &silent_ms));
-    replica_suspects_note_sent(&t, "a:1", now);
-    assert_true(replica_suspects_hold(&t, "a:1", now + 1, &silent_ms));
+    assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now, &silent_ms));
+    replica_suspects_note_sent(&t, "a:1", SUSPECT_DATA, now);
+    assert_true(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now + 1, &silent_ms));
     now += REPLICA_SUSPECT_MS;
     for (int i = 0; i < 5; i++)
-        assert_false(replica_suspects_hold(&t, "a:1", now, &silent_ms));
+        assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, now, &silent_ms));
 }
 
 static void no_more_than_fit(void **state)
@@ -91,17 +91,32 @@ static void no_more_than_fit(void **state)
     (void)state;
     for (unsigned i = 0; i < REPLICA_SUSPECTS_MAX + 3; i++) {
         snprintf(url, sizeof url, "host%u:8080", i);
-        replica_suspects_note(&t, url, DFS_ETIMEOUT, 1000 + i, 4000);
+        replica_suspects_note(&t, url, SUSPECT_DATA, DFS_ETIMEOUT, 1000 + i, 4000);
     }
     assert_int_equal(t.count, REPLICA_SUSPECTS_MAX);
-    assert_false(replica_suspects_hold(&t, "host2:8080", 4001, &silent_ms)); /* the longest silent were forgotten */
-    assert_true(replica_suspects_hold(&t, "host3:8080", 4001, &silent_ms));
-    assert_true(replica_suspects_hold(&t, url, 4001, &silent_ms));
+    assert_false(replica_suspects_hold(&t, "host2:8080", SUSPECT_DATA, 4001, &silent_ms)); /* the longest silent were forgotten */
+    assert_true(replica_suspects_hold(&t, "host3:8080", SUSPECT_DATA, 4001, &silent_ms));
+    assert_true(replica_suspects_hold(&t, url, SUSPECT_DATA, 4001, &silent_ms));
+}
+
+static void test_an_array_does_not_condemn_the_ssd(void **state)
+{
+    struct replica_suspects t = {.count = 0};
+    uint64_t silent_ms;
+
+    (void)state;
+    replica_suspects_note(&t, "a:1", SUSPECT_DATA, DFS_ETIMEOUT, 1000, 3500);
+    assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_JOURNAL, 3501, &silent_ms));
+    replica_suspects_note(&t, "a:1", SUSPECT_JOURNAL, 0, 3501, 3502);
+    assert_true(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, 3503, &silent_ms));
+    replica_suspects_note(&t, "a:1", SUSPECT_SERVER, DFS_ETIMEOUT, 3000, 4000);
+    assert_true(replica_suspects_hold(&t, "a:1", SUSPECT_JOURNAL, 4001, &silent_ms));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_an_array_does_not_condemn_the_ssd),
         cmocka_unit_test(only_silence_counts),
         cmocka_unit_test(one_finds_out),
         cmocka_unit_test(a_probe_stays_due_until_it_is_sent),

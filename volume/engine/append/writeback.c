@@ -72,6 +72,7 @@ struct writeback {
 
     uint32_t flushing; /* calls under way */
     uint64_t moved_ns; /* when one last ended, or the first of them began */
+    _Atomic uint64_t flushed_ms;
     uint64_t flush_errors;
     struct metric_histogram flush_seconds;
 };
@@ -96,6 +97,18 @@ static void flush_ends_locked(struct writeback *wb)
 {
     if (--wb->flushing > 0)
         wb->moved_ns = clock_mono_ns();
+}
+
+static void note_flushed(struct writeback *wb, uint64_t began_ns)
+{
+    uint64_t now_ns = clock_mono_ns();
+    metric_observe_ns(&wb->flush_seconds, now_ns - began_ns);
+    wb->flushed_ms = now_ns / NS_PER_MS;
+}
+
+uint64_t writeback_flushed_ms(const struct writeback *wb)
+{
+    return wb->flushed_ms;
 }
 
 static void begin_use_locked(struct writeback_file *f, struct writeback_use *u)
@@ -446,7 +459,7 @@ int writeback_datasync(struct writeback *wb, struct writeback_file *f, int fd)
         return disk_datasync(fd);
     struct disk_call call = disk_call_begin(wb->options.monitor, DISK_IO_FLUSH);
     int rc = disk_call_end(call, disk_datasync(fd));
-    metric_observe_ns(&wb->flush_seconds, clock_mono_ns() - use.began_ns);
+    note_flushed(wb, use.began_ns);
     return end_sync(wb, f, &use, rc);
 }
 
@@ -471,7 +484,7 @@ void writeback_direct_ends(struct writeback *wb, uint64_t began_ns)
 {
     pthread_mutex_lock(&wb->lock);
     flush_ends_locked(wb);
-    metric_observe_ns(&wb->flush_seconds, clock_mono_ns() - began_ns);
+    note_flushed(wb, began_ns);
     pthread_mutex_unlock(&wb->lock);
 }
 
@@ -607,7 +620,7 @@ static void flush_one_locked(struct writeback *wb, const struct task *t)
 
     pthread_mutex_lock(&wb->lock);
     if (t->action != START)
-        metric_observe_ns(&wb->flush_seconds, took_ns);
+        note_flushed(wb, use.began_ns);
     errno = err;
     finish_locked(wb, t, rc);
     f->busy = false;

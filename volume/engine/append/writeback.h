@@ -81,6 +81,8 @@ void writeback_synced(struct writeback_file *f, uint64_t pos);
 /* Around a write past the cache, which tells as much as a flush about a disk that is slow or stands still.  Any thread. */
 uint64_t writeback_direct_begins(struct writeback *wb);
 void writeback_direct_ends(struct writeback *wb, uint64_t began_ns);
+/* The clock_mono_ms() at which a flush or such a write has last ended.  Any thread. */
+uint64_t writeback_flushed_ms(const struct writeback *wb);
 
 /* Whether the writer may write n more bytes now, so that no more than the window is ever dirty.  False: on_cleaner is called once
  * when less is dirty; then ask again.  What is more than the whole window may be written when nothing is dirty.  all: up to the

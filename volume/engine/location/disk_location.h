@@ -15,6 +15,7 @@
 #include "volume/engine/append/writeback.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/cluster_mark.h"
+#include "volume/engine/disk_queue.h"
 #include "volume/engine/epoch.h"
 #include "volume/engine/location/store_directories.h"
 #include "volume/engine/needle_io.h"
@@ -30,8 +31,6 @@
 /* At most this many volumes are flushed at once, in one location and in all together.  The threads start on demand. */
 #define LOCATION_SYNCERS 64
 #define LOCATION_SYNCERS_ALL 1024
-/* Background work slows down after a read that takes longer. */
-#define LOCATION_SLOW_READ_NS 20000000u
 
 #define LOCATION_CLUSTER_NAME "dfs.cluster"
 #define LOCATION_JOURNALS_NAME "dfs.collections"
@@ -118,6 +117,8 @@ struct disk_location {
     struct append_queue *appends;   /* the writer thread */
     struct writer_inbox *inbox;     /* and the way to it */
     struct writeback *writeback;
+    struct disk_queue read_queue, upload_queues[WRITEBACK_LANES];
+    struct tenant_load *tenants;
     struct shard_dir *shards;       /* shards/shard_dir.h */
     struct journal_serial *serial;  /* journal_serial.h; NULL in a data directory */
     pthread_t loader;
@@ -131,7 +132,7 @@ struct disk_location {
     atomic_bool no_room_told;       /* "no room to preallocate" is said once */
     uint32_t identity_cursor;       /* next volume whose file is looked at */
     _Atomic uint64_t loaded, to_load;
-    _Atomic uint64_t slow_reads;    /* of clients, since start: background work gives way to them */
+    _Atomic uint64_t upload_wait_ns; /* in upload_queues, summed since start */
     _Atomic uint64_t direct_bytes;  /* written past the page cache, since start */
     struct metric_histogram read_seconds, queue_seconds;
     _Atomic uint64_t suspicions; /* store_bad_read_count() */
@@ -197,6 +198,17 @@ int disk_location_new_released(struct store *store, const struct dir_spec *spec,
 /* Waits for the loader, and ends the writer. */
 void disk_location_stop(struct disk_location *loc);
 void disk_location_free(struct disk_location *loc);
+
+/* ---- location_queues.c; any thread ---- */
+/* Makes the queues and the counters of tenants.  DFS_ENOMEM: there is nothing to release. */
+int location_queues_init(struct disk_location *loc);
+/* disk_queue_drain() and disk_queue_release() for all of them. */
+void location_queues_drain(struct disk_location *loc);
+void location_queues_release(struct disk_location *loc);
+/* The number of uploads that wait for their turns. */
+uint32_t location_queued_uploads(struct disk_location *loc);
+/* Identifies the volume's collection, which is the tenant of requests that name none. */
+uint64_t volume_tenant_id(const struct volume *v);
 
 /* ---- location_list.c ---- */
 /* Adds a VOLUME_LOADING volume to the store for each .dat found (and cleans what a crash left of vacuums: see vacuum.h). */

@@ -250,9 +250,13 @@ static struct disk_location *location_new(struct store *store, const struct dir_
 {
     struct disk_location *loc = calloc(1, sizeof *loc);
 
-    if (loc != NULL)
-        loc->shards = shard_dir_new(loc);
-    if (loc == NULL || loc->shards == NULL) {
+    if (loc == NULL || location_queues_init(loc) != 0) {
+        free(loc);
+        return NULL;
+    }
+    loc->shards = shard_dir_new(loc);
+    if (loc->shards == NULL) {
+        location_queues_release(loc);
         free(loc);
         return NULL;
     }
@@ -435,6 +439,7 @@ void disk_location_free(struct disk_location *loc)
     if (loc == NULL)
         return;
     trash_dir_detach(loc);
+    location_queues_drain(loc);
     free_pool(&loc->maintenance);
     free_pool(&loc->readers);
     free_pool(&loc->syncers);
@@ -443,6 +448,7 @@ void disk_location_free(struct disk_location *loc)
     journal_serial_free(loc->serial);
     writeback_free(loc->writeback);
     writer_inbox_free(loc->inbox);
+    location_queues_release(loc);
     disk_close(&loc->lock_fd);
     disk_close(&loc->dir_fd);
     disk_monitor_free(loc->monitor);

@@ -256,8 +256,18 @@ static void note_waits(struct needle_read *r, uint64_t began_ns)
     r->waits.read_ns += took_ns;
     metric_observe_ns(&loc->queue_seconds, began_ns - r->queued_ns);
     metric_observe_ns(&loc->read_seconds, took_ns);
-    if (took_ns > LOCATION_SLOW_READ_NS)
-        atomic_fetch_add_explicit(&loc->slow_reads, 1, memory_order_relaxed);
+}
+
+static struct disk_queue *queue_of(const struct needle_read *r)
+{
+    return &r->volume->location->read_queue;
+}
+
+void needle_read_end_turn(struct needle_read *r)
+{
+    if (r->has_turn)
+        disk_queue_leave(queue_of(r), &r->turn);
+    r->has_turn = false;
 }
 
 static void run_step(struct work *work)
@@ -282,6 +292,8 @@ static void run_step(struct work *work)
     }
     (void)disk_call_end(call, r->rc);
     note_waits(r, began_ns);
+    if (r->step != NEEDLE_READ_FETCH || !needle_read_has_paid_for_check(r))
+        needle_read_end_turn(r);
 }
 
 static void on_step(struct work *work)
@@ -300,7 +312,30 @@ static void on_step(struct work *work)
             return; /* r is the pool's again: nothing of it may be touched */
         r->rc = rc;
     }
+    needle_read_end_turn(r);
     r->done(r, rc);
+}
+
+static void on_turn(struct disk_turn *turn)
+{
+    struct needle_read *r = CONTAINER_OF(turn, struct needle_read, turn);
+
+    work_submit(r->volume->location->readers, &r->work);
+}
+
+/* False: on_turn() will be called. */
+static bool take_turn(struct needle_read *r)
+{
+    struct fair_ticket *t = &r->turn.ticket;
+    bool is_first_step = r->step == NEEDLE_READ_FETCH || r->step == NEEDLE_READ_ATTIC;
+
+    t->tenant = r->tenant != 0 ? r->tenant : volume_tenant_id(r->volume);
+    t->cost = FAIR_SEEK_COST + needle_read_step_bytes(r);
+    t->is_continued = !is_first_step || !r->is_download;
+    r->waits.read_cost += t->cost;
+    r->turn.start = on_turn;
+    r->has_turn = true;
+    return disk_queue_enter(queue_of(r), &r->turn);
 }
 
 void needle_read_submit(struct needle_read *r, enum needle_read_step step)
@@ -310,7 +345,23 @@ void needle_read_submit(struct needle_read *r, enum needle_read_step step)
     r->queued_ns = clock_mono_ns();
     r->work = (struct work){.loop = r->loop, .run = run_step, .done = on_step};
     r->work.adds_threads = volume_role(r->volume) != COLLECTION_USER || volume_has_slow_reads(r->volume);
-    work_submit(r->volume->location->readers, &r->work);
+    if (step == NEEDLE_READ_READY || r->has_turn || take_turn(r))
+        on_turn(&r->turn);
+}
+
+bool needle_read_is_moving(const struct needle_read *r, uint64_t since_ms)
+{
+    return disk_queue_is_moving(queue_of(r), &r->turn, since_ms);
+}
+
+void needle_read_cancel(struct needle_read *r)
+{
+    if (!disk_queue_cancel(queue_of(r), &r->turn))
+        return;
+    r->has_turn = false;
+    r->waits.read_cost -= r->turn.ticket.cost;
+    r->rc = DFS_ECANCELLED;
+    on_step(&r->work);
 }
 
 /* Keeps a generation beyond this step: g, or a newer one that has been published since it was looked at. */
@@ -454,12 +505,17 @@ bool cached_read_open(struct needle_read *r)
     return is_found && needle_read_open_cached(r);
 }
 
+static bool has_busy_readers(struct disk_location *loc)
+{
+    return work_pending(loc->readers) + disk_queue_waiting(&loc->read_queue) >= BUSY_READS;
+}
+
 static bool would_queue(struct volume *v, uint64_t key, uint64_t off)
 {
     const struct volume_gen *g = volume_gen_peek(v);
     struct needle_value value;
 
-    if (refusal(v, g) != 0 || !volume_has_slow_reads(v) || work_pending(v->location->readers) < BUSY_READS)
+    if (refusal(v, g) != 0 || !volume_has_slow_reads(v) || !has_busy_readers(v->location))
         return false;
     if (needle_map_may_block(g->map))
         return true;

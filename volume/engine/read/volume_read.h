@@ -26,6 +26,8 @@ int needle_read_failed(const struct needle_read *r, const struct volume_gen *g, 
 /* What the needle says of itself: is it the one that was asked for, and alive? */
 int needle_read_judge(const struct needle_read *r, const struct volume_gen *g, const struct needle *n, uint64_t now_s);
 void needle_read_submit(struct needle_read *r, enum needle_read_step step);
+/* Ends its turn at the disk, if it has one. */
+void needle_read_end_turn(struct needle_read *r);
 
 /* ---- volume_read_range.c ---- */
 /* Reads r->range into memory.  cached: on a loop, into its scratch buffer, and DFS_EAGAIN rather than wait for the disk. */
@@ -44,6 +46,10 @@ bool needle_read_open_cached(struct needle_read *r);
 bool needle_read_can_send_at_once(const struct needle_read *r, const struct volume_gen *g);
 /* Pool: the next part of the check; sets r->step to NEEDLE_READ_READY when it is through, and r->rc. */
 void needle_read_check_part(struct needle_read *r);
+/* About how many bytes the next step takes from the disk. */
+uint64_t needle_read_step_bytes(const struct needle_read *r);
+/* After the first step: whether a check may follow whose bytes needle_read_step_bytes() has counted already. */
+bool needle_read_has_paid_for_check(const struct needle_read *r);
 /* On the loop, when r has come back from the pool for good: reads that have followed its check go on. */
 void needle_read_check_over(struct needle_read *r);
 void needle_read_fetch_piece(struct needle_read *r);

@@ -74,7 +74,7 @@ struct needle_large {
     LIST_HEAD(, needle_large) followers;
 };
 
-static pthread_mutex_t checks_lock = PTHREAD_MUTEX_INITIALIZER; /* of those lists; no other lock is taken under it */
+static pthread_mutex_t checks_lock = PTHREAD_MUTEX_INITIALIZER; /* of those lists; taken before that of a disk's queue */
 
 void needle_read_large_release(struct needle_read *r)
 {
@@ -325,7 +325,32 @@ int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
     return read_ends(r, g, false, now_s);
 }
 
+uint64_t needle_read_step_bytes(const struct needle_read *r)
+{
+    if (r->step == NEEDLE_READ_PIECE)
+        return PIECE_BYTES;
+    if (r->step == NEEDLE_READ_CHECK)
+        return min_u64(r->needle.data_bytes - r->large->check.bytes, CHECK_PART_BYTES);
+    if (r->meta_only)
+        return 0;
+    if (r->range.bytes != 0)
+        return r->range.bytes;
+    return min_u64(r->record_bytes, PREFETCH_BYTES_MAX);
+}
+
+bool needle_read_has_paid_for_check(const struct needle_read *r)
+{
+    return r->large != NULL && r->large->sums == NULL && r->record_bytes <= PREFETCH_BYTES_MAX;
+}
+
 /* ---- one check for many reads ---- */
+
+/* A follower gives up its turn at the disk, because the leader may be waiting for one. */
+static void follow_locked(struct needle_large *l, struct needle_large *leader)
+{
+    needle_read_end_turn(l->read);
+    LIST_INSERT_HEAD(&leader->followers, l, entry);
+}
 
 /* True: r belongs to another read's check until that is over. */
 static bool follow_or_lead(struct needle_read *r)
@@ -341,7 +366,7 @@ static bool follow_or_lead(struct needle_read *r)
     if (leader == NULL)
         LIST_INSERT_HEAD(&r->gen->checks, l, entry);
     else
-        LIST_INSERT_HEAD(&leader->followers, l, entry);
+        follow_locked(l, leader);
     pthread_mutex_unlock(&checks_lock);
     return leader != NULL;
 }
@@ -374,7 +399,10 @@ void needle_read_check_over(struct needle_read *r)
     for (struct needle_large *l = LIST_FIRST(&leader->followers); l != NULL; l = next) {
         next = LIST_NEXT(l, entry);
         l->read->waits.read_ns += clock_mono_ns() - l->read->queued_ns;
-        needle_read_submit(l->read, take_result(l, leader) ? NEEDLE_READ_READY : NEEDLE_READ_CHECK);
+        if (r->rc == DFS_ECANCELLED) /* the first follower leads from now on */
+            begin_check(l->read);
+        else
+            needle_read_submit(l->read, take_result(l, leader) ? NEEDLE_READ_READY : NEEDLE_READ_CHECK);
     }
     LIST_INIT(&leader->followers);
 }

@@ -1,4 +1,4 @@
-/* Groups data directories by disk, and reports the load and health of each disk. */
+/* Groups data directories by disk, and reports the health of each disk. */
 #include "volume/engine/store_health.h"
 
 #include "needle/check.h"
@@ -23,22 +23,6 @@ bool store_is_first_on_disk(const struct store *s, uint32_t dir_index)
         if (store_disk_of(s, i) == store_disk_of(s, dir_index) && !disk_location_is_released(s->locations[i]))
             return false;
     return true;
-}
-
-uint64_t store_disk_contention(struct store *s, uint32_t disk)
-{
-    uint64_t sum = 0;
-
-    for (uint32_t i = 0; i < s->location_count; i++) {
-        struct disk_location *loc = s->locations[i];
-        struct writeback_stats wb;
-
-        if (loc->disk != disk || loc->writeback == NULL)
-            continue;
-        writeback_stats(loc->writeback, &wb);
-        sum += wb.paced_ns + atomic_load_explicit(&loc->slow_reads, memory_order_relaxed);
-    }
-    return sum;
 }
 
 int store_monitor_disks(struct store *s)

@@ -23,8 +23,6 @@ static int read_waiting(struct stored_shard *f, void *buf, size_t n, uint64_t po
     uint64_t took_ns = clock_mono_ns() - began_ns;
 
     metric_observe_ns(&loc->read_seconds, took_ns);
-    if (took_ns > LOCATION_SLOW_READ_NS)
-        atomic_fetch_add_explicit(&loc->slow_reads, 1, memory_order_relaxed);
     return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
 }
 
@@ -103,6 +101,16 @@ int stored_shard_read_cached(struct stored_shard *f, uint64_t offset, void *buf,
         return rc;
     rc = verify ? read_verified(f, offset, buf, n, read_cached) : read_cached(f, buf, n, offset);
     return rc == 0 ? 0 : DFS_EAGAIN;
+}
+
+struct disk_queue *stored_shard_queue(struct stored_shard *f)
+{
+    return &f->dir->loc->read_queue;
+}
+
+struct tenant_load *stored_shard_tenants(struct stored_shard *f)
+{
+    return f->dir->loc->tenants;
 }
 
 struct work_pool *stored_shard_readers(struct stored_shard *f)

@@ -83,6 +83,9 @@ int stored_shard_read(struct stored_shard *f, uint64_t offset, void *buf, size_t
 int stored_shard_read_cached(struct stored_shard *f, uint64_t offset, void *buf, size_t n, bool verify);
 /* The threads that read from the file's disk; valid as long as the store. */
 struct work_pool *stored_shard_readers(struct stored_shard *f);
+/* The queue in which such a read takes its turn, and the counters for its cost.  Both live as long as the store. */
+struct disk_queue *stored_shard_queue(struct stored_shard *f);
+struct tenant_load *stored_shard_tenants(struct stored_shard *f);
 /* Checks that the file is still in place and unchanged, that its whole manifest is intact, and that no block is known to be bad.
  * DFS_ENOTFOUND (also if it is retired), DFS_ECORRUPT, DFS_EIO, DFS_EUNAVAILABLE, DFS_ENOMEM.  Blocks. */
 int stored_shard_confirm(struct stored_shard *f);

@@ -1,0 +1,169 @@
+#!/usr/bin/env python3
+"""Disks with a capacity get peaks of two and ten times that, from clients that time out and retry.  The store gets slower and never
+stops, nothing is read twice, and tenants, repair and scrub get their turns.
+sim: yes"""
+import contextlib
+import itertools
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
+from kit.cluster import ReplicaCluster
+from kit.overload import OpenLoad, request_text
+from kit.s3.servers import S3Cluster
+from kit.system import temp_dir
+from kit.wait import eventually
+
+SEEK_MS, BYTES_PER_S = 10, 4 << 20
+SMALL, LARGE = bytes(200 << 10), bytes(1 << 20)
+READS_PER_S = 1 / (SEEK_MS / 1000 + len(SMALL) / BYTES_PER_S)
+PEAK_S = {2: 20, 10: 6}
+RECOVERY_S, GROWTH_MB = 10, 200
+ASKS_PROGRESS = 'Connection: keep-alive, dfs-progress'
+
+o = arguments(__doc__)
+checks = Checks()
+if not simulation.ACTIVE:
+    checks.skip_all('only simulated disks have a capacity')
+
+
+@contextlib.contextmanager
+def started(cluster):
+    with cluster as s:
+        for node in s.volume_servers():
+            node.data = temp_dir()
+            node.disk = simulation.disk_at(node.data)
+        try:
+            yield s.up(2 if len(s.volume_servers()) > 1 else 0)
+        finally:
+            limit(s.volume_servers(), 0)
+
+
+def limit(nodes, bytes_per_s=BYTES_PER_S):
+    for node in nodes:
+        node.disk.set_capacity(SEEK_MS, bytes_per_s)
+
+
+def blob_cluster(servers, *options):
+    return started(ReplicaCluster(o.dfs, servers=servers, master_options=['-repairDelay=1s'], server_options=options))
+
+
+def reader(node, fid, *headers):
+    return lambda: request_text(node.volume, 'GET', f'/{fid}', headers=headers)
+
+
+def writer(s, node, collection, body):
+    fid, _ = s.assign('001', f'count=1000&collection={collection}')
+    numbers = itertools.count(1)
+    return lambda: request_text(node.volume, 'PUT', f'/{fid}_{next(numbers)}', body)
+
+
+def findings_of(node):
+    return ask(node.volume, '/health')[2].decode()
+
+
+def survives_peak(c, s, address, busy, light, capacity, factor):
+    """`busy` and `light` make the requests of two tenants."""
+    peak_s, servers = PEAK_S[factor], s.volume_servers()
+    memory_mb = [node.rss_mb() for node in servers]
+    load = OpenLoad(address)
+    peak = load.offer(busy, factor * capacity, 0, peak_s)
+    beside = load.offer(light, 1, 0, peak_s)
+    load.offer(busy, capacity / 2, peak_s, peak_s + RECOVERY_S)
+    after = load.offer(busy, capacity / 2, peak_s + RECOVERY_S, peak_s + RECOVERY_S + 5)
+    load.run()
+    goodput = sum(r.due + r.took_s < load.began + peak_s for r in peak) / peak_s / capacity
+    slowest_s = max(r.took_s for r in beside)
+    c.ok(f'the goodput in the peak is at least 0.7 of the capacity ({goodput:.2f})', goodput >= 0.7)
+    c.ok(f'no request of the light tenant takes 3 s ({slowest_s:.2f})', slowest_s < 3)
+    c.equal('all requests succeed from 10 s after the peak', sum(r.is_served for r in after), len(after))
+    c.equal('no disk has stalled or failed', [node for node in servers if 'the disk of' in node.log_text()], [])
+    growth_mb = max(node.rss_mb() - before for node, before in zip(servers, memory_mb))
+    c.ok('memory stays bounded', growth_mb < GROWTH_MB, growth_mb)
+
+
+def peak_of_reads(c, factor):
+    with blob_cluster(1) as s:
+        node, = s.volume_nodes
+        busy, light = (s.put(SMALL, '000', f'collection={name}') for name in ('busy', 'light'))
+        limit([node])
+        claims = (f'X-Dfs-Tenant: bucket:{i}' for i in itertools.count())  # a client cannot choose its tenant
+        survives_peak(c, s, node.volume, lambda: reader(node, busy, next(claims))(), reader(node, light), READS_PER_S, factor)
+
+
+def peak_of_writes(c, factor):
+    with blob_cluster(2) as s:
+        node = s.volume_nodes[0]
+        busy, light = writer(s, node, 'busy', LARGE), writer(s, node, 'light', bytes(300 << 10))
+        limit(s.volume_nodes, 9 * len(LARGE))
+        survives_peak(c, s, node.volume, busy, light, 8.4, factor)
+
+
+def gateways_wait_for_busy_disks(c):
+    with started(S3Cluster(o.dfs, ['-s3.partitions=1'])) as s, s[0].client() as s3:
+        s3.create_bucket('pail')
+        s3.put('pail', 'key', SMALL).must()
+        limit(s.nodes)
+        load = OpenLoad(s3.address, timeout_s=60)
+        requests = load.offer(lambda: request_text(s3.address, 'GET', s3.link('GET', 'pail', 'key')), 1500, 0, 0.1)
+        load.run()
+        c.ok('all requests succeed at the first attempt', all(r.is_served and r.attempts == 1 for r in requests))
+        reads = sum(node.disk.read_bytes() for node in s.nodes) / len(SMALL) / len(requests)
+        c.ok(f'each is read once ({reads:.2f})', 0.9 < reads < 1.05)
+
+
+def interim_responses(c):
+    with blob_cluster(1) as s:
+        node, = s.volume_nodes
+        fid = s.put(SMALL, '000', 'collection=photos')
+        limit([node])
+        load, findings = OpenLoad(node.volume, timeout_s=60), []
+        plain = load.offer(reader(node, fid), 200, 0, 1)
+        asking, = load.offer(reader(node, fid, ASKS_PROGRESS), 1, 1, 2)
+        load.at(load.began + 10, lambda: findings.append(findings_of(node)))
+        load.run()
+        c.ok('a client that asks gets several a second', asking.start.count(b' 102 ') > 3 * asking.took_s, asking.start[:100])
+        c.ok('the others get none', all(r.start.startswith(b'HTTP/1.1 200') for r in plain))
+        c.ok('the finding names the busiest tenant', "tenant is 'collection:photos'" in findings[0], findings)
+        limit([node], 0)
+        load = OpenLoad(node.volume, timeout_s=1.5)
+        text = request_text(node.volume, 'PUT', f'/{fid}', LARGE, [ASKS_PROGRESS])
+        with node.disk.fault('hanging'):
+            write, = load.offer(lambda: text, 1, 0, 1)
+            load.run()
+        c.equal('a disk that hangs gives none', write.start, b'')
+
+
+def repair_beside_readers(c, load_factor, least_share):
+    with blob_cluster(2) as s:
+        source, lost = s.volume_nodes
+        fid = s.put_together([SMALL] + [LARGE] * 40)[0]
+        lost.kill()
+        limit([source])
+        new = s.add_server()
+        new.disk = simulation.disk_at(new.data)
+        new.start()
+        load, sizes = OpenLoad(source.volume, timeout_s=60), []
+        requests = load.offer(reader(source, fid), load_factor * READS_PER_S, 0, 30)
+        for second in range(29):
+            load.at(load.began + second, lambda: sizes.append(sum(map(os.path.getsize, new.dats().values()))))
+        load.run()
+        seconds = sum(0 < size < 40 * len(LARGE) for size in sizes)
+        share = sizes[-1] / max(seconds, 1) / BYTES_PER_S
+        c.ok(f'repair gets at least {least_share} of the disk ({share:.2f})', share >= least_share, sizes)
+        c.ok('all reads succeed', all(r.is_served for r in requests))
+
+
+def late_scrub(c, cap_mbps, is_late):
+    with blob_cluster(1, f'-scrubDays={10 / 86400:f}', f'-backgroundMBps={cap_mbps}') as s:
+        s.put_together([LARGE] * 20, '000')
+        c.equal('it is a finding only if it is late', eventually(lambda: 'scrub_late' in findings_of(s.volume_nodes[0]), 40), is_late)
+
+
+run_cases(checks, [*((peak, factor) for peak in (peak_of_reads, peak_of_writes) for factor in PEAK_S), gateways_wait_for_busy_disks,
+                   interim_responses, (repair_beside_readers, 0.1, 0.7), (repair_beside_readers, 1.2, 0.2),
+                   (late_scrub, 0, False), (late_scrub, 1, True)])
+checks.done()

@@ -1,0 +1,53 @@
+/* Looks at a waiting request a few times a second. */
+#include "volume/http/disk_wait.h"
+
+#include "needle/check.h"
+#include "net/http/http_wait.h"
+#include "volume/http/handlers.h"
+
+/* A client that has closed only its sending side looks like one that has left, so it is served for this long. */
+#define HALF_CLOSED_MS 1000u
+
+static bool has_left(const struct http_req *r)
+{
+    return r->dead || (http_req_waited_ms(r) >= HALF_CLOSED_MS && http_req_is_lost(r));
+}
+
+static void on_look(void *arg)
+{
+    struct disk_wait *w = arg;
+    struct http_req *r = w->request;
+    uint64_t since_ms = w->looked_ms;
+
+    w->looked_ms = loop_now_ms(r->loop);
+    loop_timer_set(&w->timer, DISK_WAIT_LOOK_MS);
+    if (w->ops->drop != NULL && has_left(r))
+        w->ops->drop(w);
+    else if (r->head.wants_progress && w->ops->is_moving(w, since_ms))
+        http_req_report_progress(r);
+}
+
+void disk_wait_start(struct disk_wait *w, struct http_req *request, const struct disk_wait_ops *ops)
+{
+    CHECK(w->request == NULL);
+    if (request == NULL || (ops->drop == NULL && !request->head.wants_progress))
+        return;
+    w->request = request;
+    w->ops = ops;
+    w->looked_ms = loop_now_ms(request->loop);
+    loop_timer_init(&w->timer, request->loop, on_look, w);
+    loop_timer_set(&w->timer, DISK_WAIT_LOOK_MS);
+}
+
+void disk_wait_stop(struct disk_wait *w)
+{
+    if (w->request != NULL)
+        loop_timer_release(&w->timer);
+    w->request = NULL;
+}
+
+void disk_wait_reply_dropped(struct http_req *request)
+{
+    http_req_close_after(request);
+    vs_reply_refused(request, 503, "busy", "the client closed its connection while the request waited for a busy disk");
+}

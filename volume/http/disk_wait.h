@@ -1,0 +1,34 @@
+/* Watches a request while it waits for a disk.  A client that has asked for interim responses gets them for as long as
+ * the disk works, and the work of a client that has left is dropped.  Runs on the request's loop. */
+#ifndef DFS_VOLUME_HTTP_DISK_WAIT_H
+#define DFS_VOLUME_HTTP_DISK_WAIT_H
+
+#include "net/http/http_server.h"
+
+#define DISK_WAIT_LOOK_MS 200u
+
+struct disk_wait;
+
+struct disk_wait_ops {
+    /* Whether the request has come closer to its end since that time of the loop. */
+    bool (*is_moving)(struct disk_wait *w, uint64_t since_ms);
+    /* The client has left.  It may stop and free the wait, and is otherwise called again.  NULL: the work must go on. */
+    void (*drop)(struct disk_wait *w);
+};
+
+/* Embedded in its owner, and zeroed at first.  All of it is private. */
+struct disk_wait {
+    struct http_req *request; /* NULL unless it is started */
+    const struct disk_wait_ops *ops;
+    uint64_t looked_ms;
+    struct loop_timer timer;
+};
+
+/* The caller holds the request until disk_wait_stop().  With a NULL request, nothing is watched. */
+void disk_wait_start(struct disk_wait *w, struct http_req *request, const struct disk_wait_ops *ops);
+/* Also allowed if it is not started. */
+void disk_wait_stop(struct disk_wait *w);
+/* Responds to a request whose work was dropped, because its client may only have closed its sending side. */
+void disk_wait_reply_dropped(struct http_req *request);
+
+#endif

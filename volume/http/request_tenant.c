@@ -1,0 +1,57 @@
+/* Keeps the tenant in the notes of a request. */
+#include "volume/http/request_tenant.h"
+
+#include "net/auth/gate.h"
+#include "net/ip_quota.h"
+#include "volume/engine/store_tenants.h"
+#include "volume/http/client_results.h"
+#include "volume/http/handlers.h"
+#include "volume/http/phases.h"
+
+void request_tenant_accept(struct http_req *r, struct bytes name)
+{
+    if (!tenant_is_of_gateway(name) || gate_lacks_key(r))
+        return;
+    struct request_notes *notes = request_notes_of(r);
+
+    if (notes != NULL)
+        notes->tenant = vs_keep(r, name).p;
+    /* The connections of a gateway carry all its tenants, so a busy one must not lower the priority of the others. */
+    if (!ip_quota_is_exempt(http_req_peer_addr(r)))
+        ip_quota_exempt(http_req_peer_addr(r));
+}
+
+const char *request_tenant(const struct http_req *r)
+{
+    if (r == NULL || r->notes == NULL)
+        return NULL;
+    const struct request_notes *notes = r->notes;
+
+    return notes->tenant;
+}
+
+uint64_t request_tenant_id(const struct http_req *r)
+{
+    const char *name = request_tenant(r);
+
+    return name != NULL ? tenant_id(name) : 0;
+}
+
+void request_tenant_count(const struct http_req *r, uint32_t volume_id)
+{
+    static const struct request_notes none;
+    const struct request_notes *notes = r->notes != NULL ? r->notes : &none;
+    struct tenant_counts counts = {.disk_cost = notes->read_cost};
+    bool is_read = r->head.method == HTTP_GET || r->head.method == HTTP_HEAD;
+
+    if (notes->slot != 0 && !is_read)
+        counts.disk_cost += r->body_bytes;
+    if (request_is_of_client(r)) {
+        counts.reads = is_read;
+        counts.writes = !is_read;
+        counts.read_bytes = is_read ? r->sent_bytes : 0;
+        counts.written_bytes = is_read ? 0 : r->body_bytes;
+        counts.wait_us = (notes->ns[PHASE_LIMIT] + notes->ns[PHASE_PACING] + notes->ns[PHASE_QUEUE]) / 1000;
+    }
+    store_count_load(vs_of(r)->store, volume_id, notes->tenant, &counts, loop_now_ms(r->loop));
+}
