@@ -1,5 +1,5 @@
 /* Notices when the large needles of a writer form a stream, and then asks the masters again and again over how many
- * volumes to spread it (net/cluster/stripe.h).  Without a response the last plan stays.  The loop of the writer's client. */
+ * volumes to spread it (net/stripe.h).  Without a response the last plan stays.  The loop of the writer's client. */
 #ifndef DFS_GATEWAY_JOURNAL_STREAM_H
 #define DFS_GATEWAY_JOURNAL_STREAM_H
 

@@ -43,7 +43,7 @@ struct assign {
     struct placement_filter filter;
     struct bytes preferred_node; /* a server's "host:port" or host: its volumes go first if they match and have room */
     bool is_upload;              /* that server asks for an upload without an id */
-    struct stripe_volumes stripe; /* these three: net/cluster/stripe.h */
+    struct stripe_volumes stripe; /* these three: net/stripe.h */
     bool wants_plan;
     struct bytes stream_node;
     struct bytes near_data_center; /* of the client; without a filter, a replica there is named if that is possible */

@@ -5,7 +5,7 @@
 #define DFS_MASTER_ASSIGN_SPREAD_H
 
 #include "master/assign/volume_growth.h"
-#include "net/cluster/stripe.h"
+#include "net/stripe.h"
 
 /* Updates l->survey, and the weights of the layout's disks. */
 void spread_survey(struct volume_layout *l, uint64_t now_ms);

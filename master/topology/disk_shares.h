@@ -8,7 +8,7 @@
 
 #include "master/topology/disk_index.h"
 #include "master/topology/topology.h"
-#include "net/cluster/stripe.h"
+#include "net/stripe.h"
 
 /* The cost by the recent assigns of all clients. */
 double disk_shares_cost(const struct topo_volume *v);

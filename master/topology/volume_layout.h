@@ -17,7 +17,7 @@
 #include "master/topology/disk_index.h"
 #include "master/topology/placement_filter.h"
 #include "master/topology/topology.h"
-#include "net/cluster/stripe.h"
+#include "net/stripe.h"
 
 #define LAYOUT_RUN_IDS 64u
 #define LAYOUT_RUN_MS 5u

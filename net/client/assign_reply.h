@@ -9,7 +9,7 @@
 #include "needle/bytes.h"
 #include "needle/fid.h"
 #include "net/addr.h"
-#include "net/cluster/stripe.h"
+#include "net/stripe.h"
 
 #define ASSIGN_ERROR_MAX 512 /* why there is no volume to be had takes a master 400 */
 

@@ -65,7 +65,7 @@ const struct addr *master_client_local_replica(struct master_client *m, uint32_t
 /* Makes reads prefer the replicas on that host, however busy they are.  The name is borrowed. */
 void master_client_prefer_host(struct master_client *m, const char *host);
 /* The server for the next large write to the volume: the least busy of the primaries that its last assign has listed
- * (net/cluster/stripe.h), or else `assigned`.  Equals take turns. */
+ * (net/stripe.h), or else `assigned`.  Equals take turns. */
 const struct addr *master_client_next_primary(struct master_client *m, uint32_t volume_id, const struct addr *assigned);
 
 /* Whether there are several masters. */

@@ -6,9 +6,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/site.h"
 #include "needle/verify.h"
 #include "net/grpc/pb_text.h"
+#include "net/site.h"
 #include "net/site.h"
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"

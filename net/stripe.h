@@ -1,7 +1,7 @@
 /* The parts of /dir/assign with which a gateway or mount spreads one stream over the cluster.  A stripe is the list of
  * volumes that such a writer uses in turn (master/assign/DESIGN.md).  Masters up to release 0.5.0 ignore all this. */
-#ifndef DFS_NET_CLUSTER_STRIPE_H
-#define DFS_NET_CLUSTER_STRIPE_H
+#ifndef DFS_NET_STRIPE_H
+#define DFS_NET_STRIPE_H
 
 #include <stdbool.h>
 #include <stdint.h>
