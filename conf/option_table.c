@@ -296,6 +296,9 @@ const struct option option_table[] = {
      "Interval between checks for volumes to vacuum; 0 disables automatic vacuum.", NULL},
     {"repairDelay", NULL, IN(MASTER) | LIVE, OPTION_DURATION, MASTER(repair_delay_ms), 0, 0, 0, NULL, "5m", NULL,
      "Time to wait for an offline volume server before its replicas are rebuilt on other servers.", NULL},
+    {"clientRoom", NULL, IN(MASTER) | LIVE, OPTION_DOUBLE, MASTER(client_room_percent), 0, 0, 50, NULL, "10", "percent",
+     "Share of each disk's capacity that repair, drains and balancing leave for new writes. "
+     "The repair of a last replica may use it.", NULL},
     {"minReplicas", NULL, IN(MASTER) | LIVE, OPTION_CHOICE, MASTER(min_replicas), 0, 0, 0, "auto|all|majority|1", "auto", NULL,
      "Number of a volume's replicas that must be in sync for it to accept writes. The cluster takes the value that more than half "
      "of its masters have. With auto it keeps its value, which is majority in a new cluster and all in an upgraded one.",
@@ -381,7 +384,7 @@ const struct option option_table[] = {
      NULL},
     {"asideHours", NULL, IN(VOLUME), OPTION_DOUBLE, VOLUME(quarantine_hours), 0, 0, 87600, NULL, "24", "hours",
      "How long a replica that is no longer needed stays in quarantine before it is deleted. Unless this is set, one that was in "
-     "sync is deleted sooner if its disk is full.",
+     "sync is deleted sooner if its space is needed.",
      NULL},
     {"slowMs", NULL, IN(VOLUME) | SHARED | LIVE, OPTION_U32, VOLUME(slow_ms), 0, 0, 86400000, NULL, "1000", "ms",
      "Requests that take at least this long are logged, with what they waited for; 0 disables this.", NULL},

@@ -43,6 +43,7 @@ struct master_options {
     double garbage_threshold;        /* 0 .. 1 */
     bool is_garbage_threshold_set;   /* by the operator */
     uint32_t vacuum_interval_s;      /* 0 = never by itself */
+    double client_room_percent; /* of each disk, which repair, drains and balancing leave */
     uint32_t repair_delay_ms; /* a copy that is away is waited for so long */
     int min_replicas;                /* MIN_REPLICAS_OPTION(); the cluster's value is fsm.min_replicas */
     uint32_t growth;                 /* volumes in one growth; 0 = by number of copies */

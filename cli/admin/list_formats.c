@@ -203,7 +203,7 @@ const struct list_format volume_format = {"Volumes", volume_columns, ARRAY_LEN(v
 static const struct table_column collection_columns[] = {
     {"COLLECTION", TABLE_LEFT}, {"STATE", TABLE_LEFT}, {"OWNER", TABLE_LEFT}, {"VOLUMES", TABLE_RIGHT}, {"FILES", TABLE_RIGHT},
     {"SIZE", TABLE_RIGHT}, {"STORED", TABLE_RIGHT}, {"REPLICATION", TABLE_LEFT}, {"POLICY", TABLE_LEFT}, {"QUOTA", TABLE_RIGHT},
-    {"USED", TABLE_RIGHT}, {"TO-CONVERT", TABLE_RIGHT},
+    {"USED", TABLE_RIGHT}, {"TO-CONVERT", TABLE_RIGHT}, {"ROOM", TABLE_RIGHT},
 };
 
 static void append_setting(struct text_buffer *s, const char *option, struct bytes value)
@@ -252,6 +252,7 @@ static void print_collection(struct table *t, const struct list_entry *e, struct
         put_bytes(t, &conversion, "BytesLeft");
     else
         table_text(t, "");
+    put_bytes(t, e, "RoomBytes");
 }
 
 const struct list_format collection_format = {"Collections", collection_columns, ARRAY_LEN(collection_columns), print_collection};

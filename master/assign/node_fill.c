@@ -1,33 +1,16 @@
 /* Measures the room of a server, and compares two servers by it. */
 #include "master/assign/node_fill.h"
 
-#include "master/topology/disk_report.h"
+#include "master/topology/room.h"
 
 /* Rooms whose ratio is below this count as equal, so that small differences do not keep writes from spreading. */
 #define SIMILAR_RATIO 1.125
 
-/* Directories that share a file system count once. */
-static bool adds_space(const struct data_node *n, const struct disk_report *d, uint8_t disk_type)
-{
-    if (disk_type != DISK_TYPE_ANY && d->disk_type != disk_type)
-        return false;
-    const struct disk_report *first = data_node_disk(n, d->device);
-
-    return first == NULL || first == d || first->draining || first->disk_type != d->disk_type;
-}
-
 static double available_bytes(const struct data_node *n, uint8_t disk_type, const struct node_disks *disks)
 {
-    double sum = 0;
-
     if (disks->total_bytes == 0 || disk_type == DISK_TYPE_JOURNAL)
         return -1;
-    if (n->disk_count == 0)
-        return (double)disks->free_bytes;
-    for (const struct disk_report *d = n->disks; d < n->disks + n->disk_count; d++)
-        if (adds_space(n, d, disk_type))
-            sum += (double)data_node_available_on(n, d);
-    return sum;
+    return (double)room_of_node(n, disk_type, false).usable_bytes;
 }
 
 struct node_fill node_fill_of(const struct data_node *n, uint8_t disk_type, uint64_t limit_bytes)

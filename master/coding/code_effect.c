@@ -116,7 +116,7 @@ void code_effect_of(struct master_server *m, const struct collection_policy *aft
     for (uint32_t cursor = 0; w.totals != NULL && topology_scan(&m->topology, &cursor, count_volume, &w);)
         continue;
     TOPOLOGY_FOREACH_NODE (n, &m->topology)
-        out->free_bytes += data_node_takes_data(n) ? n->disk_free_bytes : 0;
+        out->free_bytes += data_node_takes_data(n) ? room_of_node(n, DISK_TYPE_ANY, false).usable_bytes : 0;
 }
 
 /* ---- checking ---- */

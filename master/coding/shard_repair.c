@@ -136,6 +136,7 @@ bool shard_repair_begin(struct coding *c, const struct coded_volume *v, const st
     if (is_usable(s, shard))
         check_move(c, v, s, shard, target.node);
     if (coding_load_of(c, target.node)->incoming + (d != NULL ? d->now.in : 0) >= NODE_BACKFILLS_MAX ||
+        !shard_room_prepare(c, s, target) ||
         shard_sets_rebuild(c->master->controller, s->record.volume_id, s->record.id, shard, target.location) != 0)
         return false;
     coding_book_shard(c, target.node, target.dir, s->record.shard_bytes, true);

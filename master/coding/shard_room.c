@@ -1,9 +1,11 @@
 /* Compares the space that an encode, a decode or a rebuild needs with what the directories report. */
 #include "master/coding/shard_room.h"
 
+#include <math.h>
 #include <stdio.h>
 
 #include "master/coding/space.h"
+#include "master/repair/claims.h"
 #include "master/topology/disk_report.h"
 #include "needle/erasure/stub.h"
 
@@ -75,8 +77,55 @@ static bool is_reencode(const struct shard_placement *p)
     return current != NULL && (current->record.data_shards == p->rules.k || p->shard_bytes <= current->record.shard_bytes);
 }
 
+/* The room that the directory needs to receive a shard of an existing set.  The rescue of a set may use the reserve. */
+static double transfer_room_bytes(const struct coding *c, const struct shard_set_view *s, const struct data_node *n, uint32_t dir)
+{
+    bool is_whole = (uint32_t)__builtin_popcountll(s->usable) == shard_set_size(s);
+    enum copy_purpose purpose = is_whole ? COPY_TO_MOVE : COPY_TO_REPAIR;
+    struct room_claim claim = claims_for(c->master->repair, purpose, s->record.shard_bytes);
+    const struct disk_report *disk = disk_of(n, dir);
+    double promised = (double)promised_bytes(c, n, dir);
+
+    if (shard_set_view_spare(s) > 0 && claim.clients_share > 0)
+        return room_needed_bytes(disk, claim) + promised;
+    uint64_t bytes = claim.bytes + claim.bytes / SPARE_PART + coding_load_of(c, n)->largest_bytes[dir];
+
+    return (double)bytes + promised - (double)disk->reserve_bytes;
+}
+
+/* What it lacks of that at present; negative if it has more. */
+static double transfer_lack_bytes(const struct coding *c, const struct shard_set_view *s, const struct data_node *n, uint32_t dir)
+{
+    const struct disk_report *disk = disk_of(n, dir);
+    double room_bytes = (double)disk->free_bytes + (double)disk->trash_bytes - (double)disk->reserve_bytes;
+
+    return transfer_room_bytes(c, s, n, dir) - room_bytes;
+}
+
+static uint64_t missing_for_transfer(const struct coding *c, const struct shard_set_view *s, const struct data_node *n,
+                                     uint32_t dir)
+{
+    if (missing_bytes(c, n, dir, 0, false) == ROOM_UNUSABLE)
+        return ROOM_UNUSABLE;
+    double bytes = transfer_lack_bytes(c, s, n, dir) - (double)room_releasable_bytes(n, disk_of(n, dir));
+
+    return (uint64_t)fmin(fmax(ceil(bytes), 0), (double)INT64_MAX);
+}
+
+bool shard_room_prepare(const struct coding *c, const struct shard_set_view *s, struct shard_site site)
+{
+    if (disk_of(site.node, site.dir) == NULL)
+        return false;
+    if (transfer_lack_bytes(c, s, site.node, site.dir) <= 0)
+        return true;
+    room_request(&site.node->uuids[site.dir], transfer_room_bytes(c, s, site.node, site.dir), coding_now_ms(c));
+    return false;
+}
+
 uint64_t shard_room_missing(const struct coding *c, const struct shard_placement *p, const struct data_node *n, uint32_t dir)
 {
+    if (p->encoded == NULL && p->set != NULL)
+        return missing_for_transfer(c, p->set, n, dir);
     if (p->encoded == NULL)
         return missing_bytes(c, n, dir, p->shard_bytes, false);
     uint64_t replica_bytes = replica_bytes_at(p->encoded, n, dir), files = space_content(p->encoded->largest).files;

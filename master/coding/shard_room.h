@@ -26,5 +26,8 @@ bool shard_room_is_borrowed(const struct coding *c, const struct shard_placement
 bool shard_room_only_decode_fits(const struct coding *c, const struct shard_placement *p);
 /* If p is a re-encode that lacks only space, writes as a clause how much it needs and where, and returns true. */
 bool shard_room_explain(const struct coding *c, const struct shard_placement *p, char *out, size_t cap);
+/* Whether the directory has the room for a rebuilt or moved shard of the set now.  If not, its server is asked to release
+ * garbage and quarantine, which shard_room_missing() counts as room for such a shard. */
+bool shard_room_prepare(const struct coding *c, const struct shard_set_view *s, struct shard_site site);
 
 #endif

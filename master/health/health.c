@@ -58,6 +58,7 @@ struct waiter {
 
 struct health {
     struct master_server *master;
+    uint32_t rebuild_turn; /* for check_rebuild_room() */
     struct loop_timer timer;
     uint64_t due_ms; /* of the next list */
     struct file_count files, counting;
@@ -205,6 +206,14 @@ static bool check_completeness(const struct cluster_check *e)
     return false;
 }
 
+/* While servers are still registering, only the sum of their space is known. */
+static uint64_t default_room_bytes(struct master_server *m, const struct capacity *c)
+{
+    struct collection_room room = policy_room_of(m, "");
+
+    return room.smallest_disk_bytes != 0 ? room.usable_bytes : c->available_bytes / max_u64(c->replicas, 1);
+}
+
 static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *writes)
 {
     struct master_server *m = h->master;
@@ -240,6 +249,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_gateway_reports(&e, &h->gateways);
         check_weak_replication(&e);
         check_reclaimable(&e);
+        check_rebuild_room(&e, &h->rebuild_turn);
         check_settling(h, &e);
         check_slots(&e);
         redundant_sites = check_site_loss(&e, h->sites);
@@ -254,6 +264,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         finding_say(overview, "Any one of the %u data centers may fail.", redundant_sites);
     if (m->topology.nodes_up >= replica_placement_copies(m->default_placement)) /* else new files get fewer replicas */
         e.out->capacity.replicas = replica_placement_copies(m->default_placement);
+    e.out->capacity.room_bytes = default_room_bytes(m, &e.out->capacity);
     findings_date(e.out, &h->shown, now_s);
     findings_group(e.out);
     findings_summarize(e.out, overview);

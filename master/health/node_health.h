@@ -19,6 +19,7 @@ struct sole_files {
 struct node_health {
     struct sole_files sole, counting; /* the last count while it was up; the count in progress */
     uint64_t down_s;                  /* wall clock; 0 while it responds */
+    uint64_t unrebuildable_bytes;     /* of its replicas, by its last trial in rebuild_room.c */
     bool clock_off;                   /* in its last report */
     uint8_t site;                     /* the number of its data center in the current count of site_loss.c */
     struct node_probe probe;

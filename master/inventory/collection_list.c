@@ -16,6 +16,16 @@ struct collection_page {
     bool has_found;
 };
 
+static void put_room(struct jsonw *w, struct collection_room room)
+{
+    if (room.smallest_disk_bytes == 0)
+        return;
+    jsonw_put_u64(w, "RoomBytes", room.usable_bytes);
+    jsonw_put_u64(w, "FreeBytes", room.free_bytes);
+    jsonw_put_u64(w, "ReclaimableBytes", room.usable_bytes - room.free_bytes);
+    jsonw_put_u64(w, "CapacityBytes", room.capacity_bytes);
+}
+
 static void put_collection(struct list_page *p, const struct collection_entry *e)
 {
     static const char *const roles[] = {[COLLECTION_USER] = "user",
@@ -38,6 +48,8 @@ static void put_collection(struct list_page *p, const struct collection_entry *e
         jsonw_put_u64(w, "Bytes", e->live_bytes);
         jsonw_put_u64(w, "StoredBytes", e->usage.disk_bytes + coded.shard_bytes);
     }
+    if (e->name != NULL)
+        put_room(w, policy_room_of(p->master, e->name));
     jsonw_put_array(w, "Replications");
     for (uint32_t i = 0; i < e->replication_count; i++)
         jsonw_string(w, bytes_str(e->replications[i]));

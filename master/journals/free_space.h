@@ -6,7 +6,7 @@
 
 struct master_server;
 
-/* Adds up the file systems of the volume servers that take new data.  Zeroed while that is unknown.  The master's loop. */
-struct journal_space journal_free_space(const struct master_server *m);
+/* The room of each collection of the gateways.  Zeroed while that is unknown.  The master's loop. */
+struct journal_space journal_free_space(struct master_server *m);
 
 #endif

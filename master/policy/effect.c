@@ -105,7 +105,7 @@ void policy_effect_of(struct master_server *m, const struct policy_change *chang
             uint64_t slots = data_node_free_slots_on(n, w.disk_type);
 
             out->free_slots += slots;
-            out->free_bytes += slots > 0 ? data_node_disks(n, w.disk_type).free_bytes : 0;
+            out->free_bytes += slots > 0 ? room_of_node(n, w.disk_type, false).usable_bytes : 0;
         }
     }
     for (uint32_t cursor = 0; (out->changed & POLICY_TTL) && topology_scan(&m->topology, &cursor, count_expiry, &w);)

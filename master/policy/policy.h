@@ -8,6 +8,7 @@
 
 #include "master/policy/expiry.h"
 #include "master/policy/limits.h"
+#include "master/policy/policy_room.h"
 #include "master/policy/quota.h"
 #include "master/raft/raft_cluster.h"
 #include "net/text/jsonw.h"
@@ -43,6 +44,7 @@ struct policies {
     uint32_t usage_entries;             /* proposed by quota.c, and not yet committed */
     struct policy_limits limits;
     struct expiry expiry;
+    struct policy_rooms rooms;
 };
 
 /* Call it once the master has its loop. */

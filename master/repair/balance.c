@@ -2,6 +2,7 @@
 #include "master/repair/balance.h"
 
 #include "master/repair/choice.h"
+#include "master/repair/claims.h"
 #include "master/repair/conversion.h"
 #include "master/topology/disk_report.h"
 
@@ -24,6 +25,11 @@ static bool is_planned(const struct balance_plan *p, uint32_t volume_id)
     return false;
 }
 
+static struct room_claim claim_of(const struct planning *p, uint64_t bytes)
+{
+    return claims_for(p->repair, COPY_TO_MOVE, bytes);
+}
+
 static bool may_move(const struct planning *p, const struct balance_move *m)
 {
     struct condition v;
@@ -31,7 +37,7 @@ static bool may_move(const struct planning *p, const struct balance_move *m)
     uint8_t type = p->disk_type;
 
     if (is_planned(p->plan, m->volume_id) || !planner_look(p->repair, m->volume_id, &v) || v.traits != 0 || v.legacy ||
-        m->bytes > v.bytes || (conversion_disk_type(p->repair, &v, &type) && type != p->disk_type))
+        m->bytes > v.file_bytes || (conversion_disk_type(p->repair, &v, &type) && type != p->disk_type))
         return false;
     return m->from == m->to || (condition_replica_at(&v, m->to) == NULL && choice_allows(&choice, m->to->repair_node) &&
                                 choice_move_is_safe(&v, m->from, m->to));
@@ -61,15 +67,16 @@ static bool plan_between(struct planning *p, struct repair_node *from, struct re
     for (uint32_t i = 0; i < n->volume_count && (i < VOLUMES_SEEN || best.bytes == 0) && p->looks < LOOKS_MAX; i++, p->looks++) {
         struct topo_volume *v = n->volumes[from->trial_cursor++ % n->volume_count];
         const struct replica *copy = topo_volume_replica(v, n);
-        struct balance_move m = {v->id,         copy->coded_kib != 0 ? replica_disk_bytes(copy) : copy->size_bytes,
-                                 from->node,    to->node,
-                                 copy->disk_id, DIR_NONE};
+        struct balance_move m = {v->id, replica_weight(copy), from->node, to->node, copy->disk_id, DIR_NONE};
 
         if (copy->disk_type == type && copy->file_count > 0 && m.bytes > best.bytes && (double)m.bytes <= most_bytes &&
-            m.from_dir < n->uuid_count && repair_node_has_room(to, type, m.bytes) && may_move(p, &m))
+            m.from_dir < n->uuid_count && repair_node_has_room(to, type, claim_of(p, m.bytes)) && may_move(p, &m))
             best = m;
     }
-    if (best.bytes == 0 || (best.to_dir = repair_node_other_dir(to, DIR_NONE, type, best.bytes)) == DIR_NONE)
+    if (best.bytes == 0)
+        return false;
+    best.to_dir = repair_node_other_dir(to, DIR_NONE, type, claim_of(p, best.bytes));
+    if (best.to_dir == DIR_NONE)
         return false;
     promises_add(&from->trial, type, -(int64_t)best.bytes, 0);
     promises_add(&to->trial, type, (int64_t)best.bytes, 1);
@@ -91,7 +98,7 @@ static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const st
             continue;
         if (repair_node_fullness(all[i], p->disk_type) >= BALANCE_EVEN_SHARE * repair_node_fullness(from, p->disk_type))
             break;
-        if (near(from->node, all[i]->node) && repair_node_has_room(all[i], p->disk_type, 0) && plan_between(p, from, all[i]))
+        if (near(from->node, all[i]->node) && repair_node_has_room(all[i], p->disk_type, claim_of(p, 0)) && plan_between(p, from, all[i]))
             return true;
     }
     return false;
@@ -132,7 +139,7 @@ static struct disk_fill fill_of(const struct planning *p, const struct repair_no
             planned += (double)d->dirs[i].trial.bytes;
         }
     }
-    capacity = stored + (double)disk->free_bytes + (double)disk->trash_bytes + 1;
+    capacity = stored + (double)disk->free_bytes + (double)disk->trash_bytes + (double)disk->quarantine_bytes + 1;
     return (struct disk_fill){(stored + planned) / capacity, capacity};
 }
 
@@ -146,7 +153,7 @@ static uint32_t find_emptiest(const struct planning *p, const struct repair_node
         fills[i] = fill_of(p, d, i);
         most = fills[i].fullness > most ? fills[i].fullness : most;
         if (fills[i].capacity_bytes > 0 && (best == DIR_NONE || fills[i].fullness < fills[best].fullness) &&
-            repair_node_dir_has_room(d, i, 0))
+            repair_node_dir_has_room(d, i, claim_of(p, 0)))
             best = i;
     }
     return best != DIR_NONE && fills[best].fullness < BALANCE_EVEN_SHARE * most ? best : DIR_NONE;
@@ -171,7 +178,7 @@ static bool plan_within(struct planning *p, struct repair_node *d)
         if (fills[to].fullness >= BALANCE_EVEN_SHARE * fullness || copy->file_count == 0 || fullness < best_fullness ||
             (fullness <= best_fullness && m.bytes <= best.bytes) ||
             (double)m.bytes > (fullness - fills[to].fullness) * fills[to].capacity_bytes * BALANCE_STEP_SHARE ||
-            !repair_node_dir_has_room(d, to, m.bytes) || !may_move(p, &m))
+            !repair_node_dir_has_room(d, to, claim_of(p, m.bytes)) || !may_move(p, &m))
             continue;
         best = m;
         best_fullness = fullness;

@@ -93,7 +93,7 @@ static bool may_be_copied_over(const struct condition *v, const struct replica_v
 
 uint8_t choice_disk_type(const struct condition *v, const struct repair_node *d)
 {
-    return repair_node_has_room(d, condition_disk_type(v), v->bytes) ? condition_disk_type(v) : DISK_TYPE_ANY;
+    return repair_node_has_room(d, condition_disk_type(v), v->claim) ? condition_disk_type(v) : DISK_TYPE_ANY;
 }
 
 static uint8_t allowed_type(const struct choice *c)
@@ -103,7 +103,9 @@ static uint8_t allowed_type(const struct choice *c)
 
 static bool has_room(const struct choice *c, const struct repair_node *d)
 {
-    return repair_node_has_room(d, allowed_type(c), c->volume->bytes);
+    struct room_claim claim = c->by_volume_copy ? condition_file_claim(c->volume) : c->volume->claim;
+
+    return repair_node_has_room(d, allowed_type(c), claim);
 }
 
 /* The choice for a volume that would otherwise stay under-replicated: durability comes before a type that nobody has asked for. */
@@ -186,7 +188,8 @@ enum rank {
 static enum rank rank_of(const struct repair *r, const struct choice *c, const struct repair_node *d)
 {
     const struct replica_view *there = condition_replica_at(c->volume, d->node);
-    bool busy = d->now.in >= NODE_BACKFILLS_MAX;
+    uint32_t dir = repair_node_best_dir(d, allowed_type(c), c->volume->claim);
+    bool busy = d->now.in >= NODE_BACKFILLS_MAX || !repair_node_dir_is_ready(d, dir, c->volume->claim);
 
     if (d->node == c->work_item->failed)
         return RANK_FAILED;
@@ -267,12 +270,21 @@ static void describe_rule(const struct condition *v, char *out, size_t cap)
                  phrase_more(v->rp.other_data_centers, " more in other data centers").text);
 }
 
+static bool fits_in_clients_room(const struct choice *c, const struct repair_node *d)
+{
+    struct room_claim claim = c->volume->claim;
+
+    claim.clients_share = 0;
+    return !has_room(c, d) && repair_node_has_room(d, allowed_type(c), claim);
+}
+
 void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct reporter *s)
 {
     const struct condition *v = c->volume;
     uint32_t closed = 0, legacy = 0, full = 0, old = 0, elsewhere = 0, other_type = 0, failed = 0, others;
     struct choice wider = last_resort(c);
     uint8_t disk_type = allowed_type(&wider);
+    bool spares_clients = false;
     char rule[320], without_type[DISK_TYPE_NAME_MAX + 64] = "";
 
     for (uint32_t i = 0; i < r->repair_nodes.count; i++) {
@@ -282,6 +294,7 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
         if (!repair_node_is_up(d) || d->node == c->without || placement_has(goal->nodes, goal->count, d->node))
             continue;
         there = condition_replica_at(v, d->node);
+        spares_clients |= fits_in_clients_room(&wider, d);
         if (there != NULL && replica_waits_for_disk(there))
             failed++;
         else if (!repair_node_is_open(d))
@@ -305,7 +318,7 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
     reportf(s, "Volume %u (%s) can place only %u of %s: %s. %s up%s%s%s%s%s%s%s. %s%s.", v->set_view.set.volume_id,
             phrase_bytes(v->bytes).text, goal->count, phrase_count(v->set_view.wanted, "replica", "replicas").text, rule,
             others > 0 ? phrase_count(others, "further server is", "further servers are").text : "No further server is",
-            without_type, phrase_more(full, " without room").text, phrase_more(closed, " accepting no new data").text,
+            without_type, phrase_more(full, spares_clients ? " without room beyond -clientRoom" : " without room").text, phrase_more(closed, " accepting no new data").text,
             phrase_more(legacy, " running SeaweedFS or an older dfs").text, phrase_more(old, " with a stale replica").text,
             phrase_more(failed, " with its replica on a failed disk").text,
             phrase_more(elsewhere, " in an unsuitable rack or data center").text,

@@ -170,7 +170,7 @@ void condition_judge(struct condition *v)
     struct data_node *nodes[VIEW_REPLICAS_MAX];
 
     v->full = v->backfilling = 0;
-    v->bytes = 0;
+    v->bytes = v->file_bytes = 0;
     v->converting = CONVERTING_NOTHING;
     v->wanted_disk_type = DISK_TYPE_ANY;
     v->shares_host = v->legacy = v->brought = false;
@@ -184,7 +184,8 @@ void condition_judge(struct condition *v)
             continue;
         nodes[v->full++] = c->node;
         v->legacy |= c->legacy;
-        v->bytes = max_u64(v->bytes, min_u64(replica_disk_bytes(c->replica), BYTES_BELIEVED_MAX));
+        v->bytes = max_u64(v->bytes, min_u64(replica_weight(c->replica), BYTES_BELIEVED_MAX));
+        v->file_bytes = max_u64(v->file_bytes, min_u64(replica_disk_bytes(c->replica), BYTES_BELIEVED_MAX));
     }
     v->traits = traits_of_placement(v, nodes) | (s->changing || s->partial ? TRAIT(CHANGING) : 0);
     FOREACH_REPLICA (c, s)
@@ -193,6 +194,14 @@ void condition_judge(struct condition *v)
         v->traits |= TRAIT(DEGRADED);
     if (set_view_has_expired(s))
         v->traits = 0;
+}
+
+struct room_claim condition_file_claim(const struct condition *v)
+{
+    struct room_claim claim = v->claim;
+
+    claim.bytes = v->file_bytes;
+    return claim;
 }
 
 bool condition_members_have(const struct condition *v, uint8_t replication)

@@ -4,6 +4,7 @@
 
 #include "master/sets/set_view.h"
 #include "master/topology/placement.h"
+#include "master/topology/room.h"
 
 struct collection_policy;
 
@@ -21,7 +22,9 @@ struct condition {
     struct replica_placement rp;
     struct spread spread;       /* replaces rp for a coded volume; its count is 0 otherwise */
     uint32_t full, backfilling; /* members that are up */
-    uint64_t bytes;             /* of the largest full one */
+    uint64_t bytes;             /* that a backfill from the largest full one takes */
+    uint64_t file_bytes;        /* that a copy of its files takes, as in a local move or VolumeCopy */
+    struct room_claim claim;    /* of a backfill; planner_look() sets it */
     unsigned traits;            /* repair_stats.h; those that follow from the view alone */
     bool shares_host;           /* its placement is exact, but two replicas share a host */
     bool legacy;                /* a full member that is up does not support generations */
@@ -38,6 +41,8 @@ void condition_judge(struct condition *v);
 struct placement condition_place(const struct condition *v, struct data_node *const *nodes, uint32_t count, uint32_t members);
 /* The disk type that a new replica should be on; DISK_TYPE_ANY for a volume that spans several. */
 uint8_t condition_disk_type(const struct condition *v);
+/* v->claim for a copy of its files. */
+struct room_claim condition_file_claim(const struct condition *v);
 /* The replica on that server, or NULL.  A member is preferred, unless it is expected in the wrong directory. */
 const struct replica_view *condition_replica_at(const struct condition *v, const struct data_node *n);
 

@@ -75,6 +75,7 @@ void conversion_aim(const struct collection_policy *p, const struct disk_types *
 
     *s = v->set_view;
     out->policy = p;
+    out->claim = v->claim;
     if (policy_sets(p, POLICY_REPLICATION)) {
         s->set.replication = s->replication = replica_placement_to_byte(p->replication);
         s->wanted =

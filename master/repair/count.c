@@ -378,6 +378,8 @@ void count_volume(struct repair *r, uint32_t volume_id)
         c.traits = (uint16_t)update_work_item(r, &c, &v);
         c.urgency = urgency_of(r, &v, c.traits);
         conversion_count(r, &c, &v);
+        if ((c.traits & TRAIT(UNAVAILABLE)) != 0)
+            unavailable_volumes_add(&r->round.unavailable, volume_id);
         count_traits(&r->round.repair_stats, c.traits);
         if (v.set_view.volume != NULL)
             gauges_add(&r->round.gauges, v.set_view.volume, c.traits);

@@ -156,7 +156,7 @@ static bool fits_locally(struct trial *t, const struct condition *v, const struc
 
     if (dir == DIR_NONE)
         return false;
-    t->server->dirs[dir].trial.bytes += (int64_t)v->bytes;
+    t->server->dirs[dir].trial.bytes += (int64_t)v->file_bytes;
     t->server->dirs[dir].trial.slots++;
     t->local++;
     return true;

@@ -4,7 +4,11 @@
 #include <string.h>
 
 #include "master/repair/choice.h"
+#include "master/repair/claims.h"
 #include "needle/err.h"
+
+/* Among so few, a trial must fill the servers evenly like the drain, or it may fill the only target of a later volume. */
+#define FEW_SERVERS 16u
 
 /* False for a directory that the server at its address has lost, as that server may be a new one.  Also false for one that
  * was given up and for a placeholder, which the end of a drain would put in use. */
@@ -60,7 +64,7 @@ struct stats_server drain_left(const struct repair *r, const struct repair_node 
         uint32_t has = d->node->volume_count + (uint32_t)d->node->pending_volumes;
 
         left.volumes = has > left.volumes ? has : left.volumes;
-        left.bytes = d->node->stored_bytes;
+        left.bytes = d->node->weight_bytes;
     }
     return left;
 }
@@ -100,23 +104,29 @@ bool drain_finds_target(struct repair *r, const struct data_node *n, const struc
         if (condition_replica_at(v, d->node) == NULL)
             promises_add(&d->trial, choice_disk_type(v, d), (int64_t)v->bytes, 1);
     }
+    if (r->repair_nodes.count <= FEW_SERVERS)
+        repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
     return true;
 }
 
 static bool sums_fit(const struct repair *r, const struct data_node *n, const struct reporter *s)
 {
+    struct room_claim claim = claims_for(r, COPY_TO_MOVE, n->weight_bytes);
     uint64_t bytes = 0, slots = 0;
 
     TOPOLOGY_FOREACH_NODE (other, &r->master->topology) {
         if (other != n && data_node_free_slots(other) > 0) {
-            bytes += other->disk_free_bytes;
+            struct collection_room room = room_of_node(other, DISK_TYPE_ANY, claim.keeps_floor);
+            uint64_t kept_bytes = (uint64_t)(claim.clients_share * (double)room.capacity_bytes);
+
+            bytes += room.usable_bytes - min_u64(room.usable_bytes, kept_bytes);
             slots += data_node_free_slots(other);
         }
     }
-    if (bytes >= n->stored_bytes && slots >= n->volume_count)
+    if (bytes >= claim.bytes && slots >= n->volume_count)
         return true;
     reportf(s, "It has %u replicas with %s in total; the other servers have %s and %s free. Add a server or free some space.",
-            n->volume_count, phrase_bytes(n->stored_bytes).text, phrase_count(slots, "slot", "slots").text,
+            n->volume_count, phrase_bytes(claim.bytes).text, phrase_count(slots, "slot", "slots").text,
             phrase_bytes(bytes).text);
     return false;
 }
@@ -165,7 +175,7 @@ void drain_say_dry_run(struct repair *r, const char *url, const struct reporter 
 
     if (n != NULL && n->up)
         reportf(s, "%s (%s) would move from %s to other servers. This was a dry run.",
-                phrase_count(n->volume_count, "replica", "replicas").text, phrase_bytes(n->stored_bytes).text, url);
+                phrase_count(n->volume_count, "replica", "replicas").text, phrase_bytes(n->weight_bytes).text, url);
     else
         reportf(s, "%s is offline: its replicas would be rebuilt on other servers where possible. This was a dry run.", url);
 }

@@ -8,7 +8,9 @@ uint32_t local_move_target(const struct condition *v, const struct replica_view 
     const struct repair_node *d = c->node->repair_node;
     uint8_t type = condition_disk_type(v) != DISK_TYPE_ANY ? condition_disk_type(v) : c->replica->disk_type;
 
-    return repair_node_is_open(d) ? repair_node_other_dir(d, c->dir, any_type ? DISK_TYPE_ANY : type, v->bytes) : DIR_NONE;
+    if (!repair_node_is_open(d))
+        return DIR_NONE;
+    return repair_node_other_dir(d, c->dir, any_type ? DISK_TYPE_ANY : type, condition_file_claim(v));
 }
 
 bool local_move_is_running(const struct condition *v)
@@ -35,6 +37,8 @@ int local_move_begin(struct repair *r, struct work_item *w, const struct conditi
 
     if (server_is_busy(r, c) || w->local.retry_ms > planner_now_ms(r) || v->backfilling > 0 || local_move_is_running(v) ||
         (v->traits & TRAIT(UNVERIFIED)) != 0)
+        return DFS_EBUSY;
+    if (!repair_node_prepare_dir(c->node->repair_node, dir, condition_file_claim(v), planner_now_ms(r)))
         return DFS_EBUSY;
     rc = controller_move(k, w->volume_id, c->location, controller_location(k, c->node, dir));
     if (rc == 0) {

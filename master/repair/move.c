@@ -120,14 +120,15 @@ static int check_dir(struct request *q)
     uint8_t type = condition_disk_type(&q->volume);
     bool by_policy = conversion_disk_type(q->repair, &q->volume, &type);
     uint32_t source_dir = q->source->node == to->node ? q->source->dir : DIR_NONE;
+    struct room_claim claim = {.bytes = source_dir != DIR_NONE ? q->volume.file_bytes : q->volume.bytes};
 
     if (to->dir != DIR_NONE ? !disk_type_suits(to->node->uuids[to->dir].disk_type, type)
                             : to->node->max_volumes > 0 && data_node_disks(to->node, type).max_volumes == 0)
         return reject_type(q, type, by_policy);
     if (to->dir != DIR_NONE && to->node->uuids[to->dir].draining)
         return reject(q, "that directory is being drained");
-    q->target_dir = to->dir != DIR_NONE ? to->dir : repair_node_other_dir(d, source_dir, type, q->volume.bytes);
-    if (q->target_dir == DIR_NONE || !repair_node_dir_has_room(d, q->target_dir, q->volume.bytes))
+    q->target_dir = to->dir != DIR_NONE ? to->dir : repair_node_other_dir(d, source_dir, type, claim);
+    if (q->target_dir == DIR_NONE || !repair_node_dir_has_room(d, q->target_dir, claim))
         return reject(q, "no working disk there has a free slot and enough space");
     return 0;
 }

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "master/repair/claims.h"
 #include "net/sys/backoff.h"
 
 #define WAKE_MS 20u
@@ -63,6 +64,7 @@ bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out)
             return false;
     out->policy = fsm_policies_find(&raft_cluster_fsm(r->master->raft)->policies, out->set_view.collection);
     condition_judge(out);
+    out->claim = claims_for_volume(r, out);
     return true;
 }
 
@@ -119,7 +121,7 @@ void planner_book(const struct condition *v, const struct data_node *target, uin
 {
     const struct replica_view *there = condition_replica_at(v, target);
     const struct replica *reported = there != NULL ? there->replica : NULL;
-    uint64_t bytes = v->bytes - (reported != NULL ? min_u64(reported->size_bytes, v->bytes) : 0);
+    uint64_t bytes = v->bytes - (reported != NULL ? min_u64(replica_weight(reported), v->bytes) : 0);
     struct node_tally *t = &target->repair_node->now;
 
     t->in++;
@@ -133,7 +135,7 @@ void planner_book(const struct condition *v, const struct data_node *target, uin
 void planner_book_local(const struct condition *v, const struct replica_view *c)
 {
     c->node->repair_node->now.local_moves++;
-    c->node->repair_node->now.local_bytes += v->bytes - min_u64(c->report->done_bytes, v->bytes);
+    c->node->repair_node->now.local_bytes += v->file_bytes - min_u64(c->report->done_bytes, v->file_bytes);
 }
 
 struct reporter planner_speaker(const struct repair *r, struct stats_examples *e)

@@ -13,6 +13,7 @@
 #include "master/repair/repair_nodes.h"
 #include "master/repair/repair_stats.h"
 #include "master/sets/controller.h"
+#include "net/cluster/unavailable_volumes.h"
 
 /* Urgency 1 to 3 is the number of replicas that an under-replicated volume has left; 3 includes more. */
 #define URGENCY_NONE 0u
@@ -83,6 +84,14 @@ struct round {
     uint64_t done_bytes, work_ns;
     struct repair_stats repair_stats;
     struct gauges gauges;
+    struct unavailable_volumes unavailable;
+    struct awaited_room awaited;
+};
+
+/* The emptiest disk of a server. */
+struct disk_headroom {
+    double share; /* of its capacity that new data can use */
+    uint64_t capacity_bytes;
 };
 
 struct balance {
@@ -115,6 +124,7 @@ struct repair {
     struct round round;
     struct repair_stats repair_stats; /* these two: of the last round, once `counted` */
     struct gauges gauges;
+    struct disk_headroom second_emptiest; /* among the servers: claims_review() */
     bool counted;
     bool shards_counted; /* the coding planner has set repair_node.shards */
     bool woken;         /* something has happened since the last round began */

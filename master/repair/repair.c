@@ -6,6 +6,7 @@
 
 #include "master/lookup.h"
 #include "master/repair/balance.h"
+#include "master/repair/claims.h"
 #include "master/repair/conversion.h"
 #include "master/repair/count.h"
 #include "master/repair/lost_tails.h"
@@ -51,16 +52,30 @@ static bool is_well(struct repair *r, uint32_t volume_id)
     return planner_look(r, volume_id, &v) && (v.traits & ~TRAIT(UNVERIFIED)) == 0;
 }
 
+/* Returns the bytes that were copied. */
+static uint64_t note_copied(struct repair *r, uint32_t volume_id, const char *url)
+{
+    const struct topo_volume *v = topology_find(&r->master->topology, volume_id);
+    struct repair_node *d = repair_nodes_at(&r->repair_nodes, url);
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; v != NULL && i < v->replica_count; i++)
+        bytes = max_u64(bytes, replica_weight(&v->replicas[i]));
+    if (d != NULL)
+        repair_node_note_copied(d, bytes, planner_now_ms(r));
+    return bytes;
+}
+
 static void note_backfilled(struct repair *r, struct work_item *c, const char *url)
 {
-    const struct topo_volume *v = topology_find(&r->master->topology, c->volume_id);
+    uint64_t bytes = note_copied(r, c->volume_id, url);
     bool planned = c->planned > 0;
     struct repair_node *d = repair_nodes_at(&r->repair_nodes, url);
 
     if (d != NULL)
         d->progress_ms = planner_now_ms(r);
-    if (planned && v != NULL)
-        r->backfilled_bytes += topo_volume_size(v);
+    if (planned)
+        r->backfilled_bytes += bytes;
     c->failures = 0;
     planner_note(r, (struct event){!planned              ? EVENT_CAUGHT_UP
                                    : c->under_replicated ? EVENT_MADE
@@ -71,9 +86,7 @@ static void note_backfilled(struct repair *r, struct work_item *c, const char *u
 
 static void note_moved_locally(struct repair *r, struct work_item *c, const char *url)
 {
-    const struct topo_volume *v = topology_find(&r->master->topology, c->volume_id);
-
-    r->backfilled_bytes += v != NULL ? topo_volume_size(v) : 0;
+    r->backfilled_bytes += note_copied(r, c->volume_id, url);
     c->local.failures = 0;
     planner_note(r, (struct event){EVENT_MOVED, url, c->volume_id, 1, NULL});
 }
@@ -123,6 +136,7 @@ static void begin_round(struct repair *r)
 
     r->round = (struct round){.phase = ROUND_COUNTING, .urgency = 1, .repair_stats.locked = lock != NULL};
     r->woken = false;
+    r->round.unavailable.is_complete = true;
     r->round.repair_stats.began_ms = planner_now_ms(r);
     memcpy(r->round.repair_stats.master, r->master->self, sizeof r->round.repair_stats.master);
     if (lock != NULL)
@@ -144,6 +158,8 @@ static void count_next(struct repair *r)
         return;
     }
     count_end(r);
+    controller_note_unavailable(r->master->controller, &r->round.unavailable);
+    claims_review(r);
     if (r->work_items.count > 0)
         repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
     r->round.phase = ROUND_ACTING;
@@ -166,6 +182,8 @@ static void act_on(struct repair *r, struct work_item *c)
     if (c->rest_rounds > 0) {
         c->rest_rounds--;
     } else if (planner_look(r, c->volume_id, &v) && v.full > 0) {
+        if (c->move.is_named && (v.traits & NEEDS_REPAIR) == 0) /* the operator has chosen the target */
+            v.claim = (struct room_claim){.bytes = v.bytes};
         c->outcome = (uint16_t)(c->converting ? conversion_step(r, c, &v) : step_take(r, c, &v, &r->round.repair_stats.blocked));
         count_left_bytes(&r->round.repair_stats, &v, c->traits | c->outcome);
     }
@@ -196,6 +214,7 @@ static void end_round(struct repair *r)
     r->repair_stats = r->round.repair_stats;
     r->gauges = r->round.gauges;
     r->counted = true;
+    policy_room_note_awaited(r->master, &r->round.awaited);
     balance_go_on(r);
     r->stale = r->woken;
     r->woken = false;

@@ -1,6 +1,7 @@
 /* The planner's table of servers, their free space, and the detection of mass failures. */
 #include "master/repair/repair_nodes.h"
 
+#include <math.h>
 #include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,8 +14,6 @@
 
 #define MASS_SERVERS_MIN 3u
 #define RACKS_LOOKED_AT_MAX 32u
-/* A replica needs its size plus 1/SPARE_PART of it, for its index and for concurrent writes. */
-#define SPARE_PART 8u
 
 struct repair_node *repair_nodes_find(const struct repair_nodes *ds, const char *url)
 {
@@ -122,13 +121,20 @@ static struct promise promises_on(const struct promises *p, uint8_t disk_type)
 double repair_node_capacity(const struct repair_node *d, uint8_t disk_type)
 {
     struct node_disks disks = data_node_disks(d->node, disk_type);
+    double bytes = (double)disks.weight_bytes + (double)disks.free_bytes + 1;
 
-    return (double)disks.stored_bytes + (double)disks.free_bytes + 1;
+    for (uint32_t i = 0; i < d->node->disk_count; i++) {
+        const struct disk_report *disk = &d->node->disks[i];
+
+        if (!disk->draining && disk_type_suits(disk->disk_type, disk_type))
+            bytes += (double)disk->garbage_bytes + (double)disk->quarantine_bytes;
+    }
+    return bytes;
 }
 
 double repair_node_fullness(const struct repair_node *d, uint8_t disk_type)
 {
-    double bytes = (double)data_node_disks(d->node, disk_type).stored_bytes +
+    double bytes = (double)data_node_disks(d->node, disk_type).weight_bytes +
                    (double)promises_on(&d->now.promised, disk_type).bytes + (double)promises_on(&d->trial, disk_type).bytes;
 
     return bytes / repair_node_capacity(d, disk_type);
@@ -165,68 +171,146 @@ bool repair_node_is_open(const struct repair_node *d)
     return d->node != NULL && data_node_takes_data(d->node) && !d->node->loading;
 }
 
-static uint64_t room_on(const struct node_uuid *directory, uint8_t disk_type)
+/* A directory reports no room if it has no slot, or is full.  It then releases its space without a request. */
+static bool accepts(const struct node_uuid *directory, uint8_t disk_type)
 {
-    return !directory->draining && disk_type_suits(directory->disk_type, disk_type) ? directory->room_bytes : 0;
+    return !directory->draining && disk_type_suits(directory->disk_type, disk_type) && directory->room_bytes > 0;
 }
 
-uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type)
+/* What the directory has beyond the claim, once it has released its space.  Reservations are not subtracted. */
+static double surplus_bytes(const struct data_node *n, uint32_t dir, struct room_claim claim)
 {
+    const struct disk_report *disk = data_node_disk(n, dir);
+
+    return (double)n->uuids[dir].room_bytes + (double)room_releasable_bytes(n, disk) - room_needed_bytes(disk, claim);
+}
+
+uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type, struct room_claim claim)
+{
+    double most_bytes = -INFINITY;
     uint32_t best = 0;
 
-    for (uint32_t i = 1; i < d->node->uuid_count; i++)
-        if (room_on(&d->node->uuids[i], disk_type) > room_on(&d->node->uuids[best], disk_type))
+    for (uint32_t i = 0; i < d->node->uuid_count; i++) {
+        double bytes = surplus_bytes(d->node, i, claim);
+
+        if (accepts(&d->node->uuids[i], disk_type) && bytes > most_bytes) {
+            most_bytes = bytes;
             best = i;
+        }
+    }
     return best;
 }
 
-bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, uint64_t bytes)
+/* The same for all file systems together, over which simulated replicas spread. */
+static double total_surplus_bytes(const struct data_node *n, uint8_t disk_type, struct room_claim claim)
+{
+    struct node_disks disks = data_node_disks(n, disk_type);
+    double sum = -(double)claim.bytes;
+    uint64_t devices = 0;
+
+    if (n->disk_count == 0 && disks.total_bytes == 0) /* it does not report its space */
+        return INFINITY;
+    if (n->disk_count == 0)
+        return (double)disks.free_bytes - room_needed_bytes(&(struct disk_report){.total_bytes = disks.total_bytes}, claim);
+    for (uint32_t i = 0; i < n->uuid_count; i++) {
+        const struct disk_report *disk = data_node_disk(n, i);
+        uint64_t device = (uint64_t)1 << (disk != NULL ? disk->device : i) % DATA_NODE_UUIDS_MAX;
+
+        if (!accepts(&n->uuids[i], disk_type) || (devices & device) != 0)
+            continue;
+        devices |= device;
+        sum += fmax(0, surplus_bytes(n, i, claim) + (double)claim.bytes);
+    }
+    return sum;
+}
+
+bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, struct room_claim claim)
 {
     const struct data_node *n = d->node;
-    struct node_disks disks = data_node_disks(n, disk_type);
     struct promise promised = promises_on(&d->now.promised, disk_type), trial = promises_on(&d->trial, disk_type);
-    double needed = (double)bytes + (double)bytes / SPARE_PART + (double)promised.bytes;
 
     if (data_node_free_slots_on(n, disk_type) <= promised.slots + trial.slots)
         return false;
-    if (n->keeps_sets &&
-        (n->uuid_count == 0 || (double)room_on(&n->uuids[repair_node_best_dir(d, disk_type)], disk_type) <= needed))
-        return false;
-    return disks.total_bytes == 0 || (double)disks.free_bytes > needed + (double)trial.bytes; /* 0: it does not tell */
+    if (n->keeps_sets) {
+        uint32_t dir = repair_node_best_dir(d, disk_type, claim);
+
+        if (n->uuid_count == 0 || !accepts(&n->uuids[dir], disk_type))
+            return false;
+        if (surplus_bytes(n, dir, claim) <= (double)promised.bytes)
+            return false;
+    }
+    return total_surplus_bytes(n, disk_type, claim) > (double)promised.bytes + (double)trial.bytes;
 }
 
 /* The server may put any of its incoming replicas there.  Simulated replicas use the space of all directories on a device. */
-static double spare_bytes(const struct repair_node *d, uint32_t dir)
+static double reserved_bytes(const struct repair_node *d, uint32_t dir)
 {
     const struct data_node *n = d->node;
-    double spare =
-        (double)room_on(&n->uuids[dir], n->uuids[dir].disk_type) - (double)d->now.promised.all.bytes - (double)d->now.local_bytes;
+    double bytes = (double)promises_on(&d->now.promised, n->uuids[dir].disk_type).bytes + (double)d->now.local_bytes;
 
     for (uint32_t i = 0; i < n->uuid_count; i++)
         if (d->dirs[i].trial.bytes > 0 && data_node_same_device(n, i, dir))
-            spare -= (double)d->dirs[i].trial.bytes;
-    return spare;
+            bytes += (double)d->dirs[i].trial.bytes;
+    return bytes;
 }
 
-bool repair_node_dir_has_room(const struct repair_node *d, uint32_t dir, uint64_t bytes)
+static double spare_bytes(const struct repair_node *d, uint32_t dir, struct room_claim claim)
+{
+    return surplus_bytes(d->node, dir, claim) - reserved_bytes(d, dir);
+}
+
+bool repair_node_dir_has_room(const struct repair_node *d, uint32_t dir, struct room_claim claim)
 {
     const struct disk_report *disk = data_node_disk(d->node, dir);
 
-    return dir < d->node->uuid_count && (disk == NULL || disk->free_slots > d->dirs[dir].trial.slots) &&
-           spare_bytes(d, dir) > (double)bytes + (double)bytes / SPARE_PART;
+    if (dir >= d->node->uuid_count || !accepts(&d->node->uuids[dir], d->node->uuids[dir].disk_type))
+        return false;
+    return (disk == NULL || disk->free_slots > d->dirs[dir].trial.slots) && spare_bytes(d, dir, claim) > 0;
 }
 
-uint32_t repair_node_other_dir(const struct repair_node *d, uint32_t but, uint8_t disk_type, uint64_t bytes)
+static double needed_bytes(const struct repair_node *d, uint32_t dir, struct room_claim claim)
+{
+    return room_needed_bytes(data_node_disk(d->node, dir), claim) + reserved_bytes(d, dir);
+}
+
+static uint64_t unreported_bytes(const struct repair_node *d)
+{
+    return d->node != NULL && d->node->last_heartbeat_ms <= d->copied_ms ? d->copied_bytes : 0;
+}
+
+void repair_node_note_copied(struct repair_node *d, uint64_t bytes, uint64_t now_ms)
+{
+    d->copied_bytes = unreported_bytes(d) + bytes;
+    d->copied_ms = now_ms;
+}
+
+bool repair_node_dir_is_ready(const struct repair_node *d, uint32_t dir, struct room_claim claim)
+{
+    if (!d->node->keeps_sets || dir >= d->node->uuid_count) /* it reports nothing that it could release */
+        return true;
+    return (double)d->node->uuids[dir].room_bytes > needed_bytes(d, dir, claim) + (double)unreported_bytes(d);
+}
+
+bool repair_node_prepare_dir(const struct repair_node *d, uint32_t dir, struct room_claim claim, uint64_t now_ms)
+{
+    if (repair_node_dir_is_ready(d, dir, claim))
+        return true;
+    room_request(&d->node->uuids[dir], needed_bytes(d, dir, claim), now_ms);
+    return false;
+}
+
+uint32_t repair_node_other_dir(const struct repair_node *d, uint32_t but, uint8_t disk_type, struct room_claim claim)
 {
     uint32_t best = DIR_NONE;
     bool best_is_apart = false;
 
     for (uint32_t i = 0; i < d->node->uuid_count; i++) {
-        if (i == but || room_on(&d->node->uuids[i], disk_type) == 0 || !repair_node_dir_has_room(d, i, bytes))
+        if (i == but || !accepts(&d->node->uuids[i], disk_type) || !repair_node_dir_has_room(d, i, claim))
             continue;
         bool is_apart = !data_node_same_device(d->node, i, but);
 
-        if (best == DIR_NONE || (is_apart != best_is_apart ? is_apart : spare_bytes(d, i) > spare_bytes(d, best))) {
+        if (best == DIR_NONE ||
+            (is_apart != best_is_apart ? is_apart : spare_bytes(d, i, claim) > spare_bytes(d, best, claim))) {
             best = i;
             best_is_apart = is_apart;
         }

@@ -3,7 +3,7 @@
 #ifndef DFS_MASTER_REPAIR_REPAIR_NODES_H
 #define DFS_MASTER_REPAIR_REPAIR_NODES_H
 
-#include "master/topology/topology.h"
+#include "master/topology/room.h"
 
 /* Concurrent backfills that the planner allows into one server, and out of one. */
 #define NODE_BACKFILLS_MAX     2u
@@ -67,6 +67,7 @@ struct repair_node {
     uint64_t went_ms;             /* when it went down with replicas, even if now replaced; 0 = it is up */
     uint64_t failed_ms;           /* when creating a replica here last failed; 0 = never */
     uint64_t progress_ms;         /* when its backfills last made progress, or there were none */
+    uint64_t copied_bytes, copied_ms; /* repair_node_note_copied() */
     struct {
         bool away, drained;
         uint32_t lost_location;
@@ -109,14 +110,20 @@ double repair_node_capacity(const struct repair_node *d, uint8_t disk_type);
 double repair_node_fullness(const struct repair_node *d, uint8_t disk_type);
 /* Whether it is up and takes new data. */
 bool repair_node_is_open(const struct repair_node *d);
-/* Whether an open one has a slot and the bytes for one more replica. */
-bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, uint64_t bytes);
-/* The directory with the most free space, as an index into the server's uuids. */
-uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type);
+/* Whether an open one has a slot and the room for one more replica, counting the space that it can release. */
+bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, struct room_claim claim);
+/* The directory that has the most to spare after the claim, as an index into the server's uuids. */
+uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type, struct room_claim claim);
 /* Whether that directory of an open server has a slot and the bytes for one more replica. */
-bool repair_node_dir_has_room(const struct repair_node *d, uint32_t dir, uint64_t bytes);
+bool repair_node_dir_has_room(const struct repair_node *d, uint32_t dir, struct room_claim claim);
+/* Whether it has that room without releasing garbage or quarantine. */
+bool repair_node_dir_is_ready(const struct repair_node *d, uint32_t dir, struct room_claim claim);
+/* The same, but if it has not, the server is asked to release them.  A copy must not begin before this returns true. */
+bool repair_node_prepare_dir(const struct repair_node *d, uint32_t dir, struct room_claim claim, uint64_t now_ms);
+/* A copy has ended.  Its bytes stay reserved until a heartbeat shows the space that it has taken. */
+void repair_node_note_copied(struct repair_node *d, uint64_t bytes, uint64_t now_ms);
 /* Of the directories with such room, the one with the most; DIR_NONE if there is none.  It is not `but`, which may be DIR_NONE,
  * and is on another device if possible. */
-uint32_t repair_node_other_dir(const struct repair_node *d, uint32_t but, uint8_t disk_type, uint64_t bytes);
+uint32_t repair_node_other_dir(const struct repair_node *d, uint32_t but, uint8_t disk_type, struct room_claim claim);
 
 #endif

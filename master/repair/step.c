@@ -319,13 +319,36 @@ static bool sources_are_free(const struct condition *v)
     return true;
 }
 
+static uint32_t target_dir(const struct step *s, const struct data_node *target)
+{
+    const struct repair_node *d = target->repair_node;
+
+    if (target == s->work_item->move.to)
+        return s->work_item->move.to_dir;
+    return repair_node_best_dir(d, choice_disk_type(s->volume, d), s->volume->claim);
+}
+
+/* A copy is faster than a vacuum, and would fill the directory if it began before the space was free. */
+static bool prepare_target(const struct step *s, const struct data_node *target, struct room_claim claim)
+{
+    return repair_node_prepare_dir(target->repair_node, target_dir(s, target), claim, planner_now_ms(s->repair));
+}
+
+static int backfill_by_volume_copy(const struct step *s, struct data_node *target)
+{
+    if (!prepare_target(s, target, condition_file_claim(s->volume)))
+        return DFS_EBUSY;
+    return unmanaged_repair_begin(s->repair, s->volume, target);
+}
+
 static int backfill_new_replica(const struct step *s, const struct data_node *target)
 {
     const struct planned_move *m = &s->work_item->move;
-    const struct repair_node *d = target->repair_node;
     struct controller *k = s->repair->master->controller;
-    uint32_t dir = target == m->to ? m->to_dir : repair_node_best_dir(d, choice_disk_type(s->volume, d));
+    uint32_t dir = target_dir(s, target);
 
+    if (!prepare_target(s, target, s->volume->claim))
+        return DFS_EBUSY;
     return controller_replace(k, s->id, target == m->to && m->is_named ? m->from_location : 0, controller_location(k, target, dir));
 }
 
@@ -344,7 +367,7 @@ static unsigned begin_backfill_on(const struct step *s, struct data_node *target
         return condition_is_checked(v) ? retire(s, there, replica_is_lost(there) ? there->report->why : DISK_DRAINED) : 0;
     }
     if (rules_forbid_backfill(&v->set_view) || !target->keeps_sets)
-        rc = unmanaged_repair_begin(s->repair, v, target);
+        rc = backfill_by_volume_copy(s, target);
     else if (there != NULL && (there->replica != NULL || replica_is_stray(there)))
         rc = controller_backfill(k, s->id, there->location);
     else
@@ -477,6 +500,20 @@ static bool report_awaited_dir(const struct step *s)
     return false;
 }
 
+/* The cleaners of the gateways can free more than the servers report, so they learn what lacks nothing but space. */
+static void count_awaited(const struct step *s, const struct choice *choice)
+{
+    struct condition weightless = *s->volume;
+    struct choice trial = *choice;
+    struct placement goal;
+    uint8_t disk_type = condition_disk_type(s->volume);
+
+    weightless.claim = (struct room_claim){0};
+    trial.volume = &weightless;
+    if (choice_target(s->repair, &trial, &goal) != NULL)
+        s->repair->round.awaited.bytes[disk_type != DISK_TYPE_ANY ? disk_type : DISK_TYPE_HDD] += (double)s->volume->bytes;
+}
+
 /* `now` has too few replicas, or two on one host. */
 static unsigned improve(const struct step *s, struct choice *choice, const struct placement *now)
 {
@@ -507,6 +544,7 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
         return TRAIT(WAITING);
     if (report_awaited_dir(s))
         return TRAIT(BLOCKED);
+    count_awaited(s, choice);
     if (s->examples->count < STATS_EXAMPLES_MAX)
         choice_say_missing(s->repair, choice, &goal, &s->blocked);
     else
@@ -527,7 +565,9 @@ static const char *begin_move(const struct step *s, unsigned *outcome)
         return NULL;
     if (!repair_node_is_open(d) || c->move.to_dir >= d->node->uuid_count)
         return "its server takes no data";
-    if (!repair_node_dir_has_room(d, c->move.to_dir, s->volume->bytes))
+    struct room_claim claim = from->node == c->move.to ? condition_file_claim(s->volume) : s->volume->claim;
+
+    if (!repair_node_dir_has_room(d, c->move.to_dir, claim))
         return d->now.in + d->now.local_moves > 0 ? NULL : "there is no room";
     if (from->node == c->move.to) {
         rc = local_move_begin(s->repair, c, s->volume, from, c->move.to_dir);

@@ -88,7 +88,7 @@ static int send_request(struct grpc_channel *ch, struct unmanaged_repair *f, con
                         const struct data_node *target)
 {
     static const struct grpc_call_ops ops = {.on_message = on_progress, .on_closed = on_closed};
-    uint32_t deadline_ms = (uint32_t)min_u64(COPY_MS + v->bytes / 1024, INT32_MAX);
+    uint32_t deadline_ms = (uint32_t)min_u64(COPY_MS + v->file_bytes / 1024, INT32_MAX);
     VolumeServerPb__VolumeCopyRequest req = VOLUME_SERVER_PB__VOLUME_COPY_REQUEST__INIT;
     const struct data_node *source = best_source(v);
     char address[ADDR_TEXT_MAX + 8];

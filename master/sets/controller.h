@@ -9,6 +9,7 @@
 
 #include "master/raft/raft_cluster.h"
 #include "master/sets/set_view.h"
+#include "net/cluster/unavailable_volumes.h"
 
 struct master_server;
 
@@ -55,6 +56,8 @@ void controller_server_changed(struct controller *k, struct data_node *n);
 
 /* Whether this master is the leader, at FEATURE_SETS or later.  The functions below may be used only then. */
 bool controller_is_active(const struct controller *k);
+/* Copies the list, which the servers get with their leases for as long as this master leads. */
+void controller_note_unavailable(struct controller *k, const struct unavailable_volumes *list);
 /* Whether it has reviewed all touched volumes, and no change is in flight. */
 bool controller_is_idle(const struct controller *k);
 /* The location of a server's directory (an index into its uuids); 0 if it is not committed yet. */

@@ -8,6 +8,12 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
+void controller_note_unavailable(struct controller *k, const struct unavailable_volumes *list)
+{
+    k->unavailable = *list;
+    k->unavailable_epoch = k->leader_epoch;
+}
+
 void controller_watch(struct controller *k, const struct controller_watch *w)
 {
     k->watch = *w;

@@ -144,6 +144,8 @@ struct controller {
     bool unbound;             /* a server may not be bound to its locations yet */
     uint64_t since_ms, ticked_ms;
     uint32_t last_move_id;
+    struct unavailable_volumes unavailable;
+    uint64_t unavailable_epoch; /* the leader_epoch of that list */
     struct loop_timer work, tick;
 
     struct id_table volumes; /* of volume_note */

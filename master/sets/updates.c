@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "master/heartbeat/heartbeat_response.h"
+#include "master/topology/room.h"
 #include "master/topology/volume_layout.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -471,6 +472,36 @@ static void add_draining_dirs(const struct session *a, DfsPb__SetUpdate *message
     }
 }
 
+struct space_order {
+    DfsPb__SpaceOrder message;
+    char *uuids[DATA_NODE_UUIDS_MAX];
+    uint64_t room_bytes[DATA_NODE_UUIDS_MAX];
+};
+
+static DfsPb__SpaceOrder *fill_space_order(const struct session *a, struct space_order *storage)
+{
+    struct controller *k = a->controller;
+    DfsPb__SpaceOrder *m = &storage->message;
+
+    dfs_pb__space_order__init(m);
+    m->uuids = storage->uuids;
+    m->room_bytes = storage->room_bytes;
+    for (uint32_t i = 0; a->node != NULL && i < a->node->uuid_count; i++) {
+        uint64_t bytes = room_requested_bytes(&a->node->uuids[i], loop_now_ms(k->loop));
+
+        if (bytes == 0)
+            continue;
+        m->uuids[m->n_uuids++] = a->node->uuids[i].text;
+        m->room_bytes[m->n_room_bytes++] = bytes;
+    }
+    if (k->unavailable_epoch == k->leader_epoch) {
+        m->unavailable = k->unavailable.ids;
+        m->n_unavailable = k->unavailable.count;
+        m->lists_all = k->unavailable.is_complete;
+    }
+    return m;
+}
+
 static void add_orders(struct session *a, struct update *l)
 {
     size_t count = min_u64(a->orders.count, UPDATE_SETS_MAX);
@@ -517,6 +548,7 @@ static uint32_t count_queued(const struct session *a)
 /* Orders follow the sets that they refer to, and the heartbeat response comes last. */
 static int send_next(struct session *a)
 {
+    struct space_order space;
     struct update l = {.message = DFS_PB__SET_UPDATE__INIT, .to = a, .locations = a->moved};
     uint32_t count = (uint32_t)min_u64(a->sets.count, UPDATE_SETS_MAX);
     char shown[FENCING_TOKEN_TEXT_MAX] = "", *draining[DATA_NODE_UUIDS_MAX];
@@ -538,6 +570,7 @@ static int send_next(struct session *a)
     if (count_queued(a) == 0 && may_grant_lease(a)) {
         grant_lease(a, &l.message);
         add_draining_dirs(a, &l.message, draining);
+        l.message.space = fill_space_order(a, &space);
     }
     return send_update(a->controller, &l, count > 0 ? a->sets.ids + a->sets.count : NULL, count, a->stream);
 }

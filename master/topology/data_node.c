@@ -69,12 +69,13 @@ bool data_node_takes_data(const struct data_node *n)
 struct node_disks data_node_disks(const struct data_node *n, uint8_t disk_type)
 {
     struct node_disks d = {n->max_volumes,      n->volume_count,    n->pending_volumes,
-                           n->disk_total_bytes, n->disk_free_bytes, n->stored_bytes};
+                           n->disk_total_bytes, n->disk_free_bytes, n->stored_bytes, n->weight_bytes};
     const struct node_disks *journal = &n->by_type[DISK_TYPE_JOURNAL];
 
     d.volume_count -= journal->volume_count;
     d.pending_volumes -= journal->pending_volumes;
     d.stored_bytes -= journal->stored_bytes;
+    d.weight_bytes -= journal->weight_bytes;
     if (disk_type != DISK_TYPE_HDD)
         return disk_type == DISK_TYPE_ANY ? d : n->by_type[disk_type];
     for (const struct node_disks *other = &n->by_type[1]; other <= &n->by_type[n->last_type]; other++) {
@@ -84,6 +85,7 @@ struct node_disks data_node_disks(const struct data_node *n, uint8_t disk_type)
         d.total_bytes -= other->total_bytes;
         d.free_bytes -= other->free_bytes;
         d.stored_bytes -= other->stored_bytes;
+        d.weight_bytes -= other->weight_bytes;
     }
     return d;
 }

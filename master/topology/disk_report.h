@@ -37,6 +37,9 @@ struct disk_report {
     uint32_t volumes, max_volumes, free_slots;
     uint64_t total_bytes, free_bytes; /* of its file system */
     uint64_t trash_bytes;             /* used by the trash, which is emptied when space is needed */
+    uint64_t garbage_bytes;           /* that vacuum frees when space is needed; these three are 0 from dfs 0.5.0 */
+    uint64_t quarantine_bytes;        /* used by quarantined replicas */
+    uint64_t redundant_bytes;         /* the part of those that is freed when space is needed */
     uint64_t reserve_bytes;           /* that new data must leave free; 0 from dfs 0.2.0 */
     bool draining;                    /* the server has learned of its drain */
     bool holds_master;                /* the master in its server's process has its directory on the same device */

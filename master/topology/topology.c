@@ -429,6 +429,13 @@ uint64_t replica_disk_bytes(const struct replica *r)
     return r->size_bytes - (r->has_holes ? min_u64(r->size_bytes, r->deleted_bytes) : 0);
 }
 
+uint64_t replica_weight(const struct replica *r)
+{
+    if (r->coded_kib != 0)
+        return replica_disk_bytes(r);
+    return r->size_bytes - min_u64(r->size_bytes, r->deleted_bytes);
+}
+
 static struct topo_usage usage_of(const struct topology *t, const struct topo_volume *v)
 {
     struct topo_usage u = {.volumes = 1,
@@ -559,6 +566,8 @@ static void count_replica(const struct replica *r, int64_t sign)
     r->node->digest += (uint32_t)sign * r->digest;
     r->node->stored_bytes += (uint64_t)sign * replica_disk_bytes(r);
     share->stored_bytes += (uint64_t)sign * replica_disk_bytes(r);
+    r->node->weight_bytes += (uint64_t)sign * replica_weight(r);
+    share->weight_bytes += (uint64_t)sign * replica_weight(r);
     share->volume_count += (uint64_t)sign;
     if (r->disk_id < r->node->uuid_count)
         r->node->uuids[r->disk_id].stored_bytes += (uint64_t)sign * replica_disk_bytes(r);
@@ -879,7 +888,7 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
         if (new && r->late && !v->by_set && v->replica_count > topo_volume_named(v))
             outdate_numbers(v);
         note_report(n, rep, r);
-        rep->has_holes = topology_collection_role(t, collection) == COLLECTION_JOURNAL_DATA;
+        rep->has_holes = collection_may_have_holes(topology_collection_role(t, collection));
         consult_set(t, v);
         if (!v->by_set)
             name_replicas(v, n, new);

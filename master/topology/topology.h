@@ -65,7 +65,7 @@ struct replica {
     bool outdated : 1;                  /* its counts predate the late arrival of another replica */
     bool came_late : 1;                 /* it appeared after its server had listed all its volumes */
     bool outside : 1;                   /* by_set: clients are not to be told of it */
-    bool has_holes : 1;                 /* it belongs to the data collection of journals, whose deleted records take no space */
+    bool has_holes : 1;                 /* its deleted records are punched out, at the latest when space is needed */
     bool told : 1;                      /* on_location() was called for it */
 };
 
@@ -216,6 +216,8 @@ int topo_volume_set_work(struct topo_volume *v, struct volume_work to);
 uint64_t replica_live_files(const struct replica *r);
 /* The space that it takes on its disk, which is less than its size if it has holes or stubs. */
 uint64_t replica_disk_bytes(const struct replica *r);
+/* The space that a backfill of it takes, which leaves out the deleted records. */
+uint64_t replica_weight(const struct replica *r);
 /* Greatest size that a replica reports. */
 uint64_t topo_volume_size(const struct topo_volume *v);
 

@@ -49,4 +49,10 @@ static inline bool collection_holds_content(enum collection_role role)
     return role == COLLECTION_S3 || role == COLLECTION_FS;
 }
 
+/* Whether dead records of a volume with this role may have been punched out. */
+static inline bool collection_may_have_holes(enum collection_role role)
+{
+    return role == COLLECTION_JOURNAL_DATA || collection_holds_content(role);
+}
+
 #endif

@@ -197,6 +197,17 @@ static const struct field response_fields[] = {
     {0},
 };
 
+static const struct field room_fields[] = {
+    FIELD(collection_room, free_bytes, "freeBytes", U64),
+    FIELD(collection_room, room_bytes, "roomBytes", U64),
+    FIELD(collection_room, usable_bytes, "usableBytes", U64),
+    FIELD(collection_room, cleaning_bytes, "cleaningBytes", U64),
+    FIELD(collection_room, awaited_bytes, "awaitedBytes", U64),
+    FIELD(collection_room, capacity_bytes, "capacityBytes", U64),
+    FIELD(collection_room, smallest_disk_bytes, "smallestDiskBytes", U64),
+    {0},
+};
+
 static const char *const op_names[] = {
     [REGISTER_ENABLE] = "enable",
     [REGISTER_GET] = "get",
@@ -519,6 +530,10 @@ void journal_response_encode(const struct journal_message *m, struct jsonw *w)
     jsonw_object(w);
     jsonw_put_str(w, "result", journal_result_word(m->rc));
     put_members(w, response_fields, m);
+    put_object(w, "logRoom", room_fields, &m->space.log);
+    put_object(w, "dataRoom", room_fields, &m->space.data);
+    put_object(w, "s3Room", room_fields, &m->space.s3);
+    put_object(w, "fsRoom", room_fields, &m->space.fs);
     put_object(w, "collections", collection_fields, &m->collections);
     if (m->reg.id != 0) {
         jsonw_key(w, "register");
@@ -583,6 +598,10 @@ static bool get_response(const json_t *root, struct journal_message *out)
             return false;
     }
     return get_members(root, response_fields, out) &&
+           get_members(json_object_get(root, "logRoom"), room_fields, &out->space.log) &&
+           get_members(json_object_get(root, "dataRoom"), room_fields, &out->space.data) &&
+           get_members(json_object_get(root, "s3Room"), room_fields, &out->space.s3) &&
+           get_members(json_object_get(root, "fsRoom"), room_fields, &out->space.fs) &&
            get_members(json_object_get(root, "collections"), collection_fields, &out->collections) &&
            get_register(json_object_get(root, "register"), &out->reg) &&
            get_members(json_object_get(root, "report"), report_fields, &out->report);

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "net/cluster/collection_room.h"
 #include "net/cluster/journal_register.h"
 #include "net/text/jsonw.h"
 #include "net/text/text_buffer.h"
@@ -65,11 +66,13 @@ struct journal_collections {
 
 /* The free space of the cluster, as of the last heartbeats.  Zero if the masters know of no disk, or are too old to report it. */
 struct journal_space {
-    uint64_t room_bytes;          /* for new data with the default replication, counting one replica */
-    uint64_t capacity_bytes;      /* of all disks, counted in the same way; release 0.4.0 does not report it */
+    uint64_t room_bytes;          /* these three repeat `data`; up to release 0.5.0 they cover all disks */
+    uint64_t capacity_bytes;      /* release 0.4.0 does not report it */
     uint64_t smallest_disk_bytes; /* the size of the smallest file system, which has the smallest reserve */
     bool has_journal_dirs;        /* holders should ask for DISK_TYPE_JOURNAL_NAME for their small records */
     bool is_stop_over;            /* holders need not pause any longer after has_journal_dirs was false */
+
+    struct collection_room log, data, s3, fs; /* release 0.5.0 does not report them */
 };
 
 /* A request or a response.  In every text, a decoder replaces the bytes that are not printable ASCII with '?'; in a name it

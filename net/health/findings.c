@@ -239,8 +239,8 @@ const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out
         finding_say(out, "%s of %s are available for new data.", phrase_bytes(c->available_bytes).text,
                     phrase_bytes(c->total_bytes).text);
     if (c->replicas > 1 && c->available_bytes > 0)
-        finding_say(out, "With the default of %u replicas, that is room for up to %s of files.", c->replicas,
-                    phrase_bytes(c->available_bytes / c->replicas).text);
+        finding_say(out, "With the default of %u replicas, there is room for up to %s of files.", c->replicas,
+                    phrase_bytes(c->room_bytes).text);
     if (left_s > 0)
         finding_say(out, "At %s a day, the space lasts for %s, until %.10s.", phrase_bytes(c->bytes_per_day).text,
                     phrase_span(left_s).text, phrase_time(now_s + left_s).text);

@@ -120,6 +120,7 @@ struct capacity {
     uint64_t reserved_bytes;  /* the part of the free space and the trash that new data cannot use */
     uint64_t trash_bytes;
     uint64_t garbage_bytes;   /* of deleted files, which a vacuum frees */
+    uint64_t room_bytes;      /* for files of the default collection, counting one replica; valid with `replicas` */
     uint32_t replicas;        /* of the default replication; 0 except for a whole cluster */
 };
 

@@ -43,8 +43,10 @@ static void put_capacity(const struct capacity *c, uint64_t now_s, struct jsonw 
     jsonw_put_u64(w, "TrashBytes", min_u64(c->trash_bytes, INT64_MAX));
     jsonw_put_u64(w, "GarbageBytes", min_u64(c->garbage_bytes, INT64_MAX));
     jsonw_put_u64(w, "BytesPerDay", min_u64(c->bytes_per_day, INT64_MAX));
-    if (c->replicas != 0)
+    if (c->replicas != 0) {
         jsonw_put_u64(w, "Replicas", c->replicas);
+        jsonw_put_u64(w, "RoomBytes", min_u64(c->room_bytes, INT64_MAX));
+    }
     jsonw_put_double(w, "DaysLeft", capacity_days_left(c));
     jsonw_put_str(w, "Words", capacity_describe(c, now_s, words));
     jsonw_object_end(w);
@@ -253,7 +255,7 @@ static void take_finding(const json_t *object, struct findings *out)
 
 static struct capacity take_capacity(const json_t *object)
 {
-    return (struct capacity){
+    struct capacity c = {
         .total_bytes = number_at(object, "TotalBytes"),
         .available_bytes = number_at(object, "FreeBytes"),
         .bytes_per_day = number_at(object, "BytesPerDay"),
@@ -262,7 +264,12 @@ static struct capacity take_capacity(const json_t *object)
         .trash_bytes = number_at(object, "TrashBytes"),
         .garbage_bytes = number_at(object, "GarbageBytes"),
         .replicas = (uint32_t)number_at(object, "Replicas"),
+        .room_bytes = number_at(object, "RoomBytes"),
     };
+
+    if (c.replicas != 0 && json_object_get(object, "RoomBytes") == NULL) /* a master of release 0.5.0 */
+        c.room_bytes = c.available_bytes / c.replicas;
+    return c;
 }
 
 static struct journal_usage take_usage(const json_t *object)

@@ -391,6 +391,19 @@ int disk_punch_hole(int fd, uint64_t pos, uint64_t n)
         RETRY_EINTR(ON_FILE(FILE_WRITE, ops()->fallocate, fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)pos, (off_t)n)));
 }
 
+/* btrfs frees an extent, of up to hundreds of megabytes, only when no part of it is used, whatever st_blocks says.
+ * ZFS frees whole records, whose size it reports as that of a block. */
+uint64_t disk_hole_unit_bytes(int fd)
+{
+    struct statfs fs;
+
+    if (fstatfs(fd, &fs) == -1 || (uint32_t)fs.f_type == BTRFS_SUPER_MAGIC)
+        return 0;
+    bool reports_unit = fs.f_type != NFS_SUPER_MAGIC && fs.f_bsize > 0; /* NFS reports the size of a transfer */
+
+    return reports_unit ? (uint64_t)fs.f_bsize : 1;
+}
+
 bool disk_is_hole(int fd, uint64_t pos, uint64_t n)
 {
     off_t data_pos = ON_FILE(FILE_READ, lseek, fd, (off_t)pos, SEEK_DATA);

@@ -102,6 +102,8 @@ int disk_preallocate(int fd, uint64_t pos, uint64_t n);
 int disk_extend(int fd, uint64_t pos, uint64_t n);
 /* Frees the blocks of a range, which then reads as zeros; the length stays. DFS_EUNSUPPORTED where the file system cannot. */
 int disk_punch_hole(int fd, uint64_t pos, uint64_t n);
+/* A hole returns only the aligned units of this size that it covers.  0: the file system may return nothing at all. */
+uint64_t disk_hole_unit_bytes(int fd);
 /* Whether the range is known to have no blocks. This is only a hint, so it bypasses the table. It moves the file offset. */
 bool disk_is_hole(int fd, uint64_t pos, uint64_t n);
 int disk_truncate(int fd, uint64_t n);

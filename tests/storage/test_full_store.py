@@ -48,6 +48,17 @@ def refill(c, kind, file_system, size, nodes):
         recover(c, load)
 
 
+def reuse_without_vacuum_command(c, file_system, size):
+    """Holes free nothing on btrfs."""
+    with SmallStore(o.dfs, file_system, size, 1, Objects).up() as s:
+        load = Objects(s)
+        load.fill()
+        deleted = load.delete_every_fourth()
+        s.must('purge', f's3://{load.BUCKET}')
+        load.write_again(deleted // 2)
+        c.ok('everything that was not deleted is read back', not (wrong := load.wrong_items()), wrong)
+
+
 def overwrite(c, file_system, size, nodes):
     with SmallStore(o.dfs, file_system, size, nodes, Disk).up() as s:
         disk_bytes = s.usable_bytes() * 8 // 10 // MIB * MIB
@@ -146,7 +157,8 @@ def matrix(size):
         yield no_room_for_the_index, file_system, size
 
 
-SAMPLE = [(refill, 'blobs', 'ext4', '64m', 1), (refill, 'objects', 'xfs', '300m', 1), (no_free_bytes, 'ext4', '128m', ORDERS[0])]
+SAMPLE = [(refill, 'blobs', 'ext4', '64m', 1), (refill, 'objects', 'xfs', '300m', 1), (no_free_bytes, 'ext4', '128m', ORDERS[0]),
+          (reuse_without_vacuum_command, 'btrfs', '400m')]
 
 o = arguments(__doc__)
 checks = Checks()

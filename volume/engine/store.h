@@ -166,6 +166,7 @@ struct location_info {
     uint32_t volumes, max_volumes, free_slots;
     uint64_t total_bytes, free_bytes;
     uint64_t trash_bytes;  /* kept for undo; they are given back when the room is needed */
+    uint64_t quarantine_bytes, redundant_bytes; /* store_note_quarantine() */
     uint64_t trash_losses; /* how often something was given up before its time */
     uint64_t delete_rejected_ms; /* when a delete last found no space, by clock_mono_ms(); 0 = never */
     bool low_space, offline, loading;

@@ -11,6 +11,9 @@
  * directory that cannot be written, the volume leaves the store at once, and its files are renamed later if the disk allows.
  * Returns DFS_ENOVOLUME, DFS_ELOADING, DFS_EBUSY or a disk error. */
 int store_quarantine(struct store *s, uint32_t volume_id);
+/* The same for a replica that was in sync until now, so that others have all of its data.  An empty file with the suffix
+ * "redundant" records that, if it can be created. */
+int store_quarantine_redundant(struct store *s, uint32_t volume_id);
 /* Quarantines the files of a volume whose .dat is missing. Does nothing while the volume is served or store_has_unserved(). */
 int store_quarantine_leftovers(struct store *s, uint32_t volume_id);
 /* Returns whether the volume is present but unmounted, erasure-coded or on a remote tier. Does not block. */
@@ -21,6 +24,8 @@ uint32_t store_count_unserved(struct store *s, uint32_t dir_index);
 struct quarantined {
     uint32_t volume_id, dir_index;
     uint64_t since_s, bytes;
+    uint64_t disk_bytes; /* without the holes */
+    bool is_redundant;   /* store_quarantine_redundant() */
     char prefix[256]; /* common to the names of its files */
 };
 /* Lists the quarantined replicas of all readable directories. The caller frees *out. DFS_ENOMEM. */

@@ -3,17 +3,35 @@
 #define DFS_VOLUME_ENGINE_STORE_SPACE_H
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "net/cluster/collection_role.h"
 
 struct store;
 
-/* Whether dead records of a volume with this role may have been punched out.  Pure. */
-static inline bool collection_may_have_holes(enum collection_role role)
-{
-    return role == COLLECTION_JOURNAL_DATA || collection_holds_content(role);
-}
+/* The file system of a data directory.  The figures of the room lie above the directory's reserve. */
+struct dir_room {
+    uint64_t total_bytes; /* 0 if it is unknown */
+    uint64_t free_bytes;
+    uint64_t room_bytes;      /* with the trash; 0 while it rejects writes */
+    uint64_t redundant_bytes; /* of the quarantined replicas that are removed when space is needed */
+    uint64_t requested_bytes; /* the room that the leader wants there for a copy, or 0 */
+};
+
+/* The figures may be a second old.  Any thread. */
+struct dir_room store_dir_room(struct store *s, uint32_t dir_index);
+/* Asks the file system for its free space now, unless its disk is out of service.  Not on a loop. */
+void store_refresh_space(struct store *s, uint32_t dir_index);
+/* Sets the requested room of the directories with these uuids, and ends the requests of all others.  Does not block. */
+void store_request_room(struct store *s, char *const *uuids, const uint64_t *room_bytes, size_t count);
+
+struct quarantine_usage {
+    uint64_t bytes, redundant_bytes; /* on the disk; the second is a part of the first */
+};
+
+/* Records what the quarantined replicas of a directory take, for dir_room and the heartbeats.  Not on a loop. */
+void store_note_quarantine(struct store *s, uint32_t dir_index, struct quarantine_usage usage);
 
 /* Like store_punch_holes(), for a volume of S3 or of file systems.  Undo can restore its dead records, so they are punched only if
  * their space `is_needed`.  Otherwise the first call counts the holes that the volume has from earlier runs. */

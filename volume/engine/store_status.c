@@ -189,6 +189,8 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .total_bytes = space.total_bytes,
         .free_bytes = space.free_bytes,
         .trash_bytes = atomic_load(&loc->trash_bytes),
+        .quarantine_bytes = atomic_load(&loc->quarantine_bytes),
+        .redundant_bytes = atomic_load(&loc->redundant_bytes),
         .delete_rejected_ms = atomic_load(&loc->delete_rejected_ms),
         .trash_losses = atomic_load(&loc->trash_losses),
         .low_space = atomic_load_explicit(&loc->low_space, memory_order_relaxed),

@@ -416,6 +416,7 @@ void volume_info_get(struct volume *v, struct volume_info *out)
         needle_map_stats(g->map, &stats);
         out->version = g->version;
         out->punched_bytes = atomic_load(&g->punch.punched_bytes);
+        out->freed_bytes = atomic_load(&g->punch.freed_bytes);
         out->compact_revision = g->revision;
         out->shard_set = g->shard_set;
         out->stub_count = g->table_bytes / SUPERBLOCK_STUB_BYTES;

@@ -58,7 +58,8 @@ struct volume_info {
     enum collection_role role;
     uint64_t dat_bytes;
     uint64_t logical_bytes; /* dat_bytes, with each stub counted as its whole record */
-    uint64_t punched_bytes; /* the part of dat_bytes and deleted_bytes that takes no disk space */
+    uint64_t punched_bytes; /* the part of dat_bytes and deleted_bytes that is holes */
+    uint64_t freed_bytes;   /* the part of the holes that takes no disk space */
     uint64_t file_count, delete_count, deleted_bytes, live_count, file_bytes;
     uint64_t max_key;
     uint8_t version;

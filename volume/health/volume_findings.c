@@ -285,14 +285,14 @@ int volumes_check(const struct health_sources *s, struct dir_health *dirs, struc
         if (bad_disk && t == OUTSIDE) /* the finding about the disk says so */
             t = PROBLEMS;
         uint64_t files = v->role == COLLECTION_USER ? v->live_count : 0;
-        uint64_t stored_bytes = v->dat_bytes - min_u64(v->dat_bytes, v->punched_bytes);
+        uint64_t stored_bytes = v->dat_bytes - min_u64(v->dat_bytes, v->freed_bytes);
 
         totals->files += files;
         totals->sole_files += is_sole(v) ? files : 0;
         totals->has_gateway_data |= v->live_count > files;
         dir->stored_bytes += stored_bytes;
         if (v->shard_set == 0) /* the garbage of a coded volume is in its shards */
-            dir->garbage_bytes += min_u64(stored_bytes, v->deleted_bytes - min_u64(v->deleted_bytes, v->punched_bytes));
+            dir->garbage_bytes += min_u64(stored_bytes, v->deleted_bytes - min_u64(v->deleted_bytes, v->freed_bytes));
         totals->unreadable += dir->gone || t == LOST || t == BROKEN;
         dir->volumes++;
         dir->sole_volumes += (dir->gone || bad_disk) && is_last_replica(s, v);

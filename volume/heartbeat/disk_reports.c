@@ -32,7 +32,8 @@ static void put_latencies(MasterPb__DiskReport *r, struct disk_latencies latenci
     r->rotational = latencies.flushes == DISK_LATENCY_SLOW;
 }
 
-void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_device, struct disk_reports *storage)
+void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_device,
+                       const uint64_t garbage_bytes[STORE_LOCATIONS_MAX], struct disk_reports *storage)
 {
     m->disks = storage->pointers;
     m->n_disks = 0;
@@ -59,6 +60,9 @@ void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_
         r->total_bytes = loc.total_bytes;
         r->free_bytes = loc.free_bytes;
         r->trash_bytes = loc.trash_bytes;
+        r->garbage_bytes = garbage_bytes[i];
+        r->quarantine_bytes = loc.quarantine_bytes;
+        r->redundant_bytes = loc.redundant_bytes;
         r->reserve_bytes = min_free_bytes(loc.min_free, loc.total_bytes);
         r->draining = loc.draining;
         r->unserved = loc.draining ? store_count_unserved(s, i) : 0;

@@ -16,6 +16,7 @@ struct disk_reports {
 
 /* Sets m->disks, which then points into `storage` and into the store.  `master_device` is that of volume_options.
  * Does not block. */
-void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_device, struct disk_reports *storage);
+void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_device,
+                       const uint64_t garbage_bytes[STORE_LOCATIONS_MAX], struct disk_reports *storage);
 
 #endif

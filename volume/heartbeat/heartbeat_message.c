@@ -13,7 +13,9 @@
 #include "net/sys/log.h"
 #include "net/version.h"
 #include "volume/base/node.h"
+#include "volume/engine/store_space.h"
 #include "volume/heartbeat/disk_reports.h"
+#include "volume/maintenance/auto_vacuum.h"
 #include "volume/sets/sets_lifecycle.h"
 
 /* A volume is not reported before its superblock is read: the master would file it under the wrong replication and TTL, and a
@@ -106,6 +108,7 @@ int heartbeat_report_new(const struct heartbeat_deps *deps, bool with_partial, s
         return rc;
     }
     heartbeat_disks(deps->store, &r->disks);
+    auto_vacuum_count_garbage(deps->auto_vacuum, r->v, r->n, r->garbage_bytes);
     heartbeat_no_room(deps->store, r->no_room);
     *out = r;
     return 0;
@@ -267,8 +270,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
         struct location_info loc;
         memset(&loc, 0, sizeof loc);
         store_location_info(deps->store, i, &loc);
-        loc.free_bytes += loc.trash_bytes; /* trash must not prevent a new volume or a repair */
-        loc.free_bytes -= min_u64(loc.free_bytes, min_free_bytes(loc.min_free, loc.total_bytes));
+        loc.free_bytes = store_dir_room(deps->store, i).room_bytes;
         if (disk_type_is_journal(store_disk_type(deps->store, i))) /* as in heartbeat_disks() */
             loc.free_bytes = 0;
         if (loc.uuid != NULL) {
@@ -308,7 +310,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     m.cluster_ids = clusters;
     m.leadership = &leadership;
     fill_room(&m, now, &maps);
-    disk_reports_fill(&m, deps->store, deps->node->o.master_device, &disks);
+    disk_reports_fill(&m, deps->store, deps->node->o.master_device, now->garbage_bytes, &disks);
     state.maintenance = atomic_load(&deps->node->maintenance);
     state.version = atomic_load(&deps->node->state_version);
     m.state = &state;

@@ -38,6 +38,7 @@ struct heartbeat_report {
     bool loading;     /* some volumes are still being opened */
     struct heartbeat_unnamed unnamed;
     struct heartbeat_disks disks;
+    uint64_t garbage_bytes[STORE_LOCATIONS_MAX]; /* auto_vacuum_count_garbage() */
     struct legacy_report legacy_shards;
     char no_room[HEARTBEAT_NO_ROOM_MAX];
 };

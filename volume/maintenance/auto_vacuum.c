@@ -85,17 +85,27 @@ struct auto_vacuum {
 
 /* ---- free space ---- */
 
+/* Whether a copy waits for more room than removing the redundant replicas will give. */
+static bool lacks_requested_room(struct dir_room room)
+{
+    return room.room_bytes + room.redundant_bytes < room.requested_bytes;
+}
+
+static bool is_requested(const struct auto_vacuum *w, uint32_t dir)
+{
+    return lacks_requested_room(store_dir_room(w->deps.store, dir));
+}
+
+/* Redundant replicas go before anything is copied, so they count as room.  The room that a copy waits for is taken. */
 static struct space_state space_of(const struct auto_vacuum *w, uint32_t dir)
 {
-    struct location_info l;
+    struct dir_room room = store_dir_room(w->deps.store, dir);
 
-    store_location_info(w->deps.store, dir, &l);
-    if (l.total_bytes == 0)
+    if (room.total_bytes == 0)
         return (struct space_state){.room_bytes = UINT64_MAX};
-    uint64_t free_bytes = l.low_space ? 0 : l.free_bytes + l.trash_bytes;
-    uint64_t room_bytes = free_bytes - min_u64(free_bytes, min_free_bytes(l.min_free, l.total_bytes));
-
-    return (struct space_state){.room_bytes = room_bytes, .capacity_bytes = l.total_bytes};
+    if (lacks_requested_room(room))
+        return (struct space_state){.capacity_bytes = room.total_bytes};
+    return (struct space_state){.room_bytes = room.room_bytes + room.redundant_bytes, .capacity_bytes = room.total_bytes};
 }
 
 static enum space_level level_of(const struct auto_vacuum *w, uint32_t dir)
@@ -123,14 +133,14 @@ static bool should_drop_holes(const struct auto_vacuum *w, const struct volume_i
 {
     uint64_t live_bytes = v->file_bytes - min_u64(v->file_bytes, v->deleted_bytes);
 
-    return v->punched_bytes > HOLES_PER_LIVE_BYTE * live_bytes && level_of(w, v->location_index) >= SPACE_SHORT;
+    return v->freed_bytes > HOLES_PER_LIVE_BYTE * live_bytes && level_of(w, v->location_index) >= SPACE_SHORT;
 }
 
 static double journal_threshold_locked(const struct auto_vacuum *w, const struct volume_info *v)
 {
     if (should_drop_holes(w, v) && !rejects_deletes(w, v->location_index))
         return fmin(w->threshold, 1.0 / SPACE_DEAD_DIVISOR_MAX);
-    if ((v->no_write & VOLUME_DISK_LOW) == 0)
+    if ((v->no_write & VOLUME_DISK_LOW) == 0 && !is_requested(w, v->location_index))
         return w->threshold;
     if (rejects_deletes(w, v->location_index))
         return 0; /* the garbage cannot grow any further */
@@ -148,7 +158,7 @@ static double needed_threshold_locked(const struct auto_vacuum *w, const struct 
         return INFINITY;
     if ((v->no_write & VOLUME_DISK_LOW) == 0 && !should_drop_holes(w, v))
         return space_level_of(space) == SPACE_AMPLE ? INFINITY : space_dead_share(space);
-    if (v->punched_bytes > v->deleted_bytes / 2) /* punching frees more, and a vacuum would hold it up */
+    if (v->freed_bytes > v->deleted_bytes / 2) /* punching frees more, and a vacuum would hold it up */
         return journal_threshold_locked(w, v);
     return rejects_deletes(w, v->location_index) ? 0 : w->threshold / FULL_DIVISOR;
 }
@@ -389,7 +399,7 @@ static void end_locked(struct run *r, double garbage, int rc, const struct vacuu
         return;
     n->unreported = true;
     n->garbage = garbage;
-    n->before_bytes = r->volume.dat_bytes - r->volume.punched_bytes;
+    n->before_bytes = r->volume.dat_bytes - r->volume.freed_bytes;
     n->after_bytes = rc == 0 ? out->dat_bytes : 0;
     if (rc == 0) {
         w->vacuumed++;
@@ -425,6 +435,7 @@ static void vacuum(struct auto_vacuum *w, uint32_t volume_id)
     rc = compact(&pace, token, &out);
     if (rc == 0)
         rc = store_vacuum_commit(store, volume_id, token, &out);
+    store_refresh_space(store, r.volume.location_index); /* the next volume may no longer need a vacuum */
     pthread_mutex_lock(&w->lock);
     end_locked(&r, garbage, rc, &out);
     pthread_mutex_unlock(&w->lock);
@@ -507,11 +518,12 @@ static uint32_t punch_holes(struct auto_vacuum *w, uint32_t disk, enum collectio
 static bool is_urgent(struct auto_vacuum *w, const struct volume_info *v)
 {
     bool is_mostly_garbage = (double)v->deleted_bytes >= LOG_GARBAGE_RATIO * (double)v->file_bytes;
-    bool would_help = v->deleted_bytes >= v->punched_bytes + URGENT_GARBAGE_BYTES_MIN || rejects_deletes(w, v->location_index);
+    bool would_help = v->deleted_bytes >= v->freed_bytes + URGENT_GARBAGE_BYTES_MIN || rejects_deletes(w, v->location_index);
     uint64_t share_bytes = space_of(w, v->location_index).room_bytes / LOG_ROOM_DIVISOR;
     uint64_t log_limit_bytes = min_u64(max_u64(share_bytes, FULL_LOG_GARBAGE_BYTES), LOG_GARBAGE_BYTES);
+    bool lacks_room = (v->no_write & VOLUME_DISK_LOW) != 0 || is_requested(w, v->location_index);
 
-    return ((v->no_write & VOLUME_DISK_LOW) != 0 && would_help) ||
+    return (lacks_room && would_help) ||
            (v->role == COLLECTION_JOURNAL_LOG && v->deleted_bytes >= log_limit_bytes && is_mostly_garbage);
 }
 
@@ -559,7 +571,7 @@ static uint32_t reclaim_step(void *arg, uint32_t disk)
 /* The share of the volume's disk space that a vacuum would free. */
 static double stored_garbage(const struct volume_info *v)
 {
-    uint64_t dead_bytes = v->deleted_bytes - min_u64(v->deleted_bytes, v->punched_bytes);
+    uint64_t dead_bytes = v->deleted_bytes - min_u64(v->deleted_bytes, v->freed_bytes);
     uint64_t live_bytes = v->file_bytes - min_u64(v->file_bytes, v->deleted_bytes);
 
     return (double)dead_bytes / (double)max_u64(dead_bytes + live_bytes, 1);
@@ -638,6 +650,43 @@ bool auto_vacuum_defers_garbage(struct auto_vacuum *w)
     bool defers = w->defers_garbage;
     pthread_mutex_unlock(&w->lock);
     return defers;
+}
+
+static bool has_failed_locked(const struct auto_vacuum *w, uint32_t volume_id)
+{
+    const struct note *n;
+
+    LIST_FOREACH(n, &w->notes, entry)
+        if (n->volume_id == volume_id)
+            return n->backoff != NULL;
+    return false;
+}
+
+/* Whether the volume's garbage is freed both when its directory is full and when room is requested. */
+static bool is_releasable_locked(const struct auto_vacuum *w, const struct volume_info *v)
+{
+    double least_share = 1.0 / SPACE_DEAD_DIVISOR_MAX;
+    bool is_journal = collection_holds_journals(v->role);
+    bool is_open = v->no_write == 0 || volume_takes_deletes_only(v->no_write);
+
+    if (w->interval_s == 0 || v->shard_set != 0 || !is_open || !(is_journal || may_lower_threshold_locked(w)))
+        return false;
+    if (is_journal || v->freed_bytes > v->deleted_bytes / 2)
+        least_share = fmax(least_share, w->threshold / FULL_JOURNAL_DIVISOR);
+    return stored_garbage(v) >= least_share && !has_failed_locked(w, v->id) && set_allows_locked(w, v->id);
+}
+
+void auto_vacuum_count_garbage(struct auto_vacuum *w, const struct volume_info *volumes, uint32_t count,
+                               uint64_t bytes[STORE_LOCATIONS_MAX])
+{
+    pthread_mutex_lock(&w->lock);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct volume_info *v = &volumes[i];
+
+        if (v->deleted_bytes >= v->freed_bytes + URGENT_GARBAGE_BYTES_MIN && is_releasable_locked(w, v))
+            bytes[v->location_index] += v->deleted_bytes - v->freed_bytes;
+    }
+    pthread_mutex_unlock(&w->lock);
 }
 
 static void fill_result(MasterPb__VacuumResult *m, const struct note *n)

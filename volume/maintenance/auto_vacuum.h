@@ -43,5 +43,8 @@ int auto_vacuum_compact(struct auto_vacuum *w, uint32_t volume_id, uint64_t toke
 /* Adds "Vacuum" to an object, and samples to /metrics. */
 void auto_vacuum_status(struct auto_vacuum *w, struct jsonw *out);
 void auto_vacuum_metrics(struct auto_vacuum *w, struct text_buffer *out);
+/* Adds to each directory's element the garbage of these volumes that is freed when its space is needed.  Any thread. */
+void auto_vacuum_count_garbage(struct auto_vacuum *w, const struct volume_info *volumes, uint32_t count,
+                               uint64_t bytes[STORE_LOCATIONS_MAX]);
 
 #endif

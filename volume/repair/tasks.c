@@ -8,6 +8,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/injected_bugs.h"
+#include "volume/engine/store_space.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/repair/digest_compare.h"
 #include "volume/repair/merge_walk.h"
@@ -320,6 +321,7 @@ static int backfill(struct pair *p)
         rc = take_over_mark(p);
     if (rc != 0)
         return rc;
+    store_refresh_space(p->store, p->dir_index); /* the leader plans the next copy by the next heartbeat */
     notes->skipped_ns = sets_report_backfilled(p->repairer->deps.sets, p->id, p->view.generation, p->opening, p->watermark_ns);
     if (notes->skipped_ns != 0)
         return pair_fail(p, DFS_EAGAIN, "it has had no space for a recent write");

@@ -15,6 +15,7 @@
 #include "volume/base/node.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_replica.h"
+#include "volume/engine/store_space.h"
 #include "volume/engine/store_speed.h"
 #include "volume/sets/set_moves.h"
 
@@ -332,6 +333,20 @@ static void take_time(const struct leader_stream *a, const DfsPb__SetUpdate *m)
         cluster_clock_hear((struct clock_reading){m->time_ns, m->expiry_ns, m->time_is_agreed});
 }
 
+/* A leader of release 0.5.0 sends none. */
+static void take_space_order_locked(struct replica_table *t, const DfsPb__SpaceOrder *order)
+{
+    static const DfsPb__SpaceOrder none = DFS_PB__SPACE_ORDER__INIT;
+
+    if (order == NULL)
+        order = &none;
+    t->unavailable.count = 0;
+    t->unavailable.is_complete = order->lists_all;
+    for (size_t i = 0; i < order->n_unavailable; i++)
+        unavailable_volumes_add(&t->unavailable, order->unavailable[i]);
+    store_request_room(t->store, order->uuids, order->room_bytes, min_u64(order->n_uuids, order->n_room_bytes));
+}
+
 static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate *m)
 {
     if (a->listed_heartbeat == 0 || m->acked_heartbeat < a->listed_heartbeat || m->acked_heartbeat > a->heartbeat)
@@ -341,6 +356,7 @@ static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate
     a->table->min_replicas = m->min_replicas <= MIN_REPLICAS_ONE ? (enum min_replicas)m->min_replicas : MIN_REPLICAS_ALL;
     a->table->shards.briefed_stream = a->stream;
     store_set_draining(a->table->store, m->draining_uuids, m->n_draining_uuids);
+    take_space_order_locked(a->table, m->space);
     replica_table_confirm(a->table, m->acked_heartbeat, m->in_force,
                           leased ? a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
     if (a->leaving_heartbeat != 0 && m->acked_heartbeat >= a->leaving_heartbeat)

@@ -9,6 +9,7 @@
 
 #include <pthread.h>
 
+#include "net/cluster/unavailable_volumes.h"
 #include "volume/engine/coded/store_coded.h"
 #include "volume/engine/move/store_move.h"
 #include "volume/engine/store.h"
@@ -108,6 +109,7 @@ struct replica_table {
     uint32_t count;
     struct member_locations member_locations;
     struct shard_table shards;
+    struct unavailable_volumes unavailable; /* as of the last lease */
     bool started;        /* the volumes found at startup have their entries */
     bool duplicate;      /* sets_mark_duplicate() */
     bool had_log;        /* the directories have been used under masters with a Raft log */

@@ -4,19 +4,14 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/store_quarantine.h"
 
-#define PURGE_EVERY_S        600u
-#define PURGES_PER_RETENTION 10u
 /* File ids assigned just before a replica left its set still point to this server, which forwards their writes for this long. */
 #define LINGER_MS            5000u
-#define REDUNDANT_LOOK_MS clock_interval_ms(5000u)
 
 static const enum task_kind kind_of[] = {[SET_TASK_NONE] = TASK_PURGE,
                                          [SET_TASK_CREATE] = TASK_CREATE,
@@ -70,92 +65,12 @@ static int create_replica(struct set_tasks *h, char why[REPLICA_WHY_MAX])
     return rc;
 }
 
-/* The quarantined files may be the best remaining data until the replica that replaces them is complete. */
-static bool is_still_needed(struct replica_table *t, uint32_t volume_id)
-{
-    pthread_mutex_lock(&t->lock);
-    const struct local_replica *c = replica_table_find(t, volume_id);
-    bool needed = c != NULL && !c->deleted && members_ours(c->set) != NOT_OURS && (c->partial || c->stepped_down);
-    pthread_mutex_unlock(&t->lock);
-    return needed;
-}
-
 static int quarantine(struct set_tasks *h)
 {
-    struct redundant_replica r = {.volume_id = h->volume_id, .from_s = clock_wall_s()};
-    struct volume_info v;
-    bool is_redundant = h->is_redundant && store_volume_info(h->table->store, h->volume_id, &v);
-    int rc = store_quarantine(h->table->store, h->volume_id);
-
-    if (rc == 0 && is_redundant && ARRAY_RESERVE(h->redundant, h->redundant_cap, h->redundant_count + 1)) {
-        r.dir_index = v.location_index;
-        r.until_s = clock_wall_s();
-        h->redundant[h->redundant_count++] = r;
-    }
-    return rc;
-}
-
-static bool is_low(struct store *store, uint32_t dir_index)
-{
-    struct location_info l;
-
-    store_location_info(store, dir_index, &l);
-    return l.low_space;
-}
-
-static struct redundant_replica *find_redundant(struct set_tasks *h, const struct quarantined *q)
-{
-    for (uint32_t i = 0; i < h->redundant_count; i++) {
-        struct redundant_replica *r = &h->redundant[i];
-
-        if (r->volume_id == q->volume_id && r->dir_index == q->dir_index && r->from_s <= q->since_s && q->since_s <= r->until_s)
-            return r;
-    }
-    return NULL;
-}
-
-/* Keeps the entries whose files the last purge has seen and left. */
-static void prune_redundant(struct set_tasks *h)
-{
-    uint32_t kept = 0;
-
-    for (uint32_t i = 0; i < h->redundant_count; i++) {
-        if (!h->redundant[i].is_present)
-            continue;
-        h->redundant[kept] = h->redundant[i];
-        h->redundant[kept++].is_present = false;
-    }
-    h->redundant_count = kept;
-}
-
-static bool is_purge_due(const struct set_tasks *h)
-{
-    for (uint32_t i = 0; i < h->redundant_count; i++)
-        if (is_low(h->table->store, h->redundant[i].dir_index))
-            return true;
-    return clock_mono_ms() >= h->purge_due_ms;
-}
-
-static void purge(struct set_tasks *h)
-{
-    struct store *store = h->table->store;
-    struct quarantined *v;
-    uint32_t count;
-    h->purge_due_ms = clock_mono_ms() + 1000 * min_u64(PURGE_EVERY_S, 1 + h->quarantine_s / PURGES_PER_RETENTION);
-    if (store_list_quarantined(store, &v, &count) != 0)
-        return;
-    for (uint32_t i = 0; i < count; i++) {
-        if (!h->purged) /* a crash may have left only some files renamed */
-            (void)store_quarantine_leftovers(store, v[i].volume_id);
-        struct redundant_replica *r = find_redundant(h, &v[i]);
-        bool is_due = cluster_clock_expiry_s() > v[i].since_s + h->quarantine_s || (r != NULL && is_low(store, r->dir_index));
-        bool is_removed = is_due && !is_still_needed(h->table, v[i].volume_id) && store_remove_quarantined(store, &v[i]) == 0;
-        if (r != NULL && !is_removed)
-            r->is_present = true;
-    }
-    prune_redundant(h);
-    h->purged = true;
-    free(v);
+    h->quarantine.due_ms = 0;
+    if (h->is_redundant)
+        return store_quarantine_redundant(h->table->store, h->volume_id);
+    return store_quarantine(h->table->store, h->volume_id);
 }
 
 static int run(struct task *t)
@@ -171,8 +86,7 @@ static int run(struct task *t)
     case TASK_DROP:
         return store_drop_volume(h->table->store, h->volume_id);
     default:
-        if (is_purge_due(h))
-            purge(h);
+        quarantine_purge_run(&h->quarantine);
         return 0;
     }
 }
@@ -213,7 +127,7 @@ static int begin(struct task *t)
     h->volume_id = c->id;
     h->generation = local_replica_generation(c);
     h->dir_index = local_replica_dir(c, c->set);
-    h->is_redundant = h->yields_to_writes && c->is_redundant;
+    h->is_redundant = h->quarantine.yields_space && c->is_redundant;
     h->why[0] = '\0';
     if (t->key.kind == TASK_CREATE) {
         h->kind = c->kind;
@@ -248,11 +162,11 @@ static void end(struct task *t, int rc)
 {
     struct set_tasks *h = t->arg;
     if (t->key.kind == TASK_PURGE)
-        task_postpone(t, rc == 0 ? h->purge_due_ms - min_u64(h->purge_due_ms, clock_mono_ms()) : REDUNDANT_LOOK_MS);
+        task_postpone(t, quarantine_purge_pause_ms(&h->quarantine));
     else
         end_order(h, t, rc);
-    if (h->redundant_count > 0 && h->purge != NULL)
-        h->purge->due_ms = min_u64(h->purge->due_ms, clock_mono_ms() + REDUNDANT_LOOK_MS);
+    if (h->purge != NULL)
+        h->purge->due_ms = min_u64(h->purge->due_ms, clock_mono_ms() + quarantine_purge_pause_ms(&h->quarantine));
     free(h->kind);
     h->kind = NULL;
 }
@@ -269,12 +183,12 @@ void set_tasks_init(struct set_tasks *h, struct replica_table *table, struct tas
                     bool yields_to_writes)
 {
     static const struct task_ops ops = {sizeof(struct task), false, is_wanted, is_ready, may_overtake, begin, run, end};
-    *h = (struct set_tasks){.table = table, .tasks = tasks, .quarantine_s = quarantine_s, .yields_to_writes = yields_to_writes};
+    *h = (struct set_tasks){.table = table, .tasks = tasks};
+    h->quarantine = (struct quarantine_purge){.table = table, .quarantine_s = quarantine_s, .yields_space = yields_to_writes};
     tasks_register(tasks, TASK_CREATE, &ops, h);
 }
 
 void set_tasks_release(struct set_tasks *h)
 {
     free(h->kind);
-    free(h->redundant);
 }

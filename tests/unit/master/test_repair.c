@@ -161,6 +161,11 @@ static void the_mass_failure_guard_is_for_a_quarter_or_a_rack(void **state)
     assert_int_equal(mass_loss("x . ."), 0);
 }
 
+static struct room_claim copy_of(uint64_t bytes)
+{
+    return (struct room_claim){.bytes = bytes};
+}
+
 static void a_replica_needs_a_slot_and_its_bytes_in_one_directory(void **state)
 {
     struct node_uuid dirs[] = {{.room_bytes = 600}, {.room_bytes = 1000}};
@@ -174,14 +179,14 @@ static void a_replica_needs_a_slot_and_its_bytes_in_one_directory(void **state)
                                   .uuid_count = 2,
                                   .disk_total_bytes = 9000,
                                   .disk_free_bytes = 1600};
-    assert_int_equal(repair_node_best_dir(&d, DISK_TYPE_HDD), 1);
-    assert_true(repair_node_has_room(&d, DISK_TYPE_HDD, 800));
-    assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, 990));
+    assert_int_equal(repair_node_best_dir(&d, DISK_TYPE_HDD, copy_of(0)), 1);
+    assert_true(repair_node_has_room(&d, DISK_TYPE_HDD, copy_of(800)));
+    assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, copy_of(990)));
     promises_add(&d.now.promised, DISK_TYPE_HDD, 800, 1);
-    assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, 800));
-    assert_true(repair_node_has_room(&d, DISK_TYPE_HDD, 8));
+    assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, copy_of(800)));
+    assert_true(repair_node_has_room(&d, DISK_TYPE_HDD, copy_of(8)));
     promises_add(&d.now.promised, DISK_TYPE_ANY, 0, 1);
-    assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, 8));
+    assert_false(repair_node_has_room(&d, DISK_TYPE_HDD, copy_of(8)));
 }
 
 static void a_drained_replica_gets_the_best_other_directory(void **state)
@@ -201,17 +206,17 @@ static void a_drained_replica_gets_the_best_other_directory(void **state)
     d->dirs[0].shards = 7;
     nodes[0].uuid_count = 4;
     assert_true(repair_nodes_follow_uuids(&nodes[0]) && d->dir_count == 4 && d->dirs[0].shards == 7 && d->dirs[3].shards == 0);
-    assert_false(repair_node_dir_has_room(d, 4, 0));
-    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_HDD, 800), 2); /* the first device may be failing */
-    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_HDD, 990), 1);
-    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_ANY, 800), 3);
+    assert_false(repair_node_dir_has_room(d, 4, copy_of(0)));
+    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_HDD, copy_of(800)), 2); /* the first device may be failing */
+    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_HDD, copy_of(990)), 1);
+    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_ANY, copy_of(800)), 3);
     d->dirs[0].trial = (struct promise){4500, 1}; /* the second directory shares that space */
-    assert_int_equal(repair_node_other_dir(d, 2, DISK_TYPE_HDD, 800), DIR_NONE);
-    assert_int_equal(repair_node_other_dir(d, 2, DISK_TYPE_HDD, 8), 1);
+    assert_int_equal(repair_node_other_dir(d, 2, DISK_TYPE_HDD, copy_of(800)), DIR_NONE);
+    assert_int_equal(repair_node_other_dir(d, 2, DISK_TYPE_HDD, copy_of(8)), 1);
     dirs[1].draining = true;
-    assert_int_equal(repair_node_other_dir(d, 2, DISK_TYPE_HDD, 8), DIR_NONE);
+    assert_int_equal(repair_node_other_dir(d, 2, DISK_TYPE_HDD, copy_of(8)), DIR_NONE);
     d->now.local_bytes = 9000;
-    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_ANY, 8), DIR_NONE);
+    assert_int_equal(repair_node_other_dir(d, 0, DISK_TYPE_ANY, copy_of(8)), DIR_NONE);
     repair_nodes_release(&ds);
 }
 

@@ -1,4 +1,5 @@
 /* Renames the files of a replica into quarantine, and lists and removes quarantined replicas. */
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +16,7 @@
 #include "volume/engine/volume_remove.h"
 
 #define QUARANTINE_INFIX  ".aside-"
+#define REDUNDANT_SUFFIX  "redundant"
 #define SECOND_DIGITS_MAX 18u
 #define LIST_TIMEOUT_MS 2000u
 #define PATH_BYTES (2 * VOLUME_PATH_MAX)
@@ -204,7 +206,18 @@ static int abandon(struct store *s, struct volume *v)
     return 0;
 }
 
-int store_quarantine(struct store *s, uint32_t volume_id)
+/* If the mark is lost, the replica only stays for its whole time. */
+static void mark_redundant(const struct move *m, const struct volume *v)
+{
+    char path[PATH_BYTES];
+    int fd = -1;
+
+    (void)snprintf(path, sizeof path, "%s" QUARANTINE_INFIX "%" PRIu64 "-" REDUNDANT_SUFFIX, v->base, m->second);
+    (void)disk_open(path, O_WRONLY | O_CREAT | O_EXCL, &fd);
+    disk_close(&fd);
+}
+
+static int quarantine(struct store *s, uint32_t volume_id, bool is_redundant)
 {
     struct volume *v = store_get(s, volume_id);
     struct move m = {.volume_id = volume_id, .second = clock_wall_s()};
@@ -225,12 +238,24 @@ int store_quarantine(struct store *s, uint32_t volume_id)
     if (rc == 0) {
         CHECK((atomic_load(&v->no_write) & VOLUME_CLOSING) != 0);
         rc = removed ? 0 : move_volume(&m, v);
+        if (rc == 0 && is_redundant && !removed)
+            mark_redundant(&m, v);
         store_table_remove(s, v);
         (void)move_leftovers(s, m); /* on failure they only keep the id taken */
         shared_changed(&s->shared);
     }
     volume_unref(v);
     return rc;
+}
+
+int store_quarantine(struct store *s, uint32_t volume_id)
+{
+    return quarantine(s, volume_id, false);
+}
+
+int store_quarantine_redundant(struct store *s, uint32_t volume_id)
+{
+    return quarantine(s, volume_id, true);
 }
 
 /* ---- listing and removing ---- */
@@ -272,7 +297,11 @@ static int list_file(const char *name, void *arg)
         return DFS_ENOMEM;
     if (l->count == 0 || l->v[l->count - 1].dir_index != a.dir_index || strcmp(l->v[l->count - 1].prefix, a.prefix) != 0)
         l->v[l->count++] = a;
-    l->v[l->count - 1].bytes += (uint64_t)st.st_size;
+    struct quarantined *replica = &l->v[l->count - 1];
+
+    replica->bytes += (uint64_t)st.st_size;
+    replica->disk_bytes += (uint64_t)st.st_blocks * S_BLKSIZE;
+    replica->is_redundant |= strcmp(name + strlen(a.prefix), REDUNDANT_SUFFIX) == 0;
     return 0;
 }
 

@@ -189,19 +189,36 @@ static int check_header(const struct round *r, const struct idx_row *row)
     return agrees && row->size - data_bytes <= NEEDLE_HOLE_KEPT_BYTES ? 0 : DFS_ECORRUPT;
 }
 
-/* A record that fails the check is left to vacuum. */
-static int punch_record(const struct round *r, const struct idx_row *row)
+/* unit_bytes is the result of disk_hole_unit_bytes(). */
+static uint64_t freed_by(struct needle_hole hole, uint64_t unit_bytes)
+{
+    if (unit_bytes == 0)
+        return 0;
+    uint64_t first = (hole.pos + unit_bytes - 1) / unit_bytes;
+    uint64_t end = (hole.pos + hole.bytes) / unit_bytes;
+
+    return (end - min_u64(end, first)) * unit_bytes;
+}
+
+static void count_hole(struct punch_state *p, struct needle_hole hole, uint64_t unit_bytes)
+{
+    atomic_fetch_add(&p->punched_bytes, hole.bytes);
+    atomic_fetch_add(&p->freed_bytes, freed_by(hole, unit_bytes));
+}
+
+/* A record that fails the check, or whose hole would free nothing, is left to vacuum. */
+static int punch_record(const struct round *r, const struct idx_row *row, uint64_t unit_bytes)
 {
     struct needle_hole hole = hole_of(row);
 
     if (!disk_is_hole(r->gen->fd, hole.pos, hole.bytes)) {
-        if (check_header(r, row) != 0)
+        if (freed_by(hole, unit_bytes) == 0 || check_header(r, row) != 0)
             return 0;
         int rc = disk_punch_hole(r->gen->fd, hole.pos, hole.bytes);
         if (rc != 0)
             return rc;
     }
-    atomic_fetch_add(&r->state->punched_bytes, hole.bytes);
+    count_hole(r->state, hole, unit_bytes);
     return 0;
 }
 
@@ -209,13 +226,14 @@ static int punch_dead(const struct round *r)
 {
     struct punch_state *p = r->state;
     uint64_t until_ms = clock_mono_ms() + ROUND_MS;
+    uint64_t unit_bytes = disk_hole_unit_bytes(r->gen->fd);
     struct stat st;
     int rc = disk_fstat_brief(r->gen->fd, &st);
 
     if (rc == 0 && !disk_mode_writable(&st))
         return DFS_EBUSY;
     while (rc == 0 && p->dead_count > 0 && clock_mono_ms() < until_ms) {
-        rc = may_change_files(r) ? punch_record(r, &p->unpunched[p->dead_count - 1]) : DFS_EBUSY;
+        rc = may_change_files(r) ? punch_record(r, &p->unpunched[p->dead_count - 1], unit_bytes) : DFS_EBUSY;
         if (rc == 0)
             p->unpunched[--p->dead_count] = p->unpunched[--p->count];
     }
@@ -268,7 +286,7 @@ static int run_and_account(struct round *r)
         atomic_store(&p->has_run, true);
     }
     if (is_complete || p->unsupported || clock_mono_ms() - p->progress_ms >= PATIENCE_MS)
-        atomic_store(&p->left_bytes, stats.deleted_bytes - min_u64(stats.deleted_bytes, atomic_load(&p->punched_bytes)));
+        atomic_store(&p->left_bytes, stats.deleted_bytes - min_u64(stats.deleted_bytes, atomic_load(&p->freed_bytes)));
     return rc == DFS_EBUSY || rc == DFS_EUNAVAILABLE ? 0 : rc;
 }
 
@@ -286,12 +304,14 @@ static int count_holes(struct round *r)
     rc = read_new_entries(r);
     if (rc == 0)
         rc = select_dead(r, &dead_count);
+    uint64_t unit_bytes = disk_hole_unit_bytes(r->gen->fd);
+
     while (dead_count > 0) {
         struct needle_hole hole = hole_of(&p->unpunched[--dead_count]);
 
         if (!disk_is_hole(r->gen->fd, hole.pos, hole.bytes))
             continue;
-        atomic_fetch_add(&p->punched_bytes, hole.bytes);
+        count_hole(p, hole, unit_bytes);
         p->unpunched[dead_count] = p->unpunched[--p->count];
     }
     return rc;

@@ -893,7 +893,7 @@ static double garbage_beside_holes(struct volume *v, const struct volume_info *i
 {
     uint64_t limit = shared_size_limit(v->shared), live_bytes = info->file_bytes - info->deleted_bytes;
     bool is_worth_shortening = info->dat_bytes >= limit - limit / 16 || live_bytes <= PUNCHED_CHEAP_COPY_BYTES;
-    uint64_t left = info->deleted_bytes - min_u64(info->deleted_bytes, info->punched_bytes);
+    uint64_t left = info->deleted_bytes - min_u64(info->deleted_bytes, info->freed_bytes);
 
     if ((dead_ratio >= PUNCHED_GARBAGE_RATIO && is_worth_shortening && can_pause_punching(v->location, live_bytes)) ||
         needs_slot(v))

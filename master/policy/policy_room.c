@@ -1,0 +1,70 @@
+/* Turns a collection's policy into a query for room, and keeps the recent results. */
+#include "master/policy/policy_room.h"
+
+#include <math.h>
+
+#include "master/lookup.h"
+#include "master/master.h"
+
+/* Without a type that a server has, assigns use one type after the other, or fail for another reason than space. */
+static struct room_query query_for(const struct master_server *m, const char *collection)
+{
+    const struct collection_policy *policy = policy_find(m, collection);
+    uint64_t now_ms = loop_now_ms(m->loop);
+    uint8_t type;
+    struct room_query q = {
+        .placement = m->default_placement,
+        .disk_type = DISK_TYPE_ANY,
+        .role = topology_collection_role(&m->topology, collection),
+        .min_replicas = raft_cluster_fsm(m->raft)->min_replicas,
+        .heard_since_ms = now_ms - min_u64(now_ms, MASTER_FORGET_SERVERS_MS),
+    };
+
+    if (policy_sets(policy, POLICY_REPLICATION))
+        q.placement = policy->replication;
+    if (policy_sets(policy, POLICY_DISK) && disk_types_find(&m->topology.disk_types, bytes_str(policy->disk), &type))
+        q.disk_type = type;
+    return q;
+}
+
+static bool is_same(const struct room_query *a, const struct room_query *b)
+{
+    return replica_placement_to_byte(a->placement) == replica_placement_to_byte(b->placement) && a->disk_type == b->disk_type &&
+           a->role == b->role;
+}
+
+void policy_room_note_awaited(struct master_server *m, const struct awaited_room *awaited)
+{
+    m->policies.rooms.awaited = *awaited;
+}
+
+static uint64_t awaited_bytes(const struct master_server *m, uint8_t disk_type, uint64_t capacity_bytes)
+{
+    double bytes = 0;
+
+    for (uint8_t type = 0; type < DISK_TYPES_MAX; type++)
+        if (disk_type_suits(type, disk_type))
+            bytes += m->policies.rooms.awaited.bytes[type];
+    if (bytes > 0)
+        bytes += (double)capacity_bytes * m->options.client_room_percent / 100;
+    return (uint64_t)fmin(bytes, (double)capacity_bytes);
+}
+
+struct collection_room policy_room_of(struct master_server *m, const char *collection)
+{
+    struct policy_room *kept = m->policies.rooms.kept, *oldest = kept;
+    struct room_query q = query_for(m, collection);
+    uint64_t now_ms = loop_now_ms(m->loop);
+
+    for (struct policy_room *r = kept; r < kept + POLICY_ROOMS_KEPT; r++) {
+        if (now_ms < r->until_ms && is_same(&r->query, &q))
+            return r->room;
+        if (r->until_ms < oldest->until_ms)
+            oldest = r;
+    }
+    if (lookup_starting(m))
+        return (struct collection_room){0};
+    *oldest = (struct policy_room){q, room_of_placement(&m->topology, &q), now_ms + m->topology.node_count};
+    oldest->room.awaited_bytes = awaited_bytes(m, q.disk_type, oldest->room.capacity_bytes);
+    return oldest->room;
+}

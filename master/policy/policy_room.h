@@ -1,0 +1,32 @@
+/* The room of a collection under its policy.  Runs on the master's loop. */
+#ifndef DFS_MASTER_POLICY_POLICY_ROOM_H
+#define DFS_MASTER_POLICY_POLICY_ROOM_H
+
+#include "master/topology/room.h"
+
+#define POLICY_ROOMS_KEPT 16u
+
+struct master_server;
+
+/* The weight of the volumes whose repair or drain lacks nothing but space, by their disk type. */
+struct awaited_room {
+    double bytes[DISK_TYPES_MAX];
+};
+
+/* The last results.  Private; begins zeroed. */
+struct policy_rooms {
+    struct policy_room {
+        struct room_query query;
+        struct collection_room room;
+        uint64_t until_ms;
+    } kept[POLICY_ROOMS_KEPT];
+    struct awaited_room awaited;
+};
+
+/* How much more the collection can store, with the replication and on the disk type that its policy or the defaults give.
+ * Zeroed while that is unknown.  A result is reused for a millisecond for each server, so calls are cheap on average. */
+struct collection_room policy_room_of(struct master_server *m, const char *collection);
+/* The planner calls it after each round. */
+void policy_room_note_awaited(struct master_server *m, const struct awaited_room *awaited);
+
+#endif
