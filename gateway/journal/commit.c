@@ -23,6 +23,7 @@ static void committed(struct journal *j)
         c->pins = (struct journal_pins){0};
         free(j->scopes.v);
         j->scopes = (struct scope_index){0};
+        j->space.has_current_pins = false;
     }
     if (c->has_name) {
         memcpy(j->reg.name, j->root.name, sizeof j->reg.name);

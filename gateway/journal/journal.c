@@ -33,6 +33,7 @@ void journal_free(struct journal *j)
     journal_root_release(&j->root);
     free(j->pin_requests.v);
     free(j->scopes.v);
+    pin_budget_release(&j->space.budget);
     free(j);
 }
 

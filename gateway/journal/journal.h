@@ -117,7 +117,8 @@ bool journal_has_lease(const struct journal *j);
 bool journal_is_full(const struct journal *j);
 /* Whether the next record below JOURNAL_LARGE_BYTES goes to journal directories (-journalDir).  This may change at any time. */
 bool journal_is_on_ssd(const struct journal *j);
-/* The estimated free space for new data: 0 while the store is full, and UINT64_MAX if the masters have not reported it. */
+/* The estimated free space for the content of its user, as in space.h: 0 while the store is full, and UINT64_MAX if the
+ * masters have not reported it. */
 uint64_t journal_room_bytes(const struct journal *j);
 /* With less room than this the store is nearly full.  0 if the masters have not reported it. */
 uint64_t journal_margin_bytes(const struct journal *j);

@@ -4,8 +4,10 @@
 
 #include <stdlib.h>
 
+#include "gateway/journal/pin_scope.h"
 #include "gateway/journal/state.h"
 #include "needle/check.h"
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "net/cluster/space_floor.h"
 
@@ -14,6 +16,7 @@
 #define PROBE_PAUSE_MIN_MS 25u
 #define PROBE_PAUSE_MAX_MS 250u
 #define TAIL_DISK_DIVISOR 128u /* so that the copy of a tail fits in the reserve of the smallest disk */
+#define SAMPLE_MS 250u
 
 bool journal_is_full(const struct journal *j)
 {
@@ -25,16 +28,48 @@ void space_update(struct journal *j, const struct journal_space *space)
     if (space->smallest_disk_bytes == 0)
         return;
     j->space.reported = *space;
+    j->space.next_sample_ms = 0;
     ssd_update_pause(j);
+}
+
+/* Masters of release 0.5.0 and earlier report one figure for all collections. */
+static struct collection_room reported_room(const struct journal *j)
+{
+    const struct journal_space *space = &j->space.reported;
+    const struct collection_room *room = &space->data;
+
+    if (journal_kind_is_map(j->root.kind))
+        room = j->root.kind == JOURNAL_KIND_FS ? &space->fs : &space->s3;
+    if (room->smallest_disk_bytes != 0)
+        return *room;
+    struct space_state state = {.room_bytes = UINT64_MAX};
+
+    if (space->data.smallest_disk_bytes == 0)
+        state = space_state_of(space);
+    return (struct collection_room){.free_bytes = state.room_bytes,
+.room_bytes = state.room_bytes,
+                                    .usable_bytes = state.room_bytes,
+                                    .capacity_bytes = state.capacity_bytes,
+                                    .smallest_disk_bytes = space->smallest_disk_bytes};
+}
+
+struct collection_room journal_collection_room(const struct journal *j)
+{
+    struct collection_room room = reported_room(j);
+
+    if (j->writer.is_full) {
+        room.free_bytes = 0;
+        room.room_bytes = 0;
+        room.usable_bytes = 0;
+    }
+    return room;
 }
 
 struct space_state journal_space_state(const struct journal *j)
 {
-    struct space_state state = space_state_of(&j->space.reported);
+    struct collection_room room = journal_collection_room(j);
 
-    if (j->writer.is_full)
-        state.room_bytes = 0;
-    return state;
+    return (struct space_state){.room_bytes = room.room_bytes, .capacity_bytes = room.capacity_bytes, .awaited_bytes = room.awaited_bytes};
 }
 
 uint64_t journal_room_bytes(const struct journal *j)
@@ -42,23 +77,9 @@ uint64_t journal_room_bytes(const struct journal *j)
     return journal_space_state(j).room_bytes;
 }
 
-struct pin_watches journal_pin_watches(const struct journal *j)
-{
-    const struct journal_pins *pins = &j->root.pins;
-    struct pin_watches watches = j->space.pins;
-    uint64_t now_s = loop_wall_s(j->client->objects->loop);
-
-    if (pins->count == 0)
-        return (struct pin_watches){0};
-    pin_watch_update(&watches.oldest, pins->v[0].checkpoint, journal_room_bytes(j));
-    pin_watch_update(&watches.newest, pins->v[pins->count - 1].checkpoint, journal_room_bytes(j));
-    watches.oldest_age_s = now_s - min_u64(now_s, pins->v[0].created_s);
-    return watches;
-}
-
 uint64_t journal_margin_bytes(const struct journal *j)
 {
-    return space_margin_bytes(j->space.reported.smallest_disk_bytes);
+    return space_margin_bytes(reported_room(j).smallest_disk_bytes);
 }
 
 uint64_t journal_tail_limit_bytes(const struct journal *j)
@@ -72,6 +93,69 @@ bool journal_tail_is_long(const struct journal *j)
 {
     return j->appends.last_bytes - j->appends.covered_bytes >= 2 * journal_tail_limit_bytes(j);
 }
+
+/* ---- the budget for pinned needles ---- */
+
+static void pass_on_pins(struct journal *j)
+{
+    const struct journal_pins *pins = &j->root.pins;
+    struct budget_pin *list = calloc(pins->count + 1, sizeof *list);
+
+    if (list == NULL) {
+        journal_allocated(j, DFS_ENOMEM);
+        return;
+    }
+    for (uint32_t i = 0; i < pins->count; i++) {
+        const struct journal_pin *pin = &pins->v[i];
+
+        list[i].checkpoint = pin->checkpoint;
+        list[i].name_hash = crc32c(0, pin->name, strlen(pin->name));
+        list[i].created_s = pin->created_s;
+        if (pin_is_snapshot(pin->name))
+            list[i].series = pin_scope(pin->name) + 1;
+    }
+    pin_budget_set_pins(&j->space.budget, &list, pins->count);
+    j->space.has_current_pins = true;
+}
+
+static void update_budget(struct journal *j)
+{
+    struct space_sample sample = {.space = journal_space_state(j),
+                                  .lendable_bytes = reported_room(j).cleaning_bytes,
+                                  .pinned_bytes = j->root.usage.pinned_bytes,
+                                  .now_ms = journal_now_ms(j),
+                                  .wall_s = loop_wall_s(j->client->objects->loop)};
+
+    j->space.next_sample_ms = sample.now_ms + SAMPLE_MS;
+    pin_budget_observe(&j->space.budget, &sample);
+    if (!j->space.has_current_pins)
+        pass_on_pins(j);
+}
+
+/* Until the budget has seen a change of the pins, all of them are spared. */
+struct pin_terms journal_pin_terms(const struct journal *j)
+{
+    const struct journal_pins *pins = &j->root.pins;
+
+    if (j->space.has_current_pins)
+        return j->space.budget.terms;
+    uint64_t newest = pins->count > 0 ? pins->v[pins->count - 1].checkpoint : 0;
+
+    return (struct pin_terms){.newest = newest, .spared_through = newest};
+}
+
+void journal_note_pinned_copy(struct journal *j, uint64_t bytes, uint64_t own_bytes)
+{
+    pin_budget_spend(&j->space.budget, bytes, own_bytes);
+}
+
+void journal_assume_full(struct journal *j, uint64_t since_s)
+{
+    update_budget(j);
+    pin_budget_assume_full(&j->space.budget, since_s);
+}
+
+/* ---- probes ---- */
 
 static void on_abandoned(struct writer_put *p, const struct fid *fid)
 {
@@ -98,14 +182,19 @@ static void on_probed(struct writer_put *p, int rc)
 /* An idle map has no write that could be rejected, but its user must learn of a full store to give up its trash. */
 static bool may_be_full(const struct journal *j)
 {
-    return j->writer.is_full || (journal_kind_is_map(j->root.kind) && journal_room_bytes(j) == 0);
+    const struct journal_space *space = &j->space.reported;
+    bool is_log_full = space->log.smallest_disk_bytes != 0 && space->log.room_bytes == 0;
+    bool is_data_full = space_state_of(space).room_bytes == 0;
+
+    return j->writer.is_full || (journal_kind_is_map(j->root.kind) && (is_log_full || is_data_full));
 }
 
 void space_step(struct journal *j)
 {
     struct space_probe *s = &j->space;
 
-    s->pins = journal_pin_watches(j);
+    if (j->phase == PHASE_SERVING && (!s->has_current_pins || journal_now_ms(j) >= s->next_sample_ms))
+        update_budget(j);
     if (!may_be_full(j))
         return;
     if (j->writer.is_full && s->full_since_ms == 0) {

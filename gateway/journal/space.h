@@ -1,23 +1,31 @@
-/* What an open journal knows for the policy for space.  The client's loop. */
+/* What an open journal knows for the policy for space.  The figures are those of the collection that has the content
+ * of its user: the segments of a disk, the objects of S3, or the files of a file system.  The client's loop. */
 #ifndef DFS_GATEWAY_JOURNAL_SPACE_H
 #define DFS_GATEWAY_JOURNAL_SPACE_H
 
 #include "gateway/journal/journal.h"
 #include "net/cluster/space_policy.h"
 
-/* The masters' report.  Those of release 0.4.0 leave out the capacity, and their smallest disk then stands for it. */
+/* The report for disks.  Masters of release 0.4.0 leave out the capacity, and their smallest disk then stands for it. */
 static inline struct space_state space_state_of(const struct journal_space *space)
 {
     if (space->smallest_disk_bytes == 0)
         return (struct space_state){.room_bytes = UINT64_MAX};
     uint64_t capacity_bytes = space->capacity_bytes != 0 ? space->capacity_bytes : space->smallest_disk_bytes;
 
-    return (struct space_state){.room_bytes = space->room_bytes, .capacity_bytes = capacity_bytes};
+    return (struct space_state){
+        .room_bytes = space->room_bytes, .capacity_bytes = capacity_bytes, .awaited_bytes = space->data.awaited_bytes};
 }
 
 /* The last report, with the room of journal_room_bytes(). */
 struct space_state journal_space_state(const struct journal *j);
-/* The oldest and the newest pin of the committed root, as this holder has seen them change. */
-struct pin_watches journal_pin_watches(const struct journal *j);
+/* All figures of that report.  The free, room and usable bytes are 0 in a full journal, and UINT64_MAX if unknown. */
+struct collection_room journal_collection_room(const struct journal *j);
+/* What the pins of the committed root permit the cleaner. */
+struct pin_terms journal_pin_terms(const struct journal *j);
+/* Notes that the cleaner copies so many pinned bytes.  own_bytes: what its disk or file system stores. */
+void journal_note_pinned_copy(struct journal *j, uint64_t bytes, uint64_t own_bytes);
+/* Tells a journal that has just been opened since which Unix time the store has been full. */
+void journal_assume_full(struct journal *j, uint64_t since_s);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "needle/err.h"
 #include "needle/label.h"
+#include "net/cluster/space_floor.h"
 #include "net/sys/backoff.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -21,7 +22,9 @@ bool ssd_is_wanted(const struct journal *j)
 {
     if (journal_now_ms(j) < j->ssd.resume_ms)
         return false;
-    return j->space.reported.has_journal_dirs && journal_room_bytes(j) > journal_margin_bytes(j);
+    const struct journal_space *space = &j->space.reported; /* of the data collection, to which the tail is copied */
+
+    return space->has_journal_dirs && !journal_is_full(j) && space->room_bytes > space_margin_bytes(space->smallest_disk_bytes);
 }
 
 struct writer *ssd_writer(struct journal *j)

@@ -17,7 +17,7 @@
 #include "gateway/journal/stream.h"
 #include "gateway/journal/writer.h"
 #include "net/client/delete_batch.h"
-#include "net/cluster/space_policy.h"
+#include "net/cluster/pin_budget.h"
 #include "net/load/tenant.h"
 
 /* Unacknowledged records.  A successor relies on the sum to bound the ids that its predecessor may have used, so no release may
@@ -201,7 +201,9 @@ struct rollback {
 
 struct space_probe {
     struct journal_space reported; /* by the masters */
-    struct pin_watches pins;
+    struct pin_budget budget;
+    uint64_t next_sample_ms;
+    bool has_current_pins; /* the budget has those of the committed root */
     struct writer_put put;
     uint64_t next_ms;
     uint64_t full_since_ms; /* 0: the user was told that there is space */

@@ -10,6 +10,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/pin_budget.h"
 #include "net/sys/log.h"
 
 /* A round costs a group of masters a write to their log, so the next one waits until fast writers could have filled the store. */
@@ -44,6 +45,8 @@ struct idle_cleaner {
     uint64_t last_id; /* of the registers that this round has passed */
     bool is_page_last, has_cleaned;
     uint64_t short_since_ms; /* since when the masters have reported too little space; otherwise 0 */
+    uint64_t full_since_ms;  /* the same for no room at all */
+    uint64_t cleaned_ms;     /* the end of the last visit that has copied something */
 
     struct vdisk *disk;
     bool is_open, is_closing;
@@ -75,7 +78,7 @@ static bool wastes_needed_space(const struct journal_usage *usage, const struct 
     uint64_t waste_bytes = usage->stored_bytes - (usage->live_bytes <= usage->stored_bytes ? usage->live_bytes : 0);
     struct space_state state = space_state_of(space);
 
-    if (space_level_of(state) == SPACE_AMPLE)
+    if (space_level_of(state) == SPACE_AMPLE && state.awaited_bytes == 0)
         return false;
     uint64_t allowed_bytes = (uint64_t)((double)state.room_bytes * space_waste_per_room(state, usage->stored_bytes));
 
@@ -103,7 +106,27 @@ static void skip(struct idle_cleaner *ic, const struct journal_register *reg, ui
             (struct skipped_disk){reg->id, reg->usage.stored_bytes, ic->call.space.room_bytes, now_ms(ic) + ms, reg->usage.pins};
 }
 
+/* The register does not show that a pin was replaced, which in a full store permits a loan from the reserve.  So such a
+ * disk is visited again, ever more rarely. */
+static uint32_t finished_skip_ms(const struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    if (ic->full_since_ms == 0 || reg->usage.pins == 0)
+        return SKIP_MS;
+    return (uint32_t)min_u64(ROUND_MS + (now_ms(ic) - ic->full_since_ms) / 4, SKIP_MS);
+}
+
 /* ---- a visit ---- */
+
+/* For vdisk_options.  It is 0 while the masters' figures may lack the effect of an earlier visit. */
+static uint64_t full_since_s(const struct idle_cleaner *ic)
+{
+    uint64_t full_ms = now_ms(ic) - ic->full_since_ms;
+    bool has_just_cleaned = ic->cleaned_ms != 0 && now_ms(ic) < ic->cleaned_ms + PIN_BUDGET_LAG_MS;
+
+    if (ic->full_since_ms == 0 || full_ms < PIN_BUDGET_SETTLE_MS || has_just_cleaned)
+        return 0;
+    return loop_wall_s(ic->exports->loop) - (full_ms + ROUND_MS) / 1000;
+}
 
 static void on_opened(void *arg)
 {
@@ -136,10 +159,12 @@ static void on_closed(void *arg, int rc, const char *error)
 
     if (rc != 0 && !is_taken && !ic->is_stopping)
         log_warning("cannot clean the unused disk '%s': %s", reg->name, error);
-    if (rc == 0 && vdisk_has_cleaned(ic->disk))
+    if (rc == 0 && vdisk_has_cleaned(ic->disk)) {
         ic->has_cleaned = true;
-    else if (!is_taken)
-        skip(ic, reg, rc == 0 && ic->is_finished ? SKIP_MS : SKIP_AFTER_ERROR_MS);
+        ic->cleaned_ms = now_ms(ic);
+    } else if (!is_taken) {
+        skip(ic, reg, rc == 0 && ic->is_finished ? finished_skip_ms(ic, reg) : SKIP_AFTER_ERROR_MS);
+    }
     ic->disk = NULL;
 }
 
@@ -149,6 +174,7 @@ static void start_visit(struct idle_cleaner *ic, const struct journal_register *
         .client = &ic->client,
         .journal = {.name = reg->name, .id = reg->id, .next_epoch = reg->epoch + 1},
         .spares_pinned = true,
+        .full_since_s = full_since_s(ic),
         .arg = ic,
         .opened = on_opened,
         .release_requested = on_release_requested,
@@ -180,6 +206,10 @@ static void on_page(struct register_call *call, int rc)
 {
     struct idle_cleaner *ic = call->arg;
 
+    if (rc != 0 || space_state_of(&call->space).room_bytes != 0)
+        ic->full_since_ms = 0;
+    else if (ic->full_since_ms == 0)
+        ic->full_since_ms = now_ms(ic);
     if (rc != 0 || !trash_lacks_space(&call->space))
         ic->short_since_ms = 0;
     else if (ic->short_since_ms == 0)

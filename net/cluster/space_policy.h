@@ -12,6 +12,7 @@
 struct space_state {
     uint64_t room_bytes;     /* for new data, above the reserve; UINT64_MAX if it is unknown */
     uint64_t capacity_bytes; /* 0 if it is unknown */
+    uint64_t awaited_bytes;  /* the room for which repairs or drains wait, or 0 */
 };
 
 /* In the order of urgency. */
@@ -22,11 +23,14 @@ enum space_level {
     SPACE_SCARCE,
 };
 
+/* The capacity without the room. */
+uint64_t space_used_bytes(struct space_state s);
 /* The room that all background work tries to keep free. */
 uint64_t space_target_bytes(struct space_state s);
 /* A store of unknown size has ample space unless it has no room at all. */
 enum space_level space_level_of(struct space_state s);
 
+/* These two ask for more cleaning while room is awaited. */
 /* The share of dead bytes from which a volume or a needle is worth copying.  It exceeds 1 while there is much room. */
 double space_dead_share(struct space_state s);
 /* The dead bytes that one user of the store may keep, for each byte of room, if it stores `own_bytes` including them. */
@@ -39,16 +43,13 @@ uint64_t space_release_bytes(struct space_state s);
 
 /* ---- pins ---- */
 
-/* Follows the oldest or the newest pin of a journal.  Zeroed, it has seen none. */
-struct pin_watch {
-    uint64_t checkpoint;      /* 0: there is no pin */
-    uint64_t peak_room_bytes; /* since the pin has named that checkpoint */
-    bool has_rotated;         /* a pin has gone, and another has taken its place */
-};
-
-struct pin_watches {
-    struct pin_watch oldest, newest;
-    uint64_t oldest_age_s;
+/* What the pins of a journal permit now, as pin_budget.h has decided.  Zeroed, there are none. */
+struct pin_terms {
+    uint64_t newest;              /* the checkpoint of the newest pin */
+    uint64_t spared_through;      /* that of the newest pin whose needles must not be copied, or 0 */
+    uint64_t peak_room_bytes;     /* the greatest room in the life of the pins after that one */
+    uint64_t rotating_peak_bytes; /* the same for the pins that rotate; 0 if none is known to */
+    bool is_loan;                 /* the store is full, and the copies go to its reserve */
 };
 
 /* What a cleaner may do now. */
@@ -58,9 +59,7 @@ struct cleaning_terms {
     bool is_advance;          /* it cleans for the time after a pin has gone, so its work does not change `space` */
 };
 
-/* Call it whenever the pin or the room may have changed. */
-void pin_watch_update(struct pin_watch *w, uint64_t checkpoint, uint64_t room_bytes);
 /* own_bytes: what the cleaner's disk or file system stores. */
-struct cleaning_terms space_cleaning_terms(struct space_state s, const struct pin_watches *pins, uint64_t own_bytes);
+struct cleaning_terms space_cleaning_terms(struct space_state s, const struct pin_terms *pins, uint64_t own_bytes);
 
 #endif

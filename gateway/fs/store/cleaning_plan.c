@@ -4,11 +4,13 @@
 #include <math.h>
 
 #include "gateway/fs/store/extents.h"
+#include "gateway/journal/space.h"
 #include "net/sys/clock.h"
 
 #define STEP_ROWS     1024u
 #define USUAL_SHARE   0.5    /* of dead bytes, from which a needle is emptied however much room there is */
 #define SHARE_STEP    0.875  /* a share that has fallen to this part of the last pass's is worth another pass */
+#define ADVANCE_STEP  0.75   /* by which the share falls from one pass over pinned needles to the next */
 #define ESCALATION_MS 2000u  /* for which a pass must have left the store full, before the next takes fuller needles */
 #define REPEAT_MS     60000u /* between passes while space is low, in case the cleaner has failed */
 #define GROUP_DIVISOR 8u /* a group's live bytes are stored twice for a while, so they get this part of the room or the margin */
@@ -186,9 +188,7 @@ static int step_in_file(struct fs_txn *t, struct fs_cleaning_pass *p)
 
 static struct cleaning_terms terms_of(const struct fs_txn *t)
 {
-    const struct pin_watches *pins = &t->holder->space.pins;
-    struct space_state space = room_estimate_apply(&t->holder->cleaning.estimate, fs_space_state(t), pins, clock_mono_ms());
-    struct cleaning_terms terms = space_cleaning_terms(space, pins, t->counters->bytes);
+    struct cleaning_terms terms = space_cleaning_terms(fs_space_state(t), &t->holder->space.pins, t->counters->bytes);
 
     /* A pass lowers the room until its old needles are deleted.  That must not make it take fuller ones. */
     if (!terms.is_advance && fs_space_full_ms(t) < ESCALATION_MS)
@@ -204,8 +204,12 @@ static void note_copy(struct fs_txn *t)
 
     for (size_t i = 0; layout != NULL && i < layout->n_extents; i++)
         bytes += layout->extents[i]->length;
-    if (bytes != 0 && terms_of(t).is_advance)
-        room_estimate_spend(&t->holder->cleaning.estimate, fs_space_state(t), &t->holder->space.pins, clock_mono_ms(), bytes);
+    if (bytes == 0 || t->holder->map == NULL || !terms_of(t).is_advance)
+        return;
+    struct journal *journal = map_journal(t->holder->map);
+
+    journal_note_pinned_copy(journal, bytes, t->counters->bytes);
+    t->holder->space.pins = journal_pin_terms(journal);
 }
 
 static double dead_share_of(const struct cleaning_terms *terms)
@@ -238,22 +242,30 @@ static int step_pass(struct fs_txn *t, struct fs_cleaning_pass *p)
     return 0;
 }
 
-/* A pass does not take the emptiest needles first, so the share is at most halved from one to the next.  A store that is full for
- * only a moment does not lower it. */
+/* A pass does not take the emptiest needles first, so the share falls in steps.  A store that is full for only a moment
+ * does not lower it.  The space for copies of pinned needles is limited, so those begin at the top and take small steps. */
+static double next_dead_share(const struct fs_txn *t, const struct cleaning_terms *terms, double last_share)
+{
+    if (terms->is_advance && terms->spared_through < t->holder->cleaning.pass.pin)
+        return USUAL_SHARE;
+    if (terms->is_advance)
+        return fmax(dead_share_of(terms), last_share * ADVANCE_STEP);
+    if (fs_space_is_full(t) && fs_space_full_ms(t) < ESCALATION_MS)
+        return last_share;
+    return fmax(dead_share_of(terms), last_share / 2);
+}
+
 static void begin_pass_if_due(struct fs_txn *t, struct fs_cleaning_plan *plan)
 {
     const struct fs_cleaning_pass *last = &plan->pass;
     struct cleaning_terms terms = terms_of(t);
     uint64_t idle_ms = clock_mono_ms() - last->ended_ms;
-    uint64_t full_ms = fs_space_full_ms(t);
     double last_share = last->dead_share != 0 ? last->dead_share : USUAL_SHARE;
     struct fs_cleaning_pass next = {.phase = FS_PASS_AT_INODES, .pin = terms.spared_through};
 
-    if (full_ms >= ESCALATION_MS && idle_ms < ESCALATION_MS)
+    if (!terms.is_advance && fs_space_full_ms(t) >= ESCALATION_MS && idle_ms < ESCALATION_MS)
         return;
-    next.dead_share = fmax(dead_share_of(&terms), last_share / 2);
-    if (map_is_full(t->rows.map) && full_ms < ESCALATION_MS)
-        next.dead_share = last_share;
+    next.dead_share = next_dead_share(t, &terms, last_share);
     bool is_due = plan->dead_bytes > min_u64(t->counters->bytes, terms.space.room_bytes / 2) + FS_NEEDLE_BYTES;
 
     is_due |= next.dead_share < last_share * SHARE_STEP || next.pin < last->pin;

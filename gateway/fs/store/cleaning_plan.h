@@ -8,7 +8,6 @@
 
 #include "gateway/fs/store/scanned_ranges.h"
 #include "needle/fid.h"
-#include "net/cluster/room_estimate.h"
 
 #define FS_FRAGMENTED_MAX 64u   /* files that wait to be defragmented */
 #define FS_QUIET_MS       3000u /* for which such a file must not change */
@@ -36,7 +35,6 @@ struct fs_fragmented_file {
 struct fs_cleaning_plan {
     uint64_t dead_bytes; /* in needles that still exist, added since the last pass began */
     struct fs_cleaning_pass pass;
-    struct room_estimate estimate;
     struct fs_fragmented_file fragmented[FS_FRAGMENTED_MAX];
     struct fs_scanned_ranges scanned;
 };

@@ -12,7 +12,13 @@ struct space_state fs_space_state(const struct fs_txn *t)
     const struct fs_space *space = &t->holder->space;
 
     return (struct space_state){.room_bytes = map_is_full(t->rows.map) ? 0 : space->room_bytes,
-                                .capacity_bytes = space->capacity_bytes};
+                                .capacity_bytes = space->capacity_bytes,
+                                .awaited_bytes = space->awaited_bytes};
+}
+
+bool fs_space_is_full(const struct fs_txn *t)
+{
+    return fs_space_state(t).room_bytes == 0;
 }
 
 bool fs_space_is_low(const struct fs_txn *t)
@@ -24,7 +30,7 @@ uint64_t fs_space_full_ms(const struct fs_txn *t)
 {
     uint64_t since_ms = t->holder->space.full_since_ms;
 
-    if (!map_is_full(t->rows.map) || since_ms == 0)
+    if (!fs_space_is_full(t) || since_ms == 0)
         return 0;
     return clock_mono_ms() - since_ms;
 }
@@ -33,7 +39,7 @@ bool fs_space_is_expected(const struct fs_txn *t)
 {
     if (t->holder->is_snapshot)
         return false;
-    if (map_is_full(t->rows.map) && fs_space_full_ms(t) < FS_FULL_GRACE_MS)
+    if (fs_space_is_full(t) && fs_space_full_ms(t) < FS_FULL_GRACE_MS)
         return true;
     return clock_mono_ms() < t->holder->store->room_expected_until_ms;
 }

@@ -15,9 +15,10 @@ struct fs_txn;
 /* As of the last fs_space_sweep().  The times are those of clock_mono_ms(). */
 struct fs_space {
     uint64_t trimmed_room_bytes;                       /* the most room since the trash of subvolumes was last compared with it */
-    uint64_t room_bytes, capacity_bytes, margin_bytes; /* of the journal */
+    uint64_t room_bytes, capacity_bytes, margin_bytes; /* of the collection of contents */
+    uint64_t awaited_bytes;                            /* as in struct space_state */
     uint64_t recent_room_bytes;                        /* the greatest of the last seconds */
-    struct pin_watches pins;                           /* of the journal */
+    struct pin_terms pins;                             /* of the journal */
     uint64_t full_since_ms;                            /* 0: the store is not full */
     uint64_t deferred_bytes;                           /* its share of fs_store.deferred_bytes */
     bool is_on_ssd;                                    /* the small records of the journal are */
@@ -25,6 +26,8 @@ struct fs_space {
 
 /* The store as the policy for space sees it. */
 struct space_state fs_space_state(const struct fs_txn *t);
+/* Whether the journal or the collection of contents is full.  Only the first also rejects new names. */
+bool fs_space_is_full(const struct fs_txn *t);
 /* Whether the store is full, or nearly so. */
 bool fs_space_is_low(const struct fs_txn *t);
 /* For how long the store has been full; 0 if it is not. */

@@ -10,26 +10,29 @@
 #define PERIOD_MS           1000u
 #define RECENT_ROOM_SAMPLES 32u /* over which a peak of the room fades */
 
-static void sample(struct fs_txn *t)
+static void sample_journal(struct fs_space *space, const struct journal *journal)
 {
-    struct fs_space *space = &t->holder->space;
-
-    if (!map_is_full(t->rows.map))
-        space->full_since_ms = 0;
-    else if (space->full_since_ms == 0)
-        space->full_since_ms = clock_mono_ms();
-    if (t->holder->map == NULL)
-        return;
-    const struct journal *journal = map_journal(t->holder->map);
-
     space->room_bytes = journal_room_bytes(journal);
     space->margin_bytes = journal_margin_bytes(journal);
     space->recent_room_bytes -= space->recent_room_bytes / RECENT_ROOM_SAMPLES;
     if (space->room_bytes != UINT64_MAX)
         space->recent_room_bytes = max_u64(space->recent_room_bytes, space->room_bytes);
     space->capacity_bytes = journal_space_state(journal).capacity_bytes;
-    space->pins = journal_pin_watches(journal);
+    space->awaited_bytes = journal_space_state(journal).awaited_bytes;
+    space->pins = journal_pin_terms(journal);
     space->is_on_ssd = journal_is_on_ssd(journal);
+}
+
+static void sample(struct fs_txn *t)
+{
+    struct fs_space *space = &t->holder->space;
+
+    if (t->holder->map != NULL)
+        sample_journal(space, map_journal(t->holder->map));
+    if (!fs_space_is_full(t))
+        space->full_since_ms = 0;
+    else if (space->full_since_ms == 0)
+        space->full_since_ms = clock_mono_ms();
 }
 
 static void publish_deferred_bytes(struct fs_holder *h, uint64_t bytes)
@@ -64,7 +67,7 @@ int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
     if (rc != 0)
         return rc;
     watch_subvolumes(h);
-    enum space_level level = space_level_of(trash_room_state(fs_space_state(t), &h->space.pins));
+    enum space_level level = space_level_of(trash_room_state(fs_space_state(t), &h->space.pins, t->counters->trash_bytes));
 
     if (fs_space_is_low(t) || level >= SPACE_SHORT || fs_trash_is_excessive(t))
         sweep_wake(h->sweep, FS_JOB_GARBAGE, 0);

@@ -290,7 +290,7 @@ bool fs_trash_is_excessive(const struct fs_txn *t)
 /* Whether the entry is older than the policy for space allows now. */
 static bool has_outlived_room(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms)
 {
-    struct space_state space = trash_room_state(fs_space_state(t), &t->holder->space.pins);
+    struct space_state space = trash_room_state(fs_space_state(t), &t->holder->space.pins, trash_bytes_left(t));
 
     if (space_level_of(space) < SPACE_SHORT || step->early_bytes >= space_release_bytes(space))
         return false;

@@ -4,6 +4,7 @@
 #include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/journal/pin_scope.h"
+#include "gateway/journal/space.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
 
@@ -187,8 +188,10 @@ int fs_txn_respond_usage(struct fs_txn *t)
     usage->kept_bytes = kept_bytes(t);
     usage->expects_room = fs_space_is_expected(t);
     usage->deferrable_bytes = fs_space_deferrable_bytes(t);
-    usage->is_full = map_is_full(t->rows.map) && !usage->expects_room;
-    usage->room_bytes = t->holder->map != NULL ? journal_room_bytes(map_journal(t->holder->map)) : UINT64_MAX;
+    usage->is_full = fs_space_is_full(t) && !usage->expects_room;
+    usage->room_bytes = UINT64_MAX;
+    if (t->holder->map != NULL)
+        usage->room_bytes = journal_collection_room(map_journal(t->holder->map)).usable_bytes;
     if (t->subvolume == 0)
         return 0;
     return respond_subvolume_usage(t);

@@ -46,22 +46,20 @@ static bool is_space_short(const struct segment_cleaner *cl)
 static struct cleaning_terms terms_of(const struct segment_cleaner *cl)
 {
     struct space_state space = journal_space_state(cl->context->journal);
-    struct pin_watches pins = journal_pin_watches(cl->context->journal);
+    struct pin_terms pins = journal_pin_terms(cl->context->journal);
 
-    if (cl->spares_pinned)
-        return (struct cleaning_terms){.space = space, .spared_through = pins.newest.checkpoint};
-    space = room_estimate_apply(&cl->estimate, space, &pins, loop_now_ms(cl->context->loop));
+    if (cl->spares_pinned && !pins.is_loan)
+        return (struct cleaning_terms){.space = space, .spared_through = pins.newest};
     return space_cleaning_terms(space, &pins, cl->context->layers.segments.own_bytes);
 }
 
 static void note_copy(struct segment_cleaner *cl, const struct segment_slot *s)
 {
-    const struct journal *j = cl->context->journal;
-    struct pin_watches pins = journal_pin_watches(j);
+    struct journal *j = cl->context->journal;
     uint64_t bytes = (uint64_t)s->live * VDISK_BLOCK_BYTES;
 
-    if (s->needle.stored.born <= pins.newest.checkpoint && terms_of(cl).is_advance)
-        room_estimate_spend(&cl->estimate, journal_space_state(j), &pins, loop_now_ms(cl->context->loop), bytes);
+    if (s->needle.stored.born <= journal_pin_terms(j).newest && terms_of(cl).is_advance)
+        journal_note_pinned_copy(j, bytes, cl->context->layers.segments.own_bytes);
 }
 
 /* The waste may be a multiple of the room.  That is computed as a share of their sum, which neither overwrites nor cleaning change,
@@ -74,9 +72,11 @@ static void review_room(struct segment_cleaner *cl)
     uint64_t room_blocks = room_bytes / VDISK_BLOCK_BYTES;
     double multiple = space_waste_per_room(terms.space, t->own_bytes);
     bool is_current = room_bytes == cl->room_bytes && (room_bytes != 0 || now_ms < cl->room_ms + FULL_REVIEW_MS);
+    bool is_awaited = terms.space.awaited_bytes != 0;
 
-    if (is_current && !terms.is_advance)
+    if (is_current && !terms.is_advance && is_awaited == cl->is_room_awaited)
         return;
+    cl->is_room_awaited = is_awaited;
     cl->room_bytes = room_bytes;
     cl->room_ms = now_ms;
     if (terms.is_advance)

@@ -4,7 +4,6 @@
 #define DFS_GATEWAY_NBD_VDISK_CLEANER_H
 
 #include "gateway/nbd/vdisk/context.h"
-#include "net/cluster/room_estimate.h"
 
 #define CLEANER_READS_MAX 4u
 /* A checkpoint waits this long for the cleaner's reads.  Then it goes on without them, and the cleaner pauses. */
@@ -31,10 +30,10 @@ struct segment_cleaner {
     uint64_t deadline_ms, paused_until_ms;
 
     uint64_t room_bytes, room_ms; /* the store's free space, and when that figure was taken */
+    bool is_room_awaited; /* by a repair, at that time */
     uint64_t allowed_blocks;      /* the waste that this free space permits */
     uint64_t pinned_through;      /* segments that were born up to this checkpoint are deferred */
     bool has_stale_deferrals;     /* the deferred segments must be considered again */
-    struct room_estimate estimate;
     struct cleaner_read reads[CLEANER_READS_MAX];
 };
 

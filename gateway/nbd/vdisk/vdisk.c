@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "gateway/journal/root_ops.h"
+#include "gateway/journal/space.h"
 #include "gateway/nbd/vdisk/checkpoint.h"
 #include "gateway/nbd/vdisk/context.h"
 #include "gateway/nbd/vdisk/loader.h"
@@ -208,6 +209,8 @@ static void on_opened(void *arg)
     d->state = DISK_OPEN;
     d->owes_opened = true;
     d->checkpoint.cleaner.is_stopped = d->goal != GOAL_SERVE;
+    if (d->options.full_since_s != 0)
+        journal_assume_full(d->context.journal, d->options.full_since_s);
     vdisk_wake(&d->context);
 }
 

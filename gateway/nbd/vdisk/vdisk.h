@@ -26,8 +26,9 @@ struct vdisk_options {
     /* Removes the disk instead of serving it.  Only closed() is called.  Segments that no readable map blob names cannot be found,
      * and stay. */
     bool removes;
-    /* The cleaner never copies what a pin keeps.  A short visit cannot tell how much room earlier ones have spent on that. */
+    /* The cleaner spends no room on what a pin keeps.  A short visit cannot tell how much earlier ones have spent. */
     bool spares_pinned;
+    uint64_t full_since_s; /* the Unix time since which the caller has seen the store full, or 0 */
     void *arg;
     void (*opened)(void *arg);
     /* A tool wants the disk, or with `is_for_guest` a gateway that has a role in its attachment.  May be NULL. */

@@ -78,9 +78,9 @@ struct space_state sweep_space_state(const struct s3_holder *h)
     if (h->map == NULL)
         return (struct space_state){.room_bytes = UINT64_MAX};
     const struct journal *journal = map_journal(h->map);
-    struct pin_watches pins = journal_pin_watches(journal);
+    struct pin_terms pins = journal_pin_terms(journal);
 
-    return trash_room_state(journal_space_state(journal), &pins);
+    return trash_room_state(journal_space_state(journal), &pins, h->sums.totals.trash_bytes);
 }
 
 void sweep_report(struct s3_holder *h, struct journal_report *report)

@@ -346,8 +346,7 @@ static uint64_t planned_bytes(void)
 }
 
 /* It keeps everything, and nearly all room has been used since it was set. */
-static const struct pin_watches costly_pin = {.oldest = {.checkpoint = UINT64_MAX, .peak_room_bytes = 1000},
-                                              .newest = {.checkpoint = UINT64_MAX, .peak_room_bytes = 1000}};
+static const struct pin_terms costly_pin = {.newest = UINT64_MAX, .spared_through = UINT64_MAX};
 
 static void the_cleaner_takes_fuller_needles_as_space_runs_out(void **state)
 {
@@ -360,7 +359,7 @@ static void the_cleaner_takes_fuller_needles_as_space_runs_out(void **state)
     assert_int_equal(planned_bytes(), 0);
     rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .pins = costly_pin};
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space.pins = (struct pin_watches){0};
+    rig.holder.space.pins = (struct pin_terms){0};
     assert_int_equal(planned_bytes(), 2 * eighth);
     memory_map.is_full = true;
     assert_int_equal(planned_bytes(), 0);
@@ -379,7 +378,7 @@ static void a_pass_leaves_what_is_pinned_after_it_has_begun(void **state)
     rig_pass(FS_JOB_SPACE);
     rig.holder.space.pins = costly_pin;
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space.pins = (struct pin_watches){0};
+    rig.holder.space.pins = (struct pin_terms){0};
     assert_int_equal(planned_bytes(), FS_NEEDLE_BYTES / 2);
 }
 
@@ -390,7 +389,8 @@ static void pinned_needles_are_cleaned_when_a_rotation_has_made_room(void **stat
     RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 0, .length = FS_NEEDLE_BYTES / 2);
     rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .pins = costly_pin};
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space.room_bytes = costly_pin.oldest.peak_room_bytes;
+    rig.holder.space.room_bytes = 1000;
+    rig.holder.space.pins.spared_through = 0;
     assert_int_equal(planned_bytes(), FS_NEEDLE_BYTES / 2);
 }
 

@@ -614,16 +614,23 @@ struct space_state journal_space_state(const struct journal *j)
     return (struct space_state){.room_bytes = journal_room_bytes(j)};
 }
 
-struct pin_watches journal_pin_watches(const struct journal *j)
+struct pin_terms journal_pin_terms(const struct journal *j)
 {
-    struct pin_watches watches = {0};
     uint64_t newest = 0;
 
     for (const struct pin *p = j->pins; p < j->pins + PINS_MAX; p++)
         newest = max_u64(newest, p->name[0] != '\0' ? p->checkpoint : 0);
-    pin_watch_update(&watches.newest, newest, store.room_bytes);
-    watches.oldest = watches.newest;
-    return watches;
+    return (struct pin_terms){.newest = newest, .spared_through = store.is_full ? newest : 0};
+}
+
+void journal_note_pinned_copy(struct journal *j, uint64_t bytes, uint64_t own_bytes)
+{
+    CHECK(j->state != CLOSED && bytes <= own_bytes);
+}
+
+void journal_assume_full(struct journal *j, uint64_t since_s)
+{
+    CHECK(j->state != CLOSED && since_s != 0);
 }
 
 bool journal_can_append(const struct journal *j, uint32_t bytes)

@@ -1,0 +1,1 @@
+"""Clusters of random shapes, and clients that use up their room."""

@@ -1,0 +1,159 @@
+"""A client of each interface that writes numbered units, and tells whether there was room.  They need the simulation."""
+import abc
+import contextlib
+import errno
+import os
+import time
+from typing import Any
+
+from kit import nbd
+from kit.client import BINARY, ask
+from kit.fs.faults import DrivenMount
+from kit.fs.servers import FsGateway
+from kit.nights import NOISE, SHORT_DAYS
+from kit.room.layout import ShapedCluster
+from kit.s3.client import UNSIGNED
+from kit.s3.servers import S3Gateway
+from kit.system import run
+
+UNIT_BYTES = 128 << 10
+WAIT_S = 15  # for which a client repeats a write, or waits for it
+
+
+class Client(abc.ABC):
+    """It stores items, each of which has PARTS units that can be overwritten singly."""
+    COLLECTION, PARTS = '', 1
+    SNAPSHOT_TOOL = ''
+
+    def __init__(self, s: ShapedCluster, stack: contextlib.ExitStack) -> None:
+        self.s, self.units = s, 0
+        self.connect(stack)
+        if s.disk_type == 'ssd':
+            s.must('collection', 'set', self.COLLECTION, '-disk=ssd')
+
+    @abc.abstractmethod
+    def connect(self, stack: contextlib.ExitStack) -> None:
+        """Starts the gateway, and creates what the client writes to."""
+
+    @abc.abstractmethod
+    def attempt(self, unit: int, content: bytes) -> bool:
+        """Writes from that unit on.  False if there is no room."""
+
+    def write(self, unit: int, count: int = 1) -> bool:
+        end = time.monotonic() + WAIT_S
+        while not self.attempt(unit, NOISE[:count * UNIT_BYTES]):
+            if time.monotonic() >= end:
+                return False
+            time.sleep(0.5)
+        return True
+
+    def append(self, size: float) -> int:
+        """Stores as many new items as fit in that size.  Returns the bytes for which there was no room."""
+        for left in range(int(size) // UNIT_BYTES // self.PARTS, 0, -1):
+            if not self.write(self.units, self.PARTS):
+                return left * self.PARTS * UNIT_BYTES
+            self.units += self.PARTS
+            time.sleep(self.PARTS / 200)
+        return 0
+
+
+class Blobs(Client):
+    COLLECTION = 'blobs'
+
+    def connect(self, stack: contextlib.ExitStack) -> None:
+        self.ids: dict[int, dict[str, Any]] = {}
+        self.s.wait('the journals', lambda: nbd.Registers(self.s).result('enable') == 'ok')
+
+    def attempt(self, unit: int, content: bytes) -> bool:
+        given = self.s[0].assign(f'collection={self.COLLECTION}')
+        if 'fid' not in given or ask(given['url'], '/' + given['fid'], 'PUT', content, BINARY)[0] != 201:
+            return False
+        old = self.ids.get(unit)
+        if old and ask(old['url'], '/' + old['fid'], 'DELETE')[0] != 202:
+            self.s.wait('a delete', lambda: run([self.s.dfs, 'rm', f'-master={self.s.masters}', old['fid']])[0] == 0)
+        self.ids[unit] = given
+        return True
+
+
+class Objects(Client):
+    COLLECTION = 's3'
+
+    def connect(self, stack: contextlib.ExitStack) -> None:
+        self.s3 = stack.enter_context(S3Gateway(self.s.dfs, self.s.masters, ['-partitions=1'], SHORT_DAYS)).up().client()
+        self.s3.create_bucket('data')
+
+    def attempt(self, unit: int, content: bytes) -> bool:
+        response = self.s3.put('data', str(unit), content, {'x-amz-content-sha256': UNSIGNED})
+        assert response.status in (200, 503, 507), response
+        return bool(response.status == 200)
+
+
+class Disk(Client):
+    COLLECTION, PARTS, SNAPSHOT_TOOL = 'dfs-data', 8, 'nbd'
+
+    def connect(self, stack: contextlib.ExitStack) -> None:
+        self.gateway = stack.enter_context(nbd.Gateway(self.s.dfs, self.s.masters, ['-loops=1'])).start()
+        nbd.Disks(self.s.dfs, self.s.masters).create('data', '1g')
+        self.guest = self.gateway.attach('data')
+        self.waiting: tuple[int, int] | None = None
+
+    def has_replied(self) -> bool:
+        if not self.guest.has_input(1):
+            return False
+        assert self.guest.reply().error == 0
+        self.waiting = None
+        return True
+
+    def attempt(self, unit: int, content: bytes) -> bool:
+        """A full store does not reject a write, but delays it."""
+        if self.waiting not in (None, (unit, len(content))) and not self.has_replied():
+            return False
+        if self.waiting is None:
+            self.guest.submit(nbd.WRITE, unit * UNIT_BYTES, data=content)
+            self.waiting = unit, len(content)
+        return self.has_replied()
+
+
+class Files(Client):
+    COLLECTION, PARTS, SNAPSHOT_TOOL = 'fs', 4, 'fs'
+
+    def connect(self, stack: contextlib.ExitStack) -> None:
+        stack.enter_context(FsGateway(self.s.dfs, self.s.masters)).up()
+        self.s.must('fs', 'create', 'data')
+        mount = DrivenMount(self.s, 'data', {})
+        stack.callback(mount.abort)
+        mount.up()
+        self.calls = stack.enter_context(contextlib.closing(mount.connect()))
+
+    def attempt(self, unit: int, content: bytes) -> bool:
+        try:
+            with self.calls.opened(str(unit // self.PARTS), os.O_CREAT | os.O_WRONLY):
+                self.calls.write(content, unit % self.PARTS * UNIT_BYTES)
+        except OSError as error:
+            if error.errno != errno.ENOSPC:
+                raise
+            return False
+        return True
+
+
+class Snapshots:
+    """A job that takes a snapshot and then removes the oldest, so that `kept` remain."""
+
+    def __init__(self, client: Client, kept: int) -> None:
+        self.s, self.tool, self.kept = client.s, client.SNAPSHOT_TOOL, kept
+        self.first = self.next = 0
+        for _ in range(kept):
+            assert client.write(0)
+            self.rotate()
+
+    def rotate(self) -> None:
+        if self.kept > 0:
+            self.s.must(self.tool, 'snapshot', f'data@s{self.next}')
+            self.next += 1
+            self.keep(self.kept)
+
+    def keep(self, count: int) -> None:
+        self.kept = count
+        while self.next - self.first > count:
+            self.s.must(self.tool, 'rm', f'data@s{self.first}')
+            self.first += 1

@@ -1,0 +1,158 @@
+#!/usr/bin/env python3
+"""The seed draws a cluster, an interface, rotating snapshots and a load.  Each check begins with the number of its property:
+
+1. The reported room can be written, within a tenth.
+2. Background work alone never makes a client's write fail, except for the repair of a last replica.
+3. If the data takes at most 80 % of what its collection can place, writes resume without an operator, at the latest two rotations
+   after the snapshots of that moment have gone.
+4. If the data fits on the remaining servers and leaves the clients' room, repair and drains finish.
+
+Without SEED it runs GATE_SEEDS.
+sim: yes"""
+import contextlib
+import os
+import random
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.full_store import MIB
+from kit.room.clients import UNIT_BYTES, Blobs, Disk, Files, Objects, Snapshots
+from kit.room.layout import REPAIR_DELAY_S, VOLUME_BYTES, ShapedCluster, draw_shape, free_bytes
+from kit.simulation import DEFAULT_SEED
+
+o = arguments(__doc__)
+SEED = seed_of('drawn clusters')
+GATE_SEEDS = 1, 2, 3
+PERIOD_S, SETTLE_S, REPAIR_S = 12, 4, 180
+CLIENTS_SHARE = 0.1  # of each disk, which repair leaves
+
+
+class Trial:
+    def __init__(self, c, s, stack, rng):
+        self.c, self.s, self.rng = c, s, rng
+        self.servers = list(s.volume_nodes)
+        self.capacity = s.placeable_bytes(self.servers, s.capacity_of)
+        kind = rng.choice([Blobs, Objects, Disk, Disk, Files, Files])
+        kept = rng.choice([0, 1, 1, 2, rng.randint(3, 12), rng.randint(3, 24)]) if kind.SNAPSHOT_TOOL else 0
+        self.load = rng.choice([self.idle, self.steady, self.bursts])
+        fill = rng.uniform(0.35, 0.5 if kept and self.load == self.steady else 0.75)
+        self.drains = s.copies == 1 or rng.random() < 0.4
+        self.leaving = rng.choice(self.servers)
+        print(f'# {s.shape} MiB of {s.disk_type}, {s.replication}: {kind.__name__} take {fill:.0%} of {self.capacity // MIB} MiB, '
+              f'{kept} snapshots, {self.load.__name__}', flush=True)
+        self.client = kind(s, stack)
+        self.check('1: the empty store takes the data', self.client.append(fill * self.capacity - kept * UNIT_BYTES) == 0)
+        self.check('3: it can be overwritten', all(self.overwrite() or self.overwrite() for _ in range(self.client.units // 3)))
+        time.sleep(SETTLE_S)
+        self.snapshots = Snapshots(self.client, kept)
+
+    def check(self, what, holds):
+        self.c.ok(what, holds, '' if holds else self.s.describe())
+
+    def room(self):
+        return self.s.placeable_bytes(self.servers, free_bytes)
+
+    def overwrite(self):
+        time.sleep(0.01)
+        return self.client.write(self.rng.randrange(self.client.units))
+
+    # ---- loads ----
+
+    def idle(self):
+        """New data takes a part of the room, so that the cleaner wants the dead bytes that the snapshots keep."""
+        self.client.append(min(self.room() * 0.6, 0.78 * self.capacity - self.client.units * UNIT_BYTES))
+        time.sleep(SETTLE_S)
+        room = self.room()
+        for _ in range(min(self.snapshots.kept, 6)):
+            self.check('2: an idle client can write', self.client.write(0))
+            room -= 2 * UNIT_BYTES
+            self.snapshots.rotate()
+            time.sleep(SETTLE_S)
+        self.check(f'2: a third of {room / MIB:.1f} MiB is left', self.client.append(room / 3) == 0)
+
+    def steady(self):
+        """It overwrites 8 % of the data in the life of a snapshot."""
+        periods = max(self.snapshots.kept, 1)
+        failures = 0
+        for _ in range(periods + 4):
+            failures += not all(self.overwrite() for _ in range(max(1, self.client.units * 8 // 100 // periods)))
+            self.snapshots.rotate()
+            time.sleep(max(1, PERIOD_S / 2 / periods))
+        self.check('2: no steady write fails', failures == 0)
+
+    def resumes(self):
+        """Only the first and the last periods have their whole length."""
+        rotations = self.snapshots.kept + 2
+        for done in range(1, rotations + 1):
+            self.snapshots.rotate()
+            if done == 1 or done >= self.snapshots.kept:
+                time.sleep(PERIOD_S)
+                if (self.room() > 0 or done == rotations) and self.overwrite():
+                    return True
+        return False
+
+    def bursts(self):
+        for _ in range(3):
+            if all(self.overwrite() for _ in range(self.capacity * 2 // 3 // UNIT_BYTES)):
+                return
+            self.check('3: writes resume after a burst has filled the store', self.resumes())
+
+    # ---- the end ----
+
+    def is_restored(self):
+        return all(len(set(x['Full']) - {self.leaving.volume}) >= self.s.copies for x in self.s.sets().values())
+
+    def has_left(self):
+        if self.drains and self.s.tool('volume', 'drain', '-wait=false', self.leaving.volume)[0] != 0:
+            return False
+        return self.is_restored() and not (self.drains and self.leaving.dats())
+
+    def lose_server(self):
+        """A volume is not divided, so each server may be left with a gap that is smaller than one."""
+        s = self.s
+        others = [x for x in self.servers if x is not self.leaving]
+        if s.placeable_bytes(others, s.capacity_of) == 0:
+            return
+        if self.load == self.bursts:
+            self.snapshots.keep(0)
+        time.sleep(PERIOD_S)
+        needed = s.stored_bytes() if self.snapshots.kept else self.client.units * UNIT_BYTES * 1.05
+        fits = needed <= s.placeable_bytes(others, lambda x: int(s.capacity_of(x) * (1 - CLIENTS_SHARE)) - VOLUME_BYTES)
+        had_room = s.placeable_bytes(others, lambda x: max(0, free_bytes(x) - 2 * MIB)) >= MIB
+        self.servers = others
+        if not self.drains:
+            self.leaving.kill()
+        end = time.monotonic() + (REPAIR_S if fits else 6 * REPAIR_DELAY_S)
+        while not self.has_left() and time.monotonic() < end:
+            time.sleep(SETTLE_S)
+        work = f"the {'drain' if self.drains else 'repair'} of {self.leaving}"
+        if fits:
+            self.check(f'4: {work} finishes', self.has_left())
+        if had_room and (self.drains or s.copies > 2):
+            self.check(f'2: {work} leaves room for a client', self.client.append(MIB) == 0)
+
+    def use_room(self):
+        self.snapshots.keep(0)
+        time.sleep(PERIOD_S)
+        reported = self.s.reported_bytes(self.client.COLLECTION)
+        least = self.s.placeable_bytes(self.servers, lambda x: max(0, free_bytes(x) - VOLUME_BYTES))
+        self.check(f'1: the report has the {least / MIB:.1f} MiB that are certainly free', reported >= least * 0.9)
+        lacking = self.client.append(reported * 0.9)
+        self.check(f'1: the reported {reported / MIB:.1f} MiB can be written; {lacking / MIB:.1f} are lacking', lacking == 0)
+
+
+def the_properties_hold(c, seed):
+    rng = random.Random(seed)
+    with ShapedCluster(o.dfs, draw_shape(rng)) as s, contextlib.ExitStack() as stack:
+        trial = Trial(c, s.up(), stack, rng)
+        trial.load()
+        if rng.random() < 0.6:
+            trial.lose_server()
+        trial.use_room()
+
+
+checks = Checks()
+run_cases(checks, [(the_properties_hold, seed) for seed in (GATE_SEEDS if SEED == int(DEFAULT_SEED) else [SEED])])
+checks.done()

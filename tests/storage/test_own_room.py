@@ -1,0 +1,81 @@
+#!/usr/bin/env python3
+"""The trash and the cleaners follow the room of their collection, and neither fill it nor leave it full.
+sim: yes"""
+import contextlib
+import os
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.full_store import MIB
+from kit.room.clients import Blobs, Disk, Files, Objects, Snapshots
+from kit.room.layout import Shape, ShapedCluster, free_bytes
+
+o = arguments(__doc__)
+
+
+@contextlib.contextmanager
+def server(size_mib, disk_type='hdd'):
+    with ShapedCluster(o.dfs, Shape([('r1', size_mib)], '000', disk_type)) as s, contextlib.ExitStack() as stack:
+        yield s.up(), stack
+
+
+def aged(client, size):
+    """A quarter of each needle is dead."""
+    assert client.append(size) == 0
+    assert all(client.write(unit) for unit in range(0, client.units, 4))
+    return client
+
+
+def removed_files_make_room_on_their_ssd(c):
+    with server(48, 'ssd') as (s, stack):
+        files, lacking = Files(s, stack), 0
+        for _ in range(6):
+            lacking += files.append(10 * MIB)
+            for name in range(files.units // files.PARTS):
+                files.calls.unlink(str(name))
+            files.units = 0
+        c.equal('bytes that did not fit', lacking, 0)
+
+
+def replaced_objects_make_room_on_their_ssd(c):
+    with server(48, 'ssd') as (s, stack):
+        objects = Objects(s, stack)
+        c.ok('all uploads succeed', all(objects.write(0, 8) for _ in range(60)))
+
+
+def rotating_snapshots_leave_room_in_an_idle_store(c, kind):
+    with server(128) as (s, stack):
+        client = aged(kind(s, stack), 60 * MIB)
+        snapshots, blobs = Snapshots(client, 8), Blobs(s, stack)
+        blobs.append(free_bytes(s.volume_nodes[0]) - 8 * MIB)
+        rooms = []
+        for _ in range(14):
+            client.attempt(0, b'x' * 4096)
+            snapshots.rotate()
+            time.sleep(4)
+            rooms.append(free_bytes(s.volume_nodes[0]))
+        c.ok('a quarter of the room is always left', min(rooms) >= 2 * MIB, rooms)
+
+
+def a_store_that_another_client_has_filled_recovers(c, kind, is_attached):
+    with server(128) as (s, stack):
+        client = aged(kind(s, stack), 60 * MIB)
+        snapshots, blobs = Snapshots(client, 1), Blobs(s, stack)
+        if not is_attached:
+            client.guest.disconnect()
+        c.ok('the store is full', blobs.append(128 * MIB) > 0)
+        for _ in range(2):
+            snapshots.rotate()
+            time.sleep(30)
+        c.ok('uploads resume', blobs.write(blobs.units), s.describe())
+
+
+checks = Checks()
+run_cases(checks, [removed_files_make_room_on_their_ssd, replaced_objects_make_room_on_their_ssd,
+                   (rotating_snapshots_leave_room_in_an_idle_store, Disk),
+                   (rotating_snapshots_leave_room_in_an_idle_store, Files),
+                   (a_store_that_another_client_has_filled_recovers, Disk, False),
+                   (a_store_that_another_client_has_filled_recovers, Files, True)])
+checks.done()
