@@ -527,6 +527,10 @@ const struct option option_table[] = {
      "Data center whose gateways are preferred as holders. Set it on every gateway.", NULL},
     {"cacheMB", NULL, IN(FS), OPTION_U64, FS(cache_bytes), MB, 1, 1048576, NULL, "64", "MB",
      "Memory for caching the index of directories, inodes and extents.", NULL},
+    {"loops", NULL, IN(FS), OPTION_U32, FS(loops), 0, 0, FS_LOOPS_MAX, NULL, "0", NULL,
+     "Number of threads that relay contents for mounts with a key; 0 means half of the CPUs that the process may use, "
+     "up to 8.",
+     NULL},
     {"lease", NULL, IN(FS), OPTION_DURATION, FS(core.lease_ms), 0, 0, 0, NULL, "3s", NULL,
      "How long the gateway goes on serving a file system without reaching the masters, and how long another gateway must wait "
      "for that file system; from 2s to 5m.",

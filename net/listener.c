@@ -14,6 +14,7 @@
 #include "needle/err.h"
 #include "net/addr.h"
 #include "net/local_peer.h"
+#include "net/peeker.h"
 #include "net/sys/log.h"
 #include "net/sys/sock.h"
 
@@ -44,6 +45,7 @@ struct listener {
     int spare_fd; /* given up at EMFILE so that one more connection can be taken and told so by closing it */
     struct loop_timer resume;
     uint32_t turn;
+    struct peeker peeker;
     char remote_algorithm[SOCK_ALGORITHM_MAX]; /* the congestion control for other machines; "" if the listening socket has it */
     uint32_t *on_way; /* for each loop, sockets that have not got there; atomic */
     uint32_t refs; /* one for the owner, one for each socket on its way */
@@ -86,6 +88,10 @@ static uint32_t choose_loop(struct listener *l, int fd, const struct sockaddr_st
     uint32_t usual = l->opts.loop_count - l->opts.low_priority_loops;
     bool apart = over_quota && l->opts.low_priority_loops > 0 && !ip_quota_is_exempt(peer);
     uint32_t first = apart ? usual : 0, count = apart ? l->opts.low_priority_loops : usual;
+    if (l->opts.prefix.n != 0) {
+        first++;
+        count--;
+    }
     uint32_t turn = l->turn++ % count, best = first + turn;
     if (l->opts.load == NULL || count == 1)
         return best;
@@ -103,10 +109,11 @@ static uint32_t choose_loop(struct listener *l, int fd, const struct sockaddr_st
     return best;
 }
 
-static void deal(struct listener *l, int fd, const struct sockaddr_storage *peer)
+static void deal(struct listener *l, int fd, const struct sockaddr_storage *peer, bool is_for_first_loop)
 {
     struct ip_quota *ip_quota = l->opts.ip_quota;
-    uint32_t i = choose_loop(l, fd, peer, ip_quota != NULL && ip_quota_acquire(ip_quota, ip_quota_bucket(ip_quota, peer)));
+    bool over_quota = ip_quota != NULL && ip_quota_acquire(ip_quota, ip_quota_bucket(ip_quota, peer));
+    uint32_t i = is_for_first_loop ? 0 : choose_loop(l, fd, peer, over_quota);
     struct loop *loop = l->opts.loops[i];
     if (loop_is_current(loop)) {
         l->opts.on_accept(l->opts.arg, loop, fd, peer);
@@ -123,6 +130,21 @@ static void deal(struct listener *l, int fd, const struct sockaddr_storage *peer
     __atomic_add_fetch(&l->refs, 1, __ATOMIC_RELAXED);
     __atomic_add_fetch(&l->on_way[i], 1, __ATOMIC_RELAXED);
     loop_post(loop, &h->msg);
+}
+
+static void on_peeked(struct peeker *p, int fd, const struct sockaddr_storage *peer, bool matches)
+{
+    deal(CONTAINER_OF(p, struct listener, peeker), fd, peer, !matches);
+}
+
+static void take_socket(struct listener *l, int fd, const struct sockaddr_storage *peer)
+{
+    bool has_prefix = l->opts.prefix.n != 0;
+
+    if (has_prefix && l->peeker.count < l->opts.undecided_max)
+        peeker_add(&l->peeker, fd, peer);
+    else
+        deal(l, fd, peer, has_prefix);
 }
 
 /* Out of descriptors: the connection at the head of the line is closed, so that its client learns at once and the
@@ -166,7 +188,7 @@ static bool accept_one(struct endpoint *e)
     if (fd != -1) {
         if (l->remote_algorithm[0] != '\0' && !peer_is_local(fd, &peer))
             (void)sock_set_congestion_control(fd, l->remote_algorithm);
-        deal(l, fd, &peer);
+        take_socket(l, fd, &peer);
         return !l->is_stopped; /* on_accept may have stopped us */
     }
     switch (errno) {
@@ -407,12 +429,14 @@ bool listener_can_bind(const char *host)
 int listener_new(const struct listener_options *opts, struct listener **out)
 {
     CHECK(opts->loop_count > opts->low_priority_loops && opts->on_accept != NULL);
+    CHECK(opts->prefix.n == 0 || (opts->loop_count > 1 && opts->low_priority_loops == 0 && opts->gather_local == 0));
     struct listener *l = calloc(1, sizeof *l);
     if (l == NULL)
         return DFS_ENOMEM;
     l->opts = *opts;
     l->port = opts->port;
     l->refs = 1;
+    l->peeker = (struct peeker){.loop = opts->accept_loop, .prefix = opts->prefix, .decided = on_peeked};
     l->spare_fd = -1;
     loop_timer_init(&l->resume, opts->accept_loop, on_resume, l);
     loop_timer_init(&l->rebind, opts->accept_loop, on_rebind, l);
@@ -434,11 +458,17 @@ uint16_t listener_port(const struct listener *l)
     return l->is_stopped ? 0 : l->port;
 }
 
+uint32_t listener_undecided(const struct listener *l)
+{
+    return l->peeker.count;
+}
+
 void listener_stop(struct listener *l)
 {
     if (l->is_stopped)
         return;
     l->is_stopped = true;
+    peeker_clear(&l->peeker);
     loop_timer_release(&l->resume);
     loop_timer_release(&l->rebind);
     for (uint32_t i = 0; i < l->endpoint_count; i++)

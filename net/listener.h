@@ -9,6 +9,7 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
+#include "needle/bytes.h"
 #include "net/ip_quota.h"
 #include "net/sys/loop.h"
 
@@ -36,6 +37,10 @@ struct listener_options {
     struct ip_quota *ip_quota;
     /* This many at the end of `loops`, fewer than all, get the connections that exceed their quota, and no others. */
     uint32_t low_priority_loops;
+    /* Unless it is empty, the first loop gets the connections that do not begin with this text (net/peeker.h), and the
+     * others share those that do.  At most `undecided_max` wait for their first bytes; further ones go to the first loop. */
+    struct bytes prefix;
+    uint32_t undecided_max;
     void *arg;
 };
 
@@ -49,6 +54,9 @@ bool listener_can_bind(const char *host);
 
 /* The port listened on: the one given, or what the kernel chose for port 0.  0 once stopped. */
 uint16_t listener_port(const struct listener *l);
+
+/* The connections that wait for their first bytes.  Any thread. */
+uint32_t listener_undecided(const struct listener *l);
 
 /* For the caller's log line: "address already in use" for DFS_EBUSY, else the text of the code.  Static. */
 const char *listener_error_text(int rc);

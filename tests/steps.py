@@ -67,6 +67,7 @@ SANITIZED_SCRIPTS = (
     'asan/nemesis/test_masters', 'asan/fs/test_posix', 'asan/fs/test_keys', 'asan/mirror/test_points',
     'tsan/storage/test_vacuum_under_load', 'tsan/masters/test_followers', 'tsan/replication/test_early_send', 'tsan/repair/test_scrub',
     'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/s3/test_loops', 'tsan/s3/test_local_reads',
+    'asan/fs/test_relays', 'tsan/fs/test_relays',
     *('tsan/loops/s3/test_' + x for x in ('objects', 'multipart', 'content_memory', 'sessions', 'events')))
 # The scripts for S3 are repeated with four request loops.  `make test-slow` has those that measure the memory of the process.
 FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}
@@ -185,6 +186,7 @@ def all_steps(root, build, asan, tsan):
     s += tidy_steps()
     s += binary_steps(root, build, '', {}, 'unit')
     s += model_steps(root, build)
+    s += [Step('model/relay', ['python3', os.path.join(root, 'tests/model/relay/check.py')], {}, 'full', True)]
     s += fuzz_steps(root, build, '', {})
     s += binary_steps(root, build, '', {}, 'fault')
     s += [step for script in integration_steps(root, dfs, '', {}, 'full') for step in split_off_releases(script)]

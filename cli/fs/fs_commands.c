@@ -372,6 +372,10 @@ static void put_client(struct jsonw *w, const Fs__Client *c)
     jsonw_put_bool(w, "HasLocks", c->has_locks);
     jsonw_put_u64(w, "Registered", c->registered_ms / 1000);
     jsonw_put_u64(w, "SilentSeconds", c->silent_ms / 1000);
+    if (c->key != 0) {
+        jsonw_put_u64(w, "Relays", c->relays);
+        jsonw_put_u64(w, "ReachableRelays", c->reachable_relays);
+    }
     jsonw_object_end(w);
 }
 
@@ -384,13 +388,17 @@ static void add_client_row(struct table *t, const Fs__Client *c)
     table_text(t, c->has_locks ? "yes" : "no");
     table_time(t, c->registered_ms / 1000);
     table_printf(t, "%" PRIu64 "s", c->silent_ms / 1000);
+    if (c->relays != 0)
+        table_printf(t, "%" PRIu32 "/%" PRIu32, c->reachable_relays, c->relays);
+    else
+        table_text(t, "-");
 }
 
 static int list_clients(struct command_run *run)
 {
     static const struct table_column columns[] = {
         {"CLIENT", TABLE_LEFT}, {"HOST", TABLE_LEFT},  {"MOUNTPOINT", TABLE_LEFT}, {"MODE", TABLE_LEFT},
-        {"LOCKS", TABLE_LEFT},  {"SINCE", TABLE_LEFT}, {"SILENT", TABLE_RIGHT},
+        {"LOCKS", TABLE_LEFT},  {"SINCE", TABLE_LEFT}, {"SILENT", TABLE_RIGHT},    {"RELAYS", TABLE_RIGHT},
     };
     Fs__Result *result = FS_MESSAGE(Result, result);
     Fs__Subvolume *subvolume = NULL;

@@ -32,7 +32,7 @@ spec:
       containers:
         - name: dfs
           image: dfs:0.5.0 # replace it with the name under which you have pushed the image
-          args: [volume]
+          args: [server, -master=false, -fs] # the gateway relays the contents that this pod stores
           envFrom:
             - secretRef: {name: dfs}
           env:
@@ -47,6 +47,7 @@ spec:
               value: dfs-0.dfs.$(NAMESPACE).svc:9333,dfs-1.dfs.$(NAMESPACE).svc:9333,dfs-2.dfs.$(NAMESPACE).svc:9333
           ports:
             - {name: volume, containerPort: 8080}
+            - {name: fs, containerPort: 18332}
           startupProbe:
             exec: {command: [dfs, probe]}
             periodSeconds: 5

@@ -11,6 +11,7 @@
 #include "gateway/fs/fs_drainer.h"
 #include "gateway/fs/relay/relay.h"
 #include "gateway/fs/store/store.h"
+#include "gateway/map/partitions/relays.h"
 #include "gateway/throttles.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -23,11 +24,19 @@
 #define PUBLISH_INTERVAL_MS    1000u
 #define RELEASE_TIMEOUT_MS     3000u /* a release cannot complete during an outage */
 
+struct relay_loop {
+    struct gateway_core core;
+    struct partitions *partitions;
+    struct fs_relay *relay;
+};
+
 struct fs_server {
     struct gateway_core core;
     struct fs_store store;
     struct partitions *partitions;
     struct fs_relay *relay;
+    struct relay_loop *relay_loops;
+    uint32_t relay_loop_count;
     struct fs_cleaner *cleaner;
     struct fs_drainer *drainer;
     struct loop_timer publish, release_timeout;
@@ -46,6 +55,29 @@ static void publish_gauges(void *arg)
     loop_timer_set(&s->publish, PUBLISH_INTERVAL_MS);
 }
 
+static void write_relay_metrics(const struct fs_server *s, struct text_buffer *out)
+{
+    const struct fs_relay_totals *as_holder = fs_relay_totals(s->relay);
+    struct fs_relay_totals as_relay = {0};
+
+    for (uint32_t i = 0; i < s->relay_loop_count; i++) {
+        const struct fs_relay_totals *totals = fs_relay_totals(s->relay_loops[i].relay);
+
+        as_relay.read_bytes += totals->read_bytes;
+        as_relay.written_bytes += totals->written_bytes;
+        as_relay.fallbacks += totals->fallbacks;
+    }
+    struct metric_family bytes = metric_family(out, METRIC_COUNTER, "dfs_fs_relayed_bytes_total",
+                                               "Bytes that this gateway has read and written for mounts with a key.");
+
+    metric_put(bytes, LABELS("kind", "read", "role", "holder"), as_holder->read_bytes);
+    metric_put(bytes, LABELS("kind", "read", "role", "relay"), as_relay.read_bytes);
+    metric_put(bytes, LABELS("kind", "write", "role", "holder"), as_holder->written_bytes);
+    metric_put(bytes, LABELS("kind", "write", "role", "relay"), as_relay.written_bytes);
+    metric_put_counter(out, "dfs_fs_relay_fallbacks_total", "Reads and writes that came here after a relay had failed.",
+                       as_holder->fallbacks + as_relay.fallbacks);
+}
+
 void fs_server_metrics(struct fs_server *s, struct text_buffer *out)
 {
     struct metric_family calls = metric_family(out, METRIC_COUNTER, "dfs_fs_calls_total", "Calls of mounts and commands, by kind.");
@@ -56,6 +88,7 @@ void fs_server_metrics(struct fs_server *s, struct text_buffer *out)
     metric_put_gauge(out, "dfs_fs_deferred_bytes", "Bytes of deferred writes that are not in needles yet.",
                      s->store.deferred_bytes);
     fs_drainer_metrics(s->drainer, out);
+    write_relay_metrics(s, out);
     metric_put_gauge(out, "dfs_fs_gateways", "Running file system gateways of the cluster.", s->gateways);
     metric_put_gauge(out, "dfs_fs_held_partitions", "Partitions that this gateway holds: file systems, and the list of them.",
                      s->held_partitions);
@@ -106,8 +139,34 @@ void fs_server_stop(struct fs_server *s, struct loop *loop, struct loop_msg *sto
 
 /* ---- starting ---- */
 
+static int add_relay_loop(struct fs_server *s)
+{
+    struct relay_loop *l = &s->relay_loops[s->relay_loop_count];
+    int rc = gateway_core_init_further(&l->core, &s->core, s->relay_loop_count);
+
+    if (rc != 0)
+        return rc;
+    s->relay_loop_count++;
+    gateway_core_open_before(&l->core, &s->core);
+    return fs_relay_new(&l->core.journals, s->core.results, &s->core.load, &l->partitions, NULL, &l->relay);
+}
+
+static int create_relay_loops(struct fs_server *s, uint32_t count)
+{
+    _Static_assert(FS_LOOPS_MAX <= PARTITION_RELAY_LOOPS_MAX, "the peer port takes them all");
+    s->relay_loops = calloc(count, sizeof *s->relay_loops);
+    int rc = s->relay_loops != NULL ? 0 : DFS_ENOMEM;
+
+    while (rc == 0 && s->relay_loop_count < count)
+        rc = add_relay_loop(s);
+    if (rc != 0)
+        log_error("cannot create %u loops for the file system gateway: %s", count, dfs_err_text(rc));
+    return rc;
+}
+
 static int create_partitions(struct fs_server *s, const struct fs_server_options *o)
 {
+    struct partition_relay_loop loops[FS_LOOPS_MAX];
     const struct partitions_options partitions = {
         .client = &s->core.journals,
         .name = FS_SERVICE,
@@ -121,11 +180,18 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .revision = FS_REVISION_LIMITS,
         .start_task = fs_relay_start_task,
         .task_arg = s->relay,
+        .relay_loops = loops,
+        .relay_loop_count = s->relay_loop_count,
         .results = s->core.results,
     };
 
-    addr_join(bytes_str(o->ip), o->peer_port, s->core.journals.address);
-    return partitions_new(&partitions, &s->partitions);
+    for (uint32_t i = 0; i < s->relay_loop_count; i++)
+        loops[i] = (struct partition_relay_loop){s->relay_loops[i].core.loop, s->relay_loops[i].relay};
+    int rc = partitions_new(&partitions, &s->partitions);
+
+    for (uint32_t i = 0; i < s->relay_loop_count && rc == 0; i++)
+        s->relay_loops[i].partitions = partitions_of_relay_loop(s->partitions, i);
+    return rc;
 }
 
 int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
@@ -146,10 +212,13 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
     loop_timer_init(&s->release_timeout, s->core.loop, on_release_timeout, s);
     loop_timer_init(&s->publish, s->core.loop, publish_gauges, s);
     loop_timer_set(&s->publish, 0);
+    addr_join(bytes_str(o->ip), o->peer_port, s->core.journals.address);
     s->store.load = &s->core.load;
     rc = throttles_new(&s->store.throttles);
     if (rc == 0)
         rc = fs_relay_new(&s->core.journals, s->core.results, &s->core.load, &s->partitions, &s->store, &s->relay);
+    if (rc == 0)
+        rc = create_relay_loops(s, gateway_core_loop_count(&kind, o->loops));
     if (rc == 0)
         rc = create_partitions(s, o);
     if (rc == 0)
@@ -173,6 +242,12 @@ int fs_server_start(struct fs_server *s)
 {
     log_info("the file system gateway is at %s; `dfs fs create NAME` creates a file system, and `dfs mount NAME DIR` mounts it",
              s->core.journals.address);
+    for (uint32_t i = 0; i < s->relay_loop_count; i++) {
+        int rc = loop_start(s->relay_loops[i].core.loop);
+
+        if (rc != 0)
+            return rc;
+    }
     return gateway_core_start(&s->core);
 }
 
@@ -181,12 +256,19 @@ void fs_server_free(struct fs_server *s)
     if (s == NULL)
         return;
     gateway_core_join(&s->core);
+    for (uint32_t i = 0; i < s->relay_loop_count; i++)
+        gateway_core_join(&s->relay_loops[i].core);
     s->store.clean = NULL;
     s->store.drain = NULL;
     fs_cleaner_free(s->cleaner);
     fs_drainer_free(s->drainer);
     fs_relay_free(s->relay);
+    for (uint32_t i = 0; i < s->relay_loop_count; i++)
+        fs_relay_free(s->relay_loops[i].relay);
     partitions_free(s->partitions);
+    for (uint32_t i = 0; i < s->relay_loop_count; i++)
+        gateway_core_release(&s->relay_loops[i].core);
+    free(s->relay_loops);
     loop_timer_release(&s->publish);
     loop_timer_release(&s->release_timeout);
     throttles_free(s->store.throttles);

@@ -1,5 +1,6 @@
 /* The file system gateway as a daemon: the holder of file systems, which mounts and commands call at its peer port.  It is only a
- * client of the cluster, and runs on one loop of its own.  These functions belong to the main thread. */
+ * client of the cluster, with one loop for metadata and further ones that relay contents.
+ * These functions belong to the main thread. */
 #ifndef DFS_GATEWAY_FS_FS_SERVER_H
 #define DFS_GATEWAY_FS_FS_SERVER_H
 

@@ -4,6 +4,8 @@
 
 #include "gateway/core/gateway_options.h"
 
+#define FS_LOOPS_MAX 64u
+
 struct fs_server_options {
     struct gateway_options core;
     const char *ip;        /* at which mounts and other gateways reach the peer port */
@@ -11,6 +13,7 @@ struct fs_server_options {
     uint16_t peer_port;
     uint64_t cache_bytes;
     double undo_days;
+    uint32_t loops; /* that relay; 0: the default */
 };
 
 #endif

@@ -79,6 +79,8 @@ static void on_accept(void *arg, struct loop *loop, int fd, const struct sockadd
     struct http_lane *lane = lane_of(s, loop);
     CHECK(lane != NULL);
     uint32_t row = ip_quota_bucket(&s->ip_quota, peer), open = lane_opened(lane), limit = lane_connection_limit(lane, row);
+    if (s->opts.prefix.n != 0)
+        open += listener_undecided(s->listener);
     if (open > limit && evict_denied(lane, open - limit))
         open = limit;
     if (open <= limit && !budget_is_exhausted(lane)) {
@@ -131,6 +133,8 @@ int http_server_new(const struct http_server_options *o, struct http_server **ou
         .unpaced_local = o->unpaced_local,
         .ip_quota = &s->ip_quota,
         .low_priority_loops = o->low_priority_loops,
+        .prefix = o->prefix,
+        .undecided_max = o->max_connections,
         .arg = s,
     };
     int rc = listener_new(&lo, &s->listener);

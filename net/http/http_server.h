@@ -90,6 +90,7 @@ struct http_server_options {
     struct loop *const *loops; /* borrowed for the server's life */
     uint32_t loop_count;
     uint32_t low_priority_loops; /* listener.h */
+    struct bytes prefix;         /* listener.h */
     uint32_t connections_per_ip; /* net/ip_quota.h */
     const char *host;
     uint16_t port;

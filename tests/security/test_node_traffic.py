@@ -6,12 +6,14 @@ import os
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, metric, raw
 from kit.fs.faults import DrivenMount
 from kit.network import make_network
 from kit.s3.servers import S3Cluster
 from kit.security.deployment import secured
+from kit.sites import Sites
 
 CLIENTS, HANDSHAKES_MAX = 64, 16
 TAKEOVER_HANDSHAKES_MAX = 55
@@ -36,15 +38,20 @@ def growth(action, name, **labels):
     return [(metric(n.volume, name, labels) or 0) - count for n, count in zip(s.nodes, before)]
 
 
-def check_locality(c, node, write, read):
-    index, times = s.nodes.index(node), 12
+def check_local_writes(c, node, write, times=12):
+    index = s.nodes.index(node)
     write(times)  # this creates the volumes
     s.converge()
     led = growth(lambda: [write(i) for i in range(times)], PREFIX + 'request_seconds_count', type='writeToReplicas')
     c.ok('the node is the primary of its writes', led[index] >= times and sum(led) - led[index] <= 2, led)
+    c.ok('it does not encrypt to itself', metric(node.volume, 'dfs_tls_handshakes_total', {'outcome': 'self'}) > 0)
+
+
+def check_locality(c, node, write, read, times=12):
+    index = s.nodes.index(node)
+    check_local_writes(c, node, write, times)
     sent = growth(lambda: c.ok('the content is right', all(read(i) == LARGE for i in range(times))), PREFIX + 'bytes_out_total')
     c.ok('the node serves its reads', sent[index] >= times * len(LARGE) and sum(sent) - sent[index] < len(LARGE), sent)
-    c.ok('it does not encrypt to itself', metric(node.volume, 'dfs_tls_handshakes_total', {'outcome': 'self'}) > 0)
 
 
 def holder_of(partition):
@@ -62,7 +69,9 @@ def s3_uses_the_local_replica(c):
 def the_relay_uses_the_local_replica(c):
     def write(i):
         with writer.opened(f'file{i}', os.O_WRONLY | os.O_CREAT):
-            writer.write(LARGE)
+            for offset in 0, len(LARGE) // 2:  # each half is small enough for the holder
+                writer.write(LARGE[offset:offset + len(LARGE) // 2], offset)
+                writer.fsync()
 
     def read(i):
         with reader.opened(f'file{i}', os.O_RDONLY):
@@ -77,7 +86,11 @@ def the_relay_uses_the_local_replica(c):
     writer, reader = (mount.connect() for mount in mounts)
     s.holds(lambda: True, 8)  # the partitions spread over the gateways meanwhile
     write(0)
-    check_locality(c, holder_of('fs/1'), write, read)
+    check_local_writes(c, holder_of('fs/1'), write)
+    for number, node in enumerate(s.nodes, 1):  # so that the bytes between the nodes are counted
+        simulation.control.sim_set_site(node.host.encode(), number)
+    files = Sites.crossings(len(LARGE), lambda: c.ok('the content is right', all(read(i) == LARGE for i in range(12))))
+    c.ok('every relay reads from its own node', files < 1, files)
 
 
 def other_processes_need_tls_and_tokens(c):

@@ -10,20 +10,21 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.fs import peer
+from kit.fs.relays import RelayClient
 from kit.fs.servers import FsServer
 from kit.process import TCP_ESTABLISHED, tcp_table
 from kit.system import temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
 o = arguments(__doc__)
-EDENIED, ESTALE = -24, -22  # needle/err.h
+EBUSY, EDENIED, ESTALE = -17, -24, -22  # needle/err.h
 MIB, BUFFER_MIB = 1 << 20, 192  # for large requests
 
 
-def new_client():
+def new_client(kind=peer.KeyClient):
     path = os.path.join(temp_dir(), 'key')
     server.must('key', 'new', 'home', '-keyFile=' + path)
-    return peer.KeyClient(path, server)
+    return kind(path, server)
 
 
 def remove(client):
@@ -51,7 +52,7 @@ def unfinished_requests(client):
     """Waits until the gateway has read them.  Otherwise it might reject one of them instead of a later request."""
     ports = set()
     request = client.request(peer.TASK, bytes(8 * MIB - 1024))
-    head = f'POST /partitions HTTP/1.1\r\nHost: gateway\r\nContent-Length: {len(request)}\r\n\r\n'.encode()
+    head = f'POST {client.route} HTTP/1.1\r\nHost: gateway\r\nContent-Length: {len(request)}\r\n\r\n'.encode()
     with contextlib.ExitStack() as stack:
         for _ in range(BUFFER_MIB // 8):
             connection = stack.enter_context(socket.create_connection((server.host, server.peer_port), PATIENCE_S))
@@ -72,6 +73,15 @@ def a_removed_key_takes_no_memory(c):
     c.equal('it is told why', large_task(removed), EDENIED)
 
 
+def all_loops_share_the_memory(c):
+    removed, other = new_client(RelayClient), new_client(RelayClient)
+    with unfinished_requests(removed):
+        c.ok('a relay asks for a pause', eventually(lambda: other.write(MIB)[0] == EBUSY))
+        c.equal('the main loop has no room either', large_task(new_client()), None)
+        remove(removed)
+        c.ok('a removal frees it', eventually(lambda: other.write(MIB)[0] == 0))
+
+
 def a_write_is_stored_once(c):
     client, head = new_client(), peer.message({1: 2, 4: 4})
     write = struct.pack('>H', len(head)) + head + bytes(8)
@@ -87,7 +97,7 @@ def a_write_is_stored_once(c):
 
 
 checks = Checks()
-with FsServer(o.dfs).up() as server:
+with FsServer(o.dfs, ['-fs.loops=3']).up() as server:
     server.create('home')
-    run_cases(checks, [a_removed_key_takes_no_memory, a_write_is_stored_once])
+    run_cases(checks, [a_removed_key_takes_no_memory, all_loops_share_the_memory, a_write_is_stored_once])
 checks.done()

@@ -23,22 +23,35 @@ uint64_t fs_needle_proof(const Fs__Key *key, const Fs__Needle *needle)
     return be64_get(hash);
 }
 
-struct bytes fs_task_encode(const Fs__Task *task, char *out, size_t cap)
+/* Protobuf merges messages that follow each other. */
+struct bytes fs_task_extend(const Fs__Task *more, char *out, size_t cap)
 {
-    size_t bytes = fs__task__get_packed_size(task);
+    size_t old_bytes = be16_get(out);
+    size_t bytes = old_bytes + fs__task__get_packed_size(more);
 
     CHECK(LENGTH_BYTES + bytes <= cap);
     be16_put(out, (uint16_t)bytes);
-    fs__task__pack(task, (uint8_t *)out + LENGTH_BYTES);
+    fs__task__pack(more, (uint8_t *)out + LENGTH_BYTES + old_bytes);
     return bytes_of(out, LENGTH_BYTES + bytes);
+}
+
+struct bytes fs_task_encode(const Fs__Task *task, char *out, size_t cap)
+{
+    be16_put(out, 0);
+    return fs_task_extend(task, out, cap);
+}
+
+static bool is_proven(const Fs__Key *key, const Fs__Needle *needle)
+{
+    return needle->proof == fs_needle_proof(key, needle) && needle->size <= FS_NEEDLE_BYTES;
 }
 
 static bool may_read(const Fs__Key *key, const Fs__Task *task)
 {
     const Fs__Needle *needle = task->needle;
 
-    return needle != NULL && needle->proof == fs_needle_proof(key, needle) && needle->size <= FS_NEEDLE_BYTES &&
-           task->length != 0 && (uint64_t)task->offset + task->length <= fs_stored_bytes(needle->size);
+    return needle != NULL && is_proven(key, needle) && task->length != 0 &&
+           (uint64_t)task->offset + task->length <= fs_stored_bytes(needle->size);
 }
 
 static int check(const Fs__Key *key, const Fs__Task *task, struct bytes data)
@@ -57,6 +70,8 @@ static int check(const Fs__Key *key, const Fs__Task *task, struct bytes data)
         return task->length != 0 && task->length <= FS_NEEDLE_BYTES && data.n == fs_stored_bytes(task->length) ? 0 : DFS_EPROTO;
     case FS__TASK__KIND__SNAPSHOT_CALL:
         return task->snapshot[0] != '\0' ? 0 : DFS_EPROTO;
+    case FS__TASK__KIND__ROUTE:
+        return task->needle == NULL || is_proven(key, task->needle) ? 0 : DFS_EINVAL;
     default:
         return DFS_EPROTO;
     }

@@ -14,6 +14,7 @@
 #include "gateway/fs/mount/needle_write.h"
 #include "gateway/fs/mount/recalls.h"
 #include "gateway/fs/mount/refresh.h"
+#include "gateway/fs/mount/routes.h"
 #include "gateway/fs/mount/unnamed_reports.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/array.h"
@@ -158,6 +159,8 @@ static void send_poll(struct mount *m, uint64_t *open_inodes, size_t count, uint
 
     if (op == NULL)
         return;
+    if (m->routes != NULL)
+        routes_report(m->routes, poll);
     poll->read_bytes = m->read_bytes;
     poll->written_bytes = m->written_bytes;
     m->read_bytes = 0;
@@ -225,6 +228,8 @@ static void on_tick(void *arg)
         visit_files(m, drop_idle_read_ahead);
     operations_resume_stalled(m);
     refresh_tick(m);
+    if (m->routes != NULL)
+        routes_tick(m->routes);
     leased_names_trim(&m->names, mount_now_ms(m));
     handles_forget_retries(m, mount_now_ms(m) - min_u64(mount_now_ms(m), RETRY_MEMORY_MS));
     if (m->is_snapshot)
@@ -243,6 +248,8 @@ static void on_tick(void *arg)
 
 void mount_start(struct mount *m, struct mount_request *r)
 {
+    if (m->routes != NULL)
+        routes_tick(m->routes);
     if (!m->is_snapshot) {
         register_client(m, r);
         return;
@@ -320,6 +327,10 @@ int mount_new(const struct mount_options *o, struct mount **out)
 
     if (m == NULL)
         return DFS_ENOMEM;
+    if (o->has_key && routes_new(o->objects->loop, o->partitions, o->partition, &m->routes) != 0) {
+        free(m);
+        return DFS_ENOMEM;
+    }
     m->options = *o;
     m->loop = o->objects->loop;
     m->is_snapshot = o->snapshot != NULL || o->snapshot_name != NULL;
@@ -372,6 +383,7 @@ void mount_free(struct mount *m)
     unnamed_reports_release(m);
     vnodes_release(m);
     export_free(m->export);
+    routes_free(m->routes);
     buffer_pool_release(&m->buffers);
     loop_timer_release(&m->tick);
     free(m->retrying);

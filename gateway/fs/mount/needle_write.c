@@ -1,4 +1,4 @@
-/* Writes needles itself, or has the holder write them if the mount has a key, and limits how many needles are sent at a time. */
+/* Writes needles itself, or has a gateway write them if the mount has a key, and limits how many needles are sent at a time. */
 #include "gateway/fs/mount/needle_write.h"
 
 #include "gateway/fs/base/fs_tenant.h"

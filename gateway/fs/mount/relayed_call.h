@@ -1,8 +1,9 @@
-/* A task that a mount with a key sends to the holder, in place of a request to a volume server.  Private to this directory; the
- * mount's loop. */
+/* A read or write that a mount with a key sends to a gateway, in place of a request to a volume server.  Private to this directory;
+ * the mount's loop. */
 #ifndef DFS_GATEWAY_FS_MOUNT_RELAYED_CALL_H
 #define DFS_GATEWAY_FS_MOUNT_RELAYED_CALL_H
 
+#include "gateway/fs/mount/routes.h"
 #include "gateway/fs/mount/state.h"
 
 /* Its owner zeroes it once. */
@@ -11,7 +12,13 @@ struct relayed_call {
 
     /* private */
     char head[FS_TASK_HEAD_BYTES];
-    struct loop_timer failure;
+    struct mount *mount;
+    uint32_t volume_id; /* 0 for a write */
+    struct route_wait wait;
+    struct relay_call attempt;
+    uint32_t failures; /* of relays */
+    uint32_t pauses;   /* because they lacked memory */
+    struct loop_timer timer;
 };
 
 /* `data` is borrowed until done(), which is called once, and never inside the start.  An outage is waited out. */

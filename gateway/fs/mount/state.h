@@ -297,6 +297,8 @@ struct mount {
     bool are_writes_paused;
     uint64_t no_room_since_ms; /* 0: the last needle was stored */
 
+    struct routes *routes; /* NULL without a key */
+
     /* Reading. */
     struct read_queue read_queues[READ_QUEUES]; /* by the volume's id, so that one that is unavailable does not stall all reads */
     uint32_t streams;                           /* handles that have read ahead */

@@ -11,12 +11,14 @@
 #include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/base/id_source.h"
 #include "gateway/fs/base/task.h"
+#include "gateway/fs/relay/route.h"
 #include "gateway/fs/relay/task_limit.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_scope.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/map/partitions/peer_buffer.h"
+#include "gateway/map/partitions/relays.h"
 #include "gateway/service/chunk_put.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -24,6 +26,7 @@
 #include "net/health/request_results.h"
 
 #define PATIENCE_MS          30000u /* with an outage; then the mount sends the task again */
+#define REFUND_TIMEOUT_MS    500u
 #define TICK_MS              10000u
 #define HOLD_MS              60000u  /* after a write; a later commit may find the grant closed */
 #define FULL_HOLD_MS         3000u   /* the same in a full store */
@@ -60,7 +63,9 @@ struct fs_relay {
     const struct journal_client *client;
     struct request_results *results;
     struct partitions *const *partitions;
-    struct fs_store *store;
+    struct fs_store *store; /* NULL on a relay loop */
+    struct addr address;    /* that this gateway advertises */
+    struct fs_relay_totals totals;
     struct loop *loop;
     struct loop_timer tick;
     struct client_load *load;
@@ -88,6 +93,11 @@ struct task {
     struct peer_buffer *buffer;
     struct fetch fetch;
     struct chunk_put put;
+    int put_rc; /* during its refund */
+    struct admission_request admission;
+    struct partition_call admission_call;
+    struct master_lookup replicas; /* of a ROUTE */
+    bool awaits_replicas;
     char journal[JOURNAL_NAME_MAX];
     struct partition_call lookup; /* of `subvolume` */
     uint64_t subvolume;           /* whose own snapshot an ATTACH prefers, or 0 */
@@ -96,6 +106,17 @@ struct task {
     struct snapshot *snapshot;
     struct map_call call;
 };
+
+static bool is_at_holder(const struct task *t)
+{
+    return t->relay->store != NULL;
+}
+
+/* Elsewhere the mount has other gateways to try. */
+static uint32_t patience_ms(const struct task *t)
+{
+    return is_at_holder(t) ? PATIENCE_MS : RELAY_PATIENCE_MS;
+}
 
 static void begin_counting(struct task *t, enum request_class kind)
 {
@@ -139,6 +160,26 @@ static void count_result(const struct task *t, int rc)
     }
 }
 
+/* Frees the task. */
+static void respond(struct task *t, int rc, struct bytes response)
+{
+    partition_task_end(t->peer, rc, rc == 0 ? response : BYTES_NONE);
+    journal_fetch_release(&t->fetch);
+    if (t->put.done != NULL)
+        chunk_put_cancel(&t->put);
+    partition_cancel(&t->lookup);
+    partition_cancel(&t->admission_call);
+    if (t->awaits_replicas)
+        master_lookup_cancel(t->relay->client->objects->masters, &t->replicas);
+    root_read_cancel(&t->root);
+    root_read_release(&t->root);
+    task_limit_cancel(&t->limit);
+    LIST_REMOVE(t, link);
+    arena_release(&t->arena);
+    peer_buffer_unref(t->buffer);
+    free(t);
+}
+
 /* DFS_EDENIED would tell the mount that its key is removed. */
 static void end_task(struct task *t, int rc, struct bytes response)
 {
@@ -150,18 +191,7 @@ static void end_task(struct task *t, int rc, struct bytes response)
         rc = DFS_ESTALE;
     else if (rc == DFS_EDENIED)
         rc = DFS_EIO;
-    partition_task_end(t->peer, rc, rc == 0 ? response : BYTES_NONE);
-    journal_fetch_release(&t->fetch);
-    if (t->put.done != NULL)
-        chunk_put_cancel(&t->put);
-    partition_cancel(&t->lookup);
-    root_read_cancel(&t->root);
-    root_read_release(&t->root);
-    task_limit_cancel(&t->limit);
-    LIST_REMOVE(t, link);
-    arena_release(&t->arena);
-    peer_buffer_unref(t->buffer);
-    free(t);
+    respond(t, rc, response);
 }
 
 static void end_with_message(struct task *t, const ProtobufCMessage *message)
@@ -185,6 +215,8 @@ static void on_fetched(struct fetch *f, int rc)
 {
     struct task *t = CONTAINER_OF(f, struct task, fetch);
 
+    if (rc == 0)
+        t->relay->totals.read_bytes += t->message->length;
     end_task(t, rc, bytes_of(t->buffer->data, t->message->length));
 }
 
@@ -204,9 +236,11 @@ static int start_read(struct task *t)
         .offset = m->offset,
         .length = m->length,
         .is_unverified = m->is_unverified,
-        .patience_ms = PATIENCE_MS,
+        .patience_ms = patience_ms(t),
         .done = on_fetched,
     };
+    if (!is_at_holder(t))
+        master_client_prefer_host(t->relay->client->objects->masters, t->relay->address.host);
     begin_counting(t, REQUEST_READ);
     journal_fetch_start(t->relay->client->objects, &t->fetch);
     return 0;
@@ -248,6 +282,40 @@ static void seal(struct chunk_put *put, const struct fid *fid)
     fs_blocks_seal((char *)(uintptr_t)put->needle.p, CONTAINER_OF(put, struct task, put)->message->length, fid->key);
 }
 
+/* Returns 0 if done() will be called. */
+static int call_holder(struct task *t, bool is_refund, void (*done)(struct partition_call *, int, struct bytes))
+{
+    t->admission = admission_request_of(t->key->id, t->message->length, is_refund);
+    t->admission_call = (struct partition_call){
+        .index = t->peer->index,
+        .request = bytes_of(&t->admission, sizeof t->admission),
+        .timeout_ms = is_refund ? REFUND_TIMEOUT_MS : RELAY_PATIENCE_MS,
+        .done = done,
+        .kind = PARTITION_ADMISSION,
+    };
+    return partition_start(*t->relay->partitions, &t->admission_call);
+}
+
+static void on_refunded(struct partition_call *call, int rc, struct bytes permit)
+{
+    struct task *t = CONTAINER_OF(call, struct task, admission_call);
+
+    (void)rc; /* the holder forgets a charge after a few minutes */
+    (void)permit;
+    end_task(t, t->put_rc, BYTES_NONE);
+}
+
+/* For a write that has been admitted.  Only a key with a quota is charged. */
+static void fail_write(struct task *t, int rc)
+{
+    t->put_rc = rc;
+    if (is_at_holder(t))
+        fs_store_cancel_needle(t->relay->store, t->peer->index, t->key, t->message->length);
+    else if (t->key->quota_bytes != 0 && call_holder(t, true, on_refunded) == 0)
+        return;
+    end_task(t, rc, BYTES_NONE);
+}
+
 static void on_put(struct chunk_put *put, int rc, struct granted_id id)
 {
     struct task *t = CONTAINER_OF(put, struct task, put);
@@ -256,9 +324,8 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     if (rc != 0) {
         if (rc == DFS_ENOSPC) /* the grants may have needles whose commits have failed */
             release_holds(w, loop_now_ms(t->relay->loop) + HOLD_MS - FULL_HOLD_MS);
-        fs_store_cancel_needle(t->relay->store, put->partition, t->key, t->message->length);
         granted_id_release(&id);
-        end_task(t, rc, BYTES_NONE);
+        fail_write(t, rc);
         return;
     }
     Fs__Needle *needle = FS_MESSAGE(Needle, needle, .volume = id.fid.volume_id, .key = id.fid.key, .cookie = id.fid.cookie,
@@ -267,23 +334,36 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     needle->proof = fs_needle_proof(t->key, needle);
     w->used_ms = note_use(t->relay);
     hold_grant(w, id);
+    t->relay->totals.written_bytes += t->message->length;
     end_with_message(t, &needle->base);
 }
 
-static int start_write(struct task *t)
+/* NULL: out of memory. */
+static struct relay_writer *get_writer(struct fs_relay *r, uint32_t partition)
+{
+    struct relay_writer *w = r->writers[partition];
+
+    if (w != NULL)
+        return w;
+    w = calloc(1, sizeof *w);
+    if (w == NULL)
+        return NULL;
+    r->writers[partition] = w;
+    fs_id_source_init(&w->ids, r->client->objects, *r->partitions, 0);
+    if (r->store == NULL) /* the mount has chosen this node, whereas the holder must spread what it gets */
+        w->ids.pool.writer->own_host = r->address.host;
+    return w;
+}
+
+static void put_needle(struct task *t)
 {
     struct fs_relay *r = t->relay;
-    struct relay_writer *w = r->writers[t->peer->index];
+    struct relay_writer *w = get_writer(r, t->peer->index);
 
     if (w == NULL) {
-        w = calloc(1, sizeof *w);
-        if (w == NULL)
-            return DFS_ENOMEM;
-        r->writers[t->peer->index] = w;
-        fs_id_source_init(&w->ids, r->client->objects, *r->partitions, 0);
+        fail_write(t, DFS_ENOMEM);
+        return;
     }
-    if (!fs_store_admit_needle(r->store, t->peer->index, t->key, t->message->length))
-        return DFS_ENOSPC;
     w->ids.file_system = t->key->file_system;
     w->used_ms = note_use(r);
     t->put = (struct chunk_put){
@@ -291,12 +371,35 @@ static int start_write(struct task *t)
         .needle = t->data,
         .tenant = t->tenant,
         .date_s = FS_NEEDLE_DATE_S,
-        .patience_ms = PATIENCE_MS,
+        .patience_ms = patience_ms(t),
         .prepare = seal,
         .done = on_put,
     };
     begin_counting(t, REQUEST_WRITE);
     chunk_put_start(&w->ids.pool, &t->put);
+}
+
+static void on_admitted(struct partition_call *call, int rc, struct bytes permit)
+{
+    struct task *t = CONTAINER_OF(call, struct task, admission_call);
+
+    (void)permit;
+    if (rc == 0)
+        put_needle(t);
+    else if (rc == DFS_EDENIED || rc == DFS_ENOSPC)
+        respond(t, rc, BYTES_NONE);
+    else
+        respond(t, DFS_ESTALE, BYTES_NONE);
+}
+
+/* At the holder, a transaction has just admitted the task.  A relay loop has only a cached permit. */
+static int start_write(struct task *t)
+{
+    if (!is_at_holder(t))
+        return call_holder(t, false, on_admitted);
+    if (!fs_store_admit_needle(t->relay->store, t->peer->index, t->key, t->message->length))
+        return DFS_ENOSPC;
+    put_needle(t);
     return 0;
 }
 
@@ -319,6 +422,45 @@ static void free_writer(struct fs_relay *r, uint32_t partition)
     free(w->holds);
     free(w);
     r->writers[partition] = NULL;
+}
+
+/* ---- routes ---- */
+
+/* Without the replicas it names any gateways, because DFS_ESTALE would pause all calls of the mount. */
+static void end_with_route(struct task *t, uint32_t replica_count)
+{
+    const struct partitions *p = *t->relay->partitions;
+    struct bytes response = fs_route_pack(p, t->peer->site, t->replicas.places, replica_count, &t->arena);
+
+    end_task(t, response.p != NULL ? 0 : DFS_ENOMEM, response);
+}
+
+static void on_replicas(struct master_lookup *l, int rc)
+{
+    struct task *t = CONTAINER_OF(l, struct task, replicas);
+
+    t->awaits_replicas = false;
+    end_with_route(t, rc == 0 ? l->count : 0);
+}
+
+/* The holder may never read this volume, and so would not notice that it has moved. */
+static void start_route(struct task *t)
+{
+    struct master_client *masters = t->relay->client->objects->masters;
+    const Fs__Needle *needle = t->message->needle;
+
+    if (needle == NULL) {
+        end_with_route(t, 0);
+        return;
+    }
+    t->replicas = (struct master_lookup){.volume_id = needle->volume, .done = on_replicas, .no_wait = true};
+    master_client_forget(masters, needle->volume);
+    uint32_t count = master_client_places(masters, needle->volume, t->replicas.places);
+
+    if (count == 0)
+        t->awaits_replicas = master_lookup_start(masters, &t->replicas) == 0;
+    if (!t->awaits_replicas)
+        end_with_route(t, count);
 }
 
 /* ---- snapshots ---- */
@@ -596,8 +738,16 @@ static int start(struct task *t, struct bytes permit)
 
     if (rc != 0)
         return rc;
+    if (t->message->is_fallback)
+        t->relay->totals.fallbacks++;
     if (t->message->kind == FS__TASK__KIND__READ || t->message->kind == FS__TASK__KIND__WRITE)
         return admit_transfer(t);
+    if (!is_at_holder(t))
+        return DFS_EUNSUPPORTED;
+    if (t->message->kind == FS__TASK__KIND__ROUTE) {
+        start_route(t);
+        return 0;
+    }
     if (t->message->kind == FS__TASK__KIND__SNAPSHOT_CALL) {
         t->snapshot = find_snapshot(t);
         return t->snapshot != NULL ? start_call(t) : read_pins(t);
@@ -624,6 +774,11 @@ void fs_relay_start_task(void *relay, struct partition_task *task, struct bytes 
     int rc = start(t, permit);
     if (rc != 0)
         end_task(t, rc, BYTES_NONE);
+}
+
+const struct fs_relay_totals *fs_relay_totals(const struct fs_relay *r)
+{
+    return &r->totals;
 }
 
 static void on_tick(void *arg)
@@ -662,6 +817,7 @@ int fs_relay_new(const struct journal_client *client, struct request_results *re
     r->store = store;
     r->loop = client->objects->loop;
     r->load = load;
+    (void)addr_parse(bytes_str(client->address), &r->address); /* partitions_new() reports an invalid one */
     if (store != NULL)
         r->limits = (struct task_limits){.loop = r->loop, .throttles = store->throttles};
     loop_timer_init(&r->tick, r->loop, on_tick, r);

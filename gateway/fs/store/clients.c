@@ -20,6 +20,8 @@ struct fs_heard {
     bool has_no_open_files; /* as its last call has said */
     uint64_t subvolume;     /* as in its row */
     uint64_t locks;         /* the ranges that it has got from this holder */
+    uint32_t relays;        /* these two as its last Poll has said */
+    uint32_t reachable_relays;
 };
 
 /* ---- hearing ---- */
@@ -448,8 +450,11 @@ static int take_report(struct fs_txn *t, const Fs__Poll *poll)
         if (is_for_census)
             readers_add(tenant != NULL ? &tenant->census : &h->open_inodes, poll->open_inodes[i], 0, UINT64_MAX);
     }
-    if (heard != NULL)
+    if (heard != NULL) {
         heard->has_no_open_files = poll->has_no_open_files;
+        heard->relays = poll->relays;
+        heard->reachable_relays = poll->reachable_relays;
+    }
     if (is_for_census)
         heard->census = h->census;
     return 0;
@@ -669,6 +674,12 @@ static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *
     rc = map_next(cursor, &key, &value);
     if (rc != 0 && rc != DFS_ENOTFOUND)
         return fs_txn_defer(t, rc);
+    const struct fs_heard *heard = find_heard(&t->holder->hearing, id);
+
+    if (heard != NULL) {
+        client->relays = heard->relays;
+        client->reachable_relays = heard->reachable_relays;
+    }
     client->id = id;
     client->enforces_acls |= is_heard_to_enforce_acls(t, id);
     client->has_locks = rc == 0;

@@ -7,6 +7,8 @@
 #include "gateway/fs/store/subvolume_rows.h"
 #include "net/sys/rand.h"
 
+#define REMOVAL_BYTES_MAX 1024u /* such a call has a few numbers and at most one name */
+
 static int decode(struct fs_txn *t, struct bytes value, Fs__Key **out)
 {
     int rc = txn_decode(&t->rows, value, &fs__key__descriptor, out);
@@ -147,6 +149,25 @@ uint32_t fs_key_session_limit(struct bytes permit)
 
     arena_release(&arena);
     return 2 * clients;
+}
+
+static bool removes_keys(const Fs__Call *call)
+{
+    return call->op_case == FS__CALL__OP_REMOVE_KEY || call->op_case == FS__CALL__OP_REMOVE_SUBVOLUME ||
+           call->op_case == FS__CALL__OP_REMOVE_FILE_SYSTEM;
+}
+
+bool fs_request_removes_keys(struct bytes request)
+{
+    struct arena arena = {0};
+
+    if (request.n > REMOVAL_BYTES_MAX)
+        return false;
+    const Fs__Call *call = arena_unpack(&arena, &fs__call__descriptor, request);
+    bool may_remove = call == NULL || removes_keys(call); /* memory may be short */
+
+    arena_release(&arena);
+    return may_remove;
 }
 
 /* ---- the calls of commands ---- */

@@ -14,6 +14,8 @@ void fs_key_prove_layout(const Fs__Key *key, Fs__Layout *layout);
 int fs_key_admit(void *holder, struct map_txn *map, uint64_t id);
 /* For partition_service.session_limit: twice the number of mounts that the key can have. */
 uint32_t fs_key_session_limit(struct bytes permit);
+/* For partition_service.removes_keys(). */
+bool fs_request_removes_keys(struct bytes request);
 /* Counts the keys of a file system of format 1, which has no counter for them. */
 int fs_keys_count(struct fs_txn *t, uint32_t *out);
 /* Deletes all keys of a subvolume that has its counters, but not their clients. */

@@ -374,6 +374,23 @@ void fs_store_cancel_needle(struct fs_store *store, uint32_t partition, const Fs
         fs_tenant_settle_needle(tenant, bytes);
 }
 
+static int charge_key(void *holder, struct bytes permit, uint32_t bytes, bool is_refund)
+{
+    const struct fs_holder *h = holder;
+    struct arena arena = {0};
+    const Fs__Key *key = arena_unpack(&arena, &fs__key__descriptor, permit);
+    int rc = 0;
+
+    if (key == NULL)
+        rc = DFS_ENOMEM;
+    else if (is_refund)
+        fs_store_cancel_needle(h->store, h->index, key, bytes);
+    else if (!fs_store_admit_needle(h->store, h->index, key, bytes))
+        rc = DFS_ENOSPC;
+    arena_release(&arena);
+    return rc;
+}
+
 static void released(void *holder)
 {
     struct fs_holder *h = holder;
@@ -421,6 +438,8 @@ const struct partition_service fs_store_service = {
     .serve = serve,
     .serve_key = serve_key,
     .admit_key = fs_key_admit,
+    .charge_key = charge_key,
+    .removes_keys = fs_request_removes_keys,
     .session_limit = fs_key_session_limit,
     .report = report,
     .releasing = releasing,

@@ -196,6 +196,10 @@ static void fail(struct partition_exchange *x, int rc, const char *why)
 
 static void repeat(struct partition_exchange *x, bool may_have_run)
 {
+    if (may_have_run && x->kind == PEER_ADMIT && admission_is_refund(x->call->request)) {
+        fail(x, DFS_ETIMEOUT, "the outcome of a refund is unknown"); /* a second one would raise the key's limit */
+        return;
+    }
     x->may_have_run |= may_have_run;
     if (INJECTED(JOURNAL_BUG_NEW_TICKET))
         free_slot(x);
@@ -299,6 +303,8 @@ static void on_local_result(struct map_call *local, int rc, struct bytes respons
         recycle(x);
         return;
     }
+    if (rc == 0 && x->kind == PEER_ADMIT)
+        rc = admission_finish(x->part, x->call->request, response);
     if (rc == DFS_ESTALE) /* the map may report that it has closed only in a later step */
         x->part->calls.resume_ms = partition_now_ms(x->part) + PARTITION_BACKOFF.first_ms;
     take_result(x, rc, response);
@@ -376,6 +382,11 @@ static void fail_batch(struct batch *b, int rc, bool may_have_run)
     free_batch(b, may_have_run);
 }
 
+static bool names_window(const struct partition_exchange *x)
+{
+    return x->kind == PEER_TASK || x->kind == PEER_ADMIT;
+}
+
 static void take_entry(struct batch *b, const struct peer_entry *entry)
 {
     struct partition_exchange *x = b->exchanges[entry->position];
@@ -386,9 +397,13 @@ static void take_entry(struct batch *b, const struct peer_entry *entry)
         return;
     if (entry->kind == PEER_CHALLENGE)
         b->part->calls.challenge = entry->ticket.counter;
-    if (x->kind == PEER_TASK && entry->ticket.counter != REPLAY_WINDOW_NONE)
+    if (names_window(x) && entry->ticket.counter != REPLAY_WINDOW_NONE)
         b->part->calls.task_window = entry->ticket.counter;
-    if (entry->kind == PEER_RESULT)
+    bool has_permit = x->kind == PEER_ADMIT && entry->kind == PEER_RESULT && entry->rc == 0;
+
+    if (has_permit && !peer_keyring_check_step(b->part->set, entry->ticket.session))
+        fail(x, DFS_ELOADING, "this gateway may have missed a rotation");
+    else if (entry->kind == PEER_RESULT)
         take_result(x, entry->rc, entry->payload);
     else
         repeat(x, entry->kind != PEER_NOT_HOLDER);
@@ -437,7 +452,7 @@ static void add_to_batch(struct batch *b, struct partition_exchange *x)
 
     if (x->kind == PEER_OPEN_SESSION)
         entry.ticket.counter = b->part->calls.challenge;
-    if (x->kind == PEER_TASK)
+    if (names_window(x))
         entry.ticket.counter = b->part->calls.task_window;
     peer_message_lend(&b->peer.message, &entry);
     leave_place(x);

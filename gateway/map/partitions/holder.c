@@ -132,8 +132,10 @@ static void on_opened(void *arg)
         return;
     register_call_cancel(&part->lookup);
     calls_route(part, 0, "");
-    if (map_epoch(part->map) > 1) /* an earlier holder may have served other gateways a moment ago */
+    if (map_epoch(part->map) > 1) { /* an earlier holder may have served other gateways a moment ago */
         partitions_note_company(p);
+        admission_note_permit(part);
+    }
     part->tenure = TENURE_HELD;
     part->has_had_holder = true;
     part->challenge = rand_u64();

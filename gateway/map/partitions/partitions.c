@@ -1,71 +1,15 @@
-/* Creates, stops and frees a set of partitions, and runs the steps of each partition on a timer of its own. */
+/* Creates, stops and frees a set of partitions. */
 #include "gateway/map/partitions/partitions.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/map/partitions/relays.h"
 #include "gateway/map/partitions/state.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
 #define STOP_POLL_MS 5u
-
-static void run_steps(void *arg)
-{
-    struct partition *part = arg;
-
-    calls_step(part);
-    if (part->set->options.key != NULL)
-        locator_step(part);
-    else
-        holder_step(part);
-}
-
-/* NULL: out of memory. */
-static struct partition *partition_get(struct partitions *p, uint32_t index)
-{
-    struct partition *part = p->all[index];
-
-    if (part != NULL || (part = calloc(1, sizeof *part)) == NULL)
-        return part;
-    part->set = p;
-    part->index = index;
-    snprintf(part->name, sizeof part->name, "%s/%u", p->name, index);
-    loop_timer_init(&part->timer, p->loop, run_steps, part);
-    calls_init(part);
-    p->all[index] = part;
-    return part;
-}
-
-int partition_start(struct partitions *p, struct partition_call *call)
-{
-    static const enum peer_entry_kind kinds[] = {[PARTITION_TRANSACTION] = PEER_CALL,
-                                                 [PARTITION_TASK] = PEER_TASK,
-                                                 [PARTITION_GATEWAYS] = PEER_LOCATE,
-                                                 [PARTITION_ROTATION] = PEER_ROTATE};
-
-    if (call->index >= PARTITIONS_MAX || (p->options.key != NULL && call->index != p->options.key->index))
-        return DFS_EINVAL;
-    if (call->request.n + call->data.n > PARTITION_REQUEST_MAX)
-        return DFS_ETOOBIG;
-    if (p->is_freeing)
-        return DFS_ECANCELLED;
-    if (p->proxy != NULL)
-        return proxy_start(p->proxy, call);
-    if (p->count == 0)
-        label_want(p);
-    struct partition *part = partition_get(p, call->index);
-
-    return part != NULL ? calls_start(part, call, kinds[call->kind]) : DFS_ENOMEM;
-}
-
-void partition_cancel(struct partition_call *call)
-{
-    if (call->envelope != NULL)
-        proxy_cancel(call);
-    else
-        calls_cancel(call);
-}
 
 struct partitions_view partitions_view(const struct partitions *p)
 {
@@ -82,6 +26,59 @@ struct peer_buffer *partitions_keep_response(struct partitions *p)
     CHECK(p->response != NULL);
     p->response->references++;
     return p->response;
+}
+
+/* ---- relay loops ---- */
+
+struct partitions *partitions_of_relay_loop(const struct partitions *p, uint32_t index)
+{
+    CHECK(index < p->options.relay_loop_count);
+    return p->relay_loops[index];
+}
+
+/* What each loop of the peer port has for itself. */
+static void init_loop_parts(struct partitions *p)
+{
+    buffer_pool_init(&p->buffers, p->loop, 0);
+    p->buffers.spare_limit_bytes = PEER_SPARE_BYTES;
+    permits_init(p);
+}
+
+/* p->options.relay_loop_count counts those that were added. */
+static int add_relay_loops(struct partitions *p, const struct partitions_options *o)
+{
+    CHECK(o->relay_loop_count <= PARTITION_RELAY_LOOPS_MAX);
+    for (uint32_t i = 0; i < o->relay_loop_count; i++) {
+        struct partitions *proxy;
+        int rc = partitions_new_proxy(p, o->relay_loops[i].loop, &proxy);
+
+        if (rc != 0)
+            return rc;
+        proxy->options.start_task = o->start_task;
+        proxy->options.task_arg = o->relay_loops[i].task_arg;
+        init_loop_parts(proxy);
+        p->relay_loops[i] = proxy;
+        p->options.relay_loop_count++;
+    }
+    return 0;
+}
+
+static void release_all_permits(struct partitions *p)
+{
+    for (uint32_t i = 0; i < p->options.relay_loop_count; i++) {
+        p->relay_loops[i]->is_freeing = true;
+        permits_release(p->relay_loops[i]);
+    }
+    permits_release(p);
+}
+
+static void free_relay_loops(struct partitions *p)
+{
+    for (uint32_t i = 0; i < p->options.relay_loop_count; i++) {
+        proxy_release(p->relay_loops[i]->proxy);
+        buffer_pool_release(&p->relay_loops[i]->buffers);
+        free(p->relay_loops[i]);
+    }
 }
 
 /* ---- stopping ---- */
@@ -119,6 +116,8 @@ void partitions_stop(struct partitions *p, void (*stopped)(void *arg), void *arg
 static void release_owner(struct partitions *p)
 {
     p->is_stopping = p->is_freeing = true;
+    release_all_permits(p);
+    relays_release(p);
     label_release(p);
     placement_stop(p);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
@@ -128,9 +127,10 @@ static void release_owner(struct partitions *p)
         if (p->all[i] != NULL)
             holder_abort(p->all[i]);
     peer_call_release(&p->locator.call);
-    if (p->http != NULL) /* forwarded calls hold requests of the server */
-        http_client_stop(p->http);
-    http_server_free(p->server);
+    if (p->client.http != NULL) /* forwarded calls hold requests of the server */
+        http_client_stop(p->client.http);
+    peer_server_release(p);
+    free_relay_loops(p);
     peer_client_release(p);
     placement_release(p);
     peer_keyring_release(p);
@@ -204,18 +204,19 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
 
     if (p != NULL) {
         p->options = *o;
+        p->options.relay_loop_count = 0;
         p->objects = o->client->objects;
         p->loop = p->objects->loop;
         snprintf(p->name, sizeof p->name, "%s", o->name);
         loop_timer_init(&p->stop_timer, p->loop, on_stop_poll, p);
         p->has_aes = peer_cipher_has_aes();
-        buffer_pool_init(&p->buffers, p->loop, 0);
-        p->buffers.spare_limit_bytes = PEER_SPARE_BYTES;
+        init_loop_parts(p);
+        replay_filter_init(&p->replays);
         label_init(p, start_partitions);
         peer_keyring_init(p);
         placement_init(p);
     }
-    if (p == NULL || partition_get(p, 0) == NULL || peer_client_init(p) != 0 ||
+    if (p == NULL || partition_get(p, 0) == NULL || peer_client_init(p) != 0 || add_relay_loops(p, o) != 0 ||
         (is_gateway(p) && map_cache_new(o->cache_bytes, &p->cache) != 0)) {
         log_error("cannot set up the partitions: %s", dfs_err_text(DFS_ENOMEM));
         rc = DFS_ENOMEM;

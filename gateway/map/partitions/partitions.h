@@ -13,6 +13,8 @@
 #define PARTITIONS_MAX 256u
 #define PARTITION_REQUEST_MAX (8u << 20)
 
+#define PARTITION_RELAY_LOOPS_MAX 64u
+
 #define PARTITION_KEY_BYTES    32u
 #define PARTITION_GATEWAYS_MAX 4096u
 #define PARTITION_KEY_PATH_MAX 4096u
@@ -31,10 +33,11 @@ struct partition_key {
     char file[PARTITION_KEY_PATH_MAX];
 };
 
-/* A request with a key, which the holder serves outside a transaction.  It may arrive several times. */
+/* A request with a key, which the holder or a relay serves outside a transaction.  It may arrive several times. */
 struct partition_task {
     uint32_t index;
     struct bytes request; /* the service may change its bytes; valid until the task ends */
+    struct bytes site;    /* of its sender, if that has told the holder; valid as long */
 };
 /* The address of its sender, without the port.  Valid until the task ends. */
 const char *partition_task_sender(struct partition_task *task);
@@ -56,6 +59,10 @@ struct partition_service {
     int (*serve_key)(void *state, struct map_txn *t, uint64_t key, struct bytes request);
     /* Only reads, before a key opens a session or starts a task.  Its response is the task's permit.  DFS_EDENIED. */
     int (*admit_key)(void *state, struct map_txn *t, uint64_t key);
+    /* Counts a write that a relay is about to make under that permit, or takes that back.  DFS_ENOSPC, DFS_ENOMEM. */
+    int (*charge_key)(void *state, struct bytes permit, uint32_t bytes, bool is_refund);
+    /* Whether a request for serve() may remove keys.  Its response then waits for their permits to expire.  May be NULL. */
+    bool (*removes_keys)(struct bytes request);
     /* The map_call.session_limit of the key with that permit.  May be NULL. */
     uint32_t (*session_limit)(struct bytes permit);
     /* See map_events.report(). */
@@ -64,6 +71,13 @@ struct partition_service {
     void (*releasing)(void *state);
     /* The map has closed, and all transactions have ended.  Frees the state. */
     void (*released)(void *state);
+};
+
+/* A further loop, which runs tasks for every partition (relays.h).  It starts after partitions_new(), and ends before
+ * partitions_free(). */
+struct partition_relay_loop {
+    struct loop *loop;
+    void *task_arg;
 };
 
 struct partitions_options {
@@ -85,6 +99,8 @@ struct partitions_options {
     /* For a service with keys.  The permit is valid during the call. */
     void (*start_task)(void *task_arg, struct partition_task *task, struct bytes permit);
     void *task_arg;
+    const struct partition_relay_loop *relay_loops; /* needed only during partitions_new() */
+    uint32_t relay_loop_count;
     struct request_results *results; /* counts the calls at the peer port, if those come from clients; or NULL */
 };
 
@@ -143,6 +159,9 @@ enum partition_call_kind {
     /* For a tool, to partition 0, with a struct rotation_request (secrets.h).  The response is empty if all gateways have reached
      * that step.  Otherwise it says what is awaited, and the tool asks again.  DFS_EUNSUPPORTED: the holder is not upgraded. */
     PARTITION_ROTATION,
+    /* For a gateway and its proxies, with a struct admission_request (relays.h).  The response is the key's permit.  It
+     * fails with the codes of admit_key() and charge_key(), and with DFS_ELOADING if this gateway's secrets may be old. */
+    PARTITION_ADMISSION,
 };
 
 /* A request to a partition.  The caller owns it, zeroes it, and keeps it and the request until done() or partition_cancel(). */

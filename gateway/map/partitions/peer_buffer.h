@@ -1,5 +1,5 @@
 /* The memory of the peer port's messages.  A service and its clients use it too, so that the contents of a file are neither copied
- * between buffers nor faulted in for each message.  The loop of the partitions; not for a proxy. */
+ * between buffers nor faulted in for each message.  The loop of the partitions, or a relay loop. */
 #ifndef DFS_GATEWAY_MAP_PARTITIONS_PEER_BUFFER_H
 #define DFS_GATEWAY_MAP_PARTITIONS_PEER_BUFFER_H
 

@@ -6,23 +6,39 @@
 #include "needle/err.h"
 
 #define CONNECTIONS_PER_GATEWAY 1024u
+#define CONNECTIONS_PER_RELAY   64u
 
-int peer_client_init(struct partitions *p)
+static int open_client(struct peer_client *c, struct loop *loop, uint32_t connections)
 {
     struct http_client_options o;
 
     http_client_options_init(&o);
-    o.loop = p->loop;
-    o.max_per_address = CONNECTIONS_PER_GATEWAY;
-    int rc = http_client_new(&o, &p->http);
+    o.loop = loop;
+    o.max_per_address = connections;
+    int rc = http_client_new(&o, &c->http);
 
-    return rc != 0 ? rc : resolver_new(p->loop, p->http, &p->resolver);
+    return rc != 0 ? rc : resolver_new(loop, c->http, &c->resolver);
+}
+
+static void close_client(struct peer_client *c)
+{
+    resolver_free(c->resolver);
+    http_client_free(c->http);
+}
+
+int peer_client_init(struct partitions *p)
+{
+    int rc = open_client(&p->client, p->loop, CONNECTIONS_PER_GATEWAY);
+
+    if (rc == 0 && p->options.key != NULL)
+        rc = open_client(&p->relay_client, p->loop, CONNECTIONS_PER_RELAY);
+    return rc;
 }
 
 void peer_client_release(struct partitions *p)
 {
-    resolver_free(p->resolver);
-    http_client_free(p->http);
+    close_client(&p->client);
+    close_client(&p->relay_client);
 }
 
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
@@ -66,14 +82,24 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     c->done(c, rc, entries, count);
 }
 
+static struct bytes target_of(const struct peer_call *c)
+{
+    if (c->is_relayed)
+        return BYTES_LIT(PEER_TASK_ROUTE);
+    if (c->asks_to_forward)
+        return BYTES_LIT(PEER_ROUTE "?" FORWARD_QUERY);
+    return BYTES_LIT(PEER_ROUTE);
+}
+
 int peer_call_start(struct partitions *p, struct peer_call *c, const char *address, uint32_t index)
 {
     static const struct http_call_ops ops = {.on_head = on_head, .on_body = on_body, .on_done = on_done};
+    struct peer_client *client = c->is_relayed ? &p->relay_client : &p->client;
     struct addr *addr;
-    int rc = resolver_get(p->resolver, bytes_str(address), ADDR_OF_GATEWAY, p->resolve_since_ms, &addr);
+    int rc = resolver_get(client->resolver, bytes_str(address), ADDR_OF_GATEWAY, client->resolve_since_ms, &addr);
 
     if (rc != 0 && rc != DFS_EAGAIN) /* the next call asks the name server again */
-        p->resolve_since_ms = loop_now_ms(p->loop) + 1;
+        client->resolve_since_ms = loop_now_ms(p->loop) + 1;
     if (rc != 0)
         return rc;
     c->header = (struct peer_header){.partition = index, .sender = is_gateway(p) ? p->options.client->holder : 0};
@@ -88,7 +114,7 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
     struct http_call_request request = {
         .addr = addr,
         .method = HTTP_POST,
-        .target = c->asks_to_forward ? BYTES_LIT(PEER_ROUTE "?" FORWARD_QUERY) : BYTES_LIT(PEER_ROUTE),
+        .target = target_of(c),
         .body = &c->message.sealed,
         .body_count = 1,
         .room = offer_room,
@@ -98,7 +124,7 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
         .arg = c,
     };
 
-    return http_call_start(p->http, &request, &c->http);
+    return http_call_start(client->http, &request, &c->http);
 }
 
 void peer_call_release(struct peer_call *c)

@@ -12,6 +12,7 @@
 /* A gateway also reads the label without a reason, because whoever has an old secret can fake the responses to heartbeats. */
 #define ROUTINE_MS          60000u
 #define ROTATING_ROUTINE_MS 5000u
+#define UNCONFIRMED_MS      120000u /* then it stops relaying, because permits can be faked too */
 
 /* Reads the file of a key, which may block. */
 struct key_reader {
@@ -23,9 +24,24 @@ struct key_reader {
 
 /* ---- using the secrets ---- */
 
-static struct partitions *owner_of(struct partitions *p)
+struct peer_secrets peer_keyring_get(struct partitions *p)
 {
-    return p->owner != NULL ? p->owner : p;
+    struct peer_keyring *k = &owner_of(p)->keyring;
+
+    pthread_mutex_lock(&k->lock);
+    struct peer_secrets secrets = k->secrets;
+    pthread_mutex_unlock(&k->lock);
+    return secrets;
+}
+
+bool peer_keyring_check_step(struct partitions *p, uint64_t step)
+{
+    const struct peer_keyring *k = &p->keyring;
+    bool is_current = step <= k->secrets.step && loop_now_ms(p->loop) < k->confirmed_ms + UNCONFIRMED_MS;
+
+    if (!is_current)
+        peer_keyring_refresh(p);
+    return is_current;
 }
 
 uint32_t partitions_keys_version(struct partitions *p)
@@ -66,6 +82,7 @@ void peer_keyring_set(struct partitions *p, const struct peer_secrets *s)
     struct peer_keyring *k = &p->keyring;
 
     k->read_ms = loop_now_ms(p->loop);
+    k->confirmed_ms = k->read_ms;
     if (k->version != 0 && s->step == k->secrets.step && secrets_accept(&k->secrets, s->current) &&
         secrets_accept(&k->secrets, s->other))
         return;
@@ -154,13 +171,22 @@ static void on_timer(void *arg)
         start_reader(p);
 }
 
-void peer_keyring_refresh(struct partitions *p)
+static void plan_read(void *arg)
 {
+    struct partitions *p = arg;
     struct peer_keyring *k = &p->keyring;
     uint64_t passed_ms = loop_now_ms(p->loop) - k->read_ms;
 
     if (!p->is_freeing && !loop_timer_pending(&k->timer))
         loop_timer_set(&k->timer, PAUSE_MS - min_u64(passed_ms, PAUSE_MS));
+}
+
+void peer_keyring_refresh(struct partitions *p)
+{
+    if (p->owner != NULL)
+        loop_signal_raise(&p->owner->keyring.doubted);
+    else
+        plan_read(p);
 }
 
 /* A read that has begun before this gateway took the partition may return an earlier label. */
@@ -204,12 +230,14 @@ void peer_keyring_init(struct partitions *p)
 {
     pthread_mutex_init(&p->keyring.lock, NULL);
     loop_timer_init(&p->keyring.timer, p->loop, on_timer, p);
+    loop_signal_init(&p->keyring.doubted, p->loop, plan_read, p);
 }
 
 void peer_keyring_release(struct partitions *p)
 {
     struct peer_keyring *k = &p->keyring;
 
+    loop_signal_release(&k->doubted);
     work_pool_free(k->pool);
     if (k->reader != NULL)
         loop_run_posted(p->loop);

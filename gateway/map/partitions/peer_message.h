@@ -9,6 +9,7 @@
 #include "net/text/text_buffer.h"
 
 #define PEER_ROUTE        "/partitions"
+#define PEER_TASK_ROUTE   "/tasks"
 #define PEER_HEADER_BYTES 56u
 #define PEER_ENTRY_BYTES 24u /* without the payload */
 #define PEER_ENTRIES_MAX 64u
@@ -37,6 +38,9 @@ enum peer_entry_kind {
     /* Payload: the site of the sender, from which the other entries of the request come.  If no gateway is in that site, the result
      * for a key lists those that have one. */
     PEER_SITE,
+    /* Payload: a struct admission_request; not with a key.  ticket.counter is as for PEER_TASK.  The result has the permit,
+     * and in ticket.session the step of the holder's secrets. */
+    PEER_ADMIT,
 };
 
 struct peer_entry {

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/map/partitions/relays.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -123,6 +124,23 @@ static void expire_members(struct partitions *p)
     for (uint32_t i = s->member_count; i-- > 0;)
         if (loop_now_ms(p->loop) >= s->members[i].heard_ms + MEMBER_EXPIRY_MS)
             s->members[i] = s->members[--s->member_count];
+}
+
+bool partitions_gateway_at(const struct partitions *p, uint32_t position, struct known_gateway *out)
+{
+    const struct placement *s = &p->placement;
+    const struct journal_client *own = p->options.client;
+
+    if (position > s->member_count)
+        return false;
+    if (position == 0) {
+        *out = (struct known_gateway){.id = own->holder, .address = own->address, .site = s->site.name};
+        return true;
+    }
+    const struct known_member *k = &s->members[position - 1];
+
+    *out = (struct known_gateway){.id = k->member.id, .address = k->member.address, .site = k->site.name};
+    return true;
 }
 
 bool partitions_all_have_revision(const struct partitions *p, uint8_t revision)

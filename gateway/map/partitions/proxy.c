@@ -221,7 +221,7 @@ int proxy_start(struct partition_proxy *x, struct partition_call *call)
 {
     struct partition_envelope *e = malloc(sizeof *e + call->request.n);
 
-    CHECK(call->envelope == NULL && call->kind == PARTITION_TRANSACTION);
+    CHECK(call->envelope == NULL && (call->kind == PARTITION_TRANSACTION || call->kind == PARTITION_ADMISSION));
     if (e == NULL)
         return DFS_ENOMEM;
     *e = (struct partition_envelope){.proxy = x, .caller = call, .call = *call};

@@ -10,6 +10,7 @@
 void replay_filter_init(struct replay_filter *f)
 {
     *f = (struct replay_filter){.window = rand_u64() / 2 + REPLAY_WINDOW_UNKNOWN + 2};
+    pthread_mutex_init(&f->lock, NULL);
     rand_bytes(f->hash_key, sizeof f->hash_key);
 }
 
@@ -17,6 +18,7 @@ void replay_filter_release(struct replay_filter *f)
 {
     free(f->tables);
     f->tables = NULL;
+    pthread_mutex_destroy(&f->lock);
 }
 
 static uint64_t *table_of(const struct replay_filter *f, uint64_t window)
@@ -34,7 +36,7 @@ static uint64_t *find(uint64_t *table, uint64_t hash)
     return &table[i];
 }
 
-bool replay_filter_admit(struct replay_filter *f, uint64_t window, struct bytes id)
+static bool admit_locked(struct replay_filter *f, uint64_t window, struct bytes id)
 {
     uint8_t digest[crypto_shorthash_BYTES];
 
@@ -58,4 +60,12 @@ bool replay_filter_admit(struct replay_filter *f, uint64_t window, struct bytes 
         memset(table_of(f, f->window), 0, SLOTS * sizeof *f->tables);
     }
     return true;
+}
+
+bool replay_filter_admit(struct replay_filter *f, uint64_t window, struct bytes id)
+{
+    pthread_mutex_lock(&f->lock);
+    bool is_new = admit_locked(f, window, id);
+    pthread_mutex_unlock(&f->lock);
+    return is_new;
 }

@@ -1,8 +1,10 @@
 /* Recognizes a message that has been seen before, with bounded memory.  It remembers the messages of two *windows*.  A sender
  * names the window that it has last been told, so a message that is too old to be remembered, or was meant for another process, is
- * rejected too.  One thread. */
+ * rejected too.  Any thread. */
 #ifndef DFS_GATEWAY_MAP_PARTITIONS_REPLAY_FILTER_H
 #define DFS_GATEWAY_MAP_PARTITIONS_REPLAY_FILTER_H
+
+#include <pthread.h>
 
 #include "needle/bytes.h"
 
@@ -11,9 +13,10 @@
 #define REPLAY_WINDOW_UNKNOWN  1u /* is never valid */
 
 struct replay_filter {
-    uint64_t window; /* the current one */
+    _Atomic uint64_t window; /* the current one */
 
     /* private */
+    pthread_mutex_t lock;
     uint64_t *tables; /* one for the even windows, and one for the odd; allocated on first use */
     uint32_t count;   /* of the current window's messages */
     uint8_t hash_key[16];

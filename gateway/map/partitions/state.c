@@ -47,6 +47,8 @@ int partition_serve(struct partition *part, struct map_txn *t, enum peer_entry_k
 {
     struct mark_request mark;
 
+    if (kind == PEER_ADMIT)
+        return admission_run(part, t, request);
     if (kind != PEER_MARK)
         return part->set->options.service->serve(part->state, t, request);
     if (request.n != sizeof mark)

@@ -17,6 +17,7 @@
 #include "net/site.h"
 #include "net/sys/backoff.h"
 #include "net/sys/log.h"
+#include "net/sys/loop_signal.h"
 
 #define TROUBLE_MAX 768u
 #define TROUBLE_LOG_MS 30000u
@@ -24,7 +25,8 @@
 #define COMPANY_MS 2000u
 /* Of one partition.  Each keeps blocks or a response in the map while it waits, which the peer port's limits do not count. */
 #define KEY_TRANSACTIONS_MAX 512u
-#define VALID_KEYS           1021u /* a prime, because the ids of keys are odd */
+#define PERMIT_MS            1000u /* for which a permit may be used */
+#define PERMIT_BUCKETS       251u  /* a prime, because the ids of keys are odd */
 /* In the response to a request that was sealed with the previous secret.  It is only a hint, and is not authenticated. */
 #define OLD_SECRET_HEADER    "x-dfs-old-secret"
 
@@ -40,6 +42,7 @@ struct peer_call {
     uint32_t silence_ms;  /* after which it times out; 0: PEER_SILENCE_MS */
     bool asks_to_forward; /* a receiver that is not the holder passes the entries on */
     bool uses_aes;        /* the receiver has offered it */
+    bool is_relayed;      /* it goes to a relay loop */
 
     struct partitions *set;
     uint8_t secret[PEER_SECRET_BYTES]; /* of the request, and so of its response */
@@ -129,6 +132,7 @@ struct partition {
     void *state; /* of the service */
     uint64_t challenge;
     uint32_t key_transactions; /* under way in the map */
+    uint64_t permits_end_ms;   /* from then on no gateway has a valid permit */
 
     struct partition_home home;
     uint64_t left_site_ms; /* when this gateway last handed it over because of its site; 0: never */
@@ -199,7 +203,9 @@ struct peer_keyring {
     _Atomic uint32_t version; /* 0: they are not known yet */
 
     struct loop_timer timer;
+    struct loop_signal doubted; /* by a relay loop */
     uint64_t read_ms;
+    uint64_t confirmed_ms; /* when a read last succeeded */
     struct root_read read;
     struct work_pool *pool;    /* NULL until the file of a key is read */
     struct key_reader *reader; /* while it is */
@@ -207,20 +213,44 @@ struct peer_keyring {
     struct log_gate old_gate;
 };
 
-struct valid_key {
-    uint64_t key, until_ms;
+TAILQ_HEAD(permit_waits, permit_wait);
+LIST_HEAD(permit_list, permit);
+
+/* Its owner zeroes it, and sets the first three fields. */
+struct permit_wait {
+    uint32_t index;
+    uint64_t key;
+    /* 0: the holder has admitted the key.  DFS_EDENIED: the key is removed.  DFS_ESTALE: this gateway cannot tell. */
+    void (*done)(struct permit_wait *w, int rc);
+
+    struct permit_waits *queue;
+    TAILQ_ENTRY(permit_wait) link;
 };
 
-/* Its request zeroes it, and sets the first four fields. */
-struct key_watch {
-    struct partition *part;
-    uint64_t key;
-    struct http_req *http;
-    /* About once a second.  DFS_EDENIED: the key is removed.  DFS_ESTALE: this gateway cannot tell. */
-    void (*checked)(struct key_watch *w, int rc);
+struct permits {
+    struct permit_list buckets[PERMIT_BUCKETS];
+    struct loop_timer sweep;
+};
 
-    struct map_call call;
+/* Its request zeroes it, and sets the first two fields. */
+struct key_watch {
+    struct partitions *set;
+    void (*checked)(struct key_watch *w, int rc); /* about once a second, with a code of permit_wait.done() */
+
+    struct permit_wait wait;
     struct loop_timer timer;
+};
+
+struct peer_client {
+    struct http_client *http;
+    struct resolver *resolver;
+    uint64_t resolve_since_ms;
+};
+
+struct relay_table {
+    LIST_HEAD(, relay) all;
+    uint64_t turns;
+    const struct relay *logged; /* as unreachable; no other is until it responds */
 };
 
 struct partitions {
@@ -253,19 +283,26 @@ struct partitions {
     bool has_aes; /* see peer_cipher_has_aes() */
     struct buffer_pool buffers;
     struct peer_buffer *response; /* whose results are being delivered, or NULL */
-    struct http_client *http;
-    struct resolver *resolver;
-    uint64_t resolve_since_ms;
+    struct peer_client client;
+    struct peer_client relay_client; /* of a tool with a key, because a connection keeps its route */
+    struct relay_table relays;
     struct http_server *server;
-    size_t request_bytes; /* of the requests that the peer port is receiving or running */
-    size_t key_bytes;     /* the same for requests with a key, with their tasks and responses */
+    struct loop *server_loops[1 + PARTITION_RELAY_LOOPS_MAX];
+    struct partitions *relay_loops[PARTITION_RELAY_LOOPS_MAX]; /* their proxies */
+    struct permits permits;
+    LIST_HEAD(, served_request) delayed;
+
+    /* The relay loops use these too. */
+    _Atomic size_t request_bytes; /* of the requests that the peer port is receiving or running */
+    _Atomic size_t key_bytes;     /* the same for requests with a key, with their tasks and responses */
     struct log_gate rejection_gate;
-    struct valid_key valid_keys[VALID_KEYS];
     struct replay_filter replays;
 
     LIST_HEAD(, partition_proxy) proxies;
-    struct partition_proxy *proxy; /* if this is a proxy, which has nothing else but `loop` and the label */
-    struct partitions *owner;      /* of a proxy; it has the keyring */
+    /* If this is a proxy, which has only `loop` and the label.  That of a relay loop also has `buffers`, `permits`, and
+     * the options for tasks. */
+    struct partition_proxy *proxy;
+    struct partitions *owner; /* of a proxy; it has the keyring */
 
     bool is_stopping, is_freeing;
     struct loop_timer stop_timer;
@@ -276,6 +313,16 @@ struct partitions {
 static inline bool is_gateway(const struct partitions *p)
 {
     return p->options.service != NULL;
+}
+
+static inline bool is_relay_loop(const struct partitions *p)
+{
+    return p->owner != NULL && p->options.start_task != NULL;
+}
+
+static inline struct partitions *owner_of(struct partitions *p)
+{
+    return p->owner != NULL ? p->owner : p;
 }
 
 static inline enum journal_kind partitions_kind(const struct partitions *p)
@@ -307,8 +354,13 @@ void partition_set_trouble(struct partition *part, const char *fmt, ...) __attri
 void partition_set_lost(struct partition *part);
 /* Notes that another gateway may just have cached a result. */
 void partitions_note_company(struct partitions *p);
-/* Runs a PEER_CALL or a PEER_MARK in a transaction of a partition that this gateway holds. */
+/* Runs a PEER_CALL, PEER_MARK or PEER_ADMIT in a transaction of a partition that this gateway holds. */
 int partition_serve(struct partition *part, struct map_txn *t, enum peer_entry_kind kind, struct bytes request);
+
+/* ---- dispatch.c ---- */
+
+/* Allocates the partition on first use.  NULL: out of memory. */
+struct partition *partition_get(struct partitions *p, uint32_t index);
 
 /* ---- label.c ---- */
 
@@ -327,8 +379,12 @@ void peer_keyring_init(struct partitions *p);
 void peer_keyring_release(struct partitions *p);
 /* Copies the secrets. */
 void peer_keyring_set(struct partitions *p, const struct peer_secrets *s);
-/* The secrets may be outdated, so they are read again soon. */
+/* The secrets may be outdated, so they are read again soon.  Also for a proxy. */
 void peer_keyring_refresh(struct partitions *p);
+/* Copies the secrets, which must be known.  Also for a proxy. */
+struct peer_secrets peer_keyring_get(struct partitions *p);
+/* Whether the secrets have at least that step, and were confirmed lately.  If not, they are read again. */
+bool peer_keyring_check_step(struct partitions *p, uint64_t step);
 /* For a gateway, at least once a second: follows the label of partition 0, and copies it to the other partitions that it holds. */
 void peer_keyring_step(struct partitions *p);
 
@@ -341,14 +397,41 @@ void rotation_note_old_secret(struct partitions *p, const char *client, uint64_t
 /* Whether a client of this gateway may still depend on it. */
 bool rotation_needs_old_secret(const struct partitions *p);
 
+/* ---- admission.c ---- */
+
+/* Whether the payload of a PEER_ADMIT is a charge or a refund, and whether it is the latter. */
+bool admission_has_effect(struct bytes payload);
+bool admission_is_refund(struct bytes payload);
+/* Its transaction, and what follows once that has succeeded.  Both return the code of its result. */
+int admission_run(struct partition *part, struct map_txn *t, struct bytes payload);
+int admission_finish(struct partition *part, struct bytes payload, struct bytes permit);
+/* A gateway may have got a permit just now. */
+void admission_note_permit(struct partition *part);
+/* For how long the response to a PEER_CALL must wait, whose transaction has ended. */
+uint64_t admission_delay_ms(const struct partition *part, struct bytes request);
+
+/* ---- permits.c ---- */
+
+/* For a zeroed cache.  The release ends the waits with DFS_ESTALE. */
+void permits_init(struct partitions *p);
+void permits_release(struct partitions *p);
+/* Sets *permit, which is valid during this callback of the loop.  DFS_EAGAIN: w->done() will be called.  Other errors are
+ * as for that. */
+int permits_get(struct partitions *p, struct permit_wait *w, struct bytes *permit);
+/* Does nothing if it does not wait. */
+void permit_wait_cancel(struct permit_wait *w);
+
+/* ---- relays.c ---- */
+
+/* Ends the probes, and frees the table. */
+void relays_release(struct partitions *p);
+
 /* ---- key_watch.c ---- */
 
 /* With `checks_now` it returns a code as for checked(), or DFS_EAGAIN if that will get the first one.  Otherwise 0. */
-int key_watch_start(struct key_watch *w, bool checks_now);
+int key_watch_start(struct key_watch *w, const struct peer_header *header, bool checks_now);
 /* When the request closes.  A zeroed watch is allowed. */
 void key_watch_release(struct key_watch *w);
-/* Records the result of the service's admit_key(). */
-void key_watch_note(struct partition *part, uint64_t key, int rc);
 
 /* ---- holder.c ---- */
 
@@ -424,6 +507,8 @@ void peer_call_explain(const struct peer_call *c, int rc, const char *address, c
 
 /* Binds the peer port, and logs the cause of an error. */
 int peer_server_init(struct partitions *p);
+/* After the maps and the permits have ended all their calls. */
+void peer_server_release(struct partitions *p);
 
 /* ---- sites.c ---- */
 

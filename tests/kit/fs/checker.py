@@ -16,6 +16,7 @@ ONE_MKDIR = 'a directory is made only once until it is removed'
 NO_ERROR = 'an outage is never an error'
 CLEAN = '`dfs fs check` finds nothing'
 DRAINED = 'every deferred write reaches a needle'
+REVOKED = 'no read begins with a removed key or a dropped secret'  # only kit/fs/relay_faults.py checks it
 RULES = KEPT, FRESH, APPENDS, ONE_OWNER, ONE_MKDIR, NO_ERROR, CLEAN, DRAINED
 STAMP_BYTES = 16
 SLOTS, SLOT_BYTES = 4, 3200  # they share pages, and the last two are deferred
@@ -136,6 +137,8 @@ JUDGES = {'slots': judge_slots, 'published': judge_published, 'log': judge_log, 
 class FsChecker:
     """Any thread may record.  The path of a file is GROUP/KIND, where KIND is one of JUDGES, or 'claim'."""
 
+    rules = RULES
+
     def __init__(self):
         self.files, self.findings, self.counts = collections.defaultdict(list), collections.defaultdict(list), collections.Counter()
         self.lock = threading.Lock()
@@ -173,6 +176,6 @@ class FsChecker:
 
     def verdict(self, c):
         """One check for each rule."""
-        for rule in RULES:
+        for rule in self.rules:
             texts = self.findings.get(rule, [])
             c.ok(rule, not texts, '\n    '.join([f'{len(texts)} violations', *texts[:3]]))

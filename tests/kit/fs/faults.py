@@ -8,7 +8,7 @@ import time
 from kit import client, pace, simulation
 from kit.fs.calls import Calls
 from kit.fs.checker import CLEAN, DRAINED, JUDGES, SLOTS, FsChecker
-from kit.fs.load import Actor, Load
+from kit.fs.load import FILE_WEIGHTS, Actor, Load
 from kit.fs.mounts import Mount
 from kit.fs.servers import FsGateway
 from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
@@ -58,13 +58,13 @@ class DrivenMount(Process):
 
 class FsRig(GatewayRig):
     """Gateways, an empty file system and its mounts."""
+    servers, mount_env = 3, SHORT_INTERVALS
 
     def __init__(self, dfs, network, replication):
-        super().__init__(dfs, network, 3, 3, [f'-defaultReplication={replication}'])
+        super().__init__(dfs, network, 3, self.servers, [f'-defaultReplication={replication}'])
         self.checker, self.mounts = FsChecker(), []
         with self.closed_on_error():
-            self.add_gateways([FsGateway(dfs, self.s.masters, [f'-lease={LEASE_S}s', '-undoDays=0'], SHORT_INTERVALS, f'g{i}',
-                                         network.new_host()) for i in (1, 2)])
+            self.add_gateways(self.new_gateways())
             self.gateways[0].wait_serving().create(NAME)
             for i in (1, 2, 3):
                 mount = self.new_mount()
@@ -74,14 +74,18 @@ class FsRig(GatewayRig):
                 network.connect(mount)
                 mount.up()
 
+    def new_gateways(self):
+        options = [f'-lease={LEASE_S}s', '-undoDays=0']
+        return [FsGateway(self.s.dfs, self.s.masters, options, SHORT_INTERVALS, f'g{i}', self.network.new_host()) for i in (1, 2)]
+
     def new_mount(self):
-        """In a secured cluster it has a key of its own, so its contents pass through the relay."""
+        """In a secured cluster it has a key of its own, so its contents pass through the gateways."""
         if not client.cluster_key:
             return (DrivenMount if simulation.ACTIVE else KernelMount)(self.s, NAME, env=SHORT_INTERVALS)
         key_file = os.path.join(temp_dir(), 'mount.key')
         self.gateways[0].must('key', 'new', NAME, f'-keyFile={key_file}')
         if simulation.ACTIVE:
-            return DrivenMount(self.s, NAME, env={**SHORT_INTERVALS, 'MOUNT_KEY_FILE': key_file})
+            return DrivenMount(self.s, NAME, env={**self.mount_env, 'MOUNT_KEY_FILE': key_file})
         return KernelMount(self.s, NAME, [f'-keyFile={key_file}'], SHORT_INTERVALS)
 
     def everybody(self):
@@ -91,6 +95,7 @@ class FsRig(GatewayRig):
 class FsNemesis(ServiceNemesis):
     """Each round has new files.  All mounts read them after the round, and a new mount does at the end.  A killed mount returns after
     its round."""
+    file_weights = FILE_WEIGHTS
 
     def prepare(self, _faults):
         address = Registers(self.s).must('get', name='fs/1')['register'].get('address')
@@ -195,7 +200,7 @@ class FsNemesis(ServiceNemesis):
         self.rounds += 1
         is_full = GatewayNemesis.fill_disks in faults
         self.checker.may_be_full, self.was_full = is_full or self.was_full, is_full
-        self.load = Load(self.rig.mounts, self.checker, self.group, f'{self.seed} {self.rounds}')
+        self.load = Load(self.rig.mounts, self.checker, self.group, f'{self.seed} {self.rounds}', self.file_weights)
         self.load.rush(BURST_S)
         time.sleep(BURST_S)
         yield

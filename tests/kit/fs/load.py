@@ -22,9 +22,9 @@ _serial = itertools.count(1)
 class Actor:
     """Works on the files of one group through one mount, until that is killed."""
 
-    def __init__(self, mount, checker, group, seed=0):
+    def __init__(self, mount, checker, group, seed=0, file_weights=FILE_WEIGHTS):
         self.mount, self.checker, self.group, self.rng = mount, checker, group, random.Random(seed)
-        self.calls, self.has_directories = mount.connect(), False
+        self.calls, self.has_directories, self.file_weights = mount.connect(), False, file_weights
 
     def __enter__(self):
         return self
@@ -76,7 +76,7 @@ class Actor:
             self.calls.write(data, slot * SLOT_BYTES)
 
     def publish(self):
-        data = stamp(serial := next(_serial)) * self.rng.choices(FILE_STAMPS, FILE_WEIGHTS)[0]
+        data = stamp(serial := next(_serial)) * self.rng.choices(FILE_STAMPS, self.file_weights)[0]
         with self.request('published', 'renames', data=data) as r:
             with self.opened(new := f'{self.group}/new/{serial}', WRITING | os.O_EXCL):
                 self.calls.write(data)
@@ -87,7 +87,7 @@ class Actor:
             self.calls.unlink(r.file)
 
     def rewrite(self):
-        data = stamp(next(_serial)) * self.rng.choices(FILE_STAMPS, FILE_WEIGHTS)[0]
+        data = stamp(next(_serial)) * self.rng.choices(FILE_STAMPS, self.file_weights)[0]
         with self.request('rewritten', 'truncations', data=data) as r, self.opened(r.file, WRITING):
             self.calls.lock_range(True)
             self.calls.truncate(self.rng.choice([0, STAMP_BYTES, len(data) + STAMP_BYTES]))
@@ -135,10 +135,10 @@ ACTIONS = {Actor.read: 8, Actor.overwrite: 2, Actor.publish: 2, Actor.append: 3,
 class Load:
     """Two actors for each mount, until stop()."""
 
-    def __init__(self, mounts, checker, group, seed):
+    def __init__(self, mounts, checker, group, seed, file_weights=FILE_WEIGHTS):
         self.stopping, self.rush_until, self.errors, self.woken = False, 0, [], threading.Condition()
-        self.threads = [threading.Thread(target=self.run, args=[Actor(mount, checker, group, f'{seed} {i}')], daemon=True)
-                        for i, mount in enumerate(mounts * 2)]
+        actors = [Actor(mount, checker, group, f'{seed} {i}', file_weights) for i, mount in enumerate(mounts * 2)]
+        self.threads = [threading.Thread(target=self.run, args=[actor], daemon=True) for actor in actors]
         for thread in self.threads:
             thread.start()
 

@@ -1,14 +1,16 @@
 """Requests to a gateway's peer port with the key of a file system, also those that no mount sends.  gateway/map/partitions/DESIGN.md has
 the format, and net/pb/fs.proto the numbers of the fields."""
+import contextlib
 import ctypes
 import ctypes.util
 import os
 import pathlib
 import struct
 
-from kit.client import ask
+from kit.client import Client, NoResponse
 
 CALL, OPEN_SESSION, HEARTBEAT, OFFER, RESULT, NOT_HOLDER, CHALLENGE, NO_ROOM, PING, MARK, TASK, LOCATE = range(1, 13)
+ADMIT = 15
 KEY_VERSION, TAG_BYTES = 0x8001, 16
 ENTRY = struct.Struct('>BBBBIQQ')
 sodium = ctypes.CDLL(ctypes.util.find_library('sodium'))
@@ -56,8 +58,17 @@ def body_nonce(header):
     return bytes([header[16] ^ 1]) + header[17:40]
 
 
+def ask_plainly(address, method, path, body=None):
+    """(status, body), without TLS even in a secured cluster.  The status is 0 if nothing responds."""
+    with contextlib.closing(Client(address)) as client, contextlib.suppress(NoResponse):
+        client.tls = None
+        return client(method, path, body)[::2]
+    return 0, b''
+
+
 class KeyClient:
     """A test may change `id`, `partition` and `version`."""
+    route = '/partitions'
 
     def __init__(self, key_file, gateway):
         lines = dict(x.split(' = ') for x in pathlib.Path(key_file).read_text().splitlines() if not x.startswith('#'))
@@ -79,15 +90,15 @@ class KeyClient:
 
     def post(self, request):
         """(kind, code, counter, payload) of the response's first entry, or the HTTP status if that is not 200."""
-        status, _, body = ask(self.address, '/partitions', 'POST', request)
+        status, body = ask_plainly(self.address, 'POST', self.route, request)
         if status != 200:
             return status
         sealed, associated = body[56:], body[:40] + request[16:40]
         out = ctypes.create_string_buffer(len(sealed) - TAG_BYTES)
         assert sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(out, None, None, sealed, size(len(sealed)), associated, size(len(associated)),
                                                                  body_nonce(body), self.secret) == 0
-        kind, code, *_, counter = ENTRY.unpack_from(out.raw)
-        return kind, -code, counter, out.raw[ENTRY.size:]
+        kind, code, _, _, length, _, counter = ENTRY.unpack_from(out.raw)
+        return kind, -code, counter, out.raw[ENTRY.size:ENTRY.size + length]
 
     def task(self, fields, data=b''):
         """(code, payload)."""

@@ -1,0 +1,106 @@
+/* Builds a route from the list of running gateways. */
+#include "gateway/fs/relay/route.h"
+
+#include <strings.h>
+
+#include "gateway/fs/base/call.h"
+#include "gateway/fs/base/task.h"
+#include "gateway/map/partitions/relays.h"
+#include "net/site.h"
+#include "net/sys/rand.h"
+
+struct draft {
+    const struct partitions *partitions;
+    struct bytes site;
+    const struct addr *const *replicas;
+    uint32_t replica_count; /* 0: any host will do */
+    struct known_gateway chosen[FS_ROUTE_RELAYS_MAX];
+    uint32_t count, near_count;
+};
+
+/* A mount without a gateway in its site stays in that of the holder, which it has to call anyway. */
+static struct bytes nearest_site(const struct partitions *p, struct bytes site)
+{
+    struct known_gateway g;
+
+    for (uint32_t i = 0; site.n != 0 && partitions_gateway_at(p, i, &g); i++)
+        if (bytes_eq(site, bytes_str(g.site)))
+            return site;
+    return bytes_str(site_name());
+}
+
+static uint64_t membership_of(const struct partitions *p)
+{
+    struct known_gateway g;
+    uint64_t digest = 0;
+
+    for (uint32_t i = 0; partitions_gateway_at(p, i, &g); i++)
+        digest ^= g.id;
+    return digest;
+}
+
+static bool is_on_wanted_host(const struct draft *d, const struct known_gateway *g)
+{
+    struct addr address;
+
+    if (addr_parse(bytes_str(g->address), &address) != 0)
+        return false;
+    for (uint32_t i = 0; i < d->replica_count; i++)
+        if (strcasecmp(addr_name(d->replicas[i]), address.host) == 0)
+            return true;
+    return d->replica_count == 0;
+}
+
+/* Appends a random sample in random order: the front of an inside-out shuffle. */
+static void add_sample(struct draft *d, bool wants_near)
+{
+    struct known_gateway *sample = d->chosen + d->count;
+    uint32_t room = FS_ROUTE_RELAYS_MAX - d->count;
+    uint32_t seen = 0;
+    struct known_gateway g;
+
+    for (uint32_t i = 0; partitions_gateway_at(d->partitions, i, &g); i++) {
+        bool is_near = bytes_eq(d->site, bytes_str(g.site));
+
+        if (is_near != wants_near || !is_on_wanted_host(d, &g))
+            continue;
+        uint32_t at = (uint32_t)rand_below(seen + 1);
+
+        if (seen < room)
+            sample[seen] = sample[at];
+        if (at < room)
+            sample[at] = g;
+        seen++;
+    }
+    d->count += (uint32_t)min_u64(seen, room);
+}
+
+static void choose(struct draft *d)
+{
+    add_sample(d, true);
+    d->near_count = d->count;
+    add_sample(d, false);
+}
+
+struct bytes fs_route_pack(const struct partitions *p, struct bytes site, const struct addr *const *replicas,
+                           uint32_t replica_count, struct arena *a)
+{
+    struct draft d = {.partitions = p, .replicas = replicas, .replica_count = replica_count};
+    Fs__Relay relays[FS_ROUTE_RELAYS_MAX];
+    Fs__Relay *list[FS_ROUTE_RELAYS_MAX];
+
+    d.site = nearest_site(p, site);
+    choose(&d);
+    if (d.count == 0) {
+        d.replica_count = 0;
+        choose(&d);
+    }
+    for (uint32_t i = 0; i < d.count; i++) {
+        relays[i] = *FS_MESSAGE(Relay, relay, .id = d.chosen[i].id, .address = (char *)(uintptr_t)d.chosen[i].address);
+        list[i] = &relays[i];
+    }
+    Fs__Route *route = FS_MESSAGE(Route, route, .n_relays = d.count, .relays = list, .near_count = d.near_count);
+
+    route->membership = membership_of(p);
+    return arena_pack(a, &route->base);
+}

@@ -1,0 +1,345 @@
+#!/usr/bin/env python3
+"""Every gateway relays for the mounts with a key, on several loops, and keeps the promises of the keys.
+scale: every
+sim: yes"""
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import os
+import random
+import socket
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import volumes_of
+from kit.fs import peer
+from kit.fs.calls import DIRECT_READ_BYTES
+from kit.fs.relays import ATTACH, LARGE_BUFFER, ROUTE, RelayClient, RelayGateway
+from kit.machines import make_machines
+from kit.nbd import Registers
+from kit.release import released_program
+from kit.sites import Sites
+from kit.wait import PATIENCE_S, eventually
+
+o = arguments(__doc__)
+rng = random.Random(seed_of('relays'))
+EINVAL, ENOSPC, EREADONLY, EPROTO, EUNSUPPORTED, ESTALE, EDENIED = -1, -4, -8, -20, -21, -22, -24  # needle/err.h
+MIB = 1 << 20
+FILE_BYTES = 300 << 10
+PATIENCE_OF_MOUNT_S = 2
+SETTLE_S = 6  # the partitions spread over the gateways
+
+
+class Nodes(Sites):
+    """Each volume server has a gateway on its host.  The holders are in site a."""
+
+    def __init__(self, places, replication):
+        super().__init__(o.dfs, places, replication)
+        self.gateways = []
+        for node, site in zip(self.volume_nodes, places.split()):
+            options = ['-loops=3', f'-dataCenter={site}', '-holderDataCenter=a']
+            self.gateways.append(self.adopt(RelayGateway(o.dfs, self.masters, options, name=f'g-{node}', host=node.host)))
+
+    def up(self):
+        super().up()
+        for gateway in self.gateways:
+            gateway.up()
+        self.admin = self.gateways[0]
+        self.key = self.admin.new_key(self.admin.create('home'))
+        time.sleep(SETTLE_S)
+        return self
+
+    def holder(self, partition=1):
+        address = Registers(self).must('get', name=f'fs/{partition}')['register'].get('address')
+        return next((g for g in self.gateways if address == f'{g.host}:{g.peer_port}'), None)
+
+    def relay(self):
+        """A gateway that holds nothing."""
+        holders = self.holder(0), self.holder(1)
+        return next(g for g in self.gateways if g not in holders)
+
+    def keyed_mount(self, site='a', reachable=None):
+        mount = self.mount('home', site, MOUNT_KEY_FILE=self.key, **LARGE_BUFFER)
+        mount.calls = mount.connect()
+        self.await_relays(mount, len(self.gateways) if reachable is None else reachable)
+        return mount
+
+    def await_relays(self, mount, count):
+        def are_reachable():
+            mount.calls.write_file('in use', b'x')
+            time.sleep(1)
+            return self.admin.reachable_relays('home')[mount.path][0] == count
+        self.wait(f'{count} reachable relays', are_reachable)
+
+    def cut_between(self, a, b, ports=()):
+        self.network.cut(a, b, ports)
+        self.network.cut(b, a, ports)
+
+    def fallbacks(self):
+        return sum(g.sample('dfs_fs_relay_fallbacks_total') for g in self.gateways)
+
+    def shares(self, kind, action):
+        """What each gateway relays during the action, in files."""
+        before = [g.relayed(kind) for g in self.gateways]
+        action()
+        return [round((g.relayed(kind) - x) / FILE_BYTES, 1) for g, x in zip(self.gateways, before)]
+
+    def dfs_must(self, *words):
+        status, text = self.tool('a', *words)
+        assert status == 0, text
+
+
+def new_files(count):
+    return {f'f{rng.getrandbits(48):x}': rng.randbytes(FILE_BYTES) for _ in range(count)}
+
+
+def write_all(mount, files):
+    for name, content in files.items():
+        mount.calls.write_file(name, content)
+
+
+def read_all(mount, files):
+    for name, content in files.items():
+        assert mount.calls.read_file(name) == content, name
+
+
+def exchange(writer, reader, count=4):
+    """Returns the seconds that it has taken."""
+    began, files = time.monotonic(), new_files(count)
+    write_all(writer, files)
+    read_all(reader, files)
+    return time.monotonic() - began
+
+
+def listed_gateways(s, needle):
+    code, route = peer.KeyClient(s.key, s.holder()).task({1: ROUTE, 2: needle})
+    assert code == 0, code
+    return {g.host for g in s.gateways if f'{g.host}:{g.peer_port}'.encode() in route}
+
+
+def contents_take_the_nodes_that_store_them(c):
+    with Nodes('a a a a a', '001').up() as s:
+        writer, reader, files = s.keyed_mount(), s.keyed_mount(), new_files(10)
+        c.equal('large writes take turns', s.shares('write', lambda: write_all(writer, files)), [2] * 5)
+        shares = s.shares('read', lambda: read_all(reader, files))
+        c.ok('relays carry the reads, and none more than 60 %', round(sum(shares)) == 10 and max(shares) <= 6, shares)
+        c.equal("the holder's main loop has carried nothing", [s.holder().relayed(x, 'holder') for x in ('read', 'write')], [0, 0])
+        writer.calls.write_file('small', rng.randbytes(200000))
+        c.equal('but it gets a small write', s.holder().relayed('write', 'holder'), 200000)
+        for gateway in s.gateways:
+            needle = RelayClient(s.key, gateway).write()[1]
+            replicas = {x.host for x in s.volume_nodes if needle[1] in volumes_of(x.volume)}
+            c.equal('a route names the hosts of the replicas', listed_gateways(s, needle), replicas)
+        c.equal('the gateways stop', [g.end() for g in s.gateways], [0] * 5)
+
+
+def contents_stay_in_the_site(c):
+    with Nodes('a b', '100').up() as s:
+        writer, reader, files = s.keyed_mount('b'), s.keyed_mount('b'), new_files(4)
+        exchange(writer, reader)
+        c.equal('the holder is elsewhere', s.holder(), s.gateways[0])
+        c.equal('writes take the near relay', s.shares('write', lambda: write_all(writer, files)), [0, 4])
+        crossings = s.crossings(4 * FILE_BYTES, lambda: read_all(reader, files))
+        c.ok('a read does not cross', crossings < 0.1, crossings)
+
+
+def saturated_writers_send_everything_once(c):
+    """A needle takes several times as long as a mount waits without progress."""
+    block, blocks = rng.randbytes(DIRECT_READ_BYTES), 12 * MIB // DIRECT_READ_BYTES
+
+    def write(mount):
+        with mount.calls.opened(mount.host, os.O_WRONLY | os.O_CREAT | os.O_DIRECT):
+            for n in range(blocks):
+                mount.calls.write(block, n * len(block))
+    with Nodes('a a a a', '002').up() as s:
+        mounts = [s.keyed_mount(), s.keyed_mount()]
+        s.network.limit(mounts + s.volume_nodes, 8, 1)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            list(pool.map(write, mounts))
+        c.equal('no task moves', s.fallbacks(), 0)
+        c.equal('the relays store each byte once', sum(g.relayed('write') for g in s.gateways), 24 * MIB)
+
+
+def tasks_leave_a_relay_that_fails(c):
+    with Nodes('a a a a', '002').up() as s:
+        writer, reader, relay, holder = s.keyed_mount(), s.keyed_mount(), s.relay(), s.holder()
+
+        def cut_from_holder():
+            for other in s.gateways:
+                s.cut_between(relay, other, [other.peer_port])
+            time.sleep(1)
+        for what, begin, end in (('is dead', relay.kill, relay.up), ('is frozen', relay.freeze, relay.thaw),
+                                 ('cannot reach the holder', cut_from_holder, s.network.heal)):
+            exchange(writer, reader)
+            fallbacks = s.fallbacks()
+            begin()
+            took_s = exchange(writer, reader, 8)
+            c.ok(f'a relay that {what} delays each mount at most once', took_s < 2 * PATIENCE_OF_MOUNT_S + 2, took_s)
+            end()
+            c.ok('the fallback is counted', s.fallbacks() > fallbacks)
+            time.sleep(SETTLE_S)
+            exchange(writer, reader)
+            for mount in writer, reader:
+                s.await_relays(mount, 4)
+            c.equal('it is used again', s.shares('write', lambda: exchange(writer, reader)), [1] * 4)
+
+        for other in s.gateways:
+            if other is not holder:
+                s.cut_between(writer, other)
+        exchange(writer, reader)
+        s.await_relays(writer, 1)
+        c.ok('a mount that reaches only the holder does not wait', (took_s := exchange(writer, reader)) < 1, took_s)
+        s.network.heal()
+        holder.kill()
+        exchange(writer, reader)
+        c.ok('the check is clean after a takeover', json.loads(relay.must('check', '-json'))['Clean'])
+
+
+def nothing_begins_after_a_removal(c):
+    with Nodes('a a a', '002').up() as s:
+        relay = s.relay()
+        s.admin.create('home/team')
+        for what, source, removal in (('a key', 'home', None), ('a subvolume', 'home/team', ['rm', 'home/team']),
+                                      ('a file system', 'home', ['rm', 'home'])):
+            client = RelayClient(s.admin.new_key(source), relay)
+            time.sleep(2)
+            needle = client.write()[1]
+            c.equal('every loop has a permit', {client.read(needle) for _ in range(6)}, {0})
+            s.admin.must(*removal or ['key', 'rm', 'home', f'{client.id:016x}'])
+            c.equal(f'no read after the removal of {what}', {client.read(needle) for _ in range(6)}, {EDENIED})
+            c.equal('and no write', [client.write(n)[0] for n in (4, FILE_BYTES)], [EDENIED] * 2)
+
+
+def a_slow_read_is_cut_after_a_removal(c):
+    with Nodes('a a a', '002').up() as s:
+        relay = s.relay()
+        client = RelayClient(s.key, relay)
+        request = client.read_request(client.write(4 * MIB)[1], 4 * MIB)
+        with contextlib.closing(http.client.HTTPConnection(client.address)) as connection:
+            connection.request('POST', client.route, request)
+            response = connection.getresponse()
+            c.ok('the response has begun', response.length > 4 * MIB)
+            s.admin.must('key', 'rm', 'home', f'{client.id:016x}')
+            time.sleep(1)
+            is_whole = False
+            with contextlib.suppress(OSError, http.client.IncompleteRead):
+                is_whole = len(response.read()) > 4 * MIB
+            c.ok('it breaks off', not is_whole)
+
+
+def a_permit_is_not_extended(c):
+    with Nodes('a a a', '002').up() as s:
+        relay = s.relay()
+        client = RelayClient(s.key, relay)
+        needle = client.write()[1]
+        c.equal('every loop has a permit', {client.read(needle) for _ in range(6)}, {0})
+        for other in s.gateways:
+            s.cut_between(relay, other, [other.peer_port])
+        c.equal('a read needs no holder', client.read(needle), 0)
+        c.equal('a write does', client.write()[0], ESTALE)
+        c.equal('and so does a later read', client.read(needle), ESTALE)
+
+
+def the_holder_counts_the_uncommitted_needles_of_all_relays(c):
+    """Their limit is the quota plus 32 MiB, because half of the room is less."""
+    if not simulation.may_mount():
+        return c.skip('the limit', 'it needs small disks')
+    with Nodes('a a', '000') as s, make_machines(s.network) as machines, contextlib.ExitStack() as stack:
+        for node in s.volume_nodes:
+            machines.equip(node, 48)
+            stack.callback(node.kill)
+        key = s.up().admin.new_key(s.admin.create('home/team', '-quota=1m'))
+        codes = [RelayClient(key, gateway).write(4 * MIB)[0] for gateway in s.gateways * 5]
+        c.equal('the key reaches its limit', codes, [0] * 8 + [ENOSPC] * 2)
+        c.equal('another key still writes', RelayClient(s.key, s.admin).write(4 * MIB)[0], 0)
+
+
+def a_relay_that_misses_a_rotation_stops(c):
+    with Nodes('a a a', '002').up() as s:
+        relay = s.relay()
+        client = RelayClient(s.key, relay)
+        c.equal('it admits the key', client.probe()[0], 0)
+        relay.freeze()
+        s.cut_between(relay, s[0], [s[0].port])
+        time.sleep(SETTLE_S)
+        s.dfs_must('secret', 'add', 'fs')
+        relay.thaw()
+        c.equal('not while the holder has later secrets', {client.probe()[0] for _ in range(3)}, {ESTALE})
+        s.network.heal()
+        c.ok('but once it has read them', eventually(lambda: client.probe()[0] == 0))
+
+
+def status_on(connection, path, body):
+    connection.request('POST', path, body)
+    response = connection.getresponse()
+    response.read()
+    return response.status
+
+
+def status_of_slow_start(relay, client, pause_s):
+    body = client.request(peer.TASK)
+    with socket.create_connection((relay.host, relay.peer_port), PATIENCE_S) as connection:
+        connection.sendall(b'POST')
+        time.sleep(pause_s)
+        connection.sendall(b' /tasks HTTP/1.1\r\nHost: relay\r\nContent-Length: %d\r\n\r\n' % len(body) + body)
+        return int(connection.recv(100).split()[1])
+
+
+def bad_input_is_rejected(c):
+    with Nodes('a a a', '002').up() as s:
+        relay, holder = s.relay(), s.holder()
+        client, at_holder = RelayClient(s.key, relay), peer.KeyClient(s.key, holder)
+        needle = client.write()[1]
+        forged = {**needle, 2: needle[2] + 1}
+        c.equal('a wrong proof or length', [client.read(forged), client.read(needle, 9)], [EINVAL] * 2)
+        c.equal('a wrong proof for a route', at_holder.task({1: ROUTE, 2: forged})[0], EINVAL)
+        c.equal('a write of nothing', client.write(0)[0], EPROTO)
+        c.equal('a read-only key', RelayClient(s.admin.new_key('home', '-readOnly'), relay).write()[0], EREADONLY)
+        c.equal('a key that admits', [x.send(peer.ADMIT, bytes(13))[1] for x in (client, at_holder)], [EUNSUPPORTED] * 2)
+        c.equal('a call', client.send(peer.CALL)[1], EUNSUPPORTED)
+        c.equal("the holder's tasks", [client.task({1: x})[0] for x in (ATTACH, ROUTE)], [EUNSUPPORTED] * 2)
+        c.equal('a write without a window', client.post(client.write_request(4, 0))[1], ESTALE)
+        request = client.write_request(4, client.probe()[1])
+        c.equal('a replay on any loop', [client.post(request)[1] for _ in range(5)], [0] + [ESTALE] * 4)
+        c.equal('or at another gateway', [x.post(request)[1] for x in (RelayClient(s.key, holder), at_holder)], [ESTALE] * 2)
+        for paths in ('/tasks', '/partitions'), ('/partitions', '/tasks'):
+            with contextlib.closing(http.client.HTTPConnection(client.address)) as connection:
+                statuses = [status_on(connection, x, client.request(peer.TASK)) for x in paths]
+            c.equal(f'a connection that leaves {paths[0]}', statuses, [200, 404])
+        c.equal('a connection has a second for its route', [status_of_slow_start(relay, client, x) for x in (0.5, 1.5)], [200, 404])
+        with socket.create_connection((relay.host, relay.peer_port)):
+            c.equal('a silent one does not hinder a stop', relay.end(), 0)
+
+
+def gateways_of_an_earlier_release_do_not_relay(c):
+    released = released_program('89539989')
+    with Nodes('a a a', '002').up() as s:
+        writer, reader = s.keyed_mount(), s.keyed_mount()
+        for gateway in s.relay(), *s.gateways:
+            gateway.end()
+            gateway.dfs, gateway.options = released, [x for x in gateway.options if '-loops' not in x]
+            gateway.up()
+            exchange(writer, reader)
+        time.sleep(SETTLE_S)
+        c.ok('mounts use an old holder without delay', (took_s := exchange(writer, reader)) < 1, took_s)
+        for gateway in s.gateways:
+            gateway.end()
+            gateway.dfs = o.dfs
+            gateway.up()
+            exchange(writer, reader)
+        s.await_relays(writer, 3)
+        c.equal('and the relays after the upgrade', s.shares('write', lambda: exchange(writer, reader, 3)), [1] * 3)
+
+
+checks = Checks()
+if not simulation.ACTIVE:
+    checks.skip_all('it needs the hosts of the simulation')
+run_cases(checks, [contents_take_the_nodes_that_store_them, contents_stay_in_the_site, saturated_writers_send_everything_once,
+                   tasks_leave_a_relay_that_fails, nothing_begins_after_a_removal, a_slow_read_is_cut_after_a_removal,
+                   a_permit_is_not_extended, a_relay_that_misses_a_rotation_stops, bad_input_is_rejected,
+                   the_holder_counts_the_uncommitted_needles_of_all_relays, gateways_of_an_earlier_release_do_not_relay])
+checks.done()
