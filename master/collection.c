@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/emptied_volumes.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/repair/planner.h"
@@ -279,6 +280,7 @@ int collection_delete(struct master_server *m, struct bytes name, struct job_wai
         return rc;
     }
     log_info("collection '%s' is being deleted", d->name);
+    emptied_volumes_note_drop(m, d->name);
     if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_SETS) {
         call_servers(d);
         check_directories(d);

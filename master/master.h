@@ -89,6 +89,7 @@ struct master_server {
     struct policies policies;
     struct grower grower;
     struct empty_volumes *empty_volumes;
+    struct id_table removals; /* of emptied_volumes.c */
     struct adoption adoption;
     struct repair *repair;
     struct coding *coding;

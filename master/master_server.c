@@ -9,6 +9,7 @@
 #include "master/assign/assign.h"
 #include "master/assign/empty_volumes.h"
 #include "master/coding/coding.h"
+#include "master/emptied_volumes.h"
 #include "master/health/health.h"
 #include "master/health/page.h"
 #include "master/heartbeat/membership.h"
@@ -85,6 +86,7 @@ static void on_sweep(void *arg)
     jobs_sweep(&m->jobs, m->options.pulse_s);
     volume_growth_sweep(&m->grower);
     empty_volumes_sweep(m->empty_volumes);
+    emptied_volumes_sweep(m);
     node_reach_sweep(m);
     admin_locks_sweep(m);
     registry_sweep(m);
@@ -515,6 +517,7 @@ void master_server_free(struct master_server *m)
     coding_free(m->coding);
     repair_free(m->repair);
     empty_volumes_free(m->empty_volumes);
+    id_table_release(&m->removals);
     plans_release(&m->grower.plans);
     adoption_release(&m->adoption);
     topology_release(&m->topology);

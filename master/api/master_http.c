@@ -9,6 +9,7 @@
 #include "master/api/relay_http.h"
 #include "master/assign/assign.h"
 #include "master/assign/assign_error.h"
+#include "master/emptied_volumes.h"
 #include "master/health/cluster_status.h"
 #include "master/health/health.h"
 #include "master/health/mirror_health.h"
@@ -185,6 +186,17 @@ static void run_cluster_health(struct master_req *q)
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
     findings_json(health_findings(q->master), loop_wall_s(q->master->loop), &w);
+    jsonw_object_end(&w);
+    master_reply_json(q, 200, &w);
+}
+
+static void run_vol_emptied(struct master_req *q)
+{
+    struct jsonw w;
+
+    jsonw_init(&w, master_req_pretty(q));
+    jsonw_object(&w);
+    emptied_volumes_json(q->master, &w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
 }
@@ -456,6 +468,7 @@ static const struct master_route routes[] = {
     {"/dir/status", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER, run_dir_status},
     {"/vol/status", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER, run_vol_status},
     {"/vol/sets", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_IF_ANY, run_vol_sets},
+    {"/vol/emptied", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER, run_vol_emptied},
     {"/node/ls", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_FIRST, run_node_ls},
     {"/disk/ls", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_FIRST, run_disk_ls},
     {"/vol/ls", PERM_CLIENT, ROUTE_LOCAL, BY_LEADER_FIRST, run_volume_ls},

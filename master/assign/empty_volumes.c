@@ -1,10 +1,11 @@
 /* A pass scans the topology for a batch of candidates, visits them by ascending id, and scans again for those with higher ids.  It
- * calls the replicas of one volume at a time: first to ask, and then to remove. */
+ * calls the replicas of one volume at a time: first to ask, and then, once the Raft log has a record, to remove. */
 #include "master/assign/empty_volumes.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/emptied_volumes.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/sets/controller.h"
@@ -31,7 +32,7 @@
 /* How long a pass waits for the heartbeats that confirm a removal. */
 #define CONFIRM_MS         2000u
 
-enum stage { IDLE, SCANNING, VISITING, ASKING, REMOVING, CONFIRMING };
+enum stage { IDLE, SCANNING, VISITING, ASKING, RECORDING, REMOVING, CONFIRMING };
 
 /* Keeps a volume from getting ids. */
 struct hold {
@@ -368,17 +369,45 @@ static void visit_batch(struct empty_volumes *e)
 
 static void end_visit(struct empty_volumes *e)
 {
+    emptied_volumes_end_removal(e->master, e->volume_id);
     end_hold(e->hold);
     enter(e, VISITING);
 }
 
-static void after_asking(struct empty_volumes *e)
+/* Returns the visited volume if it may still be removed, or else NULL. */
+static const struct topo_volume *find_removable(struct empty_volumes *e)
 {
     const struct topo_volume *v = topology_find(&e->master->topology, e->volume_id);
     uint32_t generation;
 
-    if (!e->is_rejected && e->frees_slot && v != NULL && is_candidate(e, v) && knows_all_replicas(e->master, v, &generation) &&
-        generation == e->generation)
+    if (e->is_rejected || !e->frees_slot || v == NULL || !is_candidate(e, v))
+        return NULL;
+    return knows_all_replicas(e->master, v, &generation) && generation == e->generation ? v : NULL;
+}
+
+static void on_recorded(void *arg, int rc, const char *why)
+{
+    struct empty_volumes *e = arg;
+
+    (void)why;
+    e->is_rejected = rc != 0;
+    if (rc != DFS_ECANCELLED && !e->master->draining)
+        loop_timer_set(&e->timer, 0);
+}
+
+static void after_asking(struct empty_volumes *e)
+{
+    if (find_removable(e) != NULL && emptied_volumes_record(e->master, e->volume_id, on_recorded, e) == 0)
+        e->stage = RECORDING;
+    else
+        end_visit(e);
+}
+
+static void after_recording(struct empty_volumes *e)
+{
+    const struct topo_volume *v = find_removable(e);
+
+    if (v != NULL)
         call_replicas(e, v, REMOVING);
     else
         end_visit(e);
@@ -405,7 +434,8 @@ static void confirm(struct empty_volumes *e)
 static void on_step(void *arg)
 {
     static void (*const steps[])(struct empty_volumes * e) = {
-        [SCANNING] = scan, [VISITING] = visit_batch, [ASKING] = after_asking, [REMOVING] = after_removing, [CONFIRMING] = confirm};
+        [SCANNING] = scan,           [VISITING] = visit_batch, [ASKING] = after_asking, [RECORDING] = after_recording,
+        [REMOVING] = after_removing, [CONFIRMING] = confirm};
     struct empty_volumes *e = arg;
 
     CHECK(e->stage != IDLE && e->calls == 0);

@@ -1,4 +1,4 @@
-/* Removes empty volumes from servers that are short of slots (DESIGN.md, "Empty volumes").  It keeps nothing in the Raft log.
+/* Removes empty volumes from servers that are short of slots (DESIGN.md, "Empty volumes").
  *
  * Runs on the master's loop, and acts only on the leader. */
 #ifndef DFS_MASTER_ASSIGN_EMPTY_VOLUMES_H

@@ -11,6 +11,7 @@
 #include "master/api/follower_ids.h"
 #include "master/api/grpc_serve.h"
 #include "master/assign/assign.h"
+#include "master/emptied_volumes.h"
 #include "master/health/health.h"
 #include "master/health/load_sources.h"
 #include "master/health/node_health.h"
@@ -464,6 +465,8 @@ static void take_heartbeat(struct master_server *m, struct data_node *n, const M
     }
     if (full || hb->stands_for_list)
         membership_note(m, n, hb);
+    for (size_t i = 0; i < hb->n_deleted_volumes; i++)
+        emptied_volumes_note_deletion(m, n, hb->deleted_volumes[i]->id);
     if (full)
         take_list(m, n, hb);
     if (hb->n_new_volumes + hb->n_deleted_volumes + hb->n_changed_volumes > 0)

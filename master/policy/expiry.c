@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "master/emptied_volumes.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/sets/controller.h"
@@ -131,6 +132,7 @@ static void on_all_responded(struct master_server *m)
     if (x->why[0] == '\0' && x->is_deleting) {
         log_info("volume %u is deleted: its last write is older than the ttl of its collection", x->volume_id);
         x->deleted++;
+        (void)emptied_volumes_record(m, x->volume_id, NULL, NULL);
     } else if (x->why[0] == '\0' && call_replicas(m, true)) {
         return;
     }

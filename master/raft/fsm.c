@@ -307,6 +307,36 @@ static int put_superseded(struct fsm *a, const struct fsm_superseded *s)
     return 0;
 }
 
+static void drop_oldest_emptied(struct id_table *t)
+{
+    const struct fsm_emptied *oldest = id_table_next(t, 0);
+
+    for (const struct fsm_emptied *e = oldest; e != NULL; e = id_table_next(t, e->volume_id))
+        if (e->serial < oldest->serial)
+            oldest = e;
+    if (oldest != NULL)
+        id_table_remove(t, oldest->volume_id);
+}
+
+static int put_emptied(struct fsm *a, uint32_t volume_id, uint32_t serial)
+{
+    if (a->brief || volume_id == 0)
+        return 0;
+    if (id_table_find(&a->emptied, volume_id) != NULL)
+        id_table_remove(&a->emptied, volume_id);
+    if (serial == 0)
+        return 0;
+    if (a->emptied.count == FSM_EMPTIED_MAX)
+        drop_oldest_emptied(&a->emptied);
+    struct fsm_emptied *row = id_table_get(&a->emptied, volume_id, sizeof *row);
+
+    if (row == NULL)
+        return DFS_ENOMEM;
+    row->serial = serial;
+    a->emptied_serial = (uint32_t)max_u64(a->emptied_serial, serial);
+    return 0;
+}
+
 static int apply_to_journals(struct fsm *a, const struct entry *e)
 {
     if (a->feature_version < FEATURE_JOURNALS || a->brief)
@@ -347,6 +377,8 @@ int fsm_apply(struct fsm *a, const struct entry *e)
     case ENTRY_LOCK:
         return put_lock(a, &e->lock);
     case ENTRY_UNLOCK:
+        if (e->lock.time_ns == ENTRY_EMPTIED_TIME)
+            return put_emptied(a, (uint32_t)e->lock.token, (uint32_t)(e->lock.token >> 32));
         drop_lock(a, &e->lock);
         break;
     case ENTRY_FEATURE:
@@ -404,6 +436,19 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
         entry_encode(&(struct entry){.op = ENTRY_SUPERSEDE, .superseded = *s}, out);
 }
 
+/* These are not part of the digest, which must equal that of an older master. */
+static void encode_optional(const struct fsm *a, struct codec *out)
+{
+    const struct id_table *emptied = &a->emptied;
+
+    if (a->is_new)
+        entry_encode(&ENTRY_CLUSTER_IS_NEW, out);
+    if (a->may_lack_sets)
+        entry_encode(&ENTRY_MAY_LACK_SETS, out);
+    for (const struct fsm_emptied *e = id_table_next(emptied, 0); e != NULL; e = id_table_next(emptied, e->volume_id))
+        entry_encode(&ENTRY_EMPTIED(e->volume_id, e->serial), out);
+}
+
 /* Those of the volumes above `after`, up to `last`. */
 static void encode_shard_sets(const struct fsm *a, uint32_t after, uint32_t last, struct codec *out)
 {
@@ -426,12 +471,10 @@ bool fsm_encode_part(const struct fsm *a, uint32_t *cursor, struct codec *out)
     uint32_t after = *cursor;
     bool more;
 
-    if (*cursor == 0)
+    if (*cursor == 0) {
         encode_without_sets(a, out);
-    if (*cursor == 0 && a->is_new) /* these two are not part of the digest, which must equal that of an older master */
-        entry_encode(&ENTRY_CLUSTER_IS_NEW, out);
-    if (*cursor == 0 && a->may_lack_sets)
-        entry_encode(&ENTRY_MAY_LACK_SETS, out);
+        encode_optional(a, out);
+    }
     while ((more = fsm_sets_next(&a->sets, *cursor, &set)) && changes.n < SET_CHANGES_BYTES_MAX) {
         set_change_code(&changes, &(uint32_t){0}, &set);
         *cursor = set.volume_id;
@@ -486,6 +529,7 @@ void fsm_release(struct fsm *a)
     fsm_sets_release(&a->sets);
     fsm_shards_release(&a->shards);
     id_table_release(&a->superseded);
+    id_table_release(&a->emptied);
     fsm_journals_release(&a->journals);
     fsm_policies_release(&a->policies);
     *a = (struct fsm){0};

@@ -124,6 +124,15 @@ struct fsm_superseded {
     uint64_t encoded_ns;
 };
 
+/* A volume that had no live file when it left the cluster (master/emptied_volumes.h). */
+struct fsm_emptied {
+    uint32_t volume_id;
+    uint32_t serial; /* rises with each record */
+};
+
+/* A further record replaces the oldest. */
+#define FSM_EMPTIED_MAX 16384u
+
 /* A zeroed fsm is the state before the first entry. */
 struct fsm {
     uint32_t feature_version;
@@ -137,6 +146,8 @@ struct fsm {
     struct fsm_sets sets;
     struct fsm_shards shards;
     struct id_table superseded; /* of struct fsm_superseded */
+    struct id_table emptied;    /* of struct fsm_emptied */
+    uint32_t emptied_serial;    /* the highest so far */
     struct fsm_journals journals;
     struct fsm_policies policies;
     bool brief; /* stores no locations, plans, sets, shard sets, journals or policies, which its owner does not need */
@@ -174,6 +185,10 @@ enum entry_op {
  * location has the number 0. */
 #define ENTRY_MAY_LACK_SETS ((struct entry){.op = ENTRY_LOCATION, .location.use = LOCATION_IN_USE})
 #define ENTRY_LACKS_NO_SETS ((struct entry){.op = ENTRY_LOCATION, .location.use = LOCATION_REPLACED})
+/* This sets a record of fsm.emptied in the same way, or removes it if the serial is 0.  No lock has the time 1. */
+#define ENTRY_EMPTIED_TIME 1u
+#define ENTRY_EMPTIED(id, serial) \
+    ((struct entry){.op = ENTRY_UNLOCK, .lock = {.token = (uint64_t)(serial) << 32 | (id), .time_ns = ENTRY_EMPTIED_TIME}})
 
 struct entry {
     enum entry_op op;

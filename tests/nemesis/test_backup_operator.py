@@ -17,7 +17,7 @@ def episode(c, number):
         Operator(o.dfs, f'{seed} {number}').run(DISASTERS)
     except Violation as e:
         violation = e.args
-    c.equal('a healthy cluster has every name', violation, None)
+    c.equal('a healthy cluster has every name, and no deleted blob', violation, None)
 
 
 o = arguments(__doc__)

@@ -2,7 +2,7 @@
 service even if a command has failed, and follows the advice that dfs prints.
 
 The rule: whenever the status is healthy, every name reads back, unless the operator has accepted a loss that covers it.  The cluster then also
-accepts writes."""
+accepts writes.  No blob that was deleted before the backup is back, although the servers have run out of slots."""
 import collections
 import itertools
 import pathlib
@@ -13,12 +13,14 @@ import time
 from kit import dat
 from kit.advice import AdvisedOperator
 from kit.backup.site import KINDS, Site, loss_option, new_backup_path, remove_volumes
+from kit.client import ask
 from kit.node import empty_directory
 from kit.system import temp_dir
 
 JOURNAL_KINDS = ('object', 'disk', 'file system')
+SLOTS = 24
 
-State = collections.namedtuple('State', 'path names')
+State = collections.namedtuple('State', 'path names deleted')
 
 
 def depends_on(name, volume_id, collection):
@@ -28,16 +30,18 @@ def depends_on(name, volume_id, collection):
 
 
 class Operator(AdvisedOperator):
-    """`names` must be readable in `site`.  `states` are copies of the backup after each complete run."""
+    """`names` must be readable in `site`, and the blobs in `deleted` must not.  `states` are copies of the backup after each complete run."""
 
     def __init__(self, dfs, seed):
         self.dfs, self.rng, self.numbers = dfs, random.Random(seed), itertools.count()
-        self.site, self.names = None, []
+        self.site, self.names, self.deleted = None, [], []
         self.collections, self.sites = {}, []
         self.backup, self.backup_options, self.states = None, [], []
 
     def new_site(self, count=None):
         self.sites.append(Site(self.dfs, count or self.rng.choice([1, 1, 3])))
+        for node in self.sites[-1].nodes:
+            node.options.append(f'-volume.max={SLOTS}')
         return self.sites[-1]
 
     # ---- everyday work ----
@@ -54,7 +58,20 @@ class Operator(AdvisedOperator):
             return self.site.run('backup', self.backup, *self.backup_options)
         time.sleep(1)
         self.site.wait('a complete backup', lambda: run()[0] == 0, explain=run)
-        self.states.append(State(shutil.copytree(self.backup, new_backup_path()), list(self.names)))
+        self.states.append(State(shutil.copytree(self.backup, new_backup_path()), list(self.names), list(self.deleted)))
+
+    def delete_and_reuse_slot(self, fid):
+        """The blob is alone in its volume.  Another collection takes all free slots for a while."""
+        site = self.site
+        site.must('rm', fid)
+        self.deleted.append(fid)
+        if len(self.deleted) > 1:  # later volumes keep their tombstones
+            return
+        while 'count' in site.leader().get('/vol/grow?count=1&collection=filler'):
+            pass
+        site.wait('the removal of the empty volume',
+                  lambda: site[0].assign('collection=filler&ttl=1d') and dat.volume_of(fid) not in site[0].dats())
+        site.wait('free slots', lambda: ask(site.leader().master, '/col/delete?collection=filler')[0] < 300)
 
     def work(self):
         self.backup, self.backup_options, self.states = new_backup_path(), self.rng.choice([[], ['-keep=1d']]), []
@@ -62,7 +79,10 @@ class Operator(AdvisedOperator):
         if len(self.site.nodes) == 3 and self.rng.random() < 0.7:
             for collection in 's3', 'dfs-log', 'dfs-data':
                 self.site.must('collection', 'set', collection, '-replication=002')
+        time.sleep(1)  # a leader does not count the ids of the volumes from its first moment
+        doomed = self.site.put(b'deleted', '', f'collection=former{next(self.numbers)}')
         self.back_up()
+        self.delete_and_reuse_slot(doomed)
         self.write(self.rng.sample(KINDS, 2))
         self.back_up()
         self.note_collections(self.backup)
@@ -94,6 +114,9 @@ class Operator(AdvisedOperator):
         lost = self.site.unreadable(self.names)
         if lost:
             self.fail(f'the status is healthy, but {lost} cannot be read')
+        back = [fid for fid in self.deleted if self.site[0].read(fid) == b'deleted']
+        if back:
+            self.fail(f'the deleted blobs {back} are back')
 
     def start(self, correct):
         """If the server refuses to start, correct() must put that right."""
@@ -138,7 +161,7 @@ class Operator(AdvisedOperator):
                     self.accept(loss)
                 return command(self.backup, option)
             state = self.rng.choice(self.states)
-            self.names = list(state.names)
+            self.names, self.deleted = list(state.names), list(state.deleted)
             return command(state.path)
         self.start(correct)
         return not accepts

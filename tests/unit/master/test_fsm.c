@@ -33,6 +33,26 @@ static void numbers_only_rise(void **state)
     assert_int_equal(a.feature_version, FEATURE_MULTI_VOTER);
 }
 
+static void emptied_volumes_are_bounded_and_survive_a_snapshot(void **state)
+{
+    struct codec snapshot = {0};
+    uint32_t digest = fsm_digest(&a);
+
+    (void)state;
+    for (uint32_t serial = 1; serial <= FSM_EMPTIED_MAX; serial++)
+        assert_int_equal(fsm_apply(&a, &ENTRY_EMPTIED(100000 - serial, serial)), 0);
+    fsm_encode(&a, &snapshot);
+    fsm_release(&a);
+    assert_int_equal(fsm_apply_bytes(&a, codec_written(&snapshot)), 0);
+    codec_release(&snapshot);
+    assert_int_equal(fsm_apply(&a, &ENTRY_EMPTIED(7, a.emptied_serial + 1)), 0);
+    assert_int_equal(a.emptied.count, FSM_EMPTIED_MAX);
+    assert_null(id_table_find(&a.emptied, 100000 - 1));
+    assert_int_equal(fsm_apply(&a, &ENTRY_EMPTIED(7, 0)), 0);
+    assert_null(id_table_find(&a.emptied, 7));
+    assert_int_equal(fsm_digest(&a), digest);
+}
+
 static void plans_name_places_that_there_are(void **state)
 {
     (void)state;
@@ -158,7 +178,8 @@ static void the_log_records_that_it_may_lack_sets(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(numbers_only_rise), TEST(plans_name_places_that_there_are), TEST(a_lock_goes_by_its_token),
+        TEST(numbers_only_rise),
+        TEST(emptied_volumes_are_bounded_and_survive_a_snapshot), TEST(plans_name_places_that_there_are), TEST(a_lock_goes_by_its_token),
         TEST(a_newer_entry_is_told_from_a_broken_one), TEST(a_recovered_cluster_names_all_before_it),
         TEST(min_replicas_needs_its_feature_version), TEST(a_cluster_is_new_until_it_meets_older_data),
         TEST(the_log_records_that_it_may_lack_sets),

@@ -9,6 +9,7 @@
 #include "net/text/reporter.h"
 #include "volume/engine/backup/backup_lookup.h"
 #include "volume/engine/backup/catalog.h"
+#include "volume/engine/backup/pruning.h"
 #include "volume/engine/backup/replica_copy.h"
 #include "volume/engine/tools/tools.h"
 
@@ -67,7 +68,7 @@ static int try_replicas(struct backup *b, struct replica_copy *m, char asked[ADD
     return rc;
 }
 
-/* The leader removes empty and expired volumes at any time.  The next run finds such a volume unlisted.
+/* The leader removes empty and expired volumes at any time.
  * Without replica sets, only findings that are newer than its disappearance distinguish it from a lost one. */
 static bool was_deleted_during_run(struct backup *b, const struct backup_volume *listed)
 {
@@ -76,6 +77,15 @@ static bool was_deleted_during_run(struct backup *b, const struct backup_volume 
     b->catalog.rechecked = false;
     catalog_recheck_loss(&b->catalog);
     return !b->catalog.has_loss && catalog_look_up(&b->catalog, listed->id) == DFS_ENOTFOUND;
+}
+
+static void mark_gone(struct backup *b, const struct backup_volume *listed)
+{
+    struct backup_dir *s = &b->backup_dir;
+    const struct backup_volume *had = find(listed, s->volumes, s->count);
+
+    if (had != NULL)
+        s->volumes[had - s->volumes].state = VOLUME_GONE;
 }
 
 static void back_up_volume(struct backup *b, const struct backup_volume *listed)
@@ -99,6 +109,7 @@ static void back_up_volume(struct backup *b, const struct backup_volume *listed)
     b->fetched_bytes += m.fetched_bytes;
     if (rc == DFS_ENOTFOUND && was_deleted_during_run(b, listed)) {
         console_say(&b->console, "Volume %u was deleted from the cluster during this run.", listed->id);
+        mark_gone(b, listed);
         return;
     }
     if (rc != 0) {
@@ -141,18 +152,33 @@ static void judge_unlisted(struct backup *b, struct backup_volume *n)
 /* Runs after the journals are saved, because one that still needs the volume fails the run. */
 static void prune(struct backup *b, const struct backup_volume *n)
 {
-    CHECK(find(n, b->catalog.volumes, b->catalog.count) == NULL);
-    if (!b->options->prune || b->console.status != 0) {
+    bool was_emptied;
+
+    CHECK(n->state == VOLUME_GONE);
+    int rc = catalog_was_emptied(&b->catalog, n->id, &was_emptied);
+    if (rc != 0)
+        console_error(&b->console, "cannot ask the masters why volume %u is gone: %s", n->id, dfs_err_text(rc));
+    if (!was_emptied && (!b->options->prune || b->console.status != 0)) {
         console_say(&b->console, "The cluster no longer has volume %u. It is kept until a run with -prune succeeds.", n->id);
         return;
     }
-    int rc = backup_dir_remove(&b->backup_dir, n);
-    if (rc != 0) {
+    rc = pruning_begin(&b->backup_dir, n);
+    if (rc != 0)
         cannot_change(b, n, rc);
-        return;
-    }
-    console_say(&b->console, "The cluster no longer has volume %u. It is removed.", n->id);
-    b->backup_dir.info.volumes--;
+    else
+        console_say(&b->console, "The cluster no longer has volume %u. It is removed.", n->id);
+}
+
+static void prune_all(struct backup *b)
+{
+    struct backup_dir *s = &b->backup_dir;
+
+    for (size_t i = 0; i < s->count; i++)
+        if (s->volumes[i].state == VOLUME_GONE)
+            prune(b, &s->volumes[i]);
+    int rc = pruning_finish(s);
+    if (rc != 0)
+        console_error(&b->console, "cannot remove files in '%s': %s", s->dir, dfs_err_text(rc));
 }
 
 static void save_journals(struct backup *b)
@@ -213,9 +239,7 @@ static void back_up_all(struct backup *b, uint64_t began_s)
             judge_unlisted(b, &b->backup_dir.volumes[i]);
     if (b->has_journals)
         save_journals(b);
-    for (size_t i = 0; i < b->backup_dir.count; i++)
-        if (b->backup_dir.volumes[i].state == VOLUME_GONE)
-            prune(b, &b->backup_dir.volumes[i]);
+    prune_all(b);
     if (c->status == 0)
         b->backup_dir.info.complete_s = began_s;
     b->backup_dir.info.failed_run = c->status != 0;

@@ -6,6 +6,7 @@
  *   dfs.points/          the recovery points (point_file.h), if it has any; each has its own journals and policies
  *   B.dat, B.idx, B.vif  a volume, copied from one of its replicas
  *   B.backup             its metadata: the verified lengths and the source.  Without this file the volume does not exist
+ *   B.pruned             the metadata of a volume whose files are being removed (pruning.h)
  *   B.damaged            an empty file: a verification has found B.dat or B.idx changed, and no run has repaired them yet
  *   B.next-dat, ...      replacement files, which are valid as soon as B.backup says "Swapping"
  *

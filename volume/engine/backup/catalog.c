@@ -224,6 +224,7 @@ void catalog_close(struct catalog *k)
     grpc_caller_free(k->caller);
     sync_client_free(k->client);
     json_decref(k->leader.status);
+    json_decref(k->emptied);
     free(k->volumes);
     free(k->listed_servers);
     free(k->unlisted);
@@ -248,4 +249,35 @@ int catalog_look_up(struct catalog *k, uint32_t volume_id)
     size_t count;
 
     return catalog_locate(k, volume_id, replicas, &count);
+}
+
+/* Older masters and those of SeaweedFS do not know the route. */
+static int fetch_emptied(struct catalog *k)
+{
+    struct addr leader = k->leader.addr;
+    struct sync_request request = {.addr = &leader, .method = HTTP_GET, .target = "/vol/emptied"};
+    struct sync_answer answer;
+    int rc = addr_look_up(&leader);
+
+    if (rc == 0)
+        rc = sync_call(k->client, &request, &answer);
+    if (rc != 0)
+        return rc;
+    if (answer.status == 200)
+        k->emptied = json_loadb(answer.body, answer.body_n, 0, NULL);
+    else if (answer.status < 500)
+        k->emptied = json_null();
+    sync_answer_release(&answer);
+    return k->emptied != NULL ? 0 : DFS_EUNAVAILABLE;
+}
+
+int catalog_was_emptied(struct catalog *k, uint32_t volume_id, bool *out)
+{
+    int rc = k->emptied == NULL ? fetch_emptied(k) : 0;
+    const json_t *ids = json_object_get(k->emptied, "Volumes");
+
+    *out = false;
+    for (size_t i = 0; i < json_array_size(ids) && !*out; i++)
+        *out = json_integer_value(json_array_get(ids, i)) == volume_id;
+    return rc;
 }

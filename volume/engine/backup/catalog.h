@@ -26,6 +26,7 @@ struct catalog {
     size_t server_count, server_cap;
     uint32_t *unlisted; /* the ids that the Raft log has and the list lacks, in ascending order */
     size_t unlisted_count, unlisted_cap;
+    json_t *emptied; /* the response of /vol/emptied, or NULL */
     uint64_t unavailable; /* volumes without an up-to-date replica online */
     bool starting;        /* the list may lack volumes that are not reported yet */
     bool has_loss;        /* `dfs status` reports volumes that the list may lack */
@@ -45,5 +46,8 @@ bool catalog_is_unavailable(const struct catalog *k, uint32_t volume_id);
 int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_REPLICAS_MAX], size_t *count);
 /* The same, for the result code only. */
 int catalog_look_up(struct catalog *k, uint32_t volume_id);
+/* Sets *out to whether the masters have recorded that the volume had no live file when it left the cluster.  The first
+ * call fetches all such records; masters that keep none have none.  The errors are those of the call. */
+int catalog_was_emptied(struct catalog *k, uint32_t volume_id, bool *out);
 
 #endif

@@ -1,0 +1,110 @@
+#!/usr/bin/env python3
+"""A backup drops a volume that has left the cluster empty, and keeps every other one.
+sim: yes"""
+import os
+import pathlib
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.mirror import calls_in, stopping_at
+from kit.backup.modes import PLAIN, POINTS
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
+from kit.cluster import ReplicaCluster
+from kit.dat import volume_of
+from kit.process import Process
+from kit.system import run, temp_dir
+
+REPORTED_S = 4  # by then the leader knows of a write, and its volume counts as quiet
+
+
+class BackedUp(ReplicaCluster):
+    """Its two slots are taken by the collections 'kept' and 'old', which have a blob each."""
+
+    def __init__(self, masters=1, mode=PLAIN):
+        super().__init__(o.dfs, masters, 1, server_options=['-max=2'])
+        self.mode, self.backup, self.server = mode, temp_dir(), self.volume_nodes[0]
+        self.up(0)
+        time.sleep(1)
+        self.put(b'kept', '000', 'collection=kept')
+        self.fid = self.put(b'old', '000', 'collection=old')
+        self.back_up()
+
+    def succeed(self, *words):
+        command = [o.dfs, *words, '-master=' + self.masters]
+        self.wait(words[0], lambda: run(command)[0] == 0, explain=lambda: run(command))
+        time.sleep(REPORTED_S)
+
+    def back_up(self):
+        self.succeed('backup', self.backup, *self.mode.options)
+
+    def reuse_slot(self):
+        self.succeed('rm', self.fid)
+        self.put(b'new', '000', 'collection=new')
+
+    def restored(self):
+        """The collections that a restore gives, or its error."""
+        target = pathlib.Path(temp_dir())
+        status, said = run([o.dfs, 'restore', self.backup, f'-dir={target}'])
+        return said if status != 0 else sorted(path.name.partition('_')[0] for path in target.glob('*.dat'))
+
+
+def the_record_outlasts_the_masters(c, masters, mode):
+    with BackedUp(masters, mode) as s:
+        s.reuse_slot()
+        for master in s.nodes:
+            master.kill()
+        s.up(0).back_up()
+        c.equal('the restore', s.restored(), ['kept', 'new'])
+
+
+def a_volume_that_returns_and_is_lost_stays(c):
+    with BackedUp() as s:
+        s.reuse_slot()
+        s.succeed('undo', s.fid)
+        s.server.end()
+        for path in pathlib.Path(s.server.data).glob('old_*'):
+            path.unlink()
+        s.up(0)
+        c.equal('the record', s[0].get('/vol/emptied'), {'Volumes': []})
+        PLAIN.back_up(o.dfs, s.masters, s.backup)
+        c.ok('the backup has it', any(pathlib.Path(s.backup).glob('old_*.dat')))
+
+
+def a_dropped_collection_stays_unless_it_was_empty(c):
+    with BackedUp() as s:
+        s.succeed('rm', s.fid)
+        for name in 'old', 'kept':
+            ask(s[0].master, f'/col/delete?collection={name}')
+        s.put(b'new', '000', 'collection=new')
+        s.back_up()
+        c.equal('the restore', s.restored(), ['kept', 'new'])
+
+
+def an_expired_volume_stays_deleted(c):
+    with BackedUp() as s:
+        s.succeed('collection', 'set', 'old', '-ttl=1m', '-force')
+        s.wait('the expiry', lambda: volume_of(s.fid) not in s.server.dats())
+        s.back_up()
+        c.equal('the restore', s.restored(), ['kept'])
+
+
+def a_kill_during_the_removal_leaves_a_whole_backup(c):
+    with BackedUp() as s:
+        s.reuse_slot()
+        env, trace = stopping_at(1, '*; unlink */old_*.idx')
+        backup = Process(PLAIN.command_line(o.dfs, s.masters, s.backup), temp_dir(), 'backup', env)
+        s.wait('the step', lambda: calls_in(trace) > 0)
+        backup.kill()
+        c.equal('the restore', s.restored(), ['kept', 'new'])
+        s.back_up()
+        c.equal('the files after the next run', list(pathlib.Path(s.backup).glob('old_*')), [])
+
+
+o = arguments(__doc__)
+checks = Checks()
+run_cases(checks, [*((the_record_outlasts_the_masters, *x) for x in ((1, PLAIN), (3, PLAIN), (1, POINTS))),
+                   a_volume_that_returns_and_is_lost_stays, a_dropped_collection_stays_unless_it_was_empty,
+                   an_expired_volume_stays_deleted, a_kill_during_the_removal_leaves_a_whole_backup])
+checks.done()
