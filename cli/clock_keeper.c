@@ -105,8 +105,10 @@ static void on_timer(void *arg)
     struct clock_keeper *k = arg;
     struct clock_checkpoint c = cluster_clock_checkpoint();
     bool has_moved = !clocks_agree(c.time_ns, k->saved.time_ns) || !clocks_agree(c.step_ns, k->saved.step_ns);
+    /* A restart would then continue from the checkpoint, and an old one would revive expired credentials. */
+    bool is_clock_behind = clock_system_ns() + CLOCK_TOLERANCE_NS < c.time_ns;
 
-    if (!has_moved && clock_mono_ms() < k->save_at_ms) {
+    if (!has_moved && !is_clock_behind && clock_mono_ms() < k->save_at_ms) {
         loop_timer_set(&k->timer, CHECK_MS);
         return;
     }

@@ -13,6 +13,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/sys/possible_times.h"
 
 #define DELETES_IN_FLIGHT 24u /* the writes need connections too */
 #define DELETE_TIMEOUT_MS 10000u
@@ -174,7 +175,7 @@ static void on_batch_done(struct delete_batch *b, int rc)
         if (run->count > chosen->count) /* it has grown meanwhile, and is deleted again */
             continue;
         if (run->is_doubtful && !is_vanishing)
-            run->due_s = now_s(j) + LATE_WRITE_S;
+            run->due_s = clock_latest_s() + LATE_WRITE_S;
         else
             run->count = 0;
         run->is_doubtful = false;

@@ -11,6 +11,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
+#include "net/sys/possible_times.h"
 
 #define REQUESTS_MAX (2u * JOURNAL_PINS_MAX)
 #define UNDO_PINS_MAX (JOURNAL_PINS_MAX / 4) /* so that frequent rollbacks leave room for snapshots and backups */
@@ -149,7 +150,7 @@ static bool add_pin(struct journal_pins *pins, struct journal_pin pin, const str
         return false;
     memcpy(pin.name, request->name, sizeof pin.name);
     pin.tag = request->value;
-    pin.created_s = clock_wall_s();
+    pin.created_s = clock_latest_s();
     for (; at > 0 && pins->v[at - 1].checkpoint > pin.checkpoint; at--)
         pins->v[at] = pins->v[at - 1];
     pins->v[at] = pin;

@@ -13,6 +13,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/sys/possible_times.h"
 #include "net/tls/tls.h"
 
 #define SEARCHES 32u
@@ -168,7 +169,7 @@ static void on_fetched(struct fetch *f, int rc)
 static int list_dead_ids(struct journal *j, bool has_lost_records, struct dead_runs *out)
 {
     uint64_t first = j->appends.covered + 1, last = j->appends.acked;
-    uint64_t late_s = loop_wall_s(j->client->objects->loop) + LATE_WRITE_S;
+    uint64_t late_s = clock_latest_s() + LATE_WRITE_S;
 
     for (uint32_t i = 0; i < j->ranges.inherited_count; i++) {
         const struct root_range *range = &j->ranges.inherited[i];

@@ -11,7 +11,8 @@
 struct txn {
     struct map_txn *map;
     struct arena *arena;
-    uint64_t now_ms; /* Unix time, by the holder's wall clock */
+    uint64_t now_ms;  /* Unix time, by the holder's wall clock */
+    uint64_t date_ms; /* the latest possible time, from which the life of an object or of a trash entry runs */
 };
 
 /* `out` is the address of a pointer to a message of that type.  DFS_ECORRUPT, DFS_ENOMEM. */

@@ -436,7 +436,7 @@ static void check_other_clocks(const struct cluster_check *e)
     if (raft_view(e->master->raft)->member_count != 1)
         return;
     if (llabs(own_offset_s) > CLOCK_TOLERANCE_S)
-        report_clock(e, e->master->self, e->master->self, own_offset_s, "It has jumped, and the master ignores that for now.");
+        report_clock(e, e->master->self, e->master->self, own_offset_s, "It has jumped, and the master does not trust that yet.");
     else if (step_s != 0)
         report_step(e, step_s);
 }

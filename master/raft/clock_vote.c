@@ -23,8 +23,8 @@ void clock_vote_step(const struct node *n)
 {
     const struct member_list *members = &n->consensus.member_list;
     uint32_t voters = members->count > 0 ? member_list_voters(members) : n->list.count;
-    uint64_t others_ns[PEERS_MAX];
-    struct clock_ballot ballot = {.others_ns = others_ns, .are_masters = true};
+    uint64_t others_ns[PEERS_MAX], systems_ns[PEERS_MAX];
+    struct clock_ballot ballot = {.others_ns = others_ns, .systems_ns = systems_ns, .are_masters = true};
     uint32_t present = 1;
 
     if (members->count == 1) /* its volume servers vote: master/sets/server_clocks.h */
@@ -33,8 +33,10 @@ void clock_vote_step(const struct node *n)
         if (!peer_up(p) || (tells_time(p) && !is_recent(n, p)))
             continue;
         present++;
-        if (tells_time(p))
-            others_ns[ballot.count++] = p->status.progress.own_time_ns;
+        if (!tells_time(p))
+            continue;
+        systems_ns[ballot.count] = p->status.progress.system_time_ns;
+        others_ns[ballot.count++] = p->status.progress.own_time_ns;
     }
     ballot.electorate = (uint32_t)max_u64(voters, present);
     if (present > voters / 2)

@@ -50,19 +50,25 @@ static bool abstains(const struct session *a, uint64_t own_ns)
 void server_clocks_vote(const struct master_server *m)
 {
     struct clock_ballot ballot = {.are_masters = false};
-    uint64_t *others_ns = NULL;
-    uint32_t cap = 0;
+    uint64_t *others_ns = NULL, *systems_ns = NULL;
+    uint32_t others_cap = 0, systems_cap = 0;
 
     if (raft_view(m->raft)->member_count != 1)
         return;
     TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         uint64_t own_ns = n->session != NULL ? at_present_ns(n->session, n->session->own_time_ns) : 0;
 
-        if (own_ns != 0 && !abstains(n->session, own_ns) && ARRAY_RESERVE(others_ns, cap, ballot.count + 1))
-            others_ns[ballot.count++] = own_ns;
+        if (own_ns == 0 || abstains(n->session, own_ns))
+            continue;
+        if (!ARRAY_RESERVE(others_ns, others_cap, ballot.count + 1) || !ARRAY_RESERVE(systems_ns, systems_cap, ballot.count + 1))
+            break;
+        systems_ns[ballot.count] = at_present_ns(n->session, n->session->system_time_ns);
+        others_ns[ballot.count++] = own_ns;
     }
     ballot.others_ns = others_ns;
+    ballot.systems_ns = systems_ns;
     ballot.electorate = ballot.count + 1;
     cluster_clock_vote(&ballot);
+    free(systems_ns);
     free(others_ns);
 }

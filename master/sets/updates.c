@@ -442,6 +442,8 @@ static void grant_lease(struct session *a, DfsPb__SetUpdate *message)
     message->time_ns = reading.time_ns;
     message->expiry_ns = reading.expiry_ns;
     message->time_is_agreed = reading.is_agreed;
+    message->time_behind_ns = reading.behind_ns;
+    message->time_ahead_ns = reading.ahead_ns;
 }
 
 /* A source that cannot be written keeps its files, without a generation.  Only its peers, or the drain, tell them from files that

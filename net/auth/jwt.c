@@ -11,6 +11,7 @@
 
 #define USUAL_HEADER "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9" /* {"alg":"HS256","typ":"JWT"} */
 #define CLAIMS_MAX 144u
+#define DATES_MAX (sizeof ",\"iat\":,\"doubt\":" + 2 * (size_t)NUMBER_TEXT_MAX)
 #define BASE64URL sodium_base64_VARIANT_URLSAFE_NO_PADDING
 #define ENCODED(bytes) sodium_base64_ENCODED_LEN(bytes, BASE64URL) /* includes the terminator */
 
@@ -32,9 +33,18 @@ static char *put_part(char *w, const void *p, size_t n)
     return w + strlen(sodium_bin2base64(w, ENCODED(n), p, n, BASE64URL));
 }
 
+static char *put_dates(char *w, const struct jwt_claims *claims)
+{
+    if (claims->issued_s != 0)
+        w = put_number(w, ",\"iat\":", claims->issued_s);
+    if (claims->doubt_s != 0)
+        w = put_number(w, ",\"doubt\":", claims->doubt_s);
+    return w;
+}
+
 size_t jwt_sign(const struct hmac_key *key, const struct jwt_claims *claims, char out[JWT_TEXT_MAX])
 {
-    char json[CLAIMS_MAX], *w = stpcpy(stpcpy(json, "{\"fid\":\""), claims->fid);
+    char json[CLAIMS_MAX + DATES_MAX], *w = stpcpy(stpcpy(json, "{\"fid\":\""), claims->fid);
     uint8_t mac[HMAC_BYTES];
 
     *w++ = '"';
@@ -46,7 +56,12 @@ size_t jwt_sign(const struct hmac_key *key, const struct jwt_claims *claims, cha
         w = stpcpy(w, ",\"cm\":false");
     if (claims->no_chunks)
         w = stpcpy(w, ",\"chunks\":false");
-    w = stpcpy(w, claims->read_only ? ",\"read\":true}" : "}");
+    if (claims->read_only)
+        w = stpcpy(w, ",\"read\":true");
+    char *after_dates = put_dates(w, claims);
+    if (after_dates < json + CLAIMS_MAX)
+        w = after_dates;
+    *w++ = '}';
     w = put_part(stpcpy(out, USUAL_HEADER), json, (size_t)(w - json));
     hmac_of(key, bytes_of(out, (size_t)(w - out)), mac);
     return (size_t)(put_part(w, mac, sizeof mac) - out);
@@ -157,7 +172,8 @@ static bool read_usual_claims(struct bytes rest, struct jwt_claims *c)
     c->no_manifest = take(&rest, BYTES_LIT(",\"cm\":false"));
     c->no_chunks = take(&rest, BYTES_LIT(",\"chunks\":false"));
     c->read_only = take(&rest, BYTES_LIT(",\"read\":true"));
-    return bytes_eq(rest, BYTES_LIT("}"));
+    return take_number(&rest, BYTES_LIT(",\"iat\":"), &c->issued_s) &&
+           take_number(&rest, BYTES_LIT(",\"doubt\":"), &c->doubt_s) && bytes_eq(rest, BYTES_LIT("}"));
 }
 
 /* Times may have fractions.  False if the claim is present and is not a number. */
@@ -185,6 +201,7 @@ static bool read_any_claims(struct bytes text, struct jwt_claims *c)
         memcpy(c->fid, fid.p, fid.n);
     fine = json_is_object(claims) && read_number(claims, "exp", &c->expires_s) && read_number(claims, "nbf", &c->not_before_s) &&
            read_number(claims, "count", &c->count);
+    (void)read_number(claims, "iat", &c->issued_s); /* it is only a hint */
     json_decref(claims);
     return fine;
 }
@@ -208,5 +225,12 @@ enum jwt_verdict jwt_verify(const struct hmac_key *keys, size_t key_count, struc
         return JWT_BAD_SIGNATURE;
     if (!decode(claims, plain, &n) || !(read_usual_claims(bytes_of(plain, n), out) || read_any_claims(bytes_of(plain, n), out)))
         return JWT_MALFORMED;
-    return now_s >= out->expires_s ? JWT_EXPIRED : now_s < out->not_before_s ? JWT_EARLY : JWT_GOOD;
+    return jwt_check_dates(out, now_s);
+}
+
+enum jwt_verdict jwt_check_dates(const struct jwt_claims *claims, uint64_t now_s)
+{
+    if (now_s >= claims->expires_s)
+        return JWT_EXPIRED;
+    return now_s < claims->not_before_s ? JWT_EARLY : JWT_GOOD;
 }

@@ -32,6 +32,7 @@ struct jwt_claims {
     char fid[FID_TEXT_MAX]; /* as spelled, since SeaweedFS compares texts; "" when there is none, or it is too long */
     uint64_t expires_s;     /* Unix time, or JWT_NEVER */
     uint64_t not_before_s;  /* read, never written */
+    uint64_t issued_s, doubt_s; /* "iat" and "doubt" (credential_time.h); 0: absent.  They are written if they fit. */
     uint64_t count;         /* how many ids it covers, from fid on; 0: absent */
     bool read_only;
     bool no_manifest; /* "cm":false */
@@ -45,5 +46,7 @@ size_t jwt_sign(const struct hmac_key *key, const struct jwt_claims *claims, cha
  * JWT_GOOD, JWT_EXPIRED and JWT_EARLY.  The caller decides what the claims allow. */
 enum jwt_verdict jwt_verify(const struct hmac_key *keys, size_t key_count, struct bytes token, uint64_t now_s,
                             struct jwt_claims *out);
+/* The last step of that: JWT_GOOD, JWT_EXPIRED or JWT_EARLY. */
+enum jwt_verdict jwt_check_dates(const struct jwt_claims *claims, uint64_t now_s);
 
 #endif

@@ -11,6 +11,7 @@
 #include "net/keyring.h"
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
+#include "net/sys/credential_time.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 
@@ -222,6 +223,10 @@ static enum proof_verdict verify_tags(const struct decoded *given, const uint8_t
     if (!right)
         return PROOF_WRONG;
     if (clock_distance(made_s, clock_wall_s()) <= PROOF_GOOD_S)
+        return PROOF_GOOD;
+    struct credential_dates dates = {.issued_s = made_s, .expires_s = UINT64_MAX};
+
+    if (clock_distance(made_s, credential_time_s(clock_wall_s(), dates)) <= PROOF_GOOD_S)
         return PROOF_GOOD;
     /* Tools on this machine have only its system clock. */
     return clock_distance(made_s, clock_system_s()) <= PROOF_GOOD_S ? PROOF_GOOD : PROOF_STALE;

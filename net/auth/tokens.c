@@ -11,6 +11,7 @@
 #include "needle/err.h"
 #include "net/submit.h"
 #include "net/sys/clock.h"
+#include "net/sys/credential_time.h"
 #include "net/text/ascii.h"
 
 /* The most ids that one assign returns.  Masters continue above the highest stored key, so any larger "_N" could exhaust the
@@ -84,9 +85,22 @@ static bool name_file(const struct token_grant *g, char out[FID_TEXT_MAX])
     return true;
 }
 
+/* After a jump back, only its date of issue shows that a token with a longer life is fresh. */
+static void set_dates(struct jwt_claims *claims, uint64_t usual_life_s, uint64_t longer_s)
+{
+    struct credential_dates d = credential_dates_for(usual_life_s + longer_s);
+
+    claims->expires_s = d.expires_s;
+    claims->issued_s = d.issued_s;
+    claims->doubt_s = d.doubt_s;
+    if (longer_s != 0)
+        claims->issued_s = d.expires_s - usual_life_s - longer_s;
+}
+
 size_t token_issue(const struct token_grant *g, char out[JWT_TEXT_MAX])
 {
     struct jwt_claims claims = {
+        .expires_s = JWT_NEVER,
         .count = g->count,
         .read_only = g->use == TOKEN_READ,
         .no_manifest = g->no_manifest,
@@ -104,7 +118,8 @@ size_t token_issue(const struct token_grant *g, char out[JWT_TEXT_MAX])
         return 0;
     pthread_rwlock_rdlock(&lock);
     p = &pairs[g->use];
-    claims.expires_s = p->expires_s != 0 ? clock_wall_s() + p->expires_s + g->longer_s : JWT_NEVER;
+    if (p->expires_s != 0)
+        set_dates(&claims, p->expires_s, g->longer_s);
     n = jwt_sign(&p->keys[0], &claims, out);
     pthread_rwlock_unlock(&lock);
     return n;
@@ -188,12 +203,21 @@ static void explain(enum jwt_verdict verdict, const struct jwt_claims *c, uint64
         snprintf(why, TOKEN_WHY_MAX, "%s", texts[verdict]);
 }
 
-static enum jwt_verdict verify(enum token_use use, struct bytes token, uint64_t now_s, struct jwt_claims *out)
+/* Sets *now_s to the time by which the token was judged. */
+static enum jwt_verdict verify(enum token_use use, struct bytes token, uint64_t *now_s, struct jwt_claims *out)
 {
+    *now_s = clock_wall_s();
     pthread_rwlock_rdlock(&lock);
-    enum jwt_verdict verdict = jwt_verify(pairs[use].keys, pairs[use].count, token, now_s, out);
+    enum jwt_verdict verdict = jwt_verify(pairs[use].keys, pairs[use].count, token, *now_s, out);
+    struct credential_dates dates = {.usual_life_s = pairs[use].expires_s};
     pthread_rwlock_unlock(&lock);
-    return verdict;
+    if (verdict != JWT_GOOD && verdict != JWT_EXPIRED && verdict != JWT_EARLY)
+        return verdict;
+    dates.issued_s = max_u64(out->issued_s, out->not_before_s);
+    dates.expires_s = out->expires_s;
+    dates.doubt_s = out->doubt_s;
+    *now_s = credential_time_s(*now_s, dates);
+    return jwt_check_dates(out, *now_s);
 }
 
 static enum jwt_verdict judge(enum token_use use, bool manifest, struct bytes token, struct bytes file, char *why)
@@ -204,8 +228,7 @@ static enum jwt_verdict judge(enum token_use use, bool manifest, struct bytes to
 
     if (!tokens_needed(use))
         return JWT_GOOD;
-    now_s = clock_wall_s();
-    verdict = verify(use, token, now_s, &claims);
+    verdict = verify(use, token, &now_s, &claims);
     if (verdict == JWT_GOOD && !covers(&claims, file))
         verdict = JWT_OTHER_FILE;
     if (verdict == JWT_GOOD && claims.read_only && use != TOKEN_READ) /* the two keys may be the same */
@@ -230,9 +253,10 @@ enum jwt_verdict token_check_manifest(struct bytes token, struct bytes file, cha
 bool token_covers_chunks(enum token_use use, const struct http_head *head)
 {
     struct jwt_claims claims;
+    uint64_t now_s;
 
     if (!tokens_enforced(use))
         return true;
-    enum jwt_verdict verdict = verify(use, token_of_request(head), clock_wall_s(), &claims);
+    enum jwt_verdict verdict = verify(use, token_of_request(head), &now_s, &claims);
     return verdict == JWT_MISSING || ((verdict == JWT_GOOD || verdict == JWT_EXPIRED) && !claims.no_chunks);
 }

@@ -44,16 +44,20 @@ void clock_set_anchor(uint64_t time_ns, uint64_t mono_ns)
     atomic_store_explicit(&anchor_offset_ns, time_ns - mono_ns, memory_order_relaxed);
 }
 
-uint64_t clock_wall_ns(void)
+uint64_t clock_anchored_ns(uint64_t system_ns)
 {
     uint64_t offset_ns = atomic_load_explicit(&anchor_offset_ns, memory_order_relaxed);
-    uint64_t system_ns = clock_system_ns();
 
     if (offset_ns == 0)
         return system_ns;
     uint64_t anchored_ns = clock_mono_ns() + offset_ns;
 
     return clocks_agree(system_ns, anchored_ns) ? system_ns : anchored_ns;
+}
+
+uint64_t clock_wall_ns(void)
+{
+    return clock_anchored_ns(clock_system_ns());
 }
 
 uint64_t clock_wall_s(void)

@@ -3,16 +3,16 @@
 
 #include <inttypes.h>
 #include <pthread.h>
-#include <stdio.h>
+#include <stdatomic.h>
 
 #include "needle/bytes.h"
 #include "needle/check.h"
 #include "net/sys/clock_checkpoint.h"
 #include "net/sys/log.h"
-#include "net/text/ascii.h"
+#include "net/sys/possible_times.h"
 
-/* Each change is trusted after as long a time as it skips, but after these times at the latest.  Data with too early a date expires
- * too early, so dates follow a jump ahead soon and a jump back late. */
+/* Each change is trusted after as long a time as it skips, but after these times at the latest.  A jump ahead is usually
+ * right.  A wrong jump back would shorten lifetimes, so the doubt about it lasts longer. */
 #define AHEAD_WAIT_MAX_NS     (300 * NS_PER_S)
 #define BACK_WAIT_MAX_NS      (86400 * NS_PER_S)
 /* These are for expiry.  A downtime is usually real, and a step is not. */
@@ -24,6 +24,11 @@
 #define DOWNTIME_MIN_NS       (300 * NS_PER_S)
 /* Readings vary by their time in transit, which must not move the time back and forth. */
 #define JITTER_NS             (2 * NS_PER_S)
+
+/* Unix times; zeros if it is empty. */
+struct time_span {
+    uint64_t earliest_ns, latest_ns;
+};
 
 /* Unix times are as of mono_ns. */
 static struct guard {
@@ -53,7 +58,15 @@ static struct guard {
     bool has_limit;
     uint64_t limit_ns;            /* another clock permits no expiry after this */
     bool was_wrong, was_disputed; /* as last logged */
+
+    struct time_span others;           /* the possible times that other processes have added */
+    uint64_t outvoted_ns;              /* the system clock when a majority last confirmed the cluster time, or 0 */
+    uint64_t last_earliest_ns;         /* the earliest possible time when it was last computed, or 0 */
+    uint64_t back_from_ns, back_to_ns; /* its last jump back; these two stand still */
 } guard;
+
+/* Whether clock_possible_times() needs the guard even if the system clock agrees with the cluster time. */
+static atomic_bool has_other_times;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -102,8 +115,8 @@ static void wait_out_jump(struct guard *g)
 
         g->jump_ns = jump_ns;
         g->jump_trusted_ns = g->mono_ns + delay_ns;
-        log_warning("the clock has jumped %s by %" PRIu64 " s: dates, TTLs, locks, the S3 trash and lifecycle rules ignore the "
-                    "jump until it has lasted for %" PRIu64 " s, or another server confirms it",
+        log_warning("the clock has jumped %s by %" PRIu64 " s: TTLs, locks, the S3 trash and lifecycle rules ignore the "
+                    "jump where it would shorten a lifetime, until it has lasted for %" PRIu64 " s or other servers decide",
                     direction(g->system_ns, g->own_ns, "ahead", "back"), jump_ns / NS_PER_S, delay_ns / NS_PER_S);
     } else if (g->mono_ns >= g->jump_trusted_ns) {
         log_warning("the clock's jump of %" PRIu64 " s has lasted, and is no longer ignored", jump_ns / NS_PER_S);
@@ -143,7 +156,7 @@ static void confirm_jump(struct guard *g, uint64_t other_ns)
         trust_system_clock(g);
 }
 
-/* ---- the two results ---- */
+/* ---- the cluster time, and the other possible times ---- */
 
 static uint64_t anchor_ns(const struct guard *g)
 {
@@ -154,6 +167,59 @@ static uint64_t time_ns(const struct guard *g)
 {
     return clocks_agree(g->system_ns, anchor_ns(g)) ? g->system_ns : anchor_ns(g);
 }
+
+static bool is_confirmed(const struct guard *g)
+{
+    return g->agreed_ns != 0 && g->mono_ns - g->confirmed_ns <= CLOCK_READING_AGE_MAX_MS * NS_PER_MS;
+}
+
+/* A late date stays, so a jump ahead waits for the next vote if that is about to come. */
+static bool is_outvoted(const struct guard *g)
+{
+    if (g->agreed_ns == 0 || g->outvoted_ns == 0)
+        return false;
+    return clocks_agree(g->system_ns, g->outvoted_ns) || (g->system_ns > g->agreed_ns && is_confirmed(g));
+}
+
+/* Adds a time to the span, unless it is 0 or agrees with the cluster time. */
+static void widen(const struct guard *g, struct time_span *span, uint64_t ns)
+{
+    if (ns == 0 || clocks_agree(ns, time_ns(g)))
+        return;
+    if (span->earliest_ns == 0 || ns < span->earliest_ns)
+        span->earliest_ns = ns;
+    span->latest_ns = max_u64(span->latest_ns, ns);
+}
+
+/* The cluster time is possible, and so is every clock that is not outvoted. */
+static struct time_span possible_span(const struct guard *g)
+{
+    struct time_span span = {time_ns(g), time_ns(g)};
+
+    if (!is_outvoted(g))
+        widen(g, &span, g->system_ns);
+    widen(g, &span, g->others.earliest_ns);
+    widen(g, &span, g->others.latest_ns);
+    return span;
+}
+
+static void watch_for_jump_back(struct guard *g, uint64_t earliest_ns)
+{
+    uint64_t last_ns = max_u64(g->last_earliest_ns, time_ns(g));
+    bool has_moved = !clocks_agree(earliest_ns, g->last_earliest_ns);
+
+    if (has_moved && earliest_ns + CLOCK_TOLERANCE_NS < last_ns) {
+        g->back_from_ns = last_ns;
+        g->back_to_ns = earliest_ns;
+    } else if (earliest_ns >= g->back_from_ns && earliest_ns == time_ns(g)) {
+        g->back_from_ns = 0;
+        g->back_to_ns = 0;
+    }
+    if (g->is_known) /* a clock that the first vote corrects has never been the cluster time */
+        g->last_earliest_ns = earliest_ns;
+}
+
+/* ---- the expiry time ---- */
 
 /* A follower that has an agreed time waits for as long as the leader does, because the step may have been its own correction. */
 static bool omits_step(const struct guard *g)
@@ -220,20 +286,20 @@ static bool omits_agreed_downtime(const struct guard *g)
 
 static uint64_t expiry_ns(const struct guard *g)
 {
-    uint64_t ns = time_ns(g);
+    uint64_t ns = possible_span(g).earliest_ns;
 
     if (!g->is_known)
         return 0;
     if (g->agreed_ns == 0)
-        ns = min_u64(ns - min_u64(ns, g->downtime_ns), g->system_ns);
-    if (g->role == CLOCK_VOTER && g->jump_ns != 0) /* the whole majority may be ignoring a correction */
-        ns = min_u64(ns, g->system_ns);
+        ns = min_u64(ns, time_ns(g) - min_u64(time_ns(g), g->downtime_ns));
     if (omits_step(g))
         ns = min_u64(ns, g->before_step_ns);
     if (omits_agreed_downtime(g))
         ns = min_u64(ns, g->certain_ns);
     return g->has_limit ? min_u64(ns, g->limit_ns) : ns;
 }
+
+/* ---- access ---- */
 
 /* A time of 0 stays 0. */
 static void advance(uint64_t *time_ns, uint64_t elapsed_ns)
@@ -264,8 +330,13 @@ static struct guard *enter(void)
     advance(&g->heard_ns, elapsed_ns);
     advance(&g->last_time_ns, elapsed_ns);
     advance(&g->before_step_ns, elapsed_ns);
+    advance(&g->others.earliest_ns, elapsed_ns);
+    advance(&g->others.latest_ns, elapsed_ns);
+    advance(&g->outvoted_ns, elapsed_ns);
+    advance(&g->last_earliest_ns, elapsed_ns);
     follow_system_clock(g);
     watch_for_step(g);
+    watch_for_jump_back(g, possible_span(g).earliest_ns);
     if (g->mono_ns - g->started_ns >= DOWNTIME_WAIT_MAX_NS)
         g->certain_ns = 0;
     return g;
@@ -296,16 +367,37 @@ static void log_dispute(struct guard *g)
     g->was_disputed = is_disputed;
 }
 
+/* The rules of CLOCKS.md.  They hold whatever other processes and the checkpoint have said. */
+static void check_rules(const struct guard *g, struct time_span possible)
+{
+    uint64_t now_ns = time_ns(g);
+    uint64_t reached_ns = expiry_ns(g);
+
+    CHECK(reached_ns <= possible.earliest_ns);
+    CHECK(possible.earliest_ns <= now_ns && now_ns <= possible.latest_ns);
+    CHECK(is_outvoted(g) || g->system_ns <= possible.latest_ns);
+    CHECK(is_outvoted(g) || g->system_ns == 0 || reached_ns <= g->system_ns);
+    CHECK(g->agreed_ns == 0 || clocks_agree(now_ns, g->agreed_ns));
+    CHECK(g->is_known || reached_ns == 0);
+    CHECK(!omits_step(g) || reached_ns <= g->before_step_ns);
+    CHECK(!g->has_limit || reached_ns <= g->limit_ns);
+}
+
 static void leave(struct guard *g)
 {
+    struct time_span possible = possible_span(g);
+
     if (g->agreed_ns != 0)
         log_verdict(g);
     if (g->heard_ns != 0)
         log_dispute(g);
     if (g->role != CLOCK_UNGUARDED) {
         watch_for_step(g);
+        watch_for_jump_back(g, possible.earliest_ns);
+        check_rules(g, possible);
         clock_set_anchor(anchor_ns(g), g->mono_ns);
     }
+    atomic_store(&has_other_times, possible.earliest_ns != possible.latest_ns || g->back_from_ns != 0);
     pthread_mutex_unlock(&lock);
 }
 
@@ -351,9 +443,30 @@ struct clock_reading cluster_clock_reading(void)
 {
     struct guard *g = enter();
     struct clock_reading r = {.time_ns = time_ns(g), .expiry_ns = expiry_ns(g), .is_agreed = g->agreed_ns != 0};
+    struct time_span possible = possible_span(g);
 
+    r.behind_ns = r.time_ns - possible.earliest_ns;
+    r.ahead_ns = possible.latest_ns - r.time_ns;
     leave(g);
     return r;
+}
+
+struct possible_times clock_possible_times(void)
+{
+    uint64_t ns = clock_system_ns();
+
+    if (!atomic_load_explicit(&has_other_times, memory_order_relaxed) && clock_anchored_ns(ns) == ns)
+        return (struct possible_times){.earliest_ns = ns, .cluster_ns = ns, .latest_ns = ns};
+    struct guard *g = enter();
+    struct time_span possible = possible_span(g);
+    struct possible_times times = {.earliest_ns = possible.earliest_ns,
+                                   .cluster_ns = time_ns(g),
+                                   .latest_ns = possible.latest_ns,
+                                   .back_from_ns = g->back_from_ns,
+                                   .back_to_ns = g->back_to_ns};
+
+    leave(g);
+    return times;
 }
 
 uint64_t cluster_clock_expiry_ns(void)
@@ -419,7 +532,7 @@ uint64_t cluster_clock_proof_s(void)
         return ns / NS_PER_S;
     struct guard *g = enter();
 
-    if (g->agreed_ns != 0 && g->mono_ns - g->confirmed_ns <= CLOCK_READING_AGE_MAX_MS * NS_PER_MS)
+    if (is_confirmed(g))
         ns = time_ns(g);
     leave(g);
     return ns / NS_PER_S;
@@ -506,11 +619,14 @@ static uint32_t votes_for(const struct guard *g, const struct clock_ballot *b, u
     return votes;
 }
 
+static bool is_majority(const struct clock_ballot *b, uint32_t votes)
+{
+    return votes >= 2 && votes > b->electorate / 2;
+}
+
 static bool has_majority(const struct guard *g, const struct clock_ballot *b, uint64_t candidate_ns)
 {
-    uint32_t votes = votes_for(g, b, candidate_ns);
-
-    return votes >= 2 && votes > b->electorate / 2;
+    return is_majority(b, votes_for(g, b, candidate_ns));
 }
 
 /* Returns 0 if no time has a majority. */
@@ -557,12 +673,47 @@ static void count_votes(struct guard *g, const struct clock_ballot *b)
         limit_expiry(g, b->others_ns[i]);
 }
 
+static uint64_t system_of(const struct clock_ballot *b, uint32_t i)
+{
+    return b->systems_ns != NULL ? b->systems_ns[i] : b->others_ns[i];
+}
+
+/* Own times ignore a jump, so only the system clocks can outvote one. */
+static bool do_clocks_confirm(const struct guard *g, const struct clock_ballot *b, uint64_t ns)
+{
+    uint32_t votes = clocks_agree(g->system_ns, ns);
+
+    for (uint32_t i = 0; i < b->count; i++)
+        votes += clocks_agree(system_of(b, i), ns);
+    return is_majority(b, votes);
+}
+
+/* While no majority confirms the cluster time, any new jump may be right.  A clock that was outvoted for the whole wait
+ * stays so, or else the restart of a second master would begin a doubt. */
+static void find_possible_times(struct guard *g, const struct clock_ballot *b)
+{
+    g->others = (struct time_span){0};
+    g->outvoted_ns = g->system_ns;
+    if (do_clocks_confirm(g, b, time_ns(g)))
+        return;
+    if (g->jump_ns != 0 || do_clocks_confirm(g, b, g->system_ns))
+        g->outvoted_ns = 0;
+    for (uint32_t i = 0; b->are_masters && i < b->count; i++) {
+        bool has_jumped = !clocks_agree(system_of(b, i), b->others_ns[i]);
+
+        if (has_jumped || g->agreed_ns == 0)
+            widen(g, &g->others, system_of(b, i));
+    }
+}
+
 void cluster_clock_vote(const struct clock_ballot *b)
 {
     struct guard *g = enter();
 
-    if (g->role != CLOCK_UNGUARDED)
+    if (g->role != CLOCK_UNGUARDED) {
         count_votes(g, b);
+        find_possible_times(g, b);
+    }
     leave(g);
 }
 
@@ -580,8 +731,13 @@ static void take_reading(struct guard *g, struct clock_reading r)
     else if (!clocks_agree(r.time_ns, g->agreed_ns))
         g->agreed_ns = 0;
     g->has_limit = false;
-    if (r.time_ns != 0)
-        limit_expiry(g, r.expiry_ns);
+    g->others = (struct time_span){0};
+    g->outvoted_ns = g->system_ns;
+    if (r.time_ns == 0)
+        return;
+    limit_expiry(g, r.expiry_ns);
+    widen(g, &g->others, r.time_ns - min_u64(r.time_ns, r.behind_ns));
+    widen(g, &g->others, r.time_ns + min_u64(UINT64_MAX - r.time_ns, r.ahead_ns));
 }
 
 void cluster_clock_hear(struct clock_reading r)
@@ -591,25 +747,4 @@ void cluster_clock_hear(struct clock_reading r)
     if (g->role == CLOCK_FOLLOWER)
         take_reading(g, r);
     leave(g);
-}
-
-/* ---- as text ---- */
-
-void clock_reading_format(struct clock_reading r, char out[CLOCK_READING_TEXT_MAX])
-{
-    (void)snprintf(out, CLOCK_READING_TEXT_MAX, "%" PRIu64 " %" PRIu64 " %d", r.time_ns, r.expiry_ns, r.is_agreed);
-}
-
-bool clock_reading_parse(struct bytes text, struct clock_reading *out)
-{
-    uint64_t numbers[3];
-
-    for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
-        struct bytes word;
-
-        if (!bytes_split(&text, ' ', &word) || !bytes_u64(word, &numbers[i]))
-            return false;
-    }
-    *out = (struct clock_reading){.time_ns = numbers[0], .expiry_ns = numbers[1], .is_agreed = numbers[2] == 1};
-    return true;
 }

@@ -25,6 +25,8 @@ struct clock_reading {
     uint64_t time_ns;   /* 0: the master tells no time */
     uint64_t expiry_ns; /* its cluster_clock_expiry_ns() */
     bool is_agreed;     /* by a majority, and by at least two clocks */
+    /* How far the possible times (possible_times.h) reach before and after time_ns.  Release 0.5.0 tells neither. */
+    uint64_t behind_ns, ahead_ns;
 };
 
 /* Restarts the guard.  checkpoint_ns: the last cluster_clock_checkpoint_ns() of the previous process, or 0. */
@@ -58,7 +60,8 @@ uint64_t cluster_clock_checkpoint_ns(void);
 struct clock_reading cluster_clock_reading(void);
 
 struct clock_ballot {
-    const uint64_t *others_ns; /* cluster_clock_own_ns() of other processes */
+    const uint64_t *others_ns;  /* cluster_clock_own_ns() of other processes */
+    const uint64_t *systems_ns; /* their system clocks; NULL if those are the same */
     uint32_t count;
     uint32_t electorate; /* includes this process, and those that are down or tell no time */
     bool are_masters;    /* volume servers can confirm a master's time, but not replace it */
@@ -71,7 +74,7 @@ void cluster_clock_hear(struct clock_reading r);
 
 /* A reading as the value of an HTTP header. */
 #define CLOCK_HEADER           "X-Dfs-Time"
-#define CLOCK_READING_TEXT_MAX 48u
+#define CLOCK_READING_TEXT_MAX 96u
 void clock_reading_format(struct clock_reading r, char out[CLOCK_READING_TEXT_MAX]);
 /* Accepts any bytes.  False, with *out unchanged, if they are no reading. */
 struct bytes;

@@ -33,5 +33,7 @@ uint64_t clock_system_s(void);
 /* Declares that it was time_ns when the monotonic clock read mono_ns.  From then on clock_wall_ns() returns the system clock only
  * while that agrees with the anchor, and otherwise the anchor's time.  Zeros remove the anchor. */
 void clock_set_anchor(uint64_t time_ns, uint64_t mono_ns);
+/* What clock_wall_ns() returns if the system clock reads system_ns. */
+uint64_t clock_anchored_ns(uint64_t system_ns);
 
 #endif

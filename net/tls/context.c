@@ -11,8 +11,10 @@
 #include "net/addr.h"
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
+#include "net/sys/credential_time.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "net/sys/possible_times.h"
 #include "net/sys/rand.h"
 #include "net/sys/system_clock.h"
 #include "net/text/ascii.h"
@@ -142,6 +144,26 @@ static bool has_allowed_name(const struct tls_context *c, X509 *cert)
     return allowed;
 }
 
+static int64_t unix_time(const ASN1_TIME *t)
+{
+    struct tm tm;
+    return ASN1_TIME_to_tm(t, &tm) == 1 ? timegm(&tm) : 0;
+}
+
+/* A certificate may have been renewed by a time that the cluster does not trust yet. */
+static time_t time_to_verify(const X509 *cert)
+{
+    uint64_t now_s = cluster_clock_proof_s();
+    struct credential_dates dates = {.issued_s = (uint64_t)unix_time(X509_get0_notBefore(cert)),
+                                     .expires_s = (uint64_t)unix_time(X509_get0_notAfter(cert))};
+
+    if (now_s < dates.issued_s)
+        return (time_t)clock_latest_s();
+    if (now_s >= dates.expires_s)
+        return (time_t)credential_time_s(now_s, dates);
+    return (time_t)now_s;
+}
+
 static int verify_peer(X509_STORE_CTX *chain, void *context)
 {
     SSL *ssl = X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx());
@@ -149,7 +171,7 @@ static int verify_peer(X509_STORE_CTX *chain, void *context)
     X509 *cert = X509_STORE_CTX_get0_cert(chain);
 
     /* By a wrong system clock, a gateway would renew its leases over open connections, and could open none for its data. */
-    X509_STORE_CTX_set_time(chain, 0, (time_t)cluster_clock_proof_s());
+    X509_STORE_CTX_set_time(chain, 0, time_to_verify(cert));
     if (X509_verify_cert(chain) != 1)
         return 0;
     if (host != NULL ? accepts_host(context, cert, host) : has_allowed_name(context, cert))
@@ -226,12 +248,6 @@ static bool load_ca(struct tls_context *c, const struct setting *ca)
     /* As in Go, every certificate in the file is trusted, whether or not it is a root. */
     X509_STORE_set_flags(SSL_CTX_get_cert_store(c->ssl), X509_V_FLAG_PARTIAL_CHAIN);
     return SSL_CTX_load_verify_file(c->ssl, ca->text) == 1 || tls_fail(ca, "cannot be used: %s", openssl_reason());
-}
-
-static int64_t unix_time(const ASN1_TIME *t)
-{
-    struct tm tm;
-    return ASN1_TIME_to_tm(t, &tm) == 1 ? timegm(&tm) : 0;
 }
 
 /* Automatic renewal usually happens when a third of the lifetime is left, so the warning starts at a fifth.  The limit keeps a

@@ -126,6 +126,32 @@ def a_keyed_server_returns_after_a_pause(c):
         c.ok('a write', s.wait('a write', lambda: upload(s[0].assign('replication=000'), b'new')))
 
 
+def separate_processes_resume_after_a_pause(c):
+    """The volume servers and the gateway learn from the master that the later time is possible."""
+    with ReplicaCluster(o.dfs, 1, 2) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']) as gateway:
+        clock = WallClock(*s.everybody(), gateway)
+        clock.set(-600)
+        s.up()
+        dated = Dated(gateway.up(), buckets=1)
+        time.sleep(3)
+        clock.set(0)
+        time.sleep(3)
+        fid = s.put(b'new', '001', 'ttl=5m')
+        c.ok('new objects have the right date', dated.error_of_new_dates_s(gateway) < 60)
+        s.end()
+        c.equal('the blob after a restart', s.up().converge().volume_nodes[0].read(fid), b'new')
+
+
+def a_ttl_waits_during_a_jump_of_years(c):
+    with S3Server(o.dfs, ['-s3.partitions=1']) as node:
+        clock = WallClock(node)
+        brief, lasting = put(node.up(), b'old', '1h'), put(node, b'old', '')
+        clock.set(3650 * DAY_S)
+        c.equal('the writes', [node.write(x, b'new') for x in (brief, lasting)], [503, 201])
+        clock.set(0)
+        c.equal('after the correction', [node.write(x, b'newer') for x in (brief, lasting)], [201, 201])
+
+
 def a_separate_gateway_starts_with_a_wrong_clock(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']) as gateway:
         clock = WallClock(gateway)
@@ -194,6 +220,7 @@ checks = Checks()
 run_cases(checks, [*((a_single_node_loses_nothing, x, at_boot) for x in (AHEAD_S, -3650 * DAY_S) for at_boot in (False, True)),
                    (a_single_node_catches_up, False), (a_single_node_catches_up, True), a_single_node_that_boots_ahead_keeps_its_trash,
                    *((a_separate_server_starts_with_a_wrong_clock, *x) for x in ((False, True), (False, False), (True, True), (True, False))),
+                   separate_processes_resume_after_a_pause, a_ttl_waits_during_a_jump_of_years,
                    a_keyed_server_returns_after_a_pause, a_separate_gateway_starts_with_a_wrong_clock,
                    (the_status_names_the_clock_of_a_gateway, False, AHEAD_S, 'a gateway on 127.0.0.1 is 90 days ahead'),
                    (the_status_names_the_clock_of_a_gateway, False, -AHEAD_S, 'a gateway on 127.0.0.1 is 90 days behind'),

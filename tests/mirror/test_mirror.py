@@ -161,6 +161,19 @@ def a_clock_that_is_a_year_behind_loses_no_point(c):
         c.equal('that point stays when the clock is right again', len(m.points()), 3)
 
 
+def a_resumed_mirror_dates_its_points_by_the_true_time(c):
+    clock = WallClock()
+    clock.set(-3 * 86400)
+    with cluster() as s, Mirror(o.dfs, s.masters, env=clock.env) as m:
+        s.put(b'file', '000')
+        m.start('-every=10s', '-keep=7d')
+        s.wait('a point', m.point_files, explain=m.output)
+        clock.set(0)
+        time.sleep(25)
+        age_s = time.time() - int(m.point_files()[-1].name.split('-')[1])
+        c.ok('the newest point is recent', age_s < 60, age_s)
+
+
 def a_passing_fault_after_a_pause_makes_no_damaged_point(c):
     """The pin of the newest point is gone, as after a day, and a volume of the disk cannot be updated."""
     with cluster() as s, Gateway(o.dfs, s.masters).start() as gateway:
@@ -293,5 +306,5 @@ run_cases(checks, [an_idle_run_writes_only_its_point, the_lag_is_reported, a_bus
                    a_clock_that_is_a_year_behind_loses_no_point, a_passing_fault_after_a_pause_makes_no_damaged_point,
                    *((a_point_from_the_future_does_not_prolong_the_wait, x) for x in (True, False)),
                    *((a_mirror_that_was_never_complete_is_not_promoted_after_a_wait, x) for x in (True, False)),
-                   a_kill_before_each_step_loses_nothing])
+                   a_resumed_mirror_dates_its_points_by_the_true_time, a_kill_before_each_step_loses_nothing])
 checks.done()

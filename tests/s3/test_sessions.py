@@ -8,7 +8,6 @@ import os
 import pathlib
 import shutil
 import signal
-import struct
 import subprocess
 import sys
 import time
@@ -16,6 +15,7 @@ import time
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import NoResponse
+from kit.clocks import WallClock
 from kit.cluster import ReplicaCluster
 from kit.erasure.steps import LINE_BYTES
 from kit.release import released_program
@@ -184,14 +184,14 @@ def sessions_end_with_their_parent(c):
 
 
 def sessions_expire(c):
-    """The clock of one gateway jumps.  It starts after the session, and gets a request before it is ready."""
+    """The clock of one gateway jumps, and then all do.  It starts after the session, and gets a request before it is ready."""
     def shift(seconds):
-        with clock.open('r+b') as file:
-            file.write(struct.pack('q', seconds))
+        own_clock.set(seconds)
+        cluster_clock.set(seconds)
+        time.sleep(4)  # the gateway hears of the vote
 
-    clock, key = pathlib.Path(temp_dir(), 'clock'), assume(admin, DurationSeconds=900).key
-    clock.write_bytes(bytes(8))
-    with S3Gateway(o.dfs, cluster.masters, env={'LD_PRELOAD': preload('shift_clock'), 'SHIFT_CLOCK': str(clock)}) as gateway:
+    own_clock, key = WallClock(), assume(admin, DurationSeconds=900).key
+    with S3Gateway(o.dfs, cluster.masters, env=own_clock.env) as gateway:
         def first_response():
             try:
                 return s3.get(B, 'k')
@@ -202,6 +202,9 @@ def sessions_expire(c):
         c.equal('a gateway that is starting accepts it', gateway.wait('a response', first_response).outcome, (200, None))
         link = s3.link('GET', B, 'k', expires_s=86400)
         slow = s3.prepare('PUT', B, 'k', tagging({}), {'expect': '100-continue'}, {'tagging': ''})
+        own_clock.set(3600)
+        time.sleep(15)
+        c.equal('a clock that is outvoted does not end it', s3.follow('GET', link).status, 200)
         shift(600)
         c.equal('before its end', s3.follow('GET', link).status, 200)
         with s3.connect() as connection:
@@ -319,7 +322,9 @@ def a_rolling_upgrade(c):
 
 
 checks, ACCESS_LOG = Checks(), pathlib.Path(temp_dir(), 'access.log')
-with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, \
+cluster = ReplicaCluster(o.dfs, servers=1)
+cluster_clock = WallClock(*cluster.everybody())
+with cluster.up(0), \
         S3Gateway(o.dfs, cluster.masters, ['-partitions=2', f'-accessLog={ACCESS_LOG}']).up() as first, \
         S3Gateway(o.dfs, cluster.masters).up() as second:
     admin = first.client()

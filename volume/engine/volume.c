@@ -11,6 +11,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/possible_times.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open_files.h"
@@ -397,7 +398,7 @@ static void current_reason(struct volume *v, unsigned no_write, char out[sizeof 
 
 void volume_note_write(struct volume *v)
 {
-    atomic_store_explicit(&v->last_modified_s, clock_wall_s(), memory_order_relaxed);
+    atomic_store_explicit(&v->last_modified_s, clock_latest_s(), memory_order_relaxed);
     atomic_store_explicit(&v->last_modified_mono_ms, (int64_t)clock_mono_ms(), memory_order_relaxed);
 }
 

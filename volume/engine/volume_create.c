@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/possible_times.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
@@ -73,7 +74,7 @@ static int write_vif(struct volume *v, const struct superblock *sb)
     vif.version = sb->version;
     vif.offset_width = v->offset_width;
     if (!ttl_is_none(sb->ttl))
-        vif.expire_at_s = clock_wall_s() + (uint64_t)ttl_minutes(sb->ttl) * 60;
+        vif.expire_at_s = clock_latest_s() + (uint64_t)ttl_minutes(sb->ttl) * 60;
     atomic_store_explicit(&v->expire_at_s, vif.expire_at_s, memory_order_relaxed);
     return volume_vif_write(volume_path(v, ".vif", path), &vif);
 }

@@ -14,6 +14,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/loop_check.h"
 #include "volume/engine/injected_bugs.h"
+#include "volume/engine/lifetime_stamp.h"
 #include "volume/engine/store_tenants.h"
 #include "volume/replica/fan_out.h"
 #include "volume/replica/put_rule.h"
@@ -316,11 +317,22 @@ static void on_replica(struct replica_call *s)
     part_done(w);
 }
 
+/* Timestamps never go back, so the writes of gateways, which have dates of their own, do not follow a doubtful time. */
+static void advance_stamps(struct data_path *s, uint32_t volume_id)
+{
+    uint64_t least_ns = lifetime_stamp_ns();
+    struct volume_facts v;
+
+    if (least_ns != 0 && store_volume_facts(s->store, volume_id, &v) && v.role == COLLECTION_USER)
+        stamps_seen(s->stamps, least_ns);
+}
+
 static void take_stamp(struct replicated_write *w)
 {
     struct needle_undo *tried = &w->tried;
     /* Only a managed set rejects a write whose early timestamp another version has overtaken meanwhile. */
     uint64_t given_ns = w->asked.stamp_ns != 0 || w->generation == 0 ? w->asked.stamp_ns : early_send_stamp(w->early);
+    advance_stamps(data_of(w), w->fid.volume_id);
     w->stamp_ns = given_ns != 0 ? given_ns : stamps_next(data_of(w)->stamps);
     if (tried->count == NEEDLE_UNDO_STAMPS_MAX)
         memmove(tried->stamps_ns, tried->stamps_ns + 1, --tried->count * sizeof tried->stamps_ns[0]);
@@ -935,6 +947,7 @@ struct early_send *replicated_write_early(struct http_req *request, const struct
     struct replica_body body = {0};
     if (replica_body_init(&body, meta, cluster_key_line(s->cluster_key, key), NULL, 0, 0, 0) != 0)
         return NULL;
+    advance_stamps(s, fid->volume_id);
     struct early_send *early = early_send_new(l, fid->volume_id, stage, bytes, set.count);
     struct replica_params terms = {
         .durability = durability_of(s, asked),

@@ -330,7 +330,8 @@ static void take_time(const struct leader_stream *a, const DfsPb__SetUpdate *m)
     if (a->heartbeat - m->acked_heartbeat >= LEADER_STREAM_HEARTBEATS_KEPT)
         return;
     if (clock_mono_ms() - a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] <= CLOCK_READING_AGE_MAX_MS)
-        cluster_clock_hear((struct clock_reading){m->time_ns, m->expiry_ns, m->time_is_agreed});
+        cluster_clock_hear((struct clock_reading){m->time_ns, m->expiry_ns, m->time_is_agreed,
+                                                  m->time_behind_ns, m->time_ahead_ns});
 }
 
 /* A leader of release 0.5.0 sends none. */

@@ -9,6 +9,7 @@
 #include "net/pb/trash.pb-c.h"
 #include "net/sys/clock.h"
 #include "net/sys/loop_call.h"
+#include "net/sys/possible_times.h"
 #include "volume/engine/trash/trash.h"
 #include "volume/grpc/access.h"
 #include "volume/replica/replicate.h"
@@ -176,7 +177,7 @@ int restore_write(struct rpc *c, const struct needle *n, struct bytes data)
     r.write.text_bytes = text_bytes(n, data);
     r.write.asked = (struct replica_params){.durability = DURABILITY_GROUP, .explicit_ts = true};
     if (q->time_ns != 0) /* caches that send If-Modified-Since must not keep the replaced version */
-        r.write.meta.last_modified_s = clock_wall_s();
+        r.write.meta.last_modified_s = clock_latest_s();
     (void)loop_call(r.write.l->loop, begin, &r);
     if (r.rc == 0)
         return rpc_send(c, NULL);

@@ -133,7 +133,7 @@ int fs_serve_remove_entry(struct fs_txn *t)
         return 0;
     }
     if (entry->removed_ms == 0)
-        entry->removed_ms = t->rows.now_ms;
+        entry->removed_ms = t->rows.date_ms;
     return save(t, entry);
 }
 
@@ -172,7 +172,7 @@ int fs_serve_relist_entry(struct fs_txn *t)
         return 0;
     list.of[replaced->partition] = NULL;
     if (relist->entry->removed_ms == 0 && find_name(&list, relist->entry->name) != NULL)
-        relist->entry->removed_ms = t->rows.now_ms;
+        relist->entry->removed_ms = t->rows.date_ms;
     replaced->name = relist->entry->name;
     replaced->id = relist->entry->id;
     replaced->generation = relist->entry->generation;

@@ -162,7 +162,7 @@ static int detach(struct fs_txn *t, struct fs_subvolume *s, bool is_forced)
         return rc;
     fs_name_detach(t, top, bytes_str(s->row->name), root);
     s->row->state = FS__STATE__REMOVED;
-    s->row->removed_ms = t->rows.now_ms;
+    s->row->removed_ms = t->rows.date_ms;
     return 0;
 }
 

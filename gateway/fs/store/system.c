@@ -190,7 +190,7 @@ int fs_serve_remove_file_system(struct fs_txn *t)
     if (mounts != 0)
         return EBUSY;
     if (state == FS__STATE__ACTIVE)
-        s->removed_ms = t->rows.now_ms;
+        s->removed_ms = t->rows.date_ms;
     s->state = remove->purges ? FS__STATE__SWEEPING : FS__STATE__REMOVED;
     s->entry->generation = remove->entry->generation;
     sweep_wake(t->holder->sweep, FS_JOB_REMOVAL, 0);

@@ -130,7 +130,7 @@ static bool bypasses_trash(struct fs_txn *t, const struct fs_node *n, size_t nam
 
 static uint64_t time_of_deletion(const struct fs_txn *t)
 {
-    return max_u64(t->rows.now_ms, 1);
+    return max_u64(t->rows.date_ms, 1);
 }
 
 /* Counts an entry of the kind CONTENT.  `times` is 1, or UINT64_MAX in order to subtract. */

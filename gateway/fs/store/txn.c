@@ -7,6 +7,7 @@
 #include "gateway/journal/space.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
+#include "net/sys/possible_times.h"
 
 #define REPORT_MS           2000u /* the report is brought up to date at most this often */
 #define STEP_BYTES          (64u << 10)
@@ -15,9 +16,11 @@
 
 void fs_txn_init(struct fs_txn *t, struct fs_holder *holder, struct map_txn *map)
 {
-    *t = (struct fs_txn){.rows = {.map = map, .arena = &t->arena, .now_ms = clock_wall_ns() / NS_PER_MS},
-                         .holder = holder,
-                         .result = FS__RESULT__INIT};
+    struct possible_times times = clock_possible_times();
+
+    *t = (struct fs_txn){.rows = {.map = map, .arena = &t->arena}, .holder = holder, .result = FS__RESULT__INIT};
+    t->rows.now_ms = times.cluster_ns / NS_PER_MS;
+    t->rows.date_ms = times.latest_ns / NS_PER_MS;
 }
 
 int fs_txn_defer(struct fs_txn *t, int rc)

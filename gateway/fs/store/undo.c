@@ -177,7 +177,7 @@ static int visit_if_wanted(struct walk *w, const struct fs_garbage *g)
 }
 
 /* FS_UNFINISHED: the position is at the entry with which the next call begins. */
-static int walk_trash(struct walk *w)
+static int walk_until(struct walk *w, uint64_t until_ms)
 {
     struct fs_txn *t = w->txn;
     Fs__Position *p = w->position;
@@ -186,10 +186,10 @@ static int walk_trash(struct walk *w)
     struct bytes key, value;
     struct fs_garbage g;
 
-    if (p->time_ms > p->until_ms)
+    if (p->time_ms > until_ms)
         return 0;
     int rc = map_scan(t->rows.map, row_of_pair(&from, FS_ROW_GARBAGE, p->time_ms, p->number),
-                      row_of_pair(&to, FS_ROW_GARBAGE, p->until_ms, UINT64_MAX), &cursor);
+                      row_of_pair(&to, FS_ROW_GARBAGE, until_ms, UINT64_MAX), &cursor);
     for (uint32_t visited = 0; rc == 0; visited++) {
         rc = map_next(cursor, &key, &value);
         if (rc != 0)
@@ -206,6 +206,22 @@ static int walk_trash(struct walk *w)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+/* Skips the entries that were added since the walk began, but not those that a wrong clock has dated in the future. */
+static int walk_trash(struct walk *w)
+{
+    Fs__Position *p = w->position;
+    uint64_t future_ms = max_u64(w->txn->rows.date_ms, p->until_ms) + 1;
+    int rc = walk_until(w, p->until_ms);
+
+    if (rc != 0)
+        return rc;
+    if (p->time_ms < future_ms) {
+        p->time_ms = future_ms;
+        p->number = 0;
+    }
+    return walk_until(w, INT64_MAX);
+}
+
 static int begin(struct walk *w, const Fs__Position *given)
 {
     Fs__Position *p = FS_NEW(w->txn, position);
@@ -213,7 +229,7 @@ static int begin(struct walk *w, const Fs__Position *given)
     if (p == NULL)
         return DFS_ENOMEM;
     w->position = p;
-    p->until_ms = min_u64(given != NULL ? given->until_ms : w->txn->rows.now_ms, INT64_MAX);
+    p->until_ms = min_u64(given != NULL ? given->until_ms : w->txn->rows.date_ms, INT64_MAX);
     p->time_ms = max_u64(given != NULL ? given->time_ms : w->since_ms, 1);
     if (given != NULL) {
         p->number = given->number;
@@ -577,7 +593,7 @@ static int restore_choice(struct walk *w)
 
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    w->position->time_ms = w->position->until_ms + 1;
+    w->position->time_ms = UINT64_MAX; /* the walk is over */
     w->visit = restore;
     return visit_if_wanted(w, &g);
 }

@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/possible_times.h"
 #include "net/sys/rand.h"
 
 #define MEMBERS_MAX 1024u
@@ -531,11 +532,22 @@ static void find_unclaimed(struct partitions *p)
     }
 }
 
+/* A gateway that holds nothing rarely calls the masters, whose responses tell the time. */
+static void ask_for_time_if_in_doubt(struct partitions *p)
+{
+    struct possible_times t = clock_possible_times();
+    bool is_in_doubt = t.earliest_ns != t.latest_ns || !clocks_agree(clock_system_ns(), t.cluster_ns);
+
+    if (is_in_doubt && has_tenure(p, 0, TENURE_NONE))
+        set_unclaimed(p->all[0]);
+}
+
 static void on_heartbeat_timer(void *arg)
 {
     struct partitions *p = arg;
 
     loop_timer_set(&p->placement.heartbeat_timer, HEARTBEAT_MS);
+    ask_for_time_if_in_doubt(p);
     expire_members(p);
     peer_keyring_step(p);
     send_ping(p);

@@ -6,6 +6,7 @@
 #include "gateway/map/relabel.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/possible_times.h"
 
 #define IN_USE_MS 20000u /* an idle mount calls more often */
 #define IN_USE    "the old secret may still be in use at the gateway %s, whose log names such clients; -force drops it anyway"
@@ -69,7 +70,7 @@ int rotation_serve(struct partition *part, struct bytes payload, char why[TROUBL
     if (why[0] != '\0' || wanted <= secrets.step)
         return 0;
     if (map_committed_label(part->map).p != NULL) {
-        secrets_advance(&secrets, clock_wall_s());
+        secrets_advance(&secrets, clock_latest_s());
         map_set_label(part->map, secrets_to_label(&secrets, p->count, label));
     }
     snprintf(why, TROUBLE_MAX, "the change is not stored yet; see `dfs status`");

@@ -5,7 +5,7 @@
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/lookup.h"
 #include "gateway/s3/base/xml.h"
-#include "net/sys/clock.h"
+#include "net/sys/possible_times.h"
 
 #define MODE_HEADER "x-amz-object-lock-mode"
 #define DATE_HEADER "x-amz-object-lock-retain-until-date"
@@ -38,7 +38,7 @@ static bool parse_retention(struct s3_request *r, struct bytes mode, struct byte
         return s3_failf(r, malformed, "A retention needs the mode GOVERNANCE or COMPLIANCE.");
     if (iso_time_parse(date, &object->retain_until_ms) != 0)
         return s3_failf(r, malformed, "A retention needs a date in the format of ISO 8601.");
-    return object->retain_until_ms > clock_wall_s() * 1000 ||
+    return object->retain_until_ms > clock_possible_times().earliest_ns / NS_PER_S * 1000 ||
            s3_failf(r, S3_INVALID_ARGUMENT, "The retention must end in the future.");
 }
 

@@ -18,6 +18,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/credential_time.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
@@ -197,6 +198,7 @@ static void create_session(struct s3_request *r)
 {
     const struct sts_request *q = r->state;
     S3__Session session = S3__SESSION__INIT;
+    struct credential_dates dates = credential_dates_for(q->duration_s);
     struct s3_credentials generated;
     struct partitions_keys keys;
     uint8_t salt[SESSION_SALT_BYTES];
@@ -206,7 +208,9 @@ static void create_session(struct s3_request *r)
     session.id = memcpy(generated.id, ID_PREFIX, sizeof ID_PREFIX - 1);
     session.parent_id = q->parent->id;
     session.parent_number = q->parent->number;
-    session.expires_s = clock_wall_s() + q->duration_s;
+    session.expires_s = dates.expires_s;
+    session.issued_s = dates.issued_s;
+    session.doubt_s = dates.doubt_s;
     session.name = bytes_str(q->values[SESSION_NAME]).n != 0 ? q->values[SESSION_NAME] : session.id;
     if (q->values[POLICY] != NULL)
         session.policy = q->values[POLICY];
@@ -239,11 +243,20 @@ static void grant(struct s3_request *r)
 
 /* ---- the actions ---- */
 
+static uint64_t whole_seconds(double time_s)
+{
+    if (time_s <= 0)
+        return 0;
+    return time_s < 0x1p63 ? (uint64_t)time_s : INT64_MAX;
+}
+
 static void on_keys(struct s3_request *r, struct key_set keys)
 {
     const struct sts_request *q = r->state;
+    struct credential_dates dates = {.issued_s = whole_seconds(q->token.begins_s), .expires_s = whole_seconds(q->token.expires_s)};
+    uint64_t now_s = credential_time_s(clock_wall_s(), dates);
 
-    if (s3_accept(r, web_token_verify(&q->token, keys, q->parent->trust, clock_wall_s())))
+    if (s3_accept(r, web_token_verify(&q->token, keys, q->parent->trust, now_s)))
         grant(r);
 }
 

@@ -13,6 +13,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/credential_time.h"
 #include "net/sys/system_clock.h"
 #include "net/text/ascii.h"
 
@@ -41,9 +42,10 @@ static void release_session(struct s3_cleanup *cleanup)
 
 static bool check_expiry(struct s3_request *r, const struct s3_session *session)
 {
-    uint64_t now_s = max_u64(loop_wall_s(r->gateway->loop), clock_system_s());
+    const S3__Session *s = session->content;
+    struct credential_dates dates = {.issued_s = s->issued_s, .expires_s = s->expires_s, .doubt_s = s->doubt_s};
 
-    return now_s < session->content->expires_s || s3_fail(r, S3_EXPIRED_TOKEN);
+    return !credential_has_expired(dates) || s3_fail(r, S3_EXPIRED_TOKEN);
 }
 
 static void find_parent(struct s3_request *r, struct s3_session *session)
@@ -357,8 +359,8 @@ static bool read_signature(struct s3_request *r)
         return false;
     struct verdict verdict = signature_parse(&a->request, clock_wall_s(), &a->signature);
 
-    /* The jump that the guard ignores may be a correction, and clients on this machine follow it in any case. */
-    if (verdict.error != S3_OK && !clocks_agree(clock_system_ns(), clock_wall_ns()))
+    /* Clients on this machine sign by its clock even if that is outvoted. */
+    if (verdict.error == S3_REQUEST_TIME_TOO_SKEWED && !clocks_agree(clock_system_ns(), clock_wall_ns()))
         verdict = signature_parse(&a->request, clock_system_s(), &a->signature);
     return s3_accept(r, verdict);
 }

@@ -6,6 +6,7 @@
 #include "gateway/s3/base/names.h"
 #include "gateway/s3/base/xml.h"
 #include "needle/check.h"
+#include "net/sys/credential_time.h"
 #include "net/text/ascii.h"
 
 #define FIELD(f, name) form_field((f), BYTES_LIT(name))
@@ -152,7 +153,8 @@ static struct verdict check_document(struct checker *c, const json_t *policy, ui
         return BAD_POLICY("The policy must be a JSON object with the two members \"expiration\" and \"conditions\".");
     if (iso_time_parse(text_of(expiration), &expires_ms) != 0)
         return BAD_POLICY("The policy's expiration must be a time such as 2030-01-31T12:00:00Z.");
-    if (now_s >= expires_ms / 1000)
+    struct credential_dates dates = {.expires_s = expires_ms / 1000};
+    if (credential_time_s(now_s, dates) >= dates.expires_s)
         return REJECTED(S3_ACCESS_DENIED, "Invalid according to Policy: Policy expired.");
     for (size_t i = 0; i < json_array_size(conditions); i++) {
         struct verdict v = check_condition(c, json_array_get(conditions, i));

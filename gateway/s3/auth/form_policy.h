@@ -1,4 +1,5 @@
-/* The signature and the policy of a POST form whose fields are complete.  Pure; any thread. */
+/* The signature and the policy of a POST form whose fields are complete.
+ * Pure, except that credential_time_s() may replace the given time; any thread. */
 #ifndef DFS_GATEWAY_S3_AUTH_FORM_POLICY_H
 #define DFS_GATEWAY_S3_AUTH_FORM_POLICY_H
 

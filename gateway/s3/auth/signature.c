@@ -7,6 +7,8 @@
 #include "gateway/s3/base/names.h"
 #include "needle/check.h"
 #include "net/http/http_util.h"
+#include "net/sys/credential_time.h"
+#include "net/sys/system_clock.h"
 #include "net/text/ascii.h"
 
 #define AMZ_PREFIX BYTES_LIT("x-amz-")
@@ -192,7 +194,10 @@ static bool parse_date(struct bytes text, uint64_t *unix_s)
 
 static bool is_skewed(uint64_t signed_s, uint64_t now_s)
 {
-    return signed_s > now_s + SIGNATURE_SKEW_MAX_S || now_s > signed_s + SIGNATURE_SKEW_MAX_S;
+    struct credential_dates dates = {.issued_s = signed_s, .expires_s = UINT64_MAX};
+
+    return clock_distance(signed_s, now_s) > SIGNATURE_SKEW_MAX_S &&
+           clock_distance(signed_s, credential_time_s(now_s, dates)) > SIGNATURE_SKEW_MAX_S;
 }
 
 static bool parse_header_time(const struct http_head *head, struct signature *s, uint64_t *unix_s)
@@ -294,6 +299,7 @@ static struct verdict parse_v4_link(const struct http_params *params, uint64_t n
         return REJECTED(S3_AUTHORIZATION_QUERY_PARAMETERS, "X-Amz-Expires must be a number of seconds.");
     if (!is_negative && lifetime_s > SIGNATURE_LINK_MAX_S)
         return REJECTED(S3_ACCESS_DENIED, "X-Amz-Expires must be at most 604800 seconds, which is 7 days.");
+    now_s = credential_time_s(now_s, (struct credential_dates){.issued_s = signed_s, .expires_s = signed_s + lifetime_s});
     if (is_negative || lifetime_s == 0 || now_s >= signed_s + lifetime_s)
         return REJECTED(S3_ACCESS_DENIED, "Request has expired");
     if (signed_s > now_s + SIGNATURE_SKEW_MAX_S)
@@ -310,7 +316,7 @@ static struct verdict parse_v2_link(const struct http_params *params, uint64_t n
     s->value = http_params_get(params, "Signature");
     if (s->key_id.n == 0 || s->value.n == 0 || !bytes_u64(http_params_get(params, "Expires"), &expires_s))
         return REJECTED(S3_ACCESS_DENIED, "A Version 2 link needs AWSAccessKeyId, Signature, and Expires in Unix seconds.");
-    if (now_s >= expires_s)
+    if (credential_time_s(now_s, (struct credential_dates){.expires_s = expires_s}) >= expires_s)
         return REJECTED(S3_ACCESS_DENIED, "Request has expired");
     s->kind = SIGNATURE_V2;
     s->is_link = true;

@@ -1,4 +1,5 @@
-/* Reads the signature of a request, and rebuilds the text that its sender must have signed.  Pure; any thread. */
+/* Reads the signature of a request, and rebuilds the text that its sender must have signed.
+ * Pure, except that credential_time_s() may replace the given time; any thread. */
 #ifndef DFS_GATEWAY_S3_AUTH_SIGNATURE_H
 #define DFS_GATEWAY_S3_AUTH_SIGNATURE_H
 

@@ -47,7 +47,7 @@ int part_accept(struct s3_txn *t, S3__Part *part)
     for (size_t i = 0; i < part->n_chunks; i++)
         part->chunks[i]->grant = 0;
     part->born = map_born(t->map);
-    part->time_s = t->now_s;
+    part->time_s = t->rows.date_ms / 1000;
     return rc;
 }
 

@@ -2,17 +2,19 @@
 
 #include "gateway/s3/base/wire.h"
 #include "gateway/s3/store/sweep.h"
-#include "net/sys/clock.h"
+#include "net/sys/possible_times.h"
 #include "net/text/text_buffer.h"
 
 #define SMALL_BUCKET_BYTES 256u /* of a row that is cheaper to decode whole than to copy */
 
 void s3_txn_init(struct s3_txn *t, struct s3_holder *holder, struct map_txn *map)
 {
-    uint64_t now_ms = clock_wall_ns() / NS_PER_MS;
+    struct possible_times times = clock_possible_times();
+    uint64_t now_ms = times.cluster_ns / NS_PER_MS;
 
     *t = (struct s3_txn){.holder = holder, .map = map, .now_ms = now_ms, .now_s = now_ms / 1000, .result = S3__RESULT__INIT};
-    t->rows = (struct txn){.map = map, .arena = &t->arena, .now_ms = now_ms};
+    t->rows = (struct txn){.map = map, .arena = &t->arena, .now_ms = now_ms, .date_ms = times.latest_ns / NS_PER_MS};
+    t->doubts_time = times.earliest_ns != times.latest_ns;
 }
 
 /* Writes the counters only if they have changed, so that a transaction that only reads appends nothing to the journal. */

@@ -39,6 +39,7 @@ struct s3_txn {
     struct arena arena;
     struct txn rows;        /* refers to those two */
     uint64_t now_ms, now_s; /* Unix time */
+    bool doubts_time; /* several times are possible */
     uint64_t reserve_bytes; /* what this transaction adds to the holder's */
     S3__Result result;
     bool has_responded; /* the call has used map_respond() itself, and `result` is not sent */

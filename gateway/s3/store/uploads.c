@@ -66,7 +66,7 @@ int s3_serve_create_upload(struct s3_txn *t, const S3__Call *call)
     else if (upload->checksum->value.len != 0 || (!upload->checksum->composite && !type->is_crc))
         return s3_txn_reject(t, S3_INVALID_REQUEST, "Only a CRC can be a checksum of the full object.");
     upload->body = map_unique(t->map);
-    upload->time_s = t->now_s;
+    upload->time_s = t->rows.date_ms / 1000;
     t->usage->uploads++;
     rc = s3_txn_put(t, row_of_upload(&k, t->bucket_id, bytes_str(call->create_upload->key), upload->body), &upload->base);
     object_respond(t, upload);

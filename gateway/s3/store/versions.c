@@ -148,12 +148,23 @@ int encryption_check(struct s3_txn *t, const S3__Object *object, enum version_or
                          "The bucket's default encryption was set after this upload began. Upload the object again.");
 }
 
+/* By the earlier time a retention might be too short, and one by the later time could never be corrected. */
+static int check_default_retention(struct s3_txn *t, const S3__Object *object)
+{
+    if (!t->doubts_time || default_retention_ms(t, object) == 0)
+        return 0;
+    return s3_txn_reject(t, S3_SERVICE_UNAVAILABLE,
+                         "The server's clock has jumped. A default retention cannot begin until the time is certain.");
+}
+
 int version_check(struct s3_txn *t, const S3__Object *object, enum version_origin origin, const S3__Object *replaced)
 {
     int rc = s3_txn_load_usage(t);
 
     if (rc == 0 && replaced != NULL && version_is_locked(t, replaced, false))
         rc = reject_locked(t);
+    if (rc == 0)
+        rc = check_default_retention(t, object);
     if (rc == 0 && origin != FROM_PARTS)
         rc = quota_check(t, object->size, replaced != NULL ? replaced->size : 0);
     return rc == 0 ? encryption_check(t, object, origin) : rc;
@@ -235,7 +246,7 @@ static int flip_version(struct s3_txn *t, struct bytes key, struct version v)
 
 static int trash_version(struct s3_txn *t, struct bytes key, struct version v, bool was_replaced)
 {
-    struct trash_stamp stamp = {.time_ms = t->now_ms, .number = map_unique(t->map)};
+    struct trash_stamp stamp = {.time_ms = t->rows.date_ms, .number = map_unique(t->map)};
     S3__Trash trash = S3__TRASH__INIT;
     S3__Garbage garbage = S3__GARBAGE__INIT;
     struct row_key k;
@@ -305,6 +316,14 @@ static int readmit(struct s3_txn *t, struct bytes key, struct version v)
     return rc == 0 ? version_rewrite(t, key, v) : rc;
 }
 
+/* Call this before the first row is written, if readmit() may follow. */
+static int check_readmission(struct s3_txn *t)
+{
+    const S3__Object unlocked = S3__OBJECT__INIT;
+
+    return check_default_retention(t, &unlocked);
+}
+
 /* ---- operations ---- */
 
 static S3__EventType type_of_addition(const struct s3_txn *t, const S3__Object *object, enum version_origin origin)
@@ -324,7 +343,7 @@ int version_add(struct s3_txn *t, struct bytes key, S3__Object *object, enum ver
 
     object->version = map_unique(t->map);
     object->is_null = t->bucket->versioning != S3__VERSIONING__ENABLED;
-    object->time_s = t->now_s;
+    object->time_s = t->rows.date_ms / 1000;
     int rc = admit(t, key, object, origin, &visible);
     if (rc == 0)
         rc = link_newest(t, key, visible, object);
@@ -436,6 +455,8 @@ int version_uncover(struct s3_txn *t, struct bytes key, S3__Object *marker)
     int rc = s3_txn_load_usage(t);
 
     if (rc == 0)
+        rc = check_readmission(t);
+    if (rc == 0)
         rc = remove_version(t, key, (struct version){.object = marker});
     if (rc == 0)
         rc = reveal_newest(t, key, &newest);
@@ -453,7 +474,9 @@ int version_restore(struct s3_txn *t, struct bytes key, struct trash_stamp stamp
     if (rc != 0 || trash == NULL)
         return rc != 0 ? rc : S3_NO_SUCH_VERSION;
     S3__Object *object = trash->object;
-    rc = object != NULL ? admit(t, key, object, FROM_TRASH, &visible) : DFS_ECORRUPT;
+    rc = object != NULL ? check_readmission(t) : DFS_ECORRUPT;
+    if (rc == 0)
+        rc = admit(t, key, object, FROM_TRASH, &visible);
     if (rc == 0)
         rc = reveal_newest(t, key, &newest);
     if (rc == 0)

@@ -250,6 +250,17 @@ static void undo_keeps_to_its_path_and_time_and_uses_a_new_directory(void **stat
     assert_true(size_of(directory, "old") == 0 && size_of(FS_ROOT_ID, "dd") == 0);
 }
 
+static void undo_finds_what_a_wrong_clock_has_dated_ahead(void **state)
+{
+    (void)state;
+    make_file(FS_ROOT_ID, "f", 7);
+    rig.now_ms += RIG_DAY_MS;
+    remove_name(FS_ROOT_ID, "f", false);
+    rig.now_ms -= RIG_DAY_MS;
+    rig_undo_removals("", rig.now_ms);
+    assert_int_equal(size_of(FS_ROOT_ID, "f"), 7);
+}
+
 static void undo_by_default_gives_free_names_their_last_files(void **state)
 {
     uint64_t since_ms = rig.now_ms;
@@ -580,6 +591,7 @@ int main(void)
         TEST(undo_without_a_time_reverts_the_last_loss_of_one_path),
         TEST(undo_keeps_to_its_path_and_time_and_uses_a_new_directory),
         TEST(undo_by_default_gives_free_names_their_last_files),
+        TEST(undo_finds_what_a_wrong_clock_has_dated_ahead),
         TEST(undo_restores_only_a_journal_that_is_newer_than_its_database),
         TEST(undo_restores_every_name_of_a_file),
         TEST(the_end_of_a_lost_name_leaves_its_file_alone),

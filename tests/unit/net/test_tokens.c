@@ -48,7 +48,8 @@ static void the_mac_is_that_of_libsodium(void **state)
 
 static void signs_as_others_do(void **state)
 {
-    struct jwt_claims longest = {"4294967295,ffffffffffffffffffffffff", UINT64_MAX - 1, 0, UINT64_MAX, true, true, true};
+    struct jwt_claims longest = {"4294967295,ffffffffffffffffffffffff", UINT64_MAX - 1, 0, UINT64_MAX, UINT64_MAX,
+                                 UINT64_MAX, true, true, true};
     char token[JWT_TEXT_MAX];
     struct hmac_key key;
 

@@ -7,7 +7,10 @@
 #include <cmocka.h>
 
 #include "needle/bytes.h"
+#include "needle/check.h"
 #include "net/sys/clock_checkpoint.h"
+#include "net/sys/credential_time.h"
+#include "net/sys/possible_times.h"
 
 #define HOUR_S           3600
 #define DAY_S            86400
@@ -55,7 +58,7 @@ static void vote(int64_t first_ahead_s, int64_t second_ahead_s, bool are_masters
         assert_int_equal(clock_wall_ns(), true_ns(ahead_s));                                                                       \
     } while (0)
 
-static void dates_follow_a_jump_ahead_long_before_expiry(void **state)
+static void the_time_follows_a_jump_ahead_long_before_expiry(void **state)
 {
     (void)state;
     start(CLOCK_ALONE, 0, 0);
@@ -210,12 +213,12 @@ static void a_paused_follower_proves_with_its_system_clock(void **state)
 {
     (void)state;
     start(CLOCK_FOLLOWER, 0, 0);
-    cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(0), true});
+    cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(0), true, 0, 0});
     error_s = HOUR_S;
     assert_int_equal(cluster_clock_proof_s(), true_ns(0) / NS_PER_S);
     mono_s += CLOCK_READING_AGE_MAX_MS / 1000 + 1;
     assert_int_equal(cluster_clock_proof_s(), true_ns(HOUR_S) / NS_PER_S);
-    cluster_clock_hear((struct clock_reading){true_ns(HOUR_S), true_ns(HOUR_S), true});
+    cluster_clock_hear((struct clock_reading){true_ns(HOUR_S), true_ns(HOUR_S), true, 0, 0});
     assert_times(HOUR_S, HOUR_S);
 }
 
@@ -287,11 +290,11 @@ static void a_follower_takes_only_an_agreed_time(void **state)
     (void)state;
     start(CLOCK_FOLLOWER, 0, 0);
     assert_int_equal(cluster_clock_expiry_ns(), 0);
-    cluster_clock_hear((struct clock_reading){true_ns(DAY_S), true_ns(DAY_S), false});
+    cluster_clock_hear((struct clock_reading){true_ns(DAY_S), true_ns(DAY_S), false, 0, 0});
     assert_times(0, 0);
-    cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(-DAY_S), false});
+    cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(-DAY_S), false, 0, 0});
     assert_times(0, -DAY_S);
-    cluster_clock_hear((struct clock_reading){true_ns(DAY_S), true_ns(DAY_S), true});
+    cluster_clock_hear((struct clock_reading){true_ns(DAY_S), true_ns(DAY_S), true, 0, 0});
     assert_times(DAY_S, DAY_S);
     cluster_clock_hear((struct clock_reading){.time_ns = 0});
     assert_times(0, 0);
@@ -301,22 +304,133 @@ static void a_follower_recognizes_a_correction_without_the_masters(void **state)
 {
     (void)state;
     start(CLOCK_FOLLOWER, 90 * DAY_S, 0);
-    cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(0), false});
+    cluster_clock_hear((struct clock_reading){true_ns(0), true_ns(0), false, 0, 0});
     mono_s += HOUR_S;
     assert_times(90 * DAY_S, 0);
     error_s = 0;
     assert_times(0, 0);
 }
 
+#define assert_possible(earliest_ahead_s, latest_ahead_s)                                                                          \
+    do {                                                                                                                           \
+        assert_int_equal(clock_possible_times().earliest_ns, true_ns(earliest_ahead_s));                                           \
+        assert_int_equal(clock_latest_ns(), true_ns(latest_ahead_s));                                                              \
+    } while (0)
+
+/* The system clocks of so many other masters are ahead, but their own times ignore that. */
+static void vote_after_jump(uint32_t present, int64_t ahead_s)
+{
+    const uint64_t others_ns[] = {true_ns(0), true_ns(0)}, systems_ns[] = {true_ns(ahead_s), true_ns(ahead_s)};
+
+    cluster_clock_vote(&(struct clock_ballot){others_ns, systems_ns, present, 3, true});
+}
+
+static void a_jump_is_possible_unless_it_is_outvoted(void **state)
+{
+    (void)state;
+    start(CLOCK_VOTER, 0, 0);
+    vote(0, 0, true);
+    error_s = DAY_S;
+    assert_possible(0, 0); /* it waits for the vote */
+    vote_after_jump(2, 0);
+    mono_s += 60;
+    assert_possible(0, 0);
+    vote_after_jump(1, 0);
+    assert_possible(0, DAY_S);
+    error_s = 0;
+    vote_after_jump(2, -DAY_S);
+    assert_possible(-DAY_S, 0);
+    assert_times(0, -DAY_S);
+    vote_after_jump(2, DAY_S);
+    assert_possible(0, DAY_S);
+    struct clock_reading reading = cluster_clock_reading();
+
+    start(CLOCK_FOLLOWER, 90 * DAY_S, 0);
+    cluster_clock_hear(reading);
+    assert_possible(0, DAY_S);
+}
+
+static void a_clock_stays_outvoted_while_a_master_is_down(void **state)
+{
+    (void)state;
+    start(CLOCK_VOTER, DAY_S, 0);
+    vote(0, 0, true);
+    vote_after_jump(1, 0);
+    assert_possible(0, 0);
+}
+
+/* A credential that a client issues by the system clock. */
+static struct credential_dates sign(uint64_t life_s, bool has_date)
+{
+    return (struct credential_dates){.issued_s = has_date ? clock_system_s() : 0, .expires_s = clock_system_s() + life_s};
+}
+
+static bool is_valid(struct credential_dates d)
+{
+    return credential_time_s(clock_wall_s(), d) < d.expires_s;
+}
+
+static void check_credentials_around_jump_back(int64_t jump_s, bool has_date)
+{
+    start(CLOCK_ALONE, jump_s, 0);
+    struct credential_dates expired = sign(10, has_date), running = sign(60, has_date);
+
+    mono_s += 10;
+    error_s = 0;
+    struct credential_dates fresh = sign(10, has_date);
+
+    assert_false(is_valid(expired));
+    assert_true(is_valid(running));
+    assert_true(is_valid(fresh));
+    mono_s += 10;
+    assert_false(is_valid(fresh));
+    mono_s += DAY_S;
+    assert_possible(0, 0);
+    assert_false(is_valid(expired));
+    assert_true(is_valid(sign(7 * (uint64_t)DAY_S, has_date)));
+}
+
+static void a_jump_back_revives_no_credential(void **state)
+{
+    const int64_t jumps_s[] = {130, HOUR_S, 90 * DAY_S};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(jumps_s); i++) {
+        check_credentials_around_jump_back(jumps_s[i], false);
+        check_credentials_around_jump_back(jumps_s[i], true);
+    }
+}
+
+static void a_session_has_its_life_by_both_times(void **state)
+{
+    (void)state;
+    for (int is_right = 0; is_right <= 1; is_right++) {
+        start(CLOCK_ALONE, 0, 0);
+        error_s = DAY_S;
+        struct credential_dates session = credential_dates_for(HOUR_S);
+
+        assert_false(credential_has_expired(session));
+        error_s *= is_right;
+        mono_s += HOUR_S - 1;
+        assert_false(credential_has_expired(session));
+        mono_s++;
+        assert_true(credential_has_expired(session));
+    }
+}
+
 static void readings_survive_as_text(void **state)
 {
-    struct clock_reading r = {UINT64_MAX, UINT64_MAX - 1, true}, parsed;
+    struct clock_reading r = {UINT64_MAX, UINT64_MAX - 1, true, UINT64_MAX - 2, UINT64_MAX - 3}, parsed;
     char text[CLOCK_READING_TEXT_MAX];
 
     (void)state;
     clock_reading_format(r, text);
     assert_true(clock_reading_parse(bytes_str(text), &parsed));
     assert_true(parsed.time_ns == r.time_ns && parsed.expiry_ns == r.expiry_ns && parsed.is_agreed);
+    assert_int_equal(parsed.behind_ns, r.behind_ns);
+    assert_int_equal(parsed.ahead_ns, r.ahead_ns);
+    assert_true(clock_reading_parse(BYTES_LIT("1 2 1"), &parsed));
+    assert_int_equal(parsed.ahead_ns, 0);
     assert_false(clock_reading_parse(BYTES_NONE, &parsed));
     assert_false(clock_reading_parse(BYTES_LIT("1 2"), &parsed));
     assert_false(clock_reading_parse(BYTES_LIT("1 x 1"), &parsed));
@@ -326,7 +440,7 @@ int main(void)
 {
     static const struct clock_ops ops = {.wall_ns = system_ns, .mono_ns = mono_ns};
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(dates_follow_a_jump_ahead_long_before_expiry),
+        cmocka_unit_test(the_time_follows_a_jump_ahead_long_before_expiry),
         cmocka_unit_test(a_jump_back_is_ignored_for_a_day),
         cmocka_unit_test(a_step_is_undone_by_a_correction),
         cmocka_unit_test(a_step_of_all_masters_postpones_expiry),
@@ -342,6 +456,10 @@ int main(void)
         cmocka_unit_test(volume_servers_only_confirm_a_master),
         cmocka_unit_test(a_follower_takes_only_an_agreed_time),
         cmocka_unit_test(a_follower_recognizes_a_correction_without_the_masters),
+        cmocka_unit_test(a_jump_is_possible_unless_it_is_outvoted),
+        cmocka_unit_test(a_clock_stays_outvoted_while_a_master_is_down),
+        cmocka_unit_test(a_jump_back_revives_no_credential),
+        cmocka_unit_test(a_session_has_its_life_by_both_times),
         cmocka_unit_test(readings_survive_as_text),
     };
 

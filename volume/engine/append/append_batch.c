@@ -19,6 +19,7 @@
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
+#include "volume/engine/lifetime_stamp.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
@@ -428,6 +429,8 @@ bool append_batch_fill(struct append_batch *b, struct volume *v)
     uint64_t now_ns = clock_wall_ns();
 
     CHECK(!a->held);
+    if (volume_role(v) == COLLECTION_USER)
+        now_ns = max_u64(now_ns, lifetime_stamp_ns());
     begin_batch(b, v);
     if (b->gen == NULL) {
         answer_all(b, a, DFS_EUNAVAILABLE);

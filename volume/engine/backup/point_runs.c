@@ -123,13 +123,15 @@ static bool lacks_journal_volume(const struct point_runs *m, const struct run *r
 }
 
 /* A point with too early a time would expire early, and `-at` would take it for an older one.  The source's clock replaces ours
- * only if the newest point shows that ours has gone back. */
+ * only if the newest point shows that ours has gone back, or if it confirms a jump of our system clock. */
 static void correct_time(const struct point_runs *m, struct run *r)
 {
     uint64_t newest_s = m->dir.newest.time_s, source_s = r->copy.source_s;
     uint64_t began_s = source_s - min_u64(source_s, (clock_mono_ms() - r->began_ms) / 1000 + 1);
+    bool has_gone_back = r->point.time_s < newest_s && source_s >= newest_s;
+    bool is_confirmed = clocks_agree(source_s * NS_PER_S, clock_system_ns());
 
-    if (r->point.time_s < newest_s && source_s >= newest_s && r->point.time_s + CLOCKS_DIFFER_S < began_s)
+    if ((has_gone_back || is_confirmed) && r->point.time_s + CLOCKS_DIFFER_S < began_s)
         r->point.time_s = max_u64(began_s, newest_s + 1);
 }
 

@@ -15,6 +15,7 @@
 #include "net/cluster/uuid.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/possible_times.h"
 #include "net/sys/thread.h"
 #include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/location/location_names.h"
@@ -380,7 +381,7 @@ static int withdraw_file(const char *name, void *arg)
 /* The id changes last, so that the next start continues after a crash. */
 static int empty_directory(struct disk_location *loc)
 {
-    struct emptying e = {loc, clock_wall_s()};
+    struct emptying e = {loc, clock_latest_s()};
     char path[VOLUME_PATH_MAX];
 
     if (loc->read_only)

@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/possible_times.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
@@ -127,7 +128,7 @@ static int move_leftovers(struct store *s, struct move m)
 
 int store_quarantine_leftovers(struct store *s, uint32_t volume_id)
 {
-    return move_leftovers(s, (struct move){.volume_id = volume_id, .second = clock_wall_s()});
+    return move_leftovers(s, (struct move){.volume_id = volume_id, .second = clock_latest_s()});
 }
 
 static int move_volume(struct move *m, const struct volume *v)
@@ -147,7 +148,7 @@ static int move_volume(struct move *m, const struct volume *v)
 
 int volume_quarantine_files(const struct volume *v)
 {
-    struct move m = {v->location, v->id, clock_wall_s()};
+    struct move m = {v->location, v->id, clock_latest_s()};
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct stat st;
     int rc = disk_stat(volume_path(v, ".dat", path), &st) != DFS_ENOTFOUND ? move_volume(&m, v) : 0;
@@ -174,7 +175,7 @@ static bool is_unlinked(struct volume *v)
 static void close_abandoned(struct writer_cmd *cmd)
 {
     struct volume *v = cmd->volume;
-    struct move m = {.loc = v->location, .volume_id = v->id, .second = clock_wall_s()};
+    struct move m = {.loc = v->location, .volume_id = v->id, .second = clock_latest_s()};
 
     (void)volume_close(v);
     if (disk_location_verify(m.loc) != 0 || move_volume(&m, v) != 0)
@@ -220,7 +221,7 @@ static void mark_redundant(const struct move *m, const struct volume *v)
 static int quarantine(struct store *s, uint32_t volume_id, bool is_redundant)
 {
     struct volume *v = store_get(s, volume_id);
-    struct move m = {.volume_id = volume_id, .second = clock_wall_s()};
+    struct move m = {.volume_id = volume_id, .second = clock_latest_s()};
     int rc;
 
     if (v == NULL)

@@ -7,6 +7,7 @@
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/possible_times.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/taken_ids.h"
@@ -230,7 +231,7 @@ static int retire_file(void *arg, const struct legacy_file *f)
 
 int store_legacy_retire(struct store *s, uint32_t volume_id)
 {
-    return each_of_all(&(struct moving){.store = s, .volume_id = volume_id, .now_ns = clock_wall_ns()}, retire_file);
+    return each_of_all(&(struct moving){.store = s, .volume_id = volume_id, .now_ns = clock_latest_ns()}, retire_file);
 }
 
 void store_legacy_changed(struct store *s)

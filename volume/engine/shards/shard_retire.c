@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/possible_times.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/trash/trash_dir.h"
@@ -38,7 +39,7 @@ static int move_to_trash(struct stored_shard *f, const char *path)
     if (rc == 0)
         rc = disk_sync_folder(loc->dir); /* the trash may be new, and must not vanish with the file */
     if (rc == 0)
-        rc = disk_rename(path, trash_dir_path_of(loc, base, clock_wall_ns(), suffix, to));
+        rc = disk_rename(path, trash_dir_path_of(loc, base, clock_latest_ns(), suffix, to));
     if (rc != 0)
         return rc;
     atomic_fetch_add(&loc->trash_bytes, f->file_bytes);

@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/possible_times.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
@@ -68,7 +69,7 @@ void trash_take_volume(struct volume *v)
         return;
     int rc = trash_dir_create(v->location);
     if (rc == 0)
-        rc = move_volume(v->location, v->base, trash_dir_path(v, clock_wall_ns(), "", base));
+        rc = move_volume(v->location, v->base, trash_dir_path(v, clock_latest_ns(), "", base));
     if (rc == 0) {
         truncate_at_end(base);
     } else {

@@ -1,0 +1,28 @@
+/* A blob's TTL and undo run from the timestamp of a record, which must therefore reach the latest possible time
+ * (net/sys/CLOCKS.md).  Any thread. */
+#ifndef DFS_VOLUME_ENGINE_LIFETIME_STAMP_H
+#define DFS_VOLUME_ENGINE_LIFETIME_STAMP_H
+
+#include "net/sys/possible_times.h"
+
+/* This leaves a margin to the limits of stamp_is_credible() and append_time_is_plausible(). */
+#define LIFETIME_STAMP_AHEAD_MAX_NS (364 * NS_PER_S * 86400)
+
+/* The latest possible time if that is after the cluster time and is a valid timestamp; otherwise 0. */
+static inline uint64_t lifetime_stamp_ns(void)
+{
+    struct possible_times t = clock_possible_times();
+    uint64_t ahead_ns = t.latest_ns - t.cluster_ns;
+
+    return ahead_ns != 0 && ahead_ns <= LIFETIME_STAMP_AHEAD_MAX_NS ? t.latest_ns : 0;
+}
+
+/* Whether the latest possible time is a valid timestamp. */
+static inline bool lifetime_stamp_is_valid(void)
+{
+    struct possible_times t = clock_possible_times();
+
+    return t.latest_ns - t.cluster_ns <= LIFETIME_STAMP_AHEAD_MAX_NS;
+}
+
+#endif
