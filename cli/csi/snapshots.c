@@ -42,6 +42,17 @@ static int describe(struct csi_op *op, const struct fs_pin *pin, struct descript
 
 /* ---- taking and removing ---- */
 
+/* EEXIST: another subvolume has got the name of the snapshot's source. */
+static int reject_replaced_source(struct csi_op *op, const struct fs_pin *pin)
+{
+    Fs__Subvolume *present;
+    int rc = fs_admin_get_subvolume(&op->admin, op->entry, op->spec.source.directory, &present);
+
+    if (rc == 0 && present->id != pin->subvolume)
+        return fs_admin_fail(&op->admin, EEXIST, "it is a snapshot of an earlier volume of that name");
+    return rc == ENOENT ? 0 : rc;
+}
+
 /* Finds the result of an earlier call, whose source may be gone by now.  ENOENT.  EEXIST. */
 static int find_taken(struct csi_op *op, struct description *out)
 {
@@ -57,6 +68,8 @@ static int find_taken(struct csi_op *op, struct description *out)
         rc = describe(op, &pins.v[i], out);
         if (rc == 0 && strcmp(out->source.text, op->spec.source.text) != 0)
             rc = fs_admin_fail(&op->admin, EEXIST, "it is a snapshot of another volume");
+        if (rc == 0)
+            rc = reject_replaced_source(op, &pins.v[i]);
     }
     free(pins.v);
     return rc;

@@ -13,6 +13,7 @@
 #define ROOM_LAG_BYTES  (UINT64_C(16) << 30)  /* that may be written in that time */
 #define IN_FLIGHT_BYTES (UINT64_C(128) << 20) /* that the workers may have stored, and not committed */
 #define CANCEL_POLL_MS  250u
+#define SMALL_DIVISOR   100u /* a clone within this part of the room is like the write of any client */
 
 struct clone_need {
     uint64_t bytes, metadata_bytes, files;
@@ -60,7 +61,7 @@ static int get_usage(struct fs_admin *a, const Fs__Entry *entry, const Fs__Usage
 
 static uint64_t spare_bytes(const Fs__Usage *usage)
 {
-    return excess(usage->room_bytes, usage->kept_bytes);
+    return max_u64(excess(usage->room_bytes, usage->kept_bytes), usage->room_bytes / SMALL_DIVISOR);
 }
 
 /* ---- earlier clones ---- */
@@ -197,9 +198,11 @@ int clone_room_confirm(struct fs_admin *a, const Fs__Entry *entry, const Fs__Cou
     int rc = get_usage(a, entry, &usage);
 
     add_need(&need, source, target);
-    if (rc != 0 || (need.bytes == 0 && need.files == 0))
+    if (rc != 0)
         return rc;
-    if (excess(need.bytes, IN_FLIGHT_BYTES) < spare_bytes(usage))
+    uint64_t tolerance_bytes = usage->room_bytes > usage->kept_bytes ? IN_FLIGHT_BYTES : 0;
+
+    if (excess(need.bytes, tolerance_bytes) <= spare_bytes(usage))
         return 0;
     return fs_admin_fail(a, ENOSPC, "the cluster has no space left for the remaining %s", phrase_bytes(need.bytes).text);
 }

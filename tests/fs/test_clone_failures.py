@@ -207,7 +207,7 @@ def a_clone_leaves_room_for_other_tenants(c):
 def a_copy_that_loses_its_room_is_removed(c):
     s = Site(o.dfs)
     with small_disk('2g') as s.server.data, s:
-        volume, tree = s.filled('source', rng)
+        volume, tree = s.filled('source', rng, large_bytes=2 * MB)
         snapshot = s.controller.new_snapshot('snapshot', volume)
         before = s.state()
         create = functools.partial(s.controller.create, 'clone', source=from_snapshot(snapshot))
@@ -220,6 +220,7 @@ def a_copy_that_loses_its_room_is_removed(c):
         s.controller.wait('its removal, without a call', lambda: s.server.subvolumes() == before[0])
         c.ok('the call fails', (call := outcome(create)).code() == Code.RESOURCE_EXHAUSTED, call.details())
         c.equal('it leaves nothing', s.state(), before)
+        s.server.must('clone', s.server.create('kubernetes/tiny'), 'kubernetes/tiny2')
         run(['mount', '-o', 'remount,size=2g', s.server.data])
         s.controller.wait('the clone', lambda: create().code() == Code.OK)
         c.equal('its tree', trees.differences(s.root / 'clone', tree), [])

@@ -72,10 +72,12 @@ def a_replaced_source_is_another_source(c):
     server.must('rm', f'{volume}@night')
     server.must('snapshot', f'{volume}@night')
     check_rejected(*clones[0])
-    server.must('rm', f'{volume}@night')
+    snapshot = controller.new_snapshot('night', volume)
     server.must('rm', volume)
     server.create(volume)
     check_rejected(*clones[1])
+    c.equal('a snapshot of the new one', controller.snapshot('night', volume).code(), Code.ALREADY_EXISTS)
+    server.must('rm', snapshot)
 
 
 def a_snapshot_outlives_its_claim(c):

@@ -169,10 +169,19 @@ static int respond_subvolume_usage(struct fs_txn *t)
     return 0;
 }
 
-/* Below the target, the trash is given up early. */
-static uint64_t kept_bytes(const struct fs_txn *t)
+/* A clone leaves the trash of the volume servers, and the target below which gateways give up their own.  If volume
+ * slots end before the disks do, it also leaves the clients' share of what those take. */
+static uint64_t kept_bytes(struct collection_room room)
 {
-    return space_target_bytes(fs_space_state(t));
+    uint64_t target_bytes = space_target_bytes((struct space_state){.capacity_bytes = room.capacity_bytes});
+
+    if (room.usable_bytes >= room.room_bytes)
+        return room.room_bytes - min_u64(room.free_bytes, room.room_bytes) + target_bytes;
+    uint64_t trash_bytes = room.usable_bytes - min_u64(room.free_bytes, room.usable_bytes);
+    uint64_t unslotted_bytes = room.room_bytes - room.usable_bytes;
+    uint64_t clients_bytes = space_target_bytes((struct space_state){.capacity_bytes = room.usable_bytes});
+
+    return trash_bytes + max_u64(clients_bytes, target_bytes - min_u64(target_bytes, unslotted_bytes));
 }
 
 int fs_txn_respond_usage(struct fs_txn *t)
@@ -188,13 +197,16 @@ int fs_txn_respond_usage(struct fs_txn *t)
     set_used(t, t->counters, usage);
     usage->quota_bytes = t->system != NULL ? t->system->quota_bytes : 0;
     usage->quota_files = t->system != NULL ? t->system->quota_files : 0;
-    usage->kept_bytes = kept_bytes(t);
     usage->expects_room = fs_space_is_expected(t);
     usage->deferrable_bytes = fs_space_deferrable_bytes(t);
     usage->is_full = fs_space_is_full(t) && !usage->expects_room;
     usage->room_bytes = UINT64_MAX;
-    if (t->holder->map != NULL)
-        usage->room_bytes = journal_collection_room(map_journal(t->holder->map)).usable_bytes;
+    if (t->holder->map != NULL) {
+        struct collection_room room = journal_collection_room(map_journal(t->holder->map));
+
+        usage->room_bytes = room.usable_bytes;
+        usage->kept_bytes = kept_bytes(room);
+    }
     if (t->subvolume == 0)
         return 0;
     return respond_subvolume_usage(t);
