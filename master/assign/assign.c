@@ -8,6 +8,7 @@
 
 #include "master/assign/empty_volumes.h"
 #include "master/assign/spread.h"
+#include "master/assign/stranded_room.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/raft/fsm_origin.h"
@@ -384,12 +385,16 @@ static bool wants_more_disks(struct assign *a, uint64_t now_ms, struct placement
     struct volume_layout *l = a->layout;
     bool is_busy = a->wants_plan || volume_layout_busy(l, now_ms);
     bool has_slow_server = a->master->topology.nodes_slow > 0;
-    bool has_choice = l->open.count > replica_placement_copies(l->placement);
+    bool has_choice = l->open.count > replica_placement_copies(l->placement) || stranded_room_is_possible(l);
     bool is_due = now_ms >= l->spread_until_ms && (is_busy || has_slow_server || has_choice);
 
     if (is_due)
         survey(a, is_busy || has_slow_server, now_ms);
-    if (!placement_filter_empty(&a->filter) || l->spread == 0)
+    if (!placement_filter_empty(&a->filter))
+        return false;
+    if (is_due && stranded_room_wants_volume(&a->master->grower, l, where))
+        return true;
+    if (l->spread == 0)
         return false;
     if (is_busy && l->writable_count < l->spread)
         return true;

@@ -67,7 +67,7 @@ static void finish(struct journal_call *call, int rc)
     memcpy(response->collections.data, j->data_collection, sizeof response->collections.data);
     memcpy(response->collections.s3, j->s3_collection, sizeof response->collections.s3);
     memcpy(response->collections.fs, j->fs_collection, sizeof response->collections.fs);
-    response->space = journal_free_space(call->master);
+    response->space = journal_free_space(call->master, &response->reg);
     response->rc = rc;
     if (rc == 0)
         response->error[0] = '\0';

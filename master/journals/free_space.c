@@ -5,6 +5,7 @@
 #include "master/master.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/packing.h"
+#include "master/topology/volume_layout.h"
 
 _Static_assert(PACKING_BYTES_MAX < JOURNAL_NUMBER_END, "a response can carry any room");
 
@@ -33,12 +34,21 @@ static bool has_journal_dirs(const struct master_server *m)
     return false;
 }
 
-struct journal_space journal_free_space(struct master_server *m)
+/* A disk may have a replication of its own.  Its register does not name that, but its root was written with it. */
+static struct replica_placement replication_of(struct master_server *m, const struct journal_register *reg)
 {
+    const struct topo_volume *v = topology_find(&m->topology, reg->root.volume_id);
+
+    return v != NULL && v->layout->replication_requested ? v->layout->placement : m->default_placement;
+}
+
+struct journal_space journal_free_space(struct master_server *m, const struct journal_register *reg)
+{
+    struct replica_placement rp = replication_of(m, reg);
     const struct fsm_journals *names = &raft_cluster_fsm(m->raft)->journals;
     struct journal_space space = {
-        .log = policy_room_of(m, names->log_collection),
-        .data = policy_room_of(m, names->data_collection),
+        .log = policy_room_with(m, names->log_collection, rp),
+        .data = policy_room_with(m, names->data_collection, rp),
         .s3 = policy_room_of(m, names->s3_collection),
         .fs = policy_room_of(m, names->fs_collection),
     };

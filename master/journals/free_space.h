@@ -6,7 +6,8 @@
 
 struct master_server;
 
-/* The room of each collection of the gateways.  Zeroed while that is unknown.  The master's loop. */
-struct journal_space journal_free_space(struct master_server *m);
+/* The room of each collection of the gateways, for that journal or, if *reg is zeroed, for any.
+ * Zeroed while that is unknown.  The master's loop. */
+struct journal_space journal_free_space(struct master_server *m, const struct journal_register *reg);
 
 #endif

@@ -7,13 +7,13 @@
 #include "master/master.h"
 
 /* Without a type that a server has, assigns use one type after the other, or fail for another reason than space. */
-static struct room_query query_for(const struct master_server *m, const char *collection)
+static struct room_query query_for(const struct master_server *m, const char *collection, struct replica_placement rp)
 {
     const struct collection_policy *policy = policy_find(m, collection);
     uint64_t now_ms = loop_now_ms(m->loop);
     uint8_t type;
     struct room_query q = {
-        .placement = m->default_placement,
+        .placement = rp,
         .disk_type = DISK_TYPE_ANY,
         .role = topology_collection_role(&m->topology, collection),
         .min_replicas = raft_cluster_fsm(m->raft)->min_replicas,
@@ -50,10 +50,9 @@ static uint64_t awaited_bytes(const struct master_server *m, uint8_t disk_type, 
     return (uint64_t)fmin(bytes, (double)capacity_bytes);
 }
 
-struct collection_room policy_room_of(struct master_server *m, const char *collection)
+static struct collection_room room_for(struct master_server *m, struct room_query q)
 {
     struct policy_room *kept = m->policies.rooms.kept, *oldest = kept;
-    struct room_query q = query_for(m, collection);
     uint64_t now_ms = loop_now_ms(m->loop);
 
     for (struct policy_room *r = kept; r < kept + POLICY_ROOMS_KEPT; r++) {
@@ -67,4 +66,23 @@ struct collection_room policy_room_of(struct master_server *m, const char *colle
     *oldest = (struct policy_room){q, room_of_placement(&m->topology, &q), now_ms + m->topology.node_count};
     oldest->room.awaited_bytes = awaited_bytes(m, q.disk_type, oldest->room.capacity_bytes);
     return oldest->room;
+}
+
+struct collection_room policy_room_with(struct master_server *m, const char *collection, struct replica_placement rp)
+{
+    const struct collection_policy *policy = policy_find(m, collection);
+    struct collection_room room = room_for(m, query_for(m, collection, rp));
+
+    if (policy_enforces(m, policy, POLICY_QUOTA)) {
+        uint64_t left_bytes = policy->quota_bytes - min_u64(policy->quota_bytes, quota_usage(m, policy));
+
+        room.usable_bytes = min_u64(room.usable_bytes, left_bytes);
+        room.free_bytes = min_u64(room.free_bytes, left_bytes);
+    }
+    return room;
+}
+
+struct collection_room policy_room_of(struct master_server *m, const char *collection)
+{
+    return policy_room_with(m, collection, m->default_placement);
 }

@@ -26,6 +26,8 @@ struct policy_rooms {
 /* How much more the collection can store, with the replication and on the disk type that its policy or the defaults give.
  * Zeroed while that is unknown.  A result is reused for a millisecond for each server, so calls are cheap on average. */
 struct collection_room policy_room_of(struct master_server *m, const char *collection);
+/* The same for a writer that asks for its own replication, which a policy overrides. */
+struct collection_room policy_room_with(struct master_server *m, const char *collection, struct replica_placement rp);
 /* The planner calls it after each round. */
 void policy_room_note_awaited(struct master_server *m, const struct awaited_room *awaited);
 

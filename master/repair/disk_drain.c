@@ -145,6 +145,7 @@ struct trial {
     struct repair *repair;
     struct repair_node *server;
     uint32_t searches_left;
+    double dead_share;
     uint32_t local, remote;
     uint64_t bytes;
     struct stats_examples missing;
@@ -167,7 +168,7 @@ static bool fits(struct trial *t, uint32_t volume_id)
 {
     struct reporter s = planner_speaker(t->repair, &t->missing);
     struct condition v;
-    const struct replica_view *c = planner_look(t->repair, volume_id, &v) ? condition_replica_at(&v, t->server->node) : NULL;
+    const struct replica_view *c = drain_look(t->repair, volume_id, t->dead_share, &v) ? condition_replica_at(&v, t->server->node) : NULL;
 
     if (c == NULL || c->replica == NULL || (c->role != ROLE_FULL && v.full >= v.set_view.wanted))
         return true;
@@ -190,7 +191,7 @@ bool disk_drain_is_possible(struct repair *r, struct repair_node *d, uint32_t di
     bool possible = true;
     uint32_t i = 0;
 
-    repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
+    t.dead_share = drain_begin_trial(r);
     for (; possible && i < n->volume_count && i < TRIAL_VISITS_MAX && t.local + t.remote < TRIAL_VOLUMES_MAX; i++)
         possible = topo_volume_replica(n->volumes[i], n)->disk_id != dir || fits(&t, n->volumes[i]->id);
     repair_nodes_end_trial(&r->repair_nodes);

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "master/journals/dead_bytes.h"
 #include "master/repair/choice.h"
 #include "master/repair/claims.h"
 #include "needle/err.h"
@@ -81,6 +82,33 @@ int drain_is_on(struct repair *r, const char *url, bool *out)
     return 0;
 }
 
+static void discount_server(struct data_node *n, double dead_share)
+{
+    for (uint8_t type = 0; n->repair_node != NULL && type <= n->last_type; type++) {
+        uint64_t weight_bytes = min_u64(data_node_disks(n, type).weight_bytes, INT64_MAX / DISK_TYPES_MAX / 2);
+
+        promises_add(&n->repair_node->trial, type, -(int64_t)(dead_share * (double)weight_bytes), 0);
+    }
+}
+
+double drain_begin_trial(struct repair *r)
+{
+    double dead_share = journals_dead_share(r->master);
+
+    TOPOLOGY_FOREACH_NODE (n, &r->master->topology)
+        discount_server(n, dead_share);
+    repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
+    return dead_share;
+}
+
+bool drain_look(struct repair *r, uint32_t volume_id, double dead_share, struct condition *out)
+{
+    if (!planner_look(r, volume_id, out))
+        return false;
+    out->claim.bytes -= (uint64_t)(dead_share * (double)out->claim.bytes);
+    return true;
+}
+
 bool drain_finds_target(struct repair *r, const struct data_node *n, const struct condition *v, const struct reporter *s)
 {
     struct choice choice = {.volume = v, .work_item = &(struct work_item){0}, .without = n, .with_backfills = true};
@@ -102,19 +130,20 @@ bool drain_finds_target(struct repair *r, const struct data_node *n, const struc
         struct repair_node *d = goal.nodes[i]->repair_node;
 
         if (condition_replica_at(v, d->node) == NULL)
-            promises_add(&d->trial, choice_disk_type(v, d), (int64_t)v->bytes, 1);
+            promises_add(&d->trial, choice_disk_type(v, d), (int64_t)v->claim.bytes, 1);
     }
     if (r->repair_nodes.count <= FEW_SERVERS)
         repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
     return true;
 }
 
-static bool sums_fit(const struct repair *r, const struct data_node *n, const struct reporter *s)
+static bool sums_fit(const struct repair *r, const struct data_node *n, double dead_share, const struct reporter *s)
 {
     struct room_claim claim = claims_for(r, COPY_TO_MOVE, n->weight_bytes);
     uint64_t bytes = 0, slots = 0;
 
     TOPOLOGY_FOREACH_NODE (other, &r->master->topology) {
+        bytes += (uint64_t)(dead_share * (double)min_u64(other->weight_bytes, INT64_MAX));
         if (other != n && data_node_free_slots(other) > 0) {
             struct collection_room room = room_of_node(other, DISK_TYPE_ANY, claim.keeps_floor);
             uint64_t kept_bytes = (uint64_t)(claim.clients_share * (double)room.capacity_bytes);
@@ -135,12 +164,12 @@ bool drain_is_possible(struct repair *r, const char *url, const struct reporter 
 {
     const struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
     uint32_t most = DRAIN_TRIAL_LOOKS_MAX / (r->repair_nodes.count + 16);
-    bool possible = n == NULL || n->volume_count <= most || sums_fit(r, n, s);
+    double dead_share = drain_begin_trial(r);
+    bool possible = n == NULL || n->volume_count <= most || sums_fit(r, n, dead_share, s);
     struct condition v;
 
-    repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
     for (uint32_t i = 0; possible && n != NULL && i < n->volume_count && i < most; i++)
-        possible = !planner_look(r, n->volumes[i]->id, &v) || drain_finds_target(r, n, &v, s);
+        possible = !drain_look(r, n->volumes[i]->id, dead_share, &v) || drain_finds_target(r, n, &v, s);
     repair_nodes_end_trial(&r->repair_nodes);
     return possible;
 }

@@ -30,5 +30,10 @@ uint32_t drain_count_disks(struct repair *r, const char *url);
 void drain_say_dry_run(struct repair *r, const char *url, const struct reporter *s);
 /* Reports the progress of an active drain; returns whether the server may be stopped. */
 bool drain_say(struct repair *r, const char *url, const struct reporter *s);
+/* Begins a simulated drain, which repair_nodes_end_trial() ends.  The gateways free their dead bytes when a drain waits
+ * for room, so it assumes that they have.  Returns the share of those bytes. */
+double drain_begin_trial(struct repair *r);
+/* planner_look() for such a trial. */
+bool drain_look(struct repair *r, uint32_t volume_id, double dead_share, struct condition *out);
 
 #endif

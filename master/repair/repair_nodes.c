@@ -236,7 +236,7 @@ bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, struct
 
         if (n->uuid_count == 0 || !accepts(&n->uuids[dir], disk_type))
             return false;
-        if (surplus_bytes(n, dir, claim) <= (double)promised.bytes)
+        if (surplus_bytes(n, dir, claim) <= (double)promised.bytes + fmin(0, (double)trial.bytes))
             return false;
     }
     return total_surplus_bytes(n, disk_type, claim) > (double)promised.bytes + (double)trial.bytes;

@@ -500,6 +500,15 @@ static bool report_awaited_dir(const struct step *s)
     return false;
 }
 
+static bool is_repair_or_drain(const struct condition *v)
+{
+    bool drains = false;
+
+    FOREACH_REPLICA (c, &v->set_view)
+        drains |= c->draining;
+    return v->converting == CONVERTING_NOTHING && (drains || v->full < v->set_view.wanted);
+}
+
 /* The cleaners of the gateways can free more than the servers report, so they learn what lacks nothing but space. */
 static void count_awaited(const struct step *s, const struct choice *choice)
 {
@@ -508,6 +517,8 @@ static void count_awaited(const struct step *s, const struct choice *choice)
     struct placement goal;
     uint8_t disk_type = condition_disk_type(s->volume);
 
+    if (!is_repair_or_drain(s->volume))
+        return;
     weightless.claim = (struct room_claim){0};
     trial.volume = &weightless;
     if (choice_target(s->repair, &trial, &goal) != NULL)

@@ -140,10 +140,10 @@ struct servers {
 
 #define FIGURE(name) offsetof(struct collection_room, name)
 
-/* Gateways delete their trash for lack of room, which a restart must not cause.  So a last report counts for a while. */
+/* Gateways delete their trash for lack of room, which neither maintenance nor a restart may cause. */
 static bool is_counted(const struct data_node *n, const struct room_query *q)
 {
-    if (n->maintenance || n->draining || !data_node_supports(n, q->role))
+    if (n->draining || !data_node_supports(n, q->role))
         return false;
     return n->up || (n->away && n->last_heartbeat_ms >= q->heard_since_ms);
 }

@@ -94,8 +94,8 @@ def was_full(s):
     return [v.name for v in s.volume_nodes if 'is low on space and rejects' in v.log_text()]
 
 
-def the_reported_room_can_be_written(c):
-    with Fleet('001', [16, 20, 64]).up() as s:
+def the_reported_room_can_be_written(c, replication, sizes, volume_mib):
+    with Fleet(replication, sizes, volume_mib).up() as s:
         s.delete(s.fill(4))
         room = s.room()
         c.ok('the garbage is reclaimable', room['ReclaimableBytes'] >= 3 * MIB, room)
@@ -198,7 +198,10 @@ def the_last_data_of_a_volume_stays_in_quarantine(c):
         c.ok('but no longer', eventually(lambda: not quarantined(old), 20))
 
 
-run_cases(checks, [the_reported_room_can_be_written, a_volume_weighs_its_live_data, a_rebuild_leaves_room_for_clients,
+run_cases(checks, [(the_reported_room_can_be_written, '001', [16, 20, 64], 1),
+                   (the_reported_room_can_be_written, '001', [24, 24, 28], 1000),
+                   (the_reported_room_can_be_written, '001', [16, 16, 20, 40], 1000),
+                   a_volume_weighs_its_live_data, a_rebuild_leaves_room_for_clients,
                    (a_replaced_disk_becomes_as_full_as_its_peers, '001', 2), (a_replaced_disk_becomes_as_full_as_its_peers, '002', 3),
                    a_drain_has_garbage_released, a_drain_has_quarantine_released, clients_have_quarantine_released,
                    a_configured_quarantine_is_no_room, the_last_data_of_a_volume_stays_in_quarantine])

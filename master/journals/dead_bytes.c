@@ -1,0 +1,60 @@
+/* Compares what the holders of journals report with what their collections store. */
+#include "master/journals/dead_bytes.h"
+
+#include <math.h>
+
+#include "master/master.h"
+
+/* Cleaners leave about this share of the live bytes dead, even while a drain waits for them. */
+#define LEFT_SHARE 0.05
+
+/* All count one replica. */
+struct tally {
+    double disk_dead_bytes, s3_trash_bytes;
+    double fs_live_bytes; /* infinite if it is unknown; holders do not count the overwritten bytes of files */
+};
+
+static void count_journal(struct tally *t, const struct journal_view *view)
+{
+    const struct journal_usage *usage = &view->reg.usage;
+
+    if (view->reg.kind == JOURNAL_KIND_FS) {
+        bool is_known = view->report.fs.is_counted && usage->pins == 0;
+
+        t->fs_live_bytes += is_known ? (double)view->report.fs.bytes : (double)INFINITY;
+    } else if (usage->pins == 0 && view->reg.kind == JOURNAL_KIND_MAP) {
+        t->s3_trash_bytes += (double)view->report.s3.totals.trash_bytes;
+    } else if (usage->pins == 0) {
+        t->disk_dead_bytes += fmax(0, (double)usage->stored_bytes - (1 + LEFT_SHARE) * (double)usage->live_bytes);
+    }
+}
+
+static struct topo_usage usage_of(struct master_server *m, const char *collection)
+{
+    return collection[0] != '\0' ? topology_usage(&m->topology, collection) : (struct topo_usage){0};
+}
+
+static double in_all_replicas(struct topo_usage usage, double dead_bytes)
+{
+    double share = fmax(0, dead_bytes) / ((double)usage.bytes + 1);
+
+    return fmin(share, 1) * (double)usage.all_bytes;
+}
+
+double journals_dead_share(struct master_server *m)
+{
+    const struct fsm_journals *journals = &raft_cluster_fsm(m->raft)->journals;
+    struct topo_usage fs = usage_of(m, journals->fs_collection);
+    struct tally t = {0};
+    struct journal_view view;
+
+    for (uint32_t i = 0; i < journals->count; i++) {
+        registry_view(m, &journals->all[i].reg, &view);
+        count_journal(&t, &view);
+    }
+    double bytes = in_all_replicas(usage_of(m, journals->data_collection), t.disk_dead_bytes);
+
+    bytes += in_all_replicas(usage_of(m, journals->s3_collection), t.s3_trash_bytes);
+    bytes += in_all_replicas(fs, (double)fs.bytes - (1 + LEFT_SHARE) * t.fs_live_bytes);
+    return fmin(bytes / ((double)topology_usage(&m->topology, NULL).all_bytes + 1), 1);
+}
