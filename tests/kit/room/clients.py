@@ -17,6 +17,7 @@ from kit.s3.servers import S3Gateway
 from kit.system import run
 
 UNIT_BYTES = 128 << 10
+UNIT_S = 0.025  # between two units, so that a heartbeat follows about each volume
 WAIT_S = 15  # for which a client repeats a write, or waits for it
 
 
@@ -53,7 +54,7 @@ class Client(abc.ABC):
             if not self.write(self.units, self.PARTS):
                 return left * self.PARTS * UNIT_BYTES
             self.units += self.PARTS
-            time.sleep(self.PARTS / 200)
+            time.sleep(self.PARTS * UNIT_S)
         return 0
 
 

@@ -26,6 +26,7 @@
 #include "volume/engine/trash/trash_dir.h"
 
 #define AUTO_HYSTERESIS_BYTES ((uint64_t)8 << 20)
+#define HYSTERESIS_DIVISOR 8u /* of a small reserve, so that what cleaners gain with it lets writes resume */
 #define LARGE_DIVISOR 4u
 #define COPY_DIVISOR 8u
 #define SMALL_DIVISOR 16u
@@ -53,7 +54,7 @@ uint64_t min_free_resume_bytes(struct min_free keep, uint64_t total_bytes)
 {
     uint64_t bytes = min_free_bytes(keep, total_bytes);
 
-    return bytes + (keep.is_auto ? min_u64(bytes / 4, AUTO_HYSTERESIS_BYTES) : bytes / 4);
+    return bytes + (keep.is_auto ? min_u64(bytes / HYSTERESIS_DIVISOR, AUTO_HYSTERESIS_BYTES) : bytes / 4);
 }
 
 static uint64_t kept_bytes(const struct disk_location *loc, enum reserve_level level, uint64_t remaining_bytes,
@@ -149,7 +150,7 @@ int location_reserve_admit(struct disk_location *loc, enum collection_role role,
     uint64_t backfill_bytes = claim.kind == CLAIM_BACKFILL || claim.kind == CLAIM_CODED ? space.total_bytes / 2 : 0;
     uint64_t usual = kept + min_u64(bytes, max_u64(loc->shared->options.stage_bytes, backfill_bytes));
     if (level <= RESERVE_NONE && room < usual)
-        disk_location_set_low(loc, &space, usual + CREDIT_BYTES_MAX);
+        disk_location_set_low(loc, &space, usual + min_u64(kept / HYSTERESIS_DIVISOR, CREDIT_BYTES_MAX));
     return DFS_ENOSPC;
 }
 
