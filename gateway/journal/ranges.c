@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/journal/assign_limit.h"
 #include "gateway/journal/injected_bugs.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -68,7 +69,7 @@ static bool is_fresh(const struct journal *j, const struct range *r)
         return false;
     if (r->may_be_far && r->bytes > 0 && writer_should_return_to_site(&j->writer, r->assigned_ms))
         return false;
-    return !r->has_failed && (!r->is_in_reserve || j->writer.is_full) && r->bytes < RANGE_BYTES_MAX &&
+    return !r->has_failed && (!r->is_in_reserve || j->writer.is_full) && r->bytes < assign_limit_bytes(RANGE_BYTES_MAX) &&
            position(r, j->appends.last + 1) + ids / 2 < r->ids.count;
 }
 

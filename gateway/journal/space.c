@@ -23,8 +23,13 @@ bool journal_is_full(const struct journal *j)
     return j->writer.is_full;
 }
 
+/* While the room of the data collection is unknown, its last report stays. */
 void space_update(struct journal *j, const struct journal_space *space)
 {
+    if (space->s3.smallest_disk_bytes != 0)
+        j->space.reported.s3 = space->s3;
+    if (space->fs.smallest_disk_bytes != 0)
+        j->space.reported.fs = space->fs;
     if (space->smallest_disk_bytes == 0)
         return;
     j->space.reported = *space;
@@ -47,7 +52,7 @@ static struct collection_room reported_room(const struct journal *j)
     if (space->data.smallest_disk_bytes == 0)
         state = space_state_of(space);
     return (struct collection_room){.free_bytes = state.room_bytes,
-.room_bytes = state.room_bytes,
+                                    .room_bytes = state.room_bytes,
                                     .usable_bytes = state.room_bytes,
                                     .capacity_bytes = state.capacity_bytes,
                                     .smallest_disk_bytes = space->smallest_disk_bytes};

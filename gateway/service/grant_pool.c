@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/journal/assign_limit.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/timing.h"
@@ -14,7 +15,7 @@
 #include "net/sys/log.h"
 
 #define GRANT_IDS       256u
-#define GRANT_BYTES     (64u << 20)
+#define GRANT_BYTES     assign_limit_bytes(64u << 20)
 #define FRESH_GRANTS    2u              /* that a supply keeps ahead of use */
 #define SPREAD_BYTES    (1u << 20)      /* needles from this size on take turns among the grants; smaller ones share flushes */
 #define USABLE_MS       ID_POOL_LIFE_MS /* the masters cannot recall ids when their volume fills up or is drained */

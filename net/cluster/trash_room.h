@@ -11,7 +11,7 @@
 /* What a pin keeps is freed only when it goes, so the room must last for this many lives of a pin. */
 #define TRASH_TARGET_PERIODS   2u
 /* A trash yields to a repair if it has at least this part of the room that is lacking. */
-#define TRASH_REPAIR_DIVISOR   8u
+#define TRASH_REPAIR_DIVISOR   2u
 
 /* Returns `s` with the capacity of a store whose target is that of the trash.  That never exceeds the target of `s`.
  * The room is 0 if a repair waits for the `trash_bytes` of this trash. */
@@ -26,7 +26,7 @@ static inline struct space_state trash_room_state(struct space_state s, const st
         target_bytes = max_u64(target_bytes, TRASH_TARGET_PERIODS * (peak_bytes - s.room_bytes));
     if (target_bytes < usual_bytes)
         s.capacity_bytes = s.capacity_bytes / usual_bytes * target_bytes;
-    if (s.awaited_bytes != 0 && trash_bytes >= lacking_bytes / TRASH_REPAIR_DIVISOR)
+    if (lacking_bytes != 0 && trash_bytes >= lacking_bytes / TRASH_REPAIR_DIVISOR)
         s.room_bytes = 0;
     return s;
 }

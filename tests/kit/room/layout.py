@@ -89,7 +89,13 @@ class ShapedCluster(Cluster):
 
     def describe(self) -> str:
         free = [round(free_bytes(server) / MIB, 1) for server in self.volume_nodes]
-        return f"the servers have {free} MiB above their reserves\n{self.tool('status')[1]}"
+        return f"the servers have {free} MiB above their reserves\n{self.describe_volumes()}\n{self.tool('status')[1]}"
+
+    def describe_volumes(self) -> str:
+        """The MiB that each replica takes."""
+        def sizes(server: Any) -> str:
+            return ' '.join(f'{p.stem}:{p.stat().st_blocks / 2048:.1f}' for _, p in sorted(server.dats().items()))
+        return '\n'.join(f'{server}: {sizes(server)}' for server in self.volume_nodes)
 
     def placeable_bytes(self, servers: Sequence[Any], size_of: Callable[[Any], int]) -> int:
         racks = [[size_of(x) for x in servers if x.rack == rack] for rack in sorted({x.rack for x in servers})]

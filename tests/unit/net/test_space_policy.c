@@ -48,8 +48,10 @@ static void a_trash_yields_only_to_a_repair_that_it_can_help(void **state)
 
     (void)state;
     space.awaited_bytes = CAPACITY / 5;
-    assert_int_equal(space_retention_ms(trash_room_state(space, &none, CAPACITY / 20), HOUR_MS, WEEK_MS), HOUR_MS);
-    assert_int_equal(space_retention_ms(trash_room_state(space, &none, CAPACITY / 200), HOUR_MS, WEEK_MS), WEEK_MS);
+    assert_int_equal(space_retention_ms(trash_room_state(space, &none, CAPACITY / 10), HOUR_MS, WEEK_MS), HOUR_MS);
+    assert_int_equal(space_retention_ms(trash_room_state(space, &none, CAPACITY / 40), HOUR_MS, WEEK_MS), WEEK_MS);
+    space.awaited_bytes = space.room_bytes;
+    assert_int_equal(space_retention_ms(trash_room_state(space, &none, CAPACITY / 10), HOUR_MS, WEEK_MS), WEEK_MS);
 }
 
 /* ---- pins ---- */
