@@ -6,6 +6,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_retry.h"
+#include "net/load/tenant.h"
 #include "net/tls/tls.h"
 
 #define OFFER_WAIT_MS  250u  /* the response that accepts an offer may wait for a disk */
@@ -13,13 +14,15 @@
 
 /* ---- lists of calls ---- */
 
+static struct fair_queue *line_of(const struct http_call *call)
+{
+    return call->lacks_slot ? &call->peer->slot_line : &call->peer->line;
+}
+
 static void line_push(struct client_peer *peer, struct http_call *call)
 {
     call->state = CALL_IN_LINE;
-    if (call->lacks_slot)
-        TAILQ_INSERT_TAIL(&peer->slot_line, call, link);
-    else
-        TAILQ_INSERT_TAIL(&peer->line, call, link);
+    fair_queue_add(line_of(call), &call->ticket);
     peer->client->waiting++;
 }
 
@@ -27,17 +30,38 @@ static void line_push(struct client_peer *peer, struct http_call *call)
 static void line_push_front(struct client_peer *peer, struct http_call *call)
 {
     call->state = CALL_IN_LINE;
-    TAILQ_INSERT_HEAD(&peer->line, call, link);
+    TAILQ_INSERT_HEAD(&peer->front, call, link);
     peer->client->waiting++;
 }
 
 static void line_remove(struct http_call *call)
 {
-    if (call->lacks_slot)
-        TAILQ_REMOVE(&call->peer->slot_line, call, link);
+    if (call->ticket.state == FAIR_IDLE)
+        TAILQ_REMOVE(&call->peer->front, call, link);
     else
-        TAILQ_REMOVE(&call->peer->line, call, link);
+        fair_queue_remove(line_of(call), &call->ticket);
     call->client->waiting--;
+}
+
+/* The same when its turn has come, which its tenant is charged for.  Only the order is used, so no time is needed. */
+static void line_take(struct http_call *call)
+{
+    if (call->ticket.state == FAIR_WAITING)
+        fair_queue_start(line_of(call), &call->ticket, 0);
+    line_remove(call);
+}
+
+static struct http_call *next_in_turn(const struct fair_queue *line)
+{
+    struct fair_ticket *t = fair_queue_peek(line, 0);
+
+    return t != NULL ? CONTAINER_OF(t, struct http_call, ticket) : NULL;
+}
+
+/* The call that gets the next connection, or NULL. */
+static struct http_call *line_first(const struct client_peer *peer)
+{
+    return TAILQ_EMPTY(&peer->front) ? next_in_turn(&peer->line) : TAILQ_FIRST(&peer->front);
 }
 
 /* ---- slots for large calls ---- */
@@ -51,11 +75,11 @@ static void claim_slot(struct http_call *call, const struct http_call_request *r
     call->peer->large_calls += call->has_slot;
 }
 
-/* The call that has waited longest for it goes on to the line. */
+/* The call whose turn it is goes on to the line. */
 static void release_slot(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
-    struct http_call *next = TAILQ_FIRST(&peer->slot_line);
+    struct http_call *next = next_in_turn(&peer->slot_line);
 
     if (!call->has_slot)
         return;
@@ -64,7 +88,7 @@ static void release_slot(struct http_call *call)
         peer->large_calls--;
         return;
     }
-    line_remove(next);
+    line_take(next);
     next->lacks_slot = false;
     next->has_slot = true;
     line_push(peer, next);
@@ -296,8 +320,8 @@ void client_peer_dispatch(struct client_peer *peer)
     struct http_call *call;
     if (peer->client->closing)
         return;
-    while ((call = TAILQ_FIRST(&peer->line)) != NULL) {
-        line_remove(call);
+    while ((call = line_first(peer)) != NULL) {
+        line_take(call);
         if (!call_place(call)) {
             line_push_front(peer, call);
             return;
@@ -371,7 +395,7 @@ static void on_again(struct wheel_node *node)
     call->wait_ms = 0;
     call->status = 0;
     client_silence_restart(call);
-    if (!TAILQ_EMPTY(&call->peer->line) || !call_place(call))
+    if (line_first(call->peer) != NULL || !call_place(call))
         line_push(call->peer, call);
 }
 
@@ -412,8 +436,9 @@ static int peer_get(struct http_client *c, const struct addr *addr, struct clien
                 return DFS_ENOMEM;
             peer->client = c;
             peer->offer_timeout.fn = on_offer_timeout;
-            TAILQ_INIT(&peer->line);
-            TAILQ_INIT(&peer->slot_line);
+            fair_queue_init(&peer->line, (struct fair_queue_options){0});
+            fair_queue_init(&peer->slot_line, (struct fair_queue_options){0});
+            TAILQ_INIT(&peer->front);
             peer->addr = *addr;
             peer->host_n = addr->role == ADDR_OF_S3 ? addr_join(bytes_str(addr_name(addr)), addr->port, peer->host_text)
                                                     : addr_format(addr, peer->host_text);
@@ -493,10 +518,12 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->room = req->room;
     if ((rc = client_request_build(call, req)) != 0)
         goto fail;
+    call->ticket.tenant = req->tenant != NULL ? tenant_id(req->tenant) : 0;
+    call->ticket.cost = FAIR_SEEK_COST + call->send_bytes;
     claim_slot(call, req);
     client_silence_start(call, req);
     /* Those in line come first: a call that is started while one ends must not overtake them. */
-    if (call->lacks_slot || !TAILQ_EMPTY(&peer->line) || !call_place(call)) {
+    if (call->lacks_slot || line_first(peer) != NULL || !call_place(call)) {
         if (c->waiting >= c->o.max_waiting) {
             rc = DFS_EBUSY;
             goto fail;
@@ -562,10 +589,10 @@ struct http_client_stats http_client_stats(const struct http_client *c)
 
 static void cancel_lines(struct client_peer *peer)
 {
-    while (!TAILQ_EMPTY(&peer->slot_line))
-        client_call_end(TAILQ_FIRST(&peer->slot_line), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
-    while (!TAILQ_EMPTY(&peer->line))
-        client_call_end(TAILQ_FIRST(&peer->line), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
+    while (peer->slot_line.waiting > 0)
+        client_call_end(next_in_turn(&peer->slot_line), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
+    while (line_first(peer) != NULL)
+        client_call_end(line_first(peer), DFS_ECANCELLED); /* NOLINT(clang-analyzer-unix.Malloc): as above */
 }
 
 static void cancel_all(struct http_client *c)

@@ -18,6 +18,7 @@
 
 #include "net/http/http_client.h"
 #include "net/http/http_loan.h"
+#include "net/load/fair_queue.h"
 #include "net/mux.h"
 #include "net/sys/sock.h"
 #include "net/wheel.h"
@@ -62,7 +63,8 @@ struct http_call {
     struct http_client *client;
     struct client_peer *peer;
     struct client_conn *conn;
-    TAILQ_ENTRY(http_call) link; /* the line, the failed list, the waiting list, the free list */
+    TAILQ_ENTRY(http_call) link; /* the front of the line, the failed list, the waiting list, the free list */
+    struct fair_ticket ticket;   /* waits while the call is in its peer's `line` or `slot_line` */
     enum call_state state;
     int rc;                        /* CALL_FAILED */
     const struct http_call_ops *ops;
@@ -151,7 +153,9 @@ struct client_peer {
     uint32_t conns;         /* a channel counts as one */
     LIST_HEAD(, client_conn) idle; /* most recently used first */
     LIST_HEAD(, client_conn) abandoned; /* their calls have ended, and their TLS handshakes continue */
-    TAILQ_HEAD(, http_call) line, slot_line;
+    /* Tenants take turns here too, or the calls of a busy one would keep the others from the queues of the disks. */
+    struct fair_queue line, slot_line;
+    TAILQ_HEAD(, http_call) front; /* their turn in `line` has come, but they have no connection yet */
     uint32_t large_calls; /* that have a slot */
     uint64_t progress_ms; /* of any of its calls */
 };

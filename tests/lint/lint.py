@@ -101,7 +101,7 @@ DIRECTORY_MAY_INCLUDE = {
     'net/grpc': {'net', 'net/auth/proof.h', 'net/cluster', 'net/http', 'net/sys', 'net/text', 'net/tls/tls.h'},
     'net/health': {'net', 'net/auth/gate.h', 'net/auth/security_notes.h', 'net/cluster/journal_register.h', 'net/sys/log.h',
                    'net/sys/disk.h', 'net/sys/guarded_call.h', 'net/sys/process.h', 'net/text', 'net/tls/setup.h'},
-    'net/http': {'net', 'net/auth/proof.h', 'net/auth/tokens.h', 'net/load/tenant.h', 'net/sys', 'net/text', 'net/tls/context.h',
+    'net/http': {'net', 'net/auth/proof.h', 'net/auth/tokens.h', 'net/load', 'net/sys', 'net/text', 'net/tls/context.h',
                  'net/tls/tls.h'},
     'net/load': {'net/sys'},
     'net/page': {'net', 'net/health/events.h', 'net/health/findings.h', 'net/http/http_util.h', 'net/sys', 'net/text'},

@@ -9,6 +9,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
+from kit.backup.site import Site
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
@@ -102,13 +103,26 @@ def peak_of_writes(c, factor):
         survives_peak(c, s, node.volume, busy, light, 8.4, factor)
 
 
+def s3_reader(s3, bucket):
+    s3.create_bucket(bucket)
+    s3.put(bucket, 'key', SMALL).must()
+    text = request_text(s3.address, 'GET', s3.link('GET', bucket, 'key'))
+    return lambda: text
+
+
+def peak_of_s3_reads(c):
+    with started(Site(o.dfs)) as s, s[0].wait_serving().client() as s3:
+        busy, light = s3_reader(s3, 'busy'), s3_reader(s3, 'light')
+        limit(s.nodes)
+        survives_peak(c, s, s3.address, busy, light, READS_PER_S, 10)
+
+
 def gateways_wait_for_busy_disks(c):
     with started(S3Cluster(o.dfs, ['-s3.partitions=1'])) as s, s[0].client() as s3:
-        s3.create_bucket('pail')
-        s3.put('pail', 'key', SMALL).must()
+        busy = s3_reader(s3, 'busy')
         limit(s.nodes)
         load = OpenLoad(s3.address, timeout_s=60)
-        requests = load.offer(lambda: request_text(s3.address, 'GET', s3.link('GET', 'pail', 'key')), 1500, 0, 0.1)
+        requests = load.offer(busy, 1500, 0, 0.1)
         load.run()
         c.ok('all requests succeed at the first attempt', all(r.is_served and r.attempts == 1 for r in requests))
         reads = sum(node.disk.read_bytes() for node in s.nodes) / len(SMALL) / len(requests)
@@ -163,7 +177,7 @@ def late_scrub(c, cap_mbps, is_late):
         c.equal('it is a finding only if it is late', eventually(lambda: 'scrub_late' in findings_of(s.volume_nodes[0]), 40), is_late)
 
 
-run_cases(checks, [*((peak, factor) for peak in (peak_of_reads, peak_of_writes) for factor in PEAK_S), gateways_wait_for_busy_disks,
-                   interim_responses, (repair_beside_readers, 0.1, 0.7), (repair_beside_readers, 1.2, 0.2),
+run_cases(checks, [*((peak, factor) for peak in (peak_of_reads, peak_of_writes) for factor in PEAK_S), peak_of_s3_reads,
+                   gateways_wait_for_busy_disks, interim_responses, (repair_beside_readers, 0.1, 0.7), (repair_beside_readers, 1.2, 0.2),
                    (late_scrub, 0, False), (late_scrub, 1, True)])
 checks.done()

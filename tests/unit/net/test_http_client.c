@@ -28,6 +28,7 @@ struct probe {
     uint64_t total, mismatches, heard_ms;
     int rc, status, head_status;
     uint32_t heads, bodies, dones;
+    uint32_t others_pending; /* when it has ended */
     char header[64];
     int on_body_rc;
     uint32_t pauses, pause_ms;
@@ -97,6 +98,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     struct probe *p = arg;
     assert_ptr_equal(call, p->call);
     p->dones++;
+    p->others_pending = pending - 1;
     p->rc = rc;
     p->status = status;
     p->heard_ms = http_call_heard_ms(call);
@@ -601,6 +603,27 @@ static void test_line_at_a_silent_server(void **state)
     run();
     assert_int_equal(p[2].rc, DFS_ETIMEOUT);
     assert_int_equal(p[2].heard_ms, 0);
+}
+
+static void test_tenants_take_turns_in_line(void **state)
+{
+    (void)state;
+    struct probe busy[8] = {0}, light = {0};
+    struct http_call_request r;
+
+    http_client_free(client);
+    new_client(1, 10);
+    for (size_t i = 0; i < ARRAY_LEN(busy); i++) {
+        r = request(&busy[i], HTTP_GET, "/slow/1");
+        r.tenant = "disk:busy";
+        assert_int_equal(start_request(&busy[i], &r), 0);
+    }
+    r = request(&light, HTTP_GET, "/slow/1");
+    r.tenant = "disk:light";
+    assert_int_equal(start_request(&light, &r), 0);
+    run();
+    assert_int_equal(light.others_pending, ARRAY_LEN(busy) - 2);
+    assert_non_null(strstr(light.request_text, "X-Dfs-Tenant: disk:light\r\n"));
 }
 
 static void set_read_key(const char *key)
@@ -1126,6 +1149,7 @@ int main(void)
         T(test_stall),
         T(test_silence),
         T(test_line_at_a_silent_server),
+        T(test_tenants_take_turns_in_line),
         T(test_token_after_the_line),
         T(test_other_deadline),
         T(test_small_reads),
