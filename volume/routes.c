@@ -221,11 +221,21 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
     return false;
 }
 
+/* Without a cluster key, only the allowlist tells a gateway from a client. */
+static bool may_be_gateway(const struct http_req *r)
+{
+    const struct whitelist *list = gate_allowlist(routed_port_of(r)->gate);
+
+    if (vs_port_of(r)->kind != PORT_MAIN)
+        return false;
+    return keyring_count() != 0 || list->n == 0 || whitelist_allows(list, (const struct sockaddr *)http_req_peer_addr(r));
+}
+
 static void take_tenant(struct http_req *r, const struct route *route, struct bytes path)
 {
     struct bytes name = http_header_get(&r->head, TENANT_HEADER);
 
-    if (name.n == 0 || vs_port_of(r)->kind != PORT_MAIN)
+    if (name.n == 0 || !may_be_gateway(r))
         return;
     if (route->run_below == serve_shard || names_gateway_needle(vs_of(r), path))
         request_tenant_accept(r, name);

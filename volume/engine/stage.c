@@ -35,6 +35,7 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/block_sums.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_tenants.h"
 
 /* Full chunks that may wait for the pool before reading stops. */
 #define SPILL_QUEUED_MAX 4u
@@ -200,7 +201,7 @@ static struct disk_queue *queue_of(const struct stage *s)
     return &s->loc->upload_queues[s->admit.lane];
 }
 
-static void end_turn(struct stage *s)
+void stage_end_turn(struct stage *s)
 {
     if (s->turn_state != TURN_HELD)
         return;
@@ -218,7 +219,7 @@ static void return_admitted_bytes(struct stage *s)
 static void return_admission(struct stage *s)
 {
     return_admitted_bytes(s);
-    end_turn(s);
+    stage_end_turn(s);
 }
 
 /* False: the wait has just ended, and its message is on the way. */
@@ -836,7 +837,7 @@ void stage_note_stored(struct stage *s)
 {
     return_admitted_bytes(s);
     if (s->privileged || loop_now_ms(s->loop) >= s->turn.ticket.started_ms + TURN_FOR_PEERS_MS)
-        end_turn(s);
+        stage_end_turn(s);
 }
 
 bool stage_waits_for_uploads(const struct stage *s)

@@ -5,7 +5,18 @@
 
 #include "net/load/tenant_load.h"
 
+struct stage;
 struct store;
+
+/* The id under which a tenant's reads queue if they cannot send interim responses: the later pieces of a response, and
+ * the reads that a write needs.  They alternate with its new requests, so that neither kind can starve the other. */
+static inline uint64_t tenant_id_of_begun(uint64_t tenant)
+{
+    return tenant + 1;
+}
+
+/* Ends an upload's turn at the disk, if it has one, because the write now waits for something else.  The stage's loop. */
+void stage_end_turn(struct stage *s);
 
 /* The counters of that directory, which live as long as the store.  Any thread. */
 struct tenant_load *store_tenant_load(struct store *s, uint32_t dir_index);

@@ -3,7 +3,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/load/tenant_load.h"
+#include "volume/engine/store_tenants.h"
 #include "volume/http/request_tenant.h"
 
 /* A holder does not know the collection of a shard. */
@@ -192,10 +192,9 @@ int holder_request_read(struct holder_request *q, uint64_t bytes, int (*run)(str
     if (!begin_work(q, run))
         return DFS_EUNAVAILABLE;
     q->work = (struct work){.run = run_read};
-    q->turn = (struct disk_turn){
-        .ticket = {.tenant = tenant_id(tenant), .cost = counts.disk_cost, .is_continued = q->r->replied},
-        .start = on_turn,
-    };
+    q->turn = (struct disk_turn){.ticket = {.tenant = tenant_id(tenant), .cost = counts.disk_cost}, .start = on_turn};
+    if (q->r->replied)
+        q->turn.ticket.tenant = tenant_id_of_begun(q->turn.ticket.tenant);
     tenant_load_add(stored_shard_tenants(q->shard), tenant, &counts, loop_now_ms(q->r->loop));
     disk_wait_start(&q->wait, q->r, &wait_ops);
     if (disk_queue_enter(stored_shard_queue(q->shard), &q->turn))

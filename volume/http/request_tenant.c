@@ -3,10 +3,22 @@
 
 #include "net/auth/gate.h"
 #include "net/ip_quota.h"
+#include "net/keyring.h"
+#include "net/local_peer.h"
 #include "volume/engine/store_tenants.h"
 #include "volume/http/client_results.h"
 #include "volume/http/handlers.h"
 #include "volume/http/phases.h"
+
+/* The connections of a gateway carry all its tenants, so a busy one must not lower the priority of the others.  Without
+ * a cluster key anybody can name a tenant, so then only this node's own gateway is believed. */
+static void exempt_gateway(const struct http_req *r)
+{
+    const struct sockaddr_storage *peer = http_req_peer_addr(r);
+
+    if (!ip_quota_is_exempt(peer) && (keyring_count() != 0 || peer_is_local(http_req_fd(r), peer)))
+        ip_quota_exempt(peer);
+}
 
 void request_tenant_accept(struct http_req *r, struct bytes name)
 {
@@ -16,9 +28,7 @@ void request_tenant_accept(struct http_req *r, struct bytes name)
 
     if (notes != NULL)
         notes->tenant = vs_keep(r, name).p;
-    /* The connections of a gateway carry all its tenants, so a busy one must not lower the priority of the others. */
-    if (!ip_quota_is_exempt(http_req_peer_addr(r)))
-        ip_quota_exempt(http_req_peer_addr(r));
+    exempt_gateway(r);
 }
 
 const char *request_tenant(const struct http_req *r)

@@ -188,6 +188,8 @@ static void await_members(struct replicated_write *w, enum put_decision decision
         fail(w, DFS_EUNAVAILABLE);
         return;
     }
+    if (w->stage != NULL) /* other volumes may not need the member that is away */
+        stage_end_turn(w->stage);
     if (decision == PUT_AWAIT_OUT)
         sets_report_put_needs_out(data_of(w)->sets, w->fid.volume_id, w->known_generation);
     w->awaits_members = true;

@@ -22,6 +22,7 @@
 #include "volume/engine/store.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_space.h"
+#include "volume/engine/store_tenants.h"
 #include "volume/engine/trash/segment.h"
 
 /* A HEAD reads records up to this whole: that is as cheap as two calls, and tells the CRC for the ETag whatever form is stored. */
@@ -327,11 +328,11 @@ static void on_turn(struct disk_turn *turn)
 static bool take_turn(struct needle_read *r)
 {
     struct fair_ticket *t = &r->turn.ticket;
-    bool is_first_step = r->step == NEEDLE_READ_FETCH || r->step == NEEDLE_READ_ATTIC;
 
     t->tenant = r->tenant != 0 ? r->tenant : volume_tenant_id(r->volume);
+    if (r->step == NEEDLE_READ_PIECE || !r->is_download)
+        t->tenant = tenant_id_of_begun(t->tenant);
     t->cost = FAIR_SEEK_COST + needle_read_step_bytes(r);
-    t->is_continued = !is_first_step || !r->is_download;
     r->waits.read_cost += t->cost;
     r->turn.start = on_turn;
     r->has_turn = true;
