@@ -86,29 +86,52 @@ static struct disk_capacity *capacity_of(int fd)
     return disk != NULL && disk->capacity.bytes_per_s != 0 && !is_script() ? &disk->capacity : NULL;
 }
 
-static void occupy(struct disk_capacity *c, uint64_t bytes)
+/* Returns when the disk will have served it. */
+static uint64_t occupy(struct disk_capacity *c, uint64_t bytes)
 {
     if (c->busy_until_ns < world->now_ns)
         c->busy_until_ns = world->now_ns;
     c->busy_until_ns += c->seek_ns + bytes * 1000 * MS / c->bytes_per_s;
-    sleep_for(c->busy_until_ns - world->now_ns, "busy disk");
+    return c->busy_until_ns;
 }
 
-static struct prefetch range_of(int fd, off_t pos, uint64_t bytes)
+static void await_disk(uint64_t ready_ns)
 {
-    struct stat st = {0};
-
-    (void)REAL(fstat)(fd, &st);
-    return (struct prefetch){st.st_ino, (uint64_t)pos, (uint64_t)pos + bytes};
+    if (ready_ns > world->now_ns)
+        sleep_for(ready_ns - world->now_ns, "busy disk");
 }
 
-static void occupy_for_read(struct disk_capacity *c, struct prefetch range)
+static uint64_t inode_of(int fd)
 {
-    for (const struct prefetch *p = c->prefetches; p < c->prefetches + PREFETCHES_MAX; p++)
-        if (p->inode == range.inode && p->from <= range.from && range.from < p->to)
-            return;
-    c->read_bytes += range.to - range.from;
-    occupy(c, range.to - range.from);
+    struct stat st;
+
+    return REAL(fstat)(fd, &st) == 0 ? st.st_ino : 0;
+}
+
+static void prefetch(int fd, uint64_t pos, uint64_t bytes, bool is_for_one_read)
+{
+    struct disk_capacity *c = capacity_of(fd);
+
+    if (c == NULL)
+        return;
+    struct prefetch *p = &c->prefetches[c->prefetch_count++ % PREFETCHES_MAX];
+
+    *p = (struct prefetch){inode_of(fd), pos, pos + bytes, occupy(c, bytes), is_for_one_read};
+    c->read_bytes += bytes;
+}
+
+static void occupy_for_read(struct disk_capacity *c, uint64_t inode, uint64_t pos, uint64_t bytes)
+{
+    for (struct prefetch *p = c->prefetches; p < c->prefetches + PREFETCHES_MAX; p++) {
+        if (p->inode != inode || pos < p->from || pos >= p->to)
+            continue;
+        if (p->is_for_one_read)
+            p->to = 0;
+        await_disk(p->ready_ns);
+        return;
+    }
+    c->read_bytes += bytes;
+    await_disk(occupy(c, bytes));
 }
 
 static void occupy_for_flush(struct disk_capacity *c)
@@ -116,7 +139,7 @@ static void occupy_for_flush(struct disk_capacity *c)
     uint64_t bytes = c->unflushed_bytes;
 
     c->unflushed_bytes = 0;
-    occupy(c, bytes);
+    await_disk(occupy(c, bytes));
 }
 
 /* ---- flushes ---- */
@@ -177,14 +200,8 @@ EXPORT int posix_fadvise(int fd, off_t pos, off_t n, int advice)
 {
     if (!is_simulated_file(fd))
         return REAL(posix_fadvise)(fd, pos, n, advice);
-    struct disk_capacity *c = capacity_of(fd);
-
-    if (c != NULL && advice == POSIX_FADV_WILLNEED) {
-        struct prefetch range = range_of(fd, pos, (uint64_t)n);
-
-        occupy_for_read(c, range);
-        c->prefetches[c->prefetch_count++ % PREFETCHES_MAX] = range;
-    }
+    if (advice == POSIX_FADV_WILLNEED)
+        prefetch(fd, (uint64_t)pos, (uint64_t)n, false);
     return 0;
 }
 ALIAS(posix_fadvise64, posix_fadvise);
@@ -200,7 +217,7 @@ ssize_t file_read(int fd, const struct iovec *iov, int count, off_t pos)
     if (n > 0 && is_simulated() && !is_script()) /* the sizes of Python's modules differ between machines */
         spend_on_bytes((size_t)n, "read");
     if (n > 0 && capacity_of(fd) != NULL)
-        occupy_for_read(capacity_of(fd), range_of(fd, pos, (uint64_t)n));
+        occupy_for_read(capacity_of(fd), inode_of(fd), (uint64_t)pos, (uint64_t)n);
     return n;
 }
 
@@ -216,8 +233,10 @@ EXPORT ssize_t preadv2(int fd, const struct iovec *iov, int count, off_t pos, in
 {
     if (!is_simulated_file(fd))
         return REAL(preadv2)(fd, iov, count, pos, flags);
-    if ((flags & RWF_NOWAIT) != 0 && misses_cache())
+    if ((flags & RWF_NOWAIT) != 0 && misses_cache()) {
+        prefetch(fd, (uint64_t)pos, iov[0].iov_len, true); /* as Linux does */
         return result_of(-EAGAIN);
+    }
     return file_read(fd, iov, count, pos);
 }
 ALIAS(preadv64v2, preadv2);

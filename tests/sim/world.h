@@ -80,7 +80,8 @@ struct disk_capacity {
     uint64_t busy_until_ns, unflushed_bytes, read_bytes;
     uint32_t prefetch_count;
     struct prefetch {
-        uint64_t inode, from, to;
+        uint64_t inode, from, to, ready_ns;
+        bool is_for_one_read;
     } prefetches[PREFETCHES_MAX];
 };
 

@@ -176,6 +176,15 @@ static int take_whole(struct needle_read *r, const struct volume_gen *g, const v
     return 0;
 }
 
+int needle_read_bytes(const struct volume_gen *g, void *buf, size_t n, uint64_t pos, bool cached)
+{
+    bool may_jump_queue = cached && work_pending(g->volume->location->readers) >= FAIR_RUNNING_MIN;
+
+    if (may_jump_queue && !disk_said_resident(g->residency, pos, n))
+        return DFS_EAGAIN;
+    return volume_gen_read_either(g, buf, n, pos, cached);
+}
+
 /* On the loop, without waiting for anything. */
 static int fetch_cached(struct needle_read *r, struct volume_gen *g)
 {
@@ -190,7 +199,7 @@ static int fetch_cached(struct needle_read *r, struct volume_gen *g)
     if (needle_read_is_large(r->record_bytes))
         return DFS_EAGAIN; /* more than the scratch holds, and than a step may take */
     buf = loop_scratch(r->loop);
-    rc = volume_gen_read_cached(g, buf, (size_t)r->record_bytes, r->pos);
+    rc = needle_read_bytes(g, buf, (size_t)r->record_bytes, r->pos, true);
     if (rc != 0)
         return needle_read_failed(r, g, rc);
     volume_gen_read_good(g, true);

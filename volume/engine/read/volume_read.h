@@ -26,6 +26,9 @@ int needle_read_failed(const struct needle_read *r, const struct volume_gen *g, 
 /* What the needle says of itself: is it the one that was asked for, and alive? */
 int needle_read_judge(const struct needle_read *r, const struct volume_gen *g, const struct needle *n, uint64_t now_s);
 void needle_read_submit(struct needle_read *r, enum needle_read_step step);
+/* Like volume_gen_read_either().  With `cached` at a busy disk it first asks whether the pages are there, because even a
+ * read that does not wait makes the kernel fetch them, out of turn. */
+int needle_read_bytes(const struct volume_gen *g, void *buf, size_t n, uint64_t pos, bool cached);
 /* Ends its turn at the disk, if it has one. */
 void needle_read_end_turn(struct needle_read *r);
 

@@ -109,7 +109,7 @@ static int add_large(struct needle_read *r, const struct volume_gen *g)
 static int read_in_record(const struct needle_read *r, const struct volume_gen *g, void *buf, size_t n, uint64_t off, bool cached)
 {
     if (r->large == NULL || r->large->direct.bytes == NULL)
-        return volume_gen_read_either(g, buf, n, r->pos + off, cached);
+        return needle_read_bytes(g, buf, n, r->pos + off, cached);
     memcpy(buf, r->large->direct.bytes + off, n);
     return 0;
 }
@@ -490,7 +490,7 @@ static int read_piece(const struct needle_read *r, struct local_piece *p, enum p
         set_verified(p, &b, copy + (p->offset - b.first));
         return 0;
     }
-    int rc = volume_gen_read_either(r->gen, copy, bytes, pos, source != FROM_DISK);
+    int rc = needle_read_bytes(r->gen, copy, bytes, pos, source != FROM_DISK);
 
     if (rc != 0)
         return needle_read_failed(r, r->gen, rc);

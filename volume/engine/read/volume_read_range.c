@@ -14,7 +14,7 @@ static int read_header(struct needle_read *r, struct volume_gen *g, bool cached)
     uint8_t head[NEEDLE_HEADER_BYTES + 4];
     struct needle n = {.key = r->fid.key, .body_bytes = r->value.size};
     bool is_known = header_cache_get(&g->headers, r->pos, &n);
-    int rc = is_known ? 0 : volume_gen_read_either(g, head, sizeof head, r->pos, cached);
+    int rc = is_known ? 0 : needle_read_bytes(g, head, sizeof head, r->pos, cached);
 
     if (rc != 0)
         return needle_read_failed(r, g, rc);
@@ -45,7 +45,7 @@ static int read_buffered(struct needle_read *r, const struct volume_gen *g, uint
         return DFS_ENOMEM;
     if (n > NEEDLE_READ_SMALL_MAX)
         volume_gen_prefetch(g, pos, n);
-    rc = n > 0 ? volume_gen_read_either(g, buf, n, pos, cached) : 0;
+    rc = n > 0 ? needle_read_bytes(g, buf, n, pos, cached) : 0;
     if (rc != 0)
         return needle_read_failed(r, g, rc);
     r->data = bytes_of(buf, n);

@@ -99,6 +99,8 @@ int stored_shard_read_cached(struct stored_shard *f, uint64_t offset, void *buf,
 
     if (rc != 0)
         return rc;
+    if (disk_queue_waiting(stored_shard_queue(f)) > 0) /* a miss would make the kernel fetch the pages out of turn */
+        return DFS_EAGAIN;
     rc = verify ? read_verified(f, offset, buf, n, read_cached) : read_cached(f, buf, n, offset);
     return rc == 0 ? 0 : DFS_EAGAIN;
 }
