@@ -110,7 +110,8 @@ def a_subvolume(c):
     mounts = [new_mount(), new_mount()]
     calls = [mount.connect() for mount in mounts]
     takes(c, 'two mounts share it', 6, lambda: [x.write_file('large', bytes(MIB // 2)) for x in calls], 8)
-    takes(c, 'reads', 6, lambda: calls[0].read_file('large'), 16)
+    with calls[0].opened('large', os.O_RDONLY | os.O_DIRECT):
+        takes(c, 'reads', 6, lambda: calls[0].read_direct(128 << 10), 56)
     s.must('fs', 'set', 'home/alice', '-rate=0', '-iops=5')
     with calls[0].opened('large', os.O_WRONLY):
         takes(c, 'small synchronous writes', 15, lambda: (calls[0].write(bytes(8192), 4096), calls[0].fsync()), 80)

@@ -187,7 +187,7 @@ static int save(struct fs_txn *t, struct fs_subvolume *s)
     if (rc != 0)
         return rc;
     if (now->state == before->state && now->quota_bytes == before->quota_bytes && now->quota_files == before->quota_files &&
-        now->swept_directory == before->swept_directory)
+        now->swept_directory == before->swept_directory && now->rate_bytes == before->rate_bytes && now->iops == before->iops)
         return 0;
     fs_subvolume_survey_wake(t);
     return txn_put(&t->rows, row_of_number(&k, FS_ROW_SUBVOLUME, now->id), &now->base);
