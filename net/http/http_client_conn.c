@@ -340,6 +340,16 @@ static void conn_connect_next(struct client_conn *conn)
         wheel_set(&conn->client->wheel, &conn->timeout, conn->client->o.connect_timeout_ms);
 }
 
+/* A host outside the cluster gets no grace, because it could extend any deadline by that. */
+static void note_reached(struct client_conn *conn)
+{
+    uint64_t now_ms = loop_now_ms(conn->client->o.loop);
+
+    conn->peer->is_unreached = false;
+    if (conn->sock.layer != NULL && conn->client->foreign_host == NULL)
+        handshake_grace_note(&conn->peer->grace, now_ms - conn->attempt_ms, now_ms);
+}
+
 static void conn_connected(struct client_conn *conn)
 {
     if (sock_connect_error(&conn->sock) != 0) {
@@ -347,7 +357,7 @@ static void conn_connected(struct client_conn *conn)
         return;
     }
     conn->peer->to.first = conn_address(conn);
-    conn->peer->is_unreached = false;
+    note_reached(conn);
     wheel_cancel(&conn->client->wheel, &conn->timeout);
     sock_wait_send(&conn->sock, false);
     if (!sock_wait_recv(&conn->sock, true)) {
@@ -364,7 +374,7 @@ static void end_abandoned_handshake(struct client_conn *conn)
         client_conn_close(conn);
         return;
     }
-    conn->peer->is_unreached = false;
+    note_reached(conn);
     LIST_REMOVE(conn, link);
     client_conn_idle(conn);
 }

@@ -16,6 +16,7 @@
 
 #include <sys/queue.h>
 
+#include "net/http/handshake_grace.h"
 #include "net/http/http_client.h"
 #include "net/http/http_loan.h"
 #include "net/load/fair_queue.h"
@@ -158,6 +159,7 @@ struct client_peer {
     TAILQ_HEAD(, http_call) front; /* their turn in `line` has come, but they have no connection yet */
     uint32_t large_calls; /* that have a slot */
     uint64_t progress_ms; /* of any of its calls */
+    struct handshake_grace grace;
 };
 
 static inline const struct sockaddr *client_peer_host(const struct client_peer *peer)

@@ -128,10 +128,15 @@ static void look(struct http_call *call)
         s->since_ms = now_of(call);
 }
 
+static uint64_t allowed_ms(const struct http_call *call)
+{
+    return call->silence.limit_ms + handshake_grace_ms(&call->peer->grace, now_of(call));
+}
+
 static void plan_look(struct http_call *call)
 {
     struct call_silence *s = &call->silence;
-    uint64_t left_ms = s->since_ms + s->limit_ms - now_of(call);
+    uint64_t left_ms = s->since_ms + allowed_ms(call) - now_of(call);
 
     s->looked_ms = now_of(call);
     s->received_bytes = 0;
@@ -151,7 +156,7 @@ static void on_look(struct wheel_node *node)
     }
     look(call);
     s->since_ms = min_u64(s->since_ms + late_ms, now_ms);
-    if (now_ms - s->since_ms >= s->limit_ms) {
+    if (now_ms - s->since_ms >= allowed_ms(call)) {
         client_call_end(call, DFS_ETIMEOUT);
         return;
     }
