@@ -1,5 +1,5 @@
 /* A tenant's requests and bytes are those that the gateways have served.  The volume servers supply them only for a
- * tenant without a gateway, because they see chunks, replicas and no cache hits. */
+ * tenant without a gateway, because they see chunks, and no hits in the gateways' caches. */
 #include "master/health/top.h"
 
 #include "master/master.h"

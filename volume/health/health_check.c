@@ -9,8 +9,10 @@
 #include "net/health/own_name.h"
 #include "net/health/request_results.h"
 #include "net/health/security.h"
+#include "net/load/load_report.h"
 #include "net/sys/clock.h"
 #include "volume/disks/disks.h"
+#include "volume/engine/store_tenants.h"
 #include "volume/health/peers.h"
 #include "volume/health/shard_findings.h"
 #include "volume/health/sources.h"
@@ -20,6 +22,7 @@
 #define EVERY_MS 1000u
 /* The masters get a new kind of finding immediately, and new figures after this many rounds, unless space is short. */
 #define REPORT_EVERY 5u
+#define LOAD_BYTES_MAX (48u << 10) /* for all directories */
 
 struct health_check {
     const struct health_sources *sources;
@@ -80,6 +83,18 @@ static void put_traffic(const struct health_sources *s, struct jsonw *w)
     jsonw_object_end(w);
 }
 
+static void put_load(const struct health_sources *s, struct jsonw *w)
+{
+    struct text_buffer load = {0};
+    uint32_t count = store_location_count(s->store);
+
+    for (uint32_t i = 0; i < count; i++)
+        load_report_append(&load, store_tenant_load(s->store, i), loop_now_ms(s->control), LOAD_BYTES_MAX / count);
+    if (!load.failed)
+        jsonw_put_str(w, LOAD_REPORT_MEMBER, load.len != 0 ? load.data : "");
+    text_release(&load);
+}
+
 static void report_to_masters(struct health_check *c, bool again)
 {
     struct bytes json;
@@ -90,6 +105,7 @@ static void report_to_masters(struct health_check *c, bool again)
     findings_json(&c->shown, c->shown.made_s, &w);
     jsonw_put_u64(&w, "SentSecond", c->shown.made_s);
     put_traffic(c->sources, &w);
+    put_load(c->sources, &w);
     disks_put_history(c->sources->disks, &w);
     jsonw_object_end(&w);
     if (jsonw_done(&w, &json) == 0)
