@@ -132,8 +132,10 @@ uint64_t throttles_wait_ms(struct throttles *t, const struct throttle_claim *c, 
     pthread_mutex_lock(&t->lock);
     struct throttle *found = find_locked(t, c->name);
 
-    if (found != NULL && found->serial == c->serial)
+    if (found != NULL && found->serial == c->serial) {
+        found->set_ms = now_ms; /* it is still in use */
         wait_ms = token_bucket_wait_ms(&found->bucket, &c->tokens, now_ms);
+    }
     pthread_mutex_unlock(&t->lock);
     return wait_ms;
 }

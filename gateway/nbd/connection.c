@@ -128,6 +128,10 @@ static int request_new(struct connection *c, uint32_t capacity, struct request *
 
     if (c->request_count == REQUESTS_MAX || c->memory.bytes + capacity > (uint64_t)CONNECTION_BUFFER_MAX)
         return DFS_EAGAIN;
+    if (c->memory.bytes + capacity > PAYLOAD_GUARANTEED_BYTES && c->request_count > 0 && export_is_throttled(&c->export)) {
+        payload_stop_waiting(c->set->budget, &c->memory); /* it would hold memory that other disks can use */
+        return DFS_EAGAIN;
+    }
     int rc = payload_get(c->set->budget, &c->memory, capacity, &data);
     if (rc != 0)
         return rc;

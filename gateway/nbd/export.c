@@ -150,6 +150,11 @@ static bool is_within_limit(struct export *e)
     return false;
 }
 
+bool export_is_throttled(const struct export_user *u)
+{
+    return loop_timer_pending(&u->export->refill);
+}
+
 static void pass_to_disk(struct export *e, struct export_request *r)
 {
     struct token_claim claim = {.operations = 1};

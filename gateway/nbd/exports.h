@@ -78,6 +78,8 @@ int export_attach(struct exports *x, struct export_user *u, const struct export_
 void export_share(struct export_user *u, const struct export_user *first);
 /* The tenant of an attached user (net/load/tenant.h).  Valid as long as the export. */
 const char *export_tenant(const struct export_user *u);
+/* Whether requests of its export are waiting for the limit of the disk. */
+bool export_is_throttled(const struct export_user *u);
 /* Whether two users have the same export. */
 bool export_is_same(const struct export_user *a, const struct export_user *b);
 /* As vdisk_submit() and vdisk_cancel(), but a request also waits while another process has borrowed the disk. */

@@ -31,7 +31,7 @@ void token_bucket_claim(struct token_bucket *b, struct token_claim *c, uint64_t 
 uint64_t token_bucket_wait_ms(struct token_bucket *b, const struct token_claim *c, uint64_t now_ms);
 /* The same for a request that would arrive now. */
 uint64_t token_bucket_debt_ms(struct token_bucket *b, uint64_t now_ms);
-/* Returns the tokens of a request that will not run. */
+/* Returns the tokens of a request that will not run.  All that wait move up, so many refunds at once cause a burst. */
 void token_bucket_refund(struct token_bucket *b, const struct token_claim *c);
 
 #endif

@@ -67,6 +67,7 @@ def a_key(c):
         c.ok('and its wait', 150 <= top()['bucket:free']['WaitMs'] <= 250, top())
         c.equal('and its address', list(top('client')), ['client:127.0.0.1'])
         c.ok('as text', 'bucket:free' in s.must('top'))
+        c.equal('all servers report', json.loads(s.must('top', '-json'))['Missing'], [])
         c.ok('on the page', b'bucket:free' in ask(s.master, '/')[2])
         takes(c, 'another key', 0, lambda: s3.get('free', 'k').must(), 50)
         connections = [job.connect() for _ in range(25)]
@@ -82,7 +83,10 @@ def a_disk(c):
     s.must('nbd', 'create', 'vm', '-size=16m', '-iops=10')
     with nbd.Gateway(o.dfs, s.masters).start() as gateway, gateway.attach('vm') as disk:
         takes(c, 'writes', 4, lambda: disk.write_many(0, bytes(4096), 50))
-        s.must('nbd', 'set', 'vm', '-iops=0', '-rate=256k')
+        s.must('nbd', 'set', 'vm', '-iops=0', '-rate=1m')
+        takes(c, 'a deep queue', 10, lambda: disk.write_many(0, bytes(MIB), 12))
+        c.ok('the volume server knows the tenant', top()['disk:vm']['DiskPercent'] > 50, top())
+        s.must('nbd', 'set', 'vm', '-rate=256k')
         takes(c, 'reads', 15, lambda: disk.read(0, 64 << 10), 64)
         c.ok('top has its rate', 200 << 10 < top()['disk:vm']['ReadBytesPerSecond'] < 300 << 10, top())
         s.must('nbd', 'set', 'vm', '-rate=1')

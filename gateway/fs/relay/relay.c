@@ -112,6 +112,11 @@ static bool is_at_holder(const struct task *t)
     return t->relay->store != NULL;
 }
 
+static bool is_limited(const struct task *t)
+{
+    return t->key->rate_bytes != 0 || t->key->iops != 0;
+}
+
 /* Elsewhere the mount has other gateways to try. */
 static uint32_t patience_ms(const struct task *t)
 {
@@ -449,6 +454,10 @@ static void start_route(struct task *t)
     struct master_client *masters = t->relay->client->objects->masters;
     const Fs__Needle *needle = t->message->needle;
 
+    if (is_limited(t)) { /* without relays, all its tasks come to the holder */
+        end_with_message(t, &FS_MESSAGE(Route, route)->base);
+        return;
+    }
     if (needle == NULL) {
         end_with_route(t, 0);
         return;
@@ -684,11 +693,6 @@ static int attach_to_snapshot(struct task *t)
 }
 
 /* ---- limits ---- */
-
-static bool is_limited(const struct task *t)
-{
-    return t->key->rate_bytes != 0 || t->key->iops != 0;
-}
 
 static int start_transfer(struct task *t)
 {

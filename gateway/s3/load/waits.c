@@ -28,13 +28,21 @@ uint64_t s3_queued_ms(const struct s3_request *r)
     return r->waits.past_ms + loop_now_ms(r->gateway->loop) - r->waits.since_ms;
 }
 
+/* Any other request is a change that only waits for a holder.  It is cheap to complete, and may have several steps. */
+static bool is_worth_dropping(const struct s3_request *r)
+{
+    bool is_read = r->http->head.method == HTTP_GET || r->http->head.method == HTTP_HEAD;
+
+    return is_read || r->has_transferred || r->waits.queues > 0 || r->waits.past_ms >= S3_HALF_CLOSE_MS;
+}
+
 bool s3_has_timed_out(const struct s3_request *r)
 {
     uint64_t waited_ms = http_req_waited_ms(r->http);
 
     if (!r->has_transferred) /* its body may have been read only after the wait */
         waited_ms = max_u64(waited_ms, s3_queued_ms(r));
-    return !r->http->replied && waited_ms >= S3_HALF_CLOSE_MS && http_req_is_lost(r->http);
+    return !r->http->replied && waited_ms >= S3_HALF_CLOSE_MS && is_worth_dropping(r) && http_req_is_lost(r->http);
 }
 
 bool s3_drop_if_timed_out(struct s3_request *r)
@@ -55,9 +63,8 @@ static void on_poll(void *arg)
         s3_count_load(r, s3_queued_ms(r));
         s3_catalog_refresh_limits(r);
     }
-    if (s3_has_ended(r) && !r->http->dead) /* s3_leave() would restart the timeout of a client that does not read */
-        return;
-    if (!is_overdue && !r->http->dead && !s3_has_timed_out(r))
+    /* A needless s3_leave() would restart the timeout of a client that has stalled. */
+    if ((!is_overdue || s3_has_ended(r)) && !s3_has_timed_out(r))
         return;
     s3_enter(r);
     if (!s3_drop_if_timed_out(r) && is_overdue)
