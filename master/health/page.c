@@ -128,14 +128,14 @@ static uint32_t unused_charts(const struct master_page *p)
 
 /* ---- requests ---- */
 
-enum { TENANTS, BUCKETS, FILE_SYSTEMS, SUBVOLUMES, VDISKS, CONTENT_TABLES };
+enum { BUCKETS, FILE_SYSTEMS, SUBVOLUMES, VDISKS, CONTENT_TABLES };
 
 static void respond(struct master_page *p, struct reader *reader)
 {
     static const char *const documents[] = {"/cluster/health", "/cluster/status", "/dir/status", "/vol/status", NULL};
     struct master_server *m = p->master;
     struct text_buffer text = {0};
-    struct table servers, contents[CONTENT_TABLES] = {0};
+    struct table servers, tenants, contents[CONTENT_TABLES] = {0};
     struct frame f = {.role = "master",
                       .server = m->self,
                       .start_s = m->start_s,
@@ -153,12 +153,13 @@ static void respond(struct master_page *p, struct reader *reader)
                       .hidden_charts = unused_charts(p)};
 
     page_table_of_servers(m, f.view, &servers);
-    page_table_of_tenants(m, &p->load, f.view, &contents[TENANTS]);
+    page_table_of_tenants(m, &p->load, f.view, &tenants);
     page_table_of_buckets(m, f.view, &contents[BUCKETS]);
     page_table_of_file_systems(m, f.view, &contents[FILE_SYSTEMS]);
     page_table_of_subvolumes(m, f.view, &contents[SUBVOLUMES]);
     page_table_of_vdisks(m, f.view, &contents[VDISKS]);
     frame_begin(&f, &text);
+    table_write(&tenants, &text);
     s3_cluster_page(m, f.view, &text);
     cluster_status_page(m, &text);
     replica_status_page(m, &text);
@@ -169,6 +170,7 @@ static void respond(struct master_page *p, struct reader *reader)
     http_reply_bytes(reader->r, bytes_of(text.data, text.failed ? 0 : text.len));
     text_release(&text);
     table_release(&servers);
+    table_release(&tenants);
     for (size_t i = 0; i < CONTENT_TABLES; i++)
         table_release(&contents[i]);
 }
