@@ -31,6 +31,7 @@ EINVAL, ENOSPC, EREADONLY, EPROTO, EUNSUPPORTED, ESTALE, EDENIED = -1, -4, -8, -
 MIB = 1 << 20
 FILE_BYTES = 300 << 10
 PATIENCE_OF_MOUNT_S = 2
+GRANT_LIFE_S = 65
 SETTLE_S = 6  # the partitions spread over the gateways
 
 
@@ -134,6 +135,9 @@ def contents_take_the_nodes_that_store_them(c):
             needle = RelayClient(s.key, gateway).write()[1]
             replicas = {x.host for x in s.volume_nodes if needle[1] in volumes_of(x.volume)}
             c.equal('a route names the hosts of the replicas', listed_gateways(s, needle), replicas)
+        time.sleep(GRANT_LIFE_S)  # the first grants were opened before every node had a volume
+        volumes = [RelayClient(s.key, gateway).write()[1][1] for gateway in s.gateways]
+        c.equal('each relay writes to its own node', [x for x, n in zip(s.volume_nodes, volumes) if n not in volumes_of(x.volume)], [])
         c.equal('the gateways stop', [g.end() for g in s.gateways], [0] * 5)
 
 
@@ -197,6 +201,20 @@ def tasks_leave_a_relay_that_fails(c):
         holder.kill()
         exchange(writer, reader)
         c.ok('the check is clean after a takeover', json.loads(relay.must('check', '-json'))['Clean'])
+
+
+def a_slow_relay_gets_fewer_writes(c):
+    with Nodes('a a a', '000').up() as s:
+        writer, relay = s.keyed_mount(), s.relay()
+        s.network.limit([writer, relay], 2)
+        shares = s.shares('write', lambda: write_all(writer, new_files(15)))
+        c.equal('it gets only the two that show its speed', shares[s.gateways.index(relay)], 2)
+        s.network.heal()
+        time.sleep(20)
+        c.equal('and its turns once it has recovered', s.shares('write', lambda: write_all(writer, new_files(6))), [2] * 3)
+        relay.kill().up()
+        shares = s.shares('write', lambda: write_all(writer, new_files(3)))
+        c.equal('a restart between two writes is no failure', (shares, s.fallbacks()), ([1] * 3, 0))
 
 
 def nothing_begins_after_a_removal(c):
@@ -338,8 +356,9 @@ def gateways_of_an_earlier_release_do_not_relay(c):
 checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('it needs the hosts of the simulation')
-run_cases(checks, [contents_take_the_nodes_that_store_them, contents_stay_in_the_site, saturated_writers_send_everything_once,
-                   tasks_leave_a_relay_that_fails, nothing_begins_after_a_removal, a_slow_read_is_cut_after_a_removal,
-                   a_permit_is_not_extended, a_relay_that_misses_a_rotation_stops, bad_input_is_rejected,
-                   the_holder_counts_the_uncommitted_needles_of_all_relays, gateways_of_an_earlier_release_do_not_relay])
+run_cases(checks, [contents_take_the_nodes_that_store_them, contents_stay_in_the_site,
+                   saturated_writers_send_everything_once, tasks_leave_a_relay_that_fails, a_slow_relay_gets_fewer_writes,
+                   nothing_begins_after_a_removal, a_slow_read_is_cut_after_a_removal, a_permit_is_not_extended,
+                   the_holder_counts_the_uncommitted_needles_of_all_relays, a_relay_that_misses_a_rotation_stops,
+                   bad_input_is_rejected, gateways_of_an_earlier_release_do_not_relay])
 checks.done()

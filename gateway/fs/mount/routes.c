@@ -195,13 +195,13 @@ bool routes_prepare(struct routes *all, Fs__Needle *needle, struct route_wait *w
     return true;
 }
 
-static struct relay *choose_nearest(const struct route *r, const struct relay *except)
+static struct relay *choose_for_read(const struct route *r, const struct relay *except)
 {
-    struct relay *near = relay_choose(r->relays, r->near_count, except);
+    struct relay *near = relay_choose(r->relays, r->near_count, false, except);
 
     if (near != NULL)
         return near;
-    return relay_choose(r->relays + r->near_count, r->count - r->near_count, except);
+    return relay_choose(r->relays + r->near_count, r->count - r->near_count, false, except);
 }
 
 /* A far gateway without a replica is no better than the holder. */
@@ -212,9 +212,9 @@ struct relay *routes_choose(struct routes *all, uint32_t volume_id, const struct
 
     all->used_ms = loop_now_ms(all->loop);
     if (r != NULL && all->general.count > 1)
-        relay = choose_nearest(r, except);
+        relay = choose_for_read(r, except);
     if (relay == NULL)
-        relay = relay_choose(all->general.relays, all->general.near_count, except);
+        relay = relay_choose(all->general.relays, all->general.near_count, volume_id == 0, except);
     return relay;
 }
 

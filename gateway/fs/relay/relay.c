@@ -26,6 +26,7 @@
 #include "net/health/request_results.h"
 
 #define PATIENCE_MS          30000u /* with an outage; then the mount sends the task again */
+#define GRANT_PATIENCE_MS    5000u  /* of a relay without a grant, which may need a new volume and needs a commit */
 #define REFUND_TIMEOUT_MS    500u
 #define TICK_MS              10000u
 #define HOLD_MS              60000u  /* after a write; a later commit may find the grant closed */
@@ -343,13 +344,36 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     end_with_message(t, &needle->base);
 }
 
-/* NULL: out of memory. */
-static struct relay_writer *get_writer(struct fs_relay *r, uint32_t partition)
+static bool has_write(const struct fs_relay *r, uint32_t partition)
+{
+    const struct task *t;
+
+    LIST_FOREACH (t, &r->tasks, link)
+        if (t->put.done != NULL && t->put.partition == partition)
+            break;
+    return t != NULL;
+}
+
+static void free_writer(struct fs_relay *r, uint32_t partition)
 {
     struct relay_writer *w = r->writers[partition];
 
-    if (w != NULL)
+    release_holds(w, UINT64_MAX);
+    grant_pool_release(&w->ids.pool);
+    free(w->holds);
+    free(w);
+    r->writers[partition] = NULL;
+}
+
+/* NULL: out of memory. */
+static struct relay_writer *get_writer(struct fs_relay *r, uint32_t partition, uint64_t file_system)
+{
+    struct relay_writer *w = r->writers[partition];
+
+    if (w != NULL && (w->ids.file_system == file_system || has_write(r, partition)))
         return w;
+    if (w != NULL) /* its grants have ended with the earlier file system of this partition */
+        free_writer(r, partition);
     w = calloc(1, sizeof *w);
     if (w == NULL)
         return NULL;
@@ -363,7 +387,7 @@ static struct relay_writer *get_writer(struct fs_relay *r, uint32_t partition)
 static void put_needle(struct task *t)
 {
     struct fs_relay *r = t->relay;
-    struct relay_writer *w = get_writer(r, t->peer->index);
+    struct relay_writer *w = get_writer(r, t->peer->index, t->key->file_system);
 
     if (w == NULL) {
         fail_write(t, DFS_ENOMEM);
@@ -380,6 +404,8 @@ static void put_needle(struct task *t)
         .prepare = seal,
         .done = on_put,
     };
+    if (!is_at_holder(t) && !grant_pool_has_id(&w->ids.pool, t->put.partition))
+        t->put.patience_ms = GRANT_PATIENCE_MS;
     begin_counting(t, REQUEST_WRITE);
     chunk_put_start(&w->ids.pool, &t->put);
 }
@@ -406,27 +432,6 @@ static int start_write(struct task *t)
         return DFS_ENOSPC;
     put_needle(t);
     return 0;
-}
-
-static bool has_write(const struct fs_relay *r, uint32_t partition)
-{
-    const struct task *t;
-
-    LIST_FOREACH (t, &r->tasks, link)
-        if (t->put.done != NULL && t->put.partition == partition)
-            break;
-    return t != NULL;
-}
-
-static void free_writer(struct fs_relay *r, uint32_t partition)
-{
-    struct relay_writer *w = r->writers[partition];
-
-    release_holds(w, UINT64_MAX);
-    grant_pool_release(&w->ids.pool);
-    free(w->holds);
-    free(w);
-    r->writers[partition] = NULL;
 }
 
 /* ---- routes ---- */

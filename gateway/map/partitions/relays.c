@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/map/partitions/relay_speed.h"
 #include "gateway/map/partitions/state.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -27,11 +28,14 @@ struct relay {
 
     uint64_t outstanding_bytes;
     uint64_t turn; /* of its last task */
+    struct relay_speed read_speed, write_speed;
 };
 
 struct relay_exchange {
     struct peer_call peer;
     struct relay_call *call;
+    uint64_t began_ms;
+    uint64_t window, outstanding_bytes; /* of the relay at that time */
 };
 
 static uint64_t now_ms(const struct relay *r)
@@ -193,14 +197,35 @@ static bool goes_before(const struct relay *a, const struct relay *b)
     return a->turn < b->turn;
 }
 
-struct relay *relay_choose(struct relay *const *relays, uint32_t count, const struct relay *except)
+static struct relay_speed *speed_of(struct relay *r, bool is_write)
+{
+    return is_write ? &r->write_speed : &r->read_speed;
+}
+
+/* One quick relay must not attract the tasks of all.  The quickest is never slow. */
+static bool is_slower_than_most(struct relay *r, struct relay *const *relays, uint32_t count, bool is_write)
+{
+    uint32_t quicker = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t bound_ms = relay_speed_bound_ms(speed_of(relays[i], is_write));
+
+        if (relays[i]->is_usable && relay_speed_is_slow(speed_of(r, is_write), bound_ms, now_ms(r)))
+            quicker++;
+    }
+    return 2 * quicker >= count;
+}
+
+struct relay *relay_choose(struct relay *const *relays, uint32_t count, bool is_write, const struct relay *except)
 {
     struct relay *best = NULL;
 
     for (uint32_t i = 0; i < count; i++) {
         if (relays[i] == except || !relay_check(relays[i]))
             continue;
-        if (best == NULL || goes_before(relays[i], best))
+        bool is_better = best == NULL || goes_before(relays[i], best);
+
+        if (is_better && !is_slower_than_most(relays[i], relays, count, is_write))
             best = relays[i];
     }
     return best;
@@ -240,10 +265,14 @@ static bool is_fault_of_relay(int rc)
     }
 }
 
-static void detach_exchange(struct relay_call *c)
+static void note_success(const struct relay_exchange *x)
 {
-    c->relay->outstanding_bytes -= c->load_bytes;
-    c->exchange = NULL;
+    const struct relay_call *c = x->call;
+    struct relay *r = c->relay;
+    uint64_t outstanding_bytes = max_u64(x->outstanding_bytes, r->outstanding_bytes);
+
+    r->failures = 0;
+    relay_speed_note(speed_of(r, c->data.n != 0), c->load_bytes, outstanding_bytes, x->began_ms, now_ms(r));
 }
 
 static void free_exchange(struct relay_exchange *x)
@@ -270,13 +299,15 @@ static void on_task_response(struct peer_call *peer, int rc, const struct peer_e
     bool has_responded = rc == 0;
 
     (void)count;
-    detach_exchange(c);
+    c->exchange = NULL;
     if (has_responded)
         rc = take_response(c->relay, peer, entries);
+    if (rc == DFS_ESTALE && x->window != c->relay->window) /* it has restarted, or this tool has been idle for long */
+        rc = DFS_EBUSY;
     if (!has_responded || is_fault_of_relay(rc))
         rc = fail_task(c->relay, rc);
     if (rc == 0) {
-        c->relay->failures = 0;
+        note_success(x);
         response = entries->payload;
     }
     p->response = peer->response.body;
@@ -292,7 +323,7 @@ int relay_call_start(struct relay *r, struct relay_call *c)
 
     if (x == NULL)
         return DFS_ENOMEM;
-    *x = (struct relay_exchange){.peer.done = on_task_response, .call = c};
+    *x = (struct relay_exchange){.peer.done = on_task_response, .call = c, .began_ms = now_ms(r), .window = r->window};
     int rc = send_task(r, &x->peer, c->request, c->data);
 
     if (rc != 0) {
@@ -300,10 +331,11 @@ int relay_call_start(struct relay *r, struct relay_call *c)
         return fail_task(r, rc);
     }
     r->references++;
-    relay_unref(c->relay);
+    relay_call_release(c);
     c->relay = r;
     c->exchange = x;
     r->outstanding_bytes += c->load_bytes;
+    x->outstanding_bytes = r->outstanding_bytes;
     r->set->relays.turns++;
     r->turn = r->set->relays.turns;
     return 0;
@@ -311,12 +343,12 @@ int relay_call_start(struct relay *r, struct relay_call *c)
 
 void relay_call_release(struct relay_call *c)
 {
-    struct relay_exchange *x = c->exchange;
-
-    if (x != NULL) {
-        detach_exchange(c);
-        free_exchange(x);
-    }
+    if (c->relay == NULL)
+        return;
+    if (c->exchange != NULL)
+        free_exchange(c->exchange);
+    c->exchange = NULL;
+    c->relay->outstanding_bytes -= c->load_bytes;
     relay_unref(c->relay);
     c->relay = NULL;
 }

@@ -40,8 +40,9 @@ struct relay *relay_get(struct partitions *p, uint64_t id, const char *address);
 void relay_unref(struct relay *r);
 /* Whether it has responded to a probe, and has not failed since.  If not, this starts a probe when one is due. */
 bool relay_check(struct relay *r);
-/* The usable one with the fewest bytes outstanding, other than `except`; equals take turns.  NULL: there is none. */
-struct relay *relay_choose(struct relay *const *relays, uint32_t count, const struct relay *except);
+/* The usable one with the fewest bytes outstanding, other than `except`; equals take turns.  One that is much slower
+ * than most others is left out.  NULL: there is none. */
+struct relay *relay_choose(struct relay *const *relays, uint32_t count, bool is_write, const struct relay *except);
 /* A number that changes when the tool learns of another holder. */
 uint64_t relays_holder_epoch(const struct partitions *p);
 
@@ -49,11 +50,12 @@ uint64_t relays_holder_epoch(const struct partitions *p);
 struct relay_call {
     struct bytes request, data; /* as in struct partition_call */
     uint32_t load_bytes;        /* that it moves in either direction */
-    /* Called once, and never inside the start.  The response is as that of a task at the holder.  DFS_EBUSY: the relay
-     * lacks memory.  DFS_EUNAVAILABLE: it has failed, and another may succeed.  Any other code is about the task. */
+    /* Called once, and never inside the start.  The response is as that of a task at the holder.  DFS_EBUSY: repeat it
+     * there after a pause.  DFS_EUNAVAILABLE: the relay has failed, and another may succeed.
+     * Any other code is about the task. */
     void (*done)(struct relay_call *c, int rc, struct bytes response);
 
-    struct relay *relay; /* of the last start; it is referenced until the release */
+    struct relay *relay; /* of the last start; the call counts there until the release, also during a pause */
 
     /* private */
     struct relay_exchange *exchange;
