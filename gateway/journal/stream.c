@@ -10,7 +10,9 @@ static uint64_t now_ms(const struct write_stream *s)
 
 bool write_stream_is_active(const struct write_stream *s)
 {
-    return s->bytes >= STREAM_BYTES && now_ms(s) < s->written_ms + STREAM_GAP_MS;
+    uint64_t least_bytes = s->writer->own_host != NULL ? 1 : STREAM_BYTES; /* a relay sees only a part of each stream */
+
+    return s->bytes >= least_bytes && now_ms(s) < s->written_ms + STREAM_GAP_MS;
 }
 
 static void on_planned(struct master_assign *result, int rc)
