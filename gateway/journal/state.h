@@ -330,8 +330,9 @@ void range_write_init(struct range_write *w, enum journal_needle_kind kind);
 void range_write_step(struct range_write *w);
 /* Checks the ranges against the writes that use them. */
 void ranges_verify(const struct journal *j);
-/* After all writes have been cancelled. */
+/* Once, when the journal is created. */
 void ranges_init(struct journal *j);
+/* After all writes have been cancelled. */
 void ranges_stop(struct journal *j);
 
 /* ---- the other parts, each in the file of its name ---- */

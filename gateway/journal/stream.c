@@ -2,6 +2,7 @@
 #include "gateway/journal/stream.h"
 
 #include "needle/check.h"
+#include "net/local_store.h"
 
 static uint64_t now_ms(const struct write_stream *s)
 {
@@ -20,10 +21,24 @@ static void on_planned(struct master_assign *result, int rc)
     struct write_stream *s = CONTAINER_OF(result, struct write_stream, request.result);
 
     s->is_asking = false;
+    if (!write_stream_is_active(s))
+        return;
     s->next_request_ms = now_ms(s) + STRIPE_ASK_MS;
     if (rc == 0)
         s->writer->plan = result->reply.plan;
     s->planned(s);
+}
+
+/* Gateways that begin together would each seem alone.  So one that has a node also asks halfway, only to be counted. */
+static bool should_ask(const struct write_stream *s, uint64_t added_bytes)
+{
+    if (s->is_asking || s->writer->is_full)
+        return false;
+    if (write_stream_is_active(s))
+        return now_ms(s) >= s->next_request_ms;
+    bool passes_half = s->bytes >= STREAM_BYTES / 2 && s->bytes - added_bytes < STREAM_BYTES / 2;
+
+    return passes_half && local_store_get() != NULL;
 }
 
 void write_stream_note(struct write_stream *s, uint64_t bytes)
@@ -32,9 +47,8 @@ void write_stream_note(struct write_stream *s, uint64_t bytes)
         s->bytes = 0;
     s->bytes += bytes;
     s->written_ms = now_ms(s);
-    if (!write_stream_is_active(s) || s->is_asking || now_ms(s) < s->next_request_ms || s->writer->is_full)
-        return;
-    s->is_asking = writer_plan_start(s->writer, &s->request, on_planned) == 0;
+    if (should_ask(s, bytes))
+        s->is_asking = writer_plan_start(s->writer, &s->request, on_planned) == 0;
 }
 
 uint32_t write_stream_width(const struct write_stream *s, uint32_t usual)
@@ -42,8 +56,10 @@ uint32_t write_stream_width(const struct write_stream *s, uint32_t usual)
     if (!write_stream_is_active(s) || s->writer->plan.width == 0 || s->writer->is_full)
         return usual;
     uint32_t width = s->writer->plan.width;
+    uint32_t multiple = (usual + width - 1) / width * width; /* only a multiple uses the disks evenly */
 
-    return (usual + width - 1) / width * width; /* only a multiple uses the disks evenly */
+    CHECK(multiple <= STRIPE_WIDTH_MAX);
+    return multiple;
 }
 
 void write_stream_stop(struct write_stream *s)

@@ -32,6 +32,7 @@ struct writer_assign {
     uint64_t data_bytes; /* what all ids together are expected to store; 0: unknown */
     struct stripe_volumes stripe; /* the caller uses these volumes in turn with the new one */
     bool is_for_stream;           /* the plan applies */
+    bool prefers_own_node;        /* whatever the plan says */
     bool avoids_reserve;
     /* Once, never inside the start.  DFS_ENOSPC: no volume is writable or can be created.  DFS_EINVAL, DFS_EDENIED, or an
      * outage. */

@@ -66,6 +66,7 @@ struct grant_supply {
     struct grant_call open, update;
     bool is_updating;
     uint32_t open_failures;
+    uint64_t ordered_grants; /* since it was last idle */
     struct loop_timer retry, tick;
 };
 
@@ -109,6 +110,22 @@ static bool is_old(const struct open_grant *g)
 static bool is_fresh(const struct open_grant *g)
 {
     return g->lent_ids < GRANT_IDS / 2 && g->lent_bytes < GRANT_BYTES / 2 && !is_old(g);
+}
+
+static struct stripe_volumes fresh_volumes(const struct grant_supply *s)
+{
+    struct stripe_volumes fresh = {0};
+    const struct open_grant *g;
+
+    TAILQ_FOREACH (g, &s->usable, usable_link)
+        if (is_fresh(g))
+            stripe_volumes_add(&fresh, g->first.volume_id);
+    return fresh;
+}
+
+static bool has_enough(const struct grant_supply *s)
+{
+    return fresh_volumes(s).count >= wanted_grants(s);
 }
 
 static void retire(struct open_grant *g)
@@ -192,11 +209,22 @@ static void lend(struct grant_supply *s, struct id_claim *c)
     }
 }
 
+/* A small needle does not wait behind the large ones. */
+static struct id_claim *next_to_end(const struct grant_supply *s, int rc)
+{
+    struct id_claim *c;
+
+    TAILQ_FOREACH (c, &s->claims, link)
+        if (rc != 0 || can_lend(s, c))
+            break;
+    return c;
+}
+
 static void end_claims(struct grant_supply *s, int rc)
 {
     struct id_claim *c;
 
-    while ((c = TAILQ_FIRST(&s->claims)) != NULL && (rc != 0 || can_lend(s, c))) {
+    while ((c = next_to_end(s, rc)) != NULL) {
         id_claim_cancel(c);
         if (rc == 0)
             lend(s, c);
@@ -238,15 +266,27 @@ static void open_failed(struct grant_supply *s, int rc, const char *why)
         end_claims(s, rc);
 }
 
+/* A running stream loses one grant for each new one, so that its stripe stays wide. */
+static void retire_old(struct grant_supply *s)
+{
+    bool has_stripe = is_streaming(s) && s->pool->writer->plan.width > 0 && !loop_timer_pending(&s->widening);
+    bool retires_one = has_stripe && fresh_volumes(s).count + 1 < wanted_grants(s);
+
+    for (struct open_grant *g = TAILQ_FIRST(&s->usable), *next; g != NULL; g = next) {
+        next = TAILQ_NEXT(g, usable_link);
+        if (!is_old(g))
+            continue;
+        retire(g);
+        if (retires_one)
+            return;
+    }
+}
+
 static void add_grant(struct grant_supply *s, uint64_t id)
 {
     struct open_grant *g = s->opening;
 
-    for (struct open_grant *other = TAILQ_FIRST(&s->usable), *next; other != NULL; other = next) {
-        next = TAILQ_NEXT(other, usable_link);
-        if (is_old(other))
-            retire(other);
-    }
+    retire_old(s);
     s->opening = NULL;
     s->open_failures = 0;
     g->id = id;
@@ -299,26 +339,16 @@ static void on_assigned(struct writer_assign *a, int rc)
         open_failed(s, DFS_EUNAVAILABLE, dfs_err_text(rc));
 }
 
-static struct stripe_volumes fresh_volumes(const struct grant_supply *s)
-{
-    struct stripe_volumes fresh = {0};
-    const struct open_grant *g;
-
-    TAILQ_FOREACH (g, &s->usable, usable_link)
-        if (is_fresh(g))
-            stripe_volumes_add(&fresh, g->first.volume_id);
-    return fresh;
-}
-
-static bool has_enough(const struct grant_supply *s)
-{
-    return fresh_volumes(s).count >= wanted_grants(s);
-}
-
 /* What a new grant will store soon.  The masters create volumes for it, so a light load must not announce a whole grant. */
 static uint64_t expected_bytes(const struct grant_supply *s)
 {
     return max_u64(min_u64(min_u64((uint64_t)s->mean_bytes * GRANT_IDS, GRANT_BYTES), s->recent_bytes / wanted_grants(s)), 1);
+}
+
+/* A gateway begins on its own node, which saves a transfer.  Staying there would leave other nodes without writes. */
+static bool is_beginning(const struct grant_supply *s)
+{
+    return s->ordered_grants < FRESH_GRANTS && !is_streaming(s);
 }
 
 /* Calls no claim's done(). */
@@ -342,9 +372,11 @@ static void replenish(struct grant_supply *s)
         .data_bytes = expected_bytes(s),
         .stripe = fresh_volumes(s),
         .is_for_stream = is_streaming(s),
+        .prefers_own_node = is_beginning(s),
         .avoids_reserve = !s->pool->uses_reserve,
         .done = on_assigned,
     };
+    s->ordered_grants++;
     s->opening = malloc(sizeof *s->opening);
     if (s->opening == NULL) {
         open_failed(s, DFS_ENOMEM, NULL);
@@ -455,6 +487,8 @@ static void on_tick(void *arg)
     }
     if (!TAILQ_EMPTY(&s->grants))
         loop_timer_set(&s->tick, clock_interval_ms(TICK_MS));
+    else if (!is_needed(s))
+        s->ordered_grants = 0;
 }
 
 /* ---- the pool ---- */
@@ -510,7 +544,7 @@ static void note_large_claim(struct grant_supply *s, uint32_t bytes)
         write_stream_note(&s->pool->stream, bytes);
     if (!write_stream_is_active(&s->pool->stream))
         return;
-    if (!is_streaming(s))
+    if (!is_streaming(s) && s->pool->writer->own_host == NULL) /* the clients of a relay spread their writes themselves */
         loop_timer_set(&s->widening, WIDEN_MS);
     s->streams_until_ms = now_ms(s) + STREAM_GAP_MS;
 }

@@ -22,7 +22,7 @@
 #include "net/sys/rand.h"
 
 #define HEAVY_ID_BYTES 4096u /* a grant that announces so much for each of its ids is in heavy use */
-#define FRESH_SURVEY_NODES_MAX 100u /* in a larger cluster, a plan uses the last periodic survey */
+#define FRESH_SURVEY_NODES_MAX 32u /* in a larger cluster, a plan uses the last periodic survey */
 
 static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...) __attribute__((format(printf, 4, 5)));
 static int refuse(struct assign *a, int rc, int http_status, const char *fmt, ...)
@@ -500,6 +500,8 @@ static struct topo_volume *pick_preferred(struct assign *a, uint64_t count)
 
     if (n == NULL || f.data_node.n != 0)
         return NULL;
+    if (!a->is_upload && spread_is_small(a->layout, n))
+        return NULL;
     f.data_node = bytes_str(n->url);
 
     struct topo_volume *v = pick_roomy(a, &f, count);
@@ -579,13 +581,15 @@ uint32_t assign_primaries(const struct assign *a, uint32_t out[LAYOUT_TARGETS_MA
     const struct placement_filter near = {.data_center = a->near_data_center};
     uint32_t count = volume_layout_write_targets(a->volume, out);
 
+    count = keep_matching(a, &a->filter, out, count);
     for (uint32_t i = 0; a->preferred_node.n != 0 && i < count; i++) {
         if (has_name(a->volume->replicas[out[i]].node, a->preferred_node)) {
             out[0] = out[i];
             return 1;
         }
     }
-    count = keep_matching(a, placement_filter_empty(&a->filter) ? &near : &a->filter, out, count);
+    if (placement_filter_empty(&a->filter))
+        count = keep_matching(a, &near, out, count);
     return keep_quick(a, out, count);
 }
 

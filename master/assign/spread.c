@@ -235,7 +235,8 @@ bool spread_wants_volume(struct grower *g, struct volume_layout *l, bool is_heav
     struct data_node *lacking[SERVERS_TRIED_MAX];
     uint32_t count = 0;
 
-    if (l->degraded_count > 0) /* a server that is catching up only seems to have no volume */
+    /* A server that is catching up only seems to have no volume. */
+    if (l->degraded_count > 0 && l->topology->nodes_away == 0)
         return false;
     TOPOLOGY_FOREACH_NODE (n, l->topology) {
         n->load = 0;
@@ -272,13 +273,16 @@ static uint32_t width_of(const struct volume_layout *l)
     return s->disks / copies;
 }
 
+bool spread_is_small(const struct volume_layout *l, const struct data_node *n)
+{
+    return l->survey.is_unequal && room_of(l, n) < LOCAL_WEIGHT * l->survey.greatest_room;
+}
+
 /* A replica on the writer's node saves a transfer, but confines the stream to the peers of that node.  That is a gain
  * only if the other nodes have streams of their own. */
-static bool should_stay(const struct volume_layout *l, const struct data_node *own)
+static bool most_have_streams(const struct layout_survey *s)
 {
-    const struct layout_survey *s = &l->survey;
-
-    return 3 * s->streaming_servers >= 2 * s->servers && room_of(l, own) >= LOCAL_WEIGHT * s->greatest_room;
+    return 3 * s->streaming_servers >= 2 * s->servers;
 }
 
 struct stripe_plan spread_plan_stripe(struct volume_layout *l, struct data_node *own, bool stays, uint64_t now_ms)
@@ -291,7 +295,7 @@ struct stripe_plan spread_plan_stripe(struct volume_layout *l, struct data_node 
         struct holdings h = holdings_of(l, own);
 
         own->streams_until_ms = now_ms + STREAM_MS;
-        plan.is_local = h.volumes > 0 && (stays || should_stay(l, own));
+        plan.is_local = h.volumes > 0 && !spread_is_small(l, own) && (stays || most_have_streams(&l->survey));
         if (plan.is_local)
             plan.width = h.has_overlap ? h.volumes : h.used_disks;
     }

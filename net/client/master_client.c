@@ -600,7 +600,7 @@ static void put_preferred_host_last(const struct master_client *m, const struct 
     for (uint32_t i = count; m->preferred_host != NULL && i > 0; i--) {
         const struct addr *server = servers[i - 1];
 
-        if (strcmp(server->host, m->preferred_host) == 0) {
+        if (strcmp(addr_name(server), m->preferred_host) == 0) {
             memmove(&servers[i - 1], &servers[i], (count - i) * sizeof *servers);
             servers[count - 1] = server;
             return;

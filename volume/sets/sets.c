@@ -9,7 +9,6 @@
 #include "needle/verify.h"
 #include "net/grpc/pb_text.h"
 #include "net/site.h"
-#include "net/site.h"
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
 #include "volume/base/node.h"

@@ -168,6 +168,8 @@ static void unequal_servers_fill_evenly(void **state)
     add_nodes(4, 100);
     grow(true);
     assert_shares(write_blobs(), 50, 150);
+    assert_true(spread_plan_stripe(layout, nodes[0], true, NOW_MS).is_local);
+    assert_false(spread_plan_stripe(layout, nodes[11], true, NOW_MS).is_local);
 }
 
 static void three_servers_get_no_further_volume(void **state)
