@@ -74,7 +74,8 @@ struct space_state journal_space_state(const struct journal *j)
 {
     struct collection_room room = journal_collection_room(j);
 
-    return (struct space_state){.room_bytes = room.room_bytes, .capacity_bytes = room.capacity_bytes, .awaited_bytes = room.awaited_bytes};
+    return (struct space_state){
+        .room_bytes = room.room_bytes, .capacity_bytes = room.capacity_bytes, .awaited_bytes = room.awaited_bytes};
 }
 
 uint64_t journal_room_bytes(const struct journal *j)

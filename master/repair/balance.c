@@ -98,7 +98,8 @@ static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const st
             continue;
         if (repair_node_fullness(all[i], p->disk_type) >= BALANCE_EVEN_SHARE * repair_node_fullness(from, p->disk_type))
             break;
-        if (near(from->node, all[i]->node) && repair_node_has_room(all[i], p->disk_type, claim_of(p, 0)) && plan_between(p, from, all[i]))
+        if (near(from->node, all[i]->node) && repair_node_has_room(all[i], p->disk_type, claim_of(p, 0)) &&
+            plan_between(p, from, all[i]))
             return true;
     }
     return false;

@@ -318,9 +318,9 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
     reportf(s, "Volume %u (%s) can place only %u of %s: %s. %s up%s%s%s%s%s%s%s. %s%s.", v->set_view.set.volume_id,
             phrase_bytes(v->bytes).text, goal->count, phrase_count(v->set_view.wanted, "replica", "replicas").text, rule,
             others > 0 ? phrase_count(others, "further server is", "further servers are").text : "No further server is",
-            without_type, phrase_more(full, spares_clients ? " without room beyond -clientRoom" : " without room").text, phrase_more(closed, " accepting no new data").text,
-            phrase_more(legacy, " running SeaweedFS or an older dfs").text, phrase_more(old, " with a stale replica").text,
-            phrase_more(failed, " with its replica on a failed disk").text,
+            without_type, phrase_more(full, spares_clients ? " without room beyond -clientRoom" : " without room").text,
+            phrase_more(closed, " accepting no new data").text, phrase_more(legacy, " running SeaweedFS or an older dfs").text,
+            phrase_more(old, " with a stale replica").text, phrase_more(failed, " with its replica on a failed disk").text,
             phrase_more(elsewhere, " in an unsuitable rack or data center").text,
             failed > 0 ? "Run `dfs disk drain` or `dfs disk replace` for that disk, or add a server"
                        : "Add a server or free some space",

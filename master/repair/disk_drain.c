@@ -168,7 +168,8 @@ static bool fits(struct trial *t, uint32_t volume_id)
 {
     struct reporter s = planner_speaker(t->repair, &t->missing);
     struct condition v;
-    const struct replica_view *c = drain_look(t->repair, volume_id, t->dead_share, &v) ? condition_replica_at(&v, t->server->node) : NULL;
+    const struct replica_view *c =
+        drain_look(t->repair, volume_id, t->dead_share, &v) ? condition_replica_at(&v, t->server->node) : NULL;
 
     if (c == NULL || c->replica == NULL || (c->role != ROLE_FULL && v.full >= v.set_view.wanted))
         return true;

@@ -85,7 +85,8 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
 # Plain values, which those headers include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
-S3_BASE = {'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/s3/base', 'gateway/service'}
+TENANT_LOAD = {'gateway/client_load.h', 'gateway/throttles.h'}
+S3_BASE = {*TENANT_LOAD, 'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/s3/base', 'gateway/service'}
 DIRECTORY_MAY_INCLUDE = {
     'needle': set(),
     'needle/erasure': {'needle'},
@@ -97,13 +98,14 @@ DIRECTORY_MAY_INCLUDE = {
     'net/client': {'net/health/advice.h', 'net/health/findings.h',
                    'net', 'net/auth/tokens.h', 'net/grpc/grpc_caller.h', 'net/health/quota_error.h', 'net/tls/tls.h',
                    'net/http', 'net/pb', 'net/sys', 'net/text'},
-    'net/cluster': {'net/addr.h', 'net/cookie.h', 'net/http/http_util.h', 'net/pb', 'net/sys', 'net/text', 'net/version.h'},
+    'net/cluster': {'net/addr.h', 'net/cookie.h', 'net/http/http_util.h', 'net/pb', 'net/sys', 'net/text', 'net/version.h',
+                    'net/load/rate_limit.h'},
     'net/grpc': {'net', 'net/auth/proof.h', 'net/cluster', 'net/http', 'net/sys', 'net/text', 'net/tls/tls.h'},
     'net/health': {'net', 'net/auth/gate.h', 'net/auth/security_notes.h', 'net/cluster/journal_register.h', 'net/sys/log.h',
                    'net/sys/disk.h', 'net/sys/guarded_call.h', 'net/sys/process.h', 'net/text', 'net/tls/setup.h'},
     'net/http': {'net', 'net/auth/proof.h', 'net/auth/tokens.h', 'net/load', 'net/sys', 'net/text', 'net/tls/context.h',
                  'net/tls/tls.h'},
-    'net/load': {'net/sys'},
+    'net/load': {'net/sys', 'net/text'},
     'net/page': {'net', 'net/health/events.h', 'net/health/findings.h', 'net/http/http_util.h', 'net/sys', 'net/text'},
     'net/sys': {'net/text/ascii.h'},
     'net/text': set(),
@@ -124,7 +126,8 @@ DIRECTORY_MAY_INCLUDE = {
     'master/assign': {'master', 'master/raft/fsm_origin.h', 'master/sets/controller.h', 'master/topology'},
     'master/coding': {'master', 'master/policy', 'master/repair', 'master/sets', 'master/topology'},
     'master/inventory': {'master', 'master/coding', 'master/health', 'master/raft', 'master/repair', 'master/topology'},
-    'master/journals': {'master', 'master/health/health.h', 'master/health/raft_findings.h', 'master/topology/disk_report.h'},
+    'master/journals': {'master', 'master/health/health.h', 'master/health/raft_findings.h', 'master/topology/disk_report.h',
+                        'master/topology/packing.h'},
     'master/policy': {'master', 'master/health/raft_findings.h', 'master/raft', 'master/sets/controller.h', 'master/topology'},
     'master/raft': {'master/raft/shards', 'master/restore/policy_file.h'},
     'master/raft/shards': {'master/raft/codec.h'},
@@ -148,7 +151,7 @@ DIRECTORY_MAY_INCLUDE = {
     'bench/report': {'bench/load'},
     'gateway': set(),
     'gateway/journal': set(),
-    'gateway/core': {'gateway/journal'},
+    'gateway/core': {*TENANT_LOAD, 'gateway/journal'},
     'gateway/map': {'gateway/journal'},
     'gateway/map/partitions': {'gateway/buffer_pool.h', 'gateway/journal', 'gateway/map'},
     'gateway/service': {'gateway/journal', 'gateway/map', 'gateway/map/partitions'},
@@ -163,12 +166,13 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/s3/ui': set(),
     'gateway/fs/fuse': {'gateway/fs/base/acl.h', 'gateway/fs/mount/mount.h'},
     'gateway/fs/base': {'gateway/service'},
-    'gateway/fs/relay': {'gateway/fs/base', 'gateway/fs/store/store.h', 'gateway/journal', 'gateway/map/partitions', 'gateway/service'},
-    'gateway/fs/store': {'gateway/fs/base', 'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/service'},
+    'gateway/fs/relay': {'gateway/fs/base', 'gateway/fs/store/store.h', 'gateway/journal', 'gateway/map/partitions', 'gateway/service',
+                         *TENANT_LOAD},
+    'gateway/fs/store': {*TENANT_LOAD, 'gateway/fs/base', 'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/service'},
     'gateway/fs/mount': {'gateway/buffer_pool.h', 'gateway/fs/base', 'gateway/fs/store/store.h', 'gateway/journal', 'gateway/map/partitions',
                          'gateway/service'},
     'gateway/fs': {'gateway/core', 'gateway/fs/base', 'gateway/fs/relay', 'gateway/fs/store', 'gateway/journal', 'gateway/map/partitions',
-                   'gateway/service'},
+                   'gateway/service', *TENANT_LOAD},
     'gateway/nbd': {'gateway', 'gateway/core', 'gateway/journal', 'gateway/nbd/vdisk'},
     'gateway/nbd/vdisk': {'gateway', 'gateway/journal'},
     'cli': {'cli/admin', 'cli/csi', 'cli/files', 'cli/fs', 'cli/journal', 'cli/backup', 'cli/nbd', 'cli/restore', 'cli/s3', 'cli/undo'},

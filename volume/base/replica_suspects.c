@@ -19,7 +19,8 @@ static bool covers(const struct replica_suspects *t, uint32_t i, enum suspect_sc
     return i < t->count && (t->v[i].scope & scope) != 0;
 }
 
-bool replica_suspects_hold(struct replica_suspects *t, const char *url, enum suspect_scope scope, uint64_t now_ms, uint64_t *silent_ms)
+bool replica_suspects_hold(struct replica_suspects *t, const char *url, enum suspect_scope scope, uint64_t now_ms,
+                           uint64_t *silent_ms)
 {
     uint32_t i = find(t, url);
 
@@ -58,7 +59,8 @@ static uint32_t longest(const struct replica_suspects *t)
     return found;
 }
 
-void replica_suspects_note(struct replica_suspects *t, const char *url, enum suspect_scope scope, int rc, uint64_t start_ms, uint64_t now_ms)
+void replica_suspects_note(struct replica_suspects *t, const char *url, enum suspect_scope scope, int rc, uint64_t start_ms,
+                           uint64_t now_ms)
 {
     uint32_t i = find(t, url);
 

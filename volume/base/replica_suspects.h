@@ -32,12 +32,14 @@ struct replica_suspects {
 
 /* Should a call to url not be made?  Then *silent_ms says how long it has not answered.  False also while a probe is due.
  * Asking does not use the probe up, because the write may still be rejected for another reason.  Times from clock_mono_ms(). */
-bool replica_suspects_hold(struct replica_suspects *t, const char *url, enum suspect_scope scope, uint64_t now_ms, uint64_t *silent_ms);
+bool replica_suspects_hold(struct replica_suspects *t, const char *url, enum suspect_scope scope, uint64_t now_ms,
+                           uint64_t *silent_ms);
 /* A call to url has started.  If url is a suspect, this call is its probe, and the next one is due after REPLICA_PROBE_MS. */
 void replica_suspects_note_sent(struct replica_suspects *t, const char *url, enum suspect_scope scope, uint64_t now_ms);
 /* Whether the last call to url has timed out. */
 bool replica_suspects_has(const struct replica_suspects *t, const char *url);
 /* How a call to url that began at start_ms has ended now: DFS_ETIMEOUT makes it a suspect, all else clears it. */
-void replica_suspects_note(struct replica_suspects *t, const char *url, enum suspect_scope scope, int rc, uint64_t start_ms, uint64_t now_ms);
+void replica_suspects_note(struct replica_suspects *t, const char *url, enum suspect_scope scope, int rc, uint64_t start_ms,
+                           uint64_t now_ms);
 
 #endif

@@ -421,7 +421,8 @@ static void check_speed(const struct visit *v)
     finding_say(f.what, "The disk of '%s' on %s is slow. %s", l->dir_as_given, v->server, times);
     say_busiest_tenant(v, &f);
     finding_say(f.doing, "Clients are throttled to its speed.");
-    finding_say(f.advice, "Check whether it is overloaded (dfs top, iostat -x 1) or failing (dmesg, smartctl, the controller's battery).");
+    finding_say(f.advice,
+                "Check whether it is overloaded (dfs top, iostat -x 1) or failing (dmesg, smartctl, the controller's battery).");
     add(v, &f);
     if (log_every(&v->health->slow_gate, LOG_EVERY_MS, NULL))
         log_warning("data directory '%s' is slow. %s", l->dir_as_given, times);

@@ -30,6 +30,18 @@ void export_submit(struct export_user *u, struct export_request *r)
     submitted[submit_count++] = &r->io;
 }
 
+const char *export_tenant(const struct export_user *u)
+{
+    (void)u;
+    return "";
+}
+
+bool export_is_throttled(const struct export_user *u)
+{
+    (void)u;
+    return false;
+}
+
 bool export_is_same(const struct export_user *a, const struct export_user *b)
 {
     return a->disk == b->disk;
