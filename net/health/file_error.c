@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/sys/disk.h"
@@ -43,7 +44,31 @@ static bool find_obstacle(char *path, struct stat *st)
     return true;
 }
 
-/* A recursive chown must not be suggested for a directory that others use too, such as / or /tmp. */
+struct contents {
+    bool has_dfs_file, has_any_file;
+};
+
+static int note_name(const char *name, void *arg)
+{
+    static const char *const markers[] = {"dfs.backup", "dfs.lock", "fs.lock", "nbd.lock", "s3.lock", "state.lock", "vol_dir.uuid"};
+    struct contents *c = arg;
+
+    for (size_t i = 0; i < ARRAY_LEN(markers); i++)
+        c->has_dfs_file |= strcmp(name, markers[i]) == 0;
+    c->has_any_file |= strcmp(name, "lost+found") != 0;
+    return 0;
+}
+
+/* False if it cannot be listed, as is usual for a directory that dfs has created for another user. */
+static bool has_only_foreign_files(const char *dir)
+{
+    struct contents c = {0};
+
+    (void)disk_list(dir, note_name, &c);
+    return c.has_any_file && !c.has_dfs_file;
+}
+
+/* A recursive chown must not be suggested for a directory that others use too, such as /, /tmp or /var/lib. */
 static bool may_change_owner(const char *dir)
 {
     struct stat st, root;
@@ -52,7 +77,7 @@ static bool may_change_owner(const char *dir)
         return false;
     bool is_root = st.st_dev == root.st_dev && st.st_ino == root.st_ino;
 
-    return !is_root && (st.st_mode & S_ISVTX) == 0;
+    return !is_root && (st.st_mode & S_ISVTX) == 0 && !has_only_foreign_files(dir);
 }
 
 /* The slash makes chown follow `dir` if it is a symbolic link, but no link below it. */

@@ -79,8 +79,42 @@ def each_file_in_turn(c):
     check_service(c, node, blob)
 
 
+def after_a_backup_by_root(c):
+    """Its recovery point is not corrupt, so a restore must not fall back on an earlier one."""
+    node, _ = used_directory()
+    program, backup = f'{node.directory}/{os.path.basename(o.dfs)}', f'{node.directory}/backup'
+    back_up = [program, 'backup', backup, '-keep=24h', f'-master={node.master}']
+    restore = [program, 'restore', backup, f'-dir={node.directory}/restored']
+    store_blob(node.start())
+    wait_for('a backup', lambda: run(AS_NOBODY + back_up)[0] == 0)
+    store_blob(node)
+    wait_for('a backup by root', lambda: run(back_up)[0] == 0)
+    os.chown(f'{backup}/dfs.backup', NOBODY, NOBODY)  # not every run replaces it
+    for command in back_up, restore:
+        status, said = run(AS_NOBODY + command)
+        c.equal(f'the status of the {command[1]}', status, 1)
+        c.ok('it suggests a chown', REMEDY in said, said)
+        c.equal('its talk of damage', re.findall('acceptLoss|skipped', said), [])
+    run(shlex.split(re.search(REMEDY + '(.*)', said)[1]))
+    c.equal('the restore after that', run(AS_NOBODY + restore)[0], 0)
+    node.end()
+
+
+def a_shared_directory_gets_no_chown(c):
+    node, _ = used_directory()
+    shared = pathlib.Path(temp_dir())
+    shared.chmod(0o755)
+    program = shutil.copy(o.dfs, shared)
+    store_blob(node.start())
+    for target in shared, shared / 'new':
+        said = run([*AS_NOBODY, program, 'backup', str(target), f'-master={node.master}'])[1]
+        c.ok('the owner is named', f"'{shared}' belongs to root" in said, said)
+        c.ok('no chown is suggested', 'chown' not in said, said)
+    node.end()
+
+
 checks = Checks()
 if os.geteuid() != 0:
     checks.skip_all('it needs root')
-run_cases(checks, [after_a_start_by_root, each_file_in_turn])
+run_cases(checks, [after_a_start_by_root, each_file_in_turn, after_a_backup_by_root, a_shared_directory_gets_no_chown])
 checks.done()

@@ -287,11 +287,12 @@ static int open_for(struct backup_dir *s, const char *dir, enum use use, struct 
     if (dir[0] == '\0' || strlen(dir) >= PATH_MAX - 2 * NAME_MAX)
         return console_error(c, "the directory name is empty or too long");
     bool has_points = !to_write && backup_dir_read_info(dir, &s->info) == 0 && s->info.has_points != 0;
+    path_of(s, LOCATION_LOCK_NAME, path);
     int rc = to_write ? disk_mkdir(dir) : 0;
     if (rc == DFS_ENOTFOUND)
         return console_error(c, "cannot create '%s': its parent directory does not exist", dir);
     if (rc == 0 && !(has_points && use == TO_READ))
-        rc = (to_write ? disk_lock : disk_lock_existing)(path_of(s, LOCATION_LOCK_NAME, path), &s->lock_fd);
+        rc = (to_write ? disk_lock : disk_lock_existing)(path, &s->lock_fd);
     if (rc == DFS_EBUSY || (rc != 0 && to_write))
         return console_error(c, "cannot use '%s': %s", dir,
                              rc == DFS_EBUSY ? "another process has locked it" : phrase_file_errno(dir, path, errno).text);
@@ -310,6 +311,25 @@ static int open_for(struct backup_dir *s, const char *dir, enum use use, struct 
     return 0;
 }
 
+/* Such a volume would otherwise look damaged. */
+static void explain_denied_volume(const struct backup_dir *s, struct console *c)
+{
+    char path[PATH_MAX];
+
+    for (size_t i = 0; i < s->count; i++) {
+        struct backup_volume n = s->volumes[i];
+
+        if (n.bytes[ARRIVAL_DAT] != 0 || backup_dir_read_meta(s, &n) != DFS_EACCES)
+            continue;
+        int status = c->status; /* the command may not need this volume */
+
+        backup_dir_path(s, &n, META_SUFFIX, path);
+        console_error(c, "cannot read '%s': %s", path, phrase_file_error(s->dir, path, DFS_EACCES).text);
+        c->status = status;
+        return;
+    }
+}
+
 static int list_volumes(struct backup_dir *s, struct console *c)
 {
     char path[PATH_MAX];
@@ -323,6 +343,7 @@ static int list_volumes(struct backup_dir *s, struct console *c)
         (void)disk_sync_folder(path_of(s, "..", path));
     if (s->count > 0)
         qsort(s->volumes, s->count, sizeof *s->volumes, backup_volume_compare);
+    explain_denied_volume(s, c);
     return 0;
 }
 

@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/health/advice.h"
+#include "net/health/file_error.h"
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
 #include "net/sys/disk.h"
@@ -46,11 +47,13 @@ static int write_accepted(const char *dir, const struct point_list *list)
 /* Lists the points of a directory that another process may be using.  The caller frees out->v. */
 static int list_unlocked(const char *dir, struct backup_info *info, struct point_list *out, struct console *c)
 {
+    char path[PATH_MAX];
     int rc = backup_dir_read_info(dir, info);
 
     *out = (struct point_list){0};
+    snprintf(path, sizeof path, "%s/" BACKUP_INFO_NAME, dir);
     if (rc != 0)
-        return console_error(c, "cannot read '%s/" BACKUP_INFO_NAME "', which every backup has: %s", dir, dfs_err_text(rc));
+        return console_error(c, "cannot read '%s', which every backup has: %s", path, phrase_file_error(dir, path, rc).text);
     if (info->has_points == 0)
         return console_error(c, "'%s' has no recovery points, because no run has had -keep. To see what it has, run: %s", dir,
                              advice_command("dfs restore %s -list", dir).text);

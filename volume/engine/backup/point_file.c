@@ -8,6 +8,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/health/file_error.h"
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
 
@@ -207,7 +208,9 @@ int point_read(const char *dir, struct point *listed, struct point *out, struct 
         return 0;
     }
     point_release(out);
-    listed->is_corrupt = rc != DFS_ENOTFOUND && rc != DFS_ENOMEM;
+    listed->is_corrupt = rc != DFS_ENOTFOUND && rc != DFS_ENOMEM && rc != DFS_EACCES;
+    if (rc == DFS_EACCES)
+        console_error(c, "cannot read '%s': %s", path, phrase_file_error(dir, path, rc).text);
     if (listed->is_corrupt)
         console_error(c, "the recovery point of %s is skipped: '%s': %s", phrase_time(listed->time_s).text, path, dfs_err_text(rc));
     c->status = status;
@@ -236,7 +239,8 @@ int point_choose(const char *dir, uint64_t at_s, struct point *out, struct conso
     for (size_t i = list.count; i-- > 0 && rc == 0 && found != 0;) {
         if (at_s == 0 || list.v[i].time_s <= at_s)
             found = point_read(dir, &list.v[i], out, c);
-        rc = found == DFS_ENOMEM ? found : 0;
+        if (found == DFS_ENOMEM || found == DFS_EACCES)
+            rc = found;
     }
     uint64_t oldest_s = rc == 0 && found != 0 ? oldest_time(dir, &list, c) : 0;
     free(list.v);
