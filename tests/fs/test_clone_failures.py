@@ -17,7 +17,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import trees
 from kit.fs.clones import Site
 from kit.fs.csi import FILE_SYSTEM, MB, READ_ONLY, Controller, from_snapshot, from_volume, outcome
-from kit.fs.mounts import isolate, mount_point
+from kit.fs.mounts import Mount, isolate, mount_point
 from kit.fs.servers import FsServer
 from kit.grpcio import Code
 from kit.nbd import ask_registers
@@ -204,6 +204,25 @@ def a_clone_leaves_room_for_other_tenants(c):
         s.server.must('clone', 'kubernetes/web', 'kubernetes/small')
 
 
+def garbage_that_stays_is_no_room_for_a_clone(c):
+    def reported_garbage():
+        reserve = 64 * MB
+        return shutil.disk_usage(root).free + reserve - shutil.disk_usage(server.data).free
+
+    server, block = FsServer(o.dfs), rng.randbytes(MB)
+    with small_disk('512m') as server.data, server.up(), Mount(server, server.create('team')) as root:
+        server.create('team/db')
+        (root / 'db/table').write_bytes(block * 80)
+        fids = sorted(server.assign()['fid'] for _ in range(200))
+        for fid in fids:
+            server.write(fid, block)
+        for fid in fids[::2]:
+            server.delete(fid)
+        server.wait('the report of the garbage', lambda: 70 * MB < reported_garbage() < 110 * MB)
+        status, output = server.fs('clone', 'team/db', 'team/copy')
+        c.ok('it is rejected', status == 1 and 'needs' in output, output)
+
+
 def a_copy_that_loses_its_room_is_removed(c):
     s = Site(o.dfs)
     with small_disk('2g') as s.server.data, s:
@@ -330,7 +349,7 @@ def a_holder_of_0_4_0_serves_a_clone(c):
 
 run_cases(checks, [a_killed_command_is_resumed_or_removed, a_killed_controller_leaks_nothing, copies_run_in_the_background,
                    a_clone_leaves_room_for_other_tenants, a_copy_that_loses_its_room_is_removed,
-                   an_unfinished_clone_keeps_its_claim_and_its_source,
+                   an_unfinished_clone_keeps_its_claim_and_its_source, garbage_that_stays_is_no_room_for_a_clone,
                    a_corrupt_source_is_never_published, a_restored_cluster_resumes_its_clones,
                    a_claim_has_at_most_256_snapshots, a_holder_of_0_4_0_serves_a_clone, a_lone_pin_makes_no_clone,
                    a_removal_follows_earlier_requests])

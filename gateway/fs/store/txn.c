@@ -169,15 +169,29 @@ static int respond_subvolume_usage(struct fs_txn *t)
     return 0;
 }
 
+/* Gateways give up their trash by the room without the garbage.  So a clone cannot count on the garbage that the
+ * vacuum leaves at the target, or on any once the vacuum has fallen behind. */
+static uint64_t lasting_garbage_bytes(struct collection_room room, uint64_t target_bytes)
+{
+    struct space_state at_target = {.room_bytes = target_bytes, .capacity_bytes = room.capacity_bytes};
+    double tolerated_bytes = space_waste_per_room(at_target, room.capacity_bytes) * (double)target_bytes;
+    uint64_t garbage_bytes = room.usable_bytes - room.room_bytes;
+
+    if (room.room_bytes < target_bytes)
+        return garbage_bytes;
+    return min_u64(garbage_bytes, (uint64_t)tolerated_bytes);
+}
+
 /* A clone leaves the trash of the volume servers, and the target below which gateways give up their own.  If volume
  * slots end before the disks do, it also leaves the clients' share of what those take. */
 static uint64_t kept_bytes(struct collection_room room)
 {
     uint64_t target_bytes = space_target_bytes((struct space_state){.capacity_bytes = room.capacity_bytes});
+    uint64_t prompt_bytes = min_u64(room.room_bytes, room.usable_bytes);
+    uint64_t trash_bytes = prompt_bytes - min_u64(room.free_bytes, prompt_bytes);
 
     if (room.usable_bytes >= room.room_bytes)
-        return room.room_bytes - min_u64(room.free_bytes, room.room_bytes) + target_bytes;
-    uint64_t trash_bytes = room.usable_bytes - min_u64(room.free_bytes, room.usable_bytes);
+        return trash_bytes + target_bytes + lasting_garbage_bytes(room, target_bytes);
     uint64_t unslotted_bytes = room.room_bytes - room.usable_bytes;
     uint64_t clients_bytes = space_target_bytes((struct space_state){.capacity_bytes = room.usable_bytes});
 
