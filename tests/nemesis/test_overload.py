@@ -66,10 +66,15 @@ def findings_of(node):
     return ask(node.volume, '/health')[2].decode()
 
 
+def peak_memory_mb(node):
+    """Without the buffers of simulated sockets, which are shared memory."""
+    return node.rss_mb() - node.rss_mb('RssShmem')
+
+
 def survives_peak(c, s, address, busy, light, capacity, factor):
     """`busy` and `light` make the requests of two tenants."""
     peak_s, servers = PEAK_S[factor], s.volume_servers()
-    memory_mb = [node.rss_mb() for node in servers]
+    memory_mb = [peak_memory_mb(node) for node in servers]
     load = OpenLoad(address)
     peak = load.offer(busy, factor * capacity, 0, peak_s)
     beside = load.offer(light, 1, 0, peak_s)
@@ -82,8 +87,8 @@ def survives_peak(c, s, address, busy, light, capacity, factor):
     c.ok(f'no request of the light tenant takes 3 s ({slowest_s:.2f})', slowest_s < 3)
     c.equal('all requests succeed from 10 s after the peak', sum(r.is_served for r in after), len(after))
     c.equal('no disk has stalled or failed', [node for node in servers if 'the disk of' in node.log_text()], [])
-    growth_mb = max(node.rss_mb() - before for node, before in zip(servers, memory_mb))
-    c.ok('memory stays bounded', growth_mb < GROWTH_MB, growth_mb)
+    growth_mb = max(peak_memory_mb(node) - before for node, before in zip(servers, memory_mb))
+    c.ok(f'memory stays bounded ({growth_mb:.0f} MB)', growth_mb < GROWTH_MB)
 
 
 def peak_of_reads(c, factor):
@@ -95,12 +100,17 @@ def peak_of_reads(c, factor):
         survives_peak(c, s, node.volume, lambda: reader(node, busy, next(claims))(), reader(node, light), READS_PER_S, factor)
 
 
-def peak_of_writes(c, factor):
+def peak_of_writes(c, factor, body=LARGE):
     with blob_cluster(2) as s:
         node = s.volume_nodes[0]
-        busy, light = writer(s, node, 'busy', LARGE), writer(s, node, 'light', bytes(300 << 10))
+        busy, light = writer(s, node, 'busy', body), writer(s, node, 'light', bytes(300 << 10))
         limit(s.volume_nodes, 9 * len(LARGE))
         survives_peak(c, s, node.volume, busy, light, 8.4, factor)
+
+
+def peak_of_buffered_writes(c):
+    """These bodies fit into the sockets, so a client that has left looks like one that has only closed its sending side."""
+    peak_of_writes(c, 2, LARGE[1024:])
 
 
 def s3_reader(s3, bucket):
@@ -177,7 +187,8 @@ def late_scrub(c, cap_mbps, is_late):
         c.equal('it is a finding only if it is late', eventually(lambda: 'scrub_late' in findings_of(s.volume_nodes[0]), 40), is_late)
 
 
-run_cases(checks, [*((peak, factor) for peak in (peak_of_reads, peak_of_writes) for factor in PEAK_S), peak_of_s3_reads,
-                   gateways_wait_for_busy_disks, interim_responses, (repair_beside_readers, 0.1, 0.7), (repair_beside_readers, 1.2, 0.2),
+run_cases(checks, [*((peak, factor) for peak in (peak_of_reads, peak_of_writes) for factor in PEAK_S),
+                   peak_of_buffered_writes, peak_of_s3_reads, gateways_wait_for_busy_disks, interim_responses,
+                   (repair_beside_readers, 0.1, 0.7), (repair_beside_readers, 1.2, 0.2),
                    (late_scrub, 0, False), (late_scrub, 1, True)])
 checks.done()

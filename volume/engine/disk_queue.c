@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
+#include "volume/engine/store_tenants.h"
 
 /* A client that leaves sooner has changed its mind, as a reader does that seeks, and has not run out of patience. */
 #define IMPATIENT_MS    500u
@@ -84,6 +85,16 @@ void disk_queue_leave(struct disk_queue *q, struct disk_turn *turn)
     if (q->fair.waiting > 0)
         q->saturated_ms = now_ms;
     fair_queue_done(&q->fair, &turn->ticket, now_ms);
+    dispatch_locked(q, NULL, now_ms);
+    pthread_mutex_unlock(&q->lock);
+}
+
+void disk_queue_abandon(struct disk_queue *q, struct disk_turn *turn)
+{
+    uint64_t now_ms = clock_mono_ms();
+
+    pthread_mutex_lock(&q->lock);
+    fair_queue_abandon(&q->fair, &turn->ticket, now_ms);
     dispatch_locked(q, NULL, now_ms);
     pthread_mutex_unlock(&q->lock);
 }

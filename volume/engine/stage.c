@@ -98,7 +98,7 @@ struct stage {
     enum { TURN_NONE, TURN_AWAITED, TURN_HELD } turn_state; /* admit_asked is set while it is awaited */
     struct disk_turn turn; /* in the queue of admit.lane; its cost is the admission that is wanted */
     struct loop_msg turn_msg;
-    uint64_t turn_asked_ms;
+    uint64_t turn_asked_ms, queued_ms;
     struct loop_timer slow_timer;
     uint64_t slow_from; /* bytes when it was armed */
     bool slow;
@@ -207,6 +207,19 @@ void stage_end_turn(struct stage *s)
         return;
     s->turn_state = TURN_NONE;
     disk_queue_leave(queue_of(s), &s->turn);
+}
+
+void stage_abandon_turn(struct stage *s)
+{
+    if (s->turn_state != TURN_HELD)
+        return;
+    s->turn_state = TURN_NONE;
+    disk_queue_abandon(queue_of(s), &s->turn);
+}
+
+uint64_t stage_queued_ms(const struct stage *s)
+{
+    return s->queued_ms;
 }
 
 static void return_admitted_bytes(struct stage *s)
@@ -359,9 +372,11 @@ static void on_turn(struct loop_msg *msg)
 {
     struct stage *s = CONTAINER_OF(msg, struct stage, turn_msg);
     uint64_t wanted = s->turn.ticket.cost;
+    uint64_t waited_ms = clock_mono_ms() - s->turn_asked_ms;
 
     s->turn_state = TURN_HELD;
-    s->loc->upload_wait_ns += (clock_mono_ms() - s->turn_asked_ms) * NS_PER_MS;
+    s->queued_ms += waited_ms;
+    s->loc->upload_wait_ns += waited_ms * NS_PER_MS;
     if (s->state == STAGE_FREED)
         end_admission_wait(s, 0);
     else if (writeback_admit(s->loc->writeback, &s->admit, wanted))
