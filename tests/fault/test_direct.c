@@ -18,6 +18,7 @@
 #include "tests/unit/engine/unit.h"
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_internal.h"
 
 #define DAT "3.dat"
 #define MIB ((size_t)1 << 20)
@@ -413,6 +414,7 @@ static void more_volumes_are_busy_than_there_are_batches(void **state)
 
     (void)state;
     begin(HELD_PIECE);
+    location_queues_drain(s.e.store->locations[0]); /* their windows reach this size only after a while of load */
     for (uint32_t i = 1; i < volumes; i++)
         assert_int_equal(engine_allocate(&s.e, VOLUME + i), 0);
     for (uint32_t i = 0; i < 2 * volumes; i++) {
