@@ -5,6 +5,7 @@
 #include "master/repair/claims.h"
 #include "master/repair/conversion.h"
 #include "master/topology/disk_report.h"
+#include "master/topology/file_bytes.h"
 
 /* Volumes of the source among which one move is chosen; volumes and servers that one plan looks at. */
 #define VOLUMES_SEEN 64u
@@ -141,6 +142,7 @@ static struct disk_fill fill_of(const struct planning *p, const struct repair_no
         }
     }
     capacity = stored + (double)disk->free_bytes + (double)disk->trash_bytes + (double)disk->quarantine_bytes + 1;
+    capacity += (double)disk->garbage_bytes;
     return (struct disk_fill){(stored + planned) / capacity, capacity};
 }
 
@@ -173,13 +175,13 @@ static bool plan_within(struct planning *p, struct repair_node *d)
          i++, p->looks++) {
         struct topo_volume *v = n->volumes[d->trial_cursor++ % n->volume_count];
         const struct replica *copy = topo_volume_replica(v, n);
-        struct balance_move m = {v->id, replica_disk_bytes(copy), n, n, copy->disk_id, to};
+        struct balance_move m = {v->id, replica_weight(copy), n, n, copy->disk_id, to};
         double fullness = m.from_dir < n->uuid_count ? fills[m.from_dir].fullness : 0;
 
         if (fills[to].fullness >= BALANCE_EVEN_SHARE * fullness || copy->file_count == 0 || fullness < best_fullness ||
             (fullness <= best_fullness && m.bytes <= best.bytes) ||
             (double)m.bytes > (fullness - fills[to].fullness) * fills[to].capacity_bytes * BALANCE_STEP_SHARE ||
-            !repair_node_dir_has_room(d, to, claim_of(p, m.bytes)) || !may_move(p, &m))
+            !repair_node_dir_has_room(d, to, claim_of(p, replica_file_bytes(v, copy))) || !may_move(p, &m))
             continue;
         best = m;
         best_fullness = fullness;

@@ -3,6 +3,7 @@
 
 #include "master/master.h"
 #include "master/repair/repair_stats.h"
+#include "master/topology/file_bytes.h"
 #include "master/topology/volume_layout.h"
 
 /* The largest volume there can be; so sums of what servers report do not overflow. */
@@ -185,7 +186,7 @@ void condition_judge(struct condition *v)
         nodes[v->full++] = c->node;
         v->legacy |= c->legacy;
         v->bytes = max_u64(v->bytes, min_u64(replica_weight(c->replica), BYTES_BELIEVED_MAX));
-        v->file_bytes = max_u64(v->file_bytes, min_u64(replica_disk_bytes(c->replica), BYTES_BELIEVED_MAX));
+        v->file_bytes = max_u64(v->file_bytes, min_u64(replica_file_bytes(s->volume, c->replica), BYTES_BELIEVED_MAX));
     }
     v->traits = traits_of_placement(v, nodes) | (s->changing || s->partial ? TRAIT(CHANGING) : 0);
     FOREACH_REPLICA (c, s)

@@ -112,12 +112,23 @@ struct collection_room room_of_node(const struct data_node *n, uint8_t disk_type
     return sum;
 }
 
+static uint64_t garbage_bytes(const struct data_node *n, uint8_t disk_type)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < n->disk_count; i++)
+        if (is_open_to(&n->disks[i], disk_type))
+            bytes += n->disks[i].garbage_bytes;
+    return bytes;
+}
+
 /* At most so much fits into its free slots and its volumes, beside what their garbage and the quarantine give back. */
 static double slot_bytes(const struct topology *t, const struct data_node *n, uint8_t disk_type)
 {
     struct node_disks disks = data_node_disks(n, disk_type);
     double limit_bytes = (double)t->size_limit_bytes;
-    double unfilled_bytes = fmax(0, (double)disks.volume_count * limit_bytes - (double)disks.stored_bytes);
+    uint64_t used_bytes = min_u64(disks.stored_bytes, disks.weight_bytes + garbage_bytes(n, disk_type)); /* no holes */
+    double unfilled_bytes = fmax(0, (double)disks.volume_count * limit_bytes - (double)used_bytes);
 
     if (!n->up || n->loading)
         return INFINITY;

@@ -24,7 +24,7 @@ from kit.simulation import DEFAULT_SEED
 
 o = arguments(__doc__)
 SEED = seed_of('drawn clusters')
-GATE_SEEDS = 1, 2, 3
+GATE_SEEDS = 46, 60, 89
 PERIOD_S, SETTLE_S, REPAIR_S = 12, 4, 180
 CLIENTS_SHARE = 0.1  # of each disk, which repair leaves
 

@@ -11,6 +11,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.full_store import MIB
 from kit.room.clients import Blobs, Disk, Files, Objects, Snapshots
 from kit.room.layout import Shape, ShapedCluster, free_bytes
+from kit.wait import eventually
 
 o = arguments(__doc__)
 
@@ -45,6 +46,20 @@ def replaced_objects_make_room_on_their_ssd(c):
         c.ok('all uploads succeed', all(objects.write(0, 8) for _ in range(60)))
 
 
+def garbage_counts_as_stored(c):
+    with server(128) as (s, stack):
+        objects = Objects(s, stack)
+        assert all(objects.write(0, 8) for _ in range(2)) and objects.write(8, 16)
+
+        def listed():
+            time.sleep(1)
+            return next(x for x in s[0].get('/col/ls')['Collections'] if x.get('Collection') == 's3')
+        s.wait('the uploads', lambda: listed()['Bytes'] >= 4 * MIB)
+        s.must('purge', 's3://data')
+        c.ok('the replaced object is deleted', eventually(lambda: listed()['Bytes'] < 4 * MIB))
+        c.ok('its bytes are still on the disk', listed()['StoredBytes'] >= 4 * MIB, listed())
+
+
 def rotating_snapshots_leave_room_in_an_idle_store(c, kind):
     with server(128) as (s, stack):
         client = aged(kind(s, stack), 60 * MIB)
@@ -73,7 +88,7 @@ def a_store_that_another_client_has_filled_recovers(c, kind, is_attached):
 
 
 checks = Checks()
-run_cases(checks, [removed_files_make_room_on_their_ssd, replaced_objects_make_room_on_their_ssd,
+run_cases(checks, [removed_files_make_room_on_their_ssd, replaced_objects_make_room_on_their_ssd, garbage_counts_as_stored,
                    (rotating_snapshots_leave_room_in_an_idle_store, Disk),
                    (rotating_snapshots_leave_room_in_an_idle_store, Files),
                    (a_store_that_another_client_has_filled_recovers, Disk, False),

@@ -119,7 +119,8 @@ static void slots_limit_what_is_usable(void **state)
     set_cluster("Aa900");
     topology.size_limit_bytes = 10;
     nodes[0].volume_count = 2;
-    nodes[0].stored_bytes = 15;
+    nodes[0].stored_bytes = 20; /* with holes */
+    nodes[0].weight_bytes = 15;
     assert_int_equal(room_for("000").usable_bytes, 65);
     assert_int_equal(room_for("000").room_bytes, 900);
 }
