@@ -14,6 +14,9 @@
 
 #define MASS_SERVERS_MIN 3u
 #define RACKS_LOOKED_AT_MAX 32u
+/* A running copy is assumed to be ahead of the reported space by this part of its disk, up to a limit. */
+#define LAG_DISK_DIVISOR 16u
+#define LAG_BYTES_MAX ((uint64_t)1 << 30)
 
 struct repair_node *repair_nodes_find(const struct repair_nodes *ds, const char *url)
 {
@@ -284,11 +287,23 @@ void repair_node_note_copied(struct repair_node *d, uint64_t bytes, uint64_t now
     d->copied_ms = now_ms;
 }
 
+/* The free space in a heartbeat is older than its sizes of replicas, by which the reservations of running copies fall. */
+static uint64_t lag_bytes(const struct repair_node *d, uint32_t dir)
+{
+    const struct disk_report *disk = data_node_disk(d->node, dir);
+
+    if (disk == NULL || d->now.in == 0)
+        return 0;
+    return min_u64(disk->total_bytes / LAG_DISK_DIVISOR, LAG_BYTES_MAX);
+}
+
 bool repair_node_dir_is_ready(const struct repair_node *d, uint32_t dir, struct room_claim claim)
 {
     if (!d->node->keeps_sets || dir >= d->node->uuid_count) /* it reports nothing that it could release */
         return true;
-    return (double)d->node->uuids[dir].room_bytes > needed_bytes(d, dir, claim) + (double)unreported_bytes(d);
+    double unseen_bytes = (double)unreported_bytes(d) + (double)lag_bytes(d, dir);
+
+    return (double)d->node->uuids[dir].room_bytes > needed_bytes(d, dir, claim) + unseen_bytes;
 }
 
 bool repair_node_prepare_dir(const struct repair_node *d, uint32_t dir, struct room_claim claim, uint64_t now_ms)
