@@ -32,14 +32,15 @@ MIB = 1 << 20
 FILE_BYTES = 300 << 10
 PATIENCE_OF_MOUNT_S = 2
 GRANT_LIFE_S = 65
+DEFAULT_GROWTH = '-growth.copy2=0'  # with the fixed step of the kit, the masters add no volumes for idle nodes
 SETTLE_S = 6  # the partitions spread over the gateways
 
 
 class Nodes(Sites):
     """Each volume server has a gateway on its host.  The holders are in site a."""
 
-    def __init__(self, places, replication):
-        super().__init__(o.dfs, places, replication)
+    def __init__(self, places, replication, master_options=()):
+        super().__init__(o.dfs, places, replication, master_options=master_options)
         self.gateways = []
         for node, site in zip(self.volume_nodes, places.split()):
             options = ['-loops=3', f'-dataCenter={site}', '-holderDataCenter=a']
@@ -123,7 +124,7 @@ def listed_gateways(s, needle):
 
 
 def contents_take_the_nodes_that_store_them(c):
-    with Nodes('a a a a a', '001').up() as s:
+    with Nodes('a a a a a', '001', [DEFAULT_GROWTH]).up() as s:
         writer, reader, files = s.keyed_mount(), s.keyed_mount(), new_files(10)
         c.equal('large writes take turns', s.shares('write', lambda: write_all(writer, files)), [2] * 5)
         shares = s.shares('read', lambda: read_all(reader, files))
