@@ -92,7 +92,8 @@ def usage_is_shown(c):
         c.ok('so do the metrics', rb'dfs_cluster_fs_mounts{fs="<b>\"\\%s?",partition="fs/2"} 0' in metrics, metrics[-2000:])
         c.equal('the metrics', [metric(s[0].master, 'dfs_cluster_fs_bytes', {'fs': 'home', 'kind': x}) for x in ('live', 'trash', 'quota')],
                 [2048, 30, 4096])
-        c.equal('nothing speaks of S3 or disks', [x for x in ('S3', 'irtual disk') if x in text + page.decode()], [])
+        rest = (text + page.decode()).replace('S3, file systems and virtual disks stop even for reads', '')
+        c.equal('only the loss of the master speaks of S3 or disks', [x for x in ('S3', 'irtual disk') if x in rest], [])
         c.ok('nor do the metrics', b'dfs_cluster_s3_' not in metrics)
 
         for index in range(4, 14):
