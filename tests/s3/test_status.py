@@ -47,7 +47,8 @@ def the_page_begins_with_the_largest_buckets(c):
 
 def the_holders_report_their_buckets(c):
     with ReplicaCluster(o.dfs, servers=2).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=2']) as gateway:
-        c.equal('a cluster without S3 shows none', (summary(s), b'S3' in ask(s[0].master, '/')[2]), ({}, False))
+        page = ask(s[0].master, '/')[2].replace(b'S3, file systems and virtual disks stop even for reads', b'')
+        c.equal('a cluster without S3 shows none', (summary(s), b'S3' in page), ({}, False))
         with gateway.up().client() as s3:
             for bucket in ('one', 'two'):
                 s3.put(bucket).must()
