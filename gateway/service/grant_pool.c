@@ -420,8 +420,7 @@ static void on_updated(struct partition_call *call, int rc, struct bytes respons
         log_debug("cannot renew or return grants of %s partition %u: %s", s->pool->service->name, s->partition, result.rejection);
         return;
     }
-    TAILQ_FOREACH(g, &s->grants, link)
-    {
+    TAILQ_FOREACH (g, &s->grants, link) {
         if (g->update != UPDATE_NONE) {
             updated++;
             g->renewed_ms = now_ms(s);
@@ -442,8 +441,7 @@ static void update_grants(struct grant_supply *s)
     Grants__UpdateGrants update = GRANTS__UPDATE_GRANTS__INIT;
     struct open_grant *g;
 
-    TAILQ_FOREACH(g, &s->grants, link)
-    {
+    TAILQ_FOREACH (g, &s->grants, link) {
         g->update = UPDATE_NONE;
         if (g->is_closed)
             continue;
@@ -471,9 +469,9 @@ static void on_tick(void *arg)
     struct grant_supply *s = arg;
     struct open_grant *g, *next;
 
-    TAILQ_FOREACH(g, &s->grants, link)
-    if (!is_needed(s) && (is_stopping(s) || is_old(g)))
-        retire(g);
+    TAILQ_FOREACH (g, &s->grants, link)
+        if (!is_needed(s) && (is_stopping(s) || is_old(g)))
+            retire(g);
     s->recent_bytes /= 2;
     if (!s->is_updating)
         update_grants(s);
