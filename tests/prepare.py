@@ -29,7 +29,7 @@ for source in os.listdir(os.path.join(ROOT, 'tests/preload')):
 if tier != 'quick':
     ganesha_files()
 if tier not in steps.GATE_TIERS:
-    for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d', 'db243ccb', 'c2cc18f6':
+    for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d', 'db243ccb', 'c2cc18f6', '89539989':
         released_program(commit)
     boto3_directory()
     schema_tools()
