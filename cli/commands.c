@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "cli/admin/tool.h"
-#include "cli/backup/mirror_command.h"
+#include "cli/backup/backup_command.h"
 #include "cli/cert.h"
 #include "cli/csi/csi_command.h"
 #include "cli/dfs_server.h"
@@ -167,7 +167,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_JOURNAL_REBUILD:
         return tool_journal_rebuild(&c->tool, s3_check_after_restore);
     case CMD_BACKUP:
-        return mirror_is_wanted(&c->files, argc, argv) ? tool_mirror(&c->files, argc, argv) : tool_backup(&c->files, argc, argv);
+        return backup_command_run(&c->files, argc, argv);
     case CMD_RESTORE:
         if (restore_is_partial(c, argc))
             return restore_partial(c, argc, argv);

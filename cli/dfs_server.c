@@ -26,6 +26,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/client/master_follower.h"
+#include "net/client/master_lists.h"
 #include "net/health/file_error.h"
 #include "net/health/own_name.h"
 #include "net/health/process_metrics.h"
@@ -55,6 +57,7 @@ struct process {
     struct nbd_server *nbd;
     struct s3_server *s3;
     struct fs_server *fs;
+    struct master_follower *followers[CMD_FS - CMD_NBD + 1]; /* of each gateway, or NULL */
     uint32_t stopping_gateways;
     struct daemon *daemon;
     struct clock_keeper *clock;
@@ -249,6 +252,16 @@ static int start_master(struct process *p, bool with_volume)
     return rc;
 }
 
+static void name_origin(const struct config *c, enum command_id part, const char *masters)
+{
+    const struct option_origin *origin = config_origin(c, "master", command_scope(part));
+
+    if (origin->where != NULL)
+        master_list_set_origin(masters, origin->where);
+    else if (origin->value == NULL && c->ini_path != NULL)
+        master_list_set_origin(masters, c->ini_path);
+}
+
 static int start_volume(struct process *p)
 {
     const struct config *c = p->config;
@@ -259,6 +272,7 @@ static int start_volume(struct process *p)
     o.state_dirs[0] = p->dirs->state_dirs[0] != NULL ? c->master.dir : NULL;
     for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)
         o.state_dirs[1 + gateway - CMD_NBD] = config_runs_gateway(c, c->cmd, gateway) ? config_gateway(c, gateway)->dir : NULL;
+    name_origin(c, CMD_VOLUME, o.masters);
     int rc = volume_server_new(&o, p->dirs->discovery, p->main_loop, &p->volume);
     if (rc == 0)
         rc = volume_server_start(p->volume);
@@ -270,13 +284,36 @@ static int start_volume(struct process *p)
     return rc;
 }
 
-static int new_gateway(struct process *p, enum command_id gateway)
+/* A list needs only one follower, and that of the volume server has its heartbeats. */
+static int follow_masters(struct process *p, enum command_id gateway)
+{
+    const struct gateway_options *o = config_gateway(p->config, gateway);
+    const struct master_follower_options options = {.masters = o->masters, .dir = o->dir, .marker = found_dirs_marker(gateway)};
+
+    if (p->volume != NULL && strcmp(o->masters, p->config->volume.masters) == 0)
+        return 0;
+    for (enum command_id other = CMD_NBD; command_is_gateway(other); other++)
+        if (p->followers[other - CMD_NBD] != NULL && strcmp(o->masters, config_gateway(p->config, other)->masters) == 0)
+            return 0;
+    name_origin(p->config, gateway, o->masters);
+    return master_follower_start(&options, &p->followers[gateway - CMD_NBD]);
+}
+
+static int create_gateway(struct process *p, enum command_id gateway)
 {
     if (gateway == CMD_NBD)
         return nbd_server_new(&p->config->nbd, &p->nbd);
     if (gateway == CMD_S3)
         return s3_server_new(&p->config->s3, &p->s3);
     return fs_server_new(&p->config->fs, &p->fs);
+}
+
+/* Its directory is locked first, because the follower writes there. */
+static int new_gateway(struct process *p, enum command_id gateway)
+{
+    int rc = create_gateway(p, gateway);
+
+    return rc == 0 ? follow_masters(p, gateway) : rc;
 }
 
 static int start_gateway(struct process *p, enum command_id gateway)
@@ -492,6 +529,8 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     handshake_slots_stop();
     http_server_free(p.waiting_master);
     show_metrics(&p, false);
+    for (size_t i = 0; i < ARRAY_LEN(p.followers); i++)
+        master_follower_free(p.followers[i]);
     fs_server_free(p.fs);
     s3_server_free(p.s3);
     nbd_server_free(p.nbd);

@@ -19,6 +19,11 @@ static size_t index_of(enum command_id part)
     return part == CMD_MASTER ? 0 : 1 + (size_t)(part - CMD_NBD);
 }
 
+const char *found_dirs_marker(enum command_id part)
+{
+    return markers[index_of(part)];
+}
+
 static bool runs(const struct config *c, enum command_id part)
 {
     if (command_is_gateway(part))

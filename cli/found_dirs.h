@@ -16,6 +16,9 @@ struct found_dirs {
 /* The parts of a process that keep state, in the order of state_dirs. */
 extern const enum command_id found_dirs_parts[VOLUME_STATE_DIRS];
 
+/* Returns the name of the file that such a part leaves in its directory.  The text is static. */
+const char *found_dirs_marker(enum command_id part);
+
 /* `listed` is borrowed until found_dirs_free().  `hanging` is a path that is not to be touched, or NULL.  DFS_ENOMEM. */
 int found_dirs_new(const struct config *listed, const char *hanging, struct found_dirs **out);
 /* NULL is allowed. */

@@ -10,6 +10,7 @@
 #include "conf/config_error.h"
 #include "conf/environment.h"
 #include "conf/ini.h"
+#include "net/client/master_lists.h"
 
 #define VARIABLE "DFS_MASTER"
 
@@ -84,11 +85,14 @@ int find_masters(struct config *c, enum command_id cmd)
     if (masters != NULL && masters[0] != '\0') {
         if ((why = o->check(masters)) != NULL)
             return config_error(command_table[cmd].name, VARIABLE, "'%.200s' %s", masters, why);
+        master_list_set_origin(masters, VARIABLE);
     } else if (access(path != NULL ? path : INI_OF_SERVICE, R_OK) != 0 && errno == EACCES) {
         c->tool.unreadable_conf = path != NULL ? path : INI_OF_SERVICE;
         return 0;
     } else if (take_from_node(c, cmd, path, &masters) != 0) {
         return -1;
+    } else if (masters != NULL) {
+        master_list_set_origin(masters, path != NULL ? path : "the environment");
     }
     /* Not through the option, because the masters that a benchmark run has saved take precedence over these. */
     if (masters != NULL)

@@ -16,6 +16,7 @@
 #include "cli/fs/mount_process.h"
 #include "conf/security.h"
 #include "needle/err.h"
+#include "net/client/master_follower.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
@@ -27,6 +28,7 @@ struct driver {
     struct config *config;
     const struct csi_method *const *tables;
     bool has_security;
+    const char *masters; /* NULL if it calls none */
     struct loop *loop;
 };
 
@@ -60,6 +62,7 @@ static int serve(struct driver *d, const char *path)
 static int run(struct driver *d, const char *path)
 {
     struct mount_process process = {.signalled = on_signal, .arg = d};
+    struct master_follower *follower = NULL;
     int status;
     int rc = rand_init();
 
@@ -67,14 +70,19 @@ static int run(struct driver *d, const char *path)
         rc = log_start_thread();
     if (rc == 0)
         rc = loop_new("csi", &d->loop);
-    if (rc != 0)
+    if (rc == 0 && d->masters != NULL)
+        rc = master_follower_start(&(struct master_follower_options){.masters = d->masters}, &follower);
+    if (rc != 0) {
+        loop_free(d->loop);
         return tool_complain(d->tool, "cannot start: %s", dfs_err_text(rc));
+    }
     signal(SIGPIPE, SIG_IGN);
     rc = mount_process_take_signals(&process, d->loop);
     if (rc == 0)
         status = serve(d, path);
     else
         status = tool_complain(d->tool, "cannot handle signals: %s", dfs_err_text(rc));
+    master_follower_free(follower);
     mount_process_release(&process);
     loop_free(d->loop);
     return status;
@@ -83,7 +91,8 @@ static int run(struct driver *d, const char *path)
 int csi_controller_run(struct config *config, int argc, char **argv)
 {
     static const struct csi_method *const tables[] = {csi_identity_methods, csi_controller_methods, csi_snapshot_methods, NULL};
-    struct driver d = {.tool = "csi controller", .config = config, .tables = tables, .has_security = true};
+    struct driver d = {
+        .tool = "csi controller", .config = config, .tables = tables, .has_security = true, .masters = config->tool.server};
 
     if (argc != 1)
         return tool_usage(d.tool, SOCKET_USAGE);

@@ -115,7 +115,7 @@ static void remember_file(const char *path, struct partition_key *key)
 
     if (path[0] != '/' && getcwd(directory, sizeof directory) == NULL)
         return;
-    if (snprintf(key->file, sizeof key->file, "%s/%s", directory, path) < (int)sizeof key->file)
+    if (snprintf(key->file, sizeof key->file, "%s%s%s", directory, path[0] != '/' ? "/" : "", path) < (int)sizeof key->file)
         key->read_again = read_again;
 }
 

@@ -440,12 +440,16 @@ int mount_command_run(struct config *config, int argc, char **argv)
     if ((c.flags & MOUNT_REMOUNT) != 0)
         return remount(&c);
     int rc = mount_process_start(&c.process, !o->is_foreground);
+    if (rc == 0)
+        rc = mount_source_follow(&c.source, o->server);
     if (rc != 0)
         return tool_complain(TOOL, "cannot start: %s", dfs_err_text(rc));
     /* A mount with a key calls no master, so their names need not resolve. */
     const char *masters = c.source.key.id != 0 ? UNUSED_MASTER : o->server;
-    if (fs_admin_open(&c.source.fs, TOOL, &(struct tool_options){.server = masters, .timeout_ms = REQUEST_TIMEOUT_MS}) != 0)
+    if (fs_admin_open(&c.source.fs, TOOL, &(struct tool_options){.server = masters, .timeout_ms = REQUEST_TIMEOUT_MS}) != 0) {
+        mount_source_close(&c.source, NULL);
         return 1;
+    }
     a->timeout_ms = o->timeout_ms;
     master_client_set_polling(a->client.objects->masters);
     status = run(&c);

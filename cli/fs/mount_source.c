@@ -3,10 +3,14 @@
 #include <stdio.h>
 
 #include "cli/fs/fs_pins.h"
+#include "cli/fs/known_gateways.h"
 #include "gateway/fs/base/task.h"
 #include "gateway/journal/pin_scope.h"
 #include "needle/err.h"
+#include "net/client/master_follower.h"
+#include "net/client/master_lists.h"
 #include "net/sys/clock.h"
+#include "net/sys/rand.h"
 
 #define RETRY_MS             1000u
 #define SNAPSHOT_CACHE_BYTES (32u << 20)
@@ -99,7 +103,9 @@ static int open_partitions(struct mount_source *s)
     const struct partitions_options options = {.client = &s->fs.client.admin.client,
                                                .name = FS_SERVICE,
                                                .waits_out_outages = true,
-                                               .key = s->key.id != 0 ? &s->key : NULL};
+                                               .key = s->key.id != 0 ? &s->key : NULL,
+                                               .on_gateways = s->gateways != NULL ? known_gateways_take : NULL,
+                                               .gateways_arg = s->gateways};
     int rc = partitions_new(&options, &s->partitions);
 
     return rc == 0 ? 0 : fs_admin_fail(&s->fs, rc, "%s", dfs_err_text(rc));
@@ -155,6 +161,17 @@ static int open_with_key(struct mount_source *s, uint64_t end_ms, struct mount_o
     return rc;
 }
 
+int mount_source_follow(struct mount_source *s, const char *masters)
+{
+    if (s->key.id != 0)
+        return known_gateways_new(&s->key, &s->gateways);
+    if (s->masters.n != 0)
+        master_list_set_origin(masters, "the source of the mount, which may be in /etc/fstab");
+    int rc = rand_init();
+
+    return rc == 0 ? master_follower_start(&(struct master_follower_options){.masters = masters}, &s->follower) : rc;
+}
+
 int mount_source_open(struct mount_source *s, uint32_t patience_ms, struct mount_options *o)
 {
     const struct journal_admin *a = &s->fs.client.admin;
@@ -184,4 +201,6 @@ void mount_source_close(struct mount_source *s, struct mount *m)
     mount_free(m);
     map_cache_free(s->cache);
     partitions_free(s->partitions);
+    known_gateways_free(s->gateways);
+    master_follower_free(s->follower);
 }

@@ -60,11 +60,13 @@ spec:
             - {name: pods, mountPath: /var/lib/kubelet/pods, mountPropagation: Bidirectional}
             - {name: registry, mountPath: /registry}
             - {name: state, mountPath: /run/dfs-csi}
+            - {name: addresses, mountPath: /var/lib/dfs-addresses}
             - {name: cgroup, mountPath: /cgroup}
       volumes:
         - {name: pods, hostPath: {path: /var/lib/kubelet/pods, type: Directory}}
         - {name: registry, hostPath: {path: /var/lib/kubelet/plugins_registry, type: Directory}}
         - {name: state, hostPath: {path: /run/dfs-csi, type: DirectoryOrCreate}}
+        - {name: addresses, hostPath: {path: /var/lib/dfs-addresses, type: DirectoryOrCreate}}
         - {name: cgroup, hostPath: {path: /sys/fs/cgroup, type: Directory}}
 ---
 apiVersion: apps/v1
@@ -103,6 +105,8 @@ spec:
           env:
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            # The masters that it learns are kept for as long as the pod.
+            - {name: XDG_STATE_HOME, value: /csi}
             - name: DFS_MASTER
               value: dfs-0.dfs.$(NAMESPACE).svc:9333,dfs-1.dfs.$(NAMESPACE).svc:9333,dfs-2.dfs.$(NAMESPACE).svc:9333
           resources: &small

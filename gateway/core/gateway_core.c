@@ -9,6 +9,7 @@
 #include "gateway/journal/holder_id.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/master_lists.h"
 #include "net/health/file_error.h"
 #include "net/health/request_results.h"
 #include "net/http/http_server.h"
@@ -62,7 +63,8 @@ static void open_client(void *arg)
 {
     static struct log_gate gate;
     struct gateway_core *core = arg;
-    const char *listed = core->options->masters;
+    char current[MASTER_LIST_MAX];
+    const char *listed = master_list_current(core->options->masters, current);
     struct http_client_options http;
     char error[OBJECT_ERROR_MAX] = "most of their names do not resolve";
     uint64_t more;
@@ -78,6 +80,7 @@ static void open_client(void *arg)
     http.max_per_address = core->kind->connections_per_server;
     if (2 * core->resolved_masters > core->listed_masters && !core->masters.failed &&
         object_client_open(&core->objects, core->masters.data, false, &http, error) == 0) {
+        master_client_set_given(core->objects.masters, core->options->masters);
         use_own_admin_port(core);
         master_client_set_polling(core->objects.masters);
         if (core->awaited_by != NULL)

@@ -7,6 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/master_lists.h"
 #include "net/client/read_times.h"
 #include "net/client/resolver.h"
 #include "net/client/server_loads.h"
@@ -26,6 +27,8 @@
 #define REFRESH_FAR_MS 10000u /* a volume in use that has no near replica is looked up again, because one may have returned */
 #define SILENT_SERVERS_MAX 8u
 #define PROBE_MS           2000u /* a probe on a broken connection must not hold up the next one */
+#define LIST_RETRY_MS      200u  /* a new list is tried again while some of its names do not resolve */
+#define NAME_RETRY_MS      5000u /* and a name server is asked again for such a name */
 #define DISTRUST_MS        600000u /* a server that was silent takes no turns as the primary for so long */
 
 /* What is known of one volume, or being asked. */
@@ -50,6 +53,9 @@ struct master_client {
     const struct addr *masters[MASTERS_MAX];
     uint32_t master_count;
     uint32_t current;
+    const char *given;     /* the key of its list in master_lists.h */
+    uint32_t list_version; /* of those lists, when all of its own had been resolved */
+    uint64_t list_retry_ms;
     struct addr admin; /* its port is 0 if none is known */
     bool uses_admin_port, polls;
     uint64_t awaited_until_ms;  /* masters that all fail are asked again until then */
@@ -89,6 +95,71 @@ static struct places *places_get(struct master_client *m, uint32_t volume_id)
     p->next = m->places[volume_id % PLACE_BUCKETS];
     m->places[volume_id % PLACE_BUCKETS] = p;
     return p;
+}
+
+/* ---- the list of masters ---- */
+
+struct master_parse {
+    struct master_client *client;
+    uint64_t since_ms; /* for resolver_get() */
+    const struct addr *masters[MASTERS_MAX];
+    uint32_t count;
+    int rc; /* of the first entry that has failed, which is `bad` */
+    struct bytes bad;
+};
+
+static int add_master(struct bytes entry, void *arg)
+{
+    struct master_parse *p = arg;
+    struct addr *addr;
+    int rc = p->count < MASTERS_MAX ? resolver_get(p->client->resolver, entry, ADDR_OF_MASTER, p->since_ms, &addr) : DFS_ETOOBIG;
+
+    if (rc == 0) {
+        p->masters[p->count++] = addr;
+    } else if (p->rc == 0) {
+        p->rc = rc;
+        p->bad = entry;
+    }
+    return 0;
+}
+
+/* The master that was asked last stays the first to be asked, if the list still has it. */
+static void use_masters(struct master_client *m, const struct master_parse *p)
+{
+    const struct addr *asked = m->masters[m->current];
+
+    m->current = 0;
+    m->master_count = p->count;
+    for (uint32_t i = 0; i < p->count; i++) {
+        m->masters[i] = p->masters[i];
+        if (p->masters[i] == asked)
+            m->current = i;
+    }
+}
+
+static void refresh_masters(struct master_client *m)
+{
+    uint32_t version = master_lists_version();
+    uint64_t now_ms = loop_now_ms(m->o.loop);
+
+    if (version == m->list_version || now_ms < m->list_retry_ms)
+        return;
+    struct master_parse parse = {.client = m, .since_ms = now_ms - min_u64(now_ms, NAME_RETRY_MS)};
+    char list[MASTER_LIST_MAX];
+
+    addr_list_each(bytes_str(master_list_current(m->given, list)), add_master, &parse);
+    if (parse.count != 0)
+        use_masters(m, &parse);
+    if (parse.rc == 0)
+        m->list_version = version;
+    else
+        m->list_retry_ms = now_ms + LIST_RETRY_MS;
+}
+
+void master_client_set_given(struct master_client *m, const char *given)
+{
+    m->given = given;
+    m->list_version = 0;
 }
 
 /* ---- questions ---- */
@@ -141,6 +212,7 @@ static void next_master(struct master_question *q)
     struct master_client *m = q->client;
     if (m->current == q->master)
         m->current = (m->current + 1) % m->master_count;
+    refresh_masters(m);
     q->master = m->current;
 }
 
@@ -276,6 +348,9 @@ static const struct http_call_ops question_ops = {on_head, on_body, on_done};
 static int question_send(struct master_question *q)
 {
     struct master_client *m = q->client;
+
+    if (q->master >= m->master_count) /* the list has shrunk since */
+        q->master = m->current;
     struct http_call_request req = {
         .addr = m->masters[q->master],
         .method = HTTP_GET,
@@ -303,6 +378,7 @@ static int question_send(struct master_question *q)
 
 static int question_start(struct master_client *m, struct master_question *q)
 {
+    refresh_masters(m);
     q->client = m;
     q->master = m->current;
     q->unanswered = q->silent = q->waits = q->sends = 0;
@@ -841,27 +917,11 @@ bool master_client_outage_may_end(struct master_client *m, uint64_t for_ms)
     return false;
 }
 
-struct master_parse {
-    struct master_client *client;
-    struct bytes bad;
-};
-
-static int add_master(struct bytes entry, void *arg)
-{
-    struct master_parse *p = arg;
-    struct master_client *m = p->client;
-    struct addr *addr;
-    int rc = m->master_count < MASTERS_MAX ? resolver_get(m->resolver, entry, ADDR_OF_MASTER, RESOLVER_BLOCK, &addr) : DFS_ETOOBIG;
-    if (rc == 0)
-        m->masters[m->master_count++] = addr;
-    else
-        p->bad = entry;
-    return rc;
-}
-
 int master_client_new(const struct master_client_options *o, struct master_client **out, char error[ASSIGN_ERROR_MAX])
 {
-    struct master_parse parse = {0};
+    struct master_parse parse = {.since_ms = RESOLVER_BLOCK};
+    char buffer[MASTER_LIST_MAX];
+    const char *list = master_list_current(o->masters, buffer);
     int rc;
     struct master_client *m = calloc(1, sizeof *m);
 
@@ -870,13 +930,17 @@ int master_client_new(const struct master_client_options *o, struct master_clien
         return DFS_ENOMEM;
     }
     m->o = *o;
+    m->given = o->masters;
     parse.client = m;
     rc = resolver_new(o->loop, o->http, &m->resolver);
     if (rc == 0)
-        rc = addr_list_each(bytes_str(o->masters), add_master, &parse);
-    if (rc == 0 && m->master_count == 0)
+        addr_list_each(bytes_str(list), add_master, &parse);
+    if (rc == 0 && (list == o->masters || parse.count == 0)) /* a bad name in a learned list is not the operator's mistake */
+        rc = parse.rc;
+    if (rc == 0 && parse.count == 0)
         rc = DFS_EINVAL;
     if (rc == 0) {
+        use_masters(m, &parse);
         *out = m;
         return 0;
     }

@@ -47,7 +47,7 @@ struct server_loads;
 struct master_client_options {
     struct loop *loop;
     struct http_client *http;
-    const char *masters;     /* comma list of host:port */
+    const char *masters;     /* comma list of host:port; borrowed.  What master_lists.h has for it replaces it */
     uint32_t timeout_ms;     /* of one request; all tries together: three times that */
     bool use_public_url;
 };
@@ -57,6 +57,8 @@ int master_client_new(const struct master_client_options *o, struct master_clien
 /* After the HTTP client is freed.  Every assign and lookup must have ended or been cancelled. */
 void master_client_free(struct master_client *m);
 
+/* Makes the client take the replacements of this list, for a caller that has opened it with only a part.  The text is borrowed. */
+void master_client_set_given(struct master_client *m, const char *given);
 /* Makes the client poll masters that are starting or electing a leader, whatever their Retry-After says.  For a server, which has
  * few requests to the masters but many clients that wait for them. */
 void master_client_set_polling(struct master_client *m);

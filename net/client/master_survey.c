@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "needle/err.h"
+#include "net/client/master_lists.h"
 #include "net/client/waiting_response.h"
 #include "net/site.h"
 #include "net/sys/clock.h"
@@ -130,11 +131,12 @@ int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
 {
     struct survey *s = calloc(1, sizeof *s);
     struct http_client_options o;
+    char current[MASTER_LIST_MAX];
     int rc;
 
     if (s == NULL)
         return DFS_ENOMEM;
-    rc = addr_list_each(bytes_str(masters), add_master, s);
+    rc = addr_list_each(bytes_str(master_list_current(masters, current)), add_master, s);
     if (rc == 0)
         rc = s->count != 0 ? loop_new("client", &s->loop) : DFS_EINVAL;
     http_client_options_init(&o);

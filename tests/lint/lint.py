@@ -95,7 +95,7 @@ DIRECTORY_MAY_INCLUDE = {
     'conf': {'conf/parsers', 'conf/security'},
     'net': {'net/sys', 'net/text'},
     'net/auth': {'net', 'net/grpc/grpc.h', 'net/http', 'net/sys', 'net/text', 'net/tls/tls.h'},
-    'net/client': {'net/health/advice.h', 'net/health/findings.h',
+    'net/client': {'net/cluster/uuid.h', 'net/health/advice.h', 'net/health/findings.h',
                    'net', 'net/auth/tokens.h', 'net/grpc/grpc_caller.h', 'net/health/quota_error.h', 'net/tls/tls.h',
                    'net/http', 'net/pb', 'net/sys', 'net/text'},
     'net/cluster': {'net/addr.h', 'net/cookie.h', 'net/http/http_util.h', 'net/pb', 'net/sys', 'net/text', 'net/version.h',

@@ -743,10 +743,12 @@ int main(int argc, char **argv)
         options.buffer_bytes = strtoull(buffer_bytes, NULL, 10);
     site_set(site != NULL ? site : "");
     CHECK(key_file == NULL || fs_key_file_read(key_file, &source.key, why) == 0);
+    CHECK(mount_source_follow(&source, argv[1]) == 0);
     CHECK(fs_admin_open(&source.fs, "driver", &tool) == 0);
     master_client_set_polling(admin->client.objects->masters);
     if (mount_source_open(&source, START_PATIENCE_MS, &options) != 0) {
         fprintf(stderr, "%s\n", admin->error);
+        mount_source_close(&source, NULL);
         return 1;
     }
     CHECK(mount_new(&options, &mount) == 0);

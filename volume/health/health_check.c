@@ -18,6 +18,7 @@
 #include "volume/health/sources.h"
 #include "volume/health/volume_findings.h"
 #include "volume/heartbeat/heartbeat.h"
+#include "volume/heartbeat/known_masters.h"
 
 #define EVERY_MS 1000u
 /* The masters get a new kind of finding immediately, and new figures after this many rounds, unless space is short. */
@@ -50,6 +51,24 @@ static void check_masters(const struct health_sources *s, struct findings *out)
                 connected ? "knows no leader" : "cannot reach any master");
     finding_say(f.advice, "Check this server's log, and check the masters: %s",
                 advice_command("dfs status -master %s", s->node->o.masters).text);
+    findings_add(out, &f);
+}
+
+static void check_given_masters(const struct health_sources *s, struct findings *out)
+{
+    const struct known_masters *known = heartbeat_known_masters(s->heartbeat);
+    char list[MASTER_LIST_MAX];
+
+    if (!heartbeat_has_leader(s->heartbeat) || (!known->is_unstored && !master_map_is_given_outdated(&known->map)))
+        return;
+    struct finding f = finding_of(FINDING_MASTERS, SEVERITY_FINE, s->node->self_url);
+
+    finding_say(f.what, "%s is configured with an outdated list of masters, %s.", s->node->self_url, known->map.given);
+    finding_say(f.what, "%s",
+                known->is_unstored ? "It cannot store the current list, so it may not find them after a restart."
+                                   : "It follows the current ones, but commands on that node do not.");
+    finding_say(f.advice, "On that node, set the masters to %s in %s.", master_map_list(&known->map, list),
+                master_list_origin(known->map.given));
     findings_add(out, &f);
 }
 
@@ -132,6 +151,7 @@ static void on_timer(void *arg)
     journal_dir_check(s, &c->next);
     state_dirs_check(s, &c->next);
     check_masters(s, &c->next);
+    check_given_masters(s, &c->next);
     check_results(s, now_s, &c->next);
     peer_list = peer_probes_check(c->peers, &c->next);
     certificate_check(s->node->self_url, now_s, &c->next);

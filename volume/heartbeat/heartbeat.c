@@ -15,6 +15,7 @@
 #include "volume/base/fence.h"
 #include "volume/base/node.h"
 #include "volume/heartbeat/heartbeat_message.h"
+#include "volume/heartbeat/known_masters.h"
 #include "volume/heartbeat/master_link.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/sets/sets_lifecycle.h"
@@ -25,6 +26,7 @@ struct master {
     struct master_link link;
     struct heartbeat *h;
     bool given, named;        /* listed in -master; named by another master */
+    bool stored;              /* learned before this start; it counts as given until a leader has named the members */
     char name[ADDR_TEXT_MAX]; /* the name that it calls itself, if known */
     uint32_t backoff_ms;
     struct master_stream {
@@ -52,6 +54,8 @@ struct heartbeat {
     pthread_mutex_t lock; /* protects `shown`, and changes to `count`, for heartbeat_status() */
     struct master *masters[HEARTBEAT_MASTERS_MAX + HEARTBEAT_NAMED_MAX]; /* those from -master first */
     uint32_t count, given_count;
+    uint32_t stored_count; /* they follow the given ones */
+    struct known_masters known;
 
     bool to_all; /* false: there is a single stream, and these fields say where it goes next: */
     uint32_t next_turn, untried, backoff_ms;
@@ -80,7 +84,7 @@ static bool same_addr(const struct addr *a, const struct addr *b)
 
 static bool is_listed(const struct master *m)
 {
-    return m->given || m->named;
+    return m->given || m->named || m->stored;
 }
 
 static struct master *find_master(const struct heartbeat *h, const struct addr *a)
@@ -149,6 +153,29 @@ static struct master *add_named(struct heartbeat *h, const char *name)
     return m;
 }
 
+static void add_stored(struct heartbeat *h)
+{
+    const struct master_map *map = &h->known.map;
+
+    for (const struct master_map_route *r = map->routes; r < map->routes + map->route_count; r++) {
+        struct master *m = r->is_given ? NULL : add_named(h, r->address);
+
+        if (m == NULL || m->given || m->stored)
+            continue;
+        m->stored = true;
+        m->name[0] = '\0';
+        h->stored_count++;
+    }
+}
+
+static void forget_stored(struct heartbeat *h)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        h->masters[i]->stored = false;
+    h->stored_count = 0;
+    h->next_turn %= h->given_count;
+}
+
 static void forget_named(struct heartbeat *h)
 {
     for (uint32_t i = 0; i < h->count; i++)
@@ -169,6 +196,21 @@ static struct master *alias_of(const struct master *m)
             return o;
     }
     return NULL;
+}
+
+/* Tells the map which member each address leads to. */
+static void note_routes(struct heartbeat *h)
+{
+    for (uint32_t i = 0; i < h->count; i++) {
+        const struct master *m = h->masters[i];
+        const struct master *reached = m->stream.taken || !m->given ? m : alias_of(m);
+        char address[ADDR_TEXT_MAX];
+
+        if (reached == NULL || !reached->stream.member)
+            continue;
+        addr_format(&m->link.addr, address);
+        master_map_note(&h->known.map, address, reached->name);
+    }
 }
 
 /* ---- heartbeats ---- */
@@ -354,6 +396,10 @@ static void on_pulse(void *arg)
     check_addresses(h);
     take_stock(h); /* a call may have brought a new term */
     send_heartbeats(h, true);
+    if (h->to_all && h->leader != NULL) {
+        note_routes(h);
+        known_masters_update(&h->known, !atomic_load(&h->deps.node->stopping));
+    }
     if (h->leader != NULL && h->leader->link.state == LINK_UP)
         auto_vacuum_report(h->deps.auto_vacuum, h->leader->link.call);
     loop_timer_set(&h->pulse_timer, 1000ull * h->deps.node->o.pulse_s);
@@ -377,7 +423,7 @@ static void hang_up(struct master *m)
 static void dial_next_in_turn(struct heartbeat *h)
 {
     struct master *m = h->masters[h->next_turn];
-    h->next_turn = (h->next_turn + 1) % h->given_count;
+    h->next_turn = (h->next_turn + 1) % (h->given_count + h->stored_count);
     forget_named(h);
     if (h->untried == 0)
         master_link_dial(&m->link, back_off(&h->backoff_ms, HEARTBEAT_BACKOFF_MAX_MS), HEARTBEAT_RESPONSE_MS);
@@ -389,8 +435,14 @@ static void dial_next_in_turn(struct heartbeat *h)
 static void dial_group(struct master *from, const MasterPb__RaftCluster *group)
 {
     struct heartbeat *h = from->h;
-    if (from == h->leader)
+    if (from == h->leader) {
         forget_named(h);
+        forget_stored(h);
+        master_map_set_members(&h->known.map, from->stream.fencing_token.cluster_id, (const char *const *)group->masters,
+                               group->n_masters);
+    }
+    note_routes(h);
+    known_masters_update(&h->known, false);
     for (size_t i = 0; (from == h->leader || h->leader == NULL) && i < group->n_masters && i < HEARTBEAT_NAMED_MAX; i++)
         add_named(h, group->masters[i]);
     for (uint32_t i = 0; i < h->count; i++) {
@@ -571,6 +623,7 @@ bool heartbeat_connected(const struct heartbeat *h)
 
 void heartbeat_directories_changed(struct heartbeat *h)
 {
+    known_masters_rewrite(&h->known);
     for (uint32_t i = 0; !h->stopped && i < h->count; i++) {
         struct master *m = h->masters[i];
         m->stream.needs_full = true;
@@ -583,6 +636,11 @@ void heartbeat_directories_changed(struct heartbeat *h)
 bool heartbeat_has_leader(const struct heartbeat *h)
 {
     return h->leader != NULL;
+}
+
+const struct known_masters *heartbeat_known_masters(const struct heartbeat *h)
+{
+    return &h->known;
 }
 
 void heartbeat_send_findings(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again)
@@ -718,6 +776,9 @@ int heartbeat_new(const struct heartbeat_deps *deps, struct heartbeat **out)
         heartbeat_free(h);
         return rc;
     }
+    struct fencing_token own = fence_known(deps->fence);
+    known_masters_init(&h->known, deps->node->o.masters, own.cluster_id, deps->store, deps->fence_writer, deps->control);
+    add_stored(h);
     h->untried = h->count;
     *out = h;
     return 0;
@@ -757,6 +818,7 @@ void heartbeat_free(struct heartbeat *h)
     }
     loop_timer_release(&h->pulse_timer);
     heartbeat_report_free(h->last);
+    known_masters_release(&h->known);
     pthread_mutex_destroy(&h->lock);
     free(h);
 }

@@ -29,6 +29,7 @@
 
 struct collection_limits;
 struct heartbeat;
+struct known_masters;
 
 /* All of it is borrowed until heartbeat_free(). */
 struct heartbeat_deps {
@@ -38,7 +39,7 @@ struct heartbeat_deps {
     struct sets *sets;
     struct fence *fence;
     struct work_pool *resolvers;    /* resolves the names of masters */
-    struct work_pool *fence_writer; /* runs fence_keep() */
+    struct work_pool *fence_writer; /* runs fence_keep(), and stores the addresses of the masters */
     struct cluster_key *cluster_key;
     struct collection_limits *limits;
     struct volume_lookup_asker *asker;
@@ -50,7 +51,7 @@ struct heartbeat_deps {
     void *arg;
 };
 
-/* Parses the list of masters. DFS_EINVAL (which is logged), DFS_ENOMEM. Call it before the loop runs. */
+/* Parses the list of masters, and reads those that were stored. DFS_EINVAL (which is logged), DFS_ENOMEM. Call it before the loop runs. */
 int heartbeat_new(const struct heartbeat_deps *deps, struct heartbeat **out);
 /* Control loop. */
 void heartbeat_start(struct heartbeat *h);
@@ -66,6 +67,8 @@ void heartbeat_free(struct heartbeat *h);
 bool heartbeat_connected(const struct heartbeat *h);
 /* Whether one of the masters is the leader. Control loop. */
 bool heartbeat_has_leader(const struct heartbeat *h);
+/* What the server has learned of the masters' addresses; valid as long as h. Control loop. */
+const struct known_masters *heartbeat_known_masters(const struct heartbeat *h);
 /* Sends the server's findings to the dfs masters that have none yet, or to all dfs masters if `again`. peer_list identifies the
  * list of peers whose probes the findings cover. Control loop. */
 void heartbeat_send_findings(struct heartbeat *h, struct bytes json, uint32_t peer_list, bool again);

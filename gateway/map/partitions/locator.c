@@ -127,6 +127,8 @@ static void on_located(struct peer_call *c, int rc, const struct peer_entry *ent
         log_info("the gateways are now %.*s", (int)entries->payload.n, entries->payload.p);
     snprintf(l->learned, sizeof l->learned, "%.*s", (int)entries->payload.n, entries->payload.p);
     l->refresh_ms = partition_now_ms(part) + REFRESH_MS;
+    if (p->options.on_gateways != NULL)
+        p->options.on_gateways(p->options.gateways_arg, l->learned, l->asked);
     take_holder(part, entries);
     end_lookup(part);
     if (part->lookups % LOOKUPS_PER_GATEWAY == 0)

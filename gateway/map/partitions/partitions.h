@@ -96,6 +96,9 @@ struct partitions_options {
      * unreachable, and a timeout of 0 is no limit.  An outage is logged. */
     bool waits_out_outages;
     const struct partition_key *key; /* for a tool that has only this */
+    /* NULL, or called on the loop whenever the gateway at `source` has listed the running ones for that tool, with commas. */
+    void (*on_gateways)(void *gateways_arg, const char *gateways, const char *source);
+    void *gateways_arg;
     /* For a service with keys.  The permit is valid during the call. */
     void (*start_task)(void *task_arg, struct partition_task *task, struct bytes permit);
     void *task_arg;
