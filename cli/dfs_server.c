@@ -428,34 +428,51 @@ static bool serves_tls(void)
            tls_is_on(TLS_NBD) || tls_is_on(TLS_S3);
 }
 
-/* A master that started in such a directory could bootstrap another cluster there, so this check comes before either server. */
-static bool admit_restored_dirs(const struct found_dirs *found, bool with_volume)
+/* The directories that are present, and do not hang. */
+struct usable_dirs {
+    const char *volumes[STORE_LOCATIONS_MAX];
+    uint32_t volume_count;
+    const char *master; /* or NULL */
+};
+
+static struct usable_dirs list_usable_dirs(const struct found_dirs *found, bool with_volume)
 {
     const struct config *c = &found->config;
-    bool with_master = found_dirs_can_run(found, CMD_MASTER);
-    uint32_t listed_count = with_volume ? c->volume.dir_count : 0, dir_count = 0;
-    const char *dirs[STORE_LOCATIONS_MAX];
+    uint32_t listed_count = with_volume ? c->volume.dir_count : 0;
+    struct usable_dirs dirs = {0};
 
     if (with_volume && journal_dir_hangs(c->volume.journal_dir))
         listed_count--;
     for (uint32_t i = 0; i < listed_count; i++)
         if (!wanted_dir_is_missing(&found->discovery->dirs[i]))
-            dirs[dir_count++] = c->volume.dirs[i];
-    for (uint32_t i = 0; i < dir_count; i++)
-        if (restore_is_unfinished(dirs[i]))
+            dirs.volumes[dirs.volume_count++] = c->volume.dirs[i];
+    if (found_dirs_can_run(found, CMD_MASTER))
+        dirs.master = c->master.dir;
+    return dirs;
+}
+
+/* A master that started in such a directory could bootstrap another cluster there, so this check comes before either server. */
+static bool admit_restored_dirs(const struct usable_dirs *dirs)
+{
+    for (uint32_t i = 0; i < dirs->volume_count; i++)
+        if (restore_is_unfinished(dirs->volumes[i]))
             return false;
-    if (with_master && restore_is_unfinished(c->master.dir))
+    if (dirs->master != NULL && restore_is_unfinished(dirs->master))
         return false;
-    for (uint32_t i = 0; with_master && i < dir_count; i++)
-        if (restore_lacks_its_master(dirs[i], c->master.dir, restore_owner_of_state))
+    for (uint32_t i = 0; dirs->master != NULL && i < dirs->volume_count; i++)
+        if (restore_lacks_its_master(dirs->volumes[i], dirs->master, restore_owner_of_state))
             return false;
-    for (uint32_t i = 0; i < dir_count; i++) {
-        restore_note_start(dirs[i]);
-        warn_of_root_in(dirs[i]);
-    }
-    if (with_master && (dir_count == 0 || strcmp(c->master.dir, dirs[0]) != 0))
-        warn_of_root_in(c->master.dir);
+    for (uint32_t i = 0; i < dirs->volume_count; i++)
+        restore_note_start(dirs->volumes[i]);
     return true;
+}
+
+static void warn_of_root(const struct usable_dirs *dirs)
+{
+    for (uint32_t i = 0; i < dirs->volume_count; i++)
+        warn_of_root_in(dirs->volumes[i]);
+    if (dirs->master != NULL && (dirs->volume_count == 0 || strcmp(dirs->master, dirs->volumes[0]) != 0))
+        warn_of_root_in(dirs->master);
 }
 
 /* Returns false, after logging the cause, if the daemon cannot start. */
@@ -468,7 +485,14 @@ static bool find_dirs(struct process *p, const struct config *listed, bool with_
         return false;
     }
     p->config = &p->dirs->config;
-    return found_dirs_log(p->dirs) && admit_restored_dirs(p->dirs, with_volume);
+    if (!found_dirs_log(p->dirs))
+        return false;
+    const struct usable_dirs usable = list_usable_dirs(p->dirs, with_volume);
+
+    if (!admit_restored_dirs(&usable))
+        return false;
+    warn_of_root(&usable);
+    return true;
 }
 
 int daemons_run(const struct config *c, bool with_master, bool with_volume)

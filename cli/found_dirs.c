@@ -6,12 +6,13 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/marker_files.h"
 #include "net/sys/log.h"
 
 const enum command_id found_dirs_parts[VOLUME_STATE_DIRS] = {CMD_MASTER, CMD_NBD, CMD_S3, CMD_FS};
 
 /* The files that the master and the gateways leave in their directories, in the order of state_dirs. */
-static const char *const markers[VOLUME_STATE_DIRS] = {"state", "nbd.lock", "s3.lock", "fs.lock"};
+static const char *const markers[VOLUME_STATE_DIRS] = {"state", NBD_LOCK_NAME, S3_LOCK_NAME, FS_LOCK_NAME};
 
 static size_t index_of(enum command_id part)
 {

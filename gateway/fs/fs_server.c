@@ -16,6 +16,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/process_metrics.h"
+#include "net/marker_files.h"
 #include "net/metrics.h"
 #include "net/sys/log.h"
 #include "net/version.h"
@@ -197,7 +198,7 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
 int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
 {
     static const struct gateway_kind kind = {
-        "file system", "dfs-fs", "fs.lock", "dfs FS " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_FS,
+        "file system", "dfs-fs", FS_LOCK_NAME, "dfs FS " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_FS,
     };
     struct fs_server *s = calloc(1, sizeof *s);
 

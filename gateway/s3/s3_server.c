@@ -25,6 +25,7 @@
 #include "needle/injected.h"
 #include "net/health/process_metrics.h"
 #include "net/listener.h"
+#include "net/marker_files.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/loop_signal.h"
@@ -373,7 +374,7 @@ static int create_parts(struct s3_server *s)
 int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
 {
     static const struct gateway_kind kind = {
-        "S3", "dfs-s3", "s3.lock", SERVER_HEADER, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_S3,
+        "S3", "dfs-s3", S3_LOCK_NAME, SERVER_HEADER, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_S3,
     };
     const char *sleep_ms = INJECTED_SETTING("DFS_TEST_S3_SLEEP_MS");
     struct s3_server *s = calloc(1, sizeof *s);

@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/file_error.h"
+#include "net/marker_files.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
@@ -82,7 +83,7 @@ int state_dir_open(struct state_dir *f, const char *dir)
     *f = (struct state_dir){.dir = dir, .lock_fd = -1, .log_fd = -1};
     if (rc != 0)
         return rc;
-    rc = disk_lock(path_of(f, "state.lock", path), &f->lock_fd);
+    rc = disk_lock(path_of(f, MASTER_LOCK_NAME, path), &f->lock_fd);
     if (rc == DFS_EBUSY) {
         log_error("another master uses directory '%s'", dir);
         return rc;

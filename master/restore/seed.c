@@ -7,6 +7,7 @@
 #include "master/raft/safety_margin.h"
 #include "master/raft/state_dir.h"
 #include "needle/err.h"
+#include "net/marker_files.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 
@@ -81,7 +82,7 @@ static bool is_locked(const char *dir)
     char path[PATH_MAX];
     int fd = -1;
 
-    snprintf(path, sizeof path, "%s/state.lock", dir);
+    snprintf(path, sizeof path, "%s/" MASTER_LOCK_NAME, dir);
     int rc = disk_lock_existing(path, &fd);
     disk_close(&fd);
     return rc == DFS_EBUSY;
@@ -92,7 +93,7 @@ bool seed_dir_is_used(const char *dir, char cluster_id[UUID_BYTES + 1])
     struct state_dir f;
 
     cluster_id[0] = '\0';
-    if (!exists(dir, "state") && !exists(dir, "raft") && !exists(dir, "state.lock"))
+    if (!exists(dir, "state") && !exists(dir, "raft") && !exists(dir, MASTER_LOCK_NAME))
         return false;
     if (is_locked(dir))
         return true;

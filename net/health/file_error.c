@@ -11,6 +11,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
+#include "net/marker_files.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/text/reporter.h"
@@ -50,7 +51,7 @@ struct contents {
 
 static int note_name(const char *name, void *arg)
 {
-    static const char *const markers[] = {"dfs.backup", "dfs.lock", "fs.lock", "nbd.lock", "s3.lock", "state.lock", "vol_dir.uuid"};
+    static const char *const markers[] = {MARKER_FILE_NAMES};
     struct contents *c = arg;
 
     for (size_t i = 0; i < ARRAY_LEN(markers); i++)

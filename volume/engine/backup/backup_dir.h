@@ -18,11 +18,11 @@
 
 #include "net/addr.h"
 #include "net/cluster/uuid.h"
+#include "net/marker_files.h"
 #include "volume/engine/backup/point_file.h"
 #include "volume/engine/store_raw.h"
 #include "volume/engine/tools/console.h"
 
-#define BACKUP_INFO_NAME   "dfs.backup"
 #define BACKUP_META_SUFFIX ".backup"
 /* Of every index in a directory with points, because its volumes may outgrow those of the source. */
 #define POINT_OFFSET_WIDTH 5u

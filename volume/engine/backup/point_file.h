@@ -71,9 +71,9 @@ const char *points_path(const char *dir, const char *name, char out[PATH_MAX]);
 const char *point_path(const char *dir, const struct point *p, char out[PATH_MAX]);
 /* Lists the points by their names alone.  The caller frees out->v, also after an error of disk_list(). */
 int point_list_read(const char *dir, struct point_list *out);
-/* Reads the listed point into *out, and copies its figures to *listed.  Prints why it cannot, and sets listed->is_corrupt, unless
- * the point has just expired or memory has run out.  That leaves the exit status as it is.  Errors as point_decode() and
- * disk_read_file(). */
+/* Reads the listed point into *out, and copies its figures to *listed.  Errors as point_decode() and
+ * disk_read_file().  Each sets listed->is_corrupt and is printed, except that DFS_EACCES is only printed, and that
+ * DFS_ENOTFOUND (the point has just expired) and DFS_ENOMEM do neither.  The exit status stays as it is. */
 int point_read(const char *dir, struct point *listed, struct point *out, struct console *c);
 /* Reads the newest intact point whose time is at most at_s; 0 means any.  Returns 1 after printing an error. */
 int point_choose(const char *dir, uint64_t at_s, struct point *out, struct console *c);

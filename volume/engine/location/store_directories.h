@@ -12,13 +12,10 @@
 #ifndef DFS_VOLUME_ENGINE_LOCATION_STORE_DIRECTORIES_H
 #define DFS_VOLUME_ENGINE_LOCATION_STORE_DIRECTORIES_H
 
+#include "net/marker_files.h"
 #include "volume/engine/store.h"
 
 #define DIR_WHY_MAX 1024u
-
-/* The first opening of a directory creates these. */
-#define LOCATION_LOCK_NAME "dfs.lock"
-#define LOCATION_UUID_NAME "vol_dir.uuid"
 
 /* Writes the reason of a failure into `why`, and returns rc. */
 int dir_fail(char why[DIR_WHY_MAX], int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
