@@ -19,6 +19,7 @@
 #define METHODS_MAX       16u
 #define REQUEST_BYTES_MAX (64u << 10)
 #define JOBS_MAX          1024u
+#define JOB_LOCKS_MAX     2u
 #define CANCEL_WAIT_MS    3000u
 #define CANCEL_POLL_MS    20u
 
@@ -30,7 +31,8 @@ struct job {
     struct work work;
     enum grpc_status status;
     _Atomic bool is_closed, is_cancelled;
-    const char *lock_name; /* NULL unless it is among the lock holders */
+    const char *lock_names[JOB_LOCKS_MAX];
+    uint32_t lock_count; /* 0 unless it is among the lock holders */
     LIST_ENTRY(job) link;
 };
 
@@ -75,11 +77,19 @@ enum grpc_status csi_reply(struct csi_call *call, const void *message)
     return GRPC_OK;
 }
 
+static bool holds_locked(const struct job *job, const char *name)
+{
+    for (uint32_t i = 0; i < job->lock_count; i++)
+        if (strcmp(job->lock_names[i], name) == 0)
+            return true;
+    return false;
+}
+
 static struct job *find_holder_locked(const struct csi_server *s, const char *name)
 {
     struct job *holder = LIST_FIRST(&s->lock_holders);
 
-    while (holder != NULL && strcmp(holder->lock_name, name) != 0)
+    while (holder != NULL && !holds_locked(holder, name))
         holder = LIST_NEXT(holder, link);
     return holder;
 }
@@ -95,16 +105,20 @@ enum grpc_status csi_lock(struct csi_call *call, const char *activity, const cha
     struct csi_server *s = job->server;
     const char *name = lock_name_of(call, activity, subject);
 
-    CHECK(job->lock_name == NULL);
+    CHECK(job->lock_count < JOB_LOCKS_MAX);
     if (name == NULL)
         return csi_fail(call, GRPC_UNAVAILABLE, "%s", dfs_err_text(DFS_ENOMEM));
     pthread_mutex_lock(&s->mutex);
-    if (find_holder_locked(s, name) == NULL) {
-        job->lock_name = name;
-        LIST_INSERT_HEAD(&s->lock_holders, job, link);
+    bool is_free = find_holder_locked(s, name) == NULL;
+
+    if (is_free) {
+        if (job->lock_count == 0)
+            LIST_INSERT_HEAD(&s->lock_holders, job, link);
+        job->lock_names[job->lock_count] = name;
+        job->lock_count++;
     }
     pthread_mutex_unlock(&s->mutex);
-    if (job->lock_name == NULL)
+    if (!is_free)
         return csi_fail(call, GRPC_ABORTED, "an earlier call is still %s", name);
     return GRPC_OK;
 }
@@ -151,7 +165,7 @@ static void run_job(struct work *work)
     job->status = job->method->run(&job->call);
     if (job->status != GRPC_OK)
         log_warning("%s: %s: %s", basename(job->method->path), grpc_status_name(job->status), job->call.error);
-    if (job->lock_name == NULL)
+    if (job->lock_count == 0)
         return;
     pthread_mutex_lock(&job->server->mutex);
     LIST_REMOVE(job, link);

@@ -45,7 +45,8 @@ enum grpc_status csi_reply(struct csi_call *call, const void *message);
 /* Sets the error line, and returns `status`. */
 enum grpc_status csi_fail(struct csi_call *call, enum grpc_status status, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
-/* Excludes other calls with the same `activity` and `subject` until this one ends, or fails with GRPC_ABORTED.  Once for a call. */
+/* Excludes other calls with the same `activity` and `subject` until this one ends, or fails with GRPC_ABORTED.
+ * A call may take two locks. */
 enum grpc_status csi_lock(struct csi_call *call, const char *activity, const char *subject);
 /* Cancels the call that has that lock, and waits briefly for its end.  With `spares_awaited`, only if it is abandoned. */
 void csi_cancel(struct csi_call *call, const char *activity, const char *subject, bool spares_awaited);

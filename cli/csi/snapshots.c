@@ -135,9 +135,12 @@ static enum grpc_status take_snapshot(struct csi_op *op)
 
 static enum grpc_status create_snapshot(struct csi_call *call)
 {
+    const Csi__SnapshotRequest *request = call->request;
     struct csi_op op = {.call = call};
-    enum grpc_status status = volume_spec_from_snapshot_request(call, call->request, &op.spec);
+    enum grpc_status status = volume_spec_from_snapshot_request(call, request, &op.spec);
 
+    if (status == GRPC_OK) /* the lock of the id covers only one file system */
+        status = csi_lock(call, "taking the snapshot", request->name);
     if (status != GRPC_OK)
         return status;
     return csi_op_run(&op, take_snapshot);

@@ -133,6 +133,16 @@ def snapshots_are_listed_in_pages(c):
         call.result()
 
 
+def simultaneous_snapshots_share_no_name(c):
+    volumes = [controller.new_volume('rival', parameters={'fileSystem': x}) for x in (FILE_SYSTEM, server.create('rivals'))]
+    calls = [controller.snapshot('contested', x) for x in volumes]
+    c.equal('one call succeeds', [x.code() for x in calls].count(Code.OK), 1)
+    codes = {outcome(functools.partial(controller.snapshot, 'contested', x)).code() for x in volumes}
+    c.equal('both are repeated', codes, {Code.OK, Code.ALREADY_EXISTS})
+    for snapshot, _, _ in controller.snapshots()[0]:
+        controller.delete_snapshot(snapshot).result()
+
+
 def bad_input_changes_nothing(c):
     def fails(code, words, begin, *values, **more):
         call = outcome(functools.partial(begin, *values, **more))
@@ -188,6 +198,6 @@ def bad_input_changes_nothing(c):
 with Site(o.dfs) as s:
     server, controller = s.server, s.controller
     run_cases(checks, [the_command_copies_everything, a_replaced_source_is_another_source, a_snapshot_outlives_its_claim,
-                       snapshots_are_listed_in_pages, bad_input_changes_nothing])
+                       snapshots_are_listed_in_pages, simultaneous_snapshots_share_no_name, bad_input_changes_nothing])
     checks.ok('the check is clean', (report := server.fs('check'))[0] == 0, report)
 checks.done()
