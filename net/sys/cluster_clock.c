@@ -24,6 +24,10 @@
 #define DOWNTIME_MIN_NS       (300 * NS_PER_S)
 /* Readings vary by their time in transit, which must not move the time back and forth. */
 #define JITTER_NS             (2 * NS_PER_S)
+/* For so long after a jump, the votes may rest on readings from before it.  Masters exchange theirs five times a
+ * second.  That of a volume server needs a heartbeat, a sweep and a lease, which take up to 2.5 s in all. */
+#define VOTER_VOTE_NS         NS_PER_S
+#define SERVER_VOTE_NS        (3 * NS_PER_S)
 
 /* Unix times; zeros if it is empty. */
 struct time_span {
@@ -37,6 +41,7 @@ static struct guard {
 
     uint64_t own_ns;
     uint64_t jump_ns, jump_trusted_ns;         /* how far the system clock is from own_ns, or 0; monotonic */
+    uint64_t jumped_ns;                        /* when that was first seen; monotonic */
     uint64_t downtime_ns, downtime_trusted_ns; /* the part of own_ns that is not trusted yet, or 0; monotonic */
     bool is_from_checkpoint;                   /* the system clock has been behind the checkpoint since the start */
 
@@ -114,6 +119,7 @@ static void wait_out_jump(struct guard *g)
         uint64_t delay_ns = wait_ns(jump_ns, g->system_ns > g->own_ns ? AHEAD_WAIT_MAX_NS : BACK_WAIT_MAX_NS);
 
         g->jump_ns = jump_ns;
+        g->jumped_ns = g->mono_ns;
         g->jump_trusted_ns = g->mono_ns + delay_ns;
         log_warning("the clock has jumped %s by %" PRIu64 " s: TTLs, locks, the S3 trash and lifecycle rules ignore the "
                     "jump where it would shorten a lifetime, until it has lasted for %" PRIu64 " s or other servers decide",
@@ -201,6 +207,14 @@ static struct time_span possible_span(const struct guard *g)
     widen(g, &span, g->others.earliest_ns);
     widen(g, &span, g->others.latest_ns);
     return span;
+}
+
+static bool awaits_vote(const struct guard *g, struct time_span possible)
+{
+    uint64_t vote_ns = g->role == CLOCK_VOTER ? VOTER_VOTE_NS : SERVER_VOTE_NS;
+    bool has_just_jumped = g->jump_ns != 0 && g->mono_ns - g->jumped_ns < vote_ns;
+
+    return has_just_jumped && g->system_ns > possible.latest_ns + CLOCK_TOLERANCE_NS;
 }
 
 static void watch_for_jump_back(struct guard *g, uint64_t earliest_ns)
@@ -463,7 +477,8 @@ struct possible_times clock_possible_times(void)
                                    .cluster_ns = time_ns(g),
                                    .latest_ns = possible.latest_ns,
                                    .back_from_ns = g->back_from_ns,
-                                   .back_to_ns = g->back_to_ns};
+                                   .back_to_ns = g->back_to_ns,
+                                   .awaits_vote = awaits_vote(g, possible)};
 
     leave(g);
     return times;

@@ -12,6 +12,8 @@ struct possible_times {
     uint64_t earliest_ns, cluster_ns, latest_ns;
     /* The last jump back, until the earliest time has made up for it; otherwise zeros. */
     uint64_t back_from_ns, back_to_ns;
+    /* The system clock has just jumped beyond latest_ns, and a few seconds will show whether that is outvoted. */
+    bool awaits_vote;
 };
 
 /* Reads the clocks.  In a process without a guard, all times are the system clock. */

@@ -83,8 +83,11 @@ chunked = begin(s.volume, f'PUT {paths[5]} HTTP/1.1\r\nHost: x\r\nContent-Type: 
 wait_for('a chunked upload to count as what it holds', lambda: in_flight('upload') == 0x180000)
 small = upload(s.volume, paths[6], 0xc0000, 0xc0000)
 c.ok('who comes next waits for it', not has_response(small, 0.3))
+submitted = upload(s.volume, '/submit', 1000, 1000)
+c.ok('so does an upload that had to wait for its id', not has_response(submitted, 1))
 chunked.sendall(b'0\r\n\r\n')
-c.equal('both are stored', (response(chunked), response(small)), (201, 201))
+c.equal('all are stored', [response(x) for x in (chunked, small, submitted)], [201] * 3)
+wait_for('the count to return to 0', lambda: in_flight('upload') == 0)
 
 # ---- downloads: clients that do not read hold what they were promised
 big = s.put(os.urandom(24 * MB))
@@ -107,7 +110,7 @@ c.ok('the next one waits', not has_response(waits, 0.3))
 c.equal('HEAD does not', ask(s.volume, little, 'HEAD')[0], 200)
 slow.close()
 c.equal('and is served when the first has gone', response(waits), 200)
-for x in (first, asks, small, last, chunked, waits):
+for x in (first, asks, small, last, chunked, submitted, waits):
     x.close()
 c.equal('it ends with', s.end(), 0)
 

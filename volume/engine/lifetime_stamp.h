@@ -7,6 +7,8 @@
 
 /* This leaves a margin to the limits of stamp_is_credible() and append_time_is_plausible(). */
 #define LIFETIME_STAMP_AHEAD_MAX_NS (364 * NS_PER_S * 86400)
+/* The error text for a write with a TTL unless lifetime_stamp_is_valid(). */
+#define LIFETIME_STAMP_INVALID      "the clock has jumped ahead by a year or more: a TTL cannot begin until that is trusted"
 
 /* The latest possible time if that is after the cluster time and is a valid timestamp; otherwise 0. */
 static inline uint64_t lifetime_stamp_ns(void)

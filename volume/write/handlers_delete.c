@@ -20,6 +20,7 @@
 #include "volume/sets/sets_read.h"
 #include "volume/write/batch_delete.h"
 #include "volume/write/chunk_delete.h"
+#include "volume/write/clock_wait.h"
 #include "volume/write/handlers_write.h"
 
 struct delete_op {
@@ -366,7 +367,12 @@ static void begin(struct http_req *r)
 static void on_end(struct http_req *r)
 {
     struct delete_op *op = r->user;
-    if (!op->replicate || replica_admit(r, op->fid.volume_id, &op->terms, begin) == 0)
+    int rc;
+    if (op->replicate)
+        rc = replica_admit(r, op->fid.volume_id, &op->terms, begin);
+    else
+        rc = clock_wait_start(r, op->fid.volume_id, begin);
+    if (rc == 0)
         begin(r);
 }
 

@@ -15,6 +15,7 @@
 #include "net/http/http_retry.h"
 #include "net/submit.h"
 #include "net/sys/clock.h"
+#include "net/sys/possible_times.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 #include "volume/http/phases.h"
@@ -24,6 +25,7 @@
 #include "volume/replica/replica_admit.h"
 #include "volume/replica/replicate.h"
 #include "volume/write/body_check.h"
+#include "volume/write/clock_wait.h"
 #include "volume/write/id_source.h"
 #include "volume/write/manifest_check.h"
 #include "volume/write/upload.h"
@@ -37,7 +39,7 @@ struct write_op {
     struct late_write local;
     uint64_t started_ns;
     struct stamp_hold hold; /* of a replica write */
-    bool ended;             /* before it began: the body is empty, and it waits for its set or its id */
+    bool ended;             /* before it began: the body is empty, and it waits for its set, its id or the clock */
     bool is_submit;         /* the request has no id */
     struct id_wait id_wait;
     struct early_send *early;
@@ -149,8 +151,22 @@ static void on_entered(struct http_req *r)
         return;
     if (op->ended)
         finish_upload(&op->u);
-    else
+    else if (!op->u.has_queued)
         http_req_resume(r);
+}
+
+static void on_clock_settled(struct http_req *r)
+{
+    struct write_op *op = r->user;
+    op->u.has_awaited_clock = true;
+    if (!op->u.terms.explicit_ts)
+        op->u.ts_s = clock_latest_s();
+    on_entered(r);
+}
+
+static int await_clock(struct write_op *op)
+{
+    return clock_wait_start(op->u.r, op->u.path.fid.volume_id, on_clock_settled);
 }
 
 /* Returns NULL after responding with an error. */
@@ -175,6 +191,8 @@ void vs_write_request(struct http_req *r, struct bytes path)
     int rc = upload_parse(&op->u, r, path);
     if (rc == 0 && op->u.replicate)
         rc = replica_admit(r, op->u.path.fid.volume_id, &op->u.terms, on_entered);
+    else if (rc == 0)
+        rc = await_clock(op);
     if (rc == 0)
         begin(op);
     else if (rc == DFS_EAGAIN)
@@ -185,7 +203,8 @@ static void on_id(struct id_wait *w, const struct fid *fid)
 {
     struct write_op *op = CONTAINER_OF(w, struct write_op, id_wait);
     op->u.path.fid = *fid;
-    on_entered(op->u.r);
+    if (await_clock(op) == 0)
+        on_entered(op->u.r);
 }
 
 void vs_submit_request(struct http_req *r)
@@ -196,6 +215,8 @@ void vs_submit_request(struct http_req *r)
     op->is_submit = true;
     op->id_wait.done = on_id;
     int rc = id_source_take(op->u.l->ids, r, &op->id_wait, &op->u.path.fid);
+    if (rc == 0)
+        rc = await_clock(op);
     if (rc == 0)
         begin(op);
     else if (rc == DFS_EAGAIN)

@@ -43,6 +43,8 @@ struct upload {
     uint64_t paused_ns; /* since when, while the body comes; or 0 */
     void (*on_stage_ready)(struct upload *u); /* instead of reading on */
     uint64_t counted_bytes; /* in the server's uploads */
+    bool has_queued;        /* among those; its turn resumes the request */
+    bool has_awaited_clock; /* clock_wait.h */
 
     /* what is stored around the data */
     struct bytes name, mime, pairs;

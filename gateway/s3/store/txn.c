@@ -14,7 +14,7 @@ void s3_txn_init(struct s3_txn *t, struct s3_holder *holder, struct map_txn *map
 
     *t = (struct s3_txn){.holder = holder, .map = map, .now_ms = now_ms, .now_s = now_ms / 1000, .result = S3__RESULT__INIT};
     t->rows = (struct txn){.map = map, .arena = &t->arena, .now_ms = now_ms, .date_ms = times.latest_ns / NS_PER_MS};
-    t->doubts_time = times.earliest_ns != times.latest_ns;
+    t->doubts_time = times.earliest_ns != times.latest_ns || times.awaits_vote;
 }
 
 /* Writes the counters only if they have changed, so that a transaction that only reads appends nothing to the journal. */

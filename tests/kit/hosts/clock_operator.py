@@ -5,7 +5,8 @@ The rules, which hold during the doubt and after it:
 - A blob has its whole TTL, and an object is not dated in the past.
 - A default retention is exact, or its write gets 503.
 - `dfs undo -since` finds what was deleted.
-- A clock that is outvoted changes no date, and causes no 503."""
+- A clock that is outvoted changes no date, and causes no 503.
+- For blobs and retentions, this holds even before the masters have voted on the jump."""
 import contextlib
 import datetime
 import email.utils
@@ -161,3 +162,28 @@ class ClockOperator:
             self.check_credentials('later')
             self.check_retention(may_wait=event == 'correction')
             self.check_lifetimes(is_exact=event in ('pause', 'outvoted jump'))
+
+    def precede_vote(self, request: str) -> None:
+        """One request is sent at the moment of the jump."""
+        with self.running():
+            self.prepare()
+            fid = self.brief.create(self.node, 0, b'old')
+            for clock in self.clocks[:1] if request == 'outvoted put' else [*self.clocks, self.client_clock]:
+                clock.set(3 * DAY_S)
+            if request == 'retention':
+                self.check_retention(may_wait=True)
+            elif request == 'delete':
+                self.plain.change(self.node, self.deleted, None)
+                said = self.command('undo', '-since=10m')
+                self.c.ok('the blob is undeleted', self.plain.read(self.node, self.deleted) == {b'blob'}, said)
+            else:
+                self.check_put(fid)
+
+    def check_put(self, fid: str) -> None:
+        self.brief.change(self.node, fid, b'new')
+        said = self.command('undo', '-dryRun', fid)[1]  # Last-Modified would hide a date in the future
+        date = re.search(r'the version of (.*) UTC', said)[1]
+        age_s = time.time() - datetime.datetime.fromisoformat(date + '+00:00').timestamp()
+        self.c.ok('the date of the blob', abs(age_s) < SLACK_S, age_s)
+        self.restart()
+        self.c.equal('the blob with a TTL', self.brief.read(self.node, fid), {b'new'})
