@@ -239,7 +239,7 @@ static int take_volume(void *a, const ProtobufCMessage *response)
     const DfsPb__TrashVolume *v = (const DfsPb__TrashVolume *)response;
 
     return add_holding(a, v->collection, (struct holding){.volume_id = v->id, .served = v->served, .member = v->member,
-                       .is_s3 = v->is_s3,
+                       .is_s3 = v->is_s3, .deletion_time_ns = v->deletion_time_ns,
                        .dropped_ns = v->dropped_ns, .newest_ns = v->newest_ns, .digest = v->digest, .files = v->files});
 }
 

@@ -25,7 +25,7 @@ struct holding {
     bool served, member;
     bool is_s3;  /* its collection holds the content of S3 objects */
     bool legacy; /* served by a program without a trash */
-    uint64_t dropped_ns, newest_ns, digest, files;
+    uint64_t dropped_ns, newest_ns, digest, files, deletion_time_ns;
     struct version_list versions; /* of the last trash_list_versions(), sorted */
 };
 

@@ -1,6 +1,7 @@
 /* `dfs undo`: chooses among the versions that the replicas keep, and has one replica write the chosen version again. */
 #include "cli/undo/undo.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -10,6 +11,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/system_clock.h"
 #include "net/text/reporter.h"
 
 #define POLLS_IN_A_DROP 20
@@ -19,7 +21,9 @@
 struct undoing {
     struct trash_client trash_client;
     uint64_t since_ns; /* 0: undo the last change of each file */
+    uint64_t began_ns; /* Unix time, just after the servers have told theirs */
     uint64_t files, volumes;
+    uint64_t doubtful, doubtful_since_ns; /* what -since may have missed, and the time that would include it */
     bool waited_in_vain;
     bool met_drop; /* while a drop is in progress, the masters accept no volume of that collection */
 };
@@ -27,6 +31,44 @@ struct undoing {
 static struct undoing *undoing_of(struct trash_client *a)
 {
     return CONTAINER_OF(a, struct undoing, trash_client);
+}
+
+/* ---- servers that date by an earlier time ---- */
+
+/* Translates a -since that lies in the future of the volume's servers to their time.  Any other stays as it is. */
+static uint64_t servers_since_ns(const struct undoing *u, struct holdings volume)
+{
+    uint64_t age_ns = u->began_ns - min_u64(u->began_ns, u->since_ns);
+    uint64_t since_ns = u->since_ns;
+
+    HOLDINGS_EACH(h, volume) {
+        uint64_t time_ns = h->deletion_time_ns;
+
+        if (time_ns > age_ns && time_ns < u->since_ns && !clocks_agree(time_ns, u->began_ns))
+            since_ns = min_u64(since_ns, time_ns - age_ns);
+    }
+    return since_ns;
+}
+
+/* It is not restored, because it may as well have been deleted before the clock jumped. */
+static void note_doubtful(struct undoing *u, uint64_t since_ns)
+{
+    if (u->doubtful == 0 || since_ns < u->doubtful_since_ns)
+        u->doubtful_since_ns = since_ns;
+    u->doubtful++;
+}
+
+static void report_doubtful(struct undoing *u)
+{
+    uint64_t since_s = u->doubtful_since_ns / NS_PER_S;
+
+    if (u->doubtful == 0)
+        return;
+    TRASH_FAIL(&u->trash_client,
+               "-since may have missed %s, because a clock has jumped or is wrong. By the servers' earlier time it "
+               "means %s; to restore from then on, use -since=@%" PRIu64,
+               phrase_count(u->doubtful, "file or volume", "files or volumes").text, phrase_time(since_s).text,
+               since_s);
 }
 
 /* ---- files ---- */
@@ -155,13 +197,19 @@ static void undo_named(struct trash_client *a, struct holdings volume, const str
 /* Versions of every age are listed: a replica that was offline dates a deletion too late, and only its peer has the right time. */
 static void undo_recent(struct trash_client *a, struct holdings volume)
 {
+    struct undoing *u = undoing_of(a);
+    uint64_t earlier_ns = servers_since_ns(u, volume);
     struct version_list all = {0};
     bool listed = trash_list_versions(a, volume, (DfsPb__TrashRequest){0}, NULL, &all);
 
     for (size_t i = 0; i < all.count && listed;) {
         struct version_list versions = version_list_of_key(&all, all.v[i].key);
+        struct choice chosen = choose(versions, NULL, u->since_ns);
+        struct choice earlier = choose(versions, NULL, earlier_ns);
 
-        undo_file(a, volume, choose(versions, NULL, undoing_of(a)->since_ns));
+        if (earlier.dead != chosen.dead && !same_content(earlier.dead, earlier.live))
+            note_doubtful(u, earlier_ns);
+        undo_file(a, volume, chosen);
         i += versions.count;
     }
     free(all.v);
@@ -189,6 +237,7 @@ static bool undo_drop(struct trash_client *a, struct holdings volume, const stru
 static void undo_volume(struct trash_client *a, struct holdings volume)
 {
     uint64_t since_ns = undoing_of(a)->since_ns;
+    uint64_t earlier_ns = servers_since_ns(undoing_of(a), volume);
     const struct holding *best = dropped_best(volume);
     bool served = false, by_dfs = false, is_s3 = false;
 
@@ -210,6 +259,8 @@ static void undo_volume(struct trash_client *a, struct holdings volume)
     }
     if (!served && best != NULL && best->dropped_ns >= since_ns)
         served = undo_drop(a, volume, best);
+    else if (!served && best != NULL && best->dropped_ns >= earlier_ns)
+        note_doubtful(undoing_of(a), earlier_ns);
     if (served && since_ns != 0)
         undo_recent(a, volume);
 }
@@ -220,6 +271,7 @@ static void run(struct undoing *u)
 {
     struct trash_client *a = &u->trash_client;
 
+    u->began_ns = clock_wall_ns();
     if (u->since_ns != 0)
         printf("Looking for what was deleted or overwritten since %s.\n", phrase_time(u->since_ns / NS_PER_S).text);
     if (a->named.count > 0)
@@ -232,6 +284,7 @@ static void run(struct undoing *u)
         printf("%s and %s %s.\n", phrase_count(u->volumes, "volume", "volumes").text,
                phrase_count(u->files, "single file", "single files").text,
                a->o->dry_run ? "would be restored" : "were restored");
+    report_doubtful(u);
 }
 
 int tool_undo(const struct tool_options *o, int argc, char **argv)

@@ -2,12 +2,14 @@
 """Wrong clocks where no majority of masters exists (net/sys/CLOCKS.md): a single node, and one master with separate servers.
 sim: yes"""
 import os
+import re
+import socket
 import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask
+from kit.client import ask, json_of
 from kit.clocks import DAY_S, WallClock
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
@@ -146,10 +148,62 @@ def a_ttl_waits_during_a_jump_of_years(c):
     with S3Server(o.dfs, ['-s3.partitions=1']) as node:
         clock = WallClock(node)
         brief, lasting = put(node.up(), b'old', '1h'), put(node, b'old', '')
+        deleted = put(node, b'old', '1h')
+        node.delete(deleted)
         clock.set(3650 * DAY_S)
         c.equal('the writes', [node.write(x, b'new') for x in (brief, lasting)], [503, 201])
+        c.ok('an undo would begin a TTL too', 'a TTL cannot begin' in (said := node.command('undo', deleted)[1]), said)
         clock.set(0)
         c.equal('after the correction', [node.write(x, b'newer') for x in (brief, lasting)], [201, 201])
+
+
+def a_separate_server_awaits_the_vote(c, masters, is_submitted):
+    with ReplicaCluster(o.dfs, masters, 2) as s:
+        clock = WallClock(*s.everybody())
+        fid = s.up().put(b'old', '001', 'ttl=5m')
+        time.sleep(3)
+        clock.set(600)
+        status, _, body = ask(s.volume_nodes[0].volume, '/submit?ttl=5m&replication=001' if is_submitted else '/' + fid, 'PUT', b'new')
+        c.equal('a write at the moment of the jump', status, 201)
+        fid = json_of(body).get('fid', fid)
+        s.end()
+        c.equal('the blob after a restart', s.up().converge().volume_nodes[0].read(fid), b'new')
+
+
+def an_abandoned_wait_changes_nothing(c):
+    with ReplicaCluster(o.dfs, 1, 2) as s:
+        wrong, right = s.volume_nodes
+        clock = WallClock(wrong)
+        s.up()
+        fids = {method: s.put(b'old', '001') for method in ('PUT', 'DELETE')}
+        time.sleep(3)
+        clock.set(600)
+        for method, fid in fids.items():
+            body = 'Content-Length: 4\r\n\r\nlate' if method == 'PUT' else '\r\n'
+            with socket.create_connection(wrong.volume.split(':')) as connection:
+                connection.sendall(f'{method} /{fid} HTTP/1.1\r\nHost: x\r\n{body}'.encode())
+                time.sleep(0.5)
+            c.equal(f'the write after the {method}', right.write(fid, b'new'), 201)
+        time.sleep(5)
+        c.equal('the blobs', [right.read(x) for x in fids.values()], [b'new'] * 2)
+
+
+def undo_admits_what_it_may_have_missed(c, event):
+    def undo(since):
+        return run([o.dfs, 'undo', '-master=' + node.master, '-since=' + since], env=clock.env)
+
+    with S3Server(o.dfs, ['-s3.partitions=1'], {'DFS_TEST_TIMER_FACTOR': '30'}) as node:
+        clock = WallClock() if event == 'wrong client' else WallClock(node)
+        fid = put(node.up(), b'kept', '')
+        clock.set(3600 if event == 'wrong client' else 400 * DAY_S)
+        c.equal('the status while nothing is deleted', undo('10m')[0], 0)
+        c.equal('the deletion', node.delete(fid), 202)
+        time.sleep(15 if event == 'trusted pause' else 0)
+        status, said = undo('10m')
+        advice = re.search(r'-since=(@\d+)', said)
+        if c.ok('it fails, and advises a time', status == 1 and advice, said):
+            c.equal('that restores the blob', (undo(advice[1])[0], node.read(fid)), (0, b'kept'))
+            c.equal('the first command again', undo('10m')[0], 0)
 
 
 def a_separate_gateway_starts_with_a_wrong_clock(c):
@@ -221,6 +275,9 @@ run_cases(checks, [*((a_single_node_loses_nothing, x, at_boot) for x in (AHEAD_S
                    (a_single_node_catches_up, False), (a_single_node_catches_up, True), a_single_node_that_boots_ahead_keeps_its_trash,
                    *((a_separate_server_starts_with_a_wrong_clock, *x) for x in ((False, True), (False, False), (True, True), (True, False))),
                    separate_processes_resume_after_a_pause, a_ttl_waits_during_a_jump_of_years,
+                   (a_separate_server_awaits_the_vote, 1, False), (a_separate_server_awaits_the_vote, 3, True),
+                   an_abandoned_wait_changes_nothing,
+                   *((undo_admits_what_it_may_have_missed, x) for x in ('doubted pause', 'trusted pause', 'wrong client')),
                    a_keyed_server_returns_after_a_pause, a_separate_gateway_starts_with_a_wrong_clock,
                    (the_status_names_the_clock_of_a_gateway, False, AHEAD_S, 'a gateway on 127.0.0.1 is 90 days ahead'),
                    (the_status_names_the_clock_of_a_gateway, False, -AHEAD_S, 'a gateway on 127.0.0.1 is 90 days behind'),

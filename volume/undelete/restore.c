@@ -10,6 +10,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/loop_call.h"
 #include "net/sys/possible_times.h"
+#include "volume/engine/lifetime_stamp.h"
 #include "volume/engine/trash/trash.h"
 #include "volume/grpc/access.h"
 #include "volume/replica/replicate.h"
@@ -172,6 +173,8 @@ int restore_write(struct rpc *c, const struct needle *n, struct bytes data)
 
     if (needle_expired(NEEDLE_V3, n, clock_wall_s()))
         return rpc_fail(c, DFS_ENOTFOUND, "its TTL has expired");
+    if (!ttl_is_none(n->ttl) && !lifetime_stamp_is_valid())
+        return rpc_fail(c, DFS_EUNAVAILABLE, LIFETIME_STAMP_INVALID);
     r.write = (struct replicated_write){
         .l = &deps_of(c)->data->loops[0], .fid = {q->volume_id, n->cookie, n->key}, .meta = *n, .done = end};
     r.write.text_bytes = text_bytes(n, data);

@@ -6,10 +6,12 @@
 #include "needle/err.h"
 #include "net/client/manifest.h"
 #include "net/pb/trash.pb-c.h"
+#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "volume/base/budget.h"
 #include "volume/base/collection_limits.h"
+#include "volume/engine/lifetime_stamp.h"
 #include "volume/engine/shards/store_shards.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_slots.h"
@@ -65,6 +67,17 @@ static int send_data(struct rpc *c, const void *data, size_t n)
 
 /* ---- volumes ---- */
 
+/* No timestamp could follow a jump ahead by a year while that was doubted.  The trash omits such a step for as long
+ * as it keeps the deletions of that time. */
+static uint64_t deletion_time_ns(struct rpc *c)
+{
+    uint64_t kept_ns = (uint64_t)(deps_of(c)->data->node->o.undo_days * 86400) * NS_PER_S;
+    uint64_t trash_time_ns = cluster_clock_expiry_for_ns(kept_ns);
+    uint64_t latest_ns = clock_latest_ns();
+
+    return latest_ns > trash_time_ns + LIFETIME_STAMP_AHEAD_MAX_NS ? trash_time_ns : latest_ns;
+}
+
 static int send_kept(void *c, const struct trash_volume *v)
 {
     DfsPb__TrashVolume m = DFS_PB__TRASH_VOLUME__INIT;
@@ -75,6 +88,7 @@ static int send_kept(void *c, const struct trash_volume *v)
     m.newest_ns = v->newest_ns;
     m.digest = v->digest;
     m.files = v->files;
+    m.deletion_time_ns = deletion_time_ns(c);
     m.is_s3 = collection_holds_content(store_collection_role(deps_of(c)->store, v->collection));
     return rpc_send(c, &m.base);
 }
@@ -140,6 +154,7 @@ static int run_volumes(struct rpc *c)
         m.id = all[i].id;
         m.collection = all[i].collection;
         m.served = true;
+        m.deletion_time_ns = deletion_time_ns(c);
         m.is_s3 = collection_holds_content(all[i].role);
         m.member = set.role != SET_OUTSIDE && set.role != SET_BACKFILLING;
         rc = rpc_send(c, &m.base);
