@@ -51,6 +51,7 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_VOLUME_LS] = tool_volume_ls,
     [CMD_COLLECTION_LS] = tool_collection_ls,
     [CMD_CLUSTER] = tool_cluster,
+    [CMD_OK_TO_STOP] = tool_ok_to_stop,
     [CMD_DRAIN] = tool_drain,
     [CMD_SEAL] = tool_seal,
     [CMD_UNSEAL] = tool_unseal,

@@ -20,6 +20,7 @@
 #include "cli/waiting_master.h"
 #include "gateway/fs/fs_server.h"
 #include "gateway/journal/tail_volumes.h"
+#include "gateway/nbd/client_hints.h"
 #include "gateway/nbd/nbd_server.h"
 #include "gateway/s3/s3_server.h"
 #include "master/journal_roots.h"
@@ -29,6 +30,7 @@
 #include "net/client/master_follower.h"
 #include "net/client/master_lists.h"
 #include "net/health/file_error.h"
+#include "net/health/own_daemons.h"
 #include "net/health/own_name.h"
 #include "net/health/process_metrics.h"
 #include "net/keyring.h"
@@ -262,12 +264,38 @@ static void name_origin(const struct config *c, enum command_id part, const char
         master_list_set_origin(masters, c->ini_path);
 }
 
+static void name_daemon(enum own_daemon daemon, const char *host, uint32_t port)
+{
+    char address[ADDR_TEXT_MAX];
+
+    addr_join(bytes_str(host), port, address);
+    own_daemons_add(daemon, address);
+}
+
+/* A daemon that still waits for its directory counts too, because it may start at any time. */
+static void name_own_daemons(const struct config *c)
+{
+    char address[ADDR_TEXT_MAX];
+
+    if (c->cmd == CMD_SERVER && c->common.run_master)
+        name_daemon(OWN_MASTER, c->master.ip, c->master.port);
+    if (config_runs_gateway(c, c->cmd, CMD_S3))
+        name_daemon(OWN_S3, c->s3.ip, c->s3.peer_port);
+    if (config_runs_gateway(c, c->cmd, CMD_FS))
+        name_daemon(OWN_FS, c->fs.ip, c->fs.peer_port);
+    if (config_runs_gateway(c, c->cmd, CMD_NBD)) {
+        client_hints_address(&c->nbd, address);
+        own_daemons_add(OWN_NBD, address);
+    }
+}
+
 static int start_volume(struct process *p)
 {
     const struct config *c = p->config;
     struct volume_options o = c->volume;
     struct stat st;
 
+    name_own_daemons(c);
     o.master_device = p->master != NULL && disk_stat(c->master.dir, &st) == 0 ? st.st_dev : 0;
     o.state_dirs[0] = p->dirs->state_dirs[0] != NULL ? c->master.dir : NULL;
     for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)

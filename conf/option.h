@@ -102,6 +102,7 @@ enum command_id {
     CMD_UNDO,
     CMD_PURGE,
     CMD_CLUSTER,
+    CMD_OK_TO_STOP,
     CMD_BALANCE,
     CMD_DRAIN,
     CMD_DISK_DRAIN,
@@ -159,7 +160,8 @@ typedef __uint128_t option_scope;
 /* The administration commands that have -dryRun, and all of them. */
 #define IN_CHANGES \
     (IN_MOVES | IN(ACCEPT) | IN(SEAL) | IN(UNSEAL) | IN(VACUUM) | IN(COLLECTION_SET) | IN(COLLECTION_RM) | IN(DISK_REPLACE))
-#define IN_ADMIN (IN_CHANGES | IN_EC | IN_LISTS | IN(STATUS) | IN(TOP) | IN(CLUSTER) | IN(SCRUB) | IN(DISK_CLEAR))
+#define IN_ADMIN \
+    (IN_CHANGES | IN_EC | IN_LISTS | IN(STATUS) | IN(TOP) | IN(CLUSTER) | IN(OK_TO_STOP) | IN(SCRUB) | IN(DISK_CLEAR))
 #define IN_DISK_COPIES (IN(NBD_IMPORT) | IN(NBD_EXPORT) | IN(NBD_RESTORE))
 #define IN_DISKS IN_RANGE(NBD_CREATE, NBD_RESTORE)
 #define IN_S3_TOOLS IN_RANGE(S3_KEY, S3_CHECK)

@@ -64,6 +64,7 @@ struct tool_options {
     bool use_public_url;
     bool fsync, overwrite, allow_stale;
     uint32_t timeout_ms;
+    uint32_t planned_stop_ms;   /* ok-to-stop: -for, or 0 */
     uint32_t status_timeout_ms; /* from here on: status, cluster, balance, volume drain, volume accept */
     bool waits_for_balance;     /* also for the ec commands; separate from `wait`, whose default differs */
     bool json, now, apply, cancel, wait, watch, dry_run;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "master/master.h"
+#include "master/planned_stops.h"
 #include "needle/check.h"
 
 bool admin_locks_logged(const struct master_server *m)
@@ -37,6 +38,8 @@ void admin_locks_take_over(struct master_server *m)
 
     memset(m->locks, 0, sizeof m->locks);
     for (uint32_t i = 0; i < a->lock_count; i++) {
+        if (planned_stop_is_lock(&a->locks[i]))
+            continue;
         m->locks[i].state = a->locks[i];
         admin_lock_renew(m, &m->locks[i]);
     }

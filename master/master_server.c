@@ -17,6 +17,7 @@
 #include "master/inventory/inventory.h"
 #include "master/journals/root_watch.h"
 #include "master/master.h"
+#include "master/planned_stops.h"
 #include "master/repair/repair.h"
 #include "master/sets/controller.h"
 #include "master/sets/server_clocks.h"
@@ -89,6 +90,7 @@ static void on_sweep(void *arg)
     emptied_volumes_sweep(m);
     node_reach_sweep(m);
     admin_locks_sweep(m);
+    planned_stops_sweep(m);
     registry_sweep(m);
     root_watch_step(m);
     adoption_sweep(m);

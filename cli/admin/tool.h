@@ -43,6 +43,8 @@ int tool_ec_encode(const struct tool_options *o, int argc, char **argv);
 int tool_ec_adopt(const struct tool_options *o, int argc, char **argv);
 int tool_ec_discard(const struct tool_options *o, int argc, char **argv);
 int tool_drain(const struct tool_options *o, int argc, char **argv);
+/* argv: nodes.  Returns 0 if they may be stopped now, and 1 if they may not or if that is unknown. */
+int tool_ok_to_stop(const struct tool_options *o, int argc, char **argv);
 /* argv: a server and a directory; a volume, an optional source, and a target. */
 int tool_disk_drain(const struct tool_options *o, int argc, char **argv);
 int tool_move(const struct tool_options *o, int argc, char **argv);

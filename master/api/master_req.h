@@ -81,6 +81,10 @@ void master_vacuum_run(struct master_req *q);
 void master_seal(struct master_req *q);
 void master_collection_remove(struct master_req *q);
 
+/* ---- stop_http.c ---- */
+/* /node/ok-to-stop, on the leader. */
+void master_ok_to_stop(struct master_req *q);
+
 /* ---- moves_http.c ---- */
 /* /disk/drain and /vol/move, on the leader. */
 void master_disk_drain(struct master_req *q);

@@ -4,6 +4,8 @@
 #include "master/coding/shard_balance.h"
 #include "master/coding/shard_drain.h"
 #include "master/health/replica_status.h"
+#include "master/health/stop_check.h"
+#include "master/health/unused_servers.h"
 #include "master/repair/accept.h"
 #include "master/repair/balance.h"
 #include "master/repair/drain.h"
@@ -141,6 +143,7 @@ static void begin_balance(struct master_req *q, const struct balance_plan *plan,
 
     if (plan->count > 0 || shard_moves == 0)
         balance_describe(plan, s);
+    unused_servers_report(q->master, s);
     if (!repair_stats_settled(&r->repair_stats))
         reportf(s, "Volumes that are being repaired, moved or compared were skipped.");
     if (asks(q, "apply")) {
@@ -198,9 +201,14 @@ static void reply_drain(struct master_req *q, bool on)
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
     bool done = on && drain_say(q->master->repair, server_of(q), &s);
+    struct data_node *n = topology_find_node(&q->master->topology, bytes_str(server_of(q)));
+    struct stop_verdict verdict = {0};
 
+    if (done && n != NULL && n->up)
+        stop_check_retirement(q->master, n, &verdict);
+    stop_verdict_report(&verdict, &s);
     if (!on && checked)
-        shard_drain_say_dry_run(q->master->coding, topology_find_node(&q->master->topology, bytes_str(server_of(q))), DIR_NONE, &s);
+        shard_drain_say_dry_run(q->master->coding, n, DIR_NONE, &s);
     if (!on && checked)
         drain_say_dry_run(q->master->repair, server_of(q), &s);
     else if (!on)
@@ -210,7 +218,9 @@ static void reply_drain(struct master_req *q, bool on)
                 phrase_count(disks, "of its disks is", "of its disks are").text);
     jsonw_array_end(&w);
     jsonw_put_bool(&w, "Draining", on);
-    jsonw_put_bool(&w, "MayBeStopped", done);
+    jsonw_put_bool(&w, "MayBeStopped", done); /* commands wait for it, so it ignores the other daemons */
+    if (done)
+        stop_verdict_json(&verdict, &w);
     jsonw_put_bool(&w, "Checked", checked);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);

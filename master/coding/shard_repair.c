@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "master/coding/shard_room.h"
+#include "master/planned_stops.h"
 #include "master/repair/step.h"
 #include "needle/check.h"
 
@@ -102,7 +103,7 @@ static uint64_t expected_until_ms(const struct coding *c, const struct shard_set
         until_ms = max_u64(h->node != NULL ? h->node->up_ms : 0, r->leader_epoch_ms) +
                    max_u64(c->master->options.repair_delay_ms, LISTING_MS);
     else if (h->away_ms > r->hurry_ms)
-        until_ms = h->away_ms + c->master->options.repair_delay_ms;
+        until_ms = h->away_ms + planned_stop_delay_ms(c->master, h->url, h->away_ms);
     if (r->mass_failure_ms > r->hurry_ms && shard_set_view_spare(s) > 0)
         until_ms = max_u64(until_ms, r->mass_failure_ms + MASS_FAILURE_GUARD_MS);
     return until_ms > coding_now_ms(c) ? until_ms : 0;

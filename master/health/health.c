@@ -13,11 +13,13 @@
 #include "master/health/min_replicas_status.h"
 #include "master/health/mirror_health.h"
 #include "master/health/node_health.h"
+#include "master/health/offline_servers.h"
 #include "master/health/partition_status.h"
 #include "master/health/policy_health.h"
 #include "master/health/raft_findings.h"
 #include "master/health/s3_health.h"
 #include "master/health/site_loss.h"
+#include "master/health/unused_servers.h"
 #include "master/health/vdisk_health.h"
 #include "master/journals/root_watch.h"
 #include "master/lookup.h"
@@ -222,7 +224,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     char overview[FINDING_TEXT_MAX] = "";
     struct reporter in_overview = finding_reporter(overview, now_s);
     bool known;
-    uint32_t redundant_sites = 0;
+    struct phrase redundant = {""};
 
     findings_clear(e.out, h->files.began_s);
     check_masters(&e);
@@ -252,7 +254,8 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_rebuild_room(&e, &h->rebuild_turn);
         check_settling(h, &e);
         check_slots(&e);
-        redundant_sites = check_site_loss(&e, h->sites);
+        check_unused_servers(&e);
+        redundant = check_site_loss(&e, h->sites);
     } else {
         mirror_reports_clear(&h->mirrors);
     }
@@ -260,12 +263,13 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         file_count_say(e.files, &m->topology, e.out, c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0,
                        overview);
     coding_say_summary(m, &in_overview);
-    if (redundant_sites > 0 && e.out->verdict == SEVERITY_FINE)
-        finding_say(overview, "Any one of the %u data centers may fail.", redundant_sites);
+    if (redundant.text[0] != '\0' && e.out->verdict == SEVERITY_FINE)
+        finding_say(overview, "Any one of the %s may fail.", redundant.text);
     if (m->topology.nodes_up >= replica_placement_copies(m->default_placement)) /* else new files get fewer replicas */
         e.out->capacity.replicas = replica_placement_copies(m->default_placement);
     e.out->capacity.room_bytes = default_room_bytes(m, &e.out->capacity);
     findings_date(e.out, &h->shown, now_s);
+    offline_servers_claim_findings(&e);
     findings_group(e.out);
     findings_summarize(e.out, overview);
 }

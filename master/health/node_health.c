@@ -6,6 +6,7 @@
 
 #include "master/master.h"
 #include "master/sets/server_clocks.h"
+#include "master/topology/placement.h"
 #include "net/health/findings_format.h"
 #include "net/sys/log.h"
 #include "net/sys/system_clock.h"
@@ -81,6 +82,8 @@ struct traffic node_health_take(struct data_node *n, struct bytes json, uint32_t
             dir_history_parse(json, &n->health->dirs);
         if (node_health_is_current(n))
             increase = traffic_since(&report->traffic, &n->health->traffic);
+        else
+            own_daemons_parse(json, &n->health->daemons);
         keep(n, report, peer_list, loop_now_ms(loop));
         n->has_failed_disk = false;
         n->has_journal_dir_fault = false;
@@ -91,6 +94,25 @@ struct traffic node_health_take(struct data_node *n, struct bytes json, uint32_t
     }
     free(report);
     return increase;
+}
+
+const struct data_node *node_health_beside_master(const struct topology *t, const char *master)
+{
+    const struct data_node *found = NULL;
+    bool is_ambiguous = false;
+    struct addr at;
+
+    if (addr_parse(bytes_str(master), &at) != 0)
+        return NULL;
+    TOPOLOGY_FOREACH_NODE (n, t) {
+        if (!n->up || strcmp(n->addr.host, at.host) != 0)
+            continue;
+        if (n->health != NULL && strcmp(n->health->daemons.addresses[OWN_MASTER], master) == 0)
+            return n;
+        is_ambiguous |= found != NULL && !placement_same_rack(found, n);
+        found = n;
+    }
+    return is_ambiguous ? NULL : found;
 }
 
 const struct dir_history_unlisted *node_health_next_unlisted(struct topology *t, const struct data_node *n, uint32_t *index)

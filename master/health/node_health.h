@@ -8,6 +8,7 @@
 #include "master/topology/data_node.h"
 #include "net/health/dir_history.h"
 #include "net/health/findings.h"
+#include "net/health/own_daemons.h"
 
 /* Files that have no replica on another server. */
 struct sole_files {
@@ -21,7 +22,7 @@ struct node_health {
     uint64_t down_s;                  /* wall clock; 0 while it responds */
     uint64_t unrebuildable_bytes;     /* of its replicas, by its last trial in rebuild_room.c */
     bool clock_off;                   /* in its last report */
-    uint8_t site;                     /* the number of its data center in the current count of site_loss.c */
+    uint8_t domains[2];               /* its data center and its rack, as the current count of site_loss.c numbers them */
     struct node_probe probe;
     uint64_t report_ms;    /* when its last report arrived */
     uint64_t report_up_ms; /* the fields below belong to the stream that began then */
@@ -29,6 +30,7 @@ struct node_health {
     struct capacity capacity;
     struct traffic traffic;
     struct dir_history dirs;
+    struct own_daemons daemons;
     uint32_t count;
     struct finding list[];
 };
@@ -59,6 +61,10 @@ bool node_health_has_absent_dir(struct topology *t, const struct data_node *n);
 bool node_health_is_starting(const struct master_server *m, const struct data_node *n);
 /* Whether either of those two holds. */
 bool node_health_may_lack_dir(struct master_server *m, const struct data_node *n);
+
+/* A server that is up and shows where the master at "host:port" is: the one in its process, or else one on its host, if all
+ * of those are in one rack.  NULL if there is none. */
+const struct data_node *node_health_beside_master(const struct topology *t, const char *master);
 
 /* Names a finding about a server in a few words, such as "disk full".  Static. */
 const char *node_health_words(const struct finding *f);

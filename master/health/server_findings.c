@@ -7,6 +7,7 @@
 #include "master/health/absent_dirs.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/node_health.h"
+#include "master/health/offline_servers.h"
 #include "master/master.h"
 #include "master/sets/session.h"
 #include "master/topology/disk_report.h"
@@ -20,73 +21,8 @@
 #define LATE_MS             2500u
 /* Whatever -pulseSeconds is here, dfs sends its findings at this interval, and SeaweedFS its heartbeat. */
 #define DEFAULT_HEARTBEAT_S 5u
-/* How long an offline server that no file depends on remains a note. */
-#define MENTIONED_S         86400u
 
 /* ---- offline servers ---- */
-
-static void say_remedy(const struct cluster_check *e, struct finding *f)
-{
-    finding_say(f->advice, "Start it again, or fix its network.");
-    if (e->stats != NULL && f->severity == SEVERITY_AT_RISK)
-        finding_say(f->advice, "If it is permanently lost: %s",
-                    advice_command("dfs volume drain -master %s %s", e->master->self, f->server).text);
-}
-
-/* False if those files have appeared on another server, or were written off. */
-static bool holds_only_replicas(const struct cluster_check *e, const struct data_node *n, bool missed)
-{
-    const struct topo_volume *v = topology_find(&e->master->topology, n->health->sole.volume_id);
-
-    return n->health->sole.data.needles > 0 &&
-           (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->stats == NULL)));
-}
-
-static void report_down(const struct cluster_check *e, const struct data_node *n)
-{
-    const struct repair_node *d = e->stats != NULL ? n->repair_node : NULL;
-    struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
-    uint64_t down_for_s = e->now_s - min_u64(e->now_s, n->health->down_s);
-    bool missed = d != NULL ? d->last.absent > 0 : e->files->under_replicated.needles > 0;
-    bool expected_back = down_for_s < e->master->options.repair_delay_ms / 1000 && (d == NULL || !d->last.draining);
-
-    f.since_s = n->health->down_s;
-    f.follows = FAULT_CLOCK;
-    if (missed || n->health->sole.data.needles > 0)
-        f.faults = FAULT_REPLICAS;
-    finding_say(f.what, "The volume server %s %s.", n->url, n->up ? "does not respond" : "is down");
-    if (holds_only_replicas(e, n, missed)) {
-        f.severity = SEVERITY_UNREADABLE;
-        finding_say(f.what, "It has the only current replica of %s, which cannot be read.",
-                    data_share_phrase(&n->health->sole.data, e->files).text);
-    } else if (!n->up && !missed && !expected_back) {
-        f.severity = SEVERITY_FINE;
-        finding_say(f.what, "No file depends on it.");
-    }
-    if (f.severity != SEVERITY_FINE)
-        say_remedy(e, &f);
-    if (f.severity != SEVERITY_FINE || down_for_s < MENTIONED_S)
-        findings_add(e->out, &f);
-}
-
-/* Servers that went down before this master started: only the Raft log names them. */
-static void report_never_seen(const struct cluster_check *e)
-{
-    const struct repair_nodes *all = &e->master->repair->repair_nodes;
-
-    for (uint32_t i = 0; e->stats != NULL && i < all->count; i++) {
-        const struct repair_node *d = all->all[i];
-        struct finding f;
-
-        if ((d->node != NULL && (d->node->up || d->node->away)) || d->last.absent == 0)
-            continue;
-        f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, d->url);
-        f.faults = FAULT_REPLICAS;
-        finding_say(f.what, "The volume server %s is down.", d->url);
-        say_remedy(e, &f);
-        findings_add(e->out, &f);
-    }
-}
 
 static void report_rejected(const struct cluster_check *e, const struct data_node *n)
 {
@@ -459,8 +395,6 @@ static void check_server(const struct cluster_check *e, const struct data_node *
     }
     if (data_node_is_rejected(n, now_ms))
         report_rejected(e, n);
-    if (n->up || (n->away && (n->claim.to_all || master_leads(e->master))))
-        report_down(e, n);
 }
 
 void check_servers(const struct cluster_check *e)
@@ -470,7 +404,7 @@ void check_servers(const struct cluster_check *e)
     TOPOLOGY_FOREACH_NODE (n, t)
         if (n->health != NULL)
             check_server(e, n);
-    report_never_seen(e);
+    check_offline_servers(e);
     if (!master_leads(e->master))
         return;
     if (!controller_is_active(e->master->controller))

@@ -1,4 +1,5 @@
-/* Numbers the data centers at the start of each count, so that a volume costs one look at each of its replicas and shards. */
+/* Numbers the data centers and the racks at the start of each count, so that a volume costs one look at each of its
+ * replicas and shards for each of the two levels. */
 #include "master/health/site_loss.h"
 
 #include <stdio.h>
@@ -9,43 +10,50 @@
 #include "master/health/raft_findings.h"
 #include "master/locations.h"
 #include "master/master.h"
+#include "master/topology/rack_census.h"
 #include "master/topology/volume_layout.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
 
-/* Sites are numbered from 1.  Further ones share NO_SITE, whose loss is not evaluated. */
-#define SITES_MAX    32u
-#define NO_SITE      0u
-#define RACKS_MAX    10u /* no replication uses more in one data center */
-#define NOTES_MAX    4u
-#define REPLICATIONS 256u /* by replica_placement_to_byte() */
+/* The failure domains of a level are numbered from 1.  Further ones share NO_DOMAIN, whose loss is not evaluated. */
+#define DOMAINS_MAX 64u
+#define NO_DOMAIN   0u
+#define NOTES_MAX   4u /* for each level */
 
-struct site {
-    char name[TOPOLOGY_NAME_MAX + 1];
-    uint32_t voters; /* that are up */
-    /* Its volume servers that are up and are not being drained. */
-    uint32_t rack_count;
-    struct rack {
-        const struct data_node *first;
-        uint32_t servers;
-    } racks[RACKS_MAX];
+enum level_id { LEVEL_SITE, LEVEL_RACK, LEVELS };
+
+static const struct wording {
+    const char *one, *many;
+    const char *across_three, *across_two; /* replications with three replicas */
+    const char *option;                    /* the value of -domain */
+} wordings[LEVELS] = {
+    [LEVEL_SITE] = {"data center", "data centers", "200", "101", "dc"},
+    [LEVEL_RACK] = {"rack", "racks", "020", "011", "rack"},
+};
+
+struct domain {
+    char data_center[TOPOLOGY_NAME_MAX + 1], rack[TOPOLOGY_NAME_MAX + 1]; /* the second is "" for a data center */
+    uint32_t voters, servers;                                             /* that are up */
     /* What could not be read without it. */
     struct data_share replicated, coded;
-    bool has_local_replication; /* some of the first has a replication that asks for no other data center */
+    bool has_local_replication; /* some of the first has a replication that asks for no other domain of this level */
+};
+
+struct level {
+    uint32_t count;
+    struct domain domains[1 + DOMAINS_MAX];
+    struct master_name unplaced; /* a voter that is up and whose domain is unknown; or "" */
 };
 
 struct site_count {
-    uint32_t site_count;
-    struct site sites[1 + SITES_MAX];
+    struct level levels[LEVELS];
     uint32_t voters, voters_up;
-    struct master_name unplaced; /* a voter that is up and whose data center is unknown; or "" */
-    bool uses_replication[REPLICATIONS];
 };
 
-/* The site of a data directory, looked up once in each count. */
+/* The server of a data directory, looked up once in each count. */
 struct location_site {
     bool is_known, is_up;
-    uint8_t site;
+    uint8_t domains[LEVELS];
 };
 
 struct site_survey {
@@ -76,28 +84,29 @@ void site_survey_free(struct site_survey *s)
 
 /* ---- servers and masters ---- */
 
-static uint8_t enter_site(struct site_count *c, const char *name)
+static uint8_t enter_domain(struct level *l, const char *data_center, const char *rack)
 {
-    for (uint32_t i = 1; i <= c->site_count; i++)
-        if (strcmp(c->sites[i].name, name) == 0)
+    for (uint32_t i = 1; i <= l->count; i++)
+        if (strcmp(l->domains[i].rack, rack) == 0 && strcmp(l->domains[i].data_center, data_center) == 0)
             return (uint8_t)i;
-    if (c->site_count == SITES_MAX)
-        return NO_SITE;
-    c->site_count++;
-    snprintf(c->sites[c->site_count].name, sizeof c->sites->name, "%s", name);
-    return (uint8_t)c->site_count;
+    if (l->count == DOMAINS_MAX)
+        return NO_DOMAIN;
+    struct domain *d = &l->domains[++l->count];
+
+    snprintf(d->data_center, sizeof d->data_center, "%s", data_center);
+    snprintf(d->rack, sizeof d->rack, "%s", rack);
+    return (uint8_t)l->count;
 }
 
-static void add_server(struct site *site, const struct data_node *n)
+static void add_server(struct site_count *c, const struct data_node *n)
 {
-    for (struct rack *r = site->racks; r < site->racks + site->rack_count; r++) {
-        if (strcmp(r->first->rack, n->rack) == 0) {
-            r->servers++;
-            return;
-        }
+    for (enum level_id id = 0; id < LEVELS; id++) {
+        struct level *l = &c->levels[id];
+        uint8_t number = n->up ? enter_domain(l, n->data_center, id == LEVEL_RACK ? n->rack : "") : NO_DOMAIN;
+
+        n->health->domains[id] = number;
+        l->domains[number].servers += n->up;
     }
-    if (site->rack_count < RACKS_MAX)
-        site->racks[site->rack_count++] = (struct rack){.first = n, .servers = 1};
 }
 
 /* A master without -dataCenter, such as one of release 0.4.0, is where the volume servers of its host are.  NULL: unknown. */
@@ -120,6 +129,29 @@ static const char *data_center_of(const struct topology *t, const struct raft_me
     return found;
 }
 
+static void add_voter(struct site_count *c, const struct topology *t, const struct raft_member *member)
+{
+    struct level *sites = &c->levels[LEVEL_SITE], *racks = &c->levels[LEVEL_RACK];
+    struct master_name name = master_name(member->address);
+    const char *data_center = data_center_of(t, member);
+    const struct data_node *beside = node_health_beside_master(t, name.text);
+
+    c->voters_up++;
+    if (data_center != NULL)
+        sites->domains[enter_domain(sites, data_center, "")].voters++;
+    else
+        sites->unplaced = name;
+    if (beside != NULL)
+        racks->domains[enter_domain(racks, beside->data_center, beside->rack)].voters++;
+    else
+        racks->unplaced = name;
+}
+
+static bool has_several_domains(const struct site_count *c)
+{
+    return c->levels[LEVEL_SITE].count > 1 || c->levels[LEVEL_RACK].count > 1;
+}
+
 static void add_masters(struct site_count *c, const struct master_server *m)
 {
     const struct raft_view *v = raft_view(m->raft);
@@ -127,18 +159,11 @@ static void add_masters(struct site_count *c, const struct master_server *m)
 
     for (const struct raft_member *member = v->members; member < end; member++)
         if (member->voter && member->up && member->data_center[0] != '\0')
-            (void)enter_site(c, member->data_center);
-    for (const struct raft_member *member = v->members; member < end && c->site_count > 1; member++) {
+            (void)enter_domain(&c->levels[LEVEL_SITE], member->data_center, "");
+    for (const struct raft_member *member = v->members; member < end && has_several_domains(c); member++) {
         c->voters += member->voter;
-        if (!member->voter || !member->up)
-            continue;
-        const char *name = data_center_of(&m->topology, member);
-
-        c->voters_up++;
-        if (name != NULL)
-            c->sites[enter_site(c, name)].voters++;
-        else
-            c->unplaced = master_name(member->address);
+        if (member->voter && member->up)
+            add_voter(c, &m->topology, member);
     }
 }
 
@@ -150,33 +175,28 @@ void site_survey_begin(struct site_survey *s)
     memset(c, 0, sizeof *c);
     if (!master_leads(m))
         return;
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
-        if (n->health == NULL)
-            continue;
-        n->health->site = n->up ? enter_site(c, n->data_center) : NO_SITE;
-        if (n->up && !n->draining)
-            add_server(&c->sites[n->health->site], n);
-    }
+    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+        if (n->health != NULL)
+            add_server(c, n);
     add_masters(c, m);
-    c->uses_replication[replica_placement_to_byte(m->default_placement)] = true;
 }
 
 /* ---- volumes ---- */
 
-static uint8_t site_of(const struct data_node *n)
+static uint8_t domain_of(const struct data_node *n, enum level_id id)
 {
-    return n->health != NULL ? n->health->site : NO_SITE;
+    return n != NULL && n->health != NULL ? n->health->domains[id] : NO_DOMAIN;
 }
 
-/* The site that has all current replicas, or NO_SITE. */
-static uint8_t only_site(const struct topo_volume *v)
+/* The domain that has all current replicas, or NO_DOMAIN. */
+static uint8_t only_domain(const struct topo_volume *v, enum level_id id)
 {
     uint32_t named = topo_volume_named(v);
 
     for (uint32_t i = 1; i < named; i++)
-        if (site_of(v->replicas[i].node) != site_of(v->replicas[0].node))
-            return NO_SITE;
-    return named > 0 ? site_of(v->replicas[0].node) : NO_SITE;
+        if (domain_of(v->replicas[i].node, id) != domain_of(v->replicas[0].node, id))
+            return NO_DOMAIN;
+    return named > 0 ? domain_of(v->replicas[0].node, id) : NO_DOMAIN;
 }
 
 static struct location_site locate(struct site_survey *s, uint32_t number)
@@ -190,18 +210,21 @@ static struct location_site locate(struct site_survey *s, uint32_t number)
     if (is_cached && s->locations[number - 1].is_known)
         return s->locations[number - 1];
     const struct data_node *n = locations_server(&s->master->grower.plans.locations, number);
-    struct location_site found = {.is_known = true, .is_up = n != NULL, .site = n != NULL ? site_of(n) : NO_SITE};
+    struct location_site found = {.is_known = true, .is_up = n != NULL};
 
+    for (enum level_id id = 0; id < LEVELS; id++)
+        found.domains[id] = domain_of(n, id);
     if (is_cached)
         s->locations[number - 1] = found;
     return found;
 }
 
-/* `index_site` has all replicas of the volume's index, without which its shards are of no use. */
-static void add_shards(struct site_survey *s, const struct topo_volume *v, uint64_t files, uint8_t index_site)
+static void add_shards(struct site_survey *s, enum level_id id, const struct topo_volume *v, uint64_t files)
 {
     const struct fsm *state = raft_cluster_fsm(s->master->raft);
-    uint8_t in_site[1 + SITES_MAX] = {0};
+    struct level *l = &s->counting.levels[id];
+    uint8_t index_domain = only_domain(v, id); /* the shards are of no use without a replica of the index */
+    uint8_t in_domain[1 + DOMAINS_MAX] = {0};
     uint32_t present = 0;
     struct set_record set;
     struct shard_record shards;
@@ -214,27 +237,37 @@ static void add_shards(struct site_survey *s, const struct topo_volume *v, uint6
         struct location_site at = locate(s, h->location);
 
         present += at.is_up;
-        in_site[at.site] += at.is_up;
+        in_domain[at.domains[id]] += at.is_up;
     }
-    for (uint32_t i = 1; i <= s->counting.site_count; i++)
-        if (i == index_site || (present >= shards.data_shards && present - in_site[i] < shards.data_shards))
-            data_share_add(&s->counting.sites[i].coded, volume_layout_role(v->layout), files);
+    for (uint32_t i = 1; i <= l->count; i++)
+        if (i == index_domain || (present >= shards.data_shards && present - in_domain[i] < shards.data_shards))
+            data_share_add(&l->domains[i].coded, volume_layout_role(v->layout), files);
+}
+
+static bool spans(struct replica_placement rp, enum level_id id)
+{
+    return rp.other_data_centers > 0 || (id == LEVEL_RACK && rp.other_racks > 0);
+}
+
+static void add_replicas(struct level *l, enum level_id id, const struct topo_volume *v, uint64_t files)
+{
+    uint8_t only = only_domain(v, id);
+
+    if (only == NO_DOMAIN)
+        return;
+    data_share_add(&l->domains[only].replicated, volume_layout_role(v->layout), files);
+    l->domains[only].has_local_replication |= !spans(v->layout->placement, id);
 }
 
 void site_survey_add(struct site_survey *s, const struct topo_volume *v, uint64_t files)
 {
-    struct site_count *c = &s->counting;
-
-    if (c->site_count < 2)
-        return;
-    uint8_t only = only_site(v);
-
-    c->uses_replication[replica_placement_to_byte(v->layout->placement)] = true;
-    if (v->coded) {
-        add_shards(s, v, files, only);
-    } else if (only != NO_SITE) {
-        data_share_add(&c->sites[only].replicated, volume_layout_role(v->layout), files);
-        c->sites[only].has_local_replication |= v->layout->placement.other_data_centers == 0;
+    for (enum level_id id = 0; id < LEVELS; id++) {
+        if (s->counting.levels[id].count < 2)
+            continue;
+        if (v->coded)
+            add_shards(s, id, v, files);
+        else
+            add_replicas(&s->counting.levels[id], id, v, files);
     }
 }
 
@@ -245,85 +278,59 @@ void site_survey_end(struct site_survey *s)
     s->locations = NULL;
 }
 
-/* ---- writes ---- */
-
-/* How many replicas of a new volume fit into the site, if it is the volume's main one. */
-static uint32_t fit_in_main_site(const struct site *site, struct replica_placement rp)
-{
-    uint64_t largest_rack = 0;
-
-    for (const struct rack *r = site->racks; r < site->racks + site->rack_count; r++)
-        largest_rack = max_u64(largest_rack, r->servers);
-    return (uint32_t)(min_u64(largest_rack, 1u + rp.same_rack) + min_u64(site->rack_count - 1, rp.other_racks));
-}
-
-/* How many replicas of a new volume can be placed without the site `lost`, which may be NULL. */
-static uint32_t fit_without(const struct site_count *c, struct replica_placement rp, const struct site *lost)
-{
-    uint64_t in_main = 0, sites = 0;
-
-    for (const struct site *site = c->sites + 1; site <= c->sites + c->site_count; site++) {
-        if (site == lost || site->rack_count == 0)
-            continue;
-        in_main = max_u64(in_main, fit_in_main_site(site, rp));
-        sites++;
-    }
-    return sites == 0 ? 0 : (uint32_t)(in_main + min_u64(sites - 1, rp.other_data_centers));
-}
-
-/* Finds a replication in use, preferably the default, whose writes work now and would fail without the site. */
-static bool stops_writes(const struct master_server *m, const struct site_count *c, const struct site *lost,
-                         struct replica_placement *out)
-{
-    uint32_t first = replica_placement_to_byte(m->default_placement);
-
-    for (uint32_t i = 0; i < REPLICATIONS; i++) {
-        uint8_t byte = (uint8_t)(first + i);
-
-        if (!c->uses_replication[byte] || replica_placement_from_byte(byte, out) != 0)
-            continue;
-        uint32_t required = min_replicas_required(raft_cluster_fsm(m->raft)->min_replicas, replica_placement_copies(*out));
-
-        if (fit_without(c, *out, lost) < required && fit_without(c, *out, NULL) >= required)
-            return true;
-    }
-    return false;
-}
-
 /* ---- notes ---- */
 
-static uint32_t count_storage_sites(const struct site_count *c)
-{
-    uint32_t count = 0;
+struct review {
+    const struct cluster_check *check;
+    const struct site_count *count;
+    struct rack_census census;
+    struct replications used;
+    enum level_id level;
+    enum level_id remedy; /* the level that advice spreads over; a spread over data centers covers the racks too */
+};
 
-    for (uint32_t i = 1; i <= c->site_count; i++)
-        count += c->sites[i].rack_count > 0;
-    return count;
-}
-
-static void describe_masters(const struct site_count *c, const struct site *site, struct finding *f)
+static void describe_masters(const struct review *r, const struct domain *d, struct finding *f)
 {
-    if (site->voters == 0 || c->voters_up - site->voters > c->voters / 2)
+    const struct site_count *c = r->count;
+
+    if (d->voters == 0 || c->voters_up - d->voters > c->voters / 2)
         return;
     if (c->voters == 1)
         finding_say(f->what, "It has the only voting master.");
     else
-        finding_say(f->what, "It has %u of the %u voting masters, and the others would have no majority.", site->voters, c->voters);
+        finding_say(f->what, "It has %u of the %u voting masters, and the others would have no majority.", d->voters, c->voters);
     finding_say(f->what, "Without a majority, %s.", majority_loss_effects());
-    finding_say(f->advice, "Spread the masters over three data centers, so that none has half of them.");
+    finding_say(f->advice, "Spread the masters over three %s, so that none has half of them.", wordings[r->remedy].many);
 }
 
-static void describe_writes(const struct cluster_check *e, const struct site_count *c, const struct site *site, struct finding *f)
+/* Finds a replication in use, preferably the default, whose writes work now and would fail without those racks. */
+static const struct replica_placement *find_stopped_writes(const struct review *r, struct rack_range lost)
 {
-    enum min_replicas setting = raft_cluster_fsm(e->master->raft)->min_replicas;
-    struct replica_placement rp;
+    enum min_replicas setting = raft_cluster_fsm(r->check->master->raft)->min_replicas;
+
+    for (const struct replica_placement *rp = r->used.all; rp < r->used.all + r->used.count; rp++) {
+        uint32_t required = min_replicas_required(setting, replica_placement_copies(*rp));
+
+        if (rack_census_fit(&r->census, *rp, lost) < required &&
+            rack_census_fit(&r->census, *rp, (struct rack_range){0}) >= required)
+            return rp;
+    }
+    return NULL;
+}
+
+static void describe_writes(const struct review *r, const struct domain *d, struct finding *f)
+{
+    enum min_replicas setting = raft_cluster_fsm(r->check->master->raft)->min_replicas;
+    struct rack_range lost = rack_census_find(&r->census, d->data_center, d->rack);
+    const struct replica_placement *rp = find_stopped_writes(r, lost);
+    const struct wording *words = &wordings[r->remedy];
     char replication[4];
 
-    if (!stops_writes(e->master, c, site, &rp))
+    if (rp == NULL)
         return;
-    uint32_t copies = replica_placement_copies(rp), left = fit_without(c, rp, site);
+    uint32_t copies = replica_placement_copies(*rp), left = rack_census_fit(&r->census, *rp, lost);
 
-    replica_placement_format(rp, replication);
+    replica_placement_format(*rp, replication);
     finding_say(f->what,
                 "Writes with replication %s would stop: with -minReplicas %s they need %s, and %u could be placed elsewhere.",
                 replication, min_replicas_name(setting),
@@ -331,97 +338,125 @@ static void describe_writes(const struct cluster_check *e, const struct site_cou
     if (left >= min_replicas_required(MIN_REPLICAS_MAJORITY, copies))
         finding_say(f->advice, "To keep writing, set -minReplicas to majority on all masters.");
     else
-        finding_say(f->advice, "To keep writing, use -minReplicas majority, and replication 200 with servers in three data centers "
-                               "or 101 with at least two servers in each of two.");
+        finding_say(f->advice,
+                    "To keep writing, use -minReplicas majority, and replication %s with servers in three %s or %s with "
+                    "at least two servers in each of two.",
+                    words->across_three, words->many, words->across_two);
 }
 
-static void describe_shards(const struct cluster_check *e, const struct site *site, struct finding *f)
+static void describe_shards(const struct review *r, const struct domain *d, struct finding *f)
 {
-    if (site->coded.needles == 0)
+    if (d->coded.needles == 0)
         return;
     finding_say(f->what, "Coded volumes with %s could not be read, because it has too many of their shards or all their indexes.",
-                data_share_phrase(&site->coded, e->files).text);
-    finding_say(f->advice, "Give the coded collections a policy with -domain dc -survive 1.");
+                data_share_phrase(&d->coded, r->check->files).text);
+    finding_say(f->advice, "Give the coded collections a policy with -domain %s -survive 1.", wordings[r->remedy].option);
 }
 
-static void describe_replicas(const struct cluster_check *e, const struct site_count *c, const struct site *site, struct finding *f)
+static void describe_replicas(const struct review *r, const struct domain *d, struct finding *f)
 {
+    const struct cluster_check *e = r->check;
     const struct master_server *m = e->master;
-    uint32_t storage_sites = count_storage_sites(c);
+    const struct wording *words = &wordings[r->remedy];
+    uint32_t storage_domains = r->remedy == LEVEL_SITE ? r->census.site_count : r->census.count;
     char replication[4];
 
-    if (site->replicated.needles == 0)
+    if (d->replicated.needles == 0)
         return;
-    finding_say(f->what, "It has all replicas of %s, which could not be read.",
-                data_share_phrase(&site->replicated, e->files).text);
-    if (site->replicated.has_journals)
+    finding_say(f->what, "It has all replicas of %s, which could not be read.", data_share_phrase(&d->replicated, e->files).text);
+    if (d->replicated.has_journals)
         finding_say(f->what, "That includes journals, on which whole %s depend.", gateway_data_phrase(e->files, "and").text);
-    if (!site->has_local_replication || storage_sites < 2)
+    if (!d->has_local_replication || storage_domains < 2)
         return;
-    if (m->default_placement.other_data_centers > 0) {
+    if (spans(m->default_placement, r->remedy)) {
         replica_placement_format(m->default_placement, replication);
     } else {
-        snprintf(replication, sizeof replication, "%s", storage_sites > 2 ? "200" : "101");
+        snprintf(replication, sizeof replication, "%s", storage_domains > 2 ? words->across_three : words->across_two);
         finding_say(f->advice, "Set -defaultReplication to %s on all masters.", replication);
     }
-    finding_say(f->advice, "To replicate the existing data across data centers: %s",
+    finding_say(f->advice, "To replicate the existing data across %s: %s", words->many,
                 advice_command("dfs collection set -all -replication %s -master %s", replication, m->self).text);
 }
 
-/* Returns false if the cluster would go on without the site. */
-static bool describe_loss(const struct cluster_check *e, const struct site_count *c, const struct site *site, struct finding *f)
+/* Returns false if the cluster would go on without the domain. */
+static bool describe_loss(const struct review *r, const struct domain *d, struct finding *f)
 {
     *f = finding_of(FINDING_SITE_LOSS, SEVERITY_FINE, "");
-    finding_say(f->what, "The cluster depends on the data center '%s'.", site->name);
+    finding_say(f->what, "The cluster depends on the %s.", rack_census_name(&r->census, d->data_center, d->rack).text);
     size_t opening = strlen(f->what);
 
-    describe_masters(c, site, f);
-    describe_writes(e, c, site, f);
-    describe_shards(e, site, f);
-    describe_replicas(e, c, site, f);
-    if (e->out->verdict != SEVERITY_FINE) /* the cause may be that fault, and not the layout */
+    describe_masters(r, d, f);
+    describe_writes(r, d, f);
+    describe_shards(r, d, f);
+    describe_replicas(r, d, f);
+    if (r->check->out->verdict != SEVERITY_FINE) /* the cause may be that fault, and not the layout */
         f->advice[0] = '\0';
     return strlen(f->what) > opening;
 }
 
-static void report_unplaced_master(const struct cluster_check *e, const struct site_count *c)
+static void report_unplaced_master(const struct cluster_check *e, const char *name)
 {
-    struct finding f = finding_of(FINDING_SITE_LOSS, SEVERITY_FINE, c->unplaced.text);
+    struct finding f = finding_of(FINDING_SITE_LOSS, SEVERITY_FINE, name);
 
-    finding_say(f.what, "The data center of the master %s is unknown, so the loss of one data center may leave no majority.",
-                c->unplaced.text);
+    finding_say(f.what, "The data center of the master %s is unknown, so the loss of one data center may leave no majority.", name);
     finding_say(f.advice, "Start every master with -dataCenter.");
     findings_add(e->out, &f);
 }
 
-static void report_further_sites(const struct cluster_check *e, uint32_t count)
+static void report_further_domains(const struct review *r, uint32_t count)
 {
     struct finding f = finding_of(FINDING_SITE_LOSS, SEVERITY_FINE, "");
+    const struct wording *words = &wordings[r->level];
 
-    finding_say(f.what, "The cluster also depends on %s.", phrase_count(count, "more data center", "more data centers").text);
-    findings_add(e->out, &f);
+    finding_say(f.what, "The cluster also depends on %u more %s.", count, count == 1 ? words->one : words->many);
+    findings_add(r->check->out, &f);
 }
 
-uint32_t check_site_loss(const struct cluster_check *e, const struct site_survey *s)
+/* The only rack of a data center is lost with it, and needs no note of its own. */
+static bool is_whole_site(const struct review *r, const struct domain *d)
 {
-    const struct site_count *c = &s->shown;
-    uint32_t needed = 0;
+    struct rack_range site = rack_census_find(&r->census, d->data_center, "");
+
+    return r->level == LEVEL_RACK && site.end - site.first < 2;
+}
+
+/* Returns whether the cluster is known to survive the loss of any domain of the level. */
+static bool review_level(const struct review *r)
+{
+    const struct level *l = &r->count->levels[r->level];
+    const struct domain *further = &l->domains[NO_DOMAIN];
+    uint32_t needed = 0, reviewed = 0;
     struct finding f;
 
-    if (c->site_count < 2)
-        return 0;
-    for (const struct site *site = c->sites + 1; site <= c->sites + c->site_count; site++) {
-        if (!describe_loss(e, c, site, &f))
+    for (const struct domain *d = l->domains + 1; l->count > 1 && d <= l->domains + l->count; d++) {
+        if (is_whole_site(r, d))
             continue;
-        needed++;
-        if (needed <= NOTES_MAX)
-            findings_add(e->out, &f);
+        reviewed++;
+        if (describe_loss(r, d, &f) && needed++ < NOTES_MAX)
+            findings_add(r->check->out, &f);
     }
     if (needed > NOTES_MAX)
-        report_further_sites(e, needed - NOTES_MAX);
-    if (c->unplaced.text[0] != '\0')
-        report_unplaced_master(e, c);
-    bool is_complete = c->unplaced.text[0] == '\0' && c->sites[NO_SITE].rack_count + c->sites[NO_SITE].voters == 0;
+        report_further_domains(r, needed - NOTES_MAX);
+    return reviewed > 0 && needed == 0 && l->unplaced.text[0] == '\0' && further->servers + further->voters == 0;
+}
 
-    return needed == 0 && is_complete ? c->site_count : 0;
+struct phrase check_site_loss(const struct cluster_check *e, const struct site_survey *s)
+{
+    const struct level *sites = &s->shown.levels[LEVEL_SITE];
+    struct review r = {.check = e, .count = &s->shown};
+    enum level_id top = sites->count > 1 ? LEVEL_SITE : LEVEL_RACK;
+    struct phrase redundant = {""};
+
+    if (!has_several_domains(&s->shown) || rack_census_take(&e->master->topology, NULL, NULL, &r.census) != 0)
+        return redundant;
+    replications_in_use(&e->master->topology, e->master->default_placement, &r.used);
+    for (r.level = top; r.level < LEVELS; r.level++) {
+        r.remedy = r.census.site_count > 1 ? LEVEL_SITE : r.level;
+        if (review_level(&r) && r.level == top)
+            redundant = phrase_count(s->shown.levels[top].count, wordings[top].one, wordings[top].many);
+    }
+    if (top == LEVEL_SITE && sites->unplaced.text[0] != '\0')
+        report_unplaced_master(e, sites->unplaced.text);
+    rack_census_release(&r.census);
+    return redundant;
 }

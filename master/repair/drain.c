@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "master/health/stop_check.h"
 #include "master/journals/dead_bytes.h"
 #include "master/repair/choice.h"
 #include "master/repair/claims.h"
@@ -66,6 +67,12 @@ struct stats_server drain_left(const struct repair *r, const struct repair_node 
 
         left.volumes = has > left.volumes ? has : left.volumes;
         left.bytes = d->node->weight_bytes;
+    }
+    if (repair_node_is_up(d) && stats_server_is_drained(&left)) {
+        struct stop_verdict verdict;
+
+        stop_check_retirement(r->master, d->node, &verdict);
+        left.is_needed = verdict.obstacles != 0;
     }
     return left;
 }

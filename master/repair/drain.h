@@ -28,7 +28,7 @@ int drain_set(struct repair *r, const char *url, bool on, raft_done_fn *done, vo
 uint32_t drain_count_disks(struct repair *r, const char *url);
 /* Reports what a possible drain would move. */
 void drain_say_dry_run(struct repair *r, const char *url, const struct reporter *s);
-/* Reports the progress of an active drain; returns whether the server may be stopped. */
+/* Reports the progress of an active drain; returns whether the server is empty. */
 bool drain_say(struct repair *r, const char *url, const struct reporter *s);
 /* Begins a simulated drain, which repair_nodes_end_trial() ends.  The gateways free their dead bytes when a drain waits
  * for room, so it assumes that they have.  Returns the share of those bytes. */

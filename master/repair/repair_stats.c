@@ -54,6 +54,8 @@ void repair_stats_say_drain(const struct stats_server *server, const struct repo
                 "%s%s is drained. Its device also holds the master's state, and may be removed only after you have moved "
                 "-master.dir.",
                 disk, server->url);
+    else if (server->volumes == 0 && server->is_needed)
+        reportf(s, "%s is drained, but `dfs ok-to-stop` does not permit its stop now.", server->url);
     else if (server->volumes == 0)
         reportf(s, "%s%s is drained and may be %s.", disk, server->url, server->is_disk ? "removed" : "stopped");
     else

@@ -42,6 +42,7 @@ struct stats_server {
     bool is_disk;
     bool holds_master;   /* as in its disk_report */
     bool is_journal_dir;
+    bool is_needed;      /* it is drained, but its process may not be stopped now */
     bool is_unconfirmed; /* its replicas are not counted yet, or its server has not learned of the drain */
 };
 

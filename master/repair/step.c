@@ -4,6 +4,7 @@
  *   no backfill is started that would be the third into a server, or out of one. */
 #include "master/repair/step.h"
 
+#include "master/planned_stops.h"
 #include "master/repair/choice.h"
 #include "master/repair/local_move.h"
 #include "master/repair/unmanaged_repair.h"
@@ -75,7 +76,9 @@ static bool is_expected(const struct step *s, const struct replica_view *c)
         return false;
     if (c->away_ms != 0 && s->volume->full > 1 && waits(s, s->repair->mass_failure_ms, MASS_FAILURE_GUARD_MS))
         return true;
-    return waits(s, c->away_ms != 0 ? c->away_ms : s->work_item->under_replicated_ms, s->repair->master->options.repair_delay_ms);
+    if (c->away_ms != 0)
+        return waits(s, c->away_ms, planned_stop_delay_ms(s->repair->master, c->url, c->away_ms));
+    return waits(s, s->work_item->under_replicated_ms, s->repair->master->options.repair_delay_ms);
 }
 
 /* Whether each replica that it lacks may still come by itself. */
@@ -419,15 +422,31 @@ static bool has_offline_server(struct master_server *m)
     return false;
 }
 
+/* The longest time for which any server that is offline is waited for. */
+static uint64_t longest_delay_ms(struct master_server *m, uint64_t since_ms)
+{
+    uint64_t delay_ms = m->options.repair_delay_ms;
+    struct planned_stop stop;
+
+    for (uint32_t cursor = 0; planned_stops_next(m, &cursor, &stop);) {
+        const struct data_node *n = topology_node_at(&m->topology, bytes_str(stop.server));
+
+        if (n == NULL || !n->up)
+            delay_ms = max_u64(delay_ms, planned_stop_delay_ms(m, stop.server, since_ms));
+    }
+    return delay_ms;
+}
+
 /* A volume that was created degraded expects no particular replica.  While servers are down, it is not reported as blocked any
  * sooner than a volume that has a replica on one of them. */
 static bool awaits_absent_server(const struct step *s)
 {
     struct master_server *m = s->repair->master;
     const struct condition *v = s->volume;
+    uint64_t since_ms = s->work_item->under_replicated_ms;
 
     return (v->traits & TRAIT(DEGRADED)) != 0 && v->set_view.count == v->full && has_offline_server(m) &&
-           waits(s, s->work_item->under_replicated_ms, m->options.repair_delay_ms);
+           waits(s, since_ms, longest_delay_ms(m, since_ms));
 }
 
 /* ---- leaving a directory ---- */

@@ -20,7 +20,7 @@ import subprocess
 import sys
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS ([\w ,]+)\n).*?(^\.\\" END OPTIONS\n)', re.M | re.S)
+BLOCK = re.compile(r'(^\.\\" BEGIN OPTIONS ([\w ,-]+)\n).*?(^\.\\" END OPTIONS\n)', re.M | re.S)
 ITEM = re.compile(r'^\.It .*?(?=^\.It |^\.El)', re.M | re.S)
 INI = 'conf/dfs.ini'
 MAIN_PAGE = 'docs/man/dfs.1'

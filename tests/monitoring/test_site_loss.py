@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The status says what the loss of each data center would stop, in notes that leave its exit status at 0.
+"""The status says what the loss of each data center or rack would stop, and which servers can get no data, in notes that
+leave its exit status at 0.  A lost rack is one finding.
 sim: yes"""
 import os
 import random
@@ -35,10 +36,10 @@ def notes(doc):
     return [f for f in doc['Findings'] if f['Kind'] == 'site_loss']
 
 
-def losses(s):
-    """{data center: what its loss would stop}."""
+def losses(s, domain='data center'):
+    """{data center or rack: what its loss would stop}."""
     return {m[1]: {name for name, words in EFFECTS.items() if words in f['What']}
-            for f in notes(report(s)) if (m := re.search(r"depends on the data center '(\w+)'", f['What']))}
+            for f in notes(report(s)) if (m := re.search(rf"depends on the {domain} '(\w+)'", f['What']))}
 
 
 def one_site_gets_no_word(c):
@@ -98,8 +99,67 @@ def shards(c):
         s.wait('shards that survive', lambda: losses(s) == {'d': {'masters'}})
 
 
+def racks(places, *options):
+    """The three masters are on the hosts of the first three volume servers."""
+    s = CodedCluster(o.dfs, 0, [], ['-minReplicas=majority', *options])
+    for place in places:
+        s.add_server(place)
+    for server in s.volume_nodes[:3]:
+        s.add(server.host)
+    return s
+
+
+def racks_count_like_sites(c):
+    with racks('abcaab', '-defaultReplication=002').up().requires('majority') as s:
+        s.put(b'x', '002')
+        c.equal('the losses', losses(s, 'rack'), {'a': {'writes', 'replicas'}})
+        b = [v.volume for v in s.volume_nodes if v.rack == 'b']
+        for command in ('status', 'balance'):
+            line = next((x for x in s.tool(command)[1].splitlines() if all(url in x for url in b)), '')
+            c.ok(f'`dfs {command}` names the servers without data', 'can get no data' in line and "the rack 'b' has 2" in line, line)
+        advice = notes(report(s))[0]['Advice']
+        c.ok('the replication that avoids it is named', 'Set -defaultReplication to 020' in advice, advice)
+        for master in s.nodes:
+            master.restart('-defaultReplication=020')
+        s.must(*advice.rpartition(': dfs ')[2].split()[:-2])
+        s.wait('the advice to end the note', lambda: 'Any one of the 3 racks may fail.' in report(s)['Summary'])
+        c.ok('all servers can get data', 'no data' not in str(report(s)))
+
+        def problems():
+            return [f for f in s.ask_leader('/cluster/health').get('Findings', ()) if f['Kind'] == 'server_down']
+        first, *others = [v for v in s.volume_nodes if v.rack == 'a']
+        for v in others:
+            v.kill()
+        s.wait('a finding for each, while one is left', lambda: {f['Server'] for f in problems()} == {v.volume for v in others})
+        first.kill()
+        s[0].kill()
+        s.wait('one finding', lambda: len(found := problems()) == 1 and all(v.volume in found[0]['What'] for v in [first, *others]))
+        s.wait('the lost master beneath it', lambda: re.search(r'^ +.*The master \S+ has been down', s.tool('status')[1], re.M),
+               explain=lambda: s.tool('status')[1])
+        c.ok('the headline names the rack', "The rack 'a' is down" in s.tool('status')[1].splitlines()[0], s.tool('status')[1])
+
+
+def two_racks(c):
+    with racks('aabb', '-defaultReplication=011').up().requires('majority') as s:
+        s.put(b'x', '011')
+        c.equal('the losses', losses(s, 'rack'), {'a': {'masters'}})
+
+
+def a_lost_data_center_is_one_finding(c):
+    with CodedCluster(o.dfs, 1, ['x/a', 'x/b', 'y/a', 'z/a'], ['-defaultReplication=100']).up() as s:
+        s.put(b'x', '100', 'dataCenter=x')
+        c.equal('no rack has a note', losses(s, 'rack'), {})
+        c.equal('a rack whose name is ambiguous', s.tool('ok-to-stop', '-rack=a')[0], 1)
+        s.must('ok-to-stop', '-rack=a', '-dataCenter=x')
+        s.must('ok-to-stop', '-dataCenter=x')
+        for v in s.volume_nodes[:2]:
+            v.kill()
+        s.wait('the headline', lambda: "The data center 'x' is down" in s.ask_leader('/cluster/health').get('Summary', ''))
+
+
 o = arguments(__doc__)
 checks = Checks()
 pace.economize()
-run_cases(checks, [one_site_gets_no_word, two_sites_with_two_replicas, three_sites, every_replica_is_required, journals_in_one_site, shards])
+run_cases(checks, [one_site_gets_no_word, two_sites_with_two_replicas, three_sites, every_replica_is_required, journals_in_one_site, shards,
+                   racks_count_like_sites, two_racks, a_lost_data_center_is_one_finding])
 checks.done()

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/health/advice.h"
 #include "net/health/certificate.h"
+#include "net/health/own_daemons.h"
 #include "net/health/own_name.h"
 #include "net/health/request_results.h"
 #include "net/health/security.h"
@@ -126,6 +127,7 @@ static void report_to_masters(struct health_check *c, bool again)
     put_traffic(c->sources, &w);
     put_load(c->sources, &w);
     disks_put_history(c->sources->disks, &w);
+    own_daemons_json(&w);
     jsonw_object_end(&w);
     if (jsonw_done(&w, &json) == 0)
         heartbeat_send_findings(c->sources->heartbeat, json, c->peer_list, again);

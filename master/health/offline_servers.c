@@ -1,0 +1,280 @@
+/* Describes each offline server, and merges the descriptions for a rack or a data center that is down as a whole. */
+#include "master/health/offline_servers.h"
+
+#include <stdio.h>
+
+#include "master/health/node_health.h"
+#include "master/master.h"
+#include "master/planned_stops.h"
+#include "master/topology/rack_census.h"
+#include "net/health/advice.h"
+
+/* How long an offline server that no file depends on remains a note. */
+#define MENTIONED_S 86400u
+#define NAMES_SHOWN 8u
+
+/* ---- one server ---- */
+
+static bool is_offline(const struct master_server *m, const struct data_node *n)
+{
+    return node_health_is_unresponsive(n) && (n->up || (n->away && (n->claim.to_all || master_leads(m))));
+}
+
+static void say_remedy(const struct cluster_check *e, struct finding *f)
+{
+    finding_say(f->advice, "Start it again, or fix its network.");
+    if (e->stats != NULL && f->severity == SEVERITY_AT_RISK)
+        finding_say(f->advice, "If it is permanently lost: %s",
+                    advice_command("dfs volume drain -master %s %s", e->master->self, f->server).text);
+}
+
+/* False if those files have appeared on another server, or were written off. */
+static bool holds_only_replicas(const struct cluster_check *e, const struct data_node *n, bool missed)
+{
+    const struct topo_volume *v = topology_find(&e->master->topology, n->health->sole.volume_id);
+
+    return n->health->sole.data.needles > 0 &&
+           (n->up || ((v == NULL || topo_volume_named(v) == 0) && (missed || e->stats == NULL)));
+}
+
+/* What the absence of one or more servers means. */
+struct absence {
+    enum severity severity;
+    uint64_t since_s;
+    bool lacks_replicas;
+    struct data_share unreadable; /* of which they had the only current replica */
+};
+
+static struct absence absence_of(const struct cluster_check *e, const struct data_node *n)
+{
+    const struct repair_node *d = e->stats != NULL ? n->repair_node : NULL;
+    uint64_t down_for_s = e->now_s - min_u64(e->now_s, n->health->down_s);
+    bool missed = d != NULL ? d->last.absent > 0 : e->files->under_replicated.needles > 0;
+    bool expected_back = down_for_s < e->master->options.repair_delay_ms / 1000 && (d == NULL || !d->last.draining);
+    struct absence a = {.severity = SEVERITY_AT_RISK, .since_s = n->health->down_s};
+
+    a.lacks_replicas = missed || n->health->sole.data.needles > 0;
+    if (holds_only_replicas(e, n, missed)) {
+        a.severity = SEVERITY_UNREADABLE;
+        a.unreadable = n->health->sole.data;
+    } else if (!n->up && !missed && !expected_back) {
+        a.severity = SEVERITY_FINE;
+    }
+    return a;
+}
+
+/* Completes a finding whose first sentence is written.  Returns false if it is no longer worth mentioning. */
+static bool describe_absence(const struct cluster_check *e, const struct absence *a, struct finding *f)
+{
+    f->severity = a->severity;
+    f->since_s = a->since_s;
+    f->follows = FAULT_CLOCK;
+    f->faults = a->lacks_replicas ? FAULT_REPLICAS : 0;
+    if (a->severity == SEVERITY_UNREADABLE)
+        finding_say(f->what, "It has the only current replica of %s, which cannot be read.",
+                    data_share_phrase(&a->unreadable, e->files).text);
+    else if (a->severity == SEVERITY_FINE)
+        finding_say(f->what, "No file depends on it.");
+    return a->severity != SEVERITY_FINE || e->now_s < a->since_s + MENTIONED_S;
+}
+
+static void report_down(const struct cluster_check *e, const struct data_node *n)
+{
+    struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
+    struct absence a = absence_of(e, n);
+
+    finding_say(f.what, "The volume server %s %s.", n->url, n->up ? "does not respond" : "is down");
+    if (!describe_absence(e, &a, &f))
+        return;
+    if (f.severity != SEVERITY_FINE)
+        say_remedy(e, &f);
+    findings_add(e->out, &f);
+}
+
+/* Servers that went down before this master started: only the Raft log names them. */
+static void report_never_seen(const struct cluster_check *e)
+{
+    const struct repair_nodes *all = &e->master->repair->repair_nodes;
+
+    for (uint32_t i = 0; e->stats != NULL && i < all->count; i++) {
+        const struct repair_node *d = all->all[i];
+        struct finding f;
+
+        if ((d->node != NULL && (d->node->up || d->node->away)) || d->last.absent == 0)
+            continue;
+        f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, d->url);
+        f.faults = FAULT_REPLICAS;
+        finding_say(f.what, "The volume server %s is down.", d->url);
+        say_remedy(e, &f);
+        findings_add(e->out, &f);
+    }
+}
+
+/* ---- racks and data centers ---- */
+
+static bool responds(const struct data_node *n, const void *arg)
+{
+    (void)arg;
+    return !node_health_is_unresponsive(n);
+}
+
+/* The census is empty unless several servers are offline. */
+static struct rack_census take_census(const struct master_server *m)
+{
+    struct rack_census census = {0};
+    uint32_t offline = 0;
+
+    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+        offline += is_offline(m, n) && !n->draining;
+    if (offline > 1)
+        (void)rack_census_take(&m->topology, responds, NULL, &census);
+    return census;
+}
+
+/* A single server, and the whole cluster, have findings of their own. */
+static bool is_lost(const struct rack_census *c, struct rack_range racks)
+{
+    uint32_t servers = 0;
+
+    for (uint32_t i = racks.first; i < racks.end; i++) {
+        if (c->racks[i].online > 0)
+            return false;
+        servers += c->racks[i].servers;
+    }
+    return servers > 1 && racks.end - racks.first < c->count;
+}
+
+/* The name of the lost data center or rack that the server is in, or "". */
+static struct domain_name lost_domain_of(const struct rack_census *c, const struct data_node *n)
+{
+    if (!n->draining && is_lost(c, rack_census_find(c, n->data_center, "")))
+        return rack_census_name(c, n->data_center, "");
+    if (!n->draining && is_lost(c, rack_census_find(c, n->data_center, n->rack)))
+        return rack_census_name(c, n->data_center, n->rack);
+    return (struct domain_name){""};
+}
+
+static void add_absence(struct absence *sum, struct absence a)
+{
+    if (a.severity > sum->severity)
+        sum->severity = a.severity;
+    sum->since_s = max_u64(sum->since_s, a.since_s);
+    sum->lacks_replicas |= a.lacks_replicas;
+    sum->unreadable.needles += a.unreadable.needles;
+    sum->unreadable.files += a.unreadable.files;
+    sum->unreadable.has_s3_content |= a.unreadable.has_s3_content;
+    sum->unreadable.has_fs_content |= a.unreadable.has_fs_content;
+    sum->unreadable.has_journals |= a.unreadable.has_journals;
+}
+
+static void set_origin(struct finding *f, const struct domain_name *name)
+{
+    (void)snprintf(f->origin, sizeof f->origin, "%.*s", (int)sizeof f->origin - 1, name->text);
+}
+
+/* With the rack "", it reports the data center. */
+static void report_domain(const struct cluster_check *e, const struct rack_census *c, const char *data_center, const char *rack)
+{
+    struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, "");
+    struct domain_name name = rack_census_name(c, data_center, rack);
+    struct text_buffer servers = {0};
+    struct absence sum = {0};
+    uint32_t count = 0;
+
+    TOPOLOGY_FOREACH_NODE (n, &e->master->topology) {
+        if (!is_offline(e->master, n) || n->draining || strcmp(n->data_center, data_center) != 0)
+            continue;
+        if (rack[0] != '\0' && strcmp(n->rack, rack) != 0)
+            continue;
+        add_absence(&sum, absence_of(e, n));
+        if (count++ < NAMES_SHOWN)
+            text_printf(&servers, "%s%s", count > 1 ? ", " : "", n->url);
+    }
+    if (count > NAMES_SHOWN)
+        text_printf(&servers, " and %u more", count - NAMES_SHOWN);
+    set_origin(&f, &name);
+    finding_say(f.what, "The %s is down, with all its volume servers: %.*s.", name.text, (int)servers.len,
+                servers.len > 0 ? servers.data : "");
+    text_release(&servers);
+    if (count == 0 || !describe_absence(e, &sum, &f))
+        return;
+    if (f.severity != SEVERITY_FINE)
+        finding_say(f.advice, "Check its power and its network, and start its servers again.");
+    if (e->stats != NULL && f.severity == SEVERITY_AT_RISK)
+        finding_say(f.advice, "If they are permanently lost, run `dfs volume drain` for each.");
+    findings_add(e->out, &f);
+}
+
+static void report_domains(const struct cluster_check *e, const struct rack_census *c)
+{
+    for (uint32_t i = 0; i < c->count; i++) {
+        const struct rack_tally *r = &c->racks[i];
+
+        if (is_lost(c, r->site)) {
+            if (i == r->site.first)
+                report_domain(e, c, r->example->data_center, "");
+        } else if (is_lost(c, (struct rack_range){i, i + 1})) {
+            report_domain(e, c, r->example->data_center, r->example->rack);
+        }
+    }
+}
+
+static void claim_findings_about(const struct data_node *n, const struct domain_name *name, struct findings *all)
+{
+    for (struct finding *f = all->list; f < all->list + all->count; f++) {
+        const char *place = f->origin[0] != '\0' ? f->origin : f->server;
+
+        if (f->kind != FINDING_SERVER_DOWN && (strcmp(place, n->url) == 0 || strcmp(place, n->addr.host) == 0))
+            set_origin(f, name);
+    }
+}
+
+void offline_servers_claim_findings(const struct cluster_check *e)
+{
+    struct rack_census census = take_census(e->master);
+
+    for (const struct data_node *n = e->master->topology.nodes; census.count > 0 && n != NULL; n = n->next) {
+        if (!is_offline(e->master, n))
+            continue;
+        struct domain_name name = lost_domain_of(&census, n);
+
+        if (name.text[0] != '\0')
+            claim_findings_about(n, &name, e->out);
+    }
+    rack_census_release(&census);
+}
+
+/* ---- planned stops ---- */
+
+static void report_planned_stops(const struct cluster_check *e)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, "");
+    struct planned_stop stop, last = {0};
+    uint32_t count = 0;
+
+    for (uint32_t cursor = 0; planned_stops_next(e->master, &cursor, &stop); count++)
+        if (stop.left_s > last.left_s)
+            last = stop;
+    if (count == 0)
+        return;
+    finding_say(f.what, "A stop of %s is planned, so its repair is suspended until %s.", last.server,
+                phrase_time(e->now_s + last.left_s).text);
+    if (count > 1)
+        finding_say(f.what, "%s a planned stop too.", phrase_count(count - 1, "more server has", "more servers have").text);
+    finding_say(f.advice, "To end it earlier: %s",
+                advice_command("dfs ok-to-stop -cancel -master %s %s", e->master->self, last.server).text);
+    findings_add(e->out, &f);
+}
+
+void check_offline_servers(const struct cluster_check *e)
+{
+    struct rack_census census = take_census(e->master);
+
+    report_domains(e, &census);
+    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
+        if (is_offline(e->master, n) && lost_domain_of(&census, n).text[0] == '\0')
+            report_down(e, n);
+    rack_census_release(&census);
+    report_never_seen(e);
+    report_planned_stops(e);
+}

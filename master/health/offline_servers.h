@@ -1,0 +1,13 @@
+/* Findings about the volume servers that are down, and about planned stops.  A rack or a data center whose servers are all
+ * down is one finding.  Belongs to the master's loop. */
+#ifndef DFS_MASTER_HEALTH_OFFLINE_SERVERS_H
+#define DFS_MASTER_HEALTH_OFFLINE_SERVERS_H
+
+#include "master/health/cluster_findings.h"
+
+/* Adds those findings. */
+void check_offline_servers(const struct cluster_check *e);
+/* Makes a lost rack or data center the origin of the findings about its hosts.  Call it just before findings_group(). */
+void offline_servers_claim_findings(const struct cluster_check *e);
+
+#endif

@@ -1,0 +1,24 @@
+/* The daemons that run in one process with a volume server, and so stop with it.  The server names them in its health
+ * report. */
+#ifndef DFS_NET_HEALTH_OWN_DAEMONS_H
+#define DFS_NET_HEALTH_OWN_DAEMONS_H
+
+#include "net/addr.h"
+
+struct jsonw;
+
+enum own_daemon { OWN_MASTER, OWN_S3, OWN_FS, OWN_NBD, OWN_DAEMONS };
+
+struct own_daemons {
+    bool is_known;                              /* release 0.5.0 and SeaweedFS do not report them */
+    char addresses[OWN_DAEMONS][ADDR_TEXT_MAX]; /* as the masters know them; "" for one that the process lacks */
+};
+
+/* Records a daemon of this process.  The address is copied.  Call it before the volume server starts. */
+void own_daemons_add(enum own_daemon daemon, const char *address);
+/* Adds the recorded daemons to the open object of a report.  Any thread. */
+void own_daemons_json(struct jsonw *w);
+/* Reads them from a report, which may be any bytes.  Any thread. */
+void own_daemons_parse(struct bytes report, struct own_daemons *out);
+
+#endif
