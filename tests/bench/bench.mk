@@ -31,6 +31,13 @@ bench-regions: ## compare clusters over several data centers, and write bench/RE
 	@$(SUBMAKE) dfs $(B)/tests/bench/wan
 	@python3 tests/bench/regions.py --build $(B) $(if $(ROWS),--rows $(ROWS),--page bench/REGIONS.md) $(OPTIONS)
 
+# With OPTIONS (see scale.py -h), only scale.py runs, and its page goes to build/bench/scale.
+bench-scale: deps-bench ## measure throughput, rebuilds and balancing against the number of nodes, and write bench/SCALE.md (hours, as root)
+	@$(SUBMAKE) -s -k build/s3-servers/bin/minio build/moosefs/usr/sbin/mfsmaster || echo "continuing without MinIO or MooseFS" >&2
+	@$(SUBMAKE) dfs simulator $(B)/tests/bench/raid10
+	@python3 tests/bench/scale.py --build $(B) $(or $(OPTIONS),--page bench/SCALE.md); status=$$?; \
+		$(if $(OPTIONS),,python3 tests/bench/growth.py --build $(B) --page bench/SCALE.md &&) exit $$status
+
 COMPARE = python3 tests/bench/results.py --build $(B)
 bench-results: deps-reference ## compare dfs with other systems, and write bench/RESULTS.md (20 minutes; run nothing else meanwhile)
 	@$(SUBMAKE) dfs $(B)/tests/bench/small_files

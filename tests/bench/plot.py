@@ -16,10 +16,11 @@ def nice_step(top, ticks):
     return next(power * m for m in (1, 2, 5, 10) if power * m >= raw)
 
 
-def line_chart(title, x_name, y_name, series):
-    """series: [(name, [y, ...])], one value a second."""
+def line_chart(title, x_name, y_name, series, xs=None):
+    """series: [(name, [y, ...])], one value for each of xs, or one a second."""
     top = max([v for _, values in series for v in values] + [1]) * 1.08
-    last = max([len(values) for _, values in series] + [2])
+    xs = xs or range(1, max([len(values) for _, values in series] + [2]) + 1)
+    last = xs[-1]
     inner_w, inner_h = WIDTH - LEFT - RIGHT, HEIGHT - TOP - BOTTOM
 
     def x(i):
@@ -46,7 +47,7 @@ def line_chart(title, x_name, y_name, series):
     out.append(f'<text transform="translate(18 {TOP + inner_h / 2:.0f}) rotate(-90)" text-anchor="middle">{y_name}</text>')
     for n, (name, values) in enumerate(series):
         color, dash = COLORS[n % len(COLORS)], DASHES[n % len(DASHES)]
-        points = ' '.join(f'{x(i + 1):.1f},{y(v):.1f}' for i, v in enumerate(values))
+        points = ' '.join(f'{x(i):.1f},{y(v):.1f}' for i, v in zip(xs, values))
         out.append(f'<polyline points="{points}" fill="none" stroke="{color}" stroke-width="2" stroke-dasharray="{dash}"/>')
         at = LEFT + 20 + n * 180
         out.append(f'<path d="M{at} 38h28" stroke="{color}" stroke-width="2" stroke-dasharray="{dash}"/>'

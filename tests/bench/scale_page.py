@@ -1,0 +1,105 @@
+"""The targets of scale.py, its page and its plot."""
+import math
+import statistics
+
+import plot
+import report
+import scale_site as site
+from scale_loads import GRID, keyed_label
+
+NAMES = {'dfs': 'dfs', 'baseline': 'baseline', 'moosefs': 'MooseFS', 'seaweedfs': 'SeaweedFS', 'minio': 'MinIO'}
+TARGETS = {'8 keyed mounts: read': 0.8, '8 keyed mounts: write': 0.8, '8 keyed mounts: random read': 0.7, '8 keyed mounts: random write': 0.7,
+           '8 mounts: read': 0.8, '8 mounts: write': 0.8, 'one fast mount: read': 0.7, 'one fast mount: write': 0.7,
+           '8 mounts: read one file': 0.7, 'one disk: read': 0.7, 'one disk: write': 0.7, 'S3 PUT': 0.8, 'S3 GET': 0.8,
+           'S3 multipart upload': 0.7, 'blob write': 0.8, 'blob read': 0.8}
+PLOTTED = '8 keyed mounts: read', '8 keyed mounts: write', 'S3 GET', 'S3 PUT'
+GRID_LOADS = 'read', 'write', 'random read', 'random write'
+
+HEAD = """# Throughput against the number of nodes
+
+`make bench-scale` wrote this page. **The links and the arrays are models, and all nodes and clients share one machine:**
+{machine}
+
+Each cell is a share of what the hardware allows with three replicas, and the median of {rounds}. Bold misses the target.
+A star marks a load during which the processors were never idle, so that they may have been its limit.
+dfs and MinIO encrypt and flush. MooseFS and SeaweedFS do neither, and MinIO's erasure code writes fewer bytes, so it can exceed 1.
+"""
+METHOD = f"""## Method
+
+Each host has a network namespace. dfs has keys, TLS, journal directories and both gateways on every node. The cluster 3+6 has stored data on
+three nodes before six more joined. Each part starts a new cluster, and the systems take turns under the same client.
+
+- **Links.** A node has {site.LINK_MBIT} Mbit/s, each of {site.CLIENT_COUNT} clients {site.CLIENT_LINKS} times that, and the fast client \
+{site.FAST_CLIENT_LINKS} times. Random reads run at a tenth of these rates.
+  With N nodes, the bound is N links for reads, N/3 for writes and N/(2 - 3/N) for GETs, or the clients' links if they allow less.
+- **Disks.** Each node has the array of [PRODUCTION.md](PRODUCTION.md), {site.ARRAY_SLOWDOWN} times as slow, and reads start with empty caches.
+  The bound is N times what fio gets from one array: random reads of 1 MiB or 4 KiB, or a third of its sequential writes.
+- **Loads.** Blobs and the requests of a virtual disk have 1 MiB, objects 4 MiB, and those of fio on a mount 128 KiB, or 4 KiB if they are
+  random. A rate is taken between 10 % and 90 % of the nodes' work.
+"""
+BUSY_IDLE_SHARE = 0.05
+
+
+class Page:
+    """A record has the keys limit, cluster, system and load, and then figures or an error."""
+
+    def __init__(self, saved):
+        self.machine, self.rounds, self.records = saved['machine'], saved['rounds'], saved['records']
+
+    def values(self, key, **where):
+        return list(dict.fromkeys(x[key] for x in self.records if where.items() <= x.items() and key in x))
+
+    def median(self, figure, **where):
+        values = [x[figure] for x in self.records if where.items() <= x.items() and figure in x]
+        return statistics.median(values) if values else None
+
+    def cell(self, target=0, **where):
+        share = self.median('share', **where)
+        if share is None:
+            return ''
+        text = f'{math.floor(share * 100) / 100:.2f}'
+        if share < target:
+            text = f'**{text}**'
+        return text + '\\*' * (self.median('idle', **where) < BUSY_IDLE_SHARE)
+
+    def shares(self, limit):
+        columns = [(cluster, system) for cluster in self.values('cluster', limit=limit) for system in NAMES
+                   if self.values('load', limit=limit, cluster=cluster, system=system)]
+        rows = [[load, target, *(self.cell(target * (system == 'dfs'), limit=limit, cluster=cluster, system=system, load=load)
+                                 for cluster, system in columns)]
+                for load, target in TARGETS.items() if load in self.values('load', limit=limit)]
+        return report.table(['load', 'target', *(f'{cluster} nodes: {NAMES[system]}' for cluster, system in columns)], rows)
+
+    def grid(self, limit):
+        rows = [[cluster, count, *(self.cell(limit=limit, cluster=cluster, system='dfs', load=f'{keyed_label(count)}: {load}')
+                                   for load in GRID_LOADS)]
+                for cluster in self.values('cluster', limit=limit) for count in GRID]
+        rows = [row for row in rows if any(row[2:])]
+        return ['', *report.table(['nodes', 'keyed mounts', *GRID_LOADS], rows)] if rows else []
+
+    def results(self):
+        lines = []
+        for limit in self.values('limit'):
+            lines += [f'## With the {limit} as the limit', '', *self.shares(limit), *self.grid(limit), '']
+        for x in self.records:
+            if 'error' in x:
+                lines += [f'The part {x["part"]} has failed for {NAMES[x["system"]]} on {x["cluster"]} nodes, with {x["limit"]}.', '']
+        return '\n'.join(lines)
+
+    def plot(self):
+        """Returns None unless two sizes were measured with links."""
+        counts = sorted(int(x) for x in self.values('cluster', limit='links', system='dfs') if x.isdigit())
+        series = [(load, [self.median('rate', limit='links', cluster=str(count), system='dfs', load=load) for count in counts])
+                  for load in PLOTTED]
+        series = [(load, [rate / 1e6 for rate in rates]) for load, rates in series if None not in rates]
+        if len(counts) < 2 or not series:
+            return None
+        return plot.line_chart(f'dfs on modelled links of {site.LINK_MBIT} Mbit/s', 'nodes', 'MB/s', series, counts)
+
+    def write(self, path):
+        parts = [HEAD.format(machine=report.machine_text(self.machine), rounds=f'{self.rounds} run' + 's' * (self.rounds > 1))]
+        if svg := self.plot():
+            picture = path.with_name('scale.svg')
+            picture.write_text(svg)
+            parts.append(f'![Throughput against the number of nodes]({picture.name})\n')
+        path.write_text('\n'.join([*parts, self.results(), METHOD]))
