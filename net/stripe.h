@@ -21,6 +21,8 @@
 /* If this parameter is true, the member of that name lists the servers that may take turns as the volume's primary. */
 #define PRIMARIES_PARAMETER "primaries"
 #define PRIMARIES_TEXT_MAX  400u
+/* With that parameter, if the volume's servers have little room: after so many bytes the writer should assign again. */
+#define MAX_BYTES_MEMBER "maxBytes"
 
 struct stripe_volumes {
     uint32_t count;

@@ -7,7 +7,6 @@
 
 #include <stdlib.h>
 
-#include "gateway/journal/assign_limit.h"
 #include "gateway/journal/injected_bugs.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -34,6 +33,7 @@ struct range {
     const struct addr *server;
     uint64_t version;     /* of the first root that lists it, or 0 */
     uint64_t bytes;       /* sent to it */
+    uint64_t max_bytes;   /* after which it is replaced */
     uint32_t used;        /* blob ids since the last checkpoint */
     uint32_t in_flight;
     uint32_t plan_version; /* of the writer when it was ordered */
@@ -69,7 +69,7 @@ static bool is_fresh(const struct journal *j, const struct range *r)
         return false;
     if (r->may_be_far && r->bytes > 0 && writer_should_return_to_site(&j->writer, r->assigned_ms))
         return false;
-    return !r->has_failed && (!r->is_in_reserve || j->writer.is_full) && r->bytes < assign_limit_bytes(RANGE_BYTES_MAX) &&
+    return !r->has_failed && (!r->is_in_reserve || j->writer.is_full) && r->bytes < r->max_bytes &&
            position(r, j->appends.last + 1) + ids / 2 < r->ids.count;
 }
 
@@ -142,6 +142,9 @@ static void add_range(struct journal *j, unsigned supply, const struct writer_as
     r->server = a->result.addr;
     r->may_be_far = a->result.omits_site;
     r->is_in_reserve = a->uses_reserve;
+    r->max_bytes = RANGE_BYTES_MAX;
+    if (!r->is_in_reserve) /* there, the root that lists a successor would take the last space */
+        r->max_bytes = min_u64(r->max_bytes, a->result.reply.max_bytes);
     TAILQ_INSERT_TAIL(&j->ranges.own, r, link);
     j->ranges.own_count++;
 }

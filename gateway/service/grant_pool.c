@@ -1,4 +1,4 @@
-/* Each partition has a supply of grants.  A grant is usable until it has lent all its ids or GRANT_BYTES, has failed, or has been
+/* Each partition has a supply of grants.  A grant is usable until it has lent all its ids or its bytes, has failed, or has been
  * replaced because of its age.  It is then retired, and is returned when the last of its ids is released.
  *
  * While a supply takes part in a stream, its grants form a stripe, and are replaced when the plan changes. */
@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "gateway/journal/assign_limit.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/timing.h"
@@ -15,7 +14,7 @@
 #include "net/sys/log.h"
 
 #define GRANT_IDS       256u
-#define GRANT_BYTES     assign_limit_bytes(64u << 20)
+#define GRANT_BYTES     (64u << 20)     /* unless the masters allow less */
 #define FRESH_GRANTS    2u              /* that a supply keeps ahead of use */
 #define SPREAD_BYTES    (1u << 20)      /* needles from this size on take turns among the grants; smaller ones share flushes */
 #define USABLE_MS       ID_POOL_LIFE_MS /* the masters cannot recall ids when their volume fills up or is drained */
@@ -34,7 +33,7 @@ struct open_grant {
     struct fid first;
     const struct addr *server;
     uint32_t lent_ids, holds;
-    uint64_t lent_bytes;
+    uint64_t lent_bytes, max_bytes;
     uint32_t plan_version; /* of the writer when it was ordered */
     bool has_lent_large;
     uint64_t opened_ms, renewed_ms;
@@ -109,7 +108,7 @@ static bool is_old(const struct open_grant *g)
 /* Whether it needs no successor yet. */
 static bool is_fresh(const struct open_grant *g)
 {
-    return g->lent_ids < GRANT_IDS / 2 && g->lent_bytes < GRANT_BYTES / 2 && !is_old(g);
+    return g->lent_ids < GRANT_IDS / 2 && g->lent_bytes < g->max_bytes / 2 && !is_old(g);
 }
 
 static struct stripe_volumes fresh_volumes(const struct grant_supply *s)
@@ -201,7 +200,7 @@ static void lend(struct grant_supply *s, struct id_claim *c)
     g->lent_bytes += c->bytes;
     g->has_lent_large |= c->bytes >= SPREAD_BYTES;
     g->holds++;
-    if (g->lent_ids == GRANT_IDS || g->lent_bytes >= GRANT_BYTES) {
+    if (g->lent_ids == GRANT_IDS || g->lent_bytes >= g->max_bytes) {
         retire(g);
     } else if (c->bytes >= SPREAD_BYTES) {
         TAILQ_REMOVE(&s->usable, g, usable_link);
@@ -328,6 +327,7 @@ static void on_assigned(struct writer_assign *a, int rc)
     }
     s->opening->first = *first;
     s->opening->server = a->result.addr;
+    s->opening->max_bytes = min_u64(GRANT_BYTES, a->result.reply.max_bytes);
     s->opening->may_be_far = a->result.omits_site;
     grant.volume = first->volume_id;
     grant.first_key = first->key;

@@ -4,6 +4,7 @@
 
 #include "master/api/master_req.h"
 #include "master/assign/assign_error.h"
+#include "master/assign/stranded_room.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "needle/check.h"
@@ -83,13 +84,23 @@ static void put_primaries(struct jsonw *w, const struct assign *a)
     jsonw_put_str(w, PRIMARIES_PARAMETER, list);
 }
 
+static void put_max_bytes(struct jsonw *w, const struct topo_volume *v)
+{
+    uint64_t bytes = stranded_room_max_bytes(v);
+
+    if (bytes != UINT64_MAX)
+        jsonw_put_u64(w, MAX_BYTES_MEMBER, bytes);
+}
+
 /* Followers forward such requests by HTTP, so q->assign has been served here. */
 static void put_stripe_members(struct jsonw *w, const struct master_req *q)
 {
     const struct assign *a = &q->assign;
 
-    if (a->volume != NULL && http_params_bool(&q->params, PRIMARIES_PARAMETER, false))
+    if (a->volume != NULL && http_params_bool(&q->params, PRIMARIES_PARAMETER, false)) {
         put_primaries(w, a);
+        put_max_bytes(w, a->volume);
+    }
     if (!a->wants_plan)
         return;
     jsonw_put_u64(w, STRIPE_WIDTH_MEMBER, a->plan.width);

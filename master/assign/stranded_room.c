@@ -9,6 +9,11 @@
 /* A new volume takes slots, so its servers must have this multiple of the room of any open volume's servers. */
 #define GAIN_MIN  1.25
 
+/* A writer has several assigns in use, so each gets only this part of the room of the volume's fullest server. */
+#define ASSIGN_ROOM_DIVISOR 16
+#define ASSIGN_BYTES_MIN    (1u << 20)
+#define ASSIGN_BYTES_AMPLE  (1u << 30) /* no gateway writes so much under one assign */
+
 struct open_volumes {
     double most_bytes; /* of room, on all servers of one volume together */
     bool outlast_a_server;
@@ -104,4 +109,17 @@ bool stranded_room_wants_volume(struct grower *g, struct volume_layout *l, struc
         }
     }
     return wants;
+}
+
+uint64_t stranded_room_max_bytes(const struct topo_volume *v)
+{
+    const struct volume_layout *l = v->layout;
+    double bytes = INFINITY;
+
+    if (l->topology->nodes_up <= replica_placement_copies(l->placement))
+        return UINT64_MAX;
+    for (uint32_t i = 0; i < topo_volume_named(v); i++)
+        if (v->replicas[i].node->disk_count > 0)
+            bytes = fmin(bytes, room_on(l, v->replicas[i].node) / ASSIGN_ROOM_DIVISOR);
+    return bytes < ASSIGN_BYTES_AMPLE ? (uint64_t)fmax(bytes, ASSIGN_BYTES_MIN) : UINT64_MAX;
 }

@@ -10,5 +10,8 @@ bool stranded_room_is_possible(const struct volume_layout *l);
 /* Whether a new volume would prevent that.  If so, `where` is narrowed to a server, whose name it borrows.
  * Walks all servers. */
 bool stranded_room_wants_volume(struct grower *g, struct volume_layout *l, struct placement_filter *where);
+/* How much a gateway should write to the volume before it lets the masters choose again.  UINT64_MAX if that does not
+ * matter, because there are no other servers, or its own have ample room. */
+uint64_t stranded_room_max_bytes(const struct topo_volume *v);
 
 #endif

@@ -9,7 +9,7 @@
 
 struct fields {
     struct bytes fid, url, public_url, primaries, error;
-    uint64_t count, stripe_width, stripe_version, stripe_local;
+    uint64_t count, max_bytes, stripe_width, stripe_version, stripe_local;
 };
 
 static const char *skip_blanks(const char *p, const char *end)
@@ -60,6 +60,8 @@ static uint64_t *number_of(struct fields *f, struct bytes key)
 {
     if (bytes_eq(key, BYTES_LIT("count")))
         return &f->count;
+    if (bytes_eq(key, BYTES_LIT(MAX_BYTES_MEMBER)))
+        return &f->max_bytes;
     if (bytes_eq(key, BYTES_LIT(STRIPE_WIDTH_MEMBER)))
         return &f->stripe_width;
     if (bytes_eq(key, BYTES_LIT(STRIPE_VERSION_MEMBER)))
@@ -125,6 +127,7 @@ static int take_fields(const struct fields *f, struct assign_reply *out)
     copy_text(f->url, out->url, sizeof out->url);
     copy_text(f->public_url.n > 0 ? f->public_url : f->url, out->public_url, sizeof out->public_url);
     out->count = f->count > 0 ? f->count : 1;
+    out->max_bytes = f->max_bytes > 0 ? f->max_bytes : UINT64_MAX;
     out->primaries[0] = '\0';
     if (f->primaries.n < sizeof out->primaries) /* a truncated address would name another server */
         copy_text(f->primaries, out->primaries, sizeof out->primaries);
@@ -164,6 +167,7 @@ static int parse_any(struct bytes body, struct assign_reply *out)
             .error = json_text(root, "error"),
             .primaries = json_text(root, PRIMARIES_PARAMETER),
             .count = json_count(root, "count"),
+            .max_bytes = json_count(root, MAX_BYTES_MEMBER),
             .stripe_width = json_count(root, STRIPE_WIDTH_MEMBER),
             .stripe_version = json_count(root, STRIPE_VERSION_MEMBER),
             .stripe_local = json_count(root, STRIPE_LOCAL_MEMBER),

@@ -20,6 +20,7 @@ struct assign_reply {
     char public_url[ADDR_TEXT_MAX];
     char primaries[PRIMARIES_TEXT_MAX]; /* these two are empty unless they were asked for */
     struct stripe_plan plan;
+    uint64_t max_bytes; /* that should be written under all these ids; UINT64_MAX: the master sets no limit */
     char error[ASSIGN_ERROR_MAX]; /* what the master says; "" when it assigned */
 };
 

@@ -11,7 +11,7 @@ from kit.client import BINARY, ask
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.nights import NOISE, SHORT_DAYS
-from kit.room.layout import VOLUME_BYTES, ShapedCluster
+from kit.room.layout import ShapedCluster
 from kit.s3.client import UNSIGNED
 from kit.s3.servers import S3Gateway
 from kit.system import run
@@ -28,8 +28,6 @@ class Client(abc.ABC):
 
     def __init__(self, s: ShapedCluster, stack: contextlib.ExitStack) -> None:
         self.s, self.units = s, 0
-        # Where servers can be chosen, a grant or a range must not be larger than their disks.
-        self.env = {'DFS_TEST_ASSIGN_MB': str(VOLUME_BYTES >> 21)} if len(s.volume_nodes) > s.copies else {}
         self.connect(stack)
         if s.disk_type == 'ssd':
             s.must('collection', 'set', self.COLLECTION, '-disk=ssd')
@@ -82,7 +80,7 @@ class Objects(Client):
     COLLECTION = 's3'
 
     def connect(self, stack: contextlib.ExitStack) -> None:
-        self.s3 = stack.enter_context(S3Gateway(self.s.dfs, self.s.masters, ['-partitions=1'], SHORT_DAYS | self.env)).up().client()
+        self.s3 = stack.enter_context(S3Gateway(self.s.dfs, self.s.masters, ['-partitions=1'], SHORT_DAYS)).up().client()
         self.s3.create_bucket('data')
 
     def attempt(self, unit: int, content: bytes) -> bool:
@@ -95,7 +93,7 @@ class Disk(Client):
     COLLECTION, PARTS, SNAPSHOT_TOOL = 'dfs-data', 8, 'nbd'
 
     def connect(self, stack: contextlib.ExitStack) -> None:
-        self.gateway = stack.enter_context(nbd.Gateway(self.s.dfs, self.s.masters, ['-loops=1'], self.env)).start()
+        self.gateway = stack.enter_context(nbd.Gateway(self.s.dfs, self.s.masters, ['-loops=1'])).start()
         nbd.Disks(self.s.dfs, self.s.masters).create('data', '1g')
         self.guest = self.gateway.attach('data')
         self.waiting: tuple[int, int] | None = None
@@ -121,9 +119,9 @@ class Files(Client):
     COLLECTION, PARTS, SNAPSHOT_TOOL = 'fs', 4, 'fs'
 
     def connect(self, stack: contextlib.ExitStack) -> None:
-        stack.enter_context(FsGateway(self.s.dfs, self.s.masters, env=self.env)).up()
+        stack.enter_context(FsGateway(self.s.dfs, self.s.masters)).up()
         self.s.must('fs', 'create', 'data')
-        mount = DrivenMount(self.s, 'data', self.env)
+        mount = DrivenMount(self.s, 'data', {})
         stack.callback(mount.abort)
         mount.up()
         self.calls = stack.enter_context(contextlib.closing(mount.connect()))

@@ -29,6 +29,9 @@ static void test_plain(void **state)
     assert_string_equal(r.url, "127.0.0.1:8080");
     assert_string_equal(r.public_url, "a.b:80");
     assert_int_equal(r.count, 7);
+    assert_int_equal(r.max_bytes, UINT64_MAX);
+    assert_int_equal(parse("{\"fid\":\"5,011ab639e2\",\"url\":\"h:1\",\"maxBytes\":4096}"), 0);
+    assert_int_equal(r.max_bytes, 4096);
     /* Blanks, other members, another order, no public address, no count. */
     assert_int_equal(parse(" { \"n\" : 12 , \"x\":\"y\",\n\"url\" : \"h:1\" , \"fid\" : \"5,011ab639e2\" } \n"), 0);
     assert_string_equal(r.url, "h:1");
