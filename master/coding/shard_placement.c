@@ -46,7 +46,7 @@ double shard_site_capacity(const struct coding *c, const struct data_node *n, ui
 {
     const struct disk_report *disk = data_node_disk_by_uuid(n, n->uuids[dir].text);
 
-    return (double)n->uuids[dir].stored_bytes + (double)coding_load_of(c, n)->shard_bytes[dir] +
+    return (double)n->uuids[dir].weight_bytes + (double)coding_load_of(c, n)->shard_bytes[dir] +
            (disk != NULL ? (double)(disk->free_bytes + disk->trash_bytes) : 0) + 1;
 }
 
@@ -54,7 +54,7 @@ double shard_site_fullness(const struct coding *c, const struct data_node *n, ui
 {
     const struct server_load *load = coding_load_of(c, n);
 
-    return ((double)n->uuids[dir].stored_bytes + (double)load->shard_bytes[dir] + (double)load->promised_bytes[dir]) /
+    return ((double)n->uuids[dir].weight_bytes + (double)load->shard_bytes[dir] + (double)load->promised_bytes[dir]) /
            shard_site_capacity(c, n, dir);
 }
 

@@ -137,7 +137,7 @@ static struct disk_fill fill_of(const struct planning *p, const struct repair_no
         return (struct disk_fill){0};
     for (uint32_t i = 0; i < n->uuid_count; i++) {
         if (data_node_same_device(n, i, dir)) {
-            stored += (double)n->uuids[i].stored_bytes;
+            stored += (double)n->uuids[i].weight_bytes;
             planned += (double)d->dirs[i].trial.bytes;
         }
     }
@@ -238,8 +238,8 @@ static void describe_move(const struct balance_move *m, const struct reporter *s
 
     if (m->from == m->to && from != NULL && to != NULL)
         reportf(s, "Volume %u (%s) on %s from '%s' (has %s, %s free) to '%s' (has %s, %s free).", m->volume_id,
-                phrase_bytes(m->bytes).text, m->from->url, from->path, phrase_bytes(m->from->uuids[m->from_dir].stored_bytes).text,
-                phrase_bytes(from->free_bytes).text, to->path, phrase_bytes(m->to->uuids[m->to_dir].stored_bytes).text,
+                phrase_bytes(m->bytes).text, m->from->url, from->path, phrase_bytes(m->from->uuids[m->from_dir].weight_bytes).text,
+                phrase_bytes(from->free_bytes).text, to->path, phrase_bytes(m->to->uuids[m->to_dir].weight_bytes).text,
                 phrase_bytes(to->free_bytes).text);
     else
         reportf(s, "Volume %u (%s) from %s (has %s, %s free) to %s (has %s, %s free).", m->volume_id, phrase_bytes(m->bytes).text,

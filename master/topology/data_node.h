@@ -53,7 +53,7 @@ struct node_uuid {
     struct data_node *node;
     uint64_t room_bytes; /* for a new replica; reported by servers that support sets */
     uint64_t newest_ns;  /* of its newest write; 0 = not reported */
-    uint64_t stored_bytes; /* the sum of its replicas' sizes */
+    uint64_t weight_bytes; /* the sum of replica_weight() */
     uint64_t requested_bytes, requested_ms; /* room_request() */
     uint8_t disk_type;
     bool draining; /* it takes no new data, and its replicas are moved away: master/repair/disk_drain.h */
@@ -129,7 +129,7 @@ struct data_node {
     uint64_t max_volumes;
     uint64_t ec_slots;             /* volumes' worth of erasure-coded shards */
     uint64_t disk_total_bytes, disk_free_bytes;
-    uint64_t stored_bytes;         /* the sum of its replicas' sizes */
+    uint64_t stored_bytes;         /* the sum of replica_disk_bytes() */
     uint64_t weight_bytes;         /* the sum of replica_weight() */
     uint64_t pending_volumes;      /* allocations under way */
     struct topo_volume **volumes;

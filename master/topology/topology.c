@@ -215,7 +215,7 @@ void topology_set_uuids(struct topology *t, struct data_node *n, char *const *uu
         const struct replica *r = topo_volume_replica(n->volumes[i], n);
 
         if (r->disk_id < n->uuid_count)
-            n->uuids[r->disk_id].stored_bytes += replica_weight(r);
+            n->uuids[r->disk_id].weight_bytes += replica_weight(r);
     }
 }
 
@@ -570,7 +570,7 @@ static void count_replica(const struct replica *r, int64_t sign)
     share->weight_bytes += (uint64_t)sign * replica_weight(r);
     share->volume_count += (uint64_t)sign;
     if (r->disk_id < r->node->uuid_count)
-        r->node->uuids[r->disk_id].stored_bytes += (uint64_t)sign * replica_weight(r);
+        r->node->uuids[r->disk_id].weight_bytes += (uint64_t)sign * replica_weight(r);
 }
 
 /* Every change of a volume's replicas is bracketed by these two.  The first takes the volume out of all sums ... */

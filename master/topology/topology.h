@@ -65,7 +65,7 @@ struct replica {
     bool outdated : 1;                  /* its counts predate the late arrival of another replica */
     bool came_late : 1;                 /* it appeared after its server had listed all its volumes */
     bool outside : 1;                   /* by_set: clients are not to be told of it */
-    bool has_holes : 1;                 /* its deleted records are punched out, at the latest when space is needed */
+    bool has_holes : 1;                 /* it holds the data of journals, whose deleted records count as punched out */
     bool told : 1;                      /* on_location() was called for it */
 };
 
