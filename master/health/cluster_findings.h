@@ -47,8 +47,8 @@ void check_weak_replication(const struct cluster_check *e);
 /* While a disk is full or filling up, adds notes on what can be freed and what prevents it.  Call it on the leader, after the
  * checks of the servers, the virtual disks and S3. */
 void check_reclaimable(const struct cluster_check *e);
-/* Adds a note if the other servers lack the space for the replicas of one.  *turn begins at 0, and is kept between the
- * calls.  Only on the leader. */
+/* Adds a note if the other servers lack the space for the replicas and shards of one.  *turn begins at 0, and is kept
+ * between the calls.  Only on the leader. */
 void check_rebuild_room(const struct cluster_check *e, uint32_t *turn);
 
 #endif

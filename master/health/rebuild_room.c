@@ -1,10 +1,11 @@
-/* Warns if the replicas of a server could not be rebuilt for lack of space, should it be lost.
+/* Warns if the replicas and shards of a server could not be rebuilt for lack of space, should it be lost.
  *
  * A trial spreads a sample of its volumes over the servers that their placement allows.  Volumes that no other server may
  * take do not count, since space is not what they lack.  Each check repeats the trial of one server. */
 #include <math.h>
 #include <stdlib.h>
 
+#include "master/coding/coded_volume.h"
 #include "master/health/cluster_findings.h"
 #include "master/health/node_health.h"
 #include "master/repair/claims.h"
@@ -17,7 +18,7 @@
 #define LOOKS_MAX      2048u
 
 struct target {
-    double spare_bytes; /* for the present volume */
+    double spare_bytes; /* for the present sample */
     double taken_bytes[DISK_TYPES_MAX], all_taken_bytes;
 };
 
@@ -29,7 +30,30 @@ struct trial {
     uint32_t looks;
 };
 
-static bool may_replace(struct trial *t, struct topo_volume *v, struct data_node *n)
+/* A replica of a volume or a shard of a set, which stands for so many bytes of the lost server. */
+struct sample {
+    struct topo_volume *volume;
+    const struct shard_set_view *shard_set;
+    uint8_t disk_type;
+    double bytes;
+};
+
+/* A missing shard is rebuilt in any directory that has no other shard of its set. */
+static bool may_take_shard(struct trial *t, const struct shard_set_view *s, const struct data_node *n)
+{
+    uint32_t dirs = 0, shards = 0;
+
+    if (n == t->lost || !data_node_takes_data(n) || !shard_sets_supported(n))
+        return false;
+    t->looks++;
+    for (const struct node_uuid *dir = n->uuids; dir < n->uuids + n->uuid_count; dir++)
+        dirs += !dir->placeholder && !dir->draining && dir->disk_type != DISK_TYPE_JOURNAL;
+    FOREACH_HOLDER (h, s)
+        shards += h->node == n;
+    return shards < dirs;
+}
+
+static bool may_take_replica(struct trial *t, struct topo_volume *v, struct data_node *n)
 {
     struct data_node *nodes[PLACEMENT_REPLICAS_MAX] = {n};
     struct replica_placement rp = v->layout->placement;
@@ -46,6 +70,11 @@ static bool may_replace(struct trial *t, struct topo_volume *v, struct data_node
     return placement_best(rp, nodes, count, count).count == replica_placement_copies(rp);
 }
 
+static bool may_take(struct trial *t, const struct sample *s, struct data_node *n)
+{
+    return s->shard_set != NULL ? may_take_shard(t, s->shard_set, n) : may_take_replica(t, s->volume, n);
+}
+
 /* Negative if the server has no such disk. */
 static double spare_bytes(const struct trial *t, uint32_t index, uint8_t disk_type)
 {
@@ -59,47 +88,86 @@ static double spare_bytes(const struct trial *t, uint32_t index, uint8_t disk_ty
 }
 
 /* Each target takes a part in proportion to its room.  Returns the bytes that do not fit. */
-static double spread_volume(struct trial *t, struct topo_volume *v, double bytes)
+static double spread(struct trial *t, const struct sample *s)
 {
     const struct topology *topology = &t->master->topology;
-    uint8_t disk_type = v->layout->type_requested ? v->layout->disk_type : DISK_TYPE_ANY;
     uint32_t seen = 0, found = 0;
     double sum = 0;
 
-    for (; seen < topology->node_count && (found < TARGETS_ENOUGH || sum < 2 * bytes); seen++) {
-        double spare = may_replace(t, v, topology->node_array[seen]) ? spare_bytes(t, seen, disk_type) : -1;
+    for (; seen < topology->node_count && (found < TARGETS_ENOUGH || sum < 2 * s->bytes); seen++) {
+        double spare = may_take(t, s, topology->node_array[seen]) ? spare_bytes(t, seen, s->disk_type) : -1;
 
         found += spare >= 0;
         t->targets[seen].spare_bytes = fmax(spare, 0);
         sum += t->targets[seen].spare_bytes;
     }
     for (struct target *target = t->targets; sum > 0 && target < t->targets + seen; target++) {
-        double part = target->spare_bytes * fmin(1, bytes / sum);
+        double part = target->spare_bytes * fmin(1, s->bytes / sum);
 
         target->all_taken_bytes += part;
-        if (disk_type != DISK_TYPE_ANY)
-            target->taken_bytes[disk_type] += part;
+        if (s->disk_type != DISK_TYPE_ANY)
+            target->taken_bytes[s->disk_type] += part;
     }
-    return found > 0 ? fmax(0, bytes - sum) : 0;
+    return found > 0 ? fmax(0, s->bytes - sum) : 0;
+}
+
+static double spread_replicas(struct trial *t)
+{
+    const struct data_node *lost = t->lost;
+    uint32_t stride = lost->volume_count / SAMPLES_MAX + 1;
+    double sampled_bytes = 1, lacking = 0;
+
+    for (uint32_t i = 0; i < lost->volume_count; i += stride)
+        sampled_bytes += (double)replica_weight(topo_volume_replica(lost->volumes[i], lost));
+    for (uint32_t i = 0; i < lost->volume_count && t->looks < LOOKS_MAX; i += stride) {
+        struct topo_volume *v = lost->volumes[i];
+        double share = (double)replica_weight(topo_volume_replica(v, lost)) / sampled_bytes;
+        struct sample s = {.volume = v, .disk_type = DISK_TYPE_ANY, .bytes = share * (double)lost->weight_bytes};
+
+        if (v->layout->type_requested)
+            s.disk_type = v->layout->disk_type;
+        if (v->replica_count > 1 && v->replica_count == replica_placement_copies(v->layout->placement))
+            lacking += spread(t, &s);
+    }
+    return lacking;
+}
+
+/* The samples stand for equal parts of the directory's shards. */
+static double spread_shards(struct trial *t, uint32_t location, uint32_t samples_max)
+{
+    struct controller *k = t->master->controller;
+    uint32_t count;
+    const uint32_t *ids = shard_sets_volumes_at(k, location, &count);
+    uint32_t samples = (uint32_t)min_u64(count, samples_max);
+    double all_bytes = (double)shard_sets_usage(k, location).bytes;
+    double lacking = 0;
+    struct coded_volume v;
+
+    for (uint32_t i = 0; i < samples && t->looks < LOOKS_MAX; i++) {
+        if (!coded_volume_get(t->master, ids[i * (count / samples)], &v) || v.current == NULL)
+            continue;
+        struct sample s = {.shard_set = v.current, .disk_type = DISK_TYPE_ANY, .bytes = all_bytes / samples};
+
+        lacking += spread(t, &s);
+    }
+    return lacking;
 }
 
 static uint64_t lacking_bytes(struct master_server *m, const struct data_node *lost)
 {
     struct trial t = {.master = m, .lost = lost, .claim = claims_for(m->repair, COPY_TO_MOVE, 0)};
-    uint32_t stride = lost->volume_count / SAMPLES_MAX + 1;
-    double sampled_bytes = 1, lacking = 0;
 
     t.targets = calloc(m->topology.node_count, sizeof *t.targets);
     if (t.targets == NULL)
         return 0;
-    for (uint32_t i = 0; i < lost->volume_count; i += stride)
-        sampled_bytes += (double)replica_weight(topo_volume_replica(lost->volumes[i], lost));
-    for (uint32_t i = 0; i < lost->volume_count && t.looks < LOOKS_MAX; i += stride) {
-        struct topo_volume *v = lost->volumes[i];
-        double share = (double)replica_weight(topo_volume_replica(v, lost)) / sampled_bytes;
+    double lacking = spread_replicas(&t);
 
-        if (v->replica_count > 1 && v->replica_count == replica_placement_copies(v->layout->placement))
-            lacking += spread_volume(&t, v, share * (double)lost->weight_bytes);
+    t.looks = 0;
+    for (uint32_t dir = 0; lost->up && controller_is_active(m->controller) && dir < lost->uuid_count; dir++) {
+        uint32_t location = controller_location(m->controller, lost, dir);
+
+        if (location != 0)
+            lacking += spread_shards(&t, location, SAMPLES_MAX / lost->uuid_count + 1);
     }
     free(t.targets);
     return (uint64_t)fmin(lacking, (double)INT64_MAX);
@@ -110,7 +178,7 @@ static void report(const struct cluster_check *e, const struct data_node *worst,
     struct finding f = finding_of(FINDING_SPACE, SEVERITY_FINE, "");
 
     finding_say(f.what,
-                "If the volume server %s is lost, about %s of its replicas would not fit on the other servers, "
+                "If the volume server %s is lost, about %s of its data would not fit on the other servers, "
                 "beside the room that is kept for clients.",
                 worst->url, phrase_bytes(worst->health->unrebuildable_bytes).text);
     if (others > 0)

@@ -14,6 +14,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import BINARY, ask
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
+from kit.erasure.files import is_coded
 from kit.full_store import MIB
 from kit.system import run, small_disk
 from kit.wait import eventually
@@ -41,7 +42,7 @@ class Fleet(ReplicaCluster):
         self.disks.close()
 
     def add_small(self, mib=DISK_MIB):
-        server = self.add_server()
+        server = self.add_server(host=f'127.0.0.{11 + len(self.volume_nodes)}')
         server.data = self.disks.enter_context(small_disk(f'{mib}m'))
         return server
 
@@ -130,6 +131,19 @@ def a_rebuild_leaves_room_for_clients(c):
         c.ok('clients write', all(s.store() for _ in range(8)))
 
 
+def the_warning_counts_shards(c):
+    with Fleet('001', [DISK_MIB] * 4, volume_mib=1000).up() as s:
+        s.wait('the policy', lambda: s.tool('ec', 'policy', '-collection=cold', '-code=2+1', '-apply')[0] == 0)
+        for volume_id in {volume_of(fid) for fid in s.fill(12, 'collection=cold')}:
+            s.wait('the encode', lambda i=volume_id: s.tool('ec', 'encode', i)[0] == 0)
+        s.wait('the stubs', lambda: all(is_coded(path) for v in s.volume_nodes for path in v.dats().values()))
+        time.sleep(10)
+        c.ok('no warning while the shards would fit', not s.status_has(WARNING))
+        for server in s.volume_nodes:
+            pathlib.Path(server.data, 'filler').write_bytes(bytes(int((room_mib(server) - CLIENTS_MIB - 1) * MIB)))
+        c.ok('the status warns', eventually(lambda: s.status_has(WARNING), 20), s.tool('status')[1])
+
+
 def a_replaced_disk_becomes_as_full_as_its_peers(c, replication, servers):
     with Fleet(replication, [DISK_MIB] * servers).up() as s:
         while room_mib(s.volume_nodes[0]) > 0.8 * CLIENTS_MIB:
@@ -201,7 +215,7 @@ def the_last_data_of_a_volume_stays_in_quarantine(c):
 run_cases(checks, [(the_reported_room_can_be_written, '001', [16, 20, 64], 1),
                    (the_reported_room_can_be_written, '001', [24, 24, 28], 1000),
                    (the_reported_room_can_be_written, '001', [16, 16, 20, 40], 1000),
-                   a_volume_weighs_its_live_data, a_rebuild_leaves_room_for_clients,
+                   a_volume_weighs_its_live_data, a_rebuild_leaves_room_for_clients, the_warning_counts_shards,
                    (a_replaced_disk_becomes_as_full_as_its_peers, '001', 2), (a_replaced_disk_becomes_as_full_as_its_peers, '002', 3),
                    a_drain_has_garbage_released, a_drain_has_quarantine_released, clients_have_quarantine_released,
                    a_configured_quarantine_is_no_room, the_last_data_of_a_volume_stays_in_quarantine])
