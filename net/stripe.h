@@ -22,7 +22,7 @@
 #define PRIMARIES_PARAMETER "primaries"
 #define PRIMARIES_TEXT_MAX  400u
 /* With that parameter, if the volume's servers have little room: after so many bytes the writer should assign again. */
-#define MAX_BYTES_MEMBER "maxBytes"
+#define MAX_BYTES_MEMBER    "maxBytes"
 
 struct stripe_volumes {
     uint32_t count;

@@ -55,7 +55,7 @@ static int before_call(struct worker *w)
     int rc = confirm_target(&w->cluster, c, &target);
 
     if (rc == 0)
-        rc = clone_room_confirm(&w->cluster, &c->tree.target, &c->source, target);
+        rc = clone_room_confirm(&w->cluster, &c->tree.target, &c->source, target, &c->copy->is_cancelled);
     w->lacks_space = rc == ENOSPC;
     if (rc != 0)
         return worker_call_failed(w);

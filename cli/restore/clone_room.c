@@ -7,6 +7,7 @@
 #include "cli/fs/unfinished_clone.h"
 #include "gateway/fs/store/rows.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/text/reporter.h"
 
 #define ROOM_LAG_MS     10000u                /* after which the figure of the room has a write */
@@ -14,6 +15,11 @@
 #define IN_FLIGHT_BYTES (UINT64_C(128) << 20) /* that the workers may have stored, and not committed */
 #define CANCEL_POLL_MS  250u
 #define SMALL_DIVISOR   100u /* a clone within this part of the room is like the write of any client */
+
+#define RECLAIM_POLL_MS      1000u
+/* A clone waits so long for a vacuum, and a further millisecond for so many of its bytes. */
+#define RECLAIM_MS           60000u
+#define RECLAIM_BYTES_PER_MS 8192u
 
 struct clone_need {
     uint64_t bytes, metadata_bytes, files;
@@ -62,6 +68,14 @@ static int get_usage(struct fs_admin *a, const Fs__Entry *entry, const Fs__Usage
 static uint64_t spare_bytes(const Fs__Usage *usage)
 {
     return max_u64(excess(usage->room_bytes, usage->kept_bytes), usage->room_bytes / SMALL_DIVISOR);
+}
+
+/* The same, once the garbage has been released. */
+static uint64_t attainable_bytes(const Fs__Usage *usage)
+{
+    uint64_t kept_bytes = excess(usage->kept_bytes, usage->garbage_bytes);
+
+    return max_u64(excess(usage->room_bytes, kept_bytes), spare_bytes(usage));
 }
 
 /* ---- earlier clones ---- */
@@ -130,10 +144,18 @@ static int reject(const struct room_survey *survey, struct phrase needed, const 
                          survey->entry->name, survey->earlier, needed.text, limit, left.text);
 }
 
-static int judge(const struct room_survey *survey)
+static int require_room(const struct room_survey *survey, uint64_t room_bytes)
+{
+    static const char room[] = "beside the space for clients and their trash, the cluster has";
+
+    if (needed_room(survey) <= room_bytes)
+        return 0;
+    return reject(survey, phrase_bytes(needed_room(survey)), room, phrase_bytes(room_bytes));
+}
+
+static int require_quotas(const struct room_survey *survey)
 {
     static const char quota[] = "the file system's quota leaves";
-    static const char room[] = "beside the space for clients and their trash, the cluster has";
     const Fs__Usage *usage = survey->usage;
     uint64_t left_bytes = excess(usage->quota_bytes, usage->bytes);
     uint64_t left_files = excess(usage->quota_files, usage->files);
@@ -142,8 +164,6 @@ static int judge(const struct room_survey *survey)
         return reject(survey, phrase_bytes(survey->need.bytes), quota, phrase_bytes(left_bytes));
     if (usage->quota_files != 0 && survey->need.files > left_files)
         return reject(survey, phrase_files(survey->need.files), quota, phrase_files(left_files));
-    if (needed_room(survey) > spare_bytes(usage))
-        return reject(survey, phrase_bytes(needed_room(survey)), room, phrase_bytes(spare_bytes(usage)));
     return 0;
 }
 
@@ -158,13 +178,48 @@ static int take_survey(struct room_survey *survey)
     if (rc == 0)
         rc = add_earlier_clones(survey);
     if (rc == 0)
-        rc = judge(survey);
+        rc = require_quotas(survey);
     return rc;
+}
+
+static int require_attainable_room(struct room_survey *survey)
+{
+    int rc = take_survey(survey);
+
+    return rc != 0 ? rc : require_room(survey, attainable_bytes(survey->usage));
 }
 
 int clone_room_check(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source)
 {
-    return take_survey(&(struct room_survey){.admin = a, .entry = entry, .source = source});
+    return require_attainable_room(&(struct room_survey){.admin = a, .entry = entry, .source = source});
+}
+
+/* ---- waiting for room ---- */
+
+static int pause_for(struct fs_admin *a, uint32_t ms, const _Atomic bool *is_cancelled)
+{
+    for (uint32_t waited_ms = 0; waited_ms < ms && !*is_cancelled; waited_ms += CANCEL_POLL_MS)
+        sync_wait_for(a->client.admin.sync, &(struct sync_wait){0}, CANCEL_POLL_MS);
+    return *is_cancelled ? fs_admin_fail(a, DFS_ECANCELLED, "the copy was cancelled") : 0;
+}
+
+/* Has garbage released until the clone fits without it.  A running vacuum takes room for its copy, so the verdict waits. */
+static int reclaim_room(struct room_survey *survey, const _Atomic bool *is_cancelled)
+{
+    int rc = require_attainable_room(survey);
+    uint64_t end_ms = clock_mono_ms() + RECLAIM_MS + needed_room(survey) / RECLAIM_BYTES_PER_MS;
+
+    while (rc == 0 && survey->usage->garbage_bytes > 0 && clock_mono_ms() < end_ms) {
+        uint64_t lacking_bytes = excess(needed_room(survey), spare_bytes(survey->usage));
+        struct register_call call = {.op = REGISTER_RECLAIM, .wanted_bytes = lacking_bytes};
+
+        if (lacking_bytes == 0 || journal_admin_call(&survey->admin->client.admin, &call) != 0)
+            break;
+        rc = pause_for(survey->admin, RECLAIM_POLL_MS, is_cancelled);
+        if (rc == 0)
+            rc = take_survey(survey);
+    }
+    return rc != 0 ? rc : require_room(survey, spare_bytes(survey->usage));
 }
 
 /* Whether recent writes to this file system, such as those of the source, could change the verdict. */
@@ -178,20 +233,19 @@ int clone_room_await(struct fs_admin *a, const Fs__Entry *entry, const Fs__Count
 {
     struct room_survey survey = {.admin = a, .entry = entry, .source = source, .target = target};
     uint64_t earlier_need = UINT64_MAX;
-    int rc = take_survey(&survey);
+    int rc = reclaim_room(&survey, is_cancelled);
 
     while (rc == 0 && is_narrow(&survey) && needed_room(&survey) < earlier_need) { /* it falls while others copy */
         earlier_need = needed_room(&survey);
-        for (uint32_t waited_ms = 0; waited_ms < ROOM_LAG_MS && !*is_cancelled; waited_ms += CANCEL_POLL_MS)
-            sync_wait_for(a->client.admin.sync, &(struct sync_wait){0}, CANCEL_POLL_MS);
-        if (*is_cancelled)
-            return fs_admin_fail(a, DFS_ECANCELLED, "the copy was cancelled");
-        rc = take_survey(&survey);
+        rc = pause_for(a, ROOM_LAG_MS, is_cancelled);
+        if (rc == 0)
+            rc = reclaim_room(&survey, is_cancelled);
     }
     return rc;
 }
 
-int clone_room_confirm(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source, const Fs__Subvolume *target)
+int clone_room_confirm(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source, const Fs__Subvolume *target,
+                       const _Atomic bool *is_cancelled)
 {
     struct clone_need need = {0};
     const Fs__Usage *usage;
@@ -204,5 +258,7 @@ int clone_room_confirm(struct fs_admin *a, const Fs__Entry *entry, const Fs__Cou
 
     if (excess(need.bytes, tolerance_bytes) <= spare_bytes(usage))
         return 0;
+    if (need.bytes <= attainable_bytes(usage))
+        return clone_room_await(a, entry, source, target, is_cancelled);
     return fs_admin_fail(a, ENOSPC, "the cluster has no space left for the remaining %s", phrase_bytes(need.bytes).text);
 }

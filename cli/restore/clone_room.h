@@ -7,11 +7,12 @@
 
 /* Earlier unfinished clones of the file system have the first claim.  ENOSPC: a new clone does not fit. */
 int clone_room_check(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source);
-/* The same for the rest of a copy.  If little room would be left, it waits until the figure has all earlier writes.
- * DFS_ECANCELLED. */
+/* The same for the rest of a copy.  It has the garbage released that the clone needs, and waits for that.  If little
+ * room would be left, it also waits until the figure has all earlier writes.  DFS_ECANCELLED. */
 int clone_room_await(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source, const Fs__Subvolume *target,
                      const _Atomic bool *is_cancelled);
-/* During the copy.  ENOSPC: others have taken the room since. */
-int clone_room_confirm(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source, const Fs__Subvolume *target);
+/* During the copy.  It waits only if garbage has taken the room since.  ENOSPC: others have taken it. */
+int clone_room_confirm(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source, const Fs__Subvolume *target,
+                       const _Atomic bool *is_cancelled);
 
 #endif

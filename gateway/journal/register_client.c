@@ -110,6 +110,7 @@ static void encode_request(const struct register_call *call, struct text_buffer 
         .is_poll = call->is_poll,
         .attachment = call->attachment,
         .gateway = call->gateway,
+        .wanted_bytes = call->wanted_bytes,
     };
 
     journal_request_encode(&m, form);

@@ -18,6 +18,7 @@ struct register_call {
     bool is_poll; /* a GET or LIST that is repeated anyway: the response may be a second old, and costs no flush */
     enum attachment_event attachment;
     struct gateway_name gateway;
+    uint64_t wanted_bytes;
     struct journal_report report; /* REGISTER_GET returns the holder's last one */
     struct journal_request requests[JOURNAL_REQUESTS_MAX];
     uint32_t request_count;

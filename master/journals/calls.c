@@ -667,6 +667,8 @@ static const char *missing_parameter(const struct journal_message *request)
         return reg->id != 0 ? NULL : "id";
     case REGISTER_ATTACH:
         return reg->id != 0 && attachments_request_is_valid(request) ? NULL : "id, attachment and gateway";
+    case REGISTER_RECLAIM:
+        return request->wanted_bytes != 0 ? NULL : "wantedBytes";
     case REGISTER_ANNOUNCE:
         return request->gateway.id != 0 && request->gateway.text[0] != '\0' ? NULL : "gatewayId and gateway";
     case REGISTER_REQUEST:
@@ -756,6 +758,9 @@ static int step(struct journal_call *call)
         return run_rename(call);
     case REGISTER_LIMIT:
         return run_limit(call);
+    case REGISTER_RECLAIM:
+        policy_room_reclaim(m, registers_of(m)->fs_collection, call->request.wanted_bytes);
+        return 0;
     }
     return DFS_EINVAL;
 }

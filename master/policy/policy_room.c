@@ -86,3 +86,10 @@ struct collection_room policy_room_of(struct master_server *m, const char *colle
 {
     return policy_room_with(m, collection, m->default_placement);
 }
+
+void policy_room_reclaim(struct master_server *m, const char *collection, uint64_t bytes)
+{
+    struct room_query q = query_for(m, collection, m->default_placement);
+
+    room_request_for_clone(&m->topology, &q, bytes, loop_now_ms(m->loop));
+}

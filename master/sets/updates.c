@@ -478,6 +478,7 @@ struct space_order {
     DfsPb__SpaceOrder message;
     char *uuids[DATA_NODE_UUIDS_MAX];
     uint64_t room_bytes[DATA_NODE_UUIDS_MAX];
+    protobuf_c_boolean keeps_undo[DATA_NODE_UUIDS_MAX];
 };
 
 static DfsPb__SpaceOrder *fill_space_order(const struct session *a, struct space_order *storage)
@@ -488,6 +489,7 @@ static DfsPb__SpaceOrder *fill_space_order(const struct session *a, struct space
     dfs_pb__space_order__init(m);
     m->uuids = storage->uuids;
     m->room_bytes = storage->room_bytes;
+    m->keeps_undo = storage->keeps_undo;
     for (uint32_t i = 0; a->node != NULL && i < a->node->uuid_count; i++) {
         uint64_t bytes = room_requested_bytes(&a->node->uuids[i], loop_now_ms(k->loop));
 
@@ -495,6 +497,7 @@ static DfsPb__SpaceOrder *fill_space_order(const struct session *a, struct space
             continue;
         m->uuids[m->n_uuids++] = a->node->uuids[i].text;
         m->room_bytes[m->n_room_bytes++] = bytes;
+        m->keeps_undo[m->n_keeps_undo++] = a->node->uuids[i].request_keeps_undo;
     }
     if (k->unavailable_epoch == k->leader_epoch) {
         m->unavailable = k->unavailable.ids;

@@ -55,6 +55,7 @@ struct node_uuid {
     uint64_t newest_ns;  /* of its newest write; 0 = not reported */
     uint64_t weight_bytes; /* the sum of replica_weight() */
     uint64_t requested_bytes, requested_ms; /* room_request() */
+    bool request_keeps_undo;
     uint8_t disk_type;
     bool draining; /* it takes no new data, and its replicas are moved away: master/repair/disk_drain.h */
 };

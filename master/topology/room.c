@@ -307,10 +307,37 @@ void room_request(struct node_uuid *dir, double room_bytes, uint64_t now_ms)
 {
     uint64_t bytes = (uint64_t)fmin(fmax(room_bytes, 0), (double)PACKING_BYTES_MAX) + 1;
 
-    if (bytes < room_requested_bytes(dir, now_ms))
+    if (bytes < room_requested_bytes(dir, now_ms) && !dir->request_keeps_undo)
         return;
     dir->requested_bytes = bytes;
     dir->requested_ms = now_ms;
+    dir->request_keeps_undo = false;
+}
+
+static void request_share(struct data_node *n, uint32_t index, uint8_t disk_type, double share, uint64_t now_ms)
+{
+    const struct disk_report *d = data_node_disk(n, index);
+    struct node_uuid *dir = &n->uuids[index];
+
+    if (d == NULL || !is_open_to(d, disk_type) || (room_requested_bytes(dir, now_ms) != 0 && !dir->request_keeps_undo))
+        return;
+    double released_bytes = share * (double)room_releasable_bytes(n, d);
+
+    if (released_bytes < 1)
+        return;
+    dir->requested_bytes = 0;
+    room_request(dir, (double)room_of_disk(n, d, false).room_bytes + released_bytes, now_ms);
+    dir->request_keeps_undo = true;
+}
+
+void room_request_for_clone(struct topology *t, const struct room_query *q, uint64_t bytes, uint64_t now_ms)
+{
+    struct collection_room room = room_of_placement(t, q);
+    double share = fmin(1, (double)bytes / ((double)excess(room.usable_bytes, room.room_bytes) + 1));
+
+    TOPOLOGY_FOREACH_NODE (n, t)
+        for (uint32_t i = 0; n->up && is_counted(n, q) && i < n->uuid_count; i++)
+            request_share(n, i, q->disk_type, share, now_ms);
 }
 
 uint64_t room_requested_bytes(const struct node_uuid *dir, uint64_t now_ms)

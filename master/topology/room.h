@@ -40,6 +40,9 @@ double room_needed_bytes(const struct disk_report *d, struct room_claim claim);
 uint64_t room_releasable_bytes(const struct data_node *n, const struct disk_report *d);
 /* Asks the server to release space until that directory has so much room.  The request ends after a few seconds. */
 void room_request(struct node_uuid *dir, double room_bytes, uint64_t now_ms);
+/* Asks the servers to release so many bytes of the placement's garbage and quarantine, each in proportion to what it has,
+ * but nothing that undo needs.  These requests yield to those above. */
+void room_request_for_clone(struct topology *t, const struct room_query *q, uint64_t bytes, uint64_t now_ms);
 /* The room that is requested of the directory at present, or 0. */
 uint64_t room_requested_bytes(const struct node_uuid *dir, uint64_t now_ms);
 

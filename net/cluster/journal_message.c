@@ -179,6 +179,7 @@ static const struct field request_fields[] = {
     FIELD(journal_message, release, "release", FLAG),
     FIELD(journal_message, drop_name, "dropName", FLAG),
     FIELD(journal_message, is_poll, "poll", FLAG),
+    FIELD(journal_message, wanted_bytes, "wantedBytes", U64),
     FIELD(journal_message, attachment, "attachment", U32),
     FIELD(journal_message, reg.attachment.serial, "serial", U64),
     FIELD(journal_message, gateway.id, "gatewayId", ID),
@@ -225,6 +226,7 @@ static const char *const op_names[] = {
     [REGISTER_REBUILD_END] = "rebuildEnd",
     [REGISTER_RENAME] = "rename",
     [REGISTER_LIMIT] = "limit",
+    [REGISTER_RECLAIM] = "reclaim",
 };
 
 /* The last row stands for every other code and word. */

@@ -51,6 +51,7 @@ enum register_op {
     REGISTER_RENAME, /* a COMMIT that also sets reg.name.  With the id 0, it only raises the feature version and looks for the name.
                       * DFS_EEXIST, DFS_ESTALE */
     REGISTER_LIMIT,  /* reg: id, limit.  DFS_ENOTFOUND */
+    REGISTER_RECLAIM, /* wanted_bytes: for a few seconds, volume servers free so much garbage for file systems */
 };
 
 /* What the masters say with every response. */
@@ -89,6 +90,7 @@ struct journal_message {
     bool force, release, drop_name, is_poll;
     enum attachment_event attachment;
     struct gateway_name gateway;
+    uint64_t wanted_bytes;
 
     /* Only in responses. */
     int rc; /* 0, or one of the codes that the masters return above; never DFS_ETIMEOUT */

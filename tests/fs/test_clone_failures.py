@@ -204,12 +204,13 @@ def a_clone_leaves_room_for_other_tenants(c):
         s.server.must('clone', 'kubernetes/web', 'kubernetes/small')
 
 
-def garbage_that_stays_is_no_room_for_a_clone(c):
+def a_clone_has_garbage_released_but_no_trash(c, undo_days):
     def reported_garbage():
         reserve = 64 * MB
         return shutil.disk_usage(root).free + reserve - shutil.disk_usage(server.data).free
 
     server, block = FsServer(o.dfs), rng.randbytes(MB)
+    server.options.append(f'-undoDays={undo_days}')
     with small_disk('512m') as server.data, server.up(), Mount(server, server.create('team')) as root:
         server.create('team/db')
         (root / 'db/table').write_bytes(block * 80)
@@ -220,7 +221,12 @@ def garbage_that_stays_is_no_room_for_a_clone(c):
             server.delete(fid)
         server.wait('the report of the garbage', lambda: 70 * MB < reported_garbage() < 110 * MB)
         status, output = server.fs('clone', 'team/db', 'team/copy')
+        if undo_days == 0:
+            c.ok('it is copied', status == 0, output)
+            return
         c.ok('it is rejected', status == 1 and 'needs' in output, output)
+        status, output = run([o.dfs, 'undo', '-master=' + server.master, *fids[::2]])
+        c.ok('the deleted blobs can be restored', status == 0, output)
 
 
 def a_copy_that_loses_its_room_is_removed(c):
@@ -349,7 +355,8 @@ def a_holder_of_0_4_0_serves_a_clone(c):
 
 run_cases(checks, [a_killed_command_is_resumed_or_removed, a_killed_controller_leaks_nothing, copies_run_in_the_background,
                    a_clone_leaves_room_for_other_tenants, a_copy_that_loses_its_room_is_removed,
-                   an_unfinished_clone_keeps_its_claim_and_its_source, garbage_that_stays_is_no_room_for_a_clone,
+                   an_unfinished_clone_keeps_its_claim_and_its_source,
+                   (a_clone_has_garbage_released_but_no_trash, 0), (a_clone_has_garbage_released_but_no_trash, 7),
                    a_corrupt_source_is_never_published, a_restored_cluster_resumes_its_clones,
                    a_claim_has_at_most_256_snapshots, a_holder_of_0_4_0_serves_a_clone, a_lone_pin_makes_no_clone,
                    a_removal_follows_earlier_requests])

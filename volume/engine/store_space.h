@@ -17,14 +17,22 @@ struct dir_room {
     uint64_t room_bytes;      /* with the trash; 0 while it rejects writes */
     uint64_t redundant_bytes; /* of the quarantined replicas that are removed when space is needed */
     uint64_t requested_bytes; /* the room that the leader wants there for a copy, or 0 */
+    bool request_keeps_undo;  /* that room must cost no deleted file its undo */
 };
 
 /* The figures may be a second old.  Any thread. */
 struct dir_room store_dir_room(struct store *s, uint32_t dir_index);
 /* Asks the file system for its free space now, unless its disk is out of service.  Not on a loop. */
 void store_refresh_space(struct store *s, uint32_t dir_index);
-/* Sets the requested room of the directories with these uuids, and ends the requests of all others.  Does not block. */
-void store_request_room(struct store *s, char *const *uuids, const uint64_t *room_bytes, size_t count);
+
+struct room_request {
+    const char *uuid; /* of a directory */
+    uint64_t room_bytes;
+    bool keeps_undo;
+};
+
+/* Sets the requested room of these directories, and ends the requests of all others.  Does not block. */
+void store_request_room(struct store *s, const struct room_request *requests, size_t count);
 
 struct quarantine_usage {
     uint64_t bytes, redundant_bytes; /* on the disk; the second is a part of the first */

@@ -97,15 +97,28 @@ static bool is_requested(const struct auto_vacuum *w, uint32_t dir)
 }
 
 /* Redundant replicas go before anything is copied, so they count as room.  The room that a copy waits for is taken. */
-static struct space_state space_of(const struct auto_vacuum *w, uint32_t dir)
+static struct space_state space_in(struct dir_room room)
 {
-    struct dir_room room = store_dir_room(w->deps.store, dir);
-
     if (room.total_bytes == 0)
         return (struct space_state){.room_bytes = UINT64_MAX};
     if (lacks_requested_room(room))
         return (struct space_state){.capacity_bytes = room.total_bytes};
     return (struct space_state){.room_bytes = room.room_bytes + room.redundant_bytes, .capacity_bytes = room.total_bytes};
+}
+
+static struct space_state space_of(const struct auto_vacuum *w, uint32_t dir)
+{
+    return space_in(store_dir_room(w->deps.store, dir));
+}
+
+/* The space by which undo and the I/O budget are given up.  A clone is no reason for that. */
+static struct space_state pressing_space_of(const struct auto_vacuum *w, uint32_t dir)
+{
+    struct dir_room room = store_dir_room(w->deps.store, dir);
+
+    if (room.request_keeps_undo)
+        room.requested_bytes = 0;
+    return space_in(room);
 }
 
 static enum space_level level_of(const struct auto_vacuum *w, uint32_t dir)
@@ -259,7 +272,9 @@ static bool is_paced(struct auto_vacuum *w, const struct volume_info *v)
 {
     if (collection_holds_journals(v->role))
         return false;
-    return budget_is_configured(w->deps.budget) || level_of(w, v->location_index) != SPACE_SCARCE;
+    if (budget_is_configured(w->deps.budget))
+        return true;
+    return space_level_of(pressing_space_of(w, v->location_index)) != SPACE_SCARCE;
 }
 
 /* Data that clients append meanwhile is not paced, or a vacuum that is slower than the clients would never end. */
@@ -579,7 +594,7 @@ static double stored_garbage(const struct volume_info *v)
 
 static bool is_its_turn(struct auto_vacuum *w, const struct volume_info *v, bool is_due)
 {
-    struct space_state space = space_of(w, v->location_index);
+    struct space_state space = pressing_space_of(w, v->location_index);
     double garbage = garbage_of(w, v->id);
 
     pthread_mutex_lock(&w->lock);

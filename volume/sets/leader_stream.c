@@ -334,6 +334,19 @@ static void take_time(const struct leader_stream *a, const DfsPb__SetUpdate *m)
                                                   m->time_behind_ns, m->time_ahead_ns});
 }
 
+static void take_room_requests(struct store *store, const DfsPb__SpaceOrder *order)
+{
+    struct room_request requests[STORE_LOCATIONS_MAX];
+    size_t count = min_u64(min_u64(order->n_uuids, order->n_room_bytes), ARRAY_LEN(requests));
+
+    for (size_t i = 0; i < count; i++) {
+        bool keeps_undo = i < order->n_keeps_undo && order->keeps_undo[i];
+
+        requests[i] = (struct room_request){order->uuids[i], order->room_bytes[i], keeps_undo};
+    }
+    store_request_room(store, requests, count);
+}
+
 /* A leader of release 0.5.0 sends none. */
 static void take_space_order_locked(struct replica_table *t, const DfsPb__SpaceOrder *order)
 {
@@ -345,7 +358,7 @@ static void take_space_order_locked(struct replica_table *t, const DfsPb__SpaceO
     t->unavailable.is_complete = order->lists_all;
     for (size_t i = 0; i < order->n_unavailable; i++)
         unavailable_volumes_add(&t->unavailable, order->unavailable[i]);
-    store_request_room(t->store, order->uuids, order->room_bytes, min_u64(order->n_uuids, order->n_room_bytes));
+    take_room_requests(t->store, order);
 }
 
 static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate *m)

@@ -170,12 +170,13 @@ static int respond_subvolume_usage(struct fs_txn *t)
 }
 
 /* Gateways give up their trash by the room without the garbage.  So a clone cannot count on the garbage that the
- * vacuum leaves at the target, or on any once the vacuum has fallen behind. */
-static uint64_t lasting_garbage_bytes(struct collection_room room, uint64_t target_bytes)
+ * vacuum leaves at the target, or on any once the vacuum has fallen behind, until it has had that released. */
+static uint64_t lasting_garbage_bytes(struct collection_room room)
 {
+    uint64_t target_bytes = space_target_bytes((struct space_state){.capacity_bytes = room.capacity_bytes});
     struct space_state at_target = {.room_bytes = target_bytes, .capacity_bytes = room.capacity_bytes};
     double tolerated_bytes = space_waste_per_room(at_target, room.capacity_bytes) * (double)target_bytes;
-    uint64_t garbage_bytes = room.usable_bytes - room.room_bytes;
+    uint64_t garbage_bytes = room.usable_bytes - min_u64(room.room_bytes, room.usable_bytes);
 
     if (room.room_bytes < target_bytes)
         return garbage_bytes;
@@ -191,7 +192,7 @@ static uint64_t kept_bytes(struct collection_room room)
     uint64_t trash_bytes = prompt_bytes - min_u64(room.free_bytes, prompt_bytes);
 
     if (room.usable_bytes >= room.room_bytes)
-        return trash_bytes + target_bytes + lasting_garbage_bytes(room, target_bytes);
+        return trash_bytes + target_bytes + lasting_garbage_bytes(room);
     uint64_t unslotted_bytes = room.room_bytes - room.usable_bytes;
     uint64_t clients_bytes = space_target_bytes((struct space_state){.capacity_bytes = room.usable_bytes});
 
@@ -220,6 +221,7 @@ int fs_txn_respond_usage(struct fs_txn *t)
 
         usage->room_bytes = room.usable_bytes;
         usage->kept_bytes = kept_bytes(room);
+        usage->garbage_bytes = lasting_garbage_bytes(room);
     }
     if (t->subvolume == 0)
         return 0;

@@ -129,6 +129,7 @@ struct disk_location {
     struct ballast ballast;
     _Atomic uint64_t quarantine_bytes, redundant_bytes; /* store_note_quarantine() */
     _Atomic uint64_t requested_bytes;                   /* store_request_room() */
+    atomic_bool request_keeps_undo;
     _Atomic uint64_t delete_rejected_ms; /* when a delete last found no space; 0 = never */
     _Atomic uint64_t grown_bytes;   /* appended outside of what was preallocated, since the last check */
     atomic_bool no_room_told;       /* "no room to preallocate" is said once */

@@ -18,6 +18,22 @@ void store_refresh_space(struct store *s, uint32_t dir_index)
     disk_location_space(loc, &space);
 }
 
+/* The request of a repair goes before that of a clone. */
+static void add_request(struct dir_room *room, struct disk_location *loc)
+{
+    uint64_t bytes = atomic_load(&loc->requested_bytes);
+    bool keeps_undo = atomic_load(&loc->request_keeps_undo);
+
+    if (bytes == 0)
+        return;
+    if (room->requested_bytes == 0 || (room->request_keeps_undo && !keeps_undo)) {
+        room->requested_bytes = bytes;
+        room->request_keeps_undo = keeps_undo;
+    } else if (keeps_undo == room->request_keeps_undo) {
+        room->requested_bytes = max_u64(room->requested_bytes, bytes);
+    }
+}
+
 struct dir_room store_dir_room(struct store *s, uint32_t dir_index)
 {
     uint64_t trash_bytes = 0;
@@ -34,7 +50,7 @@ struct dir_room store_dir_room(struct store *s, uint32_t dir_index)
             continue;
         trash_bytes += atomic_load(&other->trash_bytes);
         room.redundant_bytes += atomic_load(&other->redundant_bytes);
-        room.requested_bytes = max_u64(room.requested_bytes, atomic_load(&other->requested_bytes));
+        add_request(&room, other);
     }
     room.free_bytes = l.free_bytes - min_u64(l.free_bytes, reserve_bytes);
     if (!l.low_space)
@@ -42,15 +58,16 @@ struct dir_room store_dir_room(struct store *s, uint32_t dir_index)
     return room;
 }
 
-void store_request_room(struct store *s, char *const *uuids, const uint64_t *room_bytes, size_t count)
+void store_request_room(struct store *s, const struct room_request *requests, size_t count)
 {
     for (uint32_t i = 0; i < store_location_count(s); i++) {
-        uint64_t bytes = 0;
+        struct room_request request = {.keeps_undo = true}; /* a reader may see the flag with the earlier bytes */
 
         for (size_t k = 0; k < count; k++)
-            if (strcmp(uuids[k], s->locations[i]->uuid) == 0)
-                bytes = room_bytes[k];
-        atomic_store(&s->locations[i]->requested_bytes, bytes);
+            if (strcmp(requests[k].uuid, s->locations[i]->uuid) == 0)
+                request = requests[k];
+        atomic_store(&s->locations[i]->request_keeps_undo, request.keeps_undo);
+        atomic_store(&s->locations[i]->requested_bytes, request.room_bytes);
     }
 }
 
