@@ -38,16 +38,34 @@ void policy_room_note_awaited(struct master_server *m, const struct awaited_room
     m->policies.rooms.awaited = *awaited;
 }
 
-static uint64_t awaited_bytes(const struct master_server *m, uint8_t disk_type, uint64_t capacity_bytes)
+/* Room on servers that cannot take the waiting volumes is of no use to them, so they lack at least their own weight. */
+static uint64_t awaited_bytes(const struct master_server *m, uint8_t disk_type, struct collection_room room)
 {
+    double clients_bytes = (double)room.capacity_bytes * m->options.client_room_percent / 100;
     double bytes = 0;
 
     for (uint8_t type = 0; type < DISK_TYPES_MAX; type++)
         if (disk_type_suits(type, disk_type))
             bytes += m->policies.rooms.awaited.bytes[type];
     if (bytes > 0)
-        bytes += (double)capacity_bytes * m->options.client_room_percent / 100;
-    return (uint64_t)fmin(bytes, (double)capacity_bytes);
+        bytes += fmax(clients_bytes, (double)room.room_bytes);
+    return (uint64_t)fmin(bytes, (double)room.capacity_bytes);
+}
+
+/* A server whose replicas are being rebuilt adds nothing to what can be written.  It still counts for the trash. */
+static struct collection_room measure_room(const struct master_server *m, struct room_query q, uint64_t now_ms)
+{
+    struct collection_room room = room_of_placement(&m->topology, &q);
+    uint64_t lost_before_ms = now_ms - min_u64(now_ms, m->options.repair_delay_ms);
+
+    if (m->topology.nodes_away == 0 || lost_before_ms <= q.heard_since_ms)
+        return room;
+    q.heard_since_ms = lost_before_ms;
+    struct collection_room remaining = room_of_placement(&m->topology, &q);
+
+    room.usable_bytes = min_u64(room.usable_bytes, remaining.usable_bytes);
+    room.free_bytes = min_u64(room.free_bytes, remaining.free_bytes);
+    return room;
 }
 
 static struct collection_room room_for(struct master_server *m, struct room_query q)
@@ -63,8 +81,8 @@ static struct collection_room room_for(struct master_server *m, struct room_quer
     }
     if (lookup_starting(m))
         return (struct collection_room){0};
-    *oldest = (struct policy_room){q, room_of_placement(&m->topology, &q), now_ms + m->topology.node_count};
-    oldest->room.awaited_bytes = awaited_bytes(m, q.disk_type, oldest->room.capacity_bytes);
+    *oldest = (struct policy_room){q, measure_room(m, q, now_ms), now_ms + m->topology.node_count};
+    oldest->room.awaited_bytes = awaited_bytes(m, q.disk_type, oldest->room);
     return oldest->room;
 }
 
