@@ -6,7 +6,7 @@
 #include "needle/err.h"
 
 #define MAP_PAGE_BITS 8u
-/* An overlay is sparse.  With the map's pages, each random write to a large disk would take as much memory again as its data. */
+/* A write that splits a trimmed range fills a whole page at each level, so the pages of an overlay are small. */
 #define OVERLAY_PAGE_BITS 4u
 /* With this flag, the slot of a location is the index of one of the overlay's buffers. */
 #define LOCATION_BUFFERED (UINT64_C(1) << 62)
