@@ -1,6 +1,7 @@
 /* Lookups. */
 #include "master/lookup.h"
 
+#include "master/heartbeat/heartbeat_response.h"
 #include "master/master.h"
 #include "master/sets/controller.h"
 #include "master/sets/set_view.h"
@@ -132,6 +133,8 @@ int lookup_volume(struct master_server *m, struct bytes text, struct bytes colle
     v = find_served(m, *volume_id);
     out->count = 0;
     out->volume = v;
+    if (v == NULL || topo_volume_named(v) < replica_placement_copies(v->layout->placement))
+        heartbeat_response_request_volume(m, *volume_id);
     int of_holders = v == NULL ? find_holders(m, *volume_id, collection, out) : DFS_ENOTFOUND;
     if (of_holders != DFS_ENOTFOUND) {
         m->counts[COUNT_LOOKUP_FAILED] += of_holders != 0;

@@ -109,6 +109,8 @@ struct data_node {
     bool named_all;                /* it has sent a list, and is not loading */
     char *unnamed;                 /* loading: the collections of those, each with its NUL; NULL: any */
     uint32_t unnamed_count;
+    uint64_t load_requests_s;      /* the second in which it was last told of a volume that a client waits for */
+    uint32_t load_requests;        /* in that second */
     char no_room[400];             /* why directories take no new volumes though they have slots; "" = they do */
     bool has_failed_disk;          /* its last health report names a disk that has failed or is stalled */
     bool has_journal_dir_fault;    /* the last health report of this stream says that -journalDir is full or out of service */

@@ -86,6 +86,8 @@ int store_open(const struct store_options *o, struct store **out);
 /* Loads all volumes, one thread per location, in the background; volumes appear as they are ready. */
 int store_load_start(struct store *s);
 bool store_loading(const struct store *s);
+/* Has that volume opened before the others, if it is still waiting for that.  Any thread; never waits for a disk. */
+void store_request_load(struct store *s, uint32_t volume_id);
 /* Waits for all loads, and for maps that are being rebuilt (tools and tests). */
 void store_load_wait(struct store *s);
 /* Finishes queued writes, syncs, checkpoints, closes every volume cleanly.  Blocks.  No request may come afterwards. */

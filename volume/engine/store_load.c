@@ -12,33 +12,63 @@
 
 /* ---- one directory ---- */
 
-static int by_id(const void *a, const void *b)
-{
-    const struct volume *x = *(struct volume *const *)a, *y = *(struct volume *const *)b;
+struct waiting_volume {
+    struct volume *volume; /* with a reference; NULL once the loader has dealt with it */
+    uint64_t rank;
+};
 
-    return x->id < y->id ? -1 : x->id > y->id;
+struct loader {
+    struct disk_location *loc;
+    struct waiting_volume *waiting; /* by rank */
+    uint32_t count, broken;
+    uint64_t rows;
+};
+
+/* A gateway serves nothing before it has read the logs of its journals.  It then needs volumes to write to, which are the newest. */
+static uint64_t rank_of(const struct volume *v)
+{
+    enum collection_role role = volume_role(v);
+    uint64_t newest_first = UINT32_MAX - v->id;
+
+    if (role == COLLECTION_JOURNAL_LOG)
+        return newest_first;
+    if (role != COLLECTION_USER)
+        return UINT64_C(1) << 32 | newest_first;
+    return UINT64_C(2) << 32 | v->id;
 }
 
-/* Returns the directory's volumes that are waiting to be opened, each with a reference. */
-static int volumes_to_load(struct disk_location *loc, struct volume ***out, uint32_t *count)
+static int by_rank(const void *a, const void *b)
 {
+    const struct waiting_volume *x = a, *y = b;
+
+    return x->rank < y->rank ? -1 : x->rank > y->rank;
+}
+
+/* Lists the directory's volumes that are waiting to be opened. */
+static int find_waiting(struct loader *l)
+{
+    struct disk_location *loc = l->loc;
     struct volume **list;
-    uint32_t all, n = 0;
+    uint32_t all;
     int rc = store_volumes(loc->store, &list, &all);
 
     if (rc != 0)
         return rc;
+    l->waiting = calloc(all + 1ull, sizeof *l->waiting);
+    if (l->waiting == NULL) {
+        store_volumes_free(list, all);
+        return DFS_ENOMEM;
+    }
     for (uint32_t i = 0; i < all; i++) {
         unsigned no_write = atomic_load(&list[i]->no_write);
 
         if (list[i]->location == loc && (no_write & VOLUME_LOADING) != 0 && (no_write & VOLUME_BROKEN) == 0)
-            list[n++] = list[i];
+            l->waiting[l->count++] = (struct waiting_volume){list[i], rank_of(list[i])};
         else
             volume_unref(list[i]);
     }
-    qsort(list, n, sizeof *list, by_id);
-    *out = list;
-    *count = n;
+    store_volumes_free(list, 0);
+    qsort(l->waiting, l->count, sizeof *l->waiting, by_rank);
     return 0;
 }
 
@@ -51,29 +81,50 @@ static int load_within_limit(struct volume *v)
     return DFS_ENOFILES;
 }
 
+static void load_once(struct loader *l, struct waiting_volume *w)
+{
+    struct disk_location *loc = l->loc;
+    struct volume *v = w->volume;
+
+    if (v == NULL)
+        return;
+    if (!atomic_load(&loc->shared->stopping) && !disk_location_is_released(loc) && load_within_limit(v) != 0)
+        l->broken++; /* the reason is in the log; the other volumes are still opened */
+    l->rows += atomic_load_explicit(&v->idx_rows_replayed, memory_order_relaxed);
+    atomic_fetch_add(&loc->loaded, 1);
+    volume_unref(v);
+    w->volume = NULL;
+}
+
+static void load_requested(struct loader *l)
+{
+    if (!atomic_exchange(&l->loc->has_load_requests, false))
+        return;
+    for (struct waiting_volume *w = l->waiting; w < l->waiting + l->count; w++)
+        if (w->volume != NULL && atomic_load(&w->volume->is_requested))
+            load_once(l, w);
+}
+
 static void load_all(struct disk_location *loc)
 {
-    struct volume **list;
-    uint32_t count, broken = 0;
-    uint64_t started_ms = clock_mono_ms(), rows = 0;
-    int rc = volumes_to_load(loc, &list, &count);
+    struct loader l = {.loc = loc};
+    uint64_t started_ms = clock_mono_ms();
+    int rc = find_waiting(&l);
 
     if (rc != 0) {
         log_error("cannot load data directory '%s': %s", loc->dir_as_given, dfs_err_text(rc));
         return;
     }
-    atomic_store(&loc->to_load, count);
-    for (uint32_t i = 0; i < count; i++) {
-        if (!atomic_load(&loc->shared->stopping) && !disk_location_is_released(loc) && load_within_limit(list[i]) != 0)
-            broken++; /* the reason is in the log; the other volumes are still opened */
-        rows += atomic_load_explicit(&list[i]->idx_rows_replayed, memory_order_relaxed);
-        atomic_fetch_add(&loc->loaded, 1);
+    atomic_store(&loc->to_load, l.count);
+    for (uint32_t i = 0; i < l.count; i++) {
+        load_requested(&l);
+        load_once(&l, &l.waiting[i]);
     }
     log_info("data directory '%s': %" PRIu32 " volumes in %" PRIu64 " ms, %" PRIu64 " index entries applied, %" PRIu32
              " volumes cannot be opened; %" PRIu32 " of %" PRIu32 " slots free",
-             loc->dir_as_given, count, clock_mono_ms() - started_ms, rows, broken, disk_location_free_slots(loc),
+             loc->dir_as_given, l.count, clock_mono_ms() - started_ms, l.rows, l.broken, disk_location_free_slots(loc),
              disk_location_max_volumes(loc));
-    store_volumes_free(list, count);
+    free(l.waiting);
 }
 
 static void location_loaded(struct store *s)
@@ -144,6 +195,17 @@ int store_load_start(struct store *s)
         }
     }
     return 0;
+}
+
+void store_request_load(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+
+    if (v == NULL)
+        return;
+    if ((atomic_load(&v->no_write) & VOLUME_LOADING) != 0)
+        volume_request_load(v);
+    volume_unref(v);
 }
 
 bool store_loading(const struct store *s)

@@ -274,6 +274,12 @@ const char *volume_path(const struct volume *v, const char *suffix, char out[VOL
     return out;
 }
 
+void volume_request_load(struct volume *v)
+{
+    if (!atomic_exchange(&v->is_requested, true))
+        atomic_store(&v->location->has_load_requests, true);
+}
+
 void volume_ref(struct volume *v)
 {
     atomic_fetch_add_explicit(&v->refs, 1, memory_order_relaxed);

@@ -134,6 +134,7 @@ struct volume {
     struct read_sections read_sections; /* of the readers that hole punching must wait for */
     uint32_t raw_copies;                /* that have begun and not ended; under `lock` */
     _Atomic uint64_t raw_read_ms;       /* when a raw reader (store_raw.h) last ended; 0 = never */
+    atomic_bool is_requested;           /* a client has asked for it before it was opened */
     atomic_bool lacks_descriptors;      /* its last opening has failed for that reason */
     atomic_bool swapping; /* a vacuum exchanges the files: names and the open file differ for a moment */
     atomic_bool in_move;  /* the source or the target of a move that has files in both directories */
@@ -287,6 +288,8 @@ void volume_info_get(struct volume *v, struct volume_info *out);
 struct volume *store_find(struct store *s, uint32_t volume_id);
 /* With a reference; any thread. */
 struct volume *store_get(struct store *s, uint32_t volume_id);
+/* Like store_request_load(). */
+void volume_request_load(struct volume *v);
 
 /* ---- open/volume_load.c: the loader ---- */
 /* Opens, repairs what may be repaired, builds the map, publishes the first generation.  On failure the volume is VOLUME_BROKEN

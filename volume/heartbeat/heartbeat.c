@@ -580,6 +580,8 @@ static void on_response(struct master_link *l, const MasterPb__HeartbeatResponse
     told_duplicate(h, r);
     if (r->duplicate_of != NULL && (h->leader == NULL || h->leader == m))
         set_duplicate(h, r->duplicate_of->url, r->duplicate_of->uuid);
+    if (r->requested_volume_id != 0)
+        store_request_load(h->deps.store, r->requested_volume_id);
     if (r->resend_full_volume_list)
         heartbeat_in_full(m);
     if (!h->to_all)

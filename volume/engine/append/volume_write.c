@@ -31,8 +31,10 @@ int needle_write_refusal(const struct needle_write *w, bool queued)
         return DFS_ENOVOLUME;
     if ((bits & VOLUME_BROKEN) != 0)
         return DFS_EIO;
-    if ((bits & VOLUME_LOADING) != 0)
+    if ((bits & VOLUME_LOADING) != 0) {
+        volume_request_load(w->volume);
         return DFS_ELOADING;
+    }
     if ((bits & (VOLUME_CLOSING | VOLUME_OFFLINE | VOLUME_MOVING)) != 0)
         return DFS_EUNAVAILABLE;
     if ((bits & VOLUME_READS_ONLY) != 0)

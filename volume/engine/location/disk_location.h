@@ -135,6 +135,7 @@ struct disk_location {
     atomic_bool no_room_told;       /* "no room to preallocate" is said once */
     uint32_t identity_cursor;       /* next volume whose file is looked at */
     _Atomic uint64_t loaded, to_load;
+    atomic_bool has_load_requests;  /* a volume has become is_requested since the loader last looked */
     _Atomic uint64_t upload_wait_ns; /* in upload_queues, summed since start */
     _Atomic uint64_t direct_bytes;  /* written past the page cache, since start */
     struct metric_histogram read_seconds, queue_seconds;

@@ -78,8 +78,10 @@ static int refusal(struct volume *v, const struct volume_gen *g)
         return DFS_ENOVOLUME;
     if ((bits & VOLUME_BROKEN) != 0)
         return DFS_EIO;
-    if ((bits & VOLUME_LOADING) != 0)
+    if ((bits & VOLUME_LOADING) != 0) {
+        volume_request_load(v);
         return DFS_ELOADING;
+    }
     if ((bits & VOLUME_OFFLINE) != 0)
         return DFS_EUNAVAILABLE;
     if (g == NULL) /* or it has come this very moment */
