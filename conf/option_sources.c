@@ -4,6 +4,7 @@
 #include "conf/environment.h"
 #include "conf/memory_defaults.h"
 #include "net/sys/cgroup.h"
+#include "net/sys/memory.h"
 
 int option_sources_read(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)
 {
@@ -15,6 +16,6 @@ int option_sources_read(struct config *c, enum command_id cmd, int argc, char **
     if (rc == 0)
         c->master.is_garbage_threshold_set = config_origin(c, "garbageThreshold", IN(MASTER))->value != NULL;
     if (rc == 0 && command_is_daemon(cmd))
-        rc = memory_defaults_apply(c, cmd, cgroup_memory("").limit_bytes);
+        rc = memory_defaults_apply(c, cmd, memory_total_bytes(""), cgroup_memory("").limit_bytes);
     return rc;
 }

@@ -15,6 +15,11 @@ struct memory_room memory_room(const char *root)
     };
 }
 
+uint64_t memory_total_bytes(const char *root)
+{
+    return kernel_file_number(root, "proc/meminfo", "MemTotal:", 0) << 10;
+}
+
 size_t memory_page_bytes(void)
 {
     return (size_t)sysconf(_SC_PAGESIZE);

@@ -16,6 +16,9 @@ struct memory_room {
  * disk. */
 struct memory_room memory_room(const char *root);
 
+/* The memory of the machine, whatever the cgroups allow; 0 if unknown.  Otherwise like memory_room(). */
+uint64_t memory_total_bytes(const char *root);
+
 /* The unit of mappings and of the page cache: a power of two, 4 KiB on x86-64, up to 64 KiB on arm64 and POWER.  No system call;
  * any thread. */
 size_t memory_page_bytes(void);
