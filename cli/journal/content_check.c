@@ -44,12 +44,14 @@ int content_check_list(struct content_check *c)
                                    .collection = collection_of(c),
                                    .prefix_bytes = 1,
                                    .skips_content = true,
+                                   .skips_cookies = !c->report->options->verifies_ids && !c->is_restore,
                                    .arg = needles,
                                    .take = take_needle};
 
     if (scan.collection[0] == '\0') /* "" is the default collection, whose files would all count as orphans */
         return journal_admin_fail(c->admin, DFS_ELOADING, "the masters do not know the %s collection: run `dfs journal rebuild`",
                                   c->kind == JOURNAL_KIND_MAP ? "S3" : "file systems'");
+    c->inventory.lacks_cookies = scan.skips_cookies;
     int rc = collection_scan_run(&scan);
     if (rc != 0)
         return journal_admin_fail(c->admin, rc, "%s", scan.incomplete);
@@ -223,6 +225,43 @@ static int spare_snapshots(struct content_check *c, struct fid_list *orphans)
     return rc;
 }
 
+struct cookie_scan {
+    const struct fid_list *wanted;
+    struct fid_list found;
+};
+
+static int take_cookie(void *arg, const struct scanned_needle *needle)
+{
+    struct cookie_scan *s = arg;
+
+    return fid_list_has(s->wanted, &needle->fid) ? fid_list_add(&s->found, needle->fid, 1) : 0;
+}
+
+/* Replaces a sorted part of the inventory with the whole ids of those needles that still exist. */
+static int read_cookies(struct content_check *c, struct fid_list *needles)
+{
+    struct cookie_scan s = {.wanted = needles};
+    struct collection_scan scan = {.masters = c->report->options->server,
+                                   .collection = collection_of(c),
+                                   .prefix_bytes = 1,
+                                   .skips_content = true,
+                                   .wanted = needles->v,
+                                   .wanted_count = needles->count,
+                                   .arg = &s,
+                                   .take = take_cookie};
+
+    if (!c->inventory.lacks_cookies || needles->count == 0)
+        return 0;
+    int rc = collection_scan_run(&scan);
+    free(needles->v);
+    *needles = s.found;
+    if (rc != 0)
+        return journal_admin_fail(c->admin, rc, "%s", scan.incomplete);
+    if (scan.incomplete[0] != '\0')
+        check_report_add(c->report, FAULT_UNVERIFIED, NO_SUBJECT, "some orphans may be missed: %s", scan.incomplete);
+    return 0;
+}
+
 int content_check_orphans(struct content_check *c)
 {
     struct fid_list unknown = {0}, absent = {0}, unreadable = {0}, orphans = {0};
@@ -231,7 +270,9 @@ int content_check_orphans(struct content_check *c)
     for (size_t i = 0; i < c->inventory.needles.count && rc == 0; i++)
         if (!c->inventory.is_known[i])
             rc = fid_list_add(&unknown, c->inventory.needles.v[i], 1);
-    rc = rc == 0 ? content_check_probe(c, &unknown, &absent, &unreadable, &orphans) : out_of_memory(c);
+    rc = rc == 0 ? read_cookies(c, &unknown) : out_of_memory(c);
+    if (rc == 0)
+        rc = content_check_probe(c, &unknown, &absent, &unreadable, &orphans);
     fid_list_sort(&orphans);
     c->report->withholds_advice = rc == 0 && unknown.count > absent.count && !content_check_knows_all_journals(c);
     if (rc == 0 && !c->report->withholds_advice) {

@@ -5,6 +5,9 @@
  * deleted.  A needle of the service that is none of these, and still exists at the end, is an orphan.  A needle that a row names
  * must exist while the pin does.
  *
+ * The list comes from the volumes' indexes, which have no cookies.  The cookies of the needles that nothing accounts for are read
+ * afterwards, so an orphan is still asked for and deleted by its whole id.
+ *
  * The functions block, add their findings to the report, and return 0 or a code with one line in the admin's `error`.  One thread.
  */
 #ifndef DFS_CLI_JOURNAL_CONTENT_CHECK_H

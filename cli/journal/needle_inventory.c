@@ -12,7 +12,7 @@ bool needle_inventory_mark(struct needle_inventory *inventory, const struct fid 
 
     for (; low < inventory->needles.count && v[low].volume_id == first->volume_id && v[low].key - first->key < count; low++) {
         inventory->is_known[low] = true;
-        has_first |= v[low].key == first->key && v[low].cookie == first->cookie;
+        has_first |= v[low].key == first->key && (inventory->lacks_cookies || v[low].cookie == first->cookie);
     }
     return has_first;
 }

@@ -9,9 +9,10 @@
 struct needle_inventory {
     struct fid_list needles; /* sorted */
     bool *is_known;          /* for each needle */
+    bool lacks_cookies;      /* those in `needles` mean nothing */
 };
 
-/* Marks those of `count` consecutive ids that are in the inventory.  Returns whether the first is, with the same cookie. */
+/* Marks those of `count` consecutive ids that are in the inventory.  Returns whether the first is, and has no other cookie. */
 bool needle_inventory_mark(struct needle_inventory *inventory, const struct fid *first, uint32_t count);
 /* Marks the unused ids of the grant in this row.  DFS_ECORRUPT, also if the arena has failed. */
 int needle_inventory_mark_grant(struct needle_inventory *inventory, struct arena *arena, struct bytes value);

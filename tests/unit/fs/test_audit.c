@@ -155,7 +155,7 @@ static uint64_t audit(void)
 {
     static const struct check_service service = {.container.json_one = "FileSystem", .item.json_one = "Path"};
     static const struct tool_options options = {.json = true};
-    struct needle_inventory inventory = {{(struct fid[]){needle}, s.is_needle_stored, 1}, &s.is_needle_known};
+    struct needle_inventory inventory = {{(struct fid[]){needle}, s.is_needle_stored, 1}, &s.is_needle_known, false};
     struct fs_audit a = {.inventory = &inventory, .report = &s.report};
 
     s.report = (struct check_report){.options = &options, .service = &service};
