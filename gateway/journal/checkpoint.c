@@ -108,7 +108,7 @@ int journal_checkpoint_finish(struct journal *j, struct bytes manifest)
 
     CHECK(c->state == CHECKPOINT_WRITING && TAILQ_EMPTY(&c->blobs) && (manifest.n > 0 || j->goal == GOAL_REMOVE));
     CHECK(manifest.n == 0 || !j->skips_manifest || j->rollback.request != NULL);
-    if (manifest.n > JOURNAL_BLOB_MAX)
+    if (manifest.n > JOURNAL_MANIFEST_MAX)
         return DFS_ETOOBIG;
     char *copy = manifest.n > 0 ? malloc(manifest.n) : NULL;
     if ((copy == NULL && manifest.n > 0) || journal_retire(j, &j->root.manifest) != 0) {

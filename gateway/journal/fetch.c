@@ -20,7 +20,7 @@ static int on_head(struct object_op *op, const struct http_head *head)
     struct fetch *f = op->req.arg;
 
     (void)head;
-    if (op->size_bytes > JOURNAL_HEADER_BYTES + JOURNAL_BLOB_MAX)
+    if (op->size_bytes > JOURNAL_HEADER_BYTES + JOURNAL_MANIFEST_MAX)
         return DFS_ECORRUPT;
     free_needle(f);
     char *memory = malloc(op->size_bytes + 1);

@@ -114,7 +114,7 @@ static void put_needle(char **w, const struct journal_needle *needle)
 static void take_needle(struct reader *r, struct journal_needle *out)
 {
     take_fid(r, &out->fid);
-    out->bytes = (uint32_t)take_up_to(r, 4, JOURNAL_BLOB_MAX);
+    out->bytes = (uint32_t)take_up_to(r, 4, JOURNAL_MANIFEST_MAX);
     out->born = take(r, 8);
 }
 

@@ -268,6 +268,8 @@ static void check_write(struct map_txn *t, struct bytes key, size_t value_bytes)
 void map_put(struct map_txn *t, struct bytes key, struct bytes value)
 {
     check_write(t, key, value.n);
+    if (lsm_rejects_key(t->map, key))
+        remember_error(t, DFS_ENOSPC);
     lsm_put(t, key, value);
 }
 

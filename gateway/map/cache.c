@@ -1,11 +1,14 @@
 /* Keeps pages in memory, evicts the least recently used ones, and fetches those that are missing. */
 #include "gateway/map/cache.h"
 
+#include <stdlib.h>
+
 #include "gateway/map/map.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/injected.h"
 #include "net/sys/log.h"
 
 #define READS_IN_FLIGHT 16u
@@ -19,6 +22,20 @@ struct lsm_read {
     char buffer[]; /* a single page is read in place instead */
 };
 
+/* Lets a test reach the capacity of a map with a few hundred long keys. */
+static void shrink_for_test(struct map_cache *cache)
+{
+    const char *text = INJECTED_SETTING("DFS_TEST_MANIFEST_KB");
+
+    if (text == NULL)
+        return;
+    cache->manifest_bytes = max_u64(strtoul(text, NULL, 10), 1) << 10;
+    cache->sizes.table_bytes = 16u << 10;
+    cache->sizes.memtable_bytes = 32u << 10;
+    cache->sizes.level1_bytes = 64u << 10;
+    cache->sizes.dense_tombstones = 16;
+}
+
 int map_cache_new(uint64_t bytes, struct map_cache **out)
 {
     struct map_cache *cache = calloc(1, sizeof *cache);
@@ -27,7 +44,10 @@ int map_cache_new(uint64_t bytes, struct map_cache **out)
         return DFS_ENOMEM;
     cache->capacity = bytes;
     cache->sizes = (struct lsm_sizes){.block_bytes = 16u << 10, .table_bytes = 2u << 20, .memtable_bytes = 3u << 20,
-                                      .level1_bytes = 16u << 20, .level_ratio = 10, .gap_tombstones = 32, .dense_tombstones = 2048};
+                                      .level1_bytes = 16u << 20, .level_ratio = 10, .gap_tombstones = 32, .dense_tombstones = 2048,
+                                      .level_tables = 512, .largest_table_bytes = 24u << 20};
+    cache->manifest_bytes = JOURNAL_MANIFEST_MAX / 2;
+    shrink_for_test(cache);
     TAILQ_INIT(&cache->idle_data.pages);
     TAILQ_INIT(&cache->idle_metadata.pages);
     *out = cache;

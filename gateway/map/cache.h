@@ -35,6 +35,8 @@ struct lsm_sizes {
     uint32_t level_ratio;
     uint32_t gap_tombstones;   /* a scan remembers a row of that many tombstones as a gap */
     uint32_t dense_tombstones; /* a table with fewer is never compacted for their sake */
+    uint32_t level_tables;     /* a level with more gets larger tables; 0: never */
+    uint32_t largest_table_bytes;
 };
 
 /* What the maps of one loop share. */
@@ -47,6 +49,7 @@ struct map_cache {
     uint64_t stamp;
 
     struct lsm_sizes sizes;
+    uint64_t manifest_bytes; /* the capacity of each map: see capacity.h */
     uint64_t memtable_bytes;
     uint32_t compactions; /* that are running */
 };

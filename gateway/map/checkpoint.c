@@ -57,7 +57,7 @@ static bool is_flush_due(struct map *m)
     if (tail_bytes(m) >= m->cache->sizes.memtable_bytes / 8) /* the other maps may grow while this one is idle */
         (void)lsm_time_has_come(m, loop_now_ms(m->loop) + RECHECK_MS);
     /* Only a checkpoint frees the space of retired needles, and brings tombstones to where a compaction finds them. */
-    return (m->log.retirement_count > 0 || (journal_is_full(m->journal) && m->compaction.retry_ms[0] == 0)) &&
+    return (m->log.retirement_count > 0 || (lsm_needs_room(m) && m->compaction.retry_ms[0] == 0)) &&
            lsm_time_has_come(m, c->began_ms + retire_interval_ms(m));
 }
 

@@ -19,13 +19,18 @@
 #define LEVEL0_URGENT 8u
 #define LEVEL0_MAX 12u
 
+#define UPPER_TABLES_MAX 16u /* of a compaction of another level; each reads ahead */
+
+#define MERGING_PERCENT 50u /* of the capacity */
+#define NEIGHBORS_MAX 4u    /* on each side */
+
 #define TURN_POLL_MS 20u
 #define RETRY_MS 60000u
 #define FULL_RETRY_MS 10000u
 /* A table is compacted for its tombstones if a quarter of its entries are such, and if that rewrites at most this many entries of
  * the next level for each.  Scattered deletes thus wait for the usual compactions. */
 #define ENTRIES_PER_TOMBSTONE 8u
-#define FULL_EAGERNESS 8u /* on a full store, so many times fewer tombstones are enough */
+#define FULL_EAGERNESS 8u /* on a full store or map, so many times fewer tombstones are enough */
 
 bool lsm_compaction_lags(const struct map *m)
 {
@@ -69,7 +74,7 @@ static struct group overlap_of(const struct lsm_level *level, const struct group
 
 static uint64_t weighted_tombstones(const struct map *m, const struct group *g)
 {
-    return journal_is_full(m->journal) ? FULL_EAGERNESS * g->tombstones : g->tombstones;
+    return lsm_needs_room(m) ? FULL_EAGERNESS * g->tombstones : g->tombstones;
 }
 
 static bool has_dense_tombstones(const struct map *m, const struct group *g)
@@ -119,6 +124,29 @@ static uint32_t cheapest_table(const struct lsm_level *level)
     return cheapest;
 }
 
+/* Adds the following tables for as long as all fit in one table of the next level.  Otherwise keys that are put in their order would
+ * only ever be moved, and stay in small tables. */
+static struct lsm_span fill_next_table(const struct map *m, uint32_t number, uint32_t first)
+{
+    const struct lsm_level *level = &m->tree.levels[number];
+    uint64_t target_bytes = lsm_table_target_bytes(m, number + 1);
+    uint64_t bytes = 0, entries = 0, index_bytes = 0;
+    uint32_t count = 0;
+
+    if (target_bytes == m->cache->sizes.table_bytes || journal_is_full(m->journal))
+        return (struct lsm_span){first, 1};
+    for (; first + count < level->count && count < UPPER_TABLES_MAX; count++) {
+        const struct lsm_table *t = level->v[first + count];
+
+        bytes += t->needle.bytes;
+        entries += t->entries;
+        index_bytes += t->index.bytes;
+        if (count > 0 && (bytes > target_bytes || !lsm_table_may_grow(entries, index_bytes)))
+            break;
+    }
+    return (struct lsm_span){first, count};
+}
+
 /* The tables of level 0 can only be compacted together. */
 static bool find_tombstones(struct map *m, uint32_t *level, struct lsm_span *upper)
 {
@@ -144,8 +172,28 @@ static bool choose(struct map *m, uint32_t *level, struct lsm_span *upper)
     if (*level == 0)
         *upper = (struct lsm_span){0, m->tree.levels[0].count};
     else
-        *upper = (struct lsm_span){cheapest_table(&m->tree.levels[*level]), 1};
+        *upper = fill_next_table(m, *level, cheapest_table(&m->tree.levels[*level]));
     return may_compact(m, *level);
+}
+
+static bool is_underfilled(const struct map *m, const struct lsm_table *t)
+{
+    return t->needle.bytes < m->cache->sizes.table_bytes / 4 * 3;
+}
+
+/* Scattered deletes make tables smaller but not fewer.  So in a large manifest, a compaction also takes in the small tables beside
+ * its lower inputs. */
+static struct lsm_span with_small_neighbors(const struct map *m, const struct lsm_level *level, struct lsm_span span)
+{
+    uint32_t first = span.first, end = span.first + span.count;
+
+    if (lsm_capacity_percent(m) < MERGING_PERCENT)
+        return span;
+    while (first > 0 && span.first - first < NEIGHBORS_MAX && is_underfilled(m, level->v[first - 1]))
+        first--;
+    while (end < level->count && end - span.first - span.count < NEIGHBORS_MAX && is_underfilled(m, level->v[end]))
+        end++;
+    return (struct lsm_span){first, end - first};
 }
 
 static void begin(struct map *m, uint32_t level, struct lsm_span span)
@@ -153,11 +201,12 @@ static void begin(struct map *m, uint32_t level, struct lsm_span span)
     struct lsm_compaction *c = &m->compaction;
     struct group upper = group_of(&m->tree.levels[level], span), lower = overlap_of(&m->tree.levels[level + 1], &upper);
     /* Frequent checkpoints leave small tables.  They are merged within level 0 until they are worth a rewrite of level 1. */
-    bool stays = span.count >= LEVEL0_DUE && upper.bytes < m->cache->sizes.table_bytes && upper.bytes < lower.bytes / 4;
+    bool is_small = upper.bytes < m->cache->sizes.table_bytes && upper.bytes < lower.bytes / 4;
+    bool stays = level == 0 && span.count >= LEVEL0_DUE && is_small;
 
     c->level = level;
     c->upper = span;
-    c->lower = stays ? (struct lsm_span){0} : lower.span;
+    c->lower = stays ? (struct lsm_span){0} : with_small_neighbors(m, &m->tree.levels[level + 1], lower.span);
     c->is_move = span.count == 1 && c->lower.count == 0 && !has_dense_tombstones(m, &upper);
     m->cache->compactions++;
     lsm_rewrite_start(m, &c->rewrite, stays ? 0 : level + 1);

@@ -6,8 +6,14 @@
 #include "needle/order.h"
 
 #define MAGIC "dfsM"
+#define TABLE_ENTRY_BYTES 61u /* beside its keys */
 
 /* ---- levels ---- */
+
+static uint64_t listed_bytes_of(const struct lsm_table *table)
+{
+    return TABLE_ENTRY_BYTES + table->first.n + table->last.n;
+}
 
 int lsm_level_insert(struct lsm_level *level, uint32_t at, struct lsm_table *table)
 {
@@ -16,6 +22,8 @@ int lsm_level_insert(struct lsm_level *level, uint32_t at, struct lsm_table *tab
     memmove(level->v + at + 1, level->v + at, (level->count++ - at) * sizeof(struct lsm_table *));
     level->v[at] = table;
     level->bytes += table->needle.bytes;
+    level->entries += table->entries;
+    level->listed_bytes += listed_bytes_of(table);
     return 0;
 }
 
@@ -25,6 +33,8 @@ struct lsm_table *lsm_level_remove(struct lsm_level *level, uint32_t at)
 
     memmove(level->v + at, level->v + at + 1, (--level->count - at) * sizeof(struct lsm_table *));
     level->bytes -= table->needle.bytes;
+    level->entries -= table->entries;
+    level->listed_bytes -= listed_bytes_of(table);
     return table;
 }
 

@@ -13,7 +13,8 @@
 struct lsm_level {
     struct lsm_table **v;
     uint32_t count, cap;
-    uint64_t bytes;
+    uint64_t bytes, entries;
+    uint64_t listed_bytes; /* that its tables take in the manifest */
 };
 
 /* Inserts a table before position `at`.  DFS_ENOMEM. */

@@ -92,6 +92,7 @@ static void on_report(void *arg, struct journal_report *report)
         for (uint32_t i = 0; i < level->count; i++)
             report->common.unreadable_tables += level->v[i]->is_unreadable;
     }
+    report->common.index_percent = lsm_capacity_percent(m);
     if (m->has_opened && m->events->report != NULL)
         m->events->report(m->arg, report);
 }

@@ -48,7 +48,8 @@ int map_next(struct map_cursor *c, struct bytes *key, struct bytes *value);
 /* Skips the keys before `key`.  Never moves back. */
 int map_seek(struct map_cursor *c, struct bytes key);
 
-/* Both copy their arguments.  An error (DFS_ETOOBIG, DFS_EINVAL, DFS_ENOMEM) fails the transaction when run() returns. */
+/* Both copy their arguments.  An error (DFS_ETOOBIG, DFS_EINVAL, DFS_ENOMEM) fails the transaction when run() returns.  So does
+ * DFS_ENOSPC, for the put of a long key in a map that is far beyond its capacity (capacity.h). */
 void map_put(struct map_txn *t, struct bytes key, struct bytes value);
 void map_delete(struct map_txn *t, struct bytes key);
 /* Forgets the writes, retired ids, response and remembered error so far.  The transaction goes on, and may still respond. */

@@ -101,9 +101,12 @@ static bool frees_inputs_before(const struct lsm_rewrite *w, struct bytes key)
 
 static uint64_t table_bytes(const struct lsm_rewrite *w)
 {
+    const struct lsm_builder *b = &w->builder;
     uint64_t usual = w->map->cache->sizes.table_bytes;
 
-    return is_flush(w) && journal_is_full(w->map->journal) ? min_u64(usual, LSM_FULL_WRITE_BYTES) : usual;
+    if (is_flush(w) && journal_is_full(w->map->journal))
+        return min_u64(usual, LSM_FULL_WRITE_BYTES);
+    return lsm_table_may_grow(b->entries, b->index.out.n) ? lsm_table_target_bytes(w->map, w->level) : usual;
 }
 
 /* A table also ends before it overlaps many tables of the next level, which bounds the work of its own compaction. */
@@ -120,9 +123,10 @@ static int add_entry(struct lsm_rewrite *w, const struct lsm_entry *e)
     const struct lsm_sizes *sizes = &w->map->cache->sizes;
     const struct lsm_level *next = next_level(w);
     struct lsm_buffer *blob = &w->builder.data.out;
+    uint64_t target_bytes = lsm_table_target_bytes(w->map, w->level);
 
     /* One allocation, with room for the index and the filter, spares the copies and the holes in the heap that growing leaves. */
-    if (!ARRAY_RESERVE(blob->p, blob->cap, sizes->table_bytes + sizes->table_bytes / 8))
+    if (!ARRAY_RESERVE(blob->p, blob->cap, target_bytes + target_bytes / 8))
         return DFS_ENOMEM;
     if (w->builder.entries == 0 && next != NULL)
         w->overlapped_end = lsm_tables_find(next->v, next->count, e->key) + 2 * sizes->level_ratio;

@@ -172,6 +172,19 @@ int lsm_run(struct map_txn *t, int (*run)(struct map_call *call, struct map_txn 
 /* Like map_discard(), after run() has returned. */
 void lsm_discard(struct map_txn *t);
 
+/* ---- capacity.c ---- */
+
+/* The size up to which a table of that level is filled. */
+uint64_t lsm_table_target_bytes(const struct map *m, uint32_t level);
+/* Whether a table with these figures may grow beyond the usual size. */
+bool lsm_table_may_grow(uint64_t entries, uint64_t index_bytes);
+/* How much of its capacity the manifest takes.  It may exceed 100. */
+uint32_t lsm_capacity_percent(const struct map *m);
+/* Whether the store or the manifest is full, so that deleted rows should be compacted soon. */
+bool lsm_needs_room(const struct map *m);
+/* Whether no transaction may put this key, because the manifest has kept growing far beyond its capacity. */
+bool lsm_rejects_key(const struct map *m, struct bytes key);
+
 /* ---- the other parts, each in the file of its name ---- */
 
 /* Runs the transactions that can run, and calls done() for those that are complete. */

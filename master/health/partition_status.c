@@ -13,7 +13,8 @@
 #include "net/text/ascii.h"
 
 /* A partition is without a holder for a moment whenever it is created, handed over or taken over. */
-#define UNHELD_SHOWN_MS 3000u
+#define UNHELD_SHOWN_MS     3000u
+#define NEARLY_FULL_PERCENT 80u
 
 static const char *prefix_of(enum journal_kind kind)
 {
@@ -56,6 +57,7 @@ void worst_partitions_add(struct worst_partitions *w, const struct partition_sta
     w->unheld_count += !p->is_held;
     w->waiting_count += p->is_held && p->is_waiting;
     w->overdue_count += p->is_held && report->common.overdue_ms != 0;
+    w->nearly_full_count += report->common.index_percent >= NEARLY_FULL_PERCENT;
     if (!p->is_held && w->unheld.view.reg.holder == 0)
         w->unheld = *p;
     if (report->waiting_ms > w->waiting.view.report.waiting_ms)
@@ -64,6 +66,8 @@ void worst_partitions_add(struct worst_partitions *w, const struct partition_sta
         w->overdue = *p;
     if (report->common.unreadable_tables > w->unreadable.view.report.common.unreadable_tables)
         w->unreadable = *p;
+    if (report->common.index_percent > w->fullest.view.report.common.index_percent)
+        w->fullest = *p;
 }
 
 /* ---- findings ---- */
@@ -166,6 +170,22 @@ static void report_overdue(const struct cluster_check *e, const struct service_w
     findings_add(e->out, &f);
 }
 
+static void report_nearly_full(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
+{
+    const struct partition_status *p = &w->fullest;
+    struct finding f = finding_of(FINDING_INDEX_FULL, SEVERITY_AT_RISK, "");
+    uint32_t percent = p->view.report.common.index_percent;
+
+    finding_say(f.what, "%s has used %u %% of the capacity of its index.", words->subject_of(p).text, percent);
+    if (w->nearly_full_count > 1)
+        finding_say(f.what, "%s nearly full too.", phrase_count(w->nearly_full_count - 1, "other is", "others are").text);
+    finding_say(f.doing, "%s. Reads and deletes go on.", percent < 100 ? "At 100 % it rejects new names" : "It rejects new names");
+    finding_say(f.advice,
+                "Delete %s and remove them from the trash with `dfs purge`, or store new ones elsewhere (docs/limits.md).",
+                words->contents);
+    findings_add(e->out, &f);
+}
+
 uint64_t check_partitions(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w,
                           uint64_t unheld_since_ms)
 {
@@ -180,6 +200,8 @@ uint64_t check_partitions(const struct cluster_check *e, const struct service_wo
         report_unreadable(e, words, &w->unreadable);
     if (w->waiting_count > 0)
         report_waiting(e, words, w);
+    if (w->nearly_full_count > 0)
+        report_nearly_full(e, words, w);
     if (w->overdue_count > 0)
         report_overdue(e, words, w);
     return w->unheld_count > 0 ? since_ms : 0;

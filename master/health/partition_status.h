@@ -17,8 +17,8 @@ struct partition_status {
 /* For each problem, the partition that a finding names.  Zeroed, it has seen none. */
 struct worst_partitions {
     struct partition_status unheld; /* one whose lease has ended is preferred */
-    struct partition_status waiting, overdue, unreadable;
-    uint32_t held_count, unheld_count, waiting_count, overdue_count;
+    struct partition_status waiting, overdue, unreadable, fullest;
+    uint32_t held_count, unheld_count, waiting_count, overdue_count, nearly_full_count;
     bool exists[S3_PARTITIONS_LISTED_MAX], is_reported_lost[S3_PARTITIONS_LISTED_MAX];
 };
 
@@ -41,8 +41,8 @@ struct service_wording {
 bool partition_status_next(const struct master_server *m, enum journal_kind kind, uint32_t *cursor, struct partition_status *out);
 void worst_partitions_add(struct worst_partitions *w, const struct partition_status *p);
 
-/* Adds the findings about partitions that are lost, unheld, unreadable, waiting or behind with their sweep.  Returns the monotonic
- * time since which some partition has had no holder, or 0.  `unheld_since_ms` is the result of the previous check. */
+/* Adds the findings about partitions that are lost, unheld, unreadable, waiting, nearly full or behind with their sweep.  Returns
+ * the monotonic time since which some partition has had no holder, or 0.  `unheld_since_ms` is the result of the previous check. */
 uint64_t check_partitions(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w,
                           uint64_t unheld_since_ms);
 /* Appends to f->what how many of `all` affected partitions it has not named. */

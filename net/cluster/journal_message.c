@@ -85,6 +85,7 @@ static const struct field report_fields[] = {
     FIELD(journal_report, s3.endpoint, "endpoint", TEXT),
     FIELD(journal_report, common.overdue_ms, "overdueMs", U64),
     FIELD(journal_report, common.unreadable_tables, "unreadableTables", U32),
+    FIELD(journal_report, common.index_percent, "indexPercent", U32),
     FIELD(journal_report, s3.is_counted, "counted", FLAG),
     FIELD(journal_report, s3.totals.buckets, "buckets", U64),
     FIELD(journal_report, s3.totals.objects, "objects", U64),

@@ -174,6 +174,7 @@ struct partition_report {
     uint32_t partitions, gateways; /* of the whole service, as the holder knows them */
     uint64_t overdue_ms;           /* how far the sweep of the trash is behind; 0: less than an hour */
     uint32_t unreadable_tables;    /* of the map, as far as the holder has tried to read them */
+    uint32_t index_percent;        /* of the map's capacity; from 100 on, new names are rejected */
 };
 
 /* Zero unless the kind is JOURNAL_KIND_MAP. */

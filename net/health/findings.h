@@ -53,6 +53,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(JOURNAL_DIR, "journal_dir", "journals do not use the SSDs as intended")                                                      \
     X(SLOW, "slow", "a disk is slow")                                                                                              \
     X(SPACE, "space", "disk space is running out")                                                                                 \
+    X(INDEX_FULL, "index_full", "the index of a partition is nearly full")                                                         \
     X(CERTIFICATE, "certificate", "a certificate expires soon")                                                                    \
     X(SECURITY, "security", "the security settings have a weakness")                                                               \
     X(S3_PROVISION, "s3_provision", "a declared S3 key, bucket or right is not in effect")                                         \

@@ -117,9 +117,10 @@ def problems_are_findings(c):
         holder.serve(2, fsName='files', fsFiles=95, fsQuotaFiles=100)
         holder.take(1)
         holder.report(1, fsCounted='true', fsName='home', fsBytes=94, fsQuotaBytes=100, waitingMs=12000, waiting='the cluster is full: no',
-                      overdueMs=7200000, unreadableTables=1)
+                      overdueMs=7200000, unreadableTables=1, indexPercent=80)
         for kind, severity, words in (('fs_waiting', 'at risk', "'home' has been waiting for 12 s at gateway:1: the cluster is full: no."),
                                       ('fs_sweep', 'fine', "'home' is 2 h"), ('corrupt', 'unreadable', "'home' cannot read 1 table"),
+                                      ('index_full', 'at risk', "'home' has used 80 % of the capacity of its index"),
                                       ('fs_quota', 'fine', "'files' has used at least 95 % of a quota (95 files of 100,")):
             c.equal(kind, finding(s, kind, words)['Severity'], severity)
         c.equal('94 % is not nearly full', metric(s[0].master, 'dfs_cluster_file_systems_full'), 1)

@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/map/capacity.h"
 #include "gateway/map/events.h"
 #include "gateway/map/map.h"
 #include "gateway/map/partitions/partitions.h"
@@ -48,7 +49,7 @@ static struct memory_map {
     struct memory_retired *retired;
     size_t retired_count;
     uint64_t unique, commits;
-    bool is_full;
+    bool is_full, rejects_growth;
     uint32_t miss_at; /* the read of the next run, counted from 1, that returns DFS_EAGAIN */
 
     /* Of the last run. */
@@ -296,6 +297,12 @@ bool map_is_full(const struct map_txn *t)
 {
     (void)t;
     return memory_map.is_full;
+}
+
+bool map_rejects_growth(const struct map_txn *t, uint64_t owned_rows)
+{
+    (void)t, (void)owned_rows;
+    return memory_map.rejects_growth;
 }
 
 /* No transaction waits, as in a map that has too many waiters. */

@@ -2,6 +2,7 @@
 #include "gateway/fs/store/names.h"
 
 #include "gateway/fs/store/acls.h"
+#include "gateway/fs/store/space.h"
 #include "gateway/fs/store/trash.h"
 
 #define TAG_MASK ((UINT64_C(1) << FS_TAG_BITS) - 1)
@@ -240,7 +241,7 @@ static int check_create(const Fs__Create *create)
 
 int fs_name_new_inode(struct fs_txn *t, uint32_t mode, struct fs_node **out)
 {
-    if (map_is_full(t->rows.map) || t->counters->last_number >= fs_inode_number(UINT64_MAX))
+    if (fs_space_rejects_names(t) || t->counters->last_number >= fs_inode_number(UINT64_MAX))
         return ENOSPC;
     t->counters->last_number++;
     uint64_t id = t->counters->last_number << FS_TAG_BITS | (fs_txn_version(t) & TAG_MASK);
@@ -302,7 +303,7 @@ int fs_serve_link(struct fs_txn *t)
         return EXDEV;
     if (n->inode->links == 0)
         return ENOENT;
-    if (map_is_full(t->rows.map))
+    if (fs_space_rejects_names(t))
         return ENOSPC;
     return fs_name_add(t, p.directory, p.name, n);
 }

@@ -2,6 +2,7 @@
 #include "gateway/fs/store/space.h"
 
 #include "gateway/fs/store/txn.h"
+#include "gateway/map/capacity.h"
 #include "net/sys/clock.h"
 
 #define FREED_BYTES_PER_MS  256u        /* by a slow vacuum, which copies a hundred times as much */
@@ -19,6 +20,11 @@ struct space_state fs_space_state(const struct fs_txn *t)
 bool fs_space_is_full(const struct fs_txn *t)
 {
     return fs_space_state(t).room_bytes == 0;
+}
+
+bool fs_space_rejects_names(const struct fs_txn *t)
+{
+    return map_is_full(t->rows.map) || map_rejects_growth(t->rows.map, MAP_ALL_ROWS);
 }
 
 bool fs_space_is_low(const struct fs_txn *t)

@@ -28,6 +28,8 @@ struct fs_space {
 struct space_state fs_space_state(const struct fs_txn *t);
 /* Whether the journal or the collection of contents is full.  Only the first also rejects new names. */
 bool fs_space_is_full(const struct fs_txn *t);
+/* Whether the store or the index has no room for a new name or extended attribute. */
+bool fs_space_rejects_names(const struct fs_txn *t);
 /* Whether the store is full, or nearly so. */
 bool fs_space_is_low(const struct fs_txn *t);
 /* For how long the store has been full; 0 if it is not. */

@@ -1,6 +1,8 @@
 /* Reads and writes xattrs.  The inode counts their bytes, which limits what a listing has to read. */
 #include "gateway/fs/store/xattrs.h"
 
+#include "gateway/fs/store/space.h"
+
 struct xattr {
     struct fs_node *node;
     struct row_key key;
@@ -99,7 +101,7 @@ int fs_xattr_replace(struct fs_txn *t, struct fs_node *n, struct bytes name, str
 {
     struct xattr x = {.node = n, .value = old, .exists = old.n != 0};
 
-    if (value.n > old.n && map_is_full(t->rows.map))
+    if (value.n > old.n && fs_space_rejects_names(t))
         return ENOSPC;
     row_of_key(&x.key, FS_ROW_XATTR, n->id, name);
     return store(t, &x, name, value.n != 0 ? &value : NULL);
@@ -119,7 +121,7 @@ int fs_serve_set_xattr(struct fs_txn *t)
         return EEXIST;
     if (!x.exists && (set->must_exist || set->removes))
         return ENODATA;
-    if (!set->removes && map_is_full(t->rows.map))
+    if (!set->removes && fs_space_rejects_names(t))
         return ENOSPC;
     if (bytes_eq(fs_bytes(set->name), bytes_str(FS_CAPABILITY_XATTR)))
         x.node->inode->has_capability = !set->removes;

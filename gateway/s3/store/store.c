@@ -34,7 +34,7 @@ enum scope {
 struct call_type {
     int (*serve)(struct s3_txn *t, const S3__Call *call);
     enum scope scope;
-    bool needs_space; /* a full store rejects it; the calls that an operator needs in order to free space are never rejected */
+    bool needs_space; /* a full store or index rejects it; the calls that are needed to free space are never rejected */
 };
 
 static const struct call_type call_types[] = {
@@ -115,7 +115,10 @@ static int run_call(struct s3_txn *t, const S3__Call *call)
         else if (type->scope == BUCKET || type->scope == OBJECTS)
             return S3_NO_SUCH_BUCKET;
     }
-    return type->needs_space && map_is_full(t->map) ? S3_INSUFFICIENT_STORAGE : type->serve(t, call);
+    if (!type->needs_space)
+        return type->serve(t, call);
+    int rc = map_is_full(t->map) ? S3_INSUFFICIENT_STORAGE : s3_txn_admit_name(t);
+    return rc != 0 ? rc : type->serve(t, call);
 }
 
 /* A rejection is a result like any other, which the session stores.  It keeps none of the call's writes. */

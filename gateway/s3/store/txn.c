@@ -1,5 +1,6 @@
 #include "gateway/s3/store/txn.h"
 
+#include "gateway/map/capacity.h"
 #include "gateway/s3/base/wire.h"
 #include "gateway/s3/store/sweep.h"
 #include "net/sys/possible_times.h"
@@ -123,6 +124,20 @@ int s3_txn_load_usage(struct s3_txn *t)
         return rc;
     t->usage = arena_message(&t->arena, &s3__usage__descriptor);
     return t->usage != NULL ? 0 : DFS_ENOMEM;
+}
+
+int s3_txn_admit_name(struct s3_txn *t)
+{
+    if (!map_rejects_growth(t->map, MAP_ALL_ROWS))
+        return 0;
+    int rc = s3_txn_load_usage(t);
+    if (rc != 0)
+        return rc;
+    const S3__Usage *u = t->usage;
+    if (!map_rejects_growth(t->map, u->objects + u->old_objects + u->uploads + u->trash_objects))
+        return 0;
+    return s3_txn_reject(t, S3_INSUFFICIENT_STORAGE,
+                         "The index of this bucket's partition is full. Delete objects, or use another bucket.");
 }
 
 int s3_txn_reject(struct s3_txn *t, enum s3_error error, const char *message)

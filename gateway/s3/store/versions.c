@@ -1,5 +1,6 @@
 #include "gateway/s3/store/versions.h"
 
+#include "gateway/map/capacity.h"
 #include "gateway/s3/base/etag.h"
 #include "gateway/s3/base/public_access.h"
 #include "gateway/s3/store/events.h"
@@ -387,6 +388,19 @@ static int remove_version(struct s3_txn *t, struct bytes key, struct version v)
     return trash_version(t, key, v, false);
 }
 
+/* A marker that hides no object is only a further name. */
+static int admit_marker(struct s3_txn *t, struct bytes key)
+{
+    struct version newest;
+
+    if (!map_rejects_growth(t->map, MAP_ALL_ROWS))
+        return 0;
+    int rc = version_find(t, key, NULL, &newest);
+    if (rc != 0)
+        return rc;
+    return newest.object == NULL || newest.object->is_marker ? s3_txn_admit_name(t) : 0;
+}
+
 static int add_marker(struct s3_txn *t, struct bytes key, const char *owner, S3__Item *out)
 {
     S3__Object *marker = arena_message(&t->arena, &s3__object__descriptor);
@@ -396,10 +410,13 @@ static int add_marker(struct s3_txn *t, struct bytes key, const char *owner, S3_
     if (exceeds_reserve(t, RESERVE_MARKER_BYTES))
         return s3_txn_reject(t, S3_INSUFFICIENT_STORAGE,
                              "The cluster has no room for a delete marker. Delete versions by their ids.");
+    int rc = admit_marker(t, key);
+    if (rc != 0)
+        return rc;
     marker->is_marker = true;
     marker->owner = (char *)owner;
     count_rows(t, key, marker);
-    int rc = version_add(t, key, marker, FROM_REQUEST);
+    rc = version_add(t, key, marker, FROM_REQUEST);
     if (rc == 0)
         out->object = marker;
     return rc;

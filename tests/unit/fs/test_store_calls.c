@@ -469,6 +469,20 @@ static void a_full_store_accepts_only_what_frees_space_or_is_needed(void **state
     assert_int_not_equal(rig_register(false), 0);
 }
 
+static void a_full_index_rejects_only_new_names(void **state)
+{
+    (void)state;
+    memory_map.rejects_growth = true;
+    Fs__Result *rejection = rig_create(FS_ROOT_ID, "new", S_IFREG);
+    assert_true(rejection->error == ENOSPC && !rejection->awaits_room);
+    assert_int_equal(set_xattr("a", 1), ENOSPC);
+    assert_int_equal(rig_write(file, 0, 100, 1, 0)->error, 0);
+    assert_int_equal(rig_rename(FS_ROOT_ID, "file", FS_ROOT_ID, "new")->error, 0);
+    assert_int_equal(rig_unlink(FS_ROOT_ID, "new", false)->error, 0);
+    memory_map.rejects_growth = false;
+    assert_int_equal(rig_create(FS_ROOT_ID, "new", S_IFREG)->error, 0);
+}
+
 static int serve_snapshot(void *request, struct map_txn *t)
 {
     return fs_store_serve_snapshot(t, NULL, 0, *(struct bytes *)request);
@@ -524,6 +538,7 @@ int main(void)
         TEST(a_scanned_range_waits_for_room),
         TEST(a_scanned_range_is_rewritten_while_its_file_is_written),
         TEST(a_full_store_accepts_only_what_frees_space_or_is_needed),
+        TEST(a_full_index_rejects_only_new_names),
         TEST(a_snapshot_serves_reads_without_a_holder),
     };
 

@@ -856,7 +856,7 @@ static void large_transactions_take_turns(void **state)
     struct call scans[ARRAY_LEN(starts)];
 
     (void)state;
-    cache->sizes = (struct lsm_sizes){4096, 1u << 20, 1u << 20, 8u << 20, 10, 32, 64};
+    cache->sizes = (struct lsm_sizes){4096, 1u << 20, 1u << 20, 8u << 20, 10, 32, 64, 0, 0};
     cache->capacity = 0;
     for (char key = 'a'; key <= 'z'; key++)
         assert_int_equal(transact(holder.map, put_sized, &(struct sizes){1, 40000, 1, 0, key}), 0);

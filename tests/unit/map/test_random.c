@@ -260,6 +260,9 @@ static uint32_t run_round(uint64_t seed)
     uint32_t deepest = 0;
 
     set_up(seed, cache_bytes[seed % ARRAY_LEN(cache_bytes)], &tiny_sizes);
+    cache->manifest_bytes = seed % 3 == 0 ? 1024 : cache->manifest_bytes; /* it only changes compactions, as the keys are short */
+    cache->sizes.level_tables = seed % 2 * 2;
+    cache->sizes.largest_table_bytes = 8 * tiny_sizes.table_bytes;
     open_as(&h, 1);
     uint64_t session = open_session(h.map);
     for (uint32_t i = 0; i < CLIENTS; i++)

@@ -220,7 +220,7 @@ static void costs_do_not_grow_with_the_map(void **state)
     (void)state;
     set_up(1, CACHE_BYTES, NULL);
     if (rows < 1000000) /* for as many levels and blocks in less time */
-        cache->sizes = (struct lsm_sizes){512, 32u << 10, 128u << 10, 128u << 10, 10, 32, 64};
+        cache->sizes = (struct lsm_sizes){512, 32u << 10, 128u << 10, 128u << 10, 10, 32, 64, 0, 0};
     open_as(&holder, 1);
     put_objects("PUT, from an empty map on", sample);
     flush(&holder);

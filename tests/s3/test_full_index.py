@@ -1,0 +1,78 @@
+#!/usr/bin/env python3
+"""A partition whose index has reached a lowered capacity warns, rejects only growth, restarts, and recovers after deletes.
+sim: yes"""
+import os
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases
+from kit.s3.servers import S3Server
+from kit.wait import eventually
+
+o = arguments(__doc__)
+FULL, KEYS_MAX, PAUSE_S = (507, 'InsufficientStorage'), 3000, 0.05
+
+
+def key_of(number):
+    return f'{number * 3571 % 10007:05}' + 'k' * 995
+
+
+def findings(server):
+    return [f for f in server.get('/cluster/health').get('Findings', []) if f['Kind'] == 'index_full']
+
+
+def fill(s3, bucket, server):
+    """Returns the stored keys, the rejection, and the findings that came before it.  Compactions make the size waver, so a single
+    rejection does not end this."""
+    keys, earlier = [], []
+    for number in range(KEYS_MAX):
+        response = s3.put(bucket, key_of(number))
+        if response.status == 200:
+            keys.append(key_of(number))
+            earlier = earlier or (findings(server) if number % 20 == 0 else [])
+            time.sleep(PAUSE_S)
+        elif not eventually(lambda: s3.put(bucket, 'probe').status == 200, 30):
+            return keys, response, earlier
+    raise RuntimeError('the index never became full')
+
+
+def only_growth_is_rejected(c):
+    with S3Server(o.dfs, ['-s3.partitions=1'], {'DFS_TEST_MANIFEST_KB': '128'}).up() as server, server.client() as s3:
+        large, small = s3.create_bucket('large'), s3.create_bucket('small')
+        s3.set_versioning(large)
+        keys, rejection, earlier = fill(s3, large, server)
+        c.ok('the status has warned', earlier and 'At 100 %' in earlier[0]['Doing'], earlier)
+        c.ok('the rejection has the cause', rejection.outcome == FULL and b'index' in rejection.body, rejection)
+        c.ok('so has the status', eventually(lambda: any('It rejects new names' in f['Doing'] for f in findings(server))))
+        c.equal('another bucket of the partition notices nothing', s3.put(small, 'new', b'data').status, 200)
+        s3.create_bucket('third')
+
+        server.kill()
+        s3.close()
+        server.up()
+        c.equal('a restart changes nothing', [s3.put(large, 'new').outcome, s3.post(large, 'new', uploads='').outcome], [FULL, FULL])
+        c.equal('a delete marker that hides nothing is growth', s3.delete(large, 'absent').outcome, FULL)
+        c.equal('all objects are there', [key for key in s3.keys(large) if key != 'probe'], sorted(keys))
+        c.equal('reads and deletes go on', [s3.get(large, keys[0]).status, s3.delete(large, keys[0]).status], [200, 204])
+        for key in keys[1:len(keys) * 2 // 3]:
+            s3.delete(large, key, versionId=s3.head(large, key).must().version).must()
+            time.sleep(PAUSE_S)
+        server.must('purge', f's3://{large}')
+        c.ok('then there is room again', eventually(lambda: s3.put(large, 'new').status == 200 and not findings(server)), findings(server))
+        c.equal('and the rest is intact', (s3.get(large, keys[-1]).status, server.command('s3', 'check')[0]), (200, 0))
+
+
+def a_low_file_size_limit_does_not_stop_checkpoints(c):
+    with S3Server(o.dfs, ['-s3.partitions=1', '-volume.fileSizeLimitMB=1']).up() as server, server.client() as s3:
+        bucket = s3.create_bucket('limited')
+        for number in range(500):
+            s3.put(bucket, key_of(number), headers={'content-disposition': 'd' * 1900}).must()
+        server.kill()
+        s3.close()
+        c.equal('a takeover stores a table of over 1 MB', server.up().client().head(bucket, key_of(499)).status, 200)
+
+
+checks = Checks()
+run_cases(checks, [only_growth_is_rejected, a_low_file_size_limit_does_not_stop_checkpoints])
+checks.done()
