@@ -124,8 +124,8 @@ static uint32_t cheapest_table(const struct lsm_level *level)
     return cheapest;
 }
 
-/* Adds the following tables for as long as all fit in one table of the next level.  Otherwise keys that are put in their order would
- * only ever be moved, and stay in small tables. */
+/* Adds the following tables for as long as all fit in one table of the next level.  Otherwise keys that are put in their order
+ * would only ever be moved, and stay in small tables. */
 static struct lsm_span fill_next_table(const struct map *m, uint32_t number, uint32_t first)
 {
     const struct lsm_level *level = &m->tree.levels[number];

@@ -24,7 +24,7 @@ struct loader {
     uint64_t rows;
 };
 
-/* A gateway serves nothing before it has read the logs of its journals.  It then needs volumes to write to, which are the newest. */
+/* A gateway serves nothing before it has read the logs of its journals.  It then writes to the newest volumes. */
 static uint64_t rank_of(const struct volume *v)
 {
     enum collection_role role = volume_role(v);

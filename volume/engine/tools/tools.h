@@ -257,8 +257,8 @@ struct collection_scan {
     uint32_t prefix_bytes;
     bool skips_content; /* only the ids are wanted, so a server need not read and verify the needles */
     bool skips_cookies; /* with skips_content: a server need only read its index, so a cookie may be 0 */
-    /* With skips_content, and if not NULL: only these needles are wanted, whatever their cookies, but others may come too.  They are
-     * in the order of their volumes. */
+    /* With skips_content, and if not NULL: only these needles are wanted, whatever their cookies, but others may come too.
+     * They are in the order of their volumes. */
     const struct fid *wanted;
     size_t wanted_count;
     void *arg;
