@@ -361,7 +361,7 @@ static void phase_start(struct load *l, struct load_phase *p)
 
 int load_run(struct load *l, const struct load_plan *plan, struct load_result *out)
 {
-    struct load_phase p = {.plan = plan, .ended_fd = -1, .servers = &l->servers};
+    struct load_phase p = {.plan = plan, .ended_fd = -1};
     struct rusage before, after;
     int rc = result_prepare(out);
 
@@ -385,6 +385,8 @@ int load_run(struct load *l, const struct load_plan *plan, struct load_result *o
     out->system_s = tv_s(before.ru_stime, after.ru_stime);
     out->waits = after.ru_nvcsw - before.ru_nvcsw;
     out->preemptions = after.ru_nivcsw - before.ru_nivcsw;
+    for (uint32_t i = 0; i < l->worker_count; i++)
+        server_bytes_move(&l->servers, &l->workers[i]->moved);
     rc = gather(l, &p, out);
     pthread_mutex_destroy(&p.mutex);
     close(p.ended_fd);

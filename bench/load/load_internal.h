@@ -73,7 +73,6 @@ struct load_phase {
     bool stopped;                   /* atomic: begin nothing more */
 
     pthread_mutex_t mutex; /* of what follows, and of the source */
-    struct server_bytes *servers;
     struct arrivals arrivals;
     uint64_t begun;
     uint64_t missed;
@@ -114,6 +113,7 @@ struct load_worker {
     uint64_t verified_pieces, verified_bytes, timed_bytes, timed_ns; /* compared, and the CPU for some of it */
     uint64_t end_ns;           /* of its last answer */
     struct latency latency[LOAD_KINDS];
+    struct server_bytes moved; /* in this phase */
 
     /* Away from the rest. */
     _Alignas(64) struct load_counters counters;

@@ -126,10 +126,10 @@ void load_slot_ended(struct load_slot *s, int rc)
     uint64_t now = clock_mono_ns(), ns = now > s->start_ns ? now - s->start_ns : 0;
 
     w->end_ns = now;
+    if (rc == 0 && s->server != NULL)
+        server_bytes_add(&w->moved, s->server, s->op.kind == LOAD_READ ? TRANSFER_READ : TRANSFER_WRITE, content_bytes(&s->op));
     pthread_mutex_lock(&p->mutex);
     note_outcome(p, s, rc, now / 1000000u);
-    if (rc == 0 && s->server != NULL)
-        server_bytes_add(p->servers, s->server, s->op.kind == LOAD_READ ? TRANSFER_READ : TRANSFER_WRITE, content_bytes(&s->op));
     if (source->done != NULL)
         source->done(source->arg, s->number, &s->op, rc, now);
     pthread_mutex_unlock(&p->mutex);

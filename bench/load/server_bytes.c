@@ -2,6 +2,7 @@
 #include "bench/load/server_bytes.h"
 
 #include "needle/array.h"
+#include "needle/order.h"
 
 struct server_row {
     char host[ADDR_HOST_MAX + 1];
@@ -9,37 +10,56 @@ struct server_row {
     uint64_t bytes[TRANSFERS];
 };
 
-static int compare(const struct server_row *row, const struct addr *server)
-{
-    int order = strcmp(row->host, addr_name(server));
+struct server_key {
+    const char *host;
+    uint16_t port;
+};
 
-    return order != 0 ? order : row->port - server->port;
+static int compare(const void *key, const void *element)
+{
+    const struct server_key *server = key;
+    const struct server_row *row = element;
+    int order = strcmp(server->host, row->host);
+
+    return order != 0 ? order : server->port - row->port;
 }
 
-static struct server_row *find_or_insert(struct server_bytes *t, const struct addr *server)
+static struct server_row *find_or_insert(struct server_bytes *t, struct server_key server)
 {
-    uint32_t at = 0;
+    uint32_t at = (uint32_t)lower_bound(&server, t->rows, t->count, sizeof *t->rows, compare);
 
-    while (at < t->count && compare(&t->rows[at], server) < 0)
-        at++;
-    if (at < t->count && compare(&t->rows[at], server) == 0)
+    if (at < t->count && compare(&server, &t->rows[at]) == 0)
         return &t->rows[at];
     if (!ARRAY_RESERVE(t->rows, t->cap, t->count + 1))
         return NULL;
-    struct server_row row = {.port = server->port};
+    struct server_row row = {.port = server.port};
 
-    snprintf(row.host, sizeof row.host, "%s", addr_name(server));
+    snprintf(row.host, sizeof row.host, "%s", server.host);
     ARRAY_INSERT(t->rows, t->count, at, row);
     return &t->rows[at];
 }
 
 void server_bytes_add(struct server_bytes *t, const struct addr *server, enum transfer direction, uint64_t bytes)
 {
-    struct server_row *row = find_or_insert(t, server);
+    struct server_row *row = find_or_insert(t, (struct server_key){addr_name(server), server->port});
 
     t->total_bytes[direction] += bytes;
     if (row != NULL)
         row->bytes[direction] += bytes;
+}
+
+void server_bytes_move(struct server_bytes *to, struct server_bytes *from)
+{
+    for (uint32_t i = 0; i < from->count; i++) {
+        const struct server_row *added = &from->rows[i];
+        struct server_row *row = find_or_insert(to, (struct server_key){added->host, added->port});
+
+        for (int direction = 0; row != NULL && direction < TRANSFERS; direction++)
+            row->bytes[direction] += added->bytes[direction];
+    }
+    for (int direction = 0; direction < TRANSFERS; direction++)
+        to->total_bytes[direction] += from->total_bytes[direction];
+    server_bytes_release(from);
 }
 
 static double percent(const struct server_bytes *t, const struct server_row *row, enum transfer direction)

@@ -1,5 +1,5 @@
 /* Counts the content that the benchmark exchanges with each server, which shows whether a load uses the whole cluster.
- * The caller serializes all calls. */
+ * A table belongs to one thread at a time. */
 #ifndef DFS_BENCH_LOAD_SERVER_BYTES_H
 #define DFS_BENCH_LOAD_SERVER_BYTES_H
 
@@ -18,6 +18,8 @@ struct server_bytes {
 
 /* Without memory for another server, its bytes count only in the total. */
 void server_bytes_add(struct server_bytes *t, const struct addr *server, enum transfer direction, uint64_t bytes);
+/* Adds all that `from` has counted, and leaves that empty. */
+void server_bytes_move(struct server_bytes *to, struct server_bytes *from);
 /* Prints each server's share.  Prints nothing for fewer than two servers. */
 void server_bytes_print(FILE *out, const struct server_bytes *t);
 /* Leaves it empty. */
