@@ -6,8 +6,9 @@
 #include "needle/err.h"
 
 /* The kernel copies what is sent into pages of its own.  With few of them queued, they are reused while the CPU has them cached,
- * and a slow client does not hold megabytes.  Pieces of a file are not copied, and are cheaper without this limit. */
-#define UNSENT_BYTES_MAX (128u << 10)
+ * and a slow client does not hold megabytes. */
+#define UNSENT_BYTES_MAX  (128u << 10)
+#define LARGE_PIECE_BYTES (64u << 10) /* a response of smaller ones is not worth the system call for that limit */
 
 struct download {
     struct http_source source;
@@ -28,7 +29,7 @@ static int next_piece(struct http_source *source, struct http_piece *out)
     d->first = (struct http_piece){0};
 
     int rc = http_piece_bytes(out) != 0 ? 0 : body_reader_next(d->reader, out);
-    if (rc == 0 && out->mem.n >= LOCAL_COPIED_BYTES_MAX && !d->is_bounded) {
+    if (rc == 0 && out->mem.n >= LARGE_PIECE_BYTES && !d->is_bounded) {
         d->is_bounded = true;
         http_req_bound_unsent(d->request->http, UNSENT_BYTES_MAX);
     }

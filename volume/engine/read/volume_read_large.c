@@ -28,6 +28,8 @@
 
 /* A piece stays in the CPU's cache between its copy, its CRC and its send. */
 #define PIECE_BYTES        (128u << 10)
+/* Up to this, sending the verified copy costs less than sendfile(). */
+#define COPIED_BYTES_MAX   (64u << 10)
 /* A copy has the page offset of its source.  On some AMD processors it takes four times as long if it is 1 to 31 bytes ahead. */
 #define COPY_ALIGNMENT     4096u
 #define PIECE_BUFFER_BYTES (PIECE_BYTES + COPY_ALIGNMENT)
@@ -623,7 +625,7 @@ static uint64_t prepare_file_piece(struct needle_read *r, uint64_t off, uint64_t
 {
     struct local_piece piece = scratch_piece(r, off, want);
 
-    if (want <= LOCAL_COPIED_BYTES_MAX) /* if it needs a copy, that is sent */
+    if (want <= COPIED_BYTES_MAX) /* if it needs a copy, that is sent */
         return verify_in_place(r, &piece) ? piece.data.n : 0;
     if (r->is_checked_by_reader) {
         uint64_t bytes = min_u64(want, CHUNK_BYTES);
