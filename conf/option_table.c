@@ -433,7 +433,8 @@ const struct option option_table[] = {
     {"maxConnections", NULL, IN(NBD), OPTION_U32, NBD(max_connections), 0, 1, 65536, NULL, "1024", NULL,
      "Maximum number of NBD connections; further connections are closed.", NULL},
     {"loops", NULL, IN(NBD), OPTION_U32, NBD(loops), 0, 0, 64, NULL, "0", NULL,
-     "Number of threads that serve disks, each disk on one of them; 0 means half of the CPUs that the process may use, up to 8.",
+     "Number of threads that serve disks, each disk on one of them, and of those that move their large reads and writes; "
+     "0 means half of the CPUs that the process may use, up to 8.",
      NULL},
     {"bufferMB", NULL, IN(NBD), OPTION_U64, NBD(buffer_bytes), MB, 64, 1048576, NULL, "512", "MB",
      "Total memory for the data of NBD requests in progress; further requests wait.", NULL},
@@ -885,6 +886,8 @@ const struct option option_table[] = {
      "Stay in the foreground until the file system is unmounted, and log to standard error.", NULL},
     {"bufferMB", NULL, IN(MOUNT), OPTION_U64, TOOL(buffer_bytes), MB, 16, 1048576, NULL, "256", "MB",
      "Memory for writes that are not committed yet; further writes wait.", NULL},
+    {"loops", NULL, IN(MOUNT), OPTION_U32, TOOL(loops), 0, 0, 64, NULL, "0", NULL,
+     "Number of threads that move large reads and writes; 0 means half of the CPUs that the process may use, up to 8.", NULL},
     {"nodeId", NULL, IN(CSI_NODE), OPTION_TEXT, TOOL(node_id), 0, 0, 0, NULL, "", "name",
      "Name of this node. If empty, the host name.", NULL},
     {"stateDir", NULL, IN(CSI_NODE), OPTION_TEXT, TOOL(state_dir), 0, 0, 0, NULL, "/run/dfs-csi", "dir",

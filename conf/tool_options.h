@@ -52,6 +52,7 @@ struct tool_options {
     const char *key_file; /* mount, fs key new; "" if it is not given */
     bool is_read_only;    /* fs key new */
     uint64_t buffer_bytes;
+    uint32_t loops; /* mount */
     const char *node_id, *state_dir, *cgroup_dir; /* csi node */
     const char *quota;       /* collection set: a size, "none", or "" if it is not given */
     const char *code;        /* collection set, ec policy: "K+M", "none", or "" if it is not given */

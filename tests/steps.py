@@ -68,6 +68,7 @@ SANITIZED_SCRIPTS = (
     'tsan/storage/test_vacuum_under_load', 'tsan/masters/test_followers', 'tsan/replication/test_early_send', 'tsan/repair/test_scrub',
     'tsan/erasure/test_six_nodes', 'tsan/disks/test_gateway', 'tsan/s3/test_loops', 'tsan/s3/test_local_reads',
     'asan/fs/test_relays', 'tsan/fs/test_relays',
+    'asan/fs/test_loops', 'tsan/fs/test_loops', 'asan/disks/test_loops', 'tsan/disks/test_loops',
     *('tsan/loops/s3/test_' + x for x in ('objects', 'multipart', 'content_memory', 'sessions', 'events')))
 # The scripts for S3 are repeated with four request loops.  `make test-slow` has those that measure the memory of the process.
 FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}

@@ -23,6 +23,8 @@
 #include "gateway/fs/fuse/fuse_server.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/http/http_workers.h"
+#include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
@@ -32,6 +34,7 @@
 #define UNUSED_MASTER      "127.0.0.1:9333"
 #define STOP_STEP_MS       5000u
 #define SAME_SIGNAL_MS     1000u /* timeout(1) signals the process and then its group */
+#define WORKER_CONNECTIONS 64u   /* of all workers together, to one server */
 
 /* An operation of the core that the command waits for. */
 struct awaited {
@@ -49,6 +52,7 @@ struct mount_command {
     struct export_guard guard;
     struct fuse_server *server;
     struct mount *mount;
+    struct http_workers *workers; /* or NULL */
     bool is_started;
     bool can_write;                    /* if only after a remount */
     struct awaited starting, stopping; /* they may never end, so they live as long as the mount */
@@ -284,6 +288,23 @@ static int start_core(struct mount_command *c)
     return error == ENOENT ? suggest_snapshot(c, rc) : rc;
 }
 
+static uint32_t loop_count(const struct mount_command *c)
+{
+    return c->config->tool.loops != 0 ? c->config->tool.loops : cgroup_default_loops();
+}
+
+static int start_workers(struct mount_command *c)
+{
+    struct journal_admin *a = &c->source.fs.client.admin;
+    uint32_t count = loop_count(c);
+    int rc = http_workers_new("dfs-data", count, (WORKER_CONNECTIONS + count - 1) / count, &c->workers);
+
+    if (rc != 0)
+        return journal_admin_fail(a, rc, "cannot start %u threads (-loops): %s", count, dfs_err_text(rc));
+    http_client_set_workers(a->client.objects->http, c->workers);
+    return 0;
+}
+
 static int start_export(struct mount_command *c)
 {
     struct journal_admin *a = &c->source.fs.client.admin;
@@ -353,11 +374,14 @@ static int start(struct mount_command *c)
                                                 .flags = c->flags,
                                                 .ended = on_ended,
                                                 .arg = c,
+                                                .threads = loop_count(c),
                                                 .words = bytes_str(c->config->tool.mount_options)};
     int rc = check_not_mounted(c);
 
     if (rc == 0)
         rc = fuse_server_new(&options, &c->server, a->error);
+    if (rc == 0)
+        rc = start_workers(c);
     if (rc == 0)
         rc = start_core(c);
     if (rc == 0 && (c->flags & MOUNT_EXPORT) != 0)
@@ -423,6 +447,7 @@ static int run(struct mount_command *c)
     if (c->server != NULL)
         fuse_server_unmount(c->server);
     mount_source_close(&c->source, c->mount);
+    http_workers_free(c->workers);
     fuse_server_free(c->server);
     mount_process_release(&c->process);
     return status;

@@ -13,6 +13,7 @@
 #include "net/health/file_error.h"
 #include "net/health/request_results.h"
 #include "net/http/http_server.h"
+#include "net/http/http_workers.h"
 #include "net/listener.h"
 #include "net/sys/cgroup.h"
 #include "net/sys/disk.h"
@@ -81,6 +82,7 @@ static void open_client(void *arg)
     if (2 * core->resolved_masters > core->listed_masters && !core->masters.failed &&
         object_client_open(&core->objects, core->masters.data, false, &http, error) == 0) {
         master_client_set_given(core->objects.masters, core->options->masters);
+        http_client_set_workers(core->objects.http, core->workers);
         use_own_admin_port(core);
         master_client_set_polling(core->objects.masters);
         if (core->awaited_by != NULL)
@@ -225,6 +227,7 @@ int gateway_core_init_further(struct gateway_core *core, const struct gateway_co
     char name[LOOP_NAME_BYTES];
 
     *core = (struct gateway_core){.kind = first->kind, .options = first->options, .lock_fd = -1, .journals = first->journals};
+    core->workers = first->workers;
     snprintf(name, sizeof name, "%.11s-%u", first->kind->thread_name, index % 100);
     return create_loop(core, name);
 }

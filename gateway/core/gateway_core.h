@@ -30,6 +30,7 @@ struct gateway_core {
     struct journal_client journals; /* the gateway fills in `address` */
     struct request_results *results; /* net/health/request_results.h; all loops count in that of the first core */
     struct client_load load;         /* likewise */
+    struct http_workers *workers;    /* for `objects`, or NULL; the gateway sets and owns them, and further cores copy this */
 
     /* private */
     int lock_fd;

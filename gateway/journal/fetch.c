@@ -50,6 +50,13 @@ static size_t offer_room(struct object_op *op, void **p)
     return op->got_bytes != 0 ? f->req.length - op->got_bytes : 0;
 }
 
+static void examine(struct http_offload *o, size_t bytes)
+{
+    struct fetch *f = CONTAINER_OF(o, struct fetch, offload);
+
+    f->is_verified = bytes == f->req.length && f->req.verify != NULL && f->req.verify(f);
+}
+
 static void on_read(struct object_op *op, int rc)
 {
     struct fetch *f = op->req.arg;
@@ -64,6 +71,8 @@ void journal_fetch_start(const struct object_client *c, struct fetch *f)
     free_needle(f);
     if (f->req.looks_up_again)
         master_client_forget(c->masters, f->req.fid.volume_id);
+    f->is_verified = false;
+    f->offload = (struct http_offload){.buffer = f->req.buffer, .buffer_bytes = f->req.length, .examine = examine};
     f->op.req = (struct object_request){
         .kind = OBJECT_READ,
         .fid = f->req.fid,
@@ -80,6 +89,7 @@ void journal_fetch_start(const struct object_client *c, struct fetch *f)
         .head = f->req.buffer == NULL ? on_head : NULL,
         .take = on_bytes,
         .room = f->req.buffer != NULL ? offer_room : NULL,
+        .offload = http_client_offloads(c->http, f->req.length) ? &f->offload : NULL,
         .done = on_read,
         .arg = f,
     };

@@ -3,6 +3,7 @@
 #define DFS_GATEWAY_JOURNAL_FETCH_H
 
 #include "net/client/object_client.h"
+#include "net/http/http_workers.h"
 
 struct fetch;
 
@@ -17,6 +18,9 @@ struct fetch_request {
     /* For a takeover: the server that has failed with the earlier holder may be among the cached locations, and cost a timeout. */
     bool looks_up_again;
     uint32_t patience_ms; /* then it fails with DFS_EUNAVAILABLE; 0: never */
+    /* May be NULL.  If a worker loop receives the range, it calls this with the filled buffer, also for a response that is then
+     * rejected.  The rules of struct http_offload apply. */
+    bool (*verify)(struct fetch *f);
     /* Once, never inside the start.  DFS_ENOTFOUND, DFS_ECORRUPT: on every replica.  DFS_EDENIED, DFS_EUNAVAILABLE. */
     void (*done)(struct fetch *f, int rc);
 };
@@ -26,6 +30,8 @@ struct fetch {
     struct fetch_request req;
     struct bytes needle; /* until the next start or release */
     struct object_op op; /* op.error: why the read has failed or is still waiting */
+    bool is_verified;    /* after a success: verify() has accepted these bytes.  Otherwise the caller checks them itself */
+    struct http_offload offload; /* private */
 };
 
 /* Starts the read that f->req describes. */

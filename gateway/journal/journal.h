@@ -185,6 +185,9 @@ struct journal_read {
     const char *tenant; /* net/load/tenant.h; borrowed.  NULL: that of the journal */
     void *arg;
     void (*done)(struct journal_read *r, int rc); /* DFS_ENOTFOUND, DFS_ECORRUPT: on every replica */
+    /* May be NULL.  As verify() and is_verified of fetch.h: it runs on a worker loop, or not at all. */
+    bool (*check)(struct journal_read *r);
+    bool is_checked;
 
     /* private */
     struct journal_read_state *state;

@@ -18,8 +18,16 @@ static void on_fetched(struct fetch *f, int rc)
 {
     struct journal_read *r = CONTAINER_OF(f, struct journal_read_state, fetch)->read;
 
+    r->is_checked = f->is_verified;
     journal_read_cancel(r);
     r->done(r, rc);
+}
+
+static bool check(struct fetch *f)
+{
+    struct journal_read *r = CONTAINER_OF(f, struct journal_read_state, fetch)->read;
+
+    return r->check != NULL && r->check(r);
 }
 
 int journal_read_start(const struct journal_client *client, struct journal *j, struct journal_read *r)
@@ -41,6 +49,7 @@ int journal_read_start(const struct journal_client *client, struct journal *j, s
                                           .offset = JOURNAL_HEADER_BYTES + r->offset,
                                           .length = r->length,
                                           .is_unverified = !r->verify,
+                                          .verify = check,
                                           .done = on_fetched};
     s->fetch.req.tenant = r->tenant;
     if (r->tenant == NULL && j != NULL)

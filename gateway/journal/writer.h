@@ -5,6 +5,7 @@
 #define DFS_GATEWAY_JOURNAL_WRITER_H
 
 #include "gateway/journal/journal.h"
+#include "net/http/http_workers.h"
 
 struct writer {
     const struct object_client *client;
@@ -71,6 +72,9 @@ struct writer_send {
      * bytes which the checkpoint has yet to copy fit too. */
     bool is_required;
     uint64_t remaining_bytes;
+    /* May be NULL.  Completes the bytes of the body: inside the start, or on a worker loop, under the rules of struct
+     * http_offload. */
+    void (*prepare)(struct writer_send *s);
     /* Once, never inside the start.  DFS_EUNAVAILABLE: nothing was sent.  After any other error the needle may be stored, or may be
      * stored later. */
     void (*done)(struct writer_send *s, int rc);
@@ -81,6 +85,7 @@ struct writer_send {
     /* private */
     struct writer *writer;
     struct object_op op;
+    struct http_offload offload;
     char query[96];
     bool is_cancelled;
 };
@@ -103,6 +108,7 @@ struct writer_put {
     uint32_t patience_ms;       /* then it ends with the last error; 0: never */
     void (*abandoned)(struct writer_put *p, const struct fid *fid); /* an attempt may have left a needle under this id */
     void (*done)(struct writer_put *p, int rc);                     /* once, never inside the start */
+    void (*prepare)(struct writer_put *p); /* may be NULL; as that of struct writer_send, for `fid` */
     /* For a caller that supplies the ids.  order_id() passes an id that was never written to
      * writer_put_send(), at once or later.  is_final() judges each failed write, in place of abandoned() and the flags above. */
     void (*order_id)(struct writer_put *p);

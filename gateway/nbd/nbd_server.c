@@ -14,6 +14,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/whitelist.h"
+#include "net/http/http_workers.h"
 #include "net/listener.h"
 #include "net/marker_files.h"
 #include "net/sys/disk.h"
@@ -176,6 +177,15 @@ static int create_cache(struct nbd_server *s)
     return rc;
 }
 
+static int start_workers(struct gateway_core *first, uint32_t count)
+{
+    int rc = http_workers_new("dfs-data", count, CONNECTIONS_PER_SERVER, &first->workers);
+
+    if (rc != 0)
+        log_error("cannot start %u threads (the NBD gateway's -loops): %s", count, dfs_err_text(rc));
+    return rc;
+}
+
 static int listen_on_tcp(struct nbd_server *s)
 {
     struct loop **loop = &s->loops[0].core.loop;
@@ -270,6 +280,8 @@ int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
     loop_timer_init(&s->stop_poll, first->loop, on_stop_poll, s);
 
     rc = create_cache(s);
+    if (rc == 0)
+        rc = start_workers(first, loop_count);
     init_loop(s, &s->loops[0]);
     for (uint32_t i = 1; i < loop_count && rc == 0; i++)
         if ((rc = gateway_core_init_further(&s->loops[i].core, first, i)) == 0)
@@ -306,6 +318,7 @@ void nbd_server_free(struct nbd_server *s)
         return;
     for (uint32_t i = 0; i < s->loop_count; i++)
         gateway_core_join(&s->loops[i].core);
+    http_workers_free(s->loops[0].core.workers);
     announcer_stop(&s->announcer);
     close_listeners(s);
     payload_budget_release(&s->budget);

@@ -37,6 +37,14 @@ static void on_put(struct writer_put *put, int rc)
     finish(p, rc == 0 || rc == DFS_EDENIED ? rc : p->rejections == REJECTIONS_MAX ? DFS_ENOSPC : DFS_EUNAVAILABLE);
 }
 
+static void prepare(struct writer_put *put)
+{
+    struct chunk_put *p = CONTAINER_OF(put, struct chunk_put, put);
+
+    if (p->prepare != NULL)
+        p->prepare(p, &put->fid);
+}
+
 static void on_claimed(struct id_claim *c, int rc)
 {
     struct chunk_put *p = CONTAINER_OF(c, struct chunk_put, claim);
@@ -45,8 +53,6 @@ static void on_claimed(struct id_claim *c, int rc)
         finish(p, rc);
         return;
     }
-    if (p->prepare != NULL)
-        p->prepare(p, &c->id.fid);
     writer_put_send(&p->put, &c->id.fid, c->id.server);
 }
 
@@ -74,6 +80,7 @@ void chunk_put_start(struct grant_pool *pool, struct chunk_put *p)
         .avoids_reserve = !pool->uses_reserve,
         .patience_ms = p->patience_ms,
         .done = on_put,
+        .prepare = prepare,
         .order_id = order_id,
         .is_final = is_final,
     };

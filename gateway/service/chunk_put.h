@@ -14,7 +14,8 @@ struct chunk_put {
     uint32_t crc;         /* the needle's CRC-32C */
     uint64_t date_s;      /* its modification time; 0: now */
     uint32_t patience_ms; /* for which an outage is waited out; 0: without a limit */
-    /* May be NULL.  Called before each attempt is sent, also inside the start.  It may change the needle's bytes and `crc`. */
+    /* May be NULL.  Called before each attempt is sent, also inside the start.  It may change the needle's bytes and `crc`.  If the
+     * pool's client has workers (net/http/http_workers.h), it may run on one of them. */
     void (*prepare)(struct chunk_put *p, const struct fid *fid);
     /* Called once, and never inside the start.  With 0, the owner takes `id`.  It may start or free the put.  DFS_ENOSPC: the store
      * is full, and the writer's `trouble` says how.  DFS_EUNAVAILABLE: the patience has ended.  DFS_EDENIED, DFS_EINVAL: a server

@@ -408,6 +408,7 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         .fresh_connection = r->once && !has_body(r),
         .multiplex = should_multiplex(op),
         .patient = r->kind != OBJECT_WRITE && !r->once && is_last,
+        .offload = r->offload,
         .ops = ops,
         .arg = op,
     };

@@ -122,6 +122,7 @@ struct object_request {
     bool once;                /* a volume server gets one request at most; after a failure its outcome is unknown */
     bool trusts_absence;      /* end as soon as one replica sets op->is_gone */
     const char *verb;         /* for error messages: "store" gives "cannot store 3,01..."; NULL: derived from the kind */
+    struct http_offload *offload; /* for each attempt, or NULL: net/http/http_workers.h.  A read then has OBJECT_RESTART */
     void *arg;                /* the caller's */
     /* Called exactly once, last, and never inside object_start().  May free or restart *op. */
     void (*done)(struct object_op *op, int rc);

@@ -200,6 +200,9 @@ static void call_detach(struct http_call *call)
         wheel_cancel(&c->wheel, &call->again);
         TAILQ_REMOVE(&c->waiting_calls, call, link);
         break;
+    case CALL_OFFLOADED:
+        client_offload_detach(call);
+        break;
     case CALL_FREE:
         CHECK(!"a call that was freed");
     }
@@ -465,6 +468,20 @@ int http_client_set_address(struct http_client *c, const struct addr *name, cons
     return 0;
 }
 
+int client_adopt_sockets(struct http_client *c, const struct addr *name, const struct addr_sockets *to)
+{
+    struct client_peer *peer;
+    int rc = peer_get(c, name, &peer);
+
+    if (rc != 0)
+        return rc;
+    bool is_same = peer->to.count == to->count && memcmp(peer->to.v, to->v, to->count * sizeof *to->v) == 0;
+
+    if (!is_same) /* otherwise it knows best which address responds */
+        peer->to = *to;
+    return 0;
+}
+
 bool http_client_is_unreached(struct http_client *c, const struct addr *name)
 {
     struct client_peer *peer;
@@ -479,6 +496,20 @@ static uint64_t patient_until_ms(const struct http_client *c, const struct http_
     uint64_t timeout_ms = max_u64(req->deadline_ms, req->silence_ms);
 
     return timeout_ms != 0 ? loop_now_ms(c->o.loop) + timeout_ms : UINT64_MAX;
+}
+
+static int start_offloaded(struct http_call *call, const struct http_call_request *req, struct http_call **out)
+{
+    int rc = client_offload_start(call, req);
+
+    if (rc != 0) {
+        call_free(call);
+        return rc;
+    }
+    call->client->stats.calls++;
+    if (out != NULL)
+        *out = call;
+    return 0;
 }
 
 int http_call_start(struct http_client *c, const struct http_call_request *req, struct http_call **out)
@@ -516,6 +547,8 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->sent_bytes = 0;
     call->more = req->more;
     call->room = req->room;
+    if (req->offload != NULL)
+        return start_offloaded(call, req, out);
     if ((rc = client_request_build(call, req)) != 0)
         goto fail;
     call->ticket.tenant = req->tenant != NULL ? tenant_id(req->tenant) : 0;
@@ -573,6 +606,7 @@ int http_client_new(const struct http_client_options *o, struct http_client **ou
     c->o = *o;
     TAILQ_INIT(&c->failed_calls);
     TAILQ_INIT(&c->waiting_calls);
+    TAILQ_INIT(&c->offloaded_calls);
     TAILQ_INIT(&c->free_calls);
     wheel_init(&c->wheel, o->loop);
     loop_timer_init(&c->failed_timer, o->loop, on_failed_timer, c);
@@ -604,6 +638,8 @@ static void cancel_all(struct http_client *c)
         client_call_end(TAILQ_FIRST(&c->failed_calls), DFS_ECANCELLED);
     while (!TAILQ_EMPTY(&c->waiting_calls))
         client_call_end(TAILQ_FIRST(&c->waiting_calls), DFS_ECANCELLED);
+    while (!TAILQ_EMPTY(&c->offloaded_calls))
+        client_call_end(TAILQ_FIRST(&c->offloaded_calls), DFS_ECANCELLED);
     while (c->all_conns != NULL) {
         struct http_call *call = c->all_conns->call;
         if (call != NULL)

@@ -18,6 +18,7 @@
 
 struct http_client;
 struct http_call;
+struct http_offload;
 
 struct http_client_options {
     struct loop *loop;
@@ -91,6 +92,7 @@ struct http_call_request {
     bool multiplex;                 /* the response is small: if the request is too, it may share a connection (net/mux.h) */
     bool patient;                   /* an answer 429 or 503 that says Retry-After is not told: the call is made again when it says,
                                        as far as its timeout allows, 8 times at most */
+    struct http_offload *offload;   /* not NULL: a worker loop carries the call, which has no deadline (http_workers.h) */
     const struct http_call_ops *ops;
     void *arg;
 };

@@ -1,12 +1,13 @@
 /* What the files of the HTTP client share: http_client.c (calls, addresses, who waits for whom), http_client_request.c (the
  * text of a request), http_client_conn.c (a connection), http_client_answer.c (what arrives on it) and
- * http_client_silence.c (timeouts).  Only http_foreign.c, which makes a client foreign, also includes this.
+ * http_client_silence.c (timeouts).  Only http_foreign.c and the files that offload calls also include this.
  *
  *   client 1 --- n peer 1 --- n conn 0..1 --- 0..1 call
  *                       1 --- n call   (waiting in line)
  *
  * A call is in exactly one place: on a conn, in its peer's line, in the client's list of calls that failed inside
  * http_call_start() and are told so from the loop, or in that of calls that wait for the time that a Retry-After named.
+ * An offloaded call is in a list of those, and stands for a call of a worker's client.
  * A large call enters the line only with one of its peer's slots for such calls, and until then waits in a line for those.
  *
  * Invariant: when control is with the loop, a peer with calls in line has all its connections open and busy, an offer, or a call in
@@ -36,7 +37,7 @@
 #define CLIENT_WAITS_MAX 8u /* of one patient call */
 #define CLIENT_SMALL_CALLS_PART 4u /* of max_per_address: the connections that are added beside large calls */
 
-enum call_state { CALL_FREE, CALL_IN_LINE, CALL_ON_CONN, CALL_FAILED, CALL_WAITING };
+enum call_state { CALL_FREE, CALL_IN_LINE, CALL_ON_CONN, CALL_FAILED, CALL_WAITING, CALL_OFFLOADED };
 
 /* Times are the loop's. */
 struct call_silence {
@@ -64,7 +65,8 @@ struct http_call {
     struct http_client *client;
     struct client_peer *peer;
     struct client_conn *conn;
-    TAILQ_ENTRY(http_call) link; /* the front of the line, the failed list, the waiting list, the free list */
+    struct http_transfer *transfer; /* CALL_OFFLOADED */
+    TAILQ_ENTRY(http_call) link; /* the front of the line, or one of the client's lists */
     struct fair_ticket ticket;   /* waits while the call is in its peer's `line` or `slot_line` */
     enum call_state state;
     int rc;                        /* CALL_FAILED */
@@ -171,7 +173,8 @@ struct http_client {
     struct http_client_options o;
     struct wheel wheel;
     struct loop_timer failed_timer;
-    TAILQ_HEAD(, http_call) failed_calls, waiting_calls, free_calls;
+    TAILQ_HEAD(, http_call) failed_calls, waiting_calls, offloaded_calls, free_calls;
+    struct http_workers *workers; /* or NULL */
     LIST_HEAD(, client_conn) free_conns;
     struct client_conn *all_conns;
     struct client_peer *last_peer;
@@ -238,8 +241,19 @@ void client_silence_note_received(struct http_call *call, size_t bytes);
 /* Until when a slow link excuses a connection whose packets do not get through, given when its host was last heard there. */
 uint64_t client_transit_excused_until_ms(uint64_t silent_since_ms, uint64_t host_heard_ms);
 
+/* ---- http_workers.c ---- */
+
+/* Hands a new call to a worker.  DFS_ENOMEM. */
+int client_offload_start(struct http_call *call, const struct http_call_request *req);
+/* The worker applies it in its next step. */
+void client_offload_set_silence(struct http_call *call, uint32_t ms);
+/* Takes the call back, and waits for the worker if that still has it. */
+void client_offload_detach(struct http_call *call);
+
 /* ---- http_client.c ---- */
 
+/* Makes new connections to `name` go where those of another client go.  DFS_EBUSY, DFS_ENOMEM. */
+int client_adopt_sockets(struct http_client *c, const struct addr *name, const struct addr_sockets *to);
 /* Takes the call from wherever it is, tells it, and frees it. */
 void client_call_end(struct http_call *call, int rc);
 /* The call is off its connection: tell it, free it. */

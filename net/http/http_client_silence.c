@@ -203,6 +203,10 @@ void client_silence_note_received(struct http_call *call, size_t bytes)
 
 void http_call_set_silence(struct http_call *call, uint32_t ms)
 {
+    if (call->state == CALL_OFFLOADED) {
+        client_offload_set_silence(call, ms);
+        return;
+    }
     if (ms != call->silence.limit_ms)
         client_silence_stop(call);
     call->silence.limit_ms = ms;

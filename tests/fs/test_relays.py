@@ -18,7 +18,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import volumes_of
 from kit.fs import peer
 from kit.fs.calls import DIRECT_READ_BYTES
-from kit.fs.relays import ATTACH, LARGE_BUFFER, ROUTE, RelayClient, RelayGateway
+from kit.fs.relays import ATTACH, LARGE_BUFFER, ROUTE, SEVERAL_LOOPS, RelayClient, RelayGateway
 from kit.machines import make_machines
 from kit.nbd import Registers
 from kit.release import released_program
@@ -65,7 +65,7 @@ class Nodes(Sites):
         return next(g for g in self.gateways if g not in holders)
 
     def keyed_mount(self, site='a', reachable=None):
-        mount = self.mount('home', site, MOUNT_KEY_FILE=self.key, **LARGE_BUFFER)
+        mount = self.mount('home', site, MOUNT_KEY_FILE=self.key, **LARGE_BUFFER, **SEVERAL_LOOPS)
         mount.calls = mount.connect()
         self.await_relays(mount, len(self.gateways) if reachable is None else reachable)
         return mount

@@ -2,7 +2,7 @@
  *
  * usage: mount_driver MASTERS FILE_SYSTEM MOUNT_POINT PORT
  *
- * MOUNT_KEY_FILE in the environment has the effect of -keyFile, and DFS_DATACENTER that of -dataCenter.
+ * MOUNT_KEY_FILE in the environment has the effect of -keyFile, MOUNT_LOOPS that of -loops, and DFS_DATACENTER that of -dataCenter.
  * MOUNT_BUFFER_BYTES sets the size of the write buffer.  A file of more than FILE_BYTES_MAX must be opened with O_DIRECT.
  *
  * Each connection to PORT is a thread of an application, with at most one open file.  It sends the system
@@ -22,9 +22,11 @@
 #include "gateway/fs/base/acl.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/http/http_workers.h"
 #include "net/site.h"
 #include "net/sys/clock.h"
 
+#define WORKER_CONNECTIONS  16u
 #define PAGE_BYTES          4096u
 #define FILE_BYTES_MAX      (512u << 10)
 #define INODE_BUCKETS       4093u
@@ -737,6 +739,8 @@ int main(int argc, char **argv)
     const char *key_file = getenv("MOUNT_KEY_FILE");
     const char *site = getenv("DFS_DATACENTER");
     const char *buffer_bytes = getenv("MOUNT_BUFFER_BYTES");
+    const char *loops = getenv("MOUNT_LOOPS");
+    struct http_workers *workers = NULL;
     char why[KEY_FILE_WHY_MAX];
 
     if (buffer_bytes != NULL)
@@ -746,6 +750,8 @@ int main(int argc, char **argv)
     CHECK(mount_source_follow(&source, argv[1]) == 0);
     CHECK(fs_admin_open(&source.fs, "driver", &tool) == 0);
     master_client_set_polling(admin->client.objects->masters);
+    CHECK(loops == NULL || http_workers_new("data", (uint32_t)strtoul(loops, NULL, 10), WORKER_CONNECTIONS, &workers) == 0);
+    http_client_set_workers(admin->client.objects->http, workers);
     if (mount_source_open(&source, START_PATIENCE_MS, &options) != 0) {
         fprintf(stderr, "%s\n", admin->error);
         mount_source_close(&source, NULL);

@@ -235,6 +235,8 @@ static int start_serving(struct fuse_server *s)
         log_warning("cannot use /sys/fs/fuse/connections: %s; if this process is killed, the mount may need `umount -f`",
                     strerror(error));
     int rc = work_pool_new("dfs-invalidate", INVALIDATION_THREADS, &s->channel.invalidators);
+    if (rc == 0 && s->options.threads > 1)
+        rc = work_pool_new("dfs-respond", s->options.threads, &s->channel.responders);
     if (rc != 0)
         return rc;
     rc = negotiation_run(&s->channel, &s->buffer); /* its response would lower the read-ahead again */
@@ -278,7 +280,7 @@ void fuse_server_unmount(struct fuse_server *s)
     if (c->session == NULL)
         return;
     /* An invalidation may wait for a page that is locked until a further request has failed. */
-    while (c->invalidators != NULL && c->invalidations > 0) {
+    while (c->invalidators != NULL && c->invalidations + c->responses > 0) {
         (void)serve_some(s);
         clock_sleep_ms(1);
         loop_run_posted(c->loop);
@@ -289,6 +291,7 @@ void fuse_server_unmount(struct fuse_server *s)
         work_pool_free(c->own_callers);
     work_pool_free(c->watchers);
     work_pool_free(c->expirers);
+    work_pool_free(c->responders);
     moves_release(c);
     if (s->readable != NULL)
         event_free(s->readable);
@@ -300,6 +303,7 @@ void fuse_server_unmount(struct fuse_server *s)
     c->own_callers = NULL;
     c->watchers = NULL;
     c->expirers = NULL;
+    c->responders = NULL;
     c->session = NULL;
     s->readable = NULL;
 }

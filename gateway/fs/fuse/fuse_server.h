@@ -26,6 +26,7 @@ struct fuse_server_options {
     void (*ended)(void *arg);
     void *arg;
     struct bytes words; /* of `-o`; those that give a context of SELinux go to the kernel */
+    uint32_t threads;   /* that respond to large reads; with fewer than 2, the loop does */
 };
 
 /* Loads libfuse.  The options are copied, and what they point to is borrowed.  Returns 0, or a code with one line in `error`. */

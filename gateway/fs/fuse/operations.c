@@ -8,6 +8,7 @@
 #include "gateway/fs/base/acl.h"
 #include "gateway/fs/fuse/callers.h"
 #include "gateway/fs/fuse/flags.h"
+#include "gateway/fs/fuse/large_reads.h"
 #include "gateway/fs/fuse/moves.h"
 #include "gateway/fs/fuse/request.h"
 #include "gateway/fs/fuse/shrinks.h"
@@ -539,6 +540,8 @@ static void on_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t offset, 
     if (r == NULL)
         return;
     r->reads = channel_id(r->channel, node);
+    if (r->channel->responders != NULL)
+        r->core.hand_over = large_reads_take;
     mount_read(r->channel->mount, &r->core, handle_of(file), (uint64_t)offset, (uint32_t)size);
 }
 

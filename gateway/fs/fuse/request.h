@@ -35,6 +35,8 @@ struct fuse_channel {
     struct work_pool *own_callers;  /* for that work; NULL until it is needed */
     struct work_pool *watchers;     /* of shrinks.c, for which that work waits; likewise */
     struct work_pool *expirers;     /* of names, which wait for requests that wait for `invalidators`; likewise */
+    struct work_pool *responders;   /* of large_reads.h; NULL if the loop does their work */
+    uint32_t responses;             /* that they have not ended */
     LIST_HEAD(, shrink) shrinks;
     LIST_HEAD(, move) moves;
 };
@@ -51,6 +53,8 @@ struct fuse_request {
     uint64_t arrived_ms;
     bool is_interrupted;
     struct loop_msg release;
+    struct work response; /* these two belong to large_reads.c */
+    fuse_req_t taken_req;
     size_t size, used; /* what the kernel has asked for, and how much of `buffer` is filled */
     char buffer[];
 };

@@ -134,6 +134,9 @@ struct mount_request {
     void (*done)(struct mount_request *r, int error);
     /* Only for mount_list(): returns false if the entry does not fit, which ends the operation. */
     bool (*add_entry)(struct mount_request *r, const struct mount_dirent *entry);
+    /* Only for mount_read(), and may be NULL.  Offers a large read that has succeeded, and is not short, before its `data` is
+     * filled.  If this returns true, the caller goes on with mount_read_fill(). */
+    bool (*hand_over)(struct mount_request *r);
     uint32_t uid, gid;
     uint32_t thread;                 /* 0: unknown */
     uint32_t umask;                  /* for the mode of a new inode */
@@ -157,6 +160,7 @@ struct mount_request {
     bool knows_nfs_server;
     enum nfs_server nfs_server; /* of the thread; see export_server_of() */
     struct lock_attempt *attempt;
+    struct file_read *handed_over;
 };
 
 /* ---- starting and stopping ---- */
@@ -254,6 +258,10 @@ void mount_list(struct mount *m, struct mount_request *r, struct mount_handle *h
 
 /* data, which is shorter only at the end of the file. */
 void mount_read(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, uint32_t length);
+/* Fills the `data` of a read that was handed over.  Any thread. */
+void mount_read_fill(struct mount_request *r);
+/* Ends that read, and calls done() without an error.  Not inside hand_over(), and before mount_free(). */
+void mount_read_end(struct mount_request *r);
 /* Writes all of `data`, or fails.  `flags` are those that the file has now, or 0 for the pages of a mapping: O_APPEND and O_DSYNC
  * count. */
 void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags);

@@ -20,6 +20,7 @@
 #define AHEAD_FACTOR          4u          /* times what was read in sequence */
 #define SEQUENTIAL_BYTES_MIN  (64u << 10) /* before anything is read ahead */
 #define REORDER_BYTES         (1u << 20)  /* the kernel's own reads ahead may overtake each other */
+#define DEFERRED_BYTES_MIN    (32u << 10) /* of a copy; each keeps its range in memory */
 
 struct needle_range {
     struct mount *mount;
@@ -57,6 +58,24 @@ static bool is_same_needle(const struct fid *a, const struct fid *b)
 
 static void on_fetched(struct fetch *f, int rc);
 
+/* A worker loop may call these three, which read only what is constant while the range is running. */
+static bool is_intact(const struct needle_range *r, const char *stored)
+{
+    return fs_blocks_are_intact(stored, r->bytes, r->fid.key, r->start / FS_BLOCK_BYTES);
+}
+
+static bool verify_fetch(struct fetch *f)
+{
+    return is_intact(CONTAINER_OF(f, struct needle_range, fetch), f->req.buffer);
+}
+
+static bool verify_task(struct relayed_call *task, struct bytes response)
+{
+    const struct needle_range *r = CONTAINER_OF(task, struct needle_range, task);
+
+    return response.n == r->fetch.req.length && is_intact(r, response.p);
+}
+
 static void on_task_done(struct partition_call *call, int rc, struct bytes response)
 {
     struct needle_range *r = CONTAINER_OF(call, struct needle_range, task.call);
@@ -79,6 +98,7 @@ static void start_task(struct needle_range *r)
     const Fs__Task *task = FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__READ, .needle = needle, .offset = req->offset,
                                       .length = req->length, .is_unverified = req->is_unverified);
 
+    r->task.verify = verify_task;
     relayed_call_start(r->mount, &r->task, task, BYTES_NONE, on_task_done);
 }
 
@@ -92,6 +112,7 @@ static void fetch_range(struct needle_range *r, bool is_unverified)
         .length = fs_stored_bytes(r->bytes),
         .is_unverified = is_unverified,
         .fails_if_denied = true,
+        .verify = verify_fetch,
         .done = on_fetched,
     };
     if (r->mount->options.has_key)
@@ -175,12 +196,32 @@ static void fail_assembly(struct assembly *a, int rc, const struct fid *fid)
     }
 }
 
+static void copy_piece(const struct assembly_piece *p)
+{
+    fs_blocks_read(p->range->stored, p->needle_offset - p->range->start, p->to, p->length);
+}
+
+/* Returns false if the piece is to be copied now. */
+static bool defer_copy(const struct assembly_piece *p)
+{
+    if (!p->assembly->defers_copies || p->length < DEFERRED_BYTES_MIN)
+        return false;
+    struct assembly_piece *copy = malloc(sizeof *copy);
+
+    if (copy == NULL)
+        return false;
+    *copy = *p;
+    copy->range->references++;
+    LIST_INSERT_HEAD(&copy->assembly->copies, copy, assembly_link);
+    return true;
+}
+
 static void deliver(const struct assembly_piece *p)
 {
-    if (p->range->rc == 0)
-        fs_blocks_read(p->range->stored, p->needle_offset - p->range->start, p->to, p->length);
-    else
+    if (p->range->rc != 0)
         fail_assembly(p->assembly, p->range->rc, &p->range->fid);
+    else if (!defer_copy(p))
+        copy_piece(p);
 }
 
 static void free_piece(struct assembly_piece *p)
@@ -195,9 +236,10 @@ static void free_piece(struct assembly_piece *p)
 static void on_fetched(struct fetch *f, int rc)
 {
     struct needle_range *r = CONTAINER_OF(f, struct needle_range, fetch);
+    bool is_verified = r->mount->options.has_key ? r->task.is_verified : f->is_verified;
     char name[FID_TEXT_MAX];
 
-    if (rc == 0 && !fs_blocks_are_intact(r->stored, r->bytes, r->fid.key, r->start / FS_BLOCK_BYTES))
+    if (rc == 0 && !is_verified && !is_intact(r, r->stored))
         rc = DFS_ECORRUPT;
     if (rc == DFS_ECORRUPT && f->req.is_unverified) {
         fetch_range(r, false);
@@ -348,8 +390,22 @@ void assembly_add(struct mount *m, struct assembly *a, const struct file_layout 
     memset(a->buffer + (from - a->offset), 0, to - from);
 }
 
+void assembly_copy(const struct assembly *a)
+{
+    const struct assembly_piece *p;
+
+    LIST_FOREACH (p, &a->copies, assembly_link)
+        copy_piece(p);
+}
+
 void assembly_reset(struct assembly *a)
 {
+    for (struct assembly_piece *p = LIST_FIRST(&a->copies), *next; p != NULL; p = next) {
+        next = LIST_NEXT(p, assembly_link);
+        unref_range(p->range);
+        free(p);
+    }
+    LIST_INIT(&a->copies);
     while (!LIST_EMPTY(&a->pieces))
         free_piece(LIST_FIRST(&a->pieces));
     a->rc = 0;

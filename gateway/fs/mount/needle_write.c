@@ -23,6 +23,7 @@ void needle_writes_release(struct mount *m)
     grant_pool_release(&m->ids.pool);
 }
 
+/* A worker loop may call this. */
 static void seal(struct chunk_put *put, const struct fid *fid)
 {
     struct needle_write *w = CONTAINER_OF(put, struct needle_write, put);

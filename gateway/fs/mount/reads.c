@@ -10,9 +10,10 @@
 #include "net/sys/log.h"
 
 #define EXTENTS_PER_CALL 256u
-#define ATTEMPTS_MAX     8u  /* each of which has found another needle gone */
-#define RESTARTS_MAX     8u  /* each because the file's size has changed meanwhile */
-#define LOWERINGS_MAX    32u /* the kernel ignores a size that a write or an invalidation has overtaken */
+#define ATTEMPTS_MAX     8u           /* each of which has found another needle gone */
+#define RESTARTS_MAX     8u           /* each because the file's size has changed meanwhile */
+#define LOWERINGS_MAX    32u          /* the kernel ignores a size that a write or an invalidation has overtaken */
+#define HAND_OVER_BYTES  (128u << 10) /* a smaller read is copied in the time that another thread needs to wake */
 
 struct file_read {
     struct operation op;
@@ -112,6 +113,27 @@ void mount_size_lowered(struct mount *m, uint64_t id, uint64_t size)
     operations_resume(&v->file->size_waiters, 0);
 }
 
+void mount_read_fill(struct mount_request *request)
+{
+    assembly_copy(&request->handed_over->assembly);
+}
+
+void mount_read_end(struct mount_request *request)
+{
+    operation_end(&request->handed_over->op, 0);
+}
+
+/* A short read changes the kernel's size, so its response must keep its place among the others. */
+static bool hand_over(struct file_read *r)
+{
+    struct mount_request *request = r->op.request;
+
+    if (!r->assembly.defers_copies || request->data.n < r->length)
+        return false;
+    request->handed_over = r;
+    return request->hand_over(request);
+}
+
 /* After a short read the kernel fills the page with zeros, and returns them up to any greater size that it has got meanwhile. */
 static void respond(struct operation *op)
 {
@@ -147,6 +169,9 @@ static void respond(struct operation *op)
     r->op.request->data = bytes_of(r->assembly.buffer, min_u64(r->length, size - min_u64(size, r->assembly.offset)));
     op->mount->read_bytes += r->op.request->data.n;
     scan_reports_send(op->mount, op->handle);
+    if (hand_over(r))
+        return;
+    assembly_copy(&r->assembly);
     operation_end(&r->op, 0);
 }
 
@@ -248,6 +273,8 @@ static void begin_read(struct operation *op)
         operation_end(op, ENOMEM);
         return;
     }
+    /* The buffered bytes are copied over the committed ones. */
+    r->assembly.defers_copies = op->request->hand_over != NULL && r->length >= HAND_OVER_BYTES && !has_dirty;
     r->position = offset;
     r->dirty_end = commits_end(op->vnode);
     read_ahead_note(op->mount, &op->handle->read_ahead, offset, r->length);

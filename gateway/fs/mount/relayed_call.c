@@ -62,11 +62,19 @@ static void on_route(struct route_wait *w)
     send_to_next(CONTAINER_OF(w, struct relayed_call, wait));
 }
 
+static bool verify_attempt(struct relay_call *attempt, struct bytes response)
+{
+    struct relayed_call *c = CONTAINER_OF(attempt, struct relayed_call, attempt);
+
+    return c->verify != NULL && c->verify(c, response);
+}
+
 static void on_attempt_done(struct relay_call *attempt, int rc, struct bytes response)
 {
     struct relayed_call *c = CONTAINER_OF(attempt, struct relayed_call, attempt);
 
     if (rc == 0) {
+        c->is_verified = attempt->is_verified;
         relay_call_release(attempt);
         c->call.done(&c->call, 0, response);
     } else if (rc == DFS_EBUSY) {
@@ -90,11 +98,13 @@ void relayed_call_start(struct mount *m, struct relayed_call *c, const Fs__Task 
 
     *c = (struct relayed_call){
         .call = {.index = m->options.partition, .done = done, .kind = PARTITION_TASK, .data = data},
+        .verify = c->verify,
         .mount = m,
         .volume_id = is_read ? task->needle->volume : 0,
         .wait.done = on_route,
-        .attempt = {.data = data, .load_bytes = task->length, .done = on_attempt_done},
+        .attempt = {.data = data, .load_bytes = task->length, .done = on_attempt_done, .verify = verify_attempt},
     };
+    c->attempt.response_bytes = is_read ? task->length : 0;
     c->call.request = fs_task_encode(task, c->head, sizeof c->head);
     bool awaits_route = false;
 

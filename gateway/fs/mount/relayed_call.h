@@ -9,6 +9,9 @@
 /* Its owner zeroes it once. */
 struct relayed_call {
     struct partition_call call;
+    /* The owner may set it.  As verify() and is_verified of struct relay_call. */
+    bool (*verify)(struct relayed_call *c, struct bytes response);
+    bool is_verified;
 
     /* private */
     char head[FS_TASK_HEAD_BYTES];

@@ -2,11 +2,24 @@
 #include "gateway/map/partitions/state.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "needle/check.h"
 #include "needle/err.h"
+#include "net/http/http_workers.h"
 
 #define CONNECTIONS_PER_GATEWAY 1024u
 #define CONNECTIONS_PER_RELAY   64u
+#define SHORT_RESPONSE_BYTES    4096u /* with the header, the fields of its entry and the tag */
+
+/* What a worker loop needs for a call, and what it finds. */
+struct offloaded_peer_call {
+    struct http_offload offload;
+    struct peer_call *call;
+    int rc; /* of opening the response */
+    uint32_t count;
+    struct peer_entry entries[PEER_ENTRIES_MAX];
+};
 
 static int open_client(struct peer_client *c, struct loop *loop, uint32_t connections)
 {
@@ -32,6 +45,8 @@ int peer_client_init(struct partitions *p)
 
     if (rc == 0 && p->options.key != NULL)
         rc = open_client(&p->relay_client, p->loop, CONNECTIONS_PER_RELAY);
+    if (rc == 0 && p->options.key != NULL && p->objects->http != NULL)
+        http_client_set_workers(p->relay_client.http, http_client_workers(p->objects->http));
     return rc;
 }
 
@@ -56,7 +71,9 @@ static int on_body(void *arg, struct http_call *call, struct bytes in)
     struct peer_call *c = arg;
 
     (void)call;
-    return c->status == 200 ? peer_reader_feed(&c->response, in) : DFS_EPROTO;
+    if (c->status != 200)
+        return DFS_EPROTO;
+    return c->offloaded == NULL ? peer_reader_feed(&c->response, in) : 0;
 }
 
 static size_t offer_room(void *arg, void **p)
@@ -64,6 +81,17 @@ static size_t offer_room(void *arg, void **p)
     const struct peer_call *c = arg;
 
     return peer_reader_room(&c->response, p);
+}
+
+static int finish_response(struct peer_call *c, struct peer_entry entries[PEER_ENTRIES_MAX], uint32_t *count)
+{
+    const struct offloaded_peer_call *o = c->offloaded;
+
+    if (o == NULL)
+        return peer_reader_finish(&c->response, entries, count);
+    memcpy(entries, o->entries, o->count * sizeof *entries);
+    *count = o->count;
+    return o->rc;
 }
 
 static void on_done(void *arg, struct http_call *call, int rc, int status)
@@ -78,8 +106,43 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         return;
     c->http = NULL;
     if (rc == 0)
-        rc = peer_reader_finish(&c->response, entries, &count);
+        rc = finish_response(c, entries, &count);
     c->done(c, rc, entries, count);
+}
+
+/* On a worker loop, as is the next. */
+static int encrypt_request(struct http_offload *offload)
+{
+    struct peer_call *c = CONTAINER_OF(offload, struct offloaded_peer_call, offload)->call;
+
+    return peer_message_encrypt(&c->message, c->secret, &c->header, NULL);
+}
+
+static void open_response(struct http_offload *offload, size_t bytes)
+{
+    struct offloaded_peer_call *o = CONTAINER_OF(offload, struct offloaded_peer_call, offload);
+
+    o->rc = peer_reader_open(&o->call->response, bytes, o->entries, &o->count);
+    if (o->rc == 0)
+        o->call->examine(o->call, o->entries);
+}
+
+/* The pool belongs to this loop, so both messages get their memory here. */
+static int prepare_offload(struct peer_call *c)
+{
+    c->offloaded = malloc(sizeof *c->offloaded);
+    c->response.body = peer_buffer_new(&c->set->buffers, c->expected_bytes + SHORT_RESPONSE_BYTES);
+    if (c->offloaded == NULL || c->response.body == NULL)
+        return DFS_ENOMEM;
+    *c->offloaded = (struct offloaded_peer_call){
+        .offload = {.buffer = c->response.body->data,
+                    .buffer_bytes = c->response.body->bytes,
+                    .prepare = encrypt_request,
+                    .examine = open_response},
+        .call = c,
+        .rc = DFS_EPROTO,
+    };
+    return peer_message_reserve(&c->message, &c->set->buffers);
 }
 
 static struct bytes target_of(const struct peer_call *c)
@@ -108,7 +171,10 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
     c->set = p;
     memcpy(c->secret, p->keyring.secrets.current, sizeof c->secret);
     c->response = (struct peer_reader){.pool = &p->buffers, .secret = c->secret, .request = &c->header};
-    rc = peer_message_seal(&c->message, &p->buffers, c->secret, &c->header, NULL);
+    if (http_client_offloads(client->http, peer_message_bytes(&c->message) + c->expected_bytes))
+        rc = prepare_offload(c);
+    else
+        rc = peer_message_seal(&c->message, &p->buffers, c->secret, &c->header, NULL);
     if (rc != 0)
         return rc;
     struct http_call_request request = {
@@ -120,6 +186,7 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
         .room = offer_room,
         .silence_ms = c->silence_ms != 0 ? c->silence_ms : PEER_SILENCE_MS,
         .asks_progress = true,
+        .offload = c->offloaded != NULL ? &c->offloaded->offload : NULL,
         .ops = &ops,
         .arg = c,
     };
@@ -136,6 +203,8 @@ void peer_call_release(struct peer_call *c)
         http_call_cancel(http);
     peer_message_release(&c->message);
     peer_reader_release(&c->response);
+    free(c->offloaded);
+    c->offloaded = NULL;
 }
 
 static const char *cause_of(const struct peer_call *c, int rc)

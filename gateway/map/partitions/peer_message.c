@@ -120,35 +120,48 @@ static int seal_body(const struct peer_message *m, const struct peer_cipher *cip
     return peer_cipher_seal(cipher, pieces, ARRAY_LEN(pieces), out);
 }
 
-int peer_message_seal(struct peer_message *m, struct buffer_pool *pool, const uint8_t secret[PEER_SECRET_BYTES],
-                      struct peer_header *header, const struct peer_header *request)
+int peer_message_reserve(struct peer_message *m, struct buffer_pool *pool)
 {
-    CHECK(m->sealed.n == 0 && (request != NULL || !header->offers_aes));
+    CHECK(m->sealed.n == 0);
     text_append(&m->text, bytes_of(zeros, PEER_TAG_BYTES));
     if (m->text.failed)
         return DFS_ENOMEM;
     size_t bytes = peer_message_bytes(m);
-    uint8_t *head = (uint8_t *)m->text.data;
 
     if (m->lent.n != 0) {
         m->buffer = peer_buffer_new(pool, bytes);
         if (m->buffer == NULL)
             return DFS_ENOMEM;
-        head = (uint8_t *)m->buffer->data;
     }
+    m->sealed = bytes_of(m->buffer != NULL ? m->buffer->data : m->text.data, bytes);
+    return 0;
+}
+
+int peer_message_encrypt(struct peer_message *m, const uint8_t secret[PEER_SECRET_BYTES], struct peer_header *header,
+                         const struct peer_header *request)
+{
+    uint8_t *head = (uint8_t *)(uintptr_t)m->sealed.p;
+
+    CHECK(m->sealed.n != 0 && (request != NULL || !header->offers_aes));
     rand_bytes(header->nonce, sizeof header->nonce);
-    encode_header(header, bytes - PEER_HEADER_BYTES - PEER_TAG_BYTES, head);
+    encode_header(header, m->sealed.n - PEER_HEADER_BYTES - PEER_TAG_BYTES, head);
     struct peer_cipher header_cipher = cipher_of(secret, head, request, PART_HEADER);
     struct peer_cipher body_cipher = cipher_of(secret, head, request, PART_BODY);
     int rc = peer_cipher_seal(&header_cipher, NULL, 0, head + TAG_AT);
 
     if (rc == 0)
         rc = seal_body(m, &body_cipher, head + PEER_HEADER_BYTES);
-    if (rc == 0)
-        m->sealed = bytes_of(head, bytes);
     if (m->buffer != NULL)
         text_release(&m->text);
     return rc;
+}
+
+int peer_message_seal(struct peer_message *m, struct buffer_pool *pool, const uint8_t secret[PEER_SECRET_BYTES],
+                      struct peer_header *header, const struct peer_header *request)
+{
+    int rc = peer_message_reserve(m, pool);
+
+    return rc != 0 ? rc : peer_message_encrypt(m, secret, header, request);
 }
 
 void peer_message_release(struct peer_message *m)
@@ -273,15 +286,12 @@ static bool decode_entry(struct bytes *in, struct peer_entry *out)
     return true;
 }
 
-int peer_reader_finish(struct peer_reader *r, struct peer_entry entries[PEER_ENTRIES_MAX], uint32_t *count)
+static int open_body(const struct peer_reader *r, char *body, struct peer_entry entries[PEER_ENTRIES_MAX], uint32_t *count)
 {
     uint32_t n = 0;
-
-    if (r->body == NULL || r->received_bytes != r->body_bytes)
-        return DFS_EPROTO;
-    struct bytes rest = bytes_of(r->body->data, r->body_bytes - PEER_TAG_BYTES);
+    struct bytes rest = bytes_of(body, r->body_bytes - PEER_TAG_BYTES);
     struct peer_cipher cipher = cipher_of(r->secret, r->head, r->request, PART_BODY);
-    int rc = peer_cipher_open(&cipher, (uint8_t *)r->body->data, rest.n);
+    int rc = peer_cipher_open(&cipher, (uint8_t *)body, rest.n);
 
     if (rc != 0)
         return rc;
@@ -291,6 +301,27 @@ int peer_reader_finish(struct peer_reader *r, struct peer_entry entries[PEER_ENT
     } while (rest.n > 0);
     *count = n;
     return 0;
+}
+
+int peer_reader_finish(struct peer_reader *r, struct peer_entry entries[PEER_ENTRIES_MAX], uint32_t *count)
+{
+    if (r->body == NULL || r->received_bytes != r->body_bytes)
+        return DFS_EPROTO;
+    return open_body(r, r->body->data, entries, count);
+}
+
+int peer_reader_open(struct peer_reader *r, size_t bytes, struct peer_entry entries[PEER_ENTRIES_MAX], uint32_t *count)
+{
+    CHECK(r->head_bytes == 0 && bytes <= r->body->bytes);
+    if (bytes < PEER_HEADER_BYTES)
+        return DFS_EPROTO;
+    int rc = peer_reader_feed(r, bytes_of(r->body->data, PEER_HEADER_BYTES));
+
+    if (rc != 0)
+        return rc;
+    if (bytes - PEER_HEADER_BYTES != r->body_bytes)
+        return DFS_EPROTO;
+    return open_body(r, r->body->data + PEER_HEADER_BYTES, entries, count);
 }
 
 void peer_reader_release(struct peer_reader *r)

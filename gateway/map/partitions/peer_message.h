@@ -85,6 +85,10 @@ size_t peer_message_bytes(const struct peer_message *m);
  * which this message responds, or NULL.  DFS_ENOMEM. */
 int peer_message_seal(struct peer_message *m, struct buffer_pool *pool, const uint8_t secret[PEER_SECRET_BYTES],
                       struct peer_header *header, const struct peer_header *request);
+/* The same in two steps.  The first sets m->sealed to memory that the second fills, which any thread may do. */
+int peer_message_reserve(struct peer_message *m, struct buffer_pool *pool);
+int peer_message_encrypt(struct peer_message *m, const uint8_t secret[PEER_SECRET_BYTES], struct peer_header *header,
+                         const struct peer_header *request);
 /* Leaves it empty. */
 void peer_message_release(struct peer_message *m);
 
@@ -116,6 +120,9 @@ size_t peer_reader_room(const struct peer_reader *r, void **p);
 /* Decrypts and decodes the complete message, once.  The payloads are valid until the release.  DFS_EDENIED, DFS_EPROTO,
  * DFS_ENOMEM. */
 int peer_reader_finish(struct peer_reader *r, struct peer_entry entries[PEER_ENTRIES_MAX], uint32_t *count);
+/* Instead of those three, for a message that the caller has received into the first so many bytes of r->body.  It does not use the
+ * pool, so any thread may call it.  The errors are theirs. */
+int peer_reader_open(struct peer_reader *r, size_t bytes, struct peer_entry entries[PEER_ENTRIES_MAX], uint32_t *count);
 void peer_reader_release(struct peer_reader *r);
 
 /* A running gateway, as heartbeats describe it. */

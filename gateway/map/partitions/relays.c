@@ -36,6 +36,7 @@ struct relay_exchange {
     struct relay_call *call;
     uint64_t began_ms;
     uint64_t window, outstanding_bytes; /* of the relay at that time */
+    bool is_verified;
 };
 
 static uint64_t now_ms(const struct relay *r)
@@ -290,6 +291,14 @@ static int fail_task(struct relay *r, int rc)
     return DFS_EUNAVAILABLE;
 }
 
+/* On a worker loop. */
+static void examine_response(struct peer_call *peer, const struct peer_entry *result)
+{
+    struct relay_exchange *x = CONTAINER_OF(peer, struct relay_exchange, peer);
+
+    x->is_verified = result->rc == 0 && x->call->verify != NULL && x->call->verify(x->call, result->payload);
+}
+
 static void on_task_response(struct peer_call *peer, int rc, const struct peer_entry *entries, uint32_t count)
 {
     struct relay_exchange *x = CONTAINER_OF(peer, struct relay_exchange, peer);
@@ -310,6 +319,7 @@ static void on_task_response(struct peer_call *peer, int rc, const struct peer_e
         note_success(x);
         response = entries->payload;
     }
+    c->is_verified = rc == 0 && x->is_verified;
     p->response = peer->response.body;
     c->done(c, rc, response);
     p->response = NULL;
@@ -324,6 +334,8 @@ int relay_call_start(struct relay *r, struct relay_call *c)
     if (x == NULL)
         return DFS_ENOMEM;
     *x = (struct relay_exchange){.peer.done = on_task_response, .call = c, .began_ms = now_ms(r), .window = r->window};
+    x->peer.expected_bytes = c->response_bytes;
+    x->peer.examine = examine_response;
     int rc = send_task(r, &x->peer, c->request, c->data);
 
     if (rc != 0) {

@@ -50,11 +50,15 @@ uint64_t relays_holder_epoch(const struct partitions *p);
 struct relay_call {
     struct bytes request, data; /* as in struct partition_call */
     uint32_t load_bytes;        /* that it moves in either direction */
+    uint32_t response_bytes;    /* that it expects, or 0 if they are few */
     /* Called once, and never inside the start.  The response is as that of a task at the holder.  DFS_EBUSY: repeat it
      * there after a pause.  DFS_EUNAVAILABLE: the relay has failed, and another may succeed.
      * Any other code is about the task. */
     void (*done)(struct relay_call *c, int rc, struct bytes response);
+    /* May be NULL.  A worker loop that has received a response calls this, under the rules of struct http_offload. */
+    bool (*verify)(struct relay_call *c, struct bytes response);
 
+    bool is_verified;    /* in done(): verify() has accepted this response */
     struct relay *relay; /* of the last start; the call counts there until the release, also during a pause */
 
     /* private */

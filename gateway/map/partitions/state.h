@@ -43,6 +43,10 @@ struct peer_call {
     bool asks_to_forward; /* a receiver that is not the holder passes the entries on */
     bool uses_aes;        /* the receiver has offered it */
     bool is_relayed;      /* it goes to a relay loop */
+    /* For a relayed call.  If that is large, a worker loop seals, sends, receives and opens it, and then calls examine() with the
+     * first entry of an authentic response.  Lent bytes are borrowed until done() then. */
+    uint32_t expected_bytes; /* of the response's payload, apart from a short one */
+    void (*examine)(struct peer_call *c, const struct peer_entry *first);
 
     struct partitions *set;
     uint8_t secret[PEER_SECRET_BYTES]; /* of the request, and so of its response */
@@ -50,6 +54,7 @@ struct peer_call {
     struct peer_header header;
     struct peer_reader response;
     int status;
+    struct offloaded_peer_call *offloaded; /* or NULL */
 };
 
 TAILQ_HEAD(exchange_queue, partition_exchange);

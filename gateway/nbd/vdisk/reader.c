@@ -136,9 +136,10 @@ static void cancel_fetches(struct vdisk_reader *rd, struct fetch_list *list, con
         next = TAILQ_NEXT(f, link);
         if (f->request != r)
             continue;
-        f->request = NULL;
-        if (list == &rd->running && f->source == SOURCE_CACHE)
+        if (list == &rd->running && f->source == SOURCE_CACHE) {
+            f->request = NULL;
             continue;
+        }
         if (list == &rd->running)
             journal_read_cancel(&f->read.server);
         fetch_free(f);
@@ -164,9 +165,33 @@ void vdisk_reader_cancel_all(struct vdisk_reader *rd, int rc)
         vdisk_reader_cancel(rd, r, rc);
 }
 
+/* Copies a wanted block of the run to the request if it is intact. */
+static bool copy_if_intact(const struct fetch *f, uint32_t i)
+{
+    const char *stored = f->buffer + i * STORED_BLOCK_BYTES;
+    uint64_t block = f->window_block + f->index[i];
+
+    if (!stored_block_is_intact(stored, block))
+        return false;
+    copy_block(f->request, block, stored);
+    return true;
+}
+
+/* On a worker loop.  The blocks stay wanted, so if this response is rejected, a later one replaces them. */
+static bool copy_all_blocks(struct journal_read *read)
+{
+    const struct fetch *f = read->arg;
+
+    for (uint32_t i = 0; i < f->run.count; i++)
+        if (f->index[i] != UNWANTED && !copy_if_intact(f, i))
+            return false;
+    return true;
+}
+
 /* Copies the intact blocks to the request, and marks them as unwanted.  Returns whether all were intact. */
 static bool copy_intact_blocks(struct fetch *f)
 {
+    bool are_copied = f->source != SOURCE_CACHE && f->read.server.is_checked;
     bool are_intact = true;
 
     for (uint32_t i = 0; i < f->run.count; i++) {
@@ -174,8 +199,7 @@ static bool copy_intact_blocks(struct fetch *f)
 
         if (f->index[i] == UNWANTED)
             continue;
-        if (stored_block_is_intact(stored, f->window_block + f->index[i])) {
-            copy_block(f->request, f->window_block + f->index[i], stored);
+        if (are_copied || copy_if_intact(f, i)) {
             if (f->source != SOURCE_CACHE)
                 defragmenter_note_block(f->reader->defragmenter, f->window_block + f->index[i], &f->run.fid, stored);
             f->index[i] = UNWANTED;
@@ -265,6 +289,7 @@ static int start_from_server(struct fetch *f)
         .tenant = c->tenant,
         .arg = f,
         .done = on_server_read,
+        .check = copy_all_blocks,
     };
     return journal_read_start(c->client, c->journal, &f->read.server);
 }

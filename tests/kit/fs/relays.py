@@ -10,6 +10,7 @@ from kit.system import free_port, temp_dir
 
 ATTACH, READ, WRITE, SNAPSHOT_CALL, ROUTE = range(5)
 LARGE_BUFFER = {'MOUNT_BUFFER_BYTES': str(32 << 20)}  # with the driver's own, no write is large enough for a relay
+SEVERAL_LOOPS = {'MOUNT_LOOPS': '3'}
 
 
 class RelayGateway(FsGateway):
