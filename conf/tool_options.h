@@ -8,6 +8,8 @@
 /* The choices of `collection ls -sort`. */
 enum collection_order { ORDER_SIZE, ORDER_STORED, ORDER_FILES, ORDER_VOLUMES, ORDER_QUOTA, ORDER_NAME };
 
+enum auto_balance { AUTO_BALANCE_KEEP, AUTO_BALANCE_ON, AUTO_BALANCE_OFF };
+
 struct tool_options {
     const char *server;      /* masters, comma list */
     const char *unreadable_conf; /* the dfs.ini that `server` could not be taken from for lack of permission; or NULL */
@@ -69,6 +71,8 @@ struct tool_options {
     uint32_t planned_stop_ms;   /* ok-to-stop: -for, or 0 */
     uint32_t status_timeout_ms; /* from here on: status, cluster, balance, volume drain, volume accept */
     bool waits_for_balance;     /* also for the ec commands; separate from `wait`, whose default differs */
+    int auto_balance;           /* enum auto_balance */
+    bool unpin;
     bool json, now, apply, cancel, wait, watch, dry_run;
 };
 

@@ -55,6 +55,7 @@ void master_options_init(struct master_options *o)
         .garbage_threshold = 0.3,
         .vacuum_interval_s = 840,
         .repair_delay_ms = 300000,
+        .balance_delay_ms = 30000,
         .client_room_percent = 10,
         .pulse_s = 5,
         .file_size_limit_bytes = 256ull << 20,
@@ -144,6 +145,7 @@ static void on_tune(struct loop_msg *msg)
     m->options.garbage_threshold = t->options.garbage_threshold;
     m->options.is_garbage_threshold_set = t->options.is_garbage_threshold_set;
     m->options.repair_delay_ms = t->options.repair_delay_ms;
+    m->options.balance_delay_ms = t->options.balance_delay_ms;
     m->options.client_room_percent = t->options.client_room_percent;
     m->options.min_replicas = t->options.min_replicas;
     raft_cluster_set_min_replicas_option(m->raft, (uint8_t)t->options.min_replicas);

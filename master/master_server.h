@@ -45,6 +45,7 @@ struct master_options {
     uint32_t vacuum_interval_s;      /* 0 = never by itself */
     double client_room_percent; /* of each disk, which repair, drains and balancing leave */
     uint32_t repair_delay_ms; /* a copy that is away is waited for so long */
+    uint32_t balance_delay_ms;       /* master/repair/balancer.h */
     int min_replicas;                /* MIN_REPLICAS_OPTION(); the cluster's value is fsm.min_replicas */
     uint32_t growth;                 /* volumes in one growth; 0 = by number of copies */
     uint32_t growth_copy[4];         /* [0] one copy, [1] two, [2] three, [3] more; 0 = by demand */

@@ -70,7 +70,9 @@ static bool step(struct master_server *m)
     const struct fsm *state = raft_cluster_fsm(m->raft);
     struct min_replicas_decision d = min_replicas_decide(raft_view(m->raft), state);
 
-    if (state->is_new && (m->min_replicas.adopted_volumes || (d.configured && d.wanted == MIN_REPLICAS_ALL)))
+    if (state->is_new && m->min_replicas.adopted_volumes && state->balance.mode == BALANCE_MODE_ON)
+        propose(m, ENTRY_BALANCE(BALANCE_FIELD_MODE, BALANCE_MODE_UNSET), on_committed); /* also a new cluster's default */
+    else if (state->is_new && (m->min_replicas.adopted_volumes || (d.configured && d.wanted == MIN_REPLICAS_ALL)))
         propose(m, ENTRY_CLUSTER_IS_NOT_NEW, on_committed);
     else if (d.wanted == state->min_replicas || min_replicas_awaits_servers(m, d.wanted))
         return false;

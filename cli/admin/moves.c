@@ -10,6 +10,7 @@ struct operation {
     struct admin_target start, follow;
     bool follows;
     const char *new_field; /* without it the response is from an older master, which has ignored a parameter; or NULL */
+    const char *new_option; /* that needs new_field, unless it is -wait or -dryRun */
     enum admin_progress (*judge)(const json_t *response);
 };
 
@@ -19,11 +20,13 @@ static int start_and_follow(struct admin *a, const struct operation *op)
     bool is_over = response == NULL || !op->follows || op->judge(response) == ADMIN_DONE;
 
     if (response != NULL && op->new_field != NULL && json_object_get(response, op->new_field) == NULL) {
+        const char *option = op->follows ? "-wait" : "-dryRun";
+
         if (op->follows)
             admin_print(a, json_incref(response));
         json_decref(response);
         return tool_complain(op->tool, "the leader runs an older version of dfs: upgrade it to use %s",
-                             op->follows ? "-wait" : "-dryRun");
+                             op->new_option != NULL ? op->new_option : option);
     }
     int status = admin_print(a, response);
 
@@ -42,10 +45,27 @@ static int run(const struct tool_options *o, const struct operation *op)
     return status;
 }
 
+static int configure_balance(const struct tool_options *o)
+{
+    struct operation op = {.tool = "balance", .start = admin_target("/vol/balance"), .new_field = "Automatic"};
+
+    op.new_option = o->unpin ? "-unpin" : "-auto";
+    if ((o->auto_balance != AUTO_BALANCE_KEEP) + o->unpin + o->apply + o->cancel + o->dry_run + o->waits_for_balance > 1)
+        return tool_usagef(op.tool, "%s cannot be combined with -apply, -cancel, -dryRun, -wait or %s", op.new_option,
+                           o->unpin ? "-auto" : "-unpin");
+    if (o->unpin)
+        admin_target_flag(&op.start, "unpin", true);
+    else
+        admin_target_text(&op.start, "auto", o->auto_balance == AUTO_BALANCE_ON ? "on" : "off");
+    return run(o, &op);
+}
+
 int tool_balance(const struct tool_options *o)
 {
     struct operation op = {.tool = "balance", .start = admin_target("/vol/balance"), .judge = admin_judge_done};
 
+    if (o->auto_balance != AUTO_BALANCE_KEEP || o->unpin)
+        return configure_balance(o);
     if (o->apply + o->cancel + o->dry_run > 1)
         return tool_usage(op.tool, "specify only one of -apply, -cancel and -dryRun");
     if (o->waits_for_balance && !o->apply)

@@ -1,4 +1,6 @@
 /* Admin requests about replicas.  Each responds with {"Story": [sentences]}, and may be repeated. */
+#include <stdlib.h>
+
 #include "master/api/master_req.h"
 #include "master/coding/coding.h"
 #include "master/coding/shard_balance.h"
@@ -7,7 +9,7 @@
 #include "master/health/stop_check.h"
 #include "master/health/unused_servers.h"
 #include "master/repair/accept.h"
-#include "master/repair/balance.h"
+#include "master/repair/balancer.h"
 #include "master/repair/drain.h"
 #include "needle/err.h"
 
@@ -104,36 +106,71 @@ static void put_moves(struct jsonw *w, const struct balance_plan *plan)
     }
 }
 
-static void end_balance_reply(struct master_req *q, struct jsonw *w, const struct balance_plan *plan)
+static void end_balance_document(const struct master_req *q, struct jsonw *w, const struct balance_plan *plan)
 {
-    const struct balance *b = &q->master->repair->balance;
-    bool has_ended = b->was_asked && !b->on && !shard_balance_is_on(q->master->coding) && asks(q, "apply");
+    const struct repair *r = q->master->repair;
+    bool has_ended = !balancer_is_running(r) && asks(q, "apply");
+    bool has_failed = r->balancer.run == BALANCE_RUN_CANCELLED || r->balancer.failures > 0;
 
     jsonw_array_end(w);
-    jsonw_put_bool(w, "Done", has_ended && !b->cancelled && b->failures == 0);
-    jsonw_put_bool(w, "Failed", has_ended && (b->cancelled || b->failures > 0));
+    jsonw_put_bool(w, "Done", has_ended && !has_failed);
+    jsonw_put_bool(w, "Failed", has_ended && has_failed);
+    jsonw_put_bool(w, "Automatic", balancer_is_automatic(r));
+    jsonw_put_u64(w, "PinnedVolumes", raft_cluster_fsm(q->master->raft)->balance.pins.count);
     jsonw_put_array(w, "Moves");
-    put_moves(w, plan);
-    end_array_and_reply(q, w);
+    if (plan != NULL)
+        put_moves(w, plan);
+    jsonw_array_end(w);
+    jsonw_object_end(w);
 }
 
-/* A balance ends with its leader, so the next one plans again for a client that follows it. */
+/* A leader of 0.5.0 has left no run in the log, so the next one starts again for a client that follows it. */
 static void follow_balance(struct master_req *q, struct repair *r)
 {
-    struct balance_plan plan = {0};
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
 
-    if (!r->balance.was_asked && asks(q, "apply") && balance_may_resume(r)) {
-        balance_plan(r, &plan);
-        balance_apply(r, &plan);
-        shard_balance_set(q->master->coding, true);
+    if (!r->balancer.knows_run && asks(q, "apply"))
+        balancer_request(r, NULL);
+    balancer_say_run(r, &s);
+    end_balance_document(q, &w, NULL);
+    master_reply_json(q, 200, &w);
+}
+
+static void on_balance_configured(void *arg, int rc, const char *why)
+{
+    struct master_req *q = arg;
+    struct jsonw w;
+
+    if (rc == 0) {
+        struct reporter s = master_req_begin_story(q, &w);
+
+        balancer_note_mode(q->master->repair);
+        if (asks(q, "unpin"))
+            reportf(&s, "A balance may now move every volume.");
+        balancer_say_mode(q->master->repair, &s);
+        end_balance_document(q, &w, NULL);
+        master_reply_json(q, 200, &w);
+    } else {
+        master_reply_rejected(q, 503, "leader", "%s", why);
     }
-    if (shard_balance_is_on(q->master->coding) && !r->balance.on)
-        reportf(&s, "The balance is moving shards.");
+    http_req_drop(q->http);
+}
+
+static void configure_balance(struct master_req *q, struct bytes mode)
+{
+    bool unpins = asks(q, "unpin"), is_on = bytes_eq(mode, bytes_str("on"));
+    struct entry e = unpins ? ENTRY_BALANCE(BALANCE_FIELD_PIN, balance_pin_value(0, 0))
+                            : ENTRY_BALANCE(BALANCE_FIELD_MODE, is_on ? BALANCE_MODE_ON : BALANCE_MODE_OFF);
+
+    if ((mode.n > 0) + unpins + asks(q, "apply") + asks(q, "cancel") > 1)
+        http_reply_error(q->http, 406, "give only one of auto, unpin, apply and cancel");
+    else if (!unpins && !is_on && !bytes_eq(mode, bytes_str("off")))
+        http_reply_error(q->http, 406, "auto must be on or off");
+    else if (raft_cluster_propose(q->master->raft, &e, on_balance_configured, q) != 0)
+        master_reply_rejected(q, 503, "leader", "the Raft log cannot take an entry now: try again");
     else
-        balance_say(r, &s);
-    end_balance_reply(q, &w, &plan);
+        http_req_hold(q->http);
 }
 
 static void begin_balance(struct master_req *q, const struct balance_plan *plan, const struct reporter *s)
@@ -141,57 +178,114 @@ static void begin_balance(struct master_req *q, const struct balance_plan *plan,
     struct repair *r = q->master->repair;
     uint32_t shard_moves = shard_balance_describe(q->master->coding, s);
 
+    if (!asks(q, "apply"))
+        balancer_say_mode(r, s);
     if (plan->count > 0 || shard_moves == 0)
         balance_describe(plan, s);
     unused_servers_report(q->master, s);
     if (!repair_stats_settled(&r->repair_stats))
         reportf(s, "Volumes that are being repaired, moved or compared were skipped.");
-    if (asks(q, "apply")) {
-        balance_apply(r, plan);
-        shard_balance_set(q->master->coding, true);
-    }
+    if (asks(q, "apply") && planner_ready(r))
+        balancer_request(r, plan);
     if (plan->count + shard_moves > 0)
         reportf(s, "%s",
                 asks(q, "apply") ? "Started: `dfs cluster status` shows the progress."
                                  : "This was a dry run: -apply makes these moves.");
 }
 
+static void cancel_balance(struct repair *r, const struct reporter *s)
+{
+    bool was_running = balancer_is_running(r), was_automatic = balancer_is_automatic(r);
+
+    reportf(s, "%s", was_running ? "The balance is cancelled." : "No balance is in progress.");
+    balancer_cancel(r);
+    if (was_running && was_automatic)
+        balancer_say_mode(r, s);
+}
+
+/* A response that waits until the state of the run is in the log. */
+struct balance_reply {
+    struct master_req *request;
+    struct jsonw document;
+};
+
+static void send_balance_reply(struct balance_reply *reply, int rc, const char *why)
+{
+    if (rc == 0) {
+        master_reply_json(reply->request, 200, &reply->document);
+    } else {
+        jsonw_release(&reply->document);
+        master_reply_rejected(reply->request, 503, "leader", "%s", why);
+    }
+    free(reply);
+}
+
+static void on_balance_saved(void *arg, int rc, const char *why)
+{
+    struct balance_reply *reply = arg;
+    struct http_req *http = reply->request->http;
+
+    send_balance_reply(reply, rc, why);
+    http_req_drop(http);
+}
+
+static void reply_balance(struct master_req *q, struct repair *r, const struct balance_plan *plan)
+{
+    struct balance_reply *reply = malloc(sizeof *reply);
+
+    if (reply == NULL) {
+        http_reply_error(q->http, 500, "%s", dfs_err_text(DFS_ENOMEM));
+        return;
+    }
+    struct reporter s = master_req_begin_story(q, &reply->document);
+
+    reply->request = q;
+    if (asks(q, "cancel")) {
+        cancel_balance(r, &s);
+    } else if (plan != NULL) {
+        begin_balance(q, plan, &s);
+    } else {
+        reportf(&s, "A balance is in progress: `dfs cluster status` shows its progress, and `dfs balance -cancel` stops it.");
+        if (asks(q, "apply"))
+            balancer_request(r, NULL);
+    }
+    end_balance_document(q, &reply->document, plan);
+
+    bool is_saved = !planner_ready(r) || r->balancer.run == raft_cluster_fsm(q->master->raft)->balance.run;
+
+    if (is_saved || !(asks(q, "apply") || asks(q, "cancel")))
+        send_balance_reply(reply, 0, NULL);
+    else if (balancer_save(r, on_balance_saved, reply) != 0)
+        send_balance_reply(reply, DFS_EAGAIN, "the Raft log cannot take an entry now: try again");
+    else
+        http_req_hold(q->http);
+}
+
 void master_balance(struct master_req *q)
 {
+    struct bytes mode = http_params_get(&q->params, "auto");
     bool cancel = asks(q, "cancel"), follow = asks(q, "follow") && !cancel;
+    struct balance_plan plan;
+
+    if (mode.n > 0 || asks(q, "unpin")) {
+        configure_balance(q, mode);
+        return;
+    }
     struct repair *r = master_req_planner(q, !cancel && !follow);
-    struct balance_plan plan = {0};
-    struct jsonw w;
 
     if (r == NULL)
         return;
     if (follow) {
         follow_balance(q, r);
-        return;
-    }
-    bool is_on = r->balance.on || shard_balance_is_on(q->master->coding);
-
-    if (!cancel && !is_on && !shard_balance_can_plan(q->master->coding)) {
+    } else if (cancel || balancer_is_running(r)) {
+        reply_balance(q, r, NULL);
+    } else if (!shard_balance_can_plan(q->master->coding)) {
         master_reply_rejected(q, 503, "starting", "the leader is counting the shards: try again");
-        return;
-    }
-    if (!cancel && !is_on)
-        balance_plan(r, &plan);
-    if (plan.count > 0 && asks(q, "apply") && !master_req_may_move(q))
-        return;
-    struct reporter s = master_req_begin_story(q, &w);
-
-    if (cancel) {
-        reportf(&s, "%s", is_on ? "The balance is cancelled." : "No balance is in progress.");
-        r->balance.cancelled |= is_on;
-        balance_cancel(r);
-        shard_balance_set(q->master->coding, false);
-    } else if (is_on) {
-        reportf(&s, "A balance is in progress: `dfs cluster status` shows its progress, and `dfs balance -cancel` stops it.");
     } else {
-        begin_balance(q, &plan, &s);
+        balance_plan(r, false, &plan);
+        if (plan.count == 0 || !asks(q, "apply") || master_req_may_move(q))
+            reply_balance(q, r, &plan);
     }
-    end_balance_reply(q, &w, &plan);
 }
 
 static void reply_drain(struct master_req *q, bool on)

@@ -232,6 +232,7 @@ int coding_new(struct master_server *m, struct coding **out)
     c->master = m;
     loop_timer_init(&c->timer, m->loop, on_timer, c);
     loop_timer_set(&c->timer, IDLE_MS);
+    m->repair->shards = &shard_balancer;
     controller_watch_live(m->controller, on_server_live, c);
     *out = c;
     return 0;

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "master/repair/transfers.h"
+#include "master/topology/disk_report.h"
 #include "needle/array.h"
 
 struct server_load *coding_load(struct coding *c, const struct data_node *n)
@@ -23,6 +25,19 @@ const struct server_load *coding_load_of(const struct coding *c, const struct da
     return n->number <= c->load_count ? &c->loads[n->number - 1] : &idle;
 }
 
+bool coding_may_enter(const struct coding *c, const struct data_node *n, uint32_t dir)
+{
+    const struct server_load *load = coding_load_of(c, n);
+    const struct repair_node *d = n->repair_node;
+    uint32_t to_server = load->incoming + (d != NULL ? d->now.in : 0);
+    uint32_t to_disk = d != NULL ? repair_node_load(d, dir).in : 0;
+
+    for (uint32_t i = 0; i < n->uuid_count && load->incoming > 0; i++)
+        if (load->incoming_to[i] > 0 && data_node_same_device(n, i, dir))
+            to_disk += load->incoming_to[i];
+    return to_server < transfers_server_limit(n) && to_disk < DISK_TRANSFERS_MAX;
+}
+
 void coding_book_bytes(struct coding *c, const struct data_node *n, uint32_t dir, uint64_t bytes)
 {
     struct server_load *load = coding_load(c, n);
@@ -38,6 +53,7 @@ void coding_book_shard(struct coding *c, const struct data_node *n, uint32_t dir
     if (load == NULL)
         return;
     load->incoming += is_incoming;
+    load->incoming_to[dir] += is_incoming;
     load->promised_bytes[dir] += bytes;
     load->shards[dir]++;
 }

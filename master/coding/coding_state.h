@@ -30,6 +30,7 @@ struct server_load {
     uint32_t encodes;    /* those of them whose shards are still being written or verified */
     uint32_t incoming;   /* shards that it rebuilds or copies */
     /* By directory: */
+    uint32_t incoming_to[DATA_NODE_UUIDS_MAX];
     uint64_t promised_bytes[DATA_NODE_UUIDS_MAX]; /* for shards and decoded replicas that are not written yet */
     uint64_t shard_bytes[DATA_NODE_UUIDS_MAX];    /* of the shards that are written, and are not leaving */
     uint64_t largest_bytes[DATA_NODE_UUIDS_MAX];  /* of one of those; the directory keeps that much free for a re-encode */
@@ -90,6 +91,8 @@ static inline uint64_t coding_now_ms(const struct coding *c)
 struct server_load *coding_load(struct coding *c, const struct data_node *n);
 /* The same without creating it: zeros if it has none. */
 const struct server_load *coding_load_of(const struct coding *c, const struct data_node *n);
+/* Whether the server and the disk of that directory can take one more transfer, counting shards and replicas. */
+bool coding_may_enter(const struct coding *c, const struct data_node *n, uint32_t dir);
 /* Reserves space in the directory. */
 void coding_book_bytes(struct coding *c, const struct data_node *n, uint32_t dir, uint64_t bytes);
 /* Counts a shard of that length which is being written to the directory. */

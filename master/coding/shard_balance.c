@@ -92,13 +92,14 @@ void shard_balance_end_round(struct coding *c)
         c->balances = false;
 }
 
-void shard_balance_set(struct coding *c, bool on)
+static void set_on(struct coding *c, bool on)
 {
     c->balances = on && raft_cluster_fsm(c->master->raft)->shards.count > 0;
     c->wakes += c->balances;
 }
 
-bool shard_balance_is_on(const struct coding *c)
+/* Whether it has moves left. */
+static bool is_on(const struct coding *c)
 {
     return c->balances;
 }
@@ -109,31 +110,45 @@ bool shard_balance_can_plan(const struct coding *c)
 }
 
 /* The moves are booked in a copy of the loads. */
-uint32_t shard_balance_describe(const struct coding *c, const struct reporter *s)
+static struct shard_trial try_plan(const struct coding *c)
 {
     const struct fsm_shards *shards = &raft_cluster_fsm(c->master->raft)->shards;
     struct coding trial = {.master = c->master, .load_count = c->load_count, .load_cap = c->load_count};
-    uint32_t id = 0, moves = 0;
-    uint64_t bytes = 0;
+    struct shard_trial out = {0};
+    uint32_t id = 0;
     struct coded_volume v;
 
     trial.loads = shards->count > 0 && c->load_count > 0 ? calloc(c->load_count, sizeof *c->loads) : NULL;
     if (trial.loads == NULL)
-        return 0;
+        return out;
     memcpy(trial.loads, c->loads, c->load_count * sizeof *c->loads);
-    for (uint32_t seen = 0; seen < TRIAL_VOLUMES_MAX && (id = fsm_shards_next_volume(shards, id)) != 0; seen++) {
+    for (; out.looks < TRIAL_VOLUMES_MAX && (id = fsm_shards_next_volume(shards, id)) != 0; out.looks++) {
         struct shard_move move = coded_volume_get(c->master, id, &v) ? find_move(&trial, &v) : (struct shard_move){0};
 
         if (move.from == NULL)
             continue;
         coding_book_shard(&trial, move.to.node, move.to.dir, v.current->record.shard_bytes, false);
         book_departure(&trial, move.from, v.current->record.shard_bytes);
-        bytes += v.current->record.shard_bytes;
-        moves++;
+        out.bytes += v.current->record.shard_bytes;
+        out.moves++;
     }
     free(trial.loads);
-    if (moves > 0)
-        reportf(s, "At least %s (%s) to emptier disks.", phrase_count(moves, "shard moves", "shards move").text,
-                phrase_bytes(bytes).text);
-    return moves;
+    return out;
 }
+
+uint32_t shard_balance_describe(const struct coding *c, const struct reporter *s)
+{
+    struct shard_trial t = try_plan(c);
+
+    if (t.moves > 0)
+        reportf(s, "At least %s (%s) to emptier disks.", phrase_count(t.moves, "shard moves", "shards move").text,
+                phrase_bytes(t.bytes).text);
+    return t.moves;
+}
+
+static bool is_repairing(const struct coding *c)
+{
+    return c->last.stats.all.rebuilding_shards > 0 || c->last.stats.delayed_shards > 0;
+}
+
+const struct shard_balancer shard_balancer = {set_on, is_on, shard_balance_can_plan, try_plan, is_repairing};

@@ -1,13 +1,12 @@
-/* The part of `dfs balance` that moves shards, by the same rule as for replicas.  Runs on the leader's loop. */
+/* The part of a balance that moves shards, by the same rule as for replicas.  Runs on the leader's loop. */
 #ifndef DFS_MASTER_CODING_SHARD_BALANCE_H
 #define DFS_MASTER_CODING_SHARD_BALANCE_H
 
 #include "master/coding/coding_state.h"
 
-/* Starts or ends the balance.  Running moves continue either way. */
-void shard_balance_set(struct coding *c, bool on);
-/* Whether it has moves left. */
-bool shard_balance_is_on(const struct coding *c);
+/* The balancer starts and ends this part through these functions.  Running moves continue either way. */
+extern const struct shard_balancer shard_balancer;
+
 /* Whether shard_balance_describe() can be called now.  It cannot while a round is counting. */
 bool shard_balance_can_plan(const struct coding *c);
 /* Reports the moves with which a balance would begin, and returns their number. */

@@ -109,19 +109,17 @@ static bool is_better(const struct rank *a, const struct rank *b)
     return a->is_busy != b->is_busy ? b->is_busy : a->fullness < b->fullness;
 }
 
-static struct rank rank_server(const struct coding *c, const struct shard_placement *p, const struct data_node *n)
+static struct rank rank_server(const struct shard_placement *p, const struct data_node *n)
 {
-    uint32_t incoming = coding_load_of(c, n)->incoming + (n->repair_node != NULL ? n->repair_node->now.in : 0);
-
     return (struct rank){.in_domain = placement_count_in_domain(p->rules.domain, p->nodes, p->count, n),
-                         .on_host = placement_count_in_domain(DOMAIN_HOST, p->nodes, p->count, n),
-                         .is_busy = p->prefers_idle_server && incoming >= NODE_BACKFILLS_MAX};
+                         .on_host = placement_count_in_domain(DOMAIN_HOST, p->nodes, p->count, n)};
 }
 
 static void rank_site(const struct coding *c, const struct shard_placement *p, struct shard_site site, struct rank *rank)
 {
     const uint32_t golden_ratio = 2654435761u;
 
+    rank->is_busy = p->prefers_idle_server && !coding_may_enter(c, site.node, site.dir);
     rank->on_device = 0;
     for (uint32_t i = 0; i < p->count; i++)
         rank->on_device += p->nodes[i] == site.node && data_node_same_device(site.node, p->dirs[i], site.dir);
@@ -139,7 +137,7 @@ struct shard_site shard_placement_next(const struct coding *c, const struct shar
     TOPOLOGY_FOREACH_NODE (n, &c->master->topology) {
         if (server_refusal(n) != REFUSAL_NONE)
             continue;
-        struct rank rank = rank_server(c, p, n);
+        struct rank rank = rank_server(p, n);
 
         for (uint32_t dir = 0; dir < n->uuid_count && (best.node == NULL || rank.in_domain <= best_rank.in_domain); dir++) {
             struct shard_site site = site_at(c, n, dir);

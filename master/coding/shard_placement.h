@@ -21,7 +21,7 @@ struct shard_placement {
     const struct shard_set_view *set;       /* whose holders' directories are taken; or NULL */
     uint32_t avoided_location;              /* or 0 */
     const struct data_node *avoided_server; /* or NULL */
-    bool prefers_idle_server;               /* one that has fewer than NODE_BACKFILLS_MAX incoming transfers */
+    bool prefers_idle_server;               /* and disk: coding_may_enter() */
 
     uint32_t count;
     struct data_node *nodes[FSM_HOLDERS_MAX];

@@ -132,12 +132,9 @@ static void check_move(const struct coding *c, const struct coded_volume *v, con
 bool shard_repair_begin(struct coding *c, const struct coded_volume *v, const struct shard_set_view *s, uint32_t shard,
                         struct shard_site target)
 {
-    const struct repair_node *d = target.node->repair_node;
-
     if (is_usable(s, shard))
         check_move(c, v, s, shard, target.node);
-    if (coding_load_of(c, target.node)->incoming + (d != NULL ? d->now.in : 0) >= NODE_BACKFILLS_MAX ||
-        !shard_room_prepare(c, s, target) ||
+    if (!coding_may_enter(c, target.node, target.dir) || !shard_room_prepare(c, s, target) ||
         shard_sets_rebuild(c->master->controller, s->record.volume_id, s->record.id, shard, target.location) != 0)
         return false;
     coding_book_shard(c, target.node, target.dir, s->record.shard_bytes, true);

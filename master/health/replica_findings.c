@@ -169,6 +169,21 @@ static void check_conversions(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
+static void check_balance(const struct cluster_check *e)
+{
+    struct finding f = finding_of(FINDING_PLACEMENT, SEVERITY_FINE, "");
+
+    if (e->stats->balance_pause != NULL) {
+        finding_say(f.what, "The balance is paused, because %s.", e->stats->balance_pause);
+        finding_say(f.doing, "It continues by itself.");
+    } else if (e->stats->advises_balance) {
+        finding_say(f.what, "The servers or their disks are unevenly full, and automatic balancing is off.");
+        finding_say(f.advice, "To turn it on: %s", advice_command("dfs balance -auto on -master %s", e->stats->master).text);
+    }
+    if (f.what[0] != '\0')
+        findings_add(e->out, &f);
+}
+
 static void check_expected_back(const struct cluster_check *e)
 {
     const struct stats_server *s = &e->stats->expected;
@@ -198,6 +213,7 @@ void check_replicas(const struct cluster_check *e)
     check_corrupt(e);
     check_consistency(e);
     check_placement(e);
+    check_balance(e);
     check_conversions(e);
     check_expected_back(e);
 }

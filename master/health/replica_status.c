@@ -5,7 +5,7 @@
 #include "master/health/coding_health.h"
 #include "master/health/health.h"
 #include "master/health/min_replicas_status.h"
-#include "master/repair/planner.h"
+#include "master/repair/balancer.h"
 #include "needle/check.h"
 #include "net/page/html.h"
 
@@ -39,7 +39,7 @@ static bool is_settled(const struct master_server *m)
 
     if (!planner_ready(r))
         return has_lone_server(m);
-    return repair_stats_settled(&r->repair_stats) && !r->stale && !r->balance.on && controller_is_idle(m->controller);
+    return repair_stats_settled(&r->repair_stats) && !r->stale && !balancer_is_active(r) && controller_is_idle(m->controller);
 }
 
 static bool has_loss(const struct findings *all)
@@ -56,6 +56,8 @@ static void say_summary(const struct master_server *m, const struct reporter *s)
         s->say(s->arg, replica_status_why_not_ready(m));
     if (!has_lone_server(m))
         min_replicas_say(m, s);
+    if (planner_ready(m->repair) && raft_cluster_fsm(m->raft)->balance.mode == BALANCE_MODE_UNSET)
+        balancer_say_mode(m->repair, s);
 }
 
 static void put_counts(const struct master_server *m, struct jsonw *w, const struct reporter *s)

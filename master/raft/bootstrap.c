@@ -454,6 +454,7 @@ static void bootstrap_cluster(struct node *n)
     if (n->was_used)
         apply_safety_margin(n, &state.ids);
     state.may_lack_sets = n->was_used;
+    state.balance.mode = n->was_used ? BALANCE_MODE_UNSET : BALANCE_MODE_ON;
     if (n->list.count > 1)
         log_info("no master of %s belongs to a cluster: this master bootstraps one, and the others will join", n->list.text);
     bootstrap_with(n, &state);

@@ -360,6 +360,8 @@ int fsm_apply(struct fsm *a, const struct entry *e)
         if (e->ids.term_base > a->ids.term_base)
             fsm_journals_mark_stale(&a->journals);
         fsm_ids_merge(&a->ids, &e->ids);
+        if (a->is_new && a->ids.unconfirmed)
+            a->balance.mode = BALANCE_MODE_UNSET;
         a->is_new &= !a->ids.unconfirmed; /* the volume servers had data before this state existed */
         break;
     case ENTRY_LOCATION:
@@ -379,6 +381,8 @@ int fsm_apply(struct fsm *a, const struct entry *e)
     case ENTRY_UNLOCK:
         if (e->lock.time_ns == ENTRY_EMPTIED_TIME)
             return put_emptied(a, (uint32_t)e->lock.token, (uint32_t)(e->lock.token >> 32));
+        if (e->lock.time_ns >= BALANCE_FIELD_MODE && e->lock.time_ns <= BALANCE_FIELD_PIN)
+            return a->brief ? 0 : fsm_balance_apply(&a->balance, e->lock.time_ns, e->lock.token);
         drop_lock(a, &e->lock);
         break;
     case ENTRY_FEATURE:
@@ -436,6 +440,16 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
         entry_encode(&(struct entry){.op = ENTRY_SUPERSEDE, .superseded = *s}, out);
 }
 
+static void encode_balance(const struct fsm_balance *b, struct codec *out)
+{
+    if (b->mode != BALANCE_MODE_UNSET)
+        entry_encode(&ENTRY_BALANCE(BALANCE_FIELD_MODE, b->mode), out);
+    if (b->run != BALANCE_RUN_NONE)
+        entry_encode(&ENTRY_BALANCE(BALANCE_FIELD_RUN, b->run), out);
+    for (const struct fsm_pin *p = id_table_next(&b->pins, 0); p != NULL; p = id_table_next(&b->pins, p->volume_id))
+        entry_encode(&ENTRY_BALANCE(BALANCE_FIELD_PIN, balance_pin_value(p->volume_id, p->location)), out);
+}
+
 /* These are not part of the digest, which must equal that of an older master. */
 static void encode_optional(const struct fsm *a, struct codec *out)
 {
@@ -447,6 +461,7 @@ static void encode_optional(const struct fsm *a, struct codec *out)
         entry_encode(&ENTRY_MAY_LACK_SETS, out);
     for (const struct fsm_emptied *e = id_table_next(emptied, 0); e != NULL; e = id_table_next(emptied, e->volume_id))
         entry_encode(&ENTRY_EMPTIED(e->volume_id, e->serial), out);
+    encode_balance(&a->balance, out);
 }
 
 /* Those of the volumes above `after`, up to `last`. */
@@ -530,6 +545,7 @@ void fsm_release(struct fsm *a)
     fsm_shards_release(&a->shards);
     id_table_release(&a->superseded);
     id_table_release(&a->emptied);
+    id_table_release(&a->balance.pins);
     fsm_journals_release(&a->journals);
     fsm_policies_release(&a->policies);
     *a = (struct fsm){0};

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "master/raft/codec.h"
+#include "master/raft/fsm_balance.h"
 #include "master/raft/fsm_journals.h"
 #include "master/raft/fsm_policies.h"
 #include "master/raft/fsm_sets.h"
@@ -150,6 +151,7 @@ struct fsm {
     uint32_t emptied_serial;    /* the highest so far */
     struct fsm_journals journals;
     struct fsm_policies policies;
+    struct fsm_balance balance;
     bool brief; /* stores no locations, plans, sets, shard sets, journals or policies, which its owner does not need */
     uint32_t location_count, plan_count, lock_count;
     uint32_t location_cap, plan_cap, lock_cap;
@@ -189,6 +191,8 @@ enum entry_op {
 #define ENTRY_EMPTIED_TIME 1u
 #define ENTRY_EMPTIED(id, serial) \
     ((struct entry){.op = ENTRY_UNLOCK, .lock = {.token = (uint64_t)(serial) << 32 | (id), .time_ns = ENTRY_EMPTIED_TIME}})
+/* This changes fsm.balance in the same way.  No lock has an enum balance_field as its time. */
+#define ENTRY_BALANCE(field, value) ((struct entry){.op = ENTRY_UNLOCK, .lock = {.token = (value), .time_ns = (field)}})
 
 struct entry {
     enum entry_op op;

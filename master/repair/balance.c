@@ -1,9 +1,12 @@
 /* Plans the moves that even out the fullness of servers and of their disks. */
 #include "master/repair/balance.h"
 
+#include <math.h>
+
 #include "master/repair/choice.h"
 #include "master/repair/claims.h"
 #include "master/repair/conversion.h"
+#include "master/repair/pins.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/file_bytes.h"
 
@@ -16,6 +19,8 @@ struct planning {
     struct balance_plan *plan;
     uint32_t looks;
     uint8_t disk_type; /* each type is balanced separately */
+    bool is_automatic;
+    bool crosses_mean; /* replicas move only from above the mean fullness to below it, so that none moves twice */
 };
 
 static bool is_planned(const struct balance_plan *p, uint32_t volume_id)
@@ -37,14 +42,19 @@ static bool may_move(const struct planning *p, const struct balance_move *m)
     struct choice choice = {.volume = &v, .work_item = &(struct work_item){0}};
     uint8_t type = p->disk_type;
 
-    if (is_planned(p->plan, m->volume_id) || !planner_look(p->repair, m->volume_id, &v) || v.traits != 0 || v.legacy ||
+    if (is_planned(p->plan, m->volume_id)) {
+        p->plan->may_continue = true;
+        return false;
+    }
+    if (pins_have(p->repair, m->volume_id) || !planner_look(p->repair, m->volume_id, &v) || v.traits != 0 || v.legacy ||
         m->bytes > v.file_bytes || (conversion_disk_type(p->repair, &v, &type) && type != p->disk_type))
         return false;
     return m->from == m->to || (condition_replica_at(&v, m->to) == NULL && choice_allows(&choice, m->to->repair_node) &&
                                 choice_move_is_safe(&v, m->from, m->to));
 }
 
-static void add_move(struct planning *p, const struct balance_move *m)
+/* `share` is the target's fullness divided by the source's. */
+static void add_move(struct planning *p, const struct balance_move *m, double share)
 {
     struct promise *from = &m->from->repair_node->dirs[m->from_dir].trial, *to = &m->to->repair_node->dirs[m->to_dir].trial;
 
@@ -52,6 +62,8 @@ static void add_move(struct planning *p, const struct balance_move *m)
     to->bytes += (int64_t)m->bytes;
     to->slots++;
     p->plan->moves[p->plan->count++] = *m;
+    p->plan->bytes += m->bytes;
+    p->plan->least_share = fmin(p->plan->least_share, share);
 }
 
 /* ---- between servers ---- */
@@ -79,15 +91,23 @@ static bool plan_between(struct planning *p, struct repair_node *from, struct re
     best.to_dir = repair_node_other_dir(to, DIR_NONE, type, claim_of(p, best.bytes));
     if (best.to_dir == DIR_NONE)
         return false;
+    add_move(p, &best, repair_node_fullness(to, type) / repair_node_fullness(from, type));
     promises_add(&from->trial, type, -(int64_t)best.bytes, 0);
     promises_add(&to->trial, type, (int64_t)best.bytes, 1);
-    add_move(p, &best);
     return true;
 }
 
 static bool takes_part(const struct repair_node *d)
 {
     return repair_node_is_open(d) && controller_sees_live(d->node);
+}
+
+/* A backfilling replica takes part in every write, so a faulty target would slow the clients down. */
+static bool may_be_target(const struct planning *p, const struct repair_node *d)
+{
+    if (p->is_automatic && (d->node->is_slow || choice_has_failed_lately(p->repair, d)))
+        return false;
+    return repair_node_has_room(d, p->disk_type, claim_of(p, 0));
 }
 
 static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const struct data_node *a, const struct data_node *b))
@@ -99,8 +119,11 @@ static bool plan_from(struct planning *p, uint32_t source, bool (*near)(const st
             continue;
         if (repair_node_fullness(all[i], p->disk_type) >= BALANCE_EVEN_SHARE * repair_node_fullness(from, p->disk_type))
             break;
-        if (near(from->node, all[i]->node) && repair_node_has_room(all[i], p->disk_type, claim_of(p, 0)) &&
-            plan_between(p, from, all[i]))
+        if (!near(from->node, all[i]->node))
+            continue;
+        if (p->crosses_mean && repair_node_fullness(all[i], p->disk_type) >= from->balance.mean_fullness)
+            break;
+        if (may_be_target(p, all[i]) && plan_between(p, from, all[i]))
             return true;
     }
     return false;
@@ -113,10 +136,55 @@ static bool plan_one(struct planning *p)
 
     repair_nodes_sort(ds, p->disk_type);
     p->looks += ds->count / 2;
-    for (uint32_t i = ds->count; i-- > 0;)
-        if (takes_part(ds->all[i]) && (plan_from(p, i, placement_same_rack) || plan_from(p, i, placement_same_data_center)))
+    for (uint32_t i = ds->count; i-- > 0;) {
+        struct repair_node *d = ds->all[i];
+
+        if (!takes_part(d) || d->balance.is_exhausted ||
+            (p->crosses_mean && repair_node_fullness(d, p->disk_type) <= d->balance.mean_fullness))
+            continue;
+        if (plan_from(p, i, placement_same_rack) || plan_from(p, i, placement_same_data_center))
             return true;
+        d->balance.is_exhausted = true;
+    }
     return false;
+}
+
+/* Sets the mean of all servers in the data center of `of`. */
+static void compute_mean(const struct planning *p, const struct data_node *of)
+{
+    const struct repair_nodes *ds = &p->repair->repair_nodes;
+    double bytes = 0, capacity_bytes = 0;
+
+    for (uint32_t i = 0; i < ds->count; i++) {
+        if (!takes_part(ds->all[i]) || !placement_same_data_center(ds->all[i]->node, of))
+            continue;
+        double own_bytes = repair_node_capacity(ds->all[i], p->disk_type);
+
+        capacity_bytes += own_bytes;
+        bytes += own_bytes * repair_node_fullness(ds->all[i], p->disk_type);
+    }
+    for (uint32_t i = 0; i < ds->count; i++)
+        if (takes_part(ds->all[i]) && placement_same_data_center(ds->all[i]->node, of))
+            ds->all[i]->balance.mean_fullness = fmax(0, bytes / capacity_bytes);
+}
+
+/* Returns whether it has added a move. */
+static bool plan_servers(struct planning *p, bool crosses_mean)
+{
+    const struct repair_nodes *ds = &p->repair->repair_nodes;
+    uint32_t before = p->plan->count;
+
+    p->crosses_mean = crosses_mean;
+    for (uint32_t i = 0; i < ds->count; i++) {
+        ds->all[i]->balance.mean_fullness = -1;
+        ds->all[i]->balance.is_exhausted = false;
+    }
+    for (uint32_t i = 0; crosses_mean && i < ds->count; i++)
+        if (takes_part(ds->all[i]) && ds->all[i]->balance.mean_fullness < 0)
+            compute_mean(p, ds->all[i]->node);
+    while (p->plan->count < BALANCE_MOVES_MAX && plan_one(p))
+        continue;
+    return p->plan->count > before;
 }
 
 /* ---- between the disks of a server ---- */
@@ -187,7 +255,7 @@ static bool plan_within(struct planning *p, struct repair_node *d)
         best_fullness = fullness;
     }
     if (best.bytes > 0)
-        add_move(p, &best);
+        add_move(p, &best, fills[to].fullness / best_fullness);
     return best.bytes > 0;
 }
 
@@ -205,7 +273,7 @@ static void plan_disks(struct planning *p)
 /* ---- the plan ---- */
 
 /* A balance is often requested just after a server was added, before any round has seen it. */
-static const struct data_node *find_newcomer(struct repair *r)
+const struct data_node *balance_find_newcomer(struct repair *r)
 {
     const struct data_node *found = NULL;
 
@@ -216,18 +284,20 @@ static const struct data_node *find_newcomer(struct repair *r)
     return found;
 }
 
-void balance_plan(struct repair *r, struct balance_plan *out)
+void balance_plan(struct repair *r, bool is_automatic, struct balance_plan *out)
 {
-    struct planning p = {.repair = r, .plan = out}, disks = p;
+    struct planning p = {.repair = r, .plan = out, .is_automatic = is_automatic}, disks = p, rest = p;
 
-    out->count = 0;
-    out->unready = find_newcomer(r);
-    for (; p.disk_type <= r->master->topology.disk_types.last; p.disk_type++)
-        while (out->count < BALANCE_MOVES_MAX && plan_one(&p))
-            continue;
+    *out = (struct balance_plan){.least_share = 1, .unready = balance_find_newcomer(r)};
+    for (; p.disk_type <= r->master->topology.disk_types.last; p.disk_type++) {
+        rest.disk_type = p.disk_type;
+        if (!plan_servers(&p, true)) /* the placement may keep servers from the mean, as in racks of different sizes */
+            plan_servers(&rest, false);
+    }
     for (; disks.disk_type <= r->master->topology.disk_types.last; disks.disk_type++)
         plan_disks(&disks);
-    out->cut_short = out->count == BALANCE_MOVES_MAX || p.looks >= LOOKS_MAX || disks.looks >= LOOKS_MAX;
+    out->looks = p.looks + rest.looks + disks.looks;
+    out->cut_short = out->count == BALANCE_MOVES_MAX || max_u64(p.looks, max_u64(rest.looks, disks.looks)) >= LOOKS_MAX;
     repair_nodes_end_trial(&r->repair_nodes);
     repair_nodes_sort(&r->repair_nodes, DISK_TYPE_ANY);
 }
@@ -249,86 +319,20 @@ static void describe_move(const struct balance_move *m, const struct reporter *s
 
 void balance_describe(const struct balance_plan *p, const struct reporter *s)
 {
-    uint64_t bytes = 0;
+    const char *more = "";
 
-    for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++) {
+    if (p->cut_short)
+        more = "; more are planned when these are done";
+    else if (p->may_continue)
+        more = "; more may be planned when these are done";
+    for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++)
         describe_move(m, s);
-        bytes += m->bytes;
-    }
     if (p->count > 0)
-        reportf(s, "%s, %s%s.", phrase_count(p->count, "move", "moves").text, phrase_bytes(bytes).text,
-                p->cut_short ? "; more are planned when these are done" : "");
+        reportf(s, "%s, %s%s.", phrase_count(p->count, "move", "moves").text, phrase_bytes(p->bytes).text, more);
     else if (p->cut_short)
         reportf(s, "Nothing can be moved off the fullest servers; the others were not examined.");
     else if (p->unready == NULL)
         reportf(s, "Nothing to move: the servers and their disks are as even as their volumes allow.");
     if (p->unready != NULL)
         reportf(s, "%s has not reported all its volumes yet, and was skipped: ask again in a moment.", p->unready->url);
-}
-
-void balance_apply(struct repair *r, const struct balance_plan *p)
-{
-    for (const struct balance_move *m = p->moves; m < p->moves + p->count; m++) {
-        struct work_item *c = planner_touch(r, m->volume_id);
-
-        if (c != NULL && !c->move.is_named)
-            planner_plan_move(r, c, m->from, m->from_dir, m->to, m->to_dir);
-    }
-    r->balance = (struct balance){
-        .on = p->count > 0, .was_asked = true, .more = p->cut_short, .fresh = true, .backfilled_bytes = r->backfilled_bytes};
-}
-
-void balance_cancel(struct repair *r)
-{
-    r->balance.cancelled |= r->balance.on || !r->balance.was_asked;
-    r->balance.was_asked = true;
-    r->balance.on = false;
-    planner_wake(r);
-}
-
-bool balance_may_resume(struct repair *r)
-{
-    const uint32_t *with = r->repair_stats.with;
-
-    return with[TRAIT_BACKFILLING] + with[TRAIT_CHANGING] + with[TRAIT_UNVERIFIED] + r->round.local_moves == 0 &&
-           r->round.phase == ROUND_OVER && find_newcomer(r) == NULL;
-}
-
-void balance_say(const struct repair *r, const struct reporter *s)
-{
-    const struct balance *b = &r->balance;
-    const struct repair_stats *c = &r->repair_stats;
-
-    if (!b->was_asked)
-        reportf(s, "The leader has changed: the balance continues when the running moves have ended.");
-    else if (b->cancelled)
-        reportf(s, "The balance was cancelled.");
-    else if (!b->on && b->failures > 0)
-        reportf(s, "The balance has ended, but %s failed: see `dfs cluster status`.",
-                phrase_count(b->failures, "move", "moves").text);
-    else if (!b->on)
-        reportf(s, "The balance is complete.");
-    else if (c->balance_moves == 0)
-        reportf(s, "The balance is in progress.");
-    else
-        reportf(s, "%s in the balance%s%s.", phrase_count(c->balance_moves, "move remains", "moves remain").text,
-                b->more ? ", and more will be planned" : "", c->locked ? "; it waits for the lock of `weed shell`" : "");
-}
-
-void balance_go_on(struct repair *r)
-{
-    uint32_t failures = r->balance.failures;
-    struct balance_plan plan;
-
-    if (!r->balance.on || r->balance.fresh || r->repair_stats.balance_moves > 0 || r->repair_stats.with[TRAIT_CHANGING] > 0 ||
-        r->round.local_moves > 0) {
-        r->balance.fresh = false;
-        return;
-    }
-    r->balance.on = false;
-    if (r->balance.more && r->backfilled_bytes > r->balance.backfilled_bytes) {
-        balance_plan(r, &plan);
-        balance_apply(r, &plan);
-        r->balance.failures = failures;
-    }
 }

@@ -1,9 +1,9 @@
-/* Balances the servers of each data center by fullness: the bytes of a server's replicas, divided by those plus its free space.
- * Then it balances the file systems of each server in the same way, separately for each disk type.
+/* Plans moves that balance the servers of each data center by fullness: the bytes of a server's replicas, divided by those plus its free space.
+ * Then it treats the file systems of each server in the same way, separately for each disk type.
  * A move never makes a placement worse, and never leaves its target fuller than its source was.
  *
- * The moves are kept in the work queue, so a balance ends with its leader.  Runs on the master's loop; except for a
- * dry run, the planner must be ready. */
+ * A plan moves at most one replica of a volume; balancer.h carries plans out until none is left.  Runs on the master's
+ * loop. */
 #ifndef DFS_MASTER_REPAIR_BALANCE_H
 #define DFS_MASTER_REPAIR_BALANCE_H
 
@@ -24,23 +24,19 @@ struct balance_plan {
         uint32_t from_dir, to_dir; /* indexes into their uuids */
     } moves[BALANCE_MOVES_MAX];
     uint32_t count;
-    bool cut_short;                  /* more may be needed after these */
+    uint64_t bytes;                  /* of all moves */
+    double least_share;              /* of a target's fullness in that of its source; 1 without a move */
+    uint32_t looks;                  /* volumes and servers that were examined */
+    bool cut_short;                  /* it has reached a limit, and more may be needed after these */
+    bool may_continue;               /* a volume was skipped because it has a move already */
     const struct data_node *unready; /* a server that is up and could not take part yet, or NULL */
 };
 
-/* Changes nothing; its work is bounded. */
-void balance_plan(struct repair *r, struct balance_plan *out);
+/* Changes nothing; its work is bounded.  An automatic plan has no target that is slow or has failed lately. */
+void balance_plan(struct repair *r, bool is_automatic, struct balance_plan *out);
 /* Reports the moves and their total. */
 void balance_describe(const struct balance_plan *p, const struct reporter *s);
-/* Hands the moves to the planner. */
-void balance_apply(struct repair *r, const struct balance_plan *p);
-/* Drops the moves, and abandons their unfinished backfills.  A running move within a server finishes. */
-void balance_cancel(struct repair *r);
-/* Whether a new plan would see where all replicas are: none is on its way, and every server has reported. */
-bool balance_may_resume(struct repair *r);
-/* Reports the progress of the balance, or how it has ended. */
-void balance_say(const struct repair *r, const struct reporter *s);
-/* After each round: when all moves are made, it plans the next ones or ends the balance. */
-void balance_go_on(struct repair *r);
+/* A server that is up and cannot take part yet, or NULL. */
+const struct data_node *balance_find_newcomer(struct repair *r);
 
 #endif

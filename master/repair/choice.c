@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/repair/transfers.h"
 #include "master/sets/shard_sets.h"
 
 /* After a failure, a server is the target of last resort for this long. */
@@ -185,15 +186,20 @@ enum rank {
     RANKS
 };
 
+bool choice_has_failed_lately(const struct repair *r, const struct repair_node *d)
+{
+    return d->failed_ms != 0 && planner_now_ms(r) - d->failed_ms < FAILED_LATELY_MS;
+}
+
 static enum rank rank_of(const struct repair *r, const struct choice *c, const struct repair_node *d)
 {
     const struct replica_view *there = condition_replica_at(c->volume, d->node);
     uint32_t dir = repair_node_best_dir(d, allowed_type(c), c->volume->claim);
-    bool busy = d->now.in >= NODE_BACKFILLS_MAX || !repair_node_dir_is_ready(d, dir, c->volume->claim);
+    bool busy = !transfers_may_enter(d, dir) || !repair_node_dir_is_ready(d, dir, c->volume->claim);
 
     if (d->node == c->work_item->failed)
         return RANK_FAILED;
-    if (d->failed_ms != 0 && planner_now_ms(r) - d->failed_ms < FAILED_LATELY_MS)
+    if (choice_has_failed_lately(r, d))
         return RANK_DOUBTFUL;
     if (there != NULL) /* else its replica is broken, or an operator has taken it away */
         return there->replica != NULL && !replica_is_lost(there) ? RANK_HAS_OLD_REPLICA : RANK_DOUBTFUL;

@@ -29,6 +29,8 @@ struct data_node *choice_target(struct repair *r, const struct choice *c, struct
 uint8_t choice_disk_type(const struct condition *v, const struct repair_node *d);
 /* Whether the server, which may be busy, could take a replica of the volume. */
 bool choice_allows(const struct choice *c, const struct repair_node *d);
+/* Whether the creation of a replica has failed there in the last minutes. */
+bool choice_has_failed_lately(const struct repair *r, const struct repair_node *d);
 /* Reports what is missing when `goal` has too few replicas. */
 void choice_say_missing(const struct repair *r, const struct choice *c, const struct placement *goal, const struct reporter *s);
 

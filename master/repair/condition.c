@@ -205,6 +205,14 @@ struct room_claim condition_file_claim(const struct condition *v)
     return claim;
 }
 
+bool condition_is_draining(const struct condition *v)
+{
+    FOREACH_REPLICA (c, &v->set_view)
+        if (c->draining)
+            return true;
+    return false;
+}
+
 bool condition_members_have(const struct condition *v, uint8_t replication)
 {
     FOREACH_REPLICA (c, &v->set_view)

@@ -69,6 +69,8 @@ bool replica_is_lost(const struct replica_view *c);
 
 /* Whether every member that serves has reported that replication (replica_placement_to_byte()). */
 bool condition_members_have(const struct condition *v, uint8_t replication);
+/* Whether any replica is on a server or a disk that is being drained. */
+bool condition_is_draining(const struct condition *v);
 /* Whether replica_is_in_the_way() holds for any replica. */
 bool condition_has_replica_in_the_way(const struct condition *v);
 /* Whether all full members are up, and were verified to be equal. */

@@ -10,7 +10,7 @@
 #include "net/metrics.h"
 #include "net/text/jsonw.h"
 
-/* The volumes that are converted at a time.  NODE_BACKFILLS_MAX limits how many of them are copying. */
+/* The volumes that are converted at a time.  transfers.h limits how many of them are copying. */
 #define CONVERSIONS_ACTIVE_MAX 256u
 
 struct repair;

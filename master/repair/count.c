@@ -6,11 +6,14 @@
 #include <string.h>
 
 #include "master/repair/accept.h"
+#include "master/repair/balancer.h"
 #include "master/repair/conversion.h"
 #include "master/repair/disk_drain.h"
 #include "master/repair/drain.h"
 #include "master/repair/lost_tails.h"
+#include "master/repair/pins.h"
 #include "master/repair/step.h"
+#include "master/repair/transfers.h"
 #include "master/repair/unmanaged_repair.h"
 #include "net/health/advice.h"
 
@@ -241,7 +244,7 @@ static void say_doubled(struct repair *r, const struct condition *v)
 }
 
 /* Returns how many of its records were replaced. */
-static uint64_t count_replicas(struct repair *r, const struct condition *v)
+static uint64_t count_replicas(struct repair *r, const struct work_item *w, const struct condition *v)
 {
     uint64_t repaired = 0;
 
@@ -253,7 +256,9 @@ static uint64_t count_replicas(struct repair *r, const struct condition *v)
         if (c->node == NULL)
             continue;
         if (replica_is_backfilling(c) && !replica_waits_for_space(c)) { /* one that rests must not hold up other repairs */
-            planner_book(v, c->node, c->report->done_bytes);
+            struct transfer transfer = transfer_of(v, c, w->source);
+
+            transfer_book(v, &transfer, c->report->done_bytes);
             r->round.done_bytes += min_u64(c->report->done_bytes, v->bytes);
         }
         if (c->move == MOVE_RUNNING) {
@@ -324,19 +329,32 @@ static void note_progress(const struct repair *r, struct work_item *c, const str
     c->done_bytes = done_bytes;
 }
 
+/* `weed shell` moves a volume by copying a replica, and then deleting another. */
+static void pin_copied_replica(struct repair *r, struct work_item *w, const struct condition *v)
+{
+    FOREACH_REPLICA (c, &v->set_view) {
+        if (c->brought && (c->role == ROLE_BACKFILLING || (v->traits & TRAIT(OVER_REPLICATED)) != 0)) {
+            pins_add(r, w, c->location);
+            return;
+        }
+    }
+}
+
 /* Returns the volume's traits, with those that only the planner knows of. */
 static unsigned update_work_item(struct repair *r, struct work_item *c, const struct condition *v)
 {
     unsigned traits = v->traits;
 
-    if (c->move.to != NULL && (!(r->balance.on || c->move.is_named) || move_is_over(c, v)))
+    if (!c->move.is_named && (c->outcome & TRAIT(BLOCKED)) != 0) /* the balance must not wait for an operator */
+        planner_move_failed(r, c, NULL);
+    if (c->move.to != NULL && (!(c->move.is_named || balancer_keeps(r, &c->move)) || move_is_over(c, v)))
         c->move = (struct planned_move){0};
     if (c->move.to != NULL) {
         traits |= TRAIT(MOVING);
         r->round.repair_stats.balance_moves += !c->move.is_named;
     }
     if (c->asked != NULL && (unmanaged_repair_watch(r, v) || (v->set_view.changing && v->backfilling == 0))) {
-        planner_book(v, c->asked, 0);
+        transfer_book(v, &(struct transfer){c->asked, c->asked_dir, c->source}, 0);
         traits |= TRAIT(BACKFILLING);
     }
     if ((traits & TRAIT(UNDER_REPLICATED)) == 0)
@@ -347,8 +365,11 @@ static unsigned update_work_item(struct repair *r, struct work_item *c, const st
         c->held_ms = planner_now_ms(r);
     if ((traits & OUT_OF_SHAPE) == 0)
         c->held_ms = 0;
+    c->is_blocked &= (traits & OUT_OF_SHAPE) != 0;
     if ((traits & TRAIT(BACKFILLING)) == 0 && !(v->legacy && (traits & TRAIT(OVER_REPLICATED)) != 0))
         c->asked = NULL;
+    if (c->asked == NULL)
+        c->source = 0;
     if (c->touched || r->round.whole)
         c->rest_rounds = 0;
     c->touched = false;
@@ -371,10 +392,11 @@ void count_volume(struct repair *r, uint32_t volume_id)
 
     if (planner_look(r, volume_id, &v)) {
         c = row != NULL ? *row : c;
-        c.in_sums = count_replicas(r, &v) > 0;
+        c.in_sums = count_replicas(r, &c, &v) > 0;
         c.in_sums |= count_expected(&r->round.repair_stats.expected, &v);
         c.in_sums |= disk_drain_count(r, &c, &v);
         note_progress(r, &c, &v);
+        pin_copied_replica(r, &c, &v);
         c.traits = (uint16_t)update_work_item(r, &c, &v);
         c.urgency = urgency_of(r, &v, c.traits);
         conversion_count(r, &c, &v);

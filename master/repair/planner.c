@@ -82,7 +82,9 @@ uint64_t planner_back_off(const struct repair *r, uint8_t *failures)
 void planner_plan_move(struct repair *r, struct work_item *c, struct data_node *from, uint32_t from_dir, struct data_node *to,
                        uint32_t to_dir)
 {
-    c->move = (struct planned_move){from, to, controller_location(r->master->controller, from, from_dir), (uint8_t)to_dir, false};
+    c->move = (struct planned_move){.from = from, .to = to, .to_dir = (uint8_t)to_dir};
+    c->move.from_location = controller_location(r->master->controller, from, from_dir);
+    c->outcome = 0;
     c->asked = NULL;
     c->local.retry_ms = 0;
 }
@@ -103,7 +105,7 @@ void planner_move_failed(struct repair *r, struct work_item *c, const char *why)
         f->volume_id = c->volume_id;
         snprintf(f->why, sizeof f->why, "%s", why != NULL ? why : "the server gave no reason");
     } else if (c->move.to != NULL) {
-        r->balance.failures++;
+        r->balancer.failures++;
     }
     c->move = (struct planned_move){0};
 }
@@ -115,21 +117,6 @@ void planner_failed(struct repair *r, struct work_item *c, struct data_node *n, 
     planner_move_failed(r, c, why);
     n->repair_node->failed_ms = planner_now_ms(r);
     planner_note(r, (struct event){EVENT_STUCK, n->url, c->volume_id, 1, why});
-}
-
-void planner_book(const struct condition *v, const struct data_node *target, uint64_t done_bytes)
-{
-    const struct replica_view *there = condition_replica_at(v, target);
-    const struct replica *reported = there != NULL ? there->replica : NULL;
-    uint64_t bytes = v->bytes - (reported != NULL ? min_u64(replica_weight(reported), v->bytes) : 0);
-    struct node_tally *t = &target->repair_node->now;
-
-    t->in++;
-    t->done_bytes += done_bytes;
-    promises_add(&t->promised, condition_disk_type(v), (int64_t)bytes, reported == NULL);
-    FOREACH_REPLICA (c, &v->set_view)
-        if (replica_serves(c))
-            c->node->repair_node->now.out++;
 }
 
 void planner_book_local(const struct condition *v, const struct replica_view *c)

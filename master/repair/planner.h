@@ -1,6 +1,7 @@
 /* The planner's internal state.  Runs on the master's loop.
  *
- * None of it needs to persist: a new leader may wait longer, but it creates and retires replicas by the same rules. */
+ * None of it needs to persist, apart from what fsm_balance.h holds:
+ * a new leader may wait longer, but it creates and retires replicas by the same rules. */
 #ifndef DFS_MASTER_REPAIR_PLANNER_H
 #define DFS_MASTER_REPAIR_PLANNER_H
 
@@ -33,6 +34,7 @@ struct planned_move {
     uint32_t from_location;
     uint8_t to_dir; /* an index into the target's uuids */
     bool is_named;  /* an operator has asked for this very move */
+    bool has_begun;
 };
 
 struct move_failure {
@@ -49,6 +51,7 @@ struct work_item {
     bool touched;                /* since it was counted */
     bool under_replicated;       /* when its last backfill was started */
     bool in_sums;                /* stays queued although healthy: each round must count it */
+    bool is_blocked;             /* since its last backfill began, a step has found that none can */
     bool converting;             /* it is being converted to its collection's policy */
     bool conversion_waits;       /* its last step could not do that */
     uint16_t traits;             /* as it was counted */
@@ -59,10 +62,12 @@ struct work_item {
     uint64_t under_replicated_ms; /* since when; 0 = it is not */
     uint64_t held_ms;             /* when it was discovered, or an operator deleted or copied a replica; 0 = not lately */
     uint64_t retry_ms;            /* no backfill starts before this */
+    uint64_t pin_again_ms;        /* pins_add() */
     uint64_t done_bytes;          /* of its running backfills */
     uint64_t progress_ms;         /* when they began, or that figure last changed; 0 = there are none */
     struct reconfiguration reconfiguration;
     struct data_node *asked;      /* the target of its last backfill */
+    uint32_t asked_dir, source;   /* with `asked`: as in the struct transfer of that backfill */
     struct data_node *failed;    /* where the last one failed */
     struct planned_move move;
     struct {
@@ -77,6 +82,7 @@ struct round {
     enum { ROUND_OVER, ROUND_COUNTING, ROUND_ACTING } phase;
     bool whole;       /* it counts all volumes, not only the work queue */
     bool many_hosts;  /* servers run on more than one */
+    bool servers_changed; /* one has begun to take data, or a drain has begun */
     uint32_t cursor;  /* a volume id */
     uint32_t urgency; /* that it acts on */
     uint32_t touches; /* since it began, of volumes that were not on the work queue */
@@ -94,14 +100,48 @@ struct disk_headroom {
     uint64_t capacity_bytes;
 };
 
-struct balance {
-    bool on;
-    bool was_asked;            /* this leader has started or cancelled one */
-    bool cancelled;
-    uint32_t failures;         /* moves that were given up */
-    bool more;                 /* more moves are planned when these are done */
-    bool fresh;                /* the current round may have missed its moves */
-    uint64_t backfilled_bytes; /* the planner's, when they were planned */
+/* The moves of shards with which a balance would begin. */
+struct shard_trial {
+    uint32_t moves, looks; /* volumes that were examined */
+    uint64_t bytes;
+};
+
+/* What the balancer needs of the coding planner, which sets it: master/coding/shard_balance.h. */
+struct shard_balancer {
+    void (*set)(struct coding *c, bool on);
+    bool (*is_on)(const struct coding *c);
+    bool (*can_plan)(const struct coding *c);
+    struct shard_trial (*try_plan)(const struct coding *c);
+    bool (*is_repairing)(const struct coding *c);
+};
+
+/* See balancer.h. */
+struct balancer {
+    enum balance_run run; /* the log follows this */
+    uint64_t save_again_ms;
+    bool knows_run;       /* this leader has taken one over, or has started or cancelled one */
+    const char *pause;    /* why no move begins, as a static text; or NULL */
+    uint64_t disturbed_ms; /* the last round with a cause for a pause, or with a new server */
+    uint64_t healthy_ms;   /* the last round without a repair */
+    uint64_t busy_ms;      /* the last round with moves */
+
+    /* of the current or last run */
+    uint32_t failures; /* moves that were given up */
+    uint32_t whole_plans;
+    bool is_even;      /* no further plan is made */
+    bool is_given_up;  /* although it might have had moves */
+    bool moves_shards; /* the coding planner was told to */
+
+    /* of its current plan */
+    bool has_plan;             /* otherwise moves that have not begun are dropped */
+    bool is_plan_whole;        /* it was not cut short */
+    bool is_fresh;             /* the current round may have missed its moves */
+    uint64_t backfilled_bytes; /* the planner's, when it was made */
+
+    /* without a run */
+    uint64_t review_ms;
+    uint64_t uneven_ms; /* since when a run has been worthwhile; 0 = it is not */
+    bool is_advised;
 };
 
 struct repair {
@@ -112,12 +152,14 @@ struct repair {
     uint64_t repaired_records;
     LIST_HEAD(, unmanaged_repair) unmanaged_repairs;
     uint32_t configure_calls; /* in flight */
+    const struct shard_balancer *shards;
 
     /* Everything below is reset with each leader epoch. */
     uint64_t leader_epoch; /* 0 while the controller is not active */
     uint64_t leader_epoch_ms;
     struct id_table work_items;
-    struct balance balance;
+    struct balancer balancer;
+    uint32_t pin_cursor; /* a volume id */
     struct conversions conversions;
     struct move_failure move_failures[MOVE_FAILURES_KEPT]; /* the last ones of operators' moves */
     uint32_t move_failure_count;
@@ -175,8 +217,6 @@ void planner_move_failed(struct repair *r, struct work_item *c, const char *why)
 struct move_failure *planner_move_failure(struct repair *r, uint32_t volume_id);
 /* Counts a running local move of that member against its server. */
 void planner_book_local(const struct condition *v, const struct replica_view *c);
-/* Counts a running backfill against its target and its sources. */
-void planner_book(const struct condition *v, const struct data_node *target, uint64_t done_bytes);
 /* A reporter that stores its sentences in e. */
 struct reporter planner_speaker(const struct repair *r, struct stats_examples *e);
 

@@ -5,11 +5,12 @@
 #include <string.h>
 
 #include "master/lookup.h"
-#include "master/repair/balance.h"
+#include "master/repair/balancer.h"
 #include "master/repair/claims.h"
 #include "master/repair/conversion.h"
 #include "master/repair/count.h"
 #include "master/repair/lost_tails.h"
+#include "master/repair/pins.h"
 #include "master/repair/step.h"
 #include "master/repair/unmanaged_repair.h"
 #include "needle/check.h"
@@ -128,6 +129,14 @@ static void on_changed(void *arg, uint32_t volume_id, uint32_t location, enum re
     }
 }
 
+static uint32_t on_source(void *arg, uint32_t volume_id)
+{
+    const struct repair *r = arg;
+    const struct work_item *c = id_table_find(&r->work_items, volume_id);
+
+    return c != NULL ? c->source : 0;
+}
+
 /* ---- a round ---- */
 
 static void begin_round(struct repair *r)
@@ -141,7 +150,8 @@ static void begin_round(struct repair *r)
     memcpy(r->round.repair_stats.master, r->master->self, sizeof r->round.repair_stats.master);
     if (lock != NULL)
         memcpy(r->round.repair_stats.locked_by, lock->state.client, sizeof r->round.repair_stats.locked_by);
-    r->round.whole = count_begin(r) || r->whole_ms <= planner_now_ms(r) || (r->repair_stats.locked && lock == NULL);
+    r->round.servers_changed = count_begin(r);
+    r->round.whole = r->round.servers_changed || r->whole_ms <= planner_now_ms(r) || (r->repair_stats.locked && lock == NULL);
     if (r->round.whole)
         r->whole_ms = planner_now_ms(r) + WHOLE_EVERY_MS;
     conversions_begin_round(r);
@@ -175,6 +185,19 @@ static void count_left_bytes(struct repair_stats *repair_stats, const struct con
         repair_stats->left_bytes += v->bytes;
 }
 
+/* While its sources are busy, a step does not find out whether the volume is blocked, so that is remembered. */
+static void count_due(struct repair_stats *repair_stats, struct work_item *c, const struct condition *v)
+{
+    c->is_blocked |= (c->outcome & TRAIT(BLOCKED)) != 0;
+    c->is_blocked &= (c->outcome & TRAIT(BACKFILLING)) == 0;
+    if (c->is_blocked)
+        return;
+    if ((c->traits & TRAIT(UNDER_REPLICATED)) != 0)
+        repair_stats->due_repairs++;
+    else if (condition_is_draining(v))
+        repair_stats->due_drains++;
+}
+
 static void act_on(struct repair *r, struct work_item *c)
 {
     struct condition v;
@@ -186,6 +209,7 @@ static void act_on(struct repair *r, struct work_item *c)
             v.claim = (struct room_claim){.bytes = v.bytes};
         c->outcome = (uint16_t)(c->converting ? conversion_step(r, c, &v) : step_take(r, c, &v, &r->round.repair_stats.blocked));
         count_left_bytes(&r->round.repair_stats, &v, c->traits | c->outcome);
+        count_due(&r->round.repair_stats, c, &v);
     }
     count_traits(&r->round.repair_stats, c->outcome & ~(unsigned)c->traits);
     if ((c->traits | c->outcome) == 0 && !c->touched && !c->in_sums) /* its replicas share a host, and there is no other */
@@ -215,7 +239,8 @@ static void end_round(struct repair *r)
     r->gauges = r->round.gauges;
     r->counted = true;
     policy_room_note_awaited(r->master, &r->round.awaited);
-    balance_go_on(r);
+    balancer_go_on(r);
+    pins_sweep(r);
     r->stale = r->woken;
     r->woken = false;
     r->round.phase = ROUND_OVER;
@@ -305,6 +330,8 @@ void repair_update(struct repair *r)
     memset((char *)r + offsetof(struct repair, leader_epoch), 0, sizeof *r - offsetof(struct repair, leader_epoch));
     r->leader_epoch = leader_epoch;
     r->leader_epoch_ms = planner_now_ms(r);
+    if (leader_epoch != 0)
+        balancer_init(r);
     for (uint32_t i = 0; i < r->repair_nodes.count; i++)
         r->repair_nodes.all[i]->last = (struct node_tally){0};
     loop_timer_set(&r->timer, 0);
@@ -318,7 +345,7 @@ int repair_new(struct master_server *m, struct repair **out)
         return DFS_ENOMEM;
     r->master = m;
     loop_timer_init(&r->timer, m->loop, on_timer, r);
-    controller_watch(m->controller, &(struct controller_watch){on_touched, on_changed, r});
+    controller_watch(m->controller, &(struct controller_watch){on_touched, on_changed, on_source, r});
     *out = r;
     return 0;
 }

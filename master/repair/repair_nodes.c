@@ -188,15 +188,73 @@ static double surplus_bytes(const struct data_node *n, uint32_t dir, struct room
     return (double)n->uuids[dir].room_bytes + (double)room_releasable_bytes(n, disk) - room_needed_bytes(disk, claim);
 }
 
+/* The directory that counts for the whole disk, or DIR_NONE.  A server that reports no disks counts as having one. */
+static uint32_t disk_of(const struct repair_node *d, uint32_t dir)
+{
+    if (dir >= d->dir_count || dir >= d->node->uuid_count)
+        return DIR_NONE;
+    const struct disk_report *disk = data_node_disk(d->node, dir);
+
+    if (disk == NULL)
+        return 0;
+    return disk->device < d->node->uuid_count ? disk->device : dir;
+}
+
+struct disk_load repair_node_load(const struct repair_node *d, uint32_t dir)
+{
+    uint32_t disk = disk_of(d, dir);
+
+    return disk != DIR_NONE ? d->dirs[disk].now.load : (struct disk_load){0};
+}
+
+struct disk_load *repair_node_edit_load(struct repair_node *d, uint32_t dir)
+{
+    uint32_t disk = disk_of(d, dir);
+
+    return disk != DIR_NONE ? &d->dirs[disk].now.load : NULL;
+}
+
+/* For running transfers.  The server may put those there whose directory is not known. */
+static double promised_bytes(const struct repair_node *d, uint32_t dir, uint8_t disk_type)
+{
+    int64_t anywhere = promises_on(&d->now.promised, disk_type).bytes - promises_on(&d->now.placed, disk_type).bytes;
+
+    return (double)anywhere + (double)repair_node_load(d, dir).promised_bytes;
+}
+
+static bool has_slot(const struct repair_node *d, uint32_t dir)
+{
+    const struct disk_report *disk = data_node_disk(d->node, dir);
+
+    return disk == NULL || dir >= d->dir_count ||
+           disk->free_slots > d->dirs[dir].trial.slots + d->dirs[dir].now.promised_slots;
+}
+
+enum fit { FITS_NOT, FITS_BUT_NO_SLOT, FITS_BUT_BUSY, FITS };
+
+static enum fit fit_of(const struct repair_node *d, uint32_t dir, double left_bytes)
+{
+    if (left_bytes <= 0)
+        return FITS_NOT;
+    if (!has_slot(d, dir))
+        return FITS_BUT_NO_SLOT;
+    return repair_node_load(d, dir).in < DISK_TRANSFERS_MAX ? FITS : FITS_BUT_BUSY;
+}
+
 uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type, struct room_claim claim)
 {
+    enum fit best_fit = FITS_NOT;
     double most_bytes = -INFINITY;
     uint32_t best = 0;
 
     for (uint32_t i = 0; i < d->node->uuid_count; i++) {
-        double bytes = surplus_bytes(d->node, i, claim);
+        if (!accepts(&d->node->uuids[i], disk_type))
+            continue;
+        double bytes = surplus_bytes(d->node, i, claim) - promised_bytes(d, i, disk_type);
+        enum fit fit = fit_of(d, i, bytes);
 
-        if (accepts(&d->node->uuids[i], disk_type) && bytes > most_bytes) {
+        if (fit > best_fit || (fit == best_fit && bytes > most_bytes)) {
+            best_fit = fit;
             most_bytes = bytes;
             best = i;
         }
@@ -239,17 +297,17 @@ bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, struct
 
         if (n->uuid_count == 0 || !accepts(&n->uuids[dir], disk_type))
             return false;
-        if (surplus_bytes(n, dir, claim) <= (double)promised.bytes + fmin(0, (double)trial.bytes))
+        if (surplus_bytes(n, dir, claim) <= promised_bytes(d, dir, disk_type) + fmin(0, (double)trial.bytes))
             return false;
     }
     return total_surplus_bytes(n, disk_type, claim) > (double)promised.bytes + (double)trial.bytes;
 }
 
-/* The server may put any of its incoming replicas there.  Simulated replicas use the space of all directories on a device. */
+/* Simulated replicas use the space of all directories on a device. */
 static double reserved_bytes(const struct repair_node *d, uint32_t dir)
 {
     const struct data_node *n = d->node;
-    double bytes = (double)promises_on(&d->now.promised, n->uuids[dir].disk_type).bytes + (double)d->now.local_bytes;
+    double bytes = promised_bytes(d, dir, n->uuids[dir].disk_type) + (double)d->now.local_bytes;
 
     for (uint32_t i = 0; i < n->uuid_count; i++)
         if (d->dirs[i].trial.bytes > 0 && data_node_same_device(n, i, dir))
@@ -264,11 +322,9 @@ static double spare_bytes(const struct repair_node *d, uint32_t dir, struct room
 
 bool repair_node_dir_has_room(const struct repair_node *d, uint32_t dir, struct room_claim claim)
 {
-    const struct disk_report *disk = data_node_disk(d->node, dir);
-
     if (dir >= d->node->uuid_count || !accepts(&d->node->uuids[dir], d->node->uuids[dir].disk_type))
         return false;
-    return (disk == NULL || disk->free_slots > d->dirs[dir].trial.slots) && spare_bytes(d, dir, claim) > 0;
+    return has_slot(d, dir) && spare_bytes(d, dir, claim) > 0;
 }
 
 static double needed_bytes(const struct repair_node *d, uint32_t dir, struct room_claim claim)

@@ -4,9 +4,8 @@
 #define DFS_MASTER_REPAIR_REPAIR_NODES_H
 
 #include "master/topology/room.h"
+#include "net/cluster/transfer_limits.h"
 
-/* Concurrent backfills that the planner allows into one server, and out of one. */
-#define NODE_BACKFILLS_MAX     2u
 /* Servers count as failing together if they go down within the repair delay or within this time. */
 #define MASS_FAILURE_WINDOW_MS 5000u
 
@@ -29,11 +28,12 @@ void promises_add(struct promises *p, uint8_t disk_type, int64_t bytes, uint32_t
 
 /* What one round counts. */
 struct node_tally {
-    uint32_t in, out;    /* a backfill chooses its own source, so it counts as outgoing for every full member */
+    uint32_t in, out;    /* transfers.h */
     uint64_t done_bytes; /* of the incoming ones */
     uint32_t local_moves;
     uint64_t local_bytes; /* that those need */
     struct promises promised;
+    struct promises placed;            /* the bytes of those that a disk_load has too */
     uint32_t absent, under_replicated; /* replicas that are offline with it; those whose volume is still served */
     uint32_t lost, lost_location;      /* replicas in directories that it has lost; the newest such directory */
     uint32_t to_drain;
@@ -41,8 +41,18 @@ struct node_tally {
     bool draining, heard, open; /* at the round's start */
 };
 
-/* What one round counts for a draining directory. */
+/* The transfers of one disk, which is all directories on a device. */
+struct disk_load {
+    uint32_t in, out;
+    uint64_t promised_bytes; /* that the incoming ones still need */
+    uint8_t kept_for;        /* the urgency of a volume that waits with this disk as its source; 0 = none */
+};
+
+/* What one round counts for a directory. */
 struct dir_tally {
+    struct disk_load load;   /* only in one directory of each disk: repair_node_load() */
+    uint32_t promised_slots; /* for replicas that the server has not reported yet */
+    /* The rest is about its drain. */
     uint32_t volumes, blocked;
     uint64_t bytes;
     bool counted; /* it was draining when the round began */
@@ -61,6 +71,10 @@ struct repair_node {
     struct node_tally now, last;  /* of the round under way, and of the one before */
     struct promises trial;        /* while a drain or a balance is simulated; else zeros */
     uint32_t trial_cursor;        /* among its volumes */
+    struct {
+        double mean_fullness; /* of its data center; negative: not computed yet */
+        bool is_exhausted;    /* nothing more can be moved off it */
+    } balance;                /* while a balance is planned */
     uint32_t shards;              /* that it holds, as of the last round of the coding planner */
     uint32_t offline_shards;      /* of the round under way, while it is down */
     uint32_t rank;                /* as a target, while one is chosen */
@@ -112,7 +126,11 @@ double repair_node_fullness(const struct repair_node *d, uint8_t disk_type);
 bool repair_node_is_open(const struct repair_node *d);
 /* Whether an open one has a slot and the room for one more replica, counting the space that it can release. */
 bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, struct room_claim claim);
-/* The directory that has the most to spare after the claim, as an index into the server's uuids. */
+/* The load of the directory's disk; zeros, or NULL, if the server has no such directory. */
+struct disk_load repair_node_load(const struct repair_node *d, uint32_t dir);
+struct disk_load *repair_node_edit_load(struct repair_node *d, uint32_t dir);
+/* The directory that has the most to spare after the claim, as an index into the server's uuids.  Among those with
+ * enough room, one whose disk can take another transfer is preferred. */
 uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type, struct room_claim claim);
 /* Whether that directory of an open server has a slot and the bytes for one more replica. */
 bool repair_node_dir_has_room(const struct repair_node *d, uint32_t dir, struct room_claim claim);

@@ -69,7 +69,11 @@ struct repair_stats {
     uint64_t began_ms; /* loop time at which its round began */
     uint32_t volumes;
     uint32_t with[TRAITS];
+    uint32_t due_repairs; /* volumes that lack a replica, and are not blocked */
+    uint32_t due_drains;  /* others that must leave a disk, and are not blocked */
     uint32_t balance_moves;
+    const char *balance_pause; /* why the balance that is in progress waits, as a static text; or NULL */
+    bool advises_balance;      /* the cluster is uneven, and no operator has turned automatic balancing off */
     uint64_t corrupt_records, repaired_records;
     uint64_t left_bytes, bytes_per_s; /* of the running and due backfills */
     uint64_t due_s;                   /* when the first wait ends; wall clock */

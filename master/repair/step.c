@@ -1,12 +1,14 @@
 /* Decides and takes the next repair step of a volume.  Invariants:
  *   a listed member is retired only when the others are an exact placement, all up, and verified to be equal,
  *   unless it cannot be read and must leave its directory;
- *   no backfill is started that would be the third into a server, or out of one. */
+ *   no backfill is started that would be the third into a disk, or out of one. */
 #include "master/repair/step.h"
 
 #include "master/planned_stops.h"
 #include "master/repair/choice.h"
 #include "master/repair/local_move.h"
+#include "master/repair/pins.h"
+#include "master/repair/transfers.h"
 #include "master/repair/unmanaged_repair.h"
 #include "master/sets/rules.h"
 #include "needle/check.h"
@@ -314,14 +316,6 @@ static unsigned forget_absent_member(const struct step *s)
 
 /* ---- adding a replica ---- */
 
-static bool sources_are_free(const struct condition *v)
-{
-    FOREACH_REPLICA (c, &v->set_view)
-        if (replica_serves(c) && c->node->repair_node->now.out >= NODE_BACKFILLS_MAX)
-            return false;
-    return true;
-}
-
 static uint32_t target_dir(const struct step *s, const struct data_node *target)
 {
     const struct repair_node *d = target->repair_node;
@@ -332,27 +326,27 @@ static uint32_t target_dir(const struct step *s, const struct data_node *target)
 }
 
 /* A copy is faster than a vacuum, and would fill the directory if it began before the space was free. */
-static bool prepare_target(const struct step *s, const struct data_node *target, struct room_claim claim)
+static bool prepare_target(const struct step *s, const struct data_node *target, uint32_t dir, struct room_claim claim)
 {
-    return repair_node_prepare_dir(target->repair_node, target_dir(s, target), claim, planner_now_ms(s->repair));
+    return repair_node_prepare_dir(target->repair_node, dir, claim, planner_now_ms(s->repair));
 }
 
 static int backfill_by_volume_copy(const struct step *s, struct data_node *target)
 {
-    if (!prepare_target(s, target, condition_file_claim(s->volume)))
+    if (!prepare_target(s, target, target_dir(s, target), condition_file_claim(s->volume)))
         return DFS_EBUSY;
     return unmanaged_repair_begin(s->repair, s->volume, target);
 }
 
-static int backfill_new_replica(const struct step *s, const struct data_node *target)
+static int backfill_new_replica(const struct step *s, const struct transfer *t)
 {
     const struct planned_move *m = &s->work_item->move;
     struct controller *k = s->repair->master->controller;
-    uint32_t dir = target_dir(s, target);
+    uint32_t leaving = t->target == m->to && m->is_named ? m->from_location : 0;
 
-    if (!prepare_target(s, target, s->volume->claim))
+    if (!prepare_target(s, t->target, t->dir, s->volume->claim))
         return DFS_EBUSY;
-    return controller_replace(k, s->id, target == m->to && m->is_named ? m->from_location : 0, controller_location(k, target, dir));
+    return controller_replace(k, s->id, leaving, controller_location(k, t->target, t->dir));
 }
 
 static unsigned begin_backfill_on(const struct step *s, struct data_node *target)
@@ -360,27 +354,34 @@ static unsigned begin_backfill_on(const struct step *s, struct data_node *target
     const struct condition *v = s->volume;
     const struct replica_view *there = condition_replica_at(v, target);
     struct controller *k = s->repair->master->controller;
+    bool by_volume_copy = rules_forbid_backfill(&v->set_view) || !target->keeps_sets;
+    bool has_files = there != NULL && (there->replica != NULL || replica_is_stray(there));
+    struct transfer t = {.target = target, .dir = DIR_NONE};
     int rc;
 
-    if (target->repair_node->now.in >= NODE_BACKFILLS_MAX || !sources_are_free(v))
+    if (!by_volume_copy)
+        t.dir = has_files ? there->dir : target_dir(s, target);
+    if (!transfer_admit(v, s->work_item->urgency, &t))
         return 0;
     if (there != NULL && (replica_is_stray(there) || there->disk_draining) && !rules_forbid_backfill(&v->set_view) &&
         (there->disk_draining ? replica_is_in_the_way(there) && !condition_may_heal(v, there) : replica_is_lost(there))) {
         s->work_item->held_ms = 0; /* once that replica is quarantined, nothing else shows that there is none to wait for */
         return condition_is_checked(v) ? retire(s, there, replica_is_lost(there) ? there->report->why : DISK_DRAINED) : 0;
     }
-    if (rules_forbid_backfill(&v->set_view) || !target->keeps_sets)
+    if (by_volume_copy)
         rc = backfill_by_volume_copy(s, target);
-    else if (there != NULL && (there->replica != NULL || replica_is_stray(there)))
+    else if (has_files)
         rc = controller_backfill(k, s->id, there->location);
     else
-        rc = backfill_new_replica(s, target);
+        rc = backfill_new_replica(s, &t);
     if (rc != 0)
         return 0;
     s->work_item->asked = target;
+    s->work_item->asked_dir = t.dir;
+    s->work_item->source = t.source;
     s->work_item->under_replicated = (v->traits & TRAIT(UNDER_REPLICATED)) != 0 && v->converting == CONVERTING_NOTHING;
-    planner_book(v, target, 0);
-    CHECK(target->repair_node->now.in <= NODE_BACKFILLS_MAX);
+    transfer_book(v, &t, 0);
+    CHECK(repair_node_load(target->repair_node, t.dir).in <= DISK_TRANSFERS_MAX);
     return TRAIT(BACKFILLING);
 }
 
@@ -521,11 +522,7 @@ static bool report_awaited_dir(const struct step *s)
 
 static bool is_repair_or_drain(const struct condition *v)
 {
-    bool drains = false;
-
-    FOREACH_REPLICA (c, &v->set_view)
-        drains |= c->draining;
-    return v->converting == CONVERTING_NOTHING && (drains || v->full < v->set_view.wanted);
+    return v->converting == CONVERTING_NOTHING && (condition_is_draining(v) || v->full < v->set_view.wanted);
 }
 
 /* The cleaners of the gateways can free more than the servers report, so they learn what lacks nothing but space. */
@@ -561,7 +558,8 @@ static unsigned improve(const struct step *s, struct choice *choice, const struc
         reportf(&s->blocked, "Volume %u repeatedly fails to be replicated, most recently to %s.", s->id, c->failed->url);
         return TRAIT(BLOCKED);
     }
-    if (c->retry_ms > planner_now_ms(s->repair) || s->repair->round.searches >= SEARCHES_MAX || !sources_are_free(s->volume))
+    if (c->retry_ms > planner_now_ms(s->repair) || s->repair->round.searches >= SEARCHES_MAX ||
+        !transfers_have_source(s->volume, c->urgency))
         return TRAIT(CHANGING);
     target = search(s, choice, &goal);
     if (target != NULL)
@@ -595,17 +593,21 @@ static const char *begin_move(const struct step *s, unsigned *outcome)
         return NULL;
     if (!repair_node_is_open(d) || c->move.to_dir >= d->node->uuid_count)
         return "its server takes no data";
+    if (c->move.is_named)
+        pins_add(s->repair, c, controller_location(s->repair->master->controller, c->move.to, c->move.to_dir));
     struct room_claim claim = from->node == c->move.to ? condition_file_claim(s->volume) : s->volume->claim;
 
     if (!repair_node_dir_has_room(d, c->move.to_dir, claim))
         return d->now.in + d->now.local_moves > 0 ? NULL : "there is no room";
     if (from->node == c->move.to) {
         rc = local_move_begin(s->repair, c, s->volume, from, c->move.to_dir);
+        c->move.has_begun |= rc == 0;
         return rc == 0 || rc == DFS_EBUSY ? NULL : "its replica set or its server does not allow a move between disks";
     }
     if (why_no_replica(s) != NULL || !choice_allows(&choice, d))
         return why_no_replica(s) != NULL ? why_no_replica(s) : "that server cannot take a replica of it";
     *outcome = begin_backfill_on(s, c->move.to);
+    c->move.has_begun |= (*outcome & TRAIT(BACKFILLING)) != 0;
     return NULL;
 }
 

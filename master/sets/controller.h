@@ -37,6 +37,8 @@ struct controller_watch {
     /* A role change was committed. */
     void (*changed)(void *arg, uint32_t volume_id, uint32_t location, enum replica_role from, enum replica_role to,
                     enum set_cause cause);
+    /* Returns the location that the volume's backfills should read from, or 0.  Also called on a follower. */
+    uint32_t (*source)(void *arg, uint32_t volume_id);
     void *arg;
 };
 
@@ -68,6 +70,8 @@ bool controller_sees_live(const struct data_node *n);
 void controller_prefetch(const struct data_node *n);
 /* The bandwidth that its disks allow for background work; 0 = not reported. */
 uint64_t controller_background_bytes_per_s(const struct data_node *n);
+/* Whether it runs backfills on all its disks at once, and reads from the source that it is told.  0.5.0 does not. */
+bool controller_backfills_per_disk(const struct data_node *n);
 
 /* These return 0 when the change is queued; set_view_get() later shows the result.  DFS_ENOTFOUND: no such set or replica;
  * DFS_EBUSY: another change is in flight; DFS_EDENIED: it would not be safe; DFS_ENOSPC; DFS_ENOMEM. */

@@ -45,6 +45,11 @@ uint64_t controller_background_bytes_per_s(const struct data_node *n)
     return n->session != NULL ? n->session->background_bytes_per_s : 0;
 }
 
+bool controller_backfills_per_disk(const struct data_node *n)
+{
+    return n->session != NULL && n->session->backfills_per_disk;
+}
+
 static int get_idle_view(struct controller *k, uint32_t volume_id, struct set_view *s)
 {
     CHECK(k->rules);

@@ -343,6 +343,7 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     a->background_bytes_per_s = b->background_bytes_per_s;
     a->reports_needs_out = b->reports_needs_out != 0;
     a->supports_moves = b->supports_moves != 0;
+    a->backfills_per_disk = b->backfills_per_disk != 0;
     a->node->supports_degraded_writes = b->supports_degraded_writes != 0;
     a->listed |= !b->more;
     a->leaving |= b->leaving != 0;

@@ -22,6 +22,7 @@ struct replica_report {
     uint32_t listing; /* a digest of the shard sets in its server's version of the set */
     uint64_t uses[2]; /* the shard sets of its superblock and its running conversion; 0 = none */
     uint32_t corrupt, repaired;
+    uint32_t source; /* of its backfill: a position among the full members of `generation`, from 1; 0 = unknown */
     uint64_t done_bytes, total_bytes, agreed_ns, scrubbed_s;
     char *why;              /* or NULL */
     uint64_t *corrupt_keys; /* REPORT_KEYS_MAX of them, 0 = none; or NULL */

@@ -225,6 +225,7 @@ bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r)
         .uses = {r->n_uses > 0 ? r->uses[0] : 0, r->n_uses > 1 ? r->uses[1] : 0},
         .corrupt = r->corrupt,
         .repaired = r->repaired,
+        .source = r->source,
         .done_bytes = r->done_bytes,
         .total_bytes = r->total_bytes,
         .agreed_ns = r->agreed_ns,

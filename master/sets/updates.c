@@ -71,6 +71,16 @@ static void add_coding(struct set_part *p, const struct set_record *set)
     }
 }
 
+/* Call it while the members are still locations. */
+static void advise_source(const struct controller *k, DfsPb__ReplicaSet *set)
+{
+    uint32_t location = k->watch.source != NULL ? k->watch.source(k->watch.arg, set->volume_id) : 0;
+
+    for (uint32_t i = 0; i < set->n_in_sync; i++)
+        if (set->in_sync[i] == location)
+            set->source = i + 1;
+}
+
 static void add_set(struct controller *k, struct update *l, const struct set_record *set)
 {
     struct set_part *p = CONTAINER_OF(l->message.sets[l->message.n_sets], struct set_part, set);
@@ -93,6 +103,7 @@ static void add_set(struct controller *k, struct update *l, const struct set_rec
     p->set.n_backfilling = add_members(l, set, ROLE_BACKFILLING, p->set.backfilling);
     if (p->set.n_backfilling == 0 || v == NULL || topo_volume_named(v) == 0)
         return;
+    advise_source(k, &p->set);
     dfs_pb__volume_kind__init(&p->kind);
     p->kind.collection = v->layout->collection;
     p->kind.replica_placement = set->replication;

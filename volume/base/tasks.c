@@ -9,6 +9,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/transfer_limits.h"
 #include "net/sys/backoff.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -34,8 +35,11 @@ static const struct {
     [TASK_VERIFY] = {.name = "verify", .thread = "vs-verify", .limit = 1, .waits_for = TASK_BIT(TASK_MOVE)},
     [TASK_CONVERT] =
         {.name = "convert", .thread = "vs-convert", .limit = 1, .retry_max_ms = 64000, .waits_for = TASK_BIT(TASK_MOVE)},
-    [TASK_REBUILD] =
-        {.name = "rebuild-shard", .thread = "vs-rebuild", .limit = 1, .retry_max_ms = 64000, .waits_for = TASK_BIT(TASK_REMOVE)},
+    [TASK_REBUILD] = {.name = "rebuild-shard",
+                      .thread = "vs-rebuild",
+                      .limit = SERVER_REBUILDS_MAX,
+                      .retry_max_ms = 64000,
+                      .waits_for = TASK_BIT(TASK_REMOVE)},
     [TASK_REMOVE] = {.name = "remove-shard",
                      .thread = "vs-shard-remove",
                      .limit = 1,

@@ -89,7 +89,7 @@ int pair_pace(struct pair *p, uint64_t bytes)
         thread_lower_priority();
     }
     if (p->paced_bytes > QUICK_QUEUE_BYTES && p->long_queue != QUEUE_QUICK && p->repair_volume->work_queue != p->long_queue &&
-        !repair_change_queue(p->repairer, p->repair_volume, p->long_queue)) {
+        !repair_change_queue(p->repairer, p->repair_volume, p->long_queue, p->dir_index)) {
         p->is_postponed = true;
         return pair_fail(p, DFS_EAGAIN, "other volumes have priority");
     }

@@ -12,6 +12,7 @@
 #include "net/sys/rand.h"
 #include "net/sys/thread.h"
 #include "volume/base/tasks.h"
+#include "volume/engine/store_health.h"
 #include "volume/repair/round.h"
 #include "volume/repair/worker.h"
 
@@ -19,9 +20,12 @@
 /* Changes come in bursts, so after each scan the watcher sleeps 1 ms per this many volumes. */
 #define VOLUMES_PER_REST_MS 64u
 
+_Static_assert(STORE_LOCATIONS_MAX <= 64, "survey.backfilled_disks has a bit for each disk");
+
 struct survey {
     uint64_t now_ms;
     uint64_t again_ms; /* the latest time for the next scan */
+    uint64_t backfilled_disks; /* one bit for each disk that has a backfilling replica */
     bool rounds;
     bool found;
 };
@@ -75,10 +79,32 @@ static void survey_volume(struct repairer *m, uint32_t volume_id, struct survey 
 
     struct repair_volume *t = rc == 0 ? repair_volume_get(m, volume_id) : NULL;
     bool is_low = view.role == SET_BACKFILLING && repair_is_low_on_space(m, volume_id);
+    struct volume_info info;
+
+    if (view.role == SET_BACKFILLING && store_volume_info(m->deps.store, volume_id, &info))
+        s->backfilled_disks |= 1ull << store_disk_of(m->deps.store, info.location_index);
     pthread_mutex_lock(&m->lock);
     if (t != NULL && !t->running) {
         t->notes.waits_for_space &= is_low;
         plan_locked(t, &view, &facts, s);
+    }
+    pthread_mutex_unlock(&m->lock);
+}
+
+static void request_threads_locked(struct repairer *m)
+{
+    if (m->thread_count <= m->wanted_workers && !atomic_load(&m->stopping) && !atomic_exchange(&m->starting, true))
+        loop_post(m->deps.control, &m->start);
+}
+
+static void add_workers(struct repairer *m, uint32_t disks)
+{
+    uint64_t wanted = min_u64(REPAIR_SPARED_WORKERS + (disks + 1) * DISK_TRANSFERS_MAX, REPAIR_WORKERS_MAX);
+
+    pthread_mutex_lock(&m->lock);
+    if (wanted > m->wanted_workers) {
+        m->wanted_workers = (uint32_t)wanted;
+        request_threads_locked(m);
     }
     pthread_mutex_unlock(&m->lock);
 }
@@ -92,6 +118,7 @@ static void survey_all(struct repairer *m, struct survey *s)
     for (uint32_t i = 0; i < count; i++)
         survey_volume(m, ids[i], s);
     free(ids);
+    add_workers(m, (uint32_t)__builtin_popcountll(s->backfilled_disks));
     if (s->found)
         pthread_cond_signal(&m->work);
     clock_sleep_ms(1 + count / VOLUMES_PER_REST_MS);
@@ -139,7 +166,7 @@ static void start_threads(struct loop_msg *msg)
     if (!atomic_load(&m->stopping) && sets_list(m->deps.sets, &ids, &count) == 0)
         free(ids);
     pthread_mutex_lock(&m->lock);
-    while (count > 0 && rc == 0 && m->thread_count < ARRAY_LEN(m->threads) && !atomic_load(&m->stopping)) {
+    while (count > 0 && rc == 0 && m->thread_count <= m->wanted_workers && !atomic_load(&m->stopping)) {
         rc = thread_start(&m->threads[m->thread_count], m->thread_count == 0 ? watcher_main : repair_worker_main, m);
         m->thread_count += rc == 0;
     }
@@ -155,8 +182,7 @@ static void on_change(void *arg)
     pthread_mutex_lock(&m->lock);
     m->changed = true;
     pthread_cond_signal(&m->news);
-    if (m->thread_count < ARRAY_LEN(m->threads) && !atomic_load(&m->stopping) && !atomic_exchange(&m->starting, true))
-        loop_post(m->deps.control, &m->start);
+    request_threads_locked(m);
     pthread_mutex_unlock(&m->lock);
 }
 
@@ -209,6 +235,7 @@ int repairer_new(const struct repair_deps *deps, struct repairer **out)
         return DFS_ENOMEM;
     m->deps = *deps;
     m->start.run = start_threads;
+    m->wanted_workers = REPAIR_WORKERS_MIN;
     pthread_mutex_init(&m->lock, NULL);
     pthread_cond_init(&m->news, NULL);
     pthread_cond_init(&m->work, NULL);

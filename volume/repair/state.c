@@ -7,6 +7,7 @@
 #include "needle/check.h"
 #include "needle/order.h"
 #include "volume/base/budget.h"
+#include "volume/engine/store_health.h"
 #include "volume/repair/wire.h"
 
 #define ASK_FOR_SET_MS 2000u
@@ -64,22 +65,43 @@ bool repair_is_low_on_space(struct repairer *m, uint32_t volume_id)
     return store_volume_facts(m->deps.store, volume_id, &v) && (v.no_write & VOLUME_DISK_LOW) != 0;
 }
 
-bool repair_queue_free_locked(const struct repairer *m, enum work_queue work_queue)
+bool repair_queue_free_locked(const struct repairer *m, const struct repair_volume *t)
 {
-    static const uint32_t width[QUEUES] = {
-        [QUEUE_QUICK] = REPAIR_WORKERS, [QUEUE_CATCH_UP] = 2, [QUEUE_FULL_BACKFILL] = 2, [QUEUE_SUM] = 1};
+    uint32_t transfers = m->in_queue[QUEUE_CATCH_UP] + m->in_queue[QUEUE_FULL_BACKFILL];
+    uint32_t transfers_max = m->wanted_workers - REPAIR_SPARED_WORKERS;
 
-    return m->in_queue[work_queue] < width[work_queue];
+    if (t->work_queue == QUEUE_QUICK)
+        return true;
+    if (t->work_queue == QUEUE_SUM)
+        return m->in_queue[QUEUE_SUM] == 0;
+    if (m->in_queue[t->work_queue] + DISK_TRANSFERS_MAX >= transfers_max) /* those are left to the other queue */
+        return false;
+    return transfers < transfers_max && m->on_disk[t->disk][t->work_queue] < DISK_TRANSFERS_MAX;
 }
 
-bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum work_queue work_queue)
+void repair_queue_enter_locked(struct repairer *m, const struct repair_volume *t)
 {
+    m->in_queue[t->work_queue]++;
+    m->on_disk[t->disk][t->work_queue]++;
+}
+
+void repair_queue_leave_locked(struct repairer *m, const struct repair_volume *t)
+{
+    m->in_queue[t->work_queue]--;
+    m->on_disk[t->disk][t->work_queue]--;
+}
+
+bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum work_queue work_queue, uint32_t dir_index)
+{
+    uint32_t disk = store_disk_of(m->deps.store, dir_index);
+
     pthread_mutex_lock(&m->lock);
     CHECK(t->running);
-    m->in_queue[t->work_queue]--;
-    bool admitted = repair_queue_free_locked(m, work_queue);
+    repair_queue_leave_locked(m, t);
     t->work_queue = work_queue;
-    m->in_queue[work_queue]++;
+    t->disk = disk;
+    bool admitted = repair_queue_free_locked(m, t);
+    repair_queue_enter_locked(m, t);
     pthread_mutex_unlock(&m->lock);
     return admitted;
 }

@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "net/cluster/transfer_limits.h"
 #include "net/metrics.h"
 #include "volume/base/stamps.h"
 #include "volume/engine/store.h"
@@ -13,7 +14,11 @@
 #include "volume/repair/repairer.h"
 #include "volume/sets/sets.h"
 
-#define REPAIR_WORKERS      7u
+/* The workers that catch-ups and full backfills leave to a sum and to the quick queue. */
+#define REPAIR_SPARED_WORKERS 3u
+/* Enough for the catch-ups and full backfills of one disk.  More are started when several disks have backfills. */
+#define REPAIR_WORKERS_MIN    (REPAIR_SPARED_WORKERS + 2 * DISK_TRANSFERS_MAX)
+#define REPAIR_WORKERS_MAX    (REPAIR_SPARED_WORKERS + DISK_TRANSFERS_MAX + SERVER_TRANSFERS_MAX)
 #define REPAIR_SUSPECTS_MAX 64u
 #define REPAIR_NS_PER_MS    1000000ull
 
@@ -53,6 +58,7 @@ struct repair_volume {
     bool running;
     enum repair_task task;
     enum work_queue work_queue;
+    uint32_t disk;       /* store_disk_of(), as of its last change of queue */
     uint64_t peer_group; /* equal for volumes with the same in-sync peers */
     struct repair_notes notes;
     struct setback { /* the last task; `why` is NULL unless it had to wait or has failed */
@@ -78,11 +84,12 @@ struct repairer {
     pthread_cond_t news, work; /* for the watcher; for the workers */
     bool changed;
     struct loop_msg start;
-    pthread_t threads[1 + REPAIR_WORKERS];
+    pthread_t threads[1 + REPAIR_WORKERS_MAX];
     uint32_t thread_count;
+    uint32_t wanted_workers; /* it never falls */
     struct repair_volume **volumes; /* by id */
     uint32_t count, room, cursor;
-    uint32_t in_queue[QUEUES];
+    uint32_t in_queue[QUEUES], on_disk[STORE_LOCATIONS_MAX][QUEUES]; /* running tasks */
     struct suspect suspects[REPAIR_SUSPECTS_MAX];
 };
 
@@ -94,10 +101,13 @@ void repair_ask_for_set(struct repairer *m, struct repair_volume *t, uint32_t ge
 /* Whether the directory of the volume is low on space. Not under the lock. */
 bool repair_is_low_on_space(struct repairer *m, uint32_t volume_id);
 
-/* Whether one more task may run in that queue. */
-bool repair_queue_free_locked(const struct repairer *m, enum work_queue work_queue);
+/* Whether the task, which is not counted yet, may run in its queue. */
+bool repair_queue_free_locked(const struct repairer *m, const struct repair_volume *t);
+/* Count the task as running in its queue, and end that. */
+void repair_queue_enter_locked(struct repairer *m, const struct repair_volume *t);
+void repair_queue_leave_locked(struct repairer *m, const struct repair_volume *t);
 /* Moves a running task to another queue. Returns false if that is full; the task must then end, and restarts in that queue. */
-bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum work_queue work_queue);
+bool repair_change_queue(struct repairer *m, struct repair_volume *t, enum work_queue work_queue, uint32_t dir_index);
 
 /* Charges bytes to the budget of that directory's disk, and may sleep. DFS_EUNAVAILABLE: the server is stopping. */
 int repair_pace(struct repairer *m, uint32_t dir_index, uint64_t bytes);

@@ -99,8 +99,9 @@ int task_sum(struct pair *p)
 
     p->long_queue = QUEUE_SUM;
     if (unverified)
-        rc =
-            repair_change_queue(p->repairer, p->repair_volume, QUEUE_SUM) ? scrub_now(p->repairer->deps.scrub, &order) : DFS_EAGAIN;
+        rc = repair_change_queue(p->repairer, p->repair_volume, QUEUE_SUM, p->dir_index)
+                 ? scrub_now(p->repairer->deps.scrub, &order)
+                 : DFS_EAGAIN;
     if (rc == 0)
         rc = store_replica_compute_digest(p->store, p->id, pace_sum, p, &differed);
     if (unverified && !dfs_err_retryable(rc))
@@ -241,23 +242,36 @@ int task_reconcile(struct pair *p)
 /* A near source may need a moment for a new generation, so it is waited for: these attempts take about two seconds. */
 #define NEAR_ATTEMPTS 7u
 
-/* Different volumes, and successive attempts, start with different sources.  At first, far ones are used only if no near one
- * responds.  Later all peers take turns, so that a faulty near source cannot block the backfill. */
+static int try_source(struct pair *p, uint32_t peer)
+{
+    pair_with(p, peer);
+    int rc = digest_compare_step(p, STEP(LOOK), 0);
+
+    return rc == 0 ? digest_compare_done(p) : rc;
+}
+
+/* At first the leader's choice is used if it responds, and a far source only if no near one responds.  Otherwise
+ * different volumes, and successive attempts, start with different sources.  Later all peers take turns, so that a
+ * faulty source cannot block the backfill. */
 static int find_source(struct pair *p)
 {
     const struct repair_notes *notes = &p->repair_volume->notes;
     uint32_t turn = p->id + notes->waits + notes->failures, near_first[SET_MEMBERS_MAX];
     uint32_t near = set_peers_near_first(&p->view, turn, near_first);
-    bool prefers_near = near > 0 && notes->failures == 0 && notes->near_setbacks < NEAR_ATTEMPTS;
+    bool is_early = notes->failures == 0 && notes->near_setbacks < NEAR_ATTEMPTS;
+    bool prefers_near = near > 0 && is_early;
+    uint32_t advised;
     int rc = DFS_EAGAIN;
 
+    if (is_early && sets_advised_source(p->repairer->deps.sets, p->id, &p->view, &advised)) {
+        rc = try_source(p, advised);
+        if (p->responded)
+            return rc;
+    }
     for (uint32_t i = 0; i < p->view.full && rc != 0; i++) {
         if (prefers_near && i == near && p->responded)
             break;
-        pair_with(p, prefers_near ? near_first[i] : (turn + i) % p->view.full);
-        rc = digest_compare_step(p, STEP(LOOK), 0);
-        if (rc == 0)
-            rc = digest_compare_done(p);
+        rc = try_source(p, prefers_near ? near_first[i] : (turn + i) % p->view.full);
     }
     return rc;
 }
@@ -296,6 +310,7 @@ static int backfill(struct pair *p)
         rc = reject_wrong_times(p);
     if (rc != 0)
         return rc;
+    sets_report_source(p->repairer->deps.sets, p->id, p->view.generation, p->peer);
     p->long_queue = p->mine.agreed_ns == 0 ? QUEUE_FULL_BACKFILL : QUEUE_CATCH_UP;
     p->done_bytes = p->mine.live_bytes;
     p->total_bytes = p->theirs.live_bytes;

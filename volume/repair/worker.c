@@ -43,12 +43,12 @@ static bool pick_locked(struct repairer *m, struct job *job)
 
         if (t->running || t->task == TASK_NONE)
             continue;
-        if (job->count == 0 ? !repair_queue_free_locked(m, t->work_queue)
+        if (job->count == 0 ? !repair_queue_free_locked(m, t)
                             : t->task != TASK_ROUND || t->peer_group != job->volumes[0]->peer_group)
             continue;
         if (job->count == 0) {
             job->task = t->task;
-            m->in_queue[t->work_queue]++;
+            repair_queue_enter_locked(m, t);
             m->cursor = (from + i + 1) % m->count;
         }
         t->running = true;
@@ -142,7 +142,7 @@ static void finish_locked(struct repairer *m, const struct job *job, int rc)
 {
     struct repair_volume *t = job->volumes[0];
 
-    m->in_queue[t->work_queue]--;
+    repair_queue_leave_locked(m, t);
     if (rc == 0)
         t->work_queue = QUEUE_QUICK;
     free(t->setback.why);

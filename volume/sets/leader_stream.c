@@ -107,6 +107,7 @@ static void add_report(struct replica_table *t, struct set_heartbeat *b, struct 
     r->stalled = c->stalled;
     r->done_bytes = c->done_bytes;
     r->total_bytes = c->total_bytes;
+    r->source = c->source;
     r->agreed_ns = c->agreed_ns;
     r->corrupt = c->scrub.corrupt;
     r->repaired = c->scrub.repaired;
@@ -144,6 +145,7 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
     b->m.system_time_ns = clock_system_ns();
     b->m.own_time_ns = cluster_clock_role() == CLOCK_FOLLOWER ? cluster_clock_own_ns() : 0;
     b->m.reports_needs_out = b->m.supports_degraded_writes = b->m.supports_moves = true;
+    b->m.backfills_per_disk = true;
     b->m.locations = b->sets.member_locations;
     b->m.n_locations = b->sets.location_count;
     b->m.sets = b->sets.sets;

@@ -320,6 +320,7 @@ static void begin_generation(struct local_replica *c, const struct members *m)
     c->compared = false;
     c->reported_state = STATE(HEALTHY);
     c->done_bytes = c->total_bytes = 0;
+    c->source = 0;
     if (c->set != NULL && m->full < c->set->full) /* other changes of the set leave the stopped member in it */
         c->needs_out_until_ms = c->put_needs_out_until_ms = 0;
     if (!c->deleted)

@@ -60,6 +60,7 @@ struct local_replica {
     uint32_t guard_generation; /* that the store has accepted */
     enum set_task set_task;
     struct local_move move;
+    uint32_t advised_source; /* ReplicaSet.source of its newest set */
     uint64_t full_until_ms; /* when the last generation in which it was in sync ended */
     bool is_redundant;      /* it left the set in this generation, whose in-sync members were all in sync with it in the last */
 
@@ -80,6 +81,7 @@ struct local_replica {
     DfsPb__ReplicaState reported_state;
     char why[REPLICA_WHY_MAX];
     uint64_t done_bytes, total_bytes;
+    uint32_t source;     /* ReplicaReport.source */
     uint64_t skipped_ns; /* no put that it has skipped is later; 0 = it has them all: sets_skip_put() */
     struct scrub_report scrub;
 

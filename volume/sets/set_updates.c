@@ -51,6 +51,9 @@ static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, 
 {
     struct local_replica *c = replica_table_get(t, told->volume_id);
     bool may_lack_kind = source == UPDATE_FROM_PEER || source == UPDATE_FROM_MASTER;
+
+    if (c != NULL && newest(c) != NULL && newest(c)->generation == m->generation && told->source != 0)
+        c->advised_source = told->source; /* a peer may have sent the set first */
     /* The end of a set does not apply to a replica that was put here later, or the leader would have that replica quarantined. */
     if (c == NULL || !is_newer(m, newest(c), source) ||
         (may_lack_kind && told->kind == NULL && local_replica_needs_creating(c, m)) ||
@@ -64,6 +67,7 @@ static int stage_locked(struct replica_table *t, const DfsPb__ReplicaSet *told, 
     }
     free(c->coming);
     c->coming = m;
+    c->advised_source = told->source;
     t->in_force = t->masters != MASTERS_KEEP_NONE;
     if (source != UPDATE_FROM_DISK)
         t->dirty |= 1ull << local_replica_dir(c, m) | 1ull << local_replica_dir(c, c->set != NULL ? c->set : m);

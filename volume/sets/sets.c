@@ -273,6 +273,29 @@ void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_byte
     unlock(s);
 }
 
+bool sets_advised_source(struct sets *s, uint32_t volume_id, const struct set_view *view, uint32_t *peer)
+{
+    const struct local_replica *c = lock_replica(s, volume_id);
+    uint32_t source = c != NULL ? c->advised_source : 0;
+
+    unlock(s);
+    if (source == 0 || source > view->full)
+        return false;
+    *peer = source - 1;
+    return true;
+}
+
+void sets_report_source(struct sets *s, uint32_t volume_id, uint32_t generation, uint32_t peer)
+{
+    struct local_replica *c = lock_replica(s, volume_id);
+
+    if (c != NULL && local_replica_generation(c) == generation) {
+        c->unreported |= c->source != peer + 1;
+        c->source = peer + 1;
+    }
+    unlock(s);
+}
+
 void sets_report_arriving(struct sets *s, uint32_t volume_id)
 {
     pthread_mutex_lock(&s->table.lock);

@@ -86,6 +86,11 @@ bool sets_skip_put(struct sets *s, uint32_t volume_id, uint64_t time_ns);
  * has skipped a later put, reports nothing, and returns the watermark that it must reach. */
 uint64_t sets_report_backfilled(struct sets *s, uint32_t volume_id, uint32_t generation, uint64_t opening, uint64_t watermark_ns);
 void sets_report_progress(struct sets *s, uint32_t volume_id, uint64_t done_bytes, uint64_t total_bytes);
+/* For a backfilling member: sets *peer to the in-sync peer in its view that the leader has chosen as the source.
+ * Returns false if there is none. */
+bool sets_advised_source(struct sets *s, uint32_t volume_id, const struct set_view *view, uint32_t *peer);
+/* Reports the peer that the backfill reads from, as an index into the view of that generation. */
+void sets_report_source(struct sets *s, uint32_t volume_id, uint32_t generation, uint32_t peer);
 /* Call these before and after an operator's VolumeCopy mounts a replica, which would otherwise be quarantined as
  * over-replicated. Deletions by the store are reported automatically. */
 void sets_report_arriving(struct sets *s, uint32_t volume_id);

@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/store_health.h"
 
 #define LISTED(name) DFS_PB__SHARD_SET_STATE__SHARD_SET_STATE_##name
 #define ROLE(name)   DFS_PB__HOLDER_ROLE__HOLDER_ROLE_##name
@@ -20,6 +21,7 @@ _Static_assert(SAME(KIND, ENCODE) && SAME(KIND, RESTORE) && SAME(STATE, DONE) &&
 
 struct task_entry {
     struct task task;
+    struct task_run *run; /* while it runs */
     bool ordered; /* a removal or a restore, on the present stream */
     atomic_bool retain; /* of a removal */
     _Atomic uint64_t done_bytes, total_bytes;
@@ -118,7 +120,7 @@ void shard_tasks_remove_locked(struct shard_tasks *h, const DfsPb__ShardRemoval 
 
 bool shard_tasks_is_removing_locked(const struct shard_tasks *h, struct shard_place place)
 {
-    const struct task *t = h->lanes[TASK_REMOVE].running;
+    const struct task *t = h->runs[TASK_REMOVE].running;
     return t != NULL && t->key.shard_set_id == place.set_id && t->key.shard == place.index && t->key.dir_index == place.dir_index;
 }
 
@@ -135,13 +137,14 @@ static int remove_shard(void *arg, struct shard_task *task)
 {
     const struct task_lane *lane = arg;
     struct shard_place place = {task->set.id, task->shard, task->dir_index};
+    struct task *running = CONTAINER_OF(task, struct task_run, task)->running;
     pthread_mutex_lock(&lane->table->lock);
-    if (!is_wanted(lane->running)) /* the holder may have been admitted again since the task was picked */
-        lane->running->cancelled = true;
+    if (!is_wanted(running)) /* the holder may have been admitted again since the task was picked */
+        running->cancelled = true;
     pthread_mutex_unlock(&lane->table->lock);
     if (shard_task_is_cancelled(task))
         return DFS_ECANCELLED;
-    return store_shard_retire(lane->table->store, place, entry_of(lane->running)->retain ? SHARD_TO_TRASH : SHARD_REMOVE);
+    return store_shard_retire(lane->table->store, place, entry_of(running)->retain ? SHARD_TO_TRASH : SHARD_REMOVE);
 }
 
 static int restore_shards(void *arg, struct shard_task *task)
@@ -153,12 +156,12 @@ static int restore_shards(void *arg, struct shard_task *task)
 static int run(struct task *t)
 {
     struct task_lane *lane = t->arg;
-    return lane->worker(lane->arg, &lane->task);
+    return lane->worker(lane->arg, &entry_of(t)->run->task);
 }
 
 void shard_task_progress(struct shard_task *task, uint64_t done_bytes, uint64_t total_bytes)
 {
-    struct task_entry *e = entry_of(CONTAINER_OF(task, struct task_lane, task)->running);
+    struct task_entry *e = entry_of(CONTAINER_OF(task, struct task_run, task)->running);
     e->done_bytes = done_bytes;
     e->total_bytes = total_bytes;
     e->task.unreported = true;
@@ -166,10 +169,25 @@ void shard_task_progress(struct shard_task *task, uint64_t done_bytes, uint64_t 
 
 bool shard_task_is_cancelled(const struct shard_task *task)
 {
-    return CONTAINER_OF((uintptr_t)task, struct task_lane, task)->running->cancelled;
+    return CONTAINER_OF((uintptr_t)task, struct task_run, task)->running->cancelled;
 }
 
 /* ---- starting and ending ---- */
+/* Two rebuilds of one shard, into different disks, would also compete for its sources. */
+static bool is_beside_rebuild(const struct task *task)
+{
+    const struct task_lane *lane = task->arg;
+    uint32_t disk = store_disk_of(lane->table->store, task->key.dir_index);
+
+    for (const struct task *t = NULL; (t = tasks_next(lane->owner->tasks, TASK_REBUILD, t)) != NULL;) {
+        bool is_same_shard = t->key.shard_set_id == task->key.shard_set_id && t->key.shard == task->key.shard;
+
+        if (t->state == TASK_RUNNING && (is_same_shard || store_disk_of(lane->table->store, t->key.dir_index) == disk))
+            return true;
+    }
+    return false;
+}
+
 /* Sets from disk may be outdated, so nothing starts before a leader has responded. */
 static bool is_ready(struct task *task)
 {
@@ -181,7 +199,19 @@ static bool is_ready(struct task *task)
         return true;
     if (k->shard_set_id != 0 && (r == NULL || r->stream == 0))
         return false;
-    return k->kind == TASK_REBUILD || k->kind == TASK_REMOVE || (c->open && c->shown.checked && c->confirmed_by_leader);
+    if (k->kind == TASK_REBUILD)
+        return !is_beside_rebuild(task);
+    return k->kind == TASK_REMOVE || (c->open && c->shown.checked && c->confirmed_by_leader);
+}
+
+static struct task_run *free_run(struct shard_tasks *h, enum task_kind kind)
+{
+    struct task_run *found = &h->runs[kind == TASK_REBUILD ? SHARD_TASK_KINDS : kind];
+
+    while (kind == TASK_REBUILD && found->running != NULL && found + 1 < h->runs + ARRAY_LEN(h->runs))
+        found++;
+    CHECK(found->running == NULL);
+    return found;
 }
 
 /* A second encoding could differ from the first, whose shards may be in use after a lost log. */
@@ -189,18 +219,20 @@ static int begin(struct task *t)
 {
     struct task_lane *lane = t->arg;
     const struct task_key *k = &t->key;
-    lane->task = (struct shard_task){.kind = (DfsPb__ShardTaskKind)k->kind,
-                                     .volume_id = k->volume_id,
-                                     .set.id = k->shard_set_id,
-                                     .shard = k->shard,
-                                     .dir_index = k->dir_index};
-    (void)shard_table_look_up(&lane->table->shards, k->shard_set_id, &lane->task.set);
-    lane->running = t;
+    struct task_run *own = free_run(lane->owner, k->kind);
+    own->task = (struct shard_task){.kind = (DfsPb__ShardTaskKind)k->kind,
+                                    .volume_id = k->volume_id,
+                                    .set.id = k->shard_set_id,
+                                    .shard = k->shard,
+                                    .dir_index = k->dir_index};
+    (void)shard_table_look_up(&lane->table->shards, k->shard_set_id, &own->task.set);
+    own->running = t;
+    entry_of(t)->run = own;
     entry_of(t)->done_bytes = entry_of(t)->total_bytes = 0;
     if (k->kind == TASK_ENCODE) {
         struct known_shard_set *r = shard_table_find(&lane->table->shards, k->shard_set_id);
         if (!r->may_encode) {
-            snprintf(lane->task.why, sizeof lane->task.why, "the server was restarted, or cut off from the leader");
+            snprintf(own->task.why, sizeof own->task.why, "the server was restarted, or cut off from the leader");
             return DFS_EDENIED;
         }
         r->may_encode = false;
@@ -216,14 +248,15 @@ static void end(struct task *t, int rc)
     struct task_lane *lane = t->arg;
     bool is_order = t->key.kind == TASK_REMOVE || t->key.kind == TASK_RESTORE;
     bool is_busy = t->cancelled || rc == DFS_EBUSY || rc == DFS_EAGAIN || rc == DFS_ELOADING;
-    lane->running = NULL;
+    struct task_run *own = entry_of(t)->run;
+    own->running = NULL;
     if (is_order ? rc == 0 : t->cancelled)
         task_set_state(t, TASK_OVER);
     else if (rc == 0)
         task_set_state(t, TASK_DONE);
     else if (is_busy && t->key.kind != TASK_ENCODE)
         task_postpone(t, BUSY_PAUSE_MS);
-    else if (task_fail(t, lane->task.why[0] != '\0' ? lane->task.why : dfs_err_text(rc)))
+    else if (task_fail(t, own->task.why[0] != '\0' ? own->task.why : dfs_err_text(rc)))
         log_warning("cannot %s volume %" PRIu32 ": %s", verbs[t->key.kind], t->key.volume_id, t->why);
     if (t->key.kind == TASK_CONVERT)
         (void)replica_table_get(lane->table, t->key.volume_id); /* this notices the new superblock */
@@ -278,6 +311,7 @@ void shard_tasks_init(struct shard_tasks *h, struct replica_table *table, struct
     h->table = table;
     h->tasks = tasks;
     for (enum task_kind kind = 0; kind < SHARD_TASK_KINDS; kind++) {
+        h->lanes[kind].owner = h;
         h->lanes[kind].table = table;
         tasks_register(tasks, kind, &ops, &h->lanes[kind]);
     }

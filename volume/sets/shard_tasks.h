@@ -3,19 +3,25 @@
 #ifndef DFS_VOLUME_SETS_SHARD_TASKS_H
 #define DFS_VOLUME_SETS_SHARD_TASKS_H
 
+#include "net/cluster/transfer_limits.h"
 #include "volume/base/tasks.h"
 #include "volume/engine/shards/store_shards.h"
 #include "volume/sets/replica_table.h"
 
 #define SHARD_TASK_KINDS (TASK_RESTORE + 1u)
 
-/* The worker of one kind, and its running task. */
+/* A running task, and what its worker sees of it. */
+struct task_run {
+    struct task *running; /* NULL: this one is free */
+    struct shard_task task;
+};
+
+/* The worker of one kind. */
 struct task_lane {
+    struct shard_tasks *owner;
     struct replica_table *table;
     shard_worker_fn *worker;
     void *arg;
-    struct task *running;
-    struct shard_task task;
 };
 
 /* All private; begins zeroed. */
@@ -23,6 +29,7 @@ struct shard_tasks {
     struct replica_table *table;
     struct tasks *tasks;
     struct task_lane lanes[SHARD_TASK_KINDS];
+    struct task_run runs[SHARD_TASK_KINDS + SERVER_REBUILDS_MAX]; /* by kind, and then the rebuilds */
 };
 
 /* Call these two before the loop runs. */

@@ -173,6 +173,35 @@ static void the_log_records_that_it_may_lack_sets(void **state)
     assert_false(through_a_snapshot().may_lack_sets);
 }
 
+static void the_state_of_balancing_is_bounded_and_invisible_to_older_masters(void **state)
+{
+    uint32_t digest = fsm_digest(&a);
+    struct codec snapshot = {0};
+
+    (void)state;
+    assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_MODE, BALANCE_MODE_OFF)), 0);
+    assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_RUN, BALANCE_RUN_CANCELLED)), 0);
+    assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_MODE, 99)), 0);
+    assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_RUN, 99)), 0);
+    for (uint32_t id = 1; id <= FSM_PINS_MAX + 1; id++)
+        assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_PIN, balance_pin_value(id, 7))), 0);
+    assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_PIN, balance_pin_value(1, 0))), 0);
+    assert_int_equal(fsm_digest(&a), digest);
+    fsm_encode(&a, &snapshot);
+    fsm_release(&a);
+    assert_int_equal(fsm_apply_bytes(&a, codec_written(&snapshot)), 0);
+    codec_release(&snapshot);
+    assert_true(a.feature_version == 0 && a.balance.mode == BALANCE_MODE_OFF && a.balance.run == BALANCE_RUN_CANCELLED);
+    assert_int_equal(a.balance.pins.count, FSM_PINS_MAX - 1);
+    assert_int_equal(((const struct fsm_pin *)id_table_find(&a.balance.pins, 2))->location, 7);
+    assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_PIN, balance_pin_value(0, 0))), 0);
+    assert_int_equal(fsm_apply(&a, &ENTRY_BALANCE(BALANCE_FIELD_MODE, BALANCE_MODE_ON)), 0);
+    assert_true(a.balance.pins.count == 0 && a.balance.run == BALANCE_RUN_NONE);
+    a.is_new = true;
+    APPLY(ENTRY_KEYS, .ids.unconfirmed = true);
+    assert_int_equal(a.balance.mode, BALANCE_MODE_UNSET);
+}
+
 #define TEST(f) cmocka_unit_test_teardown(f, teardown)
 
 int main(void)
@@ -183,6 +212,7 @@ int main(void)
         TEST(a_newer_entry_is_told_from_a_broken_one), TEST(a_recovered_cluster_names_all_before_it),
         TEST(min_replicas_needs_its_feature_version), TEST(a_cluster_is_new_until_it_meets_older_data),
         TEST(the_log_records_that_it_may_lack_sets),
+        TEST(the_state_of_balancing_is_bounded_and_invisible_to_older_masters),
     };
 
     return rand_init() != 0 || cmocka_run_group_tests(tests, NULL, NULL) != 0;
