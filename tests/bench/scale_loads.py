@@ -69,7 +69,7 @@ class Trial:
             if total(self.work_since(before)) < QUIET_BYTES_PER_S / 4:
                 return
 
-    def observe(self, load):
+    def observe(self, load, is_cached):
         before, began, idle_before, samples = self.site.work(), time.monotonic(), idle_s(), []
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             job = pool.submit(load)
@@ -78,7 +78,8 @@ class Trial:
                 samples.append((time.monotonic() - began, total(self.work_since(before))))
         payload, work = job.result(), self.work_since(before)
         busiest = max(work, key=max)
-        return {'rate': payload / steady_seconds(samples), 'busiest': max(busiest) / max(sum(busiest), 1),
+        seconds = samples[-1][0] if is_cached else steady_seconds(samples)
+        return {'rate': payload / seconds, 'busiest': max(busiest) / max(sum(busiest), 1),
                 'traffic': max(map(sum, work)) / payload, 'idle': (idle_s() - idle_before) / samples[-1][0]}
 
     def measure(self, name, kind, clients, load, prepare=None, is_small=False):
@@ -98,7 +99,7 @@ class Trial:
         self.site.evict()
         self.site.limit(is_small)
         try:
-            figures = self.observe(flushed_load)
+            figures = self.observe(flushed_load, kind == 'write' and self.site.has_caches)
         finally:
             self.site.unlimit()
         self.note(name, {**figures, 'share': figures['rate'] / bound})
@@ -238,7 +239,7 @@ def mount_part(trial):
     trial.measure('one fast mount: read', 'read', fast, lambda _: mounts.run(fast, 'large', LARGE_FILE_BYTES, *Mounts.READ),
                   prepare=lambda _: mounts.fill(fast, 'large', LARGE_FILE_BYTES))
     trial.measure('one fast mount: write', 'write', fast, lambda amount: mounts.run(fast, 'written', amount, *Mounts.WRITE))
-    if trial.site.disk_verdict == 'fast':  # an array would read the file only once
+    if not trial.site.has_caches:  # an array would read the file only once
         trial.measure('8 mounts: read one file', 'read', clients, lambda _: mounts.run(clients, 'shared', FILE_BYTES, *Mounts.READ),
                       prepare=lambda _: mounts.fill(fast, 'shared', FILE_BYTES))
 

@@ -35,7 +35,7 @@ three nodes before six more joined. Each part starts a new cluster, and the syst
 - **Disks.** Each node has the array of [PRODUCTION.md](PRODUCTION.md), {site.ARRAY_SLOWDOWN} times as slow, and reads start with empty caches.
   The bound is N times what fio gets from one array: random reads of 1 MiB or 4 KiB, or a third of its sequential writes.
 - **Loads.** Blobs and the requests of a virtual disk have 1 MiB, objects 4 MiB, and those of fio on a mount 128 KiB, or 4 KiB if they are
-  random. A rate is taken between 10 % and 90 % of the nodes' work.
+  random. A rate is taken between 10 % and 90 % of the nodes' work, but that of writes to arrays until their flush.
 """
 BUSY_IDLE_SHARE = 0.05
 

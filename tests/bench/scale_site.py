@@ -81,7 +81,7 @@ class Hardware:
 
 
 class Links(Hardware):
-    disk_verdict = 'fast'
+    disk_verdict, has_caches = 'fast', False
 
     def __init__(self, _stack, network, count, _build):
         super().__init__(network)
@@ -121,7 +121,7 @@ class Links(Hardware):
 
 class Disks(Hardware):
     """The bounds follow from what fio gets from one array."""
-    disk_verdict = 'slow'
+    disk_verdict, has_caches = 'slow', True
 
     def __init__(self, stack, network, count, build):
         super().__init__(network)
