@@ -173,7 +173,7 @@ def held_writes_are_bounded(c):
             os.truncate(held.path, 0)
 
 
-def a_full_cluster_is_like_a_quota(c):
+def a_full_cluster_is_like_a_quota(c, size):
     def resize(size):
         must('mount', '-o', f'remount,size={size}', server.data)
 
@@ -185,9 +185,12 @@ def a_full_cluster_is_like_a_quota(c):
     with Files() as f:
         f.fail_commit(fill)
         c.equal('every COMMIT fails', f.commits(), {errno.ENOSPC})
+        if size < len(CONTENT):
+            c.equal('a truncation into the held writes', error_of(os.truncate, f.path, size), 0)
+            c.equal('sets the size', f.path.stat().st_size, size)
         resize('4g')
         c.ok('until there is room', eventually(lambda: f.commits() == {0}))
-        c.ok('the content', f.direct.read_bytes() == CONTENT)
+        c.ok('the content', f.direct.read_bytes() == CONTENT[:size])
 
 
 spawner = concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context('fork'))
@@ -201,6 +204,6 @@ with spawner, small_disk('4g') as server.data, server.up(), Mount(server, server
             (a_truncation_ends_the_error, 0), (a_truncation_ends_the_error, 50000), a_rejected_write_is_not_held,
             (held_writes_spare_those_of_another_host, 'w'), (held_writes_spare_those_of_another_host, 'r+'),
             held_writes_end_with_their_lock, an_eviction_ends_with_the_lost_locks, held_writes_are_bounded,
-            a_full_cluster_is_like_a_quota])
+            (a_full_cluster_is_like_a_quota, len(CONTENT)), (a_full_cluster_is_like_a_quota, 50000)])
     checks.equal('no loss is left', os.listdir('/run/dfs-export'), [])
 checks.done()

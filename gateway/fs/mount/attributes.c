@@ -125,6 +125,14 @@ static void prepare_resize(struct operation *op, uint64_t id, struct mount_attri
     operation_prepare(op, FS_CALL(RESIZE, resize, resize), on_result);
 }
 
+static void prepare_commit(struct operation *op, uint64_t id, const struct mount_attributes *a, operation_result *on_result)
+{
+    Fs__Attributes attributes = commits_encode_attributes(a);
+    Fs__Commit *commit = FS_MESSAGE(Commit, commit, .inode = id, .attributes = &attributes);
+
+    operation_prepare(op, FS_CALL(COMMIT, commit, commit), on_result);
+}
+
 struct attribute_change {
     struct operation op;
     struct mount_attributes wanted;
@@ -139,13 +147,30 @@ static void on_truncated(struct operation *op, const struct outcome *outcome)
     on_resized(op, outcome);
 }
 
-/* After the file's commits. */
+/* Whether the change drops writes that are held for lack of space, and yet makes the committed file longer. */
+static bool truncates_beyond_committed(const struct vnode *v, const struct mount_attributes *a)
+{
+    return a->sets_size && held_writes_error(v) == ENOSPC && a->size > v->size && commits_bytes_beyond(v, a->size) > 0;
+}
+
+/* After the file's commits.  A full store rejects growth, and a truncation that fails must not have dropped held writes.
+ * So those that remain give the file its size, unless that would end in a hole. */
 static void send_change(struct operation *op)
 {
     const struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
+    struct vnode *v = op->vnode;
 
-    if (op->vnode != NULL)
-        held_writes_yield(op->mount, op->vnode, &c->wanted);
+    if (truncates_beyond_committed(v, &c->wanted)) {
+        bool ends_in_hole = commits_bytes_beyond(v, c->wanted.size - 1) == commits_bytes_beyond(v, c->wanted.size);
+
+        if (ends_in_hole) {
+            operation_end(op, ENOSPC);
+            return;
+        }
+        prepare_commit(op, v->id, &c->wanted, on_truncated);
+    }
+    if (v != NULL)
+        held_writes_yield(op->mount, v, &c->wanted);
     operation_send(op);
 }
 
@@ -217,8 +242,6 @@ static void start_change(struct attribute_change *c, uint64_t id)
     struct mount_attributes a = with_time(c->wanted, op->time);
 
     privileges_adjust(m, r, v, &a);
-    Fs__Attributes attributes = commits_encode_attributes(&a);
-
     if (a.handle != NULL && a.handle->is_fenced) {
         operation_end(op, EIO);
         return;
@@ -227,8 +250,7 @@ static void start_change(struct attribute_change *c, uint64_t id)
     if (a.sets_size)
         prepare_resize(op, id, a, false, on_truncated);
     else
-        operation_prepare(op, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = id, .attributes = &attributes)),
-                          operation_end_with_attributes);
+        prepare_commit(op, id, &a, operation_end_with_attributes);
     bool has_next_commit = vnode_is_dirty(v) && held_writes_error(v) == 0;
 
     /* With a key that squashes, the holder may reject the change, which must not fail the buffered writes. */
