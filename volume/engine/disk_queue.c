@@ -6,7 +6,6 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/thread.h"
-#include "volume/engine/store_tenants.h"
 
 /* A client that leaves sooner has changed its mind, as a reader does that seeks, and has not run out of patience. */
 #define IMPATIENT_MS    500u

@@ -38,6 +38,8 @@ void disk_queue_release(struct disk_queue *q);
 bool disk_queue_enter(struct disk_queue *q, struct disk_turn *turn);
 /* Ends a turn that has begun. */
 void disk_queue_leave(struct disk_queue *q, struct disk_turn *turn);
+/* The same because its client has given up: see fair_queue_abandon(). */
+void disk_queue_abandon(struct disk_queue *q, struct disk_turn *turn);
 /* Withdraws a turn that waits, because its client has left.  Returns false, and does nothing, if it does not wait. */
 bool disk_queue_cancel(struct disk_queue *q, struct disk_turn *turn);
 /* For a thread that does its own I/O: waits for its tenant's turn, and charges the cost.  The tenant gets at least one

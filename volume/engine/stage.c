@@ -35,7 +35,6 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/block_sums.h"
 #include "volume/engine/store_internal.h"
-#include "volume/engine/store_tenants.h"
 
 /* Full chunks that may wait for the pool before reading stops. */
 #define SPILL_QUEUED_MAX 4u

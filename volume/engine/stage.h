@@ -59,6 +59,12 @@ void stage_note_stored(struct stage *s);
 bool stage_waits_for_uploads(const struct stage *s);
 /* Whether it waits for its turn or for admission, so that stage_free() would spare the disk its body. */
 bool stage_waits_for_admission(const struct stage *s);
+/* Ends an upload's turn at the disk, if it has one, because the write now waits for something else. */
+void stage_end_turn(struct stage *s);
+/* The same because its client has given up. */
+void stage_abandon_turn(struct stage *s);
+/* How long the upload has waited for its turns in all. */
+uint64_t stage_queued_ms(const struct stage *s);
 /* The content from its first byte to its last, as it came: what comes back from a file is held against the CRC of what went into
  * it, and DFS_EIO is said with the last byte when it is not the same.  So a reader may rely on the bytes when it has read all of
  * them, and not before.  After stage_finish(); any thread that may block. */

@@ -5,9 +5,6 @@
 
 #include "net/load/tenant_load.h"
 
-struct disk_queue;
-struct disk_turn;
-struct stage;
 struct store;
 
 /* The id under which a tenant's reads queue if they cannot send interim responses: the later pieces of a response, and
@@ -16,15 +13,6 @@ static inline uint64_t tenant_id_of_begun(uint64_t tenant)
 {
     return tenant + 1;
 }
-
-/* Ends an upload's turn at the disk, if it has one, because the write now waits for something else.  The stage's loop. */
-void stage_end_turn(struct stage *s);
-/* The same because its client has given up. */
-void stage_abandon_turn(struct stage *s);
-/* How long the upload has waited for its turns in all.  The stage's loop. */
-uint64_t stage_queued_ms(const struct stage *s);
-/* Ends a turn that has begun, like fair_queue_abandon().  Any thread. */
-void disk_queue_abandon(struct disk_queue *q, struct disk_turn *turn);
 
 /* The counters of that directory, which live as long as the store.  Any thread. */
 struct tenant_load *store_tenant_load(struct store *s, uint32_t dir_index);
