@@ -357,6 +357,7 @@ static int question_send(struct master_question *q)
         .target = bytes_str(q->target),
         .silence_ms = is_urgent(q) ? 0 : try_ms(q),
         .deadline_ms = is_urgent(q) ? try_ms(q) : 0, /* its result is of no use later */
+        .is_urgent = is_urgent(q),
         .ops = &question_ops,
         .arg = q,
     };

@@ -19,10 +19,25 @@ static struct fair_queue *line_of(const struct http_call *call)
     return call->lacks_slot ? &call->peer->slot_line : &call->peer->line;
 }
 
+static void insert_urgent(struct client_peer *peer, struct http_call *call)
+{
+    struct http_call *next = TAILQ_FIRST(&peer->front);
+
+    while (next != NULL && next->is_urgent)
+        next = TAILQ_NEXT(next, link);
+    if (next == NULL)
+        TAILQ_INSERT_TAIL(&peer->front, call, link);
+    else
+        TAILQ_INSERT_BEFORE(next, call, link);
+}
+
 static void line_push(struct client_peer *peer, struct http_call *call)
 {
     call->state = CALL_IN_LINE;
-    fair_queue_add(line_of(call), &call->ticket);
+    if (call->is_urgent)
+        insert_urgent(peer, call);
+    else
+        fair_queue_add(line_of(call), &call->ticket);
     peer->client->waiting++;
 }
 
@@ -64,11 +79,19 @@ static struct http_call *line_first(const struct client_peer *peer)
     return TAILQ_EMPTY(&peer->front) ? next_in_turn(&peer->line) : TAILQ_FIRST(&peer->front);
 }
 
+/* Those in line come first: a call that is started while one ends must not overtake them. */
+static bool must_queue(const struct http_call *call)
+{
+    const struct http_call *first = line_first(call->peer);
+
+    return call->lacks_slot || (first != NULL && (first->is_urgent || !call->is_urgent));
+}
+
 /* ---- slots for large calls ---- */
 
 static void claim_slot(struct http_call *call, const struct http_call_request *req)
 {
-    bool is_large = req->has_large_response || call->send_bytes >= HTTP_LARGE_CALL_BYTES;
+    bool is_large = !call->is_urgent && (req->has_large_response || call->send_bytes >= HTTP_LARGE_CALL_BYTES);
 
     call->has_slot = is_large && call->peer->large_calls < call->client->o.max_per_address;
     call->lacks_slot = is_large && !call->has_slot;
@@ -248,15 +271,32 @@ void http_call_resume(struct http_call *call)
 
 /* ---- giving connections to calls ---- */
 
-/* Whether a connection may be opened for a call, making room when an idle one stands in the way. */
-static bool peer_has_room(struct client_peer *peer)
+static bool may_use(const struct http_call *call, const struct client_conn *conn)
 {
+    return call->is_urgent || conn != call->peer->reserved;
+}
+
+/* The connection, or the next one in its list if the call may not use it.  NULL is allowed. */
+static struct client_conn *skip_reserved(const struct http_call *call, struct client_conn *conn)
+{
+    return conn == NULL || may_use(call, conn) ? conn : LIST_NEXT(conn, link);
+}
+
+/* Whether a connection may be opened for a call, making room when an idle one stands in the way. */
+static bool peer_has_room(const struct http_call *call)
+{
+    const struct client_peer *peer = call->peer;
     uint64_t most = peer->client->o.max_per_address;
 
-    if (peer->conns < most + min_u64(peer->large_calls, most / CLIENT_SMALL_CALLS_PART))
+    most += min_u64(peer->large_calls, most / CLIENT_SMALL_CALLS_PART);
+    if (peer->reserved != NULL || call->is_urgent)
+        most++;
+    if (peer->conns < most)
         return true;
-    struct client_conn *unused = LIST_EMPTY(&peer->abandoned) ? LIST_FIRST(&peer->idle) : LIST_FIRST(&peer->abandoned);
+    struct client_conn *unused = skip_reserved(call, LIST_FIRST(&peer->abandoned));
 
+    if (unused == NULL)
+        unused = skip_reserved(call, LIST_FIRST(&peer->idle));
     if (unused == NULL)
         return false;
     client_conn_close(unused);
@@ -266,10 +306,16 @@ static bool peer_has_room(struct client_peer *peer)
 /* A call that fits on a channel takes a connection of its own only while no channel can be opened. */
 static struct client_conn *find_idle(const struct http_call *call)
 {
-    struct client_conn *conn;
-    LIST_FOREACH(conn, &call->peer->idle, link)
+    struct client_conn *conn = call->peer->reserved;
+
+    if (call->is_urgent && conn != NULL && conn->state == CONN_IDLE)
+        return conn;
+    LIST_FOREACH(conn, &call->peer->idle, link) {
+        if (!may_use(call, conn))
+            continue;
         if (mux_is_channel(&conn->sock) ? call->multiplex : !call->multiplex || call->peer->mux == NULL)
             return conn;
+    }
     return NULL;
 }
 
@@ -302,17 +348,18 @@ static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
     struct client_conn *idle = call->fresh ? NULL : find_idle(call);
+    struct client_conn *abandoned = skip_reserved(call, LIST_FIRST(&peer->abandoned));
     if (await_offer(call))
         return false;
     if (idle != NULL) {
         client_conn_use(idle, call);
         return true;
     }
-    if (!LIST_EMPTY(&peer->abandoned) && !call->fresh && (!call->multiplex || peer->mux == NULL)) {
-        client_conn_adopt(LIST_FIRST(&peer->abandoned), call);
+    if (abandoned != NULL && !call->fresh && (!call->multiplex || peer->mux == NULL)) {
+        client_conn_adopt(abandoned, call);
         return true;
     }
-    if (!peer_has_room(peer))
+    if (!peer_has_room(call))
         return false;
     client_conn_open(peer, call);
     return true;
@@ -398,7 +445,7 @@ static void on_again(struct wheel_node *node)
     call->wait_ms = 0;
     call->status = 0;
     client_silence_restart(call);
-    if (line_first(call->peer) != NULL || !call_place(call))
+    if (must_queue(call) || !call_place(call))
         line_push(call->peer, call);
 }
 
@@ -537,6 +584,7 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->on_progress = req->on_progress;
     call->on_interim = req->on_interim;
     call->asks_progress = req->asks_progress;
+    call->is_urgent = req->is_urgent;
     call->has_slot = false;
     call->patient_until_ms = patient_until_ms(c, req);
     call->retried = false;
@@ -555,9 +603,8 @@ int http_call_start(struct http_client *c, const struct http_call_request *req, 
     call->ticket.cost = FAIR_SEEK_COST + call->send_bytes;
     claim_slot(call, req);
     client_silence_start(call, req);
-    /* Those in line come first: a call that is started while one ends must not overtake them. */
-    if (call->lacks_slot || line_first(peer) != NULL || !call_place(call)) {
-        if (c->waiting >= c->o.max_waiting) {
+    if (must_queue(call) || !call_place(call)) {
+        if (c->waiting >= c->o.max_waiting && !call->is_urgent) {
             rc = DFS_EBUSY;
             goto fail;
         }

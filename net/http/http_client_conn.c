@@ -74,6 +74,8 @@ static void all_remove(struct client_conn *conn)
         conn->client->all_conns = conn->all_next;
     if (conn->all_next != NULL)
         conn->all_next->all_prev = conn->all_prev;
+    if (conn->peer->reserved == conn)
+        conn->peer->reserved = NULL;
     conn->peer->conns--;
     conn->client->stats.open--;
 }
@@ -219,6 +221,8 @@ static void conn_bind(struct client_conn *conn, struct http_call *call)
     conn->call = call;
     call->conn = conn;
     call->state = CALL_ON_CONN;
+    if (call->is_urgent && conn->peer->reserved == NULL)
+        conn->peer->reserved = conn;
 }
 
 void client_conn_use(struct client_conn *conn, struct http_call *call)

@@ -85,7 +85,7 @@ struct http_call {
     enum http_method method;
     bool fresh, retried, patient;
     void (*on_interim)(void *arg);
-    bool asks_progress;
+    bool asks_progress, is_urgent;
     bool lacks_slot, has_slot; /* of a large call */
     bool has_body, body_is_form;
     bool multiplex; /* it fits on a channel, and offers to multiplex any other connection */
@@ -155,6 +155,7 @@ struct client_peer {
     uint64_t next_offer_ms;
     uint32_t conns;         /* a channel counts as one */
     LIST_HEAD(, client_conn) idle; /* most recently used first */
+    struct client_conn *reserved;  /* for urgent calls, and beyond the limit; or NULL */
     LIST_HEAD(, client_conn) abandoned; /* their calls have ended, and their TLS handshakes continue */
     /* Tenants take turns here too, or the calls of a busy one would keep the others from the queues of the disks. */
     struct fair_queue line, slot_line;

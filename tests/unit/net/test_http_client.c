@@ -626,6 +626,40 @@ static void test_tenants_take_turns_in_line(void **state)
     assert_non_null(strstr(light.request_text, "X-Dfs-Tenant: disk:light\r\n"));
 }
 
+static void start_urgent(struct probe *p, const char *path)
+{
+    struct http_call_request r = request(p, HTTP_GET, path);
+
+    r.is_urgent = true;
+    assert_int_equal(start_request(p, &r), 0);
+}
+
+static void test_urgent_calls_keep_a_connection(void **state)
+{
+    (void)state;
+    http_client_free(client);
+    new_client(1, 10);
+    for (unsigned round = 0; round < 2; round++) {
+        struct probe stuck[3] = {0}, urgent[2] = {0};
+
+        for (size_t i = 0; i < ARRAY_LEN(stuck); i++)
+            start(&stuck[i], HTTP_GET, "/hang");
+        pending = 0; /* the loop runs until the urgent calls have ended */
+        for (size_t i = 0; i < ARRAY_LEN(urgent); i++)
+            start_urgent(&urgent[i], "/slow/1");
+        run();
+        assert_int_equal(urgent[0].status, 200);
+        assert_int_equal(urgent[1].status, 200);
+        assert_int_equal(urgent[1].others_pending, 0);
+        assert_int_equal(http_client_stats(client).waiting, ARRAY_LEN(stuck) - 1);
+        assert_int_equal(http_client_stats(client).connects, 2 + round);
+        pending = ARRAY_LEN(stuck) + 1;
+        for (size_t i = ARRAY_LEN(stuck); i-- > 0;)
+            http_call_cancel(stuck[i].call);
+    }
+    pending = 0;
+}
+
 static void set_read_key(const char *key)
 {
     struct token_settings none = {.key.text = "", .other_key.text = ""};
@@ -1150,6 +1184,7 @@ int main(void)
         T(test_silence),
         T(test_line_at_a_silent_server),
         T(test_tenants_take_turns_in_line),
+        T(test_urgent_calls_keep_a_connection),
         T(test_token_after_the_line),
         T(test_other_deadline),
         T(test_small_reads),
