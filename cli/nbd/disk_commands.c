@@ -131,21 +131,18 @@ static int limit_disk(struct invocation *v)
 
     if (rc != 0)
         return rc;
-    struct register_call call = {.op = REGISTER_LIMIT, .reg = {.id = found.reg.id, .limit = found.reg.limit}};
-
-    if (o->sets_rate)
-        call.reg.limit.bytes_per_s = o->rate_bytes;
-    if (o->sets_iops)
-        call.reg.limit.iops = o->iops;
-    struct rate_limit limit = call.reg.limit;
+    struct register_call call = {.op = REGISTER_LIMIT,
+                                 .reg = {.id = found.reg.id, .limit = {o->rate_bytes, o->iops}},
+                                 .keeps_rate = !o->sets_rate,
+                                 .keeps_iops = !o->sets_iops};
 
     rc = journal_admin_call(&v->admin, &call);
     if (rc == DFS_EINVAL)
         journal_admin_fail(&v->admin, rc, "the leader runs a version without limits of disks: upgrade all masters first");
     if (rc != 0)
         return cannot(v, rc, "limit");
-    printf("the limit of '%s' is now: %s\n", v->subject, limit_describe(limit).text);
-    if (rate_limit_is_set(limit) && found.report.clients != 0 && !found.report.knows_limits)
+    printf("the limit of '%s' is now: %s\n", v->subject, limit_describe(call.reg.limit).text);
+    if (rate_limit_is_set(call.reg.limit) && found.report.clients != 0 && !found.report.knows_limits)
         tool_complain(v->tool, "warning: the gateway %s runs an earlier release, and ignores the limit", found.reg.address);
     return 0;
 }

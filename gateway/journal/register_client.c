@@ -108,6 +108,8 @@ static void encode_request(const struct register_call *call, struct text_buffer 
         .release = call->release,
         .drop_name = call->drop_name,
         .is_poll = call->is_poll,
+        .keeps_rate = call->keeps_rate,
+        .keeps_iops = call->keeps_iops,
         .attachment = call->attachment,
         .gateway = call->gateway,
         .wanted_bytes = call->wanted_bytes,

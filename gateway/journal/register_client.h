@@ -14,7 +14,7 @@
 struct register_call {
     enum register_op op;
     struct journal_register reg; /* afterwards the current register, also with DFS_EBUSY, DFS_ESTALE and DFS_EEXIST */
-    bool force, release, drop_name;
+    bool force, release, drop_name, keeps_rate, keeps_iops;
     bool is_poll; /* a GET or LIST that is repeated anyway: the response may be a second old, and costs no flush */
     enum attachment_event attachment;
     struct gateway_name gateway;

@@ -203,8 +203,12 @@ static int reject(struct journal_call *call, int rc)
 static struct journal_change change_of(const struct journal_call *call, enum journal_action action)
 {
     const struct journal_message *request = &call->request;
-    struct journal_change change = {
-        .action = action, .reg = request->reg, .release = request->release, .drop_name = request->drop_name};
+    struct journal_change change = {.action = action,
+                                    .reg = request->reg,
+                                    .release = request->release,
+                                    .drop_name = request->drop_name,
+                                    .keeps_rate = request->keeps_rate,
+                                    .keeps_iops = request->keeps_iops};
 
     change.reg.attachment.serial = 0; /* only the leader computes an attachment */
     return change;

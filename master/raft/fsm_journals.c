@@ -87,6 +87,13 @@ static void code_content_collections(struct codec *c, char s3[JOURNAL_NAME_MAX],
     codec_require(c, (has_fs ? fs : s3)[0] != '\0');
 }
 
+static void code_limit_change(struct codec *c, struct journal_change *change)
+{
+    code_limit(c, &change->reg.limit);
+    codec_bool(c, &change->keeps_rate);
+    codec_bool(c, &change->keeps_iops);
+}
+
 void journal_change_code(struct codec *c, struct journal_change *change)
 {
     uint8_t action = (uint8_t)change->action;
@@ -102,7 +109,7 @@ void journal_change_code(struct codec *c, struct journal_change *change)
     if (action == JOURNAL_TAKE || action == JOURNAL_ATTACH)
         code_attachment(c, &change->reg.attachment);
     else if (action == JOURNAL_LIMIT)
-        code_limit(c, &change->reg.limit);
+        code_limit_change(c, change);
     else
         code_content_collections(c, change->s3_collection, change->fs_collection);
 }
@@ -226,6 +233,16 @@ static int check_enable(const struct fsm_journals *j, const struct journal_chang
     return !fsm_journals_enabled(j) || names_s3 || names_fs ? DFS_EAGAIN : 0;
 }
 
+/* The parts that stay are taken when the entry is applied, so that concurrent changes of different parts both last. */
+static struct rate_limit changed_limit(struct rate_limit limit, const struct journal_change *change)
+{
+    if (!change->keeps_rate)
+        limit.bytes_per_s = change->reg.limit.bytes_per_s;
+    if (!change->keeps_iops)
+        limit.iops = change->reg.limit.iops;
+    return limit;
+}
+
 static int check_register(const struct fsm_journals *j, const struct journal_change *change)
 {
     const struct journal_register *want = &change->reg, *have = fsm_journals_find(j, want->id);
@@ -253,7 +270,7 @@ static int check_register(const struct fsm_journals *j, const struct journal_cha
     case JOURNAL_LIMIT:
         if (have == NULL)
             return DFS_ENOTFOUND;
-        return rate_limit_equals(have->limit, want->limit) ? 0 : DFS_EAGAIN;
+        return rate_limit_equals(have->limit, changed_limit(have->limit, change)) ? 0 : DFS_EAGAIN;
     case JOURNAL_REMOVE:
         if (have == NULL) /* remembering the id fences a JOURNAL_CREATE that is still to come */
             return !fsm_journals_enabled(j) || was_removed(j, want->id) ? 0 : DFS_EAGAIN;
@@ -420,7 +437,7 @@ int fsm_journals_apply(struct fsm_journals *j, const struct journal_change *chan
         commit(&j->all[at].reg, change);
         break;
     case JOURNAL_LIMIT:
-        j->all[at].reg.limit = change->reg.limit;
+        j->all[at].reg.limit = changed_limit(j->all[at].reg.limit, change);
         break;
     case JOURNAL_REMOVE:
         remove_register(j, change->reg.id);

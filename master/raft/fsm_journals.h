@@ -49,13 +49,13 @@ enum journal_action {
     JOURNAL_REBUILD_END,
     JOURNAL_RENAME, /* as JOURNAL_COMMIT, and reg.name; from FEATURE_FILE_SYSTEMS on */
     JOURNAL_ATTACH, /* reg: id, epoch, attachment, which replaces the one whose serial is one less; likewise */
-    JOURNAL_LIMIT,  /* reg: id, limit; from FEATURE_DISK_LIMITS on */
+    JOURNAL_LIMIT,  /* reg: id, limit; keeps_rate, keeps_iops; from FEATURE_DISK_LIMITS on */
 };
 
 struct journal_change {
     enum journal_action action;
     struct journal_register reg;
-    bool release, drop_name;
+    bool release, drop_name, keeps_rate, keeps_iops;
     char log_collection[JOURNAL_NAME_MAX], data_collection[JOURNAL_NAME_MAX];
     char s3_collection[JOURNAL_NAME_MAX], fs_collection[JOURNAL_NAME_MAX];
 };

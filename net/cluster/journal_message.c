@@ -181,6 +181,8 @@ static const struct field request_fields[] = {
     FIELD(journal_message, drop_name, "dropName", FLAG),
     FIELD(journal_message, is_poll, "poll", FLAG),
     FIELD(journal_message, wanted_bytes, "wantedBytes", U64),
+    FIELD(journal_message, keeps_rate, "keepRate", FLAG),
+    FIELD(journal_message, keeps_iops, "keepIops", FLAG),
     FIELD(journal_message, attachment, "attachment", U32),
     FIELD(journal_message, reg.attachment.serial, "serial", U64),
     FIELD(journal_message, gateway.id, "gatewayId", ID),

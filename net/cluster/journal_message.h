@@ -50,7 +50,7 @@ enum register_op {
     REGISTER_REBUILD_END,   /* drops the registers that were not put, and accepts calls again.  DFS_ESTALE: begin again */
     REGISTER_RENAME, /* a COMMIT that also sets reg.name.  With the id 0, it only raises the feature version and looks for the name.
                       * DFS_EEXIST, DFS_ESTALE */
-    REGISTER_LIMIT,  /* reg: id, limit.  DFS_ENOTFOUND */
+    REGISTER_LIMIT,  /* reg: id, limit; keeps_rate, keeps_iops.  DFS_ENOTFOUND */
     REGISTER_RECLAIM, /* wanted_bytes: for a few seconds, volume servers free so much garbage for file systems */
 };
 
@@ -87,7 +87,7 @@ struct journal_message {
 
     /* Only in requests. */
     enum register_op op;
-    bool force, release, drop_name, is_poll;
+    bool force, release, drop_name, is_poll, keeps_rate, keeps_iops;
     enum attachment_event attachment;
     struct gateway_name gateway;
     uint64_t wanted_bytes;

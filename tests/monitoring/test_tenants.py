@@ -100,6 +100,13 @@ def a_disk(c):
     c.ok('top names the gateway that has died', 'no report from NBD gateway' in s.must('top'))
 
 
+def concurrent_changes(c):
+    s.must('nbd', 'create', 'shared', '-size=1m')
+    for number in range(1, 6):
+        list(pool.map(lambda option: s.must('nbd', 'set', 'shared', option), [f'-rate={number}m', f'-iops={number}']))
+        c.equal('both last', shown_limit('nbd', 'info', 'shared'), (number * MIB, number))
+
+
 def new_mount():
     key_file = os.path.join(temp_dir(), 'mount.key')
     s.must('fs', 'key', 'new', 'home/alice', f'-keyFile={key_file}')
@@ -143,5 +150,5 @@ checks = Checks()
 OPTIONS = ['-fs', f'-fs.port.peer={free_port()}', '-s3.loops=2', '-s3.partitions=1', f'-volume.journalDir={temp_dir()}']
 with S3Server(o.dfs, OPTIONS).up() as s, s.client() as s3, concurrent.futures.ThreadPoolExecutor() as pool:
     s3.put(s3.create_bucket('free'), 'k', b'content').must()
-    run_cases(checks, [a_bucket, a_key, a_disk, a_subvolume, bad_input, a_restart])
+    run_cases(checks, [a_bucket, a_key, a_disk, concurrent_changes, a_subvolume, bad_input, a_restart])
 checks.done()
