@@ -134,6 +134,8 @@ static void take_root(struct pin_set *s, uint32_t index, uint32_t *partition_run
         complain(s, j, why);
     p->is_pinned = j->rc == 0;
     p->root = j->read.root;
+    if (!p->root.is_removed)
+        p->root.limit = j->reg.limit;
     j->read.root = (struct journal_root){0};
 }
 

@@ -115,6 +115,7 @@ static int register_root(struct journal_restore *r, struct journal_root *root)
         note_damage(r, root);
     if (rc == 0)
         rc = new_root_store(root, true, &access, &journal.reg);
+    journal.reg.limit = root->limit;
     if (journal_kind_is_map(root->kind))
         memcpy(root->kind == JOURNAL_KIND_FS ? registers->fs_collection : registers->s3_collection, root->content_collection,
                JOURNAL_NAME_MAX);

@@ -10,8 +10,10 @@
 
 #define MAGIC       "DFSSAVED"
 #define MAGIC_BYTES 8u
-#define FORMAT      1u
 #define HEAD_BYTES  (16u + JOURNAL_NAME_MAX)
+#define LIMIT_BYTES 16u
+
+enum saved_format { FORMAT_PLAIN = 1, FORMAT_WITH_LIMITS };
 
 /* ---- the set ---- */
 
@@ -125,7 +127,16 @@ static void put_part(struct output *o, int rc, const struct bytes *part)
     free((void *)(uintptr_t)part->p);
 }
 
-static void put_journal(struct output *o, const struct journal_root *root)
+static void put_limit(struct output *o, struct rate_limit limit)
+{
+    char bytes[LIMIT_BYTES];
+
+    be64_put(bytes, limit.bytes_per_s);
+    be64_put(bytes + 8, limit.iops);
+    put(o, bytes_of(bytes, sizeof bytes));
+}
+
+static void put_journal(struct output *o, const struct journal_root *root, enum saved_format format)
 {
     struct journal_root bare = *root;
     struct bytes part;
@@ -139,20 +150,32 @@ static void put_journal(struct output *o, const struct journal_root *root)
         put_part(o, dead_list_encode(root, root->dead.v + at, count, &part), &part);
     }
     put_u32(o, 0);
+    if (format == FORMAT_WITH_LIMITS)
+        put_limit(o, root->limit);
+}
+
+/* Release 0.5.0 reads only the first format. */
+static enum saved_format format_of(const struct saved_journals *s)
+{
+    for (uint32_t i = 0; i < s->count; i++)
+        if (rate_limit_is_set(s->roots[i].limit))
+            return FORMAT_WITH_LIMITS;
+    return FORMAT_PLAIN;
 }
 
 int saved_journals_encode(const struct saved_journals *s, struct bytes *out)
 {
     char collection[JOURNAL_NAME_MAX] = {0};
+    enum saved_format format = format_of(s);
     struct output o = {0};
 
     memcpy(collection, s->collection, strnlen(s->collection, sizeof collection - 1));
     put(&o, BYTES_LIT(MAGIC));
-    put_u32(&o, FORMAT);
+    put_u32(&o, format);
     put_u32(&o, s->count);
     put(&o, bytes_of(collection, sizeof collection));
     for (uint32_t i = 0; i < s->count; i++)
-        put_journal(&o, &s->roots[i]);
+        put_journal(&o, &s->roots[i], format);
     if (o.rc == 0)
         put_u32(&o, crc32c(0, o.p, o.n));
     if (o.rc == 0)
@@ -189,7 +212,16 @@ static int take_dead_list(struct bytes part, struct journal_root *root)
     return rc;
 }
 
-static int take_journal(struct bytes *in, struct saved_journals *s)
+static int take_limit(struct bytes *in, struct rate_limit *out)
+{
+    if (in->n < LIMIT_BYTES)
+        return DFS_ECORRUPT;
+    *out = (struct rate_limit){be64_get(in->p), be64_get(in->p + 8)};
+    *in = bytes_of(in->p + LIMIT_BYTES, in->n - LIMIT_BYTES);
+    return out->bytes_per_s < JOURNAL_NUMBER_END && out->iops < JOURNAL_NUMBER_END ? 0 : DFS_ECORRUPT;
+}
+
+static int take_journal(struct bytes *in, enum saved_format format, struct saved_journals *s)
 {
     struct journal_root root = {0};
     struct bytes part;
@@ -205,6 +237,8 @@ static int take_journal(struct bytes *in, struct saved_journals *s)
         rc = journal_pins_decode(&root, part, &root.pins);
     while (rc == 0 && (rc = take_part(in, &part)) == 0 && part.n != 0)
         rc = take_dead_list(part, &root);
+    if (rc == 0 && format == FORMAT_WITH_LIMITS)
+        rc = take_limit(in, &root.limit);
     if (rc == 0)
         rc = saved_journals_add(s, &root);
     journal_root_release(&root);
@@ -218,12 +252,14 @@ int saved_journals_decode(struct bytes in, struct saved_journals *out)
     *out = (struct saved_journals){0};
     if (in.n < HEAD_BYTES + 4 || !saved_journals_recognize(in) || be32_get(in.p + in.n - 4) != crc32c(0, in.p, in.n - 4))
         return DFS_ECORRUPT;
-    if (be32_get(in.p + MAGIC_BYTES) != FORMAT)
+    uint32_t format = be32_get(in.p + MAGIC_BYTES);
+
+    if (format != FORMAT_PLAIN && format != FORMAT_WITH_LIMITS)
         return DFS_EVERSION;
     struct bytes rest = bytes_of(in.p + HEAD_BYTES, in.n - HEAD_BYTES - 4);
     memcpy(out->collection, in.p + HEAD_BYTES - JOURNAL_NAME_MAX, JOURNAL_NAME_MAX - 1);
     for (uint32_t count = be32_get(in.p + MAGIC_BYTES + 4); count > 0 && rc == 0; count--)
-        rc = take_journal(&rest, out);
+        rc = take_journal(&rest, format, out);
     if (rc == 0 && rest.n != 0)
         rc = DFS_ECORRUPT;
     if (rc != 0)

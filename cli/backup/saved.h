@@ -3,11 +3,12 @@
  *
  * OFFSET SIZE MEANING (big endian)
  *      0    8 "DFSSAVED"
- *      8    4 format, 1
+ *      8    4 format: 2 if a disk has a limit, and otherwise 1
  *     12    4 the number of journals
  *     16  128 the log collection, padded with NUL
  *    144      for each journal: its root, its pin table and its dead lists, as in root.h.  Each is preceded by its length in 4
- *             bytes, and a length of 0 ends the dead lists
+ *             bytes, and a length of 0 ends the dead lists.  In format 2, its bytes and its operations per second follow, in 8
+ *             bytes each
  *    end    4 CRC-32C of all bytes before
  *
  * Any thread.  Only reading and loading block. */

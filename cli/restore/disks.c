@@ -63,6 +63,21 @@ static void print_omitted_snapshots(const struct worker *w, const struct journal
                    w->run->options->dry_run ? "would leave out" : "left out", root->name, root->pins.v[i].name);
 }
 
+static int restore_limit(struct journal_admin *admin, const char *name, struct rate_limit limit)
+{
+    struct register_call found;
+
+    if (!rate_limit_is_set(limit))
+        return 0;
+    int rc = journal_admin_get(admin, 0, name, &found);
+
+    if (rc == 0)
+        rc = journal_admin_call(admin, &(struct register_call){.op = REGISTER_LIMIT, .reg = {.id = found.reg.id, .limit = limit}});
+    if (rc != 0)
+        return journal_admin_fail(admin, rc, "the disk is restored, but without its limit: %s", admin->error);
+    return 0;
+}
+
 static int restore(struct worker *w)
 {
     const struct tool_options *o = w->run->options;
@@ -76,6 +91,8 @@ static int restore(struct worker *w)
     if (rc != 0)
         return rc;
     const char *name = o->restore_to[0] != '\0' ? o->restore_to + strlen(DISK_SCHEME) : source.disk;
+    struct rate_limit limit = root->limit;
+
     worker_set_name(w, DISK_SCHEME "%s", name);
     rc = journal_admin_get(copy.admin, 0, name, &found);
     if (rc != 0 && rc != DFS_ENOTFOUND)
@@ -84,6 +101,7 @@ static int restore(struct worker *w)
         if (!o->overwrite)
             return worker_reject(w, "the disk already exists: use -overwrite or -to");
         copy.replaced_id = found.reg.id;
+        limit = found.reg.limit; /* it is newer than the saved one */
         rc = check_replaceable(w, found.reg.id);
         if (rc != 0)
             return rc;
@@ -97,6 +115,8 @@ static int restore(struct worker *w)
     progress_init(&copy.bar, stderr);
     rc = disk_restore(&copy, w->run->reader, &source, name);
     progress_clear(&copy.bar);
+    if (rc == 0)
+        rc = restore_limit(copy.admin, name, limit);
     if (rc != 0)
         return worker_call_failed(w);
     worker_count_restored(w, copy.copied_bytes);

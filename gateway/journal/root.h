@@ -106,6 +106,8 @@ struct journal_root {
     /* The pins are in a needle of their own, which is written only when they change. */
     struct fid pin_table;
     struct journal_pins pins; /* ignored by journal_root_encode(), and empty after journal_root_decode() */
+
+    struct rate_limit limit; /* that of the register; no needle has it, but a backup saves it with the root */
 };
 
 /* Encodes or decodes a root. */

@@ -27,13 +27,21 @@ int seed_add_volume(struct fsm *state, uint32_t volume_id, const char *collectio
     return rc;
 }
 
+static enum feature_version feature_version_of(const struct fsm_journals *j)
+{
+    for (uint32_t i = 0; i < j->count; i++)
+        if (rate_limit_is_set(j->all[i].reg.limit))
+            return FEATURE_DISK_LIMITS;
+    if (j->fs_collection[0] != '\0')
+        return FEATURE_FILE_SYSTEMS;
+    return fsm_journals_enabled(j) ? FEATURE_JOURNALS : FEATURE_SETS;
+}
+
 /* The log goes first, because a master starts from a log without `state`, but takes `state` without a log for a loss. */
 static int write_state(struct state_dir *f, struct fsm *state)
 {
-    uint32_t least = fsm_journals_enabled(&state->journals) ? FEATURE_JOURNALS : FEATURE_SETS;
+    enum feature_version least = feature_version_of(&state->journals);
 
-    if (state->journals.fs_collection[0] != '\0')
-        least = FEATURE_FILE_SYSTEMS;
     state->feature_version = (uint32_t)max_u64(least, fsm_policies_feature_version(&state->policies));
     cluster_key_generate(state->ids.cluster_key);
     safety_margin_apply(&state->ids);

@@ -162,6 +162,29 @@ def a_rolled_back_disk_is_restored_without_the_trash(c, mode):
         c.equal('nothing is left', (disks.ls()['Removed'], live_needles(s.volume_nodes)), ([], {}))
 
 
+def limits_are_restored(c, mode):
+    def limits():
+        return {d['Name']: (d['RateBytes'], d['Iops']) for d in disks.ls()['Disks']}
+
+    def restore_disk(*options):
+        status, text = run([o.dfs, 'restore', f'-master={s.masters}', *options, directory, 'nbd://vm'], PATIENCE_S)
+        c.ok(f'the disk is restored with {options}', status == 0, text)
+
+    directory = temp_dir()
+    with cluster() as (s, disks, _):
+        for name in 'vm', 'free':
+            disks.create(name, SIZE)
+        backed_up(c, mode, s, directory)
+        disks.must('set', '-rate=1m', '-iops=7', 'vm')
+        backed_up(c, mode, s, directory)
+    with restored(c, directory) as (s, disks, _, _):
+        c.equal('with the cluster', limits(), {'vm': (1 << 20, 7), 'free': (0, 0)})
+        disks.must('set', '-iops=8', 'vm')
+        restore_disk('-to=nbd://copy')
+        restore_disk('-overwrite')
+        c.equal('with a disk, unless that replaces one', limits(), {'vm': (1 << 20, 8), 'copy': (1 << 20, 7), 'free': (0, 0)})
+
+
 def a_broken_disk_keeps_its_previous_state(c, mode):
     directory, broken, intact = temp_dir(), History(BLOCKS), History(BLOCKS, 2)
     with cluster() as (s, disks, gateway):
@@ -284,7 +307,7 @@ def a_restored_volume_rolls_back_no_disk_of_a_running_cluster(c, mode, restored_
 
 checks = Checks()
 run_cases(checks, in_both_modes(
-    busy_disks_are_restored_crash_consistent, an_interrupted_run_leaves_the_previous_state,
+    busy_disks_are_restored_crash_consistent, an_interrupted_run_leaves_the_previous_state, limits_are_restored,
     a_broken_disk_keeps_its_previous_state, pins_belong_to_their_directory, a_removed_disk_is_freed_by_the_next_run,
     a_disk_that_has_lost_data_keeps_its_previous_state, a_rolled_back_disk_is_restored_without_the_trash,
     (a_restored_volume_rolls_back_no_disk_of_a_running_cluster, needles_of_this_restore),

@@ -51,7 +51,7 @@ static void a_root_returns_to_its_pin(void **state)
     journal_root_release(&root);
 }
 
-static struct bytes encoded(uint32_t dead_runs)
+static struct bytes encoded(uint32_t dead_runs, struct rate_limit limit)
 {
     struct saved_journals saved = {.collection = "dfs-log"};
     struct journal_root root = busy_root();
@@ -60,6 +60,7 @@ static struct bytes encoded(uint32_t dead_runs)
     for (uint32_t i = 0; i < dead_runs; i++)
         add_dead(&root, 100 + i, 2, 4);
     root_roll_back(&root, &root.pins.v[1]);
+    root.limit = limit;
     assert_int_equal(saved_journals_add(&saved, &root), 0);
     assert_int_equal(saved_journals_encode(&saved, &file), 0);
     saved_journals_release(&saved);
@@ -68,7 +69,7 @@ static struct bytes encoded(uint32_t dead_runs)
 
 static void several_dead_lists_are_kept(void **state)
 {
-    struct bytes file = encoded(DEAD_LIST_RUNS_MAX + 1);
+    struct bytes file = encoded(DEAD_LIST_RUNS_MAX + 1, (struct rate_limit){0});
     struct saved_journals saved;
 
     (void)state;
@@ -83,13 +84,26 @@ static void several_dead_lists_are_kept(void **state)
     free((void *)(uintptr_t)file.p);
 }
 
-static void damage_is_rejected(void **state)
+static void only_a_limit_needs_the_second_format(void **state)
 {
-    struct bytes file = encoded(2);
+    (void)state;
+    for (uint64_t iops = 0; iops <= 1; iops++) {
+        struct bytes file = encoded(2, (struct rate_limit){.iops = iops});
+        struct saved_journals saved;
+
+        assert_int_equal(be32_get(file.p + 8), 1 + iops);
+        assert_int_equal(saved_journals_decode(file, &saved), 0);
+        assert_int_equal(saved.roots[0].limit.iops, iops);
+        saved_journals_release(&saved);
+        free((void *)(uintptr_t)file.p);
+    }
+}
+
+static void reject_all_damage(struct bytes file)
+{
     char *p = (char *)(uintptr_t)file.p;
     struct saved_journals saved;
 
-    (void)state;
     for (size_t i = 0; i < file.n; i++) {
         p[i] ^= 1;
         assert_int_equal(saved_journals_decode(file, &saved), DFS_ECORRUPT);
@@ -102,11 +116,19 @@ static void damage_is_rejected(void **state)
     free(p);
 }
 
+static void damage_is_rejected(void **state)
+{
+    (void)state;
+    reject_all_damage(encoded(2, (struct rate_limit){0}));
+    reject_all_damage(encoded(2, (struct rate_limit){1, 2}));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_root_returns_to_its_pin),
         cmocka_unit_test(several_dead_lists_are_kept),
+        cmocka_unit_test(only_a_limit_needs_the_second_format),
         cmocka_unit_test(damage_is_rejected),
     };
 
