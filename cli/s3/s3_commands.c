@@ -204,7 +204,34 @@ static const char *right_to(const S3__AccessKey *key, uint64_t bucket)
     return s3_right_name(key->permits[at]->right);
 }
 
-static void show_key(struct command_run *run, const S3__AccessKey *key, const S3__Result *buckets, int width)
+struct key_columns {
+    int name_width;
+    int limit_width; /* 0: no key has a limit, and there is no such column */
+};
+
+static struct key_columns measure_key_columns(const S3__Result *keys)
+{
+    size_t name_width = strlen("NAME"), limit_width = 0;
+
+    for (size_t i = 0; i < keys->n_access_keys; i++) {
+        struct rate_limit limit = limit_of_key(keys->access_keys[i]);
+
+        name_width = max_u64(name_width, strlen(keys->access_keys[i]->name));
+        if (rate_limit_is_set(limit))
+            limit_width = max_u64(limit_width, strlen(limit_describe(limit).text));
+    }
+    return (struct key_columns){(int)name_width, (int)limit_width};
+}
+
+/* Prints the columns before the rights. */
+static void print_key_cells(struct key_columns columns, const char *name, const char *id, const char *limit)
+{
+    printf("%-*s  %-20s ", columns.name_width, name, id);
+    if (columns.limit_width != 0)
+        printf(" %-*s ", columns.limit_width, limit);
+}
+
+static void show_key(struct command_run *run, const S3__AccessKey *key, const S3__Result *buckets, struct key_columns columns)
 {
     bool as_text = !run->options->json;
     const char *right;
@@ -215,7 +242,9 @@ static void show_key(struct command_run *run, const S3__AccessKey *key, const S3
     jsonw_put_bool(&run->json, "HasPolicy", key->has_policy);
     jsonw_put_object(&run->json, "Rights");
     if (as_text)
-        printf("%-*s  %-20s %s%s", width, key->name, key->id,
+        print_key_cells(columns, key->name, key->id, limit_describe(limit_of_key(key)).text);
+    if (as_text)
+        printf("%s%s",
                key->trust != NULL ? " role"
                : key->admin       ? " admin"
                : key->may_create  ? " create"
@@ -228,8 +257,6 @@ static void show_key(struct command_run *run, const S3__AccessKey *key, const S3
         if (as_text)
             printf(" %s:%s", buckets->entries[i]->name, right);
     }
-    if (as_text && rate_limit_is_set(limit_of_key(key)))
-        printf(" (%s)", limit_describe(limit_of_key(key)).text);
     if (as_text)
         putchar('\n');
     jsonw_object_end(&run->json);
@@ -239,18 +266,19 @@ static void show_key(struct command_run *run, const S3__AccessKey *key, const S3
 static int show_keys(struct command_run *run)
 {
     S3__Result *keys = NULL, *buckets = NULL;
-    size_t width = strlen("NAME");
     int rc = list_keys(run, &keys);
 
     if (rc != 0 || (rc = list_entries(run, &buckets)) != 0)
         return rc;
-    for (size_t i = 0; i < keys->n_access_keys; i++)
-        width = max_u64(width, strlen(keys->access_keys[i]->name));
-    if (!run->options->json)
-        printf("%-*s  %-20s  %s\n", (int)width, "NAME", "ID", "RIGHTS");
+    struct key_columns columns = measure_key_columns(keys);
+
+    if (!run->options->json) {
+        print_key_cells(columns, "NAME", "ID", "LIMIT");
+        puts(" RIGHTS");
+    }
     jsonw_put_array(&run->json, "Keys");
     for (size_t i = 0; i < keys->n_access_keys; i++)
-        show_key(run, keys->access_keys[i], buckets, (int)width);
+        show_key(run, keys->access_keys[i], buckets, columns);
     jsonw_array_end(&run->json);
     return 0;
 }

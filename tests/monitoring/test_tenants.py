@@ -61,6 +61,7 @@ def a_bucket(c):
 
 def a_key(c):
     with s.client(s.new_key('job', free='write')) as job:
+        c.equal('without limits, the list has no column for them', s.must('s3', 'key', 'list').split()[:3], ['NAME', 'ID', 'RIGHTS'])
         s.must('s3', 'key', 'set', 'job', '-iops=5')
         takes(c, 'its requests', 15, lambda: job.get('free', 'k').must(), 80)
         c.ok('top has its rate', 4 <= top('key')['key:job']['ReadsPerSecond'] <= 6, top('key'))
@@ -143,7 +144,10 @@ def a_restart(c):
     s.kill().up()
     c.equal('the disk', shown_limit('nbd', 'info', 'vm'), (1 << 30, 0))
     c.equal('the subvolume', shown_limit('fs', 'info', 'home/alice'), (0, 5))
-    c.ok('the key', '(5 IOPS)' in s.must('s3', 'key', 'list'))
+    head, *rows = s.must('s3', 'key', 'list').splitlines()
+    row, = (x for x in rows if x.startswith('job '))
+    c.equal('the key, in its columns', row[head.index('LIMIT'):head.index('RIGHTS')].strip(), '5 IOPS')
+    c.equal('and its rights', row[head.index('RIGHTS'):], 'free:write')
 
 
 checks = Checks()
