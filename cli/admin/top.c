@@ -93,7 +93,8 @@ int tool_top(const struct tool_options *o)
     status = show(&a, is_live);
     while (status == 0 && is_live) {
         clock_sleep_ms(REDRAW_MS);
-        status = show(&a, is_live);
+        (void)show(&a, is_live); /* an election ends, and load is most interesting just then */
+        status = ferror(stdout) ? 1 : 0;
     }
     admin_close(&a);
     return status;

@@ -1,9 +1,13 @@
 /* Builds and checks the names of tenants. */
 #include "net/load/tenant.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "net/sys/rand.h"
+
+#define HASH_SUFFIX_BYTES sizeof "~0123456789abcdef"
 
 static const char *const prefixes[] = {
     [TENANT_BUCKET] = "bucket:",         [TENANT_DISK] = "disk:", [TENANT_SUBVOLUME] = "subvolume:", [TENANT_FS] = "fs:",
@@ -15,16 +19,32 @@ static bool is_allowed(char c)
     return c > ' ' && c <= '~';
 }
 
+static uint64_t hash_of(struct bytes name)
+{
+    uint64_t hash = name.n;
+
+    for (size_t at = 0; at < name.n; at += sizeof hash) {
+        uint64_t word = 0;
+
+        memcpy(&word, name.p + at, min_u64(sizeof word, name.n - at));
+        hash = rand_mix64(hash ^ word);
+    }
+    return hash;
+}
+
 const char *tenant_name(enum tenant_kind kind, struct bytes name, char out[TENANT_NAME_MAX])
 {
     char *end = stpcpy(out, prefixes[kind]);
+    size_t room = TENANT_NAME_MAX - 1 - (size_t)(end - out);
 
-    for (size_t i = 0; i < name.n && end < out + TENANT_NAME_MAX - 1; i++, end++) {
+    for (size_t i = 0; i < min_u64(name.n, room); i++, end++) {
         *end = name.p[i];
         if (!is_allowed(*end))
             *end = '?';
     }
     *end = '\0';
+    if (name.n > room) /* tenants with one name would share their turns and their limit */
+        snprintf(out + TENANT_NAME_MAX - HASH_SUFFIX_BYTES, HASH_SUFFIX_BYTES, "~%016" PRIx64, hash_of(name));
     return out;
 }
 
@@ -50,14 +70,5 @@ bool tenant_is_of_gateway(struct bytes name)
 
 uint64_t tenant_id(const char *name)
 {
-    size_t length = strlen(name);
-    uint64_t hash = length;
-
-    for (size_t at = 0; at < length; at += sizeof hash) {
-        uint64_t word = 0;
-
-        memcpy(&word, name + at, min_u64(sizeof word, length - at));
-        hash = rand_mix64(hash ^ word);
-    }
-    return hash;
+    return hash_of(bytes_str(name));
 }

@@ -3,9 +3,11 @@
 
 #include <stdio.h>
 
+#include "gateway/fs/base/call.h"
+
 const char *fs_tenant_name(const char *file_system, struct bytes subvolume, char out[TENANT_NAME_MAX])
 {
-    char path[TENANT_NAME_MAX];
+    char path[FS_SYSTEM_NAME_MAX + sizeof "/" + FS_SUBVOLUME_NAME_MAX];
 
     if (subvolume.n == 0)
         return tenant_name(TENANT_FS, bytes_str(file_system), out);

@@ -161,6 +161,10 @@ static void test_names(void **state)
     snprintf(overlong, sizeof overlong, "disk:%0200d", 0);
     assert_false(tenant_is_of_gateway(bytes_str(overlong)));
     assert_true(tenant_is_of_gateway(bytes_str(tenant_name(TENANT_FS, bytes_str(overlong), name))));
+    uint64_t first_id = tenant_id(name);
+
+    overlong[strlen(overlong) - 1] = '1';
+    assert_int_not_equal(tenant_id(tenant_name(TENANT_FS, bytes_str(overlong), name)), first_id);
     assert_false(tenant_is_of_gateway(BYTES_LIT(TENANT_REPAIR)));
     assert_false(tenant_is_of_gateway(BYTES_LIT("disk:a b")));
     assert_false(tenant_is_of_gateway(BYTES_NONE));
