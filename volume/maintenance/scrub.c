@@ -55,7 +55,6 @@ struct scrub {
     struct scrub_deps deps;
     _Atomic double days;
     _Atomic uint64_t period_ms; /* 0 = scrub only on request, or after a read has found an error */
-    _Atomic uint64_t period_since_ms; /* of the monotonic clock */
     _Atomic int watch_fd;
     pthread_mutex_t lock; /* also held for sets_report_scrub(), so that no report overwrites a later one */
     uint64_t passes, faulty_passes, read_bytes, repaired, last_s;
@@ -879,23 +878,32 @@ static uint64_t unverified_ms(const struct scrub_entry *e, uint64_t now_ms, uint
     return e->first_seen_ms != 0 ? now_ms - min_u64(now_ms, e->first_seen_ms) : 0;
 }
 
+static bool is_overdue(const struct scrub *s, const struct scrub_entry *e, uint64_t now_ms, uint64_t now_wall_ms)
+{
+    bool is_postponed = e->scrubbed_ms == 0 && e->setbacks == 0 && e->all_due_ms > now_ms; /* it is new, and still grows */
+
+    if (s->period_ms == 0 || unverified_ms(e, now_ms, now_wall_ms) <= s->period_ms || is_postponed)
+        return false;
+    return !e->is_superseded && !e->is_unmounted && is_in_use(s, e);
+}
+
 struct scrub_delay scrub_delay(struct scrub *s)
 {
     struct scrub_delay delay = {.period_ms = s->period_ms};
-    uint64_t since_ms = s->period_since_ms;
     uint64_t now_ms = clock_mono_ms(), now_wall_ms = wall_ms();
 
-    if (delay.period_ms == 0)
-        return delay;
     pthread_mutex_lock(&s->lock);
     for (const struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++)
         for (uint32_t i = 0; i < f->state_table.count; i++) {
-            const struct scrub_entry *e = &f->state_table.entries[i];
-            uint64_t age_ms = unverified_ms(e, now_ms, now_wall_ms);
-            uint64_t late_ms = min_u64(age_ms - min_u64(age_ms, delay.period_ms), now_ms - since_ms);
-            bool is_late = late_ms > max_u64(delay.period_ms / 10, LATE_MIN_MS);
+            struct scrub_entry *e = &f->state_table.entries[i];
 
-            if (!is_late || e->is_superseded || e->is_unmounted || !is_in_use(s, e))
+            if (!is_overdue(s, e, now_ms, now_wall_ms))
+                e->overdue_ms = 0;
+            else if (e->overdue_ms == 0)
+                e->overdue_ms = now_ms;
+            uint64_t late_ms = e->overdue_ms != 0 ? now_ms - min_u64(now_ms, e->overdue_ms) : 0;
+
+            if (late_ms <= max_u64(delay.period_ms / 10, LATE_MIN_MS))
                 continue;
             delay.volumes++;
             delay.longest_ms = max_u64(delay.longest_ms, late_ms);
@@ -932,8 +940,6 @@ void scrub_metrics(struct scrub *s, struct text_buffer *out)
 
 void scrub_set_days(struct scrub *s, double days)
 {
-    if (days < s->days || s->period_ms == 0)
-        s->period_since_ms = clock_mono_ms();
     s->days = days;
     s->period_ms = days > 0 ? (uint64_t)(days * 86400e3) + 1 : 0;
     if (days > 0 && s->watch_fd == -1)

@@ -77,8 +77,8 @@ struct scrub_faults scrub_faults(struct scrub *s);
 /* Whether that volume has such an error. Any thread. */
 bool scrub_has_faults(struct scrub *s, const struct volume_info *v);
 
-/* The volumes whose scrub is overdue by more than a tenth of -scrubDays. Time before the start of the server, or before
- * a change of that option, does not count. Any thread. */
+/* The volumes whose scrub is overdue by more than a tenth of -scrubDays. A delay counts from the call that first sees it, so
+ * a restart, a shorter period, a jump of the clock or a new mount causes none. Call it every few seconds. Any thread. */
 struct scrub_delay {
     uint32_t volumes;
     uint64_t longest_ms, period_ms;

@@ -27,6 +27,7 @@ struct scrub_entry {
 
     uint64_t all_due_ms, part_due_ms; /* of the monotonic clock; 0 = not due */
     uint64_t first_seen_ms;           /* of the same clock, if it was never scrubbed; 0 = no review yet */
+    uint64_t overdue_ms;              /* of the same clock: since when scrub_delay() has found it overdue; or 0 */
     uint32_t setbacks;                /* consecutive passes that failed or left errors */
     uint64_t failed_ms;               /* Unix time at which the last whole pass that failed began; 0 = none */
     struct scrub_part part;
