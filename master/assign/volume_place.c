@@ -51,7 +51,7 @@ static bool is_absent(const struct placing *p, const struct data_node *n)
         return n->away;
     if (n->draining || n->maintenance)
         return false;
-    return n->avoided != NULL || data_node_silence_ms(n, p->now_ms) >= GROWTH_ABSENT_MS ||
+    return data_node_is_avoided(n, p->disk_type) || data_node_silence_ms(n, p->now_ms) >= GROWTH_ABSENT_MS ||
            (has_failed_or_full_disk(n) && data_node_free_slots_on(n, p->disk_type) == 0);
 }
 
@@ -314,7 +314,7 @@ static void tally_node(struct tally *t, const struct placing *p, const struct da
         t->maintenance++;
     } else if (is_too_old(p, n)) {
         t->too_old++;
-    } else if (!data_node_takes_data(n)) {
+    } else if (!data_node_takes_data_on(n, p->disk_type)) {
         t->avoided++;
     } else if (data_node_disks(n, p->disk_type).max_volumes == 0 && n->max_volumes > 0) {
         t->other_type++;

@@ -27,6 +27,7 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
     CHECK_NO_OTHER_LOOP(a->controller->loop);
     l->disks_are_slow = b->disks_are_slow != 0;
     l->disks_are_fast = b->disks_are_fast != 0;
+    l->journal_dir_keeps_up = b->journal_dir_keeps_up != 0;
     l->unreachable_count = 0;
     for (size_t i = 0; i < b->n_unreachable && l->unreachable_count < ARRAY_LEN(l->unreachable); i++) {
         const struct data_node *n = topology_node_at(a->controller->topology, bytes_str(b->unreachable[i]));
@@ -300,11 +301,14 @@ void links_review(struct controller *k, void (*changed)(struct session *a))
         if (a == NULL)
             continue;
         enum exclusion next = next_exclusion(a);
+        bool is_exempt = next == EXCLUSION_SLOW && a->links.journal_dir_keeps_up;
 
         a->links.is_chosen = a->links.is_chosen_as_slow = a->links.is_chosen_for_clock = false;
-        if (next != a->exclusion) {
+        if (next == a->exclusion && is_exempt == a->is_journal_dir_exempt)
+            continue;
+        if (next != a->exclusion)
             set_exclusion(a, next);
-            changed(a);
-        }
+        a->is_journal_dir_exempt = is_exempt;
+        changed(a);
     }
 }

@@ -8,7 +8,7 @@
 
 /* Replaces the list of peers that the server cannot reach, and the speed of its disks.  Returns whether the list is shorter. */
 bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b);
-/* Sets `exclusion` of every session from the present reports, and calls changed() for each whose value is new. */
+/* Sets `exclusion` and its exemption in every session from the present reports, and calls changed() for each that changes. */
 void links_review(struct controller *k, void (*changed)(struct session *a));
 
 #endif

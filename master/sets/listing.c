@@ -30,11 +30,16 @@ static bool list_member(const struct controller *k, struct topo_volume *v, uint3
 }
 
 /* Only the leader knows, and only it assigns. */
-static bool takes_writes(struct controller *k, uint32_t location)
+static bool takes_writes(struct controller *k, const struct topo_volume *v, uint32_t location)
 {
     const struct session *a = k->rules ? soft_state_location(k, location)->owner : NULL;
 
-    return a != NULL && a->node->avoided == NULL;
+    return a != NULL && !data_node_is_avoided(a->node, v->layout->disk_type);
+}
+
+static bool is_usable(const struct topo_volume *v, const struct replica *r)
+{
+    return !r->outside && !data_node_is_avoided(r->node, v->layout->disk_type);
 }
 
 /* Whether the volume, which has no set yet, is about to get an under-replicated one that accepts puts (rules.c).  An assign does
@@ -61,8 +66,8 @@ static bool is_degraded(const struct controller *k, const struct topo_volume *v,
     uint32_t usable = 0, avoided = 0;
 
     for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++) {
-        usable += !r->outside && r->node->avoided == NULL;
-        avoided += !r->outside && r->node->avoided != NULL;
+        usable += is_usable(v, r);
+        avoided += !r->outside && !is_usable(v, r);
     }
     if (!(set->flags & SET_MAY_DEGRADE) || ((set->flags & SET_IS_UNCONFIRMED) && usable < members))
         return false;
@@ -88,7 +93,7 @@ static void judge_space(struct controller *k, struct topo_volume *v, const struc
     if (low == 0)
         return;
     for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++)
-        with_space += !r->outside && r->node->avoided == NULL && !is_low_on_space(r->node->session, v->id);
+        with_space += is_usable(v, r) && !is_low_on_space(r->node->session, v->id);
     if ((set->flags & (SET_MAY_DEGRADE | SET_IS_UNCONFIRMED)) != SET_MAY_DEGRADE || required == wanted || with_space < required) {
         v->lacks_space = members < wanted + low;
         return;
@@ -119,7 +124,7 @@ void listing_judge(void *arg, struct topo_volume *v)
         if (m->role == ROLE_EXPECTED || ((set.flags & SET_IS_UNMANAGED) && members == wanted)) /* extra replicas get no writes */
             continue;
         members++;
-        present += m->role == ROLE_FULL ? list_member(k, v, m->location) : takes_writes(k, m->location);
+        present += m->role == ROLE_FULL ? list_member(k, v, m->location) : takes_writes(k, v, m->location);
     }
     v->incomplete = present < members || members < wanted;
     v->degraded = is_degraded(k, v, &set, members);

@@ -24,6 +24,8 @@ static struct controller *controller_of(struct grpc_call *call)
 
 /* ---- whether it gets new data ---- */
 
+static const char on_slow_disks[] = "on a server with slow disks";
+
 static const char *why_avoided(const struct session *a)
 {
     if (a->leaving && a->controller->rules)
@@ -31,7 +33,7 @@ static const char *why_avoided(const struct session *a)
     if (a->pinged || a->silent)
         return "on a silent server";
     if (a->exclusion == EXCLUSION_SLOW)
-        return "on a server with slow disks";
+        return on_slow_disks;
     if (a->exclusion == EXCLUSION_CLOCK)
         return "on a server with a wrong clock";
     return a->exclusion != EXCLUSION_NONE ? "on a server that is cut off from a peer" : NULL;
@@ -62,13 +64,15 @@ static void review_server(struct session *a)
 {
     struct data_node *n = a->node;
     const char *why = why_avoided(a);
+    bool is_journal_dir_exempt = why == on_slow_disks && a->is_journal_dir_exempt;
 
     for (uint32_t i = 0; a->stream != NULL && i < a->location_count; i++)
         soft_state_location(a->controller, a->locations[i])->left = a->leaving;
     soft_state_check_server(a);
-    if (why == n->avoided)
+    if (why == n->avoided && is_journal_dir_exempt == n->is_journal_dir_exempt)
         return;
     n->avoided = why;
+    n->is_journal_dir_exempt = is_journal_dir_exempt;
     for (uint32_t i = 0; i < n->volume_count; i++)
         topology_relist(a->controller->topology, n->volumes[i]);
 }
@@ -195,6 +199,7 @@ void session_reset(struct session *a, const char *why)
     }
     a->leaving = a->pinged = a->silent = a->has_wrong_clock = false;
     a->exclusion = EXCLUSION_NONE;
+    a->is_journal_dir_exempt = false;
     a->speed = (struct server_speed){0};
     review_speed(a);
     review_server(a);

@@ -67,7 +67,7 @@ static void add_reports(struct set_view *s, struct replica_view *c, const struct
     c->node = a->node;
     while (c->dir + 1 < a->location_count && a->locations[c->dir] != c->location)
         c->dir++;
-    c->exclusion = a->exclusion;
+    c->exclusion = session_exclusion_at(a, c->location);
     c->timed_out_ms = a->timed_out_ms;
     c->reports_needs_out = a->reports_needs_out;
     c->supports_moves = a->supports_moves;

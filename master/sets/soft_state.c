@@ -275,11 +275,24 @@ bool session_is_responsive(const struct session *a)
     return a->stream != NULL && !a->leaving && !a->silent && a->controller->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS;
 }
 
+static bool attends(const struct session *a)
+{
+    return session_is_responsive(a) && a->listed && a->location_count > 0;
+}
+
 bool controller_sees_live(const struct data_node *n)
 {
-    const struct session *a = n->session;
+    return n->session != NULL && attends(n->session) && n->session->exclusion == EXCLUSION_NONE;
+}
 
-    return a != NULL && session_is_responsive(a) && a->listed && a->location_count > 0 && a->exclusion == EXCLUSION_NONE;
+enum exclusion session_exclusion_at(const struct session *a, uint32_t location)
+{
+    if (!a->is_journal_dir_exempt)
+        return a->exclusion;
+    for (uint32_t dir = 0; dir < min_u64(a->location_count, a->node->uuid_count); dir++)
+        if (a->locations[dir] == location && a->node->uuids[dir].disk_type == DISK_TYPE_JOURNAL)
+            return EXCLUSION_NONE;
+    return a->exclusion;
 }
 
 void controller_prefetch(const struct data_node *n)
@@ -328,7 +341,9 @@ unsigned soft_state_location_state(struct controller *k, uint32_t location)
         return state | LOCATION_LEGACY | LOCATION_HEARD;
     if (p->owner->leaving && is_fenced(k, p))
         state |= LOCATION_STOPPED;
-    return state | (controller_sees_live(n) ? LOCATION_HEARD : is_fenced(k, p) ? LOCATION_FENCED : 0);
+    if (attends(p->owner) && session_exclusion_at(p->owner, location) == EXCLUSION_NONE)
+        return state | LOCATION_HEARD;
+    return state | (is_fenced(k, p) ? LOCATION_FENCED : 0);
 }
 
 void soft_state_touch_shards(struct controller *k, uint32_t location)

@@ -29,7 +29,7 @@ struct id_list {
 struct server_links {
     struct session *unreachable[UNREACHABLE_PEERS_MAX]; /* as of its last heartbeat */
     uint32_t unreachable_count;
-    bool disks_are_slow, disks_are_fast;
+    bool disks_are_slow, disks_are_fast, journal_dir_keeps_up;
     uint64_t excluded_ms;
     uint64_t busy_until_ms; /* until then, its load explains why its disks are slow */
     /* During a review: */
@@ -60,6 +60,7 @@ struct session {
     bool was_unreachable; /* a peer has reported that at some time */
     bool has_wrong_clock;
     enum exclusion exclusion;
+    bool is_journal_dir_exempt; /* from that */
     bool dropping;    /* legacy server: a VolumeDelete is in flight */
     uint64_t drop_ms; /* no VolumeDelete before this time */
     LIST_HEAD(, replica_note) notes;
@@ -200,6 +201,8 @@ void soft_state_forget(struct replica_note *c);
 struct location_note *soft_state_location(struct controller *k, uint32_t location);
 /* Bits of enum location_state, as it is now. */
 unsigned soft_state_location_state(struct controller *k, uint32_t location);
+/* The exclusion that applies to this directory of the server. */
+enum exclusion session_exclusion_at(const struct session *a, uint32_t location);
 /* Touches the volumes of the location if its state has changed. */
 void soft_state_check_location(struct controller *k, uint32_t location);
 void soft_state_check_server(struct session *a);

@@ -61,9 +61,19 @@ bool data_node_is_rejected(const struct data_node *n, uint64_t now_ms)
     return n->rejection[0] != '\0' && now_ms - n->rejected_ms < DATA_NODE_REJECTION_MS;
 }
 
+bool data_node_is_avoided(const struct data_node *n, uint8_t disk_type)
+{
+    return n->avoided != NULL && !(disk_type == DISK_TYPE_JOURNAL && n->is_journal_dir_exempt);
+}
+
+bool data_node_takes_data_on(const struct data_node *n, uint8_t disk_type)
+{
+    return n->up && !n->maintenance && !n->draining && !data_node_is_avoided(n, disk_type);
+}
+
 bool data_node_takes_data(const struct data_node *n)
 {
-    return n->up && !n->maintenance && !n->draining && n->avoided == NULL;
+    return data_node_takes_data_on(n, DISK_TYPE_ANY);
 }
 
 struct node_disks data_node_disks(const struct data_node *n, uint8_t disk_type)
@@ -103,7 +113,7 @@ uint64_t data_node_free_slots_on(const struct data_node *n, uint8_t disk_type)
     struct node_disks d = data_node_disks(n, disk_type);
     uint64_t used = d.volume_count + d.pending_volumes + (disk_type != DISK_TYPE_JOURNAL ? n->ec_slots : 0);
 
-    return data_node_takes_data(n) && d.max_volumes > used ? d.max_volumes - used : 0;
+    return data_node_takes_data_on(n, disk_type) && d.max_volumes > used ? d.max_volumes - used : 0;
 }
 
 uint64_t data_node_free_slots(const struct data_node *n)

@@ -116,6 +116,7 @@ struct data_node {
     bool has_journal_dir_fault;    /* the last health report of this stream says that -journalDir is full or out of service */
     bool maintenance;              /* it takes no new data: neither ids nor volumes */
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
+    bool is_journal_dir_exempt;    /* from that, because only its other disks are slow */
     bool is_slow;                  /* it gets new data only if no other can: master/sets/slow_servers.h */
     uint64_t streams_until_ms;     /* a gateway on its node counts as writing a stream: master/assign/spread.h */
     bool supports_degraded_writes; /* it has said so on its open Attend stream, which only the leader serves */
@@ -188,6 +189,10 @@ void data_node_close(struct data_node *n);
 bool data_node_is_rejected(const struct data_node *n, uint64_t now_ms);
 /* Whether it is up, and nothing keeps new data from it. */
 bool data_node_takes_data(const struct data_node *n);
+/* Whether `avoided` applies to its disks of that type. */
+bool data_node_is_avoided(const struct data_node *n, uint8_t disk_type);
+/* data_node_takes_data() for its disks of that type. */
+bool data_node_takes_data_on(const struct data_node *n, uint8_t disk_type);
 /* Its disks of one type, or all of them with DISK_TYPE_ANY. */
 struct node_disks data_node_disks(const struct data_node *n, uint8_t disk_type);
 /* The entry of by_type that changes together with the server's sums.  Not for DISK_TYPE_ANY. */

@@ -109,7 +109,7 @@ uint32_t volume_layout_write_targets(const struct topo_volume *v, uint32_t out[L
     uint32_t listed = (uint32_t)min_u64(topo_volume_named(v), LAYOUT_TARGETS_MAX), count = 0;
 
     for (uint32_t i = 0; i < listed; i++)
-        if (v->replicas[i].node->avoided == NULL && !v->replicas[i].bypassed)
+        if (!data_node_is_avoided(v->replicas[i].node, v->layout->disk_type) && !v->replicas[i].bypassed)
             out[count++] = i;
     return has_enough_replicas(v) && (v->degraded || count == listed) ? count : 0;
 }
@@ -136,7 +136,7 @@ static const char *why_unavailable(const struct topo_volume *v)
         if (v->replicas[i].node->maintenance)
             return "in maintenance";
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
-        if (v->replicas[i].node->avoided != NULL && !v->degraded)
+        if (data_node_is_avoided(v->replicas[i].node, v->layout->disk_type) && !v->degraded)
             return v->replicas[i].node->avoided;
         else if (v->replicas[i].node->draining)
             return "on a server that is being drained";

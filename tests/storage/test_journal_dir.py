@@ -126,11 +126,20 @@ def faulty_ssds(c, fault, count, words):
 
 
 def a_slow_array_is_left_out(c):
+    def journal_replicas():
+        """The numbers of in-sync replicas of the volumes on the SSDs."""
+        return {len(site.full(int(path.stem.rpartition('_')[2]))) for path in site[0].journal_dir.glob('*.dat')}
+
     with running() as (site, clients), disk_fault([site[2].data], 'slow'):
         def is_left_out():
             clients.write(1)
             return 'much slower than those of its peers' in site.status_text()
         c.ok('although its SSD is fast', eventually(is_left_out, 120), site.status_text())
+        check_writes_go_on(c, clients)
+        c.ok('it stays so', is_left_out())
+        c.equal('the SSD stays in use', (journal_replicas(), ssd_journals(site)['fallback']), ({3}, 0))
+        with disk_fault([site[2].ssd], 'slow'):
+            c.ok('until that is slow too', eventually(lambda: is_left_out() and journal_replicas() == {2}, 120), site.status_text())
 
 
 def full_arrays(c):

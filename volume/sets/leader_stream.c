@@ -203,7 +203,8 @@ static void give_up(struct leader_stream *a, const char *why)
 
 struct disks_summary {
     uint64_t background_bytes_per_s;
-    uint32_t count, slow, fast;
+    uint32_t count, slow, fast; /* without the journal directory, because a fast SSD must not hide a slow array */
+    bool journal_dir_keeps_up;
 };
 
 static struct disks_summary summarize_disks(const struct sets_deps *s)
@@ -212,9 +213,13 @@ static struct disks_summary summarize_disks(const struct sets_deps *s)
     for (uint32_t i = 0; i < store_location_count(s->store); i++) {
         struct location_info dir;
         store_location_info(s->store, i, &dir);
-        if (dir.released || disk_type_is_journal(store_disk_type(s->store, i))) /* a fast SSD must not hide a slow array */
+        if (dir.released)
             continue;
         enum disk_speed speed = store_disk_speed(s->store, i);
+        if (disk_type_is_journal(store_disk_type(s->store, i))) {
+            sum.journal_dir_keeps_up = speed != DISK_SLOW;
+            continue;
+        }
         sum.background_bytes_per_s += budget_rate(s->budget, i);
         sum.count++;
         sum.slow += speed == DISK_SLOW && dir.disk.state != DISK_FAILED;
@@ -236,6 +241,7 @@ static void send_reports(struct leader_stream *a, bool even_empty)
         b->m.background_bytes_per_s = disks.background_bytes_per_s;
         b->m.disks_are_slow = disks.count > 0 && disks.slow == disks.count;
         b->m.disks_are_fast = disks.fast == disks.count;
+        b->m.journal_dir_keeps_up = disks.journal_dir_keeps_up;
         if (even_empty)
             add_put_times(a, b);
         if (even_empty || a->probes_changed || b->m.n_reports + b->m.n_silent + b->m.n_shards + b->m.n_shard_tasks > 0)
