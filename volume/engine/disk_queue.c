@@ -151,13 +151,13 @@ bool disk_queue_is_moving(struct disk_queue *q, const struct disk_turn *turn, ui
     return is_moving;
 }
 
-bool disk_queue_is_saturated(struct disk_queue *q, uint64_t since_ms)
+uint64_t disk_queue_saturated_service_ms(struct disk_queue *q, uint64_t since_ms)
 {
     pthread_mutex_lock(&q->lock);
-    bool is_saturated = q->saturated_ms >= since_ms;
+    uint64_t service_ms = q->saturated_ms >= since_ms ? q->slowest_ms : 0;
 
     pthread_mutex_unlock(&q->lock);
-    return is_saturated;
+    return service_ms;
 }
 
 uint32_t disk_queue_waiting(struct disk_queue *q)

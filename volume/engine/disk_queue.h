@@ -48,8 +48,8 @@ void disk_queue_pass(struct disk_queue *q, uint64_t tenant, uint64_t cost, uint3
 
 /* Whether the disk has served somebody since then, and this turn does not take far longer than the others. */
 bool disk_queue_is_moving(struct disk_queue *q, const struct disk_turn *turn, uint64_t since_ms);
-/* Whether the disk has served somebody since then while others waited. */
-bool disk_queue_is_saturated(struct disk_queue *q, uint64_t since_ms);
+/* The longest service among the last few turns, or 0 unless the disk has served somebody since then while others waited. */
+uint64_t disk_queue_saturated_service_ms(struct disk_queue *q, uint64_t since_ms);
 /* The number of turns that wait. */
 uint32_t disk_queue_waiting(struct disk_queue *q);
 

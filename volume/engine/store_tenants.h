@@ -24,8 +24,9 @@ void store_wait_for_turn(struct store *s, uint32_t dir_index, const char *tenant
 /* Whether requests wait for their turns in that directory.  Any thread. */
 bool store_has_backlog(struct store *s, uint32_t dir_index);
 
-/* Whether a write to that volume has come closer to its end since then, because the disk works.  Loop thread. */
-bool store_writes_are_moving(struct store *s, uint32_t volume_id, uint64_t since_ms);
+/* Whether a write to that volume, which has waited from began_ms on, has come closer to its end since since_ms, because
+ * the disk works.  Loop thread. */
+bool store_writes_are_moving(struct store *s, uint32_t volume_id, uint64_t began_ms, uint64_t since_ms);
 /* Whether the volume is here, and in the journal directory.  Loop thread. */
 bool store_is_in_journal_dir(struct store *s, uint32_t volume_id);
 

@@ -34,7 +34,8 @@ void disk_wait_start(struct disk_wait *w, struct http_req *request, const struct
         return;
     w->request = request;
     w->ops = ops;
-    w->looked_ms = loop_now_ms(request->loop);
+    w->began_ms = loop_now_ms(request->loop);
+    w->looked_ms = w->began_ms;
     loop_timer_init(&w->timer, request->loop, on_look, w);
     loop_timer_set(&w->timer, DISK_WAIT_LOOK_MS);
 }

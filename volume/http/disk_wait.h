@@ -16,8 +16,11 @@ struct disk_wait_ops {
     void (*drop)(struct disk_wait *w);
 };
 
-/* Embedded in its owner, and zeroed at first.  All of it is private. */
+/* Embedded in its owner, and zeroed at first. */
 struct disk_wait {
+    uint64_t began_ms; /* read-only; in the loop's time */
+
+    /* private */
     struct http_req *request; /* NULL unless it is started */
     const struct disk_wait_ops *ops;
     uint64_t looked_ms;

@@ -14,7 +14,7 @@ static void on_written(struct needle_write *w, int rc);
 static bool is_moving(struct disk_wait *wait, uint64_t since_ms)
 {
     struct late_write *l = CONTAINER_OF(wait, struct late_write, wait);
-    return store_writes_are_moving(l->w.store, l->w.fid.volume_id, since_ms);
+    return store_writes_are_moving(l->w.store, l->w.fid.volume_id, wait->began_ms, since_ms);
 }
 
 /* It is never dropped from here on, because other replicas may have it already. */

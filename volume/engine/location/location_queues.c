@@ -2,7 +2,11 @@
 #include "volume/engine/store_tenants.h"
 
 #include "needle/check.h"
+#include "net/client/timing.h"
 #include "volume/engine/store_internal.h"
+
+/* The data and the file system's log are each written, and then flushed from the device's cache. */
+#define FLUSH_STEPS 4u
 
 /* Sixteen small reads keep an array of twelve disks busy. */
 static const struct fair_queue_options for_reads = {4u << 20, 128u << 20, FAIR_DELAY_MS};
@@ -91,8 +95,19 @@ bool store_has_backlog(struct store *s, uint32_t dir_index)
     return disk_queue_waiting(&loc->read_queue) > 0 || location_queued_uploads(loc) > 0;
 }
 
+/* Each step of a flush may wait in the device for as long as a read does.  Reads explain no longer wait than that, or a
+ * hanging flush would go unnoticed beside them.  No client gives up before a silence of SILENCE_MS, so a short wait
+ * needs no explanation. */
+static bool waits_behind_reads(struct disk_location *loc, uint64_t began_ms, uint64_t since_ms)
+{
+    uint64_t stalled_ms = max_u64(began_ms, writeback_flushed_ms(loc->writeback));
+    uint64_t explained_ms = FLUSH_STEPS * disk_queue_saturated_service_ms(&loc->read_queue, since_ms);
+
+    return explained_ms > 0 && since_ms + SILENCE_MS < stalled_ms + explained_ms;
+}
+
 /* Without a backlog, a call that takes long has no excuse: one file may hang while the flushes of others return. */
-bool store_writes_are_moving(struct store *s, uint32_t volume_id, uint64_t since_ms)
+bool store_writes_are_moving(struct store *s, uint32_t volume_id, uint64_t began_ms, uint64_t since_ms)
 {
     const struct volume *v = store_find(s, volume_id);
 
@@ -100,7 +115,7 @@ bool store_writes_are_moving(struct store *s, uint32_t volume_id, uint64_t since
         return false;
     struct disk_location *loc = v->location;
 
-    if (disk_queue_is_saturated(&loc->read_queue, since_ms))
+    if (waits_behind_reads(loc, began_ms, since_ms))
         return true;
     if (writeback_flushed_ms(loc->writeback) < since_ms)
         return false;
