@@ -27,6 +27,12 @@ bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, a
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/production.py --build $(B) $(or $(OPTIONS),--page bench/PRODUCTION.md --readme README.md)
 
+# With OPTIONS (see fairness.py -h), the page goes to build/bench/fairness instead.
+bench-fairness: ## measure a busy tenant's effect on others, overload and repair, and write bench/FAIRNESS.md (7 minutes, as root)
+	@$(SUBMAKE) -s -k build/s3-servers/bin/minio || echo "continuing without MinIO" >&2
+	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
+	@python3 tests/bench/fairness.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(or $(OPTIONS),--page bench/FAIRNESS.md)
+
 bench-regions: ## compare clusters over several data centers, and write bench/REGIONS.md (4 minutes, as root); ROWS=a,b selects
 	@$(SUBMAKE) dfs $(B)/tests/bench/wan
 	@python3 tests/bench/regions.py --build $(B) $(if $(ROWS),--rows $(ROWS),--page bench/REGIONS.md) $(OPTIONS)

@@ -17,6 +17,7 @@ from kit.wait import wait_for
 KIB, MIB = 1 << 10, 1 << 20
 NODES = 3
 ARRAY_GIB = 500
+DISK_MBPS = 150
 ARRAY_COUNTERS = 'flushes', 'seeks', 'read', 'written'
 QUEUE_SETTINGS = {'rotational': '1', 'scheduler': 'mq-deadline', 'read_ahead_kb': '1024'}  # as in docs/deployment.md
 COMMAND_S = 600
@@ -60,7 +61,7 @@ class Machine:
         self.data, self.ssd, self.array = home / 'data', home / 'ssd', home / 'array'
         self.array.mkdir()
         self.model = Process([raid10, self.array, str(ARRAY_GIB), str(resident_mib)], home, 'raid10')
-        self.device = None
+        self.device, self.link_mbit = None, 0
 
     def attach_array(self, stack):
         self.model.wait('the array', (self.array / 'disk').exists)
@@ -92,6 +93,15 @@ class Machine:
         if uses_array:
             self.format_array()
 
+    def limit_link(self, mbit: int) -> None:
+        """In both directions; 0 removes the limit."""
+        for wrap, device in ([], 'to' + self.host.rpartition('.')[2]), (self.wrap, 'eth0'):
+            if mbit:
+                command(*wrap, 'tc', 'qdisc', 'replace', 'dev', device, 'root', 'tbf', 'rate', f'{mbit}mbit', 'burst', '128k', 'latency', '20ms')
+            elif self.link_mbit:
+                command(*wrap, 'tc', 'qdisc', 'del', 'dev', device, 'root')
+        self.link_mbit = mbit
+
     def evict(self):
         for path in self.data.rglob('*'):
             with contextlib.suppress(OSError), open(path, 'rb') as file:
@@ -114,6 +124,11 @@ class Site:
         for machine in self.machines:
             os.truncate(machine.array / 'controller', int(has_controller))
             os.truncate(machine.array / 'slowdown', slowdown)
+
+    def set_speed(self, disk_mbps: int = DISK_MBPS, link_mbit: int = 0) -> None:
+        for machine in self.machines:
+            os.truncate(machine.array / 'mbps', disk_mbps)
+            machine.limit_link(link_mbit)
 
     def erase(self, uses_arrays=True):
         at_once(lambda machine: machine.erase(uses_arrays), self.machines)

@@ -6,9 +6,9 @@
  * returns once it is in the disks' caches, where it may merge with an adjacent one.  A flush waits for the caches.  Requests are
  * not reordered.  Behind a controller, a cache with a battery takes one second of the disks' work, and a flush does not wait.
  *
- * DIRECTORY/disk is the array.  Truncating it leaves its content undefined.  The sizes of two files are settings:
- * `controller` is 0 or 1, and `slowdown` multiplies all times.  That of `backlog` is the milliseconds until the caches are
- * written, and those of the other files are counters.
+ * DIRECTORY/disk is the array.  Truncating it leaves its content undefined.  The sizes of three files are settings:
+ * `controller` is 0 or 1, `slowdown` multiplies all times, and `mbps` is the transfer rate of a disk.  That of `backlog` is the
+ * milliseconds until the caches are written, and those of the other files are counters.
  *
  * The content is in memory, so that several arrays do not share one real disk.  A real array needs no CPU time, so the model takes
  * as little as it can: it has one thread, touches RESIDENT_MIB at its start, and reuses its memory after a truncation. */
@@ -28,7 +28,7 @@
 #define NEAR_BYTES     ((off_t)4 << 20) /* a head that moves no farther only waits for the platter */
 #define SEEK_S         0.004
 #define HALF_TURN_S    0.0042
-#define BYTES_PER_S    150e6
+#define DEFAULT_MBPS   150
 #define CACHE_S        0.1 /* how long a disk needs to write its full cache */
 #define CONTROLLER_S   1.0 /* the same for the cache of a controller */
 #define CACHED_RUNS    32
@@ -46,6 +46,7 @@ enum file {
     FILE_BACKLOG,
     FILE_CONTROLLER,
     FILE_SLOWDOWN,
+    FILE_MBPS,
     FILE_END
 };
 enum operation { READ, WRITE, FLUSH };
@@ -73,8 +74,8 @@ struct reply {
 
 static const char *const names[FILE_END] = {
     [FILE_DISK] = "disk",       [FILE_FLUSHES] = "flushes", [FILE_SEEKS] = "seeks",           [FILE_READ] = "read",
-    [FILE_WRITTEN] = "written", [FILE_BACKLOG] = "backlog", [FILE_CONTROLLER] = "controller", [FILE_SLOWDOWN] = "slowdown"};
-static off_t sizes[FILE_END] = {[FILE_SLOWDOWN] = 1};
+    [FILE_WRITTEN] = "written", [FILE_BACKLOG] = "backlog", [FILE_CONTROLLER] = "controller", [FILE_SLOWDOWN] = "slowdown", [FILE_MBPS] = "mbps"};
+static off_t sizes[FILE_END] = {[FILE_SLOWDOWN] = 1, [FILE_MBPS] = DEFAULT_MBPS};
 static struct disk disks[DISKS];
 static struct reply replies[REPLIES_MAX];
 static unsigned reply_count;
@@ -113,7 +114,7 @@ static char *content_at(off_t offset)
 /* Queues one transfer, and returns the time at which the platter has done it. */
 static double transfer(struct disk *d, off_t at, off_t bytes, bool seeks)
 {
-    double cost_s = (double)bytes / BYTES_PER_S;
+    double cost_s = (double)bytes / ((double)sizes[FILE_MBPS] * 1e6);
 
     if (seeks) {
         cost_s += HALF_TURN_S + (llabs(at - d->head) > NEAR_BYTES ? SEEK_S : 0);
@@ -298,7 +299,7 @@ static void on_setattr(fuse_req_t request, fuse_ino_t inode, struct stat *attrib
 {
     bool is_truncated = (changed & FUSE_SET_ATTR_SIZE) != 0;
 
-    if (is_truncated && (inode == FILE_CONTROLLER || inode == FILE_SLOWDOWN))
+    if (is_truncated && (inode == FILE_CONTROLLER || inode == FILE_SLOWDOWN || inode == FILE_MBPS))
         sizes[inode] = attributes->st_size;
     if (is_truncated && inode == FILE_DISK) {
         memset(chunks, 0, (size_t)(sizes[FILE_DISK] / CHUNK_BYTES) * sizeof *chunks);
