@@ -6,6 +6,7 @@
 #include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/cluster/journal_message.h"
 #include "net/sys/disk.h"
 
 #define MAGIC       "DFSSAVED"

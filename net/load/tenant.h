@@ -18,7 +18,8 @@
 /* S3 keys and clients' addresses are counted under such names too, but take no turns. */
 enum tenant_kind { TENANT_BUCKET, TENANT_DISK, TENANT_SUBVOLUME, TENANT_FS, TENANT_COLLECTION, TENANT_KEY, TENANT_CLIENT };
 
-/* Writes "KIND:NAME" and returns out.  Spaces and bytes outside printable ASCII become '?', and a long name is cut. */
+/* Writes "KIND:NAME" and returns out.  Spaces and bytes outside printable ASCII become '?', and a long name is cut and ends in
+ * a hash. */
 const char *tenant_name(enum tenant_kind kind, struct bytes name, char out[TENANT_NAME_MAX]);
 /* Whether the name begins with that kind. */
 bool tenant_has_kind(struct bytes name, enum tenant_kind kind);
