@@ -77,7 +77,7 @@ ROWS = [
 
 PAGE = """# Fairness and overload
 
-`make bench-fairness` wrote this page. **The arrays are a model, all nodes and clients share one machine, and each figure is from one short run:**
+`make bench-fairness` wrote this page. **The arrays are a model, all nodes and clients share one machine, and each figure is from one run:**
 {machine}{baseline}
 
 The verdicts are for dfs. The rows in italics have no target, and show whether wasted reads or a lack of CPU time cause a miss.
@@ -93,8 +93,8 @@ rate, so that the disks limit and not the machine's cores. All clients use the S
 | --- | --- |
 | light tenant | One bucket is downloaded on {many} connections for {download_s} s, in objects of 1 MiB. Four times a second, a tenant reads \
 and writes 64 KiB in another bucket, reads and flushes 4 KiB of a virtual disk, and reads 4 KiB through a mount. |
-| peak | Downloads arrive at twice the rate of {few} connections for {peak_s} s, and then at half of it. They time out after {timeout_s} s, and \
-have three attempts. |
+| peak | Downloads arrive at twice the rate of {few} connections for {peak_s} s, and then at half of it. They time out after {timeout_s} s, \
+and have three attempts. |
 | repair | A node returns with an empty array. The light load is {light_per_s} downloads a second, and the saturating one {saturating} \
 connections. MinIO's healing is not measured. |
 """

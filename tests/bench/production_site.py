@@ -97,7 +97,7 @@ class Machine:
         """In both directions; 0 removes the limit."""
         for wrap, device in ([], 'to' + self.host.rpartition('.')[2]), (self.wrap, 'eth0'):
             if mbit:
-                command(*wrap, 'tc', 'qdisc', 'replace', 'dev', device, 'root', 'tbf', 'rate', f'{mbit}mbit', 'burst', '128k', 'latency', '20ms')
+                command(*wrap, 'tc', 'qdisc', 'replace', 'dev', device, 'root', *f'tbf rate {mbit}mbit burst 128k latency 20ms'.split())
             elif self.link_mbit:
                 command(*wrap, 'tc', 'qdisc', 'del', 'dev', device, 'root')
         self.link_mbit = mbit

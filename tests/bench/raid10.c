@@ -74,7 +74,8 @@ struct reply {
 
 static const char *const names[FILE_END] = {
     [FILE_DISK] = "disk",       [FILE_FLUSHES] = "flushes", [FILE_SEEKS] = "seeks",           [FILE_READ] = "read",
-    [FILE_WRITTEN] = "written", [FILE_BACKLOG] = "backlog", [FILE_CONTROLLER] = "controller", [FILE_SLOWDOWN] = "slowdown", [FILE_MBPS] = "mbps"};
+    [FILE_WRITTEN] = "written", [FILE_BACKLOG] = "backlog", [FILE_CONTROLLER] = "controller", [FILE_SLOWDOWN] = "slowdown",
+    [FILE_MBPS] = "mbps"};
 static off_t sizes[FILE_END] = {[FILE_SLOWDOWN] = 1, [FILE_MBPS] = DEFAULT_MBPS};
 static struct disk disks[DISKS];
 static struct reply replies[REPLIES_MAX];
