@@ -11,11 +11,11 @@
 #include "net/text/jsonw.h"
 #include "net/text/text_buffer.h"
 
-#define JOURNAL_ROUTE "/journal"
-#define REGISTER_ERROR_MAX 640u
-#define REGISTER_PAGE_MAX 64u
+#define JOURNAL_ROUTE             "/journal"
+#define REGISTER_ERROR_MAX        640u
+#define REGISTER_PAGE_MAX         64u
 /* Numbers other than ids are below this, so that JSON can carry them and an increment cannot overflow. */
-#define JOURNAL_NUMBER_END (1ull << 62)
+#define JOURNAL_NUMBER_END        (1ull << 62)
 /* No response is longer than these, without and with a page of registers. */
 #define JOURNAL_RESPONSE_MAX      20480u
 #define JOURNAL_PAGE_RESPONSE_MAX (JOURNAL_RESPONSE_MAX + REGISTER_PAGE_MAX * 5120u)
