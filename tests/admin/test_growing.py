@@ -154,6 +154,7 @@ def a_cluster_outlives_its_hardware(c):
             site.type(address, LABEL, NODE=address, RACK=RACKS[address])
         site.type(OLD[0], CONVERT)
         site.wait_status(OLD[0], 'Any one of the 3 racks may fail.')
+        site.type(OLD[0], 'until dfs ok-to-stop -rack a; do sleep 5; done')
 
         for address in NEW[1:]:
             ini = site.hosts[address].ini
