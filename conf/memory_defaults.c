@@ -13,7 +13,7 @@
 static const struct share {
     enum command_id daemon;
     const char *option;
-    unsigned limit_divisor;  /* the default is at most this share of a cgroup's limit */
+    unsigned limit_divisor;  /* a low limit of the cgroup reduces the default to this share */
     unsigned growth_divisor; /* it grows by this share of the memory beyond grows_from_mb; 0: it does not grow */
     unsigned grows_from_mb;
 } shares[] = {

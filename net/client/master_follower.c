@@ -130,7 +130,7 @@ static void add_probe(struct master_follower *f, const char *address)
     struct probe *p = &f->probes[f->probe_count++];
 
     *p = (struct probe){.follower = f};
-    snprintf(p->address, sizeof p->address, "%s", address);
+    snprintf(p->address, sizeof p->address, "%.*s", (int)sizeof p->address - 1, address);
 }
 
 /* All names are resolved first, so that a slow name server does not use up the time of the calls. */

@@ -68,7 +68,7 @@ DIFFERENCES = [
     (r'(master page /cluster|volume page )/health$', '200', 'the findings of dfs; for the white list, as /status is'),
     (r'master page /(vol/(repair|balance|drain|move|accept)|disk/drain)', '409', 'the same; a lone node has none yet'),
     (r'key_file: master page /gateway/report', '401', 'only a holder of the cluster key may report that a gateway fails'),
-    (r'master page /(vol/(seal|vacuum/run)|col/rm|(backup|gateway)/report)', '400',
+    (r'master page /(vol/(seal|vacuum/run)|col/rm|(backup|gateway)/report|node/ok-to-stop)', '400',
      'administrative pages of dfs, and the request names nothing'),
     (r'master page /ec/(status|discard)', '409', 'erasure coding of dfs, which a lone node does not plan'),
     (r'master page /ec/encode', '400', 'the same, and the request names no volume'),
