@@ -5,9 +5,9 @@
 #include "cli/backup/mirror_command.h"
 #include "needle/err.h"
 #include "net/client/master_follower.h"
+#include "net/marker_files.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
-#include "volume/engine/backup/backup_dir.h"
 
 static int follow_masters(const char *masters, const char *dir, struct master_follower **out)
 {

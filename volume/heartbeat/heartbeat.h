@@ -51,7 +51,8 @@ struct heartbeat_deps {
     void *arg;
 };
 
-/* Parses the list of masters, and reads those that were stored. DFS_EINVAL (which is logged), DFS_ENOMEM. Call it before the loop runs. */
+/* Parses the list of masters, and reads those that were stored. DFS_EINVAL (which is logged), DFS_ENOMEM. Call it before
+ * the loop runs. */
 int heartbeat_new(const struct heartbeat_deps *deps, struct heartbeat **out);
 /* Control loop. */
 void heartbeat_start(struct heartbeat *h);
