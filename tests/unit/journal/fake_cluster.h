@@ -187,6 +187,7 @@ static inline void fake_respond_assign(struct fake_event *e)
 
     a->status = fake.is_full && strstr(a->query.p, "reserve=true") == NULL ? 406 : fake_fails() ? 503 : 200;
     a->reply.count = strtoull(a->query.p + strlen("count="), NULL, 10);
+    a->reply.max_bytes = UINT64_MAX;
     do
         a->reply.fid = (struct fid){1 + fake_below(FAKE_VOLUMES), fake_below(UINT32_MAX), ++fake.next_key};
     while (a->reply.fid.volume_id == fake.offline_volume);
