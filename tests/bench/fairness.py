@@ -73,7 +73,7 @@ class Measurements:
         self.system, self.site, self.objects = system, system.site, options.objects
         self.seconds, self.short_s = options.seconds, options.seconds // 2
         (system.home / 'body').write_bytes(os.urandom(OBJECT_BYTES))
-        curl(system, 'PUT', [clients.object_name(i) for i in range(self.objects)], '--upload-file', 'body')()
+        curl(system, 'PUT', [clients.object_name(i) for i in range(self.objects)], '--upload-file', 'body', '--retry', 5)()
         probes = clients.s3_probes(system)
         if not isinstance(system, Minio):
             probes |= clients.disk_probes(system) | clients.mount_probes(system)
