@@ -1,5 +1,6 @@
-/* Plans moves that balance the servers of each data center by fullness: the bytes of a server's replicas, divided by those plus its free space.
- * Then it treats the file systems of each server in the same way, separately for each disk type.
+/* Plans moves that balance the servers of each data center by fullness: the bytes of a server's replicas, divided by
+ * those plus its free space.  Then it treats the file systems of each server in the same way, separately for each
+ * disk type.
  * A move never makes a placement worse, and never leaves its target fuller than its source was.
  *
  * A plan moves at most one replica of a volume; balancer.h carries plans out until none is left.  Runs on the master's

@@ -5,6 +5,7 @@
 
 #include "master/repair/planner.h"
 
+/* Whether the volume has a pin that the Raft log has committed. */
 bool pins_have(const struct repair *r, uint32_t volume_id);
 /* Proposes the pin of a volume in the work queue, unless it has it.  Call it in each step until the move has begun,
  * because a proposal can fail. */

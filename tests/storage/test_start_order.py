@@ -55,7 +55,7 @@ def requests_do_not_wait_for_old_volumes(c, count):
         first.wait_serving()
         with first.client() as s3:
             expect_early('an S3 object', lambda: s3.get('photos', 'new').status == 200)
-        for node, disk in zip(nodes, disks, strict=True):
+        for disk in disks:
             disk.set_capacity(0, 0)
         first.wait('all blobs', lambda: all(ask(first.volume, '/' + fid)[0] == 200 for fid in fids))
 

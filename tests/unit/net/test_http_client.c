@@ -141,6 +141,12 @@ static void run(void)
         loop_run(loop);
 }
 
+static void run_request(struct probe *p, const struct http_call_request *r)
+{
+    assert_int_equal(start_request(p, r), 0);
+    run();
+}
+
 static void get(struct probe *p, const char *path)
 {
     memset(p, 0, sizeof *p);
@@ -203,8 +209,7 @@ static void test_keep_alive(void **state)
     struct http_call_request r = request(&p, HTTP_GET, "/ok");
     r.fresh_connection = true;
     memset(&p, 0, sizeof p);
-    assert_int_equal(start_request(&p, &r), 0);
-    run();
+    run_request(&p, &r);
     assert_int_equal(p.rc, 0);
     assert_int_equal(server.accepted, 2);
     /* From inside on_done as well. */
@@ -229,8 +234,7 @@ static void test_post(void **state)
         r.body = pieces;
         r.body_count = ARRAY_LEN(pieces);
         r.headers = BYTES_LIT("Content-Type: text/plain\r\nX-A: b\r\n");
-        assert_int_equal(start_request(&p, &r), 0);
-        run();
+        run_request(&p, &r);
         assert_int_equal(p.rc, 0);
         assert_int_equal(p.status, 201);
         assert_bytes(bytes_of(p.body, p.body_n), "one,two,three,four,five,six");
@@ -282,8 +286,7 @@ static void test_fed_body(void **state)
     r.body_count = 3;
     r.more = feed;
     loop_timer_init(&p.resume, loop, on_more_later, &p);
-    assert_int_equal(start_request(&p, &r), 0);
-    run();
+    run_request(&p, &r);
     loop_timer_release(&p.resume);
     assert_int_equal(p.rc, 0);
     assert_int_equal(p.status, 201);
@@ -312,8 +315,7 @@ static void test_large(void **state)
     struct http_call_request r = request(&p, HTTP_POST, "/echo");
     r.body = pieces;
     r.body_count = 40;
-    assert_int_equal(start_request(&p, &r), 0);
-    run();
+    run_request(&p, &r);
     assert_int_equal(p.rc, 0);
     assert_int_equal(p.total, n);
     assert_int_equal(p.mismatches, 0);
@@ -447,8 +449,7 @@ static void test_stale(void **state)
     struct http_call_request r = request(&p, HTTP_POST, "/reset");
     r.body = &body;
     r.body_count = 1;
-    assert_int_equal(start_request(&p, &r), 0);
-    run();
+    run_request(&p, &r);
     assert_int_equal(p.rc, DFS_ECLOSED);
     assert_int_equal(http_client_stats(client).retries, retries);
     /* POST without a body again. */
@@ -464,8 +465,7 @@ static void test_stale(void **state)
     memset(&p, 0, sizeof p);
     r = request(&p, HTTP_GET, "/reset");
     r.fresh_connection = true;
-    assert_int_equal(start_request(&p, &r), 0);
-    run();
+    run_request(&p, &r);
     assert_int_equal(server.requests, before + 1);
 }
 
@@ -500,8 +500,7 @@ static void test_idle_close(void **state)
     struct http_call_request r = request(&p, HTTP_POST, "/echo");
     r.body = &body;
     r.body_count = 1;
-    assert_int_equal(start_request(&p, &r), 0);
-    run();
+    run_request(&p, &r);
     assert_int_equal(p.rc, 0);
 }
 
@@ -547,8 +546,7 @@ static void test_stall(void **state)
             memset(&p, 0, sizeof p);
             struct http_call_request r = request(&p, HTTP_GET, paths[i]);
             r.deadline_ms = 0;
-            assert_int_equal(start_request(&p, &r), 0);
-            run();
+            run_request(&p, &r);
         } while (stood_still(&tries, p.rc, rcs[i]));
         assert_int_equal(p.rc, rcs[i]);
     }
@@ -558,8 +556,7 @@ static void test_stall(void **state)
     loop_timer_init(&p.resume, loop, on_resume, &p);
     struct http_call_request r = request(&p, HTTP_GET, "/size/3000000");
     r.deadline_ms = 0;
-    assert_int_equal(start_request(&p, &r), 0);
-    run();
+    run_request(&p, &r);
     assert_int_equal(p.rc, 0);
     assert_int_equal(p.total, 3000000);
     loop_timer_release(&p.resume);
@@ -579,8 +576,7 @@ static void test_silence(void **state)
             struct http_call_request r = request(&p, HTTP_GET, paths[i]);
             r.deadline_ms = 0;
             r.silence_ms = 600;
-            assert_int_equal(start_request(&p, &r), 0);
-            run();
+            run_request(&p, &r);
         } while (stood_still(&tries, p.rc, rcs[i]));
         assert_int_equal(p.rc, rcs[i]);
     }
@@ -744,8 +740,7 @@ static void test_stale_unsent(void **state)
     struct http_call_request r = request(&p, HTTP_POST, "/echo");
     r.body = &body;
     r.body_count = 1;
-    assert_int_equal(start_request(&p, &r), 0);
-    run();
+    run_request(&p, &r);
     assert_int_equal(p.rc, 0);
     assert_int_equal(p.status, 201);
     assert_int_equal(p.total, n);
@@ -764,8 +759,7 @@ static void test_early_answer(void **state)
     struct http_call_request r = request(&p, HTTP_POST, "/early");
     r.body = &body;
     r.body_count = 1;
-    assert_int_equal(start_request(&p, &r), 0);
-    run();
+    run_request(&p, &r);
     assert_int_equal(p.rc, 0);
     assert_int_equal(p.status, 413);
     assert_bytes(bytes_of(p.body, p.body_n), "big");
@@ -790,8 +784,7 @@ static void test_giving_up_resets(void **state)
         struct http_call_request r = request(&p, HTTP_DELETE, "/late");
         r.addr = &silent;
         r.deadline_ms = 30;
-        assert_int_equal(start_request(&p, &r), 0);
-        run();
+        run_request(&p, &r);
         assert_int_equal(p.rc, DFS_ETIMEOUT);
         fd = accept(listener, NULL, NULL);
     }
@@ -809,8 +802,7 @@ static void test_deadline(void **state)
     struct http_call_request r = request(&p, HTTP_GET, "/hang");
     r.deadline_ms = 30;
     uint64_t from = clock_mono_ms();
-    assert_int_equal(start_request(&p, &r), 0);
-    run();
+    run_request(&p, &r);
     assert_int_equal(p.rc, DFS_ETIMEOUT);
     assert_int_equal(p.status, 0);
     assert_true(clock_mono_ms() - from >= 30);
@@ -1098,8 +1090,7 @@ static void test_retry_after(void **state)
         atomic_store(&server.requests, 0);
         r.patient = row[i].patient;
         r.deadline_ms = row[i].deadline_ms;
-        assert_int_equal(start_request(&p, &r), 0);
-        run();
+        run_request(&p, &r);
         if (row[i].deadline_ms < 1000 && stood_still(&tries, p.rc, 0)) {
             i--;
             continue;
@@ -1149,8 +1140,7 @@ static void test_retries_share_a_handshake(void **state)
         struct http_call_request r = request(&p, HTTP_GET, "/ok");
 
         r.deadline_ms = 100;
-        assert_int_equal(start_request(&p, &r), 0);
-        run();
+        run_request(&p, &r);
         assert_int_equal(p.rc, DFS_ETIMEOUT);
     }
     assert_int_equal(http_client_stats(client).connects, 1);
