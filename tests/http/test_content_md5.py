@@ -6,6 +6,7 @@ import base64
 import gzip
 import hashlib
 import os
+import pathlib
 import sys
 import threading
 import time
@@ -76,6 +77,11 @@ def bomb(megabytes):
     return out + z.flush()
 
 
+def inflation_ticks(pid):
+    lines = [path.read_text() for path in pathlib.Path(f'/proc/{pid}/task').glob('*/stat')]
+    return sum(int(line.split()[13]) for line in lines if '(vs-inflate)' in line)
+
+
 big = bomb(400 if o.scale == 'full' else 100)
 before = s.rss_mb('VmHWM')
 slowest, stop = [0.0], threading.Event()
@@ -105,4 +111,13 @@ c.ok('they cost no memory to speak of', grown < (64 if o.scale == 'full' else 20
 c.ok('/status answers meanwhile', slowest[0] < 15, f'{slowest[0]:.2f} s')
 print(f'grown by {grown:.0f} MB, /status within {slowest[0] * 1000:.0f} ms')
 c.equal('SIGTERM ends the server', s.end(), 0)
+
+s = Server(o.dfs, options=['-stopTimeout=0'])
+bombers = [threading.Thread(target=put, args=(big, digest(b'?'), {'Content-Encoding': 'gzip'})) for _ in range(8)]
+for t in bombers:
+    t.start()
+s.wait('the inflation', lambda: inflation_ticks(s.pid) > 0)
+c.equal('SIGTERM ends a server that is inflating', s.end(), 0)
+for t in bombers:
+    t.join()
 c.done()

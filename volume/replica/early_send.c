@@ -144,7 +144,7 @@ void early_send_add(struct early_send *e, const struct http_call_request *req)
         .text = text,
         .target_bytes = req->target.n,
         .header_bytes = req->headers.n,
-        .feed = {.stage = e->stage, .loop = e->l->loop, .pool = e->l->data->pool, .ready = on_piece, .growing = true},
+        .feed = {.stage = e->stage, .loop = e->l->loop, .pool = &e->l->data->pool, .ready = on_piece, .growing = true},
     };
     struct http_call_request early = {
         .addr = req->addr,

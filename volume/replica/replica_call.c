@@ -401,7 +401,7 @@ int replica_call_start(struct replica_call *s, struct vs_loop *l, enum http_meth
     if (body != NULL) {
         s->feed.stage = body->stage;
         s->feed.loop = l->loop;
-        s->feed.pool = l->data->pool;
+        s->feed.pool = &l->data->pool;
         s->feed.ready = on_piece;
     }
     return call_now(s, false);

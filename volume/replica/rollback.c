@@ -264,6 +264,10 @@ static void read_back(struct replicated_write *w, int rc)
     if (rc == 0 && w->before_pos < all) {
         struct http_piece *p = &w->before_piece;
         uint64_t left = all - w->before_pos;
+        if (w->l->data->pool == NULL) {
+            give_up_before(w, "the server is stopping");
+            return;
+        }
         rc = needle_read_piece(&w->before, w->before_pos, left < CHUNK_BYTES ? left : CHUNK_BYTES, p);
         if (rc == DFS_EAGAIN)
             return;
@@ -307,6 +311,10 @@ static void done_fetch_back(struct work *work)
 /* The record of a stub is fetched only now, so that a write that succeeds needs no shard. */
 static void fetch_back(struct replicated_write *w)
 {
+    if (w->l->data->pool == NULL) {
+        give_up_before(w, "the server is stopping");
+        return;
+    }
     w->work = (struct work){.loop = w->l->loop, .run = run_fetch_back, .done = done_fetch_back};
     work_submit(w->l->data->pool, &w->work);
 }

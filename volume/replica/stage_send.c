@@ -34,6 +34,8 @@ int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out)
     }
     if (off >= end)
         return DFS_EAGAIN;
+    if (*s->pool == NULL)
+        return DFS_ECANCELLED;
     if (s->buf == NULL)
         s->buf = malloc(STAGE_SEND_BYTES);
     if (s->buf == NULL)
@@ -47,7 +49,7 @@ int stage_send_next(struct stage_send *s, uint64_t off, struct bytes *out)
     s->reads_growing = s->growing;
     s->busy = true;
     s->work = (struct work){.loop = s->loop, .run = run_read, .done = done_read};
-    work_submit(s->pool, &s->work);
+    work_submit(*s->pool, &s->work);
     return DFS_EAGAIN;
 }
 

@@ -15,7 +15,7 @@ struct stage_send {
     const struct stage *stage; /* must stay valid while `busy` */
     bool growing;              /* the stage is not finished yet, so only what is in its file can be sent */
     struct loop *loop;
-    struct work_pool *pool;
+    struct work_pool *const *pool; /* *pool is NULL once the server is being freed */
     void (*ready)(struct stage_send *s, int rc); /* follows DFS_EAGAIN: 0 to call again, or the read error */
     bool busy;                                   /* a read is in progress, so this must not be freed */
 

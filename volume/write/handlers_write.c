@@ -226,6 +226,10 @@ void vs_submit_request(struct http_req *r)
 /* ---- the work pool's part ---- */
 static void submit(struct write_op *op, struct work_pool *pool, void (*run)(struct work *w), void (*done)(struct work *w))
 {
+    if (pool == NULL) { /* the server is being freed */
+        vs_reply_refused(op->u.r, 503, "stopping", "this server is stopping");
+        return;
+    }
     http_req_hold(op->u.r);
     op->work = (struct work){.loop = op->u.l->loop, .privileged = op->u.replicate, .run = run, .done = done};
     work_submit(pool, &op->work);
