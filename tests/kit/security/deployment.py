@@ -6,7 +6,7 @@ import unittest.mock
 from kit import client
 from kit.keys import keys_in
 from kit.s3.servers import S3Endpoint
-from kit.system import run
+from kit.system import run, temp_dir
 from kit.tls import Site
 
 HOSTS_MAX = 14
@@ -26,4 +26,16 @@ def secured(dfs, network):
     patch = unittest.mock.patch
     with (patch.dict(os.environ, environment), patch.object(S3Endpoint, 'tls', site.trust),
           patch.multiple(client, cluster_tls=site.trust, cluster_key=keys_in(site.path('cluster.key'))[0])):
+        yield
+
+
+@contextlib.contextmanager
+def keyed(dfs, network):
+    """secured() without TLS, whose handshakes are most of the cost of a script that often restarts nodes."""
+    directory = temp_dir()
+    status, output = run([dfs, 'key', 'new'], cwd=directory)
+    assert status == 0, output
+    environment = {'WEED_CONFIG_DIR': directory, 'DFS_WHITELIST': f'{network.NET}0/24,127.0.0.1'}
+    patch = unittest.mock.patch
+    with patch.dict(os.environ, environment), patch.object(client, 'cluster_key', keys_in(os.path.join(directory, 'cluster.key'))[0]):
         yield

@@ -1,0 +1,1 @@
+"""The life of a cluster that grows, replaces its hardware and shrinks."""
