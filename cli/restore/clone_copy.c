@@ -56,6 +56,10 @@ static int before_call(struct worker *w)
 
     if (rc == 0)
         rc = clone_room_confirm(&w->cluster, &c->tree.target, &c->source, target, &c->copy->is_cancelled);
+    if (rc == 0 && clock_mono_ms() >= now_ms + CONFIRM_MS) { /* another run may have begun during a wait for room */
+        now_ms = clock_mono_ms();
+        rc = confirm_target(&w->cluster, c, &target);
+    }
     w->lacks_space = rc == ENOSPC;
     if (rc != 0)
         return worker_call_failed(w);
