@@ -40,7 +40,8 @@ def check_is_clean(c, s):
 
 @contextlib.contextmanager
 def stalled_copies(controller):
-    """Each copy hangs while it starts its workers.  No other thread starts that many."""
+    """Each copy hangs while it starts its last worker.  No other thread starts that many.  Meanwhile the other workers
+    copy all files but those with several names."""
     trace = Strace(controller.pid, '/^clone', controller.directory, ['--inject=/^clone:delay_enter=3600s:when=7'])
     try:
         yield
@@ -232,7 +233,10 @@ def a_clone_has_garbage_released_but_no_trash(c, undo_days):
 def a_copy_that_loses_its_room_is_removed(c):
     s = Site(o.dfs)
     with small_disk('2g') as s.server.data, s:
-        volume, tree = s.filled('source', rng, large_bytes=2 * MB)
+        volume, _ = s.filled('source', rng, large_bytes=2 * MB)
+        source = s.path(volume)
+        os.link(source / f'top/a/{2 * MB}', source / 'large')  # so it remains to be copied; a small rest would fit
+        tree = trees.describe(source)
         snapshot = s.controller.new_snapshot('snapshot', volume)
         before = s.state()
         create = functools.partial(s.controller.create, 'clone', source=from_snapshot(snapshot))
@@ -343,7 +347,9 @@ def a_holder_of_0_4_0_serves_a_clone(c):
     s.server.dfs = released_program('c2cc18f6')
     with s:
         volume, tree = s.filled('source', rng)
-        s.server.dfs = o.dfs
+        s.server.dfs = s.controller.command[0] = o.dfs  # the controller of 0.4.0 makes no clones
+        s.controller.abort()
+        s.controller.up()
         s.server.must('set', FILE_SYSTEM, '-quota=600k')
         c.ok('a quota stops the copy', 'quota leaves' in (output := s.server.fs('clone', volume, 'kubernetes/clone')[1]), output)
         s.server.must('set', FILE_SYSTEM, '-quota=0')
