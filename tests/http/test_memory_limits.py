@@ -27,7 +27,7 @@ soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
 resource.setrlimit(resource.RLIMIT_NOFILE, (min(20000, hard), hard))
 
 # 64 at once, of 8 MB in memory and of 32 MB in files, through a pool of 64 MB.
-s = Server(o.dfs, options=['-volume.poolMB=64', '-master.volumeSizeLimitMB=4096', '-volume.max=20'])
+s = Server(o.dfs, options=['-volume.poolMB=64', '-master.volumeSizeLimitMB=4096', '-volume.max=20', '-idleTimeout=600'])
 s.put(b'x')
 before = s.rss_mb('VmRSS')
 block = random.Random(SEED).randbytes(1 << 20)
