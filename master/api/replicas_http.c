@@ -248,6 +248,8 @@ static void reply_balance(struct master_req *q, struct repair *r, const struct b
         reportf(&s, "A balance is in progress: `dfs cluster status` shows its progress, and `dfs balance -cancel` stops it.");
         if (asks(q, "apply"))
             balancer_request(r, NULL);
+        if (r->balancer.pause != NULL)
+            balancer_say_run(r, &s);
     }
     end_balance_document(q, &reply->document, plan);
 
