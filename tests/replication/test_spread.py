@@ -171,6 +171,7 @@ def a_slow_server_is_avoided_until_it_recovers(c):
             s.network.limit([slow, peer], 2)
         write_for(20)
         c.equal('the status names the one slow server', named(), [slow])
+        make_busy(s)  # a light load gets no volume for a server whose only ones include the slow one
         counts = during(s, stored, lambda: write_blobs(s, 20))
         c.equal('only the others get writes', [x > 0 for x in counts], [True] * 4 + [False])
         s.network.heal()
