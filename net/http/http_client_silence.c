@@ -113,7 +113,7 @@ uint64_t client_transit_excused_until_ms(uint64_t silent_since_ms, uint64_t host
 static void look(struct http_call *call)
 {
     struct call_silence *s = &call->silence;
-    bool is_connected = call->state == CALL_ON_CONN && call->conn->state == CONN_BUSY;
+    bool is_connected = call->state == CALL_ON_CONN && call->conn != NULL && call->conn->state == CONN_BUSY;
     bool is_in_transit = !is_connected || look_at_transfer(call);
     uint64_t host_ms = slow_links_heard_ms(client_peer_host(call->peer));
 
