@@ -59,6 +59,8 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
 
     if (rc == 0)
         p->id = id;
+    else
+        snprintf(p->trouble, sizeof p->trouble, "%s", chunk_put_trouble(put));
     sync_finish(&p->wait, rc);
 }
 
@@ -76,7 +78,7 @@ int worker_put_await(struct worker *w, struct pending_put *p, struct granted_id 
 
     w->lacks_space = rc == DFS_ENOSPC;
     if (rc != 0)
-        return worker_fail(w, "the cluster does not store its content (%s): %s", dfs_err_text(rc), w->grants->writer->trouble);
+        return worker_fail(w, "the cluster does not store its content (%s): %s", dfs_err_text(rc), p->trouble);
     *out = p->id;
     p->id = (struct granted_id){0};
     return 0;

@@ -76,6 +76,7 @@ int worker_put(struct worker *w, const struct chunk_put *put, struct granted_id 
  * Its end stops the loop, so meanwhile the worker must not use sync_object() or worker_can_read(). */
 struct pending_put {
     struct chunk_put put;
+    char trouble[JOURNAL_ERROR_MAX];
     struct sync_wait wait;
     struct granted_id id;
 };

@@ -34,6 +34,7 @@ void journal_free(struct journal *j)
     free(j->pin_requests.v);
     free(j->scopes.v);
     pin_budget_release(&j->space.budget);
+    room_watch_release(&j->space.watch);
     free(j);
 }
 

@@ -70,6 +70,7 @@ static void renewed(struct journal *j, const struct register_call *call)
     l->granted++;
     j->has_progress = true;
     space_update(j, &call->space);
+    room_watch_update(&j->space.watch, &call->rooms);
     j->reg.attachment = call->reg.attachment;
     j->reg.limit = call->reg.limit;
     if (call->request_count > 0 || attachment_is_shared(&j->reg.attachment))
@@ -108,6 +109,7 @@ void lease_step(struct journal *j)
     l->call = (struct register_call){.op = REGISTER_RENEW, .reg = j->reg, .arg = j, .done = on_response};
     report_fill(j, &l->call.report);
     l->call.report.knows_limits = true;
+    room_watch_choose(&j->space.watch, journal_now_ms(j), &l->call.rooms);
     l->sent_ms = clock_mono_ms();
     l->is_renewing = true;
 

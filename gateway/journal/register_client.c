@@ -67,6 +67,7 @@ static int take_response(struct register_call *call, int status, struct bytes bo
     if (call->op != REGISTER_REBUILD_PUT) /* its caller repeats it with the same names */
         call->collections = m.collections;
     call->space = m.space;
+    call->rooms = m.rooms;
     call->lease_left_ms = m.lease_left_ms;
     memcpy(call->error, m.error, sizeof call->error);
     return m.rc;
@@ -104,6 +105,7 @@ static void encode_request(const struct register_call *call, struct text_buffer 
         .report = call->report,
         .requests = {call->requests[0]},
         .collections = call->collections,
+        .rooms = call->rooms,
         .force = call->force,
         .release = call->release,
         .drop_name = call->drop_name,

@@ -24,6 +24,7 @@ struct register_call {
     uint32_t request_count;
     struct journal_register *page; /* REGISTER_PAGE_MAX entries of the caller */
     uint32_t page_count;
+    struct named_rooms rooms; /* the names of collections whose room is wanted; a response replaces them */
     void *arg;
     void (*done)(struct register_call *call, int rc); /* once, never inside register_call_start(); may free or restart the call */
 

@@ -58,10 +58,9 @@ static struct collection_room reported_room(const struct journal *j)
                                     .smallest_disk_bytes = space->smallest_disk_bytes};
 }
 
-struct collection_room journal_collection_room(const struct journal *j)
+/* No content can be stored without its metadata. */
+static struct collection_room unless_full(const struct journal *j, struct collection_room room)
 {
-    struct collection_room room = reported_room(j);
-
     if (j->writer.is_full) {
         room.free_bytes = 0;
         room.room_bytes = 0;
@@ -70,12 +69,27 @@ struct collection_room journal_collection_room(const struct journal *j)
     return room;
 }
 
+struct collection_room journal_collection_room(const struct journal *j)
+{
+    return unless_full(j, reported_room(j));
+}
+
+struct collection_room journal_room_in(struct journal *j, const char *collection)
+{
+    struct collection_room room;
+
+    if (collection == NULL || collection[0] == '\0')
+        return journal_collection_room(j);
+    if (room_watch_get(&j->space.watch, collection, journal_now_ms(j), &room)) {
+        j->lease.next_ms = 0;
+        journal_wake(j);
+    }
+    return unless_full(j, room);
+}
+
 struct space_state journal_space_state(const struct journal *j)
 {
-    struct collection_room room = journal_collection_room(j);
-
-    return (struct space_state){
-        .room_bytes = room.room_bytes, .capacity_bytes = room.capacity_bytes, .awaited_bytes = room.awaited_bytes};
+    return space_state_of_room(journal_collection_room(j));
 }
 
 uint64_t journal_room_bytes(const struct journal *j)

@@ -17,10 +17,20 @@ static inline struct space_state space_state_of(const struct journal_space *spac
         .room_bytes = space->room_bytes, .capacity_bytes = capacity_bytes, .awaited_bytes = space->data.awaited_bytes};
 }
 
+/* The figures of a room that the policy for space needs. */
+static inline struct space_state space_state_of_room(struct collection_room room)
+{
+    return (struct space_state){
+        .room_bytes = room.room_bytes, .capacity_bytes = room.capacity_bytes, .awaited_bytes = room.awaited_bytes};
+}
+
 /* The last report, with the room of journal_room_bytes(). */
 struct space_state journal_space_state(const struct journal *j);
 /* All figures of that report.  The free, room and usable bytes are 0 in a full journal, and UINT64_MAX if unknown. */
 struct collection_room journal_collection_room(const struct journal *j);
+/* The same for a named collection; NULL and "" mean the base.  The journal then keeps asking the masters for it with
+ * its renewals, until ROOM_WATCH_MS after the last call.  The room is unknown until their first response. */
+struct collection_room journal_room_in(struct journal *j, const char *collection);
 /* What the pins of the committed root permit the cleaner. */
 struct pin_terms journal_pin_terms(const struct journal *j);
 /* Notes that the cleaner copies so many pinned bytes.  own_bytes: what its disk or file system stores. */

@@ -13,6 +13,7 @@
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/pin_scope.h"
 #include "gateway/journal/repeated_call.h"
+#include "gateway/journal/room_watch.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/stream.h"
 #include "gateway/journal/writer.h"
@@ -201,6 +202,7 @@ struct rollback {
 
 struct space_probe {
     struct journal_space reported; /* by the masters */
+    struct room_watch watch;
     struct pin_budget budget;
     uint64_t next_sample_ms;
     bool has_current_pins; /* the budget has those of the committed root */

@@ -24,7 +24,7 @@ static bool is_final(struct writer_put *put, int rc)
     uint64_t more;
 
     if (log_every(&gate, GRANT_TROUBLE_LOG_MS, &more))
-        log_warning("a write of %s has failed: %s", p->pool->service->chunk, p->pool->writer->trouble);
+        log_warning("a write of %s has failed: %s", p->pool->service->chunk, chunk_put_trouble(p));
     granted_id_failed(&p->claim.id, rc == DFS_ETIMEOUT || rc == DFS_EUNAVAILABLE || rc == DFS_ECLOSED);
     granted_id_release(&p->claim.id);
     return rc == DFS_EDENIED || (rc == DFS_ENOSPC && ++p->rejections == REJECTIONS_MAX);
@@ -61,7 +61,7 @@ static void order_id(struct writer_put *put)
     struct chunk_put *p = CONTAINER_OF(put, struct chunk_put, put);
 
     id_claim_cancel(&p->claim);
-    int rc = id_claim_start(p->pool, &p->claim);
+    int rc = p->target != NULL ? id_claim_start(p->target, &p->claim) : DFS_ENOMEM;
     if (rc != DFS_EAGAIN)
         on_claimed(&p->claim, rc);
 }
@@ -69,6 +69,7 @@ static void order_id(struct writer_put *put)
 void chunk_put_start(struct grant_pool *pool, struct chunk_put *p)
 {
     p->pool = pool;
+    p->target = grant_pool_hold_target(pool, p->collection);
     p->rejections = 0;
     p->claim = (struct id_claim){.partition = p->partition, .bytes = (uint32_t)p->needle.n, .done = on_claimed};
     p->put = (struct writer_put){
@@ -84,9 +85,9 @@ void chunk_put_start(struct grant_pool *pool, struct chunk_put *p)
         .order_id = order_id,
         .is_final = is_final,
     };
-    writer_put_start(pool->writer, &p->put);
+    writer_put_start(p->target != NULL ? p->target->writer : pool->writer, &p->put);
     /* This saves a turn of the loop.  It cannot call done(), because only a server's response makes a failed write final. */
-    if (grant_pool_has_id(pool, p->partition))
+    if (grant_pool_has_id(pool, p->collection, p->partition))
         order_id(&p->put);
 }
 
@@ -95,4 +96,11 @@ void chunk_put_cancel(struct chunk_put *p)
     id_claim_cancel(&p->claim);
     writer_put_cancel(&p->put);
     granted_id_release(&p->claim.id);
+    grant_target_release(p->target);
+    p->target = NULL;
+}
+
+const char *chunk_put_trouble(const struct chunk_put *p)
+{
+    return p->put.writer->trouble;
 }

@@ -8,6 +8,7 @@
 /* Its owner zeroes it once. */
 struct chunk_put {
     uint32_t partition;
+    const char *collection; /* borrowed for the start; NULL or "": the base collection */
     struct bytes needle; /* borrowed until done() */
     const char *tenant;  /* likewise; NULL: that of the pool's writer */
     bool has_crc;
@@ -17,13 +18,14 @@ struct chunk_put {
     /* May be NULL.  Called before each attempt is sent, also inside the start.  It may change the needle's bytes and `crc`.  If the
      * pool's client has workers (net/http/http_workers.h), it may run on one of them. */
     void (*prepare)(struct chunk_put *p, const struct fid *fid);
-    /* Called once, and never inside the start.  With 0, the owner takes `id`.  It may start or free the put.  DFS_ENOSPC: the store
-     * is full, and the writer's `trouble` says how.  DFS_EUNAVAILABLE: the patience has ended.  DFS_EDENIED, DFS_EINVAL: a server
-     * rejects this process.  DFS_ENOMEM. */
+    /* Called once, and never inside the start.  With 0, the owner takes `id`.  It may start or free the put.  DFS_ENOSPC: the
+     * collection is full, and chunk_put_trouble() says how.  DFS_EUNAVAILABLE: the patience has ended.
+     * DFS_EDENIED, DFS_EINVAL: a server rejects this process.  DFS_ENOMEM. */
     void (*done)(struct chunk_put *p, int rc, struct granted_id id);
 
     /* private */
     struct grant_pool *pool;
+    struct grant_target *target; /* NULL: the write is not running, or fails with DFS_ENOMEM */
     struct id_claim claim;
     struct writer_put put;
     uint32_t rejections; /* for lack of space */
@@ -33,5 +35,7 @@ struct chunk_put {
 void chunk_put_start(struct grant_pool *pool, struct chunk_put *p);
 /* Ends the write without done().  Does nothing if it is not running. */
 void chunk_put_cancel(struct chunk_put *p);
+/* The last failure in the collection of the write.  Only inside done(), and valid until that starts a write. */
+const char *chunk_put_trouble(const struct chunk_put *p);
 
 #endif

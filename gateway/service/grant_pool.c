@@ -1,11 +1,13 @@
-/* Each partition has a supply of grants.  A grant is usable until it has lent all its ids or its bytes, has failed, or has been
- * replaced because of its age.  It is then retired, and is returned when the last of its ids is released.
+/* Each partition has a supply of grants in each collection.  A grant is usable until it has lent all its ids or its
+ * bytes, has failed, or has been replaced because of its age.  It is then retired, and is returned when the last of its
+ * ids is released.
  *
  * While a supply takes part in a stream, its grants form a stripe, and are replaced when the plan changes. */
 #include "gateway/service/grant_pool.h"
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
@@ -51,6 +53,7 @@ struct grant_call {
 
 struct grant_supply {
     struct grant_pool *pool;
+    struct grant_target *target;
     uint32_t partition;
     TAILQ_HEAD(, open_grant) grants, usable;
     TAILQ_HEAD(, id_claim) claims;
@@ -69,11 +72,22 @@ struct grant_supply {
     struct loop_timer retry, tick;
 };
 
+/* The name is in the writer's collections.data. */
+struct named_target {
+    struct grant_target target;
+    struct writer writer;
+};
+
 static void replenish(struct grant_supply *s);
 
 static uint64_t now_ms(const struct grant_supply *s)
 {
     return loop_now_ms(s->pool->loop);
+}
+
+static bool is_named(const struct grant_target *t)
+{
+    return t != &t->pool->base;
 }
 
 static bool is_stopping(const struct grant_supply *s)
@@ -93,14 +107,14 @@ static bool is_streaming(const struct grant_supply *s)
 
 static uint32_t wanted_grants(const struct grant_supply *s)
 {
-    return is_streaming(s) ? write_stream_width(&s->pool->stream, FRESH_GRANTS) : FRESH_GRANTS;
+    return is_streaming(s) ? write_stream_width(&s->target->stream, FRESH_GRANTS) : FRESH_GRANTS;
 }
 
 static bool is_old(const struct open_grant *g)
 {
-    if (is_streaming(g->supply) && g->plan_version != g->supply->pool->writer->plan.version)
+    if (is_streaming(g->supply) && g->plan_version != g->supply->target->writer->plan.version)
         return true;
-    if (g->may_be_far && writer_should_return_to_site(g->supply->pool->writer, g->opened_ms))
+    if (g->may_be_far && writer_should_return_to_site(g->supply->target->writer, g->opened_ms))
         return true;
     return now_ms(g->supply) - g->opened_ms >= clock_interval_ms(USABLE_MS);
 }
@@ -183,9 +197,9 @@ static bool can_lend(const struct grant_supply *s, const struct id_claim *c)
         return false;
     if (c->bytes < SPREAD_BYTES || !loop_timer_pending(&s->widening))
         return true;
-    if (s->pool->stream.is_asking)
+    if (s->target->stream.is_asking)
         return false;
-    bool is_widening = s->opening != NULL && s->pool->writer->plan.width > 0;
+    bool is_widening = s->opening != NULL && s->target->writer->plan.width > 0;
 
     return !is_widening || (!next->has_lent_large && !is_old(next));
 }
@@ -237,7 +251,7 @@ static void serve_claims(void *arg)
 
     if (loop_timer_pending(&s->widening))
         replenish(s);
-    if (s->opening == NULL && !s->pool->stream.is_asking)
+    if (s->opening == NULL && !s->target->stream.is_asking)
         loop_timer_cancel(&s->widening);
     end_claims(s, 0);
     replenish(s);
@@ -251,8 +265,9 @@ static void open_failed(struct grant_supply *s, int rc, const char *why)
     uint64_t more;
 
     if (log_every(&gate, GRANT_TROUBLE_LOG_MS, &more))
-        log_warning("cannot get file ids for %s partition %u: %s", s->pool->service->name, s->partition,
-                    why != NULL ? why : dfs_err_text(rc));
+        log_warning("cannot get file ids for %s partition %u%s%s: %s", s->pool->service->name, s->partition,
+                    is_named(s->target) ? " in the collection " : "",
+                    is_named(s->target) ? s->target->writer->collections.data : "", why != NULL ? why : dfs_err_text(rc));
     free(s->opening);
     s->opening = NULL;
     s->needed_until_ms = 0; /* only claims keep the attempts going */
@@ -268,7 +283,7 @@ static void open_failed(struct grant_supply *s, int rc, const char *why)
 /* A running stream loses one grant for each new one, so that its stripe stays wide. */
 static void retire_old(struct grant_supply *s)
 {
-    bool has_stripe = is_streaming(s) && s->pool->writer->plan.width > 0 && !loop_timer_pending(&s->widening);
+    bool has_stripe = is_streaming(s) && s->target->writer->plan.width > 0 && !loop_timer_pending(&s->widening);
     bool retires_one = has_stripe && fresh_volumes(s).count + 1 < wanted_grants(s);
 
     for (struct open_grant *g = TAILQ_FIRST(&s->usable), *next; g != NULL; g = next) {
@@ -292,7 +307,7 @@ static void add_grant(struct grant_supply *s, uint64_t id)
     g->opened_ms = g->renewed_ms = now_ms(s);
     g->is_usable = true;
     TAILQ_INSERT_TAIL(&s->grants, g, link);
-    if (is_streaming(s) && s->pool->writer->plan.width > 0)
+    if (is_streaming(s) && s->target->writer->plan.width > 0)
         TAILQ_INSERT_HEAD(&s->usable, g, usable_link);
     else
         TAILQ_INSERT_TAIL(&s->usable, g, usable_link);
@@ -322,9 +337,11 @@ static void on_assigned(struct writer_assign *a, int rc)
     Grants__OpenGrant open = GRANTS__OPEN_GRANT__INIT;
 
     if (rc != 0) {
-        open_failed(s, rc, s->pool->writer->trouble);
+        open_failed(s, rc, s->target->writer->trouble);
         return;
     }
+    if (!s->pool->uses_reserve)
+        s->target->writer->is_full = false; /* otherwise its streams would never get a stripe again */
     s->opening->first = *first;
     s->opening->server = a->result.addr;
     s->opening->max_bytes = min_u64(GRANT_BYTES, a->result.reply.max_bytes);
@@ -351,21 +368,32 @@ static bool is_beginning(const struct grant_supply *s)
     return s->ordered_grants < FRESH_GRANTS && !is_streaming(s);
 }
 
+/* Gives the name of the base collection to its writer.  Returns false while that is not known. */
+static bool learn_collection(struct grant_target *t)
+{
+    if (is_named(t))
+        return true;
+    const char *base = t->pool->service->collection(t->pool->arg);
+
+    if (base == NULL || base[0] == '\0')
+        return false;
+    snprintf(t->writer->collections.data, sizeof t->writer->collections.data, "%s", base);
+    return true;
+}
+
 /* Calls no claim's done(). */
 static void replenish(struct grant_supply *s)
 {
     if (s->opening != NULL || loop_timer_pending(&s->retry) || !is_needed(s) || has_enough(s))
         return;
-    const char *collection = s->pool->service->collection(s->pool->arg);
-    struct writer *w = s->pool->writer;
+    struct writer *w = s->target->writer;
     char why[96];
 
-    if (collection == NULL || collection[0] == '\0') {
+    if (!learn_collection(s->target)) {
         snprintf(why, sizeof why, "the masters have not named the collection for %s", s->pool->service->name);
         open_failed(s, DFS_EUNAVAILABLE, why);
         return;
     }
-    snprintf(w->collections.data, sizeof w->collections.data, "%s", collection);
     s->assign = (struct writer_assign){
         .is_data = true,
         .count = GRANT_IDS,
@@ -489,16 +517,143 @@ static void on_tick(void *arg)
         s->ordered_grants = 0;
 }
 
+/* ---- targets ---- */
+
+static void free_supply(struct grant_supply *s)
+{
+    writer_assign_cancel(&s->assign);
+    release_call(&s->open);
+    release_call(&s->update);
+    loop_timer_release(&s->retry);
+    loop_timer_release(&s->tick);
+    loop_timer_release(&s->widening);
+    for (struct open_grant *g = TAILQ_FIRST(&s->grants), *next; g != NULL; g = next) {
+        next = TAILQ_NEXT(g, link);
+        CHECK(g->holds == 0);
+        free(g);
+    }
+    free(s->opening);
+    free(s);
+}
+
+static void on_planned(struct write_stream *stream)
+{
+    struct grant_target *t = CONTAINER_OF(stream, struct grant_target, stream);
+
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (t->supplies[i] != NULL && is_streaming(t->supplies[i]))
+            serve_claims(t->supplies[i]);
+}
+
+static void add_target(struct grant_pool *p, struct grant_target *t, struct writer *w)
+{
+    t->pool = p;
+    t->writer = w;
+    t->stream = (struct write_stream){.writer = w, .planned = on_planned};
+    SLIST_INSERT_HEAD(&p->targets, t, link);
+}
+
+static void remove_target(struct grant_target *t)
+{
+    struct grant_pool *p = t->pool;
+
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (t->supplies[i] != NULL)
+            free_supply(t->supplies[i]);
+    write_stream_stop(&t->stream);
+    SLIST_REMOVE(&p->targets, t, grant_target, link);
+    if (!is_named(t))
+        return;
+    p->named_count--;
+    free(CONTAINER_OF(t, struct named_target, target));
+}
+
+/* A claim's done() may ask for another target, so the one that calls it must not count as idle. */
+static bool is_idle(const struct grant_target *t)
+{
+    if (t->holds > 0 || loop_now_ms(t->pool->loop) < t->released_ms + clock_interval_ms(IDLE_MS))
+        return false;
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+        const struct grant_supply *s = t->supplies[i];
+
+        if (s != NULL && (s->opening != NULL || !TAILQ_EMPTY(&s->grants)))
+            return false;
+    }
+    return true;
+}
+
+static void remove_idle_targets(struct grant_pool *p)
+{
+    for (struct grant_target *t = SLIST_FIRST(&p->targets), *next; t != NULL; t = next) {
+        next = SLIST_NEXT(t, link);
+        if (is_named(t) && is_idle(t))
+            remove_target(t);
+    }
+}
+
+static struct grant_target *find_target(struct grant_pool *p, const char *collection)
+{
+    struct grant_target *t;
+
+    if (collection == NULL || collection[0] == '\0')
+        return &p->base;
+    SLIST_FOREACH (t, &p->targets, link)
+        if (strcmp(t->writer->collections.data, collection) == 0)
+            break;
+    return t;
+}
+
+static struct grant_target *new_target(struct grant_pool *p, const char *collection)
+{
+    remove_idle_targets(p);
+    if (p->named_count == GRANT_TARGETS_MAX || strlen(collection) >= JOURNAL_NAME_MAX)
+        return NULL;
+    struct named_target *named = calloc(1, sizeof *named);
+    if (named == NULL)
+        return NULL;
+
+    named->writer.client = p->writer->client;
+    named->writer.is_full = p->uses_reserve;
+    snprintf(named->writer.collections.data, sizeof named->writer.collections.data, "%s", collection);
+    add_target(p, &named->target, &named->writer);
+    p->named_count++;
+    return &named->target;
+}
+
+struct grant_target *grant_pool_hold_target(struct grant_pool *p, const char *collection)
+{
+    struct grant_target *t = find_target(p, collection);
+
+    if (t == NULL)
+        t = new_target(p, collection);
+    if (t == NULL)
+        return NULL;
+    t->writer->tenant = p->writer->tenant;
+    t->writer->own_host = p->writer->own_host;
+    t->holds++;
+    return t;
+}
+
+void grant_target_release(struct grant_target *t)
+{
+    if (t == NULL)
+        return;
+    t->holds--;
+    t->released_ms = loop_now_ms(t->pool->loop);
+}
+
 /* ---- the pool ---- */
 
-static struct grant_supply *supply_in_need(struct grant_pool *p, uint32_t partition)
+static struct grant_supply *supply_in_need(struct grant_target *t, uint32_t partition)
 {
-    struct grant_supply *s = p->supplies[partition];
+    struct grant_pool *p = t->pool;
+    struct grant_supply *s = t->supplies[partition];
 
     if (s == NULL) {
         if ((s = calloc(1, sizeof *s)) == NULL)
             return NULL;
         s->pool = p;
+        s->target = t;
         s->partition = partition;
         TAILQ_INIT(&s->grants);
         TAILQ_INIT(&s->usable);
@@ -506,52 +661,48 @@ static struct grant_supply *supply_in_need(struct grant_pool *p, uint32_t partit
         loop_timer_init(&s->retry, p->loop, on_retry, s);
         loop_timer_init(&s->widening, p->loop, serve_claims, s);
         loop_timer_init(&s->tick, p->loop, on_tick, s);
-        p->supplies[partition] = s;
+        t->supplies[partition] = s;
     }
     s->needed_until_ms = now_ms(s) + clock_interval_ms(IDLE_MS);
     return s;
 }
 
-void grant_pool_prepare(struct grant_pool *p, uint32_t partition)
+void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t partition)
 {
-    struct grant_supply *s = partition < PARTITIONS_MAX ? supply_in_need(p, partition) : NULL;
+    struct grant_target *t = grant_pool_hold_target(p, collection);
+    struct grant_supply *s = t != NULL && partition < PARTITIONS_MAX ? supply_in_need(t, partition) : NULL;
 
     if (s != NULL && TAILQ_EMPTY(&s->usable))
         replenish(s);
+    grant_target_release(t);
 }
 
-bool grant_pool_has_id(const struct grant_pool *p, uint32_t partition)
+bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t partition)
 {
-    return partition < PARTITIONS_MAX && p->supplies[partition] != NULL && !TAILQ_EMPTY(&p->supplies[partition]->usable);
-}
+    const struct grant_target *t = find_target(p, collection);
+    const struct grant_supply *s = t != NULL && partition < PARTITIONS_MAX ? t->supplies[partition] : NULL;
 
-static void on_planned(struct write_stream *stream)
-{
-    struct grant_pool *p = CONTAINER_OF(stream, struct grant_pool, stream);
-
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
-        if (p->supplies[i] != NULL && is_streaming(p->supplies[i]))
-            serve_claims(p->supplies[i]);
+    return s != NULL && !TAILQ_EMPTY(&s->usable);
 }
 
 static void note_large_claim(struct grant_supply *s, uint32_t bytes)
 {
-    if (s->pool->writer->collections.data[0] == '\0') /* a request for a plan needs the name */
+    if (s->target->writer->collections.data[0] == '\0') /* a request for a plan needs the name */
         replenish(s);
-    if (s->pool->writer->collections.data[0] != '\0')
-        write_stream_note(&s->pool->stream, bytes);
-    if (!write_stream_is_active(&s->pool->stream))
+    if (s->target->writer->collections.data[0] != '\0')
+        write_stream_note(&s->target->stream, bytes);
+    if (!write_stream_is_active(&s->target->stream))
         return;
-    if (!is_streaming(s) && s->pool->writer->own_host == NULL) /* the clients of a relay spread their writes themselves */
+    if (!is_streaming(s) && s->target->writer->own_host == NULL) /* the clients of a relay spread their writes themselves */
         loop_timer_set(&s->widening, WIDEN_MS);
     s->streams_until_ms = now_ms(s) + STREAM_GAP_MS;
 }
 
-int id_claim_start(struct grant_pool *p, struct id_claim *c)
+int id_claim_start(struct grant_target *t, struct id_claim *c)
 {
     if (c->partition >= PARTITIONS_MAX)
         return DFS_EINVAL;
-    struct grant_supply *s = supply_in_need(p, c->partition);
+    struct grant_supply *s = supply_in_need(t, c->partition);
     if (s == NULL)
         return DFS_ENOMEM;
 
@@ -578,24 +729,28 @@ void id_claim_cancel(struct id_claim *c)
     c->waits_at = NULL;
 }
 
+static void retire_failed(struct grant_supply *s, const struct granted_id *id, bool is_server_lost)
+{
+    for (struct open_grant *g = TAILQ_FIRST(&s->usable), *next; g != NULL; g = next) {
+        next = TAILQ_NEXT(g, usable_link);
+        if (g->first.volume_id == id->fid.volume_id || (is_server_lost && g->server == id->server)) {
+            g->has_failed = true;
+            retire(g);
+        }
+    }
+}
+
+/* Other collections keep their grants: a server may be silent only because the disks of this one hang. */
 void granted_id_failed(const struct granted_id *id, bool is_server_lost)
 {
-    struct grant_pool *p = id->grant->supply->pool;
+    struct grant_target *t = id->grant->supply->target;
 
     if (id->grant->has_failed) /* the grants that were opened since then may well work */
         return;
     id->grant->has_failed = true;
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        if (p->supplies[i] == NULL)
-            continue;
-        for (struct open_grant *g = TAILQ_FIRST(&p->supplies[i]->usable), *next; g != NULL; g = next) {
-            next = TAILQ_NEXT(g, usable_link);
-            if (g->first.volume_id == id->fid.volume_id || (is_server_lost && g->server == id->server)) {
-                g->has_failed = true;
-                retire(g);
-            }
-        }
-    }
+    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
+        if (t->supplies[i] != NULL)
+            retire_failed(t->supplies[i], id, is_server_lost);
 }
 
 void granted_id_release(struct granted_id *id)
@@ -608,14 +763,17 @@ void granted_id_release(struct granted_id *id)
 static void on_stop_timer(void *arg)
 {
     struct grant_pool *p = arg;
+    struct grant_target *t;
     bool is_busy = false;
 
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
-        struct grant_supply *s = p->supplies[i];
+    SLIST_FOREACH (t, &p->targets, link) {
+        for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
+            struct grant_supply *s = t->supplies[i];
 
-        if (s != NULL) {
-            on_tick(s);
-            is_busy |= s->opening != NULL || s->is_updating;
+            if (s != NULL) {
+                on_tick(s);
+                is_busy |= s->opening != NULL || s->is_updating;
+            }
         }
     }
     if (is_busy && loop_now_ms(p->loop) < p->stop_by_ms)
@@ -628,7 +786,7 @@ void grant_pool_init(struct grant_pool *p, struct writer *w, struct partitions *
                      const struct grant_service *service, void *arg)
 {
     *p = (struct grant_pool){.writer = w, .loop = w->client->loop, .partitions = partitions, .service = service, .arg = arg};
-    p->stream = (struct write_stream){.writer = w, .planned = on_planned};
+    add_target(p, &p->base, w);
     loop_timer_init(&p->stop_timer, p->loop, on_stop_timer, p);
 }
 
@@ -646,28 +804,9 @@ void grant_pool_stop(struct grant_pool *p, void (*stopped)(void *arg), void *arg
     loop_timer_set(&p->stop_timer, 0);
 }
 
-static void free_supply(struct grant_supply *s)
-{
-    writer_assign_cancel(&s->assign);
-    release_call(&s->open);
-    release_call(&s->update);
-    loop_timer_release(&s->retry);
-    loop_timer_release(&s->tick);
-    loop_timer_release(&s->widening);
-    for (struct open_grant *g = TAILQ_FIRST(&s->grants), *next; g != NULL; g = next) {
-        next = TAILQ_NEXT(g, link);
-        CHECK(g->holds == 0);
-        free(g);
-    }
-    free(s->opening);
-    free(s);
-}
-
 void grant_pool_release(struct grant_pool *p)
 {
-    for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
-        if (p->supplies[i] != NULL)
-            free_supply(p->supplies[i]);
-    write_stream_stop(&p->stream);
+    while (!SLIST_EMPTY(&p->targets))
+        remove_target(SLIST_FIRST(&p->targets));
     loop_timer_release(&p->stop_timer);
 }

@@ -1,5 +1,7 @@
 /* The grants that a writer has open.  It opens them ahead of use, hands out their ids, renews them, and returns them once nobody
- * holds one of their ids.  The loop of the writer's client. */
+ * holds one of their ids.  Each collection has its own grants and its own writer, so one that is full or offline
+ * stops no other.  Wherever a collection is passed, NULL and "" mean the base collection of the service.
+ * The loop of the writer's client. */
 #ifndef DFS_GATEWAY_SERVICE_GRANT_POOL_H
 #define DFS_GATEWAY_SERVICE_GRANT_POOL_H
 
@@ -11,6 +13,7 @@
 #include "net/pb/grants.pb-c.h"
 
 #define GRANT_TROUBLE_LOG_MS 10000u /* between two messages about the same kind of failure */
+#define GRANT_TARGETS_MAX    512u   /* twice the named collections that a cluster can have at one time */
 
 /* What the holder has responded to an OpenGrant or an UpdateGrants. */
 struct grant_result {
@@ -24,7 +27,7 @@ struct grant_result {
 struct grant_service {
     const char *name;  /* "S3", for messages */
     const char *chunk; /* "an S3 chunk" */
-    /* The collection for new needles.  NULL or empty: it is not known yet. */
+    /* The base collection.  NULL or empty: it is not known yet. */
     const char *(*collection)(void *arg);
     /* Packs the service's call with whichever of the two messages is not NULL, as arena_pack() does. */
     struct bytes (*encode)(void *arg, Grants__OpenGrant *open, Grants__UpdateGrants *update, struct arena *a);
@@ -33,8 +36,21 @@ struct grant_service {
     int (*decode)(void *arg, struct bytes response, struct arena *a, struct grant_result *out);
 };
 
-struct grant_pool {
+/* What a pool keeps for one collection. */
+struct grant_target {
     struct writer *writer;
+
+    /* private */
+    struct grant_pool *pool;
+    struct grant_supply *supplies[PARTITIONS_MAX]; /* NULL until the partition gets its first claim */
+    struct write_stream stream;
+    uint32_t holds;
+    uint64_t released_ms;
+    SLIST_ENTRY(grant_target) link;
+};
+
+struct grant_pool {
+    struct writer *writer; /* of the base collection; the others take its client, tenant and own_host */
     bool uses_reserve;
 
     /* private */
@@ -42,8 +58,9 @@ struct grant_pool {
     struct partitions *const *partitions;
     const struct grant_service *service;
     void *arg;
-    struct grant_supply *supplies[PARTITIONS_MAX]; /* NULL until the partition gets its first claim */
-    struct write_stream stream;
+    struct grant_target base;
+    SLIST_HEAD(, grant_target) targets; /* including the base */
+    uint32_t named_count;
     void (*stopped)(void *arg);
     void *stopped_arg;
     uint64_t stop_by_ms; /* 0: the pool is not stopping */
@@ -62,8 +79,8 @@ struct granted_id {
 struct id_claim {
     uint32_t partition;
     uint32_t bytes; /* of the needle */
-    /* 0, DFS_ENOSPC if the store is full, or DFS_EDENIED or DFS_EINVAL if the masters reject this process.  An outage is waited out
-     * until the claim is cancelled. */
+    /* 0, DFS_ENOSPC if the collection is full, or DFS_EDENIED or DFS_EINVAL if the masters reject this process.
+     * An outage is waited out until the claim is cancelled. */
     void (*done)(struct id_claim *c, int rc);
 
     struct granted_id id;
@@ -76,23 +93,31 @@ struct id_claim {
 /* Everything is borrowed.  The writer has its client.  *partitions may be set later, but before the first claim. */
 void grant_pool_init(struct grant_pool *p, struct writer *w, struct partitions *const *partitions,
                      const struct grant_service *service, void *arg);
-/* Lets the pool's needles take the reserve of a full store.  Only for a writer that frees more than it writes. */
+/* Lets the pool's needles take the reserve of a full store.  Only for a writer that frees more than it writes,
+ * and before its first claim. */
 void grant_pool_use_reserve(struct grant_pool *p);
 /* Returns the grants that nobody holds, and calls stopped() within two seconds, never inside this call. */
 void grant_pool_stop(struct grant_pool *p, void (*stopped)(void *arg), void *arg);
 /* After all ids have been released.  The holders close the grants that are still open when they expire. */
 void grant_pool_release(struct grant_pool *p);
 
-/* A claim for that partition will follow. */
-void grant_pool_prepare(struct grant_pool *p, uint32_t partition);
-/* Whether id_claim_start() for that partition would return 0 now, or wait only for a wider stripe. */
-bool grant_pool_has_id(const struct grant_pool *p, uint32_t partition);
+/* The target for a collection, which stays valid until grant_target_release().  The name is copied.
+ * NULL: out of memory, the name is too long, or GRANT_TARGETS_MAX others are in use. */
+struct grant_target *grant_pool_hold_target(struct grant_pool *p, const char *collection);
+/* After the holder's claim has ended.  Its ids stay valid.  Does nothing with NULL. */
+void grant_target_release(struct grant_target *t);
+
+/* A claim for that collection and partition will follow. */
+void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t partition);
+/* Whether id_claim_start() for that collection and partition would return 0 now, or wait only for a wider stripe. */
+bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t partition);
 /* Sets c->id.  DFS_EAGAIN: done() will be called.  DFS_EINVAL, DFS_ENOMEM. */
-int id_claim_start(struct grant_pool *p, struct id_claim *c);
+int id_claim_start(struct grant_target *t, struct id_claim *c);
 /* Ends the wait without done().  Does nothing if the claim is not waiting. */
 void id_claim_cancel(struct id_claim *c);
 
-/* A write under the id has failed, so no further id of its volume is handed out; nor of its server, if that has not responded. */
+/* A write under the id has failed, so no further id of its volume is handed out; nor of its server in that collection,
+ * if the server has not responded. */
 void granted_id_failed(const struct granted_id *id, bool is_server_lost);
 /* The id has been committed, or never will be.  Does nothing if there is no id. */
 void granted_id_release(struct granted_id *id);

@@ -68,6 +68,8 @@ static void finish(struct journal_call *call, int rc)
     memcpy(response->collections.s3, j->s3_collection, sizeof response->collections.s3);
     memcpy(response->collections.fs, j->fs_collection, sizeof response->collections.fs);
     response->space = journal_free_space(call->master, &response->reg);
+    response->rooms = call->request.rooms;
+    journal_measure_rooms(call->master, &response->reg, &response->rooms);
     response->rc = rc;
     if (rc == 0)
         response->error[0] = '\0';

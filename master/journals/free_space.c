@@ -62,3 +62,13 @@ struct journal_space journal_free_space(struct master_server *m, const struct jo
     space.is_stop_over = root_watch_is_stop_over(m);
     return space;
 }
+
+void journal_measure_rooms(struct master_server *m, const struct journal_register *reg, struct named_rooms *rooms)
+{
+    for (struct named_room *r = rooms->list; r < rooms->list + rooms->count; r++) {
+        if (collection_holds_journals(topology_collection_role(&m->topology, r->collection)))
+            r->room = policy_room_with(m, r->collection, replication_of(m, reg));
+        else
+            r->room = policy_room_of(m, r->collection);
+    }
+}

@@ -9,5 +9,7 @@ struct master_server;
 /* The room of each collection of the gateways, for that journal or, if *reg is zeroed, for any.
  * Zeroed while that is unknown.  The master's loop. */
 struct journal_space journal_free_space(struct master_server *m, const struct journal_register *reg);
+/* Sets the room of each collection that *rooms names, likewise. */
+void journal_measure_rooms(struct master_server *m, const struct journal_register *reg, struct named_rooms *rooms);
 
 #endif

@@ -212,6 +212,11 @@ static const struct field room_fields[] = {
     {0},
 };
 
+static const struct field named_room_fields[] = {
+    FIELD(named_room, collection, "collection", NAME),
+    {0},
+};
+
 static const char *const op_names[] = {
     [REGISTER_ENABLE] = "enable",
     [REGISTER_GET] = "get",
@@ -380,7 +385,7 @@ static void put_form(struct text_buffer *out, const char *prefix, const struct f
 
 static const char *entry_prefix(const char *list, uint32_t index, char out[FIELD_NAME_MAX])
 {
-    snprintf(out, FIELD_NAME_MAX, "report.%s%u.", list, index);
+    snprintf(out, FIELD_NAME_MAX, "%s%u.", list, index);
     return out;
 }
 
@@ -394,11 +399,13 @@ void journal_request_encode(const struct journal_message *m, struct text_buffer 
     put_form(out, "", register_fields, &m->reg);
     put_form(out, "report.", report_fields, &m->report);
     for (uint32_t i = 0; i < m->report.s3.queues.listed; i++)
-        put_form(out, entry_prefix("queue", i, prefix), queue_fields, &m->report.s3.queues.list[i]);
+        put_form(out, entry_prefix("report.queue", i, prefix), queue_fields, &m->report.s3.queues.list[i]);
     for (uint32_t i = 0; i < m->report.s3.largest.listed; i++)
-        put_form(out, entry_prefix("bucket", i, prefix), bucket_fields, &m->report.s3.largest.list[i]);
+        put_form(out, entry_prefix("report.bucket", i, prefix), bucket_fields, &m->report.s3.largest.list[i]);
     for (uint32_t i = 0; i < m->report.subvolumes.listed; i++)
-        put_form(out, entry_prefix("subvolume", i, prefix), subvolume_fields, &m->report.subvolumes.list[i]);
+        put_form(out, entry_prefix("report.subvolume", i, prefix), subvolume_fields, &m->report.subvolumes.list[i]);
+    for (uint32_t i = 0; i < m->rooms.count; i++)
+        put_form(out, entry_prefix("room", i, prefix), named_room_fields, &m->rooms.list[i]);
     put_form(out, "request.", tool_request_fields, &m->requests[0]);
     put_form(out, "collections.", collection_fields, &m->collections);
 }
@@ -423,7 +430,7 @@ static bool get_queues(const struct http_params *form, struct s3_queues *out, ch
     char prefix[FIELD_NAME_MAX];
 
     for (; out->listed < out->count && out->listed < S3_QUEUES_LISTED_MAX; out->listed++) {
-        if (!get_form(form, entry_prefix("queue", out->listed, prefix), queue_fields, &out->list[out->listed], error))
+        if (!get_form(form, entry_prefix("report.queue", out->listed, prefix), queue_fields, &out->list[out->listed], error))
             return false;
         if (out->list[out->listed].target[0] == '\0')
             break;
@@ -439,9 +446,11 @@ struct named_list {
     uint32_t entries_max;
 };
 
-static const struct named_list bucket_list = {"bucket", bucket_fields, sizeof(struct s3_bucket_usage), S3_BUCKETS_LISTED_MAX};
-static const struct named_list subvolume_list = {"subvolume", subvolume_fields, sizeof(struct subvolume_usage),
+static const struct named_list bucket_list = {"report.bucket", bucket_fields, sizeof(struct s3_bucket_usage),
+                                              S3_BUCKETS_LISTED_MAX};
+static const struct named_list subvolume_list = {"report.subvolume", subvolume_fields, sizeof(struct subvolume_usage),
                                                  SUBVOLUMES_LISTED_MAX};
+static const struct named_list room_list = {"room", named_room_fields, sizeof(struct named_room), REGISTER_ROOMS_MAX};
 
 /* The entries and the count must be zero before. */
 static bool get_named_list(const struct http_params *form, const struct named_list *list, void *entries, uint32_t *count,
@@ -480,6 +489,7 @@ int journal_request_decode(const struct http_params *form, struct journal_messag
         !get_queues(form, &out->report.s3.queues, out->error) ||
         !get_named_list(form, &bucket_list, out->report.s3.largest.list, &out->report.s3.largest.listed, out->error) ||
         !get_named_list(form, &subvolume_list, out->report.subvolumes.list, &out->report.subvolumes.listed, out->error) ||
+        !get_named_list(form, &room_list, out->rooms.list, &out->rooms.count, out->error) ||
         !get_form(form, "request.", tool_request_fields, &out->requests[0], out->error) ||
         !get_form(form, "collections.", collection_fields, &out->collections, out->error))
         return DFS_EINVAL;
@@ -530,6 +540,18 @@ static void put_register(struct jsonw *w, const struct journal_register *reg)
     jsonw_object_end(w);
 }
 
+static void put_rooms(struct jsonw *w, const struct named_rooms *rooms)
+{
+    jsonw_put_array(w, "rooms");
+    for (const struct named_room *r = rooms->list; r < rooms->list + rooms->count; r++) {
+        jsonw_object(w);
+        put_members(w, named_room_fields, r);
+        put_members(w, room_fields, &r->room);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+}
+
 void journal_response_encode(const struct journal_message *m, struct jsonw *w)
 {
     jsonw_object(w);
@@ -539,6 +561,8 @@ void journal_response_encode(const struct journal_message *m, struct jsonw *w)
     put_object(w, "dataRoom", room_fields, &m->space.data);
     put_object(w, "s3Room", room_fields, &m->space.s3);
     put_object(w, "fsRoom", room_fields, &m->space.fs);
+    if (m->rooms.count > 0)
+        put_rooms(w, &m->rooms);
     put_object(w, "collections", collection_fields, &m->collections);
     if (m->reg.id != 0) {
         jsonw_key(w, "register");
@@ -585,6 +609,18 @@ static bool get_register(const json_t *object, struct journal_register *out)
            get_members(json_object_get(object, "attachment"), attachment_fields, &out->attachment);
 }
 
+static bool get_rooms(const json_t *array, struct named_rooms *out)
+{
+    for (; out->count < json_array_size(array) && out->count < REGISTER_ROOMS_MAX; out->count++) {
+        const json_t *object = json_array_get(array, out->count);
+        struct named_room *r = &out->list[out->count];
+
+        if (!get_members(object, named_room_fields, r) || !get_members(object, room_fields, &r->room))
+            return false;
+    }
+    return true;
+}
+
 static bool get_response(const json_t *root, struct journal_message *out)
 {
     const json_t *requests = json_object_get(root, "requests"), *page = json_object_get(root, "registers");
@@ -607,6 +643,7 @@ static bool get_response(const json_t *root, struct journal_message *out)
            get_members(json_object_get(root, "dataRoom"), room_fields, &out->space.data) &&
            get_members(json_object_get(root, "s3Room"), room_fields, &out->space.s3) &&
            get_members(json_object_get(root, "fsRoom"), room_fields, &out->space.fs) &&
+           get_rooms(json_object_get(root, "rooms"), &out->rooms) &&
            get_members(json_object_get(root, "collections"), collection_fields, &out->collections) &&
            get_register(json_object_get(root, "register"), &out->reg) &&
            get_members(json_object_get(root, "report"), report_fields, &out->report);

@@ -14,10 +14,11 @@
 #define JOURNAL_ROUTE             "/journal"
 #define REGISTER_ERROR_MAX        640u
 #define REGISTER_PAGE_MAX         64u
+#define REGISTER_ROOMS_MAX        16u
 /* Numbers other than ids are below this, so that JSON can carry them and an increment cannot overflow. */
 #define JOURNAL_NUMBER_END        (1ull << 62)
 /* No response is longer than these, without and with a page of registers. */
-#define JOURNAL_RESPONSE_MAX      20480u
+#define JOURNAL_RESPONSE_MAX      30720u
 #define JOURNAL_PAGE_RESPONSE_MAX (JOURNAL_RESPONSE_MAX + REGISTER_PAGE_MAX * 5120u)
 
 struct http_params;
@@ -76,6 +77,16 @@ struct journal_space {
     struct collection_room log, data, s3, fs; /* release 0.5.0 does not report them */
 };
 
+/* Any request may name further collections.  The response repeats them with their room, unless the masters are of
+ * release 0.5.0 or earlier. */
+struct named_rooms {
+    struct named_room {
+        char collection[JOURNAL_NAME_MAX];
+        struct collection_room room;
+    } list[REGISTER_ROOMS_MAX];
+    uint32_t count;
+};
+
 /* A request or a response.  In every text, a decoder replaces the bytes that are not printable ASCII with '?'; in a name it
  * rejects them. */
 struct journal_message {
@@ -84,6 +95,7 @@ struct journal_message {
     struct journal_request requests[JOURNAL_REQUESTS_MAX]; /* a request has one at most */
     uint32_t request_count;
     struct journal_collections collections;
+    struct named_rooms rooms;
 
     /* Only in requests. */
     enum register_op op;

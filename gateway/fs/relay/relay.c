@@ -404,7 +404,7 @@ static void put_needle(struct task *t)
         .prepare = seal,
         .done = on_put,
     };
-    if (!is_at_holder(t) && !grant_pool_has_id(&w->ids.pool, t->put.partition))
+    if (!is_at_holder(t) && !grant_pool_has_id(&w->ids.pool, NULL, t->put.partition))
         t->put.patience_ms = GRANT_PATIENCE_MS;
     begin_counting(t, REQUEST_WRITE);
     chunk_put_start(&w->ids.pool, &t->put);

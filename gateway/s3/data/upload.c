@@ -612,7 +612,7 @@ static void on_written(struct chunk_put *p, int rc, struct granted_id id)
     chunk->cookie = id.fid.cookie;
     chunk->grant = id.grant_id;
     if (rc != 0)
-        fail(s->upload, s3_error_of_cause(rc, rc == DFS_ENOSPC ? s->upload->data->writer.trouble : NULL));
+        fail(s->upload, s3_error_of_cause(rc, rc == DFS_ENOSPC ? chunk_put_trouble(&s->put) : NULL));
     continue_upload(s->upload);
     s3_leave(r);
 }
@@ -788,7 +788,7 @@ static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const
     s3_add_cleanup(r, &u->cleanup);
     u->data->hashes.upload_count += bytes_max > INLINE_BYTES_MAX;
     if (bytes_max != 0)
-        grant_pool_prepare(&u->data->grants, r->bucket->entry->partition);
+        grant_pool_prepare(&u->data->grants, NULL, r->bucket->entry->partition);
     return u;
 }
 
