@@ -61,6 +61,7 @@ struct tool_options {
     const char *survive, *domain, *quiet; /* the details of that code, or "" */
     bool purge_all;
     bool accepts_all;                /* journal accept -all */
+    const char *cold_disk, *cold_after;   /* collection set: a value, "none", or "" if it is not given */
     bool raises_all, keeps_policies; /* collection set */
     bool names_collection;   /* -collection is given, which may name the default collection "" */
     const char *node, *garbage_threshold; /* scrub, volume ls; vacuum */

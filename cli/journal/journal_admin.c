@@ -226,6 +226,16 @@ int journal_admin_call(struct journal_admin *a, struct register_call *call)
     }
 }
 
+int journal_admin_check_collection(struct journal_admin *a, enum journal_kind kind, const char *collection)
+{
+    struct register_call call;
+
+    if (collection_is_none(collection))
+        return 0;
+    register_call_choose(&call, kind, collection);
+    return journal_admin_call(a, &call);
+}
+
 int journal_admin_get(struct journal_admin *a, uint64_t id, const char *name, struct register_call *call)
 {
     *call = (struct register_call){.op = REGISTER_GET, .reg.id = id};

@@ -42,6 +42,9 @@ int journal_admin_fail(struct journal_admin *a, int rc, const char *fmt, ...) __
 
 /* Runs the call, and repeats it while its outcome is unknown.  Sets call->done and call->arg. */
 int journal_admin_call(struct journal_admin *a, struct register_call *call);
+/* Checks the value of -collection for a disk, a bucket (JOURNAL_KIND_MAP) or a file system; "" and `none` are always valid.
+ * DFS_ENOTFOUND: the error lists the valid names.  DFS_EUNSUPPORTED. */
+int journal_admin_check_collection(struct journal_admin *a, enum journal_kind kind, const char *collection);
 /* Fills `call` with the register of that id, or of that name if the id is 0.  DFS_ENOTFOUND. */
 int journal_admin_get(struct journal_admin *a, uint64_t id, const char *name, struct register_call *call);
 /* All registers, those of removed journals included, in the order of their ids.  The caller frees *out. */

@@ -32,6 +32,8 @@ void journal_apply_request(struct journal *j, const struct journal_request *requ
         if (journal_has_user(j))
             j->ops->request(j->arg, request);
         break;
+    case JOURNAL_REQUEST_COLLECTION:
+        break;
     }
 }
 

@@ -70,6 +70,10 @@ static int take_response(struct register_call *call, int status, struct bytes bo
     call->rooms = m.rooms;
     call->lease_left_ms = m.lease_left_ms;
     memcpy(call->error, m.error, sizeof call->error);
+    if (m.rc == DFS_EINVAL && call->op == REGISTER_CHOOSE) { /* release 0.5.0 does not know the call */
+        snprintf(call->error, sizeof call->error, "the leader runs a version without -collection: upgrade all masters first");
+        return DFS_EUNSUPPORTED;
+    }
     return m.rc;
 }
 
@@ -117,6 +121,7 @@ static void encode_request(const struct register_call *call, struct text_buffer 
         .wanted_bytes = call->wanted_bytes,
     };
 
+    memcpy(m.collection, call->collection, sizeof m.collection);
     journal_request_encode(&m, form);
     add_wrong_clock(form);
 }
@@ -147,6 +152,18 @@ int register_call_start(const struct object_client *c, struct register_call *cal
     }
     snprintf(call->error, sizeof call->error, "cannot ask the master: %s", dfs_err_text(rc));
     return rc;
+}
+
+void register_call_choose(struct register_call *call, enum journal_kind kind, const char *collection)
+{
+    bool is_cut = strlen(collection) >= sizeof call->collection;
+
+    *call = (struct register_call){.op = REGISTER_CHOOSE, .reg.kind = kind};
+    snprintf(call->collection, sizeof call->collection, "%s", collection);
+    /* A request can carry only printable ASCII.  No valid name has a '?', so the masters reject the result. */
+    for (char *c = call->collection; *c != '\0'; c++)
+        if (*c < ' ' || *c > '~' || (is_cut && c[1] == '\0'))
+            *c = '?';
 }
 
 void register_call_cancel(struct register_call *call)

@@ -19,6 +19,7 @@ struct register_call {
     enum attachment_event attachment;
     struct gateway_name gateway;
     uint64_t wanted_bytes;
+    char collection[JOURNAL_NAME_MAX];
     struct journal_report report; /* REGISTER_GET returns the holder's last one */
     struct journal_request requests[JOURNAL_REQUESTS_MAX];
     uint32_t request_count;
@@ -41,6 +42,10 @@ struct register_call {
 /* Returns 0 if done() will be called; otherwise call->error says why not.  A successful REGISTER_TAKE or REGISTER_RENEW grants a
  * lease that counts from this function's call. */
 int register_call_start(const struct object_client *c, struct register_call *call);
+/* Prepares the call that checks a collection which a user has named for a disk, a bucket (JOURNAL_KIND_MAP) or a file system.  It
+ * ends with 0, or with a message for the user and DFS_ENOTFOUND (the name is not valid) or DFS_EUNSUPPORTED (the leader is too
+ * old).  Replaces all of *call.  A value for which collection_is_none() holds needs no check. */
+void register_call_choose(struct register_call *call, enum journal_kind kind, const char *collection);
 /* Ends a call without done(); it may still take effect.  Does nothing if the call is not running. */
 void register_call_cancel(struct register_call *call);
 

@@ -5,6 +5,7 @@
 #include "master/coding/code_effect.h"
 #include "master/coding/coding.h"
 #include "master/lookup.h"
+#include "master/policy/derived.h"
 #include "master/policy/effect.h"
 #include "master/repair/conversion_progress.h"
 #include "needle/check.h"
@@ -130,12 +131,15 @@ static void drop_needless_none(const struct master_server *m, struct policy_chan
         change->replaces &= ~(uint32_t)POLICY_CODE;
 }
 
-/* As in an assign, a name must be plain unless the collection was taken over from SeaweedFS.  Responds like parse_settings(). */
+/* As in an assign, a name must be plain or derived, unless the collection was taken over from SeaweedFS.  check_change() examines a
+ * name with an '@'.  Responds like parse_settings(). */
 static bool parse_name(struct master_req *q, struct bytes name, char text[COLLECTION_NAME_MAX + 1])
 {
     int rc = collection_find(q->master, name, text);
 
     if (rc != DFS_EINVAL && (rc != DFS_ENOTFOUND || name_is_safe(name) || policy_find(q->master, text) != NULL))
+        return true;
+    if (rc != DFS_EINVAL && strchr(text, '@') != NULL)
         return true;
     master_reply_rejected(q, 400, "parameter", "invalid collection name '%.*s': use at most 200 letters, digits, '_', '-' and '.'",
                           BYTES_SHOWN(name, 100));
@@ -260,13 +264,29 @@ static void on_committed(void *arg, int rc, const char *why)
 
 /* ---- the route ---- */
 
+/* A user's collection that was taken over from SeaweedFS may have an '@' in its name. */
+static int check_derived_name(const struct policy_request *r, char why[POLICY_REJECTION_MAX])
+{
+    struct master_server *m = r->req->master;
+    const struct policy_effect *e = &r->effect;
+    const char *name = e->after.collection;
+
+    if (strchr(name, '@') == NULL || e->before.fields != 0)
+        return 0;
+    if (derived_expected_role(m, name) == COLLECTION_USER ? e->exists : e->after.fields == 0)
+        return 0;
+    return derived_check_new(m, name, why, POLICY_REJECTION_MAX);
+}
+
 /* Returns false after it has responded with an error. */
 static bool check_change(struct policy_request *r)
 {
     struct master_req *q = r->req;
     char why[POLICY_REJECTION_MAX];
-    int rc = r->effect.changed != 0 ? policy_check_masters(q->master, &r->commit.change, why) : 0;
+    int rc = check_derived_name(r, why);
 
+    if (rc == 0 && r->effect.changed != 0)
+        rc = policy_check_masters(q->master, &r->commit.change, why);
     if (rc == 0)
         rc = policy_effect_check(q->master, &r->effect, why);
     if (rc == 0 && (r->effect.changed & POLICY_CODE) != 0)

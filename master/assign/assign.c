@@ -11,6 +11,7 @@
 #include "master/assign/stranded_room.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/policy/derived.h"
 #include "master/raft/fsm_origin.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -55,12 +56,13 @@ static int refuse_without_writable(struct assign *a)
                   "no writable volume matches, and an upload without an id or a token creates none: get an id from /dir/assign");
 }
 
-/* Names of new collections are plain.  One that was taken over from SeaweedFS may have any, and is written to by that. */
+/* Names of new collections are plain or derived.  One that was taken over from SeaweedFS may have any, and is written to by that. */
 static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1])
 {
-    int rc = name_is_safe(a->collection) ? collection_name_text(a->collection, text)
-                                         : collection_find(a->master, a->collection, text);
+    int rc = collection_name_text(a->collection, text);
 
+    if (!name_is_safe(a->collection) && (rc != 0 || !derived_takes_assigns(a->master, text)))
+        rc = collection_find(a->master, a->collection, text);
     if (rc == 0 || rc == DFS_EUNAVAILABLE)
         return 0;
     if (rc == DFS_EAGAIN)
@@ -141,6 +143,7 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     if (collection_holds_journals(role) && a->is_upload && keyring_enforced())
         return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and takes no uploads", collection);
     a->filter.role = role;
+    a->filter.is_derived = collection_is_derived(collection);
     if (role != COLLECTION_USER && !ttl_is_none(ttl))
         return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and cannot have a TTL", collection);
     const struct collection_policy *policy = policy_find(m, collection);

@@ -249,7 +249,8 @@ bool spread_wants_volume(struct grower *g, struct volume_layout *l, bool is_heav
     if (would_help(g, l, is_heavy, where))
         return true;
     for (uint32_t i = 0; i < count; i++) {
-        struct placement_filter there = {.data_node = bytes_str(lacking[i]->url), .role = where->role};
+        struct placement_filter there = {
+            .data_node = bytes_str(lacking[i]->url), .role = where->role, .is_derived = where->is_derived};
 
         if (would_help(g, l, is_heavy, &there)) {
             *where = there;

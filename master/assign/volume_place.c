@@ -70,7 +70,7 @@ static bool has_failed(const struct placing *p, const struct data_node *n)
 
 static bool is_too_old(const struct placing *p, const struct data_node *n)
 {
-    return !data_node_supports(n, p->filter->role);
+    return !data_node_supports(n, p->filter->role, p->filter->is_derived);
 }
 
 static bool usable(const struct placing *p, const struct data_node *n)

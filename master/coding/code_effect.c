@@ -6,6 +6,7 @@
 #include "master/coding/shard_placement.h"
 #include "master/coding/space.h"
 #include "master/coding/transcode.h"
+#include "master/policy/derived.h"
 #include "master/topology/collection_totals.h"
 #include "master/topology/volume_layout.h"
 #include "needle/erasure/manifest.h"
@@ -190,7 +191,7 @@ int code_effect_check(struct master_server *m, const struct code_effect *e, char
 
     if (e->policy.code.k == 0)
         return 0;
-    if (collection_holds_journals(topology_collection_role(&m->topology, e->policy.collection))) {
+    if (collection_holds_journals(derived_expected_role(m, e->policy.collection))) {
         snprintf(why, POLICY_REJECTION_MAX, "collection '%.100s' holds the journals of the gateways, which stay replicated",
                  e->policy.collection);
         return DFS_EINVAL;

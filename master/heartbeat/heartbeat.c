@@ -228,6 +228,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     n->keeps_sets = hb->keeps_sets;
     n->supports_journals = hb->supports_journals;
     n->supports_file_systems = hb->supports_file_systems;
+    n->supports_derived = hb->supports_derived;
     m->journals.were_enabled |= hb->knows_journals;
     n->named_all = false;
     controller_server_changed(m->controller, n);

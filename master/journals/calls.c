@@ -14,6 +14,7 @@
 #include "master/journals/lease.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/policy/derived.h"
 #include "master/registers.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -632,6 +633,25 @@ static int run_list(struct journal_call *call)
     return 0;
 }
 
+static int run_reclaim(struct journal_call *call)
+{
+    const char *base = registers_of(call->master)->fs_collection;
+    const char *named = call->request.collection;
+
+    policy_room_reclaim(call->master, collection_has_base(named, base) ? named : base, call->request.wanted_bytes);
+    return 0;
+}
+
+/* A deposed leader may not know a new policy. */
+static int run_choose(struct journal_call *call)
+{
+    enum collection_role role = collection_role_for(call->request.reg.kind);
+    int rc = derived_check_choice(call->master, role, call->request.collection, call->response.error,
+                                  sizeof call->response.error);
+
+    return rc == 0 || is_current(call) ? rc : await_barrier(call);
+}
+
 /* ---- every call ---- */
 
 static bool is_collection_name(const char *name)
@@ -675,6 +695,8 @@ static const char *missing_parameter(const struct journal_message *request)
         return reg->id != 0 && attachments_request_is_valid(request) ? NULL : "id, attachment and gateway";
     case REGISTER_RECLAIM:
         return request->wanted_bytes != 0 ? NULL : "wantedBytes";
+    case REGISTER_CHOOSE:
+        return reg->kind == JOURNAL_KIND_DISK || journal_kind_is_map(reg->kind) ? NULL : "kind";
     case REGISTER_ANNOUNCE:
         return request->gateway.id != 0 && request->gateway.text[0] != '\0' ? NULL : "gatewayId and gateway";
     case REGISTER_REQUEST:
@@ -765,8 +787,9 @@ static int step(struct journal_call *call)
     case REGISTER_LIMIT:
         return run_limit(call);
     case REGISTER_RECLAIM:
-        policy_room_reclaim(m, registers_of(m)->fs_collection, call->request.wanted_bytes);
-        return 0;
+        return run_reclaim(call);
+    case REGISTER_CHOOSE:
+        return run_choose(call);
     }
     return DFS_EINVAL;
 }

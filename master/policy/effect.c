@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "master/master.h"
+#include "master/policy/derived.h"
 #include "master/topology/collection_totals.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -148,7 +149,8 @@ static int check_placement(struct master_server *m, const struct policy_effect *
         wanted.after.replication = m->default_placement;
     if (!find_disk_type(m, &e->after, &w.disk_type))
         return reject_disk_type(&m->topology.disk_types, e->after.disk, why);
-    filter.role = topology_collection_role(&m->topology, e->after.collection);
+    filter.role = derived_expected_role(m, e->after.collection);
+    filter.is_derived = collection_is_derived(e->after.collection);
     if (volume_growth_can_place(&m->grower, wanted.after.replication, w.disk_type, &filter) ||
         volume_layout_each(&m->topology, proves_placement, &w) != 0)
         return 0;
@@ -166,7 +168,7 @@ int policy_effect_check(struct master_server *m, const struct policy_effect *e, 
     uint32_t newly_set = e->changed & e->after.fields;
     unsigned replicas = replica_placement_copies(e->after.replication);
 
-    if ((newly_set & (POLICY_TTL | POLICY_QUOTA)) && topology_collection_role(&m->topology, name) != COLLECTION_USER) {
+    if ((newly_set & (POLICY_TTL | POLICY_QUOTA)) && derived_expected_role(m, name) != COLLECTION_USER) {
         snprintf(why, POLICY_REJECTION_MAX, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and cannot have %s", name,
                  (newly_set & POLICY_TTL) ? "a ttl: use a bucket's lifecycle rules"
                                           : "a quota: a disk is limited by its size, and a bucket by `dfs s3 bucket -quota`");
@@ -253,7 +255,8 @@ static void describe_conversion(const struct master_server *m, const struct poli
         reportf(s, "Existing volumes keep the replication and the disk type that they have, unless the policy names one.");
     if (!(e->changed & e->after.fields & PLACEMENT_FIELDS))
         return;
-    if (collection_holds_journals(topology_collection_role(&m->topology, e->after.collection)))
+    if (collection_holds_journals(topology_collection_role(&m->topology, e->after.collection)) &&
+        !collection_is_derived(e->after.collection))
         reportf(s, "The policy applies to all virtual disks and partitions, whatever replication they were created with.");
     if (e->convert_volumes > 0)
         reportf(s, "%s with %s %s be converted in the background.", phrase_count(e->convert_volumes, "volume", "volumes").text,
@@ -285,11 +288,18 @@ static void describe_expiry(const struct policy_effect *e, const char *will, con
 void policy_effect_describe(const struct master_server *m, const struct policy_effect *e, bool is_applied, const struct reporter *s)
 {
     const char *will = is_applied ? "will" : "would";
+    bool is_new = !e->exists && e->before.fields == 0;
+    bool is_derived = collection_is_derived(e->after.collection);
 
-    if (!e->exists && e->before.fields == 0)
+    if (is_new && !is_derived)
         reportf(s, "Note: no collection is named '%s' yet. If the name is mistyped, `dfs collection ls` shows the existing ones.",
                 e->after.collection);
     describe_settings(e, is_applied, s);
+    if (is_new && is_derived && e->after.fields != 0)
+        reportf(s, "To store data in it, give a bucket, file system, subvolume or disk the option -collection %s.",
+                e->after.collection);
+    if (is_derived && e->before.fields != 0 && e->after.fields == 0)
+        reportf(s, "Whatever names this collection goes on writing to it, and its new volumes get the defaults.");
     describe_conversion(m, e, will, s);
     describe_expiry(e, will, s);
     if (policy_sets(&e->after, POLICY_QUOTA) && e->exists)

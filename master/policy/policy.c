@@ -128,30 +128,43 @@ static void drop_outdated_states(struct master_server *m)
 
 /* ---- commits ---- */
 
-static enum feature_version feature_of(const struct policy_change *change)
+/* How messages call the feature that a change needs, and one use of it. */
+struct feature_words {
+    const char *feature, *use;
+};
+
+static struct feature_words words_for(const struct policy_change *change)
 {
-    return (change->replaces & POLICY_CODE) != 0 ? FEATURE_SHARDS : FEATURE_POLICIES;
+    enum feature_version version = fsm_policy_change_feature_version(change);
+
+    if ((change->replaces & POLICY_COLD) != 0)
+        return (struct feature_words){"cold disks", "cold disk type"};
+    if (version == FEATURE_PLACEMENT)
+        return (struct feature_words){"collections of the form BASE@NAME", "collection of the form BASE@NAME"};
+    if (version == FEATURE_SHARDS)
+        return (struct feature_words){"erasure coding", "code"};
+    return (struct feature_words){"policies", "policy"};
 }
 
 static bool log_can_store(const struct master_server *m, const struct policy_change *change)
 {
-    return raft_cluster_fsm(m->raft)->feature_version >= feature_of(change);
+    return raft_cluster_fsm(m->raft)->feature_version >= fsm_policy_change_feature_version(change);
 }
 
 int policy_check_masters(const struct master_server *m, const struct policy_change *change, char why[RAFT_TEXT_MAX])
 {
-    bool is_code = feature_of(change) == FEATURE_SHARDS;
+    struct feature_words words = words_for(change);
     const struct raft_view *view = raft_view(m->raft);
     int rc = 0;
 
     for (const struct raft_member *o = view->members; o < view->members + view->member_count && !log_can_store(m, change); o++) {
-        if (o->up && o->feature_version < feature_of(change)) {
+        if (o->up && o->feature_version < fsm_policy_change_feature_version(change)) {
             snprintf(why, RAFT_TEXT_MAX, "the master %s runs a version without %s: upgrade all masters first",
-                     master_name(o->address).text, is_code ? "erasure coding" : "policies");
+                     master_name(o->address).text, words.feature);
             return DFS_EUNSUPPORTED;
         }
         if (!o->up) {
-            snprintf(why, RAFT_TEXT_MAX, "the first %s needs all masters to be up, and %s is down", is_code ? "code" : "policy",
+            snprintf(why, RAFT_TEXT_MAX, "the first %s needs all masters to be up, and %s is down", words.use,
                      master_name(o->address).text);
             rc = DFS_EUNAVAILABLE;
         }
@@ -183,9 +196,13 @@ int policy_commit(struct master_server *m, struct policy_commit *c, char why[RAF
     }
     policies_want_feature(m);
     c->until_ms = m->policies.feature_wanted_until_ms;
-    if (feature_of(&c->change) == FEATURE_SHARDS) {
+    if (fsm_policy_change_feature_version(&c->change) == FEATURE_SHARDS) {
         m->policies.shards_wanted_until_ms = c->until_ms;
         raft_cluster_want_shards(m->raft, true);
+    }
+    if (fsm_policy_change_feature_version(&c->change) == FEATURE_PLACEMENT) {
+        m->policies.placement_wanted_until_ms = c->until_ms;
+        raft_cluster_want_placement(m->raft, true);
     }
     LIST_INSERT_HEAD(&m->policies.waiting, c, entry);
     return 0;
@@ -225,6 +242,7 @@ void policies_update(struct master_server *m)
         m->policies.shards_wanted_until_ms = 0;
         raft_cluster_want_shards(m->raft, false);
     }
+    raft_cluster_want_placement(m->raft, loop_now_ms(m->loop) < m->policies.placement_wanted_until_ms);
     drop_outdated_states(m);
     policy_limits_update(m, &m->policies.limits);
 }

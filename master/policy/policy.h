@@ -41,6 +41,7 @@ struct policies {
     LIST_HEAD(, policy_commit) waiting; /* for their feature version */
     uint64_t feature_wanted_until_ms;
     uint64_t shards_wanted_until_ms;    /* the same for FEATURE_SHARDS */
+    uint64_t placement_wanted_until_ms; /* and for FEATURE_PLACEMENT */
     uint32_t usage_entries;             /* proposed by quota.c, and not yet committed */
     struct policy_limits limits;
     struct expiry expiry;

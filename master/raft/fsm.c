@@ -7,6 +7,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/cluster/collection_role.h"
 
 #define ENTRY_VERSION 1u
 
@@ -189,12 +190,23 @@ void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer)
         ids->term_base = old.term_base;
 }
 
+enum feature_version fsm_policy_change_feature_version(const struct policy_change *change)
+{
+    if ((change->replaces & POLICY_COLD) != 0 || (change->to.fields != 0 && collection_is_derived(change->to.collection)))
+        return FEATURE_PLACEMENT;
+    return (change->replaces & POLICY_CODE) != 0 ? FEATURE_SHARDS : FEATURE_POLICIES;
+}
+
 enum feature_version fsm_policies_feature_version(const struct fsm_policies *p)
 {
-    for (uint32_t i = 0; i < p->count; i++)
-        if (policy_sets(&p->all[i], POLICY_CODE))
-            return FEATURE_SHARDS;
-    return p->count > 0 ? FEATURE_POLICIES : FEATURE_STATE_FILE;
+    enum feature_version version = FEATURE_STATE_FILE;
+
+    for (uint32_t i = 0; i < p->count; i++) {
+        struct policy_change change = policy_as_change(&p->all[i]);
+
+        version = (enum feature_version)max_u64(version, fsm_policy_change_feature_version(&change));
+    }
+    return version;
 }
 
 static int put_location(struct fsm *a, const struct fsm_location *location)

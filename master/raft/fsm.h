@@ -38,7 +38,8 @@ enum feature_version {
     FEATURE_SHARDS,       /* erasure coding: shard sets, and codes in policies */
     FEATURE_FILE_SYSTEMS, /* the collection of file systems */
     FEATURE_DISK_LIMITS,  /* -rate and -iops of virtual disks */
-    FEATURE_LATEST = FEATURE_DISK_LIMITS,
+    FEATURE_PLACEMENT,    /* derived collections, and cold disk types in policies */
+    FEATURE_LATEST = FEATURE_PLACEMENT,
 };
 
 #define ENTRY_HEAD_BYTES 8u
@@ -225,6 +226,8 @@ int fsm_apply(struct fsm *a, const struct entry *e);
 int fsm_apply_bytes(struct fsm *a, struct bytes in);
 /* The lowest feature version that can store these policies. */
 enum feature_version fsm_policies_feature_version(const struct fsm_policies *p);
+/* The same for one change. */
+enum feature_version fsm_policy_change_feature_version(const struct policy_change *change);
 /* What IMPORT and KEYS do. */
 void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer);
 

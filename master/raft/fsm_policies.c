@@ -76,11 +76,15 @@ void policy_change_code(struct codec *c, struct policy_change *change)
         codec_u64(c, &to->usage_bytes);
     if (policy_sets(to, POLICY_CODE))
         code_erasure_code(c, &to->code);
+    if (policy_sets(to, POLICY_COLD_DISK))
+        code_disk(c, to->cold_disk);
+    if (policy_sets(to, POLICY_COLD_AFTER))
+        codec_u32(c, &to->cold_after_s);
 }
 
 struct policy_change policy_as_change(const struct collection_policy *p)
 {
-    return (struct policy_change){p->fields | (POLICY_FIELDS & ~(uint32_t)POLICY_CODE), *p};
+    return (struct policy_change){p->fields | (POLICY_FIELDS & ~(uint32_t)(POLICY_CODE | POLICY_COLD)), *p};
 }
 
 /* ---- lookups ---- */
@@ -121,6 +125,11 @@ struct collection_policy fsm_policies_preview(const struct fsm_policies *p, cons
     next.ttl = source_of(old, change, POLICY_TTL)->ttl;
     next.code = source_of(old, change, POLICY_CODE)->code;
     next.quota_bytes = source_of(old, change, POLICY_QUOTA)->quota_bytes;
+    memcpy(next.cold_disk, source_of(old, change, POLICY_COLD_DISK)->cold_disk, sizeof next.cold_disk);
+    if (policy_sets(&next, POLICY_COLD_DISK))
+        next.cold_after_s = source_of(old, change, POLICY_COLD_AFTER)->cold_after_s;
+    else
+        next.fields &= ~(uint32_t)POLICY_COLD_AFTER;
     if (policy_sets(&next, POLICY_QUOTA))
         next.usage_bytes = source_of(old, change, POLICY_USAGE)->usage_bytes;
     else

@@ -8,7 +8,7 @@
  *   4     the fields that it replaces (enum policy_field)
  *   4     those of them that get a value; the others are unset
  *         the values, in the order of their bits: replication (1), disk type (2+n), ttl (2), quota (8), usage (8),
- *         code (k, m, survive and domain, 1 each; quiet, 4)
+ *         code (k, m, survive and domain, 1 each; quiet, 4), cold disk type (2+n), cold age (4)
  *
  * A later field takes the next bit and a new feature version. */
 #ifndef DFS_MASTER_RAFT_FSM_POLICIES_H
@@ -34,7 +34,10 @@ enum policy_field {
     POLICY_QUOTA = 8,
     POLICY_USAGE = 16, /* not a setting: the leader records it while there is a quota */
     POLICY_CODE = 32,  /* from feature version 6 on; without it, coded volumes stay as they are */
-    POLICY_SETTINGS = POLICY_REPLICATION | POLICY_DISK | POLICY_TTL | POLICY_QUOTA | POLICY_CODE,
+    POLICY_COLD_DISK = 64,   /* from feature version 9 on, as is the next */
+    POLICY_COLD_AFTER = 128, /* only with a cold disk type */
+    POLICY_COLD = POLICY_COLD_DISK | POLICY_COLD_AFTER,
+    POLICY_SETTINGS = POLICY_REPLICATION | POLICY_DISK | POLICY_TTL | POLICY_QUOTA | POLICY_CODE | POLICY_COLD,
     POLICY_FIELDS = POLICY_SETTINGS | POLICY_USAGE,
 };
 
@@ -48,6 +51,8 @@ struct collection_policy {
     uint64_t quota_bytes;
     uint64_t usage_bytes;              /* approximate; for a leader that has never seen some of the collection's volumes */
     char disk[DISK_TYPE_NAME_MAX + 1]; /* canonical (disk_type_name()), so hdd is "" */
+    char cold_disk[DISK_TYPE_NAME_MAX + 1]; /* likewise */
+    uint32_t cold_after_s;
     char collection[COLLECTION_NAME_MAX + 1];
 };
 
@@ -71,7 +76,8 @@ static inline bool policy_sets(const struct collection_policy *p, uint32_t field
 /* Encodes or decodes a change.  A reader fails with DFS_EVERSION on an unknown field, and with DFS_ECORRUPT on an invalid value. */
 void policy_change_code(struct codec *c, struct policy_change *change);
 
-/* The change that creates the policy.  It names the code only if there is one, so that older releases can read it otherwise. */
+/* The change that creates the policy.  It names the code and the cold settings only if they are set, so that older releases can
+ * read it otherwise. */
 struct policy_change policy_as_change(const struct collection_policy *p);
 
 /* The policy of the collection with that fsm_collection_hash().  NULL if there is none; valid until the next entry is applied. */

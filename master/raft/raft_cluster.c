@@ -56,7 +56,7 @@ struct raft_cluster {
 
     /* Set by either, read by the Raft thread at each step. */
     atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas, wants_journals, wants_policies, wants_shards,
-        wants_file_systems, wants_disk_limits;
+        wants_file_systems, wants_disk_limits, wants_placement;
     _Atomic uint64_t volumes;
     _Atomic uint8_t min_replicas_option, leader_preference;
 
@@ -247,6 +247,7 @@ static void act(struct raft_cluster *g)
     n->wants_shards = g->wants_shards;
     n->wants_file_systems = g->wants_file_systems;
     n->wants_disk_limits = g->wants_disk_limits;
+    n->wants_placement = g->wants_placement;
     n->options.min_replicas = g->min_replicas_option;
     n->options.leader_preference = g->leader_preference;
     n->volumes = g->volumes;
@@ -427,6 +428,12 @@ void raft_cluster_want_file_systems(struct raft_cluster *g, bool wanted)
 void raft_cluster_want_disk_limits(struct raft_cluster *g, bool wanted)
 {
     if (atomic_exchange(&g->wants_disk_limits, wanted) != wanted)
+        nudge(g);
+}
+
+void raft_cluster_want_placement(struct raft_cluster *g, bool wanted)
+{
+    if (atomic_exchange(&g->wants_placement, wanted) != wanted)
         nudge(g);
 }
 

@@ -132,7 +132,7 @@ static bool is_too_old(const struct choice *c, const struct data_node *n)
 
     if ((c->volume->spread.count != 0 || set_record_is_coded(&c->volume->set_view.set)) && !shard_sets_supported(n))
         return true;
-    return v != NULL && !data_node_supports(n, volume_layout_role(v->layout));
+    return v != NULL && !volume_layout_is_supported(v->layout, n);
 }
 
 static bool has_awaited_dir(const struct condition *v, const struct data_node *n)

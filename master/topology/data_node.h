@@ -123,6 +123,7 @@ struct data_node {
     bool keeps_sets;               /* it supports replica sets and generations */
     bool supports_journals;        /* it may hold volumes of the gateway collections */
     bool supports_file_systems;    /* also of the collection of file systems */
+    bool supports_derived;         /* also of collections BASE@NAME */
     struct session *session;       /* master/sets; or NULL */
     bool draining;                 /* it takes no new data, and its replicas are moved away: master/repair/drain.h */
     struct repair_node *repair_node; /* what master/repair notes of it, and owns; or NULL */
@@ -223,9 +224,11 @@ static inline __attribute__((always_inline)) void data_node_prefetch(const struc
     __builtin_prefetch(&n->ping_fails);
 }
 
-/* Whether its version protects the volumes of a collection with that role. */
-static inline bool data_node_supports(const struct data_node *n, enum collection_role role)
+/* Whether its version protects the volumes of a collection with that role.  is_derived: collection_is_derived(). */
+static inline bool data_node_supports(const struct data_node *n, enum collection_role role, bool is_derived)
 {
+    if (role != COLLECTION_USER && is_derived)
+        return n->supports_derived;
     return role == COLLECTION_USER || (role == COLLECTION_FS ? n->supports_file_systems : n->supports_journals);
 }
 

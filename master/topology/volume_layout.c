@@ -119,6 +119,14 @@ static bool is_on_draining_disk(const struct replica *r)
     return r->located && r->disk_id < r->node->uuid_count && r->node->uuids[r->disk_id].draining;
 }
 
+static const char *why_too_old(const struct data_node *n)
+{
+    if (n->supports_file_systems)
+        return "on a server that does not support collections of the form BASE@NAME";
+    return n->supports_journals ? "on a server that does not support file systems"
+                                : "on a server that does not support journals";
+}
+
 /* The reasons that do not concern space. */
 static const char *why_unavailable(const struct topo_volume *v)
 {
@@ -143,9 +151,8 @@ static const char *why_unavailable(const struct topo_volume *v)
         else if (is_on_draining_disk(&v->replicas[i]))
             return "on a disk that is being drained";
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
-        if (!data_node_supports(v->replicas[i].node, volume_layout_role(v->layout)))
-            return v->replicas[i].node->supports_journals ? "on a server that does not support file systems"
-                                                          : "on a server that does not support journals";
+        if (!volume_layout_is_supported(v->layout, v->replicas[i].node))
+            return why_too_old(v->replicas[i].node);
     for (uint32_t i = 0; v->layout->disk_type == DISK_TYPE_JOURNAL && i < topo_volume_named(v); i++)
         if (v->replicas[i].disk_type != DISK_TYPE_JOURNAL)
             return "partly outside the journal directories";

@@ -106,6 +106,12 @@ static inline enum collection_role volume_layout_role(const struct volume_layout
     return topology_collection_role(l->topology, l->collection);
 }
 
+/* Whether the server's version protects the layout's volumes. */
+static inline bool volume_layout_is_supported(const struct volume_layout *l, const struct data_node *n)
+{
+    return data_node_supports(n, volume_layout_role(l), collection_is_derived(l->collection));
+}
+
 static inline bool volume_layout_holds_journals(const struct volume_layout *l)
 {
     return collection_holds_journals(volume_layout_role(l));

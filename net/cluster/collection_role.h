@@ -1,11 +1,17 @@
 /* The gateway collections: two hold the needles of journals, one the content of S3 objects, and one that of file systems. The
- * masters' Raft log names them, and heartbeat responses pass the names to the volume servers. Any other collection is a user's,
- * whatever it is called. Pure; any thread. */
+ * masters' Raft log names them, and heartbeat responses pass the names to the volume servers.
+ *
+ * A derived collection, BASE@NAME, has the role of its base and a policy of its own.  A bucket, file system, subvolume or disk names
+ * one to get other disks or another redundancy.  Any other collection is a user's, whatever it is called. Pure; any thread. */
 #ifndef DFS_NET_CLUSTER_COLLECTION_ROLE_H
 #define DFS_NET_CLUSTER_COLLECTION_ROLE_H
 
 #include <stdbool.h>
 #include <string.h>
+
+/* The longest parts of a derived collection's name, before and after the '@'. */
+#define COLLECTION_BASE_MAX   62u
+#define COLLECTION_SUFFIX_MAX 64u
 
 enum collection_role {
     COLLECTION_USER,
@@ -26,18 +32,13 @@ struct gateway_collections {
     const char *log, *data, *s3, *fs;
 };
 
-static inline enum collection_role collection_role_of(const char *collection, struct gateway_collections names)
-{
-    if (collection[0] == '\0' || names.log == NULL || names.data == NULL)
-        return COLLECTION_USER;
-    if (strcmp(collection, names.log) == 0)
-        return COLLECTION_JOURNAL_LOG;
-    if (strcmp(collection, names.data) == 0)
-        return COLLECTION_JOURNAL_DATA;
-    if (names.fs != NULL && strcmp(collection, names.fs) == 0)
-        return COLLECTION_FS;
-    return names.s3 != NULL && strcmp(collection, names.s3) == 0 ? COLLECTION_S3 : COLLECTION_USER;
-}
+/* Whether the name has the form BASE@NAME, where both parts are letters, digits, '_', '-' and '.' within the limits above.  BASE must
+ * be a name that the masters might choose, but need not be the one that they have chosen. */
+bool collection_is_derived(const char *collection);
+/* Whether the collection is `base` or is derived from it.  False if `base` is NULL or "". */
+bool collection_has_base(const char *collection, const char *base);
+/* A derived collection has the role of its base.  The log collection has none. */
+enum collection_role collection_role_of(const char *collection, struct gateway_collections names);
 
 static inline bool collection_holds_journals(enum collection_role role)
 {

@@ -82,6 +82,8 @@ static const struct field report_fields[] = {
     FIELD(journal_report, has_left_ssd, "leftSsd", FLAG),
     FIELD(journal_report, knows_limits, "knowsLimits", FLAG),
     FIELD(journal_report, awaited_volume, "awaitedVolume", U32),
+    FIELD(journal_report, collection, "collection", NAME),
+    FIELD(journal_report, knows_collections, "knowsCollections", FLAG),
     FIELD(journal_report, s3.endpoint, "endpoint", TEXT),
     FIELD(journal_report, common.overdue_ms, "overdueMs", U64),
     FIELD(journal_report, common.unreadable_tables, "unreadableTables", U32),
@@ -181,6 +183,7 @@ static const struct field request_fields[] = {
     FIELD(journal_message, drop_name, "dropName", FLAG),
     FIELD(journal_message, is_poll, "poll", FLAG),
     FIELD(journal_message, wanted_bytes, "wantedBytes", U64),
+    FIELD(journal_message, collection, "collection", NAME),
     FIELD(journal_message, keeps_rate, "keepRate", FLAG),
     FIELD(journal_message, keeps_iops, "keepIops", FLAG),
     FIELD(journal_message, attachment, "attachment", U32),
@@ -235,6 +238,7 @@ static const char *const op_names[] = {
     [REGISTER_RENAME] = "rename",
     [REGISTER_LIMIT] = "limit",
     [REGISTER_RECLAIM] = "reclaim",
+    [REGISTER_CHOOSE] = "choose",
 };
 
 /* The last row stands for every other code and word. */

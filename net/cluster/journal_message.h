@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "net/cluster/collection_room.h"
+#include "net/cluster/derived_collection.h"
 #include "net/cluster/journal_register.h"
 #include "net/text/jsonw.h"
 #include "net/text/text_buffer.h"
@@ -52,7 +53,10 @@ enum register_op {
     REGISTER_RENAME, /* a COMMIT that also sets reg.name.  With the id 0, it only raises the feature version and looks for the name.
                       * DFS_EEXIST, DFS_ESTALE */
     REGISTER_LIMIT,  /* reg: id, limit; keeps_rate, keeps_iops.  DFS_ENOTFOUND */
-    REGISTER_RECLAIM, /* wanted_bytes: for a few seconds, volume servers free so much garbage for file systems */
+    REGISTER_RECLAIM, /* wanted_bytes: for a few seconds, volume servers free so much garbage for file systems, or for
+                       * `collection` if that is derived from theirs */
+    REGISTER_CHOOSE,  /* reg.kind, collection: whether a user may name that collection for the data of such journals.  Works before
+                       * REGISTER_ENABLE.  DFS_ENOTFOUND: the error lists the valid names */
 };
 
 /* What the masters say with every response. */
@@ -103,6 +107,7 @@ struct journal_message {
     enum attachment_event attachment;
     struct gateway_name gateway;
     uint64_t wanted_bytes;
+    char collection[JOURNAL_NAME_MAX];
 
     /* Only in responses. */
     int rc; /* 0, or one of the codes that the masters return above; never DFS_ETIMEOUT */

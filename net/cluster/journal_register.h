@@ -108,6 +108,7 @@ enum journal_request_kind {
     JOURNAL_REQUEST_UNPIN,    /* name */
     JOURNAL_REQUEST_RESIZE,   /* value: bytes.  With a name, the connections that know a smaller size are closed */
     JOURNAL_REQUEST_RELEASE,  /* honoured if the journal has no clients */
+    JOURNAL_REQUEST_COLLECTION, /* name: the derived collection of a disk's new data, or "" for the base */
 };
 
 struct journal_request {
@@ -234,6 +235,8 @@ struct journal_report {
     bool knows_limits;                   /* release 0.5.0 ignores the limit of a register */
     bool has_left_ssd;                   /* they should, but that has failed or the cluster is nearly full */
     uint32_t awaited_volume;             /* from which its takeover waits for a record, or 0 */
+    char collection[JOURNAL_NAME_MAX];   /* the derived collection of a disk, or "" */
+    bool knows_collections;              /* release 0.5.0 ignores JOURNAL_REQUEST_COLLECTION */
     struct s3_report s3;
     struct fs_report fs;
     struct fullest_subvolumes subvolumes;

@@ -163,6 +163,7 @@ struct volume {
     _Atomic uint64_t dat_bytes;       /* append_pos */
     _Atomic uint64_t last_modified_s; /* newest write */
     _Atomic int64_t last_modified_mono_ms; /* the same by clock_mono_ms(); negative if that was before the machine started */
+    _Atomic uint64_t last_put_s;      /* no put is newer; 0 = unknown */
     _Atomic uint64_t last_append_seen_ns;
     _Atomic uint64_t corrupt_count;   /* records that failed verification since start */
     _Atomic uint64_t suspects[DIGEST_BUCKETS / 64]; /* where those are, until scrub asks: volume_suspect() */

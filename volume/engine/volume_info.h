@@ -69,6 +69,7 @@ struct volume_info {
     uint64_t shard_set;  /* that its superblock names; 0 = the replica is not coded */
     uint64_t stub_count; /* in its table, dead ones included */
     uint64_t last_modified_s;
+    uint64_t last_put_s; /* 0 = unknown */
     uint64_t last_append_ns;
     uint64_t alive_until_s; /* expiry of the last file of a TTL volume; 0 = unknown */
     uint64_t allocated_ms;  /* clock_mono_ms() when this process began to create it; 0 = it was loaded or copied */

@@ -262,7 +262,7 @@ static void send_with_server(struct grpc_call *call, MasterPb__Heartbeat m, cons
     m.adopts_shards = now->legacy_shards.complete;
     m.keeps_sets = true;
     m.vacuums_itself = true;
-    m.supports_journals = m.supports_file_systems = true;
+    m.supports_journals = m.supports_file_systems = m.supports_derived = true;
     m.knows_journals = store_knows_gateway_collections(deps->store);
     m.max_file_key = store_max_key(deps->store);
     m.max_volume_id = store_max_volume_id(deps->store);

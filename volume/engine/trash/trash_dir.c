@@ -139,9 +139,12 @@ static bool is_needed_by_dat(const struct trash_file *f)
 /* A dropped volume with that name was a user's, because a content collection cannot be dropped. */
 static bool is_content_segment(const struct trash_file *f)
 {
+    char name[COLLECTION_NAME_MAX + 1];
+
+    if (collection_name_text(f->collection, name) != 0)
+        return false;
     pthread_mutex_lock(&f->loc->names_lock);
-    bool is_content = f->collection.n != 0 && (bytes_eq(f->collection, bytes_str(f->loc->s3_collection)) ||
-                                               bytes_eq(f->collection, bytes_str(f->loc->fs_collection)));
+    bool is_content = collection_has_base(name, f->loc->s3_collection) || collection_has_base(name, f->loc->fs_collection);
     pthread_mutex_unlock(&f->loc->names_lock);
     return is_content && strcmp(f->suffix, TRASH_SEGMENT_SUFFIX) == 0;
 }
