@@ -54,7 +54,7 @@ static void run_dir_status(struct master_req *q)
 static void run_vol_status(struct master_req *q)
 {
     struct placement_filter f = {http_params_get(&q->params, "dataCenter"), http_params_get(&q->params, "rack"),
-                                 http_params_get(&q->params, "dataNode"), false};
+                                 http_params_get(&q->params, "dataNode"), COLLECTION_USER, false};
     uint64_t copies = 0;
     struct jsonw w;
 
