@@ -643,6 +643,9 @@ static int check_not_empty(const struct config *c, int cmd)
         {CMD_COLLECTION_SET, "quota", c->tool.quota},
         {CMD_COLLECTION_SET, "code", c->tool.code},
         {CMD_EC_POLICY, "code", c->tool.code},
+        {CMD_S3_BUCKET, "collection", c->tool.collection},
+        {CMD_S3_BUCKET, "storageClass", c->tool.storage_class},
+        {CMD_RESTORE, "collection", c->tool.collection},
     };
 
     for (size_t i = 0; i < sizeof options / sizeof *options; i++)

@@ -7,10 +7,12 @@
 #include "conf/config_error.h"
 #include "conf/ini.h"
 #include "conf/size.h"
+#include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/credentials.h"
 #include "needle/array.h"
 #include "needle/check.h"
+#include "net/cluster/derived_collection.h"
 #include "net/sys/disk.h"
 #include "net/text/ascii.h"
 
@@ -213,6 +215,27 @@ static int read_versioning(const struct line *l)
     return rc;
 }
 
+/* The setting is "collection", or "collection.CLASS".  Only the masters know the name of the base. */
+static int read_collection(const struct line *l)
+{
+    struct s3_declarations *all = l->reader->out;
+    S3__Bucket *values = l->section->values;
+    const char *dot = strchr(l->setting->name, '.');
+    bool has_at = strchr(l->value, '@') != NULL;
+
+    if (l->value[0] == '\0' || strlen(l->value) >= JOURNAL_NAME_MAX || (has_at && !collection_is_derived(l->value)))
+        return mistake(l->where, "`%s` must be a collection such as s3@fast, or " COLLECTION_NONE, l->setting->name);
+    if (values->collections == NULL)
+        values->collections = arena_array(&all->arena, S3_COLLECTION_PAIRS_MAX, sizeof(S3__Pair *));
+    S3__Pair *pair = arena_message(&all->arena, &s3__pair__descriptor);
+    if (pair == NULL || values->collections == NULL)
+        return mistake(NULL, "out of memory");
+    pair->name = (char *)(dot != NULL ? dot + 1 : S3_ANY_CLASS);
+    values->collections[values->n_collections++] = pair;
+    l->section->settings |= 1u << S3__SETTING__COLLECTIONS;
+    return keep_text(all, bytes_str(l->value), &pair->value);
+}
+
 static const struct setting settings[] = {
     {S3_DECLARED_KEY, "id", read_id, S3__RIGHT__NO_RIGHT},
     {S3_DECLARED_KEY, "secret", read_secret, S3__RIGHT__NO_RIGHT},
@@ -227,6 +250,13 @@ static const struct setting settings[] = {
     {S3_DECLARED_BUCKET, "public", read_public, S3__RIGHT__NO_RIGHT},
     {S3_DECLARED_BUCKET, "quota", read_quota, S3__RIGHT__NO_RIGHT},
     {S3_DECLARED_BUCKET, "versioning", read_versioning, S3__RIGHT__NO_RIGHT},
+    {S3_DECLARED_BUCKET, "collection", read_collection, S3__RIGHT__NO_RIGHT},
+    {S3_DECLARED_BUCKET, "collection.STANDARD", read_collection, S3__RIGHT__NO_RIGHT},
+    {S3_DECLARED_BUCKET, "collection.REDUCED_REDUNDANCY", read_collection, S3__RIGHT__NO_RIGHT},
+    {S3_DECLARED_BUCKET, "collection.STANDARD_IA", read_collection, S3__RIGHT__NO_RIGHT},
+    {S3_DECLARED_BUCKET, "collection.ONEZONE_IA", read_collection, S3__RIGHT__NO_RIGHT},
+    {S3_DECLARED_BUCKET, "collection.INTELLIGENT_TIERING", read_collection, S3__RIGHT__NO_RIGHT},
+    {S3_DECLARED_BUCKET, "collection.GLACIER_IR", read_collection, S3__RIGHT__NO_RIGHT},
 };
 
 /* ---- the file ---- */
@@ -295,7 +325,7 @@ static int on_pair(void *arg, const char *name, const char *value, const char *w
         if (s->kind == kind && strcasecmp(name, s->name) == 0)
             return read_line(r, s, value, where);
     if (kind == S3_DECLARED_BUCKET)
-        return mistake(where, "unknown setting: a bucket has public, quota and versioning");
+        return mistake(where, "unknown setting: a bucket has public, quota, versioning, collection and collection.CLASS");
     return mistake(where,
                    "unknown setting: a key has id, secret, secretFile, secretVariable, admin, create, read, write, own and none");
 }

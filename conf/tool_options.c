@@ -11,6 +11,7 @@ void tool_options_init(struct tool_options *o)
         .include = "",
         .replication = "",
         .collection = "",
+        .storage_class = "",
         .data_center = "",
         .ttl = "",
         .disk = "",

@@ -220,9 +220,10 @@ int pin_set_begin(struct pin_set *s, struct saved_journals *previous, bool maste
 bool pin_set_needs(const struct pin_set *s, const char *collection)
 {
     for (const struct pin_job *j = s->jobs; j < s->jobs + s->count; j++)
-        if (journal_kind_is_map(j->reg.kind) && strcmp(collection, JOURNAL_CONTENT_COLLECTION(s->collections, j->reg.kind)) == 0)
+        if (journal_kind_is_map(j->reg.kind) &&
+            collection_has_base(collection, JOURNAL_CONTENT_COLLECTION(s->collections, j->reg.kind)))
             return true;
-    return s->count > 0 && (strcmp(collection, s->collections.log) == 0 || strcmp(collection, s->collections.data) == 0);
+    return s->count > 0 && (strcmp(collection, s->collections.log) == 0 || collection_has_base(collection, s->collections.data));
 }
 
 /* ---- after the volumes are copied ---- */

@@ -164,7 +164,7 @@ static bool has_journal_volumes(const struct restore_source *source)
             continue;
         snprintf(data_collection, sizeof data_collection, "dfs-data%.100s", log->collection + strlen(LOG_NAME));
         for (const struct restore_volume *v = source->volumes; v < end; v++)
-            if (strcmp(v->collection, data_collection) == 0)
+            if (collection_has_base(v->collection, data_collection))
                 return true;
     }
     return false;

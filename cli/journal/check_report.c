@@ -69,6 +69,25 @@ void check_report_add_file(struct check_report *r, const struct fid *fid)
     json_array_append_new(r->files, json_stringn(text, fid_format(fid, text)));
 }
 
+void check_report_add_misplaced(struct check_report *r, const char *container, uint64_t bytes, const char *example)
+{
+    char name[TEXT_MAX];
+
+    r->misplaced_bytes += bytes;
+    if (r->misplaced_count++ >= SHOWN_MAX)
+        return;
+    label_text(bytes_str(container), name, sizeof name);
+    if (!r->options->json) {
+        printf("The %s '%s' has %s in collections that it does not name, such as %s. That is no error.\n",
+               r->service->container.one, name, phrase_bytes(bytes).text, example[0] != '\0' ? example : "the base");
+        return;
+    }
+    if (r->misplaced == NULL)
+        r->misplaced = json_array();
+    json_array_append_new(r->misplaced, json_pack("{s:s, s:I, s:s}", r->service->container.json_one, name, "Bytes",
+                                                  (json_int_t)bytes, "Collection", example));
+}
+
 static void print_json(struct check_report *r, bool is_clean)
 {
     json_t *document =
@@ -80,7 +99,9 @@ static void print_json(struct check_report *r, bool is_clean)
     json_object_set_new(document, "Findings", r->findings != NULL ? r->findings : json_array());
     json_object_set_new(document, "OtherFiles", json_integer((json_int_t)r->file_count));
     json_object_set_new(document, "OtherFids", r->files != NULL ? r->files : json_array());
-    r->findings = r->files = NULL;
+    json_object_set_new(document, "MisplacedBytes", json_integer((json_int_t)r->misplaced_bytes));
+    json_object_set_new(document, "Misplaced", r->misplaced != NULL ? r->misplaced : json_array());
+    r->findings = r->files = r->misplaced = NULL;
     json_dumpf(document, stdout, JSON_INDENT(2));
     putchar('\n');
     json_decref(document);

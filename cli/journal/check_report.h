@@ -56,8 +56,8 @@ struct check_report {
     uint64_t found[CHECK_FAULT_KINDS], repaired[CHECK_FAULT_KINDS];
 
     /* private */
-    json_t *findings, *files;
-    uint64_t file_count;
+    json_t *findings, *files, *misplaced;
+    uint64_t file_count, misplaced_count, misplaced_bytes;
 };
 
 /* Counts a finding.  The first ones of each kind are also shown: as text at once, or in the JSON document. */
@@ -65,6 +65,9 @@ void check_report_add(struct check_report *r, enum check_fault kind, struct chec
     __attribute__((format(printf, 4, 5)));
 /* Counts a needle that belongs to no item, and that the service has not written.  That is no finding. */
 void check_report_add_file(struct check_report *r, const struct fid *fid);
+/* Notes that so many bytes of a container are in collections that it no longer names.  `example` is one of those, or
+ * "" for the base.  That is no finding. */
+void check_report_add_misplaced(struct check_report *r, const char *container, uint64_t bytes, const char *example);
 /* Prints the summary or the document, frees the report's memory, and returns the exit status. */
 int check_report_end(struct check_report *r);
 

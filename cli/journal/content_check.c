@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "cli/journal/log_scan.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/health/advice.h"
@@ -32,6 +33,11 @@ static int take_needle(void *list, const struct scanned_needle *needle)
     return fid_list_add(list, needle->fid, 1);
 }
 
+static int take_volume(void *list, uint32_t id, const char *collection)
+{
+    return needle_inventory_add_volume(CONTAINER_OF(list, struct needle_inventory, needles), id, collection);
+}
+
 static const char *collection_of(const struct content_check *c)
 {
     return JOURNAL_CONTENT_COLLECTION(c->collections, c->kind);
@@ -46,7 +52,8 @@ int content_check_list(struct content_check *c)
                                    .skips_content = true,
                                    .skips_cookies = !c->report->options->verifies_ids && !c->is_restore,
                                    .arg = needles,
-                                   .take = take_needle};
+                                   .take = take_needle,
+                                   .take_volume = take_volume};
 
     if (scan.collection[0] == '\0') /* "" is the default collection, whose files would all count as orphans */
         return journal_admin_fail(c->admin, DFS_ELOADING, "the masters do not know the %s collection: run `dfs journal rebuild`",
@@ -170,17 +177,39 @@ static void report_orphan(struct content_check *c, const struct fid *fid, bool d
                      c->report->service->owners);
 }
 
-static void advise_undo(const struct content_check *c, time_t began)
+static const char *collection_of_needle(const struct content_check *c, const struct fid *fid)
+{
+    const char *derived = needle_inventory_collection(&c->inventory, fid->volume_id);
+
+    return derived[0] != '\0' ? derived : collection_of(c);
+}
+
+/* The orphans are sorted. */
+static bool is_first_in_collection(const struct content_check *c, const struct fid_list *orphans, size_t index)
+{
+    const struct fid *v = orphans->v;
+
+    if (index > 0 && v[index - 1].volume_id == v[index].volume_id)
+        return false;
+    for (size_t i = 0; i < index; i++) {
+        bool begins_volume = i == 0 || v[i - 1].volume_id != v[i].volume_id;
+
+        if (begins_volume && strcmp(collection_of_needle(c, &v[i]), collection_of_needle(c, &v[index])) == 0)
+            return false;
+    }
+    return true;
+}
+
+static void advise_undo(const struct content_check *c, const char *collection, time_t began)
 {
     time_t earlier = began - 60; /* the clock of a volume server may be behind */
     struct tm local;
     char since[32];
 
     strftime(since, sizeof since, "%Y-%m-%dT%H:%M", localtime_r(&earlier, &local));
-    printf(
-        "The volume servers keep the deleted orphans in their trash for a day, unless a full disk needs the space. To bring "
-        "them back, run: %s\n",
-        advice_command("dfs undo -master %s -collection %s -since %s", c->report->options->server, collection_of(c), since).text);
+    printf("The volume servers keep the deleted orphans in their trash for a day, unless a full disk needs the space. To bring "
+           "them back, run: %s\n",
+           advice_command("dfs undo -master %s -collection %s -since %s", c->report->options->server, collection, since).text);
 }
 
 static void report_orphans(struct content_check *c, const struct fid_list *orphans)
@@ -207,8 +236,11 @@ static void report_orphans(struct content_check *c, const struct fid_list *orpha
                advice_command("dfs %s check -master %s -repair", s->name, c->report->options->server).text);
     for (size_t i = 0; i < orphans->count && !c->is_restore; i++)
         report_orphan(c, &orphans->v[i], c->report->options->apply && (is_garbage || c->report->options->force));
-    if (c->report->repaired[FAULT_ORPHAN] > 0 && !c->report->options->json)
-        advise_undo(c, began);
+    if (c->report->repaired[FAULT_ORPHAN] == 0 || c->report->options->json)
+        return;
+    for (size_t i = 0; i < orphans->count; i++)
+        if (is_first_in_collection(c, orphans, i))
+            advise_undo(c, collection_of_needle(c, &orphans->v[i]), began);
 }
 
 /* The needles that only a snapshot names are dead in the root, unless a backup has left their runs out, or a dead list is lost. */
@@ -317,4 +349,5 @@ void content_check_release(struct content_check *c)
 {
     free(c->inventory.needles.v);
     free(c->inventory.is_known);
+    free(c->inventory.derived.v);
 }

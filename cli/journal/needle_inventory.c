@@ -1,8 +1,12 @@
 #include "cli/journal/needle_inventory.h"
 
+#include <stdio.h>
+
 #include "gateway/service/grants.h"
+#include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/cluster/collection_role.h"
 
 bool needle_inventory_mark(struct needle_inventory *inventory, const struct fid *first, uint32_t count)
 {
@@ -28,4 +32,25 @@ int needle_inventory_mark_grant(struct needle_inventory *inventory, struct arena
         if (!grant_is_used(grant, i))
             (void)needle_inventory_mark(inventory, &(struct fid){.volume_id = grant->volume, .key = grant->first_key + i}, 1);
     return 0;
+}
+
+int needle_inventory_add_volume(struct needle_inventory *inventory, uint32_t id, const char *collection)
+{
+    if (!collection_is_derived(collection))
+        return 0;
+    if (!ARRAY_RESERVE(inventory->derived.v, inventory->derived.cap, inventory->derived.count + 1))
+        return DFS_ENOMEM;
+    struct derived_volume *added = &inventory->derived.v[inventory->derived.count++];
+
+    added->id = id;
+    snprintf(added->collection, sizeof added->collection, "%s", collection);
+    return 0;
+}
+
+const char *needle_inventory_collection(const struct needle_inventory *inventory, uint32_t volume_id)
+{
+    const struct derived_volume *v = inventory->derived.v;
+    size_t at = lower_bound(&volume_id, v, inventory->derived.count, sizeof *v, order_by_u32);
+
+    return at < inventory->derived.count && v[at].id == volume_id ? v[at].collection : "";
 }

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/grant_service.h"
 #include "gateway/s3/store/rows.h"
 #include "gateway/service/outcome.h"
@@ -44,6 +45,11 @@ static struct fid fid_of(const S3__Chunk *chunk)
 
 /* ---- chunks ---- */
 
+static const char *collection_for(const struct bucket_copy *b, const S3__Object *object)
+{
+    return b->collection != NULL ? b->collection : s3_collection_for(b->target, object->storage_class);
+}
+
 static int open_grants(struct worker *w)
 {
     struct partition_client *client = &w->cluster.client;
@@ -61,7 +67,8 @@ static int open_grants(struct worker *w)
 }
 
 /* Changes the chunk so that it names the copy. */
-static int copy_chunk(struct worker *w, const struct bucket_copy *b, S3__Chunk *chunk, struct granted_id *id)
+static int copy_chunk(struct worker *w, const struct bucket_copy *b, const char *collection, S3__Chunk *chunk,
+                      struct granted_id *id)
 {
     struct fid fid = fid_of(chunk);
     struct backup_record record;
@@ -70,6 +77,7 @@ static int copy_chunk(struct worker *w, const struct bucket_copy *b, S3__Chunk *
     if (rc != 0)
         return worker_unreadable(w, &fid, rc);
     const struct chunk_put put = {.partition = b->target->entry->partition,
+                                  .collection = collection,
                                   .needle = record.data,
                                   .has_crc = true,
                                   .crc = crc32c(0, record.data.p, record.data.n),
@@ -83,8 +91,8 @@ static int copy_chunk(struct worker *w, const struct bucket_copy *b, S3__Chunk *
     return rc;
 }
 
-/* Copies the chunks of a part, and then sends the call that has this part. */
-static int send_part(struct worker *w, const struct bucket_copy *b, S3__Part *part, S3__Call *call)
+/* Copies the chunks of a part of that object, and then sends the call that has this part. */
+static int send_part(struct worker *w, const struct bucket_copy *b, const S3__Object *object, S3__Part *part, S3__Call *call)
 {
     struct granted_id *ids = calloc(part->n_chunks + 1, sizeof *ids);
 
@@ -92,7 +100,7 @@ static int send_part(struct worker *w, const struct bucket_copy *b, S3__Part *pa
         return DFS_ENOMEM;
     int rc = open_grants(w);
     for (size_t i = 0; i < part->n_chunks && rc == 0; i++)
-        rc = copy_chunk(w, b, part->chunks[i], &ids[i]);
+        rc = copy_chunk(w, b, collection_for(b, object), part->chunks[i], &ids[i]);
     if (rc == 0)
         rc = change(w, b, call, NULL);
     for (size_t i = 0; i < part->n_chunks; i++)
@@ -110,16 +118,16 @@ static int read_part_row(const struct bucket_copy *b, enum row_type type, uint64
 }
 
 /* The same as send_part() for a part whose chunks are in a row of their own. */
-static int send_stored_part(struct worker *w, const struct bucket_copy *b, uint64_t body, S3__Part *part, S3__Call *call)
+static int send_stored_part(struct worker *w, const struct bucket_copy *b, const S3__Object *object, S3__Part *part, S3__Call *call)
 {
     struct arena arena = {0};
     S3__Part *content;
-    int rc = read_part_row(b, ROW_CHUNKS, body, part->number, &arena, &content);
+    int rc = read_part_row(b, ROW_CHUNKS, object->body, part->number, &arena, &content);
 
     if (rc == 0) {
         part->chunks = content->chunks;
         part->n_chunks = content->n_chunks;
-        rc = send_part(w, b, part, call);
+        rc = send_part(w, b, object, part, call);
         part->chunks = NULL;
         part->n_chunks = 0;
     }
@@ -141,13 +149,13 @@ static int copy_single(struct worker *w, const struct bucket_copy *b, S3__Restor
     part.checksum = object->checksum;
     restore.part = &part;
     if (object->chunk == NULL && object->size != 0)
-        return send_stored_part(w, b, object->body, &part, call);
+        return send_stored_part(w, b, object, &part, call);
     if (object->chunk != NULL) {
         chunk = *object->chunk;
         part.chunks = chunks;
         part.n_chunks = 1;
     }
-    return send_part(w, b, &part, call);
+    return send_part(w, b, object, &part, call);
 }
 
 /* ---- objects with parts ---- */
@@ -238,7 +246,7 @@ static int copy_parts(struct worker *w, const struct bucket_copy *b, S3__Restore
     put.is_restored = true;
     for (size_t i = 0; i < complete.n_parts && rc == 0; i++) {
         put.part = complete.parts[i];
-        rc = send_stored_part(w, b, restore.object->body, put.part, S3_CALL(PUT_PART, put_part, &put));
+        rc = send_stored_part(w, b, restore.object, put.part, S3_CALL(PUT_PART, put_part, &put));
     }
     complete.key = restore.key;
     complete.has_size = true;
@@ -270,6 +278,7 @@ int bucket_copy_version(struct worker *w, const struct bucket_copy *b, char *key
         object.has_legal_hold = false;
         object.legal_hold = false;
     }
+    object.collection_hash = object.is_marker ? 0 : s3_collection_hash(collection_for(b, &object));
     restore.key = key;
     restore.object = &object;
     restore.is_current = is_current;

@@ -12,6 +12,7 @@ struct bucket_copy {
     struct saved_map *catalog, *rows; /* the first partition, and that of the source */
     S3__Bucket *source, *target;      /* each has its entry */
     bool lacks_target;                /* a dry run has not created it */
+    const char *collection;           /* -collection, where "" is the base; NULL: the target chooses by the class */
 };
 
 static inline bool bucket_copy_renames(const struct bucket_copy *b)

@@ -3,6 +3,8 @@
 #include <stdio.h>
 
 #include "cli/restore/bucket_copy.h"
+#include "cli/restore/collection_choice.h"
+#include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/store/rows.h"
 #include "needle/err.h"
 
@@ -26,6 +28,7 @@ static S3__Bucket settings_of(const struct bucket_copy *b)
     S3__Bucket settings = *b->source;
 
     settings.may_lack_names = false;
+    settings.n_other_collections = 0;
     if (bucket_copy_renames(b)) {
         settings.acl = S3__ACL__PRIVATE;
         settings.public_get = false;
@@ -35,6 +38,80 @@ static S3__Bucket settings_of(const struct bucket_copy *b)
     }
     return settings;
 }
+
+/* ---- collections ---- */
+
+static int require_collections(const struct creation *c)
+{
+    if (holder_require_collections(&c->worker->cluster.client, &c->worker->arena) != 0)
+        return worker_call_failed(c->worker);
+    return 0;
+}
+
+static int add_pair(const struct creation *c, const char *name, const char *collection)
+{
+    S3__Pair *pair = arena_message(&c->worker->arena, &s3__pair__descriptor);
+
+    if (pair == NULL)
+        return DFS_ENOMEM;
+    pair->name = (char *)name;
+    pair->value = (char *)collection;
+    if (s3_stored_collection(pair) != NULL)
+        c->settings->collections[c->settings->n_collections++] = pair;
+    return 0;
+}
+
+/* For a new bucket.  -collection replaces the collections of all classes. */
+static int choose_collections(const struct creation *c)
+{
+    const S3__Bucket *saved = c->copy->source;
+    int rc = 0;
+
+    c->settings->n_collections = 0;
+    c->settings->collections = arena_array(&c->worker->arena, saved->n_collections + 1, sizeof(S3__Pair *));
+    if (c->settings->collections == NULL)
+        return DFS_ENOMEM;
+    if (c->copy->collection != NULL)
+        return add_pair(c, S3_ANY_CLASS, c->copy->collection);
+    for (size_t i = 0; i < saved->n_collections && rc == 0; i++) {
+        const char *collection;
+
+        rc = restore_choose_collection(c->worker, JOURNAL_KIND_MAP, saved->collections[i]->value, &collection);
+        if (rc == 0)
+            rc = add_pair(c, saved->collections[i]->name, collection);
+    }
+    return rc == 0 && c->settings->n_collections != 0 ? require_collections(c) : rc;
+}
+
+/* A bucket that exists keeps its collections, but its trash is then also judged by that of -collection. */
+static int note_other_collection(const struct creation *c)
+{
+    S3__Bucket values = S3__BUCKET__INIT;
+    S3__SetBucket set = S3__SET_BUCKET__INIT;
+    char *name = (char *)c->copy->collection;
+
+    if (name == NULL || s3_names_collection(c->copy->target, name) || c->worker->run->options->dry_run)
+        return 0;
+    values.other_collections = &name;
+    values.n_other_collections = 1;
+    set.setting = S3__SETTING__COLLECTIONS;
+    set.values = &values;
+    if (call(c, c->copy->target->entry, S3_CALL(SET_BUCKET, set_bucket, &set), NULL) != 0)
+        return worker_call_failed(c->worker);
+    printf("the bucket '%s' keeps its collection for other objects\n", c->copy->to.bucket);
+    return 0;
+}
+
+static int take_collection_option(const struct creation *c)
+{
+    if (c->worker->run->options->collection[0] == '\0')
+        return 0;
+    int rc = restore_choose_collection(c->worker, JOURNAL_KIND_MAP, "", &c->copy->collection);
+
+    return rc == 0 && c->copy->collection[0] != '\0' ? require_collections(c) : rc;
+}
+
+/* ---- keys, rights and the bucket ---- */
 
 /* The key of the cluster that had this number in the backup, or NULL.  A later key with its name is another one. */
 static int find_key(const struct creation *c, struct arena *a, uint64_t number, S3__AccessKey **out)
@@ -135,6 +212,8 @@ static int apply_settings(const struct creation *c, S3__Result **out)
             continue;
         if (set.setting == S3__SETTING__LOCK && !c->settings->lock_enabled)
             continue;
+        if (set.setting == S3__SETTING__COLLECTIONS && c->settings->n_collections == 0)
+            continue;
         rc = call(c, c->settings->entry, S3_CALL(SET_BUCKET, set_bucket, &set), out);
     }
     return rc;
@@ -175,6 +254,8 @@ static void warn_if_settings_differ(const struct creation *c)
     struct arena *a = &c->worker->arena;
 
     c->settings->entry = c->copy->target->entry;
+    c->settings->other_collections = c->copy->target->other_collections;
+    c->settings->n_other_collections = c->copy->target->n_other_collections;
     struct bytes saved = arena_pack(a, &c->settings->base);
     struct bytes present = arena_pack(a, &c->copy->target->base);
     if (!a->failed && !bytes_eq(saved, present))
@@ -191,17 +272,23 @@ int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
     if (c.settings == NULL)
         return DFS_ENOMEM;
     *c.settings = settings_of(b);
-    int rc = holder_get_entry(&w->cluster.client, &w->arena, b->to.bucket, &entry);
+    int rc = take_collection_option(&c);
+    if (rc != 0)
+        return rc;
+    rc = holder_get_entry(&w->cluster.client, &w->arena, b->to.bucket, &entry);
     if (rc == 0)
         rc = call(&c, entry, S3_CALL(GET_BUCKET, get_bucket, &empty), &result);
     if (rc == 0) {
         rc = take_target(&c, result);
         if (rc == 0 && b->from.key[0] == '\0')
             warn_if_settings_differ(&c);
-        return rc;
+        return rc == 0 ? note_other_collection(&c) : rc;
     }
     if (rc != S3_NO_SUCH_BUCKET)
         return worker_call_failed(w);
+    rc = choose_collections(&c);
+    if (rc != 0)
+        return rc;
     if (w->run->options->dry_run) {
         b->target = c.settings;
         b->lacks_target = true;

@@ -25,7 +25,7 @@ static const struct restore_kind *kind_of(const char *address)
 
 static bool has_write_options(const struct tool_options *o)
 {
-    return o->restore_to[0] != '\0' || o->replication[0] != '\0' || o->overwrite || o->dry_run;
+    return o->restore_to[0] != '\0' || o->replication[0] != '\0' || o->collection[0] != '\0' || o->overwrite || o->dry_run;
 }
 
 bool restore_is_partial(const struct config *c, int argc)
@@ -50,6 +50,8 @@ static const char *check_address(const char *address, const struct tool_options 
         return "-prefix is only for s3:// addresses";
     if (o->replication[0] != '\0' && kind != &restore_disks && !assigns_ids)
         return "-replication is only for nbd:// addresses, and for `-to new`";
+    if (o->collection[0] != '\0' && kind == &restore_blobs)
+        return "-collection is only for s3://, fs:// and nbd:// addresses";
     return kind->check(address, o);
 }
 
@@ -77,6 +79,8 @@ static int check_command_line(const struct config *c, int argc, char **argv)
                           "specify the backup directory, and then what to restore, such as s3://photos or fs://team/docs");
     if (is_given_empty(c, "to") || is_given_empty(c, "at"))
         return tool_usage(RESTORE_TOOL, "-to and -at cannot be empty");
+    if (o->lists_backup && o->collection[0] != '\0')
+        return tool_usage(RESTORE_TOOL, "-list restores nothing, so it takes no -collection");
     if (o->lists_backup && has_write_options(o))
         return tool_usage(RESTORE_TOOL, "-list restores nothing, so it takes none of -to, -overwrite, -replication and -dryRun");
     if (o->list_depth != 0 && (!o->lists_backup || argc != 2 || kind_of(argv[1]) != &restore_files))

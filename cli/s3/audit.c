@@ -76,11 +76,26 @@ static int add_fact(struct audit *a, uint64_t bucket, uint64_t body, enum fact_k
     return APPEND(a->facts, (struct body_fact){.body = body, .bucket = bucket, .value = value, .kind = kind});
 }
 
-static int take_chunk(struct audit *a, const S3__Chunk *chunk, uint64_t body)
+static void note_collection(struct audit_bucket *bucket, const char *collection, uint32_t bytes)
+{
+    uint32_t hash = s3_collection_hash(collection);
+
+    for (unsigned i = 0; i < S3_STORAGE_CLASSES; i++)
+        if (bucket->collection_hashes[i] == hash)
+            return;
+    bucket->misplaced_bytes += bytes;
+    bucket->misplaced_in = collection;
+}
+
+static int take_chunk(struct audit *a, struct audit_bucket *bucket, const S3__Chunk *chunk, uint64_t body)
 {
     struct fid fid = {.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key};
 
-    return needle_inventory_mark(a->inventory, &fid, 1) ? 0 : APPEND(a->unlisted, (struct audit_chunk){fid, body});
+    if (!needle_inventory_mark(a->inventory, &fid, 1))
+        return APPEND(a->unlisted, (struct audit_chunk){fid, body});
+    if (bucket->exists)
+        note_collection(bucket, needle_inventory_collection(a->inventory, fid.volume_id), chunk->size);
+    return 0;
 }
 
 S3__Object *audit_decode_object(struct arena *arena, struct bytes row, struct bytes value)
@@ -125,11 +140,12 @@ static int take_object(struct audit *a, struct row *r, struct audit_bucket *buck
     if (object->body == 0)
         return object->size == 0 && object->chunk == NULL ? 0 : DFS_ECORRUPT;
     int rc = add_fact(a, bucket->id, object->body, FACT_REFERENCE, object->chunk == NULL ? object->size : 0);
-    return rc == 0 && object->chunk != NULL ? take_chunk(a, object->chunk, object->body) : rc;
+    return rc == 0 && object->chunk != NULL ? take_chunk(a, bucket, object->chunk, object->body) : rc;
 }
 
-static int take_body_row(struct audit *a, struct row *r, uint64_t bucket)
+static int take_body_row(struct audit *a, struct row *r, struct audit_bucket *owner)
 {
+    uint64_t bucket = owner->id;
     char type = r->key.p[0];
     struct part_list list;
     uint64_t size = 0;
@@ -148,7 +164,7 @@ static int take_body_row(struct audit *a, struct row *r, uint64_t bucket)
         return DFS_ECORRUPT;
     for (size_t i = 0; i < part->n_chunks && rc == 0; i++) {
         size += part->chunks[i]->size;
-        rc = take_chunk(a, part->chunks[i], body);
+        rc = take_chunk(a, owner, part->chunks[i], body);
     }
     return rc != 0 ? rc : add_fact(a, bucket, body, FACT_CHUNKS, size);
 }
@@ -163,6 +179,8 @@ static int take_settings(struct row *r, struct audit_bucket *bucket)
         snprintf(bucket->name, sizeof bucket->name, "%s", settings->entry->name);
         bucket->generation = settings->entry->generation;
         bucket->may_lack_names = settings->may_lack_names && r->key.p[0] == ROW_BUCKET;
+        for (unsigned i = 0; i < S3_STORAGE_CLASSES; i++)
+            bucket->collection_hashes[i] = s3_collection_hash(s3_collection_for(settings, (S3__StorageClass)i));
     }
     bucket->exists |= r->key.p[0] == ROW_BUCKET;
     bucket->is_deleted = !bucket->exists;
@@ -198,7 +216,7 @@ static int take_bucket_row(struct audit *a, struct row *r)
     case ROW_TRASH:
         return take_object(a, r, bucket);
     default:
-        return take_body_row(a, r, bucket->id);
+        return take_body_row(a, r, bucket);
     }
 }
 

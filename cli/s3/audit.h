@@ -4,6 +4,7 @@
 #define DFS_CLI_S3_AUDIT_H
 
 #include "cli/journal/needle_inventory.h"
+#include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/service/arena.h"
 #include "net/pb/s3.pb-c.h"
@@ -16,6 +17,9 @@ struct audit_bucket {
     uint32_t generation;
     S3__Usage stored, counted;
     uint64_t queued_trash; /* its trash rows according to the garbage queue */
+    uint32_t collection_hashes[S3_STORAGE_CLASSES];
+    uint64_t misplaced_bytes; /* of its chunks in other collections; copies that share one may count again */
+    const char *misplaced_in; /* one of those, from the inventory */
 };
 
 /* An entry of the first partition's list of buckets. */
@@ -52,7 +56,7 @@ struct audit {
     struct { struct body_fact *v; size_t count, cap; } facts;
 };
 
-/* Takes a row; their order does not matter.  DFS_ENOMEM. */
+/* Takes a row; their order matters only for misplaced_bytes, which counts those after the bucket's own.  DFS_ENOMEM. */
 int audit_row(struct audit *a, struct bytes row, struct bytes value);
 /* Fills in `faulty`, after the last row.  DFS_ENOMEM. */
 int audit_finish(struct audit *a);

@@ -387,6 +387,9 @@ static int judge_partition(struct check *c)
         check_counters(c, &a->buckets.v[i]);
         if (a->buckets.v[i].may_lack_names)
             note_lacking_names(c, &a->buckets.v[i]);
+        if (a->buckets.v[i].misplaced_bytes != 0)
+            check_report_add_misplaced(&c->report, a->buckets.v[i].name, a->buckets.v[i].misplaced_bytes,
+                                       a->buckets.v[i].misplaced_in);
         c->report.containers += a->buckets.v[i].exists;
         c->report.items += a->buckets.v[i].counted.objects;
         rc = a->buckets.v[i].exists ? check_is_listed(c, &a->buckets.v[i]) : 0;

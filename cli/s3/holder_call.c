@@ -63,3 +63,17 @@ int holder_require_upgraded_gateways(struct partition_client *c, struct arena *a
         clock_sleep_ms(S3_UPGRADE_PAUSE_MS);
     }
 }
+
+int holder_require_collections(struct partition_client *c, struct arena *arena)
+{
+    for (uint32_t attempts = 1;; attempts++) {
+        S3__Result *result = NULL;
+        int rc = holder_call(c, arena, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), &result);
+
+        if (rc != S3_NOT_IMPLEMENTED && (rc != 0 || result->all_know_collections))
+            return rc;
+        if (attempts == S3_UPGRADE_CHECKS)
+            return journal_admin_fail(&c->admin, S3_NOT_IMPLEMENTED, S3_IGNORES_COLLECTIONS);
+        clock_sleep_ms(S3_UPGRADE_PAUSE_MS);
+    }
+}

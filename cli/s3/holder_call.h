@@ -18,5 +18,7 @@ int holder_get_entry(struct partition_client *c, struct arena *arena, const char
 int holder_probe_bucket(struct partition_client *c, struct arena *arena, const S3__BucketEntry *bucket);
 /* S3_NOT_IMPLEMENTED unless all running gateways have S3_REVISION_RESTRICTIONS.  That error takes five seconds. */
 int holder_require_upgraded_gateways(struct partition_client *c, struct arena *arena);
+/* The same for S3_REVISION_COLLECTIONS. */
+int holder_require_collections(struct partition_client *c, struct arena *arena);
 
 #endif

@@ -9,6 +9,7 @@
 #include "cli/s3/abort_uploads.h"
 #include "cli/s3/command_run.h"
 #include "cli/s3/policy_warnings.h"
+#include "cli/s3/s3_collections.h"
 #include "cli/s3/s3_limits.h"
 #include "cli/undo/since.h"
 #include "conf/option.h"
@@ -20,13 +21,14 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/cluster/derived_collection.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 
 #define CREATE_ATTEMPTS 3u
-#define BUCKET_ROW "%-*s  %13s  %10s  %10s  %10s  %-6s  %s\n"
+#define BUCKET_ROW "%-*s  %13s  %10s  %10s  %10s  %-6s  %s"
 
 /* ---- calls ---- */
 
@@ -405,7 +407,7 @@ static int choose_owner(struct command_run *run, char **key_id)
     return command_fail(run, DFS_ENOTFOUND, "there is no admin key that could own the bucket: run `dfs s3 key new admin -admin`");
 }
 
-/* The steps are those of gateway/s3/api/buckets.c.  A new bucket has its quota from the start. */
+/* The steps are those of gateway/s3/api/buckets.c.  A new bucket has its quota and collection from the start. */
 static int create_bucket(struct command_run *run, S3__BucketEntry **entry)
 {
     S3__AddEntry add = S3__ADD_ENTRY__INIT;
@@ -413,6 +415,8 @@ static int create_bucket(struct command_run *run, S3__BucketEntry **entry)
     S3__Result *result;
     int rc = choose_owner(run, &add.key_id);
 
+    if (rc == 0 && !collection_is_none(run->options->collection))
+        rc = s3_collections_of_options(run, &bucket);
     add.name = (char *)run->bucket_name;
     add.partitions = partitions_view(run->client.partitions).count;
     bucket.quota_bytes = run->options->quota_bytes;
@@ -434,12 +438,15 @@ static int change_setting(struct command_run *run, const S3__BucketEntry *entry,
     S3__Bucket values = S3__BUCKET__INIT;
     S3__SetBucket set = S3__SET_BUCKET__INIT;
     S3__Result *result;
+    int rc = s3_collections_of_options(run, &values);
 
+    if (rc != 0)
+        return rc;
     values.public_get = run->options->is_public;
     values.quota_bytes = run->options->quota_bytes;
     set.setting = setting;
     set.values = &values;
-    run->has_changed |= setting == S3__SETTING__PUBLIC; /* the holder enforces a quota itself */
+    run->has_changed |= setting != S3__SETTING__QUOTA; /* the holder enforces a quota itself */
     return command_call(run, entry, S3_CALL(SET_BUCKET, set_bucket, &set), &result);
 }
 
@@ -483,6 +490,7 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u)
     jsonw_put_str(w, "Versioning", versioning_of(b));
     jsonw_put_u64(w, "QuotaBytes", b->quota_bytes);
     limit_put(w, (struct rate_limit){b->rate_bytes, b->iops});
+    s3_collections_put(w, b);
     jsonw_put_u64(w, "Objects", u->objects);
     jsonw_put_u64(w, "Bytes", u->bytes);
     jsonw_put_u64(w, "OldVersions", u->old_objects);
@@ -506,6 +514,7 @@ static void print_bucket(const S3__Bucket *b, const S3__Usage *u, bool is_new)
     printf("  %-13s %s\n", "versioning", versioning_of(b));
     printf("  %-13s %s\n", "quota", b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "none");
     printf("  %-13s %s\n", "limit", limit_describe((struct rate_limit){b->rate_bytes, b->iops}).text);
+    s3_collections_print(b);
     print_usage("objects", u->objects, u->bytes);
     print_usage("old versions", u->old_objects, u->old_bytes);
     print_usage("open uploads", u->uploads, u->upload_bytes);
@@ -564,6 +573,7 @@ static void report_creation(struct command_run *run)
 
 static int apply_to_bucket(struct command_run *run)
 {
+    bool sets_collection = run->options->collection[0] != '\0';
     S3__BucketEntry *entry = NULL;
     S3__Result *result = NULL;
 
@@ -576,8 +586,12 @@ static int apply_to_bucket(struct command_run *run)
                             "`remove` needs the name of a bucket; to create a bucket called 'remove', write s3://remove");
     if (is_new && limit_is_given(run->options) && !run->is_creation)
         return command_fail(run, rc, "there is no bucket '%s'; `new BUCKET` creates one with a limit", run->bucket_name);
-    if (is_new)
+    if (rc == 0 || is_new)
+        rc = s3_collections_check(run);
+    if (rc == 0 && is_new)
         rc = create_bucket(run, &entry);
+    if (rc == 0 && sets_collection)
+        rc = change_setting(run, entry, S3__SETTING__COLLECTIONS);
     if (rc == 0 && run->options->sets_quota)
         rc = change_setting(run, entry, S3__SETTING__QUOTA);
     if (rc == 0 && limit_is_given(run->options))
@@ -593,6 +607,8 @@ static int apply_to_bucket(struct command_run *run)
     report_pinned(run, entry);
     if (is_new)
         report_creation(run);
+    else if (sets_collection && !run->options->json)
+        puts(COLLECTION_AFFECTS_NEW_DATA);
     return policy_warnings_report(&run->client, &run->arena, result->bucket, &run->json, !run->options->json);
 }
 
@@ -611,8 +627,10 @@ static int remove_bucket(struct command_run *run)
         rc = command_call(run, bucket.entry, S3_CALL(DELETE_BUCKET, delete_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
     if (rc != 0 && rc != DFS_ENOTFOUND) /* if the bucket was deleted before, only its entry is left */
         return rc;
-    if (rc == 0)
+    if (rc == 0) {
         bucket.entry->sequencer = result->id;
+        bucket.entry->had_collections = result->had_collections;
+    }
     run->has_changed = true;
     if ((rc = command_call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, bucket.entry), &result)) != 0)
         return rc;
@@ -655,11 +673,14 @@ static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, in
         jsonw_object(&run->json);
         put_bucket(&run->json, b, u);
         jsonw_object_end(&run->json);
-        if (!run->options->json)
+        if (!run->options->json) {
             printf(BUCKET_ROW, width, entry->name, phrase_number(u->objects).text,
                    phrase_bytes(u->bytes + u->old_bytes + u->upload_bytes).text,
                    b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "-", phrase_bytes(u->trash_bytes).text,
                    publicity_of(b).word, entry->owner);
+            s3_collections_print_brief(b);
+            putchar('\n');
+        }
     }
     arena_release(&run->arena);
     run->arena = kept;
@@ -677,7 +698,7 @@ static int list_buckets(struct command_run *run)
     for (size_t i = 0; i < all->n_entries; i++)
         width = max_u64(width, strlen(all->entries[i]->name));
     if (!run->options->json)
-        printf(BUCKET_ROW, (int)width, "NAME", "OBJECTS", "USED", "QUOTA", "TRASH", "PUBLIC", "OWNER");
+        printf(BUCKET_ROW "\n", (int)width, "NAME", "OBJECTS", "USED", "QUOTA", "TRASH", "PUBLIC", "OWNER");
     jsonw_put_array(&run->json, "Buckets");
     for (size_t i = 0; i < all->n_entries && rc == 0; i++)
         rc = list_bucket(run, all->entries[i], (int)width);
@@ -720,6 +741,10 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, "expected `BUCKET`, `remove BUCKET`, `abort BUCKET`, or no name to list all");
     if ((lists || removes || aborts) && limit_is_given(o))
         return tool_usage(tool, "-rate and -iops apply only to `BUCKET` and `new BUCKET`");
+    if (s3_collections_usage_error(o) != NULL)
+        return tool_usage(tool, s3_collections_usage_error(o));
+    if ((lists || removes || aborts) && o->collection[0] != '\0')
+        return tool_usage(tool, "-collection applies only to `BUCKET` and `new BUCKET`");
     if (removes && has_settings)
         return tool_usage(tool, "-public and -quota do not apply to `remove`");
     if (aborts && has_settings)

@@ -11,8 +11,7 @@ struct watched_room {
     uint64_t request; /* the value of `requests` when it was last chosen; 0: never */
 };
 
-static const struct collection_room unknown_room = {
-    .free_bytes = UINT64_MAX, .room_bytes = UINT64_MAX, .usable_bytes = UINT64_MAX};
+static const struct collection_room unknown_room = {.free_bytes = UINT64_MAX, .room_bytes = UINT64_MAX, .usable_bytes = UINT64_MAX};
 
 static struct watched_room *find(const struct room_watch *w, const char *collection)
 {

@@ -13,7 +13,7 @@ struct s3_declaration {
     S3__AccessKey *key; /* of a key or a right */
     char *bucket;       /* of a bucket or a right */
     S3__Right right;
-    S3__Bucket *values; /* of a bucket; public_get also applies at its creation */
+    S3__Bucket *values; /* of a bucket; public_get and the collections also apply at its creation */
     uint32_t settings;  /* a bit for each S3__Setting of `values` that every start restores */
 };
 

@@ -8,7 +8,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/journal/register_client.h"
 #include "gateway/s3/base/background_call.h"
+#include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/base/error.h"
 #include "needle/check.h"
@@ -37,6 +39,10 @@ struct provisioner {
     struct arena arena;
     uint32_t differing; /* the settings of that bucket that are still to be written */
     bool has_changed, has_failed;
+    uint32_t valid_collections; /* how many of its pairs the masters have accepted */
+    uint32_t upgrade_checks;
+    bool may_name_collections; /* all of them, and the gateways know collections */
+    struct register_call choice;
 
     struct background_call call;
     enum s3_error expected; /* the only error that `next` handles itself */
@@ -94,6 +100,8 @@ static void finish(struct provisioner *p, const S3__Result *unused)
         p->pending--;
     }
     p->position++;
+    p->valid_collections = p->upgrade_checks = 0;
+    p->may_name_collections = false;
     loop_timer_set(&p->timer, 0);
 }
 
@@ -192,6 +200,79 @@ static void write_next_setting(struct provisioner *p, const S3__Result *unused)
     start_call(p, p->entry, S3_CALL(SET_BUCKET, set_bucket, &set), S3_OK, write_next_setting);
 }
 
+static void start_again(struct provisioner *p, const S3__Result *unused)
+{
+    (void)unused;
+    loop_timer_set(&p->timer, 0);
+}
+
+/* A bucket that exists still gets its other settings.  A new one is not created, because it would write to the base. */
+static void reject_collections(struct provisioner *p, const char *why)
+{
+    report_failure(p, why);
+    p->differing &= ~(1u << S3__SETTING__COLLECTIONS);
+    write_next_setting(p, NULL);
+}
+
+static void on_gateways_checked(struct provisioner *p, const S3__Result *result)
+{
+    p->may_name_collections = result->all_know_collections;
+    if (p->may_name_collections)
+        start_again(p, NULL);
+    else if (++p->upgrade_checks < S3_UPGRADE_CHECKS)
+        loop_timer_set(&p->timer, S3_UPGRADE_PAUSE_MS);
+    else
+        reject_collections(p, S3_IGNORES_COLLECTIONS);
+}
+
+static void on_collection_checked(struct register_call *call, int rc)
+{
+    struct provisioner *p = call->arg;
+
+    if (rc != 0) {
+        reject_collections(p, call->error);
+        return;
+    }
+    p->valid_collections++;
+    start_again(p, NULL);
+}
+
+/* Makes the next of the checks that must precede a change of the collections, and then starts the declaration again. */
+static void check_collections(struct provisioner *p)
+{
+    const S3__Bucket *wanted = p->item->values;
+    S3__Empty empty = S3__EMPTY__INIT;
+
+    while (p->valid_collections < wanted->n_collections && collection_is_none(wanted->collections[p->valid_collections]->value))
+        p->valid_collections++;
+    if (p->valid_collections == wanted->n_collections) {
+        start_call(p, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &empty), S3_NOT_IMPLEMENTED, on_gateways_checked);
+        return;
+    }
+    register_call_choose(&p->choice, JOURNAL_KIND_MAP, wanted->collections[p->valid_collections]->value);
+    p->choice.arg = p;
+    p->choice.done = on_collection_checked;
+    if (register_call_start(p->gateway->objects, &p->choice) != 0)
+        reject_collections(p, p->choice.error);
+}
+
+/* `stored` is NULL for a bucket that does not exist. */
+static bool changes_collections(const struct provisioner *p, const S3__Bucket *stored)
+{
+    static const S3__Bucket plain = S3__BUCKET__INIT;
+    const S3__Bucket *wanted = p->item->values;
+
+    for (size_t i = 0; i < wanted->n_collections; i++)
+        if (s3_collection_differs(stored != NULL ? stored : &plain, wanted->collections[i]))
+            return true;
+    return false;
+}
+
+static bool must_check_collections(const struct provisioner *p, const S3__Bucket *stored)
+{
+    return !p->may_name_collections && changes_collections(p, stored);
+}
+
 static void compare_settings(struct provisioner *p, const S3__Bucket *stored)
 {
     const S3__Bucket *wanted = p->item->values;
@@ -203,13 +284,12 @@ static void compare_settings(struct provisioner *p, const S3__Bucket *stored)
         p->differing &= ~(1u << S3__SETTING__QUOTA);
     if ((stored->versioning == S3__VERSIONING__ENABLED) == (wanted->versioning == S3__VERSIONING__ENABLED))
         p->differing &= ~(1u << S3__SETTING__VERSIONING);
-    write_next_setting(p, NULL);
-}
-
-static void start_again(struct provisioner *p, const S3__Result *unused)
-{
-    (void)unused;
-    loop_timer_set(&p->timer, 0);
+    if (!changes_collections(p, stored))
+        p->differing &= ~(1u << S3__SETTING__COLLECTIONS);
+    if (must_check_collections(p, stored))
+        check_collections(p);
+    else
+        write_next_setting(p, NULL);
 }
 
 /* NoSuchBucket means that the entry is that of a bucket whose deletion was interrupted. */
@@ -229,8 +309,14 @@ static void on_bucket(struct provisioner *p, const S3__Result *result)
 
     bucket.entry = p->entry;
     bucket.public_get = p->item->values->public_get;
+    if (changes_collections(p, NULL)) {
+        bucket.collections = p->item->values->collections;
+        bucket.n_collections = p->item->values->n_collections;
+    }
     if (result->bucket != NULL)
         compare_settings(p, result->bucket);
+    else if (must_check_collections(p, NULL))
+        check_collections(p);
     else
         start_call(p, p->entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), S3_NO_SUCH_BUCKET, on_created);
 }
@@ -241,7 +327,9 @@ static void on_bucket_entry(struct provisioner *p, const S3__Result *result)
 
     add.name = p->item->bucket;
     add.partitions = partitions_view(p->gateway->partitions).count;
-    if (result->error == S3_NO_SUCH_BUCKET)
+    if (result->error == S3_NO_SUCH_BUCKET && must_check_collections(p, NULL))
+        check_collections(p);
+    else if (result->error == S3_NO_SUCH_BUCKET)
         start_call(p, NULL, S3_CALL(ADD_ENTRY, add_entry, &add), S3_OK, on_bucket_entry);
     else if (keep_entry(p, result))
         start_call(p, p->entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), S3_NO_SUCH_BUCKET, on_bucket);
@@ -337,6 +425,7 @@ void provisioner_free(struct provisioner *p)
     if (p == NULL)
         return;
     background_call_cancel(&p->call);
+    register_call_cancel(&p->choice);
     loop_timer_release(&p->timer);
     arena_release(&p->arena);
     free(p);

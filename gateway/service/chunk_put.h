@@ -9,8 +9,8 @@
 struct chunk_put {
     uint32_t partition;
     const char *collection; /* borrowed for the start; NULL or "": the base collection */
-    struct bytes needle; /* borrowed until done() */
-    const char *tenant;  /* likewise; NULL: that of the pool's writer */
+    struct bytes needle;    /* borrowed until done() */
+    const char *tenant;     /* likewise; NULL: that of the pool's writer */
     bool has_crc;
     uint32_t crc;         /* the needle's CRC-32C */
     uint64_t date_s;      /* its modification time; 0: now */

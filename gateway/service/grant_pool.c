@@ -276,6 +276,7 @@ static void open_failed(struct grant_supply *s, int rc, const char *why)
         loop_timer_set(&s->widening, 0);
     if (!TAILQ_EMPTY(&s->usable)) /* the claims have only waited for a wider stripe */
         return;
+    s->target->is_failing = true;
     if (rc == DFS_ENOSPC || rc == DFS_EDENIED || rc == DFS_EINVAL)
         end_claims(s, rc);
 }
@@ -683,6 +684,13 @@ bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t pa
     const struct grant_supply *s = t != NULL && partition < PARTITIONS_MAX ? t->supplies[partition] : NULL;
 
     return s != NULL && !TAILQ_EMPTY(&s->usable);
+}
+
+bool grant_pool_fails_apart(struct grant_pool *p, const char *collection)
+{
+    const struct grant_target *t = p->named_count > 0 ? find_target(p, collection) : NULL;
+
+    return t != NULL && t->is_failing;
 }
 
 static void note_large_claim(struct grant_supply *s, uint32_t bytes)

@@ -39,6 +39,7 @@ struct grant_service {
 /* What a pool keeps for one collection. */
 struct grant_target {
     struct writer *writer;
+    bool is_failing; /* from a failed write or assign until a write succeeds */
 
     /* private */
     struct grant_pool *pool;
@@ -111,6 +112,8 @@ void grant_target_release(struct grant_target *t);
 void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t partition);
 /* Whether id_claim_start() for that collection and partition would return 0 now, or wait only for a wider stripe. */
 bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t partition);
+/* Whether writes to the collection are failing, and the pool also serves others, which they should not delay. */
+bool grant_pool_fails_apart(struct grant_pool *p, const char *collection);
 /* Sets c->id.  DFS_EAGAIN: done() will be called.  DFS_EINVAL, DFS_ENOMEM. */
 int id_claim_start(struct grant_target *t, struct id_claim *c);
 /* Ends the wait without done().  Does nothing if the claim is not waiting. */

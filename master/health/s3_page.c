@@ -28,7 +28,8 @@ static const struct table_spec buckets_spec = {
                 {"Objects", COLUMN_COUNT},
                 {"Size", COLUMN_BYTES},
                 {"Trash", COLUMN_BYTES},
-                {"Quota", COLUMN_TEXT}},
+                {"Quota", COLUMN_TEXT},
+                {"Collection", COLUMN_TEXT}},
 };
 
 static void offer_bucket(struct table *table, const struct s3_bucket_usage *bucket, const char *endpoint)
@@ -41,7 +42,8 @@ static void offer_bucket(struct table *table, const struct s3_bucket_usage *buck
                   {.number = bucket->objects},
                   {.number = bucket->bytes},
                   {.number = bucket->trash_bytes},
-                  {.text = bucket->quota_bytes != 0 ? quota.text : ""}},
+                  {.text = bucket->quota_bytes != 0 ? quota.text : ""},
+                  {.text = bucket->collection}},
     };
 
     snprintf(link, sizeof link, "%.*s" BUCKET_PATH "%.63s", (int)S3_ENDPOINT_MAX - 1, endpoint, bucket->name);

@@ -148,6 +148,7 @@ static const struct field bucket_fields[] = {
     FIELD(s3_bucket_usage, bytes, "bytes", U64),
     FIELD(s3_bucket_usage, trash_bytes, "trashBytes", U64),
     FIELD(s3_bucket_usage, quota_bytes, "quotaBytes", U64),
+    FIELD(s3_bucket_usage, collection, "collection", TEXT),
     {0},
 };
 

@@ -136,6 +136,7 @@ struct s3_bucket_usage {
     char name[64];
     uint64_t objects, bytes, trash_bytes; /* as in s3_totals */
     uint64_t quota_bytes;                 /* 0: there is no quota */
+    char collection[JOURNAL_NAME_MAX];    /* of the class STANDARD; "" for the base */
 };
 
 #define S3_BUCKETS_LISTED_MAX 8u

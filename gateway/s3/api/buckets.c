@@ -321,6 +321,7 @@ static void on_rows_deleted(struct s3_request *r, S3__Result *result)
     S3__BucketEntry entry = *c->plain.entry;
 
     entry.sequencer = result->id;
+    entry.had_collections = result->had_collections;
     if (is_done_or_deleted(r, result))
         s3_call(r, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, &entry), on_entry_removed);
 }

@@ -1,4 +1,5 @@
-/* CopyObject.  A copy inside a bucket shares the body of its source, unless it needs another checksum or another key. */
+/* CopyObject.  A copy inside a bucket shares the body of its source, unless it needs another checksum, key or
+ * collection. */
 #include "gateway/s3/api/copy.h"
 
 #include "gateway/s3/api/admission.h"
@@ -162,7 +163,7 @@ static void copy_content(struct s3_request *r)
     if (kind == S3__CHECKSUM_KIND__NO_CHECKSUM)
         kind = s3_has_checksum(old) ? old->kind : S3__CHECKSUM_KIND__CRC64NVME; /* the default of AWS */
     s3_keep_alive(r);
-    s3_copy_content(r, &c->source.extent, kind, c->key, commit_part);
+    s3_copy_content(r, &c->source.extent, c->call.object->storage_class, kind, c->key, commit_part);
 }
 
 static bool can_share_body(const struct s3_request *r, const struct copy *c)
@@ -172,8 +173,10 @@ static bool can_share_body(const struct s3_request *r, const struct copy *c)
     bool keeps_cipher = from == NULL ? to == NULL : to != NULL && !from->is_customers && !to->is_customers;
     bool keeps_checksum = c->checksum == S3__CHECKSUM_KIND__NO_CHECKSUM ||
                           (source->checksum != NULL && source->checksum->kind == c->checksum && !source->checksum->composite);
+    bool keeps_collection = source->size == 0 || source->collection_hash == c->call.object->collection_hash;
+    bool keeps_bucket = c->source.extent.bucket->entry->id == r->bucket->entry->id;
 
-    return c->source.extent.bucket->entry->id == r->bucket->entry->id && keeps_cipher && keeps_checksum;
+    return keeps_bucket && keeps_cipher && keeps_checksum && keeps_collection;
 }
 
 /* Whether the request copies an object onto itself, and asks for no change. */

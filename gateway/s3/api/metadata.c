@@ -5,6 +5,7 @@
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/locks.h"
 #include "gateway/s3/api/tags.h"
+#include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/checksum.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
@@ -28,30 +29,20 @@ static const struct content_header {
 };
 #define CONTENT_HEADERS (sizeof content_headers / sizeof content_headers[0])
 
-/* The classes that a client uses exactly like STANDARD.  The others promise an archive, a place or a latency. */
-static const char *const storage_classes[] = {
-    [S3__STORAGE_CLASS__STANDARD] = "STANDARD",
-    [S3__STORAGE_CLASS__REDUCED_REDUNDANCY] = "REDUCED_REDUNDANCY",
-    [S3__STORAGE_CLASS__STANDARD_IA] = "STANDARD_IA",
-    [S3__STORAGE_CLASS__ONEZONE_IA] = "ONEZONE_IA",
-    [S3__STORAGE_CLASS__INTELLIGENT_TIERING] = "INTELLIGENT_TIERING",
-    [S3__STORAGE_CLASS__GLACIER_IR] = "GLACIER_IR",
-};
-
 /* ---- from a request ---- */
 
+/* These are the classes that a client uses exactly like STANDARD.  The others promise an archive, a place or a latency. */
 static bool take_storage_class(struct s3_request *r, S3__Object *object)
 {
     struct bytes name = s3_header(r, "x-amz-storage-class");
 
-    for (size_t i = 0; i < ARRAY_LEN(storage_classes); i++) {
-        if (bytes_eq(name, bytes_str(storage_classes[i]))) {
+    for (size_t i = 0; i < S3_STORAGE_CLASSES; i++) {
+        if (bytes_eq(name, bytes_str(s3_class_name((S3__StorageClass)i)))) {
             object->storage_class = (S3__StorageClass)i;
             return true;
         }
     }
-    return name.n == 0 || s3_failf(r, S3_INVALID_STORAGE_CLASS, "The storage classes are STANDARD, REDUCED_REDUNDANCY, "
-                                                                "STANDARD_IA, ONEZONE_IA, INTELLIGENT_TIERING and GLACIER_IR.");
+    return name.n == 0 || s3_failf(r, S3_INVALID_STORAGE_CLASS, "The storage classes are " S3_STORAGE_CLASS_NAMES ".");
 }
 
 S3__Object *s3_new_object(struct s3_request *r)
@@ -61,6 +52,7 @@ S3__Object *s3_new_object(struct s3_request *r)
     if (object == NULL || !take_storage_class(r, object))
         return NULL;
     object->owner = s3_owner(r);
+    object->collection_hash = s3_collection_hash(s3_collection_for(r->bucket, object->storage_class));
     if (!s3_reject_header(r, "x-amz-write-offset-bytes") || !s3_acl_of_new_object(r, object->owner, &object->acl) ||
         !s3_take_locks(r, object))
         return NULL;
@@ -195,9 +187,9 @@ bool s3_checksum_argument(struct s3_request *r, S3__ChecksumKind *kind)
 
 const char *s3_storage_class_name(const S3__Object *object)
 {
-    size_t i = (size_t)object->storage_class;
+    const char *name = s3_class_name(object->storage_class);
 
-    return storage_classes[i < ARRAY_LEN(storage_classes) ? i : S3__STORAGE_CLASS__STANDARD];
+    return name != NULL ? name : s3_class_name(S3__STORAGE_CLASS__STANDARD);
 }
 
 static const char *override_of(const struct s3_request *r, const struct content_header *h)

@@ -6,6 +6,7 @@
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/metadata.h"
 #include "gateway/s3/auth/auth.h"
+#include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/checksum.h"
 #include "gateway/s3/base/etag.h"
 #include "gateway/s3/base/public_access.h"
@@ -120,6 +121,7 @@ static void commit_part(struct s3_request *r, S3__Part *part)
 
     part->number = u->number;
     u->call.part = part;
+    u->call.collection_hash = s3_collection_hash(s3_collection_for(r->bucket, u->upload->storage_class));
     s3_call(r, r->bucket, S3_CALL(PUT_PART, put_part, &u->call), on_part_committed);
 }
 
@@ -130,9 +132,9 @@ static void store_part(struct s3_request *r)
 
     if (u->is_copy) {
         s3_keep_alive(r);
-        s3_copy_content(r, &u->source.extent, kind, u->key, commit_part);
+        s3_copy_content(r, &u->source.extent, u->upload->storage_class, kind, u->key, commit_part);
     } else {
-        s3_store_content(r, kind, u->key, commit_part);
+        s3_store_content(r, u->upload->storage_class, kind, u->key, commit_part);
     }
 }
 

@@ -98,7 +98,7 @@ static void store_content(struct s3_request *r)
     S3__ChecksumKind kind;
 
     if (s3_checksum_argument(r, &kind))
-        s3_store_content(r, kind, p->key, commit);
+        s3_store_content(r, p->call.object->storage_class, kind, p->key, commit);
 }
 
 void s3_put_object(struct s3_request *r)

@@ -11,10 +11,13 @@
 #define S3_REVISION_RESTRICTIONS 1u
 /* From this one on, it enforces -rate and -iops. */
 #define S3_REVISION_LIMITS 2u
+/* From this one on, it writes to the collections that a bucket names. */
+#define S3_REVISION_COLLECTIONS 3u
 /* The call check_gateways may fail for this long in a cluster that is upgraded: see partitions_all_have_revision(). */
 #define S3_UPGRADE_CHECKS        11u
 #define S3_UPGRADE_PAUSE_MS      500u
 #define S3_NOT_UPGRADED          "A gateway of an earlier release would not enforce this setting. Upgrade all gateways."
+#define S3_IGNORES_COLLECTIONS   "an S3 gateway of an earlier release would ignore the collection: upgrade all gateways"
 
 /* A call that lives until the end of the block: S3_CALL(GET_OBJECT, get_object, &get). */
 #define S3_CALL(CASE, member, value) \

@@ -280,6 +280,8 @@ static bool is_expected(const struct xml_node *node, const char *const *names)
     return false;
 }
 
+#define INSTEAD_OF_TRANSITIONS " An operator can move old data to slower disks with `dfs collection set -coldAfter`."
+
 bool xml_has_only(struct s3_request *r, const struct xml_node *parent, const char *const *names)
 {
     static const char *const lacking[] = {
@@ -291,7 +293,8 @@ bool xml_has_only(struct s3_request *r, const struct xml_node *parent, const cha
         return s3_failf(r, S3_MALFORMED_XML, "<%.100s> takes elements, not text.", parent->name);
     for (const struct xml_node *node = parent != NULL ? parent->child : NULL; node != NULL; node = node->next) {
         if (is_one_of(bytes_str(node->name), lacking))
-            return s3_failf(r, S3_NOT_IMPLEMENTED, "This server does not implement <%s>.", node->name);
+            return s3_failf(r, S3_NOT_IMPLEMENTED, "This server does not implement <%s>.%s", node->name,
+                            strstr(node->name, "Transition") != NULL ? INSTEAD_OF_TRANSITIONS : "");
         if (!is_expected(node, names))
             return s3_failf(r, S3_MALFORMED_XML, "<%.100s> is unexpected or repeated in <%.100s>.", node->name, parent->name);
     }

@@ -33,9 +33,11 @@ void s3_put_cipher_headers(struct s3_request *r, const S3__Object *object);
 /* The part has size, md5, checksum and chunks, and is in the request's arena.  Its grants stay open until the request ends. */
 typedef void s3_part_step(struct s3_request *r, S3__Part *part);
 
-/* Stores the request's content for its bucket.  Verifies content_sha256, Content-MD5 and the checksum in a header or trailer.  If
- * `checksum` is not NO_CHECKSUM, the part gets one of that kind, and the request may not name another. */
-void s3_store_content(struct s3_request *r, S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next);
+/* Stores the request's content in its bucket's collection for that class.  Verifies content_sha256, Content-MD5 and the
+ * checksum in a header or trailer.  If `checksum` is not NO_CHECKSUM, the part gets one of that kind, and the request
+ * may not name another. */
+void s3_store_content(struct s3_request *r, S3__StorageClass storage_class, S3__ChecksumKind checksum,
+                      const struct s3_body_key *key, s3_part_step *next);
 /* Receives the request's body into `document`, and verifies the same.  x-amz-checksum-* is not verified for
  * CompleteMultipartUpload, where it describes the object. */
 void s3_receive_document(struct s3_request *r, s3_step *next);
@@ -51,8 +53,8 @@ struct s3_extent {
 /* Responds with the extent.  When its first bytes have been read and verified, begin() calls s3_begin() and adds the headers.  A
  * later failure closes the connection. */
 void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step *begin);
-/* Stores a copy of the extent for the request's bucket. */
-void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__ChecksumKind checksum, const struct s3_body_key *key,
-                     s3_part_step *next);
+/* Stores a copy of the extent in the same way. */
+void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__StorageClass storage_class,
+                     S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next);
 
 #endif

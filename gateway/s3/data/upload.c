@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "gateway/s3/auth/payload.h"
+#include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/data/body_reader.h"
 #include "gateway/s3/data/context.h"
 #include "gateway/s3/data/data.h"
@@ -79,6 +80,7 @@ struct upload {
     struct s3_request *request; /* NULL once that has ended */
     struct s3_data *data;
     s3_part_step *next;
+    const char *collection;     /* in the request's bucket */
     struct body_reader *source; /* of a copy */
     struct http_piece unused;   /* of the source's last piece */
     uint64_t bytes, bytes_max;
@@ -372,6 +374,12 @@ static void on_preempted(struct memory_lease *l)
     s3_leave(r);
 }
 
+/* Such an upload is kept out of the buffers and the turns that the uploads to other collections need. */
+static bool is_collection_failing(const struct upload *u)
+{
+    return grant_pool_fails_apart(&u->data->grants, u->collection);
+}
+
 /* Chooses the next buffer of a chunk, for which so many further bytes have arrived.  Only a client that has filled its first buffer
  * quickly, or has sent SLOW_BYTES_MAX, gets room for the whole chunk while memory is scarce. */
 static enum memory_share choose_buffer(const struct slot *s, size_t arrived, uint32_t *room)
@@ -384,7 +392,7 @@ static enum memory_share choose_buffer(const struct slot *s, size_t arrived, uin
         *room = (uint32_t)min_u64(FIRST_BYTES_MAX, s->capacity);
         return SHARE_NONE;
     }
-    if (!may_be_short(u))
+    if (!may_be_short(u) || is_collection_failing(u))
         return SHARE_SLOW;
     if (!u->is_slow)
         return u->bytes_max <= SMALL_BYTES_MAX ? SHARE_SMALL : SHARE_LARGE;
@@ -595,6 +603,15 @@ static void adapt_window(struct upload *u, uint64_t write_ms)
         u->window--;
 }
 
+static void fail_write(struct upload *u, enum s3_error error)
+{
+    stop(u);
+    if (error == S3_INSUFFICIENT_STORAGE && u->collection[0] != '\0')
+        s3_failf(u->request, error, "The collection '%s' is out of space.", u->collection);
+    else
+        s3_fail(u->request, error);
+}
+
 static void on_written(struct chunk_put *p, int rc, struct granted_id id)
 {
     struct slot *s = CONTAINER_OF(p, struct slot, put);
@@ -612,7 +629,7 @@ static void on_written(struct chunk_put *p, int rc, struct granted_id id)
     chunk->cookie = id.fid.cookie;
     chunk->grant = id.grant_id;
     if (rc != 0)
-        fail(s->upload, s3_error_of_cause(rc, rc == DFS_ENOSPC ? chunk_put_trouble(&s->put) : NULL));
+        fail_write(s->upload, s3_error_of_cause(rc, rc == DFS_ENOSPC ? chunk_put_trouble(&s->put) : NULL));
     continue_upload(s->upload);
     s3_leave(r);
 }
@@ -623,6 +640,7 @@ static void start_write(struct s3_turn *turn)
     struct upload *u = s->upload;
 
     s->put.partition = u->request->bucket->entry->partition;
+    s->put.collection = u->collection;
     s->put.tenant = u->request->tenant;
     s->put.needle = bytes_of(s->buffer->lease.buffer, needle_bytes(u, s->filled));
     s->put.has_crc = true;
@@ -654,7 +672,7 @@ static void advance_slot(struct slot *s)
         set_state(s, SLOT_WRITING);
         s->sent_ms = now_ms(u);
         s->turn = (struct s3_turn){.request = u->request, .granted = start_write};
-        if (s3_turn_take(&u->data->writes, &s->turn, s->filled))
+        if (is_collection_failing(u) || s3_turn_take(&u->data->writes, &s->turn, s->filled))
             start_write(&s->turn);
     } else if (s->state == SLOT_WRITTEN && is_hashed) {
         release_slot(s);
@@ -763,7 +781,8 @@ static void end_body(struct s3_request *r)
     advance(r->receiver);
 }
 
-static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const struct s3_body_key *key, s3_part_step *next)
+static struct upload *new_upload(struct s3_request *r, S3__StorageClass storage_class, uint64_t bytes_max,
+                                 const struct s3_body_key *key, s3_part_step *next)
 {
     struct upload *u = bytes_max <= S3_PART_MAX ? calloc(1, sizeof *u) : NULL;
 
@@ -776,6 +795,7 @@ static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const
     u->request = r;
     u->data = r->gateway->data;
     u->next = next;
+    u->collection = s3_collection_for(r->bucket, storage_class);
     u->bytes_max = bytes_max;
     u->window = WINDOW_MIN;
     u->last_chunk = &u->chunks;
@@ -788,26 +808,28 @@ static struct upload *new_upload(struct s3_request *r, uint64_t bytes_max, const
     s3_add_cleanup(r, &u->cleanup);
     u->data->hashes.upload_count += bytes_max > INLINE_BYTES_MAX;
     if (bytes_max != 0)
-        grant_pool_prepare(&u->data->grants, NULL, r->bucket->entry->partition);
+        grant_pool_prepare(&u->data->grants, u->collection, r->bucket->entry->partition);
     return u;
 }
 
-void s3_store_content(struct s3_request *r, S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next)
+void s3_store_content(struct s3_request *r, S3__StorageClass storage_class, S3__ChecksumKind checksum,
+                      const struct s3_body_key *key, s3_part_step *next)
 {
     static const struct s3_sink sink = {.take = take_body, .end = end_body, .room = offer_room, .filled = on_room_filled};
     const struct http_head *head = &r->http->head;
     uint64_t bound = head->has_length && !head->chunked ? min_u64(head->content_length, S3_PART_MAX) : S3_PART_MAX;
-    struct upload *u = new_upload(r, r->content_length != S3_LENGTH_UNKNOWN ? r->content_length : bound, key, next);
+    uint64_t bytes_max = r->content_length != S3_LENGTH_UNKNOWN ? r->content_length : bound;
+    struct upload *u = new_upload(r, storage_class, bytes_max, key, next);
 
     r->receiver = u;
     if (u != NULL && digests_expect(&u->digests, r, true) && digests_begin(&u->digests, r, true, checksum))
         s3_receive_body(r, &sink);
 }
 
-void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__ChecksumKind checksum, const struct s3_body_key *key,
-                     s3_part_step *next)
+void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__StorageClass storage_class,
+                     S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next)
 {
-    struct upload *u = new_upload(r, from->length, key, next);
+    struct upload *u = new_upload(r, storage_class, from->length, key, next);
 
     if (u == NULL || !digests_begin(&u->digests, r, true, checksum))
         return;

@@ -137,6 +137,7 @@ int body_share(struct s3_txn *t, const S3__Object *source, S3__Object *object)
     object->checksum = source->checksum;
     object->chunk = source->chunk;
     object->born = source->born;
+    object->collection_hash = source->collection_hash;
     if (object->cipher == NULL)
         object->cipher = source->cipher;
     return 0;

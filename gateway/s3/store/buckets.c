@@ -3,6 +3,7 @@
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/public_access.h"
+#include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/events.h"
 
 #define SETTINGS_MAX (448u << 10) /* of an encoded Bucket, which a transaction writes twice: as a row and as its response */
@@ -35,11 +36,21 @@ static int write_bucket(struct s3_txn *t, S3__Bucket *bucket)
     return rc == 0 ? s3_txn_put(t, row_of_number(&k, ROW_BUCKET, t->bucket_id), &bucket->base) : rc;
 }
 
-static int find_deleted(struct s3_txn *t, S3__Bucket **out)
+int bucket_find_deleted(struct s3_txn *t, S3__Bucket **out)
 {
     struct row_key k;
 
     return s3_txn_get(t, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id), &s3__bucket__descriptor, out);
+}
+
+static int prepare_new(struct s3_txn *t, S3__Bucket *bucket)
+{
+    const S3__Bucket wanted = *bucket;
+
+    if (bucket->lock_enabled)
+        bucket->versioning = S3__VERSIONING__ENABLED;
+    bucket->n_collections = 0;
+    return collections_change(t, bucket, &wanted, false);
 }
 
 int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call)
@@ -55,7 +66,7 @@ int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call)
         t->result.bucket = t->bucket;
         return 0;
     }
-    int rc = find_deleted(t, &deleted);
+    int rc = bucket_find_deleted(t, &deleted);
     if (rc != 0)
         return rc;
     if (deleted != NULL) {
@@ -64,10 +75,11 @@ int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call)
         map_delete(t->map, row_of_number(&k, ROW_DELETED_BUCKET, t->bucket_id));
         bucket = deleted;
         bucket->entry = entry;
-    } else if (bucket->lock_enabled) {
-        bucket->versioning = S3__VERSIONING__ENABLED;
+    } else {
+        rc = prepare_new(t, bucket);
     }
-    rc = write_bucket(t, bucket);
+    if (rc == 0)
+        rc = write_bucket(t, bucket);
     return rc == 0 && bucket->n_notifications != 0 ? events_update_queues(t) : rc;
 }
 
@@ -84,6 +96,18 @@ int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call)
 {
     t->result.bucket = t->bucket;
     return s3_serve_get_usage(t, call);
+}
+
+static int set_collections(struct s3_txn *t, const S3__Bucket *values)
+{
+    int rc = s3_txn_load_usage(t);
+
+    if (rc != 0)
+        return rc;
+    const S3__Usage *u = t->usage;
+
+    rc = collections_change(t, t->bucket, values, u->bytes + u->old_bytes + u->upload_bytes + u->trash_bytes != 0);
+    return rc == 0 ? write_bucket(t, t->bucket) : rc;
 }
 
 int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
@@ -150,6 +174,8 @@ int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
         b->notifications = values->notifications;
         b->n_notifications = values->n_notifications;
         break;
+    case S3__SETTING__COLLECTIONS:
+        return set_collections(t, values);
     default:
         return S3_NOT_IMPLEMENTED;
     }
@@ -174,6 +200,7 @@ int s3_serve_check_gateways(struct s3_txn *t, const S3__Call *call)
 
     (void)call;
     t->result.all_enforce_limits = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_LIMITS);
+    t->result.all_know_collections = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_COLLECTIONS);
     return partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_RESTRICTIONS) ? 0 : S3_NOT_IMPLEMENTED;
 }
 
@@ -197,7 +224,7 @@ static int delete_missing(struct s3_txn *t)
     S3__Bucket *deleted = NULL, none = S3__BUCKET__INIT;
     S3__BucketEntry entry = S3__BUCKET_ENTRY__INIT;
     struct row_key k;
-    int rc = find_deleted(t, &deleted);
+    int rc = bucket_find_deleted(t, &deleted);
 
     if (rc != 0 || deleted != NULL || t->bucket_id == 0)
         return rc != 0 ? rc : S3_NO_SUCH_BUCKET;
@@ -225,6 +252,7 @@ int s3_serve_delete_bucket(struct s3_txn *t, const S3__Call *call)
         return rc;
     map_delete(t->map, row_of_number(&k, ROW_BUCKET, t->bucket_id));
     bool has_rules = t->bucket->n_notifications != 0;
+    t->result.had_collections = collections_are_used(t->bucket);
     t->bucket = NULL;
     if (has_rules && (rc = events_update_queues(t)) != 0)
         return rc;

@@ -4,6 +4,9 @@
 
 #include "gateway/s3/store/txn.h"
 
+/* Sets *out to the bucket as it was when it was deleted, or to NULL. */
+int bucket_find_deleted(struct s3_txn *t, S3__Bucket **out);
+
 /* The calls of net/pb/s3.proto. */
 int s3_serve_create_bucket(struct s3_txn *t, const S3__Call *call);
 int s3_serve_get_bucket(struct s3_txn *t, const S3__Call *call);

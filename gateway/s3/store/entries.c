@@ -138,6 +138,7 @@ int s3_serve_remove_entry(struct s3_txn *t, const S3__Call *call)
     (void)map_unique_skip(t->map, expected->sequencer); /* it may be unknown */
     garbage.kind = S3__GARBAGE__KIND__ENTRY;
     garbage.key = expected->name;
+    garbage.ignores_space = expected->had_collections;
     struct trash_stamp stamp = {.time_ms = t->rows.date_ms, .number = map_unique(t->map)};
     rc = s3_txn_put(t, row_of_trash(&k, ROW_REMOVED_ENTRY, 0, name, stamp), &removed.base);
     if (rc == 0)

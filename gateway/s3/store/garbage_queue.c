@@ -1,9 +1,12 @@
-/* The queue is ordered by time, so a pass ends at the first entry that is not due.  An entry whose work does not fit in one step
- * stays in the queue, and the next step repeats it on the rows that are left. */
+/* The queue is ordered by time, so a pass ends at the first entry that is not due even in the scarcest collection.  It
+ * skips those before it whose buckets have room.  An entry whose work does not fit in one step stays in the queue, and
+ * the next step repeats it on the rows that are left. */
 #include "gateway/s3/store/garbage_queue.h"
 
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/store/bodies.h"
+#include "gateway/s3/store/buckets.h"
+#include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/event_queue.h"
 #include "gateway/s3/store/uploads.h"
 #include "gateway/s3/store/versions.h"
@@ -14,11 +17,13 @@
 #define PART_BYTES ((size_t)S3_PART_CHUNKS_MAX * 64) /* the most that the removal of a part writes */
 #define STEP_ARENA_BYTES (ARENA_MAX / 4)
 #define EARLY_BYTES_MIN (UINT64_C(64) << 10) /* that each entry counts as if it goes early */
+#define SKIPPED_MS 600000u                   /* for which skipped entries are not read again, unless a shortage changes */
 
 enum outcome {
     ENTRY_DONE,
     ENTRY_UNFINISHED, /* the step has no room for the rest */
     ENTRY_HELD,       /* by a reader */
+    ENTRY_SKIPPED,    /* only the collections of other buckets are short of room */
 };
 
 struct entry {
@@ -28,6 +33,8 @@ struct entry {
     enum outcome outcome;
     uint64_t bytes; /* of the trash that it has removed */
 };
+
+static const struct space_state ample_space = {.room_bytes = UINT64_MAX};
 
 static bool has_room(const struct s3_txn *t, size_t bytes)
 {
@@ -189,8 +196,44 @@ static int sweep_uploads(struct s3_txn *t, struct entry *e, uint32_t *budget)
 
 /* ---- the queue ---- */
 
+static uint64_t retention_ms(const struct s3_txn *t, const struct sweep_step *step)
+{
+    return max_u64((uint64_t)(t->holder->gateway->options->undo_days * 1000.0 * step->day_s), s3_read_grace_ms(step->day_s));
+}
+
+/* The time until an entry is due.  Even a full store keeps the trash for an hour, because a shorter GET does not tell the
+ * holder.  With scarce space, it does not wait until a new holder has heard from the longer ones. */
+static uint64_t wait_ms(const struct s3_txn *t, const struct sweep_step *step, struct space_state space, uint64_t time_ms)
+{
+    uint64_t age_ms = t->now_ms - min_u64(time_ms, t->now_ms);
+    uint64_t kept_ms = space_retention_ms(space, s3_read_grace_ms(step->day_s), retention_ms(t, step));
+    uint64_t settles_in_ms = space_level_of(space) == SPACE_SCARCE ? 0 : step->settles_in_ms;
+
+    return time_ms == 0 ? 0 : max_u64(kept_ms - min_u64(age_ms, kept_ms), settles_in_ms);
+}
+
+/* Sets ENTRY_SKIPPED unless the entry is due by the room of its own bucket, which has been entered. */
+static int judge_by_bucket(struct s3_txn *t, const struct sweep_step *step, struct entry *e)
+{
+    S3__Bucket *bucket = NULL;
+    int rc = 0;
+
+    if (wait_ms(t, step, ample_space, e->stamp.time_ms) == 0 || map_is_full(t->map))
+        return 0;
+    if (e->garbage->kind != S3__GARBAGE__KIND__ENTRY) {
+        bucket = t->bucket;
+        rc = bucket == NULL ? bucket_find_deleted(t, &bucket) : 0;
+    }
+    if (rc != 0)
+        return rc;
+    if (e->garbage->ignores_space || wait_ms(t, step, collections_bucket_space(t->holder, bucket), e->stamp.time_ms) != 0)
+        e->outcome = ENTRY_SKIPPED;
+    return 0;
+}
+
 /* budget: the further rows that the step may remove for entries that have many. */
-static int sweep_entry(struct s3_txn *t, struct bytes row, struct bytes value, struct entry *e, uint32_t *budget)
+static int sweep_entry(struct s3_txn *t, const struct sweep_step *step, struct bytes row, struct bytes value, struct entry *e,
+                       uint32_t *budget)
 {
     struct row_key k;
     int rc = s3_txn_decode(t, value, &s3__garbage__descriptor, &e->garbage);
@@ -200,6 +243,9 @@ static int sweep_entry(struct s3_txn *t, struct bytes row, struct bytes value, s
     if (strlen(e->garbage->key) > S3_KEY_MAX)
         return DFS_ECORRUPT;
     if (e->garbage->kind != S3__GARBAGE__KIND__ENTRY && (rc = s3_txn_enter_objects(t, e->garbage->bucket)) != 0)
+        return rc;
+    rc = judge_by_bucket(t, step, e);
+    if (rc != 0 || e->outcome == ENTRY_SKIPPED)
         return rc;
     switch (e->garbage->kind) {
     case S3__GARBAGE__KIND__TRASH:
@@ -222,37 +268,11 @@ static int sweep_entry(struct s3_txn *t, struct bytes row, struct bytes value, s
     return rc > 0 ? DFS_ECORRUPT : rc;
 }
 
-static uint64_t retention_ms(const struct s3_txn *t, const struct sweep_step *step)
-{
-    return max_u64((uint64_t)(t->holder->gateway->options->undo_days * 1000.0 * step->day_s), s3_read_grace_ms(step->day_s));
-}
-
-/* The time until an entry is due.  Even a full store keeps the trash for an hour, because a shorter GET does not tell the
- * holder.  With scarce space, it does not wait until a new holder has heard from the longer ones. */
-static uint64_t wait_ms(const struct s3_txn *t, const struct sweep_step *step, uint64_t time_ms)
-{
-    struct space_state space = sweep_space_state(t->holder);
-    uint64_t age_ms = t->now_ms - min_u64(time_ms, t->now_ms);
-    uint64_t kept_ms = retention_ms(t, step);
-    uint64_t settles_in_ms = step->settles_in_ms;
-
-    if (time_ms == 0)
-        return 0;
-    if (map_is_full(t->map))
-        space.room_bytes = 0;
-    if (step->early_bytes < space_release_bytes(space)) {
-        kept_ms = space_retention_ms(space, s3_read_grace_ms(step->day_s), kept_ms);
-        if (space_level_of(space) == SPACE_SCARCE)
-            settles_in_ms = 0;
-    }
-    return max_u64(kept_ms - min_u64(age_ms, kept_ms), settles_in_ms);
-}
-
 static void note_swept(const struct s3_txn *t, struct sweep_step *step, const struct entry *e)
 {
     uint64_t due_ms = e->stamp.time_ms + retention_ms(t, step);
 
-    if (e->outcome == ENTRY_HELD)
+    if (e->outcome == ENTRY_HELD || e->outcome == ENTRY_SKIPPED)
         step->wait_ms = clock_interval_ms(SWEEP_POLL_MS);
     else if (e->stamp.time_ms != 0 && due_ms > t->now_ms)
         step->early_bytes += max_u64(e->bytes, EARLY_BYTES_MIN);
@@ -260,16 +280,41 @@ static void note_swept(const struct s3_txn *t, struct sweep_step *step, const st
         step->overdue_ms = max_u64(step->overdue_ms, t->now_ms - due_ms);
 }
 
+/* A shortage starts a pass every second, and those must not all read the trash of the buckets that have room.  Returns
+ * whether the pass continues at sums->skipped.last, because an earlier one has skipped what lies before that. */
+static bool note_skipped(const struct s3_txn *t, struct s3_sums *sums, struct trash_stamp stamp)
+{
+    const struct skipped_trash *earlier = &t->holder->sums.skipped;
+
+    if (sums->skipped.until_ms != 0) {
+        sums->skipped.last = stamp;
+        return false;
+    }
+    uint32_t shortage_hash = collections_shortage_hash(t->holder);
+    uint64_t now_ms = clock_mono_ms();
+
+    if (earlier->shortage_hash != shortage_hash || now_ms >= earlier->until_ms) {
+        sums->skipped = (struct skipped_trash){stamp, shortage_hash, now_ms + clock_interval_ms(SKIPPED_MS)};
+        return false;
+    }
+    sums->skipped = *earlier;
+    return stamp.time_ms < earlier->last.time_ms;
+}
+
 /* After an entry has missed a block, the step still goes through the others, so that the map fetches their blocks together. */
 int garbage_queue_step(struct s3_txn *t, struct sweep_step *step)
 {
-    struct row_key prefix;
+    struct space_state scarcest = collections_scarcest_space(t->holder);
+    struct s3_sums *sums = step->sums;
+    struct row_key prefix, k;
     struct map_cursor *cursor;
     struct bytes row, value;
     uint32_t budget = step->limit;
     bool has_missed = false;
     int rc = sweep_scan(t->map, row_begin(&prefix, ROW_GARBAGE), step, &cursor);
 
+    if (map_is_full(t->map))
+        scarcest.room_bytes = 0;
     for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; visited++) {
         if (row.n != ROW_HEAD_BYTES + 8) {
             rc = visited == step->limit ? sweep_continue_at(step, row) : sweep_fail_at(step, row, visited, DFS_ECORRUPT);
@@ -279,20 +324,25 @@ int garbage_queue_step(struct s3_txn *t, struct sweep_step *step)
                           .grace_ms = s3_read_grace_ms(step->day_s)};
         if (visited < step->limit && event_is_sentinel(e.stamp))
             continue;
-        uint64_t due_in_ms = wait_ms(t, step, e.stamp.time_ms);
+        bool may_go_early = step->early_bytes < space_release_bytes(scarcest);
+        uint64_t due_in_ms = wait_ms(t, step, may_go_early ? scarcest : ample_space, e.stamp.time_ms);
         if (due_in_ms != 0) {
             step->wait_ms = min_u64(max_u64(due_in_ms, clock_interval_ms(PAUSE_MS)), clock_interval_ms(SWEEP_POLL_MS));
             break;
         }
         if (visited == step->limit || !has_room(t, TRASH_REMOVAL_BYTES))
             e.outcome = ENTRY_UNFINISHED;
-        else if ((rc = sweep_entry(t, row, value, &e, &budget)) != 0 && rc != DFS_EAGAIN)
+        else if ((rc = sweep_entry(t, step, row, value, &e, &budget)) != 0 && rc != DFS_EAGAIN)
             sweep_fail_at(step, row, visited, rc);
         has_missed |= rc == DFS_EAGAIN;
         rc = rc == DFS_EAGAIN ? 0 : rc;
         note_swept(t, step, &e);
         if (rc == 0 && e.outcome == ENTRY_UNFINISHED) {
             rc = sweep_continue_at(step, row);
+            break;
+        }
+        if (rc == 0 && e.outcome == ENTRY_SKIPPED && note_skipped(t, sums, e.stamp)) {
+            rc = sweep_continue_at(step, row_of_pair(&k, ROW_GARBAGE, sums->skipped.last.time_ms, sums->skipped.last.number));
             break;
         }
     }

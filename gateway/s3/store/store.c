@@ -5,6 +5,7 @@
 #include "gateway/journal/generation.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/buckets.h"
+#include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/entries.h"
 #include "gateway/s3/store/event_sender.h"
 #include "gateway/s3/store/events.h"
@@ -205,6 +206,7 @@ static void released(void *state)
 
     sweep_free(h->sweep);
     event_sender_free(h->sender);
+    collections_release(h);
     free(h);
 }
 

@@ -3,9 +3,8 @@
 
 #include <inttypes.h>
 
-#include "gateway/journal/space.h"
 #include "gateway/s3/base/lifecycle.h"
-#include "net/cluster/trash_room.h"
+#include "gateway/s3/store/collections.h"
 #include "net/sys/log.h"
 
 #define TOTALS_MS 2000u /* the totals are added up at most this often */
@@ -47,6 +46,8 @@ static void on_pass_completed(void *arg, uint32_t job, const struct sweep_step *
         h->has_totals = true;
     } else if (job == SWEEP_POLICIES) {
         h->sums.invalid_policies = sums->invalid_policies;
+    } else if (job == SWEEP_GARBAGE && sums->skipped.until_ms != 0) {
+        h->sums.skipped = sums->skipped;
     }
 }
 
@@ -73,19 +74,11 @@ int s3_sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_
     return sweep_new(&o, &h->sweep);
 }
 
-struct space_state sweep_space_state(const struct s3_holder *h)
-{
-    if (h->map == NULL)
-        return (struct space_state){.room_bytes = UINT64_MAX};
-    const struct journal *journal = map_journal(h->map);
-    struct pin_terms pins = journal_pin_terms(journal);
-
-    return trash_room_state(journal_space_state(journal), &pins, h->sums.totals.trash_bytes);
-}
-
 void sweep_report(struct s3_holder *h, struct journal_report *report)
 {
-    if (h->sums.totals.trash_bytes > 0 && space_level_of(sweep_space_state(h)) >= SPACE_SHORT)
+    enum space_level level = space_level_of(collections_scarcest_space(h));
+
+    if (h->sums.totals.trash_bytes > 0 && level >= SPACE_SHORT)
         sweep_wake(h->sweep, SWEEP_GARBAGE, SHORT_MS);
     report->s3.is_counted = h->has_totals;
     report->s3.totals = h->sums.totals;

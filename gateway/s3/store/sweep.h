@@ -5,7 +5,6 @@
 
 #include "gateway/s3/store/txn.h"
 #include "gateway/service/sweep.h"
-#include "net/cluster/space_policy.h"
 
 enum sweep_job { SWEEP_GRANTS, SWEEP_GARBAGE, SWEEP_LIFECYCLE, SWEEP_TOTALS, SWEEP_POLICIES, SWEEP_JOBS };
 
@@ -16,8 +15,6 @@ struct sweep_job_type {
 
 /* Sets h->sweep.  The types are borrowed.  DFS_ENOMEM. */
 int s3_sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_JOBS]);
-/* The free space, as the masters last reported it to the holder, and as it counts for the trash. */
-struct space_state sweep_space_state(const struct s3_holder *h);
 /* Reports the totals, and a garbage queue that is more than an hour behind; see map_events.report().  Each report is answered with
  * the free space, so this also wakes the sweep of the trash while that is short. */
 void sweep_report(struct s3_holder *h, struct journal_report *report);

@@ -1,10 +1,12 @@
 /* A pass for the totals visits the buckets, and then the counters, because a deleted bucket has counters for as long as it has
- * trash. */
+ * trash.  It also tells the holder which collections they use. */
 #include "gateway/s3/store/totals.h"
 
 #include <stdio.h>
 
 #include "gateway/s3/auth/policy.h"
+#include "gateway/s3/base/bucket_collections.h"
+#include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/versions.h"
 
 #define STEP_SETTINGS_BYTES 4096u /* a step ends once it has read this much, because parsing policies is slow */
@@ -15,6 +17,7 @@ static void list_if_large(struct s3_largest_buckets *largest, const S3__Bucket *
     struct s3_bucket_usage *smallest = &largest->list[0];
 
     snprintf(entry.name, sizeof entry.name, "%s", bucket->entry->name);
+    snprintf(entry.collection, sizeof entry.collection, "%s", s3_collection_for(bucket, S3__STORAGE_CLASS__STANDARD));
     if (usage != NULL) {
         entry.objects = usage->objects + usage->old_objects;
         entry.bytes = usage_bytes(usage);
@@ -39,6 +42,8 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
     struct row_key k;
     int rc = row.n == ROW_HEAD_BYTES ? s3_txn_decode(t, value, &s3__bucket__descriptor, &bucket) : DFS_ECORRUPT;
 
+    if (rc == 0)
+        rc = collections_watch(t->holder, bucket);
     if (rc != 0)
         return rc;
     uint64_t quota = bucket->quota_bytes;
@@ -60,11 +65,22 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
     return rc;
 }
 
-static int add_usage(struct s3_txn *t, struct bytes value, struct s3_totals *totals)
+static int watch_if_deleted(struct s3_txn *t, uint64_t id)
+{
+    S3__Bucket *deleted = NULL;
+    struct row_key k;
+    int rc = s3_txn_get(t, row_of_number(&k, ROW_DELETED_BUCKET, id), &s3__bucket__descriptor, &deleted);
+
+    return rc == 0 && deleted != NULL ? collections_watch(t->holder, deleted) : rc;
+}
+
+static int add_usage(struct s3_txn *t, struct bytes row, struct bytes value, struct s3_totals *totals)
 {
     S3__Usage *usage;
     int rc = s3_txn_decode(t, value, &s3__usage__descriptor, &usage);
 
+    if (rc == 0 && usage->trash_bytes != 0 && usage->objects == 0 && row.n == ROW_HEAD_BYTES)
+        rc = watch_if_deleted(t, be64_get(row.p + 1));
     if (rc != 0)
         return rc;
     totals->objects += usage->objects + usage->old_objects;
@@ -88,7 +104,7 @@ int totals_step(struct s3_txn *t, struct sweep_step *step)
     for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; visited++) {
         if (visited == step->limit)
             return sweep_continue_at(step, row);
-        rc = type == ROW_BUCKET ? add_bucket(t, row, value, sums) : add_usage(t, value, &sums->totals);
+        rc = type == ROW_BUCKET ? add_bucket(t, row, value, sums) : add_usage(t, row, value, &sums->totals);
         if (rc != 0)
             return sweep_fail_at(step, row, visited, rc);
     }

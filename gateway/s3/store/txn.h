@@ -12,11 +12,19 @@
 #include "needle/err.h"
 #include "net/pb/s3.pb-c.h"
 
-/* What the sweep adds up for the status. */
+/* How far a pass over the garbage queue has skipped the trash of buckets that have room. */
+struct skipped_trash {
+    struct trash_stamp last;
+    uint32_t shortage_hash; /* collections.h */
+    uint64_t until_ms;      /* of clock_mono_ms(): so long, further passes continue at `last` */
+};
+
+/* What the passes of the sweep leave, mostly for the status. */
 struct s3_sums {
     struct s3_totals totals;
     struct s3_largest_buckets largest;
     struct s3_invalid_policies invalid_policies;
+    struct skipped_trash skipped;
 };
 
 /* The state of a partition that this gateway holds. */
@@ -30,6 +38,10 @@ struct s3_holder {
     struct event_sender *sender;             /* event_sender.h; NULL in a command */
     struct s3_sums sums;               /* of the last complete passes */
     bool has_totals;
+    struct watched_collection {
+        char name[JOURNAL_NAME_MAX];
+    } *collections; /* collections.h */
+    size_t collection_count, collection_cap;
     uint64_t reserve_bytes; /* of the rows that deletions have added since the store became full */
 };
 

@@ -1,5 +1,6 @@
 #include "gateway/s3/store/uploads.h"
 
+#include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/checksum.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/objects.h"
@@ -124,6 +125,10 @@ int s3_serve_put_part(struct s3_txn *t, const S3__Call *call)
     uint64_t old_size = old != NULL ? old->size : 0;
     if (rc != 0 || (rc = quota_check(t, part->size, old_size)) != 0)
         return rc;
+    if (upload->parts == 0)
+        upload->collection_hash = put->collection_hash;
+    else if (upload->collection_hash != put->collection_hash)
+        upload->collection_hash = S3_MIXED_COLLECTIONS;
     upload->parts += old == NULL ? 1 : 0;
     upload->size = upload->size - old_size + part->size;
     t->usage->upload_bytes = t->usage->upload_bytes - old_size + part->size;

@@ -2,7 +2,8 @@
 service even if a command has failed, and follows the advice that dfs prints.
 
 The rule: whenever the status is healthy, every name reads back, unless the operator has accepted a loss that covers it.  The cluster then also
-accepts writes.  No blob that was deleted before the backup is back, although the servers have run out of slots."""
+accepts writes.  No blob that was deleted before the backup is back, although the servers have run out of slots.  New data may go
+to derived collections, and an object must lie in the one that its bucket names."""
 import collections
 import itertools
 import pathlib
@@ -12,7 +13,7 @@ import time
 
 from kit import dat
 from kit.advice import AdvisedOperator
-from kit.backup.site import KINDS, Site, loss_option, new_backup_path, remove_volumes
+from kit.backup.site import BUCKET, KINDS, Site, loss_option, new_backup_path, remove_volumes
 from kit.client import ask
 from kit.node import empty_directory
 from kit.system import temp_dir
@@ -26,7 +27,8 @@ State = collections.namedtuple('State', 'path names deleted')
 def depends_on(name, volume_id, collection):
     if name.kind == 'blob':
         return dat.volume_of(name.text) == volume_id
-    return collection in ('dfs-log', 'dfs-data') or (collection, name.kind) == ('s3', 'object')
+    base = collection.partition('@')[0]
+    return base in ('dfs-log', 'dfs-data') or (base, name.kind) == ('s3', 'object')
 
 
 class Operator(AdvisedOperator):
@@ -52,6 +54,15 @@ class Operator(AdvisedOperator):
                 self.names.append(self.site.create(kind, next(self.numbers)))
             except (RuntimeError, OSError) as e:
                 self.fail(f'no {kind} can be created: {str(e)[:2000]}')
+            if kind == 'object' and not self.site.is_in_named_collection(self.names[-1]):
+                self.fail(f'the object {self.names[-1].text} is not in the collection of its bucket')
+
+    def draw_collection(self, base):
+        """A value for -collection."""
+        collection = self.rng.choice(['none', f'{base}@a', f'{base}@b'])
+        if collection != 'none':
+            self.site.wait('the policy', lambda: self.site.run('collection', 'set', collection, '-disk=hdd')[0] == 0)
+        return collection
 
     def back_up(self):
         def run():
@@ -75,6 +86,7 @@ class Operator(AdvisedOperator):
 
     def work(self):
         self.backup, self.backup_options, self.states = new_backup_path(), self.rng.choice([[], ['-keep=1d']]), []
+        self.site.must('s3', 'bucket', BUCKET, '-collection=' + self.draw_collection('s3'))
         self.write(KINDS)
         if len(self.site.nodes) == 3 and self.rng.random() < 0.7:
             for collection in 's3', 'dfs-log', 'dfs-data':

@@ -1,6 +1,7 @@
 """A cluster with every kind of named data, and what an operator does to it, for the tests of restores."""
 import collections
 import contextlib
+import json
 import os
 import pathlib
 import random
@@ -85,7 +86,7 @@ class Site(Cluster):
     @contextlib.contextmanager
     def failing_backup(self, backup):
         """Meanwhile a run cannot store the content of S3, because directories have the names of its temporary files."""
-        obstacles = [backup / (x.stem + '.backup.tmp') for x in sorted(pathlib.Path(self[0].data).glob('s3_*.dat'))]
+        obstacles = [backup / (x.stem + '.backup.tmp') for x in sorted(pathlib.Path(self[0].data).glob('s3[_@]*.dat'))]
         for path in obstacles:
             path.mkdir(parents=True)
         yield
@@ -122,6 +123,12 @@ class Site(Cluster):
         else:
             self.must('fs', 'create', text)
         return Name(kind, text, content)
+
+    def is_in_named_collection(self, name):
+        """Whether the content of an object is in the collection that the bucket names now."""
+        collection = json.loads(self.must('s3', 'bucket', BUCKET, '-json'))['Collection'] or 's3'
+        return any(name.content in path.read_bytes() for node in self.nodes for path in node.dats().values()
+                   if path.name.startswith(collection + '_'))
 
     def create_all(self, first_number=0):
         return [self.create(kind, number) for number, kind in enumerate(KINDS, first_number)]

@@ -1,6 +1,7 @@
 /* The calls of a partition's holder at their limits, in races, and on damaged rows.  test_store_model.c covers ordinary use. */
 #include "tests/unit/bench/unit.h"
 
+#include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/checksum.h"
 #include "gateway/s3/store/keys.h"
 #include "gateway/s3/store/versions.h"
@@ -750,6 +751,41 @@ static void malformed_calls_are_rejected(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+static S3__Result *name_collection(const char *class_name, const char *collection)
+{
+    S3__Bucket *values = RIG_NEW(bucket);
+    S3__Pair *pair = RIG_NEW(pair);
+
+    pair->name = (char *)class_name;
+    pair->value = (char *)collection;
+    values->collections = &pair;
+    values->n_collections = 1;
+    return rig_set_bucket(bucket, S3__SETTING__COLLECTIONS, values);
+}
+
+static void a_bucket_remembers_the_collections_that_it_has_left(void **state)
+{
+    char name[16];
+
+    (void)state;
+    assert_error(name_collection("GLACIER", "s3@a"), S3_INVALID_ARGUMENT);
+    assert_int_equal(name_collection(S3_ANY_CLASS, "s3@a")->bucket->n_other_collections, 0); /* it is empty */
+    assert_ok(put("k"));
+    assert_int_equal(name_collection("STANDARD_IA", "s3")->bucket->n_other_collections, 0);
+    const S3__Bucket *b = name_collection(S3_ANY_CLASS, "s3@b")->bucket;
+
+    assert_string_equal(s3_collection_for(b, S3__STORAGE_CLASS__STANDARD_IA), "");
+    assert_string_equal(s3_collection_for(b, S3__STORAGE_CLASS__GLACIER_IR), "s3@b");
+    assert_int_equal(b->n_other_collections, 1);
+    assert_string_equal(b->other_collections[0], "s3@a");
+    for (unsigned i = 0; i < 40; i++) {
+        snprintf(name, sizeof name, "s3@%u", i);
+        b = name_collection(S3_ANY_CLASS, name)->bucket;
+    }
+    assert_int_equal(b->n_other_collections, 16);
+    assert_string_equal(b->other_collections[15], "s3@38");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -772,6 +808,7 @@ int main(void)
         TEST(an_upload_may_have_the_most_parts_and_chunks),
         TEST(checksums_are_composed_or_combined),
         TEST(a_change_can_expect_tags),
+        TEST(a_bucket_remembers_the_collections_that_it_has_left),
         TEST(unknown_fields_survive),
         TEST(a_damaged_row_is_not_a_missing_one),
         TEST(malformed_calls_are_rejected),

@@ -1,6 +1,7 @@
 /* Reads the start of every live needle of a collection from the volume servers, with the call ReadAllNeedles. */
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/cluster/collection_role.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/text/reporter.h"
 #include "volume/engine/backup/catalog.h"
@@ -104,10 +105,11 @@ int collection_scan_run(struct collection_scan *scan)
     else
         describe_catalog(&k, scan->incomplete);
     for (size_t i = 0; i < k.count && rc == 0 && scan->collection != NULL; i++) {
-        if (strcmp(k.volumes[i].collection, scan->collection) != 0)
+        if (strcmp(k.volumes[i].collection, scan->collection) != 0 &&
+            !collection_has_base(k.volumes[i].collection, scan->collection))
             continue;
         if (scan->take_volume != NULL)
-            rc = scan->take_volume(scan->arg, k.volumes[i].id);
+            rc = scan->take_volume(scan->arg, k.volumes[i].id, k.volumes[i].collection);
         if (rc == 0)
             rc = scan_volume(scan, &k, k.volumes[i].id);
     }

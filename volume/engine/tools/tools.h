@@ -253,7 +253,7 @@ struct scanned_needle {
 /* Reads the start of every live needle of a collection in a running cluster, from one up-to-date replica of each volume. */
 struct collection_scan {
     const char *masters;
-    const char *collection; /* NULL: only set `incomplete` */
+    const char *collection; /* with those that are derived from it; NULL: only set `incomplete` */
     uint32_t prefix_bytes;
     bool skips_content; /* only the ids are wanted, so a server need not read and verify the needles */
     bool skips_cookies; /* with skips_content: a server need only read its index, so a cookie may be 0 */
@@ -265,7 +265,7 @@ struct collection_scan {
     /* A needle may come more than once.  DFS_ECORRUPT: the volume is also read from another replica.  DFS_ENOMEM ends the scan. */
     int (*take)(void *arg, const struct scanned_needle *needle);
     /* May be NULL.  Receives the id of each volume of the collection, in ascending order.  An error ends the scan. */
-    int (*take_volume)(void *arg, uint32_t id);
+    int (*take_volume)(void *arg, uint32_t id, const char *collection);
 
     /* Why a volume may have been missed, or "".  The masters do not report the collection of a volume that is offline. */
     char incomplete[COLLECTION_SCAN_WHY_MAX];
