@@ -1,8 +1,9 @@
 /* Takes a journal's register, reads its root, and has the user load the checkpoint. */
-#include "gateway/journal/state.h"
+#include "gateway/journal/takeover.h"
 
 #include <stdio.h>
 
+#include "gateway/journal/state.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -18,6 +19,16 @@ void journal_loaded(struct journal *j, int rc, const char *error)
         journal_fail(j, rc, "%s", error != NULL ? error : dfs_err_text(rc));
     j->phase = PHASE_REPLAYING;
     journal_wake(j);
+}
+
+bool journal_may_inherit_tail(const struct journal *j)
+{
+    return j->commit.has_inherited;
+}
+
+struct journal_usage journal_checkpoint_usage(const struct journal *j)
+{
+    return j->root.usage;
 }
 
 static void adopt_root(struct journal *j, struct journal_root *root)

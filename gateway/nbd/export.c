@@ -455,11 +455,14 @@ static void on_closed(void *arg, int rc, const char *error)
 /* A cleaner is deposed by force, but only in the epoch in which it was seen. */
 static int open_disk(struct export *e, uint64_t epoch, bool has_cleaner)
 {
+    const char *large_map_bytes = INJECTED_SETTING("DFS_TEST_LARGE_MAP_BYTES");
     struct vdisk_options options = {
         .client = e->exports->client,
         .cache = e->exports->cache,
         .journal = {.name = e->name.parts.disk, .id = e->id, .force = has_cleaner, .next_epoch = has_cleaner ? epoch + 1 : 0},
         .snapshot = is_snapshot(e) ? e->name.parts.snapshot : NULL,
+        .loads_on_demand = true,
+        .large_map_bytes = large_map_bytes != NULL ? strtoull(large_map_bytes, NULL, 10) : 0,
         .arg = e,
         .opened = on_opened,
         .release_requested = on_release_requested,

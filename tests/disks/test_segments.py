@@ -1,4 +1,4 @@
-"""A disk's segments on real volume servers: corrupt blocks, a lost map blob, and the cleaner.
+"""A disk's segments on real volume servers: corrupt blocks, a lost map blob, the cleaner, and a map that is loaded on demand.
 scale: asan
 sim: yes"""
 import contextlib
@@ -9,8 +9,9 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit import dat
 from kit.checks import Checks, arguments, run_cases
+from kit.client import metric
 from kit.cluster import ReplicaCluster
-from kit.vdisk.history import journal_needles
+from kit.vdisk.history import journal_command, journal_needles
 from kit.nbd import BLOCK, EIO, READ, WRITE, Disks, Gateway, live_needles
 from kit.wait import eventually, wait_for
 
@@ -20,8 +21,8 @@ JOURNAL_HEADER = 48
 
 
 @contextlib.contextmanager
-def cluster(servers=1):
-    with ReplicaCluster(o.dfs, 1, servers).up(2 if servers > 1 else 0) as s, Gateway(o.dfs, s.masters).start() as gateway:
+def cluster(servers=1, env=None):
+    with ReplicaCluster(o.dfs, 1, servers).up(2 if servers > 1 else 0) as s, Gateway(o.dfs, s.masters, env=env).start() as gateway:
         yield s, Disks(o.dfs, s.masters), gateway
 
 
@@ -113,7 +114,54 @@ def the_cleaner_frees_overwritten_space(c):
             c.ok('the moved blocks are read after a restart', disk.read(0, size) == expected)
 
 
+def a_large_map_is_loaded_on_demand(c):
+    size, rng = 8 * MIB, random.Random(4)
+    expected = bytearray(size)
+
+    def scatter(disk, count):
+        for block in rng.sample(range(size // BLOCK), count):
+            expected[block * BLOCK:(block + 1) * BLOCK] = data = rng.randbytes(BLOCK)
+            disk.submit(WRITE, block * BLOCK, data=data)
+        assert not any(disk.reply().error for _ in range(count))
+
+    def reads():
+        return metric(s.volume_nodes[0].volume, 'SeaweedFS_volumeServer_request_total', {'type': 'GET'})
+
+    def restart_cleanly():
+        gateway.end()
+        return gateway.start().attach('vm', structured=True)
+
+    with cluster(env={'DFS_TEST_LARGE_MAP_BYTES': '1'}) as (s, disks, gateway):
+        disks.create('vm', '8m')
+        with gateway.attach('vm') as disk:
+            for count in [60] * 20 + [10] * 20:
+                scatter(disk, count)
+                disks.snapshot('vm@now')
+                disks.remove('vm@now')
+        with restart_cleanly() as disk:
+            before = reads()
+            c.ok('a block is read', disk.read(size - BLOCK, BLOCK) == expected[-BLOCK:])
+            first = reads() - before
+            mapped = sum(length for _, length in disk.extents())
+            whole = reads() - before - first
+            c.ok('that has read a part of the map, and the block status all of it', 1 < first < whole * 2 / 3, (first, whole))
+            c.equal('which is exact', mapped, sum(BLOCK for at in range(0, size, BLOCK) if any(expected[at:at + 16])))
+        with restart_cleanly() as disk:
+            expected[100:103] = b'abc'
+            disk.write(100, b'abc')
+            scatter(disk, 60)
+            disks.snapshot('vm@early')
+        c.ok('a snapshot of the first writes has all blocks', gateway.attach('vm@early').read(0, size) == expected)
+        with restart_cleanly() as disk:
+            scatter(disk, 60)
+            gateway.restart()
+        with gateway.attach('vm') as disk:
+            c.ok('so has the disk after a kill', disk.read(0, size) == expected)
+        status, text = journal_command(o.dfs, s.masters, 'check')
+        c.ok('no needle is missing', status == 0, text)
+
+
 checks = Checks()
 run_cases(checks, [corrupt_blocks_are_never_returned, a_read_waits_for_the_intact_replica, a_disk_without_its_map_can_be_removed,
-                   the_cleaner_frees_overwritten_space], 2)
+                   the_cleaner_frees_overwritten_space, a_large_map_is_loaded_on_demand], 2)
 checks.done()

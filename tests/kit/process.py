@@ -19,7 +19,7 @@ CRASH_SIGNALS = (signal.SIGABRT, signal.SIGSEGV, signal.SIGBUS, signal.SIGILL, s
 CRASH_STATUSES = {*SANITIZER_STATUSES, *(-x for x in CRASH_SIGNALS), *(128 + x for x in CRASH_SIGNALS)}  # the last are a shell's
 CRASH_LOG_BYTES = 3000
 INJECTED_SETTINGS = {'DFS_TEST_S3_DAY_S', 'DFS_TEST_S3_SLEEP_MS', 'DFS_TEST_S3_QUEUE_ROWS',
-                     'DFS_TEST_MANIFEST_KB'}  # see needle/injected.h
+                     'DFS_TEST_MANIFEST_KB', 'DFS_TEST_LARGE_MAP_BYTES'}  # see needle/injected.h
 
 _starts = []  # (Process, Popen, the path of the log, its size before the start)
 

@@ -1,7 +1,8 @@
 /* The phases of a checkpoint.  Each returns 0 when it has set the next phase, or DFS_EAGAIN when it needs another step.
  *
- * A checkpoint retires exactly the segments that have no live block in its map.  The loader depends on that: it takes a segment
- * without live blocks for one that has been retired. */
+ * A checkpoint retires exactly the segments that have no live block in its map.  The loader depends on that: it takes
+ * a segment without live blocks for one that has been retired.  So a checkpoint does nothing before the map is loaded
+ * completely. */
 #include "gateway/nbd/vdisk/checkpoint.h"
 
 #include <stdlib.h>
@@ -10,10 +11,12 @@
 #include "needle/err.h"
 #include "needle/verify.h"
 
-#define SLICE_BYTES_MIN (64u << 10)
+#define SLICES_PER_LARGE_MAP 64u /* at most, so a slice has at least 64 KiB */
 #define SLICE_PER_CHANGES 2u
 /* Each blob enlarges all later manifests, so the slices of a large map grow with the manifest. */
 #define SLICE_PER_MANIFEST 4u
+/* Loading a slice on demand reads all later changes.  Slices grow so that those stay below about this size. */
+#define CHANGES_BYTES_MAX (512u << 20)
 
 void vdisk_checkpoint_init(struct vdisk_checkpoint *k, struct vdisk_context *context)
 {
@@ -43,11 +46,21 @@ void vdisk_checkpoint_begin(struct vdisk_checkpoint *k, uint64_t size_bytes)
     k->earlier_blobs = k->context->manifest.blob_count;
     k->bytes_at_start = k->map_writer.added_bytes;
     k->next_slot = 1;
-    k->phase = size_bytes != 0 ? CHECKPOINT_MERGE_TAIL : CHECKPOINT_RETIRE_ALL;
+    k->phase = size_bytes != 0 ? CHECKPOINT_AWAIT_MAP : CHECKPOINT_RETIRE_ALL;
     if (size_bytes != 0)
         layers_freeze(&k->context->layers);
     journal_expect_blobs(k->context->journal, k->context->layers.frozen.buffered_blocks * STORED_BLOCK_BYTES);
     vdisk_wake(k->context);
+}
+
+/* The loader's last step is followed by another. */
+static int await_map(struct vdisk_checkpoint *k)
+{
+    if (k->context->layers.is_loading)
+        return DFS_EAGAIN;
+    layers_begin_merge(&k->context->layers);
+    k->phase = CHECKPOINT_MERGE_TAIL;
+    return 0;
 }
 
 static int merge_frozen(struct vdisk_checkpoint *k)
@@ -81,10 +94,23 @@ static int defragment(struct vdisk_checkpoint *k)
     return rc;
 }
 
+static void plan_slice(struct vdisk_checkpoint *k)
+{
+    const struct vdisk_context *c = k->context;
+    uint64_t map_bytes = disk_manifest_blob_bytes(&c->manifest);
+    uint64_t changes = k->map_writer.added_bytes - k->bytes_at_start;
+    uint64_t per_changes = max_u64(SLICE_PER_CHANGES, map_bytes / CHANGES_BYTES_MAX);
+    uint64_t for_manifest = SLICE_PER_MANIFEST * disk_manifest_bytes(&c->manifest);
+    uint64_t least = max_u64(c->large_map_bytes / SLICES_PER_LARGE_MAP, for_manifest);
+
+    k->bytes_at_end = k->map_writer.added_bytes + max_u64(per_changes * changes, least);
+    k->slice_left = changes > 0 ? DISK_BLOCKS_MAX : 0;
+    k->separates_changes = map_bytes > c->large_map_bytes;
+}
+
 static int clean(struct vdisk_checkpoint *k)
 {
     int rc = segment_cleaner_step(&k->cleaner);
-    uint64_t changes = k->map_writer.added_bytes - k->bytes_at_start, least;
 
     if (rc != 0)
         return rc;
@@ -92,11 +118,20 @@ static int clean(struct vdisk_checkpoint *k)
         k->phase = CHECKPOINT_MERGE_CLEANED;
         return 0;
     }
-    least = max_u64(SLICE_BYTES_MIN, SLICE_PER_MANIFEST * disk_manifest_bytes(&k->context->manifest));
-    k->bytes_at_end = k->map_writer.added_bytes + max_u64(SLICE_PER_CHANGES * changes, least);
-    k->slice_left = changes > 0 ? DISK_BLOCKS_MAX : 0;
+    plan_slice(k);
     k->phase = CHECKPOINT_SLICE;
     return 0;
+}
+
+/* In a large map, the blob with the changes ends after the first run of the slice.  The manifest then shows that the
+ * following blobs have no changes, so a read that needs another slice passes over them. */
+static int separate_changes(struct vdisk_checkpoint *k)
+{
+    if (!k->separates_changes || k->slice_left == DISK_BLOCKS_MAX)
+        return 0;
+    int rc = map_writer_flush(&k->map_writer);
+    k->separates_changes = rc != 0;
+    return rc;
 }
 
 /* A slice omits unmapped runs.  Whatever an earlier blob maps there was unmapped by a later one, which lives at least as long. */
@@ -113,7 +148,7 @@ static int write_slice(struct vdisk_checkpoint *k)
             vdisk_wake(c);
             return DFS_EAGAIN;
         }
-        if ((rc = map_writer_reserve(w, 1)) != 0)
+        if ((rc = separate_changes(k)) != 0 || (rc = map_writer_reserve(w, 1)) != 0)
             return rc;
         run = block_map_lookup(&c->layers.map, c->manifest.next_slice, k->slice_left);
         if (run.location != LOCATION_NONE)
@@ -193,7 +228,7 @@ static int retire_all(struct vdisk_checkpoint *k)
     const struct segment_table *t = &c->layers.segments;
     int rc;
 
-    CHECK(k->size_bytes == 0);
+    CHECK(k->size_bytes == 0 && !c->layers.is_loading);
     for (uint32_t i = 0; k->next_slot < t->slot_count; i++, k->next_slot++) {
         if (i == RUNS_PER_STEP) {
             vdisk_wake(c);
@@ -209,6 +244,7 @@ static int retire_all(struct vdisk_checkpoint *k)
 void vdisk_checkpoint_step(struct vdisk_checkpoint *k)
 {
     static int (*const phases[])(struct vdisk_checkpoint *) = {
+        [CHECKPOINT_AWAIT_MAP] = await_map,
         [CHECKPOINT_MERGE_TAIL] = merge_frozen,
         [CHECKPOINT_DEFRAGMENT] = defragment,
         [CHECKPOINT_MERGE_DEFRAGMENTED] = merge_frozen,

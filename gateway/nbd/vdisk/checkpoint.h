@@ -12,6 +12,7 @@
 /* The phases follow one another in this order, except that cleaning alternates between its two. */
 enum checkpoint_phase {
     CHECKPOINT_IDLE,
+    CHECKPOINT_AWAIT_MAP,
     CHECKPOINT_MERGE_TAIL,
     CHECKPOINT_DEFRAGMENT,
     CHECKPOINT_MERGE_DEFRAGMENTED,
@@ -35,6 +36,7 @@ struct vdisk_checkpoint {
     uint64_t bytes_at_start;  /* map_writer.added_bytes when it began, */
     uint64_t bytes_at_end;    /* and the value at which its slice ends */
     uint64_t slice_left;      /* the blocks after which the slice has gone round the disk */
+    bool separates_changes;   /* the blob with its last changes must still be ended early */
     uint32_t next_slot;       /* that a removal retires */
 };
 

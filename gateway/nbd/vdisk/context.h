@@ -5,6 +5,7 @@
 
 #include "gateway/nbd/vdisk/disk_manifest.h"
 #include "gateway/nbd/vdisk/layers.h"
+#include "gateway/nbd/vdisk/slice_table.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "net/load/tenant.h"
 #include "net/sys/loop.h"
@@ -27,8 +28,11 @@ struct vdisk_context {
     struct buffer_pool pool;
     struct layers layers;
     struct disk_manifest manifest; /* of the last checkpoint, or of the one being written */
+    struct slice_table slices;     /* empty unless the map is being loaded on demand */
+    uint64_t large_map_bytes;      /* a map whose blobs exceed this is loaded on demand */
 
     struct vdisk_queue finished;
+    struct vdisk_queue awaiting_map;   /* VDISK_SYNC, until the whole map is loaded */
     struct vdisk_queue awaiting_lease; /* reads that have their data, or have found it lost */
 
     struct loop_msg step;

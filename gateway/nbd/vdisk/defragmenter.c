@@ -172,7 +172,7 @@ void defragmenter_note_read(struct defragmenter *d, uint64_t block, uint32_t cou
     uint64_t next_window = (block + WINDOW_BLOCKS - 1) / WINDOW_BLOCKS * WINDOW_BLOCKS;
     bool is_sequential = continues_stream(d, block, count) || count >= LONG_READ_BLOCKS;
 
-    if (is_sequential && next_window < block + count && d->context->journal != NULL)
+    if (is_sequential && next_window < block + count && d->context->journal != NULL && !d->context->layers.is_loading)
         begin_capture(d, next_window);
 }
 

@@ -24,7 +24,7 @@ int disk_manifest_decode(struct bytes in, struct disk_manifest *out)
 {
     struct disk_manifest m = {0};
 
-    if (in.n < HEADER_BYTES + CRC_BYTES || in.n > JOURNAL_BLOB_MAX || memcmp(in.p, MAGIC, AT_VERSION) != 0)
+    if (in.n < HEADER_BYTES + CRC_BYTES || in.n > JOURNAL_MANIFEST_MAX || memcmp(in.p, MAGIC, AT_VERSION) != 0)
         return DFS_ECORRUPT;
     if (be32_get(in.p + AT_VERSION) != VERSION)
         return DFS_EVERSION;
@@ -78,6 +78,28 @@ int disk_manifest_encode(const struct disk_manifest *m, struct bytes *out)
     be32_put(p, crc32c(0, start, bytes - CRC_BYTES));
     *out = bytes_of(start, bytes);
     return 0;
+}
+
+uint64_t disk_manifest_blob_bytes(const struct disk_manifest *m)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t i = 0; i < m->blob_count; i++)
+        bytes += m->blobs[i].needle.stored.bytes;
+    return bytes;
+}
+
+/* A checkpoint writes all its changes before its slice.  Its depth and its number identify it among the disk's
+ * ancestors too. */
+bool disk_manifest_may_have_changes(const struct disk_manifest *m, uint32_t blob)
+{
+    if (blob == 0)
+        return true;
+    const struct manifest_blob *before = &m->blobs[blob - 1];
+    const struct disk_needle *needle = &m->blobs[blob].needle;
+    bool same_checkpoint = before->needle.depth == needle->depth && before->needle.stored.born == needle->stored.born;
+
+    return !same_checkpoint || before->slice_blocks == 0;
 }
 
 uint32_t disk_manifest_obsolete_blobs(const struct disk_manifest *m)

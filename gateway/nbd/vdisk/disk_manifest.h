@@ -24,6 +24,10 @@ int disk_manifest_decode(struct bytes in, struct disk_manifest *out);
 int disk_manifest_encode(const struct disk_manifest *m, struct bytes *out);
 /* The size of the encoded manifest. */
 size_t disk_manifest_bytes(const struct disk_manifest *m);
+/* The sum of the sizes of its blobs. */
+uint64_t disk_manifest_blob_bytes(const struct disk_manifest *m);
+/* False only if that blob is certain to have nothing but a slice. */
+bool disk_manifest_may_have_changes(const struct disk_manifest *m, uint32_t blob);
 /* The number of blobs at the start that are not needed, because the slices of the others cover every address. */
 uint32_t disk_manifest_obsolete_blobs(const struct disk_manifest *m);
 void disk_manifest_release(struct disk_manifest *m);

@@ -76,11 +76,13 @@ void layers_init(struct layers *l, struct buffer_pool *pool)
     overlay_init(&l->active);
     overlay_init(&l->frozen);
     block_map_init(&l->map, MAP_PAGE_BITS);
+    block_map_init(&l->partial, MAP_PAGE_BITS);
 }
 
 bool layers_release_some(struct layers *l)
 {
-    if (!block_map_release_some(&l->active.map) || !block_map_release_some(&l->frozen.map) || !block_map_release_some(&l->map))
+    if (!block_map_release_some(&l->active.map) || !block_map_release_some(&l->frozen.map) ||
+        !block_map_release_some(&l->map) || !block_map_release_some(&l->partial))
         return false;
     overlay_clear(&l->active, l->pool);
     overlay_clear(&l->frozen, l->pool);
@@ -95,7 +97,7 @@ struct found_run layers_lookup(const struct layers *l, uint64_t block, uint64_t 
     if (f.run.location == LOCATION_NONE)
         f = overlay_lookup(&l->frozen, block, f.run.count);
     if (f.run.location == LOCATION_NONE)
-        f.run = block_map_lookup(&l->map, block, f.run.count);
+        f.run = block_map_lookup(l->is_loading ? &l->partial : &l->map, block, f.run.count);
     if (f.run.location == LOCATION_ZEROS)
         f.run.location = LOCATION_NONE;
     return f;
@@ -103,7 +105,9 @@ struct found_run layers_lookup(const struct layers *l, uint64_t block, uint64_t 
 
 uint64_t layers_live_blocks(const struct layers *l)
 {
-    return l->live_blocks + (uint64_t)(l->frozen.live_change + l->active.live_change);
+    int64_t blocks = (int64_t)l->live_blocks + l->frozen.live_change + l->active.live_change;
+
+    return blocks > 0 ? (uint64_t)blocks : 0;
 }
 
 /* Counts the effect of an extent that is about to be applied.  Only trims are limited by *budget, because a write has few
@@ -112,7 +116,7 @@ static void count_change(struct layers *l, struct segment_extent e, int32_t *bud
 {
     struct overlay *o = &l->active;
 
-    while (e.count > 0 && (e.is_mapped || (*budget)-- > 0)) {
+    while (!l->is_loading && e.count > 0 && (e.is_mapped || (*budget)-- > 0)) {
         struct block_run old = layers_lookup(l, e.block, e.count).run;
 
         if (e.is_mapped && old.location == LOCATION_NONE) {
@@ -168,6 +172,18 @@ void layers_freeze(struct layers *l)
     CHECK(overlay_bytes(&l->frozen) == 0 && l->frozen.segment_count == 0);
     l->frozen = l->active;
     overlay_init(&l->active);
+}
+
+void layers_end_loading(struct layers *l)
+{
+    l->is_loading = false;
+    l->live_blocks = l->map_blocks;
+}
+
+/* Until now the large records were not in the map, where the loader would have taken them for retired segments. */
+void layers_begin_merge(struct layers *l)
+{
+    CHECK(!l->is_loading);
     for (uint32_t i = 0; i < l->frozen.segment_count; i++)
         segment_table_set_state(&l->segments, l->frozen.segments[i], SEGMENT_IN_MAP);
 }

@@ -4,8 +4,11 @@
  *   frozen   the records that the current checkpoint covers and has not yet merged into the map
  *   map      the block map, which only a checkpoint and the loader change
  *
- * So a checkpoint can take many steps while writes continue, and still describes exactly the state at its last record.  A segment's
- * count of live blocks refers to the map alone.  One thread at a time. */
+ * So a checkpoint can take many steps while writes continue, and still describes exactly the state at its last record.
+ * A segment's count of live blocks refers to the map alone.
+ *
+ * While the map is loading, the partial map takes its place in lookups, and is right only for the slices that are
+ * loaded.  Nothing is merged then, and the counts mean nothing.  One thread at a time. */
 #ifndef DFS_GATEWAY_NBD_VDISK_LAYERS_H
 #define DFS_GATEWAY_NBD_VDISK_LAYERS_H
 
@@ -43,14 +46,15 @@ struct overlay {
     uint32_t segment_count, segment_cap;
     int64_t live_change;  /* the blocks that it maps, less those that it unmaps */
     uint64_t freed_blocks; /* those that it unmaps */
-    bool is_miscounted;   /* a trim covered too many runs to count them in one step */
+    bool is_miscounted;   /* the map was loading, or a trim covered too many runs to count them in one step */
 };
 
 #define POOL_BUFFER_BYTES JOURNAL_PAYLOAD_MAX /* of every buffer that a disk takes from its pool */
 
 struct layers {
     struct overlay active, frozen;
-    struct block_map map;
+    struct block_map map, partial;
+    bool is_loading;
     struct segment_table segments;
     struct buffer_pool *pool;
     uint64_t map_blocks;  /* that are mapped in `map` */
@@ -70,7 +74,7 @@ bool layers_release_some(struct layers *l);
 
 /* Returns the current content of 1 to `max_count` blocks.  The next run may continue this one. */
 struct found_run layers_lookup(const struct layers *l, uint64_t block, uint64_t max_count);
-/* The number of mapped blocks.  After a very large trim it is too high until the next checkpoint. */
+/* The number of mapped blocks.  It is wrong for as long as an overlay is miscounted. */
 uint64_t layers_live_blocks(const struct layers *l);
 
 /* Applies a record to the active layer.  `kept` is its needle if that stays as a segment; with NULL its blocks are copied.  After
@@ -78,6 +82,10 @@ uint64_t layers_live_blocks(const struct layers *l);
 int layers_apply(struct layers *l, const struct segment_view *record, const struct journal_needle *kept);
 /* The active layer becomes the frozen one, which must be empty. */
 void layers_freeze(struct layers *l);
+/* The map is complete.  The caller releases the partial map afterwards. */
+void layers_end_loading(struct layers *l);
+/* Lets the runs of the frozen layer move to the map, which must be complete. */
+void layers_begin_merge(struct layers *l);
 /* Sets the map to `run`, which is in a segment or at LOCATION_NONE, and updates the counts.  Each run that it replaces takes one
  * from *budget; at 0 it stops, and leaves the rest in `run`.  DFS_ENOMEM; DFS_ECORRUPT: a segment would have more live blocks
  * than blocks. */

@@ -42,6 +42,7 @@ struct fetch {
 void vdisk_reader_init(struct vdisk_reader *rd, struct vdisk_context *context, struct defragmenter *defragmenter)
 {
     *rd = (struct vdisk_reader){.context = context, .defragmenter = defragmenter};
+    vdisk_queue_init(&rd->awaiting_slices);
     vdisk_queue_init(&rd->waiting);
     vdisk_queue_init(&rd->started);
     TAILQ_INIT(&rd->running);
@@ -49,15 +50,34 @@ void vdisk_reader_init(struct vdisk_reader *rd, struct vdisk_context *context, s
     TAILQ_INIT(&rd->to_cache);
 }
 
+/* Returns whether the request's blocks can be looked up, now and later.  Otherwise it asks the loader for their
+ * slices. */
+static bool request_slices(struct vdisk_context *c, const struct vdisk_request *r)
+{
+    uint64_t end_block = (r->offset + r->length + VDISK_BLOCK_BYTES - 1) / VDISK_BLOCK_BYTES;
+
+    return !c->layers.is_loading || slice_table_request(&c->slices, r->offset / VDISK_BLOCK_BYTES, end_block);
+}
+
 void vdisk_reader_submit(struct vdisk_reader *rd, struct vdisk_request *r)
 {
-    vdisk_queue_move(r, &rd->waiting);
+    vdisk_queue_move(r, request_slices(rd->context, r) ? &rd->waiting : &rd->awaiting_slices);
     vdisk_wake(rd->context);
+}
+
+void vdisk_reader_admit(struct vdisk_reader *rd)
+{
+    for (struct vdisk_request *r = vdisk_queue_first(&rd->awaiting_slices), *next; r != NULL; r = next) {
+        next = TAILQ_NEXT(r, link);
+        if (request_slices(rd->context, r))
+            vdisk_queue_move(r, &rd->waiting);
+    }
 }
 
 bool vdisk_reader_is_idle(const struct vdisk_reader *rd)
 {
-    return rd->fetch_count == 0 && vdisk_queue_first(&rd->waiting) == NULL && vdisk_queue_first(&rd->started) == NULL;
+    return rd->fetch_count == 0 && vdisk_queue_first(&rd->waiting) == NULL && vdisk_queue_first(&rd->started) == NULL &&
+           vdisk_queue_first(&rd->awaiting_slices) == NULL;
 }
 
 /* Copies the part of a block that the request covers.  NULL stands for zeros. */
@@ -148,7 +168,7 @@ static void cancel_fetches(struct vdisk_reader *rd, struct fetch_list *list, con
 
 void vdisk_reader_cancel(struct vdisk_reader *rd, struct vdisk_request *r, int rc)
 {
-    if (r->queue != &rd->waiting && r->queue != &rd->started)
+    if (r->queue != &rd->waiting && r->queue != &rd->started && r->queue != &rd->awaiting_slices)
         return;
     if (rd->window.request == r)
         rd->window.request = NULL;
@@ -161,7 +181,8 @@ void vdisk_reader_cancel_all(struct vdisk_reader *rd, int rc)
 {
     struct vdisk_request *r;
 
-    while ((r = vdisk_queue_first(&rd->started)) != NULL || (r = vdisk_queue_first(&rd->waiting)) != NULL)
+    while ((r = vdisk_queue_first(&rd->started)) != NULL || (r = vdisk_queue_first(&rd->waiting)) != NULL ||
+           (r = vdisk_queue_first(&rd->awaiting_slices)) != NULL)
         vdisk_reader_cancel(rd, r, rc);
 }
 

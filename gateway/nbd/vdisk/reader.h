@@ -25,6 +25,7 @@ struct read_window {
 struct vdisk_reader {
     struct vdisk_context *context;
     struct defragmenter *defragmenter;
+    struct vdisk_queue awaiting_slices; /* requests whose part of the block map is not loaded */
     struct vdisk_queue waiting; /* requests with blocks that have not been in a window */
     struct vdisk_queue started; /* the other requests */
     struct read_window window;
@@ -36,6 +37,8 @@ struct vdisk_reader {
 void vdisk_reader_init(struct vdisk_reader *rd, struct vdisk_context *context, struct defragmenter *defragmenter);
 /* Queues a read of at least one byte.  It ends with vdisk_finish(). */
 void vdisk_reader_submit(struct vdisk_reader *rd, struct vdisk_request *r);
+/* Starts the requests whose part of the block map has been loaded since they were submitted. */
+void vdisk_reader_admit(struct vdisk_reader *rd);
 /* Ends the request with `rc`, if the reader has it.  Its data is not touched afterwards. */
 void vdisk_reader_cancel(struct vdisk_reader *rd, struct vdisk_request *r, int rc);
 /* The same for all requests. */

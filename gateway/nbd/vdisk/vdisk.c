@@ -9,6 +9,7 @@
 
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/space.h"
+#include "gateway/journal/takeover.h"
 #include "gateway/nbd/vdisk/checkpoint.h"
 #include "gateway/nbd/vdisk/context.h"
 #include "gateway/nbd/vdisk/loader.h"
@@ -20,6 +21,7 @@
 #define TICK_MS 1000u
 #define TICKS_PER_POOL_PERIOD 5u
 #define RESPONSES_PER_STEP 128u
+#define TICKS_BEFORE_WHOLE_MAP 3u /* the first reads do not compete with the loading of the rest */
 
 enum disk_state {
     DISK_OPENING,
@@ -48,6 +50,7 @@ struct vdisk {
     char journal_name[JOURNAL_NAME_MAX], snapshot[JOURNAL_NAME_MAX];
     struct root_read root_read; /* of the snapshot's manifest */
     struct map_loader *loader;
+    bool is_on_demand; /* the journal has not waited for the loader */
     struct vdisk_reader reader;
     struct vdisk_writer writer;
     struct vdisk_checkpoint checkpoint;
@@ -74,7 +77,7 @@ static void end(struct vdisk *d)
     vdisk_checkpoint_release(&d->checkpoint);
     vdisk_writer_cancel_all(&d->writer, cancel_code(d));
     vdisk_reader_cancel_all(&d->reader, cancel_code(d));
-    while ((r = vdisk_queue_first(&c->awaiting_lease)) != NULL)
+    while ((r = vdisk_queue_first(&c->awaiting_map)) != NULL || (r = vdisk_queue_first(&c->awaiting_lease)) != NULL)
         vdisk_finish(c, r, cancel_code(d));
     c->journal = NULL;
     vdisk_wake(c);
@@ -83,7 +86,8 @@ static void end(struct vdisk *d)
 static bool is_idle(const struct vdisk *d)
 {
     return vdisk_writer_is_idle(&d->writer) && vdisk_reader_is_idle(&d->reader) &&
-           vdisk_queue_first(&d->context.finished) == NULL && vdisk_queue_first(&d->context.awaiting_lease) == NULL;
+           vdisk_queue_first(&d->context.finished) == NULL && vdisk_queue_first(&d->context.awaiting_lease) == NULL &&
+           vdisk_queue_first(&d->context.awaiting_map) == NULL;
 }
 
 /* A large map takes many steps to free. */
@@ -101,6 +105,7 @@ static void free_if_idle(struct vdisk *d)
         return;
     }
     loop_timer_release(&d->tick);
+    slice_table_release(&c->slices);
     disk_manifest_release(&c->manifest);
     c->has_step = true; /* so that a call from closed() posts none */
     d->options.closed(d->options.arg, c->failure, c->error);
@@ -131,17 +136,43 @@ static void abort_journal(struct vdisk *d)
 
 static void end_loading(struct vdisk *d, int rc, const char *error)
 {
+    struct vdisk_request *r;
+
     map_loader_free(d->loader);
     d->loader = NULL;
     d->size_bytes = d->context.manifest.size_bytes;
-    if (!d->is_read_only) {
+    if (!d->is_read_only && !d->is_on_demand) {
         journal_loaded(d->context.journal, rc, error);
     } else if (rc != 0) {
         vdisk_fail(&d->context, rc, "%s", error);
+    } else if (d->is_on_demand) {
+        while ((r = vdisk_queue_first(&d->context.awaiting_map)) != NULL)
+            vdisk_finish(&d->context, r, 0);
     } else {
         d->state = DISK_OPEN;
         d->owes_opened = true;
     }
+}
+
+/* The recovery of a tail needs a checkpoint, and so the whole map. */
+static bool may_open_early(const struct vdisk *d)
+{
+    const struct vdisk_context *c = &d->context;
+
+    return d->options.loads_on_demand && !d->is_read_only && d->goal != GOAL_REMOVE &&
+           !journal_may_inherit_tail(c->journal) && disk_manifest_blob_bytes(&c->manifest) > c->large_map_bytes;
+}
+
+static int open_early(struct vdisk *d)
+{
+    int rc = map_loader_serve(d->loader, &d->reader);
+
+    if (rc != 0)
+        return rc;
+    d->is_on_demand = true;
+    d->size_bytes = d->context.manifest.size_bytes;
+    journal_loaded(d->context.journal, 0, NULL);
+    return 0;
 }
 
 static void on_load(void *arg, struct bytes manifest)
@@ -158,6 +189,8 @@ static void on_load(void *arg, struct bytes manifest)
     if (rc == 0)
         rc = map_loader_new(&d->context, empty.n != 0 ? empty : manifest, d->options.removes, &d->loader);
     free((void *)empty.p);
+    if (rc == 0 && may_open_early(d))
+        rc = open_early(d);
     if (rc == 0)
         return;
     snprintf(error, sizeof error, "cannot load the manifest of disk '%s': %s", d->context.name, dfs_err_text(rc));
@@ -178,8 +211,14 @@ static void on_root_read(struct root_read *read, int rc)
 static void continue_loading(struct vdisk *d)
 {
     char error[JOURNAL_ERROR_MAX] = "";
-    int rc = map_loader_step(d->loader, error);
 
+    /* A blob may be missing only because a successor has deleted it, and then the clients must not see a failure. */
+    if (d->is_on_demand && !journal_has_lease(d->context.journal))
+        return;
+    bool is_awaited = d->checkpoint.is_uncommitted || vdisk_queue_first(&d->context.awaiting_map) != NULL;
+    if (is_awaited || d->ticks >= TICKS_BEFORE_WHOLE_MAP)
+        map_loader_want_all(d->loader);
+    int rc = map_loader_step(d->loader, error);
     if (rc != DFS_EAGAIN)
         end_loading(d, rc, error);
 }
@@ -278,6 +317,12 @@ static void on_report(void *arg, struct journal_report *report)
     report->usage.size_bytes = next_size(d);
     report->usage.live_bytes = min_u64(layers_live_blocks(l) * VDISK_BLOCK_BYTES, d->size_bytes);
     report->usage.stored_bytes = stored_bytes;
+    if (l->is_loading) {
+        struct journal_usage last = journal_checkpoint_usage(d->context.journal);
+
+        report->usage.live_bytes = last.live_bytes;
+        report->usage.stored_bytes = last.stored_bytes;
+    }
     vdisk_writer_report(&d->writer, report);
 }
 
@@ -358,7 +403,7 @@ static bool can_free_space(const struct vdisk *d)
 
 static void clean_if_needed(struct vdisk *d)
 {
-    if (d->state != DISK_OPEN || d->is_read_only || d->checkpoint.is_uncommitted)
+    if (d->state != DISK_OPEN || d->is_read_only || d->checkpoint.is_uncommitted || d->context.layers.is_loading)
         return;
     segment_cleaner_adapt(&d->checkpoint.cleaner);
     bool has_windows = defragmenter_review(&d->checkpoint.defragmenter) && d->goal == GOAL_SERVE;
@@ -395,6 +440,8 @@ static void step(struct loop_msg *msg)
     }
     if (is_working(d) && d->goal != GOAL_SERVE && is_idle(d) && d->state != DISK_CLOSING)
         close_journal(d);
+    if (!c->layers.is_loading && !block_map_release_some(&c->layers.partial))
+        vdisk_wake(c);
     if (buffer_pool_shrink(&c->pool))
         vdisk_wake(c);
 }
@@ -452,9 +499,11 @@ int vdisk_open(const struct vdisk_options *options, struct vdisk **out)
     c->client = options->client;
     c->loop = options->client->objects->loop;
     c->cache = options->cache;
+    c->large_map_bytes = options->large_map_bytes != 0 ? options->large_map_bytes : VDISK_LARGE_MAP_BYTES;
     c->step.run = step;
     layers_init(&c->layers, &c->pool);
     vdisk_queue_init(&c->finished);
+    vdisk_queue_init(&c->awaiting_map);
     vdisk_queue_init(&c->awaiting_lease);
     vdisk_reader_init(&d->reader, c, &d->checkpoint.defragmenter);
     vdisk_writer_init(&d->writer, c, &d->reader);
@@ -522,6 +571,12 @@ void vdisk_set_clients(struct vdisk *d, uint32_t clients)
     d->clients = clients;
 }
 
+static void await_whole_map(struct vdisk *d, struct vdisk_request *r)
+{
+    vdisk_queue_move(r, &d->context.awaiting_map);
+    vdisk_wake(&d->context);
+}
+
 void vdisk_submit(struct vdisk *d, struct vdisk_request *r)
 {
     bool changes = r->op == VDISK_WRITE || r->op == VDISK_ZERO;
@@ -536,6 +591,8 @@ void vdisk_submit(struct vdisk *d, struct vdisk_request *r)
         vdisk_finish(&d->context, r, cancel_code(d));
     else if (changes && d->is_read_only)
         vdisk_finish(&d->context, r, DFS_EREADONLY);
+    else if (r->op == VDISK_SYNC && d->context.layers.is_loading)
+        await_whole_map(d, r);
     else if (r->op == VDISK_SYNC || r->length == 0)
         vdisk_finish(&d->context, r, 0);
     else if (changes)
@@ -548,7 +605,7 @@ void vdisk_cancel(struct vdisk *d, struct vdisk_request *r)
 {
     vdisk_writer_cancel(&d->writer, r, DFS_ECANCELLED);
     vdisk_reader_cancel(&d->reader, r, DFS_ECANCELLED);
-    if (r->queue == &d->context.awaiting_lease)
+    if (r->queue == &d->context.awaiting_map || r->queue == &d->context.awaiting_lease)
         vdisk_finish(&d->context, r, DFS_ECANCELLED);
 }
 
@@ -557,6 +614,7 @@ uint64_t vdisk_extent(const struct vdisk *d, uint64_t offset, uint64_t length, b
     uint64_t block = offset / VDISK_BLOCK_BYTES, end = (offset + length + VDISK_BLOCK_BYTES - 1) / VDISK_BLOCK_BYTES;
 
     CHECK(length > 0 && offset <= d->size_bytes && length <= d->size_bytes - offset);
+    CHECK(!d->context.layers.is_loading);
     struct block_run run = layers_lookup(&d->context.layers, block, end - block).run;
     *is_mapped = run.location != LOCATION_NONE;
     return min_u64((block + run.count) * VDISK_BLOCK_BYTES - offset, length);
@@ -572,6 +630,7 @@ uint64_t vdisk_compare(const struct vdisk *d, const struct vdisk *base, uint64_t
     uint64_t block = offset / VDISK_BLOCK_BYTES, end = (offset + length + VDISK_BLOCK_BYTES - 1) / VDISK_BLOCK_BYTES;
 
     CHECK(base->is_read_only && length > 0 && offset <= d->size_bytes && length <= d->size_bytes - offset);
+    CHECK(!d->context.layers.is_loading);
     struct found_run now = layers_lookup(&d->context.layers, block, end - block);
     struct block_run then = layers_lookup(&base->context.layers, block, now.run.count).run;
     if (now.stored != NULL || now.run.location == LOCATION_NONE || then.location == LOCATION_NONE) {

@@ -12,6 +12,7 @@
 #define VDISK_BLOCK_BYTES 4096u
 #define VDISK_SIZE_MAX (UINT64_C(16) << 40)
 #define VDISK_PAYLOAD_MAX (32u << 20)
+#define VDISK_LARGE_MAP_BYTES (4u << 20) /* of the stored block map */
 #define VDISK_CACHE_ENTRY_BYTES (VDISK_BLOCK_BYTES + 4u) /* for read_cache_new(): a block and its CRC */
 
 struct read_cache;
@@ -28,6 +29,11 @@ struct vdisk_options {
     bool removes;
     /* The cleaner spends no room on what a pin keeps.  A short visit cannot tell how much earlier ones have spent. */
     bool spares_pinned;
+    /* A disk that was closed cleanly opens before a large block map is loaded.  A read then waits for its own part of
+     * the map, and a checkpoint or VDISK_SYNC for all of it.  Damage to the map may close the disk after opened().
+     * Ignored for a snapshot. */
+    bool loads_on_demand;
+    uint64_t large_map_bytes; /* 0: VDISK_LARGE_MAP_BYTES.  Tests lower it, which also gives small maps many slices */
     uint64_t full_since_s; /* the Unix time since which the caller has seen the store full, or 0 */
     void *arg;
     void (*opened)(void *arg);
@@ -60,7 +66,8 @@ bool vdisk_has_cleaned(const struct vdisk *d);
 /* The blobs of the block map that an opening has loaded so far; 0 before and after the loading. */
 uint32_t vdisk_loaded_blobs(const struct vdisk *d);
 
-/* VDISK_SYNC completes once the lease is known to be valid; vdisk_extent() is current inside its done(). */
+/* VDISK_SYNC completes once the block map is loaded and the lease is known to be valid; vdisk_extent() is current
+ * inside its done(). */
 enum vdisk_op { VDISK_READ, VDISK_WRITE, VDISK_ZERO, VDISK_SYNC };
 
 /* The caller owns it and its data, and keeps both until done().  The range has any alignment and lies within the disk. */
@@ -89,7 +96,7 @@ void vdisk_submit(struct vdisk *d, struct vdisk_request *r);
 void vdisk_cancel(struct vdisk *d, struct vdisk_request *r);
 
 /* Returns the length, from 1 to `length`, of a run at `offset` that is all mapped or all unmapped.  It makes one lookup, so the
- * next run may be of the same kind. */
+ * next run may be of the same kind.  With loads_on_demand, a VDISK_SYNC must have completed first. */
 uint64_t vdisk_extent(const struct vdisk *d, uint64_t offset, uint64_t length, bool *is_mapped);
 
 /* The same for a run that is all unchanged since `base`, or all changed.  The base is a snapshot of any disk.  A block is unchanged

@@ -133,7 +133,8 @@ static int find_old_content(struct vdisk_writer *w, struct vdisk_request *r, uin
             return 0;
     found = layers_lookup(&w->context->layers, block, 1);
     *data = found.stored;
-    return found.stored != NULL || found.run.location == LOCATION_NONE ? 0 : read_partial(w, r, block);
+    bool is_zeros = found.run.location == LOCATION_NONE && !w->context->layers.is_loading;
+    return found.stored != NULL || is_zeros ? 0 : read_partial(w, r, block);
 }
 
 /* Drops what other requests have read of blocks that a record is changing.  They will look for the old content again. */
@@ -332,10 +333,11 @@ static void build_if_possible(struct vdisk_writer *w)
     uint32_t bytes = estimate_bytes(w);
     bool is_full = journal_is_full(c->journal);
     uint64_t memory_max = OVERLAYS_BYTES_MAX + (is_full ? TRIMS_BYTES_MAX : 0);
+    bool lacks_memory = overlay_bytes(&c->layers.active) + overlay_bytes(&c->layers.frozen) >= memory_max;
 
     /* The step that ends a merge makes room, and is followed by another. */
-    if (overlay_bytes(&c->layers.active) + overlay_bytes(&c->layers.frozen) >= memory_max) {
-        set_stall(w, STALL_MEMORY);
+    if (lacks_memory || (c->layers.is_loading && journal_tail_is_long(c->journal))) {
+        set_stall(w, c->layers.is_loading ? STALL_LOADING : STALL_MEMORY);
         return;
     }
     set_stall(w, is_full && bytes > 0 ? STALL_STORE_FULL : STALL_NONE);
@@ -378,10 +380,14 @@ void vdisk_writer_cancel_all(struct vdisk_writer *w, int rc)
 
 void vdisk_writer_report(const struct vdisk_writer *w, struct journal_report *report)
 {
+    static const char *const reasons[] = {
+        [STALL_STORE_FULL] = "The cluster has no free space, so writes wait; reads and trims continue.",
+        [STALL_MEMORY] = "Writes wait for a checkpoint to store the blocks that are in memory.",
+        [STALL_LOADING] = "Writes wait until the gateway has loaded the block map.",
+    };
+
     if (w->stall == STALL_NONE)
         return;
     report->waiting_ms = max_u64(loop_now_ms(w->context->loop) - w->stalled_since_ms, 1);
-    snprintf(report->waiting, sizeof report->waiting, "%s",
-             w->stall == STALL_STORE_FULL ? "The cluster has no free space, so writes wait; reads and trims continue."
-                                          : "Writes wait for a checkpoint to store the blocks that are in memory.");
+    snprintf(report->waiting, sizeof report->waiting, "%s", reasons[w->stall]);
 }

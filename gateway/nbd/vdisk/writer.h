@@ -5,7 +5,7 @@
 #include "gateway/nbd/vdisk/context.h"
 #include "gateway/nbd/vdisk/reader.h"
 
-enum write_stall { STALL_NONE, STALL_STORE_FULL, STALL_MEMORY };
+enum write_stall { STALL_NONE, STALL_STORE_FULL, STALL_MEMORY, STALL_LOADING };
 
 struct vdisk_writer {
     struct vdisk_context *context;

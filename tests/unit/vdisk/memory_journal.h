@@ -12,6 +12,7 @@
 #include "gateway/journal/read_cache.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/space.h"
+#include "gateway/journal/takeover.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -46,6 +47,7 @@ struct journal {
     /* What survives a crash. */
     uint64_t checkpoint, last_record;
     struct bytes manifest;
+    struct journal_usage usage;
     struct bytes *tail;
     uint32_t tail_count, tail_cap;
     struct pin pins[PINS_MAX];
@@ -574,6 +576,16 @@ void journal_abort(struct journal *j)
     stop_journal(j, DFS_ECANCELLED);
 }
 
+bool journal_may_inherit_tail(const struct journal *j)
+{
+    return j->tail_count > 0;
+}
+
+struct journal_usage journal_checkpoint_usage(const struct journal *j)
+{
+    return j->usage;
+}
+
 bool journal_has_lease(const struct journal *j)
 {
     CHECK(j->state != CLOSED);
@@ -684,7 +696,11 @@ int journal_retire(struct journal *j, const struct journal_needle *needle)
 
 int journal_checkpoint_finish(struct journal *j, struct bytes manifest)
 {
+    struct journal_report report = {0};
+
     CHECK(j->checkpoint_state == WRITING);
+    j->ops->report(j->arg, &report);
+    j->usage = report.usage;
     for (uint32_t i = 0; i < store.operation_count; i++)
         CHECK(store.operations[i].kind != BLOB_WRITE || store.operations[i].journal != j);
     j->next_manifest = copy_of(manifest);

@@ -16,6 +16,7 @@
 #include "gateway/nbd/vdisk/disk_manifest.h"
 #include "gateway/nbd/vdisk/segment.h"
 #include "memory_journal.h"
+#include "needle/verify.h"
 #include "net/sys/log.h"
 
 #define BLOCK VDISK_BLOCK_BYTES
@@ -53,6 +54,7 @@ static struct disk disks[JOURNALS_MAX];
 static uint32_t disk_count;
 static struct snapshot snapshots[SNAPSHOTS_MAX];
 static struct read_cache *cache;
+static uint64_t large_map_bytes;
 
 static void *zeroed(size_t bytes)
 {
@@ -124,7 +126,8 @@ static uint64_t id_of(const struct journal *j)
 static void start_open(struct disk *d, const char *snapshot, struct bytes manifest)
 {
     struct vdisk_options options = {.client = &store.client, .cache = cache, .journal.id = id_of(d->journal), .snapshot = snapshot,
-                                    .manifest = manifest, .arg = d, .opened = on_opened, .closed = on_closed};
+                                    .manifest = manifest, .loads_on_demand = true, .large_map_bytes = large_map_bytes, .arg = d,
+                                    .opened = on_opened, .closed = on_closed};
 
     assert_int_equal(vdisk_open(&options, &d->vdisk), 0);
 }
@@ -226,6 +229,7 @@ static void finish(void)
     disk_count = 0;
     free(cache);
     cache = NULL;
+    large_map_bytes = 0;
     store_reset(0);
 }
 
@@ -393,6 +397,7 @@ static uint64_t check_content(struct disk *d)
     drain(d);
     for (uint64_t at = base; at < end; at += 3 * MIB)
         assert_int_equal(run(d, VDISK_READ, at, min_u64(3 * MIB, end - at)), 0);
+    assert_int_equal(run(d, VDISK_SYNC, 0, 0), 0);
     for (uint64_t at = base, length; at < end; at += length) {
         bool is_mapped;
 
@@ -600,13 +605,29 @@ static void grow(struct disk *d)
     assert_int_equal(report_of(d).usage.size_bytes, request.value);
 }
 
-static void run_history(uint64_t seed)
+/* A write would start the loading of the whole map, so some reads come first. */
+static void reopen_and_read(struct disk *d)
+{
+    close_disk(d);
+    open_disk(d);
+    for (uint64_t reads = pick(8); reads > 0; reads--) {
+        uint64_t span = min_u64(region, vdisk_size(d->vdisk) - base);
+        uint64_t offset = pick(span);
+
+        submit(d, VDISK_READ, base + offset, min_u64(1 + pick(MIB), span - offset), false, NULL);
+        if (pick(2) == 0)
+            drain(d);
+    }
+}
+
+static void run_history(uint64_t seed, bool is_on_demand)
 {
     static const uint64_t bases[] = {0, 254 * MIB, (UINT64_C(64) << 30) - 3 * MIB, VDISK_SIZE_MAX - 6 * MIB};
     uint64_t at = bases[seed % ARRAY_LEN(bases)];
 
     printf("SEED=%" PRIu64 "\n", seed);
     fflush(stdout);
+    large_map_bytes = is_on_demand ? 1 : 0;
     cache = seed % 3 != 0 ? zeroed(sizeof *cache) : NULL;
     begin(seed, at + 5 * MIB - seed % 2 * 700, at, 6 * MIB);
     store.flips_per_mille = 20;
@@ -616,7 +637,11 @@ static void run_history(uint64_t seed)
 
         if (d->journal->is_removed)
             continue;
-        work(d, pick(150));
+        work(d, pick(is_on_demand ? 50 : 150));
+        if (is_on_demand) {
+            reopen_and_read(d);
+            work(d, pick(4));
+        }
         if (event < 4) {
             crash(d);
         } else if (event < 10) {
@@ -655,8 +680,10 @@ static void random_histories(void **state)
     uint64_t seed = first != NULL ? strtoull(first, NULL, 10) : 1;
 
     (void)state;
-    for (uint64_t left = count != NULL ? strtoull(count, NULL, 10) : first != NULL ? 1 : 4; left > 0; left--)
-        run_history(seed++);
+    for (uint64_t left = count != NULL ? strtoull(count, NULL, 10) : first != NULL ? 1 : 4; left > 0; left--) {
+        run_history(seed, false);
+        run_history(seed++, true);
+    }
 }
 
 /* ---- single properties ---- */
@@ -1006,6 +1033,131 @@ static void slices_replace_old_blobs(void **state)
     finish();
 }
 
+/* Leaves a disk closed whose map has many slices, each in blobs of its own. */
+static struct disk *begin_fragmented(uint64_t seed)
+{
+    large_map_bytes = 1;
+    struct disk *d = begin(seed, VDISK_SIZE_MAX, 0, 16 * MIB);
+
+    for (uint64_t block = 0; block < region / BLOCK; block += 2)
+        write_at(d, block * BLOCK, BLOCK);
+    checkpoint(d);
+    for (uint32_t round = 0; round < 20; round++) {
+        for (uint32_t i = 0; i < 30; i++)
+            submit(d, i % 5 == 0 ? VDISK_ZERO : VDISK_WRITE, pick(region / BLOCK) * BLOCK, BLOCK, false, NULL);
+        checkpoint(d);
+    }
+    close_disk(d);
+    return d;
+}
+
+static void a_read_loads_only_its_slice(void **state)
+{
+    struct disk *d = begin_fragmented(30);
+    uint32_t blobs = blob_count(d);
+    struct journal_usage stored = d->journal->usage;
+
+    (void)state;
+    assert_true(blobs > 16);
+    for (uint64_t at = 0; at < region; at += MIB / 4) {
+        store.reads = 0;
+        open_disk(d);
+        store_settle();
+        assert_int_equal(store.reads, 0);
+        assert_int_equal(run(d, VDISK_READ, at, BLOCK), 0);
+        assert_in_range(store.reads, 1, blobs / 2 + 3);
+        assert_int_equal(run(d, VDISK_READ, at, MIB / 4), 0);
+        assert_int_equal(vdisk_loaded_blobs(d->vdisk), 0);
+        assert_int_equal(report_of(d).usage.live_bytes, stored.live_bytes);
+        assert_int_equal(report_of(d).usage.stored_bytes, stored.stored_bytes);
+
+        /* The closing of this journal always writes a checkpoint, which would load the map. */
+        vdisk_abort(d->vdisk);
+        wait_closed(d);
+    }
+
+    /* Without any request, the map is loaded a little later. */
+    store.reads = 0;
+    open_disk(d);
+    let_time_pass(3);
+    assert_int_equal(store.reads, blobs);
+    check_disk(d);
+    finish();
+}
+
+static void nothing_is_stored_or_freed_before_the_map_is_loaded(void **state)
+{
+    struct disk *d = begin_fragmented(31);
+    uint64_t checkpoint_before = d->journal->checkpoint;
+    uint64_t bytes;
+    uint32_t needles = store_needles(d->journal, &bytes);
+    int partial_rc;
+    int sync_rc;
+
+    (void)state;
+    open_disk(d);
+    assert_int_equal(run(d, VDISK_READ, 0, BLOCK), 0);
+    store.stalls_reads = true;
+    store.blob_bytes = 0;
+
+    /* The checkpoint covers a large record, which the loader must not take for a retired segment. */
+    assert_int_equal(run(d, VDISK_WRITE, MIB, MIB), 0);
+    store_settle();
+    assert_int_equal(run(d, VDISK_ZERO, 4 * MIB, 4 * MIB), 0);
+    assert_int_equal(run(d, VDISK_WRITE, 5 * MIB, BLOCK), 0);
+    submit(d, VDISK_WRITE, 12 * MIB + 7, 100, false, &partial_rc);
+    submit(d, VDISK_SYNC, 0, 0, false, &sync_rc);
+    snprintf(d->journal->wanted_pin, sizeof d->journal->wanted_pin, "s");
+    let_time_pass(5);
+    assert_true(partial_rc == DFS_EAGAIN && sync_rc == DFS_EAGAIN);
+    assert_int_equal(d->journal->checkpoint_state, WRITING);
+    assert_int_equal(d->journal->checkpoint, checkpoint_before);
+    assert_int_equal(store.blob_bytes, 0);
+    assert_int_equal(store_needles(d->journal, &bytes), needles + 1);
+
+    store.stalls_reads = false;
+    store_settle();
+    assert_true(partial_rc == 0 && sync_rc == 0);
+    snapshots[0] = (struct snapshot){.journal = d->journal, .name = "s", .content = d->at_pin};
+    d->at_pin = NULL;
+    check_snapshot(&snapshots[0]);
+    check_disk(d);
+    check_needles(d);
+    finish();
+}
+
+static void a_lost_blob_closes_a_disk_that_has_opened_early(void **state)
+{
+    struct disk *d = begin_fragmented(32);
+    struct needle *newest = &store.needles[store.needle_count - 1];
+    uint64_t checkpoint_before = d->journal->checkpoint;
+
+    (void)state;
+    newest->is_lost = true;
+    open_disk(d);
+
+    /* Without the lease, a missing blob may be one that a successor has deleted. */
+    store.stalls_reads = true;
+    assert_int_equal(run(d, VDISK_WRITE, 0, BLOCK), 0);
+    store_settle();
+    store.lacks_lease = true;
+    store.stalls_reads = false;
+    let_time_pass(5);
+    assert_true(d->is_open);
+    store.lacks_lease = false;
+    store_announce();
+    wait_closed(d);
+    assert_int_equal(d->closed_rc, DFS_ECORRUPT);
+    assert_int_equal(d->journal->checkpoint, checkpoint_before);
+
+    /* The acknowledged write is still in the tail when an intact replica returns. */
+    newest->is_lost = false;
+    open_disk(d);
+    check_disk(d);
+    check_needles(d);
+    finish();
+}
+
 static uint64_t heap_bytes(void)
 {
     struct mallinfo2 info = mallinfo2();
@@ -1078,10 +1230,14 @@ int main(void)
         cmocka_unit_test(a_full_store_does_not_clean_what_a_snapshot_keeps),
         cmocka_unit_test(small_segments_are_merged),
         cmocka_unit_test(slices_replace_old_blobs),
+        cmocka_unit_test(a_read_loads_only_its_slice),
+        cmocka_unit_test(nothing_is_stored_or_freed_before_the_map_is_loaded),
+        cmocka_unit_test(a_lost_blob_closes_a_disk_that_has_opened_early),
         cmocka_unit_test(a_large_thin_disk_is_cheap),
         cmocka_unit_test(writes_wait_when_memory_is_used_up),
     };
 
     log_threshold = LOG_ERROR;
+    verify_enabled = true;
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
