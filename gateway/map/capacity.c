@@ -2,6 +2,7 @@
 #include "gateway/map/capacity.h"
 
 #include "gateway/map/state.h"
+#include "needle/err.h"
 
 /* Percentages of the capacity.  A manifest of twice the capacity can still be stored. */
 #define LARGE_TENANTS_PERCENT 100u
@@ -11,9 +12,10 @@
 #define LARGE_TENANT_DIVISOR 64u /* of all entries */
 #define SHORT_KEY_BYTES      64u
 
-/* Tables of the usual size reach these too, so a lookup in a larger table reads and holds no more than in those. */
+/* Tables of the usual size reach these too, so a larger table has no larger filter or index. */
 #define LARGE_TABLE_ENTRIES     32768u
 #define LARGE_TABLE_INDEX_BYTES (128u << 10)
+#define INDEX_ENTRY_BYTES       18u /* beside its key */
 
 uint64_t lsm_table_target_bytes(const struct map *m, uint32_t level)
 {
@@ -28,6 +30,17 @@ uint64_t lsm_table_target_bytes(const struct map *m, uint32_t level)
 bool lsm_table_may_grow(uint64_t entries, uint64_t index_bytes)
 {
     return entries < LARGE_TABLE_ENTRIES && index_bytes < LARGE_TABLE_INDEX_BYTES;
+}
+
+uint32_t lsm_block_target_bytes(const struct map *m, uint64_t target_bytes, size_t entry_bytes, size_t separator_bytes)
+{
+    const struct lsm_sizes *sizes = &m->cache->sizes;
+    uint64_t table_bytes = min_u64(target_bytes, (uint64_t)LARGE_TABLE_ENTRIES * entry_bytes);
+    uint64_t most_blocks = LARGE_TABLE_INDEX_BYTES / (INDEX_ENTRY_BYTES + separator_bytes);
+
+    if (table_bytes <= sizes->table_bytes)
+        return sizes->block_bytes;
+    return (uint32_t)max_u64(sizes->block_bytes, table_bytes / most_blocks);
 }
 
 uint32_t lsm_capacity_percent(const struct map *m)
@@ -47,6 +60,11 @@ bool lsm_needs_room(const struct map *m)
 bool lsm_rejects_key(const struct map *m, struct bytes key)
 {
     return key.n > SHORT_KEY_BYTES && lsm_capacity_percent(m) >= LONG_KEYS_PERCENT;
+}
+
+bool map_has_rejected_key(const struct map_txn *t)
+{
+    return t->map->attempt.rc == DFS_ENOSPC;
 }
 
 bool map_rejects_growth(const struct map_txn *t, uint64_t owned_rows)

@@ -130,6 +130,8 @@ static int add_entry(struct lsm_rewrite *w, const struct lsm_entry *e)
         return DFS_ENOMEM;
     if (w->builder.entries == 0 && next != NULL)
         w->overlapped_end = lsm_tables_find(next->v, next->count, e->key) + 2 * sizes->level_ratio;
+    size_t entry_bytes = e->key.n + e->value.n;
+    w->builder.block_bytes = lsm_block_target_bytes(w->map, target_bytes, entry_bytes, w->builder.separator_bytes);
     return lsm_builder_add(&w->builder, e);
 }
 

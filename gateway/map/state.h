@@ -178,6 +178,8 @@ void lsm_discard(struct map_txn *t);
 uint64_t lsm_table_target_bytes(const struct map *m, uint32_t level);
 /* Whether a table with these figures may grow beyond the usual size. */
 bool lsm_table_may_grow(uint64_t entries, uint64_t index_bytes);
+/* The size at which a block ends, so that a table of such entries and index keys may grow to `target_bytes`. */
+uint32_t lsm_block_target_bytes(const struct map *m, uint64_t target_bytes, size_t entry_bytes, size_t separator_bytes);
 /* How much of its capacity the manifest takes.  It may exceed 100. */
 uint32_t lsm_capacity_percent(const struct map *m);
 /* Whether the store or the manifest is full, so that deleted rows should be compacted soon. */

@@ -299,6 +299,12 @@ bool map_is_full(const struct map_txn *t)
     return memory_map.is_full;
 }
 
+bool map_has_rejected_key(const struct map_txn *t)
+{
+    (void)t;
+    return false;
+}
+
 bool map_rejects_growth(const struct map_txn *t, uint64_t owned_rows)
 {
     (void)t, (void)owned_rows;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "gateway/journal/generation.h"
+#include "gateway/map/capacity.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/buckets.h"
 #include "gateway/s3/store/collections.h"
@@ -160,6 +161,9 @@ static int serve(void *state, struct map_txn *map, struct bytes request)
         return s3_txn_end(&t, t.arena.failed ? DFS_ENOMEM : DFS_EPROTO);
     t.requester = call->requester;
     int rc = run_call(&t, call);
+    if (rc == 0 && map_has_rejected_key(map))
+        rc = s3_txn_reject(&t, S3_INSUFFICIENT_STORAGE,
+                           "The index of this bucket's partition is full. Empty the trash with `dfs purge`.");
     if (rc > 0)
         reject(&t, rc);
     if (call->op_case == S3__CALL__OP_CREATE_BUCKET || call->op_case == S3__CALL__OP_SET_BUCKET ||

@@ -98,6 +98,52 @@ static void scattered_keys_end_in_large_tables(void **state)
     expect_few_tables(3571);
 }
 
+#define LONG_KEY_BYTES 1000u
+
+static int visit_long_keys(struct map_txn *t, void *arg)
+{
+    const struct rows *r = arg;
+    char text[LONG_KEY_BYTES + 1] = "";
+    struct bytes key = bytes_of(text, LONG_KEY_BYTES), value;
+    int rc = 0;
+
+    for (uint32_t i = r->first; i < r->end && rc == 0; i++) {
+        snprintf(text, sizeof text, "%0*u", (int)LONG_KEY_BYTES, i * r->stride % 10007);
+        if (r->action == PUT)
+            map_put(t, key, BYTES_LIT("value"));
+        else
+            rc = map_get(t, key, &value);
+    }
+    return rc;
+}
+
+/* With a block for each of these keys, a table would end at 130 of them. */
+static void keys_that_differ_only_at_the_end_share_large_tables(void **state)
+{
+    const uint32_t rows = 2000;
+    uint32_t most_entries = 0;
+
+    (void)state;
+    cache->sizes.table_bytes = 64u << 10;
+    cache->sizes.memtable_bytes = 64u << 10;
+    cache->sizes.level1_bytes = 128u << 10;
+    cache->sizes.level_tables = 1;
+    cache->sizes.largest_table_bytes = 512u << 10;
+    for (uint32_t first = 0; first < rows; first += ROWS_PER_WRITE)
+        assert_int_equal(transact(holder.map, visit_long_keys, &(struct rows){first, first + ROWS_PER_WRITE, 3571, PUT}), 0);
+    flush(&holder);
+    crash_and_reopen();
+    for (const struct lsm_level *level = holder.map->tree.levels; level < holder.map->tree.levels + LSM_LEVELS; level++) {
+        for (uint32_t i = 0; i < level->count; i++) {
+            assert_in_range(level->v[i]->index.bytes, 1, 132u << 10);
+            most_entries = (uint32_t)max_u64(most_entries, level->v[i]->entries);
+        }
+    }
+    assert_in_range(most_entries, 450, 530);
+    for (uint32_t first = 0; first < rows; first += ROWS_PER_WRITE)
+        assert_int_equal(transact(holder.map, visit_long_keys, &(struct rows){first, first + ROWS_PER_WRITE, 3571, GET}), 0);
+}
+
 static int admit(struct map_txn *t, void *owned_rows)
 {
     return map_rejects_growth(t, *(uint64_t *)owned_rows) ? DFS_ENOSPC : 0;
@@ -190,6 +236,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(keys_in_order_end_in_large_tables),
         TEST(scattered_keys_end_in_large_tables),
+        TEST(keys_that_differ_only_at_the_end_share_large_tables),
         TEST(growth_is_rejected_in_steps),
         TEST(a_manifest_outgrows_a_blob_during_a_takeover),
     };
