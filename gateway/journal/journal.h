@@ -14,6 +14,7 @@
 #include "needle/bytes.h"
 #include "needle/fid.h"
 #include "net/client/object_client.h"
+#include "net/cluster/journal_limits.h"
 #include "net/cluster/journal_register.h"
 
 #define JOURNAL_ERROR_MAX 640u
@@ -21,7 +22,6 @@
 #define JOURNAL_BLOB_MAX (32u << 20)                   /* of a blob */
 #define JOURNAL_MANIFEST_MAX (240u << 20)              /* release 0.5.0 reads only JOURNAL_BLOB_MAX */
 #define JOURNAL_LARGE_BYTES (256u << 10)
-#define JOURNAL_PINS_MAX 4096u
 
 /* What all journals of one loop share.  The caller fills it in, and it outlives them. */
 struct journal_client {

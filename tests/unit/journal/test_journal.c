@@ -685,6 +685,15 @@ static void the_largest_pin_table_is_not_part_of_each_commit(void **state)
     assert_int_equal(check_pins(1), JOURNAL_PINS_MAX);
     assert_int_equal(change(1, request_for(JOURNAL_REQUEST_PIN, JOURNAL_PINS_MAX, 0)), DFS_ETOOBIG);
     assert_in_range(fake.root_bytes, 1, 1000);
+    assert_int_equal(fake_register(1, "")->usage.pins, JOURNAL_PINS_MAX);
+
+    /* The next holder writes, and the removal of a pin makes room for another. */
+    u = open_as(0, 1);
+    append(u, 1);
+    end(u, journal_close, 0);
+    assert_int_equal(change(1, request_for(JOURNAL_REQUEST_UNPIN, 0, 0)), 0);
+    assert_int_equal(change(1, request_for(JOURNAL_REQUEST_PIN, JOURNAL_PINS_MAX, acknowledged)), 0);
+    assert_int_equal(check_pins(1), JOURNAL_PINS_MAX);
 }
 
 static void the_last_clone_takes_its_removed_ancestors_with_it(void **state)

@@ -7,9 +7,11 @@
 
 #include <cmocka.h>
 
+#include "master/health/journal_counts.h"
 #include "master/raft/fsm.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/journal_limits.h"
 
 static struct fsm a;
 
@@ -206,14 +208,62 @@ static void a_removed_journal_stays_removed(void **state)
     assert_true(a.journals.count == 1 && fsm_journals_find(&a.journals, 5) != NULL);
 }
 
+/* The text of the only note about the counts, or "". */
+static const char *count_note(void)
+{
+    static struct findings found;
+
+    memset(&found, 0, sizeof found);
+    check_journal_counts(&a.journals, &found);
+    assert_true(found.count <= 1 && found.verdict == SEVERITY_FINE);
+    return found.count == 1 ? found.list[0].what : "";
+}
+
+static void add_journals_up_to(uint32_t count)
+{
+    for (uint64_t id = 100 + a.journals.count; a.journals.count < count; id++)
+        APPLY(ENTRY_JOURNAL_REGISTER, .journal.reg.id = id);
+}
+
+static void restart_from_snapshot(void)
+{
+    struct codec bytes = {0};
+
+    fsm_encode(&a, &bytes);
+    fsm_release(&a);
+    a = (struct fsm){0};
+    assert_int_equal(fsm_apply_bytes(&a, codec_written(&bytes)), 0);
+    codec_release(&bytes);
+}
+
 static void their_number_is_limited(void **state)
 {
     (void)state;
-    for (uint64_t id = 100; a.journals.count < FSM_JOURNALS_MAX; id++)
-        APPLY(ENTRY_JOURNAL_REGISTER, .journal.reg.id = id);
+    add_journals_up_to(6553);
+    assert_string_equal(count_note(), "");
+    add_journals_up_to(6554);
+    assert_non_null(strstr(count_note(), "6554 virtual disks and partitions, and the limit is 8192"));
+    add_journals_up_to(FSM_JOURNALS_MAX);
     CHANGE(DFS_ETOOBIG, JOURNAL_CREATE, {.id = 8, .name = "more"});
     APPLY(ENTRY_JOURNAL_REGISTER, .journal.reg.id = 9);
     assert_int_equal(a.journals.count, FSM_JOURNALS_MAX);
+
+    restart_from_snapshot();
+    CHANGE(DFS_ETOOBIG, JOURNAL_CREATE, {.id = 8, .name = "more"});
+    CHANGE(APPLIED, JOURNAL_TAKE, {.id = 7, .holder = 1});
+    CHANGE(APPLIED, JOURNAL_COMMIT, {.id = 7, .epoch = 1, .holder = 1, .root.key = 2}, .drop_name = true);
+    CHANGE(APPLIED, JOURNAL_REMOVE, {.id = 7, .epoch = 1, .holder = 1, .version = 1});
+    CHANGE(APPLIED, JOURNAL_CREATE, {.id = 8, .name = "more"});
+}
+
+static void many_pins_are_noted(void **state)
+{
+    (void)state;
+    CHANGE(APPLIED, JOURNAL_TAKE, {.id = 7, .holder = 1});
+    CHANGE(APPLIED, JOURNAL_COMMIT, {.id = 7, .epoch = 1, .holder = 1, .root.key = 2, .usage.pins = JOURNAL_PINS_MAX * 3 / 4});
+    assert_string_equal(count_note(), "");
+    CHANGE(APPLIED, JOURNAL_COMMIT, {.id = 7, .epoch = 1, .holder = 1, .version = 1, .root.key = 3, .usage.pins = 3277});
+    assert_non_null(strstr(count_note(), "'vm' has 3277 snapshots"));
 }
 
 static void outdated_registers_wait_for_a_rebuild(void **state)
@@ -332,6 +382,7 @@ int main(void)
         TEST_ENABLED(a_limit_is_stored_with_or_without_an_attachment),
         TEST_ENABLED(a_removed_journal_stays_removed),
         TEST_ENABLED(their_number_is_limited),
+        TEST_ENABLED(many_pins_are_noted),
         TEST_ENABLED(outdated_registers_wait_for_a_rebuild),
         TEST(a_rebuild_that_finds_nothing_gives_the_collections_back),
     };

@@ -118,7 +118,11 @@ static void their_number_is_limited_and_a_snapshot_has_all(void **state)
     assert_true(copy.policies.count == FSM_POLICIES_MAX && fsm_digest(&copy) == fsm_digest(&a));
     assert_int_equal(fsm_policies_find(&copy.policies, fsm_collection_hash("c0"))->quota_bytes, 2);
     codec_release(&bytes);
-    fsm_release(&copy);
+    fsm_release(&a);
+    a = copy;
+    CHANGE(POLICY_QUOTA, .fields = 0, .collection = "c0");
+    change(c);
+    assert_non_null(fsm_policies_find(&a.policies, fsm_collection_hash(c.to.collection)));
 }
 
 static void offline_volumes_count_against_a_quota(void **state)

@@ -172,6 +172,7 @@ static void one_key_may_own_every_bucket(void **state)
     assert_ok(RIG_CALL(0, REMOVE_ENTRY, last->entries[0]));
     assert_int_equal(rig_count(ROW_PERMIT), S3_BUCKETS_MAX - 2);
     assert_error(permit("alice", last->entries[0]->id, S3__RIGHT__READ), S3_NO_SUCH_BUCKET);
+    assert_ok(rig_add_entry("one-more", "A"));
     assert_ok(RIG_CALL(0, REMOVE_KEY, name_of("alice")));
     assert_int_equal(rig_count(ROW_PERMIT), 0);
 }
@@ -195,6 +196,8 @@ static void every_key_may_have_a_right_to_one_bucket(void **state)
     assert_ok(RIG_CALL(0, REMOVE_ENTRY, entry));
     assert_ok(restore_entry(entry));
     assert_int_equal(rig_count(ROW_PERMIT), S3_KEYS_MAX);
+    assert_ok(RIG_CALL(0, REMOVE_KEY, name_of("k00077")));
+    assert_ok(put_key("one-more", "X", false));
 }
 
 static void a_late_step_revives_no_bucket(void **state)
