@@ -1,13 +1,20 @@
 #!/usr/bin/env python3
-"""A partition whose index has reached a lowered capacity warns, rejects only growth, restarts, and recovers after deletes.
+"""A partition whose index has reached a lowered capacity warns, rejects only growth, restarts, and recovers after deletes.  One that
+release 0.5.0 has filled until it stopped (fixtures/released/make_full_index.py) opens.
 sim: yes"""
+import ast
 import os
+import pathlib
+import shutil
 import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.fixed_site import unpack
 from kit.checks import Checks, arguments, run_cases
-from kit.s3.servers import S3Server
+from kit.cluster import ReplicaCluster
+from kit.s3.servers import S3Gateway, S3Server
+from kit.system import FIXTURES
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -63,6 +70,53 @@ def only_growth_is_rejected(c):
         c.equal('and the rest is intact', (s3.get(large, keys[-1]).status, server.command('s3', 'check')[0]), (200, 0))
 
 
+def far_beyond_the_capacity_a_purge_makes_room(c):
+    """The trash takes more room than the objects did.  The restart lowers the capacity, so that no compaction ends this state."""
+    with S3Server(o.dfs, ['-s3.partitions=1'], {'DFS_TEST_MANIFEST_KB': '64'}).up() as server, server.client() as s3:
+        large, small = s3.create_bucket('large'), s3.create_bucket('small')
+        keys, _, _ = fill(s3, large, server)
+        for key in keys[5:]:
+            if s3.delete(large, key).status != 204:
+                break
+            time.sleep(PAUSE_S)
+        server.kill()
+        s3.close()
+        server.env['DFS_TEST_MANIFEST_KB'] = '40'
+        server.up()
+        c.equal('every bucket is rejected', [s3.put(bucket, 'new').outcome for bucket in (large, small)], [FULL, FULL])
+        rejection = s3.delete(large, keys[0])
+        c.ok('and so is a move to the trash, with the remedy', rejection.outcome == FULL and b'dfs purge' in rejection.body, rejection)
+        c.equal('reads go on', s3.get(large, keys[0]).status, 200)
+        server.must('purge', f's3://{large}')
+        c.ok('then deletes work again', eventually(lambda: s3.delete(large, keys[0]).status == 204), findings(server))
+        for key in keys[5:]:
+            server.wait('a delete', lambda key=key: s3.delete(large, key).status == 204 or not server.must('purge', f's3://{large}'))
+        server.must('purge', f's3://{large}')
+        c.ok('and make room', eventually(lambda: s3.put(large, 'new').status == 200 and not findings(server)), findings(server))
+        c.equal('for all', [s3.put(small, 'new').status, s3.get(large, keys[1]).status, server.command('s3', 'check')[0]], [200, 200, 0])
+
+
+def a_partition_that_0_5_0_has_filled_opens(c):
+    fixture = pathlib.Path(FIXTURES, 'released', 'full_index')
+    root, count = unpack(fixture), ast.literal_eval((fixture / 'facts.txt').read_text())['Objects']
+    keys = [key_of(number).replace('k', 'z') for number in range(count)]
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        for name, directory in ('m', s[0].mdir), ('v', s.volume_nodes[0].data):
+            shutil.copytree(root / name, directory, dirs_exist_ok=True)
+        with S3Gateway(o.dfs, s.up(0).masters).up() as gateway, gateway.client() as s3:
+            stored = set(s3.keys('long'))
+            c.ok('every acknowledged object is there', set(keys) <= stored and len(stored) <= count + 1, (count, len(stored)))
+            c.equal('with its content', [s3.get('long', key).body for key in keys[::100]], [b'%d' % n for n in range(0, count, 100)])
+            c.equal('deletes and writes work', [s3.delete('long', keys[0]).status, s3.put('long', 'new', b'x').status], [204, 200])
+            gateway.kill()
+            s3.close()
+            gateway.up()
+            c.ok('also after the next takeover', set(s3.keys('long')) == stored - {keys[0]} | {'new'})
+            for words in ('s3', 'check'), ('journal', 'check'):
+                status, output = gateway.command(*words)
+                c.ok(' '.join(words), status == 0, output)
+
+
 def a_low_file_size_limit_does_not_stop_checkpoints(c):
     with S3Server(o.dfs, ['-s3.partitions=1', '-volume.fileSizeLimitMB=1']).up() as server, server.client() as s3:
         bucket = s3.create_bucket('limited')
@@ -74,5 +128,6 @@ def a_low_file_size_limit_does_not_stop_checkpoints(c):
 
 
 checks = Checks()
-run_cases(checks, [only_growth_is_rejected, a_low_file_size_limit_does_not_stop_checkpoints])
+run_cases(checks, [only_growth_is_rejected, far_beyond_the_capacity_a_purge_makes_room, a_partition_that_0_5_0_has_filled_opens,
+                   a_low_file_size_limit_does_not_stop_checkpoints])
 checks.done()
