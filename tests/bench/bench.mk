@@ -1,7 +1,9 @@
 # The benchmarks.  The Makefile at the top of the tree includes this file.
 # Baselines and tools for the benchmarks.  They are not part of dfs.
 BENCH_BIN := $(B)/tests/bench/floor $(B)/tests/bench/grow_map $(B)/tests/bench/make_volume $(B)/tests/bench/small_files
-$(BENCH_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
+FILL_BIN := $(B)/tests/bench/fill_disk $(B)/tests/bench/fill_names
+$(FILL_BIN): tests/bench/fill.h
+$(BENCH_BIN) $(FILL_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
 	@echo "  BENCH $<"
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) $(LDFLAGS_ALL) -o $@ $< $(LIBDFS) $(LIBS)
@@ -43,6 +45,11 @@ bench-scale: deps-bench ## measure throughput, rebuilds and balancing against th
 	@$(SUBMAKE) dfs simulator $(B)/tests/bench/raid10
 	@python3 tests/bench/scale.py --build $(B) $(or $(OPTIONS),--page bench/SCALE.md); status=$$?; \
 		$(if $(OPTIONS),,python3 tests/bench/growth.py --build $(B) --page bench/SCALE.md &&) exit $$status
+
+# For OPTIONS, see sizes.py -h.
+bench-sizes: ## measure what grows with a store of up to 10^7 names, for docs/limits.md (10 minutes, as root)
+	@$(SUBMAKE) dfs $(FILL_BIN) $(B)/tests/bench/raid10
+	@python3 tests/bench/sizes.py --build $(B) $(OPTIONS)
 
 COMPARE = python3 tests/bench/results.py --build $(B)
 bench-results: deps-reference ## compare dfs with other systems, and write bench/RESULTS.md (20 minutes; run nothing else meanwhile)

@@ -1,0 +1,101 @@
+/* What fill_names.c and fill_disk.c share: both take a journal that no gateway holds, and write its checkpoints
+ * themselves.  Any failure ends the process. */
+#ifndef DFS_TESTS_BENCH_FILL_H
+#define DFS_TESTS_BENCH_FILL_H
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/journal/journal_admin.h"
+#include "needle/err.h"
+
+#define FILL_TIMEOUT_MS 120000u
+
+static struct journal_admin admin;
+static struct journal *journal;
+static struct sync_wait event; /* the next one of the journal */
+
+static void must(int rc, const char *what)
+{
+    if (rc == 0)
+        return;
+    fprintf(stderr, "cannot %s: %s; %s\n", what, dfs_err_text(rc), admin.error);
+    exit(1);
+}
+
+static void await_event(const char *what)
+{
+    event = (struct sync_wait){0};
+    must(sync_wait_for(admin.sync, &event, FILL_TIMEOUT_MS) ? event.rc : DFS_ETIMEOUT, what);
+}
+
+static void on_event(void *arg)
+{
+    (void)arg;
+    sync_finish(&event, 0);
+}
+
+static void on_progress(void *arg)
+{
+    (void)arg;
+}
+
+static int on_replay(void *arg, struct bytes payload)
+{
+    (void)arg;
+    (void)payload;
+    return DFS_EBUSY; /* its gateway must have stopped cleanly */
+}
+
+static void on_request(void *arg, const struct journal_request *request)
+{
+    (void)arg;
+    (void)request;
+}
+
+static void on_closed(void *arg, int rc, const char *error)
+{
+    (void)arg;
+    if (rc != 0)
+        must(journal_admin_fail(&admin, rc, "%s", error), "keep the journal");
+    sync_finish(&event, 0);
+}
+
+/* Connects to the masters, and returns the id of the journal of that kind whose name sorts last. */
+static uint64_t find_journal(const char *masters, enum journal_kind kind)
+{
+    const struct journal_register *last = NULL;
+    struct journal_register *all;
+    uint32_t count;
+
+    must(journal_admin_open(&admin, "fill", masters, FILL_TIMEOUT_MS), "reach the masters");
+    must(journal_admin_list(&admin, &all, &count), "list the journals");
+    for (uint32_t i = 0; i < count; i++)
+        if (all[i].kind == kind && (last == NULL || strcmp(all[i].name, last->name) > 0))
+            last = &all[i];
+    uint64_t id = last != NULL ? last->id : 0;
+    free(all);
+    must(id != 0 ? 0 : DFS_ENOTFOUND, "find the journal");
+    return id;
+}
+
+/* `ops` has load(), checkpoint() and report(), and stays valid. */
+static void take_journal(uint64_t id, struct journal_ops *ops)
+{
+    ops->replay = on_replay;
+    ops->opened = on_event;
+    ops->committed = on_event;
+    ops->progress = on_progress;
+    ops->request = on_request;
+    ops->closed = on_closed;
+    must(journal_open(&admin.client, &(struct journal_open_options){.id = id}, ops, NULL, &journal), "take the journal");
+    await_event("open the journal");
+}
+
+static void release_journal(void)
+{
+    journal_close(journal);
+    await_event("release the journal");
+}
+
+#endif
