@@ -15,7 +15,7 @@ static struct journal_admin admin;
 static struct journal *journal;
 static struct sync_wait event; /* the next one of the journal */
 
-static void must(int rc, const char *what)
+static inline void must(int rc, const char *what)
 {
     if (rc == 0)
         return;
@@ -23,37 +23,37 @@ static void must(int rc, const char *what)
     exit(1);
 }
 
-static void await_event(const char *what)
+static inline void await_event(const char *what)
 {
     event = (struct sync_wait){0};
     must(sync_wait_for(admin.sync, &event, FILL_TIMEOUT_MS) ? event.rc : DFS_ETIMEOUT, what);
 }
 
-static void on_event(void *arg)
+static inline void on_event(void *arg)
 {
     (void)arg;
     sync_finish(&event, 0);
 }
 
-static void on_progress(void *arg)
+static inline void on_progress(void *arg)
 {
     (void)arg;
 }
 
-static int on_replay(void *arg, struct bytes payload)
+static inline int on_replay(void *arg, struct bytes payload)
 {
     (void)arg;
     (void)payload;
     return DFS_EBUSY; /* its gateway must have stopped cleanly */
 }
 
-static void on_request(void *arg, const struct journal_request *request)
+static inline void on_request(void *arg, const struct journal_request *request)
 {
     (void)arg;
     (void)request;
 }
 
-static void on_closed(void *arg, int rc, const char *error)
+static inline void on_closed(void *arg, int rc, const char *error)
 {
     (void)arg;
     if (rc != 0)
@@ -62,7 +62,7 @@ static void on_closed(void *arg, int rc, const char *error)
 }
 
 /* Connects to the masters, and returns the id of the journal of that kind whose name sorts last. */
-static uint64_t find_journal(const char *masters, enum journal_kind kind)
+static inline uint64_t find_journal(const char *masters, enum journal_kind kind)
 {
     const struct journal_register *last = NULL;
     struct journal_register *all;
@@ -80,7 +80,7 @@ static uint64_t find_journal(const char *masters, enum journal_kind kind)
 }
 
 /* `ops` has load(), checkpoint() and report(), and stays valid. */
-static void take_journal(uint64_t id, struct journal_ops *ops)
+static inline void take_journal(uint64_t id, struct journal_ops *ops)
 {
     ops->replay = on_replay;
     ops->opened = on_event;
@@ -92,7 +92,7 @@ static void take_journal(uint64_t id, struct journal_ops *ops)
     await_event("open the journal");
 }
 
-static void release_journal(void)
+static inline void release_journal(void)
 {
     journal_close(journal);
     await_event("release the journal");

@@ -54,8 +54,8 @@ ON_ARRAY = (('freed', 'objects freed a second', 3000),
             ('freed reads', 'reads of the array for each', None),
             ('start s', 'first GET after a kill, with {volumes:,} volumes, s', 3),
             ('start seeks', 'seeks until then', None))
-METHOD = """{machine} One `dfs server` has default settings, and one S3 partition. Objects have keys of 100 bytes and a needle of one byte. Files
-are empty, and have names of 20 bytes. The disk's first read is the worst of {probes} blocks, each after a clean stop of its gateway."""
+METHOD = """{machine} One `dfs server` has default settings, and one S3 partition. Objects have keys of 100 bytes and a needle of one byte.
+Files are empty, and have names of 20 bytes. The disk's first read is the worst of {probes}, each after a clean stop of its gateway."""
 
 
 class Store(S3Endpoint, Node):
