@@ -13,6 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
+from kit.master_proxy import master_proxy
 from kit.process import Process
 from kit.system import run, temp_dir
 
@@ -90,6 +91,15 @@ def an_expired_volume_stays_deleted(c):
         c.equal('the restore', s.restored(), ['kept'])
 
 
+def a_rejected_request_for_the_record_fails_the_run(c):
+    with BackedUp() as s:
+        s.reuse_slot()
+        for code, want in (401, 1), (403, 1), (429, 1), (404, 0):
+            with master_proxy(s[0], lambda path, forward, code=code: (code, b'{}') if path == '/vol/emptied' else forward()) as master:
+                status, text = PLAIN.back_up(o.dfs, master, s.backup)
+            c.equal(f'{code}: the status, and whether it says why', (status, 'cannot ask the masters' in text), (want, want == 1))
+
+
 def a_kill_during_the_removal_leaves_a_whole_backup(c):
     with BackedUp() as s:
         s.reuse_slot()
@@ -106,5 +116,6 @@ o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [*((the_record_outlasts_the_masters, *x) for x in ((1, PLAIN), (3, PLAIN), (1, POINTS))),
                    a_volume_that_returns_and_is_lost_stays, a_dropped_collection_stays_unless_it_was_empty,
-                   an_expired_volume_stays_deleted, a_kill_during_the_removal_leaves_a_whole_backup])
+                   an_expired_volume_stays_deleted, a_rejected_request_for_the_record_fails_the_run,
+                   a_kill_during_the_removal_leaves_a_whole_backup])
 checks.done()

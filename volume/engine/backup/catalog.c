@@ -251,7 +251,7 @@ int catalog_look_up(struct catalog *k, uint32_t volume_id)
     return catalog_locate(k, volume_id, replicas, &count);
 }
 
-/* Older masters and those of SeaweedFS do not know the route. */
+/* Older masters and those of SeaweedFS do not know the route.  A master that rejects the request may have records all the same. */
 static int fetch_emptied(struct catalog *k)
 {
     struct addr leader = k->leader.addr;
@@ -263,12 +263,17 @@ static int fetch_emptied(struct catalog *k)
         rc = sync_call(k->client, &request, &answer);
     if (rc != 0)
         return rc;
+    bool is_denied = answer.status == 401 || answer.status == 403;
+    bool is_busy = answer.status == 408 || answer.status == 429 || answer.status >= 500;
+
     if (answer.status == 200)
         k->emptied = json_loadb(answer.body, answer.body_n, 0, NULL);
-    else if (answer.status < 500)
+    else if (!is_denied && !is_busy)
         k->emptied = json_null();
     sync_answer_release(&answer);
-    return k->emptied != NULL ? 0 : DFS_EUNAVAILABLE;
+    if (k->emptied != NULL)
+        return 0;
+    return is_denied ? DFS_EDENIED : DFS_EUNAVAILABLE;
 }
 
 int catalog_was_emptied(struct catalog *k, uint32_t volume_id, bool *out)
