@@ -13,6 +13,10 @@
 #include "net/text/reporter.h"
 
 #define CENSUS_PAUSE_MS 200u
+/* The ages of the parts of the trash in which a single file is looked for first. */
+#define RECENT_MS       120000u
+#define RECENT_GROWTH   16u
+#define RECENT_MAX_MS   86400000u
 
 struct command {
     const char *tool;
@@ -25,6 +29,7 @@ struct command {
     struct fs_address target;
     uint64_t done, failed, bytes;
     uint64_t versions, journals; /* that an undo has left in the trash */
+    bool has_match;
 };
 
 /* A visit of the subvolumes that the present target names. */
@@ -196,12 +201,43 @@ static void take_restored(struct command *c, const Fs__Change *change)
                change->replaces ? " What it replaces goes to the trash." : "");
 }
 
+static void note_match(struct command *c, const Fs__Change *change)
+{
+    (void)change;
+    c->has_match = true;
+}
+
+/* An undo without a time takes the newest entry of its path, but the trash can only be read from old to new.  So this looks at
+ * its recent parts first, and leaves a time in *start from which on the path has an entry, or 0. */
+static int find_recent_entry(struct command *c, const Fs__Entry *entry, Fs__Undo undo, Fs__Position *start)
+{
+    uint64_t now_ms = clock_wall_ns() / NS_PER_MS;
+
+    undo.is_dry = true;
+    c->has_match = false;
+    start->until_ms = INT64_MAX;
+    for (uint64_t age_ms = RECENT_MS; age_ms <= RECENT_MAX_MS && age_ms < now_ms; age_ms *= RECENT_GROWTH) {
+        start->time_ms = now_ms - age_ms;
+        undo.position = start;
+        int rc = for_each_change(c, entry, FS_CALL(UNDO, undo, &undo), &undo.position, note_match);
+        if (rc != 0 || c->has_match)
+            return rc;
+    }
+    start->time_ms = 0;
+    return 0;
+}
+
 static int undo_files(struct command *c, const Fs__Entry *entry)
 {
     Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .since_ms = 1000 * c->since_s, .is_dry = c->o->dry_run,
                                 .overwrites = c->o->overwrite);
-    int rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, take_restored);
+    Fs__Position start = FS__POSITION__INIT;
+    int rc = c->since_s == 0 ? find_recent_entry(c, entry, *undo, &start) : 0;
 
+    if (start.time_ms != 0)
+        undo->position = &start;
+    if (rc == 0)
+        rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, take_restored);
     if (c->versions != 0)
         printf("Left in the trash: %s. To put files back as they were at that time, name each one, or add -overwrite.\n",
                phrase_count(c->versions, "earlier version", "earlier versions").text);

@@ -45,25 +45,34 @@ static struct shown_key shown(const char *key)
 
 /* ---- calls ---- */
 
-/* Repeats an Undo or a Purge, whose position is at *position, and passes each change to take(). */
+/* Repeats an Undo or a Purge, whose position is at *position, and passes each change to take().  After an Undo without changes
+ * it looks for the next one with dry calls, which cost no flush.  A Purge also removes markers, which it does not report. */
 static int for_each_change(struct command *c, const S3__BucketEntry *bucket, S3__Call *call, S3__Position **position,
-                           bool (*take)(struct command *c, const S3__Change *change))
+                           protobuf_c_boolean *is_dry, bool (*take)(struct command *c, const S3__Change *change))
 {
     struct arena arenas[2] = {0}; /* the position is in the previous result */
+    bool is_dry_run = *is_dry;
     bool goes_on = true;
+    unsigned turn = 0;
     int rc = 0;
 
-    for (unsigned turn = 0; goes_on; turn ^= 1) {
+    while (goes_on) {
         S3__Result *result = NULL;
 
         arena_release(&arenas[turn]);
         if ((rc = holder_call(&c->client, &arenas[turn], bucket, call, &result)) != 0)
             break;
         c->existed |= result->existed;
+        if (*is_dry && !is_dry_run && result->n_changes > 0) {
+            *is_dry = false;
+            continue;
+        }
         for (size_t i = 0; i < result->n_changes && goes_on; i++)
             goes_on = take(c, result->changes[i]);
+        *is_dry = is_dry_run || (call->op_case == S3__CALL__OP_UNDO && result->n_changes == 0);
         *position = result->position;
         goes_on &= *position != NULL;
+        turn ^= 1;
     }
     *position = NULL;
     arena_release(&arenas[0]);
@@ -80,7 +89,7 @@ static int call_undo(struct command *c, const S3__BucketEntry *bucket, const str
     undo.is_prefix = t->is_prefix;
     undo.since_s = since_s;
     undo.is_dry = is_dry;
-    return for_each_change(c, bucket, S3_CALL(UNDO, undo, &undo), &undo.position, take);
+    return for_each_change(c, bucket, S3_CALL(UNDO, undo, &undo), &undo.position, &undo.is_dry, take);
 }
 
 static int call_purge(struct command *c, const S3__BucketEntry *bucket, bool is_prefix, bool is_dry,
@@ -91,7 +100,7 @@ static int call_purge(struct command *c, const S3__BucketEntry *bucket, bool is_
     purge.key = c->target.key;
     purge.is_prefix = is_prefix;
     purge.is_dry = is_dry;
-    return for_each_change(c, bucket, S3_CALL(PURGE, purge, &purge), &purge.position, take);
+    return for_each_change(c, bucket, S3_CALL(PURGE, purge, &purge), &purge.position, &purge.is_dry, take);
 }
 
 /* For a dry run that only asks whether there is any change. */

@@ -1,14 +1,16 @@
 /* A pass begins at midnight UTC, when rules fall due.  For each bucket with rules it scans the objects, then the other versions,
- * then the uploads, and it stores its position with every step, so that a new holder continues it.  A row is judged and deleted in
+ * then the uploads, and it stores its position once a second, so that a new holder continues it.  A row is judged and deleted in
  * one transaction, by the code of an ordinary DELETE: locks hold, and the result can be undone. */
 #include "gateway/s3/store/expiry.h"
 
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/store/uploads.h"
 #include "gateway/s3/store/versions.h"
+#include "net/sys/clock.h"
 #include "net/sys/system_clock.h"
 
 #define POLL_MS          (UINT64_C(3600) * 1000) /* the longest wait for midnight, in case the clock is set */
+#define STORE_MS         1000u
 #define STEP_ARENA_BYTES (ARENA_MAX / 4)
 
 /* The scans of a bucket, in their order. */
@@ -258,39 +260,65 @@ static int scan_buckets(struct scan *s)
     return rc;
 }
 
-static int save(struct s3_txn *t, const S3__LifecyclePass *pass)
+/* Sets *out to the pass that is under way or is due, or else to NULL. */
+static int find_pass(struct s3_txn *t, struct expiry_progress *progress, uint64_t midnight_s, S3__LifecyclePass **out)
 {
     struct row_key k;
 
+    if (progress->bytes != 0)
+        return s3_txn_decode(t, bytes_of(progress->packed, progress->bytes), &s3__lifecycle_pass__descriptor, out);
+    int rc = s3_txn_get(t, row_begin(&k, ROW_LIFECYCLE), &s3__lifecycle_pass__descriptor, out);
+    if (rc != 0)
+        return rc;
+    progress->stored_ms = clock_mono_ms();
+    progress->has_rules = *out != NULL && !(*out)->is_complete;
+    if (progress->has_rules)
+        return 0;
+    if (*out != NULL && (*out)->began_s == midnight_s) {
+        *out = NULL;
+        return 0;
+    }
+    *out = arena_message(&t->arena, &s3__lifecycle_pass__descriptor);
+    if (*out == NULL)
+        return DFS_ENOMEM;
+    (*out)->began_s = midnight_s;
+    return 0;
+}
+
+/* A step that stores nothing and deletes nothing costs no flush.  While a pass meets no rules, it stores nothing at all. */
+static int keep_position(struct s3_txn *t, struct expiry_progress *progress, const S3__LifecyclePass *pass)
+{
+    struct row_key k;
+    uint64_t now_ms = clock_mono_ms();
+    bool fits = s3__lifecycle_pass__get_packed_size(pass) <= sizeof progress->packed;
+    bool is_due = pass->is_complete || now_ms - progress->stored_ms >= STORE_MS;
+
+    progress->bytes = fits ? s3__lifecycle_pass__pack(pass, progress->packed) : 0;
+    if (fits && !(is_due && progress->has_rules))
+        return 0;
+    progress->stored_ms = now_ms;
     return s3_txn_put(t, row_begin(&k, ROW_LIFECYCLE), &pass->base);
 }
 
-/* While a pass meets no rules it stores nothing, and only the step's position has the next bucket. */
 int expiry_step(struct s3_txn *t, struct sweep_step *step)
 {
-    S3__LifecyclePass fresh = S3__LIFECYCLE_PASS__INIT;
+    struct expiry_progress *progress = step->sums;
     struct scan s = {.t = t, .day_s = step->day_s, .rows_left = step->limit};
-    struct row_key k;
     uint64_t day_ms = (uint64_t)step->day_s * 1000, midnight_s = t->now_s / step->day_s * step->day_s;
-    int rc = s3_txn_get(t, row_begin(&k, ROW_LIFECYCLE), &s3__lifecycle_pass__descriptor, &s.pass);
-    bool is_stored = rc == 0 && s.pass != NULL && !s.pass->is_complete;
+    int rc = find_pass(t, progress, midnight_s, &s.pass);
 
     step->wait_ms = min_u64(day_ms - t->now_ms % day_ms, POLL_MS);
     if (!clocks_agree(t->now_ms * NS_PER_MS, clock_wall_ns())) /* the expiry time may catch up at any moment */
         step->wait_ms = min_u64(step->wait_ms, clock_interval_ms(SWEEP_POLL_MS));
-    if (rc != 0 || (!is_stored && s.pass != NULL && s.pass->began_s == midnight_s))
+    if (rc != 0 || s.pass == NULL)
         return rc;
-    if (!is_stored) {
-        s.pass = &fresh;
-        fresh.began_s = midnight_s;
-        fresh.bucket = step->position.n == ROW_HEAD_BYTES ? be64_get(step->position.p + 1) : 0;
-    }
     rc = scan_buckets(&s);
     s.pass->is_complete = rc == DFS_ENOTFOUND;
     if (rc != 0 && !s.pass->is_complete)
         return rc;
     if (s.pass->is_complete && s.pass->began_s != midnight_s)
         step->wait_ms = 0;
-    rc = s.pass->is_complete ? 0 : sweep_continue_at(step, row_of_number(&k, ROW_BUCKET, s.pass->bucket));
-    return rc == 0 && (is_stored || s.has_rules) ? save(t, s.pass) : rc;
+    step->continues = !s.pass->is_complete;
+    progress->has_rules |= s.has_rules;
+    return keep_position(t, progress, s.pass);
 }

@@ -4,7 +4,15 @@
 
 #include "gateway/s3/store/sweep.h"
 
-/* A job of the sweep. */
+/* What the steps of a pass hand on in memory. */
+struct expiry_progress {
+    uint64_t stored_ms; /* on the monotonic clock: when the pass began, or last stored its position */
+    bool has_rules;     /* a bucket of the pass */
+    size_t bytes;       /* 0: the stored position counts */
+    uint8_t packed[2 * ROW_KEY_MAX + 64]; /* a LifecyclePass */
+};
+
+/* A job of the sweep.  step->sums is a struct expiry_progress. */
 int expiry_step(struct s3_txn *t, struct sweep_step *step);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/store/collections.h"
+#include "gateway/s3/store/expiry.h"
 #include "net/sys/log.h"
 
 #define TOTALS_MS 2000u /* the totals are added up at most this often */
@@ -59,7 +60,7 @@ int s3_sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_
         .service = "s3",
         .index = h->index,
         .day_s = s3_day_s(),
-        .sums_bytes = sizeof(struct s3_sums),
+        .sums_bytes = max_u64(sizeof(struct s3_sums), sizeof(struct expiry_progress)),
         .step = run_step,
         .completed = on_pass_completed,
         .arg = h,

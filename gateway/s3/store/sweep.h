@@ -10,7 +10,7 @@ enum sweep_job { SWEEP_GRANTS, SWEEP_GARBAGE, SWEEP_LIFECYCLE, SWEEP_TOTALS, SWE
 
 struct sweep_job_type {
     const char *name; /* it follows "cannot" in a message */
-    int (*step)(struct s3_txn *t, struct sweep_step *step); /* step->sums is a struct s3_sums */
+    int (*step)(struct s3_txn *t, struct sweep_step *step); /* step->sums is a struct s3_sums, unless it says otherwise */
 };
 
 /* Sets h->sweep.  The types are borrowed.  DFS_ENOMEM. */

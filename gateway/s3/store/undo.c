@@ -1,6 +1,6 @@
 /* An undo gives each key the content that it has lost first since the given time.  It scans the trash, where it moves back every
  * numbered version and the oldest null version.  Then it scans the noncurrent versions, and writes the chosen one again as the
- * newest.
+ * newest.  If most of the trash is older than that time, it finds the rest through the garbage queue, which is ordered by time.
  *
  * The choice does not depend on what an undo has done, because a null version that is restored also stays in the trash.  So an
  * interrupted command can be run again.  An undo never hides a key: it restores no delete marker, and leaves new keys alone. */
@@ -11,6 +11,7 @@
 #include "gateway/s3/store/versions.h"
 
 #define CALL_ROWS 256u /* that one call visits */
+#define CALL_ENTRIES 4096u /* of the garbage queue, most of which may belong to other keys */
 #define CALL_ARENA_BYTES (ARENA_MAX / 4)
 #define CHANGE_BYTES (S3_KEY_MAX + 80u)
 
@@ -20,6 +21,8 @@ struct undo {
     bool is_prefix, is_dry;
     uint64_t since_s;
     uint32_t visited;
+    uint32_t too_old;     /* of the visited rows of the trash */
+    bool is_between_keys; /* the scan has stopped at the first row of a key */
 
     struct bytes key;   /* of the row that was visited last */
     S3__Position *next; /* it has the choice for that key */
@@ -59,16 +62,24 @@ static int open_cursor(struct undo *u, enum row_type type, struct map_cursor **o
     return map_scan(u->t->map, from.n != 0 ? from : prefix, row_after(&end, prefix), out);
 }
 
-/* If the call has done enough, it returns `row` as the position.  The response is stored too, so it needs room as well. */
+/* The response is stored too, so it needs room as well. */
+static bool has_room(const struct undo *u)
+{
+    const struct s3_txn *t = u->t;
+
+    return u->visited < CALL_ROWS && t->arena.total < CALL_ARENA_BYTES &&
+           map_room(t->map) >= 3 * (size_t)VERSION_STEP_BYTES + t->result.n_changes * CHANGE_BYTES;
+}
+
+/* If the call has done enough, it returns `row` as the position. */
 static bool stops_at(struct undo *u, struct bytes row)
 {
-    struct s3_txn *t = u->t;
-
-    if (u->visited++ < CALL_ROWS && t->arena.total < CALL_ARENA_BYTES &&
-        map_room(t->map) >= 3 * (size_t)VERSION_STEP_BYTES + t->result.n_changes * CHANGE_BYTES)
+    if (has_room(u)) {
+        u->visited++;
         return false;
+    }
     u->next->row = (ProtobufCBinaryData){row.n, (uint8_t *)row.p};
-    t->result.position = u->next;
+    u->t->result.position = u->next;
     return true;
 }
 
@@ -258,6 +269,7 @@ static int visit_trash(struct undo *u, const struct row_fields *row, struct byte
     S3__Trash *trash;
 
     *is_last = row->stamp.time_ms / 1000 < u->since_s;
+    u->too_old += *is_last;
     if (*is_last)
         return 0;
     int rc = trash_decode(u->t, value, &trash);
@@ -303,8 +315,12 @@ static int scan(struct undo *u, enum row_type type)
             return rc;
         bool is_first = !bytes_eq(fields.key, u->key);
         u->t->result.existed = true;
-        if ((is_first && (rc = restore_choice(u, type)) != 0) || stops_at(u, row))
+        if (is_first && (rc = restore_choice(u, type)) != 0)
             return rc;
+        if (stops_at(u, row)) {
+            u->is_between_keys = is_first;
+            return 0;
+        }
         u->key = fields.key;
         rc = type == ROW_TRASH ? visit_trash(u, &fields, value, &is_last) : visit_version(u, &fields, value, is_first, &is_last);
         if (rc == 0 && is_last)
@@ -313,10 +329,143 @@ static int scan(struct undo *u, enum row_type type)
     return rc == DFS_ENOTFOUND ? restore_choice(u, type) : rc;
 }
 
+/* ---- the rest of the trash, through the garbage queue ---- */
+
+/* Whether the key has lost another null version since the time, and before that of this row. */
+static int find_earlier_loss(struct undo *u, struct bytes key, struct trash_stamp stamp, bool *is_found)
+{
+    struct s3_txn *t = u->t;
+    struct row_key from, prefix, end;
+    struct map_cursor *cursor;
+    struct row_fields fields;
+    struct bytes row, value;
+
+    *is_found = false;
+    row_of_trash(&from, ROW_TRASH, t->bucket_id, key, stamp);
+    int rc = map_scan(t->map, row_add_byte(&from, 0), row_after(&end, row_of_key_prefix(&prefix, ROW_TRASH, t->bucket_id, key)),
+                      &cursor);
+    while (rc == 0 && !*is_found && (rc = map_next(cursor, &row, &value)) == 0) {
+        struct arena arena = {0}; /* any number of markers may lie between the two */
+
+        rc = row_parse(row, &fields);
+        if (rc != 0 || fields.stamp.time_ms / 1000 < u->since_s)
+            return rc;
+        const S3__Trash *trash = arena_unpack(&arena, &s3__trash__descriptor, value);
+        if (trash == NULL || trash->object == NULL)
+            rc = DFS_ECORRUPT;
+        else
+            *is_found = trash->object->is_null && !trash->object->is_marker;
+        arena_release(&arena);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+static int restore_queued(struct undo *u, struct bytes key, struct trash_stamp stamp)
+{
+    struct row_key k;
+    struct bytes value;
+    S3__Trash *trash;
+    bool has_earlier_loss = false;
+    int rc = map_get(u->t->map, row_of_trash(&k, ROW_TRASH, u->t->bucket_id, key, stamp), &value);
+
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    rc = trash_decode(u->t, value, &trash);
+    if (rc != 0 || trash->object->is_marker)
+        return rc;
+    if (trash->object->is_null)
+        rc = find_earlier_loss(u, key, stamp, &has_earlier_loss);
+    return rc != 0 || has_earlier_loss ? rc : restore_from_trash(u, key, stamp, trash);
+}
+
+/* Whether the entry is that of a wanted row which the scan has not reached. */
+static bool is_left_to_queue(const struct undo *u, const S3__Garbage *garbage, struct trash_stamp stamp)
+{
+    struct bytes key = bytes_str(garbage->key), unvisited = bytes_of(u->next->row.data, u->next->row.len);
+    struct row_key k;
+
+    if (garbage->kind != S3__GARBAGE__KIND__TRASH || garbage->bucket != u->t->bucket_id || key.n > S3_KEY_MAX)
+        return false;
+    if (key.n < u->wanted.n || memcmp(key.p, u->wanted.p, u->wanted.n) != 0)
+        return false;
+    struct bytes row = row_of_trash(&k, ROW_TRASH, u->t->bucket_id, key, stamp);
+    int order = memcmp(row.p, unvisited.p, min_u64(row.n, unvisited.n));
+    return order > 0 || (order == 0 && row.n >= unvisited.n);
+}
+
+static int visit_entry(struct undo *u, struct trash_stamp stamp, struct bytes value)
+{
+    S3__Garbage *garbage;
+    int rc = s3_txn_decode(u->t, value, &s3__garbage__descriptor, &garbage);
+
+    if (rc != 0 || !is_left_to_queue(u, garbage, stamp))
+        return rc;
+    u->visited++;
+    return restore_queued(u, bytes_str(garbage->key), stamp);
+}
+
+/* It skips the entries that were added since it began, or it might never end, but not those that a wrong clock has dated in the
+ * future.  After an entry has missed a block, it still goes through the others, so that the map fetches their blocks together. */
+static int walk_queue(struct undo *u)
+{
+    struct s3_txn *t = u->t;
+    S3__Position *p = u->next;
+    struct row_key from, prefix, end;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    bool has_missed = false;
+    int rc = map_scan(t->map, row_of_pair(&from, ROW_GARBAGE, p->queue_ms, p->queue_number),
+                      row_after(&end, row_begin(&prefix, ROW_GARBAGE)), &cursor);
+
+    for (uint32_t entries = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; entries++) {
+        if (row.n != ROW_HEAD_BYTES + 8)
+            return DFS_ECORRUPT;
+        p->queue_ms = be64_get(row.p + 1);
+        p->queue_number = be64_get(row.p + ROW_HEAD_BYTES);
+        if (entries == CALL_ENTRIES || !has_room(u)) {
+            t->result.position = p;
+            break;
+        }
+        if (p->queue_ms > p->until_ms && p->queue_ms <= t->rows.date_ms)
+            rc = map_seek(cursor, row_of_number(&from, ROW_GARBAGE, t->rows.date_ms + 1));
+        else
+            rc = visit_entry(u, (struct trash_stamp){p->queue_ms, p->queue_number}, value);
+        has_missed |= rc == DFS_EAGAIN;
+        if (rc == DFS_EAGAIN)
+            rc = 0;
+    }
+    if (has_missed)
+        return DFS_EAGAIN;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+static int undo_trash(struct undo *u)
+{
+    S3__Position *p = u->next;
+
+    if (p->has_choice) /* an earlier release may have gone on with the scan */
+        p->queue_ms = p->queue_number = 0;
+    if (p->queue_ms == 0) {
+        int rc = scan(u, ROW_TRASH);
+
+        if (u->is_between_keys && u->too_old > u->visited / 4 * 3) {
+            p->queue_ms = min_u64(u->since_s, UINT64_MAX / 1000) * 1000;
+            p->until_ms = u->t->rows.date_ms;
+        }
+        return rc;
+    }
+    if (!u->is_prefix || p->row.len == 0)
+        return S3_INVALID_ARGUMENT;
+    int rc = walk_queue(u);
+    if (u->t->result.position == NULL)
+        *p = (S3__Position)S3__POSITION__INIT;
+    return rc;
+}
+
 static int undo_since(struct undo *u)
 {
     bool is_in_versions = u->next->row.len != 0 && u->next->row.data[0] == ROW_VERSION;
-    int rc = is_in_versions ? 0 : scan(u, ROW_TRASH);
+    int rc = is_in_versions ? 0 : undo_trash(u);
 
     return rc != 0 || u->t->result.position != NULL ? rc : scan(u, ROW_VERSION);
 }

@@ -83,6 +83,7 @@ static void plant(struct bytes key, struct bytes value)
 struct job_run {
     int (*job)(struct s3_txn *t, struct sweep_step *step);
     struct sweep_step before, after;
+    struct expiry_progress progress_before, progress_after;
 };
 
 static int run_job(struct s3_txn *t, void *arg)
@@ -91,6 +92,8 @@ static int run_job(struct s3_txn *t, void *arg)
 
     run->after = run->before;
     run->after.continues = false;
+    run->progress_after = run->progress_before;
+    run->after.sums = &run->progress_after;
     return run->job(t, &run->after);
 }
 
@@ -105,6 +108,7 @@ static unsigned run_pass(int (*job)(struct s3_txn *t, struct sweep_step *step), 
         memory_map.miss_at = 1 + steps % 7;
         assert_int_equal(rig_run(run_job, &run), 0);
         run.before = run.after;
+        run.progress_before = run.progress_after;
         assert_true(++steps < 10000);
     } while (run.after.continues);
     memory_map.miss_at = 0;
@@ -456,6 +460,40 @@ static void a_pass_expires_objects_and_uploads_once_a_day(void **state)
     assert_int_equal(rig_count(ROW_UPLOAD), 0);
 }
 
+/* Runs a pass in steps of 10 rows and 300 ms, or only so many steps.  Returns the number of those that have written. */
+static unsigned count_writing_steps(unsigned *steps)
+{
+    struct job_run run = {.job = expiry_step, .before = {.day_s = S3_DAY_S, .limit = 10, .continues = true}};
+    unsigned writing = 0, limit = *steps;
+
+    for (*steps = 0; *steps < limit && run.before.continues; ++*steps) {
+        assert_int_equal(rig_run(run_job, &run), 0);
+        run.before = run.after;
+        run.progress_before = run.progress_after;
+        writing += memory_map.writes != 0;
+        rig.now_ms += 300;
+    }
+    return writing;
+}
+
+static void a_pass_stores_its_position_once_a_second(void **state)
+{
+    S3__LifecycleRule *rule = new_rule("");
+    unsigned steps = 10;
+
+    (void)state;
+    for (unsigned i = 0; i < 195; i++)
+        put(numbered_key(i), 1);
+    rule->expiry_days = 9;
+    set_rule(rule);
+    assert_int_equal(count_writing_steps(&steps), 2);
+    steps = 100;
+    assert_int_equal(count_writing_steps(&steps), 3); /* the next holder goes on after the ninth step */
+    assert_int_equal(steps, 11);
+    assert_int_equal(count_writing_steps(&steps), 0);
+    assert_int_equal(steps, 1);
+}
+
 static void set_legal_hold(const char *key, uint64_t version)
 {
     S3__SetObject *set = RIG_NEW(set_object);
@@ -604,6 +642,51 @@ static void undo_restores_the_state_of_a_time(void **state)
     rig_sweep();
     rig_audit(true);
     assert_int_equal(retired_ids(), rig.next_chunk - 302);
+}
+
+#define OLD_KEYS 3000u
+
+static void undo_does_not_visit_older_trash(void **state)
+{
+    uint64_t other = rig_new_bucket("other", false);
+
+    (void)state;
+    for (unsigned i = 0; i < OLD_KEYS; i++) {
+        put(numbered_key(i), 1);
+        put(numbered_key(i), 2);
+    }
+    put("elsewhere", 2);
+    RIG_CALL(other, PUT_OBJECT, rig_put_message(numbered_key(2000), rig_part(0, 1, 2)));
+    uint64_t mistake_s = next_second();
+    rig_delete(other, numbered_key(2000), NULL, false);
+    delete_key("elsewhere");
+    for (unsigned i = 0; i < OLD_KEYS; i += 10) {
+        put(numbered_key(i), 3);
+        put(numbered_key(i), 4);
+        delete_key(numbered_key(i));
+        if (i % 20 == 0)
+            put(numbered_key(i), 5);
+    }
+    rig.now_ms += HOUR_MS; /* a wrong clock */
+    delete_key(numbered_key(OLD_KEYS - 1));
+    rig.now_ms -= HOUR_MS - 1000;
+
+    assert_int_equal(undo("dir/", mistake_s, true).done, OLD_KEYS / 10 + 1);
+    struct tally all = undo("dir/", mistake_s, false);
+    assert_int_equal(all.done, OLD_KEYS / 10 + 1);
+    assert_in_range(all.calls, 2, 8); /* a scan of all trash takes 16 */
+    for (unsigned i = 0; i < OLD_KEYS; i++)
+        assert_int_equal(size_of(numbered_key(i)), 2);
+    assert_true(size_of("elsewhere") == 0 && rig_get(other, numbered_key(2000), NULL)->error != S3_OK);
+    assert_int_equal(undo("dir/", mistake_s, false).done, 0);
+
+    rig_set_versioning(bucket, S3__VERSIONING__ENABLED);
+    uint64_t version = put(numbered_key(OLD_KEYS - 2), 6)->version;
+    mistake_s = next_second() + HOUR_MS / 1000;
+    rig.now_ms += HOUR_MS;
+    rig_delete(bucket, numbered_key(OLD_KEYS - 2), rig_version_id(false, version), false);
+    all = undo("dir/", mistake_s, false);
+    assert_true(all.done == 1 && all.calls == 2 && size_of(numbered_key(OLD_KEYS - 2)) == 6);
 }
 
 static void undo_without_a_time_reverts_the_last_change(void **state)
@@ -829,9 +912,11 @@ int main(void)
         TEST(readers_expire_and_never_drop_out),
         TEST(the_earliest_matching_rule_wins),
         TEST(a_pass_expires_objects_and_uploads_once_a_day),
+        TEST(a_pass_stores_its_position_once_a_second),
         TEST(old_versions_and_lone_markers_expire_unless_locked),
         TEST(a_corrupt_object_does_not_block_the_pass),
         TEST(undo_restores_the_state_of_a_time),
+        TEST(undo_does_not_visit_older_trash),
         TEST(undo_without_a_time_reverts_the_last_change),
         TEST(undo_in_a_versioned_bucket_loses_no_version),
         TEST(undo_respects_the_quota),
