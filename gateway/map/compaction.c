@@ -148,9 +148,9 @@ static struct lsm_span fill_next_table(const struct map *m, uint32_t number, uin
 }
 
 /* The tables of level 0 can only be compacted together. */
-static bool find_tombstones(struct map *m, uint32_t *level, struct lsm_span *upper)
+static bool find_tombstones(struct map *m, uint32_t first_level, uint32_t *level, struct lsm_span *upper)
 {
-    for (*level = 0; *level + 1 < LSM_LEVELS; ++*level) {
+    for (*level = first_level; *level + 1 < LSM_LEVELS; ++*level) {
         const struct lsm_level *l = &m->tree.levels[*level];
 
         for (*upper = (struct lsm_span){0, *level == 0 ? l->count : 1}; upper->first < l->count; upper->first += upper->count) {
@@ -164,11 +164,17 @@ static bool find_tombstones(struct map *m, uint32_t *level, struct lsm_span *upp
     return false;
 }
 
+/* Below level 0, tombstones come first.  A mass deletion keeps the levels over their sizes, and other tables are cheaper to move,
+ * so scans would have to pass all deleted rows until it has ended. */
 static bool choose(struct map *m, uint32_t *level, struct lsm_span *upper)
 {
-    *level = fullest_level(m);
-    if (*level == LSM_LEVELS)
-        return find_tombstones(m, level, upper);
+    uint32_t fullest = fullest_level(m);
+
+    if (fullest == LSM_LEVELS)
+        return find_tombstones(m, 0, level, upper);
+    if (fullest > 0 && find_tombstones(m, 1, level, upper))
+        return true;
+    *level = fullest;
     if (*level == 0)
         *upper = (struct lsm_span){0, m->tree.levels[0].count};
     else
