@@ -153,8 +153,11 @@ int tool_mirror(const struct file_tool_options *o, int argc, char **argv)
 
     if (why != NULL)
         return tool_usage("backup", why);
-    m.pins = (struct pin_set){
-        .masters = o->masters, .suffix = m.options.every_s != 0 ? PIN_SUFFIX_MIRROR : PIN_SUFFIX_POINTS, .timeout_ms = TIMEOUT_MS};
+    m.pins = (struct pin_set){.masters = o->masters,
+                              .suffix = m.options.every_s != 0 ? PIN_SUFFIX_MIRROR : PIN_SUFFIX_POINTS,
+                              .timeout_ms = TIMEOUT_MS,
+                              .check_file.dir = argv[0],
+                              .verifies = o->verify};
     m.reporter = (struct lag_reporter){.masters = o->masters, .every_s = m.options.every_s, .lock = PTHREAD_MUTEX_INITIALIZER};
     int status = points_main(&m.options, &hooks, argv[0]);
     lag_reporter_send(&m.reporter, &m.reporter.figures);

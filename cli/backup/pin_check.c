@@ -1,32 +1,61 @@
-/* Lists the needles of a checkpoint, and looks each one up in the backup. */
+/* Lists the needles that a checkpoint has gained since the last check, and looks each one up in the backup. */
 #include "cli/backup/pin_check.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "cli/journal/check.h"
 #include "cli/journal/pinned_map.h"
 #include "cli/s3/audit.h"
 #include "gateway/fs/store/rows.h"
+#include "gateway/map/new_tables.h"
+#include "gateway/nbd/vdisk/disk_manifest.h"
 #include "gateway/s3/store/rows.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/text/reporter.h"
+#include "volume/engine/backup/key_runs.h"
 
 #define MAP_MS_PER_GIB 1000u /* a block map is read in one step, so its timeout grows with the disk */
 #define MAP_MS_MAX     3600000u
+#define UNJOINED_RUNS  65536u /* that may be added to twice the joined ones before they are joined again */
 
 struct losses {
     struct backup_lookup *lookup;
     struct damaged_contents *damaged; /* or NULL */
     uint64_t missing, only_in_backup;
     uint32_t missing_volume, gone_volume; /* an example of each */
+
+    const struct checked_journal *checked;
+    struct key_runs found; /* beyond its needles */
+    size_t joined_count;   /* of `found`, when it was last joined */
+    struct fid last_blob;
 };
+
+static bool is_checked(const void *checked, const struct fid *fid)
+{
+    const struct checked_journal *j = checked;
+
+    return key_runs_have(&j->needles, fid->volume_id, fid->key);
+}
+
+static int note_found(struct losses *l, const struct fid *fid)
+{
+    if (l->found.count >= 2 * l->joined_count + UNJOINED_RUNS) {
+        key_runs_join(&l->found);
+        l->joined_count = l->found.count;
+    }
+    return key_runs_add(&l->found, fid, 1);
+}
 
 static int look_up(void *losses, const struct fid *fid)
 {
     struct losses *l = losses;
-    int rc = backup_lookup_find(l->lookup, fid);
 
+    if (is_checked(l->checked, fid))
+        return 0;
+    int rc = backup_lookup_find(l->lookup, fid);
+    if (rc == 0)
+        return note_found(l, fid);
     if (rc == DFS_ENOTFOUND) {
         l->missing++;
         l->missing_volume = fid->volume_id;
@@ -92,51 +121,107 @@ static int check_fs_row(void *losses, struct bytes key, struct bytes value)
     return rc;
 }
 
-static int check_content(struct journal_admin *a, const struct journal_root *root, const char *pin, struct losses *l)
+static int check_content(struct journal_admin *a, const struct root_read *read, struct losses *l)
 {
-    struct pinned_map map = {.admin = a, .journal_id = root->id};
+    struct pinned_map map = {.admin = a};
     struct needle_visitor visitor = {.visit = look_up, .arg = l};
+    int rc = map_manifest_of_new_tables(read->manifest, is_checked, l->checked, &map.manifest);
 
-    snprintf(map.pin, sizeof map.pin, "%s", pin);
-    if (root->kind == JOURNAL_KIND_FS)
-        return pinned_map_scan_type(&map, FS_ROW_NEEDLE, check_fs_row, l);
-    return pinned_map_scan(&map, visit_s3_row, &visitor);
+    if (rc != 0)
+        return journal_admin_fail(a, rc, "cannot read its rows: %s", dfs_err_text(rc));
+    if (read->root.kind == JOURNAL_KIND_FS)
+        rc = pinned_map_scan_type(&map, FS_ROW_NEEDLE, check_fs_row, l);
+    else
+        rc = pinned_map_scan(&map, visit_s3_row, &visitor);
+    needle_bytes_free(&map.manifest);
+    return rc;
 }
 
 /* ---- blocks, tables and snapshots ---- */
 
 /* A needle of a snapshot counts only if its volume is gone, because the snapshot may have been removed during the run. */
-static int check_snapshots(const struct journal_root *root, struct losses *l)
+static int check_snapshots(struct journal_admin *a, const struct journal_root *root, struct losses *l)
 {
     struct fid_list needles = {0};
     int rc = root_list_snapshots(root, &needles);
 
     fid_list_sort(&needles);
-    for (size_t i = 0; i < needles.count && rc == 0; i++)
-        if (backup_lookup_find(l->lookup, &needles.v[i]) != DFS_ENOTFOUND)
-            rc = look_up(l, &needles.v[i]);
+    for (size_t i = 0; i < needles.count && rc == 0; i++) {
+        const struct fid *fid = &needles.v[i];
+
+        if (backup_lookup_is_gone(l->lookup, fid->volume_id) && backup_lookup_find(l->lookup, fid) != DFS_ENOTFOUND)
+            rc = look_up(l, fid);
+    }
     free(needles.v);
-    return rc;
+    return rc == 0 ? 0 : journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
 }
 
-static int check_structure(struct journal_admin *a, const struct journal_root *root, const char *pin, struct losses *l)
+/* Takes the blobs up to the last checked one out of a disk's manifest.  Later blobs override earlier ones, so the rest maps every
+ * block that has changed, as the whole does.  A manifest that cannot be decoded stays, and fails when it is loaded. */
+static void drop_checked_blobs(struct bytes *manifest, struct losses *l)
+{
+    struct disk_manifest whole;
+    struct bytes encoded;
+    uint32_t checked_count = 0;
+
+    l->last_blob = (struct fid){0};
+    if (disk_manifest_decode(*manifest, &whole) != 0)
+        return;
+    for (uint32_t i = 0; i < whole.blob_count; i++) {
+        l->last_blob = whole.blobs[i].needle.stored.fid;
+        if (fid_equal(&l->last_blob, &l->checked->last_blob))
+            checked_count = i + 1;
+    }
+    if (checked_count > 0) {
+        struct disk_manifest rest = whole;
+
+        rest.blobs += checked_count;
+        rest.blob_count -= checked_count;
+        if (disk_manifest_encode(&rest, &encoded) == 0) {
+            needle_bytes_free(manifest);
+            *manifest = encoded;
+        }
+    }
+    disk_manifest_release(&whole);
+}
+
+static int check_structure(struct journal_admin *a, const struct journal_root *root, struct root_read *read, struct losses *l)
 {
     struct fid_list needles = {0};
     int rc = 0;
     uint32_t timeout_ms = a->timeout_ms;
 
-    if (!journal_kind_is_map(root->kind))
+    if (!journal_kind_is_map(root->kind)) {
         a->timeout_ms += (uint32_t)min_u64((root->usage.live_bytes >> 30) * MAP_MS_PER_GIB, MAP_MS_MAX);
-    int listed = journal_list_checkpoint(a, root->id, pin, &needles);
+        drop_checked_blobs(&read->manifest, l);
+    }
+    int listed = journal_list_checkpoint(a, read, &needles);
     a->timeout_ms = timeout_ms;
+    fid_list_sort(&needles);
     for (size_t i = 0; i < needles.count && rc == 0; i++)
         rc = look_up(l, &needles.v[i]);
     free(needles.v);
-    if (rc == 0)
-        rc = check_snapshots(root, l);
     if (rc != 0)
         return journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
     return listed;
+}
+
+/* ---- the check ---- */
+
+/* Sets *is_usable if no block and no table is missing. */
+static int check_checkpoint(struct journal_admin *a, const struct journal_root *root, const char *pin, struct losses *l,
+                            bool *is_usable)
+{
+    struct root_read read = {.id = root->id, .wants_manifest = true, .pin = pin};
+    int rc = journal_admin_read(a, &read);
+
+    if (rc == 0)
+        rc = check_structure(a, root, &read, l);
+    *is_usable = l->missing == 0;
+    if (rc == 0 && *is_usable && journal_kind_is_map(root->kind))
+        rc = check_content(a, &read, l);
+    root_read_release(&read);
+    return rc;
 }
 
 static void describe(struct journal_admin *a, const struct losses *l)
@@ -148,21 +233,39 @@ static void describe(struct journal_admin *a, const struct losses *l)
         journal_admin_fail(a, DFS_ENOVOLUME, "it needs volume %u, which only the backup still has", l->gone_volume);
 }
 
-uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, const char *pin, struct backup_lookup *lookup,
-                   struct damaged_contents *damaged)
+static uint32_t count_lost(struct journal_admin *a, const struct journal_root *root, const char *pin, struct losses *l)
 {
-    struct losses l = {.lookup = lookup, .damaged = damaged};
+    bool is_usable = true;
+    int rc = look_up(l, &root->manifest.fid);
 
-    int rc = look_up(&l, &root->manifest.fid);
-    if (rc == 0 && l.missing + l.only_in_backup > 0) { /* reading it would only time out */
-        describe(a, &l);
+    if (rc != 0) {
+        journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
         return LOST_STATE;
     }
-    if (check_structure(a, root, pin, &l) != 0)
+    if (l->missing + l->only_in_backup > 0) { /* reading it would only time out */
+        describe(a, l);
         return LOST_STATE;
-    bool is_usable = l.missing == 0;
-    if (is_usable && journal_kind_is_map(root->kind) && check_content(a, root, pin, &l) != 0)
+    }
+    if (!is_checked(l->checked, &root->manifest.fid) && check_checkpoint(a, root, pin, l, &is_usable) != 0)
         return LOST_STATE;
-    describe(a, &l);
-    return is_usable ? (uint32_t)min_u64(l.missing + l.only_in_backup, LOST_STATE - 1) : LOST_STATE;
+    if (check_snapshots(a, root, l) != 0)
+        return LOST_STATE;
+    describe(a, l);
+    return is_usable ? (uint32_t)min_u64(l->missing + l->only_in_backup, LOST_STATE - 1) : LOST_STATE;
+}
+
+uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, const char *pin, struct backup_lookup *lookup,
+                   struct checked_journal *checked, struct damaged_contents *damaged)
+{
+    struct losses l = {.lookup = lookup, .damaged = damaged, .checked = checked, .last_blob = checked->last_blob};
+    uint32_t lost = count_lost(a, root, pin, &l);
+
+    if (checked->needles.count == 0)
+        checked->full_check_s = clock_wall_s();
+    checked->last_blob = l.last_blob;
+    key_runs_join(&l.found);
+    if (lost != 0 || key_runs_unite(&checked->needles, &l.found) != 0)
+        checked_journal_clear(checked);
+    free(l.found.v);
+    return lost;
 }

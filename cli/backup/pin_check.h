@@ -1,8 +1,9 @@
 /* Verifies that a backup has every needle that a pinned journal names: blocks, tables, and the content of objects and files.  It
- * reads the checkpoint from the cluster, and only indexes from the backup.  Blocks; main thread. */
+ * reads what is new in the checkpoint from the cluster, and only indexes from the backup.  Blocks; main thread. */
 #ifndef DFS_CLI_BACKUP_PIN_CHECK_H
 #define DFS_CLI_BACKUP_PIN_CHECK_H
 
+#include "cli/backup/check_cache.h"
 #include "cli/backup/pin_compare.h"
 #include "cli/journal/journal_admin.h"
 #include "volume/engine/tools/tools.h"
@@ -11,9 +12,10 @@
 #define LOST_STATE UINT32_MAX
 
 /* Returns LOST_STATE, or the number of needles that the cluster has lost.  Unless that is 0, a->error has one line.  Adds the
- * damaged contents of a file system to `damaged`, unless that is NULL. */
+ * damaged contents of a file system to `damaged`, unless that is NULL.  The needles of `checked` count as present, and it gets
+ * those of this state, or is cleared after a loss. */
 uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, const char *pin, struct backup_lookup *lookup,
-                   struct damaged_contents *damaged);
+                   struct checked_journal *checked, struct damaged_contents *damaged);
 
 struct needle_visitor {
     int (*visit)(void *arg, const struct fid *fid);

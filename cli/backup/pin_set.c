@@ -15,8 +15,8 @@
 #include "net/sys/rand.h"
 #include "net/text/reporter.h"
 
-/* A check reads all metadata of a journal.  After its first run, a mirror therefore checks for about CHECK_MS at a time, and then
- * pauses for a multiple of the time that this took. */
+/* A check may read all metadata of a journal.  After its first run, a mirror therefore checks for about CHECK_MS at a time, and
+ * then pauses for a multiple of the time that this took. */
 #define CHECK_MS      2000u
 #define CHECK_PAUSE   100u
 #define RECHECK_PAUSE 10u
@@ -317,7 +317,8 @@ static void check_journal(struct pin_set *s, uint32_t index, const struct pin_te
 
     if (!can_check(p))
         return;
-    uint32_t lost = pin_check(&s->admin, &p->root, s->jobs[index].wanted, terms->lookup, has_points(s) ? NULL : &damaged);
+    uint32_t lost = pin_check(&s->admin, &p->root, s->jobs[index].wanted, terms->lookup, &s->cache.journals[index],
+                              has_points(s) ? NULL : &damaged);
     journal_holds_add(&p->holds, (struct point_hold){.journal_id = p->root.id, .point = terms->next_point, .lost = lost});
     p->is_checked = true;
     if (lost != 0)
@@ -359,6 +360,57 @@ static bool has_trouble(const struct pin_set *s)
         if (!p->is_gone && (!p->is_pinned || journal_holds_lost(&p->holds) != 0))
             return true;
     return false;
+}
+
+static uint64_t id_of_job(const void *jobs, size_t index)
+{
+    return ((const struct pin_job *)jobs)[index].reg.id;
+}
+
+/* Reduces the cache to what is true of the new states and the present volumes.  After a loss, all journals are checked in full. */
+static int advance_cache(struct pin_set *s, const struct pin_terms *terms)
+{
+    if (!s->has_cache && !s->verifies)
+        check_file_read(&s->check_file, &s->cache);
+    s->has_cache = true;
+    if (check_cache_align(&s->cache, s->count, id_of_job, s->jobs) != 0)
+        return console_error(s->console, "out of memory");
+    for (uint32_t i = 0; i < s->count; i++) {
+        const struct pinned_journal *p = &s->journals[i];
+
+        if (!can_check(p) || !p->has_previous_pin)
+            checked_journal_clear(&s->cache.journals[i]);
+        checked_journal_advance(&s->cache.journals[i], s->jobs[i].kept, &p->root, s->jobs[i].wanted);
+    }
+    if (!check_cache_holds(&s->cache, terms->lookup)) {
+        check_cache_clear(&s->cache);
+        s->next_check_ms = 0;
+    }
+    return 0;
+}
+
+/* A rollback to a snapshot revives needles, which no new blob need name if the disk has advanced without a check. */
+static bool may_revive_unchecked(const struct pin_set *s, uint32_t index)
+{
+    const struct pinned_journal *p = &s->journals[index];
+    bool has_advanced = strcmp(s->jobs[index].wanted, s->jobs[index].kept) != 0;
+
+    return has_advanced && !p->is_checked && !journal_kind_is_map(p->root.kind) && p->root.pins.count > 1;
+}
+
+/* Nothing is kept while a journal is damaged. */
+static void settle_cache(struct pin_set *s, const struct pin_terms *terms)
+{
+    bool has_damage = false;
+
+    for (uint32_t i = 0; i < s->count; i++) {
+        has_damage |= journal_holds_lost(&s->journals[i].holds) != 0;
+        if (may_revive_unchecked(s, i))
+            checked_journal_clear(&s->cache.journals[i]);
+    }
+    if (has_damage)
+        check_cache_clear(&s->cache);
+    check_cache_mark(&s->cache, terms->lookup);
 }
 
 /* A volume that is gone leaves the points only after all journals have been found whole without it. */
@@ -427,8 +479,12 @@ int pin_set_save(struct pin_set *s, const struct pin_terms *terms, struct pin_re
         s->next_recheck_ms = 0;
     s->had_error = terms->has_error;
     inherit_holds(s, terms);
-    if (!terms->holds_back)
+    if (!terms->holds_back) {
+        if (advance_cache(s, terms) != 0)
+            return 1;
         check_journals(s, terms);
+        settle_cache(s, terms);
+    }
     out->may_need_gone_volumes = terms->holds_back || has_trouble(s);
     for (uint32_t i = 0; i < s->count; i++) {
         out->may_need_gone_volumes |= can_check(&s->journals[i]);
@@ -484,6 +540,8 @@ void pin_set_end(struct pin_set *s, bool has_new_point)
 {
     if (!has_new_point)
         note_missing_point(s);
+    else if (s->has_cache)
+        check_file_write(&s->check_file, &s->cache);
     for (uint32_t i = 0; i < s->count; i++)
         plan_unpin(s, i, has_new_point);
     pin_jobs_run(&s->admin, s->id, s->jobs, s->count);
@@ -512,4 +570,5 @@ void pin_set_release(struct pin_set *s)
     for (uint32_t i = 0; i < s->list_count; i++)
         free(s->lists[i].runs.v);
     free(s->lists);
+    check_cache_release(&s->cache);
 }

@@ -4,6 +4,7 @@
 #ifndef DFS_CLI_BACKUP_PIN_SET_H
 #define DFS_CLI_BACKUP_PIN_SET_H
 
+#include "cli/backup/check_file.h"
 #include "cli/backup/pin_job.h"
 #include "cli/journal/needles.h"
 #include "volume/engine/tools/tools.h"
@@ -14,6 +15,8 @@ struct pin_set {
     const char *masters, *suffix; /* PIN_SUFFIX_MIRROR, PIN_SUFFIX_POINTS, or "" without points */
     uint32_t timeout_ms;
     char id[BACKUP_ID_CHARS + 1];
+    struct check_file check_file;
+    bool verifies; /* the first run does not rely on that file */
 
     struct journal_collections collections; /* after pin_set_begin() */
     bool keeps_all_pins;                    /* the caller sets it if it does not know which state it has stored */
@@ -30,6 +33,8 @@ struct pin_set {
     uint32_t list_count, list_cap;
     uint64_t next_check_ms, next_recheck_ms; /* for the journals that were last found whole, and for the others */
     uint32_t next_checked;
+    struct check_cache cache; /* during the checks of a run, it has one entry for each job */
+    bool has_cache;
     bool had_error; /* the last run has failed to pin or copy something, or has made no point */
 };
 

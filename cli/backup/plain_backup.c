@@ -44,6 +44,7 @@ static bool on_begin(void *arg, struct console *c, const char *dir, const char *
     struct saved_journals previous = {0};
 
     b->pins.console = c;
+    b->pins.check_file.dir = dir;
     snprintf(b->pins.id, sizeof b->pins.id, "%.*s", (int)BACKUP_ID_CHARS, id);
     snprintf(b->path, sizeof b->path, "%s/" SAVED_JOURNALS_NAME, dir);
     int rc = saved_journals_read(b->path, &previous);
@@ -112,7 +113,7 @@ static void on_close(void *arg)
 
 int tool_backup(const struct file_tool_options *o, int argc, char **argv)
 {
-    struct plain_backup b = {.pins = {.masters = o->masters, .suffix = "", .timeout_ms = TIMEOUT_MS}};
+    struct plain_backup b = {.pins = {.masters = o->masters, .suffix = "", .timeout_ms = TIMEOUT_MS, .verifies = o->verify}};
     const struct backup_hooks hooks = {
         .arg = &b, .begin = on_begin, .needs = on_needs, .end = on_end, .close = on_close, .save_policies = saved_policies_update};
 

@@ -80,7 +80,7 @@ static int add_table(void *arg, const struct journal_needle *needle)
 }
 
 /* Of a map it lists the tables, but not the needles that its rows name. */
-static int list_checkpoint(struct journal_admin *a, const struct root_read *read, struct fid_list *out)
+int journal_list_checkpoint(struct journal_admin *a, const struct root_read *read, struct fid_list *out)
 {
     if (!journal_kind_is_map(read->root.kind))
         return list_disk(a, read->manifest, out);
@@ -99,7 +99,7 @@ static int list_version(struct journal_admin *a, struct root_read *read, struct 
         journal_admin_fail(a, rc, "a list of its old needles is missing, so its pins cannot be verified");
     if (rc == 0 && root_list_pinned(root, &root->pins, out) != 0)
         rc = journal_admin_fail(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
-    return rc != 0 || !read->wants_manifest ? rc : list_checkpoint(a, read, out);
+    return rc != 0 || !read->wants_manifest ? rc : journal_list_checkpoint(a, read, out);
 }
 
 /* A holder may delete a checkpoint while it is read, so a failure counts only if the register has not changed since.  *out is
@@ -181,18 +181,6 @@ static int verify(struct journal_admin *a, const struct journal_register *reg)
     free(missing.v);
     free(unreadable.v);
     return status;
-}
-
-int journal_list_checkpoint(struct journal_admin *a, uint64_t id, const char *pin, struct fid_list *out)
-{
-    struct root_read read = {.id = id, .wants_manifest = true, .pin = pin};
-    int rc = journal_admin_read(a, &read);
-
-    if (rc == 0)
-        rc = list_checkpoint(a, &read, out);
-    fid_list_sort(out);
-    root_read_release(&read);
-    return rc;
 }
 
 static int check_all(struct journal_admin *a, const struct tool_options *o)

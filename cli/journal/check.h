@@ -4,7 +4,7 @@
 
 #include "cli/journal/needles.h"
 
-/* Lists the blocks or tables of a pin's checkpoint, sorted.  The caller frees out->v.  After a failure a->error has one line. */
-int journal_list_checkpoint(struct journal_admin *a, uint64_t id, const char *pin, struct fid_list *out);
+/* Lists the blocks or tables of the manifest in `read`.  The caller frees out->v.  After a failure a->error has one line. */
+int journal_list_checkpoint(struct journal_admin *a, const struct root_read *read, struct fid_list *out);
 
 #endif

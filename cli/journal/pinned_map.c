@@ -107,8 +107,10 @@ static int read_manifest(struct journal_admin *a, struct bytes manifest, struct 
 static int read_checkpoint(struct pinned_map *m, struct reader *r)
 {
     struct root_read read = {.id = m->journal_id, .wants_manifest = true, .pin = m->pin};
-    int rc = journal_admin_read(m->admin, &read);
 
+    if (m->manifest.n > 0)
+        return read_manifest(m->admin, m->manifest, r);
+    int rc = journal_admin_read(m->admin, &read);
     if (rc == 0)
         rc = read_manifest(m->admin, read.manifest, r);
     root_read_release(&read);

@@ -12,6 +12,7 @@ struct pinned_map {
     bool is_unused; /* the partition has not been created yet, so there is nothing to scan and no root */
     uint64_t journal_id;
     char pin[JOURNAL_NAME_MAX];
+    struct bytes manifest; /* borrowed; if it is not empty, it is read instead of the pin's */
 };
 
 /* Pins a checkpoint with every change that was acknowledged before the call.  Drops the pins of earlier checks, which were killed

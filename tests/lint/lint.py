@@ -74,6 +74,8 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'replica/file_listing',
     'tools/tools',
     'backup/backup_reader',
+    'backup/index_mark',
+    'backup/key_runs',
     'tools/choice',
     'injected_bugs',
     'damage_mark',

@@ -2,6 +2,8 @@
 #include "tests/unit/map/rig.h"
 
 #include "gateway/journal/state.h"
+#include "gateway/map/new_tables.h"
+#include "net/text/ascii.h"
 
 static struct holder holder;
 
@@ -833,6 +835,29 @@ static void deleted_ranges_give_their_space_back(void **state)
     assert_true(table_bytes() < before / 5);
 }
 
+/* As in a mass deletion of objects, whose rows in the trash overlap nothing in the next level. */
+static void tombstones_leave_a_large_level_first(void **state)
+{
+    const struct lsm_compaction *compaction = &holder.map->compaction;
+
+    (void)state;
+    change_rows(0, 1000, false);
+    flush(&holder);
+    cache->sizes.dense_tombstones = UINT32_MAX;
+    cache->sizes.level1_bytes = 1u << 20;
+    for (uint32_t i = 0; i < 1000; i += 100) {
+        change_rows(i, i + 100, true);
+        change_rows(2000 + i, 2100 + i, false);
+        flush(&holder);
+    }
+    cache->sizes = tiny_sizes;
+    holder.map->compaction.may_be_due = true;
+    lsm_compaction_step(holder.map);
+    assert_true(compaction->rewrite.is_running && compaction->level == 1);
+    assert_true(holder.map->tree.levels[1].v[compaction->upper.first]->tombstones > 0);
+    assert_int_equal(key_count(holder.map), 1000);
+}
+
 static void small_tables_do_not_cause_a_rewrite_of_level_1(void **state)
 {
     (void)state;
@@ -868,6 +893,100 @@ static void large_transactions_take_turns(void **state)
     for (size_t i = 0; i < ARRAY_LEN(scans); i++)
         RUN_UNTIL(scans[i].response == 26 - 8 * i);
     assert_int_equal(cache->bytes, 0);
+}
+
+/* ---- the tables that are new since an earlier checkpoint ---- */
+
+#define SOME_ROWS 1500u
+
+struct known_tables {
+    uint64_t keys[1000];
+    size_t count;
+};
+
+static int add_known(void *known, const struct journal_needle *table)
+{
+    struct known_tables *k = known;
+
+    assert_true(k->count < ARRAY_LEN(k->keys));
+    k->keys[k->count++] = table->fid.key;
+    return 0;
+}
+
+static bool is_known(const void *known, const struct fid *table)
+{
+    const struct known_tables *k = known;
+
+    for (size_t i = 0; i < k->count; i++)
+        if (k->keys[i] == table->key)
+            return true;
+    return false;
+}
+
+static int flag_rows(struct map_txn *t, void *flags)
+{
+    struct map_cursor *c;
+    struct bytes key, value;
+    uint64_t number;
+    int rc = map_scan(t, BYTES_LIT("row"), BYTES_NONE, &c);
+
+    while (rc == 0 && (rc = map_next(c, &key, &value)) == 0 && bytes_u64(bytes_of(key.p + 3, key.n - 3), &number))
+        ((bool *)flags)[number] = true;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* Flags the rows of the tables that are not known, and then makes the present ones known. */
+static void read_new_tables(struct known_tables *known, bool is_read[SOME_ROWS])
+{
+    struct lsm_buffer whole = {0};
+    struct bytes manifest;
+    struct map *part;
+
+    assert_int_equal(lsm_manifest_encode(&holder.map->tree, &whole), 0);
+    assert_int_equal(map_manifest_of_new_tables(bytes_of(whole.p, whole.n), is_known, known, &manifest), 0);
+    assert_int_equal(map_open_checkpoint(&holder.client, manifest, cache, &part), 0);
+    assert_int_equal(transact(part, flag_rows, is_read), 0);
+    map_free(part);
+    free((void *)(uintptr_t)manifest.p);
+    known->count = 0;
+    assert_int_equal(map_manifest_needles(bytes_of(whole.p, whole.n), add_known, known), 0);
+    lsm_buffer_release(&whole);
+}
+
+/* Every second round compacts a lower level without a flush, so that known tables hide the rows of new ones. */
+static void new_tables_have_all_new_rows_and_no_deleted_one(void **state)
+{
+    static struct known_tables known;
+    bool exists[SOME_ROWS] = {0}, was_read[SOME_ROWS] = {0};
+    uint32_t read_count = 0, existing_count = 0;
+    unsigned seed = 1;
+
+    (void)state;
+    cache->sizes.dense_tombstones = UINT32_MAX;
+    for (uint32_t round = 0; round < 120; round++) {
+        uint32_t first = (uint32_t)rand_r(&seed) % (SOME_ROWS - 150);
+        bool deletes = rand_r(&seed) % 3 == 0;
+        bool is_read[SOME_ROWS] = {0};
+
+        cache->sizes.level_ratio = round % 2 == 0 ? 100 : 2;
+        if (round % 2 == 0) {
+            change_rows(first, first + 150, deletes);
+            memset(exists + first, !deletes, 150);
+            memset(was_read + first, false, 150);
+            flush(&holder);
+        }
+        holder.map->compaction.may_be_due = true;
+        lsm_wake(holder.map);
+        RUN_UNTIL(is_quiet(holder.map));
+        read_new_tables(&known, is_read);
+        for (uint32_t i = 0; i < SOME_ROWS; i++) {
+            was_read[i] |= is_read[i];
+            assert_int_equal(was_read[i], exists[i]);
+            read_count += is_read[i];
+            existing_count += exists[i];
+        }
+    }
+    assert_true(read_count < existing_count / 2);
 }
 
 /* ---- the end ---- */
@@ -925,7 +1044,9 @@ int main(void)
         TEST(a_large_record_from_before_the_store_was_full_blocks_no_delete),
         TEST(a_corrupt_block_is_read_again_and_then_reported),
         TEST(a_scan_passes_deleted_keys_once),
+        TEST(new_tables_have_all_new_rows_and_no_deleted_one),
         TEST(deleted_ranges_give_their_space_back),
+        TEST(tombstones_leave_a_large_level_first),
         TEST(small_tables_do_not_cause_a_rewrite_of_level_1),
         TEST(large_transactions_take_turns),
         TEST(a_map_can_end_in_every_state),

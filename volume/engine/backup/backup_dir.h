@@ -3,6 +3,7 @@
  *   dfs.backup           the cluster that was backed up, and its highest ids
  *   dfs.journals         the saved journals, if the cluster has any; it belongs to struct backup_hooks
  *   dfs.policies         the collections' policies, if there are any; it belongs to those hooks too
+ *   dfs.checked          a cache of the needles that the journals were found to have here; likewise
  *   dfs.points/          the recovery points (point_file.h), if it has any; each has its own journals and policies
  *   B.dat, B.idx, B.vif  a volume, copied from one of its replicas
  *   B.backup             its metadata: the verified lengths and the source.  Without this file the volume does not exist

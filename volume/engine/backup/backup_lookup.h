@@ -1,9 +1,10 @@
-/* Looks up needles in the volumes that a run has just copied.  It keeps 8 bytes for each live needle of the volumes that it was
- * asked about.  tools.h has the lookup itself.  Main thread. */
+/* Looks up needles in the volumes that a run has just copied.  It reads an index from its end, only as far as it must, and keeps 8
+ * bytes for each live needle there.  tools.h has the lookup itself.  Main thread. */
 #ifndef DFS_VOLUME_ENGINE_BACKUP_BACKUP_LOOKUP_H
 #define DFS_VOLUME_ENGINE_BACKUP_BACKUP_LOOKUP_H
 
 #include "volume/engine/backup/backup_dir.h"
+#include "volume/engine/backup/index_mark.h"
 
 /* The caller zeroes it and sets `dir`, whose list of volumes must not change until the release. */
 struct backup_lookup {

@@ -20,13 +20,13 @@ static int decode_index(struct live_records *r, const uint8_t *raw, size_t raw_b
 {
     const struct backup_volume *n = r->volume;
 
-    r->index_crc = crc32c(0, raw, raw_bytes);
+    r->index_crc = crc32c(r->index_crc, raw, raw_bytes);
     r->is_index_changed = n->has_crc != 0 && r->index_crc != n->crc[ARRIVAL_IDX];
     r->offset_width = (unsigned)n->offset_width;
     if (r->offset_width != 4 && r->offset_width != 5) /* SeaweedFS has not reported it */
         r->offset_width = idx_guess_width(bytes_of(raw, raw_bytes), r->sb.version, n->bytes[ARRIVAL_DAT]) == 5 ? 5 : 4;
     size_t row_bytes = idx_row_bytes(r->offset_width);
-    r->count = (size_t)n->bytes[ARRIVAL_IDX] / row_bytes;
+    r->count = (size_t)(n->bytes[ARRIVAL_IDX] - r->skipped_bytes) / row_bytes;
     r->rows = calloc(r->count + 1, sizeof *r->rows);
     if (r->rows == NULL)
         return DFS_ENOMEM;
@@ -46,21 +46,37 @@ static int read_index(struct live_records *r, int fd)
     bytes = min_u64(bytes, file_bytes);
     if (bytes < r->volume->bytes[ARRIVAL_IDX])
         return DFS_ESHORT;
+    bytes -= r->skipped_bytes;
     uint8_t *raw = malloc((size_t)bytes + 1);
     if (raw == NULL)
         return DFS_ENOMEM;
-    rc = disk_read(fd, raw, (size_t)bytes, 0, NULL);
+    rc = disk_read(fd, raw, (size_t)bytes, r->skipped_bytes, NULL);
     if (rc == 0)
         rc = decode_index(r, raw, (size_t)bytes);
     free(raw);
     return rc;
 }
 
+static bool begins_entry(const struct backup_volume *n, uint64_t pos)
+{
+    if (n->offset_width != 4 && n->offset_width != 5)
+        return pos == 0;
+    return pos <= n->bytes[ARRIVAL_IDX] && pos % idx_row_bytes((unsigned)n->offset_width) == 0;
+}
+
 int live_records_open(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n)
+{
+    return live_records_open_tail(r, s, n, 0, 0);
+}
+
+int live_records_open_tail(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n,
+                           uint64_t skipped_bytes, uint32_t skipped_crc)
 {
     int idx_fd = -1;
 
-    *r = (struct live_records){.volume = n, .dat_fd = -1};
+    *r = (struct live_records){.volume = n, .dat_fd = -1, .skipped_bytes = skipped_bytes, .index_crc = skipped_crc};
+    if (!begins_entry(n, skipped_bytes))
+        return DFS_EINVAL;
     int rc = backup_dir_read_file(s, n, ARRIVAL_DAT, &r->dat_fd);
     if (rc == 0)
         rc = superblock_read(r->dat_fd, &r->sb);

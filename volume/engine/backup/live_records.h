@@ -16,7 +16,8 @@ struct live_records {
     struct superblock sb;
     int dat_fd;
     unsigned offset_width;
-    struct idx_row *rows; /* the index, up to volume->bytes */
+    uint64_t skipped_bytes; /* at the start of the index */
+    struct idx_row *rows;   /* the rest of it, up to volume->bytes */
     size_t count;
     uint32_t index_crc;
     bool is_index_changed; /* since the backup wrote it */
@@ -32,6 +33,10 @@ typedef int live_records_append_fn(void *arg, enum arrival_file file, struct byt
 
 /* Reads the superblock and the index.  The volume is borrowed.  DFS_ESHORT, DFS_ENOMEM, or an error of the disk.  Always close. */
 int live_records_open(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n);
+/* The same without the first bytes of the index, whose CRC counts as `skipped_crc`.  DFS_EINVAL: they are no whole number of its
+ * entries, or the width of these is not known. */
+int live_records_open_tail(struct live_records *r, const struct backup_dir *s, const struct backup_volume *n,
+                           uint64_t skipped_bytes, uint32_t skipped_crc);
 void live_records_close(struct live_records *r);
 /* Opens and marks a volume for a restore.  Returns false if its files should be copied as they are, because they are damaged or
  * have little that is dead.  Always close. */

@@ -6,6 +6,7 @@
 #include "net/health/advice.h"
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
+#include "volume/engine/backup/index_mark.h"
 #include "volume/engine/backup/point_dir.h"
 #include "volume/engine/backup/restore_source.h"
 #include "volume/engine/backup/restore_target.h"
@@ -136,8 +137,9 @@ static int remove_if_of_backup(const char *name, void *dir)
     struct bytes base, collection;
     const char *suffix = strrchr(name, '.');
     uint32_t id;
-    bool is_of_backup =
-        strcmp(name, backup_saved_names[SAVED_JOURNALS]) == 0 || strcmp(name, backup_saved_names[SAVED_POLICIES]) == 0;
+    bool is_of_backup = strcmp(name, backup_saved_names[SAVED_JOURNALS]) == 0 ||
+                        strcmp(name, backup_saved_names[SAVED_POLICIES]) == 0 ||
+                        strncmp(name, BACKUP_CHECKED_NAME, strlen(BACKUP_CHECKED_NAME)) == 0;
 
     if (suffix != NULL && (strcmp(suffix, BACKUP_META_SUFFIX) == 0 || strncmp(suffix, ".next-", strlen(".next-")) == 0))
         is_of_backup = name_strip_suffix(bytes_str(name), suffix, &base) && volume_base_parse(base, &collection, &id) == 0;
