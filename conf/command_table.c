@@ -278,7 +278,7 @@ const struct command command_table[CMD_COUNT] = {
                      .mixed = true},
     [CMD_FS_SET] = {.name = "fs set",
                     .args = "NAME[/DIR]",
-                    .summary = "change the quotas of a file system",
+                    .summary = "change the quotas or the collection of a file system",
                     .example = "dfs fs set home -quota 2t -files 10000000",
                     .group = GROUP_FILE_SYSTEMS,
                     .mixed = true},

@@ -856,6 +856,8 @@ const struct option option_table[] = {
      NULL},
     {"files", NULL, IN(FS_CREATE) | IN(FS_SET) | IN(FS_CLONE), OPTION_U64, TOOL(quota_files), 0, 0, 0, NULL, "0", NULL,
      "Limit for the number of files, directories and other inodes; 0 means none. If omitted, the limit is kept.", NULL},
+    {"collection", NULL, IN(FS_CREATE) | IN(FS_SET) | IN(FS_CLONE), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",
+     "Collection for new data, such as fs@fast. With none, a subvolume follows its file system. A clone inherits it.", NULL},
     {"format", NULL, IN(FS_CREATE) | IN(FS_SET), OPTION_U32, TOOL(fs_format), 0, 0, 2, NULL, "0", NULL,
      "Format 1, which release 0.3.0 can serve, or 2, which is permanent. With 0, a new file system gets 2 if all gateways know it.",
      NULL},

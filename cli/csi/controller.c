@@ -7,6 +7,7 @@
 #include "cli/csi/access.h"
 #include "cli/csi/clone_queue.h"
 #include "cli/csi/identity.h"
+#include "cli/fs/fs_placement.h"
 #include "cli/fs/unfinished_clone.h"
 #include "cli/restore/clone.h"
 #include "needle/check.h"
@@ -112,11 +113,26 @@ static enum grpc_status check_quotas(struct csi_op *op)
     return GRPC_OK;
 }
 
+static enum grpc_status check_collection(struct csi_op *op)
+{
+    int rc = fs_placement_check(&op->admin, op->spec.collection);
+
+    if (rc == EINVAL)
+        return csi_fail(op->call, GRPC_INVALID_ARGUMENT, "the parameter collection: %s", op->admin.client.admin.error);
+    return csi_op_status(op, rc);
+}
+
+static enum grpc_status reject_other_collection(struct csi_op *op)
+{
+    return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists with another collection", op->spec.id);
+}
+
 static enum grpc_status create_empty(struct csi_op *op)
 {
     struct volume_spec *spec = &op->spec;
-    Fs__CreateSubvolume *create = FS_MESSAGE(CreateSubvolume, create_subvolume, .name = spec->subvolume, .mode = spec->mode,
-                                             .quota_bytes = spec->quota_bytes, .quota_files = spec->quota_files);
+    Fs__CreateSubvolume *create =
+        FS_MESSAGE(CreateSubvolume, create_subvolume, .name = spec->subvolume, .mode = spec->mode, .quota_bytes = spec->quota_bytes,
+                   .quota_files = spec->quota_files, .collection = fs_collection_for_call(spec->collection));
     enum grpc_status status = csi_op_call(op, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create));
 
     if (status == GRPC_OK)
@@ -125,6 +141,8 @@ static enum grpc_status create_empty(struct csi_op *op)
         return status;
     if (op->subvolume->origin > FS__ORIGIN__ORIGIN_EMPTY)
         return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists, and is a clone", spec->id);
+    if (strcmp(create->collection, fs_named_collection(op->subvolume->placement)) != 0)
+        return reject_other_collection(op);
     return reply_with_volume(op, spec->id);
 }
 
@@ -165,7 +183,8 @@ static enum grpc_status create_clone(struct csi_op *op)
                                     .sets_quota = true,
                                     .sets_files = true,
                                     .quota_bytes = spec->quota_bytes,
-                                    .quota_files = spec->quota_files};
+                                    .quota_files = spec->quota_files,
+                                    .collection = spec->collection};
     int rc = clone_prepare(&op->admin, op->entry, &request, &op->subvolume);
 
     if (rc == ENOSPC || rc == EDQUOT)
@@ -176,6 +195,8 @@ static enum grpc_status create_clone(struct csi_op *op)
 
     if (status != GRPC_OK)
         return status;
+    if (clone_has_other_collection(&request, op->subvolume))
+        return reject_other_collection(op);
     rc = rc == EALREADY ? clone_queue_cancel(op) : clone_queue_await(op);
     if (rc == ENOSPC || rc == EDQUOT)
         return abandon_clone(op);
@@ -204,6 +225,10 @@ static int find_claim(struct csi_op *op)
 
 static enum grpc_status create_writable(struct csi_op *op)
 {
+    enum grpc_status status = check_collection(op);
+
+    if (status != GRPC_OK)
+        return status;
     int rc = find_claim(op);
 
     if (rc != 0)

@@ -102,9 +102,12 @@ static enum grpc_status apply_parameter(struct csi_call *call, const char *key, 
         is_valid = bytes_u64(bytes_str(value), &spec->iops) && spec->iops <= UINT32_MAX;
     } else if (strcmp(key, "mode") == 0) {
         is_valid = parse_mode(value, &spec->mode);
+    } else if (strcmp(key, "collection") == 0) {
+        is_valid = strlen(value) < sizeof spec->collection;
+        snprintf(spec->collection, sizeof spec->collection, "%s", value);
     } else if (!is_reserved(key)) {
-        return csi_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter '%.100s'; there are fileSystem, files, mode, rate and iops",
-                        key);
+        return csi_fail(call, GRPC_INVALID_ARGUMENT,
+                        "unknown parameter '%.100s'; there are collection, fileSystem, files, mode, rate and iops", key);
     }
     if (!is_valid)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the parameter %s cannot be '%.100s'; see `man dfs-csi`", key, value);

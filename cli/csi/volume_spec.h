@@ -20,6 +20,7 @@ struct volume_spec {
     uint64_t quota_bytes, quota_files;    /* to be set; 0: none */
     uint64_t rate_bytes, iops;            /* likewise */
     uint32_t mode;
+    char collection[JOURNAL_NAME_MAX]; /* as a value of -collection; the controller checks it */
 };
 
 /* All may fail with GRPC_INVALID_ARGUMENT.  This one sets all fields.  The same request always gives the same id, in every

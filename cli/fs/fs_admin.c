@@ -55,6 +55,8 @@ static bool is_complete(const Fs__Call *call, const Fs__Result *r)
     case FS__CALL__OP_REMOVE_SUBVOLUME:
     case FS__CALL__OP_RESTORE_SUBVOLUME:
         return r->error != 0 || r->n_subvolumes == 1;
+    case FS__CALL__OP_SET_COLLECTION:
+        return r->error != 0 || r->n_subvolumes == (call->set_collection->subvolume != 0);
     case FS__CALL__OP_LIST_SUBVOLUMES:
         return !r->has_more || r->n_subvolumes != 0;
     case FS__CALL__OP_LIST_CLIENTS:
@@ -250,21 +252,19 @@ int fs_admin_list_keys(struct fs_admin *a, const Fs__Entry *entry, uint64_t subv
     return rc;
 }
 
-int fs_admin_highest_format(struct fs_admin *a, uint32_t *out)
+int fs_admin_check_gateways(struct fs_admin *a, Fs__Result **out)
 {
     Fs__Call *call = FS_CALL(CHECK_GATEWAYS, check_gateways, FS_MESSAGE(CheckGateways, check_gateways));
-    Fs__Result *result;
 
-    *out = FS_FORMAT_1;
     for (uint32_t waited_ms = 0; waited_ms < GATEWAYS_WAIT_MS; waited_ms += POLL_MS) {
-        int rc = fs_admin_call(a, NULL, call, &result);
+        int rc = fs_admin_call(a, NULL, call, out);
 
-        if (rc != 0)
-            return rc == ENOSYS ? 0 : rc;
-        if (!result->has_more) {
-            *out = (uint32_t)min_u64(result->format, FS_FORMAT_2);
+        if (rc == ENOSYS) {
+            (*out)->format = FS_FORMAT_1;
             return 0;
         }
+        if (rc != 0 || !(*out)->has_more)
+            return rc;
         clock_sleep_ms(POLL_MS);
     }
     return fs_admin_fail(a, DFS_ETIMEOUT, "cannot tell which gateways are running; see `dfs status`");

@@ -45,8 +45,8 @@ int fs_admin_each_subvolume(struct fs_admin *a, const Fs__Entry *entry, const ch
 /* Both collect all pages in `out`: its `clients` or its `keys`.  With a subvolume other than 0, only its own. */
 int fs_admin_list_clients(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out);
 int fs_admin_list_keys(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out);
-/* The highest format that all running gateways can hold.  It takes a few seconds after a takeover of the list. */
-int fs_admin_highest_format(struct fs_admin *a, uint32_t *out);
+/* What all running gateways can do, as the result of CheckGateways.  It takes a few seconds after a takeover of the list. */
+int fs_admin_check_gateways(struct fs_admin *a, Fs__Result **out);
 /* Changes the owner of one inode. */
 int fs_admin_set_owner(struct fs_admin *a, const Fs__Entry *entry, uint64_t inode, uint32_t uid, uint32_t gid);
 /* Frees the entry's name, after its partition has reported the file system as removed. */

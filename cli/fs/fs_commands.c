@@ -11,6 +11,7 @@
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_check.h"
 #include "cli/fs/fs_keys.h"
+#include "cli/fs/fs_placement.h"
 #include "cli/fs/fs_snapshots.h"
 #include "cli/fs/fs_subvolumes.h"
 #include "cli/fs/fs_usage.h"
@@ -50,6 +51,7 @@ static struct fs_usage usage_of(const Fs__Entry *entry, const Fs__FileSystem *fs
                              .removed_ms = fs->removed_ms,
                              .quota_bytes = fs->quota_bytes,
                              .quota_files = fs->quota_files,
+                             .placement = fs->placement,
                              .counters = c};
 }
 
@@ -159,11 +161,13 @@ static int try_to_create(struct fs_admin *a, const char *name, Fs__CreateFileSys
 /* Checks that all gateways can hold the format, and replaces 0 by the highest that they can. */
 static int choose_format(struct fs_admin *a, uint32_t *format)
 {
-    uint32_t highest;
-    int rc = fs_admin_highest_format(a, &highest);
+    Fs__Result *gateways;
+    int rc = fs_admin_check_gateways(a, &gateways);
 
     if (rc != 0)
         return rc;
+    uint32_t highest = (uint32_t)min_u64(gateways->format, FS_FORMAT_2);
+
     if (*format > highest)
         return fs_admin_fail(a, ENOSYS,
                              "a gateway of an older release is running: upgrade all of them before using format %" PRIu32, *format);
@@ -213,7 +217,11 @@ static int create_file_system(struct command_run *run)
 
     run->admin.client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     run->admin.first_start_ms = (uint32_t)min_u64(run->options->timeout_ms, FIRST_START_MS);
-    int rc = fs_create(&run->admin, run->name, create);
+    create->collection = fs_collection_for_call(run->options->collection);
+    int rc = fs_placement_check(&run->admin, create->collection);
+
+    if (rc == 0)
+        rc = fs_create(&run->admin, run->name, create);
     if (rc == 0 && run->options->enables_acls)
         rc = enable_acls(run);
     if (rc != 0)
@@ -234,21 +242,38 @@ static int by_name_and_age(const void *a, const void *b)
     return order != 0 ? order : order_by_u64(&x->id, &y->id);
 }
 
-static void add_unavailable(struct command_run *run, struct table *t, size_t columns, const Fs__Entry *entry)
+static void add_unavailable(struct command_run *run, struct table *t, const Fs__Entry *entry)
 {
-    run->status = tool_complain(command_table[CMD_FS_LS].name, "'%s': %s", entry->name, run->admin.client.admin.error);
     jsonw_object(&run->json);
     jsonw_put_str(&run->json, "Name", entry->name);
     jsonw_put_str(&run->json, "State", "unavailable");
     jsonw_put_u64(&run->json, "Partition", entry->partition);
     jsonw_object_end(&run->json);
-    for (size_t i = 0; i < columns && !run->options->json; i++)
+    for (size_t i = 0; i < t->column_count && !run->options->json; i++)
         table_text(t, i == 0 ? entry->name : i == 1 ? "unavailable" : "");
+}
+
+/* Sets an element of `found` for each entry, to NULL after an error message.  Returns whether any names a collection. */
+static bool get_listed(struct command_run *run, const Fs__Result *list, Fs__Result **found)
+{
+    bool has_collections = false;
+
+    for (size_t i = 0; i < list->n_file_systems; i++) {
+        const Fs__Entry *entry = list->file_systems[i];
+
+        if (fs_admin_get_file_system(&run->admin, entry, &found[i]) == 0) {
+            has_collections |= fs_named_collection(found[i]->file_system->placement)[0] != '\0';
+            continue;
+        }
+        found[i] = NULL;
+        run->status = tool_complain(command_table[CMD_FS_LS].name, "'%s': %s", entry->name, run->admin.client.admin.error);
+    }
+    return has_collections;
 }
 
 static int list_file_systems(struct command_run *run)
 {
-    Fs__Result *list, *found;
+    Fs__Result *list;
     struct table table;
     int rc = fs_admin_list_entries(&run->admin, &list);
 
@@ -256,13 +281,18 @@ static int list_file_systems(struct command_run *run)
         return rc;
     if (list->n_file_systems > 1)
         qsort(list->file_systems, list->n_file_systems, sizeof(Fs__Entry *), by_name_and_age);
-    fs_usage_begin_table(&table);
+    Fs__Result **results = arena_array(&run->admin.arena, list->n_file_systems, sizeof(Fs__Result *));
+
+    if (results == NULL)
+        return out_of_memory(run);
+    fs_usage_begin_table(&table, get_listed(run, list, results));
     jsonw_put_array(&run->json, "FileSystems");
     for (size_t i = 0; i < list->n_file_systems; i++) {
         const Fs__Entry *entry = list->file_systems[i];
+        const Fs__Result *found = results[i];
 
-        if (fs_admin_get_file_system(&run->admin, entry, &found) != 0) {
-            add_unavailable(run, &table, FS_USAGE_COLUMNS, entry);
+        if (found == NULL) {
+            add_unavailable(run, &table, entry);
             continue;
         }
         if (entry->removed_ms != 0 && found->file_system->state == FS__STATE__SWEPT)
@@ -301,14 +331,24 @@ static int set_owner(struct command_run *run)
     return rc != 0 ? rc : fs_admin_set_owner(&run->admin, entry, FS_ROOT_ID, run->uid, run->gid);
 }
 
+static int set_collection(struct command_run *run)
+{
+    Fs__Entry *entry;
+    int rc = fs_admin_get_entry(&run->admin, run->name, &entry);
+
+    if (rc != 0)
+        return rc;
+    return fs_placement_set(&run->admin, entry, NULL, run->options->collection);
+}
+
 static int change_file_system(struct command_run *run)
 {
     const struct tool_options *o = run->options;
     Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .sets_bytes = o->sets_quota, .bytes = o->quota_bytes,
                                    .sets_files = o->sets_files, .files = o->quota_files);
-    int rc = 0;
+    int rc = fs_placement_check(&run->admin, o->collection);
 
-    if (wanted_format(o) != 0)
+    if (rc == 0 && wanted_format(o) != 0)
         rc = set_format(run);
     if (rc == 0 && o->enables_acls)
         rc = enable_acls(run);
@@ -316,6 +356,8 @@ static int change_file_system(struct command_run *run)
         rc = call_named(run, FS_CALL(SET_QUOTA, set_quota, set), NULL);
     if (rc == 0 && o->owner[0] != '\0')
         rc = set_owner(run);
+    if (rc == 0 && o->collection[0] != '\0')
+        rc = set_collection(run);
     return rc != 0 ? rc : show_file_system(run);
 }
 
@@ -367,6 +409,7 @@ static void put_client(struct jsonw *w, const Fs__Client *c)
     jsonw_put_str(w, "MountPoint", c->mount_point);
     jsonw_put_bool(w, "ReadOnly", c->is_read_only);
     jsonw_put_bool(w, "EnforcesAcls", c->enforces_acls);
+    jsonw_put_bool(w, "KnowsCollections", c->knows_collections);
     if (c->key != 0)
         jsonw_put_printf(w, "Key", FS_KEY_ID_FORMAT, c->key);
     jsonw_put_bool(w, "HasLocks", c->has_locks);
@@ -535,8 +578,8 @@ int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char
         return tool_usage(tool, "-rate and -iops apply only to a subvolume, such as home/alice");
     bool sets_amount = o->sets_quota || o->sets_files || limit_is_given(o);
 
-    if (cmd == CMD_FS_SET && !sets_amount && o->owner[0] == '\0' && wanted_format(o) == 0)
-        return tool_usage(tool, "there is nothing to set: give -quota, -files, -rate, -iops, -owner, -format or -acl");
+    if (cmd == CMD_FS_SET && !sets_amount && o->owner[0] == '\0' && o->collection[0] == '\0' && wanted_format(o) == 0)
+        return tool_usage(tool, "there is nothing to set: give -quota, -files, -rate, -iops, -owner, -collection, -format or -acl");
     if (o->enables_acls && o->fs_format == FS_FORMAT_1)
         return tool_usage(tool, "-acl needs format 2");
     if (run.subvolume[0] == '\0' && argc == sub->words)

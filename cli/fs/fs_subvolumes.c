@@ -3,6 +3,7 @@
 
 #include "cli/admin/limit_options.h"
 #include "cli/admin/tool_run.h"
+#include "cli/fs/fs_placement.h"
 #include "cli/fs/fs_snapshots.h"
 #include "cli/fs/fs_usage.h"
 #include "cli/fs/unfinished_clone.h"
@@ -23,6 +24,7 @@ static struct fs_usage usage_of(const Fs__Subvolume *s)
                              .quota_bytes = s->quota_bytes,
                              .quota_files = s->quota_files,
                              .limit = {s->rate_bytes, s->iops},
+                             .placement = s->placement,
                              .counters = s->counters};
 }
 
@@ -46,9 +48,16 @@ int subvolume_show(struct command_run *run)
     fs_usage_put(&run->json, usage_of(s));
     if (run->options->json)
         return fs_snapshots_describe(&run->admin, entry, s, &run->json, false);
+    struct fs_usage usage = usage_of(s);
+    Fs__Result *found;
+
+    rc = fs_admin_get_file_system(&run->admin, entry, &found);
+    if (rc != 0)
+        return rc;
+    usage.inherited = fs_named_collection(found->file_system->placement);
     printf("subvolume '%s/%s'\n", run->name, s->name);
     printf("  %-10s %s\n", "created", phrase_time(s->created_ms / 1000).text);
-    fs_usage_print(usage_of(s));
+    fs_usage_print(usage);
     return fs_snapshots_describe(&run->admin, entry, s, &run->json, true);
 }
 
@@ -78,6 +87,9 @@ int subvolume_create(struct command_run *run)
     Fs__Result *result;
     int rc = fs_admin_get_entry(&run->admin, run->name, &entry);
 
+    create->collection = fs_collection_for_call(run->options->collection);
+    if (rc == 0)
+        rc = fs_placement_check(&run->admin, create->collection);
     if (rc != 0)
         return rc;
     rc = fs_admin_call(&run->admin, entry, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), &result);
@@ -90,6 +102,8 @@ int subvolume_create(struct command_run *run)
         return rc;
     if (result->existed)
         return fs_admin_fail(&run->admin, EEXIST, "the subvolume '%s/%s' already exists", run->name, run->subvolume);
+    if (create->collection[0] != '\0')
+        fs_placement_warn_of_mounts(&run->admin, entry, result->subvolumes[0]);
     fs_usage_put(&run->json, usage_of(result->subvolumes[0]));
     if (!run->options->json)
         printf("created the subvolume '%s/%s'; `dfs fs key new %s/%s` makes a key for it alone\n", run->name, run->subvolume,
@@ -115,11 +129,14 @@ int subvolumes_list(struct command_run *run)
 {
     struct subvolume_table t = {.run = run};
     Fs__Entry *entry;
+    Fs__Result *found;
     int rc = fs_admin_get_entry(&run->admin, run->name, &entry);
 
+    if (rc == 0)
+        rc = fs_admin_get_file_system(&run->admin, entry, &found);
     if (rc != 0)
         return rc;
-    fs_usage_begin_table(&t.table);
+    fs_usage_begin_table(&t.table, found->file_system->has_collections);
     jsonw_put_array(&run->json, "Subvolumes");
     rc = fs_admin_each_subvolume(&run->admin, entry, run->subvolume, list_one, &t);
     jsonw_array_end(&run->json);
@@ -137,6 +154,8 @@ int subvolume_change(struct command_run *run)
     Fs__Subvolume *s;
     int rc = find(run, &entry, &s);
 
+    if (rc == 0)
+        rc = fs_placement_check(&run->admin, o->collection);
     if (rc != 0)
         return rc;
     Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .subvolume = s->id, .sets_bytes = o->sets_quota, .bytes = o->quota_bytes,
@@ -146,6 +165,8 @@ int subvolume_change(struct command_run *run)
     rc = explain_limit(run, rc);
     if (rc == 0 && o->owner[0] != '\0')
         rc = fs_admin_set_owner(&run->admin, entry, s->id, run->uid, run->gid);
+    if (rc == 0 && o->collection[0] != '\0')
+        rc = fs_placement_set(&run->admin, entry, s, o->collection);
     if (rc != 0)
         return rc;
     return subvolume_show(run);

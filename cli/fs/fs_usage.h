@@ -14,7 +14,9 @@ struct fs_usage {
     Fs__State state;
     uint64_t created_ms, removed_ms; /* Unix time */
     uint64_t quota_bytes, quota_files;
-    struct rate_limit limit; /* only of a subvolume */
+    struct rate_limit limit;        /* only of a subvolume */
+    const Fs__Placement *placement; /* may be NULL */
+    const char *inherited;          /* the collection that the file system of a subvolume names; NULL if unknown */
     const Fs__Counters *counters;
 };
 
@@ -23,7 +25,7 @@ void fs_usage_put(struct jsonw *w, struct fs_usage u);
 /* Prints the lines of `dfs fs info` about the counters. */
 void fs_usage_print(struct fs_usage u);
 /* These write the table of `dfs fs ls` to the standard output. */
-void fs_usage_begin_table(struct table *t);
+void fs_usage_begin_table(struct table *t, bool has_collections);
 void fs_usage_add_row(struct table *t, struct fs_usage u);
 
 #endif

@@ -10,9 +10,12 @@ struct clone_request {
     const char *target;
     bool sets_quota, sets_files;       /* otherwise it gets the source's quota */
     uint64_t quota_bytes, quota_files; /* 0: none */
+    const char *collection;            /* a value of -collection that has been checked; "": it gets that of the source */
     bool is_source_gone;               /* a result: only the pin of an earlier run may still have it */
 };
 
+/* Whether the request names a collection, and a target that exists has another. */
+bool clone_has_other_collection(const struct clone_request *request, const Fs__Subvolume *target);
 /* Pins the source and creates the target, or finds them.  *out is in the arena.  EALREADY, with *out: the clone is complete, or
  * release 0.4.0 has created the target.  EEXIST: the target is something else, or a clone of an earlier source of that
  * name.  ENOSPC: it would not fit.  The errors of pin_source.h. */

@@ -5,6 +5,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
+#include "cli/fs/fs_placement.h"
 #include "cli/fs/unfinished_clone.h"
 #include "cli/restore/clone.h"
 #include "net/sys/log.h"
@@ -63,8 +64,14 @@ static int report_existing(struct fs_admin *a, const struct clone_request *r, co
 static int create(struct fs_admin *a, const struct tool_options *o, const Fs__Entry *entry, struct clone_request *r)
 {
     Fs__Subvolume *target;
-    int rc = clone_prepare(a, entry, r, &target);
+    int rc = fs_placement_check(a, r->collection);
 
+    if (rc != 0)
+        return rc;
+    rc = clone_prepare(a, entry, r, &target);
+    if ((rc == 0 || rc == EALREADY) && clone_has_other_collection(r, target))
+        return fs_admin_fail(a, EEXIST, "'%s/%s' already exists with another collection; `dfs fs set` changes it", entry->name,
+                             r->target);
     if ((rc == 0 || rc == EALREADY) && has_other_quotas(r, target))
         return fs_admin_fail(a, EEXIST, "'%s/%s' already exists with another quota; `dfs fs set` changes it", entry->name,
                              r->target);
@@ -109,6 +116,8 @@ static const char *parse(int argc, char **argv, struct clone_request *r, struct 
 
     if (why != NULL)
         return why;
+    if (argc == 1 && r->collection[0] != '\0')
+        return "`dfs fs set` changes the collection of a clone that exists";
     if (argc == 1)
         return r->sets_quota || r->sets_files ? "`dfs fs set` changes the quotas of a clone that exists" : NULL;
     if (!pin_source_parse(fs_address_reorder(argv[0], '@', '/').text, &r->source))
@@ -125,7 +134,8 @@ int tool_fs_clone(const struct tool_options *o, int argc, char **argv)
                                     .sets_quota = o->sets_quota,
                                     .sets_files = o->sets_files,
                                     .quota_bytes = o->quota_bytes,
-                                    .quota_files = o->quota_files};
+                                    .quota_files = o->quota_files,
+                                    .collection = o->collection};
     struct fs_admin admin;
     Fs__Entry *entry;
     const char *why = parse(argc, argv, &request, &target);

@@ -1,6 +1,7 @@
 /* The steps of a clone before its copy: the pin, the subvolume, and the mark. */
 #include "cli/restore/clone.h"
 
+#include "cli/fs/fs_placement.h"
 #include "cli/fs/unfinished_clone.h"
 #include "cli/restore/clone_room.h"
 #include "gateway/service/outcome.h"
@@ -32,6 +33,21 @@ static int choose_quotas(const struct preparation *p, const Fs__Subvolume *sourc
     return pin_source_check_size(p->admin, source, r->sets_quota ? r->quota_bytes : 0, r->quota_files);
 }
 
+static char *choose_collection(const struct clone_request *r, const Fs__Subvolume *source)
+{
+    return fs_collection_for_call(r->collection[0] != '\0' ? r->collection : fs_named_collection(source->placement));
+}
+
+bool clone_has_other_collection(const struct clone_request *request, const Fs__Subvolume *target)
+{
+    return strcmp(choose_collection(request, target), fs_named_collection(target->placement)) != 0;
+}
+
+static int check_room(const struct preparation *p, const Fs__Subvolume *source)
+{
+    return clone_room_check(p->admin, p->entry, source->counters, choose_collection(p->request, source));
+}
+
 static int take_pin(struct preparation *p)
 {
     struct pin_source *source = &p->request->source;
@@ -41,7 +57,7 @@ static int take_pin(struct preparation *p)
     if (rc == 0)
         rc = choose_quotas(p, source->subvolume);
     if (rc == 0)
-        rc = clone_room_check(p->admin, p->entry, source->subvolume->counters);
+        rc = check_room(p, source->subvolume);
     if (rc == 0)
         rc = pin_source_pin(p->admin, p->entry, source, &p->pin);
     p->has_pin = rc == 0;
@@ -145,13 +161,14 @@ static int create_target(struct preparation *p)
     if (rc == 0)
         rc = choose_quotas(p, source);
     if (rc == 0 && had_pin)
-        rc = clone_room_check(p->admin, p->entry, source->counters);
+        rc = check_room(p, source);
     if (rc != 0)
         return rc;
     Fs__CreateSubvolume *create =
         FS_MESSAGE(CreateSubvolume, create_subvolume, .name = (char *)r->target, .origin = p->origin, .quota_bytes = r->quota_bytes,
                    .quota_files = r->quota_files, .source = p->pin.subvolume, .source_checkpoint = p->pin.checkpoint);
 
+    create->collection = choose_collection(r, source);
     rc = fs_admin_call(p->admin, p->entry, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), &result);
     if (rc == 0)
         p->target = result->subvolumes[0];

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "cli/fs/unfinished_clone.h"
+#include "gateway/fs/base/fs_collection.h"
 #include "gateway/fs/store/rows.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -14,7 +15,8 @@
 #define ROOM_LAG_BYTES  (UINT64_C(16) << 30)  /* that may be written in that time */
 #define IN_FLIGHT_BYTES (UINT64_C(128) << 20) /* that the workers may have stored, and not committed */
 #define CANCEL_POLL_MS  250u
-#define SMALL_DIVISOR   100u /* a clone within this part of the room is like the write of any client */
+#define SMALL_DIVISOR   100u  /* a clone within this part of the room is like the write of any client */
+#define FIRST_ROOM_MS   3000u /* within which a holder learns the room of a collection that is new to it */
 
 #define RECLAIM_POLL_MS      1000u
 /* A clone waits so long for a vacuum, and a further millisecond for so many of its bytes. */
@@ -22,7 +24,8 @@
 #define RECLAIM_BYTES_PER_MS 8192u
 
 struct clone_need {
-    uint64_t bytes, metadata_bytes, files;
+    uint64_t bytes, files; /* of the file system's quotas */
+    uint64_t room_bytes;   /* of the collection, with the metadata */
 };
 
 struct room_survey {
@@ -30,7 +33,9 @@ struct room_survey {
     const Fs__Entry *entry;
     const Fs__Counters *source;
     const Fs__Subvolume *target; /* or NULL */
+    const char *collection;      /* that it names */
 
+    const Fs__FileSystem *system;
     const Fs__Usage *usage;
     struct fs_pin_list pins;
     struct clone_need need;                  /* of this clone and the earlier ones */
@@ -42,27 +47,44 @@ static uint64_t excess(uint64_t amount, uint64_t base)
     return amount - min_u64(amount, base);
 }
 
-static void add_need(struct clone_need *need, const Fs__Counters *source, const Fs__Subvolume *target)
+static void add_need(struct clone_need *need, const Fs__Counters *source, const Fs__Subvolume *target, bool takes_room)
 {
     static const Fs__Counters nothing = FS__COUNTERS__INIT;
     const Fs__Counters *copied = target != NULL ? target->counters : &nothing;
+    uint64_t bytes = excess(source->bytes, copied->bytes);
 
-    need->bytes += excess(source->bytes, copied->bytes);
-    need->metadata_bytes += excess((uint64_t)source->metadata_bytes, (uint64_t)copied->metadata_bytes);
+    need->bytes += bytes;
     need->files += excess(source->files, copied->files);
+    if (takes_room)
+        need->room_bytes += bytes + excess((uint64_t)source->metadata_bytes, (uint64_t)copied->metadata_bytes);
 }
 
-static int get_usage(struct fs_admin *a, const Fs__Entry *entry, const Fs__Usage **out)
+static struct room_survey survey_for(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source,
+                                     const Fs__Subvolume *target)
 {
-    Fs__Result *result;
-    int rc = fs_admin_get_file_system(a, entry, &result);
+    return (struct room_survey){
+        .admin = a, .entry = entry, .source = source, .target = target, .collection = fs_named_collection(target->placement)};
+}
 
-    if (rc != 0)
-        return rc;
-    if (result->usage == NULL)
-        return fs_admin_fail(a, DFS_EPROTO, "cannot decode the gateway's response");
-    *out = result->usage;
-    return 0;
+static int get_usage(struct room_survey *survey)
+{
+    Fs__GetFileSystem *get = FS_MESSAGE(GetFileSystem, get_file_system, .collection = (char *)survey->collection);
+    struct fs_admin *a = survey->admin;
+
+    for (uint32_t waited_ms = 0;; waited_ms += CANCEL_POLL_MS) {
+        Fs__Result *result;
+        int rc = fs_admin_call(a, survey->entry, FS_CALL(GET_FILE_SYSTEM, get_file_system, get), &result);
+
+        if (rc != 0)
+            return rc;
+        if (result->usage == NULL)
+            return fs_admin_fail(a, DFS_EPROTO, "cannot decode the gateway's response");
+        survey->system = result->file_system;
+        survey->usage = result->usage;
+        if (result->usage->collection[0] == '\0' || result->usage->room_bytes != UINT64_MAX || waited_ms >= FIRST_ROOM_MS)
+            return 0;
+        sync_wait_for(a->client.admin.sync, &(struct sync_wait){0}, CANCEL_POLL_MS);
+    }
 }
 
 static uint64_t spare_bytes(const Fs__Usage *usage)
@@ -101,7 +123,9 @@ static int add_if_earlier(void *arg, const Fs__Subvolume *s)
 
         if (rc != 0)
             return rc == ENOENT ? 0 : rc;
-        add_need(&survey->need, source->counters, s);
+        bool is_rival = strcmp(fs_current_collection(survey->system, s), survey->usage->collection) == 0;
+
+        add_need(&survey->need, source->counters, s, is_rival);
         snprintf(survey->earlier, sizeof survey->earlier, "%s", s->name);
     }
     return 0;
@@ -133,7 +157,12 @@ static int add_earlier_clones(struct room_survey *survey)
 
 static uint64_t needed_room(const struct room_survey *survey)
 {
-    return survey->need.bytes + survey->need.metadata_bytes;
+    return survey->need.room_bytes;
+}
+
+static const char *place_of(const Fs__Usage *usage)
+{
+    return usage->collection[0] != '\0' ? usage->collection : "the cluster";
 }
 
 static int reject(const struct room_survey *survey, struct phrase needed, const char *limit, struct phrase left)
@@ -146,10 +175,11 @@ static int reject(const struct room_survey *survey, struct phrase needed, const 
 
 static int require_room(const struct room_survey *survey, uint64_t room_bytes)
 {
-    static const char room[] = "beside the space for clients and their trash, the cluster has";
+    char room[JOURNAL_NAME_MAX + 64];
 
     if (needed_room(survey) <= room_bytes)
         return 0;
+    snprintf(room, sizeof room, "beside the space for clients and their trash, %s has", place_of(survey->usage));
     return reject(survey, phrase_bytes(needed_room(survey)), room, phrase_bytes(room_bytes));
 }
 
@@ -172,8 +202,8 @@ static int take_survey(struct room_survey *survey)
 {
     survey->need = (struct clone_need){.files = survey->target == NULL}; /* its root */
     survey->earlier[0] = '\0';
-    add_need(&survey->need, survey->source, survey->target);
-    int rc = get_usage(survey->admin, survey->entry, &survey->usage);
+    add_need(&survey->need, survey->source, survey->target, true);
+    int rc = get_usage(survey);
 
     if (rc == 0)
         rc = add_earlier_clones(survey);
@@ -189,9 +219,11 @@ static int require_attainable_room(struct room_survey *survey)
     return rc != 0 ? rc : require_room(survey, attainable_bytes(survey->usage));
 }
 
-int clone_room_check(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source)
+int clone_room_check(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source, const char *collection)
 {
-    return require_attainable_room(&(struct room_survey){.admin = a, .entry = entry, .source = source});
+    struct room_survey survey = {.admin = a, .entry = entry, .source = source, .collection = collection};
+
+    return require_attainable_room(&survey);
 }
 
 /* ---- waiting for room ---- */
@@ -213,6 +245,7 @@ static int reclaim_room(struct room_survey *survey, const _Atomic bool *is_cance
         uint64_t lacking_bytes = excess(needed_room(survey), spare_bytes(survey->usage));
         struct register_call call = {.op = REGISTER_RECLAIM, .wanted_bytes = lacking_bytes};
 
+        snprintf(call.collection, sizeof call.collection, "%s", survey->usage->collection);
         if (lacking_bytes == 0 || journal_admin_call(&survey->admin->client.admin, &call) != 0)
             break;
         rc = pause_for(survey->admin, RECLAIM_POLL_MS, is_cancelled);
@@ -231,7 +264,7 @@ static bool is_narrow(const struct room_survey *survey)
 int clone_room_await(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source, const Fs__Subvolume *target,
                      const _Atomic bool *is_cancelled)
 {
-    struct room_survey survey = {.admin = a, .entry = entry, .source = source, .target = target};
+    struct room_survey survey = survey_for(a, entry, source, target);
     uint64_t earlier_need = UINT64_MAX;
     int rc = reclaim_room(&survey, is_cancelled);
 
@@ -247,18 +280,19 @@ int clone_room_await(struct fs_admin *a, const Fs__Entry *entry, const Fs__Count
 int clone_room_confirm(struct fs_admin *a, const Fs__Entry *entry, const Fs__Counters *source, const Fs__Subvolume *target,
                        const _Atomic bool *is_cancelled)
 {
+    struct room_survey survey = survey_for(a, entry, source, target);
     struct clone_need need = {0};
-    const Fs__Usage *usage;
-    int rc = get_usage(a, entry, &usage);
+    int rc = get_usage(&survey);
 
-    add_need(&need, source, target);
+    add_need(&need, source, target, true);
     if (rc != 0)
         return rc;
+    const Fs__Usage *usage = survey.usage;
     uint64_t tolerance_bytes = usage->room_bytes > usage->kept_bytes ? IN_FLIGHT_BYTES : 0;
 
     if (excess(need.bytes, tolerance_bytes) <= spare_bytes(usage))
         return 0;
     if (need.bytes <= attainable_bytes(usage))
         return clone_room_await(a, entry, source, target, is_cancelled);
-    return fs_admin_fail(a, ENOSPC, "the cluster has no space left for the remaining %s", phrase_bytes(need.bytes).text);
+    return fs_admin_fail(a, ENOSPC, "%s has no space left for the remaining %s", place_of(usage), phrase_bytes(need.bytes).text);
 }

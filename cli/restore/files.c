@@ -8,6 +8,8 @@
 
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_commands.h"
+#include "cli/fs/fs_placement.h"
+#include "cli/restore/collection_choice.h"
 #include "cli/restore/kinds.h"
 #include "cli/restore/omissions.h"
 #include "cli/restore/quota_plan.h"
@@ -414,7 +416,21 @@ static int fit_quotas(struct worker *w, const struct tree_restore *t, struct byt
     return 0;
 }
 
-/* As inode_copy().  The subvolume gets its saved quotas and limit, but no keys. */
+/* The collection that a new file system or subvolume names.  A subvolume may also name the base. */
+static int choose_collection(struct worker *w, const Fs__Placement *saved, char **out)
+{
+    const char *given = w->run->options->collection;
+    const char *wanted = given[0] != '\0' ? given : fs_named_collection(saved);
+    const char *derived;
+    int rc = restore_choose_collection(w, JOURNAL_KIND_FS, fs_named_collection(saved), &derived);
+
+    if (rc != 0)
+        return rc;
+    *out = fs_collection_for_call(collection_is_derived(wanted) ? derived : wanted);
+    return fs_placement_check(&w->cluster, derived) != 0 ? worker_call_failed(w) : 0;
+}
+
+/* As inode_copy().  The subvolume gets its saved quotas, limit and collection, but no keys. */
 static int copy_subvolume(struct worker *w, const struct tree_restore *t, const Fs__Inode *root, char *name, uint64_t *id)
 {
     struct row_key k;
@@ -431,6 +447,8 @@ static int copy_subvolume(struct worker *w, const struct tree_restore *t, const 
     create->rate_bytes = saved->rate_bytes;
     create->iops = saved->iops;
     rc = fit_quotas(w, t, row_of_number(&k, FS_ROW_SUBVOLUME_COUNTERS, root->id), name, &create->quota_bytes, &create->quota_files);
+    if (rc == 0)
+        rc = choose_collection(w, saved->placement, &create->collection);
     if (rc == 0)
         rc = tree_call(w, &t->copy, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), EEXIST, &result);
     if (rc != 0)
@@ -718,6 +736,8 @@ static int open_target(struct worker *w, struct tree_restore *t, const Fs__Inode
             return 0;
         }
         rc = fit_quotas(w, t, row_begin(&k, FS_ROW_COUNTERS), t->to.name, &create->quota_bytes, &create->quota_files);
+        if (rc == 0)
+            rc = choose_collection(w, saved->placement, &create->collection);
         if (rc != 0)
             return rc;
         rc = fs_create(&w->cluster, t->to.name, create);
@@ -820,6 +840,17 @@ static int restore_path(struct worker *w, struct tree_restore *t, const Fs__Inod
     return rc;
 }
 
+/* -collection also gets the data for a target that exists, which keeps its own setting. */
+static int override_collection(struct worker *w, struct tree_copy *copy)
+{
+    const char *given = w->run->options->collection;
+
+    if (collection_is_none(given))
+        return 0;
+    copy->collection = fs_normal_collection(given);
+    return fs_placement_check(&w->cluster, given) != 0 ? worker_call_failed(w) : 0;
+}
+
 static int restore(struct worker *w)
 {
     struct tree_restore t;
@@ -830,6 +861,8 @@ static int restore(struct worker *w)
     int rc = saved_tree_open(w, t.from.name, &t.copy.source);
     if (rc == 0)
         rc = saved_tree_resolve(w, &t.copy.source, FS_ROOT_ID, bytes_str(t.from.path), &top);
+    if (rc == 0)
+        rc = override_collection(w, &t.copy);
     if (rc == 0)
         rc = restore_path(w, &t, top);
     if (rc == 0)

@@ -53,17 +53,24 @@ int tree_call(struct worker *w, const struct tree_copy *t, Fs__Call *call, int e
     return worker_reject(w, "%s", w->cluster.client.admin.error);
 }
 
+/* The result has at least one. */
+static int call_for_inodes(struct worker *w, const struct tree_copy *t, Fs__Call *call, int expected, Fs__Result **out)
+{
+    int rc = tree_call(w, t, call, expected, out);
+
+    if (rc == 0 && (*out)->n_inodes == 0)
+        return worker_fail(w, "the gateway's response is incomplete");
+    return rc;
+}
+
 int tree_call_for_inode(struct worker *w, const struct tree_copy *t, Fs__Call *call, int expected, Fs__Inode **out)
 {
     Fs__Result *result;
-    int rc = tree_call(w, t, call, expected, &result);
+    int rc = call_for_inodes(w, t, call, expected, &result);
 
-    if (rc != 0)
-        return rc;
-    if (result->n_inodes == 0)
-        return worker_fail(w, "the gateway's response is incomplete");
-    *out = result->inodes[0];
-    return 0;
+    if (rc == 0)
+        *out = result->inodes[0];
+    return rc;
 }
 
 /* ---- attributes ---- */
@@ -74,6 +81,7 @@ struct inode_pair {
     const struct tree_copy *tree;
     const Fs__Inode *saved;
     uint64_t id;
+    char collection[JOURNAL_NAME_MAX]; /* for the needles of a new file */
 };
 
 static Fs__Attributes attributes_of(const Fs__Inode *n)
@@ -275,6 +283,7 @@ static int start_needle(struct batch *b)
 {
     struct worker *w = b->pair.worker;
     const struct chunk_put put = {.partition = b->pair.tree->target.partition,
+                                  .collection = b->pair.collection,
                                   .needle = bytes_of(b->stored, fs_stored_bytes(b->used)),
                                   .date_s = FS_NEEDLE_DATE_S,
                                   .prepare = seal};
@@ -534,16 +543,17 @@ int inode_copy(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *
     Fs__Create *create = FS_MESSAGE(Create, create, .directory = to.directory, .name = temporary_name(to.name, name),
                                     .mode = p.saved->mode & S_IFMT, .device = p.saved->device, .target = p.saved->target);
     bool is_in_place = w->run->is_clone && to.is_free;
-    Fs__Inode *created;
+    Fs__Result *result;
 
     if (w->run->options->dry_run)
         return 0;
     if (is_in_place)
         create->name = fs_binary(to.name);
-    int rc = tree_call_for_inode(w, t, FS_CALL(CREATE, create, create), 0, &created);
+    int rc = call_for_inodes(w, t, FS_CALL(CREATE, create, create), 0, &result);
     if (rc != 0)
         return rc;
-    p.id = created->id;
+    p.id = result->inodes[0]->id;
+    snprintf(p.collection, sizeof p.collection, "%s", t->collection != NULL ? t->collection : result->collection);
     rc = fill_inode(&p, saved->content);
     if (rc == 0 && !is_in_place)
         rc = rename_into_place(w, t, create->name, to, w->run->options->overwrite && !S_ISDIR(create->mode));

@@ -9,6 +9,7 @@
 struct tree_copy {
     struct saved_tree source;
     Fs__Entry target;
+    const char *collection; /* for all needles, in its normal form; NULL: those that the target names */
 };
 
 /* A name in a directory of the target.  The directory is 0 if a dry run has not created it. */

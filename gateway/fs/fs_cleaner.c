@@ -135,12 +135,14 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     struct fs_cleaner *c = CONTAINER_OF(put, struct fs_cleaner, batch.put);
 
     c->batch.id = id;
-    if (rc == 0)
+    if (rc == 0) {
         send_move(c);
-    else if (rc == DFS_ENOSPC && c->batch.tries < FULL_TRIES)
+    } else if (rc == DFS_ENOSPC && c->batch.tries < FULL_TRIES) {
         loop_timer_set(&c->retry, FULL_PAUSE_MS);
-    else
+    } else {
+        fs_rewriter_avoid(&c->rewriter, c->batch.plan->collection);
         end_batch(c, rc);
+    }
 }
 
 static void write_needle(void *arg)
@@ -151,8 +153,11 @@ static void write_needle(void *arg)
     CHECK(b->running_reads == 0 && b->started_needles == b->plan->layout->n_needles);
     granted_id_release(&b->id);
     b->tries++;
-    b->put = (struct chunk_put){
-        .partition = c->partition, .needle = bytes_of(b->stored, fs_stored_bytes(b->bytes)), .prepare = seal, .done = on_put};
+    b->put = (struct chunk_put){.partition = c->partition,
+                                .collection = b->plan->collection,
+                                .needle = bytes_of(b->stored, fs_stored_bytes(b->bytes)),
+                                .prepare = seal,
+                                .done = on_put};
     int rc = fs_rewriter_put(&c->rewriter, c->file_system, &b->put);
     if (rc != 0)
         end_batch(c, rc);
@@ -194,6 +199,8 @@ static void on_fetched(struct fetch *f, int rc)
         journal_fetch_start(c->rewriter.objects, f);
         return;
     }
+    if (rc == DFS_EUNAVAILABLE || rc == DFS_ETIMEOUT) /* the needle is most likely in that collection too */
+        fs_rewriter_avoid(&c->rewriter, c->batch.plan->collection);
     if (rc != 0) {
         end_batch(c, rc);
         return;
@@ -318,8 +325,13 @@ static void begin_batch(void *arg)
         c->partition = (c->partition + 1) % PARTITIONS_MAX;
         c->file_system = c->wanted[c->partition];
     }
-    if (c->file_system != 0)
-        call_holder(c, FS_CALL(PLAN_CLEANING, plan_cleaning, &(Fs__PlanCleaning)FS__PLAN_CLEANING__INIT), on_planned);
+    if (c->file_system == 0)
+        return;
+    char *avoided[FS_REWRITE_AVOIDED_MAX];
+    Fs__PlanCleaning *plan = FS_MESSAGE(PlanCleaning, plan_cleaning, .avoided = avoided);
+
+    plan->n_avoided = fs_rewriter_list_avoided(&c->rewriter, avoided);
+    call_holder(c, FS_CALL(PLAN_CLEANING, plan_cleaning, plan), on_planned);
 }
 
 void fs_cleaner_wake(void *cleaner, uint32_t partition, uint64_t file_system)

@@ -16,7 +16,8 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
-#define PAUSE_MS 5000u /* after a failure */
+#define PAUSE_MS          5000u /* after a failure */
+#define AVOIDING_PAUSE_MS 1000u /* between passes that leave the writes to a collection in the queue */
 
 /* The drain of one content. */
 struct transfer {
@@ -48,6 +49,7 @@ struct worker {
     bool is_running;
     bool is_due_again;     /* the last Drain has left enough for another pass */
     uint64_t next_content; /* 0 at the end of the queue */
+    bool has_avoided;      /* a collection, in this pass */
     uint64_t paused_until_ms;
     struct loop_timer next;
     struct round round;
@@ -121,6 +123,11 @@ static void end_round(struct worker *w, int rc)
     release_round(&w->round);
     if (rc != 0 && rc != DFS_ECHANGED && rc != DFS_ESTALE)
         note_failure(w, rc);
+    if (w->has_avoided && w->next_content == 0) { /* what it has left would make the next pass due at once */
+        w->has_avoided = false;
+        w->is_due_again = false;
+        w->paused_until_ms = max_u64(w->paused_until_ms, clock_mono_ms() + clock_interval_ms(AVOIDING_PAUSE_MS));
+    }
     w->is_running = rc == 0 && (w->next_content != 0 || w->is_due_again);
     if (w->is_running)
         loop_timer_set(&w->next, 0);
@@ -195,6 +202,8 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
 
     t->id = id;
     t->put_rc = rc;
+    if (rc != 0)
+        fs_rewriter_avoid(&t->worker->drainer->rewriter, t->drain->collection);
     r->running--;
     if (r->running == 0)
         send_drains(t->worker);
@@ -244,8 +253,11 @@ static int start_transfer(struct worker *w, Fs__Drain *drain)
     int rc = build_needle(t, &r->arena);
     if (rc != 0)
         return rc;
-    t->put = (struct chunk_put){
-        .partition = w->partition, .needle = bytes_of(t->stored, fs_stored_bytes(t->bytes)), .prepare = seal, .done = on_put};
+    t->put = (struct chunk_put){.partition = w->partition,
+                                .collection = drain->collection,
+                                .needle = bytes_of(t->stored, fs_stored_bytes(t->bytes)),
+                                .prepare = seal,
+                                .done = on_put};
     r->count++;
     r->running++;
     return fs_rewriter_put(&w->drainer->rewriter, w->file_system, &t->put);
@@ -268,6 +280,7 @@ static int start_transfers(struct worker *w, struct bytes response)
     if (r->transfers == NULL)
         return DFS_ENOMEM;
     w->next_content = plan->next_content;
+    w->has_avoided |= plan->has_avoided;
     for (size_t i = 0; i < plan->n_drains && rc == 0; i++)
         rc = start_transfer(w, plan->drains[i]);
     return rc;
@@ -286,8 +299,10 @@ static void on_planned(struct partition_call *call, int rc, struct bytes respons
 static void begin_round(void *arg)
 {
     struct worker *w = arg;
-    Fs__PlanDrain *plan = FS_MESSAGE(PlanDrain, plan_drain, .first_content = w->next_content);
+    char *avoided[FS_REWRITE_AVOIDED_MAX];
+    Fs__PlanDrain *plan = FS_MESSAGE(PlanDrain, plan_drain, .first_content = w->next_content, .avoided = avoided);
 
+    plan->n_avoided = fs_rewriter_list_avoided(&w->drainer->rewriter, avoided);
     w->next_content = 0;
     w->is_due_again = false;
     int rc = call_holder(w, &w->round.call, FS_CALL(PLAN_DRAIN, plan_drain, plan), on_planned);

@@ -1,6 +1,7 @@
 /* Creates a partition's pool of ids with its first put, and frees it by a timer. */
 #include "gateway/fs/rewriter.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "gateway/fs/base/format.h"
@@ -9,7 +10,8 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-#define IDLE_MS 600000u /* by then the pool has returned its grants, if it can */
+#define IDLE_MS  600000u /* by then the pool has returned its grants, if it can */
+#define AVOID_MS (2 * FS_REWRITE_PATIENCE_MS)
 
 struct rewrite_ids {
     struct fs_rewriter *rewriter;
@@ -69,6 +71,33 @@ int fs_rewriter_put(struct fs_rewriter *r, uint64_t file_system, struct chunk_pu
     put->patience_ms = FS_REWRITE_PATIENCE_MS;
     chunk_put_start(&ids->source.pool, put);
     return 0;
+}
+
+void fs_rewriter_avoid(struct fs_rewriter *r, const char *collection)
+{
+    struct avoided_collection *slot = &r->avoided[0];
+
+    for (struct avoided_collection *a = r->avoided; a < r->avoided + FS_REWRITE_AVOIDED_MAX; a++) {
+        if (strcmp(a->name, collection) == 0) {
+            slot = a;
+            break;
+        }
+        if (a->until_ms < slot->until_ms)
+            slot = a;
+    }
+    snprintf(slot->name, sizeof slot->name, "%s", collection);
+    slot->until_ms = clock_mono_ms() + clock_interval_ms(AVOID_MS);
+}
+
+size_t fs_rewriter_list_avoided(struct fs_rewriter *r, char *out[FS_REWRITE_AVOIDED_MAX])
+{
+    uint64_t now_ms = clock_mono_ms();
+    size_t count = 0;
+
+    for (uint32_t i = 0; i < FS_REWRITE_AVOIDED_MAX; i++)
+        if (now_ms < r->avoided[i].until_ms)
+            out[count++] = r->avoided[i].name;
+    return count;
 }
 
 void fs_rewriter_set_idle(struct fs_rewriter *r, uint32_t partition)

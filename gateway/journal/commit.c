@@ -24,6 +24,7 @@ static void committed(struct journal *j)
         free(j->scopes.v);
         j->scopes = (struct scope_index){0};
         j->space.has_current_pins = false;
+        j->space.pin_changes++;
     }
     if (c->has_name) {
         memcpy(j->reg.name, j->root.name, sizeof j->reg.name);

@@ -9,6 +9,7 @@
 #define DEFRAG_BYTES_PER_S (UINT64_C(16) << 20)
 #define DEFRAG_BURST_BYTES (UINT64_C(128) << 20)
 
+struct collection_room;
 struct journal;
 
 /* A token bucket for one disk or file system.  Zeroed, it is full.  Pure. */
@@ -33,5 +34,7 @@ static inline void defrag_budget_spend(struct defrag_budget *b, uint64_t bytes, 
 /* Whether the store has room for rewriting parts of live_bytes of the journal's data.  The old copy keeps its space if the journal
  * has a pin, or if `is_inherited` from the parent of a clone, and much more must then be free.  The journal's loop. */
 bool journal_has_room_to_defragment(const struct journal *j, uint64_t live_bytes, bool is_inherited);
+/* The same for a result of journal_room_in(). */
+bool journal_may_defragment_in(const struct journal *j, const struct collection_room *room, uint64_t live_bytes, bool is_inherited);
 
 #endif

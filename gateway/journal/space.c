@@ -116,14 +116,15 @@ bool journal_tail_is_long(const struct journal *j)
 
 /* ---- the budget for pinned needles ---- */
 
-static void pass_on_pins(struct journal *j)
+/* Returns false if memory has run out. */
+static bool pass_on_pins(struct journal *j, struct pin_budget *budget)
 {
     const struct journal_pins *pins = &j->root.pins;
     struct budget_pin *list = calloc(pins->count + 1, sizeof *list);
 
     if (list == NULL) {
         journal_allocated(j, DFS_ENOMEM);
-        return;
+        return false;
     }
     for (uint32_t i = 0; i < pins->count; i++) {
         const struct journal_pin *pin = &pins->v[i];
@@ -134,34 +135,54 @@ static void pass_on_pins(struct journal *j)
         if (pin_is_snapshot(pin->name))
             list[i].series = pin_scope(pin->name) + 1;
     }
-    pin_budget_set_pins(&j->space.budget, &list, pins->count);
-    j->space.has_current_pins = true;
+    pin_budget_set_pins(budget, &list, pins->count);
+    return true;
 }
 
-static void update_budget(struct journal *j)
+static void observe_room(const struct journal *j, struct collection_room room, struct pin_budget *budget)
 {
-    struct space_sample sample = {.space = journal_space_state(j),
-                                  .lendable_bytes = reported_room(j).cleaning_bytes,
+    struct space_sample sample = {.space = space_state_of_room(room),
+                                  .lendable_bytes = room.cleaning_bytes,
                                   .pinned_bytes = j->root.usage.pinned_bytes,
                                   .now_ms = journal_now_ms(j),
                                   .wall_s = loop_wall_s(j->client->objects->loop)};
 
-    j->space.next_sample_ms = sample.now_ms + SAMPLE_MS;
-    pin_budget_observe(&j->space.budget, &sample);
+    pin_budget_observe(budget, &sample);
+}
+
+static void update_budget(struct journal *j)
+{
+    j->space.next_sample_ms = journal_now_ms(j) + SAMPLE_MS;
+    observe_room(j, journal_collection_room(j), &j->space.budget);
     if (!j->space.has_current_pins)
-        pass_on_pins(j);
+        j->space.has_current_pins = pass_on_pins(j, &j->space.budget);
+}
+
+static struct pin_terms sparing_all(const struct journal *j)
+{
+    const struct journal_pins *pins = &j->root.pins;
+    uint64_t newest = pins->count > 0 ? pins->v[pins->count - 1].checkpoint : 0;
+
+    return (struct pin_terms){.newest = newest, .spared_through = newest};
 }
 
 /* Until the budget has seen a change of the pins, all of them are spared. */
 struct pin_terms journal_pin_terms(const struct journal *j)
 {
-    const struct journal_pins *pins = &j->root.pins;
+    return j->space.has_current_pins ? j->space.budget.terms : sparing_all(j);
+}
 
-    if (j->space.has_current_pins)
-        return j->space.budget.terms;
-    uint64_t newest = pins->count > 0 ? pins->v[pins->count - 1].checkpoint : 0;
+struct pin_terms journal_observe_collection(struct journal *j, struct collection_room room, struct collection_budget *b)
+{
+    uint64_t pin_changes = j->space.pin_changes + 1; /* a new budget has none of the pins */
 
-    return (struct pin_terms){.newest = newest, .spared_through = newest};
+    if (room.smallest_disk_bytes == 0)
+        return sparing_all(j);
+    observe_room(j, room, &b->budget);
+    if (b->pin_changes != pin_changes && !pass_on_pins(j, &b->budget))
+        return sparing_all(j);
+    b->pin_changes = pin_changes;
+    return b->budget.terms;
 }
 
 void journal_note_pinned_copy(struct journal *j, uint64_t bytes, uint64_t own_bytes)

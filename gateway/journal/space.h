@@ -4,7 +4,7 @@
 #define DFS_GATEWAY_JOURNAL_SPACE_H
 
 #include "gateway/journal/journal.h"
-#include "net/cluster/space_policy.h"
+#include "net/cluster/pin_budget.h"
 
 /* The report for disks.  Masters of release 0.4.0 leave out the capacity, and their smallest disk then stands for it. */
 static inline struct space_state space_state_of(const struct journal_space *space)
@@ -35,6 +35,14 @@ struct collection_room journal_room_in(struct journal *j, const char *collection
 struct pin_terms journal_pin_terms(const struct journal *j);
 /* Notes that the cleaner copies so many pinned bytes.  own_bytes: what its disk or file system stores. */
 void journal_note_pinned_copy(struct journal *j, uint64_t bytes, uint64_t own_bytes);
+/* The budget for the pinned needles in a named collection.  Its owner zeroes it, and releases `budget`. */
+struct collection_budget {
+    struct pin_budget budget;
+    uint64_t pin_changes; /* private */
+};
+/* Updates it with the journal's pins and a result of journal_room_in(), and returns its terms.  Call it about once a
+ * second.  All pins are spared while the room is unknown. */
+struct pin_terms journal_observe_collection(struct journal *j, struct collection_room room, struct collection_budget *b);
 /* Tells a journal that has just been opened since which Unix time the store has been full. */
 void journal_assume_full(struct journal *j, uint64_t since_s);
 

@@ -206,6 +206,7 @@ struct space_probe {
     struct pin_budget budget;
     uint64_t next_sample_ms;
     bool has_current_pins; /* the budget has those of the committed root */
+    uint64_t pin_changes;  /* commits that have replaced them */
     struct writer_put put;
     uint64_t next_ms;
     uint64_t full_since_ms; /* 0: the user was told that there is space */

@@ -55,6 +55,7 @@ static struct subvolume_status subvolume_at(const struct partition_status *p, ui
         .usage = {.bytes = u->bytes, .files = u->files, .quota_bytes = u->quota_bytes, .quota_files = u->quota_files}};
 
     snprintf(s.name, sizeof s.name, "%.127s/%.128s", p->view.report.fs.name, u->name);
+    memcpy(s.usage.collection, u->collection, sizeof s.usage.collection);
     return s;
 }
 
@@ -267,7 +268,8 @@ static const struct table_spec file_systems_spec = {
      {"Files", COLUMN_COUNT},
      {"Size", COLUMN_BYTES},
      {"Trash", COLUMN_BYTES},
-     {"Quota", COLUMN_TEXT}},
+     {"Quota", COLUMN_TEXT},
+     {"Collection", COLUMN_TEXT}},
 };
 
 static const char *quota_text(const struct fs_report *r, char out[FS_SUMMARY_TEXT_MAX])
@@ -298,7 +300,8 @@ void page_table_of_file_systems(const struct master_server *m, const struct view
                       {.number = r->files},
                       {.number = r->bytes},
                       {.number = r->trash_bytes},
-                      {.text = quota_text(r, quota)}},
+                      {.text = quota_text(r, quota)},
+                      {.text = r->collection}},
         };
 
         row.cells[1].text = partition_row_state(m, &p, &row, state);
@@ -316,7 +319,8 @@ static const struct table_spec subvolumes_spec = {
                 {"State", COLUMN_STATE},
                 {"Files", COLUMN_COUNT},
                 {"Size", COLUMN_BYTES},
-                {"Quota", COLUMN_TEXT}},
+                {"Quota", COLUMN_TEXT},
+                {"Collection", COLUMN_TEXT}},
 };
 
 static void offer_subvolume(struct table *table, struct subvolume_status s)
@@ -329,7 +333,8 @@ static void offer_subvolume(struct table *table, struct subvolume_status s)
                   {.text = is_full ? "nearly full" : "ok"},
                   {.number = s.usage.files},
                   {.number = s.usage.bytes},
-                  {.text = quota_text(&s.usage, quota)}},
+                  {.text = quota_text(&s.usage, quota)},
+                  {.text = s.usage.collection}},
     };
 
     table_offer(table, &row);

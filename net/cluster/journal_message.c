@@ -112,6 +112,7 @@ static const struct field report_fields[] = {
     FIELD(journal_report, fs.is_counted, "fsCounted", FLAG),
     FIELD(journal_report, fs.is_removed, "fsRemoved", FLAG),
     FIELD(journal_report, fs.name, "fsName", TEXT),
+    FIELD(journal_report, fs.collection, "fsCollection", TEXT),
     FIELD(journal_report, fs.bytes, "fsBytes", U64),
     FIELD(journal_report, fs.files, "fsFiles", U64),
     FIELD(journal_report, fs.quota_bytes, "fsQuotaBytes", U64),
@@ -155,6 +156,7 @@ static const struct field bucket_fields[] = {
 /* Only in requests, after "report.subvolumeN.". */
 static const struct field subvolume_fields[] = {
     FIELD(subvolume_usage, name, "name", TEXT),
+    FIELD(subvolume_usage, collection, "collection", TEXT),
     FIELD(subvolume_usage, bytes, "bytes", U64),
     FIELD(subvolume_usage, files, "files", U64),
     FIELD(subvolume_usage, quota_bytes, "quotaBytes", U64),

@@ -209,11 +209,13 @@ struct fs_report {
     uint32_t mounts;
     uint32_t lost_partition; /* one above 0 that has existed and has no register, as far as the holder knows; or 0 */
     struct fs_pin_counts pins;
+    char collection[JOURNAL_NAME_MAX]; /* the derived one that gets its new data, or "" */
 };
 
 struct subvolume_usage {
     char name[129];
     uint64_t bytes, files, quota_bytes, quota_files; /* as in fs_report */
+    char collection[JOURNAL_NAME_MAX];               /* the same */
 };
 
 #define SUBVOLUMES_LISTED_MAX 16u

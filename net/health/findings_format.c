@@ -142,6 +142,7 @@ static void put_file_system(const struct fs_status *fs, struct jsonw *w)
     jsonw_put_str(w, "Name", fs->report.name);
     jsonw_put_u64(w, "Partition", fs->partition);
     jsonw_put_str(w, "Holder", fs->holder);
+    jsonw_put_str(w, "Collection", fs->report.collection);
     jsonw_put_u64(w, "Mounts", fs->report.mounts);
     jsonw_put_u64(w, "Files", fs->report.files);
     jsonw_put_u64(w, "Bytes", fs->report.bytes);
@@ -364,6 +365,7 @@ static void take_file_system(const json_t *object, struct fs_status *out)
     take_text(object, "Name", out->report.name, sizeof out->report.name);
     out->partition = (uint32_t)number_at(object, "Partition");
     take_text(object, "Holder", out->holder, sizeof out->holder);
+    take_text(object, "Collection", out->report.collection, sizeof out->report.collection);
     out->report.mounts = (uint32_t)number_at(object, "Mounts");
     out->report.files = number_at(object, "Files");
     out->report.bytes = number_at(object, "Bytes");

@@ -102,5 +102,9 @@ const char *fs_usage_describe(const struct fs_report *r, char out[FS_SUMMARY_TEX
     append_count(out, r->pins.snapshots, "snapshot", "snapshots");
     append_count(out, r->pins.claims, "read-only claim", "read-only claims");
     append_count(out, r->pins.clones, "unfinished clone", "unfinished clones");
+    size_t used = strlen(out);
+
+    if (r->collection[0] != '\0')
+        snprintf(out + used, FS_SUMMARY_TEXT_MAX - used, ", collection %s", r->collection);
     return out;
 }

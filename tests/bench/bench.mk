@@ -35,6 +35,10 @@ bench-fairness: ## measure a busy tenant's effect on others, overload and repair
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/fairness.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(or $(OPTIONS),--page bench/FAIRNESS.md)
 
+bench-placement: ## measure the reads of a subvolume on SSDs while a bucket saturates the HDDs (2 minutes, as root)
+	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
+	@python3 tests/bench/placement.py --build $(B) $(OPTIONS)
+
 bench-regions: ## compare clusters over several data centers, and write bench/REGIONS.md (4 minutes, as root); ROWS=a,b selects
 	@$(SUBMAKE) dfs $(B)/tests/bench/wan
 	@python3 tests/bench/regions.py --build $(B) $(if $(ROWS),--rows $(ROWS),--page bench/REGIONS.md) $(OPTIONS)

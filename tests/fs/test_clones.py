@@ -18,6 +18,7 @@ from kit.fs.csi import FILE_SYSTEM, MB, READ_ONLY, WRITABLE, capability, from_sn
 from kit.fs.mounts import error_of, isolate
 from kit.grpc_client import fields_of
 from kit.grpcio import Code
+from kit.s3.needles import stored_needles
 
 o = arguments(__doc__)
 checks = Checks()
@@ -195,9 +196,34 @@ def bad_input_changes_nothing(c):
     c.equal('the subvolumes and pins', s.state(), before)
 
 
+def a_class_names_a_collection(c):
+    def collection_of(volume):
+        return server.report('info', volume)['Collection']
+
+    s.must('collection', 'set', 'fs@fast', '-replication=000')
+    fast = {'collection': 'fs@fast'}
+    before = s.state()
+    for name in 'fs@slow', 's3@fast', 'fs@\n':
+        call = controller.create('placed', parameters={'collection': name})
+        c.ok(f'{name!r} gets the valid names', call.code() == Code.INVALID_ARGUMENT and 'fs@fast' in call.details(), call.details())
+    c.equal('and leaves nothing', s.state(), before)
+    volume = controller.new_volume('placed', parameters=fast)
+    with s.node.published(volume) as path:
+        (path / 'f').write_bytes(rng.randbytes(MB))
+    c.equal('a pod writes there', len(stored_needles(server, 'fs@fast')), 1)
+    c.equal('a repetition', controller.new_volume('placed', parameters=fast), volume)
+    c.equal('with another class', controller.create('placed').code(), Code.ALREADY_EXISTS)
+    for name, parameters, want in ('inherits', {}, 'fs@fast'), ('follows', {'collection': 'none'}, ''):
+        clone = controller.new_volume(name, parameters=parameters, source=from_volume(volume))
+        c.equal(f'a clone that {name}', [collection_of(clone), len(stored_needles(server, 'fs@fast'))], [want, 2])
+    c.equal('a clone with another class', controller.create('follows', parameters=fast, source=from_volume(volume)).code(),
+            Code.ALREADY_EXISTS)
+
+
 with Site(o.dfs) as s:
     server, controller = s.server, s.controller
     run_cases(checks, [the_command_copies_everything, a_replaced_source_is_another_source, a_snapshot_outlives_its_claim,
-                       snapshots_are_listed_in_pages, simultaneous_snapshots_share_no_name, bad_input_changes_nothing])
+                       snapshots_are_listed_in_pages, simultaneous_snapshots_share_no_name, bad_input_changes_nothing,
+                       a_class_names_a_collection])
     checks.ok('the check is clean', (report := server.fs('check'))[0] == 0, report)
 checks.done()

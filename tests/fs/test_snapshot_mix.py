@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""A seeded mix of writes, purges, cleaning, snapshots of both kinds, clones, backups, partial restores and kills.  Each snapshot, clone and
-restore must equal its recorded tree, also in a restored cluster.  ROUNDS=N makes the run longer.
+"""A seeded mix of writes, purges, cleaning, snapshots of both kinds, clones, backups, partial restores, changes of collections
+and kills.  Each snapshot, clone and restore must equal its recorded tree, also in a restored cluster.
+ROUNDS=N makes the run longer.
 It cannot be simulated, because it mounts.
 tier: slow"""
 import itertools
@@ -28,6 +29,7 @@ isolate(checks)
 rng = random.Random(seed_of('mix'))
 ROUNDS = int(os.environ.get('ROUNDS', '2'))
 MIB, BLOCK = 1 << 20, 4096
+COLLECTIONS = 'fs', 'fs@a', 'fs@b'
 
 
 def tree_of(gateway, source, options=()):
@@ -38,6 +40,11 @@ def tree_of(gateway, source, options=()):
 def purge(s):
     status, text = run([o.dfs, 'purge', f'-master={s.masters}', 'fs://team'], PATIENCE_S)
     assert status == 0, text
+
+
+def draw_collection():
+    """The options for a new subvolume."""
+    return rng.choice([[], *([f'-collection={name}'] for name in ('none', *COLLECTIONS))])
 
 
 def overwrite(path):
@@ -54,8 +61,11 @@ class Mix:
         self.names, self.subvolumes, self.snapshots = (f'n{i}' for i in itertools.count()), [], {}
         self.key = '-keyFile=' + os.path.join(temp_dir(), 'team.key')
         gateway.must('key', 'new', 'team', self.key)
+        for name in COLLECTIONS[1:]:
+            status, text = run([o.dfs, 'collection', 'set', name, '-replication=000', f'-master={s.masters}'])
+            assert status == 0, text
         for name in itertools.islice(self.names, 3):
-            gateway.create(f'team/{name}')
+            gateway.create(f'team/{name}', *draw_collection())
             trees.build(self.adopt(name) / 'top', rng, large_bytes=200000)
             acls.set_acl(mount / name, 'u::7 u:4001:5 g::5 m::5 o::0', acls.DEFAULT)
 
@@ -64,8 +74,16 @@ class Mix:
         self.s.wait(f'the subvolume {name}', (self.mount / name).exists)
         return self.mount / name
 
-    def needles(self):
-        return stored_needles(self.s.volume_nodes[0], 'fs')
+    def needles(self, collections=COLLECTIONS):
+        return set().union(*(stored_needles(self.s.volume_nodes[0], name) for name in collections))
+
+    def collection_of(self, subvolume):
+        named = (json.loads(self.gateway.must('info', x, '-json'))['Collection'] for x in (f'team/{subvolume}', 'team'))
+        return next((name for name in named if name), 'fs')
+
+    def set_collection(self):
+        subject = rng.choice(['team', *(f'team/{name}' for name in self.subvolumes)])
+        self.gateway.must('set', subject, '-collection=' + rng.choice(('none', *COLLECTIONS)))
 
     def record(self, subvolumes):
         return {name: trees.describe(self.mount / name) for name in subvolumes}
@@ -121,20 +139,22 @@ class Mix:
         path = self.mount / subvolume / next(self.names)
         path.write_bytes(rng.randbytes(MIB))
         self.snapshot(subvolume)
+        own = [self.collection_of(subvolume)]
         before, written = self.needles(), set()
         with open(path, 'r+b') as f:
             for i in range(1, 14):
                 os.pwrite(f.fileno(), rng.randbytes(MIB - i * BLOCK), i * BLOCK)
                 os.fsync(f.fileno())
-                written |= self.needles() - before
-        self.c.ok('the file is cleaned', eventually(lambda: len(written - self.needles()) >= 4))
+                written |= self.needles(own) - before
+        self.c.ok('the file is written to its collection, and cleaned', eventually(lambda: len(written - self.needles()) >= 4))
 
     def clone(self):
         name, snapshot = next(self.names), rng.choice([None, *self.snapshots])
         subvolume, tree = rng.choice(list((self.snapshots[snapshot] if snapshot else self.record(self.subvolumes[:1])).items()))
         source = f'team/{subvolume}' if not snapshot else f'team@{snapshot}' if '+' in snapshot else f'team@{snapshot}/{subvolume}'
-        self.interrupt('clone', source, f'team/{name}')
-        self.gateway.must('clone', source, f'team/{name}')
+        words = 'clone', source, f'team/{name}', *draw_collection()
+        self.interrupt(*words)
+        self.gateway.must(*words)
         self.c.equal(f'the clone of {source} has its tree', trees.differences(self.adopt(name), tree), [])
 
     def remove_subvolume(self):
@@ -148,7 +168,7 @@ class Mix:
         if not self.saved_trees:
             self.back_up()
         name, (subvolume, tree) = next(self.names), rng.choice(list(self.saved_trees.items()))
-        self.backup.must_restore(f'fs://team/{subvolume}', f'-to=fs://team/{name}')
+        self.backup.must_restore(f'fs://team/{subvolume}', f'-to=fs://team/{name}', *draw_collection())
         self.c.equal(f'the restored {subvolume} has its tree', trees.differences(self.adopt(name), tree), [])
 
     def kill_gateway(self):
@@ -166,7 +186,7 @@ class Mix:
     def run_round(self):
         """A round removes as many subvolumes as it adds."""
         steps = [self.clean, self.snapshot, self.snapshot_subvolume, self.clone, self.back_up, self.restore_part, self.kill_gateway,
-                 *[self.purge, self.drop_snapshot, self.remove_subvolume] * 2]
+                 *[self.purge, self.drop_snapshot, self.remove_subvolume, self.set_collection] * 2]
         for step in rng.sample(steps, len(steps)):
             print(f'# {step.__name__}', flush=True)
             self.write()

@@ -55,6 +55,7 @@ static inline bool fs_call_changes(const Fs__Call *call)
     case FS__CALL__OP_LIST_KEYS:
     case FS__CALL__OP_CHECK_GATEWAYS:
     case FS__CALL__OP_GET_SUBVOLUME:
+    case FS__CALL__OP_GET_COLLECTION:
     case FS__CALL__OP_LIST_SUBVOLUMES:
     case FS__CALL__OP_PLAN_CLEANING:
         return false;

@@ -116,7 +116,7 @@ static void on_assembled(struct assembly *a)
         rc = dirty_add(&c->write.data, from, bytes_of(a->buffer + (from - a->offset), to - from));
     }
     if (rc == 0)
-        needle_write_begin(c->op.mount, &c->write);
+        needle_write_begin(c->op.mount, c->op.vnode, &c->write);
     else if (rc == DFS_ENOTFOUND)
         end_window(c);
     else

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/mount/cleaning.h"
+#include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/needle_write.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
@@ -20,7 +21,8 @@
 
 struct batch {
     struct vnode *vnode;
-    uint64_t number, serial;                                           /* within its file, and within the mount */
+    struct destination *charged; /* with its memory; the one that the file had when the batch was opened */
+    uint64_t number, serial;     /* within its file, and within the mount */
     enum { BATCH_OPEN, BATCH_STORING, BATCH_READY, BATCH_HELD } state; /* a file has only held ones, or none */
     bool appends;
     bool is_deferred;       /* its bytes go into the commit, although they end beyond FS_INLINE_BYTES */
@@ -43,10 +45,12 @@ static void account(struct mount *m, struct batch *b, uint32_t charged_bytes)
 {
     struct open_file *f = b->vnode->file;
 
-    if (b->state == BATCH_HELD)
+    if (b->state == BATCH_HELD) {
         m->held_bytes = m->held_bytes - b->charged_bytes + charged_bytes;
-    else
+    } else {
         m->buffered_bytes = m->buffered_bytes - b->charged_bytes + charged_bytes;
+        b->charged->buffered_bytes = b->charged->buffered_bytes - b->charged_bytes + charged_bytes;
+    }
     if (b->state == BATCH_OPEN)
         m->open_bytes = m->open_bytes - b->charged_bytes + charged_bytes;
     f->dirty_bytes = f->dirty_bytes - b->counted_bytes + b->write.data.used;
@@ -81,6 +85,7 @@ static struct batch *new_batch(struct mount *m, struct vnode *v)
         return NULL;
     *b = (struct batch){
         .vnode = v,
+        .charged = destination_of(m, v),
         .state = BATCH_OPEN,
         .opened_ms = mount_now_ms(m),
         .write = {.data.pool = &m->buffers, .done = on_stored},
@@ -113,9 +118,9 @@ static void free_batch(struct mount *m, struct batch *b)
     free(b);
 }
 
-static bool may_defer(const struct mount *m, const struct batch *b)
+static bool may_defer(struct mount *m, const struct batch *b)
 {
-    return b->write.data.used <= min_u64(m->usage.deferrable_bytes, FS_COMMIT_DATA_MAX) &&
+    return b->write.data.used <= min_u64(destination_of(m, b->vnode)->deferrable_bytes, FS_COMMIT_DATA_MAX) &&
            needle_write_extent_count(&b->write) <= FS_COMMIT_EXTENTS_MAX;
 }
 
@@ -133,7 +138,7 @@ static void store(struct mount *m, struct batch *b)
         b->error = ENOMEM;
     } else if (needs_needle && !b->is_deferred) {
         b->state = BATCH_STORING;
-        needle_write_begin(m, &b->write);
+        needle_write_begin(m, b->vnode, &b->write);
     }
     recharge(m, b);
 }
@@ -448,8 +453,9 @@ static void finish_batches(struct mount *m, struct vnode *v, uint32_t count)
     }
     operations_resume(&f->flush_waiters, f->done_batch);
     operations_resume(&m->flush_waiters, done_serial(m));
-    if (m->buffered_bytes <= m->options.buffer_bytes)
-        operations_resume(&m->throttled, 0);
+    for (struct destination *d = &m->base; d != NULL; d = d->next)
+        if (!TAILQ_EMPTY(&d->throttled) && !destination_is_throttled(m, d))
+            operations_resume(&d->throttled, 0);
 }
 
 /* Visits the ranges of the file from that offset on, in a batch that has no appends. */
@@ -653,7 +659,7 @@ static int store_deferred(struct mount *m, struct open_file *f)
     struct batch *b;
     int error = EIO;
 
-    m->usage.deferrable_bytes = 0;
+    destination_of(m, f->vnode)->deferrable_bytes = 0;
     TAILQ_FOREACH (b, &f->batches, link) {
         if (b->is_deferred) {
             store(m, b);

@@ -6,6 +6,7 @@
 #include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/handles.h"
 #include "gateway/fs/mount/held_writes.h"
@@ -88,7 +89,7 @@ static void register_client(struct mount *m, struct mount_request *r)
     struct operation *op = operation_new(m, r, sizeof *op);
     Fs__Register *client = FS_MESSAGE(Register, register, .host = (char *)(uintptr_t)m->options.host,
                                       .mount_point = (char *)(uintptr_t)m->options.mount_point,
-                                      .is_read_only = m->options.is_read_only, .enforces_acls = true);
+                                      .is_read_only = m->options.is_read_only, .enforces_acls = true, .knows_collections = true);
     Fs__Exclusion *exclusion =
         FS_MESSAGE(Exclusion, exclusion, .directory = m->options.exclusive_directory, .owner = m->options.exclusive_owner);
 
@@ -161,6 +162,7 @@ static void send_poll(struct mount *m, uint64_t *open_inodes, size_t count, uint
         return;
     if (m->routes != NULL)
         routes_report(m->routes, poll);
+    poll->knows_collections = true;
     poll->read_bytes = m->read_bytes;
     poll->written_bytes = m->written_bytes;
     m->read_bytes = 0;
@@ -343,7 +345,6 @@ int mount_new(const struct mount_options *o, struct mount **out)
     TAILQ_INIT(&m->open_batches);
     TAILQ_INIT(&m->all_batches);
     TAILQ_INIT(&m->held_files);
-    TAILQ_INIT(&m->throttled);
     TAILQ_INIT(&m->flush_waiters);
     TAILQ_INIT(&m->abandoned_waiters);
     for (size_t i = 0; i < READ_QUEUES; i++)
@@ -354,6 +355,7 @@ int mount_new(const struct mount_options *o, struct mount **out)
     refresh_init(m);
     recalls_init(m);
     unnamed_reports_init(m);
+    destinations_init(m);
     needle_writes_init(m);
     *out = m;
     return 0;
@@ -379,6 +381,7 @@ void mount_free(struct mount *m)
     visit_files(m, commits_drop);
     visit_files(m, free_handles);
     needle_writes_release(m);
+    destinations_release(m);
     recalls_release(m);
     unnamed_reports_release(m);
     vnodes_release(m);

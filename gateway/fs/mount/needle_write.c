@@ -1,7 +1,10 @@
-/* Writes needles itself, or has a gateway write them if the mount has a key, and limits how many needles are sent at a time. */
+/* Writes needles itself, or has a gateway write them if the mount has a key, and limits how many needles are sent to
+ * a collection at a time. */
 #include "gateway/fs/mount/needle_write.h"
 
 #include "gateway/fs/base/fs_tenant.h"
+#include "gateway/fs/mount/destinations.h"
+#include "gateway/fs/mount/operation.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
 
@@ -14,12 +17,12 @@ void needle_writes_init(struct mount *m)
     fs_id_source_init(&m->ids, m->options.objects, m->options.partitions, m->options.file_system);
     if (m->options.name != NULL)
         m->ids.writer.tenant = fs_tenant_name(m->options.name, BYTES_NONE, m->tenant);
-    TAILQ_INIT(&m->queued_writes);
 }
 
 void needle_writes_release(struct mount *m)
 {
-    CHECK(m->running_writes == 0 && TAILQ_EMPTY(&m->queued_writes));
+    for (const struct destination *d = &m->base; d != NULL; d = d->next)
+        CHECK(d->running_writes == 0 && TAILQ_EMPTY(&d->queued_writes));
     grant_pool_release(&m->ids.pool);
 }
 
@@ -33,20 +36,22 @@ static void seal(struct chunk_put *put, const struct fid *fid)
 
 static void start_task(struct needle_write *w);
 
-static void start_queued(struct mount *m)
+static void start_queued(struct mount *m, struct destination *d)
 {
-    if (m->are_writes_paused)
+    if (d->are_writes_paused)
         return;
-    while (m->running_writes < RUNNING_MAX && m->running_write_bytes < RUNNING_BYTES_MAX && !m->is_freeing &&
-           !TAILQ_EMPTY(&m->queued_writes)) {
-        struct needle_write *w = TAILQ_FIRST(&m->queued_writes);
+    while (d->running_writes < RUNNING_MAX && d->running_write_bytes < RUNNING_BYTES_MAX && !m->is_freeing &&
+           !TAILQ_EMPTY(&d->queued_writes)) {
+        struct needle_write *w = TAILQ_FIRST(&d->queued_writes);
 
-        TAILQ_REMOVE(&m->queued_writes, w, link);
+        TAILQ_REMOVE(&d->queued_writes, w, link);
         w->state = WRITE_RUNNING;
         if (m->running_writes == 0)
             m->writes_advanced_ms = mount_now_ms(m);
         m->running_writes++;
         m->running_write_bytes += w->put.needle.n;
+        d->running_writes++;
+        d->running_write_bytes += w->put.needle.n;
         if (m->options.has_key)
             start_task(w);
         else
@@ -59,28 +64,68 @@ static void end_running(struct needle_write *w)
     w->state = WRITE_IDLE;
     w->mount->running_writes--;
     w->mount->running_write_bytes -= w->put.needle.n;
-    start_queued(w->mount);
+    w->destination->running_writes--;
+    w->destination->running_write_bytes -= w->put.needle.n;
+    start_queued(w->mount, w->destination);
 }
 
 void needle_writes_resume(struct mount *m)
 {
-    m->are_writes_paused = false;
-    start_queued(m);
+    for (struct destination *d = &m->base; d != NULL; d = d->next) {
+        d->are_writes_paused = false;
+        start_queued(m, d);
+    }
+}
+
+struct room_query {
+    struct operation op;
+    struct destination *destination;
+};
+
+/* If the result is not about that collection, the subvolume has been removed or has got another one. */
+static void on_room(struct operation *op, const struct outcome *outcome)
+{
+    struct destination *d = CONTAINER_OF(op, struct room_query, op)->destination;
+    const Fs__Result *result = outcome->result;
+    const Fs__Usage *usage = result->subvolume_usage != NULL ? result->subvolume_usage : result->usage;
+
+    if (usage == NULL || strcmp(usage->collection, d->collection) != 0)
+        d->expects_room = false;
+    d->is_asking = false;
+    operation_free(op);
+}
+
+/* The mount's regular polls bring the state of only one collection. */
+static void ask_for_room(const struct needle_write *w)
+{
+    struct destination *d = w->destination;
+
+    if (d->is_asking || mount_now_ms(w->mount) - d->learned_ms < CACHE_LEASE_MS)
+        return;
+    struct room_query *q = operation_new(w->mount, NULL, sizeof *q);
+
+    if (q == NULL)
+        return;
+    q->destination = d;
+    d->is_asking = true;
+    operation_call(&q->op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .subvolume = w->subvolume)), on_room);
 }
 
 /* Queues a write again for which there was no space, and returns true, if some is expected. */
 static bool await_room(struct needle_write *w)
 {
     struct mount *m = w->mount;
+    struct destination *d = w->destination;
 
-    if (m->no_room_since_ms == 0 || m->usage.expects_room)
-        m->no_room_since_ms = mount_now_ms(m);
-    if (m->usage.is_full || mount_now_ms(m) - m->no_room_since_ms >= NO_ROOM_MS)
+    ask_for_room(w);
+    if (d->no_room_since_ms == 0 || d->expects_room)
+        d->no_room_since_ms = mount_now_ms(m);
+    if (d->is_full || mount_now_ms(m) - d->no_room_since_ms >= NO_ROOM_MS)
         return false;
-    m->are_writes_paused = true;
+    d->are_writes_paused = true;
     end_running(w);
     w->state = WRITE_QUEUED;
-    TAILQ_INSERT_HEAD(&m->queued_writes, w, link);
+    TAILQ_INSERT_HEAD(&d->queued_writes, w, link);
     return true;
 }
 
@@ -91,7 +136,7 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     if (rc == DFS_ENOSPC && await_room(w))
         return;
     if (rc == 0)
-        w->mount->no_room_since_ms = 0;
+        w->destination->no_room_since_ms = 0;
     w->id = id;
     w->mount->writes_advanced_ms = mount_now_ms(w->mount);
     end_running(w);
@@ -120,30 +165,34 @@ static void on_task_done(struct partition_call *call, int rc, struct bytes respo
 
 static void start_task(struct needle_write *w)
 {
-    relayed_call_start(w->mount, &w->task, FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__WRITE, .length = w->data.used),
-                       w->put.needle, on_task_done);
+    const Fs__Task *task = FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__WRITE, .length = w->data.used, .subvolume = w->subvolume);
+
+    relayed_call_start(w->mount, &w->task, task, w->put.needle, on_task_done);
 }
 
-void needle_write_begin(struct mount *m, struct needle_write *w)
+void needle_write_begin(struct mount *m, const struct vnode *v, struct needle_write *w)
 {
     CHECK(w->state == WRITE_IDLE && w->id.grant_id == 0 && w->data.used > 0);
     w->mount = m;
+    w->destination = destination_of(m, v);
+    w->subvolume = v->subvolume;
     w->put = (struct chunk_put){
         .partition = m->options.partition,
+        .collection = w->destination->collection,
         .needle = bytes_of(w->data.stored, fs_stored_bytes(w->data.used)),
         .date_s = FS_NEEDLE_DATE_S,
         .prepare = seal,
         .done = on_put,
     };
     w->state = WRITE_QUEUED;
-    TAILQ_INSERT_TAIL(&m->queued_writes, w, link);
-    start_queued(m);
+    TAILQ_INSERT_TAIL(&w->destination->queued_writes, w, link);
+    start_queued(m, w->destination);
 }
 
 void needle_write_reset(struct needle_write *w)
 {
     if (w->state == WRITE_QUEUED)
-        TAILQ_REMOVE(&w->mount->queued_writes, w, link);
+        TAILQ_REMOVE(&w->destination->queued_writes, w, link);
     if (w->state == WRITE_RUNNING) {
         chunk_put_cancel(&w->put);
         relayed_call_cancel(&w->task);

@@ -17,6 +17,8 @@ struct needle_write {
 
     /* private */
     struct mount *mount;
+    struct destination *destination;
+    uint64_t subvolume;
     enum { WRITE_IDLE, WRITE_QUEUED, WRITE_RUNNING } state;
     TAILQ_ENTRY(needle_write) link;
     struct chunk_put put;
@@ -39,8 +41,8 @@ void needle_writes_release(struct mount *m);
 /* Tries the writes again that wait for space. */
 void needle_writes_resume(struct mount *m);
 
-/* Starts the write of data that is not empty, or queues it. */
-void needle_write_begin(struct mount *m, struct needle_write *w);
+/* Starts the write of data that is not empty to the collection of that file, or queues it. */
+void needle_write_begin(struct mount *m, const struct vnode *v, struct needle_write *w);
 /* Cancels the write if it is running, and gives up its id.  The data stays. */
 void needle_write_reset(struct needle_write *w);
 /* The holder has rejected the id, if there is one, because a grant was closed. */

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -309,6 +310,22 @@ static void fail_call(struct operation *op, int error)
     op->on_result(op, &(struct outcome){.error = error, .result = &nothing});
 }
 
+/* DFS_ENOMEM. */
+static int learn_usage(struct mount *m, const Fs__Result *result)
+{
+    if (result->usage == NULL)
+        return 0;
+    m->usage = *result->usage;
+    m->usage.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&fs__usage__descriptor);
+    m->usage.collection = NULL;
+    int rc = destinations_learn(m, result->usage);
+
+    if (rc != 0 || result->subvolume_usage == NULL)
+        return rc;
+    subvolume_quotas_learn(&m->subvolume_quotas, result->subvolume_usage, mount_now_ms(m));
+    return destinations_learn(m, result->subvolume_usage);
+}
+
 static int learn(struct operation *op, const Fs__Result *result, struct vnode **first)
 {
     struct mount *m = op->mount;
@@ -316,17 +333,19 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
 
     if (!op->changes || (op->is_registration && m->feed_id == 0))
         vnodes_follow_feed(m, result->feed, op->sent_ms);
-    if (result->subvolume_usage != NULL)
-        subvolume_quotas_learn(&m->subvolume_quotas, result->subvolume_usage, mount_now_ms(m));
-    if (result->usage != NULL) {
-        m->usage = *result->usage;
-        m->usage_ms = mount_now_ms(m);
-        m->usage.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&fs__usage__descriptor);
-    }
+    if (learn_usage(m, result) != 0)
+        return DFS_ENOMEM;
     for (size_t i = result->n_inodes; i > 0; i--) {
         *first = vnode_learn(m, result->inodes[i - 1], result->feed, op->sent_ms, has_changed);
         if (*first == NULL)
             return DFS_ENOMEM;
+    }
+    if (result->n_inodes != 0 && S_ISREG(result->inodes[0]->mode)) {
+        struct destination *d = destination_get(m, result->collection);
+
+        if (d == NULL)
+            return DFS_ENOMEM;
+        (*first)->destination = d;
     }
     m->can_store_acls |= result->format >= FS_FORMAT_2;
     if (result->access_acl.len != 0 && *first != NULL)

@@ -27,6 +27,28 @@
 
 TAILQ_HEAD(operation_queue, operation);
 
+/* See destinations.h. */
+struct destination {
+    char collection[JOURNAL_NAME_MAX]; /* "" for the base */
+    struct destination *next;
+
+    /* As in the last Usage about it. */
+    bool is_full, expects_room;
+    uint32_t deferrable_bytes;
+    uint64_t learned_ms;
+
+    uint64_t buffered_bytes; /* its share of the mount's, as are running_writes and running_write_bytes */
+    struct operation_queue throttled;
+    TAILQ_HEAD(, needle_write) queued_writes;
+    uint32_t running_writes;
+    uint64_t running_write_bytes;
+
+    /* Waiting for space.  The next tick tries again. */
+    bool are_writes_paused;
+    bool is_asking;            /* for a newer usage */
+    uint64_t no_room_since_ms; /* 0: the last needle was stored */
+};
+
 /* What the mount knows of an inode.  One without references is only a cache. */
 struct vnode {
     uint64_t id;
@@ -38,6 +60,7 @@ struct vnode {
     uint64_t version; /* 0: none */
     uint64_t emptied_version;
     uint64_t subvolume;
+    struct destination *destination; /* of a regular file; NULL until a result has had it as its first inode */
     uint64_t size, live_bytes;
     struct timespec atime, mtime, ctime;
     uint32_t mode, uid, gid, links, device, generation;
@@ -231,8 +254,7 @@ struct mount {
     struct subvolume_quotas subvolume_quotas;
     char tenant[TENANT_NAME_MAX]; /* of a mount without a key; ids.writer.tenant points to it once it is known */
     struct unnamed_reports unnamed;
-    Fs__Usage usage;
-    uint64_t usage_ms; /* when it has arrived */
+    Fs__Usage usage; /* for its quotas; the destinations have the rest */
 
     /* Locks. */
     LIST_HEAD(, lock_owner) lost_owners;
@@ -278,8 +300,8 @@ struct mount {
     uint64_t buffered_bytes, open_bytes; /* the memory of all batches, and of the open ones */
     TAILQ_HEAD(, batch) all_batches;     /* in the order of their serial numbers */
     uint64_t last_serial;
-    struct operation_queue throttled, flush_waiters;
-    TAILQ_HEAD(, needle_write) queued_writes;
+    struct operation_queue flush_waiters;
+    struct destination base; /* the first of them */
     uint32_t running_writes;
     uint64_t running_write_bytes;
     uint64_t writes_advanced_ms; /* when one has ended, or the first has begun */
@@ -292,10 +314,6 @@ struct mount {
     uint64_t held_bytes;  /* the memory of their batches, which is not part of buffered_bytes */
     uint32_t held_checks; /* in the background */
     struct lost_writes lost;
-
-    /* Waiting for space in a full store.  The next tick tries again. */
-    bool are_writes_paused;
-    uint64_t no_room_since_ms; /* 0: the last needle was stored */
 
     struct routes *routes; /* NULL without a key */
 

@@ -4,6 +4,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/quota.h"
@@ -31,11 +32,11 @@ static void end_write(struct operation *op)
 }
 
 /* The holder decides at the commit.  This only spares the application from learning it late. */
-static int check_space(const struct mount *m)
+static int check_space(const struct mount *m, const struct destination *d)
 {
-    if (mount_now_ms(m) - m->usage_ms > CACHE_LEASE_MS) /* an idle mount has not heard that there is room again */
+    if (mount_now_ms(m) - d->learned_ms > CACHE_LEASE_MS) /* an idle mount has not heard that there is room again */
         return 0;
-    return m->usage.is_full ? ENOSPC : 0;
+    return d->is_full ? ENOSPC : 0;
 }
 
 static int add_mtime(struct mount *m, const struct mount_handle *h)
@@ -65,7 +66,7 @@ static int buffer_write(struct mount *m, struct mount_handle *h, uint64_t offset
         return EINVAL;
     if (start > FS_FILE_BYTES_MAX - data.n)
         return EFBIG;
-    int error = check_space(m);
+    int error = check_space(m, destination_of(m, h->vnode));
 
     if (error != 0)
         return error;
@@ -106,14 +107,19 @@ static bool may_end_mapping(const struct open_file *f)
     return false;
 }
 
+static void await_buffer(struct operation *op, operation_step *resume)
+{
+    struct destination *d = destination_of(op->mount, op->vnode);
+
+    if (destination_is_throttled(op->mount, d))
+        operation_wait(op, &d->throttled, 0, resume);
+    else
+        resume(op);
+}
+
 static void await_room(struct operation *op)
 {
-    struct mount *m = op->mount;
-
-    if (m->buffered_bytes > m->options.buffer_bytes)
-        operation_wait(op, &m->throttled, 0, end_write);
-    else
-        end_write(op);
+    await_buffer(op, end_write);
 }
 
 /* No signal ends the kernel's wait for such a write. */
@@ -170,10 +176,8 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
         commits_await(op, finish);
     else if (is_mapped && may_end_mapping(h->vnode->file))
         operation_pause(op, MAPPED_PAUSE_MS, await_commit);
-    else if (m->buffered_bytes > m->options.buffer_bytes)
-        operation_wait(op, &m->throttled, 0, finish);
     else
-        finish(op);
+        await_buffer(op, finish);
 }
 
 void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags)

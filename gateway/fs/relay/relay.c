@@ -93,6 +93,7 @@ struct task {
 
     struct peer_buffer *buffer;
     struct fetch fetch;
+    const char *collection; /* of a write */
     struct chunk_put put;
     int put_rc; /* during its refund */
     struct admission_request admission;
@@ -100,7 +101,7 @@ struct task {
     struct master_lookup replicas; /* of a ROUTE */
     bool awaits_replicas;
     char journal[JOURNAL_NAME_MAX];
-    struct partition_call lookup; /* of `subvolume` */
+    struct partition_call lookup; /* of `subvolume` or `collection` */
     uint64_t subvolume;           /* whose own snapshot an ATTACH prefers, or 0 */
     char pin[JOURNAL_NAME_MAX];
     struct root_read root;
@@ -397,6 +398,7 @@ static void put_needle(struct task *t)
     w->used_ms = note_use(r);
     t->put = (struct chunk_put){
         .partition = t->peer->index,
+        .collection = t->collection,
         .needle = t->data,
         .tenant = t->tenant,
         .date_s = FS_NEEDLE_DATE_S,
@@ -404,19 +406,51 @@ static void put_needle(struct task *t)
         .prepare = seal,
         .done = on_put,
     };
-    if (!is_at_holder(t) && !grant_pool_has_id(&w->ids.pool, NULL, t->put.partition))
+    if (!is_at_holder(t) && !grant_pool_has_id(&w->ids.pool, t->collection, t->put.partition))
         t->put.patience_ms = GRANT_PATIENCE_MS;
     begin_counting(t, REQUEST_WRITE);
     chunk_put_start(&w->ids.pool, &t->put);
 }
 
+static void on_collection(struct partition_call *call, int rc, struct bytes response)
+{
+    struct task *t = CONTAINER_OF(call, struct task, lookup);
+    const Fs__Result *result = rc == 0 ? arena_unpack(&t->arena, &fs__result__descriptor, response) : NULL;
+
+    if (result == NULL || (result->error != 0 && result->error != ENOSYS)) {
+        fail_write(t, result != NULL ? DFS_EINVAL : DFS_ESTALE);
+        return;
+    }
+    t->collection = result->collection; /* an older holder has taken over if it does not know the call */
+    put_needle(t);
+}
+
+/* The permit has the collection, unless the key may write to subvolumes that have others. */
+static void choose_collection(struct task *t, const Fs__Key *permit)
+{
+    t->collection = permit->collection;
+    if (!permit->writes_by_subvolume || t->message->subvolume == 0) {
+        put_needle(t);
+        return;
+    }
+    Fs__GetCollection *get = FS_MESSAGE(GetCollection, get_collection, .subvolume = t->message->subvolume);
+    Fs__Call *call = FS_CALL(GET_COLLECTION, get_collection, get);
+
+    call->file_system = t->key->file_system;
+    t->lookup = (struct partition_call){.index = t->peer->index, .timeout_ms = patience_ms(t), .done = on_collection};
+    t->lookup.request = arena_pack(&t->arena, &call->base);
+    if (t->lookup.request.p == NULL || partition_start(*t->relay->partitions, &t->lookup) != 0)
+        fail_write(t, DFS_ESTALE);
+}
+
+/* The task's own permit is from the cache, and may be older than a change of the collection. */
 static void on_admitted(struct partition_call *call, int rc, struct bytes permit)
 {
     struct task *t = CONTAINER_OF(call, struct task, admission_call);
+    const Fs__Key *current = rc == 0 ? arena_unpack(&t->arena, &fs__key__descriptor, permit) : NULL;
 
-    (void)permit;
     if (rc == 0)
-        put_needle(t);
+        choose_collection(t, current != NULL ? current : t->key);
     else if (rc == DFS_EDENIED || rc == DFS_ENOSPC)
         respond(t, rc, BYTES_NONE);
     else
@@ -430,7 +464,7 @@ static int start_write(struct task *t)
         return call_holder(t, false, on_admitted);
     if (!fs_store_admit_needle(t->relay->store, t->peer->index, t->key, t->message->length))
         return DFS_ENOSPC;
-    put_needle(t);
+    choose_collection(t, t->key);
     return 0;
 }
 

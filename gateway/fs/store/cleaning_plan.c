@@ -4,6 +4,7 @@
 #include <math.h>
 
 #include "gateway/fs/store/extents.h"
+#include "gateway/fs/store/placement_rows.h"
 #include "gateway/journal/space.h"
 #include "net/sys/clock.h"
 
@@ -56,12 +57,30 @@ static bool is_victim(const struct fs_txn *t, const struct fs_cleaning_pass *p, 
 
     if (dead_bytes < FS_BLOCK_BYTES || dead_bytes < row->size * p->dead_share)
         return false;
+    if (!fs_placement_may_hold(t, fs_placement_peek(t, fs_scope_of(n->inode->subvolume)), p->collection->name, row->born))
+        return false;
     return fs_txn_born(t, fs_scope_of(n->inode->subvolume), row) > p->pin;
 }
 
 static bool precedes(const struct fid *a, const struct fid *b)
 {
     return a->volume_id != b->volume_id ? a->volume_id < b->volume_id : a->key < b->key;
+}
+
+/* DFS_ENOTFOUND: the pass leaves the file alone.  The copies go to its present collection.  If that is not the one
+ * which they make room in, they must not take its last space. */
+static int admit_file(struct fs_txn *t, const struct fs_cleaning_pass *p, const struct fs_node *n)
+{
+    const Fs__Subvolume *row;
+    int rc = fs_placement_load(t, n->inode->subvolume, &row);
+
+    if (rc != 0)
+        return rc == DFS_ECORRUPT ? DFS_ENOTFOUND : rc;
+    const struct fs_collection *target = fs_collection_of(t, row);
+
+    if (!fs_placement_uses(t, row, p->collection->name) || fs_placement_is_avoided(t, target->name))
+        return DFS_ENOTFOUND;
+    return target == p->collection || map_is_full(t->rows.map) || !fs_space_is_low(t, target) ? 0 : DFS_ENOTFOUND;
 }
 
 /* A file in the trash is not worth copying, unless it is still in use. */
@@ -86,11 +105,16 @@ static int find_file(struct fs_txn *t, struct fs_cleaning_pass *p)
             continue;
         n.id = p->inode;
         n.inode = n.row->inode;
-        if (fs_dead_bytes(&n) >= FS_BLOCK_BYTES && (n.inode->links != 0 || fs_may_be_open(t, &n))) {
+        if (fs_dead_bytes(&n) < FS_BLOCK_BYTES || (n.inode->links == 0 && !fs_may_be_open(t, &n)))
+            continue;
+        rc = admit_file(t, p, &n);
+        if (rc == 0) {
             p->phase = FS_PASS_AT_NEEDLES;
             p->last = (struct fid){0};
             return 0;
         }
+        if (rc == DFS_ENOTFOUND)
+            rc = 0;
     }
     return rc;
 }
@@ -98,7 +122,7 @@ static int find_file(struct fs_txn *t, struct fs_cleaning_pass *p)
 /* DFS_ENOTFOUND: the file has no further victim. */
 static int find_group(struct fs_txn *t, struct fs_cleaning_pass *p, const struct fs_node *n)
 {
-    const struct fs_space *space = &t->holder->space;
+    const struct fs_space *space = &p->collection->space;
     uint64_t limit_bytes = max_u64(max_u64(space->room_bytes, space->margin_bytes) / GROUP_DIVISOR, FS_NEEDLE_BYTES);
     uint64_t live_bytes = 0;
     struct row_key from, prefix, to;
@@ -176,6 +200,8 @@ static int step_in_file(struct fs_txn *t, struct fs_cleaning_pass *p)
     struct fs_node *n;
     int rc = fs_node_load(t, p->inode, &n);
 
+    if (rc == 0)
+        rc = admit_file(t, p, n);
     if (rc == 0 && p->phase == FS_PASS_AT_NEEDLES)
         rc = find_group(t, p, n);
     if (rc == 0 && p->phase == FS_PASS_AT_EXTENTS)
@@ -186,30 +212,35 @@ static int step_in_file(struct fs_txn *t, struct fs_cleaning_pass *p)
     return 0;
 }
 
-static struct cleaning_terms terms_of(const struct fs_txn *t)
+static struct cleaning_terms terms_of(const struct fs_txn *t, const struct fs_collection *c)
 {
-    struct cleaning_terms terms = space_cleaning_terms(fs_space_state(t), &t->holder->space.pins, t->counters->bytes);
+    struct cleaning_terms terms = space_cleaning_terms(fs_space_state(t, c), &c->space.pins, t->counters->bytes);
 
     /* A pass lowers the room until its old needles are deleted.  That must not make it take fuller ones. */
-    if (!terms.is_advance && fs_space_full_ms(t) < ESCALATION_MS)
-        terms.space.room_bytes = max_u64(terms.space.room_bytes, t->holder->space.recent_room_bytes);
+    if (!terms.is_advance && fs_space_full_ms(t, c) < ESCALATION_MS)
+        terms.space.room_bytes = max_u64(terms.space.room_bytes, c->space.recent_room_bytes);
     return terms;
 }
 
 /* Counts the extents of the result against the room, if pins will keep their old needles. */
-static void note_copy(struct fs_txn *t)
+static void note_copy(struct fs_txn *t, struct fs_collection *c)
 {
     const Fs__Layout *layout = t->result.layout;
     uint64_t bytes = 0;
 
     for (size_t i = 0; layout != NULL && i < layout->n_extents; i++)
         bytes += layout->extents[i]->length;
-    if (bytes == 0 || t->holder->map == NULL || !terms_of(t).is_advance)
+    if (bytes == 0 || t->holder->map == NULL || !terms_of(t, c).is_advance)
         return;
     struct journal *journal = map_journal(t->holder->map);
 
-    journal_note_pinned_copy(journal, bytes, t->counters->bytes);
-    t->holder->space.pins = journal_pin_terms(journal);
+    if (c == &t->holder->base) {
+        journal_note_pinned_copy(journal, bytes, t->counters->bytes);
+        c->space.pins = journal_pin_terms(journal);
+    } else {
+        pin_budget_spend(&c->budget.budget, bytes, t->counters->bytes);
+        c->space.pins = c->budget.budget.terms;
+    }
 }
 
 static double dead_share_of(const struct cleaning_terms *terms)
@@ -224,7 +255,7 @@ static int step_pass(struct fs_txn *t, struct fs_cleaning_pass *p)
     if (rc != 0)
         return rc;
     /* Room and pins may have changed since the pass began.  A group is finished, because a part of it frees nothing. */
-    struct cleaning_terms terms = terms_of(t);
+    struct cleaning_terms terms = terms_of(t, p->collection);
 
     if (p->phase != FS_PASS_AT_EXTENTS) {
         p->pin = max_u64(p->pin, terms.spared_through);
@@ -244,36 +275,37 @@ static int step_pass(struct fs_txn *t, struct fs_cleaning_pass *p)
 
 /* A pass does not take the emptiest needles first, so the share falls in steps.  A store that is full for only a moment
  * does not lower it.  The space for copies of pinned needles is limited, so those begin at the top and take small steps. */
-static double next_dead_share(const struct fs_txn *t, const struct cleaning_terms *terms, double last_share)
+static double next_dead_share(const struct fs_txn *t, const struct fs_collection *c, const struct cleaning_terms *terms,
+                              double last_share)
 {
-    if (terms->is_advance && terms->spared_through < t->holder->cleaning.pass.pin)
+    if (terms->is_advance && terms->spared_through < c->pass.pin)
         return USUAL_SHARE;
     if (terms->is_advance)
         return fmax(dead_share_of(terms), last_share * ADVANCE_STEP);
-    if (fs_space_is_full(t) && fs_space_full_ms(t) < ESCALATION_MS)
+    if (fs_space_is_full(t, c) && fs_space_full_ms(t, c) < ESCALATION_MS)
         return last_share;
     return fmax(dead_share_of(terms), last_share / 2);
 }
 
-static void begin_pass_if_due(struct fs_txn *t, struct fs_cleaning_plan *plan)
+static void begin_pass_if_due(struct fs_txn *t, struct fs_collection *c)
 {
-    const struct fs_cleaning_pass *last = &plan->pass;
-    struct cleaning_terms terms = terms_of(t);
+    const struct fs_cleaning_pass *last = &c->pass;
+    struct cleaning_terms terms = terms_of(t, c);
     uint64_t idle_ms = clock_mono_ms() - last->ended_ms;
     double last_share = last->dead_share != 0 ? last->dead_share : USUAL_SHARE;
-    struct fs_cleaning_pass next = {.phase = FS_PASS_AT_INODES, .pin = terms.spared_through};
+    struct fs_cleaning_pass next = {.collection = c, .phase = FS_PASS_AT_INODES, .pin = terms.spared_through};
 
-    if (!terms.is_advance && fs_space_full_ms(t) >= ESCALATION_MS && idle_ms < ESCALATION_MS)
+    if (!terms.is_advance && fs_space_full_ms(t, c) >= ESCALATION_MS && idle_ms < ESCALATION_MS)
         return;
-    next.dead_share = next_dead_share(t, &terms, last_share);
-    bool is_due = plan->dead_bytes > min_u64(t->counters->bytes, terms.space.room_bytes / 2) + FS_NEEDLE_BYTES;
+    next.dead_share = next_dead_share(t, c, &terms, last_share);
+    bool is_due = c->dead_bytes > min_u64(t->counters->bytes, terms.space.room_bytes / 2) + FS_NEEDLE_BYTES;
 
     is_due |= next.dead_share < last_share * SHARE_STEP || next.pin < last->pin;
-    is_due |= fs_space_is_low(t) && idle_ms >= REPEAT_MS;
+    is_due |= fs_space_is_low(t, c) && idle_ms >= REPEAT_MS;
     if (!is_due)
         return;
-    plan->pass = next;
-    plan->dead_bytes = 0;
+    c->pass = next;
+    c->dead_bytes = 0;
 }
 
 /* ---- fragmented files ---- */
@@ -284,7 +316,9 @@ static bool should_defragment(const struct fs_txn *t, const struct fs_node *n)
 
     if (n->row->new_extents < max_u64(FRAGMENTS_MIN, live_bytes / FRAGMENT_BYTES) || n->inode->links == 0)
         return false;
-    return !fs_space_is_low(t) && t->holder->space.room_bytes / 2 > live_bytes;
+    const struct fs_collection *c = fs_collection_of(t, fs_placement_peek(t, 0));
+
+    return !fs_space_is_low(t, c) && c->space.room_bytes / 2 > live_bytes;
 }
 
 void fs_cleaning_note_use(struct fs_txn *t, const struct fs_node *n)
@@ -324,11 +358,16 @@ static int step_defragmenting(struct fs_txn *t, struct fs_fragmented_file *f)
     bool is_chosen[FS_LAYOUT_EXTENTS_MAX] = {false};
     Fs__Layout *layout;
     struct fs_node *n;
+    const Fs__Subvolume *row;
     int rc = fs_node_load(t, f->inode, &n);
 
+    if (rc == 0)
+        rc = fs_placement_load(t, n->inode->subvolume, &row);
     if (rc != 0)
         return rc;
-    if (n->inode->links == 0 || fs_space_is_low(t))
+    const struct fs_collection *c = fs_collection_of(t, row);
+
+    if (n->inode->links == 0 || fs_space_is_low(t, c) || fs_placement_is_avoided(t, c->name))
         return DFS_ENOTFOUND;
     rc = fs_content_layout(t, n, f->offset, FS_LAYOUT_EXTENTS_MAX, &layout);
     if (rc != 0)
@@ -349,36 +388,67 @@ static int step_defragmenting(struct fs_txn *t, struct fs_fragmented_file *f)
 
 /* ---- the plan ---- */
 
+static bool has_pass(const struct fs_txn *t, const struct fs_collection *c)
+{
+    return c->pass.phase != FS_PASS_IDLE && !fs_placement_is_avoided(t, c->name);
+}
+
+/* The collection whose pass takes the next step, or NULL. */
+static struct fs_collection *choose_pass(const struct fs_txn *t)
+{
+    uint32_t count = 0;
+
+    FS_COLLECTIONS_EACH (t->holder, c)
+        count += has_pass(t, c);
+    if (count == 0)
+        return NULL;
+    uint32_t turn = t->holder->cleaning.steps % count;
+
+    FS_COLLECTIONS_EACH (t->holder, c) {
+        if (!has_pass(t, c))
+            continue;
+        if (turn == 0)
+            return c;
+        turn--;
+    }
+    return NULL;
+}
+
 bool fs_cleaning_has_work(struct fs_txn *t)
 {
-    struct fs_cleaning_plan *plan = &t->holder->cleaning;
+    FS_COLLECTIONS_EACH (t->holder, c)
+        if (c->pass.phase == FS_PASS_IDLE && fs_collection_is_used(t, c))
+            begin_pass_if_due(t, c);
+    return choose_pass(t) != NULL || find_quiet_file(&t->holder->cleaning) != NULL || fs_scanned_has_work(t);
+}
 
-    if (plan->pass.phase == FS_PASS_IDLE)
-        begin_pass_if_due(t, plan);
-    return plan->pass.phase != FS_PASS_IDLE || find_quiet_file(plan) != NULL || fs_scanned_has_work(t);
+static int plan_pass(struct fs_txn *t, struct fs_collection *c)
+{
+    struct fs_cleaning_pass pass = c->pass;
+    int rc = step_pass(t, &pass);
+
+    if (rc != 0)
+        return rc;
+    c->pass = pass;
+    t->holder->cleaning.steps++;
+    note_copy(t, c);
+    return 0;
 }
 
 int fs_serve_plan_cleaning(struct fs_txn *t)
 {
-    struct fs_cleaning_plan *plan = &t->holder->cleaning;
-    struct fs_fragmented_file *file = find_quiet_file(plan);
-    struct fs_cleaning_pass pass = plan->pass;
-    int rc;
+    struct fs_fragmented_file *file = find_quiet_file(&t->holder->cleaning);
+    struct fs_collection *c = choose_pass(t);
 
     if (fs_scanned_has_work(t))
         return fs_scanned_plan(t);
-    t->result.has_more = file != NULL || pass.phase != FS_PASS_IDLE;
+    t->result.has_more = file != NULL || c != NULL;
     if (!t->result.has_more)
         return 0;
-    if (file == NULL) {
-        rc = step_pass(t, &pass);
-        if (rc != 0)
-            return rc;
-        plan->pass = pass;
-        note_copy(t);
-        return 0;
-    }
-    rc = step_defragmenting(t, file);
+    if (file == NULL)
+        return plan_pass(t, c);
+    int rc = step_defragmenting(t, file);
+
     if (!has_ended(rc))
         return rc;
     *file = (struct fs_fragmented_file){0};

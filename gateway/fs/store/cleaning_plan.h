@@ -12,11 +12,14 @@
 #define FS_FRAGMENTED_MAX 64u   /* files that wait to be defragmented */
 #define FS_QUIET_MS       3000u /* for which such a file must not change */
 
+struct fs_collection;
 struct fs_node;
 struct fs_txn;
 
-/* A pass over all files.  It takes the needles of a file in groups, and goes through the extents once for each group. */
+/* A pass over the files of one collection.  It takes the needles of a file in groups, and goes through the extents once
+ * for each group. */
 struct fs_cleaning_pass {
+    const struct fs_collection *collection; /* that has this pass */
     enum { FS_PASS_IDLE, FS_PASS_AT_INODES, FS_PASS_AT_NEEDLES, FS_PASS_AT_EXTENTS } phase;
     double dead_share; /* it empties the needles of which at least this share is dead */
     uint64_t pin;      /* except those that were born up to this checkpoint */
@@ -33,8 +36,7 @@ struct fs_fragmented_file {
 
 /* Zeroed, it has no work. */
 struct fs_cleaning_plan {
-    uint64_t dead_bytes; /* in needles that still exist, added since the last pass began */
-    struct fs_cleaning_pass pass;
+    uint32_t steps; /* so that the passes of the collections take turns */
     struct fs_fragmented_file fragmented[FS_FRAGMENTED_MAX];
     struct fs_scanned_ranges scanned;
 };
@@ -43,7 +45,7 @@ struct fs_cleaning_plan {
 uint64_t fs_dead_bytes(const struct fs_node *n);
 /* Queues a file that has been written or read, if it is fragmented. */
 void fs_cleaning_note_use(struct fs_txn *t, const struct fs_node *n);
-/* Begins a pass if one is due, and returns whether PlanCleaning has something to do.  The counters are loaded. */
+/* Begins the passes that are due, and returns whether PlanCleaning has something to do.  The counters are loaded. */
 bool fs_cleaning_has_work(struct fs_txn *t);
 /* The call of net/pb/fs.proto. */
 int fs_serve_plan_cleaning(struct fs_txn *t);

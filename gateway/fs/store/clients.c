@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "gateway/fs/base/fs_collection.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "needle/array.h"
 #include "needle/order.h"
@@ -22,6 +23,7 @@ struct fs_heard {
     uint64_t locks;         /* the ranges that it has got from this holder */
     uint32_t relays;        /* these two as its last Poll has said */
     uint32_t reachable_relays;
+    bool knows_collections; /* as its Polls say */
 };
 
 /* ---- hearing ---- */
@@ -292,6 +294,7 @@ int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step)
     if (rc != 0 || t->system == NULL || t->system->state == FS__STATE__SWEPT)
         return rc;
     snprintf(report->name, sizeof report->name, "%s", t->system->entry->name);
+    snprintf(report->collection, sizeof report->collection, "%s", fs_current_collection(t->system, NULL));
     report->is_removed = t->system->state != FS__STATE__ACTIVE;
     report->bytes = t->counters->bytes;
     report->files = t->counters->files;
@@ -452,6 +455,7 @@ static int take_report(struct fs_txn *t, const Fs__Poll *poll)
     }
     if (heard != NULL) {
         heard->has_no_open_files = poll->has_no_open_files;
+        heard->knows_collections |= poll->knows_collections;
         heard->relays = poll->relays;
         heard->reachable_relays = poll->reachable_relays;
     }
@@ -594,6 +598,7 @@ int fs_serve_register(struct fs_txn *t)
                    .key = t->key != NULL ? t->key->id : 0, .subvolume = subvolume);
     Fs__Exclusion exclusion = FS__EXCLUSION__INIT; /* a copy without the unknown fields of the call */
 
+    client->knows_collections = r->knows_collections;
     if (r->exclusion != NULL) {
         exclusion.directory = r->exclusion->directory;
         exclusion.owner = r->exclusion->owner;
@@ -677,6 +682,7 @@ static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *
     const struct fs_heard *heard = find_heard(&t->holder->hearing, id);
 
     if (heard != NULL) {
+        client->knows_collections |= heard->knows_collections;
         client->relays = heard->relays;
         client->reachable_relays = heard->reachable_relays;
     }

@@ -3,6 +3,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/store/files.h"
+#include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/quotas.h"
 #include "gateway/service/outcome.h"
 
@@ -70,6 +71,11 @@ static int load_owner(struct fs_txn *t, uint64_t content, struct owner *out)
     return load_truncated(t, content, queued, out);
 }
 
+static uint64_t subvolume_of(const struct owner *o)
+{
+    return o->trash.row != NULL ? o->trash.row->subvolume : o->node->inode->subvolume;
+}
+
 static int save_owner(struct fs_txn *t, const struct owner *o)
 {
     struct row_key k;
@@ -118,7 +124,7 @@ static int plan_extent(struct fs_txn *t, const struct fs_deferred_extent *queued
 }
 
 /* The queue has the lengths, so one attempt asks for the blocks of all extents that it will take. */
-static int plan_content(struct fs_txn *t, uint64_t content, struct amount *total)
+static int plan_content(struct fs_txn *t, uint64_t content, const char *collection, struct amount *total)
 {
     Fs__Drain *drain = FS_NEW(t, drain);
     struct amount taken = {0};
@@ -130,6 +136,7 @@ static int plan_content(struct fs_txn *t, uint64_t content, struct amount *total
     if (drain == NULL)
         return DFS_ENOMEM;
     drain->content = content;
+    drain->collection = (char *)collection;
     int rc = txn_scan(&t->rows, row_of_number(&k, FS_ROW_DEFERRED, content), &cursor);
     while (rc == 0 && !is_enough(taken)) {
         rc = map_next(cursor, &key, &value);
@@ -154,12 +161,19 @@ static int plan_content(struct fs_txn *t, uint64_t content, struct amount *total
 /* Damaged rows must not stop the drain of other files.  `dfs fs check` reports them. */
 static int plan_unless_damaged(struct fs_txn *t, uint64_t content, struct amount *total)
 {
+    const Fs__Subvolume *row = NULL;
     struct owner owner;
     int rc = load_owner(t, content, &owner);
 
-    rc = fs_txn_defer(t, rc);
     if (rc == 0)
-        rc = plan_content(t, content, total);
+        rc = fs_placement_load(t, subvolume_of(&owner), &row);
+    rc = fs_txn_defer(t, rc); /* the plan is then made again, with the right collection */
+    const char *collection = fs_current_collection(t->system, row);
+
+    if (rc == 0 && fs_placement_is_avoided(t, collection))
+        t->result.has_avoided = true;
+    else if (rc == 0)
+        rc = plan_content(t, content, collection, total);
     if (rc == DFS_ECORRUPT)
         return 0;
     return fs_txn_defer(t, rc);

@@ -6,6 +6,7 @@
 #include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/limits.h"
+#include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/grants.h"
@@ -96,12 +97,21 @@ static int check_batch(struct fs_txn *t, const struct batch *b)
 
 /* ---- what the changes share ---- */
 
+/* That of the file which the call changes. */
+static const struct fs_collection *collection_of(const struct fs_txn *t)
+{
+    return fs_collection_of(t, fs_placement_peek(t, 0));
+}
+
 /* EISDIR, EINVAL: it is no regular file. */
 static int load_file(struct fs_txn *t, uint64_t id, struct fs_content *out)
 {
     *out = (struct fs_content){.txn = t};
+    const Fs__Subvolume *unused;
     int rc = fs_node_load(t, id, &out->node);
 
+    if (rc == 0) /* for collection_of() */
+        rc = fs_placement_load(t, out->node->inode->subvolume, &unused);
     if (rc != 0)
         return rc;
     if (S_ISDIR(out->node->inode->mode))
@@ -117,7 +127,7 @@ static bool may_use_reserve(const struct fs_txn *t, const struct batch *b)
     for (size_t i = 0; i < b->extent_count; i++)
         if (b->extents[i]->needle == 0)
             return false;
-    return b->is_move || fs_space_is_expected(t);
+    return b->is_move || fs_space_is_expected(t, collection_of(t));
 }
 
 /* Validates the batch, and takes the needles from their grants. */
@@ -137,7 +147,7 @@ static int admit_batch(struct fs_txn *t, const struct batch *b)
         return FS_GRANT_CLOSED;
     if (rc != 0)
         return rc == DFS_EINVAL ? EINVAL : rc;
-    if (b->defers && fs_space_deferrable_bytes(t) == 0)
+    if (b->defers && fs_space_deferrable_bytes(t, collection_of(t)) == 0)
         return FS_NOT_DEFERRED;
     return map_is_full(t->rows.map) && !may_use_reserve(t, b) ? ENOSPC : 0;
 }
@@ -181,7 +191,7 @@ static Fs__Cleaning cleaning_of(const struct fs_txn *t, const struct fs_node *n)
     uint64_t waste = fs_dead_bytes(n) + n->row->new_extents * EXTENT_COST_BYTES;
     uint64_t threshold = n->inode->live_bytes + FS_NEEDLE_BYTES;
 
-    if (t->holder->space.room_bytes < threshold)
+    if (collection_of(t)->space.room_bytes < threshold)
         return FS__CLEANING__NOT_DUE;
     if (waste > 2 * threshold)
         return FS__CLEANING__OVERDUE;

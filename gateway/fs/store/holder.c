@@ -13,7 +13,7 @@
 
 int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
 {
-    *h = (struct fs_holder){.store = store, .index = index, .space.room_bytes = UINT64_MAX};
+    *h = (struct fs_holder){.store = store, .index = index, .base.space.room_bytes = UINT64_MAX};
     fs_hearing_init(&h->hearing);
     if (index == 0)
         return 0;
@@ -25,8 +25,9 @@ int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
 
 void fs_holder_release(struct fs_holder *h)
 {
-    h->store->deferred_bytes -= h->space.deferred_bytes;
+    h->store->deferred_bytes -= h->deferred_bytes;
     sweep_free(h->sweep);
+    fs_collections_clear(&h->base);
     fs_open_files_release(&h->open_files);
     fs_unnamed_release(&h->unnamed);
     fs_feed_release(&h->feed);
@@ -42,8 +43,11 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
 
     if (rc != 0)
         return rc;
-    if (job == FS_JOB_GRANTS)
-        return grants_close_silent(&t->rows, step, fs_space_is_low(t) ? GRANT_SHORT_SILENCE_MS : SWEEP_SILENCE_MS);
+    if (job == FS_JOB_GRANTS) {
+        uint64_t silence_ms = fs_space_is_low_anywhere(t) ? GRANT_SHORT_SILENCE_MS : SWEEP_SILENCE_MS;
+
+        return grants_close_silent(&t->rows, step, silence_ms);
+    }
     if (job == FS_JOB_SPACE)
         return fs_space_sweep(t, step);
     if (job == FS_JOB_CLIENTS)
@@ -73,6 +77,8 @@ int fs_holder_step(void *holder, uint32_t job, struct map_txn *map, struct sweep
 
 static void on_pass_completed(void *holder, uint32_t job, const struct sweep_step *step)
 {
+    if (job == FS_JOB_GARBAGE)
+        fs_trash_note_pass(holder, step);
     if (job == FS_JOB_CLIENTS)
         ((struct fs_holder *)holder)->report = *(const struct fs_report *)step->sums;
     if (job == FS_JOB_SUBVOLUME_SURVEY)

@@ -4,6 +4,7 @@
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/limits.h"
+#include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "net/sys/rand.h"
 
@@ -119,6 +120,8 @@ static int respond_permit(struct fs_txn *t)
     int rc = fs_subvolume_quota_bytes(t, permit.subvolume, &permit.quota_bytes);
     if (rc == 0)
         rc = fs_limit_add_to_permit(t, &permit);
+    if (rc == 0)
+        rc = fs_placement_add_to_permit(t, &permit);
     if (rc != 0)
         return rc;
     uint8_t *p = map_respond(t->rows.map, fs__key__get_packed_size(&permit));

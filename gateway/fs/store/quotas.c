@@ -3,6 +3,7 @@
 #include "gateway/fs/store/quotas.h"
 
 #include "gateway/fs/base/metadata_limit.h"
+#include "gateway/fs/store/placement.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "net/sys/rand.h"
 
@@ -71,9 +72,9 @@ uint64_t fs_trash_size(const Fs__Counters *c, struct fs_purged purged)
     return bytes + metadata - min_u64(purged.metadata_bytes + FS_METADATA_BASE_BYTES, metadata);
 }
 
-bool fs_trash_exceeds(const struct fs_txn *t, uint64_t quota_bytes, uint64_t size)
+bool fs_trash_exceeds(const struct fs_txn *t, const Fs__Subvolume *row, uint64_t quota_bytes, uint64_t size)
 {
-    return quota_bytes != 0 && size / 2 > quota_bytes && size > t->holder->space.room_bytes;
+    return quota_bytes != 0 && size / 2 > quota_bytes && size > fs_collection_scarcest(t, row)->space.room_bytes;
 }
 
 /* ---- counters ---- */
@@ -184,8 +185,9 @@ bool fs_account_overruns_trash(struct fs_txn *t, const struct fs_account *a)
 {
     Fs__Counters *now = a->now;
     uint64_t size = fs_trash_size(now, (struct fs_purged){0});
+    const Fs__Subvolume *row = a->subvolume != 0 ? fs_placement_peek(t, a->subvolume) : NULL;
 
-    if (!fs_trash_exceeds(t, a->quota_bytes, size)) {
+    if (!fs_trash_exceeds(t, row, a->quota_bytes, size)) {
         now->excess_since_ms = 0;
         return false;
     }
@@ -198,7 +200,8 @@ bool fs_account_overruns_trash(struct fs_txn *t, const struct fs_account *a)
     if (t->rows.now_ms >= now->excess_since_ms + FS_EXCESS_GRACE_MS)
         return true;
     /* A fast writer could fill the store before the grace has ended. */
-    bool must_wait = t->client != 0 && size > FS_METADATA_BASE_BYTES && size / 2 > t->holder->space.room_bytes;
+    uint64_t room_bytes = fs_collection_scarcest(t, row)->space.room_bytes;
+    bool must_wait = t->client != 0 && size > FS_METADATA_BASE_BYTES && size / 2 > room_bytes;
 
     t->result.awaits_room = must_wait;
     return must_wait;

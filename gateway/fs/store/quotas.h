@@ -26,8 +26,9 @@ uint64_t fs_needle_cost(const Fs__NeedleRow *row);
 int fs_trash_charge(struct fs_txn *t, uint64_t subvolume, int64_t bytes);
 /* The size of a trash, without what the transaction has purged and the counters still have. */
 uint64_t fs_trash_size(const Fs__Counters *c, struct fs_purged purged);
-/* Whether a trash of that size exceeds both the free space and twice the quota. */
-bool fs_trash_exceeds(const struct fs_txn *t, uint64_t quota_bytes, uint64_t size);
+/* Whether a trash of that size exceeds both twice the quota and the free space in the scarcest collection of that
+ * subvolume, or for NULL of the file system. */
+bool fs_trash_exceeds(const struct fs_txn *t, const Fs__Subvolume *row, uint64_t quota_bytes, uint64_t size);
 
 /* For counters that were just read.  If an older holder has changed them, their metadata begins again at 0. */
 void fs_counters_adopt(Fs__Counters *c);

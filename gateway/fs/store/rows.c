@@ -3,6 +3,7 @@
 
 #include <sys/stat.h>
 
+#include "gateway/fs/base/fs_collection.h"
 #include "needle/err.h"
 #include "net/health/fs_summary.h"
 #include "net/sys/clock.h"
@@ -64,11 +65,23 @@ static int verdict(const struct arena *a, bool is_valid)
     return a->failed ? DFS_ENOMEM : DFS_ECORRUPT;
 }
 
+static bool is_valid_placement(const Fs__Placement *p)
+{
+    if (p == NULL)
+        return true;
+    for (size_t i = 0; i < p->n_earlier; i++)
+        if (!fs_is_valid_collection(p->earlier[i]))
+            return false;
+    return fs_is_valid_collection(p->collection);
+}
+
 int fs_system_decode(struct arena *a, struct bytes value, Fs__FileSystem **out)
 {
     Fs__FileSystem *s = arena_unpack(a, &fs__file_system__descriptor, value);
 
     *out = s;
+    if (s != NULL && !is_valid_placement(s->placement))
+        return DFS_ECORRUPT;
     return verdict(a, s != NULL && s->entry != NULL && s->state >= FS__STATE__ACTIVE && s->state <= FS__STATE__SWEPT);
 }
 
@@ -86,6 +99,8 @@ int fs_subvolume_decode(struct arena *a, struct bytes key, struct bytes value, F
     Fs__Subvolume *s = arena_unpack(a, &fs__subvolume__descriptor, value);
 
     *out = s;
+    if (s != NULL && !is_valid_placement(s->placement))
+        return DFS_ECORRUPT;
     return verdict(a, s != NULL && key.n == ROW_HEAD_BYTES && s->id == be64_get(key.p + 1) && s->id > FS_ROOT_ID &&
                           fs_is_valid_subvolume_name(s->name) && s->state >= FS__STATE__ACTIVE && s->state <= FS__STATE__SWEEPING);
 }

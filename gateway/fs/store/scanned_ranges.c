@@ -2,6 +2,7 @@
 #include "gateway/fs/store/scanned_ranges.h"
 
 #include "gateway/fs/store/extents.h"
+#include "gateway/fs/store/placement_rows.h"
 #include "net/sys/clock.h"
 
 #define MIB                  (1u << 20)
@@ -10,11 +11,24 @@
 /* Reports that are this close extend one range.  What lies between them has usually been read too, and was not fragmented. */
 #define JOIN_BYTES           (16u * FS_NEEDLE_BYTES)
 
-static bool has_room(const struct fs_txn *t, uint64_t live_bytes)
+static bool has_room(const struct fs_txn *t, const struct fs_collection *c, uint64_t live_bytes)
 {
-    if (fs_space_is_low(t))
+    if (fs_space_is_low(t, c) || fs_placement_is_avoided(t, c->name))
         return false;
-    return t->holder->map == NULL || journal_has_room_to_defragment(map_journal(t->holder->map), live_bytes, false);
+    if (t->holder->map == NULL)
+        return true;
+    struct journal *journal = map_journal(t->holder->map);
+    struct collection_room room = journal_room_in(journal, c->name);
+
+    return journal_may_defragment_in(journal, &room, live_bytes, false);
+}
+
+static bool has_room_anywhere(const struct fs_txn *t)
+{
+    FS_COLLECTIONS_EACH (t->holder, c)
+        if (fs_collection_is_used(t, c) && has_room(t, c, 0))
+            return true;
+    return false;
 }
 
 void fs_scanned_note(struct fs_txn *t, const struct fs_node *n, uint64_t offset)
@@ -55,7 +69,7 @@ bool fs_scanned_has_work(const struct fs_txn *t)
 {
     const struct fs_scanned_ranges *s = &t->holder->cleaning.scanned;
 
-    return next_range(s) < FS_SCANNED_MAX && has_room(t, 0) && defrag_budget_allows(&s->budget, clock_mono_ms());
+    return next_range(s) < FS_SCANNED_MAX && has_room_anywhere(t) && defrag_budget_allows(&s->budget, clock_mono_ms());
 }
 
 /* Counts the requests that a mount makes for the extents which begin before layout->end. */
@@ -103,13 +117,16 @@ static int step_in_range(struct fs_txn *t, struct fs_scanned_range *r, struct de
 {
     Fs__Layout *layout;
     struct fs_node *n;
+    const Fs__Subvolume *row;
     int rc = fs_node_load(t, r->inode, &n);
 
+    if (rc == 0)
+        rc = fs_placement_load(t, n->inode->subvolume, &row);
     if (rc != 0)
         return rc;
     uint64_t end = min_u64(r->end, n->inode->size);
 
-    if (n->inode->links == 0 || r->offset >= end || !has_room(t, n->inode->live_bytes))
+    if (n->inode->links == 0 || r->offset >= end || !has_room(t, fs_collection_of(t, row), n->inode->live_bytes))
         return DFS_ENOTFOUND;
     rc = fs_content_layout(t, n, r->offset, FS_LAYOUT_EXTENTS_MAX, &layout);
     if (rc == 0)

@@ -7,44 +7,40 @@
 #include "net/cluster/trash_room.h"
 #include "net/sys/clock.h"
 
-#define PERIOD_MS           1000u
-#define RECENT_ROOM_SAMPLES 32u /* over which a peak of the room fades */
+#define PERIOD_MS 1000u
 
-static void sample_journal(struct fs_space *space, const struct journal *journal)
+static void sample(const struct fs_txn *t, struct fs_collection *c)
 {
-    space->room_bytes = journal_room_bytes(journal);
-    space->margin_bytes = journal_margin_bytes(journal);
-    space->recent_room_bytes -= space->recent_room_bytes / RECENT_ROOM_SAMPLES;
-    if (space->room_bytes != UINT64_MAX)
-        space->recent_room_bytes = max_u64(space->recent_room_bytes, space->room_bytes);
-    space->capacity_bytes = journal_space_state(journal).capacity_bytes;
-    space->awaited_bytes = journal_space_state(journal).awaited_bytes;
-    space->pins = journal_pin_terms(journal);
-    space->is_on_ssd = journal_is_on_ssd(journal);
+    fs_collection_sample(t, c);
+    if (!fs_space_is_full(t, c))
+        c->space.full_since_ms = 0;
+    else if (c->space.full_since_ms == 0)
+        c->space.full_since_ms = clock_mono_ms();
 }
 
-static void sample(struct fs_txn *t)
+static void sample_all(const struct fs_txn *t)
 {
-    struct fs_space *space = &t->holder->space;
+    struct fs_holder *h = t->holder;
 
-    if (t->holder->map != NULL)
-        sample_journal(space, map_journal(t->holder->map));
-    if (!fs_space_is_full(t))
-        space->full_since_ms = 0;
-    else if (space->full_since_ms == 0)
-        space->full_since_ms = clock_mono_ms();
+    if (t->system == NULL || t->system->state == FS__STATE__SWEPT)
+        fs_collections_clear(&h->base);
+    else
+        fs_collections_note(t, NULL);
+    FS_COLLECTIONS_EACH (h, c)
+        sample(t, c);
+    if (h->map != NULL)
+        h->is_on_ssd = journal_is_on_ssd(map_journal(h->map));
 }
 
 static void publish_deferred_bytes(struct fs_holder *h, uint64_t bytes)
 {
-    h->store->deferred_bytes += bytes - h->space.deferred_bytes;
-    h->space.deferred_bytes = bytes;
+    h->store->deferred_bytes += bytes - h->deferred_bytes;
+    h->deferred_bytes = bytes;
 }
 
 /* The trash of an idle subvolume becomes excessive when others take the room. */
-static void watch_subvolumes(struct fs_holder *h)
+static void watch_subvolumes(struct fs_holder *h, struct fs_space *space)
 {
-    struct fs_space *space = &h->space;
     bool has_halved = space->room_bytes < space->trimmed_room_bytes / 2;
 
     if (has_halved)
@@ -53,11 +49,26 @@ static void watch_subvolumes(struct fs_holder *h)
         space->trimmed_room_bytes = space->room_bytes;
 }
 
+static void wake_jobs(const struct fs_txn *t, struct fs_collection *c)
+{
+    struct fs_holder *h = t->holder;
+    struct space_state state = trash_room_state(fs_space_state(t, c), &c->space.pins, t->counters->trash_bytes);
+
+    watch_subvolumes(h, &c->space);
+    if (fs_space_is_low(t, c) || space_level_of(state) >= SPACE_SHORT)
+        sweep_wake(h->sweep, FS_JOB_GARBAGE, 0);
+    if (fs_space_is_low(t, c)) {
+        sweep_wake(h->sweep, FS_JOB_REMOVAL, 0);
+        sweep_wake(h->sweep, FS_JOB_SUBVOLUMES, 0);
+        sweep_wake(h->sweep, FS_JOB_GRANTS, 0);
+    }
+}
+
 int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
 {
     struct fs_holder *h = t->holder;
 
-    sample(t);
+    sample_all(t);
     if (!fs_txn_has_system(t)) {
         publish_deferred_bytes(h, 0);
         return 0;
@@ -66,16 +77,11 @@ int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
     int rc = fs_open_files_load(t);
     if (rc != 0)
         return rc;
-    watch_subvolumes(h);
-    enum space_level level = space_level_of(trash_room_state(fs_space_state(t), &h->space.pins, t->counters->trash_bytes));
-
-    if (fs_space_is_low(t) || level >= SPACE_SHORT || fs_trash_is_excessive(t))
+    FS_COLLECTIONS_EACH (h, c)
+        if (fs_collection_is_used(t, c))
+            wake_jobs(t, c);
+    if (fs_trash_is_excessive(t))
         sweep_wake(h->sweep, FS_JOB_GARBAGE, 0);
-    if (fs_space_is_low(t)) {
-        sweep_wake(h->sweep, FS_JOB_REMOVAL, 0);
-        sweep_wake(h->sweep, FS_JOB_SUBVOLUMES, 0);
-        sweep_wake(h->sweep, FS_JOB_GRANTS, 0);
-    }
     publish_deferred_bytes(h, t->counters->deferred_bytes);
     if (t->system->state == FS__STATE__ACTIVE)
         fs_deferred_wake_drain(t, 1);

@@ -5,7 +5,8 @@
 struct fs_txn;
 struct sweep_step;
 
-/* Updates the holder's struct fs_space, and wakes the work that frees space.  Returns 0, or the error of a read of the map. */
+/* Updates the struct fs_space of each collection, and wakes the work that frees space.  Returns 0, or the error of a
+ * read of the map. */
 int fs_space_sweep(struct fs_txn *t, struct sweep_step *step);
 
 #endif

@@ -14,6 +14,7 @@
 #include "gateway/fs/store/limits.h"
 #include "gateway/fs/store/locks.h"
 #include "gateway/fs/store/names.h"
+#include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/squash.h"
 #include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/system.h"
@@ -110,6 +111,8 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_REMOVE_FILE_SYSTEM] = {.serve = fs_serve_remove_file_system, .scope = PARTITION},
     [FS__CALL__OP_SET_FORMAT] = {.serve = fs_serve_set_format, .scope = CLIENT},
     [FS__CALL__OP_SET_QUOTA] = {.serve = fs_serve_set_quota, .scope = CLIENT},
+    [FS__CALL__OP_SET_COLLECTION] = {.serve = fs_serve_set_collection, .scope = CLIENT},
+    [FS__CALL__OP_GET_COLLECTION] = {.serve = fs_serve_get_collection, .scope = SYSTEM},
     [FS__CALL__OP_LIST_CLIENTS] = {.serve = fs_serve_list_clients, .scope = CLIENT},
     [FS__CALL__OP_EVICT] = {.serve = fs_serve_evict, .scope = CLIENT},
     [FS__CALL__OP_ADD_KEY] = {.serve = fs_serve_add_key, .scope = CLIENT},
@@ -180,7 +183,9 @@ static void reject(struct fs_txn *t, int error)
     map_discard(t->rows.map);
     result.error = (uint32_t)error;
     result.lease_wait_ms = t->result.lease_wait_ms;
-    result.awaits_room = t->result.awaits_room || (error == ENOSPC && map_is_full(t->rows.map) && fs_space_is_expected(t));
+    result.awaits_room = t->result.awaits_room;
+    if (error == ENOSPC && map_is_full(t->rows.map))
+        result.awaits_room |= fs_space_is_expected(t, fs_collection_of(t, fs_placement_peek(t, 0)));
     result.conflict = t->result.conflict;
     result.entry = t->result.entry;
     result.file_system = t->result.file_system;
@@ -273,6 +278,8 @@ static int run_call(struct fs_txn *t)
         return rc;
     if (type != NULL) {
         rc = complete_result(t, type->scope);
+        if (rc == 0)
+            rc = fs_placement_respond(t);
         if (rc != 0)
             return rc;
     }
@@ -360,9 +367,12 @@ bool fs_store_admit_needle(struct fs_store *store, uint32_t partition, const Fs_
     if (h == NULL || permit->quota_bytes == 0)
         return true;
     struct fs_tenant *tenant = fs_tenant_use(&h->tenants, permit->subvolume);
-    uint64_t least_bytes = min_u64(permit->quota_bytes, INT64_MAX) + UNCOMMITTED_BYTES;
+    uint64_t limit_bytes = min_u64(permit->quota_bytes, INT64_MAX) + UNCOMMITTED_BYTES;
 
-    return tenant != NULL && fs_tenant_admit_needle(tenant, bytes, max_u64(least_bytes, h->space.room_bytes / 2));
+    FS_COLLECTIONS_EACH (h, c)
+        if (strcmp(c->name, permit->collection) == 0)
+            limit_bytes = max_u64(limit_bytes, c->space.room_bytes / 2);
+    return tenant != NULL && fs_tenant_admit_needle(tenant, bytes, limit_bytes);
 }
 
 void fs_store_cancel_needle(struct fs_store *store, uint32_t partition, const Fs__Key *permit, uint32_t bytes)

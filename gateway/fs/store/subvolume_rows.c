@@ -99,7 +99,7 @@ int fs_subvolume_quota_bytes(struct fs_txn *t, uint64_t id, uint64_t *out)
 
 bool fs_subvolume_has_excess(const struct fs_txn *t, const struct fs_subvolume *s)
 {
-    return fs_trash_exceeds(t, s->row->quota_bytes, fs_trash_size(s->counters, s->purged));
+    return fs_trash_exceeds(t, s->row, s->row->quota_bytes, fs_trash_size(s->counters, s->purged));
 }
 
 /* ---- the end ---- */
@@ -187,8 +187,10 @@ static int save(struct fs_txn *t, struct fs_subvolume *s)
     if (rc != 0)
         return rc;
     if (now->state == before->state && now->quota_bytes == before->quota_bytes && now->quota_files == before->quota_files &&
-        now->swept_directory == before->swept_directory && now->rate_bytes == before->rate_bytes && now->iops == before->iops)
+        now->swept_directory == before->swept_directory && now->rate_bytes == before->rate_bytes && now->iops == before->iops &&
+        now->placement == before->placement)
         return 0;
+    fs_collections_note(t, now);
     fs_subvolume_survey_wake(t);
     return txn_put(&t->rows, row_of_number(&k, FS_ROW_SUBVOLUME, now->id), &now->base);
 }

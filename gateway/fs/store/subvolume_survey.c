@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "gateway/fs/base/fs_collection.h"
 #include "net/health/fs_summary.h"
 
 #define STEP_SUBVOLUMES        128u
@@ -24,8 +25,11 @@ static int visit(struct fs_txn *t, struct bytes key, struct bytes value, struct 
     Fs__Counters *counters;
     int rc = fs_subvolume_decode(&t->arena, key, value, &row);
 
-    if (rc != 0 || row->state != FS__STATE__ACTIVE)
+    if (rc != 0)
         return rc;
+    fs_collections_note(t, row);
+    if (row->state != FS__STATE__ACTIVE)
+        return 0;
     rc = txn_get(&t->rows, row_of_number(&k, FS_ROW_SUBVOLUME_COUNTERS, row->id), &fs__counters__descriptor, &counters);
     if (rc != 0)
         return rc;
@@ -35,6 +39,7 @@ static int visit(struct fs_txn *t, struct bytes key, struct bytes value, struct 
         .bytes = counters->bytes, .files = counters->files, .quota_bytes = row->quota_bytes, .quota_files = row->quota_files};
 
     snprintf(usage.name, sizeof usage.name, "%s", row->name);
+    snprintf(usage.collection, sizeof usage.collection, "%s", fs_current_collection(t->system, row));
     fullest_subvolumes_add(out, &usage);
     return 0;
 }

@@ -112,13 +112,9 @@ static int delete_subvolume(struct fs_txn *t, struct sweep_step *step, struct fs
     return fs_trash_bypass(t, root, &budget);
 }
 
-/* Whether the store is so full that a subvolume must go before its time.  A repeated attempt gets the same answer. */
-static bool is_last_resort(struct fs_txn *t, uint64_t id)
+/* Whether a subvolume in a full collection goes now, before its time.  A repeated attempt gets the same answer. */
+static bool is_next_to_go(struct fs_holder *h, uint64_t id)
 {
-    struct fs_holder *h = t->holder;
-
-    if (fs_space_full_ms(t) < FS_LAST_RESORT_MS)
-        return false;
     if (clock_mono_ms() >= h->early_subvolume_ms + EARLY_WAIT_MS) {
         h->early_subvolume = id;
         h->early_subvolume_ms = clock_mono_ms();
@@ -141,12 +137,16 @@ static int sweep_removal(struct fs_txn *t, struct sweep_step *step, struct bytes
     if (s->row->state == FS__STATE__SWEEPING)
         return delete_subvolume(t, step, s);
     uint64_t wait_ms = fs_trash_wait_ms(t, step, s->row->removed_ms);
-    if (wait_ms != 0 && !is_last_resort(t, s->row->id)) {
-        step->wait_ms = min_u64(step->wait_ms, min_u64(wait_ms, clock_interval_ms(SWEEP_POLL_MS)));
-        return DFS_ENOTFOUND;
+    bool is_last_resort = fs_space_longest_full_ms(t, s->row) >= FS_LAST_RESORT_MS;
+
+    if (wait_ms == 0 || (is_last_resort && is_next_to_go(t->holder, s->row->id))) {
+        s->row->state = FS__STATE__SWEEPING;
+        return 0;
     }
-    s->row->state = FS__STATE__SWEEPING;
-    return 0;
+    step->wait_ms = min_u64(step->wait_ms, min_u64(wait_ms, clock_interval_ms(SWEEP_POLL_MS)));
+    if (!is_last_resort && fs_space_longest_full_ms(t, NULL) >= FS_LAST_RESORT_MS)
+        return 0; /* a later one may be in the collection that is full */
+    return DFS_ENOTFOUND;
 }
 
 int fs_subvolumes_sweep(struct fs_txn *t, struct sweep_step *step)

@@ -6,10 +6,10 @@
 #include "gateway/fs/store/keys.h"
 #include "gateway/fs/store/limits.h"
 #include "gateway/fs/store/names.h"
+#include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/subvolume_rows.h"
 
-/* The result has the counters as they are at the end of the transaction. */
-static int respond(struct fs_txn *t, uint64_t id)
+int fs_subvolume_respond(struct fs_txn *t, uint64_t id)
 {
     Fs__Subvolume *copy = FS_NEW(t, subvolume);
     struct fs_subvolume *s;
@@ -47,14 +47,16 @@ static int create(struct fs_txn *t, const Fs__CreateSubvolume *wanted, struct fs
     s->row->origin = wanted->origin != 0 ? wanted->origin : FS__ORIGIN__ORIGIN_EMPTY;
     s->row->source = wanted->source;
     s->row->source_checkpoint = wanted->source_checkpoint;
-    rc = fs_name_add(t, top, bytes_str(wanted->name), root);
+    rc = fs_placement_create(t, wanted->collection, &s->row->placement);
+    if (rc == 0)
+        rc = fs_name_add(t, top, bytes_str(wanted->name), root);
     if (rc == 0 && !t->system->has_subvolumes) {
         t->system->has_subvolumes = true;
         rc = fs_txn_save_system(t);
     }
     if (rc != 0)
         return rc;
-    return respond(t, root->id);
+    return fs_subvolume_respond(t, root->id);
 }
 
 int fs_serve_create_subvolume(struct fs_txn *t)
@@ -74,7 +76,7 @@ int fs_serve_create_subvolume(struct fs_txn *t)
     if (!fs_is_subvolume_root(present))
         return EEXIST;
     t->result.existed = true;
-    return respond(t, present->id);
+    return fs_subvolume_respond(t, present->id);
 }
 
 static int get_by_name(struct fs_txn *t, const char *name)
@@ -88,7 +90,7 @@ static int get_by_name(struct fs_txn *t, const char *name)
         return rc;
     if (n == NULL || !fs_is_subvolume_root(n))
         return ENOENT;
-    return respond(t, n->id);
+    return fs_subvolume_respond(t, n->id);
 }
 
 int fs_serve_get_subvolume(struct fs_txn *t)
@@ -101,7 +103,7 @@ int fs_serve_get_subvolume(struct fs_txn *t)
     int rc = fs_subvolume_load(t, get->id, &s);
     if (rc != 0)
         return rc;
-    return respond(t, get->id);
+    return fs_subvolume_respond(t, get->id);
 }
 
 int fs_serve_list_subvolumes(struct fs_txn *t)
@@ -123,7 +125,7 @@ int fs_serve_list_subvolumes(struct fs_txn *t)
             break;
         if (key.n <= ROW_HEAD_BYTES)
             return DFS_ECORRUPT;
-        rc = fs_txn_defer(t, respond(t, be64_get(key.p + key.n - sizeof(uint64_t))));
+        rc = fs_txn_defer(t, fs_subvolume_respond(t, be64_get(key.p + key.n - sizeof(uint64_t))));
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
@@ -145,7 +147,7 @@ int fs_serve_set_subvolume_quota(struct fs_txn *t)
     if (set->sets_iops)
         s->row->iops = set->iops;
     fs_limit_apply(t, s->row); /* a mount whose tasks all wait asks for no permit */
-    return respond(t, set->subvolume);
+    return fs_subvolume_respond(t, set->subvolume);
 }
 
 /* The tree stays as it is, and its root keeps its links. */
@@ -180,7 +182,7 @@ int fs_serve_remove_subvolume(struct fs_txn *t)
         return rc;
     if (remove->purges)
         s->row->state = FS__STATE__SWEEPING;
-    return respond(t, remove->id);
+    return fs_subvolume_respond(t, remove->id);
 }
 
 static int attach(struct fs_txn *t, struct fs_subvolume *s)
@@ -211,5 +213,5 @@ int fs_serve_restore_subvolume(struct fs_txn *t)
         rc = attach(t, s);
     if (rc != 0)
         return rc;
-    return respond(t, s->row->id);
+    return fs_subvolume_respond(t, s->row->id);
 }

@@ -6,6 +6,9 @@
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/entries.h"
 #include "gateway/fs/store/keys.h"
+#include "gateway/fs/store/placement_rows.h"
+#include "gateway/fs/store/subvolume_rows.h"
+#include "gateway/fs/store/subvolume_survey.h"
 #include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/journal/pin_barrier.h"
@@ -99,6 +102,9 @@ static int create(struct fs_txn *t, const Fs__CreateFileSystem *wanted)
     t->system->quota_files = wanted->quota_files;
     if (wanted->format == FS_FORMAT_2)
         raise_format(t);
+    rc = fs_placement_create(t, fs_normal_collection(wanted->collection), &t->system->placement);
+    if (rc != 0)
+        return rc;
     return fs_txn_save_system(t);
 }
 
@@ -125,11 +131,14 @@ int fs_serve_create_file_system(struct fs_txn *t)
 
 int fs_serve_get_file_system(struct fs_txn *t)
 {
+    const char *collection = t->call->get_file_system->collection;
     Fs__State state;
     int rc = find_state(t, &state);
 
     if (rc != 0)
         return rc;
+    if (!fs_is_valid_collection(collection))
+        return EINVAL;
     if (t->system != NULL && t->system->entry->id == t->call->file_system)
         t->result.file_system = t->system;
     else
@@ -139,6 +148,8 @@ int fs_serve_get_file_system(struct fs_txn *t)
     rc = fs_txn_respond_usage(t);
     if (rc != 0)
         return rc;
+    if (collection[0] != '\0')
+        fs_txn_describe_room(t, fs_normal_collection(collection), t->result.usage);
     t->result.counters = fs_txn_export_counters(t, t->counters, 0);
     return t->result.counters != NULL ? 0 : DFS_ENOMEM;
 }
@@ -207,6 +218,7 @@ int fs_serve_check_gateways(struct fs_txn *t)
     t->result.has_more = !partitions_all_have_revision(partitions, 0);
     t->result.format = partitions_all_have_revision(partitions, FS_FORMAT_2) ? FS_FORMAT_2 : FS_FORMAT_1;
     t->result.all_enforce_limits = partitions_all_have_revision(partitions, FS_REVISION_LIMITS);
+    t->result.all_know_collections = partitions_all_have_revision(partitions, FS_REVISION_COLLECTIONS);
     return 0;
 }
 
@@ -240,6 +252,27 @@ int fs_serve_set_quota(struct fs_txn *t)
     return fs_txn_save_system(t);
 }
 
+int fs_serve_set_collection(struct fs_txn *t)
+{
+    const Fs__SetCollection *set = t->call->set_collection;
+    struct fs_subvolume *s;
+
+    t->result.file_system = t->system;
+    if (set->subvolume == 0) {
+        const char *name = fs_normal_collection(set->collection);
+
+        fs_subvolume_survey_wake(t);
+        return fs_placement_change(t, name, t->counters, &t->system->placement);
+    }
+    int rc = fs_subvolume_find(t, set->subvolume, FS__STATE__ACTIVE, &s);
+
+    if (rc == 0)
+        rc = fs_placement_change(t, set->collection, s->counters, &s->row->placement);
+    if (rc != 0)
+        return rc;
+    return fs_subvolume_respond(t, set->subvolume);
+}
+
 /* Grants stay until they fall silent, because a mount may still be writing under them. */
 static int delete_rows(struct fs_txn *t, struct sweep_step *step)
 {
@@ -269,7 +302,7 @@ int fs_system_sweep(struct fs_txn *t, struct sweep_step *step)
     if (t->system == NULL || t->system->state != FS__STATE__REMOVED)
         return 0;
     uint64_t wait_ms = fs_trash_wait_ms(t, step, t->system->removed_ms);
-    if (wait_ms != 0 && fs_space_full_ms(t) < FS_LAST_RESORT_MS) {
+    if (wait_ms != 0 && fs_space_longest_full_ms(t, NULL) < FS_LAST_RESORT_MS) {
         step->wait_ms = min_u64(wait_ms, clock_interval_ms(SWEEP_POLL_MS));
         return 0;
     }

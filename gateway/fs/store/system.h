@@ -15,5 +15,6 @@ int fs_serve_remove_file_system(struct fs_txn *t);
 int fs_serve_check_gateways(struct fs_txn *t);
 int fs_serve_set_format(struct fs_txn *t);
 int fs_serve_set_quota(struct fs_txn *t);
+int fs_serve_set_collection(struct fs_txn *t);
 
 #endif

@@ -5,22 +5,30 @@
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/extents.h"
+#include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/service/outcome.h"
 #include "needle/check.h"
 #include "net/cluster/trash_room.h"
 #include "net/sys/clock.h"
 
-#define DAY_MS               86400000.0
-#define PAUSE_MS             1000u        /* the shortest between two passes, so that a steady flow is swept in batches */
-#define EARLY_BYTES_MAX      (128u << 20) /* in one pass while space is low; freed space shows only later */
-#define EARLY_BYTES_MIN      4096u        /* that each entry counts as */
-#define LAST_RESORT_MS       5000u        /* in a store that stays full so long, a small and recent trash goes too */
+#define DAY_MS                86400000.0
+#define PAUSE_MS              1000u        /* the shortest between two passes, so that a steady flow is swept in batches */
+#define EARLY_BYTES_MAX       (128u << 20) /* in one pass while space is low; freed space shows only later */
+#define EARLY_BYTES_MIN       4096u        /* that each entry counts as */
+#define LAST_RESORT_MS        5000u        /* in a store that stays full so long, a small and recent trash goes too */
 /* On a full store, the rows that deletions add come out of the journal's reserve.  Beyond this size small files bypass the trash.
  */
-#define RESERVE_BYTES        (2u << 20)
-#define SMALL_FILE_BYTES     (1u << 20)
-#define ENTRY_OVERHEAD_BYTES 256u /* of the rows that a deletion writes, beside the name */
+#define RESERVE_BYTES         (2u << 20)
+#define SMALL_FILE_BYTES      (1u << 20)
+#define ENTRY_OVERHEAD_BYTES  256u /* of the rows that a deletion writes, beside the name */
+/* A pass that has looked beyond so many entries of other collections delays the next such search by a millisecond. */
+#define PASSED_ENTRIES_PER_MS 50u
+
+/* The sweep_step.sums of FS_JOB_GARBAGE. */
+struct garbage_sums {
+    uint64_t passed_entries;
+};
 
 /* ---- deleting rows ---- */
 
@@ -37,7 +45,7 @@ static int delete_row(struct fs_txn *t, struct bytes key, struct bytes value, ui
             return rc;
         if (rc == 0) {
             map_retire_sized(t->rows.map, &needle.fid, 1, fs_txn_born(t, scope, needle.row), needle.row->size);
-            fs_space_expect(t, needle.row->size);
+            fs_space_expect(t, fs_placement_peek(t, scope), needle.row->size);
         }
     }
     if ((key.p[0] == FS_ROW_LOCKS || key.p[0] == FS_ROW_LOCK_INDEX) && key.n == FS_PAIR_KEY_BYTES) {
@@ -284,13 +292,14 @@ static uint64_t trash_bytes_left(const struct fs_txn *t)
 
 bool fs_trash_is_excessive(const struct fs_txn *t)
 {
-    return fs_trash_exceeds(t, t->system->quota_bytes, trash_bytes_left(t));
+    return fs_trash_exceeds(t, NULL, t->system->quota_bytes, trash_bytes_left(t));
 }
 
 /* Whether the entry is older than the policy for space allows now. */
-static bool has_outlived_room(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms)
+static bool has_outlived_room(const struct fs_txn *t, const struct fs_collection *c, const struct sweep_step *step,
+                              uint64_t time_ms)
 {
-    struct space_state space = trash_room_state(fs_space_state(t), &t->holder->space.pins, trash_bytes_left(t));
+    struct space_state space = trash_room_state(fs_space_state(t, c), &c->space.pins, trash_bytes_left(t));
 
     if (space_level_of(space) < SPACE_SHORT || step->early_bytes >= space_release_bytes(space))
         return false;
@@ -298,16 +307,36 @@ static bool has_outlived_room(const struct fs_txn *t, const struct sweep_step *s
 }
 
 /* Old trash and large trashes go first, so that the file system that fills the store does not cost the others their undo. */
-static bool must_make_room(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms)
+static bool must_make_room(const struct fs_txn *t, const struct fs_collection *c, const struct sweep_step *step, uint64_t time_ms)
 {
-    uint64_t margin_bytes = max_u64(t->holder->space.margin_bytes, FS_NEEDLE_BYTES);
+    uint64_t margin_bytes = max_u64(c->space.margin_bytes, FS_NEEDLE_BYTES);
 
-    if (fs_trash_is_excessive(t) || has_outlived_room(t, step, time_ms))
+    if (has_outlived_room(t, c, step, time_ms))
         return true;
-    if (!fs_space_is_low(t) || step->early_bytes >= min_u64(margin_bytes, EARLY_BYTES_MAX))
+    if (!fs_space_is_low(t, c) || step->early_bytes >= min_u64(margin_bytes, EARLY_BYTES_MAX))
         return false;
     return time_ms + FS_TRASH_MIN_MS <= t->rows.now_ms || trash_bytes_left(t) >= margin_bytes ||
-           fs_space_full_ms(t) >= LAST_RESORT_MS;
+           fs_space_full_ms(t, c) >= LAST_RESORT_MS;
+}
+
+/* Which collections need the space of an entry of some age. */
+enum shortage { SHORTAGE_NONE, SHORTAGE_ELSEWHERE, SHORTAGE_OWN };
+
+static enum shortage shortage_for(const struct fs_txn *t, const Fs__Subvolume *row, const struct sweep_step *step, uint64_t time_ms)
+{
+    enum shortage shortage = SHORTAGE_NONE;
+
+    if (fs_trash_is_excessive(t))
+        return SHORTAGE_OWN;
+    FS_COLLECTIONS_EACH (t->holder, c) {
+        if (!must_make_room(t, c, step, time_ms))
+            continue;
+        if (fs_placement_uses(t, row, c->name))
+            return SHORTAGE_OWN;
+        if (fs_collection_is_used(t, c))
+            shortage = SHORTAGE_ELSEWHERE;
+    }
+    return shortage;
 }
 
 static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct fs_garbage *g, bool is_early, uint32_t *budget)
@@ -342,17 +371,38 @@ static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct f
 /* FS_UNFINISHED.  DFS_ENOTFOUND: it is not due, and so is no later one. */
 static int sweep_entry(struct fs_txn *t, struct sweep_step *step, const struct fs_garbage *g, uint32_t *budget)
 {
+    struct garbage_sums *sums = step->sums;
+    const Fs__Subvolume *row;
+    int rc = fs_placement_load(t, g->row->subvolume, &row);
+
+    if (rc != 0)
+        return rc;
     if (g->time_ms == 0) {
-        int rc = delete_remains(t, g->row, budget);
+        rc = delete_remains(t, g->row, budget);
         if (rc != 0)
             return rc;
         return fs_trash_take(t, g);
     }
     uint64_t wait_ms = fs_trash_wait_ms(t, step, g->time_ms);
-    if (wait_ms == 0 || must_make_room(t, step, g->time_ms))
+    enum shortage shortage = shortage_for(t, row, step, g->time_ms);
+
+    if (wait_ms == 0 || shortage == SHORTAGE_OWN)
         return sweep_trash(t, step, g, wait_ms != 0, budget);
-    step->wait_ms = min_u64(max_u64(wait_ms, clock_interval_ms(PAUSE_MS)), clock_interval_ms(SWEEP_POLL_MS));
-    return DFS_ENOTFOUND;
+    wait_ms = min_u64(max_u64(wait_ms, clock_interval_ms(PAUSE_MS)), clock_interval_ms(SWEEP_POLL_MS));
+    step->wait_ms = min_u64(step->wait_ms, wait_ms);
+    if (shortage == SHORTAGE_NONE || clock_mono_ms() < t->holder->trash_search_ms)
+        return DFS_ENOTFOUND;
+    sums->passed_entries++;
+    return 0;
+}
+
+/* A collection may stay full for long without any trash of its own, and the searches must not occupy the holder. */
+void fs_trash_note_pass(struct fs_holder *h, const struct sweep_step *step)
+{
+    const struct garbage_sums *sums = step->sums;
+
+    if (sums->passed_entries != 0)
+        h->trash_search_ms = clock_mono_ms() + sums->passed_entries / PASSED_ENTRIES_PER_MS;
 }
 
 /* The lost name of a hard link may outlive its subvolume. */

@@ -28,6 +28,8 @@ uint64_t fs_trash_wait_ms(const struct fs_txn *t, const struct sweep_step *step,
 bool fs_trash_is_excessive(const struct fs_txn *t);
 /* A job of the sweep: works off the entries that are due. */
 int fs_trash_sweep(struct fs_txn *t, struct sweep_step *step);
+/* A pass of that job has ended. */
+void fs_trash_note_pass(struct fs_holder *h, const struct sweep_step *step);
 /* Another: purges the trash of subvolumes that are SWEEPING, and the oldest of those that have an excess. */
 int fs_trash_sweep_subvolumes(struct fs_txn *t, struct sweep_step *step);
 

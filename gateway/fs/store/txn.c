@@ -1,6 +1,7 @@
 /* Keeps the inodes and counters that a transaction has read, and writes those that it has changed. */
 #include "gateway/fs/store/txn.h"
 
+#include "gateway/fs/store/placement.h"
 #include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/journal/pin_scope.h"
@@ -160,6 +161,8 @@ static int respond_subvolume_usage(struct fs_txn *t)
     *usage = *total;
     usage->subvolume = t->subvolume;
     set_used(t, s->counters, usage);
+    if (s->row->placement != NULL)
+        fs_txn_describe_room(t, fs_current_collection(t->system, s->row), usage);
     usage->quota_bytes = effective_quota(usage->bytes, s->row->quota_bytes, total->bytes, total->quota_bytes);
     usage->quota_files = effective_quota(usage->files, s->row->quota_files, total->files, total->quota_files);
     if (fs_confinement(t) != 0)
@@ -199,6 +202,24 @@ static uint64_t kept_bytes(struct collection_room room)
     return trash_bytes + max_u64(clients_bytes, target_bytes - min_u64(target_bytes, unslotted_bytes));
 }
 
+void fs_txn_describe_room(const struct fs_txn *t, const char *collection, Fs__Usage *usage)
+{
+    const struct fs_collection *c = fs_collection_get(t, collection);
+
+    usage->collection = (char *)collection;
+    usage->expects_room = fs_space_is_expected(t, c);
+    usage->deferrable_bytes = fs_space_deferrable_bytes(t, c);
+    usage->is_full = fs_space_is_full(t, c) && !usage->expects_room;
+    usage->room_bytes = UINT64_MAX;
+    if (t->holder->map == NULL)
+        return;
+    struct collection_room room = journal_room_in(map_journal(t->holder->map), collection);
+
+    usage->room_bytes = room.usable_bytes;
+    usage->kept_bytes = kept_bytes(room);
+    usage->garbage_bytes = lasting_garbage_bytes(room);
+}
+
 int fs_txn_respond_usage(struct fs_txn *t)
 {
     Fs__Usage *usage = FS_NEW(t, usage);
@@ -212,17 +233,7 @@ int fs_txn_respond_usage(struct fs_txn *t)
     set_used(t, t->counters, usage);
     usage->quota_bytes = t->system != NULL ? t->system->quota_bytes : 0;
     usage->quota_files = t->system != NULL ? t->system->quota_files : 0;
-    usage->expects_room = fs_space_is_expected(t);
-    usage->deferrable_bytes = fs_space_deferrable_bytes(t);
-    usage->is_full = fs_space_is_full(t) && !usage->expects_room;
-    usage->room_bytes = UINT64_MAX;
-    if (t->holder->map != NULL) {
-        struct collection_room room = journal_collection_room(map_journal(t->holder->map));
-
-        usage->room_bytes = room.usable_bytes;
-        usage->kept_bytes = kept_bytes(room);
-        usage->garbage_bytes = lasting_garbage_bytes(room);
-    }
+    fs_txn_describe_room(t, fs_current_collection(t->system, NULL), usage);
     if (t->subvolume == 0)
         return 0;
     return respond_subvolume_usage(t);
@@ -568,15 +579,20 @@ static int recall_leases(struct fs_txn *t)
     return t->call->uses_leases ? FS_LEASED : DFS_ESTALE;
 }
 
+/* A call that frees space changes only one subvolume. */
 static void account_space(const struct fs_txn *t)
 {
-    struct fs_cleaning_plan *plan = &t->holder->cleaning;
+    const Fs__Subvolume *row = fs_placement_peek(t, 0);
 
-    plan->dead_bytes += t->dead_bytes;
-    plan->dead_bytes -= min_u64(plan->dead_bytes, t->emptied_bytes);
-    fs_space_expect(t, max_u64(t->dead_bytes, t->emptied_bytes));
+    FS_COLLECTIONS_EACH (t->holder, c) {
+        if (t->dead_bytes + t->emptied_bytes == 0 || !fs_placement_uses(t, row, c->name))
+            continue;
+        c->dead_bytes += t->dead_bytes;
+        c->dead_bytes -= min_u64(c->dead_bytes, t->emptied_bytes);
+    }
+    fs_space_expect(t, row, max_u64(t->dead_bytes, t->emptied_bytes));
     if (t->counters != NULL && t->counters->trash_bytes > t->stored_counters.trash_bytes)
-        fs_space_expect(t, t->counters->trash_bytes - t->stored_counters.trash_bytes);
+        fs_space_expect(t, row, t->counters->trash_bytes - t->stored_counters.trash_bytes);
 }
 
 static void update_unnamed(const struct fs_txn *t)

@@ -8,13 +8,12 @@
 
 #include <sys/stat.h>
 
-#include "gateway/fs/store/cleaning_plan.h"
+#include "gateway/fs/store/collections.h"
 #include "gateway/fs/store/feed.h"
 #include "gateway/fs/store/leases.h"
 #include "gateway/fs/store/lock_queue.h"
 #include "gateway/fs/store/open_files.h"
 #include "gateway/fs/store/rows.h"
-#include "gateway/fs/store/space.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/fs/store/tenants.h"
 #include "gateway/fs/store/unnamed_files.h"
@@ -53,7 +52,10 @@ struct fs_holder {
     uint64_t scope; /* the only subvolume whose needles the snapshot keeps, or 0 */
     struct map *map;
     struct sweep *sweep;
-    struct fs_space space;
+    struct fs_collection base; /* the first of its collections */
+    uint64_t deferred_bytes;   /* its share of fs_store.deferred_bytes, as of the last fs_space_sweep() */
+    bool is_on_ssd;            /* the small records of the journal are, as of the same time */
+    uint64_t trash_search_ms;  /* before then, the sweep does not look beyond the trash of other collections */
     struct fs_open_files open_files;
     struct fs_unnamed_files unnamed;
     struct fs_cleaning_plan cleaning;
@@ -169,6 +171,9 @@ bool fs_txn_has_system(const struct fs_txn *t);
 bool fs_has_format_2(const struct fs_txn *t);
 /* Sets the result's usage, and that of `subvolume`. */
 int fs_txn_respond_usage(struct fs_txn *t);
+/* Sets the fields of a usage that concern the collection with that normal name, which is borrowed.  The counters are
+ * loaded. */
+void fs_txn_describe_room(const struct fs_txn *t, const char *collection, Fs__Usage *usage);
 /* Changes to the counters are written when the transaction ends.  Those for inodes are made then. */
 int fs_txn_load_counters(struct fs_txn *t);
 /* The counters that a subvolume would have if the transaction ended now.  It takes time for each changed inode. */

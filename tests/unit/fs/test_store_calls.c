@@ -357,9 +357,9 @@ static void the_cleaner_takes_fuller_needles_as_space_runs_out(void **state)
     rig_write(file, FS_NEEDLE_BYTES, FS_NEEDLE_BYTES, 1, 0);
     RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 2 * eighth, .length = 7 * eighth);
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .pins = costly_pin};
+    rig.holder.base.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .pins = costly_pin};
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space.pins = (struct pin_terms){0};
+    rig.holder.base.space.pins = (struct pin_terms){0};
     assert_int_equal(planned_bytes(), 2 * eighth);
     memory_map.is_full = true;
     assert_int_equal(planned_bytes(), 0);
@@ -374,11 +374,11 @@ static void a_pass_leaves_what_is_pinned_after_it_has_begun(void **state)
     (void)state;
     rig_write(file, 0, FS_NEEDLE_BYTES, 1, 0);
     RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 0, .length = FS_NEEDLE_BYTES / 2);
-    rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2};
+    rig.holder.base.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2};
     rig_pass(FS_JOB_SPACE);
-    rig.holder.space.pins = costly_pin;
+    rig.holder.base.space.pins = costly_pin;
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space.pins = (struct pin_terms){0};
+    rig.holder.base.space.pins = (struct pin_terms){0};
     assert_int_equal(planned_bytes(), FS_NEEDLE_BYTES / 2);
 }
 
@@ -387,10 +387,10 @@ static void pinned_needles_are_cleaned_when_a_rotation_has_made_room(void **stat
     (void)state;
     rig_write(file, 0, FS_NEEDLE_BYTES, 1, 0);
     RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 0, .length = FS_NEEDLE_BYTES / 2);
-    rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .pins = costly_pin};
+    rig.holder.base.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2, .pins = costly_pin};
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space.room_bytes = 1000;
-    rig.holder.space.pins.spared_through = 0;
+    rig.holder.base.space.room_bytes = 1000;
+    rig.holder.base.space.pins.spared_through = 0;
     assert_int_equal(planned_bytes(), FS_NEEDLE_BYTES / 2);
 }
 
@@ -436,10 +436,10 @@ static void a_scanned_range_waits_for_room(void **state)
     (void)state;
     for (uint32_t i = 0; i < count; i++)
         rig_write(file, (uint64_t)i * piece, piece, 1, 0);
-    rig.holder.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2};
+    rig.holder.base.space = (struct fs_space){.room_bytes = 1, .margin_bytes = 2};
     report_scan();
     assert_int_equal(planned_bytes(), 0);
-    rig.holder.space.room_bytes = UINT64_MAX;
+    rig.holder.base.space.room_bytes = UINT64_MAX;
     assert_int_equal(planned_bytes(), count * piece);
 }
 

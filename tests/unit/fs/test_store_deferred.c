@@ -28,7 +28,7 @@ static int set_up_format_1(void **state)
     (void)state;
     rig_start();
     rig.store.drain = count_wake;
-    rig.holder.space.is_on_ssd = true;
+    rig.holder.is_on_ssd = true;
     file = rig_make(FS_ROOT_ID, "file", S_IFREG);
     wakes = 0;
     return 0;
@@ -142,7 +142,7 @@ static void the_limit_depends_on_the_ssd_and_the_room(void **state)
     memory_map.is_full = true;
     assert_not_deferred();
     memory_map.is_full = false;
-    rig.holder.space.is_on_ssd = false;
+    rig.holder.is_on_ssd = false;
     assert_int_equal(defer(file, 10000, 1, 1)->usage->deferrable_bytes, FS_INLINE_BYTES);
     finish(plan_from(0));
     assert_int_equal(queued_contents(), 0);

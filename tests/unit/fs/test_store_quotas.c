@@ -238,7 +238,7 @@ static void a_trash_of_metadata_makes_its_writer_wait_and_is_trimmed(void **stat
     (void)state;
     rig_make(other, "precious", S_IFREG);
     rig_unlink(other, "precious", false);
-    rig.holder.space.room_bytes = 4 * QUOTA_BYTES;
+    rig.holder.base.space.room_bytes = 4 * QUOTA_BYTES;
     assert_true(fill_trash(tenant)->awaits_room);
     rig.now_ms += FS_EXCESS_GRACE_MS;
     const Fs__Result *r = rig_create(tenant, "g", S_IFREG);
@@ -257,7 +257,7 @@ static void the_key_of_a_file_system_is_stopped_too(void **state)
 {
     (void)state;
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_bytes = true, .bytes = QUOTA_BYTES);
-    rig.holder.space.room_bytes = 4 * QUOTA_BYTES;
+    rig.holder.base.space.room_bytes = 4 * QUOTA_BYTES;
     rig_use_new_key(false);
     assert_int_equal(fill_trash(FS_ROOT_ID)->error, EDQUOT);
 }
@@ -328,7 +328,7 @@ static void uncommitted_needles_are_limited(void **state)
 
     (void)state;
     rig.store.holders[1] = &rig.holder;
-    rig.holder.space.room_bytes = 100 * QUOTA_BYTES;
+    rig.holder.base.space.room_bytes = 100 * QUOTA_BYTES;
     while (count < 100 && fs_store_admit_needle(&rig.store, 1, permit, QUOTA_BYTES))
         count++;
     assert_int_equal(count, 50);

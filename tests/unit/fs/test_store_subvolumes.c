@@ -184,7 +184,7 @@ static void an_excessive_trash_costs_only_its_own_subvolume(void **state)
 {
     (void)state;
     discard_file(other, "precious", 10);
-    rig.holder.space.room_bytes = QUOTA_BYTES;
+    rig.holder.base.space.room_bytes = QUOTA_BYTES;
     for (int i = 0; i < 6; i++)
         discard_file(limited, "f", QUOTA_BYTES);
     sweep();

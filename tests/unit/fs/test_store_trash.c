@@ -151,11 +151,11 @@ static void a_trash_is_trimmed_to_the_room_or_twice_the_quota(void **state)
     }
     report_nothing();
     report_nothing();
-    rig.holder.space.room_bytes = 400;
+    rig.holder.base.space.room_bytes = 400;
     assert_int_equal(trash_after_sweep(), 6);
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_bytes = true, .bytes = 100);
     assert_int_equal(trash_after_sweep(), 4);
-    rig.holder.space.room_bytes = 1;
+    rig.holder.base.space.room_bytes = 1;
     assert_int_equal(trash_after_sweep(), 2);
 }
 

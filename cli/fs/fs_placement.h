@@ -1,0 +1,26 @@
+/* The option -collection of file systems and subvolumes.  The functions block, return as those of fs_admin.h do, and run
+ * on the thread of `a`. */
+#ifndef DFS_CLI_FS_FS_PLACEMENT_H
+#define DFS_CLI_FS_FS_PLACEMENT_H
+
+#include "cli/fs/fs_admin.h"
+#include "gateway/fs/base/fs_collection.h"
+#include "net/cluster/derived_collection.h"
+
+/* The name that a call carries for a value of -collection. */
+static inline char *fs_collection_for_call(const char *value)
+{
+    return (char *)(collection_is_none(value) ? "" : value);
+}
+
+/* Checks a value of -collection with the masters and the gateways, unless it is "" or `none`.  EINVAL: the error lists
+ * the valid names.  FS_OLD_FORMAT: a master or a gateway is too old. */
+int fs_placement_check(struct fs_admin *a, const char *value);
+/* Gives the file system, or that subvolume of it unless that is NULL, the collection of a value that has been checked.
+ * It reports on stderr what that does not affect. */
+int fs_placement_set(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvolume *subvolume, const char *value);
+/* Names on stderr the mounts of older releases that would write the files of a subvolume, or for NULL any files, to
+ * another collection than the named one.  It says nothing if it cannot list them. */
+void fs_placement_warn_of_mounts(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvolume *subvolume);
+
+#endif

@@ -1,0 +1,79 @@
+/* Keeps the destinations in a list that begins with the base. */
+#include "gateway/fs/mount/destinations.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+static void init(struct destination *d, const char *collection)
+{
+    *d = (struct destination){0};
+    snprintf(d->collection, sizeof d->collection, "%s", collection);
+    TAILQ_INIT(&d->throttled);
+    TAILQ_INIT(&d->queued_writes);
+}
+
+void destinations_init(struct mount *m)
+{
+    init(&m->base, "");
+}
+
+void destinations_release(struct mount *m)
+{
+    while (m->base.next != NULL) {
+        struct destination *d = m->base.next;
+
+        m->base.next = d->next;
+        free(d);
+    }
+}
+
+struct destination *destination_get(struct mount *m, const char *collection)
+{
+    uint32_t count = 0;
+
+    for (struct destination *d = &m->base; d != NULL; d = d->next) {
+        if (strncmp(d->collection, collection, sizeof d->collection) == 0)
+            return d;
+        count++;
+    }
+    struct destination *added = NULL;
+
+    if (count < GRANT_TARGETS_MAX && strlen(collection) < sizeof added->collection)
+        added = malloc(sizeof *added);
+    if (added == NULL)
+        return NULL;
+    init(added, collection);
+    added->next = m->base.next;
+    m->base.next = added;
+    return added;
+}
+
+int destinations_learn(struct mount *m, const Fs__Usage *usage)
+{
+    struct destination *d = destination_get(m, usage->collection);
+
+    if (d == NULL)
+        return DFS_ENOMEM;
+    d->is_full = usage->is_full;
+    d->expects_room = usage->expects_room;
+    d->deferrable_bytes = usage->deferrable_bytes;
+    d->learned_ms = mount_now_ms(m);
+    return 0;
+}
+
+struct destination *destination_of(struct mount *m, const struct vnode *v)
+{
+    return v->destination != NULL ? v->destination : &m->base;
+}
+
+/* The collections that have batches get equal shares.  One that is stalled keeps what it has taken before. */
+bool destination_is_throttled(const struct mount *m, const struct destination *d)
+{
+    uint32_t in_use = 0;
+
+    if (m->buffered_bytes <= m->options.buffer_bytes)
+        return false;
+    for (const struct destination *other = &m->base; other != NULL; other = other->next)
+        in_use += other->buffered_bytes != 0;
+    return d->buffered_bytes * in_use > m->options.buffer_bytes;
+}

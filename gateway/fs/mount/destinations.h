@@ -1,0 +1,21 @@
+/* What a mount keeps for each collection that it writes to, so that one which is full or offline stops only its own
+ * writers.  Private to this directory; the mount's loop. */
+#ifndef DFS_GATEWAY_FS_MOUNT_DESTINATIONS_H
+#define DFS_GATEWAY_FS_MOUNT_DESTINATIONS_H
+
+#include "gateway/fs/mount/state.h"
+
+/* Both are for the whole mount, which begins with the base. */
+void destinations_init(struct mount *m);
+void destinations_release(struct mount *m);
+/* Finds or adds the one with a name from a result.  It stays as long as the mount.  NULL: memory has run out. */
+struct destination *destination_get(struct mount *m, const char *collection);
+/* Takes note of what a usage says about the space in its collection.  DFS_ENOMEM. */
+int destinations_learn(struct mount *m, const Fs__Usage *usage);
+/* The one that gets the new data of a file. */
+struct destination *destination_of(struct mount *m, const struct vnode *v);
+
+/* Whether a write must wait for the buffer.  A collection within its share of the buffer never waits for the others. */
+bool destination_is_throttled(const struct mount *m, const struct destination *d);
+
+#endif
