@@ -10,7 +10,7 @@
 #ifdef __SANITIZE_ADDRESS__
 #include <sanitizer/asan_interface.h>
 #else
-#define ASAN_POISON_MEMORY_REGION(p, n) ((void)0)
+#define ASAN_POISON_MEMORY_REGION(p, n)   ((void)0)
 #define ASAN_UNPOISON_MEMORY_REGION(p, n) ((void)0)
 #endif
 
@@ -105,7 +105,7 @@ void buffer_pool_put(struct buffer_pool *p, char *buffer, uint32_t bytes)
     if (p->limit_bytes != 0)
         unmap_spares_above(p, p->limit_bytes);
     if (p->timer.loop != NULL && !loop_timer_pending(&p->timer))
-        loop_timer_set(&p->timer, PERIOD_MS);
+        loop_timer_set(&p->timer, p->period_ms);
 }
 
 void buffer_pool_end_period(struct buffer_pool *p, bool all)
@@ -146,12 +146,12 @@ static void on_timer(void *arg)
     if (buffer_pool_shrink(p))
         loop_timer_set(&p->timer, 0);
     else if (p->spare_bytes != 0)
-        loop_timer_set(&p->timer, PERIOD_MS);
+        loop_timer_set(&p->timer, p->period_ms);
 }
 
 void buffer_pool_init(struct buffer_pool *p, struct loop *loop, uint64_t limit_bytes)
 {
-    *p = (struct buffer_pool){.limit_bytes = limit_bytes};
+    *p = (struct buffer_pool){.limit_bytes = limit_bytes, .period_ms = PERIOD_MS};
     loop_timer_init(&p->timer, loop, on_timer, p);
 }
 

@@ -26,11 +26,12 @@ struct buffer_pool {
     /* The owner may set it; 0: no limit.  A pool that has to map a buffer keeps at most this much of its spare ones.  It does not
      * apply when buffers are returned, because those that are returned together are often needed again at once. */
     uint64_t spare_limit_bytes;
+    uint32_t period_ms; /* of the timer; the owner may change it */
     struct loop_timer timer;
 };
 
-/* A pool that ends its periods and shrinks by itself, on that loop.  It keeps no spare buffer while more than limit_bytes are
- * mapped, unless that is 0. */
+/* A pool that ends its periods and shrinks by itself, each second on that loop.  It keeps no spare buffer while
+ * more than limit_bytes are mapped, unless that is 0. */
 void buffer_pool_init(struct buffer_pool *p, struct loop *loop, uint64_t limit_bytes);
 /* Unmaps the spare buffers.  All others must have been returned. */
 void buffer_pool_release(struct buffer_pool *p);

@@ -31,6 +31,7 @@
 #define RETRY_MEMORY_MS    600000u
 #define TAKEN_LOG_MS       600000u
 #define SPARE_BUFFER_BYTES (64u << 20)
+#define SPARE_BUFFER_MS    10000u /* writers pause between bursts, and page faults are most of the cost of a write */
 
 /* Calls visit() for each open file.  It may end other files' references. */
 static void visit_files(struct mount *m, void (*visit)(struct mount *m, struct vnode *v))
@@ -351,6 +352,7 @@ int mount_new(const struct mount_options *o, struct mount **out)
         TAILQ_INIT(&m->read_queues[i].waiting);
     loop_timer_init(&m->tick, m->loop, on_tick, m);
     buffer_pool_init(&m->buffers, m->loop, o->buffer_bytes + SPARE_BUFFER_BYTES);
+    m->buffers.period_ms = SPARE_BUFFER_MS;
     vnodes_init(m);
     refresh_init(m);
     recalls_init(m);
