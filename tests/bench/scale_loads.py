@@ -195,30 +195,35 @@ class Mounts:
         return fio_bytes(files, '--direct=1', f'--size={size}', *options)
 
     def fill(self, clients, name, size):
-        """One client at a time, because the processors are the limit meanwhile."""
+        """One client at a time, because the processors are the limit meanwhile.  The loads share the files that are long enough."""
         for client in clients:
-            if not (self.points[client] / name.format(client.host)).exists():
+            path = self.points[client] / name.format(client.host)
+            if not path.exists() or path.stat().st_size < size:
+                path.unlink(missing_ok=True)
                 self.run([client], name, size, *self.WRITE, '--bs=1m', '--fsync=8')
 
     def measure_sequential(self, label, clients):
         def size(amount):
             return min(FILE_BYTES, (amount // len(clients) // MIB + 1) * MIB)
-        name = f'{len(clients)}-{{}}'
-        self.trial.measure(f'{label} read', 'read', clients, lambda amount: self.run(clients, 'read' + name, size(amount), *self.READ),
-                           prepare=lambda amount: self.fill(clients, 'read' + name, size(amount)))
+        self.trial.measure(f'{label} read', 'read', clients, lambda amount: self.run(clients, 'read-{}', size(amount), *self.READ),
+                           prepare=lambda amount: self.fill(clients, 'read-{}', size(amount)))
         self.trial.measure(f'{label} write', 'write', clients,
-                           lambda amount: self.run(clients, 'written' + name, amount // len(clients), *self.WRITE))
+                           lambda amount: self.run(clients, f'written{len(clients)}-{{}}', amount // len(clients), *self.WRITE))
 
     def measure_random(self, label, clients):
         def read(_amount):
-            return self.run(clients, 'random-{}', FILE_BYTES, '--rw=randread', '--bs=4k', '--numjobs=16', f'--runtime={seconds}')
+            return self.run(clients, 'read-{}', FILE_BYTES, '--rw=randread', '--bs=4k', '--numjobs=16', f'--runtime={seconds}')
 
         def write(amount):
             return self.run(clients, f'sparse{len(clients)}-{{}}', SPARSE_FILE_BYTES, '--rw=randwrite', '--bs=4k', '--end_fsync=1',
                             f'--io_size={amount // len(clients) // 2}')
         seconds = self.trial.options.seconds
-        self.trial.measure(f'{label} random read', 'read', clients, read, lambda _: self.fill(clients, 'random-{}', FILE_BYTES), is_small=True)
+        self.trial.measure(f'{label} random read', 'read', clients, read, lambda _: self.fill(clients, 'read-{}', FILE_BYTES), is_small=True)
         self.trial.measure(f'{label} random write', 'write', clients, write)
+
+
+def large_size(amount):
+    return min(LARGE_FILE_BYTES, (amount // MIB + 1) * MIB)
 
 
 def keyed_label(count):
@@ -236,8 +241,8 @@ def keyed_part(trial):
 def mount_part(trial):
     mounts, clients, fast = Mounts(trial, is_keyed=False), trial.clients, trial.fast
     mounts.measure_sequential('8 mounts:', clients)
-    trial.measure('one fast mount: read', 'read', fast, lambda _: mounts.run(fast, 'large', LARGE_FILE_BYTES, *Mounts.READ),
-                  prepare=lambda _: mounts.fill(fast, 'large', LARGE_FILE_BYTES))
+    trial.measure('one fast mount: read', 'read', fast, lambda amount: mounts.run(fast, 'large', large_size(amount), *Mounts.READ),
+                  prepare=lambda amount: mounts.fill(fast, 'large', large_size(amount)))
     trial.measure('one fast mount: write', 'write', fast, lambda amount: mounts.run(fast, 'written', amount, *Mounts.WRITE))
     if not trial.site.has_caches:  # an array would read the file only once
         trial.measure('8 mounts: read one file', 'read', clients, lambda _: mounts.run(clients, 'shared', FILE_BYTES, *Mounts.READ),
@@ -253,8 +258,8 @@ def disk_part(trial):
     system.command(system.dfs, 'nbd', 'create', 'vm', '-size=4g')
     system.clients.append(system.spawn('nbd', [*fast[0].wrap, system.dfs, 'nbd', '-dir=gateway', f'-unix={socket}']))
     system.wait('the gateway', socket.exists)
-    trial.measure('one disk: read', 'read', fast, lambda amount: run('--rw=read', f'--size={min(amount, LARGE_FILE_BYTES)}'),
-                  prepare=lambda _: run('--rw=write', f'--size={LARGE_FILE_BYTES}', '--iodepth=4', '--end_fsync=1'))
+    trial.measure('one disk: read', 'read', fast, lambda amount: run('--rw=read', f'--size={large_size(amount)}'),
+                  prepare=lambda amount: run('--rw=write', f'--size={large_size(amount)}', '--iodepth=4', '--end_fsync=1'))
     trial.measure('one disk: write', 'write', fast, lambda amount: run('--rw=write', f'--size={amount}', '--offset=1g', '--end_fsync=1'))
 
 

@@ -106,7 +106,8 @@ class Links(Hardware):
         return [[int(ports[machine.port][column]) for machine in self.machines] for column in (0, 8)]
 
     def bound(self, kind, clients, is_small):
-        """A write reaches three nodes.  A GET leaves two nodes, unless its gateway is one of the three that have it."""
+        """A write enters three nodes, also through a relay or an S3 gateway, because that can use a replica on its own node.
+        A GET leaves two nodes, unless its gateway is one of the three that have it."""
         count = len(self.machines)
         crossings = {'write': REPLICAS, 'read': 1, 'get': 2 - REPLICAS / count}[kind]
         links = min(count / crossings, sum(client.links for client in clients))
