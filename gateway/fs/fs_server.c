@@ -180,6 +180,7 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .holder_site = o->core.holder_site,
         .revision = FS_REVISION_COLLECTIONS,
         .start_task = fs_relay_start_task,
+        .expect_data = fs_relay_expect_data,
         .task_arg = s->relay,
         .relay_loops = loops,
         .relay_loop_count = s->relay_loop_count,

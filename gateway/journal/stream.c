@@ -41,6 +41,22 @@ static bool should_ask(const struct write_stream *s, uint64_t added_bytes)
     return passes_half && local_store_get() != NULL;
 }
 
+static void ask(struct write_stream *s)
+{
+    s->is_asking = writer_plan_start(s->writer, &s->request, on_planned) == 0;
+}
+
+/* Uploads that arrive together also end together, which is too late to count their gateways before the first plan. */
+void write_stream_expect(struct write_stream *s, uint64_t bytes)
+{
+    bool may_ask = !s->is_asking && !s->writer->is_full && now_ms(s) >= s->next_count_ms;
+
+    if (!may_ask || bytes < STREAM_BYTES / 2 || write_stream_is_active(s) || local_store_get() == NULL)
+        return;
+    s->next_count_ms = now_ms(s) + STRIPE_ASK_MS;
+    ask(s);
+}
+
 void write_stream_note(struct write_stream *s, uint64_t bytes)
 {
     if (now_ms(s) >= s->written_ms + STREAM_GAP_MS)
@@ -48,7 +64,7 @@ void write_stream_note(struct write_stream *s, uint64_t bytes)
     s->bytes += bytes;
     s->written_ms = now_ms(s);
     if (should_ask(s, bytes))
-        s->is_asking = writer_plan_start(s->writer, &s->request, on_planned) == 0;
+        ask(s);
 }
 
 uint32_t write_stream_width(const struct write_stream *s, uint32_t usual)

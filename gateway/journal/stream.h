@@ -16,12 +16,14 @@ struct write_stream {
     bool is_asking;
 
     /* private */
-    uint64_t bytes, written_ms, next_request_ms;
+    uint64_t bytes, written_ms, next_request_ms, next_count_ms;
     struct writer_assign request;
 };
 
 /* Notes a large needle.  Never calls planned(). */
 void write_stream_note(struct write_stream *s, uint64_t bytes);
+/* Notes that so many bytes have begun to arrive, and will become large needles.  Never calls planned(). */
+void write_stream_expect(struct write_stream *s, uint64_t bytes);
 /* Whether there is a stream now. */
 bool write_stream_is_active(const struct write_stream *s);
 /* How many grants or ranges the writer should use in turn.  That is `usual` or more. */

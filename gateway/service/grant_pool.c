@@ -668,16 +668,6 @@ static struct grant_supply *supply_in_need(struct grant_target *t, uint32_t part
     return s;
 }
 
-void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t partition)
-{
-    struct grant_target *t = grant_pool_hold_target(p, collection);
-    struct grant_supply *s = t != NULL && partition < PARTITIONS_MAX ? supply_in_need(t, partition) : NULL;
-
-    if (s != NULL && TAILQ_EMPTY(&s->usable))
-        replenish(s);
-    grant_target_release(t);
-}
-
 bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t partition)
 {
     const struct grant_target *t = find_target(p, collection);
@@ -704,6 +694,28 @@ static void note_large_claim(struct grant_supply *s, uint32_t bytes)
     if (!is_streaming(s) && s->target->writer->own_host == NULL) /* the clients of a relay spread their writes themselves */
         loop_timer_set(&s->widening, WIDEN_MS);
     s->streams_until_ms = now_ms(s) + STREAM_GAP_MS;
+}
+
+static void prepare_supply(struct grant_supply *s, uint64_t bytes)
+{
+    const struct writer *w = s->target->writer;
+
+    if (bytes >= SPREAD_BYTES && w->own_host != NULL) /* for a relay, one large needle is a stream */
+        note_large_claim(s, SPREAD_BYTES);
+    if (TAILQ_EMPTY(&s->usable))
+        replenish(s);
+    if (w->collections.data[0] != '\0')
+        write_stream_expect(&s->target->stream, bytes);
+}
+
+void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t partition, uint64_t bytes)
+{
+    struct grant_target *t = grant_pool_hold_target(p, collection);
+    struct grant_supply *s = t != NULL && partition < PARTITIONS_MAX ? supply_in_need(t, partition) : NULL;
+
+    if (s != NULL)
+        prepare_supply(s, bytes);
+    grant_target_release(t);
 }
 
 int id_claim_start(struct grant_target *t, struct id_claim *c)

@@ -108,8 +108,8 @@ struct grant_target *grant_pool_hold_target(struct grant_pool *p, const char *co
 /* After the holder's claim has ended.  Its ids stay valid.  Does nothing with NULL. */
 void grant_target_release(struct grant_target *t);
 
-/* A claim for that collection and partition will follow. */
-void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t partition);
+/* Claims for that collection and partition will follow, for about so many bytes, or 0 if that is unknown. */
+void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t partition, uint64_t bytes);
 /* Whether id_claim_start() for that collection and partition would return 0 now, or wait only for a wider stripe. */
 bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t partition);
 /* Whether writes to the collection are failing, and the pool also serves others, which they should not delay. */

@@ -142,6 +142,39 @@ def contents_take_the_nodes_that_store_them(c):
         c.equal('the gateways stop', [g.end() for g in s.gateways], [0] * 5)
 
 
+def write_blocks(mount, name, size):
+    block = rng.randbytes(DIRECT_READ_BYTES)
+    with mount.calls.opened(name, os.O_WRONLY | os.O_CREAT | os.O_DIRECT):
+        for offset in range(0, size, len(block)):
+            mount.calls.write(block, offset)
+
+
+def streams_that_begin_together_take_different_relays(c):
+    """One mount writes more in between, so that its own turns would meet those of the other."""
+    with Nodes('a a a a', '000').up() as s:
+        mounts, counts = [s.keyed_mount(), s.keyed_mount()], []
+        for _ in s.gateways:
+            time.sleep(1)
+            shares = s.shares('write', lambda: [write_blocks(x, x.host, MIB) for x in mounts])
+            counts.append(sum(x > 0 for x in shares))
+            write_all(mounts[0], new_files(1))
+        c.equal('the relays of two needles', counts, [2] * 4)
+
+
+def a_relay_prepares_while_a_needle_arrives(c):
+    def begin_write(key):
+        client = RelayClient(key, relay)
+        body = client.write_request(MIB, client.probe()[1])
+        with socket.create_connection((relay.host, relay.peer_port), PATIENCE_S) as connection:
+            connection.sendall(b'POST /tasks HTTP/1.1\r\nHost: relay\r\nContent-Length: %d\r\n\r\n' % len(body) + body[:1000])
+            time.sleep(3)
+        return [any(x.name.startswith('fs_') for x in node.dats().values()) for node in s.volume_nodes]
+    with Nodes('a a a a', '001', [DEFAULT_GROWTH]).up() as s:
+        relay = s.relay()
+        c.equal('a read-only key causes no volume', begin_write(s.admin.new_key('home', '-readOnly')), [False] * 4)
+        c.equal('every node has one before the first needle is complete', begin_write(s.key), [True] * 4)
+
+
 def contents_stay_in_the_site(c):
     with Nodes('a b', '100').up() as s:
         writer, reader, files = s.keyed_mount('b'), s.keyed_mount('b'), new_files(4)
@@ -154,17 +187,11 @@ def contents_stay_in_the_site(c):
 
 def saturated_writers_send_everything_once(c):
     """A needle takes several times as long as a mount waits without progress."""
-    block, blocks = rng.randbytes(DIRECT_READ_BYTES), 12 * MIB // DIRECT_READ_BYTES
-
-    def write(mount):
-        with mount.calls.opened(mount.host, os.O_WRONLY | os.O_CREAT | os.O_DIRECT):
-            for n in range(blocks):
-                mount.calls.write(block, n * len(block))
     with Nodes('a a a a', '002').up() as s:
         mounts = [s.keyed_mount(), s.keyed_mount()]
         s.network.limit(mounts + s.volume_nodes, 8, 1)
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            list(pool.map(write, mounts))
+            list(pool.map(lambda x: write_blocks(x, x.host, 12 * MIB), mounts))
         c.equal('no task moves', s.fallbacks(), 0)
         c.equal('the relays store each byte once', sum(g.relayed('write') for g in s.gateways), 24 * MIB)
 
@@ -358,6 +385,7 @@ checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('it needs the hosts of the simulation')
 run_cases(checks, [contents_take_the_nodes_that_store_them, contents_stay_in_the_site,
+                   streams_that_begin_together_take_different_relays, a_relay_prepares_while_a_needle_arrives,
                    saturated_writers_send_everything_once, tasks_leave_a_relay_that_fails, a_slow_relay_gets_fewer_writes,
                    nothing_begins_after_a_removal, a_slow_read_is_cut_after_a_removal, a_permit_is_not_extended,
                    the_holder_counts_the_uncommitted_needles_of_all_relays, a_relay_that_misses_a_rotation_stops,

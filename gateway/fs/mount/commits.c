@@ -316,6 +316,8 @@ static size_t add_to_batch(struct mount *m, struct batch *b, uint64_t offset, st
     f->dirty_size = max_u64(f->dirty_size, (appends ? size : offset) + data.n);
     if (appends)
         f->last_append_batch = b->number;
+    if (d->used >= EARLY_BATCH_BYTES)
+        needle_writes_prepare(m);
     return data.n;
 }
 

@@ -111,6 +111,12 @@ static void ask_for_room(const struct needle_write *w)
     operation_call(&q->op, FS_CALL(POLL, poll, FS_MESSAGE(Poll, poll, .subvolume = w->subvolume)), on_room);
 }
 
+void needle_writes_prepare(struct mount *m)
+{
+    if (m->options.has_key && m->running_writes == 0)
+        routes_begin_stream(m->routes);
+}
+
 /* Queues a write again for which there was no space, and returns true, if some is expected. */
 static bool await_room(struct needle_write *w)
 {

@@ -41,6 +41,8 @@ void needle_writes_release(struct mount *m);
 /* Tries the writes again that wait for space. */
 void needle_writes_resume(struct mount *m);
 
+/* A large needle is being filled. */
+void needle_writes_prepare(struct mount *m);
 /* Starts the write of data that is not empty to the collection of that file, or queues it. */
 void needle_write_begin(struct mount *m, const struct vnode *v, struct needle_write *w);
 /* Cancels the write if it is running, and gives up its id.  The data stays. */

@@ -13,6 +13,7 @@
 #define FRESH_MS 60000u
 #define SOON_MS  2000u /* instead, for the general route while it is used, and after a change of the gateways */
 #define KEEP_MS  600000u
+#define BEGIN_MS 1000u /* at least, between two requests that begin a stream */
 
 struct route {
     struct routes *all;
@@ -24,7 +25,7 @@ struct route {
     uint64_t membership;
     uint64_t answered_ms; /* 0: never */
 
-    bool is_asking;
+    bool is_asking, begins_stream;
     struct partition_call call;
     char request[FS_TASK_HEAD_BYTES];
     TAILQ_HEAD(, route_wait) waits;
@@ -38,7 +39,7 @@ struct routes {
     LIST_HEAD(, route) buckets[BUCKETS];
     uint32_t sweeps;
     uint64_t membership; /* of the latest response */
-    uint64_t used_ms;
+    uint64_t used_ms, next_stream_ms;
     uint64_t old_holder_epoch; /* of a holder that knows no routes, or 0 */
 };
 
@@ -85,6 +86,8 @@ static void adopt(struct route *r, const Fs__Route *message)
         if (i < message->near_count)
             r->near_count++;
     }
+    if (r->begins_stream)
+        relays_order_turns(r->relays, r->count);
     r->membership = message->membership;
     r->all->membership = message->membership;
     check_relays(r);
@@ -122,15 +125,30 @@ static void on_response(struct partition_call *call, int rc, struct bytes respon
     }
 }
 
-static void ask_if_older(struct route *r, Fs__Needle *needle, uint64_t limit_ms)
+static void ask(struct route *r, Fs__Needle *needle, bool begins_stream)
 {
-    if (r->is_asking || age_ms(r) < limit_ms || has_old_holder(r->all))
-        return;
-    const Fs__Task *task = FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__ROUTE, .needle = needle);
+    const Fs__Task *task = FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__ROUTE, .needle = needle, .begins_stream = begins_stream);
 
+    r->begins_stream = begins_stream;
     r->call = (struct partition_call){.index = r->all->partition, .done = on_response, .kind = PARTITION_TASK};
     r->call.request = fs_task_encode(task, r->request, sizeof r->request);
     r->is_asking = partition_start(r->all->partitions, &r->call) == 0;
+}
+
+static void ask_if_older(struct route *r, Fs__Needle *needle, uint64_t limit_ms)
+{
+    if (!r->is_asking && age_ms(r) >= limit_ms && !has_old_holder(r->all))
+        ask(r, needle, false);
+}
+
+void routes_begin_stream(struct routes *all)
+{
+    uint64_t now_ms = loop_now_ms(all->loop);
+
+    if (all->general.near_count < 2 || all->general.is_asking || now_ms < all->next_stream_ms)
+        return;
+    all->next_stream_ms = now_ms + BEGIN_MS;
+    ask(&all->general, NULL, true);
 }
 
 /* ---- the cache ---- */

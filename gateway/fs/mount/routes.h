@@ -31,6 +31,8 @@ void routes_tick(struct routes *all);
 bool routes_prepare(struct routes *all, Fs__Needle *needle, struct route_wait *wait);
 /* Does nothing if it does not wait. */
 void route_wait_cancel(struct route_wait *w);
+/* Large writes are about to begin.  Asks the holder at which relay they should; they do not wait for its response. */
+void routes_begin_stream(struct routes *all);
 /* The best relay other than `except` for a read of that volume, or with 0 for a write.  NULL: none is usable. */
 struct relay *routes_choose(struct routes *all, uint32_t volume_id, const struct relay *except);
 /* Sets the numbers of relays in a poll. */

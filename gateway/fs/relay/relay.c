@@ -24,6 +24,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/request_results.h"
+#include "net/sys/rand.h"
 
 #define PATIENCE_MS          30000u /* with an outage; then the mount sends the task again */
 #define GRANT_PATIENCE_MS    5000u  /* of a relay without a grant, which may need a new volume and needs a commit */
@@ -75,6 +76,7 @@ struct fs_relay {
     struct relay_writer *writers[PARTITIONS_MAX];
     LIST_HEAD(, snapshot) snapshots;
     struct map_cache *cache; /* of the snapshots */
+    uint32_t stream_start;   /* of the last route for a new stream */
 };
 
 struct task {
@@ -379,10 +381,33 @@ static struct relay_writer *get_writer(struct fs_relay *r, uint32_t partition, u
     if (w == NULL)
         return NULL;
     r->writers[partition] = w;
-    fs_id_source_init(&w->ids, r->client->objects, *r->partitions, 0);
+    fs_id_source_init(&w->ids, r->client->objects, *r->partitions, file_system);
     if (r->store == NULL) /* the mount has chosen this node, whereas the holder must spread what it gets */
         w->ids.pool.writer->own_host = r->address.host;
     return w;
+}
+
+/* The permit may be a second old, so it replaces no writer of another file system. */
+static void prepare_writer(struct fs_relay *r, uint32_t partition, uint32_t bytes, const Fs__Key *key)
+{
+    struct relay_writer *w = r->writers[partition];
+
+    if (w == NULL)
+        w = get_writer(r, partition, key->file_system);
+    if (w == NULL || w->ids.file_system != key->file_system)
+        return;
+    w->used_ms = note_use(r);
+    grant_pool_prepare(&w->ids.pool, key->collection, partition, bytes);
+}
+
+void fs_relay_expect_data(void *relay, uint32_t partition, uint32_t bytes, struct bytes permit)
+{
+    struct arena arena = {0};
+    const Fs__Key *key = arena_unpack(&arena, &fs__key__descriptor, permit);
+
+    if (key != NULL && !key->is_read_only && !key->writes_by_subvolume) /* else only the task decides the collection */
+        prepare_writer(relay, partition, bytes, key);
+    arena_release(&arena);
 }
 
 static void put_needle(struct task *t)
@@ -470,11 +495,21 @@ static int start_write(struct task *t)
 
 /* ---- routes ---- */
 
+/* Mounts that begin together would otherwise send several needles to one relay while others have none. */
+static uint32_t next_route_start(const struct task *t)
+{
+    if (!t->message->begins_stream)
+        return (uint32_t)rand_u64();
+    t->relay->stream_start += FS_ROUTE_START_STEP;
+    return t->relay->stream_start;
+}
+
 /* Without the replicas it names any gateways, because DFS_ESTALE would pause all calls of the mount. */
 static void end_with_route(struct task *t, uint32_t replica_count)
 {
     const struct partitions *p = *t->relay->partitions;
-    struct bytes response = fs_route_pack(p, t->peer->site, t->replicas.places, replica_count, &t->arena);
+    uint32_t start = next_route_start(t);
+    struct bytes response = fs_route_pack(p, t->peer->site, t->replicas.places, replica_count, start, &t->arena);
 
     end_task(t, response.p != NULL ? 0 : DFS_ENOMEM, response);
 }

@@ -24,6 +24,8 @@ int fs_relay_new(const struct journal_client *client, struct request_results *re
 void fs_relay_free(struct fs_relay *r);
 /* For partitions_options.start_task(). */
 void fs_relay_start_task(void *relay, struct partition_task *task, struct bytes permit);
+/* For partitions_options.expect_data().  It opens grants while the needle arrives. */
+void fs_relay_expect_data(void *relay, uint32_t partition, uint32_t bytes, struct bytes permit);
 /* Valid as long as r.  Any thread. */
 const struct fs_relay_totals *fs_relay_totals(const struct fs_relay *r);
 

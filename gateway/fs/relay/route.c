@@ -7,13 +7,13 @@
 #include "gateway/fs/base/task.h"
 #include "gateway/map/partitions/relays.h"
 #include "net/site.h"
-#include "net/sys/rand.h"
 
 struct draft {
     const struct partitions *partitions;
     struct bytes site;
     const struct addr *const *replicas;
     uint32_t replica_count; /* 0: any host will do */
+    uint32_t start;
     struct known_gateway chosen[FS_ROUTE_RELAYS_MAX];
     uint32_t count, near_count;
 };
@@ -51,41 +51,43 @@ static bool is_on_wanted_host(const struct draft *d, const struct known_gateway 
     return d->replica_count == 0;
 }
 
-/* Appends a random sample in random order: the front of an inside-out shuffle. */
-static void add_sample(struct draft *d, bool wants_near)
+static bool is_candidate(const struct draft *d, const struct known_gateway *g, bool wants_near)
 {
-    struct known_gateway *sample = d->chosen + d->count;
+    return bytes_eq(d->site, bytes_str(g->site)) == wants_near && is_on_wanted_host(d, g);
+}
+
+/* Appends as many as fit, in cyclic order from the start. */
+static void add_candidates(struct draft *d, bool wants_near)
+{
     uint32_t room = FS_ROUTE_RELAYS_MAX - d->count;
-    uint32_t seen = 0;
+    uint32_t total = 0;
     struct known_gateway g;
 
-    for (uint32_t i = 0; partitions_gateway_at(d->partitions, i, &g); i++) {
-        bool is_near = bytes_eq(d->site, bytes_str(g.site));
+    for (uint32_t i = 0; partitions_gateway_at(d->partitions, i, &g); i++)
+        total += is_candidate(d, &g, wants_near);
+    uint32_t at = total - (uint32_t)((uint64_t)d->start * total >> 32);
 
-        if (is_near != wants_near || !is_on_wanted_host(d, &g))
+    for (uint32_t i = 0; total > 0 && partitions_gateway_at(d->partitions, i, &g); i++) {
+        if (!is_candidate(d, &g, wants_near))
             continue;
-        uint32_t at = (uint32_t)rand_below(seen + 1);
-
-        if (seen < room)
-            sample[seen] = sample[at];
-        if (at < room)
-            sample[at] = g;
-        seen++;
+        if (at % total < room)
+            d->chosen[d->count + at % total] = g;
+        at++;
     }
-    d->count += (uint32_t)min_u64(seen, room);
+    d->count += (uint32_t)min_u64(total, room);
 }
 
 static void choose(struct draft *d)
 {
-    add_sample(d, true);
+    add_candidates(d, true);
     d->near_count = d->count;
-    add_sample(d, false);
+    add_candidates(d, false);
 }
 
 struct bytes fs_route_pack(const struct partitions *p, struct bytes site, const struct addr *const *replicas,
-                           uint32_t replica_count, struct arena *a)
+                           uint32_t replica_count, uint32_t start, struct arena *a)
 {
-    struct draft d = {.partitions = p, .replicas = replicas, .replica_count = replica_count};
+    struct draft d = {.partitions = p, .replicas = replicas, .replica_count = replica_count, .start = start};
     Fs__Relay relays[FS_ROUTE_RELAYS_MAX];
     Fs__Relay *list[FS_ROUTE_RELAYS_MAX];
 

@@ -55,6 +55,7 @@ static int add_relay_loops(struct partitions *p, const struct partitions_options
         if (rc != 0)
             return rc;
         proxy->options.start_task = o->start_task;
+        proxy->options.expect_data = o->expect_data;
         proxy->options.task_arg = o->relay_loops[i].task_arg;
         init_loop_parts(proxy);
         p->relay_loops[i] = proxy;

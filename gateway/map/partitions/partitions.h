@@ -101,6 +101,8 @@ struct partitions_options {
     void *gateways_arg;
     /* For a service with keys.  The permit is valid during the call. */
     void (*start_task)(void *task_arg, struct partition_task *task, struct bytes permit);
+    /* On a relay loop, if there are any: a large request of that key has begun to arrive.  It may never end. */
+    void (*expect_data)(void *task_arg, uint32_t index, uint32_t bytes, struct bytes permit);
     void *task_arg;
     const struct partition_relay_loop *relay_loops; /* needed only during partitions_new() */
     uint32_t relay_loop_count;

@@ -74,6 +74,18 @@ static bool may_be_removed(const struct served_request *q, int rc)
     return rc == DFS_EDENIED || q->part->tenure != TENURE_HELD;
 }
 
+static void announce_data(struct served_request *q)
+{
+    struct partitions *p = q->partitions;
+    uint32_t bytes = (uint32_t)q->reader.body_bytes;
+    struct bytes permit;
+
+    if (!is_relay_loop(p) || q->refusal != 0 || bytes <= SMALL_BYTES)
+        return;
+    if (permits_get(p, &q->watch.wait, &permit) == 0)
+        p->options.expect_data(p->options.task_arg, q->reader.header.partition, bytes, permit);
+}
+
 static void on_key_checked(struct key_watch *w, int rc)
 {
     struct served_request *q = CONTAINER_OF(w, struct served_request, watch);
@@ -83,6 +95,7 @@ static void on_key_checked(struct key_watch *w, int rc)
         discard_body(q, rc);
     if (q->is_paused) {
         q->is_paused = false;
+        announce_data(q);
         http_req_resume(q->http);
         http_req_drop(q->http);
     } else if (q->http->replied && counted_part(q, q->charged_bytes) != 0 && may_be_removed(q, rc)) {
@@ -102,6 +115,7 @@ static int watch_key(struct served_request *q)
         return DFS_EAGAIN;
     }
     q->refusal = rc;
+    announce_data(q);
     return 0;
 }
 

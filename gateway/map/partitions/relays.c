@@ -232,6 +232,18 @@ struct relay *relay_choose(struct relay *const *relays, uint32_t count, bool is_
     return best;
 }
 
+static void take_turn(struct relay *r)
+{
+    r->set->relays.turns++;
+    r->turn = r->set->relays.turns;
+}
+
+void relays_order_turns(struct relay *const *relays, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        take_turn(relays[i]);
+}
+
 uint64_t relays_holder_epoch(const struct partitions *p)
 {
     const struct partition *part = p->all[p->options.key->index];
@@ -348,8 +360,7 @@ int relay_call_start(struct relay *r, struct relay_call *c)
     c->exchange = x;
     r->outstanding_bytes += c->load_bytes;
     x->outstanding_bytes = r->outstanding_bytes;
-    r->set->relays.turns++;
-    r->turn = r->set->relays.turns;
+    take_turn(r);
     return 0;
 }
 

@@ -43,6 +43,8 @@ bool relay_check(struct relay *r);
 /* The usable one with the fewest bytes outstanding, other than `except`; equals take turns.  One that is much slower
  * than most others is left out.  NULL: there is none. */
 struct relay *relay_choose(struct relay *const *relays, uint32_t count, bool is_write, const struct relay *except);
+/* Lets them take their next turns in this order. */
+void relays_order_turns(struct relay *const *relays, uint32_t count);
 /* A number that changes when the tool learns of another holder. */
 uint64_t relays_holder_epoch(const struct partitions *p);
 

@@ -807,8 +807,10 @@ static struct upload *new_upload(struct s3_request *r, S3__StorageClass storage_
     }
     s3_add_cleanup(r, &u->cleanup);
     u->data->hashes.upload_count += bytes_max > INLINE_BYTES_MAX;
+    uint64_t known_bytes = bytes_max < S3_PART_MAX ? bytes_max : 0;
+
     if (bytes_max != 0)
-        grant_pool_prepare(&u->data->grants, u->collection, r->bucket->entry->partition);
+        grant_pool_prepare(&u->data->grants, u->collection, r->bucket->entry->partition, known_bytes);
     return u;
 }
 
