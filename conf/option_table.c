@@ -92,6 +92,11 @@ static const char *check_policy_quiet(const char *value)
     return fine ? NULL : "must be a duration such as 30m or 24h";
 }
 
+static const char *check_policy_cold_after(const char *value)
+{
+    return strcmp(value, "none") == 0 || check_policy_quiet(value) == NULL ? NULL : "must be none, or a duration such as 30d";
+}
+
 static const char *check_policy_quota(const char *value)
 {
     uint64_t bytes;
@@ -913,6 +918,11 @@ const struct option option_table[] = {
      "With -all, leave out the collections whose policy names a lower replication, except those of the journals.", NULL},
     {"disk", NULL, IN(COLLECTION_SET), OPTION_TEXT, TOOL(disk), 0, 0, 0, NULL, "", "type",
      "Disk type of all blobs, new and existing; none removes the setting.", NULL},
+    {"coldDisk", NULL, IN(COLLECTION_SET), OPTION_TEXT, TOOL(cold_disk), 0, 0, 0, NULL, "", "type",
+     "Disk type to which full volumes move when they are old, or when -disk is short of room; none moves them back.", NULL},
+    {"coldAfter", NULL, IN(COLLECTION_SET), OPTION_TEXT, TOOL(cold_after), 0, 0, 0, NULL, "", "duration",
+     "Time without a put after which a full volume moves to -coldDisk, such as 30d; none removes the setting.",
+     check_policy_cold_after},
     {"ttl", NULL, IN(COLLECTION_SET), OPTION_TEXT, TOOL(ttl), 0, 0, 0, NULL, "", "ttl",
      "Longest time to live of all blobs, new and existing, such as 30d; none removes the setting.", check_policy_ttl},
     {"quota", NULL, IN(COLLECTION_SET), OPTION_TEXT, TOOL(quota), 0, 0, 0, NULL, "", "size",

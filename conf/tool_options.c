@@ -27,6 +27,8 @@ void tool_options_init(struct tool_options *o)
         .survive = "",
         .domain = "",
         .quiet = "",
+        .cold_disk = "",
+        .cold_after = "",
         .since = "",
         .gateway = "",
         .trust = "",

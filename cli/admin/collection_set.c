@@ -23,10 +23,15 @@ static bool is_set(const char *value)
 static void add_settings(struct admin_target *change, const struct tool_options *o)
 {
     uint64_t quota_bytes = 0;
-    double quiet_ms = 0;
+    double quiet_ms = 0, cold_after_ms = 0;
 
     add_setting(change, "replication", o->replication);
     add_setting(change, "disk", o->disk);
+    add_setting(change, "coldDisk", o->cold_disk);
+    if (is_set(o->cold_after) && duration_parse_ms(o->cold_after, &cold_after_ms))
+        admin_target_number(change, "coldAfter", (uint64_t)(cold_after_ms / 1000));
+    else
+        add_setting(change, "coldAfter", o->cold_after);
     add_setting(change, "ttl", o->ttl);
     if (is_set(o->quota) && size_parse_bytes(o->quota, &quota_bytes))
         admin_target_number(change, "quota", quota_bytes);
@@ -48,6 +53,22 @@ static int follow(struct admin *a, const char *path, const char *collection)
     return admin_follow(a, &(struct admin_request){.method = HTTP_GET, .target = &progress}, admin_judge_done);
 }
 
+/* A leader of release 0.5.0 would apply the other settings alone, and so move the cold volumes to -disk.  Unlike a newer one, it
+ * accepts this invalid value. */
+static bool ignores_cold(struct admin *a)
+{
+    struct admin_target probe = admin_target("/col/policy");
+
+    admin_target_text(&probe, "coldAfter", "invalid");
+    a->is_quiet = true;
+    json_t *response = admin_get(a, &probe);
+    bool is_accepted = response != NULL;
+
+    a->is_quiet = false;
+    json_decref(response);
+    return is_accepted;
+}
+
 static int set_policy(const char *tool, const struct tool_options *o, const char *collection, bool applies, bool waits)
 {
     struct admin_target change = admin_target("/col/policy");
@@ -64,8 +85,14 @@ static int set_policy(const char *tool, const struct tool_options *o, const char
 
     if (status != 0)
         return status;
+    if ((is_set(o->cold_disk) || is_set(o->cold_after)) && ignores_cold(&a)) {
+        admin_close(&a);
+        return tool_complain(tool, "the leader runs a version without cold disks: upgrade all masters first");
+    }
     json_t *response = admin_post(&a, &change);
-    bool converts = (is_set(o->replication) || is_set(o->disk)) && json_is_false(json_object_get(response, "Done"));
+    bool names_cold = o->cold_disk[0] != '\0' || o->cold_after[0] != '\0';
+    bool converts =
+        (is_set(o->replication) || is_set(o->disk) || names_cold) && json_is_false(json_object_get(response, "Done"));
     bool ignores_code =
         response != NULL && o->code[0] != '\0' && json_object_get(json_object_get(response, "Effect"), "Coding") == NULL;
 
@@ -170,7 +197,8 @@ static int raise_all(const char *tool, const struct tool_options *o)
 int tool_collection_set(const struct tool_options *o, int argc, char **argv)
 {
     const char *tool = "collection set";
-    bool has_other_settings = o->disk[0] != '\0' || o->ttl[0] != '\0' || o->quota[0] != '\0' || o->code[0] != '\0';
+    bool has_other_settings = o->disk[0] != '\0' || o->ttl[0] != '\0' || o->quota[0] != '\0' || o->code[0] != '\0' ||
+                              o->cold_disk[0] != '\0' || o->cold_after[0] != '\0';
 
     if (o->raises_all && (argc != 0 || has_other_settings || strcmp(o->replication, "none") == 0))
         return tool_usage(tool, "-all takes no collection, and no setting but a -replication such as 002");
@@ -181,7 +209,8 @@ int tool_collection_set(const struct tool_options *o, int argc, char **argv)
     if (argc != 1)
         return tool_usage(tool, "name one collection; the default collection is \"\"");
     if (o->replication[0] == '\0' && !has_other_settings)
-        return tool_usage(tool, "give -replication, -disk, -ttl, -quota or -code; the value `none` removes a setting");
+        return tool_usage(tool,
+                          "give -replication, -disk, -coldDisk, -ttl, -quota or -code; the value `none` removes a setting");
     return set_policy(tool, o, argv[0], !o->dry_run, o->wait);
 }
 

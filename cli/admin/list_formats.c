@@ -243,6 +243,7 @@ static void print_collection(struct table *t, const struct list_entry *e, struct
     put_collected(t, s);
     append_setting(s, "replication", list_entry_get(&policy, "Replication"));
     append_setting(s, "disk", list_entry_get(&policy, "Disk"));
+    append_setting(s, "cold", list_entry_get(&policy, "ColdDisk"));
     append_setting(s, "ttl", list_entry_get(&policy, "Ttl"));
     append_setting(s, "code", list_entry_get(&policy, "Code"));
     put_collected(t, s);

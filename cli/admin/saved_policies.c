@@ -47,6 +47,16 @@ static int parse_setting(const char *key, const json_t *value, struct collection
         disk_type_name(text, p->disk);
         return text.n != 0 ? 0 : DFS_EPROTO;
     }
+    if (strcmp(key, "ColdDisk") == 0) {
+        p->fields |= POLICY_COLD_DISK;
+        disk_type_name(text, p->cold_disk);
+        return text.n != 0 ? 0 : DFS_EPROTO;
+    }
+    if (strcmp(key, "ColdAfterSeconds") == 0) {
+        p->fields |= POLICY_COLD_AFTER;
+        p->cold_after_s = (uint32_t)json_integer_value(value);
+        return json_is_integer(value) && json_integer_value(value) == p->cold_after_s ? 0 : DFS_EPROTO;
+    }
     if (strcmp(key, "Ttl") == 0) {
         p->fields |= POLICY_TTL;
         return ttl_parse(text, &p->ttl) == 0 && !ttl_is_none(p->ttl) ? 0 : DFS_EPROTO;

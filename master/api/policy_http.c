@@ -35,6 +35,22 @@ static bool parse_disk(struct bytes text, struct collection_policy *p)
     return true;
 }
 
+static bool parse_cold_disk(struct bytes text, struct collection_policy *p)
+{
+    disk_type_name(text, p->cold_disk);
+    return true;
+}
+
+static bool parse_cold_after(struct bytes text, struct collection_policy *p)
+{
+    uint64_t seconds;
+
+    if (!bytes_u64(text, &seconds) || seconds > UINT32_MAX)
+        return false;
+    p->cold_after_s = (uint32_t)seconds;
+    return true;
+}
+
 static bool parse_ttl(struct bytes text, struct collection_policy *p)
 {
     return ttl_parse(text, &p->ttl) == 0;
@@ -53,6 +69,8 @@ static const struct {
 } settings[] = {
     {"replication", POLICY_REPLICATION, parse_replication, "three digits such as 001"},
     {"disk", POLICY_DISK, parse_disk, "a disk type such as ssd"},
+    {"coldDisk", POLICY_COLD_DISK, parse_cold_disk, "a disk type such as hdd"},
+    {"coldAfter", POLICY_COLD_AFTER, parse_cold_after, "a number of seconds"},
     {"ttl", POLICY_TTL, parse_ttl, "1..255 with a unit m, h, d, w, M or y"},
     {"quota", POLICY_QUOTA, parse_quota, "a number of bytes"},
 };
@@ -129,6 +147,13 @@ static void drop_needless_none(const struct master_server *m, struct policy_chan
     change->to.fields &= ~(uint32_t)POLICY_CODE;
     if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_SHARDS)
         change->replaces &= ~(uint32_t)POLICY_CODE;
+}
+
+/* Nor must the removal of cold settings that no policy has had. */
+static void drop_needless_cold(const struct master_server *m, struct policy_change *change)
+{
+    if (!policy_sets(&change->to, POLICY_COLD) && raft_cluster_fsm(m->raft)->feature_version < FEATURE_PLACEMENT)
+        change->replaces &= ~(uint32_t)POLICY_COLD;
 }
 
 /* As in an assign, a name must be plain or derived, unless the collection was taken over from SeaweedFS.  check_change() examines a
@@ -278,6 +303,12 @@ static int check_derived_name(const struct policy_request *r, char why[POLICY_RE
     return derived_check_new(m, name, why, POLICY_REJECTION_MAX);
 }
 
+/* Whether the policy has a code that must fit the cluster anew. */
+static bool moves_shards(const struct policy_request *r)
+{
+    return (r->effect.changed & (POLICY_CODE | POLICY_COLD_DISK)) != 0 && policy_sets(&r->effect.after, POLICY_CODE);
+}
+
 /* Returns false after it has responded with an error. */
 static bool check_change(struct policy_request *r)
 {
@@ -285,11 +316,15 @@ static bool check_change(struct policy_request *r)
     char why[POLICY_REJECTION_MAX];
     int rc = check_derived_name(r, why);
 
+    if (policy_sets(&r->commit.change.to, POLICY_COLD_AFTER) && !policy_sets(&r->effect.after, POLICY_COLD_DISK)) {
+        http_reply_error(q->http, 400, "-coldAfter needs -coldDisk");
+        return false;
+    }
     if (rc == 0 && r->effect.changed != 0)
         rc = policy_check_masters(q->master, &r->commit.change, why);
     if (rc == 0)
         rc = policy_effect_check(q->master, &r->effect, why);
-    if (rc == 0 && (r->effect.changed & POLICY_CODE) != 0)
+    if (rc == 0 && moves_shards(r))
         rc = code_effect_check(q->master, &r->code_effect, why);
     if (rc == DFS_EAGAIN)
         master_reply_rejected(q, 503, "starting", "%s", why);
@@ -330,16 +365,17 @@ static void evaluate(struct policy_request *r)
 
     r->names_code = (change->replaces & POLICY_CODE) != 0;
     drop_needless_none(m, change);
+    drop_needless_cold(m, change);
     policy_effect_of(m, change, &r->effect);
     if (r->names_code && change->to.code.k != 0 && http_params_get(&r->req->params, "domain").p == NULL) {
         change->to.code.domain = (uint8_t)code_effect_default_domain(m, &r->effect.after);
         policy_effect_of(m, change, &r->effect);
     }
-    if (r->names_code)
+    if (r->names_code || moves_shards(r))
         code_effect_of(m, &r->effect.after, &r->code_effect);
     if (!check_change(r))
         return;
-    if (!policy_effect_needs_force(&r->effect, r->needs_force))
+    if (!policy_effect_needs_force(&r->effect, r->needs_force) && r->names_code)
         code_effect_needs_force(&r->code_effect, r->needs_force);
     if (applies && change->replaces != 0)
         apply(r);

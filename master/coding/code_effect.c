@@ -154,9 +154,10 @@ static bool can_place(struct master_server *m, const struct code_effect *e, char
         snprintf(missing, cap, "erasure coding needs at least two volume servers");
         return false;
     }
-    if (policy_sets(&e->policy, POLICY_DISK) &&
-        !disk_types_find(&m->topology.disk_types, bytes_str(e->policy.disk), &p.disk_type)) {
-        snprintf(missing, cap, "no volume server has a disk of type '%.100s'", e->policy.disk);
+    const char *disk = policy_sets(&e->policy, POLICY_COLD_DISK) ? e->policy.cold_disk : e->policy.disk;
+
+    if (policy_sets(&e->policy, POLICY_DISK) && !disk_types_find(&m->topology.disk_types, bytes_str(disk), &p.disk_type)) {
+        snprintf(missing, cap, "no volume server has a disk of type '%.100s'", disk);
         return false;
     }
     if (!shard_placement_complete(m->coding, &p)) {
@@ -233,7 +234,7 @@ static void describe_space(const struct code_effect *e, const char *will, const 
 
     if (e->encode_volumes > 0)
         reportf(s, "%s %s be encoded after %s without a write.", phrase_count(e->encode_volumes, "volume", "volumes").text, will,
-                phrase_span(e->policy.code.quiet_s).text);
+                phrase_span(max_u64(e->policy.code.quiet_s, e->policy.cold_after_s)).text);
     else
         reportf(s, "%s %s be decoded in the background.", phrase_count(e->decode_volumes, "volume", "volumes").text, will);
     reportf(s, "The space on disk %s change from %s to about %s, and the indexes %s need %s %s memory.", will,

@@ -2,6 +2,7 @@
 #include "master/coding/coded_volume.h"
 
 #include "master/coding/space.h"
+#include "master/repair/cold.h"
 
 const char *coding_stage_name(enum coding_stage stage)
 {
@@ -125,6 +126,8 @@ uint8_t coded_volume_disk_type(const struct master_server *m, const struct coded
 {
     uint8_t type;
 
+    if (cold_disk_type(v->policy, &m->topology.disk_types, &type))
+        return type;
     if (policy_sets(v->policy, POLICY_DISK) && disk_types_find(&m->topology.disk_types, bytes_str(v->policy->disk), &type))
         return type;
     return condition_disk_type(&v->replicas);

@@ -94,10 +94,18 @@ void transcode_observe(struct coding *c, const struct coded_volume *v)
         observe_puts(c, v);
 }
 
+/* Under a policy with a cold disk type all shards go there, so a volume is encoded only once it is cold. */
+static bool awaits_cold(const struct coded_volume *v)
+{
+    return policy_sets(v->policy, POLICY_COLD_DISK) && !v->replicas.is_cold;
+}
+
 static bool is_quiet(const struct coding *c, const struct coded_volume *v)
 {
     uint64_t last_put_s = coding_note_of(c, v->id).last_put_s;
 
+    if (awaits_cold(v))
+        return false;
     return last_put_s != 0 && last_put_s + v->code->quiet_s <= loop_wall_s(c->master->loop);
 }
 
@@ -109,7 +117,10 @@ uint32_t transcode_quiet_left_s(const struct coding *c, const struct coded_volum
     if (v->stage != STAGE_REPLICATED || !coded_volume_wants_code(v) || v->largest == NULL || !transcode_is_full(volume) ||
         transcode_due(c, v) != TRANSCODE_NOTHING || transcode_why_never(c->master, volume, v->policy) != NULL)
         return 0;
-    return v->code->quiet_s - (last_put_s != 0 ? (uint32_t)(now_s - min_u64(last_put_s, now_s)) : 0);
+    uint64_t age_s = last_put_s != 0 ? now_s - min_u64(last_put_s, now_s) : 0;
+    uint64_t wait_s = max_u64(v->code->quiet_s, awaits_cold(v) ? v->policy->cold_after_s : 0);
+
+    return (uint32_t)(wait_s - min_u64(wait_s, age_s));
 }
 
 double transcode_urgent_garbage(const struct coding *c, const struct coded_volume *v)

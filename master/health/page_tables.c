@@ -306,6 +306,10 @@ static void describe_policy(const struct collection_policy *p, char *out)
     }
     if (policy_sets(p, POLICY_DISK))
         add_item(out, "disk %s", disk_type_shown(p->disk));
+    if (policy_sets(p, POLICY_COLD_DISK))
+        add_item(out, "cold disk %s", disk_type_shown(p->cold_disk));
+    if (policy_sets(p, POLICY_COLD_AFTER))
+        add_item(out, "cold after %s", phrase_span(p->cold_after_s).text);
     if (policy_sets(p, POLICY_TTL))
         add_item(out, "ttl %.*s", (int)ttl_format(p->ttl, value), value);
     if (policy_sets(p, POLICY_QUOTA))

@@ -270,6 +270,7 @@ static void report_full(struct master_server *m, struct data_node *n, const Mast
         .can_delete = v->read_only_can_delete,
         .compact_revision = v->compact_revision,
         .modified_s = v->modified_at_second,
+        .last_put_s = v->last_put_second,
         .disk_id = v->disk_id,
         .disk_type = disk_types_add(&m->topology.disk_types, v->disk_type),
         .late = n->named_all,
@@ -308,6 +309,7 @@ static void report_short(struct master_server *m, struct data_node *n, const Mas
         r.coded_bytes = (uint64_t)had->coded_kib * 1024;
         r.compact_revision = had->compact_revision;
         r.modified_s = had->modified_s;
+        r.last_put_s = topo_volume_work(known).last_put_s;
     }
     report(m, n, &r);
 }

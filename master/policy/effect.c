@@ -35,6 +35,10 @@ static uint32_t changed_settings(const struct collection_policy *a, const struct
         changed |= POLICY_REPLICATION;
     if (strcmp(a->disk, b->disk) != 0)
         changed |= POLICY_DISK;
+    if (strcmp(a->cold_disk, b->cold_disk) != 0)
+        changed |= POLICY_COLD_DISK;
+    if (a->cold_after_s != b->cold_after_s)
+        changed |= POLICY_COLD_AFTER;
     if (ttl_to_u32(a->ttl) != ttl_to_u32(b->ttl))
         changed |= POLICY_TTL;
     if (a->quota_bytes != b->quota_bytes)
@@ -49,7 +53,7 @@ static int count_conversion(struct volume_layout *l, void *arg)
     const struct walk *w = arg;
     struct policy_effect *e = w->effect;
     struct replica_placement rp = policy_sets(&e->after, POLICY_REPLICATION) ? e->after.replication : l->placement;
-    bool moves = w->disk_type != DISK_TYPE_ANY && w->disk_type != l->disk_type;
+    bool moves = w->disk_type != DISK_TYPE_ANY && !policy_names_disk_type(&e->after, l);
     uint64_t has = replica_placement_copies(l->placement), wants = replica_placement_copies(rp);
 
     if (l->totals != w->totals || (!moves && replica_placement_to_byte(rp) == replica_placement_to_byte(l->placement)))
@@ -162,6 +166,29 @@ static int check_placement(struct master_server *m, const struct policy_effect *
     return DFS_ENOSPC;
 }
 
+/* The cold type must be able to hold the same replication. */
+static int check_cold_placement(struct master_server *m, const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
+{
+    struct policy_effect cold = *e;
+
+    memcpy(cold.after.disk, e->after.cold_disk, sizeof cold.after.disk);
+    return check_placement(m, &cold, why);
+}
+
+/* Why no collection of that role can have the policy's cold settings, as a static text; or NULL. */
+static const char *why_not_cold(const struct collection_policy *p, enum collection_role role)
+{
+    if (!policy_sets(p, POLICY_COLD_DISK))
+        return NULL;
+    if (collection_holds_journals(role))
+        return "virtual disks and journals cannot have a cold disk type, because their old volumes stay in use";
+    if (!policy_sets(p, POLICY_DISK))
+        return "-coldDisk needs -disk, the type for new data; to remove both, give each the value none";
+    if (disk_type_is_journal(p->cold_disk))
+        return "the disk type " DISK_TYPE_JOURNAL_NAME " is reserved for the records of journals";
+    return strcmp(p->disk, p->cold_disk) == 0 ? "-coldDisk must differ from -disk" : NULL;
+}
+
 int policy_effect_check(struct master_server *m, const struct policy_effect *e, char why[POLICY_REJECTION_MAX])
 {
     const char *name = e->after.collection;
@@ -174,6 +201,12 @@ int policy_effect_check(struct master_server *m, const struct policy_effect *e, 
                                           : "a quota: a disk is limited by its size, and a bucket by `dfs s3 bucket -quota`");
         return DFS_EINVAL;
     }
+    const char *cold_fault = why_not_cold(&e->after, derived_expected_role(m, name));
+
+    if (cold_fault != NULL && (e->changed & (POLICY_DISK | POLICY_COLD)) != 0) {
+        snprintf(why, POLICY_REJECTION_MAX, "%s", cold_fault);
+        return DFS_EINVAL;
+    }
     if (replicas > GROWTH_REPLICAS_MAX) {
         snprintf(why, POLICY_REJECTION_MAX, "replication asks for %u replicas: the maximum is %d", replicas, GROWTH_REPLICAS_MAX);
         return DFS_EINVAL;
@@ -182,7 +215,19 @@ int policy_effect_check(struct master_server *m, const struct policy_effect *e, 
         snprintf(why, POLICY_REJECTION_MAX, "the cluster has %u policies, which is the limit", FSM_POLICIES_MAX);
         return DFS_ENOSPC;
     }
-    return (newly_set & PLACEMENT_FIELDS) ? check_placement(m, e, why) : 0;
+    int rc = (newly_set & PLACEMENT_FIELDS) ? check_placement(m, e, why) : 0;
+
+    if (rc == 0 && policy_sets(&e->after, POLICY_COLD_DISK) && (newly_set & (POLICY_REPLICATION | POLICY_COLD_DISK)) != 0)
+        rc = check_cold_placement(m, e, why);
+    return rc;
+}
+
+/* Whether the change sends existing volumes to other disks or servers now. */
+static bool starts_conversion(const struct policy_effect *e)
+{
+    bool leaves_cold_type = (e->changed & e->before.fields & POLICY_COLD_DISK) != 0 && policy_sets(&e->after, POLICY_DISK);
+
+    return (e->changed & e->after.fields & PLACEMENT_FIELDS) != 0 || leaves_cold_type;
 }
 
 static bool lowers_ttl(const struct policy_effect *e)
@@ -199,8 +244,7 @@ bool policy_effect_needs_force(const struct policy_effect *e, char why[POLICY_RE
     else if (lowers_ttl(e) && e->offline_volumes > 0)
         snprintf(why, POLICY_REJECTION_MAX, "this ttl may delete files now, because the age of %s is unknown",
                  phrase_count(e->offline_volumes, "offline volume", "offline volumes").text);
-    else if ((e->changed & e->after.fields & PLACEMENT_FIELDS) &&
-             (e->needed_bytes > e->free_bytes || e->needed_slots > e->free_slots))
+    else if (starts_conversion(e) && (e->needed_bytes > e->free_bytes || e->needed_slots > e->free_slots))
         snprintf(why, POLICY_REJECTION_MAX, "the conversion needs %s and %s, but only %s and %s are free",
                  phrase_bytes(e->needed_bytes).text, phrase_count(e->needed_slots, "slot", "slots").text,
                  phrase_bytes(e->free_bytes).text, phrase_count(e->free_slots, "slot", "slots").text);
@@ -227,12 +271,15 @@ static void describe_settings(const struct policy_effect *e, bool is_applied, co
 {
     const struct collection_policy *p = &e->after;
     const char *has = e->changed == 0 || is_applied ? "has" : "would have";
-    char replication[4] = "", ttl[TTL_TEXT_MAX], text[384] = "";
+    char replication[4] = "", ttl[TTL_TEXT_MAX], text[512] = "";
     struct phrase quota = phrase_bytes(p->quota_bytes), code = phrase_code(&p->code);
+    struct phrase cold_after = phrase_span(p->cold_after_s);
     const struct {
         enum policy_field field;
         const char *name, *value;
     } settings[] = {{POLICY_REPLICATION, "replication", replication}, {POLICY_DISK, "disk type", disk_type_shown(p->disk)},
+                    {POLICY_COLD_DISK, "cold disk type", disk_type_shown(p->cold_disk)},
+                    {POLICY_COLD_AFTER, "cold after", cold_after.text},
                     {POLICY_TTL, "ttl", ttl}, {POLICY_QUOTA, "quota", quota.text}, {POLICY_CODE, "code", code.text}};
     size_t n = 0;
 
@@ -253,7 +300,7 @@ static void describe_conversion(const struct master_server *m, const struct poli
 {
     if (e->changed & e->before.fields & ~e->after.fields & PLACEMENT_FIELDS)
         reportf(s, "Existing volumes keep the replication and the disk type that they have, unless the policy names one.");
-    if (!(e->changed & e->after.fields & PLACEMENT_FIELDS))
+    if (!starts_conversion(e))
         return;
     if (collection_holds_journals(topology_collection_role(&m->topology, e->after.collection)) &&
         !collection_is_derived(e->after.collection))
@@ -268,6 +315,20 @@ static void describe_conversion(const struct master_server *m, const struct poli
     if (e->surplus_replicas > 0)
         reportf(s, "%s %s be removed, which lowers the redundancy.", phrase_count(e->surplus_replicas, "replica", "replicas").text,
                 will);
+}
+
+static void describe_cold(const struct policy_effect *e, const char *will, const struct reporter *s)
+{
+    const struct collection_policy *p = &e->after;
+
+    if ((e->changed & POLICY_COLD) == 0 || !policy_sets(p, POLICY_COLD_DISK))
+        return;
+    if (policy_sets(p, POLICY_COLD_AFTER))
+        reportf(s, "Full volumes %s move to '%s' after %s without a put, or earlier if '%s' is short of room.", will,
+                disk_type_shown(p->cold_disk), phrase_span(p->cold_after_s).text, disk_type_shown(p->disk));
+    else
+        reportf(s, "The oldest full volumes %s move to '%s' when '%s' is short of room. -coldAfter would move them by age.",
+                will, disk_type_shown(p->cold_disk), disk_type_shown(p->disk));
 }
 
 static void describe_expiry(const struct policy_effect *e, const char *will, const struct reporter *s)
@@ -301,6 +362,7 @@ void policy_effect_describe(const struct master_server *m, const struct policy_e
     if (is_derived && e->before.fields != 0 && e->after.fields == 0)
         reportf(s, "Whatever names this collection goes on writing to it, and its new volumes get the defaults.");
     describe_conversion(m, e, will, s);
+    describe_cold(e, will, s);
     describe_expiry(e, will, s);
     if (policy_sets(&e->after, POLICY_QUOTA) && e->exists)
         reportf(s, "It uses %s%s.", phrase_bytes(e->used_bytes).text,

@@ -60,6 +60,15 @@ bool policy_admits(const struct master_server *m, const struct volume_layout *l)
     return !policy_shortens(m, p, l->ttl);
 }
 
+bool policy_names_disk_type(const struct collection_policy *p, const struct volume_layout *l)
+{
+    if (!policy_sets(p, POLICY_DISK) || l->disk_type == DISK_TYPE_ANY)
+        return false;
+    const char *name = l->topology->disk_types.names[l->disk_type];
+
+    return strcmp(name, p->disk) == 0 || (policy_sets(p, POLICY_COLD_DISK) && strcmp(name, p->cold_disk) == 0);
+}
+
 static void put_code(const struct code_policy *code, struct jsonw *w)
 {
     jsonw_put_str(w, "Code", code_name(code->k, code->m).text);
@@ -81,6 +90,10 @@ void policy_json(struct master_server *m, const struct collection_policy *p, str
     }
     if (policy_sets(p, POLICY_DISK))
         jsonw_put_str(w, "Disk", disk_type_shown(p->disk));
+    if (policy_sets(p, POLICY_COLD_DISK))
+        jsonw_put_str(w, "ColdDisk", disk_type_shown(p->cold_disk));
+    if (policy_sets(p, POLICY_COLD_AFTER))
+        jsonw_put_u64(w, "ColdAfterSeconds", p->cold_after_s);
     if (policy_enforces(m, p, POLICY_TTL))
         jsonw_put_string(w, "Ttl", bytes_of(ttl, ttl_format(p->ttl, ttl)));
     if (policy_enforces(m, p, POLICY_CODE))

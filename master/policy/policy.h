@@ -70,6 +70,8 @@ bool policy_enforces(const struct master_server *m, const struct collection_poli
 bool policy_shortens(const struct master_server *m, const struct collection_policy *p, struct ttl ttl);
 /* Whether the policy of the layout's collection lets new files go to that layout. */
 bool policy_admits(const struct master_server *m, const struct volume_layout *l);
+/* Whether the policy, which may be NULL, names the layout's disk type, for new or for cold volumes.  Pure. */
+bool policy_names_disk_type(const struct collection_policy *p, const struct volume_layout *l);
 /* The leader's state of a committed policy, which is created on first use.  NULL on a follower, or if out of memory.  Valid until
  * the next call, or the end of the loop's step. */
 struct policy_state *policy_state_of(struct master_server *m, const struct collection_policy *p);

@@ -116,8 +116,9 @@ static struct choice last_resort(const struct choice *c)
     struct choice wider = *c;
     bool has_other_types =
         v != NULL && (v->layout->topology->disk_types.last != DISK_TYPE_HDD || v->layout->disk_type == DISK_TYPE_JOURNAL);
+    bool is_type_named = v != NULL && (v->layout->type_requested || policy_names_disk_type(c->volume->policy, v->layout));
 
-    wider.any_disk_type = has_other_types && !v->layout->type_requested && c->volume->converting != CONVERTING_DISK_TYPE;
+    wider.any_disk_type = has_other_types && !is_type_named && c->volume->converting != CONVERTING_DISK_TYPE;
     return wider;
 }
 

@@ -18,7 +18,8 @@ enum converting {
 
 struct condition {
     struct set_view set_view;
-    const struct collection_policy *policy; /* of its collection, or NULL; read only if the set has a coding */
+    const struct collection_policy *policy; /* of its collection, or NULL */
+    bool is_cold;                           /* it belongs on that policy's cold disk type; planner_look() sets it */
     struct replica_placement rp;
     struct spread spread;       /* replaces rp for a coded volume; its count is 0 otherwise */
     uint32_t full, backfilling; /* members that are up */

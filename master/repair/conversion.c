@@ -5,6 +5,7 @@
 
 #include <stdio.h>
 
+#include "master/repair/cold.h"
 #include "master/repair/step.h"
 #include "needle/check.h"
 
@@ -17,16 +18,18 @@ static const struct collection_policy *policy_of(const struct repair *r, const s
 }
 
 /* DISK_TYPE_ANY if the policy names no type, or one that no server has reported. */
-static uint8_t type_of(const struct collection_policy *p, const struct disk_types *types)
+static uint8_t type_of(const struct collection_policy *p, const struct disk_types *types, const struct condition *v)
 {
     uint8_t type;
 
+    if (v->is_cold && cold_disk_type(p, types, &type))
+        return type;
     return policy_sets(p, POLICY_DISK) && disk_types_find(types, bytes_str(p->disk), &type) ? type : DISK_TYPE_ANY;
 }
 
 bool conversion_disk_type(const struct repair *r, const struct condition *v, uint8_t *out)
 {
-    uint8_t type = type_of(policy_of(r, v), &r->master->topology.disk_types);
+    uint8_t type = type_of(policy_of(r, v), &r->master->topology.disk_types, v);
 
     if (type != DISK_TYPE_ANY)
         *out = type;
@@ -50,7 +53,7 @@ static bool is_placed(const struct condition *v, struct replica_placement rp)
 
 enum converting conversion_stage(const struct collection_policy *p, const struct disk_types *types, const struct condition *v)
 {
-    uint8_t type = type_of(p, types);
+    uint8_t type = type_of(p, types, v);
 
     if (policy_sets(p, POLICY_REPLICATION)) {
         uint8_t replication = replica_placement_to_byte(p->replication);
@@ -71,10 +74,11 @@ void conversion_aim(const struct collection_policy *p, const struct disk_types *
 {
     enum converting stage = conversion_stage(p, types, v);
     struct set_view *s = &out->set_view;
-    uint8_t type = type_of(p, types);
+    uint8_t type = type_of(p, types, v);
 
     *s = v->set_view;
     out->policy = p;
+    out->is_cold = v->is_cold;
     out->claim = v->claim;
     if (policy_sets(p, POLICY_REPLICATION)) {
         s->set.replication = s->replication = replica_placement_to_byte(p->replication);
@@ -148,7 +152,7 @@ static bool stays_converting(const struct repair *r, const struct work_item *c, 
 void conversion_count(struct repair *r, struct work_item *c, const struct condition *v)
 {
     const struct topo_volume *volume = v->set_view.volume;
-    bool in_layout = volume != NULL && conversion_layout_differs(policy_of(r, v), volume->layout);
+    bool in_layout = volume != NULL && conversions_volume_differs(r, policy_of(r, v), volume);
 
     c->converting = !set_view_has_expired(&v->set_view) && stays_converting(r, c, v, in_layout);
     if (!c->converting) {

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/repair/cold.h"
 #include "master/repair/planner.h"
 #include "needle/order.h"
 
@@ -13,6 +14,13 @@
 
 struct conversion_left {
     uint64_t volumes, bytes;
+};
+
+/* One pass over the volumes of a collection that has a cold disk type. */
+struct cold_survey {
+    bool is_whole;              /* it began at the first volume */
+    struct conversion_left due; /* on the wrong one of the policy's two types */
+    struct cold_oldest oldest;  /* once the pass has ended, only those that go early */
 };
 
 struct conversion {
@@ -24,6 +32,7 @@ struct conversion {
     bool waits_now;     /* the reason was recorded in this round */
     uint32_t wait_pass; /* the scan in which it was recorded */
     char *why;          /* or NULL */
+    struct cold_survey surveying, surveyed;
 };
 
 static const char *const wait_names[] = {
@@ -41,16 +50,92 @@ static struct conversion *find(const struct conversions *all, uint64_t hash)
 
 static bool same_goal(const struct collection_policy *a, const struct collection_policy *b)
 {
-    return ((a->fields ^ b->fields) & (POLICY_REPLICATION | POLICY_DISK)) == 0 && strcmp(a->disk, b->disk) == 0 &&
+    return ((a->fields ^ b->fields) & (POLICY_REPLICATION | POLICY_DISK | POLICY_COLD)) == 0 &&
+           strcmp(a->disk, b->disk) == 0 && strcmp(a->cold_disk, b->cold_disk) == 0 && a->cold_after_s == b->cold_after_s &&
            replica_placement_to_byte(a->replication) == replica_placement_to_byte(b->replication);
 }
 
-bool conversion_layout_differs(const struct collection_policy *p, const struct volume_layout *l)
+static bool layout_differs(const struct collection_policy *p, const struct volume_layout *l)
 {
     if (policy_sets(p, POLICY_REPLICATION) && replica_placement_to_byte(p->replication) != replica_placement_to_byte(l->placement))
         return true;
-    return policy_sets(p, POLICY_DISK) &&
-           (l->disk_type == DISK_TYPE_ANY || strcmp(l->topology->disk_types.names[l->disk_type], p->disk) != 0);
+    return policy_sets(p, POLICY_DISK) && !policy_names_disk_type(p, l);
+}
+
+/* ---- cold volumes ---- */
+
+bool conversions_is_cold(const struct repair *r, const struct collection_policy *p, const struct topo_volume *v)
+{
+    if (!policy_sets(p, POLICY_COLD_DISK))
+        return false;
+    const struct conversion *c = find(&r->conversions, p->hash);
+
+    return cold_includes(p, c != NULL ? &c->surveyed.oldest : NULL, v, loop_wall_s(r->master->loop));
+}
+
+/* For a volume whose layout does not differ. */
+static bool must_change_type(const struct repair *r, const struct collection_policy *p, const struct topo_volume *v)
+{
+    uint8_t cold_type;
+
+    return cold_disk_type(p, &r->master->topology.disk_types, &cold_type) &&
+           conversions_is_cold(r, p, v) != (v->layout->disk_type == cold_type);
+}
+
+bool conversions_volume_differs(const struct repair *r, const struct collection_policy *p, const struct topo_volume *v)
+{
+    return layout_differs(p, v->layout) || must_change_type(r, p, v);
+}
+
+static void survey_volume(const struct repair *r, struct conversion *c, const struct topo_volume *v)
+{
+    cold_oldest_offer(&c->surveying.oldest, &c->policy, v);
+    if (layout_differs(&c->policy, v->layout) || !must_change_type(r, &c->policy, v))
+        return;
+    const struct replica *first = &v->replicas[0];
+
+    c->surveying.due.volumes++;
+    c->surveying.due.bytes += first->size_bytes - min_u64(first->size_bytes, first->deleted_bytes);
+}
+
+static void end_survey(const struct repair *r, struct conversion *c)
+{
+    struct cold_oldest *oldest = &c->surveying.oldest;
+
+    if (!c->surveying.is_whole)
+        return;
+    oldest->count = (uint32_t)min_u64(oldest->count, cold_early_count(&r->master->topology, &c->policy));
+    c->surveyed = c->surveying;
+}
+
+/* Continues the survey, and adds the result of the last whole one to the round's counts. */
+static void survey_cold(struct repair *r)
+{
+    const struct fsm_sets *sets = &raft_cluster_fsm(r->master->raft)->sets;
+    struct conversions *all = &r->conversions;
+    struct set_record set;
+    bool is_needed = false, has_ended = false;
+
+    for (struct conversion *c = all->all; c < all->all + all->count; c++) {
+        is_needed |= policy_sets(&c->policy, POLICY_COLD_DISK);
+        if (all->cold_cursor == 0)
+            c->surveying = (struct cold_survey){.is_whole = policy_sets(&c->policy, POLICY_COLD_DISK)};
+    }
+    for (uint32_t seen = 0; is_needed && !has_ended && seen < SCAN_SETS_MAX; seen++) {
+        has_ended = !fsm_sets_next(sets, all->cold_cursor, &set);
+        all->cold_cursor = has_ended ? 0 : set.volume_id;
+        struct conversion *c = has_ended ? NULL : find(all, set.collection);
+        bool is_surveyed = c != NULL && c->surveying.is_whole;
+        const struct topo_volume *v = is_surveyed ? topology_find(&r->master->topology, set.volume_id) : NULL;
+
+        if (v != NULL)
+            survey_volume(r, c, v);
+    }
+    for (struct conversion *c = all->all; c < all->all + all->count; c++) {
+        if (has_ended)
+            end_survey(r, c);
+        conversions_add(all, c->policy.hash, c->surveyed.due.volumes, c->surveyed.due.bytes);
+    }
 }
 
 /* ---- reasons ---- */
@@ -136,7 +221,7 @@ static int count_layout(struct volume_layout *l, void *arg)
 {
     const struct conversion *c = l->volume_count > 0 ? find(arg, collection_hash_of(l)) : NULL;
 
-    if (c != NULL && conversion_layout_differs(&c->policy, l))
+    if (c != NULL && layout_differs(&c->policy, l))
         conversions_add(arg, c->policy.hash, l->volume_count, l->usage.bytes);
     return 0;
 }
@@ -169,7 +254,7 @@ static void scan(struct repair *r, uint32_t room)
         all->cursor = set.volume_id;
         c = find(all, set.collection);
         v = c != NULL && c->now.volumes > 0 ? topology_find(&r->master->topology, set.volume_id) : NULL;
-        if (v == NULL || !conversion_layout_differs(&c->policy, v->layout))
+        if (v == NULL || !conversions_volume_differs(r, &c->policy, v))
             continue;
         item = id_table_get(&r->work_items, set.volume_id, sizeof *item);
         if (item == NULL || item->converting)
@@ -185,8 +270,10 @@ void conversions_begin_round(struct repair *r)
     struct conversions *all = &r->conversions;
 
     follow_policies(all, &raft_cluster_fsm(r->master->raft)->policies);
-    if (all->count > 0)
+    if (all->count > 0) {
         (void)volume_layout_each(&r->master->topology, count_layout, all);
+        survey_cold(r);
+    }
     if (any_left(all))
         scan(r, CONVERSIONS_ACTIVE_MAX - (uint32_t)min_u64(all->active, CONVERSIONS_ACTIVE_MAX));
     all->active = 0;
@@ -195,14 +282,17 @@ void conversions_begin_round(struct repair *r)
 static void describe(const struct conversion *c, struct stats_conversions *out)
 {
     const struct collection_policy *p = &c->policy;
-    char goal[DISK_TYPE_NAME_MAX + 64] = "", replication[4];
+    char goal[2 * DISK_TYPE_NAME_MAX + 96] = "", replication[4];
     struct reporter left = {0, repair_stats_keep_example, &out->left};
     int n = 0;
 
     replica_placement_format(p->replication, replication);
     if (policy_sets(p, POLICY_REPLICATION))
         n = snprintf(goal, sizeof goal, "replication %s%s", replication, policy_sets(p, POLICY_DISK) ? " and " : "");
-    if (policy_sets(p, POLICY_DISK))
+    if (policy_sets(p, POLICY_COLD_DISK))
+        snprintf(goal + n, sizeof goal - (size_t)n, "disk type '%s', or '%s' for cold volumes", disk_type_shown(p->disk),
+                 disk_type_shown(p->cold_disk));
+    else if (policy_sets(p, POLICY_DISK))
         snprintf(goal + n, sizeof goal - (size_t)n, "disk type '%s'", disk_type_shown(p->disk));
     reportf(&left, "Collection '%.80s' is being converted to %s: %s left, with %s.", p->collection, goal,
             phrase_count(c->last.volumes, "volume is", "volumes are").text, phrase_bytes(c->last.bytes).text);
@@ -224,7 +314,7 @@ void conversions_end_round(struct repair *r)
         struct conversion *c = &all->all[i];
 
         c->last = c->now;
-        c->counted = true;
+        c->counted = c->surveyed.is_whole || !policy_sets(&c->policy, POLICY_COLD_DISK);
         if (c->last.volumes == 0 || all->pass - c->wait_pass > 1) /* a whole scan has met no volume that waits */
             forget_wait(c);
         if (c->last.volumes > 0)

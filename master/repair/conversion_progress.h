@@ -1,7 +1,8 @@
 /* The progress of each collection toward its policy, and the choice of the volumes that are converted next.
  *
  * A volume that waits for its turn is not in the planner's work queue.  It is counted through the sums of its layout, so a round
- * takes time by the number of layouts, however many volumes are left.  Runs on the master's loop. */
+ * takes time by the number of layouts, however many volumes are left.  Only cold volumes need a survey, of which each round does a
+ * part.  Runs on the master's loop. */
 #ifndef DFS_MASTER_REPAIR_CONVERSION_PROGRESS_H
 #define DFS_MASTER_REPAIR_CONVERSION_PROGRESS_H
 
@@ -41,6 +42,7 @@ struct conversions {
     uint32_t active;   /* volumes that have their turn; complete when the round has counted */
     uint32_t cursor;   /* the volume id after which the scan continues */
     uint32_t pass;     /* counts complete scans */
+    uint32_t cold_cursor; /* the same for the survey of the collections that have a cold disk type */
     char failure[400]; /* a sentence on the last VolumeConfigure that failed */
 };
 
@@ -56,8 +58,11 @@ void conversions_print_metrics(const struct repair *r, struct text_buffer *out);
 
 /* ---- for the planner ---- */
 
-/* Whether the layout's volumes have another replication or disk type than the policy, which may be NULL, names. */
-bool conversion_layout_differs(const struct collection_policy *p, const struct volume_layout *l);
+/* cold_includes() for the volume now.  The policy may be NULL. */
+bool conversions_is_cold(const struct repair *r, const struct collection_policy *p, const struct topo_volume *v);
+/* Whether the volume's layout has another replication or disk type than the policy, which may be NULL, names for it.  Such a volume
+ * is counted and found here. */
+bool conversions_volume_differs(const struct repair *r, const struct collection_policy *p, const struct topo_volume *v);
 /* Follows the committed policies, counts the layouts that differ from them, and queues some of their volumes. */
 void conversions_begin_round(struct repair *r);
 /* Counts volumes that are not converted yet. */

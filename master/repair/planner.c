@@ -63,6 +63,7 @@ bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out)
         if (c->node != NULL && repair_nodes_of(&r->repair_nodes, c->node) == NULL)
             return false;
     out->policy = fsm_policies_find(&raft_cluster_fsm(r->master->raft)->policies, out->set_view.collection);
+    out->is_cold = out->set_view.volume != NULL && conversions_is_cold(r, out->policy, out->set_view.volume);
     condition_judge(out);
     out->claim = claims_for_volume(r, out);
     return true;

@@ -61,7 +61,7 @@ int topo_volume_set_work(struct topo_volume *v, struct volume_work to)
     struct id_table *table = &v->layout->topology->work;
     struct volume_work *w;
 
-    if (to.taken_as == NULL && to.vacuum_backoff == NULL) {
+    if (to.taken_as == NULL && to.vacuum_backoff == NULL && to.last_put_s == 0) {
         if (id_table_find(table, v->id) != NULL)
             id_table_remove(table, v->id);
         return 0;
@@ -842,6 +842,21 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->seen_seq = r->fresh ? n->heartbeat_seq + 1 : n->heartbeat_seq;
 }
 
+/* Only a cluster with several disk types can have cold volumes.  Without this record, which is also the case if memory is short, the
+ * newest modification time of the replicas stands for the last put. */
+static void note_last_put(const struct topology *t, struct topo_volume *v, const struct volume_report *r)
+{
+    if (t->disk_types.last == DISK_TYPE_HDD)
+        return;
+    struct volume_work work = topo_volume_work(v);
+    uint32_t time_s = (uint32_t)min_u64(r->last_put_s, r->modified_s > 0 ? (uint64_t)r->modified_s : 0);
+
+    if (work.last_put_s == time_s)
+        return;
+    work.last_put_s = time_s;
+    (void)topo_volume_set_work(v, work);
+}
+
 int topology_report(struct topology *t, struct data_node *n, const struct volume_report *r)
 {
     struct topo_volume *v;
@@ -894,6 +909,8 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
             name_replicas(v, n, new);
         if (v->layout != l && all_agree(v, r->placement))
             move_layout(t, v, l);
+        if (topo_volume_names(v, n))
+            note_last_put(t, v, r);
         v->version = r->version;
         v->layout->used_s = max_u64(v->layout->used_s, rep->modified_s);
         count_arrivals(v, size, files);

@@ -38,7 +38,7 @@ struct volume_report {
     bool read_only, can_delete; /* can_delete: though read-only */
     uint32_t compact_revision;
     int64_t modified_s;
-    uint64_t last_put_s; /* 0: not reported, or not needed */
+    uint64_t last_put_s; /* 0: not reported */
     uint32_t disk_id;
     uint8_t disk_type; /* a number of topology.disk_types */
     uint32_t digest;   /* of the heartbeat message; 0 if it came another way */
@@ -80,7 +80,7 @@ struct volume_due {
 /* The state that jobs attach to a volume. */
 struct volume_work {
     uint32_t volume_id;
-    uint32_t last_put_s;                   /* while that is older than its last modification, and a policy needs it; or 0 */
+    uint32_t last_put_s;                   /* as a listed replica last reported it, if there are several disk types; or 0 */
     const char *taken_as;                  /* why a job keeps writes from it, a static text; or NULL */
     struct vacuum_backoff *vacuum_backoff; /* while its vacuum fails, else NULL; freed with the volume */
 };

@@ -408,6 +408,14 @@ void volume_note_write(struct volume *v)
     atomic_store_explicit(&v->last_modified_mono_ms, (int64_t)clock_mono_ms(), memory_order_relaxed);
 }
 
+void volume_note_put(struct volume *v, uint64_t append_at_ns)
+{
+    uint64_t time_s = append_at_ns != 0 ? append_at_ns / NS_PER_S : clock_latest_s();
+
+    if (time_s > atomic_load_explicit(&v->last_put_s, memory_order_relaxed))
+        atomic_store_explicit(&v->last_put_s, time_s, memory_order_relaxed);
+}
+
 void volume_info_get(struct volume *v, struct volume_info *out)
 {
     struct volume_gen *g = volume_gen_ref(v);
@@ -438,6 +446,7 @@ void volume_info_get(struct volume *v, struct volume_info *out)
     out->deleted_bytes = stats.deleted_bytes;
     out->max_key = stats.max_key;
     out->last_modified_s = atomic_load_explicit(&v->last_modified_s, memory_order_relaxed);
+    out->last_put_s = atomic_load_explicit(&v->last_put_s, memory_order_relaxed);
     out->last_append_ns = atomic_load_explicit(&v->last_append_seen_ns, memory_order_relaxed);
     /* A fill brings the oldest files first. */
     bool ages_known = atomic_load(&v->ages_unknown) == 0 && !digest_state_guard(v->digest_state).backfilling;

@@ -72,6 +72,7 @@ struct volume_checkpoint {
     uint64_t idx_bytes;
     uint64_t dat_bytes;
     uint64_t last_append_ns;
+    uint64_t last_put_s;  /* 0 = unknown, as from release 0.5.0 */
     uint32_t idx_crc;     /* of those bytes of the .idx */
     uint16_t revision;
     uint8_t offset_width;
@@ -281,6 +282,8 @@ void volume_suspect_bucket(struct volume *v, uint32_t bucket);
 
 /* Sets both of its modification times to now; any thread. */
 void volume_note_write(struct volume *v);
+/* Raises last_put_s to the time of a stored record, or to the present if its version has none.  The writer thread. */
+void volume_note_put(struct volume *v, uint64_t append_at_ns);
 /* Snapshot for status and heartbeats; any thread. */
 void volume_info_get(struct volume *v, struct volume_info *out);
 

@@ -11,7 +11,8 @@
  *       38    1 offset width
  *       39    1 version of the .dat
  *       40    4 flags: 1 = damage in front was left as it was
- *       44   16 zero
+ *       44    8 Unix time in seconds after which nothing was put; 0 = unknown
+ *       52    8 zero
  *       60    4 CRC-32C of bytes 0..59
  *       64      the digest state as of these rows (copy/digest_file.c); absent for a new volume and in the files of older programs
  * Nothing depends on it: one that does not fit the files is ignored, and the rows are checked like any others. */
@@ -131,6 +132,7 @@ static void checkpoint_encode(const struct volume_checkpoint *c, uint8_t out[CHE
     out[38] = c->offset_width;
     out[39] = c->version;
     be32_put(out + 40, c->damaged ? CHECKPOINT_DAMAGED : 0);
+    be64_put(out + 44, c->last_put_s);
     be32_put(out + 60, crc32c(0, out, 60));
 }
 
@@ -143,6 +145,7 @@ static int checkpoint_decode(struct bytes in, struct volume_checkpoint *out)
         .idx_bytes = be64_get(in.p + 8),
         .dat_bytes = be64_get(in.p + 16),
         .last_append_ns = be64_get(in.p + 24),
+        .last_put_s = be64_get(in.p + 44),
         .idx_crc = be32_get(in.p + 32),
         .revision = be16_get(in.p + 36),
         .offset_width = (uint8_t)in.p[38],
@@ -273,6 +276,7 @@ static struct volume_checkpoint checkpoint_now(const struct volume *v, uint16_t 
         .idx_bytes = v->idx_bytes,
         .dat_bytes = v->append_pos,
         .last_append_ns = v->last_append_ns,
+        .last_put_s = atomic_load(&v->last_put_s),
         .idx_crc = v->idx_crc,
         .revision = revision,
         .offset_width = (uint8_t)v->offset_width,

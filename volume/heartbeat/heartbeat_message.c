@@ -69,6 +69,7 @@ static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct hear
     m->ttl = ttl_to_u32(v->ttl);
     m->compact_revision = v->compact_revision;
     m->modified_at_second = (int64_t)v->last_modified_s;
+    m->last_put_second = v->last_put_s;
     m->disk_id = v->location_index;
     m->disk_type = pb_text(store_disk_type(r->deps->store, v->location_index));
 }

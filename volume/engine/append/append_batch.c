@@ -584,6 +584,7 @@ static int publish_record(struct append_batch *b, struct append_record *r)
         rc = needle_map_put(b->gen->map, row.key, row.offset, row.size, &old, &had);
         w->replaced = had && !old.deleted;
         expiry_note_put(b->volume, b->gen->version, &r->n);
+        volume_note_put(b->volume, b->gen->version == NEEDLE_V3 ? r->n.append_at_ns : 0);
         if (needle_read_is_large(r->record_bytes))
             publish_large(b, r);
     }

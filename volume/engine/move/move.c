@@ -271,6 +271,7 @@ static void inherit_state(struct volume *target, struct volume *source)
 {
     volume_set_no_write(target, atomic_load(&source->no_write) & (VOLUME_MARKED | VOLUME_MARKED_PUTS | VOLUME_SEALED), NULL);
     atomic_store(&target->last_modified_s, atomic_load(&source->last_modified_s));
+    atomic_store(&target->last_put_s, atomic_load(&source->last_put_s));
     atomic_store(&target->last_modified_mono_ms, atomic_load(&source->last_modified_mono_ms));
     atomic_store(&target->raw_read_ms, atomic_load(&source->raw_read_ms));
     atomic_store(&target->corrupt_count, atomic_load(&source->corrupt_count));

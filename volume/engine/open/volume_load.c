@@ -352,6 +352,14 @@ static void set_fixed(struct load *l)
     v->idx_behind = false;
 }
 
+/* Any record after the checkpoint may be a put. */
+static uint64_t last_put_s(const struct load *l)
+{
+    if (load_has_ckp(l) && l->ckp.last_put_s != 0 && l->ckp.dat_bytes >= l->dat_bytes)
+        return l->ckp.last_put_s;
+    return l->last_append_ns != 0 ? l->last_append_ns / NS_PER_S : l->modified_s;
+}
+
 static int publish(struct load *l)
 {
     struct volume *v = l->v;
@@ -384,6 +392,7 @@ static int publish(struct load *l)
     atomic_store(&v->ckp_dat_bytes, v->ckp.dat_bytes);
     atomic_store(&v->last_append_seen_ns, v->last_append_ns);
     atomic_store(&v->last_modified_s, l->modified_s);
+    atomic_store(&v->last_put_s, last_put_s(l));
     uint64_t now_s = clock_wall_s(), age_s = now_s - min_u64(now_s, max_u64(l->modified_s, l->last_append_ns / NS_PER_S));
     atomic_store(&v->last_modified_mono_ms, (int64_t)clock_mono_ms() - (int64_t)age_s * 1000);
     atomic_store(&v->expire_at_s, l->vif.expire_at_s);
