@@ -1,6 +1,7 @@
 /* Rebuilds the cluster's findings on a timer, and fetches the leader's on a follower. */
 #include "master/health/health.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/queue.h>
@@ -216,6 +217,27 @@ static uint64_t default_room_bytes(struct master_server *m, const struct capacit
     return room.smallest_disk_bytes != 0 ? room.usable_bytes : c->available_bytes / max_u64(c->replicas, 1);
 }
 
+static void measure_disk_types(const struct topology *t, struct capacity *c)
+{
+    if (t->disk_types.last == DISK_TYPE_HDD)
+        return;
+    for (uint8_t number = 0; number <= t->disk_types.last && c->type_count < CAPACITY_TYPES_MAX; number++) {
+        struct type_capacity type = {.name = ""};
+
+        TOPOLOGY_FOREACH_NODE (n, t) {
+            struct collection_room room = n->up ? room_of_node(n, number, false) : (struct collection_room){0};
+
+            type.available_bytes += room.room_bytes;
+            type.capacity_bytes += room.capacity_bytes;
+        }
+        snprintf(type.name, sizeof type.name, "%s", disk_types_shown(&t->disk_types, number));
+        if (type.capacity_bytes > 0)
+            c->types[c->type_count++] = type;
+    }
+    if (c->type_count == 1)
+        c->type_count = 0;
+}
+
 static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *writes)
 {
     struct master_server *m = h->master;
@@ -268,6 +290,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     if (m->topology.nodes_up >= replica_placement_copies(m->default_placement)) /* else new files get fewer replicas */
         e.out->capacity.replicas = replica_placement_copies(m->default_placement);
     e.out->capacity.room_bytes = default_room_bytes(m, &e.out->capacity);
+    measure_disk_types(&m->topology, &e.out->capacity);
     findings_date(e.out, &h->shown, now_s);
     offline_servers_claim_findings(&e);
     findings_group(e.out);

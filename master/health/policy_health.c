@@ -1,6 +1,9 @@
 /* Builds the findings and the metrics about policies. */
 #include "master/health/policy_health.h"
 
+#include "master/lookup.h"
+#include "master/repair/cold.h"
+#include "master/topology/collection_totals.h"
 #include "net/health/advice.h"
 
 /* A quota is nearly reached when less than its size divided by this is left. */
@@ -62,10 +65,58 @@ static void report_overdue(const struct cluster_check *e, struct affected a)
     findings_add(e->out, &f);
 }
 
+static void check_derived(const struct cluster_check *e)
+{
+    const struct topology *t = &e->master->topology;
+    struct finding f = finding_of(FINDING_POLICY, SEVERITY_FINE, "");
+    struct affected lacking = {0};
+    const char *first = NULL;
+
+    for (uint32_t i = 0; i < t->collection_count; i++) {
+        const char *name = t->collections[i]->name;
+
+        if (t->collections[i]->usage.files == 0 || !collection_is_derived(name) ||
+            topology_collection_role(t, name) == COLLECTION_USER || policy_find(e->master, name) != NULL)
+            continue;
+        if (lacking.count++ == 0)
+            first = name;
+    }
+    if (first == NULL)
+        return;
+    finding_say(f.what, "Collection '%s' has no policy, so its new volumes get the default replication on any disks.", first);
+    say_others(&f, lacking);
+    finding_say(f.advice, "If it was imported with a user's blobs, its name makes it a collection of the gateways, which can have "
+                          "no ttl or quota and cannot be removed.");
+    finding_say(f.advice, "Otherwise give it its settings again: %s",
+                advice_command("dfs collection set -master %s -disk TYPE %s", e->master->self, first).text);
+    findings_add(e->out, &f);
+}
+
+static bool lacks_cold_disks(const struct master_server *m, const struct collection_policy *p)
+{
+    uint8_t type;
+
+    return policy_sets(p, POLICY_COLD_DISK) && !cold_disk_type(p, &m->topology.disk_types, &type) && !lookup_starting(m);
+}
+
+static void report_no_cold_disks(const struct cluster_check *e, struct affected a)
+{
+    struct finding f = finding_of(FINDING_POLICY, SEVERITY_FINE, "");
+
+    if (a.first == NULL)
+        return;
+    finding_say(f.what, "No server has the cold disk type '%s' of collection '%s', so its volumes stay where they are.",
+                disk_type_shown(a.first->cold_disk), a.first->collection);
+    say_others(&f, a);
+    finding_say(f.advice, "Start a server with such disks, or remove the setting: %s",
+                advice_command("dfs collection set -master %s -coldDisk none %s", e->master->self, a.first->collection).text);
+    findings_add(e->out, &f);
+}
+
 void check_policies(const struct cluster_check *e)
 {
     const struct fsm_policies *all = &raft_cluster_fsm(e->master->raft)->policies;
-    struct affected reached = {0}, nearly_reached = {0}, overdue = {0};
+    struct affected reached = {0}, nearly_reached = {0}, overdue = {0}, no_cold_disks = {0};
 
     for (uint32_t i = 0; i < all->count; i++) {
         const struct collection_policy *p = &all->all[i];
@@ -77,10 +128,14 @@ void check_policies(const struct cluster_check *e)
             add_affected(&nearly_reached, p);
         if (overdue_of(e->master, p).volumes > 0)
             add_affected(&overdue, p);
+        if (lacks_cold_disks(e->master, p))
+            add_affected(&no_cold_disks, p);
     }
     report_quota(e, reached, true);
     report_quota(e, nearly_reached, false);
     report_overdue(e, overdue);
+    report_no_cold_disks(e, no_cold_disks);
+    check_derived(e);
 }
 
 static void put_quotas(struct master_server *m, struct metric_family f, bool is_usage)

@@ -4,7 +4,8 @@
 
 #include "master/health/cluster_findings.h"
 
-/* On the leader: reports quotas that are reached or nearly reached, and expired volumes that cannot be deleted. */
+/* On the leader: reports quotas that are reached or nearly reached, expired volumes that cannot be deleted, derived collections
+ * without a policy, and cold disk types that no server has. */
 void check_policies(const struct cluster_check *e);
 /* Only the leader writes series. */
 void policy_metrics(struct master_server *m, struct text_buffer *out);

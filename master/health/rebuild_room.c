@@ -124,7 +124,7 @@ static double spread_replicas(struct trial *t)
         double share = (double)replica_weight(topo_volume_replica(v, lost)) / sampled_bytes;
         struct sample s = {.volume = v, .disk_type = DISK_TYPE_ANY, .bytes = share * (double)lost->weight_bytes};
 
-        if (v->layout->type_requested)
+        if (v->layout->type_requested || policy_names_disk_type(policy_find(t->master, v->layout->collection), v->layout))
             s.disk_type = v->layout->disk_type;
         if (v->replica_count > 1 && v->replica_count == replica_placement_copies(v->layout->placement))
             lacking += spread(t, &s);

@@ -36,7 +36,8 @@ struct domain {
     uint32_t voters, servers;                                             /* that are up */
     /* What could not be read without it. */
     struct data_share replicated, coded;
-    bool has_local_replication; /* some of the first has a replication that asks for no other domain of this level */
+    bool has_local_replication;     /* some of the first has a replication that asks for no other domain of this level */
+    char derived[JOURNAL_NAME_MAX]; /* a derived collection among them, or "" */
 };
 
 struct level {
@@ -219,6 +220,12 @@ static struct location_site locate(struct site_survey *s, uint32_t number)
     return found;
 }
 
+static void note_collection(struct domain *d, const struct topo_volume *v)
+{
+    if (d->derived[0] == '\0' && collection_is_derived(v->layout->collection))
+        snprintf(d->derived, sizeof d->derived, "%.*s", (int)sizeof d->derived - 1, v->layout->collection);
+}
+
 static void add_shards(struct site_survey *s, enum level_id id, const struct topo_volume *v, uint64_t files)
 {
     const struct fsm *state = raft_cluster_fsm(s->master->raft);
@@ -239,9 +246,12 @@ static void add_shards(struct site_survey *s, enum level_id id, const struct top
         present += at.is_up;
         in_domain[at.domains[id]] += at.is_up;
     }
-    for (uint32_t i = 1; i <= l->count; i++)
-        if (i == index_domain || (present >= shards.data_shards && present - in_domain[i] < shards.data_shards))
+    for (uint32_t i = 1; i <= l->count; i++) {
+        if (i == index_domain || (present >= shards.data_shards && present - in_domain[i] < shards.data_shards)) {
             data_share_add(&l->domains[i].coded, volume_layout_role(v->layout), files);
+            note_collection(&l->domains[i], v);
+        }
+    }
 }
 
 static bool spans(struct replica_placement rp, enum level_id id)
@@ -249,14 +259,24 @@ static bool spans(struct replica_placement rp, enum level_id id)
     return rp.other_data_centers > 0 || (id == LEVEL_RACK && rp.other_racks > 0);
 }
 
-static void add_replicas(struct level *l, enum level_id id, const struct topo_volume *v, uint64_t files)
+/* A derived collection with a replication and a disk type of its own may be meant for one data center. */
+static bool is_placed_by_choice(const struct master_server *m, const struct volume_layout *l)
 {
+    const struct collection_policy *p = collection_is_derived(l->collection) ? policy_find(m, l->collection) : NULL;
+
+    return policy_sets(p, POLICY_REPLICATION) && policy_sets(p, POLICY_DISK);
+}
+
+static void add_replicas(struct site_survey *s, enum level_id id, const struct topo_volume *v, uint64_t files)
+{
+    struct level *l = &s->counting.levels[id];
     uint8_t only = only_domain(v, id);
 
     if (only == NO_DOMAIN)
         return;
     data_share_add(&l->domains[only].replicated, volume_layout_role(v->layout), files);
-    l->domains[only].has_local_replication |= !spans(v->layout->placement, id);
+    l->domains[only].has_local_replication |= !spans(v->layout->placement, id) && !is_placed_by_choice(s->master, v->layout);
+    note_collection(&l->domains[only], v);
 }
 
 void site_survey_add(struct site_survey *s, const struct topo_volume *v, uint64_t files)
@@ -267,7 +287,7 @@ void site_survey_add(struct site_survey *s, const struct topo_volume *v, uint64_
         if (v->coded)
             add_shards(s, id, v, files);
         else
-            add_replicas(&s->counting.levels[id], id, v, files);
+            add_replicas(s, id, v, files);
     }
 }
 
@@ -374,6 +394,8 @@ static void describe_replicas(const struct review *r, const struct domain *d, st
         snprintf(replication, sizeof replication, "%s", storage_domains > 2 ? words->across_three : words->across_two);
         finding_say(f->advice, "Set -defaultReplication to %s on all masters.", replication);
     }
+    if (d->derived[0] != '\0')
+        finding_say(f->advice, "With -keepPolicies, the following command spares collections that name their own replication.");
     finding_say(f->advice, "To replicate the existing data across %s: %s", words->many,
                 advice_command("dfs collection set -all -replication %s -master %s", replication, m->self).text);
 }
@@ -389,6 +411,8 @@ static bool describe_loss(const struct review *r, const struct domain *d, struct
     describe_writes(r, d, f);
     describe_shards(r, d, f);
     describe_replicas(r, d, f);
+    if (d->derived[0] != '\0')
+        finding_say(f->what, "That includes data of collection '%s'.", d->derived);
     if (r->check->out->verdict != SEVERITY_FINE) /* the cause may be that fault, and not the layout */
         f->advice[0] = '\0';
     return strlen(f->what) > opening;

@@ -42,22 +42,25 @@ static int survey_layout(struct volume_layout *l, void *arg)
 {
     struct survey *s = arg;
     enum collection_role role = volume_layout_role(l);
-
-    s->has_single_replicas |= role != COLLECTION_USER && l->volume_count > 0 && replica_placement_copies(l->placement) == 1;
-    if (l->usage.files == 0 || replication_covers(l->placement, s->need[role]))
-        return 0;
+    bool is_shared = raise_is_shared_journal(s->master, l->collection);
+    struct replica_placement need = s->need[is_shared ? role : COLLECTION_USER];
     const struct collection_policy *p = policy_find(s->master, l->collection);
     bool has_policy = policy_sets(p, POLICY_REPLICATION);
-    bool suffices = has_policy && replication_covers(p->replication, s->need[role]);
+
+    if (role != COLLECTION_USER && l->volume_count > 0 && replica_placement_copies(l->placement) == 1)
+        s->has_single_replicas |= !has_policy || !collection_is_derived(l->collection);
+    if (l->usage.files == 0 || replication_covers(l->placement, need))
+        return 0;
+    bool suffices = has_policy && replication_covers(p->replication, need);
 
     /* The operator may choose fewer replicas for anything but the journals, on which the data in other collections depends. */
-    if (!collection_holds_journals(role) && (has_policy ? !suffices : l->replication_requested))
+    if (!is_shared && (has_policy ? !suffices : l->replication_requested))
         return 0;
     data_share_add(&s->weak, role, l->usage.files);
     s->has_unconverted |= !suffices;
     if (is_at_risk(s, l))
         s->severity = SEVERITY_AT_RISK;
-    if (collection_holds_journals(role))
+    if (is_shared)
         s->journal = l;
     else if (s->example == NULL || l->usage.files > s->example->usage.files)
         s->example = l;
@@ -70,7 +73,7 @@ static bool has_lower_policy(const struct master_server *m)
 
     for (const struct collection_policy *p = all->all; p != NULL && p < all->all + all->count; p++)
         if (policy_sets(p, POLICY_REPLICATION) && !replication_covers(p->replication, m->default_placement) &&
-            !collection_holds_journals(topology_collection_role(&m->topology, p->collection)))
+            !raise_is_shared_journal(m, p->collection))
             return true;
     return false;
 }
@@ -107,6 +110,10 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
         replica_placement_format(s->need[volume_layout_role(s->journal)], need);
         finding_say(f.what, "Collection '%s' has volumes with replication %s, and needs %s: whole %s are lost with them.",
                     s->journal->collection, has, need, gateway_data_phrase(e->files, "and").text);
+        const char *dependent = raise_stronger_dependent(e->master, volume_layout_role(s->journal), s->journal->placement);
+
+        if (dependent != NULL)
+            finding_say(f.what, "That includes the data in collection '%s', despite its own replication.", dependent);
     }
     if (!s->has_unconverted)
         finding_say(f.doing, "The volumes are being converted.");

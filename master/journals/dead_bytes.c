@@ -4,6 +4,7 @@
 #include <math.h>
 
 #include "master/master.h"
+#include "master/topology/collection_totals.h"
 
 /* Cleaners leave about this share of the live bytes dead, even while a drain waits for them. */
 #define LEFT_SHARE 0.05
@@ -29,9 +30,20 @@ static void count_journal(struct tally *t, const struct journal_view *view)
     }
 }
 
-static struct topo_usage usage_of(struct master_server *m, const char *collection)
+/* Only the bytes, of the base and of the collections that are derived from it. */
+static struct topo_usage usage_of(const struct master_server *m, const char *base)
 {
-    return collection[0] != '\0' ? topology_usage(&m->topology, collection) : (struct topo_usage){0};
+    struct topo_usage sum = {0};
+
+    for (uint32_t i = 0; i < m->topology.collection_count; i++) {
+        const struct collection_totals *totals = m->topology.collections[i];
+
+        if (!collection_has_base(totals->name, base))
+            continue;
+        sum.bytes += totals->usage.bytes;
+        sum.all_bytes += totals->usage.all_bytes;
+    }
+    return sum;
 }
 
 static double in_all_replicas(struct topo_usage usage, double dead_bytes)

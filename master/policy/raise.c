@@ -59,8 +59,39 @@ static struct replica_placement replication_of(struct master_server *m, const ch
     return w.layout != NULL ? w.layout->placement : (struct replica_placement){0};
 }
 
+/* Whether it is a derived collection with data that is lost with the journals of that role.  The data collection has the tables of
+ * the partitions, but nothing of a disk that names another. */
+static bool depends_on(const struct master_server *m, const struct collection_totals *c, enum collection_role role)
+{
+    if (c->usage.files == 0 || !collection_is_derived(c->name))
+        return false;
+    enum collection_role own = topology_collection_role(&m->topology, c->name);
+
+    return collection_holds_content(own) ? collection_holds_journals(role)
+                                         : own == COLLECTION_JOURNAL_DATA && role == COLLECTION_JOURNAL_LOG;
+}
+
+const char *raise_stronger_dependent(struct master_server *m, enum collection_role role, struct replica_placement has)
+{
+    for (uint32_t i = 0; i < m->topology.collection_count; i++) {
+        const struct collection_totals *c = m->topology.collections[i];
+
+        if (depends_on(m, c, role) && !replication_covers(has, replication_of(m, c->name)))
+            return c->name;
+    }
+    return NULL;
+}
+
+bool raise_is_shared_journal(const struct master_server *m, const char *collection)
+{
+    return collection_holds_journals(topology_collection_role(&m->topology, collection)) && !collection_is_derived(collection);
+}
+
 struct replica_placement raise_need(struct master_server *m, enum collection_role role, struct replica_placement least)
 {
+    for (uint32_t i = 0; i < m->topology.collection_count; i++)
+        if (depends_on(m, m->topology.collections[i], role))
+            least = replication_covering(least, replication_of(m, m->topology.collections[i]->name));
     if (collection_holds_journals(role)) {
         least = replication_covering(least, replication_of(m, m->topology.gateway_collections.s3));
         least = replication_covering(least, replication_of(m, m->topology.gateway_collections.fs));
@@ -170,7 +201,7 @@ static void plan_journals(struct plan *p, struct replica_placement need)
     include_policy(&r, policy_find(p->master, names.log));
     include_policy(&r, policy_find(p->master, names.data));
     for (uint32_t i = 0; i < p->layout_count; i++)
-        if (volume_layout_holds_journals(p->layouts[i]))
+        if (raise_is_shared_journal(p->master, p->layouts[i]->collection))
             include(&r, p->layouts[i]->placement);
     if (!r.is_below && !r.has_policy)
         return;
@@ -189,18 +220,18 @@ static void plan_all(struct plan *p, bool keeps_policies)
 
         while (to < p->layout_count && p->layouts[to]->totals == l->totals)
             to++;
-        if (volume_layout_holds_journals(l))
+        if (raise_is_shared_journal(p->master, l->collection))
             continue;
         struct replica_placement goal = plan_collection(p, l->collection, keeps_policies, from, to);
 
-        if (collection_holds_content(volume_layout_role(l)))
+        if (volume_layout_role(l) != COLLECTION_USER)
             need = replication_covering(need, goal);
     }
     for (uint32_t i = 0; i < policies->count; i++) { /* a policy without volumes still decides about new files */
         const char *collection = policies->all[i].collection;
         const struct collection_totals *totals = collection_totals_find(t, collection);
 
-        if ((totals == NULL || totals->usage.volumes == 0) && !collection_holds_journals(topology_collection_role(t, collection)))
+        if ((totals == NULL || totals->usage.volumes == 0) && !raise_is_shared_journal(p->master, collection))
             plan_collection(p, collection, keeps_policies, 0, 0);
     }
     plan_journals(p, need);

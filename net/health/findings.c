@@ -241,6 +241,9 @@ const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out
     if (c->replicas > 1 && c->available_bytes > 0)
         finding_say(out, "With the default of %u replicas, there is room for up to %s of files.", c->replicas,
                     phrase_bytes(c->room_bytes).text);
+    for (const struct type_capacity *type = c->types; type < c->types + c->type_count; type++)
+        finding_say(out, "Disk type '%s' has %s of %s available.", type->name, phrase_bytes(type->available_bytes).text,
+                    phrase_bytes(type->capacity_bytes).text);
     if (left_s > 0)
         finding_say(out, "At %s a day, the space lasts for %s, until %.10s.", phrase_bytes(c->bytes_per_day).text,
                     phrase_span(left_s).text, phrase_time(now_s + left_s).text);

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "needle/label.h"
 #include "net/addr.h"
 #include "net/health/fs_summary.h"
 #include "net/health/s3_summary.h"
@@ -60,6 +61,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(WEAK_REPLICATION, "weak_replication", "existing data has too low a replication")                                             \
     X(PLACEMENT, "placement", "a replica is misplaced")                                                                            \
     X(CONVERSION, "conversion", "volumes do not follow the policy of their collection yet")                                        \
+    X(POLICY, "policy", "a collection lacks its policy, or the disks that it names")                                               \
     X(UNKNOWN_SHARDS, "unknown_shards", "shards belong to no volume")                                                              \
     X(QUOTA, "quota", "a collection has reached its quota")                                                                        \
     X(EXPIRY, "expiry", "expired volumes cannot be deleted")                                                                       \
@@ -112,6 +114,15 @@ struct finding {
 /* Findings suggest no vacuum for less.  Journals always leave a few dead records. */
 #define CAPACITY_GARBAGE_MIN_BYTES ((uint64_t)1 << 20)
 
+#define CAPACITY_TYPES_MAX 8u
+
+/* The disks of one type that take new data.  A device with directories of several types counts for each. */
+struct type_capacity {
+    char name[DISK_TYPE_NAME_MAX + 1];
+    uint64_t available_bytes;
+    uint64_t capacity_bytes; /* what would be available if they were empty */
+};
+
 /* The space of one or more file systems (docs/monitoring.md, "Space").  A server of 0.2.0 reports only the first three. */
 struct capacity {
     uint64_t total_bytes;
@@ -123,6 +134,8 @@ struct capacity {
     uint64_t garbage_bytes;   /* of deleted files, which a vacuum frees */
     uint64_t room_bytes;      /* for files of the default collection, counting one replica; valid with `replicas` */
     uint32_t replicas;        /* of the default replication; 0 except for a whole cluster */
+    uint32_t type_count;      /* 0 except for a whole cluster with several disk types */
+    struct type_capacity types[CAPACITY_TYPES_MAX];
 };
 
 /* Zeroed, it is empty.  Too large for a stack. */

@@ -30,6 +30,19 @@ static void put_finding(const struct finding *f, struct jsonw *w)
     jsonw_object_end(w);
 }
 
+static void put_disk_types(const struct capacity *c, struct jsonw *w)
+{
+    jsonw_put_array(w, "DiskTypes");
+    for (const struct type_capacity *type = c->types; type < c->types + c->type_count; type++) {
+        jsonw_object(w);
+        jsonw_put_str(w, "Type", type->name);
+        jsonw_put_u64(w, "FreeBytes", min_u64(type->available_bytes, INT64_MAX));
+        jsonw_put_u64(w, "CapacityBytes", min_u64(type->capacity_bytes, INT64_MAX));
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
+}
+
 /* The numbers are sums of what servers report, and many JSON parsers, ours included, reject numbers above INT64_MAX. */
 static void put_capacity(const struct capacity *c, uint64_t now_s, struct jsonw *w)
 {
@@ -47,6 +60,8 @@ static void put_capacity(const struct capacity *c, uint64_t now_s, struct jsonw 
         jsonw_put_u64(w, "Replicas", c->replicas);
         jsonw_put_u64(w, "RoomBytes", min_u64(c->room_bytes, INT64_MAX));
     }
+    if (c->type_count > 0)
+        put_disk_types(c, w);
     jsonw_put_double(w, "DaysLeft", capacity_days_left(c));
     jsonw_put_str(w, "Words", capacity_describe(c, now_s, words));
     jsonw_object_end(w);
@@ -254,6 +269,18 @@ static void take_finding(const json_t *object, struct findings *out)
     findings_add(out, &f);
 }
 
+static void take_disk_types(const json_t *array, struct capacity *c)
+{
+    c->type_count = (uint32_t)min_u64(json_array_size(array), CAPACITY_TYPES_MAX);
+    for (uint32_t i = 0; i < c->type_count; i++) {
+        const json_t *object = json_array_get(array, i);
+
+        label_text(bytes_str(json_string_value(json_object_get(object, "Type"))), c->types[i].name, sizeof c->types[i].name);
+        c->types[i].available_bytes = number_at(object, "FreeBytes");
+        c->types[i].capacity_bytes = number_at(object, "CapacityBytes");
+    }
+}
+
 static struct capacity take_capacity(const json_t *object)
 {
     struct capacity c = {
@@ -270,6 +297,7 @@ static struct capacity take_capacity(const json_t *object)
 
     if (c.replicas != 0 && json_object_get(object, "RoomBytes") == NULL) /* a master of release 0.5.0 */
         c.room_bytes = c.available_bytes / c.replicas;
+    take_disk_types(json_object_get(object, "DiskTypes"), &c);
     return c;
 }
 
