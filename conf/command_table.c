@@ -149,7 +149,7 @@ const struct command command_table[CMD_COUNT] = {
                         .mixed = true},
     [CMD_NBD_SET] = {.name = "nbd set",
                      .args = "NAME",
-                     .summary = "limit the rate of a disk",
+                     .summary = "set the collection or the rate limit of a disk",
                      .example = "dfs nbd set vm1 -rate 100m -iops 500",
                      .group = GROUP_DISKS,
                      .mixed = true},

@@ -514,6 +514,37 @@ static int resize(struct journal_admin *a, uint64_t id, const struct journal_req
     }
 }
 
+/* The report has no size until the holder has renewed at this leader.  Until then the holder is simply asked. */
+static int change_collection(struct journal_admin *a, uint64_t id, const struct journal_request *request)
+{
+    struct sender sender = {.admin = a, .request = request};
+
+    for (bool has_applied = false;;) {
+        struct root_read r = {.id = id};
+        int rc = journal_admin_read(a, &r);
+        bool is_removed = r.root.is_removed, is_done = strcmp(r.root.collection, request->name) == 0;
+
+        root_read_release(&r);
+        if (rc != 0 || is_done)
+            return rc;
+        if (is_removed)
+            return journal_admin_fail(a, DFS_ENOTFOUND, "the disk has been removed");
+        if (has_applied)
+            return journal_admin_fail(a, DFS_EINVAL, "another command has set another collection meanwhile");
+        if (r.lease_left_ms != 0 && r.report.usage.size_bytes != 0 && !r.report.knows_collections)
+            return journal_admin_fail(a, DFS_EUNSUPPORTED, "its gateway %s runs a version without -collection: upgrade it first",
+                                      r.reg.address);
+        if (r.lease_left_ms != 0) {
+            rc = ask_holder(&sender, &r.reg, &r.report, r.lease_left_ms);
+        } else {
+            rc = journal_admin_hold(a, &(struct journal_open_options){.id = id}, request, 1);
+            has_applied = rc == 0;
+        }
+        if (rc != 0 && !lost_race(rc))
+            return rc;
+    }
+}
+
 static void on_pin_changed(struct pin_change *p, int rc)
 {
     sync_finish(p->arg, rc);
@@ -537,6 +568,8 @@ int journal_admin_apply(struct journal_admin *a, uint64_t id, const struct journ
 
     if (request->kind == JOURNAL_REQUEST_RESIZE)
         return resize(a, id, request);
+    if (request->kind == JOURNAL_REQUEST_COLLECTION)
+        return change_collection(a, id, request);
     while ((rc = change_pin(a, id, request)) == DFS_EAGAIN) { /* the pin must cover a tail, which only its user can replay */
         rc = journal_admin_hold(a, &(struct journal_open_options){.id = id}, request, 1);
         if (rc != 0 && !lost_race(rc))
@@ -744,7 +777,9 @@ static int advise_damaged(struct journal_admin *a, int rc)
 
 bool journal_admin_uses_trash(const struct journal_admin *a, const struct register_call *now)
 {
-    return !a->removes_damaged && !a->skips_trash && !trash_lacks_space(&now->space) &&
+    bool lacks_space = trash_lacks_space(now->space.room_bytes, now->space.smallest_disk_bytes);
+
+    return !a->removes_damaged && !a->skips_trash && !lacks_space &&
            strncmp(now->report.waiting, JOURNAL_WAIT_FULL, strlen(JOURNAL_WAIT_FULL)) != 0;
 }
 

@@ -147,16 +147,49 @@ static int limit_disk(struct invocation *v)
     return 0;
 }
 
+static int check_collection(struct invocation *v)
+{
+    return journal_admin_check_collection(&v->admin, JOURNAL_KIND_DISK, v->options->collection);
+}
+
+static int change_collection(struct invocation *v)
+{
+    struct journal_request request = {.kind = JOURNAL_REQUEST_COLLECTION};
+    struct register_call found;
+    int rc = find_disk(v, &found);
+
+    if (rc != 0 || (rc = check_collection(v)) != 0)
+        return rc;
+    if (collection_is_derived(v->options->collection))
+        snprintf(request.name, sizeof request.name, "%s", v->options->collection);
+    rc = journal_admin_apply(&v->admin, found.reg.id, &request);
+    if (rc != 0)
+        return cannot(v, rc, "set the collection of");
+    printf("the collection of '%s' is now: %s\n" COLLECTION_AFFECTS_NEW_DATA "\n", v->subject,
+           request.name[0] != '\0' ? request.name : found.collections.data);
+    return 0;
+}
+
+static int set_disk(struct invocation *v)
+{
+    int rc = v->options->collection[0] != '\0' ? change_collection(v) : 0;
+
+    return rc == 0 && limit_is_given(v->options) ? limit_disk(v) : rc;
+}
+
 static int create_disk(struct invocation *v)
 {
     struct journal_create create = {.name = v->name.disk,
                                     .kind = JOURNAL_KIND_DISK,
                                     .replication = v->options->replication,
+                                    .collection = v->options->collection,
                                     .usage.size_bytes = v->size_bytes};
     int rc;
 
     v->admin.first_contact_ms = v->admin.timeout_ms; /* the cluster may have been started just before this command */
     rc = check_name_is_free(v, create.name);
+    if (rc == 0)
+        rc = check_collection(v);
     if (rc == 0)
         rc = create_journal(v, &create, vdisk_manifest_empty(v->size_bytes, &create.manifest));
     if (rc == 0)
@@ -276,8 +309,10 @@ static int create_from_pin(struct invocation *v, struct journal_create *create)
         CHECK(pin != NULL);
         create->usage = (struct journal_usage){.size_bytes = pin->size_bytes, .live_bytes = pin->live_bytes};
         create->replication = v->options->replication[0] != '\0' ? v->options->replication : r.root.replication;
+        create->collection = v->options->collection[0] != '\0' ? v->options->collection : r.root.collection;
         rc = create_journal(v, create, vdisk_manifest_clone(r.manifest, &create->manifest));
         create->replication = NULL;
+        create->collection = NULL;
     }
     root_read_release(&r);
     return rc;
@@ -296,6 +331,8 @@ static int clone_snapshot(struct invocation *v)
 
     if (rc == 0)
         rc = check_name_is_free(v, create.name);
+    if (rc == 0)
+        rc = check_collection(v);
     if (rc != 0)
         return rc;
     clone_pin_format(create.id, copy.name);
@@ -318,6 +355,8 @@ static int clone_snapshot(struct invocation *v)
         return journal_admin_fail(a, DFS_ESTALE, "cannot clone '%s': the clone's pin was dropped meanwhile", v->subject);
     }
     printf("created the disk '%s' from '%s'\n", create.name, v->subject);
+    if (v->options->collection[0] != '\0')
+        puts(COLLECTION_AFFECTS_NEW_DATA);
     return 0;
 }
 
@@ -353,6 +392,8 @@ static struct disk_copy begin_copy(struct invocation *v)
 {
     struct disk_copy c = {.admin = &v->admin, .replication = v->options->replication};
 
+    if (v->options->collection[0] != '\0')
+        c.collection = v->options->collection;
     progress_init(&c.bar, stderr);
     return c;
 }
@@ -516,7 +557,7 @@ static const struct verb {
     [CMD_NBD_LS] = {list_disks, 0, NO_SUBJECT},
     [CMD_NBD_INFO] = {show_disk, 1, A_DISK},
     [CMD_NBD_RESIZE] = {resize_disk, 2, A_DISK},
-    [CMD_NBD_SET] = {limit_disk, 1, A_DISK},
+    [CMD_NBD_SET] = {set_disk, 1, A_DISK},
     [CMD_NBD_RELEASE] = {release_disk, 1, A_DISK},
     [CMD_NBD_MIGRATE] = {migrate_disk, 1, A_DISK},
     [CMD_NBD_RM] = {remove_subject, 1, A_DISK | A_SNAPSHOT},
@@ -580,8 +621,8 @@ static bool parse_words(struct invocation *v, enum command_id cmd, int argc, cha
         tool_complain(v->tool, "give either -to or -cancel; for example: %s", command_table[cmd].example);
         return false;
     }
-    if (cmd == CMD_NBD_SET && !limit_is_given(v->options)) {
-        tool_complain(v->tool, "there is nothing to set: give -rate or -iops");
+    if (cmd == CMD_NBD_SET && !limit_is_given(v->options) && v->options->collection[0] == '\0') {
+        tool_complain(v->tool, "there is nothing to set: give -collection, -rate or -iops");
         return false;
     }
     if (has_new_name)

@@ -83,7 +83,11 @@ int disk_create_filled(struct disk_copy *c, const char *name, int (*fill)(void *
 
     snprintf(unfinished_name, sizeof unfinished_name, "%s" IMPORT_SUFFIX, name);
     a->first_contact_ms = a->timeout_ms; /* the cluster may have been started just before this command */
-    int rc = remove_predecessor(a, unfinished_name);
+    create.collection = c->collection;
+    bool needs_check = c->collection != NULL && !c->is_collection_kept;
+    int rc = needs_check ? journal_admin_check_collection(a, JOURNAL_KIND_DISK, c->collection) : 0;
+    if (rc == 0)
+        rc = remove_predecessor(a, unfinished_name);
     if (rc == 0)
         rc = journal_admin_prepare_name(a, name);
     if (rc == DFS_EEXIST && c->replaced_id != 0)

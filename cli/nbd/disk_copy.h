@@ -8,10 +8,12 @@
 #include "net/text/progress.h"
 #include "volume/engine/backup/backup_reader.h"
 
-/* The caller zeroes it, and sets the first four fields. */
+/* The caller zeroes it, and sets the first six fields. */
 struct disk_copy {
     struct journal_admin *admin;
     const char *replication; /* of a new disk; "" for the masters' default */
+    const char *collection;  /* as a user has named it; NULL for the base, or in a restore for the saved one */
+    bool is_collection_kept; /* it is that of the replaced disk, and is not checked */
     struct progress bar;     /* initialized; the caller clears it in the end */
     uint64_t replaced_id;    /* the disk that has the new one's name, and is removed once that is complete; or 0 */
 

@@ -13,7 +13,7 @@
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 
-#define LIST_ROW "%-*s  %10s  %10s  %10s  %10s  %s\n"
+#define LIST_ROW "%-*s  %10s  %10s  %10s  %10s  %s%s\n"
 
 struct registers {
     struct journal_register *v;
@@ -70,7 +70,7 @@ static struct fenced_name name_of_fenced(const struct attachment_fence *fence)
     return out;
 }
 
-static void put_register(struct jsonw *w, const struct journal_register *reg)
+static void put_register(struct jsonw *w, const struct journal_register *reg, const char *collection)
 {
     const struct attachment *a = &reg->attachment;
 
@@ -82,6 +82,7 @@ static void put_register(struct jsonw *w, const struct journal_register *reg)
     jsonw_put_u64(w, "PinnedBytes", reg->usage.pinned_bytes);
     jsonw_put_u64(w, "Pins", reg->usage.pins);
     limit_put(w, reg->limit);
+    jsonw_put_str(w, "Collection", collection);
     jsonw_put_str(w, "Holder", reg->holder != 0 ? reg->address : "");
     jsonw_put_u64(w, "Epoch", reg->epoch);
     jsonw_put_str(w, "Attached", attachment_is_active(a) ? a->gateway.text : "");
@@ -130,7 +131,7 @@ static int list_as_json(struct journal_admin *a, const struct registers *all)
             if ((reg->name[0] == '\0' || disk_is_import(reg->name)) != removed)
                 continue;
             jsonw_object(&w);
-            put_register(&w, reg);
+            put_register(&w, reg, reg->collection);
             jsonw_object_end(&w);
         }
         jsonw_array_end(&w);
@@ -139,18 +140,43 @@ static int list_as_json(struct journal_admin *a, const struct registers *all)
     return print_json(a, &w);
 }
 
+/* A cell and the blanks after it.  The width is 0 while no disk has a derived collection, and the column is then left out. */
+struct collection_cell {
+    char text[JOURNAL_NAME_MAX + 2];
+};
+
+static struct collection_cell collection_cell(const char *text, int width)
+{
+    struct collection_cell cell = {""};
+
+    if (width > 0)
+        snprintf(cell.text, sizeof cell.text, "%-*s  ", width, text[0] != '\0' ? text : "-");
+    return cell;
+}
+
+static int collection_width(const struct registers *all)
+{
+    uint64_t width = 0;
+
+    for (uint32_t i = 0; i < all->count; i++)
+        width = max_u64(width, strlen(all->v[i].collection));
+    return width > 0 ? (int)max_u64(width, strlen("COLLECTION")) : 0;
+}
+
 static void list_as_text(const struct registers *all)
 {
     int width = (int)strlen("NAME");
+    int column = collection_width(all);
     bool has_notes = false;
 
     for (uint32_t i = 0; i < all->count; i++)
         width = (int)max_u64((uint64_t)width, strlen(label_of(&all->v[i]).text));
-    printf(LIST_ROW, width, "NAME", "SIZE", "LIVE", "STORED", "PINNED", "HOLDER");
+    printf(LIST_ROW, width, "NAME", "SIZE", "LIVE", "STORED", "PINNED", collection_cell("COLLECTION", column).text, "HOLDER");
     for (const struct journal_register *reg = all->v; reg < all->v + all->count; reg++)
         printf(LIST_ROW, width, label_of(reg).text, phrase_bytes(reg->usage.size_bytes).text,
                phrase_bytes(reg->usage.live_bytes).text, phrase_bytes(reg->usage.stored_bytes).text,
-               phrase_bytes(reg->usage.pinned_bytes).text, reg->holder != 0 ? reg->address : "-");
+               phrase_bytes(reg->usage.pinned_bytes).text, collection_cell(reg->collection, column).text,
+               reg->holder != 0 ? reg->address : "-");
     for (const struct journal_register *reg = all->v; reg < all->v + all->count; reg++) {
         const struct attachment *a = &reg->attachment;
         char subject[JOURNAL_NAME_MAX + 1];
@@ -214,7 +240,7 @@ static int info_as_json(struct journal_admin *a, const struct root_read *disk, c
 
     jsonw_init(&w, true);
     jsonw_object(&w);
-    put_register(&w, &disk->reg);
+    put_register(&w, &disk->reg, disk->root.collection);
     jsonw_put_u64(&w, "LeaseLeftMs", disk->lease_left_ms);
     jsonw_put_u64(&w, "Clients", disk->report.clients);
     jsonw_put_str(&w, "Waiting", disk->report.waiting);
@@ -277,6 +303,7 @@ static void info_as_text(const struct root_read *disk, const struct registers *a
     printf("limit:        %s\n", limit_describe(disk->reg.limit).text);
     printf("replication:  %s, unless a collection's policy overrides it\n",
            disk->root.replication[0] != '\0' ? disk->root.replication : "the masters' default");
+    printf("collection:   %s\n", disk->root.collection[0] != '\0' ? disk->root.collection : disk->collections.data);
     if (disk->root.parent_id != 0)
         printf("parent:       %s\n", label_of_id(all, disk->root.parent_id, "missing").text);
     print_holder(disk);

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/admin/tool_run.h"
 #include "cli/backup/saved.h"
 #include "cli/nbd/disk_copy.h"
 #include "gateway/nbd/vdisk/disk_manifest.h"
@@ -227,6 +228,20 @@ int disk_each_saved_segment(struct backup_reader *backup, const struct fid *mani
 
 /* ---- the saved root ---- */
 
+/* A cluster that does not know the saved collection still gets the disk. */
+static int choose_saved_collection(struct disk_copy *c, const struct journal_root *root, const char *name)
+{
+    int rc = journal_admin_check_collection(c->admin, JOURNAL_KIND_DISK, root->collection);
+
+    if (rc == 0)
+        c->collection = root->collection;
+    if (rc != DFS_ENOTFOUND && rc != DFS_EUNSUPPORTED)
+        return rc;
+    tool_complain("restore", "warning: the disk '%s' goes to the base collection instead of '%s': %s", name, root->collection,
+                  c->admin->error);
+    return 0;
+}
+
 static int restore_root(struct disk_copy *c, struct backup_reader *backup, const struct journal_root *root, const char *snapshot,
                         const char *name)
 {
@@ -236,8 +251,11 @@ static int restore_root(struct disk_copy *c, struct backup_reader *backup, const
         return journal_admin_fail(c->admin, DFS_ENOTFOUND, "the backup has no such snapshot");
     if (c->replication[0] == '\0')
         c->replication = root->replication;
-    int rc = restore_checkpoint(c, backup, pin != NULL ? &pin->manifest.fid : &root->manifest.fid, name);
+    int rc = c->collection == NULL ? choose_saved_collection(c, root, name) : 0;
+    if (rc == 0)
+        rc = restore_checkpoint(c, backup, pin != NULL ? &pin->manifest.fid : &root->manifest.fid, name);
     c->replication = NULL;
+    c->collection = NULL;
     return rc;
 }
 

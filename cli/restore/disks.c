@@ -38,8 +38,8 @@ static int find_source(struct worker *w, struct disk_name *name, const struct jo
     return 0;
 }
 
-/* The removal checks this again, but only after the copy. */
-static int check_replaceable(struct worker *w, uint64_t id)
+/* The removal checks this again, but only after the copy.  Also stores the disk's collection. */
+static int check_replaceable(struct worker *w, uint64_t id, char collection[JOURNAL_NAME_MAX])
 {
     struct journal_admin *admin = &w->cluster.client.admin;
     struct root_read read = {.id = id};
@@ -51,6 +51,7 @@ static int check_replaceable(struct worker *w, uint64_t id)
     for (uint32_t i = 0; rc == 0 && i < read.root.pins.count; i++)
         if (pin_is_snapshot(read.root.pins.v[i].name))
             rc = worker_reject(w, "the disk has snapshots, so it is not replaced: rename it, or use -to");
+    memcpy(collection, read.root.collection, JOURNAL_NAME_MAX);
     root_read_release(&read);
     return rc;
 }
@@ -86,6 +87,7 @@ static int restore(struct worker *w)
     const struct journal_pin *pin;
     struct disk_name source;
     struct register_call found;
+    char kept_collection[JOURNAL_NAME_MAX];
     int rc = find_source(w, &source, &root, &pin);
 
     if (rc != 0)
@@ -102,9 +104,16 @@ static int restore(struct worker *w)
             return worker_reject(w, "the disk already exists: use -overwrite or -to");
         copy.replaced_id = found.reg.id;
         limit = found.reg.limit; /* it is newer than the saved one */
-        rc = check_replaceable(w, found.reg.id);
+        rc = check_replaceable(w, found.reg.id, kept_collection);
         if (rc != 0)
             return rc;
+        copy.collection = kept_collection;
+        copy.is_collection_kept = true;
+    }
+    if (o->collection[0] != '\0') {
+        copy.collection = o->collection;
+        if (journal_admin_check_collection(copy.admin, JOURNAL_KIND_DISK, o->collection) != 0)
+            return worker_call_failed(w);
     }
     if (pin == NULL)
         print_omitted_snapshots(w, root);

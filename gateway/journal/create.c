@@ -109,6 +109,7 @@ static void on_root_stored(struct writer_put *p, int rc)
     }
     *reg = (struct journal_register){.id = s->root.id, .kind = s->root.kind, .root = p->fid, .usage = s->root.usage};
     memcpy(reg->name, s->root.name, sizeof reg->name);
+    memcpy(reg->collection, s->root.collection, sizeof reg->collection);
     s->call.request.op = REGISTER_CREATE;
     s->call.done = on_created;
     repeated_call_start(s->client, &s->call, 0);
@@ -163,6 +164,7 @@ static void on_enabled(struct repeated_call *c, int rc)
     if (journal_kind_is_map(s->root.kind))
         memcpy(s->root.content_collection, JOURNAL_CONTENT_COLLECTION(c->response.collections, s->root.kind), JOURNAL_NAME_MAX);
     s->writer = (struct writer){.client = s->client, .collections = c->response.collections};
+    writer_use_collection(&s->writer, s->root.collection);
     memcpy(s->writer.replication, s->root.replication, sizeof s->writer.replication);
     s->put = (struct writer_put){
         .needle = bytes_of(needle, JOURNAL_HEADER_BYTES + manifest.n),
@@ -204,6 +206,8 @@ int journal_create_start(const struct object_client *c, struct journal_create *c
         .id = create->id, .kind = create->kind, .parent_id = create->parent_id, .usage = create->usage, .checkpoint = 1};
     snprintf(s->root.name, sizeof s->root.name, "%s", create->name);
     snprintf(s->root.parent_pin, sizeof s->root.parent_pin, "%s", create->parent_id != 0 ? create->parent_pin : "");
+    if (create->kind == JOURNAL_KIND_DISK && create->collection != NULL && collection_is_derived(create->collection))
+        snprintf(s->root.collection, sizeof s->root.collection, "%s", create->collection);
     if (replication.n > 0)
         replica_placement_format(placement, s->root.replication);
     s->call.request.op = REGISTER_ENABLE;

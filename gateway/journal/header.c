@@ -7,6 +7,7 @@
 #define MAGIC 0x4446534au /* "DFSJ" */
 #define FORMAT_VERSION 1u
 #define FLAG_FS_ROOT   1u
+#define FLAG_COLLECTION 2u
 #define CRC_OFFSET 44u
 
 void journal_header_encode(const struct journal_header *h, const struct bytes *pieces, uint32_t count,
@@ -19,7 +20,7 @@ void journal_header_encode(const struct journal_header *h, const struct bytes *p
     be32_put(out, MAGIC);
     out[4] = FORMAT_VERSION;
     out[5] = (char)h->kind;
-    be16_put(out + 6, h->is_fs_root ? FLAG_FS_ROOT : 0);
+    be16_put(out + 6, (h->is_fs_root ? FLAG_FS_ROOT : 0) | (h->has_collection ? FLAG_COLLECTION : 0));
     be64_put(out + 8, h->journal_id);
     be64_put(out + 16, h->epoch);
     be64_put(out + 24, h->number);
@@ -38,8 +39,9 @@ int journal_header_peek(struct bytes start, struct journal_header *out)
     if (start.n < JOURNAL_HEADER_BYTES || be32_get(start.p) != MAGIC)
         return DFS_ECORRUPT;
     uint8_t version = (uint8_t)start.p[4], kind = (uint8_t)start.p[5];
-    bool is_fs_root = kind == JOURNAL_ROOT && be16_get(start.p + 6) == FLAG_FS_ROOT;
-    if (version != FORMAT_VERSION || kind < JOURNAL_RECORD || kind > JOURNAL_PROBE || (be16_get(start.p + 6) != 0 && !is_fs_root))
+    uint16_t flags = be16_get(start.p + 6);
+    bool has_known_flags = flags == 0 || (kind == JOURNAL_ROOT && (flags == FLAG_FS_ROOT || flags == FLAG_COLLECTION));
+    if (version != FORMAT_VERSION || kind < JOURNAL_RECORD || kind > JOURNAL_PROBE || !has_known_flags)
         return DFS_EVERSION;
     *out = (struct journal_header){
         .kind = kind,
@@ -48,7 +50,8 @@ int journal_header_peek(struct bytes start, struct journal_header *out)
         .number = be64_get(start.p + 24),
         .last_failed = be64_get(start.p + 32),
         .payload_bytes = be32_get(start.p + 40),
-        .is_fs_root = is_fs_root,
+        .is_fs_root = flags == FLAG_FS_ROOT,
+        .has_collection = flags == FLAG_COLLECTION,
     };
     return 0;
 }

@@ -29,6 +29,7 @@ struct journal_header {
     uint64_t last_failed; /* of a record: the highest record of this epoch for which a write has failed so far, or 0 */
     uint32_t payload_bytes;
     bool is_fs_root; /* a root of JOURNAL_KIND_FS, which releases without file systems see as the work of a newer release */
+    bool has_collection; /* a root that names a derived collection; likewise */
 };
 
 /* Writes the header for a payload that consists of these pieces, and ignores h->payload_bytes. */

@@ -60,7 +60,7 @@ struct journal_ops {
     void (*committed)(void *arg);
     /* journal_can_append(), journal_has_lease() or journal_is_full() may have changed. */
     void (*progress)(void *arg);
-    /* JOURNAL_REQUEST_RESIZE or JOURNAL_REQUEST_RELEASE has arrived; the journal handles the requests about pins itself. */
+    /* JOURNAL_REQUEST_RESIZE or JOURNAL_REQUEST_RELEASE has arrived; the journal handles the other requests itself. */
     void (*request)(void *arg, const struct journal_request *request);
     /* Fills in clients, size_bytes, live_bytes and stored_bytes, and `waiting` if the user has a reason of its own. */
     void (*report)(void *arg, struct journal_report *report);

@@ -1,6 +1,8 @@
 /* Renews the lease, and passes on the requests that come with a renewal. */
 #include "gateway/journal/state.h"
 
+#include <stdio.h>
+
 #include "gateway/journal/injected_bugs.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
@@ -19,6 +21,22 @@ bool journal_has_lease(const struct journal *j)
     return !j->is_ending && (clock_mono_ms() < j->lease.ends_ms || INJECTED(JOURNAL_BUG_NO_LEASE_CHECK));
 }
 
+/* No write that begins after the commit of the new root goes to the old collection. */
+static void change_collection(struct journal *j, const char *name)
+{
+    size_t base_length = strcspn(j->writer.collections.data, "@");
+    bool has_base = strncmp(name, j->writer.collections.data, base_length) == 0 && name[base_length] == '@';
+    bool is_valid = name[0] == '\0' || (has_base && collection_is_derived(name));
+
+    if (j->root.kind != JOURNAL_KIND_DISK || !is_valid || strcmp(j->root.collection, name) == 0)
+        return;
+    snprintf(j->root.collection, sizeof j->root.collection, "%s", name);
+    writer_use_collection(&j->writer, name);
+    ranges_leave_collection(j);
+    j->commit.is_wanted = true;
+    journal_wake(j);
+}
+
 void journal_apply_request(struct journal *j, const struct journal_request *request)
 {
     switch (request->kind) { /* a kind that only a later release knows is ignored */
@@ -33,6 +51,7 @@ void journal_apply_request(struct journal *j, const struct journal_request *requ
             j->ops->request(j->arg, request);
         break;
     case JOURNAL_REQUEST_COLLECTION:
+        change_collection(j, request->name);
         break;
     }
 }
@@ -111,6 +130,7 @@ void lease_step(struct journal *j)
     l->call = (struct register_call){.op = REGISTER_RENEW, .reg = j->reg, .arg = j, .done = on_response};
     report_fill(j, &l->call.report);
     l->call.report.knows_limits = true;
+    l->call.report.knows_collections = true;
     room_watch_choose(&j->space.watch, journal_now_ms(j), &l->call.rooms);
     l->sent_ms = clock_mono_ms();
     l->is_renewing = true;

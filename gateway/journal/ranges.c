@@ -444,6 +444,24 @@ void ranges_give_up(struct journal *j, uint32_t volume_id, const struct addr *se
     }
 }
 
+void ranges_leave_collection(struct journal *j)
+{
+    struct range *next;
+
+    for (unsigned supply = 0; supply < SUPPLIES; supply++) {
+        if (kind_of_supply(supply) == RANGE_SMALL_RECORDS)
+            continue;
+        writer_assign_cancel(&j->ranges.orders[supply].assign);
+        j->ranges.orders[supply].failures = 0;
+        j->ranges.orders[supply].retry_ms = 0;
+    }
+    for (struct range *r = TAILQ_FIRST(&j->ranges.own); r != NULL; r = next) {
+        next = TAILQ_NEXT(r, link);
+        if (r->ids.kind != RANGE_SMALL_RECORDS)
+            give_up(j, r);
+    }
+}
+
 static void on_sent(struct writer_send *s, int rc)
 {
     struct range_write *w = CONTAINER_OF(s, struct range_write, send);

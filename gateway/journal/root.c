@@ -135,6 +135,7 @@ static void end_needle(const struct journal_root *owner, enum journal_needle_kin
         .kind = kind, .journal_id = owner->id, .epoch = owner->epoch, .number = kind == JOURNAL_ROOT ? owner->version : 0};
 
     h.is_fs_root = kind == JOURNAL_ROOT && owner->kind == JOURNAL_KIND_FS;
+    h.has_collection = kind == JOURNAL_ROOT && owner->collection[0] != '\0';
     out->n = (size_t)(end - out->p);
     struct bytes payload = bytes_of(out->p + JOURNAL_HEADER_BYTES, out->n - JOURNAL_HEADER_BYTES);
     journal_header_encode(&h, &payload, 1, end - out->n);
@@ -408,6 +409,8 @@ static void put_fields(char **w, const struct journal_root *root)
     put_name(w, root->parent_pin);
     if (journal_kind_is_map(root->kind))
         put_name(w, root->content_collection);
+    else if (root->collection[0] != '\0')
+        put_name(w, root->collection);
     put(w, root->usage.size_bytes, 8);
     put(w, root->usage.live_bytes, 8);
     put(w, root->usage.stored_bytes, 8);
@@ -419,7 +422,7 @@ static void put_fields(char **w, const struct journal_root *root)
     put_fid(w, &root->pin_table);
 }
 
-static void take_fields(struct reader *r, struct journal_root *root)
+static void take_fields(struct reader *r, bool has_collection, struct journal_root *root)
 {
     struct replica_placement placement;
 
@@ -431,6 +434,9 @@ static void take_fields(struct reader *r, struct journal_root *root)
     take_name(r, root->parent_pin, sizeof root->parent_pin);
     if (journal_kind_is_map(root->kind))
         take_name(r, root->content_collection, sizeof root->content_collection);
+    else if (has_collection)
+        take_name(r, root->collection, sizeof root->collection);
+    expect(r, has_collection == collection_is_derived(root->collection));
     root->usage.size_bytes = take(r, 8);
     root->usage.live_bytes = take(r, 8);
     root->usage.stored_bytes = take(r, 8);
@@ -472,7 +478,7 @@ int journal_root_decode(struct bytes needle, struct journal_root *out)
         return rc;
     struct journal_root root = {.id = h.journal_id, .epoch = h.epoch, .version = h.number};
     expect(&r, h.kind == JOURNAL_ROOT);
-    take_fields(&r, &root);
+    take_fields(&r, h.has_collection, &root);
     expect(&r, h.is_fs_root == (root.kind == JOURNAL_KIND_FS));
     rc = take_ranges(&r, &root);
     if (rc == 0)

@@ -92,6 +92,7 @@ struct journal_root {
     char parent_pin[JOURNAL_NAME_MAX]; /* this journal's pin there; the end of this journal's removal drops it */
     /* Only in a partition: the masters' name for the content collection of its service, which a rebuild gives back to them. */
     char content_collection[JOURNAL_NAME_MAX];
+    char collection[JOURNAL_NAME_MAX]; /* only of a disk: the derived collection of its new data, or "" for the base */
     struct journal_usage usage;
 
     uint64_t checkpoint;  /* its number, from 1 on */

@@ -47,6 +47,7 @@ struct journal_create {
     enum journal_kind kind;
     uint64_t id;             /* 0: a random one is chosen and set here */
     const char *replication; /* NULL or "" for the masters' default */
+    const char *collection;  /* of a disk; anything but a derived collection, also NULL, means the base */
     uint64_t parent_id;      /* for a clone, with the pin that the caller has already set in the parent */
     const char *parent_pin;
     struct journal_usage usage;

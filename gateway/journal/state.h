@@ -327,6 +327,8 @@ void ranges_list(struct journal *j);
 /* After a failed write: stops using the ranges of that volume, and those of its server if that is silent.  Each would otherwise
  * cost a timeout of its own. */
 void ranges_give_up(struct journal *j, uint32_t volume_id, const struct addr *server);
+/* Stops using and ordering the ranges of the data collection, after the writer has got another one. */
+void ranges_leave_collection(struct journal *j);
 /* Prepares a write of w->user's payload. */
 void range_write_init(struct range_write *w, enum journal_needle_kind kind);
 /* Sends it if it is waiting and a range is ready.  stored() is called in the end. */

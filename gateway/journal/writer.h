@@ -26,6 +26,9 @@ struct writer {
     uint64_t avoided_until_ms;
 };
 
+/* Makes later assigns for data name that derived collection, or with "" the base again. */
+void writer_use_collection(struct writer *w, const char *derived);
+
 /* One assign.  It is repeated a few times if the master names a volume or server that has just failed. */
 struct writer_assign {
     bool is_data; /* for the data collection, not the log */

@@ -82,14 +82,14 @@ bool disk_loops_have_disk(struct disk_loops *d, uint64_t id)
     return is_found;
 }
 
-bool disk_loops_are_full(struct disk_loops *d)
+bool disk_loops_is_full(struct disk_loops *d, uint64_t id)
 {
     const struct loop_claim *claim;
     bool is_found = false;
 
     pthread_mutex_lock(&d->lock);
     LIST_FOREACH (claim, &d->claims, entry)
-        is_found |= claim->is_full;
+        is_found |= claim->disk_id == id && claim->is_full;
     pthread_mutex_unlock(&d->lock);
     return is_found;
 }

@@ -45,7 +45,7 @@ void disk_loops_unclaim(struct disk_loops *d, struct loop_claim *claim);
 
 /* Whether the journal with this id is an export, in any state. */
 bool disk_loops_have_disk(struct disk_loops *d, uint64_t id);
-/* Whether the writes of a disk wait for space. */
-bool disk_loops_are_full(struct disk_loops *d);
+/* Whether the writes of the disk with this id wait for space. */
+bool disk_loops_is_full(struct disk_loops *d, uint64_t id);
 
 #endif

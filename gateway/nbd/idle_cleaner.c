@@ -6,6 +6,7 @@
 
 #include "gateway/journal/holder_id.h"
 #include "gateway/journal/space.h"
+#include "gateway/nbd/disk_rooms.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -28,7 +29,8 @@
 
 /* A disk whose last visit found nothing to clean, as when snapshots keep its segments. */
 struct skipped_disk {
-    uint64_t id, stored_bytes, room_bytes, until_ms;
+    uint64_t id, stored_bytes, until_ms;
+    uint64_t room_bytes; /* of its collection */
     uint32_t pins;
 };
 
@@ -44,9 +46,9 @@ struct idle_cleaner {
     uint32_t next;    /* in the page */
     uint64_t last_id; /* of the registers that this round has passed */
     bool is_page_last, has_cleaned;
-    uint64_t short_since_ms; /* since when the masters have reported too little space; otherwise 0 */
-    uint64_t full_since_ms;  /* the same for no room at all */
-    uint64_t cleaned_ms;     /* the end of the last visit that has copied something */
+    struct disk_rooms rooms;
+    uint64_t least_room_bytes; /* of the collections whose disks this round has passed */
+    uint64_t cleaned_ms;       /* the end of the last visit that has copied something */
 
     struct vdisk *disk;
     bool is_open, is_closing;
@@ -62,6 +64,11 @@ static uint64_t now_ms(const struct idle_cleaner *ic)
     return loop_now_ms(ic->exports->loop);
 }
 
+static struct disk_room room_of(struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    return disk_rooms_get(&ic->rooms, reg->collection, now_ms(ic));
+}
+
 /* ---- choosing a disk ---- */
 
 /* Another gateway that is silent may only be cut off, and would lose its guests.  This one knows whether it serves the disk.
@@ -73,10 +80,9 @@ static bool is_unused(const struct idle_cleaner *ic, const struct journal_regist
 }
 
 /* This anticipates the rule of the disk's cleaner.  The live bytes of a clone include its parent's, so its waste is unknown. */
-static bool wastes_needed_space(const struct journal_usage *usage, const struct journal_space *space)
+static bool wastes_needed_space(const struct journal_usage *usage, struct space_state state)
 {
     uint64_t waste_bytes = usage->stored_bytes - (usage->live_bytes <= usage->stored_bytes ? usage->live_bytes : 0);
-    struct space_state state = space_state_of(space);
 
     if (space_level_of(state) == SPACE_AMPLE && state.awaited_bytes == 0)
         return false;
@@ -87,11 +93,14 @@ static bool wastes_needed_space(const struct journal_usage *usage, const struct 
 
 static bool is_skipped(struct idle_cleaner *ic, const struct journal_register *reg)
 {
+    uint64_t room_bytes = room_of(ic, reg).state.room_bytes;
+
     for (uint32_t i = ic->skipped_count; i-- > 0;) {
         struct skipped_disk *s = &ic->skipped[i];
         bool has_changed = s->stored_bytes != reg->usage.stored_bytes || s->pins != reg->usage.pins;
+        bool has_less_room = room_bytes < s->room_bytes / 2;
 
-        if (now_ms(ic) >= s->until_ms || ic->call.space.room_bytes < s->room_bytes / 2 || (s->id == reg->id && has_changed))
+        if (now_ms(ic) >= s->until_ms || (s->id == reg->id && (has_changed || has_less_room)))
             *s = ic->skipped[--ic->skipped_count];
         else if (s->id == reg->id)
             return true;
@@ -102,28 +111,34 @@ static bool is_skipped(struct idle_cleaner *ic, const struct journal_register *r
 static void skip(struct idle_cleaner *ic, const struct journal_register *reg, uint32_t ms)
 {
     if (ARRAY_RESERVE(ic->skipped, ic->skipped_cap, ic->skipped_count + 1ull))
-        ic->skipped[ic->skipped_count++] =
-            (struct skipped_disk){reg->id, reg->usage.stored_bytes, ic->call.space.room_bytes, now_ms(ic) + ms, reg->usage.pins};
+        ic->skipped[ic->skipped_count++] = (struct skipped_disk){.id = reg->id,
+                                                                 .stored_bytes = reg->usage.stored_bytes,
+                                                                 .until_ms = now_ms(ic) + ms,
+                                                                 .room_bytes = room_of(ic, reg).state.room_bytes,
+                                                                 .pins = reg->usage.pins};
 }
 
 /* The register does not show that a pin was replaced, which in a full store permits a loan from the reserve.  So such a
  * disk is visited again, ever more rarely. */
-static uint32_t finished_skip_ms(const struct idle_cleaner *ic, const struct journal_register *reg)
+static uint32_t finished_skip_ms(struct idle_cleaner *ic, const struct journal_register *reg)
 {
-    if (ic->full_since_ms == 0 || reg->usage.pins == 0)
+    uint64_t full_since_ms = room_of(ic, reg).full_since_ms;
+
+    if (full_since_ms == 0 || reg->usage.pins == 0)
         return SKIP_MS;
-    return (uint32_t)min_u64(ROUND_MS + (now_ms(ic) - ic->full_since_ms) / 4, SKIP_MS);
+    return (uint32_t)min_u64(ROUND_MS + (now_ms(ic) - full_since_ms) / 4, SKIP_MS);
 }
 
 /* ---- a visit ---- */
 
 /* For vdisk_options.  It is 0 while the masters' figures may lack the effect of an earlier visit. */
-static uint64_t full_since_s(const struct idle_cleaner *ic)
+static uint64_t full_since_s(struct idle_cleaner *ic, const struct journal_register *reg)
 {
-    uint64_t full_ms = now_ms(ic) - ic->full_since_ms;
+    uint64_t full_since_ms = room_of(ic, reg).full_since_ms;
+    uint64_t full_ms = now_ms(ic) - full_since_ms;
     bool has_just_cleaned = ic->cleaned_ms != 0 && now_ms(ic) < ic->cleaned_ms + PIN_BUDGET_LAG_MS;
 
-    if (ic->full_since_ms == 0 || full_ms < PIN_BUDGET_SETTLE_MS || has_just_cleaned)
+    if (full_since_ms == 0 || full_ms < PIN_BUDGET_SETTLE_MS || has_just_cleaned)
         return 0;
     return loop_wall_s(ic->exports->loop) - (full_ms + ROUND_MS) / 1000;
 }
@@ -174,7 +189,7 @@ static void start_visit(struct idle_cleaner *ic, const struct journal_register *
         .client = &ic->client,
         .journal = {.name = reg->name, .id = reg->id, .next_epoch = reg->epoch + 1},
         .spares_pinned = true,
-        .full_since_s = full_since_s(ic),
+        .full_since_s = full_since_s(ic, reg),
         .arg = ic,
         .opened = on_opened,
         .release_requested = on_release_requested,
@@ -202,22 +217,30 @@ static void continue_visit(struct idle_cleaner *ic)
 
 /* ---- a round ---- */
 
+static void make_room_for(struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    struct disk_room room = room_of(ic, reg);
+    bool is_short = room.short_since_ms != 0 && now_ms(ic) >= room.short_since_ms + SHORTAGE_MS;
+    bool is_known = room.state.room_bytes != UINT64_MAX; /* otherwise the next round asks for it, and must come soon */
+
+    ic->least_room_bytes = min_u64(ic->least_room_bytes, is_known ? room.state.room_bytes : 0);
+    if (is_short || disk_loops_is_full(ic->exports->loops, reg->id))
+        trash_sweeper_make_room(ic->sweeper, reg->collection);
+}
+
 static void on_page(struct register_call *call, int rc)
 {
     struct idle_cleaner *ic = call->arg;
 
-    if (rc != 0 || space_state_of(&call->space).room_bytes != 0)
-        ic->full_since_ms = 0;
-    else if (ic->full_since_ms == 0)
-        ic->full_since_ms = now_ms(ic);
-    if (rc != 0 || !trash_lacks_space(&call->space))
-        ic->short_since_ms = 0;
-    else if (ic->short_since_ms == 0)
-        ic->short_since_ms = now_ms(ic);
-    if (rc != 0)
+    if (rc == 0) {
+        disk_rooms_update(&ic->rooms, &call->space, &call->rooms, now_ms(ic));
+    } else {
+        disk_rooms_forget_shortages(&ic->rooms);
         call->page_count = 0;
-    else if ((ic->short_since_ms != 0 && now_ms(ic) >= ic->short_since_ms + SHORTAGE_MS) || disk_loops_are_full(ic->exports->loops))
-        trash_sweeper_make_room(ic->sweeper);
+    }
+    for (uint32_t i = 0; i < call->page_count; i++)
+        if (ic->page[i].kind == JOURNAL_KIND_DISK)
+            make_room_for(ic, &ic->page[i]);
     ic->is_page_last = call->page_count < REGISTER_PAGE_MAX;
     loop_timer_set(&ic->timer, 0);
 }
@@ -229,6 +252,7 @@ static void read_page(struct idle_cleaner *ic)
     ic->next = 0;
     ic->call = (struct register_call){.op = REGISTER_LIST, .reg.id = ic->last_id, .page = ic->page, .arg = ic, .done = on_page};
     ic->call.is_poll = true;
+    disk_rooms_choose(&ic->rooms, now_ms(ic), &ic->call.rooms);
     /* The gateway opens its client only when the masters' names resolve. */
     int rc = objects->masters != NULL ? register_call_start(objects, &ic->call) : DFS_EUNAVAILABLE;
     if (rc != 0)
@@ -245,7 +269,7 @@ static void step(void *arg)
         const struct journal_register *reg = &ic->page[ic->next++];
 
         ic->last_id = reg->id;
-        if (reg->kind == JOURNAL_KIND_DISK && reg->name[0] != '\0' && wastes_needed_space(&reg->usage, &ic->call.space) &&
+        if (reg->kind == JOURNAL_KIND_DISK && reg->name[0] != '\0' && wastes_needed_space(&reg->usage, room_of(ic, reg).state) &&
             is_unused(ic, reg) && !is_skipped(ic, reg))
             start_visit(ic, reg);
     }
@@ -254,10 +278,11 @@ static void step(void *arg)
     } else if (!ic->is_page_last) {
         read_page(ic);
     } else {
-        uint64_t fill_ms = ic->call.space.room_bytes / FILL_BYTES_PER_MS;
+        uint64_t fill_ms = min_u64(ic->least_room_bytes, ic->call.space.room_bytes) / FILL_BYTES_PER_MS;
 
         loop_timer_set(&ic->timer, ic->has_cleaned ? ROUND_MS / 3 : max_u64(ROUND_MS, min_u64(fill_ms, ROUND_MAX_MS)));
         ic->last_id = 0;
+        ic->least_room_bytes = UINT64_MAX;
         ic->is_page_last = ic->has_cleaned = false;
     }
 }
@@ -270,6 +295,7 @@ int idle_cleaner_new(const struct exports *exports, struct trash_sweeper *sweepe
         return DFS_ENOMEM;
     ic->exports = exports;
     ic->sweeper = sweeper;
+    ic->least_room_bytes = UINT64_MAX;
     ic->client = *exports->client;
     ic->client.holder = holder_id_random();
     ic->client.lease_ms = (uint32_t)min_u64(ic->client.lease_ms, LEASE_MS);
@@ -303,6 +329,7 @@ void idle_cleaner_free(struct idle_cleaner *ic)
         return;
     CHECK(ic->disk == NULL);
     loop_timer_release(&ic->timer);
+    disk_rooms_release(&ic->rooms);
     free(ic->skipped);
     free(ic);
 }

@@ -24,12 +24,14 @@
 #define LEASE_MS       5000u
 #define PATIENCE_MS    3600000u /* for one release */
 #define REGISTERS_MANY 6144u    /* three quarters of what the masters accept; the trash is purged beyond them */
+#define SHORT_MAX      16u      /* collections for which one sweep makes room */
 
 /* An undo pin, or with the time 0 the leftover of a command. */
 struct entry {
     uint64_t id, created_s;
     uint64_t import_epoch; /* one more than that of an unfinished import; otherwise 0 */
     char disk[JOURNAL_NAME_MAX], pin[JOURNAL_NAME_MAX];
+    bool frees_short; /* the collection of its disk is short of space */
 };
 
 struct trash_sweeper {
@@ -38,7 +40,9 @@ struct trash_sweeper {
     struct loop_timer timer;
     enum { SWEEP_IDLE, SWEEP_LISTING, SWEEP_RELEASING, SWEEP_STOPPED } state;
     uint64_t ended_ms;
-    bool needs_room;
+    char short_collections[SHORT_MAX][JOURNAL_NAME_MAX]; /* of the next or the running sweep */
+    uint32_t short_count;
+    uint32_t surplus_left;            /* of the entries that go early, whatever their collection, because registers are many */
     uint32_t early_count, early_left; /* of the entries that a sweep releases before their time */
 
     struct register_call call;
@@ -65,6 +69,7 @@ static uint64_t pause_ms(const struct trash_sweeper *s)
 static void end_sweep(struct trash_sweeper *s)
 {
     s->state = SWEEP_IDLE;
+    s->short_count = 0;
     s->ended_ms = now_ms(s);
     loop_timer_set(&s->timer, pause_ms(s));
 }
@@ -113,16 +118,30 @@ static bool has_expired(struct trash_sweeper *s, const struct entry *e)
     return now_ms >= s->keep_ms && e->created_s <= (now_ms - s->keep_ms) / 1000;
 }
 
+/* Returns whether the entry may go before its time, and counts it. */
+static bool admit_early(struct trash_sweeper *s, const struct entry *e)
+{
+    uint32_t *left = e->frees_short && s->early_left > 0 ? &s->early_left : &s->surplus_left;
+
+    if (*left == 0)
+        return false;
+    (*left)--;
+    return true;
+}
+
 static void release_next(struct trash_sweeper *s)
 {
-    const struct entry *e = s->at < s->count ? &s->entries[s->at++] : NULL;
-    bool is_early = e != NULL && !has_expired(s, e);
+    const struct entry *e;
+    bool is_early;
 
-    if (e == NULL || (is_early && s->early_left == 0)) {
-        end_sweep(s);
-        return;
-    }
-    s->early_left -= is_early;
+    do {
+        if (s->at == s->count) {
+            end_sweep(s);
+            return;
+        }
+        e = &s->entries[s->at++];
+        is_early = !has_expired(s, e);
+    } while (is_early && !admit_early(s, e));
     if (is_early)
         log_warning("an earlier state of disk '%s' leaves the trash before -undoDays has passed: the cluster needs room", e->disk);
     loop_timer_set(&s->timer, start_release(s, e) == 0 ? PATIENCE_MS : 0);
@@ -130,12 +149,21 @@ static void release_next(struct trash_sweeper *s)
 
 /* ---- listing ---- */
 
+static bool is_short(const struct trash_sweeper *s, const char *collection)
+{
+    for (uint32_t i = 0; i < s->short_count; i++)
+        if (strcmp(s->short_collections[i], collection) == 0)
+            return true;
+    return false;
+}
+
 static void add_entry(struct trash_sweeper *s, const char *pin, uint64_t created_s, uint64_t import_epoch)
 {
     if (!ARRAY_RESERVE(s->entries, s->cap, s->count + 1ull))
         return;
     struct entry *e = &s->entries[s->count++];
     *e = (struct entry){.id = s->read.reg.id, .created_s = created_s, .import_epoch = import_epoch};
+    e->frees_short = is_short(s, s->read.reg.collection);
     memcpy(e->disk, s->read.root.name, sizeof e->disk);
     snprintf(e->pin, sizeof e->pin, "%s", pin);
 }
@@ -187,7 +215,7 @@ static void list_next(struct trash_sweeper *s)
     while (s->at < s->call.page_count) {
         const struct journal_register *reg = &s->page[s->at++];
 
-        s->early_left += ++s->listed > REGISTERS_MANY;
+        s->surplus_left += ++s->listed > REGISTERS_MANY;
         s->read = (struct root_read){.id = reg->id, .arg = s, .done = on_root};
         if (reg->kind == JOURNAL_KIND_DISK && (reg->usage.pins > 0 || reg->name[0] == '\0' || disk_is_import(reg->name)) &&
             root_read_start(s->client.objects, &s->read) == 0)
@@ -210,11 +238,12 @@ static void list_next(struct trash_sweeper *s)
 static void begin_sweep(struct trash_sweeper *s)
 {
     bool follows = now_ms(s) < s->ended_ms + 4 * PAUSE_MIN_MS;
+    bool needs_room = s->short_count > 0;
 
-    s->early_count = !s->needs_room ? 0 : follows ? (uint32_t)min_u64(2ull * s->early_count, s->count) : 0;
-    s->early_count += s->needs_room && s->early_count == 0;
+    s->early_count = !needs_room ? 0 : follows ? (uint32_t)min_u64(2ull * s->early_count, s->count) : 0;
+    s->early_count += needs_room && s->early_count == 0;
     s->early_left = s->early_count;
-    s->needs_room = false;
+    s->surplus_left = 0;
     s->state = SWEEP_LISTING;
     s->count = s->listed = 0;
     read_page(s, 0);
@@ -253,11 +282,12 @@ int trash_sweeper_new(const struct journal_client *client, double undo_days, str
     return 0;
 }
 
-void trash_sweeper_make_room(struct trash_sweeper *s)
+void trash_sweeper_make_room(struct trash_sweeper *s, const char *collection)
 {
     if (s->state != SWEEP_IDLE || now_ms(s) < s->ended_ms + PAUSE_MIN_MS)
         return;
-    s->needs_room = true;
+    if (!is_short(s, collection) && s->short_count < SHORT_MAX)
+        snprintf(s->short_collections[s->short_count++], JOURNAL_NAME_MAX, "%s", collection);
     loop_timer_set(&s->timer, 0);
 }
 

@@ -214,6 +214,8 @@ static struct journal_change change_of(const struct journal_call *call, enum jou
                                     .keeps_iops = request->keeps_iops};
 
     change.reg.attachment.serial = 0; /* only the leader computes an attachment */
+    if (!collection_is_derived(change.reg.collection) || raft_cluster_fsm(call->master->raft)->feature_version < FEATURE_PLACEMENT)
+        change.reg.collection[0] = '\0';
     return change;
 }
 

@@ -46,9 +46,10 @@ struct journal_space journal_free_space(struct master_server *m, const struct jo
 {
     struct replica_placement rp = replication_of(m, reg);
     const struct fsm_journals *names = &raft_cluster_fsm(m->raft)->journals;
+    const char *data = reg->collection[0] != '\0' ? reg->collection : names->data_collection;
     struct journal_space space = {
         .log = policy_room_with(m, names->log_collection, rp),
-        .data = policy_room_with(m, names->data_collection, rp),
+        .data = policy_room_with(m, data, rp),
         .s3 = policy_room_of(m, names->s3_collection),
         .fs = policy_room_of(m, names->fs_collection),
     };

@@ -6,7 +6,8 @@
 
 struct master_server;
 
-/* The room of each collection of the gateways, for that journal or, if *reg is zeroed, for any.
+/* The room of each collection of the gateways, for that journal or, if *reg is zeroed, for any.  The derived collection of a
+ * disk stands for the data collection.
  * Zeroed while that is unknown.  The master's loop. */
 struct journal_space journal_free_space(struct master_server *m, const struct journal_register *reg);
 /* Sets the room of each collection that *rooms names, likewise. */

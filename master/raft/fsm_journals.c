@@ -73,18 +73,17 @@ static void code_attachment(struct codec *c, struct attachment *a)
     codec_require(c, a->serial != 0);
 }
 
-/* The names end their entry, and the last one that is stored is not "".  The entries of a cluster without S3, or without file
- * systems, thus keep their earlier form. */
-static void code_content_collections(struct codec *c, char s3[JOURNAL_NAME_MAX], char fs[JOURNAL_NAME_MAX])
+/* The names end their entry, and the last one that is stored is not "".  The entries of a cluster without S3, file systems or
+ * derived collections thus keep their earlier form. */
+static void code_last_names(struct codec *c, char *const *names, uint32_t count)
 {
-    if (c->reads ? c->in.n == 0 : s3[0] == '\0' && fs[0] == '\0')
-        return;
-    codec_text(c, s3, JOURNAL_NAME_MAX);
-    bool has_fs = c->reads ? c->in.n != 0 : fs[0] != '\0';
+    uint32_t stored = 0;
 
-    if (has_fs)
-        codec_text(c, fs, JOURNAL_NAME_MAX);
-    codec_require(c, (has_fs ? fs : s3)[0] != '\0');
+    while (!c->reads && count > 0 && names[count - 1][0] == '\0')
+        count--;
+    while (stored < count && c->rc == 0 && (!c->reads || c->in.n != 0))
+        codec_text(c, names[stored++], JOURNAL_NAME_MAX);
+    codec_require(c, stored == 0 || names[stored - 1][0] != '\0');
 }
 
 static void code_limit_change(struct codec *c, struct journal_change *change)
@@ -111,7 +110,7 @@ void journal_change_code(struct codec *c, struct journal_change *change)
     else if (action == JOURNAL_LIMIT)
         code_limit_change(c, change);
     else
-        code_content_collections(c, change->s3_collection, change->fs_collection);
+        code_last_names(c, (char *[]){change->s3_collection, change->fs_collection, change->reg.collection}, 3);
 }
 
 void fsm_journals_code_header(struct codec *c, struct fsm_journals *j)
@@ -124,24 +123,27 @@ void fsm_journals_code_header(struct codec *c, struct fsm_journals *j)
     codec_bool(c, &j->searched);
     for (uint32_t i = 0; i < FSM_JOURNALS_REMOVED; i++)
         codec_u64(c, &j->removed[i]);
-    code_content_collections(c, j->s3_collection, j->fs_collection);
+    code_last_names(c, (char *[]){j->s3_collection, j->fs_collection}, 2);
 }
 
-/* The attachment and the limit end the entry, and the last one that is stored is not empty. */
+/* The attachment, the limit and the collection end the entry, and the last one that is stored is not empty. */
 void fsm_journal_code(struct codec *c, struct fsm_journal *journal)
 {
     struct journal_register *r = &journal->reg;
 
     code_register(c, r);
     codec_bool(c, &journal->rebuilt);
-    if (c->reads ? c->in.n == 0 : r->attachment.serial == 0 && !rate_limit_is_set(r->limit))
+    bool needs_limit = rate_limit_is_set(r->limit) || r->collection[0] != '\0';
+
+    if (c->reads ? c->in.n == 0 : r->attachment.serial == 0 && !needs_limit)
         return;
     code_attachment_fields(c, &r->attachment);
-    bool has_limit = c->reads ? c->in.n != 0 : rate_limit_is_set(r->limit);
+    bool has_limit = c->reads ? c->in.n != 0 : needs_limit;
 
     if (has_limit)
         code_limit(c, &r->limit);
-    codec_require(c, has_limit ? rate_limit_is_set(r->limit) : r->attachment.serial != 0);
+    code_last_names(c, (char *[]){r->collection}, 1);
+    codec_require(c, has_limit ? rate_limit_is_set(r->limit) || r->collection[0] != '\0' : r->attachment.serial != 0);
 }
 
 /* ---- lookups ---- */
@@ -332,6 +334,7 @@ static int create(struct fsm_journals *j, const struct journal_register *want)
     struct fsm_journal journal = {.reg = {.id = want->id, .kind = want->kind, .root = want->root, .usage = want->usage}};
 
     memcpy(journal.reg.name, want->name, sizeof journal.reg.name);
+    memcpy(journal.reg.collection, want->collection, sizeof journal.reg.collection);
     return fsm_journals_restore(j, &journal);
 }
 
@@ -347,6 +350,8 @@ static void take(struct journal_register *r, const struct journal_register *want
 
 static void commit(struct journal_register *r, const struct journal_change *change)
 {
+    if (!same_root(r, &change->reg)) /* a gateway of release 0.5.0 commits the same root when it cannot read that */
+        memcpy(r->collection, change->reg.collection, sizeof r->collection);
     r->version++;
     r->root = change->reg.root;
     r->usage = change->reg.usage;

@@ -45,6 +45,7 @@ static const struct field register_fields[] = {
     USAGE_FIELDS(journal_register),
     FIELD(journal_register, limit.bytes_per_s, "rateBytes", U64),
     FIELD(journal_register, limit.iops, "iops", U64),
+    FIELD(journal_register, collection, "dataCollection", NAME),
     {0},
 };
 
@@ -82,7 +83,6 @@ static const struct field report_fields[] = {
     FIELD(journal_report, has_left_ssd, "leftSsd", FLAG),
     FIELD(journal_report, knows_limits, "knowsLimits", FLAG),
     FIELD(journal_report, awaited_volume, "awaitedVolume", U32),
-    FIELD(journal_report, collection, "collection", NAME),
     FIELD(journal_report, knows_collections, "knowsCollections", FLAG),
     FIELD(journal_report, s3.endpoint, "endpoint", TEXT),
     FIELD(journal_report, common.overdue_ms, "overdueMs", U64),

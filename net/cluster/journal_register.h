@@ -98,6 +98,8 @@ struct journal_register {
     struct journal_usage usage;  /* as of the last commit, or of the last renewal that the leader received */
     struct attachment attachment; /* only of a disk */
     struct rate_limit limit;      /* likewise */
+    /* The derived collection that the root of a disk names, or "".  Masters below feature version 9 do not store it. */
+    char collection[JOURNAL_NAME_MAX];
 };
 
 /* What a tool asks of a holder.  Requests are not logged and may be lost or repeated, so each is idempotent: the tool repeats it
@@ -238,7 +240,6 @@ struct journal_report {
     bool knows_limits;                   /* release 0.5.0 ignores the limit of a register */
     bool has_left_ssd;                   /* they should, but that has failed or the cluster is nearly full */
     uint32_t awaited_volume;             /* from which its takeover waits for a record, or 0 */
-    char collection[JOURNAL_NAME_MAX];   /* the derived collection of a disk, or "" */
     bool knows_collections;              /* release 0.5.0 ignores JOURNAL_REQUEST_COLLECTION */
     struct s3_report s3;
     struct fs_report fs;

@@ -28,7 +28,7 @@ static struct dead_run run = {{5, 55, 500}, 3, 4096, 2, 9, 1700000000, .is_doubt
 static struct dead_list list = {{4, 44, 400}, DEAD_NEVER, .pinned_bytes = 600};
 static struct journal_pin pin = {"monday", 12, 8, {{6, 66, 600}, 32, 8}, 1600000000, 1000, 950};
 static const struct journal_root root = {
-    ID, 7, 13, JOURNAL_KIND_DISK, "vm1", false, "010", 42, "clone:1", "", {1000, 900, 800, 700, 1}, 9, 77, {{1, 11, 100}, 64, 9},
+    ID, 7, 13, JOURNAL_KIND_DISK, "vm1", false, "010", 42, "clone:1", "", "", {1000, 900, 800, 700, 1}, 9, 77, {{1, 11, 100}, 64, 9},
     &range, 1, {&run, 1, 1}, {&list, 1, 1}, {2, 22, 200}, {&pin, 1}, {0, 0}};
 
 static char buffer[512];
@@ -144,6 +144,32 @@ static void only_the_root_of_a_file_system_has_the_flag(void **state)
     }
 }
 
+static void the_collection_of_a_disk_needs_its_flag(void **state)
+{
+    struct journal_root disk = root, decoded;
+    struct journal_header h;
+    struct bytes out, payload;
+
+    (void)state;
+    strcpy(disk.collection, "dfs-data@fast");
+    assert_int_equal(journal_root_encode(&disk, &out), 0);
+    assert_int_equal(be16_get(out.p + 6), 2);
+    assert_int_equal(journal_root_decode(out, &decoded), 0);
+    assert_string_equal(decoded.collection, "dfs-data@fast");
+    journal_root_release(&decoded);
+
+    assert_int_equal(journal_header_decode(out, &h, &payload), 0);
+    h.has_collection = false;
+    journal_header_encode(&h, &payload, 1, (char *)(uintptr_t)out.p);
+    assert_int_equal(journal_root_decode(out, &decoded), DFS_ECORRUPT);
+    free((void *)(uintptr_t)out.p);
+
+    strcpy(disk.collection, "dfs-data@a&b");
+    assert_int_equal(journal_root_encode(&disk, &out), 0);
+    assert_int_equal(journal_root_decode(out, &decoded), DFS_ECORRUPT);
+    free((void *)(uintptr_t)out.p);
+}
+
 static void a_pin_keeps_what_its_checkpoint_could_use(void **state)
 {
     struct journal_pin v[] = {{.checkpoint = 2}, {.checkpoint = 2}, {.checkpoint = 5}, {.checkpoint = 6}, {.checkpoint = 9}};
@@ -221,6 +247,7 @@ int main(void)
         cmocka_unit_test(the_stored_bytes_stay_the_same),
         cmocka_unit_test(any_damage_is_rejected),
         cmocka_unit_test(only_the_root_of_a_file_system_has_the_flag),
+        cmocka_unit_test(the_collection_of_a_disk_needs_its_flag),
         cmocka_unit_test(a_pin_keeps_what_its_checkpoint_could_use),
         cmocka_unit_test(the_oldest_covering_pin_is_found),
         cmocka_unit_test(users_leave_pins_for_backups),

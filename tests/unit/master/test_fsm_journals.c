@@ -167,6 +167,22 @@ static void the_content_collections_end_an_entry(void **state)
     codec_release(&start);
 }
 
+static void a_register_keeps_the_collection_of_its_disk(void **state)
+{
+    (void)state;
+    for (uint64_t iops = 0; iops < 2; iops++) {
+        struct entry stored = {ENTRY_JOURNAL_REGISTER, .journal.reg = {.id = 7, .limit.iops = iops, .collection = "dfs-data@x"}};
+        struct codec out = {0};
+        struct entry e;
+
+        entry_encode(&stored, &out);
+        assert_int_equal(entry_decode(codec_written(&out), &e), 0);
+        assert_string_equal(e.journal.reg.collection, "dfs-data@x");
+        assert_int_equal(e.journal.reg.limit.iops, iops);
+        codec_release(&out);
+    }
+}
+
 static void a_repeated_change_takes_effect_once(void **state)
 {
     (void)state;
@@ -378,6 +394,7 @@ int main(void)
         TEST_ENABLED(the_s3_collection_is_named_once_or_by_a_rebuild),
         TEST_ENABLED(each_service_names_only_its_own_collection),
         TEST(the_content_collections_end_an_entry),
+        TEST(a_register_keeps_the_collection_of_its_disk),
         TEST_ENABLED(an_attachment_follows_its_serial),
         TEST_ENABLED(a_limit_is_stored_with_or_without_an_attachment),
         TEST_ENABLED(a_removed_journal_stays_removed),

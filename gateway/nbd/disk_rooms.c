@@ -1,0 +1,88 @@
+/* Adds the durations of shortages to a room_watch. */
+#include "gateway/nbd/disk_rooms.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "gateway/journal/space.h"
+#include "gateway/nbd/trash_sweeper.h"
+#include "needle/array.h"
+
+struct shortage {
+    char collection[JOURNAL_NAME_MAX];
+    uint64_t short_since_ms, full_since_ms;
+};
+
+static struct shortage *find_shortage(const struct disk_rooms *r, const char *collection)
+{
+    for (uint32_t i = 0; i < r->shortage_count; i++)
+        if (strcmp(r->shortages[i].collection, collection) == 0)
+            return &r->shortages[i];
+    return NULL;
+}
+
+struct disk_room disk_rooms_get(struct disk_rooms *r, const char *collection, uint64_t now_ms)
+{
+    const struct shortage *shortage = find_shortage(r, collection);
+    struct disk_room out = {.state = r->base};
+    struct collection_room room;
+
+    if (collection[0] != '\0') {
+        (void)room_watch_get(&r->watch, collection, now_ms, &room);
+        out.state = space_state_of_room(room);
+    }
+    if (shortage != NULL) {
+        out.short_since_ms = shortage->short_since_ms;
+        out.full_since_ms = shortage->full_since_ms;
+    }
+    return out;
+}
+
+void disk_rooms_choose(struct disk_rooms *r, uint64_t now_ms, struct named_rooms *out)
+{
+    room_watch_choose(&r->watch, now_ms, out);
+}
+
+static void note_room(struct disk_rooms *r, const char *collection, uint64_t room_bytes, uint64_t smallest_disk_bytes,
+                      uint64_t now_ms)
+{
+    struct shortage *shortage = find_shortage(r, collection);
+
+    if (!trash_lacks_space(room_bytes, smallest_disk_bytes)) {
+        if (shortage != NULL)
+            *shortage = r->shortages[--r->shortage_count];
+        return;
+    }
+    if (shortage == NULL) {
+        if (!ARRAY_RESERVE(r->shortages, r->shortage_cap, r->shortage_count + 1ull))
+            return;
+        shortage = &r->shortages[r->shortage_count++];
+        *shortage = (struct shortage){.short_since_ms = now_ms};
+        snprintf(shortage->collection, sizeof shortage->collection, "%s", collection);
+    }
+    if (room_bytes != 0)
+        shortage->full_since_ms = 0;
+    else if (shortage->full_since_ms == 0)
+        shortage->full_since_ms = now_ms;
+}
+
+void disk_rooms_update(struct disk_rooms *r, const struct journal_space *base, const struct named_rooms *derived, uint64_t now_ms)
+{
+    r->base = space_state_of(base);
+    note_room(r, "", base->room_bytes, base->smallest_disk_bytes, now_ms);
+    room_watch_update(&r->watch, derived);
+    for (const struct named_room *named = derived->list; named < derived->list + derived->count; named++)
+        if (collection_is_derived(named->collection))
+            note_room(r, named->collection, named->room.room_bytes, named->room.smallest_disk_bytes, now_ms);
+}
+
+void disk_rooms_forget_shortages(struct disk_rooms *r)
+{
+    r->shortage_count = 0;
+}
+
+void disk_rooms_release(struct disk_rooms *r)
+{
+    room_watch_release(&r->watch);
+    free(r->shortages);
+}
