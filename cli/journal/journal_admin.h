@@ -53,9 +53,10 @@ int journal_admin_list(struct journal_admin *a, struct journal_register **out, u
 int journal_admin_read(struct journal_admin *a, struct root_read *r);
 int journal_admin_create(struct journal_admin *a, struct journal_create *create);
 
-/* Repeats a request about a pin, the size or the collection until the committed root shows its effect.  It is no error if it already does, or if
- * the journal of a pin to be dropped is gone.  When a removed journal loses its last pin, its register and its pin in its parent go
- * too.  DFS_ENOTFOUND: there is no such journal or source.  DFS_ETOOBIG: the journal has too many pins. */
+/* Repeats a request about a pin, the size or the collection until the committed root shows its effect.  It is no error
+ * if it already does, or if the journal of a pin to be dropped is gone.  When a removed journal loses its last pin,
+ * its register and its pin in its parent go too.  DFS_ENOTFOUND: there is no such journal or source.  DFS_ETOOBIG: the
+ * journal has too many pins. */
 int journal_admin_apply(struct journal_admin *a, uint64_t id, const struct journal_request *request);
 /* The same for JOURNAL_REQUEST_UNPIN. */
 int journal_admin_unpin(struct journal_admin *a, uint64_t id, const char *pin);

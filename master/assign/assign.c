@@ -56,7 +56,7 @@ static int refuse_without_writable(struct assign *a)
                   "no writable volume matches, and an upload without an id or a token creates none: get an id from /dir/assign");
 }
 
-/* Names of new collections are plain or derived.  One that was taken over from SeaweedFS may have any, and is written to by that. */
+/* Names of new collections are plain or derived.  One that was taken over from SeaweedFS may have any. */
 static int settle_collection(struct assign *a, char text[COLLECTION_NAME_MAX + 1])
 {
     int rc = collection_name_text(a->collection, text);

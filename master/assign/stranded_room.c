@@ -98,8 +98,7 @@ bool stranded_room_wants_volume(struct grower *g, struct volume_layout *l, struc
         n->load = 0;
     volume_layout_add_loads(l);
     TOPOLOGY_FOREACH_NODE (n, l->topology) {
-        struct placement_filter there = {
-            .data_node = bytes_str(n->url), .role = where->role, .is_derived = where->is_derived};
+        struct placement_filter there = {.data_node = bytes_str(n->url), .role = where->role, .is_derived = where->is_derived};
         bool may_gain = room_on(l, n) * replica_placement_copies(l->placement) > best_bytes;
         double bytes = may_gain ? room_of_new_volume(g, l, &there) : 0;
 

@@ -116,8 +116,7 @@ static const char *users_of(enum collection_role role)
     return role == COLLECTION_FS ? "file systems" : "buckets";
 }
 
-int derived_check_choice(struct master_server *m, enum collection_role role, const char *collection, char *why,
-                         size_t why_cap)
+int derived_check_choice(struct master_server *m, enum collection_role role, const char *collection, char *why, size_t why_cap)
 {
     struct journal_collections bases = bases_of(m);
     const char *base = base_for(&bases, role);
@@ -141,6 +140,5 @@ bool derived_takes_assigns(const struct master_server *m, const char *collection
         return false;
     const struct fsm *state = raft_cluster_fsm(m->raft);
 
-    return state->feature_version >= FEATURE_PLACEMENT || sequencer_is_unconfirmed(m->sequencer) ||
-           cluster_is_restored(state);
+    return state->feature_version >= FEATURE_PLACEMENT || sequencer_is_unconfirmed(m->sequencer) || cluster_is_restored(state);
 }

@@ -15,8 +15,7 @@ enum collection_role derived_expected_role(struct master_server *m, const char *
 int derived_check_new(struct master_server *m, const char *collection, char *why, size_t why_cap);
 /* Whether a user may name the collection for data of that role: it is the base, or is derived from it and has a policy.  Returns 0,
  * or writes a message with the valid names and returns DFS_ENOTFOUND. */
-int derived_check_choice(struct master_server *m, enum collection_role role, const char *collection, char *why,
-                         size_t why_cap);
+int derived_check_choice(struct master_server *m, enum collection_role role, const char *collection, char *why, size_t why_cap);
 /* Whether an assign may create the first volume of this derived collection. */
 bool derived_takes_assigns(const struct master_server *m, const char *collection);
 

@@ -13,8 +13,7 @@
 
 bool cold_disk_type(const struct collection_policy *p, const struct disk_types *types, uint8_t *out)
 {
-    return policy_sets(p, POLICY_DISK) && policy_sets(p, POLICY_COLD_DISK) &&
-           disk_types_find(types, bytes_str(p->cold_disk), out);
+    return policy_sets(p, POLICY_DISK) && policy_sets(p, POLICY_COLD_DISK) && disk_types_find(types, bytes_str(p->cold_disk), out);
 }
 
 static bool is_full(const struct topo_volume *v)
@@ -50,8 +49,7 @@ static bool is_listed(const struct cold_oldest *oldest, uint32_t volume_id)
     return false;
 }
 
-bool cold_includes(const struct collection_policy *p, const struct cold_oldest *early, const struct topo_volume *v,
-                   uint64_t now_s)
+bool cold_includes(const struct collection_policy *p, const struct cold_oldest *early, const struct topo_volume *v, uint64_t now_s)
 {
     const struct topology *t = v->layout->topology;
     uint8_t cold_type;
@@ -73,8 +71,7 @@ void cold_oldest_offer(struct cold_oldest *oldest, const struct collection_polic
 {
     uint8_t cold_type;
 
-    if (!cold_disk_type(p, &v->layout->topology->disk_types, &cold_type) || v->layout->disk_type == cold_type ||
-        !is_full(v))
+    if (!cold_disk_type(p, &v->layout->topology->disk_types, &cold_type) || v->layout->disk_type == cold_type || !is_full(v))
         return;
     uint64_t time_s = last_put_s(v);
     uint32_t at = oldest->count;
@@ -116,8 +113,14 @@ static struct supply supply_of(const struct topology *t, uint8_t disk_type)
     return s;
 }
 
-uint32_t cold_early_count(const struct topology *t, const struct collection_policy *p)
+static uint64_t divide_up(uint64_t value, uint64_t divisor)
 {
+    return value / divisor + (value % divisor != 0);
+}
+
+uint32_t cold_early_count(const struct topology *t, const struct collection_policy *p, struct replica_placement usual)
+{
+    uint64_t copies = replica_placement_copies(policy_sets(p, POLICY_REPLICATION) ? p->replication : usual);
     uint8_t disk_type;
 
     if (!disk_types_find(&t->disk_types, bytes_str(p->disk), &disk_type) || t->size_limit_bytes == 0)
@@ -125,10 +128,10 @@ uint32_t cold_early_count(const struct topology *t, const struct collection_poli
     struct supply s = supply_of(t, disk_type);
     uint64_t target_bytes = space_target_bytes(s.space);
     uint64_t lacking_bytes = target_bytes - min_u64(target_bytes, s.space.room_bytes);
-    uint64_t volumes = (lacking_bytes + t->size_limit_bytes - 1) / t->size_limit_bytes;
-    uint64_t wanted_slots = max_u64(s.slots / FREE_SLOTS_DIVISOR, replica_placement_copies(p->replication));
+    uint64_t replicas = divide_up(lacking_bytes, t->size_limit_bytes);
+    uint64_t needed_slots = s.used_slots + max_u64(s.slots / FREE_SLOTS_DIVISOR, copies);
 
-    if (s.slots > 0 && s.used_slots + wanted_slots > s.slots)
-        volumes = max_u64(volumes, s.used_slots + wanted_slots - s.slots);
-    return (uint32_t)min_u64(volumes, COLD_EARLY_MAX);
+    if (s.slots > 0 && needed_slots > s.slots)
+        replicas = max_u64(replicas, needed_slots - s.slots);
+    return (uint32_t)min_u64(divide_up(replicas, copies), COLD_EARLY_MAX);
 }

@@ -104,7 +104,9 @@ static void end_survey(const struct repair *r, struct conversion *c)
 
     if (!c->surveying.is_whole)
         return;
-    oldest->count = (uint32_t)min_u64(oldest->count, cold_early_count(&r->master->topology, &c->policy));
+    uint32_t early_count = cold_early_count(&r->master->topology, &c->policy, r->master->default_placement);
+
+    oldest->count = (uint32_t)min_u64(oldest->count, early_count);
     c->surveyed = c->surveying;
 }
 

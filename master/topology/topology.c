@@ -842,8 +842,8 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->seen_seq = r->fresh ? n->heartbeat_seq + 1 : n->heartbeat_seq;
 }
 
-/* Only a cluster with several disk types can have cold volumes.  Without this record, which is also the case if memory is short, the
- * newest modification time of the replicas stands for the last put. */
+/* Only a cluster with several disk types can have cold volumes.  Without this record, which is also the case if memory is short,
+ * the newest modification time of the replicas stands for the last put. */
 static void note_last_put(const struct topology *t, struct topo_volume *v, const struct volume_report *r)
 {
     if (t->disk_types.last == DISK_TYPE_HDD)

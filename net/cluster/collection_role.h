@@ -1,8 +1,9 @@
 /* The gateway collections: two hold the needles of journals, one the content of S3 objects, and one that of file systems. The
  * masters' Raft log names them, and heartbeat responses pass the names to the volume servers.
  *
- * A derived collection, BASE@NAME, has the role of its base and a policy of its own.  A bucket, file system, subvolume or disk names
- * one to get other disks or another redundancy.  Any other collection is a user's, whatever it is called. Pure; any thread. */
+ * A derived collection, BASE@NAME, has the role of its base and a policy of its own.  A bucket, file system, subvolume or disk
+ * names one to get other disks or another redundancy.  Any other collection is a user's, whatever it is called.
+ * Pure; any thread. */
 #ifndef DFS_NET_CLUSTER_COLLECTION_ROLE_H
 #define DFS_NET_CLUSTER_COLLECTION_ROLE_H
 
@@ -32,8 +33,8 @@ struct gateway_collections {
     const char *log, *data, *s3, *fs;
 };
 
-/* Whether the name has the form BASE@NAME, where both parts are letters, digits, '_', '-' and '.' within the limits above.  BASE must
- * be a name that the masters might choose, but need not be the one that they have chosen. */
+/* Whether the name has the form BASE@NAME, where both parts are letters, digits, '_', '-' and '.' within the limits above.
+ * BASE must be a name that the masters might choose, but need not be the one that they have chosen. */
 bool collection_is_derived(const char *collection);
 /* Whether the collection is `base` or is derived from it.  False if `base` is NULL or "". */
 bool collection_has_base(const char *collection, const char *base);

@@ -47,7 +47,7 @@ static int teardown(void **state)
 static void assert_is_stored_policy(const struct collection_policy *p)
 {
     assert_non_null(p);
-    assert_true(p->fields == (POLICY_FIELDS & ~POLICY_CODE) && replica_placement_to_byte(p->replication) == 12 &&
+    assert_true(p->fields == (POLICY_FIELDS & ~(POLICY_CODE | POLICY_COLD)) && replica_placement_to_byte(p->replication) == 12 &&
                 strcmp(p->disk, "ssd") == 0);
     assert_true(ttl_minutes(p->ttl) == 3 * 1440 && p->quota_bytes == 1ull << 40 && p->usage_bytes == 5);
 }
@@ -76,7 +76,7 @@ static void the_stored_bytes_stay_readable(void **state)
     assert_int_equal(policy_file_decode(bytes_of(file, n), &from_file), 0);
     assert_is_stored_policy(fsm_policies_find(&from_file, fsm_collection_hash("photos")));
     fsm_policies_release(&from_file);
-    entry[19] |= 64; /* a later field */
+    entry[18] |= 1; /* a later field */
     assert_int_equal(fsm_apply_bytes(&a, bytes_of(entry, sizeof entry - 1)), DFS_EVERSION);
 }
 
